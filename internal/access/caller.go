@@ -28,7 +28,7 @@ func (id *identity) String() string { return fmt.Sprintf("%s %q", id.kind, id.na
 type caller struct {
 	*identity
 	rules    *rulesFile
-	hidden   []registry.Key // what a caller without the right to secrets does not see
+	hidden   []registry.Key // what a caller without the right to secrets can neither read nor write
 	roles    []string
 	patterns []writeRule
 }
@@ -115,9 +115,14 @@ func (c *caller) MayRead(key registry.Key, recursive bool) error {
 	if len(c.roles) == 0 {
 		return c.refusal("reading", "a rule for this caller")
 	}
+	return c.checkSecrets("reading", key, recursive)
+}
+
+// checkSecrets refuses an action that reaches a secret which is hidden from the caller.
+func (c *caller) checkSecrets(action string, key registry.Key, recursive bool) error {
 	for _, secret := range c.hidden {
 		if key == secret || key.IsBelow(secret) || recursive && secret.IsBelow(key) {
-			return c.refusal("reading "+string(secret), "a rule with secrets: true")
+			return c.refusal(action+" "+string(secret), "a rule with secrets: true")
 		}
 	}
 	return nil
@@ -138,7 +143,7 @@ func (c *caller) MayWrite(w httpapi.Write) error {
 			continue
 		}
 		if !p.ownAddress || w.KeepsValue || c.owns(w) {
-			return nil
+			return c.checkSecrets("writing", w.Key, true) // A key above a secret may be its directory by the time of the write.
 		}
 		why = c.refusal("a value that is not its own address", "a rule without own_address")
 	}

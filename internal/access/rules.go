@@ -50,7 +50,7 @@ type rule struct {
 	Keys []string `yaml:"keys"`
 	// OwnAddress demands that the value of an entry is an address of the caller's.
 	OwnAddress bool `yaml:"own_address"`
-	// Secrets allows to read what is below --secret-prefix.
+	// Secrets allows to read what is below --secret-prefix, and to write it where Keys match.
 	Secrets bool `yaml:"secrets"`
 }
 

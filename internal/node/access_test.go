@@ -220,3 +220,44 @@ func TestWarningOfAnOpenPort(t *testing.T) {
 		}
 	}
 }
+
+// A pattern that matches a secret gives no access to it without secrets: true.
+func TestWritingSecrets(t *testing.T) {
+	t.Parallel()
+	const secret = "/v2/keys/app/creds/db"
+	rules := rulesFile(t, `  - {role: host, token: fe*, keys: ["/*", "/*/*", "/*/*/*"]}
+  - {role: reader, token: fe2, secrets: true}
+`)
+	for _, noFastPath := range []bool{false, true} {
+		n, _ := nodetest.Run(t, node.Config{Name: "dot", Access: rules, SecretPrefix: []string{"/app/creds", "/later/creds", "/password"}, NoFastPath: noFastPath})
+		want := func(status int, token, method, path, form string) {
+			t.Helper()
+			got, body := askAs(t, token, method, n.URL()+path, form)
+			if got != status || token == "fe1" && strings.Contains(body, "hunter2") {
+				t.Errorf("%s: %s %s %s: %d %s, want %d", token, method, path, form, got, body, status)
+			}
+		}
+		want(201, "fe2", "PUT", secret, "value=hunter2&ttl=600")
+		for _, r := range []struct{ method, path, form string }{
+			{"PUT", "/v1/heartbeats", "ttl=600&/frontends/fe1=x&/app/creds/db=hunter2"},
+			{"PUT", secret, "value=x&prevValue=y"},
+			{"PUT", secret, "value=x&prevIndex=1"},
+			{"PUT", secret, "refresh=true&ttl=60"},
+			{"DELETE", secret + "?prevValue=y", ""},
+			{"PUT", secret, "value=x"},
+			{"POST", secret + "?_method=PUT", "value=x"},
+			{"DELETE", secret, ""},
+			{"POST", "/v2/keys/app/creds", "value=x"},
+			{"PUT", "/v2/keys/password", "value=x"},
+			{"PUT", "/v2/keys/later", "value=x"}, // A file there would leave no room for the secrets.
+			{"PUT", "/v2/keys/app", "prevExist=true&ttl=1"},
+			{"PUT", "/v2/keys/app", "prevExist=true&ttl=1&dir=true&refresh=true"},
+			{"DELETE", "/v2/keys/app?recursive=true", ""},
+		} {
+			want(401, "fe1", r.method, r.path, r.form)
+		}
+		want(201, "fe1", "PUT", "/v2/keys/app/creds2", "value=x")
+		want(201, "fe1", "POST", "/v2/keys/app", "value=x")
+		want(200, "fe2", "DELETE", secret+"?prevValue=hunter2", "")
+	}
+}
