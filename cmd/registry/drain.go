@@ -131,7 +131,7 @@ func (app *cli) await(ctx context.Context, c *client.Client, key string, gone bo
 	}
 	keys, deadline := []string{key}, time.Now().Add(limit)
 	if isMachine(key) {
-		all := &machines.Machines{Client: c}
+		all := &machines.Machines{Client: c, Reports: config.DefaultReport}
 		if !gone {
 			_, _ = all.AwaitRegistered(ctx, key[1:], limit) // It may still boot. A problem comes again.
 		}

@@ -252,3 +252,16 @@ func TestDrainWaitsForNobody(t *testing.T) {
 		t.Errorf("%v: %s", err, out)
 	}
 }
+
+// The drain of a machine waits for its hosts, and not for settings with its name.
+func TestDrainDoesNotWaitForSettings(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	f.report("lb1", "fe3 10.0.0.3:80 drain 0 10.0.0.3:80")
+	nodetest.Set(t, f.Client, "/frontends/fe3", "10.0.0.3:80")
+	nodetest.Set(t, f.Client, "/config/fe3", "10.0.0.9:5432")
+	out, err := exec.CommandContext(t.Context(), "registry", "drain", "--endpoints", f.url, "fe3", "--wait", "10s").CombinedOutput()
+	if err != nil || !strings.Contains(string(out), "lb1") {
+		t.Errorf("%v: %s", err, out)
+	}
+}

@@ -107,7 +107,7 @@ func (f *hooksFlags) run(ctx context.Context, app *cli) error {
 	if err := app.serveMetrics(ctx, f.metricsListen, requests); err != nil {
 		return err
 	}
-	q := newQueue(app, f.queue, &machines.Machines{Client: c, Reports: f.reports})
+	q := newQueue(app, f.queue, &machines.Machines{Client: c, Reports: f.reports, Log: app.log})
 	q.DrainTimeout, q.LaunchTimeout = f.drainTimeout, f.launchTimeout
 	if f.namespace != "" {
 		return f.syncPods(ctx, app, q.Machines)
@@ -166,7 +166,7 @@ func runNode(ctx context.Context, app *cli, cfg node.Config, queueURL string) er
 	reading, stop := context.WithCancel(ctx)
 	defer stop()
 	if queueURL != "" {
-		q := newQueue(app, queueURL, &machines.Machines{Client: n.Client(), Reports: config.DefaultReport})
+		q := newQueue(app, queueURL, n.Machines())
 		group.Go(func() {
 			if conf, err := hooks.AwaitAWS(reading, app.log); err == nil {
 				q.AWS = conf

@@ -28,7 +28,7 @@ func (m *Machines) AwaitServed(ctx context.Context, id string, timeout time.Dura
 	for served := 0; problem == "" && err == nil && len(entries) != served; {
 		served = len(entries)
 		if problem, err = m.serve(ctx, entries, deadline); problem == "" && err == nil {
-			entries, err = m.entries(ctx, id, 0) // There may be more of them.
+			entries, err = m.entries(ctx, id, isHost, 0) // There may be more of them.
 		}
 	}
 	return problem, err
@@ -37,18 +37,35 @@ func (m *Machines) AwaitServed(ctx context.Context, id string, timeout time.Dura
 // register returns the entries of a machine as soon as there are some, or the problem that there are none in time.
 func (m *Machines) register(ctx context.Context, id string, deadline time.Time) (entries []*client.Node, problem string, err error) {
 	for maxAge := time.Duration(0); ; maxAge = searchPeriod {
-		entries, err = m.entries(ctx, id, maxAge)
+		late := !time.Now().Before(deadline)
+		entries, err = m.launched(ctx, id, maxAge, late)
 		entries = slices.DeleteFunc(entries, isDown) // A service that does not work yet.
 		switch {
 		case err != nil || len(entries) > 0:
 			return entries, "", err
-		case !time.Now().Before(deadline):
+		case late:
 			return nil, "nothing is registered for it", nil
 		}
 		if err := wait(ctx, searchPeriod); err != nil {
 			return nil, "", err
 		}
 	}
+}
+
+// launched returns the entries of a machine that starts. Keys that may be settings count only if there is nothing better, and either no
+// balancer reports or it is too late to wait: a machine without entries is replaced.
+func (m *Machines) launched(ctx context.Context, id string, maxAge time.Duration, late bool) ([]*client.Node, error) {
+	possible, err := m.entries(ctx, id, maybeHost, maxAge)
+	if err != nil || len(possible) == 0 {
+		return nil, err
+	}
+	if hosts, err := m.atLeast(ctx, isHost, possible); err != nil || len(hosts) > 0 {
+		return hosts, err
+	}
+	if dirs, err := m.reportDirs(ctx); err != nil || len(dirs) > 0 && !late {
+		return nil, err
+	}
+	return possible, nil
 }
 
 // serve waits until all balancers serve entries.
@@ -86,11 +103,15 @@ func (m *Machines) AwaitLeft(ctx context.Context, ids []string, since time.Time)
 		return err
 	}
 	for _, id := range ids {
-		entries, err := m.entries(ctx, id, searchPeriod)
+		entries, err := m.entries(ctx, id, isHost, searchPeriod)
 		if err != nil {
 			return err
 		}
-		if entries = append(entries, entriesIn(before.Node, id)...); len(entries) == 0 {
+		previous, err := m.atLeast(ctx, isHost, keysOf(before.Node, id))
+		if err != nil {
+			return err
+		}
+		if entries = append(entries, previous...); len(entries) == 0 {
 			return fmt.Errorf("the registry does not know the machine %s", id)
 		}
 		for _, entry := range entries {

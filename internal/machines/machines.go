@@ -2,7 +2,7 @@
 //
 // A machine is known by its instance id. Its entries are those with this instance_id in their value, and those without one whose name is
 // the id. A mark of package drain holds for all of them, whatever heartbeats still come. It is in the registry, so that any process can
-// finish what another has begun.
+// finish what another has begun. Settings and secrets that have the name of a machine are not its entries.
 //
 // The key of an entry may stand for an id. Then only this entry leaves.
 package machines
@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"path"
 	"strings"
 	"sync"
@@ -24,6 +25,7 @@ import (
 	"rollcall/lbsync/applied"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/pool"
+	"rollcall/registry"
 	"rollcall/registry/client"
 )
 
@@ -46,6 +48,10 @@ type Machines struct {
 	Client *client.Client
 	// Reports is the directory of the balancers' reports.
 	Reports string
+	// Secret are the directories of --secret-prefix. Only a node knows them.
+	Secret []registry.Key
+	// Log, which may be nil, is told of keys that a departure leaves behind.
+	Log *slog.Logger
 
 	mu     sync.Mutex // guards what follows, also during a listing, which all who wait for it share
 	listed time.Time  // when the latest listing began
@@ -107,7 +113,7 @@ func (m *Machines) Drain(ctx context.Context, id string, d Departure) (users str
 // Resume does what is left of the departure that a mark describes, whoever has begun it, as [Machines.Drain] does. A machine that is back
 // meanwhile stays.
 func (m *Machines) Resume(ctx context.Context, id string, mark drain.Mark) (users string, err error) {
-	entries, err := m.entries(ctx, id, 0)
+	entries, err := m.entries(ctx, id, maybeHost, 0)
 	if err != nil {
 		return "", err
 	}
@@ -190,7 +196,7 @@ func (m *Machines) release(ctx context.Context, id, key string, deadline time.Ti
 	return "", m.remove(ctx, id, key, deadline)
 }
 
-// remove removes an entry unless the machine is back, or another one has taken the entry over.
+// remove removes an entry unless the machine is back, another one has taken the entry over, or it may not be a host's.
 func (m *Machines) remove(ctx context.Context, id, key string, deadline time.Time) error {
 	for {
 		if _, goesOn, err := m.departure(ctx, id, deadline); !goesOn {
@@ -203,6 +209,9 @@ func (m *Machines) remove(ctx context.Context, id, key string, deadline time.Tim
 		if err != nil {
 			return err
 		}
+		if ok, err := m.mayRemove(ctx, resp.Node); !ok {
+			return err
+		}
 		_, err = m.Client.Delete(ctx, key, client.DeleteOptions{PrevValue: resp.Node.Value})
 		switch {
 		case err == nil || client.IsNotFound(err):
@@ -211,6 +220,15 @@ func (m *Machines) remove(ctx context.Context, id, key string, deadline time.Tim
 			return err
 		}
 	}
+}
+
+// mayRemove reports whether a key is a host's entry, and warns if it only may be one.
+func (m *Machines) mayRemove(ctx context.Context, n *client.Node) (bool, error) {
+	v, err := m.classify(ctx, n)
+	if v == maybeHost && m.Log != nil {
+		m.Log.WarnContext(ctx, "key not removed with its machine: it may be a setting; if it is a host, remove it with registry rm", "key", n.Key)
+	}
+	return v == isHost, err
 }
 
 // Return ends a departure, if it was wanted by the given one, or by anybody if that is empty: the machine is back. What an operator has
@@ -248,8 +266,8 @@ func (m *Machines) list(ctx context.Context, maxAge time.Duration) (*client.Node
 	return resp.Node, nil
 }
 
-// entries returns the entries that a machine had at most so long ago.
-func (m *Machines) entries(ctx context.Context, id string, maxAge time.Duration) (found []*client.Node, err error) {
+// entries returns the entries that a machine had at most so long ago, with at least a verdict.
+func (m *Machines) entries(ctx context.Context, id string, least verdict, maxAge time.Duration) (found []*client.Node, err error) {
 	if path.IsAbs(id) {
 		return []*client.Node{{Key: id}}, nil
 	}
@@ -257,12 +275,12 @@ func (m *Machines) entries(ctx context.Context, id string, maxAge time.Duration)
 	if err != nil {
 		return nil, err
 	}
-	return entriesIn(root, id), nil
+	return m.atLeast(ctx, least, keysOf(root, id))
 }
 
 // Keys returns those of a machine's entries. It fails if there is none.
 func (m *Machines) Keys(ctx context.Context, id string) (keys []string, err error) {
-	entries, err := m.entries(ctx, id, 0)
+	entries, err := m.entries(ctx, id, isHost, 0)
 	for _, e := range entries {
 		keys = append(keys, e.Key)
 	}
@@ -272,8 +290,8 @@ func (m *Machines) Keys(ctx context.Context, id string) (keys []string, err erro
 	return keys, err
 }
 
-// entriesIn returns the entries of a machine in a listing.
-func entriesIn(root *client.Node, id string) (found []*client.Node) {
+// keysOf returns the keys in a listing that name a machine, hosts or not.
+func keysOf(root *client.Node, id string) (found []*client.Node) {
 	var search func(n *client.Node)
 	search = func(n *client.Node) {
 		for _, child := range n.Nodes {
@@ -287,7 +305,7 @@ func entriesIn(root *client.Node, id string) (found []*client.Node) {
 	return found
 }
 
-// isOf reports whether an entry is one of a machine.
+// isOf reports whether a key or its value names a machine.
 func isOf(id string, n *client.Node) bool {
 	if n.Dir || !strings.Contains(n.Key, id) && !strings.Contains(n.Value, id) {
 		return false

@@ -72,7 +72,7 @@ func TestDrain(t *testing.T) {
 	others := []string{"/frontends/fe2", "/frontends/i-0abcd", "/other/" + id}
 	s.set(own[0], "10.0.0.1:80")
 	s.set(own[1], `{"addr":"10.0.0.1:81","instance_id":"i-0abc"}`)
-	s.set(own[2], "10.0.0.1:82")
+	s.set(own[2], `{"addr":"10.0.0.1:82","instance_id":"i-0abc"}`)
 	s.balancer.AwaitServing(t, "web")
 	s.set(others[0], "10.0.0.2:80")
 	s.set(others[1], "10.0.0.3:80")
@@ -276,5 +276,67 @@ func TestOrderOutlastsDeparture(t *testing.T) {
 	}
 	if err := s.Return(t.Context(), id, ""); err != nil || s.mark() != order {
 		t.Errorf("back: %+v, %v", s.mark(), err)
+	}
+}
+
+// Nobody waits for a setting that has the name of a machine, and it does not stand in for a host that is still booting.
+func TestWaitsIgnoreSettings(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.set("/config/"+id, "debug=1")
+	if problem, err := s.AwaitServed(t.Context(), id, 0); err != nil || problem == "" {
+		t.Errorf("a setting counts as registered: %v", err)
+	}
+	s.set("/database/"+id, "10.0.0.9:5432")
+	soon, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+	defer cancel()
+	if _, err := s.AwaitServed(soon, id, patient); err == nil {
+		t.Error("a setting with an address ends the wait")
+	}
+	s.set("/frontends/"+id, "10.0.0.1:80")
+	if keys, err := s.Keys(t.Context(), id); err != nil || !slices.Equal(keys, []string{"/frontends/" + id}) {
+		t.Errorf("%v, %v", keys, err)
+	}
+	s.set(drain.Key(id), "")
+	ctx, cancel := context.WithTimeout(t.Context(), patient)
+	defer cancel()
+	if err := s.AwaitLeft(ctx, []string{id}, time.Now()); err != nil {
+		t.Error(err)
+	}
+}
+
+// A setting that has replaced a member of a group does not leave with it.
+func TestDrainOfKeyKeepsSetting(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.set("/config/web", "10.0.0.9:5432")
+	if _, err := s.Drain(t.Context(), "/config/web", machines.Departure{Stay: time.Hour}); err != nil || !s.has("/config/web") {
+		t.Errorf("the setting is removed: %v", err)
+	}
+}
+
+// A host without a TTL behind balancers that do not report looks like a setting. Its machine is not given up at launch, and the balancers
+// get time to follow the drain mark.
+func TestHostWithoutEvidence(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.set("/mail/"+id, "10.0.0.1:25")
+	if problem, err := s.AwaitServed(t.Context(), id, 0); err != nil || problem != "" {
+		t.Errorf("with reports on other services: %q, %v", problem, err)
+	}
+	s.Reports = "/_empty"
+	ctx, cancel := context.WithTimeout(t.Context(), patient)
+	defer cancel()
+	if problem, err := s.AwaitServed(ctx, id, time.Hour); err != nil || problem != "" {
+		t.Errorf("without any reports: %q, %v", problem, err)
+	}
+	log, logger := lbtest.NewLog(t)
+	s.Log = logger
+	began := time.Now()
+	if _, err := s.drain(2 * time.Second); err != nil || time.Since(began) < time.Second || !s.mark().Removed {
+		t.Errorf("after %v: %+v, %v", time.Since(began), s.mark(), err)
+	}
+	if !s.has("/mail/"+id) || len(log.Lines("key not removed", "/mail/"+id)) != 1 {
+		t.Error("the key should stay, with a warning")
 	}
 }

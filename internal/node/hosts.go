@@ -31,7 +31,7 @@ const (
 
 // hosts takes machines out of service for clients.
 type hosts struct {
-	machines machines.Machines
+	machines *machines.Machines
 	ready    func() error // nil once the node has the state of the other nodes
 	audit    func(httpapi.Change)
 
@@ -54,9 +54,15 @@ func (n *Node) openHosts() {
 		audit(c)
 	}})
 	n.hosts = &hosts{
-		machines: machines.Machines{Client: n.Client(), Reports: config.DefaultReport}, ready: n.synced, audit: audit, patience: patience,
+		machines: n.Machines(), ready: n.synced, audit: audit, patience: patience,
 		tasks: make(chan func(context.Context)), stopped: make(chan struct{}),
 	}
+}
+
+// Machines returns the machines that are registered at this node.
+func (n *Node) Machines() *machines.Machines {
+	secret, _ := n.cfg.secretKeys() // openAccess has refused others.
+	return &machines.Machines{Client: n.Client(), Reports: config.DefaultReport, Secret: secret, Log: n.log}
 }
 
 // run does what clients ask for until ctx ends. What is not done then, another call at another node finishes.

@@ -13,6 +13,7 @@ import (
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
 	"rollcall/lbsync/lbtest"
+	"rollcall/registry/client"
 )
 
 const drainURL = "/v1/hosts/i-0abc/drain"
@@ -113,5 +114,50 @@ func TestDrainNeedsAdministrator(t *testing.T) {
 	got, _, _ := strings.Cut(withoutTimes.ReplaceAllString(string(text), ""), "\n{\"caller\":\"this node\",\"from\":\"\",\"action\":\"set\",\"key\":\"/_drain/i-0abc\"")
 	if want := `{"caller":"token \"ops\"","from":"127.0.0.1","action":"drain","key":"i-0abc"}`; got != want {
 		t.Errorf("the audit log has\n%s", text)
+	}
+}
+
+// A departure removes the hosts of a machine, and nothing else that has its name.
+func TestDrainRemovesOnlyHosts(t *testing.T) {
+	t.Parallel()
+	n, _ := nodetest.Run(t, node.Config{Name: "dot", SecretPrefix: []string{"/creds", "/private"}})
+	c := nodetest.NewClient(t, n.URL())
+	lbtest.Follow(t, c, "lb1", "/frontends")
+	for _, report := range []string{"/_lbsync/api:v2/lb1", "/_lbsync/private/lb1"} { // Their lbsync is down.
+		nodetest.Set(t, c, report, "{}")
+		nodetest.Remove(t, c, report)
+	}
+	keys := []struct {
+		key, value string
+		ttl        time.Duration
+		stays      bool
+	}{
+		{"/config/fe3", "debug=1", 0, true},
+		{"/database/fe3", "10.0.0.9:5432", 0, true},
+		{"/locks/fe3", "held", time.Hour, true},
+		{"/tokens/fe3", "hvs.CAESIJ", time.Hour, true},
+		{"/creds/fe3", "10.0.0.9:5432", time.Hour, true},
+		{"/fe3", "10.0.0.3:80", time.Hour, true},
+		{"/api/fe3", "10.0.0.3:80", 0, true},
+		{"/api/v2/notes/fe3", "new disk", 0, true},
+		{"/frontends/fe3", "10.0.0.3:80", 0, false},
+		{"/api/v2/eu/fe3", "fe3.example", 0, false},
+		{"/private/fe3", "10.0.0.3:81", 0, false},
+		{"/mail/fe3", "10.0.0.3", time.Hour, false},
+		{"/news/fe3", "fe3.example:119", time.Hour, false},
+		{"/cache/a", `{"addr":"10.0.0.3:82","instance_id":"fe3"}`, 0, false},
+	}
+	for _, k := range keys {
+		if _, err := c.Set(t.Context(), k.key, k.value, client.SetOptions{TTL: k.ttl}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if status, body := askAs(t, "", "POST", n.URL()+"/v1/hosts/fe3/drain", "timeout=1s"); status != http.StatusOK {
+		t.Fatal(status, body)
+	}
+	for _, k := range keys {
+		if got := nodetest.Value(t, n, k.key); (got == k.value) != k.stays {
+			t.Errorf("%s is %s, want it to stay: %v", k.key, got, k.stays)
+		}
 	}
 }
