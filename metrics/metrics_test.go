@@ -49,6 +49,7 @@ func everything(t *testing.T) *prometheus.Registry {
 		NewGossipCollector(gossipStats),
 		NewTLSCollector(func() tlsfiles.Stats { return tlsfiles.Stats{} }),
 		NewAccessCollector(func() access.Stats { return access.Stats{KeysEnd: map[string]time.Time{"aws": {}}} }),
+		NewLogCollector(func() uint64 { return 0 }),
 		NewAuditCollector(func() uint64 { return 0 }),
 		etcd,
 		NewLbsyncCollector(lbsyncStats),

@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"rollcall/internal/demo"
+	"rollcall/internal/logqueue"
 )
 
 func newDemoCommand(app *cli) *cobra.Command {
@@ -19,11 +20,13 @@ Ctrl-C stops everything and leaves nothing behind.`,
 			if !cmd.Flags().Changed("log-level") {
 				app.logging.level = "warn" // The demo prints what happens. The log would repeat it.
 			}
-			log, err := app.logging.logger(app.stderr)
+			log, err := app.logging.logger(app.logStream(cmd), isTerminal(app.stderr))
 			if err != nil {
 				return err
 			}
-			d.Version, d.Out, d.Log = app.build.Version, app.stdout, log
+			out := logqueue.New(app.stdout, app.droppedNotice)
+			defer out.Close()
+			d.Version, d.Out, d.Log = app.build.Version, out, log
 			return d.Run(cmd.Context())
 		},
 	}

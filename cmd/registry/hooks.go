@@ -156,7 +156,7 @@ func newQueue(app *cli, url string, all *machines.Machines) *hooks.Queue {
 // runNode runs a node, and reads its queue meanwhile, if it has one. The node does not wait for AWS.
 func runNode(ctx context.Context, app *cli, cfg node.Config, queueURL string) error {
 	requests := metrics.NewAWSRequests()
-	cfg.Collectors = append(cfg.Collectors, requests)
+	cfg.Collectors = append(cfg.Collectors, requests, app.logCollector())
 	n, err := node.New(ctx, cfg, app.build.Version, app.log)
 	if err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
 
 	"rollcall/docs"
@@ -137,6 +138,7 @@ func (f *lbsyncFlags) follow(ctx context.Context, app *cli) error {
 	notify := systemd.New(app.lookup, app.log)
 	s, err := lbsyncd.New(ctx, lbsyncd.Options{
 		Path: f.config, Config: f.overrides(), Adopt: f.adopt, Version: app.build.Version, Log: app.log, Notify: notify, NotifyTicks: notify.C(),
+		Collectors: []prometheus.Collector{app.logCollector()},
 	})
 	if err != nil {
 		return err

@@ -1,7 +1,7 @@
 // Registry is the one command of Rollcall: a service registry for load balancers.
 //
 // Each subcommand is one file with a constructor, which root.go lists. A file holds the flags, a call of the package that does the work,
-// and the output. Subcommands share what is in root.go, keys.go and exit.go, which has the exit codes.
+// and the output. Subcommands share what is in root.go, log.go, keys.go and exit.go, which has the exit codes.
 package main
 
 import (

@@ -22,7 +22,7 @@ func (app *cli) serveMetrics(ctx context.Context, address string, collector prom
 		return fmt.Errorf("--metrics-listen: %w", err)
 	}
 	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", metrics.Handler(metrics.NewRegistry(app.build.Version, collector)))
+	mux.Handle("GET /metrics", metrics.Handler(metrics.NewRegistry(app.build.Version, collector, app.logCollector())))
 	go func() {
 		if err := httpapi.Serve(ctx, l, mux, app.log); err != nil {
 			app.log.ErrorContext(ctx, "no metrics any more", "error", err)

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/term"
 
+	"rollcall/internal/logqueue"
 	"rollcall/internal/settings"
 	"rollcall/internal/text"
 )
@@ -30,6 +31,8 @@ type environment struct {
 type cli struct {
 	environment
 	logging logFlags
+	// logQueue is between a daemon and stderr, and nil for other commands.
+	logQueue *logqueue.Queue
 	// log writes to stderr. It is set before a subcommand runs.
 	log   *slog.Logger
 	build build
@@ -47,7 +50,9 @@ func run(ctx context.Context, env environment) int {
 	root.SetIn(env.stdin)
 	root.SetOut(env.stdout)
 	root.SetErr(env.stderr)
-	return report(env.stderr, root.ExecuteContext(ctx))
+	defer func() { app.logQueue.Close() }()
+	cmd, err := root.ExecuteContextC(ctx)
+	return report(app.logStream(cmd), err)
 }
 
 // The groups of subcommands in the help.
@@ -132,7 +137,7 @@ func (app *cli) prepare(cmd *cobra.Command) error {
 		}
 		return err
 	}
-	log, err := app.logging.logger(app.stderr)
+	log, err := app.logging.logger(app.logStream(cmd), isTerminal(app.stderr))
 	if err != nil {
 		return &usageError{cmd: cmd, err: app.origins.Locate(err)}
 	}
@@ -166,15 +171,15 @@ func (f *logFlags) register(flags *pflag.FlagSet) {
 	flags.StringVar(&f.format, "log-format", "auto", "text, json, or auto: text on a terminal, JSON elsewhere")
 }
 
-// logger returns a logger that writes to w.
-func (f *logFlags) logger(w io.Writer) (*slog.Logger, error) {
+// logger returns a logger that writes to w, which may lead to a terminal.
+func (f *logFlags) logger(w io.Writer, terminal bool) (*slog.Logger, error) {
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(f.level)); err != nil {
 		return nil, fmt.Errorf("--log-level %q: must be debug, info, warn or error", f.level)
 	}
 	options := &slog.HandlerOptions{Level: level}
 	switch format := f.format; {
-	case format == "text", format == "auto" && isTerminal(w):
+	case format == "text", format == "auto" && terminal:
 		return slog.New(slog.NewTextHandler(w, options)), nil
 	case format == "json", format == "auto":
 		return slog.New(slog.NewJSONHandler(text.JSONStream{Stream: w}, options)), nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"net/http"
 	"regexp"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials/ec2rolecreds"
 	"github.com/aws/aws-sdk-go-v2/credentials/endpointcreds"
 	"github.com/aws/aws-sdk-go-v2/feature/ec2/imds"
+	"github.com/aws/smithy-go/logging"
 )
 
 // awsTimeout bounds a request to AWS, so that an AWS that does not answer holds nothing up. The longest ones wait 20 seconds for messages.
@@ -21,12 +23,13 @@ const awsTimeout = 30 * time.Second
 
 // LoadAWS returns the configuration of AWS: credentials and region are those of the environment, of ~/.aws, or of this machine's role.
 func LoadAWS(ctx context.Context) (aws.Config, error) {
-	settings, err := config.LoadDefaultConfig(ctx, config.WithHTTPClient(withoutProxy()))
+	logger := config.WithLogger(logging.StandardLogger{Logger: log.New(log.Writer(), "SDK ", log.LstdFlags)}) // The default blocks on os.Stderr.
+	settings, err := config.LoadDefaultConfig(ctx, logger, config.WithHTTPClient(withoutProxy()))
 	if err != nil {
 		return settings, fmt.Errorf("configuration of AWS: %w", err)
 	}
 	metadata := imds.NewFromConfig(settings)
-	conf, err := config.LoadDefaultConfig(ctx,
+	conf, err := config.LoadDefaultConfig(ctx, logger,
 		config.WithHTTPClient(awshttp.NewBuildableClient().WithTimeout(awsTimeout)),
 		config.WithEC2IMDSRegion(func(o *config.UseEC2IMDSRegion) { o.Client = metadata }),
 		config.WithEC2RoleCredentialOptions(func(o *ec2rolecreds.Options) { o.Client = metadata }),

@@ -43,6 +43,8 @@ type Options struct {
 	// Version is that of the program, for its metrics.
 	Version string
 	Log     *slog.Logger
+	// Collectors are further metrics for the port of lbsync.
+	Collectors []prometheus.Collector
 	// Notify sends the state of lbsync to systemd. Default: systemd gets no messages.
 	Notify *systemd.Notifier
 	// NotifyTicks says when to send it; nil if another part of the process does that.
@@ -204,7 +206,7 @@ func (s *Supervisor) Run(ctx context.Context, reload <-chan os.Signal) error {
 
 // serve answers on the port for probes and metrics until ctx ends.
 func (s *Supervisor) serve(ctx context.Context) error {
-	collectors := []prometheus.Collector{metrics.NewLbsyncReloadsCollector(s.Reloads)}
+	collectors := append([]prometheus.Collector{metrics.NewLbsyncReloadsCollector(s.Reloads)}, s.options.Collectors...)
 	if s.tls != nil {
 		collectors = append(collectors, metrics.NewTLSCollector(s.tls.Stats))
 	}
