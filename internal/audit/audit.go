@@ -20,6 +20,8 @@ const (
 	maxFiles = 5         // former files that stay
 	maxLines = 10_000    // that wait for the disk; more are lost
 	maxValue = 1 << 10   // bytes of a value that are written
+
+	flushTimeout = time.Second // for the reader of a pipe, at the end
 )
 
 // Log is an audit log. A nil one writes nothing. A slow or full disk delays no client: lines that have no room are lost, and counted.
@@ -32,6 +34,9 @@ type Log struct {
 	lines  chan line
 	lost   atomic.Uint64
 	failed bool // the last write
+
+	regular  bool   // a pipe or a device is not rotated
+	reported uint64 // lost lines that the log has named
 }
 
 // line is a change as it is written.
@@ -61,7 +66,7 @@ func (l *Log) open() error {
 		file.Close()
 		return err
 	}
-	l.file, l.size = file, info.Size()
+	l.file, l.size, l.regular = file, info.Size(), info.Mode().IsRegular()
 	return nil
 }
 
@@ -86,16 +91,23 @@ func (l *Log) Add(c httpapi.Change) {
 // Lost returns how many lines were lost.
 func (l *Log) Lost() uint64 { return l.lost.Load() }
 
-// Run writes until ctx ends, and then what still waits.
+// Run writes until ctx ends, and then what still waits. A stalled pipe delays that by flushTimeout at most.
 func (l *Log) Run(ctx context.Context) {
 	if l == nil {
 		return
 	}
 	defer func() { l.file.Close() }()
+	defer l.reportLost()
+	if !l.regular {
+		context.AfterFunc(ctx, func() { _ = l.file.SetWriteDeadline(time.Now().Add(flushTimeout)) }) // It may be closed.
+	}
 	for {
 		select {
 		case next := <-l.lines:
 			l.write(next)
+			if !l.failed && len(l.lines) == 0 {
+				l.reportLost()
+			}
 		case <-ctx.Done():
 			for len(l.lines) > 0 {
 				l.write(<-l.lines)
@@ -105,9 +117,17 @@ func (l *Log) Run(ctx context.Context) {
 	}
 }
 
+// reportLost logs how many lines were lost since it last did.
+func (l *Log) reportLost() {
+	if lost := l.Lost(); lost > l.reported {
+		l.log.Error("audit log lines dropped", "lines", lost-l.reported)
+		l.reported = lost
+	}
+}
+
 func (l *Log) write(next line) {
 	line, _ := json.Marshal(next) //nolint:errchkjson // strings, a time and a finite number
-	if l.size >= maxSize {
+	if l.regular && l.size >= maxSize {
 		l.size = 0 // If there can be no new file, the old one is used for as long again.
 		if err := l.rotate(); err != nil {
 			l.log.Error("the audit log has no new file, the old one goes on", "error", err)

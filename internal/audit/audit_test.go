@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -93,5 +94,41 @@ func TestLostLines(t *testing.T) {
 	l.write(line{})
 	if l.Lost() != 9 {
 		t.Errorf("%d are lost", l.Lost())
+	}
+}
+
+// A pipe is not rotated, and its stalled reader does not keep the node from exiting.
+func TestStalledPipe(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "pipe")
+	if err := syscall.Mkfifo(path, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	reader, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer reader.Close()
+	var log strings.Builder
+	l, err := Open(path, nil, slog.New(slog.NewTextHandler(&log, nil)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	l.size = maxSize
+	for range 2000 {
+		l.Add(httpapi.Change{Key: "/a", Value: strings.Repeat("x", maxValue)})
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	rescue := time.AfterFunc(10*time.Second, func() { reader.Close() })
+	l.Run(ctx)
+	if !rescue.Stop() {
+		t.Error("Run waits for the reader")
+	}
+	if _, err := os.Stat(l.name(1)); err == nil {
+		t.Error("the pipe was rotated")
+	}
+	if l.Lost() == 0 || !strings.Contains(log.String(), "audit log lines dropped") {
+		t.Errorf("%d lines lost; log:\n%s", l.Lost(), &log)
 	}
 }
