@@ -123,6 +123,9 @@ func (s *Service) sayReady(ctx context.Context, states <-chan pool.State) {
 			return
 		}
 		_ = s.eventually(ctx, retryPause, "register", func() error { // Failures are logged.
+			if err := s.checkKey(ctx); err != nil {
+				return err
+			}
 			_, err := s.client.Set(ctx, s.entry.key, s.entry.in(pool.Drain), client.SetOptions{TTL: s.TTL})
 			return err
 		})

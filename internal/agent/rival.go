@@ -2,8 +2,10 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"time"
 
+	"rollcall/internal/machines"
 	"rollcall/lbsync/fleet"
 	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
@@ -25,6 +27,11 @@ func (s *Service) awaitKey(ctx, patience context.Context) bool {
 		case err != nil || resp.Node == nil || resp.Node.TTL == 0 || !s.isOfOtherMachine(resp.Node.Value):
 			return true
 		case time.Since(told) >= fleet.RivalInterval && fleet.RivalIn(resp.Node.Value) == "" && ctx.Err() == nil:
+			if err := s.checkKey(ctx); errors.Is(err, machines.ErrNotHost) {
+				return true // No machine has the key; awaitWritable waits for it.
+			} else if err != nil {
+				break
+			}
 			told = time.Now()
 			s.warnOfRival(ctx, addressIn(resp.Node.Value), "this one waits until that entry ends")
 			_, _ = s.client.Set(ctx, s.entry.key, withField(resp.Node.Value, "rival", addressIn(s.entry.value)), // own_address refuses it.
@@ -34,6 +41,34 @@ func (s *Service) awaitKey(ctx, patience context.Context) bool {
 			return false
 		}
 	}
+}
+
+// awaitWritable waits until the registry confirms that the service's entry would replace no setting or secret. It returns false if ctx
+// ends before.
+func (s *Service) awaitWritable(ctx context.Context) bool {
+	for warned := false; ctx.Err() == nil; wait(ctx, s.TTL/3) {
+		var answer error
+		err := s.eventually(ctx, retryPause, "register", func() error {
+			if answer = s.checkKey(ctx); errors.Is(answer, machines.ErrNotHost) {
+				return nil
+			}
+			return answer
+		})
+		if err != nil || answer == nil {
+			return err == nil
+		}
+		if !warned {
+			s.logger().WarnContext(ctx, "service not registered", "error", answer)
+		}
+		warned = true
+	}
+	return false
+}
+
+// checkKey returns why the service may not write its entry.
+func (s *Service) checkKey(ctx context.Context) error {
+	all := machines.Machines{Client: s.client, Reports: s.Reports}
+	return all.CheckRegistration(ctx, s.entry.key, s.entry.value)
 }
 
 // yieldsTo tells whether the service leaves its key to who has written a value. Of two that have begun together, the lower address stays.

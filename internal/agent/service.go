@@ -292,6 +292,9 @@ func (s *Service) keepAlive(ctx context.Context, r *client.Registration) (stop f
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
+		if !s.awaitWritable(ctx) {
+			return
+		}
 		_ = s.eventually(ctx, s.TTL/3, "register", func() error { return r.KeepAlive(ctx) }) // Failures are logged.
 	}()
 	return func() { cancel(); <-ended }

@@ -65,6 +65,7 @@ type Group struct {
 
 	members map[string]Member // in service when the source answered last, without those that have left since
 	leaving departures
+	blocked map[string]bool // keys of members that hold other data; the log has named them
 }
 
 // Run keeps the entries until ctx ends. They stay then, for other processes and for the next run. While the source does not answer, the
@@ -163,7 +164,7 @@ func (g *Group) remaining(entries map[string]Member, marks map[string]drain.Mark
 	return members
 }
 
-// write writes the entries, or gives them another term.
+// write writes the entries, or gives them another term. It skips members whose keys hold other data.
 func (g *Group) write(ctx context.Context, members map[string]Member) error {
 	values := map[string]string{}
 	for id, m := range members {
@@ -179,11 +180,22 @@ func (g *Group) write(ctx context.Context, members map[string]Member) error {
 	if err != nil {
 		return err
 	}
+	blocked := map[string]bool{}
 	for _, key := range missing {
-		if _, err := g.Machines.Client.Set(ctx, key, values[key], client.SetOptions{TTL: memberTTL}); err != nil {
+		err := g.Machines.CheckRegistration(ctx, key, values[key])
+		if err == nil {
+			_, err = g.Machines.Client.Set(ctx, key, values[key], client.SetOptions{TTL: memberTTL})
+		}
+		switch {
+		case errors.Is(err, machines.ErrNotHost):
+			if blocked[key] = true; !g.blocked[key] {
+				g.Log.WarnContext(ctx, "member not registered", "error", err)
+			}
+		case err != nil:
 			return err
 		}
 	}
+	g.blocked = blocked
 	return nil
 }
 

@@ -311,3 +311,30 @@ func TestGroupOfCommand(t *testing.T) {
 		stop()
 	}
 }
+
+// A member does not replace a setting, and does not hold up the other members. It joins when its key is free.
+func TestGroupKeepsSettings(t *testing.T) {
+	t.Parallel()
+	s, w := newGroupSite(t), &wire{}
+	settings := map[string]string{"/config/a": "debug=1", "/config/b": "10.0.0.9:5432", "/config/c/d": "1"}
+	for key, value := range settings {
+		nodetest.Set(t, s.registry, key, value)
+	}
+	log, logger := lbtest.NewLog(t)
+	s.run(w, func(g *hooks.Group) {
+		g.Service, g.EndsMachines, g.Log = "config", false, logger
+		g.Source = &hooks.Command{Line: `printf 'a 127.0.0.1\nb 127.0.0.2\nc 127.0.0.3\nd 127.0.0.4\n'`, Port: 8080, Log: logger}
+	})
+	w.awaitLook(t)
+	w.awaitLook(t)
+	for key, value := range settings {
+		if got := nodetest.Value(t, s.node, key); got != value {
+			t.Errorf("%s is %s", key, got)
+		}
+	}
+	if nodetest.Value(t, s.node, "/config/d") == "404" || len(log.Lines("/config/a", "not a host")) != 1 {
+		t.Fatal("the other member should join, and the log should warn once")
+	}
+	nodetest.Remove(t, s.registry, "/config/a")
+	lbtest.Eventually(t, patient, "a joins", func() bool { return nodetest.Value(t, s.node, "/config/a") != "404" })
+}
