@@ -2,11 +2,13 @@ package lbsync
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net/netip"
 	"regexp"
 
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/guard"
 	"rollcall/lbsync/lint"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/serving"
@@ -37,6 +39,9 @@ type Driver interface {
 	Reload(ctx context.Context) (Verify, error)
 }
 
+// ErrBusy is wrapped by errors of a balancer that answers, but too slowly. A reload would only add to its load.
+var ErrBusy = errors.New("the balancer is busy")
+
 // A RestartDetector is a [Driver] that notices at little cost when somebody else reloads or restarts the balancer.
 type RestartDetector interface {
 	// Restarted reports whether the balancer's process is another one than at the latest call of Sync or Restarted.
@@ -53,7 +58,7 @@ type Binder interface {
 
 // A HealthKeeper is a [Driver] whose balancer checks its servers itself. Its methods may run at the same time as all others.
 type HealthKeeper interface {
-	// KeepServing sees to it, until ctx ends, that these checks take out a part of a pool, never all of it.
+	// KeepServing applies [guard.Checks] to these checks until ctx ends.
 	KeepServing(ctx context.Context, log *slog.Logger)
 	// IgnoredChecks returns the services whose checks are ignored now, and in words how many servers fail theirs.
 	IgnoredChecks() map[string]string
@@ -125,6 +130,15 @@ type Target struct {
 	// Listeners returns the addresses on which the balancer listens, as its configuration has them now. No entry can name one of
 	// them. nil knows of none.
 	Listeners func() []string
+	// Backends returns what the balancer's configuration has for each service, as of the latest Sync. It may be nil.
+	Backends func() map[string]guard.Backend
+	// Failing returns the hosts of each service that fail the balancer's checks. It may be nil.
+	Failing func() map[string]guard.Failing
+	// SetStandings gets those of the services before each Sync. It may be nil.
+	SetStandings func(map[string]guard.Standing)
+	// ForReload returns the file to load in place of a rendered one, so that servers get no traffic before their checks. The Sync after the
+	// reload makes up the difference. It may be nil.
+	ForReload func(file []byte) []byte
 	// IncludeHint tells the operator how the balancer loads lbsync's file together with one of the operator's.
 	IncludeHint string
 	// Hints are for mistakes in templates.

@@ -85,6 +85,9 @@ func (s *site) fallIll(t *testing.T, tt sickCase) {
 func (s *site) loses(t *testing.T, known int) {
 	t.Helper()
 	for _, command := range s.relay.Commands()[known:] {
+		if strings.HasPrefix(s.formOf(command), "copy") { // for the first check of a new host
+			continue
+		}
 		if strings.Contains(command, "state maint") || strings.HasPrefix(command, "del server") || strings.Contains(command, "weight 0") {
 			t.Errorf("while the registry was sick lbsync said %q", command)
 		}

@@ -101,6 +101,9 @@ func (t *target) confirm(ctx context.Context) phase {
 		err = errors.New("after the reload: " + result.ReloadReason)
 	}
 	t.recordApplied()
+	if err := t.putDesired(context.WithoutCancel(ctx)); err != nil {
+		return t.fail(StepWrite, err)
+	}
 	if err != nil {
 		t.saveState()
 		return t.fail(StepVerify, err)
@@ -112,6 +115,7 @@ func (t *target) confirm(ctx context.Context) phase {
 func (t *target) recordReload(began time.Time, err error) {
 	now := time.Now()
 	t.running.reloads.ended(now)
+	t.running.busySince = time.Time{}
 	t.schedule.changedAt = now
 	status := ReloadStatus{At: began, Took: now.Sub(began), Reason: t.running.reloads.reason}
 	if err != nil {

@@ -56,16 +56,42 @@ func (t *target) check(ctx context.Context) phase {
 	if err := t.file.Err(); err != nil {
 		return t.fail(StepWrite, err)
 	}
+	text := t.desired.text
+	if t.conf.ForReload != nil && t.reloadFollows() {
+		text = t.conf.ForReload(text)
+	}
+	t.stagedFor = t.desired.generation
 	var err error
-	if t.candidate, err = t.file.Stage(t.desired.text); err != nil {
+	if t.candidate, err = t.file.Stage(text); err != nil {
 		return t.fail(StepWrite, err)
 	}
-	t.file.Remember(t.desired.text, t.desired.pools)
+	t.file.Remember(text, t.desired.pools)
 	if t.running.reloads.reason != "" || t.afterRound == nil {
 		return t.checked(ctx, t.candidate.Check(ctx))
 	}
 	t.candidate.CheckLater(ctx)
 	return t.afterRound
+}
+
+// reloadFollows reports whether the balancer loads the next candidate as soon as it is in place.
+func (t *target) reloadFollows() bool {
+	return t.running.reloads.reason != "" && t.running.reloads.addresses.Err == nil && !t.running.latest.Stopped
+}
+
+// putDesired replaces a file that was made for one reload, see [Target].ForReload.
+func (t *target) putDesired(ctx context.Context) error {
+	if t.file.Has(t.desired.text) {
+		return nil
+	}
+	c, err := t.file.Stage(t.desired.text)
+	if err != nil {
+		return err
+	}
+	if err := c.Check(ctx); err != nil {
+		c.Remove()
+		return err
+	}
+	return t.file.Put(&c)
 }
 
 // checked continues after the check of a candidate. If the balancer refuses it because of single entries, the others go on.
@@ -96,7 +122,7 @@ func (t *target) replace(ctx context.Context) phase {
 		return t.fail(StepCheck, errors.Join(err, t.file.Undo()))
 	}
 	switch {
-	case !t.file.Has(t.desired.text): // Changes have come since.
+	case t.stagedFor != t.desired.generation: // Changes have come since.
 		t.file.Accept()
 		t.schedule.fileStaleSince = time.Now()
 		return t.delayWrite

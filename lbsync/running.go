@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"rollcall/lbsync/guard"
 	"rollcall/lbsync/serving"
 	"rollcall/lbsync/timing"
 )
@@ -15,7 +16,8 @@ type running struct {
 	applied      []byte     // the file that it runs; nil: unknown
 	latest       SyncResult // of the latest look
 	lookedAt     time.Time
-	partialLooks int // in a row that did not show all of it, as while somebody reloads it
+	partialLooks int       // in a row that did not show all of it, as while somebody reloads it
+	busySince    time.Time // zero: it answered in time at the latest look
 	view         serving.View
 	replacedAt   time.Time // when the file was replaced, for forgetFormerFile; zero: it is done
 	reloads      reloads
@@ -27,11 +29,22 @@ func (r *running) look(result SyncResult, err error) {
 		result = SyncResult{Running: true, OldWorkers: r.latest.OldWorkers, IncompleteReason: "the balancer cannot be asked: " + err.Error()}
 	}
 	r.latest, r.lookedAt = result, time.Now()
+	if !errors.Is(err, ErrBusy) {
+		r.busySince = time.Time{}
+	} else if r.busySince.IsZero() {
+		r.busySince = r.lookedAt
+	}
 	r.partialLooks++
 	if result.IncompleteReason == "" {
 		r.partialLooks = 0
 	}
 }
+
+// maxBusy is how long a change waits for a busy balancer before a reload brings it.
+const maxBusy = 2 * time.Minute
+
+// isBusy reports whether to retry later rather than reload.
+func (r *running) isBusy() bool { return !r.busySince.IsZero() && time.Since(r.busySince) < maxBusy }
 
 // pause returns the time until the next look if nothing happens.
 func (r *running) pause(d timing.Delays) time.Duration {
@@ -46,7 +59,11 @@ func (r *running) pause(d timing.Delays) time.Duration {
 
 // sync has the driver change the balancer's servers as far as it can without a reload, and records what the balancer serves.
 func (t *target) sync(ctx context.Context) (SyncResult, error) {
+	if t.conf.SetStandings != nil {
+		t.conf.SetStandings(t.wanted.standings())
+	}
 	result, err := t.conf.Driver.Sync(context.WithoutCancel(ctx), t.desired.text)
+	t.informServices()
 	t.running.look(result, err)
 	drift := t.running.latest.Commands > 0 && t.hasApplied()
 	if drift {
@@ -55,6 +72,21 @@ func (t *target) sync(ctx context.Context) (SyncResult, error) {
 	t.view()
 	t.published.setLook(t.running.latest, drift, t.running.view)
 	return result, err
+}
+
+// informServices tells them what the balancer's configuration has for them, and which hosts fail its checks.
+func (t *target) informServices() {
+	var backends map[string]guard.Backend
+	var failing map[string]guard.Failing
+	if t.conf.Backends != nil {
+		backends = t.conf.Backends()
+	}
+	if t.conf.Failing != nil {
+		failing = t.conf.Failing()
+	}
+	for _, s := range t.wanted.services {
+		s.SetBalancer(t.conf.Config, backends[s.Name], failing[s.Name])
+	}
 }
 
 // hasApplied tells whether the balancer runs the desired file.

@@ -54,6 +54,7 @@ type site struct {
 	log      *lbtest.Log
 	syncer   *lbsync.Syncer
 
+	otherPrefix            string // of a second service, which no balancer has
 	haproxyPort, nginxPort string
 	nginxConf, nginxMode   string
 	nginx                  lbtest.Daemon
@@ -193,7 +194,11 @@ func (s *site) newSyncer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.syncer, err = lbsync.New(&config.Config{Services: map[string]config.Service{"frontends": s.service}}, lbsync.Options{
+	services := map[string]config.Service{"frontends": s.service}
+	if s.otherPrefix != "" {
+		services["other"] = config.Service{Prefix: s.otherPrefix}
+	}
+	s.syncer, err = lbsync.New(&config.Config{Services: services}, lbsync.Options{
 		Targets: s.targets, Source: source, Logger: logger, Timing: s.timing, Adopt: true,
 	})
 	if err != nil {

@@ -175,11 +175,14 @@ func (s *Syncer) Run(ctx context.Context) error {
 		return err
 	}
 	defer release()
-	var group sync.WaitGroup
+	var group, keepers sync.WaitGroup
+	defer keepers.Wait()
+	keeping, stop := context.WithCancel(context.WithoutCancel(ctx)) // until the last round has ended
+	defer stop()
 	for _, t := range s.targets {
 		group.Go(func() { t.run(ctx) })
 		if k, is := t.conf.Driver.(HealthKeeper); is {
-			group.Go(func() { k.KeepServing(ctx, t.log) })
+			keepers.Go(func() { k.KeepServing(keeping, t.log) })
 		}
 	}
 	group.Go(func() { s.follower.Run(ctx) })

@@ -47,6 +47,7 @@ type target struct {
 	desired    rendering
 	file       *configfile.File
 	candidate  configfile.Candidate
+	stagedFor  string // the generation of desired when the candidate was made
 	running    running
 	schedule   schedule
 	afterRound phase // where a round ends: wait, or nil for a single round
@@ -82,6 +83,7 @@ func newTarget(conf Target, services []*follow.Service, o Options) *target {
 	for _, s := range services {
 		s.Watch(t.poolChanged)
 	}
+	t.informServices()
 	return t
 }
 
@@ -253,7 +255,7 @@ func (t *target) syncServers(ctx context.Context) phase {
 	same, reason := t.hasApplied(), ""
 	t.running.reloads.reason = ""
 	switch {
-	case err != nil && !same:
+	case err != nil && !same && !t.running.isBusy():
 		reason = "the balancer cannot be asked: " + err.Error()
 	case err != nil:
 		return t.fail(StepRuntime, err)

@@ -7,6 +7,7 @@ import (
 
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/follow"
+	"rollcall/lbsync/guard"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/refused"
 )
@@ -63,6 +64,15 @@ func (w *wanted) poolsOf(snapshots []follow.Snapshot) []pool.Pool {
 		pools[i] = snap.PoolIn(w.zone)
 	}
 	return w.refused.Without(snapshots, pools)
+}
+
+// standings returns those of the services.
+func (w *wanted) standings() map[string]guard.Standing {
+	all := make(map[string]guard.Standing, len(w.snapshots))
+	for _, snap := range w.snapshots {
+		all[snap.Pool.Name] = snap.Standing
+	}
+	return all
 }
 
 func anyServer(pools []pool.Pool) bool {

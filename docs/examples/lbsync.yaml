@@ -65,8 +65,9 @@ services:
     loss_window: 30s                      # within this time,
     max_hold: 10m                         # for this long without an answer at most; 0 is for ever
     # probe: tcp                          # held hosts that refuse connections go after all; none does not ask them
-    max_unavailable: 40%                  # when checks take out more than this share, they are ignored; never all hosts are out
-    # min_servers: 0                      # so many stay whatever expires or fails
+    # fail_open: true                     # when no host passes its checks, use those that still answer; default: false with mode tcp
+    # max_unavailable: 40%                # fail open as soon as more than this share is out; default: only when all are
+    # min_servers: 0                      # so many stay whatever expires, unless they are dead
     # max_servers: 10000                  # the pool takes no more
     on_empty: keep                        # keep the last ones, use the fallback hosts, or really be empty
     # fallback: [10.0.9.1, "10.0.9.2:8081"]   # for on_empty: fallback

@@ -179,6 +179,9 @@ func (h *troubleHost) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}
 	case "/":
+		if r.UserAgent() == "rollcall-lbsync" { // A probe is no visit.
+			return
+		}
 		h.visits.Add(1)
 		if h.released.Load() {
 			h.late.Add(1)

@@ -29,6 +29,7 @@ func troubleAtRandom(t *testing.T) {
 	o := siteOptions{
 		hosts: randomHosts, byProgram: func(host int) bool { return host%2 == 1 },
 		balance: []string{"roundrobin", "leastconn", "source"}[choice.IntN(3)], cookie: choice.IntN(2) == 0,
+		share: true, // The only hosts that pass their checks may be killed, and no request is to fail even then.
 	}
 	t.Logf("-trouble.seed=%d: balance %s, cookie %t", seed, o.balance, o.cookie)
 	s := newTroubleSite(t, o)

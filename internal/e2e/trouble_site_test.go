@@ -25,7 +25,7 @@ import (
 const troubleYAML = `endpoints: [NODE]
 services:
   web:
-    {prefix: /services/web, balance: BALANCE, COOKIE http_check: {path: /ready}, max_hold: HOLD, extra: {haproxy: "EXTRA"}}
+    {prefix: /services/web, balance: BALANCE, KEYS http_check: {path: /ready}, max_hold: HOLD, extra: {haproxy: "EXTRA"}}
 haproxy:
   - {config: DIR/haproxy.cfg, bind: "127.0.0.1:PORT", services: [web], runtime_socket: DIR/r, master_socket: DIR/m, check: [HAPROXY, -c, -f, "{file}"]}
 `
@@ -38,6 +38,7 @@ type siteOptions struct {
 	byProgram func(host int) bool // whether the check of a host is a program
 	balance   string
 	cookie    bool
+	share     bool // max_unavailable
 }
 
 // A troubleSite is HAProxy under load, with lbsync, a node and hosts. Each is a process of its own, so that each can fail by itself.
@@ -70,12 +71,15 @@ func newTroubleSite(t *testing.T, o siteOptions) *troubleSite {
 	s.log, _ = lbtest.NewLog(t)
 	fmt.Fprintf(s.log, "%v the site begins\n", s.began.Format(time.StampMilli))
 	s.client = nodetest.NewClient(t, s.url)
-	cookie := ""
+	keys := ""
 	if o.cookie {
-		cookie = "cookie: SRV,"
+		keys += "cookie: SRV, "
+	}
+	if o.share {
+		keys += "max_unavailable: 40%, "
 	}
 	d.Write(t, "lbsync.yaml", strings.NewReplacer("DIR", d.Path, "PORT", port, "HAPROXY", lbtest.Program(t, "haproxy"), "NODE", s.url,
-		"BALANCE", o.balance, "COOKIE", cookie, "HOLD", troubleHold.String(), "EXTRA", troubleExtra).Replace(troubleYAML))
+		"BALANCE", o.balance, "KEYS", keys, "HOLD", troubleHold.String(), "EXTRA", troubleExtra).Replace(troubleYAML))
 	s.node = newProgram(t, s.log, "serve", "--listen", address, "--data-dir", t.TempDir())
 	s.lbsync = newProgram(t, s.log, "lbsync", "--config", d.File("lbsync.yaml"))
 	s.node.Run(t)

@@ -86,7 +86,7 @@ services:
     fallback: [10.0.0.1, "[2001:db8::1]:80", '{"addr":"10.0.0.2"}']
     bad_grace: 1m
     damping: false
-  api: {prefix: /api, mode: http, balance: leastconn, http_check: {path: /ok, host: a.example, status: 200}, tls: {name: a.example, ca: /ca.pem, verify: false}, cookie: SRV, extra: {haproxy: timeout server 2m}, remote: {endpoints: ["http://10.8.0.1:4001"], prefix: /far, below: 3}, max_servers: 1000, upstream: a.example, registry_nodes: true}
+  api: {prefix: /api, mode: http, balance: leastconn, http_check: {path: /ok, host: a.example, status: 200}, tls: {name: a.example, ca: /ca.pem, verify: false}, cookie: SRV, extra: {haproxy: timeout server 2m}, remote: {endpoints: ["http://10.8.0.1:4001"], prefix: /far, below: 3}, max_servers: 1000, upstream: a.example, registry_nodes: true, fail_open: true}
 haproxy:
   - config: /etc/haproxy/haproxy.cfg
     bind: ":80"
@@ -123,7 +123,7 @@ func TestFullConfig(t *testing.T) {
 	web := cfg.Services["web-1"]
 	api := cfg.Services["api"]
 	web.Balancing, web.Remote, web.MaxServers, web.RegistryNodes = api.Balancing, api.Remote, api.MaxServers, api.RegistryNodes
-	web.Pattern = "is set by Expand"
+	web.FailOpen, web.Pattern = api.FailOpen, "is set by Expand"
 	cfg.Services = map[string]config.Service{"web-1": web}
 	for _, path := range emptyFields(reflect.ValueOf(*cfg), "") {
 		t.Errorf("%s is not set", path)

@@ -89,10 +89,13 @@ type Service struct {
 	MaxHold *Duration `yaml:"max_hold"`
 	// Probe is how held hosts are looked at: "tcp", the default, or "none".
 	Probe string `yaml:"probe"`
-	// MaxUnavailable is the share of the pool that may be out at once because checks fail, "40%" by default. When more are out, those
-	// whose checks fail get requests all the same. At least one host may always be out, and never all of them.
+	// FailOpen has the service use its registered hosts that still answer when none passes its checks. On by default, except with
+	// mode tcp and disable-on-404.
+	FailOpen *bool `yaml:"fail_open"`
+	// MaxUnavailable has the service fail open as soon as more than this share of the pool is out; one host may always be out. There
+	// is no such limit by default. "100%" means that checks are always obeyed.
 	MaxUnavailable *Percent `yaml:"max_unavailable"`
-	// MinServers is how many hosts stay whatever expires or fails; hosts removed on purpose go all the same. 0 by default.
+	// MinServers is how many hosts stay whatever expires, unless they are dead or removed on purpose. 0 by default.
 	MinServers int `yaml:"min_servers"`
 	// MaxServers is how many hosts the pool takes, 10,000 by default. Those that are in it stay when more come.
 	MaxServers int `yaml:"max_servers"`

@@ -15,8 +15,6 @@ const (
 	defaultMaxHold    = 10 * time.Minute
 	defaultBadGrace   = time.Minute
 	defaultMaxServers = 10_000
-	// defaultMaxUnavailable lets one of three or four hosts go, and leaves the others with less than twice their load.
-	defaultMaxUnavailable = 0.4
 )
 
 // MostServers returns MaxServers, or its default.
@@ -26,8 +24,8 @@ func (s Service) MostServers() int { return cmp.Or(s.MaxServers, defaultMaxServe
 func (s Service) Policy() guard.Policy {
 	p := guard.Policy{
 		MaxLoss: defaultMaxLoss, LossWindow: defaultLossWindow, MaxHold: defaultMaxHold, BadGrace: defaultBadGrace,
-		MaxUnavailable: defaultMaxUnavailable,
-		MinServers:     s.MinServers, OnEmpty: s.OnEmpty, Damping: s.Damping == nil || *s.Damping, Probe: s.Probe != "none",
+		MaxUnavailable: 1, FailOpen: s.failOpen(), TCP: s.Mode == ModeTCP,
+		MinServers: s.MinServers, OnEmpty: s.OnEmpty, Damping: s.Damping == nil || *s.Damping, Probe: s.Probe != "none",
 	}
 	if s.MaxLoss != nil {
 		p.MaxLoss = float64(*s.MaxLoss)
@@ -54,4 +52,15 @@ func (s Service) Policy() guard.Policy {
 		}
 	}
 	return p
+}
+
+// failOpen returns what fail_open says, or else what max_unavailable implies.
+func (s Service) failOpen() guard.FailOpen {
+	switch {
+	case s.FailOpen == nil && s.MaxUnavailable == nil:
+		return guard.FailOpenDefault
+	case s.FailOpen != nil && *s.FailOpen, s.FailOpen == nil && *s.MaxUnavailable < 1:
+		return guard.FailOpenOn
+	}
+	return guard.FailOpenOff
 }

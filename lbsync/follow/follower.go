@@ -36,6 +36,7 @@ type Options struct {
 	prober    *prober
 	listeners *listeners
 	drains    *drains
+	claims    *claims
 	back      chan struct{}
 }
 
@@ -58,7 +59,7 @@ func (o Options) withDefaults(cfg *config.Config) (Options, error) {
 	}
 	o.Timing = o.Timing.WithDefaults()
 	o.prober, o.listeners, o.drains = newProber(nil), newListeners(cfg, o), newDrains(o)
-	o.back = make(chan struct{}, 1)
+	o.claims, o.back = newClaims(), make(chan struct{}, 1)
 	return o, nil
 }
 
@@ -70,6 +71,8 @@ type Follower struct {
 	Source Source
 	// Back has a signal when the registry answers after it did not. It may have been started again with an earlier state.
 	Back <-chan struct{}
+
+	claims *claims
 }
 
 // New makes a Follower. It asks nothing yet.
@@ -78,7 +81,7 @@ func New(cfg *config.Config, o Options) (*Follower, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &Follower{Source: o.Source, Back: o.back}
+	f := &Follower{Source: o.Source, Back: o.back, claims: o.claims}
 	for _, name := range slices.Sorted(maps.Keys(cfg.Services)) {
 		s, err := newServiceWithRemote(name, cfg, o)
 		if err != nil {
@@ -157,6 +160,7 @@ func (f *Follower) listRemotes(ctx context.Context) {
 
 // Succeed takes over what a former Follower has learnt, as far as both have the same services.
 func (f *Follower) Succeed(former *Follower) {
+	f.claims.succeed(former.claims)
 	for _, s := range f.Services {
 		if before := former.Service(s.Name); before != nil && before.conf.Prefix == s.conf.Prefix {
 			s.succeed(before)

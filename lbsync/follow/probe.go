@@ -21,17 +21,14 @@ const (
 	probeParallel = 64
 )
 
-// A dialFunc opens a connection, as net.Dialer.DialContext does.
-type dialFunc func(ctx context.Context, network, address string) (net.Conn, error)
-
 // A prober checks whether hosts accept connections. It is safe for concurrent use.
 type prober struct {
-	dial  dialFunc
+	dial  knock.DialFunc
 	slots chan struct{}
 }
 
 // newProber returns a prober. A nil dial uses the network.
-func newProber(dial dialFunc) *prober {
+func newProber(dial knock.DialFunc) *prober {
 	if dial == nil {
 		dial = knock.NewDialer().DialContext
 	}

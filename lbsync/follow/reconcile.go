@@ -12,6 +12,7 @@ import (
 
 	"rollcall/internal/text"
 	"rollcall/lbsync/guard"
+	"rollcall/lbsync/internal/knock"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/timing"
 )
@@ -121,14 +122,20 @@ func (s *Service) observe(ctx context.Context) {
 
 // decideLocked replaces the pool by the guard's decision, and signals the targets if it has changed.
 func (s *Service) decideLocked(now time.Time) guard.Decision {
-	d, shareChanged := s.decideWithRemoteLocked(now)
+	balancers := s.joinBalancersLocked()
+	s.guard.SetBackend(balancers.backend)
+	s.guard.SetFailing(balancers.failing)
+	s.guard.DropReassigned(now, func(addr netip.AddrPort) time.Time { return s.claims.against(now, s, addr) })
+	d, shareChanged := s.decideWithRemoteLocked(now, balancers)
+	s.claims.add(now, s, d.Arrived)
+	standingChanged := d.Passes != s.decided.Passes || !slices.Equal(d.Standing.Unregistered, s.decided.Standing.Unregistered)
 	pool := pool.Pool{Name: s.Name, Servers: d.Servers}
-	s.decided = d
+	s.decided, s.hadServers = d, s.hadServers || len(d.Servers) > 0
 	s.warnOfHeldHostsLocked()
 	first := s.observed && !s.poolFromRegistry
 	s.poolFromRegistry = s.observed
 	refs := refsOf(d, s.refs)
-	if s.stamps.decided() || first || shareChanged || !s.pool.Equal(pool) || !slices.Equal(s.refs, refs) {
+	if s.stamps.decided() || first || shareChanged || standingChanged || !s.pool.Equal(pool) || !slices.Equal(s.refs, refs) {
 		if !first || len(s.pool.Servers) > 0 { // Else all hosts are new to lbsync, and not to the registry.
 			s.logPoolChange(pool, d.Hosts)
 		}
@@ -201,12 +208,21 @@ func (n *names) String() string {
 }
 
 func (s *Service) probe(ctx context.Context, addr netip.AddrPort) {
-	alive := s.prober.alive(ctx, addr)
+	s.mu.Lock()
+	byRequest := s.guard.NeedsRequest(addr)
+	s.mu.Unlock()
+	answer := guard.AnswerGood
+	switch {
+	case !s.prober.alive(ctx, addr):
+		answer = guard.AnswerDead
+	case byRequest:
+		answer = knock.Request(ctx, s.prober.dial, addr, s.conf.Balancing)
+	}
 	if ctx.Err() != nil {
 		return
 	}
 	s.mu.Lock()
-	s.guard.Probed(time.Now(), addr, alive)
+	s.guard.Answered(time.Now(), addr, answer)
 	s.mu.Unlock()
 	Wake(s.dirty)
 }

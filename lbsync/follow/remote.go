@@ -51,13 +51,15 @@ func newServiceWithRemote(name string, cfg *config.Config, o Options) (*Service,
 }
 
 // decideWithRemoteLocked returns the guard's decision, and whether the second site now takes another part.
-func (s *Service) decideWithRemoteLocked(now time.Time) (d guard.Decision, shareChanged bool) {
+func (s *Service) decideWithRemoteLocked(now time.Time, balancers balancer) (d guard.Decision, shareChanged bool) {
 	if s.remote == nil {
 		s.guard.SetReplaceable(false) // The former configuration may have had one.
 		return s.guard.Decide(now), false
 	}
-	s.guard.SetReplaceable(s.remote.anyAlive())
+	s.guard.SetReplaceable(s.remote.passes())
 	d = s.guard.Decide(now)
+	// The second site does not fail open while the first one works.
+	s.remote.SetBalancer("", balancers.backend.Join(guard.Backend{Fallback: d.Passes}), balancers.failing)
 	shareChanged = s.share.update(now, d.Alive, s.conf.Remote.Below)
 	if next := s.share.next(); !next.IsZero() && (d.Next.IsZero() || next.Before(d.Next)) {
 		d.Next = next
@@ -65,10 +67,10 @@ func (s *Service) decideWithRemoteLocked(now time.Time) (d guard.Decision, share
 	return d, shareChanged
 }
 
-func (s *Service) anyAlive() bool {
+func (s *Service) passes() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.decided.Alive > 0
+	return s.decided.Passes
 }
 
 func (s *Service) remoteStats(share bool) *RemoteStats {

@@ -30,6 +30,8 @@ type Service struct {
 	avoided      *listenerSet // where the entries that were read last could not be
 	drains       *drains
 	drained      *drainSet // when the entries were read last
+	claims       *claims
+	balancers    map[string]balancer // by the path of each target; guarded by mu
 	startedAt    time.Time
 	dirty        chan struct{}     // one slot: the view has changed
 	poolWatchers []chan<- struct{} // one-slot signals of the targets
@@ -52,6 +54,7 @@ type serviceState struct {
 	observed         bool   // whether the guard has seen a listing
 	poolFromRegistry bool   // whether the pool is made from a listing
 	usesSavedPool    bool   // whether there are servers of an earlier run
+	hadServers       bool   // whether the pool has ever had any
 	guard            *guard.Guard
 	decided          guard.Decision
 	warned           string // the latest warning about held hosts
@@ -83,7 +86,7 @@ func newService(name string, conf config.Service, o Options) *Service {
 		Name: name, conf: conf, source: o.Source, timing: o.Timing, changeTime: o.IndexTime,
 		log:    o.Logger.With("service", name),
 		prober: o.prober, listeners: o.listeners, drains: o.drains, startedAt: time.Now(), back: o.back,
-		dirty: make(chan struct{}, 1),
+		dirty: make(chan struct{}, 1), claims: o.claims, balancers: map[string]balancer{},
 		serviceState: &serviceState{
 			names: pool.NewNames(o.Resolver),
 			view:  newView(), guard: guard.New(conf.Policy()),

@@ -15,13 +15,15 @@ type Snapshot struct {
 	// Known is true if the pool may be used: the registry has answered, or it does not answer and an earlier run has
 	// saved a pool.
 	Known bool
-	// MayBeEmpty is true if the operator permits a pool without servers.
+	// MayBeEmpty is true if the operator permits a pool without servers, or if its last ones have left for good.
 	MayBeEmpty bool
 	// LastChange is the number of the latest change in the pool, Index the registry's index of the listing or change
 	// that the pool was made from.
 	LastChange, Index uint64
 	// Refs are the entries that the pool's addresses come from.
 	Refs Refs
+	// Standing is for the checks of balancers.
+	Standing guard.Standing
 	// remote is that of the second site; nil if there is none. It shares the traffic if share is true.
 	remote *Snapshot
 	share  bool
@@ -41,10 +43,11 @@ func (s *Service) ownSnapshot() Snapshot {
 	return Snapshot{
 		Pool:       s.pool, // Replaced as a whole.
 		Known:      s.poolFromRegistry || s.usesSavedPool && s.contact.failures > 0,
-		MayBeEmpty: s.conf.OnEmpty == guard.OnEmptyEmpty && s.poolFromRegistry,
+		MayBeEmpty: s.conf.OnEmpty == guard.OnEmptyEmpty && s.poolFromRegistry || s.hadServers,
 		LastChange: s.stamps.inPool,
 		Index:      s.poolIndex,
 		Refs:       s.refs,
+		Standing:   s.decided.Standing,
 		share:      s.share.on,
 	}
 }
@@ -74,6 +77,7 @@ func (s Snapshot) withRemote(remote Snapshot) Snapshot {
 	for i := range refs {
 		refs[i].Key = remoteKey + refs[i].Key
 	}
+	s.Standing.Unregistered = slices.Concat(s.Standing.Unregistered, remote.Standing.Unregistered)
 	s.Refs, s.remote = s.Refs.With(refs), &remote
 	return s
 }

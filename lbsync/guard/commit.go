@@ -9,9 +9,6 @@ const (
 	// departureAge is how long a host that left is remembered, maxDepartures how many of them are.
 	departureAge  = 10 * time.Minute
 	maxDepartures = 1000
-	// probeAgain is the pause after an answer that changed nothing. Some servers, such as MySQL's, shut out those who connect and say nothing
-	// too often.
-	probeAgain = 10 * time.Second
 )
 
 // tick changes the hosts whose state ends by now: first those that come back, then those that go, by address.
@@ -37,9 +34,8 @@ func (g *Guard) tick(now time.Time) {
 	if g.frozen() {
 		return
 	}
-	before := g.serving()
 	for _, h := range graced {
-		g.expire(now, h, before, g.texts.graceOver)
+		g.expire(now, h, g.texts.graceOver)
 	}
 	for _, h := range overdue {
 		g.endHold(now, h)
@@ -48,7 +44,7 @@ func (g *Guard) tick(now time.Time) {
 
 // endHold removes a host that was held for MaxHold, unless it answers probes or the pool is too small.
 func (g *Guard) endHold(now time.Time, h *host) {
-	if h.probedAlive {
+	if h.answer == AnswerGood {
 		h.until = now.Add(g.policy.MaxHold)
 		return
 	}
@@ -75,11 +71,11 @@ func (g *Guard) commit(now time.Time) {
 		g.restore(now)
 	}
 	g.recordDepartures(now)
-	if g.counts[stateExpired]+g.counts[stateUnknown] == 0 {
-		g.sizeBefore = 0
-	}
 	g.prune(now)
 	g.failOpen(now) // Those who have left may count.
+	if g.dropUnhealthyHeld(); len(g.left) > 0 {
+		g.commit(now)
+	}
 	g.loss.resize(now, g.serving())
 }
 
@@ -117,7 +113,7 @@ func (g *Guard) letDampedIn(now time.Time) {
 // restore puts back all that has just left and got requests until then.
 func (g *Guard) restore(now time.Time) {
 	g.left = slices.DeleteFunc(g.left, func(h *host) bool {
-		if !h.exit.served || h.ordered {
+		if !h.exit.served || h.exit.final || h.ordered {
 			return false
 		}
 		g.move(h, stateLast)
@@ -132,7 +128,6 @@ func (g *Guard) releaseLast(now time.Time) {
 	if g.counts[stateLast] == 0 {
 		return
 	}
-	before := g.serving()
 	for _, h := range g.sorted() {
 		if h.state != stateLast {
 			continue
@@ -141,9 +136,9 @@ func (g *Guard) releaseLast(now time.Time) {
 		case exitReleased, exitOnPurpose, exitSick, exitProbed:
 			g.leave(h, h.exit)
 		case exitExpired:
-			g.expire(now, h, before, h.exit.reason)
+			g.expire(now, h, h.exit.reason)
 		case exitOverdue:
-			g.hold(now, h, stateUnknown, before, g.texts.unknown)
+			g.hold(now, h, stateUnknown, g.texts.unknown)
 		}
 	}
 }

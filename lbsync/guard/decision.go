@@ -10,12 +10,13 @@ import (
 
 // build makes the decision from the hosts' states.
 func (g *Guard) build(now time.Time) Decision {
-	d := Decision{Next: g.next(now), Preserving: g.preserving()}
+	d := Decision{Next: g.next(now), Preserving: g.preserving(), Standing: g.standing()}
 	d.Servers = make([]pool.Server, 0, g.size())
 	d.Hosts = make([]HostStatus, 0, len(g.order))
 	for _, h := range g.sorted() {
 		if h.alive() {
 			d.Alive++
+			d.Passes = d.Passes || g.failing[h.server.Addr] == 0
 		}
 		if h.inPool() {
 			s := h.server
@@ -38,12 +39,25 @@ func (g *Guard) build(now time.Time) Decision {
 	return d
 }
 
+func (g *Guard) standing() (s Standing) {
+	for _, h := range g.sorted() {
+		switch {
+		case h.state == stateExpired || h.state == stateLast:
+			s.Unregistered = append(s.Unregistered, h.server.Addr)
+		case h.unhealthy() && h.worked && !h.open:
+			s.Out++
+		}
+	}
+	s.Out += g.recentDeaths()
+	return s
+}
+
 func (g *Guard) status(now time.Time, h *host) HostStatus {
 	s := HostStatus{
 		Key: h.key, Value: h.value, Addr: h.server.Addr, InstanceID: h.server.InstanceID,
 		Verdict: h.verdict, Reason: h.reason, Since: h.since, Until: h.until, Open: g.failsOpen(h) || h.state == stateLast,
 	}
-	if h.held() && g.frozen() || h.probedAlive || !h.until.After(now) { // Time alone does not end it.
+	if h.held() && g.frozen() || h.answer == AnswerGood && h.unlisted() || !h.until.After(now) { // Time alone does not end it.
 		s.Until = time.Time{}
 	}
 	return s
@@ -61,7 +75,7 @@ func (g *Guard) next(now time.Time) time.Time {
 		if h.state == stateDamped || !g.frozen() {
 			at(h.until)
 		}
-		if _, asked := g.probing[h.server.Addr]; !asked && g.canProbe(h) {
+		if _, asked := g.probing[h.server.Addr]; !asked && g.needsProbe(h) {
 			at(h.nextProbe)
 		}
 	}
@@ -69,25 +83,6 @@ func (g *Guard) next(now time.Time) time.Time {
 		at(g.departures[0].at.Add(departureAge))
 	}
 	return next
-}
-
-// canProbe tells whether a probe of the host could change anything. It cannot while the registry does not answer.
-func (g *Guard) canProbe(h *host) bool {
-	return g.policy.Probe && !g.frozen() && (h.probeable() || g.witness(h))
-}
-
-// dueProbes returns the hosts to probe now.
-func (g *Guard) dueProbes(now time.Time) []netip.AddrPort {
-	var due []netip.AddrPort
-	for _, h := range g.sorted() {
-		addr := h.server.Addr
-		if _, asked := g.probing[addr]; asked || !g.canProbe(h) || now.Before(h.nextProbe) {
-			continue
-		}
-		g.probing[addr] = h.hold
-		due = append(due, addr)
-	}
-	return due
 }
 
 // fallingBack tells whether the fallback servers are the pool. Before the first

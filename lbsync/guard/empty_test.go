@@ -21,10 +21,10 @@ func TestKeep(t *testing.T) {
 	r.wantHost(1, VerdictHeld, "deleted, but no other host is left")
 	r.pass(time.Hour)
 	r.want("an hour later", 1, 2, 3)
-	if n := r.g.Release(r.now); n != 0 {
+	if n := r.g.Release(r.now); n != 3 {
 		t.Errorf("released %d", n)
 	}
-	r.want("released", 1, 2, 3)
+	r.want("released")
 	r.list(4)
 	r.want("another is listed", 4)
 	r.wantHost(1, VerdictOut, "released by operator")
@@ -71,12 +71,10 @@ func TestKeepReleaseOfHeld(t *testing.T) {
 	r := newRun(t, nil)
 	r.list(1, 2)
 	r.lose(CauseUnknown, 1, 2)
-	if n := r.g.Release(r.now); n != 0 {
+	if n := r.g.Release(r.now); n != 2 {
 		t.Errorf("released %d", n)
 	}
-	r.want("kept", 1, 2)
-	r.list(3)
-	r.want("gone with the first other one", 3)
+	r.want("released")
 }
 
 func TestFallback(t *testing.T) {

@@ -1,142 +1,190 @@
 package guard
 
 import (
-	"math"
 	"slices"
 	"time"
 
 	"rollcall/lbsync/pool"
 )
 
-// A host may say that it is down, because its check fails, or that it drains, because it is about to end. Both are news about its health,
-// which may take out a part of a pool, never all of it. When too many hosts are out, the others get requests all the same: a sick server
-// is better than none. Load balancers call this fail open. What an operator has ordered is obeyed.
+// An entry says down when its agent's check fails, and drain when its host is terminating. This file applies the rule of rule.go to them.
+// A manual drain is always obeyed.
 
-// A lease outlives its host by some seconds. So while a host is out by its own word and few others are left, these are probed, and it gets
-// requests until they have answered.
+// fewSurvivors is how many hosts are probed at most because another one is out. A lease outlives its host by some seconds, so that the
+// survivors may be dead.
+const fewSurvivors = 10
+
+// unhealthy reports whether the host is down by its own word.
+func (h *host) unhealthy() bool { return h.inPool() && !h.ordered && h.server.State == pool.Down }
+
+// terminating reports whether the host drains by its own word.
+func (h *host) terminating() bool { return h.inPool() && !h.ordered && h.server.State == pool.Drain }
+
+// passing reports whether the host is in the pool, and its entry says up or did so last.
+func (h *host) passing() bool { return h.inPool() && h.server.State == pool.Up && !h.saidDown }
+
+func (h *host) rank() Answer { return h.answer.presumed(h.open) }
+
+// An opening is a reason why hosts get requests against their own word.
+type opening int
+
 const (
-	// fewLeft is how many these are at most.
-	fewLeft = 10
-	// witnessAgain is the pause between two probes of each.
-	witnessAgain = time.Second
+	openNoneLeft opening = iota
+	openTooManyOut
+	// openUnproven lasts until the survivors have answered a probe.
+	openUnproven
 )
 
-// witness tells whether the host is probed because another one is out.
-func (g *Guard) witness(h *host) bool {
-	return g.doubting && h.state == stateListed && h.server.State == pool.Up
-}
+// failsOpen reports whether the host gets requests against its own word, and not only until others have answered a probe.
+func (g *Guard) failsOpen(h *host) bool { return h.open && g.opening != openUnproven }
 
-// doubt has the hosts probed that are left, or not any more.
-func (g *Guard) doubt(doubting bool) {
-	if g.doubting == doubting {
-		return
-	}
-	g.dirty = true
-	for _, h := range g.order {
-		if g.witness(h) {
-			h.nextProbe, h.probedDead, h.probedAlive = time.Time{}, false, false
-		}
-	}
-	g.doubting = doubting
-}
-
-// sick tells whether the host is down by its own word.
-func (h *host) sick() bool { return h.inPool() && !h.ordered && h.server.State == pool.Down }
-
-// ending tells whether the host drains by its own word.
-func (h *host) ending() bool { return h.inPool() && !h.ordered && h.server.State == pool.Drain }
-
-// awaitsAnswers tells whether open hosts get requests only until the others have answered a probe.
-func (g *Guard) awaitsAnswers() bool { return g.openText == textUnproven }
-
-// failsOpen tells whether the host gets requests against its own word, and not only until others have answered a probe.
-func (g *Guard) failsOpen(h *host) bool { return h.open && !g.awaitsAnswers() }
-
-// failOpen decides which of the hosts that want no requests get some all the same. While the registry does not answer, it stays as it is.
+// failOpen decides which of the hosts that want no requests get some anyway. While the registry does not answer, nothing changes.
 func (g *Guard) failOpen(now time.Time) {
 	if g.frozen() {
 		return
 	}
-	if g.idle == 0 {
-		g.doubt(false)
-		return
+	var open, watched []*host
+	if g.idle > 0 {
+		g.opening, open, watched = g.choose(g.count())
+		g.setOpen(now, open)
 	}
-	n := g.count()
-	g.doubt(g.policy.Probe && n.sick+n.ending > 0 && n.healthy+n.dead <= fewLeft)
-	switch {
-	case g.replaceable: // Others serve instead.
-		g.setOpen(now, "", nil)
-	case g.tooManyOut(n):
-		g.setOpen(now, g.texts.tooManyOut, func(h *host) bool { return h.sick() && h.worked })
-	case g.doubting && n.unproven > 0:
-		g.setOpen(now, textUnproven, func(h *host) bool { return h.open && (h.sick() && h.worked || h.ending()) })
-	case n.healthy > 0:
-		g.setOpen(now, "", nil)
-	case slices.ContainsFunc(g.order, (*host).sick):
-		g.setOpen(now, textNoneLeft, (*host).sick)
-	default:
-		g.setOpen(now, textNoneLeft, (*host).ending)
-	}
+	g.watch(watched)
 }
 
-// A census has the numbers of hosts in the pool.
+// choose returns the hosts that get requests against their own word, and the hosts whose probes can change that.
+func (g *Guard) choose(n census) (why opening, open, watched []*host) {
+	standIns := slices.Concat(n.terminating, n.unhealthy)
+	if !g.policy.FailsOpen(g.backend) || g.backend.Fallback { // The last host may finish, but none comes back.
+		n.terminating = stillOpen(n.terminating)
+		standIns = n.terminating
+	}
+	probeSurvivors := g.policy.Probe && (len(standIns) > 0 || g.replaceable) && len(n.survivors) <= fewSurvivors
+	if probeSurvivors {
+		watched = n.survivors
+	}
+	if g.replaceable { // The second site serves.
+		return why, nil, watched
+	}
+	for _, t := range g.tiers(n) {
+		open, watched = bestAnswering(t.hosts), append(watched, t.hosts...)
+		if len(open) > 0 {
+			return t.why, open, watched
+		}
+	}
+	if probeSurvivors && n.unproven > 0 && (g.policy.hasShare() || n.unproven == n.passing+n.backups) {
+		open = stillOpen(standIns)
+	}
+	return openUnproven, open, watched
+}
+
+func stillOpen(hosts []*host) []*host {
+	return slices.DeleteFunc(slices.Clone(hosts), func(h *host) bool { return !h.open })
+}
+
+// A tier is a group of hosts that may stand in for those that pass.
+type tier struct {
+	why   opening
+	hosts []*host
+}
+
+// tiers returns those that the rule allows now, the preferred one first.
+func (g *Guard) tiers(n census) (tiers []tier) {
+	overrules := g.policy.overrules(g.backend, n.tally)
+	if overrules && g.policy.hasShare() {
+		tiers = append(tiers, tier{openTooManyOut, n.unhealthy})
+	}
+	if n.nonePasses() {
+		tiers = append(tiers, tier{openNoneLeft, n.terminating}) // Their checks pass.
+	}
+	if overrules && n.nonePasses() {
+		tiers = append(tiers, tier{openNoneLeft, slices.Concat(n.unhealthy, n.starting)})
+	}
+	return tiers
+}
+
+// A census sorts the hosts in the pool.
 type census struct {
-	healthy  int // up
-	unproven int // up, and have yet to answer a probe
-	dead     int // up, and do not answer
-	sick     int // down by their own word; those that have never worked do not count: they may be starting
-	ending   int // drain by their own word
+	tally
+	survivors   []*host // say up
+	unproven    int     // of these, have yet to answer a probe
+	terminating []*host
+	unhealthy   []*host // have been up before
+	starting    []*host // have never been up
 }
 
 func (g *Guard) count() (n census) {
 	for _, h := range g.order {
 		switch {
-		case h.sick() && h.worked:
-			n.sick++
-		case h.ending():
-			n.ending++
-		case h.inPool() && h.probedDead:
-			n.dead++
-		case h.inPool() && h.server.State == pool.Up:
-			n.healthy++
-			if !h.probedAlive && (h.state == stateListed || h.state == stateExpired) {
-				n.unproven++
-			}
+		case h.unhealthy() && h.worked:
+			n.unhealthy = append(n.unhealthy, h)
+		case h.unhealthy():
+			n.starting = append(n.starting, h)
+		case h.terminating():
+			n.terminating = append(n.terminating, h)
+		case h.passing() && g.failing[h.server.Addr] == FailsNow:
+			n.out++
+		case h.passing() && g.failing[h.server.Addr] == 0:
+			n.addSurvivor(h)
+		}
+	}
+	n.out += len(n.unhealthy) + g.recentDeaths()
+	return n
+}
+
+func (n *census) addSurvivor(h *host) {
+	n.survivors = append(n.survivors, h)
+	if h.answer == AnswerDead {
+		n.out++
+		return
+	}
+	n.addPassing(h.server.Backup)
+	if h.answer == AnswerUnknown && h.state != stateUnknown && h.state != stateGrace {
+		n.unproven++
+	}
+}
+
+// recentDeaths counts against the share: the other hosts have their load, and may fail their checks for that alone.
+func (g *Guard) recentDeaths() (n int) {
+	for _, d := range g.departures {
+		if d.current() && d.host.exit.isDeath() {
+			n++
 		}
 	}
 	return n
 }
 
-// tooManyOut tells whether more are out than checks may take out. Hosts that have died lately count as out: the others have their load, and
-// may fail their checks for that alone.
-func (g *Guard) tooManyOut(n census) bool {
-	if n.sick == 0 {
-		return false
-	}
-	out := n.sick + n.dead
-	for _, d := range g.departures {
-		if d.current() && d.host.exit.isDeath() {
-			out++
-		}
-	}
-	most := math.Floor(g.policy.MaxUnavailable*float64(n.healthy+out) + 1e-9)
-	return out > max(1, int(most)) || n.healthy < g.policy.MinServers
-}
-
-// setOpen has the chosen hosts get requests against their own word, and no others. text says why.
-func (g *Guard) setOpen(now time.Time, text string, chosen func(*host) bool) {
-	g.openText = text
+// setOpen has these hosts get requests against their own word, and no others.
+func (g *Guard) setOpen(now time.Time, hosts []*host) {
+	chosen := setOf(hosts)
+	g.open = len(chosen)
 	for _, h := range g.order {
-		if !h.inPool() || h.server.State == pool.Up {
+		if !h.idle() {
 			continue
 		}
-		g.countIdle(h, -1)
-		was := h.open
-		h.open = chosen != nil && chosen(h)
-		g.countIdle(h, 1)
-		g.dirty = g.dirty || h.open != was
+		g.dirty = g.dirty || h.open != chosen[h]
+		h.open = chosen[h]
 		if h.state == stateListed {
 			g.setListedVerdict(now, h)
+		}
+	}
+}
+
+func setOf[T comparable](list []T) map[T]bool {
+	set := make(map[T]bool, len(list))
+	for _, one := range list {
+		set[one] = true
+	}
+	return set
+}
+
+// dropUnhealthyHeld removes the held hosts whose last word was down, once checks are obeyed again.
+func (g *Guard) dropUnhealthyHeld() {
+	if g.frozen() || g.unlisted() == 0 || !g.replaceable && g.policy.overrules(g.backend, g.count().tally) {
+		return
+	}
+	for _, h := range g.sorted() {
+		if h.unlisted() && h.saidDown {
+			g.leave(h, exit{kind: exitSick, reason: reasonAnnounced, final: true})
 		}
 	}
 }
@@ -153,9 +201,9 @@ func (g *Guard) setListedVerdict(now time.Time, h *host) {
 	}
 	switch {
 	case g.failsOpen(h):
-		v, reason = VerdictHeld, reason+", and it gets requests all the same: "+g.openText
+		v, reason = VerdictHeld, reason+", and it gets requests all the same: "+g.texts.openings[g.opening]
 	case h.open:
-		v, reason = VerdictIn, reason+", and "+g.openText
+		v, reason = VerdictIn, reason+", and "+g.texts.openings[g.opening]
 	}
 	h.setVerdict(now, v, reason)
 }

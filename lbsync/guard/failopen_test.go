@@ -59,8 +59,10 @@ func (r *run) serve(what string, hosts ...int) {
 	}
 }
 
-func TestFailOpen(t *testing.T) {
-	r := newRun(t, nil)
+func withShare(p *Policy) { p.MaxUnavailable = 0.4 }
+
+func TestShare(t *testing.T) {
+	r := newRun(t, withShare)
 	r.list(span(1, 10)...)
 	r.say(pool.Down, 1, 2, 3, 4)
 	r.serve("four of ten may be sick", 5, 6, 7, 8, 9, 10)
@@ -86,13 +88,18 @@ func TestFailOpenLimits(t *testing.T) {
 		change     func(*Policy)
 		serve      int
 	}{
-		{"one always may", 2, 1, nil, 1},
+		{"one always may", 2, 1, withShare, 1},
 		{"one of one", 1, 1, nil, 1},
-		{"one of four", 4, 1, nil, 3},
-		{"two of four", 4, 2, nil, 4},
-		{"100% leaves one", 10, 9, func(p *Policy) { p.MaxUnavailable = 1 }, 1},
-		{"100%, and all are sick", 10, 10, func(p *Policy) { p.MaxUnavailable = 1 }, 10},
-		{"min_servers", 10, 4, func(p *Policy) { p.MinServers = 7 }, 10},
+		{"one of four", 4, 1, withShare, 3},
+		{"two of four", 4, 2, withShare, 4},
+		{"one passes", 10, 9, nil, 1},
+		{"none passes", 10, 10, nil, 10},
+		{"min_servers alone", 10, 4, func(p *Policy) { p.MinServers = 7 }, 6},
+		{"min_servers with a share", 10, 4, func(p *Policy) { p.MinServers, p.MaxUnavailable = 7, 0.4 }, 10},
+		{"off", 3, 3, func(p *Policy) { p.FailOpen = FailOpenOff }, 0},
+		{"off with a share", 4, 3, func(p *Policy) { p.FailOpen, p.MaxUnavailable = FailOpenOff, 0.4 }, 1},
+		{"tcp", 3, 3, func(p *Policy) { p.TCP = true }, 0},
+		{"tcp and on", 3, 3, func(p *Policy) { p.TCP, p.FailOpen = true, FailOpenOn }, 3},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			r := newRun(t, tt.change)
@@ -106,7 +113,7 @@ func TestFailOpenLimits(t *testing.T) {
 
 // The load of a dead host makes the checks of the others late: none of those may go.
 func TestDeadHostsCountAsOut(t *testing.T) {
-	r := newRun(t, nil)
+	r := newRun(t, withShare)
 	r.list(1, 2, 3, 4)
 	r.lose(CauseExpired, 1)
 	r.say(pool.Down, 2)
@@ -225,4 +232,93 @@ func TestHeldHostsThatAnswer(t *testing.T) {
 	}
 	r.serve("twenty minutes later", span(3, 10)...)
 	r.wantTimes(3, r.status(3).Since, time.Time{})
+}
+
+func TestOperatorsConfigurationWins(t *testing.T) {
+	for _, b := range []Backend{{Fallback: true}, {Strict: true}} {
+		r := newRun(t, nil)
+		r.g.SetBackend(b)
+		r.list(1, 2)
+		r.say(pool.Down, 1, 2)
+		r.serve("checks are obeyed")
+		r.g.SetBackend(Backend{})
+		r.serve("the configuration has changed", 1, 2)
+	}
+}
+
+func TestBackupGoesBeforeTheShare(t *testing.T) {
+	r := newRun(t, withShare)
+	backup := hostServer(4)
+	backup.Backup = true
+	r.view[4] = pool.Member{Key: hostKey(4), Server: backup}
+	r.list(1, 2, 3)
+	r.say(pool.Down, 1, 2, 3)
+	r.serve("only the backup passes", 4)
+}
+
+func TestOnlyHostsThatAnswerStandIn(t *testing.T) {
+	r := newRun(t, nil)
+	r.list(1, 2, 3, 4)
+	r.say(pool.Down, 1, 2, 3, 4)
+	respond := func(answers ...Answer) {
+		r.now = r.now.Add(requestSoon)
+		r.wantProbes("all are probed", 1, 2, 3, 4)
+		for i, a := range answers {
+			r.g.Answered(r.now, hostAddr(i+1), a)
+		}
+	}
+	respond(AnswerGood, AnswerError, AnswerTimeout, AnswerDead)
+	r.serve("one works", 1)
+	respond(AnswerError, AnswerError, AnswerTimeout, AnswerDead)
+	r.serve("other pages may work", 1, 2)
+	respond(AnswerTimeout, AnswerTimeout, AnswerTimeout, AnswerDead)
+	r.serve("an immediate error is better than a timeout")
+}
+
+func TestTerminatingGoesBeforeStarting(t *testing.T) {
+	r := newRun(t, nil)
+	r.list(1)
+	r.view[2] = pool.Member{Key: hostKey(2), Server: hostServer(2)}
+	r.say(pool.Down, 2)
+	r.say(pool.Drain, 1)
+	r.serve("the old one still serves", 1)
+	r.now = r.now.Add(probeSoon)
+	r.decide()
+	r.answer(false, 1)
+	r.serve("it has ended", 2)
+}
+
+// To lose its entry does not make an unhealthy host a healthy one.
+func TestHeldUnhealthyHostDoesNotPass(t *testing.T) {
+	r := newRun(t, nil)
+	r.list(1, 2, 3)
+	r.say(pool.Down, 1, 2, 3)
+	r.lose(CauseUnknown, 1)
+	r.prove()
+	r.serve("it does not get all requests", 1, 2, 3)
+	r.say(pool.Up, 2)
+	r.serve("one passes", 2)
+}
+
+// A host passes only if both its entry and the balancer say so.
+func TestBalancersChecksCount(t *testing.T) {
+	r := newRun(t, nil)
+	r.list(1, 2)
+	r.say(pool.Down, 1)
+	r.g.SetFailing(Failing{hostAddr(2): FailsSinceStart})
+	r.serve("the balancer can choose between both", 1, 2)
+	r.g.SetFailing(nil)
+	r.prove()
+	r.serve("one passes both", 2)
+}
+
+func TestDrainedHostDoesNotComeBackWithoutFailOpen(t *testing.T) {
+	r := newRun(t, func(p *Policy) { p.FailOpen = FailOpenOff })
+	r.list(1, 2)
+	r.say(pool.Drain, 1)
+	r.serve("one drains", 2)
+	r.say(pool.Drain, 2)
+	r.serve("the last one continues", 2)
+	r.say(pool.Down, 2)
+	r.serve("its check fails")
 }

@@ -5,6 +5,7 @@
 package guard
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -35,13 +36,19 @@ const (
 type Decision struct {
 	// Servers is the pool, sorted by address.
 	Servers []pool.Server
-	// Alive is how many hosts of the pool are up. It leaves out held hosts whose latest probe has failed, and those that
+	// Alive is how many hosts of the pool are up. It leaves out hosts whose latest probe has failed, and those that
 	// are only there because the pool would be empty.
 	Alive int
+	// Passes is true if one of these also passes the balancers' own checks.
+	Passes bool
 	// Next is when time alone changes the decision; zero is never.
 	Next time.Time
-	// Probes are held hosts to probe now. Answer each with Probed; until then it is not named again.
+	// Probes are hosts to probe now. Answer each with Probed or Answered; until then it is not named again.
 	Probes []netip.AddrPort
+	// Arrived are the addresses that new hosts have registered since the previous decision.
+	Arrived []netip.AddrPort
+	// Standing is for the checks of balancers.
+	Standing Standing
 	// Hosts are all that the guard knows, each address once, sorted by address.
 	Hosts []HostStatus
 	// Preserving says why hosts are held; empty when none is.
@@ -75,27 +82,28 @@ type Guard struct {
 	counts [stateLast + 1]int
 	// idle is how many hosts in the pool want no new traffic, because they drain or are down.
 	idle int
-	// open is how many of them get some all the same, and openText says why.
-	open     int
-	openText string
-	// doubting tells that the few hosts that are left are probed, because another one is out.
-	doubting bool
+	// open is how many of them get some anyway, and opening says why.
+	open    int
+	opening opening
+	// watched are the hosts whose probes can change that.
+	watched map[*host]bool
+	// arrived are for the next decision.
+	arrived []netip.AddrPort
 	// left are the hosts that the present input takes out of the pool. commit may put them back.
 	left []*host
 	// expiring is how many of them expired.
 	expiring int
-	// sizeBefore is the largest pool at the beginning of any hold since hosts are held without a break; 0 when none is.
-	sizeBefore int
-	// holds numbers the holds. probing has, for each host whose probe is not answered yet, the number of its hold.
-	holds   uint64
+	// epochs numbers the changes of state. probing has, for each host whose probe is not answered yet, its epoch at the start.
+	epochs  uint64
 	probing map[netip.AddrPort]uint64
 
 	view             uint64 // counts observations
-	listed           int    // entries in the latest observation
 	unreachable      bool   // the registry is not reachable
 	unreachableSince time.Time
 
 	replaceable bool // see SetReplaceable
+	backend     Backend
+	failing     Failing
 
 	// decision is the latest one, without its probes. dirty tells that it is out of date.
 	decision Decision
@@ -127,6 +135,18 @@ func (g *Guard) SetReplaceable(replaceable bool) {
 	g.replaceable = replaceable
 }
 
+// SetBackend says what the balancers' configurations have for the service.
+func (g *Guard) SetBackend(b Backend) {
+	g.dirty = g.dirty || g.backend != b
+	g.backend = b
+}
+
+// SetFailing says which hosts fail the balancers' own checks. They do not count as passing, whatever their entries say.
+func (g *Guard) SetFailing(failing Failing) {
+	g.dirty = g.dirty || !maps.Equal(g.failing, failing)
+	g.failing = failing
+}
+
 // Remember adds the pool of an earlier run. Its hosts are held until the registry has answered. Call it before the first
 // Observe only. A host whose key is not known has an empty one.
 func (g *Guard) Remember(now time.Time, earlier []pool.Member) {
@@ -137,6 +157,7 @@ func (g *Guard) Remember(now time.Time, earlier []pool.Member) {
 		}
 		g.setMember(h, c)
 		g.move(h, stateUnknown)
+		h.epoch = 0
 		h.setVerdict(now, VerdictHeld, g.texts.remembered)
 	}
 	g.commit(now)
@@ -147,9 +168,12 @@ func (g *Guard) Remember(now time.Time, earlier []pool.Member) {
 func (g *Guard) Observe(now time.Time, present []pool.Member, why func(key, instanceID string) Cause) {
 	g.Contact(now, true)
 	g.view++
-	g.listed = len(present)
 	g.dirty = g.dirty || g.view == 1
 	for _, c := range present {
+		if c.Server.Ended {
+			g.handleEnded(now, c)
+			continue
+		}
 		h := g.host(c.Server.Addr)
 		h.view = g.view
 		g.handleListed(now, h, c)
@@ -193,54 +217,18 @@ func (g *Guard) Decide(now time.Time) Decision {
 	g.decision = g.build(now)
 	g.dirty = false
 	d := g.decision
-	d.Probes = g.dueProbes(now)
+	d.Probes, d.Arrived, g.arrived = g.dueProbes(now), g.arrived, nil
 	return d
 }
 
-// Probed takes the answer to a probe. It is ignored when the host was listed or removed since the probe began.
-func (g *Guard) Probed(now time.Time, addr netip.AddrPort, alive bool) {
-	hold, ok := g.probing[addr]
-	if !ok {
-		return
-	}
-	delete(g.probing, addr)
-	g.dirty = true
-	h := g.hosts[addr]
-	if h != nil && g.witness(h) {
-		h.nextProbe, h.probedDead, h.probedAlive = now.Add(witnessAgain), !alive, alive
-		g.commit(now)
-		return
-	}
-	if h == nil || !h.probeable() || h.hold != hold {
-		return
-	}
-	h.nextProbe = now.Add(probeAgain)
-	if g.unreachable {
-		h.nextProbe = g.unreachableSince.Add(probeAgain) // The end of the outage adds the rest.
-	}
-	h.probedDead, h.probedAlive = !alive && !g.frozen(), alive
-	if alive || g.frozen() || g.listed == 0 || !g.mayDropOne() {
-		return
-	}
-	g.leave(h, exit{kind: exitProbed, reason: reasonProbe})
-	g.commit(now)
-}
-
-// mayDropOne tells whether one host may leave the pool by a probe: half of what was there when the holding began stays, and
-// never less than MinServers.
-func (g *Guard) mayDropOne() bool {
-	return g.serving()-1 >= max((g.sizeBefore+1)/2, g.policy.MinServers)
-}
-
-// Release lets all held hosts go, also while the guard is frozen, and returns how many have gone. Where an empty pool keeps
-// its last hosts and there are no others, none goes at once; they go with the first host that is listed.
+// Release removes all held hosts, also the last ones and also while the guard is frozen, and returns how many these were.
 func (g *Guard) Release(now time.Time) int {
 	for _, h := range g.sorted() {
 		if h.held() {
-			g.leave(h, exit{kind: exitReleased, reason: reasonReleased})
+			g.leave(h, exit{kind: exitReleased, reason: reasonReleased, final: true})
 		}
 	}
 	released := len(g.left)
 	g.commit(now)
-	return released - g.counts[stateLast]
+	return released
 }

@@ -40,16 +40,18 @@ type host struct {
 	ordered bool
 	// worked is true once the host was up by its own word.
 	worked bool
+	// saidDown is true if its latest entry did.
+	saidDown bool
 	// open tells that it gets requests against its own word, see [Guard.failOpen].
 	open bool
 
 	// until is when the state ends by itself; zero is never.
 	until time.Time
-	// hold is the number of the hold; 0 for a remembered host before the first observation.
-	hold      uint64
+	// epoch numbers its latest change of state; 0 for a remembered host before the first observation.
+	epoch     uint64
 	nextProbe time.Time
-	// probedDead and probedAlive tell how the latest probe of this hold has ended.
-	probedDead, probedAlive bool
+	// answer is that of the latest probe in this state.
+	answer Answer
 
 	// came is when it came into the pool.
 	came time.Time
@@ -67,6 +69,8 @@ type exit struct {
 	reason string
 	// served is true if it got new traffic until then.
 	served bool
+	// final is true if it does not stay as the last one.
+	final bool
 }
 
 type exitKind int
@@ -78,7 +82,7 @@ const (
 	exitOnPurpose
 	// exitSick is an entry that is gone after it said down.
 	exitSick
-	// exitProbed is a failed probe.
+	// exitProbed is a failed probe, or an address that another service has now.
 	exitProbed
 	// exitExpired is an expired lease. It counts against the limit of losses.
 	exitExpired
@@ -93,7 +97,7 @@ func (h *host) inPool() bool { return h.state != stateOut && h.state != stateDam
 
 // alive tells whether the host is in the pool and can be expected to take requests.
 func (h *host) alive() bool {
-	return h.inPool() && h.state != stateLast && !h.probedDead && h.server.State == pool.Up
+	return h.passing() && h.state != stateLast && h.answer != AnswerDead
 }
 
 // idle tells whether the host is in the pool and wants no new traffic.
@@ -102,10 +106,11 @@ func (h *host) idle() bool { return h.inPool() && h.server.State != pool.Up }
 func (h *host) held() bool { return h.inPool() && h.state != stateListed }
 
 // remembered tells whether the host is of an earlier run and the registry has not answered yet.
-func (h *host) remembered() bool { return h.state == stateUnknown && h.hold == 0 }
+func (h *host) remembered() bool { return h.state == stateUnknown && h.epoch == 0 }
 
-func (h *host) probeable() bool {
-	return h.state == stateExpired || h.state == stateUnknown && !h.remembered()
+// unlisted reports whether the host is held although the registry has no entry for it.
+func (h *host) unlisted() bool {
+	return h.state == stateExpired || h.state == stateLast || h.state == stateUnknown && !h.remembered()
 }
 
 // setVerdict sets the verdict and its words. The verdict's age is kept while it stays the same.
@@ -151,6 +156,11 @@ func (g *Guard) sorted() []*host {
 // size is how many hosts are in the pool, without fallback servers.
 func (g *Guard) size() int { return len(g.hosts) - g.counts[stateOut] - g.counts[stateDamped] }
 
+// unlisted is how many of them have no entry, or are remembered.
+func (g *Guard) unlisted() int {
+	return g.counts[stateExpired] + g.counts[stateUnknown] + g.counts[stateLast]
+}
+
 // serving is how many hosts in the pool want new traffic. The protection is for them alone.
 func (g *Guard) serving() int { return g.size() - g.idle }
 
@@ -169,7 +179,7 @@ func (g *Guard) setMember(h *host, c pool.Member) {
 	g.countIdle(h, -1)
 	served := h.inPool() && (h.open || h.server.State == pool.Up)
 	h.key, h.value, h.server, h.ordered = c.Key, c.Value, c.Server, c.Ordered
-	h.worked = h.worked || h.server.State == pool.Up
+	h.worked, h.saidDown = h.worked || h.server.State == pool.Up, h.server.State == pool.Down
 	h.open = served && h.server.State != pool.Up // Until failOpen decides.
 	g.countIdle(h, 1)
 }
@@ -180,7 +190,8 @@ func (g *Guard) move(h *host, s hostState) {
 	g.countIdle(h, -1)
 	g.counts[h.state]--
 	g.counts[s]++
-	h.state, h.until, h.nextProbe, h.probedDead, h.probedAlive = s, time.Time{}, time.Time{}, false, false
+	g.epochs++
+	h.state, h.epoch, h.until, h.nextProbe, h.answer = s, g.epochs, time.Time{}, time.Time{}, AnswerUnknown
 	if s != stateListed && s != stateGrace { // Who is held gets requests.
 		h.open = false
 		if s == stateExpired || s == stateLast || s == stateUnknown && g.view > 0 {
@@ -207,19 +218,16 @@ func (g *Guard) leaveIdle(h *host) bool {
 		return false
 	}
 	kind := exitOnPurpose
-	if h.sick() {
+	if h.unhealthy() {
 		kind = exitSick
 	}
 	g.leave(h, exit{kind: kind, reason: reasonAnnounced})
 	return true
 }
 
-// hold begins a hold of a host in the pool. before is how many hosts were serving when this input or moment began to hold.
-func (g *Guard) hold(now time.Time, h *host, s hostState, before int, reason string) {
+// hold begins a hold of a host in the pool.
+func (g *Guard) hold(now time.Time, h *host, s hostState, reason string) {
 	g.move(h, s)
-	g.sizeBefore = max(g.sizeBefore, before)
-	g.holds++
-	h.hold = g.holds
 	h.nextProbe = now
 	if s == stateUnknown {
 		h.nextProbe = now.Add(g.policy.LossWindow)
@@ -231,8 +239,8 @@ func (g *Guard) hold(now time.Time, h *host, s hostState, before int, reason str
 }
 
 // expire removes a host whose lease has run out, or holds it when too many have expired. It also holds the last one that serves when all
-// others drain. before is as in hold.
-func (g *Guard) expire(now time.Time, h *host, before int, reason string) {
+// others drain.
+func (g *Guard) expire(now time.Time, h *host, reason string) {
 	if g.leaveIdle(h) {
 		return
 	}
@@ -241,5 +249,5 @@ func (g *Guard) expire(now time.Time, h *host, before int, reason string) {
 		g.leave(h, exit{kind: exitExpired, reason: reason})
 		return
 	}
-	g.hold(now, h, stateExpired, before, reason+g.texts.overLimit)
+	g.hold(now, h, stateExpired, reason+g.texts.overLimit)
 }

@@ -41,6 +41,11 @@ func (m *model) check(t *rapid.T, step string) {
 	}
 	d.Probes = nil
 	m.last, m.pool, m.deleted, m.serving = d, pool, nil, m.g.serving()
+	for _, h := range m.g.order {
+		if h.unlisted() && h.saidDown {
+			m.serving--
+		}
+	}
 	m.had = m.had || len(pool) > 0
 }
 
@@ -121,8 +126,12 @@ func (m *model) checkListed(t *rapid.T, d Decision, p map[netip.AddrPort]pool.Se
 	mayServe := false
 	for key, s := range m.entries {
 		got, in := p[s.Addr]
-		mayServe = mayServe || !m.ordered[key]
-		waits := of[s.Addr] == VerdictIn && m.g.awaitsAnswers()
+		standsIn := !m.ordered[key] && m.g.hosts[s.Addr].answer != AnswerDead && m.p.FailOpen != FailOpenOff
+		mayServe = mayServe || s.State == pool.Up || standsIn
+		if in && s.State == pool.Down && got.State == pool.Up && !m.mayFailOpen() {
+			t.Fatalf("%s says down and gets requests in %v", key, p)
+		}
+		waits := of[s.Addr] == VerdictIn && m.g.opening == openUnproven
 		if (of[s.Addr] == VerdictHeld || waits) && !m.ordered[key] && s.State != pool.Up && got.State == pool.Up {
 			got.State = s.State
 			of[s.Addr] = map[pool.State]Verdict{pool.Drain: VerdictDraining, pool.Down: VerdictDown}[s.State]
@@ -140,13 +149,21 @@ func (m *model) checkListed(t *rapid.T, d Decision, p map[netip.AddrPort]pool.Se
 	}
 }
 
-// checkEmpty: a pool that serves becomes empty only by the policy, and never for want of damped hosts.
+// mayFailOpen: checks are obeyed if the policy says so, and while a host that passes is known to live.
+func (m *model) mayFailOpen() bool {
+	passes := func(h *host) bool {
+		return h.state == stateListed && h.passing() && (h.answer == AnswerGood || !m.p.Probe)
+	}
+	return m.p.FailOpen != FailOpenOff && (m.p.hasShare() || !slices.ContainsFunc(m.g.order, passes))
+}
+
+// checkEmpty: a pool that serves becomes empty only by the policy, a release or a probe, and never for want of damped hosts.
 func (m *model) checkEmpty(t *rapid.T, step string, d Decision, pool map[netip.AddrPort]pool.Server) {
 	keeps := m.p.OnEmpty == "" || m.p.OnEmpty == OnEmptyKeep
 	heard := m.heard || m.lost
 	switch {
 	case len(pool) > 0:
-	case keeps && m.had && serving(m.pool) > 0 && !m.causedBy(CauseOrdered):
+	case keeps && m.had && serving(m.pool) > 0 && !m.causedBy(CauseOrdered) && step != "release" && step != "answer":
 		t.Fatalf("%s emptied the pool", step)
 	case slices.Contains(slices.Collect(maps.Values(verdicts(d))), VerdictDamped):
 		t.Fatal("a host is damped although nothing else is there")
@@ -180,12 +197,16 @@ func (m *model) checkUnlisted(t *rapid.T, step string, in map[netip.AddrPort]poo
 	}
 }
 
-// checkDeleted: what was deleted gets no requests, unless nothing else does. Then what served before goes on.
-func (m *model) checkDeleted(t *rapid.T, pool map[netip.AddrPort]pool.Server) {
-	now := servers(pool)
+// checkDeleted: what was deleted gets no requests, unless nothing else does. Then what served before continues, unless it was unhealthy.
+func (m *model) checkDeleted(t *rapid.T, p map[netip.AddrPort]pool.Server) {
+	now, before := servers(p), servers(m.pool)
+	maps.DeleteFunc(before, func(addr netip.AddrPort, _ pool.Server) bool {
+		_, stays := now[addr]
+		return !stays && m.g.hosts[addr].saidDown
+	})
 	for addr := range m.deleted {
-		if _, in := pool[addr]; in && !maps.Equal(now, servers(m.pool)) && !m.causedBy(CauseOrdered) {
-			t.Fatalf("%v was deleted and is in the pool %v, which was %v", addr, pool, m.pool)
+		if _, in := p[addr]; in && !maps.Equal(now, before) && !m.causedBy(CauseOrdered) {
+			t.Fatalf("%v was deleted and is in the pool %v, which was %v", addr, p, m.pool)
 		}
 	}
 	for _, s := range m.entries {
@@ -193,7 +214,7 @@ func (m *model) checkDeleted(t *rapid.T, pool map[netip.AddrPort]pool.Server) {
 			continue
 		}
 		for addr := range m.deleted {
-			if _, in := pool[addr]; in {
+			if _, in := p[addr]; in {
 				t.Fatalf("%v was deleted and is in the pool with the listed %v", addr, s.Addr)
 			}
 		}
@@ -230,10 +251,10 @@ func (m *model) checkExpiries(t *rapid.T, d Decision, pool map[netip.AddrPort]po
 	}
 }
 
-// checkMinimum: what leaves neither on purpose nor as one of the last leaves min_servers.
+// checkMinimum: what leaves neither on purpose, nor dead or unhealthy, nor as one of the last leaves min_servers.
 func (m *model) checkMinimum(t *rapid.T, step string) {
 	lasts := strings.Contains(m.last.Preserving, "the last ones")
-	if step == "release" || step == "list" || step == "swap" || lasts || len(m.deleted) > 0 || m.p.MinServers == 0 {
+	if step == "release" || step == "answer" || step == "list" || step == "swap" || lasts || len(m.deleted) > 0 || m.p.MinServers == 0 {
 		return
 	}
 	now, before := m.g.serving(), m.serving

@@ -12,6 +12,9 @@ func (g *Guard) handleListed(now time.Time, h *host, c pool.Member) {
 	if h.state != stateOut && h.key == c.Key && h.value == c.Value && h.server == c.Server && h.ordered == c.Ordered && (h.state == stateListed || h.state == stateDamped) {
 		return
 	}
+	if h.state == stateOut && h.key != c.Key {
+		g.arrived = append(g.arrived, c.Server.Addr)
+	}
 	g.setMember(h, c)
 	g.dirty = true
 	if h.state == stateDamped {
@@ -24,6 +27,14 @@ func (g *Guard) handleListed(now time.Time, h *host, c pool.Member) {
 		return
 	}
 	g.admit(now, h)
+}
+
+// handleEnded removes a host for good whose entry says that it has ended.
+func (g *Guard) handleEnded(now time.Time, c pool.Member) {
+	if h := g.hosts[c.Server.Addr]; h != nil && h.state != stateOut && h.key == c.Key {
+		g.remove(now, h, reasonEnded)
+		h.exit.final = true
+	}
 }
 
 // admit puts a listed host into the pool.
@@ -100,7 +111,6 @@ func (g *Guard) reason(h *host, why func(key, instanceID string) Cause) Cause {
 
 // holdOrExpire holds the hosts that are missing for an unknown cause, and the expired ones beyond the limit.
 func (g *Guard) holdOrExpire(now time.Time, unknown, expired []*host) {
-	before := g.serving()
 	for _, h := range unknown {
 		if g.leaveIdle(h) {
 			continue
@@ -109,10 +119,10 @@ func (g *Guard) holdOrExpire(now time.Time, unknown, expired []*host) {
 		if h.remembered() {
 			reason = g.texts.rememberedUnlisted
 		}
-		g.hold(now, h, stateUnknown, before, reason)
+		g.hold(now, h, stateUnknown, reason)
 	}
 	for _, h := range expired {
-		g.expire(now, h, before, reasonExpired)
+		g.expire(now, h, reasonExpired)
 	}
 }
 

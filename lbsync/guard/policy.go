@@ -12,12 +12,14 @@ type Policy struct {
 	LossWindow     time.Duration
 	MaxHold        time.Duration // 0 is for ever
 	BadGrace       time.Duration // 0 is none
-	MaxUnavailable float64       // the share that checks may take out; at least one host, and never all
+	MaxUnavailable float64       // the share that checks may take out; at least one host. 1 and more is no limit
 	MinServers     int
 	OnEmpty        OnEmpty
 	Fallback       []pool.Server
 	Damping        bool
 	Probe          bool
+	FailOpen       FailOpen
+	TCP            bool // the service has mode tcp
 }
 
 // OnEmpty says what happens when a pool would become empty. Its zero value is [OnEmptyKeep].

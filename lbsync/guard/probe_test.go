@@ -1,6 +1,7 @@
 package guard
 
 import (
+	"net/netip"
 	"slices"
 	"testing"
 	"time"
@@ -14,12 +15,12 @@ func TestProbesAreNamedOnce(t *testing.T) {
 	r.wantProbes("not again")
 	r.answer(true, 4)
 	r.wantProbes("an answer is good for a while")
-	r.pass(10*time.Second - time.Nanosecond)
+	r.pass(time.Second - time.Nanosecond)
 	if slices.Contains(r.named, 4) {
 		t.Error("asked too early")
 	}
 	r.now = r.now.Add(time.Nanosecond)
-	r.wantProbes("after ten seconds", 4)
+	r.wantProbes("after a second", 4)
 	r.answer(false, 4)
 	r.wantHost(4, VerdictOut, "probe failed")
 	r.answer(false, 9)
@@ -45,99 +46,43 @@ func TestProbesSwitchedOff(t *testing.T) {
 	r.wantHost(5, VerdictHeld, "stays until it is listed again, 10m0s are over or the operator")
 }
 
-func TestProbesHalfRule(t *testing.T) {
-	for _, tt := range []struct {
-		name   string
-		size   int
-		listed int
-		change func(*Policy)
-		stay   int
-	}{
-		{"half of 50", 50, 1, nil, 25},
-		{"half of 51 is 26", 51, 1, nil, 26},
-		{"most are there", 50, 40, nil, 40},
-		{"of two one", 2, 1, nil, 1},
-		{"min_servers", 50, 1, func(p *Policy) { p.MinServers = 40 }, 40},
-	} {
-		t.Run(tt.name, func(t *testing.T) {
-			r := newRun(t, tt.change)
-			r.list(span(1, tt.size)...)
-			r.lose(CauseUnknown, span(tt.listed+1, tt.size)...)
-			for range 3 {
-				r.now = r.now.Add(30 * time.Second)
-				r.decide()
-				r.answer(false, r.named...)
-			}
-			r.wantSize("all are dead", tt.stay)
-		})
+// An address without an entry that was seen dead leaves for good, however few are left: the next to answer there may be anybody.
+func TestDeadAddressesLeave(t *testing.T) {
+	for _, cause := range []Cause{CauseUnknown, CauseExpired, CauseDeleted} {
+		r := newRun(t, func(p *Policy) { p.MinServers = 50 })
+		r.list(span(1, 50)...)
+		r.lose(cause, span(1, 50)...)
+		r.now = r.now.Add(30 * time.Second)
+		r.wantProbes("held", span(1, 50)...)
+		r.answer(true, 1)
+		r.answer(false, span(2, 50)...)
+		r.want("one answers", 1)
+		r.now = r.now.Add(time.Second)
+		r.wantProbes("it is probed again", 1)
+		r.answer(false, 1)
+		r.want("all are dead")
+		r.list(span(1, 50)...)
+		r.serve("it was a network partition, and their heartbeats are back", span(1, 50)...)
 	}
 }
 
-func TestProbesHalfRuleAfterExpiry(t *testing.T) {
+func TestReassignedAddressesLeave(t *testing.T) {
 	r := newRun(t, nil)
-	r.list(span(1, 50)...)
-	r.lose(CauseExpired, span(2, 50)...)
-	r.decide()
-	r.answer(false, r.named...)
-	r.wantSize("half of the pool before the expiry", 25)
-	r.pass(10*time.Second - 1)
-	r.wantProbes("a forbidden one is not asked at once")
-	r.now = r.now.Add(1)
-	r.decide()
-	if len(r.named) != 24 {
-		t.Errorf("%d are asked again", len(r.named))
+	r.list(1, 2, 3, 4)
+	if n := len(r.decide().Arrived); n != 4 {
+		t.Errorf("%d have arrived", n)
 	}
-	r.list(span(60, 69)...)
-	r.answer(false, r.named...)
-	r.wantSize("ten more are there", 25)
-}
-
-func TestProbesHalfRuleAfterABreak(t *testing.T) {
-	r := newRun(t, nil)
-	r.list(span(1, 10)...)
-	r.lose(CauseUnknown, 1)
-	r.list(1)
-	r.lose(CauseDeleted, span(6, 10)...)
-	r.lose(CauseUnknown, 1, 2)
-	r.now = r.now.Add(30 * time.Second)
-	r.wantProbes("held", 1, 2)
-	r.answer(false, 1, 2)
-	r.want("half of five", 3, 4, 5)
-}
-
-func TestProbesHalfRuleWithoutABreak(t *testing.T) {
-	r := newRun(t, nil)
-	r.list(span(1, 10)...)
-	r.lose(CauseUnknown, 1, 2, 3, 4)
-	r.now = r.now.Add(30 * time.Second)
-	r.wantProbes("held", 1, 2, 3, 4)
-	r.answer(true, 1)
-	r.answer(false, 2, 3, 4)
-	r.lose(CauseUnknown, 5, 6, 7)
-	r.now = r.now.Add(30 * time.Second)
-	r.wantProbes("held beside the first", 1, 5, 6, 7)
-	r.answer(false, 1, 5, 6, 7)
-	r.want("half of ten, though the later ones were held in a pool of seven", 6, 7, 8, 9, 10)
-}
-
-func TestProbesWhenNothingIsListed(t *testing.T) {
-	r := newRun(t, nil)
-	r.list(span(1, 10)...)
-	r.lose(CauseExpired, span(1, 8)...)
-	r.decide()
-	asked := r.named
-	r.lose(CauseUnknown, 9, 10)
-	r.answer(false, asked...)
-	r.wantSize("wiped", 9)
-	r.now = r.now.Add(time.Minute)
-	r.decide()
-	r.answer(false, r.named...)
-	r.wantSize("lbsync itself may be cut off", 9)
-	r.list(10)
-	r.now = r.now.Add(10 * time.Second)
-	r.decide()
-	r.answer(false, r.named...)
-	r.wantSize("once one is listed", 5)
+	booted := r.now
+	r.pass(time.Minute)
+	r.lose(CauseUnknown, 1, 2, 3)
+	claims := map[netip.AddrPort]time.Time{hostAddr(1): r.now, hostAddr(2): booted.Add(time.Second), hostAddr(4): r.now}
+	r.g.DropReassigned(r.now, func(addr netip.AddrPort) time.Time { return claims[addr] })
+	r.want("2 has always been in both services, and 4 has an entry", 2, 3, 4)
+	r.wantHost(1, VerdictOut, "another service")
+	r.list(1, 2, 3)
+	if arrived := r.decide().Arrived; len(arrived) > 0 {
+		t.Errorf("hosts that are back count as new: %v", arrived)
+	}
 }
 
 func TestProbeOfAnEarlierHold(t *testing.T) {
@@ -170,9 +115,9 @@ func TestAlive(t *testing.T) {
 	r.wantProbes("two are held", 2, 3)
 	alive("one has gone", 3)
 	r.answer(false, 2)
-	r.answer(false, 3) // It stays, because half of the pool must.
+	r.answer(true, 3)
 	r.wantSize("one more has gone", 2)
-	alive("one is held and dead", 1)
+	alive("one is held and answers", 2)
 	r.list(3, 4)
 	alive("it is back", 2)
 	r.lose(CauseDeleted, 3, 4)

@@ -67,6 +67,7 @@ func newModel(t *rapid.T) *model {
 		BadGrace:       rapid.SampledFrom([]time.Duration{0, 15 * time.Second}).Draw(t, "grace"),
 		MinServers:     rapid.SampledFrom([]int{0, 0, 3, 8}).Draw(t, "min servers"),
 		OnEmpty:        rapid.SampledFrom([]OnEmpty{"", OnEmptyKeep, OnEmptyFallback, OnEmptyEmpty}).Draw(t, "on empty"),
+		FailOpen:       rapid.SampledFrom([]FailOpen{FailOpenDefault, FailOpenOff}).Draw(t, "fail open"),
 		Damping:        rapid.Bool().Draw(t, "damping"),
 		Probe:          rapid.Bool().Draw(t, "probe"),
 	}
@@ -234,7 +235,7 @@ func (m *model) answer(t *rapid.T) {
 	before := len(m.pool)
 	m.g.Probed(m.now, addr, alive)
 	m.check(t, "answer")
-	if (alive || m.lost || len(m.entries) == 0) && len(m.pool) < before {
+	if (alive || m.lost) && len(m.pool) < before {
 		t.Fatalf("an answer removed %v: alive %v, lost %v, %d entries", addr, alive, m.lost, len(m.entries))
 	}
 }

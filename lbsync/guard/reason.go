@@ -14,21 +14,17 @@ const (
 	reasonDeleted = "deleted"
 	reasonOrdered = "drained by an operator"
 	// reasonAnnounced is of a host whose entry has gone for whatever cause.
-	reasonAnnounced = "gone after it was drained or down"
-	reasonMoved     = "its entry moved to "
-	reasonExpired   = "lease expired"
-	reasonProbe     = "probe failed"
-	reasonReleased  = "released by operator"
-	reasonGone      = "not listed any more"
-	reasonRejected  = "its value is not usable any more"
-	reasonEmptied   = "its value is empty; the last good one serves until there is a new one or the entry is removed"
-	reasonFallback  = "nothing else is left: serves until something is listed"
-)
-
-// Why hosts get requests against their own word.
-const (
-	textNoneLeft = "no other host is left"
-	textUnproven = "the others have yet to answer lbsync"
+	reasonAnnounced  = "gone after it was drained or down"
+	reasonMoved      = "its entry moved to "
+	reasonExpired    = "lease expired"
+	reasonProbe      = "probe failed"
+	reasonReassigned = "another service has registered its address"
+	reasonEnded      = "its container, pod or machine has ended"
+	reasonReleased   = "released by operator"
+	reasonGone       = "not listed any more"
+	reasonRejected   = "its value is not usable any more"
+	reasonEmptied    = "its value is empty; the last good one serves until there is a new one or the entry is removed"
+	reasonFallback   = "nothing else is left: serves until something is listed"
 )
 
 func causeReason(c Cause) string {
@@ -54,7 +50,7 @@ type texts struct {
 	grace, graceOver                                   string
 	overdue, tooFew                                    string
 	limit                                              string
-	tooManyOut                                         string
+	openings                                           map[opening]string
 }
 
 func newTexts(p Policy) texts {
@@ -83,8 +79,12 @@ func newTexts(p Policy) texts {
 		overdue:            "held for " + p.MaxHold.String(),
 		tooFew: fmt.Sprintf("held for %s, but min_servers is %d; stays until others are listed or the operator releases it",
 			p.MaxHold, p.MinServers),
-		limit:      limit,
-		tooManyOut: fmt.Sprintf("too many hosts are out at once (max_unavailable %.4g%%)", p.MaxUnavailable*100),
+		limit: limit,
+		openings: map[opening]string{
+			openNoneLeft:   "no other host is left",
+			openTooManyOut: fmt.Sprintf("too many hosts are out at once (max_unavailable %.4g%%)", p.MaxUnavailable*100),
+			openUnproven:   "the others have yet to answer lbsync",
+		},
 	}
 	if p.BadGrace <= 0 {
 		w.graceOver = reasonRejected
@@ -98,13 +98,13 @@ func (w texts) damped(wait time.Duration) string {
 }
 
 func (w texts) last(why string) string {
-	return why + ", but no other host is left; stays until one is listed"
+	return why + ", but no other host is left; stays until one is listed, a probe fails or the operator releases it"
 }
 
 // preserving sums up why hosts are held.
 func (g *Guard) preserving() string {
 	n, open := g.counts, g.open
-	if g.awaitsAnswers() {
+	if g.opening == openUnproven {
 		open = 0
 	}
 	unknown := "not listed and nothing tells why"
@@ -120,7 +120,7 @@ func (g *Guard) preserving() string {
 		{n[stateUnknown], unknown},
 		{n[stateGrace], "values not usable any more"},
 		{n[stateLast], "the last ones, nothing else is listed"},
-		{open, "down or draining, and get requests all the same: " + g.openText},
+		{open, "down or draining, and get requests all the same: " + g.texts.openings[g.opening]},
 	} {
 		if p.n > 0 {
 			parts = append(parts, fmt.Sprintf("%d of %d: %s", p.n, g.size(), p.text))

@@ -17,7 +17,7 @@ import (
 func testPolicy(change func(*Policy)) Policy {
 	p := Policy{
 		MaxLoss: 0.15, LossWindow: 30 * time.Second, MaxHold: 10 * time.Minute, BadGrace: time.Minute,
-		MaxUnavailable: 0.4,
+		MaxUnavailable: 1,
 		OnEmpty:        OnEmptyKeep, Damping: true, Probe: true,
 	}
 	if change != nil {

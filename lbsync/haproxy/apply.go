@@ -3,13 +3,19 @@ package haproxy
 import (
 	"context"
 	"slices"
+
+	"rollcall/lbsync/guard"
 )
 
 // apply carries out a plan that leads from a worker to a file, see [plan.apply]. Before the last server leaves a backend, those that follow
-// must serve, also if they fail HAProxy's checks.
+// get their traffic: by their first check, or because the backend fails open.
 func (d *Driver) apply(ctx context.Context, want *parsedFile, worker *runningWorker, p plan) (made int, reload []string, err error) {
-	d.checkReady(ctx, p)
-	d.health.added(p.changes)
+	copies, err := d.runFirstChecks(ctx, p)
+	if err != nil {
+		return 0, nil, err
+	}
+	defer d.deleteCopies(ctx, copies)
+	d.health.joined(p.changes)
 	next := slices.IndexFunc(p.changes, p.empties)
 	if next < 0 {
 		return p.apply(ctx, d.runtime, d.cache)
@@ -17,11 +23,11 @@ func (d *Driver) apply(ctx context.Context, want *parsedFile, worker *runningWor
 	first := p
 	first.changes, p.changes = p.changes[:next], p.changes[next:]
 	made, reload, err = first.apply(ctx, d.runtime, d.cache)
-	if err != nil || len(reload) > 0 || !d.isDynamic(want, worker) {
+	if err != nil || len(reload)+len(p.reload) > 0 || !d.isDynamic(want, worker) {
 		return made, reload, err // Those that should follow are not there yet.
 	}
-	d.health.update(want, worker)
-	d.health.look(ctx)
+	d.health.update(want, worker, d.cache)
+	d.health.awaitSuccessors(ctx, p.emptied)
 	more, refused, err := p.apply(ctx, d.runtime, d.cache)
 	return made + more, refused, err
 }
@@ -55,7 +61,7 @@ func (p plan) apply(ctx context.Context, a commandSender, cache *workerCache) (m
 // apply sends the commands of one change and stops at the first that is refused.
 func (c change) apply(ctx context.Context, a commandSender) (made int, refusal *replyError, err error) {
 	for i, cmd := range c.commands {
-		if cmd.unready && c.ready || cmd.ready && !c.ready {
+		if passed := c.result == guard.ResultPassed; cmd.unlessPassed && passed || cmd.ifPassed && !passed {
 			continue
 		}
 		reply, err := a.send(ctx, cmd.text)

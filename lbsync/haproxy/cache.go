@@ -23,6 +23,8 @@ type workerCache struct {
 	deleteAfter time.Duration
 	// defaults are the default-server options of the files that the worker has loaded before lbsync's.
 	defaults defaultServers
+	// traits are those of its backends.
+	traits map[string]traits
 	// backends are its servers as they were read last.
 	backends map[string]runningServers
 }
@@ -31,17 +33,28 @@ func newWorkerCache(deleteAfter time.Duration) *workerCache {
 	return &workerCache{options: map[ref]string{}, weights: map[ref]int{}, refusals: map[string]string{}, deleteAfter: deleteAfter}
 }
 
-// update takes the worker's servers. For a new worker it also reads the options from the file in place: the
-// worker has loaded that file, or commands have changed its servers accordingly, because lbsync replaces the file only
-// after the commands. If the file has another structure, the options stay unknown. Before returns the files that HAProxy loads
-// before that one.
-func (c *workerCache) update(worker *runningWorker, config string, before func() []string) {
-	if c.pid != worker.pid {
-		*c = *newWorkerCache(c.deleteAfter)
-		c.pid, c.defaults = worker.pid, readDefaultServers(before())
-		c.readOptions(worker, config)
+// load begins anew for a new worker. It reads the options from the file in place: the worker has loaded that file, or commands have changed
+// its servers accordingly, because lbsync replaces the file only after the commands. If the file has another structure, the options stay
+// unknown.
+func (c *workerCache) load(worker *runningWorker, want *parsedFile, l loading) {
+	*c = *newWorkerCache(c.deleteAfter)
+	c.pid, c.defaults = worker.pid, readDefaultServers(l.before())
+	text, _ := os.ReadFile(l.own) // Without it, the options stay unknown.
+	file := parseFile(text)
+	if file.generation == worker.generation {
+		c.readOptions(file)
+	} else if want.generation == worker.generation {
+		file = want
 	}
+	c.traits = l.readTraits(file.structure)
+}
+
+// update takes the worker's servers.
+func (c *workerCache) update(worker *runningWorker) {
 	c.backends = worker.backends
+	for _, name := range worker.externallyChecked { // The files may have changed since, or be out of lbsync's sight.
+		c.traits[name] = traits{c.traits[name].Backend, "option external-check"}
+	}
 	c.recordIdle(time.Now())
 }
 
@@ -68,15 +81,7 @@ func (c *workerCache) isUnused(at ref) bool {
 	return idle && time.Since(since) >= c.deleteAfter
 }
 
-func (c *workerCache) readOptions(worker *runningWorker, config string) {
-	text, err := os.ReadFile(config)
-	if err != nil {
-		return // The options stay unknown.
-	}
-	file := parseFile(text)
-	if file.generation != worker.generation {
-		return
-	}
+func (c *workerCache) readOptions(file *parsedFile) {
 	for _, b := range file.backends {
 		for _, s := range c.complete(b) {
 			c.options[ref{b.name, s.name}] = s.options
@@ -104,6 +109,11 @@ func (c *workerCache) complete(b *backend) []*serverLine {
 		}
 	}
 	return servers
+}
+
+// takesServers reports whether a backend takes servers by command, as far as is known.
+func (c *workerCache) takesServers(backend string) bool {
+	return c.refusals[backend] == "" && c.traits[backend].unsafe == ""
 }
 
 // addRefusal records that a backend takes no servers by command.

@@ -1,102 +1,82 @@
 package haproxy
 
 import (
-	"cmp"
 	"context"
-	"net/netip"
+	"maps"
 	"strings"
 
-	"golang.org/x/sync/errgroup"
+	"rollcall/lbsync/guard"
 )
 
-// Values of srv_check_result in show servers state.
+// Values of srv_op_state and srv_check_status in show servers state. The status stays while the next check runs.
 const (
-	checkFailed = 2
-	checkPassed = 3
+	opStarting = 1
+	opRunning  = 2
+
+	statusChecked       = 3 // Greater ones are results.
+	statusL4OK          = 6
+	statusL6OK          = 9
+	statusL7OK          = 15
+	statusExternalError = 18 // The first of those of an external check.
+	statusExternalOK    = 20
 )
-
-// A checkedPool is a backend as it should run. It does not change.
-type checkedPool struct {
-	*backend
-	fresh map[string]bool
-	// needed is how many servers must be left.
-	needed int
-	// unchecked is true if the check of a server is switched off.
-	unchecked bool
-}
-
-// has tells whether the server should take traffic, and counts.
-func (p checkedPool) has(s *serverLine) bool { return s.takesTraffic() && !p.fresh[s.name] }
-
-func (p checkedPool) count() (own, backups int) {
-	for _, s := range p.servers {
-		switch {
-		case !p.has(s):
-		case s.backup:
-			backups++
-		default:
-			own++
-		}
-	}
-	return own, backups
-}
-
-// needed returns how many of n servers must be left when checks may take out a share of them: one may always go, and one always stays.
-func needed(n int, share float64) int {
-	return n - max(0, min(n-1, max(1, int(float64(n)*share+1e-9))))
-}
-
-// enough tells whether enough servers work. Backups serve when no other server does.
-func (p checkedPool) enough(own, backups int) bool { return cmp.Or(own, backups) >= p.needed }
 
 // A checkedServer is a server with the state of its check.
 type checkedServer struct {
 	ref
-	addr             netip.AddrPort
-	running, enabled bool
-	result, health   int
-	backup           bool
-	answers          bool // whether it has answered the latest probe, if there was one
+	enabled bool // neither in maintenance nor draining
+	up      bool
+	status  int
+	// health is HAProxy's counter: below rise for a server that is down, and rise+fall-1 at most.
+	health int
 }
 
-// readChecks returns the servers by backend. One without a check always passes.
-func readChecks(ctx context.Context, a commandSender, command string) (map[string][]*checkedServer, error) {
+// readChecks returns the servers by backend.
+func readChecks(ctx context.Context, a commandSender, command string) (map[string][]checkedServer, error) {
 	reply, err := a.send(ctx, command)
 	if err != nil {
 		return nil, err
 	}
-	backends := map[string][]*checkedServer{}
-	columns := []string{"be_name", "srv_name", "srv_addr", "srv_port", "srv_op_state", "srv_check_state", "srv_check_result", "srv_check_health"}
+	backends := map[string][]checkedServer{}
+	columns := []string{"be_name", "srv_name", "srv_op_state", "srv_admin_state", "srv_uweight", "srv_check_status", "srv_check_health"}
 	return backends, table{command, ' ', columns}.read(strings.TrimPrefix(reply, "1\n"), func(r *record) {
-		check := r.number("srv_check_state")
-		s := &checkedServer{
-			ref: ref{strings.Clone(r.text("be_name")), strings.Clone(r.text("srv_name"))}, running: r.number("srv_op_state") != 0,
-			enabled: check&checkEnabled != 0, result: r.number("srv_check_result"), health: r.number("srv_check_health"),
+		op := r.number("srv_op_state")
+		s := checkedServer{
+			ref: ref{r.text("be_name"), r.text("srv_name")}, up: op == opStarting || op == opRunning,
+			enabled: r.number("srv_admin_state")&(anyMaint|anyDrain) == 0 && r.number("srv_uweight") > 0,
+			status:  r.number("srv_check_status"), health: r.number("srv_check_health"),
 		}
-		if check&checkThere == 0 {
-			s.enabled, s.result = true, checkPassed
-		}
-		s.addr, _ = joinAddr(r.text("srv_addr"), r.text("srv_port")) // Without an address, it does not accept connections.
 		backends[s.backend] = append(backends[s.backend], s)
 	})
 }
 
-// works tells whether HAProxy finds the server good. If checks are ignored, only a check that has passed proves that.
-func (s *checkedServer) works(ignored bool) bool {
-	return s.enabled && s.running && (s.result == checkPassed || s.result != checkFailed && !ignored)
+func (s checkedServer) result() guard.Result {
+	switch {
+	case s.status <= statusChecked:
+		return guard.ResultNone
+	case s.status == statusL4OK, s.status == statusL6OK, s.status == statusL7OK, s.status == statusExternalOK:
+		return guard.ResultPassed
+	}
+	return guard.ResultFailed
 }
 
-// ask finds out which servers answer a probe.
-func ask(ctx context.Context, servers []*checkedServer, probe func(ctx context.Context, addr string) bool) {
-	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
-	defer cancel()
-	var group errgroup.Group
-	group.SetLimit(readyParallel)
-	for _, s := range servers {
-		group.Go(func() error {
-			s.answers = probe(ctx, s.addr.String())
-			return nil
-		})
+// fewBackends are read one by one. If more are needed, and most of all, one command reads all servers of HAProxy.
+const fewBackends = 5
+
+// readBackends returns the servers of at least these of total backends. One that cannot be read is missing: HAProxy may not have it yet.
+func readBackends(ctx context.Context, a commandSender, names []string, total int) map[string][]checkedServer {
+	commands := []string{cmdState}
+	if len(names) <= max(fewBackends, total/2) {
+		commands = nil
+		for _, name := range names {
+			commands = append(commands, cmdState+" "+name)
+		}
 	}
-	_ = group.Wait() // There are no errors.
+	all := map[string][]checkedServer{}
+	for _, command := range commands {
+		if backends, err := readChecks(ctx, a, command); err == nil {
+			maps.Copy(all, backends)
+		}
+	}
+	return all
 }

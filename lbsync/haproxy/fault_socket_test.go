@@ -57,6 +57,24 @@ func TestFaultSocket(t *testing.T) {
 	}
 }
 
+// A HAProxy that is too busy for its statistics gets no reload, and the change when it has time again.
+func TestBusyHAProxyIsNotReloaded(t *testing.T) {
+	t.Parallel()
+	r := newFaultRig(t)
+	r.register("one")
+	r.start(t)
+	r.converged(t, "one")
+	reloads := r.reloads(t)
+	r.relay.Set(t, lbtest.StatHangs)
+	r.register("two")
+	lbtest.Eventually(t, 2*patience, "two rounds fail", func() bool { return r.failures(lbsync.StepRuntime) >= 2 })
+	if n := r.reloads(t) - reloads; n != 0 {
+		t.Errorf("%d reloads", n)
+	}
+	r.relay.Set(t, lbtest.NoFault)
+	r.converged(t, "one", "two")
+}
+
 // The file passes the check, but HAProxy cannot bind an address. The old worker still gets changes by commands, and the
 // new file is loaded as soon as the address is free. The test ignores failed requests: while HAProxy tries to bind, for
 // 2 s each time, its old worker refuses connections.

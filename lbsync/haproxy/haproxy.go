@@ -13,7 +13,7 @@
 //
 // A server that drains has weight 0, both in the file and by command, so that it still drains after a restart.
 //
-// HAProxy's own checks take out a part of a pool, never all of it, see [Driver.KeepServing].
+// A server that joins has to pass HAProxy's check first (ready.go). When no server passes, the backend may fail open (health.go).
 //
 // To find out whether a reload has worked, the driver asks the master's socket; without it, the worker at the stats
 // socket for its generation; without both, it looks for a new worker in the process table. If it cannot see HAProxy's
@@ -23,7 +23,7 @@
 //
 //   - Some configurations need a reload for each new server: balance static-rr, source and others without hash-type
 //     consistent; HAProxy 2.4 and 2.5 without experimental-mode; files with .if, or with variables in
-//     the options of servers.
+//     the options of servers; backends with a line that is not known to be safe (traits.go).
 //   - HAProxy reports a server's address, weight, maxconn, backup and whether it has a check. The other options of a
 //     server that somebody else has added cannot be compared.
 package haproxy
@@ -99,6 +99,8 @@ type Driver struct {
 	cache           *workerCache
 	latest          rendering
 	lines           lineCache
+	// bare is the file for pools without servers.
+	bare *parsedFile
 	// lastSeen is the running worker after the latest Sync.
 	lastSeen observation
 	// servingPID is the process id of the worker that was seen last; 0 for none.
@@ -130,10 +132,15 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 	if err := d.open(); err != nil {
 		return lbsync.Target{}, err
 	}
+	d.readOwnBackends()
 	return lbsync.Target{
 		Config: conf.Config, Services: conf.Services, Driver: d, Zone: conf.Zone, Pace: timing.NewPace(conf.Pace, timing.Pace{}),
 		NeededAtStart: len(d.loading().others()) > 0,
 		Signature:     ownFile,
+		Backends:      d.backends,
+		Failing:       d.health.failing,
+		SetStandings:  d.health.setStandings,
+		ForReload:     d.forReload,
 		Listeners:     d.listeners,
 		IncludeHint:   "have HAProxy load both (haproxy -f haproxy.cfg -f pools.cfg)",
 		Hints:         lint.Hints{ServerLine: "server {{.Line}} check", Check: d.checkGeneration},

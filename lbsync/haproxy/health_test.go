@@ -16,14 +16,6 @@ import (
 	"rollcall/lbsync/serving"
 )
 
-func TestNeeded(t *testing.T) {
-	for n, want := range []int{0, 1, 1, 2, 3, 3, 4, 5, 5, 6, 6} {
-		if got := needed(n, 0.4); got != want {
-			t.Errorf("%d of %d must be left, want %d", got, n, want)
-		}
-	}
-}
-
 // A checkedHost is a web server whose health check may fail while it answers everything else.
 type checkedHost struct {
 	addr   string
@@ -31,6 +23,7 @@ type checkedHost struct {
 	visits atomic.Int64
 	passed atomic.Int64 // checks
 	failed atomic.Int64 // checks
+	delay  atomic.Int64 // of a good check
 }
 
 func newCheckedHost(t *testing.T, ip, name string) *checkedHost {
@@ -38,12 +31,14 @@ func newCheckedHost(t *testing.T, ip, name string) *checkedHost {
 	h := &checkedHost{}
 	h.addr = lbtest.Serve(t, ip+":"+lbtest.FreePort(t), func(w http.ResponseWriter, r *http.Request) {
 		switch {
+		case r.UserAgent() == "rollcall-lbsync":
 		case r.URL.Path != "/healthz":
 			h.visits.Add(1)
 		case h.sick.Load():
 			h.failed.Add(1)
 			w.WriteHeader(http.StatusServiceUnavailable)
 		default:
+			time.Sleep(time.Duration(h.delay.Load()))
 			h.passed.Add(1)
 		}
 		_, _ = io.WriteString(w, name)
@@ -246,10 +241,25 @@ func TestNewHostSurvivesOneFailedCheck(t *testing.T) {
 	}
 }
 
-// A check that somebody has switched off by hand is switched on again.
+// A check that an operator or an earlier release has switched off is switched on again.
 func TestChecksThatAreOffComeBack(t *testing.T) {
 	one, two := newCheckedHost(t, "127.0.0.2", "one"), newCheckedHost(t, "127.0.0.3", "two")
 	r, _ := newHealthRig(t, one.addr, two.addr)
 	r.tell(t, "disable health "+nameOf(t, one.addr))
+	r.driver = r.newDriver(t)
+	r.mustBring(t, one.addr, two.addr)
 	r.awaitHealth(t, one, two)
+}
+
+// Without lbsync, HAProxy is back to its own results.
+func TestChecksWorkWhenLbsyncDies(t *testing.T) {
+	t.Parallel()
+	one, two := newCheckedHost(t, "127.0.0.2", "one"), newCheckedHost(t, "127.0.0.3", "two")
+	r, stop := newHealthRig(t, one.addr, two.addr)
+	one.sick.Store(true)
+	two.sick.Store(true)
+	r.awaitIgnored(t, true)
+	stop()
+	two.sick.Store(false)
+	r.awaitHealth(t, two)
 }

@@ -76,7 +76,7 @@ func (d *Driver) change(ctx context.Context, want *parsedFile) (lbsync.SyncResul
 		reload = append(reload, fmt.Sprintf("server %s is not as it should be after its commands", c.ref))
 	}
 	d.lastSeen = observation{worker, time.Now()}
-	d.health.update(want, worker)
+	d.health.update(want, worker, d.cache)
 	result.Dynamic, result.ReloadReason = d.isDynamic(want, worker), reasons(append(reload, p.reload...))
 	d.readServers(ctx, &result, want, worker)
 	return result, nil
@@ -151,7 +151,10 @@ func (d *Driver) compare(ctx context.Context, want *parsedFile) (*runningWorker,
 	if err != nil {
 		return nil, plan{}, err
 	}
-	d.cache.update(worker, d.conf.Config, func() []string { return d.loading().before() })
+	if d.cache.pid != worker.pid {
+		d.cache.load(worker, want, d.loading())
+	}
+	d.cache.update(worker)
 	return worker, newPlan(want, worker, d.cache, d.conf.Services), nil
 }
 

@@ -221,8 +221,12 @@ type workerSender struct {
 	pid    int
 }
 
-func (w workerSender) send(ctx context.Context, command string) (string, error) {
-	return w.master.send(ctx, fmt.Sprintf("@!%d %s", w.pid, command))
+func (w workerSender) send(ctx context.Context, command string, more ...string) (string, error) {
+	commands := append([]string{command}, more...)
+	for i, one := range commands {
+		commands[i] = fmt.Sprintf("@!%d %s", w.pid, one)
+	}
+	return w.master.send(ctx, commands[0], commands[1:]...)
 }
 
 // A servingSender sends commands to the stats socket, or through the master's socket if nobody listens there. After some failed reloads,
@@ -231,8 +235,8 @@ type servingSender struct {
 	stats, master commandSender
 }
 
-func (s servingSender) send(ctx context.Context, command string) (string, error) {
-	reply, err := s.stats.send(ctx, command)
+func (s servingSender) send(ctx context.Context, command string, more ...string) (string, error) {
+	reply, err := s.stats.send(ctx, command, more...)
 	if !errors.Is(err, errNotRunning) {
 		return reply, err
 	}
@@ -241,5 +245,5 @@ func (s servingSender) send(ctx context.Context, command string) (string, error)
 	if masterErr != nil || !there {
 		return "", err
 	}
-	return workerSender{master: s.master, pid: worker.pid}.send(ctx, command)
+	return workerSender{master: s.master, pid: worker.pid}.send(ctx, command, more...)
 }

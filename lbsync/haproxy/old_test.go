@@ -11,7 +11,7 @@ import (
 // A silentMaster has three old workers, the first of which hangs.
 type silentMaster struct{ asked map[string]int }
 
-func (m silentMaster) send(ctx context.Context, command string) (string, error) {
+func (m silentMaster) send(ctx context.Context, command string, _ ...string) (string, error) {
 	m.asked[command]++
 	switch {
 	case command == cmdProcesses:

@@ -34,6 +34,8 @@ type backend struct {
 	name string
 	// servers are those with a name given by lbsync that commands can add.
 	servers []*serverLine
+	// rows are the numbers of their lines in the file, from 0.
+	rows []int
 	// static has the names of the other servers, which belong to the structure.
 	static map[string]bool
 	// hasTemplate is true if the section has a server-template, whose servers have no lines.
@@ -48,6 +50,11 @@ type backend struct {
 	dynamicCookie bool
 	// sticky tells that the section sends clients to servers of its choice, also to those that drain.
 	sticky bool
+}
+
+// continues reports whether one of the servers that should take traffic does so already.
+func (b *backend) continues(running runningServers) bool {
+	return slices.ContainsFunc(b.servers, func(s *serverLine) bool { return s.takesTraffic() && running[s.name].takesTraffic() })
 }
 
 // A serverLine is one server of a file.
@@ -65,6 +72,8 @@ type serverLine struct {
 	backup   bool
 	check    bool
 	agent    bool
+	// rise and fall are how many checks bring it up and take it out.
+	rise, fall int
 	// own are the options as the line has them.
 	own []string
 	// options is the rest of the line as add server takes it: backup and check included; id, weight, maxconn and
@@ -109,8 +118,10 @@ func parseFile(text []byte) *parsedFile { return lineCache{}.parseFile(text) }
 func (c lineCache) parseFile(text []byte) *parsedFile {
 	p := parser{file: &parsedFile{}, allStatic: hasConditions(text), cache: c}
 	var structure bytes.Buffer
+	number := -1
 	for row := range bytes.Lines(text) {
-		if p.fromCache(row) || p.line(string(row)) {
+		if number++; p.fromCache(row) || p.line(string(row)) {
+			p.section.rows = append(p.section.rows, number)
 			p.servers++
 			continue
 		}
@@ -289,7 +300,7 @@ func parseServer(words []string) (*serverLine, error) {
 // withDefaults returns the server as HAProxy has it after default-server lines with the given options. Its own come later, and
 // so win. With an error, only some of its options are known, and it cannot be added by command.
 func (s *serverLine) withDefaults(defaults []string) (with *serverLine, err error) {
-	s = &serverLine{name: s.name, addr: s.addr, own: s.own, weight: 1}
+	s = &serverLine{name: s.name, addr: s.addr, own: s.own, weight: 1, rise: 2, fall: 3}
 	var rest []string
 	for options := slices.Concat(defaults, s.own); len(options) > 0; {
 		word := options[0]
@@ -333,6 +344,10 @@ func (s *serverLine) option(words []string) (int, error) {
 		s.backup = words[0] == "backup"
 	case "check", "no-check":
 		s.check = words[0] == "check"
+	case "rise":
+		s.rise, _ = strconv.Atoi(after(words, "rise")) // HAProxy refuses what is no number.
+	case "fall":
+		s.fall, _ = strconv.Atoi(after(words, "fall"))
 	case "agent-check", "no-agent-check":
 		s.agent = words[0] == "agent-check"
 	}

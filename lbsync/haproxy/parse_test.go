@@ -44,7 +44,8 @@ frontend f
 			name: "s_2001:db8::1_80", addr: addr("[2001:db8::1]:80"), weight: 1,
 		}}},
 	}
-	d := cmp.Diff(want, m.backends, cmp.AllowUnexported(backend{}, serverLine{}), cmpopts.IgnoreFields(serverLine{}, "own"), cmpopts.EquateComparable(netip.AddrPort{}))
+	d := cmp.Diff(want, m.backends, cmp.AllowUnexported(backend{}, serverLine{}), cmpopts.IgnoreFields(serverLine{}, "own", "rise", "fall"),
+		cmpopts.IgnoreFields(backend{}, "rows"), cmpopts.EquateComparable(netip.AddrPort{}))
 	if d != "" {
 		t.Errorf("-want +got\n%s", d)
 	}

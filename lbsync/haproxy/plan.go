@@ -3,9 +3,10 @@ package haproxy
 import (
 	"cmp"
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
+
+	"rollcall/lbsync/guard"
 )
 
 // A kind of change. Changes are made in the order of their kinds: servers that take traffic are added before others are
@@ -15,9 +16,9 @@ type kind int
 const (
 	kindAdd     kind = iota // a server that is not there
 	kindEnable              // out of maintenance or drain
+	kindReplace             // other options: delete and add again
 	kindUpdate              // weight, limits, checks
 	kindDisable             // into maintenance, as the file says
-	kindReplace             // other options: delete and add again
 	kindRemove              // into maintenance; it is deleted later
 	kindDelete              // delete what is in maintenance
 )
@@ -28,8 +29,8 @@ type command struct {
 	reply expectation
 	// absent must not be in the reply; empty expects the reply above.
 	absent string
-	// unready is true for a command that is only sent for a server that does not work yet, ready for one that works.
-	unready, ready bool
+	// unlessPassed is true for a command that is only sent for a server that has not passed its check, ifPassed for one that has.
+	unlessPassed, ifPassed bool
 }
 
 // worked tells whether a reply means success.
@@ -50,10 +51,10 @@ type change struct {
 	// options are those that the server has afterwards, only for kindAdd and kindReplace; weight is what it has.
 	options string
 	weight  int
-	// addr and check are those of a server that comes into the pool. ready is true if it was seen to work.
-	addr  netip.AddrPort
-	check bool
-	ready bool
+	// joins is a server that begins to take traffic, and has to pass its check first; nil for other changes.
+	joins *serverLine
+	// result is what is known of the server's check.
+	result guard.Result
 }
 
 // A plan has the changes that bring a worker to the state of a file.
@@ -81,7 +82,7 @@ func (p plan) commands() []string {
 	var texts []string
 	for _, c := range p.changes {
 		for _, cmd := range c.commands {
-			if !cmd.unready {
+			if !cmd.unlessPassed {
 				texts = append(texts, cmd.text)
 			}
 		}
@@ -142,7 +143,8 @@ func (p *planner) backend(b *backend, owned bool) {
 			continue
 		}
 		found++
-		if reason := p.replaceReason(want, got); reason != "" {
+		stops := got.takesTraffic() && !want.takesTraffic() // It stands in while others are replaced; the next plan replaces it.
+		if reason := p.replaceReason(want, got); reason != "" && !stops {
 			p.replace(want, got, reason)
 		} else {
 			p.update(want, got)
@@ -150,7 +152,7 @@ func (p *planner) backend(b *backend, owned bool) {
 	}
 	var unwanted []string
 	for name := range servers.without(b.servers, found) {
-		if !b.static[name] && (isOurs(name) || owned && !b.hasTemplate) {
+		if !b.static[name] && (isOurs(strings.TrimSuffix(name, copySuffix)) || owned && !b.hasTemplate) {
 			unwanted = append(unwanted, name)
 		}
 	}
@@ -158,18 +160,21 @@ func (p *planner) backend(b *backend, owned bool) {
 	for _, name := range unwanted {
 		p.remove(servers[name])
 	}
-	if !slices.ContainsFunc(b.servers, func(s *serverLine) bool { return s.takesTraffic() && servers[s.name].takesTraffic() }) {
+	if !b.continues(servers) {
 		p.emptied = append(p.emptied, b.name)
 	}
 }
 
 // add plans to add a server, or a reload if the worker is known to refuse that.
 func (p *planner) add(at ref, want *serverLine) {
+	if line := p.cache.traits[at.backend].unsafe; line != "" {
+		p.cache.addRefusal(at.backend, line+" is not known to be safe with add server")
+	}
 	if reason := p.cache.refusals[at.backend]; reason != "" {
 		p.reload = append(p.reload, reason)
 		return
 	}
-	p.changes = append(p.changes, change{ref: at, kind: kindAdd, commands: p.addCommands(at, want), options: want.options, weight: want.weight, addr: want.addr, check: want.check})
+	p.changes = append(p.changes, change{ref: at, kind: kindAdd, commands: p.addCommands(at, want), options: want.options, weight: want.weight, joins: want.ifChecked()})
 }
 
 // idsOf returns the ids in use in the present backend.
@@ -200,10 +205,7 @@ func (p *planner) addCommands(at ref, want *serverLine) []command {
 	}
 	commands := []command{{text: text, reply: replyRegistered}}
 	if want.check {
-		// A server leaves maintenance as one that is up. In drain it gets no requests while that is changed.
-		commands = append(commands, silent(fmt.Sprintf("enable health %s", at)),
-			command{text: setState(at, "drain"), reply: replyEmpty, unready: true},
-			command{text: fmt.Sprintf("set server %s health down", at), reply: replyEmpty, unready: true})
+		commands = append(commands, silent(fmt.Sprintf("enable health %s", at)))
 	}
 	if want.agent && want.takesTraffic() {
 		// Until the agent answers, a server of the file is up, and one that is added is down in HAProxy 2.6 to 3.2.
@@ -213,10 +215,7 @@ func (p *planner) addCommands(at ref, want *serverLine) []command {
 		commands = append(commands, silent("enable dynamic-cookie backend "+at.backend))
 	}
 	if !want.disabled { // A new server begins in maintenance.
-		commands = append(commands, silent(setState(at, "ready")))
-		if want.check {
-			commands = append(commands, healthUp(at))
-		}
+		commands = append(commands, leaveMaintenance(at, want)...)
 	}
 	return commands
 }
@@ -224,10 +223,34 @@ func (p *planner) addCommands(at ref, want *serverLine) []command {
 // silent is a command that HAProxy answers with an empty line.
 func silent(text string) command { return command{text: text, reply: replyEmpty} }
 
-// healthUp is for a server that has left maintenance and works: it has HAProxy wait for as many failed checks as for the others before it
-// takes the server out. Otherwise, one is enough.
+// ifChecked returns the server if it has to pass a check to get its traffic, else nil.
+func (s *serverLine) ifChecked() *serverLine {
+	if !s.check || s.disabled {
+		return nil
+	}
+	return s
+}
+
+// leaveMaintenance returns the commands for that. HAProxy takes such a server for healthy; in drain it gets no requests while that is changed.
+func leaveMaintenance(at ref, want *serverLine) []command {
+	ready := silent(setState(at, "ready"))
+	if !want.check {
+		return []command{ready}
+	}
+	return []command{{text: setState(at, "drain"), reply: replyEmpty, unlessPassed: true}, healthDown(at), ready, healthUp(at)}
+}
+
+// healthUp also has HAProxy wait for "fall" failed checks before it takes a new server out. Otherwise, one is enough.
 func healthUp(at ref) command {
-	return command{text: fmt.Sprintf("set server %s health up", at), reply: replyEmpty, ready: true}
+	return command{text: setHealth(at, "up"), reply: replyEmpty, ifPassed: true}
+}
+
+func healthDown(at ref) command {
+	return command{text: setHealth(at, "down"), reply: replyEmpty, unlessPassed: true}
+}
+
+func setHealth(at ref, health string) string {
+	return fmt.Sprintf("set server %s health %s", at, health)
 }
 
 func setState(at ref, state string) string { return fmt.Sprintf("set server %s state %s", at, state) }
@@ -258,7 +281,7 @@ func (p *planner) replace(want *serverLine, got *runningServer, what string) {
 	if !p.sameStructure {
 		return
 	}
-	if got.sessions > 0 || got.takesTraffic() && !p.hasAlternative(got) || p.cache.refusals[got.backend] != "" || mayBeRefused(want, what) {
+	if got.sessions > 0 || got.takesTraffic() && !p.hasAlternative(got) || !p.cache.takesServers(got.backend) || mayBeRefused(want, what) {
 		p.reload = append(p.reload, fmt.Sprintf("server %s has another %s", got.ref, what))
 		return
 	}
@@ -269,7 +292,10 @@ func (p *planner) replace(want *serverLine, got *runningServer, what string) {
 	}
 	commands = append(commands, command{text: cmdSessions, absent: " srv=" + got.server + " "}, deletion(got.ref))
 	commands = append(commands, p.addCommands(got.ref, want)...)
-	c := change{ref: got.ref, kind: kindReplace, commands: commands, options: want.options, weight: want.weight, addr: want.addr, check: want.check}
+	c := change{ref: got.ref, kind: kindReplace, commands: commands, options: want.options, weight: want.weight, result: guard.ResultPassed}
+	if !got.takesTraffic() {
+		c.joins, c.result = want.ifChecked(), guard.ResultNone
+	}
 	if !got.maint {
 		c.undo = setState(got.ref, "ready")
 	}
@@ -306,6 +332,15 @@ func (p *planner) update(want *serverLine, got *runningServer) {
 	}
 	// Then the difference is the agent's.
 	byAgent := got.agentEnabled && want.takesTraffic() && p.cache.weights[got.ref] == want.weight
+	if got.hasCheck && !got.checkEnabled {
+		c.addCommand("enable health %s", got.ref)
+	}
+	if want.check && want.takesTraffic() && !byAgent && !got.maint && (got.drain || got.weight == 0) {
+		c.joins, c.commands = want, append(c.commands, healthDown(got.ref), healthUp(got.ref))
+		if got.health == "up" { // It was checked while it drained. That holds unless there is a newer result.
+			c.result = guard.ResultPassed
+		}
+	}
 	if want.weight != got.weight && !byAgent {
 		c.addCommand("set server %s weight %d", got.ref, want.weight)
 	}
@@ -316,13 +351,11 @@ func (p *planner) update(want *serverLine, got *runningServer) {
 	case want.disabled && !got.maint:
 		c.kind = kindDisable
 		c.addCommand("set server %s state %s", got.ref, "maint")
-	case !want.disabled && !byAgent && (got.maint || got.drain):
+	case !want.disabled && !byAgent && got.maint:
+		c.kind, c.joins, c.commands = kindEnable, want.ifChecked(), append(c.commands, leaveMaintenance(got.ref, want)...)
+	case !want.disabled && !byAgent && got.drain:
 		c.kind = kindEnable
 		c.addCommand("set server %s state %s", got.ref, "ready")
-		if want.check && got.maint {
-			c.addr, c.check = want.addr, true
-			c.commands = append(c.commands, healthUp(got.ref))
-		}
 	case want.weight > 0 && got.weight == 0 && !byAgent:
 		c.kind = kindEnable
 	}
@@ -344,7 +377,7 @@ func (p *planner) remove(got *runningServer) {
 	switch {
 	case !got.maint || got.agentEnabled:
 		c.commands = disable(got)
-	case p.cache.isUnused(got.ref):
+	case p.cache.isUnused(got.ref) && p.cache.traits[got.backend].unsafe == "":
 		c.kind, c.commands = kindDelete, []command{deletion(got.ref)}
 	default:
 		return

@@ -22,7 +22,7 @@ type simulation struct {
 	sent []string
 }
 
-func (s *simulation) send(_ context.Context, text string) (string, error) {
+func (s *simulation) send(_ context.Context, text string, _ ...string) (string, error) {
 	s.sent = append(s.sent, text)
 	if text == cmdSessions {
 		return s.sessions(), nil
@@ -98,7 +98,7 @@ func (s *simulation) sessions() string {
 // plan reads the simulation and compares it with a file.
 func (s *simulation) plan(want *parsedFile, cache *workerCache) plan {
 	worker := &runningWorker{backends: map[string]runningServers{"a": s.servers}}
-	cache.update(worker, "", nil)
+	cache.update(worker)
 	return newPlan(want, worker, cache, []string{"a"})
 }
 
@@ -209,7 +209,7 @@ func TestPlanOrder(t *testing.T) {
 `))
 	id := freeID(netip.MustParseAddrPort("10.0.0.5:80"), nil) // 1 is taken by the server that goes.
 	cache := newWorkerCache(0)
-	cache.update(worker, "", nil)
+	cache.update(worker)
 	got := newPlan(want, worker, cache, nil).commands()
 	if expect := []string{
 		fmt.Sprintf("add server a/s_10.0.0.5_80 10.0.0.5:80 id %d weight 1 %s check", id, lostDefaults),
@@ -256,5 +256,31 @@ func TestPlanKeepsTheOnlyBackup(t *testing.T) {
 	servers["s_10.0.0.2_80"].health = "down"
 	if p := newPlan(want, worker, newWorkerCache(0), nil); len(p.changes) != 0 || len(p.reload) != 1 {
 		t.Errorf("the only one that serves: %+v", p)
+	}
+}
+
+// However servers change between active, backup, draining and disabled, as with zones, one takes traffic after each command.
+func TestPlanNeverEmptiesABackend(t *testing.T) {
+	roles := []string{"", "backup", "disabled", "backup disabled", "weight 0", "backup weight 0"}
+	var files []string
+	for _, other := range roles {
+		for _, serving := range roles[:2] {
+			const form = "backend a\n server s_10.0.0.1_80 10.0.0.1:80 %s\n server s_10.0.0.2_80 10.0.0.2:80 %s\n"
+			files = append(files, fmt.Sprintf(form, serving, other), fmt.Sprintf(form, other, serving))
+		}
+	}
+	for _, from := range files {
+		for _, to := range files {
+			sim, cache := &simulation{servers: runningServers{}, options: map[string]string{}}, newWorkerCache(0)
+			if _, _, err := sim.plan(parseFile([]byte(from)), cache).apply(t.Context(), sim, cache); err != nil {
+				t.Fatal(err)
+			}
+			for _, command := range sim.plan(parseFile([]byte(to)), cache).commands() {
+				_, _ = sim.send(t.Context(), command)
+				if !slices.ContainsFunc(slices.Collect(maps.Values(sim.servers)), (*runningServer).takesTraffic) {
+					t.Fatalf("no server after %q, from\n%sto\n%s", command, from, to)
+				}
+			}
+		}
 	}
 }

@@ -1,71 +1,108 @@
 package haproxy
 
 import (
+	"bytes"
 	"context"
-	"crypto/tls"
-	"net/http"
+	"fmt"
+	"slices"
+	"strings"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/internal/knock"
+	"rollcall/lbsync/guard"
+	"rollcall/lbsync/timing"
 )
+
+// A server gets no traffic before it has passed the backend's check. But HAProxy takes a new server for healthy, checks it only after an
+// interval, and has no command for a check on demand. So lbsync first adds a temporary copy of the server with a tiny interval, reads its
+// result and deletes it. The copy stays in maintenance, where HAProxy checks it but sends it nothing.
 
 const (
-	// readyTimeout bounds the first look at new hosts. Those that answer do so within a few milliseconds.
-	readyTimeout = 100 * time.Millisecond
-	// readyParallel is how many are looked at at the same time.
-	readyParallel = 256
+	// copySuffix ends the name of such a copy.
+	copySuffix = ".check"
+	// copyTimes give a copy one check after downinter, with inter as its timeout. They are harmless if lbsync dies before the deletion.
+	copyTimes = "downinter 3ms inter 200ms fastinter 1h rise 1 fall 1000000"
+	// firstCheckTimeout bounds the wait for the results. A server without one joins as down, and comes up with its own first check.
+	firstCheckTimeout = 250 * time.Millisecond
+	// firstCheckPoll is the shortest pause before a read of the results.
+	firstCheckPoll = time.Millisecond
 )
 
-// checkReady finds out which of the servers that come into the pool work already. HAProxy takes a new server for one that works until its
-// own checks fail, which takes seconds. One that does not answer now is added as one that is down, and HAProxy's checks bring it up.
-func (d *Driver) checkReady(ctx context.Context, p plan) {
-	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
-	defer cancel()
-	var group errgroup.Group
-	group.SetLimit(readyParallel)
-	for i := range p.changes {
-		c := &p.changes[i]
-		if !c.check {
+// A serverCopy is the copy of the server of a change. Its id is above those of all others.
+type serverCopy struct {
+	ref
+	id int
+	of *change
+}
+
+// runFirstChecks has HAProxy check the servers that begin to take traffic, and sets the results of their changes. It returns the copies to
+// delete.
+func (d *Driver) runFirstChecks(ctx context.Context, p plan) (copies []serverCopy, err error) {
+	for i, c := range p.changes {
+		if c.joins == nil || !d.cache.takesServers(c.backend) {
 			continue
 		}
-		group.Go(func() error {
-			c.ready = isReady(ctx, c.addr.String(), d.options.Services[c.backend].Balancing)
-			return nil
-		})
+		one := serverCopy{ref{c.backend, c.server + copySuffix}, maxID + 1 + i, &p.changes[i]}
+		reply, err := d.runtime.send(ctx, fmt.Sprintf("add server %s %s id %d %s weight 0 %s", one.ref, c.joins.addr, one.id, c.joins.options, copyTimes),
+			"enable health "+one.String(), setHealth(one.ref, "up"))
+		if err != nil {
+			return nil, err
+		}
+		if strings.HasPrefix(reply, textRegistered) {
+			copies = append(copies, one)
+		}
 	}
-	_ = group.Wait() // There are no errors.
+	ctx, cancel := context.WithTimeout(ctx, slowPoll)
+	defer cancel()
+	for began, pending := time.Now(), slices.Clone(copies); len(pending) > 0 && time.Since(began) < firstCheckTimeout; {
+		timing.Sleep(ctx, max(firstCheckPoll, time.Since(began)/8))
+		pending = slices.DeleteFunc(pending, func(one serverCopy) bool { return one.readResult(ctx, d.runtime) })
+	}
+	return copies, nil
 }
 
-// accepts tells whether a host accepts connections.
-func accepts(ctx context.Context, addr string) bool {
-	conn, err := knock.NewDialer().DialContext(ctx, "tcp", addr)
-	if err == nil {
-		_ = conn.Close() // It was opened, which is the answer.
+// readResult reports whether the check is over.
+func (c serverCopy) readResult(ctx context.Context, a commandSender) (over bool) {
+	command, status := fmt.Sprintf("%s %s 4 %d", cmdStat, c.backend, c.id), ""
+	reply, _ := a.send(ctx, command) // Without a reply there is no result.
+	_ = table{command, ',', []string{"check_status"}}.read(reply, func(r *record) { status = strings.TrimPrefix(r.text("check_status"), "* ") })
+	switch status {
+	case "INI":
+		return false
+	case "L4OK", "L6OK", "L7OK":
+		c.of.result = guard.ResultPassed
+	case "", "L4TOUT", "L6TOUT", "L7TOUT": // The server's own check has more time.
+	default:
+		c.of.result = guard.ResultFailed
 	}
-	return err == nil
+	return true
 }
 
-// isReady checks a host as HAProxy will: by a request if the service has one, else by a connection.
-func isReady(ctx context.Context, addr string, b config.Balancing) bool {
-	if b.HTTPCheck == nil {
-		return accepts(ctx, addr)
+// deleteCopies leaves to a later plan what it cannot delete.
+func (d *Driver) deleteCopies(ctx context.Context, copies []serverCopy) {
+	for _, one := range copies {
+		if _, err := d.runtime.send(ctx, deletion(one.ref).text); err != nil {
+			return
+		}
 	}
-	scheme, transport := "http", &http.Transport{DisableKeepAlives: true}
-	if b.TLS != nil { // Whether the certificate is good is for HAProxy to say.
-		scheme, transport.TLSClientConfig = "https", &tls.Config{InsecureSkipVerify: true, ServerName: b.TLS.Name}
+}
+
+// forReload returns a file in which the servers are disabled that are down or new: after a reload HAProxy would take them for healthy. The
+// next Sync enables them by their checks. New servers are left as they are in a backend that has no other.
+func (d *Driver) forReload(file []byte) []byte {
+	if d.lastSeen.worker == nil {
+		return file
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+"://"+addr+b.HTTPCheck.Path, http.NoBody)
-	if err != nil {
-		return false
+	rows := slices.Collect(bytes.Lines(file))
+	for _, b := range d.parse(file).backends {
+		running := d.lastSeen.worker.backends[b.name]
+		continues := b.continues(running)
+		for i, s := range d.cache.complete(b) {
+			got := running[s.name]
+			if s.check && s.takesTraffic() && (got == nil && continues || got != nil && got.health == "down") {
+				line, _, _ := bytes.Cut(rows[b.rows[i]], []byte("#"))
+				rows[b.rows[i]] = fmt.Appendf(nil, "%s disabled\n", bytes.TrimRight(line, space))
+			}
+		}
 	}
-	req.Host = b.HTTPCheck.Host
-	resp, err := transport.RoundTrip(req)
-	if err != nil {
-		return false
-	}
-	_ = resp.Body.Close() // Only the status matters.
-	return b.HTTPCheck.Accepts(resp.StatusCode)
+	return bytes.Join(rows, nil)
 }

@@ -8,15 +8,20 @@ import (
 	"io"
 	"io/fs"
 	"net"
+	"os"
 	"strings"
 	"syscall"
 	"time"
+
+	"rollcall/lbsync"
 )
 
 const (
 	// commandTimeout limits the time for one command. With 4,000 servers, HAProxy 2.6 takes 0.4 ms for a change and 20
 	// ms for the longest reply.
-	commandTimeout = 2 * time.Second
+	commandTimeout = 4 * time.Second
+	// dumpFactor gives more time to the commands that list all servers.
+	dumpFactor = 3
 	// maxReply is the longest accepted reply in bytes. Statistics have 300 to 500 for each server.
 	maxReply = 64 << 20
 	// maxCommand is the longest command that is sent, in bytes. HAProxy accepts 16 KiB.
@@ -45,9 +50,9 @@ func shorten(text string) string {
 	return strings.ToValidUTF8(text, "?")
 }
 
-// A commandSender sends one command to HAProxy and returns its whole reply.
+// A commandSender sends a command to HAProxy and returns its whole reply. Further commands run immediately after it.
 type commandSender interface {
-	send(ctx context.Context, command string) (string, error)
+	send(ctx context.Context, command string, more ...string) (string, error)
 }
 
 // A socket is a CLI socket of HAProxy. Each command uses its own connection, which takes 0.13 ms, so that replies
@@ -59,9 +64,15 @@ type socket struct {
 
 // send returns errNotRunning if no process listens. A reply is complete if HAProxy has closed the connection and the
 // last line has its end.
-func (s socket) send(ctx context.Context, command string) (string, error) {
-	if err := checkCommand(command); err != nil {
-		return "", err
+func (s socket) send(ctx context.Context, command string, more ...string) (string, error) {
+	commands := append([]string{command}, more...)
+	for _, one := range commands {
+		if err := checkCommand(one); err != nil {
+			return "", err
+		}
+	}
+	if command == cmdStat || command == cmdState {
+		s.timeout *= dumpFactor
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
@@ -75,7 +86,10 @@ func (s socket) send(ctx context.Context, command string) (string, error) {
 	defer func() { _ = conn.Close() }() // The reply was read already.
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
-	reply, err := exchange(conn.(*net.UnixConn), command)
+	reply, err := exchange(conn.(*net.UnixConn), strings.Join(commands, "; "))
+	if errors.Is(err, os.ErrDeadlineExceeded) && command != cmdInfo { // A worker that cannot even tell its process id hangs.
+		err = fmt.Errorf("%w: %w", lbsync.ErrBusy, err)
+	}
 	if err != nil {
 		return "", fmt.Errorf("HAProxy's socket: %s: %w", command, err)
 	}

@@ -45,6 +45,8 @@ type runningWorker struct {
 	generation string
 	// backends are all backends of the worker, also those without servers.
 	backends map[string]runningServers
+	// externallyChecked has the backend of each server with the result of an external check.
+	externallyChecked []string
 }
 
 // runningServers are those of a backend, by name.
@@ -167,7 +169,7 @@ var (
 	statColumns  = []string{"pxname", "svname", "scur", "slim", "status", "bck", "type"}
 	stateColumns = []string{
 		"be_name", "srv_id", "srv_name", "srv_addr", "srv_admin_state", "srv_uweight", "srv_iweight", "srv_check_state", "srv_agent_state",
-		"srv_port",
+		"srv_port", "srv_check_status",
 	}
 )
 
@@ -348,6 +350,9 @@ func (worker *runningWorker) readState(reply string) error {
 		}
 		seen++
 		s.readState(r)
+		if r.number("srv_check_status") >= statusExternalError {
+			worker.externallyChecked = append(worker.externallyChecked, s.backend)
+		}
 	})
 	if err == nil && seen != worker.count() {
 		err = fmt.Errorf("%s: %d servers, and %d in show stat", cmdState, seen, worker.count())

@@ -27,6 +27,8 @@ const (
 	Missing
 	// Refuses has a socket file, and nobody listens.
 	Refuses
+	// StatHangs is Hangs for "show stat" alone.
+	StatHangs
 )
 
 // A Relay is a socket in front of a balancer's socket. It passes commands and answers on, one for each connection, remembers
@@ -112,8 +114,11 @@ func (r *Relay) serve(conn *net.UnixConn) {
 	fault, released := r.fault, r.released
 	r.commands = append(r.commands, string(command))
 	r.mu.Unlock()
+	if fault == StatHangs && string(command) != "show stat\n" {
+		fault = NoFault
+	}
 	switch fault {
-	case Hangs:
+	case Hangs, StatHangs:
 		<-released
 	case Garbage:
 		_, _ = io.WriteString(conn, "\x00\xff\x1b[31m \xc3\x28 "+strings.Repeat("#<PID> 1\n", 50))

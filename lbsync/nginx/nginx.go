@@ -94,6 +94,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		Config: conf.Config, Services: conf.Services, Driver: d, Zone: conf.Zone, Pace: timing.NewPace(conf.Pace, timing.Pace{MinGap: minGap, PerMinute: perMinute}),
 		NeededAtStart: true,
 		Signature:     ownFile,
+		Backends:      d.backends,
 		Listeners:     d.listeners,
 		IncludeHint:   d.marker.includeHint(),
 		Hints:         templateHints,

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/guard"
 )
 
 // extraKey is nginx's key in [config.Balancing].Extra.
@@ -48,6 +49,18 @@ func hasDirective(lines []string, names ...string) bool {
 }
 
 func directive(line string) string { return strings.TrimSuffix(strings.Fields(line)[0], ";") }
+
+// backends implements [lbsync.Target].Backends: a server line of the operator's is a fallback.
+func (d *Driver) backends() map[string]guard.Backend {
+	serves := func(line string) bool {
+		return directive(line) == "server" && !slices.Contains(strings.Fields(strings.ReplaceAll(line, ";", " ")), "down")
+	}
+	found := map[string]guard.Backend{}
+	for name, s := range d.options.Services {
+		found[name] = guard.Backend{Fallback: slices.ContainsFunc(upstreamLines(s.Balancing), serves)}
+	}
+	return found
+}
 
 // takesBackups tells whether an upstream with the lines surely takes backup servers.
 func takesBackups(lines []string) bool {

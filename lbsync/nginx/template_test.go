@@ -93,7 +93,7 @@ func TestTargetHasZoneAndPace(t *testing.T) {
 func TestWeightZeroIsDown(t *testing.T) {
 	s := newPoolOf(t, "a", "10.0.0.1").Servers[0]
 	s.Weight = 0
-	got := newPool(pool.Pool{Name: "a", Servers: []pool.Server{s}}, config.Balancing{}).Servers[0]
+	got := newPool(pool.Pool{Name: "a", Servers: []pool.Server{s}}, config.Service{}).Servers[0]
 	if got.Weight != 1 || !got.Down {
 		t.Errorf("got %+v", got)
 	}

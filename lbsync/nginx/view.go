@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/guard"
 	"rollcall/lbsync/lint"
 	"rollcall/lbsync/pool"
 )
@@ -36,7 +37,8 @@ type Pool struct {
 	KeepAliveTimeout string
 	Servers          []Server
 	// LastResort has the servers once more, as backups that nginx never takes out: they get requests when all others are out. It is
-	// empty where nginx does not take backups, where the pool has some, and where servers have a MaxConn, which would count twice.
+	// empty without fail_open, where nginx does not take backups, where the pool has some,
+	// and where servers have a MaxConn, which would count twice.
 	LastResort []Server
 	// Placeholder is set when there is no server, which nginx does not take: it then needs a line such as
 	// "server 127.0.0.1:1 down;".
@@ -94,7 +96,8 @@ const (
 	keepNone = "keepalive_timeout 0;"
 )
 
-func newPool(p pool.Pool, b config.Balancing) Pool {
+func newPool(p pool.Pool, service config.Service) Pool {
+	b := service.Balancing
 	out := Pool{
 		service: p.Name, Name: upstreamName(p.Name, b), Zone: "rollcall." + p.Name,
 		Lines: upstreamLines(b), Placeholder: len(p.Servers) == 0,
@@ -118,7 +121,7 @@ func newPool(p pool.Pool, b config.Balancing) Pool {
 			Backup: s.Backup && canBackUp && anyPrimary,
 		})
 	}
-	out.keepSome()
+	out.keepSome(service.Policy().FailsOpen(guard.Backend{}))
 	out.ZoneSize = zoneSize(len(out.Servers) + len(out.LastResort))
 	return out
 }
@@ -131,10 +134,10 @@ const (
 )
 
 // keepSome sees to it that requests are still tried when nginx has taken out all servers. It never takes out a server that is alone.
-func (p *Pool) keepSome() {
+func (p *Pool) keepSome(failOpen bool) {
 	anyBackup := slices.ContainsFunc(p.Servers, func(s Server) bool { return s.Backup && !s.Down })
 	hasLimit := slices.ContainsFunc(p.Servers, func(s Server) bool { return s.MaxConn > 0 })
-	if len(p.Servers) > 1 && !anyBackup && !hasLimit && takesBackups(p.Lines) {
+	if failOpen && len(p.Servers) > 1 && !anyBackup && !hasLimit && takesBackups(p.Lines) {
 		p.LastResort = slices.DeleteFunc(slices.Clone(p.Servers), func(s Server) bool { return s.Down })
 	}
 	for i := range p.Servers {

@@ -75,7 +75,7 @@ func (r Parser) Parse(entries []Entry) ([]Member, []Rejection) {
 			usable = append(usable, member)
 			continue
 		}
-		if s.State == Up && usable[at].Server.State != Up {
+		if first := usable[at].Server; s.State == Up && first.State != Up || first.Ended && !s.Ended {
 			usable[at], member = member, usable[at]
 		}
 		rejected = append(rejected, Rejection{Key: member.Key, Reason: ReasonDuplicate})

@@ -56,6 +56,8 @@ type Server struct {
 	Key string
 	// Tags are for templates.
 	Tags Tags
+	// Ended is true for a server that is down because its container, pod or machine has ended. Another one may have the address now.
+	Ended bool
 }
 
 // Name is the server's name in a balancer's file. It is a function of the address alone and different for different
@@ -78,7 +80,7 @@ func (s Server) Value() string {
 		state = ""
 	}
 	text, err := json.Marshal(valueForm{
-		addr, s.Addr.Port(), s.Weight, state, s.Backup, s.MaxConn, int(s.SlowStart / time.Second), s.Zone, s.InstanceID, s.Tags.Map(),
+		addr, s.Addr.Port(), s.Weight, state, s.Backup, s.MaxConn, int(s.SlowStart / time.Second), s.Zone, s.InstanceID, s.Tags.Map(), s.Ended,
 	})
 	if err != nil {
 		panic("lbsync: a server always has a JSON form: " + err.Error())
@@ -98,6 +100,7 @@ type valueForm struct {
 	Zone       string            `json:"zone,omitempty"`
 	InstanceID string            `json:"instance_id,omitempty"`
 	Tags       map[string]string `json:"tags,omitempty"`
+	Ended      bool              `json:"ended,omitempty"`
 }
 
 // Compare orders servers by address and port.

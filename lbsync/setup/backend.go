@@ -144,7 +144,6 @@ func (s *service) readLines(b oldBackend) {
 			if b.serversWith("check") > 0 {
 				s.keep(line.Text)
 				hasCheck = true
-				s.ChecksDecide = s.ChecksDecide || line.Text != "option tcp-check" // It may look for the one server that takes writes.
 			}
 		default:
 			s.keep(line.Text)

@@ -48,9 +48,6 @@ func proposeHAProxy(ctx context.Context, o Options, left map[string]string) (*pr
 	p.Files = []*poolsFile{{Path: poolsPath(o.File), Services: p.Services}}
 	p.note("in logs and statistics, the new backends and their servers have names of their own")
 	p.note("each new server has a health check, at least for connections, and a request whose server does not answer goes to another one")
-	if slices.ContainsFunc(p.Services, func(s *service) bool { return s.ChecksDecide }) {
-		p.note("while all servers of a backend fail their check, those that accept connections get requests")
-	}
 	if !slices.ContainsFunc(site.files, func(f *ownFile) bool { return strings.Contains(f.text, "idle-close-on-response") }) {
 		p.note("without \"option idle-close-on-response\" in your defaults, each reload of HAProxy may cut some requests on kept connections")
 	}

@@ -69,7 +69,7 @@ func TestPeculiarities(t *testing.T) {
 		},
 		"a check that finds the primary": {
 			" default_backend db\nbackend db\n option httpchk GET /primary\n server a 127.0.0.11:80 check port 8008\n server b 127.0.0.12:80 check port 8008\n",
-			[]string{"max_unavailable: 100%", "default-server port 8008\n"},
+			[]string{"fail_open: false", "default-server port 8008\n"},
 			nil,
 		},
 		"a server for each client": {

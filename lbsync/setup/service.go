@@ -21,8 +21,6 @@ type service struct {
 	Prefix    string
 	// Mode is empty for HTTP.
 	Mode string
-	// ChecksDecide lets the balancer's checks take out any number of servers.
-	ChecksDecide bool
 	// Lines are the operator's for the old backend.
 	Lines []string
 	// servers are those of the old backend, as entries of the registry have them, by address.

@@ -1,0 +1,67 @@
+package follow
+
+import (
+	"maps"
+	"net/netip"
+	"sync"
+	"time"
+)
+
+// claimAge is how long a registration counts as new. The entry of the address's previous host may last for a TTL.
+const claimAge = 2 * time.Minute
+
+// claims are the addresses that services have newly registered. All services share them, so that none holds an address that belongs to
+// another one now.
+type claims struct {
+	mu       sync.Mutex // guards what follows
+	byAddr   map[netip.AddrPort]claim
+	holders  map[*Service]bool // those that have asked since the latest claim
+	prunedAt time.Time
+}
+
+type claim struct {
+	prefix string
+	at     time.Time
+}
+
+func newClaims() *claims {
+	return &claims{byAddr: map[netip.AddrPort]claim{}, holders: map[*Service]bool{}}
+}
+
+// add records new addresses of a service, and wakes the services that hold hosts.
+func (c *claims) add(now time.Time, by *Service, addrs []netip.AddrPort) {
+	if len(addrs) == 0 {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if now.Sub(c.prunedAt) > claimAge {
+		c.prunedAt = now
+		maps.DeleteFunc(c.byAddr, func(_ netip.AddrPort, one claim) bool { return now.Sub(one.at) > claimAge })
+	}
+	for _, addr := range addrs {
+		c.byAddr[addr] = claim{by.Prefix(), now}
+	}
+	for s := range c.holders {
+		Wake(s.dirty)
+	}
+	clear(c.holders)
+}
+
+// against returns when another service has newly registered an address that a service holds, or the zero time.
+func (c *claims) against(now time.Time, holder *Service, addr netip.AddrPort) time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.holders[holder] = true
+	if one := c.byAddr[addr]; one.prefix != holder.Prefix() && now.Sub(one.at) <= claimAge {
+		return one.at
+	}
+	return time.Time{}
+}
+
+// succeed takes over what is known.
+func (c *claims) succeed(previous *claims) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.byAddr = previous.byAddr
+}

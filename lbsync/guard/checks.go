@@ -1,0 +1,189 @@
+package guard
+
+import (
+	"net/netip"
+	"time"
+)
+
+// A Result is that of a balancer's latest check of a server.
+type Result int
+
+// The results.
+const (
+	ResultNone Result = iota // not checked since the balancer loaded or added the server
+	ResultPassed
+	ResultFailed
+)
+
+// A Checked is a server that should get traffic, as its balancer reports it.
+type Checked struct {
+	Addr   netip.AddrPort
+	Backup bool
+	Result Result
+	// Up is true if the balancer sends it requests. Then Left more failed checks take it out, and Fall of them after a passed one.
+	Up         bool
+	Left, Fall int
+	// Starting is true if it has not passed a check since it joined.
+	Starting bool
+}
+
+// A Standing is what the registry says about a pool, as far as a balancer's checks need it.
+type Standing struct {
+	// Out is how many hosts have used the share already: their agents have taken them out, or they have died.
+	Out int
+	// Unregistered are held hosts whose entries have expired or were deleted. A failed check may mean that another program has the address.
+	Unregistered []netip.AddrPort
+}
+
+// A Failure says since when a server fails a balancer's check. Zero is none.
+type Failure int
+
+// The failures.
+const (
+	FailsNow        Failure = iota + 1
+	FailsSinceStart         // does not count against the share
+)
+
+// Failing are the servers that a balancer's checks have taken out, or would have without overrides.
+type Failing map[netip.AddrPort]Failure
+
+// Overrides are what to do at a balancer.
+type Overrides struct {
+	// Up are servers to mark up. The balancer continues to check them, and takes them out unless they are marked up again.
+	Up []netip.AddrPort
+	// Down are servers that only an earlier override keeps up.
+	Down []netip.AddrPort
+	// Probes are hosts to probe now. Answer each with [Checks.Answered].
+	Probes []netip.AddrPort
+	// Open is how many servers get requests although they fail their checks.
+	Open int
+}
+
+// Checks applies the rule of rule.go to the checks that one balancer makes of one pool. Like a [Guard], it has no clock, lock or goroutine.
+type Checks struct {
+	Policy   Policy
+	Backend  Backend
+	Standing Standing
+
+	suspects map[netip.AddrPort]*suspect
+	atRisk   bool
+}
+
+// A suspect is a server that is not known to pass its check.
+type suspect struct {
+	Checked
+	// reprieved is true if it was marked up when one more failed check would have taken it out.
+	reprieved bool
+	// failed is true if the balancer has taken it out, or would have without overrides.
+	failed bool
+
+	answer    Answer
+	probing   bool
+	nextProbe time.Time
+}
+
+func (s *suspect) rank() Answer { return s.answer.presumed(s.Up) }
+
+// Decide takes the present state of the servers.
+//
+// A server with some failed checks still counts as passing, as it does for the balancer. If the pool would fail open without it, it is
+// marked up before its last check, so that there is no moment without a server.
+func (c *Checks) Decide(now time.Time, servers []Checked) (o Overrides) {
+	present, feared := c.observe(servers)
+	c.atRisk = len(c.suspects) > 0 && c.Policy.FailsOpen(c.Backend) && (2*len(c.suspects) >= len(servers) || c.Policy.hasShare())
+	var candidates []*suspect
+	unregistered := setOf(c.Standing.Unregistered)
+	for addr, s := range c.suspects {
+		eligible := (!unregistered[addr] || c.Policy.hasShare()) && (!s.Starting || present.nonePasses())
+		if eligible && s.failed && c.Policy.overrules(c.Backend, present) {
+			candidates = append(candidates, s)
+			continue
+		}
+		s.answer, s.nextProbe = AnswerUnknown, time.Time{}
+		if eligible && !s.failed && s.Left == 1 && s.Fall > 1 && c.Policy.overrules(c.Backend, feared) {
+			s.reprieved, o.Up = true, append(o.Up, addr)
+		}
+	}
+	open := setOf(bestAnswering(candidates))
+	for addr, s := range c.suspects {
+		switch {
+		case open[s] && (!s.Up || s.Left < s.Fall):
+			o.Up = append(o.Up, addr)
+		case !open[s] && s.failed && s.Up:
+			o.Down = append(o.Down, addr)
+		}
+	}
+	o.Open, o.Probes = len(open), c.dueProbes(now, candidates)
+	return o
+}
+
+// observe updates the suspects. It counts the servers as they are, and as they will be if all suspects fail their next checks.
+func (c *Checks) observe(servers []Checked) (present, feared tally) {
+	before := c.suspects
+	c.suspects = map[netip.AddrPort]*suspect{}
+	present.out, feared.out = c.Standing.Out, c.Standing.Out
+	for _, one := range servers {
+		if one.Up && one.Result == ResultPassed {
+			present.addPassing(one.Backup)
+			feared.addPassing(one.Backup)
+			continue
+		}
+		s := before[one.Addr]
+		if s == nil {
+			s = &suspect{}
+		}
+		s.Checked, c.suspects[one.Addr] = one, s
+		s.failed = s.failed || !s.Up || s.reprieved && s.Result == ResultFailed && s.Left < s.Fall
+		if !s.failed {
+			present.addPassing(s.Backup)
+		}
+		if s.Starting || s.Backup {
+			continue
+		}
+		feared.out++
+		if s.failed {
+			present.out++
+		}
+	}
+	return present, feared
+}
+
+func (c *Checks) dueProbes(now time.Time, candidates []*suspect) (due []netip.AddrPort) {
+	pause := requestSoon
+	if len(candidates) > manyProbes {
+		pause = probeLater
+	}
+	for _, s := range candidates {
+		if c.Policy.Probe && !s.probing && !now.Before(s.nextProbe) {
+			s.probing, s.nextProbe, due = true, now.Add(pause), append(due, s.Addr)
+		}
+	}
+	return due
+}
+
+// Answered takes the result of a probe.
+func (c *Checks) Answered(addr netip.AddrPort, answer Answer) {
+	if s := c.suspects[addr]; s != nil {
+		s.answer, s.probing = answer, false
+	}
+}
+
+// Failing returns those of the latest decision, for [Guard.SetFailing].
+func (c *Checks) Failing() Failing {
+	failing := Failing{}
+	for addr, s := range c.suspects {
+		switch {
+		case s.failed && s.Starting:
+			failing[addr] = FailsSinceStart
+		case s.failed:
+			failing[addr] = FailsNow
+		}
+	}
+	return failing
+}
+
+// Forget drops what is known of a server that has joined again.
+func (c *Checks) Forget(addr netip.AddrPort) { delete(c.suspects, addr) }
+
+// AtRisk reports whether so many servers fail that the pool may soon fail open.
+func (c *Checks) AtRisk() bool { return c.atRisk }

@@ -1,0 +1,81 @@
+package guard
+
+import (
+	"net/netip"
+	"testing"
+	"time"
+)
+
+// A balancer has servers with "fall 2 rise 1", and obeys overrides.
+type balancer struct {
+	Checks
+	servers []Checked
+}
+
+// check has each server pass (+) or fail (-) a check. It returns who is up (#) before lbsync sees that, and afterwards.
+func (b *balancer) check(results string) (before, after string) {
+	for i, result := range results {
+		s := &b.servers[i]
+		s.Result, s.Left = ResultFailed, s.Left-1
+		if result == '+' {
+			s.Result, s.Left = ResultPassed, s.Fall
+		}
+		s.Up = s.Left > 0
+	}
+	before = b.up()
+	for range 2 {
+		o := b.Decide(time.Time{}, b.servers)
+		for left, addrs := range map[int][]netip.AddrPort{2: o.Up, 0: o.Down} {
+			for _, addr := range addrs {
+				s := &b.servers[hostNumber(addr)]
+				s.Up, s.Left = left > 0, left
+			}
+		}
+		for _, addr := range o.Probes {
+			b.Answered(addr, AnswerGood)
+		}
+	}
+	return before, b.up()
+}
+
+func (b *balancer) up() string {
+	var text []byte
+	for _, s := range b.servers {
+		text = append(text, map[bool]byte{true: '#', false: '.'}[s.Up])
+	}
+	return string(text)
+}
+
+func TestChecks(t *testing.T) {
+	type step struct{ results, up string }
+	obeyed := []step{{"----", "####"}, {"----", "...."}}
+	for name, tt := range map[string]struct {
+		change func(*balancer)
+		steps  []step
+	}{
+		"one passes":       {nil, []step{{"+---", "####"}, {"+---", "#..."}}},
+		"one lost check":   {nil, []step{{"+---", "####"}, {"+---", "#..."}, {"----", "#..."}, {"+---", "#..."}}},
+		"the role moves":   {nil, []step{{"+---", "####"}, {"+---", "#..."}, {"----", "#..."}, {"-+--", ".#.."}}},
+		"none passes":      {nil, []step{{"+---", "####"}, {"----", "#..."}, {"----", "####"}, {"----", "####"}, {"--+-", "..#."}}},
+		"off":              {func(b *balancer) { b.Policy.FailOpen = FailOpenOff }, obeyed},
+		"strict":           {func(b *balancer) { b.Backend.Strict = true }, obeyed},
+		"fallback":         {func(b *balancer) { b.Backend.Fallback = true }, obeyed},
+		"share":            {func(b *balancer) { withShare(&b.Policy) }, []step{{"+++-", "####"}, {"++--", "###."}, {"++--", "####"}}},
+		"share is used up": {func(b *balancer) { b.Policy.MaxUnavailable, b.Standing.Out = 0.4, 2 }, []step{{"+++-", "####"}, {"+++-", "####"}}},
+		"backup":           {func(b *balancer) { b.Policy.MaxUnavailable, b.servers[3].Backup = 0.4, true }, []step{{"---+", "####"}, {"---+", "...#"}}},
+		"no entry":         {func(b *balancer) { b.Standing.Unregistered = []netip.AddrPort{hostAddr(0)} }, []step{{"----", "####"}, {"----", ".###"}}},
+	} {
+		b := &balancer{Checks: Checks{Policy: testPolicy(nil)}}
+		for n := range 4 {
+			b.servers = append(b.servers, Checked{Addr: hostAddr(n), Up: true, Left: 2, Fall: 2})
+		}
+		if tt.change != nil {
+			tt.change(b)
+		}
+		for i, s := range tt.steps {
+			if before, after := b.check(s.results); after != s.up || before == "...." && after != before {
+				t.Errorf("%s, step %d: %s and then %s, want %s without a gap", name, i, before, after, s.up)
+			}
+		}
+	}
+}

@@ -1,0 +1,98 @@
+package haproxy
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"rollcall/lbsync/config"
+	"rollcall/lbsync/lbtest"
+)
+
+func withExtraLines(lines string) config.Balancing {
+	return config.Balancing{Extra: map[string]string{extraKey: lines}}
+}
+
+// A host that fails a check of the operator's own gets no request, however it joins.
+func TestJoiningHostPassesTheRealCheck(t *testing.T) {
+	t.Parallel()
+	primary, other := newCheckedHost(t, "127.0.0.2", "primary"), newCheckedHost(t, "127.0.0.3", "other")
+	r := newPoolsRig(t, "", withExtraLines("option httpchk GET /healthz\ndefault-server inter 1h"), primary.addr)
+	for _, state := range []string{"", "drain", "down"} {
+		for _, healthy := range []bool{false, true} {
+			if state == "" {
+				other = newCheckedHost(t, "127.0.0.3", "other")
+			} else {
+				r.mustBring(t, primary.addr, fmt.Sprintf(`{"addr":%q,"state":%q}`, other.addr, state))
+			}
+			other.sick.Store(!healthy)
+			r.mustBring(t, primary.addr, other.addr)
+			if seen := lbtest.Answers(t.Context(), r.port, 20); seen["other"] > 0 != healthy {
+				t.Errorf("from %q, healthy %t: %v", state, healthy, seen)
+			}
+		}
+	}
+	if state, _ := r.driver.runtime.send(t.Context(), cmdState); strings.Contains(state, copySuffix) {
+		t.Errorf("a copy is left:\n%s", state)
+	}
+}
+
+// The wait for a slow first check does not leave the backend without a server, also if it does not fail open.
+func TestLastHostWaitsForASlowFirstCheck(t *testing.T) {
+	t.Parallel()
+	old, young := newCheckedHost(t, "127.0.0.2", "old"), newCheckedHost(t, "127.0.0.3", "young")
+	young.delay.Store(int64(2 * firstCheckTimeout))
+	r := newPoolsRig(t, "", withExtraLines("option httpchk GET /healthz\nhttp-check disable-on-404"), old.addr)
+	r.mustBring(t, old.addr)
+	load := lbtest.StartLoad(t, r.port, 200)
+	r.mustBring(t, old.addr, young.addr)
+	r.mustBring(t, young.addr)
+	lbtest.Eventually(t, 10*time.Second, "the new host serves", func() bool { return young.visits.Load() > 20 })
+	if failures := load.Stop(); len(failures) > 0 {
+		t.Errorf("%d of %d requests failed: %q", len(failures), load.Done(), failures[0])
+	}
+}
+
+// With an external check, new hosts come by reloads. These give no request to a replica, neither to a new one nor to a known one.
+func TestExternalCheck(t *testing.T) {
+	t.Parallel()
+	r := newFaultRig(t)
+	script := filepath.Join(r.dir, "is-primary")
+	if err := os.WriteFile(script, []byte("#!/bin/sh\ntest \"$3\" = 127.0.0.2\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	writeFile(t, r.conf.Template, strings.Replace(readFile(t, r.conf.Template), "\nglobal\n", "\nglobal\n external-check\n insecure-fork-wanted\n", 1))
+	r.options.Services = map[string]config.Service{"frontends": {Balancing: withExtraLines("option external-check\nexternal-check command " + script)}}
+	r.register("one")
+	stop := r.start(t)
+	r.converged(t, "one")
+	load := lbtest.StartLoad(t, r.port, 500)
+	replicas := []*checkedHost{newCheckedHost(t, "127.0.0.3", "replica"), newCheckedHost(t, "127.0.0.4", "replica")}
+	for i, h := range replicas {
+		r.registry.Set(prefix, fmt.Sprint("replica", i), h.addr)
+		lbtest.Eventually(t, patience, "the file has the replica as it is", func() bool {
+			file := readFile(t, r.config)
+			return strings.Contains(file, h.addr) && !strings.Contains(file, "disabled")
+		})
+	}
+	r.register("two")
+	r.serves(t, "one", "two")
+	r.register("three")
+	for began := time.Now(); !strings.Contains(readFile(t, r.config), r.backends["three"].Addr) && time.Since(began) < patience; {
+		time.Sleep(time.Millisecond)
+	}
+	stop() // in the middle of the reload
+	if strings.Contains(readFile(t, r.config), "disabled") {
+		t.Error("servers stay disabled in the file")
+	}
+	load.Stop()
+	if n := replicas[0].visits.Load() + replicas[1].visits.Load(); n > 0 {
+		t.Errorf("replicas got %d requests", n)
+	}
+	if commands := strings.Join(r.relay.Commands(), ""); strings.Contains(commands, "add server") {
+		t.Error("a server was added by command")
+	}
+}

@@ -1,0 +1,150 @@
+package haproxy
+
+import (
+	"cmp"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"rollcall/lbsync/guard"
+	"rollcall/lbsync/pool"
+)
+
+// traits are what HAProxy's whole configuration says about one backend of lbsync's file.
+type traits struct {
+	guard.Backend
+	// unsafe is a line that is not known to be safe with "add server" and "del server"; empty if all are.
+	unsafe string
+}
+
+// Keywords and options of backends and defaults that are known to be safe with servers that come and go by command, up to HAProxy 3.4.
+// "option external-check" is not: it crashes HAProxy.
+var (
+	safeKeywords = strings.Fields(`.if .elif .else .endif .diag .notice .warning no default
+		acl backlog balance bind capture clitcpka-cnt clitcpka-idle clitcpka-intvl compression cookie declare default-server default_backend
+		description disabled dynamic-cookie-key email-alert enabled error-log-format errorfile errorfiles errorloc errorloc302 errorloc303
+		external-check filter force-persist fullconn guid hash-balance-factor hash-preserve-affinity hash-type http-after-response http-check
+		http-error http-request http-response http-reuse http-send-name-header id ignore-persist load-server-state-from-file log log-format
+		log-format-sd log-steps log-tag max-keep-alive-queue max-session-srv-conns maxconn mode monitor monitor-uri persist quic-initial
+		rate-limit redirect retries retry-on server server-state-file-name server-template source srvtcpka-cnt srvtcpka-idle srvtcpka-intvl
+		stats stick stick-table tcp-check tcp-request tcp-response timeout unique-id-format unique-id-header use-fcgi-app use-server use_backend`)
+	safeOptions = strings.Fields(`abortonclose accept-invalid-http-request accept-invalid-http-response accept-unsafe-violations-in-http-request
+		accept-unsafe-violations-in-http-response allbackups checkcache clitcpka contstats disable-h2-upgrade dontlog-normal dontlognull forwarded
+		forwardfor h1-case-adjust-bogus-client h1-case-adjust-bogus-server http-buffer-request http-drop-request-trailers
+		http-drop-response-trailers http-ignore-probes http-keep-alive http-no-delay http-pretend-keepalive http-restrict-req-hdr-names
+		http-server-close http-use-proxy-header httpchk httpclose httplog httpslog idle-close-on-response independent-streams ldap-check
+		log-health-checks log-separate-errors logasap mysql-check nolinger originalto persist pgsql-check prefer-last-server redis-check
+		redispatch smtpchk socket-stats splice-auto splice-request splice-response srvtcpka ssl-hello-chk tcp-check tcp-smart-accept
+		tcp-smart-connect tcpka tcplog`)
+)
+
+var (
+	// healthUse matches what depends on the health of a backend's servers. A comma before it marks the converter, which takes any backend.
+	healthUse = regexp.MustCompile(`(,?)\b(?:nbsrv|connslots|srv_is_up|be_conn_free)\b(?:\(["']?([^/)"']*))?`)
+	// sorryPage matches a backend's own response for the time without servers.
+	sorryPage = regexp.MustCompile(`^(?:errorfile|errorloc\d*|http-error status) 503\b`)
+)
+
+// readTraits returns the traits of the backends, by name. own is the text of lbsync's file.
+func (l loading) readTraits(own []byte) map[string]traits {
+	var all []Section
+	for _, path := range unique(append(slices.Clone(l.files), l.own)) {
+		text := own
+		if path != l.own {
+			text, _ = os.ReadFile(path) // HAProxy itself says what is wrong with the file.
+		}
+		all = append(all, Sections(string(text))...)
+	}
+	return traitsOf(all)
+}
+
+func traitsOf(all []Section) map[string]traits {
+	found, watched := map[string]traits{}, watchedByRules(all)
+	defaults := map[string][]Line{} // by name; "" is the latest
+	for _, s := range all {
+		from := after(s.Head.Words, "from")
+		switch s.Kind() {
+		case "defaults":
+			defaults[""] = nil
+			defaults[""] = slices.Concat(defaults[from], s.Lines)
+			defaults[s.Name()] = defaults[""]
+		case "backend", "listen":
+			t := traitsOfLines(slices.Concat(defaults[from], s.Lines))
+			t.Fallback = watched[s.Name()] || watched[anyBackend] ||
+				slices.ContainsFunc(s.Lines, func(l Line) bool { return sorryPage.MatchString(strings.Join(l.Words, " ")) })
+			found[s.Name()] = t
+		}
+	}
+	return found
+}
+
+func traitsOfLines(lines []Line) (t traits) {
+	mode := "tcp"
+	for _, l := range lines {
+		keyword, argument := l.Words[0], after(l.Words, l.Words[0])
+		switch {
+		case keyword == "mode":
+			mode = argument
+		case keyword == "http-check" && argument == "disable-on-404":
+			t.Strict = true
+		case keyword == "option" && slices.Contains(safeOptions, argument), slices.Contains(safeKeywords, keyword):
+		default:
+			t.unsafe = strings.TrimSpace(keyword + " " + argument)
+		}
+	}
+	t.Strict = t.Strict || mode != "http"
+	return t
+}
+
+const anyBackend = "*"
+
+// watchedByRules returns the backends on whose health a rule depends.
+func watchedByRules(all []Section) map[string]bool {
+	watched := map[string]bool{}
+	for _, s := range all {
+		for _, l := range s.Lines {
+			for _, use := range healthUse.FindAllStringSubmatch(strings.Join(l.Words, " "), -1) {
+				name := cmp.Or(use[2], s.Name())
+				if use[2] == "" && (use[1] != "" || s.Kind() == "defaults") || strings.Contains(name, "$") {
+					name = anyBackend
+				}
+				watched[name] = true
+			}
+		}
+	}
+	return watched
+}
+
+// readOwnBackends finds out what the template and the operator's files have for the services, apart from registered hosts.
+func (d *Driver) readOwnBackends() {
+	pools := make([]pool.Pool, len(d.conf.Services))
+	for i, name := range d.conf.Services {
+		pools[i].Name = name
+	}
+	text, _ := d.Render(pools) // A template that needs a server is judged once HAProxy runs it.
+	d.cache.traits, d.bare = d.loading().readTraits(text), d.parse(text)
+}
+
+// backends implements [lbsync.Target].Backends. A static server is a fallback unless HAProxy reports it as down.
+func (d *Driver) backends() map[string]guard.Backend {
+	found := make(map[string]guard.Backend, len(d.bare.backends))
+	var renamed guard.Backend // of those that a template has named otherwise than their services
+	for _, b := range d.bare.backends {
+		one := d.cache.traits[b.name].Backend
+		for name := range b.static {
+			s := d.cache.backends[b.name][name]
+			one.Fallback = one.Fallback || s == nil || s.takesTraffic()
+		}
+		found[b.name] = one
+		if _, isService := d.options.Services[b.name]; !isService && len(b.static) == 0 {
+			renamed = renamed.Join(one)
+		}
+	}
+	for _, name := range d.conf.Services {
+		if _, has := found[name]; !has {
+			found[name] = renamed
+		}
+	}
+	return found
+}

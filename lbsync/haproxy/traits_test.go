@@ -1,0 +1,31 @@
+package haproxy
+
+import (
+	"testing"
+
+	"rollcall/lbsync/guard"
+)
+
+func TestTraits(t *testing.T) {
+	fallback, strict := traits{Backend: guard.Backend{Fallback: true}}, traits{Backend: guard.Backend{Strict: true}}
+	for text, want := range map[string]traits{
+		"errorfile 503 /stock.http\nbackend web\n option httpchk":                {},
+		"frontend f\n use_backend x if { nbsrv(other) eq 0 }\nbackend web":       {},
+		"frontend f\n monitor-uri /up # nbsrv(web)\nbackend web":                 {},
+		"option external-check\ndefaults\n mode http\nbackend web":               {},
+		"frontend f\n monitor fail if { nbsrv(web) lt 1 }\nbackend web":          fallback,
+		"backend web\nfrontend f\n acl dead srv_is_up(web/a) -m int 0":           fallback,
+		"frontend f\n acl dead var(txn.backend),nbsrv eq 0\nbackend web":         fallback,
+		"backend web\n http-request return status 200 if { nbsrv eq 0 }":         fallback,
+		"backend web\n errorfile 503 /sorry.http":                                fallback,
+		"http-check disable-on-404\nbackend web":                                 strict,
+		"backend web\n mode tcp":                                                 strict,
+		"option external-check\nbackend web":                                     {unsafe: "option external-check"},
+		"option external-check\ndefaults b from a\ndefaults\nbackend web from b": {unsafe: "option external-check"},
+		"backend web\n future-keyword":                                           {unsafe: "future-keyword"},
+	} {
+		if got := traitsOf(Sections("defaults a\n mode http\n" + text))["web"]; got != want {
+			t.Errorf("%q: %+v, want %+v", text, got, want)
+		}
+	}
+}

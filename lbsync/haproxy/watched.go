@@ -1,0 +1,120 @@
+package haproxy
+
+import (
+	"net/netip"
+	"time"
+
+	"rollcall/lbsync/guard"
+)
+
+// A watchedBackend translates between HAProxy's checks of one backend and [guard.Checks].
+type watchedBackend struct {
+	checks guard.Checks
+	// wanted are the servers of the file that have a check and should take traffic, by name.
+	wanted map[string]*serverLine
+	// running are the worker's servers at the latest update, and leaving those of them that are about to lose their traffic.
+	running runningServers
+	leaving map[string]bool
+	// starting are the servers that have not passed a check since they joined, with their latest result.
+	starting map[string]guard.Result
+
+	up      int // how many servers take traffic
+	open    int // how many of them fail their checks
+	failing guard.Failing
+	probes  []netip.AddrPort
+}
+
+// update takes the backend as it should run, with the complete options of its servers, and as it does.
+func (w *watchedBackend) update(b *backend, lines []*serverLine, running runningServers) {
+	w.wanted, w.running, w.leaving = make(map[string]*serverLine, len(lines)), running, map[string]bool{}
+	for _, line := range lines {
+		if line.check && line.takesTraffic() {
+			w.wanted[line.name] = line
+		}
+	}
+	up, allUp := 0, len(w.failing) == 0
+	for name, s := range running {
+		if s.takesTraffic() {
+			up++
+		}
+		allUp = allUp && s.health != "down"
+		if w.wanted[name] == nil && s.hasCheck && s.takesTraffic() && !b.static[name] && isOurs(name) {
+			w.leaving[name] = true
+		}
+	}
+	if allUp { // A new server is no news for the next poll.
+		w.up = up
+	}
+	for name := range w.starting {
+		if w.wanted[name] == nil {
+			delete(w.starting, name)
+		}
+	}
+}
+
+// awaitsFirstCheck reports whether a server has joined, and has no result yet.
+func (w *watchedBackend) awaitsFirstCheck() bool {
+	for _, result := range w.starting {
+		if result == guard.ResultNone {
+			return true
+		}
+	}
+	return false
+}
+
+// decide returns the commands for the present state of the servers.
+func (w *watchedBackend) decide(now time.Time, servers []checkedServer) (commands []string) {
+	var all []guard.Checked
+	names := make(map[netip.AddrPort]ref, len(servers))
+	w.up = 0
+	for _, s := range servers {
+		if !s.enabled || w.leaving[s.server] {
+			continue
+		}
+		if w.passedFirstCheck(s) {
+			s.up, commands = true, append(commands, setHealth(s.ref, "up"))
+		}
+		if s.up {
+			w.up++
+		}
+		if c, counts := w.translate(s); counts {
+			all, names[c.Addr] = append(all, c), s.ref
+		}
+	}
+	o := w.checks.Decide(now, all)
+	for _, addr := range o.Up {
+		commands = append(commands, setHealth(names[addr], "up"))
+	}
+	for _, addr := range o.Down {
+		commands = append(commands, setHealth(names[addr], "down"))
+	}
+	w.open, w.failing, w.probes = o.Open, w.checks.Failing(), append(w.probes, o.Probes...)
+	return commands
+}
+
+// passedFirstCheck follows a starting server, and reports whether it has just passed its very first check. It needs no second one.
+func (w *watchedBackend) passedFirstCheck(s checkedServer) bool {
+	before, starting := w.starting[s.server]
+	switch {
+	case !starting:
+	case s.result() == guard.ResultPassed && (s.up || before == guard.ResultNone && s.health > 0):
+		delete(w.starting, s.server)
+		return !s.up
+	case s.result() == guard.ResultFailed:
+		w.starting[s.server] = guard.ResultFailed
+	}
+	return false
+}
+
+// translate returns a server as the guard sees it. One of the operator's counts only while it is up, and is never overridden. Neither is
+// one that its agent-check or disable-on-404 has taken out.
+func (w *watchedBackend) translate(s checkedServer) (c guard.Checked, counts bool) {
+	line := w.wanted[s.server]
+	if line == nil {
+		got := w.running[s.server]
+		return guard.Checked{Up: true, Result: guard.ResultPassed, Backup: got != nil && got.backup}, s.up
+	}
+	c = guard.Checked{Addr: line.addr, Backup: line.backup, Result: s.result(), Up: s.up, Left: s.health - line.rise + 1, Fall: line.fall}
+	_, c.Starting = w.starting[s.server]
+	return c, s.up || s.health < line.rise
+}
