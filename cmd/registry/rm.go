@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"rollcall/internal/explain"
+	"rollcall/internal/text"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/drain"
 	"rollcall/registry/client"
@@ -31,12 +32,20 @@ func newRmCommand(app *cli) *cobra.Command {
 			}
 			key := path.Clean("/" + args[0])
 			service, last, _ := explain.Last(cmd.Context(), c, config.DefaultReport, key) // An error comes again.
+			held := explain.Held(cmd.Context(), c, config.DefaultReport, service, key)
 			resp, err := c.Delete(cmd.Context(), args[0], opts)
+			if client.IsNotFound(err) && len(held) > 0 && opts.PrevValue == "" && opts.PrevIndex == 0 {
+				fmt.Fprintf(app.stderr, "%s has no entry; releasing %s that load balancers hold\n", key, text.Count(len(held), "host"))
+				return orderOut(cmd.Context(), c, held)
+			}
 			if err != nil {
 				return err
 			}
 			app.warnOfLast(service, last)
-			if err := orderOut(cmd.Context(), c, last); err != nil {
+			if len(last) > 0 { // They include the held ones.
+				held = last
+			}
+			if err := orderOut(cmd.Context(), c, held); err != nil {
 				fmt.Fprintf(app.stderr, "Warning:  load balancers go on sending it requests: %v\n", err)
 			}
 			return flags.print(app.stdout, resp, printRemoved)
@@ -52,7 +61,7 @@ func newRmCommand(app *cli) *cobra.Command {
 // removedTime is how long the hosts of removed entries are drained, so that all load balancers see that it is an order.
 const removedTime = 10 * time.Second
 
-// orderOut has load balancers let go of the last hosts of a service, which they keep otherwise.
+// orderOut has load balancers let go of hosts that they would keep: held ones, and the last ones of a service.
 func orderOut(ctx context.Context, c *client.Client, hosts []string) error {
 	for _, host := range hosts {
 		if _, err := drain.Set(ctx, c, host, drain.Mark{By: operator(), Reason: "removed"}, removedTime); err != nil {

@@ -40,6 +40,7 @@ func TestTrouble(t *testing.T) {
 		{"hosts_deployed", hostsDeployed},
 		{"host_drained", hostDrained},
 		{"host_removed", hostRemoved},
+		{"held_host_removed", heldHostRemoved},
 		{"lbsync_killed", lbsyncKilled},
 		{"registry_killed", registryKilled},
 		{"haproxy_reloaded", haproxyReloaded},
@@ -59,7 +60,7 @@ func TestTrouble(t *testing.T) {
 	})
 }
 
-// Hosts whose checks fail are down. When that are too many, they get requests all the same.
+// Hosts whose checks fail are down. When all are, they get requests anyway.
 func allChecksFail(t *testing.T, s *troubleSite) {
 	t.Helper()
 	for _, h := range s.hosts {
@@ -84,7 +85,7 @@ func someChecksFail(t *testing.T, s *troubleSite) {
 	sick.setSick(t, false)
 }
 
-// HAProxy ignores its own check when too many hosts fail it.
+// HAProxy ignores its own check when all hosts fail it.
 func haproxysChecksFail(t *testing.T, s *troubleSite) {
 	t.Helper()
 	s.unready.Store(true)
@@ -235,6 +236,26 @@ func haproxyReloaded(t *testing.T, s *troubleSite) {
 		found := workerProcess.FindStringSubmatch(s.ask(t, "r", "show info"))
 		return found != nil && found[1] != s.processes[1] && strings.Contains(s.ask(t, "m", "show proc"), "\n"+found[1]+" ")
 	})
+}
+
+// "registry rm" takes out a host that is held without an entry.
+func heldHostRemoved(t *testing.T, s *troubleSite) {
+	t.Helper()
+	for _, h := range s.hosts[:2] { // The first may leave, the second is held.
+		s.endAgents(t, syscall.SIGKILL, h)
+		s.awaitEntry(t, h, "")
+	}
+	held := s.hosts[1]
+	s.awaitVisits(t, held)
+	if err := s.registry(t, "rm", held.key); err != nil {
+		t.Fatal(err)
+	}
+	s.awaitReleased(t, held)
+	s.awaitVisits(t, s.hosts[2])
+	s.undrain(t, held)
+	for _, h := range s.hosts[:2] {
+		h.agent.Run(t)
+	}
 }
 
 // endAgents ends those of some hosts at the same time.

@@ -41,3 +41,17 @@ func Last(ctx context.Context, c *client.Client, root, key string) (service stri
 	}
 	return "", nil, nil
 }
+
+// Held returns the hosts at a key, or below it, that balancers hold, as far as the registry tells. service is as [Last] returns it.
+func Held(ctx context.Context, c *client.Client, root, service, key string) (held []string) {
+	if service == "" {
+		return nil
+	}
+	hosts, _ := Pool(ctx, c, root, service, time.Time{})
+	for _, h := range hosts {
+		if at := path.Join(service, h.Key); h.State == fleet.StateHeld && strings.HasPrefix(at+"/", key+"/") {
+			held = append(held, at)
+		}
+	}
+	return held
+}
