@@ -29,7 +29,7 @@ PAGE_LOAD ?= 1m
 FLAKY    ?= 20
 PACKAGES ?= ./...
 
-# How long `make trouble` goes on.
+# How long each of the two parts of `make trouble` takes.
 TROUBLE ?= 20m
 
 # How many hosts end at each balancer of `make fleet`.
@@ -69,7 +69,7 @@ KUBE_SCHEMAS_SUM := h1:tGKuv0awYHn11Cb6KPsZKxUmHgavF46K3NvVH0Nse9U=
 CHARTFLAGS ?=
 
 # Programs that the tests start or that the race detector needs; .ci/install-tools knows the package of each.
-TEST_TOOLS  := haproxy nginx ngx_stream_module.so etcd etcdctl promtool ip nft cc systemd-analyze systemd-nspawn curl openssl jq chromium ansible-playbook
+TEST_TOOLS  := haproxy nginx ngx_stream_module.so redis-server etcd etcdctl promtool ip nft cc systemd-analyze systemd-nspawn curl openssl jq chromium ansible-playbook
 BENCH_TOOLS := etcd wrk ip
 LBSYNC_TOOLS := haproxy nginx
 
@@ -168,9 +168,10 @@ kills: ## Kill nodes under load, alone and of three, and see that nothing acknow
 soak: ## Run one node and three under mixed load with kills for long: make soak SOAK=10m.
 	@$(GO) test -run '^TestSoak$$' -count=1 -v -timeout=48h ./internal/e2e -soak.for=$(SOAK)
 
-trouble: ## Have checks, agents, hosts, lbsync and the registry fail at random, and see that no request does: make trouble TROUBLE=20m.
-	@.ci/install-tools haproxy
+trouble: ## Have checks, agents, hosts, lbsync and the registry fail at random, and see that no request does; then compare with a static HAProxy: make trouble TROUBLE=20m.
+	@.ci/install-tools haproxy redis-server
 	@$(GO) test -run '^TestTrouble$$/^at_random$$' -count=1 -v -timeout=48h ./internal/e2e -trouble.for=$(TROUBLE) -trouble.seed=0
+	@$(GO) test -run '^TestNeverWorse' -count=1 -v -timeout=48h ./internal/e2e -neverworse.for=$(TROUBLE)
 
 fleet: ## Have hosts come and go under load, behind HAProxy and nginx, and see that no request fails: make fleet FLEET=500.
 	@.ci/install-tools $(LBSYNC_TOOLS)
