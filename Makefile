@@ -133,13 +133,12 @@ bench-lbsync: bin/bench ## Measure lbsync with real balancers under load, beside
 	@.ci/install-tools $(LBSYNC_TOOLS)
 	@bin/bench lbsync $(LBSYNCBENCHFLAGS)
 
-compare: bin/bench .cache/others/bin/consul-template ## Give Rollcall, Consul, Traefik and etcd the same bad days; prints a table. Needs root and micromamba.
+compare: bin/bench .cache/others/bin/consul ## Give Rollcall, Consul, Traefik and etcd the same bad days; prints a table. Needs root and micromamba.
 	@.ci/install-tools haproxy etcd curl jq ip
 	@PATH=$$PATH:$(CURDIR)/.cache/others/bin unshare --net sh -c 'ip link set lo up && exec bin/bench compare $(COMPAREFLAGS)'
 
-.cache/others/bin/consul-template:
-	@micromamba create -qy -p $(CURDIR)/.cache/others -c conda-forge consul=1.7 traefik=3
-	@CGO_ENABLED=0 GOBIN=$(CURDIR)/$(@D) $(GO) install github.com/hashicorp/consul-template@v0.41
+.cache/others/bin/consul: .ci/install-rivals
+	@.ci/install-rivals $(CURDIR)/.cache/others
 
 dashboards: bin/bench ## Run a cluster with a Prometheus, see that every panel has data, and draw docs/dashboards.svg.
 	@.ci/install-tools promtool haproxy openssl

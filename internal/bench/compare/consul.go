@@ -16,7 +16,8 @@ import (
 // consul has an agent on each machine, which checks its host. The crowd shares these ten agents.
 type consul struct {
 	*site
-	agents [poolSize]*measure.Process
+	checkPath string // what the agents check
+	agents    [poolSize]*measure.Process
 }
 
 const consulAgent = "consul agent -config-file DIR/consul.hcl -node n%[1]d -data-dir DIR/n%[1]d -bind NET.0.%[1]d -client NET.0.%[1]d"
@@ -50,12 +51,14 @@ func (c *consul) balance(ctx context.Context) error {
 	return c.runHAProxy(ctx, "consul-template -config DIR/consul-template.hcl")
 }
 
-// traefikTags are those of all hosts of web. Like HAProxy, Traefik tries other hosts, and checks only whether a host answers at all.
+// traefikTags make two services of the hosts of web: those that pass Traefik's health check, and all that run. See traefik-routes.yaml.
 var traefikTags = []string{
 	"traefik.enable=true", "traefik.http.routers.web.rule=PathPrefix(`/`)", "traefik.http.routers.web.entrypoints=web",
-	"traefik.http.routers.web.middlewares=retry", "traefik.http.middlewares.retry.retry.attempts=4",
-	"traefik.http.services.web.loadbalancer.healthcheck.path=/alive", "traefik.http.services.web.loadbalancer.healthcheck.interval=2s",
-	"traefik.http.services.web.loadbalancer.healthcheck.timeout=1s",
+	"traefik.http.routers.web.service=web@file", "traefik.http.routers.web.middlewares=retry@file",
+	"traefik.http.services.healthy.loadbalancer.healthcheck.path=" + healthPath,
+	"traefik.http.services.healthy.loadbalancer.healthcheck.interval=2s", "traefik.http.services.healthy.loadbalancer.healthcheck.timeout=1s",
+	"traefik.http.services.any.loadbalancer.healthcheck.path=" + livenessPath,
+	"traefik.http.services.any.loadbalancer.healthcheck.interval=2s", "traefik.http.services.any.loadbalancer.healthcheck.timeout=1s",
 }
 
 func (c *consul) join(ctx context.Context, h *host) (err error) {
@@ -74,7 +77,7 @@ func (c *consul) join(ctx context.Context, h *host) (err error) {
 		return errors.Join(c.put(ctx, h.machine, "service/deregister/"+h.ip, nil), measure.Pause(ctx, grace))
 	}
 	// It begins as passing. Otherwise it would wait for its first check, which the agent puts off by a random part of the interval.
-	check := map[string]any{"HTTP": "http://" + h.addr() + "/healthz", "Interval": checkPeriod.String(), "FailuresBeforeCritical": checkFall, "Status": "passing"}
+	check := map[string]any{"HTTP": "http://" + h.addr() + c.checkPath, "Interval": checkPeriod.String(), "FailuresBeforeCritical": checkFall, "Status": "passing"}
 	return c.put(ctx, h.machine, "service/register", map[string]any{"ID": h.ip, "Name": "web", "Address": h.ip, "Port": 8080, "Tags": traefikTags, "Check": check})
 }
 
@@ -118,8 +121,12 @@ func (c *consul) put(ctx context.Context, machine int, path string, body any) er
 type traefik struct{ consul }
 
 func (t *traefik) balance(ctx context.Context) (err error) {
+	config := "traefik.yaml"
+	if t.hasCrowd {
+		config = "traefik-crowd.yaml"
+	}
 	if t.beside, err = t.runAgent(ctx, 9); err == nil {
-		t.balancer, err = t.run(ctx, "traefik", "traefik --configFile DIR/traefik.yaml")
+		t.balancer, err = t.run(ctx, "traefik", "traefik --configFile DIR/%s", config)
 	}
 	return err
 }

@@ -49,7 +49,11 @@ func (s *site) withCrowd(ctx context.Context, work func() error) error {
 		})
 	}
 	registering.Wait()
-	err := errors.Join(measure.Pause(ctx, 2*ttl), work())
+	warmUp := 2 * ttl
+	if s.hasCrowd {
+		warmUp = 0 // It continues from the previous day.
+	}
+	err := errors.Join(measure.Pause(ctx, warmUp), work())
 	stop()
 	err = errors.Join(err, group.Wait())
 	s.hasCrowd = true
@@ -68,7 +72,7 @@ func (s *site) heartbeats(ctx context.Context) (found string, err error) {
 			now, _, unread := p.Memory()
 			memory, err = memory+now, errors.Join(err, unread)
 		}
-		found = fmt.Sprintf("%.1f s of processor; %.0f MB; %.0f MB sent", used[0], memory/1e6, used[2]/1e6)
+		found = fmt.Sprintf("%.1f s of CPU; %.0f MB; %.0f MB sent", used[0], memory/1e6, used[2]/1e6)
 		if len(s.processes) > len(s.nodes) {
 			found += fmt.Sprintf("; agents %.1f s", used[1]-used[0])
 		}
@@ -114,7 +118,7 @@ func (s *site) timeReplacements(ctx context.Context) (string, error) {
 		return "", err
 	}
 	each := (used[0] - idle[0]*time.Since(began).Seconds()/rest.Seconds()) / poolSize
-	return fmt.Sprintf("served after %.0f ms; %.1f s of processor", measure.Percentile(times, 50), each), nil
+	return fmt.Sprintf("served after %.0f ms; %.1f s of CPU", measure.Percentile(times, 50), each), nil
 }
 
 // cpuOf returns a counter of the seconds that programs have used, with all that they have started.

@@ -18,6 +18,8 @@ var faults = []day{
 	{"a deploy, host by host", underLoad((*site).deploy)},
 	{"a machine dies", underLoad((*site).death)},
 	{"all health checks fail for a minute", underLoad((*site).sickness)},
+	{"half of the hosts are broken for 30 seconds", underLoad((*site).halfBroken)},
+	{"the primary changes three times", (*site).switchovers},
 	{"two of three nodes die for two minutes", underLoad(func(s *site, ctx context.Context) (string, error) {
 		return s.without(ctx, 2*time.Minute, s.nodes[:2]...)
 	})},
@@ -85,9 +87,35 @@ func (s *site) death(ctx context.Context) (string, error) {
 }
 
 func (s *site) sickness(ctx context.Context) (string, error) {
-	s.isSick.Store(true)
-	defer s.isSick.Store(false)
+	s.failsChecks.Store(true)
+	defer s.failsChecks.Store(false)
 	return "", measure.Pause(ctx, time.Minute)
+}
+
+// setAvailable has only the hosts of the machines from first to last pass checks and serve visitors.
+func (s *site) setAvailable(first, last int) {
+	for machine := range poolSize {
+		s.unavailable[machine].Store(machine < first || machine > last)
+	}
+}
+
+func (s *site) halfBroken(ctx context.Context) (string, error) {
+	s.setAvailable(0, poolSize/2-1)
+	defer s.setAvailable(0, poolSize-1)
+	return "", measure.Pause(ctx, 30*time.Second)
+}
+
+// switchovers has the check select one primary among standbys, as Patroni's does. Requests count from the first switchover on.
+func (s *site) switchovers(ctx context.Context) (string, error) {
+	defer s.setAvailable(0, poolSize-1)
+	term := func(primary int) error {
+		s.setAvailable(primary, primary)
+		return measure.Pause(ctx, 12*time.Second)
+	}
+	if err := errors.Join(s.settle(ctx), term(0)); err != nil {
+		return "", err
+	}
+	return s.visited(ctx, func() error { return errors.Join(term(1), term(2), term(3)) })
 }
 
 // without kills some programs for a time. Every 15 seconds a host is replaced, until half a minute after they are back.

@@ -36,9 +36,9 @@ func (k *keys) connect() (err error) {
 	return err
 }
 
-func (k *keys) beat(ctx context.Context, i int, service, ip string, _ bool) error {
-	_, err := k.clients[i%3].Set(ctx, fmt.Sprintf("/%s/h%d", service, i), fmt.Sprint(ip, ":", crowdPort), client.SetOptions{TTL: ttl})
-	return err
+// crowdEntry returns the key and the value of the i-th host of a crowd.
+func crowdEntry(i int, service, ip string) (key, value string) {
+	return fmt.Sprintf("/%s/h%d", service, i), fmt.Sprint(ip, ":", crowdPort)
 }
 
 // rollcall has "registry register" on each host, which ends when no load balancer uses the host.
@@ -63,7 +63,13 @@ func (r *rollcall) join(ctx context.Context, h *host) error {
 	return err
 }
 
-// etcd has a loop on each host that checks it and writes its key.
+func (r *rollcall) beat(ctx context.Context, i int, service, ip string, _ bool) error {
+	key, value := crowdEntry(i, service, ip)
+	_, err := r.clients[i%3].Set(ctx, key, value, client.SetOptions{TTL: ttl})
+	return err
+}
+
+// etcd has a loop on each host that checks it and writes its key: the address, followed by " down" while the check fails.
 type etcd struct{ keys }
 
 func (e *etcd) start(ctx context.Context) error {
@@ -74,18 +80,37 @@ func (e *etcd) start(ctx context.Context) error {
 
 func (e *etcd) balance(ctx context.Context) error { return e.runHAProxy(ctx, "sh DIR/confd.sh") }
 
+// renew sets a key. If the value is the same, it only refreshes the TTL, which wakes no watcher.
+func renew(ctx context.Context, c *client.Client, key, value string, isChanged bool) error {
+	if !isChanged {
+		if _, err := c.Set(ctx, key, "", client.SetOptions{TTL: ttl, Refresh: true}); !client.IsNotFound(err) {
+			return err
+		}
+	}
+	_, err := c.Set(ctx, key, value, client.SetOptions{TTL: ttl})
+	return err
+}
+
+func (e *etcd) beat(ctx context.Context, i int, service, ip string, isFirst bool) error {
+	key, value := crowdEntry(i, service, ip)
+	return renew(ctx, e.clients[i%3], key, value, isFirst)
+}
+
 // join ignores what etcd does not take, as a host has to: the next round tries again, or the key expires.
 func (e *etcd) join(ctx context.Context, h *host) error {
 	c, key := e.clients[h.machine%3], "/web/"+h.ip
 	living, stop := context.WithCancel(ctx)
 	var loop sync.WaitGroup
 	loop.Go(func() {
-		for bad := 0; living.Err() == nil; _ = measure.Pause(living, checkPeriod) {
-			if _, err := measure.Get(living, http.DefaultClient, "http://"+h.addr()+"/healthz"); err == nil {
+		for bad, written := 0, ""; living.Err() == nil; _ = measure.Pause(living, checkPeriod) {
+			value := h.addr()
+			if _, err := measure.Get(living, http.DefaultClient, "http://"+h.addr()+healthPath); err == nil {
 				bad = 0
-				_, _ = c.Set(ctx, key, h.addr(), client.SetOptions{TTL: ttl})
-			} else if bad++; bad == checkFall {
-				_, _ = c.Delete(ctx, key, client.DeleteOptions{})
+			} else if bad++; bad >= checkFall {
+				value += " down"
+			}
+			if renew(ctx, c, key, value, value != written) == nil {
+				written = value
 			}
 		}
 	})

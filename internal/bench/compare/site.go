@@ -25,7 +25,9 @@ var configs embed.FS
 
 const (
 	poolSize = 10
-	// All systems check a host every checkPeriod, take it in after one good check, and out after checkFall bad ones.
+	// healthPath is a host's health check. livenessPath, like a TCP check, shows only that the host runs.
+	healthPath, livenessPath = "/healthz", "/alive"
+	// Agents check a host every checkPeriod, take it in after one good check, and out after checkFall bad ones.
 	checkPeriod, checkFall = 2 * time.Second, 3
 	// Leases last for ttl, and have three heartbeats in it.
 	ttl = 15 * time.Second
@@ -56,8 +58,8 @@ type kind struct {
 
 var kinds = []kind{
 	{"Rollcall, HAProxy", func(s *site) system { return &rollcall{keys{site: s, port: "4001"}} }},
-	{"Consul, consul-template, HAProxy", func(s *site) system { return &consul{site: s} }},
-	{"Consul, Traefik", func(s *site) system { return &traefik{consul{site: s}} }},
+	{"Consul, consul-template, HAProxy", func(s *site) system { return &consul{site: s, checkPath: healthPath} }},
+	{"Consul, Traefik", func(s *site) system { return &traefik{consul{site: s, checkPath: livenessPath}} }},
 	{"etcd, confd's way, HAProxy", func(s *site) system { return &etcd{keys{site: s, port: "2379"}} }},
 }
 
@@ -68,10 +70,11 @@ type site struct {
 	program          string // Rollcall's
 	nodes            []*measure.Process
 	balancer, beside *measure.Process
-	hosts            [poolSize]*host // each on a machine of its own
-	made             atomic.Int32    // hosts so far
-	isSick           atomic.Bool     // whether all checks fail
-	hasCrowd         bool            // whether it has registered
+	hosts            [poolSize]*host       // each on a machine of its own
+	made             atomic.Int32          // hosts so far
+	failsChecks      atomic.Bool           // All checks fail, and the pages work.
+	unavailable      [poolSize]atomic.Bool // by machine: its host answers checks and visitors with 503
+	hasCrowd         bool                  // whether it has registered
 
 	mu        sync.Mutex
 	processes []*measure.Process // guarded by mu
@@ -185,7 +188,8 @@ func (s *site) add(ctx context.Context, machine int) (err error) {
 		if r.URL.Path == "/" {
 			h.latest.Store(time.Now().UnixNano())
 			time.Sleep(5 * time.Millisecond)
-		} else if r.URL.Path == "/healthz" && s.isSick.Load() {
+		}
+		if s.refuses(machine, r.URL.Path) {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}
 	}))
@@ -195,6 +199,18 @@ func (s *site) add(ctx context.Context, machine int) (err error) {
 	context.AfterFunc(ctx, func() { h.server.Close() })
 	s.hosts[machine] = h
 	return s.system.join(ctx, h)
+}
+
+// refuses reports whether the host of a machine answers 503 at a path.
+func (s *site) refuses(machine int, path string) bool {
+	switch path {
+	case livenessPath:
+		return false
+	case healthPath:
+		return s.unavailable[machine].Load() || s.failsChecks.Load()
+	default:
+		return s.unavailable[machine].Load()
+	}
 }
 
 // awaitVisit waits until the host of a machine gets a request.

@@ -5,8 +5,10 @@ package compare
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"net"
+	"regexp"
 	"slices"
 	"strconv"
 
@@ -27,10 +29,17 @@ func Suite(b *measure.Bench) measure.Suite {
 	for _, k := range kinds {
 		head = append(head, k.name)
 	}
+	pattern := regexp.MustCompile("")
+	chosen := func() []day {
+		return slices.DeleteFunc(slices.Clone(faults), func(d day) bool { return !pattern.MatchString(d.name) })
+	}
 	return measure.Suite{
+		Flags: func(fs *flag.FlagSet) {
+			fs.TextVar(pattern, "days", pattern, "`regexp` that selects days of the row faults")
+		},
 		Head: head, Check: checkNetwork, Facts: facts,
 		Rows: []measure.Row{
-			{Name: "faults", Run: func(ctx context.Context, r *measure.Report) error { return runDays(ctx, b, r, faults, len(kinds)) }},
+			{Name: "faults", Run: func(ctx context.Context, r *measure.Report) error { return runDays(ctx, b, r, chosen(), len(kinds)) }},
 			{Name: "crowd", Run: func(ctx context.Context, r *measure.Report) error { return runDays(ctx, b, r, crowded, 1) }},
 		},
 	}

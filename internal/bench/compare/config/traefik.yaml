@@ -1,4 +1,4 @@
-# Traefik watches Consul's catalog through the agent of its machine. The tags in consul.go add retries and its own health checks.
+# Traefik polls Consul's catalog through the agent of its machine. The tags in consul.go add its own health checks.
 global: {checkNewVersion: false, sendAnonymousUsage: false}
 entryPoints:
   web: {address: "NET.0.9:8000"}
@@ -6,7 +6,9 @@ entryPoints:
 api: {insecure: true}
 providers:
   providersThrottleDuration: 100ms # The default is 2s.
+  file: {filename: DIR/traefik-routes.yaml}
   consulCatalog:
     endpoint: {address: "NET.0.9:8500"}
     exposedByDefault: false
-    watch: true # Not with stale: then it may ask a server that has not got the change yet, and does not ask again.
+    stale: true # Any server may answer, also without a leader.
+    refreshInterval: 500ms # The default is 15s.
