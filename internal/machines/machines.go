@@ -196,14 +196,15 @@ func (m *Machines) release(ctx context.Context, id, key string, deadline time.Ti
 	return "", m.remove(ctx, id, key, deadline)
 }
 
-// remove removes an entry unless the machine is back, another one has taken the entry over, or it may not be a host's.
+// remove removes an entry unless the machine is back, another one has taken the entry over, or it may not be a host's. One that says
+// ended expires.
 func (m *Machines) remove(ctx context.Context, id, key string, deadline time.Time) error {
 	for {
 		if _, goesOn, err := m.departure(ctx, id, deadline); !goesOn {
 			return err
 		}
 		resp, err := m.Client.Get(ctx, key, client.GetOptions{})
-		if client.IsNotFound(err) || err == nil && !isOf(id, resp.Node) {
+		if client.IsNotFound(err) || err == nil && (!isOf(id, resp.Node) || hasEnded(resp.Node)) {
 			return nil
 		}
 		if err != nil {
