@@ -185,9 +185,7 @@ func (f *registerFlags) run(ctx context.Context, app *cli, host *agent.Host, com
 		if err != nil {
 			return err
 		}
-		found := make(chan []agent.Settings)
-		host.Found = found
-		go engine.Follow(ctx, found)
+		host.Find = engine.Follow
 	}
 	if len(command) == 0 {
 		return host.Run(ctx, patience)

@@ -27,8 +27,8 @@ type Host struct {
 	Load func() ([]Settings, error)
 	// Reload has the settings loaded again for each value.
 	Reload <-chan os.Signal
-	// Found gets all services that there are beside those of Load, whenever they change. It may be nil.
-	Found  <-chan []Settings
+	// Find reports the services that there are beside those of Load, whenever they change. It returns soon after ctx has ended. It may be nil.
+	Find   func(ctx context.Context, found chan<- Found)
 	Notify *systemd.Notifier
 	Log    *slog.Logger
 	// Machine says when all services have to leave. nil is never.
@@ -43,7 +43,7 @@ type Host struct {
 	transport http.RoundTripper // for tests; nil is the network
 
 	settings  []Settings                // of all services, as they were loaded last
-	found     []Settings                // the last ones of Found
+	found     []Settings                // the last ones of Find
 	clients   map[string]*client.Client // of these services
 	services  map[string]*running       // by key
 	group     sync.WaitGroup
@@ -75,8 +75,12 @@ func (h *Host) Run(ctx, patience context.Context) error {
 		return err
 	}
 	started := time.Now()
-	reload, found, ending, done := h.Reload, h.Found, ctx.Done(), make(chan struct{})
+	reload, found, ending := h.Reload, h.find(ctx), ctx.Done()
+	var hurry, done <-chan struct{}
 	for {
+		if ending == nil && found == nil && done == nil {
+			done = h.finish()
+		}
 		select {
 		case <-reload:
 			h.Notify.Reload(func() {
@@ -84,8 +88,10 @@ func (h *Host) Run(ctx, patience context.Context) error {
 					h.Log.ErrorContext(ctx, "the settings are faulty, all goes on as before", "error", err)
 				}
 			})
-		case h.found = <-found:
-			if err := h.apply(ctx, patience, h.settings); err != nil {
+		case f, open := <-found:
+			if !open {
+				found = nil
+			} else if err := h.applyFound(ctx, patience, f); err != nil {
 				h.Log.ErrorContext(ctx, "the settings are faulty, all goes on as before", "error", err)
 			}
 		case <-h.Notify.C():
@@ -101,18 +107,26 @@ func (h *Host) Run(ctx, patience context.Context) error {
 		case notice := <-notices:
 			h.obey(ctx, patience, notice)
 		case <-ending:
-			reload, found, notices, ending = nil, nil, nil, nil
-			for _, r := range h.services {
-				if r.OutlivesAgent {
-					r.end(ErrLeaveEntry)
-				}
-			}
+			reload, notices, ending, hurry = nil, nil, nil, patience.Done()
 			h.Notify.Stopping()
-			go func() { h.group.Wait(); close(done) }()
+		case <-hurry:
+			found, hurry = nil, nil
 		case <-done:
 			return nil
 		}
 	}
+}
+
+// finish ends the services that outlive the agent. The channel is closed when all services have ended.
+func (h *Host) finish() <-chan struct{} {
+	for _, r := range h.services {
+		if r.OutlivesAgent {
+			r.end(ErrLeaveEntry)
+		}
+	}
+	done := make(chan struct{})
+	go func() { h.group.Wait(); close(done) }()
+	return done
 }
 
 // count returns how many services there are, and how many of them the registry has accepted.
@@ -135,7 +149,7 @@ func (h *Host) load(ctx, patience context.Context) error {
 	if err != nil {
 		return err
 	}
-	if len(all) == 0 && h.Found == nil {
+	if len(all) == 0 && h.Find == nil {
 		h.Log.WarnContext(ctx, "there are no services")
 	}
 	h.clients = nil // Their files may have changed.

@@ -91,11 +91,12 @@ func (s *Service) warnOfRival(ctx context.Context, address, outcome string) {
 	s.rival = address
 }
 
-// isOfOtherMachine tells whether a value has another IP address or host name than the service's, whatever its port is.
+// isOfOtherMachine tells whether a value has another IP address or host name than the service's, whatever its port is. A host that has
+// ended claims no key.
 func (s *Service) isOfOtherMachine(value string) bool {
 	own, _ := pool.ParseValue(s.entry.value, 1) // Validate has checked it.
 	other, err := pool.ParseValue(value, 1)
-	return err == nil && (other.Host != own.Host || other.Addr.Addr() != own.Addr.Addr())
+	return err == nil && !other.Ended && (other.Host != own.Host || other.Addr.Addr() != own.Addr.Addr())
 }
 
 func addressIn(value string) string {

@@ -54,8 +54,28 @@ func (c *container) name() string {
 	return c.ID
 }
 
-func (c *container) isStarting() bool {
-	return c.State == "restarting" || strings.Contains(c.Status, "starting)")
+func (c *container) isStarting() bool { return strings.Contains(c.Status, "starting)") }
+
+// runs reports whether the container has a process, and with it its addresses. Podman also has the state stopping.
+func (c *container) runs() bool {
+	return c.State == "running" || c.State == "paused" || c.State == "stopping"
+}
+
+// address returns that of its entry, or nothing.
+func (c *container) address() string {
+	outside, _, _ := c.addresses()
+	return outside
+}
+
+func (c *container) key(s agent.Settings) string {
+	return path.Join("/", c.label("service"), machineName(s)+"-"+c.name())
+}
+
+func machineName(s agent.Settings) string {
+	if s.Cloud != "" {
+		return "{instance_id}"
+	}
+	return "{hostname}"
 }
 
 // service returns the settings of the container's entry.
@@ -69,12 +89,8 @@ func (c *container) service(s agent.Settings) (agent.Settings, error) {
 	if err != nil {
 		return s, err
 	}
-	machine := "{hostname}"
-	if s.Cloud != "" {
-		machine = "{instance_id}"
-	}
-	s.Key, s.OutlivesAgent = path.Join("/", c.label("service"), machine+"-"+c.name()), true
-	if s.Value, err = c.value(outside, machine); err != nil {
+	s.Key, s.OutlivesAgent = c.key(s), true
+	if s.Value, err = c.value(outside, machineName(s)); err != nil {
 		return s, err
 	}
 	s.Check.Rise = 1                    // A container that gets another name is back at once.

@@ -1,13 +1,16 @@
 package docker
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"rollcall/internal/agent"
 	"rollcall/lbsync/lbtest"
@@ -43,34 +46,136 @@ func TestServiceOfContainer(t *testing.T) {
 	}
 }
 
-// A container leaves with its stop signal, while listings still have it, and not with another signal.
-func TestFollow(t *testing.T) {
-	t.Parallel()
-	events := make(chan string)
-	addr := lbtest.Serve(t, "127.0.0.1:0", func(w http.ResponseWriter, r *http.Request) {
-		fmt.Fprint(w, map[string]string{"/containers/json": "[" + listed + "]", "/containers/1/json": `{"Config":{"StopSignal":"SIGQUIT"}}`}[r.URL.Path])
-		for r.URL.Path == "/events" && http.NewResponseController(w).Flush() == nil && r.Context().Err() == nil {
-			select {
-			case e := <-events:
-				fmt.Fprintln(w, e)
-			case <-r.Context().Done():
-			}
-		}
-	})
-	e, err := New("tcp://"+addr, agent.Defaults(), slog.New(slog.DiscardHandler))
+// A fakeEngine has one container, and an agent that follows it.
+type fakeEngine struct {
+	t      *testing.T
+	list   atomic.Value     // the container; with an empty string, listings hang
+	events chan string      // an empty one ends the stream
+	found  chan agent.Found // closed when Follow has returned
+	stop   context.CancelFunc
+}
+
+func newFakeEngine(t *testing.T, list string) *fakeEngine {
+	t.Helper()
+	ctx, stop := context.WithCancel(t.Context())
+	f := &fakeEngine{t: t, events: make(chan string, 1), found: make(chan agent.Found), stop: stop}
+	f.list.Store(list)
+	e, err := New("tcp://"+lbtest.Serve(t, "127.0.0.1:0", f.serve), agent.Defaults(), slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
-	found := make(chan []agent.Settings)
-	go e.Follow(t.Context(), found)
-	<-found
-	for _, step := range []struct {
-		action           string
-		signal, services int
-	}{{"kill", 1, 1}, {"kill", 3, 0}, {"start", 0, 1}, {"kill", 15, 0}} {
-		events <- fmt.Sprintf(`{"Action":%q,"Actor":{"ID":"1","Attributes":{"signal":"%d"}}}`, step.action, step.signal)
-		if got := <-found; len(got) != step.services {
-			t.Errorf("%+v: %v", step, got)
+	go func() { defer close(f.found); e.Follow(ctx, f.found) }()
+	t.Cleanup(func() {
+		close(f.events)
+		for open := true; open; {
+			_, open = <-f.found
 		}
+	})
+	return f
+}
+
+func (f *fakeEngine) serve(w http.ResponseWriter, r *http.Request) {
+	list := f.list.Load().(string)
+	if list == "" {
+		<-r.Context().Done()
+	}
+	fmt.Fprint(w, map[string]string{"/containers/json": "[" + list + "]", "/containers/1/json": `{"Config":{"StopSignal":"SIGQUIT"}}`}[r.URL.Path])
+	for r.URL.Path == "/events" && http.NewResponseController(w).Flush() == nil && r.Context().Err() == nil {
+		select {
+		case e := <-f.events:
+			if e == "" {
+				return
+			}
+			fmt.Fprintln(w, e)
+		case <-r.Context().Done():
+		}
+	}
+}
+
+func (f *fakeEngine) send(action string, signal int) {
+	f.events <- fmt.Sprintf(`{"Action":%q,"Actor":{"ID":"1","Attributes":{"signal":"%d"}}}`, action, signal)
+}
+
+// await returns the next report with so many services and ended containers. No other may have an ended one.
+func (f *fakeEngine) await(services, ended int) agent.Found {
+	f.t.Helper()
+	for timeout := time.After(requestTimeout / 2); ; {
+		select {
+		case got, open := <-f.found:
+			if open && len(got.Services) == services && len(got.Ended) == ended {
+				return got
+			}
+			if !open || len(got.Ended) > 0 {
+				f.t.Fatalf("got %+v (open: %t), want %d services and %d ended", got, open, services, ended)
+			}
+		case <-timeout:
+			f.t.Fatalf("no report of %d services and %d ended", services, ended)
+		}
+	}
+}
+
+// A container leaves with its stop signal, while listings still have it, and not with another signal. It has ended only when it dies.
+func TestFollow(t *testing.T) {
+	t.Parallel()
+	f := newFakeEngine(t, listed)
+	f.await(1, 0)
+	for _, step := range []struct {
+		action                  string
+		signal, services, ended int
+	}{{"kill", 1, 1, 0}, {"kill", 3, 0, 0}, {"die", 0, 0, 1}, {"start", 0, 1, 0}, {"kill", 15, 0, 0}} {
+		f.send(step.action, step.signal)
+		f.await(step.services, step.ended)
+	}
+}
+
+// An agent that stops with its engine still reports the end of the containers.
+func TestEngineShutsDown(t *testing.T) {
+	t.Parallel()
+	f := newFakeEngine(t, listed)
+	f.await(1, 0)
+	f.list.Store("")
+	f.stop()
+	f.await(1, 0)
+	f.send("kill", 15)
+	f.await(0, 0)
+	f.send("die", 0)
+	f.await(0, 1)
+}
+
+func TestAgentStopsAlone(t *testing.T) {
+	t.Parallel()
+	f := newFakeEngine(t, listed)
+	f.await(1, 0)
+	f.stop()
+	began := time.Now()
+	for got := range f.found {
+		if len(got.Services) != 1 || len(got.Ended) != 0 {
+			t.Errorf("%+v", got)
+		}
+	}
+	if took := time.Since(began); took >= shutdownTimeout/2 {
+		t.Errorf("it took %v", took)
+	}
+}
+
+// A container that has kept its port, as with live-restore, has not ended. One with another port has.
+func TestEngineReturns(t *testing.T) {
+	t.Parallel()
+	f := newFakeEngine(t, listed)
+	f.await(1, 0)
+	f.events <- ""
+	f.await(1, 0)
+	f.list.Store(strings.Replace(listed, "32768", "32770", 1))
+	f.events <- ""
+	if got := f.await(1, 1).Ended[0].Value; !strings.Contains(got, "32768") {
+		t.Errorf("ended: %s", got)
+	}
+}
+
+func TestStoppedBeforeAgentStarts(t *testing.T) {
+	t.Parallel()
+	got := newFakeEngine(t, strings.Replace(listed, "running", "exited", 1)).await(0, 0).Inherited
+	if len(got) != 1 || got[0].Key != "/shop/{hostname}-web" || got[0].Value != "" {
+		t.Errorf("%+v", got)
 	}
 }

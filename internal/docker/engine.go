@@ -10,16 +10,17 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"maps"
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"time"
 
 	"rollcall/internal/agent"
+	"rollcall/lbsync/timing"
 
 	"golang.org/x/sys/unix"
 )
@@ -29,19 +30,22 @@ const (
 	listInterval = 10 * time.Second
 	// requestTimeout bounds a request that is no stream.
 	requestTimeout = 10 * time.Second
-	// maxStopping is how long a container may go on after its stop signal. Then it has ignored the signal, and returns.
-	maxStopping = 10 * time.Minute
+	// inspectTimeout bounds a request for which events wait.
+	inspectTimeout = time.Second
+	// retryPause is the time between two attempts to reach the engine.
+	retryPause = 250 * time.Millisecond
+	// shutdownTimeout is how long an agent that stops waits for containers that stop with it. Docker kills it after 10 seconds.
+	shutdownTimeout = 9 * time.Second
 )
 
 // An Engine is the Docker of this machine.
 type Engine struct {
 	client *http.Client
-	base   agent.Settings
 	log    *slog.Logger
 
-	stopping map[string]time.Time // since when, by the ids of containers
-	faults   map[string]string    // that the log has told, by the ids of containers
-	isAway   bool
+	containers inventory
+	hasListed  bool
+	isAway     bool
 }
 
 // New returns the engine at an address as in DOCKER_HOST; empty is the usual socket. The settings are for what labels do not say.
@@ -53,22 +57,31 @@ func New(address string, base agent.Settings, log *slog.Logger) (*Engine, error)
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, place)
 	}
-	client := &http.Client{Transport: &http.Transport{DialContext: dial, ResponseHeaderTimeout: requestTimeout}}
-	return &Engine{client: client, base: base, log: log, stopping: map[string]time.Time{}}, nil
+	// An engine that shuts down may still answer on an open connection. Only a new one shows that it stays.
+	client := &http.Client{Transport: &http.Transport{DialContext: dial, ResponseHeaderTimeout: requestTimeout, DisableKeepAlives: true}}
+	containers := inventory{base: base, log: log, running: map[string]instance{}, stopping: map[string]time.Time{}}
+	return &Engine{client: client, log: log, containers: containers}, nil
 }
 
-// Follow sends the services of all containers whenever they may have changed, until ctx ends. While the engine is away, it sends nothing.
-func (e *Engine) Follow(ctx context.Context, found chan<- []agent.Settings) {
-	for ctx.Err() == nil {
-		if err := e.follow(ctx, found); !e.isAway && ctx.Err() == nil {
-			e.log.WarnContext(ctx, "Docker does not answer, its containers stay as they are", "error", err)
-		}
-		e.isAway = true
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
-		}
+// Follow reports the containers whenever they may have changed. While the engine is away, it sends nothing.
+//
+// An engine that shuts down stops the agent together with the other containers, and reassigns their ports when it starts. So after ctx has
+// ended, Follow continues until the containers that stop have ended, for shutdownTimeout at most.
+func (e *Engine) Follow(ctx context.Context, found chan<- agent.Found) {
+	shutdownCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	context.AfterFunc(ctx, func() { time.AfterFunc(shutdownTimeout, cancel) })
+	for ; ctx.Err() == nil; timing.Sleep(ctx, retryPause) {
+		e.noteAnswer(ctx, e.follow(shutdownCtx, ctx.Done(), found))
 	}
+}
+
+// noteAnswer logs the first failure in a row.
+func (e *Engine) noteAnswer(ctx context.Context, err error) {
+	if err != nil && !e.isAway && ctx.Err() == nil {
+		e.log.WarnContext(ctx, "Docker does not answer, its containers stay as they are", "error", err)
+	}
+	e.isAway = err != nil
 }
 
 // An event is what has happened to a container.
@@ -80,46 +93,90 @@ type event struct {
 	}
 }
 
-// follow lists the containers after each event, until something fails.
-func (e *Engine) follow(ctx context.Context, found chan<- []agent.Settings) error {
-	ctx, fail := context.WithCancelCause(ctx)
-	defer fail(nil)
+// follow reports the containers until the stream of events ends, or the agent may exit after stop was closed.
+func (e *Engine) follow(ctx context.Context, stop <-chan struct{}, found chan<- agent.Found) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	const actions = `"start","kill","die","rename","pause","unpause","health_status"`
 	stream, err := e.open(ctx, "/events?filters="+url.QueryEscape(`{"type":["container"],"label":["`+serviceLabel+`"],"event":[`+actions+`]}`))
 	if err != nil {
 		return err
 	}
 	defer stream.Close()
-	clear(e.stopping) // They may have started again while the engine was away.
-	events := make(chan event, 256)
-	go func() { fail(readEvents(ctx, stream, events)) }()
-	for ctx.Err() == nil {
-		if len(events) == 0 {
-			all, err := e.services(ctx)
-			if err != nil {
-				return err
-			}
-			e.isAway = false
-			select {
-			case found <- all:
-			case <-ctx.Done():
-			}
-		}
-		select {
-		case one := <-events:
-			e.note(ctx, one)
-		case <-time.After(listInterval):
-		case <-ctx.Done():
-		}
+	first := e.list(ctx, !e.hasListed)
+	if first.err != nil {
+		return first.err
 	}
-	return context.Cause(ctx)
+	if !e.hasListed {
+		e.containers.inherit(first.containers)
+	}
+	e.hasListed, e.isAway = true, false
+	clear(e.containers.stopping) // They may have started again while the engine was away.
+	e.containers.catchUp(first.containers)
+	e.containers.update(ctx, first.containers)
+	events := make(chan event, 256)
+	go readEvents(ctx, stream, events)
+	return e.watch(ctx, stop, events, found)
 }
 
-func readEvents(ctx context.Context, stream io.Reader, events chan<- event) error {
+// watch lists the containers after each event. Events do not wait for that: an engine that shuts down still sends them, while requests fail
+// or hang.
+func (e *Engine) watch(ctx context.Context, stop <-chan struct{}, events <-chan event, found chan<- agent.Found) error {
+	var (
+		answer      chan listing // of the listing under way, or nil
+		died        []string     // since that listing began
+		afterStop   bool         // that listing began after stop was closed
+		engineStays bool         // such a listing has succeeded
+	)
+	next := time.NewTimer(listInterval)
+	defer next.Stop()
+	for {
+		select {
+		case found <- e.containers.report():
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		if stop == nil && (len(e.containers.running) == 0 || engineStays && !e.containers.anyStopping()) {
+			return nil
+		}
+		due := next.C
+		if answer != nil {
+			due = nil
+		}
+		select {
+		case one, open := <-events:
+			if !open {
+				return errors.New("the stream of events has ended")
+			}
+			if e.note(ctx, one); one.Action == "die" {
+				died = append(died, one.Actor.ID)
+			}
+			next.Reset(0)
+		case <-due:
+			answer, died, afterStop = make(chan listing, 1), nil, stop == nil
+			go func(answer chan<- listing) { answer <- e.list(ctx, false) }(answer)
+			next.Reset(listInterval)
+		case l := <-answer:
+			answer, engineStays = nil, afterStop && l.err == nil
+			if e.noteAnswer(ctx, l.err); l.err != nil {
+				next.Reset(retryPause)
+				continue
+			}
+			e.containers.update(ctx, slices.DeleteFunc(l.containers, func(c container) bool { return slices.Contains(died, c.ID) }))
+		case <-stop:
+			stop = nil
+			next.Reset(retryPause) // Compose signals the other containers at about the same time.
+		}
+	}
+}
+
+// readEvents closes the channel at the end of the stream.
+func readEvents(ctx context.Context, stream io.Reader, events chan<- event) {
+	defer close(events)
 	for decoder := json.NewDecoder(stream); ; {
 		var one event
-		if err := decoder.Decode(&one); err != nil {
-			return err
+		if decoder.Decode(&one) != nil {
+			return
 		}
 		select {
 		case events <- one:
@@ -128,13 +185,16 @@ func readEvents(ctx context.Context, stream io.Reader, events chan<- event) erro
 	}
 }
 
-// note remembers that a container stops. Listings show it as running until it has ended.
+// note records that a container starts, stops or has ended.
 func (e *Engine) note(ctx context.Context, one event) {
 	switch id := one.Actor.ID; {
 	case one.Action == "start":
-		delete(e.stopping, id)
-	case one.Action == "die", one.Action == "kill" && e.stopsBy(ctx, id, one.Actor.Attributes.Signal):
-		e.stopping[id] = time.Now()
+		delete(e.containers.stopping, id)
+	case one.Action == "die":
+		e.containers.stopping[id] = time.Now()
+		e.containers.end(id)
+	case one.Action == "kill" && e.stopsBy(ctx, id, one.Actor.Attributes.Signal):
+		e.containers.stopping[id] = time.Now()
 	}
 }
 
@@ -146,33 +206,29 @@ func (e *Engine) stopsBy(ctx context.Context, id, number string) bool {
 		return true
 	}
 	var c struct{ Config struct{ StopSignal string } }
-	if e.get(ctx, "/containers/"+id+"/json", &c) != nil {
-		return false // The event "die" follows.
+	if !e.isAway {
+		inspecting, cancel := context.WithTimeout(ctx, inspectTimeout)
+		defer cancel()
+		if err := e.get(inspecting, "/containers/"+id+"/json", &c); errors.Is(err, context.DeadlineExceeded) {
+			e.noteAnswer(ctx, err)
+		}
+	}
+	if c.Config.StopSignal == "" {
+		return false // If it stops after all, the event "die" follows.
 	}
 	return c.Config.StopSignal == number || "SIG"+strings.TrimPrefix(strings.ToUpper(c.Config.StopSignal), "SIG") == unix.SignalName(signal)
 }
 
-// services returns those of the containers that run. It logs once why one has none.
-func (e *Engine) services(ctx context.Context) (all []agent.Settings, err error) {
-	var containers []container
-	if err := e.get(ctx, "/containers/json?filters="+url.QueryEscape(`{"label":["`+serviceLabel+`"]}`), &containers); err != nil {
-		return nil, err
-	}
-	maps.DeleteFunc(e.stopping, func(_ string, since time.Time) bool { return time.Since(since) > maxStopping })
-	faults := map[string]string{}
-	for _, c := range containers {
-		if _, stops := e.stopping[c.ID]; stops || c.isStarting() {
-			continue
-		}
-		s, err := c.service(e.base)
-		if err == nil {
-			all = append(all, s)
-		} else if faults[c.ID] = err.Error(); faults[c.ID] != e.faults[c.ID] {
-			e.log.WarnContext(ctx, "a container cannot be registered", "container", c.name(), "error", err)
-		}
-	}
-	e.faults = faults
-	return all, nil
+type listing struct {
+	containers []container
+	err        error
+}
+
+// list returns the labelled containers.
+func (e *Engine) list(ctx context.Context, withStopped bool) (l listing) {
+	query := url.Values{"all": {strconv.FormatBool(withStopped)}, "filters": {`{"label":["` + serviceLabel + `"]}`}}
+	l.err = e.get(ctx, "/containers/json?"+query.Encode(), &l.containers)
+	return l
 }
 
 func (e *Engine) get(ctx context.Context, path string, into any) error {

@@ -1,0 +1,106 @@
+package docker
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"time"
+
+	"rollcall/internal/agent"
+)
+
+// maxStopping is how long a container may go on after its stop signal. Then it has ignored the signal, and returns.
+const maxStopping = 10 * time.Minute
+
+// An inventory is what events and listings have said of the containers. Its maps are by their ids.
+type inventory struct {
+	base agent.Settings
+	log  *slog.Logger
+
+	running  map[string]instance  // those with a service, until they end
+	ready    []string             // those that the latest listing allows to register
+	stopping map[string]time.Time // since when; listings show them as running
+	faults   map[string]string    // that the log has told
+	news     agent.Found          // for the next report
+}
+
+// An instance is one run of a container.
+type instance struct {
+	service agent.Settings
+	address string
+}
+
+// end records that a container has ended.
+func (v *inventory) end(id string) {
+	ended, known := v.running[id]
+	delete(v.running, id)
+	for _, other := range v.running {
+		if other.service.Key == ended.service.Key { // A successor has taken its name.
+			return
+		}
+	}
+	if known {
+		v.news.Ended = append(v.news.Ended, ended.service)
+	}
+}
+
+// inherit takes the first listing, which includes stopped containers.
+func (v *inventory) inherit(containers []container) {
+	for _, c := range containers {
+		s, err := c.service(v.base)
+		if !c.runs() {
+			s.Key, s.Value, err = c.key(v.base), "", nil
+		}
+		if err == nil {
+			v.news.Inherited = append(v.news.Inherited, s)
+		}
+	}
+}
+
+// catchUp takes a listing after a time without events. A container has ended meanwhile unless it runs at the same address.
+func (v *inventory) catchUp(containers []container) {
+	for id, known := range v.running {
+		if !slices.ContainsFunc(containers, func(c container) bool { return c.ID == id && c.runs() && c.address() == known.address }) {
+			v.end(id)
+		}
+	}
+}
+
+// update takes a listing. A container that it lacks drains until its event "die" comes. It logs once why a container has no service.
+func (v *inventory) update(ctx context.Context, containers []container) {
+	maps.DeleteFunc(v.stopping, func(_ string, since time.Time) bool { return time.Since(since) > maxStopping })
+	faults := map[string]string{}
+	v.ready = nil
+	for _, c := range containers {
+		if v.isStopping(c.ID) || !c.runs() || c.isStarting() {
+			continue
+		}
+		s, err := c.service(v.base)
+		if err == nil {
+			v.running[c.ID] = instance{s, c.address()}
+			v.ready = append(v.ready, c.ID)
+		} else if faults[c.ID] = err.Error(); faults[c.ID] != v.faults[c.ID] {
+			v.log.WarnContext(ctx, "a container cannot be registered", "container", c.name(), "error", err)
+		}
+	}
+	v.faults = faults
+}
+
+func (v *inventory) isStopping(id string) bool { return !v.stopping[id].IsZero() }
+
+// anyStopping reports whether a container with a service has got its stop signal, and has not ended yet.
+func (v *inventory) anyStopping() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Keys(v.running)), v.isStopping)
+}
+
+// report returns the services, and the news since the previous call.
+func (v *inventory) report() (f agent.Found) {
+	f, v.news = v.news, agent.Found{}
+	for _, id := range v.ready {
+		if one, runs := v.running[id]; runs && !v.isStopping(id) {
+			f.Services = append(f.Services, one.service)
+		}
+	}
+	return f
+}
