@@ -51,18 +51,24 @@ func (g *AutoScalingGroup) Members(ctx context.Context, registered map[string]Me
 			unknown = append(unknown, id)
 		}
 	}
-	addrs, err := addresses(ctx, g.AWS, unknown)
+	described, err := describeAll(ctx, g.AWS, unknown)
 	if err != nil {
 		return nil, err
 	}
 	members := map[string]Member{}
 	for _, i := range instances {
 		id := aws.ToString(i.InstanceId)
-		if addr := cmp.Or(addrs[id], registered[id].Addr); addr.IsValid() { // Else it is gone, or so new that only the next look finds it.
+		if addr := cmp.Or(described[id].addr, registered[id].Addr); addr.IsValid() { // Else it is gone, or so new that only the next look finds it.
 			members[id] = Member{Addr: addr, Port: g.Port, Zone: aws.ToString(i.AvailabilityZone)}
 		}
 	}
 	return members, nil
+}
+
+// Ended implements [EndSource]. An instance that shuts down may still serve, and one that EC2 does not list may be too new.
+func (g *AutoScalingGroup) Ended(ctx context.Context, ids []string) ([]string, error) {
+	described, err := describeAll(ctx, g.AWS, ids)
+	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return !described[id].ended }), err
 }
 
 // EC2's client would be twice as large as the rest of this program, for one request.
@@ -76,19 +82,25 @@ const (
 	maxInstances = 16 << 20
 )
 
-// addresses returns the private addresses of instances. One that is not there has none.
-func addresses(ctx context.Context, conf aws.Config, ids []string) (map[string]netip.Addr, error) {
-	found := map[string]netip.Addr{}
+// An instance is what EC2 says of one.
+type instance struct {
+	addr  netip.Addr // the private one
+	ended bool
+}
+
+// describeAll returns the instances that EC2 knows, by their ids.
+func describeAll(ctx context.Context, conf aws.Config, ids []string) (map[string]instance, error) {
+	found := map[string]instance{}
 	for some := range slices.Chunk(ids, maxFilter) {
 		if err := describe(ctx, conf, some, found); err != nil {
-			return nil, fmt.Errorf("addresses of instances: %w", err)
+			return nil, fmt.Errorf("describe instances: %w", err)
 		}
 	}
 	return found, nil
 }
 
-// describe adds the addresses of some instances.
-func describe(ctx context.Context, conf aws.Config, ids []string, found map[string]netip.Addr) error {
+// describe adds some instances.
+func describe(ctx context.Context, conf aws.Config, ids []string, found map[string]instance) error {
 	// A filter ignores what is not there. A list of ids would fail for one that has just ended.
 	query := url.Values{"Action": {"DescribeInstances"}, "Version": {"2016-11-15"}, "Filter.1.Name": {"instance-id"}}
 	for i, id := range ids {
@@ -109,6 +121,7 @@ func describe(ctx context.Context, conf aws.Config, ids []string, found map[stri
 		Instances []struct {
 			ID      string `xml:"instanceId"`
 			Address string `xml:"privateIpAddress"`
+			State   string `xml:"instanceState>name"`
 		} `xml:"reservationSet>item>instancesSet>item"`
 		Faults []struct{ Code, Message string } `xml:"Errors>Error"`
 	}
@@ -119,9 +132,8 @@ func describe(ctx context.Context, conf aws.Config, ids []string, found map[stri
 		return fmt.Errorf("HTTP status %s: %+v", resp.Status, answer.Faults)
 	}
 	for _, i := range answer.Instances {
-		if addr, err := netip.ParseAddr(i.Address); err == nil {
-			found[i.ID] = addr
-		}
+		addr, _ := netip.ParseAddr(i.Address) // A terminated instance has none.
+		found[i.ID] = instance{addr, i.State == "terminated" || i.State == "stopped"}
 	}
 	return nil
 }

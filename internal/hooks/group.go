@@ -65,13 +65,14 @@ type Group struct {
 
 	members map[string]Member // in service when the source answered last, without those that have left since
 	leaving departures
+	leavers map[string]leaver
 	blocked map[string]bool // keys of members that hold other data; the log has named them
 }
 
 // Run keeps the entries until ctx ends. They stay then, for other processes and for the next run. While the source does not answer, the
 // registry says who is a member: the entries stay, and departures go on.
 func (g *Group) Run(ctx context.Context) {
-	g.leaving.log = g.Log
+	g.leaving.log, g.leavers = g.Log, map[string]leaver{}
 	defer g.leaving.group.Wait()
 	asking := fault{log: g.Log, what: "list the group " + g.Name}
 	writing := fault{log: g.Log, what: "keep the group " + g.Name + " in the registry"}
@@ -101,14 +102,19 @@ func (g *Group) look(ctx context.Context, asking *fault) error {
 	}
 	remaining := g.remaining(entries, marks)
 	members, err := g.Source.Members(ctx, remaining)
-	asking.note(ctx, err)
 	away := err != nil
 	if away {
+		asking.note(ctx, err)
 		members, err = remaining, nil
 	} else {
 		g.members, err = members, g.takeBack(ctx, members, marks)
 	}
 	err = errors.Join(err, g.write(ctx, members)) // Those that come are there before others go.
+	if !away {
+		ended, unknown := g.endedLeavers(ctx, entries, members)
+		asking.note(ctx, unknown)
+		err = errors.Join(err, g.markEnded(ctx, ended))
+	}
 	for name := range entries {
 		if _, stays := members[name]; stays {
 			continue

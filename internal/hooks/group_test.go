@@ -338,3 +338,33 @@ func TestGroupKeepsSettings(t *testing.T) {
 	nodetest.Remove(t, s.registry, "/config/a")
 	lbtest.Eventually(t, patient, "a joins", func() bool { return nodetest.Value(t, s.node, "/config/a") != "404" })
 }
+
+// A member has ended when EC2 says so, also after its entry has gone, and not while it shuts down. Its departure leaves that word in place.
+func TestMemberEnds(t *testing.T) {
+	t.Parallel()
+	s, w := newGroupSite(t), &wire{}
+	ended := func(id string) bool { return strings.Contains(s.entry(id)(), `"ended":true`) }
+	for _, id := range []string{"i-1", "i-2", "i-3"} {
+		s.aws.SetMember(id, "InService")
+	}
+	s.run(w)
+	s.balancer.AwaitServing(t, "i-1")
+	s.aws.SetMember("i-1", "Terminating")
+	lbtest.Eventually(t, patient, "i-1 leaves", func() bool { return s.entry("i-1")() != value("1") })
+	if w.awaitLook(t); ended("i-1") {
+		t.Error("ended while it shuts down")
+	}
+	for _, id := range []string{"i-1", "i-2"} {
+		s.aws.SetMember(id, "Terminated")
+		lbtest.Eventually(t, patient, id+" has ended", func() bool { return ended(id) })
+	}
+	lbtest.Eventually(t, patient, "the departure is over", func() bool {
+		mark, _, _ := drain.Get(t.Context(), s.registry, "i-2")
+		return mark.Removed
+	})
+	if !ended("i-2") {
+		t.Error("the departure has removed the entry")
+	}
+	s.aws.SetMember("i-2", "InService")
+	nodetest.Eventually(t, value("2"), s.entry("i-2"))
+}

@@ -2,6 +2,7 @@
 package hookstest
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/http"
@@ -184,8 +185,9 @@ func (a *AWS) instances(r *http.Request) string {
 		if id == "" {
 			return all.String()
 		}
-		fmt.Fprintf(&all, "<item><instancesSet><item><instanceId>%s</instanceId><privateIpAddress>127.0.0.%s</privateIpAddress></item></instancesSet></item>",
-			id, strings.TrimPrefix(id, "i-"))
+		state := cmp.Or(map[string]string{"Terminating": "shutting-down", "Terminated": "terminated"}[a.states[id]], "running")
+		fmt.Fprintf(&all, "<item><instancesSet><item><instanceId>%s</instanceId><privateIpAddress>127.0.0.%s</privateIpAddress>"+
+			"<instanceState><name>%s</name></instanceState></item></instancesSet></item>", id, strings.TrimPrefix(id, "i-"), state)
 	}
 }
 
