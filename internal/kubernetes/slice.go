@@ -43,6 +43,12 @@ type endpoint struct {
 
 func (s *endpointSlice) id() string { return s.Metadata.Namespace + "/" + s.Metadata.Name }
 
+// nameOf returns the name of a pod's entry.
+func (s *endpointSlice) nameOf(e endpoint) string {
+	addr, _ := netip.ParseAddr(cmp.Or(e.Addresses...)) // Without an address it gets no entry.
+	return cmp.Or(e.TargetRef.Name, strings.ReplaceAll(addr.String(), ":", "-")) + "." + s.Metadata.Namespace
+}
+
 // port returns that of the pods: the one that the label names, or the only one, or the only one that registered pods have.
 func (s *endpointSlice) port(registered map[string]hooks.Member) (uint16, error) {
 	var found []uint16
@@ -71,7 +77,7 @@ func (s *endpointSlice) addTo(members, registered map[string]hooks.Member) error
 	port, unclear := s.port(registered)
 	for _, e := range s.Endpoints {
 		addr, err := netip.ParseAddr(cmp.Or(e.Addresses...))
-		name := cmp.Or(e.TargetRef.Name, strings.ReplaceAll(addr.String(), ":", "-")) + "." + s.Metadata.Namespace
+		name := s.nameOf(e)
 		port := cmp.Or(port, registered[name].Port)
 		if state, isMember := e.state(); isMember && err == nil && port != 0 && !members[name].Addr.Is4() {
 			members[name] = hooks.Member{Addr: addr, Port: port, Zone: e.Zone, State: state}

@@ -104,6 +104,9 @@ type service struct {
 	stop      context.CancelFunc // nil before its group runs
 	log       *slog.Logger
 	told      string // the problem that the log has
+
+	mu    sync.Mutex
+	ended map[string]time.Time // guarded by mu; since when, by the names of pods
 }
 
 // prepare makes the service the source of a group, and returns what runs that.
@@ -115,14 +118,49 @@ func (s *service) prepare(ctx context.Context, g *hooks.Group) (run func()) {
 }
 
 func (s *service) set(all []endpointSlice) {
-	if reflect.DeepEqual(s.slices.Swap(&all), &all) {
+	previous := s.slices.Swap(&all)
+	if reflect.DeepEqual(previous, &all) {
 		return
+	}
+	if previous != nil {
+		s.noteEnded(*previous, all)
 	}
 	s.changedAt = time.Now()
 	select {
 	case s.changed <- struct{}{}:
 	default: // The group looks soon.
 	}
+}
+
+// noteEnded records the terminating pods that have left their slices. Other pods leave while they run: when a selector or a label changes,
+// when they move to another slice, or when a whole slice is deleted.
+func (s *service) noteEnded(previous, all []endpointSlice) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ended == nil {
+		s.ended = map[string]time.Time{}
+	}
+	maps.DeleteFunc(s.ended, func(_ string, since time.Time) bool { return time.Since(since) > hooks.EndWatch })
+	for _, slice := range previous {
+		exists := slices.ContainsFunc(all, func(other endpointSlice) bool { return other.id() == slice.id() })
+		for _, e := range slice.Endpoints {
+			if _, serves := e.state(); e.Conditions.Terminating && (exists || !serves) {
+				s.ended[slice.nameOf(e)] = time.Now()
+			}
+		}
+	}
+	for _, slice := range all {
+		for _, e := range slice.Endpoints {
+			delete(s.ended, slice.nameOf(e))
+		}
+	}
+}
+
+// Ended implements [hooks.EndSource].
+func (s *service) Ended(_ context.Context, names []string) ([]string, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return s.ended[name].IsZero() }), nil
 }
 
 // Members implements [hooks.Source]. A slice whose port is unclear does not hold up the others.

@@ -114,3 +114,35 @@ func runSync(t *testing.T, c *client.Client, addr string) (stop func()) {
 	t.Cleanup(running.Wait)
 	return cancel
 }
+
+// Only a terminating pod that has left its slice has ended. In the other cases it may be the last one that serves.
+func TestEnded(t *testing.T) {
+	t.Parallel()
+	ready, terminating, failing := slice(""), slice(`"terminating":true`), slice(`"terminating":true,"serving":false`)
+	without := strings.Replace(ready, "web-1", "web-2", 1)
+	for name, c := range map[string]struct {
+		listings []string
+		ended    bool
+	}{
+		"terminated":                  {[]string{ready, terminating, without}, true},
+		"terminated with its Service": {[]string{ready, failing, ""}, true},
+		"still serves":                {[]string{ready, terminating}, false},
+		"finishes its requests":       {[]string{terminating, failing}, false},
+		"the selector changes":        {[]string{ready, without}, false},
+		"an empty listing":            {[]string{terminating, ""}, false},
+		"moves to another slice":      {[]string{terminating, without + "," + strings.Replace(terminating, "web-x", "web-y", 1)}, false},
+		"a successor has its name":    {[]string{terminating, without, ready, without}, false},
+	} {
+		var s service
+		for _, text := range c.listings {
+			var all []endpointSlice
+			if err := json.Unmarshal([]byte("["+text+"]"), &all); err != nil {
+				t.Fatal(err)
+			}
+			s.set(all)
+		}
+		if got, err := hooks.EndSource(&s).Ended(t.Context(), []string{"web-1.shop"}); err != nil || (len(got) == 1) != c.ended {
+			t.Errorf("%s: %v, %v", name, got, err)
+		}
+	}
+}
