@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -30,7 +31,7 @@ func wantAccounted(t *testing.T, q *Queue, text string, n int) {
 			next, dropped = next+gap, dropped+gap
 			continue
 		}
-		if strings.TrimSpace(line) != fmt.Sprint(next) {
+		if strings.TrimSpace(line) != strconv.FormatUint(next, 10) {
 			t.Fatalf("line %q, want %d", line, next)
 		}
 		next, gap = next+1, 0
