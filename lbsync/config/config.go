@@ -90,7 +90,7 @@ type Service struct {
 	// Probe is how held hosts are looked at: "tcp", the default, or "none".
 	Probe string `yaml:"probe"`
 	// FailOpen has the service use its registered hosts that still answer when none passes its checks. On by default, except with
-	// mode tcp and disable-on-404.
+	// mode tcp, disable-on-404 or a custom error page for 503.
 	FailOpen *bool `yaml:"fail_open"`
 	// MaxUnavailable has the service fail open as soon as more than this share of the pool is out; one host may always be out. There
 	// is no such limit by default. "100%" means that checks are always obeyed.

@@ -24,7 +24,7 @@ const (
 
 // A Backend is what the operator's configuration of a balancer says about a service.
 type Backend struct {
-	// Strict is true if a failed check is likely to be deliberate, as with mode tcp or disable-on-404.
+	// Strict is true if the operator probably wants checks obeyed, as with mode tcp, disable-on-404 or a sorry page for all backends.
 	Strict bool
 	// Fallback is true if something else takes over when no host passes: a rule with nbsrv, a sorry page, a static server.
 	Fallback bool

@@ -42,8 +42,9 @@ var (
 var (
 	// healthUse matches what depends on the health of a backend's servers. A comma before it marks the converter, which takes any backend.
 	healthUse = regexp.MustCompile(`(,?)\b(?:nbsrv|connslots|srv_is_up|be_conn_free)\b(?:\(["']?([^/)"']*))?`)
-	// sorryPage matches a backend's own response for the time without servers.
-	sorryPage = regexp.MustCompile(`^(?:errorfile|errorloc\d*|http-error status) 503\b`)
+	// sorryPage matches a response for the time without servers. stockPage matches the one that HAProxy's packages come with.
+	sorryPage = regexp.MustCompile(`^(?:(?:errorfile|errorloc\d*|http-error status) 503\b|errorfiles \S+(?:$|.* 503\b))`)
+	stockPage = regexp.MustCompile(`^errorfile 503 \S*/error(?:file)?s/503\.http$`)
 )
 
 // readTraits returns the traits of the backends, by name. own is the text of lbsync's file.
@@ -62,21 +63,58 @@ func (l loading) readTraits(own []byte) map[string]traits {
 func traitsOf(all []Section) map[string]traits {
 	found, watched := map[string]traits{}, watchedByRules(all)
 	defaults := map[string][]Line{} // by name; "" is the latest
+	sharesPage := map[string]bool{} // backends with a sorry page from their defaults or a frontend
 	for _, s := range all {
 		from := after(s.Head.Words, "from")
-		switch s.Kind() {
-		case "defaults":
+		if s.Kind() == "defaults" {
 			defaults[""] = nil
 			defaults[""] = slices.Concat(defaults[from], s.Lines)
 			defaults[s.Name()] = defaults[""]
-		case "backend", "listen":
-			t := traitsOfLines(slices.Concat(defaults[from], s.Lines))
-			t.Fallback = watched[s.Name()] || watched[anyBackend] ||
-				slices.ContainsFunc(s.Lines, func(l Line) bool { return sorryPage.MatchString(strings.Join(l.Words, " ")) })
+			continue
+		}
+		lines := slices.Concat(defaults[from], s.Lines)
+		if slices.ContainsFunc(lines, isCustomSorryPage) {
+			for _, name := range backendsOf(s, lines) {
+				sharesPage[name] = true
+			}
+		}
+		if s.Kind() == "backend" || s.Kind() == "listen" {
+			t := traitsOfLines(lines)
+			t.Fallback = watched[s.Name()] || watched[anyBackend] || slices.ContainsFunc(s.Lines, isSorryPage)
 			found[s.Name()] = t
 		}
 	}
+	for name, t := range found { // A shared page may be mere branding, so fail_open can overrule it.
+		t.Strict = t.Strict || !t.Fallback && (sharesPage[name] || sharesPage[anyBackend])
+		found[name] = t
+	}
 	return found
+}
+
+func isSorryPage(l Line) bool { return sorryPage.MatchString(strings.Join(l.Words, " ")) }
+
+func isCustomSorryPage(l Line) bool {
+	return isSorryPage(l) && !stockPage.MatchString(strings.Join(l.Words, " "))
+}
+
+// backendsOf returns the backends that may get the requests of a section with these lines.
+func backendsOf(s Section, lines []Line) (names []string) {
+	if s.Kind() == "backend" || s.Kind() == "listen" {
+		names = append(names, s.Name())
+	}
+	if s.Kind() != "frontend" && s.Kind() != "listen" {
+		return names
+	}
+	for _, l := range lines {
+		switch keyword, name := l.Words[0], after(l.Words, l.Words[0]); {
+		case keyword != "default_backend" && keyword != "use_backend":
+		case strings.ContainsAny(name, "%$"):
+			names = append(names, anyBackend)
+		default:
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 func traitsOfLines(lines []Line) (t traits) {
