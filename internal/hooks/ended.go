@@ -20,35 +20,38 @@ type EndSource interface {
 	Ended(ctx context.Context, names []string) ([]string, error)
 }
 
-// A leaver has left the group, and may still serve.
-type leaver struct {
+// A sighting is where a host of the group was, and when it last had an entry or was a member. A hook may remove the entry between two polls.
+type sighting struct {
 	addr netip.AddrPort
-	seen time.Time // when it last had an entry
+	at   time.Time
 }
 
-// endedLeavers records the entries that are not members, and returns the names of the leavers that have ended.
+// endedLeavers records the entries and members, and returns the names of the hosts that have left the group and have ended.
 func (g *Group) endedLeavers(ctx context.Context, entries, members map[string]Member) ([]string, error) {
 	source, ok := g.Source.(EndSource)
 	if !ok {
 		return nil, nil
 	}
-	for name, m := range entries {
-		g.leavers[name] = leaver{netip.AddrPortFrom(m.Addr, m.Port), time.Now()}
+	for _, hosts := range []map[string]Member{entries, members} {
+		for name, m := range hosts {
+			g.seen[name] = sighting{netip.AddrPortFrom(m.Addr, m.Port), time.Now()}
+		}
 	}
-	maps.DeleteFunc(g.leavers, func(name string, l leaver) bool {
+	maps.DeleteFunc(g.seen, func(_ string, s sighting) bool { return time.Since(s.at) > EndWatch })
+	leavers := slices.DeleteFunc(slices.Collect(maps.Keys(g.seen)), func(name string) bool {
 		_, isMember := members[name]
-		return isMember || time.Since(l.seen) > EndWatch
+		return isMember
 	})
-	return source.Ended(ctx, slices.Collect(maps.Keys(g.leavers)))
+	return source.Ended(ctx, leavers)
 }
 
 // markEnded tells the balancers that leavers have ended.
 func (g *Group) markEnded(ctx context.Context, names []string) error {
 	for _, name := range names {
-		if err := g.Machines.MarkEnded(ctx, path.Join(g.dir(), name), pool.Server{Addr: g.leavers[name].addr, InstanceID: name}); err != nil {
+		if err := g.Machines.MarkEnded(ctx, path.Join(g.dir(), name), pool.Server{Addr: g.seen[name].addr, InstanceID: name}); err != nil {
 			return err
 		}
-		delete(g.leavers, name)
+		delete(g.seen, name)
 	}
 	return nil
 }

@@ -65,14 +65,14 @@ type Group struct {
 
 	members map[string]Member // in service when the source answered last, without those that have left since
 	leaving departures
-	leavers map[string]leaver
+	seen    map[string]sighting
 	blocked map[string]bool // keys of members that hold other data; the log has named them
 }
 
 // Run keeps the entries until ctx ends. They stay then, for other processes and for the next run. While the source does not answer, the
 // registry says who is a member: the entries stay, and departures go on.
 func (g *Group) Run(ctx context.Context) {
-	g.leaving.log, g.leavers = g.Log, map[string]leaver{}
+	g.leaving.log, g.seen = g.Log, map[string]sighting{}
 	defer g.leaving.group.Wait()
 	asking := fault{log: g.Log, what: "list the group " + g.Name}
 	writing := fault{log: g.Log, what: "keep the group " + g.Name + " in the registry"}

@@ -368,3 +368,16 @@ func TestMemberEnds(t *testing.T) {
 	s.aws.SetMember("i-2", "InService")
 	nodetest.Eventually(t, value("2"), s.entry("i-2"))
 }
+
+// A hook removes the entry of a member between two polls. The group still reports its end.
+func TestMemberEndsAfterItsHook(t *testing.T) {
+	t.Parallel()
+	s, w, poll := newGroupSite(t), &wire{}, make(chan struct{})
+	s.aws.SetMember("i-1", "InService")
+	s.run(w, func(g *hooks.Group) { g.Period, g.Changed = time.Hour, poll })
+	s.balancer.AwaitServing(t, "i-1")
+	s.aws.SetMember("i-1", "Terminated")
+	nodetest.Remove(t, s.registry, "/frontends/i-1")
+	poll <- struct{}{}
+	lbtest.Eventually(t, patient, "i-1 has ended", func() bool { return strings.Contains(s.entry("i-1")(), `"ended":true`) })
+}
