@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"time"
 
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/reports"
@@ -15,6 +16,9 @@ import (
 
 // ErrNotHost means that a key holds something that a registration must not replace.
 var ErrNotHost = errors.New("the key holds data that is not a host's entry; remove it or register under another key")
+
+// maxHeartbeatTTL is the longest TTL that suggests heartbeats. Settings may have TTLs too; one that is taken for a host loses this much at most.
+const maxHeartbeatTTL = 5 * time.Minute
 
 // A verdict says whether a key is a host's entry. A higher one is more certain.
 type verdict int
@@ -33,33 +37,37 @@ func (m *Machines) classify(ctx context.Context, n *client.Node) (verdict, error
 	}
 	server, err := pool.ParseValue(n.Value, 1)
 	_, noPort := pool.ParseValue(n.Value, 0)
-	address, leased, secret := err == nil, !n.Expiration.IsZero(), slices.ContainsFunc(m.Secret, registry.Key(n.Key).IsBelow)
+	address, secret := err == nil, slices.ContainsFunc(m.Secret, registry.Key(n.Key).IsBelow)
 	bareName := server.Host != "" && noPort != nil // Tokens and file names parse as host names.
-	if address && !secret && (server.InstanceID != "" || leased && !bareName) {
+	leased := !n.Expiration.IsZero()
+	heartbeat := leased && time.Duration(n.TTL)*time.Second <= maxHeartbeatTTL
+	if address && !secret && (server.InstanceID != "" || heartbeat && !bareName) {
 		return isHost, nil
 	}
-	followed, err := m.isFollowed(ctx, n.Key)
+	service, err := m.serviceOf(ctx, n.Key)
 	switch {
 	case err != nil:
 		return notHost, err
-	case followed && (address || leased && !secret):
+	case service != "" && address && (!bareName || heartbeat && !secret):
 		return isHost, nil
-	case followed || address && !secret:
+	case service == path.Dir(n.Key) && leased && !secret: // A registration with an invalid value.
+		return isHost, nil
+	case service != "" || address && !secret:
 		return maybeHost, nil
 	}
 	return notHost, nil
 }
 
-// isFollowed reports whether a balancer has ever reported on a directory above a key.
-func (m *Machines) isFollowed(ctx context.Context, key string) (bool, error) {
+// serviceOf returns the nearest directory above a key on which a balancer has ever reported, or "".
+func (m *Machines) serviceOf(ctx context.Context, key string) (string, error) {
 	dirs, err := m.reportDirs(ctx)
 	for dir := path.Dir(key); len(dir) > 1; dir = path.Dir(dir) {
 		want := path.Clean("/" + reports.Dir(m.Reports, dir))
 		if slices.ContainsFunc(dirs, func(n *client.Node) bool { return n.Key == want }) {
-			return true, nil
+			return dir, nil
 		}
 	}
-	return false, err
+	return "", err
 }
 
 // reportDirs returns the directories of the reports, one for each service. They outlast the reports, and so an outage of lbsync.
