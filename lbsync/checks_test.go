@@ -13,8 +13,8 @@ import (
 	"rollcall/registry/client"
 )
 
-func (s *site) downValue(name, more string) string {
-	return fmt.Sprintf(`{"addr":%q,"state":"down"%s}`, s.backends[name].Addr, more)
+func (s *site) downValue(name string) string {
+	return fmt.Sprintf(`{"addr":%q,"state":"down"}`, s.backends[name].Addr)
 }
 
 // newServedSite has both balancers serve the host "one".
@@ -39,7 +39,7 @@ func (s *site) servesNobody(t *testing.T) {
 func TestFailOpenOffMeansOff(t *testing.T) {
 	t.Parallel()
 	s := newServedSite(t, func(s *site) { s.service.FailOpen = new(false) })
-	s.put(t, "one", s.downValue("one", ""))
+	s.put(t, "one", s.downValue("one"))
 	s.servesNobody(t)
 }
 
@@ -55,7 +55,7 @@ func TestLastAddressLeavesForGood(t *testing.T) {
 			s.both(t, "one")
 			switch evidence {
 			case "ended":
-				s.put(t, "one", s.downValue("one", `,"ended":true`))
+				s.put(t, "one", fmt.Sprintf(`{"addr":%q,"state":"drain","ended":true}`, s.backends["one"].Addr))
 			case "released":
 				if n, err := s.syncer.Release("frontends"); n != 1 {
 					t.Fatal(n, err)
@@ -80,7 +80,7 @@ func TestSecondSiteDoesNotFailOpenAlone(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"far", "farther"} {
-		if err := source.Put(t.Context(), "/second/"+name, s.downValue(name, ""), time.Hour); err != nil {
+		if err := source.Put(t.Context(), "/second/"+name, s.downValue(name), time.Hour); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -93,7 +93,7 @@ func TestDeadSecondSiteIsNoFallback(t *testing.T) {
 	s := newSite(t)
 	s.service.Remote = &config.Remote{Endpoints: []string{s.registry.URL}, Prefix: "/second"}
 	s.ask(t, http.MethodPut, "/second/dead", url.Values{"value": {"127.0.0.3:" + lbtest.FreePort(t)}})
-	s.put(t, "one", s.downValue("one", ""))
+	s.put(t, "one", s.downValue("one"))
 	s.start(t)
 	lbtest.Eventually(t, soon, "the second site is known, and the first fails open", func() bool { return s.second().Alive == 1 && s.held() == 1 })
 	s.inSync(t)

@@ -10,7 +10,7 @@ import (
 	"rollcall/registry/client"
 )
 
-const endedEntry = `{"addr":"10.0.1.1","port":8080,"weight":100,"state":"down","instance_id":"m1","ended":true}`
+const endedEntry = `{"addr":"10.0.1.1","port":8080,"weight":100,"state":"drain","instance_id":"m1","ended":true}`
 
 func containerAt(addr string) []Settings {
 	s := newSettings()

@@ -28,7 +28,8 @@ func (m *Machines) MarkEnded(ctx context.Context, key string, host pool.Server) 
 		}
 		options.PrevValue = resp.Node.Value
 	}
-	ended := pool.Server{Addr: host.Addr, InstanceID: host.InstanceID, Weight: pool.DefaultWeight, State: pool.Down, Ended: true}
+	// An lbsync that does not know "ended" goes by the state. It would take "down" for a failed check, and might overrule that.
+	ended := pool.Server{Addr: host.Addr, InstanceID: host.InstanceID, Weight: pool.DefaultWeight, State: pool.Drain, Ended: true}
 	_, err := m.Client.Set(ctx, key, ended.Value(), options)
 	return err
 }

@@ -317,7 +317,7 @@ func isOf(id string, n *client.Node) bool {
 
 func isDown(n *client.Node) bool {
 	server, _ := pool.ParseValue(n.Value, 1) // One that cannot be used is not down.
-	return server.State == pool.Down
+	return server.State == pool.Down || server.Ended
 }
 
 func join(texts []string) string {

@@ -33,7 +33,7 @@ func parseJSON(value string, defaultPort uint16) (Server, error) {
 		return Server{}, reject(ReasonField)
 	}
 	s.Tags = fields.tags()
-	s.Ended = s.State == Down && string(fields["ended"]) == "true"
+	s.Ended = s.State != Up && string(fields["ended"]) == "true"
 	return s, nil
 }
 

@@ -56,7 +56,7 @@ type Server struct {
 	Key string
 	// Tags are for templates.
 	Tags Tags
-	// Ended is true for a server that is down because its container, pod or machine has ended. Another one may have the address now.
+	// Ended is true for a server whose container, pod or machine has ended. Another one may have the address now. Its State is not Up.
 	Ended bool
 }
 
