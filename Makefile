@@ -95,6 +95,7 @@ test: ## Install what the tests need, check the code, run all tests.
 	@.ci/install-tools $(TEST_TOOLS)
 	@$(MAKE) --no-print-directory check
 	@$(MAKE) --no-print-directory chart-tools
+	@$(RACE_ENV) $(MAKE) --no-print-directory build # Tests of the documents run it too, and then find all in Go's cache.
 	@echo "==> go test -race"
 	@$(RACE_GO) test -race -shuffle=on -timeout=15m -vet=off -ldflags=-w ./... # The linters include vet; nobody debugs these programs.
 
