@@ -79,6 +79,8 @@ type serverLine struct {
 	// options is the rest of the line as add server takes it: backup and check included; id, weight, maxconn and
 	// disabled not.
 	options string
+	// implied are the options that a server of a file has without naming them, and one that is added by command does not.
+	implied string
 }
 
 // unknownMaxConn is the limit of a server with options that lbsync does not understand. One of them may be a limit.
@@ -321,7 +323,24 @@ func (s *serverLine) withDefaults(defaults []string) (with *serverLine, err erro
 		options = options[used:]
 	}
 	s.options = strings.Join(rest, " ")
+	if s.check {
+		s.implied = checkTransport(rest, slices.Contains(defaults, "no-check-ssl") || slices.Contains(s.own, "no-check-ssl"))
+	}
 	return s, err
+}
+
+// checkTransport returns the options by which a check connects as requests do. HAProxy implies them unless the check has its own address.
+func checkTransport(options []string, plaintext bool) (implied string) {
+	if slices.Contains(options, "port") || slices.Contains(options, "addr") {
+		return ""
+	}
+	if slices.Contains(options, "ssl") && !plaintext {
+		implied += " check-ssl"
+	}
+	if slices.ContainsFunc(options, func(word string) bool { return strings.HasPrefix(word, "send-proxy") }) {
+		implied += " check-send-proxy"
+	}
+	return implied
 }
 
 func notPlain(r rune) bool { return !isPlain(r) }

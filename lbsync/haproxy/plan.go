@@ -201,7 +201,7 @@ func (p *planner) addCommands(at ref, want *serverLine) []command {
 		text += fmt.Sprintf(" maxconn %d", want.maxConn)
 	}
 	if want.options != "" {
-		text += " " + want.options
+		text += " " + want.options + want.implied
 	}
 	commands := []command{{text: text, reply: replyRegistered}}
 	if want.check {

@@ -42,8 +42,8 @@ func (d *Driver) runFirstChecks(ctx context.Context, p plan) (copies []serverCop
 			continue
 		}
 		one := serverCopy{ref{c.backend, c.server + copySuffix}, maxID + 1 + i, &p.changes[i]}
-		reply, err := d.runtime.send(ctx, fmt.Sprintf("add server %s %s id %d %s weight 0 %s", one.ref, c.joins.addr, one.id, c.joins.options, copyTimes),
-			"enable health "+one.String(), setHealth(one.ref, "up"))
+		add := fmt.Sprintf("add server %s %s id %d %s weight 0 %s", one.ref, c.joins.addr, one.id, c.joins.options+c.joins.implied, copyTimes)
+		reply, err := d.runtime.send(ctx, add, "enable health "+one.String(), setHealth(one.ref, "up"))
 		if err != nil {
 			return nil, err
 		}

@@ -84,3 +84,25 @@ func TestCheckOfDefaultsForTCPService(t *testing.T) {
 		}
 	}
 }
+
+// A server that is added by command is checked by TLS and the PROXY protocol if one of the file would be.
+func TestCheckConnectsAsRequestsDo(t *testing.T) {
+	t.Parallel()
+	plain, secure, proxied := newCheckedHost(t, "127.0.0.2", "host"), newTLSBackend(t, "host", "127.0.0.2"), "127.0.0.2:"+lbtest.FreePort(t)
+	_, plainPort, _ := net.SplitHostPort(plain.addr)
+	acceptsProxy := "\nfrontend proxied\n bind " + proxied + " accept-proxy\n http-request return status 200 content-type text/plain string host"
+	for options, addr := range map[string]string{
+		"ssl verify none":                   secure.Listener.Addr().String(),
+		"ssl verify none port " + plainPort: secure.Listener.Addr().String(),
+		"send-proxy":                        proxied,
+		"send-proxy-v2":                     proxied,
+	} {
+		t.Run(options, func(t *testing.T) {
+			r := newPoolsRig(t, acceptsProxy, withExtraLines("option httpchk GET /healthz\ndefault-server inter 1h "+options))
+			r.mustBring(t, addr)
+			if !r.only(t, "host") {
+				t.Error("the host has not passed its first check")
+			}
+		})
+	}
+}
