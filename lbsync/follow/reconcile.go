@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -128,7 +129,7 @@ func (s *Service) decideLocked(now time.Time) guard.Decision {
 	s.guard.DropReassigned(now, func(addr netip.AddrPort) time.Time { return s.claims.against(now, s, addr) })
 	d, shareChanged := s.decideWithRemoteLocked(now, balancers)
 	s.claims.add(now, s, d.Arrived)
-	standingChanged := d.Passes != s.decided.Passes || !slices.Equal(d.Standing.Unregistered, s.decided.Standing.Unregistered)
+	standingChanged := d.Passes != s.decided.Passes || !maps.Equal(d.Standing.Registrations, s.decided.Standing.Registrations)
 	pool := pool.Pool{Name: s.Name, Servers: d.Servers}
 	s.decided, s.hadServers = d, s.hadServers || len(d.Servers) > 0
 	s.warnOfHeldHostsLocked()

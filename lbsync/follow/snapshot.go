@@ -1,6 +1,8 @@
 package follow
 
 import (
+	"maps"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -77,7 +79,10 @@ func (s Snapshot) withRemote(remote Snapshot) Snapshot {
 	for i := range refs {
 		refs[i].Key = remoteKey + refs[i].Key
 	}
-	s.Standing.Unregistered = slices.Concat(s.Standing.Unregistered, remote.Standing.Unregistered)
+	registrations := map[netip.AddrPort]guard.Registration{}
+	maps.Copy(registrations, remote.Standing.Registrations)
+	maps.Copy(registrations, s.Standing.Registrations)
+	s.Standing.Registrations = registrations
 	s.Refs, s.remote = s.Refs.With(refs), &remote
 	return s
 }

@@ -20,6 +20,8 @@ type Checked struct {
 	Addr   netip.AddrPort
 	Backup bool
 	Result Result
+	// Unreachable is true if the latest check could not connect.
+	Unreachable bool
 	// Up is true if the balancer sends it requests. Then Left more failed checks take it out, and Fall of them after a passed one.
 	Up         bool
 	Left, Fall int
@@ -31,9 +33,22 @@ type Checked struct {
 type Standing struct {
 	// Out is how many hosts have used the share already: their agents have taken them out, or they have died.
 	Out int
-	// Unregistered are held hosts whose entries have expired or were deleted. A failed check may mean that another program has the address.
-	Unregistered []netip.AddrPort
+	// Registrations has the hosts whose registration is not current. A failed check may mean that another program has the address.
+	Registrations map[netip.AddrPort]Registration
 }
+
+// A Registration says how sure it is that an address is still that of a service's host.
+type Registration int
+
+// The registrations. Zero is a current one.
+const (
+	// Unconfirmed is that of any host while the registry does not answer, and of one that has just gone missing without a reason.
+	Unconfirmed Registration = iota + 1
+	// Unregistered is that of a host that is held without an entry.
+	Unregistered
+	// Reassigned is that of a host whose address another service has newly registered.
+	Reassigned
+)
 
 // A Failure says since when a server fails a balancer's check. Zero is none.
 type Failure int
@@ -76,6 +91,8 @@ type suspect struct {
 	reprieved bool
 	// failed is true if the balancer has taken it out, or would have without overrides.
 	failed bool
+	// seenDead is true if it was unreachable while its registration was not current.
+	seenDead bool
 
 	answer    Answer
 	probing   bool
@@ -92,9 +109,9 @@ func (c *Checks) Decide(now time.Time, servers []Checked) (o Overrides) {
 	present, feared := c.observe(servers)
 	c.atRisk = len(c.suspects) > 0 && c.Policy.FailsOpen(c.Backend) && (2*len(c.suspects) >= len(servers) || c.Policy.hasShare())
 	var candidates []*suspect
-	unregistered := setOf(c.Standing.Unregistered)
+	awaited := c.awaitsFirstCheck()
 	for addr, s := range c.suspects {
-		eligible := (!unregistered[addr] || c.Policy.hasShare()) && (!s.Starting || present.nonePasses())
+		eligible := c.isOwn(s) && (!s.Starting || present.nonePasses() && s.Result != ResultNone && (s.Up || !awaited))
 		if eligible && s.failed && c.Policy.overrules(c.Backend, present) {
 			candidates = append(candidates, s)
 			continue
@@ -117,6 +134,22 @@ func (c *Checks) Decide(now time.Time, servers []Checked) (o Overrides) {
 	return o
 }
 
+// isOwn reports whether what fails the check can be taken for the service's host.
+func (c *Checks) isOwn(s *suspect) bool {
+	r := c.Standing.Registrations[s.Addr]
+	return !s.seenDead && r != Reassigned && (r != Unregistered || c.Policy.hasShare())
+}
+
+// awaitsFirstCheck reports whether a server has joined and may yet pass.
+func (c *Checks) awaitsFirstCheck() bool {
+	for _, s := range c.suspects {
+		if s.Starting && s.Result == ResultNone {
+			return true
+		}
+	}
+	return false
+}
+
 // observe updates the suspects. It counts the servers as they are, and as they will be if all suspects fail their next checks.
 func (c *Checks) observe(servers []Checked) (present, feared tally) {
 	before := c.suspects
@@ -134,6 +167,7 @@ func (c *Checks) observe(servers []Checked) (present, feared tally) {
 		}
 		s.Checked, c.suspects[one.Addr] = one, s
 		s.failed = s.failed || !s.Up || s.reprieved && s.Result == ResultFailed && s.Left < s.Fall
+		s.seenDead = c.Standing.Registrations[s.Addr] != 0 && (s.seenDead || s.Unreachable || s.answer == AnswerDead)
 		if !s.failed {
 			present.addPassing(s.Backup)
 		}

@@ -12,13 +12,17 @@ type balancer struct {
 	servers []Checked
 }
 
-// check has each server pass (+) or fail (-) a check. It returns who is up (#) before lbsync sees that, and afterwards.
+// check has each server pass a check (+), fail it (-), refuse the connection (x) or wait for its first one (?). It returns who is up (#) before
+// lbsync sees that, and afterwards.
 func (b *balancer) check(results string) (before, after string) {
 	for i, result := range results {
 		s := &b.servers[i]
-		s.Result, s.Left = ResultFailed, s.Left-1
-		if result == '+' {
-			s.Result, s.Left = ResultPassed, s.Fall
+		s.Result, s.Left, s.Unreachable = ResultFailed, s.Left-1, result == 'x'
+		switch result {
+		case '+':
+			s.Result, s.Left, s.Starting = ResultPassed, s.Fall, false
+		case '?':
+			s.Result, s.Left, s.Starting = ResultNone, 0, true
 		}
 		s.Up = s.Left > 0
 	}
@@ -32,7 +36,7 @@ func (b *balancer) check(results string) (before, after string) {
 			}
 		}
 		for _, addr := range o.Probes {
-			b.Answered(addr, AnswerGood)
+			b.Answered(addr, map[bool]Answer{true: AnswerDead, false: AnswerGood}[b.servers[hostNumber(addr)].Unreachable])
 		}
 	}
 	return before, b.up()
@@ -48,22 +52,29 @@ func (b *balancer) up() string {
 
 func TestChecks(t *testing.T) {
 	type step struct{ results, up string }
+	firstIs := func(r Registration) func(*balancer) {
+		return func(b *balancer) { b.Standing.Registrations = map[netip.AddrPort]Registration{hostAddr(0): r} }
+	}
 	obeyed := []step{{"----", "####"}, {"----", "...."}}
 	for name, tt := range map[string]struct {
 		change func(*balancer)
 		steps  []step
 	}{
-		"one passes":       {nil, []step{{"+---", "####"}, {"+---", "#..."}}},
-		"one lost check":   {nil, []step{{"+---", "####"}, {"+---", "#..."}, {"----", "#..."}, {"+---", "#..."}}},
-		"the role moves":   {nil, []step{{"+---", "####"}, {"+---", "#..."}, {"----", "#..."}, {"-+--", ".#.."}}},
-		"none passes":      {nil, []step{{"+---", "####"}, {"----", "#..."}, {"----", "####"}, {"----", "####"}, {"--+-", "..#."}}},
-		"off":              {func(b *balancer) { b.Policy.FailOpen = FailOpenOff }, obeyed},
-		"strict":           {func(b *balancer) { b.Backend.Strict = true }, obeyed},
-		"fallback":         {func(b *balancer) { b.Backend.Fallback = true }, obeyed},
-		"share":            {func(b *balancer) { withShare(&b.Policy) }, []step{{"+++-", "####"}, {"++--", "###."}, {"++--", "####"}}},
-		"share is used up": {func(b *balancer) { b.Policy.MaxUnavailable, b.Standing.Out = 0.4, 2 }, []step{{"+++-", "####"}, {"+++-", "####"}}},
-		"backup":           {func(b *balancer) { b.Policy.MaxUnavailable, b.servers[3].Backup = 0.4, true }, []step{{"---+", "####"}, {"---+", "...#"}}},
-		"no entry":         {func(b *balancer) { b.Standing.Unregistered = []netip.AddrPort{hostAddr(0)} }, []step{{"----", "####"}, {"----", ".###"}}},
+		"one passes":                   {nil, []step{{"+---", "####"}, {"+---", "#..."}}},
+		"one lost check":               {nil, []step{{"+---", "####"}, {"+---", "#..."}, {"----", "#..."}, {"+---", "#..."}}},
+		"the role moves":               {nil, []step{{"+---", "####"}, {"+---", "#..."}, {"----", "#..."}, {"-+--", ".#.."}}},
+		"none passes":                  {nil, []step{{"+---", "####"}, {"----", "#..."}, {"----", "####"}, {"----", "####"}, {"--+-", "..#."}}},
+		"off":                          {func(b *balancer) { b.Policy.FailOpen = FailOpenOff }, obeyed},
+		"strict":                       {func(b *balancer) { b.Backend.Strict = true }, obeyed},
+		"fallback":                     {func(b *balancer) { b.Backend.Fallback = true }, obeyed},
+		"share":                        {func(b *balancer) { withShare(&b.Policy) }, []step{{"+++-", "####"}, {"++--", "###."}, {"++--", "####"}}},
+		"share is used up":             {func(b *balancer) { b.Policy.MaxUnavailable, b.Standing.Out = 0.4, 2 }, []step{{"+++-", "####"}, {"+++-", "####"}}},
+		"backup":                       {func(b *balancer) { b.Policy.MaxUnavailable, b.servers[3].Backup = 0.4, true }, []step{{"---+", "####"}, {"---+", "...#"}}},
+		"no entry":                     {firstIs(Unregistered), []step{{"----", "####"}, {"----", ".###"}}},
+		"reassigned":                   {firstIs(Reassigned), []step{{"----", "####"}, {"----", ".###"}}},
+		"registry is away":             {firstIs(Unconfirmed), []step{{"----", "####"}, {"----", "####"}}},
+		"dead, then another program":   {firstIs(Unconfirmed), []step{{"x+++", "####"}, {"x+++", ".###"}, {"----", ".###"}, {"----", ".###"}}},
+		"restarted with a wrong check": {nil, []step{{"x+++", "####"}, {"x+++", ".###"}, {"----", ".###"}, {"----", "####"}}},
 	} {
 		b := &balancer{Checks: Checks{Policy: testPolicy(nil)}}
 		for n := range 4 {
@@ -76,6 +87,16 @@ func TestChecks(t *testing.T) {
 			if before, after := b.check(s.results); after != s.up || before == "...." && after != before {
 				t.Errorf("%s, step %d: %s and then %s, want %s without a gap", name, i, before, after, s.up)
 			}
+		}
+	}
+}
+
+// A pool of new servers fails open only when each of them has failed a check. One that joins later does not close it again.
+func TestFirstChecksComeBeforeFailingOpen(t *testing.T) {
+	b := &balancer{Checks: Checks{Policy: testPolicy(nil)}, servers: []Checked{{Addr: hostAddr(0), Fall: 2}, {Addr: hostAddr(1), Fall: 2}}}
+	for _, step := range []struct{ results, up string }{{"??", ".."}, {"-?", ".."}, {"--", "##"}, {"-?", "#."}, {"-+", ".#"}} {
+		if _, up := b.check(step.results); up != step.up {
+			t.Errorf("after %s: %s, want %s", step.results, up, step.up)
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 // build makes the decision from the hosts' states.
 func (g *Guard) build(now time.Time) Decision {
-	d := Decision{Next: g.next(now), Preserving: g.preserving(), Standing: g.standing()}
+	d := Decision{Next: g.next(now), Preserving: g.preserving(), Standing: g.standing(now)}
 	d.Servers = make([]pool.Server, 0, g.size())
 	d.Hosts = make([]HostStatus, 0, len(g.order))
 	for _, h := range g.sorted() {
@@ -39,17 +39,33 @@ func (g *Guard) build(now time.Time) Decision {
 	return d
 }
 
-func (g *Guard) standing() (s Standing) {
+func (g *Guard) standing(now time.Time) Standing {
+	s := Standing{Registrations: map[netip.AddrPort]Registration{}}
 	for _, h := range g.sorted() {
-		switch {
-		case h.state == stateExpired || h.state == stateLast:
-			s.Unregistered = append(s.Unregistered, h.server.Addr)
-		case h.unhealthy() && h.worked && !h.open:
+		if r := g.registration(now, h); r != 0 {
+			s.Registrations[h.server.Addr] = r
+		}
+		if h.unhealthy() && h.worked && !h.open {
 			s.Out++
 		}
 	}
 	s.Out += g.recentDeaths()
 	return s
+}
+
+func (g *Guard) registration(now time.Time, h *host) Registration {
+	overdue := h.answer != AnswerUnknown && now.Sub(h.since) >= g.policy.LossWindow // Its heartbeats have had time to come back.
+	switch {
+	case !h.inPool():
+		return 0
+	case h.reassigned:
+		return Reassigned
+	case h.state == stateExpired, h.state == stateLast, h.unlisted() && overdue:
+		return Unregistered
+	case h.state == stateUnknown, g.frozen():
+		return Unconfirmed
+	}
+	return 0
 }
 
 func (g *Guard) status(now time.Time, h *host) HostStatus {

@@ -115,6 +115,8 @@ type census struct {
 func (g *Guard) count() (n census) {
 	for _, h := range g.order {
 		switch {
+		case h.reassigned:
+			n.out++
 		case h.unhealthy() && h.worked:
 			n.unhealthy = append(n.unhealthy, h)
 		case h.unhealthy():

@@ -42,6 +42,8 @@ type host struct {
 	worked bool
 	// saidDown is true if its latest entry did.
 	saidDown bool
+	// reassigned is true if it fails its check, and another service has newly registered its address.
+	reassigned bool
 	// open tells that it gets requests against its own word, see [Guard.failOpen].
 	open bool
 

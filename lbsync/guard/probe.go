@@ -100,15 +100,18 @@ func (g *Guard) dueProbes(now time.Time) []netip.AddrPort {
 	return due
 }
 
-// DropReassigned removes the held hosts whose address another service has registered after they came. claimed returns when that was, see
+// DropReassigned removes the held hosts whose address another service has registered after they came. Hosts with an entry may be in both
+// services: they only get no requests until they pass their checks. claimed returns when the address was registered, see
 // [Decision].Arrived, or the zero time.
 func (g *Guard) DropReassigned(now time.Time, claimed func(netip.AddrPort) time.Time) {
-	if g.unlisted() == 0 {
-		return
-	}
+	isClaimed := func(h *host) bool { return claimed(h.server.Addr).After(h.came.Add(sameBoot)) }
 	for _, h := range g.sorted() {
-		if h.unlisted() && claimed(h.server.Addr).After(h.came.Add(sameBoot)) {
+		if h.unlisted() && isClaimed(h) {
 			g.leave(h, exit{kind: exitProbed, reason: reasonReassigned, final: true})
+		}
+		fails := h.unhealthy() || h.inPool() && g.failing[h.server.Addr] != 0
+		if reassigned := fails && (h.reassigned || isClaimed(h)); reassigned != h.reassigned {
+			h.reassigned, g.dirty = reassigned, true
 		}
 	}
 	if len(g.left) > 0 {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"rollcall/lbsync/pool"
 )
 
 func TestProbesAreNamedOnce(t *testing.T) {
@@ -83,6 +85,45 @@ func TestReassignedAddressesLeave(t *testing.T) {
 	if arrived := r.decide().Arrived; len(arrived) > 0 {
 		t.Errorf("hosts that are back count as new: %v", arrived)
 	}
+}
+
+// An entry outlives its host. What fails the check at its address gets no requests if another service has registered that.
+func TestReassignedAddressDoesNotFailOpen(t *testing.T) {
+	r := newRun(t, nil)
+	r.list(1, 2)
+	r.pass(time.Minute)
+	claims := map[netip.AddrPort]time.Time{hostAddr(1): r.now}
+	claimed := func(addr netip.AddrPort) time.Time { return claims[addr] }
+	r.g.DropReassigned(r.now, claimed)
+	r.serve("it may be in both services", 1, 2)
+	r.say(pool.Down, 1, 2)
+	r.g.DropReassigned(r.now, claimed)
+	clear(claims)
+	r.g.DropReassigned(r.now, claimed)
+	r.serve("all checks fail", 2)
+	r.say(pool.Up, 1)
+	r.g.DropReassigned(r.now, claimed)
+	r.prove()
+	r.serve("it passes", 1)
+}
+
+func TestRegistrations(t *testing.T) {
+	r := newRun(t, nil)
+	want := func(what string, want Registration) {
+		t.Helper()
+		if got := r.decide().Standing.Registrations[hostAddr(1)]; got != want {
+			t.Errorf("%s: %d, want %d", what, got, want)
+		}
+	}
+	r.list(1, 2)
+	want("listed", 0)
+	r.g.Contact(r.now, false)
+	want("the registry is away", Unconfirmed)
+	r.lose(CauseUnknown, 1)
+	want("the registry is back without it", Unconfirmed)
+	r.now = r.now.Add(30 * time.Second)
+	r.prove()
+	want("no heartbeat has come", Unregistered)
 }
 
 func TestProbeOfAnEarlierHold(t *testing.T) {

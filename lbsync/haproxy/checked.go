@@ -15,6 +15,8 @@ const (
 
 	statusChecked       = 3 // Greater ones are results.
 	statusL4OK          = 6
+	statusL4Timeout     = 7
+	statusL4Refused     = 8
 	statusL6OK          = 9
 	statusL7OK          = 15
 	statusExternalError = 18 // The first of those of an external check.

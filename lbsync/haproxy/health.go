@@ -252,16 +252,27 @@ func (k *healthKeeper) startProbes(ctx context.Context, probes *sync.WaitGroup) 
 
 // awaitSuccessors returns when backends whose last servers are about to leave have others, or will not have any soon.
 func (k *healthKeeper) awaitSuccessors(ctx context.Context, names []string) {
-	ctx, cancel := context.WithTimeout(ctx, successorTimeout)
+	waiting, cancel := context.WithTimeout(ctx, successorTimeout)
 	defer cancel()
-	for k.examine(ctx, names); ctx.Err() == nil && slices.ContainsFunc(names, k.expectsSuccessor); k.examine(ctx, names) {
-		timing.Sleep(ctx, openInterval)
+	for k.examine(waiting, names); slices.ContainsFunc(names, k.expectsSuccessor); k.examine(waiting, names) {
+		if timing.Sleep(waiting, openInterval); waiting.Err() != nil {
+			k.setOverdue(names)
+			k.examine(ctx, names)
+			return
+		}
+	}
+}
+
+func (k *healthKeeper) setOverdue(names []string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, name := range names {
+		k.backends[name].overdue = k.backends[name].expectsSuccessor()
 	}
 }
 
 func (k *healthKeeper) expectsSuccessor(name string) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	w := k.backends[name]
-	return len(w.leaving) > 0 && w.up+w.open == 0 && w.awaitsFirstCheck()
+	return k.backends[name].expectsSuccessor()
 }

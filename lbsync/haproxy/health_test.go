@@ -23,7 +23,7 @@ type checkedHost struct {
 	visits atomic.Int64
 	passed atomic.Int64 // checks
 	failed atomic.Int64 // checks
-	delay  atomic.Int64 // of a good check
+	delay  atomic.Int64 // of a check
 }
 
 func newCheckedHost(t *testing.T, ip, name string) *checkedHost {
@@ -35,6 +35,7 @@ func newCheckedHost(t *testing.T, ip, name string) *checkedHost {
 		case r.URL.Path != "/healthz":
 			h.visits.Add(1)
 		case h.sick.Load():
+			time.Sleep(time.Duration(h.delay.Load()))
 			h.failed.Add(1)
 			w.WriteHeader(http.StatusServiceUnavailable)
 		default:

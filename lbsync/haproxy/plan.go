@@ -3,6 +3,7 @@ package haproxy
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -319,6 +320,10 @@ func (p *planner) hasAlternative(s *runningServer) bool {
 	return false
 }
 
+func (servers runningServers) anyTakesTraffic() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(servers)), (*runningServer).takesTraffic)
+}
+
 func (s *runningServer) takesTraffic() bool {
 	return s != nil && !s.maint && !s.drain && s.weight > 0 && s.health != "down"
 }
@@ -337,9 +342,6 @@ func (p *planner) update(want *serverLine, got *runningServer) {
 	}
 	if want.check && want.takesTraffic() && !byAgent && !got.maint && (got.drain || got.weight == 0) {
 		c.joins, c.commands = want, append(c.commands, healthDown(got.ref), healthUp(got.ref))
-		if got.health == "up" { // It was checked while it drained. That holds unless there is a newer result.
-			c.result = guard.ResultPassed
-		}
 	}
 	if want.weight != got.weight && !byAgent {
 		c.addCommand("set server %s weight %d", got.ref, want.weight)

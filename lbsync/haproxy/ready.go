@@ -87,7 +87,7 @@ func (d *Driver) deleteCopies(ctx context.Context, copies []serverCopy) {
 }
 
 // forReload returns a file in which the servers are disabled that are down or new: after a reload HAProxy would take them for healthy. The
-// next Sync enables them by their checks. New servers are left as they are in a backend that has no other.
+// next Sync enables them by their checks. New servers are left as they are if nothing else would take over the backend's traffic.
 func (d *Driver) forReload(file []byte) []byte {
 	if d.lastSeen.worker == nil {
 		return file
@@ -95,10 +95,10 @@ func (d *Driver) forReload(file []byte) []byte {
 	rows := slices.Collect(bytes.Lines(file))
 	for _, b := range d.parse(file).backends {
 		running := d.lastSeen.worker.backends[b.name]
-		continues := b.continues(running)
+		canWait := b.continues(running) || len(running) > 0 && !running.anyTakesTraffic()
 		for i, s := range d.cache.complete(b) {
 			got := running[s.name]
-			if s.check && s.takesTraffic() && (got == nil && continues || got != nil && got.health == "down") {
+			if s.check && s.takesTraffic() && (got == nil && canWait || got != nil && got.health == "down") {
 				line, _, _ := bytes.Cut(rows[b.rows[i]], []byte("#"))
 				rows[b.rows[i]] = fmt.Appendf(nil, "%s disabled\n", bytes.TrimRight(line, space))
 			}

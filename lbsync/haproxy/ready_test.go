@@ -96,3 +96,60 @@ func TestExternalCheck(t *testing.T) {
 		t.Error("a server was added by command")
 	}
 }
+
+// A host that broke while it drained gets no request, although its check is slow and HAProxy's latest result is good.
+func TestUndrainWaitsForASlowCheck(t *testing.T) {
+	t.Parallel()
+	one, two := newCheckedHost(t, "127.0.0.2", "one"), newCheckedHost(t, "127.0.0.3", "two")
+	r, _ := newHealthRig(t, one.addr, two.addr)
+	r.mustBring(t, one.addr, fmt.Sprintf(`{"addr":%q,"state":"drain"}`, two.addr))
+	r.awaitHealth(t, one, two)
+	two.delay.Store(int64(2 * firstCheckTimeout))
+	two.sick.Store(true)
+	r.mustBring(t, one.addr, two.addr)
+	if seen := lbtest.Answers(t.Context(), r.port, 20); seen["two"] > 0 {
+		t.Errorf("answers: %v", seen)
+	}
+	two.sick.Store(false)
+	lbtest.Eventually(t, 10*time.Second, "both serve", func() bool { return r.only(t, "one", "two") })
+}
+
+// Of two successors with slow checks, only the one that passes takes over from the last host.
+func TestSuccessorsPassTheirChecks(t *testing.T) {
+	t.Parallel()
+	old, good, bad := newCheckedHost(t, "127.0.0.2", "old"), newCheckedHost(t, "127.0.0.3", "good"), newCheckedHost(t, "127.0.0.4", "bad")
+	r, _ := newHealthRig(t, old.addr)
+	r.awaitHealth(t, old)
+	good.delay.Store(int64(2 * firstCheckTimeout))
+	bad.delay.Store(int64(2 * firstCheckTimeout))
+	bad.sick.Store(true)
+	load := lbtest.StartLoad(t, r.port, 200)
+	r.mustBring(t, good.addr, bad.addr)
+	lbtest.Eventually(t, 10*time.Second, "the good host serves", func() bool { return good.visits.Load() > 100 })
+	if failures := load.Stop(); len(failures) > 0 || bad.visits.Load() > 0 {
+		t.Errorf("%d requests failed, and %d reached the bad host", len(failures), bad.visits.Load())
+	}
+}
+
+// With slow and rare checks, the last host cannot stay until its successor's next one. That takes over anyway.
+func TestSuccessorWithRareChecks(t *testing.T) {
+	t.Parallel()
+	one, two := newCheckedHost(t, "127.0.0.2", "one"), newCheckedHost(t, "127.0.0.3", "two")
+	drained := func(h *checkedHost) string { return fmt.Sprintf(`{"addr":%q,"state":"drain"}`, h.addr) }
+	one.delay.Store(int64(2 * firstCheckTimeout))
+	two.delay.Store(int64(2 * firstCheckTimeout))
+	r := newPoolsRig(t, "", withExtraLines("option httpchk GET /healthz\ndefault-server inter 1h"), one.addr)
+	r.mustBring(t, one.addr)
+	r.keepServing(t)
+	lbtest.Eventually(t, 10*time.Second, "HAProxy has checked the host", func() bool { return one.passed.Load() > 0 })
+	load := lbtest.StartLoad(t, r.port, 200)
+	r.mustBring(t, drained(one), two.addr) // It is new.
+	r.mustBring(t, one.addr, two.addr)
+	r.mustBring(t, one.addr, drained(two)) // It has passed before.
+	if !r.only(t, "one") {
+		t.Error("the undrained host does not serve")
+	}
+	if failures := load.Stop(); len(failures) > 0 {
+		t.Errorf("%d of %d requests failed: %q", len(failures), load.Done(), failures[0])
+	}
+}

@@ -17,6 +17,9 @@ type watchedBackend struct {
 	leaving map[string]bool
 	// starting are the servers that have not passed a check since they joined, with their latest result.
 	starting map[string]guard.Result
+	// overdue is true if the last server leaves before their first checks. The next decision then goes by their results from before they
+	// joined, and takes a missing one for a failure.
+	overdue bool
 
 	up      int // how many servers take traffic
 	open    int // how many of them fail their checks
@@ -62,6 +65,11 @@ func (w *watchedBackend) awaitsFirstCheck() bool {
 	return false
 }
 
+// expectsSuccessor reports whether the last servers are about to leave, and another one may yet pass its first check.
+func (w *watchedBackend) expectsSuccessor() bool {
+	return len(w.leaving) > 0 && w.up+w.open == 0 && w.awaitsFirstCheck()
+}
+
 // decide returns the commands for the present state of the servers.
 func (w *watchedBackend) decide(now time.Time, servers []checkedServer) (commands []string) {
 	var all []guard.Checked
@@ -81,6 +89,7 @@ func (w *watchedBackend) decide(now time.Time, servers []checkedServer) (command
 			all, names[c.Addr] = append(all, c), s.ref
 		}
 	}
+	w.overdue = false
 	o := w.checks.Decide(now, all)
 	for _, addr := range o.Up {
 		commands = append(commands, setHealth(names[addr], "up"))
@@ -97,10 +106,10 @@ func (w *watchedBackend) passedFirstCheck(s checkedServer) bool {
 	before, starting := w.starting[s.server]
 	switch {
 	case !starting:
-	case s.result() == guard.ResultPassed && (s.up || before == guard.ResultNone && s.health > 0):
+	case s.result() == guard.ResultPassed && (s.up || before == guard.ResultNone && (s.health > 0 || w.overdue)):
 		delete(w.starting, s.server)
 		return !s.up
-	case s.result() == guard.ResultFailed:
+	case s.result() == guard.ResultFailed || w.overdue:
 		w.starting[s.server] = guard.ResultFailed
 	}
 	return false
@@ -115,6 +124,9 @@ func (w *watchedBackend) translate(s checkedServer) (c guard.Checked, counts boo
 		return guard.Checked{Up: true, Result: guard.ResultPassed, Backup: got != nil && got.backup}, s.up
 	}
 	c = guard.Checked{Addr: line.addr, Backup: line.backup, Result: s.result(), Up: s.up, Left: s.health - line.rise + 1, Fall: line.fall}
-	_, c.Starting = w.starting[s.server]
+	if first, starting := w.starting[s.server]; starting { // HAProxy may still show a result from before the server joined.
+		c.Starting, c.Result = true, first
+	}
+	c.Unreachable = s.status == statusL4Timeout || s.status == statusL4Refused
 	return c, s.up || s.health < line.rise
 }
