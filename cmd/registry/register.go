@@ -55,7 +55,7 @@ which is the machine's id in AWS, and its name in GCP and Azure. GCP has {numeri
 command without quotes. The host is registered after --rise good checks. After --fall bad
 ones its entry says "state":"down" until the check is good again. So does that of a service
 that accepts connections and whose check has never been good. Load balancers try such hosts
-when all hosts are down. A check that cannot be made changes nothing.
+only if all are down and the service has fail_open. A check that cannot be made changes nothing.
 
 SIGTERM has all load balancers drain the host, waits until none uses it any more, removes
 the entry, and ends. Where no load balancer reports, or one has no other host, the entry is

@@ -264,7 +264,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "lbsync {{ $labels.instance }} sends requests to hosts of {{ $labels.service }} that are down, fail checks or are not registered"
-          description: "Too many health checks fail, or too many heartbeats are missing, so that the others would not be enough. registry lbsync status says which."
+          description: "The service fails open because its health checks fail, or too many heartbeats are missing. registry lbsync status says which."
           runbook_url: docs/alerts.md#rollcalllbsyncholdspool
       - alert: RollcallLbsyncPoolEmpty
         expr: >-
