@@ -1046,8 +1046,8 @@ spec:
             severity: warning
         - alert: RollcallLbsyncHoldsPool
           annotations:
-            description: Too many health checks fail, or too many heartbeats are missing,
-              so that the others would not be enough. registry lbsync status says which.
+            description: The service fails open because its health checks fail, or too many
+              heartbeats are missing. registry lbsync status says which.
             runbook_url: docs/alerts.md#rollcalllbsyncholdspool
             summary: lbsync {{ $labels.instance }} sends requests to hosts of {{ $labels.service
               }} that are down, fail checks or are not registered
