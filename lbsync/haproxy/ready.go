@@ -20,7 +20,7 @@ const (
 	// copySuffix ends the name of such a copy.
 	copySuffix = ".check"
 	// copyTimes give a copy one check after downinter, with inter as its timeout. They are harmless if lbsync dies before the deletion.
-	copyTimes = "downinter 3ms inter 200ms fastinter 1h rise 1 fall 1000000"
+	copyTimes = "downinter 1ms inter 200ms fastinter 1h rise 1 fall 1000000"
 	// firstCheckTimeout bounds the wait for the results. A server without one joins as down, and comes up with its own first check.
 	firstCheckTimeout = 250 * time.Millisecond
 	// firstCheckPoll is the shortest pause before a read of the results.
