@@ -29,7 +29,7 @@ type checkedServer struct {
 	enabled bool // neither in maintenance nor draining
 	up      bool
 	status  int
-	// health is HAProxy's counter: below rise for a server that is down, and rise+fall-1 at most.
+	// health is HAProxy's counter: below rise for a server that is down or was just loaded, and rise+fall-1 at most.
 	health int
 }
 

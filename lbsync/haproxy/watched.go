@@ -79,7 +79,7 @@ func (w *watchedBackend) decide(now time.Time, servers []checkedServer) (command
 		if !s.enabled || w.leaving[s.server] {
 			continue
 		}
-		if w.passedFirstCheck(s) {
+		if w.passedFirstCheck(s) || w.isOnProbation(s) {
 			s.up, commands = true, append(commands, setHealth(s.ref, "up"))
 		}
 		if s.up {
@@ -115,6 +115,13 @@ func (w *watchedBackend) passedFirstCheck(s checkedServer) bool {
 	return false
 }
 
+// isOnProbation reports whether one failed check would take out a server that has passed its first one. HAProxy 3.4 keeps those of a file
+// so until they have passed "rise" checks. That leaves no time to fail open.
+func (w *watchedBackend) isOnProbation(s checkedServer) bool {
+	line := w.wanted[s.server]
+	return line != nil && s.up && s.result() == guard.ResultPassed && s.health < line.rise && w.checks.Policy.FailsOpen(w.checks.Backend)
+}
+
 // translate returns a server as the guard sees it. One of the operator's counts only while it is up, and is never overridden. Neither is
 // one that its agent-check or disable-on-404 has taken out.
 func (w *watchedBackend) translate(s checkedServer) (c guard.Checked, counts bool) {
@@ -123,7 +130,7 @@ func (w *watchedBackend) translate(s checkedServer) (c guard.Checked, counts boo
 		got := w.running[s.server]
 		return guard.Checked{Up: true, Result: guard.ResultPassed, Backup: got != nil && got.backup}, s.up
 	}
-	c = guard.Checked{Addr: line.addr, Backup: line.backup, Result: s.result(), Up: s.up, Left: s.health - line.rise + 1, Fall: line.fall}
+	c = guard.Checked{Addr: line.addr, Backup: line.backup, Result: s.result(), Up: s.up, Left: max(1, s.health-line.rise+1), Fall: line.fall}
 	if first, starting := w.starting[s.server]; starting { // HAProxy may still show a result from before the server joined.
 		c.Starting, c.Result = true, first
 	}
