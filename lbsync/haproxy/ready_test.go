@@ -131,25 +131,28 @@ func TestSuccessorsPassTheirChecks(t *testing.T) {
 	}
 }
 
-// With slow and rare checks, the last host cannot stay until its successor's next one. That takes over anyway.
+// With slow and rare checks, the last host cannot stay until its successor's next one. An undrained successor takes over by its previous
+// result, and a new one if the service fails open.
 func TestSuccessorWithRareChecks(t *testing.T) {
 	t.Parallel()
-	one, two := newCheckedHost(t, "127.0.0.2", "one"), newCheckedHost(t, "127.0.0.3", "two")
 	drained := func(h *checkedHost) string { return fmt.Sprintf(`{"addr":%q,"state":"drain"}`, h.addr) }
-	one.delay.Store(int64(2 * firstCheckTimeout))
-	two.delay.Store(int64(2 * firstCheckTimeout))
-	r := newPoolsRig(t, "", withExtraLines("option httpchk GET /healthz\ndefault-server inter 1h"), one.addr)
-	r.mustBring(t, one.addr)
-	r.keepServing(t)
-	lbtest.Eventually(t, 10*time.Second, "HAProxy has checked the host", func() bool { return one.passed.Load() > 0 })
-	load := lbtest.StartLoad(t, r.port, 200)
-	r.mustBring(t, drained(one), two.addr) // It is new.
-	r.mustBring(t, one.addr, two.addr)
-	r.mustBring(t, one.addr, drained(two)) // It has passed before.
-	if !r.only(t, "one") {
-		t.Error("the undrained host does not serve")
-	}
-	if failures := load.Stop(); len(failures) > 0 {
-		t.Errorf("%d of %d requests failed: %q", len(failures), load.Done(), failures[0])
+	for successor, extra := range map[string]string{"new": "", "undrained": "http-check disable-on-404"} {
+		one, two := newCheckedHost(t, "127.0.0.2", "undrained"), newCheckedHost(t, "127.0.0.3", "last")
+		r := newPoolsRig(t, "", withExtraLines("option httpchk GET /healthz\ndefault-server inter 1h\n"+extra), one.addr)
+		lbtest.Eventually(t, 10*time.Second, "HAProxy has checked the host", func() bool { return one.passed.Load() > 0 })
+		r.mustBring(t, drained(one), two.addr)
+		load := lbtest.StartLoad(t, r.port, 200)
+		if successor == "new" {
+			one = newCheckedHost(t, "127.0.0.4", "new")
+		}
+		one.delay.Store(int64(2 * firstCheckTimeout))
+		r.mustBring(t, one.addr, two.addr)
+		r.mustBring(t, one.addr, drained(two))
+		if !r.only(t, successor) {
+			t.Errorf("the %s host does not serve", successor)
+		}
+		if failures := load.Stop(); len(failures) > 0 {
+			t.Errorf("%s: %d of %d requests failed: %q", successor, len(failures), load.Done(), failures[0])
+		}
 	}
 }
