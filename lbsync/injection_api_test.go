@@ -212,7 +212,7 @@ var commandForms = map[string]string{
 	"add": `add server NAME ADDR id [1-9][0-9]{0,4} weight (?:0|[1-9][0-9]?|1[0-9]{2}|2[0-5][0-9]) pool-purge-delay 1s pool-max-conn -1 error-limit 10(?: maxconn [1-9][0-9]{0,6})? ` +
 		`check inter 2s fastinter 500ms downinter 1s fall 2 rise 2`,
 	"copy": `add server NAME\.check ADDR id [0-9]{5} check inter 2s fastinter 500ms downinter 1s fall 2 rise 2 weight 0 ` +
-		`downinter 1ms inter 200ms fastinter 1h rise 1 fall 1000000; enable health NAME\.check; set server NAME\.check health up`,
+		`downinter 3ms inter 200ms fastinter 1h rise 1 fall 1000000; enable health NAME\.check; set server NAME\.check health up`,
 	"copy read": `show stat frontends 4 [0-9]{5}`,
 	"copy del":  `del server NAME\.check`,
 	"unchecked": `set server NAME (?:state drain|health down)`,

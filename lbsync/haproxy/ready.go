@@ -20,7 +20,9 @@ const (
 	// copySuffix ends the name of such a copy.
 	copySuffix = ".check"
 	// copyTimes give a copy one check after downinter, with inter as its timeout. They are harmless if lbsync dies before the deletion.
-	copyTimes = "downinter 1ms inter 200ms fastinter 1h rise 1 fall 1000000"
+	copyTimes = "downinter 3ms inter 200ms fastinter 1h rise 1 fall 1000000"
+	// copyOverdue is when the check must have begun. If it was due before "enable health", HAProxy has postponed it by inter.
+	copyOverdue = 6 * time.Millisecond
 	// firstCheckTimeout bounds the wait for the results. A server without one joins as down, and comes up with its own first check.
 	firstCheckTimeout = 250 * time.Millisecond
 	// firstCheckPoll is the shortest pause before a read of the results.
@@ -32,40 +34,54 @@ type serverCopy struct {
 	ref
 	id int
 	of *change
+	// overdueAt is when to add it again if its check has not begun; zero after that.
+	overdueAt time.Time
+}
+
+// add reports whether HAProxy has taken the copy.
+func (c *serverCopy) add(ctx context.Context, a commandSender) (added bool, err error) {
+	s := c.of.joins
+	reply, err := a.send(ctx, fmt.Sprintf("add server %s %s id %d %s weight 0 %s", c.ref, s.addr, c.id, s.options+s.implied, copyTimes),
+		"enable health "+c.String(), setHealth(c.ref, "up"))
+	return strings.HasPrefix(reply, textRegistered), err
 }
 
 // runFirstChecks has HAProxy check the servers that begin to take traffic, and sets the results of their changes. It returns the copies to
 // delete.
-func (d *Driver) runFirstChecks(ctx context.Context, p plan) (copies []serverCopy, err error) {
+func (d *Driver) runFirstChecks(ctx context.Context, p plan) (copies []*serverCopy, err error) {
 	for i, c := range p.changes {
 		if c.joins == nil || !d.cache.takesServers(c.backend) {
 			continue
 		}
-		one := serverCopy{ref{c.backend, c.server + copySuffix}, maxID + 1 + i, &p.changes[i]}
-		add := fmt.Sprintf("add server %s %s id %d %s weight 0 %s", one.ref, c.joins.addr, one.id, c.joins.options+c.joins.implied, copyTimes)
-		reply, err := d.runtime.send(ctx, add, "enable health "+one.String(), setHealth(one.ref, "up"))
+		one := &serverCopy{ref: ref{c.backend, c.server + copySuffix}, id: maxID + 1 + i, of: &p.changes[i]}
+		added, err := one.add(ctx, d.runtime)
 		if err != nil {
 			return nil, err
 		}
-		if strings.HasPrefix(reply, textRegistered) {
-			copies = append(copies, one)
+		if added {
+			one.overdueAt, copies = time.Now().Add(copyOverdue), append(copies, one)
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, slowPoll)
 	defer cancel()
 	for began, pending := time.Now(), slices.Clone(copies); len(pending) > 0 && time.Since(began) < firstCheckTimeout; {
 		timing.Sleep(ctx, max(firstCheckPoll, time.Since(began)/8))
-		pending = slices.DeleteFunc(pending, func(one serverCopy) bool { return one.readResult(ctx, d.runtime) })
+		pending = slices.DeleteFunc(pending, func(one *serverCopy) bool { return one.readResult(ctx, d.runtime) })
 	}
 	return copies, nil
 }
 
 // readResult reports whether the check is over.
-func (c serverCopy) readResult(ctx context.Context, a commandSender) (over bool) {
+func (c *serverCopy) readResult(ctx context.Context, a commandSender) (over bool) {
 	command, status := fmt.Sprintf("%s %s 4 %d", cmdStat, c.backend, c.id), ""
 	reply, _ := a.send(ctx, command) // Without a reply there is no result.
-	_ = table{command, ',', []string{"check_status"}}.read(reply, func(r *record) { status = strings.TrimPrefix(r.text("check_status"), "* ") })
-	switch status {
+	_ = table{command, ',', []string{"check_status"}}.read(reply, func(r *record) { status = r.text("check_status") })
+	if status == "INI" && !c.overdueAt.IsZero() && time.Now().After(c.overdueAt) {
+		c.overdueAt = time.Time{}
+		_, _ = a.send(ctx, deletion(c.ref).text) // The next read shows whether these have worked.
+		_, _ = c.add(ctx, a)
+	}
+	switch strings.TrimPrefix(status, "* ") { // The star marks a check that runs.
 	case "INI":
 		return false
 	case "L4OK", "L6OK", "L7OK":
@@ -78,7 +94,7 @@ func (c serverCopy) readResult(ctx context.Context, a commandSender) (over bool)
 }
 
 // deleteCopies leaves to a later plan what it cannot delete.
-func (d *Driver) deleteCopies(ctx context.Context, copies []serverCopy) {
+func (d *Driver) deleteCopies(ctx context.Context, copies []*serverCopy) {
 	for _, one := range copies {
 		if _, err := d.runtime.send(ctx, deletion(one.ref).text); err != nil {
 			return

@@ -1,6 +1,7 @@
 package haproxy
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -154,5 +155,29 @@ func TestSuccessorWithRareChecks(t *testing.T) {
 		if failures := load.Stop(); len(failures) > 0 {
 			t.Errorf("%s: %d of %d requests failed: %q", successor, len(failures), load.Done(), failures[0])
 		}
+	}
+}
+
+// A postponer is a HAProxy that does not begin the check of the first copy, as when it loses the CPU before "enable health".
+type postponer struct {
+	commandSender
+	done bool
+}
+
+func (p *postponer) send(ctx context.Context, command string, more ...string) (string, error) {
+	if len(more) > 0 && !p.done {
+		p.done, command = true, strings.Replace(command, copyTimes, "downinter 1h inter 1h", 1)
+	}
+	return p.commandSender.send(ctx, command, more...)
+}
+
+func TestPostponedFirstCheckStartsAgain(t *testing.T) {
+	t.Parallel()
+	host := newCheckedHost(t, "127.0.0.2", "host")
+	r := newPoolsRig(t, "", withExtraLines("option httpchk GET /healthz\ndefault-server inter 1h"))
+	r.driver.runtime = &postponer{commandSender: r.driver.runtime}
+	r.mustBring(t, host.addr)
+	if !r.only(t, "host") {
+		t.Error("the host does not serve")
 	}
 }
