@@ -101,6 +101,11 @@ type suspect struct {
 
 func (s *suspect) rank() Answer { return s.answer.presumed(s.Up) }
 
+// hasHadFirstCheck reports whether a starting server has failed one. While that of another is awaited, it only keeps requests that it has.
+func (s *suspect) hasHadFirstCheck(awaited bool) bool {
+	return s.Result != ResultNone && (s.Up || !awaited)
+}
+
 // Decide takes the present state of the servers.
 //
 // A server with some failed checks still counts as passing, as it does for the balancer. If the pool would fail open without it, it is
@@ -111,7 +116,7 @@ func (c *Checks) Decide(now time.Time, servers []Checked) (o Overrides) {
 	var candidates []*suspect
 	awaited := c.awaitsFirstCheck()
 	for addr, s := range c.suspects {
-		eligible := c.isOwn(s) && (!s.Starting || present.nonePasses() && s.Result != ResultNone && (s.Up || !awaited))
+		eligible := c.isOwn(s) && (!s.Starting || present.nonePasses() && s.hasHadFirstCheck(awaited))
 		if eligible && s.failed && c.Policy.overrules(c.Backend, present) {
 			candidates = append(candidates, s)
 			continue

@@ -103,7 +103,7 @@ func (d *Driver) deleteCopies(ctx context.Context, copies []*serverCopy) {
 }
 
 // forReload returns a file in which the servers are disabled that are down or new: after a reload HAProxy would take them for healthy. The
-// next Sync enables them by their checks. New servers are left as they are if nothing else would take over the backend's traffic.
+// next Sync enables them by their checks. New servers are left as they are if they are a backend's first, or replace all that serve.
 func (d *Driver) forReload(file []byte) []byte {
 	if d.lastSeen.worker == nil {
 		return file

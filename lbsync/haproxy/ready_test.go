@@ -181,3 +181,22 @@ func TestPostponedFirstCheckStartsAgain(t *testing.T) {
 		t.Error("the host does not serve")
 	}
 }
+
+// While no host passes, as during an election, a reload does not bring a new one in unchecked.
+func TestReloadHoldsNewHostWhileNonePasses(t *testing.T) {
+	t.Parallel()
+	known, young := newCheckedHost(t, "127.0.0.2", "known"), newCheckedHost(t, "127.0.0.3", "young")
+	known.sick.Store(true)
+	young.sick.Store(true)
+	r := newPoolsRig(t, "", withExtraLines("balance static-rr\noption httpchk GET /healthz\ndefault-server inter 1h"), known.addr)
+	r.awaitHealth(t)
+	r.bring(t, known.addr, young.addr)
+	writeFile(t, r.config, string(r.driver.forReload(r.render(t, known.addr, young.addr))))
+	if err := r.reload(t); err != nil {
+		t.Fatal(err)
+	}
+	r.bring(t, known.addr, young.addr)
+	if seen := lbtest.Answers(t.Context(), r.port, 20); seen["young"]+seen["known"] > 0 {
+		t.Errorf("answers: %v", seen)
+	}
+}
