@@ -23,7 +23,7 @@ var faults = []day{
 	{"two of three nodes die for two minutes", underLoad(func(s *site, ctx context.Context) (string, error) {
 		return s.without(ctx, 2*time.Minute, s.nodes[:2]...)
 	})},
-	{"all nodes restart at once", underLoad(func(s *site, ctx context.Context) (string, error) { return s.without(ctx, 0, s.nodes...) })},
+	{"all nodes restart together", underLoad(func(s *site, ctx context.Context) (string, error) { return s.without(ctx, 0, s.nodes...) })},
 	{"the program beside the load balancer is away for a minute", underLoad(func(s *site, ctx context.Context) (string, error) {
 		return s.without(ctx, time.Minute, s.beside)
 	})},
