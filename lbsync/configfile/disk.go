@@ -166,5 +166,9 @@ func (f diskFile) lock() (release func(), err error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("lock %s: %w", f.path, err), l.Close())
 	}
-	return func() { _ = l.Close() }, nil // Closing releases the lock.
+	return func() {
+		// Close alone leaves the lock with a child process that is between fork and exec.
+		_ = syscall.Flock(int(l.Fd()), syscall.LOCK_UN)
+		_ = l.Close()
+	}, nil
 }

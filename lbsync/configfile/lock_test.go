@@ -5,6 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"rollcall/internal/child/childtest"
 )
 
 func TestLock(t *testing.T) {
@@ -28,4 +30,17 @@ func TestLock(t *testing.T) {
 		t.Errorf("a directory that cannot be written: %v", err)
 	}
 	release()
+}
+
+// A reload releases the lock and takes it again, while the process may be starting a checker or a balancer.
+func TestLockIsReleasedWhileForking(t *testing.T) {
+	f := diskFile{path: filepath.Join(t.TempDir(), "x.cfg")}
+	childtest.KeepForking(t)
+	for range 20_000 {
+		release, err := f.lock()
+		if err != nil {
+			t.Fatal(err)
+		}
+		release()
+	}
 }

@@ -55,7 +55,7 @@ func OpenIndexBound(dir string, ahead uint64) (*IndexBound, error) {
 	return m, nil
 }
 
-// takeLock locks a file until it is closed or the process ends.
+// takeLock locks a file until it is unlocked or the process ends.
 func takeLock(path string) (*os.File, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
@@ -72,7 +72,10 @@ func takeLock(path string) (*os.File, error) {
 }
 
 // Close unlocks the directory. The IndexBound must not be used after that.
-func (m *IndexBound) Close() error { return m.lock.Close() }
+func (m *IndexBound) Close() error {
+	// Closing the file alone leaves the lock with a child process that is between fork and exec.
+	return errors.Join(syscall.Flock(int(m.lock.Fd()), syscall.LOCK_UN), m.lock.Close())
+}
 
 // Bound returns an index that is at least as high as any given out before, 0 if none was.
 func (m *IndexBound) Bound() uint64 { return m.bound }

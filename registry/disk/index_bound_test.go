@@ -14,6 +14,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"rollcall/internal/child/childtest"
 )
 
 func open(t *testing.T, dir string) *IndexBound {
@@ -47,6 +49,21 @@ func TestMarkIsExclusive(t *testing.T) {
 		t.Fatal(err)
 	}
 	open(t, dir)
+}
+
+// A process that starts programs can close a directory and open it again immediately.
+func TestDirectoryIsUnlockedWhileForking(t *testing.T) {
+	dir := t.TempDir()
+	childtest.KeepForking(t)
+	for range 20_000 {
+		m, err := OpenIndexBound(dir, 1000)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := m.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
 }
 
 // The bound that a restart reads is never below an index that was given out, and is
