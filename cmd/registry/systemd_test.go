@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"rollcall/internal/child/childtest"
 	"rollcall/lbsync/lbtest"
 )
 
@@ -111,9 +112,7 @@ func TestSettingsAreCheckedFirst(t *testing.T) {
 // The unit of a host reads a directory of services. The settings that it had when it was a loop around curl go on working.
 func TestHostUnit(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "registry")
-	if err := os.WriteFile(program, []byte("#!/bin/sh\nprintf '%s\\n' \"$@\"\n"), 0o700); err != nil { //nolint:gosec // A program.
-		t.Fatal(err)
-	}
+	childtest.WriteScript(t, program, "#!/bin/sh\nprintf '%s\\n' \"$@\"\n")
 	_, script, _ := strings.Cut(readFile(t, hostUnit), "ExecStart=/bin/sh -c '")
 	script, _, _ = strings.Cut(script, "'\nExecReload")
 	script = strings.NewReplacer("$$", "$", unitsProgram, program).Replace(script)

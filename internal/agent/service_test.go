@@ -18,6 +18,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"rollcall/internal/child/childtest"
 	"rollcall/internal/direct"
 	"rollcall/lbsync/applied"
 	"rollcall/lbsync/config"
@@ -331,9 +332,7 @@ func TestTheEntryFollowsTheCheck(t *testing.T) {
 func TestChecksThatCannotBeMade(t *testing.T) {
 	t.Parallel()
 	program := filepath.Join(t.TempDir(), "check")
-	if err := os.WriteFile(program, []byte("#!/bin/sh\nexec "+program+".curl\n"), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	childtest.WriteScript(t, program, "#!/bin/sh\nexec "+program+".curl\n")
 	file := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -380,7 +379,8 @@ func TestACheckThatIsLost(t *testing.T) {
 			{"", 0o644, "10.0.1.1:8080"},
 			{"#!/bin/sh\nexit 1\n", 0o755, `{"addr":"10.0.1.1:8080","state":"down"}`},
 		} {
-			if err := cmp.Or(os.WriteFile(program+".new", []byte(step.text), step.mode), os.Rename(program+".new", program)); err != nil {
+			childtest.WriteScript(t, program+".new", step.text)
+			if err := cmp.Or(os.Chmod(program+".new", step.mode), os.Rename(program+".new", program)); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(20 * time.Second)

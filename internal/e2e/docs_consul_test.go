@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"rollcall/internal/child/childtest"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/pool"
 )
@@ -32,9 +33,7 @@ func TestDocumentedConsulBridge(t *testing.T) {
 		"curl":     "#!/bin/sh\ncat <<'END'\n" + consulHealth + "\nEND\n",
 		"registry": "#!/bin/sh\nprintf '%s\\t%s\\n' \"$2\" \"$3\"\n",
 	} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o700); err != nil {
-			t.Fatal(err)
-		}
+		childtest.WriteScript(t, filepath.Join(dir, name), text)
 	}
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", bridge.text)
 	cmd.Env = append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"))

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/child/childtest"
 	"rollcall/internal/node/nodetest"
 	"rollcall/lbsync/lbtest"
 )
@@ -52,15 +53,15 @@ func TestRollingDeploy(t *testing.T) {
 	}
 	scripts := fenced(t, "rolling-deploy.md", "sh")
 	for name, text := range map[string]string{
-		"deploy-all": scripts[0], "pre": scripts[1], "post": scripts[2], "inventory.ini": "[frontends]\nfe1\nfe2\n",
-		"play.yml": strings.Replace(fenced(t, "rolling-deploy.md", "yaml")[0], "deploy-my-service", "ssh {{ inventory_hostname }}", 1),
-		"ssh":      "#!/bin/sh\ncd " + d.Path + "; touch $1; sleep 0.2; rm $1; printf $1, >>deployed",
+		"deploy-all": scripts[0], "pre": scripts[1], "post": scripts[2],
+		"ssh": "#!/bin/sh\ncd " + d.Path + "; touch $1; sleep 0.2; rm $1; printf $1, >>deployed",
 	} {
-		d.Write(t, name, text)
+		childtest.WriteScript(t, d.File(name), text)
 	}
+	d.Write(t, "inventory.ini", "[frontends]\nfe1\nfe2\n")
+	d.Write(t, "play.yml", strings.Replace(fenced(t, "rolling-deploy.md", "yaml")[0], "deploy-my-service", "ssh {{ inventory_hostname }}", 1))
 	load := lbtest.StartLoad(t, f.port, 100)
-	runScript(t, d.Path, `chmod +x deploy-all pre post ssh
-		export PATH=$PWD:$PATH HOME=$PWD LC_ALL=C.UTF-8 GORACE=atexit_sleep_ms=0 ROLLCALL_ENDPOINTS=`+f.url+`
+	runScript(t, d.Path, `export PATH=$PWD:$PATH HOME=$PWD LC_ALL=C.UTF-8 GORACE=atexit_sleep_ms=0 ROLLCALL_ENDPOINTS=`+f.url+`
 		./deploy-all fe1 fe2
 		ansible-playbook -i inventory.ini -c local -e ansible_python_interpreter=/usr/bin/python3 play.yml
 		KAMAL_HOSTS=fe1 ./pre; ssh fe1; KAMAL_HOSTS=fe1 ./post`)

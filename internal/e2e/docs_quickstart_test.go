@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/child/childtest"
 	"rollcall/lbsync/lbtest"
 )
 
@@ -154,9 +155,7 @@ func (q *quickstart) build() {
 	dir := q.t.TempDir()
 	scp := "#!/bin/sh\nfor to; do :; done\nto=${to#root@}\nto=" + filepath.Dir(q.machines["vm1"].home) + "/${to%:}\n" +
 		"for file; do case $file in root@*) ;; *) cp \"$file\" \"$to/\" ;; esac; done\n"
-	if err := os.WriteFile(filepath.Join(dir, "scp"), []byte(scp), 0o700); err != nil { //nolint:gosec // A program.
-		q.t.Fatal(err)
-	}
+	childtest.WriteScript(q.t, filepath.Join(dir, "scp"), scp)
 	newWorkplace(q.t, false).open("PATH=" + dir + ":" + os.Getenv("PATH")).run(b)
 }
 

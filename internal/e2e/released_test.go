@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"rollcall/internal/child/childtest"
 )
 
 var (
@@ -110,9 +112,7 @@ func buildEmulated(t *testing.T, arch string) (dir string) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	script := fmt.Sprintf("#!/bin/sh\nexec %s %s \"$@\"\n", emulator, program)
-	if err := os.WriteFile(filepath.Join(dir, "registry"), []byte(script), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	childtest.WriteScript(t, filepath.Join(dir, "registry"), script)
 	return dir
 }
 

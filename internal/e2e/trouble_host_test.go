@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/child/childtest"
 	"rollcall/internal/node/nodetest"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/lbtest/ports"
@@ -51,8 +52,7 @@ func newTroubleHost(t *testing.T, s *troubleSite, number int, byProgram bool) *t
 	if err := os.Mkdir(h.dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	h.write(t, "check", "#!/bin/sh\ntest ! -e \"$0.fails\"\n")
-	h.setCheckMode(t, 0o700)
+	childtest.WriteScript(t, filepath.Join(h.dir, "check"), "#!/bin/sh\ntest ! -e \"$0.fails\"\n")
 	h.agent = newProgram(t, s.log, "register", "--dir", h.dir, "--endpoints", s.url, fmt.Sprint("--ttl=", troubleTTL),
 		"--check-interval=200ms", "--check-timeout=5s", "--drain-timeout=20s", "--rise=2", "--fall=2")
 	t.Cleanup(h.stopWeb)

@@ -3,12 +3,12 @@ package haproxy
 import (
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"rollcall/internal/child/childtest"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
 )
@@ -62,9 +62,7 @@ func TestExternalCheck(t *testing.T) {
 	t.Parallel()
 	r := newFaultRig(t)
 	script := filepath.Join(r.dir, "is-primary")
-	if err := os.WriteFile(script, []byte("#!/bin/sh\ntest \"$3\" = 127.0.0.2\n"), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	childtest.WriteScript(t, script, "#!/bin/sh\ntest \"$3\" = 127.0.0.2\n")
 	writeFile(t, r.conf.Template, strings.Replace(readFile(t, r.conf.Template), "\nglobal\n", "\nglobal\n external-check\n insecure-fork-wanted\n", 1))
 	r.options.Services = map[string]config.Service{"frontends": {Balancing: withExtraLines("option external-check\nexternal-check command " + script)}}
 	r.register("one")

@@ -2,14 +2,13 @@ package ports
 
 import (
 	"context"
-	"net"
 	"net/http"
 	"time"
 )
 
 // Serve starts a web server at HOST:PORT, where port 0 is any free one. Its Addr is the real address; Close ends it and its connections at once.
 func Serve(ctx context.Context, addr string, handler http.Handler) (*http.Server, error) {
-	l, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
+	l, err := listen(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
