@@ -11,7 +11,7 @@ import (
 	"rollcall/lbsync/pool"
 )
 
-// EndWatch is how long after the removal of its entry a group still asks whether a member has ended.
+// EndWatch is how long a group still asks whether a host has ended, after it was last a member or had an entry.
 const EndWatch = 15 * time.Minute
 
 // An EndSource is a [Source] that knows when a previous member has ended. Absence from a listing is no evidence of that.

@@ -156,6 +156,29 @@ func TestSuccessorWithRareChecks(t *testing.T) {
 	}
 }
 
+// All checks are slow and rare. One change replaces the last host by a new one, and later the previous host returns.
+func TestRollingDeployWithRareChecks(t *testing.T) {
+	t.Parallel()
+	one, two := newCheckedHost(t, "127.0.0.2", "one"), newCheckedHost(t, "127.0.0.3", "two")
+	drained := func(h *checkedHost) string { return fmt.Sprintf(`{"addr":%q,"state":"drain"}`, h.addr) }
+	one.delay.Store(int64(2 * firstCheckTimeout))
+	two.delay.Store(int64(2 * firstCheckTimeout))
+	r := newPoolsRig(t, "", withExtraLines("option httpchk GET /healthz\ndefault-server inter 1h"), one.addr)
+	r.mustBring(t, one.addr)
+	r.keepServing(t)
+	lbtest.Eventually(t, 10*time.Second, "HAProxy has checked the host", func() bool { return one.passed.Load() > 0 })
+	load := lbtest.StartLoad(t, r.port, 200)
+	r.mustBring(t, drained(one), two.addr) // It is new.
+	r.mustBring(t, one.addr, two.addr)
+	r.mustBring(t, one.addr, drained(two)) // It has passed before.
+	if !r.only(t, "one") {
+		t.Error("the undrained host does not serve")
+	}
+	if failures := load.Stop(); len(failures) > 0 {
+		t.Errorf("%d of %d requests failed: %q", len(failures), load.Done(), failures[0])
+	}
+}
+
 // A postponer is a HAProxy that does not begin the check of the first copy, as when it loses the CPU before "enable health".
 type postponer struct {
 	commandSender

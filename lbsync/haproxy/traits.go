@@ -106,13 +106,14 @@ func backendsOf(s Section, lines []Line) (names []string) {
 		return names
 	}
 	for _, l := range lines {
-		switch keyword, name := l.Words[0], after(l.Words, l.Words[0]); {
-		case keyword != "default_backend" && keyword != "use_backend":
-		case strings.ContainsAny(name, "%$"):
-			names = append(names, anyBackend)
-		default:
-			names = append(names, name)
+		if l.Words[0] != "default_backend" && l.Words[0] != "use_backend" {
+			continue
 		}
+		name := after(l.Words, l.Words[0])
+		if strings.ContainsAny(name, "%$") {
+			name = anyBackend
+		}
+		names = append(names, name)
 	}
 	return names
 }
