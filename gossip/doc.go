@@ -5,8 +5,9 @@
 // Each node pushes its own changes to all others. It computes from the state what to send, when it is
 // able to send. There are no queues of messages, so overload makes batches larger and takes no
 // more memory. Repair (anti-entropy) brings what was lost: every few seconds each node sends a
-// digest to a random other, which answers with what is missing. After a cut, the joiner (join.go) finds
-// the other side again, and startPeer (follow.go) asks it at once.
+// digest to a random other, which answers with what is missing. A node that cannot reach a peer asks a third
+// one to do that exchange immediately (relay.go). After a cut, the joiner (join.go) finds the other side again,
+// and startPeer (follow.go) asks it at once.
 //
 // Nodes that can reach each other, directly or through others, end up with the same state,
 // whatever was lost, repeated or reordered before. There is no guaranteed order between changes

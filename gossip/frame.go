@@ -36,11 +36,12 @@ const (
 	frameAskBack                      // as frameAsk, from a node that was asked itself; the receiver does not ask back
 	frameBusy                         // ask id: not answered now
 	frameLease                        // what State.LeaseMessages returned
+	frameRelay                        // author ids: peers that the sender cannot reach; the receiver exchanges digests with them
 	frameKinds
 )
 
 // frameNames are the kinds in the metrics.
-var frameNames = [frameKinds]string{"", "push", "repair", "end", "ask", "ask_back", "busy", "mail"}
+var frameNames = [frameKinds]string{"", "push", "repair", "end", "ask", "ask_back", "busy", "mail", "relay"}
 
 // frame is one message.
 type frame struct {
@@ -105,6 +106,9 @@ func decodeFrame(b []byte) (frame, error) {
 	if f.kind == frameEnd && len(f.body) != endLen {
 		return frame{}, errors.New("message: bad end")
 	}
+	if f.kind == frameRelay && len(f.body)%8 != 0 {
+		return frame{}, errors.New("message: invalid list of authors")
+	}
 	return f, nil
 }
 
@@ -168,6 +172,8 @@ const (
 	// metaClusterID says that the id of the cluster follows the author. Nodes of earlier releases
 	// would take it for a URL.
 	metaClusterID
+	// metaRelays says that the node reads frameRelay.
+	metaRelays
 )
 
 // meta is what a node tells the others about itself with its membership.
@@ -176,6 +182,7 @@ type meta struct {
 	tag       uint8
 	leaving   bool
 	numbered  bool   // it sends and reads numbered messages
+	relays    bool   // it reads frameRelay
 	clusterID uint64 // that it keeps on disk; 0 if it has none, or does not show it
 	urls      []string
 }
@@ -189,6 +196,9 @@ func (m meta) encode(limit int) []byte {
 	}
 	if m.numbered {
 		flags |= metaNumbered
+	}
+	if m.relays {
+		flags |= metaRelays
 	}
 	b := binary.BigEndian.AppendUint64([]byte{metaVersion, flags, m.tag}, m.author)
 	if m.clusterID != 0 {
@@ -217,7 +227,7 @@ func decodeMeta(b []byte) (meta, error) {
 		return meta{}, errors.New("meta: too short")
 	}
 	m := meta{
-		leaving: b[1]&metaLeaving != 0, numbered: b[1]&metaNumbered != 0,
+		leaving: b[1]&metaLeaving != 0, numbered: b[1]&metaNumbered != 0, relays: b[1]&metaRelays != 0,
 		tag: b[2], author: binary.BigEndian.Uint64(b[3:]),
 	}
 	if m.author == 0 {

@@ -26,6 +26,9 @@ func FuzzMessage(f *testing.F) {
 		if m.kind == frameEnd {
 			m.answerEnd()
 		}
+		if m.kind == frameRelay {
+			new(Node).relay(m.body)
+		}
 	})
 }
 
@@ -54,10 +57,10 @@ func TestMetaFits(t *testing.T) {
 
 func TestMalformedMessagesAreCounted(t *testing.T) {
 	n := newNode(Config{Name: "a", State: newFake(1), Log: discard})
-	for _, b := range [][]byte{nil, {1}, {2, 1, 0, 0, 0, 0, 0, 0, 0, 9}, {1, 99, 0, 0, 0, 0, 0, 0, 0, 9}, {1, 3, 0, 0, 0, 0, 0, 0, 0, 9}} {
+	for _, b := range [][]byte{nil, {1}, {2, 1, 0, 0, 0, 0, 0, 0, 0, 9}, {1, 99, 0, 0, 0, 0, 0, 0, 0, 9}, {1, 3, 0, 0, 0, 0, 0, 0, 0, 9}, {1, 8, 0, 0, 0, 0, 0, 0, 0, 9, 1}} {
 		n.receive(b)
 	}
-	if got := n.counters.malformed.Load(); got != 5 {
+	if got := n.counters.malformed.Load(); got != 6 {
 		t.Errorf("%d counted", got)
 	}
 }

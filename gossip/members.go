@@ -74,6 +74,7 @@ type entry struct {
 	leaving bool
 	// numbered: the member reads numbered messages.
 	numbered  bool
+	relays    bool   // it reads frameRelay
 	clusterID uint64 // 0 if it shows none
 }
 
@@ -114,7 +115,7 @@ func (t *table) update(s nodeEvent, now time.Time) (before, after entry) {
 			Tag: s.meta.tag, ClientURLs: s.meta.urls, Self: s.name == t.self, Since: now,
 		},
 		ip: s.ip, port: s.port, leaving: s.meta.leaving,
-		numbered: s.meta.numbered, clusterID: s.meta.clusterID,
+		numbered: s.meta.numbered, relays: s.meta.relays, clusterID: s.meta.clusterID,
 	}
 	switch {
 	case s.gone && after.leaving:

@@ -28,7 +28,7 @@ const (
 // Node is one node of the cluster. All methods may be called concurrently.
 //
 // A node has one goroutine each that follows memberlist's callbacks, follows the state's changes,
-// requests repair, joins and reads the key file. For each peer one goroutine sends to it and
+// requests repair, requests relays, joins and reads the key file. For each peer one goroutine sends to it and
 // another applies what it sent. Short ones send requests and answers.
 type Node struct {
 	cfg            Config
@@ -186,7 +186,7 @@ func (n *Node) SetTag(tag uint8) {
 // meta returns what this node tells about itself.
 func (n *Node) meta() meta {
 	m := meta{
-		author: n.author, tag: uint8(n.tag.Load()), numbered: true,
+		author: n.author, tag: uint8(n.tag.Load()), numbered: true, relays: true,
 		leaving: n.leaving.Load(), urls: n.cfg.ClientURLs,
 	}
 	if !n.hasOldPeers.Load() {
@@ -229,7 +229,7 @@ func (n *Node) Run(ctx context.Context) error {
 // loops returns the tasks that run as long as the node.
 func (n *Node) loops() []func(context.Context) {
 	tasks := []func(context.Context){
-		n.followMembers, n.followChanges, n.followMeta, n.repair.run, n.joiner.run, n.followClock,
+		n.followMembers, n.followChanges, n.followMeta, n.repair.run, n.relayStalled, n.joiner.run, n.followClock,
 		func(ctx context.Context) { n.unknownSenders.run(ctx, nil, n.handle) },
 	}
 	if n.keys != nil {

@@ -39,6 +39,10 @@ type peer struct {
 
 	// numbered: the peer reads numbered messages.
 	numbered bool
+	// relays: the peer reads frameRelay.
+	relays bool
+	// pushingSince is the time of the first attempt to send what waits for the peer, nil if nothing waits.
+	pushingSince atomic.Pointer[time.Time]
 
 	mu        sync.Mutex
 	askedAt   time.Time     // when the latest request that was fully answered was made; when the peer came, before the first
@@ -107,6 +111,7 @@ func newPeer(row entry, digest []byte) *peer {
 		inbox:  newInbox(),
 
 		numbered: row.numbered,
+		relays:   row.relays,
 
 		cursor: digest,
 
@@ -151,7 +156,12 @@ func (n *Node) push(ctx context.Context, p *peer) {
 func (n *Node) drain(ctx context.Context, p *peer) bool {
 	pause, failed := firstPause, false
 	for {
+		now := time.Now()
+		p.pushingSince.CompareAndSwap(nil, &now)
 		sent, err := n.pushNext(p)
+		if err == nil {
+			p.pushingSince.Store(nil)
+		}
 		switch {
 		case err != nil:
 			failed = true

@@ -85,6 +85,8 @@ func (n *Node) handle(f frame) {
 		n.repair.applied(f.author, id, n.apply(f.author, delta))
 	case frameEnd:
 		n.repair.ended(f.author, f.answerEnd())
+	case frameRelay:
+		n.relay(f.body)
 	case frameLease:
 		if err := n.state.HandleLeaseMessages(f.author, f.body); err != nil {
 			n.counters.applyErrors.Add(1)

@@ -113,6 +113,7 @@ rollcall_gossip_message_bytes_total{direction="received",kind="busy"} 0
 rollcall_gossip_message_bytes_total{direction="received",kind="end"} 0
 rollcall_gossip_message_bytes_total{direction="received",kind="mail"} 40
 rollcall_gossip_message_bytes_total{direction="received",kind="push"} 0
+rollcall_gossip_message_bytes_total{direction="received",kind="relay"} 0
 rollcall_gossip_message_bytes_total{direction="received",kind="repair"} 0
 rollcall_gossip_message_bytes_total{direction="sent",kind="ask"} 0
 rollcall_gossip_message_bytes_total{direction="sent",kind="ask_back"} 0
@@ -120,6 +121,7 @@ rollcall_gossip_message_bytes_total{direction="sent",kind="busy"} 0
 rollcall_gossip_message_bytes_total{direction="sent",kind="end"} 23
 rollcall_gossip_message_bytes_total{direction="sent",kind="mail"} 0
 rollcall_gossip_message_bytes_total{direction="sent",kind="push"} 300
+rollcall_gossip_message_bytes_total{direction="sent",kind="relay"} 0
 rollcall_gossip_message_bytes_total{direction="sent",kind="repair"} 0
 rollcall_gossip_messages_total{direction="received",kind="ask"} 0
 rollcall_gossip_messages_total{direction="received",kind="ask_back"} 0
@@ -127,6 +129,7 @@ rollcall_gossip_messages_total{direction="received",kind="busy"} 0
 rollcall_gossip_messages_total{direction="received",kind="end"} 0
 rollcall_gossip_messages_total{direction="received",kind="mail"} 1
 rollcall_gossip_messages_total{direction="received",kind="push"} 0
+rollcall_gossip_messages_total{direction="received",kind="relay"} 0
 rollcall_gossip_messages_total{direction="received",kind="repair"} 0
 rollcall_gossip_messages_total{direction="sent",kind="ask"} 0
 rollcall_gossip_messages_total{direction="sent",kind="ask_back"} 0
@@ -134,6 +137,7 @@ rollcall_gossip_messages_total{direction="sent",kind="busy"} 0
 rollcall_gossip_messages_total{direction="sent",kind="end"} 1
 rollcall_gossip_messages_total{direction="sent",kind="mail"} 0
 rollcall_gossip_messages_total{direction="sent",kind="push"} 3
+rollcall_gossip_messages_total{direction="sent",kind="relay"} 0
 rollcall_gossip_messages_total{direction="sent",kind="repair"} 0
 rollcall_gossip_peer_exchange_age_seconds{peer="a"} 2
 rollcall_gossip_peer_exchange_age_seconds{peer="b?"} 5
