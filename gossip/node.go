@@ -241,9 +241,32 @@ func (n *Node) loops() []func(context.Context) {
 // leave tells the others that this node leaves.
 func (n *Node) leave() {
 	n.leaving.Store(true)
+	begin := time.Now()
 	n.updateMeta()
-	if err := n.list.Leave(leaveTimeout - metaTimeout); err != nil {
+	n.pushMeta()
+	if err := n.list.Leave(max(leaveTimeout-time.Since(begin), metaTimeout)); err != nil {
 		n.log.Debug("left without an answer", "error", err)
+	}
+}
+
+// pushMeta sends the meta to each peer by a push/pull, and waits up to metaTimeout for that. Gossip alone
+// can miss a peer, which would then take the leave for a death.
+func (n *Node) pushMeta() {
+	peers := n.peers.list()
+	done := make(chan struct{}, len(peers))
+	for _, p := range peers {
+		go func() { // not a task: Run must not wait for the dial to an unreachable peer
+			_, _ = n.list.Join([]string{p.node.Address()}) // if it fails, gossip may still reach the peer
+			done <- struct{}{}
+		}()
+	}
+	timeout := time.After(metaTimeout)
+	for range peers {
+		select {
+		case <-done:
+		case <-timeout:
+			return
+		}
 	}
 }
 

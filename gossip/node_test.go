@@ -204,6 +204,40 @@ func TestLeaving(t *testing.T) {
 	})
 }
 
+// Gossip picks its receivers at random, so one of them can get the leave before the meta that says it is no death.
+func TestLeaveIsNoDeath(t *testing.T) {
+	for range 20 {
+		inBubble(t, func(c *cluster) {
+			nodes := c.startAll(5)
+			c.whole(10*time.Second, nodes)
+			c.net.SetFaults(gossiptest.Faults{MinDelay: time.Millisecond, MaxDelay: 2 * time.Millisecond, Loss: 0.3})
+			nodes[3].stop()
+			nodes[4].stop()
+			for _, m := range nodes[:3] {
+				c.until(time.Minute, "two are gone", func() bool { return len(m.table.live()) == 3 })
+				if got := m.table.count(); got[Left] != 2 {
+					c.t.Errorf("members of %s: %v", m.cfg.Name, got)
+				}
+			}
+		})
+	}
+}
+
+func TestUnreachablePeerDoesNotHoldUpLeave(t *testing.T) {
+	inBubble(t, func(c *cluster) {
+		nodes := c.startAll(3, func(cfg *Config) { cfg.DigestInterval = time.Hour })
+		c.whole(5*time.Second, nodes)
+		time.Sleep(time.Minute) // the joiner is done
+		c.net.Partition(addrs(0, 1), addrs(1, 2))
+		begin := time.Now()
+		nodes[0].stop()
+		<-nodes[0].ended
+		if took := time.Since(begin); took > leaveTimeout {
+			t.Errorf("left after %v", took)
+		}
+	})
+}
+
 func TestNameTaken(t *testing.T) {
 	inBubble(t, func(c *cluster) {
 		nodes := c.startAll(3)
