@@ -7,7 +7,7 @@
 // more memory. Repair (anti-entropy) brings what was lost: every few seconds each node sends a
 // digest to a random other, which answers with what is missing. A node that cannot reach a peer asks a third
 // one to do that exchange immediately (relay.go). After a cut, the joiner (join.go) finds the other side again,
-// and startPeer (follow.go) asks it at once.
+// and startPeer (follow.go) asks it immediately.
 //
 // Nodes that can reach each other, directly or through others, end up with the same state,
 // whatever was lost, repeated or reordered before. There is no guaranteed order between changes

@@ -244,7 +244,7 @@ func (n *Node) leave() {
 	begin := time.Now()
 	n.updateMeta()
 	n.pushMeta()
-	if err := n.list.Leave(max(leaveTimeout-time.Since(begin), metaTimeout)); err != nil {
+	if err := n.list.Leave(max(leaveTimeout-time.Since(begin), metaTimeout)); err != nil { // 0 or less would mean no timeout
 		n.log.Debug("left without an answer", "error", err)
 	}
 }
