@@ -114,7 +114,10 @@ func (p *published) snapshotStatus() TargetStatus {
 	out.Servers = make([]ServedStatus, 0, len(p.view.Hosts)) // [] in JSON, not null
 	if out.ServersUnknown = p.view.Hosts == nil || p.view.Stale || out.Stopped; !out.ServersUnknown {
 		for _, s := range p.view.Hosts {
-			out.Servers = append(out.Servers, ServedStatus(s))
+			out.Servers = append(out.Servers, ServedStatus{
+				Service: s.Service, Addr: s.Addr, State: s.State, Leaving: s.Leaving, Sessions: s.Sessions,
+				Health: s.Health, HealthReason: s.HealthReason, UnwantedTraffic: s.UnwantedTraffic,
+			})
 		}
 	}
 	return out

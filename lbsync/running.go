@@ -51,6 +51,8 @@ func (r *running) pause(d timing.Delays) time.Duration {
 	switch {
 	case r.view.IsAwaited():
 		return min(d.Drift, d.LeavingCheck)
+	case r.view.HasFailedCheck(): // Somebody may wait for the next one.
+		return min(d.Drift, 2*d.LeavingCheck)
 	case r.partialLooks > 0:
 		return min(d.Drift, d.Retry(r.partialLooks))
 	}
@@ -105,12 +107,14 @@ func (t *target) view() {
 	case result.Servers != nil:
 		v.Look(result.Servers, t.wanted.pools)
 		t.addFilesTo(v)
+		v.Confirm(t.wanted.snapshots)
 	case !result.RunsFile && result.IncompleteReason != "":
 		v.Stale = true
 	case t.hasApplied() && result.ReloadReason != "":
 		v.IncompleteReason, v.Stale = "the balancer "+result.ReloadReason, true
 	case t.hasApplied():
 		v.Assume(t.wanted.pools, result.OldWorkers)
+		v.Confirm(t.wanted.snapshots)
 	}
 }
 
@@ -181,6 +185,20 @@ func (t *target) prepareStart(context.Context) phase {
 	return t.waitFor(StepRuntime, errStopped)
 }
 
+// hasStopped looks at the balancer a last time, and reports whether it provably does not run.
+func (t *target) hasStopped(ctx context.Context) bool {
+	if t.desired.text == nil {
+		return false
+	}
+	brief, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	if plan, err := t.conf.Driver.Plan(brief, t.desired.text); err != nil || plan.Running { // A Sync would change it, or may hang.
+		return false
+	}
+	result, _ := t.sync(ctx)
+	return result.Stopped
+}
+
 // viewStopped takes the hosts of the file in place, which the balancer would serve after a start.
 func (t *target) viewStopped(v *serving.View) {
 	pools, known := t.file.PoolsOf(t.file.Text())
@@ -195,6 +213,7 @@ func (t *target) viewStopped(v *serving.View) {
 	v.Stop(pools)
 	if isDesired {
 		v.UpdateRefs(t.wanted.snapshots)
+		v.Confirm(t.wanted.snapshots)
 		t.wanted.markApplied(time.Now())
 	}
 }

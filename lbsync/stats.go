@@ -32,6 +32,8 @@ func Steps() []Step {
 // Stats are counters and states of a Syncer at one moment.
 type Stats struct {
 	Registry follow.RegistryStats
+	// ReportsFailing is true if the latest attempt to publish a report has failed.
+	ReportsFailing bool
 	// Services are in the order of their names, without the retired ones.
 	Services []follow.ServiceStats
 	// Targets are in the order of the configuration.
@@ -110,7 +112,7 @@ func newTargetStats(config, kind string) TargetStats {
 
 // Stats returns a snapshot. It may be called at any time, from any goroutine.
 func (s *Syncer) Stats() Stats {
-	stats := Stats{Registry: s.follower.RegistryStats()}
+	stats := Stats{Registry: s.follower.RegistryStats(), ReportsFailing: s.reporting.failure() != ""}
 	retired := map[string]bool{}
 	for _, svc := range s.follower.Services {
 		if retired[svc.Name] = svc.IsRetired(); !retired[svc.Name] {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/hoststate"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/refused"
@@ -19,6 +20,8 @@ type Status struct {
 	Time     time.Time              `json:"time"`
 	Services []follow.ServiceStatus `json:"services"`
 	Targets  []TargetStatus         `json:"targets"`
+	// ReportError says why the registry does not have the latest reports; empty if it has.
+	ReportError string `json:"report_error,omitempty"`
 }
 
 // TargetStatus is one balancer's file.
@@ -70,11 +73,16 @@ type ServedStatus struct {
 	HealthReason string `json:"health_reason,omitempty"`
 	// UnwantedTraffic says why it still gets requests although, by its State, it should get none.
 	UnwantedTraffic reports.UnwantedTraffic `json:"still,omitempty"`
+	// Traffic says whether it gets requests: active, standby, unhealthy, draining, none or unknown. TrafficReason is the code for why, and
+	// TrafficText the sentence. Old programs set none of them.
+	Traffic       string `json:"traffic,omitempty"`
+	TrafficReason string `json:"traffic_reason,omitempty"`
+	TrafficText   string `json:"traffic_text,omitempty"`
 }
 
 // Status returns what is known and decided now. It may be called at any time, from any goroutine.
 func (s *Syncer) Status() Status {
-	out := Status{Name: s.name, Time: time.Now()}
+	out := Status{Name: s.name, Time: time.Now(), ReportError: s.reporting.failure()}
 	for _, svc := range s.follower.Services {
 		one := svc.Status()
 		if ignored := s.ignoredChecks(svc.Name); ignored != "" {
@@ -83,9 +91,24 @@ func (s *Syncer) Status() Status {
 		out.Services = append(out.Services, one)
 	}
 	for _, t := range s.targets {
-		out.Targets = append(out.Targets, t.published.snapshotStatus())
+		out.Targets = append(out.Targets, t.status())
 	}
 	return out
+}
+
+// status returns that of the target, with a verdict on each server.
+func (t *target) status() TargetStatus {
+	status, balancers := t.published.snapshotStatus(), map[string]*hoststate.Balancer{}
+	for _, r := range t.reports("") {
+		balancers[r.Service] = new(hoststate.NewBalancer(r))
+	}
+	for i := range status.Servers {
+		if s := &status.Servers[i]; balancers[s.Service] != nil {
+			v := balancers[s.Service].At(s.Addr)
+			s.Traffic, s.TrafficReason, s.TrafficText = string(v.State()), string(v.Reason), v.String()
+		}
+	}
+	return status
 }
 
 // ignoredChecks says that balancers send requests also to servers of a service that fail their checks, and why; empty if none does.
@@ -105,39 +128,4 @@ func (t *target) ignoredChecks(service string) string {
 		return k.IgnoredChecks()[service]
 	}
 	return ""
-}
-
-// reports returns one report for each service of each balancer that was seen.
-func (s *Syncer) reports() (all []reports.Report) {
-	for _, t := range s.targets {
-		all = append(all, t.reports(s.name)...)
-	}
-	return all
-}
-
-func (t *target) reports(name string) []reports.Report {
-	view, status := t.published.snapshotView()
-	if view.Stale {
-		view.Hosts = nil
-	}
-	if view.Hosts == nil && view.IncompleteReason == "" {
-		return nil
-	}
-	out := view.Report(t.conf.Services)
-	for i, svc := range t.wanted.services {
-		r := &out[i]
-		r.Version, r.Complete, r.IncompleteReason = 1, view.IncompleteReason == "", view.IncompleteReason
-		if !r.Complete {
-			r.Version = 2
-		}
-		r.Name, r.Kind, r.Config, r.Service, r.Prefix = name, status.Kind, status.Config, svc.Name, svc.Prefix()
-		r.Generation, r.InSync, r.Stopped, r.IgnoredChecks = status.Applied, status.InSync, status.Stopped, t.ignoredChecks(svc.Name)
-		svc.ReportRejected(r)
-		for _, e := range status.Refused {
-			if e.Service == svc.Name {
-				r.Reject(e.Key, pool.ReasonRefused)
-			}
-		}
-	}
-	return out
 }

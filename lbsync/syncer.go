@@ -15,7 +15,6 @@ import (
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
 	"rollcall/lbsync/timing"
 )
 
@@ -39,8 +38,10 @@ type Options struct {
 	IndexTime func(index uint64) time.Time
 	// Adopt permits to replace files that lbsync did not write. A copy is kept next to each.
 	Adopt bool
-	// EndsForGood is true if this lbsync does not start again under its name, as in a pod. Then nobody misses it.
+	// EndsForGood is true if the balancers end when this lbsync does, as in a pod. Then nobody waits for them afterwards.
 	EndsForGood bool
+	// InstanceID is that of the machine in a cloud; empty for unknown.
+	InstanceID string
 	// Closed are addresses that no entry can name, besides those of the configuration: where the registry listens for others than
 	// clients. Empty ones are none.
 	Closed []string
@@ -52,10 +53,10 @@ type Options struct {
 
 // A Syncer keeps targets up to date with the registry.
 type Syncer struct {
-	name     string
-	follower *follow.Follower
-	targets  []*target
-	reporter *reports.Reporter // nil: no reports
+	name      string
+	follower  *follow.Follower
+	targets   []*target
+	reporting reporting
 }
 
 // New makes a Syncer. It starts nothing and touches no file.
@@ -85,15 +86,7 @@ func New(cfg *config.Config, o Options) (*Syncer, error) {
 		}
 		s.targets = append(s.targets, newTarget(conf, services, o))
 	}
-	if cfg.Report != config.ReportOff {
-		s.reporter = &reports.Reporter{
-			Root: cmp.Or(cfg.Report, config.DefaultReport), Put: s.follower.Source.Put, Reports: s.reports,
-			Changed: o.servedChanged, Back: s.follower.Back, EndsForGood: o.EndsForGood, Log: o.Logger,
-		}
-		if source, can := s.follower.Source.(follow.Renewer); can {
-			s.reporter.Renew = source.Renew
-		}
-	}
+	s.reporting = s.newReporting(cfg, o)
 	return s, nil
 }
 
@@ -186,10 +179,11 @@ func (s *Syncer) Run(ctx context.Context) error {
 		}
 	}
 	group.Go(func() { s.follower.Run(ctx) })
-	if s.reporter != nil {
-		group.Go(func() { s.reporter.Run(ctx) })
-	}
+	group.Go(func() { s.reporting.run(ctx) })
 	group.Wait()
+	for _, t := range s.targets {
+		s.reporting.leave(ctx, t)
+	}
 	return nil
 }
 
@@ -243,9 +237,7 @@ func (s *Syncer) Succeed(former *Syncer) {
 		}
 		follow.Wake(t.poolChanged) // The pools may be known already.
 	}
-	if s.reporter != nil && former.reporter != nil {
-		s.reporter.Succeed(former.reporter)
-	}
+	s.reporting.succeed(former.reporting)
 }
 
 // succeed takes over what is known of the balancer.
@@ -258,7 +250,7 @@ func (t *target) succeed(former *target) {
 	t.schedule.changedAt = former.schedule.changedAt
 	refs := now.view.Refs
 	now.view = was.view
-	now.view.Refs = refs
+	now.view.Refs, now.view.Confirmed = refs, nil
 	for i, svc := range t.wanted.services {
 		t.wanted.applied[i] = svc.Snapshot().LastChange
 		if j := slices.Index(former.conf.Services, svc.Name); j >= 0 {

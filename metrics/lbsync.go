@@ -17,7 +17,7 @@ type Lbsync struct {
 	registryUp, registryContact, registryFailures *prometheus.Desc
 	servers, rejected, rejections                 *prometheus.Desc
 	hosts, preserving                             *prometheus.Desc
-	remoteUp, remoteHosts                         *prometheus.Desc
+	remoteUp, remoteHosts, reportsFailing         *prometheus.Desc
 	inSync, lastSuccess, applied, failures        *prometheus.Desc
 	reloads, commands, drift, oldWorkers, leaving *prometheus.Desc
 	working, generation, changes                  *prometheus.Desc
@@ -33,6 +33,7 @@ func NewLbsyncCollector(stats func() lbsync.Stats) *Lbsync {
 
 		registryUp:       desc("registry_up", "1 if the latest request of every service was answered by a registry node."),
 		registryContact:  desc("registry_last_contact_timestamp_seconds", "Oldest of the services' latest answers, 0 while one has none."),
+		reportsFailing:   desc("reports_failing", "1 if the latest attempt to publish a report has failed."),
 		registryFailures: desc("registry_failures_total", "Requests that no registry node answered properly."),
 
 		servers:    desc("pool_servers", "Servers of a pool by state.", "service", "state"),
@@ -64,7 +65,7 @@ func NewLbsyncCollector(stats func() lbsync.Stats) *Lbsync {
 // Describe implements [prometheus.Collector].
 func (c *Lbsync) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
-		c.registryUp, c.registryContact, c.registryFailures, c.servers, c.rejected,
+		c.registryUp, c.registryContact, c.registryFailures, c.reportsFailing, c.servers, c.rejected,
 		c.rejections, c.hosts, c.preserving, c.remoteUp, c.remoteHosts, c.inSync, c.lastSuccess, c.applied, c.failures,
 		c.reloads, c.commands, c.drift, c.oldWorkers, c.leaving, c.working, c.generation, c.changes,
 	} {
@@ -78,6 +79,7 @@ func (c *Lbsync) Collect(ch chan<- prometheus.Metric) {
 	out.gauge(c.registryUp, boolean(s.Registry.Reachable))
 	out.gauge(c.registryContact, timestamp(s.Registry.LastContact))
 	out.counter(c.registryFailures, s.Registry.Failures)
+	out.gauge(c.reportsFailing, boolean(s.ReportsFailing))
 	for _, svc := range s.Services {
 		c.collectService(out, svc, len(s.Services) <= manyServices)
 	}

@@ -238,6 +238,7 @@ rollcall_lbsync_rejections_total{reason="bad_port",service="frontends"} 2
 rollcall_lbsync_remote_hosts{part="backup",service="frontends"} 5
 rollcall_lbsync_remote_hosts{part="share",service="frontends"} 0
 rollcall_lbsync_remote_up{service="frontends"} 1
+rollcall_lbsync_reports_failing 0
 rollcall_lbsync_target_changes_total{config="/etc/haproxy/haproxy.cfg",kind="haproxy"} 7
 rollcall_lbsync_target_commands_total{config="/etc/haproxy/haproxy.cfg",kind="haproxy"} 40
 rollcall_lbsync_target_drift_total{config="/etc/haproxy/haproxy.cfg",kind="haproxy"} 2

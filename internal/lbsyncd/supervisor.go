@@ -236,8 +236,8 @@ func (s *Supervisor) runInstances(ctx context.Context, reload <-chan os.Signal) 
 // runCurrent runs the current instance until a reload or the end of ctx. After a reload it stops the instance first and
 // then returns the next one, so that two never write the same files.
 func (s *Supervisor) runCurrent(ctx context.Context, reload <-chan os.Signal) (next instance, err error) {
-	running, stop := context.WithCancel(ctx)
-	defer stop()
+	running, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
 	ended := make(chan error, 1)
 	go func() { ended <- s.Syncer().Run(running) }()
 	for _, prefix := range s.current.prefixes {
@@ -256,7 +256,7 @@ func (s *Supervisor) runCurrent(ctx context.Context, reload <-chan os.Signal) (n
 				continue
 			}
 			s.log.Info("new services", "services", slices.Sorted(maps.Keys(next.cfg.Services)))
-			stop()
+			stop(lbsync.ErrSucceeded)
 			return next, <-ended
 		case sig := <-reload:
 			select {
@@ -270,7 +270,7 @@ func (s *Supervisor) runCurrent(ctx context.Context, reload <-chan os.Signal) (n
 			if err != nil {
 				continue
 			}
-			stop()
+			stop(lbsync.ErrSucceeded)
 			return next, <-ended
 		}
 	}

@@ -15,14 +15,15 @@ import (
 // A stateDir saves what a target has applied last: its pools, in case the registry is empty or unreachable at the next
 // start, and its file, in case a reload fails.
 type stateDir struct {
-	pools diskFile
-	file  diskFile // no path: not kept
+	pools  diskFile
+	file   diskFile // no path: not kept
+	member string   // the path of the [Identity]
 }
 
 // openState returns the state of a target in dir or, without one, beside the target's file.
 func openState(dir string, f diskFile) stateDir {
 	if dir == "" {
-		return stateDir{pools: diskFile{path: f.sibling(".rollcall-pools")}}
+		return stateDir{pools: diskFile{path: f.sibling(".rollcall-pools")}, member: f.sibling(".rollcall-member")}
 	}
 	path, err := filepath.Abs(f.path)
 	if err != nil {
@@ -31,8 +32,9 @@ func openState(dir string, f diskFile) stateDir {
 	sum := sha256.Sum256([]byte(path))
 	dir = filepath.Join(dir, filepath.Base(path)+"."+hex.EncodeToString(sum[:4]))
 	return stateDir{
-		pools: diskFile{path: filepath.Join(dir, "pools.json")},
-		file:  diskFile{path: filepath.Join(dir, "last-good")},
+		pools:  diskFile{path: filepath.Join(dir, "pools.json")},
+		file:   diskFile{path: filepath.Join(dir, "last-good")},
+		member: filepath.Join(dir, "member"),
 	}
 }
 

@@ -23,6 +23,8 @@ func Machine(entry, instanceID string) string { return cmp.Or(instanceID, path.B
 
 // A Mark drains the host of one entry, or of all entries of a machine, also those that register later.
 type Mark struct {
+	// ID is random. Balancers name it in their reports when they have applied this very mark. Old programs set none.
+	ID string `json:"id,omitempty"`
 	// By is who has decided; empty for unknown.
 	By string `json:"by,omitempty"`
 	// Reason is why, in the words of who has decided.
@@ -103,7 +105,7 @@ func (m Mark) String() string {
 // Set writes the mark for an entry, as of now and for a time, which is rounded up to seconds; 0 is for good. It returns the registry's
 // answer.
 func Set(ctx context.Context, c *client.Client, entry string, mark Mark, life time.Duration) (*client.Response, error) {
-	mark.At = time.Now().UTC().Truncate(time.Second)
+	mark.ID, mark.At = NewID(), time.Now().UTC().Truncate(time.Second)
 	options := client.SetOptions{TTL: life}
 	resp, err := c.Set(ctx, Key(entry), mark.Value(), options)
 	if err != nil || life == 0 || resp.Node == nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -19,11 +20,13 @@ type drains struct {
 	source   Source
 	timing   timing.Delays
 	log      *slog.Logger
-	services []chan<- struct{} // one-slot signals: the set has changed
+	services []*Service
 
-	mu     sync.Mutex // guards what follows
-	set    *drainSet  // nil: not known yet
-	warned bool       // whether the log says that they cannot be read
+	mu  sync.Mutex // guards what follows
+	set *drainSet  // nil: not known yet
+	// questions are the ids of those that are open, sorted, by the prefix without slashes at its ends. They come with the set.
+	questions map[string][]string
+	warned    bool // whether the log says that they cannot be read
 }
 
 func newDrains(o Options) *drains { return &drains{source: o.Source, timing: o.Timing, log: o.Logger} }
@@ -67,7 +70,7 @@ func (d *drains) ready(ctx context.Context) error {
 	if err == nil || client.IsUnavailable(err) || ctx.Err() != nil {
 		return err
 	}
-	d.replace(nil)
+	d.replace(nil, nil)
 	return nil
 }
 
@@ -77,11 +80,18 @@ func (d *drains) list(ctx context.Context) (index uint64, err error) {
 		d.noteFailure(ctx, err)
 		return 0, err
 	}
-	marks := make(map[string]drain.Mark, len(listing.Entries))
+	marks, questions := make(map[string]drain.Mark, len(listing.Entries)), map[string][]string{}
 	for _, e := range listing.Entries {
-		marks[e.Key] = drain.Parse(e.Value)
+		if prefix, id, ok := drain.ParseQuestion(e.Key); ok {
+			questions[prefix] = append(questions[prefix], id)
+		} else {
+			marks[e.Key] = drain.Parse(e.Value)
+		}
 	}
-	d.replace(marks)
+	for _, ids := range questions {
+		slices.Sort(ids)
+	}
+	d.replace(marks, questions)
 	return listing.Index, nil
 }
 
@@ -95,16 +105,32 @@ func (d *drains) noteFailure(ctx context.Context, err error) {
 	}
 }
 
-// replace sets the marks, and signals the services if that changes anything.
-func (d *drains) replace(marks map[string]drain.Mark) {
+// replace sets the marks and questions, and signals the services for which that is news.
+func (d *drains) replace(marks map[string]drain.Mark, questions map[string][]string) {
 	set := newDrainSet(marks, time.Now())
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.set != nil && maps.Equal(d.set.marks, set.marks) {
-		return
+	changed := d.set == nil || !maps.Equal(d.set.marks, set.marks)
+	if changed {
+		d.set = set
 	}
-	d.set = set
-	wake(d.services)
+	for _, s := range d.services {
+		prefix := strings.Trim(s.conf.Prefix, "/")
+		if slices.ContainsFunc(questions[prefix], func(id string) bool { return !slices.Contains(d.questions[prefix], id) }) {
+			Wake(s.asked)
+		}
+		if changed {
+			Wake(s.dirty)
+		}
+	}
+	d.questions = questions
+}
+
+// open returns the ids of the questions about a prefix.
+func (d *drains) open(prefix string) []string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.questions[strings.Trim(prefix, "/")]
 }
 
 // current returns the set without the marks that have ended. It is nil as long as it is not known. It is the same one until something
@@ -154,6 +180,20 @@ func (s *drainSet) ends() time.Time {
 		return time.Time{}
 	}
 	return s.next
+}
+
+// idsBelow returns the ids of the marks for keys below a prefix.
+func (s *drainSet) idsBelow(prefix string) (ids []string) {
+	if s == nil {
+		return nil
+	}
+	prefix = strings.Trim(prefix, "/") + "/"
+	for key, m := range s.marks {
+		if strings.HasPrefix(key, prefix) {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids
 }
 
 // of returns the mark for a key below a prefix, or else that of its machine.

@@ -11,7 +11,7 @@ import (
 // newListed returns a function that lists entries, decides, and returns the reasons of what is rejected, by key.
 func newListed(t *testing.T, s *Service) func(entries ...pool.Entry) map[string]pool.Reason {
 	t.Helper()
-	s.drains.replace(nil)
+	s.drains.replace(nil, nil)
 	return func(entries ...pool.Entry) map[string]pool.Reason {
 		t.Helper()
 		s.source = listOnly{listing: Listing{Index: s.index + 1, Entries: entries}}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"rollcall/internal/text"
+	"rollcall/lbsync/drain"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/internal/knock"
 	"rollcall/lbsync/pool"
@@ -64,10 +65,14 @@ func (s *Service) decide(ctx context.Context, probes *sync.WaitGroup) (next time
 
 // observe parses the view and passes it to the guard.
 func (s *Service) observe(ctx context.Context) {
+	s.mu.Lock()
+	questions := s.listedAfter // Marks and entries are read after them.
+	s.mu.Unlock()
 	avoid, drained := s.listeners.current(ctx), s.drains.current(time.Now())
 	s.mu.Lock()
 	// With host names, addresses may change without a change of the entries.
 	if !s.listed || !s.view.dirty && !s.conf.HostNames && avoid == s.avoided && drained == s.drained {
+		s.seenQuestions = questions
 		s.mu.Unlock()
 		return
 	}
@@ -78,11 +83,19 @@ func (s *Service) observe(ctx context.Context) {
 	s.mu.Unlock()
 
 	s.avoided, s.drained = avoid, drained
+	marks := drained.idsBelow(s.conf.Prefix)
+	markOf := func(key, instanceID string) (drain.Mark, bool) {
+		m, is := drained.of(s.conf.Prefix, key, instanceID)
+		if is {
+			marks = append(marks, m.ID) // Those of machines matter only to their services.
+		}
+		return m, is
+	}
 	r := pool.Parser{
 		Port: s.conf.Port, HostNames: s.conf.HostNames, Resolve: s.names.Lookup,
 		Own: func(addr netip.AddrPort) bool { return avoid.has(addr, s.conf.RegistryNodes) },
 		Drained: func(key, instanceID string) (state pool.State, ordered bool) {
-			if m, is := drained.of(s.conf.Prefix, key, instanceID); is {
+			if m, is := markOf(key, instanceID); is {
 				return m.State(), m.IsOrder()
 			}
 			return "", false
@@ -111,14 +124,15 @@ func (s *Service) observe(ctx context.Context) {
 		if c, is := bad[key]; is {
 			return c
 		}
-		if m, is := drained.of(s.conf.Prefix, key, instanceID); is && m.IsOrder() {
+		if m, is := markOf(key, instanceID); is && m.IsOrder() {
 			return guard.CauseOrdered
 		} else if is {
 			return guard.CauseDeleted // The machine's end was announced.
 		}
 		return gone[key]
 	})
-	s.observed = true
+	slices.Sort(marks)
+	s.observed, s.seenQuestions, s.seenMarks = true, questions, slices.DeleteFunc(slices.Compact(marks), func(id string) bool { return id == "" })
 }
 
 // decideLocked replaces the pool by the guard's decision, and signals the targets if it has changed.
@@ -135,12 +149,12 @@ func (s *Service) decideLocked(now time.Time) guard.Decision {
 	s.warnOfHeldHostsLocked()
 	first := s.observed && !s.poolFromRegistry
 	s.poolFromRegistry = s.observed
-	refs := refsOf(d, s.refs)
-	if s.stamps.decided() || first || shareChanged || standingChanged || !s.pool.Equal(pool) || !slices.Equal(s.refs, refs) {
+	refs, confirms := refsOf(d, s.refs), slices.Concat(s.seenMarks, s.seenQuestions)
+	if s.stamps.decided() || first || shareChanged || standingChanged || !s.pool.Equal(pool) || !slices.Equal(s.refs, refs) || !slices.Equal(s.confirms, confirms) {
 		if !first || len(s.pool.Servers) > 0 { // Else all hosts are new to lbsync, and not to the registry.
 			s.logPoolChange(pool, d.Hosts)
 		}
-		s.pool, s.refs = pool, refs
+		s.pool, s.refs, s.confirms = pool, refs, confirms
 		wake(s.poolWatchers)
 	}
 	return d

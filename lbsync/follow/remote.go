@@ -3,6 +3,7 @@ package follow
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"rollcall/lbsync/config"
@@ -10,7 +11,7 @@ import (
 )
 
 // The second site of a service is a service of its own, with its own registry, view and guard. Only a Snapshot joins the two pools.
-// Nothing ever waits for the second site.
+// lbsync never waits for the second site.
 
 const (
 	// shareTime is how long enough own hosts must be alive before the remote ones are backups again. Each change costs HAProxy a
@@ -20,9 +21,6 @@ const (
 	remoteTimeout = 2 * time.Second
 	// savedRemote is added to the name of a service under which the pool of its second site is saved. No service has it in its name.
 	savedRemote = " remote"
-	// remoteKey begins the keys of remote hosts in reports. No key of an entry has parentheses, so programs that wait for an own
-	// host never take a remote one for it.
-	remoteKey = "(remote)/"
 )
 
 // newServiceWithRemote makes a service of the configuration and, if it has one, its second site.
@@ -48,6 +46,15 @@ func newServiceWithRemote(name string, cfg *config.Config, o Options) (*Service,
 	s.remote = newService(name, conf, o)
 	s.remote.poolWatchers = append(s.remote.poolWatchers, s.dirty)
 	return s, nil
+}
+
+// RemoteSite returns a name for the registry of the service's second site, the service's prefix there, and that registry. The name is empty
+// if there is none.
+func (s *Service) RemoteSite() (site, prefix string, source Source) {
+	if s.remote == nil {
+		return "", "", nil
+	}
+	return strings.Join(s.conf.Remote.Endpoints, ","), s.remote.conf.Prefix, s.remote.source
 }
 
 // decideWithRemoteLocked returns the guard's decision, and whether the second site now takes another part.

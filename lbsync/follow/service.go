@@ -34,6 +34,7 @@ type Service struct {
 	balancers    map[string]balancer // by the path of each target; guarded by mu
 	startedAt    time.Time
 	dirty        chan struct{}     // one slot: the view has changed
+	asked        chan struct{}     // one slot: there is a new question, see [drain.Question]
 	poolWatchers []chan<- struct{} // one-slot signals of the targets
 	back         chan<- struct{}   // see [Follower.Back]; nil for a second site
 	remote       *Service          // the second site; nil: none
@@ -60,11 +61,13 @@ type serviceState struct {
 	warned           string // the latest warning about held hosts
 	pool             pool.Pool
 	refs             Refs // of the pool's addresses
-	stamps           stamps
-	rejected         []rejection
-	rejectCounts     map[pool.Reason]uint64
-	contact          contact
-	share            remoteShare
+	// The ids of the questions from before the latest listing, of those and of the marks that the guard has seen, and of what the pool confirms.
+	listedAfter, seenQuestions, seenMarks, confirms []string
+	stamps                                          stamps
+	rejected                                        []rejection
+	rejectCounts                                    map[pool.Reason]uint64
+	contact                                         contact
+	share                                           remoteShare
 }
 
 // contact says how the registry has answered requests about one prefix.
@@ -86,14 +89,14 @@ func newService(name string, conf config.Service, o Options) *Service {
 		Name: name, conf: conf, source: o.Source, timing: o.Timing, changeTime: o.IndexTime,
 		log:    o.Logger.With("service", name),
 		prober: o.prober, listeners: o.listeners, drains: o.drains, startedAt: time.Now(), back: o.back,
-		dirty: make(chan struct{}, 1), claims: o.claims, balancers: map[string]balancer{},
+		dirty: make(chan struct{}, 1), asked: make(chan struct{}, 1), claims: o.claims, balancers: map[string]balancer{},
 		serviceState: &serviceState{
 			names: pool.NewNames(o.Resolver),
 			view:  newView(), guard: guard.New(conf.Policy()),
 			pool: pool.Pool{Name: name}, rejectCounts: map[pool.Reason]uint64{},
 		},
 	}
-	o.drains.services = append(o.drains.services, s.dirty)
+	o.drains.services = append(o.drains.services, s)
 	return s
 }
 
@@ -125,6 +128,11 @@ const freeRelists = 5
 // list replaces the view by a listing, once it is known who is drained. The registry's history tells why keys are missing. If it cannot
 // be read, later listings try again.
 func (s *Service) list(ctx context.Context) error {
+	select {
+	case <-s.asked: // This listing answers it.
+	default:
+	}
+	questions := s.drains.open(s.conf.Prefix)
 	listing, err := s.source.List(ctx, s.conf.Prefix)
 	if err == nil {
 		err = s.drains.ready(ctx)
@@ -142,7 +150,7 @@ func (s *Service) list(ctx context.Context) error {
 	}
 	s.mu.Lock()
 	s.view.replace(listing.Entries, changes)
-	s.index = listing.Index
+	s.index, s.listedAfter = listing.Index, questions
 	s.noteHistoryLocked(after, read)
 	first := !s.listed
 	s.listed = true
@@ -208,10 +216,19 @@ func (s *Service) nextInHistory(ctx context.Context, explained bool, after uint6
 	return s.source.Next(ctx, s.conf.Prefix, after)
 }
 
-// changes applies changes until it is time to list again. It sets relists to 0 if the watch has worked.
+// changes applies changes until it is time to list again, or somebody asks. It sets relists to 0 if the watch has worked.
 func (s *Service) changes(ctx context.Context, relists *int) error {
 	wait, cancel := context.WithTimeout(ctx, s.timing.NextListing())
+	var group sync.WaitGroup
+	defer group.Wait()
 	defer cancel()
+	group.Go(func() {
+		select {
+		case <-s.asked:
+			cancel()
+		case <-wait.Done():
+		}
+	})
 	for {
 		c, err := s.source.Next(wait, s.conf.Prefix, s.currentIndex())
 		switch {

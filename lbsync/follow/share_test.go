@@ -53,7 +53,7 @@ func TestShareEndsByItself(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.drains.replace(nil)
+	s.drains.replace(nil, nil)
 	signal := make(chan struct{}, 1)
 	s.poolWatchers = append(s.poolWatchers, signal)
 	list := func(addrs ...string) {

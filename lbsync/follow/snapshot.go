@@ -9,6 +9,7 @@ import (
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/pool"
+	"rollcall/lbsync/reports"
 )
 
 // A Snapshot is a pool with the facts that targets need about it.
@@ -24,6 +25,8 @@ type Snapshot struct {
 	LastChange, Index uint64
 	// Refs are the entries that the pool's addresses come from.
 	Refs Refs
+	// Confirms are the ids of the drain marks and questions that the registry had when the pool was made, sorted by site and id.
+	Confirms []string
 	// Standing is for the checks of balancers.
 	Standing guard.Standing
 	// remote is that of the second site; nil if there is none. It shares the traffic if share is true.
@@ -49,6 +52,7 @@ func (s *Service) ownSnapshot() Snapshot {
 		LastChange: s.stamps.inPool,
 		Index:      s.poolIndex,
 		Refs:       s.refs,
+		Confirms:   s.confirms,
 		Standing:   s.decided.Standing,
 		share:      s.share.on,
 	}
@@ -77,13 +81,13 @@ func (s *Service) ChangesBetween(after, upTo uint64) []time.Time {
 func (s Snapshot) withRemote(remote Snapshot) Snapshot {
 	refs := slices.Clone(remote.Refs)
 	for i := range refs {
-		refs[i].Key = remoteKey + refs[i].Key
+		refs[i].Key = reports.RemoteKey + refs[i].Key
 	}
 	registrations := map[netip.AddrPort]guard.Registration{}
 	maps.Copy(registrations, remote.Standing.Registrations)
 	maps.Copy(registrations, s.Standing.Registrations)
 	s.Standing.Registrations = registrations
-	s.Refs, s.remote = s.Refs.With(refs), &remote
+	s.Refs, s.Confirms, s.remote = s.Refs.With(refs), slices.Concat(s.Confirms, remote.Confirms), &remote
 	return s
 }
 

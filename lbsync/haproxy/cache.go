@@ -53,7 +53,7 @@ func (c *workerCache) load(worker *runningWorker, want *parsedFile, l loading) {
 func (c *workerCache) update(worker *runningWorker) {
 	c.backends = worker.backends
 	for _, name := range worker.externallyChecked { // The files may have changed since, or be out of lbsync's sight.
-		c.traits[name] = traits{c.traits[name].Backend, "option external-check"}
+		c.traits[name] = traits{c.traits[name].Backend, "option external-check", c.traits[name].checksRole}
 	}
 	c.recordIdle(time.Now())
 }

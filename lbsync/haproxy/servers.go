@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"rollcall/lbsync"
+	"rollcall/lbsync/guard"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/reports"
 	"rollcall/lbsync/serving"
@@ -26,6 +27,10 @@ func (d *Driver) readServers(ctx context.Context, result *lbsync.SyncResult, wan
 	sticky, err := d.sticky(ctx, want, worker)
 	old, incomplete := d.oldWorkers(ctx, worker.pid)
 	result.OldWorkers, result.Servers = len(old), listServers(want, worker, old, sticky)
+	for i := range result.Servers {
+		s := &result.Servers[i]
+		s.NotPrimary = s.NotPrimary && d.cache.traits[s.Backend].checksRole
+	}
 	switch at := worker.serverWithoutAddr(); {
 	case incomplete != "":
 		result.IncompleteReason = incomplete
@@ -64,7 +69,7 @@ func listServers(want *parsedFile, worker *runningWorker, old []oldWorker, stick
 		}
 		one := serving.Server{
 			Backend: s.backend, Addr: s.addr, State: s.state, Leaving: leaving, Sessions: s.sessions,
-			Health: s.health, HealthReason: s.healthReason,
+			Health: s.health, HealthReason: s.healthReason, Role: s.role(),
 		}
 		if s.state == pool.Drain && sticky[s.backend] {
 			one.UnwantedTraffic = reports.FromStickyClients
@@ -104,6 +109,12 @@ func listServers(want *parsedFile, worker *runningWorker, old []oldWorker, stick
 		slices.SortFunc(list, order)
 	}
 	return list
+}
+
+// role returns that of a server, if its backend's check were one for the primary.
+func (s *runningServer) role() serving.Role {
+	failed := s.hasCheck && checkedServer{status: s.checkStatus}.result() == guard.ResultFailed
+	return serving.Role{Backup: s.backup, CheckFailed: failed, NotPrimary: failed && s.checkStatus != statusL4Timeout && s.checkStatus != statusL4Refused}
 }
 
 // An oldWorkerMerger adds the servers of old workers to a list: those with open requests, and those that may still get

@@ -81,6 +81,8 @@ type runningServer struct {
 	health   string
 	// healthReason is what HAProxy says about a check that has failed.
 	healthReason string
+	// checkStatus is that of its latest check, see statusChecked.
+	checkStatus int
 	// state is the server's state, by configuration or by command.
 	state pool.State
 	// withoutAddr is true if the server has no fixed address, so that its requests may go anywhere.
@@ -321,9 +323,9 @@ func readStatServer(r *record, backend string) *runningServer {
 func health(status string) string {
 	word, _, _ := strings.Cut(status, " ")
 	switch word {
-	case "UP", "NOLB", "DRAIN":
+	case "UP", "DRAIN":
 		return "up"
-	case "DOWN":
+	case "DOWN", "NOLB": // The second is that of disable-on-404: the server gets no new clients.
 		return "down"
 	default:
 		return "unknown"
@@ -350,7 +352,7 @@ func (worker *runningWorker) readState(reply string) error {
 		}
 		seen++
 		s.readState(r)
-		if r.number("srv_check_status") >= statusExternalError {
+		if s.checkStatus >= statusExternalError {
 			worker.externallyChecked = append(worker.externallyChecked, s.backend)
 		}
 	})
@@ -361,7 +363,7 @@ func (worker *runningWorker) readState(reply string) error {
 }
 
 func (s *runningServer) readState(r *record) {
-	s.id = r.number("srv_id")
+	s.id, s.checkStatus = r.number("srv_id"), r.number("srv_check_status")
 	s.weight, s.initialWeight = r.number("srv_uweight"), r.number("srv_iweight")
 	admin, check := r.number("srv_admin_state"), r.number("srv_check_state")
 	s.maint, s.drain = admin&adminMaint != 0, admin&adminDrain != 0

@@ -16,6 +16,8 @@ type traits struct {
 	guard.Backend
 	// unsafe is a line that is not known to be safe with "add server" and "del server"; empty if all are.
 	unsafe string
+	// checksRole is true if the check asks for the role of a database, so that healthy hosts fail it.
+	checksRole bool
 }
 
 // Keywords and options of backends and defaults that are known to be safe with servers that come and go by command, up to HAProxy 3.4.
@@ -46,6 +48,9 @@ var (
 	sorryPage = regexp.MustCompile(`^(?:(?:errorfile|errorloc\d*|http-error status) 503\b|errorfiles \S+(?:$|.* 503\b))`)
 	stockPage = regexp.MustCompile(`^errorfile 503 \S*/error(?:file)?s/503\.http$`)
 )
+
+// roleCheck matches the checks for a role that Redis, Patroni, PostgreSQL, MySQL and MongoDB are usually given.
+var roleCheck = regexp.MustCompile(`(?i)^(?:option httpchk|http-check|tcp-check|external-check) .*(?:\b|_)(?:primary|master|leader|replica|slave|read[-_]?(?:write|only)|is_in_recovery|ismaster)(?:\b|_)`)
 
 // readTraits returns the traits of the backends, by name. own is the text of lbsync's file.
 func (l loading) readTraits(own []byte) map[string]traits {
@@ -122,6 +127,7 @@ func traitsOfLines(lines []Line) (t traits) {
 	mode := "tcp"
 	for _, l := range lines {
 		keyword, argument := l.Words[0], after(l.Words, l.Words[0])
+		t.checksRole = t.checksRole || roleCheck.MatchString(strings.Join(l.Words, " "))
 		switch {
 		case keyword == "mode":
 			mode = argument

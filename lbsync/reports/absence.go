@@ -6,11 +6,13 @@ import (
 	"time"
 )
 
-// An Absence says that a balancer has stopped to report. Nodes write it into the registry. It counts until the balancer reports again,
+// An Absence says that a balancer that is no [Member] has stopped to report. Nodes write it into the registry. It counts until the balancer reports again,
 // somebody deletes it, or [AbsenceTTL] is over.
 type Absence struct {
 	Name   string `json:"name"`
 	Config string `json:"config"`
+	// Prefixes are those of its services. Old nodes do not set them.
+	Prefixes []string `json:"prefixes,omitempty"`
 	// Since is the time of the latest report.
 	Since time.Time `json:"since"`
 }

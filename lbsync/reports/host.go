@@ -59,6 +59,10 @@ func (h *Host) UnmarshalText(text []byte) error {
 // Unknown stands for the key and the hash of a host of which the balancer knows only the address.
 const Unknown = "-"
 
+// RemoteKey begins the keys of a second site's hosts. No key of an entry has parentheses, so programs that wait for an own host never take a
+// remote one for it.
+const RemoteKey = "(remote)/"
+
 // Serves tells whether the balancer sends new requests to the host, as it should.
 func (h Host) Serves() bool { return h.State == string(pool.Up) }
 
@@ -66,6 +70,8 @@ func (h Host) Serves() bool { return h.State == string(pool.Up) }
 func (h Host) FailsOpen() bool { return h.State == string(FromFailOpen) }
 
 // Usage says how the balancer still uses the host; it is empty if it does not.
+//
+// Deprecated: one line does not tell whether a host is safe to stop. Use package applied.
 func (h Host) Usage() string {
 	switch h.State {
 	case Leaving, string(pool.Drain), string(pool.Down):

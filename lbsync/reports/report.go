@@ -33,6 +33,11 @@ type Report struct {
 	Generation string    `json:"generation"` // Of the file, when the report became what it is.
 	InSync     bool      `json:"in_sync"`
 	At         time.Time `json:"at"` // When the report became what it is.
+	// Member is the id of the balancer, see [Member]. Old programs set neither it nor Confirmed.
+	Member string `json:"member,omitempty"`
+	// Confirmed are the ids of drain marks and questions. lbsync has applied what the registry had with them, and has observed the balancer
+	// afterwards.
+	Confirmed []string `json:"confirmed,omitempty"`
 	// Complete is true if Hosts are all hosts that get requests from the balancer or have open ones. Old programs do
 	// not set it.
 	Complete bool `json:"complete,omitempty"`
@@ -49,9 +54,14 @@ type Report struct {
 	// programs set neither.
 	Checked bool             `json:"checked,omitempty"`
 	Failing []netip.AddrPort `json:"failing,omitempty"`
+	// Replicas are those of Failing that answer a check for the primary while another host passes it. CheckFailed are hosts that get requests
+	// although their latest check has failed. Standby are backups that get none, because other hosts work. Old programs set none of them.
+	Replicas    []netip.AddrPort `json:"replicas,omitempty"`
+	CheckFailed []netip.AddrPort `json:"check_failed,omitempty"`
+	Standby     []netip.AddrPort `json:"standby,omitempty"`
 	// Rejected says why entries cannot be used, by their keys below the prefix; see [Report.Reject]. Old programs do not set it.
 	Rejected map[string]pool.Reason `json:"rejected,omitempty"`
-	// Hosts are those that the balancer serves or is about to remove, in no particular order.
+	// Hosts are those that the balancer serves or is about to remove, in no particular order. They are the last field.
 	Hosts []Host `json:"hosts"`
 }
 
@@ -85,9 +95,13 @@ func (r Report) Text() string {
 	if err != nil {
 		panic("a report always has a JSON form: " + err.Error())
 	}
+	if len(text) > maxReportLen && r.Standby != nil { // Waits do without it.
+		r.Standby = nil
+		return r.Text()
+	}
 	if len(text) > maxReportLen && r.Hosts != nil {
 		r.IncompleteReason = fmt.Sprintf("%d hosts are too many for a report", len(r.Hosts))
-		r.Version, r.Complete, r.Checked, r.Hosts, r.Failing = 2, false, false, nil, nil
+		r.Version, r.Complete, r.Checked, r.Hosts, r.Failing, r.Replicas, r.CheckFailed = 2, false, false, nil, nil, nil, nil
 		return r.Text()
 	}
 	return string(text)
@@ -103,13 +117,34 @@ func Parse(text string) (Report, error) {
 		return Report{}, err
 	}
 	if r.Version < 1 || r.Version > maxReportVersion {
-		return Report{}, fmt.Errorf("a report of version %d", r.Version)
+		return Report{}, fmt.Errorf("unsupported report version %d", r.Version)
 	}
 	return r, nil
 }
 
+// ParseAbout is [Parse] for one host: the report has only the lines with its key. It is much faster for a long report.
+func ParseAbout(text, key string) (Report, error) {
+	at := strings.LastIndex(text, `"hosts":[`)
+	if at < 0 {
+		return Parse(text)
+	}
+	quoted, _ := json.Marshal(key) // A string always has a JSON form.
+	var lines []string
+	begin := string(quoted[:len(quoted)-1]) + " "
+	for _, rest, found := strings.Cut(text[at:], begin); found; _, rest, found = strings.Cut(rest, begin) {
+		line, _, _ := strings.Cut(rest, `"`)
+		lines = append(lines, begin+line+`"`)
+	}
+	return Parse(text[:at] + `"hosts":[` + strings.Join(lines, ",") + "]}")
+}
+
 // Balancer is the name that people know the balancer by: that of its lbsync and of its file.
-func (r Report) Balancer() string { return r.Name + " " + filepath.Base(r.Config) }
+func (r Report) Balancer() string {
+	if r.Config == "" {
+		return r.Name
+	}
+	return r.Name + " " + filepath.Base(r.Config)
+}
 
 // Serving counts the hosts that get requests from the balancer, and those of them that are not known to fail its checks.
 func (r Report) Serving() (all, working int) {

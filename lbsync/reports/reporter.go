@@ -1,14 +1,17 @@
 package reports
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"log/slog"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"time"
 
+	"rollcall/lbsync/pool"
 	"rollcall/lbsync/timing"
 )
 
@@ -25,41 +28,80 @@ const (
 
 // A Reporter writes into the registry what balancers serve. Its failures do not affect them.
 type Reporter struct {
-	// Root is the directory of all reports, and Put writes into it.
+	// Root is the directory of all reports, and Put writes into it. A TTL of 0 is none.
 	Root string
 	Put  func(ctx context.Context, key, value string, ttl time.Duration) error
 	// Renew renews many entries at once, and returns the keys of those that it has not renewed. It may be nil.
 	Renew func(ctx context.Context, values map[string]string, ttl time.Duration) (others []string, err error)
+	// List returns the entries below a directory. Without it the balancers are no members.
+	List func(ctx context.Context, dir string) ([]pool.Entry, error)
+	// Name and InstanceID are those of the members, and Identities keep their ids, by their files.
+	Name, InstanceID string
+	Identities       map[string]Identity
 	// Reports returns the reports as they are now.
 	Reports func() []Report
 	// Changed has one slot: some report has changed. Back has one slot, too: the registry may have earlier reports.
 	Changed, Back <-chan struct{}
-	// EndsForGood is true if a balancer under this name does not come back after the end.
+	// EndsForGood is true if all balancers end when Run does, see [Reporter.Leave].
 	EndsForGood bool
 	Log         *slog.Logger
 
+	members      map[string]*Member    // by file
+	previous     *Reporter             // until the balancers that only it had have left
 	latest       map[string]sentReport // by key
-	keys         map[[4]string]string  // by name, file, service and prefix
-	failingSince time.Time             // zero: the latest report was taken
-	warned       bool                  // whether the log says that reports are not taken
+	keys         map[[5]string]string  // by name, file, service, prefix and the id of a clone
+	enrolErr     error                 // of the latest attempt
+	failure      atomic.Pointer[string]
+	failingSince time.Time // zero: the latest reports were published
+	warned       bool      // whether the log says that they are not
 }
 
-// Succeed takes over what a former Reporter has written.
-func (r *Reporter) Succeed(former *Reporter) { r.latest = former.latest }
+// Succeed takes over what a previous Reporter has written. Balancers that only that one had leave.
+func (r *Reporter) Succeed(previous *Reporter) {
+	r.init()
+	for config, m := range previous.members {
+		if r.Identities[config] != nil && r.Name == previous.Name && r.Root == previous.Root {
+			r.members[config] = m
+			delete(previous.members, config)
+		}
+	}
+	for key, sent := range previous.latest {
+		if r.members[sent.report.Config] != nil {
+			r.latest[key] = sent
+		}
+	}
+	r.previous = previous
+}
+
+func (r *Reporter) init() {
+	if r.latest == nil {
+		r.members, r.latest, r.keys = map[string]*Member{}, map[string]sentReport{}, map[[5]string]string{}
+	}
+}
+
+// Failure says why the latest reports were not published; empty if they were. It may be called from any goroutine.
+func (r *Reporter) Failure() string {
+	if text := r.failure.Load(); text != nil {
+		return *text
+	}
+	return ""
+}
 
 // Run sends changed reports soon and all reports three times per [TTL], until ctx ends.
 func (r *Reporter) Run(ctx context.Context) {
-	if r.latest == nil {
-		r.latest = map[string]sentReport{}
+	r.init()
+	if r.previous != nil {
+		r.previous.leaveAll(context.WithoutCancel(ctx))
+		r.previous = nil
 	}
-	r.keys = map[[4]string]string{}
 	tick := time.NewTicker(TTL / 3)
 	defer tick.Stop()
 	for ctx.Err() == nil {
 		select {
 		case <-r.Changed:
-			r.report(ctx, changedOnly)
-			timing.Sleep(ctx, reportGap)
+			if r.report(ctx, changedOnly) {
+				timing.Sleep(ctx, reportGap)
+			}
 		case <-r.Back:
 			r.report(ctx, everything)
 		case <-tick.C:
@@ -68,20 +110,13 @@ func (r *Reporter) Run(ctx context.Context) {
 		}
 	}
 	if r.EndsForGood {
-		r.leave(context.WithoutCancel(ctx))
+		r.leaveAll(context.WithoutCancel(ctx))
 	}
 }
 
-// leave says that lbsync does not come back. If it only goes on with another configuration, that reports again.
-func (r *Reporter) leave(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
-	defer cancel()
-	for key, sent := range r.latest {
-		sent.report.Ended = true
-		if r.Put(ctx, key, sent.report.Text(), TTL) != nil {
-			return // At worst somebody misses the balancer.
-		}
-		delete(r.latest, key)
+func (r *Reporter) leaveAll(ctx context.Context) {
+	for config := range r.members {
+		r.Leave(ctx, config)
 	}
 }
 
@@ -99,37 +134,55 @@ const (
 	everything
 )
 
-// report writes the reports that have changed, or that may not have arrived. An unchanged one keeps exactly its text, so that the registry
-// treats it as a heartbeat and tells no watcher. A new generation alone is no change: it comes with that of any other service.
-func (r *Reporter) report(ctx context.Context, what scope) {
+// report writes the reports that have changed, or that may not have arrived, and returns whether there were any. An unchanged one keeps
+// exactly its text, so that the registry treats it as a heartbeat and tells no watcher. A new generation alone is no change: it comes with
+// that of any other service.
+func (r *Reporter) report(ctx context.Context, what scope) (tried bool) {
+	reports := r.Reports()
+	if r.List != nil {
+		if err := r.enrol(ctx, reports, what); err != nil || what == everything {
+			r.enrolErr = err
+		}
+	}
 	var small []string
-	for _, now := range r.Reports() {
-		key := r.keyOf(now)
+	var failure error
+	send := func(key string, sent sentReport) { tried, failure = true, cmp.Or(failure, r.send(ctx, key, sent)) }
+	for _, now := range reports {
+		key := r.identify(&now)
 		sent, known := r.latest[key]
 		compared := now
 		compared.At, compared.Generation = sent.report.At, sent.report.Generation
 		switch {
 		case !known || !compared.Equal(sent.report):
 			now.At = time.Now().UTC()
-			r.send(ctx, key, sentReport{now, now.Text()})
+			send(key, sentReport{now, now.Text()})
 		case what == changedOnly:
 		case len(sent.text) <= smallReport:
 			small = append(small, key)
 		default:
-			r.send(ctx, key, sent)
+			send(key, sent)
 		}
 	}
 	for keys := range slices.Chunk(small, batchSize) {
 		for _, key := range r.renew(ctx, keys) {
-			r.send(ctx, key, r.latest[key])
+			send(key, r.latest[key])
 		}
 	}
+	r.noteResult(ctx, cmp.Or(failure, r.enrolErr))
+	return tried
 }
 
-func (r *Reporter) keyOf(report Report) string {
-	of := [4]string{report.Name, report.Config, report.Service, report.Prefix}
+// identify gives a report the id of its member, and returns its key.
+func (r *Reporter) identify(report *Report) string {
+	clone := ""
+	if m := r.members[report.Config]; m != nil {
+		if report.Member = m.ID; m.Clone {
+			clone = m.ID
+		}
+	}
+	of := [5]string{report.Name, report.Config, report.Service, report.Prefix, clone}
 	if r.keys[of] == "" {
-		r.keys[of] = Dir(r.Root, report.Prefix) + "/" + report.Name + "." + reportHash(report.Config, report.Service)
+		r.keys[of] = Dir(r.Root, report.Prefix) + "/" + report.Name + "." + reportHash(report.Config, report.Service+clone)
 	}
 	return r.keys[of]
 }
@@ -153,24 +206,36 @@ func (r *Reporter) renew(ctx context.Context, keys []string) []string {
 }
 
 // send writes one report.
-func (r *Reporter) send(ctx context.Context, key string, sent sentReport) {
-	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
-	defer cancel()
-	if err := r.Put(ctx, key, sent.text, TTL); err != nil {
+func (r *Reporter) send(ctx context.Context, key string, sent sentReport) error {
+	err := r.put(ctx, key, sent.text, TTL)
+	if r.latest[key] = sent; err != nil {
 		delete(r.latest, key)
-		r.noteFailure(ctx, err)
-		return
 	}
-	r.latest[key], r.failingSince, r.warned = sent, time.Time{}, false
+	return err
 }
 
-// noteFailure warns if reports have not been taken for a while. A registry that is starting takes none for a moment.
-func (r *Reporter) noteFailure(ctx context.Context, err error) {
-	if r.failingSince.IsZero() {
+func (r *Reporter) put(ctx context.Context, key, value string, ttl time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	return r.Put(ctx, key, value, ttl)
+}
+
+// noteResult warns if reports have not been published for a while. A registry that is starting takes none for a moment.
+func (r *Reporter) noteResult(ctx context.Context, err error) {
+	switch {
+	case ctx.Err() != nil:
+		return
+	case err == nil:
+		r.failure.Store(nil)
+		r.failingSince, r.warned = time.Time{}, false
+		return
+	case r.failingSince.IsZero():
 		r.failingSince = time.Now()
 	}
-	if !r.warned && ctx.Err() == nil && time.Since(r.failingSince) >= TTL/3 {
-		r.Log.Warn("report not taken", "error", err)
+	text := err.Error()
+	r.failure.Store(&text)
+	if !r.warned && time.Since(r.failingSince) >= TTL/3 {
+		r.Log.Warn("failed to publish report", "error", err)
 		r.warned = true
 	}
 }

@@ -136,7 +136,7 @@ func (one *Host) merge(s *Server, own, inPool bool) {
 	case !own && s.State == pool.Up:
 		one.UnwantedTraffic = reports.FromOtherBackend
 	case own && one.State == "":
-		one.State, one.Health, one.HealthReason = s.State, s.Health, s.HealthReason
+		one.State, one.Health, one.HealthReason, one.Role = s.State, s.Health, s.HealthReason, s.Role
 	case own && one.State != s.State && (one.State == pool.Up || s.State == pool.Up):
 		one.State, one.UnwantedTraffic = min(one.State, s.State), reports.FromOtherBackend // "down" and "drain" come before "up".
 	}

@@ -26,8 +26,19 @@ type Server struct {
 	Health string
 	// HealthReason is what the balancer says about a check that has failed; empty if it says nothing.
 	HealthReason string
+	Role
 	// UnwantedTraffic says who still sends requests to the server although, by its State, it should get none.
 	UnwantedTraffic reports.UnwantedTraffic
+}
+
+// A Role is what decides, besides its state and health, whether a server gets requests.
+type Role struct {
+	// Backup is true if it gets none while a server works that is no backup.
+	Backup bool
+	// NotPrimary is true if it answers a check that only the primary of a database passes, and fails it.
+	NotPrimary bool
+	// CheckFailed is true if its latest check has failed.
+	CheckFailed bool
 }
 
 // A Host says how a balancer uses an address of a service.
@@ -45,6 +56,7 @@ type Host struct {
 	Health string
 	// HealthReason is what the balancer says about a check that has failed.
 	HealthReason string
+	Role
 	// UnwantedTraffic says why it still gets requests although, by its State, it should get none.
 	UnwantedTraffic reports.UnwantedTraffic
 }
@@ -60,7 +72,25 @@ type View struct {
 	Stale bool
 	// Refs are, for each service, the entries of the hosts that are served or leave.
 	Refs []follow.Refs
+	// Confirmed are, for each service, the ids of the marks and questions from before Hosts were observed.
+	Confirmed [][]string
 }
+
+// Confirm records that Hosts were observed after the balancer was given the pools of the snapshots.
+func (v *View) Confirm(snapshots []follow.Snapshot) {
+	v.Confirmed = make([][]string, len(snapshots))
+	for i, snap := range snapshots {
+		v.Confirmed[i] = snap.Confirms
+	}
+}
+
+// HasFailedCheck reports whether a host gets requests although its latest check has failed.
+func (v *View) HasFailedCheck() bool {
+	return slices.ContainsFunc(v.Hosts, func(s Host) bool { return s.works() && s.CheckFailed })
+}
+
+// works reports whether the host is in service and not known to fail the balancer's checks.
+func (s Host) works() bool { return s.State == pool.Up && s.Health != "down" }
 
 // Look takes the servers that the balancer reports. The pools are those that it should have, one for each service.
 func (v *View) Look(all []Server, pools []pool.Pool) { v.Hosts = match(all, pools, v.Refs) }
@@ -90,7 +120,7 @@ func fromFile(pools []pool.Pool, oldWorkers int) []Host {
 	out := []Host{} // Not nil: it is known that there are none.
 	for _, p := range pools {
 		for _, s := range p.Servers {
-			one := Host{Service: p.Name, Addr: s.Addr, State: s.State, Health: "unknown"}
+			one := Host{Service: p.Name, Addr: s.Addr, State: s.State, Health: "unknown", Role: Role{Backup: s.Backup}}
 			if s.State != pool.Up {
 				one.Sessions = oldWorkers
 			}
@@ -138,7 +168,7 @@ func (v *View) Working(services []string) map[string]int {
 		out[name] = 0
 	}
 	for _, s := range v.Hosts {
-		if s.State == pool.Up && s.Health != "down" {
+		if s.works() {
 			out[s.Service]++
 		}
 	}
@@ -198,20 +228,33 @@ func (v *View) Report(services []string) []reports.Report {
 	hosts, out := byService(v.Hosts), make([]reports.Report, len(services))
 	for i, name := range services {
 		out[i].Hosts = reportHosts(hosts[name], v.Refs[i])
-		out[i].Checked, out[i].Failing = health(hosts[name])
+		reportHealth(&out[i], hosts[name])
+		if i < len(v.Confirmed) {
+			out[i].Confirmed = v.Confirmed[i]
+		}
 	}
 	return out
 }
 
-// health tells whether the balancer checks some host, and which of those that would get requests fail that.
-func health(all []Host) (isChecked bool, failing []netip.AddrPort) {
+// reportHealth says whether the balancer checks some host, and which of those that are in service do not simply get requests.
+func reportHealth(r *reports.Report, all []Host) {
+	anyWorks := slices.ContainsFunc(all, Host.works)
+	primaryWorks := slices.ContainsFunc(all, func(s Host) bool { return s.works() && !s.Backup })
 	for _, s := range all {
-		isChecked = isChecked || s.Health == "up" || s.Health == "down"
-		if s.State == pool.Up && s.Health == "down" {
-			failing = append(failing, s.Addr)
+		r.Checked = r.Checked || s.Health == "up" || s.Health == "down"
+		switch {
+		case s.State != pool.Up:
+		case !s.works():
+			r.Failing = append(r.Failing, s.Addr)
+			if s.NotPrimary && anyWorks {
+				r.Replicas = append(r.Replicas, s.Addr)
+			}
+		case s.CheckFailed:
+			r.CheckFailed = append(r.CheckFailed, s.Addr)
+		case s.Backup && primaryWorks:
+			r.Standby = append(r.Standby, s.Addr)
 		}
 	}
-	return isChecked, failing
 }
 
 func reportHosts(all []Host, refs follow.Refs) []reports.Host {

@@ -1,0 +1,60 @@
+package hoststate
+
+import (
+	"path"
+	"slices"
+	"time"
+
+	"rollcall/lbsync/reports"
+)
+
+// An Enrolled is a balancer that counts although it may not report: a member, or one of an older lbsync that the nodes miss. The second
+// kind has no id.
+type Enrolled struct {
+	reports.Member
+	// Key says in the registry that it exists. Its last part is what people forget the balancer by.
+	Key string
+	// Since is when one of the second kind has reported last.
+	Since time.Time
+}
+
+// Wrote reports whether a report is the balancer's.
+func (e Enrolled) Wrote(r reports.Report) bool {
+	if e.ID == "" {
+		return e.Name == r.Name && e.Config == r.Config
+	}
+	return e.Member.Wrote(r)
+}
+
+// A Roster has all balancers that are enrolled.
+type Roster []Enrolled
+
+// Add takes a key of [reports.MemberDir], or after all of them one of [reports.AbsenceDir]. It ignores any other value.
+func (r *Roster) Add(key, value string) {
+	if m, err := reports.ParseMember(value); err == nil && !m.Ended {
+		*r = append(*r, Enrolled{Member: m, Key: key})
+	}
+	a, err := reports.ParseAbsence(value)
+	if err == nil && !slices.ContainsFunc(*r, func(e Enrolled) bool { return e.Name == a.Name && e.Config == a.Config }) {
+		*r = append(*r, Enrolled{reports.Member{Name: a.Name, Config: a.Config, Prefixes: a.Prefixes}, key, a.Since})
+	}
+}
+
+// Silent returns those that have written none of the reports.
+func (r *Roster) Silent(reporting []Balancer) Roster {
+	return slices.DeleteFunc(slices.Clone(*r), func(e Enrolled) bool {
+		return slices.ContainsFunc(reporting, func(b Balancer) bool { return e.Wrote(b.Report) })
+	})
+}
+
+// Complete returns all balancers of the service with a prefix: those that report on it, without those that have ended and do not run, and
+// then the silent ones.
+func (r *Roster) Complete(prefix string, reporting []Balancer) []Balancer {
+	all := slices.DeleteFunc(slices.Clone(reporting), func(b Balancer) bool { return b.Ended && b.Stopped })
+	for _, e := range r.Silent(reporting) {
+		if e.Serves(prefix) {
+			all = append(all, Balancer{Report: reports.Report{Name: e.Name, Config: e.Config}, blind: Verdict{Reason: Silent, Detail: path.Base(e.Key)}})
+		}
+	}
+	return all
+}

@@ -1,0 +1,35 @@
+package configfile
+
+import (
+	"fmt"
+	"hash/crc32"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// An Identity keeps the name and id under which the balancer of a file is a member of a registry.
+type Identity struct{ file diskFile }
+
+// Identity returns that for a site. The empty one is the own registry.
+func (f *File) Identity(site string) Identity {
+	path := f.state.member
+	if site != "" {
+		path += fmt.Sprintf(".%08x", crc32.ChecksumIEEE([]byte(site)))
+	}
+	return Identity{diskFile{path: path}}
+}
+
+// Label returns what was saved; empty for nothing.
+func (i Identity) Label() string {
+	text, _ := i.file.read() // An unreadable one is replaced.
+	return strings.TrimSpace(string(text))
+}
+
+// SaveLabel replaces it.
+func (i Identity) SaveLabel(label string) error {
+	if err := os.MkdirAll(filepath.Dir(i.file.path), 0o755); err != nil {
+		return err
+	}
+	return i.file.write([]byte(label + "\n"))
+}

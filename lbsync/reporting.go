@@ -1,0 +1,170 @@
+package lbsync
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+
+	"rollcall/lbsync/config"
+	"rollcall/lbsync/follow"
+	"rollcall/lbsync/pool"
+	"rollcall/lbsync/reports"
+)
+
+// ErrSucceeded is the cause with which to end the context of [Syncer.Run] if another Syncer continues. Then no balancer leaves.
+var ErrSucceeded = errors.New("another configuration takes over")
+
+// reporting tells registries what the balancers serve: the own one, and those of second sites, whose hosts get requests from here, too.
+type reporting struct {
+	bySite      map[string]*reports.Reporter // see [follow.Service.RemoteSite]; "" is the own registry
+	changed     <-chan struct{}
+	signals     []chan struct{} // of the reporters
+	endsForGood bool
+}
+
+func (s *Syncer) newReporting(cfg *config.Config, o Options) reporting {
+	all := reporting{bySite: map[string]*reports.Reporter{}, changed: o.servedChanged, endsForGood: o.EndsForGood}
+	if cfg.Report == config.ReportOff {
+		return all
+	}
+	sources := map[string]follow.Source{"": s.follower.Source}
+	for _, svc := range s.follower.Services {
+		if site, _, source := svc.RemoteSite(); site != "" {
+			sources[site] = source
+		}
+	}
+	for site, source := range sources {
+		changed := make(chan struct{}, 1)
+		r := &reports.Reporter{
+			Root: cmp.Or(cfg.Report, config.DefaultReport), Put: source.Put, Reports: func() []reports.Report { return s.reports(site) },
+			Name: s.name, InstanceID: o.InstanceID, Identities: map[string]reports.Identity{}, Changed: changed, Log: o.Logger,
+			List: func(ctx context.Context, dir string) ([]pool.Entry, error) {
+				listing, err := source.List(ctx, dir)
+				return listing.Entries, err
+			},
+		}
+		if site == "" {
+			r.Back = s.follower.Back
+		} else {
+			r.Log = r.Log.With("site", "remote")
+		}
+		if renewer, can := source.(follow.Renewer); can {
+			r.Renew = renewer.Renew
+		}
+		for _, t := range s.targets {
+			r.Identities[t.conf.Config] = t.file.Identity(site)
+		}
+		all.bySite[site], all.signals = r, append(all.signals, changed)
+	}
+	return all
+}
+
+// run reports until ctx ends.
+func (r reporting) run(ctx context.Context) {
+	var group sync.WaitGroup
+	defer group.Wait()
+	for _, one := range r.bySite {
+		group.Go(func() { one.Run(ctx) })
+	}
+	for {
+		select {
+		case <-r.changed:
+			for _, signal := range r.signals {
+				follow.Wake(signal)
+			}
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// leave ends the membership of a balancer that ends with lbsync. Any other stays a member: it serves on without its lbsync.
+func (r reporting) leave(ctx context.Context, t *target) {
+	if len(r.bySite) == 0 || errors.Is(context.Cause(ctx), ErrSucceeded) {
+		return
+	}
+	ctx = context.WithoutCancel(ctx)
+	if stopped := t.hasStopped(ctx); stopped || r.endsForGood {
+		for _, one := range r.bySite {
+			one.Leave(ctx, t.conf.Config)
+		}
+	}
+}
+
+func (r reporting) succeed(previous reporting) {
+	for site, one := range r.bySite {
+		if before := previous.bySite[site]; before != nil {
+			one.Succeed(before)
+		}
+	}
+}
+
+// failure says why the own registry does not have the latest reports; empty if it has.
+func (r reporting) failure() string {
+	if own := r.bySite[""]; own != nil {
+		return own.Failure()
+	}
+	return ""
+}
+
+// reports returns one report for each service of each balancer that was seen, for the registry of a site.
+func (s *Syncer) reports(site string) (all []reports.Report) {
+	for _, t := range s.targets {
+		for i, r := range t.reports(s.name) {
+			switch remote, prefix, _ := t.wanted.services[i].RemoteSite(); site {
+			case "":
+				all = append(all, r)
+			case remote:
+				all = append(all, forSecondSite(r, prefix))
+			}
+		}
+	}
+	return all
+}
+
+func (t *target) reports(name string) []reports.Report {
+	view, status := t.published.snapshotView()
+	if view.Stale {
+		view.Hosts = nil
+	}
+	if view.Hosts == nil && view.IncompleteReason == "" {
+		return nil
+	}
+	out := view.Report(t.conf.Services)
+	for i, svc := range t.wanted.services {
+		r := &out[i]
+		r.Version, r.Complete, r.IncompleteReason = 1, view.IncompleteReason == "", view.IncompleteReason
+		if !r.Complete {
+			r.Version = 2
+		}
+		r.Name, r.Kind, r.Config, r.Service, r.Prefix = name, status.Kind, status.Config, svc.Name, svc.Prefix()
+		r.Generation, r.InSync, r.Stopped, r.IgnoredChecks = status.Applied, status.InSync, status.Stopped, t.ignoredChecks(svc.Name)
+		svc.ReportRejected(r)
+		for _, e := range status.Refused {
+			if e.Service == svc.Name {
+				r.Reject(e.Key, pool.ReasonRefused)
+			}
+		}
+	}
+	return out
+}
+
+// forSecondSite returns a report as the second site needs it: with its hosts under their keys there, and without those of this site.
+func forSecondSite(r reports.Report, prefix string) reports.Report {
+	all, kept := r.Hosts, map[netip.AddrPort]bool{}
+	r.Prefix, r.Rejected, r.Hosts = prefix, nil, []reports.Host{}
+	for _, h := range all {
+		if key, isRemote := strings.CutPrefix(h.Key, reports.RemoteKey); isRemote || key == reports.Unknown {
+			h.Key, kept[h.Addr] = key, true
+			r.Hosts = append(r.Hosts, h)
+		}
+	}
+	for _, list := range []*[]netip.AddrPort{&r.Failing, &r.Replicas, &r.CheckFailed, &r.Standby} {
+		*list = slices.DeleteFunc(*list, func(addr netip.AddrPort) bool { return !kept[addr] })
+	}
+	return r
+}

@@ -1,0 +1,143 @@
+package reports
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+)
+
+// An Identity keeps the label of a member on its machine, so that a balancer stays the same member when lbsync restarts.
+type Identity interface {
+	// Label returns what was saved; empty for nothing.
+	Label() string
+	// SaveLabel replaces it.
+	SaveLabel(label string) error
+}
+
+// NewID returns 8 random hexadecimal digits.
+func NewID() string {
+	var b [4]byte
+	rand.Read(b[:])
+	return hex.EncodeToString(b[:])
+}
+
+// enrol makes each balancer that has reports a member, and repairs what the registry has lost or somebody has changed.
+func (r *Reporter) enrol(ctx context.Context, reports []Report, what scope) error {
+	prefixes := map[string][]string{} // by file
+	for _, report := range reports {
+		prefixes[report.Config] = append(prefixes[report.Config], report.Prefix)
+	}
+	var enrolled map[string]Member
+	var errs []error
+	for config, served := range prefixes {
+		served = slices.Compact(slices.Sorted(slices.Values(served)))
+		if m := r.members[config]; what == changedOnly && m != nil && slices.Equal(m.Prefixes, served) {
+			continue
+		}
+		if enrolled == nil {
+			var err error
+			if enrolled, err = r.readMembers(ctx); err != nil {
+				return err
+			}
+		}
+		errs = append(errs, r.enrolOne(ctx, config, served, enrolled))
+	}
+	return errors.Join(errs...)
+}
+
+// readMembers returns the members that have not ended, by their labels.
+func (r *Reporter) readMembers(ctx context.Context) (map[string]Member, error) {
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	entries, err := r.List(ctx, MemberDir(r.Root))
+	all := make(map[string]Member, len(entries))
+	for _, e := range entries {
+		if m, err := ParseMember(e.Value); err == nil && !m.Ended {
+			all[m.Label()] = m
+		}
+	}
+	return all, err
+}
+
+func (r *Reporter) enrolOne(ctx context.Context, config string, prefixes []string, enrolled map[string]Member) error {
+	m := r.members[config]
+	switch {
+	case m == nil:
+		m = r.resume(ctx, config, enrolled)
+	case enrolled[m.Label()].Started.After(m.Started): // A clone has started with a copy of the label.
+		m = r.newMember(config, NewID())
+	}
+	r.members[config] = m
+	known, isEnrolled := enrolled[m.Label()]
+	m.Prefixes = prefixes
+	for _, other := range enrolled {
+		sharesKeys := other.Name == m.Name && other.Config == m.Config && other.ID != m.ID && !other.Clone
+		m.Clone = m.Clone || known.Clone || sharesKeys && (!isEnrolled || other.ID < m.ID)
+	}
+	if isEnrolled && known.Text() == m.Text() {
+		return nil
+	}
+	return r.put(ctx, m.Key(r.Root), m.Text(), 0)
+}
+
+// resume returns the member that a balancer was before this process started, or else a new one. A member under a previous name ends.
+func (r *Reporter) resume(ctx context.Context, config string, enrolled map[string]Member) *Member {
+	label := r.Identities[config].Label()
+	if id, same := strings.CutPrefix(label, r.Name+"."); same && len(id) == len(NewID()) {
+		return r.newMember(config, id)
+	}
+	if previous, there := enrolled[label]; there && previous.InstanceID == r.InstanceID {
+		_ = r.end(ctx, previous) // Access rules may refuse the previous name. Then somebody has to forget it.
+	}
+	return r.newMember(config, NewID())
+}
+
+// newMember saves the label of a member. If that fails, the id follows from the file: each restart would leave a silent member behind.
+func (r *Reporter) newMember(config, id string) *Member {
+	m := &Member{ID: id, Name: r.Name, Config: config, InstanceID: r.InstanceID, Started: time.Now().UTC()}
+	if identity := r.Identities[config]; identity.Label() != m.Label() {
+		if err := identity.SaveLabel(m.Label()); err != nil && r.members[config] == nil {
+			r.Log.Warn("failed to save the load balancer's id; set state_dir", "config", config, "error", err)
+			m.ID = reportHash(config, "")
+		}
+	}
+	return m
+}
+
+// end tells the registry that nobody has to wait for a member any more.
+func (r *Reporter) end(ctx context.Context, m Member) error {
+	m.Ended = true
+	return r.put(ctx, m.Key(r.Root), m.Text(), TTL)
+}
+
+// Leave ends the membership of the balancer with a file. Call it when Run has returned, and only if the balancer ends, too.
+func (r *Reporter) Leave(ctx context.Context, config string) {
+	m := r.members[config]
+	if m == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
+	defer cancel()
+	err := r.end(ctx, *m)
+	last := r.Reports()
+	for key, sent := range r.latest {
+		if sent.report.Config != config || err != nil {
+			continue
+		}
+		if i := slices.IndexFunc(last, func(l Report) bool { return l.Config == config && l.Service == sent.report.Service }); i >= 0 {
+			last[i].Member, last[i].At = m.ID, time.Now().UTC()
+			sent.report = last[i]
+		}
+		sent.report.Ended = true
+		err = r.put(ctx, key, sent.report.Text(), TTL)
+		delete(r.latest, key)
+	}
+	delete(r.members, config)
+	if err != nil {
+		r.Log.Warn("failed to leave; waits may need this load balancer until it is forgotten", "command", "registry balancers --forget "+m.Label(), "error", err)
+	}
+}

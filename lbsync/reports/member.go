@@ -1,0 +1,68 @@
+package reports
+
+import (
+	"encoding/json"
+	"errors"
+	"path"
+	"slices"
+	"strings"
+	"time"
+)
+
+// A Member is a balancer that every wait needs an answer from. Its lbsync writes it below [MemberDir] without a TTL, so that it outlasts
+// the reports. It counts until it has ended or somebody deletes it.
+type Member struct {
+	// ID is random: 8 hexadecimal digits. Clones have the same name and file.
+	ID     string `json:"id"`
+	Name   string `json:"name"`
+	Config string `json:"config"`
+	// Prefixes are those of its services.
+	Prefixes []string `json:"prefixes"`
+	// InstanceID is that of its machine in a cloud; empty for unknown.
+	InstanceID string `json:"instance_id,omitempty"`
+	// Started is when its lbsync began to use the id. Of two that use one id, the later keeps it.
+	Started time.Time `json:"started"`
+	// Clone is true if another member had the same name and file. Then the keys of its reports depend on its id.
+	Clone bool `json:"clone,omitempty"`
+	// Ended is true if the balancer has ended in good order. Such a value expires.
+	Ended bool `json:"ended,omitempty"`
+}
+
+// MemberDir is the directory of all members, below that of the reports. No prefix has this name there.
+func MemberDir(root string) string { return root + "/:members" }
+
+// Label is the name and the id, such as lb1.0a1b2c3d. It has the form that access rules allow an lbsync.
+func (m Member) Label() string { return m.Name + "." + m.ID }
+
+// Key is where the member is written, below the directory of the reports.
+func (m Member) Key(root string) string { return path.Join(MemberDir(root), m.Label()) }
+
+// Text returns the member as it is written into the registry.
+func (m Member) Text() string {
+	text, err := json.Marshal(m)
+	if err != nil {
+		panic("a member always has a JSON form: " + err.Error())
+	}
+	return string(text)
+}
+
+// ParseMember reads a member from the registry.
+func ParseMember(text string) (m Member, err error) {
+	if err = json.Unmarshal([]byte(text), &m); err == nil && (m.ID == "" || m.Name == "") {
+		err = errors.New("not a member")
+	}
+	return m, err
+}
+
+// Serves reports whether the member has a service with a prefix.
+func (m Member) Serves(prefix string) bool {
+	return slices.ContainsFunc(m.Prefixes, func(p string) bool { return SamePrefix(p, prefix) })
+}
+
+// Wrote reports whether a report is the member's. One without an id is that of an older lbsync in its place.
+func (m Member) Wrote(r Report) bool {
+	return r.Name == m.Name && (r.Member == m.ID || r.Member == "" && r.Config == m.Config && !m.Clone)
+}
+
+// SamePrefix reports whether two prefixes name one directory.
+func SamePrefix(a, b string) bool { return strings.Trim(a, "/") == strings.Trim(b, "/") }
