@@ -33,13 +33,13 @@ func newAppliedCommand(app *cli) *cobra.Command {
 		Use:   "applied KEY",
 		Short: "Wait until all load balancers serve a host, or have let it go",
 		Long: `Wait until each load balancer of the service serves the host with the value that its key
-has now. With --gone, wait until none sends it anything and its sessions have ended, while
-the entry is gone, asks for drain or down, or was drained. Load balancers are those whose
-lbsync reports on a directory above the key.
+has now, whatever its health. With --gone, wait until none sends it anything and its
+sessions have ended, while the entry is gone, asks for drain or down, or was drained. Each
+load balancer of a directory above the key must answer; "registry balancers" lists them.
 
 Each load balancer that is done is printed, and each that cannot be seen. The exit code is
 5 when the time is over, and the error says which load balancer is missing and why. It is 7
-when one cannot be seen and may still use the host: do not stop the host then.`,
+when one is silent or cannot be seen, and may still use the host: do not stop the host then.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			w, err := opts.waiter(app, args[0])
 			if err != nil {
@@ -50,6 +50,8 @@ when one cannot be seen and may still use the host: do not stop the host then.`,
 	}
 	flags := cmd.Flags()
 	flags.BoolVar(&opts.Gone, "gone", false, "wait until the host is gone and its sessions have ended")
+	flags.BoolVar(&opts.Healthy, "healthy", false, "wait until the host also passes the load balancers' health checks")
+	cmd.MarkFlagsMutuallyExclusive("gone", "healthy")
 	flags.IntVar(&opts.Min, "min", 1, "how many load balancers have to report at least")
 	flags.BoolVar(&opts.quiet, "quiet", false, "print no progress")
 	flags.StringVar(&opts.Reports, "report", config.DefaultReport, "directory of the reports, as in lbsync.yaml")

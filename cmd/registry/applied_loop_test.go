@@ -55,8 +55,9 @@ func newLoop(t *testing.T) loop {
 func TestClosedLoop(t *testing.T) {
 	t.Parallel()
 	l := newLoop(t)
-	nodetest.Set(t, l.Client, "/frontends/fe1", "127.0.1.1")
-	nodetest.Set(t, l.Client, "/frontends/fe2", "127.0.1.2")
+	fe1 := lbtest.NewBackend(t, "fe1", "127.0.1.1").Addr
+	nodetest.Set(t, l.Client, "/frontends/fe1", fe1)
+	nodetest.Set(t, l.Client, "/frontends/fe2", lbtest.NewBackend(t, "fe2", "127.0.1.2").Addr)
 	l.applied("/frontends/fe1", "--quiet").wantCode(t, 0) // Before, HAProxy cannot be seen.
 	for _, key := range []string{"/frontends/fe1", "/frontends/fe2"} {
 		p := l.applied(key)
@@ -72,7 +73,7 @@ func TestClosedLoop(t *testing.T) {
 	p := l.applied("/frontends/fe2", "--gone")
 	p.want(t, "lb1 haproxy.cfg: has no session with it")
 	p.wantCode(t, 0)
-	if got := nodetest.Answer(t, "GET", l.status+"/feeds/traefik.json", ""); !strings.Contains(got, "127.0.1.1:8080") || strings.Contains(got, "127.0.1.2") {
+	if got := nodetest.Answer(t, "GET", l.status+"/feeds/traefik.json", ""); !strings.Contains(got, fe1) || strings.Contains(got, "127.0.1.2") {
 		t.Error(got)
 	}
 }

@@ -228,20 +228,20 @@ func TestAppliedTimeout(t *testing.T) {
 		{"no entry", func() {}, nil, fe1 + "there is no such entry"},
 		{"no report", func() { nodetest.Set(t, f.Client, "/frontends/fe1", "10.0.1.1:8080") }, nil, fe1 + "no balancer reports on /frontends"},
 		{"no report, deeper", func() { nodetest.Set(t, f.Client, "/a/b/c", "10.0.1.1:8080") }, []string{"/a/b/c"}, "/a/b/c is not served everywhere within 300ms: no balancer reports on /a/b or /a"},
-		{"not in the pool", func() { f.report("lb1", otherHost); f.report("lb2", servedFe1) }, nil, fe1 + "lb1 haproxy.cfg: not in its pool"},
+		{"not in the pool", func() { f.report("lb1", otherHost); f.report("lb2", servedFe1) }, nil, fe1 + "lb1 haproxy.cfg: does not have it"},
 		{"older", func() { f.report("lb1", "fe1 10.0.1.1:8080 up 0 10.0.1.1:8081") }, nil, fe1 + "lb1 haproxy.cfg: serves an older value"},
-		{"two", func() { f.report("lb2", "fe1 10.0.1.1:8080 drain 0 10.0.1.1:8080") }, nil, fe1 + "lb1 haproxy.cfg: serves an older value; lb2 haproxy.cfg: has it as drain"},
-		{"not gone", func() {}, []string{"--gone"}, no + "the entry is still there and asks for traffic; lb1 haproxy.cfg: still serves it"},
+		{"two", func() { f.report("lb2", "fe1 10.0.1.1:8080 drain 0 10.0.1.1:8080") }, nil, fe1 + "lb1 haproxy.cfg: serves an older value; lb2 haproxy.cfg: has no session with it"},
+		{"not gone", func() {}, []string{"--gone"}, no + "the entry is still there and asks for traffic; lb1 haproxy.cfg: serves an older value"},
 		{"sessions", func() {
 			nodetest.Remove(t, f.Client, "/frontends/fe1")
 			f.report("lb1", "fe1 10.0.1.1:8080 leaving 3 x")
 		}, []string{"--gone"}, no + "lb1 haproxy.cfg: still 3 sessions"},
-		{"unusable", func() { nodetest.Set(t, f.Client, "/frontends/fe1", "10.0.1.1:0"); f.report("lb1"); f.report("lb2") }, nil, fe1 + "the entry cannot be used: bad_port; lb1 haproxy.cfg: not in its pool; lb2 haproxy.cfg: not in its pool"},
+		{"unusable", func() { nodetest.Set(t, f.Client, "/frontends/fe1", "10.0.1.1:0"); f.report("lb1"); f.report("lb2") }, nil, fe1 + "the entry cannot be used: bad_port; lb1 haproxy.cfg: does not have it; lb2 haproxy.cfg: does not have it"},
 		{"drain", func() {
 			nodetest.Set(t, f.Client, "/frontends/fe1", `{"addr":"10.0.1.1","port":1,"weight":0}`)
 			f.report("lb2", `fe1 10.0.1.1:1 drain 0 {"addr":"10.0.1.1","port":1,"weight":0}`)
 			nodetest.Remove(t, f.Client, "/_lbsync/frontends/lb1.0a1b2c3d")
-		}, nil, fe1 + "the entry asks for drain; lb2 haproxy.cfg: has it as drain"},
+		}, nil, fe1 + "the entry asks for drain; lb2 haproxy.cfg: has no session with it"},
 		{"broken", func() { nodetest.Set(t, f.Client, "/_lbsync/frontends/lb2.0a1b2c3d", "{") }, nil, fe1 + "the entry asks for drain; lb2.0a1b2c3d: its report cannot be read"},
 	}
 	for _, step := range steps {

@@ -82,7 +82,7 @@ that is older than this command does not know it, and leaves the host in its poo
 		},
 	}
 	cmd.Flags().DurationVar(&life, "for", 0, "when it ends by itself, such as 2h (default never)")
-	cmd.Flags().DurationVar(&wait, "wait", 0, "wait so long at most until no load balancer uses the host, as applied --gone does (default do not wait)")
+	cmd.Flags().DurationVar(&wait, "wait", 0, "maximum time to wait until no load balancer uses the host, as applied --gone does (default do not wait)")
 	cmd.Flags().StringVar(&mark.Reason, "reason", "", "why, for all who look at the host")
 	cmd.Flags().BoolVar(&mark.Down, "down", false, "also take it from the clients that stick to it by a cookie")
 	return newKeyCommand(app, cmd, &flags, 1)
@@ -120,11 +120,11 @@ func newUndrainCommand(app *cli) *cobra.Command {
 			return app.await(cmd.Context(), c, key, false, wait)
 		},
 	}
-	cmd.Flags().DurationVar(&wait, "wait", 0, "wait so long at most until all load balancers serve the host, as applied does (default do not wait)")
+	cmd.Flags().DurationVar(&wait, "wait", 0, "maximum time to wait until the host is in service and passes the load balancers' health checks; a replica need not pass (default do not wait)")
 	return newKeyCommand(app, cmd, &flags, 1)
 }
 
-// await waits until all balancers serve the host of a key or all hosts of a machine, or until they are gone. Without a limit it does nothing.
+// await waits until the host of a key or all hosts of a machine are healthy at all balancers, or until they are gone. Without a limit it does nothing.
 func (app *cli) await(ctx context.Context, c *client.Client, key string, gone bool, limit time.Duration) (err error) {
 	if limit <= 0 {
 		return nil
@@ -137,16 +137,26 @@ func (app *cli) await(ctx context.Context, c *client.Client, key string, gone bo
 		}
 		keys, err = all.Keys(ctx, key[1:])
 	}
-	for _, key := range keys {
-		w, err := applied.New(c, applied.Options{Key: key, Gone: gone, Min: 1, Reports: config.DefaultReport, Progress: app.stderr})
-		if err == nil {
-			err = w.Wait(ctx, max(time.Until(deadline).Round(time.Second), time.Second))
-		}
+	if err != nil {
+		return err
+	}
+	var waiters []*applied.Waiter
+	for i, key := range keys {
+		w, err := applied.New(c, applied.Options{Key: key, Gone: gone, Healthy: true, OrReplica: true, Min: 1, Reports: config.DefaultReport, Progress: app.stderr})
 		if err != nil {
 			return err
 		}
+		// A machine may have entries that no balancer follows. If none follows any, the wait for the last one says so.
+		if n, err := w.Balancers(ctx); n > 0 || err != nil || i == len(keys)-1 && waiters == nil {
+			waiters = append(waiters, w)
+		}
 	}
-	return err
+	for _, w := range waiters {
+		if err := w.Wait(ctx, max(time.Until(deadline).Round(time.Second), time.Second)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // warnOfLast warns whoever takes the last hosts of a service away.

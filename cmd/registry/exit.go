@@ -22,7 +22,7 @@ const (
 	exitRefused     = 4   // A node, or an lbsync, has answered and refused.
 	exitTimeout     = 5   // Only of applied: the balancers did not serve the host, or let it go, in time.
 	exitForeign     = 6   // lbsync refuses a file that it did not write. Its unit is not started again then.
-	exitUnknown     = 7   // Only of applied: the same, and all that is missing is that some balancers cannot be seen.
+	exitUnknown     = 7   // Only of applied: the same, and all that is missing is that some balancers are silent or cannot be seen.
 	exitInterrupted = 130 // Ended by an interrupt before it was done.
 )
 

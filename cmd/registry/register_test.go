@@ -126,14 +126,16 @@ func TestRegisterAsFirstProcess(t *testing.T) {
 	signal(syscall.SIGUSR1)
 	nodetest.Eventually(t, "usr1\n", log)
 	signal(syscall.SIGTERM)
-	nodetest.Eventually(t, `{"addr":"127.0.1.1:80","state":"drain"}`, value)
+	nodetest.Eventually(t, `{"addr":"127.0.1.1:80","departure":"ID","state":"drain"}`, func() string {
+		return regexp.MustCompile(`"\w{10}"`).ReplaceAllString(value(), `"ID"`)
+	})
 	if slices.Contains(childrenOf(t, cmd.Process.Pid), "Z") {
 		t.Error("a zombie is left")
 	}
 	if got := log(); got != "usr1\n" {
 		t.Errorf("stopped while a balancer uses it: %q", got)
 	}
-	f.report("lb1", `fe1 127.0.1.1:80 drain 0 {"addr":"127.0.1.1:80","state":"drain"}`)
+	f.report("lb1", "fe1 127.0.1.1:80 drain 0 "+value())
 	exit, ok := errors.AsType[*exec.ExitError](cmd.Wait())
 	if !ok || exit.ExitCode() != 7 || log() != "usr1\nterm\n" {
 		t.Errorf("%v, the service has said %q\n%s", exit, log(), cmd.Stderr)

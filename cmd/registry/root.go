@@ -100,7 +100,7 @@ A flag on the command line wins. Those of serve can be in a file, too: see "regi
 		&cobra.Group{ID: groupServices, Title: "Services:"},
 		&cobra.Group{ID: groupKeys, Title: "Keys, as with etcdctl:"},
 	)
-	addGroup(root, groupServices, newServeCommand(app), newMembersCommand(app), newPoolCommand(app), newWhyCommand(app), newLbsyncCommand(app), newRegisterCommand(app), newAppliedCommand(app), newDrainCommand(app), newUndrainCommand(app), newHooksCommand(app), newDemoCommand(app), newBackupCommand(app), newRestoreCommand(app), newImportCommand(app))
+	addGroup(root, groupServices, newServeCommand(app), newMembersCommand(app), newBalancersCommand(app), newPoolCommand(app), newWhyCommand(app), newLbsyncCommand(app), newRegisterCommand(app), newAppliedCommand(app), newDrainCommand(app), newUndrainCommand(app), newHooksCommand(app), newDemoCommand(app), newBackupCommand(app), newRestoreCommand(app), newImportCommand(app))
 	addGroup(root, groupKeys,
 		newGetCommand(app),
 		newSetCommand(app),

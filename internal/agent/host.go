@@ -40,7 +40,8 @@ type Host struct {
 	// Checks counts them by key and result. nil counts none.
 	Checks *prometheus.CounterVec
 
-	transport http.RoundTripper // for tests; nil is the network
+	transport   http.RoundTripper // for tests; nil is the network
+	departureID string            // for tests; empty is a random one each time
 
 	settings  []Settings                // of all services, as they were loaded last
 	found     []Settings                // the last ones of Find

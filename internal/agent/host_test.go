@@ -34,7 +34,7 @@ func TestReload(t *testing.T) {
 		reload := make(chan os.Signal)
 		h := &Host{
 			Load: func() ([]Settings, error) { return settings, fault }, Reload: reload, Log: logger,
-			transport: f,
+			transport: f, departureID: "x",
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
@@ -90,7 +90,7 @@ func TestServiceReturnsWhileItDrains(t *testing.T) {
 		settings := make(chan []Settings, 1)
 		settings <- []Settings{newSettings()}
 		reload := make(chan os.Signal)
-		h := &Host{Load: func() ([]Settings, error) { return <-settings, nil }, Reload: reload, Log: logger, transport: f}
+		h := &Host{Load: func() ([]Settings, error) { return <-settings, nil }, Reload: reload, Log: logger, transport: f, departureID: "x"}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		patience, hurry := context.WithCancel(t.Context())

@@ -1,16 +1,20 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
 	"path"
 	"slices"
+	"strings"
 	"time"
 
+	"rollcall/internal/hoststate"
+	"rollcall/internal/roster"
 	"rollcall/lbsync/applied"
+	"rollcall/lbsync/drain"
 	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
 	"rollcall/registry/client"
 )
 
@@ -20,20 +24,24 @@ const lingerShare = 4
 
 // leave removes the entry when no balancer needs the service. It returns when the program may stop. stop ends the heartbeats.
 func (s *Service) leave(patience context.Context, r *client.Registration, stop func()) {
-	waiter, err := applied.New(s.client, applied.Options{Key: s.entry.key, Gone: true, Min: 1, Reports: s.Reports, Progress: io.Discard})
+	waiter, err := applied.New(s.client, applied.Options{Key: s.entry.key, Gone: true, ValueIsUnique: true, Min: 1, Reports: s.Reports, Progress: io.Discard})
 	if err != nil || !s.isRegistered() && !s.isUsed(patience) { // No balancer has the service.
 		s.remove(patience, r, stop)
 		return
 	}
 	limit := applied.LingerTime
-	if err = s.drain(patience, r, waiter); err != nil {
+	isBalanced, err := s.drain(patience, r, waiter)
+	if err != nil {
 		limit = s.DrainTimeout / lingerShare
 	}
 	s.remove(patience, r, stop)
-	switch {
-	case s.linger(patience, waiter, limit):
+	switch last := s.linger(patience, waiter, limit); {
+	case last == nil:
 		s.logger().InfoContext(patience, "no load balancer uses the service any more")
-	case err != nil && patience.Err() == nil:
+	case (isBalanced || err != nil) && patience.Err() == nil:
+		if _, saysWhy := errors.AsType[*applied.TimeoutError](last); saysWhy || err == nil {
+			err = last
+		}
 		s.logger().WarnContext(patience, "load balancers may still use the service", "error", err)
 	}
 }
@@ -45,37 +53,40 @@ func (s *Service) remove(ctx context.Context, r *client.Registration, stop func(
 	}
 }
 
-// drain waits until no balancer uses the service, or only those that have no other host, for the most of DrainTimeout. Where none reports,
-// there is nothing to wait for.
-func (s *Service) drain(patience context.Context, r *client.Registration, waiter *applied.Waiter) error {
+// drain waits until no balancer uses the service, or only those that have no other host, for the most of DrainTimeout. Where none follows
+// it, there is nothing to wait for. The value gets a random id, so that no report of an earlier departure is taken for an answer.
+func (s *Service) drain(patience context.Context, r *client.Registration, waiter *applied.Waiter) (isBalanced bool, err error) {
 	ctx, cancel := context.WithTimeout(patience, s.DrainTimeout-s.DrainTimeout/lingerShare)
 	defer cancel()
 	deadline, _ := ctx.Deadline()
 	balancers := 0
-	err := s.eventually(ctx, retryPause, "ask which load balancers use the service", func() (err error) {
+	err = s.eventually(ctx, retryPause, "ask which load balancers use the service", func() (err error) {
 		balancers, err = waiter.Balancers(ctx)
 		return err
 	})
 	if err == nil && balancers == 0 {
-		return nil
+		return false, nil
 	}
-	if s.state != pool.Down {
-		r.SetValue(s.entry.in(pool.Drain))
+	state := pool.Drain
+	if s.state == pool.Down {
+		state = pool.Down
 	}
+	r.SetValue(withField(s.entry.in(state), "departure", cmp.Or(s.host.departureID, drain.NewID())))
 	if err != nil {
-		return err
+		return false, err
 	}
-	return s.eventually(ctx, retryPause, "ask whether load balancers use the service", func() error {
+	return true, s.eventually(ctx, retryPause, "ask whether load balancers use the service", func() error {
 		return waiter.WaitOrLast(patience, time.Until(deadline))
 	})
 }
 
-// linger waits until no balancer uses a service whose entry has gone, and returns false if that is not so in time. Some have sent it
+// linger waits until no balancer uses a service whose entry has gone, and fails if that is not so in time. Some have sent it
 // requests until now, because they had no other host.
-func (s *Service) linger(patience context.Context, waiter *applied.Waiter, limit time.Duration) bool {
+func (s *Service) linger(patience context.Context, waiter *applied.Waiter, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(patience, limit)
 	defer cancel()
-	return s.eventually(ctx, retryPause, "ask whether load balancers use the service", func() error { return waiter.Wait(ctx, limit) }) == nil
+	deadline, _ := ctx.Deadline()
+	return s.eventually(ctx, retryPause, "ask whether load balancers use the service", func() error { return waiter.Wait(patience, time.Until(deadline)) })
 }
 
 var errNoReports = errors.New("no load balancer has reported yet")
@@ -98,13 +109,14 @@ func (s *Service) isUsed(patience context.Context) (used bool) {
 // reportedUse returns what balancers report of the service; known is false if none reports.
 func (s *Service) reportedUse(ctx context.Context) (used, known bool) {
 	for dir := path.Dir(s.entry.key); dir != "/"; dir = path.Dir(dir) {
-		found, _ := applied.Reports(ctx, s.client, s.Reports, dir, time.Time{})
-		for _, r := range found {
-			if slices.ContainsFunc(r.Hosts, func(h reports.Host) bool { return path.Join(dir, h.Key) == s.entry.key && h.Usage() != "" }) {
+		found, _, _ := roster.Registry{Client: s.client, Root: s.Reports}.Balancers(ctx, dir)
+		host := hoststate.Host{Key: strings.TrimPrefix(s.entry.key, dir+"/")}
+		for _, b := range found {
+			if b.Lists(host) && !b.Of(host).SafeToStop() {
 				return true, true
 			}
 		}
-		known = known || len(found) > 0
+		known = known || slices.ContainsFunc(found, func(b hoststate.Balancer) bool { return b.Reports() })
 	}
 	return false, known
 }

@@ -56,8 +56,9 @@ func newMachineTest(t *testing.T, notice string, err error) *machineTest {
 	first, second := newSettings(), newSettings()
 	second.Cloud, second.Key, second.Value = "aws", "/frontends/{instance_id}", `{"addr":"10.0.1.2","zone":"{zone}"}`
 	h := &Host{
-		Load: func() ([]Settings, error) { return []Settings{first, second}, nil }, Log: logger, transport: m, Machine: &m.fakeMachine,
-		Left: func(context.Context) error { m.left.Add(1); return errors.New("not permitted") },
+		Load: func() ([]Settings, error) { return []Settings{first, second}, nil }, Log: logger, transport: m, departureID: "x",
+		Machine: &m.fakeMachine,
+		Left:    func(context.Context) error { m.left.Add(1); return errors.New("not permitted") },
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
@@ -166,11 +167,12 @@ func TestMachineForWarmPool(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m := newMachineTest(t, "Warmed:Stopped", nil)
-		m.want(t, time.Minute, drained+` {"addr":"10.0.1.2","state":"drain","zone":"z1"}`, 0)
+		const warm = `{"addr":"10.0.1.1:8080","state":"drain"}`
+		m.want(t, time.Minute, warm+` {"addr":"10.0.1.2","state":"drain","zone":"z1"}`, 0)
 		if _, err := drain.Set(t.Context(), m.Client, "i-1", drain.Mark{}, 0); err != nil {
 			t.Fatal(err)
 		}
-		m.want(t, time.Minute, drained, 0)
+		m.want(t, time.Minute, warm, 0)
 		m.say("", nil)
 		m.want(t, 10*time.Second, firstEntry+" "+secondEntry, 0)
 		m.report(t, "drain 0", 0)

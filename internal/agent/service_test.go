@@ -132,7 +132,7 @@ func (f *fakeSite) report(t *testing.T, state string, ttl time.Duration) {
 func (f *fakeSite) run(t *testing.T, s Settings) (log *lbtest.Log, stop func(), ended func() time.Duration) {
 	t.Helper()
 	log, logger := lbtest.NewLog(t)
-	service, err := newService(s, &Host{Log: logger, transport: f})
+	service, err := newService(s, &Host{Log: logger, transport: f, departureID: "x"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -146,7 +146,7 @@ func (f *fakeSite) run(t *testing.T, s Settings) (log *lbtest.Log, stop func(), 
 	return log, func() { stopped = time.Now(); cancel() }, func() time.Duration { return (<-done).Sub(stopped) }
 }
 
-const drained = `{"addr":"10.0.1.1:8080","state":"drain"}`
+const drained = `{"addr":"10.0.1.1:8080","departure":"x","state":"drain"}`
 
 // The host drains until the balancer has no session with it. Only then the entry goes.
 func TestTheEndWaitsForTheBalancers(t *testing.T) {

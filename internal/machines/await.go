@@ -85,6 +85,8 @@ func (m *Machines) serve(ctx context.Context, entries []*client.Node, deadline t
 			if late, ok := errors.AsType[*applied.TimeoutError](err); ok {
 				if !late.Unknown {
 					problems[i] = late.Error()
+				} else if m.Log != nil {
+					m.Log.WarnContext(ctx, "the launch continues unconfirmed", "error", late)
 				}
 				return nil
 			}

@@ -39,6 +39,8 @@ const (
 	Stay = time.Hour
 	// lookTime is how long a balancer gets at least, so that its present report counts.
 	lookTime = time.Second
+	// downShare is the last part of a departure's time, in which the machine is down: clients with a cookie do not leave by themselves.
+	downShare = 4
 	// searchPeriod is the time between two looks for the entries of a machine that starts.
 	searchPeriod = 2 * time.Second
 )
@@ -50,7 +52,7 @@ type Machines struct {
 	Reports string
 	// Secret are the directories of --secret-prefix. Only a node knows them.
 	Secret []registry.Key
-	// Log, which may be nil, is told of keys that a departure leaves behind.
+	// Log, which may be nil, is told of keys that a departure leaves behind, and of launches that are unconfirmed.
 	Log *slog.Logger
 
 	mu     sync.Mutex // guards what follows, also during a listing, which all who wait for it share
@@ -121,7 +123,7 @@ func (m *Machines) Resume(ctx context.Context, id string, mark drain.Mark) (user
 	group, running := errgroup.WithContext(ctx)
 	for i, entry := range entries {
 		group.Go(func() (err error) {
-			left[i], err = m.release(running, id, entry.Key, mark.Deadline)
+			left[i], err = m.release(running, id, entry.Key, mark)
 			return err
 		})
 	}
@@ -171,7 +173,8 @@ func (m *Machines) Departures(ctx context.Context, dir string) (map[string]drain
 }
 
 // release waits until no balancer uses an entry, or until the deadline, and removes it.
-func (m *Machines) release(ctx context.Context, id, key string, deadline time.Time) (users string, err error) {
+func (m *Machines) release(ctx context.Context, id, key string, mark drain.Mark) (users string, err error) {
+	deadline := mark.Deadline
 	waiter, err := applied.New(m.Client, applied.Options{Key: key, Gone: true, Min: 1, Reports: m.Reports, Progress: io.Discard})
 	if err != nil {
 		return "", m.remove(ctx, id, key, deadline) // Balancers follow directories, and it is in none.
@@ -186,7 +189,12 @@ func (m *Machines) release(ctx context.Context, id, key string, deadline time.Ti
 		}
 		return "", wait(ctx, min(applied.LingerTime, time.Until(deadline)))
 	}
-	err = waiter.WaitOrLast(ctx, max(time.Until(deadline), lookTime))
+	err = waiter.Wait(ctx, max(time.Until(deadline)-deadline.Sub(mark.At)/downShare, lookTime))
+	if _, isLate := errors.AsType[*applied.TimeoutError](err); isLate && time.Now().Before(deadline) {
+		if err = m.markDown(ctx, id, deadline); err == nil {
+			err = waiter.Wait(ctx, max(time.Until(deadline), lookTime))
+		}
+	}
 	if late, ok := errors.AsType[*applied.TimeoutError](err); ok {
 		return late.Error(), m.remove(ctx, id, key, deadline)
 	}
@@ -194,6 +202,23 @@ func (m *Machines) release(ctx context.Context, id, key string, deadline time.Ti
 		return "", err
 	}
 	return "", m.remove(ctx, id, key, deadline)
+}
+
+// markDown takes a machine that still leaves from the clients that stick to it.
+func (m *Machines) markDown(ctx context.Context, id string, deadline time.Time) error {
+	resp, err := m.Client.Get(ctx, drain.Key(id), client.GetOptions{})
+	if err == nil {
+		mark := drain.Parse(resp.Node.Value)
+		if mark.Down || mark.Removed || mark.IsOrder() || mark.Deadline.After(deadline) {
+			return nil
+		}
+		mark.ID, mark.Down = drain.NewID(), true
+		_, err = m.Client.Set(ctx, drain.Key(id), mark.Value(), client.SetOptions{TTL: mark.Life(), PrevValue: resp.Node.Value})
+	}
+	if client.IsNotFound(err) || client.IsTestFailed(err) { // The machine is back, or the wait for another entry was faster.
+		return nil
+	}
+	return err
 }
 
 // remove removes an entry unless the machine is back, another one has taken the entry over, or it may not be a host's. One that says

@@ -217,7 +217,7 @@ func TestAwaitServed(t *testing.T) {
 	}
 	s.balancer.Stuck.Store(true)
 	s.set("/frontends/"+id, "10.0.0.1:80")
-	if problem, err := s.AwaitServed(t.Context(), id, 300*time.Millisecond); err != nil || !strings.Contains(problem, "lb1 lb.cfg: not in its pool") {
+	if problem, err := s.AwaitServed(t.Context(), id, 300*time.Millisecond); err != nil || !strings.Contains(problem, "lb1 lb.cfg: does not have it") {
 		t.Errorf("not served: %q, %v", problem, err)
 	}
 	time.AfterFunc(100*time.Millisecond, func() { s.balancer.Stuck.Store(false) })

@@ -1,0 +1,85 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+
+	"rollcall/internal/roster"
+	"rollcall/internal/text"
+	"rollcall/lbsync/config"
+)
+
+func newBalancersCommand(app *cli) *cobra.Command {
+	var flags keyFlags
+	var root, forget string
+	cmd := &cobra.Command{
+		Use:   "balancers",
+		Short: "List the load balancers that waits need an answer from",
+		Long: `List the load balancers with their services. A silent one does not report: it may still
+send requests to any host, so waits end with exit code 7. Start its lbsync, or forget it
+if the load balancer is gone for good.`,
+		Args: keyArgs(0, 0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			c, err := flags.client(app)
+			if err != nil {
+				return err
+			}
+			registry := roster.Registry{Client: c, Root: root}
+			all, err := registry.List(cmd.Context())
+			switch {
+			case err != nil:
+				return err
+			case cmd.Flags().Changed("forget"):
+				return forgetBalancers(cmd.Context(), app.stdout, registry, all, forget)
+			case flags.json:
+				return printJSON(app.stdout, append([]roster.Entry{}, all...))
+			}
+			return printBalancers(app.stdout, all)
+		},
+	}
+	flags.register(cmd.Flags())
+	cmd.Flags().StringVar(&forget, "forget", "", "forget the load balancer with this ID, or the silent ones with this name or instance id")
+	cmd.Flags().StringVar(&root, "report", config.DefaultReport, "directory of the reports, as in lbsync.yaml")
+	return cmd
+}
+
+// forgetBalancers takes one that still reports only by its id: clones share a name.
+func forgetBalancers(ctx context.Context, w io.Writer, registry roster.Registry, all []roster.Entry, which string) error {
+	named := slices.DeleteFunc(all, func(e roster.Entry) bool {
+		return which == "" || e.ID != which && e.Name != which && e.InstanceID != which
+	})
+	if len(named) == 0 {
+		return fmt.Errorf(`no load balancer is called %q; "registry balancers" lists them`, which)
+	}
+	named = slices.DeleteFunc(named, func(e roster.Entry) bool { return !e.Silent && e.ID != which })
+	if len(named) == 0 {
+		return fmt.Errorf("%s still reports; stop it first, or forget it by its ID", text.Printable(which))
+	}
+	for _, e := range named {
+		if err := registry.Forget(ctx, e); err != nil {
+			return err
+		}
+		fmt.Fprintf(w, "%s: forgotten\n", text.Printable(e.ID))
+	}
+	return nil
+}
+
+func printBalancers(w io.Writer, all []roster.Entry) error {
+	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "ID\tFILE\tSTATE\tSERVICES")
+	for _, e := range all {
+		state := "reports"
+		if e.Silent {
+			state = "silent"
+		}
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", text.Printable(cmp.Or(e.ID, e.Name)), text.Printable(e.Config), state, text.Printable(strings.Join(e.Prefixes, ",")))
+	}
+	return table.Flush()
+}

@@ -1,0 +1,104 @@
+// Package roster reads from a registry which load balancers there are and what they report, and forgets those that are gone for good.
+package roster
+
+import (
+	"context"
+	"errors"
+	"path"
+	"strings"
+	"time"
+
+	"rollcall/internal/hoststate"
+	"rollcall/lbsync/reports"
+	"rollcall/registry/client"
+)
+
+// A Registry is where balancers report.
+type Registry struct {
+	Client *client.Client
+	// Root is the directory of the reports.
+	Root string
+	// At is the time to read the state of; zero is now.
+	At time.Time
+}
+
+// Balancers returns those of the services with some prefixes, the silent ones too, and an index from which watches can continue.
+func (r Registry) Balancers(ctx context.Context, prefixes ...string) (all []hoststate.Balancer, index uint64, err error) {
+	reporting := make([][]hoststate.Balancer, len(prefixes))
+	for i, prefix := range prefixes {
+		files, at, err := r.list(ctx, reports.Dir(r.Root, prefix))
+		if err != nil {
+			return nil, 0, err
+		}
+		if reporting[i] = parse(files, prefix); i == 0 {
+			index = at
+		}
+	}
+	roster, err := r.roster(ctx)
+	for i, prefix := range prefixes {
+		for _, b := range roster.Complete(prefix, reporting[i]) {
+			b.Prefix = prefix
+			all = append(all, b)
+		}
+	}
+	return all, index, err
+}
+
+func parse(files []*client.Node, prefix string) (all []hoststate.Balancer) {
+	for _, n := range files {
+		switch report, err := reports.Parse(n.Value); {
+		case err != nil:
+			all = append(all, hoststate.UnreadableBalancer(path.Base(n.Key)))
+		case reports.SamePrefix(report.Prefix, prefix): // "/a:b" and "/a/b" share a directory.
+			all = append(all, hoststate.NewBalancer(report))
+		}
+	}
+	return all
+}
+
+func (r Registry) roster(ctx context.Context) (roster hoststate.Roster, err error) {
+	for _, dir := range []string{reports.MemberDir(r.Root), reports.AbsenceDir(r.Root)} {
+		files, _, err := r.list(ctx, dir)
+		if err != nil {
+			return roster, err
+		}
+		for _, n := range files {
+			roster.Add(n.Key, n.Value)
+		}
+	}
+	return roster, nil
+}
+
+// Prefixes returns those of all services that have or had balancers, sorted. One with a colon in a name is not found.
+func (r Registry) Prefixes(ctx context.Context) (all []string, err error) {
+	resp, err := r.Client.Get(ctx, r.Root, client.GetOptions{Sorted: true, At: r.At})
+	if client.IsNotFound(err) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, n := range resp.Node.Nodes {
+		if name := path.Base(n.Key); n.Dir && !strings.HasPrefix(name, ":") {
+			all = append(all, "/"+strings.ReplaceAll(name, ":", "/"))
+		}
+	}
+	return all, nil
+}
+
+// list returns the files of a directory, sorted, and the index at which they were read.
+func (r Registry) list(ctx context.Context, dir string) (files []*client.Node, index uint64, err error) {
+	resp, err := r.Client.Get(ctx, dir, client.GetOptions{Sorted: true, At: r.At})
+	if refusal, ok := errors.AsType[*client.Error](err); ok && client.IsNotFound(err) {
+		return nil, refusal.Index, nil
+	}
+	if err != nil {
+		return nil, 0, err
+	}
+	for _, n := range resp.Node.Nodes {
+		if !n.Dir {
+			files = append(files, n)
+		}
+	}
+	return files, resp.Index, nil
+}
