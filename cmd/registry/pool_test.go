@@ -38,7 +38,7 @@ func TestPool(t *testing.T) {
 	nodetest.Set(t, f.Client, drain.Key("/services/web/fe3"), drain.Mark{By: "anna@admin1", At: until.Add(-time.Hour), Until: until}.Value())
 	nodetest.Set(t, f.Client, drain.Key("/services/web/fe8"), "")
 	for _, name := range []string{"lb1", "lb2", "lb3", "lb4"} {
-		hosts := []string{"fe1 10.0.1.1:8080 up 0 v", "fe2 10.0.1.2:8080 up 0 v", "fe7 10.0.1.7:8080 up 0 v", "(remote)/x 10.9.0.1:80 up 0 v", "- 10.0.1.9:80 up 0 -", "fe9 10.0.1.9:80 leaving 0 v"}
+		hosts := []string{"fe1 10.0.1.1:8080 up 0 v", "fe2 10.0.1.2:8080 up 0 v", "fe7 10.0.1.7:8080 up 0 v", "(remote)/x 10.9.0.1:80 up 0 v", "- 10.0.1.10:80 up 0 -", "fe9 10.0.1.9:80 leaving 0 v"}
 		if name == "lb4" {
 			hosts = []string{"fe1 10.0.1.1:8080 up 0 v", "fe3 10.0.1.3:8080 drain 2 v"}
 		}

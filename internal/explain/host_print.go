@@ -38,10 +38,13 @@ func (b Balancer) serverWords() string {
 		state = reports.Leaving
 	}
 	words := fmt.Sprintf("%s, %s, health %s", state, text.Count(b.Server.Sessions, "session"), cmp.Or(b.Server.Health, "unknown"))
+	if b.Server.Traffic != "" {
+		words = text.Printable(b.Server.Traffic+": "+b.Server.TrafficText) + "; " + words
+	}
 	if b.Server.HealthReason != "" {
 		words += " (" + text.Printable(b.Server.HealthReason) + ")"
 	}
-	if still := b.Server.UnwantedTraffic.Describe(); still != "" {
+	if still := b.Server.UnwantedTraffic.Describe(); still != "" && still != b.Server.TrafficText {
 		words += ", " + still
 	}
 	if unseen != "" {

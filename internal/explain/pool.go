@@ -1,8 +1,8 @@
 package explain
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"maps"
@@ -13,8 +13,9 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"rollcall/internal/hoststate"
+	"rollcall/internal/roster"
 	"rollcall/internal/text"
-	"rollcall/lbsync/applied"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/fleet"
 	"rollcall/lbsync/reports"
@@ -39,27 +40,59 @@ func Pool(ctx context.Context, c *client.Client, root, service string, at time.T
 	if err != nil {
 		return nil, err
 	}
-	reports, err := applied.Reports(ctx, c, root, prefix, at)
+	registry := roster.Registry{Client: c, Root: root, At: at}
+	prefixes, err := servicesAt(ctx, registry, prefix)
 	if err != nil {
 		return nil, err
 	}
-	found := fleet.NewService()
+	balancers, _, err := registry.Balancers(ctx, prefixes...)
+	if err != nil {
+		return nil, err
+	}
+	var all []fleet.Host
+	for _, one := range prefixes {
+		all = append(all, hostsOf(prefix, one, entries, marks, balancers, cmp.Or(at, time.Now()))...)
+	}
+	if !there && len(balancers)+len(all) == 0 {
+		return nil, fmt.Errorf("there is no directory %s, and no lbsync reports on a service %s", prefix, service)
+	}
+	slices.SortStableFunc(all, func(a, b fleet.Host) int { return strings.Compare(a.Key, b.Key) })
+	return slices.CompactFunc(all, func(a, b fleet.Host) bool { return a.Key == b.Key }), nil
+}
+
+// servicesAt returns the prefixes whose balancers serve the hosts of a directory: the directory itself if it is one, or else the services
+// below it, the deepest first, and then the directory.
+func servicesAt(ctx context.Context, registry roster.Registry, dir string) ([]string, error) {
+	prefixes, err := registry.Prefixes(ctx)
+	if err != nil || slices.Contains(prefixes, dir) {
+		return []string{dir}, err
+	}
+	prefixes = slices.DeleteFunc(prefixes, func(p string) bool { return !strings.HasPrefix(p, strings.TrimSuffix(dir, "/")+"/") })
+	slices.Reverse(prefixes)
+	return append(prefixes, dir), nil
+}
+
+// hostsOf returns the hosts of a service at or below a directory. The keys of the entries and of the hosts are relative to that directory.
+func hostsOf(dir, prefix string, entries, marks map[string]*client.Node, balancers []hoststate.Balancer, now time.Time) []fleet.Host {
+	found, below := fleet.NewService(), strings.TrimPrefix(strings.TrimPrefix(prefix, dir)+"/", "/")
 	for _, n := range marks {
 		found.AddMark(prefix, n.Key, n.Value)
 	}
-	if !there && len(reports)+len(found.Drained) == 0 {
-		return nil, fmt.Errorf("there is no directory %s, and no lbsync reports on a service %s", prefix, service)
-	}
 	for key, n := range entries {
-		found.Entries[key] = fleet.Entry{Value: n.Value, Left: time.Duration(n.TTL) * time.Second}
+		if name, ok := strings.CutPrefix(key, below); ok {
+			found.Entries[name] = fleet.Entry{Value: n.Value, Left: time.Duration(n.TTL) * time.Second}
+		}
 	}
-	for _, r := range reports {
-		found.Reports = append(found.Reports, fleet.NewReport(r))
+	for _, b := range balancers {
+		if b.Prefix == prefix {
+			found.AddBalancer(b)
+		}
 	}
-	if at.IsZero() {
-		at = time.Now()
+	hosts := found.Hosts(now)
+	for i := range hosts {
+		hosts[i].Key = below + hosts[i].Key
 	}
-	return found.Hosts(at), nil
+	return hosts
 }
 
 // list returns the entries below a directory by their relative keys, and whether it exists.
@@ -92,8 +125,7 @@ func list(ctx context.Context, c *client.Client, dir string, at time.Time) (entr
 func prefixOf(ctx context.Context, c *client.Client, root, service string, at time.Time) (string, error) {
 	found, _, err := list(ctx, c, root, at)
 	for _, n := range found {
-		var r reports.Report
-		if json.Unmarshal([]byte(n.Value), &r) == nil && r.Service == service {
+		if r, err := reports.ParseAbout(n.Value, ""); err == nil && r.Service == service {
 			return path.Clean("/" + r.Prefix), nil
 		}
 	}
@@ -146,7 +178,7 @@ func rowOf(h fleet.Host) []string {
 	if !h.Since.IsZero() {
 		note += ", since " + h.Since.Format(time.RFC3339)
 	}
-	row := []string{h.Key, h.Addr, h.State, weight, left, h.Balancers, text.Printable(note)}
+	row := []string{h.Key, h.Addr, h.Word(), weight, left, h.Balancers, text.Printable(note)}
 	for i, cell := range row[:len(row)-1] {
 		row[i] = dash(cell)
 	}

@@ -10,6 +10,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"rollcall/internal/hoststate"
 	"rollcall/internal/text"
 	"rollcall/lbsync"
 	"rollcall/lbsync/follow"
@@ -52,6 +53,9 @@ func PrintStatus(w io.Writer, status lbsync.Status) error {
 	if err := table.Flush(); err != nil {
 		return err
 	}
+	if status.ReportError != "" {
+		fmt.Fprintf(w, "\nFailed to publish reports, so no wait gets an answer from here: %s\n", text.Printable(status.ReportError))
+	}
 	return printLatest(w, status)
 }
 
@@ -72,7 +76,8 @@ func printService(w io.Writer, status lbsync.Status, s follow.ServiceStatus, nam
 func failingAt(status lbsync.Status, service string, addr netip.AddrPort) string {
 	for _, t := range status.Targets {
 		for _, s := range t.Servers {
-			if s.Service == service && s.Addr == addr && s.Health == "down" && !s.Leaving {
+			isOld := s.Traffic == "" && s.Health == "down" && !s.Leaving // An older lbsync gives no verdict.
+			if s.Service == service && s.Addr == addr && (s.Traffic == string(hoststate.Unhealthy) || isOld) {
 				return t.Kind
 			}
 		}
@@ -93,7 +98,7 @@ func printLatest(w io.Writer, status lbsync.Status) error {
 	add := func(service, name string, all []guard.HostStatus) {
 		for _, h := range all {
 			if at := failingAt(status, service, h.Addr); at != "" {
-				h.Reason += "; " + at + " finds it dead"
+				h.Reason += "; " + at + " finds it unhealthy"
 			} else if h.Verdict == guard.VerdictIn && status.Time.Sub(h.Since) >= time.Hour {
 				continue
 			}

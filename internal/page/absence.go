@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/hoststate"
 	"rollcall/internal/text"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/fleet"
@@ -25,24 +26,58 @@ type absence struct {
 }
 
 func (a absence) problem(now time.Time) problem {
+	what := " does not report"
+	if !a.Since.IsZero() {
+		what = " has not reported since " + text.Clock(a.Since, now)
+	}
 	return problem{
-		Problem: fleet.Problem{Text: "Load balancer " + a.Balancer() + " has not reported since " + text.Clock(a.Since, now)},
+		Problem: fleet.Problem{Text: "Load balancer " + a.Balancer() + what},
 		Link:    "ui/balancer?key=" + url.QueryEscape(a.key), Absence: a.key,
 	}
 }
 
-// absences returns the balancers that have stopped to report, sorted by their keys.
-func (r *reader) absences() (all []absence) {
-	reporting := map[string]bool{}
-	for _, known := range r.reports {
-		reporting[known.report.Name+"\x00"+known.report.Config] = true
-	}
-	for file := range r.files(r.list(registry.Key(reports.AbsenceDir(string(r.opts.Reports))))) {
-		if a, err := reports.ParseAbsence(file.Value); err == nil && !reporting[a.Name+"\x00"+a.Config] {
-			all = append(all, absence{a, string(file.Key)})
+// rosterDirs returns the directories that say which balancers there are.
+func (o Options) rosterDirs() []registry.Key {
+	return []registry.Key{registry.Key(reports.MemberDir(string(o.Reports))), registry.Key(reports.AbsenceDir(string(o.Reports)))}
+}
+
+func (r *reader) readRoster() (roster hoststate.Roster) {
+	for _, dir := range r.opts.rosterDirs() {
+		for file := range r.files(r.list(dir)) {
+			roster.Add(string(file.Key), file.Value)
 		}
 	}
+	return roster
+}
+
+// absences returns the balancers that have stopped to report, sorted by their keys.
+func (r *reader) absences() (all []absence) {
+	reporting := make([]hoststate.Balancer, 0, len(r.reports))
+	for _, known := range r.reports {
+		reporting = append(reporting, known.balancer)
+	}
+	roster := r.readRoster()
+	for _, e := range roster.Silent(reporting) {
+		a := absence{reports.Absence{Name: e.Name, Config: e.Config, Since: e.Since}, e.Key}
+		if e.Member.ID != "" {
+			a.Since = r.latestReport(e.Member)
+		}
+		all = append(all, a)
+	}
 	return all
+}
+
+// latestReport returns when a silent member has reported last; zero if the node does not remember.
+func (r *reader) latestReport(m reports.Member) time.Time {
+	for _, e := range slices.Backward(r.opts.Store.Events(r.opts.Reports)) {
+		if e.Action != registry.Expire || !strings.Contains(string(e.Node.Key), "/"+m.Name+".") {
+			continue
+		}
+		if report, err := reports.ParseAbout(e.Prev.Value, ""); err == nil && m.Wrote(report) {
+			return e.Time().Add(-e.Prev.TTL())
+		}
+	}
+	return time.Time{}
 }
 
 // readHistory adds what the node's history knows: hosts whose heartbeats have stopped within the last day, and those that want another's key.
@@ -118,7 +153,7 @@ func (p *Page) forgetAbsence(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	err = p.change(r, func(ctx context.Context, c *client.Client) (err error) {
-		if key.IsBelow(registry.Key(reports.AbsenceDir(string(p.opts.Reports)))) {
+		if slices.ContainsFunc(p.opts.rosterDirs(), key.IsBelow) {
 			_, err = c.Delete(ctx, string(key), client.DeleteOptions{})
 		} else {
 			now := time.Now().UTC().Format(time.RFC3339Nano)

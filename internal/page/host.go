@@ -93,7 +93,7 @@ func (p *Page) viewHost(r *http.Request) (view hostView, there bool) {
 	_, hasMark := s.Drained[h.Key]
 	view.hostRow = rowOf(s, h, l.at)
 	view.IsLast = s.isLeftEmpty(func(other fleet.Host) bool { return other.Key == h.Key })
-	view.IsFree, view.IsWholeMachine = h.IsDrained && len(l.absences) == 0 && s.IsFree(h), h.IsDrained && !hasMark
+	view.IsFree, view.IsWholeMachine = h.IsDrained && s.IsFree(h), h.IsDrained && !hasMark
 	view.MayEdit = hasEntry && view.Lease == "" && mayWrite(r, key)
 	if view.Lease != "" {
 		view.Renewer = p.renewer(registry.Key(key))

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/hoststate"
 	"rollcall/internal/text"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/fleet"
@@ -31,21 +32,20 @@ type reader struct {
 }
 
 type decodedReport struct {
-	text   string
-	report fleet.Report
+	text     string
+	balancer hoststate.Balancer
 }
 
 // services returns all services, sorted by prefix. They are the directories on which balancers report, and those in which some value is
 // an address.
 func (r *reader) services(now time.Time) []*service {
 	found := map[registry.Key]*service{}
-	for _, report := range r.readReports() {
-		prefix, err := registry.ParseKey("/" + report.Prefix)
-		if err != nil || r.isSecret(prefix) {
-			continue
+	reporting, roster := map[registry.Key][]hoststate.Balancer{}, r.readRoster()
+	for _, b := range r.readReports() {
+		if prefix, err := registry.ParseKey("/" + b.Prefix); err == nil && !r.isSecret(prefix) {
+			serviceAt(found, prefix)
+			reporting[prefix] = append(reporting[prefix], b)
 		}
-		s := serviceAt(found, prefix)
-		s.Reports = append(s.Reports, report)
 	}
 	r.readEntries(r.list(registry.Root), found, now)
 	for mark := range r.files(r.list(drain.Dir)) {
@@ -54,6 +54,11 @@ func (r *reader) services(now time.Time) []*service {
 		}
 		for prefix, s := range found {
 			s.AddMark(string(prefix), string(mark.Key), mark.Value)
+		}
+	}
+	for prefix, s := range found {
+		for _, b := range roster.Complete(string(prefix), reporting[prefix]) {
+			s.AddBalancer(b)
 		}
 	}
 	r.readHistory(found, now)
@@ -113,8 +118,8 @@ func (r *reader) isSecret(key registry.Key) bool {
 }
 
 // readReports returns the reports of all balancers, sorted by their keys.
-func (r *reader) readReports() []fleet.Report {
-	var all []fleet.Report
+func (r *reader) readReports() []hoststate.Balancer {
+	var all []hoststate.Balancer
 	decoded := map[registry.Key]decodedReport{}
 	for file := range r.files(r.list(r.opts.Reports)) {
 		known := r.reports[file.Key]
@@ -123,10 +128,10 @@ func (r *reader) readReports() []fleet.Report {
 			if err != nil {
 				continue
 			}
-			known = decodedReport{file.Value, fleet.NewReport(report)}
+			known = decodedReport{file.Value, hoststate.NewBalancer(report)}
 		}
 		decoded[file.Key] = known
-		all = append(all, known.report)
+		all = append(all, known.balancer)
 	}
 	r.reports = decoded
 	return all

@@ -100,13 +100,10 @@ func (s *service) about() string {
 
 // stateOf returns the page's word for the state of a host.
 func stateOf(h fleet.Host) string {
-	switch {
-	case h.State == string(pool.Drain):
+	if h.State == string(pool.Drain) {
 		return "drained"
-	case h.State == string(pool.Up) && h.Fails:
-		return "sick"
 	}
-	return h.State
+	return h.Word()
 }
 
 // idOf returns the id of the element for a key.

@@ -3,12 +3,11 @@
 package why
 
 import (
-	"cmp"
-	"encoding/json"
 	"slices"
 	"strings"
 	"time"
 
+	"rollcall/internal/hoststate"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/pool"
@@ -58,17 +57,12 @@ func held(store *registry.Store, reportDir, dir, key registry.Key) (notes []clie
 		return nil // No balancer reports.
 	}
 	for _, n := range found.Entries {
-		r, err := reports.Parse(n.Value)
-		if err == nil && isAbout(r, dir) && stateIn(n.Value, hostOf(dir, key)) == string(pool.Up) {
-			notes = append(notes, client.Note{Time: time.Now().UTC(), Text: r.Balancer() + " still sends it requests"})
+		host := hoststate.Host{Key: hostOf(dir, key)}
+		if b := balancerIn(n.Value, dir, host.Key); b.Of(host).State() == hoststate.Active {
+			notes = append(notes, client.Note{Time: time.Now().UTC(), Text: b.Balancer() + " still sends it requests"})
 		}
 	}
 	return notes
-}
-
-// isAbout tells whether a report is about the hosts below a directory: "/a:b" and "/a/b" share one.
-func isAbout(r reports.Report, dir registry.Key) bool {
-	return strings.Trim(r.Prefix, "/") == strings.Trim(string(dir), "/")
 }
 
 // hostOf returns how reports about a directory name the host of a key.
@@ -166,40 +160,40 @@ func reportTexts(dir, key registry.Key) func(*registry.Event) string {
 }
 
 func reportText(e *registry.Event, dir registry.Key, host string) string {
-	former := ""
+	var before hoststate.Balancer
 	if e.Prev != nil {
-		former = e.Prev.Value
+		before = balancerIn(e.Prev.Value, dir, host)
 	}
-	now := stateIn(e.Node.Value, host)
-	if now == stateIn(former, host) {
+	now, h := balancerIn(e.Node.Value, dir, host), hoststate.Host{Key: host}
+	switch {
+	case isRemoval(e) && before.Lists(h):
+		return before.Balancer() + " does not report any more"
+	case now.Name == "" || !now.Lists(h) && !before.Lists(h) || phase(&now, h) == phase(&before, h):
 		return ""
 	}
-	r, err := reports.Parse(cmp.Or(e.Node.Value, former))
-	if err != nil || !isAbout(r, dir) {
-		return ""
-	}
-	if isRemoval(e) {
-		return r.Balancer() + " does not report any more"
-	}
-	switch now {
-	case string(pool.Up):
-		return r.Balancer() + " sends it requests"
-	case "":
-		return r.Balancer() + " does not have it any more"
-	}
-	return r.Balancer() + " sends it no new requests"
+	return now.Balancer() + " " + phase(&now, h)
 }
 
-// stateIn returns the state of a host in an encoded report, empty if it is not there. A report can be long, so it is not decoded.
-func stateIn(report, host string) string {
-	name, err := json.Marshal(host)
-	if err != nil {
-		return ""
+// phase says what a balancer does with a host, without what changes all the time.
+func phase(b *hoststate.Balancer, h hoststate.Host) string {
+	switch v := b.Of(h); {
+	case !b.Lists(h) && b.IncompleteReason == "":
+		return "does not have it any more"
+	case !b.Lists(h):
+		return "cannot be seen"
+	case v.State() == hoststate.Active:
+		return "sends it requests"
+	case v.State() == hoststate.Standby || v.State() == hoststate.Unhealthy:
+		return v.String()
 	}
-	_, line, _ := strings.Cut(report, string(name[:len(name)-1])+" ")
-	line, _, _ = strings.Cut(line, `"`)
-	if fields := strings.Fields(line); len(fields) == 4 { // ADDRESS STATE SESSIONS HASH
-		return fields[1]
+	return "sends it no new requests"
+}
+
+// balancerIn returns the balancer of a report about a directory, as far as it matters to one host. It has no name for any other text.
+func balancerIn(text string, dir registry.Key, host string) hoststate.Balancer {
+	r, err := reports.ParseAbout(text, host)
+	if err != nil || !reports.SamePrefix(r.Prefix, string(dir)) { // "/a:b" and "/a/b" share a directory.
+		return hoststate.Balancer{}
 	}
-	return ""
+	return hoststate.NewBalancer(r)
 }

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/hoststate"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/reports"
@@ -52,6 +53,8 @@ type Service struct {
 	// Expired has the entries that have ended without a word of their hosts and are missed. Since is the time of the last heartbeat.
 	Expired map[string]Entry
 	Reports []Report
+
+	silent []Report // without hosts
 }
 
 // NewService returns a service without hosts.
@@ -70,61 +73,48 @@ func (s Service) AddMark(prefix, key, value string) {
 	}
 }
 
-// A Report is that of a balancer, with its hosts by key. Those without a known key, and those of a second site, are left out.
+// A Report is that of a balancer, prepared for verdicts.
 type Report struct {
 	reports.Report
-	hosts   map[string][]reports.Host
-	failing map[string]bool // by key
+	balancer *hoststate.Balancer
 }
 
 // NewReport prepares a report.
-func NewReport(r reports.Report) Report {
-	hosts, failing, fails := make(map[string][]reports.Host, len(r.Hosts)), map[string]bool{}, make(map[netip.AddrPort]bool, len(r.Failing))
-	for _, addr := range r.Failing {
-		fails[addr] = true
+func NewReport(r reports.Report) Report { return Report{r, new(hoststate.NewBalancer(r))} }
+
+// AddBalancer adds one that reports, or one that is silent.
+func (s *Service) AddBalancer(b hoststate.Balancer) {
+	if r := (Report{b.Report, &b}); b.Reports() {
+		s.Reports = append(s.Reports, r)
+	} else {
+		s.silent = append(s.silent, r)
 	}
-	for _, h := range r.Hosts {
-		if h.Key != reports.Unknown && !strings.Contains(h.Key, "(") {
-			hosts[h.Key] = append(hosts[h.Key], h)
-			failing[h.Key] = failing[h.Key] || fails[h.Addr]
-		}
-	}
-	return Report{r, hosts, failing}
 }
 
-// serves tells whether the balancer sends new requests to a host.
-func (r Report) serves(key string) bool {
-	return slices.ContainsFunc(r.hosts[key], reports.Host.Serves)
-}
+// serves reports whether the balancer has a host in service, whatever its health.
+func (r Report) serves(key string) bool { return r.balancer.Has(key) }
 
-// mayUse tells whether the balancer uses a host that is to go, or may use it: it may not see all of its own, or not know the host's key.
-func (r Report) mayUse(h Host) bool {
-	isUsed := func(one reports.Host) bool {
-		return (one.Key == reports.Unknown || one.Key == h.Key) && one.Usage() != ""
-	}
-	return !r.Complete || r.IncompleteReason != "" || slices.ContainsFunc(r.Hosts, isUsed)
-}
-
-// IsFree tells whether no balancer uses a host that is to go. It is false if nobody knows.
+// IsFree reports whether every balancer has confirmed that a host is safe to stop.
 func (s Service) IsFree(h Host) bool {
-	return len(s.Reports) > 0 && !slices.ContainsFunc(s.Reports, func(r Report) bool { return r.mayUse(h) })
+	host := h.forVerdicts()
+	if entry, there := s.Entries[h.Key]; there {
+		host.Hash = reports.ValueHash(entry.Value)
+	}
+	mark, _ := s.markOf(h)
+	host.Mark = drain.Parse(mark).ID
+	return len(s.Reports) > 0 && len(s.silent) == 0 && !slices.ContainsFunc(s.Reports, func(r Report) bool {
+		_, met := r.balancer.Meets(host, hoststate.Gone)
+		return !met || r.Member != "" && host.Mark != "" && !r.balancer.Proves(host)
+	})
 }
 
-// failsOpen tells whether the balancer sends requests to a host that wants none, because too few others work.
-func (r Report) failsOpen(key string) bool {
-	return slices.ContainsFunc(r.hosts[key], reports.Host.FailsOpen)
-}
-
-// usage says how the balancer still uses a host that it does not serve; it is empty if it does not.
-func (r Report) usage(key string) string {
-	use := ""
-	for _, h := range r.hosts[key] {
-		use = cmp.Or(use, h.Usage())
+// markOf returns the value of the key that drains a host, or its machine.
+func (s Service) markOf(h Host) (mark string, drained bool) {
+	mark, drained = s.Drained[h.Key]
+	if _, hasEntry := s.Entries[h.Key]; hasEntry && !drained {
+		mark, drained = s.Machines[h.Machine]
 	}
-	if use != "" && r.Stopped {
-		return "does not run"
-	}
-	return use
+	return mark, drained
 }
 
 // The states of a host beside those that an entry asks for: up, drain and down.
@@ -148,6 +138,8 @@ type Host struct {
 	// Addr is empty if neither the entry nor a balancer tells it.
 	Addr  string
 	State string
+	// Traffic is what the balancers do with it together: active, standby, unhealthy, draining, none or unknown. It is empty without any.
+	Traffic string
 	// Since is when the entry got its value, or when an operator has drained the host; zero for unknown.
 	Since time.Time
 	// Weight is 0 for a host without an entry that can be used.
@@ -158,7 +150,7 @@ type Host struct {
 	// Balancers says which balancers send it requests.
 	Balancers string
 	Note      string
-	// Fails is true if the host gets requests, and fails the check of a balancer.
+	// Fails is true if some balancer sends the host no requests, because it fails its check.
 	Fails bool
 	// IsSilent is true if its heartbeats have stopped, and nobody has announced that.
 	IsSilent bool
@@ -170,25 +162,22 @@ type Host struct {
 func (s Service) Hosts(now time.Time) []Host {
 	addrs := map[string]string{} // as balancers have them
 	for _, r := range s.Reports {
-		for key, hosts := range r.hosts {
-			addrs[key] = hosts[len(hosts)-1].Addr.String()
+		for key, addr := range r.balancer.Addresses {
+			addrs[key] = addr.String()
 		}
 	}
 	keys := slices.Concat(slices.Collect(maps.Keys(s.Entries)), slices.Collect(maps.Keys(s.Drained)), slices.Collect(maps.Keys(addrs)))
 	keys = slices.AppendSeq(keys, maps.Keys(s.Expired))
 	slices.Sort(keys)
-	out := make([]Host, 0, len(s.Entries))
+	out, balancers := make([]Host, 0, len(s.Entries)), slices.Concat(s.Reports, s.silent)
 	for _, key := range slices.Compact(keys) {
 		h := Host{Key: key, Machine: drain.Machine(key, ""), State: StateGone}
-		mark, drained := s.Drained[key]
 		if entry, there := s.Entries[key]; there {
 			h.read(entry)
-			if !drained {
-				mark, drained = s.Machines[h.Machine]
-			}
 		}
+		mark, drained := s.markOf(h)
 		h.Addr = cmp.Or(addrs[key], h.Addr)
-		h.addBalancers(s.Reports)
+		h.addBalancers(balancers)
 		if drained {
 			h.drain(drain.Parse(mark), now)
 		}
@@ -248,29 +237,59 @@ func (h *Host) drain(mark drain.Mark, now time.Time) {
 	h.IsDrained, h.Note, h.Since = true, mark.String(), mark.At
 }
 
+// forVerdicts returns the host as package hoststate needs it.
+func (h *Host) forVerdicts() hoststate.Host {
+	host := hoststate.Host{Key: h.Key}
+	if addr, err := netip.ParseAddrPort(h.Addr); err == nil {
+		host.Addrs = []netip.AddrPort{addr}
+	}
+	return host
+}
+
+// Word returns the state for people: that which the registry asks for, unless that is up and no balancer is known to send it requests.
+func (h *Host) Word() string {
+	switch hoststate.State(h.Traffic) {
+	case hoststate.Standby, hoststate.Unhealthy, hoststate.Unknown:
+		if h.State == string(pool.Up) {
+			return h.Traffic
+		}
+	default:
+	}
+	return h.State
+}
+
 // addBalancers names the balancers that send requests to the host, or those that do not if they are fewer.
-func (h *Host) addBalancers(reports []Report) {
+func (h *Host) addBalancers(all []Report) {
 	var with, without []string
 	var rejected pool.Reason
-	serving, open := 0, false
-	for _, r := range reports {
-		rejected = cmp.Or(rejected, r.Rejected[h.Key])
-		use := r.usage(h.Key)
-		open = open || r.failsOpen(h.Key) && (h.State == string(pool.Down) || h.State == string(pool.Drain))
-		switch {
-		case r.serves(h.Key):
+	var traffic hoststate.State
+	host, serving, plain, open := h.forVerdicts(), 0, 0, false
+	for _, r := range all {
+		v := r.balancer.Of(host)
+		rejected, traffic = cmp.Or(rejected, r.Rejected[h.Key]), traffic.Join(v.State())
+		if r.serves(h.Key) {
 			h.Note = cmp.Or(h.Note, r.IgnoredChecks)
-			if r.failing[h.Key] {
-				h.Note, h.Fails = cmp.Or(h.Note, "fails the check of "+r.Balancer()), true
-			}
-			with = append(with, r.Balancer())
 			serving++
-		case use != "":
-			with = append(with, r.Balancer()+" ("+use+")")
-		default:
+		}
+		open = open || v == hoststate.Verdict{Reason: hoststate.FailsOpen} && (h.State == string(pool.Down) || h.State == string(pool.Drain))
+		if v.State() == hoststate.Unhealthy && v.As == "" {
+			h.Note, h.Fails = cmp.Or(h.Note, "fails the check of "+r.Balancer()), true
+		}
+		switch state := v.State(); {
+		case state == hoststate.None, v.Reason == hoststate.UnknownKeys, h.State == StateGone && !r.balancer.Lists(hoststate.Host{Key: h.Key}):
 			without = append(without, r.Balancer())
+		case state == hoststate.Active && r.serves(h.Key):
+			with = append(with, r.Balancer())
+			plain++
+		case r.Stopped:
+			with = append(with, r.Balancer()+" (does not run)")
+		case state == hoststate.Active || state == hoststate.Draining:
+			with = append(with, r.Balancer()+" ("+v.String()+")")
+		default:
+			with = append(with, r.Balancer()+" ("+string(state)+")")
 		}
 	}
+	h.Traffic = string(traffic)
 	switch {
 	case h.State == StateGone && serving > 0:
 		h.State = StateHeld
@@ -280,7 +299,7 @@ func (h *Host) addBalancers(reports []Report) {
 		h.State, h.Note = StateHeld, "its entry says "+h.State+", but too few others work"
 	}
 	switch {
-	case serving < len(with) || len(with) < 3 || len(with) <= len(without):
+	case plain < len(with) || len(with) < 3 || len(with) <= len(without):
 		h.Balancers = strings.Join(with, ", ")
 	case len(without) == 0:
 		h.Balancers = fmt.Sprintf("all %d", len(with))

@@ -147,7 +147,7 @@ func TestFailOpen(t *testing.T) {
 	}}
 	s := Service{Entries: map[string]Entry{"fe1": {Value: value}}, Reports: []Report{NewReport(report)}}
 	want := Host{
-		Key: "fe1", Machine: "fe1", Addr: "10.0.1.1:80", State: StateHeld, Weight: 100, Balancers: "lb1 haproxy.cfg",
+		Key: "fe1", Machine: "fe1", Addr: "10.0.1.1:80", State: StateHeld, Traffic: "active", Weight: 100, Balancers: "lb1 haproxy.cfg",
 		Note: "its entry says down, but too few others work",
 	}
 	if diff := cmp.Diff([]Host{want}, s.Hosts(time.Now())); diff != "" {
