@@ -49,6 +49,8 @@ type DB struct {
 	observe func(time.Duration)
 	cache   *pebble.Cache
 
+	presence presence
+
 	closing chan struct{} // closed when commits are refused
 
 	busy   sync.Mutex // held during a commit, which may never return
@@ -67,7 +69,7 @@ func Open(dir string, o Options) (*DB, error) {
 	}
 	db := &DB{
 		dir: dir, faults: newFaults(o.Log), observe: o.ObserveCommit, cache: pebble.NewCache(cacheBytes),
-		closing: make(chan struct{}),
+		closing: make(chan struct{}), presence: presence{fs: o.fs},
 	}
 	defer db.cache.Unref() // the database keeps its own reference
 	opened := make(chan error, 1)
@@ -86,6 +88,7 @@ func Open(dir string, o Options) (*DB, error) {
 		return nil, errors.Join(damaged(dir, err), db.pebble.Close(), db.synced.close())
 	}
 	db.faults.arm()
+	go db.watchPresence()
 	return db, nil
 }
 
@@ -94,9 +97,11 @@ func (db *DB) open(o Options) (err error) {
 	if err := prepare(db.dir, options); err != nil {
 		return err
 	}
+	options.EventListener.WALCreated = func(i pebble.WALCreateInfo) { db.presence.record(&db.presence.log, i.Path) }
 	if db.pebble, err = pebble.Open(filepath.Join(db.dir, dbDir), options); err != nil {
 		return damaged(db.dir, err)
 	}
+	db.presence.record(&db.presence.dir, filepath.Join(db.dir, dbDir))
 	if db.number, err = db.readNumber(); err == nil {
 		db.synced, err = openSyncedCommit(o.fs, db.dir, db.number)
 	}
@@ -189,6 +194,9 @@ func (db *DB) Commit(changes []registry.Change, sync bool) error {
 	_ = b.Set(numberKey, binary.BigEndian.AppendUint64(nil, number), nil)
 	db.faults.start()
 	err := db.apply(b)
+	if err == nil {
+		err = db.checkPresence()
+	}
 	if took := db.faults.finish(); sync && db.observe != nil {
 		db.observe(took)
 	}
