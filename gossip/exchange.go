@@ -21,6 +21,9 @@ func (r *repair) peerBusy(from, id uint64) {
 		return
 	}
 	delete(r.open, id)
+	if p := r.node.peers.get(from); p != nil {
+		p.wasBusy()
+	}
 	at := time.Now().Add(jitter(busyPause))
 	r.busy[from] = at
 	if _, ok := r.wanted[anyPeer]; !ok {

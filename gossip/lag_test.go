@@ -83,3 +83,34 @@ func TestPeerNotesItsExchanges(t *testing.T) {
 		t.Errorf("after it: %+v", s)
 	}
 }
+
+// A peer that answers probes, and whose streams vanish, counts as stalled until it answers again.
+func TestStalledByPeer(t *testing.T) {
+	inBubble(t, func(c *cluster) {
+		nodes := c.startAll(3)
+		c.whole(time.Minute, nodes)
+		stalled := func(name string) time.Duration { return peerStats(nodes[0])[name].Stalled }
+		c.net.SetLink(addr(1), addr(0), gossiptest.Faults{StreamLoss: 1})
+		c.until(time.Minute, "the peer is stalled", func() bool { return stalled("node001") > 20*time.Second })
+		if d := stalled("node002"); d != 0 {
+			t.Errorf("the healthy peer is stalled for %v", d)
+		}
+		c.net.SetLink(addr(1), addr(0), gossiptest.Faults{})
+		c.until(10*time.Second, "the stall is over", func() bool { return stalled("node001") == 0 })
+	})
+}
+
+// In a large cluster a peer is asked rarely. Neither one lost answer nor busy ones make it stalled.
+func TestRarelyAskedPeerIsNotStalled(t *testing.T) {
+	now := time.Now()
+	p := newPeer(entry{}, nil)
+	p.asked(now)
+	for range 10 {
+		now = now.Add(time.Hour)
+		p.asked(now)
+		if d := p.stats(now).Stalled; d != 0 {
+			t.Fatalf("stalled for %v", d)
+		}
+		p.wasBusy()
+	}
+}

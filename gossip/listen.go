@@ -5,12 +5,28 @@ import (
 	"fmt"
 	"log"
 	"net"
+	"net/netip"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/memberlist"
 
 	"rollcall/internal/ownaddr"
 )
+
+// maxPayload keeps packets within 1,280 bytes, the least MTU of IPv6. Tunnels and overlay networks often drop larger ones without an
+// ICMP message. Probes and small changes would pass such a link, and large changes never.
+const maxPayload = 1220
+
+// limitSegments sets the maximum segment size of a TCP connection, which applies to both directions.
+func limitSegments(_, address string, c syscall.RawConn) error {
+	if to, err := netip.ParseAddrPort(address); err == nil && to.Addr().IsLoopback() {
+		return nil
+	}
+	return c.Control(func(fd uintptr) {
+		_ = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_MAXSEG, maxPayload) // Most networks work without it.
+	})
+}
 
 // netTransport is memberlist's transport over TCP and UDP with dials that end when it
 // is shut down.
@@ -43,7 +59,7 @@ func listen(host string, port int, l *log.Logger) (*netTransport, error) {
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	dial := func(addr string, timeout time.Duration) (net.Conn, error) {
-		return (&net.Dialer{Timeout: timeout}).DialContext(ctx, "tcp", addr)
+		return (&net.Dialer{Timeout: timeout, Control: limitSegments}).DialContext(ctx, "tcp", addr)
 	}
 	return &netTransport{NetTransport: inner, dial: dial, stop: stop}, nil
 }

@@ -146,6 +146,7 @@ func (n *Node) memberlistConfig(b binding) *memberlist.Config {
 	c.BindAddr, c.BindPort = b.host, b.port
 	c.AdvertiseAddr, c.AdvertisePort = b.advertiseHost, b.advertisePort
 	c.EnableCompression = false
+	c.UDPBufferSize = maxPayload
 	c.HandoffQueueDepth = handoffDepth
 	c.DeadNodeReclaimTime = reclaimAfter
 	c.Delegate = delegate{n}

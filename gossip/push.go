@@ -48,6 +48,9 @@ type peer struct {
 	askedAt   time.Time     // when the latest request that was fully answered was made; when the peer came, before the first
 	roundTrip time.Duration // from that request until all of the answer was applied; 0 before the first
 
+	unanswered        int       // requests since the latest full answer, without those that got a busy one
+	firstAsk, lastAsk time.Time // of these
+
 	// Only the sending goroutine has what follows, once it has begun.
 	cursor        []byte // the part of this node's changes that the peer has, if nothing was lost
 	leaseMessages []byte // taken from the state, not sent yet
@@ -124,14 +127,38 @@ func newPeer(row entry, digest []byte) *peer {
 func (p *peer) exchanged(asked, now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.askedAt, p.roundTrip = asked, now.Sub(asked)
+	p.askedAt, p.roundTrip, p.unanswered = asked, now.Sub(asked), 0
 }
+
+// asked notes a request to the peer.
+func (p *peer) asked(now time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.unanswered++; p.unanswered == 1 {
+		p.firstAsk = now
+	}
+	p.lastAsk = now
+}
+
+// wasBusy notes that the peer has put a request off.
+func (p *peer) wasBusy() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.unanswered = max(0, p.unanswered-1)
+}
+
+// stalledAfter is how many requests in a row must be without a full answer for a peer to count as stalled. The last may be under way.
+const stalledAfter = 4
 
 // stats returns how far this node may be behind the peer.
 func (p *peer) stats(now time.Time) PeerStats {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return PeerStats{Name: p.node.Name, RoundTrip: p.roundTrip, Age: now.Sub(p.askedAt)}
+	s := PeerStats{Name: p.node.Name, RoundTrip: p.roundTrip, Age: now.Sub(p.askedAt)}
+	if p.unanswered >= stalledAfter {
+		s.Stalled = p.lastAsk.Sub(p.firstAsk)
+	}
+	return s
 }
 
 // push sends to a peer whenever there is something to send, until the peer is gone or the context

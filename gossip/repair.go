@@ -88,7 +88,7 @@ func (r *repair) run(ctx context.Context) {
 		if !now.Before(regular) {
 			r.wantAt(anyPeer, now)
 			for _, p := range r.node.peers.list() {
-				if r.node.replays.isAbsent(p.author) {
+				if r.node.replays.isAbsent(p.author) || p.stats(now).Stalled > 0 { // A random pick would see a recovery late.
 					r.wantAt(p.author, now)
 				}
 			}
@@ -253,6 +253,7 @@ func (r *repair) ask(p *peer, kind frameKind) {
 		r.mu.Unlock()
 		return
 	}
+	p.asked(now)
 	r.lastID++
 	id := r.lastID
 	r.asking[p.author] = true

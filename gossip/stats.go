@@ -48,6 +48,8 @@ type Stats struct {
 	Health int
 	// KeyFailures is the number of times the key file could not be used.
 	KeyFailures uint64
+	// KeysUnusable is true while the key file cannot be used.
+	KeysUnusable bool
 	// HandoffDrops is the number of messages that did not fit into memberlist's queue.
 	HandoffDrops uint64
 	// Rejected is the number of packets and streams with another key or cluster name.
@@ -71,6 +73,8 @@ type PeerStats struct {
 	// Age is the time since that request: this node has everything that the peer had then. Before
 	// the first exchange it counts from when the peer was first seen alive.
 	Age time.Duration
+	// Stalled is for how long the peer has been asked again and again without a complete answer, 0 if it answers.
+	Stalled time.Duration
 }
 
 // messageCounters count messages in one direction.
@@ -134,7 +138,7 @@ func (n *Node) Stats() Stats {
 		s.LastContact = time.Unix(0, at)
 	}
 	if n.keys != nil {
-		s.KeyFailures = n.keys.Failures()
+		s.KeyFailures, s.KeysUnusable = n.keys.Failures(), n.keys.Unusable()
 	}
 	return s
 }

@@ -14,7 +14,7 @@ type Gossip struct {
 	rows  []row[gossip.Stats]
 
 	members, wire, messages, messageBytes *prometheus.Desc
-	roundTrip, age                        *prometheus.Desc
+	roundTrip, age, stalled               *prometheus.Desc
 	memberlist                            memberlist
 }
 
@@ -50,6 +50,7 @@ func NewGossipCollector(stats func() gossip.Stats) *Gossip {
 		messageBytes: desc("message_bytes_total", "Bytes of these messages before encryption.", "direction", "kind"),
 		roundTrip:    desc("peer_round_trip_seconds", "Time of the latest complete exchange with a peer, from the question until all of the answer was applied.", "peer"),
 		age:          desc("peer_exchange_age_seconds", "Time since the question of that exchange: what the peer had so long ago is here.", "peer"),
+		stalled:      desc("peer_stalled_seconds", "For how long a peer has been asked again and again without a complete answer, 0 if it answers.", "peer"),
 		rows: []row[gossip.Stats]{
 			newRow(prometheus.GaugeValue, clockAheadName, clockAheadHelp,
 				func(s gossip.Stats) float64 { return s.ClockAhead.Seconds() }),
@@ -57,6 +58,8 @@ func NewGossipCollector(stats func() gossip.Stats) *Gossip {
 				func(s gossip.Stats) float64 { return float64(s.Health) }),
 			gauge("last_contact_timestamp_seconds", "When a message of another node arrived last, 0 for never.",
 				func(s gossip.Stats) float64 { return timestamp(s.LastContact) }),
+			gauge("keys_last_reload_success", "0 if the key file cannot be used and the previous keys still are.",
+				func(s gossip.Stats) float64 { return boolean(!s.KeysUnusable) }),
 			counter("send_failures_total", "Messages that could not be sent; most are tried again.",
 				func(s gossip.Stats) uint64 { return s.SendFailures }),
 			counter("apply_errors_total", "Messages whose content could not be read.",
@@ -83,7 +86,7 @@ func NewGossipCollector(stats func() gossip.Stats) *Gossip {
 
 // Describe implements [prometheus.Collector].
 func (c *Gossip) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{c.members, c.wire, c.messages, c.messageBytes, c.roundTrip, c.age} {
+	for _, d := range []*prometheus.Desc{c.members, c.wire, c.messages, c.messageBytes, c.roundTrip, c.age, c.stalled} {
 		ch <- d
 	}
 	for _, r := range c.rows {
@@ -111,6 +114,7 @@ func (c *Gossip) Collect(ch chan<- prometheus.Metric) {
 	}
 	for name, p := range peersByLabel(s.Peers) {
 		ch <- prometheus.MustNewConstMetric(c.age, prometheus.GaugeValue, p.Age.Seconds(), name)
+		ch <- prometheus.MustNewConstMetric(c.stalled, prometheus.GaugeValue, p.Stalled.Seconds(), name)
 		if p.RoundTrip > 0 {
 			ch <- prometheus.MustNewConstMetric(c.roundTrip, prometheus.GaugeValue, p.RoundTrip.Seconds(), name)
 		}
