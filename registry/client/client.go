@@ -37,6 +37,9 @@ type Options struct {
 	// Transport carries the requests; nil means one made for this purpose, with keep-alives that find a dead host
 	// within half a minute. It must not buffer answers: a watch relies on headers that come before the body.
 	Transport http.RoundTripper
+	// OnFailure, if not nil, is called for each request, except watches, that no node answered or whose credentials were refused.
+	// It must be quick.
+	OnFailure func(error)
 	// Logger receives failures that the client handles itself, at level debug. nil discards them.
 	Logger *slog.Logger
 }
@@ -50,6 +53,7 @@ type Client struct {
 	rounds  int
 	log     *slog.Logger
 
+	onFailure     func(error) // nil for none
 	registrations *registrations
 }
 
@@ -64,6 +68,7 @@ func New(endpoints []string, opts Options) (*Client, error) {
 		return nil, errors.New("client: negative time-out or number of rounds")
 	}
 	c := &Client{nodes: nodes, token: opts.Token, timeout: opts.Timeout, rounds: opts.Rounds, log: opts.Logger, registrations: &registrations{all: map[*Registration]bool{}}}
+	c.onFailure = opts.OnFailure
 	if c.timeout == 0 {
 		c.timeout = defaultTimeout
 	}

@@ -106,6 +106,9 @@ func IsNotDir(err error) bool { return hasCode(err, CodeNotDir) }
 // IsDirNotEmpty tells whether a delete without Recursive met a directory with children.
 func IsDirNotEmpty(err error) bool { return hasCode(err, CodeDirNotEmpty) }
 
+// isUnauthorized reports whether a node has refused the credentials.
+func isUnauthorized(err error) bool { return hasCode(err, CodeUnauthorized) }
+
 // IsLostPlace tells whether a watch has lost its place, so that the caller has to list again.
 func IsLostPlace(err error) bool {
 	_, lost := errors.AsType[*LostPlaceError](err)

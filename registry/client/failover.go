@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,8 +26,17 @@ type nodeError struct {
 func (e *nodeError) Error() string { return fmt.Sprintf("%s: %v", e.endpoint, e.err) }
 func (e *nodeError) Unwrap() error { return e.err }
 
-// do sends a request to the nodes in turn until one answers, an answer is lost that matters, or all rounds are over.
+// do sends a request and reports its failure to [Options.OnFailure].
 func (c *Client) do(ctx context.Context, r request) (*Response, error) {
+	resp, err := c.doRounds(ctx, r)
+	if c.onFailure != nil && err != nil && ctx.Err() == nil && (isUnauthorized(err) || !isRefusal(err)) {
+		c.onFailure(err)
+	}
+	return resp, err
+}
+
+// doRounds sends a request to the nodes in turn until one answers, an answer is lost that matters, or all rounds are over.
+func (c *Client) doRounds(ctx context.Context, r request) (*Response, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -47,11 +57,15 @@ func (c *Client) do(ctx context.Context, r request) (*Response, error) {
 }
 
 // doRound tries each node once. It returns failures only when all of them have failed.
+//
+// Each node has its own rules, so one that refuses the credentials does not speak for the others. Its refusal is the result if no other
+// node answers, and it stays the preferred one then.
 func (c *Client) doRound(ctx context.Context, r request) (_ *Response, failures []error, _ error) {
 	attempt := c.attempt
 	if r.attempt != nil {
 		attempt = r.attempt
 	}
+	var refusal error
 	place := c.nodes.first()
 	for range c.nodes.all {
 		resp, err := attempt(ctx, c.nodes.all[place], r)
@@ -60,6 +74,9 @@ func (c *Client) doRound(ctx context.Context, r request) (_ *Response, failures 
 			c.nameProxy(failed)
 		}
 		switch {
+		case isUnauthorized(err) && !isFailure:
+			refusal, place = cmp.Or(refusal, err), c.nodes.after(place)
+			continue
 		case !isFailure:
 			c.nodes.prefer(place)
 			return resp, nil, err
@@ -67,12 +84,15 @@ func (c *Client) doRound(ctx context.Context, r request) (_ *Response, failures 
 			c.nodes.leave(place)
 			return nil, nil, &OutcomeUnknownError{Endpoint: failed.endpoint.String(), Err: failed.err}
 		case ctx.Err() != nil:
-			return nil, nil, fmt.Errorf("%s: %w", failed.endpoint, ctx.Err())
+			return nil, nil, cmp.Or(refusal, fmt.Errorf("%s: %w", failed.endpoint, ctx.Err()))
 		}
 		c.logFailure(ctx, failed)
 		c.nodes.leave(place)
 		place = c.nodes.after(place)
 		failures = append(failures, failed)
+	}
+	if refusal != nil {
+		return nil, nil, refusal
 	}
 	return nil, failures, nil
 }

@@ -298,3 +298,31 @@ func TestPauses(t *testing.T) {
 		}
 	}
 }
+
+// Each node has its own rules: one that lacks a new token does not keep a client out.
+func TestNodeThatRefusesCredentials(t *testing.T) {
+	t.Parallel()
+	denies := func() nodeFunc { return refuses(http.StatusUnauthorized, CodeUnauthorized) }
+	watch := map[string]func(context.Context, *Client) (*Response, error){"watch": func(ctx context.Context, c *Client) (*Response, error) {
+		return c.Watch("/k", WatchOptions{AfterIndex: 4}).Next(ctx)
+	}}
+	for _, ops := range []map[string]func(context.Context, *Client) (*Response, error){repeatable, unrepeatable, watch} {
+		for name, op := range ops {
+			c, _ := newFake(t, Options{}, denies(), sets(5))
+			if resp, err := op(t.Context(), c); err != nil || resp.Endpoint != "http://b" {
+				t.Errorf("%s: %v, %v; want the second node's answer", name, resp, err)
+			}
+			// A node that is down does not hide the cause.
+			c, _ = newFake(t, Options{}, denies(), refused)
+			if _, err := op(t.Context(), c); !isUnauthorized(err) {
+				t.Errorf("%s, the other node is down: %v", name, err)
+			}
+			// A request that all refuse does not move the client's leases to another node.
+			c, f := newFake(t, Options{}, denies(), denies(), denies())
+			_, err := op(t.Context(), c)
+			if got := hosts(f.takeAsked()); !isUnauthorized(err) || got != "abc" || c.nodes.first() != 0 {
+				t.Errorf("%s, all refuse: %v, asked %s, prefers %d", name, err, got, c.nodes.first())
+			}
+		}
+	}
+}

@@ -35,6 +35,8 @@ type RegisterOptions struct {
 	DeregisterTimeout time.Duration
 	// OnRegistered, if not nil, is called once, when a node has accepted the entry for the first time.
 	OnRegistered func()
+	// OnHeartbeat, if not nil, is called with the outcome of each attempt to write or renew the entry. It must be quick.
+	OnHeartbeat func(error)
 	// OnReplaced, if not nil, is called with a value of somebody else that a heartbeat has replaced. It must be quick.
 	OnReplaced func(value string)
 	// Logger receives changes of state: registered, failing, recovered, removed. nil means the client's.
@@ -85,6 +87,9 @@ func (c *Client) NewRegistration(key, value string, opts RegisterOptions) (*Regi
 	}
 	if opts.Logger == nil {
 		opts.Logger = c.log
+	}
+	if opts.OnHeartbeat == nil {
+		opts.OnHeartbeat = func(error) {}
 	}
 	switch {
 	case value == "":
@@ -150,6 +155,7 @@ func (g *Registration) KeepAlive(ctx context.Context) error {
 	for ctx.Err() == nil {
 		err := g.heartbeat(ctx)
 		if isRefusal(err) && !g.accepted {
+			g.opts.OnHeartbeat(err)
 			return err
 		}
 		if ctx.Err() == nil {
@@ -167,6 +173,7 @@ func (g *Registration) awaitNext(ctx context.Context) {
 	for {
 		select {
 		case <-g.renewed:
+			g.note(ctx, nil)
 			next.Reset(g.wait())
 		case <-next.C:
 			return
@@ -184,6 +191,10 @@ func (g *Registration) heartbeat(ctx context.Context) error {
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { time.AfterFunc(lastHeartbeat, cancel) })
 	defer stop()
+	select {
+	case <-g.renewed: // An earlier success must not hide a failure of this heartbeat.
+	default:
+	}
 	value, steady := g.current()
 	if steady {
 		if renewed, err := g.renewAll(sending); renewed {
@@ -234,6 +245,7 @@ func (g *Registration) wait() time.Duration {
 
 // note counts the outcome of a heartbeat and logs it when it differs from the last one.
 func (g *Registration) note(ctx context.Context, err error) {
+	g.opts.OnHeartbeat(err)
 	switch {
 	case err != nil:
 		g.failures++

@@ -400,3 +400,25 @@ func TestRegisterAtOldNodes(t *testing.T) {
 		}
 	})
 }
+
+// A renewal by another registration's heartbeat ends a failure, unless it came before that failure.
+func TestSharedRenewalIsReported(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := newFake(t, Options{}, refused)
+		var latest error
+		g, err := c.NewRegistration("/k", "v", RegisterOptions{TTL: time.Minute, OnHeartbeat: func(err error) { latest = err }})
+		if err != nil {
+			t.Fatal(err)
+		}
+		signal(g.renewed)
+		g.note(t.Context(), g.heartbeat(t.Context()))
+		if g.awaitNext(t.Context()); latest == nil {
+			t.Error("an earlier renewal hides the failure")
+		}
+		signal(g.renewed)
+		if g.awaitNext(t.Context()); latest != nil {
+			t.Errorf("after a renewal: %v", latest)
+		}
+	})
+}

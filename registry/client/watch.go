@@ -51,6 +51,8 @@ func (w *Watcher) Next(ctx context.Context) (*Response, error) {
 		return nil, w.lost
 	}
 	var failures []error
+	var refusal error
+	refusals := 0
 	for nodes := len(w.client.nodes.all); len(failures) < w.client.rounds*nodes; {
 		if err := w.rest(ctx); err != nil {
 			return nil, err
@@ -66,11 +68,17 @@ func (w *Watcher) Next(ctx context.Context) (*Response, error) {
 		case isFailure:
 			failures = append(failures, failure)
 			w.moveOn(ctx, failure)
+		case isUnauthorized(err) && refusals < nodes-1: // Each node has its own rules.
+			refusal, w.place = err, w.client.nodes.after(w.place)
+			refusals++
 		case err != nil:
 			return nil, w.refused(err)
 		default:
-			failures = nil
+			failures, refusal, refusals = nil, nil, 0
 		}
+	}
+	if refusal != nil {
+		return nil, refusal
 	}
 	return nil, &UnavailableError{Failures: failures[len(failures)-len(w.client.nodes.all):]}
 }
