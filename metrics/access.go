@@ -6,6 +6,16 @@ import (
 	"rollcall/internal/access"
 )
 
+const (
+	refusedName = "rollcall_access_refused_requests_total"
+	refusedHelp = "Requests that were refused because of the credentials or the rules."
+)
+
+// NewRefusedCollector returns the counter of refused requests for a node that has no rules and asks for certificates.
+func NewRefusedCollector(refused func() uint64) prometheus.Collector {
+	return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: refusedName, Help: refusedHelp}, func() float64 { return float64(refused()) })
+}
+
 // Access collects the figures of the rules who may do what.
 type Access struct {
 	stats   func() access.Stats
@@ -18,7 +28,7 @@ func NewAccessCollector(stats func() access.Stats) *Access {
 	return &Access{
 		stats: stats,
 		rows: []row[access.Stats]{
-			newRow(prometheus.CounterValue, "rollcall_access_refused_requests_total", "Requests that were refused because of the credentials or the rules.",
+			newRow(prometheus.CounterValue, refusedName, refusedHelp,
 				func(s access.Stats) float64 { return float64(s.Refused) }),
 			newRow(prometheus.GaugeValue, "rollcall_access_last_reload_success", "1 if the rules file, as it was last looked at, is in use.",
 				func(s access.Stats) float64 { return boolean(!s.Unusable) }),

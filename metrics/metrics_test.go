@@ -51,6 +51,8 @@ func everything(t *testing.T) *prometheus.Registry {
 		NewAccessCollector(func() access.Stats { return access.Stats{KeysEnd: map[string]time.Time{"aws": {}}} }),
 		NewLogCollector(func() uint64 { return 0 }),
 		NewAuditCollector(func() uint64 { return 0 }),
+		NewFaultsCollector(nil),
+		NewReadyCollector(func() bool { return true }),
 		etcd,
 		NewLbsyncCollector(lbsyncStats),
 		NewLbsyncReloadsCollector(func() LbsyncReloads { return LbsyncReloads{} }))
@@ -101,6 +103,7 @@ rollcall_gossip_gaps_total 11
 rollcall_gossip_health_score 2
 rollcall_gossip_join_failures_total 14
 rollcall_gossip_key_failures_total 12
+rollcall_gossip_keys_last_reload_success 1
 rollcall_gossip_last_contact_timestamp_seconds 1.7000000005e+09
 rollcall_gossip_malformed_total 7
 rollcall_gossip_members{status="alive"} 2
@@ -144,6 +147,9 @@ rollcall_gossip_peer_exchange_age_seconds{peer="b?"} 5
 rollcall_gossip_peer_exchange_age_seconds{peer="new"} 1
 rollcall_gossip_peer_round_trip_seconds{peer="a"} 0.003
 rollcall_gossip_peer_round_trip_seconds{peer="b?"} 0.001
+rollcall_gossip_peer_stalled_seconds{peer="a"} 0
+rollcall_gossip_peer_stalled_seconds{peer="b?"} 0
+rollcall_gossip_peer_stalled_seconds{peer="new"} 0
 rollcall_gossip_rejected_total 13
 rollcall_gossip_send_failures_total 5
 rollcall_gossip_wire_bytes_total{direction="received",transport="packets"} 1500
@@ -180,7 +186,7 @@ func TestGossipFiguresFromTheStart(t *testing.T) {
 	if got := gathered(t, c, "rollcall_gossip_last_contact_timestamp_seconds"); got != 0 {
 		t.Errorf("last contact %v without any", got)
 	}
-	if got, want := testutil.CollectAndCount(c), testutil.CollectAndCount(NewGossipCollector(gossipStats))-5; got != want { // without what there is for each peer
+	if got, want := testutil.CollectAndCount(c), testutil.CollectAndCount(NewGossipCollector(gossipStats))-8; got != want { // without what there is for each peer
 		t.Errorf("%d series at the start, %d later", got, want)
 	}
 }

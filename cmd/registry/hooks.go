@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"rollcall/internal/cloud"
+	"rollcall/internal/faults"
 	"rollcall/internal/hooks"
 	"rollcall/internal/kubernetes"
 	"rollcall/internal/machines"
@@ -30,6 +31,8 @@ type hooksFlags struct {
 	group, service                    string
 	port                              uint16
 	drainTimeout, launchTimeout       time.Duration
+
+	faults faults.Set
 }
 
 func newHooksCommand(app *cli) *cobra.Command {
@@ -66,7 +69,7 @@ Several processes may do the same. docs/autoscaling.md has the set-up and exampl
 	flags.StringVar(&f.group, "group", "", "name of the autoscaling group to keep in the registry; with --command or --kubernetes any name (default none)")
 	flags.StringVar(&f.command, "command", "", "shell command that prints the members of a group, run every 10 seconds (default none)")
 	flags.StringVar(&f.namespace, "kubernetes", "", "namespace whose labelled Services to keep in the registry, or * for all (default none)")
-	flags.StringVar(&f.metricsListen, "metrics-listen", "", "HOST:PORT for /metrics (default none)")
+	flags.StringVar(&f.metricsListen, "metrics-listen", "", "HOST:PORT for /metrics and /status (default none)")
 	flags.StringVar(&f.service, "service", "", "directory for the members of the group, such as frontends")
 	flags.Uint16Var(&f.port, "port", 0, "port of the service on the members of the group")
 	flags.DurationVar(&f.drainTimeout, "drain-timeout", machines.DrainTimeout, "how long the end of a machine may wait for the load balancers")
@@ -99,12 +102,13 @@ func (f *hooksFlags) validate() error {
 }
 
 func (f *hooksFlags) run(ctx context.Context, app *cli) error {
+	f.onFailure = func(err error) { f.faults.NoteFor(registryFaultTime, faults.Register, "entries", err) }
 	c, err := f.client(app)
 	if err != nil {
 		return err
 	}
 	requests := metrics.NewAWSRequests()
-	if err := app.serveMetrics(ctx, f.metricsListen, requests); err != nil {
+	if err := app.serveMetrics(ctx, f.metricsListen, requests, &f.faults); err != nil {
 		return err
 	}
 	q := newQueue(app, f.queue, &machines.Machines{Client: c, Reports: f.reports, Log: app.log})
@@ -117,6 +121,7 @@ func (f *hooksFlags) run(ctx context.Context, app *cli) error {
 			return err
 		}
 		hooks.CountRequests(&q.AWS, requests)
+		watchQueue(&q.AWS, &f.faults)
 	}
 	var group sync.WaitGroup
 	defer group.Wait()
@@ -132,6 +137,7 @@ func (f *hooksFlags) run(ctx context.Context, app *cli) error {
 	default:
 		return nil
 	}
+	g.Source = watchedSource{g.Source, "group " + g.Name, &f.faults}
 	g.Run(ctx)
 	return nil
 }
@@ -142,7 +148,7 @@ func (f *hooksFlags) syncPods(ctx context.Context, app *cli, all *machines.Machi
 		return fmt.Errorf("--kubernetes: %w", err)
 	}
 	name := cmp.Or(f.group, strings.TrimSuffix("kubernetes."+f.namespace, ".*"))
-	(&kubernetes.Sync{API: api, Namespace: f.namespace, Name: name, Machines: all, DrainTimeout: f.drainTimeout, Log: app.log}).Run(ctx)
+	(&kubernetes.Sync{API: api, Namespace: f.namespace, Name: name, Machines: all, DrainTimeout: f.drainTimeout, Log: app.log, Faults: &f.faults}).Run(ctx)
 	return nil
 }
 
@@ -156,6 +162,7 @@ func newQueue(app *cli, url string, all *machines.Machines) *hooks.Queue {
 // runNode runs a node, and reads its queue meanwhile, if it has one. The node does not wait for AWS.
 func runNode(ctx context.Context, app *cli, cfg node.Config, queueURL string) error {
 	requests := metrics.NewAWSRequests()
+	cfg.Faults = &faults.Set{}
 	cfg.Collectors = append(cfg.Collectors, requests, app.logCollector())
 	n, err := node.New(ctx, cfg, app.build.Version, app.log)
 	if err != nil {
@@ -168,9 +175,12 @@ func runNode(ctx context.Context, app *cli, cfg node.Config, queueURL string) er
 	if queueURL != "" {
 		q := newQueue(app, queueURL, n.Machines())
 		group.Go(func() {
+			cfg.Faults.Note(faults.Source, queueSubject, errors.New("no region and credentials of AWS yet; see the log"))
 			if conf, err := hooks.AwaitAWS(reading, app.log); err == nil {
 				q.AWS = conf
 				hooks.CountRequests(&q.AWS, requests)
+				cfg.Faults.Note(faults.Source, queueSubject, nil)
+				watchQueue(&q.AWS, cfg.Faults)
 				q.Run(reading)
 			}
 		})

@@ -23,6 +23,8 @@ const defaultEndpoint = node.DefaultURL
 
 // keyFlags are the flags that all commands on keys share.
 type keyFlags struct {
+	onFailure func(error) // see [client.Options]
+
 	endpoints []string
 	timeout   time.Duration
 	rounds    int
@@ -52,7 +54,7 @@ func (f *keyFlags) client(app *cli) (*client.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return client.New(f.endpoints, client.Options{Timeout: f.timeout, Rounds: f.rounds, TLS: conf, Token: client.TokenFile(f.tokenFile), Logger: app.log})
+	return client.New(f.endpoints, client.Options{Timeout: f.timeout, Rounds: f.rounds, TLS: conf, Token: client.TokenFile(f.tokenFile), Logger: app.log, OnFailure: f.onFailure})
 }
 
 // newKeyCommand gives a command the flags, the completion and the argument check of a command on keys.

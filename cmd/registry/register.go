@@ -19,6 +19,7 @@ import (
 	"rollcall/internal/agent"
 	"rollcall/internal/cloud"
 	"rollcall/internal/docker"
+	"rollcall/internal/faults"
 	"rollcall/internal/systemd"
 	"rollcall/internal/text"
 	"rollcall/metrics"
@@ -36,10 +37,11 @@ type registerFlags struct {
 	stopSignal    string
 
 	loaded map[string]agent.Settings // the services of dir that are in use, by their files
+	faults *faults.Set
 }
 
 func newRegisterCommand(app *cli) *cobra.Command {
-	f := registerFlags{Settings: agent.Defaults()}
+	f := registerFlags{Settings: agent.Defaults(), faults: &faults.Set{}}
 	f.Endpoints = []string{defaultEndpoint}
 	cmd := &cobra.Command{
 		Use:   "register --key KEY --value VALUE [-- COMMAND ARGS...]",
@@ -99,7 +101,7 @@ the files again. A faulty file changes nothing, and the others count.
 	cmd.Flags().StringVar(&f.dir, "dir", "", "directory of YAML files with services, such as /etc/rollcall/register.d (default none)")
 	cmd.Flags().BoolVar(&f.docker, "docker", false, "register the containers with the label rollcall.service, of the engine at DOCKER_HOST or the usual socket")
 	cmd.Flags().StringVar(&f.stopSignal, "stop-signal", "SIGTERM", "signal that stops the COMMAND, as STOPSIGNAL of its image")
-	cmd.Flags().StringVar(&f.metricsListen, "metrics-listen", "", "HOST:PORT for /metrics (default none)")
+	cmd.Flags().StringVar(&f.metricsListen, "metrics-listen", "", "HOST:PORT for /metrics and /status (default none)")
 	cmd.Flags().StringVar(&f.Cloud, "cloud", "", "cloud that says when the machine has to leave: aws, gcp, azure, or auto (default none)")
 	cmd.Flags().StringVar(&f.hook, "lifecycle-hook", "", "hook of the AWS autoscaling group to complete when the host has left (default none)")
 	cmd.Flags().StringVar(&f.identity, "identity", "", "where the token is from that proves who the host is: aws, gcp, auto, or file:PATH (default none)")
@@ -109,7 +111,7 @@ the files again. A faulty file changes nothing, and the others count.
 
 // newHost returns a host that knows its cloud. It has yet to get a way to reload.
 func (f *registerFlags) newHost(log *slog.Logger) (*agent.Host, error) {
-	host := &agent.Host{Load: func() ([]agent.Settings, error) { return f.load(log) }, Log: log}
+	host := &agent.Host{Load: func() ([]agent.Settings, error) { return f.load(log) }, Log: log, Faults: f.faults}
 	switch {
 	case f.hook != "" && f.Cloud == "":
 		return nil, errors.New("--lifecycle-hook needs --cloud")
@@ -176,7 +178,7 @@ func (f *registerFlags) run(ctx context.Context, app *cli, host *agent.Host, com
 	})
 	host.Reload, host.Notify = reload, systemd.New(app.lookup, app.log)
 	host.Checks = metrics.NewHostChecks()
-	if err := app.serveMetrics(patience, f.metricsListen, host.Checks); err != nil {
+	if err := app.serveMetrics(patience, f.metricsListen, host.Checks, f.faults); err != nil {
 		return err
 	}
 	if f.docker {
@@ -185,7 +187,7 @@ func (f *registerFlags) run(ctx context.Context, app *cli, host *agent.Host, com
 		if err != nil {
 			return err
 		}
-		host.Find = engine.Follow
+		host.Find, engine.Faults = engine.Follow, f.faults
 	}
 	if len(command) == 0 {
 		return host.Run(ctx, patience)

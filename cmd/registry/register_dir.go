@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"rollcall/internal/agent"
+	"rollcall/internal/faults"
 	"rollcall/internal/settings"
 )
 
@@ -33,25 +34,26 @@ func (f *registerFlags) load(log *slog.Logger) ([]agent.Settings, error) {
 		return slices.ContainsFunc(all, func(s agent.Settings) bool { return s.Key == key })
 	}
 	loaded := map[string]agent.Settings{}
-	var faults []error
+	var errs []error
 	for _, path := range paths {
 		s, err := f.loadFile(path)
 		if err == nil && isTaken(s.Key) {
 			err = fmt.Errorf("%s: another service has the key %s", path, s.Key)
 		}
 		if err != nil {
-			faults, s = append(faults, err), f.loaded[path]
+			errs, s = append(errs, err), f.loaded[path]
 		}
 		if s.Key != "" && !isTaken(s.Key) {
 			all, loaded[path] = append(all, s), s
 		}
 	}
-	if len(all) == 0 && !f.docker && faults != nil {
-		return nil, errors.Join(faults...)
+	if len(all) == 0 && !f.docker && errs != nil {
+		return nil, errors.Join(errs...)
 	}
-	for _, err := range faults {
+	for _, err := range errs {
 		log.Error("a file is faulty, and changes nothing", "error", err)
 	}
+	f.faults.Note(faults.Config, "--dir", errors.Join(errs...))
 	f.loaded = loaded
 	return all, nil
 }

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"rollcall/internal/faults"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/pool"
 )
@@ -93,6 +94,11 @@ func (s *Service) follow(ctx context.Context, state pool.State, states chan<- po
 		}
 		result := resultOf(err)
 		s.host.countCheck(s.entry.key, result)
+		if result == resultUnknown {
+			s.noteFault(faults.Check, err)
+		} else {
+			s.noteFault(faults.Check, nil)
+		}
 		switch {
 		case result == told:
 		case result == resultUnknown:

@@ -65,6 +65,7 @@ func (h *Host) startMarking(ctx context.Context, settings Settings, mark func(*S
 	h.group.Go(func() {
 		defer close(r.done)
 		defer cancel()
+		defer s.clearFaults()
 		if old != nil {
 			<-old.done
 		}

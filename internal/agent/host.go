@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -14,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"rollcall/internal/cloud"
+	"rollcall/internal/faults"
 	"rollcall/internal/systemd"
 	"rollcall/registry/client"
 )
@@ -39,6 +41,8 @@ type Host struct {
 	Token *cloud.Token
 	// Checks counts them by key and result. nil counts none.
 	Checks *prometheus.CounterVec
+	// Faults gets what the agent fails to do. nil is a set of its own.
+	Faults *faults.Set
 
 	transport   http.RoundTripper // for tests; nil is the network
 	departureID string            // for tests; empty is a random one each time
@@ -65,7 +69,7 @@ type running struct {
 // Run runs the services until ctx ends and they have left the registry. See [Service.Run] for patience. An error is about the settings
 // at the start. Later faulty settings are logged, and all goes on as before.
 func (h *Host) Run(ctx, patience context.Context) error {
-	h.services = map[string]*running{}
+	h.services, h.Faults = map[string]*running{}, cmp.Or(h.Faults, &faults.Set{})
 	if h.Token != nil {
 		fresh, stop := context.WithCancel(patience)
 		defer stop()
@@ -85,15 +89,13 @@ func (h *Host) Run(ctx, patience context.Context) error {
 		select {
 		case <-reload:
 			h.Notify.Reload(func() {
-				if err := h.load(ctx, patience); err != nil {
-					h.Log.ErrorContext(ctx, "the settings are faulty, all goes on as before", "error", err)
-				}
+				h.noteSettings(ctx, "reload", h.load(ctx, patience))
 			})
 		case f, open := <-found:
 			if !open {
 				found = nil
-			} else if err := h.applyFound(ctx, patience, f); err != nil {
-				h.Log.ErrorContext(ctx, "the settings are faulty, all goes on as before", "error", err)
+			} else {
+				h.noteSettings(ctx, "containers", h.applyFound(ctx, patience, f))
 			}
 		case <-h.Notify.C():
 			registered, all := h.count()
@@ -101,7 +103,7 @@ func (h *Host) Run(ctx, patience context.Context) error {
 			if h.notice != "" {
 				status += ", the machine has to leave: " + h.notice
 			}
-			h.Notify.Alive(status)
+			h.Notify.Alive(status + faults.Summary(h.Faults.Lines(faults.Kinds()...)))
 			if registered == all || time.Since(started) > readyTimeout {
 				h.Notify.SetReady()
 			}
@@ -118,6 +120,13 @@ func (h *Host) Run(ctx, patience context.Context) error {
 	}
 }
 
+// noteSettings takes the outcome of a change of the settings.
+func (h *Host) noteSettings(ctx context.Context, subject string, err error) {
+	if h.Faults.Note(faults.Config, subject, err); err != nil {
+		h.Log.ErrorContext(ctx, "the settings are faulty, all goes on as before", "error", err)
+	}
+}
+
 // finish ends the services that outlive the agent. The channel is closed when all services have ended.
 func (h *Host) finish() <-chan struct{} {
 	for _, r := range h.services {
@@ -130,14 +139,14 @@ func (h *Host) finish() <-chan struct{} {
 	return done
 }
 
-// count returns how many services there are, and how many of them the registry has accepted.
+// count returns how many services there are, and of how many the registry has accepted the latest heartbeat.
 func (h *Host) count() (registered, all int) {
 	for _, r := range h.services {
 		if r.ended {
 			continue
 		}
 		all++
-		if r.isRegistered() {
+		if r.isRegistered() && !h.Faults.Has(faults.Register, r.Key) {
 			registered++
 		}
 	}

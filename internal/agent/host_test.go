@@ -6,11 +6,14 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"rollcall/internal/faults"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
 )
@@ -164,6 +167,54 @@ func TestServicesShareHeartbeats(t *testing.T) {
 		sent.mu.Unlock()
 		if together < 120 || together > 160 || fe0 > 2 || fe1 < 2 || fe1 > 3 {
 			t.Errorf("in ten minutes %d heartbeats, %d writes of one entry and %d of the lost one", together, fe0, fe1)
+		}
+		cancel()
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// What keeps a service out of the registry is a fault until it is over, or the service is removed.
+func TestFaults(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeSite(t)
+		all := []Settings{newSettings(), newSettings(), newSettings()}
+		all[1].Key, all[2].Key = "/frontends/fe2", "/frontends/fe3"
+		_, logger := lbtest.NewLog(t)
+		reload := make(chan os.Signal)
+		h := &Host{Load: func() ([]Settings, error) { return all, nil }, Reload: reload, Log: logger, Faults: &faults.Set{}, transport: f}
+		want := func(when string, count int, part string) {
+			t.Helper()
+			time.Sleep(time.Minute)
+			if got := h.Faults.Lines(faults.Kinds()...); len(got) != count || !strings.Contains(fmt.Sprint(got), part) {
+				t.Errorf("%s: %q, want %d with %q", when, got, count, part)
+			}
+		}
+		if _, err := f.Set(t.Context(), all[2].Key, "10.0.9.9:80", client.SetOptions{TTL: time.Hour}); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan error, 1)
+		go func() { done <- h.Run(ctx, context.WithoutCancel(ctx)) }()
+		want("a key holds a setting", 1, "not a host's entry")
+		f.report(t, "", 0) // Now the directory is a service.
+		all = slices.Clone(all)
+		all[2].Key = "/frontends/fe4"
+		if _, err := f.Set(t.Context(), all[2].Key, "10.0.9.9:80", client.SetOptions{TTL: time.Hour}); err != nil {
+			t.Fatal(err)
+		}
+		reload <- os.Interrupt
+		want("another machine has a key", 1, "10.0.9.9:80 has this key")
+		all = all[:2]
+		reload <- os.Interrupt
+		want("that service is removed", 0, "")
+		for range 20 { // With shared heartbeats, one service may recover through the other's request.
+			f.setAway(true)
+			want("the registry is away", 2, "no route")
+			f.setAway(false)
+			want("it is back", 0, "")
 		}
 		cancel()
 		if err := <-done; err != nil {

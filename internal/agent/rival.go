@@ -3,8 +3,10 @@ package agent
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
+	"rollcall/internal/faults"
 	"rollcall/internal/machines"
 	"rollcall/lbsync/fleet"
 	"rollcall/lbsync/pool"
@@ -37,6 +39,10 @@ func (s *Service) awaitKey(ctx, patience context.Context) bool {
 			_, _ = s.client.Set(ctx, s.entry.key, withField(resp.Node.Value, "rival", addressIn(s.entry.value)), // own_address refuses it.
 				client.SetOptions{PrevValue: resp.Node.Value, TTL: time.Duration(resp.Node.TTL) * time.Second})
 		}
+		if err == nil {
+			err = fmt.Errorf("the machine at %s has this key; give each a name of its own", addressIn(resp.Node.Value))
+		}
+		s.noteFault(faults.Register, err)
 		if pause = retryPause; ctx.Err() != nil {
 			return false
 		}
@@ -57,6 +63,7 @@ func (s *Service) awaitWritable(ctx context.Context) bool {
 		if err != nil || answer == nil {
 			return err == nil
 		}
+		s.noteFault(faults.Register, answer)
 		if !warned {
 			s.logger().WarnContext(ctx, "service not registered", "error", answer)
 		}

@@ -16,6 +16,7 @@ import (
 	"sync"
 	"time"
 
+	"rollcall/internal/faults"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
@@ -140,6 +141,16 @@ func (s *Service) isRegistered() bool {
 	}
 }
 
+// noteFault records the outcome of an attempt for the agent's status and metrics.
+func (s *Service) noteFault(kind faults.Kind, err error) { s.host.Faults.Note(kind, s.Key, err) }
+
+// clearFaults ends those of a service that runs no more.
+func (s *Service) clearFaults() {
+	for _, kind := range faults.Kinds() {
+		s.noteFault(kind, nil)
+	}
+}
+
 func (s *Service) logger() *slog.Logger { return s.host.Log.With("key", s.entry.key) }
 
 // Run registers the service when its check is good, and has the entry follow the check. When ctx ends, it waits until no balancer uses
@@ -148,11 +159,13 @@ func (s *Service) logger() *slog.Logger { return s.host.Log.With("key", s.entry.
 // If the cause of ctx's end is [ErrLeaveEntry], the entry stays as it is and expires.
 func (s *Service) Run(ctx, patience context.Context) {
 	defer s.client.Close()
+	defer s.clearFaults()
 	for again := true; again; {
 		again = s.eventually(ctx, retryPause, "find the host's address", func() error {
 			e, err := s.expand(ctx, s.host.Machine)
 			if err == nil {
 				s.entry = e
+				s.noteFault(faults.Register, nil) // Its check may never let it send a heartbeat.
 			}
 			return err
 		}) == nil && s.runEntry(ctx, patience)
@@ -233,7 +246,8 @@ func (s *Service) begin(ctx, patience context.Context, states <-chan pool.State)
 // newRegistration returns that of the entry. The channel gets values of others that its heartbeats replace.
 func (s *Service) newRegistration(replaced chan<- string) (*client.Registration, error) {
 	return s.client.NewRegistration(s.entry.key, s.entry.in(s.state), client.RegisterOptions{
-		TTL: s.TTL,
+		TTL:         s.TTL,
+		OnHeartbeat: func(err error) { s.noteFault(faults.Register, err) },
 		OnRegistered: func() {
 			if !s.isRegistered() {
 				close(s.registered)
@@ -267,6 +281,7 @@ func (s *Service) checkCertificate(ctx context.Context) {
 		return
 	}
 	err := s.TLS.CheckCert()
+	s.noteFault(faults.Config, err)
 	if err != nil && !s.hasBadCert {
 		s.logger().WarnContext(ctx, "the certificate cannot be used; a former one stays in use until it ends or the agent restarts", "error", err)
 	}
@@ -301,12 +316,14 @@ func (s *Service) keepAlive(ctx context.Context, r *client.Registration) (stop f
 }
 
 // eventually calls f until it succeeds or ctx ends, with a pause after each failure, and returns its last error. It logs the first one.
+// A failure counts as a fault of the service until a heartbeat succeeds.
 func (s *Service) eventually(ctx context.Context, pause time.Duration, action string, f func() error) error {
 	for told := false; ; wait(ctx, pause) {
 		err := f()
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
+		s.noteFault(faults.Register, fmt.Errorf("failed to %s: %w", action, err))
 		if !told {
 			s.logger().WarnContext(ctx, "not possible yet, trying again", "action", action, "error", err)
 		}

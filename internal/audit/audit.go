@@ -33,7 +33,7 @@ type Log struct {
 	size   int64
 	lines  chan line
 	lost   atomic.Uint64
-	failed bool // the last write
+	failed atomic.Bool // the last write
 
 	regular  bool   // a pipe or a device is not rotated
 	reported uint64 // lost lines that the log has named
@@ -91,6 +91,9 @@ func (l *Log) Add(c httpapi.Change) {
 // Lost returns how many lines were lost.
 func (l *Log) Lost() uint64 { return l.lost.Load() }
 
+// Failing reports whether the latest write has failed, or the queue is full.
+func (l *Log) Failing() bool { return l != nil && (l.failed.Load() || len(l.lines) == cap(l.lines)) }
+
 // Run writes until ctx ends, and then what still waits. A stalled pipe delays that by flushTimeout at most.
 func (l *Log) Run(ctx context.Context) {
 	if l == nil {
@@ -105,7 +108,7 @@ func (l *Log) Run(ctx context.Context) {
 		select {
 		case next := <-l.lines:
 			l.write(next)
-			if !l.failed && len(l.lines) == 0 {
+			if !l.failed.Load() && len(l.lines) == 0 {
 				l.reportLost()
 			}
 		case <-ctx.Done():
@@ -137,11 +140,11 @@ func (l *Log) write(next line) {
 	l.size += int64(n)
 	if err != nil {
 		l.lost.Add(1)
-		if !l.failed {
+		if !l.failed.Load() {
 			l.log.Error("the audit log cannot be written, its lines are lost", "error", err)
 		}
 	}
-	l.failed = err != nil
+	l.failed.Store(err != nil)
 }
 
 // rotate begins a new file: FILE becomes FILE.1, FILE.1 becomes FILE.2.

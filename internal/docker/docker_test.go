@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"rollcall/internal/agent"
+	"rollcall/internal/faults"
 	"rollcall/lbsync/lbtest"
 )
 
@@ -53,6 +54,7 @@ type fakeEngine struct {
 	events chan string      // an empty one ends the stream
 	found  chan agent.Found // closed when Follow has returned
 	stop   context.CancelFunc
+	faults faults.Set
 }
 
 func newFakeEngine(t *testing.T, list string) *fakeEngine {
@@ -64,6 +66,7 @@ func newFakeEngine(t *testing.T, list string) *fakeEngine {
 	if err != nil {
 		t.Fatal(err)
 	}
+	e.Faults = &f.faults
 	go func() { defer close(f.found); e.Follow(ctx, f.found) }()
 	t.Cleanup(func() {
 		close(f.events)
@@ -177,5 +180,24 @@ func TestStoppedBeforeAgentStarts(t *testing.T) {
 	got := newFakeEngine(t, strings.Replace(listed, "running", "exited", 1)).await(0, 0).Inherited
 	if len(got) != 1 || got[0].Key != "/shop/{hostname}-web" || got[0].Value != "" {
 		t.Errorf("%+v", got)
+	}
+}
+
+// A container with a wrong label is a fault until it is replaced.
+func TestWrongLabelIsFault(t *testing.T) {
+	t.Parallel()
+	f := newFakeEngine(t, strings.Replace(listed, `"Labels":{`, `"Labels":{"rollcall.wieght":"5",`, 1))
+	defer f.stop()
+	<-f.found
+	if got := fmt.Sprint(f.faults.Lines(faults.Kinds()...)); !strings.Contains(got, "config labels: container 1: ") {
+		t.Errorf("faults: %s", got)
+	}
+	f.list.Store(listed)
+	f.events <- `{"Action":"start","Actor":{"ID":"1"}}`
+	for len((<-f.found).Services) == 0 {
+		continue
+	}
+	if got := f.faults.Lines(faults.Kinds()...); got != nil {
+		t.Errorf("faults: %s", got)
 	}
 }

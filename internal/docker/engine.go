@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"rollcall/internal/agent"
+	"rollcall/internal/faults"
 	"rollcall/lbsync/timing"
 
 	"golang.org/x/sys/unix"
@@ -40,6 +41,9 @@ const (
 
 // An Engine is the Docker of this machine.
 type Engine struct {
+	// Faults gets the failures of the engine, and the containers that cannot be registered. It may be nil.
+	Faults *faults.Set
+
 	client *http.Client
 	log    *slog.Logger
 
@@ -82,6 +86,7 @@ func (e *Engine) noteAnswer(ctx context.Context, err error) {
 		e.log.WarnContext(ctx, "Docker does not answer, its containers stay as they are", "error", err)
 	}
 	e.isAway = err != nil
+	e.Faults.Note(faults.Source, "Docker", err)
 }
 
 // An event is what has happened to a container.
@@ -110,7 +115,8 @@ func (e *Engine) follow(ctx context.Context, stop <-chan struct{}, found chan<- 
 	if !e.hasListed {
 		e.containers.inherit(first.containers)
 	}
-	e.hasListed, e.isAway = true, false
+	e.hasListed = true
+	e.noteAnswer(ctx, nil)
 	clear(e.containers.stopping) // They may have started again while the engine was away.
 	e.containers.catchUp(first.containers)
 	e.containers.update(ctx, first.containers)
@@ -131,6 +137,7 @@ func (e *Engine) watch(ctx context.Context, stop <-chan struct{}, events <-chan 
 	next := time.NewTimer(listInterval)
 	defer next.Stop()
 	for {
+		e.Faults.Note(faults.Config, "labels", e.containers.fault())
 		select {
 		case found <- e.containers.report():
 		case <-ctx.Done():

@@ -2,6 +2,8 @@ package docker
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -85,6 +87,14 @@ func (v *inventory) update(ctx context.Context, containers []container) {
 		}
 	}
 	v.faults = faults
+}
+
+// fault returns why containers of the latest listing cannot be registered.
+func (v *inventory) fault() (err error) {
+	for _, id := range slices.Sorted(maps.Keys(v.faults)) {
+		err = errors.Join(err, fmt.Errorf("container %.12s: %s", id, v.faults[id]))
+	}
+	return err
 }
 
 func (v *inventory) isStopping(id string) bool { return !v.stopping[id].IsZero() }

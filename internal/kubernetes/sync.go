@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"rollcall/internal/faults"
 	"rollcall/internal/hooks"
 	"rollcall/internal/machines"
 	"rollcall/lbsync/timing"
@@ -32,6 +33,8 @@ type Sync struct {
 	Machines     *machines.Machines
 	DrainTimeout time.Duration
 	Log          *slog.Logger
+	// Faults gets the failures of the API, and the Services whose pods cannot join. It may be nil.
+	Faults *faults.Set
 }
 
 // Run works, or waits for its turn, until ctx ends. While the API does not answer, the entries stay.
@@ -42,19 +45,22 @@ func (s *Sync) Run(ctx context.Context) {
 func (s *Sync) follow(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
+	defer s.Faults.Note(faults.Source, "Kubernetes", nil) // Another process has taken over.
 	services, isAway := s.registered(ctx), false
 	for name, one := range services {
-		running.Go(one.prepare(ctx, s.group(name)))
+		running.Go(one.prepare(ctx, s.group(name), s.Faults))
 	}
 	for ; ctx.Err() == nil; timing.Sleep(ctx, time.Second) {
 		err := s.API.watch(ctx, s.Namespace, func(all map[string]endpointSlice) {
 			isAway = false
+			s.Faults.Note(faults.Source, "Kubernetes", nil)
 			s.update(ctx, services, all, &running)
 		})
 		if err != nil && !isAway && ctx.Err() == nil {
 			s.Log.WarnContext(ctx, "Kubernetes does not list the pods, their entries stay", "error", err)
 		}
 		isAway = err != nil
+		s.Faults.Note(faults.Source, "Kubernetes", err)
 	}
 }
 
@@ -88,7 +94,7 @@ func (s *Sync) update(ctx context.Context, services map[string]*service, all map
 		one.set(byService[name])
 		switch {
 		case one.stop == nil:
-			running.Go(one.prepare(ctx, s.group(name)))
+			running.Go(one.prepare(ctx, s.group(name), s.Faults))
 		case byService[name] == nil && time.Since(one.changedAt) > s.DrainTimeout+time.Minute:
 			one.stop()
 			delete(services, name)
@@ -103,6 +109,7 @@ type service struct {
 	changedAt time.Time
 	stop      context.CancelFunc // nil before its group runs
 	log       *slog.Logger
+	noteFault func(error)
 	told      string // the problem that the log has
 
 	mu    sync.Mutex
@@ -110,11 +117,15 @@ type service struct {
 }
 
 // prepare makes the service the source of a group, and returns what runs that.
-func (s *service) prepare(ctx context.Context, g *hooks.Group) (run func()) {
+func (s *service) prepare(ctx context.Context, g *hooks.Group, set *faults.Set) (run func()) {
+	s.noteFault = func(err error) { set.Note(faults.Config, g.Service, err) }
 	s.changed, s.log = make(chan struct{}, 1), g.Log
 	g.Source, g.Changed = s, s.changed
 	ctx, s.stop = context.WithCancel(ctx)
-	return func() { g.Run(ctx) }
+	return func() {
+		g.Run(ctx)
+		s.noteFault(nil)
+	}
 }
 
 func (s *service) set(all []endpointSlice) {
@@ -178,5 +189,6 @@ func (s *service) Members(ctx context.Context, registered map[string]hooks.Membe
 		s.log.WarnContext(ctx, "pods cannot join", "error", problem)
 	}
 	s.told = fmt.Sprint(problem)
+	s.noteFault(problem)
 	return members, nil
 }

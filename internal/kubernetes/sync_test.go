@@ -9,9 +9,11 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"rollcall/internal/faults"
 	"rollcall/internal/hooks"
 	"rollcall/internal/machines"
 	"rollcall/internal/node"
@@ -62,6 +64,30 @@ func TestStartWithoutAPI(t *testing.T) {
 	})
 }
 
+// An API that refuses is a fault until it answers, and so is a slice without a clear port.
+func TestFaults(t *testing.T) {
+	t.Parallel()
+	n, _ := nodetest.Run(t, node.Config{Name: "n1"})
+	var items atomic.Pointer[string]
+	var set faults.Set
+	runSync(t, nodetest.NewClient(t, n.URL()), lbtest.Serve(t, "127.0.0.1:0", func(w http.ResponseWriter, r *http.Request) {
+		if list := items.Load(); list == nil {
+			w.WriteHeader(http.StatusForbidden)
+		} else if r.FormValue("watch") == "" {
+			fmt.Fprintf(w, `{"items":[%s]}`, *list)
+		}
+	}), func(s *Sync) { s.Faults = &set })
+	await := func(want string) {
+		t.Helper()
+		lbtest.Eventually(t, time.Minute, want, func() bool { return strings.HasPrefix(fmt.Sprint(set.Lines(faults.Kinds()...)), want) })
+	}
+	await("[source Kubernetes: HTTP status 403")
+	items.Store(new(strings.Replace(slice(""), `"ports":[`, `"ports":[{"name":"admin","protocol":"TCP","port":9},`, 1)))
+	await("[config frontends: ")
+	items.Store(new(slice("")))
+	await("[]")
+}
+
 // One of two processes writes. The other one takes over, and removes the pods of a Service that it has never seen.
 func TestSync(t *testing.T) {
 	t.Parallel()
@@ -102,11 +128,14 @@ func TestSync(t *testing.T) {
 	await("404")
 }
 
-func runSync(t *testing.T, c *client.Client, addr string) (stop func()) {
+func runSync(t *testing.T, c *client.Client, addr string, changes ...func(*Sync)) (stop func()) {
 	t.Helper()
 	s := &Sync{
 		API: &API{"http://" + addr, http.DefaultClient, func() (string, error) { return "t", nil }}, Namespace: "shop", Name: "k",
 		Machines: &machines.Machines{Client: c, Reports: "/_lbsync"}, DrainTimeout: time.Minute, Log: slog.New(slog.DiscardHandler),
+	}
+	for _, change := range changes {
+		change(s)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup

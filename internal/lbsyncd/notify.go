@@ -2,6 +2,7 @@ package lbsyncd
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"rollcall/internal/text"
@@ -16,6 +17,12 @@ const startTimeout = 10 * time.Second
 func (s *Supervisor) notify(began time.Time) {
 	stats := s.Stats()
 	status, inSync := statusLine(stats)
+	if !s.Reloads().LastOK {
+		status += ", lbsync.yaml is refused"
+	}
+	if s.tls != nil && s.tls.Stats().Unusable {
+		status += ", the files of listen_tls cannot be used"
+	}
 	if inSync || time.Since(began) > startTimeout {
 		s.options.Notify.SetReady()
 	}
@@ -33,6 +40,9 @@ func statusLine(stats lbsync.Stats) (line string, inSync bool) {
 	line = fmt.Sprintf("%d of %s in sync", n, text.Count(len(stats.Targets), "file"))
 	if !stats.Registry.Reachable {
 		line += ", the registry does not answer"
+	}
+	if slices.ContainsFunc(stats.Services, func(s lbsync.ServiceStats) bool { return s.Remote != nil && !s.Remote.Reachable }) {
+		line += ", a second site does not answer"
 	}
 	return line, n == len(stats.Targets)
 }

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"os"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -33,6 +34,29 @@ func TestNotifyOfLbsyncWithoutRegistry(t *testing.T) {
 	}
 	s.SendStatus(time.Now().Add(-lbsyncd.StartTimeout - time.Second))
 	host.Until(t, "READY=1")
+}
+
+// Faults that leave the balancers in sync are in the status, too.
+func TestNotifyOfFaults(t *testing.T) {
+	t.Parallel()
+	host, d := nodetest.NewSystemd(t), nodetest.NewLbsyncDir(t, nodetest.Endpoints("http://127.0.0.1:1"))
+	d.Write(t, "lbsync.yaml", strings.Replace(d.YAML, "port: 8080", "port: 8080, remote: {endpoints: ['http://127.0.0.1:2']}", 1))
+	log := slog.New(slog.DiscardHandler)
+	notify := systemd.New(host.Lookup, log)
+	s, err := lbsyncd.New(t.Context(), lbsyncd.Options{Path: d.File("lbsync.yaml"), Log: log, Notify: notify, NotifyTicks: notify.C()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	reload, done, status := make(chan os.Signal), make(chan error, 1), host.Follow()
+	go func() { done <- s.Run(ctx, reload) }()
+	d.Write(t, "lbsync.yaml", "servces:")
+	reload <- syscall.SIGHUP
+	nodetest.Eventually(t, "0 of 1 file in sync, the registry does not answer, a second site does not answer, lbsync.yaml is refused", status)
+	cancel()
+	if err := <-done; err != nil {
+		t.Error(err)
+	}
 }
 
 // The loop that reloads also tells systemd that lbsync is alive. While a reload hangs, systemd gets no message.

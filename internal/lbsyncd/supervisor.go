@@ -40,6 +40,8 @@ type Options struct {
 	Adopt bool
 	// Closed are addresses that no entry can name, see [lbsync.Options].
 	Closed []string
+	// Connections limits those of its port. Default: what the file descriptors of the process permit.
+	Connections int
 	// Version is that of the program, for its metrics.
 	Version string
 	Log     *slog.Logger
@@ -212,7 +214,7 @@ func (s *Supervisor) serve(ctx context.Context) error {
 	}
 	handler := httpapi.KeepLocal(s.listener, nil, Handler(s, s.options.Version, collectors...))
 	server := httpapi.NewServer(s.tls.Protect(handler, refuseClient), s.log)
-	listener := httpapi.NewClientLimits(httpapi.ClientLimitOptions{}).Bound(server, s.listener)
+	listener := httpapi.NewClientLimits(httpapi.ClientLimitOptions{Connections: s.options.Connections}).Bound(server, s.listener)
 	return httpapi.ServeWith(ctx, server, s.tls.Listen(server, listener), s.log)
 }
 

@@ -84,7 +84,10 @@ func (n *Node) protect(h http.Handler) http.Handler {
 	if n.access != nil {
 		return n.tls.Protect(h, nil)
 	}
-	return n.tls.Protect(h, refuseClient)
+	return n.tls.Protect(h, func(w http.ResponseWriter, err error) {
+		n.refused.Add(1)
+		refuseClient(w, err)
+	})
 }
 
 // byCaller serves clients that may not read by another handler: they are not to see names of keys.
@@ -105,6 +108,8 @@ func (n *Node) byCaller(with, without http.Handler) http.Handler {
 func (n *Node) accessCollectors() (all []prometheus.Collector) {
 	if n.access != nil {
 		all = append(all, metrics.NewAccessCollector(n.access.Stats))
+	} else if n.cfg.TLS.ClientCA != "" {
+		all = append(all, metrics.NewRefusedCollector(n.refused.Load))
 	}
 	if n.audit != nil {
 		all = append(all, metrics.NewAuditCollector(n.audit.Lost))

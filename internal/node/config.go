@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/memberlist"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"rollcall/internal/faults"
 	"rollcall/internal/systemd"
 	"rollcall/internal/tlsfiles"
 	"rollcall/registry/httpapi"
@@ -62,6 +63,8 @@ type Config struct {
 	Notify *systemd.Notifier
 	// Collectors are metrics of what runs beside the node in this process.
 	Collectors []prometheus.Collector
+	// Faults are those of what runs beside the node in this process. Default: none.
+	Faults *faults.Set
 }
 
 const (

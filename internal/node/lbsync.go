@@ -31,6 +31,8 @@ func (n *Node) openLbsync(ctx context.Context, version string) {
 		Version: version,
 		Log:     n.log,
 		Notify:  n.cfg.Notify,
+
+		Connections: n.cfg.lbsyncConnections(),
 	})
 	if err != nil {
 		n.logWithoutLbsync(ctx, err)

@@ -1,8 +1,10 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"runtime/debug"
 
@@ -64,6 +66,23 @@ func within[N int | int64 | float64](flag string, n, least, most N) error {
 
 // maxAnswers is the default for the bytes of large answers. It is less where the Go runtime has a memory limit.
 const maxAnswers = 256 << 20
+
+// lbsyncConnections returns the part of the process's connections that is for the port of lbsync.
+func (c *Config) lbsyncConnections() int {
+	if c.Lbsync == "" {
+		return 0
+	}
+	return httpapi.ConnectionRoom() / 4
+}
+
+// fitConnections lowers the limit of the client port to what the file descriptors of the process permit.
+func (c *Config) fitConnections(log *slog.Logger) {
+	limit, room := &c.Limits.Clients.Connections, httpapi.ConnectionRoom()-c.lbsyncConnections()
+	if *limit > room {
+		log.Info("--max-connections lowered to fit the limit of open files; raise LimitNOFILE or ulimit -n for more", "max_connections", room)
+	}
+	*limit = min(cmp.Or(*limit, room), room)
+}
 
 // ofClients returns the limits of the client port.
 func (c *Limits) ofClients() httpapi.ClientLimitOptions {

@@ -48,14 +48,17 @@ type Node struct {
 	cluster      *cluster            // nil for a node alone
 	lbsync       *lbsyncd.Supervisor // nil without lbsync
 	handler      http.Handler
-	inside       http.Handler // the keys API for parts of this process, which may do everything
-	ended        atomic.Bool  // whether Run keeps nothing any more
+	inside       http.Handler    // the keys API for parts of this process, which may do everything
+	ended        atomic.Bool     // whether Run keeps nothing any more
+	ready        []httpapi.Check // of /readyz
+	refused      atomic.Uint64   // requests without a valid certificate, where there are no rules
 	hosts        *hosts
 	clientLimits *httpapi.ClientLimits
 }
 
 // New opens the data directory and binds the ports. Run releases them.
 func New(ctx context.Context, cfg Config, version string, log *slog.Logger) (_ *Node, err error) {
+	cfg.fitConnections(log)
 	n := &Node{cfg: cfg, log: log, clientLimits: httpapi.NewClientLimits(cfg.Limits.ofClients())}
 	if n.cfg.Name == "" {
 		if n.cfg.Name, err = os.Hostname(); err != nil {
@@ -149,6 +152,7 @@ func (n *Node) newHandler(version string) (http.Handler, error) {
 	}
 	requests := metrics.NewHTTP()
 	collectors := []prometheus.Collector{requests, metrics.NewLimitsCollector(n.store.Stats, n.clientLimits.Stats)}
+	collectors = append(collectors, metrics.NewFaultsCollector(n.cfg.Faults), metrics.NewReadyCollector(func() bool { return n.failedChecks() == nil }))
 	collectors = slices.Concat(collectors, n.data.collectors(), n.cfg.Collectors)
 	if n.cluster != nil {
 		collectors = append(collectors, metrics.NewGossipCollector(n.cluster.gossip.Stats))
@@ -180,6 +184,7 @@ func (n *Node) newHandler(version string) (http.Handler, error) {
 		MaxBody:    n.cfg.MaxBody,
 		Live:       []httpapi.Check{alive},
 		Ready:      append([]httpapi.Check{alive}, n.data.checks()...),
+		Warnings:   n.warnings,
 		Extra: []httpapi.Route{
 			{Pattern: "/metrics", Handler: n.metrics(version, collectors)},
 			{Pattern: discoveryPath, Handler: discovery(n.store, n.synced)},
@@ -195,6 +200,7 @@ func (n *Node) newHandler(version string) (http.Handler, error) {
 	if n.cluster != nil {
 		n.cluster.serve(&options)
 	}
+	n.ready = options.Ready
 	var api http.Handler
 	options.Page = n.newPage(options.Members, func(w http.ResponseWriter, r *http.Request) { api.ServeHTTP(w, r) })
 	api = httpapi.New(n.store, options)

@@ -4,6 +4,7 @@ import (
 	"container/list"
 	"context"
 	"errors"
+	"math"
 	"net"
 	"net/http"
 	"strings"
@@ -27,12 +28,23 @@ const (
 	silenceTimeout = time.Minute
 )
 
+// ConnectionRoom returns how many connections of clients the process can afford. Up to 1,024 of its file descriptors are reserved:
+// a quarter for its own work, such as gossip, the journal and reloads, and the spare connections of two ports.
+func ConnectionRoom() int {
+	var files syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files); err != nil {
+		return math.MaxInt32
+	}
+	limit := int(min(files.Cur, math.MaxInt32))
+	return max(limit-min(limit/4+2*spareConnections, 1024), limit/4)
+}
+
 // connections are the open connections of a server. The limit costs idle ones first: one that
 // comes when there is no room takes the place of the one that has been idle for longest. A
 // listener that stopped to accept instead, as netutil.LimitListener does, would leave the
 // health probes in the kernel's queue behind clients that only sit there.
 type connections struct {
-	limit   int    // 0 for none
+	limit   int
 	refused func() // is called for each request or connection that finds no room
 	evicted atomic.Uint64
 	spares  atomic.Int64 // open beyond the limit
@@ -167,7 +179,7 @@ func (s *connections) take(c net.Conn) *conn {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	own := &conn{Conn: c, all: s, spare: s.limit > 0 && s.open >= s.limit}
+	own := &conn{Conn: c, all: s, spare: s.open >= s.limit}
 	if own.spare {
 		if s.open >= s.limit+spareConnections {
 			return nil
@@ -182,7 +194,7 @@ func (s *connections) take(c net.Conn) *conn {
 func (s *connections) isFull() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.limit > 0 && s.open >= s.limit
+	return s.open >= s.limit
 }
 
 // evict closes the connection that has been idle for longest, if that is long enough.

@@ -22,7 +22,7 @@ type ClientLimitOptions struct {
 	Rate float64
 	// WatchesPerClient is how many watches of one client may wait at the same time.
 	WatchesPerClient int
-	// Connections is how many connections may be open, see [ClientLimits.Bound].
+	// Connections is how many connections may be open, see [ClientLimits.Bound]. It is at most [ConnectionRoom].
 	Connections int
 	// Answers is how many bytes of large answers may be in memory, see [ClientLimits.beginAnswer].
 	Answers int64
@@ -70,7 +70,10 @@ type ClientLimits struct {
 func NewClientLimits(o ClientLimitOptions) *ClientLimits {
 	cl := &ClientLimits{opts: o, watches: make(map[netip.Addr]int)}
 	cl.answers = answers{limit: o.Answers, texts: make(map[*byte]int)}
-	cl.conns.limit = o.Connections
+	cl.conns.limit = ConnectionRoom()
+	if o.Connections > 0 {
+		cl.conns.limit = min(cl.conns.limit, o.Connections)
+	}
 	cl.conns.refused = func() { cl.refusals[LimitConnections].Add(1) }
 	if o.Rate > 0 {
 		cl.rates = newRates(o.Rate)

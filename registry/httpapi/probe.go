@@ -17,8 +17,8 @@ type Check struct {
 
 // probe serves a list of checks, or the one that the path names, in the format of
 // etcd and Kubernetes: 200 and "ok", or 503 and a line for each check; with the
-// parameter verbose always the lines, with exclude=NAME without that check.
-func probe(checks []Check) http.HandlerFunc {
+// parameter verbose always the lines, with exclude=NAME without that check. Warnings, which may be nil, add lines and fail nothing.
+func probe(checks []Check, warnings func() []string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		only := chi.URLParam(r, "check")
 		query := r.URL.Query()
@@ -34,6 +34,11 @@ func probe(checks []Check) http.HandlerFunc {
 				fmt.Fprintf(&lines, "[-]%s failed: %v\n", c.Name, err)
 			} else {
 				fmt.Fprintf(&lines, "[+]%s ok\n", c.Name)
+			}
+		}
+		if warnings != nil && (failed || query.Has("verbose")) {
+			for _, w := range warnings() {
+				fmt.Fprintf(&lines, "[!]%s\n", w)
 			}
 		}
 		switch {

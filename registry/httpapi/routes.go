@@ -55,10 +55,10 @@ func (a *api) routes() []Route {
 		row(pastPath+"/*", a.past, "GET"),
 		row("/version", a.version, "GET"),
 		row("/health", a.health, "GET"),
-		row("/livez", probe(a.opts.Live), "GET", "HEAD"),
-		row("/livez/{check}", probe(a.opts.Live), "GET", "HEAD"),
-		row("/readyz", probe(a.opts.Ready), "GET", "HEAD"),
-		row("/readyz/{check}", probe(a.opts.Ready), "GET", "HEAD"),
+		row("/livez", probe(a.opts.Live, nil), "GET", "HEAD"),
+		row("/livez/{check}", probe(a.opts.Live, nil), "GET", "HEAD"),
+		row("/readyz", probe(a.opts.Ready, a.opts.Warnings), "GET", "HEAD"),
+		row("/readyz/{check}", probe(a.opts.Ready, nil), "GET", "HEAD"),
 	}
 }
 

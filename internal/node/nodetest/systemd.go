@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -75,4 +76,19 @@ func (s *Systemd) Waiting(t *testing.T) (lines []string) {
 		}
 		lines = append(lines, strings.Split(string(buffer[:n]), "\n")...)
 	}
+}
+
+// Follow reads all messages until the test ends. The function returns the latest status.
+func (s *Systemd) Follow() (status func() string) {
+	var latest atomic.Value
+	latest.Store("")
+	go func() {
+		buffer := make([]byte, 4096)
+		for n, err := s.conn.Read(buffer); err == nil; n, err = s.conn.Read(buffer) {
+			if _, text, ok := strings.Cut(string(buffer[:n]), "STATUS="); ok {
+				latest.Store(text)
+			}
+		}
+	}()
+	return func() string { return latest.Load().(string) }
 }
