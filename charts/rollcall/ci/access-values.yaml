@@ -12,3 +12,4 @@ access:
 balancer: {enabled: true}
 backup: {enabled: true}
 endpointSync: {enabled: true}
+metrics: {serviceMonitor: {enabled: true}}

@@ -1,6 +1,7 @@
 # Alerts on Rollcall, a plain file of rules for Prometheus. The nodes are scraped as the job "rollcall", lbsync as the job
-# "rollcall-lbsync"; the chart puts the release's names there. RollcallMembersMissing is for three nodes: outside of the
-# chart, change the number. docs/alerts.md says for each what to do.
+# "rollcall-lbsync", `registry register` and `registry hooks` as the job "rollcall-agent"; the chart puts the release's names
+# there. RollcallMembersMissing is for three nodes: outside of the chart, change the number.
+# docs/alerts.md says for each what to do.
 groups:
   - name: rollcall
     rules:
@@ -21,13 +22,23 @@ groups:
           description: "Balancers keep what they have, and nothing new comes in. Hosts come back with their heartbeats."
           runbook_url: docs/alerts.md#rollcalldown
       - alert: RollcallNodeNotReady
-        expr: increase(rollcall_http_requests_total{job="rollcall",route="/readyz",code="503"}[1m]) > 0
+        expr: >-
+          rollcall_ready{job="rollcall"} == 0
+          or on (namespace, job, instance) increase(rollcall_http_requests_total{job="rollcall",route="/readyz",code="503"}[1m]) > 0
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.instance }} is not ready"
-          description: "Its readiness probe gets 503 for two minutes; /readyz?verbose says what is missing."
+          description: "A readiness check has failed for two minutes; /readyz?verbose says what is missing."
           runbook_url: docs/alerts.md#rollcallnodenotready
+      - alert: RollcallDiskFailing
+        expr: rollcall_disk_healthy{job="rollcall"} == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Node {{ $labels.instance }} cannot write to its data directory"
+          description: "The disk is full or fails, or the directory was deleted. Writes without a TTL, such as drains, are refused; heartbeats continue."
+          runbook_url: docs/alerts.md#rollcalldiskfailing
       - alert: RollcallMembersMissing
         expr: sum by (namespace, job, instance) (rollcall_gossip_members{job="rollcall",status=~"alive|suspect"}) < 3
         for: 2m
@@ -56,11 +67,12 @@ groups:
         expr: >-
           rollcall_gossip_peer_round_trip_seconds{job="rollcall"} > 2
           or rollcall_gossip_peer_exchange_age_seconds{job="rollcall"} > 300
+          or rollcall_gossip_peer_stalled_seconds{job="rollcall"} > 15
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.instance }} gets what {{ $labels.peer }} has only after {{ $value | humanizeDuration }}"
-          description: "The other node counts as alive, yet what it is asked for comes late or not at all: TCP between the two is cut, or one of them is overloaded."
+          description: "The other node counts as alive, yet what it is asked for comes late or not at all: TCP between the two is cut, large packets are lost, or one of them is overloaded."
           runbook_url: docs/alerts.md#rollcallreplicationlags
       - alert: RollcallForwardedHeartbeatsPending
         expr: min_over_time(rollcall_renewals_pending{job="rollcall"}[2m]) > 10
@@ -90,7 +102,7 @@ groups:
           description: "During a change of keys: a node was left out. Else a stranger, or another cluster's address in --join."
           runbook_url: docs/alerts.md#rollcallstrangers
       - alert: RollcallGossipKeysUnusable
-        expr: increase(rollcall_gossip_key_failures_total{job="rollcall"}[5m]) > 0
+        expr: rollcall_gossip_keys_last_reload_success{job="rollcall"} == 0 or increase(rollcall_gossip_key_failures_total{job="rollcall"}[5m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.instance }} cannot use its gossip key file"
@@ -134,6 +146,39 @@ groups:
           summary: "Node {{ $labels.instance }} refuses more than a twentieth of all writes"
           description: "Heartbeats are writes: hosts whose every heartbeat is refused will expire. 500 is a node that is not ready, 400 and 413 are wrong requests."
           runbook_url: docs/alerts.md#rollcallheartbeatsrefused
+      - alert: RollcallCredentialsRefused
+        expr: increase(rollcall_access_refused_requests_total{job="rollcall"}[3m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.instance }} keeps refusing a client's credentials"
+          description: "A host, lbsync or script has a token or certificate that is unknown, has expired, or lacks a rule. The node's log names its address."
+          runbook_url: docs/alerts.md#rollcallcredentialsrefused
+      - alert: RollcallLimitReached
+        expr: >-
+          increase(rollcall_limit_refusals_total{job="rollcall"}[3m]) > 0
+          or increase(rollcall_http_connections_evicted_total{job="rollcall"}[3m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.instance }} keeps reaching a limit: {{ or $labels.limit \"connections\" }}"
+          description: "It refuses requests, or closes idle connections to make room for new ones."
+          runbook_url: docs/alerts.md#rollcalllimitreached
+      - alert: RollcallAuditLinesLost
+        expr: increase(rollcall_audit_lost_lines_total{job="rollcall"}[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.instance }} loses lines of its audit log"
+          description: "The disk of the audit log is full or slow. Changes are made all the same."
+          runbook_url: docs/alerts.md#rollcallauditlineslost
+      - alert: RollcallQueueUnreachable
+        expr: rollcall_faults{job="rollcall",kind="source"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.instance }} cannot read its SQS queue"
+          description: "If no other process reads it, machines end without a drain when their lifecycle hooks time out."
+          runbook_url: docs/alerts.md#rollcallqueueunreachable
       - alert: RollcallWatchersLost
         expr: increase(rollcall_watches_lost_total{job="rollcall"}[10m]) > 5
         for: 10m
@@ -232,6 +277,32 @@ groups:
           summary: "Node {{ $labels.instance }} cannot use its rules file"
           description: "The former rules are still in use. A restart would fail."
           runbook_url: docs/alerts.md#rollcallrulesunusable
+  - name: rollcall-agent
+    rules:
+      - alert: RollcallAgentCannotRegister
+        expr: rollcall_faults{job="rollcall-agent",kind="register"} > 0
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "Agent {{ $labels.instance }} cannot write to the registry"
+          description: "Its credentials are refused, no node answers, or a key is taken. Its entries expire. Its /status names the cause."
+          runbook_url: docs/alerts.md#rollcallagentcannotregister
+      - alert: RollcallAgentSourceUnreachable
+        expr: rollcall_faults{job="rollcall-agent",kind="source"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Agent {{ $labels.instance }} cannot find out which hosts there are"
+          description: "Docker, Kubernetes, AWS or its command fails. Entries stay as they are, and new hosts get no traffic. Its /status names the cause."
+          runbook_url: docs/alerts.md#rollcallagentsourceunreachable
+      - alert: RollcallAgentMisconfigured
+        expr: rollcall_faults{job="rollcall-agent",kind=~"config|check"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Agent {{ $labels.instance }} cannot use a file, a label or a health check"
+          description: "The service concerned stays as it was, or is not registered. Its /status names the cause."
+          runbook_url: docs/alerts.md#rollcallagentmisconfigured
   - name: rollcall-lbsync
     rules:
       - alert: RollcallLbsyncDown
@@ -258,6 +329,14 @@ groups:
           summary: "lbsync {{ $labels.instance }} reaches no registry node"
           description: "The pools stay as they are until it does."
           runbook_url: docs/alerts.md#rollcalllbsyncnoregistry
+      - alert: RollcallLbsyncNoSecondSite
+        expr: rollcall_lbsync_remote_up{job="rollcall-lbsync"} == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "lbsync {{ $labels.instance }} cannot read the second site of {{ $labels.service }}"
+          description: "Its list of that site's hosts is out of date."
+          runbook_url: docs/alerts.md#rollcalllbsyncnosecondsite
       - alert: RollcallLbsyncHoldsPool
         expr: rollcall_lbsync_pool_preserving{job="rollcall-lbsync"} == 1
         for: 5m

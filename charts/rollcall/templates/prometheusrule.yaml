@@ -7,13 +7,14 @@ metadata:
   {{- include "rollcall.metadata" (dict "root" $ "name" $full "component" "node" "labels" $rule.labels) | nindent 2 }}
 spec:
   groups:
-    {{- /* The file is written for jobs called rollcall and rollcall-lbsync, and three nodes. */}}
+    {{- /* The file is written for jobs called rollcall, rollcall-agent and rollcall-lbsync, and three nodes. */}}
     {{- range (.Files.Get "files/alerts.yaml" | fromYaml).groups }}
     {{- $alerts := list }}
     {{- range .rules }}
     {{- if not (has .alert $rule.disabled) }}
     {{- $expr := .expr
       | replace "job=\"rollcall\"" (printf "namespace=%q,job=%q" $.Release.Namespace $full)
+      | replace "job=\"rollcall-agent\"" (printf "namespace=%q,job=%q" $.Release.Namespace (printf "%s-agent" $full))
       | replace "job=\"rollcall-lbsync\"" (printf "namespace=%q,job=%q" $.Release.Namespace (printf "%s-lbsync" $full)) }}
     {{- if eq .alert "RollcallMembersMissing" }}
     {{- $expr = $expr | replace "< 3" (printf "< %d" (int $.Values.replicaCount)) }}

@@ -23,6 +23,38 @@ spec:
       # The alerts ask for this job.
       relabelings:
         - {action: replace, targetLabel: job, replacement: {{ $full }}}
+{{- if (.Values.endpointSync).enabled }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "rollcall.metadata" (dict "root" $ "name" (printf "%s-sync" $full) "component" "sync" "labels" (dict "rollcall-scrape" "true")) | nindent 2 }}
+spec:
+  type: ClusterIP
+  clusterIP: None
+  selector:
+    {{- include "rollcall.selector" (dict "root" $ "component" "sync") | nindent 4 }}
+  ports:
+    - {name: metrics, port: 4003, targetPort: metrics, protocol: TCP}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  {{- include "rollcall.metadata" (dict "root" $ "name" (printf "%s-sync" $full) "component" "sync" "labels" $monitor.labels) | nindent 2 }}
+spec:
+  selector:
+    matchLabels:
+      {{- include "rollcall.selector" (dict "root" $ "component" "sync") | nindent 6 }}
+      rollcall-scrape: "true"
+  endpoints:
+    - port: metrics
+      path: /metrics
+      interval: {{ $monitor.interval }}
+      scrapeTimeout: {{ $monitor.scrapeTimeout }}
+      scheme: http
+      relabelings:
+        - {action: replace, targetLabel: job, replacement: {{ $full }}-agent}
+{{- end }}
 {{- if .Values.balancer.enabled }}
 ---
 apiVersion: monitoring.coreos.com/v1

@@ -510,6 +510,31 @@ spec:
     - {name: gossip-tcp, port: 7946, targetPort: gossip-tcp, protocol: TCP, appProtocol: tcp}
     - {name: gossip-udp, port: 7946, targetPort: gossip-udp, protocol: UDP}
 ---
+# Source: rollcall/templates/servicemonitor.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: rc-rollcall-sync
+  namespace: "ns"
+  labels:
+    app.kubernetes.io/component: sync
+    app.kubernetes.io/instance: rc
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/part-of: rollcall
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: rollcall-0.1.0
+    rollcall-scrape: "true"
+spec:
+  type: ClusterIP
+  clusterIP: None
+  selector:
+    app.kubernetes.io/name: "rollcall"
+    app.kubernetes.io/instance: "rc"
+    app.kubernetes.io/component: sync
+  ports:
+    - {name: metrics, port: 4003, targetPort: metrics, protocol: TCP}
+---
 # Source: rollcall/templates/balancer.yaml
 apiVersion: apps/v1
 kind: Deployment
@@ -1094,6 +1119,97 @@ spec:
                 defaultMode: 288
                 sources:
                   - serviceAccountToken: {audience: rollcall, path: token, expirationSeconds: 3600}
+---
+# Source: rollcall/templates/servicemonitor.yaml
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: rc-rollcall
+  namespace: "ns"
+  labels:
+    app.kubernetes.io/component: node
+    app.kubernetes.io/instance: rc
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/part-of: rollcall
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: rollcall-0.1.0
+spec:
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: "rollcall"
+      app.kubernetes.io/instance: "rc"
+      app.kubernetes.io/component: node
+      rollcall-scrape: "true"
+  endpoints:
+    - port: client
+      path: /metrics
+      interval: 15s
+      scrapeTimeout: 10s
+      scheme: http
+      # The alerts ask for this job.
+      relabelings:
+        - {action: replace, targetLabel: job, replacement: rc-rollcall}
+---
+# Source: rollcall/templates/servicemonitor.yaml
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: rc-rollcall-sync
+  namespace: "ns"
+  labels:
+    app.kubernetes.io/component: sync
+    app.kubernetes.io/instance: rc
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/part-of: rollcall
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: rollcall-0.1.0
+spec:
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: "rollcall"
+      app.kubernetes.io/instance: "rc"
+      app.kubernetes.io/component: sync
+      rollcall-scrape: "true"
+  endpoints:
+    - port: metrics
+      path: /metrics
+      interval: 15s
+      scrapeTimeout: 10s
+      scheme: http
+      relabelings:
+        - {action: replace, targetLabel: job, replacement: rc-rollcall-agent}
+---
+# Source: rollcall/templates/servicemonitor.yaml
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: rc-rollcall-balancer
+  namespace: "ns"
+  labels:
+    app.kubernetes.io/component: balancer
+    app.kubernetes.io/instance: rc
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/part-of: rollcall
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: rollcall-0.1.0
+spec:
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: "rollcall"
+      app.kubernetes.io/instance: "rc"
+      app.kubernetes.io/component: balancer
+      rollcall-scrape: "true"
+  endpoints:
+    - port: status
+      path: /metrics
+      interval: 15s
+      scrapeTimeout: 10s
+      scheme: http
+      relabelings:
+        - {action: replace, targetLabel: job, replacement: rc-rollcall-lbsync}
 ---
 # Source: rollcall/templates/tests/registry.yaml
 apiVersion: v1

@@ -499,15 +499,27 @@ spec:
             team: edge
         - alert: RollcallNodeNotReady
           annotations:
-            description: Its readiness probe gets 503 for two minutes; /readyz?verbose says
+            description: A readiness check has failed for two minutes; /readyz?verbose says
               what is missing.
             runbook_url: https://git.example.com/rollcall/blob/main/docs/alerts.md#rollcallnodenotready
             summary: Node {{ $labels.instance }} is not ready
-          expr: increase(rollcall_http_requests_total{namespace="ns",job="rc-rollcall",route="/readyz",code="503"}[1m])
+          expr: rollcall_ready{namespace="ns",job="rc-rollcall"} == 0 or on (namespace, job,
+            instance) increase(rollcall_http_requests_total{namespace="ns",job="rc-rollcall",route="/readyz",code="503"}[1m])
             > 0
           for: 2m
           labels:
             severity: warning
+            team: edge
+        - alert: RollcallDiskFailing
+          annotations:
+            description: The disk is full or fails, or the directory was deleted. Writes without
+              a TTL, such as drains, are refused; heartbeats continue.
+            runbook_url: https://git.example.com/rollcall/blob/main/docs/alerts.md#rollcalldiskfailing
+            summary: Node {{ $labels.instance }} cannot write to its data directory
+          expr: rollcall_disk_healthy{namespace="ns",job="rc-rollcall"} == 0
+          for: 1m
+          labels:
+            severity: critical
             team: edge
         - alert: RollcallMembersMissing
           annotations:
@@ -550,13 +562,15 @@ spec:
         - alert: RollcallReplicationLags
           annotations:
             description: 'The other node counts as alive, yet what it is asked for comes late
-              or not at all: TCP between the two is cut, or one of them is overloaded.'
+              or not at all: TCP between the two is cut, large packets are lost, or one of
+              them is overloaded.'
             runbook_url: https://git.example.com/rollcall/blob/main/docs/alerts.md#rollcallreplicationlags
             summary: Node {{ $labels.instance }} gets what {{ $labels.peer }} has only after
               {{ $value | humanizeDuration }}
           expr: rollcall_gossip_peer_round_trip_seconds{namespace="ns",job="rc-rollcall"}
             > 2 or rollcall_gossip_peer_exchange_age_seconds{namespace="ns",job="rc-rollcall"}
-            > 300
+            > 300 or rollcall_gossip_peer_stalled_seconds{namespace="ns",job="rc-rollcall"}
+            > 15
           for: 2m
           labels:
             severity: warning
@@ -607,7 +621,8 @@ spec:
               this file.
             runbook_url: https://git.example.com/rollcall/blob/main/docs/alerts.md#rollcallgossipkeysunusable
             summary: Node {{ $labels.instance }} cannot use its gossip key file
-          expr: increase(rollcall_gossip_key_failures_total{namespace="ns",job="rc-rollcall"}[5m])
+          expr: rollcall_gossip_keys_last_reload_success{namespace="ns",job="rc-rollcall"}
+            == 0 or increase(rollcall_gossip_key_failures_total{namespace="ns",job="rc-rollcall"}[5m])
             > 0
           labels:
             severity: warning
@@ -650,6 +665,54 @@ spec:
           expr: min_over_time(rollcall_leases_orphaned{namespace="ns",job="rc-rollcall"}[5m])
             > 0
           for: 15m
+          labels:
+            severity: warning
+            team: edge
+        - alert: RollcallCredentialsRefused
+          annotations:
+            description: A host, lbsync or script has a token or certificate that is unknown,
+              has expired, or lacks a rule. The node's log names its address.
+            runbook_url: https://git.example.com/rollcall/blob/main/docs/alerts.md#rollcallcredentialsrefused
+            summary: Node {{ $labels.instance }} keeps refusing a client's credentials
+          expr: increase(rollcall_access_refused_requests_total{namespace="ns",job="rc-rollcall"}[3m])
+            > 0
+          for: 10m
+          labels:
+            severity: warning
+            team: edge
+        - alert: RollcallLimitReached
+          annotations:
+            description: It refuses requests, or closes idle connections to make room for
+              new ones.
+            runbook_url: https://git.example.com/rollcall/blob/main/docs/alerts.md#rollcalllimitreached
+            summary: 'Node {{ $labels.instance }} keeps reaching a limit: {{ or $labels.limit
+              "connections" }}'
+          expr: increase(rollcall_limit_refusals_total{namespace="ns",job="rc-rollcall"}[3m])
+            > 0 or increase(rollcall_http_connections_evicted_total{namespace="ns",job="rc-rollcall"}[3m])
+            > 0
+          for: 10m
+          labels:
+            severity: warning
+            team: edge
+        - alert: RollcallAuditLinesLost
+          annotations:
+            description: The disk of the audit log is full or slow. Changes are made all the
+              same.
+            runbook_url: https://git.example.com/rollcall/blob/main/docs/alerts.md#rollcallauditlineslost
+            summary: Node {{ $labels.instance }} loses lines of its audit log
+          expr: increase(rollcall_audit_lost_lines_total{namespace="ns",job="rc-rollcall"}[15m])
+            > 0
+          labels:
+            severity: warning
+            team: edge
+        - alert: RollcallQueueUnreachable
+          annotations:
+            description: If no other process reads it, machines end without a drain when their
+              lifecycle hooks time out.
+            runbook_url: https://git.example.com/rollcall/blob/main/docs/alerts.md#rollcallqueueunreachable
+            summary: Node {{ $labels.instance }} cannot read its SQS queue
+          expr: rollcall_faults{namespace="ns",job="rc-rollcall",kind="source"} > 0
+          for: 5m
           labels:
             severity: warning
             team: edge
@@ -791,6 +854,43 @@ spec:
             summary: Node {{ $labels.instance }} cannot use its rules file
           expr: rollcall_access_last_reload_success{namespace="ns",job="rc-rollcall"} == 0
           for: 1m
+          labels:
+            severity: warning
+            team: edge
+    - name: rollcall-agent
+      rules:
+        - alert: RollcallAgentCannotRegister
+          annotations:
+            description: Its credentials are refused, no node answers, or a key is taken.
+              Its entries expire. Its /status names the cause.
+            runbook_url: https://git.example.com/rollcall/blob/main/docs/alerts.md#rollcallagentcannotregister
+            summary: Agent {{ $labels.instance }} cannot write to the registry
+          expr: rollcall_faults{namespace="ns",job="rc-rollcall-agent",kind="register"} >
+            0
+          for: 3m
+          labels:
+            severity: warning
+            team: edge
+        - alert: RollcallAgentSourceUnreachable
+          annotations:
+            description: Docker, Kubernetes, AWS or its command fails. Entries stay as they
+              are, and new hosts get no traffic. Its /status names the cause.
+            runbook_url: https://git.example.com/rollcall/blob/main/docs/alerts.md#rollcallagentsourceunreachable
+            summary: Agent {{ $labels.instance }} cannot find out which hosts there are
+          expr: rollcall_faults{namespace="ns",job="rc-rollcall-agent",kind="source"} > 0
+          for: 5m
+          labels:
+            severity: warning
+            team: edge
+        - alert: RollcallAgentMisconfigured
+          annotations:
+            description: The service concerned stays as it was, or is not registered. Its
+              /status names the cause.
+            runbook_url: https://git.example.com/rollcall/blob/main/docs/alerts.md#rollcallagentmisconfigured
+            summary: Agent {{ $labels.instance }} cannot use a file, a label or a health check
+          expr: rollcall_faults{namespace="ns",job="rc-rollcall-agent",kind=~"config|check"}
+            > 0
+          for: 5m
           labels:
             severity: warning
             team: edge
