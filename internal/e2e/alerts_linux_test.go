@@ -380,13 +380,17 @@ func testAlertLbsync(t *testing.T) {
 	rules := putFile(t, filepath.Join(dir, "access.yaml"), adminRules(token))
 	n := nodetest.StartProcess(t, nil, nodetest.AnyPort, "--access", rules)
 	nodetest.SetOK(t, "http://ops:"+token+"@"+addressOfNode(n)+"/v2/keys/web/a", "value=127.0.0.2:80")
+	systemd := nodetest.NewSystemd(t)
+	line := followStatus(t, systemd)
 	nodetest.StartLbsync(t, lbsyncFile(t, fmt.Sprintf(
 		"endpoints: [%s]\nname: lb1\ntoken_file: %s\nlisten: %s\nservices: {web: {prefix: /web, remote: {endpoints: ['http://%s']}}}\n",
-		n.Base, putFile(t, filepath.Join(dir, "token"), token), status, remote)))
+		n.Base, putFile(t, filepath.Join(dir, "token"), token), status, remote)), systemd.Env(), "WATCHDOG_USEC=1000000")
 	m := startMonitor(t, map[string][]string{"rollcall": {addressOfNode(n)}, "rollcall-lbsync": {status}})
-	alerts := []string{"RollcallLbsyncNoSecondSite", "RollcallCredentialsRefused"}
+	alerts := []string{"RollcallLbsyncNoSecondSite", "RollcallLbsyncReportsFail", "RollcallCredentialsRefused"}
 	putFile(t, rules, strings.Replace(adminRules(token), "admin", "balancer", 1))
 	m.fires(alerts...)
+	awaitText(t, "http://"+status+"/status", `"report_error"`)
+	line("its reports are refused, a second site does not answer")
 	nodetest.StartProcess(t, nil, "--listen", remote)
 	putFile(t, rules, adminRules(token))
 	m.quiet(alerts...)

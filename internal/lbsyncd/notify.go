@@ -40,6 +40,8 @@ func statusLine(stats lbsync.Stats) (line string, inSync bool) {
 	line = fmt.Sprintf("%d of %s in sync", n, text.Count(len(stats.Targets), "file"))
 	if !stats.Registry.Reachable {
 		line += ", the registry does not answer"
+	} else if stats.ReportsFailing {
+		line += ", its reports are refused"
 	}
 	if slices.ContainsFunc(stats.Services, func(s lbsync.ServiceStats) bool { return s.Remote != nil && !s.Remote.Reachable }) {
 		line += ", a second site does not answer"

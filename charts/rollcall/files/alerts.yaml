@@ -329,6 +329,14 @@ groups:
           summary: "lbsync {{ $labels.instance }} reaches no registry node"
           description: "The pools stay as they are until it does."
           runbook_url: docs/alerts.md#rollcalllbsyncnoregistry
+      - alert: RollcallLbsyncReportsFail
+        expr: rollcall_lbsync_reports_failing{job="rollcall-lbsync"} == 1 unless on (namespace, job, instance) rollcall_lbsync_registry_up{job="rollcall-lbsync"} == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "lbsync {{ $labels.instance }} cannot publish its reports"
+          description: "Drains and deploys cannot confirm what its load balancers do. registry lbsync status names the cause."
+          runbook_url: docs/alerts.md#rollcalllbsyncreportsfail
       - alert: RollcallLbsyncNoSecondSite
         expr: rollcall_lbsync_remote_up{job="rollcall-lbsync"} == 0
         for: 5m

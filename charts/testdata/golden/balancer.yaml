@@ -1136,6 +1136,18 @@ spec:
           for: 2m
           labels:
             severity: warning
+        - alert: RollcallLbsyncReportsFail
+          annotations:
+            description: Drains and deploys cannot confirm what its load balancers do. registry
+              lbsync status names the cause.
+            runbook_url: docs/alerts.md#rollcalllbsyncreportsfail
+            summary: lbsync {{ $labels.instance }} cannot publish its reports
+          expr: rollcall_lbsync_reports_failing{namespace="ns",job="rc-rollcall-lbsync"} ==
+            1 unless on (namespace, job, instance) rollcall_lbsync_registry_up{namespace="ns",job="rc-rollcall-lbsync"}
+            == 0
+          for: 2m
+          labels:
+            severity: warning
         - alert: RollcallLbsyncNoSecondSite
           annotations:
             description: Its list of that site's hosts is out of date.
