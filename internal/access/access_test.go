@@ -23,6 +23,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
+	"rollcall/internal/traffic"
 	"rollcall/registry"
 	"rollcall/registry/httpapi"
 )
@@ -167,6 +168,7 @@ func TestRoles(t *testing.T) {
 		{401, `token \"fe1\" has the role host; writing /frontends/fe2 needs a rule`, "t-fe1", "PUT /v2/keys/frontends/fe2", "value=1"},
 		{200, "10.0.0.1", "t-fe1", "GET /v2/keys/frontends?recursive=true", ""},
 		{201, "", "t-lb1", "PUT /v2/keys/_lbsync/frontends/lb1.0123abcd", "value=report&ttl=30"},
+		{201, "", "t-lb1", "PUT /v2/keys" + traffic.Summary{Name: "lb1"}.Key("/_lbsync"), "value=traffic&ttl=30"},
 		{401, "", "t-lb1", "PUT /v2/keys/_lbsync/frontends/lb1.b.0123abcd", "value=report&ttl=30"},
 		{401, "", "t-lb1", "PUT /v2/keys/_lbsync/frontends/lb2.0123abcd", "value=report&ttl=30"},
 		{401, "", "t-lb1", "PUT /v2/keys/frontends/lb1", "value=1"},

@@ -1,0 +1,319 @@
+// Package traffic turns a load balancer's counters into an answer to one question: do visitors get answers? A [Meter] takes readings and
+// gives a verdict on each service, which both the page and the alert use. A [Publisher] writes the result into the registry.
+package traffic
+
+import (
+	"net/netip"
+	"time"
+)
+
+const (
+	// window is the time that the published figures cover.
+	window = time.Minute
+	// maxGap is the longest time between two readings that are compared. What was counted in a longer one may be old news.
+	maxGap = 30 * time.Second
+
+	// An outage is judged by the shortest latest period that lasts recent and has minFailures outcomes, within the window. Fewer failures
+	// are never a problem.
+	recent      = 10 * time.Second
+	minFailures = 5
+	// outageShare lies between one host of two and two of three, so that these common faults do not make the verdict flap.
+	outageShare   = 0.6
+	degradedShare = 0.05
+
+	// A service hangs if minWaiting requests have been unanswered for hangTime, or for twice its usual response time, while no other request
+	// was answered. That holds until the next answer, or until none has waited for hangMemory: a reload hides those that wait.
+	minWaiting = 3
+	hangTime   = 10 * time.Second
+	hangMemory = 30 * time.Second
+)
+
+// A Reading is what a balancer has counted, by the names of services. Counters may restart from zero at any time.
+type Reading struct {
+	Backends map[string]Backend
+	// Unrouted counts the requests that frontends have answered with a 5xx themselves, as when they find no backend.
+	Unrouted int64
+}
+
+// A Backend is what a balancer has counted for a service. Connections stand for requests if it is TCP.
+type Backend struct {
+	TCP bool
+	// NoRoute is true if it is known that no frontend leads to it.
+	NoRoute bool
+	// Requests have begun. Failed have ended with a 5xx of a host or of the balancer, or without a connection to a host. Cached were
+	// answered from the balancer's cache.
+	Requests, Failed, Cached int64
+	// Queued wait for a free host now.
+	Queued int64
+	// ResponseTime is the average until a response begins; 0 for unknown.
+	ResponseTime time.Duration
+	// Servers are by the balancer's names for them.
+	Servers map[string]Server
+}
+
+// A Server is what a balancer has counted for a host.
+type Server struct {
+	Addr netip.AddrPort
+	// Requests were sent to it, without those that were retried. Answered have got the beginning of a response other than a 5xx. Failed have
+	// got a 5xx, a timeout, no connection or no valid response. Aborted were given up by their clients, before or after an answer.
+	Requests, Answered, Failed, Aborted int64
+	// Open are under way now, answered or not.
+	Open int64
+	// Check is the output of its latest health check if that has failed.
+	Check string
+}
+
+// since returns what was counted after an earlier reading.
+func (s Server) since(before Server) Server {
+	if s.Answered < before.Answered || s.Failed < before.Failed || s.Aborted < before.Aborted || s.Requests < before.Requests-before.Open {
+		return s // The counters have restarted. Requests alone can fall by those that were retried since.
+	}
+	s.Requests, s.Answered, s.Failed, s.Aborted = s.Requests-before.Requests, s.Answered-before.Answered, s.Failed-before.Failed, s.Aborted-before.Aborted
+	return s
+}
+
+// since returns what was counted after an earlier reading, but for the servers.
+func (b Backend) since(before Backend) Backend {
+	if b.Requests >= before.Requests && b.Failed >= before.Failed && b.Cached >= before.Cached {
+		b.Requests, b.Failed, b.Cached = b.Requests-before.Requests, b.Failed-before.Failed, b.Cached-before.Cached
+	}
+	return b
+}
+
+// A Meter follows the readings of one balancer. The zero value is ready for use.
+type Meter struct {
+	at       time.Time // of the latest reading
+	unrouted int64
+	services map[string]*serviceMeter
+}
+
+type serviceMeter struct {
+	latest               Backend
+	servers              map[string]*serverMeter
+	samples              []sample // of the window, the oldest first
+	total                Counts
+	responseTime         time.Duration
+	answeredAt, failedAt time.Time // of the latest samples with an answer, and with a failure
+
+	waiting   int64     // requests without the beginning of a response
+	abandoned int64     // requests that were given up while waiting, since the latest answer
+	stuck     time.Time // since when minWaiting are unanswered; zero if they are not
+	waitedAt  time.Time // when a request was last seen to wait
+	hangs     bool
+}
+
+type serverMeter struct {
+	waiting          int64
+	requests, failed int64 // in the window
+}
+
+// A sample is what was counted between two readings.
+type sample struct {
+	from, to time.Time
+	Counts
+	answered, abandoned, unrouted int64
+	servers                       []serverSample // those that have counted something
+}
+
+type serverSample struct {
+	of               *serverMeter
+	requests, failed int64
+}
+
+// Add takes a reading.
+func (m *Meter) Add(now time.Time, r Reading) {
+	unrouted := max(0, r.Unrouted-m.unrouted) // It is a difference of counters, so a fall need not be a restart.
+	services := make(map[string]*serviceMeter, len(r.Backends))
+	for name, b := range r.Backends {
+		s := m.services[name]
+		switch {
+		case s == nil:
+			s = newServiceMeter(b, Counts{})
+		case now.Sub(m.at) > maxGap:
+			s = newServiceMeter(b, s.total)
+		default:
+			s.add(sample{from: m.at, to: now, unrouted: unrouted}, b)
+		}
+		services[name] = s
+	}
+	m.at, m.unrouted, m.services = now, r.Unrouted, services
+}
+
+// newServiceMeter starts from a reading. Nobody knows when its requests were made, so only those count that still wait.
+func newServiceMeter(b Backend, total Counts) *serviceMeter {
+	s := &serviceMeter{total: total}
+	s.addServers(new(sample), b)
+	for _, server := range s.servers {
+		server.requests, server.failed = 0, 0
+	}
+	s.latest, s.responseTime = b, b.ResponseTime
+	return s
+}
+
+func (s *serviceMeter) add(one sample, b Backend) {
+	grown := b.since(s.latest)
+	one.Counts, one.answered = Counts{grown.Requests, grown.Failed}, grown.Cached
+	s.addServers(&one, b)
+	if b.TCP {
+		one.answered = one.Requests - one.Failed // A connection that fails later is taken back then.
+	}
+	if one.answered > 0 {
+		s.answeredAt = one.to
+	}
+	if one.Failed > 0 {
+		s.failedAt = one.to
+	}
+	if b.ResponseTime > 0 {
+		s.responseTime = b.ResponseTime
+	}
+	s.latest, s.total, s.samples = b, s.total.Plus(one.Counts), append(s.samples, one)
+	for one.to.Sub(s.samples[0].to) >= window {
+		for _, old := range s.samples[0].servers {
+			old.of.requests, old.of.failed = old.of.requests-old.requests, old.of.failed-old.failed
+		}
+		s.samples[0] = sample{}
+		s.samples = s.samples[1:]
+	}
+	s.followHang(one)
+}
+
+// addServers adds the servers' part to a sample, and finds out how many requests wait. Open ones do not tell: WebSockets and downloads have
+// had their answers.
+func (s *serviceMeter) addServers(to *sample, b Backend) {
+	servers := make(map[string]*serverMeter, len(b.Servers))
+	if s.waiting = b.Queued; b.TCP { // Connections may queue behind long ones that work.
+		s.waiting = 0
+	}
+	for name, server := range b.Servers {
+		one, grown := s.servers[name], server.since(s.latest.Servers[name])
+		if one == nil {
+			one = &serverMeter{}
+		}
+		if !b.TCP { // It has no responses to wait for.
+			unanswered := max(0, one.waiting+grown.Requests-grown.Answered-grown.Failed)
+			abandoned := min(unanswered, grown.Aborted)
+			one.waiting = min(unanswered-abandoned, server.Open)
+			s.waiting, to.abandoned, to.answered = s.waiting+one.waiting, to.abandoned+abandoned, to.answered+grown.Answered
+		}
+		if grown.Requests != 0 || grown.Failed != 0 {
+			one.requests, one.failed = one.requests+grown.Requests, one.failed+grown.Failed
+			to.servers = append(to.servers, serverSample{one, grown.Requests, grown.Failed})
+		}
+		servers[name] = one
+	}
+	s.servers = servers
+}
+
+func (s *serviceMeter) followHang(one sample) {
+	if s.abandoned += one.abandoned; s.waiting+one.abandoned > 0 {
+		s.waitedAt = one.to
+	}
+	if one.answered > 0 || one.to.Sub(s.waitedAt) > hangMemory {
+		s.abandoned, s.stuck, s.hangs = 0, time.Time{}, false
+	}
+	switch {
+	case s.waiting+s.abandoned < minWaiting:
+		s.stuck = time.Time{}
+	case s.stuck.IsZero():
+		s.stuck = one.to
+	case one.to.Sub(s.stuck) >= max(hangTime, 2*s.responseTime):
+		s.hangs = true
+	}
+}
+
+// sum adds up the latest samples until enough says so.
+func (s *serviceMeter) sum(enough func(sample) bool) (sum sample) {
+	for i := len(s.samples) - 1; i >= 0 && !enough(sum); i-- {
+		one := s.samples[i]
+		sum.from, sum.to = one.from, s.samples[len(s.samples)-1].to
+		sum.Counts, sum.answered, sum.unrouted = sum.Plus(one.Counts), sum.answered+one.answered, sum.unrouted+one.unrouted
+	}
+	return sum
+}
+
+// judge returns the verdict and the sum of the window.
+func (s *serviceMeter) judge() (Verdict, sample) {
+	all := s.sum(func(sample) bool { return false })
+	latest := s.sum(func(sum sample) bool { return sum.to.Sub(sum.from) >= recent && sum.answered+sum.Failed >= minFailures })
+	fails := func(sum sample, share float64) bool {
+		return sum.Failed >= minFailures && float64(sum.Failed) > share*float64(sum.Failed+sum.answered)
+	}
+	switch {
+	case fails(latest, outageShare):
+		return Failing, all
+	case s.hangs:
+		return Hanging, all
+	case s.latest.NoRoute && all.Requests == 0 && all.unrouted >= minFailures:
+		return Unrouted, all
+	case fails(all, degradedShare):
+		return Degraded, all
+	case all.Counts == Counts{} && s.waiting == 0 && all.answered <= 0:
+		return Idle, all
+	case all.to.Sub(s.answeredAt) >= recent && (s.waiting+s.abandoned > 0 || s.failedAt.After(s.answeredAt)):
+		return Unclear, all // Earlier answers do not speak for the latest requests.
+	case latest.answered > latest.Failed && s.latest.TCP:
+		return Connecting, all
+	case latest.answered > latest.Failed:
+		return Answering, all
+	}
+	return Unclear, all
+}
+
+// Stats are the figures of a service for metrics.
+type Stats struct {
+	// Counts only grow, whatever happens to the balancer's counters.
+	Counts
+	// Waiting requests have not got the beginning of a response yet.
+	Waiting int64
+	Outage  bool
+}
+
+// Plus returns the figures of two services together.
+func (s Stats) Plus(o Stats) Stats {
+	return Stats{s.Counts.Plus(o.Counts), s.Waiting + o.Waiting, s.Outage || o.Outage}
+}
+
+// isCurrent reports whether the latest reading still says something about now.
+func (m *Meter) isCurrent(now time.Time) bool { return m.services != nil && now.Sub(m.at) <= TTL }
+
+// Stats returns those of each service; nil if there is no current reading.
+func (m *Meter) Stats(now time.Time) map[string]Stats {
+	if !m.isCurrent(now) {
+		return nil
+	}
+	all := make(map[string]Stats, len(m.services))
+	for name, s := range m.services {
+		verdict, _ := s.judge()
+		all[name] = Stats{s.total, s.waiting, verdict.IsOutage()}
+	}
+	return all
+}
+
+// Services returns the figures of the last minute; nil if there is no current reading.
+func (m *Meter) Services(now time.Time) map[string]Service {
+	if !m.isCurrent(now) {
+		return nil
+	}
+	all := make(map[string]Service, len(m.services))
+	for name, s := range m.services {
+		verdict, sum := s.judge()
+		one := Service{Verdict: verdict, Counts: sum.Counts, Hosts: s.hosts()}
+		if one.Counts != (Counts{}) { // The text of an idle service never changes.
+			one.Seconds = max(1, int(sum.to.Sub(sum.from).Round(time.Second)/time.Second))
+		}
+		all[name] = one
+	}
+	return all
+}
+
+func (s *serviceMeter) hosts() map[netip.AddrPort]Host {
+	hosts := map[netip.AddrPort]Host{}
+	for name, server := range s.latest.Servers {
+		h, counted := hosts[server.Addr], s.servers[name]
+		h.Counts, h.Check = h.Plus(Counts{max(0, counted.requests), counted.failed}), max(h.Check, server.Check)
+		if server.Addr.IsValid() && h != (Host{}) {
+			hosts[server.Addr] = h
+		}
+	}
+	return hosts
+}

@@ -1,0 +1,94 @@
+package traffic
+
+import (
+	"context"
+	"fmt"
+	"hash/crc32"
+	"maps"
+	"time"
+)
+
+// A node keeps each changed value in the history that also has the reports, so changes have a budget, counted in time. An unchanged value is
+// a heartbeat and leaves no trace there.
+const (
+	// A change costs its share of bytesPerMinute, and minCost at least.
+	bytesPerMinute = 8 << 10
+	minCost        = 30 * time.Second
+	// New figures may be written while no more than credit is owed, and minGap apart. A problem that begins or ends has urgentCredit.
+	credit       = time.Minute
+	urgentCredit = 8 * time.Minute
+	minGap       = 10 * time.Second
+
+	// renewAfter leaves time for a heartbeat that fails.
+	renewAfter = TTL / 4
+	// maxRetry is the longest pause after failures, as when access rules refuse the key.
+	maxRetry = time.Minute
+)
+
+// Put writes a value into the registry.
+type Put func(ctx context.Context, key, value string, ttl time.Duration) error
+
+// A Publisher keeps the summary of one balancer in the registry, at a bounded cost. The zero value is ready for use.
+type Publisher struct {
+	key      string
+	text     string             // that the registry has accepted last; empty for none
+	problems map[string]Verdict // of that text, by service
+
+	changedAt, paidUntil time.Time
+	next                 time.Time     // of the next heartbeat or retry
+	retry                time.Duration // 0 unless the latest write has failed
+}
+
+// Key is where a summary is written, below the directory of the reports. It has the shape of a report's key, which is all that access rules
+// allow a balancer to write.
+func (s Summary) Key(root string) string {
+	return fmt.Sprintf("%s/%s.%08x", Dir(root), s.Name, crc32.ChecksumIEEE([]byte(s.Config+"\x00"+s.Member)))
+}
+
+// Publish writes a summary if the budget allows it, and else renews the previous one when that is due. Call it every few seconds.
+func (p *Publisher) Publish(ctx context.Context, now time.Time, put Put, root string, s Summary) error {
+	if p.retry > 0 && now.Before(p.next) {
+		return nil
+	}
+	if key := s.Key(root); key != p.key {
+		p.key, p.text = key, ""
+	}
+	text, problems, owed := p.text, s.problems(), p.paidUntil.Sub(now)
+	isUrgent := text == "" || !maps.Equal(problems, p.problems)
+	switch {
+	case isUrgent && owed <= urgentCredit, owed <= credit && now.Sub(p.changedAt) >= minGap:
+		text = s.Text()
+	case isUrgent && len(p.problems) == 0:
+		p.text = "" // It says that all is well, which is not true any more. Let it expire.
+		return nil
+	}
+	if text == p.text && now.Before(p.next) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, renewAfter)
+	defer cancel()
+	if err := put(ctx, p.key, text, TTL); err != nil {
+		p.retry = min(max(2*p.retry, time.Second), maxRetry)
+		p.next = now.Add(p.retry)
+		return err
+	}
+	if text != p.text {
+		p.text, p.problems, p.changedAt = text, problems, now
+		p.paidUntil = now.Add(max(owed, 0) + max(minCost, time.Duration(len(text))*time.Minute/bytesPerMinute))
+	}
+	p.next, p.retry = now.Add(renewAfter), 0
+	return nil
+}
+
+// Failing reports whether the latest write has failed.
+func (p *Publisher) Failing() bool { return p.retry > 0 }
+
+func (s Summary) problems() map[string]Verdict {
+	found := map[string]Verdict{}
+	for name, one := range s.Services {
+		if one.Verdict.IsOutage() || one.Verdict == Degraded {
+			found[name] = one.Verdict
+		}
+	}
+	return found
+}
