@@ -26,9 +26,11 @@ func settled(t *testing.T) *site {
 	return s
 }
 
-// said returns what lbsync has said to HAProxy, without its looks at the health checks, which never end.
+// said returns what lbsync has said to HAProxy, without its looks at the health checks and the traffic, which never end.
 func (s *site) said() []string {
-	return slices.DeleteFunc(s.relay.Commands(), func(c string) bool { return strings.HasPrefix(c, "show servers state") })
+	return slices.DeleteFunc(s.relay.Commands(), func(c string) bool {
+		return strings.HasPrefix(c, "show servers state") || c == commandForms["traffic"]+"\n"
+	})
 }
 
 // looksDone waits until lbsync has nothing more to say to HAProxy.

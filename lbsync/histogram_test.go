@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/traffic"
 	"rollcall/lbsync/follow"
 )
 
@@ -24,9 +25,9 @@ func TestHistogram(t *testing.T) {
 func TestStatsWithoutKeys(t *testing.T) {
 	s := Stats{
 		Services: []follow.ServiceStats{{Name: "secret", Pattern: "all"}},
-		Targets:  []TargetStats{{Working: map[string]int{"secret": 2}}},
+		Targets:  []TargetStats{{Working: map[string]int{"secret": 2}, Traffic: map[string]traffic.Stats{"secret": {Waiting: 7, Outage: true}}}},
 	}
-	if got := fmt.Sprint(s.WithoutKeys()); strings.Contains(got, "secret") || !strings.Contains(got, "map[all:2]") {
+	if got := fmt.Sprint(s.WithoutKeys()); strings.Contains(got, "secret") || !strings.Contains(got, "map[all:2] map[all:{{0 0} 7 true}]") {
 		t.Error(got)
 	}
 }

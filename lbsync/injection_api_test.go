@@ -206,6 +206,7 @@ func (s *site) changeGoodOnes(t *testing.T) {
 var commandForms = map[string]string{
 	"info":    `show info`,
 	"stat":    `show stat`,
+	"traffic": `show stat -1 7 -1`,
 	"cookies": `show stat -1 2 -1`,
 	"state":   `show servers state(?: frontends)?`,
 	"marker":  `get var proc\.rollcall_gen`,

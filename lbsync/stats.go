@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"rollcall/internal/traffic"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/pool"
 )
@@ -51,8 +52,12 @@ func (s Stats) WithoutKeys() Stats {
 	sums := map[string]int{} // the place of each pattern
 	s.Targets = slices.Clone(s.Targets)
 	for i, t := range s.Targets {
-		s.Targets[i].Working = map[string]int{}
+		s.Targets[i].Working, s.Targets[i].Traffic = map[string]int{}, map[string]traffic.Stats{}
 		for _, svc := range services {
+			if counted, there := t.Traffic[svc.Name]; there {
+				name := cmp.Or(svc.Pattern, svc.Name)
+				s.Targets[i].Traffic[name] = s.Targets[i].Traffic[name].Plus(counted)
+			}
 			if n, there := t.Working[svc.Name]; there {
 				s.Targets[i].Working[cmp.Or(svc.Pattern, svc.Name)] += n
 			}
@@ -95,6 +100,8 @@ type TargetStats struct {
 	// Working counts, by service, the servers that get requests and are not known to fail the balancer's checks. It is nil while the balancer
 	// cannot be seen.
 	Working map[string]int
+	// Traffic has what the balancer has counted, by service. It is nil for one that does not count, or cannot be seen.
+	Traffic map[string]traffic.Stats
 	// Generation names the applied file; empty while it is not known.
 	Generation string
 }
@@ -123,6 +130,8 @@ func (s *Syncer) Stats() Stats {
 	for _, t := range s.targets {
 		target, delays := t.published.snapshotStats()
 		maps.DeleteFunc(target.Working, func(service string, _ int) bool { return retired[service] })
+		target.Traffic = t.traffic.stats()
+		maps.DeleteFunc(target.Traffic, func(service string, _ traffic.Stats) bool { return retired[service] })
 		stats.Targets = append(stats.Targets, target)
 		stats.Changes[target.Kind] = stats.Changes[target.Kind].plus(delays)
 	}

@@ -174,6 +174,7 @@ func (s *Syncer) Run(ctx context.Context) error {
 	defer stop()
 	for _, t := range s.targets {
 		group.Go(func() { t.run(ctx) })
+		group.Go(func() { s.countTraffic(ctx, t) })
 		if k, is := t.conf.Driver.(HealthKeeper); is {
 			keepers.Go(func() { k.KeepServing(keeping, t.log) })
 		}
@@ -245,6 +246,7 @@ func (t *target) succeed(former *target) {
 	if slices.Equal(t.conf.Services, former.conf.Services) {
 		t.file.Succeed(former.file)
 	}
+	t.traffic = former.traffic
 	now, was := &t.running, former.running
 	now.applied, now.reloads.ends, now.reloads.failed = was.applied, was.reloads.ends, was.reloads.failed
 	t.schedule.changedAt = former.schedule.changedAt

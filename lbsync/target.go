@@ -41,6 +41,7 @@ type target struct {
 	log         *slog.Logger
 	poolChanged chan struct{} // one slot: some pool has changed
 	published   published
+	traffic     *targetTraffic
 
 	// Only the goroutine that runs the phases uses what follows.
 	wanted     wanted
@@ -72,6 +73,7 @@ func newTarget(conf Target, services []*follow.Service, o Options) *target {
 		wanted:   wanted{services: services, zone: conf.Zone, applied: make([]uint64, len(services))},
 		running:  running{view: serving.View{Refs: make([]follow.Refs, len(services))}, reloads: reloads{pace: conf.Pace.WithDefaults()}},
 		schedule: schedule{Delays: o.Timing},
+		traffic:  &targetTraffic{},
 	}
 	t.file = configfile.Open(configfile.Options{
 		Path: conf.Config, StateDir: o.StateDir, Adopt: o.Adopt, Signature: conf.Signature,

@@ -21,6 +21,8 @@ type Lbsync struct {
 	inSync, lastSuccess, applied, failures        *prometheus.Desc
 	reloads, commands, drift, oldWorkers, leaving *prometheus.Desc
 	working, generation, changes                  *prometheus.Desc
+
+	requests, failedRequests, waiting, outage *prometheus.Desc
 }
 
 // NewLbsyncCollector returns a collector that calls stats for each scrape.
@@ -59,6 +61,11 @@ func NewLbsyncCollector(stats func() lbsync.Stats) *Lbsync {
 		leaving:    desc("target_leaving_servers", "Servers that get nothing new and finish what they have.", "config", "kind"),
 		generation: desc("target_generation_info", "The generation that the balancer runs; always 1.", "config", "kind", "generation"),
 		changes:    desc("change_seconds", "Time from when a change was seen until a balancer served it.", "kind"),
+
+		requests:       desc("target_requests_total", "Requests of a service that the balancer has received; connections for TCP.", "config", "kind", "service"),
+		failedRequests: desc("target_failed_requests_total", "Requests that ended in a 5xx, a timeout or a failed connection.", "config", "kind", "service"),
+		waiting:        desc("target_waiting_requests", "Requests whose responses have not begun yet.", "config", "kind", "service"),
+		outage:         desc("target_outage", "1 if most requests of a service fail, hang or find no backend.", "config", "kind", "service"),
 	}
 }
 
@@ -68,6 +75,7 @@ func (c *Lbsync) Describe(ch chan<- *prometheus.Desc) {
 		c.registryUp, c.registryContact, c.registryFailures, c.reportsFailing, c.servers, c.rejected,
 		c.rejections, c.hosts, c.preserving, c.remoteUp, c.remoteHosts, c.inSync, c.lastSuccess, c.applied, c.failures,
 		c.reloads, c.commands, c.drift, c.oldWorkers, c.leaving, c.working, c.generation, c.changes,
+		c.requests, c.failedRequests, c.waiting, c.outage,
 	} {
 		ch <- d
 	}
@@ -138,6 +146,12 @@ func (c *Lbsync) collectTarget(out sink, t lbsync.TargetStats) {
 	out.gauge(c.leaving, float64(t.Leaving), t.Config, t.Kind)
 	for service, n := range t.Working {
 		out.gauge(c.working, float64(n), t.Config, t.Kind, service)
+	}
+	for service, counted := range t.Traffic {
+		out.counter(c.requests, uint64(counted.Requests), t.Config, t.Kind, service)
+		out.counter(c.failedRequests, uint64(counted.Failed), t.Config, t.Kind, service)
+		out.gauge(c.waiting, float64(counted.Waiting), t.Config, t.Kind, service)
+		out.gauge(c.outage, boolean(counted.Outage), t.Config, t.Kind, service)
 	}
 	if t.Generation != "" {
 		out.gauge(c.generation, 1, t.Config, t.Kind, t.Generation)

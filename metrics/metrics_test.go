@@ -20,6 +20,7 @@ import (
 	"rollcall/gossip"
 	"rollcall/internal/access"
 	"rollcall/internal/tlsfiles"
+	"rollcall/internal/traffic"
 	"rollcall/lbsync"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/guard"
@@ -221,6 +222,7 @@ func lbsyncStats() lbsync.Stats {
 			Failures: map[lbsync.Step]uint64{lbsync.StepCheck: 5},
 			Reloads:  map[string]uint64{"success": 6}, Commands: 40, Drift: 2, OldWorkers: 3, Leaving: 1, Working: map[string]int{"frontends": 4},
 			Generation: "0123456789abcdef",
+			Traffic:    map[string]traffic.Stats{"frontends": {Counts: traffic.Counts{Requests: 90, Failed: 80}, Waiting: 7, Outage: true}},
 		}},
 		Changes: map[string]lbsync.Histogram{"haproxy": {Count: 3, Sum: 1.5, Buckets: map[float64]uint64{0.1: 1, 1: 2}}},
 	}
@@ -248,14 +250,18 @@ rollcall_lbsync_reports_failing 0
 rollcall_lbsync_target_changes_total{config="/etc/haproxy/haproxy.cfg",kind="haproxy"} 7
 rollcall_lbsync_target_commands_total{config="/etc/haproxy/haproxy.cfg",kind="haproxy"} 40
 rollcall_lbsync_target_drift_total{config="/etc/haproxy/haproxy.cfg",kind="haproxy"} 2
+rollcall_lbsync_target_failed_requests_total{config="/etc/haproxy/haproxy.cfg",kind="haproxy",service="frontends"} 80
 rollcall_lbsync_target_failures_total{config="/etc/haproxy/haproxy.cfg",kind="haproxy",step="check"} 5
 rollcall_lbsync_target_generation_info{config="/etc/haproxy/haproxy.cfg",generation="0123456789abcdef",kind="haproxy"} 1
 rollcall_lbsync_target_in_sync{config="/etc/haproxy/haproxy.cfg",kind="haproxy"} 0
 rollcall_lbsync_target_last_success_timestamp_seconds{config="/etc/haproxy/haproxy.cfg",kind="haproxy"} 0
 rollcall_lbsync_target_leaving_servers{config="/etc/haproxy/haproxy.cfg",kind="haproxy"} 1
 rollcall_lbsync_target_old_workers{config="/etc/haproxy/haproxy.cfg",kind="haproxy"} 3
+rollcall_lbsync_target_outage{config="/etc/haproxy/haproxy.cfg",kind="haproxy",service="frontends"} 1
 rollcall_lbsync_target_reloads_total{config="/etc/haproxy/haproxy.cfg",kind="haproxy",result="failure"} 0
 rollcall_lbsync_target_reloads_total{config="/etc/haproxy/haproxy.cfg",kind="haproxy",result="success"} 6
+rollcall_lbsync_target_requests_total{config="/etc/haproxy/haproxy.cfg",kind="haproxy",service="frontends"} 90
+rollcall_lbsync_target_waiting_requests{config="/etc/haproxy/haproxy.cfg",kind="haproxy",service="frontends"} 7
 rollcall_lbsync_target_working_servers{config="/etc/haproxy/haproxy.cfg",kind="haproxy",service="frontends"} 4
 `)
 }

@@ -110,6 +110,7 @@ type Driver struct {
 	reloadFailed bool
 	oldByPID     map[int]oldWorker // by process id
 	health       *healthKeeper
+	routes       routes // only ReadTraffic uses them
 }
 
 // NewTarget makes a target for the syncer. It reads the template and renders samples with it, and returns an error if

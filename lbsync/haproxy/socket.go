@@ -71,7 +71,7 @@ func (s socket) send(ctx context.Context, command string, more ...string) (strin
 			return "", err
 		}
 	}
-	if command == cmdStat || command == cmdState {
+	if command == cmdStat || command == cmdState || command == cmdTraffic {
 		s.timeout *= dumpFactor
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)

@@ -3,6 +3,7 @@ package haproxy
 import (
 	"encoding/json"
 	"os"
+	"path"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -17,7 +18,10 @@ import (
 // report returns the only report.
 func (r *rig) report(t *testing.T) (report reports.Report) {
 	t.Helper()
-	for _, text := range r.registry.Reports() {
+	for key, text := range r.registry.Reports() {
+		if path.Dir(key) != reports.Dir("/_lbsync", prefix) {
+			continue
+		}
 		if err := json.Unmarshal([]byte(text), &report); err != nil {
 			t.Fatal(err)
 		}

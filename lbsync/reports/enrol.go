@@ -72,6 +72,7 @@ func (r *Reporter) enrolOne(ctx context.Context, config string, prefixes []strin
 		m = r.newMember(config, NewID())
 	}
 	r.members[config] = m
+	r.ids.Store(config, m.ID)
 	known, isEnrolled := enrolled[m.Label()]
 	m.Prefixes = prefixes
 	for _, other := range enrolled {
@@ -82,6 +83,13 @@ func (r *Reporter) enrolOne(ctx context.Context, config string, prefixes []strin
 		return nil
 	}
 	return r.put(ctx, m.Key(r.Root), m.Text(), 0)
+}
+
+// MemberID returns the id of the balancer with a file; empty until it has one. It may be called from any goroutine.
+func (r *Reporter) MemberID(config string) string {
+	stored, _ := r.ids.Load(config)
+	id, _ := stored.(string)
+	return id
 }
 
 // resume returns the member that a balancer was before this process started, or else a new one. A member under a previous name ends.

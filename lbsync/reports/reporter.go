@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -47,6 +48,7 @@ type Reporter struct {
 	Log         *slog.Logger
 
 	members      map[string]*Member    // by file
+	ids          sync.Map              // of the members, by file, for other goroutines
 	previous     *Reporter             // until the balancers that only it had have left
 	latest       map[string]sentReport // by key
 	keys         map[[5]string]string  // by name, file, service, prefix and the id of a clone

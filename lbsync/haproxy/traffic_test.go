@@ -1,0 +1,159 @@
+package haproxy
+
+import (
+	"fmt"
+	"net"
+	"net/http"
+	"net/netip"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"rollcall/internal/traffic"
+	"rollcall/lbsync/config"
+	"rollcall/lbsync/lbtest"
+)
+
+// The counters of a real HAProxy lead to the right verdicts. The meter has a clock of its own, so that nothing has to be waited out.
+func TestTraffic(t *testing.T) {
+	t.Parallel()
+	host := lbtest.Serve(t, "127.0.0.2:0", func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/errors":
+			w.WriteHeader(http.StatusInternalServerError)
+		case "/check":
+			http.Error(w, "", http.StatusServiceUnavailable)
+		case "/stream":
+			_ = http.NewResponseController(w).Flush()
+			fallthrough
+		case "/hang", "/timeout":
+			select {
+			case <-r.Context().Done():
+			case <-t.Context().Done():
+			}
+		}
+	})
+	dead, n := "127.0.0.1:"+lbtest.FreePort(t), int64(6)
+	type outcome struct {
+		verdict         traffic.Verdict
+		failed, waiting int64
+	}
+	cases := map[string]struct {
+		lines string
+		want  outcome
+	}{
+		"ok":      {"server a " + host, outcome{verdict: traffic.Answering}},
+		"stream":  {"server a " + host, outcome{verdict: traffic.Answering}},
+		"errors":  {"server a " + host, outcome{traffic.Failing, n, 0}},
+		"timeout": {"timeout server 50ms\n server a " + host, outcome{traffic.Failing, n, 0}},
+		"refused": {"retries 1\n server a " + dead, outcome{traffic.Failing, n, 0}},
+		"empty":   {"", outcome{traffic.Failing, n, 0}},
+		"hang":    {"server a " + host + " maxconn 2", outcome{traffic.Hanging, 0, n}},
+		"tcp":     {"mode tcp\n server a " + host, outcome{verdict: traffic.Connecting}},
+		"tcpdead": {"mode tcp\n retries 0\n server a " + dead, outcome{traffic.Failing, n, 0}},
+		"check":   {"option httpchk GET /check\n server a " + host + " check inter 100ms\n timeout check 1h", outcome{traffic.Unrouted, 0, 0}},
+	}
+	dir, ports := lbtest.ShortDir(t), map[string]string{}
+	conf := Settings{Config: filepath.Join(dir, "haproxy.cfg"), Check: config.Command{"haproxy", "-c", "-f", "{file}"}}
+	var text strings.Builder
+	text.WriteString("global\n maxconn 200\n stats socket " + dir + "/s level admin\n" +
+		"defaults\n mode http\n timeout connect 1m\n timeout client 1h\n timeout server 1h\n timeout queue 1h\n")
+	for name, tt := range cases {
+		conf.Services, ports[name] = append(conf.Services, name), lbtest.FreePort(t)
+		fmt.Fprintf(&text, "backend %s\n %s\nfrontend to.%[1]s\n bind 127.0.0.1:%[3]s\n", name, tt.lines, ports[name])
+		if strings.HasPrefix(name, "tcp") {
+			text.WriteString(" mode tcp\n")
+		}
+		if tt.want.verdict != traffic.Unrouted {
+			text.WriteString(" default_backend " + name + "\n")
+		}
+	}
+	writeFile(t, conf.Config, text.String())
+	lbtest.Start(t, lbtest.Program(t, "haproxy"), "-f", conf.Config)
+	d := &Driver{conf: conf, runtime: socket{path: dir + "/s", timeout: commandTimeout}}
+	var first traffic.Reading
+	lbtest.Eventually(t, 30*time.Second, "HAProxy answers", func() bool {
+		var err error
+		first, err = d.ReadTraffic(t.Context())
+		return err == nil
+	})
+	for name, port := range ports {
+		for range n {
+			conn, err := net.Dial("tcp", "127.0.0.1:"+port)
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { conn.Close() })
+			fmt.Fprintf(conn, "GET /%s HTTP/1.1\r\nHost: a\r\n\r\n", name)
+		}
+	}
+	var wrong []string
+	defer func() { t.Log(wrong) }()
+	lbtest.Eventually(t, 30*time.Second, "all verdicts are right", func() bool {
+		reading, err := d.ReadTraffic(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		var meter traffic.Meter
+		now := time.Now()
+		meter.Add(now.Add(-40*time.Second), first)
+		meter.Add(now.Add(-20*time.Second), reading)
+		meter.Add(now, reading)
+		services, stats := meter.Services(now), meter.Stats(now)
+		wrong = nil
+		for name, tt := range cases {
+			if got := (outcome{services[name].Verdict, stats[name].Failed, stats[name].Waiting}); got != tt.want {
+				wrong = append(wrong, fmt.Sprintf("%s: %+v", name, got))
+			}
+		}
+		for name, want := range map[string]traffic.Host{
+			"ok": {Counts: traffic.Counts{Requests: n}}, "timeout": {Counts: traffic.Counts{Requests: n, Failed: n}},
+			"check": {Check: "Layer7 wrong status 503: Service Unavailable"},
+		} {
+			if got := services[name].Hosts[netip.MustParseAddrPort(host)]; got != want {
+				wrong = append(wrong, fmt.Sprintf("the host of %s: %+v", name, got))
+			}
+		}
+		return wrong == nil
+	})
+}
+
+func TestParseTraffic(t *testing.T) {
+	t.Parallel()
+	const reply = "# pxname,svname,type,check_status,check_desc,last_chk,addr,\n" +
+		`web,a,2,* L7RSP,Layer7 invalid response,"a, ""b""",[::1]:80,` + "\nweb,BACKEND,1,,,,,\nother,BACKEND,1,,,,,\n\n"
+	got, err := parseTraffic(reply, []string{"web", "renamed"})
+	want := traffic.Server{Addr: netip.MustParseAddrPort("[::1]:80"), Check: `Layer7 invalid response: a, "b"`}
+	if err != nil || len(got.Backends) != 1 || got.Backends["web"].Servers["a"] != want {
+		t.Errorf("%+v, %v", got, err)
+	}
+	for _, bad := range []string{"", "Permission denied\n\n", strings.TrimSuffix(reply, "\n")} {
+		if _, err := parseTraffic(bad, nil); err == nil {
+			t.Errorf("%q is accepted", bad)
+		}
+	}
+}
+
+// A backend lacks a route only if the files leave no doubt.
+func TestRoutes(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]bool{
+		"frontend f\n # default_backend web\n use_backend other":      true,
+		"frontend f\n use_backend web if { path /a }":                 false,
+		"defaults\n default_backend \"web\"\nfrontend f":              false,
+		"frontend f\n use_backend %[req.hdr(host),map(/etc/to.map)]":  false,
+		"frontend f\n default_backend \"${BACKEND}\"":                 false,
+		"listen web\n bind :80":                                       false,
+		"backend web\n # The frontend is in a file that nobody names": false,
+	} {
+		path := filepath.Join(t.TempDir(), "haproxy.cfg")
+		writeFile(t, path, text)
+		if got := new(routes).lacks("web", func() loading { return loading{files: []string{path}} }); got != want {
+			t.Errorf("%q: %v", text, got)
+		}
+		if new(routes).lacks("web", func() loading { return loading{files: []string{path, path + ".unreadable"}} }) {
+			t.Errorf("%q: no route, although a file cannot be read", text)
+		}
+	}
+}

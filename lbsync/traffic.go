@@ -1,0 +1,78 @@
+package lbsync
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"rollcall/internal/traffic"
+	"rollcall/lbsync/timing"
+)
+
+// A TrafficCounter is a [Driver] whose balancer counts requests.
+type TrafficCounter interface {
+	// ReadTraffic returns the counters. One goroutine calls it, at the same time as all other methods.
+	ReadTraffic(ctx context.Context) (traffic.Reading, error)
+}
+
+const (
+	// Counters are read every trafficInterval. A large or busy balancer spends no more than one part of trafficShare on that, unless its
+	// summary would expire.
+	trafficInterval    = 2 * time.Second
+	trafficShare       = 50
+	maxTrafficInterval = traffic.TTL / 3
+)
+
+// targetTraffic is what is known of a balancer's traffic. It outlasts a change of lbsync's configuration.
+type targetTraffic struct {
+	mu    sync.Mutex // guards meter
+	meter traffic.Meter
+
+	publisher traffic.Publisher
+}
+
+func (t *targetTraffic) add(r traffic.Reading) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.meter.Add(time.Now(), r)
+}
+
+func (t *targetTraffic) stats() map[string]traffic.Stats {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.meter.Stats(time.Now())
+}
+
+func (t *targetTraffic) services() map[string]traffic.Service {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.meter.Services(time.Now())
+}
+
+// countTraffic reads a balancer's counters and publishes what they say, until ctx ends.
+func (s *Syncer) countTraffic(ctx context.Context, t *target) {
+	counter, counts := t.conf.Driver.(TrafficCounter)
+	for counts && ctx.Err() == nil {
+		began := time.Now()
+		reading, err := counter.ReadTraffic(ctx)
+		pause := min(max(trafficInterval, trafficShare*time.Since(began)), maxTrafficInterval)
+		if err == nil { // Else the summary expires. The target's status says what is wrong with the balancer.
+			t.traffic.add(reading)
+			s.publishTraffic(ctx, t)
+		}
+		timing.Sleep(ctx, pause)
+	}
+}
+
+func (s *Syncer) publishTraffic(ctx context.Context, t *target) {
+	reporter := s.reporting.bySite[""]
+	if reporter == nil || reporter.MemberID(t.conf.Config) == "" {
+		return
+	}
+	summary := traffic.Summary{Name: s.name, Config: t.conf.Config, Member: reporter.MemberID(t.conf.Config), Services: t.traffic.services()}
+	failedBefore := t.traffic.publisher.Failing()
+	err := t.traffic.publisher.Publish(ctx, time.Now(), reporter.Put, reporter.Root, summary)
+	if err != nil && !failedBefore && ctx.Err() == nil {
+		t.log.Info("failed to publish traffic; the page does not show it", "error", err)
+	}
+}
