@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"net/netip"
 	"os"
 	"slices"
 	"strings"
@@ -23,7 +24,9 @@ import (
 
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
+	"rollcall/internal/traffic"
 	"rollcall/lbsync/drain"
+	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
 )
 
@@ -288,9 +291,20 @@ func showFleet(t *testing.T, c *client.Client) {
 	if _, err := drain.Set(t.Context(), c, "/frontends/fe5", drain.Mark{By: "anna@admin1", Reason: "new disk"}, 0); err != nil {
 		t.Fatal(err)
 	}
+	mail := []string{"mx1 10.0.1.21:25 up 0 v", "mx2 10.0.2.21:25 up 0 v"}
+	counted := func(hosts []string, each int64) traffic.Service {
+		s := traffic.Service{Verdict: traffic.Answering, Seconds: 60, Hosts: map[netip.AddrPort]traffic.Host{}}
+		for i, h := range hosts {
+			counts := traffic.Counts{Requests: each + int64(i%3*20)}
+			s.Counts, s.Hosts[lbtest.HostReport(t, h).Addr] = s.Plus(counts), traffic.Host{Counts: counts}
+		}
+		return s
+	}
 	for _, name := range []string{"lb1", "lb2", "lb3"} {
 		nodetest.Set(t, c, "/_lbsync/frontends/"+name, report(t, name, "/frontends", served...))
-		nodetest.Set(t, c, "/_lbsync/mail/"+name, report(t, name, "/mail", "mx1 10.0.1.21:25 up 0 v", "mx2 10.0.2.21:25 up 0 v"))
+		nodetest.Set(t, c, "/_lbsync/mail/"+name, strings.Replace(report(t, name, "/mail", mail...), `"service":"x"`, `"service":"mail"`, 1))
+		summary := traffic.Summary{Name: name, Config: "/etc/haproxy.cfg", Services: map[string]traffic.Service{"x": counted(served, 900), "mail": counted(mail, 40)}}
+		nodetest.Set(t, c, summary.Key("/_lbsync"), summary.Text())
 	}
 	nodetest.Set(t, c, "/mail/mx1", "10.0.1.21:25")
 	nodetest.Set(t, c, "/mail/mx2", "10.0.2.21:25")

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"net/url"
 	"strings"
+	"time"
 
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/fleet"
@@ -97,8 +99,8 @@ func (p *Page) planAdd(f hostForm) (*plan, error) {
 	}
 	value, err := f.value("")
 	return &plan{
-		Title: "Add " + string(key), key: string(key), host: key, Warnings: s.duplicates(key, f.Addr),
-		Says: []string{"It gets the value " + value, "Load balancers send it requests. It has no TTL, and stays until somebody removes it."},
+		Title: "Add " + string(key), key: string(key), host: key, Warnings: s.obstacles(key, value),
+		Says: []string{"It gets the value " + value, s.prospect(f), "It has no TTL, and stays until somebody removes it."},
 		apply: func(ctx context.Context, c *client.Client) error {
 			_, err := c.Create(ctx, string(key), value, client.CreateOptions{})
 			return err
@@ -116,8 +118,8 @@ func (p *Page) planEdit(f hostForm) (*plan, error) {
 	}
 	value, err := f.value(entry.Value)
 	return &plan{
-		Title: "Change " + f.Key, key: f.Key, host: entry.Key, Warnings: s.duplicates(entry.Key, f.Addr),
-		Says: []string{"Its value is " + entry.Value, "It becomes " + value, "Load balancers follow at once."},
+		Title: "Change " + f.Key, key: f.Key, host: entry.Key, Warnings: s.obstacles(entry.Key, value),
+		Says: []string{"Its value is " + entry.Value, "It becomes " + value, s.prospect(f)},
 		apply: func(ctx context.Context, c *client.Client) error {
 			_, err := c.Set(ctx, f.Key, value, client.SetOptions{PrevIndex: entry.ModifiedIndex})
 			return err
@@ -193,8 +195,40 @@ func (s *service) warnIfLeftEmpty(goes func(fleet.Host) bool) []string {
 	return []string{"No other host of " + string(s.prefix) + " works. Its visitors will get no answer."}
 }
 
-// duplicates warns of the other hosts that have the address that a key is to get.
-func (s *service) duplicates(key registry.Key, addr string) (warnings []string) {
+// prospect says when the host of a form gets requests. Only lbsync can tell whether it accepts the value.
+func (s *service) prospect(f hostForm) string {
+	const conditions = "if they accept the value and the host passes their health check."
+	switch {
+	case len(s.Reports) == 0:
+		return "No load balancer reports on " + string(s.prefix) + ", so it is not known whether it gets requests."
+	case f.Backup:
+		return "Load balancers send it requests when all other hosts are out, " + conditions
+	}
+	return "Load balancers send it requests " + conditions
+}
+
+// obstacles warns of what may keep requests from a key that gets a value.
+func (s *service) obstacles(key registry.Key, value string) (warnings []string) {
+	server, addr, err := fleet.ParseValue(value)
+	if err != nil {
+		return nil // The form is refused.
+	}
+	if _, _, err := net.SplitHostPort(addr); err != nil {
+		warnings = append(warnings, "The address has no port. It gets no requests unless lbsync.yaml gives the service a port.")
+	}
+	if server.Host != "" {
+		warnings = append(warnings, "The address is a host name. It gets no requests unless lbsync.yaml gives the service host_names: true.")
+	}
+	if server.State != pool.Up {
+		warnings = append(warnings, "The value says "+string(server.State)+", so it gets no new requests.")
+	}
+	isDrained := func(marks map[string]string, name string) bool {
+		mark, there := marks[name]
+		return there && !drain.Parse(mark).Over(time.Now())
+	}
+	if isDrained(s.Drained, s.name(key)) || isDrained(s.Machines, drain.Machine(s.name(key), server.InstanceID)) {
+		warnings = append(warnings, "This host or its machine is drained. It gets no requests until somebody undrains it.")
+	}
 	for _, h := range s.hosts {
 		if _, hasEntry := s.Entries[h.Key]; hasEntry && h.Addr == addr && h.Key != s.name(key) {
 			warnings = append(warnings, h.Key+" has this address, too. Load balancers use only one of the two entries.")

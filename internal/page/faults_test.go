@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -40,8 +41,10 @@ func TestFaults(t *testing.T) {
 	n, _ := nodetest.Run(t, node.Config{Name: "n1"})
 	c := nodetest.NewClient(t, n.URL())
 	var servers []*httptest.Server
+	var status atomic.Int32
+	status.Store(http.StatusOK)
 	for _, name := range []string{"fe1", "fe2", "fe3"} {
-		s := httptest.NewUnstartedServer(http.NotFoundHandler())
+		s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(int(status.Load())) }))
 		s.Listener.Close()
 		l, err := net.Listen("tcp", "127.0.0.1:"+lbtest.FreePort(t)) // Nobody else gets this port when the server is dead.
 		if err != nil {
@@ -61,6 +64,19 @@ func TestFaults(t *testing.T) {
   runtime_socket: %[2]s/r, master_socket: %[2]s/m, check: [%[3]s, -c, -f, %[2]s/main.cfg, -f, %[2]s/global.cfg, -f, "{file}"]}]}`, n.URL(), dir.Path, lbtest.Program(t, "haproxy")))
 	nodetest.RunLbsync(t, dir)
 	b := open(t, n.URL())
+	b.says("", "No requests in the last minute. The only load balancer serves 3 hosts.")
+	port := lbtest.FreePort(t)
+	dir.Write(t, "global.cfg", "global\n stats socket "+dir.File("r")+" level admin\nfrontend visitors\n bind 127.0.0.1:"+port+"\n default_backend web\n")
+	haproxy.ReloadHAProxy(t)
+	// visit sends requests until the page has a text. None are sent in between, so that none fails when a host dies.
+	visit := func(text string) {
+		t.Helper()
+		lbtest.Eventually(t, 2*patience, "the page says "+text, func() bool {
+			lbtest.Get(t.Context(), port)
+			return strings.HasPrefix(eval[string](b, "document.title"), text)
+		})
+	}
+	visit("Visitors get answers.")
 	b.says("", "Visitors get answers. The only load balancer serves 3 hosts.")
 
 	nodetest.Set(t, c, "/web/a b", "127.0.0.9:9")
@@ -68,7 +84,8 @@ func TestFaults(t *testing.T) {
 	nodetest.SetOK(t, n.URL()+"/v2/keys/_lbsync/web/lb2", "ttl=5&value="+report(t, "lb2", "/web"))
 	servers[0].Close()
 	b.sees(patience, "/web/a b: cannot be used: a key has letters", "/web/portless: cannot be used: write the port", "lb2 haproxy.cfg has not reported since",
-		"/web/fe1: the load balancer's health check fails")
+		"/web/fe1: the load balancer's health check fails", "Connection refused")
+	visit("Visitors get answers.")
 	b.says("warn", "Visitors get answers. 4 problems.")
 
 	nodetest.Set(t, c, drain.Key("/web/fe1"), "")
@@ -76,7 +93,11 @@ func TestFaults(t *testing.T) {
 	nodetest.Set(t, c, drain.Key("/web/fe3"), "")
 	b.says("warn outage", "Visitors of /web get no answer: no host is in service")
 	nodetest.Remove(t, c, drain.Key("/web/fe2"))
+	b.sees(patience, "no get no answer")
+	visit("Visitors get answers.")
 	b.says("warn", "Visitors get answers.")
+	status.Store(http.StatusInternalServerError) // The host still passes its check.
+	visit("Visitors of /web get no answer: most requests end in a 5xx")
 	servers[1].Close()
 	b.says("warn outage", "Visitors of /web get no answer: the only host fails")
 	haproxy.Kill(t)

@@ -56,6 +56,7 @@ func (p *Page) newLook(now time.Time) *look {
 		sum.isBlind = true
 	} else {
 		l.services, l.absences = p.reader.services(now), p.reader.absences()
+		p.reader.readTraffic(l.services)
 	}
 	for _, a := range l.absences {
 		sum.add(a.problem(now))

@@ -17,6 +17,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"rollcall/internal/page"
+	"rollcall/internal/traffic"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/reports"
@@ -94,21 +95,21 @@ func TestPage(t *testing.T) {
 	set(t, store, "/_lbsync/frontends/lb1.1", report(t, "lb1", "/frontends", hosts...), 0)
 	set(t, store, "/_lbsync/frontends/lb2.1", report(t, "lb2", "/frontends", hosts...), 0)
 	got := get(t, p, "/ui")
-	want := `Visitors get answers. 2 problems.
+	want := `Requests are not counted. 2 problems.
 Registry node n1 is missing since TIME
 /frontends/fe3: cannot be used: FORMS
 /frontends
  2 drained, 1 held, 1 rejected, 1 up; load balancers: lb1 haproxy.cfg, lb2 haproxy.cfg Add a host
-|Host|Address|State|Since, UTC|Weight|Zone|Lease|Served by
-|fe1|10.0.1.1:8080|up|TIME|100||30s|both
-|fe2|10.0.1.2|drained by anna@admin1||50|b||none
-|fe3||rejected (FORMS)|TIME|||60m|none
-|fe4|10.0.1.4|drained by the group web||100|||none
-|fe9|10.0.1.9:8080|held (not registered any more)|||||both
+|Host|Address|State|Since, UTC|Weight|Zone|Lease|Served by|Requests|Errors
+|fe1|10.0.1.1:8080|up|TIME|100||30s|both||
+|fe2|10.0.1.2|drained by anna@admin1||50|b||none||
+|fe3||rejected (FORMS)|TIME|||60m|none||
+|fe4|10.0.1.4|drained by the group web||100|||none||
+|fe9|10.0.1.9:8080|held (not registered any more)|||||both||
 /services/mail
  1 up Add a host
-|Host|Address|State|Since, UTC|Weight|Zone|Lease|Served by
-|m1|10.0.2.1:25|up|TIME|100||60s|
+|Host|Address|State|Since, UTC|Weight|Zone|Lease|Served by|Requests|Errors
+|m1|10.0.2.1:25|up|TIME|100||60s|||
 Nodes
  2 up, 1 missing
 |Node|Health|Address
@@ -174,6 +175,7 @@ func TestSummary(t *testing.T) {
 			set(t, store, "/web/fe2", "10.0.1.2:80", 0)
 			for name, text := range tt.reports {
 				set(t, store, "/_lbsync/web/"+name+".1", text, 0)
+				setTraffic(t, store, name, "", map[string]traffic.Service{"x": {Verdict: traffic.Answering}})
 			}
 			for _, a := range tt.missing {
 				set(t, store, a.Key("/_lbsync"), a.Text(), 0)
@@ -213,9 +215,9 @@ func TestManyServices(t *testing.T) {
 	set(t, store, "/_lbsync/s:250/lb1", report(t, "lb1", "/s/250"), 0)
 	for query, want := range map[string]string{
 		"":        `^Visitors of /s/250 get no answer.*\n/s/250\n.*\n/s/200\n[^\n]*503 are not shown.*\|z\|\|rejected.*\n\|/s/000\|1 up\n\|/s/001\|`,
-		"H1499":   `Served by\n\|h1499\|[^\n]*\nNodes`,
-		":1007":   `\n/s/007\n.*Served by\n\|fe\|10.0.1.1:1007[^\n]*\nNodes`,
-		"/s/008/": `\n/s/008\n.*Served by\n\|fe\|10.0.1.1:1008[^\n]*\nNodes`,
+		"H1499":   `Served by.Requests.Errors\n\|h1499\|[^\n]*\nNodes`,
+		":1007":   `\n/s/007\n.*Served by.Requests.Errors\n\|fe\|10.0.1.1:1007[^\n]*\nNodes`,
+		"/s/008/": `\n/s/008\n.*Served by.Requests.Errors\n\|fe\|10.0.1.1:1008[^\n]*\nNodes`,
 		"xyz":     `nothing found`,
 	} {
 		if got := textOf(get(t, p, "/ui?q="+query).Body.String()); !regexp.MustCompile("(?s)" + want).MatchString(got) {

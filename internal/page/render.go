@@ -68,6 +68,7 @@ type hostRow struct {
 	Machine                                     string
 	State, Note                                 string // a word, and what there is to say of it
 	Addr, Since, Weight, Zone, Lease, Balancers string
+	Rate, Errors, Check                         string // of the last minute, and the output of a failed check
 	IsUp, IsDrained, IsFollowed                 bool
 }
 
@@ -88,6 +89,11 @@ func (s *service) about() string {
 		counts = append(counts, fmt.Sprintf("%d %s", states[state], state))
 	}
 	about := cmp.Or(strings.Join(counts, ", "), "no hosts")
+	if counted := s.Traffic(); counted.ErrorShare() != "" {
+		about += "; requests: " + counted.Rate() + ", errors: " + counted.ErrorShare()
+	} else if counted.IsCounted {
+		about += "; no requests"
+	}
 	var balancers []string
 	for _, r := range s.Reports {
 		balancers = append(balancers, r.Balancer())
@@ -129,6 +135,8 @@ func rowOf(s *service, h fleet.Host, now time.Time) hostRow {
 	case h.State == fleet.StateHeld:
 		row.Note = "(not registered any more)"
 	}
+	counted := s.TrafficOf(h)
+	row.Rate, row.Errors, row.Check = counted.Rate(), counted.ErrorShare(), counted.Check
 	if h.Weight > 0 {
 		row.Weight = strconv.Itoa(h.Weight)
 	}

@@ -19,8 +19,8 @@ type summary struct {
 	More     int // problems that are not named
 
 	balancers     map[string]bool
-	known, served int             // hosts
-	isUnchecked   bool            // whether some balancer cannot tell that its hosts answer
+	known, served int // hosts
+	evidence      evidence
 	isBlind       bool            // whether nothing is known of some service, since a balancer is missing or the node is not ready
 	texts         map[string]bool // of the problems
 }
@@ -56,9 +56,9 @@ func (s *summary) addService(of *service, now time.Time) (u urgency) {
 		s.balancers = map[string]bool{}
 	}
 	for _, r := range of.Reports {
-		s.balancers[r.Name+"\x00"+r.Config] = true
-		s.isUnchecked = s.isUnchecked || !r.Stopped && (!r.Checked || r.IgnoredChecks != "")
+		s.balancers[r.Name+"\x00"+r.Config+"\x00"+r.Member] = true
 	}
+	s.evidence.add(of)
 	for _, h := range of.hosts {
 		if of.Serving(h) > 0 {
 			s.served++
@@ -106,12 +106,12 @@ func (s *summary) Title() string {
 	if s.IsOutage() {
 		return text.Printable(s.Problems[0].Text) + " - Rollcall"
 	}
-	return s.Sentence() + " - Rollcall"
+	return text.Printable(s.Sentence()) + " - Rollcall"
 }
 
-// Sentence is the page's first line when no outage is known. It says that visitors get answers only if the balancers' checks tell.
+// Sentence is the page's first line when no outage is known. It says that visitors get answers only if balancers have counted some.
 func (s *summary) Sentence() string {
-	first := "Visitors get answers. "
+	first := s.evidence.sentence() + " "
 	switch {
 	case s.isBlind:
 		first = "Nobody knows whether visitors get answers. "
@@ -119,8 +119,6 @@ func (s *summary) Sentence() string {
 		first = "No host is registered. "
 	case len(s.balancers) == 0:
 		first = text.Count(s.known, "host") + " registered. "
-	case s.isUnchecked:
-		first = "Not every load balancer can tell whether its hosts answer. "
 	}
 	hosts := text.Count(s.served, "host")
 	switch n := len(s.balancers); {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"rollcall/internal/hoststate"
+	"rollcall/internal/traffic"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/reports"
@@ -76,15 +77,20 @@ func (s Service) AddMark(prefix, key, value string) {
 // A Report is that of a balancer, prepared for verdicts.
 type Report struct {
 	reports.Report
+	// Traffic is what the balancer has counted for the service. It has no verdict if that is not known.
+	Traffic traffic.Service
+
 	balancer *hoststate.Balancer
 }
 
 // NewReport prepares a report.
-func NewReport(r reports.Report) Report { return Report{r, new(hoststate.NewBalancer(r))} }
+func NewReport(r reports.Report) Report {
+	return Report{Report: r, balancer: new(hoststate.NewBalancer(r))}
+}
 
 // AddBalancer adds one that reports, or one that is silent.
 func (s *Service) AddBalancer(b hoststate.Balancer) {
-	if r := (Report{b.Report, &b}); b.Reports() {
+	if r := (Report{Report: b.Report, balancer: &b}); b.Reports() {
 		s.Reports = append(s.Reports, r)
 	} else {
 		s.silent = append(s.silent, r)

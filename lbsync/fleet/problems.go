@@ -113,51 +113,6 @@ func (s Service) faults(prefix string, hosts []Host, now time.Time) (all []Probl
 	return all
 }
 
-// outages says which balancers answer no visitor of the service, and why.
-func (s Service) outages(prefix string) (all []Problem) {
-	without, reasons := map[string][]string{}, []string{} // balancers without an answer, by the reason
-	for _, r := range s.Reports {
-		if reason := r.outage(len(s.Entries)); reason != "" {
-			if without[reason] == nil {
-				reasons = append(reasons, reason)
-			}
-			without[reason] = append(without[reason], r.Balancer())
-		}
-	}
-	for _, r := range s.Reports {
-		if r.Stopped {
-			all = append(all, Problem{Text: r.Balancer() + " does not run"})
-		}
-	}
-	if len(s.Reports) > 0 && s.running() == 0 {
-		all = append(all, Problem{Text: "Visitors of " + prefix + " get no answer: no load balancer runs", IsOutage: true})
-	}
-	for _, reason := range reasons {
-		at := ""
-		if len(without[reason]) < s.running() {
-			at = " from " + strings.Join(without[reason], ", ")
-		}
-		all = append(all, Problem{Text: "Visitors of " + prefix + " get no answer" + at + ": " + reason, IsOutage: true})
-	}
-	return all
-}
-
-// outage says why a balancer that runs answers no visitor; empty if it answers, or if nobody knows.
-func (r Report) outage(registered int) string {
-	serving, working := r.Serving()
-	switch {
-	case r.Stopped || working > 0 || serving == 0 && !r.Complete:
-		return ""
-	case serving == 1:
-		return "the only host fails the load balancer's check"
-	case serving > 1:
-		return fmt.Sprintf("all %d hosts fail the load balancer's check", serving)
-	case registered == 0:
-		return "no host is registered"
-	}
-	return "no host is in service"
-}
-
 // differences says which balancers do not do what the registry asks, and why, if others do. There are none if all balancers of the
 // service send requests to the same hosts.
 func (s Service) differences(prefix string, hosts []Host, now time.Time) (all []Problem) {
