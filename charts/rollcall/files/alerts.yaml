@@ -364,6 +364,14 @@ groups:
           summary: "Visitors of {{ $labels.service }} get no answer at {{ $labels.instance }}"
           description: "The service has hosts, and none of them works: they are drained, down, or fail the balancer's checks."
           runbook_url: docs/alerts.md#rollcalllbsyncpoolempty
+      - alert: RollcallLbsyncRequestsFail
+        expr: rollcall_lbsync_target_outage{job="rollcall-lbsync"} == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Most requests for {{ $labels.service }} fail or hang at {{ $labels.instance }}"
+          description: "HAProxy counts 5xx, timeouts or requests without a response, or no frontend leads to the backend. The registry's page says which."
+          runbook_url: docs/alerts.md#rollcalllbsyncrequestsfail
       - alert: RollcallLbsyncEntriesRejected
         expr: sum by (namespace, job, instance, service, reason) (rollcall_lbsync_rejected_entries{job="rollcall-lbsync"}) > 0
         for: 10m

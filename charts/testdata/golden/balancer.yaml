@@ -1184,6 +1184,18 @@ spec:
           for: 2m
           labels:
             severity: critical
+        - alert: RollcallLbsyncRequestsFail
+          annotations:
+            description: HAProxy counts 5xx, timeouts or requests without a response, or no
+              frontend leads to the backend. The registry's page says which.
+            runbook_url: docs/alerts.md#rollcalllbsyncrequestsfail
+            summary: Most requests for {{ $labels.service }} fail or hang at {{ $labels.instance
+              }}
+          expr: rollcall_lbsync_target_outage{namespace="ns",job="rc-rollcall-lbsync"} ==
+            1
+          for: 2m
+          labels:
+            severity: critical
         - alert: RollcallLbsyncEntriesRejected
           annotations:
             description: They get no traffic. /status names them.
