@@ -46,6 +46,12 @@ func (s *Service) leave(patience context.Context, r *client.Registration, stop f
 	}
 }
 
+// draining returns the time for balancers to let go of the entry. All steps of one departure share it.
+func (s *Service) draining(patience context.Context) (context.Context, context.CancelFunc) {
+	s.drainEnds = cmp.Or(s.drainEnds, time.Now().Add(s.DrainTimeout-s.DrainTimeout/lingerShare))
+	return context.WithDeadline(patience, s.drainEnds)
+}
+
 func (s *Service) remove(ctx context.Context, r *client.Registration, stop func()) {
 	stop()
 	if err := r.Remove(context.WithoutCancel(ctx)); err != nil {
@@ -56,7 +62,7 @@ func (s *Service) remove(ctx context.Context, r *client.Registration, stop func(
 // drain waits until no balancer uses the service, or only those that have no other host, for the most of DrainTimeout. Where none follows
 // it, there is nothing to wait for. The value gets a random id, so that no report of an earlier departure is taken for an answer.
 func (s *Service) drain(patience context.Context, r *client.Registration, waiter *applied.Waiter) (isBalanced bool, err error) {
-	ctx, cancel := context.WithTimeout(patience, s.DrainTimeout-s.DrainTimeout/lingerShare)
+	ctx, cancel := s.draining(patience)
 	defer cancel()
 	deadline, _ := ctx.Deadline()
 	balancers := 0
@@ -89,34 +95,37 @@ func (s *Service) linger(patience context.Context, waiter *applied.Waiter, limit
 	return s.eventually(ctx, retryPause, "ask whether load balancers use the service", func() error { return waiter.Wait(patience, time.Until(deadline)) })
 }
 
-var errNoReports = errors.New("no load balancer has reported yet")
+var errNoBalancers = errors.New("no load balancer has reported yet")
 
-// isUsed tells whether a balancer reports that it sends requests to the service, or has some under way there, as from an earlier run. When the
-// registry has just been started, it takes a moment until the first one reports.
+// isUsed reports whether a balancer may send requests to the service, or have some under way there, as from an earlier run. A registry that
+// has just started without its data gets some time to learn of the first balancer.
 func (s *Service) isUsed(patience context.Context) (used bool) {
-	ctx, cancel := context.WithTimeout(patience, applied.LingerTime)
+	ctx, cancel := s.draining(patience)
 	defer cancel()
-	_ = s.eventually(ctx, retryPause, "ask whether load balancers use the service", func() error { // Without an answer, nobody is known to.
-		var known bool
-		if used, known = s.reportedUse(ctx); !known {
-			return errNoReports
+	var firstAnswer time.Time
+	err := s.eventually(ctx, retryPause, "ask whether load balancers use the service", func() error {
+		var dirs []string
+		for dir := path.Dir(s.entry.key); dir != "/"; dir = path.Dir(dir) {
+			dirs = append(dirs, dir)
 		}
+		found, _, err := roster.Registry{Client: s.client, Root: s.Reports}.Balancers(ctx, dirs...)
+		if _, isRefused := errors.AsType[*client.Error](err); isRefused && !client.IsUnavailable(err) {
+			return nil // Waiting does not help.
+		}
+		if err != nil {
+			return err
+		}
+		if firstAnswer = cmp.Or(firstAnswer, time.Now()); len(found) == 0 && time.Since(firstAnswer) < applied.LingerTime {
+			return errNoBalancers
+		}
+		used = slices.ContainsFunc(found, func(b hoststate.Balancer) bool {
+			host := hoststate.Host{Key: strings.TrimPrefix(s.entry.key, b.Prefix+"/")}
+			return !b.Reports() || b.Lists(host) && !b.Of(host).SafeToStop()
+		})
 		return nil
 	})
-	return used
-}
-
-// reportedUse returns what balancers report of the service; known is false if none reports.
-func (s *Service) reportedUse(ctx context.Context) (used, known bool) {
-	for dir := path.Dir(s.entry.key); dir != "/"; dir = path.Dir(dir) {
-		found, _, _ := roster.Registry{Client: s.client, Root: s.Reports}.Balancers(ctx, dir)
-		host := hoststate.Host{Key: strings.TrimPrefix(s.entry.key, dir+"/")}
-		for _, b := range found {
-			if b.Lists(host) && !b.Of(host).SafeToStop() {
-				return true, true
-			}
-		}
-		known = known || slices.ContainsFunc(found, func(b hoststate.Balancer) bool { return b.Reports() })
+	if err != nil && !errors.Is(err, errNoBalancers) && !errors.Is(err, context.Canceled) {
+		s.logger().WarnContext(ctx, "load balancers may still use the service", "error", err)
 	}
-	return false, known
+	return used
 }

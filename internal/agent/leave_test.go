@@ -1,11 +1,15 @@
 package agent
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"rollcall/lbsync/applied"
+	"rollcall/lbsync/config"
+	"rollcall/lbsync/reports"
+	"rollcall/registry/client"
 )
 
 // A balancer that has no other host lets go of one when the entry has gone and another host has come. The program goes on until then.
@@ -134,4 +138,31 @@ func TestTheEndWithAnUnseenBalancer(t *testing.T) {
 			t.Errorf("the end took %v:\n%s", took, log)
 		}
 	})
+}
+
+// Silence is no answer: neither that of the registry nor that of a member, which may hold the host since an earlier run.
+func TestTheEndWithoutAnAnswer(t *testing.T) {
+	t.Parallel()
+	for name, isAway := range map[string]bool{"the registry": true, "a member": false} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFakeSite(t)
+			m := reports.Member{ID: "0a1b2c3d", Name: "lb1", Config: "a.cfg", Prefixes: []string{"/frontends"}}
+			if _, err := f.Set(t.Context(), m.Key(config.DefaultReport), m.Text(), client.SetOptions{}); err != nil {
+				t.Fatal(err)
+			}
+			f.setAway(isAway)
+			settings := newSettings()
+			settings.Check.Target = "tcp://127.0.0.1:1"
+			log, stop, ended := f.run(t, settings)
+			time.Sleep(time.Second)
+			stop()
+			took, warnings := ended(), log.Lines("load balancers may still use the service")
+			if took < settings.DrainTimeout/2 || took > settings.DrainTimeout+time.Second || len(warnings) != 1 {
+				t.Fatalf("%s is silent: the end took %v, with the warnings %q", name, took, warnings)
+			}
+			if !isAway && !strings.Contains(warnings[0], "registry balancers --forget lb1.0a1b2c3d") {
+				t.Error(warnings[0])
+			}
+		})
+	}
 }

@@ -89,6 +89,7 @@ type Service struct {
 	isWarming   bool   // see [Service.sayReady]
 	rival       string // the address of the machine with the same key that the log has named last
 	certChecked time.Time
+	drainEnds   time.Time // see [Service.draining]
 	hasBadCert  bool
 }
 
@@ -185,6 +186,7 @@ func (s *Service) runEntry(ctx, patience context.Context) (again bool) {
 		s.sayReady(ctx, states)
 		return false
 	}
+	s.drainEnds = time.Time{}
 	if s.state == "" && !s.begin(ctx, patience, states) {
 		return false
 	}
