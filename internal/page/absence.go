@@ -59,7 +59,7 @@ func (r *reader) absences() (all []absence) {
 	roster := r.readRoster()
 	for _, e := range roster.Silent(reporting) {
 		a := absence{reports.Absence{Name: e.Name, Config: e.Config, Since: e.Since}, e.Key}
-		if e.Member.ID != "" {
+		if e.ID != "" {
 			a.Since = r.latestReport(e.Member)
 		}
 		all = append(all, a)

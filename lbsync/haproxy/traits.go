@@ -50,7 +50,7 @@ var (
 )
 
 // roleCheck matches the checks for a role that Redis, Patroni, PostgreSQL, MySQL and MongoDB are usually given.
-var roleCheck = regexp.MustCompile(`(?i)^(?:option httpchk|http-check|tcp-check|external-check) .*(?:\b|_)(?:primary|master|leader|replica|slave|read[-_]?(?:write|only)|is_in_recovery|ismaster)(?:\b|_)`)
+var roleCheck = regexp.MustCompile(`(?i)^(?:option httpchk|http-check|tcp-check|external-check) .*(?:\b|_)(?:primary|master|leader|replica|slave|read[-_]?(?:write|only)|is_in_recovery|ismaster)(?:$|[^a-z0-9.])`)
 
 // readTraits returns the traits of the backends, by name. own is the text of lbsync's file.
 func (l loading) readTraits(own []byte) map[string]traits {
