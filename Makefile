@@ -171,6 +171,7 @@ soak: ## Run one node and three under mixed load with kills for long: make soak 
 trouble: ## Have checks, agents, hosts, lbsync and the registry fail at random, and see that no request does; then compare with a static HAProxy: make trouble TROUBLE=20m.
 	@.ci/install-tools haproxy redis-server
 	@$(GO) test -run '^TestTrouble$$/^at_random$$' -count=1 -v -timeout=48h ./internal/e2e -trouble.for=$(TROUBLE) -trouble.seed=0
+	@$(GO) test -run '^TestAnswersAtRandom$$' -count=1 -v -timeout=48h ./internal/e2e -answers.for=$(TROUBLE)
 	@$(GO) test -run '^TestNeverWorse' -count=1 -v -timeout=48h ./internal/e2e -neverworse.for=$(TROUBLE)
 
 fleet: ## Have hosts come and go under load, behind HAProxy and nginx, and see that no request fails: make fleet FLEET=500.
@@ -204,8 +205,8 @@ try-init: ## Run lbsync init on files of other people, and compare: make try-ini
 test-sqs: ## Test `registry hooks` with another SQS than that of make test; its first build takes minutes.
 	@cd internal/hooks/sqstest && $(GO) mod tidy -diff && $(RACE_GO) test -race -count=1 ./...
 
-mutants: ## Break replication, configuration and more in many ways, one at a time, and see that the tests notice.
-	@$(GO) run .ci/mutants.go .ci/mutants_command.go
+mutants: ## Break replication, lbsync, waits and more in many ways, one at a time, and see that the tests notice.
+	@$(GO) run .ci/mutants*.go
 
 fuzz: ## Fuzz each target for long: make fuzz FUZZTIME=10m.
 	@.ci/fuzz $(FUZZTIME)

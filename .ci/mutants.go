@@ -1,10 +1,11 @@
 //go:build ignore
 
 // Mutants breaks the program on purpose, one way at a time, and runs the tests that must fail: for the replication the
-// simulation and the merge laws, for systemd and the configuration the tests of the command. If no test fails, one is missing.
+// simulation and the merge laws, for systemd and the configuration the tests of the command, and for lbsync those of its
+// parts. If no test fails, one is missing.
 //
-//	go run .ci/mutants.go .ci/mutants_command.go            # all of them: make mutants
-//	go run .ci/mutants.go .ci/mutants_command.go grace      # those with "grace" in their name
+//	go run .ci/mutants*.go            # all of them: make mutants
+//	go run .ci/mutants*.go grace      # those with "grace" in their name
 //
 // The broken sources are laid over the real ones, which are not touched.
 package main
@@ -114,6 +115,9 @@ func main() {
 	}{
 		{mutants, replicationTests},
 		{commandMutants, commandTests},
+		{guardMutants, guardTests},
+		{planMutants, planTests},
+		{waitMutants, waitTests},
 	} {
 		for _, m := range group.mutants {
 			if strings.Contains(m.name, only) {

@@ -1,6 +1,7 @@
 package lbsync_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/follow"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/pool"
@@ -177,6 +179,7 @@ var errBroken = errors.New("broken by the test")
 type rig struct {
 	balancer
 	registry lbtest.Registry
+	source   follow.Source // nil: the registry
 	services []string
 	resolver pool.Resolver
 	timing   timing.Delays
@@ -205,7 +208,7 @@ func (r *rig) renew(t *testing.T) *lbsync.Syncer {
 			Config: r.path, Services: r.services, Driver: &r.balancer,
 			Pace: timing.Pace{MinGap: 20 * time.Millisecond, PerMinute: -1, Jitter: -1},
 		}},
-		Source: &r.registry, Resolver: r.resolver, Timing: r.timing, Logger: logger, Adopt: !r.strict, StateDir: r.state,
+		Source: cmp.Or[follow.Source](r.source, &r.registry), Resolver: r.resolver, Timing: r.timing, Logger: logger, Adopt: !r.strict, StateDir: r.state,
 	})
 	if err != nil {
 		t.Fatal(err)

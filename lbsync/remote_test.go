@@ -8,6 +8,7 @@ import (
 
 	"rollcall/lbsync/applied"
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/drain"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
@@ -150,4 +151,26 @@ func TestSecondSiteGoesAway(t *testing.T) {
 	s.unregister(t, "one")
 	s.serves(t, s.haproxyPort, soon, "far", "farther")
 	noneFailed(t, load)
+}
+
+// A drain at the second site waits for the balancers here, which send requests to its hosts.
+func TestSecondSiteGetsReports(t *testing.T) {
+	t.Parallel()
+	s, second := newTwoSites(t, 3)
+	s.start(t)
+	s.serves(t, s.haproxyPort, soon, "one", "two", "far", "farther")
+	c, err := client.New([]string{second.Back}, client.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := drain.Set(t.Context(), c, "/second/far", drain.Mark{}, 0); err != nil {
+		t.Fatal(err)
+	}
+	w, err := applied.New(c, applied.Options{Key: "/second/far", Gone: true, Min: 1, Reports: config.DefaultReport, Progress: t.Output()})
+	if err == nil {
+		err = w.Wait(t.Context(), soon)
+	}
+	if got := lbtest.Answers(t.Context(), s.haproxyPort, 20); err != nil || got["far"] > 0 {
+		t.Errorf("%v, and then %v", err, got)
+	}
 }

@@ -87,7 +87,6 @@ func (f *fleet) byMessagesOnBadDay(t *testing.T) registerFunc {
 				_, drained, err := drain.Get(t.Context(), c, name)
 				return !drained && err == nil
 			})
-			f.awaitApplied(t, name)
 			aws.SetMember(name, "")
 			transit(name, "TERMINATING", "EC2")
 			isOut()

@@ -290,7 +290,7 @@ func (m *troubleMaker) killFollowers(t *testing.T) {
 	for _, p := range killed {
 		p.Run(t)
 	}
-	m.pause(5*time.Second, 7*time.Second) // Hosts that leave wait that long for one of them.
+	m.pause(time.Second, 3*time.Second) // They work for a while.
 }
 
 // reloadHAProxy does nothing while HAProxy's own check fails everywhere: requests fail until lbsync has seen the new worker.

@@ -15,6 +15,7 @@ import (
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/lbtest"
+	"rollcall/lbsync/reports"
 	"rollcall/registry/client"
 )
 
@@ -338,5 +339,36 @@ func TestHostWithoutEvidence(t *testing.T) {
 	}
 	if !s.has("/mail/"+id) || len(log.Lines("key not removed", "/mail/"+id)) != 1 {
 		t.Error("the key should stay, with a warning")
+	}
+}
+
+// A balancer sends requests to its last host until it has another one, and those of clients with a cookie until the host is down. Neither
+// machine is called gone before.
+func TestDrainOfAMachineInUse(t *testing.T) {
+	t.Parallel()
+	const value = "10.0.0.1:80"
+	for still, letsGo := range map[reports.UnwantedTraffic]bool{reports.FromFailOpen: false, reports.FromStickyClients: true} {
+		s := newSite(t)
+		s.set("/api/"+id, value)
+		report := func(lines ...string) {
+			r := reports.Report{Version: 1, Complete: true, Name: "lb2", Config: "/lb.cfg", Prefix: "/api"}
+			for _, line := range lines {
+				r.Hosts = append(r.Hosts, lbtest.HostReport(t, id+" "+value+" "+line))
+			}
+			s.set(config.DefaultReport+"/api/lb2", r.Text())
+		}
+		report("drain 0 "+value, string(still)+" 0 -")
+		result := make(chan string)
+		go func() {
+			users, err := s.drain(8 * time.Second)
+			result <- fmt.Sprint(users, err)
+		}()
+		lbtest.Eventually(t, patient, "it is down", func() bool { return s.mark().Down })
+		if letsGo {
+			report("down 0 " + value)
+		}
+		if got := <-result; (got == "<nil>") != letsGo || !letsGo && !strings.Contains(got, still.Describe()) {
+			t.Errorf("%s: %s", still, got)
+		}
 	}
 }

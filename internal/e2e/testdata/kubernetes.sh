@@ -97,7 +97,6 @@ tls_and_rules() {
 	upgrade --set persistence.size=2Gi,ports.gossip=7900,tls.enabled=true,tls.existingSecret=tls,access.issuer=https://kubernetes.default.svc.cluster.local \
 		--set "access.tokens.ops=$(sha256sum <token | cut -c-64),access.rules[0].role=admin,access.rules[0].token=ops"
 	nodes 3
-	has 2 balancer ls /_lbsync/frontends # The reports of the former balancers have expired. A departure would wait for them until its deadline.
 	kubectl scale deployment web --replicas 2
 	has 2 web- ls /frontends
 	serves 3

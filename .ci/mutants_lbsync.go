@@ -1,0 +1,79 @@
+//go:build ignore
+
+package main
+
+// guardMutants break the rule for health checks.
+var guardMutants = []mutant{
+	{"guard: TCP fails open by default", "lbsync/guard/rule.go",
+		"p.FailOpen == FailOpenDefault && !p.TCP && !b.Strict",
+		"p.FailOpen == FailOpenDefault && !b.Strict"},
+	{"guard: checks are overruled although a backup passes", "lbsync/guard/rule.go",
+		"return t.backups == 0 && !b.Fallback",
+		"return !b.Fallback"},
+	{"guard: checks are overruled although there is a sorry page", "lbsync/guard/rule.go",
+		"return t.backups == 0 && !b.Fallback",
+		"return t.backups == 0"},
+	{"guard: one host more than the share may be out", "lbsync/guard/rule.go",
+		"(t.out > budget ||",
+		"(t.out > budget+1 ||"},
+	{"guard: hosts that hang get requests when failing open", "lbsync/guard/rule.go",
+		"best := AnswerError",
+		"best := AnswerDead"},
+}
+
+var guardTests = [][]string{{"./lbsync/guard", "-count=1", "-failfast", "-rapid.nofailfile"}}
+
+// planMutants break the commands for HAProxy.
+var planMutants = []mutant{
+	{"plan: servers are removed before others are added", "lbsync/haproxy/plan.go",
+		"return cmp.Compare(a.kind, b.kind)",
+		"return cmp.Compare(b.kind, a.kind)"},
+	{"plan: the operator's servers are removed", "lbsync/haproxy/plan.go",
+		"if !b.static[name] && (isOurs(",
+		"if (isOurs("},
+	{"plan: a server with requests is replaced", "lbsync/haproxy/plan.go",
+		"if got.sessions > 0 || got.takesTraffic() && !p.hasAlternative(got)",
+		"if got.takesTraffic() && !p.hasAlternative(got)"},
+	{"plan: a new server is not checked", "lbsync/haproxy/plan.go",
+		"\t\tcommands = append(commands, silent(fmt.Sprintf(\"enable health %s\", at)))\n\t}\n\tif want.agent",
+		"\t}\n\tif want.agent"},
+}
+
+var planTests = [][]string{
+	{"./lbsync/haproxy", "-count=1", "-failfast", "-run", "Plan"},
+	{"./lbsync/haproxy", "-count=1", "-failfast"},
+}
+
+// waitMutants break what is said of a host.
+var waitMutants = []mutant{
+	{"waits: silent members are overlooked", "internal/hoststate/roster.go",
+		"if e.Serves(prefix) {",
+		"if false {"},
+	{"waits: the report of an earlier drain counts", "internal/hoststate/goal.go",
+		`(h.Mark == "" || b.confirmed[h.Mark]`,
+		`(true || b.confirmed[h.Mark]`},
+	{"waits: open requests do not count", "internal/hoststate/balancer.go",
+		"if line.Sessions == 0 {",
+		"if true {"},
+	{"waits: no question is asked", "lbsync/applied/evidence.go",
+		"(q.refused || !w.needsQuestion(s))",
+		"(true || !w.needsQuestion(s))"},
+	{"waits: another key frees the address of a drained host", "lbsync/applied/read.go",
+		" || w.willStop {",
+		" {"},
+	{"waits: the last machine is called gone", "internal/machines/machines.go",
+		"err = waiter.Wait(ctx, max(time.Until(deadline)-",
+		"err = waiter.WaitOrLast(ctx, max(time.Until(deadline)-"},
+	{"waits: a question is answered from the previous listing", "lbsync/follow/reconcile.go",
+		"questions := s.listedAfter",
+		"questions := s.drains.open(s.conf.Prefix)"},
+	{"waits: a change is confirmed before nginx has loaded it", "lbsync/running.go",
+		"\tv.IncompleteReason, v.Stale = result.IncompleteReason, false\n",
+		"\tv.IncompleteReason, v.Stale = result.IncompleteReason, false\n\tv.Confirm(t.wanted.snapshots)\n"},
+}
+
+var waitTests = [][]string{
+	{"./internal/hoststate", "./lbsync/applied", "-count=1", "-failfast"},
+	{"./internal/machines", "-count=1", "-failfast"},
+	{"./lbsync", "-count=1", "-failfast", "-run", "Confirm"},
+}

@@ -1,0 +1,220 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"rollcall/internal/node"
+	"rollcall/internal/node/nodetest"
+	"rollcall/lbsync/drain"
+	"rollcall/lbsync/lbtest"
+	"rollcall/registry/client"
+)
+
+// answersPatience is more than a balancer needs to notice a change and report it.
+const answersPatience = 30 * time.Second
+
+// An answersSite has one balancer, the host that all questions are about, and one more.
+type answersSite struct {
+	*keptBalancer
+	url         string
+	client      *client.Client
+	host, other *countingHost
+}
+
+// A hostCase says what has to be true of the host, and what each command and the page have to say then.
+type hostCase struct {
+	name string
+	at   []string // balancers
+	make func(*answersSite, *testing.T)
+
+	getsRequests, hasRequest bool
+	// traffic is what explain and status say; word is what pool and the page say; why is the balancer's last line there.
+	traffic, word, why string
+	// The exit codes of applied, without a flag, with --healthy and with --gone.
+	applied, healthy, gone int
+}
+
+var (
+	withChecks = []string{"haproxy"}
+	anyKind    = []string{"haproxy", "nginx"}
+)
+
+var hostCases = []hostCase{
+	{name: "registered", at: anyKind, make: func(*answersSite, *testing.T) {},
+		getsRequests: true, traffic: "active", word: "up", why: "sends it requests", gone: 5},
+	{name: "drained", at: anyKind, make: (*answersSite).drain,
+		traffic: "none", word: "drain", why: "sends it no new requests", applied: 5, healthy: 5},
+	{name: "drained with a request", at: anyKind, make: func(s *answersSite, t *testing.T) { s.hold(t); s.drain(t) },
+		hasRequest: true, traffic: "draining", word: "drain", why: "sends it no new requests", applied: 5, healthy: 5, gone: 5},
+	{name: "fails the check", at: withChecks, make: func(s *answersSite, _ *testing.T) { s.host.failsCheck.Store(true) },
+		traffic: "unhealthy", word: "unhealthy", why: "fails the health check", healthy: 5, gone: 5},
+	{name: "a replica", at: []string{"database"}, make: func(s *answersSite, _ *testing.T) { s.host.failsCheck.Store(true) },
+		traffic: "standby", word: "standby", why: "as a replica", healthy: 5, gone: 5},
+	{name: "a backup", at: anyKind, make: func(s *answersSite, t *testing.T) { s.set(t, `"backup":true`) },
+		traffic: "standby", word: "standby", why: "as a backup", gone: 5},
+	{name: "a backup that is needed", at: withChecks, make: func(s *answersSite, t *testing.T) { s.set(t, `"backup":true`); s.other.failsCheck.Store(true) },
+		getsRequests: true, traffic: "active", word: "up", why: "sends it requests", gone: 5},
+	{name: "says down", at: anyKind, make: func(s *answersSite, t *testing.T) { s.set(t, `"state":"down"`) },
+		traffic: "none", word: "down", why: "sends it no new requests", applied: 5, healthy: 5},
+	{name: "says down, and is the last", at: anyKind, make: func(s *answersSite, t *testing.T) {
+		nodetest.Set(t, s.client, drain.Key(s.other.key), "")
+		s.set(t, `"state":"down"`)
+	}, getsRequests: true, traffic: "active", word: "held", why: "sends it requests", healthy: 5, gone: 5},
+	{name: "drained while lbsync is dead", at: anyKind, make: func(s *answersSite, t *testing.T) {
+		s.lbsync.Stop(t, syscall.SIGKILL)
+		s.drain(t)
+	}, getsRequests: true, word: "drain", why: "does not report any more", applied: 5, healthy: 5, gone: 7},
+}
+
+// In each situation, what every command and the page say of a host agrees with the requests that it counts.
+func TestOneAnswer(t *testing.T) {
+	t.Parallel()
+	var group sync.WaitGroup // They wait far more than they compute.
+	for kind, check := range map[string]string{"haproxy": "/healthz", "database": "/primary", "nginx": ""} {
+		group.Go(func() { t.Run(kind, func(t *testing.T) { testOneAnswer(t, kind, check) }) })
+	}
+	group.Wait()
+}
+
+func testOneAnswer(t *testing.T, kind, check string) {
+	t.Helper()
+	n, _ := nodetest.Run(t, node.Config{Name: "n1"})
+	log, _ := lbtest.NewLog(t)
+	s := &answersSite{url: n.URL(), client: nodetest.NewClient(t, n.URL()), host: newCountingHost(t, 1), other: newCountingHost(t, 0)}
+	s.keptBalancer = newKeptBalancer(t, log, "lb1", check, s.url)
+	for _, want := range hostCases {
+		if slices.Contains(want.at, kind) && !t.Failed() {
+			t.Run(want.name, func(t *testing.T) {
+				s.reset(t)
+				want.make(s, t)
+				s.verify(t, want)
+			})
+		}
+	}
+}
+
+// reset puts both hosts into service. They get requests as soon as undrain says so.
+func (s *answersSite) reset(t *testing.T) {
+	t.Helper()
+	for _, h := range []*countingHost{s.other, s.host} {
+		h.failsCheck.Store(false)
+		nodetest.Set(t, s.client, h.key, h.addr)
+		for _, args := range [][]string{{"undrain", h.key}, {"applied", h.key, "--healthy"}} {
+			if code, out := s.ask(t.Context(), args...); code != 0 {
+				t.Fatalf("%v: %d: %s", args, code, out)
+			}
+		}
+		if !s.reaches(t.Context(), h) {
+			t.Fatalf("%s is called healthy, and gets no request", h.name)
+		}
+	}
+}
+
+func (s *answersSite) ask(ctx context.Context, args ...string) (code int, output string) {
+	return ask(ctx, append(args, "--endpoints", s.url)...)
+}
+
+func (s *answersSite) set(t *testing.T, field string) {
+	t.Helper()
+	nodetest.Set(t, s.client, s.host.key, fmt.Sprintf(`{"addr":%q,%s}`, s.host.addr, field))
+}
+
+func (s *answersSite) drain(t *testing.T) {
+	t.Helper()
+	if code, out := s.ask(t.Context(), "drain", s.host.key); code != 0 {
+		t.Fatal(out)
+	}
+}
+
+// hold has the host work on a request until the test ends.
+func (s *answersSite) hold(t *testing.T) {
+	t.Helper()
+	var visitors sync.WaitGroup
+	t.Cleanup(visitors.Wait)
+	lbtest.Eventually(t, answersPatience, "the host has a request", func() bool {
+		if s.host.open.Load() == 0 {
+			visitors.Go(func() { s.visit(t.Context(), time.Hour) })
+		}
+		return s.host.open.Load() > 0
+	})
+}
+
+func (s *answersSite) verify(t *testing.T, want hostCase) {
+	t.Helper()
+	var wrong []string
+	defer func() {
+		if t.Failed() {
+			t.Log(strings.Join(wrong, "\n"))
+		}
+	}()
+	lbtest.Eventually(t, answersPatience, "all agree", func() bool {
+		wrong = s.disagreements(t, want)
+		if wrong != nil {
+			time.Sleep(200 * time.Millisecond) // Each round starts some programs.
+		}
+		return wrong == nil
+	})
+	var waits sync.WaitGroup
+	for flag, code := range map[string]int{"--min=1": want.applied, "--healthy": want.healthy, "--gone": want.gone} {
+		limit := 3 * time.Second // Long enough for an answer.
+		if code == 0 {
+			limit = answersPatience
+		}
+		waits.Go(func() {
+			if got, out := s.ask(t.Context(), "applied", s.host.key, flag, "--timeout", limit.String()); got != code && (got != 7 || code != 5) {
+				t.Errorf("applied %s: exit code %d, want %d: %s", flag, got, code, out)
+			}
+		})
+	}
+	waits.Wait()
+	if want.name == "a replica" {
+		if code, out := s.ask(t.Context(), "undrain", s.host.key, "--wait", answersPatience.String()); code != 0 {
+			t.Errorf("undrain --wait: %d: %s", code, out)
+		}
+	}
+	before := s.host.visits.Load()
+	s.reaches(t.Context(), s.host)
+	if gets, has := s.host.visits.Load() > before, want.hasRequest && s.host.open.Load() > 0; gets != want.getsRequests || has != want.hasRequest {
+		t.Errorf("the host gets requests: %v, has one: %v", gets, has)
+	}
+}
+
+// disagreements returns what those that do not wait say otherwise than the situation.
+func (s *answersSite) disagreements(t *testing.T, want hostCase) (wrong []string) {
+	t.Helper()
+	expect := func(who, text, pattern string, is bool) {
+		if regexp.MustCompile(pattern).MatchString(text) != is {
+			wrong = append(wrong, fmt.Sprintf("%s: %q is to match: %v\n%s", who, pattern, is, text))
+		}
+	}
+	isSilent := want.traffic == ""
+	_, pool := s.ask(t.Context(), "pool", "/frontends")
+	expect("pool", pool, `(?m)^fe1 +\S+ +`+want.word+` `, true)
+	expect("pool", pool, `(?m)^fe1( +\S+){4} +lb1 \S+(  |$)`, want.getsRequests && !isSilent) // without a remark
+	expect("pool", pool, `(?m)^fe1 .* lb1 \S+ \(unknown\)`, isSilent)
+	_, why := s.ask(t.Context(), "why", s.host.key)
+	expect("why", why, `lb1 .*`+want.why+`.*\n(?:[^l\n]*(?:l[^b][^l\n]*)*\n)*$`, true)
+	page := nodetest.Answer(t, http.MethodGet, s.url+"/ui/host?key="+s.host.key, "")
+	expect("the page", page, `<dt>State<dd[^>]*>`+want.word, true)
+	expect("the page", page, `You can stop it now`, want.word == "drain" && want.gone == 0)
+	if isSilent {
+		return wrong
+	}
+	_, explained := ask(t.Context(), "lbsync", "explain", s.host.key, "--status", "http://"+s.status)
+	expect("explain", explained, `: `+want.traffic+`: `, true)
+	_, status := ask(t.Context(), "lbsync", "status", "--output", "json", "--status", "http://"+s.status)
+	expect("status", status, `"addr":"`+s.host.addr+`"[^}]*"traffic":"`+want.traffic+`"`, true)
+	working := strings.Count(status, `"traffic":"active"`) + strings.Count(status, `"traffic_reason":"backup"`)
+	metrics := nodetest.Answer(t, http.MethodGet, "http://"+s.status+"/metrics", "")
+	expect("metrics", regexp.MustCompile(`(?m)^rollcall_lbsync_target_working_servers.*`).FindString(metrics), fmt.Sprintf(` %d$`, working), true)
+	return wrong
+}

@@ -1,0 +1,100 @@
+package lbsync_test
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"rollcall/lbsync"
+	"rollcall/lbsync/drain"
+	"rollcall/lbsync/follow"
+	"rollcall/lbsync/lbtest"
+	"rollcall/lbsync/reports"
+)
+
+// confirmed returns the first report of a service that names an id.
+func (r *rig) confirmed(t *testing.T, service, id string) (report reports.Report) {
+	t.Helper()
+	lbtest.Eventually(t, soon, id+" is confirmed", func() bool {
+		report, _ = r.report(t, service)
+		return slices.Contains(report.Confirmed, id)
+	})
+	return report
+}
+
+func (r *rig) ask(id string) {
+	key, value := drain.Question("/a", id)
+	r.registry.Set(drain.Dir, strings.TrimPrefix(key, drain.Dir+"/"), value)
+}
+
+// A balancer that has to reload confirms nothing until it runs the file.
+func TestConfirmAfterTheReload(t *testing.T) {
+	r := newRig(t, "a")
+	r.registry.Set("/a", "fe1", "10.0.1.1")
+	r.start(t)
+	r.ask("first")
+	r.confirmed(t, "a", "first")
+	r.breakAt(lbsync.StepReload, errBroken)
+	r.registry.Set("/a", "fe2", "10.0.1.2")
+	r.ask("second")
+	lbtest.Eventually(t, soon, "the failure is reported", func() bool { report, _ := r.report(t, "a"); return !report.InSync })
+	for began := time.Now(); time.Since(began) < time.Second; time.Sleep(10 * time.Millisecond) {
+		if report, _ := r.report(t, "a"); slices.Contains(report.Confirmed, "second") {
+			t.Fatalf("confirmed without a reload: %+v", report)
+		}
+	}
+	r.breakAt(lbsync.StepReload, nil)
+	if report := r.confirmed(t, "a", "second"); len(report.Hosts) != 2 {
+		t.Errorf("%+v", report)
+	}
+}
+
+// A laggingWatch never tells of a change of a service, and takes its time for a listing.
+type laggingWatch struct{ *lbtest.Registry }
+
+func (l laggingWatch) List(ctx context.Context, prefix string) (follow.Listing, error) {
+	if prefix == "/a" {
+		time.Sleep(500 * time.Millisecond)
+	}
+	return l.Registry.List(ctx, prefix)
+}
+
+func (l laggingWatch) Next(ctx context.Context, prefix string, index uint64) (follow.Change, error) {
+	if prefix == drain.Dir {
+		return l.Registry.Next(ctx, prefix, index)
+	}
+	<-ctx.Done()
+	return follow.Change{}, ctx.Err()
+}
+
+// Entries come by another watch than questions and marks, which may lag. An answer has all that was there before the question.
+func TestConfirmAfterANewListing(t *testing.T) {
+	r := newRig(t, "a")
+	r.timing.Relist, r.source = time.Hour, laggingWatch{&r.registry}
+	r.registry.Set("/a", "fe1", "10.0.1.1")
+	r.start(t)
+	r.ask("first")
+	r.confirmed(t, "a", "first")
+	r.registry.Set("/a", "fe2", "10.0.1.2")
+	r.ask("second")
+	r.registry.Set(drain.Dir, "a/fe9", drain.Mark{ID: "mark"}.Value()) // It has the pool decided anew meanwhile.
+	if report := r.confirmed(t, "a", "second"); len(report.Hosts) != 2 {
+		t.Errorf("%+v", report)
+	}
+}
+
+// The mark of a machine changes only the reports of its services.
+func TestConfirmMarks(t *testing.T) {
+	r := newRig(t, "a", "b")
+	r.registry.Set("/a", "fe1", "10.0.1.1")
+	r.registry.Set("/a", "fe2", `{"addr":"10.0.1.2","instance_id":"i-1"}`)
+	r.registry.Set("/b", "be1", "10.0.2.1")
+	r.start(t)
+	r.registry.Set(drain.Dir, "i-1", drain.Mark{ID: "machine"}.Value())
+	r.registry.Set(drain.Dir, "b/unregistered", drain.Mark{ID: "key"}.Value())
+	if a, b := r.confirmed(t, "a", "machine"), r.confirmed(t, "b", "key"); len(a.Confirmed) != 1 || len(b.Confirmed) != 1 {
+		t.Errorf("a confirms %v, b %v", a.Confirmed, b.Confirmed)
+	}
+}
