@@ -47,8 +47,8 @@ var planTests = [][]string{
 // waitMutants break what is said of a host.
 var waitMutants = []mutant{
 	{"waits: silent members are overlooked", "internal/hoststate/roster.go",
-		"if e.Serves(prefix) {",
-		"if false {"},
+		"if e.serves[",
+		"if false && e.serves["},
 	{"waits: the report of an earlier drain counts", "internal/hoststate/goal.go",
 		`(h.Mark == "" || b.confirmed[h.Mark]`,
 		`(true || b.confirmed[h.Mark]`},

@@ -3,6 +3,7 @@ package hoststate
 import (
 	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"rollcall/lbsync/reports"
@@ -16,6 +17,16 @@ type Enrolled struct {
 	Key string
 	// Since is when one of the second kind has reported last.
 	Since time.Time
+
+	serves map[string]bool // its prefixes, without slashes at their ends
+}
+
+func newEnrolled(m reports.Member, key string, since time.Time) Enrolled {
+	e := Enrolled{m, key, since, make(map[string]bool, len(m.Prefixes))}
+	for _, prefix := range m.Prefixes {
+		e.serves[strings.Trim(prefix, "/")] = true
+	}
+	return e
 }
 
 // Wrote reports whether a report is the balancer's.
@@ -32,11 +43,11 @@ type Roster []Enrolled
 // Add takes a key of [reports.MemberDir], or after all of them one of [reports.AbsenceDir]. It ignores any other value.
 func (r *Roster) Add(key, value string) {
 	if m, err := reports.ParseMember(value); err == nil && !m.Ended {
-		*r = append(*r, Enrolled{Member: m, Key: key})
+		*r = append(*r, newEnrolled(m, key, time.Time{}))
 	}
 	a, err := reports.ParseAbsence(value)
 	if err == nil && !slices.ContainsFunc(*r, func(e Enrolled) bool { return e.Name == a.Name && e.Config == a.Config }) {
-		*r = append(*r, Enrolled{reports.Member{Name: a.Name, Config: a.Config, Prefixes: a.Prefixes}, key, a.Since})
+		*r = append(*r, newEnrolled(reports.Member{Name: a.Name, Config: a.Config, Prefixes: a.Prefixes}, key, a.Since))
 	}
 }
 
@@ -52,7 +63,7 @@ func (r *Roster) Silent(reporting []Balancer) Roster {
 func (r *Roster) Complete(prefix string, reporting []Balancer) []Balancer {
 	all := slices.DeleteFunc(slices.Clone(reporting), func(b Balancer) bool { return b.Ended && b.Stopped })
 	for _, e := range r.Silent(reporting) {
-		if e.Serves(prefix) {
+		if e.serves[strings.Trim(prefix, "/")] {
 			all = append(all, Balancer{Report: reports.Report{Name: e.Name, Config: e.Config}, blind: Verdict{Reason: Silent, Detail: path.Base(e.Key)}})
 		}
 	}

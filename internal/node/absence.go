@@ -2,9 +2,7 @@ package node
 
 import (
 	"context"
-	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"rollcall/lbsync/config"
@@ -15,9 +13,10 @@ import (
 // absenceInterval is how often a node looks for reports that have ended.
 const absenceInterval = 2 * time.Second
 
-// A reporter is a load balancer as its reports show it.
+// A reporter is a load balancer as one or all of its reports show it.
 type reporter struct {
 	reports.Absence
+	key registry.Key // of its absence
 	// isMissed is false for one that has ended, and for a member, which stays in the registry by itself.
 	isMissed bool
 }
@@ -28,10 +27,12 @@ func (n *Node) noteAbsences(ctx context.Context) {
 	tick := time.NewTicker(absenceInterval)
 	defer tick.Stop()
 	var before map[registry.Key]reporter
+	var decoded map[string]*reporter
 	for {
 		select {
 		case <-tick.C:
-			now := n.reporters(before)
+			decoded = n.decodeReports(decoded)
+			now := reportersOf(decoded, before)
 			for key, r := range before {
 				if _, there := now[key]; !there && r.isMissed {
 					n.noteAbsence(key, r.Absence)
@@ -49,35 +50,50 @@ func (n *Node) noteAbsences(ctx context.Context) {
 	}
 }
 
-// reporters returns the load balancers that report, by the keys of their absences. They keep the prefixes that they had before: the
-// reports of one do not all expire together.
-func (n *Node) reporters(before map[registry.Key]reporter) map[registry.Key]reporter {
-	all, prefixes := map[registry.Key]reporter{}, map[registry.Key]map[string]bool{}
+// decodeReports returns who has written each report, by its text; nil for a text that is none. Few have changed since the previous call.
+func (n *Node) decodeReports(previous map[string]*reporter) map[string]*reporter {
+	all := make(map[string]*reporter, len(previous))
 	for _, dir := range n.list(config.DefaultReport) {
-		if strings.Contains(string(dir.Key), "/:") {
-			continue
-		}
 		for _, file := range dir.Entries {
-			report, err := reports.ParseAbout(file.Value, "")
-			if err != nil {
-				continue
+			r, known := previous[file.Value]
+			if !known {
+				r = reporterOf(file.Value)
 			}
-			r := reporter{reports.Absence{Name: report.Name, Config: report.Config}, !report.Ended && report.Member == ""}
-			key := registry.Key(r.Key(config.DefaultReport))
-			if prefixes[key] == nil {
-				prefixes[key] = map[string]bool{}
-			}
-			if known, there := all[key]; there {
-				r.isMissed = r.isMissed && known.isMissed
-			}
-			all[key], prefixes[key][report.Prefix] = r, true
+			all[file.Value] = r
 		}
 	}
-	for key, r := range all {
-		for _, prefix := range before[key].Prefixes {
-			prefixes[key][prefix] = true
+	return all
+}
+
+func reporterOf(text string) *reporter {
+	report, err := reports.ParseAbout(text, "")
+	if err != nil {
+		return nil
+	}
+	a := reports.Absence{Name: report.Name, Config: report.Config, Prefixes: []string{report.Prefix}}
+	return &reporter{a, registry.Key(a.Key(config.DefaultReport)), !report.Ended && report.Member == ""}
+}
+
+// reportersOf joins the reports of each load balancer. It keeps the prefixes that it had before: its reports do not all expire together.
+func reportersOf(decoded map[string]*reporter, before map[registry.Key]reporter) map[registry.Key]reporter {
+	all := map[registry.Key]reporter{}
+	for _, one := range decoded {
+		if one == nil {
+			continue
 		}
-		r.Prefixes = slices.Sorted(maps.Keys(prefixes[key]))
+		r, there := all[one.key]
+		if !there {
+			r = *one
+			r.Prefixes = slices.Clone(before[one.key].Prefixes)
+		}
+		if r.isMissed = r.isMissed && one.isMissed; r.isMissed {
+			r.Prefixes = append(r.Prefixes, one.Prefixes...)
+		}
+		all[one.key] = r
+	}
+	for key, r := range all {
+		slices.Sort(r.Prefixes)
+		r.Prefixes = slices.Compact(r.Prefixes)
 		all[key] = r
 	}
 	return all

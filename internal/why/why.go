@@ -162,6 +162,9 @@ func reportTexts(dir, key registry.Key) func(*registry.Event) string {
 func reportText(e *registry.Event, dir registry.Key, host string) string {
 	var before hoststate.Balancer
 	if e.Prev != nil {
+		if reports.SameAbout(e.Prev.Value, e.Node.Value, host) {
+			return ""
+		}
 		before = balancerIn(e.Prev.Value, dir, host)
 	}
 	now, h := balancerIn(e.Node.Value, dir, host), hoststate.Host{Key: host}

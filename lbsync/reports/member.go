@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"path"
-	"slices"
 	"strings"
 	"time"
 )
@@ -52,11 +51,6 @@ func ParseMember(text string) (m Member, err error) {
 		err = errors.New("not a member")
 	}
 	return m, err
-}
-
-// Serves reports whether the member has a service with a prefix.
-func (m Member) Serves(prefix string) bool {
-	return slices.ContainsFunc(m.Prefixes, func(p string) bool { return SamePrefix(p, prefix) })
 }
 
 // Wrote reports whether a report is the member's. One without an id is that of an older lbsync in its place.

@@ -122,22 +122,6 @@ func Parse(text string) (Report, error) {
 	return r, nil
 }
 
-// ParseAbout is [Parse] for one host: the report has only the lines with its key. It is much faster for a long report.
-func ParseAbout(text, key string) (Report, error) {
-	at := strings.LastIndex(text, `"hosts":[`)
-	if at < 0 {
-		return Parse(text)
-	}
-	quoted, _ := json.Marshal(key) // A string always has a JSON form.
-	var lines []string
-	begin := string(quoted[:len(quoted)-1]) + " "
-	for _, rest, found := strings.Cut(text[at:], begin); found; _, rest, found = strings.Cut(rest, begin) {
-		line, _, _ := strings.Cut(rest, `"`)
-		lines = append(lines, begin+line+`"`)
-	}
-	return Parse(text[:at] + `"hosts":[` + strings.Join(lines, ",") + "]}")
-}
-
 // Balancer is the name that people know the balancer by: that of its lbsync and of its file.
 func (r Report) Balancer() string {
 	if r.Config == "" {
