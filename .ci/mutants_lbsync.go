@@ -39,10 +39,7 @@ var planMutants = []mutant{
 		"\t}\n\tif want.agent"},
 }
 
-var planTests = [][]string{
-	{"./lbsync/haproxy", "-count=1", "-failfast", "-run", "Plan"},
-	{"./lbsync/haproxy", "-count=1", "-failfast"},
-}
+var planTests = [][]string{{"./lbsync/haproxy", "-count=1", "-failfast", "-run", "Plan", "-rapid.nofailfile"}}
 
 // waitMutants break what is said of a host.
 var waitMutants = []mutant{

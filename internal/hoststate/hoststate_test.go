@@ -2,6 +2,7 @@ package hoststate_test
 
 import (
 	"net/netip"
+	"strings"
 	"testing"
 
 	. "rollcall/internal/hoststate"
@@ -15,13 +16,14 @@ var (
 )
 
 // met has a letter for each goal that is met: Applied, Ready, Healthy, Gone, and L for GoneOrLast.
-func met(b *Balancer, h Host) (letters string) {
+func met(b *Balancer, h Host) string {
+	var found []rune
 	for goal, letter := range "ARHGL" {
 		if _, is := b.Meets(h, Goal(goal)); is {
-			letters += string(letter)
+			found = append(found, letter)
 		}
 	}
-	return letters
+	return string(found)
 }
 
 func balancerOf(t *testing.T, r reports.Report, lines ...string) *Balancer {
@@ -155,14 +157,14 @@ func TestRoster(t *testing.T) {
 		report.Config, report.Complete = "a.cfg", true
 		reporting = append(reporting, NewBalancer(report))
 	}
-	got := ""
+	var got []string
 	for _, b := range r.Complete("/web", reporting) {
 		v := b.Of(Host{Key: "fe1"})
-		if got += b.Name + ":" + string(v.Reason) + v.Detail + " "; !b.Reports() && met(&b, Host{Key: "fe1"}) != "" {
+		if got = append(got, b.Name+":"+string(v.Reason)+v.Detail); !b.Reports() && met(&b, Host{Key: "fe1"}) != "" {
 			t.Errorf("%s is silent, and meets a goal", b.Name)
 		}
 	}
-	if want := "reports:absent downgraded:absent reports:silentreports.2 old:silentold.9 "; got != want {
+	if want := "reports:absent downgraded:absent reports:silentreports.2 old:silentold.9"; strings.Join(got, " ") != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 }

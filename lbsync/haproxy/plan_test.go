@@ -284,3 +284,20 @@ func TestPlanNeverEmptiesABackend(t *testing.T) {
 		}
 	}
 }
+
+// No command takes away a server of the operator's, even under a name of lbsync's kind, or one that has requests.
+func TestPlanSpares(t *testing.T) {
+	running := func(i, sessions int) *runningServer {
+		addr := netip.MustParseAddrPort(fmt.Sprintf("10.0.0.%d:80", i))
+		return &runningServer{ref: ref{"a", fmt.Sprintf("s_10.0.0.%d_80", i)}, id: i, addr: addr, weight: 1, sessions: sessions}
+	}
+	busy, static := running(1, 1), running(2, 0)
+	s := &simulation{servers: runningServers{busy.server: busy, static.server: static}}
+	p := s.plan(&parsedFile{backends: []*backend{{
+		name: "a", static: map[string]bool{static.server: true},
+		servers: []*serverLine{{name: busy.server, addr: busy.addr, id: 1, weight: 1, backup: true, options: "backup"}},
+	}}}, &workerCache{})
+	if len(p.commands()) > 0 || len(p.reload) != 1 {
+		t.Errorf("commands %q, reloads %q", p.commands(), p.reload)
+	}
+}
