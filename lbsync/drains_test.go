@@ -64,6 +64,12 @@ func TestOperatorDrainsHost(t *testing.T) {
 		if h := host(); h.Verdict != guard.VerdictDown || h.Reason != "drained by an operator" {
 			t.Errorf("taken from all clients: %+v", h)
 		}
+		registry.Set(drain.Dir, "a/x", mark.Value())
+		registry.Set(drain.Dir, "x", drain.Mark{Down: true}.Value())
+		if h := host(); h.Verdict != guard.VerdictDown {
+			t.Errorf("its machine is taken from all clients: %+v", h)
+		}
+		registry.Delete(drain.Dir, "x")
 		registry.Delete(drain.Dir, "a/x")
 		if h := host(); h.Verdict != guard.VerdictIn {
 			t.Errorf("at the end: %+v", h)

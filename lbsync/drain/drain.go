@@ -43,6 +43,19 @@ type Mark struct {
 	Users string `json:"users,omitempty"`
 	// Order is the value of an operator's mark that was there before the machine left. It holds again when the machine is back.
 	Order string `json:"order,omitempty"`
+	// Parts is a JSON list of marks if the host is drained for several reasons. The other fields then say what holds of them together.
+	Parts string `json:"parts,omitempty"`
+	// Address is the one that the host was named by, if any. It finds the mark when the entry is gone.
+	Address string `json:"address,omitempty"`
+	// Run is the random id of a drain that has waited its turn. Until Turn, another such drain with the same reason waits for its end.
+	Run  string    `json:"run,omitempty"`
+	Turn time.Time `json:"turn,omitzero"`
+}
+
+// With returns the mark, made as strict as another one that holds for the same host.
+func (m Mark) With(other Mark) Mark {
+	m.Down = m.Down || other.Down
+	return m
 }
 
 // State is what the mark makes of a host that is up.
@@ -75,7 +88,7 @@ func Parse(value string) Mark {
 	if json.Unmarshal([]byte(value), &m) != nil {
 		return Mark{}
 	}
-	m.At, m.Until, m.Deadline = m.At.UTC(), m.Until.UTC(), m.Deadline.UTC()
+	m.At, m.Until, m.Deadline, m.Turn = m.At.UTC(), m.Until.UTC(), m.Deadline.UTC(), m.Turn.UTC()
 	return m
 }
 

@@ -196,13 +196,14 @@ func (s *drainSet) idsBelow(prefix string) (ids []string) {
 	return ids
 }
 
-// of returns the mark for a key below a prefix, or else that of its machine.
+// of returns the mark for a key below a prefix, or else that of its machine. The first does not soften the second.
 func (s *drainSet) of(prefix, key, instanceID string) (m drain.Mark, drained bool) {
 	if s == nil || len(s.marks) == 0 {
 		return m, false
 	}
-	if m, drained = s.marks[strings.Trim(prefix, "/")+"/"+key]; !drained {
-		m, drained = s.marks[drain.Machine(key, instanceID)]
+	machine, leaves := s.marks[drain.Machine(key, instanceID)]
+	if m, drained = s.marks[strings.Trim(prefix, "/")+"/"+key]; drained {
+		return m.With(machine), true
 	}
-	return m, drained
+	return machine, leaves
 }
