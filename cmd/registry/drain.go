@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -13,150 +12,112 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"rollcall/internal/explain"
-	"rollcall/internal/machines"
+	"rollcall/internal/maintenance"
 	"rollcall/internal/text"
-	"rollcall/lbsync/applied"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/drain"
-	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
 )
 
 func newDrainCommand(app *cli) *cobra.Command {
 	var flags keyFlags
-	var life, wait time.Duration
-	var mark drain.Mark
+	var opts maintenance.DrainOptions
 	cmd := &cobra.Command{
 		Use:   "drain KEY",
 		Short: "Take a host out of service, whatever its heartbeats say",
 		Long: `Take the host of an entry out of service: load balancers send it no new clients until
 "registry undrain KEY", or until the time of --for is over. Its heartbeats go on and change
 nothing, and neither does a restart of anything. Whoever registers under the key is drained.
-An instance id such as i-0abc instead of a key drains all entries of that machine.
+An instance id such as i-0abc instead of a key drains all entries of that machine, and an
+address such as 10.0.1.1 or 10.0.1.1:8080 all hosts that have it.
+
+A drain replaces one with the same --reason. Drains with other reasons stay beside it.
 
 --wait, or "registry applied KEY --gone", waits until no load balancer uses the host. An lbsync
-that is older than this command does not know it, and leaves the host in its pool.`,
+that is older than this command does not know it, and leaves the host in its pool.
+
+With --min-healthy the drain first waits its turn, for up to another --wait: until each load
+balancer has so many other healthy hosts, and no deploy with the same reason has the host. If it
+times out or is interrupted, the host is left as it was.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			key := path.Clean("/" + args[0])
-			switch {
-			case life < 0:
-				return &usageError{cmd: cmd, err: fmt.Errorf("--for %v: must be positive", life)}
+			switch key := path.Clean("/" + args[0]); {
+			case opts.For < 0:
+				return &usageError{cmd: cmd, err: fmt.Errorf("--for %v: must be positive", opts.For)}
+			case opts.MinHealthy < 0:
+				return &usageError{cmd: cmd, err: fmt.Errorf("--min-healthy %d: must not be negative", opts.MinHealthy)}
+			case opts.MinHealthy > 0 && opts.Wait <= 0:
+				return &usageError{cmd: cmd, err: errors.New("--min-healthy needs --wait")}
 			case strings.Contains(key, "/_"):
 				return &usageError{cmd: cmd, err: fmt.Errorf("%s: cannot be drained, because a name in it begins with an underscore", key)}
 			}
-			c, err := flags.client(app)
+			o, err := app.newOperator(&flags, drainedUntil)
 			if err != nil {
 				return err
 			}
-			_, found, err := readEntry(cmd.Context(), c, key)
-			if err != nil {
-				return err
-			}
-			if !found && !isMachine(key) {
-				// A script would go on to stop a host that serves under another name. One that has failed before has left its mark.
-				if _, drained, _ := drain.Get(cmd.Context(), c, key); wait > 0 && !drained {
-					return fmt.Errorf("nothing is registered at %s; if the key is right, drain it without --wait first", key)
-				}
-				fmt.Fprintf(app.stderr, "Warning:  nothing is registered at %s now; a host that registers there is drained\n", text.Printable(key))
-			}
-			service, last, _ := explain.Last(cmd.Context(), c, config.DefaultReport, key) // An error comes again.
-			app.warnOfLast(service, last)
-			mark.By = operator()
-			resp, err := drain.Set(cmd.Context(), c, key, mark, life)
-			if err != nil {
-				return err
-			}
-			err = flags.print(app.stdout, resp, func(w io.Writer, resp *client.Response) error {
-				until := "it is undrained"
-				if end := drain.Parse(resp.Node.Value).Until; !end.IsZero() {
-					until = end.Format(time.RFC3339)
-				}
-				_, err := fmt.Fprintf(w, "%s: drained until %s\n", text.Printable(key), until)
-				return err
-			})
-			if err != nil {
-				return err
-			}
-			return app.await(cmd.Context(), c, key, true, wait)
+			return o.Drain(cmd.Context(), args[0], opts)
 		},
 	}
-	cmd.Flags().DurationVar(&life, "for", 0, "when it ends by itself, such as 2h (default never)")
-	cmd.Flags().DurationVar(&wait, "wait", 0, "maximum time to wait until no load balancer uses the host, as applied --gone does (default do not wait)")
-	cmd.Flags().StringVar(&mark.Reason, "reason", "", "why, for all who look at the host")
-	cmd.Flags().BoolVar(&mark.Down, "down", false, "also take it from the clients that stick to it by a cookie")
+	cmd.Flags().DurationVar(&opts.For, "for", 0, "when it ends by itself, such as 2h (default never)")
+	cmd.Flags().DurationVar(&opts.Wait, "wait", 0, "maximum time to wait until no load balancer uses the host, as applied --gone does (default do not wait)")
+	cmd.Flags().IntVar(&opts.MinHealthy, "min-healthy", 0, "wait rather than leave a load balancer fewer healthy hosts than this; needs --wait")
+	cmd.Flags().StringVar(&opts.Mark.Reason, "reason", "", "why, for all who look at the host, and for undrain --reason")
+	cmd.Flags().BoolVar(&opts.Mark.Down, "down", false, "also take it from the clients that stick to it by a cookie")
 	return newKeyCommand(app, cmd, &flags, 1)
+}
+
+func drainedUntil(r maintenance.Result) string {
+	if end := drain.Parse(r.Response.Node.Value).Until; !end.IsZero() {
+		return "drained until " + end.Format(time.RFC3339)
+	}
+	return "drained until it is undrained"
 }
 
 func newUndrainCommand(app *cli) *cobra.Command {
 	var flags keyFlags
-	var wait time.Duration
+	var opts maintenance.UndrainOptions
 	cmd := &cobra.Command{
 		Use:   "undrain KEY",
 		Short: "Put a drained host back into service",
+		Long: `Put a drained host back into service. As for drain, an instance id or an address may stand
+for the key.
+
+If the host has one drain, that ends, whoever has made it. Of several, only your own end, and the
+command fails and names the others. A deploy gives --reason: then only the drain with that reason
+ends. If others remain, the host stays out, and the command succeeds without waiting.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			key := path.Clean("/" + args[0])
-			c, err := flags.client(app)
+			switch {
+			case opts.Reason == "" && cmd.Flags().Changed("reason"): // An unset variable must not end an operator's drain.
+				return &usageError{cmd: cmd, err: errors.New("--reason must not be empty")}
+			case opts.Reason != "" && opts.All:
+				return &usageError{cmd: cmd, err: errors.New("give either --reason or --all")}
+			}
+			o, err := app.newOperator(&flags, maintenance.Result.Undrained)
 			if err != nil {
 				return err
 			}
-			if !isMachine(key) {
-				if err := app.warnOfEntry(cmd.Context(), c, key); err != nil {
-					return err
-				}
-			}
-			resp, err := c.Delete(cmd.Context(), drain.Key(key), client.DeleteOptions{})
-			if client.IsNotFound(err) { // The time of --for may be over. Scripts go on.
-				_, err = fmt.Fprintf(app.stdout, "%s: was not drained\n", text.Printable(key))
-			} else if err == nil {
-				err = flags.print(app.stdout, resp, func(w io.Writer, _ *client.Response) error {
-					_, err := fmt.Fprintf(w, "%s: undrained\n", text.Printable(key))
-					return err
-				})
-			}
-			if err != nil {
-				return err
-			}
-			return app.await(cmd.Context(), c, key, false, wait)
+			return o.Undrain(cmd.Context(), args[0], opts)
 		},
 	}
-	cmd.Flags().DurationVar(&wait, "wait", 0, "maximum time to wait until the host is in service and passes the load balancers' health checks; a replica need not pass (default do not wait)")
+	cmd.Flags().DurationVar(&opts.Wait, "wait", 0, "maximum time to wait until the host is in service and passes the load balancers' health checks; a replica need not pass (default do not wait)")
+	cmd.Flags().StringVar(&opts.Reason, "reason", "", "end only the drain with this reason")
+	cmd.Flags().BoolVar(&opts.All, "all", false, "end all drains of the key, also those of others")
 	return newKeyCommand(app, cmd, &flags, 1)
 }
 
-// await waits until the host of a key or all hosts of a machine are healthy at all balancers, or until they are gone. Without a limit it does nothing.
-func (app *cli) await(ctx context.Context, c *client.Client, key string, gone bool, limit time.Duration) (err error) {
-	if limit <= 0 {
-		return nil
-	}
-	keys, deadline := []string{key}, time.Now().Add(limit)
-	if isMachine(key) {
-		all := &machines.Machines{Client: c, Reports: config.DefaultReport}
-		if !gone {
-			_, _ = all.AwaitRegistered(ctx, key[1:], limit) // It may still boot. A problem comes again.
-		}
-		keys, err = all.Keys(ctx, key[1:])
-	}
-	if err != nil {
-		return err
-	}
-	var waiters []*applied.Waiter
-	for i, key := range keys {
-		w, err := applied.New(c, applied.Options{Key: key, Gone: gone, Healthy: true, OrReplica: true, Min: 1, Reports: config.DefaultReport, Progress: app.stderr})
-		if err != nil {
+// newOperator returns the user of the command, who is shown each result in words or as JSON.
+func (app *cli) newOperator(flags *keyFlags, words func(maintenance.Result) string) (*maintenance.Operator, error) {
+	c, err := flags.client(app)
+	done := func(r maintenance.Result) error {
+		show := func(w io.Writer, _ *client.Response) error {
+			_, err := fmt.Fprintln(w, text.Printable(r.Key+": "+words(r)))
 			return err
 		}
-		// A machine may have entries that no balancer follows. If none follows any, the wait for the last one says so.
-		if n, err := w.Balancers(ctx); n > 0 || err != nil || i == len(keys)-1 && waiters == nil {
-			waiters = append(waiters, w)
+		if r.Response == nil {
+			return show(app.stdout, nil)
 		}
+		return flags.print(app.stdout, r.Response, show)
 	}
-	for _, w := range waiters {
-		if err := w.Wait(ctx, max(time.Until(deadline).Round(time.Second), time.Second)); err != nil {
-			return err
-		}
-	}
-	return nil
+	return &maintenance.Operator{Client: c, Name: operator(), Reports: config.DefaultReport, Progress: app.stderr, Done: done}, err
 }
 
 // warnOfLast warns whoever takes the last hosts of a service away.
@@ -164,39 +125,6 @@ func (app *cli) warnOfLast(service string, hosts []string) {
 	if len(hosts) > 0 {
 		fmt.Fprintf(app.stderr, "Warning:  %s has no other host: its visitors get no answer now\n", text.Printable(service))
 	}
-}
-
-// isMachine tells whether a key is an instance id: entries are in directories.
-func isMachine(key string) bool { return path.Dir(key) == "/" }
-
-// warnOfEntry says why a host that is undrained gets no traffic all the same.
-func (app *cli) warnOfEntry(ctx context.Context, c *client.Client, key string) error {
-	value, found, err := readEntry(ctx, c, key)
-	if err != nil {
-		return err
-	}
-	if !found {
-		fmt.Fprintf(app.stderr, "Warning:  nothing is registered at %s now\n", text.Printable(key))
-	} else if server, err := pool.ParseValue(value, 1); err == nil && server.State != pool.Up {
-		fmt.Fprintf(app.stderr, "Warning:  its own value says %s\n", server.State)
-	}
-	return nil
-}
-
-// readEntry returns the value of a host's entry. It fails for a directory: each host has a decision of its own.
-func readEntry(ctx context.Context, c *client.Client, key string) (value string, found bool, err error) {
-	resp, err := c.Get(ctx, key, client.GetOptions{})
-	switch {
-	case client.IsNotFound(err):
-		return "", false, nil
-	case err != nil:
-		return "", false, err
-	case resp.Node == nil:
-		return "", false, errors.New("the node's answer does not tell about the key")
-	case resp.Node.Dir:
-		return "", false, fmt.Errorf("%s: %w; name one host", key, errIsDirectory)
-	}
-	return resp.Node.Value, true, nil
 }
 
 // operator names who runs the command, as in anna@admin1.

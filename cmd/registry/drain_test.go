@@ -15,7 +15,7 @@ func TestDrainCommands(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	nodetest.Set(t, f.Client, "/frontends/fe1", "10.0.1.1:8080")
-	nodetest.Set(t, f.Client, "/frontends/fe2", `{"addr":"10.0.1.2:8080","state":"down"}`)
+	nodetest.Set(t, f.Client, "/frontends/fe2", `{"addr":"10.0.1.2:8080","state":"down","instance_id":"i-2"}`)
 	for _, tt := range []struct {
 		args           string
 		code           int
@@ -24,8 +24,18 @@ func TestDrainCommands(t *testing.T) {
 		{"drain frontends/fe1", 0, "/frontends/fe1: drained until it is undrained\n", ""},
 		{"drain /frontends/fe1 --for 2h", 0, "/frontends/fe1: drained until 20", ""},
 		{"drain /frontends/fe9", 0, "/frontends/fe9: drained", "Warning:  nothing is registered at /frontends/fe9 now"},
-		{"drain i-0abc", 0, "/i-0abc: drained until it is undrained\n", ""},
+		{"drain i-0abc", 0, "/i-0abc: drained until it is undrained\n", "Warning:  nothing is registered for the machine i-0abc now"},
 		{"undrain i-0abc", 0, "/i-0abc: undrained\n", ""},
+		{"drain i-0abc --wait 1s", 1, "", "nothing is registered for the machine i-0abc;"},
+		{"drain 10.0.1.9", 1, "", "no host has the address 10.0.1.9"},
+		{"drain 10.0.1.2 --reason disk", 0, "/frontends/fe2: drained until it is undrained\n", ""},
+		{"undrain 10.0.1.2:8080 --reason deploy", 0, "/frontends/fe2: still drained by ", "its own value says down"},
+		{"undrain /frontends/fe2 --reason=", 1, "", "must not be empty"},
+		{"undrain /frontends/fe2 --reason disk --all", 1, "", "either --reason or --all"},
+		{"undrain 10.0.1.2 --all", 0, "/frontends/fe2: undrained\n", "its own value says down"},
+		{"drain /frontends/fe2 --min-healthy 1", 1, "", "--min-healthy needs --wait"},
+		{"drain /frontends/fe2 --min-healthy -1 --wait 1s", 1, "", "must not be negative"},
+		{"drain /frontends/fe2 --min-healthy 1 --wait 1ms", 5, "", "was not drained within 1ms: no balancer reports on /frontends"},
 		{"drain /frontends", 1, "", "/frontends: is a directory; name one host"},
 		{"drain /_lbsync/fe1", 1, "", "begins with an underscore"},
 		{"drain /frontends/fe1 --for -2h", 1, "", "must be positive"},

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"rollcall/internal/explain"
+	"rollcall/internal/maintenance"
 	"rollcall/lbsync"
 	"rollcall/lbsync/applied"
 	"rollcall/registry/backup"
@@ -20,9 +21,9 @@ const (
 	exitFailure     = 1   // Wrong usage, or a failure on this machine.
 	exitUnavailable = 2   // No node, or no lbsync, answers; or the answer to a write was lost.
 	exitRefused     = 4   // A node, or an lbsync, has answered and refused.
-	exitTimeout     = 5   // Only of applied: the balancers did not serve the host, or let it go, in time.
+	exitTimeout     = 5   // Only of waits: the balancers did not serve the host, let it go, or have enough others in time.
 	exitForeign     = 6   // lbsync refuses a file that it did not write. Its unit is not started again then.
-	exitUnknown     = 7   // Only of applied: the same, and all that is missing is that some balancers are silent or cannot be seen.
+	exitUnknown     = 7   // Only of waits: the same, and all that is missing is that some balancers are silent or cannot be seen.
 	exitInterrupted = 130 // Ended by an interrupt before it was done.
 )
 
@@ -73,15 +74,16 @@ func report(stderr io.Writer, err error) int {
 func exitCode(err error) int {
 	own, hasCode := errors.AsType[*codeError](err)
 	timeout, isTimeout := errors.AsType[*applied.TimeoutError](err)
+	turn, isTurn := errors.AsType[*maintenance.TurnError](err)
 	ofLbsync, isOfLbsync := errors.AsType[*explain.Error](err)
 	_, isIncomplete := errors.AsType[*backup.SourceError](err)
 	_, isRefused := errors.AsType[*client.Error](err)
 	switch {
 	case hasCode:
 		return own.code
-	case isTimeout && timeout.Unknown:
+	case isTimeout && timeout.Unknown, isTurn && turn.Unknown:
 		return exitUnknown
-	case isTimeout:
+	case isTimeout, isTurn:
 		return exitTimeout
 	case errors.Is(err, lbsync.ErrForeign):
 		return exitForeign

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"rollcall/internal/explain"
+	"rollcall/internal/maintenance"
 	"rollcall/internal/text"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/drain"
@@ -64,7 +65,7 @@ const removedTime = 10 * time.Second
 // orderOut has load balancers let go of hosts that they would keep: held ones, and the last ones of a service.
 func orderOut(ctx context.Context, c *client.Client, hosts []string) error {
 	for _, host := range hosts {
-		if _, err := drain.Set(ctx, c, host, drain.Mark{By: operator(), Reason: "removed"}, removedTime); err != nil {
+		if _, err := maintenance.Add(ctx, c, host, drain.Mark{By: operator(), Reason: "removed"}, removedTime); err != nil {
 			return err
 		}
 	}

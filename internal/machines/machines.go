@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net/netip"
 	"path"
 	"strings"
 	"sync"
@@ -304,30 +305,47 @@ func (m *Machines) entries(ctx context.Context, id string, least verdict, maxAge
 	return m.atLeast(ctx, least, keysOf(root, id))
 }
 
-// Keys returns those of a machine's entries. It fails if there is none.
+// Keys returns those of a machine's entries.
 func (m *Machines) Keys(ctx context.Context, id string) (keys []string, err error) {
 	entries, err := m.entries(ctx, id, isHost, 0)
 	for _, e := range entries {
 		keys = append(keys, e.Key)
 	}
-	if err == nil && keys == nil {
-		err = fmt.Errorf("nothing is registered for the machine %s", id)
+	return keys, err
+}
+
+// KeysAt returns those of the hosts' entries whose address matches. An address without a port has the port 0.
+func (m *Machines) KeysAt(ctx context.Context, matches func(netip.AddrPort) bool) (keys []string, err error) {
+	root, err := m.list(ctx, 0)
+	if err != nil {
+		return nil, err
+	}
+	entries, err := m.atLeast(ctx, isHost, search(root, func(n *client.Node) bool {
+		server, err := pool.ParseValue(n.Value, 1)
+		if _, noPort := pool.ParseValue(n.Value, 0); noPort != nil {
+			server.Addr = netip.AddrPortFrom(server.Addr.Addr(), 0)
+		}
+		return err == nil && server.Host == "" && matches(server.Addr)
+	}))
+	for _, e := range entries {
+		keys = append(keys, e.Key)
 	}
 	return keys, err
 }
 
 // keysOf returns the keys in a listing that name a machine, hosts or not.
-func keysOf(root *client.Node, id string) (found []*client.Node) {
-	var search func(n *client.Node)
-	search = func(n *client.Node) {
-		for _, child := range n.Nodes {
-			search(child)
-		}
-		if isOf(id, n) {
-			found = append(found, n)
-		}
+func keysOf(root *client.Node, id string) []*client.Node {
+	return search(root, func(n *client.Node) bool { return isOf(id, n) })
+}
+
+// search returns the keys in a listing that match.
+func search(n *client.Node, matches func(*client.Node) bool) (found []*client.Node) {
+	for _, child := range n.Nodes {
+		found = append(found, search(child, matches)...)
 	}
-	search(root)
+	if matches(n) {
+		found = append(found, n)
+	}
 	return found
 }
 

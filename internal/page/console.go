@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/maintenance"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/fleet"
 	"rollcall/lbsync/pool"
@@ -153,7 +154,7 @@ func (p *Page) planDrainMachine(key registry.Key, mark drain.Mark) (*plan, error
 	change := &plan{
 		Title: "Drain the machine " + host.Machine, key: drain.Key(host.Machine), host: key, AsksReason: true,
 		apply: func(ctx context.Context, c *client.Client) error {
-			_, err := drain.Set(ctx, c, host.Machine, mark, 0)
+			_, err := maintenance.Add(ctx, c, host.Machine, mark, 0)
 			return err
 		},
 	}

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"rollcall/internal/maintenance"
 	"rollcall/internal/text"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/fleet"
@@ -134,7 +135,7 @@ func (p *Page) changeHost(w http.ResponseWriter, r *http.Request) {
 	err := p.change(r, func(ctx context.Context, c *client.Client) (err error) {
 		switch r.PostFormValue("do") {
 		case "drain":
-			_, err = drain.Set(ctx, c, key, drain.Mark{By: sender(r), Reason: r.PostFormValue("reason")}, 0)
+			_, err = maintenance.Add(ctx, c, key, drain.Mark{By: sender(r), Reason: r.PostFormValue("reason")}, 0)
 		case "undrain":
 			_, err = c.Delete(ctx, drain.Key(cmp.Or(r.PostFormValue("machine"), key)), client.DeleteOptions{})
 			if client.IsNotFound(err) {

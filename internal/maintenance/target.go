@@ -1,0 +1,154 @@
+package maintenance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/netip"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"rollcall/lbsync/drain"
+	"rollcall/lbsync/pool"
+	"rollcall/registry/client"
+)
+
+// A target is what one mark drains: the key of an entry, or a machine's id after a slash.
+type target string
+
+func (t target) isMachine() bool { return path.Dir(string(t)) == "/" }
+
+// An address is an IP address, with a port or with 0 for any.
+type address struct{ netip.AddrPort }
+
+// parseAddress reads 10.0.1.1, 10.0.1.1:8080, fd00::1, [fd00::1] and [fd00::1]:8080.
+func parseAddress(name string) (address, bool) {
+	at, err := netip.ParseAddrPort(name)
+	if err != nil {
+		var ip netip.Addr
+		ip, err = netip.ParseAddr(strings.Trim(name, "[]"))
+		at = netip.AddrPortFrom(ip, 0)
+	}
+	return address{netip.AddrPortFrom(at.Addr().Unmap(), at.Port())}, err == nil
+}
+
+func (a address) matches(at netip.AddrPort) bool {
+	return a.Addr() == at.Addr().Unmap() && (a.Port() == 0 || a.Port() == at.Port())
+}
+
+// targets returns what a name stands for. A key and an id stand for themselves. An address stands for the hosts that have it, and for the
+// drains that were made by it: a host that is stopped may have no entry.
+func (o *Operator) targets(ctx context.Context, name string) ([]target, error) {
+	own := target(path.Clean("/" + name))
+	addr, isAddress := parseAddress(string(own[1:]))
+	if !isAddress {
+		return []target{own}, nil
+	}
+	found := map[target]bool{}
+	keys, err := o.keysAt(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	for _, key := range keys {
+		found[target(key)] = true
+	}
+	marks, err := o.list(ctx, drain.Dir)
+	if err != nil {
+		return nil, err
+	}
+	for key, value := range marks {
+		t, s := target(strings.TrimPrefix(key, drain.Dir)), parseState(value, time.Now())
+		if t == own || slices.ContainsFunc(s.drains, func(d drain.Mark) bool { return d.Address == string(own[1:]) }) {
+			found[t] = true
+		}
+	}
+	if len(found) == 0 { // A machine may have an address as its id, and serve at another.
+		if keys, err = o.entries(ctx, own); len(keys) > 0 {
+			found[own] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(found)), err
+}
+
+// keysAt returns the keys of the hosts with an address. Balancers also know it where an entry has a name or no port, or is gone.
+func (o *Operator) keysAt(ctx context.Context, addr address) ([]string, error) {
+	keys, err := o.machines().KeysAt(ctx, addr.matches)
+	if err != nil {
+		return nil, err
+	}
+	prefixes, err := o.registry().Prefixes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	balancers, _, err := o.registry().Balancers(ctx, prefixes...)
+	if err != nil {
+		return nil, err
+	}
+	for i := range balancers {
+		for name, at := range balancers[i].Addresses {
+			if !addr.matches(at) {
+				continue
+			}
+			key := path.Join(balancers[i].Prefix, name)
+			value, _, err := o.readEntry(ctx, key)
+			if err != nil {
+				return nil, err
+			}
+			if server, err := pool.ParseValue(value, at.Port()); err != nil || server.Host != "" || addr.matches(server.Addr) { // Or it has moved.
+				keys = append(keys, key)
+			}
+		}
+	}
+	return keys, nil
+}
+
+// entries returns the keys that a target drains: its own, or those that its machine has now.
+func (o *Operator) entries(ctx context.Context, t target) ([]string, error) {
+	if !t.isMachine() {
+		return []string{string(t)}, nil
+	}
+	return o.machines().Keys(ctx, string(t[1:]))
+}
+
+// readEntry returns the value of a host's entry. It fails for a directory: each host has a decision of its own.
+func (o *Operator) readEntry(ctx context.Context, key string) (value string, found bool, err error) {
+	resp, err := o.Client.Get(ctx, key, client.GetOptions{})
+	switch {
+	case client.IsNotFound(err):
+		return "", false, nil
+	case err != nil:
+		return "", false, err
+	case resp.Node == nil:
+		return "", false, errors.New("the node's answer does not tell about the key")
+	case resp.Node.Dir:
+		return "", false, fmt.Errorf("%s: is a directory; name one host", key)
+	}
+	return resp.Node.Value, true, nil
+}
+
+// list returns the values below a directory by their keys.
+func (o *Operator) list(ctx context.Context, dir string) (map[string]string, error) {
+	values := map[string]string{}
+	resp, err := o.Client.Get(ctx, dir, client.GetOptions{Recursive: true})
+	if client.IsNotFound(err) {
+		return values, nil
+	}
+	if err != nil || resp.Node == nil {
+		return nil, err
+	}
+	for nodes := slices.Clone(resp.Node.Nodes); len(nodes) > 0; nodes = append(nodes[1:], nodes[0].Nodes...) {
+		if !nodes[0].Dir {
+			values[nodes[0].Key] = nodes[0].Value
+		}
+	}
+	return values, nil
+}
+
+// machineOf returns the machine that an entry is for.
+func machineOf(key, value string) target {
+	server, _ := pool.ParseValue(value, 1) // A value that cannot be used has no instance id.
+	return target("/" + drain.Machine(key, server.InstanceID))
+}
