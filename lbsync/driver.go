@@ -94,6 +94,8 @@ type SyncResult struct {
 	RunsFile bool
 	// OldWorkers counts the processes that still finish connections with an earlier configuration.
 	OldWorkers int
+	// OldTraffic says which hosts they use, if Servers is nil. Without it, each of them may use any host.
+	OldTraffic *serving.OldTraffic
 	// IncompleteReason says why the balancer may send requests to hosts that the other fields do not show, and what
 	// helps. Empty if they show all.
 	IncompleteReason string

@@ -223,6 +223,9 @@ var commandForms = map[string]string{
 	"weight":    `set server NAME weight (?:0|[1-9][0-9]?|1[0-9]{2}|2[0-5][0-9])`,
 	"maxconn":   `set maxconn server NAME [0-9]{1,7}`,
 	"del":       `del server NAME`,
+	"streams":   `show sess all`,
+	"cut":       `shutdown sessions server NAME`,
+	"cut old":   `shutdown session 0x[0-9a-f]+`,
 	"proc":      `show proc`,
 	"reload":    `reload`,
 }

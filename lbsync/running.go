@@ -21,6 +21,7 @@ type running struct {
 	view         serving.View
 	replacedAt   time.Time // when the file was replaced, for forgetFormerFile; zero: it is done
 	reloads      reloads
+	finishing    finishing
 }
 
 // look takes what a look at the balancer has shown. An error means that it runs, but cannot be asked.
@@ -50,7 +51,7 @@ func (r *running) isBusy() bool { return !r.busySince.IsZero() && time.Since(r.b
 func (r *running) pause(d timing.Delays) time.Duration {
 	switch {
 	case r.view.IsAwaited():
-		return min(d.Drift, d.LeavingCheck)
+		return r.finishing.pause(time.Now(), d)
 	case r.partialLooks > 0:
 		return min(d.Drift, d.Retry(r.partialLooks))
 	}
@@ -62,7 +63,9 @@ func (t *target) sync(ctx context.Context) (SyncResult, error) {
 	if t.conf.SetStandings != nil {
 		t.conf.SetStandings(t.wanted.standings())
 	}
+	began := time.Now()
 	result, err := t.conf.Driver.Sync(context.WithoutCancel(ctx), t.desired.text)
+	t.running.finishing.polled(time.Since(began))
 	t.informServices()
 	t.running.look(result, err)
 	drift := t.running.latest.Commands > 0 && t.hasApplied()
@@ -71,6 +74,7 @@ func (t *target) sync(ctx context.Context) (SyncResult, error) {
 	}
 	t.view()
 	t.published.setLook(t.running.latest, drift, t.running.view)
+	t.finish(ctx)
 	return result, err
 }
 
@@ -109,6 +113,8 @@ func (t *target) view() {
 		v.Stale = true
 	case t.hasApplied() && result.ReloadReason != "":
 		v.IncompleteReason, v.Stale = "the balancer "+result.ReloadReason, true
+	case t.hasApplied() && result.OldTraffic != nil:
+		v.AssumeWith(t.wanted.pools, *result.OldTraffic)
 	case t.hasApplied():
 		v.Assume(t.wanted.pools, result.OldWorkers)
 	}

@@ -8,6 +8,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"math"
 	"path"
 	"time"
 
@@ -33,6 +34,9 @@ type Mark struct {
 	Until time.Time `json:"until,omitzero"`
 	// Down takes the host from the clients that stick to it, too.
 	Down bool `json:"down,omitempty"`
+	// CutAfter is after how many seconds a balancer ends the connections that the host still has; 0 for never. Each lbsync counts them by its
+	// own clock, from when its balancer has taken the host out of service.
+	CutAfter int64 `json:"cut_after,omitempty"`
 	// Deadline is for a machine that leaves: when its entries are removed at the latest. Zero if it only gets no new requests.
 	Deadline time.Time `json:"deadline,omitzero"`
 	// Removed is true once they are.
@@ -49,6 +53,14 @@ func (m Mark) State() pool.State {
 		return pool.Down
 	}
 	return pool.Drain
+}
+
+// CutAt returns when to end the connections of a host that is out of service since a time; zero for never.
+func (m Mark) CutAt(since time.Time) time.Time {
+	if m.CutAfter <= 0 || m.CutAfter > int64(math.MaxInt64/time.Second) {
+		return time.Time{}
+	}
+	return since.Add(time.Duration(m.CutAfter) * time.Second)
 }
 
 // IsOrder tells whether an operator has decided to take the host out of service. Otherwise its machine ends, and the host may get

@@ -109,6 +109,7 @@ type Driver struct {
 	// reloadFailed is true after a reload command that failed.
 	reloadFailed bool
 	oldByPID     map[int]oldWorker // by process id
+	busy         []*runningServer  // those of the serving worker that are out of service and have sessions
 	health       *healthKeeper
 }
 

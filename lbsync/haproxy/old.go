@@ -26,6 +26,12 @@ type oldWorker struct {
 	answered bool
 	// retryAt is when to ask it again after it did not answer.
 	retryAt time.Time
+	// onlyTunnels is true once all its clients have tunnels, such as WebSockets. Then it never sends another request.
+	onlyTunnels bool
+	// sealed is true if that was known before servers were read: a tunnel to any of them may have begun in between.
+	sealed bool
+	// tunnelsAt is when to ask it for that again.
+	tunnelsAt time.Time
 }
 
 // oldWorkers returns all workers except the one with the given process id, and says why they may be incomplete. It asks
@@ -42,9 +48,9 @@ func (d *Driver) oldWorkers(ctx context.Context, pid int) (old []oldWorker, inco
 		}
 		return make([]oldWorker, n), incomplete
 	}
-	ctx, cancel := context.WithTimeout(ctx, oldTimeout)
+	brief, cancel := context.WithTimeout(ctx, oldTimeout)
 	defer cancel()
-	now, err := readProcesses(ctx, d.master)
+	now, err := readProcesses(brief, d.master)
 	all := slices.Concat(now.workers, now.old)
 	others := slices.DeleteFunc(slices.Clone(all), func(p process) bool { return p.pid == pid })
 	switch {
@@ -54,7 +60,8 @@ func (d *Driver) oldWorkers(ctx context.Context, pid int) (old []oldWorker, inco
 		incomplete = "the HAProxy at runtime_socket is not a worker of the master at master_socket"
 	}
 	if err == nil {
-		d.readOldWorkers(ctx, others)
+		d.readOldWorkers(brief, others)
+		d.findTunnels(ctx)
 	}
 	for _, w := range d.oldByPID {
 		old = append(old, w)
@@ -96,6 +103,7 @@ func (d *Driver) readOldWorkers(ctx context.Context, old []process) {
 	d.oldByPID = make(map[int]oldWorker, len(old))
 	for _, p := range old {
 		w := before[p.pid]
+		w.sealed = w.onlyTunnels
 		if now := time.Now(); now.After(w.retryAt) && ctx.Err() == nil {
 			servers, err := serversOf(ctx, workerSender{d.master, p.pid})
 			if w.answered = err == nil; w.answered {

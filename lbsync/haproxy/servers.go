@@ -21,7 +21,7 @@ const (
 
 // readServers adds the servers of all workers to the result, also those that lbsync did not write.
 func (d *Driver) readServers(ctx context.Context, result *lbsync.SyncResult, want *parsedFile, worker *runningWorker) {
-	d.servingPID = worker.pid
+	d.servingPID, d.busy = worker.pid, worker.finishing()
 	d.sighting.update(worker.pid, d.conf.Config)
 	sticky, err := d.sticky(ctx, want, worker)
 	old, incomplete := d.oldWorkers(ctx, worker.pid)
@@ -123,7 +123,7 @@ func (m *oldWorkerMerger) merge(w oldWorker) {
 		}
 	}
 	for _, s := range w.servers {
-		sends := s.state == pool.Up || s.state == pool.Drain && m.sticky[s.backend]
+		sends := !w.sealed && (s.state == pool.Up || s.state == pool.Drain && m.sticky[s.backend])
 		if !s.addr.IsValid() || !sends && s.sessions == 0 {
 			continue
 		}

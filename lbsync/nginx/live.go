@@ -14,14 +14,16 @@ import (
 var errNoGeneration = errors.New("the file carries no generation")
 
 // Sync asks nginx, on new connections, for the generation that it serves. It changes nothing, because nginx needs a
-// reload for every change. If Verify is not set, it only counts the old workers.
+// reload for every change. If Verify is not set, it only looks at the old workers.
 func (d *Driver) Sync(ctx context.Context, file []byte) (lbsync.SyncResult, error) {
 	found := findProcesses(d.main)
 	visible := len(found.workers) > 0
-	if d.nearby = d.nearby || visible; !visible && found.leaving == 0 && d.isStopped(ctx) {
+	if d.nearby = d.nearby || visible; !visible && len(found.leaving) == 0 && d.isStopped(ctx) {
+		d.workers.stopped()
 		return lbsync.SyncResult{Stopped: true}, nil
 	}
-	result := lbsync.SyncResult{OldWorkers: found.leaving, RunsFile: visible}
+	result := lbsync.SyncResult{OldWorkers: len(found.leaving), RunsFile: visible}
+	result.OldTraffic, result.IncompleteReason = d.workers.traffic(found)
 	if !visible {
 		result.IncompleteReason = "no process of nginx can be seen, so old workers may have requests"
 	}

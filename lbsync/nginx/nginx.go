@@ -65,6 +65,7 @@ type Driver struct {
 	marker   marker
 	main     string // main configuration file, as the commands name it by -c or the usual one
 	nearby   bool   // whether its processes were visible once
+	workers  workerTable
 }
 
 // NewTarget makes a target for the syncer. It reads the template and returns an error if it cannot work.
@@ -83,6 +84,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		marker: newMarker(conf.Config, conf.Verify, len(conf.Services) > 0 && isTCP(o.Services[conf.Services[0]].Balancing)),
 		main:   cmp.Or(flagValue("-c", conf.Check, conf.Reload), defaultMain),
 	}
+	d.workers = workerTable{main: d.main, config: conf.Config}
 	var err error
 	if d.template, err = loadTemplate(conf.Template); err != nil {
 		return lbsync.Target{}, err
@@ -115,6 +117,7 @@ func (d *Driver) CheckCandidate(ctx context.Context, path string) error {
 
 // CheckInstalled runs the check command if it checks the whole configuration.
 func (d *Driver) CheckInstalled(ctx context.Context) error {
+	d.workers.noteFile() // Somebody else may have nginx load it.
 	if d.conf.Check.HasFile() {
 		return nil
 	}
@@ -129,13 +132,20 @@ func (d *Driver) Reload(ctx context.Context) (lbsync.Verify, error) {
 		return nil, fmt.Errorf("file in place: %w", err)
 	}
 	r := &reload{main: d.main, before: findProcesses(d.main), marker: d.marker, log: d.openErrorLog()}
+	d.workers.update(r.before)
 	if d.conf.Verify != "" {
 		r.wanted = d.marker.generationOf(file)
 	}
 	if err := d.conf.Reload.WithFile(d.conf.Config).Run(ctx, d.options.ReloadTimeout); err != nil {
 		return nil, err
 	}
-	return r.wait, nil
+	return func(ctx context.Context) error {
+		err := r.wait(ctx)
+		if err == nil && len(r.before.workers) > 0 {
+			d.workers.reloaded(file, findProcesses(d.main))
+		}
+		return err
+	}, nil
 }
 
 func (d *Driver) openErrorLog() errorLog {

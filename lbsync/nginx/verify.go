@@ -30,7 +30,7 @@ const (
 // processes are nginx's processes in the process table.
 type processes struct {
 	workers map[int]map[int]bool // those that take connections, by their master's process id
-	leaving int                  // those that finish what they have
+	leaving []int                // those that finish what they have
 }
 
 // findProcesses finds nginx's masters that use the main configuration file config, and their workers.
@@ -48,7 +48,7 @@ func findProcesses(config string) processes {
 		case ours && p.Title == workerTitle:
 			workers[p.PID] = true
 		case ours && p.Title == leavingTitle:
-			seen.leaving++
+			seen.leaving = append(seen.leaving, p.PID)
 		}
 	}
 	return seen
@@ -59,6 +59,14 @@ func usesConfig(title, config string) bool {
 }
 
 func (s processes) masters() []int { return slices.Collect(maps.Keys(s.workers)) }
+
+// serving returns the workers that take connections.
+func (s processes) serving() (pids []int) {
+	for _, workers := range s.workers {
+		pids = slices.AppendSeq(pids, maps.Keys(workers))
+	}
+	return pids
+}
 
 func (s processes) replacedBy(now processes) bool {
 	for master, workers := range now.workers {

@@ -145,11 +145,8 @@ func (v *View) Working(services []string) map[string]int {
 	return out
 }
 
-// IsAwaited tells whether somebody may wait until a host has no sessions. An old worker without a session at the host does not count: it may
-// last for long.
-func (v *View) IsAwaited() bool {
-	return slices.ContainsFunc(v.Hosts, func(s Host) bool { return s.Leaving && s.Sessions > 0 })
-}
+// IsAwaited reports whether somebody may wait until a host has finished.
+func (v *View) IsAwaited() bool { return slices.ContainsFunc(v.Hosts, Host.IsFinishing) }
 
 // UpdateRefs sets the entries of each service's addresses: those of the applied pool, and earlier ones of hosts that the balancer still has.
 func (v *View) UpdateRefs(snapshots []follow.Snapshot) {

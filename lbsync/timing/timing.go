@@ -21,7 +21,7 @@ type Delays struct {
 	Relist time.Duration
 	// Drift is how often a running balancer and its file are compared with the desired state. Default 5 s.
 	Drift time.Duration
-	// LeavingCheck replaces Drift while a removed server still finishes its sessions. Default 250 ms.
+	// LeavingCheck replaces Drift while a removed or drained server still finishes its sessions. Default 250 ms.
 	LeavingCheck time.Duration
 	// RestartCheck is how often a target checks whether somebody else has restarted the balancer. Default 250 ms.
 	RestartCheck time.Duration

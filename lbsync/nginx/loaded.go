@@ -1,0 +1,116 @@
+package nginx
+
+import (
+	"bytes"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// A loadedConfig is what matters of the configuration that a worker runs, to tell where it may send requests.
+type loadedConfig struct {
+	// upstreams has the servers that are not down of each block in lbsync's file; of several files if the worker may run any of them. The
+	// zero address stands for a server with a name.
+	upstreams [][]netip.AddrPort
+	// exact is false if the worker may run yet another file.
+	exact bool
+	// foreign are the addresses in the other files of nginx.
+	foreign map[netip.AddrPort]bool
+	// redirects is true if a request may move to another upstream until its response begins.
+	redirects bool
+	// multiplexes is true if one client connection may stand for several requests to upstreams, at the same time or one after the other,
+	// or if data from an upstream need not be a response.
+	multiplexes bool
+}
+
+var (
+	redirectWords  = regexp.MustCompile(`(?:^|[\s;{}])(?:auth_request|error_page|internal|location\s+@\S*)[\s;{]`)
+	multiplexWords = regexp.MustCompile(`(?:^|[\s;{}])(?:http2|http3|quic|keepalive_min_timeout|grpc_pass|ssi|slice|mirror|post_action|` +
+		`add_(?:before|after)_body|\w+_(?:cache|store|ignore_client_abort)|proxy_ssl|\w+_pass\s+["']?(?:https|suwsgi|\$)\S*|` +
+		`\w+_by_lua\w*|js_\w+|perl\w*)[\s;{]`)
+	// harmlessCaches end like proxy_cache, and have nothing to do with upstreams.
+	harmlessCaches = regexp.MustCompile(`\b(?:ssl_session|ssl_ocsp|ssl_certificate|open_file|open_log_file)_cache\b`)
+	includeWord    = regexp.MustCompile(`(?:^|[\s;{}])include\s`)
+)
+
+// newLoadedConfig reads the files that lbsync has put in place, and all texts of nginx's configuration. A text that could not be read is nil.
+func newLoadedConfig(files [][]byte, exact bool, texts [][]byte) *loadedConfig {
+	c := &loadedConfig{exact: exact, foreign: map[netip.AddrPort]bool{}}
+	for _, file := range files {
+		c.upstreams = append(c.upstreams, upstreamsOf(file)...)
+	}
+	for _, whole := range texts {
+		isOwn := slices.ContainsFunc(files, func(file []byte) bool { return bytes.Equal(file, whole) })
+		if isOwn && whole != nil {
+			whole = serverLine.ReplaceAll(whole, nil) // There may be thousands.
+		} else {
+			for _, addr := range slices.Concat(upstreamsOf(whole)...) {
+				c.foreign[addr] = true
+			}
+		}
+		text := harmlessCaches.ReplaceAll(comment.ReplaceAll(whole, nil), nil)
+		unread := whole == nil || len(includeWord.FindAll(text, -1)) > len(includeForm.FindAll(text, -1))
+		c.multiplexes = c.multiplexes || unread || multiplexWords.Match(text)
+		c.redirects = c.redirects || redirectWords.Match(text)
+	}
+	return c
+}
+
+var serverLine = regexp.MustCompile(`(?m)^    server [0-9\[][^;\n]*;`)
+
+// upstreamsOf returns the addresses in each block of a text, without the servers that are down. A template may use them in other
+// directives than server, too.
+func upstreamsOf(text []byte) (all [][]netip.AddrPort) {
+	for block := range strings.SplitSeq(string(comment.ReplaceAll(text, nil)), "}") {
+		var addrs []netip.AddrPort
+		for statement := range strings.FieldsFuncSeq(block, func(r rune) bool { return r == ';' || r == '{' }) {
+			addrs = append(addrs, addressesOf(strings.FieldsFunc(statement, func(r rune) bool { return r <= ' ' || strings.ContainsRune(`"'/`, r) }))...)
+		}
+		if len(addrs) > 0 {
+			all = append(all, addrs)
+		}
+	}
+	return all
+}
+
+func addressesOf(words []string) (addrs []netip.AddrPort) {
+	isServer := len(words) > 1 && words[0] == "server"
+	if len(words) == 0 || words[0] == "listen" || isServer && slices.Contains(words, "down") {
+		return nil
+	}
+	for _, word := range words {
+		if addr, err := netip.ParseAddrPort(word); err == nil {
+			addrs = append(addrs, addr)
+		}
+	}
+	if isServer && addrs == nil {
+		return []netip.AddrPort{{}}
+	}
+	return addrs
+}
+
+// servers returns all addresses to which the configuration may send requests.
+func (c *loadedConfig) servers() map[netip.AddrPort]bool {
+	return c.serversOf(func([]netip.AddrPort) bool { return true })
+}
+
+// alternatives returns the addresses at which requests to these ones may be retried.
+func (c *loadedConfig) alternatives(tried map[netip.AddrPort]bool) map[netip.AddrPort]bool {
+	return c.serversOf(func(upstream []netip.AddrPort) bool {
+		return len(tried) > 0 && slices.ContainsFunc(upstream, func(addr netip.AddrPort) bool { return tried[addr] || !addr.IsValid() })
+	})
+}
+
+func (c *loadedConfig) serversOf(match func(upstream []netip.AddrPort) bool) map[netip.AddrPort]bool {
+	found := map[netip.AddrPort]bool{}
+	for _, upstream := range c.upstreams {
+		if match(upstream) {
+			for _, addr := range upstream {
+				found[addr] = true
+			}
+		}
+	}
+	delete(found, netip.AddrPort{})
+	return found
+}

@@ -1,0 +1,148 @@
+package nginx
+
+import (
+	"maps"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"rollcall/lbsync/internal/procs"
+)
+
+var (
+	web1, web2 = netip.MustParseAddrPort("10.0.1.1:80"), netip.MustParseAddrPort("[2001:db8::2]:80")
+	chat       = netip.MustParseAddrPort("10.0.2.1:80")
+)
+
+const twoUpstreams = `upstream web {
+    server 10.0.1.1:80 weight=1; # not down
+    server [2001:db8::2]:80 backup;
+    server 10.0.1.3:80 down;
+}
+upstream chat { server 10.0.2.1:80; }
+server { listen 127.0.0.1:8099; }
+`
+
+func sorted(set map[netip.AddrPort]bool) []netip.AddrPort {
+	return slices.SortedFunc(maps.Keys(set), netip.AddrPort.Compare)
+}
+
+func TestReachOfAnOldWorker(t *testing.T) {
+	const s = time.Second
+	var (
+		served   = procs.Conn{Established: true, Sent: 9, Received: 9, SinceSent: s, SinceReceived: 2 * s}
+		asking   = procs.Conn{Established: true, Sent: 9, Received: 9, SinceSent: 2 * s, SinceReceived: s}
+		answered = procs.Conn{Remote: web1, Outgoing: true, Established: true, Sent: 9, Received: 9, SentSegments: 2, SinceSent: 2 * s, SinceReceived: s}
+		all, web = []netip.AddrPort{web1, chat, web2}, []netip.AddrPort{web1, web2}
+	)
+	with := func(edit func(*procs.Conn)) procs.Conn { c := answered; edit(&c); return c }
+	for name, tt := range map[string]struct {
+		conns  []procs.Conn
+		hidden bool // whether it has a socket that the network lacks
+		want   []netip.AddrPort
+	}{
+		"no connection":                {},
+		"a response has begun":         {conns: []procs.Conn{served, answered}},
+		"a client alone":               {conns: []procs.Conn{served}, want: all},
+		"a second client":              {conns: []procs.Conn{served, served, answered}, want: all},
+		"another network namespace":    {hidden: true, want: all},
+		"a client by a Unix socket":    {conns: []procs.Conn{served, answered}, hidden: true, want: all},
+		"a response is not passed on":  {conns: []procs.Conn{asking, answered}, want: web},
+		"a kept connection, used anew": {conns: []procs.Conn{served, with(func(c *procs.Conn) { c.SinceSent = s })}, want: web},
+		"a new one, answered at once":  {conns: []procs.Conn{served, with(func(c *procs.Conn) { c.SinceSent, c.SentSegments = s, 1 })}},
+		"closed without a response":    {conns: []procs.Conn{served, with(func(c *procs.Conn) { c.Established = false })}, want: web},
+	} {
+		sockets := map[procs.Inode]int{99: 0}
+		network := procs.Network{Conns: map[procs.Inode]procs.Conn{}, Clientless: map[procs.Inode]bool{99: !tt.hidden}}
+		for i, c := range tt.conns {
+			sockets[procs.Inode(i)], network.Conns[procs.Inode(i)] = i, c
+		}
+		w := worker{config: newLoadedConfig([][]byte{[]byte(twoUpstreams)}, true, nil)}
+		read := func() (procs.Network, error) { return network, nil }
+		w.poll(nil, read)
+		if got := sorted(w.reach); !slices.Equal(got, all) {
+			t.Errorf("%s, without the right to see it: %v", name, got)
+		}
+		w.poll(sockets, read)
+		if got := sorted(w.reach); !slices.Equal(got, tt.want) {
+			t.Errorf("%s: %v", name, got)
+		}
+	}
+}
+
+// A worker that has just become old may still have an idle connection, which looks like that of the request that it is reading.
+func TestFirstPollRulesNothingOut(t *testing.T) {
+	w := worker{config: newLoadedConfig([][]byte{[]byte(twoUpstreams)}, true, nil)}
+	w.poll(map[procs.Inode]int{1: 1, 2: 2}, func() (procs.Network, error) {
+		return procs.Network{Conns: map[procs.Inode]procs.Conn{
+			1: {Established: true, Sent: 9}, 2: {Remote: chat, Outgoing: true, Established: true, Received: 9, SentSegments: 1},
+		}}, nil
+	})
+	if !w.reach[web1] {
+		t.Errorf("%v", w.reach)
+	}
+}
+
+func TestWhatAConfigurationAllows(t *testing.T) {
+	for text, want := range map[string]struct{ redirects, multiplexes bool }{
+		"listen 443 ssl; ssl_session_cache shared:a:1m; proxy_pass http://web; # http2 on;": {},
+		"  include other.conf;":                 {},
+		"auth_request /auth;":                   {redirects: true},
+		"location /files { internal; }":         {redirects: true},
+		"listen 443 ssl http2;":                 {multiplexes: true},
+		"http2 on;":                             {multiplexes: true},
+		"keepalive_min_timeout 5s;":             {multiplexes: true},
+		"proxy_pass https://web;":               {multiplexes: true},
+		"proxy_cache one;":                      {multiplexes: true},
+		"access_by_lua_block{":                  {multiplexes: true},
+		"server { include not-followed.conf; }": {multiplexes: true},
+	} {
+		if c := newLoadedConfig(nil, true, [][]byte{[]byte(text)}); c.redirects != want.redirects || c.multiplexes != want.multiplexes {
+			t.Errorf("%s: %+v", text, c)
+		}
+	}
+	if !newLoadedConfig(nil, true, readConfiguration(filepath.Join(t.TempDir(), "missing"))).multiplexes {
+		t.Error("a file that cannot be read counts as harmless")
+	}
+}
+
+// Somebody else may reload nginx with any file that was in place since lbsync's own reload.
+func TestWhichFileAWorkerRuns(t *testing.T) {
+	table := workerTable{config: filepath.Join(t.TempDir(), "pools.conf")}
+	put := func(addr netip.AddrPort) []byte {
+		writeFile(t, table.config, "upstream web { server "+addr.String()+"; }")
+		table.noteFile()
+		return []byte(readFile(t, table.config))
+	}
+	serving := func(pid int, old ...int) processes {
+		return processes{workers: map[int]map[int]bool{1: {pid: true}}, leaving: old}
+	}
+	put(chat)
+	table.update(serving(10, 9))
+	table.reloaded(put(web1), serving(11, 9, 10))
+	put(web2)
+	if err := os.Remove(table.config); err != nil {
+		t.Fatal(err)
+	}
+	table.update(serving(12, 9, 10, 11))
+	for pid, want := range map[int][]netip.AddrPort{9: {chat}, 10: {chat}, 11: {web1}, 12: {web1, web2}} {
+		w := table.byPID[pid]
+		if got := sorted(w.config.servers()); !slices.Equal(got, want) || w.config.exact != (pid > 10) || w.unknown != (pid == 9) {
+			t.Errorf("%d: %v, %+v, %+v", pid, got, w, w.config)
+		}
+	}
+}
+
+// A connection does not tell for which upstream it is.
+func TestNoCutOfAnAddressOfOthers(t *testing.T) {
+	w := worker{config: newLoadedConfig(nil, true, [][]byte{[]byte("location / { proxy_pass http://10.0.1.1:80/x; }")})}
+	if _, err := w.cut(os.Getpid(), web1); err == nil {
+		t.Error("no error")
+	}
+	if _, err := w.cut(os.Getpid(), web2); err != nil {
+		t.Error(err)
+	}
+}
