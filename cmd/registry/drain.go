@@ -25,7 +25,7 @@ import (
 
 func newDrainCommand(app *cli) *cobra.Command {
 	var flags keyFlags
-	var life, wait time.Duration
+	var life, wait, cutAfter time.Duration
 	var mark drain.Mark
 	cmd := &cobra.Command{
 		Use:   "drain KEY",
@@ -36,12 +36,18 @@ nothing, and neither does a restart of anything. Whoever registers under the key
 An instance id such as i-0abc instead of a key drains all entries of that machine.
 
 --wait, or "registry applied KEY --gone", waits until no load balancer uses the host. An lbsync
-that is older than this command does not know it, and leaves the host in its pool.`,
+that is older than this command does not know it, and leaves the host in its pool.
+
+--cut-after ends the connections that the host still has after that time, such as WebSockets.
+It implies --down. For nginx, lbsync needs the right to trace nginx's workers (CAP_SYS_PTRACE);
+without it, only nginx's worker_shutdown_timeout ends them. An older lbsync cuts nothing.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			key := path.Clean("/" + args[0])
 			switch {
 			case life < 0:
 				return &usageError{cmd: cmd, err: fmt.Errorf("--for %v: must be positive", life)}
+			case cutAfter <= 0 && cmd.Flags().Changed("cut-after"):
+				return &usageError{cmd: cmd, err: fmt.Errorf("--cut-after %v: must be positive", cutAfter)}
 			case strings.Contains(key, "/_"):
 				return &usageError{cmd: cmd, err: fmt.Errorf("%s: cannot be drained, because a name in it begins with an underscore", key)}
 			}
@@ -63,6 +69,9 @@ that is older than this command does not know it, and leaves the host in its poo
 			service, last, _ := explain.Last(cmd.Context(), c, config.DefaultReport, key) // An error comes again.
 			app.warnOfLast(service, last)
 			mark.By = operator()
+			if cutAfter > 0 { // Sticky clients would come back after the cut.
+				mark.CutAfter, mark.Down = int64((cutAfter-1)/time.Second)+1, true
+			}
 			resp, err := drain.Set(cmd.Context(), c, key, mark, life)
 			if err != nil {
 				return err
@@ -83,6 +92,7 @@ that is older than this command does not know it, and leaves the host in its poo
 	}
 	cmd.Flags().DurationVar(&life, "for", 0, "when it ends by itself, such as 2h (default never)")
 	cmd.Flags().DurationVar(&wait, "wait", 0, "wait so long at most until no load balancer uses the host, as applied --gone does (default do not wait)")
+	cmd.Flags().DurationVar(&cutAfter, "cut-after", 0, "when to end the connections that are left, such as 30s (default never)")
 	cmd.Flags().StringVar(&mark.Reason, "reason", "", "why, for all who look at the host")
 	cmd.Flags().BoolVar(&mark.Down, "down", false, "also take it from the clients that stick to it by a cookie")
 	return newKeyCommand(app, cmd, &flags, 1)
