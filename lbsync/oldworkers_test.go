@@ -22,6 +22,7 @@ func eachBalancer(t *testing.T, test func(t *testing.T, s *drainSite, reload fun
 // WebSockets of an old worker hold up their own host, and no other: neither of another service nor of the same.
 func TestWebSocketsHoldOnlyTheirHost(t *testing.T) {
 	eachBalancer(t, func(t *testing.T, s *drainSite, reload func()) {
+		t.Helper()
 		chat, web := s.webSocket(t, "/chat/ws"), s.webSocket(t, "/ws")
 		reload()
 		s.drain("web/spare", drain.Mark{})
@@ -44,6 +45,7 @@ func TestWebSocketsHoldOnlyTheirHost(t *testing.T) {
 // A request that an old worker is still reading can go anywhere, whatever else the worker has.
 func TestRequestBeingReadHoldsADrain(t *testing.T) {
 	eachBalancer(t, func(t *testing.T, s *drainSite, reload func()) {
+		t.Helper()
 		c := s.connect(t, "POST / HTTP/1.1\r\nHost: x\r\n")
 		ws := s.webSocket(t, "/chat/ws") // By now the former is accepted.
 		reload()
@@ -173,6 +175,7 @@ func TestNginxOldWorkersAfterARestart(t *testing.T) {
 // A cut ends the connections of one host in all workers, after its time by lbsync's clock, and no others.
 func TestCutAfter(t *testing.T) {
 	eachBalancer(t, func(t *testing.T, s *drainSite, reload func()) {
+		t.Helper()
 		chat := s.webSocket(t, "/chat/ws")
 		s.webSocket(t, "/ws")
 		reload()
