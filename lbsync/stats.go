@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"rollcall/internal/traffic"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/pool"
 )
@@ -32,6 +33,8 @@ func Steps() []Step {
 // Stats are counters and states of a Syncer at one moment.
 type Stats struct {
 	Registry follow.RegistryStats
+	// ReportsFailing is true if the latest attempt to publish a report has failed.
+	ReportsFailing bool
 	// Services are in the order of their names, without the retired ones.
 	Services []follow.ServiceStats
 	// Targets are in the order of the configuration.
@@ -49,8 +52,12 @@ func (s Stats) WithoutKeys() Stats {
 	sums := map[string]int{} // the place of each pattern
 	s.Targets = slices.Clone(s.Targets)
 	for i, t := range s.Targets {
-		s.Targets[i].Working = map[string]int{}
+		s.Targets[i].Working, s.Targets[i].Traffic = map[string]int{}, map[string]traffic.Stats{}
 		for _, svc := range services {
+			if counted, there := t.Traffic[svc.Name]; there {
+				name := cmp.Or(svc.Pattern, svc.Name)
+				s.Targets[i].Traffic[name] = s.Targets[i].Traffic[name].Plus(counted)
+			}
 			if n, there := t.Working[svc.Name]; there {
 				s.Targets[i].Working[cmp.Or(svc.Pattern, svc.Name)] += n
 			}
@@ -93,6 +100,8 @@ type TargetStats struct {
 	// Working counts, by service, the servers that get requests and are not known to fail the balancer's checks. It is nil while the balancer
 	// cannot be seen.
 	Working map[string]int
+	// Traffic has what the balancer has counted, by service. It is nil for one that does not count, or cannot be seen.
+	Traffic map[string]traffic.Stats
 	// Generation names the applied file; empty while it is not known.
 	Generation string
 }
@@ -110,7 +119,7 @@ func newTargetStats(config, kind string) TargetStats {
 
 // Stats returns a snapshot. It may be called at any time, from any goroutine.
 func (s *Syncer) Stats() Stats {
-	stats := Stats{Registry: s.follower.RegistryStats()}
+	stats := Stats{Registry: s.follower.RegistryStats(), ReportsFailing: s.reporting.failure() != ""}
 	retired := map[string]bool{}
 	for _, svc := range s.follower.Services {
 		if retired[svc.Name] = svc.IsRetired(); !retired[svc.Name] {
@@ -121,6 +130,8 @@ func (s *Syncer) Stats() Stats {
 	for _, t := range s.targets {
 		target, delays := t.published.snapshotStats()
 		maps.DeleteFunc(target.Working, func(service string, _ int) bool { return retired[service] })
+		target.Traffic = t.traffic.stats()
+		maps.DeleteFunc(target.Traffic, func(service string, _ traffic.Stats) bool { return retired[service] })
 		stats.Targets = append(stats.Targets, target)
 		stats.Changes[target.Kind] = stats.Changes[target.Kind].plus(delays)
 	}

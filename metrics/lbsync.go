@@ -17,10 +17,12 @@ type Lbsync struct {
 	registryUp, registryContact, registryFailures *prometheus.Desc
 	servers, rejected, rejections                 *prometheus.Desc
 	hosts, preserving                             *prometheus.Desc
-	remoteUp, remoteHosts                         *prometheus.Desc
+	remoteUp, remoteHosts, reportsFailing         *prometheus.Desc
 	inSync, lastSuccess, applied, failures        *prometheus.Desc
 	reloads, commands, drift, oldWorkers, leaving *prometheus.Desc
 	working, generation, changes                  *prometheus.Desc
+
+	requests, failedRequests, waiting, outage *prometheus.Desc
 }
 
 // NewLbsyncCollector returns a collector that calls stats for each scrape.
@@ -33,6 +35,7 @@ func NewLbsyncCollector(stats func() lbsync.Stats) *Lbsync {
 
 		registryUp:       desc("registry_up", "1 if the latest request of every service was answered by a registry node."),
 		registryContact:  desc("registry_last_contact_timestamp_seconds", "Oldest of the services' latest answers, 0 while one has none."),
+		reportsFailing:   desc("reports_failing", "1 if the latest attempt to publish a report has failed."),
 		registryFailures: desc("registry_failures_total", "Requests that no registry node answered properly."),
 
 		servers:    desc("pool_servers", "Servers of a pool by state.", "service", "state"),
@@ -58,15 +61,21 @@ func NewLbsyncCollector(stats func() lbsync.Stats) *Lbsync {
 		leaving:    desc("target_leaving_servers", "Servers that get nothing new and finish what they have.", "config", "kind"),
 		generation: desc("target_generation_info", "The generation that the balancer runs; always 1.", "config", "kind", "generation"),
 		changes:    desc("change_seconds", "Time from when a change was seen until a balancer served it.", "kind"),
+
+		requests:       desc("target_requests_total", "Requests of a service that the balancer has received; connections for TCP.", "config", "kind", "service"),
+		failedRequests: desc("target_failed_requests_total", "Requests that ended in a 5xx, a timeout or a failed connection.", "config", "kind", "service"),
+		waiting:        desc("target_waiting_requests", "Requests whose responses have not begun yet.", "config", "kind", "service"),
+		outage:         desc("target_outage", "1 if most requests of a service fail, hang or find no backend.", "config", "kind", "service"),
 	}
 }
 
 // Describe implements [prometheus.Collector].
 func (c *Lbsync) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
-		c.registryUp, c.registryContact, c.registryFailures, c.servers, c.rejected,
+		c.registryUp, c.registryContact, c.registryFailures, c.reportsFailing, c.servers, c.rejected,
 		c.rejections, c.hosts, c.preserving, c.remoteUp, c.remoteHosts, c.inSync, c.lastSuccess, c.applied, c.failures,
 		c.reloads, c.commands, c.drift, c.oldWorkers, c.leaving, c.working, c.generation, c.changes,
+		c.requests, c.failedRequests, c.waiting, c.outage,
 	} {
 		ch <- d
 	}
@@ -78,6 +87,7 @@ func (c *Lbsync) Collect(ch chan<- prometheus.Metric) {
 	out.gauge(c.registryUp, boolean(s.Registry.Reachable))
 	out.gauge(c.registryContact, timestamp(s.Registry.LastContact))
 	out.counter(c.registryFailures, s.Registry.Failures)
+	out.gauge(c.reportsFailing, boolean(s.ReportsFailing))
 	for _, svc := range s.Services {
 		c.collectService(out, svc, len(s.Services) <= manyServices)
 	}
@@ -136,6 +146,12 @@ func (c *Lbsync) collectTarget(out sink, t lbsync.TargetStats) {
 	out.gauge(c.leaving, float64(t.Leaving), t.Config, t.Kind)
 	for service, n := range t.Working {
 		out.gauge(c.working, float64(n), t.Config, t.Kind, service)
+	}
+	for service, counted := range t.Traffic {
+		out.counter(c.requests, uint64(counted.Requests), t.Config, t.Kind, service)
+		out.counter(c.failedRequests, uint64(counted.Failed), t.Config, t.Kind, service)
+		out.gauge(c.waiting, float64(counted.Waiting), t.Config, t.Kind, service)
+		out.gauge(c.outage, boolean(counted.Outage), t.Config, t.Kind, service)
 	}
 	if t.Generation != "" {
 		out.gauge(c.generation, 1, t.Config, t.Kind, t.Generation)

@@ -20,6 +20,7 @@ import (
 	"rollcall/gossip"
 	"rollcall/internal/access"
 	"rollcall/internal/tlsfiles"
+	"rollcall/internal/traffic"
 	"rollcall/lbsync"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/guard"
@@ -51,6 +52,8 @@ func everything(t *testing.T) *prometheus.Registry {
 		NewAccessCollector(func() access.Stats { return access.Stats{KeysEnd: map[string]time.Time{"aws": {}}} }),
 		NewLogCollector(func() uint64 { return 0 }),
 		NewAuditCollector(func() uint64 { return 0 }),
+		NewFaultsCollector(nil),
+		NewReadyCollector(func() bool { return true }),
 		etcd,
 		NewLbsyncCollector(lbsyncStats),
 		NewLbsyncReloadsCollector(func() LbsyncReloads { return LbsyncReloads{} }))
@@ -101,6 +104,7 @@ rollcall_gossip_gaps_total 11
 rollcall_gossip_health_score 2
 rollcall_gossip_join_failures_total 14
 rollcall_gossip_key_failures_total 12
+rollcall_gossip_keys_last_reload_success 1
 rollcall_gossip_last_contact_timestamp_seconds 1.7000000005e+09
 rollcall_gossip_malformed_total 7
 rollcall_gossip_members{status="alive"} 2
@@ -144,6 +148,9 @@ rollcall_gossip_peer_exchange_age_seconds{peer="b?"} 5
 rollcall_gossip_peer_exchange_age_seconds{peer="new"} 1
 rollcall_gossip_peer_round_trip_seconds{peer="a"} 0.003
 rollcall_gossip_peer_round_trip_seconds{peer="b?"} 0.001
+rollcall_gossip_peer_stalled_seconds{peer="a"} 0
+rollcall_gossip_peer_stalled_seconds{peer="b?"} 0
+rollcall_gossip_peer_stalled_seconds{peer="new"} 0
 rollcall_gossip_rejected_total 13
 rollcall_gossip_send_failures_total 5
 rollcall_gossip_wire_bytes_total{direction="received",transport="packets"} 1500
@@ -180,7 +187,7 @@ func TestGossipFiguresFromTheStart(t *testing.T) {
 	if got := gathered(t, c, "rollcall_gossip_last_contact_timestamp_seconds"); got != 0 {
 		t.Errorf("last contact %v without any", got)
 	}
-	if got, want := testutil.CollectAndCount(c), testutil.CollectAndCount(NewGossipCollector(gossipStats))-5; got != want { // without what there is for each peer
+	if got, want := testutil.CollectAndCount(c), testutil.CollectAndCount(NewGossipCollector(gossipStats))-8; got != want { // without what there is for each peer
 		t.Errorf("%d series at the start, %d later", got, want)
 	}
 }
@@ -215,6 +222,7 @@ func lbsyncStats() lbsync.Stats {
 			Failures: map[lbsync.Step]uint64{lbsync.StepCheck: 5},
 			Reloads:  map[string]uint64{"success": 6}, Commands: 40, Drift: 2, OldWorkers: 3, Leaving: 1, Working: map[string]int{"frontends": 4},
 			Generation: "0123456789abcdef",
+			Traffic:    map[string]traffic.Stats{"frontends": {Counts: traffic.Counts{Requests: 90, Failed: 80}, Waiting: 7, Outage: true}},
 		}},
 		Changes: map[string]lbsync.Histogram{"haproxy": {Count: 3, Sum: 1.5, Buckets: map[float64]uint64{0.1: 1, 1: 2}}},
 	}
@@ -238,17 +246,22 @@ rollcall_lbsync_rejections_total{reason="bad_port",service="frontends"} 2
 rollcall_lbsync_remote_hosts{part="backup",service="frontends"} 5
 rollcall_lbsync_remote_hosts{part="share",service="frontends"} 0
 rollcall_lbsync_remote_up{service="frontends"} 1
+rollcall_lbsync_reports_failing 0
 rollcall_lbsync_target_changes_total{config="/etc/haproxy/haproxy.cfg",kind="haproxy"} 7
 rollcall_lbsync_target_commands_total{config="/etc/haproxy/haproxy.cfg",kind="haproxy"} 40
 rollcall_lbsync_target_drift_total{config="/etc/haproxy/haproxy.cfg",kind="haproxy"} 2
+rollcall_lbsync_target_failed_requests_total{config="/etc/haproxy/haproxy.cfg",kind="haproxy",service="frontends"} 80
 rollcall_lbsync_target_failures_total{config="/etc/haproxy/haproxy.cfg",kind="haproxy",step="check"} 5
 rollcall_lbsync_target_generation_info{config="/etc/haproxy/haproxy.cfg",generation="0123456789abcdef",kind="haproxy"} 1
 rollcall_lbsync_target_in_sync{config="/etc/haproxy/haproxy.cfg",kind="haproxy"} 0
 rollcall_lbsync_target_last_success_timestamp_seconds{config="/etc/haproxy/haproxy.cfg",kind="haproxy"} 0
 rollcall_lbsync_target_leaving_servers{config="/etc/haproxy/haproxy.cfg",kind="haproxy"} 1
 rollcall_lbsync_target_old_workers{config="/etc/haproxy/haproxy.cfg",kind="haproxy"} 3
+rollcall_lbsync_target_outage{config="/etc/haproxy/haproxy.cfg",kind="haproxy",service="frontends"} 1
 rollcall_lbsync_target_reloads_total{config="/etc/haproxy/haproxy.cfg",kind="haproxy",result="failure"} 0
 rollcall_lbsync_target_reloads_total{config="/etc/haproxy/haproxy.cfg",kind="haproxy",result="success"} 6
+rollcall_lbsync_target_requests_total{config="/etc/haproxy/haproxy.cfg",kind="haproxy",service="frontends"} 90
+rollcall_lbsync_target_waiting_requests{config="/etc/haproxy/haproxy.cfg",kind="haproxy",service="frontends"} 7
 rollcall_lbsync_target_working_servers{config="/etc/haproxy/haproxy.cfg",kind="haproxy",service="frontends"} 4
 `)
 }

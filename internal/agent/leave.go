@@ -1,16 +1,20 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
 	"path"
 	"slices"
+	"strings"
 	"time"
 
+	"rollcall/internal/hoststate"
+	"rollcall/internal/roster"
 	"rollcall/lbsync/applied"
+	"rollcall/lbsync/drain"
 	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
 	"rollcall/registry/client"
 )
 
@@ -20,22 +24,32 @@ const lingerShare = 4
 
 // leave removes the entry when no balancer needs the service. It returns when the program may stop. stop ends the heartbeats.
 func (s *Service) leave(patience context.Context, r *client.Registration, stop func()) {
-	waiter, err := applied.New(s.client, applied.Options{Key: s.entry.key, Gone: true, Min: 1, Reports: s.Reports, Progress: io.Discard})
+	waiter, err := applied.New(s.client, applied.Options{Key: s.entry.key, Gone: true, ValueIsUnique: true, Min: 1, Reports: s.Reports, Progress: io.Discard})
 	if err != nil || !s.isRegistered() && !s.isUsed(patience) { // No balancer has the service.
 		s.remove(patience, r, stop)
 		return
 	}
 	limit := applied.LingerTime
-	if err = s.drain(patience, r, waiter); err != nil {
+	isBalanced, err := s.drain(patience, r, waiter)
+	if err != nil {
 		limit = s.DrainTimeout / lingerShare
 	}
 	s.remove(patience, r, stop)
-	switch {
-	case s.linger(patience, waiter, limit):
+	switch last := s.linger(patience, waiter, limit); {
+	case last == nil:
 		s.logger().InfoContext(patience, "no load balancer uses the service any more")
-	case err != nil && patience.Err() == nil:
+	case (isBalanced || err != nil) && patience.Err() == nil:
+		if _, saysWhy := errors.AsType[*applied.TimeoutError](last); saysWhy || err == nil {
+			err = last
+		}
 		s.logger().WarnContext(patience, "load balancers may still use the service", "error", err)
 	}
+}
+
+// draining returns the time for balancers to let go of the entry. All steps of one departure share it.
+func (s *Service) draining(patience context.Context) (context.Context, context.CancelFunc) {
+	s.drainEnds = cmp.Or(s.drainEnds, time.Now().Add(s.DrainTimeout-s.DrainTimeout/lingerShare))
+	return context.WithDeadline(patience, s.drainEnds)
 }
 
 func (s *Service) remove(ctx context.Context, r *client.Registration, stop func()) {
@@ -45,66 +59,73 @@ func (s *Service) remove(ctx context.Context, r *client.Registration, stop func(
 	}
 }
 
-// drain waits until no balancer uses the service, or only those that have no other host, for the most of DrainTimeout. Where none reports,
-// there is nothing to wait for.
-func (s *Service) drain(patience context.Context, r *client.Registration, waiter *applied.Waiter) error {
-	ctx, cancel := context.WithTimeout(patience, s.DrainTimeout-s.DrainTimeout/lingerShare)
+// drain waits until no balancer uses the service, or only those that have no other host, for the most of DrainTimeout. Where none follows
+// it, there is nothing to wait for. The value gets a random id, so that no report of an earlier departure is taken for an answer.
+func (s *Service) drain(patience context.Context, r *client.Registration, waiter *applied.Waiter) (isBalanced bool, err error) {
+	ctx, cancel := s.draining(patience)
 	defer cancel()
 	deadline, _ := ctx.Deadline()
 	balancers := 0
-	err := s.eventually(ctx, retryPause, "ask which load balancers use the service", func() (err error) {
+	err = s.eventually(ctx, retryPause, "ask which load balancers use the service", func() (err error) {
 		balancers, err = waiter.Balancers(ctx)
 		return err
 	})
 	if err == nil && balancers == 0 {
-		return nil
+		return false, nil
 	}
-	if s.state != pool.Down {
-		r.SetValue(s.entry.in(pool.Drain))
+	state := pool.Drain
+	if s.state == pool.Down {
+		state = pool.Down
 	}
+	r.SetValue(withField(s.entry.in(state), "departure", cmp.Or(s.host.departureID, drain.NewID())))
 	if err != nil {
-		return err
+		return false, err
 	}
-	return s.eventually(ctx, retryPause, "ask whether load balancers use the service", func() error {
+	return true, s.eventually(ctx, retryPause, "ask whether load balancers use the service", func() error {
 		return waiter.WaitOrLast(patience, time.Until(deadline))
 	})
 }
 
-// linger waits until no balancer uses a service whose entry has gone, and returns false if that is not so in time. Some have sent it
+// linger waits until no balancer uses a service whose entry has gone, and fails if that is not so in time. Some have sent it
 // requests until now, because they had no other host.
-func (s *Service) linger(patience context.Context, waiter *applied.Waiter, limit time.Duration) bool {
+func (s *Service) linger(patience context.Context, waiter *applied.Waiter, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(patience, limit)
 	defer cancel()
-	return s.eventually(ctx, retryPause, "ask whether load balancers use the service", func() error { return waiter.Wait(ctx, limit) }) == nil
+	deadline, _ := ctx.Deadline()
+	return s.eventually(ctx, retryPause, "ask whether load balancers use the service", func() error { return waiter.Wait(patience, time.Until(deadline)) })
 }
 
-var errNoReports = errors.New("no load balancer has reported yet")
+var errNoBalancers = errors.New("no load balancer has reported yet")
 
-// isUsed tells whether a balancer reports that it sends requests to the service, or has some under way there, as from an earlier run. When the
-// registry has just been started, it takes a moment until the first one reports.
+// isUsed reports whether a balancer may send requests to the service, or have some under way there, as from an earlier run. A registry that
+// has just started without its data gets some time to learn of the first balancer.
 func (s *Service) isUsed(patience context.Context) (used bool) {
-	ctx, cancel := context.WithTimeout(patience, applied.LingerTime)
+	ctx, cancel := s.draining(patience)
 	defer cancel()
-	_ = s.eventually(ctx, retryPause, "ask whether load balancers use the service", func() error { // Without an answer, nobody is known to.
-		var known bool
-		if used, known = s.reportedUse(ctx); !known {
-			return errNoReports
+	var firstAnswer time.Time
+	err := s.eventually(ctx, retryPause, "ask whether load balancers use the service", func() error {
+		var dirs []string
+		for dir := path.Dir(s.entry.key); dir != "/"; dir = path.Dir(dir) {
+			dirs = append(dirs, dir)
 		}
+		found, _, err := roster.Registry{Client: s.client, Root: s.Reports}.Balancers(ctx, dirs...)
+		if _, isRefused := errors.AsType[*client.Error](err); isRefused && !client.IsUnavailable(err) {
+			return nil // Waiting does not help.
+		}
+		if err != nil {
+			return err
+		}
+		if firstAnswer = cmp.Or(firstAnswer, time.Now()); len(found) == 0 && time.Since(firstAnswer) < applied.LingerTime {
+			return errNoBalancers
+		}
+		used = slices.ContainsFunc(found, func(b hoststate.Balancer) bool {
+			host := hoststate.Host{Key: strings.TrimPrefix(s.entry.key, b.Prefix+"/")}
+			return !b.Reports() || b.Lists(host) && !b.Of(host).SafeToStop()
+		})
 		return nil
 	})
-	return used
-}
-
-// reportedUse returns what balancers report of the service; known is false if none reports.
-func (s *Service) reportedUse(ctx context.Context) (used, known bool) {
-	for dir := path.Dir(s.entry.key); dir != "/"; dir = path.Dir(dir) {
-		found, _ := applied.Reports(ctx, s.client, s.Reports, dir, time.Time{})
-		for _, r := range found {
-			if slices.ContainsFunc(r.Hosts, func(h reports.Host) bool { return path.Join(dir, h.Key) == s.entry.key && h.Usage() != "" }) {
-				return true, true
-			}
-		}
-		known = known || len(found) > 0
+	if err != nil && !errors.Is(err, errNoBalancers) && !errors.Is(err, context.Canceled) {
+		s.logger().WarnContext(ctx, "load balancers may still use the service", "error", err)
 	}
-	return false, known
+	return used
 }

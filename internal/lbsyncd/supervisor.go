@@ -40,6 +40,8 @@ type Options struct {
 	Adopt bool
 	// Closed are addresses that no entry can name, see [lbsync.Options].
 	Closed []string
+	// Connections limits those of its port. Default: what the file descriptors of the process permit.
+	Connections int
 	// Version is that of the program, for its metrics.
 	Version string
 	Log     *slog.Logger
@@ -212,7 +214,7 @@ func (s *Supervisor) serve(ctx context.Context) error {
 	}
 	handler := httpapi.KeepLocal(s.listener, nil, Handler(s, s.options.Version, collectors...))
 	server := httpapi.NewServer(s.tls.Protect(handler, refuseClient), s.log)
-	listener := httpapi.NewClientLimits(httpapi.ClientLimitOptions{}).Bound(server, s.listener)
+	listener := httpapi.NewClientLimits(httpapi.ClientLimitOptions{Connections: s.options.Connections}).Bound(server, s.listener)
 	return httpapi.ServeWith(ctx, server, s.tls.Listen(server, listener), s.log)
 }
 
@@ -236,8 +238,8 @@ func (s *Supervisor) runInstances(ctx context.Context, reload <-chan os.Signal) 
 // runCurrent runs the current instance until a reload or the end of ctx. After a reload it stops the instance first and
 // then returns the next one, so that two never write the same files.
 func (s *Supervisor) runCurrent(ctx context.Context, reload <-chan os.Signal) (next instance, err error) {
-	running, stop := context.WithCancel(ctx)
-	defer stop()
+	running, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
 	ended := make(chan error, 1)
 	go func() { ended <- s.Syncer().Run(running) }()
 	for _, prefix := range s.current.prefixes {
@@ -256,7 +258,7 @@ func (s *Supervisor) runCurrent(ctx context.Context, reload <-chan os.Signal) (n
 				continue
 			}
 			s.log.Info("new services", "services", slices.Sorted(maps.Keys(next.cfg.Services)))
-			stop()
+			stop(lbsync.ErrSucceeded)
 			return next, <-ended
 		case sig := <-reload:
 			select {
@@ -270,7 +272,7 @@ func (s *Supervisor) runCurrent(ctx context.Context, reload <-chan os.Signal) (n
 			if err != nil {
 				continue
 			}
-			stop()
+			stop(lbsync.ErrSucceeded)
 			return next, <-ended
 		}
 	}

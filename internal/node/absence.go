@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"rollcall/lbsync/config"
@@ -12,18 +13,34 @@ import (
 // absenceInterval is how often a node looks for reports that have ended.
 const absenceInterval = 2 * time.Second
 
-// noteAbsences writes into the registry which load balancers stop to report, until ctx ends, so that the page can say what is missing.
+// A reporter is a load balancer as one or all of its reports show it.
+type reporter struct {
+	reports.Absence
+	key registry.Key // of its absence
+	// isMissed is false for one that has ended, and for a member, which stays in the registry by itself.
+	isMissed bool
+}
+
+// noteAbsences writes into the registry which load balancers of older lbsyncs stop to report, until ctx ends, so that waits and the page
+// do not overlook them.
 func (n *Node) noteAbsences(ctx context.Context) {
 	tick := time.NewTicker(absenceInterval)
 	defer tick.Stop()
-	var before map[registry.Key]string
+	var before map[registry.Key]reporter
+	var decoded map[string]*reporter
 	for {
 		select {
 		case <-tick.C:
-			now := n.reports()
-			for key, text := range before {
-				if _, there := now[key]; !there {
-					n.noteAbsence(text)
+			decoded = n.decodeReports(decoded)
+			now := reportersOf(decoded, before)
+			for key, r := range before {
+				if _, there := now[key]; !there && r.isMissed {
+					n.noteAbsence(key, r.Absence)
+				}
+			}
+			for _, file := range n.list(registry.Key(reports.AbsenceDir(config.DefaultReport))) {
+				if _, isBack := now[file.Key]; isBack {
+					_, _ = n.store.Delete(file.Key, registry.DeleteOptions{}) // Another node may have been faster.
 				}
 			}
 			before = now
@@ -33,38 +50,70 @@ func (n *Node) noteAbsences(ctx context.Context) {
 	}
 }
 
-// reports returns what is written where load balancers report, but for the absences.
-func (n *Node) reports() map[registry.Key]string {
-	all := map[registry.Key]string{}
-	found, err := n.store.Get(registry.Key(config.DefaultReport), registry.GetOptions{Recursive: true, Uncounted: true})
-	if err != nil {
-		return all
-	}
-	for _, dir := range found.Entries {
-		if dir.Key == registry.Key(reports.AbsenceDir(config.DefaultReport)) {
-			continue
-		}
+// decodeReports returns who has written each report, by its text; nil for a text that is none. Few have changed since the previous call.
+func (n *Node) decodeReports(previous map[string]*reporter) map[string]*reporter {
+	all := make(map[string]*reporter, len(previous))
+	for _, dir := range n.list(config.DefaultReport) {
 		for _, file := range dir.Entries {
-			all[file.Key] = file.Value
+			r, known := previous[file.Value]
+			if !known {
+				r = reporterOf(file.Value)
+			}
+			all[file.Value] = r
 		}
 	}
 	return all
 }
 
-// noteAbsence writes down who has written a report that has ended. All nodes see that, and mostly one of them writes.
-func (n *Node) noteAbsence(text string) {
-	report, err := reports.Parse(text)
-	if err != nil || report.Ended { // It is something else, or has gone for good.
-		return
+func reporterOf(text string) *reporter {
+	report, err := reports.ParseAbout(text, "")
+	if err != nil {
+		return nil
 	}
-	absence := reports.Absence{Name: report.Name, Config: report.Config, Since: time.Now().Add(-reports.TTL).UTC().Truncate(time.Second)}
-	key := registry.Key(absence.Key(config.DefaultReport))
+	a := reports.Absence{Name: report.Name, Config: report.Config, Prefixes: []string{report.Prefix}}
+	return &reporter{a, registry.Key(a.Key(config.DefaultReport)), !report.Ended && report.Member == ""}
+}
+
+// reportersOf joins the reports of each load balancer. It keeps the prefixes that it had before: its reports do not all expire together.
+func reportersOf(decoded map[string]*reporter, before map[registry.Key]reporter) map[registry.Key]reporter {
+	all := map[registry.Key]reporter{}
+	for _, one := range decoded {
+		if one == nil {
+			continue
+		}
+		r, there := all[one.key]
+		if !there {
+			r = *one
+			r.Prefixes = slices.Clone(before[one.key].Prefixes)
+		}
+		if r.isMissed = r.isMissed && one.isMissed; r.isMissed {
+			r.Prefixes = append(r.Prefixes, one.Prefixes...)
+		}
+		all[one.key] = r
+	}
+	for key, r := range all {
+		slices.Sort(r.Prefixes)
+		r.Prefixes = slices.Compact(r.Prefixes)
+		all[key] = r
+	}
+	return all
+}
+
+// list returns what is below a directory at all levels; nothing if it does not exist.
+func (n *Node) list(dir registry.Key) []registry.Listing {
+	found, _ := n.store.Get(dir, registry.GetOptions{Recursive: true, Uncounted: true})
+	return found.Entries
+}
+
+// noteAbsence writes down who has stopped to report. All nodes see that, and mostly one of them writes.
+func (n *Node) noteAbsence(key registry.Key, absence reports.Absence) {
+	absence.Since = time.Now().Add(-reports.TTL).UTC().Truncate(time.Second)
 	if found, err := n.store.Get(key, registry.GetOptions{Uncounted: true}); err == nil {
-		if known, err := reports.ParseAbsence(found.Value); err == nil && absence.Since.Sub(known.Since) < reports.TTL {
+		if known, err := reports.ParseAbsence(found.Value); err == nil && absence.Since.Sub(known.Since) < reports.TTL && known.Prefixes != nil {
 			return
 		}
 	}
 	if _, err := n.store.Put(key, registry.PutOptions{Value: absence.Text(), TTL: reports.AbsenceTTL}); err != nil {
-		n.log.Warn("a load balancer has stopped to report, and the page will not tell", "name", report.Name, "config", report.Config, "error", err)
+		n.log.Warn("a load balancer has stopped to report, and waits will overlook it", "name", absence.Name, "config", absence.Config, "error", err)
 	}
 }

@@ -8,11 +8,12 @@ import (
 
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/guard"
+	"rollcall/lbsync/reports"
 )
 
 // MarkOf returns the mark that drains the host of an entry, or its machine.
 func (s *Service) MarkOf(ref Ref) (m drain.Mark, drained bool) {
-	if key, isRemote := strings.CutPrefix(ref.Key, remoteKey); isRemote && s.remote != nil {
+	if key, isRemote := strings.CutPrefix(ref.Key, reports.RemoteKey); isRemote && s.remote != nil {
 		return s.remote.MarkOf(Ref{Addr: ref.Addr, Key: key})
 	}
 	s.mu.Lock()

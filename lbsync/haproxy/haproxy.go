@@ -111,6 +111,7 @@ type Driver struct {
 	oldByPID     map[int]oldWorker // by process id
 	busy         []*runningServer  // those of the serving worker that are out of service and have sessions
 	health       *healthKeeper
+	routes       routes // only ReadTraffic uses them
 }
 
 // NewTarget makes a target for the syncer. It reads the template and renders samples with it, and returns an error if
