@@ -22,6 +22,7 @@ import (
 func newDrainCommand(app *cli) *cobra.Command {
 	var flags keyFlags
 	var opts maintenance.DrainOptions
+	var cutAfter time.Duration
 	cmd := &cobra.Command{
 		Use:   "drain KEY",
 		Short: "Take a host out of service, whatever its heartbeats say",
@@ -38,11 +39,17 @@ that is older than this command does not know it, and leaves the host in its poo
 
 With --min-healthy the drain first waits its turn, for up to another --wait: until each load
 balancer has so many other healthy hosts, and no deploy with the same reason has the host. If it
-times out or is interrupted, the host is left as it was.`,
+times out or is interrupted, the host is left as it was.
+
+--cut-after ends the connections that the host still has after that time, such as WebSockets.
+It implies --down. For nginx, lbsync needs the right to trace nginx's workers (CAP_SYS_PTRACE);
+without it, only nginx's worker_shutdown_timeout ends them. An older lbsync cuts nothing.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch key := path.Clean("/" + args[0]); {
 			case opts.For < 0:
 				return &usageError{cmd: cmd, err: fmt.Errorf("--for %v: must be positive", opts.For)}
+			case cutAfter <= 0 && cmd.Flags().Changed("cut-after"):
+				return &usageError{cmd: cmd, err: fmt.Errorf("--cut-after %v: must be positive", cutAfter)}
 			case opts.MinHealthy < 0:
 				return &usageError{cmd: cmd, err: fmt.Errorf("--min-healthy %d: must not be negative", opts.MinHealthy)}
 			case opts.MinHealthy > 0 && opts.Wait <= 0:
@@ -54,11 +61,15 @@ times out or is interrupted, the host is left as it was.`,
 			if err != nil {
 				return err
 			}
+			if cutAfter > 0 { // Sticky clients would come back after the cut.
+				opts.Mark.CutAfter, opts.Mark.Down = int64((cutAfter-1)/time.Second)+1, true
+			}
 			return o.Drain(cmd.Context(), args[0], opts)
 		},
 	}
 	cmd.Flags().DurationVar(&opts.For, "for", 0, "when it ends by itself, such as 2h (default never)")
 	cmd.Flags().DurationVar(&opts.Wait, "wait", 0, "maximum time to wait until no load balancer uses the host, as applied --gone does (default do not wait)")
+	cmd.Flags().DurationVar(&cutAfter, "cut-after", 0, "when to end the connections that are left, such as 30s (default never)")
 	cmd.Flags().IntVar(&opts.MinHealthy, "min-healthy", 0, "wait rather than leave a load balancer fewer healthy hosts than this; needs --wait")
 	cmd.Flags().StringVar(&opts.Mark.Reason, "reason", "", "why, for all who look at the host, and for undrain --reason")
 	cmd.Flags().BoolVar(&opts.Mark.Down, "down", false, "also take it from the clients that stick to it by a cookie")
