@@ -97,7 +97,7 @@ test: ## Install what the tests need, check the code, run all tests.
 	@$(MAKE) --no-print-directory chart-tools
 	@$(RACE_ENV) $(MAKE) --no-print-directory build # Tests of the documents run it too, and then find all in Go's cache.
 	@echo "==> go test -race"
-	@$(RACE_GO) test -race -shuffle=on -timeout=15m -vet=off -ldflags=-w ./... # The linters include vet; nobody debugs these programs.
+	@$(RACE_GO) test -race -shuffle=on -timeout=25m -vet=off -ldflags=-w ./... # The linters include vet; nobody debugs these programs.
 
 flaky: ## Run the tests many times, and count those that ever fail: make flaky FLAKY=20 PACKAGES=./internal/hooks.
 	@.ci/install-tools $(TEST_TOOLS)

@@ -6,6 +6,7 @@ import (
 	"context"
 	"flag"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -41,18 +42,17 @@ func TestAnswersAtRandom(t *testing.T) {
 	}
 	t.Logf("-answers.seed=%d", seed)
 	c, hosts := newTroubledCluster(t)
-	troubled, calm := context.WithTimeout(t.Context(), *answersFor)
-	defer calm()
+	calm := time.Now().Add(*answersFor)
 	var group sync.WaitGroup
 	random := func(stream int) *rand.Rand { return rand.New(rand.NewPCG(seed, uint64(stream))) }
 	for i, b := range c.balancers {
-		group.Go(func() { b.visitAtRandom(troubled, random(i)) })
+		group.Go(func() { b.visitAtRandom(t.Context(), calm, random(i)) })
 	}
 	for i, h := range hosts[1:] { // The first one stays, so that none is the last.
-		group.Go(func() { c.deploy(troubled, random(10+i), h) })
+		group.Go(func() { c.deploy(calm, random(10+i), h) })
 	}
-	group.Go(func() { c.killLbsyncs(troubled, random(20)) })
-	c.troubleNetwork(troubled, random(21))
+	group.Go(func() { c.killLbsyncs(calm, random(20)) })
+	c.troubleNetwork(calm, random(21))
 	group.Wait()
 	t.Logf("%d times safe to stop, %d times healthy, %d times a silent balancer", c.stopped.Load(), c.healthy.Load(), c.silent.Load())
 	if c.stopped.Load() < int64(len(hosts)-1) || c.healthy.Load() < int64(len(hosts)-1) {
@@ -87,42 +87,39 @@ func newTroubledCluster(t *testing.T) (c *troubledCluster, hosts []*countingHost
 	return c, hosts
 }
 
-// pauseUpTo reports whether ctx lasts.
-func pauseUpTo(ctx context.Context, r *rand.Rand, least, most time.Duration) bool {
-	select {
-	case <-time.After(least + time.Duration(r.Int64N(int64(most-least)))):
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
+// pauseUpTo pauses for a random time, at most until the troubles end, and reports whether they continue.
+func pauseUpTo(calm time.Time, r *rand.Rand, least, most time.Duration) bool {
+	time.Sleep(min(least+time.Duration(r.Int64N(int64(most-least))), time.Until(calm)))
+	return time.Now().Before(calm)
 }
 
 // visitAtRandom sends some 30 requests a second, one in ten of them slow.
-func (b *keptBalancer) visitAtRandom(ctx context.Context, r *rand.Rand) {
+func (b *keptBalancer) visitAtRandom(ctx context.Context, calm time.Time, r *rand.Rand) {
 	var visitors sync.WaitGroup
 	defer visitors.Wait()
-	for pauseUpTo(ctx, r, 0, 60*time.Millisecond) {
+	for pauseUpTo(calm, r, 0, 60*time.Millisecond) {
 		lasts := time.Duration(0)
 		if r.IntN(10) == 0 {
 			lasts = time.Duration(r.Int64N(int64(time.Second)))
 		}
-		visitors.Go(func() { b.visit(context.WithoutCancel(ctx), lasts) })
+		visitors.Go(func() { b.visit(ctx, lasts) })
 	}
 }
 
 // troubleNetwork slows down what a node sends, or partitions it from the others.
-func (c *troubledCluster) troubleNetwork(ctx context.Context, r *rand.Rand) {
-	for pauseUpTo(ctx, r, time.Second, 3*time.Second) {
+func (c *troubledCluster) troubleNetwork(calm time.Time, r *rand.Rand) {
+	for pauseUpTo(calm, r, time.Second, 3*time.Second) {
 		order := r.Perm(3)
 		n, others := c.nodes[order[0]], []*labNode{c.nodes[order[1]], c.nodes[order[2]]}
 		if r.IntN(2) == 0 {
 			c.ip("netns", "exec", n.ns, "nft", "table inet lab { chain in { type filter hook input priority 0; ip saddr { "+others[0].addr+", "+others[1].addr+
 				" } numgen random mod 100 < "+strconv.Itoa(20+r.IntN(40))+" drop; }; }") // TCP sends again, ever later.
-			pauseUpTo(ctx, r, 2*time.Second, 6*time.Second)
+			pauseUpTo(calm, r, 2*time.Second, 6*time.Second)
 			n.dropNothing()
 			continue
 		}
 		c.cut([]*labNode{n}, others)
-		pauseUpTo(ctx, r, time.Second, 8*time.Second)
+		pauseUpTo(calm, r, time.Second, 8*time.Second)
 		for _, n := range c.nodes {
 			n.dropNothing()
 		}
@@ -130,24 +127,24 @@ func (c *troubledCluster) troubleNetwork(ctx context.Context, r *rand.Rand) {
 }
 
 // killLbsyncs kills or freezes one after the other. The first stays away for longer than its reports last.
-func (c *troubledCluster) killLbsyncs(ctx context.Context, r *rand.Rand) {
-	for least := reports.TTL + 5*time.Second; pauseUpTo(ctx, r, 6*time.Second, 12*time.Second); least = time.Duration(r.IntN(4)/3) * reports.TTL {
+func (c *troubledCluster) killLbsyncs(calm time.Time, r *rand.Rand) {
+	for least := reports.TTL + 5*time.Second; pauseUpTo(calm, r, 6*time.Second, 12*time.Second); least = time.Duration(r.IntN(4)/3) * reports.TTL {
 		p := c.balancers[r.IntN(len(c.balancers))].lbsync
 		if r.IntN(2) == 0 {
 			p.Stop(c.t, syscall.SIGKILL)
-			pauseUpTo(ctx, r, least, least+4*time.Second)
+			pauseUpTo(calm, r, least, least+4*time.Second)
 			p.Run(c.t)
 			continue
 		}
 		_ = p.Signal(syscall.SIGSTOP) // One that has ended is found by the waits.
-		pauseUpTo(ctx, r, least, least+4*time.Second)
+		pauseUpTo(calm, r, least, least+4*time.Second)
 		_ = p.Signal(syscall.SIGCONT)
 	}
 }
 
 // deploy takes a host out and puts it back, again and again.
-func (c *troubledCluster) deploy(ctx context.Context, r *rand.Rand, h *countingHost) {
-	for ctx.Err() == nil && !c.t.Failed() {
+func (c *troubledCluster) deploy(calm time.Time, r *rand.Rand, h *countingHost) {
+	for time.Now().Before(calm) && !c.t.Failed() {
 		out := [][]string{{"drain", h.key, "--wait=4s"}}
 		back := [][]string{{"undrain", h.key, "--wait=4s"}}
 		if r.IntN(3) == 0 {
@@ -163,7 +160,7 @@ func (c *troubledCluster) deploy(ctx context.Context, r *rand.Rand, h *countingH
 			time.Sleep(3 * time.Second) // HAProxy has it down by then.
 			time.AfterFunc(time.Duration(r.Int64N(int64(2*time.Second))), func() { h.failsCheck.Store(false) })
 		} else {
-			pauseUpTo(ctx, r, 0, 500*time.Millisecond)
+			pauseUpTo(calm, r, 0, 500*time.Millisecond)
 		}
 		if late := h.visits.Load() - before; open+late > 0 {
 			c.t.Errorf("%s had %d requests and got %d more after %s", h.name, open, late, said)
@@ -184,7 +181,7 @@ func (c *troubledCluster) insist(r *rand.Rand, commands [][]string) (said string
 		code := 0
 		for _, args := range commands {
 			n := c.nodes[r.IntN(len(c.nodes))]
-			code, said = ask(c.t.Context(), append(args[:len(args):len(args)], "--endpoints", n.url)...)
+			code, said = ask(c.t.Context(), append(slices.Clip(args), "--endpoints", n.url)...)
 			said = strings.Join(args, " ") + " at " + n.name + ":\n" + said
 		}
 		if code == 0 {

@@ -25,6 +25,7 @@ const answersPatience = 30 * time.Second
 // An answersSite has one balancer, the host that all questions are about, and one more.
 type answersSite struct {
 	*keptBalancer
+	t           *testing.T // of the present case
 	url         string
 	client      *client.Client
 	host, other *countingHost
@@ -34,7 +35,7 @@ type answersSite struct {
 type hostCase struct {
 	name string
 	at   []string // balancers
-	make func(*answersSite, *testing.T)
+	make func(*answersSite)
 
 	getsRequests, hasRequest bool
 	// traffic is what explain and status say; word is what pool and the page say; why is the balancer's last line there.
@@ -49,30 +50,50 @@ var (
 )
 
 var hostCases = []hostCase{
-	{name: "registered", at: anyKind, make: func(*answersSite, *testing.T) {},
-		getsRequests: true, traffic: "active", word: "up", why: "sends it requests", gone: 5},
-	{name: "drained", at: anyKind, make: (*answersSite).drain,
-		traffic: "none", word: "drain", why: "sends it no new requests", applied: 5, healthy: 5},
-	{name: "drained with a request", at: anyKind, make: func(s *answersSite, t *testing.T) { s.hold(t); s.drain(t) },
-		hasRequest: true, traffic: "draining", word: "drain", why: "sends it no new requests", applied: 5, healthy: 5, gone: 5},
-	{name: "fails the check", at: withChecks, make: func(s *answersSite, _ *testing.T) { s.host.failsCheck.Store(true) },
-		traffic: "unhealthy", word: "unhealthy", why: "fails the health check", healthy: 5, gone: 5},
-	{name: "a replica", at: []string{"database"}, make: func(s *answersSite, _ *testing.T) { s.host.failsCheck.Store(true) },
-		traffic: "standby", word: "standby", why: "as a replica", healthy: 5, gone: 5},
-	{name: "a backup", at: anyKind, make: func(s *answersSite, t *testing.T) { s.set(t, `"backup":true`) },
-		traffic: "standby", word: "standby", why: "as a backup", gone: 5},
-	{name: "a backup that is needed", at: withChecks, make: func(s *answersSite, t *testing.T) { s.set(t, `"backup":true`); s.other.failsCheck.Store(true) },
-		getsRequests: true, traffic: "active", word: "up", why: "sends it requests", gone: 5},
-	{name: "says down", at: anyKind, make: func(s *answersSite, t *testing.T) { s.set(t, `"state":"down"`) },
-		traffic: "none", word: "down", why: "sends it no new requests", applied: 5, healthy: 5},
-	{name: "says down, and is the last", at: anyKind, make: func(s *answersSite, t *testing.T) {
-		nodetest.Set(t, s.client, drain.Key(s.other.key), "")
-		s.set(t, `"state":"down"`)
-	}, getsRequests: true, traffic: "active", word: "held", why: "sends it requests", healthy: 5, gone: 5},
-	{name: "drained while lbsync is dead", at: anyKind, make: func(s *answersSite, t *testing.T) {
-		s.lbsync.Stop(t, syscall.SIGKILL)
-		s.drain(t)
-	}, getsRequests: true, word: "drain", why: "does not report any more", applied: 5, healthy: 5, gone: 7},
+	{
+		name: "registered", at: anyKind, make: func(*answersSite) {},
+		getsRequests: true, traffic: "active", word: "up", why: "sends it requests", gone: 5,
+	},
+	{
+		name: "drained", at: anyKind, make: (*answersSite).drain,
+		traffic: "none", word: "drain", why: "sends it no new requests", applied: 5, healthy: 5,
+	},
+	{
+		name: "drained with a request", at: anyKind, make: func(s *answersSite) { s.hold(); s.drain() },
+		hasRequest: true, traffic: "draining", word: "drain", why: "sends it no new requests", applied: 5, healthy: 5, gone: 5,
+	},
+	{
+		name: "fails the check", at: withChecks, make: func(s *answersSite) { s.host.failsCheck.Store(true) },
+		traffic: "unhealthy", word: "unhealthy", why: "fails the health check", healthy: 5, gone: 5,
+	},
+	{
+		name: "a replica", at: []string{"database"}, make: func(s *answersSite) { s.host.failsCheck.Store(true) },
+		traffic: "standby", word: "standby", why: "as a replica", healthy: 5, gone: 5,
+	},
+	{
+		name: "a backup", at: anyKind, make: func(s *answersSite) { s.set(`"backup":true`) },
+		traffic: "standby", word: "standby", why: "as a backup", gone: 5,
+	},
+	{
+		name: "a backup that is needed", at: withChecks, make: func(s *answersSite) { s.set(`"backup":true`); s.other.failsCheck.Store(true) },
+		getsRequests: true, traffic: "active", word: "up", why: "sends it requests", gone: 5,
+	},
+	{
+		name: "says down", at: anyKind, make: func(s *answersSite) { s.set(`"state":"down"`) },
+		traffic: "none", word: "down", why: "sends it no new requests", applied: 5, healthy: 5,
+	},
+	{
+		name: "says down, and is the last", at: anyKind, make: func(s *answersSite) {
+			nodetest.Set(s.t, s.client, drain.Key(s.other.key), "")
+			s.set(`"state":"down"`)
+		}, getsRequests: true, traffic: "active", word: "held", why: "sends it requests", healthy: 5, gone: 5,
+	},
+	{
+		name: "drained while lbsync is dead", at: anyKind, make: func(s *answersSite) {
+			s.lbsync.Stop(s.t, syscall.SIGKILL)
+			s.drain()
+		}, getsRequests: true, word: "drain", why: "does not report any more", applied: 5, healthy: 5, gone: 7,
+	},
 }
 
 // In each situation, what every command and the page say of a host agrees with the requests that it counts.
@@ -95,7 +116,8 @@ func testOneAnswer(t *testing.T, kind, check string) {
 		if slices.Contains(want.at, kind) && !t.Failed() {
 			t.Run(want.name, func(t *testing.T) {
 				s.reset(t)
-				want.make(s, t)
+				s.t = t
+				want.make(s)
 				s.verify(t, want)
 			})
 		}
@@ -123,21 +145,20 @@ func (s *answersSite) ask(ctx context.Context, args ...string) (code int, output
 	return ask(ctx, append(args, "--endpoints", s.url)...)
 }
 
-func (s *answersSite) set(t *testing.T, field string) {
-	t.Helper()
-	nodetest.Set(t, s.client, s.host.key, fmt.Sprintf(`{"addr":%q,%s}`, s.host.addr, field))
+func (s *answersSite) set(field string) {
+	nodetest.Set(s.t, s.client, s.host.key, fmt.Sprintf(`{"addr":%q,%s}`, s.host.addr, field))
 }
 
-func (s *answersSite) drain(t *testing.T) {
-	t.Helper()
+func (s *answersSite) drain() {
+	t := s.t
 	if code, out := s.ask(t.Context(), "drain", s.host.key); code != 0 {
 		t.Fatal(out)
 	}
 }
 
 // hold has the host work on a request until the test ends.
-func (s *answersSite) hold(t *testing.T) {
-	t.Helper()
+func (s *answersSite) hold() {
+	t := s.t
 	var visitors sync.WaitGroup
 	t.Cleanup(visitors.Wait)
 	lbtest.Eventually(t, answersPatience, "the host has a request", func() bool {

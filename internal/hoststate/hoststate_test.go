@@ -141,7 +141,10 @@ func TestRoster(t *testing.T) {
 	t.Parallel()
 	var r Roster
 	for _, m := range []reports.Member{
-		{ID: "1", Name: "reports"}, {ID: "2", Name: "reports", Clone: true}, {ID: "3", Name: "downgraded"}, {ID: "4", Name: "ended", Ended: true},
+		{ID: "1", Name: "reports"},
+		{ID: "2", Name: "reports", Clone: true},
+		{ID: "3", Name: "downgraded"},
+		{ID: "4", Name: "ended", Ended: true},
 		{ID: "5", Name: "elsewhere", Prefixes: []string{"/api"}},
 	} {
 		if m.Config = "a.cfg"; m.Prefixes == nil {

@@ -3,6 +3,7 @@ package why
 import (
 	"fmt"
 	"net/netip"
+	"strconv"
 	"testing"
 
 	"rollcall/lbsync/reports"
@@ -17,7 +18,7 @@ func BenchmarkNotes(b *testing.B) {
 		r.Hosts = append(r.Hosts, reports.Host{Key: fmt.Sprint("fe", i), Addr: netip.MustParseAddrPort(fmt.Sprintf("10.0.1.%d:80", i)), State: "up", Hash: "-"})
 	}
 	for i := range 5000 {
-		r.Generation, r.Hosts[0].Sessions = fmt.Sprint(i), i
+		r.Generation, r.Hosts[0].Sessions = strconv.Itoa(i), i
 		if _, err := store.Put("/_lbsync/web/lb1", registry.PutOptions{Value: r.Text()}); err != nil {
 			b.Fatal(err)
 		}
