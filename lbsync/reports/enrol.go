@@ -95,10 +95,14 @@ func (r *Reporter) MemberID(config string) string {
 // resume returns the member that a balancer was before this process started, or else a new one. A member under a previous name ends.
 func (r *Reporter) resume(ctx context.Context, config string, enrolled map[string]Member) *Member {
 	label := r.Identities[config].Label()
+	previous, there := enrolled[label]
+	if isCopy := previous.InstanceID != "" && r.InstanceID != "" && previous.InstanceID != r.InstanceID; isCopy {
+		return r.newMember(config, NewID()) // The label has come with an image. Its owner may serve on without an lbsync.
+	}
 	if id, same := strings.CutPrefix(label, r.Name+"."); same && len(id) == len(NewID()) {
 		return r.newMember(config, id)
 	}
-	if previous, there := enrolled[label]; there && previous.InstanceID == r.InstanceID {
+	if there && previous.InstanceID == r.InstanceID {
 		_ = r.end(ctx, previous) // Access rules may refuse the previous name. Then somebody has to forget it.
 	}
 	return r.newMember(config, NewID())

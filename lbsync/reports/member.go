@@ -17,7 +17,7 @@ type Member struct {
 	Config string `json:"config"`
 	// Prefixes are those of its services.
 	Prefixes []string `json:"prefixes"`
-	// InstanceID is that of its machine in a cloud; empty for unknown.
+	// InstanceID is that of its pod, or of its machine in a cloud; empty for unknown.
 	InstanceID string `json:"instance_id,omitempty"`
 	// Started is when its lbsync began to use the id. Of two that use one id, the later keeps it.
 	Started time.Time `json:"started"`

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"log/slog"
+	"maps"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -93,7 +94,7 @@ func (r *Reporter) Failure() string {
 func (r *Reporter) Run(ctx context.Context) {
 	r.init()
 	if r.previous != nil {
-		r.previous.leaveAll(context.WithoutCancel(ctx))
+		r.previous.LeaveAll(context.WithoutCancel(ctx))
 		r.previous = nil
 	}
 	tick := time.NewTicker(TTL / 3)
@@ -112,11 +113,12 @@ func (r *Reporter) Run(ctx context.Context) {
 		}
 	}
 	if r.EndsForGood {
-		r.leaveAll(context.WithoutCancel(ctx))
+		r.LeaveAll(context.WithoutCancel(ctx))
 	}
 }
 
-func (r *Reporter) leaveAll(ctx context.Context) {
+// LeaveAll calls [Reporter.Leave] for all balancers.
+func (r *Reporter) LeaveAll(ctx context.Context) {
 	for config := range r.members {
 		r.Leave(ctx, config)
 	}
@@ -149,8 +151,10 @@ func (r *Reporter) report(ctx context.Context, what scope) (tried bool) {
 	var small []string
 	var failure error
 	send := func(key string, sent sentReport) { tried, failure = true, cmp.Or(failure, r.send(ctx, key, sent)) }
+	current := make(map[string]bool, len(reports))
 	for _, now := range reports {
 		key := r.identify(&now)
+		current[key] = true
 		sent, known := r.latest[key]
 		compared := now
 		compared.At, compared.Generation = sent.report.At, sent.report.Generation
@@ -165,6 +169,7 @@ func (r *Reporter) report(ctx context.Context, what scope) (tried bool) {
 			send(key, sent)
 		}
 	}
+	maps.DeleteFunc(r.latest, func(key string, _ sentReport) bool { return !current[key] }) // It expires, or is a clone's now.
 	for keys := range slices.Chunk(small, batchSize) {
 		for _, key := range r.renew(ctx, keys) {
 			send(key, r.latest[key])
