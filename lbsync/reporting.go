@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
@@ -21,6 +22,7 @@ var ErrSucceeded = errors.New("another configuration takes over")
 // reporting tells registries what the balancers serve: the own one, and those of second sites, whose hosts get requests from here, too.
 type reporting struct {
 	bySite      map[string]*reports.Reporter // see [follow.Service.RemoteSite]; "" is the own registry
+	dropped     []*reports.Reporter          // of the previous configuration, for registries that get no reports any more
 	changed     <-chan struct{}
 	signals     []chan struct{} // of the reporters
 	endsForGood bool
@@ -64,9 +66,13 @@ func (s *Syncer) newReporting(cfg *config.Config, o Options) reporting {
 }
 
 // run reports until ctx ends.
-func (r reporting) run(ctx context.Context) {
+func (r *reporting) run(ctx context.Context) {
 	var group sync.WaitGroup
 	defer group.Wait()
+	for _, one := range r.dropped {
+		group.Go(func() { one.LeaveAll(context.WithoutCancel(ctx)) })
+	}
+	r.dropped = nil
 	for _, one := range r.bySite {
 		group.Go(func() { one.Run(ctx) })
 	}
@@ -82,29 +88,33 @@ func (r reporting) run(ctx context.Context) {
 	}
 }
 
-// leave ends the membership of a balancer that ends with lbsync. Any other stays a member: it serves on without its lbsync.
-func (r reporting) leave(ctx context.Context, t *target) {
+// leave ends the membership of the balancers that end with lbsync. Any other stays a member: it serves on without its lbsync.
+func (r *reporting) leave(ctx context.Context, targets []*target) {
 	if len(r.bySite) == 0 || errors.Is(context.Cause(ctx), ErrSucceeded) {
 		return
 	}
-	ctx = context.WithoutCancel(ctx)
-	if stopped := t.hasStopped(ctx); stopped || r.endsForGood {
-		for _, one := range r.bySite {
-			one.Leave(ctx, t.conf.Config)
+	ctx, began := context.WithoutCancel(ctx), time.Now()
+	for _, t := range targets {
+		if t.hasEnded(ctx, began, r.endsForGood) {
+			for _, one := range r.bySite {
+				one.Leave(ctx, t.conf.Config)
+			}
 		}
 	}
 }
 
-func (r reporting) succeed(previous reporting) {
-	for site, one := range r.bySite {
-		if before := previous.bySite[site]; before != nil {
+func (r *reporting) succeed(previous reporting) {
+	for site, before := range previous.bySite {
+		if one := r.bySite[site]; one != nil {
 			one.Succeed(before)
+		} else {
+			r.dropped = append(r.dropped, before)
 		}
 	}
 }
 
 // failure says why the own registry does not have the latest reports; empty if it has.
-func (r reporting) failure() string {
+func (r *reporting) failure() string {
 	if own := r.bySite[""]; own != nil {
 		return own.Failure()
 	}

@@ -192,20 +192,6 @@ func (t *target) prepareStart(context.Context) phase {
 	return t.waitFor(StepRuntime, errStopped)
 }
 
-// hasStopped looks at the balancer a last time, and reports whether it provably does not run.
-func (t *target) hasStopped(ctx context.Context) bool {
-	if t.desired.text == nil {
-		return false
-	}
-	brief, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	if plan, err := t.conf.Driver.Plan(brief, t.desired.text); err != nil || plan.Running { // A Sync would change it, or may hang.
-		return false
-	}
-	result, _ := t.sync(ctx)
-	return result.Stopped
-}
-
 // viewStopped takes the hosts of the file in place, which the balancer would serve after a start.
 func (t *target) viewStopped(v *serving.View) {
 	pools, known := t.file.PoolsOf(t.file.Text())

@@ -38,9 +38,10 @@ type Options struct {
 	IndexTime func(index uint64) time.Time
 	// Adopt permits to replace files that lbsync did not write. A copy is kept next to each.
 	Adopt bool
-	// EndsForGood is true if the balancers end when this lbsync does, as in a pod. Then nobody waits for them afterwards.
+	// EndsForGood is true if the balancers usually end when this lbsync does, as in a pod. Then nobody waits for them afterwards, unless
+	// they still answer.
 	EndsForGood bool
-	// InstanceID is that of the machine in a cloud; empty for unknown.
+	// InstanceID is that of the pod, or of the machine in a cloud; empty for unknown.
 	InstanceID string
 	// Closed are addresses that no entry can name, besides those of the configuration: where the registry listens for others than
 	// clients. Empty ones are none.
@@ -182,9 +183,7 @@ func (s *Syncer) Run(ctx context.Context) error {
 	group.Go(func() { s.follower.Run(ctx) })
 	group.Go(func() { s.reporting.run(ctx) })
 	group.Wait()
-	for _, t := range s.targets {
-		s.reporting.leave(ctx, t)
-	}
+	s.reporting.leave(ctx, s.targets)
 	return nil
 }
 

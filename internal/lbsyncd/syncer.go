@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"rollcall/internal/whereami"
 	"rollcall/lbsync"
 	"rollcall/lbsync/balancers"
 	"rollcall/lbsync/config"
@@ -81,6 +82,8 @@ func newSyncer(ctx context.Context, cfg *config.Config, templates *templateCopie
 		o.Logger.Warn("the template needs a change", "error", fault)
 	}
 	o.Targets, o.IndexTime, o.EndsForGood = targets, changeTime, os.Getenv("KUBERNETES_SERVICE_HOST") != ""
+	hostname, _ := os.Hostname() // Without one, a pod has no id.
+	o.InstanceID = whereami.ID(os.DirFS("/"), hostname)
 	return lbsync.New(cfg, o)
 }
 

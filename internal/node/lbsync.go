@@ -18,6 +18,10 @@ import (
 // finished in any case. It leaves some of the ten seconds that supervisors usually give.
 const lbsyncStopTimeout = 2 * time.Second
 
+// lbsyncLeaveTimeout bounds how long the store of a node that stops takes the last writes of lbsync and replicates them. lbsync waits some
+// seconds for a balancer in another container. Running requests have as long.
+const lbsyncLeaveTimeout = 6 * time.Second
+
 // openLbsync loads lbsync.yaml, when there is one, for the node whose port is bound. If lbsync refuses it, the node serves without lbsync.
 func (n *Node) openLbsync(ctx context.Context, version string) {
 	if n.cfg.Lbsync == "" {
@@ -62,18 +66,22 @@ func (n *Node) ownURL() string {
 	return n.URL()
 }
 
-// runLbsync runs lbsync until ctx ends. If it fails before, the node goes on. The context that it returns is for
-// serving: after the end of ctx it ends when lbsync has ended, or takes too long for that.
-func (n *Node) runLbsync(ctx context.Context, group *errgroup.Group) context.Context {
-	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
+// runLbsync runs lbsync until ctx ends. If it fails before, the node goes on. The contexts that it returns are for serving clients and
+// for the store: after the end of ctx they end when lbsync has ended, or takes too long for that.
+func (n *Node) runLbsync(ctx context.Context, group *errgroup.Group) (serving, storing context.Context) {
+	storing, stopStoring := context.WithCancel(context.WithoutCancel(ctx))
+	serving, stopServing := context.WithCancel(storing)
 	group.Go(func() error {
-		defer stopServing()
+		defer stopStoring()
 		if err := n.lbsync.Run(ctx, n.cfg.Reload); err != nil {
 			n.logWithoutLbsync(ctx, err)
 		}
 		<-ctx.Done()
 		return nil
 	})
-	context.AfterFunc(ctx, func() { time.AfterFunc(lbsyncStopTimeout, stopServing) })
-	return serving
+	context.AfterFunc(ctx, func() {
+		time.AfterFunc(lbsyncStopTimeout, stopServing)
+		time.AfterFunc(lbsyncLeaveTimeout, stopStoring)
+	})
+	return serving, storing
 }
