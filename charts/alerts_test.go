@@ -174,6 +174,7 @@ var healthy = map[string]string{
 	`rollcall_gossip_peer_round_trip_seconds{job="rollcall",instance="a",peer="b"}`:                                                "0.003x140",
 	`rollcall_gossip_peer_exchange_age_seconds{job="rollcall",instance="a",peer="b"}`:                                              "4x140",
 	`rollcall_renewals_pending{job="rollcall",instance="a"}`:                                                                       "0 2 0 3 0 0x175",
+	`rollcall_silent_balancers{job="rollcall",instance="a"}`:                                                                       "0x140",
 	`rollcall_leases_orphaned{job="rollcall",instance="a"}`:                                                                        "0x140",
 	`rollcall_clock_ahead_seconds{job="rollcall",instance="a"}`:                                                                    "0.02x140",
 	`rollcall_watches_lost_total{job="rollcall",instance="a"}`:                                                                     "0x140",
@@ -288,6 +289,8 @@ var scenarios = []scenario{
 	{"strangers", map[string]string{`rejected_total{`: "7+2x120"}, 8, []string{"RollcallStrangers"}},
 	{"one strange packet", map[string]string{`rejected_total{`: "7 8x120"}, 8, nil},
 	{"keys cannot be used", map[string]string{`key_failures`: "1+1x120"}, 3, []string{"RollcallGossipKeysUnusable"}},
+	{"a balancer is silent", map[string]string{`silent_balancers`: "1x120"}, 6, []string{"RollcallBalancerSilent"}},
+	{"a balancer is silent until its pod is forgotten", map[string]string{`silent_balancers`: "1 1 1 0x120"}, 6, nil},
 	{"a clock is ahead", map[string]string{`clock_ahead`: "2x120"}, 4, []string{"RollcallClockAhead"}},
 	{"a clock is a little ahead", map[string]string{`clock_ahead`: "0.4x120"}, 10, nil},
 	{"entries drop", map[string]string{

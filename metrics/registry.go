@@ -183,3 +183,11 @@ func (c *Registry) collectPrefixes(ch chan<- prometheus.Metric, s registry.Stats
 
 // maxLabel is the length of names that become labels, in bytes.
 const maxLabel = 128
+
+// NewSilentBalancers returns the gauge of the load balancers that waits need an answer from, and that do not report.
+func NewSilentBalancers(count func() int) prometheus.Collector {
+	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "rollcall_silent_balancers",
+		Help: "Load balancers that waits need an answer from, and that do not report.",
+	}, func() float64 { return float64(count()) })
+}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"rollcall/internal/hoststate"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/reports"
 	"rollcall/registry"
@@ -16,7 +17,8 @@ const absenceInterval = 2 * time.Second
 // A reporter is a load balancer as one or all of its reports show it.
 type reporter struct {
 	reports.Absence
-	key registry.Key // of its absence
+	key    registry.Key // of its absence
+	member string       // its id
 	// isMissed is false for one that has ended, and for a member, which stays in the registry by itself.
 	isMissed bool
 }
@@ -32,6 +34,7 @@ func (n *Node) noteAbsences(ctx context.Context) {
 		select {
 		case <-tick.C:
 			decoded = n.decodeReports(decoded)
+			n.decoded.Store(new(decoded))
 			now := reportersOf(decoded, before)
 			for key, r := range before {
 				if _, there := now[key]; !there && r.isMissed {
@@ -71,7 +74,7 @@ func reporterOf(text string) *reporter {
 		return nil
 	}
 	a := reports.Absence{Name: report.Name, Config: report.Config, Prefixes: []string{report.Prefix}}
-	return &reporter{a, registry.Key(a.Key(config.DefaultReport)), !report.Ended && report.Member == ""}
+	return &reporter{a, registry.Key(a.Key(config.DefaultReport)), report.Member, !report.Ended && report.Member == ""}
 }
 
 // reportersOf joins the reports of each load balancer. It keeps the prefixes that it had before: its reports do not all expire together.
@@ -97,6 +100,30 @@ func reportersOf(decoded map[string]*reporter, before map[registry.Key]reporter)
 		all[key] = r
 	}
 	return all
+}
+
+// silentBalancers counts the load balancers that waits need an answer from, and that do not report. It decodes only the reports that have
+// changed since [Node.noteAbsences] read them.
+func (n *Node) silentBalancers() int {
+	var roster hoststate.Roster
+	for _, dir := range []string{reports.MemberDir(config.DefaultReport), reports.AbsenceDir(config.DefaultReport)} {
+		for _, file := range n.list(registry.Key(dir)) {
+			roster.Add(string(file.Key), file.Value)
+		}
+	}
+	var known map[string]*reporter
+	if latest := n.decoded.Load(); latest != nil {
+		known = *latest
+	}
+	var reporting []hoststate.Balancer
+	seen := map[[3]string]bool{}
+	for _, r := range n.decodeReports(known) {
+		if r != nil && !seen[[3]string{r.Name, r.Config, r.member}] {
+			seen[[3]string{r.Name, r.Config, r.member}] = true
+			reporting = append(reporting, hoststate.Balancer{Report: reports.Report{Name: r.Name, Config: r.Config, Member: r.member}})
+		}
+	}
+	return len(roster.Silent(reporting))
 }
 
 // list returns what is below a directory at all levels; nothing if it does not exist.

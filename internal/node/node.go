@@ -40,13 +40,14 @@ type Node struct {
 	store        *registry.Store
 	data         *data // nil without a data directory
 	listener     net.Listener
-	tls          *tlsfiles.Keeper    // nil for plain HTTP
-	access       *access.Control     // nil without rules
-	audit        *audit.Log          // nil without an audit log
-	clients      why.Clients         // who has made the latest changes here
-	debug        net.Listener        // nil without pprof
-	cluster      *cluster            // nil for a node alone
-	lbsync       *lbsyncd.Supervisor // nil without lbsync
+	tls          *tlsfiles.Keeper                     // nil for plain HTTP
+	access       *access.Control                      // nil without rules
+	audit        *audit.Log                           // nil without an audit log
+	clients      why.Clients                          // who has made the latest changes here
+	debug        net.Listener                         // nil without pprof
+	cluster      *cluster                             // nil for a node alone
+	lbsync       *lbsyncd.Supervisor                  // nil without lbsync
+	decoded      atomic.Pointer[map[string]*reporter] // see [Node.decodeReports]; a map is never changed
 	handler      http.Handler
 	inside       http.Handler    // the keys API for parts of this process, which may do everything
 	ended        atomic.Bool     // whether Run keeps nothing any more
@@ -160,6 +161,7 @@ func (n *Node) newHandler(version string) (http.Handler, error) {
 		collectors = append(collectors, metrics.NewNoGossipCollector())
 	}
 	collectors = append(collectors, n.accessCollectors()...)
+	collectors = append(collectors, metrics.NewSilentBalancers(n.silentBalancers))
 	if n.tls != nil {
 		collectors = append(collectors, metrics.NewTLSCollector(n.tls.Stats))
 	}
@@ -283,13 +285,14 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	n.log.Info("node is up", "name", n.cfg.Name, "listen", n.listener.Addr().String(),
 		"advertise", n.cfg.Advertise, "data_dir", n.cfg.DataDir, "renewal_events", n.cfg.RenewalEvents)
-	serving := ctx
+	serving, storing := ctx, ctx
 	if n.lbsync != nil {
-		serving = n.runLbsync(ctx, &group)
+		serving, storing = n.runLbsync(ctx, &group)
 	}
 	server := httpapi.NewServer(n.handler, n.log)
 	err := httpapi.ServeWith(serving, server, n.listen(server), n.log)
 	stop()
+	<-storing.Done()
 	n.ended.Store(true)
 	stopBackground()
 	err = errors.Join(err, group.Wait(), n.data.close())

@@ -128,6 +128,14 @@ groups:
           summary: "Node {{ $labels.instance }} has lost more than three tenths of its entries within ten minutes"
           description: "{{ $value }} are left, and the leases of the others have run out: hosts do not reach the registry, or have died. lbsync holds hosts that are still alive."
           runbook_url: docs/alerts.md#rollcallentriesdropped
+      - alert: RollcallBalancerSilent
+        expr: max by (namespace, job) (rollcall_silent_balancers{job="rollcall"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} load balancers do not report"
+          description: "They may send requests to any host, so drains and deploys exit with code 7. registry balancers names them."
+          runbook_url: docs/alerts.md#rollcallbalancersilent
       - alert: RollcallLeasesOrphaned
         expr: min_over_time(rollcall_leases_orphaned{job="rollcall"}[5m]) > 0
         for: 15m

@@ -655,6 +655,18 @@ spec:
           labels:
             severity: critical
             team: edge
+        - alert: RollcallBalancerSilent
+          annotations:
+            description: They may send requests to any host, so drains and deploys exit with
+              code 7. registry balancers names them.
+            runbook_url: https://git.example.com/rollcall/blob/main/docs/alerts.md#rollcallbalancersilent
+            summary: '{{ $value }} load balancers do not report'
+          expr: max by (namespace, job) (rollcall_silent_balancers{namespace="ns",job="rc-rollcall"})
+            > 0
+          for: 5m
+          labels:
+            severity: warning
+            team: edge
         - alert: RollcallLeasesOrphaned
           annotations:
             description: Their node is gone for longer than usual TTLs, and their hosts heartbeat
