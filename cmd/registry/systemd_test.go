@@ -205,3 +205,25 @@ func TestUnitsAreHardened(t *testing.T) {
 		}
 	}
 }
+
+// lbsync outlasts load balancers that systemd is stopping, so that it sees their end, and waits for no others.
+func TestLbsyncUnitStopsLast(t *testing.T) {
+	if order := strings.Join(unitSettings(t, lbsyncUnit, "After"), " "); strings.Contains(order, "haproxy") || strings.Contains(order, "nginx") {
+		t.Errorf("systemd stops lbsync before the load balancers: After=%s", order)
+	}
+	for _, c := range []struct{ setting, job, calls string }{
+		{"ExecStop", "7 nginx.service stop running", "xxx"},
+		{"ExecStop", "7 nginx.service reload running", "x"},
+		{"ExecStop", "No jobs running.", "x"},
+		{"ExecStartPre", "7 haproxy.service start waiting", "xxx"},
+		{"ExecStartPre", "No jobs running.", "x"},
+	} {
+		dir := t.TempDir()
+		childtest.WriteScript(t, dir+"/systemctl", "#!/bin/sh\nprintf x >>calls; [ $(cat calls) = xxx ] || echo '"+c.job+"'\n")
+		cmd := exec.CommandContext(t.Context(), "/bin/sh", "-c", strings.TrimPrefix(strings.Join(unitSettings(t, lbsyncUnit, c.setting), ";"), "-"))
+		cmd.Dir, cmd.Env = dir, []string{"PATH=" + dir + ":" + os.Getenv("PATH")}
+		if out, err := cmd.CombinedOutput(); err != nil || readFile(t, dir+"/calls") != c.calls {
+			t.Errorf("%+v: %v, %s, calls %s", c, err, out, readFile(t, dir+"/calls"))
+		}
+	}
+}
