@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"sync"
 	"time"
@@ -17,6 +18,8 @@ import (
 	"rollcall/internal/kubernetes"
 	"rollcall/internal/machines"
 	"rollcall/internal/node"
+	"rollcall/internal/roster"
+	"rollcall/internal/whereami"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/pool"
 	"rollcall/metrics"
@@ -27,7 +30,7 @@ type hooksFlags struct {
 	keyFlags
 	reports                           string
 	command, namespace, metricsListen string
-	queue                             string
+	queue, balancers                  string
 	group, service                    string
 	port                              uint16
 	drainTimeout, launchTimeout       time.Duration
@@ -38,7 +41,7 @@ type hooksFlags struct {
 func newHooksCommand(app *cli) *cobra.Command {
 	var f hooksFlags
 	cmd := &cobra.Command{
-		Use:   "hooks {--queue URL | --kubernetes NAMESPACE | {--group NAME | --command COMMAND} --service DIRECTORY --port PORT}",
+		Use:   "hooks {--queue URL | --kubernetes NAMESPACE | --balancers WHERE | {--group NAME | --command COMMAND} --service DIRECTORY --port PORT}",
 		Short: "Have groups of machines and the load balancers wait for each other",
 		Long: `With --queue, read an SQS queue with the messages of lifecycle hooks. A machine that is to
 end is drained; when no load balancer uses it any more, its entries are removed and the group
@@ -55,6 +58,10 @@ its machines takes effect late.
 With --kubernetes, in a pod, keep the pods of each Service with the label rollcall.service
 in the registry: see docs/kubernetes.md.
 
+With --balancers, forget silent load balancers that have ended: "ec2" for instances that are
+terminated or stopped, which --queue and --group include, or, in a pod, "deployment/NAME"
+for deleted pods of that Deployment in the same namespace.
+
 Several processes may do the same. docs/autoscaling.md has the set-up and examples.`,
 		Args: keyArgs(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -70,6 +77,7 @@ Several processes may do the same. docs/autoscaling.md has the set-up and exampl
 	flags.StringVar(&f.command, "command", "", "shell command that prints the members of a group, run every 10 seconds (default none)")
 	flags.StringVar(&f.namespace, "kubernetes", "", "namespace whose labelled Services to keep in the registry, or * for all (default none)")
 	flags.StringVar(&f.metricsListen, "metrics-listen", "", "HOST:PORT for /metrics and /status (default none)")
+	flags.StringVar(&f.balancers, "balancers", "", "where the load balancers run, to forget those that have ended: ec2 or deployment/NAME (default none)")
 	flags.StringVar(&f.service, "service", "", "directory for the members of the group, such as frontends")
 	flags.Uint16Var(&f.port, "port", 0, "port of the service on the members of the group")
 	flags.DurationVar(&f.drainTimeout, "drain-timeout", machines.DrainTimeout, "how long the end of a machine may wait for the load balancers")
@@ -83,8 +91,12 @@ Several processes may do the same. docs/autoscaling.md has the set-up and exampl
 
 func (f *hooksFlags) validate() error {
 	switch isOfAWS := f.command == "" && f.namespace == ""; {
-	case isOfAWS && f.queue == "" && f.group == "":
-		return errors.New("--queue, --group, --command or --kubernetes is required")
+	case isOfAWS && f.queue == "" && f.group == "" && f.balancers == "":
+		return errors.New("--queue, --group, --command, --kubernetes or --balancers is required")
+	case f.balancers != "" && f.balancers != onEC2 && !pool.IsWord(f.deployment()):
+		return fmt.Errorf("invalid --balancers %q: must be ec2 or deployment/NAME", f.balancers)
+	case f.balancers != "" && (!isOfAWS || f.queue != "" || f.group != ""):
+		return errors.New("--balancers does not go with --queue, --group, --command and --kubernetes")
 	case f.namespace != "" && (f.queue != "" || f.command != "" || f.service != "" || f.port != 0):
 		return errors.New("--kubernetes does not go with --queue, --command, --service and --port")
 	case f.command != "" && strings.Trim(f.service, "/") == "":
@@ -99,6 +111,17 @@ func (f *hooksFlags) validate() error {
 		return errors.New("--drain-timeout and --launch-timeout must be positive")
 	}
 	return nil
+}
+
+// onEC2 is the value of --balancers for EC2 instances.
+const onEC2 = "ec2"
+
+// deployment returns the name of the Deployment in --balancers; empty for none.
+func (f *hooksFlags) deployment() string {
+	if name, is := strings.CutPrefix(f.balancers, "deployment/"); is {
+		return name
+	}
+	return ""
 }
 
 func (f *hooksFlags) run(ctx context.Context, app *cli) error {
@@ -116,15 +139,19 @@ func (f *hooksFlags) run(ctx context.Context, app *cli) error {
 	if f.namespace != "" {
 		return f.syncPods(ctx, app, q.Machines)
 	}
+	if f.deployment() != "" {
+		return f.forgetPods(ctx, app, q.Machines)
+	}
+	var group sync.WaitGroup
+	defer group.Wait()
 	if f.queue != "" || f.command == "" {
 		if q.AWS, err = cloud.LoadAWS(ctx); err != nil {
 			return err
 		}
 		hooks.CountRequests(&q.AWS, requests)
 		watchQueue(&q.AWS, &f.faults)
+		group.Go(func() { forgetEnded(ctx, app, q.Machines, hooks.EC2{AWS: q.AWS}) })
 	}
-	var group sync.WaitGroup
-	defer group.Wait()
 	if f.queue != "" {
 		group.Go(func() { q.Run(ctx) })
 	}
@@ -150,6 +177,25 @@ func (f *hooksFlags) syncPods(ctx context.Context, app *cli, all *machines.Machi
 	name := cmp.Or(f.group, strings.TrimSuffix("kubernetes."+f.namespace, ".*"))
 	(&kubernetes.Sync{API: api, Namespace: f.namespace, Name: name, Machines: all, DrainTimeout: f.drainTimeout, Log: app.log, Faults: &f.faults}).Run(ctx)
 	return nil
+}
+
+func (f *hooksFlags) forgetPods(ctx context.Context, app *cli, all *machines.Machines) error {
+	api, err := kubernetes.InCluster(app.lookup)
+	if err != nil {
+		return fmt.Errorf("--balancers: %w", err)
+	}
+	namespace, suffix := whereami.PodSuffix(os.DirFS("/"))
+	if namespace == "" {
+		return errors.New(`--balancers: the pod's service account directory has no file "namespace"; mount it beside the token`)
+	}
+	forgetEnded(ctx, app, all, kubernetes.Pods{API: api, Namespace: namespace, Deployment: f.deployment(), Suffix: suffix})
+	return nil
+}
+
+// forgetEnded forgets silent balancers that have ended, until ctx ends.
+func forgetEnded(ctx context.Context, app *cli, all *machines.Machines, source hooks.EndSource) {
+	registry := roster.Registry{Client: all.Client, Root: all.Reports}
+	(&hooks.Balancers{Registry: registry, Source: source, Period: hooks.SyncPeriod, Log: app.log}).Run(ctx)
 }
 
 // newQueue returns a queue with the usual settings. It has yet to get its AWS.
@@ -181,6 +227,7 @@ func runNode(ctx context.Context, app *cli, cfg node.Config, queueURL string) er
 				hooks.CountRequests(&q.AWS, requests)
 				cfg.Faults.Note(faults.Source, queueSubject, nil)
 				watchQueue(&q.AWS, cfg.Faults)
+				group.Go(func() { forgetEnded(reading, app, q.Machines, hooks.EC2{AWS: q.AWS}) })
 				q.Run(reading)
 			}
 		})

@@ -86,6 +86,15 @@ func (a *API) watch(ctx context.Context, namespace string, changed func(map[stri
 	})
 }
 
+// A statusError is a refusal by the API.
+type statusError struct {
+	http            string
+	Message, Reason string
+	Details         struct{ Kind, Name string }
+}
+
+func (e *statusError) Error() string { return fmt.Sprintf("HTTP status %s: %s", e.http, e.Message) }
+
 func (a *API) get(ctx context.Context, path string, read func(*json.Decoder) error) error {
 	token, err := a.Token()
 	if err != nil {
@@ -102,9 +111,9 @@ func (a *API) get(ctx context.Context, path string, read func(*json.Decoder) err
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		var status struct{ Message string }
-		_ = json.NewDecoder(resp.Body).Decode(&status) // The code has to do then.
-		return fmt.Errorf("HTTP status %s: %s", resp.Status, status.Message)
+		status := &statusError{http: resp.Status}
+		_ = json.NewDecoder(resp.Body).Decode(status) // The code has to do then.
+		return status
 	}
 	return read(json.NewDecoder(resp.Body))
 }
