@@ -298,6 +298,8 @@ balancer:
   maxConnections: 8000
   # -- Seconds for running requests at the end of a balancer
   drainSeconds: 30
+  # -- Run a pod that forgets the balancers of deleted pods, so that no drain waits for them. It may get pods in the namespace, and has the resources of lbsync
+  forgetDeletedPods: true
   ports:
     # -- Port of the container that HAProxy listens on
     http: 8080

@@ -17,7 +17,7 @@ import (
 var clusterDir = flag.String("kubernetes", "", "the folder of the cluster in whose network TestKubernetes runs")
 
 // The released chart is upgraded in a real cluster and has its troubles, while requests go through its load balancer to pods and to a
-// server outside. Only those may fail that a machine has when it loses its power.
+// server outside. Only those may fail that a machine has when it loses its power, or a balancer when its pod is deleted by force.
 func TestKubernetes(t *testing.T) {
 	if *clusterDir == "" {
 		t.Skip("make try-kubernetes runs it")
@@ -39,12 +39,12 @@ func TestKubernetes(t *testing.T) {
 		}
 	}
 	const clients = 12 // of a load
-	for step := range strings.FieldsSeq("upgrade_release pods_come_and_go rolling_restart scale tls_and_rules policy_and_backup second_release restore machine_without_power") {
+	for step := range strings.FieldsSeq("upgrade_release pods_come_and_go rolling_restart scale tls_and_rules balancer_deleted_by_force policy_and_backup second_release restore machine_without_power") {
 		began, load := time.Now(), lbtest.StartLoad(t, "80", 60, toBalancer)
 		run(step)
 		failures := load.Stop()
 		t.Logf("%s: %v, %d of %d requests have failed", step, time.Since(began).Round(time.Second), len(failures), load.Done())
-		if len(failures) > clients || len(failures) > 0 && step != "machine_without_power" {
+		if len(failures) > clients || len(failures) > 0 && step != "machine_without_power" && step != "balancer_deleted_by_force" {
 			t.Errorf("%.1000q", failures)
 		}
 	}

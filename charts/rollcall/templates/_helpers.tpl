@@ -154,6 +154,29 @@ projected:
 {{- end -}}
 {{- define "rollcall.apiDir" }}/var/run/secrets/kubernetes.io/serviceaccount{{ end -}}
 
+{{/* What the id of a balancer's pod is made of, as sources of a projected volume at that place. They give no rights. */}}
+{{- define "rollcall.podSources" -}}
+- configMap: {name: kube-root-ca.crt}
+- downwardAPI: {items: [{path: namespace, fieldRef: {fieldPath: metadata.namespace}}]}
+{{- end -}}
+{{- define "rollcall.forgetVolume" -}}
+name: kubernetes
+projected:
+  sources:
+    - serviceAccountToken: {path: token, expirationSeconds: 3600}
+    {{- include "rollcall.podSources" . | nindent 4 }}
+{{- end -}}
+
+{{/* The directory of the balancers' reports. */}}
+{{- define "rollcall.reports" -}}
+{{- default "/_lbsync" .Values.balancer.lbsync.extraConfig.report -}}
+{{- end -}}
+
+{{/* Not empty if a pod forgets the balancers of deleted pods. "helm upgrade --reuse-values" may lack the value. */}}
+{{- define "rollcall.forgets" -}}
+{{- if and .Values.balancer.enabled (dig "forgetDeletedPods" true .Values.balancer) (ne (include "rollcall.reports" .) "none") }}true{{ end -}}
+{{- end -}}
+
 {{/* The volumes with these files and with the pod's token, none when there are none. The key of the nodes is not among them. */}}
 {{- define "rollcall.clientVolume" -}}
 {{- if include "rollcall.clientFiles" . | trim }}

@@ -21,6 +21,11 @@
 {{- $pod := dict "namespace" .Release.Namespace "serviceaccount" (dict "name" (print $full "-sync")) }}
 {{- $rules = append $rules (dict "role" "host" "issuer" "kubernetes" "claims" (dict "kubernetes.io" $pod) "keys" (list $hosts (print "/_drain" $hosts) "/_hooks/kubernetes*")) }}
 {{- end }}
+{{- if include "rollcall.forgets" . }}
+{{- $pod := dict "namespace" .Release.Namespace "serviceaccount" (dict "name" (print $full "-forget")) }}
+{{- $keys := list (printf "%s/*/%s-balancer-*" (include "rollcall.reports" .) $full) }}
+{{- $rules = append $rules (dict "role" "balancer" "issuer" "kubernetes" "claims" (dict "kubernetes.io" $pod) "keys" $keys) }}
+{{- end }}
 apiVersion: v1
 kind: ConfigMap
 metadata:

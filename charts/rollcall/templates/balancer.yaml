@@ -211,6 +211,7 @@ spec:
             - {name: config, mountPath: /config, readOnly: true}
             - {name: run, mountPath: /run/rollcall}
             - {name: state, mountPath: /var/lib/rollcall}
+            - {name: pod, mountPath: {{ include "rollcall.apiDir" . }}, readOnly: true}
             {{- with include "rollcall.clientMount" . }}
             {{- . | trim | nindent 12 }}
             {{- end }}
@@ -221,6 +222,10 @@ spec:
           emptyDir: {medium: Memory, sizeLimit: 64Mi}
         - name: state
           emptyDir: {sizeLimit: 64Mi}
+        - name: pod
+          projected:
+            sources:
+              {{- include "rollcall.podSources" . | nindent 14 }}
         {{- with include "rollcall.clientVolume" . }}
         {{- . | trim | nindent 8 }}
         {{- end }}

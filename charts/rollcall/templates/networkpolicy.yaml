@@ -21,6 +21,11 @@ spec:
             matchLabels:
               {{- include "rollcall.selector" (dict "root" $ "component" "balancer") | nindent 14 }}
         {{- end }}
+        {{- if include "rollcall.forgets" . }}
+        - podSelector:
+            matchLabels:
+              {{- include "rollcall.selector" (dict "root" $ "component" "forget") | nindent 14 }}
+        {{- end }}
         {{- if .Values.backup.enabled }}
         - podSelector:
             matchLabels:

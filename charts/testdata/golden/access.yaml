@@ -32,6 +32,11 @@ spec:
             matchLabels:
               app.kubernetes.io/name: "rollcall"
               app.kubernetes.io/instance: "rc"
+              app.kubernetes.io/component: forget
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: "rollcall"
+              app.kubernetes.io/instance: "rc"
               app.kubernetes.io/component: backup
         - podSelector:
             matchLabels:
@@ -169,6 +174,22 @@ metadata:
     helm.sh/chart: rollcall-0.1.0
 automountServiceAccountToken: false
 ---
+# Source: rollcall/templates/forget.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: rc-rollcall-forget
+  namespace: "ns"
+  labels:
+    app.kubernetes.io/component: forget
+    app.kubernetes.io/instance: rc
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/part-of: rollcall
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: rollcall-0.1.0
+automountServiceAccountToken: false
+---
 # Source: rollcall/templates/serviceaccount.yaml
 apiVersion: v1
 kind: ServiceAccount
@@ -263,6 +284,15 @@ data:
       - /_drain/[^_]*/*.ns
       - /_hooks/kubernetes*
       role: host
+    - claims:
+        kubernetes.io:
+          namespace: ns
+          serviceaccount:
+            name: rc-rollcall-forget
+      issuer: kubernetes
+      keys:
+      - /_lbsync/*/rc-rollcall-balancer-*
+      role: balancer
     tokens:
       ops: 9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08
 ---
@@ -389,6 +419,23 @@ metadata:
 rules:
   - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
 ---
+# Source: rollcall/templates/forget.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  labels:
+    app.kubernetes.io/component: forget
+    app.kubernetes.io/instance: rc
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/part-of: rollcall
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: rollcall-0.1.0
+  name: rc-rollcall-forget-ns
+  namespace: ns
+rules:
+  - {apiGroups: [""], resources: [pods], verbs: [get]}
+---
 # Source: rollcall/templates/endpointsync.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -406,6 +453,24 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: rc-rollcall-sync-ns}
 subjects:
   - {kind: ServiceAccount, name: rc-rollcall-sync, namespace: "ns"}
+---
+# Source: rollcall/templates/forget.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  labels:
+    app.kubernetes.io/component: forget
+    app.kubernetes.io/instance: rc
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/part-of: rollcall
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: rollcall-0.1.0
+  name: rc-rollcall-forget-ns
+  namespace: ns
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: rc-rollcall-forget-ns}
+subjects:
+  - {kind: ServiceAccount, name: rc-rollcall-forget, namespace: "ns"}
 ---
 # Source: rollcall/templates/balancer.yaml
 apiVersion: v1
@@ -693,6 +758,7 @@ spec:
             - {name: config, mountPath: /config, readOnly: true}
             - {name: run, mountPath: /run/rollcall}
             - {name: state, mountPath: /var/lib/rollcall}
+            - {name: pod, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
             - {name: token, mountPath: /token, readOnly: true}
       volumes:
         - name: config
@@ -701,6 +767,11 @@ spec:
           emptyDir: {medium: Memory, sizeLimit: 64Mi}
         - name: state
           emptyDir: {sizeLimit: 64Mi}
+        - name: pod
+          projected:
+            sources:
+              - configMap: {name: kube-root-ca.crt}
+              - downwardAPI: {items: [{path: namespace, fieldRef: {fieldPath: metadata.namespace}}]}
         - name: token
           projected:
             defaultMode: 288
@@ -778,6 +849,84 @@ spec:
             - {name: token, mountPath: /token, readOnly: true}
       volumes:
         - {"name":"kubernetes","projected":{"sources":[{"serviceAccountToken":{"expirationSeconds":3600,"path":"token"}},{"configMap":{"name":"kube-root-ca.crt"}}]}}
+        - name: token
+          projected:
+            defaultMode: 288
+            sources:
+              - serviceAccountToken: {audience: rollcall, path: token, expirationSeconds: 3600}
+---
+# Source: rollcall/templates/forget.yaml
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: rc-rollcall-forget
+  namespace: "ns"
+  labels:
+    app.kubernetes.io/component: forget
+    app.kubernetes.io/instance: rc
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/part-of: rollcall
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: rollcall-0.1.0
+spec:
+  replicas: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: "rollcall"
+      app.kubernetes.io/instance: "rc"
+      app.kubernetes.io/component: forget
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: forget
+        app.kubernetes.io/instance: rc
+        app.kubernetes.io/name: rollcall
+      annotations: {}
+    spec:
+      serviceAccountName: rc-rollcall-forget
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: 15
+      securityContext: {"fsGroup":65532,"fsGroupChangePolicy":"OnRootMismatch","runAsGroup":65532,"runAsNonRoot":true,"runAsUser":65532,"seccompProfile":{"type":"RuntimeDefault"}}
+      nodeSelector: {}
+      tolerations: []
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: "rollcall"
+              app.kubernetes.io/instance: "rc"
+              app.kubernetes.io/component: forget
+      containers:
+        - name: forget
+          image: rollcall:0.1.0
+          imagePullPolicy: IfNotPresent
+          args:
+            - hooks
+            - --balancers=deployment/rc-rollcall-balancer
+            - --report=/_lbsync
+            - --metrics-listen=0.0.0.0:4003
+            - --endpoints=http://rc-rollcall:4001
+            - --token-file=/token/token
+          ports:
+            - {name: metrics, containerPort: 4003, protocol: TCP}
+          startupProbe: {tcpSocket: {port: metrics}, periodSeconds: 1, failureThreshold: 60}
+          livenessProbe: {tcpSocket: {port: metrics}}
+          readinessProbe: {tcpSocket: {port: metrics}}
+          lifecycle:
+            preStop:
+              # A network policy lets its successor in only after a moment.
+              sleep: {seconds: 3}
+          securityContext: {"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true}
+          resources: {"limits":{"cpu":"1","memory":"256Mi"},"requests":{"cpu":"50m","memory":"64Mi"}}
+          volumeMounts:
+            - {name: kubernetes, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
+            - {name: token, mountPath: /token, readOnly: true}
+      volumes:
+        - {"name":"kubernetes","projected":{"sources":[{"serviceAccountToken":{"expirationSeconds":3600,"path":"token"}},{"configMap":{"name":"kube-root-ca.crt"}},{"downwardAPI":{"items":[{"fieldRef":{"fieldPath":"metadata.namespace"},"path":"namespace"}]}}]}}
         - name: token
           projected:
             defaultMode: 288

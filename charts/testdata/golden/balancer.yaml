@@ -35,6 +35,11 @@ spec:
             matchLabels:
               app.kubernetes.io/name: "rollcall"
               app.kubernetes.io/instance: "rc"
+              app.kubernetes.io/component: forget
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: "rollcall"
+              app.kubernetes.io/instance: "rc"
               app.kubernetes.io/component: test
       ports:
         - {port: client, protocol: TCP}
@@ -148,6 +153,22 @@ spec:
       app.kubernetes.io/instance: "rc"
       app.kubernetes.io/component: node
 ---
+# Source: rollcall/templates/forget.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: rc-rollcall-forget
+  namespace: "ns"
+  labels:
+    app.kubernetes.io/component: forget
+    app.kubernetes.io/instance: rc
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/part-of: rollcall
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: rollcall-0.1.0
+automountServiceAccountToken: false
+---
 # Source: rollcall/templates/serviceaccount.yaml
 apiVersion: v1
 kind: ServiceAccount
@@ -254,6 +275,41 @@ metadata:
     helm.sh/chart: rollcall-0.1.0
 data:
   join: "rc-rollcall-headless:7946"
+---
+# Source: rollcall/templates/forget.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  labels:
+    app.kubernetes.io/component: forget
+    app.kubernetes.io/instance: rc
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/part-of: rollcall
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: rollcall-0.1.0
+  name: rc-rollcall-forget-ns
+  namespace: ns
+rules:
+  - {apiGroups: [""], resources: [pods], verbs: [get]}
+---
+# Source: rollcall/templates/forget.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  labels:
+    app.kubernetes.io/component: forget
+    app.kubernetes.io/instance: rc
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/part-of: rollcall
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: rollcall-0.1.0
+  name: rc-rollcall-forget-ns
+  namespace: ns
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: rc-rollcall-forget-ns}
+subjects:
+  - {kind: ServiceAccount, name: rc-rollcall-forget, namespace: "ns"}
 ---
 # Source: rollcall/templates/balancer.yaml
 apiVersion: v1
@@ -517,6 +573,7 @@ spec:
             - {name: config, mountPath: /config, readOnly: true}
             - {name: run, mountPath: /run/rollcall}
             - {name: state, mountPath: /var/lib/rollcall}
+            - {name: pod, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
       volumes:
         - name: config
           configMap: {name: rc-rollcall-balancer}
@@ -524,6 +581,82 @@ spec:
           emptyDir: {medium: Memory, sizeLimit: 64Mi}
         - name: state
           emptyDir: {sizeLimit: 64Mi}
+        - name: pod
+          projected:
+            sources:
+              - configMap: {name: kube-root-ca.crt}
+              - downwardAPI: {items: [{path: namespace, fieldRef: {fieldPath: metadata.namespace}}]}
+---
+# Source: rollcall/templates/forget.yaml
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: rc-rollcall-forget
+  namespace: "ns"
+  labels:
+    app.kubernetes.io/component: forget
+    app.kubernetes.io/instance: rc
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/part-of: rollcall
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: rollcall-0.1.0
+spec:
+  replicas: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: "rollcall"
+      app.kubernetes.io/instance: "rc"
+      app.kubernetes.io/component: forget
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: forget
+        app.kubernetes.io/instance: rc
+        app.kubernetes.io/name: rollcall
+      annotations: {}
+    spec:
+      serviceAccountName: rc-rollcall-forget
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: 15
+      securityContext: {"fsGroup":65532,"fsGroupChangePolicy":"OnRootMismatch","runAsGroup":65532,"runAsNonRoot":true,"runAsUser":65532,"seccompProfile":{"type":"RuntimeDefault"}}
+      nodeSelector: {}
+      tolerations: []
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: "rollcall"
+              app.kubernetes.io/instance: "rc"
+              app.kubernetes.io/component: forget
+      containers:
+        - name: forget
+          image: rollcall:0.1.0
+          imagePullPolicy: IfNotPresent
+          args:
+            - hooks
+            - --balancers=deployment/rc-rollcall-balancer
+            - --report=/_lbsync
+            - --metrics-listen=0.0.0.0:4003
+            - --endpoints=http://rc-rollcall:4001
+          ports:
+            - {name: metrics, containerPort: 4003, protocol: TCP}
+          startupProbe: {tcpSocket: {port: metrics}, periodSeconds: 1, failureThreshold: 60}
+          livenessProbe: {tcpSocket: {port: metrics}}
+          readinessProbe: {tcpSocket: {port: metrics}}
+          lifecycle:
+            preStop:
+              # A network policy lets its successor in only after a moment.
+              sleep: {seconds: 3}
+          securityContext: {"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true}
+          resources: {"limits":{"cpu":"1","memory":"256Mi"},"requests":{"cpu":"50m","memory":"64Mi"}}
+          volumeMounts:
+            - {name: kubernetes, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
+      volumes:
+        - {"name":"kubernetes","projected":{"sources":[{"serviceAccountToken":{"expirationSeconds":3600,"path":"token"}},{"configMap":{"name":"kube-root-ca.crt"}},{"downwardAPI":{"items":[{"fieldRef":{"fieldPath":"metadata.namespace"},"path":"namespace"}]}}]}}
 ---
 # Source: rollcall/templates/statefulset.yaml
 apiVersion: apps/v1
@@ -874,6 +1007,17 @@ spec:
           for: 30s
           labels:
             severity: critical
+        - alert: RollcallBalancerSilent
+          annotations:
+            description: They may send requests to any host, so drains and deploys exit with
+              code 7. registry balancers names them.
+            runbook_url: docs/alerts.md#rollcallbalancersilent
+            summary: '{{ $value }} load balancers do not report'
+          expr: max by (namespace, job) (rollcall_silent_balancers{namespace="ns",job="rc-rollcall"})
+            > 0
+          for: 5m
+          labels:
+            severity: warning
         - alert: RollcallLeasesOrphaned
           annotations:
             description: Their node is gone for longer than usual TTLs, and their hosts heartbeat

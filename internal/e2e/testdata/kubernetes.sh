@@ -104,6 +104,28 @@ tls_and_rules() {
 	[ "$(kubectl logs r-rollcall-0 | grep -c 'UDP')" = 0 ]
 }
 
+# lbsync_of POD prints the process id of a pod's lbsync. The steps see the processes of this cluster, and no others.
+lbsync_of() {
+	for pid in $(pgrep -f '^registry lbsync --config=/config/lbsync.yaml'); do
+		if grep -qzx "HOSTNAME=$1" "/proc/$pid/environ"; then echo "$pid"; fi
+	done
+}
+
+# A balancer whose lbsync cannot leave stays a member while its pod exists, and is forgotten when that is deleted by force.
+balancer_deleted_by_force() {
+	has 2 ' reports ' balancers
+	has 0 ' silent ' balancers
+	gone=$(ask balancers | grep -m1 ' reports ' | cut -d. -f1)
+	kill -STOP "$(lbsync_of "$gone")"
+	has 1 "^$gone.* silent " balancers
+	kubectl delete pod "$gone" --force --grace-period 0
+	has 0 "^$gone" balancers
+	kubectl logs deployment/r-rollcall-forget | grep "forgotten.*$gone"
+	rolled
+	has 2 ' reports ' balancers
+	ask applied /frontends/outside
+}
+
 # The policy lets in the chart's own pods, and no stranger.
 policy_and_backup() {
 	kubectl create job r-rollcall-backup-now --from cronjob/r-rollcall-backup
