@@ -150,7 +150,7 @@ func (f *hooksFlags) run(ctx context.Context, app *cli) error {
 		}
 		hooks.CountRequests(&q.AWS, requests)
 		watchQueue(&q.AWS, &f.faults)
-		group.Go(func() { forgetEnded(ctx, app, q.Machines, hooks.EC2{AWS: q.AWS}) })
+		group.Go(func() { forgetEnded(ctx, app, q.Machines, &f.faults, hooks.EC2{AWS: q.AWS}) })
 	}
 	if f.queue != "" {
 		group.Go(func() { q.Run(ctx) })
@@ -188,14 +188,14 @@ func (f *hooksFlags) forgetPods(ctx context.Context, app *cli, all *machines.Mac
 	if namespace == "" {
 		return errors.New(`--balancers: the pod's service account directory has no file "namespace"; mount it beside the token`)
 	}
-	forgetEnded(ctx, app, all, kubernetes.Pods{API: api, Namespace: namespace, Deployment: f.deployment(), Suffix: suffix})
+	forgetEnded(ctx, app, all, &f.faults, kubernetes.Pods{API: api, Namespace: namespace, Deployment: f.deployment(), Suffix: suffix})
 	return nil
 }
 
 // forgetEnded forgets silent balancers that have ended, until ctx ends.
-func forgetEnded(ctx context.Context, app *cli, all *machines.Machines, source hooks.EndSource) {
+func forgetEnded(ctx context.Context, app *cli, all *machines.Machines, set *faults.Set, source hooks.EndSource) {
 	registry := roster.Registry{Client: all.Client, Root: all.Reports}
-	(&hooks.Balancers{Registry: registry, Source: source, Period: hooks.SyncPeriod, Log: app.log}).Run(ctx)
+	(&hooks.Balancers{Registry: registry, Source: source, Period: hooks.SyncPeriod, Faults: set, Log: app.log}).Run(ctx)
 }
 
 // newQueue returns a queue with the usual settings. It has yet to get its AWS.
@@ -227,7 +227,7 @@ func runNode(ctx context.Context, app *cli, cfg node.Config, queueURL string) er
 				hooks.CountRequests(&q.AWS, requests)
 				cfg.Faults.Note(faults.Source, queueSubject, nil)
 				watchQueue(&q.AWS, cfg.Faults)
-				group.Go(func() { forgetEnded(reading, app, q.Machines, hooks.EC2{AWS: q.AWS}) })
+				group.Go(func() { forgetEnded(reading, app, q.Machines, cfg.Faults, hooks.EC2{AWS: q.AWS}) })
 				q.Run(reading)
 			}
 		})

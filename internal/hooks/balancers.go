@@ -12,6 +12,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
+	"rollcall/internal/faults"
 	"rollcall/internal/roster"
 	"rollcall/internal/whereami"
 )
@@ -23,6 +24,8 @@ type Balancers struct {
 	Source EndSource
 	// Period is the time between two polls.
 	Period time.Duration
+	// Faults gets the failures of the source. It may be nil.
+	Faults *faults.Set
 	Log    *slog.Logger
 }
 
@@ -49,6 +52,7 @@ func (b *Balancers) Poll(ctx context.Context) error {
 		}
 	}
 	ended, err := b.Source.Ended(ctx, slices.Sorted(maps.Keys(silent)))
+	b.Faults.Note(faults.Source, "ended load balancers", err)
 	for _, id := range ended {
 		for _, e := range silent[id] {
 			failure := b.Registry.Forget(ctx, e)

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"rollcall/internal/faults"
 	"rollcall/internal/hooks"
 	"rollcall/internal/hooks/hookstest"
 	"rollcall/internal/node"
@@ -30,9 +31,10 @@ func TestBalancersOfEndedMachines(t *testing.T) {
 		cloud.SetMember(id, state)
 	}
 	b := hooks.Balancers{Registry: roster.Registry{Client: c, Root: config.DefaultReport}, Source: hooks.EC2{AWS: cloud.Config}, Log: slog.New(slog.DiscardHandler)}
+	b.Faults = &faults.Set{}
 	poll := func(fails bool, want string) {
 		t.Helper()
-		if err := b.Poll(t.Context()); (err != nil) != fails {
+		if err := b.Poll(t.Context()); (err != nil) != fails || (len(b.Faults.Lines(faults.Source)) > 0) != fails {
 			t.Errorf("got error %v", err)
 		}
 		all, err := b.Registry.List(t.Context())
