@@ -45,6 +45,7 @@ func everything(t *testing.T) *prometheus.Registry {
 	aws := NewAWSRequests()
 	aws.WithLabelValues("ReceiveMessage", "success")
 	return NewRegistry("v1", requests, data, checks, aws,
+		NewSilentBalancers(func() int { return 0 }),
 		NewRegistryCollector(registry.New(registry.Options{}).Stats),
 		NewLimitsCollector(registry.New(registry.Options{}).Stats, httpapi.NewClientLimits(httpapi.ClientLimitOptions{}).Stats),
 		NewGossipCollector(gossipStats),

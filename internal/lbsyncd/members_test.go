@@ -132,7 +132,7 @@ func TestReloadKeepsTheMember(t *testing.T) {
 			s.afterPut.Store(new(func() { s.want(t, "lb"); puts.Add(1) }))
 			for _, port := range []string{"81", "82"} {
 				before := puts.Load()
-				reload(strings.Replace(s.YAML, "port: 8080", "port: "+port, 1))
+				reload(strings.NewReplacer("port: 8080", "port: "+port, "frontends:", "web"+port+":", "[frontends]", "[web"+port+"]").Replace(s.YAML))
 				s.Has(t, "haproxy.cfg", "10.0.1.1:"+port)
 				lbtest.Eventually(t, time.Minute, "a report", func() bool { return puts.Load() > before })
 			}

@@ -32,16 +32,19 @@ func (l *label) SaveLabel(text string) error {
 }
 
 // A store is a registry in which nothing expires.
-type store map[string]string
+type store struct {
+	t      *testing.T
+	values map[string]string
+}
 
 // start is the first round of an lbsync with one balancer.
 func (s store) start(name, instanceID string, l *label) *Reporter {
 	time.Sleep(time.Second) // Each starts after the previous one.
 	r := &Reporter{
 		Root: "/r", Name: name, InstanceID: instanceID, Identities: map[string]Identity{"/lb.cfg": l}, Log: slog.New(slog.DiscardHandler),
-		Put: func(_ context.Context, key, value string, _ time.Duration) error { s[key] = value; return nil },
+		Put: func(_ context.Context, key, value string, _ time.Duration) error { s.values[key] = value; return nil },
 		List: func(_ context.Context, dir string) (all []pool.Entry, _ error) {
-			for key, value := range s {
+			for key, value := range s.values {
 				if path.Dir(key) == dir {
 					all = append(all, pool.Entry{Key: path.Base(key), Value: value})
 				}
@@ -64,16 +67,17 @@ func renew(all ...*Reporter) {
 }
 
 // want checks the labels of the members that have not ended, and that each has a report that has not ended.
-func (s store) want(t *testing.T, labels ...string) {
+func (s store) want(labels ...string) {
+	t := s.t
 	t.Helper()
 	var got []string
-	for _, value := range s {
+	for _, value := range s.values {
 		m, err := ParseMember(value)
 		if err != nil || m.Ended {
 			continue
 		}
 		got = append(got, m.Label())
-		if !slices.ContainsFunc(slices.Collect(maps.Values(s)), func(text string) bool {
+		if !slices.ContainsFunc(slices.Collect(maps.Values(s.values)), func(text string) bool {
 			r, err := Parse(text)
 			return err == nil && !r.Ended && m.Wrote(r)
 		}) {
@@ -86,90 +90,90 @@ func (s store) want(t *testing.T, labels ...string) {
 }
 
 func TestMembership(t *testing.T) {
-	for name, test := range map[string]func(*testing.T, store, *label, *label){
-		"the same id after a restart, also after an end": func(t *testing.T, s store, a, _ *label) {
+	for name, test := range map[string]func(store, *label, *label){
+		"the same id after a restart, also after an end": func(s store, a, _ *label) {
 			s.start("lb", "", a)
 			first := a.text
 			r := s.start("lb", "", a)
-			s.want(t, first)
-			r.LeaveAll(t.Context())
-			s.want(t)
+			s.want(first)
+			r.LeaveAll(s.t.Context())
+			s.want()
 			s.start("lb", "", a)
-			s.want(t, first)
+			s.want(first)
 		},
-		"clones": func(t *testing.T, s store, a, b *label) {
+		"clones": func(s store, a, b *label) {
 			renew(s.start("lb", "", a), s.start("lb", "", b))
-			s.want(t, a.text, b.text)
+			s.want(a.text, b.text)
 			renew(s.start("lb", "", b), s.start("lb", "", a))
-			s.want(t, a.text, b.text)
+			s.want(a.text, b.text)
 		},
-		"clones with a copied label": func(t *testing.T, s store, a, b *label) {
+		"clones with a copied label": func(s store, a, b *label) {
 			original := s.start("lb", "", a)
 			*b = *a
 			renew(original, s.start("lb", "", b))
-			s.want(t, a.text, b.text)
-			original.LeaveAll(t.Context()) // Its first report is the clone's now.
-			s.want(t, b.text)
+			s.want(a.text, b.text)
+			original.LeaveAll(s.t.Context()) // Its first report is the clone's now.
+			s.want(b.text)
 		},
-		"a copied label does not replace a member of another machine": func(t *testing.T, s store, a, b *label) {
+		"a copied label does not replace a member of another machine": func(s store, a, b *label) {
 			s.start("lb", "i-1", a)
 			*b = *a
-			s.start("lb", "i-2", b).LeaveAll(t.Context())
-			s.want(t, a.text)
+			s.start("lb", "i-2", b).LeaveAll(s.t.Context())
+			s.want(a.text)
 		},
-		"enrolled again after a forget": func(t *testing.T, s store, a, _ *label) {
+		"enrolled again after a forget": func(s store, a, _ *label) {
 			r := s.start("lb", "", a)
 			first := a.text
-			clear(s)
+			clear(s.values)
 			renew(r)
-			s.want(t, first)
+			s.want(first)
 		},
-		"a new name ends the previous member": func(t *testing.T, s store, a, _ *label) {
+		"a new name ends the previous member": func(s store, a, _ *label) {
 			s.start("old", "i-1", a)
 			s.start("new", "i-1", a)
-			s.want(t, a.text)
+			s.want(a.text)
 		},
-		"a new name on another machine does not": func(t *testing.T, s store, a, b *label) {
+		"a new name on another machine does not": func(s store, a, b *label) {
 			s.start("old", "i-1", a)
 			*b = *a
 			s.start("new", "i-2", b)
-			s.want(t, a.text, b.text)
+			s.want(a.text, b.text)
 		},
-		"a member that a renamed copy has ended is back": func(t *testing.T, s store, a, b *label) {
+		"a member that a renamed copy has ended is back": func(s store, a, b *label) {
 			original := s.start("old", "", a)
 			*b = *a
 			renew(s.start("new", "", b), original)
-			s.want(t, a.text, b.text)
+			s.want(a.text, b.text)
 		},
-		"an unwritable state": func(t *testing.T, s store, a, _ *label) {
+		"an unwritable state": func(s store, a, _ *label) {
 			a.readOnly = true
 			first := s.start("lb", "", a).members["/lb.cfg"].Label()
 			s.start("lb", "", a)
-			s.want(t, first)
+			s.want(first)
 		},
-		"clones with an unwritable state": func(t *testing.T, s store, a, _ *label) {
+		"clones with an unwritable state": func(s store, a, _ *label) {
 			a.readOnly = true
 			one, two := s.start("lb", "", a), s.start("lb", "", a)
 			renew(one, two, one)
-			s.want(t, one.members["/lb.cfg"].Label(), two.members["/lb.cfg"].Label())
+			s.want(one.members["/lb.cfg"].Label(), two.members["/lb.cfg"].Label())
 		},
-		"a registry that cannot be read at first": func(t *testing.T, s store, a, _ *label) {
+		"a registry that cannot be read at first": func(s store, a, _ *label) {
 			r := s.start("lb", "", a)
 			list := r.List
 			r.members = map[string]*Member{}
 			r.List = func(context.Context, string) ([]pool.Entry, error) { return nil, errors.New("away") }
 			if renew(r); r.Failure() == "" {
-				t.Error("no failure")
+				s.t.Error("no failure")
 			}
 			r.List = list
 			if renew(r); r.Failure() != "" {
-				t.Error(r.Failure())
+				s.t.Error(r.Failure())
 			}
-			s.want(t, a.text)
+			s.want(a.text)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { test(t, store{}, &label{}, &label{}) })
+			synctest.Test(t, func(t *testing.T) { test(store{t, map[string]string{}}, &label{}, &label{}) })
 		})
 	}
 }
