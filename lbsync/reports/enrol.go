@@ -135,21 +135,32 @@ func (r *Reporter) Leave(ctx context.Context, config string) {
 	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
 	err := r.end(ctx, *m)
-	last := r.Reports()
-	for key, sent := range r.latest {
-		if sent.report.Config != config || err != nil {
-			continue
+	for key, report := range r.lastReports(config) {
+		if report.Ended = true; err == nil {
+			err = r.put(ctx, key, report.Text(), TTL)
 		}
-		if i := slices.IndexFunc(last, func(l Report) bool { return l.Config == config && l.Service == sent.report.Service }); i >= 0 {
-			last[i].Member, last[i].At = m.ID, time.Now().UTC()
-			sent.report = last[i]
-		}
-		sent.report.Ended = true
-		err = r.put(ctx, key, sent.report.Text(), TTL)
 		delete(r.latest, key)
 	}
 	delete(r.members, config)
 	if err != nil {
 		r.Log.Warn("failed to leave; waits may need this load balancer until it is forgotten", "command", "registry balancers --forget "+m.Label(), "error", err)
 	}
+}
+
+// lastReports returns the reports of a balancer by their keys: the present ones, and those of removed services that have not expired.
+func (r *Reporter) lastReports(config string) map[string]Report {
+	all := map[string]Report{}
+	for key, sent := range r.latest {
+		if sent.report.Config == config && r.identify(&sent.report) == key { // Another key is a clone's now.
+			all[key] = sent.report
+		}
+	}
+	for _, report := range r.Reports() {
+		if report.Config == config {
+			key := r.identify(&report)
+			report.At = time.Now().UTC()
+			all[key] = report
+		}
+	}
+	return all
 }

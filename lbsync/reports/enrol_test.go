@@ -8,6 +8,7 @@ import (
 	"maps"
 	"path"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -144,6 +145,31 @@ func TestMembership(t *testing.T) {
 			*b = *a
 			renew(s.start("new", "", b), original)
 			s.want(a.text, b.text)
+		},
+		"an end marks the report of a removed service, unless it has expired": func(s store, a, _ *label) {
+			for pause, want := range map[time.Duration]int{0: 2, 2 * TTL: 1} {
+				r := s.start("lb", "", a)
+				r.Reports = func() []Report { return nil }
+				time.Sleep(pause)
+				renew(r)
+				clear(s.values)
+				if r.LeaveAll(s.t.Context()); len(s.values) != want {
+					s.t.Errorf("after %v: %q", pause, s.values)
+				}
+			}
+		},
+		"an end marks a report whose last write was cancelled": func(s store, a, _ *label) {
+			r := s.start("lb", "", a)
+			put := r.Put
+			r.Put = func(context.Context, string, string, time.Duration) error { return context.Canceled }
+			renew(r)
+			r.Put = put
+			r.LeaveAll(s.t.Context())
+			for _, value := range s.values {
+				if !strings.Contains(value, `"ended":true`) {
+					s.t.Error(value)
+				}
+			}
 		},
 		"an unwritable state": func(s store, a, _ *label) {
 			a.readOnly = true

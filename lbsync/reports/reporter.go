@@ -52,6 +52,7 @@ type Reporter struct {
 	ids          sync.Map              // of the members, by file, for other goroutines
 	previous     *Reporter             // until the balancers that only it had have left
 	latest       map[string]sentReport // by key
+	current      map[string]time.Time  // when a key last had a report to send
 	keys         map[[5]string]string  // by name, file, service, prefix and the id of a clone
 	enrolErr     error                 // of the latest attempt
 	failure      atomic.Pointer[string]
@@ -70,7 +71,7 @@ func (r *Reporter) Succeed(previous *Reporter) {
 	}
 	for key, sent := range previous.latest {
 		if r.members[sent.report.Config] != nil {
-			r.latest[key] = sent
+			r.latest[key], r.current[key] = sent, previous.current[key]
 		}
 	}
 	r.previous = previous
@@ -79,6 +80,7 @@ func (r *Reporter) Succeed(previous *Reporter) {
 func (r *Reporter) init() {
 	if r.latest == nil {
 		r.members, r.latest, r.keys = map[string]*Member{}, map[string]sentReport{}, map[[5]string]string{}
+		r.current = map[string]time.Time{}
 	}
 }
 
@@ -151,10 +153,9 @@ func (r *Reporter) report(ctx context.Context, what scope) (tried bool) {
 	var small []string
 	var failure error
 	send := func(key string, sent sentReport) { tried, failure = true, cmp.Or(failure, r.send(ctx, key, sent)) }
-	current := make(map[string]bool, len(reports))
 	for _, now := range reports {
 		key := r.identify(&now)
-		current[key] = true
+		r.current[key] = time.Now()
 		sent, known := r.latest[key]
 		compared := now
 		compared.At, compared.Generation = sent.report.At, sent.report.Generation
@@ -169,7 +170,8 @@ func (r *Reporter) report(ctx context.Context, what scope) (tried bool) {
 			send(key, sent)
 		}
 	}
-	maps.DeleteFunc(r.latest, func(key string, _ sentReport) bool { return !current[key] }) // It expires, or is a clone's now.
+	maps.DeleteFunc(r.current, func(_ string, at time.Time) bool { return time.Since(at) > TTL })
+	maps.DeleteFunc(r.latest, func(key string, _ sentReport) bool { return r.current[key].IsZero() }) // It has expired.
 	for keys := range slices.Chunk(small, batchSize) {
 		for _, key := range r.renew(ctx, keys) {
 			send(key, r.latest[key])
