@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"log/slog"
+	"maps"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -51,6 +52,7 @@ type Reporter struct {
 	ids          sync.Map              // of the members, by file, for other goroutines
 	previous     *Reporter             // until the balancers that only it had have left
 	latest       map[string]sentReport // by key
+	current      map[string]time.Time  // when a key last had a report to send
 	keys         map[[5]string]string  // by name, file, service, prefix and the id of a clone
 	enrolErr     error                 // of the latest attempt
 	failure      atomic.Pointer[string]
@@ -69,7 +71,7 @@ func (r *Reporter) Succeed(previous *Reporter) {
 	}
 	for key, sent := range previous.latest {
 		if r.members[sent.report.Config] != nil {
-			r.latest[key] = sent
+			r.latest[key], r.current[key] = sent, previous.current[key]
 		}
 	}
 	r.previous = previous
@@ -78,6 +80,7 @@ func (r *Reporter) Succeed(previous *Reporter) {
 func (r *Reporter) init() {
 	if r.latest == nil {
 		r.members, r.latest, r.keys = map[string]*Member{}, map[string]sentReport{}, map[[5]string]string{}
+		r.current = map[string]time.Time{}
 	}
 }
 
@@ -93,7 +96,7 @@ func (r *Reporter) Failure() string {
 func (r *Reporter) Run(ctx context.Context) {
 	r.init()
 	if r.previous != nil {
-		r.previous.leaveAll(context.WithoutCancel(ctx))
+		r.previous.LeaveAll(context.WithoutCancel(ctx))
 		r.previous = nil
 	}
 	tick := time.NewTicker(TTL / 3)
@@ -112,11 +115,12 @@ func (r *Reporter) Run(ctx context.Context) {
 		}
 	}
 	if r.EndsForGood {
-		r.leaveAll(context.WithoutCancel(ctx))
+		r.LeaveAll(context.WithoutCancel(ctx))
 	}
 }
 
-func (r *Reporter) leaveAll(ctx context.Context) {
+// LeaveAll calls [Reporter.Leave] for all balancers.
+func (r *Reporter) LeaveAll(ctx context.Context) {
 	for config := range r.members {
 		r.Leave(ctx, config)
 	}
@@ -151,6 +155,7 @@ func (r *Reporter) report(ctx context.Context, what scope) (tried bool) {
 	send := func(key string, sent sentReport) { tried, failure = true, cmp.Or(failure, r.send(ctx, key, sent)) }
 	for _, now := range reports {
 		key := r.identify(&now)
+		r.current[key] = time.Now()
 		sent, known := r.latest[key]
 		compared := now
 		compared.At, compared.Generation = sent.report.At, sent.report.Generation
@@ -165,6 +170,8 @@ func (r *Reporter) report(ctx context.Context, what scope) (tried bool) {
 			send(key, sent)
 		}
 	}
+	maps.DeleteFunc(r.current, func(_ string, at time.Time) bool { return time.Since(at) > TTL })
+	maps.DeleteFunc(r.latest, func(key string, _ sentReport) bool { return r.current[key].IsZero() }) // It has expired.
 	for keys := range slices.Chunk(small, batchSize) {
 		for _, key := range r.renew(ctx, keys) {
 			send(key, r.latest[key])
