@@ -281,6 +281,21 @@ func TestEndBesideAContainer(t *testing.T) {
 	}
 }
 
+// In a pod, lbsync outlives its HAProxy for a while. No wait needs that one any more.
+func TestContainerThatHasEnded(t *testing.T) {
+	t.Setenv("KUBERNETES_SERVICE_HOST", "")
+	s := startSite(t, lbtest.NewBackend(t, "fe1", "127.0.0.2").Addr)
+	c := s.startContainer(t)
+	s.run(t)
+	c.awaitServing(t)
+	lbtest.Eventually(t, time.Minute, "the reload has ended", func() bool { return s.supervisor.Stats().Targets[0].InSync })
+	c.stop(t)
+	lbtest.Eventually(t, time.Minute, "it is reported as stopped", func() bool {
+		all, _, _ := s.registry.Balancers(t.Context(), "/frontends")
+		return len(all) == 1 && all[0].Stopped
+	})
+}
+
 // Sockets that somebody has deleted are no evidence of an end.
 func TestEndWithoutSockets(t *testing.T) {
 	t.Setenv("KUBERNETES_SERVICE_HOST", "")

@@ -37,8 +37,11 @@ func (s *sighting) update(pid int, config string) {
 func (s *sighting) isHidden() bool { return s.pid != 0 && !s.found }
 
 // isStopped tells whether HAProxy provably does not run: its master does not answer either, all processes are visible, and none of them
-// may be HAProxy's.
+// may be HAProxy's. For one in another container, the socket that its master has left behind is the proof.
 func (d *Driver) isStopped(ctx context.Context) bool {
+	if watched, runs := d.HiddenMaster(ctx); watched {
+		return !runs
+	}
 	if d.master != nil {
 		if _, err := d.master.send(ctx, cmdProcesses); !errors.Is(err, errNotRunning) {
 			return false
