@@ -18,7 +18,10 @@ const (
 	statusL4Timeout     = 7
 	statusL4Refused     = 8
 	statusL6OK          = 9
+	statusL7Timeout     = 12
+	statusL7Response    = 13
 	statusL7OK          = 15
+	statusL7Status      = 17
 	statusExternalError = 18 // The first of those of an external check.
 	statusExternalOK    = 20
 )

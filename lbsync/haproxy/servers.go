@@ -24,13 +24,16 @@ const (
 func (d *Driver) readServers(ctx context.Context, result *lbsync.SyncResult, want *parsedFile, worker *runningWorker) {
 	d.servingPID, d.busy = worker.pid, worker.finishing()
 	d.sighting.update(worker.pid, d.conf.Config)
+	for name, servers := range worker.backends {
+		if check := d.cache.traits[name].checksRole; check != 0 {
+			for _, s := range servers {
+				s.notPrimary = check.isReplica(s)
+			}
+		}
+	}
 	sticky, err := d.sticky(ctx, want, worker)
 	old, incomplete := d.oldWorkers(ctx, worker.pid)
 	result.OldWorkers, result.Servers = len(old), listServers(want, worker, old, sticky)
-	for i := range result.Servers {
-		s := &result.Servers[i]
-		s.NotPrimary = s.NotPrimary && d.cache.traits[s.Backend].checksRole
-	}
 	switch at := worker.serverWithoutAddr(); {
 	case incomplete != "":
 		result.IncompleteReason = incomplete
@@ -111,10 +114,12 @@ func listServers(want *parsedFile, worker *runningWorker, old []oldWorker, stick
 	return list
 }
 
-// role returns that of a server, if its backend's check were one for the primary.
 func (s *runningServer) role() serving.Role {
-	failed := s.hasCheck && checkedServer{status: s.checkStatus}.result() == guard.ResultFailed
-	return serving.Role{Backup: s.backup, CheckFailed: failed, NotPrimary: failed && s.checkStatus != statusL4Timeout && s.checkStatus != statusL4Refused}
+	result := checkedServer{status: s.checkStatus}.result()
+	return serving.Role{
+		Backup: s.backup, NotPrimary: s.notPrimary, CheckFailed: s.hasCheck && result == guard.ResultFailed,
+		Unchecked: s.checkEnabled && s.barelyUp && result == guard.ResultNone, // One that lbsync has marked up had its check.
+	}
 }
 
 // An oldWorkerMerger adds the servers of old workers to a list: those with open requests, and those that may still get

@@ -16,8 +16,8 @@ type traits struct {
 	guard.Backend
 	// unsafe is a line that is not known to be safe with "add server" and "del server"; empty if all are.
 	unsafe string
-	// checksRole is true if the check asks for the role of a database, so that healthy hosts fail it.
-	checksRole bool
+	// checksRole says whether healthy hosts fail the check.
+	checksRole roleCheck
 }
 
 // Keywords and options of backends and defaults that are known to be safe with servers that come and go by command, up to HAProxy 3.4.
@@ -49,8 +49,28 @@ var (
 	stockPage = regexp.MustCompile(`^errorfile 503 \S*/error(?:file)?s/503\.http$`)
 )
 
-// roleCheck matches the checks for a role that Redis, Patroni, PostgreSQL, MySQL and MongoDB are usually given.
-var roleCheck = regexp.MustCompile(`(?i)^(?:option httpchk|http-check|tcp-check|external-check) .*(?:\b|_)(?:primary|master|leader|replica|slave|read[-_]?(?:write|only)|is_in_recovery|ismaster)(?:$|[^a-z0-9.])`)
+// A roleCheck is a check for the role of a database. The zero value is any other check.
+type roleCheck int
+
+const (
+	byAnswer roleCheck = iota + 1 // A replica answers that it is not the primary.
+	byText                        // It may also never send the expected text, as Redis does.
+)
+
+const roleWords = `(?:primary|master|leader|replica|slave|read[-_]?(?:write|only)|is_in_recovery|ismaster)`
+
+// The checks that Patroni, PostgreSQL, MySQL, Redis and MongoDB are usually given: by a path, a program's name or an expected text.
+var (
+	roleByAnswer = regexp.MustCompile(`(?i)^(?:(?:option httpchk|http-check send) (?:.* )?/(?:\S*/)?` + roleWords + `(?:$|[ ?])|` +
+		`external-check command \S*` + roleWords + `[^/]*$|http-check expect .*` + roleWords + `)`)
+	roleByText = regexp.MustCompile(`(?i)^tcp-check (?:expect|send\S*) .*` + roleWords)
+)
+
+// isReplica reports whether a server has answered the check, and failed it.
+func (c roleCheck) isReplica(s *runningServer) bool {
+	answered := s.checkStatus == statusL7Response || s.checkStatus == statusL7Status || s.checkStatus == statusExternalError
+	return c != 0 && answered || c == byText && s.checkStatus == statusL7Timeout
+}
 
 // readTraits returns the traits of the backends, by name. own is the text of lbsync's file.
 func (l loading) readTraits(own []byte) map[string]traits {
@@ -127,7 +147,11 @@ func traitsOfLines(lines []Line) (t traits) {
 	mode := "tcp"
 	for _, l := range lines {
 		keyword, argument := l.Words[0], after(l.Words, l.Words[0])
-		t.checksRole = t.checksRole || roleCheck.MatchString(strings.Join(l.Words, " "))
+		if text := strings.Join(l.Words, " "); roleByText.MatchString(text) {
+			t.checksRole = byText
+		} else if roleByAnswer.MatchString(text) {
+			t.checksRole = max(t.checksRole, byAnswer)
+		}
 		switch {
 		case keyword == "mode":
 			mode = argument

@@ -29,9 +29,12 @@ func TestTraits(t *testing.T) {
 		"backend web\n mode tcp":                                                             strict,
 		"option external-check\nbackend web":                                                 {unsafe: "option external-check"},
 		"option external-check\ndefaults b from a\ndefaults\nbackend web from b":             {unsafe: "option external-check"},
-		"backend web\n option httpchk GET /primary":                                          {checksRole: true},
-		"backend web\n tcp-check expect string role:master":                                  {checksRole: true},
+		"backend web\n option httpchk GET /primary":                                          {checksRole: byAnswer},
+		"backend web\n tcp-check expect string role:master":                                  {checksRole: byText},
 		"backend web\n http-check send hdr Host master.example.com uri /mastery":             {},
+		"backend web\n http-check send uri /up hdr Host web-primary":                         {},
+		"backend web\n external-check command /opt/master/check.sh":                          {},
+		"backend web\n external-check command /opt/check-master.sh":                          {checksRole: byAnswer},
 		"backend web\n future-keyword":                                                       {unsafe: "future-keyword"},
 	} {
 		if got := traitsOf(Sections("defaults a\n mode http\n" + text))["web"]; got != want {
