@@ -51,6 +51,32 @@ func TestConfirmAfterTheReload(t *testing.T) {
 	}
 }
 
+// A file that the balancer refuses because of one service holds up no wait for another.
+func TestConfirmBesideARefusedChange(t *testing.T) {
+	r := newRig(t, "a", "b")
+	r.registry.Set("/a", "fe1", "10.0.1.1")
+	r.start(t)
+	r.ask("first")
+	r.confirmed(t, "a", "first")
+	r.breakAt("live", errBroken)
+	r.registry.Set("/b", "be1", "10.0.2.1")
+	lbtest.Eventually(t, soon, "the failure is reported", func() bool { report, _ := r.report(t, "a"); return !report.InSync })
+	r.ask("second")
+	r.confirmed(t, "a", "second")
+}
+
+// Nobody but lbsync knows the address of an entry without a port.
+func TestReportOfADuplicate(t *testing.T) {
+	r := newRig(t, "a")
+	r.registry.Set("/a", "fe1", "10.0.1.1")
+	r.registry.Set("/a", "fe2", "10.0.1.1")
+	r.registry.Set(drain.Dir, "a/fe1", drain.Mark{ID: "mark"}.Value())
+	r.start(t)
+	if got := r.confirmed(t, "a", "mark").Duplicates; len(got) != 1 || got["fe1"].String() != "10.0.1.1:80" {
+		t.Error(got)
+	}
+}
+
 // A laggingWatch never tells of a change of a service, and takes its time for a listing.
 type laggingWatch struct{ *lbtest.Registry }
 

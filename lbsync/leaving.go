@@ -11,7 +11,7 @@ const (
 	signalWait = 3 * time.Second
 	// finishWait is for one that only finishes its requests.
 	finishWait = time.Minute
-	// endPoll is the pause between two looks.
+	// endPoll is the pause between two polls.
 	endPoll = 100 * time.Millisecond
 )
 
@@ -29,7 +29,7 @@ func (t *target) hasEnded(ctx context.Context, began time.Time, endsForGood bool
 		return endsForGood && !masterRuns
 	}
 	for ; ; time.Sleep(endPoll) {
-		serves, stopped := t.lastLook(ctx)
+		serves, stopped := t.lastPoll(ctx)
 		watched, masterRuns := t.hiddenMaster(ctx)
 		wait := signalWait
 		switch {
@@ -49,8 +49,8 @@ func (t *target) hasEnded(ctx context.Context, began time.Time, endsForGood bool
 	}
 }
 
-// lastLook reports whether the balancer may take requests, and whether it provably does not run.
-func (t *target) lastLook(ctx context.Context) (serves, stopped bool) {
+// lastPoll reports whether the balancer may take requests, and whether it provably does not run.
+func (t *target) lastPoll(ctx context.Context) (serves, stopped bool) {
 	brief, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	if plan, err := t.conf.Driver.Plan(brief, t.desired.text); err != nil || plan.Running { // A Sync would change it, or may hang.

@@ -47,7 +47,7 @@ func TestRequestBeingReadHoldsADrain(t *testing.T) {
 	eachBalancer(t, func(t *testing.T, s *drainSite, reload func()) {
 		t.Helper()
 		c := s.connect(t, "POST / HTTP/1.1\r\nHost: x\r\n")
-		ws := s.webSocket(t, "/chat/ws") // By now the former is accepted.
+		ws := s.webSocket(t, "/chat/ws") // By now the previous one is accepted.
 		reload()
 		s.drain("web/web", drain.Mark{})
 		s.mustHold(t, s.web, func() { ws.ping(t) })
@@ -152,7 +152,7 @@ func TestNginxOldWorkersAfterARestart(t *testing.T) {
 	s := newDrainSite(t, "nginx")
 	chat, web := s.webSocket(t, "/chat/ws"), s.webSocket(t, "/ws")
 	c := s.connect(t, "GET / HTTP/1.1\r\nHost: x\r\n")
-	s.webSocket(t, "/chat/ws") // By now the former is accepted.
+	s.webSocket(t, "/chat/ws") // By now the previous one is accepted.
 	s.registry.Delete("/web", "web")
 	s.mustHold(t, s.web)
 	s.stop()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -113,10 +114,12 @@ func (r *reporting) succeed(previous reporting) {
 	}
 }
 
-// failure says why the own registry does not have the latest reports; empty if it has.
+// failure says why a registry does not have the latest reports, the own one first; empty if all have.
 func (r *reporting) failure() string {
-	if own := r.bySite[""]; own != nil {
-		return own.Failure()
+	for _, site := range slices.Sorted(maps.Keys(r.bySite)) {
+		if failure := r.bySite[site].Failure(); failure != "" {
+			return strings.TrimPrefix(site+": "+failure, ": ")
+		}
 	}
 	return ""
 }
@@ -127,6 +130,7 @@ func (s *Syncer) reports(site string) (all []reports.Report) {
 		for i, r := range t.reports(s.name) {
 			switch remote, prefix, _ := t.wanted.services[i].RemoteSite(); site {
 			case "":
+				r.Confirmed = idsOf(r.Confirmed, false)
 				all = append(all, r)
 			case remote:
 				all = append(all, forSecondSite(r, prefix))
@@ -163,17 +167,28 @@ func (t *target) reports(name string) []reports.Report {
 	return out
 }
 
+// idsOf returns those of the second site, or the others.
+func idsOf(all []string, remote bool) (ids []string) {
+	for _, one := range all {
+		if id, isRemote := strings.CutPrefix(one, reports.RemoteKey); isRemote == remote {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
 // forSecondSite returns a report as the second site needs it: with its hosts under their keys there, and without those of this site.
 func forSecondSite(r reports.Report, prefix string) reports.Report {
 	all, kept := r.Hosts, map[netip.AddrPort]bool{}
-	r.Prefix, r.Rejected, r.Hosts = prefix, nil, []reports.Host{}
+	r.Prefix, r.Rejected, r.Duplicates, r.Hosts = prefix, nil, nil, []reports.Host{}
+	r.Confirmed = idsOf(r.Confirmed, true)
 	for _, h := range all {
 		if key, isRemote := strings.CutPrefix(h.Key, reports.RemoteKey); isRemote || key == reports.Unknown {
 			h.Key, kept[h.Addr] = key, true
 			r.Hosts = append(r.Hosts, h)
 		}
 	}
-	for _, list := range []*[]netip.AddrPort{&r.Failing, &r.Replicas, &r.CheckFailed, &r.Standby} {
+	for _, list := range []*[]netip.AddrPort{&r.Failing, &r.Replicas, &r.CheckFailed, &r.Unchecked, &r.Standby} {
 		*list = slices.DeleteFunc(*list, func(addr netip.AddrPort) bool { return !kept[addr] })
 	}
 	return r

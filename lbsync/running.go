@@ -7,14 +7,16 @@ import (
 	"time"
 
 	"rollcall/lbsync/guard"
+	"rollcall/lbsync/pool"
 	"rollcall/lbsync/serving"
 	"rollcall/lbsync/timing"
 )
 
 // running is the balancer as far as it is known.
 type running struct {
-	applied      []byte     // the file that it runs; nil: unknown
-	latest       SyncResult // of the latest look
+	applied      []byte      // the file that it runs; nil: unknown
+	pools        []pool.Pool // of that file
+	latest       SyncResult  // of the latest look
 	lookedAt     time.Time
 	partialLooks int       // in a row that did not show all of it, as while somebody reloads it
 	busySince    time.Time // zero: it answered in time at the latest look
@@ -52,7 +54,7 @@ func (r *running) pause(d timing.Delays) time.Duration {
 	switch {
 	case r.view.IsAwaited():
 		return r.finishing.pause(time.Now(), d)
-	case r.view.HasFailedCheck(): // Somebody may wait for the next one.
+	case r.view.AwaitsCheck(): // Somebody may wait for the next one.
 		return min(d.Drift, 2*d.LeavingCheck)
 	case r.partialLooks > 0:
 		return min(d.Drift, d.Retry(r.partialLooks))
@@ -122,6 +124,8 @@ func (t *target) view() {
 	case t.hasApplied():
 		v.Assume(t.wanted.pools, result.OldWorkers)
 		v.Confirm(t.wanted.snapshots)
+	case t.running.applied != nil && t.file.Has(t.running.applied): // A change of one service must not hold up the waits for others.
+		v.ConfirmUnchanged(t.wanted.snapshots, t.wanted.pools, t.running.pools)
 	}
 }
 

@@ -20,7 +20,7 @@ type Status struct {
 	Time     time.Time              `json:"time"`
 	Services []follow.ServiceStatus `json:"services"`
 	Targets  []TargetStatus         `json:"targets"`
-	// ReportError says why the registry does not have the latest reports; empty if it has.
+	// ReportError says why a registry does not have the latest reports; empty if all have.
 	ReportError string `json:"report_error,omitempty"`
 }
 

@@ -289,7 +289,7 @@ func (t *target) syncServers(ctx context.Context) phase {
 // recordApplied records that the balancer runs the desired file.
 func (t *target) recordApplied() {
 	now, isNew := time.Now(), !t.hasApplied()
-	t.schedule.inBurst = false
+	t.schedule.inBurst, t.running.pools = false, t.desired.pools
 	if isNew {
 		t.schedule.changed(now)
 		t.running.applied = t.desired.text

@@ -92,9 +92,10 @@ func newUndrainCommand(app *cli) *cobra.Command {
 		Long: `Put a drained host back into service. As for drain, an instance id or an address may stand
 for the key.
 
-If the host has one drain, that ends, whoever has made it. Of several, only your own end, and the
-command fails and names the others. A deploy gives --reason: then only the drain with that reason
-ends. If others remain, the host stays out, and the command succeeds without waiting.`,
+If the host has one drain, that ends, whoever has made it. Of several, only your own without
+--min-healthy end, and the command fails and names the others. A deploy gives --reason: then only
+the drain with that reason ends. If others remain, the host stays out, and the command succeeds
+without waiting.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case opts.Reason == "" && cmd.Flags().Changed("reason"): // An unset variable must not end an operator's drain.

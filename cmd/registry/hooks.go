@@ -113,6 +113,11 @@ func (f *hooksFlags) validate() error {
 	return nil
 }
 
+// RequestFailed implements [client.FailureObserver].
+func (f *hooksFlags) RequestFailed(err error) {
+	f.faults.NoteFor(registryFaultTime, faults.Register, "entries", err)
+}
+
 // onEC2 is the value of --balancers for EC2 instances.
 const onEC2 = "ec2"
 
@@ -125,7 +130,7 @@ func (f *hooksFlags) deployment() string {
 }
 
 func (f *hooksFlags) run(ctx context.Context, app *cli) error {
-	f.onFailure = func(err error) { f.faults.NoteFor(registryFaultTime, faults.Register, "entries", err) }
+	f.onFailure = f
 	c, err := f.client(app)
 	if err != nil {
 		return err

@@ -23,7 +23,7 @@ const defaultEndpoint = node.DefaultURL
 
 // keyFlags are the flags that all commands on keys share.
 type keyFlags struct {
-	onFailure func(error) // see [client.Options]
+	onFailure client.FailureObserver
 
 	endpoints []string
 	timeout   time.Duration

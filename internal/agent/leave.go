@@ -47,9 +47,9 @@ func (s *Service) leave(patience context.Context, r *client.Registration, stop f
 }
 
 // draining returns the time for balancers to let go of the entry. All steps of one departure share it.
-func (s *Service) draining(patience context.Context) (context.Context, context.CancelFunc) {
+func (s *Service) draining(shutdownCtx context.Context) (context.Context, context.CancelFunc) {
 	s.drainEnds = cmp.Or(s.drainEnds, time.Now().Add(s.DrainTimeout-s.DrainTimeout/lingerShare))
-	return context.WithDeadline(patience, s.drainEnds)
+	return context.WithDeadline(shutdownCtx, s.drainEnds)
 }
 
 func (s *Service) remove(ctx context.Context, r *client.Registration, stop func()) {

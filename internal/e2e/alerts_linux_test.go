@@ -146,7 +146,7 @@ func startAgent(t *testing.T, vars []string, args ...string) (p *nodetest.Proces
 // Each fault is caused for real. It must show in the status of its process and fire its alert, and both must end with it.
 func TestAlerts(t *testing.T) {
 	t.Parallel()
-	var group sync.WaitGroup // They mostly wait, so all run at once, whatever -parallel says.
+	var group sync.WaitGroup // They mostly wait, so all run together, whatever -parallel says.
 	group.Go(func() { t.Run("DeletedDirectory", testAlertDeletedDirectory) })
 	group.Go(func() { t.Run("RefusedToken", testAlertRefusedToken) })
 	group.Go(func() { t.Run("Sources", testAlertSources) })

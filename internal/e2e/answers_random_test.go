@@ -157,7 +157,10 @@ func (c *troubledCluster) deploy(calm time.Time, r *rand.Rand, h *countingHost) 
 		isRestarted := r.IntN(2) == 0 // Otherwise it is put back so soon that earlier reports are still on their way.
 		if isRestarted {
 			h.failsCheck.Store(true)
-			time.Sleep(3 * time.Second) // HAProxy has it down by then.
+			// HAProxy checks a drained host, and has it down at the latest before a third check.
+			for n, end := h.failedChecks.Load()+3, time.Now().Add(answersTimeout); len(out) == 1 && h.failedChecks.Load() < n && time.Now().Before(end); {
+				time.Sleep(10 * time.Millisecond)
+			}
 			time.AfterFunc(time.Duration(r.Int64N(int64(2*time.Second))), func() { h.failsCheck.Store(false) })
 		} else {
 			pauseUpTo(calm, r, 0, 500*time.Millisecond)

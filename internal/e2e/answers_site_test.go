@@ -22,6 +22,8 @@ type countingHost struct {
 	name, key, addr string
 	visits, open    atomic.Int64
 	failsCheck      atomic.Bool
+	failedChecks    atomic.Int64
+	hurries         atomic.Bool // ends the requests that it has
 }
 
 func newCountingHost(t *testing.T, number int) *countingHost {
@@ -30,6 +32,7 @@ func newCountingHost(t *testing.T, number int) *countingHost {
 	h.addr = lbtest.Serve(t, fmt.Sprintf("127.0.3.%d:%s", 1+number, lbtest.FreePort(t)), func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/healthz" || r.URL.Path == "/primary" {
 			if h.failsCheck.Load() {
+				h.failedChecks.Add(1)
 				w.WriteHeader(http.StatusServiceUnavailable)
 			}
 			return
@@ -37,11 +40,9 @@ func newCountingHost(t *testing.T, number int) *countingHost {
 		h.open.Add(1)
 		defer h.open.Add(-1)
 		h.visits.Add(1)
-		if pause, err := time.ParseDuration(r.FormValue("for")); err == nil {
-			select {
-			case <-time.After(pause):
-			case <-r.Context().Done():
-			}
+		lasts, _ := time.ParseDuration(r.FormValue("for")) // Without it, no time.
+		for end := time.Now().Add(lasts); time.Now().Before(end) && !h.hurries.Load(); {
+			time.Sleep(10 * time.Millisecond)
 		}
 		_, _ = io.WriteString(w, h.name) // The client may be gone.
 	})
@@ -51,6 +52,7 @@ func newCountingHost(t *testing.T, number int) *countingHost {
 // A keptBalancer is a real HAProxy or nginx with an lbsync of its own.
 type keptBalancer struct {
 	name, port, status string
+	dir                *nodetest.LbsyncDir
 	lbsync             *nodetest.Process
 }
 
@@ -72,9 +74,19 @@ func newKeptBalancer(t *testing.T, log *lbtest.Log, name, checkPath string, endp
 	}
 	d.Write(t, "lbsync.yaml", strings.NewReplacer("NAME", name, "STATUS", b.status, "NODES", strings.Join(endpoints, `","`), "DIR", d.Path, "PORT", b.port,
 		"HAPROXY", lbtest.Program(t, "haproxy"), "NGINX", lbtest.Program(t, "nginx")).Replace(yaml))
-	b.lbsync = newProgram(t, log, "lbsync", "--adopt", "--config", d.File("lbsync.yaml"))
+	b.dir, b.lbsync = d, newProgram(t, log, "lbsync", "--adopt", "--config", d.File("lbsync.yaml"))
 	b.lbsync.Run(t)
 	return b
+}
+
+// reload has HAProxy load its file behind lbsync's back, and returns when a new worker answers.
+func (b *keptBalancer) reload(t *testing.T) {
+	t.Helper()
+	site := &troubleSite{dir: b.dir}
+	worker := func() string { return workerProcess.FindString(site.ask(t, "r", "show info")) }
+	before := worker()
+	site.ask(t, "m", "reload")
+	lbtest.Eventually(t, answersTimeout, "a new worker", func() bool { now := worker(); return now != "" && now != before })
 }
 
 // visit sends a request that a host takes some time for, and returns who has answered.

@@ -19,8 +19,8 @@ import (
 	"rollcall/registry/client"
 )
 
-// answersPatience is more than a balancer needs to notice a change and report it.
-const answersPatience = 30 * time.Second
+// answersTimeout is more than a balancer needs to notice a change and report it.
+const answersTimeout = 30 * time.Second
 
 // An answersSite has one balancer, the host that all questions are about, and one more.
 type answersSite struct {
@@ -160,10 +160,19 @@ func (s *answersSite) drain() {
 func (s *answersSite) hold() {
 	t := s.t
 	var visitors sync.WaitGroup
-	t.Cleanup(visitors.Wait)
-	lbtest.Eventually(t, answersPatience, "the host has a request", func() bool {
-		if s.host.open.Load() == 0 {
-			visitors.Go(func() { s.visit(t.Context(), time.Hour) })
+	t.Cleanup(func() {
+		s.host.hurries.Store(true)
+		visitors.Wait()
+		s.host.hurries.Store(false)
+	})
+	s.other.hurries.Store(true)
+	answered := make(chan struct{}, 1)
+	answered <- struct{}{}
+	lbtest.Eventually(t, answersTimeout, "the host has a request", func() bool {
+		select {
+		case <-answered: // by the other host
+			visitors.Go(func() { s.visit(context.WithoutCancel(t.Context()), time.Hour); answered <- struct{}{} })
+		default:
 		}
 		return s.host.open.Load() > 0
 	})
@@ -177,7 +186,7 @@ func (s *answersSite) verify(t *testing.T, want hostCase) {
 			t.Log(strings.Join(wrong, "\n"))
 		}
 	}()
-	lbtest.Eventually(t, answersPatience, "all agree", func() bool {
+	lbtest.Eventually(t, answersTimeout, "all agree", func() bool {
 		wrong = s.disagreements(t, want)
 		if wrong != nil {
 			time.Sleep(200 * time.Millisecond) // Each round starts some programs.
@@ -188,23 +197,23 @@ func (s *answersSite) verify(t *testing.T, want hostCase) {
 	for flag, code := range map[string]int{"--min=1": want.applied, "--healthy": want.healthy, "--gone": want.gone} {
 		limit := 3 * time.Second // Long enough for an answer.
 		if code == 0 {
-			limit = answersPatience
+			limit = answersTimeout
 		}
 		waits.Go(func() {
-			if got, out := s.ask(t.Context(), "applied", s.host.key, flag, "--timeout", limit.String()); got != code && (got != 7 || code != 5) {
+			if got, out := s.ask(t.Context(), "applied", s.host.key, flag, "--timeout", limit.String()); got != code {
 				t.Errorf("applied %s: exit code %d, want %d: %s", flag, got, code, out)
 			}
 		})
 	}
 	waits.Wait()
 	if want.name == "a replica" {
-		if code, out := s.ask(t.Context(), "undrain", s.host.key, "--wait", answersPatience.String()); code != 0 {
+		if code, out := s.ask(t.Context(), "undrain", s.host.key, "--wait", answersTimeout.String()); code != 0 {
 			t.Errorf("undrain --wait: %d: %s", code, out)
 		}
 	}
-	before := s.host.visits.Load()
+	before, has := s.host.visits.Load(), s.host.open.Load() > 0
 	s.reaches(t.Context(), s.host)
-	if gets, has := s.host.visits.Load() > before, want.hasRequest && s.host.open.Load() > 0; gets != want.getsRequests || has != want.hasRequest {
+	if gets := s.host.visits.Load() > before; gets != want.getsRequests || has != want.hasRequest {
 		t.Errorf("the host gets requests: %v, has one: %v", gets, has)
 	}
 }
@@ -238,4 +247,24 @@ func (s *answersSite) disagreements(t *testing.T, want hostCase) (wrong []string
 	metrics := nodetest.Answer(t, http.MethodGet, "http://"+s.status+"/metrics", "")
 	expect("metrics", regexp.MustCompile(`(?m)^rollcall_lbsync_target_working_servers.*`).FindString(metrics), fmt.Sprintf(` %d$`, working), true)
 	return wrong
+}
+
+// After a reload HAProxy has every server up until its first check. That is not healthy.
+func TestUncheckedIsNotHealthy(t *testing.T) {
+	t.Parallel()
+	n, _ := nodetest.Run(t, node.Config{Name: "n1"})
+	c := nodetest.NewClient(t, n.URL())
+	log, _ := lbtest.NewLog(t)
+	works := newCountingHost(t, 0)
+	hangs := lbtest.Serve(t, "127.0.3.9:"+lbtest.FreePort(t), func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
+	nodetest.Set(t, c, works.key, works.addr)
+	nodetest.Set(t, c, "/frontends/hangs", hangs)
+	b := newKeptBalancer(t, log, "lb1", "/healthz", n.URL())
+	if code, out := ask(t.Context(), "applied", works.key, "--healthy", "--endpoints", n.URL()); code != 0 {
+		t.Fatal(out)
+	}
+	b.reload(t)
+	if code, out := ask(t.Context(), "applied", "/frontends/hangs", "--healthy", "--timeout=5s", "--endpoints", n.URL()); code == 0 {
+		t.Error(out)
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/hoststate"
 	"rollcall/lbsync/applied"
 	"rollcall/lbsync/fleet"
 	"rollcall/lbsync/pool"
@@ -31,6 +32,7 @@ func Last(ctx context.Context, c *client.Client, root, key string) (service stri
 			at := path.Join(service, h.Key)
 			switch inside := strings.HasPrefix(at+"/", key+"/"); {
 			case h.State != string(pool.Up) && h.State != fleet.StateHeld:
+			case !inside && h.Word() == string(hoststate.Unhealthy):
 			case !inside:
 				return service, nil, nil
 			default:

@@ -28,6 +28,8 @@ type Host struct {
 type Balancer struct {
 	// Report has only a name and a file if the balancer is silent.
 	reports.Report
+	// Label is that of a member, silent or not; empty for any other balancer.
+	Label string
 
 	blind     Verdict // for all hosts, if there is no usable report
 	byKey     map[string][]reports.Host
@@ -42,13 +44,16 @@ func NewBalancer(r reports.Report) Balancer {
 		Report: r, byKey: make(map[string][]reports.Host, len(r.Hosts)), byAddr: make(map[netip.AddrPort][]reports.Host, len(r.Hosts)),
 		inService: map[netip.AddrPort]Reason{}, confirmed: map[string]bool{},
 	}
+	if r.Member != "" {
+		b.Label = reports.Member{Name: r.Name, ID: r.Member}.Label()
+	}
 	for i, h := range r.Hosts {
 		b.byKey[h.Key], b.byAddr[h.Addr] = with(b.byKey[h.Key], r.Hosts, i), with(b.byAddr[h.Addr], r.Hosts, i)
 	}
 	for _, list := range []struct {
 		addrs  []netip.AddrPort
 		reason Reason
-	}{{r.Standby, Backup}, {r.CheckFailed, CheckFailed}, {r.Failing, FailsChecks}, {r.Replicas, Replica}} { // A later one wins.
+	}{{r.Standby, Backup}, {r.Unchecked, Unchecked}, {r.CheckFailed, CheckFailed}, {r.Failing, FailsChecks}, {r.Replicas, Replica}} { // A later one wins.
 		for _, addr := range list.addrs {
 			b.inService[addr] = list.reason
 		}
@@ -107,7 +112,7 @@ func (b *Balancer) Of(h Host) Verdict {
 		v.Reason = OlderValue
 	}
 	if v.SafeToStop() {
-		v = b.doubt(h, lines, v)
+		v = b.caveat(h, lines, v)
 	}
 	switch {
 	case b.Stopped && v.Reason == InFile:
@@ -128,6 +133,9 @@ func (b *Balancer) At(addr netip.AddrPort) Verdict {
 // linesOf returns the lines with the host's key, and then the others with one of its addresses.
 func (b *Balancer) linesOf(h Host) []reports.Host {
 	lines, addrs := slices.Clip(b.byKey[h.Key]), slices.Clip(h.Addrs)
+	if addr, is := b.Duplicates[h.Key]; is && !slices.Contains(addrs, addr) {
+		addrs = append(addrs, addr)
+	}
 	for _, line := range lines {
 		if !slices.Contains(addrs, line.Addr) {
 			addrs = append(addrs, line.Addr)
@@ -180,7 +188,7 @@ func (b *Balancer) ofLine(h Host, line reports.Host) (v Verdict) {
 // precedence decides between the lines of one host; a later reason wins. New requests count more than open ones.
 var precedence = []Reason{
 	Absent, Idle, Succeeded, InFile, OldWorker, Sessions, StickyClients, OtherBackend, OlderValue,
-	FailsChecks, Replica, Backup, CheckFailed, Serves, FailsOpen,
+	FailsChecks, Replica, Backup, CheckFailed, Unchecked, Serves, FailsOpen,
 }
 
 // weight orders verdicts. Of two with one reason, that of the host's own key wins.
@@ -197,8 +205,8 @@ func isCurrent(h Host, lines []reports.Host) bool {
 	return h.Hash == "" || slices.ContainsFunc(lines, func(l reports.Host) bool { return l.Hash == h.Hash || l.Hash == reports.Unknown && !l.FailsOpen() })
 }
 
-// doubt returns why a host that the report has no requests for may get some all the same, or else the verdict.
-func (b *Balancer) doubt(h Host, lines []reports.Host, v Verdict) Verdict {
+// caveat returns why a host that the report has no requests for may get some all the same, or else the verdict.
+func (b *Balancer) caveat(h Host, lines []reports.Host, v Verdict) Verdict {
 	isUsed := func(line reports.Host) bool { return !b.ofLine(Host{}, line).SafeToStop() }
 	switch {
 	case b.IncompleteReason != "":

@@ -31,7 +31,9 @@ func (b *Balancer) Meets(h Host, g Goal) (v Verdict, met bool) {
 	case b.Stopped: // Nobody waits for its start.
 		v, met = Verdict{Reason: Stopped}, true
 	case g == Applied:
-		met = v.InService() || v == Verdict{Reason: FailsOpen}
+		if met = v.InService() || (v == Verdict{Reason: FailsOpen}); v.Reason == Unchecked { // That is so after each reload.
+			v.Reason = Serves
+		}
 	default:
 		met = v.Healthy() || g == Ready && v == Verdict{Reason: Replica}
 	}

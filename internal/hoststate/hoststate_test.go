@@ -58,6 +58,8 @@ func TestVerdicts(t *testing.T) {
 		"sticky":           {all, lines{"fe1 10.0.1.1:80 drain 2 v", "fe1 10.0.1.1:80 sticky 2 -"}, Active, "clients that stick to it still come while it drains: use registry drain --down", ""},
 		"the last":         {all, lines{up, "fe1 10.0.1.1:80 open 0 -"}, Active, "still serves it, because too few others work", "AL"},
 		"the last, before": {all, lines{"fe1 10.0.1.1:80 up 0 w", "fe1 10.0.1.1:80 open 0 -"}, Active, "serves an older value", ""},
+		"unchecked":        {reports.Report{Unchecked: addrs}, lines{up}, Active, "serves it, and has not checked it yet", "A"},
+		"a duplicate":      {reports.Report{Complete: true, Duplicates: map[string]netip.AddrPort{"fe1": netip.MustParseAddrPort("10.0.1.9:80")}}, lines{"fe2 10.0.1.9:80 up 0 v"}, Active, "serves it as fe2", ""},
 		"one failed check": {reports.Report{CheckFailed: addrs}, lines{up}, Active, "serves it, although it failed the latest health check", "A"},
 
 		"backup":    {reports.Report{Standby: addrs}, lines{up}, Standby, "has it as a backup", "ARH"},
@@ -153,7 +155,7 @@ func TestRoster(t *testing.T) {
 		r.Add(m.Key("/r"), m.Text())
 	}
 	for _, name := range []string{"old", "downgraded"} {
-		r.Add("/r/:missing/"+name+".9", `{"name":"`+name+`","config":"a.cfg","prefixes":["/web"],"since":"2026-01-02T03:04:05Z"}`)
+		r.Add("/r/:missing/"+name+".9", `{"name":"`+name+`","config":"a.cfg","prefixes":"/api\n/web","since":"2026-01-02T03:04:05Z"}`)
 	}
 	var reporting []Balancer
 	for _, report := range []reports.Report{{Name: "reports", Member: "1"}, {Name: "downgraded"}, {Name: "ended", Member: "4", Ended: true, Stopped: true}} {

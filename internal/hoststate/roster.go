@@ -47,7 +47,7 @@ func (r *Roster) Add(key, value string) {
 	}
 	a, err := reports.ParseAbsence(value)
 	if err == nil && !slices.ContainsFunc(*r, func(e Enrolled) bool { return e.Name == a.Name && e.Config == a.Config }) {
-		*r = append(*r, newEnrolled(reports.Member{Name: a.Name, Config: a.Config, Prefixes: a.Prefixes}, key, a.Since))
+		*r = append(*r, newEnrolled(reports.Member{Name: a.Name, Config: a.Config, Prefixes: strings.FieldsFunc(a.Prefixes, func(r rune) bool { return r == '\n' })}, key, a.Since))
 	}
 }
 
@@ -64,7 +64,11 @@ func (r *Roster) Complete(prefix string, reporting []Balancer) []Balancer {
 	all := slices.DeleteFunc(slices.Clone(reporting), func(b Balancer) bool { return b.Ended && b.Stopped })
 	for _, e := range r.Silent(reporting) {
 		if e.serves[strings.Trim(prefix, "/")] {
-			all = append(all, Balancer{Report: reports.Report{Name: e.Name, Config: e.Config}, blind: Verdict{Reason: Silent, Detail: path.Base(e.Key)}})
+			b := Balancer{Report: reports.Report{Name: e.Name, Config: e.Config}, blind: Verdict{Reason: Silent, Detail: path.Base(e.Key)}}
+			if e.ID != "" {
+				b.Label = e.Label()
+			}
+			all = append(all, b)
 		}
 	}
 	return all

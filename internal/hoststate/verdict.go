@@ -47,6 +47,7 @@ type Reason string
 const (
 	Serves        Reason = "serves"
 	OlderValue    Reason = "older_value"
+	Unchecked     Reason = "unchecked"
 	CheckFailed   Reason = "check_failed"
 	FailsOpen     Reason = "fails_open"
 	OtherBackend  Reason = "other_backend"
@@ -83,6 +84,7 @@ var reasons = map[Reason]struct {
 }{
 	Serves:        {Active, "serves it"},
 	OlderValue:    {Active, "serves an older value"},
+	Unchecked:     {Active, "serves it, and has not checked it yet"},
 	CheckFailed:   {Active, "serves it, although it failed the latest health check"},
 	FailsOpen:     {Active, reports.FromFailOpen.Describe()},
 	OtherBackend:  {Active, reports.FromOtherBackend.Describe()},
@@ -132,7 +134,7 @@ func (v Verdict) Healthy() bool { return v.As == "" && (v.Reason == Serves || v.
 
 // InService reports whether the balancer has the host in service under its own key, whatever its health.
 func (v Verdict) InService() bool {
-	return v.Healthy() || v.As == "" && (v.Reason == CheckFailed || v.Reason == Replica || v.Reason == FailsChecks)
+	return v.Healthy() || v.As == "" && (v.Reason == Unchecked || v.Reason == CheckFailed || v.Reason == Replica || v.Reason == FailsChecks)
 }
 
 // String returns the sentence, such as "serves it".

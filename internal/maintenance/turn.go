@@ -216,7 +216,7 @@ func (t *turn) check(ctx context.Context, balancers []hoststate.Balancer, claim 
 		if loses && left < t.opts.MinHealthy {
 			return notYetf("%s would keep %s of %s, and --min-healthy is %d", b.Balancer(), text.Count(left, "healthy host"), b.Prefix, t.opts.MinHealthy)
 		}
-		if hasRival(b, marks, claim) {
+		if hasOtherClaim(b, marks, claim) {
 			return notYetf("another drain of %s is taking its turn", b.Prefix)
 		}
 		if claim != "" && !loses && slices.ContainsFunc(leaving, b.Lists) && t.mayLag(b, marks) {
@@ -269,9 +269,9 @@ func (t *turn) hosts(prefix string, entries, marks map[string]string) (leaving, 
 	return leaving, others
 }
 
-// hasRival reports whether the node or the balancer knows another claim for the balancer's service. A report counts only if it has confirmed
+// hasOtherClaim reports whether the node or the balancer knows another claim for the balancer's service. A report counts only if it has confirmed
 // the own claim: an earlier one may name claims that are gone.
-func hasRival(b *hoststate.Balancer, marks map[string]string, claim string) bool {
+func hasOtherClaim(b *hoststate.Balancer, marks map[string]string, claim string) bool {
 	var ids []string
 	if claim != "" {
 		ids = slices.Clone(b.Confirmed)

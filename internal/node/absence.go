@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"rollcall/internal/hoststate"
@@ -17,13 +18,13 @@ const absenceInterval = 2 * time.Second
 // A reporter is a load balancer as one or all of its reports show it.
 type reporter struct {
 	reports.Absence
-	key    registry.Key // of its absence
-	member string       // its id
-	// isMissed is false for one that has ended, and for a member, which stays in the registry by itself.
-	isMissed bool
+	key      registry.Key // of its absence
+	member   string       // its id
+	prefixes []string
+	ended    bool
 }
 
-// noteAbsences writes into the registry which load balancers of older lbsyncs stop to report, until ctx ends, so that waits and the page
+// noteAbsences writes into the registry which load balancers that are no members stop to report, until ctx ends, so that waits and the page
 // do not overlook them.
 func (n *Node) noteAbsences(ctx context.Context) {
 	tick := time.NewTicker(absenceInterval)
@@ -37,7 +38,8 @@ func (n *Node) noteAbsences(ctx context.Context) {
 			n.decoded.Store(new(decoded))
 			now := reportersOf(decoded, before)
 			for key, r := range before {
-				if _, there := now[key]; !there && r.isMissed {
+				if _, there := now[key]; !there && n.isMissed(r) {
+					r.Prefixes = strings.Join(r.prefixes, "\n")
 					n.noteAbsence(key, r.Absence)
 				}
 			}
@@ -53,7 +55,7 @@ func (n *Node) noteAbsences(ctx context.Context) {
 	}
 }
 
-// decodeReports returns who has written each report, by its text; nil for a text that is none. Few have changed since the previous call.
+// decodeReports returns who has written each report, by its text; nil for any other text. Few have changed since the previous call.
 func (n *Node) decodeReports(previous map[string]*reporter) map[string]*reporter {
 	all := make(map[string]*reporter, len(previous))
 	for _, dir := range n.list(config.DefaultReport) {
@@ -73,8 +75,17 @@ func reporterOf(text string) *reporter {
 	if err != nil {
 		return nil
 	}
-	a := reports.Absence{Name: report.Name, Config: report.Config, Prefixes: []string{report.Prefix}}
-	return &reporter{a, registry.Key(a.Key(config.DefaultReport)), report.Member, !report.Ended && report.Member == ""}
+	a := reports.Absence{Name: report.Name, Config: report.Config}
+	return &reporter{a, registry.Key(a.Key(config.DefaultReport)), report.Member, []string{report.Prefix}, report.Ended}
+}
+
+// isMissed reports whether nothing else would tell of a load balancer without reports. A member does, unless its enrolment was refused.
+func (n *Node) isMissed(r reporter) bool {
+	if r.ended || r.member == "" {
+		return !r.ended
+	}
+	_, err := n.store.Get(registry.Key(reports.Member{Name: r.Name, ID: r.member}.Key(config.DefaultReport)), registry.GetOptions{Uncounted: true})
+	return err != nil
 }
 
 // reportersOf joins the reports of each load balancer. It keeps the prefixes that it had before: its reports do not all expire together.
@@ -87,16 +98,14 @@ func reportersOf(decoded map[string]*reporter, before map[registry.Key]reporter)
 		r, there := all[one.key]
 		if !there {
 			r = *one
-			r.Prefixes = slices.Clone(before[one.key].Prefixes)
+			r.prefixes = slices.Clone(before[one.key].prefixes)
 		}
-		if r.isMissed = r.isMissed && one.isMissed; r.isMissed {
-			r.Prefixes = append(r.Prefixes, one.Prefixes...)
-		}
+		r.ended, r.member, r.prefixes = r.ended || one.ended, max(r.member, one.member), append(r.prefixes, one.prefixes...)
 		all[one.key] = r
 	}
 	for key, r := range all {
-		slices.Sort(r.Prefixes)
-		r.Prefixes = slices.Compact(r.Prefixes)
+		slices.Sort(r.prefixes)
+		r.prefixes = slices.Compact(r.prefixes)
 		all[key] = r
 	}
 	return all
@@ -136,7 +145,7 @@ func (n *Node) list(dir registry.Key) []registry.Listing {
 func (n *Node) noteAbsence(key registry.Key, absence reports.Absence) {
 	absence.Since = time.Now().Add(-reports.TTL).UTC().Truncate(time.Second)
 	if found, err := n.store.Get(key, registry.GetOptions{Uncounted: true}); err == nil {
-		if known, err := reports.ParseAbsence(found.Value); err == nil && absence.Since.Sub(known.Since) < reports.TTL && known.Prefixes != nil {
+		if known, err := reports.ParseAbsence(found.Value); err == nil && absence.Since.Sub(known.Since) < reports.TTL && known.Prefixes != "" {
 			return
 		}
 	}

@@ -20,12 +20,13 @@ func TestAbsentBalancerIsRemembered(t *testing.T) {
 	nodetest.SetOK(t, nodes[0].URL()+"/v2/keys/_lbsync/web/lb2.1", "value="+ended.Text()+"&ttl=4")
 	member := report
 	member.Name, member.Member = "lb3", "0a1b2c3d"
+	nodetest.SetOK(t, nodes[0].URL()+"/v2/keys/_lbsync/:members/lb3.0a1b2c3d", "value="+reports.Member{ID: member.Member, Name: "lb3"}.Text())
 	nodetest.SetOK(t, nodes[0].URL()+"/v2/keys/_lbsync/web/lb3.1", "value="+member.Text()+"&ttl=4")
 	nodetest.SetOK(t, nodes[0].URL()+"/v2/keys/_lbsync/web/lb1.1", "value="+report.Text()+"&ttl=4")
 	for _, n := range nodes {
 		nodetest.Eventually(t, "one absence, of lb1", func() string {
 			found := nodetest.Answer(t, "GET", n.URL()+"/v2/keys"+reports.AbsenceDir("/_lbsync"), "")
-			if strings.Count(found, `\"since\":`) == 1 && strings.Contains(found, `\"name\":\"lb1\"`) && strings.Contains(found, `[\"/web\"]`) {
+			if strings.Count(found, `\"since\":`) == 1 && strings.Contains(found, `\"name\":\"lb1\"`) && strings.Contains(found, `\"prefixes\":\"/web\"`) {
 				return "one absence, of lb1"
 			}
 			return found

@@ -66,7 +66,7 @@ func (n *Node) ownURL() string {
 	return n.URL()
 }
 
-// runLbsync runs lbsync until ctx ends. If it fails before, the node goes on. The contexts that it returns are for serving clients and
+// runLbsync runs lbsync until ctx ends. If it fails before, the node continues. The contexts that it returns are for serving clients and
 // for the store: after the end of ctx they end when lbsync has ended, or takes too long for that.
 func (n *Node) runLbsync(ctx context.Context, group *errgroup.Group) (serving, storing context.Context) {
 	storing, stopStoring := context.WithCancel(context.WithoutCancel(ctx))

@@ -34,7 +34,7 @@ func (n *Node) failedChecks() (lines []string) {
 	return lines
 }
 
-// warnings returns the faults that leave the node ready. Most hit all nodes at once, and an unready cluster would be worse than any of them.
+// warnings returns the faults that leave the node ready. Most hit all nodes together, and an unready cluster would be worse than any of them.
 // Everybody may read them, so they name no keys.
 func (n *Node) warnings() []string {
 	lines := n.cluster.warnings()

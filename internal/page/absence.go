@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"rollcall/internal/hoststate"
+	"rollcall/internal/roster"
 	"rollcall/internal/text"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/fleet"
@@ -41,13 +42,13 @@ func (o Options) rosterDirs() []registry.Key {
 	return []registry.Key{registry.Key(reports.MemberDir(string(o.Reports))), registry.Key(reports.AbsenceDir(string(o.Reports)))}
 }
 
-func (r *reader) readRoster() (roster hoststate.Roster) {
+func (r *reader) readRoster() (all hoststate.Roster) {
 	for _, dir := range r.opts.rosterDirs() {
 		for file := range r.files(r.list(dir)) {
-			roster.Add(string(file.Key), file.Value)
+			all.Add(string(file.Key), file.Value)
 		}
 	}
-	return roster
+	return all
 }
 
 // absences returns the balancers that have stopped to report, sorted by their keys.
@@ -56,8 +57,8 @@ func (r *reader) absences() (all []absence) {
 	for _, known := range r.reports {
 		reporting = append(reporting, known.balancer)
 	}
-	roster := r.readRoster()
-	for _, e := range roster.Silent(reporting) {
+	enrolled := r.readRoster()
+	for _, e := range enrolled.Silent(reporting) {
 		a := absence{reports.Absence{Name: e.Name, Config: e.Config, Since: e.Since}, e.Key}
 		if e.ID != "" {
 			a.Since = r.latestReport(e.Member)
@@ -154,7 +155,7 @@ func (p *Page) forgetAbsence(w http.ResponseWriter, r *http.Request) {
 	}
 	err = p.change(r, func(ctx context.Context, c *client.Client) (err error) {
 		if slices.ContainsFunc(p.opts.rosterDirs(), key.IsBelow) {
-			_, err = c.Delete(ctx, string(key), client.DeleteOptions{})
+			err = roster.Registry{Client: c}.ForgetKey(ctx, string(key))
 		} else {
 			now := time.Now().UTC().Format(time.RFC3339Nano)
 			_, err = c.Set(ctx, string(forgottenKey(p.opts.Reports, key)), now, client.SetOptions{TTL: reports.AbsenceTTL})

@@ -63,12 +63,44 @@ func addReport(all []Entry, roster hoststate.Roster, report reports.Report, key 
 	return all
 }
 
-// Forget deletes a balancer and its reports, so that no wait needs it. If its lbsync runs, that enrols it again within seconds.
+// Forget removes a balancer and its reports, so that no wait needs it. If its lbsync runs, that enrols it again within seconds.
 func (r Registry) Forget(ctx context.Context, e Entry) error {
 	for _, key := range e.keys {
-		if _, err := r.Client.Delete(ctx, key, client.DeleteOptions{}); err != nil && !client.IsNotFound(err) {
+		if err := r.ForgetKey(ctx, key); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// ForgetKey removes one key of a balancer. A member says for a while that it has ended: a wait does not take its mere absence for that,
+// because the registry may have lost it.
+func (r Registry) ForgetKey(ctx context.Context, key string) error {
+	m, isMember, err := r.member(ctx, key)
+	switch {
+	case isMember:
+		m.Ended = true
+		_, err = r.Client.Set(ctx, key, m.Text(), client.SetOptions{TTL: reports.TTL})
+	case err == nil:
+		_, err = r.Client.Delete(ctx, key, client.DeleteOptions{})
+	}
+	if client.IsNotFound(err) { // Somebody else was faster.
+		return nil
+	}
+	return err
+}
+
+// HasEnded reports whether the member with a label has lately ended, or was forgotten.
+func (r Registry) HasEnded(ctx context.Context, label string) bool {
+	m, isMember, _ := r.member(ctx, path.Join(reports.MemberDir(r.Root), label)) // Without an answer, nobody knows.
+	return isMember && m.Ended
+}
+
+func (r Registry) member(ctx context.Context, key string) (m reports.Member, isMember bool, err error) {
+	resp, err := r.Client.Get(ctx, key, client.GetOptions{})
+	if err != nil || resp.Node == nil {
+		return m, false, err
+	}
+	m, invalid := reports.ParseMember(resp.Node.Value)
+	return m, invalid == nil, nil
 }

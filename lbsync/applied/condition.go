@@ -153,6 +153,9 @@ func (c condition) addresses(s snapshot, addrs []netip.AddrPort) []netip.AddrPor
 	}
 	for i := range s.balancers {
 		key := c.host(s, &s.balancers[i]).Key
+		if addr, is := s.balancers[i].Duplicates[key]; is {
+			addrs = append(addrs, addr)
+		}
 		for _, h := range s.balancers[i].Hosts {
 			if h.Key == key {
 				addrs = append(addrs, h.Addr)

@@ -2,8 +2,11 @@ package applied
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"rollcall/internal/hoststate"
@@ -53,12 +56,19 @@ func (w *Waiter) ask(ctx context.Context, s snapshot) (id string, err error) {
 		case client.IsOutcomeUnknown(err) && ctx.Err() == nil:
 		case client.IsUnavailable(err) || ctx.Err() != nil:
 			return "", err
-		default:
+		case isUnauthorized(err):
 			*q = question{refused: true}
 			return "", nil
+		default:
+			return "", fmt.Errorf("ask the load balancers of %s: %w", b.Prefix, err)
 		}
 	}
 	return q.id, nil
+}
+
+func isUnauthorized(err error) bool {
+	refusal, ok := errors.AsType[*client.Error](err)
+	return ok && refusal.Code == client.CodeUnauthorized
 }
 
 func (w *Waiter) needsQuestion(s snapshot) bool {
@@ -74,34 +84,57 @@ func (w *Waiter) needsQuestion(s snapshot) bool {
 // mayBeOlder reports whether a balancer's report may be from before the host registered.
 func (w *Waiter) mayBeOlder(s snapshot, b *hoststate.Balancer) bool {
 	h := w.condition.host(s, b)
-	return !w.listed[idOf(b)] && !b.Lists(h) && !b.Proves(h)
+	return !w.listed[idOf(b)] && !b.Lists(hoststate.Host{Key: h.Key}) && !b.Proves(h)
 }
 
 // judge returns a result for each balancer, and for each that has vanished during the wait.
-func (w *Waiter) judge(s snapshot) (results []result) {
+func (w *Waiter) judge(ctx context.Context, s snapshot) (results []result) {
 	if w.began.IsZero() {
 		w.began = time.Now()
 	}
 	vanished := maps.Clone(w.unfinished)
 	for i := range s.balancers {
 		b := &s.balancers[i]
-		r, h := w.condition.check(s, b), w.condition.host(s, b)
+		r, gone := w.condition.check(s, b), w.condition.goal.IsDeparture()
 		switch {
-		case !r.met || b.Proves(h):
-		case w.condition.goal.IsDeparture() && w.mayBeOlder(s, b) && time.Since(w.began) < reportLag:
+		case !r.met:
+		case gone && w.mayBeOlder(s, b) && time.Since(w.began) < reportLag:
 			r.met, r.reason = false, "its report may be older than the host"
-		case time.Since(w.back) < reportLag: // The registry may have started again with earlier reports.
+		case time.Since(w.back) < reportLag: // The registry may have started again with earlier reports, or without some members.
 			r.met, r.reason = false, "its report may be from before the registry was away"
 		}
-		w.listed[r.id] = w.listed[r.id] || b.Lists(h)
-		maps.DeleteFunc(vanished, func(_, name string) bool { return name == r.name })
-		if delete(w.unfinished, r.id); !r.met && b.Member == "" && b.Reports() && !b.Ended && w.condition.goal.IsDeparture() {
-			w.unfinished[r.id] = r.name
+		w.listed[r.id] = w.listed[r.id] || b.Lists(hoststate.Host{Key: w.condition.host(s, b).Key})
+		for one := range vanished {
+			if one.name == r.name && one.prefix == b.Prefix && (one.label == b.Label || one.label == "") {
+				delete(vanished, one)
+				delete(w.unfinished, one)
+			}
+		}
+		if !r.met && !b.Ended && (b.Label != "" || b.Reports() && gone) {
+			w.unfinished[balancerID{r.name, b.Prefix, b.Label}] = true
 		}
 		results = append(results, r)
 	}
-	for _, id := range slices.Sorted(maps.Keys(vanished)) {
-		results = append(results, result{id: id, name: vanished[id], unknown: true, reason: "its lbsync has stopped to report, and it had not let go"})
+	return append(results, w.judgeVanished(ctx, vanished)...)
+}
+
+// A balancerID outlasts a balancer's reports. The label is empty for one that is no member.
+type balancerID struct{ name, prefix, label string }
+
+// judgeVanished returns the results of balancers that had not met the condition, and of which the registry has nothing now. It may have
+// lost a member in a restart. The lbsync of any other may have died a moment ago.
+func (w *Waiter) judgeVanished(ctx context.Context, vanished map[balancerID]bool) (results []result) {
+	for one := range vanished {
+		r := result{id: fmt.Sprint(one), name: one.name, unknown: true, reason: "its lbsync has stopped to report, and it had not let go"}
+		if one.label != "" {
+			r.reason = "the registry has lost it, and its lbsync has not reported since"
+		}
+		if one.label != "" && w.registry.HasEnded(ctx, one.label) {
+			delete(w.unfinished, one)
+		} else {
+			results = append(results, r)
+		}
 	}
+	slices.SortFunc(results, func(a, b result) int { return strings.Compare(a.id, b.id) })
 	return results
 }

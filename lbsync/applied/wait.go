@@ -71,11 +71,11 @@ type Waiter struct {
 	addrs    []netip.AddrPort
 	willStop bool
 	question question
-	// By the ids of balancers: their latest results, whether they have had the host, and the names of those that are no members and have not
-	// let it go.
-	results    map[string]result
-	listed     map[string]bool
-	unfinished map[string]string
+	// By the ids of balancers: their latest results, and whether they have had the host.
+	results map[string]result
+	listed  map[string]bool
+	// unfinished are those that had not met the condition when they were seen last.
+	unfinished map[balancerID]bool
 	// began is the time of the first check. away is true while the registry does not answer, and back is when it did again.
 	began, back time.Time
 	away        bool
@@ -103,7 +103,7 @@ func New(c *client.Client, o Options) (*Waiter, error) {
 	w := &Waiter{
 		condition: condition{key: path.Clean("/" + o.Key), goal: o.goal(), min: o.Min},
 		registry:  roster.Registry{Client: c, Root: path.Clean("/" + o.Reports)}, progress: o.Progress, valueIsUnique: o.ValueIsUnique,
-		results: map[string]result{}, listed: map[string]bool{}, unfinished: map[string]string{},
+		results: map[string]result{}, listed: map[string]bool{}, unfinished: map[balancerID]bool{},
 	}
 	if len(w.condition.prefixes()) == 0 {
 		return nil, fmt.Errorf("%s: not a key in a directory", o.Key)
@@ -193,7 +193,7 @@ func (w *Waiter) check(ctx context.Context) (index uint64, met bool, err error) 
 	if err != nil {
 		return 0, false, err
 	}
-	results := w.judge(s)
+	results := w.judge(ctx, s)
 	w.update(results)
 	w.reasons, w.unknown = w.condition.reasons(s, results), w.condition.unknown(s, results)
 	return index, w.condition.met(s, results), nil

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"rollcall/internal/direct"
+	"rollcall/internal/roster"
 	"rollcall/lbsync/applied"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/lbtest"
@@ -174,6 +175,30 @@ func TestSilentMember(t *testing.T) {
 			result := s.wait(applied.Options{Gone: gone})
 			s.want(result(), "", "")
 			s.want(result(), "unknown", `lb1 a.cfg: its lbsync does not report; if the load balancer is gone for good, run "registry balancers --forget lb1.0a1b2c3d"`)
+		})
+	}
+}
+
+// A member that vanishes during a wait still counts, unless it has ended or was forgotten: the registry may have lost it in a restart.
+func TestVanishedMember(t *testing.T) {
+	t.Parallel()
+	for _, isForgotten := range []bool{false, true} {
+		inSite(t, func(s *site) {
+			s.drain()
+			other := reports.Report{Version: 1, Complete: true, Name: "lb2", Config: "/a.cfg", Prefix: "/web", Hosts: []reports.Host{lbtest.HostReport(s.t, idle)}}
+			s.set("/r/web/lb2.1", other.Text())
+			s.report("fe1 10.0.1.1:80 drain 1 " + value)
+			result := s.wait(applied.Options{Gone: true})
+			s.want(result(), "", "")
+			s.remove("/r/web/lb1.1")
+			if !isForgotten {
+				s.remove(member.Key("/r"))
+				s.want(result(), "unknown", "lb1 a.cfg: the registry has lost it")
+			} else if err := (roster.Registry{Client: s.Client}).ForgetKey(s.t.Context(), member.Key("/r")); err == nil {
+				s.want(result(), "met", "")
+			} else {
+				s.t.Error(err)
+			}
 		})
 	}
 }

@@ -1,6 +1,20 @@
 package drain
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
+
+// lbsync must find a question in its listing, which has no names that begin with an underscore.
+func TestQuestionIsNotHidden(t *testing.T) {
+	for _, want := range []string{"web", "_prod/web", "a/_b"} {
+		key, _ := Question("/"+want+"/", "x")
+		key = strings.TrimPrefix(key, Dir)
+		if prefix, id, ok := ParseQuestion(key[1:]); !ok || prefix != want || id != "x" || strings.Contains(key, "/_") {
+			t.Errorf("%s: %q, %q, %v", key, prefix, id, ok)
+		}
+	}
+}
 
 func TestWithIsAsStrictAsBoth(t *testing.T) {
 	for _, tt := range [][3]Mark{

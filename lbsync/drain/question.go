@@ -18,12 +18,13 @@ func NewID() string { return strings.ToLower(rand.Text()[:10]) }
 
 // Question returns the key and the value of a question about the service with a prefix.
 func Question(prefix, id string) (key, value string) {
-	return Key(path.Join(prefix, questionPrefix+id)), Mark{Until: time.Unix(1, 0).UTC()}.Value()
+	dir := strings.ReplaceAll(path.Clean("/"+prefix), "/_", "/"+questionPrefix+"_") // Listings and watches leave out hidden directories.
+	return Key(path.Join(dir, questionPrefix+id)), Mark{Until: time.Unix(1, 0).UTC()}.Value()
 }
 
 // ParseQuestion returns the prefix and the id of a question, without slashes at their ends. The key is below [Dir].
 func ParseQuestion(key string) (prefix, id string, ok bool) {
 	dir, name := path.Split(key)
 	id, ok = strings.CutPrefix(name, questionPrefix)
-	return strings.Trim(dir, "/"), id, ok
+	return strings.Trim(strings.ReplaceAll("/"+dir, "/"+questionPrefix+"_", "/_"), "/"), id, ok
 }

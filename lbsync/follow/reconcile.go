@@ -108,6 +108,7 @@ func (s *Service) observe(ctx context.Context) {
 		}
 	}
 	usable, rejected := r.Parse(entries)
+	duplicates := duplicatesOf(r, entries, rejected)
 	usable, left := pool.Limit(usable, s.conf.MostServers(), present.Has)
 	rejected = append(rejected, left...)
 	bad := make(map[string]guard.Cause, len(rejected))
@@ -119,6 +120,7 @@ func (s *Service) observe(ctx context.Context) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.duplicates = duplicates
 	s.noteRejectionsLocked(rejected)
 	s.guard.Observe(time.Now(), usable, func(key, instanceID string) guard.Cause {
 		if c, is := bad[key]; is {
@@ -133,6 +135,24 @@ func (s *Service) observe(ctx context.Context) {
 	})
 	slices.Sort(marks)
 	s.observed, s.seenQuestions, s.seenMarks = true, questions, slices.DeleteFunc(slices.Compact(marks), func(id string) bool { return id == "" })
+}
+
+// duplicatesOf returns the addresses of the entries that have lost them to others; nil for none. The entries are sorted by key.
+func duplicatesOf(r pool.Parser, entries []pool.Entry, rejected []pool.Rejection) (addrs map[string]netip.AddrPort) {
+	for _, no := range rejected {
+		if no.Reason != pool.ReasonDuplicate {
+			continue
+		}
+		i, _ := slices.BinarySearchFunc(entries, no.Key, func(e pool.Entry, key string) int { return strings.Compare(e.Key, key) })
+		alone, _ := r.Parse(entries[i : i+1])
+		for _, m := range alone {
+			if addrs == nil {
+				addrs = map[string]netip.AddrPort{}
+			}
+			addrs[m.Key] = m.Server.Addr
+		}
+	}
+	return addrs
 }
 
 // decideLocked replaces the pool by the guard's decision, and signals the targets if it has changed.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -61,13 +62,16 @@ type serviceState struct {
 	warned           string // the latest warning about held hosts
 	pool             pool.Pool
 	refs             Refs // of the pool's addresses
+
 	// The ids of the questions from before the latest listing, of those and of the marks that the guard has seen, and of what the pool confirms.
 	listedAfter, seenQuestions, seenMarks, confirms []string
-	stamps                                          stamps
-	rejected                                        []rejection
-	rejectCounts                                    map[pool.Reason]uint64
-	contact                                         contact
-	share                                           remoteShare
+
+	stamps       stamps
+	rejected     []rejection
+	rejectCounts map[pool.Reason]uint64
+	duplicates   map[string]netip.AddrPort // see [reports.Report]; replaced as a whole
+	contact      contact
+	share        remoteShare
 }
 
 // contact says how the registry has answered requests about one prefix.

@@ -25,7 +25,8 @@ type Snapshot struct {
 	LastChange, Index uint64
 	// Refs are the entries that the pool's addresses come from.
 	Refs Refs
-	// Confirms are the ids of the drain marks and questions that the registry had when the pool was made, sorted by site and id.
+	// Confirms are the ids of the drain marks and questions that the registry had when the pool was made. Those of a second site
+	// begin with [reports.RemoteKey].
 	Confirms []string
 	// Standing is for the checks of balancers.
 	Standing guard.Standing
@@ -87,7 +88,10 @@ func (s Snapshot) withRemote(remote Snapshot) Snapshot {
 	maps.Copy(registrations, remote.Standing.Registrations)
 	maps.Copy(registrations, s.Standing.Registrations)
 	s.Standing.Registrations = registrations
-	s.Refs, s.Confirms, s.remote = s.Refs.With(refs), slices.Concat(s.Confirms, remote.Confirms), &remote
+	s.Refs, s.Confirms, s.remote = s.Refs.With(refs), slices.Clone(s.Confirms), &remote
+	for _, id := range remote.Confirms {
+		s.Confirms = append(s.Confirms, reports.RemoteKey+id)
+	}
 	return s
 }
 

@@ -66,6 +66,7 @@ func (s *Service) Status() ServiceStatus {
 func (s *Service) ReportRejected(to *reports.Report) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	to.Duplicates = s.duplicates
 	for _, r := range s.rejected {
 		to.Reject(r.Key, r.Reason)
 	}

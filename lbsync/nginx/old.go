@@ -59,7 +59,7 @@ func (t *workerTable) update(found processes) {
 	}
 }
 
-// reloaded records that the workers which have replaced the former ones run this file.
+// reloaded records that the workers which have replaced the previous ones run this file.
 func (t *workerTable) reloaded(file []byte, found processes) {
 	config := newLoadedConfig([][]byte{file}, true, readConfiguration(t.main))
 	for _, pid := range found.serving() {

@@ -44,16 +44,16 @@ func TestReachOfAnOldWorker(t *testing.T) {
 		hidden bool // whether it has a socket that the network lacks
 		want   []netip.AddrPort
 	}{
-		"no connection":                {},
-		"a response has begun":         {conns: []procs.Conn{served, answered}},
-		"a client alone":               {conns: []procs.Conn{served}, want: all},
-		"a second client":              {conns: []procs.Conn{served, served, answered}, want: all},
-		"another network namespace":    {hidden: true, want: all},
-		"a client by a Unix socket":    {conns: []procs.Conn{served, answered}, hidden: true, want: all},
-		"a response is not passed on":  {conns: []procs.Conn{asking, answered}, want: web},
-		"a kept connection, used anew": {conns: []procs.Conn{served, with(func(c *procs.Conn) { c.SinceSent = s })}, want: web},
-		"a new one, answered at once":  {conns: []procs.Conn{served, with(func(c *procs.Conn) { c.SinceSent, c.SentSegments = s, 1 })}},
-		"closed without a response":    {conns: []procs.Conn{served, with(func(c *procs.Conn) { c.Established = false })}, want: web},
+		"no connection":                   {},
+		"a response has begun":            {conns: []procs.Conn{served, answered}},
+		"a client alone":                  {conns: []procs.Conn{served}, want: all},
+		"a second client":                 {conns: []procs.Conn{served, served, answered}, want: all},
+		"another network namespace":       {hidden: true, want: all},
+		"a client by a Unix socket":       {conns: []procs.Conn{served, answered}, hidden: true, want: all},
+		"a response is not passed on":     {conns: []procs.Conn{asking, answered}, want: web},
+		"a kept connection, used anew":    {conns: []procs.Conn{served, with(func(c *procs.Conn) { c.SinceSent = s })}, want: web},
+		"a new one, answered immediately": {conns: []procs.Conn{served, with(func(c *procs.Conn) { c.SinceSent, c.SentSegments = s, 1 })}},
+		"closed without a response":       {conns: []procs.Conn{served, with(func(c *procs.Conn) { c.Established = false })}, want: web},
 	} {
 		sockets := map[procs.Inode]int{99: 0}
 		network := procs.Network{Conns: map[procs.Inode]procs.Conn{}, Clientless: map[procs.Inode]bool{99: !tt.hidden}}

@@ -11,8 +11,8 @@ import (
 type Absence struct {
 	Name   string `json:"name"`
 	Config string `json:"config"`
-	// Prefixes are those of its services. Old nodes do not set them.
-	Prefixes []string `json:"prefixes,omitempty"`
+	// Prefixes are those of its services, one a line. Old nodes do not set them.
+	Prefixes string `json:"prefixes,omitempty"`
 	// Since is the time of the latest report.
 	Since time.Time `json:"since"`
 }

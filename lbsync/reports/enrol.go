@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/hex"
-	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -25,28 +24,29 @@ func NewID() string {
 	return hex.EncodeToString(b[:])
 }
 
-// enrol makes each balancer that has reports a member, and repairs what the registry has lost or somebody has changed.
-func (r *Reporter) enrol(ctx context.Context, reports []Report, what scope) error {
+// enrol gives each balancer that has reports a member. It returns those to write: new ones, and what the registry has lost or somebody has
+// changed.
+func (r *Reporter) enrol(ctx context.Context, reports []Report, what scope) (changed []*Member, err error) {
 	prefixes := map[string][]string{} // by file
 	for _, report := range reports {
 		prefixes[report.Config] = append(prefixes[report.Config], report.Prefix)
 	}
 	var enrolled map[string]Member
-	var errs []error
 	for config, served := range prefixes {
 		served = slices.Compact(slices.Sorted(slices.Values(served)))
 		if m := r.members[config]; what == changedOnly && m != nil && slices.Equal(m.Prefixes, served) {
 			continue
 		}
 		if enrolled == nil {
-			var err error
 			if enrolled, err = r.readMembers(ctx); err != nil {
-				return err
+				return nil, err
 			}
 		}
-		errs = append(errs, r.enrolOne(ctx, config, served, enrolled))
+		if m := r.enrolOne(ctx, config, served, enrolled); enrolled[m.Label()].Text() != m.Text() {
+			changed = append(changed, m)
+		}
 	}
-	return errors.Join(errs...)
+	return changed, nil
 }
 
 // readMembers returns the members that have not ended, by their labels.
@@ -63,7 +63,7 @@ func (r *Reporter) readMembers(ctx context.Context) (map[string]Member, error) {
 	return all, err
 }
 
-func (r *Reporter) enrolOne(ctx context.Context, config string, prefixes []string, enrolled map[string]Member) error {
+func (r *Reporter) enrolOne(ctx context.Context, config string, prefixes []string, enrolled map[string]Member) *Member {
 	m := r.members[config]
 	switch {
 	case m == nil:
@@ -79,10 +79,7 @@ func (r *Reporter) enrolOne(ctx context.Context, config string, prefixes []strin
 		sharesKeys := other.Name == m.Name && other.Config == m.Config && other.ID != m.ID && !other.Clone
 		m.Clone = m.Clone || known.Clone || sharesKeys && (!isEnrolled || other.ID < m.ID)
 	}
-	if isEnrolled && known.Text() == m.Text() {
-		return nil
-	}
-	return r.put(ctx, m.Key(r.Root), m.Text(), 0)
+	return m
 }
 
 // MemberID returns the id of the balancer with a file; empty until it has one. It may be called from any goroutine.
@@ -129,12 +126,15 @@ func (r *Reporter) end(ctx context.Context, m Member) error {
 // Leave ends the membership of the balancer with a file. Call it when Run has returned, and only if the balancer ends, too.
 func (r *Reporter) Leave(ctx context.Context, config string) {
 	m := r.members[config]
-	if m == nil {
+	if m == nil && r.List != nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
-	err := r.end(ctx, *m)
+	var err error
+	if m != nil {
+		err = r.end(ctx, *m)
+	}
 	for key, report := range r.lastReports(config) {
 		if report.Ended = true; err == nil {
 			err = r.put(ctx, key, report.Text(), TTL)
@@ -142,7 +142,7 @@ func (r *Reporter) Leave(ctx context.Context, config string) {
 		delete(r.latest, key)
 	}
 	delete(r.members, config)
-	if err != nil {
+	if err != nil && m != nil {
 		r.Log.Warn("failed to leave; waits may need this load balancer until it is forgotten", "command", "registry balancers --forget "+m.Label(), "error", err)
 	}
 }

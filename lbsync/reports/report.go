@@ -55,12 +55,16 @@ type Report struct {
 	Checked bool             `json:"checked,omitempty"`
 	Failing []netip.AddrPort `json:"failing,omitempty"`
 	// Replicas are those of Failing that answer a check for the primary while another host passes it. CheckFailed are hosts that get requests
-	// although their latest check has failed. Standby are backups that get none, because other hosts work. Old programs set none of them.
+	// although their latest check has failed, and Unchecked those that get some before their first one. Standby are backups that get none,
+	// because other hosts work. Old programs set none of them.
 	Replicas    []netip.AddrPort `json:"replicas,omitempty"`
 	CheckFailed []netip.AddrPort `json:"check_failed,omitempty"`
+	Unchecked   []netip.AddrPort `json:"unchecked,omitempty"`
 	Standby     []netip.AddrPort `json:"standby,omitempty"`
 	// Rejected says why entries cannot be used, by their keys below the prefix; see [Report.Reject]. Old programs do not set it.
 	Rejected map[string]pool.Reason `json:"rejected,omitempty"`
+	// Duplicates are the addresses of entries that are rejected because another entry has them too, by their keys.
+	Duplicates map[string]netip.AddrPort `json:"duplicates,omitempty"`
 	// Hosts are those that the balancer serves or is about to remove, in no particular order. They are the last field.
 	Hosts []Host `json:"hosts"`
 }
@@ -95,13 +99,13 @@ func (r Report) Text() string {
 	if err != nil {
 		panic("a report always has a JSON form: " + err.Error())
 	}
-	if len(text) > maxReportLen && r.Standby != nil { // Waits do without it.
-		r.Standby = nil
+	if len(text) > maxReportLen && (r.Standby != nil || r.Unchecked != nil) { // They matter less than the hosts.
+		r.Standby, r.Unchecked = nil, nil
 		return r.Text()
 	}
 	if len(text) > maxReportLen && r.Hosts != nil {
 		r.IncompleteReason = fmt.Sprintf("%d hosts are too many for a report", len(r.Hosts))
-		r.Version, r.Complete, r.Checked, r.Hosts, r.Failing, r.Replicas, r.CheckFailed = 2, false, false, nil, nil, nil, nil
+		r.Version, r.Complete, r.Checked, r.Hosts, r.Failing, r.Replicas, r.CheckFailed, r.Duplicates = 2, false, false, nil, nil, nil, nil, nil
 		return r.Text()
 	}
 	return string(text)

@@ -30,7 +30,7 @@ const (
 
 // A Reporter writes into the registry what balancers serve. Its failures do not affect them.
 type Reporter struct {
-	// Root is the directory of all reports, and Put writes into it. A TTL of 0 is none.
+	// Root is the directory of all reports, and Put writes into it. With a TTL of 0 a key does not expire.
 	Root string
 	Put  func(ctx context.Context, key, value string, ttl time.Duration) error
 	// Renew renews many entries at once, and returns the keys of those that it has not renewed. It may be nil.
@@ -70,8 +70,9 @@ func (r *Reporter) Succeed(previous *Reporter) {
 		}
 	}
 	for key, sent := range previous.latest {
-		if r.members[sent.report.Config] != nil {
+		if r.members[sent.report.Config] != nil || r.List == nil {
 			r.latest[key], r.current[key] = sent, previous.current[key]
+			delete(previous.latest, key)
 		}
 	}
 	r.previous = previous
@@ -124,6 +125,9 @@ func (r *Reporter) LeaveAll(ctx context.Context) {
 	for config := range r.members {
 		r.Leave(ctx, config)
 	}
+	for _, sent := range r.latest { // Without List there are no members.
+		r.Leave(ctx, sent.report.Config)
+	}
 }
 
 // A sentReport is a report that the registry has accepted, and its text.
@@ -145,10 +149,10 @@ const (
 // that of any other service.
 func (r *Reporter) report(ctx context.Context, what scope) (tried bool) {
 	reports := r.Reports()
+	var members []*Member
+	var enrolErr error
 	if r.List != nil {
-		if err := r.enrol(ctx, reports, what); err != nil || what == everything {
-			r.enrolErr = err
-		}
+		members, enrolErr = r.enrol(ctx, reports, what)
 	}
 	var small []string
 	var failure error
@@ -176,6 +180,12 @@ func (r *Reporter) report(ctx context.Context, what scope) (tried bool) {
 		for _, key := range r.renew(ctx, keys) {
 			send(key, r.latest[key])
 		}
+	}
+	for _, m := range members { // After their reports, so that none looks silent for a moment.
+		enrolErr = cmp.Or(enrolErr, r.put(ctx, m.Key(r.Root), m.Text(), 0))
+	}
+	if enrolErr != nil || what == everything {
+		r.enrolErr = enrolErr
 	}
 	r.noteResult(ctx, cmp.Or(failure, r.enrolErr))
 	return tried

@@ -37,8 +37,8 @@ type Role struct {
 	Backup bool
 	// NotPrimary is true if it answers a check that only the primary of a database passes, and fails it.
 	NotPrimary bool
-	// CheckFailed is true if its latest check has failed.
-	CheckFailed bool
+	// CheckFailed is true if its latest check has failed, and Unchecked if it gets requests without having passed any.
+	CheckFailed, Unchecked bool
 }
 
 // A Host says how a balancer uses an address of a service.
@@ -84,9 +84,22 @@ func (v *View) Confirm(snapshots []follow.Snapshot) {
 	}
 }
 
-// HasFailedCheck reports whether a host gets requests although its latest check has failed.
-func (v *View) HasFailedCheck() bool {
-	return slices.ContainsFunc(v.Hosts, func(s Host) bool { return s.works() && s.CheckFailed })
+// AwaitsCheck reports whether a host gets requests although it has not passed its latest check.
+func (v *View) AwaitsCheck() bool {
+	return slices.ContainsFunc(v.Hosts, func(s Host) bool { return s.works() && (s.CheckFailed || s.Unchecked) })
+}
+
+// ConfirmUnchanged is [View.Confirm] for those services whose pools are the same as in the file that the balancer runs.
+func (v *View) ConfirmUnchanged(snapshots []follow.Snapshot, wanted, running []pool.Pool) {
+	if len(v.Confirmed) != len(snapshots) || len(running) != len(wanted) {
+		return
+	}
+	v.Confirmed = slices.Clone(v.Confirmed)
+	for i, snap := range snapshots {
+		if wanted[i].Equal(running[i]) {
+			v.Confirmed[i] = snap.Confirms
+		}
+	}
 }
 
 // works reports whether the host is in service and not known to fail the balancer's checks.
@@ -248,6 +261,8 @@ func reportHealth(r *reports.Report, all []Host) {
 			}
 		case s.CheckFailed:
 			r.CheckFailed = append(r.CheckFailed, s.Addr)
+		case s.Unchecked:
+			r.Unchecked = append(r.Unchecked, s.Addr)
 		case s.Backup && primaryWorks:
 			r.Standby = append(r.Standby, s.Addr)
 		}

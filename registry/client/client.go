@@ -37,9 +37,8 @@ type Options struct {
 	// Transport carries the requests; nil means one made for this purpose, with keep-alives that find a dead host
 	// within half a minute. It must not buffer answers: a watch relies on headers that come before the body.
 	Transport http.RoundTripper
-	// OnFailure, if not nil, is called for each request, except watches, that no node answered or whose credentials were refused.
-	// It must be quick.
-	OnFailure func(error)
+	// OnFailure may be nil.
+	OnFailure FailureObserver
 	// Logger receives failures that the client handles itself, at level debug. nil discards them.
 	Logger *slog.Logger
 }
@@ -53,7 +52,7 @@ type Client struct {
 	rounds  int
 	log     *slog.Logger
 
-	onFailure     func(error) // nil for none
+	onFailure     FailureObserver // nil for none
 	registrations *registrations
 }
 

@@ -26,11 +26,14 @@ type nodeError struct {
 func (e *nodeError) Error() string { return fmt.Sprintf("%s: %v", e.endpoint, e.err) }
 func (e *nodeError) Unwrap() error { return e.err }
 
+// A FailureObserver is told of each request, except watches, that no node answered or whose credentials were refused. It must be quick.
+type FailureObserver interface{ RequestFailed(error) }
+
 // do sends a request and reports its failure to [Options.OnFailure].
 func (c *Client) do(ctx context.Context, r request) (*Response, error) {
 	resp, err := c.doRounds(ctx, r)
 	if c.onFailure != nil && err != nil && ctx.Err() == nil && (isUnauthorized(err) || !isRefusal(err)) {
-		c.onFailure(err)
+		c.onFailure.RequestFailed(err)
 	}
 	return resp, err
 }

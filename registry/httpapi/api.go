@@ -60,7 +60,7 @@ type Options struct {
 	Refuse func() error
 	// Live and Ready are the checks behind /livez and /readyz.
 	Live, Ready []Check
-	// Warnings returns the faults that leave the node ready, one line each. /readyz shows them with its checks. Nil is none.
+	// Warnings returns the faults that leave the node ready, one line each. /readyz shows them with its checks. It may be nil.
 	Warnings func() []string
 	// Page is what browsers get at / and below /ui. Nil is none.
 	Page http.Handler
