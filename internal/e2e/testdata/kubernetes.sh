@@ -104,7 +104,7 @@ tls_and_rules() {
 	[ "$(kubectl logs r-rollcall-0 | grep -c 'UDP')" = 0 ]
 }
 
-# lbsync_of POD prints the process id of a pod's lbsync. The steps see the processes of this cluster, and no others.
+# lbsync_of POD prints the process ids of a pod's lbsync: the first process and its child. The steps see the processes of this cluster, and no others.
 lbsync_of() {
 	for pid in $(pgrep -f '^registry lbsync --config=/config/lbsync.yaml'); do
 		if grep -qzx "HOSTNAME=$1" "/proc/$pid/environ"; then echo "$pid"; fi
@@ -116,7 +116,7 @@ balancer_deleted_by_force() {
 	has 2 ' reports ' balancers
 	has 0 ' silent ' balancers
 	gone=$(ask balancers | grep -m1 ' reports ' | cut -d. -f1)
-	kill -STOP "$(lbsync_of "$gone")"
+	lbsync_of "$gone" | xargs kill -STOP
 	has 1 "^$gone.* silent " balancers
 	kubectl delete pod "$gone" --force --grace-period 0
 	has 0 "^$gone" balancers
