@@ -132,13 +132,6 @@ func (app *cli) newOperator(flags *keyFlags, words func(maintenance.Result) stri
 	return &maintenance.Operator{Client: c, Name: operator(), Reports: config.DefaultReport, Progress: app.stderr, Done: done}, err
 }
 
-// warnOfLast warns whoever takes the last hosts of a service away.
-func (app *cli) warnOfLast(service string, hosts []string) {
-	if len(hosts) > 0 {
-		fmt.Fprintf(app.stderr, "Warning:  %s has no other host: its visitors get no answer now\n", text.Printable(service))
-	}
-}
-
 // operator names who runs the command, as in anna@admin1.
 func operator() string {
 	name := os.Getenv("SUDO_USER")

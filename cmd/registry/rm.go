@@ -42,8 +42,8 @@ func newRmCommand(app *cli) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			app.warnOfLast(service, last)
 			if len(last) > 0 { // They include the held ones.
+				fmt.Fprintf(app.stderr, "Warning:  %s has no other host: its visitors get no answer now\n", text.Printable(service))
 				held = last
 			}
 			if err := orderOut(cmd.Context(), c, held); err != nil {

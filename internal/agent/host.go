@@ -67,7 +67,7 @@ type running struct {
 }
 
 // Run runs the services until ctx ends and they have left the registry. See [Service.Run] for patience. An error is about the settings
-// at the start. Later faulty settings are logged, and all goes on as before.
+// at the start. Later faulty settings are logged, and the previous ones stay in use.
 func (h *Host) Run(ctx, patience context.Context) error {
 	h.services, h.Faults = map[string]*running{}, cmp.Or(h.Faults, &faults.Set{})
 	if h.Token != nil {
@@ -123,7 +123,7 @@ func (h *Host) Run(ctx, patience context.Context) error {
 // noteSettings takes the outcome of a change of the settings.
 func (h *Host) noteSettings(ctx context.Context, subject string, err error) {
 	if h.Faults.Note(faults.Config, subject, err); err != nil {
-		h.Log.ErrorContext(ctx, "the settings are faulty, all goes on as before", "error", err)
+		h.Log.ErrorContext(ctx, "invalid settings; the previous ones stay in use", "error", err)
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"path"
 	"slices"
 	"strings"
 	"time"
@@ -104,11 +103,7 @@ func (s *Service) isUsed(patience context.Context) (used bool) {
 	defer cancel()
 	var firstAnswer time.Time
 	err := s.eventually(ctx, retryPause, "ask whether load balancers use the service", func() error {
-		var dirs []string
-		for dir := path.Dir(s.entry.key); dir != "/"; dir = path.Dir(dir) {
-			dirs = append(dirs, dir)
-		}
-		found, _, err := roster.Registry{Client: s.client, Root: s.Reports}.Balancers(ctx, dirs...)
+		found, _, err := roster.Registry{Client: s.client, Root: s.Reports}.Balancers(ctx, roster.Above(s.entry.key)...)
 		if _, isRefused := errors.AsType[*client.Error](err); isRefused && !client.IsUnavailable(err) {
 			return nil // Waiting does not help.
 		}

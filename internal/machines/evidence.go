@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"rollcall/internal/roster"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/reports"
 	"rollcall/registry"
@@ -61,7 +62,7 @@ func (m *Machines) classify(ctx context.Context, n *client.Node) (verdict, error
 // serviceOf returns the nearest directory above a key on which a balancer has ever reported, or "".
 func (m *Machines) serviceOf(ctx context.Context, key string) (string, error) {
 	dirs, err := m.reportDirs(ctx)
-	for dir := path.Dir(key); len(dir) > 1; dir = path.Dir(dir) {
+	for _, dir := range roster.Above(key) {
 		want := path.Clean("/" + reports.Dir(m.Reports, dir))
 		if slices.ContainsFunc(dirs, func(n *client.Node) bool { return n.Key == want }) {
 			return dir, nil

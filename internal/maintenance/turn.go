@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"path"
 	"slices"
 	"strings"
 	"time"
 
 	"rollcall/internal/hoststate"
+	"rollcall/internal/roster"
 	"rollcall/internal/text"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/reports"
@@ -159,7 +159,7 @@ func (t *turn) attempt(ctx context.Context, deadline time.Time) error {
 func (t *turn) balancers(ctx context.Context) ([]hoststate.Balancer, error) {
 	dirs := map[string]bool{}
 	for _, key := range t.keys {
-		for dir := path.Dir(key); dir != "/"; dir = path.Dir(dir) {
+		for _, dir := range roster.Above(key) {
 			dirs[dir] = true
 		}
 	}

@@ -22,6 +22,14 @@ type Registry struct {
 	At time.Time
 }
 
+// Above returns the directories above an absolute key, the nearest first. Each may be the prefix of a service.
+func Above(key string) (dirs []string) {
+	for dir := path.Dir(key); len(dir) > 1; dir = path.Dir(dir) {
+		dirs = append(dirs, dir)
+	}
+	return dirs
+}
+
 // Balancers returns those of the services with some prefixes, the silent ones too, and an index from which watches can continue.
 func (r Registry) Balancers(ctx context.Context, prefixes ...string) (all []hoststate.Balancer, index uint64, err error) {
 	reporting := make([][]hoststate.Balancer, len(prefixes))

@@ -3,11 +3,11 @@ package applied
 import (
 	"fmt"
 	"net/netip"
-	"path"
 	"slices"
 	"strings"
 
 	"rollcall/internal/hoststate"
+	"rollcall/internal/roster"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/reports"
@@ -58,14 +58,7 @@ type result struct {
 	quiet  bool
 }
 
-// prefixes returns the directories above the key, the nearest first. Each may be the prefix of a service.
-func (c condition) prefixes() []string {
-	var out []string
-	for dir := path.Dir(c.key); dir != "/"; dir = path.Dir(dir) {
-		out = append(out, dir)
-	}
-	return out
-}
+func (c condition) prefixes() []string { return roster.Above(c.key) }
 
 // host returns the host as a balancer has to know it.
 func (c condition) host(s snapshot, b *hoststate.Balancer) hoststate.Host {

@@ -49,7 +49,7 @@ func newServiceWithRemote(name string, cfg *config.Config, o Options) (*Service,
 }
 
 // RemoteSite returns a name for the registry of the service's second site, the service's prefix there, and that registry. The name is empty
-// if there is none.
+// without a second site.
 func (s *Service) RemoteSite() (site, prefix string, source Source) {
 	if s.remote == nil {
 		return "", "", nil
