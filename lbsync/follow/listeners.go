@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -156,12 +157,15 @@ type listener struct {
 	isNode      bool // whether it is an endpoint of the registry
 }
 
+// tcpPrefix matches what HAProxy has before the "@" of a TCP address.
+var tcpPrefix = regexp.MustCompile(`^(?:stream\+)?(?:ip|ipv[46]|(?:mp)?tcp[46]?)$`)
+
 // parseListener reads an address as balancers write it: 10.0.0.1:80, ipv4@10.0.0.1:80-89, *:80, :::80, [::]:80, 80, 10.0.0.1. A host
 // name is any address of this machine. What is no address listens nowhere.
 func parseListener(s string) listener {
 	if at := strings.IndexByte(s, '@'); at >= 0 {
-		if !strings.ContainsAny(s[:at], "46") {
-			return listener{} // A path or a file descriptor.
+		if !tcpPrefix.MatchString(s[:at]) {
+			return listener{} // A path, a file descriptor, or UDP.
 		}
 		s = s[at+1:]
 	}

@@ -25,7 +25,7 @@ func TestListeners(t *testing.T) {
 	}
 	binds := []string{":79", "10.0.0.1:81", "10.0.0.1:1000-1009", "ipv4@*:82", ":::83", "[::]:84", "85", "10.0.0.9", "localhost:86", "ipv6@2001:db8::1:87"}
 	l := newListeners(cfg, Options{Closed: []string{"10.0.0.1:7946", ""}, Balancers: []func() []string{func() []string {
-		return append(binds, "unix:/x", "/run/x.sock", "abns@x", "fd@3", "", "$P", "{{.Bind}}", ":x")
+		return append(binds, "unix:/x", "/run/x.sock", "abns@x", "quic4@:8080", "tcp@:88", "fd@3", "", "$P", "{{.Bind}}", ":x")
 	}}})
 	l.own = func() ([]net.Addr, error) {
 		return []net.Addr{&net.IPNet{IP: net.IPv4(10, 0, 0, 1), Mask: net.CIDRMask(24, 32)}}, nil
@@ -37,7 +37,7 @@ func TestListeners(t *testing.T) {
 		"127.0.0.1:79": true, "10.0.0.1:79": true, "10.0.0.2:79": false, "127.0.0.1:80": false, "10.0.0.1:81": true, "127.0.0.1:81": false,
 		"10.0.0.1:1000": true, "10.0.0.1:1009": true, "10.0.0.1:1010": false,
 		"127.0.0.1:82": true, "127.0.0.1:83": true, "127.0.0.1:84": true, "127.0.0.1:85": true, "10.0.0.9:80": true, "127.0.0.1:86": true,
-		"[2001:db8::1]:87": true, "127.0.0.1:8080": false, "[::1]:8080": false,
+		"[2001:db8::1]:87": true, "127.0.0.1:88": true, "127.0.0.1:8080": false, "[::1]:8080": false,
 	} {
 		if got := l.current(t.Context()).has(netip.MustParseAddrPort(addr), false); got != want {
 			t.Errorf("%s: %v, want %v", addr, got, want)

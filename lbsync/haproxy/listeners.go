@@ -15,18 +15,14 @@ func (d *Driver) listeners() []string {
 	return found
 }
 
-// addressAt is the place of the address in lines that have HAProxy listen: "bind ADDRESS", "stats socket ADDRESS", "peer NAME ADDRESS".
-var addressAt = map[string]int{"bind": 1, "stats": 2, "peer": 2}
-
-// Binds returns the addresses of the lines by which HAProxy listens.
+// Binds returns the addresses of the lines by which HAProxy listens: "bind ADDRESS", "stats socket ADDRESS", "peer NAME ADDRESS".
 func Binds(text string) (addrs []string) {
 	for row := range strings.Lines(text) {
-		words := words(strings.ReplaceAll(row, `"`, ""))
-		if len(words) == 0 {
-			continue
-		}
-		if at := addressAt[words[0]]; at > 0 && at < len(words) {
-			addrs = append(addrs, strings.Split(words[at], ",")...)
+		switch words := words(strings.ReplaceAll(withVariables(row), `"`, "")); {
+		case len(words) > 1 && words[0] == "bind":
+			addrs = append(addrs, strings.Split(words[1], ",")...)
+		case len(words) > 2 && (words[0] == "peer" || words[0] == "stats" && words[1] == "socket"):
+			addrs = append(addrs, strings.Split(words[2], ",")...)
 		}
 	}
 	return addrs

@@ -21,7 +21,7 @@ func TestListenersOfFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	text := "global\n stats socket ipv4@127.0.0.1:9999 level admin\npeers p\n peer lb1 10.0.0.1:1024\nfrontend f\n" +
-		"  bind 10.0.0.1:80,10.0.0.2:80 ssl crt /x\n  bind \":443\" # bind :444\n  stats enable\n"
+		"  bind 10.0.0.1:80,10.0.0.2:80 ssl crt /x\n  bind \":443\" # bind :444\n  stats enable\n  stats refresh 30s\n  stats auth admin:8080\n"
 	if err := os.WriteFile(main, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -31,7 +31,9 @@ func TestListenersOfFiles(t *testing.T) {
 			t.Errorf("%s is missing in %v", want, got)
 		}
 	}
-	if slices.Contains(got, ":444") {
-		t.Error("a comment counts")
+	for _, never := range []string{":444", "30s", "admin:8080"} {
+		if slices.Contains(got, never) {
+			t.Errorf("%s counts as an address", never)
+		}
 	}
 }
