@@ -61,6 +61,8 @@ services:
     # cookie: SRV                         # HAProxy: a client gets the same host again
     # upstream: shop.example              # name of the upstream in nginx; default: the service's
     # extra: {haproxy: "timeout server 2m"}   # lines of your own for the service's section
+    # verbatim: true                      # lbsync adds no settings of its own; excludes balance, http_check, tls and cookie
+    # from: web                           # with verbatim: the defaults section of HAProxy's backend; default: the last one
     max_loss: 15%                         # hosts whose leases run out are held when more than this share goes
     loss_window: 30s                      # within this time,
     max_hold: 10m                         # for this long without an answer at most; 0 is for ever

@@ -124,6 +124,7 @@ func TestFullConfig(t *testing.T) {
 	api := cfg.Services["api"]
 	web.Balancing, web.Remote, web.MaxServers, web.RegistryNodes = api.Balancing, api.Remote, api.MaxServers, api.RegistryNodes
 	web.FailOpen, web.Pattern = api.FailOpen, "is set by Expand"
+	web.Verbatim, web.From = true, "exclude other keys"
 	cfg.Services = map[string]config.Service{"web-1": web}
 	for _, path := range emptyFields(reflect.ValueOf(*cfg), "") {
 		t.Errorf("%s is not set", path)
@@ -208,6 +209,8 @@ var keyFaults = []configFault{
 	{full, "", "name: a.example", "name: a b", "f.yaml:26:122: name must be"},
 	{full, "", "ca: /ca.pem", "ca: ca.pem", "f.yaml:26:137: ca must be"},
 	{full, "", "cookie: SRV", "cookie: S V", "f.yaml:26:170: cookie must be"},
+	{full, "", "upstream: a.example", "verbatim: true", "f.yaml:26:312: verbatim excludes balance"},
+	{full, "", "upstream: a.example", "from: web", `f.yaml:26:308: from needs "verbatim: true"`},
 	{full, "", "upstream: a.example", "upstream: a b", "f.yaml:26:312: upstream must be"},
 	{full, "", "extra: {haproxy: timeout server 2m}", "extra: {haproxi: timeout server 2m}", `f.yaml:26:183: extra: no balancer "haproxi"`},
 	{full, "", "timeout server 2m", "backend other", "f.yaml:26:192: extra: \"backend\" would begin another section"},

@@ -44,6 +44,10 @@ type Balancing struct {
 	Upstream string `yaml:"upstream"`
 	// Extra are lines of the operator's own for the service's section, by the balancer's key: "haproxy" or "nginx".
 	Extra map[string]string `yaml:"extra"`
+	// Verbatim keeps lbsync from adding settings of its own, such as a health check: only Extra and the operator's defaults apply.
+	Verbatim bool `yaml:"verbatim"`
+	// From is the name of the defaults section for a verbatim backend of HAProxy; empty is the last one.
+	From string `yaml:"from"`
 }
 
 // HTTPCheck is a request by which a balancer finds out whether a server works.
@@ -85,6 +89,7 @@ func (v *Validator) balancing(path string, b Balancing) {
 	if b.Upstream != "" && !pool.IsWord(b.Upstream) {
 		v.Fault(path+".upstream", "upstream must be a name of letters, digits, '.', '_' and '-'")
 	}
+	v.verbatim(path, b)
 	if c := b.HTTPCheck; c != nil {
 		if !strings.HasPrefix(c.Path, "/") || !pool.ConsistsOf(c.Path, "/._~%?=&+,:@!*()-") {
 			v.Fault(path+".http_check.path", "path must be that of a request, like /healthz")
@@ -103,6 +108,18 @@ func (v *Validator) balancing(path string, b Balancing) {
 		if t.CA != "" && (!filepath.IsAbs(t.CA) || !pool.ConsistsOf(t.CA, "/._-")) {
 			v.Fault(path+".tls.ca", "ca must be an absolute path of letters, digits, '.', '_', '-' and '/'")
 		}
+	}
+}
+
+// verbatim refuses keys that would have no effect.
+func (v *Validator) verbatim(path string, b Balancing) {
+	switch {
+	case b.Verbatim && (b.Balance != "" || b.HTTPCheck != nil || b.TLS != nil || b.Cookie != ""):
+		v.Fault(path+".verbatim", "verbatim excludes balance, http_check, tls and cookie: write such lines into extra")
+	case b.From != "" && !b.Verbatim:
+		v.Fault(path+".from", "from needs \"verbatim: true\"")
+	case !pool.ConsistsOf(b.From, "._:-"):
+		v.Fault(path+".from", "from must be a name of letters, digits, '.', '_', ':' and '-'")
 	}
 }
 

@@ -166,7 +166,7 @@ func (d *Driver) open() error {
 	if d.runtime != nil && d.master != nil {
 		d.runtime = servingSender{stats: d.runtime, master: d.master}
 	}
-	if d.template, d.source, err = loadTemplate(d.conf.Template); err != nil {
+	if d.template, d.source, err = loadTemplate(d.conf.Template, d.builtInText()); err != nil {
 		return err
 	}
 	d.health = newHealthKeeper(d.runtime, d.options.Services)

@@ -12,6 +12,9 @@ import (
 // backendLines returns what a service's backend says besides its servers. Defaults are the operator's, from default-server lines, and
 // defaultCheck is the health check of their defaults.
 func backendLines(name string, b config.Balancing, defaults []string, defaultCheck string) []string {
+	if b.Verbatim {
+		return verbatimLines(b)
+	}
 	lines := []string{"mode " + cmp.Or(b.Mode, config.ModeHTTP), "balance " + cmp.Or(b.Balance, config.RoundRobin)}
 	if b.Balance == config.Source {
 		lines = append(lines, "hash-type consistent") // Without it, HAProxy takes no servers by command.
@@ -40,12 +43,23 @@ func backendLines(name string, b config.Balancing, defaults []string, defaultChe
 	return append(lines, b.ExtraLines(extraKey)...)
 }
 
+// verbatimLines returns the lines of a backend to which lbsync adds no settings.
+func verbatimLines(b config.Balancing) []string {
+	if b.Mode == "" {
+		return b.ExtraLines(extraKey)
+	}
+	return append([]string{"mode " + b.Mode}, b.ExtraLines(extraKey)...)
+}
+
 // checkTimes are the options that say how often a server is checked.
 var checkTimes = []string{"inter", "fastinter", "downinter", "fall", "rise"}
 
 // serverOptions returns the options that all servers of a service have. Defaults are the operator's, from default-server lines: what
 // they say about the times of checks holds.
 func serverOptions(b config.Balancing, defaults []string) string {
+	if b.Verbatim {
+		return ""
+	}
 	defaults = withExtra(defaults, b)
 	options := "check"
 	if !slices.ContainsFunc(checkTimes, func(word string) bool { return slices.Contains(defaults, word) }) {
@@ -112,6 +126,9 @@ func (t *Settings) checkBalancing(v *config.Validator) {
 		b, path := v.Service(name).Balancing, "$.services."+name
 		if b.Mode == config.ModeTCP && t.Bind != "" && t.Template == "" {
 			v.Fault(path+".mode", "mode: %s needs a frontend of your own: keep your haproxy.cfg, and leave out bind", config.ModeTCP)
+		}
+		if b.From != "" && t.Bind != "" && t.Template == "" {
+			v.Fault(path+".from", "from needs a defaults section of your own: keep your haproxy.cfg, and leave out bind")
 		}
 		for _, line := range b.ExtraLines(extraKey) {
 			words := words(line)

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"text/template"
 	"time"
 
@@ -45,6 +46,8 @@ type View struct {
 // Pool is one service.
 type Pool struct {
 	Name string
+	// From is the name of the backend's defaults section, or empty.
+	From string
 	// Lines are the backend's lines for the options that lbsync.yaml gives the service.
 	Lines []string
 	// Options are what the lines of servers end with: checks, and TLS if lbsync.yaml asks for it.
@@ -89,9 +92,20 @@ func (v View) Service(name string) (Pool, error) {
 	return v.Pools[i], nil
 }
 
-// loadTemplate returns the template and its text.
-func loadTemplate(path string) (*template.Template, string, error) {
-	text := builtIn
+// withVerbatim extends the built-in template for verbatim backends.
+var withVerbatim = strings.NewReplacer("\nbackend {{.Name}}", "\nbackend {{.Name}}{{with .From}} from {{.}}{{end}}", " {{$options}}", "{{with $options}} {{.}}{{end}}")
+
+// builtInText returns the built-in template. Its text is part of the generation: extending it for all files would cost each of them a
+// reload when lbsync is upgraded.
+func (d *Driver) builtInText() string {
+	if slices.ContainsFunc(d.conf.Services, func(name string) bool { return d.options.Services[name].Verbatim }) {
+		return withVerbatim.Replace(builtIn)
+	}
+	return builtIn
+}
+
+// loadTemplate returns the template at a path, or else that of a text, and the text that it has used.
+func loadTemplate(path, text string) (*template.Template, string, error) {
 	if path != "" {
 		read, err := os.ReadFile(path)
 		if err != nil {
@@ -130,6 +144,7 @@ func (d *Driver) Render(pools []pool.Pool) ([]byte, error) {
 	for _, p := range pools {
 		one, balancing := newPool(p, formers[p.Name], d.cache.backends[p.Name]), d.options.Services[p.Name].Balancing
 		one.Lines, one.Options = backendLines(p.Name, balancing, d.defaults, d.defaultCheck), serverOptions(balancing, d.defaults)
+		one.From = balancing.From
 		view.Pools = append(view.Pools, one)
 	}
 	if d.latest.parsed != nil {
