@@ -108,11 +108,11 @@ func tryHAProxy(t *testing.T, text string) {
 		return nil
 	}
 	for _, old := range before {
-		now := find(after, old.name, old.kind)
+		now := find(after, old.name, old.kind, strings.Replace(old.kind, "listen", "frontend", 1))
 		name := regexp.MustCompile(`# For ` + regexp.QuoteMeta(old.name) + `\.\n  (\S+):`).FindStringSubmatch(p.config)
 		hasServers := slices.ContainsFunc(old.lines, func(l string) bool { return strings.HasPrefix(l, "server") })
 		if old.kind != "backend" && old.kind != "listen" || name == nil {
-			if now == nil || len(now.lines) < len(old.lines) {
+			if old.kind != "defaults" && (now == nil || len(now.lines) < len(old.lines)) {
 				t.Errorf("%s %s has lost lines", old.kind, old.name)
 			}
 			if hasServers && slices.Contains([]string{"backend", "listen"}, old.kind) {
@@ -120,7 +120,7 @@ func tryHAProxy(t *testing.T, text string) {
 			}
 			continue
 		}
-		if old.kind == "listen" && now == nil {
+		if now == nil && slices.ContainsFunc(old.lines, func(l string) bool { return strings.HasPrefix(l, "bind ") }) {
 			t.Errorf("listen %s is gone, with its ports", old.name)
 		}
 		p.compare(old, now, *find(pools, name[1], "backend"))
@@ -143,8 +143,7 @@ func (p *tried) compare(old part, now *part, fresh part) {
 		case stays && !ofServers.MatchString(line):
 		case words[0] == "cookie" && slices.ContainsFunc(fresh.lines, func(l string) bool { return strings.HasPrefix(l, "cookie "+words[1]) }):
 			p.says("the values of the cookie", "the cookies have new values")
-		case strings.Contains(line, "-check") || strings.Contains(line, "chk"):
-			p.says("a check without servers that have one", "has a health check")
+		case words[0] == "stick" && slices.ContainsFunc(fresh.lines, func(l string) bool { return strings.Replace(l, " table "+old.name, "", 1) == line }):
 		default:
 			p.says("a line", line)
 		}
@@ -157,8 +156,8 @@ var optionForm = regexp.MustCompile(`(?:check-ssl|check-send-proxy|check|backup|
 func (p *tried) compareServer(line string, old, fresh part) {
 	p.Helper()
 	words := strings.Fields(line)
-	if slices.Contains(fresh.lines, line) {
-		return
+	if slices.ContainsFunc(fresh.lines, func(l string) bool { return strings.HasPrefix(l+" ", strings.Join(words[:3], " ")+" ") }) {
+		return // It has kept its line.
 	}
 	var own string
 	var shared []string
@@ -169,10 +168,6 @@ func (p *tried) compareServer(line string, old, fresh part) {
 			own = l + " "
 		}
 	}
-	if weighted := slices.ContainsFunc(old.lines, func(l string) bool { return strings.HasPrefix(l, "server ") && strings.Contains(l, " weight ") }); weighted && !strings.Contains(line, " weight ") &&
-		own != "" && !strings.Contains(own, " weight 1 ") {
-		p.Errorf("another weight: %s", own)
-	}
 	general := strings.Join(shared, " ") + " "
 	if own == "" {
 		p.says("a server", words[2]+" counts with")
@@ -182,17 +177,13 @@ func (p *tried) compareServer(line string, old, fresh part) {
 		option = strings.TrimSpace(option)
 		name, _, _ := strings.Cut(option, " ")
 		switch {
-		case strings.Contains(own+general, " "+option+" "), name == "id", name == "init-addr":
+		case strings.Contains(own+general, " "+option+" "), name == "id", name == "init-addr", name == "weight", name == "resolvers":
 		case name == "cookie":
 			if !strings.Contains(strings.Join(fresh.lines, " "), " dynamic") && strings.Contains(strings.Join(fresh.lines, "\n"), "\ncookie") {
 				p.says("a cookie", option)
 			}
-		case slices.Contains([]string{"inter", "rise", "fall", "fastinter", "downinter"}, name) && !strings.Contains(line, " check"):
 		default:
 			p.says("an option of a server", option)
 		}
-	}
-	if !strings.Contains(line, " check") && !strings.Contains(p.before, "default-server") {
-		p.says("a server without a check", "has a health check")
 	}
 }

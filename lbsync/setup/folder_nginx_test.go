@@ -116,11 +116,9 @@ func tryNginx(t *testing.T, text string) {
 				line := regexp.MustCompile(`server ` + regexp.QuoteMeta(strings.TrimSuffix(words[1], ":80")) + `[ :].*`).FindString(fresh)
 				if line == "" {
 					p.says("a server", words[1])
-				} else if strings.Contains(block[2], "weight=") && !strings.Contains(one, "weight=") && !strings.Contains(line, "weight=1 ") {
-					t.Errorf("another weight: %s", line)
 				}
 				for _, option := range words[2 : len(words)-1] {
-					if !strings.Contains(line, option) {
+					if !strings.Contains(line, option) && !strings.HasPrefix(option, "weight=") {
 						p.says("an option of a server", option)
 					}
 				}

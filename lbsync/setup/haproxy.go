@@ -47,7 +47,6 @@ func proposeHAProxy(ctx context.Context, o Options, left map[string]string) (*pr
 	}
 	p.Files = []*poolsFile{{Path: poolsPath(o.File), Services: p.Services}}
 	p.note("in logs and statistics, the new backends and their servers have names of their own")
-	p.note("each new server has a health check, at least for connections, and a request whose server does not answer goes to another one")
 	if !slices.ContainsFunc(site.files, func(f *ownFile) bool { return strings.Contains(f.text, "idle-close-on-response") }) {
 		p.note("without \"option idle-close-on-response\" in your defaults, each reload of HAProxy may cut some requests on kept connections")
 	}
@@ -110,15 +109,17 @@ var adminSocket = regexp.MustCompile(`(?m)^\s*stats\s+socket\s+"?(?:unix@)?(/[\w
 // openSocket returns the path of HAProxy's socket for commands. If there is none, the operator's file gets one.
 func (s *haproxySite) openSocket() string {
 	for _, file := range s.files {
-		if found := adminSocket.FindStringSubmatch(file.text); found != nil {
-			return found[1]
+		for i, skippable := range conditionalRows(file) {
+			if found := adminSocket.FindStringSubmatch(file.rows[i]); found != nil && !skippable {
+				return found[1]
+			}
 		}
 	}
 	const path = "/run/haproxy-admin.sock"
 	const line = "    stats socket " + path + " mode 600 level admin\n"
 	for _, file := range s.files {
-		for i, row := range file.rows {
-			if strings.TrimSpace(row) == "global" {
+		for i, skippable := range conditionalRows(file) {
+			if strings.TrimSpace(withoutComment(file.rows[i])) == "global" && !skippable {
 				file.rows[i] += line
 				return path
 			}
@@ -186,72 +187,40 @@ func (s *haproxySite) checkChanged(ctx context.Context, pools string) error {
 	return run(ctx, append(check, "-f", pools))
 }
 
-// A section is one of HAProxy's, with its file.
-type section struct {
-	haproxy.Section
-	file *ownFile
-}
-
 // propose adds the services, and changes the operator's files for them.
 func (s *haproxySite) propose(ctx context.Context, p *proposal, left map[string]string) {
-	var all []section
 	var listeners []string
-	names := names{}
 	for _, file := range s.files {
 		listeners = append(listeners, haproxy.Binds(file.text)...)
-		for _, one := range haproxy.Sections(file.text) {
-			all = append(all, section{one, file})
-			names[one.Name()] = true
-		}
 	}
-	isOwn := follow.Listening(ctx, p.Endpoints, listeners)
-	routes := routesOf(all)
-	for i, one := range all {
-		if one.Kind() != "backend" && one.Kind() != "listen" {
+	all, names, next := sectionsOf(s.files), names{}, map[string]string{}
+	for _, one := range all {
+		names[one.Name()] = true
+	}
+	m := mover{
+		all: all, routes: routesOf(all), isOwn: follow.Listening(ctx, p.Endpoints, listeners),
+		defaults: defaultsNamer{all: all, taken: names, named: map[*section]string{}},
+	}
+	for _, one := range all {
+		if !one.isProxy() || !slices.ContainsFunc(one.Lines, isServer) {
 			continue
 		}
-		b := oldBackend{Section: one.Section, defaults: defaultsOf(all[:i], one.Section), last: defaultsOf(all, haproxy.Section{})}
-		servers := b.servers()
-		if len(servers) == 0 {
-			continue
-		}
-		service := names.newService(one.Name(), "-hosts")
-		rules, why := routes.to(b, service.Name)
-		if why = cmp.Or(left[one.Name()], why); why == "" {
-			service.readLines(b)
-			service.readOptions(servers)
-			why = service.readServers(ctx, servers, isOwn)
+		service, why := names.newService(one.Name(), "-hosts"), left[one.Name()]
+		if why == "" {
+			why = m.move(ctx, one, service)
 		}
 		if why != "" {
 			p.note("%s %s stays as it is: %s", one.Kind(), one.Name(), why)
 			continue
 		}
-		for row, rule := range rules {
-			*row = rule + *row
-		}
-		one.takeOut(service.Name)
-		p.Services = append(p.Services, service)
+		p.Services, next[service.Old] = append(p.Services, service), service.Name
 	}
-	next := map[string]string{}
-	for _, service := range p.Services {
-		next[service.Old] = service.Name
-	}
+	p.needsChange = m.defaults.addsName
+	widenScopes(all, next)
 	for _, service := range p.Services {
 		rename(service.Lines, next)
 	}
 	for _, file := range s.files {
 		rename(file.rows, next)
 	}
-}
-
-// defaultsOf returns the defaults section that holds for a section after some others: the one that it names, or else the last.
-func defaultsOf(before []section, one haproxy.Section) *haproxy.Section {
-	found := &haproxy.Section{}
-	_, name, _ := strings.Cut(strings.Join(one.Head.Words, " ")+" ", " from ")
-	for i, s := range before {
-		if s.Kind() == "defaults" && (name == "" || s.Name()+" " == name) {
-			found = &before[i].Section
-		}
-	}
-	return found
 }

@@ -39,12 +39,12 @@ func TestPeculiarities(t *testing.T) {
 		},
 		"a listen section that is a frontend already": {
 			" use_backend app\nlisten app\n bind 127.0.0.1:2525\n default_backend web\n server a 127.0.0.11:25 check\nbackend web\n server w 127.0.0.12:80 check\n",
-			[]string{" use_backend app\nlisten app\n bind 127.0.0.1:2525\n default_backend web-hosts\n server a", "listen app stays as it is: its default_backend is another one"},
+			[]string{" use_backend app\nlisten app\n bind 127.0.0.1:2525\n default_backend web-hosts\n server a", "listen app stays as it is: \"default_backend web\" (line 16) sends its requests to another backend"},
 			nil,
 		},
 		"the options of a listen section's servers": {
 			"listen mail\n mode tcp\n bind 127.0.0.1:2525\n option smtpchk HELO localhost\n option tcpka\n timeout tunnel 1h\n server a 127.0.0.11:25 check inter 7s\n",
-			[]string{"\n    option smtpchk HELO localhost\n", "\n    option tcpka\n", "\n    timeout tunnel 1h\n", "\n    default-server inter 7s\n"},
+			[]string{"\n    option smtpchk HELO localhost\n", "\n    option tcpka\n", "\n    timeout tunnel 1h\n", "\n    default-server check inter 7s\n"},
 			nil,
 		},
 		"an external check": {
@@ -54,7 +54,7 @@ func TestPeculiarities(t *testing.T) {
 		},
 		"a rule with an ACL": {
 			"listen app\n bind 127.0.0.1:2525\n acl office src 127.0.9.0/24\n stick-table type ip size 10k\n stick on src if office\n server a 127.0.0.11:25 check\n",
-			[]string{"\n    acl office src 127.0.9.0/24\n", "\n    stick on src if office\n"},
+			[]string{"\n    acl office src 127.0.9.0/24\n", "\n    stick on src table app if office\n"},
 			nil,
 		},
 		"a name by a map": {
@@ -64,12 +64,12 @@ func TestPeculiarities(t *testing.T) {
 		},
 		"a computed name that cannot be followed": {
 			" use_backend %[req.hdr(host)] unless FALSE\n default_backend other\nbackend web\n server a 127.0.0.11:80 check\nbackend other\n server b 127.0.0.12:80\n",
-			[]string{"has nothing for lbsync to do: backend web stays as it is: line 13 may choose it in a way that cannot be taken over"},
+			[]string{"has nothing for lbsync to do: backend web stays as it is: \"use_backend %[req.hdr(host)] unless FALSE\" (line 13) may compute its name"},
 			nil,
 		},
 		"a check that finds the primary": {
 			" default_backend db\nbackend db\n option httpchk GET /primary\n server a 127.0.0.11:80 check port 8008\n server b 127.0.0.12:80 check port 8008\n",
-			[]string{"fail_open: false", "default-server port 8008\n"},
+			[]string{"fail_open: false", "default-server check port 8008\n"},
 			nil,
 		},
 		"a server for each client": {
@@ -97,25 +97,25 @@ func TestPeculiarities(t *testing.T) {
 			[]string{"backend web stays as it is: lbsync cannot have it: Proxy 'www': unable to find table 'web'"},
 			nil,
 		},
-		"backups one after the other": {
+		"one backup": {
 			" default_backend db\nbackend db\n server a 127.0.0.11:80 check\n server b 127.0.0.12:80 check backup\n",
-			[]string{"\n    no option allbackups\n"},
+			[]string{" weight 100 backup\n", "add \"option redispatch\""},
+			[]string{"allbackups"},
+		},
+		"a statistics page for some backends": {
+			" stats uri /stats\n stats scope web\n default_backend web\nbackend web\n server a 127.0.0.11:80\n",
+			[]string{" stats scope web-hosts\n stats scope web\n"},
 			nil,
 		},
-		"backups in another order than their addresses": {
-			" default_backend db\nbackend db\n balance first\n server a 127.0.0.11:80 check\n server b 127.0.0.13:80 check backup\n server c 127.0.0.12:80 check backup\n",
-			[]string{"the backup with the lowest address is used first", "with \"balance first\", clients may get other servers than before"},
+		"a name for the defaults": {
+			" default_backend web\nbackend web\n server a 127.0.0.11:80\ndefaults\n mode tcp\n",
+			[]string{"\ndefaults defaults-web\n", "frontend www from defaults-web\n", "backend web-hosts from defaults-web\n", "truncate -s 0 /DIR/pools.cfg"},
 			nil,
 		},
 		"a frontend that looks at the cookie": {
 			" use_backend beta if { req.cook(site) -m str beta }\n default_backend web\nbackend web\n cookie site insert\n server a 127.0.0.11:80 cookie live check\n" +
 				"backend beta\n cookie site insert\n server b 127.0.0.12:80 cookie beta check\n",
-			[]string{"backend web stays as it is: line 13 looks at the values of its cookie, which would be new"},
-			nil,
-		},
-		"an HTTP check of the defaults for connections": {
-			"defaults\n mode tcp\n timeout connect 1s\n timeout client 3s\n timeout server 3s\n option httpchk GET /up\nlisten db\n bind 127.0.0.1:2525\n server a 127.0.0.11:80 check\n",
-			[]string{"\n    option httpchk GET /up\n"},
+			[]string{"backend web stays as it is: \"use_backend beta if { req.cook(site) -m str beta }\" (line 13) may depend on the values of its cookie"},
 			nil,
 		},
 		"a cookie of the defaults": {
@@ -124,14 +124,9 @@ func TestPeculiarities(t *testing.T) {
 			nil,
 		},
 		"no check": {
-			" default_backend web\nbackend web\n option httpchk GET /check\n server a 127.0.0.11:80\n",
-			[]string{"each new server has a health check"},
-			[]string{"httpchk"},
-		},
-		"a check that follows another server": {
-			" use_backend img if FALSE\n default_backend web\nbackend web\n server a 127.0.0.11:80 check\nbackend img\n server a 127.0.0.11:81 track web/a\n",
-			[]string{"backend img-hosts\n"},
-			[]string{" track "},
+			" default_backend web\nbackend web\n server a 127.0.0.11:80\n",
+			[]string{"its servers have no health check"},
+			[]string{" check", "redispatch", "balance"},
 		},
 		"a file of Windows": {
 			" default_backend web\r\nbackend web\r\n timeout server 7s\r\n server a 127.0.0.11:80 check\r\n",
@@ -143,11 +138,11 @@ func TestPeculiarities(t *testing.T) {
 		},
 		"a server that DNS tells": {
 			" default_backend web\nbackend web\n server-template a 3 tasks.web:80 check resolvers dns init-addr none\n",
-			[]string{"\n    server-template a 3 tasks.web:80 check resolvers dns init-addr none\n", "its name is followed in DNS"},
+			[]string{"\n    server-template a 3 tasks.web:80 check resolvers dns init-addr none weight 100\n", "its name is followed in DNS"},
 			nil,
 		},
 		"a server of the environment": {
-			" default_backend web\nbackend web\n server a \"127.0.0.11${NOTHING}:80\" check\n", []string{"\n    server a \"127.0.0.11${NOTHING}:80\" check\n"}, nil,
+			" default_backend web\nbackend web\n server a \"127.0.0.11${NOTHING}:80\" check\n", []string{"\n    server a \"127.0.0.11${NOTHING}:80\" check weight 100\n"}, nil,
 		},
 		"HAProxy's own port": {
 			" default_backend web\nbackend web\n server self 127.0.0.1:8080\n",
@@ -157,17 +152,44 @@ func TestPeculiarities(t *testing.T) {
 		"a Unix socket": {
 			" default_backend web\nbackend web\n server app /run/app.sock\n", []string{"the registry cannot have \"server app /run/app.sock\": it is a Unix socket"}, nil,
 		},
-		"two defaults sections": {
-			" default_backend web\nbackend web\n server a 127.0.0.11:80 check\ndefaults\n mode tcp\n option tcpka\n timeout connect 1s\n timeout client 2s\n timeout server 2s\n timeout tunnel 5s\n",
-			[]string{"\n    timeout server 3s\n", "it has \"timeout tunnel 5s\" now, from the last defaults section", "\n    mode http\n"},
-			nil,
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			write(t, filepath.Join(dir, "haproxy.cfg"), head+tt.text)
 			checkResult(t, dir, "haproxy.cfg", tt.want, tt.never)
 		})
+	}
+}
+
+// A backend stays in the operator's file, with the reason, if it might behave otherwise in lbsync's.
+func TestReasonsToStay(t *testing.T) {
+	withBalancers(t)
+	const a, b = " server a 127.0.0.11:80", " server b 127.0.0.12:80"
+	for reason, lines := range map[string]string{
+		"disables it":                                  " disabled\n" + a,
+		"sends the names of its servers":               " http-send-name-header Host\n" + a,
+		"selects servers by their names":               " use-server %[req.hdr(to)] if TRUE\n" + a,
+		"depends on the order of its servers":          " balance first\n" + a + "\n" + b,
+		"applies to only some of its servers":          a + "\n default-server check\n" + b,
+		"is checked at another server or address":      a + " check addr 127.0.0.99",
+		"its servers may set the cookie's values":      " cookie SRV\n" + a + " cookie a",
+		"only some of its servers have a cookie value": " cookie SRV insert\n" + a + " cookie a\n" + b + " backup",
+		"share a cookie value":                         " cookie SRV insert\n" + a + " cookie a\n" + b + " cookie a backup",
+		"backend ws has the same values":               " cookie SRV insert\n" + a + " cookie a\nbackend ws\n cookie SRV insert\n" + a + "81 cookie a",
+		"(line 15) may depend on its name":             " http-request deny if { str(web),nbsrv lt 1 }\n" + a,
+		"(line 16) may depend on its name":             " option external-check\n external-check command DIR/check\n" + a + " check",
+		"(line 17) may depend on its name":             a + "\nglobal\n lua-load DIR/script.lua",
+		"two defaults sections have the name":          "defaults d\n mode http\nlisten l\n bind 127.0.0.1:2525\n" + a + "\ndefaults d\n mode tcp",
+		"may belong to its frontend or to its backend": "listen l\n bind 127.0.0.1:2525\n no option transparent\n" + a,
+		"unable to find server 'a'":                    " http-request deny if { srv_conn(a) gt 9 }\n" + a,
+	} {
+		dir := t.TempDir()
+		write(t, filepath.Join(dir, "check"), "test $HAPROXY_SERVER_NAME = a\n")
+		write(t, filepath.Join(dir, "script.lua"), "local function servers() return core.backends['web'].servers end\n")
+		write(t, filepath.Join(dir, "haproxy.cfg"), head+" default_backend web\nbackend web\n"+strings.ReplaceAll(lines, "DIR", dir)+"\n")
+		if _, err := run(t, dir, "haproxy.cfg", nil); err == nil || !strings.Contains(err.Error(), "stays as it is") || !strings.Contains(err.Error(), reason) {
+			t.Errorf("%q: got %v, want the reason %q", lines, err, reason)
+		}
 	}
 }
 
@@ -215,7 +237,7 @@ func TestNginxPeculiarities(t *testing.T) {
 	}{
 		"all on one line": {
 			"http { upstream web { ip_hash; server 127.0.0.11:80; server 127.0.0.12:80 weight=3; } server { listen 127.0.0.1:8080; location / { proxy_pass http://web; } } }\n",
-			[]string{"\n    ip_hash;\n", "server 127.0.0.11:80 weight=1 ", "server 127.0.0.12:80 weight=3 ", "with \"ip_hash;\", clients may get other servers", "{ proxy_pass http://web; } }"},
+			[]string{"\n    ip_hash;\n", "server 127.0.0.11:80 weight=33 ", "server 127.0.0.12:80 weight=99 ", "with \"ip_hash;\", clients may get other servers", "{ proxy_pass http://web; } }"},
 			[]string{"127.0.0.12:80; }"},
 		},
 		"a variable, a path and a Host": {

@@ -82,7 +82,7 @@ func (s *service) readUpstream(upstream *directive) (servers []oldServer) {
 	for _, d := range upstream.inside() {
 		switch text := strings.Join(strings.Fields(d.text()), " "); {
 		case d.words[0] == "server" && len(d.words) > 1:
-			server := oldServer{text: text, address: d.words[1], inDNS: slices.Contains(d.words, "resolve")}
+			server := oldServer{text: text, address: d.words[1], inDNS: slices.Contains(d.words, "resolve"), withWeight: nginxWeight(text)}
 			if !strings.Contains(server.address, ":") || strings.HasSuffix(server.address, "]") {
 				server.address += ":80"
 			}

@@ -42,6 +42,8 @@ type proposal struct {
 	restarts    bool
 	serviceFile *ownFile
 	arguments   string
+	// needsChange is true if lbsync's files are valid only beside the operator's changed ones.
+	needsChange bool
 	// checkChanged checks the operator's configuration as it will be, with lbsync's files in dir. It may write there.
 	checkChanged func(ctx context.Context, dir string) error
 }
@@ -126,7 +128,7 @@ func (p *proposal) check(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if err := p.checkChanged(ctx, dir); err != nil {
+	if err := p.checkChanged(ctx, dir); err != nil || p.needsChange {
 		return err
 	}
 	for _, f := range p.Files {

@@ -1,13 +1,11 @@
 package setup_test
 
 import (
-	"context"
 	"fmt"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -87,7 +85,7 @@ func reload(t *testing.T, dir string) {
 func do(t *testing.T, dir, said, after string) {
 	t.Helper()
 	_, rest, found := strings.Cut(strings.ReplaceAll(said, "/DIR", dir), after)
-	commands := regexp.MustCompile(`(?m)^       (?:cmp|cp) .*$`).FindAllString(strings.Split(rest, "The way back:")[0], -1)
+	commands := regexp.MustCompile(`(?m)^       (?:cmp|cp|truncate) .*$`).FindAllString(strings.Split(rest, "The way back:")[0], -1)
 	if !found || len(commands) == 0 {
 		t.Fatalf("no commands after %q: %s", after, said)
 	}
@@ -162,16 +160,7 @@ func TestOneServerPasses(t *testing.T) {
 	lbtest.Start(t, lbtest.Program(t, "haproxy"), "-W", "-S", dir+"/master.sock", "-f", file, "-f", filepath.Join(dir, "pools.cfg"))
 	onlyPrimary := func() bool { return lbtest.Only(t.Context(), port, "primary") }
 	lbtest.Eventually(t, 10*time.Second, "the primary alone answers", onlyPrimary)
-	_, logger := lbtest.NewLog(t)
-	s, err := lbsyncd.NewSyncer(t.Context(), load(t, dir), lbsync.Options{Logger: logger})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	var running sync.WaitGroup
-	running.Go(func() { _ = s.Run(ctx) }) // It ends with ctx.
-	defer running.Wait()
-	defer cancel()
+	runSyncer(t, dir)
 	for until := time.Now().Add(3 * time.Second); time.Now().Before(until); {
 		if !onlyPrimary() {
 			t.Fatal("a replica gets requests")

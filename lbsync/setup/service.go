@@ -21,6 +21,9 @@ type service struct {
 	Prefix    string
 	// Mode is empty for HTTP.
 	Mode string
+	// Verbatim and From are the keys of lbsync.yaml.
+	Verbatim bool
+	From     string
 	// Lines are the operator's for the old backend.
 	Lines []string
 	// servers are those of the old backend, as entries of the registry have them, by address.
@@ -80,7 +83,22 @@ type oldServer struct {
 	inDNS, oneAddress bool
 	// options are in HAProxy's words, each with its value.
 	options []string
+	// withWeight returns text with another weight.
+	withWeight func(weight int) string
+	// static is why it cannot be an entry, whatever its address; or empty.
+	static string
 }
+
+func (o oldServer) has(option string) bool { return slices.Contains(o.options, option) }
+
+// weight is 1 in both balancers if the server names none. They have checked the numbers.
+func (o oldServer) weight() int {
+	weight, _ := strconv.Atoi(cmp.Or(o.value("weight"), "1"))
+	return weight
+}
+
+// isActive reports whether it gets requests while all servers are healthy.
+func (o oldServer) isActive() bool { return !o.has("backup") && !o.has("disabled") && o.weight() > 0 }
 
 // value returns the value of an option, or nothing.
 func (o oldServer) value(name string) string {
@@ -99,36 +117,33 @@ const (
 	whyDNS    = "its name is followed in DNS"
 	whyText   = "its address is no HOST:PORT"
 	whyName   = "its name has no address here"
+	whyTwice  = "another server has the same address"
 )
 
 // readServers makes entries of the servers. One that an entry cannot describe stays as it is, among the service's lines. It returns why
 // the whole backend has to stay, or nothing.
 func (s *service) readServers(ctx context.Context, servers []oldServer, isOwn func(netip.AddrPort) bool) (why string) {
-	weight := pool.DefaultWeight
-	if slices.ContainsFunc(servers, func(o oldServer) bool { return o.value("weight") != "" }) {
-		weight = 1 // The balancers' default, which counts beside the others.
+	scale, ok := scaleWeights(servers)
+	if !ok {
+		return fmt.Sprintf("its weights do not fit into the range of entries, 1 to %d", pool.MaxWeight)
 	}
 	isLocal := true
 	why = "it has no server"
 	for _, old := range servers {
+		weight := scale(old.weight())
 		entries, reason := old.entries(ctx, weight, isOwn)
-		if reason != "" {
-			why = fmt.Sprintf("the registry cannot have \"%s\": %s", old.text, reason)
-			isLocal = isLocal && (reason == whySocket || reason == whyOwn)
+		if reason = cmp.Or(reason, s.add(entries)); reason == "" {
+			s.noteAddresses(old, entries)
+			continue
+		}
+		why = fmt.Sprintf("the registry cannot have \"%s\": %s", old.text, reason)
+		isLocal = isLocal && (reason == whySocket || reason == whyOwn)
+		if weight == old.weight() {
 			s.keep(old.text)
-			s.note("\"%s\" stays as it is: %s. Delete it below \"extra\" in lbsync.yaml when the registry has its servers", old.text, reason)
+		} else {
+			s.keep(old.withWeight(weight))
 		}
-		for _, one := range entries {
-			if !strings.Contains(old.address, one.Addr.Addr().String()) {
-				s.note("%s counts with its address of today, %s", old.address, one.Addr.Addr())
-			}
-			i, found := slices.BinarySearchFunc(s.servers, one, pool.Server.Compare)
-			if found {
-				s.note("the server %s is there twice, and counts once", one.Addr)
-			} else {
-				s.servers = slices.Insert(s.servers, i, one)
-			}
-		}
+		s.note("\"%s\" keeps its line, in \"extra\" of lbsync.yaml: %s. Delete the line if the server ever registers", old.text, reason)
 	}
 	if len(s.servers) > 0 || !isLocal {
 		return ""
@@ -136,25 +151,40 @@ func (s *service) readServers(ctx context.Context, servers []oldServer, isOwn fu
 	return why
 }
 
-// entries returns an entry for each of the server's addresses, or why there cannot be one. Weight is for a server that has none.
+// add adds the entries of one server. If one of the addresses is taken, it adds none and returns that as a reason.
+func (s *service) add(entries []pool.Server) (why string) {
+	all := slices.SortedFunc(slices.Values(slices.Concat(s.servers, entries)), pool.Server.Compare)
+	if n := len(all); len(slices.CompactFunc(all, func(a, b pool.Server) bool { return a.Addr == b.Addr })) < n {
+		return whyTwice
+	}
+	s.servers = all
+	return ""
+}
+
+// noteAddresses notes what a host name has become.
+func (s *service) noteAddresses(old oldServer, entries []pool.Server) {
+	for _, one := range entries {
+		if !strings.Contains(old.address, one.Addr.Addr().String()) {
+			s.note("%s counts with its address of today, %s", old.address, one.Addr.Addr())
+		}
+	}
+}
+
+// entries returns an entry for each of the server's addresses, or why there cannot be one.
 func (o oldServer) entries(ctx context.Context, weight int, isOwn func(netip.AddrPort) bool) (entries []pool.Server, why string) {
 	addrs, why := o.addrs(ctx)
 	for _, addr := range addrs {
-		one := pool.Server{Addr: addr, Weight: weight, State: pool.Up, Backup: slices.Contains(o.options, "backup")}
-		one.MaxConn, _ = strconv.Atoi(o.value("maxconn")) // The balancer has checked the numbers.
-		if text := o.value("weight"); text != "" {
-			one.Weight, _ = strconv.Atoi(text)
-		}
-		switch {
-		case slices.Contains(o.options, "disabled"):
+		one := pool.Server{Addr: addr, Weight: weight, State: pool.Up, Backup: o.has("backup")}
+		one.MaxConn, _ = strconv.Atoi(o.value("maxconn")) // The balancer has checked the number.
+		if o.has("disabled") {
 			one.State = pool.Down
-		case one.Weight == 0:
-			one.State, one.Weight = pool.Drain, 1
 		}
-		if isOwn(addr) {
+		switch _, err := pool.ParseValue(one.Value(), 0); {
+		case isOwn(addr):
 			return nil, whyOwn
-		}
-		if _, err := pool.ParseValue(one.Value(), 0); err != nil {
+		case o.static != "":
+			return nil, o.static
+		case err != nil:
 			return nil, err.Error()
 		}
 		entries = append(entries, one)
@@ -189,6 +219,7 @@ func (o oldServer) addrs(ctx context.Context) (addrs []netip.AddrPort, why strin
 		addrs = append(addrs, netip.AddrPortFrom(ip.Unmap(), port))
 	}
 	slices.SortFunc(addrs, netip.AddrPort.Compare) // IPv4 comes first.
+	addrs = slices.Compact(addrs)
 	if o.oneAddress {
 		addrs = addrs[:1]
 	}

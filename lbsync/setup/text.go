@@ -2,6 +2,7 @@ package setup
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"rollcall/internal/text"
@@ -25,15 +26,27 @@ func (p *proposal) text() string {
 		b.WriteString(indent(udiff.Unified(f.path, f.path, f.text, f.changed())))
 	}
 	b.WriteString("\nPlease note:\n")
-	for _, s := range p.Services {
-		for _, note := range s.notes {
-			fmt.Fprintf(&b, "  * %s: %s.\n", s.Name, note)
-		}
-	}
-	for _, note := range p.notes {
+	for _, note := range append(p.serviceNotes(), p.notes...) {
 		fmt.Fprintf(&b, "  * %s.\n", note)
 	}
 	return b.String() + "\n"
+}
+
+// serviceNotes returns each note of the services once, after the names of those that have it.
+func (p *proposal) serviceNotes() (notes []string) {
+	owners := map[string][]string{}
+	for _, s := range p.Services {
+		for _, note := range s.notes {
+			if owners[note] == nil {
+				notes = append(notes, note)
+			}
+			owners[note] = append(owners[note], s.Name)
+		}
+	}
+	for i, note := range notes {
+		notes[i] = strings.Join(slices.Compact(owners[note]), ", ") + ": " + note
+	}
+	return notes
 }
 
 func indent(text string) string {
@@ -49,21 +62,28 @@ const usualConfig = "/etc/rollcall/lbsync.yaml"
 
 // nextSteps are numbered, with the commands.
 func (p *proposal) nextSteps() string {
-	var register []string
+	var set, register []string
 	for _, s := range p.Services {
 		for i, server := range s.servers {
-			register = append(register, fmt.Sprintf("registry set %s%s%d %s --endpoints %s", s.Prefix, s.Prefix, i+1, text.ShellWord(server.Value()), strings.Join(p.Endpoints, ",")))
+			key, value := fmt.Sprintf("%s%s%d", s.Prefix, s.Prefix, i+1), text.ShellWord(server.Value())
+			endpoints := " --endpoints " + strings.Join(p.Endpoints, ",")
+			set = append(set, "registry set "+key+" "+value+endpoints)
+			register = append(register, "registry register --key "+key+" --value "+value+endpoints)
 		}
 	}
 	start := "systemctl enable --now rollcall-lbsync"
 	if p.ConfigPath != usualConfig {
 		start = "registry lbsync --config " + text.ShellWord(p.ConfigPath)
 	}
-	return "Next steps:\n\n" +
-		"  1. Register your servers. These entries stay until you delete them. Do that when \"registry register\" runs on each server, which keeps\n" +
-		"     an entry of its own.\n" + commands("", register) + "\n" +
+	steps := "Next steps:\n\n" +
+		"  1. Register your servers. These entries have no TTL.\n" + commands("", set) + "\n" +
 		p.switchStep() + "\n" +
 		"  3. Start lbsync. Then \"registry lbsync status\" shows your servers.\n" + commands("", []string{start})
+	if len(register) == 0 {
+		return steps
+	}
+	return steps + "\nLater, run one of these on each server. It takes over the server's entry and sends heartbeats. Keep the whole value:\n" +
+		"a host with a bare address is active and has a weight of 100.\n\n" + indent(strings.Join(register, "\n"))
 }
 
 // switchStep has the operator put the changed files in place, unless one has got another change since.
@@ -78,9 +98,13 @@ func (p *proposal) switchStep() string {
 		}
 	}
 	over = append(compare, over...)
+	wayBack := "     The way back:\n"
+	if p.needsChange {
+		wayBack = "     The way back: stop lbsync, whose file needs the changed one. Then:\n"
+		back = append(back, "truncate -s 0 "+text.ShellWord(p.Files[0].Path))
+	}
 	text := "  2. Send requests to lbsync's servers: put the copies with the change above in place. If you have changed a file since, cmp says so and\n" +
 		"     nothing happens. Then make the change by hand.\n"
-	const wayBack = "     The way back:\n"
 	if p.arguments != "" {
 		return text + commands(" &&", over) + "     Then start HAProxy again, with these arguments besides -W and yours. Requests fail meanwhile.\n" +
 			commands("", []string{p.arguments}) + wayBack + commands(" &&", back) + "     Then have HAProxy reload its files.\n"
