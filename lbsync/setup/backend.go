@@ -16,17 +16,18 @@ import (
 
 // A mover moves the backends of a configuration.
 type mover struct {
-	all      []*section
-	routes   routes
-	defaults defaultsNamer
-	isOwn    func(netip.AddrPort) bool
+	all        []*section
+	routes     routes
+	dependents dependents
+	defaults   defaultsNamer
+	isOwn      func(netip.AddrPort) bool
 }
 
 // move fills a service from a backend or listen section, and changes the operator's files. Or it returns why the section has to stay.
 func (m *mover) move(ctx context.Context, old *section, s *service) (why string) {
 	rules, why := m.routes.to(old, s.Name)
 	servers := serversOf(old)
-	if why = cmp.Or(checkLines(old), why, checkDefaults(old, m.all), m.checkNames(old), m.checkCookie(old, servers)); why != "" {
+	if why = cmp.Or(checkLines(old), why, checkDefaults(old, m.all), m.dependents.checkNames(old), m.checkCookie(old, servers)); why != "" {
 		return why
 	}
 	lines := old.Lines

@@ -2,11 +2,7 @@ package setup
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
-	"strings"
-
-	"rollcall/lbsync/haproxy"
 )
 
 // An entry has no cookie value. HAProxy makes one of each address, so a backend can move only if nothing but HAProxy knows the values.
@@ -36,36 +32,16 @@ func (m *mover) checkCookie(old *section, servers []oldServer) (why string) {
 	case len(slices.Compact(slices.Sorted(slices.Values(values)))) < len(values):
 		return "some of its servers share a cookie value, and each host of a service gets its own"
 	}
-	reads := readsCookie(cookie.Words[1], values)
+	if line := m.dependents.readerOf(cookie.Words[1], values); line != nil {
+		return quote(*line) + " may depend on the values of its cookie, which would change"
+	}
+	isShared := func(value string) bool { return slices.Contains(values, value) }
 	for _, s := range m.all {
-		if i := slices.IndexFunc(s.Lines, reads); i >= 0 {
-			return quote(s.Lines[i]) + " may depend on the values of its cookie, which would change"
-		}
-		isShared := func(value string) bool { return slices.Contains(values, value) }
 		if s != old && s.value("cookie") == cookie.Words[1] && slices.ContainsFunc(cookieValues(serversOf(s)), isShared) {
 			return fmt.Sprintf("%s %s has the same values for the cookie %s, which would change", s.Kind(), s.Name(), cookie.Words[1])
 		}
 	}
 	return ""
-}
-
-var (
-	anyCookie = regexp.MustCompile(`(?i)cook`)
-	// onlyPresence matches a rule that asks whether there is a cookie, and not for its value.
-	onlyPresence = regexp.MustCompile(`cook\([^)]*\) -m found|cook_cnt\([^)]*\)`)
-)
-
-// readsCookie returns a function that reports whether a rule about cookies has the name or one of the values, or takes patterns from a file.
-func readsCookie(name string, values []string) func(haproxy.Line) bool {
-	words := append([]string{name}, values...)
-	for i, word := range words {
-		words[i] = regexp.QuoteMeta(strings.ToValidUTF8(word, ""))
-	}
-	mentions := regexp.MustCompile(`(?i)(?:^|\W)(?:` + strings.Join(words, "|") + `)(?:\W|$)| -f |,map`)
-	return func(line haproxy.Line) bool {
-		text := onlyPresence.ReplaceAllString(strings.Join(line.Words, " "), "")
-		return isRule(line) && anyCookie.MatchString(text) && mentions.MatchString(text)
-	}
 }
 
 // readCookie keeps the cookie line of a backend. If its servers have values, HAProxy is to make them.

@@ -198,7 +198,7 @@ func (s *haproxySite) propose(ctx context.Context, p *proposal, left map[string]
 		names[one.Name()] = true
 	}
 	m := mover{
-		all: all, routes: routesOf(all), isOwn: follow.Listening(ctx, p.Endpoints, listeners),
+		all: all, routes: routesOf(all), dependents: dependentsOf(all), isOwn: follow.Listening(ctx, p.Endpoints, listeners),
 		defaults: defaultsNamer{all: all, taken: names, named: map[*section]string{}},
 	}
 	for _, one := range all {

@@ -2,7 +2,6 @@ package setup
 
 import (
 	"fmt"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -81,47 +80,6 @@ func (r routes) to(old *section, name string) (rules map[*string]string, why str
 		return nil, "no frontend names it"
 	}
 	return rules, ""
-}
-
-// isRule reports whether a line can have an effect on requests or responses, and may contain samples.
-func isRule(line haproxy.Line) bool {
-	return sideOf(line) == ruleSide || slices.Contains([]string{"acl", "use_backend", "stick", "tcp-response", "unique-id-format", "http-error"}, line.Words[0]) ||
-		slices.ContainsFunc(line.Words, isCondition)
-}
-
-var (
-	// chosenName matches what gives the name or the id of the backend or the server that has a request.
-	chosenName = regexp.MustCompile(`\b(?:srv|be)_(?:name|id)\b|%(?:\{[^}]*\})?[sb](?:[^\w)]|$)`)
-	// lookupByName matches the converters that look up a backend or a server by a computed name.
-	lookupByName = regexp.MustCompile(`,(?:nbsrv|srv_is_up|srv_queue)(?:[\s,\]]|$)`)
-	// nameVariable matches the variables that tell an external check whom it checks.
-	nameVariable = regexp.MustCompile(`HAPROXY_(?:PROXY_\w+|SERVER_(?:NAME|ID))`)
-)
-
-// checkNames returns what depends on the name of a backend, or on those of its servers, and cannot get the new one; or "". HAProxy itself
-// refuses other lines with names that no longer exist.
-func (m *mover) checkNames(old *section) (why string) {
-	inLua := regexp.MustCompile(`["'.]` + regexp.QuoteMeta(old.Name()) + `\b`)
-	for _, s := range m.all {
-		lines := s.effective()
-		reaches := s == old || slices.ContainsFunc(lines, func(l haproxy.Line) bool { return targetOf(l) == old.Name() || isComputed(targetOf(l)) })
-		for _, line := range lines {
-			text, last := strings.Join(line.Words, " "), line.Words[len(line.Words)-1]
-			switch {
-			case isRule(line) && (reaches && chosenName.MatchString(text) || lookupByName.MatchString(text)),
-				strings.HasPrefix(text, "lua-load") && len(line.Words) > 1 && fileMatches(line.Words[1], inLua),
-				s == old && strings.HasPrefix(text, "external-check command") && fileMatches(last, nameVariable):
-				return quote(line) + " may depend on its name or those of its servers, which would change"
-			}
-		}
-	}
-	return ""
-}
-
-// fileMatches reports whether a script has a text. One that cannot be read has none.
-func fileMatches(path string, text *regexp.Regexp) bool {
-	script, _ := os.ReadFile(path)
-	return text.Match(script)
 }
 
 // backendSamples are the samples that take the name of a backend.

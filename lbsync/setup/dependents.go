@@ -1,0 +1,121 @@
+package setup
+
+import (
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"rollcall/lbsync/haproxy"
+)
+
+// dependents are the lines that may depend on what a move changes, and that cannot be changed with it. HAProxy itself refuses other lines with
+// names that no longer exist.
+type dependents struct {
+	// byName has a line that may depend on the name of a backend, or on those of its servers. That of anyBackend may do so for all.
+	byName map[string]haproxy.Line
+	// cookies are the rules that may read the values of cookies.
+	cookies []haproxy.Line
+}
+
+const anyBackend = "*"
+
+var (
+	// chosenName matches what gives the name or the id of the backend or the server that has a request.
+	chosenName = regexp.MustCompile(`\b(?:srv|be)_(?:name|id)\b|%(?:\{[^}]*\})?[sb](?:[^\w)]|$)`)
+	// lookupByName matches the converters that look up a backend or a server by a computed name.
+	lookupByName = regexp.MustCompile(`,(?:nbsrv|srv_is_up|srv_queue)(?:[\s,\]]|$)`)
+	// nameVariable matches the variables that tell an external check whom it checks.
+	nameVariable = regexp.MustCompile(`HAPROXY_(?:PROXY_\w+|SERVER_(?:NAME|ID))`)
+	// luaName matches what may be the name of a backend in a Lua script.
+	luaName = regexp.MustCompile(`["']([\w.:-]+)["']|(?:backends|proxies)\.(\w+)`)
+	// onlyPresence matches a test of whether there is a cookie, whatever its value.
+	onlyPresence = regexp.MustCompile(`cook\([^)]*\) -m found|cook_cnt\([^)]*\)`)
+)
+
+func dependentsOf(all []*section) dependents {
+	d := dependents{byName: map[string]haproxy.Line{}}
+	for _, s := range all {
+		for _, line := range s.effective() {
+			text := strings.Join(line.Words, " ")
+			for _, name := range namesUsed(s, line, text) {
+				d.byName[name] = line
+			}
+			if isRule(line) && strings.Contains(strings.ToLower(onlyPresence.ReplaceAllString(text, "")), "cook") {
+				d.cookies = append(d.cookies, line)
+			}
+		}
+	}
+	return d
+}
+
+// namesUsed returns the backends on whose names, or those of their servers, a line of a section may depend.
+func namesUsed(s *section, line haproxy.Line, text string) (names []string) {
+	switch {
+	case isRule(line) && lookupByName.MatchString(text):
+		return []string{anyBackend}
+	case isRule(line) && chosenName.MatchString(text):
+		return s.backends()
+	case strings.HasPrefix(text, "external-check command ") && nameVariable.Match(readScript(line.Words[2])):
+		return []string{s.Name()}
+	case strings.HasPrefix(text, "lua-load") && len(line.Words) > 1:
+		for _, found := range luaName.FindAllSubmatch(readScript(line.Words[1]), -1) {
+			names = append(names, string(found[1])+string(found[2]))
+		}
+	}
+	return names
+}
+
+// backends returns those that may get the requests of a section.
+func (s *section) backends() (names []string) {
+	if s.Kind() == "backend" || s.Kind() == "listen" {
+		names = append(names, s.Name())
+	}
+	for _, line := range s.effective() {
+		if target := targetOf(line); isComputed(target) {
+			names = append(names, anyBackend)
+		} else if target != "" {
+			names = append(names, target)
+		}
+	}
+	return names
+}
+
+// readScript returns nothing for a file that cannot be read, such as one that is only in HAProxy's chroot.
+func readScript(path string) []byte {
+	script, _ := os.ReadFile(path)
+	return script
+}
+
+// ruleKeywords begin lines that may contain samples, besides those that frontends and backends share.
+var ruleKeywords = []string{"acl", "use_backend", "stick", "tcp-response", "unique-id-format", "http-error"}
+
+// isRule reports whether a line can have an effect on requests or responses, and may contain samples.
+func isRule(line haproxy.Line) bool {
+	return sideOf(line) == ruleSide || slices.Contains(ruleKeywords, line.Words[0]) || slices.ContainsFunc(line.Words, isCondition)
+}
+
+// checkNames returns why a backend and its servers cannot get new names, or "".
+func (d dependents) checkNames(old *section) (why string) {
+	for _, name := range []string{old.Name(), anyBackend} {
+		if line, found := d.byName[name]; found {
+			return quote(line) + " may depend on its name or those of its servers, which would change"
+		}
+	}
+	return ""
+}
+
+// readerOf returns a rule about cookies that has a cookie's name or one of its values, or that takes patterns from a file; or nil.
+func (d dependents) readerOf(name string, values []string) *haproxy.Line {
+	words := append([]string{name}, values...)
+	for i, word := range words {
+		words[i] = regexp.QuoteMeta(strings.ToValidUTF8(word, ""))
+	}
+	mentions := regexp.MustCompile(`(?i)(?:^|\W)(?:` + strings.Join(words, "|") + `)(?:\W|$)| -f |,map`)
+	for _, line := range d.cookies {
+		if mentions.MatchString(strings.Join(line.Words, " ")) {
+			return &line
+		}
+	}
+	return nil
+}
