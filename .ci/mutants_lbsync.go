@@ -74,3 +74,16 @@ var waitTests = [][]string{
 	{"./internal/machines", "-count=1", "-failfast"},
 	{"./lbsync", "-count=1", "-failfast", "-run", "Confirm"},
 }
+
+// initMutants break what `lbsync init` proposes for HAProxy.
+var initMutants = []mutant{
+	{"init: a backend inherits from the last defaults", "lbsync/setup/backend.go", "	s.From = m.defaults.from(old)\n", ""},
+	{"init: a listen section keeps its error page to itself", "lbsync/setup/listen.go", "side == backSide || side == bothSides || ", "side == backSide || subjectOf(line) == \"mode\" || "},
+	{"init: a listen section's rules run twice", "lbsync/setup/listen.go", "side == backSide || side == bothSides || ", "side == backSide || side == bothSides || side == ruleSide || "},
+	{"init: default-server gives no weight", "lbsync/setup/servers.go", "lastOfEach(slices.Concat(defaults, optionsOf(line)))", "lastOfEach(slices.Concat(defaults[:0], optionsOf(line)))"},
+	{"init: a line that stays keeps its weight", "lbsync/setup/service.go", "if weight == old.weight() {", "if weight > 0 {"},
+	{"init: backups become entries in any order", "lbsync/setup/servers.go", "backups > 1 &&", "backups > 9 &&"},
+	{"init: lbsync adds its health check", "lbsync/haproxy/section.go", "	if b.Verbatim {\n		return \"\"\n	}\n", ""},
+}
+
+var initTests = [][]string{{"./lbsync/setup", "-count=1", "-failfast", "-run", "TestSameAnswers"}}

@@ -1,9 +1,12 @@
 package main
 
 import (
+	"time"
+
 	"github.com/spf13/cobra"
 
 	"rollcall/lbsync/setup"
+	"rollcall/registry/client"
 )
 
 func newInitCommand(app *cli) *cobra.Command {
@@ -25,6 +28,10 @@ that HAProxy loads. Without a terminal and without --yes, nothing is written.`,
 			o.File, o.Out = append(args, "")[0], app.stdout
 			if isTerminal(app.stdin) {
 				o.In = app.stdin
+			}
+			var err error
+			if o.Registry, err = client.New(o.Endpoints, client.Options{Timeout: time.Second, Rounds: 1}); err != nil {
+				return err
 			}
 			return setup.Run(cmd.Context(), o)
 		},

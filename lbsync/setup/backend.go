@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/haproxy"
@@ -25,14 +27,15 @@ type mover struct {
 
 // move fills a service from a backend or listen section, and changes the operator's files. Or it returns why the section has to stay.
 func (m *mover) move(ctx context.Context, old *section, s *service) (why string) {
-	rules, why := m.routes.to(old, s.Name)
 	servers := serversOf(old)
-	if why = cmp.Or(checkLines(old), why, checkDefaults(old, m.all), m.dependents.checkNames(old), m.checkCookie(old, servers)); why != "" {
+	why = cmp.Or(checkLines(old), m.checkVariables(old), m.routes.check(old), checkDefaults(old, m.all), m.dependents.checkNames(old),
+		m.checkCookie(old, servers), m.checkAffinity(old, servers))
+	if why != "" {
 		return why
 	}
 	lines := old.Lines
 	if old.listens() {
-		if why = checkListen(old, len(rules) > 0 || m.routes.named[old.Name()]); why != "" {
+		if why = checkListen(old, m.routes.isTarget(old)); why != "" {
 			return why
 		}
 		lines = backendLines(old)
@@ -49,10 +52,8 @@ func (m *mover) move(ctx context.Context, old *section, s *service) (why string)
 	if len(shared) > 0 { // It comes after the servers that have stayed, so that it is only for those of the registry.
 		s.keep("default-server " + strings.Join(shared, " "))
 	}
+	m.noteAffinity(old, servers, s)
 	s.advise(old, servers)
-	for row, rule := range rules {
-		*row = rule + *row
-	}
 	s.From = m.defaults.from(old)
 	old.takeOut(s.Name)
 	return ""
@@ -80,6 +81,8 @@ func checkLines(old *section) (why string) {
 		switch {
 		case subject == "default-server" && slices.ContainsFunc(lines[:i], isServer):
 			return quote(line) + " applies to only some of its servers"
+		case !utf8.ValidString(withoutComment(line.Text)):
+			return quote(line) + " is not UTF-8, as lbsync.yaml has to be"
 		case isUndone:
 		case obstacles[subject] != "":
 			return quote(line) + " " + obstacles[subject]
@@ -92,6 +95,20 @@ func checkLines(old *section) (why string) {
 	return ""
 }
 
+// checkVariables returns a line about servers whose variables may have other values in HAProxy than here, or "".
+func (m *mover) checkVariables(old *section) (why string) {
+	for _, line := range old.effective() {
+		if firstOption[line.Words[0]] > 0 && strings.Contains(withoutComment(line.Text), "$") &&
+			(m.dependents.setsVariables || strings.Contains(strings.Join(optionsOf(line), " "), "$")) {
+			return quote(line) + " has a variable whose value only HAProxy knows"
+		}
+	}
+	return ""
+}
+
+// authRule matches a rule whose realm is the name of its section, unless it has another one.
+var authRule = regexp.MustCompile(`^http-request\s+auth\b`)
+
 // readLines keeps the lines of a backend. Its servers and its cookie follow later.
 func (s *service) readLines(old *section, lines []haproxy.Line) {
 	s.Verbatim = true
@@ -101,33 +118,23 @@ func (s *service) readLines(old *section, lines []haproxy.Line) {
 	for _, line := range lines {
 		subject := subjectOf(line)
 		isUnique := subject == "id" || subject == "guid" // The old backend has it, too, until the operator changes the file.
+		if !slices.Contains(line.Words, "realm") {
+			line.Text = authRule.ReplaceAllString(line.Text, "$0 realm "+old.Name())
+		}
 		if !isServer(line) && !isUnique && subject != "cookie" && (subject != "mode" || s.Mode == "") {
 			s.keep(line.Text)
 		}
 	}
 }
 
-// even are the algorithms that share out requests evenly. The others choose a server for each client or request.
-var even = []string{"", config.RoundRobin, "static-rr", config.LeastConn, "random"}
-
-// advise notes what clients see once, and what a backend whose servers come and go should have.
+// advise notes what a backend loses once, and what one whose servers come and go should have.
 func (s *service) advise(old *section, servers []oldServer) {
-	if algorithm, _, _ := strings.Cut(old.value("balance"), "("); !slices.Contains(even, algorithm) {
-		balance := withoutComment(about(old.effective(), "balance").Text)
-		s.note(otherServers, balance)
-		if old.value("hash-type") != "consistent" {
-			s.note(`each change of a server is a reload, and most clients change servers: add "hash-type consistent" to "extra" in lbsync.yaml to avoid that`)
-		}
-	}
-	if stick := about(old.Lines, "stick"); stick != nil {
-		s.note(otherServers, withoutComment(stick.Text))
-	}
-	if table := about(old.Lines, "stick-table"); table != nil && !old.listens() && slices.Contains(table.Words, "peers") {
-		s.note("its stick table gets the new name: peers share it again when they have made the same change")
+	if from := old.value("load-server-state-from-file"); from != "" && from != "none" {
+		s.note(`saved states of servers, such as maintenance, do not apply to the new names: use "registry drain"`)
 	}
 	switch {
 	case !slices.ContainsFunc(servers, func(o oldServer) bool { return slices.Contains(o.options, "check") }):
-		s.note(`its servers have no health check, so a dead one gets requests until its entry expires: add "default-server check" to "extra" in lbsync.yaml`)
+		s.note(`its servers have no health check, so a dead one gets requests and counts as healthy: add "default-server check" to "extra" in lbsync.yaml`)
 	case !old.hasOption("redispatch"):
 		s.note(`a request for a server that has just died fails: add "option redispatch" to "extra" in lbsync.yaml to retry it on another one`)
 	}

@@ -16,19 +16,27 @@ type dependents struct {
 	byName map[string]haproxy.Line
 	// cookies are the rules that may read the values of cookies.
 	cookies []haproxy.Line
+	// setsVariables is true if the configuration changes its own environment.
+	setsVariables bool
 }
 
 const anyBackend = "*"
 
 var (
 	// chosenName matches what gives the name or the id of the backend or the server that has a request.
-	chosenName = regexp.MustCompile(`\b(?:srv|be)_(?:name|id)\b|%(?:\{[^}]*\})?[sb](?:[^\w)]|$)`)
+	chosenName = regexp.MustCompile(`\b(?:srv|be)_(?:name|id)\b|%(?:\{[^}]*\})?[sb]\b|^http-check send-state`)
+	// timeFormat matches the format of a time, which has codes of its own.
+	timeFormat = regexp.MustCompile(`\b(?:[mu]s_)?[lu]time\([^)]*\)`)
+	// formatFile matches the file with the format of a response.
+	formatFile = regexp.MustCompile(`\blf-file (\S+)`)
 	// lookupByName matches the converters that look up a backend or a server by a computed name.
 	lookupByName = regexp.MustCompile(`,(?:nbsrv|srv_is_up|srv_queue)(?:[\s,\]]|$)`)
 	// nameVariable matches the variables that tell an external check whom it checks.
 	nameVariable = regexp.MustCompile(`HAPROXY_(?:PROXY_\w+|SERVER_(?:NAME|ID))`)
 	// luaName matches what may be the name of a backend in a Lua script.
 	luaName = regexp.MustCompile(`["']([\w.:-]+)["']|(?:backends|proxies)\.(\w+)`)
+	// luaChosenName is chosenName for Lua.
+	luaChosenName = regexp.MustCompile(`:(?:srv|be)_(?:name|id)\(`)
 	// onlyPresence matches a test of whether there is a cookie, whatever its value.
 	onlyPresence = regexp.MustCompile(`cook\([^)]*\) -m found|cook_cnt\([^)]*\)`)
 )
@@ -41,6 +49,7 @@ func dependentsOf(all []*section) dependents {
 			for _, name := range namesUsed(s, line, text) {
 				d.byName[name] = line
 			}
+			d.setsVariables = d.setsVariables || strings.HasSuffix(line.Words[0], "setenv")
 			if isRule(line) && strings.Contains(strings.ToLower(onlyPresence.ReplaceAllString(text, "")), "cook") {
 				d.cookies = append(d.cookies, line)
 			}
@@ -51,15 +60,23 @@ func dependentsOf(all []*section) dependents {
 
 // namesUsed returns the backends on whose names, or those of their servers, a line of a section may depend.
 func namesUsed(s *section, line haproxy.Line, text string) (names []string) {
+	if file := formatFile.FindStringSubmatch(text); file != nil {
+		text += " " + string(readScript(file[1]))
+	}
 	switch {
-	case isRule(line) && lookupByName.MatchString(text):
+	case strings.Contains(line.Words[0], "log"), line.Words[0] == "description":
+	case lookupByName.MatchString(text):
 		return []string{anyBackend}
-	case isRule(line) && chosenName.MatchString(text):
+	case chosenName.MatchString(timeFormat.ReplaceAllString(text, "")):
 		return s.backends()
 	case strings.HasPrefix(text, "external-check command ") && nameVariable.Match(readScript(line.Words[2])):
 		return []string{s.Name()}
 	case strings.HasPrefix(text, "lua-load") && len(line.Words) > 1:
-		for _, found := range luaName.FindAllSubmatch(readScript(line.Words[1]), -1) {
+		script := readScript(line.Words[1])
+		if luaChosenName.Match(script) {
+			return []string{anyBackend}
+		}
+		for _, found := range luaName.FindAllSubmatch(script, -1) {
 			names = append(names, string(found[1])+string(found[2]))
 		}
 	}

@@ -60,7 +60,9 @@ var configurations = map[string]struct{ text, reason string }{
 		" server idle @c check weight 0\n server sorry @d backup\n"},
 	"cookies":           {text: usual + " cookie SRV insert indirect\n" + front + "backend web\n server a @a check cookie a\n server b @b check cookie b\n"},
 	"a cookie's text":   {text: usual + front + " http-request deny if { hdr_sub(cookie) SRV=b }\nbackend web\n cookie SRV insert\n server a @a check cookie a\n server b @b check cookie b\n", reason: "values of its cookie"},
-	"a computed name":   {text: usual + "frontend www\n bind @bind\n use_backend w%[path,regsub(^/$,eb)]\nbackend web\n" + two},
+	"a computed name":   {text: usual + "frontend www\n bind @bind\n use_backend W%[path,regsub(^/$,e)].b\nbackend We.b\n" + two},
+	"a name by chance":  {text: usual + "frontend www\n bind @bind\n use_backend web_%[rand(2)]\nbackend web_0\n server a @a check\nbackend web_1\n server a @a check\n"},
+	"a password":        {text: usual + front + "backend web\n http-request auth if { path /admin }\n" + two},
 	"a server's name":   {text: usual + front + "backend web\n http-response set-header X-Rule %s\n" + two, reason: "its name or those of its servers"},
 	"options that vary": {text: usual + front + "backend web\n server a @a check fall 1\n server b @b check\n", reason: `only some of its servers have "fall 1"`},
 }
@@ -231,7 +233,7 @@ func (s site) answers(t *testing.T) map[string]int {
 		defer func() { _ = response.Body.Close() }()
 		body, _ := io.ReadAll(response.Body)
 		setCookie, _, _ = strings.Cut(response.Header.Get("Set-Cookie"), ";")
-		return fmt.Sprintf("%s: %d %.40q", path, response.StatusCode, body), setCookie
+		return fmt.Sprintf("%s: %d %.40q%s", path, response.StatusCode, body, response.Header.Get("WWW-Authenticate")), setCookie
 	}
 	for _, path := range []string{"/", "/admin"} {
 		for range 42 {

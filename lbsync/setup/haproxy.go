@@ -110,7 +110,7 @@ var adminSocket = regexp.MustCompile(`(?m)^\s*stats\s+socket\s+"?(?:unix@)?(/[\w
 func (s *haproxySite) openSocket() string {
 	for _, file := range s.files {
 		for i, skippable := range conditionalRows(file) {
-			if found := adminSocket.FindStringSubmatch(file.rows[i]); found != nil && !skippable {
+			if found := adminSocket.FindStringSubmatch(withoutComment(file.rows[i])); found != nil && !skippable {
 				return found[1]
 			}
 		}
@@ -171,12 +171,26 @@ func (s *haproxySite) check(others ...string) config.Command {
 // loud has HAProxy say what is wrong, also if its file has the word "quiet".
 const loud = "-V"
 
+// defaultPath matches a line that has HAProxy look for other files by the place of its own.
+var defaultPath = regexp.MustCompile(`(?m)^[ \t]*default-path[ \t]+(?:config|parent)\b`)
+
+// originIn returns a function that has such a line of a file in a directory name the place itself.
+func originIn(dir string) func(line string) string {
+	return func(line string) string {
+		if strings.HasSuffix(line, "parent") {
+			return "default-path origin '" + filepath.Dir(dir) + "'"
+		}
+		return "default-path origin '" + dir + "'"
+	}
+}
+
 // checkChanged has HAProxy check the configuration as it is after the operator's change, with a copy of lbsync's file.
 func (s *haproxySite) checkChanged(ctx context.Context, pools string) error {
 	check := config.Command{"haproxy", "-c", loud}
 	for i, file := range s.files {
 		path := file.path
-		if text := file.changed(); text != file.text {
+		// The copy lies in another directory, so it has to name that of the original.
+		if text := defaultPath.ReplaceAllStringFunc(file.changed(), originIn(filepath.Dir(file.path))); text != file.text {
 			path = filepath.Join(filepath.Dir(pools), fmt.Sprintf("%d-%s", i, filepath.Base(file.path)))
 			if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 				return err
@@ -202,7 +216,7 @@ func (s *haproxySite) propose(ctx context.Context, p *proposal, left map[string]
 		defaults: defaultsNamer{all: all, taken: names, named: map[*section]string{}},
 	}
 	for _, one := range all {
-		if !one.isProxy() || !slices.ContainsFunc(one.Lines, isServer) {
+		if !one.hasServers() {
 			continue
 		}
 		service, why := names.newService(one.Name(), "-hosts"), left[one.Name()]
@@ -216,6 +230,7 @@ func (s *haproxySite) propose(ctx context.Context, p *proposal, left map[string]
 		p.Services, next[service.Old] = append(p.Services, service), service.Name
 	}
 	p.needsChange = m.defaults.addsName
+	m.routes.translate(all, next)
 	widenScopes(all, next)
 	for _, service := range p.Services {
 		rename(service.Lines, next)

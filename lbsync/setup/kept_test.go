@@ -59,12 +59,12 @@ func TestPeculiarities(t *testing.T) {
 		},
 		"a name by a map": {
 			" use_backend %[req.hdr(host),map_str(/dev/null,web)] if TRUE !FALSE\nbackend web\n server a 127.0.0.11:80 check\n",
-			[]string{" use_backend web-hosts if { req.hdr(host),map_str(/dev/null,web) -m str web } TRUE !FALSE\n use_backend %["},
+			[]string{" use_backend %[req.hdr(host),map_str(/dev/null,web),regsub(^web$,web-hosts)] if TRUE !FALSE\n"},
 			[]string{"\nbackend web\n"},
 		},
 		"a computed name that cannot be followed": {
-			" use_backend %[req.hdr(host)] unless FALSE\n default_backend other\nbackend web\n server a 127.0.0.11:80 check\nbackend other\n server b 127.0.0.12:80\n",
-			[]string{"has nothing for lbsync to do: backend web stays as it is: \"use_backend %[req.hdr(host)] unless FALSE\" (line 13) may compute its name"},
+			" use_backend %[req.hdr(host)]%[path]\n default_backend other\nbackend web\n server a 127.0.0.11:80 check\nbackend other\n server b 127.0.0.12:80\n",
+			[]string{"has nothing for lbsync to do: backend web stays as it is: \"use_backend %[req.hdr(host)]%[path]\" (line 13) may compute its name"},
 			nil,
 		},
 		"a check that finds the primary": {
@@ -94,7 +94,7 @@ func TestPeculiarities(t *testing.T) {
 		},
 		"a table of another backend": {
 			" http-request track-sc0 src table web\n http-request deny if { src_conn_cnt(web) gt 100 }\n default_backend web\nbackend web\n stick-table type ip size 10k store conn_cnt\n server a 127.0.0.11:80 check\n",
-			[]string{"backend web stays as it is: lbsync cannot have it: Proxy 'www': unable to find table 'web'"},
+			[]string{"backend web stays as it is: haproxy would refuse the changed configuration: Proxy 'www': unable to find table 'web'"},
 			nil,
 		},
 		"one backup": {
@@ -105,6 +105,27 @@ func TestPeculiarities(t *testing.T) {
 		"a statistics page for some backends": {
 			" stats uri /stats\n stats scope web\n default_backend web\nbackend web\n server a 127.0.0.11:80\n",
 			[]string{" stats scope web-hosts\n stats scope web\n"},
+			nil,
+		},
+		"a tarpit": {
+			"listen app\n bind 127.0.0.1:2525\n http-request tarpit if TRUE\n stats scope .\n server a 127.0.0.11:80\n",
+			[]string{" timeout tarpit 1s\n default_backend app-hosts\n", " stats scope app-hosts\n"},
+			nil,
+		},
+		"files beside the configuration": {
+			" default_backend web\nglobal\n default-path config\n stats socket /tmp/a # level admin\n" +
+				"frontend more\n bind 127.0.0.1:2525\n http-request deny if { path -f haproxy.cfg }\nbackend web\n server a 2001:db8::1:80\n",
+			[]string{"server s_2001:db8::1_80 ", "runtime_socket: /run/haproxy-admin.sock"},
+			nil,
+		},
+		"options that add up": {
+			" default_backend web\nbackend web\n load-server-state-from-file global\n server a 127.0.0.11:80 send-proxy-v2 proxy-v2-options ssl proxy-v2-options authority\n",
+			[]string{"default-server send-proxy-v2 proxy-v2-options ssl proxy-v2-options authority\n", "saved states of servers"},
+			nil,
+		},
+		"the same hash for two ports": {
+			"listen a\n bind 127.0.0.1:2525\n balance source\n server a 127.0.0.11:80\n server b 127.0.0.12:80\nlisten b\n bind 127.0.0.1:2526\n balance source\n server a 127.0.0.11:81\n server b 127.0.0.12:81\n",
+			[]string{"a-hosts: a client gets the same machine as from listen b only if"},
 			nil,
 		},
 		"a name for the defaults": {
@@ -166,6 +187,15 @@ func TestReasonsToStay(t *testing.T) {
 	withBalancers(t)
 	const a, b = " server a 127.0.0.11:80", " server b 127.0.0.12:80"
 	for reason, lines := range map[string]string{
+		"shares a stick table with backend ws":         " stick-table type ip size 1k\n stick on src\n" + a + "\nbackend ws\n stick on src table web\n" + a + "81",
+		"sends all clients to the first server":        " stick-table type ip size 1\n stick on dst\n" + b + "\n" + a,
+		"no longer agree with that of backend ws":      " balance source\n hash-type consistent\n" + a + "\n" + b + "\nbackend ws\n balance source\n" + a + "81",
+		"it has only backups":                          a + " backup",
+		"is not UTF-8":                                 " http-request deny if { path /b\xfcro }\n" + a,
+		"only HAProxy knows":                           " server a \"127.0.0.11:${APP_PORT-99}\"\nglobal\n setenv APP_PORT 80",
+		"%[srv_name]\" (line 16) may depend":           " option httpchk\n http-check send hdr Host %[srv_name]\n" + a + " check",
+		"sni srv_name\" (line 15) may depend":          a + " ssl verify none sni srv_name",
+		"(%s)\" (line 15) may depend":                  " http-response set-header By lb(%s)\n" + a,
 		"disables it":                                  " disabled\n" + a,
 		"sends the names of its servers":               " http-send-name-header Host\n" + a,
 		"selects servers by their names":               " use-server %[req.hdr(to)] if TRUE\n" + a,

@@ -113,6 +113,16 @@ func isCondition(word string) bool { return word == "if" || word == "unless" }
 // ownBackend matches a sample that is about the section's own backend, because it names none.
 var ownBackend = regexp.MustCompile(`(^\s*acl\s+\S+\s+|\{\s+|%(?:\{[^}]*\})?\[|set-var\(\S+\s+)(` + backendSamples + `)(?:\(\))?([\s,\]]|$)`)
 
+// tarpitLine returns the row that keeps the delay of tarpit rules, or "". Its default is "timeout connect", which no frontend has.
+func (s *section) tarpitLine(indent string) string {
+	connect := about(s.effective(), "timeout connect")
+	hasRule := slices.ContainsFunc(s.Lines, func(l haproxy.Line) bool { return len(l.Words) > 1 && l.Words[1] == "tarpit" })
+	if !hasRule || connect == nil || about(s.effective(), "timeout tarpit") != nil {
+		return ""
+	}
+	return indent + "timeout tarpit " + connect.Words[len(connect.Words)-1] + "\n"
+}
+
 // makeFrontend turns a listen section into the frontend of a new backend. HAProxy refuses any rule there that still needs a backend.
 func (s *section) makeFrontend(backend string) {
 	*s.row(s.Head) = strings.Replace(*s.row(s.Head), "listen", "frontend", 1)
@@ -120,7 +130,7 @@ func (s *section) makeFrontend(backend string) {
 	for i, line := range s.Lines {
 		switch row := s.row(line); {
 		case i == first:
-			*row = indentOf(*row) + "default_backend " + backend + "\n"
+			*row = s.tarpitLine(indentOf(*row)) + indentOf(*row) + "default_backend " + backend + "\n"
 		case sideOf(line) == backSide:
 			*row = ""
 		default:

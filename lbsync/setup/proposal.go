@@ -116,9 +116,12 @@ func (p *proposal) complete(ctx context.Context) error {
 	return p.check(ctx)
 }
 
+// checkDir begins the name of the directory for a check.
+const checkDir = "rollcall-init-"
+
 // check has the balancer check lbsync's files in a directory of their own: with the operator's files as they are, and as they will be.
 func (p *proposal) check(ctx context.Context) (err error) {
-	dir, err := os.MkdirTemp("", "rollcall-init-")
+	dir, err := os.MkdirTemp("", checkDir)
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,7 @@ import (
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/setup"
+	"rollcall/registry/client"
 )
 
 // own is a haproxy.cfg as people have it, with an ACL and a backend that lbsync has nothing to do with.
@@ -189,4 +190,23 @@ func TestNginxGoesOver(t *testing.T) {
 	nodetest.SetOK(t, n.URL()+"/v2/keys/frontends/next", "value="+next.Addr)
 	syncOnce(t, dir)
 	lbtest.Eventually(t, 10*time.Second, "the old server stays beside the one of the registry", func() bool { return lbtest.Only(t.Context(), port, "old", "next") })
+}
+
+// A directory that has other hosts than the servers of a backend may be that of another service.
+func TestDirectoryInUse(t *testing.T) {
+	withBalancers(t)
+	n, _ := nodetest.Run(t, node.Config{Name: "one"})
+	registry, err := client.New([]string{n.URL()}, client.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	write(t, filepath.Join(dir, "haproxy.cfg"), small)
+	for _, addr := range []string{"127.0.0.11:8080", "127.0.0.99:8080"} {
+		nodetest.SetOK(t, n.URL()+"/v2/keys/web/web1", "value="+addr)
+		said, err := run(t, dir, "haproxy.cfg", func(o *setup.Options) { o.Registry = registry })
+		if got, want := strings.Contains(said, `the registry already has "/web/web1"`), !strings.Contains(small, addr); err != nil || got != want {
+			t.Errorf("%s: %v, %s", addr, err, said)
+		}
+	}
 }

@@ -50,36 +50,57 @@ func routesOf(all []*section) routes {
 var (
 	// fixedEnds matches the text around what HAProxy computes of a name.
 	fixedEnds = regexp.MustCompile(`^([^%]*)(%.*\]|%.*)([^\]%]*)$`)
-	// oneSample matches a computed part that is a single sample.
-	oneSample = regexp.MustCompile(`^%\[([^%]*)\]$`)
+	// oneSample matches a name without quotes, of which one sample is computed.
+	oneSample = regexp.MustCompile(`^([\w.:-]*)%\[([^%"']*)\]([\w.:-]*)$`)
 )
 
-// to returns what has to stand before some rows, so that requests for an old backend get to the new one also where its name is computed.
-// It says why the old backend has to stay, or nothing.
-func (r routes) to(old *section, name string) (rules map[*string]string, why string) {
-	rules = map[*string]string{}
+// mayChoose reports whether the computed name may be that of a backend.
+func (r computedRoute) mayChoose(old *section) bool {
+	parts := fixedEnds.FindStringSubmatch(strings.Trim(r.Words[1], `"'`))
+	return strings.HasPrefix(old.Name(), parts[1]) && strings.HasSuffix(old.Name(), parts[3]) &&
+		(r.in.value("mode") != config.ModeHTTP || old.value("mode") != config.ModeTCP)
+}
+
+// isTarget reports whether a line may send requests to a section.
+func (r routes) isTarget(old *section) bool {
+	return r.named[old.Name()] || slices.ContainsFunc(r.computed, func(route computedRoute) bool { return route.mayChoose(old) })
+}
+
+// check returns why requests for a backend cannot be sent to a new one, or "".
+func (r routes) check(old *section) (why string) {
 	for _, route := range r.computed {
-		parts := fixedEnds.FindStringSubmatch(strings.Trim(route.Words[1], `"'`))
-		word, begins := strings.CutPrefix(old.Name(), parts[1])
-		word, ends := strings.CutSuffix(word, parts[3])
-		if !begins || !ends || route.in.value("mode") == config.ModeHTTP && old.value("mode") == config.ModeTCP {
-			continue // The line never chooses this backend.
+		if route.mayChoose(old) && (!oneSample.MatchString(route.Words[1]) || !strings.Contains(route.Text, route.Words[1])) {
+			return quote(route.Line) + " may compute its name, which would change"
 		}
-		sample, condition := oneSample.FindStringSubmatch(parts[2]), route.Words[2:]
-		if sample == nil || word == "" || slices.ContainsFunc(condition, func(word string) bool { return word == "unless" || word == "||" || word == "or" }) {
-			return nil, quote(route.Line) + " may compute its name, which would change"
+	}
+	if !old.listens() && !r.isTarget(old) {
+		return "no frontend names it"
+	}
+	return ""
+}
+
+// translate has each line that computes the name of a moved backend convert it to the new one. The sample is still evaluated once.
+func (r routes) translate(all []*section, names map[string]string) {
+	for _, route := range r.computed {
+		var converters string
+		for _, old := range all {
+			if name := names[old.Name()]; name != "" && old.hasServers() && route.mayChoose(old) {
+				converters += fmt.Sprintf(",regsub(^%s$,%s)", regexp.QuoteMeta(old.Name()), name)
+			}
 		}
-		rule := fmt.Sprintf("use_backend %s if { %s -m str %s }", name, sample[1], word)
-		if len(condition) > 0 {
-			rule += " " + strings.Join(condition[1:], " ")
+		if converters == "" {
+			continue
+		}
+		parts := oneSample.FindStringSubmatch(route.Words[1])
+		if parts[3] != "" {
+			converters = ",concat(" + parts[3] + ")" + converters
+		}
+		if parts[1] != "" {
+			converters = ",regsub(^," + parts[1] + ")" + converters
 		}
 		row := route.in.row(route.Line)
-		rules[row] = indentOf(*row) + rule + "\n"
+		*row = strings.Replace(*row, route.Words[1], "%["+parts[2]+converters+"]", 1)
 	}
-	if !old.listens() && len(rules) == 0 && !r.named[old.Name()] {
-		return nil, "no frontend names it"
-	}
-	return rules, ""
 }
 
 // backendSamples are the samples that take the name of a backend.
@@ -105,8 +126,16 @@ func rename(rows []string, names map[string]string) {
 func widenScopes(all []*section, names map[string]string) {
 	for _, s := range all {
 		for _, line := range s.Lines {
-			if row := s.row(line); *row != "" && len(line.Words) == 3 && line.Words[0] == "stats" && line.Words[1] == "scope" && names[line.Words[2]] != "" {
-				*row = indentOf(*row) + "stats scope " + names[line.Words[2]] + "\n" + *row
+			row := s.row(line)
+			if *row == "" || len(line.Words) != 3 || line.Words[0] != "stats" || line.Words[1] != "scope" {
+				continue
+			}
+			scope := line.Words[2]
+			if scope == "." && s.Kind() == "listen" {
+				scope = s.Name()
+			}
+			if names[scope] != "" {
+				*row = indentOf(*row) + "stats scope " + names[scope] + "\n" + *row
 			}
 		}
 	}

@@ -62,6 +62,8 @@ func (s *section) isProxy() bool {
 	return s.Kind() == "frontend" || s.Kind() == "backend" || s.Kind() == "listen"
 }
 
+func (s *section) hasServers() bool { return s.isProxy() && slices.ContainsFunc(s.Lines, isServer) }
+
 // listens reports whether clients connect to it. A listen section without a bind line is a backend.
 func (s *section) listens() bool { return about(s.Lines, "bind") != nil }
 

@@ -38,8 +38,11 @@ func optionsOf(line haproxy.Line) (options []string) {
 // settingOf returns what an option sets. Options that undo each other have the same setting.
 func settingOf(option string) string {
 	name, _, _ := strings.Cut(strings.TrimPrefix(option, "no-"), " ")
-	if name == "enabled" {
+	switch name {
+	case "enabled":
 		return "disabled"
+	case "proxy-v2-options": // They add up.
+		return option
 	}
 	return name
 }
@@ -64,7 +67,11 @@ func defaultOptions(s *section) (options []string) {
 	return lastOfEach(options)
 }
 
-var weightOption = regexp.MustCompile(`\s+weight\s+\d+`)
+var (
+	weightOption = regexp.MustCompile(`\s+weight\s+\d+`)
+	// bareIPv6 matches an address without brackets, whose port follows the last colon.
+	bareIPv6 = regexp.MustCompile(`^(?:ipv6@)?([0-9a-fA-F]*:[0-9a-fA-F:]*[0-9a-fA-F])(:\d+)$`)
+)
 
 // serversOf returns the servers of a section, each with all options that apply to it.
 func serversOf(s *section) (servers []oldServer) {
@@ -74,7 +81,7 @@ func serversOf(s *section) (servers []oldServer) {
 			continue
 		}
 		one := oldServer{
-			text: line.Text, address: line.Words[min(firstOption[line.Words[0]], len(line.Words))-1], oneAddress: true,
+			text: line.Text, address: bareIPv6.ReplaceAllString(line.Words[min(firstOption[line.Words[0]], len(line.Words))-1], "[$1]$2"), oneAddress: true,
 			options: lastOfEach(slices.Concat(defaults, optionsOf(line))),
 			withWeight: func(weight int) string {
 				return appendWords(weightOption.ReplaceAllString(line.Text, ""), "weight "+strconv.Itoa(weight))
@@ -112,6 +119,9 @@ func (o oldServer) lacks(other oldServer) string {
 // all active servers have. It marks the other servers that must keep their lines. Or it returns why the backend has to stay.
 func shareOptions(old *section, servers []oldServer) (shared []string, why string) {
 	active := slices.DeleteFunc(slices.Clone(servers), func(o oldServer) bool { return !o.isActive() || socketForm.MatchString(o.address) })
+	if !slices.ContainsFunc(servers, func(o oldServer) bool { return !o.has("backup") }) {
+		return nil, "it has only backups, and the first host that registers would get all requests"
+	}
 	if len(active) == 0 {
 		active = servers[:1]
 	}
@@ -119,6 +129,9 @@ func shareOptions(old *section, servers []oldServer) (shared []string, why strin
 	for _, other := range active {
 		if option := other.lacks(model); option != "" && settingOf(option) != "track" {
 			return nil, fmt.Sprintf("only some of its servers have %q, and all hosts of a service have the same options", option)
+		}
+		if other.value("namespace") != "" {
+			return nil, fmt.Sprintf("\"%s\" is in a network namespace, which only a server line can name", withoutComment(other.text))
 		}
 		if other.value("track") != "" || other.value("addr") != "" {
 			return nil, fmt.Sprintf("the health of \"%s\" is checked at another server or address", withoutComment(other.text))

@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"rollcall/lbsync/haproxy/launch"
+	"rollcall/registry/client"
 )
 
 // Options say what to look at, and where the answer to the question comes from.
@@ -32,6 +33,8 @@ type Options struct {
 	In io.Reader
 	// Out gets all that is said.
 	Out io.Writer
+	// Registry is asked whether the directories of the services are in use; nil asks nobody.
+	Registry *client.Client
 	// ServiceFile has the arguments of Debian's HAProxy service; empty is /etc/default/haproxy.
 	ServiceFile string
 }
@@ -48,6 +51,9 @@ func Run(ctx context.Context, o Options) error {
 	p, err := propose(ctx, o)
 	if err != nil {
 		return err
+	}
+	if o.Registry != nil {
+		p.noteEntries(ctx, o.Registry)
 	}
 	if err := say(o.Out, p.text()); err != nil {
 		return err
@@ -112,11 +118,14 @@ func propose(ctx context.Context, o Options) (*proposal, error) {
 			}
 		}
 		if _, err := try(others); isRefusal(err) {
-			refused[alone.Old] = "lbsync cannot have it: " + err.Error()
+			refused[alone.Old] = p.Kind + " would refuse the changed configuration: " + copies.ReplaceAllString(err.Error(), "")
 		}
 	}
 	return try(refused)
 }
+
+// copies matches the directory of the files that a balancer checks.
+var copies = regexp.MustCompile(`[^\s'"\[]*/` + checkDir + `\d+/(?:\d+-)?`)
 
 func isRefusal(err error) bool { _, is := errors.AsType[refusal](err); return is }
 

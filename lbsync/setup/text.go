@@ -83,7 +83,7 @@ func (p *proposal) nextSteps() string {
 		return steps
 	}
 	return steps + "\nLater, run one of these on each server. It takes over the server's entry and sends heartbeats. Keep the whole value:\n" +
-		"a host with a bare address is active and has a weight of 100.\n\n" + indent(strings.Join(register, "\n"))
+		"a host with a bare address is active and has a weight of 100. --endpoints must be reachable from the server.\n\n" + indent(strings.Join(register, "\n"))
 }
 
 // switchStep has the operator put the changed files in place, unless one has got another change since.

@@ -1,0 +1,94 @@
+package setup
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"rollcall/lbsync/config"
+	"rollcall/lbsync/haproxy"
+)
+
+// Hashes and stick tables choose a server by its place, id or name. These come from the address afterwards, which includes the port.
+
+// even are the algorithms that share out requests evenly. The others choose a server for each client or request.
+var even = []string{"", config.RoundRobin, "static-rr", config.LeastConn, "random"}
+
+// hashLine returns the balance line of a section that chooses servers by a hash, or "".
+func hashLine(s *section) string {
+	if algorithm, _, _ := strings.Cut(s.value("balance"), "("); slices.Contains(even, algorithm) {
+		return ""
+	}
+	return strings.Join(about(s.effective(), "balance").Words, " ")
+}
+
+// twinOf returns another backend that has the same hash and one of the same machines, or nil. Clients may rely on getting the same machine from both.
+func (m *mover) twinOf(old *section, servers []oldServer) *section {
+	machine := func(o oldServer) string { return strings.TrimRight(o.address, "0123456789") }
+	isShared := func(other oldServer) bool {
+		return slices.ContainsFunc(servers, func(o oldServer) bool { return machine(o) == machine(other) })
+	}
+	if hash := hashLine(old); hash != "" && len(servers) > 1 {
+		for _, s := range m.all {
+			if s != old && s.hasServers() && hashLine(s) == hash && slices.ContainsFunc(serversOf(s), isShared) {
+				return s
+			}
+		}
+	}
+	return nil
+}
+
+// tableOf returns the name of the table that a stick rule of a section uses, or "" for another line.
+func tableOf(s *section, line haproxy.Line) string {
+	switch {
+	case line.Words[0] != "stick":
+		return ""
+	case len(line.Words) > 4 && line.Words[3] == "table":
+		return line.Words[4]
+	}
+	return s.Name()
+}
+
+// constantKey matches a sample that is the same for all clients.
+var constantKey = regexp.MustCompile(`^(?:dst|dst_port|always_\w+|[fb]e_(?:id|name)|so_\w+|(?:int|str|bool)\(.*)$`)
+
+// checkAffinity returns why clients would not keep their servers as before, or "".
+func (m *mover) checkAffinity(old *section, servers []oldServer) (why string) {
+	if twin := m.twinOf(old, servers); twin != nil && old.value("hash-type") == "consistent" {
+		return fmt.Sprintf("its consistent hash would no longer agree with that of %s %s", twin.Kind(), twin.Name())
+	}
+	for _, line := range old.Lines {
+		table := tableOf(old, line)
+		if table == "" {
+			continue
+		}
+		if len(line.Words) > 2 && constantKey.MatchString(line.Words[2]) {
+			return quote(line) + " sends all clients to the first server, and the order of its servers would change"
+		}
+		for _, s := range m.all {
+			if s != old && slices.ContainsFunc(s.Lines, func(l haproxy.Line) bool { return tableOf(s, l) == table }) {
+				return fmt.Sprintf("it shares a stick table with %s %s, and their servers would get different names", s.Kind(), s.Name())
+			}
+		}
+	}
+	return ""
+}
+
+// noteAffinity notes which clients get other servers.
+func (m *mover) noteAffinity(old *section, servers []oldServer, s *service) {
+	if hash := hashLine(old); hash != "" {
+		s.note(otherServers, hash)
+		if twin := m.twinOf(old, servers); twin != nil {
+			s.note("a client gets the same machine as from %s %s only if both move and keep the same machines. Each change of a server is a reload", twin.Kind(), twin.Name())
+		} else if old.value("hash-type") != "consistent" {
+			s.note(`each change of a server is a reload, and most clients change servers: add "hash-type consistent" to "extra" in lbsync.yaml to avoid that`)
+		}
+	}
+	if stick := about(old.Lines, "stick"); stick != nil {
+		s.note(otherServers, withoutComment(stick.Text))
+	}
+	if table := about(old.Lines, "stick-table"); table != nil && slices.Contains(table.Words, "peers") {
+		s.note("peers share its stick table again when they have made the same change")
+	}
+}
