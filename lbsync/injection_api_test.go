@@ -23,15 +23,18 @@ import (
 // lbsync does not.
 var hostileValues = map[string][]string{
 	string(pool.ReasonSyntax): {
-		"10.66.0.1:80 ; disable frontend rollcall", "10.66.0.1:80 check port 1", "10.66.0.1:80 weight 1\n    http-request deny", "10.66.0.1:80 # evil", "10.66.0.1:80\t", "10.66.0.1:80\r", "[2001:db8:66::1]:80 resolve",
-		"10.66.0.1:80\nserver evil 10.66.0.2:80", "10.66.0.1 # comment", "10.66.0.1\tcheck", "10.66.0.1\rserver evil",
-		"10.66.0.1:80;}\nserver{listen 127.0.0.1:18199;root /etc;}\nupstream x{server 10.66.0.2:80;",
+		"10.66.0.1:80 ; disable frontend rollcall", "10.66.0.1:80 check port 1", "10.66.0.1:80 weight 1\n    http-request deny", "10.66.0.1:80 # evil", "10.66.0.1:80\tevil", "10.66.0.1:80\revil", "[2001:db8:66::1]:80 resolve",
+		"10.66.0.1 # comment", "10.66.0.1\tcheck", "10.66.0.1\rserver evil",
 		"10.66.0.1;\nerror_log /tmp/evil.log;", "load_module /tmp/evil.so", "ssl_engine /tmp/evil.so;", "lua-load /tmp/evil.lua",
 		"10.66.0.1 ; disable frontend rollcall", "10.66.0.1; shutdown sessions server frontends/evil", "10.66.0.1 <<\n%evil",
 		"*", "*:80", "unix@/tmp/evil", "/tmp/evil", "abns@evil", "ipv4@10.66.0.1", "ipv6@::1", "fd@3", "sockpair@3", "udp@10.66.0.1",
 		"${HOME}:80", "$HOME", "$host", "\"${HOME}\"", "`id`", "$(id)", "check", "FRONTEND", "BACKEND", "localhost",
-		"10.66", "10.66.1", "172097537", "0x0a420001", "012.102.0.1", "10.66.0.1/32", "[2001:db8:66::1]", "[10.66.0.1]:80", "10.66.0.1\x00", "\xff\xfe10.66.0.1",
+		"10.66", "10.66.1", "172097537", "0x0a420001", "012.102.0.1", "10.66.0.1/32", "[2001:db8:66::1]evil", "[10.66.0.1 evil]:80", "10.66.0.1\x00", "\xff\xfe10.66.0.1",
 		"evil\u2028server", "\uff11\uff10.66.0.1", strings.Repeat("6", 4096),
+	},
+	string(pool.ReasonSeveral): {
+		"10.66.0.1:80\nserver evil 10.66.0.2:80",
+		"10.66.0.1:80;}\nserver{listen 127.0.0.1:18199;root /etc;}\nupstream x{server 10.66.0.2:80;",
 	},
 	string(pool.ReasonPort): {
 		"10.66.0.1:0", "10.66.0.1:70000", "10.66.0.1:+80", "10.66.0.1:-80", "10.66.0.1:080",

@@ -41,6 +41,7 @@ the hosts are listed as they were then, as far as the node remembers.`,
 				members, err := explain.Pool(cmd.Context(), c, reports, args[0], at)
 				if err == nil {
 					err = table.Print(members)
+					table.PrintHelp(app.stderr, members)
 				}
 				if !watch || err != nil && (first || !client.IsUnavailable(err)) {
 					return err

@@ -65,6 +65,24 @@ zone-b/fe4  [::1]:80       up        100     2h    -
 	}
 }
 
+// The table and the history of an entry understand what has one meaning, and name the cause for the rest.
+func TestValuesAsTyped(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	nodetest.Set(t, f.Client, "/web/a", "http://10.0.1.1 :8080/\n")
+	nodetest.Set(t, f.Client, "/web/b", "10.0.1.2 172.17.0.1 :8080")
+	const cause = "several_addresses: the value has several addresses"
+	if got := f.pool("/web"); !strings.Contains(got.stdout, "10.0.1.1:8080  up") || !strings.HasPrefix(got.stderr, cause) {
+		t.Errorf("%s%s", got.stdout, got.stderr)
+	}
+	for key, rejected := range map[string]bool{"/web/a": false, "/web/b": true} {
+		got := runCommand(t.Context(), testEnv([]string{"why", "--endpoints", f.url, key}))
+		if got.code != 0 || strings.Contains(got.stdout, cause) != rejected {
+			t.Errorf("%s: %s%s", key, got.stdout, got.stderr)
+		}
+	}
+}
+
 // With --watch each change is a line, and a heartbeat is none.
 func TestPoolWatch(t *testing.T) {
 	t.Parallel()

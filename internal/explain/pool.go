@@ -18,6 +18,7 @@ import (
 	"rollcall/internal/text"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/fleet"
+	"rollcall/lbsync/pool"
 	"rollcall/lbsync/reports"
 	"rollcall/registry/client"
 )
@@ -137,10 +138,11 @@ type PoolTable struct {
 	w      io.Writer
 	widths []int
 	shown  map[string]fleet.Host
+	helped map[pool.Reason]bool
 }
 
 // NewPoolTable returns a table on w.
-func NewPoolTable(w io.Writer) *PoolTable { return &PoolTable{w: w} }
+func NewPoolTable(w io.Writer) *PoolTable { return &PoolTable{w: w, helped: map[pool.Reason]bool{}} }
 
 // Print prints the header and all hosts the first time, and afterwards a line for each one that has changed. The time left does not
 // count as a change.
@@ -165,6 +167,16 @@ func (t *PoolTable) Print(hosts []fleet.Host) error {
 	}
 	t.shown = now
 	return t.write(rows)
+}
+
+// PrintHelp says once for each reason of a rejection what the right form is.
+func (t *PoolTable) PrintHelp(w io.Writer, hosts []fleet.Host) {
+	for _, h := range hosts {
+		if reason := pool.Reason(h.Note); h.State == fleet.StateRejected && reason.Help() != "" && !t.helped[reason] {
+			t.helped[reason] = true
+			fmt.Fprintf(w, "%s: %s\n", reason, reason.Help())
+		}
+	}
 }
 
 func rowOf(h fleet.Host) []string {

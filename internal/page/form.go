@@ -91,7 +91,7 @@ func (f *hostForm) value(former string) (string, error) {
 		return "", errors.New("load balancers cannot use this: " + rejected.Reason.Help())
 	}
 	if len(fields) == 1 {
-		return f.Addr, err
+		return pool.Canonical(f.Addr), err
 	}
-	return string(value), err
+	return pool.Canonical(string(value)), err
 }

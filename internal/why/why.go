@@ -107,12 +107,12 @@ func entryText(e *registry.Event) string {
 	case e.Node.IsDir():
 		return ""
 	case e.Prev == nil || e.Prev.IsDir():
-		return "registered as " + e.Node.Value + lifeOf(e.Node)
+		return "registered as " + e.Node.Value + lifeOf(e.Node) + rejectionOf(e.Node)
 	case e.Prev.Value != e.Node.Value:
 		if before, now := stateOf(e.Prev), stateOf(e.Node); now != "" && now != before {
 			return "its entry says " + now
 		}
-		return "its value became " + e.Node.Value
+		return "its value became " + e.Node.Value + rejectionOf(e.Node)
 	case e.Prev.TTL() != e.Node.TTL():
 		return "registered anew" + lifeOf(e.Node)
 	}
@@ -126,6 +126,14 @@ func stateOf(n *registry.Node) string {
 		return ""
 	}
 	return string(s.State)
+}
+
+// rejectionOf says why no load balancer can use an entry. It is empty for a server.
+func rejectionOf(n *registry.Node) string {
+	if _, err := pool.ParseValue(n.Value, 1); err != nil {
+		return "; " + pool.Explain(err).Error()
+	}
+	return ""
 }
 
 func lifeOf(n *registry.Node) string {

@@ -1,5 +1,10 @@
 package pool
 
+import (
+	"errors"
+	"fmt"
+)
+
 // A Reason says why an entry was rejected. The set is closed, so that it can label a metric.
 type Reason string
 
@@ -13,6 +18,10 @@ const (
 	ReasonTooLong Reason = "value_too_long"
 	// ReasonSyntax is a value of none of the accepted forms.
 	ReasonSyntax Reason = "bad_syntax"
+	// ReasonSeveral is a value with more than one IP address.
+	ReasonSeveral Reason = "several_addresses"
+	// ReasonURL is a URL that says more or less than a host and a port.
+	ReasonURL Reason = "bad_url"
 	// ReasonJSON is a value that begins as JSON and is not one object with unique fields.
 	ReasonJSON Reason = "bad_json"
 	// ReasonField is a known field of a JSON value with a wrong type or out of range.
@@ -40,7 +49,7 @@ const (
 // Reasons lists all reasons, for metrics that show each of them from the start.
 func Reasons() []Reason {
 	return []Reason{
-		ReasonKey, ReasonEmpty, ReasonTooLong, ReasonSyntax, ReasonJSON, ReasonField,
+		ReasonKey, ReasonEmpty, ReasonTooLong, ReasonSyntax, ReasonSeveral, ReasonURL, ReasonJSON, ReasonField,
 		ReasonPort, ReasonNoPort, ReasonAddress, ReasonHostName, ReasonHost, ReasonOwn, ReasonDuplicate,
 		ReasonFull, ReasonRefused,
 	}
@@ -52,7 +61,11 @@ func (r Reason) Help() string {
 	case ReasonKey:
 		return "a key has letters, digits and ._:@+=~[]- and at most 1024 bytes"
 	case ReasonEmpty, ReasonTooLong, ReasonSyntax:
-		return "write 10.0.1.1:8080, [2001:db8::1]:8080 or {\"addr\":\"10.0.1.1\",\"port\":8080}; an address has no space and no line end"
+		return "write 10.0.1.1:8080, [2001:db8::1]:8080 or {\"addr\":\"10.0.1.1\",\"port\":8080}; an address has no space inside, and a host name needs a dot"
+	case ReasonSeveral:
+		return "the value has several addresses, as \"hostname -I\" prints them: write one, or use {ip} with \"registry register\""
+	case ReasonURL:
+		return "write HOST:PORT: a URL needs a port, and cannot have https, a path or a user; TLS to the hosts is a setting of the service"
 	case ReasonJSON:
 		return "write one JSON object, like {\"addr\":\"10.0.1.1\",\"port\":8080}"
 	case ReasonField:
@@ -86,5 +99,13 @@ type RejectError struct {
 
 // Error says only the reason: the entry's own text never travels in an error.
 func (e *RejectError) Error() string { return "entry rejected: " + string(e.Reason) }
+
+// Explain adds to the error of a rejected entry what the right form is. It returns other errors unchanged.
+func Explain(err error) error {
+	if rejected, ok := errors.AsType[*RejectError](err); ok {
+		return fmt.Errorf("%w: %s", err, rejected.Reason.Help())
+	}
+	return err
+}
 
 func reject(reason Reason) error { return &RejectError{Reason: reason} }

@@ -20,9 +20,21 @@ const (
 //	10.0.1.1   10.0.1.1:8080   2001:db8::1   [2001:db8::1]:8080   host.example   host.example:8080
 //	{"addr":"10.0.1.1","port":8080,"weight":50,"state":"up","zone":"a","backup":false,"instance_id":"i-1"}
 //
-// defaultPort is the port of values that have none; 0 rejects those. Nothing is trimmed or guessed. A failure is a
-// *[RejectError].
+// Other spellings are accepted if they have one meaning: white space or quotes around the value or its parts, brackets around any IP
+// address, and http://HOST:PORT. defaultPort is the port of values that have none; 0 rejects those. A failure is a *[RejectError].
 func ParseValue(value string, defaultPort uint16) (Server, error) {
+	s, err := parseCanonical(value, defaultPort)
+	if err == nil || value == "" || len(value) > maxValueLen || !utf8.ValidString(value) {
+		return s, err
+	}
+	if value, err = normalize(value); err != nil {
+		return Server{}, err
+	}
+	return parseCanonical(value, defaultPort)
+}
+
+// parseCanonical parses the forms that every version of lbsync accepts. [Canonical] depends on that: a new spelling belongs in [normalize].
+func parseCanonical(value string, defaultPort uint16) (Server, error) {
 	switch {
 	case value == "":
 		return Server{}, reject(ReasonEmpty)

@@ -85,7 +85,7 @@ func TestParseValueRejects(t *testing.T) {
 }
 
 func TestJSONSyntaxInsideAddrIsRejectedToo(t *testing.T) {
-	for _, addr := range []string{`10.0.1.1\n`, `10.0.1.1\u0000`, `10.0.1.1;`, `${HOME}`, `*`, `unix@/x`, ``} {
+	for _, addr := range []string{`10.0.1.1\nx`, `{\"addr\":\"10.0.1.1\"}`, `10.0.1.1\u0000`, `10.0.1.1;`, `${HOME}`, `*`, `unix@/x`, ``} {
 		_, err := ParseValue(`{"addr":"`+addr+`","port":80}`, 0)
 		if no, ok := errors.AsType[*RejectError](err); !ok || no.Reason != ReasonSyntax {
 			t.Errorf("%q: got %v", addr, err)
@@ -127,6 +127,9 @@ func FuzzParseValue(f *testing.F) {
 	for _, v := range []string{"10.0.1.1", "[2001:db8::1]:8080", "host.example:1", `{"addr":"10.0.1.1","weight":0,"zone":"a","backup":true}`} {
 		f.Add(v, uint16(0))
 	}
+	for v := range typed {
+		f.Add(v, uint16(80))
+	}
 	f.Fuzz(func(t *testing.T, value string, port uint16) {
 		s, err := ParseValue(value, port)
 		if err != nil {
@@ -138,6 +141,9 @@ func FuzzParseValue(f *testing.F) {
 		again, err := ParseValue(s.Value(), 0)
 		if err != nil || again != s {
 			t.Fatalf("%q became %+v, and that became %+v, %v", value, s, again, err)
+		}
+		if again, err := parseCanonical(Canonical(value), port); err != nil || again != s {
+			t.Fatalf("%q became %+v, and its canonical form %+v, %v", value, s, again, err)
 		}
 		if s.Addr.Port() == 0 || s.Weight < 1 || s.Weight > MaxWeight {
 			t.Fatalf("%q became %+v", value, s)
