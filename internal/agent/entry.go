@@ -20,8 +20,8 @@ import (
 	"rollcall/lbsync/pool"
 )
 
-// placeholder matches what looks like one. JSON does not.
-var placeholder = regexp.MustCompile(`\{[a-z_]+\}`)
+// placeholder matches what looks like one, with the colon of a port if that follows. JSON does not match.
+var placeholder = regexp.MustCompile(`\{[a-z_]+\}:?`)
 
 // lookupTimeout bounds the search for the route to one node, which may ask the DNS.
 const lookupTimeout = 5 * time.Second
@@ -58,20 +58,21 @@ func (s *Settings) expand(ctx context.Context, machine cloud.Machine) (entry, er
 	return e, err
 }
 
-// expandWith replaces the placeholders by what lookup returns for them.
+// expandWith replaces the placeholders by what lookup returns for them. The value gets the form that old versions of lbsync accept, too.
 func (s *Settings) expandWith(lookup func(name string) (string, error)) (entry, error) {
 	var errs []error
 	fill := func(text string) string {
-		return placeholder.ReplaceAllStringFunc(text, func(name string) string {
+		return placeholder.ReplaceAllStringFunc(text, func(match string) string {
+			name, beforePort := strings.CutSuffix(match, ":")
 			value, err := lookup(name)
 			errs = append(errs, err)
-			if strings.Contains(value, ":") && strings.Contains(text, name+":") {
-				return "[" + value + "]" // An IPv6 address before a port.
+			if beforePort && strings.Contains(value, ":") {
+				value = "[" + value + "]"
 			}
-			return value
+			return value + match[len(name):]
 		})
 	}
-	return entry{key: path.Clean("/" + fill(s.Key)), value: fill(s.Value)}, errors.Join(errs...)
+	return entry{key: path.Clean("/" + fill(strings.TrimSpace(s.Key))), value: pool.Canonical(fill(s.Value))}, errors.Join(errs...)
 }
 
 // validateEntry checks the entry of an imaginary host, because the address of this one may not be known yet.
@@ -102,12 +103,12 @@ func (s *Settings) validateEntry() error {
 		return fmt.Errorf("--key %s: must be in a directory, such as /frontends/{hostname}", s.Key)
 	}
 	if _, err := pool.ParseValue(e.value, 1); err != nil {
-		return fmt.Errorf("--value %s: %w", s.Value, err)
+		return fmt.Errorf("--value %q: %w", s.Value, pool.Explain(err))
 	}
 	return nil
 }
 
-// address returns the host's address.
+// address returns the host's address. That is never a temporary, deprecated or tentative one.
 func (s *Settings) address(ctx context.Context) (netip.Addr, error) {
 	if s.Interface != "" {
 		return addressOf(s.Interface)
@@ -115,6 +116,9 @@ func (s *Settings) address(ctx context.Context) (netip.Addr, error) {
 	var errs []error
 	for _, endpoint := range s.Endpoints {
 		ip, err := sourceTo(ctx, endpoint)
+		if err == nil {
+			err = checkStable(ip)
+		}
 		if err == nil && !ip.IsLoopback() {
 			return ip, nil
 		}
@@ -124,8 +128,18 @@ func (s *Settings) address(ctx context.Context) (netip.Addr, error) {
 		return netip.Addr{}, err
 	}
 	ip, err := ownaddr.IP() // All nodes are on this machine. Balancers may be elsewhere.
+	if err != nil {
+		return netip.Addr{}, err
+	}
 	addr, _ := netip.AddrFromSlice(ip)
-	return addr.Unmap(), err
+	return addr.Unmap(), checkStable(addr)
+}
+
+func checkStable(ip netip.Addr) error {
+	if err := ownaddr.CheckStable(ip); err != nil {
+		return fmt.Errorf("%w; give the machine a stable address, choose another --interface, or write the address in place of {ip}", err)
+	}
+	return nil
 }
 
 // sourceTo returns the address from which this machine reaches a node. It sends nothing to the node.
@@ -139,7 +153,8 @@ func sourceTo(ctx context.Context, endpoint string) (netip.Addr, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	conn, err := new(net.Dialer).DialContext(ctx, "udp", net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "80")))
+	dialer := net.Dialer{Control: ownaddr.PreferStable}
+	conn, err := dialer.DialContext(ctx, "udp", net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "80")))
 	if err != nil {
 		return netip.Addr{}, err
 	}
@@ -158,14 +173,21 @@ func addressOf(name string) (netip.Addr, error) {
 		return netip.Addr{}, fmt.Errorf("--interface %s: %w", name, err)
 	}
 	var best netip.Addr
+	cause := errors.New("has no address")
 	for _, a := range addrs {
 		prefix, err := netip.ParsePrefix(a.String())
-		if ip := prefix.Addr(); err == nil && !ip.IsLinkLocalUnicast() && (!best.IsValid() || ip.Is4() && !best.Is4()) {
-			best = ip
+		ip := prefix.Addr()
+		if err != nil || ip.IsLinkLocalUnicast() || best.IsValid() && (best.Is4() || !ip.Is4()) {
+			continue
 		}
+		if err := checkStable(ip); err != nil {
+			cause = err
+			continue
+		}
+		best = ip
 	}
 	if !best.IsValid() {
-		return best, fmt.Errorf("--interface %s: has no address", name)
+		return best, fmt.Errorf("--interface %s: %w", name, cause)
 	}
 	return best, nil
 }
@@ -194,4 +216,12 @@ func withField(value, name, content string) string {
 		return value
 	}
 	return string(text)
+}
+
+// warnOfRejection logs why load balancers will reject the entry. It is registered all the same: other programs may read it.
+func (s *Service) warnOfRejection() {
+	_, err := pool.ParseValue(s.entry.value, 1)
+	if err = cmp.Or(pool.CheckKey(s.entry.key), err); err != nil {
+		s.logger().Warn("load balancers cannot use this entry", "value", s.entry.value, "error", pool.Explain(err))
+	}
 }

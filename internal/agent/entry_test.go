@@ -54,6 +54,31 @@ func TestPlaceholders(t *testing.T) {
 	}
 }
 
+// The entry has a form that old versions of lbsync accept, too. One that they accept already stays as it is.
+func TestValuesAsTyped(t *testing.T) {
+	t.Parallel()
+	for value, want := range map[string][2]string{
+		"{ip} \n":                         {"10.0.0.1", "2001:db8::1"},
+		"[{ip}]":                          {"10.0.0.1", "2001:db8::1"},
+		"{ip}:9000":                       {"10.0.0.1:9000", "[2001:db8::1]:9000"},
+		"[{ip}]:9000":                     {"10.0.0.1:9000", "[2001:db8::1]:9000"},
+		"http://{ip}:9000/":               {"10.0.0.1:9000", "[2001:db8::1]:9000"},
+		`{"port":"80","addr":"{ip}"}`:     {`{"addr":"10.0.0.1","port":80}`, `{"addr":"2001:db8::1","port":80}`},
+		`{"url":"{ip}:1", "addr":"{ip}"}`: {`{"url":"10.0.0.1:1", "addr":"10.0.0.1"}`, `{"url":"[2001:db8::1]:1", "addr":"2001:db8::1"}`},
+	} {
+		s := newSettings()
+		s.Key, s.Value = "/web/a \n", value
+		if err := s.Validate(); err != nil {
+			t.Error(err)
+		}
+		for i, ip := range []string{"10.0.0.1", "2001:db8::1"} {
+			if e, err := s.expandWith(func(string) (string, error) { return ip, nil }); err != nil || e.key != "/web/a" || e.value != want[i] {
+				t.Errorf("%q: %+v, %v; want %s", value, e, err, want[i])
+			}
+		}
+	}
+}
+
 // The address is that of the way to the registry. A registry on this machine has balancers elsewhere, to which 127.0.0.1 is themselves.
 func TestAddressTowardsTheRegistry(t *testing.T) {
 	t.Parallel()
@@ -70,19 +95,21 @@ func TestAddressTowardsTheRegistry(t *testing.T) {
 func TestFaultySettings(t *testing.T) {
 	t.Parallel()
 	for want, change := range map[string]func(*Settings){
-		"":                                  func(*Settings) {},
-		"--key is required":                 func(s *Settings) { s.Key = "" },
-		"--value is required":               func(s *Settings) { s.Value = "" },
-		"--key /fe1: must be in a":          func(s *Settings) { s.Key = "/fe1" },
-		"there is no placeholder {name}":    func(s *Settings) { s.Key = "/frontends/{name}" },
-		"{zone} is known only in AWS":       func(s *Settings) { s.Key = "/frontends/{zone}" },
-		"--value {ip}:http: entry rejected": func(s *Settings) { s.Value = "{ip}:http" },
-		"--ttl 10ms":                        func(s *Settings) { s.TTL = 1e7 },
-		"--drain-timeout -1ns":              func(s *Settings) { s.DrainTimeout = -1 },
-		"--rise and --fall":                 func(s *Settings) { s.Check.Rise = 0 },
-		"--check-interval":                  func(s *Settings) { s.Check.Interval = 0 },
-		"must be http, https, tcp, grpc":    func(s *Settings) { s.Check.Target = "htp://127.0.0.1" },
-		"needs a host and a port":           func(s *Settings) { s.Check.Target = "tcp://127.0.0.1" },
+		"":                                    func(*Settings) {},
+		"--key is required":                   func(s *Settings) { s.Key = "" },
+		"--value is required":                 func(s *Settings) { s.Value = "" },
+		"--key /fe1: must be in a":            func(s *Settings) { s.Key = "/fe1" },
+		"there is no placeholder {name}":      func(s *Settings) { s.Key = "/frontends/{name}" },
+		"{zone} is known only in AWS":         func(s *Settings) { s.Key = "/frontends/{zone}" },
+		`--value "{ip}:http": entry rejected`: func(s *Settings) { s.Value = "{ip}:http" },
+		"has several addresses":               func(s *Settings) { s.Value = "10.0.1.1 172.17.0.1 :80" },
+		"cannot have https":                   func(s *Settings) { s.Value = "https://{ip}:443" },
+		"--ttl 10ms":                          func(s *Settings) { s.TTL = 1e7 },
+		"--drain-timeout -1ns":                func(s *Settings) { s.DrainTimeout = -1 },
+		"--rise and --fall":                   func(s *Settings) { s.Check.Rise = 0 },
+		"--check-interval":                    func(s *Settings) { s.Check.Interval = 0 },
+		"must be http, https, tcp, grpc":      func(s *Settings) { s.Check.Target = "htp://127.0.0.1" },
+		"needs a host and a port":             func(s *Settings) { s.Check.Target = "tcp://127.0.0.1" },
 	} {
 		s := newSettings()
 		change(&s)

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"rollcall/internal/faults"
+	"rollcall/internal/ownaddr"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
@@ -123,9 +124,10 @@ func (h *Host) newClient(s *Settings) (*client.Client, error) {
 }
 
 // newTransport keeps the connection between two heartbeats. It costs the node 10 kB, and a new one each time several times the processor time.
+// Requests come from the address of {ip}, as a rule with own_address demands.
 func (s *Settings) newTransport(conf *tls.Config) *http.Transport {
 	return &http.Transport{
-		Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: dialTimeout}).DialContext,
+		Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: dialTimeout, Control: ownaddr.PreferStable}).DialContext,
 		TLSClientConfig: conf, TLSHandshakeTimeout: dialTimeout, IdleConnTimeout: 2 * s.TTL,
 	}
 }
@@ -167,6 +169,7 @@ func (s *Service) Run(ctx, patience context.Context) {
 			if err == nil {
 				s.entry = e
 				s.noteFault(faults.Register, nil) // Its check may never let it send a heartbeat.
+				s.warnOfRejection()
 			}
 			return err
 		}) == nil && s.runEntry(ctx, patience)

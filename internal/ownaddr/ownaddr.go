@@ -2,13 +2,15 @@
 package ownaddr
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/netip"
 )
 
 // IP returns the address that this machine uses towards the rest of the world, IPv4 before IPv6. Without a default route it is the
-// address of an interface: a private one if there is one, again IPv4 before IPv6.
+// address of an interface: a private one if there is one, again IPv4 before IPv6. It prefers addresses that pass [CheckStable].
 func IP() (net.IP, error) {
 	for _, far := range []string{"192.0.2.1", "2001:db8::1"} { // reserved for documentation, so only a default route leads there
 		if ip := sourceTo(far); ip != nil {
@@ -18,10 +20,26 @@ func IP() (net.IP, error) {
 	return ofInterface()
 }
 
+// CheckStable returns an error for an IPv6 address of this machine that is temporary, deprecated, tentative or link-local. Others cannot rely on it.
+func CheckStable(ip netip.Addr) error {
+	if !ip.Unmap().Is6() {
+		return nil
+	}
+	state := unstable()[ip]
+	if ip.IsLinkLocalUnicast() { // The kernel falls back to it while the others are tentative.
+		state = "link-local"
+	}
+	if state != "" {
+		return fmt.Errorf("%s is a %s IPv6 address", ip, state)
+	}
+	return nil
+}
+
 // sourceTo returns the source address that the kernel chooses for packets to another address, nil if there is no route. It sends
 // nothing.
 func sourceTo(far string) net.IP {
-	c, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(netip.MustParseAddr(far), 9)))
+	dialer := net.Dialer{Control: PreferStable}
+	c, err := dialer.DialUDP(context.Background(), "udp", netip.AddrPort{}, netip.AddrPortFrom(netip.MustParseAddr(far), 9))
 	if err != nil {
 		return nil
 	}
@@ -53,16 +71,19 @@ func ofInterface() (net.IP, error) {
 }
 
 func rankIP(ip net.IP) int {
+	addr, _ := netip.AddrFromSlice(ip)
 	switch v4 := ip.To4() != nil; {
 	case !ip.IsGlobalUnicast():
 		return 0
 	case ip.IsPrivate() && v4:
-		return 4
+		return 5
 	case v4:
-		return 3
-	case ip.IsPrivate():
-		return 2
-	default:
+		return 4
+	case CheckStable(addr) != nil:
 		return 1
+	case ip.IsPrivate():
+		return 3
+	default:
+		return 2
 	}
 }
