@@ -14,6 +14,7 @@ import (
 	"rollcall/internal/agent"
 	"rollcall/internal/faults"
 	"rollcall/internal/settings"
+	"rollcall/internal/yamlfile"
 )
 
 // load returns the settings of all services: that of the command line, if it names one, and those of the directory. A faulty file is
@@ -84,7 +85,7 @@ func (f *registerFlags) files(log *slog.Logger) ([]string, error) {
 func (f *registerFlags) loadFile(path string) (agent.Settings, error) {
 	s := f.Settings
 	s.Key, s.Value, s.Endpoints = "", "", slices.Clone(s.Endpoints)
-	text, err := os.ReadFile(path)
+	text, err := yamlfile.Read(path)
 	if err != nil {
 		return s, err
 	}

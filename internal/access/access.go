@@ -24,6 +24,7 @@ import (
 
 	"rollcall/internal/reread"
 	"rollcall/internal/tlsfiles"
+	"rollcall/internal/yamlfile"
 	"rollcall/registry"
 	"rollcall/registry/httpapi"
 )
@@ -86,7 +87,7 @@ func Check(path string, log *slog.Logger) error {
 // New reads the rules for the first time, and fails if they cannot be used.
 func New(o Options) (*Control, error) {
 	c := &Control{opts: o, verified: credentials{seed: maphash.MakeSeed(), known: map[uint64]*credential{}}}
-	c.file = reread.Files[string]{Read: reread.Text(o.Rules), Use: c.replace, Wary: true, Log: func(err error) {
+	c.file = reread.Files[string]{Read: c.read, Use: c.replace, Wary: true, Log: func(err error) {
 		o.Log.Error("the rules file cannot be used, the former rules stay", "error", err)
 	}}
 	text, err := c.file.Read()
@@ -102,9 +103,15 @@ func New(o Options) (*Control, error) {
 	return c, nil
 }
 
+func (c *Control) read() (string, error) {
+	text, err := yamlfile.Read(c.opts.Rules)
+	return string(text), err
+}
+
 // use puts rules in force. It warns of those that give a role to nobody, or to more than were probably meant.
 func (c *Control) use(rules *ruleset) {
 	c.current.Store(rules)
+	yamlfile.Warn(c.opts.Log, rules.file.unset)
 	for i, r := range rules.file.Rules {
 		if r.Token != "" && !rules.file.hasToken(r.Token) {
 			c.opts.Log.Warn("a rule is for nobody: no token has this name", "access", c.opts.Rules, "rule", fmt.Sprintf("rules[%d]", i),

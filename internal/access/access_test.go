@@ -332,6 +332,20 @@ func TestRuleForNobody(t *testing.T) {
 	}
 }
 
+// An empty own_address would turn a protection off. Other empty keys permit nothing, and the file keeps working.
+func TestKeysWithoutValues(t *testing.T) {
+	t.Parallel()
+	const rule = "tokens:\nissuers:\nrules:\n- role: host\n  certificate: a\n  keys: [/web/a]\n  "
+	for _, key := range []string{"own_address:", "own_address: # true", "own_address: ~", "own_address: null", "own_address: ''", "secrets:"} {
+		if _, err := parseRules("rules.yaml", []byte(rule+key)); err == nil || !strings.HasPrefix(err.Error(), "rules.yaml:7:") {
+			t.Errorf("%s: %v", key, err)
+		}
+	}
+	if got := newSite(t, rule+"token:").log.String(); !strings.Contains(got, "level=WARN") || !strings.Contains(got, ":7:3: token has no value") {
+		t.Error(got)
+	}
+}
+
 func TestFaultyRules(t *testing.T) {
 	t.Parallel()
 	const issuer = "issuers: {a: {type: oidc, url: 'https://a', audience: x}}\n"

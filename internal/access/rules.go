@@ -35,6 +35,8 @@ type rulesFile struct {
 	Issuers map[string]issuerConfig `yaml:"issuers"`
 	// Rules say who may do what. What no rule allows is refused.
 	Rules []rule `yaml:"rules"`
+
+	unset []yamlfile.Unset
 }
 
 // rule gives a role to the callers that it matches: by certificate, token or issuer.
@@ -56,9 +58,18 @@ type rule struct {
 
 // parseRules reads a rules file; name stands for it in errors. Unknown keys are errors.
 func parseRules(name string, text []byte) (*rulesFile, error) {
-	var f rulesFile
-	if _, err := yamlfile.Decode(name, text, &f); err != nil {
+	doc, err := yamlfile.Parse(name, text)
+	if err != nil {
 		return nil, err
+	}
+	var f rulesFile
+	if f.unset, err = doc.Decode(&f); err != nil {
+		return nil, err
+	}
+	for _, u := range f.unset {
+		if u.Key == "own_address" { // Even an explicit null must not turn a protection off.
+			return nil, u.Warning
+		}
 	}
 	if err := f.validate(); err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/goccy/go-yaml/ast"
-	"github.com/goccy/go-yaml/parser"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
@@ -44,16 +43,12 @@ func YAMLKey(flag string) string { return strings.ReplaceAll(flag, "-", "_") }
 // FromFile sets the flags that are not set yet from the text of a configuration file. It returns the place of each setting in the file. The
 // error has all faults, each with the name of the file, line and column.
 func FromFile(cmd *cobra.Command, name string, text []byte) (places map[string]string, err error) {
-	text, err = yamlfile.Text(name, text)
+	doc, err := yamlfile.Parse(name, text)
 	if err != nil {
 		return nil, err
 	}
-	file, err := parser.ParseBytes(text, 0)
-	if err != nil {
-		return nil, yamlfile.Fault(name, err)
-	}
 	r := &fileReader{name: name, cmd: cmd, places: map[string]string{}}
-	r.documents(file.Docs)
+	r.document(doc.Body)
 	return r.places, errors.Join(r.errs...)
 }
 
@@ -67,24 +62,16 @@ type fileReader struct {
 
 // fail reports a fault at a node of the file.
 func (r *fileReader) fail(at ast.Node, format string, args ...any) {
-	position := at.GetToken().Position
-	r.errs = append(r.errs, &yamlfile.Error{
-		File: r.name, Line: position.Line, Column: position.Column, Message: fmt.Sprintf(format, args...),
-	})
+	r.errs = append(r.errs, yamlfile.At(r.name, at.GetToken(), format, args...))
 }
 
-func (r *fileReader) documents(docs []*ast.DocumentNode) {
-	docs = slices.DeleteFunc(docs, func(d *ast.DocumentNode) bool { return d.Body == nil || d.Body.Type() == ast.CommentType })
-	if len(docs) == 0 {
+func (r *fileReader) document(body ast.Node) {
+	if body == nil {
 		return
 	}
-	if len(docs) > 1 {
-		r.fail(docs[1].Body, "more than one YAML document")
-		return
-	}
-	settings, ok := docs[0].Body.(ast.MapNode)
+	settings, ok := body.(ast.MapNode)
 	if !ok {
-		r.fail(docs[0].Body, "the file must hold settings, such as listen: 0.0.0.0:4001")
+		r.fail(body, "the file must hold settings, such as listen: 0.0.0.0:4001")
 		return
 	}
 	for entries := settings.MapRange(); entries.Next(); {

@@ -4,12 +4,13 @@ package settings
 import (
 	"errors"
 	"fmt"
-	"os"
 	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"rollcall/internal/yamlfile"
 )
 
 // The sources of a setting, the strongest first.
@@ -59,7 +60,7 @@ func Complete(cmd *cobra.Command, lookup func(string) (string, bool)) (Origins, 
 	if !ok {
 		return all, nil
 	}
-	text, err := os.ReadFile(path)
+	text, err := yamlfile.Read(path)
 	if err != nil {
 		return all, fmt.Errorf("configuration: %w", err)
 	}

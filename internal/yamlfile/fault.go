@@ -26,17 +26,23 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("%s:%d:%d: %s", e.File, e.Line, e.Column, e.Message)
 }
 
-// Fault puts an error of the YAML decoder in the words of the file. It never quotes a value, which may be a secret.
-func Fault(name string, err error) *Error {
+// At returns a fault at a token of a file.
+func At(name string, tk *token.Token, format string, args ...any) *Error {
+	e := &Error{File: name, Message: fmt.Sprintf(format, args...)}
+	if tk != nil && tk.Position != nil {
+		e.Line, e.Column = tk.Position.Line, tk.Position.Column
+	}
+	return e
+}
+
+// fault puts an error of the YAML decoder in the words of the file. It never quotes a value, which may be a secret.
+func fault(name string, err error) *Error {
 	e, ok := errors.AsType[yaml.Error](err)
 	if !ok {
 		return &Error{File: name, Message: "this is not YAML"}
 	}
-	fault := &Error{File: name, Message: e.GetMessage()}
 	tk := e.GetToken()
-	if tk != nil && tk.Position != nil {
-		fault.Line, fault.Column = tk.Position.Line, tk.Position.Column
-	}
+	fault := At(name, tk, "%s", e.GetMessage())
 	if strings.HasPrefix(fault.Message, "found character '\t'") {
 		fault.Message = "there is a tab; indent with spaces"
 	}

@@ -1,59 +1,29 @@
-// Package yamlfile reads YAML files as people save them, and says in plain words what is wrong with one and where.
 package yamlfile
 
 import (
-	"bytes"
-	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/goccy/go-yaml"
-	"github.com/goccy/go-yaml/lexer"
 	"github.com/goccy/go-yaml/token"
-
-	"rollcall/internal/text"
 )
 
-// Decode reads a file into a struct that has a field for each key that may be there. The file has one document, or none. Decode returns its
-// text as [Text] does.
-func Decode(name string, content []byte, to any) (text []byte, err error) {
-	if text, err = Text(name, content); err != nil {
-		return nil, err
-	}
-	dec := yaml.NewDecoder(bytes.NewReader(text), yaml.Strict())
-	if err := dec.Decode(to); err != nil && !errors.Is(err, io.EOF) {
-		return nil, Fault(name, err)
-	}
-	if err := dec.Decode(new(any)); !errors.Is(err, io.EOF) {
-		return nil, &Error{File: name, Message: "more than one YAML document"}
-	}
-	return text, nil
-}
-
-// Text returns the content of a file for the YAML parser: UTF-8 without a byte-order mark, whatever the editor has saved. It refuses
-// characters that look like a space or a quote and are none; name stands for the file in errors.
-func Text(name string, content []byte) ([]byte, error) {
-	content = text.UTF8(content)
-	if !bytes.ContainsFunc(content, func(r rune) bool { return r >= utf8.RuneSelf }) {
-		return content, nil
-	}
-	lines := strings.Split(string(content), "\n")
+// checkCharacters refuses characters that only look like a space or a quote.
+func checkCharacters(name, source string, tokens token.Tokens) error {
 	block := false // The token is the text below | or >.
-	for _, tk := range lexer.Tokenize(string(content)) {
+	for _, tk := range tokens {
 		if tk.Type == token.CommentType {
 			continue
 		}
 		if r, found := misleading(tk, block); found {
-			fault := &Error{File: name, Line: tk.Position.Line, Column: tk.Position.Column, Message: describe(r)}
-			fault.find(lines, r)
-			return nil, fault
+			e := At(name, tk, "%s", describe(r))
+			e.find(strings.Split(source, "\n"), r)
+			return e
 		}
 		block = tk.Type == token.LiteralType || tk.Type == token.FoldedType
 	}
-	return content, nil
+	return nil
 }
 
 // misleading finds the first character of a token that YAML takes for a part of a word and people do not. In quotes and in blocks of text

@@ -3,17 +3,46 @@ package yamlfile
 import (
 	"strings"
 	"testing"
-
-	"github.com/goccy/go-yaml"
 )
+
+type span string
+
+func (s *span) UnmarshalYAML(text []byte) error {
+	*s = span(text)
+	return nil
+}
+
+type sample struct {
+	On     bool              `yaml:"on"`
+	Port   uint16            `yaml:"port"`
+	Name   string            `yaml:"name"`
+	Span   span              `yaml:"span"`
+	Names  []string          `yaml:"names"`
+	Labels map[string]string `yaml:"labels"`
+	Sub    *sample           `yaml:"sub" empty:"write {}"`
+
+	unset []string
+}
+
+func decode(text string) (s sample, err error) {
+	doc, err := Parse("f.yaml", []byte(text))
+	if err != nil {
+		return s, err
+	}
+	unset, err := doc.Decode(&s)
+	for _, u := range unset {
+		s.unset = append(s.unset, u.Key)
+	}
+	return s, err
+}
 
 const saved = "# für Büro\nport: 80\nname: 'a\u00a0b'\n"
 
 // A file is read whatever its encoding is.
 func TestTextOfEditors(t *testing.T) {
 	for _, content := range []string{saved, "\ufeff" + saved} {
-		if got, err := Text("f.yaml", []byte(content)); string(got) != saved || err != nil {
-			t.Errorf("%q, %v", got, err)
+		if got, err := decode(content); got.Port != 80 || got.Name != "a\u00a0b" || err != nil {
+			t.Errorf("%+v, %v", got, err)
 		}
 	}
 }
@@ -33,7 +62,7 @@ func TestTextThatMisleads(t *testing.T) {
 		"a: |\n  “b”\u00a0c\nd: Zürich”": "",
 		"a: | # b\n  “c”\u00a0d\n":       "",
 	} {
-		_, err := Text("f.yaml", []byte(text))
+		_, err := Parse("f.yaml", []byte(text))
 		if want == "" && err != nil || want != "" && (err == nil || !strings.HasPrefix(err.Error(), want)) {
 			t.Errorf("%q: %v, want %q", text, err, want)
 		}
@@ -43,27 +72,49 @@ func TestTextThatMisleads(t *testing.T) {
 // A fault names the key and what it takes, and not the types of the program.
 func TestFault(t *testing.T) {
 	for text, want := range map[string]string{
-		"labels:\n\ta: b":  "f.yaml:2:1: there is a tab; indent with spaces",
-		"on: yes":          "f.yaml:1:5: on must be true or false",
-		"port: web":        "f.yaml:1:7: port must be a whole number",
-		"port: 70000":      "f.yaml:1:7: port must be a whole number up to 65535",
-		"names: a":         "f.yaml:1:8: names must be a list, such as [a, b]",
-		"labels: a":        "f.yaml:1:9: labels must be keys with values, such as {a: b}",
-		"names: [a, [b]]":  "f.yaml:1:12: this must be a text",
-		"names: [a:1, {}]": "f.yaml:1:14: a text with a colon must be in quotes here",
-		"other: 1":         `f.yaml:1:1: unknown field "other"`,
+		"labels:\n\ta: b":         "f.yaml:2:1: there is a tab; indent with spaces",
+		"on: yes":                 "f.yaml:1:5: on must be true or false",
+		"port: web":               "f.yaml:1:7: port must be a whole number",
+		"port: 70000":             "f.yaml:1:7: port must be a whole number up to 65535",
+		"names: a":                "f.yaml:1:8: names must be a list, such as [a, b]",
+		"labels: a":               "f.yaml:1:9: labels must be keys with values, such as {a: b}",
+		"names: [a, [b]]":         "f.yaml:1:12: this must be a text",
+		"names: [a:1, {}]":        "f.yaml:1:14: a text with a colon must be in quotes here",
+		"sub: {1: a}":             `f.yaml:1:7: unknown field "1"`,
+		"span: *a":                `f.yaml:1:8: could not find alias "a"`,
+		"on: true\n---\non: true": "f.yaml:3:3: more than one YAML document",
+		"other: 1":                `f.yaml:1:1: unknown field "other"`,
 	} {
-		var to struct {
-			On     bool              `yaml:"on"`
-			Port   uint16            `yaml:"port"`
-			Names  []string          `yaml:"names"`
-			Labels map[string]string `yaml:"labels"`
+		if _, err := decode(text); err == nil || err.Error() != want {
+			t.Errorf("%q: %v, want %s", text, err, want)
 		}
-		err := yaml.UnmarshalWithOptions([]byte(text), &to, yaml.Strict())
-		if err == nil {
-			t.Errorf("%q is accepted", text)
-		} else if got := Fault("f.yaml", err).Error(); got != want {
-			t.Errorf("%q: %s, want %s", text, got, want)
+	}
+}
+
+// Where an empty key may mean "on", the file is refused. Other keys keep their defaults, and all but headings get a warning.
+func TestKeysWithoutValues(t *testing.T) {
+	for text, want := range map[string]struct{ err, unset string }{
+		"on:\nport: 1":                     {err: "f.yaml:1:1: on has no value: write true or false"},
+		"on: # true":                       {err: "f.yaml:1:1: on has no value: write true or false"},
+		"sub: {on: }":                      {err: "f.yaml:1:7: on has no value: write true or false"},
+		"sub: &s\n  on:\n<<: *s":           {err: "f.yaml:2:3: on has no value: write true or false"},
+		"sub:\n":                           {err: "f.yaml:1:1: sub has no value: write {}"},
+		"on: null\nsub: ~":                 {unset: "on sub"},
+		"name:\nspan:\nlabels:\n  a:\n":    {unset: "name span a"},
+		"names:\nlabels:\n# a: b\nport: 1": {},
+	} {
+		got, err := decode(text)
+		if (err == nil) != (want.err == "") || err != nil && err.Error() != want.err || strings.Join(got.unset, " ") != want.unset {
+			t.Errorf("%q: %v, unset %v; want %+v", text, err, got.unset, want)
+		}
+	}
+}
+
+// A value that unmarshals itself gets its text, also through an alias or a merge.
+func TestOwnUnmarshaler(t *testing.T) {
+	for _, text := range []string{"span: 5m # c\nsub: {span: '5m'}", "span: &a 5m\nsub: {span: *a}", "name: &a 5m\nspan: *a\nsub: {span: *a}", "sub: &s {span: 5m}\n<<: *s"} {
+		if got, err := decode(text); err != nil || got.Span != "5m" || got.Sub.Span != "5m" {
+			t.Errorf("%q: %+v, %v", text, got, err)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -68,6 +69,36 @@ func TestNumberInQuotes(t *testing.T) {
 	}
 	if s := c.Services["frontends"]; s.Port != 8080 || s.MinServers != 1 {
 		t.Errorf("got %+v", s)
+	}
+}
+
+// Empty keys whose meaning is clear keep working. A switch without a value may be meant either way.
+func TestKeysWithoutValues(t *testing.T) {
+	withKeys := func(keys string) []byte {
+		return []byte(strings.Replace(valid, " {prefix: /frontends, port: 8080}", "\n    prefix: /frontends\n    "+keys, 1))
+	}
+	for keys, warnings := range map[string]int{"fallback:\n    extra:\ntls:\ntiming:": 0, "http_check:\n    mode:\nlisten:": 3, "tls: null\n    damping: ~": 2} {
+		if c, err := Parse("f.yaml", withKeys(keys)); err != nil || len(c.Unset) != warnings {
+			t.Errorf("%q: %+v, %v", keys, c, err)
+		}
+	}
+	for _, keys := range []string{"tls:", "tls: {verify: }", "fail_open:", "damping:", "host_names:", "registry_nodes:"} {
+		if _, err := Parse("f.yaml", withKeys(keys)); err == nil || !strings.Contains(err.Error(), "has no value: write") {
+			t.Errorf("%q: %v", keys, err)
+		}
+	}
+}
+
+func TestAnchors(t *testing.T) {
+	services := "  a: &a {prefix: /a, max_hold: &hold 5m}\n  b: {<<: *a, port: &port 81}\n  c: *a\n  frontends: {prefix: /f, port: *port, max_hold: *hold}\n"
+	c, err := Parse("f.yaml", []byte("endpoints: [http://127.0.0.1:4001]\nservices:\n"+services+targets))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, port := range map[string]uint16{"a": 0, "b": 81, "c": 0, "frontends": 81} {
+		if s := c.Services[name]; s.Port != port || s.Policy().MaxHold != 5*time.Minute {
+			t.Errorf("%s: %+v", name, s)
+		}
 	}
 }
 
@@ -138,7 +169,7 @@ var configFaults = []configFault{
 	{valid, "one file for two", "conf.d/frontends.conf", "/etc/haproxy/../haproxy/haproxy.cfg", "f.yaml:11:13: two targets write"},
 	{valid, "template for a target", "config: conf.d/frontends.conf\n", "config: a\n    template: ./a\n", "f.yaml:12:15: template must not be"},
 	{valid, "no targets", targets, "", "f.yaml:1:1: neither haproxy nor nginx"},
-	{valid, "two documents", "nginx:", "---\nnginx:", "f.yaml: more than one YAML document"},
+	{valid, "two documents", "nginx:", "---\nnginx:", "f.yaml:11:6: more than one YAML document"},
 }
 
 func TestConfigErrorsHaveAPlace(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"rollcall/internal/yamlfile"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/haproxy"
@@ -125,6 +126,7 @@ func TestFullConfig(t *testing.T) {
 	web.Balancing, web.Remote, web.MaxServers, web.RegistryNodes = api.Balancing, api.Remote, api.MaxServers, api.RegistryNodes
 	web.FailOpen, web.Pattern = api.FailOpen, "is set by Expand"
 	cfg.Services = map[string]config.Service{"web-1": web}
+	cfg.Unset = []yamlfile.Unset{{Key: "a", Warning: &config.Error{}}} // It is no key.
 	for _, path := range emptyFields(reflect.ValueOf(*cfg), "") {
 		t.Errorf("%s is not set", path)
 	}

@@ -6,7 +6,6 @@ package config
 import (
 	"cmp"
 	"fmt"
-	"os"
 
 	"rollcall/internal/yamlfile"
 	"rollcall/lbsync/guard"
@@ -39,6 +38,8 @@ type Config struct {
 	Services map[string]Service `yaml:"services"`
 	// Targets are the files to write, from the balancers' sections in their order. At least one.
 	Targets []Target `yaml:"-"`
+	// Unset are the keys that the file has without a value. They have their defaults.
+	Unset []yamlfile.Unset `yaml:"-"`
 }
 
 // TLS are the paths of PEM files for https endpoints.
@@ -175,7 +176,7 @@ func OverrideTokenFile(path string) Option {
 // Load reads and checks a file, which may have the given sections. Unknown and repeated keys, wrong types and values that
 // cannot work are errors; all faults of meaning are reported together, each as a *[Error].
 func Load(path string, sections []Section, options ...Option) (*Config, error) {
-	text, err := os.ReadFile(path)
+	text, err := yamlfile.Read(path)
 	if err != nil {
 		return nil, fmt.Errorf("lbsync configuration: %w", err)
 	}
@@ -184,14 +185,14 @@ func Load(path string, sections []Section, options ...Option) (*Config, error) {
 
 // Parse is Load for text in memory; name stands for the file in errors.
 func Parse(name string, text []byte, sections []Section, options ...Option) (*Config, error) {
-	var c Config
-	text, err := c.decode(name, text, sections)
+	doc, err := yamlfile.Parse(name, text)
 	if err != nil {
 		return nil, err
 	}
-	v, err := newValidator(name, text)
-	if err != nil {
-		return nil, yamlfile.Fault(name, err)
+	v := newValidator(name, doc.Body)
+	var c Config
+	if err := c.decode(doc, sections); err != nil {
+		return nil, err
 	}
 	for _, option := range options {
 		option(&c)

@@ -12,30 +12,31 @@ const AnyDirectory = "/*"
 // Expand replaces each service whose prefix ends in [AnyDirectory] by one for each directory, with the same options. directories returns
 // their names. A service that the file names itself stays as it is. Expand returns the prefixes, without their ends.
 func (c *Config) Expand(directories func(prefix string) []string) (prefixes []string) {
-	for _, name := range slices.Sorted(maps.Keys(c.Services)) {
-		pattern := c.Services[name]
-		pattern.Pattern = name
-		prefix, isPattern := strings.CutSuffix(pattern.Prefix, AnyDirectory)
-		if !isPattern {
-			continue
-		}
+	patterns := maps.Clone(c.Services)
+	maps.DeleteFunc(patterns, func(_ string, s Service) bool { return !strings.HasSuffix(s.Prefix, AnyDirectory) })
+	maps.DeleteFunc(c.Services, func(_ string, s Service) bool { return strings.HasSuffix(s.Prefix, AnyDirectory) })
+	found := map[string][]string{} // by pattern
+	for _, name := range slices.Sorted(maps.Keys(patterns)) {
+		prefix := strings.TrimSuffix(patterns[name].Prefix, AnyDirectory)
 		prefixes = append(prefixes, prefix)
-		delete(c.Services, name)
-		var found []string
-		remote := pattern.Remote
 		for _, directory := range directories(prefix) {
 			if _, taken := c.Services[directory]; !taken {
-				pattern.Prefix, pattern.Remote = prefix+"/"+directory, remote.at(directory)
-				c.Services[directory] = pattern
-				found = append(found, directory)
+				s := patterns[name]
+				s.Pattern, s.Prefix, s.Remote = name, prefix+"/"+directory, s.Remote.at(directory)
+				c.Services[directory] = s
+				found[name] = append(found[name], directory)
 			}
 		}
-		for _, t := range c.Targets {
-			names := t.ServiceNames()
-			if at := slices.Index(*names, name); at >= 0 {
-				*names = slices.Concat((*names)[:at], found, (*names)[at+1:])
+	}
+	for _, t := range c.Targets {
+		var names []string
+		for _, name := range *t.ServiceNames() {
+			if _, isPattern := patterns[name]; !isPattern {
+				names = append(names, name)
 			}
+			names = append(names, found[name]...)
 		}
+		*t.ServiceNames() = names
 	}
 	return prefixes
 }

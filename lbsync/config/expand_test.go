@@ -18,3 +18,12 @@ func TestExpandWithSecondSite(t *testing.T) {
 		}
 	}
 }
+
+// The name of a service with /* is no backend, so a directory may have it.
+func TestDirectoryWithTheNameOfAPattern(t *testing.T) {
+	c := Config{Services: map[string]Service{"apps": {Prefix: "/a/*"}, "jobs": {Prefix: "/j/*"}}}
+	c.Expand(func(prefix string) []string { return map[string][]string{"/a": {"jobs"}, "/j": {"mail"}}[prefix] })
+	if len(c.Services) != 2 || c.Services["jobs"].Prefix != "/a/jobs" || c.Services["mail"].Prefix != "/j/mail" {
+		t.Errorf("%+v", c.Services)
+	}
+}

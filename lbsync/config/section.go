@@ -31,9 +31,9 @@ func NewSection[T any, P interface {
 	return Section{key: key, item: reflect.TypeFor[T]()}
 }
 
-// decode reads a file into c, and returns its text in UTF-8. The common keys and all sections are the fields of one struct, so that an anchor
+// decode reads a file into c. The common keys and all sections are the fields of one struct, so that an anchor
 // can be used anywhere in the file and a key that is in none of them is an error.
-func (c *Config) decode(name string, content []byte, sections []Section) (text []byte, err error) {
+func (c *Config) decode(doc *yamlfile.Document, sections []Section) error {
 	common := reflect.ValueOf(c).Elem()
 	var fields []reflect.StructField
 	for field := range common.Type().Fields() {
@@ -45,8 +45,9 @@ func (c *Config) decode(name string, content []byte, sections []Section) (text [
 		})
 	}
 	file := reflect.New(reflect.StructOf(fields))
-	if text, err = yamlfile.Decode(name, content, file.Interface()); err != nil {
-		return nil, err
+	unset, err := doc.Decode(file.Interface())
+	if err != nil {
+		return err
 	}
 	for i := range common.NumField() {
 		common.Field(i).Set(file.Elem().Field(i))
@@ -57,5 +58,6 @@ func (c *Config) decode(name string, content []byte, sections []Section) (text [
 			c.Targets = append(c.Targets, list.Index(j).Addr().Interface().(Target)) // [NewSection] sees to the type.
 		}
 	}
-	return text, nil
+	c.Unset = unset
+	return nil
 }

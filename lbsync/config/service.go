@@ -26,7 +26,7 @@ func (v *Validator) checkServices() {
 	}
 	for _, name := range slices.Sorted(maps.Keys(services)) {
 		if !IsServiceName(name) {
-			v.Fault("$.services", "service name %q: only a-z, 0-9, '_' and '-', a letter first, at most 63", name)
+			v.Fault("$.services", "service name %q: %s", name, ServiceNameRule)
 			continue
 		}
 		s, path := services[name], "$.services."+name
@@ -73,8 +73,12 @@ func (v *Validator) count(path string, n, least int) {
 
 // isInteger tells a whole number, with or without quotes, from one with a fraction, which the decoder takes as well.
 func (v *Validator) isInteger(path string) bool {
-	switch n := v.node(path).(type) {
-	case *ast.IntegerNode:
+	node := v.node(path)
+	if anchor, ok := node.(*ast.AnchorNode); ok {
+		node = anchor.Value
+	}
+	switch n := node.(type) {
+	case *ast.IntegerNode, *ast.AliasNode: // The decoder has found a number behind the alias.
 		return true
 	case *ast.StringNode:
 		return strings.Trim(n.Value, "0123456789") == ""
@@ -125,7 +129,7 @@ func (v *Validator) fallback(path string, s Service) {
 		server, err := pool.ParseValue(value, s.Port)
 		switch {
 		case err != nil:
-			v.Fault(at, "fallback server: %v", err)
+			v.Fault(at, "fallback server: %v", pool.Explain(err))
 		case server.Host != "":
 			v.Fault(at, "fallback server must be an address, not a host name")
 		case taken[server.Addr]:
@@ -134,6 +138,9 @@ func (v *Validator) fallback(path string, s Service) {
 		taken[server.Addr] = true
 	}
 }
+
+// ServiceNameRule says which names [IsServiceName] accepts.
+const ServiceNameRule = "only a-z, 0-9, '_' and '-', a letter first, at most 63"
 
 // IsServiceName tells whether both balancers and host names can carry the name.
 func IsServiceName(s string) bool {

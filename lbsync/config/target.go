@@ -22,13 +22,15 @@ func (v *Validator) Target(at, config string, names []string) {
 	if len(names) == 0 {
 		v.Fault(at+".services", "services needs at least one name")
 	}
+	seen := make(map[string]bool, len(names))
 	for i, name := range names {
 		place := fmt.Sprintf("%s.services[%d]", at, i)
 		if _, ok := v.services[name]; !ok {
 			v.Fault(place, "unknown service %q", name)
-		} else if slices.Contains(names[:i], name) {
+		} else if seen[name] {
 			v.Fault(place, "service %q comes twice", name)
 		}
+		seen[name] = true
 	}
 }
 

@@ -10,9 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
-	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/token"
 
 	"rollcall/lbsync/pool"
@@ -21,15 +19,31 @@ import (
 // A Validator checks what the types cannot, and knows where each value stands in the file.
 type Validator struct {
 	name     string
-	file     *ast.File
+	nodes    map[string]ast.Node // by path
 	faults   []error
 	services map[string]Service
 	taken    map[string]bool // files, sockets and addresses that a target has already
 }
 
-func newValidator(name string, text []byte) (*Validator, error) {
-	file, err := parser.ParseBytes(text, 0)
-	return &Validator{name: name, file: file, taken: map[string]bool{}}, err
+func newValidator(name string, body ast.Node) *Validator {
+	v := &Validator{name: name, nodes: map[string]ast.Node{}, taken: map[string]bool{}}
+	v.index("$", body)
+	return v
+}
+
+// index records a value and all below it. It does not follow anchors and aliases.
+func (v *Validator) index(path string, node ast.Node) {
+	v.nodes[path] = node
+	switch n := node.(type) {
+	case *ast.MappingNode:
+		for _, entry := range n.Values {
+			v.index(path+"."+entry.Key.GetToken().Value, entry.Value)
+		}
+	case *ast.SequenceNode:
+		for i, item := range n.Values {
+			v.index(fmt.Sprintf("%s[%d]", path, i), item)
+		}
+	}
 }
 
 // Fault reports a fault at a YAML path such as $.haproxy[0].bind. What is missing is reported at the place where it is
@@ -55,17 +69,8 @@ func (v *Validator) position(path string) (line, column int) {
 	return pos.Line, pos.Column
 }
 
-func (v *Validator) node(path string) ast.Node {
-	p, err := yaml.PathString(path)
-	if err != nil {
-		return nil
-	}
-	node, err := p.FilterFile(v.file)
-	if err != nil {
-		return nil
-	}
-	return node
-}
+// node returns the value at a path; nil if the file has none.
+func (v *Validator) node(path string) ast.Node { return v.nodes[path] }
 
 func (v *Validator) config(c *Config, sections []Section) error {
 	v.services = c.Services

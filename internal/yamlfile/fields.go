@@ -1,0 +1,152 @@
+package yamlfile
+
+import (
+	"cmp"
+	"log/slog"
+	"reflect"
+	"strings"
+
+	"github.com/goccy/go-yaml"
+	"github.com/goccy/go-yaml/ast"
+	"github.com/goccy/go-yaml/token"
+)
+
+// An Unset is a key without a value.
+type Unset struct {
+	Key string
+	// Warning says that, with the place.
+	Warning *Error
+}
+
+// A walker goes through a document beside the type that it is decoded into. What does not fit that type is left to the decoder.
+type walker struct {
+	*Document
+	unset  []Unset
+	faults []error
+	seen   map[*token.Token]bool // keys in unset and faults: an alias leads to them again
+}
+
+// value visits the value at a place of the document, which it may replace by an equal one.
+func (w *walker) value(place *ast.Node, typ reflect.Type) {
+	for typ.Kind() == reflect.Pointer {
+		typ = typ.Elem()
+	}
+	if anchor, ok := (*place).(*ast.AnchorNode); ok {
+		place = &anchor.Value
+	}
+	node := w.resolve(*place)
+	if node.Type() != ast.NullType && reflect.PointerTo(typ).Implements(reflect.TypeFor[yaml.BytesUnmarshaler]()) {
+		*place = detach(node)
+		return
+	}
+	switch n := node.(type) {
+	case *ast.MappingNode:
+		for _, entry := range n.Values {
+			w.entry(entry, typ)
+		}
+	case *ast.SequenceNode:
+		for i := 0; i < len(n.Values) && typ.Kind() == reflect.Slice; i++ {
+			w.value(&n.Values[i], typ.Elem())
+		}
+	}
+}
+
+// resolve returns the value behind anchors and aliases. [checkAliases] has refused loops.
+func (w *walker) resolve(node ast.Node) ast.Node {
+	switch n := node.(type) {
+	case *ast.AnchorNode:
+		return w.resolve(n.Value)
+	case *ast.AliasNode:
+		if values := w.anchors[n.Value.GetToken().Value]; len(values) > 0 {
+			return w.resolve(values[len(values)-1])
+		}
+	}
+	return node
+}
+
+// detach copies a scalar without the links to its neighbours. For each value that unmarshals itself, the decoder goes through all tokens
+// that it can reach, which would take quadratic time.
+func detach(node ast.Node) ast.Node {
+	if node.Type() == ast.AliasType {
+		return node // It has no anchor, which the decoder reports.
+	}
+	tk := node.GetToken()
+	return ast.String(token.String(tk.Value, tk.Value, tk.Position))
+}
+
+// entry visits a key of a struct or a map.
+func (w *walker) entry(entry *ast.MappingValueNode, of reflect.Type) {
+	if entry.Key.IsMergeKey() {
+		w.value(&entry.Value, of)
+		return
+	}
+	key := entry.Key.GetToken()
+	field, known := fieldOf(of, key.Value)
+	switch value := w.resolve(entry.Value); {
+	case of.Kind() == reflect.Struct && !known && isLiteral(entry.Key): // The decoder would silently drop the whole mapping.
+		w.faults = append(w.faults, At(w.name, key, "unknown field %q", key.Value))
+	case !known:
+	case value.Type() == ast.NullType:
+		w.empty(key, field, value.GetToken().Type == token.ImplicitNullType)
+	default:
+		w.value(&entry.Value, field.Type)
+	}
+}
+
+// isLiteral reports whether YAML takes a key for something else than a text.
+func isLiteral(key ast.Node) bool {
+	t := key.Type()
+	return t == ast.IntegerType || t == ast.FloatType || t == ast.BoolType || t == ast.NullType
+}
+
+// fieldOf returns the field of a struct for a key, or one that stands for the values of a map.
+func fieldOf(of reflect.Type, key string) (reflect.StructField, bool) {
+	switch of.Kind() {
+	case reflect.Interface:
+		return reflect.StructField{Type: of}, true
+	case reflect.Map:
+		return reflect.StructField{Type: of.Elem()}, true
+	case reflect.Struct:
+		for field := range of.Fields() {
+			name, option, _ := strings.Cut(field.Tag.Get("yaml"), ",")
+			if option != "inline" && name == key {
+				return field, true
+			}
+			if option == "inline" {
+				if inner, found := fieldOf(field.Type, key); found {
+					return inner, true
+				}
+			}
+		}
+	}
+	return reflect.StructField{}, false
+}
+
+// empty records a key without a value. isBlank is false for an explicit null.
+func (w *walker) empty(key *token.Token, field reflect.StructField, isBlank bool) {
+	kind, advice := field.Type.Kind(), field.Tag.Get("empty")
+	if w.seen[key] || kind == reflect.Struct || kind == reflect.Map || kind == reflect.Slice {
+		return
+	}
+	w.seen[key] = true
+	if kind == reflect.Bool || field.Type == reflect.TypeFor[*bool]() {
+		advice = cmp.Or(advice, "write true or false")
+	}
+	if isBlank && advice != "" {
+		w.faults = append(w.faults, At(w.name, key, "%s has no value: %s", key.Value, advice))
+		return
+	}
+	w.unset = append(w.unset, Unset{key.Value, At(w.name, key, "%s has no value: write one, or remove the key", key.Value)})
+}
+
+// Warn logs keys without a value in one line of bounded length.
+func Warn(log *slog.Logger, unset []Unset) {
+	const most = 10
+	var places []string
+	for _, u := range unset[:min(len(unset), most)] {
+		places = append(places, u.Warning.Error())
+	}
+	if len(unset) > 0 {
+		log.Warn("the file has keys without a value", "count", len(unset), "keys", strings.Join(places, "; "))
+	}
+}
