@@ -22,6 +22,14 @@ type Status struct {
 	Targets  []TargetStatus         `json:"targets"`
 	// ReportError says why a registry does not have the latest reports; empty if all have.
 	ReportError string `json:"report_error,omitempty"`
+	// Ignored are up to 100 directories below prefixes such as /services/* that no service has. A Syncer itself knows of none.
+	Ignored []IgnoredStatus `json:"ignored,omitempty"`
+}
+
+// IgnoredStatus is a directory of the registry that is not served, with the cause and the fix.
+type IgnoredStatus struct {
+	Path   string `json:"path"`
+	Reason string `json:"reason"`
 }
 
 // TargetStatus is one balancer's file.

@@ -23,7 +23,7 @@ var shownVerdicts = []guard.Verdict{
 	guard.VerdictDamped, guard.VerdictRejected, guard.VerdictOut, guard.VerdictFallback,
 }
 
-// PrintStatus prints two tables: services and balancers.
+// PrintStatus prints tables of the services, the balancers, ignored directories and the latest changes.
 func PrintStatus(w io.Writer, status lbsync.Status) error {
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprint(table, "SERVICE\tPREFIX")
@@ -49,6 +49,12 @@ func PrintStatus(w io.Writer, status lbsync.Status) error {
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\n",
 			t.Kind, text.Printable(t.Config), dash(strings.Join(t.Services, ",")), servers, dash(t.Applied), stateWords(status, t))
+	}
+	if len(status.Ignored) > 0 {
+		fmt.Fprintln(table, "\nIGNORED\tWHY")
+	}
+	for _, dir := range status.Ignored {
+		fmt.Fprintf(table, "%s\t%s\n", text.Printable(dir.Path), text.Printable(dir.Reason))
 	}
 	if err := table.Flush(); err != nil {
 		return err

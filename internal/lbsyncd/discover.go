@@ -39,14 +39,13 @@ const (
 type directories struct {
 	log      *slog.Logger
 	appeared chan struct{} // one slot: there is a new one
+	ignored  ignored
 
 	mu    sync.Mutex // guards what follows
 	path  string     // empty: they are not kept
 	names map[string]map[string]time.Time
 	// removed are the directories, by prefix and name, in which the latest change was a removal on purpose.
 	removed map[string]bool
-	// full tells that the log has named a directory for which there was no room.
-	full bool
 }
 
 // load reads what an earlier run has found. stateDir may be empty. A file that cannot be read is no reason not to start: the registry
@@ -82,6 +81,17 @@ func (d *directories) of(prefix string) []string {
 	return slices.Sorted(maps.Keys(d.names[prefix]))
 }
 
+// has returns a function that reports whether a name below a prefix is known.
+func (d *directories) has(prefix string) func(name string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	names := d.names[prefix] // see replaces the map, and never changes it.
+	return func(name string) bool {
+		_, known := names[name]
+		return known
+	}
+}
+
 // see records the directories of entries, and tells whether there are new ones. Only a whole listing can lack a directory; one that was
 // gone for long is forgotten, and earlier if there is no room for a new one. Without a whole listing, there may be no room before that:
 // then it returns false for hadRoom.
@@ -101,7 +111,7 @@ func (d *directories) see(prefix string, entries []pool.Entry, whole bool, now t
 		}
 	}
 	var found []string
-	for _, name := range d.namesOf(prefix, entries) {
+	for _, name := range namesOf(entries) {
 		if _, known := names[name]; known {
 			names[name] = time.Time{}
 		} else {
@@ -112,10 +122,6 @@ func (d *directories) see(prefix string, entries []pool.Entry, whole bool, now t
 	for _, name := range found {
 		if len(names) >= maxDirectories && !d.makeRoom(prefix, names, now) {
 			hadRoom = false
-			if whole && !d.full {
-				d.full = true
-				d.log.Warn("a new directory is no service: there are too many", "prefix", prefix, "name", name, "most", maxDirectories)
-			}
 			break
 		}
 		fresh, names[name] = true, time.Time{}
@@ -128,15 +134,12 @@ func (d *directories) see(prefix string, entries []pool.Entry, whole bool, now t
 	return fresh, hadRoom, d.saveLocked()
 }
 
-// namesOf returns the names of the directories that entries are in, each once.
-func (d *directories) namesOf(prefix string, entries []pool.Entry) (names []string) {
+// namesOf returns the names of the directories that entries are in and that can be services, each once.
+func namesOf(entries []pool.Entry) (names []string) {
 	for _, e := range entries {
 		name, _, isBelow := strings.Cut(e.Key, "/")
-		switch {
-		case !isBelow || len(names) > 0 && names[len(names)-1] == name: // Those of a directory follow each other.
-		case !config.IsServiceName(name):
-			d.log.Debug("a directory is no service: its name has other characters than a-z, 0-9, _ and -", "prefix", prefix, "name", name)
-		default:
+		isRepeated := len(names) > 0 && names[len(names)-1] == name // Those of a directory follow each other.
+		if isBelow && !isRepeated && config.IsServiceName(name) {
 			names = append(names, name)
 		}
 	}
@@ -187,23 +190,23 @@ func (d *directories) saveLocked() error {
 // listTimeout bounds the only listing of lbsync --once and --dry-run.
 const listTimeout = 5 * time.Second
 
-// list asks once. Without the registry, what an earlier run has found counts.
-func (d *directories) list(ctx context.Context, cfg *config.Config, o *lbsync.Options, prefix string) (err error) {
+// list asks once, and returns the entries. Without the registry, what an earlier run has found counts.
+func (d *directories) list(ctx context.Context, cfg *config.Config, o *lbsync.Options, prefix string) (_ []pool.Entry, err error) {
 	d.load(cfg.StateDir)
 	if o.Source == nil {
 		if o.Source, err = follow.ConfiguredSource(cfg, o.Logger); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
 	listing, err := o.Source.List(ctx, prefix)
 	if err != nil {
-		return nil // The syncer asks, too, and says it.
+		return nil, nil // The syncer asks, too, and says it.
 	}
 	d.path = "" // Only the daemon writes.
 	_, _, err = d.see(prefix, listing.Entries, true, time.Now())
-	return err
+	return listing.Entries, err
 }
 
 // follow watches a prefix until ctx ends.
@@ -221,6 +224,9 @@ func (d *directories) follow(ctx context.Context, source follow.Source, prefix s
 			if change, err = source.Next(ctx, prefix, index); err == nil {
 				index = change.Index
 				d.noteCause(prefix, change)
+				if change.Kind == follow.ChangeDeleted || change.Kind == follow.ChangeExpired {
+					d.ignored.see(prefix, d.ignored.removed(ctx, source, prefix, change.Key), false, d.has(prefix))
+				}
 				if change.Kind == follow.ChangeSet && !d.note(prefix, []pool.Entry{change.Entry}, false) {
 					err = follow.ErrLostPlace // A listing shows which are gone.
 					pause(ctx, time.Until(listedAt.Add(listGap)))
@@ -239,6 +245,7 @@ func (d *directories) note(prefix string, entries []pool.Entry, whole bool) (had
 	if err != nil {
 		d.log.Warn("the names of services are not kept", "error", err)
 	}
+	d.ignored.see(prefix, entries, whole, d.has(prefix))
 	if fresh {
 		select {
 		case d.appeared <- struct{}{}:

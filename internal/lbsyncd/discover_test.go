@@ -2,10 +2,13 @@ package lbsyncd_test
 
 import (
 	"net/http"
+	"path"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 
+	"rollcall/internal/explain"
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
 	"rollcall/lbsync/lbtest"
@@ -40,4 +43,50 @@ func TestServicesAppear(t *testing.T) {
 		nodetest.RunLbsync(t, d)
 		d.Has(t, "haproxy.cfg", "# other file\n# api: 10.0.1.1:8080\n# web: 10.0.0.1:8080 10.0.0.2:8080\n")
 	})
+}
+
+// What /services/* does not serve is in the log once, and in the status as long as it exists. A service of its own serves it.
+func TestIgnoredDirectories(t *testing.T) {
+	t.Parallel()
+	n, _ := nodetest.Run(t, node.Config{Name: "dot"})
+	d := nodetest.NewLbsyncDir(t, nodetest.Endpoints(n.URL()))
+	d.YAML = strings.NewReplacer("/frontends", "/services/*", "services:\n", "services:\n  db: {prefix: /db}\n").Replace(d.YAML)
+	d.Write(t, "lbsync.yaml", d.YAML)
+	request := func(method string, keys ...string) {
+		for _, key := range keys {
+			nodetest.Answer(t, method, n.URL()+"/v2/keys/services/"+key+"?value=10.0.0.9", "")
+		}
+	}
+	request(http.MethodPut, "Billing/1", "Billing/2", "db/1")
+	s, log, reload := nodetest.RunLbsync(t, d)
+	wantIgnored := func(want string) {
+		t.Helper()
+		lbtest.Eventually(t, time.Minute, "ignored are "+want, func() bool {
+			var names []string
+			for _, one := range s.Status().Ignored {
+				names = append(names, path.Base(one.Path))
+			}
+			return strings.Join(names, " ") == want
+		})
+	}
+	wantIgnored("Billing db")
+	request(http.MethodPut, "shop.example/1", "3d-view/1", "3d-view/1", "loose")
+	wantIgnored("3d-view Billing db loose shop.example")
+	var printed strings.Builder
+	if err := explain.PrintStatus(&printed, s.Status()); err != nil {
+		t.Fatal(err)
+	}
+	for name, cause := range map[string]string{"3d-view": "a letter first", "Billing": "only a-z", "db": "prefix /db has this name", "loose": "not a directory"} {
+		if !log.Has("WARN", "/services/"+name, cause) || !regexp.MustCompile("/services/"+name+" .*"+cause).MatchString(printed.String()) {
+			t.Errorf("the log or the status lacks %q for %s:\n%s", cause, name, &printed)
+		}
+	}
+	request(http.MethodDelete, "Billing/2", "3d-view/1", "loose")
+	wantIgnored("Billing db shop.example")
+
+	own := strings.NewReplacer("services:\n", "services:\n  shop: {prefix: /services/shop.example, port: 81}\n", "[frontends]", "[frontends, shop]")
+	d.Write(t, "lbsync.yaml", own.Replace(d.YAML))
+	reload()
+	d.Has(t, "haproxy.cfg", "# 10.0.0.9:81\n")
+	wantIgnored("Billing db")
 }

@@ -18,6 +18,7 @@ import (
 
 	"rollcall/internal/systemd"
 	"rollcall/internal/tlsfiles"
+	"rollcall/internal/yamlfile"
 	"rollcall/lbsync"
 	"rollcall/lbsync/balancers"
 	"rollcall/lbsync/config"
@@ -81,12 +82,13 @@ type instance struct {
 // New loads the configuration and binds its port. Run or Close releases the port.
 func New(ctx context.Context, o Options) (*Supervisor, error) {
 	s := &Supervisor{options: o, log: o.Log, reloads: metrics.LbsyncReloads{LastOK: true}, reloadTLS: make(chan os.Signal, 1)}
-	s.directories = directories{log: o.Log, appeared: make(chan struct{}, 1)}
+	s.directories = directories{log: o.Log, appeared: make(chan struct{}, 1), ignored: ignored{log: o.Log}}
 	var err error
 	templates := &templateCopies{log: o.Log, allowCopies: true}
 	if s.current, err = s.load(ctx, templates); err != nil {
 		return nil, err
 	}
+	yamlfile.Warn(s.log, s.current.cfg.Unset)
 	s.reloads.LastOK = !templates.copyUsed
 	return s, s.listen(ctx)
 }
@@ -166,8 +168,12 @@ func (s *Supervisor) Syncer() *lbsync.Syncer {
 // Stats returns those of the running syncer.
 func (s *Supervisor) Stats() lbsync.Stats { return s.Syncer().Stats() }
 
-// Status returns that of the running syncer.
-func (s *Supervisor) Status() lbsync.Status { return s.Syncer().Status() }
+// Status returns that of the running syncer, with the directories that it does not serve.
+func (s *Supervisor) Status() lbsync.Status {
+	status := s.Syncer().Status()
+	status.Ignored = s.directories.ignored.status()
+	return status
+}
 
 // Release calls [lbsync.Syncer.Release] of the running syncer.
 func (s *Supervisor) Release(service string) (int, error) { return s.Syncer().Release(service) }
@@ -242,6 +248,7 @@ func (s *Supervisor) runCurrent(ctx context.Context, reload <-chan os.Signal) (n
 	defer stop(nil)
 	ended := make(chan error, 1)
 	go func() { ended <- s.Syncer().Run(running) }()
+	s.directories.ignored.use(s.current.cfg)
 	for _, prefix := range s.current.prefixes {
 		go s.directories.follow(running, s.current.source, prefix)
 	}
@@ -294,6 +301,7 @@ func (s *Supervisor) recordReload(next instance, err error) {
 		return
 	}
 	s.log.Info("configuration reloaded", "config", s.options.Path, "endpoints", next.cfg.Endpoints)
+	yamlfile.Warn(s.log, next.cfg.Unset)
 	if next.cfg.Listen != former.Listen {
 		s.log.Warn("a new listen needs a restart", "listen", next.cfg.Listen, "still", s.Addr())
 	}

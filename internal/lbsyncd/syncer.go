@@ -11,10 +11,12 @@ import (
 	"strings"
 
 	"rollcall/internal/whereami"
+	"rollcall/internal/yamlfile"
 	"rollcall/lbsync"
 	"rollcall/lbsync/balancers"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lint"
+	"rollcall/lbsync/pool"
 )
 
 // Check reads lbsync.yaml, the templates and the files for TLS, and has the balancers check what the templates make of sample servers.
@@ -25,6 +27,7 @@ func Check(path string, log *slog.Logger, options ...config.Option) error {
 	if err != nil {
 		return err
 	}
+	yamlfile.Warn(log, cfg.Unset)
 	for _, name := range slices.Sorted(maps.Keys(cfg.Services)) {
 		if s := cfg.Services[name]; s.TLS.TakesAnyName() && !strings.Contains(s.Extra["haproxy"], "sni ") {
 			log.Warn("tls without a name trusts a certificate of any name: add the name that the servers' certificates have", "service", name)
@@ -59,16 +62,22 @@ func NewSyncer(ctx context.Context, cfg *config.Config, o lbsync.Options) (*lbsy
 	if err := findServices(ctx, cfg, &o); err != nil {
 		return nil, err
 	}
+	yamlfile.Warn(o.Logger, cfg.Unset)
 	return newSyncer(ctx, cfg, nil, o)
 }
 
 // findServices asks the registry for the services of prefixes such as /services/*.
 func findServices(ctx context.Context, cfg *config.Config, o *lbsync.Options) (err error) {
-	cfg.Expand(func(prefix string) []string {
-		found := &directories{log: o.Logger}
-		err = errors.Join(err, found.list(ctx, cfg, o, prefix))
+	found, listed := &directories{log: o.Logger, ignored: ignored{log: o.Logger}}, map[string][]pool.Entry{}
+	prefixes := cfg.Expand(func(prefix string) []string {
+		entries, listErr := found.list(ctx, cfg, o, prefix)
+		listed[prefix], err = entries, errors.Join(err, listErr)
 		return found.of(prefix)
 	})
+	found.ignored.use(cfg)
+	for _, prefix := range prefixes {
+		found.ignored.see(prefix, listed[prefix], true, found.has(prefix))
+	}
 	return err
 }
 

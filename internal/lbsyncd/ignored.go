@@ -1,0 +1,142 @@
+package lbsyncd
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+
+	"rollcall/internal/text"
+	"rollcall/lbsync"
+	"rollcall/lbsync/config"
+	"rollcall/lbsync/follow"
+	"rollcall/lbsync/pool"
+)
+
+// maxIgnored is how many ignored directories the status has, and how many the log names until lbsync restarts.
+const maxIgnored = 100
+
+// ignored are the directories below prefixes such as /services/* that no service has.
+//
+// Other names than those of [config.IsServiceName] are not safe to serve unasked. nginx takes Billing and billing for one upstream, an
+// upstream shop.example captures "proxy_pass http://shop.example", and 3d-view would sort first and become HAProxy's default backend.
+type ignored struct {
+	log *slog.Logger
+
+	mu       sync.Mutex // guards what follows
+	services map[string]config.Service
+	covered  map[string]bool // the prefixes of the services, and all directories above them
+	found    map[string]ignoredDirectory
+	logged   map[string]bool
+}
+
+type ignoredDirectory struct {
+	prefix, reason string
+	// entry is the key of one entry below the prefix. As long as that exists, the directory is not empty.
+	entry string
+}
+
+// use sets the configuration, which is expanded. It forgets what was found, since the listings that follow may judge it otherwise.
+func (g *ignored) use(cfg *config.Config) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.services, g.covered, g.found = cfg.Services, map[string]bool{}, map[string]ignoredDirectory{}
+	for _, s := range cfg.Services {
+		for dir := path.Clean(s.Prefix); len(dir) > 1; dir = path.Dir(dir) {
+			g.covered[dir] = true
+		}
+	}
+}
+
+// see records and logs which entries are ignored. A whole listing replaces what is known of the prefix. Only then
+// does hasRoom count, which reports whether a name is within the limit of services.
+func (g *ignored) see(prefix string, entries []pool.Entry, whole bool, hasRoom func(name string) bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if whole {
+		maps.DeleteFunc(g.found, func(_ string, d ignoredDirectory) bool { return d.prefix == prefix })
+	}
+	for _, e := range entries {
+		name, _, isBelow := strings.Cut(e.Key, "/")
+		dir := prefix + "/" + name
+		reason := g.reasonLocked(dir, name, isBelow)
+		if reason == "" && whole && !g.covered[dir] && !hasRoom(name) {
+			reason = fmt.Sprintf("the limit of %d services for one prefix is reached; remove directories, or add a prefix", maxDirectories)
+		}
+		if reason == "" {
+			continue
+		}
+		if len(g.found) < maxIgnored {
+			g.found[dir] = ignoredDirectory{prefix, reason, e.Key}
+		}
+		g.logLocked(dir, reason)
+	}
+}
+
+func (g *ignored) reasonLocked(dir, name string, isDirectory bool) string {
+	const advice = "rename it, or add a service with this prefix to lbsync.yaml"
+	other, taken := g.services[name]
+	switch {
+	case g.covered[dir]:
+		return ""
+	case !isDirectory:
+		return "this is an entry, not a directory; register hosts one level deeper, as SERVICE/HOST"
+	case !config.IsServiceName(name):
+		return "invalid service name (" + config.ServiceNameRule + "); " + advice
+	case taken:
+		return "the service with the prefix " + other.Prefix + " has this name; " + advice
+	}
+	return ""
+}
+
+func (g *ignored) logLocked(dir, reason string) {
+	if g.logged[dir] || len(g.logged) > maxIgnored {
+		return
+	}
+	if g.logged == nil {
+		g.logged = map[string]bool{}
+	}
+	if g.logged[dir] = true; len(g.logged) > maxIgnored {
+		g.log.Warn("more directories are ignored than the log names; see \"registry lbsync status\"", "named", maxIgnored)
+		return
+	}
+	g.log.Warn("directory ignored", "path", text.Shorten(dir), "reason", reason)
+}
+
+// removed forgets the directories that a removal may have emptied, and returns the entries that they still have.
+func (g *ignored) removed(ctx context.Context, source follow.Source, prefix, key string) (left []pool.Entry) {
+	for _, dir := range g.forget(prefix, key) {
+		listing, err := source.List(ctx, dir)
+		if err == nil && len(listing.Entries) > 0 { // After a failure, the next heartbeat or listing finds it again.
+			left = append(left, pool.Entry{Key: path.Base(dir) + "/" + listing.Entries[len(listing.Entries)-1].Key})
+		}
+	}
+	return left
+}
+
+// forget drops and returns the directories whose known entry is a key or lies below it.
+func (g *ignored) forget(prefix, key string) (dirs []string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for dir, d := range g.found {
+		if d.prefix == prefix && (key == "" || strings.HasPrefix(d.entry+"/", key+"/")) {
+			delete(g.found, dir)
+			dirs = append(dirs, dir)
+		}
+	}
+	return dirs
+}
+
+// status returns the directories, sorted by path.
+func (g *ignored) status() (all []lbsync.IgnoredStatus) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, dir := range slices.Sorted(maps.Keys(g.found)) {
+		all = append(all, lbsync.IgnoredStatus{Path: text.Shorten(dir), Reason: g.found[dir].reason})
+	}
+	return all
+}

@@ -1,0 +1,34 @@
+package lbsyncd
+
+import (
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+
+	"rollcall/lbsync/config"
+	"rollcall/lbsync/pool"
+)
+
+// A flood of directories fills neither the log nor the status, and a second listing logs nothing.
+func TestIgnoredIsBounded(t *testing.T) {
+	t.Parallel()
+	for format, want := range map[string]string{"Job%d/1": "invalid service name", "job%d/1": "the limit of 5000 services"} {
+		var log strings.Builder
+		g := ignored{log: slog.New(slog.NewTextHandler(&log, nil))}
+		g.use(&config.Config{})
+		var entries []pool.Entry
+		for i := range 10 * maxIgnored {
+			entries = append(entries, pool.Entry{Key: fmt.Sprintf(format, i)})
+		}
+		for range 2 {
+			g.see("/s", entries, true, func(string) bool { return false })
+		}
+		if lines := strings.Count(log.String(), "level=WARN"); lines != maxIgnored+1 || strings.Count(log.String(), want) != maxIgnored {
+			t.Errorf("%d warnings, want %q in each: %.200s", lines, want, &log)
+		}
+		if got := len(g.status()); got != maxIgnored {
+			t.Errorf("the status has %d", got)
+		}
+	}
+}
