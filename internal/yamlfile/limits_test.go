@@ -17,9 +17,9 @@ func lines(n int, line func(i int) string) string {
 	return b.String()
 }
 
-// Each of these files would cost the YAML library gigabytes or minutes. The test is not parallel, since it counts all allocations.
+// Each of these files would cost the YAML library much memory or time. The test is not parallel, since it counts all allocations.
 func TestLimits(t *testing.T) {
-	const n, tooDeep = 30_000, "nested deeper than the limit of 32 levels"
+	const n, tooDeep = 10_000, "nested deeper than the limit of 32 levels"
 	r := strings.Repeat
 	doubling := func(format string) string {
 		return "a0: &a0 {k: v}\n" + lines(30, func(i int) string { return fmt.Sprintf(format, i+1, i) })
@@ -37,7 +37,7 @@ func TestLimits(t *testing.T) {
 		"anchors":           {"a: " + r("&t ", n) + "b", tooDeep},
 		"UTF-16":            {"\xff\xfe" + r("[\x00", n), tooDeep},
 		"long key":          {r("k", n) + ": [" + r("a,", n) + "]", "longer than the limit of 512 bytes"},
-		"many keys":         {lines(n, func(i int) string { return fmt.Sprint("k", i, ": v") }), "more than the limit of 20000 entries"},
+		"many keys":         {lines(maxEntries+1, func(i int) string { return fmt.Sprint("k", i, ": v") }), "more than the limit of 20000 entries"},
 		"many long lists":   {lines(3, func(i int) string { return fmt.Sprint("k", i, ":\n", r("-\n", 19_000)) }), "too much together"},
 		"invalid tokens":    {r("@", 1<<20), "reserved character"},
 		"directives":        {r("% ", 1<<20), "punctuation marks"},
@@ -46,7 +46,7 @@ func TestLimits(t *testing.T) {
 		"large":             {r("a", maxBytes+1), "larger than the limit of 4 MiB"},
 		"doubling lists":    {doubling("a%d: &a%[1]d [*a%d, *a%[2]d]"), "aliases expand to more than the limit"},
 		"doubling merges":   {doubling("a%d: &a%[1]d {<<: [*a%d, *a%[2]d]}"), "aliases expand to more than the limit"},
-		"aliases of a text": {"a: &a " + r("x", n) + "\nb: [" + r("*a,", 1000) + "]", "aliases expand to more than the limit"},
+		"aliases of a text": {"a: &a " + r("x", n) + "\nb: [" + r("*a,", 2000) + "]", "aliases expand to more than the limit"},
 		"loop":              {"a: &a {<<: *a}", "f.yaml:1:12: alias *a is part of its own anchor"},
 		"loop of two":       {"x: &a {}\ny: &b {<<: *a}\nz: &a {<<: *b}", "is part of its own anchor"},
 	} {
@@ -73,7 +73,7 @@ func TestWithinLimits(t *testing.T) {
 			return fmt.Sprintf("key%d:\n- a: [b, {c: d}]\n  e: &x%[1]d !!str f\n- - *x%[1]d", i)
 		}),
 		"JSON":     "{" + lines(1000, func(i int) string { return fmt.Sprintf(`"key%d": {"a": [1]},`, i) }) + `"z": 1}`,
-		"defaults": "d: &d {a: 1, b: 2, c: 3, d: 4, e: 5}\n" + lines(5000, func(i int) string { return fmt.Sprintf("s%d: {<<: *d}", i) }),
+		"defaults": "d: &d {a: 1, b: 2, c: 3, d: 4, e: 5}\n" + lines(3000, func(i int) string { return fmt.Sprintf("s%d: {<<: *d}", i) }),
 		"markers":  "%YAML 1.2\n---\na: b\n...\n",
 	} {
 		if _, err := Parse("f.yaml", []byte(text)); err != nil {

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -129,7 +130,7 @@ func (t Template) Check(ctx context.Context) (faults []error, asked bool) {
 
 // checkStates returns an error if the lines of a server are the same whether it is up or not.
 func (t Template) checkStates() error {
-	lines := map[pool.State][]string{} // of the second server of each service
+	lines := map[pool.State]map[string][]string{}
 	for _, state := range []pool.State{pool.Up, pool.Drain, pool.Down} {
 		pools := samplePools(t.Services, func(number int) []pool.Server {
 			servers := sampleServers(number)[:2]
@@ -140,13 +141,12 @@ func (t Template) checkStates() error {
 		if err != nil {
 			return err
 		}
-		for _, p := range pools {
-			lines[state] = append(lines[state], linesWith(text, p.Servers[1].Addr.Addr().String()))
-		}
+		lines[state] = linesOfSecondServers(text)
 	}
 	for i, name := range t.Services {
+		ip := sampleServers(i)[1].Addr.Addr().String()
 		for _, state := range []pool.State{pool.Drain, pool.Down} {
-			if up := lines[pool.Up][i]; up != "" && lines[state][i] == up {
+			if up := lines[pool.Up][ip]; up != nil && slices.Equal(lines[state][ip], up) {
 				return fmt.Errorf("%s: a server with \"state\":%q has the same line as one that is up, and goes on to get requests; write %s",
 					name, state, t.Hints.ServerLine)
 			}
@@ -155,16 +155,19 @@ func (t Template) checkStates() error {
 	return nil
 }
 
-// linesWith returns the lines that have a text, without comments.
-func linesWith(file []byte, text string) string {
-	var found strings.Builder
-	for line := range bytes.Lines(file) {
-		if line, _, _ = bytes.Cut(line, []byte("#")); bytes.Contains(line, []byte(text)) {
-			found.Write(bytes.TrimSpace(line))
-			found.WriteByte('\n')
+// secondServer matches the address of the second of [sampleServers].
+var secondServer = regexp.MustCompile(`198\.18\.[0-9]+\.2`)
+
+// linesOfSecondServers returns, by address, the lines that have the second sample server of a service, without comments.
+func linesOfSecondServers(file []byte) map[string][]string {
+	found := map[string][]string{}
+	for line := range strings.Lines(string(file)) {
+		line, _, _ = strings.Cut(line, "#")
+		for _, ip := range secondServer.FindAllString(line, -1) {
+			found[ip] = append(found[ip], strings.TrimSpace(line))
 		}
 	}
-	return found.String()
+	return found
 }
 
 // checkSample has the balancer check the file of sample pools.
