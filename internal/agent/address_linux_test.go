@@ -15,12 +15,12 @@ import (
 
 const (
 	stableIP = "2001:db8:1::5"
-	// Commands for "ip". With mngtmpaddr, the kernel derives a temporary address and prefers it as a source.
-	addStable     = "addr add " + stableIP + "/64 dev eth0 nodad"
+	// With mngtmpaddr, the kernel derives a temporary address and prefers it as a source.
+	addStable     = "ip addr add " + stableIP + "/64 dev eth0 nodad"
 	addTemporary  = addStable + " mngtmpaddr"
-	addDeprecated = "addr add 2001:db8:1::6/64 dev eth0 nodad preferred_lft 0"
-	addTentative  = "addr add 2001:db8:1::7/64 dev eth0"
-	addRoute      = "route add default via 2001:db8:1::1"
+	addDeprecated = "ip addr add 2001:db8:1::6/64 dev eth0 nodad preferred_lft 0"
+	addTentative  = "echo 1 >accept_dad; echo 1000 >dad_transmits; ip addr add 2001:db8:1::7/64 dev eth0"
+	addRoute      = "ip route add default via 2001:db8:1::1"
 )
 
 // isolate moves the test's thread into a new network namespace with privacy extensions, which needs root.
@@ -32,12 +32,7 @@ func isolate(t *testing.T, commands ...string) {
 	}
 	script := "PATH=/sbin:$PATH; ip link set lo up; ip link add eth0 type veth peer eth1; cd /proc/sys/net/ipv6/conf/eth0; echo 2 >use_tempaddr\n" +
 		"echo 0 >accept_dad; ip link set eth1 up; ip link set eth0 up\n"
-	for _, command := range commands {
-		if command == addTentative {
-			script += "echo 1 >accept_dad; echo 1000 >dad_transmits\n"
-		}
-		script += "ip " + command + "\n"
-	}
+	script += strings.Join(commands, "\n")
 	if out, err := exec.CommandContext(t.Context(), "sh", "-ec", script).CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v: %s", script, err, out)
 	}
@@ -102,7 +97,7 @@ func TestRequestsComeFromTheStableAddress(t *testing.T) {
 // When a router stops to advertise the prefix, the host stays registered with the address that it has.
 func TestEntryStaysWhenItsAddressIsDeprecated(t *testing.T) {
 	t.Parallel()
-	isolate(t, addTemporary, "addr change "+stableIP+"/64 dev eth0 nodad mngtmpaddr preferred_lft 0")
+	isolate(t, addTemporary, "ip addr change "+stableIP+"/64 dev eth0 nodad mngtmpaddr preferred_lft 0")
 	s := Service{Settings: Settings{Endpoints: []string{"[2001:db8:1::1]:4001"}}, entry: entry{ip: netip.MustParseAddr(stableIP)}}
 	if s.hasMoved(t.Context()) {
 		t.Error("the host has moved")

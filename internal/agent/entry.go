@@ -127,7 +127,8 @@ func (s *Settings) address(ctx context.Context) (netip.Addr, error) {
 	if err := errors.Join(errs...); err != nil {
 		return netip.Addr{}, err
 	}
-	ip, err := ownaddr.IP() // All nodes are on this machine. Balancers may be elsewhere.
+	// All nodes are on this machine. Balancers may be elsewhere.
+	ip, err := ownaddr.IP() //nolint:contextcheck // It only asks the kernel.
 	if err != nil {
 		return netip.Addr{}, err
 	}

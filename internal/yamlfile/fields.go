@@ -118,6 +118,7 @@ func fieldOf(of reflect.Type, key string) (reflect.StructField, bool) {
 				}
 			}
 		}
+	default: // Other types have no keys.
 	}
 	return reflect.StructField{}, false
 }
