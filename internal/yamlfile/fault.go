@@ -50,7 +50,7 @@ func fault(name string, err error) *Error {
 		fault.Message = keyOf(tk) + " must be " + wanted
 	}
 	// In {a: [http://host:80]}, the decoder takes host:80 for a key and its value.
-	if e, ok := errors.AsType[*yaml.TypeError](err); ok && e.SrcType.Kind() == reflect.Map && e.DstType.Kind() == reflect.String {
+	if e, ok := errors.AsType[*yaml.TypeError](err); ok && e.SrcType != nil && e.SrcType.Kind() == reflect.Map && e.DstType.Kind() == reflect.String {
 		fault.Message = "a text with a colon must be in quotes here"
 	}
 	return fault
