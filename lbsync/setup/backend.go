@@ -134,7 +134,7 @@ func (s *service) advise(old *section, servers []oldServer) {
 	}
 	switch {
 	case !slices.ContainsFunc(servers, func(o oldServer) bool { return slices.Contains(o.options, "check") }):
-		s.note(`its servers have no health check, so a dead one gets requests and counts as healthy: add "default-server check" to "extra" in lbsync.yaml`)
+		s.note(`the servers have no health check, so a dead one gets requests and counts as healthy: add "default-server check" to "extra" in lbsync.yaml`)
 	case !old.hasOption("redispatch"):
 		s.note(`a request for a server that has just died fails: add "option redispatch" to "extra" in lbsync.yaml to retry it on another one`)
 	}

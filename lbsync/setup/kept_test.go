@@ -146,7 +146,7 @@ func TestPeculiarities(t *testing.T) {
 		},
 		"no check": {
 			" default_backend web\nbackend web\n server a 127.0.0.11:80\n",
-			[]string{"its servers have no health check"},
+			[]string{"the servers have no health check"},
 			[]string{" check", "redispatch", "balance"},
 		},
 		"a file of Windows": {

@@ -115,7 +115,7 @@ const (
 	whySocket = "it is a Unix socket"
 	whyOwn    = "this load balancer itself listens there"
 	whyDNS    = "its name is followed in DNS"
-	whyText   = "its address is no HOST:PORT"
+	whyText   = "its address is not HOST:PORT"
 	whyName   = "its name has no address here"
 	whyTwice  = "another server has the same address"
 )
