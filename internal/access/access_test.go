@@ -336,7 +336,7 @@ func TestRuleForNobody(t *testing.T) {
 func TestKeysWithoutValues(t *testing.T) {
 	t.Parallel()
 	const rule = "tokens:\nissuers:\nrules:\n- role: host\n  certificate: a\n  keys: [/web/a]\n  "
-	for _, key := range []string{"own_address:", "own_address: # true", "own_address: ~", "own_address: null", "own_address: ''", "secrets:"} {
+	for _, key := range []string{"own_address:", "own_address: # true", "own_address: ~", "own_address: null", "own_address: ''"} {
 		if _, err := parseRules("rules.yaml", []byte(rule+key)); err == nil || !strings.HasPrefix(err.Error(), "rules.yaml:7:") {
 			t.Errorf("%s: %v", key, err)
 		}

@@ -67,7 +67,7 @@ func parseRules(name string, text []byte) (*rulesFile, error) {
 		return nil, err
 	}
 	for _, u := range f.unset {
-		if u.Key == "own_address" { // Even an explicit null must not turn a protection off.
+		if u.Key == "own_address" { // Its default would turn a protection off.
 			return nil, u.Warning
 		}
 	}

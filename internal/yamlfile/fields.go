@@ -1,7 +1,6 @@
 package yamlfile
 
 import (
-	"cmp"
 	"log/slog"
 	"reflect"
 	"strings"
@@ -23,7 +22,7 @@ type walker struct {
 	*Document
 	unset  []Unset
 	faults []error
-	seen   map[*token.Token]bool // keys in unset and faults: an alias leads to them again
+	seen   map[*token.Token]bool // keys in unset: an alias leads to them again
 }
 
 // value visits the value at a place of the document, which it may replace by an equal one.
@@ -87,7 +86,7 @@ func (w *walker) entry(entry *ast.MappingValueNode, of reflect.Type) {
 		w.faults = append(w.faults, At(w.name, key, "unknown field %q", key.Value))
 	case !known:
 	case value.Type() == ast.NullType:
-		w.empty(key, field, value.GetToken().Type == token.ImplicitNullType)
+		w.empty(key, field.Type.Kind())
 	default:
 		w.value(&entry.Value, field.Type)
 	}
@@ -123,20 +122,12 @@ func fieldOf(of reflect.Type, key string) (reflect.StructField, bool) {
 	return reflect.StructField{}, false
 }
 
-// empty records a key without a value. isBlank is false for an explicit null.
-func (w *walker) empty(key *token.Token, field reflect.StructField, isBlank bool) {
-	kind, advice := field.Type.Kind(), field.Tag.Get("empty")
+// empty records a key without a value.
+func (w *walker) empty(key *token.Token, kind reflect.Kind) {
 	if w.seen[key] || kind == reflect.Struct || kind == reflect.Map || kind == reflect.Slice {
 		return
 	}
 	w.seen[key] = true
-	if kind == reflect.Bool || field.Type == reflect.TypeFor[*bool]() {
-		advice = cmp.Or(advice, "write true or false")
-	}
-	if isBlank && advice != "" {
-		w.faults = append(w.faults, At(w.name, key, "%s has no value: %s", key.Value, advice))
-		return
-	}
 	w.unset = append(w.unset, Unset{key.Value, At(w.name, key, "%s has no value: write one, or remove the key", key.Value)})
 }
 

@@ -75,8 +75,7 @@ func tokenize(source string) (tokens token.Tokens) {
 
 // Decode fills a struct that has a field for each key that may be there.
 //
-// A key without a value counts as missing, and is returned unless it is a mere heading of a list or a section. It is an error where it
-// may as well mean "on": for a boolean, and for a field with the tag `empty:"WHAT TO WRITE"`. An explicit null is never an error.
+// A key without a value counts as missing, and is returned unless it is a mere heading of a list or a section.
 func (d *Document) Decode(to any) ([]Unset, error) {
 	if d.Body == nil {
 		return nil, nil

@@ -19,7 +19,7 @@ type sample struct {
 	Span   span              `yaml:"span"`
 	Names  []string          `yaml:"names"`
 	Labels map[string]string `yaml:"labels"`
-	Sub    *sample           `yaml:"sub" empty:"write {}"`
+	Sub    *sample           `yaml:"sub"`
 
 	unset []string
 }
@@ -91,21 +91,19 @@ func TestFault(t *testing.T) {
 	}
 }
 
-// Where an empty key may mean "on", the file is refused. Other keys keep their defaults, and all but headings get a warning.
+// Keys without a value keep their defaults, and all but headings are reported.
 func TestKeysWithoutValues(t *testing.T) {
-	for text, want := range map[string]struct{ err, unset string }{
-		"on:\nport: 1":                     {err: "f.yaml:1:1: on has no value: write true or false"},
-		"on: # true":                       {err: "f.yaml:1:1: on has no value: write true or false"},
-		"sub: {on: }":                      {err: "f.yaml:1:7: on has no value: write true or false"},
-		"sub: &s\n  on:\n<<: *s":           {err: "f.yaml:2:3: on has no value: write true or false"},
-		"sub:\n":                           {err: "f.yaml:1:1: sub has no value: write {}"},
-		"on: null\nsub: ~":                 {unset: "on sub"},
-		"name:\nspan:\nlabels:\n  a:\n":    {unset: "name span a"},
-		"names:\nlabels:\n# a: b\nport: 1": {},
+	for text, want := range map[string]string{
+		"on:\nport: 1":                     "on",
+		"on: # true":                       "on",
+		"sub: {on: }":                      "on",
+		"sub: &s\n  on:\n<<: *s":           "on",
+		"on: null\nsub: ~":                 "on sub",
+		"name:\nspan:\nlabels:\n  a:\n":    "name span a",
+		"names:\nlabels:\n# a: b\nport: 1": "",
 	} {
-		got, err := decode(text)
-		if (err == nil) != (want.err == "") || err != nil && err.Error() != want.err || strings.Join(got.unset, " ") != want.unset {
-			t.Errorf("%q: %v, unset %v; want %+v", text, err, got.unset, want)
+		if got, err := decode(text); err != nil || strings.Join(got.unset, " ") != want {
+			t.Errorf("%q: %v, unset %v; want %q", text, err, got.unset, want)
 		}
 	}
 }

@@ -72,7 +72,7 @@ func TestNumberInQuotes(t *testing.T) {
 	}
 }
 
-// Empty keys whose meaning is clear keep working. A switch without a value may be meant either way.
+// A file with empty keys keeps working, with a warning for each that is not a heading.
 func TestKeysWithoutValues(t *testing.T) {
 	withKeys := func(keys string) []byte {
 		return []byte(strings.Replace(valid, " {prefix: /frontends, port: 8080}", "\n    prefix: /frontends\n    "+keys, 1))
@@ -82,9 +82,9 @@ func TestKeysWithoutValues(t *testing.T) {
 			t.Errorf("%q: %+v, %v", keys, c, err)
 		}
 	}
-	for _, keys := range []string{"tls:", "tls: {verify: }", "fail_open:", "damping:", "host_names:", "registry_nodes:"} {
-		if _, err := Parse("f.yaml", withKeys(keys)); err == nil || !strings.Contains(err.Error(), "has no value: write") {
-			t.Errorf("%q: %v", keys, err)
+	for _, keys := range []string{"tls:", "fail_open:", "damping:", "host_names:", "registry_nodes:"} {
+		if c, err := Parse("f.yaml", withKeys(keys)); err != nil || len(c.Unset) != 1 {
+			t.Errorf("%q must start with a warning: %v", keys, err)
 		}
 	}
 }

@@ -37,7 +37,7 @@ type Balancing struct {
 	// HTTPCheck replaces the TCP checks of HAProxy by requests.
 	HTTPCheck *HTTPCheck `yaml:"http_check"`
 	// TLS has HAProxy speak TLS with the servers.
-	TLS *ServerTLS `yaml:"tls" empty:"write {} for TLS with the defaults, or remove the key for plain connections"`
+	TLS *ServerTLS `yaml:"tls"`
 	// Cookie is the name of a cookie by which HAProxy sends a client to the same server again; empty is none.
 	Cookie string `yaml:"cookie"`
 	// Upstream is the name of the service's upstream in nginx, if it is not that of the service.
