@@ -17,8 +17,10 @@ import (
 const (
 	// accountDir is where a pod has the token of its service account, and the authority of the API.
 	accountDir = "/var/run/secrets/kubernetes.io/serviceaccount/"
-	// watchTime is how long one watch lasts. Then the slices are listed again.
-	watchTime = 5 * time.Minute
+	// watchTime is how long one watch lasts. Then the slices are listed again: a watch that hangs looks like one without changes.
+	watchTime = 30 * time.Second
+	// listTimeout bounds a listing, as the API itself does.
+	listTimeout = time.Minute
 )
 
 // An API is that of a cluster.
@@ -45,7 +47,7 @@ func InCluster(lookup func(string) (string, bool)) (*API, error) {
 
 // watch calls changed with all labelled slices of a namespace, at first and after each change. It returns nil when it is time to begin again.
 func (a *API) watch(ctx context.Context, namespace string, changed func(map[string]endpointSlice)) error {
-	ctx, cancel := context.WithTimeout(ctx, watchTime+time.Minute)
+	listing, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
 	path := "/apis/discovery.k8s.io/v1"
 	if namespace != "*" {
@@ -56,7 +58,7 @@ func (a *API) watch(ctx context.Context, namespace string, changed func(map[stri
 		Metadata struct{ ResourceVersion string }
 		Items    []endpointSlice
 	}
-	if err := a.get(ctx, path, func(d *json.Decoder) error { return d.Decode(&list) }); err != nil {
+	if err := a.get(listing, path, func(d *json.Decoder) error { return d.Decode(&list) }); err != nil {
 		return err
 	}
 	all := map[string]endpointSlice{}
@@ -65,14 +67,16 @@ func (a *API) watch(ctx context.Context, namespace string, changed func(map[stri
 	}
 	changed(all)
 	path += fmt.Sprintf("&watch=true&timeoutSeconds=%d&resourceVersion=%s", int(watchTime.Seconds()), url.QueryEscape(list.Metadata.ResourceVersion))
-	return a.get(ctx, path, func(d *json.Decoder) error {
+	watching, stop := context.WithTimeout(ctx, watchTime+time.Second)
+	defer stop()
+	return a.get(watching, path, func(d *json.Decoder) error {
 		for {
 			var e struct {
 				Type   string
 				Object endpointSlice
 			}
 			switch err := d.Decode(&e); {
-			case errors.Is(err, io.EOF), e.Type == "ERROR": // The version is too old.
+			case errors.Is(err, io.EOF), watching.Err() != nil, e.Type == "ERROR": // ERROR: the version is too old.
 				return nil
 			case err != nil:
 				return err

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"log/slog"
 	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -17,40 +18,80 @@ const (
 	leaseTTL = 5 * time.Second
 	// leaseInterval is the time between two attempts to get the lease, or to keep it.
 	leaseInterval = time.Second
+	// offered ends the value of a lease whose holder has lost the API.
+	offered = " without the API"
 )
 
-// lead runs work whenever this process has the lease of a key, until ctx ends. The registry has no locks, so two may work for a moment, or
-// while nodes are cut off from each other. They write the same then.
-func lead(ctx context.Context, c *client.Client, key string, log *slog.Logger, work func(context.Context)) {
+// A lease says which process writes. A holder that has lost the API offers it, and keeps it until a process with the API takes it: somebody
+// has to renew the entries, also if all have lost the API.
+type lease struct {
+	client *client.Client
+	key    string
+	view   *view
+	log    *slog.Logger
+
+	me     string
+	isAway bool // the last request to the registry has failed
+}
+
+// lead runs work whenever this process has the lease, until ctx ends. The registry has no locks, so two may work for a moment, or
+// during a network partition. They write the same then.
+func (l *lease) lead(ctx context.Context, work func(context.Context)) {
 	host, _ := os.Hostname() // It is for people.
-	me, isAway := host+" "+rand.Text(), false
-	// ask gets or keeps the lease. Without an answer all stays as it is.
-	ask := func(has bool) bool {
-		_, err := c.Set(ctx, key, me, client.SetOptions{TTL: leaseTTL, PrevValue: me})
-		if client.IsNotFound(err) {
-			_, err = c.Create(ctx, key, me, client.CreateOptions{TTL: leaseTTL})
-		}
-		wasAway := isAway
-		if isAway = err != nil && !client.IsTestFailed(err) && !client.IsExists(err); isAway && !wasAway && ctx.Err() == nil {
-			log.WarnContext(ctx, "not possible now, trying again", "action", "ask whose turn it is to write", "error", err)
-		}
-		return ctx.Err() == nil && (err == nil || isAway && has)
-	}
+	l.me = host + " " + rand.Text()
 	for ; ctx.Err() == nil; timing.Sleep(ctx, leaseInterval) {
-		if !ask(false) {
+		if !l.holds(ctx, false) {
 			continue
 		}
-		log.InfoContext(ctx, "this process keeps the pods in the registry now")
+		l.log.InfoContext(ctx, "this process keeps the pods in the registry now")
 		working, stop := context.WithCancel(ctx)
 		var running sync.WaitGroup
 		running.Go(func() { work(working) })
-		for ask(true) {
+		for l.holds(ctx, true) {
 			timing.Sleep(ctx, leaseInterval)
 		}
 		stop()
 		running.Wait()
+		if ctx.Err() == nil {
+			l.log.InfoContext(ctx, "another process keeps the pods in the registry now")
+		}
 	}
 	ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaseInterval)
 	defer cancel()
-	_, _ = c.Delete(ending, key, client.DeleteOptions{PrevValue: me}) // Otherwise it is another's, or expires.
+	_, _ = l.client.Delete(ending, l.key, client.DeleteOptions{PrevValue: l.value()}) // Otherwise it is another's, or expires.
+}
+
+// holds gets or keeps the lease, and reports whether this process has it. Without an answer that stays as it was.
+func (l *lease) holds(ctx context.Context, had bool) bool {
+	has, err := l.claim(ctx)
+	wasAway := l.isAway
+	l.isAway = err != nil && !client.IsTestFailed(err) && !client.IsExists(err) && !client.IsNotFound(err)
+	if l.isAway && !wasAway && ctx.Err() == nil {
+		l.log.WarnContext(ctx, "not possible now, trying again", "action", "ask whose turn it is to write", "error", err)
+	}
+	return ctx.Err() == nil && (has || l.isAway && had)
+}
+
+// claim writes the lease if it is free, is this process's, or is offered while this process has the API.
+func (l *lease) claim(ctx context.Context) (has bool, err error) {
+	options := client.SetOptions{TTL: leaseTTL}
+	switch resp, err := l.client.Get(ctx, l.key, client.GetOptions{}); {
+	case client.IsNotFound(err):
+		options.PrevExist = client.PrevAbsent
+	case err != nil:
+		return false, err
+	case strings.HasPrefix(resp.Node.Value, l.me), strings.HasSuffix(resp.Node.Value, offered) && l.view.isCurrent():
+		options.PrevValue = resp.Node.Value
+	default:
+		return false, nil
+	}
+	_, err = l.client.Set(ctx, l.key, l.value(), options)
+	return err == nil, err
+}
+
+func (l *lease) value() string {
+	if l.view.isLost() {
+		return l.me + offered
+	}
+	return l.me
 }

@@ -19,7 +19,6 @@ import (
 	"rollcall/internal/faults"
 	"rollcall/internal/hooks"
 	"rollcall/internal/machines"
-	"rollcall/lbsync/timing"
 	"rollcall/registry/client"
 )
 
@@ -39,29 +38,25 @@ type Sync struct {
 
 // Run works, or waits for its turn, until ctx ends. While the API does not answer, the entries stay.
 func (s *Sync) Run(ctx context.Context) {
-	lead(ctx, s.Machines.Client, "/_hooks/"+s.Name, s.Log, s.follow)
-}
-
-func (s *Sync) follow(ctx context.Context) {
+	v := &view{log: s.Log, faults: s.Faults}
 	var running sync.WaitGroup
 	defer running.Wait()
-	defer s.Faults.Note(faults.Source, "Kubernetes", nil) // Another process has taken over.
-	services, isAway := s.registered(ctx), false
+	running.Go(func() { v.run(ctx, s.API, s.Namespace) })
+	l := &lease{client: s.Machines.Client, key: "/_hooks/" + s.Name, view: v, log: s.Log}
+	l.lead(ctx, func(ctx context.Context) { s.follow(ctx, v) })
+}
+
+// follow writes what a view has, until ctx ends.
+func (s *Sync) follow(ctx context.Context, v *view) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	services := s.registered(ctx)
 	for name, one := range services {
 		running.Go(one.prepare(ctx, s.group(name), s.Faults))
 	}
-	for ; ctx.Err() == nil; timing.Sleep(ctx, time.Second) {
-		err := s.API.watch(ctx, s.Namespace, func(all map[string]endpointSlice) {
-			isAway = false
-			s.Faults.Note(faults.Source, "Kubernetes", nil)
-			s.update(ctx, services, all, &running)
-		})
-		if err != nil && !isAway && ctx.Err() == nil {
-			s.Log.WarnContext(ctx, "Kubernetes does not list the pods, their entries stay", "error", err)
-		}
-		isAway = err != nil
-		s.Faults.Note(faults.Source, "Kubernetes", err)
-	}
+	v.listen(func(all map[string]endpointSlice) { s.update(ctx, services, all, &running) })
+	defer v.listen(nil)
+	<-ctx.Done()
 }
 
 // registered returns the services that have entries of an earlier run. Their Services may have been deleted since. If the registry does not
