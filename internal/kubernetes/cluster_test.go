@@ -43,7 +43,7 @@ func (c *cluster) put(slice string) { c.slice.Store(&slice) }
 // serve ends a watch at each change, so that a listing follows.
 func (c *cluster) serve(w http.ResponseWriter, r *http.Request) {
 	now := *c.slice.Load()
-	version := fmt.Sprintf("%x", now)
+	version := fmt.Sprintf("v%x", now)
 	switch {
 	case now == refuses:
 		w.WriteHeader(http.StatusForbidden)

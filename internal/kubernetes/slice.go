@@ -2,10 +2,7 @@ package kubernetes
 
 import (
 	"cmp"
-	"fmt"
 	"net/netip"
-	"slices"
-	"strconv"
 	"strings"
 
 	"rollcall/internal/hooks"
@@ -17,6 +14,9 @@ const (
 	serviceLabel = "rollcall.service"
 	portLabel    = "rollcall.port"
 )
+
+// ownerLabel names the Service of an EndpointSlice.
+const ownerLabel = "kubernetes.io/service-name"
 
 // An endpointSlice has some pods of a Service.
 type endpointSlice struct {
@@ -43,38 +43,20 @@ type endpoint struct {
 
 func (s *endpointSlice) id() string { return s.Metadata.Namespace + "/" + s.Metadata.Name }
 
+// service returns the namespace and name of the slice's Service.
+func (s *endpointSlice) service() string {
+	return s.Metadata.Namespace + "/" + cmp.Or(s.Metadata.Labels[ownerLabel], s.Metadata.Name)
+}
+
 // nameOf returns the name of a pod's entry.
 func (s *endpointSlice) nameOf(e endpoint) string {
 	addr, _ := netip.ParseAddr(cmp.Or(e.Addresses...)) // Without an address it gets no entry.
 	return cmp.Or(e.TargetRef.Name, strings.ReplaceAll(addr.String(), ":", "-")) + "." + s.Metadata.Namespace
 }
 
-// port returns that of the pods: the one that the label names, or the only one, or the only one that registered pods have.
-func (s *endpointSlice) port(registered map[string]hooks.Member) (uint16, error) {
-	var found []uint16
-	for _, p := range s.Ports {
-		wanted := s.Metadata.Labels[portLabel]
-		if p.Protocol == "TCP" && (wanted == "" || wanted == p.Name || wanted == strconv.Itoa(int(p.Port))) {
-			found = append(found, p.Port)
-		}
-	}
-	if len(found) > 1 {
-		used := map[uint16]bool{}
-		for _, m := range registered {
-			used[m.Port] = true
-		}
-		found = slices.DeleteFunc(found, func(port uint16) bool { return !used[port] })
-	}
-	if len(found) != 1 && len(s.Endpoints) > 0 {
-		return 0, fmt.Errorf("the EndpointSlice %s has no port or several: name one in its Service's label %s", s.id(), portLabel)
-	}
-	return cmp.Or(found...), nil
-}
-
-// addTo adds the pods to the members of a group. One that has addresses of both families gets that of IPv4. If the port is unclear, it adds
-// only the registered ones, and says so.
-func (s *endpointSlice) addTo(members, registered map[string]hooks.Member) error {
-	port, unclear := s.port(registered)
+// addTo adds the pods to the members of a group. One that has addresses of both families gets that of IPv4. Without a port, it adds only
+// the registered ones.
+func (s *endpointSlice) addTo(members, registered map[string]hooks.Member, port uint16) {
 	for _, e := range s.Endpoints {
 		addr, err := netip.ParseAddr(cmp.Or(e.Addresses...))
 		name := s.nameOf(e)
@@ -83,7 +65,6 @@ func (s *endpointSlice) addTo(members, registered map[string]hooks.Member) error
 			members[name] = hooks.Member{Addr: addr, Port: port, Zone: e.Zone, State: state}
 		}
 	}
-	return unclear
 }
 
 // state says what a pod's entry asks for. Ready would not do: it is false as soon as a pod is deleted, and always true with

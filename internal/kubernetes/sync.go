@@ -22,6 +22,9 @@ import (
 	"rollcall/registry/client"
 )
 
+// hooksDir holds the lease of each group, and the ports that its Services use.
+const hooksDir = "/_hooks/"
+
 // A Sync keeps one group for each value of the label. Of several with the same name, one works at a time.
 type Sync struct {
 	API *API
@@ -32,7 +35,7 @@ type Sync struct {
 	Machines     *machines.Machines
 	DrainTimeout time.Duration
 	Log          *slog.Logger
-	// Faults gets the failures of the API, and the Services whose pods cannot join. It may be nil.
+	// Faults gets the failures of the API, and the Services whose port is unclear. It may be nil.
 	Faults *faults.Set
 }
 
@@ -42,7 +45,7 @@ func (s *Sync) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() { v.run(ctx, s.API, s.Namespace) })
-	l := &lease{client: s.Machines.Client, key: "/_hooks/" + s.Name, view: v, log: s.Log}
+	l := &lease{client: s.Machines.Client, key: hooksDir + s.Name, view: v, log: s.Log}
 	l.lead(ctx, func(ctx context.Context) { s.follow(ctx, v) })
 }
 
@@ -103,7 +106,7 @@ type service struct {
 	changed   chan struct{} // one slot
 	changedAt time.Time
 	stop      context.CancelFunc // nil before its group runs
-	log       *slog.Logger
+	group     *hooks.Group
 	noteFault func(error)
 	told      string // the problem that the log has
 
@@ -114,7 +117,7 @@ type service struct {
 // prepare makes the service the source of a group, and returns what runs that.
 func (s *service) prepare(ctx context.Context, g *hooks.Group, set *faults.Set) (run func()) {
 	s.noteFault = func(err error) { set.Note(faults.Config, g.Service, err) }
-	s.changed, s.log = make(chan struct{}, 1), g.Log
+	s.changed, s.group = make(chan struct{}, 1), g
 	g.Source, g.Changed = s, s.changed
 	ctx, s.stop = context.WithCancel(ctx)
 	return func() {
@@ -175,15 +178,29 @@ func (s *service) Members(ctx context.Context, registered map[string]hooks.Membe
 	if all == nil { // The API has not answered yet.
 		return registered, nil
 	}
-	var problem error
-	members := map[string]hooks.Member{}
+	c, portsKey := s.group.Machines.Client, hooksDir+s.group.Name+":"+s.group.Service
+	previous, used := readPorts(ctx, c, portsKey), usedPorts{}
+	members, problems := map[string]hooks.Member{}, map[string]error{}
 	for _, slice := range *all {
-		problem = errors.Join(problem, slice.addTo(members, registered))
+		name := slice.service()
+		port, problem := slice.port(previous[name], registered)
+		used[name], problems[name] = append(used[name], port), cmp.Or(problems[name], problem)
+		slice.addTo(members, registered, port)
 	}
-	if problem != nil && problem.Error() != s.told {
-		s.log.WarnContext(ctx, "pods cannot join", "error", problem)
-	}
-	s.told = fmt.Sprint(problem)
-	s.noteFault(problem)
+	used.save(ctx, c, portsKey, previous)
+	s.report(ctx, problems)
 	return members, nil
+}
+
+// report records the problems of Services as a fault, and logs them when they change.
+func (s *service) report(ctx context.Context, problems map[string]error) {
+	var all error
+	for _, name := range slices.Sorted(maps.Keys(problems)) {
+		all = errors.Join(all, problems[name])
+	}
+	if all != nil && all.Error() != s.told {
+		s.group.Log.WarnContext(ctx, "the port of a Service is unclear", "error", all)
+	}
+	s.told = fmt.Sprint(all)
+	s.noteFault(all)
 }

@@ -3,7 +3,6 @@ package kubernetes
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -30,21 +29,17 @@ func slice(conditions string) string {
 
 func TestMembers(t *testing.T) {
 	t.Parallel()
-	two := strings.Replace(slice(""), `"ports":[`, `"ports":[{"name":"admin","protocol":"TCP","port":9},`, 1)
 	for text, want := range map[string]string{
 		slice(`"ready":true,"serving":true`):                      "map[web-1.shop:{127.0.0.2 8080  z1 0 }]",
 		slice(`"ready":true,"serving":false`):                     "down",
 		slice(`"ready":false`):                                    "down",
 		slice(`"ready":false,"serving":true,"terminating":true`):  "drain",
 		slice(`"ready":false,"serving":false,"terminating":true`): "map[] <nil>",
-		two:                                     "map[] the EndpointSlice shop/web-x has no port or several",
-		strings.Replace(two, "8080", "80", 1):   "127.0.0.2 80 ",
-		strings.Replace(two, "web-1", "old", 1): "127.0.0.2 80 ",
-		strings.Replace(two, `"labels":{`, `"labels":{"rollcall.port":"admin",`, 1): "127.0.0.2 9 ",
 	} {
 		var s endpointSlice
 		members := map[string]hooks.Member{}
-		err := errors.Join(json.Unmarshal([]byte(text), &s), s.addTo(members, map[string]hooks.Member{"old.shop": {Port: 80}}))
+		err := json.Unmarshal([]byte(text), &s)
+		s.addTo(members, nil, 8080)
 		if got := fmt.Sprint(members, err); !strings.Contains(got, want) {
 			t.Errorf("%s: %s, want %s", text, got, want)
 		}
