@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/goccy/go-yaml"
+
 	"rollcall/internal/access"
 )
 
@@ -47,5 +49,35 @@ func TestForgetsDeletedPods(t *testing.T) {
 		if text, err := render(t, "access", off); err != nil || strings.Contains(text, "forget") {
 			t.Errorf("%s: %v, or it is still there", off, err)
 		}
+	}
+}
+
+// The rules let the sync write the keys of a group, and are the same without it: a new group does not wait for the nodes.
+func TestGroup(t *testing.T) {
+	t.Parallel()
+	all := objects(t, mustRender(t, "access"))
+	if args := words(list(podOf(find(t, all, "Deployment", "rc-rollcall-sync")), "spec", "containers")[0], "args"); !slices.Contains(args, "--group=east") {
+		t.Errorf("arguments %q", args)
+	}
+	text := at[string](find(t, all, "ConfigMap", "rc-rollcall-access"), "data", "access.yaml")
+	var file struct{ Rules []struct{ Keys []string } }
+	if err := yaml.Unmarshal([]byte(text), &file); err != nil {
+		t.Fatal(err)
+	}
+	for _, key := range []string{"/_hooks/east", "/_hooks/east:frontends", "/frontends/east.web-0.ns", "/_drain/frontends/east.web-0.ns"} {
+		allowed := false
+		for _, rule := range file.Rules {
+			allowed = allowed || slices.ContainsFunc(rule.Keys, func(pattern string) bool { ok, _ := filepath.Match(pattern, key); return ok })
+		}
+		if !allowed {
+			t.Errorf("no rule for %s", key)
+		}
+	}
+	without, err := render(t, "access", "endpointSync.group=")
+	if err != nil || strings.Contains(without, "--group") {
+		t.Fatalf("%v, or it has a group", err)
+	}
+	if at[string](find(t, objects(t, without), "ConfigMap", "rc-rollcall-access"), "data", "access.yaml") != text {
+		t.Error("the rules depend on the group")
 	}
 }

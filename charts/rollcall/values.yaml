@@ -355,6 +355,8 @@ endpointSync:
   enabled: false
   # -- Namespace of these Services; empty is that of the release, * is all
   namespace: ""
+  # -- A name for this cluster, if several write to one registry. Keys become GROUP.POD.NAMESPACE
+  group: ""
   # -- Number of its pods. One of them writes
   replicaCount: 2
   # -- Requests and limits of each

@@ -73,7 +73,7 @@ Several processes may do the same. docs/autoscaling.md has the set-up and exampl
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&f.queue, "queue", "", "URL of the SQS queue (default none)")
-	flags.StringVar(&f.group, "group", "", "name of the autoscaling group to keep in the registry; with --command or --kubernetes any name (default none)")
+	flags.StringVar(&f.group, "group", "", "name of the autoscaling group to keep in the registry; with --command any name; with --kubernetes a name for the cluster, which begins its keys (default none)")
 	flags.StringVar(&f.command, "command", "", "shell command that prints the members of a group, run every 10 seconds (default none)")
 	flags.StringVar(&f.namespace, "kubernetes", "", "namespace whose labelled Services to keep in the registry, or * for all (default none)")
 	flags.StringVar(&f.metricsListen, "metrics-listen", "", "HOST:PORT for /metrics and /status (default none)")
@@ -179,8 +179,7 @@ func (f *hooksFlags) syncPods(ctx context.Context, app *cli, all *machines.Machi
 	if err != nil {
 		return fmt.Errorf("--kubernetes: %w", err)
 	}
-	name := cmp.Or(f.group, strings.TrimSuffix("kubernetes."+f.namespace, ".*"))
-	(&kubernetes.Sync{API: api, Namespace: f.namespace, Name: name, Machines: all, DrainTimeout: f.drainTimeout, Log: app.log, Faults: &f.faults}).Run(ctx)
+	(&kubernetes.Sync{API: api, Namespace: f.namespace, Group: f.group, Machines: all, DrainTimeout: f.drainTimeout, Log: app.log, Faults: &f.faults}).Run(ctx)
 	return nil
 }
 

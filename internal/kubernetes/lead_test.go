@@ -54,10 +54,10 @@ func TestAllWithoutAPI(t *testing.T) {
 		before := get("/frontends/a.shop").Expiration
 		lbtest.Eventually(t, time.Minute, "the entry is renewed", func() bool { return get("/frontends/a.shop").Expiration.After(before) })
 	}
-	lbtest.Eventually(t, time.Minute, "the lease is offered", func() bool { return strings.HasSuffix(get("/_hooks/k").Value, offered) })
-	holder := get("/_hooks/k").Value
+	lbtest.Eventually(t, time.Minute, "the lease is offered", func() bool { return strings.HasSuffix(get("/_hooks/kubernetes.shop").Value, offered) })
+	holder := get("/_hooks/kubernetes.shop").Value
 	awaitRenewal()
-	if now := get("/_hooks/k").Value; now != holder {
+	if now := get("/_hooks/kubernetes.shop").Value; now != holder {
 		t.Errorf("the lease has gone from %q to %q", holder, now)
 	}
 	stopFirst()

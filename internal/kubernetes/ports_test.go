@@ -68,7 +68,7 @@ func TestSecondPort(t *testing.T) {
 
 	api.put("")
 	lbtest.Eventually(t, time.Minute, "the port is forgotten with its Service", func() bool {
-		_, err := c.Get(t.Context(), "/_hooks/k:frontends", client.GetOptions{})
+		_, err := c.Get(t.Context(), "/_hooks/kubernetes.shop:frontends", client.GetOptions{})
 		return client.IsNotFound(err)
 	})
 }

@@ -48,23 +48,31 @@ func (s *endpointSlice) service() string {
 	return s.Metadata.Namespace + "/" + cmp.Or(s.Metadata.Labels[ownerLabel], s.Metadata.Name)
 }
 
-// nameOf returns the name of a pod's entry.
+// nameOf returns POD.NAMESPACE.
 func (s *endpointSlice) nameOf(e endpoint) string {
 	addr, _ := netip.ParseAddr(cmp.Or(e.Addresses...)) // Without an address it gets no entry.
 	return cmp.Or(e.TargetRef.Name, strings.ReplaceAll(addr.String(), ":", "-")) + "." + s.Metadata.Namespace
 }
 
-// addTo adds the pods to the members of a group. One that has addresses of both families gets that of IPv4. Without a port, it adds only
-// the registered ones.
-func (s *endpointSlice) addTo(members, registered map[string]hooks.Member, port uint16) {
+// addTo adds the slice's pods to others. The port is 0 if it is unclear.
+func (s *endpointSlice) addTo(pods map[string]hooks.Member, port uint16) {
 	for _, e := range s.Endpoints {
 		addr, err := netip.ParseAddr(cmp.Or(e.Addresses...))
 		name := s.nameOf(e)
-		port := cmp.Or(port, registered[name].Port)
-		if state, isMember := e.state(); isMember && err == nil && port != 0 && !members[name].Addr.Is4() {
-			members[name] = hooks.Member{Addr: addr, Port: port, Zone: e.Zone, State: state}
+		if state, isMember := e.state(); isMember && err == nil && rank(addr, port) > rank(pods[name].Addr, pods[name].Port) {
+			pods[name] = hooks.Member{Addr: addr, Port: port, Zone: e.Zone, State: state}
 		}
 	}
+}
+
+// rank orders the endpoints of one pod: one with a port is best, and then one with an IPv4 address.
+func rank(addr netip.Addr, port uint16) (points int) {
+	for _, has := range []bool{port != 0, addr.Is4(), addr.IsValid()} {
+		if points *= 2; has {
+			points++
+		}
+	}
+	return points
 }
 
 // state says what a pod's entry asks for. Ready would not do: it is false as soon as a pod is deleted, and always true with

@@ -12,6 +12,7 @@ import (
 	"path"
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,8 +31,8 @@ type Sync struct {
 	API *API
 	// Namespace is that of the Services; * is all.
 	Namespace string
-	// Name is that of the groups.
-	Name         string
+	// Group tells this cluster's entries from those of others. It may be empty.
+	Group        string
 	Machines     *machines.Machines
 	DrainTimeout time.Duration
 	Log          *slog.Logger
@@ -45,7 +46,7 @@ func (s *Sync) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() { v.run(ctx, s.API, s.Namespace) })
-	l := &lease{client: s.Machines.Client, key: hooksDir + s.Name, view: v, log: s.Log}
+	l := &lease{client: s.Machines.Client, key: hooksDir + s.name(), view: v, log: s.Log}
 	l.lead(ctx, func(ctx context.Context) { s.follow(ctx, v) })
 }
 
@@ -69,15 +70,22 @@ func (s *Sync) registered(ctx context.Context) map[string]*service {
 	if root, err := s.Machines.Client.Get(ctx, "/", client.GetOptions{}); err == nil {
 		for _, dir := range root.Node.Nodes {
 			if entries, _ := s.group(dir.Key).Entries(ctx); len(entries) > 0 {
-				found[path.Base(dir.Key)] = &service{}
+				found[path.Base(dir.Key)] = &service{naming: s.naming()}
 			}
 		}
 	}
 	return found
 }
 
+func (s *Sync) naming() naming {
+	return naming{group: s.Group, unnamed: strings.TrimSuffix("kubernetes."+s.Namespace, ".*")}
+}
+
+// name returns that of the groups.
+func (s *Sync) name() string { return cmp.Or(s.Group, s.naming().unnamed) }
+
 func (s *Sync) group(name string) *hooks.Group {
-	return &hooks.Group{Name: s.Name, Service: name, Machines: s.Machines, DrainTimeout: s.DrainTimeout, Period: hooks.SyncPeriod, Log: s.Log.With("service", name)}
+	return &hooks.Group{Name: s.name(), Service: name, Machines: s.Machines, DrainTimeout: s.DrainTimeout, Period: hooks.SyncPeriod, Log: s.Log.With("service", name)}
 }
 
 // update gives each service its slices. It starts the groups of new ones, and ends those whose last pods have had their time to leave.
@@ -85,7 +93,7 @@ func (s *Sync) update(ctx context.Context, services map[string]*service, all map
 	byService := map[string][]endpointSlice{}
 	for _, id := range slices.Sorted(maps.Keys(all)) {
 		if name := all[id].Metadata.Labels[serviceLabel]; name != "" {
-			byService[name], services[name] = append(byService[name], all[id]), cmp.Or(services[name], &service{})
+			byService[name], services[name] = append(byService[name], all[id]), cmp.Or(services[name], &service{naming: s.naming()})
 		}
 	}
 	for name, one := range services {
@@ -102,6 +110,7 @@ func (s *Sync) update(ctx context.Context, services map[string]*service, all map
 
 // A service is the [hooks.Source] of one directory.
 type service struct {
+	naming    naming
 	slices    atomic.Pointer[[]endpointSlice]
 	changed   chan struct{} // one slot
 	changedAt time.Time
@@ -169,7 +178,11 @@ func (s *service) noteEnded(previous, all []endpointSlice) {
 func (s *service) Ended(_ context.Context, names []string) ([]string, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return s.ended[name].IsZero() }), nil
+	keys := map[string]bool{}
+	for pod := range s.ended {
+		keys[pod], keys[s.naming.key(pod)] = true, true
+	}
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !keys[name] }), nil
 }
 
 // Members implements [hooks.Source]. A slice whose port is unclear does not hold up the others.
@@ -180,16 +193,16 @@ func (s *service) Members(ctx context.Context, registered map[string]hooks.Membe
 	}
 	c, portsKey := s.group.Machines.Client, hooksDir+s.group.Name+":"+s.group.Service
 	previous, used := readPorts(ctx, c, portsKey), usedPorts{}
-	members, problems := map[string]hooks.Member{}, map[string]error{}
+	pods, problems := map[string]hooks.Member{}, map[string]error{}
 	for _, slice := range *all {
 		name := slice.service()
 		port, problem := slice.port(previous[name], registered)
 		used[name], problems[name] = append(used[name], port), cmp.Or(problems[name], problem)
-		slice.addTo(members, registered, port)
+		slice.addTo(pods, port)
 	}
 	used.save(ctx, c, portsKey, previous)
 	s.report(ctx, problems)
-	return members, nil
+	return s.naming.keyed(ctx, s.group, pods, registered)
 }
 
 // report records the problems of Services as a fault, and logs them when they change.

@@ -39,7 +39,7 @@ func TestMembers(t *testing.T) {
 		var s endpointSlice
 		members := map[string]hooks.Member{}
 		err := json.Unmarshal([]byte(text), &s)
-		s.addTo(members, nil, 8080)
+		s.addTo(members, 8080)
 		if got := fmt.Sprint(members, err); !strings.Contains(got, want) {
 			t.Errorf("%s: %s, want %s", text, got, want)
 		}
@@ -51,7 +51,7 @@ func TestStartWithoutAPI(t *testing.T) {
 	t.Parallel()
 	n, _ := nodetest.Run(t, node.Config{Name: "n1"})
 	c := nodetest.NewClient(t, n.URL())
-	nodetest.Set(t, c, "/frontends/web-1.shop", `{"addr":"127.0.0.2","port":80,"instance_id":"web-1.shop","tags":{"autoscaling_group":"k"}}`)
+	nodetest.Set(t, c, "/frontends/web-1.shop", `{"addr":"127.0.0.2","port":80,"instance_id":"web-1.shop","tags":{"autoscaling_group":"kubernetes.shop"}}`)
 	runSync(t, c, lbtest.Serve(t, "127.0.0.1:0", http.NotFound))
 	lbtest.Eventually(t, time.Minute, "it is renewed", func() bool {
 		resp, err := c.Get(t.Context(), "/frontends/web-1.shop", client.GetOptions{})
@@ -126,7 +126,7 @@ func TestSync(t *testing.T) {
 func runSync(t *testing.T, c *client.Client, addr string, changes ...func(*Sync)) (stop func()) {
 	t.Helper()
 	s := &Sync{
-		API: &API{"http://" + addr, http.DefaultClient, func() (string, error) { return "t", nil }}, Namespace: "shop", Name: "k",
+		API: &API{"http://" + addr, http.DefaultClient, func() (string, error) { return "t", nil }}, Namespace: "shop",
 		Machines: &machines.Machines{Client: c, Reports: "/_lbsync"}, DrainTimeout: time.Minute, Log: slog.New(slog.DiscardHandler),
 	}
 	for _, change := range changes {

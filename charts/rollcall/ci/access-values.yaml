@@ -11,5 +11,5 @@ access:
       own_address: true
 balancer: {enabled: true}
 backup: {enabled: true}
-endpointSync: {enabled: true}
+endpointSync: {enabled: true, group: east}
 metrics: {serviceMonitor: {enabled: true}}

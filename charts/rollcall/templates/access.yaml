@@ -17,9 +17,10 @@
 {{- $rules = append $rules (merge (dict "issuer" "kubernetes" "claims" (dict "kubernetes.io" $pod)) (last .)) }}
 {{- end }}
 {{- if (.Values.endpointSync).enabled }}
+{{- /* They hold for any group: nodes get new rules later than the pods get a new group. */}}
 {{- $hosts := print "/[^_]*/*." (default .Release.Namespace .Values.endpointSync.namespace) }}
 {{- $pod := dict "namespace" .Release.Namespace "serviceaccount" (dict "name" (print $full "-sync")) }}
-{{- $rules = append $rules (dict "role" "host" "issuer" "kubernetes" "claims" (dict "kubernetes.io" $pod) "keys" (list $hosts (print "/_drain" $hosts) "/_hooks/kubernetes*")) }}
+{{- $rules = append $rules (dict "role" "host" "issuer" "kubernetes" "claims" (dict "kubernetes.io" $pod) "keys" (list $hosts (print "/_drain" $hosts) "/_hooks/*")) }}
 {{- end }}
 {{- if include "rollcall.forgets" . }}
 {{- $pod := dict "namespace" .Release.Namespace "serviceaccount" (dict "name" (print $full "-forget")) }}

@@ -282,7 +282,7 @@ data:
       keys:
       - /[^_]*/*.ns
       - /_drain/[^_]*/*.ns
-      - /_hooks/kubernetes*
+      - /_hooks/*
       role: host
     - claims:
         kubernetes.io:
@@ -830,6 +830,7 @@ spec:
           args:
             - hooks
             - --kubernetes=ns
+            - --group=east
             - --metrics-listen=0.0.0.0:4003
             - --endpoints=http://rc-rollcall:4001
             - --token-file=/token/token
