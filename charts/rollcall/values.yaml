@@ -19,7 +19,7 @@ commonAnnotations: {}
 extraObjects: []
 
 image:
-  # -- Registry of the node's image
+  # -- Registry of the node's image, and by default of the balancer's
   registry: ""
   # -- Name of the node's image. It is built by the Dockerfile of the repository
   repository: rollcall
@@ -275,7 +275,7 @@ balancer:
   # -- Run HAProxy with lbsync beside it
   enabled: false
   image:
-    # -- Registry of the balancer's image
+    # -- Registry of the balancer's image. Empty is image.registry, unless the repository has another path than image.repository, such as acme/balancer
     registry: ""
     # -- Name of the balancer's image, which holds HAProxy and the command: the stage "balancer" of the Dockerfile
     repository: rollcall-balancer

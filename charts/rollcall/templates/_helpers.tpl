@@ -58,6 +58,18 @@ annotations:
 {{- if .image.digest }}@{{ .image.digest }}{{ else }}:{{ default .root.Chart.AppVersion .image.tag }}{{ end -}}
 {{- end -}}
 
+{{/*
+The values of the balancer's image. Without a registry it has that of the nodes, unless its repository has a path of its own: that may
+name a registry, or an account at Docker Hub.
+*/}}
+{{- define "rollcall.balancerImage" -}}
+{{- $image := deepCopy .Values.balancer.image -}}
+{{- if and (not $image.registry) (has (dir $image.repository) (list "." (dir .Values.image.repository))) -}}
+{{- $_ := set $image "registry" .Values.image.registry -}}
+{{- end -}}
+{{- toYaml $image -}}
+{{- end -}}
+
 {{- define "rollcall.pullSecrets" -}}
 {{- with .Values.global.imagePullSecrets -}}
 imagePullSecrets:

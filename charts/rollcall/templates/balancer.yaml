@@ -7,7 +7,7 @@
 {{- fail (printf "balancer.defaultService: %q is none of balancer.services" $balancer.defaultService) }}
 {{- end }}
 {{- $full := printf "%s-balancer" (include "rollcall.fullname" .) }}
-{{- $image := include "rollcall.image" (dict "root" $ "image" $balancer.image) }}
+{{- $image := include "rollcall.image" (dict "root" $ "image" (include "rollcall.balancerImage" . | fromYaml)) }}
 {{- $bind := printf "%s:%d" (ternary "[::]" "" (eq .Values.ipFamily "IPv6")) (int $balancer.ports.http) }}
 {{- $services := prepend (without (keys $balancer.services | sortAlpha) $balancer.defaultService) $balancer.defaultService }}
 {{- $config := dict
