@@ -4,19 +4,17 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"os/exec"
-	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
 
-	"rollcall/internal/machines"
 	"rollcall/internal/text"
-	"rollcall/lbsync/pool"
 )
 
 const (
@@ -37,20 +35,25 @@ type Command struct {
 	Log  *slog.Logger
 
 	missing map[string]time.Time // until when members stay that the last list does not have
+	ignored map[string]bool      // of the last list; the log has it
 }
 
 // Members implements [Source].
 func (c *Command) Members(ctx context.Context, registered map[string]Member) (map[string]Member, error) {
-	list, err := c.run(ctx)
+	printed, err := c.run(ctx)
 	if err != nil {
 		return nil, err
 	}
-	members, err := parseList(list, c.Port)
+	l, err := parseList(printed, c.Port)
 	if err != nil {
 		return nil, err
 	}
-	c.keepMissing(members, registered, time.Now())
-	return members, nil
+	if len(l.ignored) > 0 && !maps.Equal(l.ignored, c.ignored) {
+		c.Log.WarnContext(ctx, "a part of the list has no effect", "cause", fmt.Sprintf("%.1000s", strings.Join(slices.Sorted(maps.Keys(l.ignored)), "; ")))
+	}
+	c.ignored = l.ignored
+	c.keepMissing(l.members, registered, time.Now())
+	return l.members, nil
 }
 
 // run returns what the command prints.
@@ -100,85 +103,4 @@ func (c *Command) keepMissing(members, registered map[string]Member, now time.Ti
 		}
 	}
 	c.missing = missing
-}
-
-// A listed is a member as a command prints it.
-type listed struct {
-	Name, Addr, Zone string
-	Port             uint16
-	Weight           int
-}
-
-// parseList reads a JSON array of members, or one in each line. One fault refuses all of it.
-func parseList(list []byte, port uint16) (map[string]Member, error) {
-	var all []listed
-	var err error
-	if isArray.Match(list) {
-		err = json.Unmarshal(list, &all)
-	} else {
-		all, err = parseLines(string(list))
-	}
-	if err != nil {
-		return nil, fmt.Errorf("the list: %w", err)
-	}
-	if len(all) == 0 {
-		return nil, errors.New("the list is empty")
-	}
-	members := map[string]Member{}
-	for _, l := range all {
-		name, m, err := l.member(port)
-		if _, twice := members[name]; twice {
-			err = errors.New("this name comes twice")
-		}
-		if err != nil {
-			return nil, fmt.Errorf("the list has %.200q: %w", strings.TrimSpace(l.Name+" "+l.Addr), err)
-		}
-		members[name] = m
-	}
-	return members, nil
-}
-
-// isArray matches the beginning of a JSON array, and not that of an IPv6 address.
-var isArray = regexp.MustCompile(`^\s*\[\s*[\]{"]`)
-
-// parseLines reads lines of the forms ADDRESS, NAME ADDRESS and NAME ADDRESS ZONE, or with a JSON object each.
-func parseLines(list string) (all []listed, err error) {
-	for line := range strings.Lines(list) {
-		var l listed
-		words, _, _ := strings.Cut(line, "#")
-		switch fields := strings.Fields(words); {
-		case !strings.HasSuffix(line, "\n"):
-			err = errors.New("the last line has no line end, so it may be cut short")
-		case len(fields) == 0:
-			continue
-		case fields[0][0] == '{':
-			err = json.Unmarshal([]byte(line), &l)
-		case len(fields) == 1:
-			l.Addr = fields[0]
-		case len(fields) <= 3:
-			l.Name, l.Addr, l.Zone = fields[0], fields[1], strings.Join(fields[2:], "")
-		default:
-			err = errors.New("write NAME ADDRESS, or NAME ADDRESS ZONE")
-		}
-		if err != nil {
-			return nil, fmt.Errorf("%.200q: %w", line, err)
-		}
-		all = append(all, l)
-	}
-	return all, nil
-}
-
-// member checks what is listed. Without a name, the address is one.
-func (l listed) member(port uint16) (name string, m Member, err error) {
-	name = cmp.Or(l.Name, strings.NewReplacer(":", "-", "[", "", "]", "").Replace(l.Addr))
-	server, err := pool.ParseValue(l.Addr, cmp.Or(l.Port, port))
-	switch {
-	case err != nil || server.Host != "":
-		return "", m, errors.New("it needs an IP address, and a port unless --port gives one")
-	case machines.CheckID(name) != nil || l.Zone != "" && !pool.IsWord(l.Zone):
-		return "", m, errors.New("names and zones have letters, digits and ._-")
-	case l.Weight < 0 || l.Weight > pool.MaxWeight:
-		return "", m, fmt.Errorf("a weight is from 1 to %d", pool.MaxWeight)
-	}
-	return name, Member{Addr: server.Addr.Addr(), Port: server.Addr.Port(), Zone: l.Zone, Weight: l.Weight}, nil
 }

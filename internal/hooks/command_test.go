@@ -14,10 +14,10 @@ import (
 func TestCommand(t *testing.T) {
 	t.Parallel()
 	for line, want := range map[string]string{
-		`printf '\357\273\277# web\r\na 10.0.0.1 z1\r\n\nb\t10.0.0.2:81 # new\n'`: "map[a:{10.0.0.1 80  z1 0 } b:{10.0.0.2 81   0 }]",
-		`echo '[2001:db8::1]:81'`: "map[2001-db8--1-81:{2001:db8::1 81   0 }]",
-		`printf '[{"name":"a","addr":"10.0.0.1","port":81,"weight":5}]'`: "map[a:{10.0.0.1 81   5 }]",
-		`echo '{"addr":"10.0.0.1"}'`:                                     "map[10.0.0.1:{10.0.0.1 80   0 }]",
+		`printf '\357\273\277# web\r\na 10.0.0.1 z1\r\n\nb\t10.0.0.2:81 # new\n'`: "map[a:{10.0.0.1 80  z1 0  false 0 0} b:{10.0.0.2 81   0  false 0 0}]",
+		`echo '[2001:db8::1]:81'`: "map[2001-db8--1-81:{2001:db8::1 81   0  false 0 0}]",
+		`printf '[{"name":"a","addr":"10.0.0.1","port":81,"weight":5}]'`: "map[a:{10.0.0.1 81   5  false 0 0}]",
+		`echo '{"addr":"10.0.0.1"}'`:                                     "map[10.0.0.1:{10.0.0.1 80   0  false 0 0}]",
 		`echo a 10.0.0.1; echo no token >&2; exit 3`:                     `exit status 3: "no token"`,
 		`true`:                             "is empty",
 		`echo []`:                          "is empty",
@@ -25,7 +25,7 @@ func TestCommand(t *testing.T) {
 		`echo '[{"addr":"10.0.0.1"},'`:     "unexpected end",
 		`echo NAME IPV4; echo a 10.0.0.1`:  `"NAME IPV4": it needs an IP address`,
 		`echo a 10.0.0.1; echo a 10.0.0.2`: "comes twice",
-		`echo ../a 10.0.0.1`:               "names and zones",
+		`echo ../a 10.0.0.1`:               "a name has",
 		`yes`:                              "the command: ",
 	} {
 		members, err := (&Command{Line: line, Port: 80}).Members(t.Context(), nil)

@@ -37,6 +37,10 @@ type Member struct {
 	Zone       string     `json:"zone,omitempty"`
 	Weight     int        `json:"weight,omitempty"`
 	State      pool.State `json:"state,omitempty"`
+	Backup     bool       `json:"backup,omitempty"`
+	MaxConn    int        `json:"maxconn,omitempty"`
+	// SlowStart is in seconds.
+	SlowStart int `json:"slowstart,omitempty"`
 }
 
 // An entry is the value of a member's key. Its tag tells it from entries of others in the same directory.

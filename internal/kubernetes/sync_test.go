@@ -30,7 +30,7 @@ func slice(conditions string) string {
 func TestMembers(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
-		slice(`"ready":true,"serving":true`):                      "map[web-1.shop:{127.0.0.2 8080  z1 0 }]",
+		slice(`"ready":true,"serving":true`):                      "map[web-1.shop:{127.0.0.2 8080  z1 0  false 0 0}]",
 		slice(`"ready":true,"serving":false`):                     "down",
 		slice(`"ready":false`):                                    "down",
 		slice(`"ready":false,"serving":true,"terminating":true`):  "drain",
