@@ -241,17 +241,18 @@ func (l listed) server(port uint16) (server pool.Server, err error) {
 	if own, err := pool.ParseValue(l.text("addr"), 0); err == nil {
 		addr = own.Addr.String()
 	}
-	value := `{"addr":` + string(quote(addr))
+	fields := []string{`"addr":` + string(quote(addr))}
+	value := func() string { return "{" + strings.Join(fields, ",") + "}" }
 	for _, field := range listFields[2:] {
 		if l[field] == nil {
 			continue
 		}
-		value += `,"` + field + `":` + l.literal(field)
-		if _, err := pool.ParseValue(value+"}", 1); err != nil {
+		fields = append(fields, `"`+field+`":`+l.literal(field))
+		if _, err := pool.ParseValue(value(), 1); err != nil {
 			return server, fmt.Errorf("invalid %s %.100s%s", field, l[field], help(err))
 		}
 	}
-	if server, err = pool.ParseValue(value+"}", port); err != nil {
+	if server, err = pool.ParseValue(value(), port); err != nil {
 		return server, errors.New("it needs a port, unless --port gives one")
 	}
 	return server, nil

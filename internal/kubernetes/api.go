@@ -76,7 +76,7 @@ func (a *API) watch(ctx context.Context, namespace string, changed func(map[stri
 				Object endpointSlice
 			}
 			switch err := d.Decode(&e); {
-			case errors.Is(err, io.EOF), watching.Err() != nil, e.Type == "ERROR": // ERROR: the version is too old.
+			case errors.Is(err, io.EOF), errors.Is(err, context.DeadlineExceeded), e.Type == "ERROR": // ERROR: the version is too old.
 				return nil
 			case err != nil:
 				return err
