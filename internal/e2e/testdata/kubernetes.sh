@@ -32,11 +32,10 @@ install_release() {
 	printf secret >token
 	kubectl label namespace default pod-security.kubernetes.io/enforce=restricted
 	cat >values.yaml <<-END
-		global: {imageRegistry: registry.example.com}
-		image: {tag: released}
+		image: {registry: registry.example.com, tag: released}
 		preStopSeconds: 3
 		networkPolicy: {clients: [{ipBlock: {cidr: 172.30.0.0/24}}, {ipBlock: {cidr: 10.244.1.1/32}}]}
-		balancer: {enabled: true, image: {tag: released}, drainSeconds: 3, nodeSelector: {kubernetes.io/hostname: m1}}
+		balancer: {enabled: true, image: {registry: registry.example.com, tag: released}, drainSeconds: 3, nodeSelector: {kubernetes.io/hostname: m1}}
 	END
 	helm install r released/charts/rollcall -f values.yaml
 	kubectl rollout status statefulset/r-rollcall --timeout 4m
@@ -47,7 +46,7 @@ install_release() {
 }
 
 upgrade_release() {
-	upgrade --set image.tag=new,balancer.image.tag=new,endpointSync.enabled=true,backup.enabled=true --wait
+	upgrade --set image.tag=new,balancer.image.tag=new,balancer.image.registry=,endpointSync.enabled=true,backup.enabled=true --wait
 	nodes 3
 	kubectl get service r-rollcall-headless -o jsonpath='{range .spec.ports[*]}{.protocol}{.appProtocol},{end}' | grep -x TCP,TCPtcp,UDP,
 }
@@ -62,6 +61,31 @@ pods_come_and_go() {
 	kubectl rollout restart deployment/web
 	rolled
 	has 3 web- ls /frontends
+}
+
+# The Service gets a port whose name would count if it had no other. Then all pods are gone for a while, and the writer is replaced.
+second_port() {
+	kubectl patch service web --type json -p '[{"op":"add","path":"/spec/ports/0/name","value":"web"},{"op":"add","path":"/spec/ports/-","value":{"name":"http","port":9090}}]'
+	kubectl scale deployment web --replicas 0
+	has 0 web- ls /frontends
+	kubectl logs -l app.kubernetes.io/component=sync --tail -1 | grep 'WARN.*rollcall.port'
+	kubectl rollout restart deployment/r-rollcall-sync
+	rolled
+	kubectl scale deployment web --replicas 3
+	serves 4
+	has 0 :9090 pool frontends
+}
+
+# The cluster gets a name under access rules. Its pods keep their keys, and their successors have the name in theirs.
+group() {
+	upgrade --set endpointSync.group=east
+	has 1 sync get /_hooks/east
+	has 2 /web- ls /frontends
+	kubectl rollout restart deployment/web
+	rolled
+	has 2 /east.web- ls /frontends
+	has 0 /web- ls /frontends
+	serves 3
 }
 apply() { (echo ---; tr -d '\t') | kubectl apply -f -; }
 
