@@ -37,11 +37,7 @@ func (n naming) key(pod string) string {
 //
 // In a named group, a pod keeps an entry POD.NAMESPACE that was written before the group had a name, or by an earlier version: drain
 // marks and waits refer to it. That ends when the entry leaves, or another cluster takes it over.
-func (n naming) keyed(ctx context.Context, g *hooks.Group, pods, registered map[string]hooks.Member) (map[string]hooks.Member, error) {
-	own, unnamed, err := n.entries(ctx, g)
-	if err != nil {
-		return nil, err
-	}
+func (n naming) keyed(pods, registered, own, unnamed map[string]hooks.Member) map[string]hooks.Member {
 	members := map[string]hooks.Member{}
 	for name, m := range pods {
 		before, isOwn := own[name]
@@ -56,7 +52,7 @@ func (n naming) keyed(ctx context.Context, g *hooks.Group, pods, registered map[
 			members[name] = m
 		}
 	}
-	return members, nil
+	return members
 }
 
 // entries returns those of a named group and of the unnamed one that do not leave.

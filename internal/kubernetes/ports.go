@@ -70,12 +70,12 @@ func readPorts(ctx context.Context, c *client.Client, key string) usedPorts {
 	return used
 }
 
-// save writes the ports of the Services that have slices. One without a port now keeps its previous ones. After a failure the next poll
+// save writes the ports of the Services that have slices. One without a port now keeps its known ones. After a failure the next poll
 // retries; pods join meanwhile.
-func (u usedPorts) save(ctx context.Context, c *client.Client, key string, previous usedPorts) {
+func (u usedPorts) save(ctx context.Context, c *client.Client, key string, previous, known usedPorts) {
 	for name, ports := range u {
 		if u[name] = slices.DeleteFunc(sortedSet(ports), func(p uint16) bool { return p == 0 }); len(u[name]) == 0 {
-			u[name] = previous[name]
+			u[name] = known[name]
 		}
 	}
 	switch {

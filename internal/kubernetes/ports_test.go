@@ -3,12 +3,14 @@ package kubernetes
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"rollcall/internal/faults"
 	"rollcall/internal/hooks"
+	"rollcall/internal/node/nodetest"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
 )
@@ -71,4 +73,18 @@ func TestSecondPort(t *testing.T) {
 		_, err := c.Get(t.Context(), "/_hooks/kubernetes.shop:frontends", client.GetOptions{})
 		return client.IsNotFound(err)
 	})
+}
+
+// A cluster that gets a name stays on its port, whether only its entries or only the saved ports name it.
+func TestPortOutlastsNaming(t *testing.T) {
+	t.Parallel()
+	for key, c := range map[string]struct{ value, want string }{
+		"/frontends/web-0.shop":             {entryOf("kubernetes.shop", "127.0.0.2"), "web-0.shop"},
+		"/_hooks/kubernetes.shop:frontends": {`{"shop/web":[80]}`, "east.web-0.shop"},
+	} {
+		registry := newRegistry(t)
+		nodetest.Set(t, registry, key, c.value)
+		runSync(t, registry, newCluster(t, sliceOf("web=80 http=9090", "web-0=127.0.0.2 web-1=127.0.0.3")).addr, inGroup("east"))
+		awaitHosts(t, registry, slices.Sorted(slices.Values([]string{c.want + "=127.0.0.2:80", "east.web-1.shop=127.0.0.3:80"}))...)
+	}
 }

@@ -191,18 +191,34 @@ func (s *service) Members(ctx context.Context, registered map[string]hooks.Membe
 	if all == nil { // The API has not answered yet.
 		return registered, nil
 	}
-	c, portsKey := s.group.Machines.Client, hooksDir+s.group.Name+":"+s.group.Service
-	previous, used := readPorts(ctx, c, portsKey), usedPorts{}
+	own, unnamed, err := s.naming.entries(ctx, s.group)
+	if err != nil {
+		return nil, err
+	}
+	return s.naming.keyed(s.pods(ctx, *all, registered, unnamed), registered, own, unnamed), nil
+}
+
+// pods returns those of some slices, and saves their ports. A group that has just got its name continues with the ports that it used without.
+func (s *service) pods(ctx context.Context, all []endpointSlice, registered, unnamed map[string]hooks.Member) map[string]hooks.Member {
+	c, portsKey := s.group.Machines.Client, func(group string) string { return hooksDir + group + ":" + s.group.Service }
+	previous, used := readPorts(ctx, c, portsKey(s.group.Name)), usedPorts{}
+	known := previous
+	if len(previous) == 0 && s.naming.group != "" {
+		known = readPorts(ctx, c, portsKey(s.naming.unnamed))
+	}
+	if len(registered) == 0 {
+		registered = unnamed
+	}
 	pods, problems := map[string]hooks.Member{}, map[string]error{}
-	for _, slice := range *all {
+	for _, slice := range all {
 		name := slice.service()
-		port, problem := slice.port(previous[name], registered)
+		port, problem := slice.port(known[name], registered)
 		used[name], problems[name] = append(used[name], port), cmp.Or(problems[name], problem)
 		slice.addTo(pods, port)
 	}
-	used.save(ctx, c, portsKey, previous)
+	used.save(ctx, c, portsKey(s.group.Name), previous, known)
 	s.report(ctx, problems)
-	return s.naming.keyed(ctx, s.group, pods, registered)
+	return pods
 }
 
 // report records the problems of Services as a fault, and logs them when they change.
