@@ -12,6 +12,7 @@ import (
 	"path"
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,49 +20,47 @@ import (
 	"rollcall/internal/faults"
 	"rollcall/internal/hooks"
 	"rollcall/internal/machines"
-	"rollcall/lbsync/timing"
 	"rollcall/registry/client"
 )
+
+// hooksDir holds the lease of each group, and the ports that its Services use.
+const hooksDir = "/_hooks/"
 
 // A Sync keeps one group for each value of the label. Of several with the same name, one works at a time.
 type Sync struct {
 	API *API
 	// Namespace is that of the Services; * is all.
 	Namespace string
-	// Name is that of the groups.
-	Name         string
+	// Group tells this cluster's entries from those of others. It may be empty.
+	Group        string
 	Machines     *machines.Machines
 	DrainTimeout time.Duration
 	Log          *slog.Logger
-	// Faults gets the failures of the API, and the Services whose pods cannot join. It may be nil.
+	// Faults gets the failures of the API, and the Services whose port is unclear. It may be nil.
 	Faults *faults.Set
 }
 
 // Run works, or waits for its turn, until ctx ends. While the API does not answer, the entries stay.
 func (s *Sync) Run(ctx context.Context) {
-	lead(ctx, s.Machines.Client, "/_hooks/"+s.Name, s.Log, s.follow)
-}
-
-func (s *Sync) follow(ctx context.Context) {
+	v := &view{log: s.Log, faults: s.Faults}
 	var running sync.WaitGroup
 	defer running.Wait()
-	defer s.Faults.Note(faults.Source, "Kubernetes", nil) // Another process has taken over.
-	services, isAway := s.registered(ctx), false
+	running.Go(func() { v.run(ctx, s.API, s.Namespace) })
+	l := &lease{client: s.Machines.Client, key: hooksDir + s.name(), view: v, log: s.Log}
+	l.lead(ctx, func(ctx context.Context) { s.follow(ctx, v) })
+}
+
+// follow writes what a view has, until ctx ends.
+func (s *Sync) follow(ctx context.Context, v *view) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	services := s.registered(ctx)
 	for name, one := range services {
 		running.Go(one.prepare(ctx, s.group(name), s.Faults))
 	}
-	for ; ctx.Err() == nil; timing.Sleep(ctx, time.Second) {
-		err := s.API.watch(ctx, s.Namespace, func(all map[string]endpointSlice) {
-			isAway = false
-			s.Faults.Note(faults.Source, "Kubernetes", nil)
-			s.update(ctx, services, all, &running)
-		})
-		if err != nil && !isAway && ctx.Err() == nil {
-			s.Log.WarnContext(ctx, "Kubernetes does not list the pods, their entries stay", "error", err)
-		}
-		isAway = err != nil
-		s.Faults.Note(faults.Source, "Kubernetes", err)
-	}
+	v.listen(func(all map[string]endpointSlice) { s.update(ctx, services, all, &running) })
+	defer v.listen(nil)
+	<-ctx.Done()
 }
 
 // registered returns the services that have entries of an earlier run. Their Services may have been deleted since. If the registry does not
@@ -71,15 +70,22 @@ func (s *Sync) registered(ctx context.Context) map[string]*service {
 	if root, err := s.Machines.Client.Get(ctx, "/", client.GetOptions{}); err == nil {
 		for _, dir := range root.Node.Nodes {
 			if entries, _ := s.group(dir.Key).Entries(ctx); len(entries) > 0 {
-				found[path.Base(dir.Key)] = &service{}
+				found[path.Base(dir.Key)] = &service{naming: s.naming()}
 			}
 		}
 	}
 	return found
 }
 
+func (s *Sync) naming() naming {
+	return naming{group: s.Group, unnamed: strings.TrimSuffix("kubernetes."+s.Namespace, ".*")}
+}
+
+// name returns that of the groups.
+func (s *Sync) name() string { return cmp.Or(s.Group, s.naming().unnamed) }
+
 func (s *Sync) group(name string) *hooks.Group {
-	return &hooks.Group{Name: s.Name, Service: name, Machines: s.Machines, DrainTimeout: s.DrainTimeout, Period: hooks.SyncPeriod, Log: s.Log.With("service", name)}
+	return &hooks.Group{Name: s.name(), Service: name, Machines: s.Machines, DrainTimeout: s.DrainTimeout, Period: hooks.SyncPeriod, Log: s.Log.With("service", name)}
 }
 
 // update gives each service its slices. It starts the groups of new ones, and ends those whose last pods have had their time to leave.
@@ -87,7 +93,7 @@ func (s *Sync) update(ctx context.Context, services map[string]*service, all map
 	byService := map[string][]endpointSlice{}
 	for _, id := range slices.Sorted(maps.Keys(all)) {
 		if name := all[id].Metadata.Labels[serviceLabel]; name != "" {
-			byService[name], services[name] = append(byService[name], all[id]), cmp.Or(services[name], &service{})
+			byService[name], services[name] = append(byService[name], all[id]), cmp.Or(services[name], &service{naming: s.naming()})
 		}
 	}
 	for name, one := range services {
@@ -104,11 +110,12 @@ func (s *Sync) update(ctx context.Context, services map[string]*service, all map
 
 // A service is the [hooks.Source] of one directory.
 type service struct {
+	naming    naming
 	slices    atomic.Pointer[[]endpointSlice]
 	changed   chan struct{} // one slot
 	changedAt time.Time
 	stop      context.CancelFunc // nil before its group runs
-	log       *slog.Logger
+	group     *hooks.Group
 	noteFault func(error)
 	told      string // the problem that the log has
 
@@ -119,7 +126,7 @@ type service struct {
 // prepare makes the service the source of a group, and returns what runs that.
 func (s *service) prepare(ctx context.Context, g *hooks.Group, set *faults.Set) (run func()) {
 	s.noteFault = func(err error) { set.Note(faults.Config, g.Service, err) }
-	s.changed, s.log = make(chan struct{}, 1), g.Log
+	s.changed, s.group = make(chan struct{}, 1), g
 	g.Source, g.Changed = s, s.changed
 	ctx, s.stop = context.WithCancel(ctx)
 	return func() {
@@ -171,7 +178,11 @@ func (s *service) noteEnded(previous, all []endpointSlice) {
 func (s *service) Ended(_ context.Context, names []string) ([]string, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return s.ended[name].IsZero() }), nil
+	keys := map[string]bool{}
+	for pod := range s.ended {
+		keys[pod], keys[s.naming.key(pod)] = true, true
+	}
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !keys[name] }), nil
 }
 
 // Members implements [hooks.Source]. A slice whose port is unclear does not hold up the others.
@@ -180,15 +191,45 @@ func (s *service) Members(ctx context.Context, registered map[string]hooks.Membe
 	if all == nil { // The API has not answered yet.
 		return registered, nil
 	}
-	var problem error
-	members := map[string]hooks.Member{}
-	for _, slice := range *all {
-		problem = errors.Join(problem, slice.addTo(members, registered))
+	own, unnamed, err := s.naming.entries(ctx, s.group)
+	if err != nil {
+		return nil, err
 	}
-	if problem != nil && problem.Error() != s.told {
-		s.log.WarnContext(ctx, "pods cannot join", "error", problem)
+	return s.naming.keyed(s.pods(ctx, *all, registered, unnamed), registered, own, unnamed), nil
+}
+
+// pods returns those of some slices, and saves their ports. A group that has just got its name continues with the ports that it used without.
+func (s *service) pods(ctx context.Context, all []endpointSlice, registered, unnamed map[string]hooks.Member) map[string]hooks.Member {
+	c, portsKey := s.group.Machines.Client, func(group string) string { return hooksDir + group + ":" + s.group.Service }
+	previous, used := readPorts(ctx, c, portsKey(s.group.Name)), usedPorts{}
+	known := previous
+	if len(previous) == 0 && s.naming.group != "" {
+		known = readPorts(ctx, c, portsKey(s.naming.unnamed))
 	}
-	s.told = fmt.Sprint(problem)
-	s.noteFault(problem)
-	return members, nil
+	if len(registered) == 0 {
+		registered = unnamed
+	}
+	pods, problems := map[string]hooks.Member{}, map[string]error{}
+	for _, slice := range all {
+		name := slice.service()
+		port, problem := slice.port(known[name], registered)
+		used[name], problems[name] = append(used[name], port), cmp.Or(problems[name], problem)
+		slice.addTo(pods, port)
+	}
+	used.save(ctx, c, portsKey(s.group.Name), previous, known)
+	s.report(ctx, problems)
+	return pods
+}
+
+// report records the problems of Services as a fault, and logs them when they change.
+func (s *service) report(ctx context.Context, problems map[string]error) {
+	var all error
+	for _, name := range slices.Sorted(maps.Keys(problems)) {
+		all = errors.Join(all, problems[name])
+	}
+	if all != nil && all.Error() != s.told {
+		s.group.Log.WarnContext(ctx, "the port of a Service is unclear", "error", all)
+	}
+	s.told = fmt.Sprint(all)
+	s.noteFault(all)
 }

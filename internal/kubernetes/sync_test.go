@@ -3,7 +3,6 @@ package kubernetes
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -30,21 +29,17 @@ func slice(conditions string) string {
 
 func TestMembers(t *testing.T) {
 	t.Parallel()
-	two := strings.Replace(slice(""), `"ports":[`, `"ports":[{"name":"admin","protocol":"TCP","port":9},`, 1)
 	for text, want := range map[string]string{
-		slice(`"ready":true,"serving":true`):                      "map[web-1.shop:{127.0.0.2 8080  z1 0 }]",
+		slice(`"ready":true,"serving":true`):                      "map[web-1.shop:{127.0.0.2 8080  z1 0  false 0 0}]",
 		slice(`"ready":true,"serving":false`):                     "down",
 		slice(`"ready":false`):                                    "down",
 		slice(`"ready":false,"serving":true,"terminating":true`):  "drain",
 		slice(`"ready":false,"serving":false,"terminating":true`): "map[] <nil>",
-		two:                                     "map[] the EndpointSlice shop/web-x has no port or several",
-		strings.Replace(two, "8080", "80", 1):   "127.0.0.2 80 ",
-		strings.Replace(two, "web-1", "old", 1): "127.0.0.2 80 ",
-		strings.Replace(two, `"labels":{`, `"labels":{"rollcall.port":"admin",`, 1): "127.0.0.2 9 ",
 	} {
 		var s endpointSlice
 		members := map[string]hooks.Member{}
-		err := errors.Join(json.Unmarshal([]byte(text), &s), s.addTo(members, map[string]hooks.Member{"old.shop": {Port: 80}}))
+		err := json.Unmarshal([]byte(text), &s)
+		s.addTo(members, 8080)
 		if got := fmt.Sprint(members, err); !strings.Contains(got, want) {
 			t.Errorf("%s: %s, want %s", text, got, want)
 		}
@@ -56,7 +51,7 @@ func TestStartWithoutAPI(t *testing.T) {
 	t.Parallel()
 	n, _ := nodetest.Run(t, node.Config{Name: "n1"})
 	c := nodetest.NewClient(t, n.URL())
-	nodetest.Set(t, c, "/frontends/web-1.shop", `{"addr":"127.0.0.2","port":80,"instance_id":"web-1.shop","tags":{"autoscaling_group":"k"}}`)
+	nodetest.Set(t, c, "/frontends/web-1.shop", `{"addr":"127.0.0.2","port":80,"instance_id":"web-1.shop","tags":{"autoscaling_group":"kubernetes.shop"}}`)
 	runSync(t, c, lbtest.Serve(t, "127.0.0.1:0", http.NotFound))
 	lbtest.Eventually(t, time.Minute, "it is renewed", func() bool {
 		resp, err := c.Get(t.Context(), "/frontends/web-1.shop", client.GetOptions{})
@@ -131,7 +126,7 @@ func TestSync(t *testing.T) {
 func runSync(t *testing.T, c *client.Client, addr string, changes ...func(*Sync)) (stop func()) {
 	t.Helper()
 	s := &Sync{
-		API: &API{"http://" + addr, http.DefaultClient, func() (string, error) { return "t", nil }}, Namespace: "shop", Name: "k",
+		API: &API{"http://" + addr, http.DefaultClient, func() (string, error) { return "t", nil }}, Namespace: "shop",
 		Machines: &machines.Machines{Client: c, Reports: "/_lbsync"}, DrainTimeout: time.Minute, Log: slog.New(slog.DiscardHandler),
 	}
 	for _, change := range changes {
