@@ -236,7 +236,7 @@ var workerPrefix = regexp.MustCompile(`^@![1-9][0-9]* `)
 // The lines of servers in both files.
 const (
 	haproxyServer = `    server NAME ADDR id [1-9][0-9]{0,4} weight (?:0|[1-9][0-9]{0,2})(?: maxconn [1-9][0-9]{0,6})? check inter 2s fastinter 500ms downinter 1s fall 2 rise 2`
-	nginxServer   = `    server ADDR weight=[1-9][0-9]{0,2}(?: max_conns=[1-9][0-9]{0,6})? max_fails=(?:3 fail_timeout=[15]s(?: down)?;|0 backup; # when all are out)`
+	nginxServer   = `    server ADDR weight=[1-9][0-9]{0,2}(?: max_conns=[1-9][0-9]{0,6})? max_fails=[03] fail_timeout=[15]s(?: down)?;`
 )
 
 // form makes a form of one server of the site into a regular expression for whole lines.

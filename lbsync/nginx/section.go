@@ -21,8 +21,6 @@ var (
 	methods = []string{"hash", "ip_hash", "least_conn", "least_time", "random"}
 	// methodsWithoutBackup are those with which nginx refuses backup servers.
 	methodsWithoutBackup = []string{"hash", "ip_hash", "random"}
-	// besideBackup are directives with which nginx takes backup servers for sure. Modules may bring other methods.
-	besideBackup = []string{"keepalive", "keepalive_requests", "keepalive_time", "keepalive_timeout", "least_conn", "zone"}
 )
 
 func upstreamName(service string, b config.Balancing) string { return cmp.Or(b.Upstream, service) }
@@ -60,11 +58,6 @@ func (d *Driver) backends() map[string]guard.Backend {
 		found[name] = guard.Backend{Fallback: slices.ContainsFunc(upstreamLines(s.Balancing), serves)}
 	}
 	return found
-}
-
-// takesBackups tells whether an upstream with the lines surely takes backup servers.
-func takesBackups(lines []string) bool {
-	return !slices.ContainsFunc(lines, func(line string) bool { return !slices.Contains(besideBackup, directive(line)) })
 }
 
 // checkBalancing reports what nginx cannot do for the target's services.

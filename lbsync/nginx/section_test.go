@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -24,6 +25,10 @@ func (r *rig) balanced(b config.Balancing) {
 func backup(addr string) string {
 	host, port, _ := strings.Cut(addr, ":")
 	return `{"addr":"` + host + `","port":` + port + `,"backup":true}`
+}
+
+func drained(addr string) string {
+	return strings.Replace(backup(addr), `"backup":true`, `"state":"drain"`, 1)
 }
 
 // While one server works on a request, all others go to the other server. Round robin would give it every second one.
@@ -172,8 +177,9 @@ func TestAllServersFail(t *testing.T) {
 		value     func(addr string) string // of the second server
 		within    time.Duration
 	}{
-		"roundrobin": {config.Balancing{}, strings.Clone, 0},
-		"leastconn":  {config.Balancing{Balance: config.LeastConn}, strings.Clone, 0},
+		"roundrobin": {config.Balancing{}, strings.Clone, 3 * time.Second},
+		"leastconn":  {config.Balancing{Balance: config.LeastConn}, strings.Clone, 3 * time.Second},
+		"one is up":  {config.Balancing{}, drained, 0},
 		"source":     {config.Balancing{Balance: config.Source}, strings.Clone, 3 * time.Second},
 		"backup":     {config.Balancing{}, backup, 3 * time.Second},
 	} {
@@ -200,6 +206,34 @@ func TestAllServersFail(t *testing.T) {
 				t.Errorf("the first answer came after %v", took)
 			}
 		})
+	}
+}
+
+// A request that times out runs once on each server, as with a static upstream.
+func TestTimedOutRequestRunsOncePerServer(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	writeFile(t, filepath.Join(r.dir, "conf.d", "operator.conf"), "proxy_read_timeout 100ms;\n")
+	var runs [3]atomic.Int32
+	var addrs []string
+	for i := range runs {
+		addrs = append(addrs, lbtest.Serve(t, "127.0.0.2:0", func(_ http.ResponseWriter, req *http.Request) {
+			runs[i].Add(1)
+			<-req.Context().Done()
+		}))
+	}
+	r.put(t, newPoolOf(t, "frontends", addrs...))
+	if err := r.reload(t); err != nil {
+		t.Fatal(err)
+	}
+	if _, trouble := lbtest.Get(t.Context(), r.port); !strings.HasPrefix(trouble, "504") {
+		t.Errorf("got %q, want 504", trouble)
+	}
+	for i := range runs {
+		lbtest.Eventually(t, 10*time.Second, "the server has the request", func() bool { return runs[i].Load() > 0 })
+		if got := runs[i].Load(); got != 1 {
+			t.Errorf("server %d ran the request %d times", i, got)
+		}
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/guard"
 	"rollcall/lbsync/lint"
 	"rollcall/lbsync/pool"
 )
@@ -36,9 +35,7 @@ type Pool struct {
 	// KeepAliveTimeout is how long they stay, such as 4s; empty if Lines say it, and in a stream block.
 	KeepAliveTimeout string
 	Servers          []Server
-	// LastResort has the servers once more, as backups that nginx never takes out: they get requests when all others are out. It is
-	// empty without fail_open, where nginx does not take backups, where the pool has some,
-	// and where servers have a MaxConn, which would count twice.
+	// LastResort is always empty. nginx retries a request at each server line, so a second line for a server would run it twice there.
 	LastResort []Server
 	// Placeholder is set when there is no server, which nginx does not take: it then needs a line such as
 	// "server 127.0.0.1:1 down;".
@@ -58,6 +55,8 @@ type Server struct {
 	// Backup is never set for all servers of a pool, nor where Lines choose servers in a way with which nginx refuses backups. There,
 	// a backup is down while another server is up.
 	Backup bool
+	// MaxFails is how many failed requests take the server out; 0 is never.
+	MaxFails int
 	// FailTimeout is for how long nginx takes the server out when it fails, such as 5s. It is short if nothing stands in for the server.
 	FailTimeout string
 	Zone        string
@@ -100,7 +99,7 @@ func newPool(p pool.Pool, service config.Service) Pool {
 	b := service.Balancing
 	out := Pool{
 		service: p.Name, Name: upstreamName(p.Name, b), Zone: "rollcall." + p.Name,
-		Lines: upstreamLines(b), Placeholder: len(p.Servers) == 0,
+		ZoneSize: zoneSize(len(p.Servers)), Lines: upstreamLines(b), Placeholder: len(p.Servers) == 0,
 	}
 	if !isTCP(b) && !hasDirective(out.Lines, "keepalive") && !slices.Contains(out.Lines, keepNone) {
 		out.KeepAlive = keepAlive
@@ -121,30 +120,34 @@ func newPool(p pool.Pool, service config.Service) Pool {
 			Backup: s.Backup && canBackUp && anyPrimary,
 		})
 	}
-	out.keepSome(service.Policy().FailsOpen(guard.Backend{}))
-	out.ZoneSize = zoneSize(len(out.Servers) + len(out.LastResort))
+	out.limitFailures()
 	return out
 }
 
 const (
+	// maxFails is the usual value of [Server].MaxFails.
+	maxFails = 3
 	// failTimeout is for how long nginx takes out a server while others stand in for it.
 	failTimeout = "5s"
 	// lastFailTimeout is the same for servers without such others. After it, one request a second tries a dead server.
 	lastFailTimeout = "1s"
 )
 
-// keepSome sees to it that requests are still tried when nginx has taken out all servers. It never takes out a server that is alone.
-func (p *Pool) keepSome(failOpen bool) {
-	anyBackup := slices.ContainsFunc(p.Servers, func(s Server) bool { return s.Backup && !s.Down })
-	hasLimit := slices.ContainsFunc(p.Servers, func(s Server) bool { return s.MaxConn > 0 })
-	if failOpen && len(p.Servers) > 1 && !anyBackup && !hasLimit && takesBackups(p.Lines) {
-		p.LastResort = slices.DeleteFunc(slices.Clone(p.Servers), func(s Server) bool { return s.Down })
-	}
+// limitFailures says when nginx takes out a server, and for how long. When all are out, nginx answers 502 without trying one. So the last
+// servers are out briefly, and the only one that is up never is.
+func (p *Pool) limitFailures() {
+	up := slices.DeleteFunc(slices.Clone(p.Servers), func(s Server) bool { return s.Down })
+	anyBackup := slices.ContainsFunc(up, func(s Server) bool { return s.Backup })
+	// nginx has that rule itself, but only for an upstream with one server line.
+	alone := len(up) == 1 && len(p.Servers) > 1 && !hasDirective(p.Lines, "server")
 	for i := range p.Servers {
 		s := &p.Servers[i]
-		s.FailTimeout = failTimeout
-		if len(p.LastResort) == 0 && s.Backup == anyBackup {
+		s.MaxFails, s.FailTimeout = maxFails, failTimeout
+		if s.Backup == anyBackup {
 			s.FailTimeout = lastFailTimeout
+		}
+		if alone && !s.Down {
+			s.MaxFails = 0
 		}
 	}
 }
