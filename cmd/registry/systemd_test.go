@@ -23,7 +23,7 @@ const (
 )
 
 // units are those of this repository, with what systemd-analyze may find at most: ten times the exposure, from 0 to 100.
-var units = map[string]string{lbsyncUnit: "28", nodeUnit: "13", hostUnit: "13"}
+var units = map[string]string{lbsyncUnit: "30", nodeUnit: "13", hostUnit: "13"}
 
 // unitSettings returns the values of a setting in a unit.
 func unitSettings(t *testing.T, path, name string) []string {
@@ -202,6 +202,15 @@ func TestUnitsAreHardened(t *testing.T) {
 		out, err := exec.CommandContext(t.Context(), analyze, "security", "--offline=yes", "--no-pager", "--threshold="+most, copyUnit(t, path)).CombinedOutput()
 		if err != nil {
 			t.Errorf("%s: more exposed than %s: %v\n%s", path, most, err, out)
+		}
+	}
+}
+
+// nginx's check and reload fail if they cannot see a site's directory, log or pid file.
+func TestLbsyncUnitHidesNoFiles(t *testing.T) {
+	for _, name := range []string{"PrivateTmp", "ProtectHome", "InaccessiblePaths", "TemporaryFileSystem"} {
+		if got := unitSettings(t, lbsyncUnit, name); len(got) > 0 && got[0] != "read-only" {
+			t.Errorf("%s=%s", name, got[0])
 		}
 	}
 }

@@ -30,6 +30,7 @@ import (
 
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/internal/nginxconf"
 	"rollcall/lbsync/lint"
 	"rollcall/lbsync/timing"
 )
@@ -121,8 +122,21 @@ func (d *Driver) CheckInstalled(ctx context.Context) error {
 	if d.conf.Check.HasFile() {
 		return nil
 	}
-	return d.conf.Check.Run(ctx, d.options.CheckTimeout)
+	err := d.conf.Check.Run(ctx, d.options.CheckTimeout)
+	if err == nil || config.Refused(err) && readOnlyPath.MatchString(err.Error()) {
+		return nil
+	}
+	if !config.Refused(err) { // nginx crashes at an include loop, without a message.
+		if _, why := nginxconf.Read(d.main); errors.Is(why, nginxconf.ErrEndless) {
+			return errors.Join(err, why)
+		}
+	}
+	return err
 }
+
+// readOnlyPath matches the error with which "nginx -t" stops after it has accepted all directives, if it cannot write its pid file, a log,
+// a directory for buffers or caches, or a socket. The file system may be read-only for lbsync alone, as under systemd, so the reload decides.
+var readOnlyPath = regexp.MustCompile(`\[emerg\] (?:\d+#\d+: )?(?:open|mkdir|chown|chmod|bind)\([^[]* failed \(30: Read-only file system\)(?:\\n|"$)`)
 
 // Reload runs the reload command. The returned function waits until all workers are new ones and, if Verify is set,
 // serve the generation of the file in place.
