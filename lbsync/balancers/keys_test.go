@@ -86,7 +86,7 @@ services:
     fallback: [10.0.0.1, "[2001:db8::1]:80", '{"addr":"10.0.0.2"}']
     bad_grace: 1m
     damping: false
-  api: {prefix: /api, mode: http, balance: leastconn, http_check: {path: /ok, host: a.example, status: 200}, tls: {name: a.example, ca: /ca.pem, verify: false}, cookie: SRV, extra: {haproxy: timeout server 2m}, remote: {endpoints: ["http://10.8.0.1:4001"], prefix: /far, below: 3}, max_servers: 1000, upstream: a.example, registry_nodes: true, fail_open: true}
+  api: {prefix: /api, mode: http, balance: leastconn, http_check: {path: /ok, host: a.example, status: 200}, tls: {name: a.example, ca: /ca.pem, verify: false}, cookie: SRV, extra: {haproxy: timeout server 2m}, remote: {endpoints: ["http://10.8.0.1:4001"], prefix: /far, below: 3}, max_servers: 1000, upstream: a.example, registry_nodes: true, fail_open: true, max_fails: 2, fail_timeout: 9s, verbatim: true}
 haproxy:
   - config: /etc/haproxy/haproxy.cfg
     bind: ":80"
@@ -184,6 +184,8 @@ var keyFaults = []configFault{
 	{full, "", "loss_window: 30s", "loss_window: 0", "f.yaml:17:18: loss_window must be more than 0"},
 	{full, "", "loss_window: 30s", "loss_window: 30 s", "f.yaml:17:18: loss_window must be a duration"},
 	{full, "", "max_hold: 0", "max_hold: -1s", "f.yaml:18:15: max_hold must be a duration"},
+	{full, "", "probe: tcp", "max_fails: -1", "f.yaml:19:16: max_fails must be a number, 0 or more"},
+	{full, "", "probe: tcp", "fail_timeout: 10", "f.yaml:19:19: fail_timeout must be a duration of whole seconds"},
 	{full, "", "probe: tcp", "probe: http", "f.yaml:19:12: probe must be tcp or none"},
 	{full, "", "min_servers: 1", "min_servers: -1", "f.yaml:20:18: min_servers must be a number, 0 or more"},
 	{full, "", "min_servers: 1", `min_servers: "1.5"`, "f.yaml:20:18: min_servers must be a number"},

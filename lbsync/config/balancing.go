@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"rollcall/lbsync/pool"
 )
@@ -42,8 +43,13 @@ type Balancing struct {
 	Cookie string `yaml:"cookie"`
 	// Upstream is the name of the service's upstream in nginx, if it is not that of the service.
 	Upstream string `yaml:"upstream"`
+	// MaxFails and FailTimeout are nginx's max_fails and fail_timeout for each server; nil leaves the value to lbsync.
+	MaxFails    *int      `yaml:"max_fails"`
+	FailTimeout *Duration `yaml:"fail_timeout"`
 	// Extra are lines of the operator's own for the service's section, by the balancer's key: "haproxy" or "nginx".
 	Extra map[string]string `yaml:"extra"`
+	// Verbatim keeps lbsync from adding settings of its own, such as a health check: only Extra and the operator's defaults apply.
+	Verbatim bool `yaml:"verbatim"`
 }
 
 // HTTPCheck is a request by which a balancer finds out whether a server works.
@@ -76,6 +82,7 @@ func (t *ServerTLS) TakesAnyName() bool { return t != nil && t.Name == "" && t.V
 func (v *Validator) balancing(path string, b Balancing) {
 	v.oneOf(path+".mode", b.Mode, ModeHTTP, ModeTCP)
 	v.oneOf(path+".balance", b.Balance, RoundRobin, LeastConn, Source)
+	v.failures(path, b)
 	if b.Mode == ModeTCP && (b.HTTPCheck != nil || b.Cookie != "") {
 		v.Fault(path+".mode", "http_check and cookie need \"mode: %s\"", ModeHTTP)
 	}
@@ -114,6 +121,16 @@ func (v *Validator) extra(sections []Section) {
 				v.Fault("$.services."+name+".extra", "extra: no balancer %q", key)
 			}
 		}
+	}
+}
+
+// failures checks when nginx takes out a server.
+func (v *Validator) failures(path string, b Balancing) {
+	if b.MaxFails != nil && *b.MaxFails < 0 {
+		v.Fault(path+".max_fails", "max_fails must be a number, 0 or more")
+	}
+	if d := b.FailTimeout; d != nil && (*d < 0 || time.Duration(*d)%time.Second != 0) {
+		v.Fault(path+".fail_timeout", "fail_timeout must be a duration of whole seconds, such as 10s")
 	}
 }
 

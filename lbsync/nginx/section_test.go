@@ -2,6 +2,7 @@ package nginx
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -92,6 +93,7 @@ func TestExtraLines(t *testing.T) {
 		"method":     {config.Balancing{Balance: config.LeastConn, Extra: map[string]string{"nginx": "random two;"}}, "zone; random two; server; server down; keepalive 16; keepalive_timeout 4s"},
 		"both":       {config.Balancing{Balance: config.LeastConn, Extra: map[string]string{"nginx": "keepalive 32;"}}, "zone; least_conn; keepalive 32; server; server backup; keepalive_timeout 4s"},
 		"a stream":   {config.Balancing{Mode: config.ModeTCP, Balance: config.Source}, "zone; hash $remote_addr consistent; server; server down"},
+		"verbatim":   {config.Balancing{Verbatim: true}, "server; server backup"},
 		"of HAProxy": {config.Balancing{Extra: map[string]string{"haproxy": "retries 1"}}, "zone; server; server backup; keepalive 16; keepalive_timeout 4s"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -114,6 +116,30 @@ func TestExtraLines(t *testing.T) {
 				t.Error(err)
 			}
 		})
+	}
+}
+
+// The zone of a verbatim service is the operator's for as long as the servers fit into it.
+func TestVerbatimZoneGrows(t *testing.T) {
+	t.Parallel()
+	const zone = "zone own 64k;"
+	conf := Settings{Config: "/etc/nginx/frontends.conf", Services: []string{"frontends"}, Check: config.Command{lbtest.Program(t, "nginx"), "-t"}}
+	b := config.Balancing{Verbatim: true, Extra: map[string]string{"nginx": zone}}
+	d := newTargetFor(t, conf, map[string]config.Service{"frontends": {Balancing: b}}).Driver
+	for servers, stays := range map[int]bool{17: true, 200: false} {
+		var values []string
+		for i := range servers {
+			values = append(values, fmt.Sprintf("2001:db8::%x", i+1))
+		}
+		text, err := d.Render([]pool.Pool{newPoolOf(t, "frontends", values...)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		path := t.TempDir() + "/candidate"
+		writeFile(t, path, string(text))
+		if err := d.CheckCandidate(t.Context(), path); err != nil || strings.Contains(string(text), zone) != stays || strings.Count(string(text), "zone ") != 1 {
+			t.Errorf("%d servers: %v\n%s", servers, err, text)
+		}
 	}
 }
 

@@ -2,9 +2,14 @@ package nginx
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
+	"strconv"
+	"strings"
+	"time"
 
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/internal/nginxconf"
 	"rollcall/lbsync/lint"
 	"rollcall/lbsync/pool"
 )
@@ -27,12 +32,14 @@ type Pool struct {
 	Zone string
 	// ZoneSize is the shared memory that the upstream's zone needs, such as 128k.
 	ZoneSize string
+	// NoZone is set if lbsync is to write no zone.
+	NoZone bool
 	// Lines are the other directives of the upstream, from lbsync.yaml: how a server is chosen, and the operator's own lines.
 	// They belong before keepalive.
 	Lines []string
-	// KeepAlive is how many idle connections to the servers each worker keeps; 0 if Lines say it, and in a stream block.
+	// KeepAlive is how many idle connections to the servers each worker keeps; 0 if Lines or nginx's default say it, and in a stream block.
 	KeepAlive int
-	// KeepAliveTimeout is how long they stay, such as 4s; empty if Lines say it, and in a stream block.
+	// KeepAliveTimeout is how long they stay, such as 4s; empty in the same cases.
 	KeepAliveTimeout string
 	Servers          []Server
 	// LastResort is always empty. nginx retries a request at each server line, so a second line for a server would run it twice there.
@@ -101,10 +108,14 @@ func newPool(p pool.Pool, service config.Service) Pool {
 		service: p.Name, Name: upstreamName(p.Name, b), Zone: "rollcall." + p.Name,
 		ZoneSize: zoneSize(len(p.Servers)), Lines: upstreamLines(b), Placeholder: len(p.Servers) == 0,
 	}
-	if !isTCP(b) && !hasDirective(out.Lines, "keepalive") && !slices.Contains(out.Lines, keepNone) {
+	if b.Verbatim {
+		out.useOwnZone(len(p.Servers))
+	}
+	keeps := !isTCP(b) && !b.Verbatim
+	if keeps && !hasDirective(out.Lines, "keepalive") && !slices.Contains(out.Lines, keepNone) {
 		out.KeepAlive = keepAlive
 	}
-	if !isTCP(b) && !hasDirective(out.Lines, "keepalive_timeout") {
+	if keeps && !hasDirective(out.Lines, "keepalive_timeout") {
 		out.KeepAliveTimeout = keepAliveTimeout
 	}
 	canBackUp := !hasDirective(out.Lines, methodsWithoutBackup...)
@@ -112,15 +123,19 @@ func newPool(p pool.Pool, service config.Service) Pool {
 	serving := func(s pool.Server) bool { return s.State == pool.Up && s.Weight > 0 }
 	anyPrimary := slices.ContainsFunc(p.Servers, primary)
 	anyServing := slices.ContainsFunc(p.Servers, func(s pool.Server) bool { return primary(s) && serving(s) })
+	unit := 1
+	if b.Verbatim {
+		unit = nginxconf.WeightUnit(p.Servers)
+	}
 	for _, s := range p.Servers {
 		out.Servers = append(out.Servers, Server{
 			Name: s.Name(), Address: s.Addr.String(), IP: s.Addr.Addr().String(), Port: int(s.Addr.Port()),
-			Weight: max(s.Weight, 1), MaxConn: s.MaxConn, State: string(s.State), Zone: s.Zone, Key: s.Key, Tags: s.Tags.Map(),
+			Weight: max(s.Weight/unit, 1), MaxConn: s.MaxConn, State: string(s.State), Zone: s.Zone, Key: s.Key, Tags: s.Tags.Map(),
 			Down:   !serving(s) || s.Backup && !canBackUp && anyServing,
 			Backup: s.Backup && canBackUp && anyPrimary,
 		})
 	}
-	out.limitFailures()
+	out.limitFailures(b)
 	return out
 }
 
@@ -134,8 +149,8 @@ const (
 )
 
 // limitFailures says when nginx takes out a server, and for how long. When all are out, nginx answers 502 without trying one. So the last
-// servers are out briefly, and the only one that is up never is.
-func (p *Pool) limitFailures() {
+// servers are out briefly, and the only one that is up never is. Values in lbsync.yaml win.
+func (p *Pool) limitFailures(b config.Balancing) {
 	up := slices.DeleteFunc(slices.Clone(p.Servers), func(s Server) bool { return s.Down })
 	anyBackup := slices.ContainsFunc(up, func(s Server) bool { return s.Backup })
 	// nginx has that rule itself, but only for an upstream with one server line.
@@ -143,14 +158,24 @@ func (p *Pool) limitFailures() {
 	for i := range p.Servers {
 		s := &p.Servers[i]
 		s.MaxFails, s.FailTimeout = maxFails, failTimeout
-		if s.Backup == anyBackup {
+		switch {
+		case b.Verbatim:
+			s.MaxFails, s.FailTimeout = nginxconf.DefaultMaxFails, seconds(nginxconf.DefaultFailTimeout)
+		case alone && !s.Down:
+			s.MaxFails, s.FailTimeout = 0, lastFailTimeout
+		case s.Backup == anyBackup:
 			s.FailTimeout = lastFailTimeout
 		}
-		if alone && !s.Down {
-			s.MaxFails = 0
+		if b.MaxFails != nil {
+			s.MaxFails = *b.MaxFails
+		}
+		if b.FailTimeout != nil {
+			s.FailTimeout = seconds(time.Duration(*b.FailTimeout))
 		}
 	}
 }
+
+func seconds(d time.Duration) string { return fmt.Sprintf("%ds", d/time.Second) }
 
 const (
 	// zoneBase and zonePerServer are the shared memory that nginx needs, plus a half. They were measured with 64 to
@@ -167,4 +192,20 @@ const (
 func zoneSize(servers int) string {
 	need := max(zoneBase+servers*zonePerServer, zoneMin)
 	return fmt.Sprintf("%dk", (need+zoneUnit-1)/zoneUnit*zoneUnit>>10)
+}
+
+var zoneLine = regexp.MustCompile(`^zone\s+\S+\s+(\d+)([kKmM]?)\s*;`)
+
+// useOwnZone leaves the zone to the operator's lines, which may have none. Only one that is too small for the servers is replaced.
+func (p *Pool) useOwnZone(servers int) {
+	lines := len(p.Lines)
+	p.Lines = slices.DeleteFunc(p.Lines, func(line string) bool {
+		found := zoneLine.FindStringSubmatch(line)
+		if found == nil {
+			return false
+		}
+		size, _ := strconv.Atoi(found[1]) // It has only digits.
+		return size<<map[string]int{"k": 10, "m": 20}[strings.ToLower(found[2])] < zoneBase+servers*zonePerServer
+	})
+	p.NoZone = len(p.Lines) == lines
 }

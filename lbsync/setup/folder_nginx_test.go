@@ -109,7 +109,7 @@ func tryNginx(t *testing.T, text string) {
 			one = strings.Join(strings.Fields(one), " ")
 			words := strings.Fields(one + " -")
 			switch {
-			case one == "", words[0] == "zone", strings.Contains(fresh, one+";"):
+			case one == "", strings.Contains(fresh, one+";"):
 			case words[0] != "server":
 				p.says("a directive", one)
 			default:

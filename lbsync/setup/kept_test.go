@@ -215,7 +215,7 @@ func TestNginxPeculiarities(t *testing.T) {
 	}{
 		"all on one line": {
 			"http { upstream web { ip_hash; server 127.0.0.11:80; server 127.0.0.12:80 weight=3; } server { listen 127.0.0.1:8080; location / { proxy_pass http://web; } } }\n",
-			[]string{"\n    ip_hash;\n", "server 127.0.0.11:80 weight=1 ", "server 127.0.0.12:80 weight=3 ", "with \"ip_hash;\", clients may get other servers", "{ proxy_pass http://web; } }"},
+			[]string{"\n    ip_hash;\n", "server 127.0.0.11:80 weight=1 ", "server 127.0.0.12:80 weight=3 ", "{ proxy_pass http://web; } }"},
 			[]string{"127.0.0.12:80; }"},
 		},
 		"a variable, a path and a Host": {
@@ -237,13 +237,13 @@ func TestNginxPeculiarities(t *testing.T) {
 			"http { upstream app { server unix:/run/app.sock; } }\n", []string{"nothing for lbsync to do: the upstream app stays as it is: the registry cannot have \"server unix:/run/app.sock;\": it is a Unix socket"}, nil,
 		},
 		"options of servers": {
-			"http { upstream app { server 127.0.0.11:80 max_fails=0; } }\n", []string{`"max_fails=0" is not kept`}, nil,
+			"http { upstream app { server 127.0.0.11:80 max_fails=0; } }\n", []string{"server 127.0.0.11:80 weight=1 max_fails=0 fail_timeout=10s;"}, nil,
 		},
 		"a connection for each request": {
-			"http { upstream app { server 127.0.0.11:80; } }\n", []string{"\n    keepalive_timeout 0;\n"}, nil,
+			"http { upstream app { server 127.0.0.11:80; } }\n", []string{"upstream app {"}, []string{"keepalive", "zone"},
 		},
 		"kept connections": {
-			"http { upstream app { server 127.0.0.11:80; keepalive 8; } }\n", []string{"\n    keepalive 8;\n", "\n    keepalive_timeout 4s;\n"}, []string{"timeout 0"},
+			"http { upstream app { server 127.0.0.11:80; keepalive 8; } }\n", []string{"\n    keepalive 8;\n"}, []string{"keepalive_timeout"},
 		},
 		"a host name": {
 			"http { upstream app { server localhost:81; } }\n", []string{"server 127.0.0.1:81 ", "localhost:81 counts with its address of today, 127.0.0.1"}, nil,

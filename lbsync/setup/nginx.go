@@ -10,10 +10,11 @@ import (
 
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
+	"rollcall/lbsync/internal/nginxconf"
 )
 
-// proposeNginx proposes a service in place of each upstream. lbsync's file has upstreams of the same names, and is included instead, so
-// that everything that names them stays as it is. Those in left stay, each for a reason.
+// proposeNginx proposes a service in place of each upstream that can behave as before. lbsync's file has upstreams of the same names, and
+// is included instead, so that everything that names them stays as it is. Those in left stay, each for a reason.
 func proposeNginx(ctx context.Context, o Options, left map[string]string) (*proposal, error) {
 	p := &proposal{
 		Kind: "nginx", Source: o.File, ConfigPath: o.Config, Endpoints: o.Endpoints,
@@ -22,169 +23,160 @@ func proposeNginx(ctx context.Context, o Options, left map[string]string) (*prop
 	if o.File != nginxFile {
 		p.Check, p.Reload = append(p.Check, "-c", o.File), append(p.Reload, "-c", o.File)
 	}
+	conf, readErr := nginxconf.Read(o.File)
+	if errors.Is(readErr, nginxconf.ErrEndless) {
+		return nil, readErr
+	}
 	if err := checkOwn(ctx, o.File, p.Check); err != nil {
 		return nil, err
 	}
-	site, err := readNginx(o.File)
-	if err != nil {
-		return nil, err
+	if readErr != nil {
+		return nil, readErr
 	}
+	site := &nginxSite{Config: conf, edits: map[*nginxconf.File][]nginxEdit{}}
 	site.propose(ctx, p, left)
 	if len(p.Services) == 0 {
 		return nil, p.nothing("no upstream has servers")
 	}
-	p.note("lbsync writes \"max_fails=3 fail_timeout=5s\" for each server")
-	p.note("each reload of nginx may cut some requests on kept connections")
-	p.sources, p.checkChanged = site.files, site.checkChanged
+	if err := site.protectReloads(ctx, p); err != nil {
+		return nil, err
+	}
+	if dir := filepath.Dir(o.File); o.Config == usualConfig && !strings.HasPrefix(dir+"/", filepath.Dir(nginxFile)+"/") {
+		p.note("the unit rollcall-lbsync may not write to %s: add \"ReadWritePaths=%[1]s\" below [Service] with \"systemctl edit rollcall-lbsync\"", dir)
+	}
+	p.sources, p.checkChanged = site.ownFiles(), site.checkChanged
 	return p, p.complete(ctx)
 }
 
 // propose adds the services for the upstreams of http and of stream, with a file for each of the two, and changes the operator's files.
 func (n *nginxSite) propose(ctx context.Context, p *proposal, left map[string]string) {
 	var listeners []string
-	for _, d := range n.main.all() {
-		if d.words[0] == "listen" && len(d.words) > 1 {
-			listeners = append(listeners, d.words[1])
+	for _, d := range n.Main.All() {
+		if d.Name() == "listen" && len(d.Words) > 1 {
+			listeners = append(listeners, d.Words[1])
 		}
 	}
-	isOwn, names := follow.Listening(ctx, p.Endpoints, listeners), names{}
-	for _, block := range slices.Concat(n.main.find("http"), n.main.find("stream")) {
-		file := &poolsFile{Path: filepath.Join(filepath.Dir(p.Source), map[string]string{"http": "pools.conf", "stream": "pools-stream.conf"}[block.words[0]])}
-		for _, upstream := range block.find("upstream") {
-			s := names.newService(upstream.words[1], "")
-			if block.words[0] == "stream" {
+	isOwn, names, shared := follow.Listening(ctx, p.Endpoints, listeners), names{}, n.sharedUpstreams()
+	for _, block := range slices.Concat(n.Main.Find("http"), n.Main.Find("stream")) {
+		file := &poolsFile{Path: n.poolsPath(block)}
+		for _, upstream := range block.Find("upstream") {
+			s := names.newService(upstream.Words[1], "")
+			if block.Name() == "stream" {
 				s.Mode = config.ModeTCP
 			}
+			if s.Mode != "" && servesUDP(block, s.Old) {
+				s.NginxKeys = []string{"probe: none"} // A failed TCP connection says nothing about these hosts.
+			}
 			why := left[s.Old]
+			if shared[upstream] {
+				why = "both http and stream include its file"
+			}
 			if why == "" {
-				why = s.readServers(ctx, s.readUpstream(upstream), isOwn)
+				why = s.readUpstream(ctx, upstream, isOwn)
 			}
 			if why != "" {
 				p.note("the upstream %s stays as it is: %s", s.Old, why)
 				continue
 			}
 			file.Services = append(file.Services, s)
-			n.gone[upstream] = true
+			n.remove(upstream)
 		}
 		if len(file.Services) > 0 {
-			n.pools[block] = file
+			n.include(block, file)
 			p.Services, p.Files = append(p.Services, file.Services...), append(p.Files, file)
 		}
 	}
-	for _, file := range n.files {
-		file.rows = []string{n.changed(file)}
-	}
 }
 
-// readUpstream keeps the lines of an upstream, and returns its servers.
-func (s *service) readUpstream(upstream *directive) (servers []oldServer) {
-	var lost []string
-	for _, d := range upstream.inside() {
-		switch text := strings.Join(strings.Fields(d.text()), " "); {
-		case d.words[0] == "server" && len(d.words) > 1:
-			server := oldServer{text: text, address: d.words[1], inDNS: slices.Contains(d.words, "resolve")}
-			if !strings.Contains(server.address, ":") || strings.HasSuffix(server.address, "]") {
-				server.address += ":80"
-			}
-			for _, word := range d.words[2:] {
-				option := inHAProxy.Replace(word)
-				server.options = append(server.options, option)
-				if option == word && word != "backup" && !slices.Contains(lost, word) {
-					lost = append(lost, word)
-				}
-			}
-			servers = append(servers, server)
-		case d.words[0] != "zone":
-			s.keep(text)
-			if strings.HasSuffix(d.words[0], "hash") {
-				s.note(otherServers, text)
-			}
-		}
+// servesUDP reports whether a server of the stream block may pass UDP to an upstream.
+func servesUDP(stream *nginxconf.Directive, upstream string) bool {
+	isUDP := func(listen *nginxconf.Directive) bool { return slices.Contains(listen.Words, "udp") }
+	passes := func(pass *nginxconf.Directive) bool {
+		return strings.EqualFold(pass.Words[1], upstream) || strings.Contains(pass.Words[1], "$")
 	}
-	if s.Mode == "" && len(upstream.find("keepalive"))+len(upstream.find("keepalive_timeout")) == 0 {
-		s.keep("keepalive_timeout 0;") // Else nginx would keep connections, which some servers close without a word.
-	}
-	if len(lost) > 0 {
-		s.note("%q is not kept: lbsync writes such options of its own", strings.Join(lost, " "))
-	}
-	return servers
+	return slices.ContainsFunc(stream.Find("server"), func(server *nginxconf.Directive) bool {
+		return slices.ContainsFunc(server.Find("listen"), isUDP) && slices.ContainsFunc(server.Find("proxy_pass"), passes)
+	})
 }
 
-// inHAProxy gives the options that an entry of the registry has, too, their names in HAProxy.
-var inHAProxy = strings.NewReplacer("weight=", "weight ", "max_conns=", "maxconn ", "down", "disabled")
-
-// changed returns a file without the upstreams that lbsync's files have, which it includes instead.
-func (n *nginxSite) changed(file *ownFile) string {
-	type edit struct {
-		start, end int
-		text       string
-	}
-	var edits []edit
-	for _, d := range n.main.all() {
-		if d.file != file {
-			continue
+// sharedUpstreams returns the upstreams whose text counts in both http and stream, by whatever path. One edit would change both.
+func (n *nginxSite) sharedUpstreams() map[*nginxconf.Directive]bool {
+	shared := map[*nginxconf.Directive]bool{}
+	upstreams := func(name string) (found []*nginxconf.Directive) {
+		for _, block := range n.Main.Find(name) {
+			found = append(found, block.Find("upstream")...)
 		}
-		if n.gone[d] {
-			start, end := wholeLines(file.text, d.start, d.end)
-			edits = append(edits, edit{start, end, ""})
-		}
-		if pools := n.pools[d]; pools != nil {
-			at, _ := wholeLines(file.text, d.end-1, d.end)
-			edits = append(edits, edit{at, at, "    include " + pools.Path + ";\n"})
-		}
+		return found
 	}
-	slices.SortFunc(edits, func(a, b edit) int { return b.start - a.start }) // The last one first, so that the others stay where they are.
-	text := file.text
-	for _, e := range slices.Compact(edits) {
-		text = text[:e.start] + e.text + text[e.end:]
-	}
-	return text
-}
-
-// wholeLines extends a part of a text to the whole of its lines if nothing else is there.
-func wholeLines(text string, start, end int) (int, int) {
-	first := strings.LastIndexByte(text[:start], '\n') + 1
-	last := len(text)
-	if i := strings.IndexByte(text[end:], '\n'); i >= 0 {
-		last = end + i + 1
-	}
-	if strings.TrimSpace(text[first:start]+text[end:last]) == "" {
-		return first, last
-	}
-	return start, end
-}
-
-// checkChanged has nginx check the configuration as it is after the operator's change, with copies of lbsync's files in dir. It writes all
-// of it into one file. nginx looks for other files beside that, so there are links to them.
-func (n *nginxSite) checkChanged(ctx context.Context, dir string) error {
-	var text strings.Builder
-	for _, d := range n.main.inside() {
-		pools := n.pools[d]
-		if pools == nil {
-			text.WriteString(d.text() + "\n")
-			continue
-		}
-		text.WriteString(d.words[0] + " {\n")
-		for _, one := range d.inside() {
-			if !n.gone[one] {
-				text.WriteString(one.text() + "\n")
+	inHTTP := upstreams("http")
+	for _, a := range upstreams("stream") {
+		for _, b := range inHTTP {
+			if a.Start == b.Start && sameFile(a.File.Path, b.File.Path) {
+				shared[a], shared[b] = true, true
 			}
 		}
-		text.WriteString("include " + pools.in(dir) + ";\n}\n")
 	}
-	own, beside := filepath.Dir(n.main.file.path), filepath.Join(dir, "conf")
-	entries, err := os.ReadDir(own)
-	if err := errors.Join(err, os.Mkdir(beside, 0o700)); err != nil {
+	return shared
+}
+
+func sameFile(a, b string) bool {
+	first, errA := os.Stat(a)
+	second, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(first, second)
+}
+
+// poolsPath returns the path of lbsync's file for a block: beside the main file, and such that no pattern of the operator's includes it.
+func (n *nginxSite) poolsPath(block *nginxconf.Directive) string {
+	name := "pools"
+	if block.Name() == "stream" {
+		name = "pools-stream"
+	}
+	dir := filepath.Dir(n.Main.File.Path)
+	path := filepath.Join(dir, name+".conf")
+	if slices.ContainsFunc(n.Main.All(), func(d *nginxconf.Directive) bool { return n.Includes(d, path) }) {
+		return filepath.Join(dir, name+".lbsync")
+	}
+	return path
+}
+
+// minTimeout has old workers serve kept connections for 5 more seconds after a reload, instead of closing them while a request is on its way.
+const minTimeout = "keepalive_min_timeout"
+
+// protectReloads adds keepalive_min_timeout to the http block if nginx has the directive. Reloads for stream services affect http, too.
+func (n *nginxSite) protectReloads(ctx context.Context, p *proposal) error {
+	http := n.Main.Find("http")
+	if len(http) == 0 || len(http[0].Find("server")) == 0 || len(http[0].Find(minTimeout)) > 0 {
+		return nil
+	}
+	known, err := nginxKnows(ctx, minTimeout+" 5s;")
+	if err != nil {
 		return err
 	}
-	for _, entry := range entries {
-		if err := os.Symlink(filepath.Join(own, entry.Name()), filepath.Join(beside, entry.Name())); err != nil {
-			return err
-		}
+	if !known {
+		p.note("each change of hosts reloads nginx, which can fail requests on kept connections. nginx 1.27.4 has %s against that. "+
+			"With this version, see the recipe \"nginx in front of a local HAProxy\" in docs/recipes.md", minTimeout)
+		return nil
 	}
-	main := filepath.Join(beside, ".changed.conf")
-	if err := os.WriteFile(main, []byte(text.String()), 0o600); err != nil {
-		return err
+	n.insert(http[0].File, http[0].End-1, minTimeout+" 5s;")
+	p.note("\"%s 5s\" keeps reloads from failing most requests on kept connections, for all sites. The price: old workers live up to "+
+		"5 seconds longer and need memory, a removed host can get requests for that long, and drains wait for it", minTimeout)
+	return nil
+}
+
+// nginxKnows reports whether nginx has a directive of the http block. The check ends at an unknown directive, before nginx opens any file.
+func nginxKnows(ctx context.Context, directive string) (known bool, err error) {
+	dir, err := os.MkdirTemp("", "rollcall-init-")
+	if err != nil {
+		return false, err
 	}
-	return run(ctx, config.Command{"nginx", "-t", "-c", main})
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	const end = "end_of_check"
+	path := filepath.Join(dir, "nginx.conf")
+	if err := os.WriteFile(path, []byte("http { "+directive+" "+end+"; }\n"), 0o600); err != nil {
+		return false, err
+	}
+	if err := run(ctx, config.Command{"nginx", "-t", "-c", path}); isRefusal(err) {
+		return strings.Contains(err.Error(), end), nil
+	}
+	return false, ctx.Err()
 }

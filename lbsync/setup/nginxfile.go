@@ -1,144 +1,145 @@
 package setup
 
 import (
+	"context"
+	"errors"
+	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
+
+	"rollcall/lbsync/config"
+	"rollcall/lbsync/internal/nginxconf"
 )
 
-// An nginxSite is the operator's whole configuration of nginx.
+// An nginxSite is the operator's whole configuration of nginx, with the changes that are proposed.
 type nginxSite struct {
-	main  *directive // all of the main file
-	files []*ownFile
-	// gone are the upstreams that lbsync's files have. These files are pools, by the blocks that include them.
-	gone  map[*directive]bool
-	pools map[*directive]*poolsFile
+	*nginxconf.Config
+	edits map[*nginxconf.File][]nginxEdit
+	pools []*poolsFile
 }
 
-// A directive is one of nginx's, with the place where it stands.
-type directive struct {
-	// words are without quotes.
-	words []string
-	// block are the directives between braces or, of an include, those of its files.
-	block []*directive
-	file  *ownFile
-	// start and end are its first byte, and the one after its last.
+// An nginxEdit replaces the bytes of a file from start to before end.
+type nginxEdit struct {
 	start, end int
+	text       string
 }
 
-func (d *directive) text() string { return d.file.text[d.start:d.end] }
-
-// find returns the directives with a name, also those in included files.
-func (d *directive) find(name string) []*directive {
-	return slices.DeleteFunc(d.inside(), func(one *directive) bool { return one.words[0] != name })
+func (n *nginxSite) remove(d *nginxconf.Directive) {
+	start, end := wholeLines(d.File.Text, d.Start, d.End)
+	n.edits[d.File] = append(n.edits[d.File], nginxEdit{start, end, ""})
 }
 
-// inside returns the directives of the block, with those of included files in their places.
-func (d *directive) inside() (found []*directive) {
-	for _, one := range d.block {
-		if one.words[0] == "include" {
-			found = append(found, one.inside()...)
-		} else {
-			found = append(found, one)
-		}
+// insert adds a directive before a byte of a file.
+func (n *nginxSite) insert(file *nginxconf.File, at int, directive string) {
+	text := directive + " "
+	if first := strings.LastIndexByte(file.Text[:at], '\n') + 1; strings.TrimSpace(file.Text[first:at]) == "" {
+		at, text = first, "    "+directive+"\n"
 	}
-	return found
+	n.edits[file] = append(n.edits[file], nginxEdit{at, at, text})
 }
 
-// all returns each directive below d.
-func (d *directive) all() (found []*directive) {
-	for _, one := range d.block {
-		found = append(append(found, one), one.all()...)
+// wholeLines extends a part of a text to the whole of its lines if nothing else is there.
+func wholeLines(text string, start, end int) (int, int) {
+	first := strings.LastIndexByte(text[:start], '\n') + 1
+	last := len(text)
+	if i := strings.IndexByte(text[end:], '\n'); i >= 0 {
+		last = end + i + 1
 	}
-	return found
-}
-
-func readNginx(path string) (site *nginxSite, err error) {
-	site = &nginxSite{gone: map[*directive]bool{}, pools: map[*directive]*poolsFile{}}
-	site.main, err = site.read(path)
-	return site, err
-}
-
-// read returns a directive whose block is all of a file.
-func (n *nginxSite) read(path string) (*directive, error) {
-	i := slices.IndexFunc(n.files, func(f *ownFile) bool { return f.path == path })
-	if i < 0 {
-		file, err := readOwn(path)
-		if err != nil {
-			return nil, err
-		}
-		i, n.files = len(n.files), append(n.files, file)
+	if strings.TrimSpace(text[first:start]+text[end:last]) == "" {
+		return first, last
 	}
-	file := n.files[i]
-	p := nginxParser{file: file, words: nginxWord.FindAllStringIndex(file.text, -1)}
-	whole := &directive{words: []string{""}, block: p.block(), file: file}
-	return whole, n.include(whole.block)
+	return start, end
 }
 
-// include reads the files that the directives of a block include.
-func (n *nginxSite) include(block []*directive) error {
-	for _, one := range block {
-		if one.words[0] != "include" || len(one.words) < 2 {
-			if err := n.include(one.block); err != nil {
-				return err
+// include has a block include lbsync's file. The end of the block is best: the file has a map, after which nginx refuses
+// map_hash_bucket_size. But an upstream that is used with both http:// and https:// has to come before these uses, or nginx looks up the
+// name in DNS for one of them.
+func (n *nginxSite) include(block *nginxconf.Directive, file *poolsFile) {
+	n.pools = append(n.pools, file)
+	at, schemes := block.End-1, map[string]string{}
+	for _, s := range file.Services {
+		schemes[strings.ToLower(s.Old)] = ""
+	}
+	for _, outer := range block.Block {
+		for _, d := range outer.All() {
+			if d.Name() != "proxy_pass" || len(d.Words) < 2 {
+				continue
 			}
+			scheme, rest, _ := strings.Cut(strings.ToLower(d.Words[1]), "://")
+			name, _, _ := strings.Cut(rest, "/")
+			if previous, isPool := schemes[name]; isPool {
+				if schemes[name] = scheme; previous != "" && previous != scheme {
+					at = min(at, outer.Start)
+				}
+			}
+		}
+	}
+	n.insert(block.File, at, includeLine(file.Path))
+}
+
+func includeLine(path string) string {
+	if strings.ContainsAny(path, " \t;{}'") {
+		path = `"` + path + `"`
+	}
+	return "include " + path + ";"
+}
+
+// edited returns a text with edits that do not overlap. Insertions at one place keep their order.
+func edited(text string, edits []nginxEdit) string {
+	var out strings.Builder
+	at := 0
+	for _, e := range slices.SortedStableFunc(slices.Values(edits), func(a, b nginxEdit) int { return a.start + a.end - b.start - b.end }) {
+		out.WriteString(text[at:e.start] + e.text)
+		at = e.end
+	}
+	return out.String() + text[at:]
+}
+
+func (n *nginxSite) ownFiles() (files []*ownFile) {
+	for _, f := range n.Files {
+		files = append(files, &ownFile{path: f.Path, text: f.Text, rows: []string{edited(f.Text, n.edits[f])}, mode: f.Mode})
+	}
+	return files
+}
+
+// inOneText returns a changed file with the text of the changed files that it includes in place of their include directives.
+func (n *nginxSite) inOneText(whole *nginxconf.Directive) string {
+	edits := slices.Clone(n.edits[whole.File])
+	isChanged := func(d *nginxconf.Directive) bool { return len(n.edits[d.File]) > 0 }
+	for _, d := range whole.All() {
+		if !d.IsInclude() || d.File != whole.File || !slices.ContainsFunc(d.All()[1:], isChanged) {
 			continue
 		}
-		pattern := one.words[1]
-		if !filepath.IsAbs(pattern) {
-			pattern = filepath.Join(filepath.Dir(n.files[0].path), pattern)
+		var text strings.Builder
+		for _, file := range d.Block {
+			text.WriteString(n.inOneText(file) + "\n")
 		}
-		paths, _ := filepath.Glob(pattern) // nginx says what is wrong with it.
-		for _, path := range paths {
-			if filepath.Base(path)[0] == '.' && filepath.Base(pattern)[0] != '.' {
-				continue // nginx leaves out hidden files, too.
-			}
-			file, err := n.read(path)
-			if err != nil {
-				return err
-			}
-			one.block = append(one.block, file.block...)
-		}
+		edits = append(edits, nginxEdit{d.Start, d.End, text.String()})
 	}
-	return nil
+	return edited(whole.File.Text, edits)
 }
 
-// nginxWord matches a word, one of the characters that end a directive, or a comment.
-var nginxWord = regexp.MustCompile(`#.*|[;{}]|"(?s:\\.|[^"\\])*"|'(?s:\\.|[^'\\])*'|(?:\$\{\w+\}|(?s:\\.)|[^\s;{}\\])+`)
-
-// An nginxParser reads the directives of a file that nginx accepts.
-type nginxParser struct {
-	file *ownFile
-	// words are the places of those that are left, and end is that of the one before.
-	words [][]int
-	end   int
-}
-
-// block reads directives up to the end of the block or the file.
-func (p *nginxParser) block() (found []*directive) {
-	one := &directive{file: p.file}
-	for len(p.words) > 0 {
-		start := p.words[0][0]
-		p.end, p.words = p.words[0][1], p.words[1:]
-		switch word := p.file.text[start:p.end]; {
-		case word[0] == '#':
-		case word == "}":
-			return found
-		case word == ";" || word == "{":
-			if word == "{" {
-				one.block = p.block()
-			}
-			if one.end = p.end; len(one.words) > 0 {
-				found = append(found, one)
-			}
-			one = &directive{file: p.file}
-		default:
-			if len(one.words) == 0 {
-				one.start = start
-			}
-			one.words = append(one.words, strings.Trim(word, `"'`))
+// checkChanged has nginx check the configuration as it is after the operator's change, with copies of lbsync's files in dir. It writes the
+// changed files as one. nginx looks for other files beside that, so there are links to them.
+func (n *nginxSite) checkChanged(ctx context.Context, dir string) error {
+	text := n.inOneText(n.Main)
+	for _, pools := range n.pools {
+		text = strings.ReplaceAll(text, includeLine(pools.Path), includeLine(pools.in(dir)))
+	}
+	own, beside := filepath.Dir(n.Main.File.Path), filepath.Join(dir, "conf")
+	entries, err := os.ReadDir(own)
+	if err := errors.Join(err, os.Mkdir(beside, 0o700)); err != nil {
+		return err
+	}
+	for _, entry := range entries {
+		if err := os.Symlink(filepath.Join(own, entry.Name()), filepath.Join(beside, entry.Name())); err != nil {
+			return err
 		}
 	}
-	return found
+	main := filepath.Join(beside, ".changed.conf")
+	if err := os.WriteFile(main, []byte(text), 0o600); err != nil {
+		return err
+	}
+	return run(ctx, config.Command{"nginx", "-t", "-c", main})
 }

@@ -21,8 +21,12 @@ type service struct {
 	Prefix    string
 	// Mode is empty for HTTP.
 	Mode string
+	// Verbatim is the key of lbsync.yaml.
+	Verbatim bool
 	// Lines are the operator's for the old backend.
 	Lines []string
+	// NginxKeys are further lines of lbsync.yaml, with which an upstream behaves as before.
+	NginxKeys []string
 	// servers are those of the old backend, as entries of the registry have them, by address.
 	servers []pool.Server
 	// notes say what is different.

@@ -92,6 +92,7 @@ func TestProposals(t *testing.T) {
 			file := name
 			if name == "nginx" {
 				file += "/nginx.conf"
+				withMinTimeout(t, true)
 			}
 			before := tree(t, dir)
 			got, err := run(t, dir, file, nil)
