@@ -95,6 +95,7 @@ func withMinTimeout(t *testing.T, has bool) {
 	other, dir := map[bool]string{true: "lingering_timeout", false: "unknown_timeout"}[has], t.TempDir()
 	childtest.WriteScript(t, filepath.Join(dir, "nginx"), `#!/bin/sh
 for file; do :; done
+trap 'rm "$file.other"' EXIT
 sed s/keepalive_min_timeout/`+other+`/g "$file" >"$file.other"
 `+lbtest.Program(t, "nginx")+` -t -c "$file.other"
 `)
