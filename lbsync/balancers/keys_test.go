@@ -86,7 +86,7 @@ services:
     fallback: [10.0.0.1, "[2001:db8::1]:80", '{"addr":"10.0.0.2"}']
     bad_grace: 1m
     damping: false
-  api: {prefix: /api, mode: http, balance: leastconn, http_check: {path: /ok, host: a.example, status: 200}, tls: {name: a.example, ca: /ca.pem, verify: false}, cookie: SRV, extra: {haproxy: timeout server 2m}, remote: {endpoints: ["http://10.8.0.1:4001"], prefix: /far, below: 3}, max_servers: 1000, upstream: a.example, registry_nodes: true, fail_open: true, max_fails: 2, fail_timeout: 9s, verbatim: true}
+  api: {prefix: /api, mode: http, balance: leastconn, http_check: {path: /ok, host: a.example, status: 200}, tls: {name: a.example, ca: /ca.pem, verify: false}, cookie: SRV, extra: {haproxy: timeout server 2m}, remote: {endpoints: ["http://10.8.0.1:4001"], prefix: /far, below: 3}, max_servers: 1000, upstream: a.example, registry_nodes: true, fail_open: true, max_fails: 2, fail_timeout: 9s}
 haproxy:
   - config: /etc/haproxy/haproxy.cfg
     bind: ":80"
@@ -124,6 +124,7 @@ func TestFullConfig(t *testing.T) {
 	api := cfg.Services["api"]
 	web.Balancing, web.Remote, web.MaxServers, web.RegistryNodes = api.Balancing, api.Remote, api.MaxServers, api.RegistryNodes
 	web.FailOpen, web.Pattern = api.FailOpen, "is set by Expand"
+	web.Verbatim, web.From = true, "exclude other keys"
 	cfg.Services = map[string]config.Service{"web-1": web}
 	for _, path := range emptyFields(reflect.ValueOf(*cfg), "") {
 		t.Errorf("%s is not set", path)
@@ -210,6 +211,8 @@ var keyFaults = []configFault{
 	{full, "", "name: a.example", "name: a b", "f.yaml:26:122: name must be"},
 	{full, "", "ca: /ca.pem", "ca: ca.pem", "f.yaml:26:137: ca must be"},
 	{full, "", "cookie: SRV", "cookie: S V", "f.yaml:26:170: cookie must be"},
+	{full, "", "upstream: a.example", "verbatim: true", "f.yaml:26:312: verbatim excludes balance"},
+	{full, "", "upstream: a.example", "from: web", `f.yaml:26:308: from needs "verbatim: true"`},
 	{full, "", "upstream: a.example", "upstream: a b", "f.yaml:26:312: upstream must be"},
 	{full, "", "extra: {haproxy: timeout server 2m}", "extra: {haproxi: timeout server 2m}", `f.yaml:26:183: extra: no balancer "haproxi"`},
 	{full, "", "timeout server 2m", "backend other", "f.yaml:26:192: extra: \"backend\" would begin another section"},

@@ -23,7 +23,7 @@ func TestUpstreamsThatStay(t *testing.T) {
 		"server 127.0.0.11:80; server 127.0.0.11;":                                 `the registry cannot have "server 127.0.0.11;": 127.0.0.11:80 is there twice`,
 		"server 127.0.0.11:80; server unix:/run/app.sock;":                         `the registry cannot have "server unix:/run/app.sock;": it is a Unix socket`,
 		"server 127.0.0.11:80 down;":                                               "all its servers are down",
-		"server 127.0.0.11:80 weight=1000; server 127.0.0.12:80;":                  "",
+		"server 127.0.0.11:80 weight=1000; server 127.0.0.12:80;":                  "its weights do not fit",
 		"server 127.0.0.11:80; hash \"a\nb\";":                                     "lbsync.yaml cannot have the line",
 		"server 127.0.0.11:80; hash \"a;b\";":                                      "lbsync cannot have it",
 	} {

@@ -19,10 +19,8 @@ type nginxServer struct {
 	oldServer
 	addr netip.AddrPort
 	// written is the address or name as the line has it.
-	written      string
-	weight       int
-	backup, down bool
-	failures     failures
+	written  string
+	failures failures
 }
 
 // failures are a server's max_fails and fail_timeout.
@@ -44,7 +42,7 @@ func (f failures) keys() (lines []string) {
 
 // readNginxServer returns a server for each address of a line, or why it cannot be in the registry.
 func readNginxServer(ctx context.Context, line *nginxconf.Directive, isOwn func(netip.AddrPort) bool) (servers []nginxServer, why string) {
-	s := nginxServer{written: line.Words[1], weight: 1, failures: failures{nginxconf.DefaultMaxFails, nginxconf.DefaultFailTimeout}}
+	s := nginxServer{written: line.Words[1], failures: failures{nginxconf.DefaultMaxFails, nginxconf.DefaultFailTimeout}}
 	s.text, s.address = line.Line(), s.written
 	if !strings.Contains(s.address, ":") || strings.HasSuffix(s.address, "]") {
 		s.address += ":80"
@@ -67,18 +65,17 @@ func readNginxServer(ctx context.Context, line *nginxconf.Directive, isOwn func(
 // readParameter reads a word after the address. It returns why an entry cannot express it, or nothing.
 func (s *nginxServer) readParameter(word string) (why string) {
 	name, value, _ := strings.Cut(word, "=")
-	number, _ := strconv.Atoi(value) // nginx has checked the numbers.
 	switch name {
 	case "weight":
-		s.weight, s.options = number, append(s.options, "weight "+value)
+		s.options = append(s.options, "weight "+value)
 	case "max_conns":
 		s.options = append(s.options, "maxconn "+value)
 	case "backup":
-		s.backup, s.options = true, append(s.options, "backup")
+		s.options = append(s.options, "backup")
 	case "down":
-		s.down, s.options = true, append(s.options, "disabled")
+		s.options = append(s.options, "disabled")
 	case "max_fails":
-		s.failures.most = number
+		s.failures.most, _ = strconv.Atoi(value) // nginx has checked the number.
 	case "fail_timeout":
 		s.failures.timeout = time.Duration(nginxSeconds(value)) * time.Second
 	case "resolve":

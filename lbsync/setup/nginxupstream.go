@@ -104,16 +104,15 @@ func isBackup(d *nginxconf.Directive) bool {
 // commonFailures returns the max_fails and fail_timeout of the servers: lbsync writes the same for all. It leaves out backups that are
 // carried over.
 func (u *upstream) commonFailures() (common failures, why string) {
-	primary := func(s nginxServer) bool { return !s.backup && !s.down }
-	first := slices.IndexFunc(u.servers, primary)
+	first := slices.IndexFunc(u.servers, nginxServer.isActive)
 	if first < 0 {
 		return common, "all its servers are down or backups"
 	}
 	common = u.servers[first].failures
 	for _, s := range u.servers {
 		switch {
-		case s.failures == common || s.down:
-		case s.backup:
+		case s.failures == common || s.has("disabled"):
+		case s.has("backup"):
 			u.keepsBackups = "the other servers have other values of max_fails and fail_timeout"
 		default:
 			return common, fmt.Sprintf("\"%s\" and \"%s\" differ in max_fails or fail_timeout, and lbsync writes the same for all hosts. "+
@@ -121,7 +120,7 @@ func (u *upstream) commonFailures() (common failures, why string) {
 		}
 	}
 	if u.keepsBackups != "" {
-		u.servers = slices.DeleteFunc(u.servers, func(s nginxServer) bool { return s.backup })
+		u.servers = slices.DeleteFunc(u.servers, func(s nginxServer) bool { return s.has("backup") })
 	}
 	return common, ""
 }
@@ -132,7 +131,7 @@ func (u *upstream) carryOver(s *service) (why string) {
 		line := d.Line()
 		switch {
 		case isBackup(d) && u.keepsBackups != "":
-			s.note("the backup \"%s\" stays as it is, below \"extra\" in lbsync.yaml: %s. Do not register it", line, u.keepsBackups)
+			s.note("the backup \"%s\" keeps its line, in \"extra\" of lbsync.yaml: %s. Do not register it", line, u.keepsBackups)
 		case d.Name() == "server":
 			continue
 		case !slices.Contains(carriedOver, d.Name()):
@@ -148,9 +147,6 @@ func (u *upstream) carryOver(s *service) (why string) {
 
 // compareHash returns why a hash method would choose other servers in lbsync's file, or nothing. That file lists them by address.
 func (u *upstream) compareHash(s *service) (why string) {
-	if len(s.servers) != len(u.servers) {
-		return "the registry cannot have all its servers"
-	}
 	method := u.find(hashMethods...)
 	if method == nil || len(u.servers) == 1 {
 		return ""
@@ -162,7 +158,7 @@ func (u *upstream) compareHash(s *service) (why string) {
 			i = slices.IndexFunc(u.servers, func(old nginxServer) bool { return old.addr == entry.Addr })
 		}
 		old := u.servers[i]
-		same = same && old.addr == entry.Addr && old.weight == entry.Weight/unit && (!byName || old.written == entry.Addr.String())
+		same = same && old.addr == entry.Addr && old.weight() == entry.Weight/unit && (!byName || old.written == entry.Addr.String())
 		lines = append(lines, fmt.Sprintf("%s weight=%d", entry.Addr, entry.Weight/unit))
 	}
 	if same {
