@@ -1,9 +1,11 @@
 package setup_test
 
 import (
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -66,9 +68,7 @@ func TestNginxLayouts(t *testing.T) {
 			if out, err := exec.CommandContext(t.Context(), "nginx", "-t", "-c", filepath.Join(dir, "nginx.conf")).CombinedOutput(); err != nil {
 				t.Errorf("%v: %s", err, out)
 			}
-			for _, text := range tree(t, dir) {
-				said += strings.ReplaceAll(text, dir, "/DIR")
-			}
+			said += strings.ReplaceAll(strings.Join(slices.Collect(maps.Values(tree(t, dir))), "\n"), dir, "/DIR")
 			if !strings.Contains(said, tt.want) {
 				t.Errorf("no %q in\n%s", tt.want, said)
 			}

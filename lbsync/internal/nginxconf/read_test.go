@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -49,7 +50,7 @@ func TestEndlessConfigurations(t *testing.T) {
 	t.Parallel()
 	doubling := map[string]string{"main": "include 0;"}
 	for i := range 40 {
-		doubling[fmt.Sprint(i)] = fmt.Sprintf("include %d; include %[1]d;", i+1)
+		doubling[strconv.Itoa(i)] = fmt.Sprintf("include %d; include %[1]d;", i+1)
 	}
 	for want, files := range map[string]map[string]string{
 		"loop: DIR/main includes DIR/main.":                 {"main": "include m*;"},
