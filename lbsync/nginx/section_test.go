@@ -2,11 +2,13 @@ package nginx
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -24,6 +26,10 @@ func (r *rig) balanced(b config.Balancing) {
 func backup(addr string) string {
 	host, port, _ := strings.Cut(addr, ":")
 	return `{"addr":"` + host + `","port":` + port + `,"backup":true}`
+}
+
+func drained(addr string) string {
+	return strings.Replace(backup(addr), `"backup":true`, `"state":"drain"`, 1)
 }
 
 // While one server works on a request, all others go to the other server. Round robin would give it every second one.
@@ -87,6 +93,7 @@ func TestExtraLines(t *testing.T) {
 		"method":     {config.Balancing{Balance: config.LeastConn, Extra: map[string]string{"nginx": "random two;"}}, "zone; random two; server; server down; keepalive 16; keepalive_timeout 4s"},
 		"both":       {config.Balancing{Balance: config.LeastConn, Extra: map[string]string{"nginx": "keepalive 32;"}}, "zone; least_conn; keepalive 32; server; server backup; keepalive_timeout 4s"},
 		"a stream":   {config.Balancing{Mode: config.ModeTCP, Balance: config.Source}, "zone; hash $remote_addr consistent; server; server down"},
+		"verbatim":   {config.Balancing{Verbatim: true}, "server; server backup"},
 		"of HAProxy": {config.Balancing{Extra: map[string]string{"haproxy": "retries 1"}}, "zone; server; server backup; keepalive 16; keepalive_timeout 4s"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -109,6 +116,30 @@ func TestExtraLines(t *testing.T) {
 				t.Error(err)
 			}
 		})
+	}
+}
+
+// The zone of a verbatim service is the operator's for as long as the servers fit into it.
+func TestVerbatimZoneGrows(t *testing.T) {
+	t.Parallel()
+	const zone = "zone own 64k;"
+	conf := Settings{Config: "/etc/nginx/frontends.conf", Services: []string{"frontends"}, Check: config.Command{lbtest.Program(t, "nginx"), "-t"}}
+	b := config.Balancing{Verbatim: true, Extra: map[string]string{"nginx": zone}}
+	d := newTargetFor(t, conf, map[string]config.Service{"frontends": {Balancing: b}}).Driver
+	for servers, stays := range map[int]bool{17: true, 200: false} {
+		var values []string
+		for i := range servers {
+			values = append(values, fmt.Sprintf("2001:db8::%x", i+1))
+		}
+		text, err := d.Render([]pool.Pool{newPoolOf(t, "frontends", values...)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		path := t.TempDir() + "/candidate"
+		writeFile(t, path, string(text))
+		if err := d.CheckCandidate(t.Context(), path); err != nil || strings.Contains(string(text), zone) != stays || strings.Count(string(text), "zone ") != 1 {
+			t.Errorf("%d servers: %v\n%s", servers, err, text)
+		}
 	}
 }
 
@@ -172,8 +203,9 @@ func TestAllServersFail(t *testing.T) {
 		value     func(addr string) string // of the second server
 		within    time.Duration
 	}{
-		"roundrobin": {config.Balancing{}, strings.Clone, 0},
-		"leastconn":  {config.Balancing{Balance: config.LeastConn}, strings.Clone, 0},
+		"roundrobin": {config.Balancing{}, strings.Clone, 3 * time.Second},
+		"leastconn":  {config.Balancing{Balance: config.LeastConn}, strings.Clone, 3 * time.Second},
+		"one is up":  {config.Balancing{}, drained, 0},
 		"source":     {config.Balancing{Balance: config.Source}, strings.Clone, 3 * time.Second},
 		"backup":     {config.Balancing{}, backup, 3 * time.Second},
 	} {
@@ -200,6 +232,34 @@ func TestAllServersFail(t *testing.T) {
 				t.Errorf("the first answer came after %v", took)
 			}
 		})
+	}
+}
+
+// A request that times out runs once on each server, as with a static upstream.
+func TestTimedOutRequestRunsOncePerServer(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	writeFile(t, filepath.Join(r.dir, "conf.d", "operator.conf"), "proxy_read_timeout 100ms;\n")
+	var runs [3]atomic.Int32
+	var addrs []string
+	for i := range runs {
+		addrs = append(addrs, lbtest.Serve(t, "127.0.0.2:0", func(_ http.ResponseWriter, req *http.Request) {
+			runs[i].Add(1)
+			<-req.Context().Done()
+		}))
+	}
+	r.put(t, newPoolOf(t, "frontends", addrs...))
+	if err := r.reload(t); err != nil {
+		t.Fatal(err)
+	}
+	if _, trouble := lbtest.Get(t.Context(), r.port); !strings.HasPrefix(trouble, "504") {
+		t.Errorf("got %q, want 504", trouble)
+	}
+	for i := range runs {
+		lbtest.Eventually(t, 10*time.Second, "the server has the request", func() bool { return runs[i].Load() > 0 })
+		if got := runs[i].Load(); got != 1 {
+			t.Errorf("server %d ran the request %d times", i, got)
+		}
 	}
 }
 

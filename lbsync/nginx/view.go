@@ -2,10 +2,14 @@ package nginx
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
+	"strconv"
+	"strings"
+	"time"
 
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/guard"
+	"rollcall/lbsync/internal/nginxconf"
 	"rollcall/lbsync/lint"
 	"rollcall/lbsync/pool"
 )
@@ -28,17 +32,17 @@ type Pool struct {
 	Zone string
 	// ZoneSize is the shared memory that the upstream's zone needs, such as 128k.
 	ZoneSize string
+	// NoZone is set if lbsync is to write no zone.
+	NoZone bool
 	// Lines are the other directives of the upstream, from lbsync.yaml: how a server is chosen, and the operator's own lines.
 	// They belong before keepalive.
 	Lines []string
-	// KeepAlive is how many idle connections to the servers each worker keeps; 0 if Lines say it, and in a stream block.
+	// KeepAlive is how many idle connections to the servers each worker keeps; 0 if Lines or nginx's default say it, and in a stream block.
 	KeepAlive int
-	// KeepAliveTimeout is how long they stay, such as 4s; empty if Lines say it, and in a stream block.
+	// KeepAliveTimeout is how long they stay, such as 4s; empty in the same cases.
 	KeepAliveTimeout string
 	Servers          []Server
-	// LastResort has the servers once more, as backups that nginx never takes out: they get requests when all others are out. It is
-	// empty without fail_open, where nginx does not take backups, where the pool has some,
-	// and where servers have a MaxConn, which would count twice.
+	// LastResort is always empty. nginx retries a request at each server line, so a second line for a server would run it twice there.
 	LastResort []Server
 	// Placeholder is set when there is no server, which nginx does not take: it then needs a line such as
 	// "server 127.0.0.1:1 down;".
@@ -58,6 +62,8 @@ type Server struct {
 	// Backup is never set for all servers of a pool, nor where Lines choose servers in a way with which nginx refuses backups. There,
 	// a backup is down while another server is up.
 	Backup bool
+	// MaxFails is how many failed requests take the server out; 0 is never.
+	MaxFails int
 	// FailTimeout is for how long nginx takes the server out when it fails, such as 5s. It is short if nothing stands in for the server.
 	FailTimeout string
 	Zone        string
@@ -100,12 +106,16 @@ func newPool(p pool.Pool, service config.Service) Pool {
 	b := service.Balancing
 	out := Pool{
 		service: p.Name, Name: upstreamName(p.Name, b), Zone: "rollcall." + p.Name,
-		Lines: upstreamLines(b), Placeholder: len(p.Servers) == 0,
+		ZoneSize: zoneSize(len(p.Servers)), Lines: upstreamLines(b), Placeholder: len(p.Servers) == 0,
 	}
-	if !isTCP(b) && !hasDirective(out.Lines, "keepalive") && !slices.Contains(out.Lines, keepNone) {
+	if b.Verbatim {
+		out.useOwnZone(len(p.Servers))
+	}
+	keeps := !isTCP(b) && !b.Verbatim
+	if keeps && !hasDirective(out.Lines, "keepalive") && !slices.Contains(out.Lines, keepNone) {
 		out.KeepAlive = keepAlive
 	}
-	if !isTCP(b) && !hasDirective(out.Lines, "keepalive_timeout") {
+	if keeps && !hasDirective(out.Lines, "keepalive_timeout") {
 		out.KeepAliveTimeout = keepAliveTimeout
 	}
 	canBackUp := !hasDirective(out.Lines, methodsWithoutBackup...)
@@ -113,41 +123,59 @@ func newPool(p pool.Pool, service config.Service) Pool {
 	serving := func(s pool.Server) bool { return s.State == pool.Up && s.Weight > 0 }
 	anyPrimary := slices.ContainsFunc(p.Servers, primary)
 	anyServing := slices.ContainsFunc(p.Servers, func(s pool.Server) bool { return primary(s) && serving(s) })
+	unit := 1
+	if b.Verbatim {
+		unit = nginxconf.WeightUnit(p.Servers)
+	}
 	for _, s := range p.Servers {
 		out.Servers = append(out.Servers, Server{
 			Name: s.Name(), Address: s.Addr.String(), IP: s.Addr.Addr().String(), Port: int(s.Addr.Port()),
-			Weight: max(s.Weight, 1), MaxConn: s.MaxConn, State: string(s.State), Zone: s.Zone, Key: s.Key, Tags: s.Tags.Map(),
+			Weight: max(s.Weight/unit, 1), MaxConn: s.MaxConn, State: string(s.State), Zone: s.Zone, Key: s.Key, Tags: s.Tags.Map(),
 			Down:   !serving(s) || s.Backup && !canBackUp && anyServing,
 			Backup: s.Backup && canBackUp && anyPrimary,
 		})
 	}
-	out.keepSome(service.Policy().FailsOpen(guard.Backend{}))
-	out.ZoneSize = zoneSize(len(out.Servers) + len(out.LastResort))
+	out.limitFailures(b)
 	return out
 }
 
 const (
+	// maxFails is the usual value of [Server].MaxFails.
+	maxFails = 3
 	// failTimeout is for how long nginx takes out a server while others stand in for it.
 	failTimeout = "5s"
 	// lastFailTimeout is the same for servers without such others. After it, one request a second tries a dead server.
 	lastFailTimeout = "1s"
 )
 
-// keepSome sees to it that requests are still tried when nginx has taken out all servers. It never takes out a server that is alone.
-func (p *Pool) keepSome(failOpen bool) {
-	anyBackup := slices.ContainsFunc(p.Servers, func(s Server) bool { return s.Backup && !s.Down })
-	hasLimit := slices.ContainsFunc(p.Servers, func(s Server) bool { return s.MaxConn > 0 })
-	if failOpen && len(p.Servers) > 1 && !anyBackup && !hasLimit && takesBackups(p.Lines) {
-		p.LastResort = slices.DeleteFunc(slices.Clone(p.Servers), func(s Server) bool { return s.Down })
-	}
+// limitFailures says when nginx takes out a server, and for how long. When all are out, nginx answers 502 without trying one. So the last
+// servers are out briefly, and the only one that is up never is. Values in lbsync.yaml win.
+func (p *Pool) limitFailures(b config.Balancing) {
+	up := slices.DeleteFunc(slices.Clone(p.Servers), func(s Server) bool { return s.Down })
+	anyBackup := slices.ContainsFunc(up, func(s Server) bool { return s.Backup })
+	// nginx has that rule itself, but only for an upstream with one server line.
+	alone := len(up) == 1 && len(p.Servers) > 1 && !hasDirective(p.Lines, "server")
 	for i := range p.Servers {
 		s := &p.Servers[i]
-		s.FailTimeout = failTimeout
-		if len(p.LastResort) == 0 && s.Backup == anyBackup {
+		s.MaxFails, s.FailTimeout = maxFails, failTimeout
+		switch {
+		case b.Verbatim:
+			s.MaxFails, s.FailTimeout = nginxconf.DefaultMaxFails, seconds(nginxconf.DefaultFailTimeout)
+		case alone && !s.Down:
+			s.MaxFails, s.FailTimeout = 0, lastFailTimeout
+		case s.Backup == anyBackup:
 			s.FailTimeout = lastFailTimeout
+		}
+		if b.MaxFails != nil {
+			s.MaxFails = *b.MaxFails
+		}
+		if b.FailTimeout != nil {
+			s.FailTimeout = seconds(time.Duration(*b.FailTimeout))
 		}
 	}
 }
+
+func seconds(d time.Duration) string { return fmt.Sprintf("%ds", d/time.Second) }
 
 const (
 	// zoneBase and zonePerServer are the shared memory that nginx needs, plus a half. They were measured with 64 to
@@ -164,4 +192,20 @@ const (
 func zoneSize(servers int) string {
 	need := max(zoneBase+servers*zonePerServer, zoneMin)
 	return fmt.Sprintf("%dk", (need+zoneUnit-1)/zoneUnit*zoneUnit>>10)
+}
+
+var zoneLine = regexp.MustCompile(`^zone\s+\S+\s+(\d+)([kKmM]?)\s*;`)
+
+// useOwnZone leaves the zone to the operator's lines, which may have none. Only one that is too small for the servers is replaced.
+func (p *Pool) useOwnZone(servers int) {
+	lines := len(p.Lines)
+	p.Lines = slices.DeleteFunc(p.Lines, func(line string) bool {
+		found := zoneLine.FindStringSubmatch(line)
+		if found == nil {
+			return false
+		}
+		size, _ := strconv.Atoi(found[1]) // It has only digits.
+		return size<<map[string]int{"k": 10, "m": 20}[strings.ToLower(found[2])] < zoneBase+servers*zonePerServer
+	})
+	p.NoZone = len(p.Lines) == lines
 }

@@ -26,6 +26,8 @@ type service struct {
 	From     string
 	// Lines are the operator's for the old backend.
 	Lines []string
+	// NginxKeys are further lines of lbsync.yaml, with which an upstream behaves as before.
+	NginxKeys []string
 	// servers are those of the old backend, as entries of the registry have them, by address.
 	servers []pool.Server
 	// notes say what is different.

@@ -2,9 +2,7 @@ package setup
 
 import (
 	"cmp"
-	"fmt"
 	"math/big"
-	"regexp"
 	"slices"
 
 	"rollcall/lbsync/pool"
@@ -31,13 +29,4 @@ func scaleWeights(servers []oldServer) (scale func(weight int) int, ok bool) {
 	common := slices.MaxFunc(weights, func(a, b int) int { return cmp.Or(votes[a]-votes[b], a-b) }) / unit
 	factor := min(max(1, (pool.DefaultWeight+common/2)/common), pool.MaxWeight/(slices.Max(weights)/unit))
 	return func(weight int) int { return weight / unit * factor }, factor > 0
-}
-
-var weightParameter = regexp.MustCompile(`\s+weight=\d+|\s*;$`)
-
-// nginxWeight returns a function that gives a server directive of nginx another weight.
-func nginxWeight(text string) func(weight int) string {
-	return func(weight int) string {
-		return fmt.Sprintf("%s weight=%d;", weightParameter.ReplaceAllString(text, ""), weight)
-	}
 }
