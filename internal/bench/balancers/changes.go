@@ -20,9 +20,9 @@ import (
 const (
 	// changePeriod is the time between two changes.
 	changePeriod = 200 * time.Millisecond
-	// postFailures is the share of POSTs on kept connections that nginx 1.22 loses when it exchanges its workers, and that
-	// no reload can avoid.
-	postFailures = 0.5
+	// postFailures bounds the percentage of POSTs on kept connections that nginx's reloads lose on the loopback, and
+	// distantPostFailures that with a round trip.
+	postFailures, distantPostFailures = 0.5, 3
 	// planSeed makes all kinds of clients see the same changes.
 	planSeed = 1
 )
@@ -35,6 +35,15 @@ type result struct {
 	reloaded float64
 	joins    []time.Duration // from a PUT to the host's first request
 	leaves   []time.Duration // from a DELETE to the host's last request
+}
+
+// changeCells are the reloads, and p50 and p99 of the joins and of the leaves.
+func (r result) changeCells() []string {
+	return []string{
+		measure.Number(r.reloaded),
+		measure.Number(measure.Percentile(r.joins, 50)), measure.Number(measure.Percentile(r.joins, 99)),
+		measure.Number(measure.Percentile(r.leaves, 50)), measure.Number(measure.Percentile(r.leaves, 99)),
+	}
 }
 
 func newResults(all []balancer) []result {
@@ -75,10 +84,10 @@ func (b *bench) runChanges(ctx context.Context, report *measure.Report) error {
 			return err
 		}
 		for _, one := range results {
-			details.Add(k.name, one.name, strconv.Itoa(one.outcome.requests), strconv.Itoa(one.outcome.failures()),
-				strconv.Itoa(one.outcome.retried), reasons(one.outcome.failed), measure.Number(one.reloaded),
-				measure.Number(measure.Percentile(one.joins, 50)), measure.Number(measure.Percentile(one.joins, 99)),
-				measure.Number(measure.Percentile(one.leaves, 50)), measure.Number(measure.Percentile(one.leaves, 99)))
+			details.Add(slices.Concat([]string{
+				k.name, one.name, strconv.Itoa(one.outcome.requests), strconv.Itoa(one.outcome.failures()),
+				strconv.Itoa(one.outcome.retried), reasons(one.outcome.failed),
+			}, one.changeCells())...)
 			reportChanges(report, b.changes, k, one)
 		}
 	}
@@ -211,7 +220,7 @@ func note(results []result, change lastChange, visits map[string]visit) {
 		case change.in && seen:
 			r.joins = append(r.joins, v.first.Sub(change.at))
 		case !change.in && seen:
-			r.leaves = append(r.leaves, v.last.Sub(change.at))
+			r.leaves = append(r.leaves, max(v.last.Sub(change.at), 0))
 		case !change.in:
 			r.leaves = append(r.leaves, 0)
 		}

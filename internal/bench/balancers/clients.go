@@ -1,6 +1,7 @@
 package balancers
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,6 +31,7 @@ type kind struct {
 	method string
 	body   string
 	fresh  bool // a new connection for each request
+	rate   int  // requests a second; 0 is requestRate
 }
 
 // kinds are those whose failures are counted. A client with a kept connection sends a GET again, on a new connection, when
@@ -70,7 +72,7 @@ func (o *outcome) add(tries int, err error) {
 	}
 }
 
-// run asks a balancer at the usual rate until ctx ends. A request that is under way then is finished all the same.
+// run asks a balancer until ctx ends. A request that is under way then is finished all the same.
 func (k kind) run(ctx context.Context, to balancer) outcome {
 	var all outcome
 	var mu sync.Mutex // guards all
@@ -81,7 +83,7 @@ func (k kind) run(ctx context.Context, to balancer) outcome {
 		connections[i] = &http.Client{Transport: transport, Timeout: clientTimeout}
 	}
 	// A balancer that is too slow for the rate has figures all the same.
-	_, _ = measure.Pace(ctx, requestRate, clients, func(i, _ int) error {
+	_, _ = measure.Pace(ctx, cmp.Or(k.rate, requestRate), clients, func(i, _ int) error {
 		tries, err := k.request(context.WithoutCancel(ctx), connections[i], to)
 		mu.Lock()
 		defer mu.Unlock()

@@ -15,6 +15,8 @@ const (
 
 	joinBoundHAProxy = 50
 	joinBoundNginx   = 1000
+	// streamBoundNginx is higher, because reloads are batched in churn.
+	streamBoundNginx = 2000
 )
 
 // runJoins is the row of new hosts: how long until they get their first request, after calm and within a stream of
@@ -26,12 +28,13 @@ func (b *bench) runJoins(ctx context.Context, report *measure.Report) error {
 	}
 	defer r.stop()
 	for _, part := range []struct {
-		work string
-		do   func(context.Context, *bench, []string, []result) error
-		join []string
+		work       string
+		do         func(context.Context, *bench, []string, []result) error
+		join       []string
+		boundNginx float64
 	}{
-		{"a host joins after calm", r.joinOneByOne, addresses(2, b.joins, r.port)},
-		{"a host joins in a stream of 5 changes/s", r.joinInStream, addresses(3, b.joins, r.port)},
+		{"a host joins after calm", r.joinOneByOne, addresses(2, b.joins, r.port), joinBoundNginx},
+		{"a host joins in a stream of 5 changes/s", r.joinInStream, addresses(3, b.joins, r.port), streamBoundNginx},
 	} {
 		b.Say("joins: %s", part.work)
 		results, err := r.underLoad(ctx, b, kinds()[0], r.ours, func(results []result) error {
@@ -40,7 +43,7 @@ func (b *bench) runJoins(ctx context.Context, report *measure.Report) error {
 		if err != nil {
 			return err
 		}
-		for i, bound := range []float64{joinBoundHAProxy, joinBoundNginx} {
+		for i, bound := range []float64{joinBoundHAProxy, part.boundNginx} {
 			one, target := results[i], measure.AtMost(bound)
 			addFigure(report, part.work, one.name, fmt.Sprintf("p50 of %d, ms", len(one.joins)), target, measure.Percentile(one.joins, 50))
 			addFigure(report, part.work, one.name, "p99, ms", target, measure.Percentile(one.joins, 99))

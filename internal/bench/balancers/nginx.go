@@ -2,6 +2,7 @@ package balancers
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -28,6 +29,7 @@ http {
     fastcgi_temp_path DIR/fastcgi;
     uwsgi_temp_path DIR/uwsgi;
     scgi_temp_path DIR/scgi;
+    EXTRA
     include DIR/conf.d/*.conf;
     server {
         listen ADDR;
@@ -49,8 +51,17 @@ type nginx struct {
 	addr string // for clients
 }
 
-// startNginx starts nginx with the file that lbsync would write for some hosts. With verify it tells its generation.
-func (b *bench) startNginx(ctx context.Context, dir string, verify bool, hosts []string) (*nginx, error) {
+// An nginxSetting is what an nginx has at its start.
+type nginxSetting struct {
+	hosts     []string
+	verify    bool   // whether it tells its generation
+	directive string // one more in the http block
+}
+
+var errUnknownDirective = errors.New("unknown directive")
+
+// startNginx starts nginx with the file that lbsync would write.
+func (b *bench) startNginx(ctx context.Context, dir string, s nginxSetting) (*nginx, error) {
 	n := &nginx{dir: dir}
 	var err error
 	if n.addr, err = ports.FreeAddr(ctx); err != nil {
@@ -62,12 +73,12 @@ func (b *bench) startNginx(ctx context.Context, dir string, verify bool, hosts [
 		Check:  config.Command{b.nginx, "-t", "-p", dir, "-c", main},
 		Reload: config.Command{b.nginx, "-s", "reload", "-p", dir, "-c", main},
 	}
-	if verify {
+	if s.verify {
 		if n.conf.Verify, err = ports.FreeAddr(ctx); err != nil {
 			return nil, err
 		}
 	}
-	text, err := n.render(hosts)
+	text, err := n.render(s.hosts)
 	if err != nil {
 		return nil, err
 	}
@@ -77,9 +88,12 @@ func (b *bench) startNginx(ctx context.Context, dir string, verify bool, hosts [
 	if err := os.WriteFile(n.conf.Config, text, 0o644); err != nil {
 		return nil, err
 	}
-	around := strings.NewReplacer("DIR", dir, "ADDR", n.addr, "SERVICE", service).Replace(operatorConf)
+	around := strings.NewReplacer("DIR", dir, "ADDR", n.addr, "SERVICE", service, "EXTRA", s.directive).Replace(operatorConf)
 	if err := os.WriteFile(main, []byte(around), 0o644); err != nil {
 		return nil, err
+	}
+	if err := n.conf.Check.Run(ctx, commandTimeout); err != nil && strings.Contains(err.Error(), errUnknownDirective.Error()) {
+		return nil, fmt.Errorf("%w: %w", errUnknownDirective, err)
 	}
 	if n.Process, err = measure.Start(ctx, "nginx", filepath.Join(dir, "nginx.log"), b.nginx, "-p", dir, "-c", main); err != nil {
 		return nil, err
@@ -96,9 +110,9 @@ func (n *nginx) render(hosts []string) ([]byte, error) {
 	return render(target, hosts)
 }
 
-// yaml is its part of lbsync.yaml.
+// yaml is its item in lbsync.yaml.
 func (n *nginx) yaml() string {
-	return fmt.Sprintf("nginx:\n  - config: %q\n    services: [%s]\n    verify: %q\n    check: %s\n    reload: %s\n",
+	return fmt.Sprintf("  - config: %q\n    services: [%s]\n    verify: %q\n    check: %s\n    reload: %s\n",
 		n.conf.Config, service, n.conf.Verify, list(n.conf.Check), list(n.conf.Reload))
 }
 

@@ -78,10 +78,21 @@ func (b *bench) newRig(ctx context.Context, s setting) (*rig, error) {
 }
 
 // start begins with the hosts: a balancer's checks must find them.
-func (r *rig) start(ctx context.Context, b *bench, s setting) (err error) {
+func (r *rig) start(ctx context.Context, b *bench, s setting) error {
 	if err := r.startHosts(ctx, b, s); err != nil {
 		return err
 	}
+	if err := r.startOurs(ctx, b); err != nil {
+		return err
+	}
+	if err := r.startLbsync(ctx, b, r.conf()); err != nil {
+		return err
+	}
+	return r.converge(ctx)
+}
+
+// startOurs starts the balancers that lbsync keeps.
+func (r *rig) startOurs(ctx context.Context, b *bench) (err error) {
 	if r.haproxy, r.nginx, err = r.startBalancers(ctx, b, "ours", true); err != nil {
 		return err
 	}
@@ -89,11 +100,12 @@ func (r *rig) start(ctx context.Context, b *bench, s setting) (err error) {
 		{nameHAProxy, r.haproxy.conf.Bind, r.haproxy.reloads, r.haproxy.pool},
 		{nameNginx, r.nginx.addr, r.nginx.reloads, r.nginx.pool},
 	}
-	services := fmt.Sprintf("services:\n  %s: {prefix: %s, port: 8080}\n", service, prefix)
-	if err := r.startLbsync(ctx, b, services+r.haproxy.YAML()+r.nginx.yaml()); err != nil {
-		return err
-	}
-	return r.converge(ctx)
+	return nil
+}
+
+// conf is their part of lbsync.yaml. It ends with the list of nginx.
+func (r *rig) conf() string {
+	return fmt.Sprintf("services:\n  %s: {prefix: %s, port: 8080}\n%snginx:\n%s", service, prefix, r.haproxy.YAML(), r.nginx.yaml())
 }
 
 // startHosts starts the hosts and a registry that has them.
@@ -140,21 +152,16 @@ func (r *rig) openHosts(ctx context.Context, s setting) error {
 // startBalancers starts an HAProxy and an nginx, each in a directory of its own. Only those that lbsync keeps have
 // what it needs to ask them.
 func (r *rig) startBalancers(ctx context.Context, b *bench, name string, ours bool) (h *HAProxy, n *nginx, err error) {
-	dirs := []string{filepath.Join(r.dir, name+"-h"), filepath.Join(r.dir, name+"-n")}
-	for _, dir := range dirs {
-		if err := os.Mkdir(dir, 0o755); err != nil {
-			return nil, nil, err
-		}
+	dir := filepath.Join(r.dir, name+"-h")
+	if err := os.Mkdir(dir, 0o755); err != nil {
+		return nil, nil, err
 	}
-	if h, err = StartHAProxy(ctx, b.haproxy, dirs[0], ours, r.addrs); err != nil {
+	if h, err = StartHAProxy(ctx, b.haproxy, dir, ours, r.addrs); err != nil {
 		return nil, nil, err
 	}
 	r.onStop(h.Stop)
-	if n, err = b.startNginx(ctx, dirs[1], ours, r.addrs); err != nil {
-		return nil, nil, err
-	}
-	r.onStop(n.Stop)
-	return h, n, nil
+	n, err = r.addNginx(ctx, b, name+"-n", nginxSetting{hosts: r.addrs, verify: ours})
+	return h, n, err
 }
 
 // startLbsync starts lbsync with the services and balancers of a configuration.

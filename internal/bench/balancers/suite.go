@@ -33,7 +33,7 @@ type bench struct {
 
 // sizes are how much is done.
 type sizes struct {
-	changes  int // in the row "changes", for each kind of client
+	changes  int // in the row "changes", for each kind of client, and in the row "distant"
 	joins    int // in the row "joins", after calm and in a stream each
 	deaths   int // in the row "deaths"
 	idle     int // seconds of heartbeats in the row "heartbeats"
@@ -60,6 +60,7 @@ func Suite(run *measure.Bench) measure.Suite {
 		Head: []string{"work", "of", "figure", "target", "found", "verdict"},
 		Rows: []measure.Row{
 			{Name: "changes", Run: b.runChanges},
+			{Name: "distant", Run: b.runDistant},
 			{Name: "joins", Run: b.runJoins},
 			{Name: "deaths", Run: b.runDeaths},
 			{Name: "heartbeats", Run: b.runHeartbeats},
