@@ -102,7 +102,8 @@ func (t *target) finish(ctx context.Context) {
 	}
 	f.update(now, v.Hosts, t.markOf)
 	cutter, can := t.conf.Driver.(Cutter)
-	if !can || t.running.latest.Servers == nil && !t.hasApplied() { // Then the view is from before.
+	isCurrent := t.running.latest.Servers != nil || t.hasApplied() || t.running.latest.OldTraffic != nil && t.runsFileInPlace()
+	if !can || !isCurrent {
 		return
 	}
 	for _, addr := range f.due(now, v.Hosts) {

@@ -35,6 +35,7 @@ type drainSite struct {
 	daemon    lbtest.Daemon
 	registry  lbtest.Registry
 	open      func() (lbsync.Target, error)
+	pace      timing.Pace
 	syncer    *lbsync.Syncer
 	stop      func()
 	polls     atomic.Int64
@@ -134,7 +135,7 @@ func (d polledHAProxy) Sync(ctx context.Context, file []byte) (lbsync.SyncResult
 // newDrainSite starts "nginx" or "haproxy". Words are pairs of a placeholder of its configuration and what replaces it.
 func newDrainSite(t *testing.T, kind string, words ...string) *drainSite {
 	t.Helper()
-	s := &drainSite{dir: lbtest.ShortDir(t), port: lbtest.FreePort(t)}
+	s := &drainSite{dir: lbtest.ShortDir(t), port: lbtest.FreePort(t), pace: timing.Pace{MinGap: -1, Jitter: -1}}
 	s.web, s.spare, s.chat = newCountingHost(t, "127.0.0.2"), newCountingHost(t, "127.0.0.3"), newCountingHost(t, "127.0.0.4")
 	s.registry.Set("/web", "web", s.web.addr)
 	s.registry.Set("/web", "spare", `{"addr":"`+s.spare.addr+`","backup":true}`)
@@ -195,7 +196,7 @@ func (s *drainSite) startSyncer(t *testing.T) {
 	case *haproxy.Driver:
 		target.Driver = polledHAProxy{d, &s.polls}
 	}
-	target.Pace = timing.Pace{MinGap: -1, Jitter: -1}
+	target.Pace = s.pace
 	_, logger := lbtest.NewLog(t)
 	cfg := &config.Config{Services: map[string]config.Service{"web": {Prefix: "/web"}, "chat": {Prefix: "/chat"}}}
 	s.syncer, err = lbsync.New(cfg, lbsync.Options{

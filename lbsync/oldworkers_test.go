@@ -1,8 +1,11 @@
 package lbsync_test
 
 import (
+	"bytes"
+	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"testing"
 	"time"
 
@@ -190,4 +193,59 @@ func TestCutAfter(t *testing.T) {
 		s.awaitGone(t, s.web)
 		chat.ping(t)
 	})
+}
+
+// While a reload is pending, as one always is in churn, earlier drains still end, and their connections are cut.
+func TestPendingReloadHoldsUpNoDrain(t *testing.T) {
+	s := newDrainSite(t, "nginx")
+	s.stop()
+	s.pace.PerMinute = 3 // One at the start, and one for each drain.
+	s.startSyncer(t)
+	lbtest.Eventually(t, drainLimit, "lbsync has reloaded", func() bool { return s.status().InSync && s.workers() == 1 })
+	web := s.webSocket(t, "/ws")
+	s.webSocket(t, "/chat/ws")
+	s.drain("web/web", drain.Mark{})
+	s.mustHold(t, s.web)
+	s.drain("chat/chat", drain.Mark{})
+	s.mustHold(t, s.chat)
+	s.registry.Set("/web", "new", "127.0.0.6:80")
+	s.mustHold(t, s.web, func() { web.ping(t) })
+	_ = web.Close() // The test sees if it stays open.
+	s.awaitGone(t, s.web)
+	s.drain("chat/chat", drain.Mark{CutAfter: 1})
+	s.awaitGone(t, s.chat)
+}
+
+// With keepalive_min_timeout, an old worker keeps an idle client, whose next request goes to a removed host. An nginx without the directive
+// closes the connection. Either way, a host that is called gone gets no request.
+func TestIdleClientOfOldNginxWorker(t *testing.T) {
+	program, err := os.ReadFile(lbtest.Program(t, "nginx"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	keeps, directive := bytes.Contains(program, []byte("keepalive_min_timeout")), ""
+	if keeps {
+		directive = "; keepalive_min_timeout 1m"
+	}
+	s := newDrainSite(t, "nginx", "LISTEN", directive)
+	c := s.connect(t, getOf("/"))
+	c.await(t, "HTTP/1.1 200")
+	s.registry.Delete("/web", "web")
+	if keeps {
+		weight := 0
+		s.mustHold(t, s.web, func() {
+			weight = weight%100 + 1
+			s.registry.Set("/chat", "chat", fmt.Sprintf(`{"addr":%q,"weight":%d}`, s.chat.addr, weight))
+		})
+		c.send(t, getOf("/"))
+		awaitCount(t, "the removed host gets the request", &s.web.requests, 2)
+		_ = c.Close() // The test sees if it stays open.
+	}
+	s.awaitGone(t, s.web)
+	before := s.web.requests.Load()
+	_, _ = io.WriteString(c, getOf("/")) // The connection should be closed.
+	_, _ = io.Copy(io.Discard, c)
+	if n := s.web.requests.Load() - before; n != 0 {
+		t.Errorf("%d requests at a host that is gone", n)
+	}
 }

@@ -18,6 +18,7 @@ type reloads struct {
 	reason    string        // why one is needed; empty for none
 	at        time.Time     // when the pending one may begin; zero: none is pending
 	addresses bindable.Wait // of the pending one
+	probedAt  time.Time     // when hosts were last found to work while one was batched
 	ends      []time.Time   // of the latest
 	failed    int           // in a row
 }
@@ -64,6 +65,10 @@ func (t *target) delayReload(ctx context.Context) phase {
 			return t.afterRound
 		}
 		timing.Sleep(ctx, r.at.Sub(now))
+	}
+	if at := t.batchUntil(ctx, now); !at.IsZero() {
+		t.schedule.wakeAt = at
+		return t.afterRound
 	}
 	return t.check
 }

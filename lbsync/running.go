@@ -102,6 +102,11 @@ func (t *target) hasApplied() bool {
 	return t.running.applied != nil && bytes.Equal(t.running.applied, t.desired.text)
 }
 
+// runsFileInPlace reports whether the balancer runs the file in place, which may be older than the desired one.
+func (t *target) runsFileInPlace() bool {
+	return t.running.applied != nil && t.file.Has(t.running.applied)
+}
+
 // view finds out which hosts the balancer serves. If it cannot be seen, the earlier hosts stay and are marked as stale, so that they are
 // not reported.
 func (t *target) view() {
@@ -124,7 +129,10 @@ func (t *target) view() {
 	case t.hasApplied():
 		v.Assume(t.wanted.pools, result.OldWorkers)
 		v.Confirm(t.wanted.snapshots)
-	case t.running.applied != nil && t.file.Has(t.running.applied): // A change of one service must not hold up the waits for others.
+	case t.runsFileInPlace(): // A pending change must not hold up the waits for earlier ones, or for other services.
+		if result.OldTraffic != nil {
+			v.AssumeWith(t.running.pools, *result.OldTraffic)
+		}
 		v.ConfirmUnchanged(t.wanted.snapshots, t.wanted.pools, t.running.pools)
 	}
 }

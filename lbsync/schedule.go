@@ -17,6 +17,8 @@ type schedule struct {
 	wakeAt         time.Time // when to begin a round if no pool changes; zero: after the pause
 	changedAt      time.Time // when the balancer was last changed
 	inBurst        bool      // whether the latest change came soon after the one before it
+	firstChange    time.Time // of the pools, since the balancer last had them; zero: it has them
+	lastChange     time.Time // of the pools
 	fileStaleSince time.Time // since when the file is older than what is applied; zero: it is not older
 }
 
@@ -30,6 +32,13 @@ func (s *schedule) next(now time.Time, pause time.Duration, servers int) time.Ti
 		return s.wakeAt
 	}
 	return at
+}
+
+// poolChanged records a change of a pool.
+func (s *schedule) poolChanged(now time.Time) {
+	if s.lastChange = now; s.firstChange.IsZero() {
+		s.firstChange = now
+	}
 }
 
 // changed records a change of the balancer.

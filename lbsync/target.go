@@ -175,6 +175,7 @@ func (t *target) wait(ctx context.Context) phase {
 func (t *target) debounce(ctx context.Context) phase {
 	first := time.Now()
 	for last := first; ; {
+		t.schedule.poolChanged(last)
 		at := t.schedule.ApplyAt(first, last, t.schedule.changedAt)
 		if t.running.latest.Dynamic {
 			at = timing.Later(first, t.schedule.changedAt.Add(t.schedule.LiveGap))
@@ -290,6 +291,7 @@ func (t *target) syncServers(ctx context.Context) phase {
 func (t *target) recordApplied() {
 	now, isNew := time.Now(), !t.hasApplied()
 	t.schedule.inBurst, t.running.pools = false, t.desired.pools
+	t.schedule.firstChange = time.Time{}
 	if isNew {
 		t.schedule.changed(now)
 		t.running.applied = t.desired.text

@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"time"
 
+	"rollcall/lbsync/config"
+	"rollcall/lbsync/guard"
 	"rollcall/lbsync/internal/knock"
 )
 
@@ -75,6 +77,11 @@ func (p *prober) try(ctx context.Context, addr netip.AddrPort) (begun time.Time,
 		return begun, true, false
 	}
 	return begun, false, ctx.Err() == nil && provesDeath(err)
+}
+
+// Works reports whether a host answers a request before ctx ends. It is false for a service whose hosts are not to be probed.
+func (s *Service) Works(ctx context.Context, addr netip.AddrPort) bool {
+	return s.conf.Probe != config.ProbeNone && knock.Request(ctx, s.prober.dial, addr, s.conf.Balancing) == guard.AnswerGood
 }
 
 // provesDeath tells whether an error shows that the host is dead. Local errors, such as too many open files or no route

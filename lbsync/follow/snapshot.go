@@ -28,6 +28,8 @@ type Snapshot struct {
 	// Confirms are the ids of the drain marks and questions that the registry had when the pool was made. Those of a second site
 	// begin with [reports.RemoteKey].
 	Confirms []string
+	// Removed are the hosts of the own site that have lately left on purpose, and may still work. They are sorted.
+	Removed []netip.AddrPort
 	// Standing is for the checks of balancers.
 	Standing guard.Standing
 	// remote is that of the second site; nil if there is none. It shares the traffic if share is true.
@@ -54,6 +56,7 @@ func (s *Service) ownSnapshot() Snapshot {
 		Index:      s.poolIndex,
 		Refs:       s.refs,
 		Confirms:   s.confirms,
+		Removed:    s.decided.Removed,
 		Standing:   s.decided.Standing,
 		share:      s.share.on,
 	}

@@ -24,6 +24,8 @@ func (g *Guard) build(now time.Time) Decision {
 				s.State = pool.Up
 			}
 			d.Servers = append(d.Servers, s)
+		} else if h.exit.kind == exitOnPurpose && !h.exit.final {
+			d.Removed = append(d.Removed, h.server.Addr)
 		}
 		d.Hosts = append(d.Hosts, g.status(now, h))
 	}

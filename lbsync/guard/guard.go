@@ -47,6 +47,8 @@ type Decision struct {
 	Probes []netip.AddrPort
 	// Arrived are the addresses that new hosts have registered since the previous decision.
 	Arrived []netip.AddrPort
+	// Removed are the hosts that have lately left on purpose, and may still work. They are sorted.
+	Removed []netip.AddrPort
 	// Standing is for the checks of balancers.
 	Standing Standing
 	// Hosts are all that the guard knows, each address once, sorted by address.

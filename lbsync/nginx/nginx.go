@@ -39,8 +39,8 @@ const (
 	checkTimeout = 10 * time.Second
 	// reloadTimeout is for a command that only sends a signal, perhaps through systemctl.
 	reloadTimeout = 20 * time.Second
-	// minGap is the default pause between two reloads. Even with the longest jitter and a slow reload, a change during
-	// a burst is served within about a second.
+	// minGap is the default pause between two reloads. Even with the longest jitter and a slow reload, a change that
+	// is not batched is served within about a second.
 	minGap = 400 * time.Millisecond
 	// perMinute is the default limit of reloads, which a stream of changes does not reach with that pause.
 	perMinute = 100
@@ -92,8 +92,9 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 	if err := lint.Try(d, conf.Services); err != nil {
 		return lbsync.Target{}, err
 	}
+	pace := timing.Pace{MinGap: minGap, PerMinute: perMinute, Batch: !d.marker.Stream} // A reload closes no connection of a stream.
 	return lbsync.Target{
-		Config: conf.Config, Services: conf.Services, Driver: d, Zone: conf.Zone, Pace: timing.NewPace(conf.Pace, timing.Pace{MinGap: minGap, PerMinute: perMinute}),
+		Config: conf.Config, Services: conf.Services, Driver: d, Zone: conf.Zone, Pace: timing.NewPace(conf.Pace, pace),
 		NeededAtStart: true,
 		Signature:     ownFile,
 		Backends:      d.backends,

@@ -2,6 +2,7 @@
 package timing
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"time"
@@ -15,6 +16,8 @@ type Delays struct {
 	Quiet time.Duration
 	// MaxDelay is the longest delay of a change during a burst. Default 2 s.
 	MaxDelay time.Duration
+	// ChurnQuiet replaces Quiet in churn, see [Pace.InChurn]. Default Quiet if that is given, else 500 ms.
+	ChurnQuiet time.Duration
 	// LiveGap is the shortest time between two rounds for a balancer that takes changes without a reload. Default 20 ms.
 	LiveGap time.Duration
 	// Relist is how often a prefix is listed even if nothing has changed. Default 60 s.
@@ -35,9 +38,11 @@ type Delays struct {
 
 // WithDefaults fills in what is zero.
 func (t Delays) WithDefaults() Delays {
+	t.ChurnQuiet = cmp.Or(t.ChurnQuiet, t.Quiet)
 	for field, value := range map[*time.Duration]time.Duration{
 		&t.Quiet:        200 * time.Millisecond,
 		&t.MaxDelay:     2 * time.Second,
+		&t.ChurnQuiet:   500 * time.Millisecond,
 		&t.LiveGap:      20 * time.Millisecond,
 		&t.Relist:       time.Minute,
 		&t.Drift:        5 * time.Second,
@@ -108,6 +113,14 @@ func (t Delays) ApplyAt(first, last, lastApplied time.Time) time.Time {
 	return at
 }
 
+// maxBatchDelay leaves time for the reload itself, so that a change is in use within the default of MaxDelay.
+const maxBatchDelay = 1500 * time.Millisecond
+
+// BatchUntil returns how long a reload in churn waits for more changes. first and last are the times of the first and the latest pending one.
+func (t Delays) BatchUntil(first, last time.Time) time.Time {
+	return Earlier(last.Add(t.ChurnQuiet), first.Add(min(t.MaxDelay, maxBatchDelay)))
+}
+
 // Pace limits how often a balancer is reloaded. A reload that has to wait is delayed, never dropped. A zero field means
 // its default; a negative one means no limit.
 type Pace struct {
@@ -118,6 +131,20 @@ type Pace struct {
 	// Jitter is the longest random delay before a reload, so that a fleet does not reload at the same moment. Default
 	// 100 ms.
 	Jitter time.Duration
+	// Batch is for a balancer whose reloads cost requests: in churn, they wait for more changes.
+	Batch bool
+}
+
+// Churn is churnReloads within churnWindow. Batched reloads are frequent enough to count as churn, too.
+const (
+	churnReloads = 3
+	churnWindow  = 7 * time.Second
+)
+
+// InChurn reports whether reloads are to be batched now. earlier are the ends of previous reloads, in their order.
+func (p Pace) InChurn(now time.Time, earlier []time.Time) bool {
+	n := len(earlier)
+	return p.Batch && n >= churnReloads && now.Sub(earlier[n-churnReloads]) < churnWindow
 }
 
 // WithDefaults fills in what is zero.
@@ -157,9 +184,18 @@ func Later(a, b time.Time) time.Time {
 	return b
 }
 
-// NewPace returns the pace of lbsync.yaml, with missing values from defaults.
+// Earlier returns the earlier time.
+func Earlier(a, b time.Time) time.Time {
+	if a.Before(b) {
+		return a
+	}
+	return b
+}
+
+// NewPace returns the pace of lbsync.yaml, with missing values from defaults. An operator who sets a limit gets that one alone.
 func NewPace(c config.Pace, defaults Pace) Pace {
 	p := defaults
+	p.Batch = p.Batch && c.MinGap == nil && c.PerMinute == 0
 	if c.MinGap != nil {
 		p.MinGap = orNone(*c.MinGap)
 	}
