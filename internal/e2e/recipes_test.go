@@ -15,9 +15,11 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"rollcall/internal/latency"
 	"rollcall/internal/lbsyncd"
 	"rollcall/internal/tlsfiles/tlstest"
 	"rollcall/lbsync"
@@ -60,6 +62,7 @@ func TestRecipes(t *testing.T) {
 		{"nginx", "yaml nginx", testNginx},
 		{"nginxsource", "yaml nginx", testSource},
 		{"nginxtcp", "yaml nginx", testTCP},
+		{"nginxfront", "yaml haproxy nginx", testNginxInFront},
 	} {
 		r := &recipe{yaml: yaml, own: own, ports: map[string]string{}}
 		for lang := range strings.FieldsSeq(tt.langs) {
@@ -139,9 +142,9 @@ func (r *recipe) start(t *testing.T, edits ...string) {
 	}
 	r.write(t, "lbsync.yaml", edit(yaml))
 	var command []string
-	if own := edit(r.block("nginx")); own != "" {
+	if r.block("haproxy") == "" {
 		command = []string{lbtest.Program(t, "nginx"), "-c", filepath.Join(r.dir, "nginx.conf")}
-		r.write(t, "nginx.conf", nginxMain(r.dir, own))
+		r.write(t, "nginx.conf", nginxMain(r.dir, edit(r.block("nginx"))))
 		r.write(t, "stream.d/none.conf", "")
 		r.write(t, "conf.d/none.conf", "")
 	} else {
@@ -495,5 +498,50 @@ func testNginx(t *testing.T, r *recipe) {
 	}
 	if n := connections() - before; n > 5 {
 		t.Errorf("%d connections for 20 requests", n)
+	}
+}
+
+// Distant clients lose no POST on kept connections while hosts come and go, and HAProxy balances by their own addresses.
+func testNginxInFront(t *testing.T, r *recipe) {
+	t.Helper()
+	echo, _ := newEcho(t)
+	r.registry.Set("/web", "echo", echo)
+	r.start(t, "prefix: /web", "prefix: /web, balance: source")
+	own := strings.Replace(r.local(t, r.block("nginx")), "127.0.0.1:8080", "127.0.0.1:"+r.ports["8080"], 1)
+	r.write(t, "nginx.conf", nginxMain(r.dir, own))
+	lbtest.Start(t, lbtest.Program(t, "nginx"), "-c", filepath.Join(r.dir, "nginx.conf"))
+	r.answers(t, "echo", "80", "/")
+	r.checkWebSocket(t)
+
+	relay, err := latency.Relay(t.Context(), "127.0.0.1:"+r.ports["80"], 40*time.Millisecond)
+	if err != nil {
+		t.Fatal(err)
+	}
+	load := lbtest.StartLoad(t, strings.TrimPrefix(relay, "127.0.0.1:"), 150)
+	var posts atomic.Int64
+	for i, previous := 0, "echo"; i < 10; i++ {
+		name, before := fmt.Sprint("host", i), posts.Load()
+		r.registry.Set("/web", name, lbtest.Serve(t, "127.0.0.3:"+lbtest.FreePort(t), func(w http.ResponseWriter, req *http.Request) {
+			if req.Method == http.MethodPost {
+				posts.Add(1)
+			}
+			_, _ = io.WriteString(w, name) // The test sees what is missing.
+		}))
+		r.registry.Delete("/web", previous)
+		r.answers(t, name, "80", "/")
+		lbtest.Eventually(t, 20*time.Second, "POSTs reach the hosts", func() bool { return posts.Load() >= before+20 })
+		previous = name
+	}
+	if failures := load.Stop(); len(failures) > 0 {
+		t.Errorf("%d of %d requests failed: %q", len(failures), load.Done(), failures)
+	}
+
+	r.register(t, "/web", "other", 4)
+	last := 0
+	for _, want := range []string{"other", "host9"} {
+		lbtest.Eventually(t, 20*time.Second, "some client gets to "+want, func() bool {
+			last = last%200 + 1
+			return r.ask(t, newClient(last), "80", "/") == want
+		})
 	}
 }
