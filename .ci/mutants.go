@@ -118,6 +118,7 @@ func main() {
 		{guardMutants, guardTests},
 		{planMutants, planTests},
 		{waitMutants, waitTests},
+		{churnMutants, churnTests},
 	} {
 		for _, m := range group.mutants {
 			if strings.Contains(m.name, only) {

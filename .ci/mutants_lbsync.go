@@ -74,3 +74,24 @@ var waitTests = [][]string{
 	{"./internal/machines", "-count=1", "-failfast"},
 	{"./lbsync", "-count=1", "-failfast", "-run", "Confirm"},
 }
+
+// churnMutants break the batching of nginx's reloads.
+var churnMutants = []mutant{
+	{"churn: a dead host waits", "lbsync/churn.go",
+		"if b.urgent || t.isAwaited(i) {",
+		"if t.isAwaited(i) {"},
+	{"churn: a deploy waits", "lbsync/churn.go",
+		"if b.urgent || t.isAwaited(i) {",
+		"if b.urgent {"},
+	{"churn: hosts that fail their probes wait", "lbsync/churn.go",
+		"return group.Wait() == nil",
+		"return group.Wait() == nil || true"},
+	{"churn: a single change waits", "lbsync/churn.go",
+		"return all, changes > 1",
+		"return all, changes > 0"},
+	{"churn: old workers are not polled while a reload is pending", "lbsync/running.go",
+		"v.AssumeWith(t.running.pools, *result.OldTraffic)",
+		"_ = result"},
+}
+
+var churnTests = [][]string{{"./lbsync", "-count=1", "-failfast", "-run", "Churn|SingleChanges|PendingReload"}}
