@@ -149,5 +149,7 @@ func (h *host) close() {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	_ = h.server.Close() // There is nobody to tell.
+	if h.server != nil { // Its address may have been taken.
+		_ = h.server.Close() // There is nobody to tell.
+	}
 }
