@@ -69,7 +69,7 @@ KUBE_SCHEMAS_SUM := h1:tGKuv0awYHn11Cb6KPsZKxUmHgavF46K3NvVH0Nse9U=
 CHARTFLAGS ?=
 
 # Programs that the tests start or that the race detector needs; .ci/install-tools knows the package of each.
-TEST_TOOLS  := haproxy nginx ngx_stream_module.so redis-server etcd etcdctl promtool ip nft cc systemd-analyze systemd-nspawn curl openssl jq chromium ansible-playbook
+TEST_TOOLS  := haproxy nginx ngx_stream_module.so keepalived redis-server etcd etcdctl promtool ip nft cc systemd-analyze systemd-nspawn curl openssl jq chromium ansible-playbook
 BENCH_TOOLS := etcd wrk ip
 LBSYNC_TOOLS := haproxy nginx
 
@@ -174,7 +174,7 @@ trouble: ## Have checks, agents, hosts, lbsync and the registry fail at random, 
 	@$(GO) test -run '^TestAnswersAtRandom$$' -count=1 -v -timeout=48h ./internal/e2e -answers.for=$(TROUBLE)
 	@$(GO) test -run '^TestNeverWorse' -count=1 -v -timeout=48h ./internal/e2e -neverworse.for=$(TROUBLE)
 
-fleet: ## Have hosts come and go under load, behind HAProxy and nginx, and see that no request fails: make fleet FLEET=500.
+fleet: ## Have hosts come and go under load, behind HAProxy and nginx; no request may fail, but POSTs at nginx's reloads: make fleet FLEET=500.
 	@.ci/install-tools $(LBSYNC_TOOLS)
 	@$(GO) test -run '^TestFleet$$' -count=1 -v -timeout=2h ./internal/e2e -fleet.hosts=$(FLEET)
 

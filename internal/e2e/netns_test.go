@@ -42,6 +42,7 @@ func TestNetns(t *testing.T) {
 		})
 	}
 	// The longest first.
+	begin(func() bool { return t.Run("Keepalived", testNetnsKeepalived) })
 	begin(func() bool { return t.Run("Clock", testNetnsClock) })
 	begin(func() bool { return t.Run("Partition", testNetnsPartition) })
 	begin(func() bool { return t.Run("PauseLong", testNetnsPauseLong) })

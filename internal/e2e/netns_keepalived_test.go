@@ -1,0 +1,121 @@
+//go:build linux
+
+package e2e
+
+import (
+	"context"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"rollcall/lbsync/lbtest"
+)
+
+// preemptTime is longer than keepalived needs to take an address from a machine with a lower priority: three advertisements, and a skew.
+const preemptTime = 5 * time.Second
+
+// A vrrpMachine has HAProxy and keepalived in a network namespace.
+type vrrpMachine struct {
+	*labNode
+	dir                 string
+	haproxy, keepalived lbtest.Daemon
+}
+
+func (l *lab) addVRRPMachine(number int, keepalived, host string) *vrrpMachine {
+	l.t.Helper()
+	m := &vrrpMachine{labNode: l.plug(number), dir: l.t.TempDir()}
+	for name, text := range map[string]string{
+		"keepalived.conf": strings.ReplaceAll(keepalived, "10.0.0.10", l.subnet+".10"),
+		"haproxy.cfg": "global\n maxconn 100\ndefaults\n mode http\n timeout connect 5s\n timeout client 30s\n timeout server 30s\n" +
+			"listen web\n bind :80\n server host " + host + "\n",
+	} {
+		if err := os.WriteFile(filepath.Join(m.dir, name), []byte(text), 0o600); err != nil {
+			l.t.Fatal(err)
+		}
+	}
+	return m
+}
+
+func (m *vrrpMachine) startHAProxy() {
+	t := m.lab.t
+	m.haproxy = lbtest.Start(t, "ip", "netns", "exec", m.ns, lbtest.Program(t, "haproxy"), "-W", "-f", m.dir+"/haproxy.cfg")
+}
+
+func (m *vrrpMachine) boot() {
+	t, run := m.lab.t, m.lab.t.TempDir()
+	m.lab.ip("-n", m.ns, "addr", "flush", "dev", "eth0", "secondary")
+	m.lab.ip("-n", m.lab.prefix, "link", "set", m.link, "up")
+	m.startHAProxy()
+	m.keepalived = lbtest.Start(t, "ip", "netns", "exec", m.ns, lbtest.Program(t, "keepalived"), "--dont-fork", "--vrrp", "--no-syslog",
+		"--log-console", "--use-file", m.dir+"/keepalived.conf", "--pid", run+"/main.pid", "--vrrp_pid", run+"/vrrp.pid")
+}
+
+func (m *vrrpMachine) powerOff() {
+	m.lab.ip("-n", m.lab.prefix, "link", "set", m.link, "down")
+	m.keepalived.Kill(m.lab.t)
+	m.haproxy.Kill(m.lab.t)
+}
+
+func (m *vrrpMachine) hasAddress() bool {
+	out, err := exec.CommandContext(m.lab.t.Context(), "ip", "-n", m.ns, "addr", "show", "dev", "eth0").Output()
+	if err != nil {
+		m.lab.t.Fatal(err)
+	}
+	return strings.Contains(string(out), m.lab.subnet+".10/")
+}
+
+// The keepalived.conf of docs/lbsync.md moves the address when HAProxy or its machine dies, and no request fails at their return.
+func testNetnsKeepalived(t *testing.T) {
+	l := newLab(t)
+	blocks := fenced(t, "lbsync.md", "text")
+	conf := blocks[slices.IndexFunc(blocks, func(b string) bool { return strings.Contains(b, "vrrp_instance") })]
+	host := lbtest.Serve(t, l.subnet+".254:0", func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, "ok") // The test sees what is missing.
+	})
+	first, second := l.addVRRPMachine(1, conf, host), l.addVRRPMachine(2, strings.Replace(conf, "priority 100", "priority 90", 1), host)
+	first.boot()
+	l.eventually(30*time.Second, "the first machine has the address", first.hasAddress)
+	load := lbtest.StartLoad(t, "80", 100, func(c *http.Client) {
+		c.Transport.(*http.Transport).DialContext = func(ctx context.Context, network, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, network, l.subnet+".10:80")
+		}
+	})
+	undisturbed := func(what string, active, passive *vrrpMachine, do func()) {
+		t.Helper()
+		failed, done := len(load.Failures()), load.Done()
+		do()
+		l.watchFor(preemptTime + 2*time.Second) // The script has to pass first.
+		if failures := load.Failures()[failed:]; len(failures) > 0 || !active.hasAddress() || passive.hasAddress() {
+			t.Fatalf("%s: the address has moved, or requests have failed: %v", what, failures)
+		}
+		t.Logf("%s: 0 of %d requests failed", what, load.Done()-done)
+	}
+	undisturbed("the second machine boots", first, second, second.boot)
+	l.failOver("HAProxy dies", load, second, func() { first.haproxy.Kill(t) })
+	undisturbed("HAProxy returns", second, first, first.startHAProxy)
+	l.failOver("the machine dies", load, first, second.powerOff)
+	undisturbed("the machine returns", first, second, second.boot)
+}
+
+// failOver causes a fault, and waits until another machine has the address and requests no longer fail.
+func (l *lab) failOver(what string, load *lbtest.Load, to *vrrpMachine, fault func()) {
+	l.t.Helper()
+	before := len(load.Failures())
+	fault()
+	took := l.eventually(30*time.Second, what+": the address moves", to.hasAddress)
+	moved, failed, done := time.Now(), before, load.Done()
+	l.eventually(30*time.Second, what+": 100 requests in a row succeed", func() bool {
+		if n := len(load.Failures()); n > failed {
+			failed, done = n, load.Done()
+		}
+		return load.Done() >= done+100 && time.Since(moved) > took // By now, TCP has retried what was sent meanwhile.
+	})
+	l.t.Logf("%s: the address moves after %v, %d requests failed", what, took.Round(100*time.Millisecond), failed-before)
+}
