@@ -119,6 +119,7 @@ func main() {
 		{planMutants, planTests},
 		{waitMutants, waitTests},
 		{initMutants, initTests},
+		{churnMutants, churnTests},
 	} {
 		for _, m := range group.mutants {
 			if strings.Contains(m.name, only) {
