@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -24,6 +25,8 @@ type Check struct {
 	Target string
 	// Host is the header Host of an HTTP check. Empty is that of the URL.
 	Host string
+	// AtEntry has an http, https or tcp check connect to the address of the entry, and not to that of the target.
+	AtEntry bool
 	// Rise is how many good checks in a row bring the service up, Fall how many bad ones take it down.
 	Rise, Fall int
 	// Interval is the time between two checks, Timeout the limit of each.
@@ -71,6 +74,16 @@ func (c *Check) probe() (probe, error) {
 	return nil, fmt.Errorf("--check %s: must be http, https, tcp, grpc or a command", c.Target)
 }
 
+// probe returns that of the service's check.
+func (s *Service) probe() (probe, error) {
+	check := s.Check
+	if u, err := url.Parse(check.Target); check.AtEntry && err == nil && u.Host != "" {
+		check.Host, u.Host = cmp.Or(check.Host, u.Host), addressIn(s.entry.value)
+		check.Target = u.String()
+	}
+	return check.probe()
+}
+
 // follow sends the state of the service when its check changes it, until ctx ends. An empty state is that of a service that has not worked
 // yet. If its check goes on failing, and the service accepts connections, it is down: perhaps only the check is wrong, and balancers that
 // have no other host try it. A check that could not be made changes nothing.
@@ -81,7 +94,7 @@ func (s *Service) follow(ctx context.Context, state pool.State, states chan<- po
 		case <-ctx.Done():
 		}
 	}
-	try, err := s.Check.probe()
+	try, err := s.probe()
 	if try == nil || err != nil { // Validate has found the error.
 		send(pool.Up)
 		return

@@ -2,8 +2,10 @@ package agent
 
 import (
 	"context"
+	"net/netip"
 	"time"
 
+	"rollcall/internal/faults"
 	"rollcall/internal/machines"
 	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
@@ -21,6 +23,9 @@ type Found struct {
 	// Inherited are those whose keys may hold an entry of the agent's previous run. The value is empty if the container does not run.
 	Inherited []Settings
 }
+
+// Address returns what {ip} stands for.
+func (s *Settings) Address(ctx context.Context) (netip.Addr, error) { return s.address(ctx) }
 
 // find runs Find. The channel is closed when that has returned, and nil without it.
 func (h *Host) find(ctx context.Context) <-chan Found {
@@ -75,6 +80,31 @@ func (h *Host) startMarking(ctx context.Context, settings Settings, mark func(*S
 			return mark(s, attempt)
 		})
 	})
+}
+
+// resume takes the state of the service from its entry; see [Settings.ResumesSince]. If there is none to continue, it waits until ctx ends
+// and returns false.
+func (s *Service) resume(ctx context.Context) bool {
+	s.state = ""
+	var resp *client.Response
+	err := s.eventually(ctx, retryPause, "read the entry", func() (err error) {
+		attempt, cancel := context.WithTimeout(ctx, 2*dialTimeout) // The first node may be dead.
+		defer cancel()
+		if resp, err = s.client.Get(attempt, s.entry.key, client.GetOptions{}); client.IsNotFound(err) {
+			resp, err = nil, nil
+		}
+		return err
+	})
+	s.noteFault(faults.Register, nil)
+	if err == nil && resp != nil && resp.Node != nil && resp.Node.TTL > 0 && resp.Node.Value == s.entry.value {
+		age := s.TTL - time.Duration(resp.Node.TTL-1)*time.Second // at most, since the TTL is rounded up
+		if time.Since(s.ResumesSince) > age {
+			s.state = pool.Up
+			return true
+		}
+	}
+	<-ctx.Done()
+	return false
 }
 
 // markEnded marks the service's own entry.

@@ -3,10 +3,14 @@ package agent
 import (
 	"context"
 	"log/slog"
+	"net"
+	"net/http"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
 )
 
@@ -90,5 +94,61 @@ func TestEntryOfAnotherRun(t *testing.T) {
 			report(c.found)
 			f.wantEntry(t, name, c.want)
 		})
+	}
+}
+
+// A container whose health is unknown keeps the entry that it had, and gets no other.
+func TestResume(t *testing.T) {
+	t.Parallel()
+	own := containerAt("10.0.1.1:8080")[0].Value
+	for name, c := range map[string]struct {
+		present string
+		runsFor time.Duration
+		want    string
+	}{
+		"it was up":             {own, time.Hour, own},
+		"it was down":           {withField(own, "state", "down"), time.Hour, ""},
+		"it had no entry":       {"", time.Hour, ""},
+		"it had another port":   {containerAt("10.0.1.1:8081")[0].Value, time.Hour, ""},
+		"a predecessor's entry": {own, 2 * time.Second, ""},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f, services := newFakeSite(t), containerAt("10.0.1.1:8080")
+			if c.present != "" {
+				if _, err := f.Set(t.Context(), "/frontends/fe1", c.present, client.SetOptions{TTL: services[0].TTL}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			time.Sleep(3 * time.Second)
+			report, _ := f.runFinder(t)
+			services[0].ResumesSince = time.Now().Add(-c.runsFor)
+			report(Found{Services: services})
+			time.Sleep(time.Minute)
+			f.wantEntry(t, name, c.want)
+			report(Found{Services: containerAt("10.0.1.1:8080")})
+			f.wantEntry(t, name+", and is healthy now", own)
+		})
+	}
+}
+
+// A service in the machine's network is checked where load balancers connect.
+func TestCheckAtEntry(t *testing.T) {
+	t.Parallel()
+	for listens, want := range map[string]bool{"127.0.0.2": true, "127.0.0.1": false} {
+		_, port, _ := net.SplitHostPort(lbtest.Serve(t, listens+":0", func(w http.ResponseWriter, r *http.Request) {
+			if !strings.HasPrefix(r.Host, "127.0.0.1:") || r.URL.RequestURI() != "/up?all" {
+				http.NotFound(w, r)
+			}
+		}))
+		for _, target := range []string{"tcp://127.0.0.1:" + port, "http://127.0.0.1:" + port + "/up?all"} {
+			s := Service{Settings: Settings{Check: Check{Target: target, AtEntry: true}}, entry: entry{value: "127.0.0.2:" + port}}
+			try, err := s.probe()
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := try(t.Context()); (err == nil) != want {
+				t.Errorf("%s, listening on %s: %v", target, listens, err)
+			}
+		}
 	}
 }

@@ -46,6 +46,9 @@ type Settings struct {
 	Reports      string // Directory of the balancers' reports.
 	// OutlivesAgent leaves the entry to its TTL when the agent ends, so that the agent can restart.
 	OutlivesAgent bool
+	// ResumesSince, unless zero, is the start of a container whose health is unknown. The service then only continues an entry that is up, and
+	// that the agent's previous run has renewed since that time.
+	ResumesSince time.Time
 }
 
 // Defaults returns settings that lack the nodes, a key and a value.
@@ -176,6 +179,9 @@ func (s *Service) Run(ctx, patience context.Context) {
 // runEntry does the work of Run for one entry. It returns true if the service has to begin again: its address has changed, or it has left its
 // key to another machine.
 func (s *Service) runEntry(ctx, patience context.Context) (again bool) {
+	if !s.ResumesSince.IsZero() && !s.resume(ctx) {
+		return false
+	}
 	var checks sync.WaitGroup
 	defer checks.Wait()
 	checking, stopChecks := context.WithCancel(ctx)
