@@ -188,11 +188,25 @@ func (f *registerFlags) run(ctx context.Context, app *cli, host *agent.Host, com
 			return err
 		}
 		host.Find, engine.Faults = engine.Follow, f.faults
+		if len(command) == 0 && f.dir == "" && f.Key == "" { // An exit interrupts no other service.
+			return runRestartable(ctx, patience, host, engine)
+		}
 	}
 	if len(command) == 0 {
 		return host.Run(ctx, patience)
 	}
 	return f.runProgram(ctx, patience, app, host, command)
+}
+
+// runRestartable runs the host until ctx ends or the engine needs a restart of the agent, which is an error.
+func runRestartable(ctx, shutdownCtx context.Context, host *agent.Host, engine *docker.Engine) error {
+	running, exit := context.WithCancelCause(ctx)
+	defer exit(nil)
+	engine.Exit = exit
+	if err := host.Run(running, shutdownCtx); err != nil || ctx.Err() != nil {
+		return err
+	}
+	return fmt.Errorf("exiting so that Docker restarts the agent: %w", context.Cause(running))
 }
 
 // stopSignals are those that --stop-signal can name.

@@ -1,16 +1,16 @@
 package docker
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
-	"net"
+	"net/netip"
 	"path"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"rollcall/internal/agent"
 	"rollcall/lbsync/pool"
@@ -24,6 +24,14 @@ const (
 
 var labelNames = []string{"service", "port", "weight", "zone", "check", "network"}
 
+// The states of a container's own health check. One without a check counts as healthy.
+const (
+	healthy   = "healthy"
+	unhealthy = "unhealthy"
+	starting  = "starting"
+	reset     = "reset" // Podman 5, after a pause
+)
+
 // A container is what a listing says of one.
 type container struct {
 	ID              string `json:"Id"`
@@ -31,15 +39,13 @@ type container struct {
 	Labels          map[string]string
 	State, Status   string
 	Ports           []port
-	NetworkSettings struct {
-		Networks map[string]struct{ IPAddress string }
-	}
-}
+	HostConfig      struct{ NetworkMode string }
+	NetworkSettings struct{ Networks map[string]endpoint }
 
-// A port is one that a container exposes. It is published if it has a PublicPort.
-type port struct {
-	IP, Type                string
-	PrivatePort, PublicPort uint16
+	listed  time.Time  // when the listing began
+	own     netip.Addr // what {ip} is, if known
+	health  string     // empty if the listing does not show it
+	started time.Time  // known only while it awaits its health check
 }
 
 func (c *container) label(name string) string { return c.Labels[labelPrefix+name] }
@@ -54,7 +60,21 @@ func (c *container) name() string {
 	return c.ID
 }
 
-func (c *container) isStarting() bool { return strings.Contains(c.Status, "starting)") }
+// healthInStatus reads Docker's text, such as "Up 2 seconds (health: starting)".
+func (c *container) healthInStatus() string {
+	switch {
+	case c.State == "paused":
+		return ""
+	case strings.Contains(c.Status, "starting)"):
+		return starting
+	case strings.Contains(c.Status, "(unhealthy)"):
+		return unhealthy
+	}
+	return healthy
+}
+
+// awaitsHealth reports whether its own health check has no result.
+func (c *container) awaitsHealth() bool { return c.health == starting || c.health == reset }
 
 // runs reports whether the container has a process, and with it its addresses. Podman also has the state stopping.
 func (c *container) runs() bool {
@@ -63,8 +83,8 @@ func (c *container) runs() bool {
 
 // address returns that of its entry, or nothing.
 func (c *container) address() string {
-	outside, _, _ := c.addresses()
-	return outside
+	at, _ := c.addresses()
+	return at.outside
 }
 
 func (c *container) key(s agent.Settings) string {
@@ -85,24 +105,25 @@ func (c *container) service(s agent.Settings) (agent.Settings, error) {
 			return s, fmt.Errorf("unknown label %s; there are %s", label, strings.Join(labelNames, ", "))
 		}
 	}
-	outside, inside, err := c.addresses()
+	at, err := c.addresses()
 	if err != nil {
 		return s, err
 	}
 	s.Key, s.OutlivesAgent = c.key(s), true
-	if s.Value, err = c.value(outside, machineName(s)); err != nil {
+	if s.Value, err = c.value(at.outside, machineName(s)); err != nil {
 		return s, err
 	}
-	s.Check.Rise = 1                    // A container that gets another name is back at once.
+	s.Check.Rise = 1 // A container that gets another name is back immediately.
+	s.Check.AtEntry = c.sharesNetwork()
 	switch check := c.label("check"); { // Labels come with images, so none is a command.
-	case check == "":
-		s.Check.Target = "tcp://" + inside
-	case check == "none":
-		s.Check.Target = ""
-	case check[0] == '/':
-		s.Check.Target = "http://" + inside + check
-	default:
+	case check != "" && check != "none" && check[0] != '/':
 		return s, errors.New("rollcall.check: must be a path such as /healthz, or none")
+	case check == "none" || at.inside == "":
+		s.Check.Target = ""
+	case check == "":
+		s.Check.Target = "tcp://" + at.inside
+	default:
+		s.Check.Target = "http://" + at.inside + check
 	}
 	return s, s.Validate()
 }
@@ -119,64 +140,9 @@ func (c *container) value(address, machine string) (string, error) {
 	if zone := c.label("zone"); zone != "" {
 		fields["zone"] = zone
 	}
-	if c.State == "paused" || strings.Contains(c.Status, "(unhealthy)") {
+	if c.State == "paused" || c.health == unhealthy {
 		fields["state"] = pool.Down
 	}
 	value, err := json.Marshal(fields)
 	return string(value), err
-}
-
-// addresses returns where load balancers reach the service, and where this machine checks it. A published port would not do for a check: it
-// accepts connections before the service does.
-func (c *container) addresses() (outside, inside string, err error) {
-	number, err := c.port()
-	if err != nil {
-		return "", "", err
-	}
-	join := func(host string, port uint16) string { return net.JoinHostPort(host, strconv.Itoa(int(port))) }
-	networks := c.NetworkSettings.Networks
-	if _, shares := networks["host"]; shares {
-		return join("{ip}", number), join("127.0.0.1", number), nil
-	}
-	for _, name := range slices.Sorted(maps.Keys(networks)) {
-		if ip := networks[name].IPAddress; inside == "" && ip != "" && name == cmp.Or(c.label("network"), name) {
-			inside = join(ip, number)
-		}
-	}
-	slices.SortFunc(c.Ports, func(a, b port) int { return cmp.Or(cmp.Compare(a.IP, b.IP), cmp.Compare(a.PublicPort, b.PublicPort)) }) // 0.0.0.0 before ::
-	i := slices.IndexFunc(c.Ports, func(p port) bool { return p.Type == "tcp" && p.PrivatePort == number && p.PublicPort != 0 })
-	switch {
-	case i >= 0 && c.label("network") == "":
-		p := c.Ports[i]
-		if p.IP == "" || net.ParseIP(p.IP).IsUnspecified() {
-			return join("{ip}", p.PublicPort), cmp.Or(inside, join("127.0.0.1", p.PublicPort)), nil
-		}
-		return join(p.IP, p.PublicPort), cmp.Or(inside, join(p.IP, p.PublicPort)), nil
-	case inside == "":
-		return "", "", errors.New("it has no published port, and no address in a network (rollcall.network)")
-	}
-	return inside, inside, nil
-}
-
-// port returns the service's port within the container: that of the label, or the only one that is published, or exposed.
-func (c *container) port() (uint16, error) {
-	if text := c.label("port"); text != "" {
-		number, err := pool.ParsePort(text)
-		if err != nil {
-			return 0, errors.New("rollcall.port: must be a number from 1 to 65535")
-		}
-		return number, nil
-	}
-	for _, published := range []bool{true, false} {
-		numbers := map[uint16]bool{}
-		for _, p := range c.Ports {
-			if p.Type == "tcp" && (p.PublicPort != 0 || !published) {
-				numbers[p.PrivatePort] = true
-			}
-		}
-		if len(numbers) == 1 {
-			return slices.Collect(maps.Keys(numbers))[0], nil
-		}
-	}
-	return 0, errors.New("it has no port or several: name one in the label rollcall.port")
 }

@@ -1,26 +1,16 @@
 package docker
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
-	"net/http"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"rollcall/internal/agent"
 	"rollcall/internal/faults"
-	"rollcall/lbsync/lbtest"
 )
-
-// listed is what Docker 20.10 lists of a container, without the fields that are not read.
-const listed = `{"Id":"1","Names":["/db/web","/web"],"State":"running","Status":"Up 2 seconds","Labels":{"rollcall.service":"shop"},
-	"Ports":[{"IP":"::","PrivatePort":80,"PublicPort":32769,"Type":"tcp"},{"IP":"0.0.0.0","PrivatePort":80,"PublicPort":32768,"Type":"tcp"},
-	{"PrivatePort":443,"Type":"tcp"}],"NetworkSettings":{"Networks":{"bridge":{"IPAddress":"172.17.0.2"}}}}`
 
 func TestServiceOfContainer(t *testing.T) {
 	t.Parallel()
@@ -40,79 +30,10 @@ func TestServiceOfContainer(t *testing.T) {
 		if err := errors.Join(json.Unmarshal([]byte(listed), &c), json.Unmarshal([]byte(change), &c)); err != nil {
 			t.Fatal(err)
 		}
+		c.health = c.healthInStatus()
 		s, err := c.service(agent.Defaults())
 		if got := fmt.Sprintln(s.Key, s.Value, s.Check.Target, err); !strings.Contains(got, want) {
 			t.Errorf("%s: %s, want %s", change, got, want)
-		}
-	}
-}
-
-// A fakeEngine has one container, and an agent that follows it.
-type fakeEngine struct {
-	t      *testing.T
-	list   atomic.Value     // the container; with an empty string, listings hang
-	events chan string      // an empty one ends the stream
-	found  chan agent.Found // closed when Follow has returned
-	stop   context.CancelFunc
-	faults faults.Set
-}
-
-func newFakeEngine(t *testing.T, list string) *fakeEngine {
-	t.Helper()
-	ctx, stop := context.WithCancel(t.Context())
-	f := &fakeEngine{t: t, events: make(chan string, 1), found: make(chan agent.Found), stop: stop}
-	f.list.Store(list)
-	e, err := New("tcp://"+lbtest.Serve(t, "127.0.0.1:0", f.serve), agent.Defaults(), slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
-	e.Faults = &f.faults
-	go func() { defer close(f.found); e.Follow(ctx, f.found) }()
-	t.Cleanup(func() {
-		close(f.events)
-		for open := true; open; {
-			_, open = <-f.found
-		}
-	})
-	return f
-}
-
-func (f *fakeEngine) serve(w http.ResponseWriter, r *http.Request) {
-	list := f.list.Load().(string)
-	if list == "" {
-		<-r.Context().Done()
-	}
-	fmt.Fprint(w, map[string]string{"/containers/json": "[" + list + "]", "/containers/1/json": `{"Config":{"StopSignal":"SIGQUIT"}}`}[r.URL.Path])
-	for r.URL.Path == "/events" && http.NewResponseController(w).Flush() == nil && r.Context().Err() == nil {
-		select {
-		case e := <-f.events:
-			if e == "" {
-				return
-			}
-			fmt.Fprintln(w, e)
-		case <-r.Context().Done():
-		}
-	}
-}
-
-func (f *fakeEngine) send(action string, signal int) {
-	f.events <- fmt.Sprintf(`{"Action":%q,"Actor":{"ID":"1","Attributes":{"signal":"%d"}}}`, action, signal)
-}
-
-// await returns the next report with so many services and ended containers. No other may have an ended one.
-func (f *fakeEngine) await(services, ended int) agent.Found {
-	f.t.Helper()
-	for timeout := time.After(requestTimeout / 2); ; {
-		select {
-		case got, open := <-f.found:
-			if open && len(got.Services) == services && len(got.Ended) == ended {
-				return got
-			}
-			if !open || len(got.Ended) > 0 {
-				f.t.Fatalf("got %+v (open: %t), want %d services and %d ended", got, open, services, ended)
-			}
-		case <-timeout:
-			f.t.Fatalf("no report of %d services and %d ended", services, ended)
 		}
 	}
 }
@@ -136,7 +57,7 @@ func TestEngineShutsDown(t *testing.T) {
 	t.Parallel()
 	f := newFakeEngine(t, listed)
 	f.await(1, 0)
-	f.list.Store("")
+	f.setList("")
 	f.stop()
 	f.await(1, 0)
 	f.send("kill", 15)
@@ -168,7 +89,7 @@ func TestEngineReturns(t *testing.T) {
 	f.await(1, 0)
 	f.events <- ""
 	f.await(1, 0)
-	f.list.Store(strings.Replace(listed, "32768", "32770", 1))
+	f.setList(strings.Replace(listed, "32768", "32770", 1))
 	f.events <- ""
 	if got := f.await(1, 1).Ended[0].Value; !strings.Contains(got, "32768") {
 		t.Errorf("ended: %s", got)
@@ -192,12 +113,126 @@ func TestWrongLabelIsFault(t *testing.T) {
 	if got := fmt.Sprint(f.faults.Lines(faults.Kinds()...)); !strings.Contains(got, "config labels: container 1: ") {
 		t.Errorf("faults: %s", got)
 	}
-	f.list.Store(listed)
-	f.events <- `{"Action":"start","Actor":{"ID":"1"}}`
+	f.setList(listed)
+	f.send("start", 0)
 	for len((<-f.found).Services) == 0 {
 		continue
 	}
 	if got := f.faults.Lines(faults.Kinds()...); got != nil {
 		t.Errorf("faults: %s", got)
+	}
+}
+
+func TestAPIVersion(t *testing.T) {
+	t.Parallel()
+	for p, want := range map[product]string{
+		docker20: "1.41", docker28: "1.44", podman4: "1.44",
+		{oldest: "1.44", newest: "1.52"}:                                    "1.44", // Docker 29
+		{oldest: "1.50", newest: "1.60"}:                                    "",
+		{oldest: "1.12", newest: "1.39"}:                                    "",
+		{oldest: "1.24", newest: "1.51", allowed: "^/(events|containers/)"}: "",
+	} {
+		f := p.start(t, mockContainer{listed: listed})
+		if f.await(1, 0); f.version.Load() != want {
+			t.Errorf("%+v: version %q, want %q", p, f.version.Load(), want)
+		}
+	}
+}
+
+func inState(state string) string { return strings.Replace(listed, "running", state, 1) }
+
+// Docker sends these events before its listings show them.
+func TestListingLagsBehindEvent(t *testing.T) {
+	t.Parallel()
+	f := newFakeEngine(t, listed)
+	f.staysIn("up")
+	for _, step := range []struct{ action, state, before, after string }{{"pause", "paused", "up", "down"}, {"unpause", "running", "down", "up"}} {
+		f.send(step.action, 0)
+		f.staysIn(step.before)
+		f.setList(inState(step.state))
+		f.awaitState(step.after)
+	}
+}
+
+// Docker 28 resets the health of containers that live-restore has kept running.
+func TestHealthAfterEngineRestart(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		health, before string
+		restarts       bool
+		after          string
+	}{
+		"healthy":   {healthy, "up", false, "up"},
+		"unhealthy": {unhealthy, "down", false, "down"},
+		"starting":  {starting, "out", false, "out"},
+		"restarted": {healthy, "up", true, "out"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := docker28.start(t, mockContainer{listed: inState("exited")})
+			f.awaitState("out")
+			started := time.Now()
+			f.container.Store(&mockContainer{listed: listed, health: c.health, started: started})
+			f.send("start", 0)
+			f.awaitState(c.before)
+			if f.staysIn(c.before); c.restarts {
+				started = time.Now()
+			}
+			f.container.Store(&mockContainer{listed: listed, health: starting, started: started})
+			if f.events <- ""; c.restarts {
+				f.awaitState(c.after)
+			}
+			f.staysIn(c.after)
+		})
+	}
+}
+
+// An agent that has restarted with Docker leaves it to the registry whether a container was healthy.
+func TestHealthAfterAgentRestart(t *testing.T) {
+	t.Parallel()
+	started := time.Now().Add(-time.Hour)
+	f := docker28.start(t, mockContainer{listed: listed, health: starting, started: started})
+	if got := f.awaitState("resumed").Services[0].ResumesSince; !got.Equal(started) {
+		t.Errorf("started at %v, want %v", got, started)
+	}
+	f.container.Store(&mockContainer{listed: listed, health: healthy})
+	f.send("health_status: healthy", 0)
+	f.awaitState("up")
+}
+
+// Podman shows the health in no listing, and sends no event when a container begins to stop.
+func TestPodman(t *testing.T) {
+	t.Parallel()
+	for _, p := range []product{podman4, podman5} {
+		t.Run(p.podman, func(t *testing.T) {
+			t.Parallel()
+			f := p.start(t, mockContainer{listed: inState("created")})
+			f.awaitState("out")
+			started := time.Now()
+			for _, step := range []struct {
+				state, health, want string
+				isChange            bool
+			}{
+				{"running", starting, "out", false},
+				{"running", healthy, "up", true},
+				{"running", unhealthy, "down", true},
+				{"running", reset, "down", false},
+				{"running", healthy, "up", true},
+				{"paused", healthy, "down", true},
+				{"running", reset, "up", true},
+				{"stopping", healthy, "out", true},
+			} {
+				f.container.Store(&mockContainer{listed: inState(step.state), health: step.health, started: started})
+				if step.isChange {
+					f.awaitState(step.want)
+				} else {
+					f.staysIn(step.want)
+				}
+			}
+			f.stop() // It waits for the end of the container.
+			f.staysIn("out")
+			f.send("die", 0)
+			f.await(0, 1)
+		})
 	}
 }

@@ -1,4 +1,4 @@
-// Package docker finds services among the containers of a Docker engine, by their labels. It only reads. It makes three kinds of requests, so
+// Package docker finds services among the containers of Docker or Podman, by their labels. It only reads. It makes four kinds of requests, so
 // it speaks plain HTTP.
 package docker
 
@@ -12,7 +12,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/url"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -29,6 +29,11 @@ import (
 const (
 	// listInterval is the time between two listings when no event comes.
 	listInterval = 10 * time.Second
+	// podmanInterval replaces it for Podman, which sends no event when a container begins to stop.
+	podmanInterval = 500 * time.Millisecond
+	// settlePause is the time until the second listing after an event, since engines send some events before their listings change. It
+	// doubles with each further listing.
+	settlePause = 50 * time.Millisecond
 	// requestTimeout bounds a request that is no stream.
 	requestTimeout = 10 * time.Second
 	// inspectTimeout bounds a request for which events wait.
@@ -43,13 +48,17 @@ const (
 type Engine struct {
 	// Faults gets the failures of the engine, and the containers that cannot be registered. It may be nil.
 	Faults *faults.Set
+	// Exit ends the agent, so that Docker restarts its container with the current socket. It may be nil.
+	Exit func(cause error)
 
 	client *http.Client
 	log    *slog.Logger
+	socket mountedSocket
 
 	containers inventory
+	own        netip.Addr
 	hasListed  bool
-	isAway     bool
+	failure    error // of the latest request
 }
 
 // New returns the engine at an address as in DOCKER_HOST; empty is the usual socket. The settings are for what labels do not say.
@@ -64,7 +73,11 @@ func New(address string, base agent.Settings, log *slog.Logger) (*Engine, error)
 	// An engine that shuts down may still answer on an open connection. Only a new one shows that it stays.
 	client := &http.Client{Transport: &http.Transport{DialContext: dial, ResponseHeaderTimeout: requestTimeout, DisableKeepAlives: true}}
 	containers := inventory{base: base, log: log, running: map[string]instance{}, stopping: map[string]time.Time{}}
-	return &Engine{client: client, log: log, containers: containers}, nil
+	e := &Engine{client: client, log: log, containers: containers}
+	if network == "unix" {
+		e.socket = mountedSocket{path: place, proc: "/proc", delay: restartDelay}
+	}
+	return e, nil
 }
 
 // Follow reports the containers whenever they may have changed. While the engine is away, it sends nothing.
@@ -76,16 +89,24 @@ func (e *Engine) Follow(ctx context.Context, found chan<- agent.Found) {
 	defer cancel()
 	context.AfterFunc(ctx, func() { time.AfterFunc(shutdownTimeout, cancel) })
 	for ; ctx.Err() == nil; timing.Sleep(ctx, retryPause) {
-		e.noteAnswer(ctx, e.follow(shutdownCtx, ctx.Done(), found))
+		err := e.follow(shutdownCtx, ctx.Done(), found)
+		if err != nil && e.socket.isStale() {
+			err = errStaleSocket
+			if e.Exit != nil && e.socket.needsRestart() {
+				e.Exit(err)
+			}
+		}
+		e.noteAnswer(ctx, err)
 	}
 }
 
-// noteAnswer logs the first failure in a row.
+// noteAnswer logs the first failure in a row, and that the socket has become stale.
 func (e *Engine) noteAnswer(ctx context.Context, err error) {
-	if err != nil && !e.isAway && ctx.Err() == nil {
+	isNews := e.failure == nil || errors.Is(err, errStaleSocket) && !errors.Is(e.failure, errStaleSocket)
+	if err != nil && isNews && ctx.Err() == nil {
 		e.log.WarnContext(ctx, "Docker does not answer, its containers stay as they are", "error", err)
 	}
-	e.isAway = err != nil
+	e.failure = err
 	e.Faults.Note(faults.Source, "Docker", err)
 }
 
@@ -94,7 +115,7 @@ type event struct {
 	Action string
 	Actor  struct {
 		ID         string
-		Attributes struct{ Signal string }
+		Attributes map[string]string // its labels, and the signal
 	}
 }
 
@@ -102,13 +123,14 @@ type event struct {
 func (e *Engine) follow(ctx context.Context, stop <-chan struct{}, found chan<- agent.Found) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	const actions = `"start","kill","die","rename","pause","unpause","health_status"`
-	stream, err := e.open(ctx, "/events?filters="+url.QueryEscape(`{"type":["container"],"label":["`+serviceLabel+`"],"event":[`+actions+`]}`))
+	a, stream, err := connect(ctx, e.client)
 	if err != nil {
 		return err
 	}
 	defer stream.Close()
-	first := e.list(ctx, !e.hasListed)
+	a.own = e.ownAddress(ctx)
+	e.socket.learn(ctx, a)
+	first := a.list(ctx, !e.hasListed || a.isPodman) // Podman counts a container that is stopping as stopped.
 	if first.err != nil {
 		return first.err
 	}
@@ -122,19 +144,31 @@ func (e *Engine) follow(ctx context.Context, stop <-chan struct{}, found chan<- 
 	e.containers.update(ctx, first.containers)
 	events := make(chan event, 256)
 	go readEvents(ctx, stream, events)
-	return e.watch(ctx, stop, events, found)
+	return e.watch(ctx, a, stop, events, found)
+}
+
+// ownAddress returns what {ip} is, or the zero address.
+func (e *Engine) ownAddress(ctx context.Context) netip.Addr {
+	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
+	defer cancel()
+	if ip, err := e.containers.base.Address(ctx); err == nil {
+		e.own = ip
+	}
+	return e.own
 }
 
 // watch lists the containers after each event. Events do not wait for that: an engine that shuts down still sends them, while requests fail
 // or hang.
-func (e *Engine) watch(ctx context.Context, stop <-chan struct{}, events <-chan event, found chan<- agent.Found) error {
+func (e *Engine) watch(ctx context.Context, a *api, stop <-chan struct{}, events <-chan event, found chan<- agent.Found) error {
 	var (
 		answer      chan listing // of the listing under way, or nil
 		died        []string     // since that listing began
 		afterStop   bool         // that listing began after stop was closed
 		engineStays bool         // such a listing has succeeded
+		isPlanned   bool         // next was set since that listing began
 	)
-	next := time.NewTimer(listInterval)
+	pause := settlePause
+	next := time.NewTimer(pause)
 	defer next.Stop()
 	for {
 		e.Faults.Note(faults.Config, "labels", e.containers.fault())
@@ -155,35 +189,42 @@ func (e *Engine) watch(ctx context.Context, stop <-chan struct{}, events <-chan 
 			if !open {
 				return errors.New("the stream of events has ended")
 			}
-			if e.note(ctx, one); one.Action == "die" {
+			if e.note(ctx, a, one); one.Action == "die" {
 				died = append(died, one.Actor.ID)
 			}
+			pause, isPlanned = settlePause, true
 			next.Reset(0)
 		case <-due:
-			answer, died, afterStop = make(chan listing, 1), nil, stop == nil
-			go func(answer chan<- listing) { answer <- e.list(ctx, false) }(answer)
-			next.Reset(listInterval)
+			answer, died, afterStop, isPlanned = make(chan listing, 1), nil, stop == nil, false
+			go func(answer chan<- listing) { answer <- a.list(ctx, false) }(answer)
 		case l := <-answer:
 			answer, engineStays = nil, afterStop && l.err == nil
 			if e.noteAnswer(ctx, l.err); l.err != nil {
 				next.Reset(retryPause)
 				continue
 			}
+			if !isPlanned {
+				next.Reset(pause)
+				pause = min(2*pause, a.interval())
+			}
 			e.containers.update(ctx, slices.DeleteFunc(l.containers, func(c container) bool { return slices.Contains(died, c.ID) }))
 		case <-stop:
-			stop = nil
+			stop, isPlanned = nil, true
 			next.Reset(retryPause) // Compose signals the other containers at about the same time.
 		}
 	}
 }
 
-// readEvents closes the channel at the end of the stream.
+// readEvents passes on the events of labelled containers. It closes the channel at the end of the stream.
 func readEvents(ctx context.Context, stream io.Reader, events chan<- event) {
 	defer close(events)
 	for decoder := json.NewDecoder(stream); ; {
 		var one event
 		if decoder.Decode(&one) != nil {
 			return
+		}
+		if _, isLabelled := one.Actor.Attributes[serviceLabel]; !isLabelled {
+			continue
 		}
 		select {
 		case events <- one:
@@ -193,30 +234,31 @@ func readEvents(ctx context.Context, stream io.Reader, events chan<- event) {
 }
 
 // note records that a container starts, stops or has ended.
-func (e *Engine) note(ctx context.Context, one event) {
+func (e *Engine) note(ctx context.Context, a *api, one event) {
 	switch id := one.Actor.ID; {
 	case one.Action == "start":
 		delete(e.containers.stopping, id)
 	case one.Action == "die":
 		e.containers.stopping[id] = time.Now()
 		e.containers.end(id)
-	case one.Action == "kill" && e.stopsBy(ctx, id, one.Actor.Attributes.Signal):
+	case one.Action == "kill" && e.stopsBy(ctx, a, id, one.Actor.Attributes["signal"]):
 		e.containers.stopping[id] = time.Now()
 	}
 }
 
-// stopsBy tells whether the signal with a number stops a container. Others have it read its settings again, for example.
-func (e *Engine) stopsBy(ctx context.Context, id, number string) bool {
+// stopsBy reports whether the signal with a number stops a container. Others have it read its settings again, for example.
+func (e *Engine) stopsBy(ctx context.Context, a *api, id, number string) bool {
 	n, _ := strconv.Atoi(number)
 	signal := syscall.Signal(n)
 	if signal == syscall.SIGTERM || signal == syscall.SIGKILL {
 		return true
 	}
-	var c struct{ Config struct{ StopSignal string } }
-	if !e.isAway {
+	var c details
+	if e.failure == nil {
 		inspecting, cancel := context.WithTimeout(ctx, inspectTimeout)
 		defer cancel()
-		if err := e.get(inspecting, "/containers/"+id+"/json", &c); errors.Is(err, context.DeadlineExceeded) {
+		var err error
+		if c, err = a.inspect(inspecting, id); errors.Is(err, context.DeadlineExceeded) {
 			e.noteAnswer(ctx, err)
 		}
 	}
@@ -224,43 +266,4 @@ func (e *Engine) stopsBy(ctx context.Context, id, number string) bool {
 		return false // If it stops after all, the event "die" follows.
 	}
 	return c.Config.StopSignal == number || "SIG"+strings.TrimPrefix(strings.ToUpper(c.Config.StopSignal), "SIG") == unix.SignalName(signal)
-}
-
-type listing struct {
-	containers []container
-	err        error
-}
-
-// list returns the labelled containers.
-func (e *Engine) list(ctx context.Context, withStopped bool) (l listing) {
-	query := url.Values{"all": {strconv.FormatBool(withStopped)}, "filters": {`{"label":["` + serviceLabel + `"]}`}}
-	l.err = e.get(ctx, "/containers/json?"+query.Encode(), &l.containers)
-	return l
-}
-
-func (e *Engine) get(ctx context.Context, path string, into any) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	body, err := e.open(ctx, path)
-	if err != nil {
-		return err
-	}
-	defer body.Close()
-	return json.NewDecoder(body).Decode(into)
-}
-
-func (e *Engine) open(ctx context.Context, path string) (io.ReadCloser, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://docker"+path, http.NoBody)
-	if err != nil {
-		return nil, err
-	}
-	resp, err := e.client.Do(req)
-	if err != nil {
-		return nil, errors.Unwrap(err) // without the URL
-	}
-	if resp.StatusCode != http.StatusOK {
-		resp.Body.Close()
-		return nil, fmt.Errorf("%s: HTTP status %s", req.URL.Path, resp.Status)
-	}
-	return resp.Body, nil
 }

@@ -20,17 +20,22 @@ type inventory struct {
 	base agent.Settings
 	log  *slog.Logger
 
-	running  map[string]instance  // those with a service, until they end
-	ready    []string             // those that the latest listing allows to register
-	stopping map[string]time.Time // since when; listings show them as running
-	faults   map[string]string    // that the log has told
-	news     agent.Found          // for the next report
+	running     map[string]instance  // those with a service, until they end
+	ready       []string             // those that the latest listing allows to register
+	stopping    map[string]time.Time // since when; listings show them as running
+	faults      map[string]string    // that the log has told
+	caveats     map[string]string    // the same
+	inheritedAt time.Time            // when the first listing began
+	news        agent.Found          // for the next report
 }
 
 // An instance is one run of a container.
 type instance struct {
-	service agent.Settings
-	address string
+	service  agent.Settings
+	address  string
+	health   string    // the latest result of its own health check; empty for none
+	healthAt time.Time // when that was listed
+	isListed bool      // by the latest listing, and not as stopping
 }
 
 // end records that a container has ended.
@@ -50,6 +55,7 @@ func (v *inventory) end(id string) {
 // inherit takes the first listing, which includes stopped containers.
 func (v *inventory) inherit(containers []container) {
 	for _, c := range containers {
+		v.inheritedAt = c.listed
 		s, err := c.service(v.base)
 		if !c.runs() {
 			s.Key, s.Value, err = c.key(v.base), "", nil
@@ -72,21 +78,55 @@ func (v *inventory) catchUp(containers []container) {
 // update takes a listing. A container that it lacks drains until its event "die" comes. It logs once why a container has no service.
 func (v *inventory) update(ctx context.Context, containers []container) {
 	maps.DeleteFunc(v.stopping, func(_ string, since time.Time) bool { return time.Since(since) > maxStopping })
-	faults := map[string]string{}
+	for id, known := range v.running {
+		known.isListed = false
+		v.running[id] = known
+	}
+	faults, caveats := map[string]string{}, map[string]string{}
 	v.ready = nil
 	for _, c := range containers {
-		if v.isStopping(c.ID) || !c.runs() || c.isStarting() {
+		if v.isStopping(c.ID) || !c.runs() || c.State == "stopping" {
 			continue
 		}
-		s, err := c.service(v.base)
-		if err == nil {
-			v.running[c.ID] = instance{s, c.address()}
-			v.ready = append(v.ready, c.ID)
-		} else if faults[c.ID] = err.Error(); faults[c.ID] != v.faults[c.ID] {
-			v.log.WarnContext(ctx, "a container cannot be registered", "container", c.name(), "error", err)
+		if err := v.add(c); err != nil {
+			if faults[c.ID] = err.Error(); faults[c.ID] != v.faults[c.ID] {
+				v.log.WarnContext(ctx, "a container cannot be registered", "container", c.name(), "error", err)
+			}
+		} else if caveats[c.ID] = c.caveat(); caveats[c.ID] != v.caveats[c.ID] && caveats[c.ID] != "" {
+			v.log.WarnContext(ctx, caveats[c.ID], "container", c.name(), "address", c.address())
 		}
 	}
-	v.faults = faults
+	v.faults, v.caveats = faults, caveats
+}
+
+// add takes a container that runs. Docker 28 resets the health of all containers when it restarts with live-restore, so the previous result
+// counts until there is a new one, unless the container has restarted since.
+func (v *inventory) add(c container) error {
+	one, known := v.running[c.ID]
+	switch {
+	case c.awaitsHealth() && one.health != "" && c.started.Before(one.healthAt):
+		c.health = one.health
+	case c.awaitsHealth():
+		one.health = ""
+	case c.health != "":
+		one.health, one.healthAt = c.health, c.listed
+	}
+	s, err := c.service(v.base)
+	if err != nil {
+		return err
+	}
+	isReady := !c.awaitsHealth()
+	if !isReady && c.started.Before(v.inheritedAt) { // The agent's previous run may have known a result.
+		s.ResumesSince, isReady = c.started, true
+	}
+	if isReady {
+		one.service, one.address = s, c.address()
+		v.ready = append(v.ready, c.ID)
+	}
+	if one.isListed = true; isReady || known {
+		v.running[c.ID] = one
+	}
+	return nil
 }
 
 // fault returns why containers of the latest listing cannot be registered.
@@ -99,9 +139,9 @@ func (v *inventory) fault() (err error) {
 
 func (v *inventory) isStopping(id string) bool { return !v.stopping[id].IsZero() }
 
-// anyStopping reports whether a container with a service has got its stop signal, and has not ended yet.
+// anyStopping reports whether a container with a service has begun to stop, and has not ended yet.
 func (v *inventory) anyStopping() bool {
-	return slices.ContainsFunc(slices.Collect(maps.Keys(v.running)), v.isStopping)
+	return slices.ContainsFunc(slices.Collect(maps.Keys(v.running)), func(id string) bool { return v.isStopping(id) || !v.running[id].isListed })
 }
 
 // report returns the services, and the news since the previous call.

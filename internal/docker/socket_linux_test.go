@@ -1,0 +1,99 @@
+package docker
+
+import (
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"rollcall/internal/agent"
+	"rollcall/internal/node/nodetest"
+	"rollcall/lbsync/lbtest"
+)
+
+// newListener is a line of /proc/net/unix.
+const newListener = "0000000000000000: 00000002 00000000 00010000 0001 01 41234 /run/docker.sock\n"
+
+// serveMounted serves on a socket, and returns a path that keeps its inode as a mount does.
+func serveMounted(t *testing.T, handler http.HandlerFunc) (mounted string, server *http.Server) {
+	t.Helper()
+	path := filepath.Join(lbtest.ShortDir(t), "docker.sock")
+	listener, err := new(net.ListenConfig).Listen(t.Context(), "unix", path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	fd, err := unix.Open(path, unix.O_PATH|unix.O_CLOEXEC, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	server = &http.Server{Handler: handler}
+	go server.Serve(listener)
+	t.Cleanup(func() { server.Close(); unix.Close(fd) })
+	return fmt.Sprint("/proc/self/fd/", fd), server
+}
+
+// An agent with a stale socket says so. It continues while Docker is away, and exits when Docker is back.
+func TestStaleSocket(t *testing.T) {
+	t.Parallel()
+	f := &fakeEngine{product: docker28, t: t, events: make(chan string), found: make(chan agent.Found)}
+	mounted, server := serveMounted(t, f.serve)
+	f.container.Store(&mockContainer{listed: listed, mount: mounted, restart: "always"})
+	proc := newProc(t, strings.Replace(newListener, "/run", "/run/user/1000", 1))
+	var exits atomic.Bool
+	f.follow("unix://"+mounted, func(e *Engine) {
+		e.socket.proc, e.socket.delay, e.Exit = proc.Path, 0, func(error) { exits.Store(true) }
+	})
+	f.staysIn("up")
+	go func() {
+		for range f.found {
+			continue
+		}
+	}()
+	server.Close()
+	nodetest.Eventually(t, "true", func() string { return fmt.Sprint(f.log.Has("WARN", "socket is stale")) })
+	if exits.Load() {
+		t.Fatal("the agent exits while nothing can restart it")
+	}
+	proc.Write(t, "net/unix", newListener)
+	nodetest.Eventually(t, "true", func() string { return fmt.Sprint(exits.Load()) })
+}
+
+func TestExitNeedsRestartPolicy(t *testing.T) {
+	t.Parallel()
+	for policy, want := range map[string]bool{"always": true, "unless-stopped": true, "no": false} {
+		f := &fakeEngine{product: docker28, t: t}
+		f.container.Store(&mockContainer{listed: listed, mount: "/run/docker.sock", restart: policy})
+		e, err := New("tcp://"+lbtest.Serve(t, "127.0.0.1:0", f.serve), agent.Defaults(), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		m := mountedSocket{path: "/var/run/docker.sock", proc: newProc(t, newListener).Path, delay: time.Hour}
+		if m.learn(t.Context(), &api{client: e.client}); m.needsRestart() {
+			t.Errorf("%s: the new engine gets no time", policy)
+		}
+		if m.delay = 0; m.needsRestart() != want {
+			t.Errorf("%s: want %t", policy, want)
+		}
+	}
+}
+
+// newProc returns the procfs of an agent in a container.
+func newProc(t *testing.T, sockets string) *nodetest.LbsyncDir {
+	t.Helper()
+	d := &nodetest.LbsyncDir{Path: t.TempDir()}
+	for _, name := range []string{"self", "net"} {
+		if err := os.Mkdir(d.File(name), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	d.Write(t, "self/mountinfo", "712 690 8:1 /var/lib/docker/containers/"+strings.Repeat("a", 64)+"/hostname /etc/hostname rw,relatime - ext4 /dev/sda1 rw\n")
+	d.Write(t, "net/unix", sockets)
+	return d
+}
