@@ -132,8 +132,6 @@ func (a *api) complete(ctx context.Context, c *container, isNotHealthy bool) err
 func (a *api) network(ctx context.Context, id string) network {
 	n, known := a.networks[id]
 	if !known {
-		ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
-		defer cancel()
 		if err := a.get(ctx, "/networks/"+url.PathEscape(id), &n); err == nil || isRefused(err) {
 			a.networks[id] = n
 		}

@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -14,7 +15,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rollcall/internal/agent"
-	"rollcall/internal/node/nodetest"
 	"rollcall/lbsync/lbtest"
 )
 
@@ -48,7 +48,7 @@ func TestStaleSocket(t *testing.T) {
 	proc := newProc(t, strings.Replace(newListener, "/run", "/run/user/1000", 1))
 	var exits atomic.Bool
 	f.follow("unix://"+mounted, func(e *Engine) {
-		e.socket.proc, e.socket.delay, e.Exit = proc.Path, 0, func(error) { exits.Store(true) }
+		e.socket.proc, e.socket.delay, e.Exit = proc, 0, func(error) { exits.Store(true) }
 	})
 	f.staysIn("up")
 	go func() {
@@ -57,12 +57,12 @@ func TestStaleSocket(t *testing.T) {
 		}
 	}()
 	server.Close()
-	nodetest.Eventually(t, "true", func() string { return fmt.Sprint(f.log.Has("WARN", "socket is stale")) })
+	lbtest.Eventually(t, requestTimeout, "a warning", func() bool { return f.log.Has("WARN", "socket is stale") })
 	if exits.Load() {
 		t.Fatal("the agent exits while nothing can restart it")
 	}
-	proc.Write(t, "net/unix", newListener)
-	nodetest.Eventually(t, "true", func() string { return fmt.Sprint(exits.Load()) })
+	write(t, proc+"/net/unix", newListener)
+	lbtest.Eventually(t, requestTimeout, "the exit", exits.Load)
 }
 
 func TestExitNeedsRestartPolicy(t *testing.T) {
@@ -74,7 +74,7 @@ func TestExitNeedsRestartPolicy(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		m := mountedSocket{path: "/var/run/docker.sock", proc: newProc(t, newListener).Path, delay: time.Hour}
+		m := mountedSocket{path: "/var/run/docker.sock", proc: newProc(t, newListener), delay: time.Hour}
 		if m.learn(t.Context(), &api{client: e.client}); m.needsRestart() {
 			t.Errorf("%s: the new engine gets no time", policy)
 		}
@@ -85,15 +85,17 @@ func TestExitNeedsRestartPolicy(t *testing.T) {
 }
 
 // newProc returns the procfs of an agent in a container.
-func newProc(t *testing.T, sockets string) *nodetest.LbsyncDir {
+func newProc(t *testing.T, sockets string) string {
 	t.Helper()
-	d := &nodetest.LbsyncDir{Path: t.TempDir()}
-	for _, name := range []string{"self", "net"} {
-		if err := os.Mkdir(d.File(name), 0o700); err != nil {
-			t.Fatal(err)
-		}
+	dir := t.TempDir()
+	write(t, dir+"/self/mountinfo", "712 690 8:1 /var/lib/docker/containers/"+strings.Repeat("a", 64)+"/hostname /etc/hostname rw,relatime - ext4 /dev/sda1 rw\n")
+	write(t, dir+"/net/unix", sockets)
+	return dir
+}
+
+func write(t *testing.T, path, text string) {
+	t.Helper()
+	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)); err != nil {
+		t.Fatal(err)
 	}
-	d.Write(t, "self/mountinfo", "712 690 8:1 /var/lib/docker/containers/"+strings.Repeat("a", 64)+"/hostname /etc/hostname rw,relatime - ext4 /dev/sda1 rw\n")
-	d.Write(t, "net/unix", sockets)
-	return d
 }
