@@ -186,9 +186,9 @@ try-arm: ## Run the programs for ARM in an emulator, beside that of this machine
 	@$(GO) test -run '^TestReleased$$' -count=1 ./internal/e2e -released.for=arm
 	@$(GO) test -run '^TestReleased$$' -count=1 ./internal/e2e -released.for=arm64
 
-try-docker: build ## Replace 20 containers on two Docker engines under load, and see that no request fails; needs root.
+try-docker: build ## Run the examples of docs/docker.md on two engines under load, and see that no request fails; needs root.
 	@.ci/install-tools haproxy ip iptables dockerd docker-compose
-	@$(GO) test -exec 'unshare --net' -run '^TestDocker$$' -count=1 -v ./internal/e2e -docker
+	@$(GO) test -exec 'unshare --net' -run '^TestDocker$$' -count=1 -timeout 20m -v ./internal/e2e -docker
 
 try-kubernetes: build chart-tools ## Upgrade the released chart in a real cluster, and have trouble under load; needs root and micromamba.
 	@.ci/install-tools haproxy

@@ -1,4 +1,4 @@
-// Web is a web server for containers. It answers with its host name. After SIGTERM it goes on for LINGER, and finishes its requests.
+// Web is a web server for containers. It answers with its host name. It takes BOOT to start. After SIGTERM it continues for LINGER, and finishes its requests.
 package main
 
 import (
@@ -18,6 +18,8 @@ func main() {
 		}
 		return
 	}
+	boot, _ := time.ParseDuration(os.Getenv("BOOT"))
+	time.Sleep(boot)
 	name, _ := os.Hostname()
 	server := &http.Server{Addr: ":8080", Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		io.Copy(io.Discard, r.Body)
