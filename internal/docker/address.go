@@ -152,11 +152,11 @@ func (c *container) binding(number uint16) (best port, isPublished bool) {
 func (c *container) caveat() string {
 	at, _ := c.addresses()
 	if at.inside == "" && c.label("check") != "none" {
-		return "a container is registered without the agent's check: this machine cannot reach its network; " +
+		return "the agent cannot check it, because this machine cannot reach its network; " +
 			"give it a HEALTHCHECK and the label rollcall.check=none, or add it to a bridge network"
 	}
 	if address, err := netip.ParseAddrPort(at.outside); err == nil && address.Addr().IsLoopback() && !c.own.IsLoopback() {
-		return "a port is published on loopback only: a load balancer on another machine would connect to itself; " +
+		return "its port is published on loopback only, so a load balancer on another machine would connect to itself; " +
 			"publish it on another address, or run the agent with --interface lo if all load balancers are on this machine"
 	}
 	return ""

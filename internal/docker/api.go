@@ -34,7 +34,7 @@ func connect(ctx context.Context, client *http.Client) (a *api, events io.ReadCl
 	a = &api{client: client, networks: map[string]network{}}
 	for _, a.version = range apiVersions {
 		var resp *http.Response
-		if resp, err = a.open(ctx, "/events?filters="+url.QueryEscape(eventFilter)); err == nil { //nolint:bodyclose // The caller closes it.
+		if resp, err = a.open(ctx, "/events?filters="+url.QueryEscape(eventFilter)); err == nil {
 			a.isPodman = resp.Header.Get("Libpod-Api-Version") != ""
 			return a, resp.Body, nil
 		}

@@ -93,7 +93,7 @@ func (v *inventory) update(ctx context.Context, containers []container) {
 				v.log.WarnContext(ctx, "a container cannot be registered", "container", c.name(), "error", err)
 			}
 		} else if caveats[c.ID] = c.caveat(); caveats[c.ID] != v.caveats[c.ID] && caveats[c.ID] != "" {
-			v.log.WarnContext(ctx, caveats[c.ID], "container", c.name(), "address", c.address())
+			v.log.WarnContext(ctx, "a container is registered, but requests may fail", "container", c.name(), "address", c.address(), "cause", caveats[c.ID])
 		}
 	}
 	v.faults, v.caveats = faults, caveats

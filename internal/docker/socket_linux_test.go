@@ -34,7 +34,7 @@ func serveMounted(t *testing.T, handler http.HandlerFunc) (mounted string, serve
 		t.Fatal(err)
 	}
 	server = &http.Server{Handler: handler}
-	go server.Serve(listener)
+	go func() { _ = server.Serve(listener) }() // It ends with an error.
 	t.Cleanup(func() { server.Close(); unix.Close(fd) })
 	return fmt.Sprint("/proc/self/fd/", fd), server
 }
