@@ -128,7 +128,7 @@ func (s *Settings) address(ctx context.Context) (netip.Addr, error) {
 		return netip.Addr{}, err
 	}
 	// All nodes are on this machine. Balancers may be elsewhere.
-	ip, err := ownaddr.IP() //nolint:contextcheck // It only asks the kernel.
+	ip, err := ownaddr.IP()
 	if err != nil {
 		return netip.Addr{}, err
 	}

@@ -2,7 +2,6 @@
 package ownaddr
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -39,7 +38,7 @@ func CheckStable(ip netip.Addr) error {
 // nothing.
 func sourceTo(far string) net.IP {
 	dialer := net.Dialer{Control: PreferStable}
-	c, err := dialer.DialUDP(context.Background(), "udp", netip.AddrPort{}, netip.AddrPortFrom(netip.MustParseAddr(far), 9))
+	c, err := dialer.Dial("udp", net.JoinHostPort(far, "9"))
 	if err != nil {
 		return nil
 	}

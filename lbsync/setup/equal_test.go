@@ -186,6 +186,7 @@ func (s site) start(t *testing.T, more ...string) lbtest.Daemon {
 
 // stat returns the rows of HAProxy's statistics, or none if it does not answer.
 func (s site) stat(t *testing.T) (rows []map[string]string) {
+	t.Helper()
 	conn, err := new(net.Dialer).DialContext(t.Context(), "unix", s.dir+"/admin.sock")
 	if err != nil {
 		return nil
@@ -205,6 +206,7 @@ func (s site) stat(t *testing.T) (rows []map[string]string) {
 
 // servers describes each server with its health check. settled is false while a check has not come to its result.
 func (s site) servers(t *testing.T, hosts map[string]*httptest.Server) (servers []string, settled bool) {
+	t.Helper()
 	settled = true
 	for _, row := range s.stat(t) {
 		if row["type"] != "2" {
@@ -222,6 +224,7 @@ func (s site) servers(t *testing.T, hosts map[string]*httptest.Server) (servers 
 
 // answers counts the answers to new clients, and to clients that come back with their cookies.
 func (s site) answers(t *testing.T) map[string]int {
+	t.Helper()
 	counts := map[string]int{}
 	get := func(path, client, cookie string) (answer, setCookie string) {
 		r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://127.0.0.1:"+s.port+path, nil)
@@ -282,11 +285,11 @@ func TestWeightsOfEntries(t *testing.T) {
 		"weight 1|weight 1|weight 200":  {`"weight":1}`, `"weight":1}`, `"weight":200}`},
 		"maxconn 9|maxconn 5 disabled ": {"127.0.0.11:80", `"state":"down","maxconn":5}`},
 	} {
-		dir, text := t.TempDir(), head+" default_backend web\nbackend web\n"
+		dir, text := t.TempDir(), []byte(head+" default_backend web\nbackend web\n")
 		for i, options := range strings.Split(servers, "|") {
-			text += fmt.Sprintf(" server s%d 127.0.0.%d:80 %s\n", i, 11+i, options)
+			text = fmt.Appendf(text, " server s%d 127.0.0.%d:80 %s\n", i, 11+i, options)
 		}
-		write(t, filepath.Join(dir, "haproxy.cfg"), text)
+		write(t, filepath.Join(dir, "haproxy.cfg"), string(text))
 		said, err := run(t, dir, "haproxy.cfg", func(o *setup.Options) { o.Yes = true })
 		agents := regexp.MustCompile(`registry register --key (\S+) --value (\S+)`).FindAllStringSubmatch(said, -1)
 		if err != nil || len(agents) != len(want) {

@@ -138,7 +138,7 @@ func (p *tried) compare(old part, now *part, fresh part) {
 		stays := now != nil && slices.Contains(now.lines, line)
 		switch {
 		case words[0] == "server" || words[0] == "server-template":
-			p.compareServer(line, old, fresh)
+			p.compareServer(line, fresh)
 		case slices.Contains(fresh.lines, line):
 		case stays && !ofServers.MatchString(line):
 		case words[0] == "cookie" && slices.ContainsFunc(fresh.lines, func(l string) bool { return strings.HasPrefix(l, "cookie "+words[1]) }):
@@ -153,7 +153,7 @@ func (p *tried) compare(old part, now *part, fresh part) {
 // optionForm matches an option of a server with its value.
 var optionForm = regexp.MustCompile(`(?:check-ssl|check-send-proxy|check|backup|disabled|ssl|send-proxy\S*|no-\S+|force-\S+|non-stick|agent-check)(?: |$)|\S+ \S+`)
 
-func (p *tried) compareServer(line string, old, fresh part) {
+func (p *tried) compareServer(line string, fresh part) {
 	p.Helper()
 	words := strings.Fields(line)
 	if slices.ContainsFunc(fresh.lines, func(l string) bool { return strings.HasPrefix(l+" ", strings.Join(words[:3], " ")+" ") }) {

@@ -82,16 +82,16 @@ func (r routes) check(old *section) (why string) {
 // translate has each line that computes the name of a moved backend convert it to the new one. The sample is still evaluated once.
 func (r routes) translate(all []*section, names map[string]string) {
 	for _, route := range r.computed {
-		var converters string
+		var renames []string
 		for _, old := range all {
 			if name := names[old.Name()]; name != "" && old.hasServers() && route.mayChoose(old) {
-				converters += fmt.Sprintf(",regsub(^%s$,%s)", regexp.QuoteMeta(old.Name()), name)
+				renames = append(renames, fmt.Sprintf(",regsub(^%s$,%s)", regexp.QuoteMeta(old.Name()), name))
 			}
 		}
-		if converters == "" {
+		if len(renames) == 0 {
 			continue
 		}
-		parts := oneSample.FindStringSubmatch(route.Words[1])
+		parts, converters := oneSample.FindStringSubmatch(route.Words[1]), strings.Join(renames, "")
 		if parts[3] != "" {
 			converters = ",concat(" + parts[3] + ")" + converters
 		}
