@@ -94,7 +94,7 @@ func TestPeculiarities(t *testing.T) {
 		},
 		"a table of another backend": {
 			" http-request track-sc0 src table web\n http-request deny if { src_conn_cnt(web) gt 100 }\n default_backend web\nbackend web\n stick-table type ip size 10k store conn_cnt\n server a 127.0.0.11:80 check\n",
-			[]string{"backend web stays as it is: haproxy would refuse the changed configuration: Proxy 'www': unable to find table 'web'"},
+			[]string{"backend web stays as it is: the changed configuration would be invalid: Proxy 'www': unable to find table 'web'"},
 			nil,
 		},
 		"one backup": {

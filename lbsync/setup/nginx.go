@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -67,7 +68,7 @@ func (n *nginxSite) propose(ctx context.Context, p *proposal, left map[string]st
 			if s.Mode != "" && servesUDP(block, s.Old) {
 				s.NginxKeys = []string{"probe: none"} // A failed TCP connection says nothing about these hosts.
 			}
-			why := left[s.Old]
+			why := cmp.Or(left[s.Old], checkZone(block, upstream))
 			if shared[upstream] {
 				why = "both http and stream include its file"
 			}

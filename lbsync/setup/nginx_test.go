@@ -27,12 +27,13 @@ func TestUpstreamsThatStay(t *testing.T) {
 		"server 127.0.0.11:80 down;":                                               "all its servers are down",
 		"server 127.0.0.11:80 weight=1000; server 127.0.0.12:80;":                  "its weights do not fit",
 		"server 127.0.0.11:80; hash \"a\nb\";":                                     "lbsync.yaml cannot have the line",
-		"server 127.0.0.11:80; hash \"a;b\";":                                      "lbsync cannot have it",
+		"server 127.0.0.11:80; hash \"a;b\";":                                      "the changed configuration would be invalid",
+		"zone others 1m; server 127.0.0.11:80;":                                    "the upstream sockets has the same zone",
 	} {
 		t.Run(body, func(t *testing.T) {
 			t.Parallel()
 			dir, upstream := lbtest.ShortDir(t), "upstream app { "+body+" }\n"
-			write(t, filepath.Join(dir, "nginx.conf"), nginxHead(dir)+"http {\n"+upstream+"upstream other { server 127.0.0.13; }\n}\n")
+			write(t, filepath.Join(dir, "nginx.conf"), nginxHead(dir)+"http {\n"+upstream+"upstream other { server 127.0.0.13; }\nupstream sockets { zone others 1m; server unix:/a; }\n}\n")
 			checkResult(t, dir, "nginx.conf", []string{"the upstream app stays as it is: " + why, "\nupstream other {\n"}, []string{"\nupstream app {\n"})
 			if changed := read(t, filepath.Join(dir, ".nginx.conf.with-lbsync")); !strings.Contains(changed, upstream) {
 				t.Errorf("the upstream has changed:\n%s", changed)
@@ -53,7 +54,6 @@ func TestNginxLayouts(t *testing.T) {
 		"a pattern for pools":    {"http { include p*.conf; include app.site; }", app, "include /DIR/pools.lbsync;"},
 		"a brace in a word":      {"http { server { listen 127.0.0.1:8080; return 200 a}b; } include app.site; }", app, "include app.site; include /DIR/pools.conf; }"},
 		"UDP":                    {"stream { include app.site; server { listen 127.0.0.1:5353 udp; proxy_pass app; } }", app, "probe: none"},
-		"a shared zone":          {"http { include app.site; upstream b { zone z; server unix:/b; } }", "upstream app { zone z 1m; server 127.0.0.11; }", "\n    zone z 1m;\n"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -167,3 +167,16 @@ func (u *upstream) compareHash(s *service) (why string) {
 	return fmt.Sprintf("with \"%s\", clients would get other servers, because lbsync lists them as %s. "+
 		"If clients may move once, write the servers that way, and run init again", method.Line(), strings.Join(lines, ", "))
 }
+
+// checkZone returns why an upstream of a block has to stay with its zone, or nothing. lbsync can enlarge only a zone that holds one upstream.
+func checkZone(block, upstream *nginxconf.Directive) (why string) {
+	for _, zone := range upstream.Find("zone") {
+		isSame := func(d *nginxconf.Directive) bool { return d.Words[1] == zone.Words[1] }
+		for _, other := range block.Find("upstream") {
+			if other != upstream && slices.ContainsFunc(other.Find("zone"), isSame) {
+				return fmt.Sprintf("the upstream %s has the same zone, which could not grow with the hosts. Give each a zone of its own, and run init again", other.Words[1])
+			}
+		}
+	}
+	return ""
+}

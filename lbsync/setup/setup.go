@@ -118,7 +118,7 @@ func propose(ctx context.Context, o Options) (*proposal, error) {
 			}
 		}
 		if _, err := try(others); isRefusal(err) {
-			refused[alone.Old] = p.Kind + " would refuse the changed configuration: " + copies.ReplaceAllString(err.Error(), "")
+			refused[alone.Old] = "the changed configuration would be invalid: " + copies.ReplaceAllString(err.Error(), "")
 		}
 	}
 	return try(refused)
