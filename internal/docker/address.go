@@ -58,28 +58,35 @@ type network struct {
 }
 
 // isolates reports whether this machine cannot reach an address in the network. Linux passes nothing between a macvlan or ipvlan interface and
-// its parent. A route through a router or through another such interface works.
+// its parent. A route through a router or through another such interface works. Only its members reach an overlay network.
 func (n network) isolates(ctx context.Context, ip netip.Addr) bool {
-	if n.Driver != "macvlan" && n.Driver != "ipvlan" {
-		return n.Driver == "overlay"
+	if n.Driver != "macvlan" && n.Driver != "ipvlan" && n.Driver != "overlay" {
+		return false
 	}
 	conn, err := new(net.Dialer).DialContext(ctx, "udp", netip.AddrPortFrom(ip, 9).String()) // This sends nothing.
 	if err != nil {
 		return true
 	}
 	defer conn.Close()
-	source := netip.MustParseAddrPort(conn.LocalAddr().String()).Addr()
-	interfaces, _ := net.Interfaces() // If they are unknown, the check is tried.
-	return slices.ContainsFunc(interfaces, func(i net.Interface) bool {
-		if i.Name != cmp.Or(n.Options.Parent, i.Name) {
-			return false
-		}
+	link := linkOf(netip.MustParseAddrPort(conn.LocalAddr().String()).Addr(), ip)
+	if n.Driver == "overlay" {
+		return link == ""
+	}
+	return link != "" && link == cmp.Or(n.Options.Parent, link)
+}
+
+// linkOf returns the name of the interface that has a source address, if another address is in its subnet; or "".
+func linkOf(source, ip netip.Addr) string {
+	interfaces, _ := net.Interfaces() // Without them, nothing counts as a neighbour.
+	for _, i := range interfaces {
 		addrs, _ := i.Addrs()
-		return slices.ContainsFunc(addrs, func(a net.Addr) bool {
-			subnet, err := netip.ParsePrefix(a.String())
-			return err == nil && subnet.Addr() == source && subnet.Contains(ip)
-		})
-	})
+		for _, a := range addrs {
+			if subnet, err := netip.ParsePrefix(a.String()); err == nil && subnet.Addr() == source && subnet.Contains(ip) {
+				return i.Name
+			}
+		}
+	}
+	return ""
 }
 
 // addresses are those of a container's service.
