@@ -226,6 +226,12 @@ func TestAllServersFail(t *testing.T) {
 			for _, addr := range addrs {
 				lbtest.Serve(t, addr, func(http.ResponseWriter, *http.Request) {})
 			}
+			if works() {
+				return
+			}
+			if tt.within == 0 {
+				t.Fatal("the first request fails although a server works")
+			}
 			began := time.Now()
 			lbtest.Eventually(t, 10*time.Second, "an answer", works)
 			if took := time.Since(began); took > tt.within+500*time.Millisecond {
