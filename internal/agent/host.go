@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -69,7 +68,10 @@ type running struct {
 // Run runs the services until ctx ends and they have left the registry. See [Service.Run] for patience. An error is about the settings
 // at the start. Later faulty settings are logged, and the previous ones stay in use.
 func (h *Host) Run(ctx, patience context.Context) error {
-	h.services, h.Faults = map[string]*running{}, cmp.Or(h.Faults, &faults.Set{})
+	h.services = map[string]*running{}
+	if h.Faults == nil { // The caller may be reading its own.
+		h.Faults = &faults.Set{}
+	}
 	if h.Token != nil {
 		fresh, stop := context.WithCancel(patience)
 		defer stop()
