@@ -267,4 +267,13 @@ func TestUncheckedIsNotHealthy(t *testing.T) {
 	if code, out := ask(t.Context(), "applied", "/frontends/hangs", "--healthy", "--timeout=5s", "--endpoints", n.URL()); code == 0 {
 		t.Error(out)
 	}
+	for _, args := range [][]string{{"rm", works.key}, {"applied", works.key, "--gone"}} {
+		if code, out := ask(t.Context(), append(args, "--endpoints", n.URL())...); code != 0 {
+			t.Fatal(out)
+		}
+	}
+	b.reload(t) // lbsync marks the last server up before its first check, to be able to fail open.
+	if code, out := ask(t.Context(), "applied", "/frontends/hangs", "--healthy", "--timeout=5s", "--endpoints", n.URL()); code == 0 {
+		t.Error("the last host:", out)
+	}
 }

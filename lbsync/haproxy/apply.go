@@ -16,6 +16,7 @@ func (d *Driver) apply(ctx context.Context, want *parsedFile, worker *runningWor
 	}
 	defer d.deleteCopies(ctx, copies)
 	d.health.joined(p.changes)
+	d.cache.joined(p.changes)
 	next := slices.IndexFunc(p.changes, p.empties)
 	if next < 0 {
 		return p.apply(ctx, d.runtime, d.cache)

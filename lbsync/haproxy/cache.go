@@ -2,9 +2,12 @@ package haproxy
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"time"
+
+	"rollcall/lbsync/guard"
 )
 
 // A workerCache has facts about one worker that HAProxy does not report, such as most options of its servers.
@@ -17,6 +20,8 @@ type workerCache struct {
 	refusals map[string]string
 	// weights are what the servers that take traffic were given: an agent may have changed them since.
 	weights map[ref]int
+	// prechecked are the servers whose copies passed a check before they joined. HAProxy has no result of that for them.
+	prechecked map[ref]bool
 	// idleSince says since when servers in maintenance were seen without a session, and deleteAfter how long that must last before they
 	// are deleted.
 	idleSince   map[ref]time.Time
@@ -30,7 +35,7 @@ type workerCache struct {
 }
 
 func newWorkerCache(deleteAfter time.Duration) *workerCache {
-	return &workerCache{options: map[ref]string{}, weights: map[ref]int{}, refusals: map[string]string{}, deleteAfter: deleteAfter}
+	return &workerCache{options: map[ref]string{}, weights: map[ref]int{}, prechecked: map[ref]bool{}, refusals: map[string]string{}, deleteAfter: deleteAfter}
 }
 
 // load begins anew for a new worker. It reads the options from the file in place: the worker has loaded that file, or commands have changed
@@ -49,12 +54,22 @@ func (c *workerCache) load(worker *runningWorker, want *parsedFile, l loading) {
 	c.traits = l.readTraits(file.structure)
 }
 
+// joined takes the changes that are being made.
+func (c *workerCache) joined(changes []change) {
+	for _, one := range changes {
+		if one.joins != nil {
+			c.prechecked[one.ref] = one.result == guard.ResultPassed
+		}
+	}
+}
+
 // update takes the worker's servers.
 func (c *workerCache) update(worker *runningWorker) {
 	c.backends = worker.backends
 	for _, name := range worker.externallyChecked { // The files may have changed since, or be out of lbsync's sight.
 		c.traits[name] = traits{c.traits[name].Backend, "option external-check", c.traits[name].checksRole}
 	}
+	maps.DeleteFunc(c.prechecked, func(at ref, _ bool) bool { return c.backends[at.backend][at.server] == nil })
 	c.recordIdle(time.Now())
 }
 

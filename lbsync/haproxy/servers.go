@@ -25,10 +25,9 @@ func (d *Driver) readServers(ctx context.Context, result *lbsync.SyncResult, wan
 	d.servingPID, d.busy = worker.pid, worker.finishing()
 	d.sighting.update(worker.pid, d.conf.Config)
 	for name, servers := range worker.backends {
-		if check := d.cache.traits[name].checksRole; check != 0 {
-			for _, s := range servers {
-				s.notPrimary = check.isReplica(s)
-			}
+		check := d.cache.traits[name].checksRole
+		for _, s := range servers {
+			s.notPrimary, s.prechecked = check.isReplica(s), d.cache.pid == worker.pid && d.cache.prechecked[s.ref]
 		}
 	}
 	sticky, err := d.sticky(ctx, want, worker)
@@ -118,7 +117,7 @@ func (s *runningServer) role() serving.Role {
 	result := checkedServer{status: s.checkStatus}.result()
 	return serving.Role{
 		Backup: s.backup, NotPrimary: s.notPrimary, CheckFailed: s.hasCheck && result == guard.ResultFailed,
-		Unchecked: s.checkEnabled && s.barelyUp && result == guard.ResultNone, // One that lbsync has marked up had its check.
+		Unchecked: s.checkEnabled && s.health == "up" && result == guard.ResultNone && !s.prechecked,
 	}
 }
 

@@ -85,8 +85,8 @@ type runningServer struct {
 	checkStatus int
 	// notPrimary is true if it fails the check as a replica does.
 	notPrimary bool
-	// barelyUp is true if fewer than "fall" failed checks take it out, as after a reload.
-	barelyUp bool
+	// prechecked is true if it passed a check before it joined.
+	prechecked bool
 	// state is the server's state, by configuration or by command.
 	state pool.State
 	// withoutAddr is true if the server has no fixed address, so that its requests may go anywhere.
@@ -316,7 +316,6 @@ func readStatServer(r *record, backend string) *runningServer {
 		backup:   r.number("bck") == 1,
 		sessions: r.number("scur"),
 		health:   health(r.text("status")),
-		barelyUp: strings.HasPrefix(r.text("status"), "UP "),
 	}
 	if s.health == "down" {
 		s.healthReason = r.checkReason()
