@@ -156,7 +156,7 @@ func TestInjectionThroughTheRegistry(t *testing.T) {
 		{"any", "*:80"},
 		{"unspecified", "0.0.0.0:80"},
 		{"nul", "127.0.0.3:80\x00"},
-		{"quote", `"127.0.0.3:80"`},
+		{"quote", `"127.0.0.3:80" backup`},
 		{"lookalike", "１２７.0.0.3:80"},
 		{"octal", "0177.0.0.3:80"},
 		{"port", "127.0.0.3:70000"},
