@@ -82,7 +82,7 @@ func (h *Host) startMarking(ctx context.Context, settings Settings, mark func(*S
 	})
 }
 
-// resume takes the state of the service from its entry; see [Settings.ResumesSince]. If there is none to continue, it waits until ctx ends
+// resume takes the state of the service from its entry; see [Settings.ResumesSince]. Without an entry to continue, it waits until ctx ends
 // and returns false.
 func (s *Service) resume(ctx context.Context) bool {
 	s.state = ""

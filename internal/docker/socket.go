@@ -32,7 +32,7 @@ type mountedSocket struct {
 	replacedSince time.Time
 }
 
-// learn asks the engine about the agent's own container. A failure means that there is none.
+// learn asks the engine about the agent's own container. If that fails, the source of the mount stays unknown.
 func (m *mountedSocket) learn(ctx context.Context, a *api) {
 	mounts, _ := os.ReadFile(m.proc + "/self/mountinfo")
 	id := ownID.FindSubmatch(mounts)

@@ -80,15 +80,15 @@ func (w *walker) entry(entry *ast.MappingValueNode, of reflect.Type) {
 		return
 	}
 	key := entry.Key.GetToken()
-	field, known := fieldOf(of, key.Value)
+	typ, known := typeOf(of, key.Value)
 	switch value := w.resolve(entry.Value); {
 	case of.Kind() == reflect.Struct && !known && isLiteral(entry.Key): // The decoder would silently drop the whole mapping.
 		w.faults = append(w.faults, At(w.name, key, "unknown field %q", key.Value))
 	case !known:
 	case value.Type() == ast.NullType:
-		w.empty(key, field.Type.Kind())
+		w.empty(key, typ.Kind())
 	default:
-		w.value(&entry.Value, field.Type)
+		w.value(&entry.Value, typ)
 	}
 }
 
@@ -98,28 +98,28 @@ func isLiteral(key ast.Node) bool {
 	return t == ast.IntegerType || t == ast.FloatType || t == ast.BoolType || t == ast.NullType
 }
 
-// fieldOf returns the field of a struct for a key, or one that stands for the values of a map.
-func fieldOf(of reflect.Type, key string) (reflect.StructField, bool) {
+// typeOf returns the type of the value at a key of a struct or a map.
+func typeOf(of reflect.Type, key string) (reflect.Type, bool) {
 	switch of.Kind() {
 	case reflect.Interface:
-		return reflect.StructField{Type: of}, true
+		return of, true
 	case reflect.Map:
-		return reflect.StructField{Type: of.Elem()}, true
+		return of.Elem(), true
 	case reflect.Struct:
 		for field := range of.Fields() {
 			name, option, _ := strings.Cut(field.Tag.Get("yaml"), ",")
 			if option != "inline" && name == key {
-				return field, true
+				return field.Type, true
 			}
 			if option == "inline" {
-				if inner, found := fieldOf(field.Type, key); found {
+				if inner, found := typeOf(field.Type, key); found {
 					return inner, true
 				}
 			}
 		}
 	default: // Other types have no keys.
 	}
-	return reflect.StructField{}, false
+	return nil, false
 }
 
 // empty records a key without a value.

@@ -16,12 +16,8 @@ const extraKey = "nginx"
 // directiveForm is one directive without a block; braces are those of ${variable}.
 var directiveForm = regexp.MustCompile(`^[a-z_]+(\s([^;{}#]|\$\{\w+\})*)?;$`)
 
-var (
-	// methods are the directives that say how a server is chosen. An upstream has one at most.
-	methods = []string{"hash", "ip_hash", "least_conn", "least_time", "random"}
-	// methodsWithoutBackup are those with which nginx refuses backup servers.
-	methodsWithoutBackup = []string{"hash", "ip_hash", "random"}
-)
+// methods are the directives that say how a server is chosen. An upstream has one at most.
+var methods = []string{"hash", "ip_hash", "least_conn", "least_time", "random"}
 
 func upstreamName(service string, b config.Balancing) string { return cmp.Or(b.Upstream, service) }
 

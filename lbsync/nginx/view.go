@@ -118,7 +118,7 @@ func newPool(p pool.Pool, service config.Service) Pool {
 	if keeps && !hasDirective(out.Lines, "keepalive_timeout") {
 		out.KeepAliveTimeout = keepAliveTimeout
 	}
-	canBackUp := !hasDirective(out.Lines, methodsWithoutBackup...)
+	canBackUp := !hasDirective(out.Lines, nginxconf.MethodsWithoutBackup...)
 	primary := func(s pool.Server) bool { return !s.Backup }
 	serving := func(s pool.Server) bool { return s.State == pool.Up && s.Weight > 0 }
 	anyPrimary := slices.ContainsFunc(p.Servers, primary)

@@ -14,12 +14,10 @@ import (
 var (
 	// hashMethods choose a server by its place in the list, or by its name, and by its weight.
 	hashMethods = []string{"hash", "ip_hash"}
-	// methodsWithoutBackup take only backups that stand before them.
-	methodsWithoutBackup = []string{"hash", "ip_hash", "random"}
 	// carriedOver are the directives that do the same in lbsync's file, in their order and before the servers.
 	carriedOver = append([]string{
 		"least_conn", "least_time", "keepalive", "keepalive_requests", "keepalive_time", "keepalive_timeout", "resolver", "resolver_timeout", "zone",
-	}, methodsWithoutBackup...)
+	}, nginxconf.MethodsWithoutBackup...)
 )
 
 // An upstream is one of the operator's.
@@ -75,7 +73,7 @@ func (u *upstream) find(names ...string) *nginxconf.Directive {
 
 // readServers reads the server lines. Backups that cannot be entries are carried over, since their lines do not depend on the others.
 func (u *upstream) readServers(ctx context.Context, lines []*nginxconf.Directive, isOwn func(netip.AddrPort) bool) (why string) {
-	if method := u.find(methodsWithoutBackup...); method != nil {
+	if method := u.find(nginxconf.MethodsWithoutBackup...); method != nil {
 		u.keepsBackups = "nginx takes a backup only before \"" + method.Line() + "\""
 	}
 	for _, line := range lines {

@@ -12,6 +12,9 @@ const (
 	DefaultFailTimeout = 10 * time.Second
 )
 
+// MethodsWithoutBackup are the balancing methods after which nginx refuses backup servers.
+var MethodsWithoutBackup = []string{"hash", "ip_hash", "random"}
+
 // WeightUnit returns the greatest common divisor of the servers' weights, at least 1. Shares depend only on the ratios of weights, but
 // nginx's hash methods depend on the numbers.
 func WeightUnit(servers []pool.Server) int {
