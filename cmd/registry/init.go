@@ -13,15 +13,21 @@ func newInitCommand(app *cli) *cobra.Command {
 	var o setup.Options
 	cmd := &cobra.Command{
 		Use:   "init [FILE]",
-		Short: "Propose lbsync.yaml for a HAProxy or an nginx that runs already",
-		Long: `Read your haproxy.cfg or nginx.conf, and propose an lbsync.yaml and the file that lbsync
-is to keep, with a new backend for each of yours. HAProxy or nginx checks everything.
-You see it, and it is written only after your yes. Your own file stays as it is: a copy beside it
-has the change. You put that in place in one step, and go back in the same way.
+		Short: "Generate lbsync.yaml for your HAProxy or nginx",
+		Long: `Read your haproxy.cfg or nginx.conf, and generate lbsync.yaml and the file that lbsync
+manages, with a new backend for each of yours. HAProxy or nginx validates the result. The
+files are shown first, and written only after you confirm. Your own configuration is not
+changed: a copy beside it has the changes, and one step installs it or rolls it back.
 
-FILE is /etc/haproxy/haproxy.cfg, or else /etc/nginx/nginx.conf. It may be a directory
-that HAProxy loads. Without a terminal and without --yes, nothing is written.`,
+A new HAProxy without frontends or backends gets a frontend on --bind, in frontend.cfg, that
+sends requests to the hosts in /services/SERVICE. A line appended to /etc/default/haproxy
+loads the new files.
+
+FILE defaults to /etc/haproxy/haproxy.cfg, then /etc/nginx/nginx.conf. It can be a directory
+that HAProxy loads. The endpoints and credentials are written into lbsync.yaml. Without a
+terminal, nothing is written unless you pass --yes.`,
 		Example: `  registry lbsync init
+  registry lbsync init --service shop --bind :8080 --endpoints https://10.0.0.1:4001 --cacert /etc/rollcall/ca.pem
   registry lbsync init --endpoints http://10.0.0.1:4001,http://10.0.0.2:4001 /etc/haproxy/haproxy.cfg`,
 		Args: keyArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -29,8 +35,12 @@ that HAProxy loads. Without a terminal and without --yes, nothing is written.`,
 			if isTerminal(app.stdin) {
 				o.In = app.stdin
 			}
-			var err error
-			if o.Registry, err = client.New(o.Endpoints, client.Options{Timeout: time.Second, Rounds: 1}); err != nil {
+			conf, err := o.TLS.Config()
+			if err != nil {
+				return err
+			}
+			options := client.Options{Timeout: time.Second, Rounds: 1, TLS: conf, Token: client.TokenFile(o.TokenFile)}
+			if o.Registry, err = client.New(o.Endpoints, options); err != nil {
 				return err
 			}
 			return setup.Run(cmd.Context(), o)
@@ -39,6 +49,10 @@ that HAProxy loads. Without a terminal and without --yes, nothing is written.`,
 	flags := cmd.Flags()
 	flags.StringVar(&o.Config, "config", "/etc/rollcall/lbsync.yaml", "path of the lbsync.yaml to write")
 	flags.StringSliceVar(&o.Endpoints, "endpoints", []string{defaultEndpoint}, "URLs of the nodes, in order of preference")
-	flags.BoolVar(&o.Yes, "yes", false, "write without a question")
+	flags.BoolVar(&o.Yes, "yes", false, "write the files without asking for confirmation")
+	flags.StringVar(&o.Name, "name", "", "name of this load balancer in its reports (default the hostname)")
+	flags.StringVar(&o.Service, "service", "web", "for a new HAProxy: the service that receives the frontend's requests")
+	flags.StringVar(&o.Bind, "bind", ":80", "for a new HAProxy: [IP]:PORT of the frontend")
+	registerCredentials(flags, &o.TLS, &o.TokenFile)
 	return cmd
 }

@@ -34,6 +34,28 @@ func readOwn(path string) (*ownFile, error) {
 	return &ownFile{path: path, text: string(text), rows: strings.SplitAfter(string(text), "\n"), mode: info.Mode().Perm()}, nil
 }
 
+// readOptional returns a file that does not exist as an empty one.
+func readOptional(path string) (*ownFile, error) {
+	file, err := readOwn(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return &ownFile{path: path, mode: 0o644}, nil
+	}
+	return file, err
+}
+
+// makeAbsolute changes the paths that are not empty. Services run in another directory.
+func makeAbsolute(paths ...*string) (err error) {
+	for _, path := range paths {
+		if *path == "" {
+			continue
+		}
+		if *path, err = filepath.Abs(*path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // changed is the text with the change that the operator is to make.
 func (f *ownFile) changed() string { return strings.Join(f.rows, "") }
 

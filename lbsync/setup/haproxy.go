@@ -40,7 +40,7 @@ func proposeHAProxy(ctx context.Context, o Options, left map[string]string) (*pr
 	if err := checkOwn(ctx, o.File, append(site.check(), loud)); err != nil {
 		return nil, err
 	}
-	p := &proposal{Kind: "haproxy", Source: o.File, ConfigPath: o.Config, Endpoints: o.Endpoints, sources: site.files, Check: site.check("{file}")}
+	p := &proposal{Kind: "haproxy", Source: o.File, ConfigPath: o.Config, connection: o.connection(), sources: site.files, Check: site.check("{file}")}
 	site.propose(ctx, p, left)
 	if len(p.Services) == 0 {
 		return nil, p.nothing("no backend has servers")
@@ -65,7 +65,7 @@ var setting = regexp.MustCompile(`(?m)^[ \t]*(CONFIG|EXTRAOPTS)=["']?([^"'\n]*)`
 // readHAProxy reads all files that HAProxy loads.
 func readHAProxy(o Options) (*haproxySite, error) {
 	site := &haproxySite{configs: []string{o.File}}
-	service, err := readOwn(cmp.Or(o.ServiceFile, "/etc/default/haproxy"))
+	service, err := readOwn(cmp.Or(o.ServiceFile, usualServiceFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -106,27 +106,43 @@ func valuesOf(args []string, name string) (values []string) {
 // adminSocket matches the stats socket with level admin.
 var adminSocket = regexp.MustCompile(`(?m)^\s*stats\s+socket\s+"?(?:unix@)?(/[\w./-]+)"?\s(?:.*\s)?level\s+admin\b`)
 
-// openSocket returns the path of HAProxy's socket for commands. If there is none, the operator's file gets one.
-func (s *haproxySite) openSocket() string {
-	for _, file := range s.files {
+// addedSocket is the runtime socket of an HAProxy that had none.
+const addedSocket = "/run/haproxy-admin.sock"
+
+// findSocket returns the path of HAProxy's runtime socket, or "".
+func findSocket(files []*ownFile) string {
+	for _, file := range files {
 		for i, skippable := range conditionalRows(file) {
 			if found := adminSocket.FindStringSubmatch(withoutComment(file.rows[i])); found != nil && !skippable {
 				return found[1]
 			}
 		}
 	}
-	const path = "/run/haproxy-admin.sock"
-	const line = "    stats socket " + path + " mode 600 level admin\n"
+	return ""
+}
+
+// openSocket returns the path of HAProxy's socket for commands. If there is none, the operator's file gets one.
+func (s *haproxySite) openSocket() string {
+	if path := findSocket(s.files); path != "" {
+		return path
+	}
+	const line = "    stats socket " + addedSocket + " mode 600 level admin\n"
 	for _, file := range s.files {
 		for i, skippable := range conditionalRows(file) {
 			if strings.TrimSpace(withoutComment(file.rows[i])) == "global" && !skippable {
 				file.rows[i] += line
-				return path
+				return addedSocket
 			}
 		}
 	}
 	s.files[0].rows[0] = "global\n" + line + "\n" + s.files[0].rows[0]
-	return path
+	return addedSocket
+}
+
+// masterSocketOf returns the path of the master socket among HAProxy's arguments, or the usual one.
+func masterSocketOf(args []string) string {
+	path, _, _ := strings.Cut(append(valuesOf(args, "-S"), masterSocket)[0], ",")
+	return strings.TrimPrefix(path, "unix@")
 }
 
 // loadPools has HAProxy load lbsync's file, too, and have a socket for its master.
@@ -136,12 +152,9 @@ func (s *haproxySite) loadPools(p *proposal) {
 	if s.service != nil {
 		args = s.extra
 	}
-	p.MasterSocket = masterSocket
+	p.MasterSocket = masterSocketOf(args)
 	var missing []string
-	if sockets := valuesOf(args, "-S"); len(sockets) > 0 {
-		path, _, _ := strings.Cut(sockets[0], ",")
-		p.MasterSocket = strings.TrimPrefix(path, "unix@")
-	} else {
+	if len(valuesOf(args, "-S")) == 0 {
 		missing = []string{"-S", masterSocket}
 	}
 	if !slices.Contains(args, pools) {

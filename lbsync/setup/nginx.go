@@ -18,7 +18,7 @@ import (
 // is included instead, so that everything that names them stays as it is. Those in left stay, each for a reason.
 func proposeNginx(ctx context.Context, o Options, left map[string]string) (*proposal, error) {
 	p := &proposal{
-		Kind: "nginx", Source: o.File, ConfigPath: o.Config, Endpoints: o.Endpoints,
+		Kind: "nginx", Source: o.File, ConfigPath: o.Config, connection: o.connection(),
 		Check: config.Command{"nginx", "-t"}, Reload: config.Command{"nginx", "-s", "reload"},
 	}
 	if o.File != nginxFile {

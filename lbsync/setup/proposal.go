@@ -13,11 +13,13 @@ import (
 	"strings"
 	"text/template"
 
+	"rollcall/internal/text"
 	"rollcall/lbsync"
 	"rollcall/lbsync/balancers"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/pool"
+	"rollcall/registry/client"
 )
 
 // A proposal is what lbsync would need. The template of lbsync.yaml reads the exported fields.
@@ -26,8 +28,8 @@ type proposal struct {
 	Kind, Source string
 	// ConfigPath is the path of lbsync.yaml.
 	ConfigPath string
-	Endpoints  []string
-	Services   []*service
+	connection
+	Services []*service
 	// Files are those that lbsync is to keep.
 	Files                       []*poolsFile
 	RuntimeSocket, MasterSocket string
@@ -46,6 +48,25 @@ type proposal struct {
 	needsChange bool
 	// checkChanged checks the operator's configuration as it will be, with lbsync's files in dir. It may write there.
 	checkChanged func(ctx context.Context, dir string) error
+}
+
+// A connection is how lbsync reaches the registry, and its name there.
+type connection struct {
+	Endpoints       []string
+	TLS             client.TLSFiles
+	TokenFile, Name string
+}
+
+func (o Options) connection() connection { return connection{o.Endpoints, o.TLS, o.TokenFile, o.Name} }
+
+// credentialFlags returns the flags that give a command the same CA and credentials, each after a space.
+func (c connection) credentialFlags() (flags string) {
+	for _, f := range [][2]string{{"cacert", c.TLS.CACert}, {"cert", c.TLS.Cert}, {"key", c.TLS.Key}, {"token-file", c.TokenFile}} {
+		if f[1] != "" {
+			flags += " --" + f[0] + " " + text.ShellWord(f[1])
+		}
+	}
+	return flags
 }
 
 // note adds a note for the operator that is not about one service.

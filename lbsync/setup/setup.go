@@ -2,6 +2,8 @@
 //
 // Each backend gets a second one, which lbsync writes. Beside each file of the operator's that has to change lies a copy with the change,
 // for the operator to put in place. The operator's own files are read, and never written.
+//
+// An HAProxy without frontends and backends gets a frontend in a new file instead, and a line in the file of its service: see [Fresh].
 package setup
 
 import (
@@ -37,6 +39,19 @@ type Options struct {
 	Registry *client.Client
 	// ServiceFile has the arguments of Debian's HAProxy service; empty is /etc/default/haproxy.
 	ServiceFile string
+	// Name, TLS and TokenFile are the keys name, tls and token_file of lbsync.yaml. Empty ones are left out.
+	Name      string
+	TLS       client.TLSFiles
+	TokenFile string
+	// Service and Bind are used only for an HAProxy without frontends and backends, as in [Fresh].
+	Service, Bind string
+}
+
+// An offer is a set of files that [Run] shows and writes.
+type offer interface {
+	text() string
+	write() error
+	nextSteps() string
 }
 
 // The usual places of the operator's files.
@@ -51,9 +66,6 @@ func Run(ctx context.Context, o Options) error {
 	p, err := propose(ctx, o)
 	if err != nil {
 		return err
-	}
-	if o.Registry != nil {
-		p.noteEntries(ctx, o.Registry)
 	}
 	if err := say(o.Out, p.text()); err != nil {
 		return err
@@ -82,13 +94,13 @@ func say(out io.Writer, text string) error {
 }
 
 // propose reads the operator's configuration, and makes a proposal that the balancer accepts.
-func propose(ctx context.Context, o Options) (*proposal, error) {
+func propose(ctx context.Context, o Options) (offer, error) {
 	path, err := findFile(o.File)
 	if err != nil {
 		return nil, err
 	}
 	o.File = path
-	if o.Config, err = filepath.Abs(o.Config); err != nil {
+	if err := makeAbsolute(&o.Config, &o.TLS.CACert, &o.TLS.Cert, &o.TLS.Key, &o.TokenFile); err != nil {
 		return nil, err
 	}
 	if err := mustBeNew(o.Config, ""); err != nil {
@@ -98,6 +110,20 @@ func propose(ctx context.Context, o Options) (*proposal, error) {
 	if err != nil {
 		return nil, err
 	}
+	if !isNginx {
+		if p, err := proposeFresh(ctx, o); !errors.Is(err, ErrNotFresh) {
+			return p, err
+		}
+	}
+	p, err := proposeMove(ctx, o, isNginx)
+	if err == nil && o.Registry != nil {
+		p.noteEntries(ctx, o.Registry)
+	}
+	return p, err
+}
+
+// proposeMove makes a proposal for the backends that the operator has.
+func proposeMove(ctx context.Context, o Options, isNginx bool) (*proposal, error) {
 	// try leaves some backends as they are, each for a reason.
 	try := func(left map[string]string) (*proposal, error) {
 		if isNginx {

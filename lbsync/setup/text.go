@@ -60,6 +60,14 @@ func indent(text string) string {
 // usualConfig is the lbsync.yaml that the systemd unit of lbsync reads.
 const usualConfig = "/etc/rollcall/lbsync.yaml"
 
+// startCommand starts lbsync with an lbsync.yaml.
+func startCommand(config string) string {
+	if config == usualConfig {
+		return "systemctl enable --now rollcall-lbsync"
+	}
+	return "registry lbsync --config " + text.ShellWord(config)
+}
+
 // nextSteps are numbered, with the commands.
 func (p *proposal) nextSteps() string {
 	var set, register []string
@@ -67,18 +75,14 @@ func (p *proposal) nextSteps() string {
 		for i, server := range s.servers {
 			key, value := fmt.Sprintf("%s%s%d", s.Prefix, s.Prefix, i+1), text.ShellWord(server.Value())
 			endpoints := " --endpoints " + strings.Join(p.Endpoints, ",")
-			set = append(set, "registry set "+key+" "+value+endpoints)
+			set = append(set, "registry set "+key+" "+value+endpoints+p.credentialFlags())
 			register = append(register, "registry register --key "+key+" --value "+value+endpoints)
 		}
-	}
-	start := "systemctl enable --now rollcall-lbsync"
-	if p.ConfigPath != usualConfig {
-		start = "registry lbsync --config " + text.ShellWord(p.ConfigPath)
 	}
 	steps := "Next steps:\n\n" +
 		"  1. Register your servers. These entries have no TTL.\n" + commands("", set) + "\n" +
 		p.switchStep() + "\n" +
-		"  3. Start lbsync. Then \"registry lbsync status\" shows your servers.\n" + commands("", []string{start})
+		"  3. Start lbsync. Then \"registry lbsync status\" shows your servers.\n" + commands("", []string{startCommand(p.ConfigPath)})
 	if len(register) == 0 {
 		return steps
 	}

@@ -1,0 +1,232 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"rollcall/internal/text"
+	"rollcall/lbsync/config"
+	"rollcall/lbsync/haproxy"
+	"rollcall/lbsync/haproxy/launch"
+	"rollcall/registry/client"
+)
+
+// Fresh describes the setup of an HAProxy that has no frontend, listen or backend section yet. Empty paths are those of Debian.
+type Fresh struct {
+	// File is haproxy.cfg. It is never changed: frontend.cfg and pools.cfg are created beside it.
+	File string
+	// ServiceFile has the arguments of HAProxy's service.
+	ServiceFile string
+	// Config is the path of lbsync.yaml.
+	Config string
+	// StateDir and Name are the keys state_dir and name of lbsync.yaml.
+	StateDir, Name string
+	// Service receives the frontend's requests; empty is "web". Its hosts register in /services/SERVICE. Every other directory
+	// in /services gets a backend, too.
+	Service string
+	// Bind is the frontend's address; empty is ":80".
+	Bind string
+	// Endpoints are the URLs of registry nodes. At least one.
+	Endpoints []string
+	// TLS are the files for https endpoints. They need not exist yet.
+	TLS client.TLSFiles
+}
+
+// ErrNotFresh reports that HAProxy is not installed, or is configured already.
+var ErrNotFresh = errors.New("no fresh HAProxy")
+
+// A FreshPlan is what remains to be done for a [Fresh] HAProxy.
+type FreshPlan struct {
+	// Files are for the caller to write, in this order. Their directories may be missing. Only the service file can have content
+	// already, which is kept.
+	Files []File
+	// Command starts this HAProxy without systemd. It runs in the background if haproxy.cfg has "daemon", as on Debian.
+	Command []string
+}
+
+// A File is the whole new content of a file.
+type File struct {
+	Path    string
+	Content []byte
+	Mode    fs.FileMode
+}
+
+// Plan returns the files that are missing, after "haproxy -c" has accepted the result. It changes nothing, and can be repeated.
+func (f Fresh) Plan(ctx context.Context) (*FreshPlan, error) {
+	f.StateDir = cmp.Or(f.StateDir, usualStateDir)
+	site, err := readFresh(f, "")
+	if err != nil {
+		return nil, err
+	}
+	return site.plan(ctx)
+}
+
+const (
+	// usualStateDir is the one that the systemd unit of lbsync creates.
+	usualStateDir = "/var/lib/rollcall/lbsync"
+	// servicesDir has a directory for each service.
+	servicesDir = "/services"
+	// frontendHeader begins the frontend file.
+	frontendHeader = "# Frontend created by Rollcall."
+)
+
+// A freshSite is a fresh HAProxy, with what an earlier run has written.
+type freshSite struct {
+	Fresh
+	tokenFile string
+	// program is HAProxy's name or path.
+	program string
+	// configs are the paths that HAProxy loads before the frontend and the pools, and own are the files there.
+	configs []string
+	own     []*ownFile
+	service haproxyService
+	// These have no text if they are missing.
+	frontend, pools, config *ownFile
+}
+
+// readFresh fills in the defaults and reads all files. It returns [ErrNotFresh] if there is something else to preserve.
+func readFresh(f Fresh, tokenFile string) (*freshSite, error) {
+	f.File, f.Config = cmp.Or(f.File, haproxyFile), cmp.Or(f.Config, usualConfig)
+	f.Service, f.Bind = cmp.Or(f.Service, "web"), cmp.Or(f.Bind, ":80")
+	s := &freshSite{Fresh: f, tokenFile: tokenFile}
+	if err := makeAbsolute(&s.File, &s.Config, &s.StateDir, &s.TLS.CACert, &s.TLS.Cert, &s.TLS.Key); err != nil {
+		return nil, err
+	}
+	for _, step := range []func() error{s.findHAProxy, s.readEarlierRun, s.readConfigs, s.checkFresh} {
+		if err := step(); err != nil {
+			return nil, err
+		}
+	}
+	return s, nil
+}
+
+func (s *freshSite) findHAProxy() error {
+	for _, program := range []string{"haproxy", "/usr/sbin/haproxy"} { // The PATH of a user may lack sbin.
+		if _, err := exec.LookPath(program); err == nil && s.program == "" {
+			s.program = program
+		}
+	}
+	if s.program == "" {
+		return fmt.Errorf("%w: HAProxy is not installed", ErrNotFresh)
+	}
+	if _, err := os.Stat(s.File); errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%w: HAProxy is not installed: %s does not exist", ErrNotFresh, s.File)
+	}
+	return nil
+}
+
+func (s *freshSite) readEarlierRun() error {
+	var errs [3]error
+	s.frontend, errs[0] = readOptional(filepath.Join(filepath.Dir(s.File), "frontend.cfg"))
+	s.pools, errs[1] = readOptional(poolsPath(s.File))
+	s.config, errs[2] = readOptional(s.Config)
+	return cmp.Or(errs[:]...)
+}
+
+// readConfigs reads the files that HAProxy loads now, or will load at its next start.
+func (s *freshSite) readConfigs() (err error) {
+	if s.service, err = readService(s.ServiceFile, s.File); err != nil {
+		return err
+	}
+	for _, path := range slices.Concat([]string{s.File}, valuesOf(s.service.args(), "-f"), s.service.running.Configs) {
+		if path != s.frontend.path && path != s.pools.path && !slices.Contains(s.configs, path) {
+			s.configs = append(s.configs, path)
+		}
+	}
+	for _, path := range launch.Expand(s.configs, "") {
+		file, err := readOwn(path)
+		if err != nil {
+			return err
+		}
+		s.own = append(s.own, file)
+	}
+	return nil
+}
+
+func (s *freshSite) checkFresh() error {
+	files := s.own
+	if s.config.text == "" && s.pools.text == "" && !strings.HasPrefix(s.frontend.text, frontendHeader) {
+		files = append(slices.Clone(files), s.frontend) // No earlier run has written it.
+	}
+	for _, one := range sectionsOf(files) {
+		if one.isProxy() {
+			return fmt.Errorf("%w: %s already has %s %s", ErrNotFresh, one.file.path, one.Kind(), one.Name())
+		}
+	}
+	if s.config.text != "" && !strings.Contains(s.config.text, s.pools.path) {
+		return fmt.Errorf("%w: %s already exists and does not manage %s", ErrNotFresh, s.Config, s.pools.path)
+	}
+	return nil
+}
+
+func (s *freshSite) plan(ctx context.Context) (*FreshPlan, error) {
+	if _, err := haproxy.ParseBind(s.Bind); err != nil {
+		return nil, fmt.Errorf("invalid bind address %q: use [IP]:PORT, such as :80 or 10.0.0.1:80", s.Bind)
+	}
+	if !config.IsServiceName(s.Service) {
+		return nil, fmt.Errorf("invalid service name %q: use up to 63 of a-z, 0-9, _ and -, starting with a letter", s.Service)
+	}
+	service := s.service.loading(s.frontend.path, s.pools.path)
+	files, err := s.missingFiles(service)
+	if err != nil {
+		return nil, err
+	}
+	if len(files) > 0 {
+		if err := s.check(ctx, files); err != nil {
+			return nil, err
+		}
+	}
+	return &FreshPlan{Files: files, Command: s.command(service)}, nil
+}
+
+// checkCommand returns the command that checks the operator's files, and others after them.
+func (s *freshSite) checkCommand(others ...string) config.Command {
+	check := (&haproxySite{configs: s.configs}).check(others...)
+	check[0] = s.program
+	return check
+}
+
+// check has HAProxy check its configuration as it will be, with temporary copies of the new files.
+func (s *freshSite) check(ctx context.Context, files []File) (err error) {
+	dir, err := os.MkdirTemp("", checkDir)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	paths := []string{s.frontend.path, s.pools.path}
+	for _, f := range files {
+		if i := slices.Index(paths, f.Path); i >= 0 {
+			paths[i] = filepath.Join(dir, filepath.Base(f.Path))
+			if err := os.WriteFile(paths[i], f.Content, 0o600); err != nil {
+				return err
+			}
+		}
+	}
+	err = run(ctx, append(s.checkCommand(paths...), loud))
+	if r, is := errors.AsType[refusal](err); is {
+		return fmt.Errorf("HAProxy rejects the resulting configuration: %s", copies.ReplaceAllString(r.place+r.fault, ""))
+	}
+	return err
+}
+
+// command starts HAProxy as its service would. That includes creating the directory of the runtime socket.
+func (s *freshSite) command(service haproxyService) []string {
+	command := append([]string{s.program, "-W", "-f", s.File}, service.args()...)
+	dir := filepath.Dir(s.runtimeSocket())
+	if _, err := os.Stat(dir); err == nil {
+		return command
+	}
+	return append([]string{"sh", "-c", "mkdir -p " + text.ShellWord(dir) + ` && exec "$@"`, "sh"}, command...)
+}
+
+func (s *freshSite) runtimeSocket() string {
+	return cmp.Or(findSocket(append(slices.Clone(s.own), s.frontend)), addedSocket)
+}

@@ -1,0 +1,201 @@
+package setup_test
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"rollcall/internal/lbsyncd"
+	"rollcall/internal/node"
+	"rollcall/internal/node/nodetest"
+	"rollcall/lbsync/lbtest"
+	"rollcall/lbsync/setup"
+	"rollcall/registry/client"
+)
+
+// stock is a haproxy.cfg as a package installs it.
+const stock = `global
+    stats socket DIR/run/admin.sock mode 660 level admin
+defaults
+    mode http
+    timeout connect 5000
+    timeout client 50000
+    timeout server 50000
+`
+
+// newFresh returns a fresh HAProxy in a directory of its own.
+func newFresh(t *testing.T, service string) (f setup.Fresh, dir string) {
+	t.Helper()
+	withBalancers(t)
+	dir = lbtest.ShortDir(t)
+	f = setup.Fresh{
+		File: dir + "/haproxy.cfg", ServiceFile: dir + "/default", Config: dir + "/lbsync.yaml", StateDir: dir + "/state",
+		Endpoints: []string{"http://127.0.0.1:1"},
+	}
+	write(t, f.File, strings.ReplaceAll(stock, "DIR", dir))
+	write(t, f.ServiceFile, strings.ReplaceAll(service, "DIR", dir))
+	return f, dir
+}
+
+// carryOut writes the files of a plan, and returns their names.
+func carryOut(t *testing.T, f setup.Fresh) (names, command []string) {
+	t.Helper()
+	dir := filepath.Dir(f.File)
+	before := tree(t, dir)
+	plan, err := f.Plan(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if d := cmp.Diff(before, tree(t, dir)); d != "" {
+		t.Errorf("Plan has changed files: %s", d)
+	}
+	for _, file := range plan.Files {
+		write(t, file.Path, string(file.Content))
+		names = append(names, filepath.Base(file.Path))
+	}
+	return names, plan.Command
+}
+
+// HAProxy starts before any host has registered. A visitor then gets an answer from the first, and another service gets a backend.
+func TestFreshServesLaterHosts(t *testing.T) {
+	f, dir := newFresh(t, "EXTRAOPTS=\"-S DIR/master.sock\"\n")
+	n, _ := nodetest.Run(t, node.Config{Name: "one"})
+	port := lbtest.FreePort(t)
+	f.Endpoints, f.Bind, f.Service = []string{n.URL()}, "127.0.0.1:"+port, "shop"
+	_, command := carryOut(t, f)
+	lbtest.Start(t, command...)
+	lbtest.Eventually(t, 20*time.Second, "HAProxy answers 503", func() bool {
+		_, trouble := lbtest.Get(t.Context(), port)
+		return strings.HasPrefix(trouble, "503")
+	})
+	write(t, f.Config, strings.Replace(read(t, f.Config), "127.0.0.1:4002", "127.0.0.1:0", 1))
+	_, logger := lbtest.NewLog(t)
+	s, err := lbsyncd.New(t.Context(), lbsyncd.Options{Path: f.Config, Log: logger})
+	if err != nil {
+		t.Fatal(err)
+	}
+	done := make(chan error)
+	go func() { done <- s.Run(t.Context(), nil) }()
+	t.Cleanup(func() { <-done })
+
+	nodetest.SetOK(t, n.URL()+"/v2/keys/services/shop/a", "value="+lbtest.NewBackend(t, "a", "127.0.0.2").Addr)
+	lbtest.Eventually(t, 20*time.Second, "the host answers", func() bool { return lbtest.Only(t.Context(), port, "a") })
+	nodetest.SetOK(t, n.URL()+"/v2/keys/services/api/b", "value="+lbtest.NewBackend(t, "b", "127.0.0.3").Addr)
+	lbtest.Eventually(t, 20*time.Second, "api has a backend", func() bool { return strings.Contains(read(t, dir+"/pools.cfg"), "\nbackend api\n") })
+	if plan, err := f.Plan(t.Context()); err != nil || len(plan.Files) > 0 {
+		t.Errorf("a second plan: %+v, %v", plan, err)
+	}
+}
+
+// A plan has exactly the files that are missing, whichever an earlier run has written and the user has edited.
+func TestFreshRepeats(t *testing.T) {
+	f, dir := newFresh(t, "# Defaults\n")
+	f.Name, f.TLS = "lb1", client.TLSFiles{CACert: dir + "/ca.pem", Cert: dir + "/lb.pem", Key: dir + "/lb.key"} // They do not exist.
+	all, _ := carryOut(t, f)
+	if !slices.Equal(all, []string{"frontend.cfg", "pools.cfg", "default", "lbsync.yaml"}) {
+		t.Fatal(all)
+	}
+	if cfg := load(t, dir); cfg.Name != "lb1" || client.TLSFiles(cfg.TLS) != f.TLS || cfg.StateDir != f.StateDir || cfg.Listen != "127.0.0.1:4002" {
+		t.Errorf("%+v", cfg)
+	}
+	write(t, dir+"/frontend.cfg", read(t, dir+"/frontend.cfg")+"backend mine\n    server a 127.0.0.2:80\n")
+	write(t, f.Config, read(t, f.Config)+"# Mine.\n")
+	complete := tree(t, dir)
+	for present := range 1 << len(all) {
+		var missing []string
+		for i, name := range all {
+			write(t, filepath.Join(dir, name), complete["/"+name])
+			if present&(1<<i) == 0 {
+				missing = append(missing, name)
+				if err := os.Remove(filepath.Join(dir, name)); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		if got, _ := carryOut(t, f); !slices.Equal(got, missing) {
+			t.Errorf("got %q, want %q", got, missing)
+		}
+	}
+}
+
+func TestFreshServiceFile(t *testing.T) {
+	const master, files = "-S /run/haproxy-master.sock", " -f DIR/frontend.cfg -f DIR/pools.cfg"
+	for before, want := range map[string]string{
+		"#EXTRAOPTS=\"-de -m 16\"\n":             `EXTRAOPTS="` + master + files + `"`,
+		"EXTRAOPTS=-dG\nEXTRAOPTS='-de -m 160'":  "EXTRAOPTS='-de -m 160 " + master + files + "'",
+		"EXTRAOPTS=\"-de \\\n-S /run/m.sock\"\n": `EXTRAOPTS="-de -S /run/m.sock` + files + `"`,
+		"CONFIG=/other.cfg\n":                    "CONFIG=/other.cfg",
+	} {
+		f, dir := newFresh(t, before)
+		carryOut(t, f)
+		got := strings.ReplaceAll(read(t, f.ServiceFile), dir, "DIR")
+		if !strings.HasPrefix(got, before) || !strings.HasSuffix("\n"+got, "\n"+want+"\n") {
+			t.Errorf("%q became %q, want the last line %q", before, got, want)
+		}
+		if again, _ := carryOut(t, f); again != nil {
+			t.Errorf("%q: a second plan has %q", before, again)
+		}
+	}
+}
+
+func TestFreshRefusals(t *testing.T) {
+	for name, tt := range map[string]struct {
+		file, text, want string
+		notFresh         bool
+	}{
+		"a frontend":           {"haproxy.cfg", small, "haproxy.cfg already has frontend www", true},
+		"another loaded file":  {"more.cfg", small, "more.cfg already has frontend www", true},
+		"an own frontend.cfg":  {"frontend.cfg", small, "frontend.cfg already has frontend www", true},
+		"another lbsync.yaml":  {"lbsync.yaml", "nginx: []\n", "lbsync.yaml already exists", true},
+		"an own pools.cfg":     {"pools.cfg", "backend web\n", "pools.cfg: file already exists", false},
+		"an invalid main file": {"haproxy.cfg", "global\n    nonsense\n", "haproxy.cfg, line 2: unknown keyword", false},
+	} {
+		f, dir := newFresh(t, "EXTRAOPTS=\"-f DIR/more.cfg\"\n")
+		write(t, dir+"/more.cfg", "# Nothing.\n")
+		write(t, filepath.Join(dir, tt.file), tt.text)
+		if _, err := f.Plan(t.Context()); err == nil || !strings.Contains(err.Error(), tt.want) || errors.Is(err, setup.ErrNotFresh) != tt.notFresh {
+			t.Errorf("%s: %v, want %q", name, err, tt.want)
+		}
+	}
+	for want, change := range map[string]func(*setup.Fresh){
+		"HAProxy is not installed": func(f *setup.Fresh) { f.File += ".missing" },
+		"invalid bind address":     func(f *setup.Fresh) { f.Bind = ":80\n" },
+		"invalid service name":     func(f *setup.Fresh) { f.Service = "Web: x" },
+	} {
+		f, _ := newFresh(t, "")
+		change(&f)
+		if _, err := f.Plan(t.Context()); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v, want %q", err, want)
+		}
+	}
+}
+
+// Every kind of proposal has the name and the credentials, with absolute paths.
+func TestCredentialsInProposals(t *testing.T) {
+	withBalancers(t)
+	for name, text := range map[string]string{"fresh.cfg": "defaults\n    mode http\n", "haproxy.cfg": small, "nginx.conf": ""} {
+		dir := lbtest.ShortDir(t)
+		t.Chdir(dir)
+		if text == "" {
+			text = lbtest.NginxConf(dir, "8080")
+			write(t, dir+"/conf.d/own.conf", "upstream frontends { server 127.0.0.2:80; }\n")
+		}
+		write(t, filepath.Join(dir, name), text)
+		said, err := run(t, dir, name, func(o *setup.Options) {
+			o.Yes, o.Name, o.TokenFile, o.TLS = true, "lb1", "token", client.TLSFiles{CACert: "ca.pem", Cert: "lb.pem", Key: "lb.key"}
+		})
+		if err != nil || !strings.Contains(said, "Next steps:") || read(t, filepath.Join(dir, name)) != text {
+			t.Fatalf("%s: %v: %s", name, err, said)
+		}
+		want := client.TLSFiles{CACert: dir + "/ca.pem", Cert: dir + "/lb.pem", Key: dir + "/lb.key"}
+		if cfg := load(t, dir); cfg.Name != "lb1" || cfg.TokenFile != dir+"/token" || client.TLSFiles(cfg.TLS) != want {
+			t.Errorf("%s: %+v", name, cfg)
+		}
+	}
+}

@@ -1,0 +1,88 @@
+package setup
+
+import (
+	_ "embed"
+	"fmt"
+	"strings"
+	"text/template"
+
+	"rollcall/lbsync"
+	"rollcall/lbsync/balancers"
+	"rollcall/lbsync/pool"
+)
+
+//go:embed fresh.tmpl
+var freshText string
+
+// freshTemplates has "lbsync.yaml" and "frontend.cfg" for a fresh HAProxy.
+var freshTemplates = template.Must(template.Must(configTemplate.Clone()).New("fresh").Parse(freshText))
+
+// missingFiles renders what no earlier run has written. HAProxy's service names a file only after it exists, and lbsync.yaml is the last.
+func (s *freshSite) missingFiles(service haproxyService) (files []File, err error) {
+	texts := map[*ownFile]string{}
+	for file, name := range map[*ownFile]string{s.frontend: "fresh frontend.cfg", s.config: "fresh lbsync.yaml"} {
+		if texts[file] = file.text; file.text == "" {
+			if texts[file], err = s.render(name, service); err != nil {
+				return nil, err
+			}
+		}
+	}
+	if s.pools.text == "" || s.config.text == "" {
+		if texts[s.pools], err = s.renderPools(texts[s.config]); err != nil {
+			return nil, err
+		}
+	}
+	// Without lbsync.yaml, only its first line shows that the file is lbsync's.
+	if header, _, _ := strings.Cut(texts[s.pools], "\n"); !strings.HasPrefix(s.pools.text, header) {
+		if err := mustBeNew(s.pools.path, ""); err != nil {
+			return nil, err
+		}
+	}
+	add := func(f *ownFile) {
+		if f.text == "" {
+			files = append(files, File{f.path, []byte(texts[f]), f.mode})
+		}
+	}
+	add(s.frontend)
+	add(s.pools)
+	files = append(files, service.changedFile()...)
+	add(s.config)
+	return files, nil
+}
+
+func (s *freshSite) render(name string, service haproxyService) (string, error) {
+	var b strings.Builder
+	err := freshTemplates.ExecuteTemplate(&b, name, map[string]any{
+		"Endpoints": s.Endpoints, "Name": s.Name, "TLS": s.TLS, "TokenFile": s.tokenFile, "StateDir": s.StateDir,
+		"Header": frontendHeader, "Bind": s.Bind, "Service": s.Service, "Others": names{s.Service: true}.free("others"), "Dir": servicesDir,
+		"Frontend": s.frontend.path, "Pools": s.pools.path, "Check": s.checkCommand(s.frontend.path, "{file}"),
+		"RuntimeSocket": s.runtimeSocket(), "AddsSocket": findSocket(s.own) == "", "MasterSocket": masterSocketOf(service.args()),
+	})
+	return b.String(), err
+}
+
+// renderPools returns the file that lbsync would write with this lbsync.yaml while no host is registered.
+func (s *freshSite) renderPools(configText string) (string, error) {
+	cfg, err := balancers.Parse(s.Config, []byte(configText))
+	if err != nil {
+		return "", fmt.Errorf("invalid settings for lbsync: %w", err)
+	}
+	cfg.Expand(func(string) []string { return nil })
+	for _, conf := range cfg.Targets {
+		file, template := conf.Paths()
+		if file != s.pools.path {
+			continue
+		}
+		target, err := conf.(lbsync.Opener).Open(template, cfg.Services)
+		if err != nil {
+			return "", err
+		}
+		var pools []pool.Pool
+		for _, name := range *conf.ServiceNames() {
+			pools = append(pools, pool.Pool{Name: name})
+		}
+		text, err := target.Driver.Render(pools)
+		return string(text), err
+	}
+	return "", fmt.Errorf("%w: %s does not manage %s", ErrNotFresh, s.Config, s.pools.path)
+}
