@@ -76,6 +76,9 @@ LBSYNC_TOOLS := haproxy nginx
 # Debian keeps haproxy, nginx, ip and nft where only root looks.
 export PATH := $(PATH):/usr/local/sbin:/usr/sbin:/sbin
 
+# Tests and benchmarks must not read the client settings of this machine.
+export ROLLCALL_CLIENT_CONFIG :=
+
 .DEFAULT_GOAL := help
 .PHONY: help run build test flaky check audit bench bench-cluster bench-lbsync compare dashboards screenshots page-load sim kills soak trouble fleet compat try-arm try-docker try-kubernetes test-balancers try-init test-sqs mutants fuzz release try-deb try-rpm install-tools clean
 

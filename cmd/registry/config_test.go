@@ -57,7 +57,7 @@ func TestEveryFlagFromTheFile(t *testing.T) {
 func TestFileFaults(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct{ text, want string }{
-		"unknown key":    {"name: a\nport: 4001\n", `f.yaml:2:1: unknown key "port"; docs/configuration.md and "registry config" have all`},
+		"unknown key":    {"name: a\nport: 4001\n", `f.yaml:2:1: unknown key "port"; see "registry config" or docs/configuration.md for all keys`},
 		"spelt as flag":  {"data-dir: x\n", `f.yaml:1:1: unknown key "data-dir"; did you mean data_dir?`},
 		"number":         {"max_body: big\n", "f.yaml:1:11: max_body: must be a whole number"},
 		"real number":    {"max_rate: [7]\n", "f.yaml:1:11: max_rate: must be a number"},
@@ -72,7 +72,7 @@ func TestFileFaults(t *testing.T) {
 		"two documents":  {"name: a\n---\nname: b\n", "f.yaml:3:5: more than one YAML document"},
 		"no mapping":     {"- a\n", "f.yaml:1:1: the file must hold settings, such as listen: 0.0.0.0:4001"},
 		"syntax":         {"name: \"a\n", "f.yaml:1:7: could not find end character of double-quoted text"},
-		"all of them":    {"a: 1\nmax_key: x\n", "f.yaml:1:1: unknown key \"a\"; docs/configuration.md and \"registry config\" have all\nf.yaml:2:10: max_key: must be a whole number"},
+		"all of them":    {"a: 1\nmax_key: x\n", "f.yaml:1:1: unknown key \"a\"; see \"registry config\" or docs/configuration.md for all keys\nf.yaml:2:10: max_key: must be a whole number"},
 		"nothing":        {"", ""},
 		"only a comment": {"# listen: x\n", ""},
 	} {
@@ -97,7 +97,7 @@ func TestFileFaultsBelowFlags(t *testing.T) {
 	for text, want := range map[string]string{
 		"max_depth: x\n":      "f.yaml:1:12: max_depth: must be a whole number",
 		"join: {a: 1}\n":      "f.yaml:1:7: join: must be a list",
-		"log_levels: debug\n": `f.yaml:1:1: unknown key "log_levels"; docs/configuration.md and "registry config" have all`,
+		"log_levels: debug\n": `f.yaml:1:1: unknown key "log_levels"; see "registry config" or docs/configuration.md for all keys`,
 	} {
 		cmd := newServeCommand(&cli{})
 		if err := cmd.ParseFlags([]string{"--max-depth=7", "--join=a:1"}); err != nil {

@@ -20,6 +20,7 @@ import (
 	"rollcall/internal/cloud"
 	"rollcall/internal/docker"
 	"rollcall/internal/faults"
+	"rollcall/internal/settings"
 	"rollcall/internal/systemd"
 	"rollcall/internal/text"
 	"rollcall/metrics"
@@ -38,6 +39,8 @@ type registerFlags struct {
 
 	loaded map[string]agent.Settings // the services of dir that are in use, by their files
 	faults *faults.Set
+
+	defaults *clientDefaults
 }
 
 func newRegisterCommand(app *cli) *cobra.Command {
@@ -89,6 +92,9 @@ the files again. A faulty file changes nothing, and the others count.
 		RunE: func(cmd *cobra.Command, args []string) error {
 			host, err := f.newHost(app.log)
 			if err == nil {
+				err = f.useClientSettings(app, cmd)
+			}
+			if err == nil {
 				_, err = f.load(slog.New(slog.DiscardHandler))
 			}
 			if err != nil {
@@ -97,6 +103,7 @@ the files again. A faulty file changes nothing, and the others count.
 			return f.run(cmd.Context(), app, host, args)
 		},
 	}
+	settings.DeferClient(cmd)
 	registerService(cmd.Flags(), &f.Settings)
 	cmd.Flags().StringVar(&f.dir, "dir", "", "directory of YAML files with services, such as /etc/rollcall/register.d (default none)")
 	cmd.Flags().BoolVar(&f.docker, "docker", false, "register the containers with the label rollcall.service, of the engine at DOCKER_HOST or the usual socket")

@@ -83,7 +83,7 @@ func (f *registerFlags) files(log *slog.Logger) ([]string, error) {
 }
 
 func (f *registerFlags) loadFile(path string) (agent.Settings, error) {
-	s := f.Settings
+	s := f.givenSettings()
 	s.Key, s.Value, s.Endpoints = "", "", slices.Clone(s.Endpoints)
 	text, err := yamlfile.Read(path)
 	if err != nil {
@@ -93,6 +93,9 @@ func (f *registerFlags) loadFile(path string) (agent.Settings, error) {
 	registerService(cmd.Flags(), &s)
 	if _, err := settings.FromFile(cmd, path, text); err != nil {
 		return s, err
+	}
+	if err := f.defaults.apply(cmd.Flags()); err != nil {
+		return s, fmt.Errorf("%s: %w", path, err)
 	}
 	if _, err := agent.New(s, nil); err != nil {
 		return s, fmt.Errorf("%s: %w", path, err)

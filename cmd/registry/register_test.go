@@ -72,7 +72,7 @@ func TestRegisterSettings(t *testing.T) {
 	}
 	write("web.yaml", "key: /web/fe1\n")
 	for args, want := range map[string]string{
-		"--dir=" + dir:                       `api.yml:3:1: unknown key "port"; "registry register --help" has all` + "\n" + dir + "/web.yaml: --value is required",
+		"--dir=" + dir:                       `api.yml:3:1: unknown key "port"; see "registry register --help" for all keys` + "\n" + dir + "/web.yaml: --value is required",
 		"--dir=" + dir + "/none":             "--dir: open " + dir + "/none",
 		"fe1":                                `unexpected argument "fe1"`,
 		"--key=/a/b --value=10.0.1.1 x -- y": `unexpected argument "x"`,

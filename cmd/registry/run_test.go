@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"rollcall/internal/settings"
 )
 
 // outcome is what one run of the command came to.
@@ -18,7 +20,7 @@ type outcome struct {
 
 // testEnv is an environment with the given variables, each NAME=VALUE, and an empty input.
 func testEnv(args []string, vars ...string) environment {
-	values := map[string]string{}
+	values := map[string]string{settings.ClientVariable: ""} // The settings of this machine must not apply.
 	for _, v := range vars {
 		name, value, _ := strings.Cut(v, "=")
 		values[name] = value

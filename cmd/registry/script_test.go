@@ -9,10 +9,14 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"rollcall/internal/settings"
 	"rollcall/registry/httpapi/difftest"
 )
 
 func TestMain(m *testing.M) {
+	if err := os.Setenv(settings.ClientVariable, ""); err != nil { // The settings of this machine must not apply.
+		panic(err)
+	}
 	testscript.Main(m, map[string]func(){"registry": main})
 }
 
@@ -26,6 +30,7 @@ func TestScripts(t *testing.T) {
 		Cmds:          map[string]func(*testscript.TestScript, bool, []string){"code": codeCommand},
 		Setup: func(env *testscript.Env) error {
 			env.Setenv("ETCD", difftest.StartEtcd(env.T().(testing.TB)).URL)
+			env.Setenv(settings.ClientVariable, "")
 			env.Setenv("GORACE", "atexit_sleep_ms=0") // Else each command sleeps a second at its end.
 			return nil
 		},

@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"runtime/debug"
 	"testing"
+
+	"rollcall/internal/settings"
 )
 
 func TestMain(m *testing.M) {
@@ -20,6 +22,9 @@ func TestMain(m *testing.M) {
 	}
 	if err == nil {
 		err = os.Setenv("PATH", dir+string(os.PathListSeparator)+os.Getenv("PATH"))
+	}
+	if err == nil {
+		err = os.Setenv(settings.ClientVariable, "") // The settings of this machine must not apply.
 	}
 	code := 1
 	if err == nil {

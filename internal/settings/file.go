@@ -19,12 +19,23 @@ const fileFlag = "config"
 // hasConfigFile marks the commands whose flags may be in a configuration file.
 const hasConfigFile = "config-file"
 
+// keysHint is the annotation that says where to find the keys of a command's file.
+const keysHint = "keys-hint"
+
+func annotate(cmd *cobra.Command, name, value string) {
+	if cmd.Annotations == nil {
+		cmd.Annotations = map[string]string{}
+	}
+	cmd.Annotations[name] = value
+}
+
 // NotInFile are the flags for a single run. A configuration file, which is read at each start, cannot have them.
 var NotInFile = []string{fileFlag, "check-config", "resync", "help"}
 
 // AddFile gives a command a configuration file.
 func AddFile(cmd *cobra.Command) {
-	cmd.Annotations = map[string]string{hasConfigFile: ""}
+	annotate(cmd, hasConfigFile, "")
+	annotate(cmd, keysHint, `see "registry config" or docs/configuration.md for all keys`)
 	cmd.Flags().String(fileFlag, "", "path of a YAML file with settings; flags and the environment win over it (default none)")
 }
 
@@ -113,10 +124,10 @@ func (r *fileReader) setting(key ast.MapKeyNode, value ast.Node) {
 
 // reference says where all keys are.
 func (r *fileReader) reference() string {
-	if _, has := r.cmd.Annotations[hasConfigFile]; has {
-		return `docs/configuration.md and "registry config" have all`
+	if hint, has := r.cmd.Annotations[keysHint]; has {
+		return hint
 	}
-	return fmt.Sprintf("%q has all", r.cmd.CommandPath()+" --help")
+	return fmt.Sprintf("see %q for all keys", r.cmd.CommandPath()+" --help")
 }
 
 // list sets a flag from a list.

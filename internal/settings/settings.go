@@ -48,7 +48,7 @@ func (o Origins) of(flag string) Origin {
 }
 
 // Complete gives the flags that the command line leaves out the values of the environment, and those that are still left
-// the values of the configuration file, if the command has one. It returns where each value is from.
+// the values of the configuration file, if the command has one, or of the client settings. It returns where each value is from.
 func Complete(cmd *cobra.Command, lookup func(string) (string, bool)) (Origins, error) {
 	all := Origins{}
 	all.note(cmd.Flags(), Flag, func(flag string) string { return "--" + flag })
@@ -57,8 +57,13 @@ func Complete(cmd *cobra.Command, lookup func(string) (string, bool)) (Origins, 
 	}
 	all.note(cmd.Flags(), Environment, EnvName)
 	path, ok := fileOf(cmd)
-	if !ok {
+	if _, deferred := cmd.Annotations[appliesClient]; !ok && deferred {
 		return all, nil
+	}
+	if !ok {
+		path, err := Client{Flags: cmd.Flags(), Lookup: lookup, Probe: true}.Apply()
+		all.note(cmd.Flags(), File, func(string) string { return path })
+		return all, err
 	}
 	text, err := yamlfile.Read(path)
 	if err != nil {

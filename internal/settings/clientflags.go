@@ -1,0 +1,114 @@
+package settings
+
+import (
+	"errors"
+	"io/fs"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// endpointsFlag marks the commands that are clients of a registry.
+const endpointsFlag = "endpoints"
+
+// credentialFlags identify the caller. If one is given, the client settings add none of theirs. See also [Client.keyFlag].
+var credentialFlags = []string{"cert", "token-file", "token", "identity"}
+
+// appliesClient marks the commands that call [Client.Apply] themselves.
+const appliesClient = "applies-client-settings"
+
+// DeferClient keeps [Complete] from applying the client settings to a command that has several sets of endpoints.
+func DeferClient(cmd *cobra.Command) { annotate(cmd, appliesClient, "") }
+
+// A Client takes default endpoints and credentials from the client settings file.
+type Client struct {
+	// Flags get the values. Those that are set already keep theirs.
+	Flags *pflag.FlagSet
+	// Inherited has the origins of values that Flags have as their defaults. They count as set.
+	Inherited Origins
+	Lookup    Lookup
+	// Probe permits a TLS handshake with endpoints that the file does not list, to find other nodes of its cluster.
+	Probe bool
+}
+
+// Apply sets the flags, and returns the path of the file that it has read, or "". It does nothing without the flag --endpoints.
+func (c Client) Apply() (path string, err error) { return c.apply(ClientFile) }
+
+func (c Client) apply(machineFile string) (string, error) {
+	if c.Flags.Lookup(endpointsFlag) == nil || c.isSet(endpointsFlag) && c.isSet("cacert") && c.hasCredential() {
+		return "", nil
+	}
+	path, named := clientPath(c.Lookup, machineFile)
+	if path == "" {
+		return "", nil
+	}
+	file, err := readClientFile(path)
+	if errors.Is(err, fs.ErrPermission) && c.isSet(endpointsFlag) && !named {
+		return "", nil // It is another user's file, and this one has said where to go.
+	}
+	if err != nil {
+		return "", err
+	}
+	return path, c.use(file)
+}
+
+func (c Client) use(file *clientFile) error {
+	flag := c.Flags.Lookup(endpointsFlag)
+	list, isList := flag.Value.(pflag.SliceValue)
+	if !isList {
+		return nil
+	}
+	switch {
+	case c.isSet(endpointsFlag):
+	case len(file.endpoints) == 0:
+		file.endpoints = list.GetSlice() // The credentials are for the default endpoint.
+	default:
+		if err := list.Replace(file.endpoints); err != nil {
+			return err
+		}
+		flag.Changed = true
+	}
+	return c.useCredentials(file, list.GetSlice())
+}
+
+// useCredentials gives the token only to endpoints that the file lists, and the TLS files only to its cluster.
+func (c Client) useCredentials(file *clientFile, endpoints []string) error {
+	listed := file.listsAll(endpoints)
+	// The file's CA keeps its certificate from servers of other clusters. Another CA does not.
+	useTLS := slices.ContainsFunc(endpoints, isHTTPS) && (listed || !c.isSet("cacert") && file.isOwnCluster(endpoints, c.Probe))
+	anonymous := !c.hasCredential()
+	for _, s := range []struct {
+		key, flag, path string
+		applies         bool
+	}{
+		{"cacert", "cacert", file.cacert, useTLS},
+		{"key", c.keyFlag(), file.key, useTLS && anonymous},
+		{"cert", "cert", file.cert, useTLS && anonymous},
+		{"token-file", "token-file", file.tokenFile, listed && anonymous},
+	} {
+		if !s.applies || s.path == "" || c.Flags.Lookup(s.flag) == nil || c.isSet(s.flag) {
+			continue
+		}
+		if err := errors.Join(file.checkReadable(s.key, s.path), c.Flags.Set(s.flag, s.path)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c Client) isSet(flag string) bool {
+	return c.Flags.Changed(flag) || c.Inherited.of(flag).Source != Default
+}
+
+func (c Client) hasCredential() bool {
+	return c.isSet(c.keyFlag()) || slices.ContainsFunc(credentialFlags, c.isSet)
+}
+
+// keyFlag is the flag for the certificate's private key. Where there is --cert-key, --key is the key of an entry.
+func (c Client) keyFlag() string {
+	if c.Flags.Lookup("cert-key") != nil {
+		return "cert-key"
+	}
+	return "key"
+}
