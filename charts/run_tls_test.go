@@ -127,7 +127,7 @@ func TestHelmTestRunsWithTLS(t *testing.T) {
 			args = append(args, a)
 		}
 	}
-	if out, err := runRegistry(t, args...); err == nil || !strings.Contains(out, "a client certificate is wanted") {
+	if out, err := runRegistry(t, args...); err == nil || !strings.Contains(out, "a client certificate is required") {
 		t.Errorf("without a certificate: %v: %s", err, out)
 	}
 }

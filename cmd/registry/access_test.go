@@ -43,7 +43,7 @@ func TestTokenFile(t *testing.T) {
 		{"get /frontends/fe1 --token-file " + file, outcome{0, "1\n", ""}},
 		{"ls / --token-file " + file, outcome{0, "/frontends\n", ""}},
 		{"set /frontends/fe2 1 --token-file " + file, outcome{4, "", "writing /frontends/fe2 needs a rule"}},
-		{"get /frontends/fe1", outcome{4, "", "needs a token"}},
+		{"get /frontends/fe1", outcome{4, "", "authentication required"}},
 		{"get /frontends/fe1 --token-file /none", outcome{1, "", "/none"}},
 		{"backup - --token-file /dev/null", outcome{1, "", "does not hold one token"}},
 	} {
@@ -63,7 +63,7 @@ func TestTokenOfLbsync(t *testing.T) {
 	}
 	d := nodetest.NewLbsyncDir(t, nodetest.Endpoints(url))
 	args := []string{"lbsync", "--dry-run", "--adopt", "--config", d.File("lbsync.yaml")}
-	if got := runCommand(t.Context(), testEnv(args)); !strings.Contains(got.stderr, "needs a token") {
+	if got := runCommand(t.Context(), testEnv(args)); !strings.Contains(got.stderr, "authentication required") {
 		t.Errorf("without a token: %+v", got)
 	}
 	if got := runCommand(t.Context(), testEnv(append(args, "--token-file", file))); !strings.Contains(got.stdout, "10.0.1.7:80") {

@@ -123,7 +123,7 @@ func TestLbsyncWantsCertificates(t *testing.T) {
 	}
 	const release = "/v1/services/frontends/release"
 	for path, args := range map[string][]string{"/status": nil, "/feeds/prometheus": nil, release: {"-XPOST"}, "/v3/discovery:endpoints": {"-d", "{}"}} {
-		if got, _ := show(path, "", "", args...); got != "a client certificate is wanted (--cert and --key)\n401" {
+		if got, _ := show(path, "", "", args...); got != "a client certificate is required (--cert and --key)\n401" {
 			t.Errorf("%s without a certificate: %q", path, got)
 		}
 		if got, _ := show(path, strange, strangeKey, args...); !strings.Contains(got, "client certificate: x509: ") || !strings.HasSuffix(got, "401") {
@@ -134,7 +134,7 @@ func TestLbsyncWantsCertificates(t *testing.T) {
 		}
 	}
 	if got := l.command(t, "status", "--status", l.url, "--cacert", l.cacert); got.code != exitRefused ||
-		!strings.Contains(got.stderr, "lbsync at "+l.url+": a client certificate is wanted (--cert and --key)\n") {
+		!strings.Contains(got.stderr, "lbsync at "+l.url+": a client certificate is required (--cert and --key)\n") {
 		t.Errorf("status without a certificate: %+v", got)
 	}
 	got := runCommand(t.Context(), testEnv([]string{"lbsync", "status"}, "ROLLCALL_STATUS="+l.url, "ROLLCALL_CACERT="+l.cacert, "ROLLCALL_CERT="+cert, "ROLLCALL_KEY="+key))
@@ -172,7 +172,7 @@ func TestLbsyncTLSFilesChange(t *testing.T) {
 	l.pems.Write(t, "lb.key", nil)
 	l.reload()
 	lbtest.Eventually(t, 10*time.Second, "an error", func() bool {
-		return l.log.Has("TLS files cannot be used, the former ones stay", "of=lbsync", "listen_tls.cert ", "listen_tls.key ")
+		return l.log.Has("failed to reload TLS files; keeping the previous ones", "of=lbsync", "listen_tls.cert ", "listen_tls.key ")
 	})
 	if !bytes.Equal(l.lbsyncCert(t), last.Cert) {
 		t.Error("a faulty key has taken the certificate away")

@@ -68,7 +68,7 @@ func TestGossipSettingsAreChecked(t *testing.T) {
 		{[]string{"--gossip-listen", "127.0.0.1:gossip"}, `"127.0.0.1:gossip" has no port in digits`},
 		{append(gossiping, "--gossip-advertise", "10.0.0.1"), "--gossip-advertise: address 10.0.0.1: missing port"},
 		{append(gossiping, "--join", "10.0.0.1"), "--join: address 10.0.0.1: missing port"},
-		{append(gossiping, "--join", "10.0.0.1:7946,"), "--join: an address is empty"},
+		{append(gossiping, "--join", "10.0.0.1:7946,"), "--join: empty address"},
 		{append(gossiping, "--join", "10.0.0.1:gossip"), `seed: "10.0.0.1:gossip" has no port in digits`},
 		{append(gossiping, "--cluster", strings.Repeat("x", 300)), "the cluster's name is longer than 255 bytes"},
 		{append(gossiping, "--name", strings.Repeat("x", 129)), "a node's name has 1 to 128 bytes"},

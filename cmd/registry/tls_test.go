@@ -62,14 +62,14 @@ func TestServeRefusesBadTLS(t *testing.T) {
 	empty := d.Write(t, "empty", nil)
 	for _, tt := range []struct{ cert, key, ca, want string }{
 		{cert, otherKey, "", "--tls-cert " + cert + ", --tls-key " + otherKey + ": tls: private key does not match public key"},
-		{cert, "", "", "--tls-cert and --tls-key go together"},
-		{"", key, "", "--tls-cert and --tls-key go together"},
+		{cert, "", "", "--tls-cert and --tls-key must be set together"},
+		{"", key, "", "--tls-cert and --tls-key must be set together"},
 		{"", "", cert, "--tls-client-ca: needs --tls-cert and --tls-key"},
 		{cert + "x", key, "", "--tls-cert: open " + cert + "x: no such file"},
 		{cert, key + "x", "", "--tls-key: open " + key + "x: no such file"},
 		{cert, key, cert + "x", "--tls-client-ca: open " + cert + "x: no such file"},
 		{empty, key, "", "failed to find any PEM data in certificate input"},
-		{cert, key, empty, "--tls-client-ca " + empty + ": holds no certificate in PEM"},
+		{cert, key, empty, "--tls-client-ca " + empty + ": no PEM certificate found"},
 	} {
 		got := runCommand(t.Context(), testEnv([]string{"serve", nodetest.AnyPort, "--tls-cert", tt.cert, "--tls-key", tt.key, "--tls-client-ca", tt.ca}))
 		if got.code != exitFailure || !strings.Contains(got.stderr, tt.want) {

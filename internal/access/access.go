@@ -88,7 +88,7 @@ func Check(path string, log *slog.Logger) error {
 func New(o Options) (*Control, error) {
 	c := &Control{opts: o, verified: credentials{seed: maphash.MakeSeed(), known: map[uint64]*credential{}}}
 	c.file = reread.Files[string]{Read: c.read, Use: c.replace, Wary: true, Log: func(err error) {
-		o.Log.Error("the rules file cannot be used, the former rules stay", "error", err)
+		o.Log.Error("failed to reload the rules file; keeping the previous rules", "error", err)
 	}}
 	text, err := c.file.Read()
 	if err != nil {
@@ -114,11 +114,11 @@ func (c *Control) use(rules *ruleset) {
 	yamlfile.Warn(c.opts.Log, rules.file.unset)
 	for i, r := range rules.file.Rules {
 		if r.Token != "" && !rules.file.hasToken(r.Token) {
-			c.opts.Log.Warn("a rule is for nobody: no token has this name", "access", c.opts.Rules, "rule", fmt.Sprintf("rules[%d]", i),
+			c.opts.Log.Warn("rule matches no caller: unknown token name", "access", c.opts.Rules, "rule", fmt.Sprintf("rules[%d]", i),
 				"role", r.Role, "token", r.Token, "tokens", slices.Sorted(maps.Keys(rules.file.Tokens)))
 		}
 		if rules.file.Issuers[r.Issuer].Type == "gcp" && r.Claims["email"] == nil && r.Claims["sub"] == nil {
-			c.opts.Log.Warn("a rule names no service account, so that any machine of the project may have its role: add the claim email",
+			c.opts.Log.Warn("rule names no service account, so any machine in the project can get its role; add the claim email",
 				"access", c.opts.Rules, "rule", fmt.Sprintf("rules[%d]", i), "role", r.Role)
 		}
 	}
@@ -194,7 +194,7 @@ func (c *Control) replace(text string) error {
 		return err
 	}
 	c.use(rules)
-	c.opts.Log.Info("the rules file has changed", "access", c.opts.Rules, "rules", len(rules.file.Rules))
+	c.opts.Log.Info("rules file reloaded", "access", c.opts.Rules, "rules", len(rules.file.Rules))
 	return nil
 }
 
@@ -232,10 +232,10 @@ func (c *Control) identify(r *http.Request) (*caller, error) {
 }
 
 var (
-	errNoCredentials = errors.New("this needs a token (Authorization: Bearer, or as the password of Basic) or a client certificate")
-	errHeader        = errors.New("the header Authorization must be one, Bearer with a token or Basic with a token as the password")
-	errUnknownToken  = errors.New("the registry refuses the token: it is none of those in the rules file, and no JWT. " +
-		"If it is the password of a proxy in front, have the proxy replace the header Authorization")
+	errNoCredentials = errors.New("authentication required: send a token (Authorization: Bearer, or as the Basic password) or a client certificate")
+	errHeader        = errors.New("invalid Authorization header: send exactly one, either Bearer with a token or Basic with a token as the password")
+	errUnknownToken  = errors.New("unknown token: it is not in the rules file and is not a JWT. If it is the password of a reverse proxy, " +
+		"make the proxy replace the Authorization header")
 )
 
 // tokenOf returns the token in the values of a header Authorization.
@@ -268,11 +268,11 @@ func (s *ruleset) verify(ctx context.Context, text string) (*credential, error) 
 	}
 	token, err := jwt.ParseSigned(text, algorithms)
 	if err != nil {
-		return nil, errors.New("the token is no JWT with a signature that can be verified")
+		return nil, errors.New("the token is not a JWT with a verifiable signature")
 	}
 	var claims jwt.Claims
 	if err := token.UnsafeClaimsWithoutVerification(&claims); err != nil {
-		return nil, errors.New("the claims of the token cannot be read")
+		return nil, errors.New("failed to parse the token's claims")
 	}
 	issuer := s.issuers[claims.Issuer]
 	if issuer == nil {
@@ -303,6 +303,6 @@ func (c *Control) Refused(r *http.Request, err error) {
 	total := c.refused.Add(1)
 	now, last := time.Now().UnixNano(), c.told.Load()
 	if now-last >= int64(refusalPause) && c.told.CompareAndSwap(last, now) {
-		c.opts.Log.Warn("a request was refused", "method", r.Method, "path", r.URL.Path, "from", r.RemoteAddr, "cause", err, "refused_total", total)
+		c.opts.Log.Warn("request denied", "method", r.Method, "path", r.URL.Path, "from", r.RemoteAddr, "cause", err, "refused_total", total)
 	}
 }

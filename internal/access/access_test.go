@@ -164,7 +164,7 @@ func TestRoles(t *testing.T) {
 		{200, "", "t-fe1", "PUT /v2/keys/frontends/fe1", "refresh=true&prevExist=true&ttl=30"},
 		{200, `{"renewed":1,"others":[]}`, "t-fe1", "PUT /v1/heartbeats", "ttl=30&/frontends/fe1=10.0.0.1"},
 		{401, "writing /frontends/fe2", "t-fe1", "PUT /v1/heartbeats", "ttl=30&/frontends/fe1=10.0.0.1&/frontends/fe2=1"},
-		{401, "needs a token", "", "PUT /v1/heartbeats", "ttl=30&/frontends/fe1=10.0.0.1"},
+		{401, "authentication required", "", "PUT /v1/heartbeats", "ttl=30&/frontends/fe1=10.0.0.1"},
 		{401, `token \"fe1\" has the role host; writing /frontends/fe2 needs a rule`, "t-fe1", "PUT /v2/keys/frontends/fe2", "value=1"},
 		{200, "10.0.0.1", "t-fe1", "GET /v2/keys/frontends?recursive=true", ""},
 		{201, "", "t-lb1", "PUT /v2/keys/_lbsync/frontends/lb1.0123abcd", "value=report&ttl=30"},
@@ -187,10 +187,10 @@ func TestRoles(t *testing.T) {
 		{401, "reading /creds", "t-fe1", "GET /v2/keys/creds/db?wait=true", ""},
 		{401, "reading /creds", "t-fe1", "GET /v2/keys/?wait=true&recursive=true&waitIndex=1", ""},
 		{401, "has no role", "t-nobody", "GET /v2/keys/", ""},
-		{401, "none of those", "t-fe9", "GET /v2/keys/", ""},
-		{401, "needs a token", "", "GET /v2/keys/", ""},
-		{401, "needs a token", "", "GET /version", ""},
-		{401, "needs a token", "", "POST /anything", ""},
+		{401, "unknown token", "t-fe9", "GET /v2/keys/", ""},
+		{401, "authentication required", "", "GET /v2/keys/", ""},
+		{401, "authentication required", "", "GET /version", ""},
+		{401, "authentication required", "", "POST /anything", ""},
 		{200, "", "", "GET /livez", ""},
 		{200, "", "t-fe9", "GET /readyz", ""},
 		{200, "", "", "GET /health", ""},
@@ -199,7 +199,7 @@ func TestRoles(t *testing.T) {
 	} {
 		s.want(c.code, c.why, c.token, c.request, c.form)
 	}
-	if s.control.Stats().Refused != 19 || strings.Count(s.log.String(), "a request was refused") != 1 || strings.Contains(s.log.String(), "t-fe") {
+	if s.control.Stats().Refused != 19 || strings.Count(s.log.String(), "request denied") != 1 || strings.Contains(s.log.String(), "t-fe") {
 		t.Errorf("%d refusals, log:\n%s", s.control.Stats().Refused, s.log)
 	}
 }
@@ -298,7 +298,7 @@ func TestRulesChange(t *testing.T) {
 				t.Errorf("%q is usable", faulty)
 			}
 		}
-		if got := strings.Count(s.log.String(), "the former rules stay"); got != 4 {
+		if got := strings.Count(s.log.String(), "keeping the previous rules"); got != 4 {
 			t.Errorf("%d lines about 4 faults:\n%s", got, s.log)
 		}
 		s.write("rules.yaml", strings.Replace(tokenRules, "token: fe*", "token: web*", 1))
@@ -350,26 +350,26 @@ func TestFaultyRules(t *testing.T) {
 	t.Parallel()
 	const issuer = "issuers: {a: {type: oidc, url: 'https://a', audience: x}}\n"
 	for text, want := range map[string]string{
-		"": "there is none",
+		"": "at least one rule is required",
 		"rules: [{role: reader, token: a, key: /b}]":                                                             "unknown field",
 		"rules: [{role: root, token: a}]":                                                                        "role \"root\"",
 		"rules: [{role: host, token: a}]":                                                                        "needs keys",
 		"rules: [{role: host, token: a, keys: [a]}]":                                                             "must be like",
 		"rules: [{role: host, token: a, keys: [/a/../b]}]":                                                       "must be like",
 		"rules: [{role: host, token: a, keys: ['/[']}]":                                                          "must be like",
-		"rules: [{role: reader, token: a, keys: [/a]}]":                                                          "keys are for",
-		"rules: [{role: reader, token: a, own_address: true}]":                                                   "own_address is for",
+		"rules: [{role: reader, token: a, keys: [/a]}]":                                                          "keys are only valid for",
+		"rules: [{role: reader, token: a, own_address: true}]":                                                   "own_address is only valid for",
 		"rules: [{role: reader}]":                                                                                "one of certificate",
 		"rules: [{role: reader, token: a, certificate: b}]":                                                      "one of certificate",
 		"rules: [{role: reader, token: '*{instance}'}]":                                                          "not together with *",
-		"rules: [{role: reader, issuer: b, claims: {a: b}}]":                                                     "not below issuers",
+		"rules: [{role: reader, issuer: b, claims: {a: b}}]":                                                     "not defined in issuers",
 		issuer + "rules: [{role: reader, issuer: a}]":                                                            "needs claims",
-		"rules: [{role: reader, token: a, claims: {a: b}}]":                                                      "claims are for",
+		"rules: [{role: reader, token: a, claims: {a: b}}]":                                                      "claims are only valid in",
 		"tokens: {a: secret-in-clear}\nrules: [{role: reader, token: a}]":                                        "tokens.a: must be the SHA-256",
 		"tokens: {a: " + hashOf("x") + ", b: " + hashOf("x") + "}\nrules: [{role: reader, token: a}]":            "same token",
-		"issuers: {a: {type: oidc, url: 'https://a'}}\nrules: [{role: reader, token: a}]":                        "audience is missing",
+		"issuers: {a: {type: oidc, url: 'https://a'}}\nrules: [{role: reader, token: a}]":                        "audience is required",
 		"issuers: {a: {type: oidc, url: 'http://a', audience: x}}\nrules: [{role: reader, token: a}]":            "must be https",
-		"issuers: {token: {type: oidc, url: 'https://a', audience: x}}\nrules: [{role: reader, token: a}]":       "another name",
+		"issuers: {token: {type: oidc, url: 'https://a', audience: x}}\nrules: [{role: reader, token: a}]":       "reserved name",
 		"issuers: {a: {type: azure, url: 'https://a', audience: x}}\nrules: [{role: reader, token: a}]":          "must be aws",
 		"issuers: {a: {type: gcp, audience: x}, b: {type: gcp, audience: y}}\nrules: [{role: reader, token: a}]": "same url",
 		"issuers: {a: {type: gcp, audience: x, keys: keys.json}}\nrules: [{role: reader, token: a}]":             "path of a file",

@@ -139,13 +139,13 @@ func (c *caller) MayWrite(w httpapi.Write) error {
 			continue
 		}
 		if w.OfDirectory {
-			why = c.refusal("a write of a directory", "the role "+roleAdmin)
+			why = c.refusal("writing a directory", "the role "+roleAdmin)
 			continue
 		}
 		if !p.ownAddress || w.KeepsValue || c.owns(w) {
 			return c.checkSecrets("writing", w.Key, true) // A key above a secret may be its directory by the time of the write.
 		}
-		why = c.refusal("a value that is not its own address", "a rule without own_address")
+		why = c.refusal("writing a value other than its own address", "a rule without own_address")
 	}
 	if why != nil {
 		return why

@@ -33,7 +33,7 @@ type credentials struct {
 	sweep int                    // the number at which those that have ended are removed next
 }
 
-var errEnded = errors.New("the credential has ended")
+var errEnded = errors.New("the credential has expired")
 
 // remember returns the caller of a credential. It verifies one that is not known, or whose key is not the issuer's any more.
 func (c *Control) remember(text string, rules *ruleset, verify func() (*credential, error)) (*caller, error) {

@@ -87,7 +87,7 @@ func (c *issuerConfig) complete() error {
 		c.Address = address
 	}
 	if c.Audience == "" {
-		return errors.New("audience is missing: without it a token for any other service would do")
+		return errors.New("audience is required: without it, a token issued for any other service would be accepted")
 	}
 	if err := checkURL(c.URL); err != nil {
 		return fmt.Errorf("url: %w", err)
@@ -104,7 +104,7 @@ func (c *issuerConfig) complete() error {
 func checkURL(text string) error {
 	u, err := url.Parse(text)
 	if err != nil || u.Host == "" || u.User != nil {
-		return fmt.Errorf("%q is no URL such as https://issuer.example", text)
+		return fmt.Errorf("invalid URL %q: expected a URL such as https://issuer.example", text)
 	}
 	ip, err := netip.ParseAddr(u.Hostname())
 	if local := err == nil && ip.IsLoopback(); u.Scheme != "https" && (u.Scheme != "http" || !local) {
@@ -138,7 +138,7 @@ func (i *issuer) verify(ctx context.Context, token *jwt.JSONWebToken) (*credenti
 	var standard jwt.Claims
 	var all json.RawMessage
 	found := &credential{issuer: i}
-	err = errors.New("the token is signed with another algorithm than the issuer's key is for")
+	err = errors.New("the token's signing algorithm does not match the issuer's key")
 	for _, key := range keys {
 		if key.Algorithm != "" && key.Algorithm != header.Algorithm {
 			continue
@@ -149,7 +149,7 @@ func (i *issuer) verify(ctx context.Context, token *jwt.JSONWebToken) (*credenti
 		}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the token's signature: %w", err)
+		return nil, fmt.Errorf("invalid token signature: %w", err)
 	}
 	if err := i.validate(standard); err != nil {
 		return nil, err
@@ -165,17 +165,17 @@ func (i *issuer) validate(c jwt.Claims) error {
 	now := time.Now()
 	switch {
 	case c.Expiry == nil:
-		return errors.New("the token has no end (exp)")
+		return errors.New("the token has no expiration time (exp)")
 	case now.After(c.Expiry.Time().Add(leeway)):
-		return fmt.Errorf("the token has expired at %s by the issuer's clock; this node's says %s", clock(c.Expiry.Time()), clock(now))
+		return fmt.Errorf("the token expired at %s by the issuer's clock; this node's time is %s", clock(c.Expiry.Time()), clock(now))
 	}
 	for _, begin := range []*jwt.NumericDate{c.NotBefore, c.IssuedAt} {
 		if begin.Time().After(now.Add(maxAhead)) {
-			return fmt.Errorf("the token is not valid yet: it begins at %s by the issuer's clock; this node's says %s", clock(begin.Time()), clock(now))
+			return fmt.Errorf("the token is not valid until %s by the issuer's clock; this node's time is %s", clock(begin.Time()), clock(now))
 		}
 	}
 	if err := c.ValidateWithLeeway(jwt.Expected{Issuer: i.conf.URL, AnyAudience: jwt.Audience{i.conf.Audience}}, maxAhead); err != nil {
-		return fmt.Errorf("the token: %w", err)
+		return fmt.Errorf("invalid token: %w", err)
 	}
 	return nil
 }
@@ -184,7 +184,7 @@ func (i *issuer) validate(c jwt.Claims) error {
 func (i *issuer) identity(text []byte) (*identity, error) {
 	var claims map[string]any
 	if err := json.Unmarshal(text, &claims); err != nil {
-		return nil, fmt.Errorf("the token's claims: %w", err)
+		return nil, fmt.Errorf("invalid token claims: %w", err)
 	}
 	id := &identity{kind: i.name, name: claim(claims, i.conf.Instance), claims: text}
 	if i.conf.Type == "aws" { // arn:aws:ec2:REGION:ACCOUNT:instance/ID

@@ -87,19 +87,19 @@ func TestTokensOfAnIssuer(t *testing.T) {
 			"a pattern":          {s.token(claims{"sub": "fe?"}), "writing /frontends/fe1 needs"},
 			"another group":      {s.token(claims{"group": "db"}), "has no role"},
 			"expired":            {s.token(claims{"exp": at(-time.Minute)}), "expired"},
-			"not yet valid":      {s.token(claims{"nbf": at(6 * time.Minute)}), "begins at 2000-01-01T00:06:00Z by the issuer's clock; this node's says 2000-01-01T00:00:00Z"},
-			"of the future":      {s.token(claims{"iat": at(6 * time.Minute)}), "not valid yet"},
-			"without an end":     {s.token(claims{"exp": nil}), "has no end"},
+			"not yet valid":      {s.token(claims{"nbf": at(6 * time.Minute)}), "not valid until 2000-01-01T00:06:00Z by the issuer's clock; this node's time is 2000-01-01T00:00:00Z"},
+			"of the future":      {s.token(claims{"iat": at(6 * time.Minute)}), "not valid until"},
+			"without an end":     {s.token(claims{"exp": nil}), "has no expiration time"},
 			"another audience":   {s.token(claims{"aud": []string{"vault", "rollcall2"}}), "invalid audience"},
 			"another issuer":     {s.token(claims{"iss": "https://evil.example"}), "not in the rules file"},
 			"another key":        {sign(t, other, "k1", nil), "signature"},
-			"an unknown key":     {sign(t, other, "k2", nil), "not known to have the key"},
+			"an unknown key":     {sign(t, other, "k2", nil), "unknown signing key"},
 			"no key id":          {sign(t, other, "", nil), "signature"},
-			"no signature":       {unsigned(t, "none", good) + ".", "no JWT with a signature"},
+			"no signature":       {unsigned(t, "none", good) + ".", "not a JWT with a verifiable signature"},
 			"a cut signature":    {parts[0] + "." + parts[1] + ".", "signature"},
 			"other claims":       {parts[0] + "." + strings.Split(s.token(claims{"sub": "fe9"}), ".")[1] + "." + parts[2], "signature"},
 			"the public key as a secret": {
-				withMAC(t, unsigned(t, "HS256", good), pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: public})), "no JWT with a signature",
+				withMAC(t, unsigned(t, "HS256", good), pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: public})), "not a JWT with a verifiable signature",
 			},
 		} {
 			code, body := s.ask(c.token, request, form)
@@ -114,7 +114,7 @@ func TestTokensOfAnIssuer(t *testing.T) {
 		synctest.Wait()
 		s.want(401, "has no role", good, request, form) // although it is remembered
 		time.Sleep(time.Hour + leeway)
-		s.want(401, "has ended", good, request, form)
+		s.want(401, "credential has expired", good, request, form)
 	})
 }
 
@@ -152,13 +152,13 @@ func TestIssuerDown(t *testing.T) {
 		time.Sleep(time.Hour)
 		synctest.Wait()
 		s.want(404, "", s.token(nil), "GET /v2/keys/x", "")
-		if got := strings.Count(s.log.String(), "the last ones stay"); got != 1 || s.control.Stats().KeysEnd["own"].After(end.Add(keysInterval)) {
+		if got := strings.Count(s.log.String(), "keeping the previous ones"); got != 1 || s.control.Stats().KeysEnd["own"].After(end.Add(keysInterval)) {
 			t.Errorf("%d warnings within an hour:\n%s", got, s.log)
 		}
 		stop()
 		time.Sleep(keysLife)
-		s.want(401, "not known to have the key", lasting, "GET /v2/keys/x", "")
-		s.want(401, "not known to have the key", s.token(nil), "GET /v2/keys/x", "")
+		s.want(401, "unknown signing key", lasting, "GET /v2/keys/x", "")
+		s.want(401, "unknown signing key", s.token(nil), "GET /v2/keys/x", "")
 	})
 	s.publish(jose.JSONWebKey{Key: s.key.Public(), KeyID: "k1"})
 	s.start()
@@ -177,12 +177,12 @@ func TestNewKeyOfAnIssuer(t *testing.T) {
 		s.run(t)
 		s.publish(jose.JSONWebKey{Key: s.key.Public(), KeyID: "k2"})
 		renewed := sign(t, s.key, "k2", nil)
-		s.want(401, "not known to have the key", renewed, "GET /v2/keys/x", "")
+		s.want(401, "unknown signing key", renewed, "GET /v2/keys/x", "")
 		time.Sleep(keysGap + 1)
 		began := time.Now()
 		s.want(404, "", renewed, "GET /v2/keys/x", "")
 		for range 100 {
-			s.want(401, "not known to have the key", sign(t, s.key, "k3", nil), "GET /v2/keys/x", "")
+			s.want(401, "unknown signing key", sign(t, s.key, "k3", nil), "GET /v2/keys/x", "")
 		}
 		if took := time.Since(began); took != 0 {
 			t.Errorf("requests waited for %v", took)
@@ -260,13 +260,13 @@ rules:
 			{201, "", aws("web", "i-1", "10.0.0.5"), "value=10.0.0.5:80", "frontends/i-1"},
 			{200, "", aws("web", "i-1", "10.0.0.5"), `value={"addr":"10.0.0.5","port":81}`, "frontends/i-1"},
 			{200, "", aws("web", "i-1", "10.0.0.5"), "refresh=true&ttl=9", "frontends/i-1"},
-			{401, "not its own address", aws("web", "i-1", "10.0.0.5"), "value=10.0.0.1:80", "frontends/i-1"},
-			{401, "not its own address", aws("web", "i-1", "10.0.0.5"), "value=host.example:80", "frontends/i-1"},
-			{401, "not its own address", aws("web", "i-1", ""), "value=10.0.0.1:80", "frontends/i-1"},
+			{401, "other than its own address", aws("web", "i-1", "10.0.0.5"), "value=10.0.0.1:80", "frontends/i-1"},
+			{401, "other than its own address", aws("web", "i-1", "10.0.0.5"), "value=host.example:80", "frontends/i-1"},
+			{401, "other than its own address", aws("web", "i-1", ""), "value=10.0.0.1:80", "frontends/i-1"},
 			{401, "writing", aws("web", "i-1", "10.0.0.5"), "value=10.0.0.5:80", "frontends/i-2"},
 			{401, "no role", aws("db", "i-1", "10.0.0.5"), "value=10.0.0.5:80", "frontends/i-1"},
 			{201, "", gcp("shop", "web-1"), "value=10.0.0.1:80", "frontends/web-1"}, // from 10.0.0.1
-			{401, "not its own address", gcp("shop", "web-1"), "value=10.0.0.2:80", "frontends/web-1"},
+			{401, "other than its own address", gcp("shop", "web-1"), "value=10.0.0.2:80", "frontends/web-1"},
 			{401, "no role", gcp("evil", "web-1"), "value=10.0.0.1:80", "frontends/web-1"},
 			{201, "", pod("lb"), "value=x", "_lbsync/frontends/lb-0.0123abcd"},
 			{401, "no role", pod("web"), "value=x", "_lbsync/frontends/lb-0.0123abcd"},

@@ -89,10 +89,10 @@ func (i *issuer) warnLocked(ctx context.Context, err error) {
 	}
 	i.warned = time.Now()
 	if i.keys.Load() == nil {
-		i.log.Error("the keys of the issuer cannot be fetched, its tokens are refused", "error", err)
+		i.log.Error("failed to fetch the issuer's keys; its tokens are rejected", "error", err)
 		return
 	}
-	i.log.Warn("the keys of the issuer cannot be fetched, the last ones stay", "error", err, "until", i.keysEnd().UTC().Format(time.RFC3339))
+	i.log.Warn("failed to fetch the issuer's keys; keeping the previous ones", "error", err, "until", i.keysEnd().UTC().Format(time.RFC3339))
 }
 
 // saveLocked keeps the keys for the next start.
@@ -105,7 +105,7 @@ func (i *issuer) saveLocked(text []byte) {
 		err = atomicfile.WriteBytes(i.file, text)
 	}
 	if err != nil {
-		i.log.Warn("the keys of the issuer are not kept for the next start", "error", err)
+		i.log.Warn("failed to save the issuer's keys for the next start", "error", err)
 	}
 }
 
@@ -143,7 +143,7 @@ func (i *issuer) download(ctx context.Context) ([]byte, error) {
 			return nil, fmt.Errorf("discovery document: %w", err)
 		}
 		if found.Issuer != i.conf.URL {
-			return nil, fmt.Errorf("the issuer calls itself %q, which url must be", found.Issuer)
+			return nil, fmt.Errorf("issuer mismatch: url must be %q, as in the discovery document", found.Issuer)
 		}
 		if err := checkURL(found.Keys); err != nil {
 			return nil, fmt.Errorf("jwks_uri: %w", err)
@@ -163,7 +163,7 @@ func (i *issuer) client() (*http.Client, error) {
 		}
 		roots := x509.NewCertPool()
 		if !roots.AppendCertsFromPEM(text.UTF8(pem)) {
-			return nil, fmt.Errorf("ca: %s holds no certificate in PEM", i.conf.CA)
+			return nil, fmt.Errorf("ca: no PEM certificate found in %s", i.conf.CA)
 		}
 		transport.TLSClientConfig = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
 	}
@@ -220,7 +220,7 @@ func parseKeys(text []byte, fetched time.Time) (*keySet, error) {
 		}
 	}
 	if len(usable.Keys) == 0 {
-		return nil, errors.New("public keys: there is none")
+		return nil, errors.New("public keys: no usable key found")
 	}
 	return usable, nil
 }
@@ -255,7 +255,7 @@ func (i *issuer) keysFor(ctx context.Context, id string) ([]jose.JSONWebKey, err
 		keys, _ = i.known(id)
 	}
 	if len(keys) == 0 {
-		return nil, fmt.Errorf("the issuer %s is not known to have the key of this token", i.name)
+		return nil, fmt.Errorf("unknown signing key: the token's key is not among the known keys of issuer %s", i.name)
 	}
 	return keys, nil
 }

@@ -94,7 +94,7 @@ func (f *rulesFile) validate() error {
 	for _, name := range slices.Sorted(maps.Keys(f.Issuers)) {
 		c := f.Issuers[name]
 		if name == kindCertificate || name == kindToken {
-			faults = append(faults, fmt.Errorf("issuers.%s: needs another name", name))
+			faults = append(faults, fmt.Errorf("issuers.%s: reserved name; choose another", name))
 		}
 		if err := c.complete(); err != nil {
 			faults = append(faults, fmt.Errorf("issuers.%s: %w", name, err))
@@ -104,7 +104,7 @@ func (f *rulesFile) validate() error {
 		f.Issuers[name], urls[c.URL] = c, name
 	}
 	if len(f.Rules) == 0 {
-		faults = append(faults, errors.New("rules: there is none, so that nobody could do anything"))
+		faults = append(faults, errors.New("rules: at least one rule is required, or every request would be denied"))
 	}
 	for i := range f.Rules {
 		if err := f.Rules[i].complete(f.Issuers); err != nil {
@@ -125,17 +125,17 @@ func (r *rule) complete(issuers map[string]issuerConfig) error {
 	_, known := issuers[r.Issuer]
 	switch {
 	case who != 1:
-		return errors.New("needs one of certificate, token and issuer")
+		return errors.New("needs exactly one of certificate, token and issuer")
 	case r.Issuer != "" && !known:
-		return fmt.Errorf("issuer %q is not below issuers", r.Issuer)
+		return fmt.Errorf("issuer %q is not defined in issuers", r.Issuer)
 	case r.Issuer != "" && len(r.Claims) == 0:
-		return errors.New("an issuer needs claims: without them everybody who gets a token there has the role")
+		return errors.New("an issuer needs claims: without them, anyone with a token from that issuer gets the role")
 	case r.Issuer == "" && len(r.Claims) > 0:
-		return errors.New("claims are for rules with an issuer")
+		return errors.New("claims are only valid in a rule with an issuer")
 	}
 	for _, pattern := range []string{r.Certificate, r.Token} {
 		if !isNamePattern(pattern) {
-			return fmt.Errorf("%q: %s may come once, and not together with *", pattern, instanceVariable)
+			return fmt.Errorf("%q: %s may appear only once, and not together with *", pattern, instanceVariable)
 		}
 	}
 	return r.completeRole()
@@ -152,13 +152,13 @@ func (r *rule) completeRole() error {
 	case writes && len(r.Keys) == 0:
 		return fmt.Errorf("a %s needs keys, such as /frontends/%s", r.Role, instanceVariable)
 	case !writes && r.Keys != nil:
-		return fmt.Errorf("keys are for the roles %s and %s", roleHost, roleBalancer)
+		return fmt.Errorf("keys are only valid for the roles %s and %s", roleHost, roleBalancer)
 	case r.Role != roleHost && r.OwnAddress:
-		return fmt.Errorf("own_address is for the role %s", roleHost)
+		return fmt.Errorf("own_address is only valid for the role %s", roleHost)
 	}
 	for _, key := range r.Keys {
 		if _, err := path.Match(key, ""); err != nil || !strings.HasPrefix(key, "/") || path.Clean(key) != key || strings.Contains(key, `\`) {
-			return fmt.Errorf("key %q: must be like /frontends/%s; * stands for a part between slashes", key, instanceVariable)
+			return fmt.Errorf("key %q: must be like /frontends/%s; * matches one path segment", key, instanceVariable)
 		}
 	}
 	return nil

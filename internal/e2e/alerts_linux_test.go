@@ -289,7 +289,7 @@ func testAlertFiles(t *testing.T) {
 	m.await(`increase(rollcall_gossip_key_failures_total[6s]) == 0 and rollcall_gossip_key_failures_total offset 7s > 0`)
 	m.fires("RollcallGossipKeysUnusable") // It lasts longer than the counter's increase.
 	awaitText(t, "http://"+agent+"/status", "b.yaml")
-	awaitText(t, n.Base+"/readyz?verbose", "[!]gossip: the key file cannot be used; see the log\n[!]audit: the audit log cannot be written\nok\n")
+	awaitText(t, n.Base+"/readyz?verbose", "[!]gossip: failed to reload the key file; see the log\n[!]audit: failed to write the audit log\nok\n")
 
 	putFile(t, keys, key)
 	putFile(t, filepath.Join(dir, "b.yaml"), "key: /web/b\nvalue: 127.0.0.2:81\n")
@@ -358,7 +358,7 @@ func testAlertLargePackets(t *testing.T) {
 	value := change("c", 1000)
 	m.fires("RollcallReplicationLags")
 	a, err := l.ask(n2, labPatience, http.MethodGet, "/readyz?verbose", "")
-	if err != nil || a.status != http.StatusOK || !strings.Contains(string(a.body), `[!]replication: no complete answer from "n1"`) {
+	if err != nil || a.status != http.StatusOK || !strings.Contains(string(a.body), `[!]replication: no complete response from "n1"`) {
 		t.Errorf("readyz: %d %s, %v", a.status, a.body, err)
 	}
 	n2.dropNothing()

@@ -98,7 +98,7 @@ func TestLbsyncNeedsGoodTLS(t *testing.T) {
 	for files, want := range map[string]string{
 		"cert: " + cert + ", key: " + other:                           "listen_tls.cert " + cert + ", listen_tls.key " + other + ": tls: private key does not match public key",
 		"cert: " + cert + ", key: /none":                              "listen_tls.key: open /none: no such file",
-		"cert: " + cert + ", key: " + key + ", client_ca: " + key:     "listen_tls.client_ca " + key + ": holds no certificate in PEM",
+		"cert: " + cert + ", key: " + key + ", client_ca: " + key:     "listen_tls.client_ca " + key + ": no PEM certificate found",
 		"cert: " + cert + ", key: " + key + ", client_ca: /none":      "listen_tls.client_ca: open /none: no such file",
 		"cert: " + cert + ", key: " + key + ", client_certs: " + cert: "unknown field",
 	} {

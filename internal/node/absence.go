@@ -150,6 +150,7 @@ func (n *Node) noteAbsence(key registry.Key, absence reports.Absence) {
 		}
 	}
 	if _, err := n.store.Put(key, registry.PutOptions{Value: absence.Text(), TTL: reports.AbsenceTTL}); err != nil {
-		n.log.Warn("a load balancer has stopped to report, and waits will overlook it", "name", absence.Name, "config", absence.Config, "error", err)
+		n.log.Warn("failed to record that a load balancer stopped reporting; waits will ignore it",
+			"name", absence.Name, "config", absence.Config, "error", err)
 	}
 }

@@ -59,10 +59,10 @@ func (n *Node) warnOfOpenPort() {
 		return
 	}
 	if n.access == nil {
-		n.log.Warn("whoever reaches this port may change everything: there are no rules (--access) and no TLS (--tls-cert)", "listen", n.cfg.Listen)
+		n.log.Warn("anyone who can reach this port has full write access: no rules (--access) and no TLS (--tls-cert)", "listen", n.cfg.Listen)
 		return
 	}
-	n.log.Warn("tokens reach this port unencrypted: there is no TLS (--tls-cert)", "listen", n.cfg.Listen)
+	n.log.Warn("tokens are sent to this port unencrypted: TLS is not enabled (--tls-cert)", "listen", n.cfg.Listen)
 }
 
 // restrict gives the API the rules, and those who want to know of changes.

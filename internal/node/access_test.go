@@ -136,7 +136,7 @@ func TestAccessByCertificate(t *testing.T) {
 	}{
 		{fe1, "fe1", 201, ""},
 		{fe1, "fe2", 401, `certificate \"fe1.example\" has the role host`},
-		{nobody, "fe1", 401, "needs a token"},
+		{nobody, "fe1", 401, "authentication required"},
 		{stranger, "fe1", 401, "unknown authority"},
 	} {
 		status, body, err := c.client.Ask(t, "PUT", n.URL()+"/v2/keys/frontends/"+c.key, "value=1")
@@ -200,7 +200,7 @@ func TestBadLogins(t *testing.T) {
 // A node that others can reach and that protects nothing says so once.
 func TestWarningOfAnOpenPort(t *testing.T) {
 	t.Parallel()
-	const warning = "whoever reaches this port may change everything"
+	const warning = "anyone who can reach this port has full write access"
 	for listen, c := range map[string]struct {
 		access string
 		want   int

@@ -102,16 +102,16 @@ func (c *cluster) onMembers(members []gossip.Member) {
 		if !taken[tag] && c.store.SetTag(tag) {
 			c.gossip.SetTag(uint8(tag))
 			c.data.raise(c.store.Index())
-			c.log.Info("the tag of this node's indexes has changed, since an older node has the same", "tag", tag)
+			c.log.Info("index tag changed because an older node uses the same one", "tag", tag)
 			return
 		}
 	}
-	c.log.Warn("no tag is left for this node's indexes; a client that changes nodes may miss that it must list again", "tag", c.store.Tag())
+	c.log.Warn("no free index tag for this node; a client that switches nodes may not notice that it must list again", "tag", c.store.Tag())
 }
 
 // close releases the port of a cluster that never ran.
 func (c *cluster) close() {
 	if err := c.gossip.Close(); err != nil {
-		c.log.Warn("gossip port not closed", "error", err)
+		c.log.Warn("failed to close the gossip port", "error", err)
 	}
 }

@@ -104,7 +104,7 @@ func (c *Config) Validate() error {
 		return err
 	}
 	if c.Resync && (c.DataDir == "" || len(c.Gossip.Join) == 0) {
-		return errors.New("--resync: needs --data-dir and --join, since all is to come from other nodes")
+		return errors.New("--resync: needs --data-dir and --join, because all data is copied from other nodes")
 	}
 	return nil
 }
@@ -157,7 +157,7 @@ func (c *GossipConfig) validate() error {
 	}
 	for _, seed := range c.Join {
 		if seed == "" {
-			return errors.New("--join: an address is empty")
+			return errors.New("--join: empty address")
 		}
 		if err := checkHostPort("--join", seed); err != nil {
 			return err

@@ -45,7 +45,7 @@ type data struct {
 // openData opens the data directory of a configuration, nil if it has none.
 func openData(cfg *Config, log *slog.Logger) (_ *data, err error) {
 	if cfg.DataDir == "" {
-		log.Info("there is no --data-dir: all is in memory only, and what has no TTL is lost when the node ends")
+		log.Info("no --data-dir: data is kept in memory only, and keys without a TTL are lost when the node stops")
 		return nil, nil //nolint:nilnil // a nil *data is none
 	}
 	d := &data{dir: cfg.DataDir, metrics: metrics.NewDisk(), log: log}
@@ -62,12 +62,13 @@ func openData(cfg *Config, log *slog.Logger) (_ *data, err error) {
 func (d *data) openJournal(cfg *Config) (err error) {
 	if cfg.Resync || d.isResyncing() {
 		if !cfg.Gossip.isOn() || len(cfg.Gossip.Join) == 0 {
-			return fmt.Errorf("data directory %s: a resync has begun and needs other nodes; start with --join, or restore a backup into an empty directory", d.dir)
+			return fmt.Errorf("data directory %s: an unfinished resync needs other nodes; start with --join, or restore a backup into an empty directory",
+				d.dir)
 		}
 		if err := disk.SetAside(d.dir); err != nil {
 			return err
 		}
-		d.log.Warn("this node takes its whole state from the other nodes, and serves when it has it", "data_dir", d.dir)
+		d.log.Warn("resyncing all data from the other nodes; this node serves requests when that is complete", "data_dir", d.dir)
 	}
 	if d.db, err = disk.Open(d.dir, disk.Options{Log: d.log, ObserveCommit: d.metrics.Observe}); err != nil {
 		return err
@@ -86,14 +87,14 @@ func (d *data) attach(store *registry.Store) error {
 		return err
 	}
 	if stats := store.Stats(); stats.Files+stats.Dirs > 0 {
-		d.log.Info("the state of the former run is back", "entries", stats.Files, "leases", stats.Leases, "took", time.Since(began).Round(time.Millisecond).String())
+		d.log.Info("state restored from disk", "entries", stats.Files, "leases", stats.Leases, "took", time.Since(began).Round(time.Millisecond).String())
 	}
 	if err := d.loadHistory(store); err != nil {
-		d.log.Warn("the history of the run before is not known; some watches have to list again", "error", err)
+		d.log.Warn("failed to load the saved history; some watches must list again", "error", err)
 	}
 	index := store.Index()
 	if ahead, _ := registry.IndexAhead(index, time.Now()); ahead > notableIndexLead {
-		d.log.Warn("the clock was ahead in an earlier run, or is behind now; indexes go on from the highest one, so watches and clients need nothing",
+		d.log.Warn("the clock was ahead in a previous run or is behind now; indexes continue from the highest one, so no action is needed",
 			"ahead", ahead.Round(time.Hour).String(), "index", index)
 	}
 	return d.indexes.Raise(index)
@@ -125,7 +126,7 @@ func (d *data) saveHistory() error {
 	case err := <-saved:
 		return err
 	case <-time.After(flushTimeout):
-		return fmt.Errorf("the disk has not answered for %v", flushTimeout)
+		return fmt.Errorf("the disk has not responded for %v", flushTimeout)
 	}
 }
 
@@ -135,7 +136,7 @@ func (d *data) raise(index uint64) {
 		return
 	}
 	if err := d.indexes.Raise(index); err != nil {
-		d.log.Warn("index bound not written", "error", err)
+		d.log.Warn("failed to write the index bound", "error", err)
 	}
 }
 
@@ -146,7 +147,7 @@ func (d *data) run(ctx context.Context, store *registry.Store) {
 		return
 	}
 	if err := os.Remove(filepath.Join(d.dir, historyFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		d.log.Warn("the history of the run before was not removed", "error", err)
+		d.log.Warn("failed to remove the saved history", "error", err)
 	}
 	kept := make(chan error, 1)
 	go func() { kept <- store.Persist(ctx) }()
@@ -177,10 +178,10 @@ func (d *data) endResync(ctx context.Context, store *registry.Store) {
 		err = disk.EndResync(d.dir)
 	}
 	if err != nil {
-		d.log.Warn("the resync has not ended and begins anew at the next start", "error", err)
+		d.log.Warn("failed to complete the resync; it restarts at the next start", "error", err)
 		return
 	}
-	d.log.Info("the resync has ended; what was damaged is in db.damaged and may be removed")
+	d.log.Info("resync complete; the damaged data is in db.damaged and can be removed")
 }
 
 // checks are the health checks of the disk.
@@ -207,7 +208,7 @@ func (d *data) close() error {
 	err := d.db.Close()
 	if err == nil && d.ended != nil {
 		if err := d.saveHistory(); err != nil {
-			d.log.Warn("the history was not saved; some watches have to list again", "error", err)
+			d.log.Warn("failed to save the history; some watches must list again", "error", err)
 		}
 	}
 	return errors.Join(err, d.indexes.Close())

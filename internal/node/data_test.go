@@ -228,7 +228,7 @@ func TestResyncNeedsAPeer(t *testing.T) {
 	notReady(lonely)
 	nodetest.WantSoon(t, stop)
 	cfg.Gossip.Join = nil
-	wantRefusedStart(t, cfg, "resync has begun", "--join")
+	wantRefusedStart(t, cfg, "unfinished resync", "--join")
 }
 
 // A data directory of a newer program is refused, with its version.

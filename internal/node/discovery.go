@@ -64,7 +64,7 @@ func discover(store *registry.Store, prefix, port string) (pool.Pool, error) {
 	if port != "" {
 		var err error
 		if number, err = strconv.ParseUint(port, 10, 16); err != nil || number == 0 {
-			return pool.Pool{}, fmt.Errorf("port %.20q is none", port)
+			return pool.Pool{}, fmt.Errorf("invalid port %.20q", port)
 		}
 	}
 	key, err := registry.ParseKey(prefix)

@@ -59,7 +59,7 @@ func TestDiscoveryRefuses(t *testing.T) {
 	t.Parallel()
 	n, _ := nodetest.Run(t, node.Config{Name: "dot"})
 	for query, want := range map[string]string{
-		"?prefix=/none": "200 []", "": "400 prefix required", "?prefix=/a&port=70000": "400 port", "?prefix=/a&port=0": "400 port",
+		"?prefix=/none": "200 []", "": "400 prefix required", "?prefix=/a&port=70000": "400 invalid port", "?prefix=/a&port=0": "400 invalid port",
 	} {
 		if got := nodetest.Show(t, nodetest.Request(t, http.MethodGet, n.URL()+"/v1/sd/prometheus"+query, "")); !strings.HasPrefix(got, want) {
 			t.Errorf("%s: %s, want %s", query, got, want)

@@ -153,7 +153,7 @@ func (h *hosts) record(r *http.Request, id string) (by string) {
 	return cmp.Or(change.Caller, from)
 }
 
-var errStopping = errors.New("this node stops; ask another one to go on")
+var errStopping = errors.New("this node is shutting down; retry on another node")
 
 // do runs a task for as long as the node runs. The task goes on if the client has gone.
 func (h *hosts) do(task func(ctx context.Context) error) error {
@@ -193,7 +193,7 @@ func (h *hosts) answer(w http.ResponseWriter, r *http.Request, id string) {
 		unavailable(w, err)
 		return
 	case (!drained || mark.Deadline.IsZero()) && r.Method != http.MethodPost: // A POST may be about to begin.
-		http.Error(w, fmt.Sprintf("nobody has asked for the departure of %s lately", id), http.StatusNotFound)
+		http.Error(w, fmt.Sprintf("no recent drain request for %s", id), http.StatusNotFound)
 		return
 	}
 	body := departure{InstanceID: id, State: stateDraining, Cause: mark.Users, Deadline: mark.Deadline}

@@ -79,7 +79,7 @@ func TestDrainNeedsAdministrator(t *testing.T) {
 		{"", "POST", drainURL, 401, `"errorCode":110`},
 		{"fe1", "POST", drainURL, 401, `"errorCode":110`},
 		{"prom", "POST", drainURL, 401, `"errorCode":110`},
-		{"prom", "GET", drainURL, 404, "nobody has asked"},
+		{"prom", "GET", drainURL, 404, "no recent drain request"},
 		{"ops", "DELETE", drainURL, 405, ""},
 		{"ops", "POST", drainURL + "?timeout=5", 400, "timeout must be"},
 		{"ops", "POST", drainURL + "?timeout=49h", 400, "timeout must be"},

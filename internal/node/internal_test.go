@@ -108,7 +108,7 @@ func TestPlainAdvertisedWithTLS(t *testing.T) {
 	t.Parallel()
 	log, logger := lbtest.NewLog(t)
 	warnOfPlainURLs([]string{"https://a.example:4001", "http://b.example:4001"}, logger)
-	const warning = "clients are told to use plain HTTP"
+	const warning = "the advertised URL uses plain HTTP"
 	if strings.Count(log.String(), warning) != 1 || !log.Has(warning, "http://b.example:4001") {
 		t.Errorf("log:\n%s", log)
 	}

@@ -46,7 +46,8 @@ func (n *Node) openLbsync(ctx context.Context, version string) {
 }
 
 func (n *Node) logWithoutLbsync(ctx context.Context, err error) {
-	n.log.ErrorContext(ctx, "the node serves without lbsync; correct the error and restart the node", "config", n.cfg.Lbsync, "error", err)
+	n.log.ErrorContext(ctx, "failed to start lbsync; the node runs without it until you fix the error and restart the node",
+		"config", n.cfg.Lbsync, "error", err)
 }
 
 // lbsyncSource returns the node's own store when that is what lbsync.yaml names, and nil for other endpoints, which lbsync asks.

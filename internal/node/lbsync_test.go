@@ -67,7 +67,7 @@ func TestNodeServesWithoutLbsync(t *testing.T) {
 			if err := <-done; err != nil {
 				t.Error(err)
 			}
-			if !log.Has("the node serves without lbsync", "restart the node", tt.want) {
+			if !log.Has("failed to start lbsync", "restart the node", tt.want) {
 				t.Errorf("the log does not say %q:\n%s", tt.want, log)
 			}
 		})

@@ -79,7 +79,7 @@ func (c *Config) lbsyncConnections() int {
 func (c *Config) fitConnections(log *slog.Logger) {
 	limit, room := &c.Limits.Clients.Connections, httpapi.ConnectionRoom()-c.lbsyncConnections()
 	if *limit > room {
-		log.Info("--max-connections lowered to fit the limit of open files; raise LimitNOFILE or ulimit -n for more", "max_connections", room)
+		log.Info("--max-connections lowered to fit the open file limit; raise LimitNOFILE or ulimit -n to allow more", "max_connections", room)
 	}
 	*limit = min(cmp.Or(*limit, room), room)
 }

@@ -63,7 +63,7 @@ func New(ctx context.Context, cfg Config, version string, log *slog.Logger) (_ *
 	n := &Node{cfg: cfg, log: log, clientLimits: httpapi.NewClientLimits(cfg.Limits.ofClients())}
 	if n.cfg.Name == "" {
 		if n.cfg.Name, err = os.Hostname(); err != nil {
-			return nil, fmt.Errorf("name of the node: %w", err)
+			return nil, fmt.Errorf("node name: %w", err)
 		}
 	}
 	if n.tls, err = tlsfiles.New(n.cfg.TLS, log); err != nil {

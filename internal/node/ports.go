@@ -39,7 +39,7 @@ func reachable(addr *net.TCPAddr) string {
 func warnOfPlainURLs(urls []string, log *slog.Logger) {
 	for _, text := range urls {
 		if u, err := url.Parse(text); err == nil && u.Scheme == "http" {
-			log.Warn("clients are told to use plain HTTP, and this node speaks TLS", "advertise", text)
+			log.Warn("the advertised URL uses plain HTTP, but this node serves TLS", "advertise", text)
 		}
 	}
 }

@@ -44,13 +44,13 @@ func (n *Node) warnings() []string {
 		}
 	}
 	warn(n.clientLimits.Stats().Connections >= n.cfg.Limits.Clients.Connections,
-		fmt.Sprintf("connections: the limit of %d is reached; raise --max-connections and the limit of open files", n.cfg.Limits.Clients.Connections))
-	warn(n.access != nil && n.access.Stats().Unusable, "access: the rules file cannot be used; see the log")
-	warn(n.tls != nil && n.tls.Stats().Unusable, "tls: the files cannot be used; see the log")
+		fmt.Sprintf("connections: limit of %d reached; raise --max-connections and the open file limit", n.cfg.Limits.Clients.Connections))
+	warn(n.access != nil && n.access.Stats().Unusable, "access: failed to reload the rules file; see the log")
+	warn(n.tls != nil && n.tls.Stats().Unusable, "tls: failed to reload the TLS files; see the log")
 	warn(n.tls != nil && time.Now().After(n.tls.Stats().NotAfter), "tls: the certificate has expired")
-	warn(n.audit.Failing(), "audit: the audit log cannot be written")
+	warn(n.audit.Failing(), "audit: failed to write the audit log")
 	warn(n.cfg.Lbsync != "" && n.lbsync == nil, "lbsync: not running; see the log")
-	warn(n.cfg.Faults.Lines(faults.Source) != nil, "hooks: the queue cannot be read; see the log")
+	warn(n.cfg.Faults.Lines(faults.Source) != nil, "hooks: failed to read the queue; see the log")
 	return lines
 }
 
@@ -62,16 +62,17 @@ func (c *cluster) warnings() (lines []string) {
 	stats := c.gossip.Stats()
 	for _, p := range stats.Peers {
 		if p.Stalled > notableStall {
-			lines = append(lines, fmt.Sprintf("replication: no complete answer from %q for %v; check TCP and the MTU between the nodes", p.Name, p.Stalled.Round(time.Second)))
+			lines = append(lines, fmt.Sprintf("replication: no complete response from %q for %v; check the firewall (TCP) and the MTU between the nodes",
+				p.Name, p.Stalled.Round(time.Second)))
 		}
 	}
 	for _, m := range c.others() {
 		if !m.MissingSince.IsZero() {
-			lines = append(lines, fmt.Sprintf("members: %q is missing since %s", m.Name, m.MissingSince.Format(time.RFC3339)))
+			lines = append(lines, fmt.Sprintf("members: %q has been missing since %s", m.Name, m.MissingSince.Format(time.RFC3339)))
 		}
 	}
 	if stats.KeysUnusable {
-		lines = append(lines, "gossip: the key file cannot be used; see the log")
+		lines = append(lines, "gossip: failed to reload the key file; see the log")
 	}
 	return lines
 }

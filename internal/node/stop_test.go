@@ -47,7 +47,7 @@ func TestEndedNodeRefusesItsClient(t *testing.T) {
 	if err := stop(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.Set(t.Context(), "/a", "2", client.SetOptions{}); !client.IsUnavailable(err) || !strings.Contains(err.Error(), "stops") {
+	if _, err := c.Set(t.Context(), "/a", "2", client.SetOptions{}); !client.IsUnavailable(err) || !strings.Contains(err.Error(), "shutting down") {
 		t.Errorf("after the end: %v", err)
 	}
 }

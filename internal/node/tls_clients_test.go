@@ -33,7 +33,7 @@ func TestClientCertificates(t *testing.T) {
 		want   string
 	}{
 		"good":            {[]tlstest.Pair{clients.Issue(t, tlstest.Cert{Client: true})}, http.StatusOK, `"action":"get"`},
-		"none":            {nil, http.StatusUnauthorized, `"cause":"a client certificate is wanted`},
+		"none":            {nil, http.StatusUnauthorized, `"cause":"a client certificate is required`},
 		"other authority": {[]tlstest.Pair{ca.Issue(t, tlstest.Cert{Client: true})}, http.StatusUnauthorized, "signed by unknown authority"},
 		"expired":         {[]tlstest.Pair{clients.Issue(t, tlstest.Cert{Client: true, End: time.Now().Add(-time.Minute)})}, http.StatusUnauthorized, "certificate has expired"},
 		"a server's":      {[]tlstest.Pair{clients.Issue(t, tlstest.Cert{})}, http.StatusUnauthorized, "incompatible key usage"},

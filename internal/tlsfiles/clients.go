@@ -112,7 +112,7 @@ func (k *Keeper) admit(r *http.Request, now time.Time) error {
 	return err
 }
 
-var errNoCertificate = errors.New("a client certificate is wanted (--cert and --key)")
+var errNoCertificate = errors.New("a client certificate is required (--cert and --key)")
 
 // verify returns until when a client's certificate holds.
 func (i *identity) verify(state *tls.ConnectionState, now time.Time) (time.Time, error) {

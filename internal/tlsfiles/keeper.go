@@ -57,7 +57,7 @@ func (c *Config) IsOn() bool { return c.Cert != "" }
 func (c *Config) Validate() error {
 	switch {
 	case (c.Cert == "") != (c.Key == ""):
-		return errors.New("--tls-cert and --tls-key go together")
+		return errors.New("--tls-cert and --tls-key must be set together")
 	case c.ClientCA != "" && !c.IsOn():
 		return errors.New("--tls-client-ca: needs --tls-cert and --tls-key")
 	}
@@ -89,7 +89,7 @@ func New(cfg Config, log *slog.Logger) (*Keeper, error) {
 	}
 	k := &Keeper{cfg: cfg, log: log}
 	k.files.Read, k.files.Use = cfg.read, k.use
-	k.files.Log = func(err error) { log.Error("TLS files cannot be used, the former ones stay", "error", err) }
+	k.files.Log = func(err error) { log.Error("failed to reload TLS files; keeping the previous ones", "error", err) }
 	files, err := cfg.read()
 	if err != nil {
 		return nil, err
@@ -100,7 +100,7 @@ func New(cfg Config, log *slog.Logger) (*Keeper, error) {
 	}
 	k.files.Begin(files)
 	k.current.Store(id)
-	log.Info("clients use TLS", k.describe(id)...)
+	log.Info("TLS enabled for clients", k.describe(id)...)
 	k.checkExpiry(time.Now())
 	return k, nil
 }
@@ -145,7 +145,7 @@ func (k *Keeper) use(files contents) error {
 	}
 	k.warned = expiryFar
 	k.current.Store(id)
-	k.log.Info("TLS files changed", k.describe(id)...)
+	k.log.Info("TLS files reloaded", k.describe(id)...)
 	return nil
 }
 
@@ -185,7 +185,7 @@ func (k *Keeper) checkExpiry(now time.Time) {
 	}
 	k.warned = stage
 	if stage == expiryPassed {
-		k.log.Error("the TLS certificate has expired, clients refuse it", "cert", k.cfg.Cert, "not_after", end.UTC().Format(time.RFC3339))
+		k.log.Error("the TLS certificate has expired; clients will reject it", "cert", k.cfg.Cert, "not_after", end.UTC().Format(time.RFC3339))
 		return
 	}
 	k.log.Warn("the TLS certificate expires soon", "cert", k.cfg.Cert, "not_after", end.UTC().Format(time.RFC3339), "days", int(end.Sub(now).Hours()/24))
@@ -269,7 +269,7 @@ func newIdentity(cfg Config, files contents) (*identity, error) {
 	}
 	id.clientCAs = x509.NewCertPool()
 	if !id.clientCAs.AppendCertsFromPEM([]byte(files.clientCA)) {
-		return nil, fmt.Errorf("%s %s: holds no certificate in PEM", cfg.setting("client-ca"), cfg.ClientCA)
+		return nil, fmt.Errorf("%s %s: no PEM certificate found", cfg.setting("client-ca"), cfg.ClientCA)
 	}
 	id.conf.ClientAuth, id.conf.ClientCAs = tls.RequestClientCert, id.clientCAs
 	return id, nil

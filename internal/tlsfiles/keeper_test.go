@@ -34,7 +34,7 @@ func (k *Keeper) serves(pair tlstest.Pair) bool {
 	return k.current.Load().files.cert == string(pair.Cert)
 }
 
-const unusable = "TLS files cannot be used, the former ones stay"
+const unusable = "failed to reload TLS files; keeping the previous ones"
 
 func countLines(log *lbtest.Log, text string) int { return strings.Count(log.String(), text) }
 
@@ -51,7 +51,7 @@ func TestTLSPairInHalves(t *testing.T) {
 	}
 	d.Write(t, "node.key", second.Key)
 	k.reread(time.Now(), true)
-	if !k.serves(second) || !log.Has("TLS files changed") || log.Has(unusable) || k.Stats().Failures != 0 {
+	if !k.serves(second) || !log.Has("TLS files reloaded") || log.Has(unusable) || k.Stats().Failures != 0 {
 		t.Errorf("the new pair is served: %v; log:\n%s", k.serves(second), log)
 	}
 }
@@ -83,7 +83,7 @@ func TestTLSKeepsWhatWorks(t *testing.T) {
 		{func() { d.Write(t, "node.pem", []byte("nonsense")) }, "failed to find any PEM data"},
 		{func() { os.Remove(cfg.Cert) }, "no such file"},
 		{func() { d.WritePair(t, "node", expired) }, "expired at"},
-		{func() { d.WritePair(t, "node", first); d.Write(t, "clients.pem", nil) }, "holds no certificate"},
+		{func() { d.WritePair(t, "node", first); d.Write(t, "clients.pem", nil) }, "no PEM certificate found"},
 	}
 	for i, f := range faults {
 		f.do()
@@ -100,7 +100,7 @@ func TestTLSKeepsWhatWorks(t *testing.T) {
 	}
 	d.Write(t, "clients.pem", ca.PEM)
 	k.reread(time.Now(), true)
-	if k.Stats().Unusable || log.Has("TLS files changed") {
+	if k.Stats().Unusable || log.Has("TLS files reloaded") {
 		t.Error("the files are as they were, and count as unusable or changed")
 	}
 	d.Write(t, "node.pem", []byte("nonsense"))
