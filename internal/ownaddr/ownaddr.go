@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 )
 
 // IP returns the address that this machine uses towards the rest of the world, IPv4 before IPv6. Without a default route it is the
@@ -17,6 +18,23 @@ func IP() (net.IP, error) {
 		}
 	}
 	return ofInterface()
+}
+
+// Towards returns the address that this machine uses towards a host, and [IP] if that is not one for others.
+func Towards(host string) (net.IP, error) {
+	if ip := sourceTo(host); ip != nil {
+		return ip, nil
+	}
+	return IP()
+}
+
+// IsLocal reports whether an interface of this machine has an address.
+func IsLocal(ip netip.Addr) bool {
+	addrs, _ := net.InterfaceAddrs() // Without the list, no address is known to be local.
+	return slices.ContainsFunc(addrs, func(a net.Addr) bool {
+		p, ok := a.(*net.IPNet)
+		return ok && p.IP.Equal(ip.AsSlice())
+	})
 }
 
 // CheckStable returns an error for an IPv6 address of this machine that is temporary, deprecated, tentative or link-local. Others cannot rely on it.

@@ -1,0 +1,156 @@
+package enroll
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"rollcall/internal/pki"
+	"rollcall/registry/client"
+)
+
+const (
+	// requestTimeout bounds one request to one node.
+	requestTimeout = 5 * time.Second
+	// maxSkew is how far the clock of a machine that joins may be from a node's.
+	maxSkew = 5 * time.Minute
+)
+
+// ErrUnreachable means that no node has answered. A join may have been done all the same, and can be repeated.
+var ErrUnreachable = errors.New("no node answered")
+
+// Try asks the nodes in turn whether they would admit a machine. It changes nothing, and fails if this machine's clock is wrong.
+func (r Request) Try(ctx context.Context, endpoints []string) (*Answer, error) {
+	answer, err := r.send(ctx, endpoints, true)
+	if err != nil {
+		return nil, err
+	}
+	if skew := time.Since(answer.Time); skew.Abs() > maxSkew {
+		return nil, fmt.Errorf("clock skew: this machine says %s and node %s says %s; set the clock, for example with NTP",
+			stamp(time.Now()), answer.Nodes[0].Name, stamp(answer.Time))
+	}
+	return answer, nil
+}
+
+// Join asks the nodes in turn to admit a machine. The token goes only to a node with a certificate from the CA that it pins.
+func (r Request) Join(ctx context.Context, endpoints []string) (*Answer, error) {
+	return r.send(ctx, endpoints, false)
+}
+
+func (r Request) send(ctx context.Context, endpoints []string, dryRun bool) (*Answer, error) {
+	key, err := pki.ParseKey(r.Key)
+	if err != nil {
+		return nil, err
+	}
+	csr, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key)
+	if err != nil {
+		return nil, err
+	}
+	body, err := json.Marshal(joinRequest{Token: r.Token.Text(), CSR: csr, Name: r.Name, Service: r.Service, Addresses: r.Addresses, DryRun: dryRun})
+	if err != nil {
+		return nil, err
+	}
+	conf := &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true, VerifyConnection: func(state tls.ConnectionState) error {
+		return verifyPinned(state.PeerCertificates, r.Token.Pin)
+	}}
+	return post(ctx, conf, endpoints, JoinPath, body)
+}
+
+// ErrWrongCA means that a server is not a node of the cluster that a token is for.
+var ErrWrongCA = errors.New("its certificate is not from the CA that the token pins: the token is for another cluster, or the address is wrong")
+
+// verifyPinned accepts any node of the pinned CA, under any address. It ignores this machine's clock, so that a wrong one gets a clear error.
+func verifyPinned(chain []*x509.Certificate, pin string) error {
+	i := slices.IndexFunc(chain, func(c *x509.Certificate) bool { return pki.Fingerprint(c.RawSubjectPublicKeyInfo) == pin })
+	if i < 1 || chain[0].CheckSignatureFrom(chain[i]) != nil {
+		return ErrWrongCA
+	}
+	if id, _ := pki.IdentityOf(chain[0]); id.Role != pki.Node {
+		return ErrWrongCA
+	}
+	return nil
+}
+
+// CheckIn tells a node that this machine is online. It saves a renewed certificate and the nodes' URLs.
+func CheckIn(ctx context.Context, files client.TLSFiles, endpoints []string) (*Answer, error) {
+	conf, err := files.Config()
+	if err != nil {
+		return nil, err
+	}
+	answer, err := post(ctx, conf, endpoints, CheckInPath, nil)
+	if err != nil {
+		return nil, err
+	}
+	if answer.Certificate != "" {
+		if err := saveRenewed(files.Cert, []byte(answer.Certificate)); err != nil {
+			return nil, err
+		}
+	}
+	return answer, SaveEndpoints(files.Cert, answer.Endpoints())
+}
+
+// post returns the first answer. Nodes may differ in what they know, so a refusal is the result only if no node accepts.
+func post(ctx context.Context, conf *tls.Config, endpoints []string, path string, body []byte) (*Answer, error) {
+	c := &http.Client{
+		Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: conf, DisableKeepAlives: true}, Timeout: requestTimeout,
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+	var refusal error
+	var failures []error
+	for _, endpoint := range endpoints {
+		answer, err := postOne(ctx, c, strings.TrimRight(endpoint, "/")+path, body)
+		refused, isRefusal := errors.AsType[*Refusal](err)
+		switch {
+		case err == nil || ctx.Err() != nil:
+			return answer, cmp.Or(ctx.Err(), err)
+		case isRefusal && (refused.Code == CodeRevoked || refused.Code == CodeNeedsNewKey || refused.Code == CodeNameTaken || refused.Code == CodeUsed):
+			return nil, err // A node that would accept is behind.
+		case isRefusal:
+			refusal = cmp.Or(refusal, err)
+		case errors.Is(err, ErrWrongCA):
+			refusal = cmp.Or(refusal, fmt.Errorf("refusing to join %s: %w", endpoint, ErrWrongCA))
+		default:
+			failures = append(failures, fmt.Errorf("%s: %w", endpoint, err))
+		}
+	}
+	return nil, cmp.Or(refusal, fmt.Errorf("%w; check the address and the firewall:\n%w", ErrUnreachable, errors.Join(failures...)))
+}
+
+func postOne(ctx context.Context, c *http.Client, address string, body []byte) (*Answer, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, address, bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	if req.URL.Scheme != "https" {
+		return nil, errors.New("the URL must begin with https://")
+	}
+	resp, err := c.Do(req)
+	if err != nil {
+		return nil, cmp.Or(errors.Unwrap(err), err) // without the URL
+	}
+	defer resp.Body.Close()
+	text, err := io.ReadAll(io.LimitReader(resp.Body, maxMessage))
+	if err != nil {
+		return nil, err
+	}
+	var answer Answer
+	var refusal Refusal
+	switch {
+	case resp.StatusCode == http.StatusOK && json.Unmarshal(text, &answer) == nil && len(answer.Nodes) > 0:
+		return &answer, nil
+	case resp.StatusCode == http.StatusForbidden && json.Unmarshal(text, &refusal) == nil && refusal.Code != "":
+		return nil, &refusal
+	}
+	return nil, fmt.Errorf("%s: %.300s", resp.Status, bytes.TrimSpace(text))
+}

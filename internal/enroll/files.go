@@ -1,0 +1,110 @@
+package enroll
+
+import (
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"rollcall/internal/atomicfile"
+	"rollcall/internal/pki"
+)
+
+// ReadCert returns the first certificate in a file.
+func ReadCert(path string) (*x509.Certificate, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	certs, err := pki.ParseCerts(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return certs[0], nil
+}
+
+// WriteFile replaces a file in a machine's state directory. The file belongs to the directory's owner, also if root writes it.
+func WriteFile(path string, content []byte) error {
+	dir, err := os.Stat(filepath.Dir(path))
+	if err != nil {
+		return err
+	}
+	return atomicfile.Write(path, func(w io.Writer) error {
+		owner, hasOwner := dir.Sys().(*syscall.Stat_t)
+		if file, ok := w.(*os.File); ok && hasOwner && os.Geteuid() == 0 && owner.Uid != 0 {
+			if err := file.Chown(int(owner.Uid), int(owner.Gid)); err != nil {
+				return err
+			}
+		}
+		_, err := w.Write(content)
+		return err
+	})
+}
+
+// saveRenewed replaces a certificate, unless the new one is of no use.
+func saveRenewed(path string, renewed []byte) error {
+	old, err1 := ReadCert(path)
+	certs, err2 := pki.ParseCerts(renewed)
+	if err := errors.Join(err1, err2); err != nil {
+		return err
+	}
+	was, _ := pki.IdentityOf(old)
+	is, _ := pki.IdentityOf(certs[0])
+	if was.ID != is.ID || !slices.Equal(was.Services, is.Services) {
+		return nil // A join has replaced the file meanwhile.
+	}
+	if now := time.Now(); now.Before(certs[0].NotBefore) || now.After(certs[0].NotAfter) {
+		return fmt.Errorf("clock skew: the new certificate is valid from %s to %s, and this machine says %s",
+			stamp(certs[0].NotBefore), stamp(certs[0].NotAfter), stamp(now))
+	}
+	return WriteFile(path, renewed)
+}
+
+// endpointsFile returns the file beside a certificate that lists the URLs of the nodes as of the latest check-in.
+func endpointsFile(cert string) string { return filepath.Join(filepath.Dir(cert), "endpoints") }
+
+func learnedEndpoints(cert string) []string {
+	text, _ := os.ReadFile(endpointsFile(cert)) // Without the file, the configured nodes are all.
+	return slices.DeleteFunc(strings.Fields(string(text)), func(url string) bool { return !strings.HasPrefix(url, "https://") })
+}
+
+// SaveEndpoints saves the URLs of the nodes beside a certificate.
+func SaveEndpoints(cert string, urls []string) error {
+	urls = slices.Sorted(slices.Values(urls))
+	if slices.Equal(urls, learnedEndpoints(cert)) {
+		return nil
+	}
+	return WriteFile(endpointsFile(cert), []byte(strings.Join(urls, "\n")+"\n"))
+}
+
+// Endpoints adds to the configured URLs those of the other nodes that a joined machine knows. cert is the path of its certificate.
+func Endpoints(cert string, configured []string) []string {
+	if !isJoined(cert) {
+		return configured
+	}
+	all := slices.Clone(configured)
+	for _, url := range learnedEndpoints(cert) {
+		if !slices.Contains(all, url) {
+			all = append(all, url)
+		}
+	}
+	return all
+}
+
+// isJoined reports whether a file holds the certificate of a machine that has joined.
+func isJoined(path string) bool {
+	cert, err := ReadCert(path)
+	return err == nil && IsRenewed(cert)
+}
+
+// IsRenewed reports whether a certificate is of the kind that renews itself.
+func IsRenewed(cert *x509.Certificate) bool {
+	_, ok := pki.IdentityOf(cert)
+	return ok
+}

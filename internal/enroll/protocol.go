@@ -1,0 +1,118 @@
+package enroll
+
+import (
+	"time"
+
+	"rollcall/internal/pki"
+)
+
+// The routes of a node that has the CA key. Both take POST.
+const (
+	// JoinPath takes a joinRequest. The token in it is the only credential.
+	JoinPath = "/v1/join"
+	// CheckInPath takes no body. The machine's certificate is the credential.
+	CheckInPath = "/v1/check-in"
+)
+
+// maxMessage is the size of the largest request or answer in bytes. An answer to a node holds the rules file.
+const maxMessage = 4 << 20
+
+// A joinRequest asks for a machine's first certificate.
+type joinRequest struct {
+	Token string `json:"token"`
+	// CSR is a certificate request in DER. Only its public key and its signature are used.
+	CSR  []byte `json:"csr"`
+	Name string `json:"name"`
+	// Service is the one that a host wants to register in.
+	Service string `json:"service,omitempty"`
+	// Addresses are those of a node, for its certificate.
+	Addresses []string `json:"addresses,omitempty"`
+	// DryRun checks everything, changes nothing, and returns neither a certificate nor secrets.
+	DryRun bool `json:"dry_run,omitempty"`
+}
+
+// An Answer is what a machine gets from a join or a check-in.
+type Answer struct {
+	// Time is the node's clock.
+	Time time.Time `json:"time"`
+	// Nodes are all nodes of the cluster: the one that answers first, missing ones last.
+	Nodes []Member `json:"nodes"`
+	// Certificate is a new certificate followed by the CA's, in PEM. It is empty if the present one is not due.
+	Certificate string `json:"certificate,omitempty"`
+	// Services are those of the token.
+	Services []string `json:"services,omitempty"`
+	// Cluster is for nodes only.
+	Cluster *Cluster `json:"cluster,omitempty"`
+}
+
+// Endpoints returns the client URLs of all nodes.
+func (a *Answer) Endpoints() []string {
+	var urls []string
+	for _, node := range a.Nodes {
+		urls = append(urls, node.URLs...)
+	}
+	return urls
+}
+
+// A Member is a node of the cluster.
+type Member struct {
+	Name    string   `json:"name"`
+	URLs    []string `json:"urls"`
+	Gossip  string   `json:"gossip,omitempty"` // HOST:PORT
+	Missing bool     `json:"missing,omitempty"`
+}
+
+// Cluster holds the secrets and the settings that all nodes share.
+type Cluster struct {
+	Name         string        `json:"name"`
+	CAKey        string        `json:"ca_key"`
+	GossipKeys   string        `json:"gossip_keys"`
+	Rules        string        `json:"rules"`
+	SecretPrefix []string      `json:"secret_prefix,omitempty"`
+	CertLifetime time.Duration `json:"cert_lifetime"`
+}
+
+// A Code says why a node has refused a machine.
+type Code string
+
+// The codes.
+const (
+	CodeInvalid      Code = "invalid"       // the request
+	CodeUnknownToken Code = "unknown_token" // never created, or revoked
+	CodeExpired      Code = "expired"       // the token
+	CodeUsed         Code = "used"          // a single-use token, by another machine
+	CodeRole         Code = "role"          // the token has another role
+	CodeService      Code = "service"       // the token is for other services
+	CodeNameTaken    Code = "name_taken"
+	CodeRevoked      Code = "revoked"     // the machine
+	CodeNeedsNewKey  Code = "new_key"     // the machine's key is revoked, and the token is newer than the revocation
+	CodeCertificate  Code = "certificate" // missing, expired, or not of the cluster's CA
+)
+
+// A Refusal is a node's reason for not admitting a machine. The node has changed nothing.
+type Refusal struct {
+	Code    Code   `json:"code"`
+	Message string `json:"message"`
+}
+
+func (r *Refusal) Error() string { return r.Message }
+
+// A Request says who wants to join.
+type Request struct {
+	Token Secret
+	Name  string
+	// Service is for a host, and Addresses are for a node.
+	Service   string
+	Addresses []string
+	// Key is the machine's private key in PEM. It is not sent.
+	Key []byte
+}
+
+// identity returns who the request is for, without the ID.
+func (r *joinRequest) identity(role pki.Role) pki.Identity {
+	id := pki.Identity{Role: role, Name: r.Name}
+	if role == pki.Host {
+		id.Services = []string{r.Service}
+	}
+	return id
+}

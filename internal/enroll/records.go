@@ -1,0 +1,84 @@
+// Package enroll admits machines to a cluster by join tokens, renews their certificates, and revokes both.
+//
+// Tokens, machines and revocations are keys below [Dir], so they replicate and are in backups. The CA key is a file on each node.
+// Of two writes to a key the later wins. So a token is never rewritten, and a revocation has a key of its own: no write on the
+// other side of a network partition can undo it. A certificate is valid unless it is revoked, so lost records lock nobody out.
+package enroll
+
+import (
+	"fmt"
+	"regexp"
+	"time"
+
+	"rollcall/internal/pki"
+	"rollcall/lbsync/config"
+	"rollcall/registry"
+)
+
+// Dir is the directory of all records. Only administrators can write there.
+const Dir registry.Key = "/_access"
+
+const (
+	pinKey      = Dir + "/ca"       // the pin of the CA
+	tokensDir   = Dir + "/tokens"   // a [Token] by its ID
+	usedDir     = Dir + "/used"     // by the ID of a single-use token: the name of the key of the machine that used it
+	machinesDir = Dir + "/machines" // a [Machine] by role, name and ID
+	onlineDir   = Dir + "/online"   // a lease by the ID of a machine
+	revokedDir  = Dir + "/revoked"  // a revocation by the ID of a machine
+)
+
+const (
+	// checkInInterval is the longest time between two check-ins of a machine.
+	checkInInterval = time.Minute
+	// onlineTTL is how long a machine holds its name after a check-in. It covers one that is missed.
+	onlineTTL = 150 * time.Second
+)
+
+// A Machine is a node, host or load balancer that has joined.
+type Machine struct {
+	pki.Identity
+	Address string    `json:"address,omitempty"` // that it joined or renewed from
+	Token   string    `json:"token,omitempty"`   // the ID of the token that it joined with
+	Joined  time.Time `json:"joined"`
+	Expires time.Time `json:"expires"` // of its latest certificate
+}
+
+// machinePrefix begins the keys of all machines with one role and name.
+func machinePrefix(role pki.Role, name string) string { return string(role) + ":" + name + ":" }
+
+func machineKey(id pki.Identity) registry.Key {
+	return machinesDir.Child(machinePrefix(id.Role, id.Name) + id.ID)
+}
+
+// A revocation locks a machine's key out.
+type revocation struct {
+	At time.Time `json:"at"`
+	// ReplacedUntil is set if another machine has taken the name. The record is removed after that time.
+	ReplacedUntil time.Time `json:"replaced_until,omitzero"`
+}
+
+var namePattern = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9._-]{0,63}$`)
+
+// CheckName returns an error if a text cannot name a machine.
+func CheckName(what, name string) error {
+	if !namePattern.MatchString(name) {
+		return fmt.Errorf(`invalid %s %.80q: use up to 64 letters, digits, ".", "_" and "-", and begin with a letter or digit`, what, name)
+	}
+	return nil
+}
+
+// CheckService returns an error if load balancers would ignore a service with this name.
+func CheckService(name string) error {
+	if !config.IsServiceName(name) {
+		return fmt.Errorf(`invalid --service %.80q: use up to 63 lower-case letters, digits, "_" and "-", and begin with a letter`, name)
+	}
+	return nil
+}
+
+// ServicesDir has a directory for each service that hosts join.
+const ServicesDir registry.Key = "/services"
+
+// EntryKey returns where a joined host registers.
+func EntryKey(service, name string) registry.Key { return ServicesDir.Child(service).Child(name) }
+
+func stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }

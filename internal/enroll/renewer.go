@@ -1,0 +1,142 @@
+package enroll
+
+import (
+	"context"
+	"crypto/x509"
+	"fmt"
+	"log/slog"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"rollcall/internal/faults"
+	"rollcall/internal/pki"
+	"rollcall/registry/client"
+)
+
+// retryInterval is the longest time until a failed check-in is retried.
+const retryInterval = 10 * time.Second
+
+// intervalOf returns the time between two check-ins. Several of them fall between a certificate's renewal time and its expiry.
+func intervalOf(cert *x509.Certificate) time.Duration {
+	return min(checkInInterval, max(pki.Lifetime(cert), MinLifetime)/8)
+}
+
+// A Renewer does the check-ins of a host or a load balancer, which renew its certificate.
+type Renewer struct {
+	log      *slog.Logger
+	faults   *faults.Set
+	newNodes chan struct{}
+	wake     chan struct{}
+
+	mu    sync.Mutex // guards certs
+	certs map[client.TLSFiles][]string
+}
+
+// NewRenewer returns a renewer without certificates. The set of faults may be nil.
+func NewRenewer(log *slog.Logger, set *faults.Set) *Renewer {
+	return &Renewer{log: log, faults: set, newNodes: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
+}
+
+// Use sets the credentials to renew, each with the endpoints that its owner uses. Those that are not from a join are ignored.
+func (r *Renewer) Use(certs map[client.TLSFiles][]string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !maps.EqualFunc(r.certs, certs, slices.Equal) {
+		r.certs = certs
+		notify(r.wake)
+	}
+}
+
+// NewNodes gets a value when the cluster has nodes that the owner does not use yet. [Endpoints] returns them.
+func (r *Renewer) NewNodes() <-chan struct{} { return r.newNodes }
+
+// Start checks in regularly, until ctx ends or stop is called.
+func (r *Renewer) Start(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { r.run(ctx) })
+	return func() { cancel(); running.Wait() }
+}
+
+func (r *Renewer) run(ctx context.Context) {
+	failed := failureLog{log: r.log}
+	for {
+		select {
+		case <-r.wake:
+		default:
+		}
+		r.mu.Lock()
+		certs := r.certs
+		r.mu.Unlock()
+		next := checkInInterval
+		for files, endpoints := range certs {
+			interval, err := r.checkIn(ctx, files, endpoints)
+			failed.note(ctx, files.Cert, err)
+			next = min(next, interval)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-r.wake:
+		case <-time.After(next - rand.N(next/5)): // Machines that started together spread out.
+		}
+	}
+}
+
+// checkIn returns the time until the next check-in.
+func (r *Renewer) checkIn(ctx context.Context, files client.TLSFiles, used []string) (time.Duration, error) {
+	cert, err := ReadCert(files.Cert)
+	if err != nil || !IsRenewed(cert) {
+		return checkInInterval, nil //nolint:nilerr // The owner reports files that it cannot read.
+	}
+	order := slices.Clone(Endpoints(files.Cert, used))
+	rand.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
+	answer, err := CheckIn(ctx, files, order)
+	if err != nil {
+		if pki.IsDue(cert, time.Now()) {
+			r.faults.Note(faults.Config, files.Cert, fmt.Errorf("failed to renew the certificate, which expires at %s: %w", stamp(cert.NotAfter), err))
+		}
+		return min(retryInterval, intervalOf(cert)), err
+	}
+	r.faults.Note(faults.Config, files.Cert, nil)
+	if renewed, err := ReadCert(files.Cert); err == nil && answer.Certificate != "" {
+		cert = renewed
+		r.log.InfoContext(ctx, "certificate renewed", "cert", files.Cert, "not_after", stamp(cert.NotAfter))
+	}
+	if len(Endpoints(files.Cert, used)) > len(used) {
+		notify(r.newNodes)
+	}
+	return intervalOf(cert), nil
+}
+
+func notify(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// failureRepeat is the least time between two log lines about failed check-ins with one certificate.
+const failureRepeat = time.Hour
+
+// A failureLog logs when check-ins begin to fail, and once an hour while they do.
+type failureLog struct {
+	log    *slog.Logger
+	logged map[string]time.Time // by certificate
+}
+
+func (f *failureLog) note(ctx context.Context, cert string, err error) {
+	switch {
+	case err == nil:
+		delete(f.logged, cert)
+	case ctx.Err() == nil && time.Since(f.logged[cert]) > failureRepeat:
+		if f.logged == nil {
+			f.logged = map[string]time.Time{}
+		}
+		f.logged[cert] = time.Now()
+		f.log.WarnContext(ctx, "failed to check in for certificate renewal; retrying", "cert", cert, "error", err)
+	}
+}

@@ -1,0 +1,179 @@
+package enroll
+
+import (
+	"cmp"
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"sync"
+	"time"
+
+	"rollcall/internal/pki"
+	"rollcall/registry"
+	"rollcall/registry/httpapi"
+)
+
+const (
+	// DefaultLifetime is that of certificates. With renewal after a third of it, a machine can be off for 60 days.
+	DefaultLifetime = 90 * 24 * time.Hour
+	// MinLifetime leaves time for a check-in, and for a node to read its new certificate.
+	MinLifetime = 15 * time.Second
+)
+
+// Options configure a [Service].
+type Options struct {
+	CA *pki.CA
+	// Lifetime is that of the certificates that this node issues.
+	Lifetime time.Duration
+	// Cert is the path of the node's own certificate. It is renewed if it is from CA.
+	Cert  string
+	Store *registry.Store
+	// Ready returns nil once the node has the state of the others, and while its clock agrees with theirs.
+	Ready func() error
+	// Members returns the nodes, this one first.
+	Members func() []Member
+	// Cluster returns what a new node needs.
+	Cluster func() (*Cluster, error)
+	// Audit gets each join.
+	Audit func(httpapi.Change)
+	Log   *slog.Logger
+}
+
+// A Service is a node's part: it issues certificates, and knows which credentials are valid. A nil one can only run.
+type Service struct {
+	opts   Options
+	ledger ledger
+	mu     sync.Mutex // serializes changes of the records, so that a name or a single-use token goes to one machine
+}
+
+// ReadCA reads the CA from a bundle of certificates and a key.
+func ReadCA(bundlePath, keyPath string) (*pki.CA, error) {
+	bundle, err1 := os.ReadFile(bundlePath)
+	key, err2 := os.ReadFile(keyPath)
+	if err := errors.Join(err1, err2); err != nil {
+		return nil, err
+	}
+	ca, err := pki.ParseCA(bundle, key)
+	if err != nil {
+		return nil, fmt.Errorf("%s and %s: %w", bundlePath, keyPath, err)
+	}
+	return ca, nil
+}
+
+// NewService returns a service. It changes nothing before it runs or serves.
+func NewService(o Options) *Service { return &Service{opts: o, ledger: ledger{o.Store}} }
+
+// Machine returns the identity in a certificate, if the cluster's CA has signed it.
+func (s *Service) Machine(cert *x509.Certificate) (pki.Identity, bool) {
+	id, ok := pki.IdentityOf(cert)
+	return id, ok && cert.CheckSignatureFrom(s.opts.CA.Cert) == nil
+}
+
+// CheckRevoked returns an error if a machine is revoked.
+func (s *Service) CheckRevoked(id pki.Identity) error { return s.ledger.checkRevoked(id) }
+
+// ErrForeignToken means that a token does not have the form of those that a cluster issues.
+var ErrForeignToken = errors.New("not a token of the cluster")
+
+// APIToken returns the identity of a valid API token. Its name is the token's ID.
+func (s *Service) APIToken(text string) (pki.Identity, error) {
+	secret, err := ParseSecret(text)
+	switch {
+	case err != nil:
+		return pki.Identity{}, ErrForeignToken
+	case secret.Role.IsMachine():
+		return pki.Identity{}, errors.New(`this is a join token; create an API token with "registry token create --role reader"`)
+	}
+	t, err := s.ledger.token(secret, time.Now())
+	return pki.Identity{Role: t.Role, Name: t.ID}, err
+}
+
+// Run renews the node's own certificate and removes old records, until ctx ends.
+func (s *Service) Run(ctx context.Context) {
+	if s == nil {
+		return
+	}
+	failed := failureLog{log: s.opts.Log}
+	for {
+		interval, err := s.maintain(time.Now())
+		failed.note(ctx, s.opts.Cert, err)
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(interval):
+		}
+	}
+}
+
+// notReadyInterval is how often a node that is starting checks whether it can write its records.
+const notReadyInterval = 200 * time.Millisecond
+
+// maintain is the check-in of the node itself. It returns the time until the next one.
+func (s *Service) maintain(now time.Time) (time.Duration, error) {
+	cert, err := s.renewOwn(now)
+	if s.opts.Ready() != nil {
+		return notReadyInterval, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	interval := checkInInterval
+	if cert != nil {
+		interval = intervalOf(cert)
+		err = errors.Join(err, s.record(cert, "", now))
+	}
+	if pin, _ := s.ledger.value(pinKey); pin != s.opts.CA.Pin() {
+		err = errors.Join(err, s.ledger.put(pinKey, s.opts.CA.Pin(), 0))
+	}
+	return interval, errors.Join(err, s.ledger.sweep(now, s.opts.Lifetime))
+}
+
+// renewOwn returns the node's certificate after renewing it if it is due, and nil if it is not from the cluster's CA. It needs no other
+// node, so a node that was off for longer than the lifetime recovers.
+func (s *Service) renewOwn(now time.Time) (*x509.Certificate, error) {
+	cert, err := ReadCert(s.opts.Cert)
+	if err != nil {
+		return nil, err
+	}
+	id, ok := s.Machine(cert)
+	if !ok {
+		return nil, nil //nolint:nilnil // The operator's own certificate is the operator's to renew.
+	}
+	if !s.isDue(cert, now) {
+		return cert, nil
+	}
+	renewed, err := s.opts.CA.Issue(id, cert.PublicKey, pki.Addresses(cert), now, s.opts.Lifetime)
+	if err == nil {
+		err = WriteFile(s.opts.Cert, pki.EncodeCerts(renewed, s.opts.CA.Cert))
+	}
+	if err != nil {
+		return cert, err
+	}
+	return renewed, nil
+}
+
+// isDue reports whether a certificate needs renewal. After the lifetime was lowered, those that would outlast a new one by far do too.
+func (s *Service) isDue(cert *x509.Certificate, now time.Time) bool {
+	return pki.IsDue(cert, now) || cert.NotAfter.Sub(now) > 2*s.opts.Lifetime
+}
+
+// record notes that a machine is online and has a certificate. A record that was lost, as by a restore, comes back this way.
+func (s *Service) record(cert *x509.Certificate, address string, now time.Time) error {
+	id, _ := pki.IdentityOf(cert)
+	if err := s.ledger.checkRevoked(id); err != nil {
+		return err
+	}
+	m, known := read[Machine](s.ledger, machineKey(id))
+	if !known {
+		m = Machine{Joined: now}
+	}
+	if !m.Expires.Equal(cert.NotAfter) {
+		m.Identity, m.Expires, m.Address = id, cert.NotAfter, cmp.Or(address, m.Address)
+		if err := write(s.ledger, machineKey(id), m); err != nil {
+			return err
+		}
+	}
+	return s.ledger.setOnline(id.ID)
+}
