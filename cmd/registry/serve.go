@@ -97,6 +97,8 @@ func registerServe(flags *pflag.FlagSet, c *node.Config) {
 func registerAccess(flags *pflag.FlagSet, c *node.Config) {
 	flags.StringVar(&c.Access, "access", "", "YAML file with the rules who may do what; reloaded when it changes (default none: everybody may do everything)")
 	flags.StringVar(&c.AuditLog, "audit-log", "", "file that gets a line of JSON for each change of a client; it is rotated (default none)")
+	flags.StringVar(&c.CAKey, "ca-key", "", "PEM file with the key of the CA in --tls-client-ca; enables joins and certificate renewal (default none)")
+	flags.DurationVar(&c.CertLifetime, "cert-lifetime", c.CertLifetime, "lifetime of the certificates that this node issues; they renew after a third of it")
 	flags.StringSliceVar(&c.SecretPrefix, "secret-prefix", nil, "directories whose values are not in the audit log, and with --access only for callers with secrets: true (default none)")
 }
 

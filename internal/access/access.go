@@ -22,6 +22,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4/jwt"
 
+	"rollcall/internal/enroll"
 	"rollcall/internal/reread"
 	"rollcall/internal/tlsfiles"
 	"rollcall/internal/yamlfile"
@@ -66,6 +67,8 @@ type Control struct {
 	refused  atomic.Uint64
 	told     atomic.Int64 // Unix time in nanoseconds of the last log line about a refusal
 	file     reread.Files[string]
+
+	enrollment Enrollment // nil without the cluster's CA
 }
 
 // ruleset is what the file held at one time. It never changes.
@@ -215,9 +218,7 @@ func (c *Control) identify(r *http.Request) (*caller, error) {
 		if cert == nil {
 			return nil, errors.Join(errNoCredentials, err)
 		}
-		return c.remember(string(cert.Raw), rules, func() (*credential, error) {
-			return &credential{identity: certificateIdentity(cert), until: cert.NotAfter}, nil
-		})
+		return c.identifyCertificate(cert, rules)
 	}
 	token, err := tokenOf(header)
 	if err != nil {
@@ -226,6 +227,11 @@ func (c *Control) identify(r *http.Request) (*caller, error) {
 	if len(token) <= maxPlainToken {
 		if caller := rules.tokens[sha256.Sum256([]byte(token))]; caller != nil {
 			return caller, nil
+		}
+	}
+	if len(token) <= maxPlainToken && c.enrollment != nil {
+		if id, err := c.enrollment.APIToken(token); !errors.Is(err, enroll.ErrForeignToken) {
+			return callerOf(enrolledIdentity(id), rules.file, c.opts.Secret), err
 		}
 	}
 	return c.remember(token, rules, func() (*credential, error) { return rules.verify(r.Context(), token) })

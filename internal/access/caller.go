@@ -8,6 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"rollcall/internal/enroll"
+	"rollcall/internal/ownaddr"
+	"rollcall/internal/pki"
 	"rollcall/lbsync/pool"
 	"rollcall/registry"
 	"rollcall/registry/httpapi"
@@ -20,6 +23,8 @@ type identity struct {
 	others    []string     // more names in the certificate
 	claims    []byte       // of a JWT, in JSON: as long as the token, and a third of what a map takes
 	addresses []netip.Addr // that the credential names; none: the one that the request comes from
+
+	enrolled *pki.Identity // nil unless the cluster has issued the credential
 }
 
 func (id *identity) String() string { return fmt.Sprintf("%s %q", id.kind, id.name) }
@@ -60,7 +65,9 @@ func callerOf(id *identity, rules *rulesFile, secret []registry.Key) *caller {
 			continue // It can read, but no key is its own.
 		}
 		for _, key := range r.Keys {
-			c.patterns = append(c.patterns, writeRule{strings.ReplaceAll(key, instanceVariable, instance), r.OwnAddress})
+			for _, pattern := range id.keysOf(key, instance) {
+				c.patterns = append(c.patterns, writeRule{pattern, r.OwnAddress})
+			}
 		}
 	}
 	return c
@@ -68,6 +75,9 @@ func callerOf(id *identity, rules *rulesFile, secret []registry.Key) *caller {
 
 // matches tells whether a rule is for an identity, and by which name it is known in the rule's keys.
 func (r *rule) matches(id *identity, claims map[string]any) (instance string, ok bool) {
+	if id.enrolled != nil {
+		return id.name, r.Enrolled == id.enrolled.Role
+	}
 	switch id.kind {
 	case kindCertificate:
 		if r.Certificate == "" {
@@ -133,6 +143,9 @@ func (c *caller) MayWrite(w httpapi.Write) error {
 	if c.isAdmin() {
 		return nil
 	}
+	if w.Key == enroll.Dir || w.Key.IsBelow(enroll.Dir) { // A rule with wide patterns must not let its callers make tokens.
+		return c.refusal("writing "+string(w.Key), "the role "+roleAdmin)
+	}
 	var why error
 	for _, p := range c.patterns {
 		if ok, err := path.Match(p.pattern, string(w.Key)); !ok || err != nil {
@@ -160,11 +173,11 @@ func (c *caller) owns(w httpapi.Write) bool {
 	if err != nil || server.Host != "" {
 		return false
 	}
-	addresses := c.addresses
-	if len(addresses) == 0 {
-		addresses = []netip.Addr{w.From}
+	addr := server.Addr.Addr()
+	if len(c.addresses) > 0 {
+		return slices.Contains(c.addresses, addr)
 	}
-	return slices.Contains(addresses, server.Addr.Addr())
+	return addr == w.From || w.From.IsLoopback() && ownaddr.IsLocal(addr) // A caller on loopback is this machine.
 }
 
 // MayAdminister implements [httpapi.Caller].

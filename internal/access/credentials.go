@@ -46,7 +46,7 @@ func (c *Control) remember(text string, rules *ruleset, verify func() (*credenti
 		found.text = text
 		c.verified.add(found)
 	}
-	if !now.Before(found.until) {
+	if !now.Before(found.until) && found.enrolled == nil { // The connection of a joined machine has one more request, see tlsfiles.
 		return nil, errEnded
 	}
 	who := found.caller.Load()

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"rollcall/internal/pki"
 	"rollcall/internal/yamlfile"
 )
 
@@ -48,6 +50,8 @@ type rule struct {
 	// Issuer is the name of an issuer, and Claims is what its token must say.
 	Issuer string         `yaml:"issuer"`
 	Claims map[string]any `yaml:"claims"`
+	// Enrolled is the role of the token that a machine has joined with, or of an API token.
+	Enrolled pki.Role `yaml:"enrolled"`
 	// Keys are patterns for the keys that a host or a balancer may write.
 	Keys []string `yaml:"keys"`
 	// OwnAddress demands that the value of an entry is an address of the caller's.
@@ -117,7 +121,7 @@ func (f *rulesFile) validate() error {
 // complete checks a rule and gives it the defaults of its role.
 func (r *rule) complete(issuers map[string]issuerConfig) error {
 	who := 0
-	for _, text := range []string{r.Certificate, r.Token, r.Issuer} {
+	for _, text := range []string{r.Certificate, r.Token, r.Issuer, string(r.Enrolled)} {
 		if text != "" {
 			who++
 		}
@@ -125,7 +129,7 @@ func (r *rule) complete(issuers map[string]issuerConfig) error {
 	_, known := issuers[r.Issuer]
 	switch {
 	case who != 1:
-		return errors.New("needs exactly one of certificate, token and issuer")
+		return errors.New("needs exactly one of certificate, token, issuer and enrolled")
 	case r.Issuer != "" && !known:
 		return fmt.Errorf("issuer %q is not defined in issuers", r.Issuer)
 	case r.Issuer != "" && len(r.Claims) == 0:
@@ -137,6 +141,9 @@ func (r *rule) complete(issuers map[string]issuerConfig) error {
 		if !isNamePattern(pattern) {
 			return fmt.Errorf("%q: %s may appear only once, and not together with *", pattern, instanceVariable)
 		}
+	}
+	if r.Enrolled != "" {
+		return cmp.Or(r.checkEnrolled(), r.completeRole())
 	}
 	return r.completeRole()
 }

@@ -24,6 +24,7 @@ func (c *Config) Check(log *slog.Logger) error {
 		named("--gossip-key-file", c.Gossip.checkKeys()),
 		named("--lbsync", c.checkLbsync(log)),
 		c.checkTLS(log),
+		named("--ca-key", c.checkCA()),
 		named("--access", c.checkAccess(log)),
 	)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/memberlist"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"rollcall/internal/enroll"
 	"rollcall/internal/faults"
 	"rollcall/internal/systemd"
 	"rollcall/internal/tlsfiles"
@@ -41,6 +42,10 @@ type Config struct {
 	TLS tlsfiles.Config
 	// Access is the path of the file with the rules who may do what. Default: everybody may do everything.
 	Access string
+	// CAKey is the path of the key of the cluster's CA, whose certificate is in TLS.ClientCA. With it machines can join. Default: none.
+	CAKey string
+	// CertLifetime is that of the certificates that the node issues. Default: 90 days.
+	CertLifetime time.Duration
 	// AuditLog is the path of a file that gets a line for each change of a client. Default: none.
 	AuditLog string
 	// SecretPrefix are directories whose values are not in the audit log. With Access they are only for callers with "secrets: true".
@@ -75,7 +80,10 @@ const (
 
 // DefaultConfig is the configuration of a node without any flag.
 func DefaultConfig() Config {
-	return Config{Listen: defaultListen, MaxBody: httpapi.DefaultMaxBody, Limits: defaultLimits(), Gossip: GossipConfig{Cluster: DefaultCluster}}
+	return Config{
+		Listen: defaultListen, MaxBody: httpapi.DefaultMaxBody, Limits: defaultLimits(), Gossip: GossipConfig{Cluster: DefaultCluster},
+		CertLifetime: enroll.DefaultLifetime,
+	}
 }
 
 // maxMaxBody is the most that a request may hold: what one node takes the others must
@@ -100,7 +108,7 @@ func (c *Config) Validate() error {
 		}
 	}
 	_, err := c.secretKeys()
-	if err := cmp.Or(err, c.TLS.Validate(), c.Gossip.validate()); err != nil {
+	if err := cmp.Or(err, c.TLS.Validate(), c.validateEnroll(), c.Gossip.validate()); err != nil {
 		return err
 	}
 	if c.Resync && (c.DataDir == "" || len(c.Gossip.Join) == 0) {

@@ -21,6 +21,7 @@ import (
 
 	"rollcall/internal/access"
 	"rollcall/internal/audit"
+	"rollcall/internal/enroll"
 	"rollcall/internal/fastpath"
 	"rollcall/internal/lbsyncd"
 	"rollcall/internal/page"
@@ -42,6 +43,7 @@ type Node struct {
 	listener     net.Listener
 	tls          *tlsfiles.Keeper                     // nil for plain HTTP
 	access       *access.Control                      // nil without rules
+	enroll       *enroll.Service                      // nil without the CA key
 	audit        *audit.Log                           // nil without an audit log
 	clients      why.Clients                          // who has made the latest changes here
 	debug        net.Listener                         // nil without pprof
@@ -66,6 +68,9 @@ func New(ctx context.Context, cfg Config, version string, log *slog.Logger) (_ *
 			return nil, fmt.Errorf("node name: %w", err)
 		}
 	}
+	if cfg.CAKey != "" {
+		n.cfg.TLS.IsRenewed = enroll.IsRenewed
+	}
 	if n.tls, err = tlsfiles.New(n.cfg.TLS, log); err != nil {
 		return nil, err
 	}
@@ -88,6 +93,9 @@ func (n *Node) openAll(ctx context.Context, version string) error {
 	}
 	n.store = registry.New(n.storeOptions())
 	err := n.data.attach(n.store)
+	if err == nil {
+		err = n.openEnroll()
+	}
 	if err == nil {
 		n.openLbsync(ctx, version)
 	}
@@ -206,7 +214,7 @@ func (n *Node) newHandler(version string) (http.Handler, error) {
 	var api http.Handler
 	options.Page = n.newPage(options.Members, func(w http.ResponseWriter, r *http.Request) { api.ServeHTTP(w, r) })
 	api = httpapi.New(n.store, options)
-	return n.protect(httpapi.KeepLocal(n.listener, hostsOf(n.cfg.Advertise), api)), nil
+	return n.protect(httpapi.KeepLocal(n.listener, hostsOf(n.cfg.Advertise), n.withEnroll(api, instrument))), nil
 }
 
 func (n *Node) newPage(members func() []httpapi.Member, api http.HandlerFunc) http.Handler {
@@ -268,6 +276,7 @@ func (n *Node) Run(ctx context.Context) error {
 	group.Go(func() error { n.awaitSync(background); return nil })
 	group.Go(func() error { n.tls.Run(background); return nil })
 	group.Go(func() error { n.access.Run(background); return nil })
+	group.Go(func() error { n.enroll.Run(ctx); return nil })
 	group.Go(func() error { n.audit.Run(background); return nil })
 	group.Go(func() error { n.cfg.Notify.Run(background, n.statusLine); return nil })
 	group.Go(func() error { n.hosts.run(ctx); return nil })

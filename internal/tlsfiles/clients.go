@@ -55,9 +55,12 @@ func (k *Keeper) Protect(next http.Handler, refuse func(http.ResponseWriter, err
 		return next
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		err := k.admit(r, time.Now())
+		now := time.Now()
+		err := k.admit(r, now)
 		switch {
 		case err == nil:
+		case k.hasOutlivedCertificate(r, now):
+			w.Header().Set("Connection", "close")
 		case refuse != nil && needsCertificate(r.URL.Path):
 			w.Header().Set("Connection", "close") // The client's next certificate comes with another connection.
 			refuse(w, err)
@@ -110,6 +113,21 @@ func (k *Keeper) admit(r *http.Request, now time.Time) error {
 		kept.Store(&verifiedClient{by: id, until: until})
 	}
 	return err
+}
+
+// hasOutlivedCertificate reports, once for each connection, that its certificate was valid and has expired since, and is of the kind that is
+// renewed. The client most likely has a new one on disk. Its request is served, and the next connection shows that certificate.
+func (k *Keeper) hasOutlivedCertificate(r *http.Request, now time.Time) bool {
+	kept, _ := r.Context().Value(verifiedKey{}).(*atomic.Pointer[verifiedClient])
+	if kept == nil {
+		return false
+	}
+	v := kept.Swap(nil)
+	if v == nil || now.Before(v.until) || !k.cfg.isRenewed(r.TLS.PeerCertificates[0]) {
+		return false
+	}
+	_, err := k.current.Load().verify(r.TLS, v.until.Add(-time.Second)) // Its CA may have been removed.
+	return err == nil
 }
 
 var errNoCertificate = errors.New("a client certificate is required (--cert and --key)")

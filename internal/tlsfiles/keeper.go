@@ -40,6 +40,8 @@ type Config struct {
 	YAMLKey string
 	// Reload has the files read again, once for each value. They are also read every two seconds.
 	Reload <-chan os.Signal
+	// IsRenewed reports whether a certificate is renewed automatically, long before it expires. Default: none is.
+	IsRenewed func(*x509.Certificate) bool
 }
 
 // setting is how the user calls one of the files: --tls-client-ca, or listen_tls.client_ca.
@@ -48,6 +50,10 @@ func (c *Config) setting(name string) string {
 		return c.YAMLKey + "." + strings.ReplaceAll(name, "-", "_")
 	}
 	return "--tls-" + name
+}
+
+func (c *Config) isRenewed(cert *x509.Certificate) bool {
+	return c.IsRenewed != nil && c.IsRenewed(cert)
 }
 
 // IsOn reports whether the port speaks TLS.
@@ -178,9 +184,10 @@ func stageOf(notAfter, now time.Time) expiryStage {
 
 // checkExpiry warns once when the end is near and once when it has come.
 func (k *Keeper) checkExpiry(now time.Time) {
-	end := k.current.Load().leaf.NotAfter
+	leaf := k.current.Load().leaf
+	end := leaf.NotAfter
 	stage := stageOf(end, now)
-	if stage <= k.warned {
+	if stage <= k.warned || stage == expiryNear && k.cfg.isRenewed(leaf) {
 		return
 	}
 	k.warned = stage

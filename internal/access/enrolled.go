@@ -1,0 +1,78 @@
+package access
+
+import (
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"strings"
+
+	"rollcall/internal/pki"
+)
+
+// serviceVariable stands for each of a joined host's services in the keys of a rule.
+const serviceVariable = "{service}"
+
+// Enrollment knows the credentials that the cluster itself has issued.
+type Enrollment interface {
+	// Machine returns the identity in a certificate, if the cluster's CA has signed it.
+	Machine(cert *x509.Certificate) (pki.Identity, bool)
+	// CheckRevoked returns an error if a machine is revoked.
+	CheckRevoked(id pki.Identity) error
+	// APIToken returns the identity of a valid API token. The error is [enroll.ErrForeignToken] for a token of another form.
+	APIToken(text string) (pki.Identity, error)
+}
+
+// Trust makes the control accept the cluster's own credentials. Call it before the first request.
+func (c *Control) Trust(e Enrollment) { c.enrollment = e }
+
+// enrolledIdentity is who a machine's certificate or an API token stands for. Only rules with "enrolled" match it: a machine chooses its own
+// name, and must not get the role of a certificate or a token with that name.
+func enrolledIdentity(id pki.Identity) *identity {
+	kind := string(id.Role)
+	if !id.Role.IsMachine() {
+		kind = kindToken
+	}
+	return &identity{kind: kind, name: id.Name, enrolled: &id}
+}
+
+// identifyCertificate returns the caller of a verified certificate.
+func (c *Control) identifyCertificate(cert *x509.Certificate, rules *ruleset) (*caller, error) {
+	who, err := c.remember(string(cert.Raw), rules, func() (*credential, error) {
+		if c.enrollment != nil {
+			if id, ok := c.enrollment.Machine(cert); ok {
+				return &credential{identity: enrolledIdentity(id), until: cert.NotAfter}, nil
+			}
+		}
+		return &credential{identity: certificateIdentity(cert), until: cert.NotAfter}, nil
+	})
+	if err == nil && who.enrolled != nil {
+		err = c.enrollment.CheckRevoked(*who.enrolled)
+	}
+	return who, err
+}
+
+// checkEnrolled validates what is special about a rule with "enrolled".
+func (r *rule) checkEnrolled() error {
+	if !r.Enrolled.IsValid() {
+		return fmt.Errorf("invalid enrolled %q: must be node, host, balancer, reader or admin", r.Enrolled)
+	}
+	if r.Enrolled != pki.Host && strings.Contains(strings.Join(r.Keys, " "), serviceVariable) {
+		return errors.New(serviceVariable + " is only for enrolled: host")
+	}
+	return nil
+}
+
+// keysOf returns the key patterns that a pattern of a rule stands for: one for each service, if it has the variable for that.
+func (id *identity) keysOf(pattern, instance string) []string {
+	pattern = strings.ReplaceAll(pattern, instanceVariable, instance)
+	if id.enrolled == nil || !strings.Contains(pattern, serviceVariable) {
+		return []string{pattern}
+	}
+	var keys []string
+	for _, service := range id.enrolled.Services {
+		if isInstance(service) {
+			keys = append(keys, strings.ReplaceAll(pattern, serviceVariable, service))
+		}
+	}
+	return keys
+}
