@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"rollcall/internal/cloud"
+	"rollcall/internal/enroll"
 	"rollcall/internal/faults"
 	"rollcall/internal/systemd"
 	"rollcall/registry/client"
@@ -46,6 +47,7 @@ type Host struct {
 	transport   http.RoundTripper // for tests; nil is the network
 	departureID string            // for tests; empty is a random one each time
 
+	renewer   *enroll.Renewer
 	settings  []Settings                // of all services, as they were loaded last
 	found     []Settings                // the last ones of Find
 	clients   map[string]*client.Client // of these services
@@ -77,12 +79,14 @@ func (h *Host) Run(ctx, patience context.Context) error {
 		defer stop()
 		go h.Token.Run(fresh)
 	}
+	h.renewer = enroll.NewRenewer(h.Log, h.Faults)
+	defer h.renewer.Start(patience)()
 	notices := h.followMachine(ctx)
 	if err := h.load(ctx, patience); err != nil {
 		return err
 	}
 	started := time.Now()
-	reload, found, ending := h.Reload, h.find(ctx), ctx.Done()
+	reload, newNodes, found, ending := h.Reload, h.renewer.NewNodes(), h.find(ctx), ctx.Done()
 	var hurry, done <-chan struct{}
 	for {
 		if ending == nil && found == nil && done == nil {
@@ -93,6 +97,9 @@ func (h *Host) Run(ctx, patience context.Context) error {
 			h.Notify.Reload(func() {
 				h.noteSettings(ctx, "reload", h.load(ctx, patience))
 			})
+		case <-newNodes:
+			h.clients = nil
+			h.noteSettings(ctx, "nodes", h.apply(ctx, patience, h.settings))
 		case f, open := <-found:
 			if !open {
 				found = nil
@@ -112,7 +119,7 @@ func (h *Host) Run(ctx, patience context.Context) error {
 		case notice := <-notices:
 			h.obey(ctx, patience, notice)
 		case <-ending:
-			reload, notices, ending, hurry = nil, nil, nil, patience.Done()
+			reload, newNodes, notices, ending, hurry = nil, nil, nil, nil, patience.Done()
 			h.Notify.Stopping()
 		case <-hurry:
 			found, hurry = nil, nil
@@ -171,7 +178,10 @@ func (h *Host) load(ctx, patience context.Context) error {
 // apply starts, changes and ends services as the settings say. None runs while the machine has to leave.
 func (h *Host) apply(ctx, patience context.Context, all []Settings) error {
 	wanted := map[string]*Service{}
+	certs := map[client.TLSFiles][]string{}
 	for _, settings := range slices.Concat(all, h.found) {
+		settings.Endpoints = enroll.Endpoints(settings.TLS.Cert, settings.Endpoints)
+		certs[settings.TLS] = settings.Endpoints
 		if wanted[settings.Key] != nil {
 			return fmt.Errorf("two services have the key %s", settings.Key)
 		}
@@ -183,6 +193,7 @@ func (h *Host) apply(ctx, patience context.Context, all []Settings) error {
 		wanted[settings.Key] = s
 	}
 	h.settings = all
+	h.renewer.Use(certs)
 	if h.notice != "" && !h.isWarming {
 		clear(wanted)
 	}

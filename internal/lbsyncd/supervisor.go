@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 
+	"rollcall/internal/enroll"
 	"rollcall/internal/systemd"
 	"rollcall/internal/tlsfiles"
 	"rollcall/internal/yamlfile"
@@ -25,6 +26,7 @@ import (
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/pool"
 	"rollcall/metrics"
+	"rollcall/registry/client"
 	"rollcall/registry/httpapi"
 )
 
@@ -63,6 +65,7 @@ type Supervisor struct {
 	tls       *tlsfiles.Keeper // of the listener; nil for plain HTTP
 	reloadTLS chan os.Signal   // has the Keeper read its files; one slot
 
+	renewer     *enroll.Renewer
 	directories directories // the services of prefixes such as /services/*
 
 	mu      sync.Mutex // guards what follows; held for copying only
@@ -82,6 +85,7 @@ type instance struct {
 // New loads the configuration and binds its port. Run or Close releases the port.
 func New(ctx context.Context, o Options) (*Supervisor, error) {
 	s := &Supervisor{options: o, log: o.Log, reloads: metrics.LbsyncReloads{LastOK: true}, reloadTLS: make(chan os.Signal, 1)}
+	s.renewer = enroll.NewRenewer(o.Log, nil)
 	s.directories = directories{log: o.Log, appeared: make(chan struct{}, 1), ignored: ignored{log: o.Log}}
 	var err error
 	templates := &templateCopies{log: o.Log, allowCopies: true}
@@ -119,6 +123,7 @@ func (s *Supervisor) load(ctx context.Context, templates *templateCopies) (insta
 	if err != nil {
 		return instance{}, err
 	}
+	cfg.Endpoints = enroll.Endpoints(cfg.TLS.Cert, cfg.Endpoints)
 	o := lbsync.Options{Adopt: s.options.Adopt, Closed: s.options.Closed, Logger: s.log}
 	if s.options.Source != nil {
 		o.Source = s.options.Source(cfg)
@@ -200,6 +205,7 @@ func (s *Supervisor) Collectors(keys bool) []prometheus.Collector {
 // Run keeps the targets up to date until ctx ends. It also serves probes and metrics if the configuration has an address for them. Each
 // value from reload makes it load the configuration again.
 func (s *Supervisor) Run(ctx context.Context, reload <-chan os.Signal) error {
+	defer s.renewer.Start(ctx)()
 	group, ctx := errgroup.WithContext(ctx)
 	if s.listener != nil {
 		group.Go(func() error { return s.serve(ctx) })
@@ -249,6 +255,7 @@ func (s *Supervisor) runCurrent(ctx context.Context, reload <-chan os.Signal) (n
 	ended := make(chan error, 1)
 	go func() { ended <- s.Syncer().Run(running) }()
 	s.directories.ignored.use(s.current.cfg)
+	s.renewer.Use(map[client.TLSFiles][]string{client.TLSFiles(s.current.cfg.TLS): s.current.cfg.Endpoints})
 	for _, prefix := range s.current.prefixes {
 		go s.directories.follow(running, s.current.source, prefix)
 	}
@@ -265,6 +272,14 @@ func (s *Supervisor) runCurrent(ctx context.Context, reload <-chan os.Signal) (n
 				continue
 			}
 			s.log.Info("new services", "services", slices.Sorted(maps.Keys(next.cfg.Services)))
+			stop(lbsync.ErrSucceeded)
+			return next, <-ended
+		case <-s.renewer.NewNodes():
+			if next, err = s.loadAgain(ctx); err != nil {
+				s.log.Error("failed to load the configuration; new registry nodes are not used", "error", err)
+				continue
+			}
+			s.log.Info("new registry nodes", "endpoints", next.cfg.Endpoints)
 			stop(lbsync.ErrSucceeded)
 			return next, <-ended
 		case sig := <-reload:

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"rollcall/internal/enroll"
 	"rollcall/internal/yamlfile"
 )
 
@@ -69,6 +70,9 @@ func readClientFile(path string) (*clientFile, error) {
 		if *value != "" && !filepath.IsAbs(*value) {
 			*value = filepath.Join(dir, *value)
 		}
+	}
+	if len(c.endpoints) > 0 {
+		c.endpoints = enroll.Endpoints(c.cert, c.endpoints)
 	}
 	return c, err
 }
