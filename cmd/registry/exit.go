@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"rollcall/internal/enroll"
 	"rollcall/internal/explain"
 	"rollcall/internal/maintenance"
 	"rollcall/lbsync"
@@ -78,6 +79,7 @@ func exitCode(err error) int {
 	ofLbsync, isOfLbsync := errors.AsType[*explain.Error](err)
 	_, isIncomplete := errors.AsType[*backup.SourceError](err)
 	_, isRefused := errors.AsType[*client.Error](err)
+	_, isNotAdmitted := errors.AsType[*enroll.Refusal](err)
 	switch {
 	case hasCode:
 		return own.code
@@ -85,6 +87,10 @@ func exitCode(err error) int {
 		return exitUnknown
 	case isTimeout, isTurn:
 		return exitTimeout
+	case errors.Is(err, enroll.ErrUnreachable):
+		return exitUnavailable
+	case isNotAdmitted, errors.Is(err, enroll.ErrWrongCA), errors.Is(err, enroll.ErrNotFound), errors.Is(err, enroll.ErrNoCA):
+		return exitRefused
 	case errors.Is(err, lbsync.ErrForeign):
 		return exitForeign
 	case isIncomplete, isOfLbsync && !ofLbsync.Refused, client.IsUnavailable(err), client.IsOutcomeUnknown(err):

@@ -111,6 +111,7 @@ A flag on the command line wins. Those of serve can be in a file, too: see "regi
 		newRmCommand(app),
 		newWatchCommand(app),
 	)
+	addGroup(root, groupServices, newClusterInitCommand(app), newJoinCommand(app), newTokenCommand(app), newMachinesCommand(app))
 	root.AddCommand(newHealthcheckCommand(app), newVersionCommand(app), newConfigCommand(app), newManCommand(app))
 	for _, c := range root.Commands() {
 		if c.ValidArgsFunction == nil {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -153,19 +154,22 @@ func TestUnitsKeepTheState(t *testing.T) {
 	}
 }
 
-// The settings that come with the package are good, also those that are commented out.
+// The settings that come with the package are valid, and "registry init" does not take them for the user's.
 func TestPackagedSettings(t *testing.T) {
-	text := readFile(t, nodeSettings)
-	all := strings.Replace(text, "\nlisten: 127.0.0.1:4001\n", "\n", 1)
-	all = regexp.MustCompile(`(?m)^# (listen|advertise|name|gossip_listen|join):`).ReplaceAllString(all, "$1:")
-	for _, text := range []string{text, all} {
-		got := runCommand(t.Context(), testEnv([]string{"serve", "--check-config", "--config", writeConfig(t, text)}))
-		if got.code != 0 {
-			t.Errorf("%s\n%s", got.stderr, text)
+	root := t.TempDir()
+	path := filepath.Join(root, "etc/rollcall/registry.yaml")
+	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(readFile(t, nodeSettings)), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	check := []string{"serve", "--check-config", "--config", path}
+	create := []string{"init", "--no-start", "--root", root, "--listen", nodetest.FreeAddress(t), "--gossip-listen", nodetest.FreeAddress(t)}
+	for _, args := range [][]string{check, create, check} {
+		if got := runCommand(t.Context(), testEnv(args)); got.code != 0 {
+			t.Errorf("%v: %s", args, got.stderr)
 		}
 	}
-	if !strings.Contains(all, "\njoin: [") || !strings.Contains(all, "\nlisten: 0.0.0.0:4001") {
-		t.Errorf("the settings are not those of this test:\n%s", all)
+	if text := readFile(t, path); !strings.Contains(text, "\nca_key: ") {
+		t.Errorf("after init:\n%s", text)
 	}
 }
 

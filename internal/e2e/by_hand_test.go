@@ -12,21 +12,13 @@ import (
 	"time"
 
 	"rollcall/internal/child/childtest"
-	"rollcall/lbsync/lbtest"
 )
 
-// quickstart is docs/quickstart.md on its way over three machines.
-type quickstart struct {
-	*document
-	machines map[string]*machine
-	latest   []string // the machines of the latest block
-}
-
-// The commands of docs/quickstart.md, in their order and on the machines that it names, do what it says. The machines
-// have a network and a systemd of their own; the only thing that is not real is ssh.
-func TestQuickstart(t *testing.T) {
+// A cluster that is set up by hand, without the package and without "registry init", works. The machines have a network and a systemd of
+// their own; the only thing that is not real is ssh.
+func TestSetUpByHand(t *testing.T) {
 	t.Parallel()
-	q := &quickstart{document: openDocument(t, "docs/quickstart.md"), machines: newMachines(t, 4)}
+	q := &quickstart{document: openDocument(t, "internal/e2e/testdata/by_hand.md"), machines: newMachines(t, 4)}
 	vm1 := q.machines["vm1"]
 	q.build()
 	q.install()
@@ -69,56 +61,6 @@ func TestQuickstart(t *testing.T) {
 	if got := q.run("registry applied /frontends/vm1 --quiet\n"); !strings.HasSuffix(got, "\nwelcome\n") || members(got) != "vm3 vm1 vm2" {
 		t.Errorf("with vm1 again: %s", got)
 	}
-}
-
-// machineNames are the machines in the sentence before a block.
-var machineNames = regexp.MustCompile(`\*\*(vm\d|all three|your machine)\*\*`)
-
-// where returns the machines that a block is for: those that the paragraph before it names last, or those of the block
-// before it when nothing stands between the two.
-func (q *quickstart) where(b docBlock) []string {
-	q.t.Helper()
-	names := machineNames.FindAllStringSubmatch(b.before, -1)
-	if b.before == "" {
-		return q.latest
-	}
-	if len(names) == 0 {
-		q.t.Fatalf("%s: nothing says on which machine:\n%s", b.where, b.text)
-	}
-	q.latest = []string{"vm1", "vm2", "vm3"}
-	if last := names[len(names)-1][1]; last != "all three" {
-		q.latest = []string{last}
-	}
-	return q.latest
-}
-
-// on takes a block that must be for one machine.
-func (q *quickstart) on(words, name string) docBlock {
-	q.t.Helper()
-	b := q.sh(words)
-	if got := q.where(b); !slices.Equal(got, []string{name}) {
-		q.t.Fatalf("%s: for %v, not for %s", b.where, got, name)
-	}
-	return b
-}
-
-// run takes a block, runs it on its machines at the same time, and returns what it has printed on the last of them.
-func (q *quickstart) run(words string) string {
-	q.t.Helper()
-	b := q.sh(words)
-	return q.runBlock(b, q.where(b)...)
-}
-
-func (q *quickstart) runBlock(b docBlock, names ...string) string {
-	q.t.Helper()
-	for _, name := range names {
-		q.machines[name].term.begin(b)
-	}
-	printed := ""
-	for _, name := range names {
-		printed = q.machines[name].term.end(b)
-	}
-	return printed
 }
 
 // prints runs a block and compares what it prints with the block of text behind it, line by line where the order is
@@ -166,13 +108,6 @@ func (q *quickstart) install() {
 	b.text = strings.Replace(b.text, "apt-get install -y", "dpkg --status", 1)
 	q.runBlock(b, q.where(b)...)
 	q.run("install -m 755 registry /usr/bin/\n")
-}
-
-// eventually waits until a command prints something on a machine.
-func (q *quickstart) eventually(name, command, want string) {
-	q.t.Helper()
-	b := docBlock{where: name, text: command}
-	lbtest.Eventually(q.t, time.Minute, command+" prints "+want, func() bool { return strings.Contains(q.runBlock(b, name), want) })
 }
 
 // formerSettings are those of /etc/default/rollcall-host when the unit was a loop around curl. They register one more service.

@@ -1,0 +1,85 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"rollcall/internal/enroll"
+	"rollcall/internal/pki"
+)
+
+func newMachinesCommand(app *cli) *cobra.Command {
+	var flags keyFlags
+	cmd := &cobra.Command{
+		Use: "machines", Aliases: []string{"machine"},
+		Short:   "List the machines that have joined, or revoke one",
+		Example: "  registry machines",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 1 && (args[0] == "list" || args[0] == "ls") {
+				return nil
+			}
+			return unknownCommand(cmd, args)
+		},
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			c, err := flags.client(app)
+			if err != nil {
+				return err
+			}
+			machines, err := enroll.Admin{Client: c}.Machines(cmd.Context())
+			if err != nil {
+				return err
+			}
+			if flags.json {
+				return printJSON(app.stdout, machines)
+			}
+			rows := [][]string{{"NAME", "ROLE", "SERVICES", "ADDRESS", "STATE", "TOKEN", "CERTIFICATE EXPIRES"}}
+			for _, m := range machines {
+				rows = append(rows, []string{m.Name, string(m.Role), strings.Join(m.Services, ","), m.Address, m.State, m.Token, m.Expires.Format(time.RFC3339)})
+			}
+			return printRows(app.stdout, rows)
+		},
+	}
+	flags.register(cmd.Flags())
+	cmd.AddCommand(newMachinesRevokeCommand(app))
+	return cmd
+}
+
+// afterRevocation says what is left to do for a revoked machine.
+var afterRevocation = map[pki.Role]string{
+	pki.Host:     "Its entries expire with their TTL.",
+	pki.Balancer: `It keeps its last hosts. Stop it, then run "registry balancers --forget NAME".`,
+	pki.Node:     "It still has the CA key and the gossip key: wipe its disk. If it was stolen, see docs/access.md.",
+}
+
+func newMachinesRevokeCommand(app *cli) *cobra.Command {
+	var flags keyFlags
+	cmd := &cobra.Command{
+		Use: "revoke [ROLE/]NAME", Aliases: []string{"delete", "rm"},
+		Short: "Revoke a machine's certificate on all nodes, and free its name",
+		Example: `  registry machines revoke fe1
+  registry machines revoke host/vm2`,
+		Args: keyArgs(1, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c, err := flags.client(app)
+			if err != nil {
+				return err
+			}
+			machines, err := enroll.Admin{Client: c}.RevokeMachine(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			if flags.json {
+				return printJSON(app.stdout, machines)
+			}
+			for _, m := range machines {
+				fmt.Fprintf(app.stdout, "Revoked %s %s. %s\n", m.Role, m.Name, afterRevocation[m.Role])
+			}
+			return nil
+		},
+	}
+	flags.register(cmd.Flags())
+	return cmd
+}

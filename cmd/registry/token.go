@@ -1,0 +1,159 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"rollcall/internal/bootstrap"
+	"rollcall/internal/enroll"
+	"rollcall/internal/text"
+)
+
+// The default lifetimes of tokens.
+const (
+	joinTokenTTL = time.Hour
+	apiTokenTTL  = 90 * 24 * time.Hour
+)
+
+func newTokenCommand(app *cli) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "token", Aliases: []string{"tokens"},
+		Short:   "Create, list and revoke join tokens and API tokens",
+		Example: "  registry token create --role host --service web",
+		Args:    unknownCommand,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.AddCommand(newTokenCreateCommand(app), newTokenListCommand(app), newTokenRevokeCommand(app))
+	return cmd
+}
+
+func newTokenCreateCommand(app *cli) *cobra.Command {
+	var flags keyFlags
+	var t enroll.Token
+	var ttl time.Duration
+	cmd := &cobra.Command{
+		Use:   "create --role ROLE",
+		Short: "Create a token",
+		Long: `For the roles node, host and balancer, print the command that joins a machine. For reader and
+admin, print an API token for the page, Prometheus or a script. A token is shown only once.`,
+		Example: `  registry token create --role host --service web --reusable --ttl 8760h
+  registry token create --role reader --description prometheus`,
+		Args: keyArgs(0, 0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := t.Validate(); err != nil {
+				return &usageError{cmd: cmd, err: err}
+			}
+			if !cmd.Flags().Changed("ttl") {
+				if ttl = apiTokenTTL; t.Role.IsMachine() {
+					ttl = joinTokenTTL
+				}
+			}
+			if ttl <= 0 {
+				return &usageError{cmd: cmd, err: fmt.Errorf("--ttl %v: must be positive; every token expires", ttl)}
+			}
+			c, err := flags.client(app)
+			if err != nil {
+				return err
+			}
+			i, err := bootstrap.Invite(cmd.Context(), c, t, ttl)
+			if err != nil {
+				return err
+			}
+			if flags.json {
+				return printJSON(app.stdout, i)
+			}
+			fmt.Fprintf(app.stderr, "Token %s (%s) expires at %s.\n", i.ID, uses(i.Token), i.Expires.Format(time.RFC3339))
+			_, err = fmt.Fprintln(app.stdout, cmp.Or(i.Command, i.Secret))
+			return err
+		},
+	}
+	flags.register(cmd.Flags())
+	cmd.Flags().StringVar((*string)(&t.Role), "role", "", "node, host, balancer, reader or admin")
+	cmd.Flags().StringSliceVar(&t.Services, "service", nil, "services that a host may join")
+	cmd.Flags().DurationVar(&ttl, "ttl", 0, "time until the token expires (default 1h for a join token, 2160h for an API token)")
+	cmd.Flags().BoolVar(&t.Reusable, "reusable", false, "let any number of machines join with it, as in a launch template")
+	cmd.Flags().StringVar(&t.Description, "description", "", "note for the list")
+	return cmd
+}
+
+func uses(t enroll.Token) string {
+	if t.Reusable {
+		return "reusable"
+	}
+	return "single-use"
+}
+
+func newTokenListCommand(app *cli) *cobra.Command {
+	var flags keyFlags
+	cmd := &cobra.Command{
+		Use: "list", Aliases: []string{"ls"},
+		Short:   "List tokens, without their secrets",
+		Example: "  registry token list",
+		Args:    keyArgs(0, 0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			c, err := flags.client(app)
+			if err != nil {
+				return err
+			}
+			tokens, err := enroll.Admin{Client: c}.Tokens(cmd.Context())
+			if err != nil {
+				return err
+			}
+			if flags.json {
+				return printJSON(app.stdout, tokens)
+			}
+			rows := [][]string{{"ID", "ROLE", "SERVICES", "USE", "STATE", "EXPIRES", "DESCRIPTION"}}
+			for _, t := range tokens {
+				rows = append(rows, []string{t.ID, string(t.Role), strings.Join(t.Services, ","), uses(t.Token), t.State, t.Expires.Format(time.RFC3339), t.Description})
+			}
+			return printRows(app.stdout, rows)
+		},
+	}
+	flags.register(cmd.Flags())
+	return cmd
+}
+
+func newTokenRevokeCommand(app *cli) *cobra.Command {
+	var flags keyFlags
+	cmd := &cobra.Command{
+		Use: "revoke ID", Aliases: []string{"delete", "rm"},
+		Short:   "Revoke a token on all nodes; machines that joined with it stay",
+		Example: "  registry token revoke k3v7qa2m",
+		Args:    keyArgs(1, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c, err := flags.client(app)
+			if err != nil {
+				return err
+			}
+			id, err := enroll.Admin{Client: c}.RevokeToken(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			if flags.json {
+				return printJSON(app.stdout, map[string]string{"id": id})
+			}
+			_, err = fmt.Fprintf(app.stdout, "Revoked token %s.\n", id)
+			return err
+		},
+	}
+	flags.register(cmd.Flags())
+	return cmd
+}
+
+// printRows prints a table, with a dash for an empty cell.
+func printRows(w io.Writer, rows [][]string) error {
+	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	for _, row := range rows {
+		for i, cell := range row {
+			row[i] = cmp.Or(text.Printable(cell), "-")
+		}
+		fmt.Fprintln(table, strings.Join(row, "\t"))
+	}
+	return table.Flush()
+}

@@ -1,0 +1,245 @@
+package bootstrap
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"time"
+
+	"rollcall/internal/enroll"
+	"rollcall/internal/pki"
+)
+
+// JoinOptions configure [Join].
+type JoinOptions struct {
+	Options
+	// Nodes are addresses of nodes: HOST, HOST:PORT or a URL. At least one.
+	Nodes []string
+	Token enroll.Secret
+	// Service is the one that a host registers in, or that a fresh HAProxy sends requests to. Default: that of the token.
+	Service string
+	// Port and Check are for a host. Check is a path, or what "registry register --check" takes. Default: a TCP connection to the port.
+	Port  uint16
+	Check string
+	// Bind is where a fresh HAProxy listens. Default: port 80.
+	Bind string
+}
+
+// A role is what differs between the roles in a join.
+type role interface {
+	// check returns why the machine cannot join. It asks no node.
+	check(ctx context.Context) error
+	// prepare does the checks that need a node's answer. That has no secrets.
+	prepare(ctx context.Context, view *enroll.Answer) error
+	// files returns those of the role.
+	files(answer *enroll.Answer) []file
+	// start starts the services, and says what has come of that.
+	start(ctx context.Context) error
+}
+
+// A joiner is a machine on its way into a cluster.
+type joiner struct {
+	*machine
+	opts  JoinOptions
+	nodes []string // URLs
+	peer  string   // the host of the first
+}
+
+// Join sets this machine up in the role of the token. A machine that has joined already needs no valid token.
+func Join(ctx context.Context, o JoinOptions) error {
+	j, r, err := newJoiner(o)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(j.checkCA(o.Token.Pin), r.check(ctx)); err != nil {
+		return err
+	}
+	if answer, ok := j.resume(ctx); ok {
+		if err := r.prepare(ctx, answer); err != nil {
+			return err
+		}
+		c := &change{machine: j.machine}
+		if err := c.install(r.files(answer), "", j.preferred(answer)); err != nil {
+			return c.rollBack(err)
+		}
+		j.say("This machine has already joined as %s %s.", j.role, j.Name)
+	} else if err := j.enrol(ctx, r); err != nil {
+		return err
+	}
+	return r.start(ctx)
+}
+
+func newJoiner(o JoinOptions) (*joiner, role, error) {
+	if !o.Token.Role.IsMachine() {
+		return nil, nil, fmt.Errorf(`this is an API token for the role %s; create a join token with "registry token create --role host"`, o.Token.Role)
+	}
+	j := &joiner{opts: o}
+	for _, address := range o.Nodes {
+		u, err := parseAddress(address)
+		if err != nil {
+			return nil, nil, err
+		}
+		if j.nodes = append(j.nodes, u.String()); j.peer == "" {
+			j.peer = u.Hostname()
+		}
+	}
+	var err error
+	if j.machine, err = open(o.Options, o.Token.Role); err != nil {
+		return nil, nil, err
+	}
+	switch j.role {
+	case pki.Node:
+		return j, &nodeRole{j}, nil
+	case pki.Host:
+		return j, &hostRole{joiner: j}, nil
+	default:
+		return j, &balancerRole{joiner: j}, nil
+	}
+}
+
+// resume reports whether the machine's certificate is valid and covers what it wants to join.
+func (j *joiner) resume(ctx context.Context) (*enroll.Answer, bool) {
+	if j.joined == nil || j.role == pki.Host && !slices.Contains(j.joined.Services, j.opts.Service) {
+		return nil, false
+	}
+	answer, err := enroll.CheckIn(ctx, j.tls(), slices.Concat(j.nodes, j.endpoints()))
+	if err != nil && j.role == pki.Node && !isRefusal(err, enroll.CodeRevoked) { // A node renews its own certificate when it starts.
+		return &enroll.Answer{}, true
+	}
+	return answer, err == nil
+}
+
+func isRefusal(err error, code enroll.Code) bool {
+	refusal, ok := errors.AsType[*enroll.Refusal](err)
+	return ok && refusal.Code == code
+}
+
+// enrol gets a certificate with the token, and writes all files.
+func (j *joiner) enrol(ctx context.Context, r role) error {
+	view, err := j.try(ctx)
+	if err != nil {
+		return err
+	}
+	if err := r.prepare(ctx, view); err != nil {
+		return err
+	}
+	c := &change{machine: j.machine}
+	if err := c.saveKey(); err != nil {
+		return c.rollBack(err)
+	}
+	answer, err := j.request().Join(ctx, view.Endpoints())
+	if _, refused := errors.AsType[*enroll.Refusal](err); refused {
+		return c.rollBack(err)
+	}
+	if err != nil {
+		return err // The key stays: a node may have admitted it.
+	}
+	c = &change{machine: j.machine}
+	if err := c.install(r.files(answer), answer.Certificate, j.preferred(answer)); err != nil {
+		return c.rollBack(err)
+	}
+	j.say("Joined as %s %s.", j.role, j.Name)
+	return nil
+}
+
+func (j *joiner) request() enroll.Request {
+	r := enroll.Request{Token: j.opts.Token, Name: j.Name, Service: j.opts.Service, Key: j.key}
+	if j.role == pki.Node {
+		r.Addresses = j.certAddresses()
+	}
+	return r
+}
+
+// try asks whether the cluster would admit the machine, and makes sure that the addresses which the nodes advertise work from here.
+func (j *joiner) try(ctx context.Context) (*enroll.Answer, error) {
+	view, err := j.request().Try(ctx, j.nodes)
+	if isRefusal(err, enroll.CodeNeedsNewKey) {
+		if j.key, err = pki.NewKey(); err != nil {
+			return nil, err
+		}
+		j.hasKey = false
+		view, err = j.request().Try(ctx, j.nodes)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if view, err = j.request().Try(ctx, view.Endpoints()); errors.Is(err, enroll.ErrUnreachable) {
+		err = fmt.Errorf("the nodes advertise addresses that do not work from this machine (advertise in their registry.yaml): %w", err)
+	}
+	return view, err
+}
+
+// preferred returns the URLs of the nodes in this machine's order of preference. That is random, which spreads the load; a node comes first
+// for itself, and missing ones last.
+func (j *joiner) preferred(answer *enroll.Answer) []string {
+	nodes := slices.Clone(answer.Nodes)
+	rand.Shuffle(len(nodes), func(a, b int) { nodes[a], nodes[b] = nodes[b], nodes[a] })
+	var alive, missing []string
+	if j.role == pki.Node {
+		alive = []string{j.Node.url()}
+	}
+	for _, n := range nodes {
+		switch {
+		case j.role == pki.Node && n.Name == j.Name:
+		case n.Missing:
+			missing = append(missing, n.URLs...)
+		default:
+			alive = append(alive, n.URLs...)
+		}
+	}
+	return append(alive, missing...)
+}
+
+// nodeRole joins another node.
+type nodeRole struct{ *joiner }
+
+func (n *nodeRole) check(ctx context.Context) error {
+	if err := n.Node.complete(n.peer); err != nil {
+		return err
+	}
+	return errors.Join(n.checkNode(ctx), n.checkNoData())
+}
+
+// prepare makes sure that the gossip port of a node is open to this machine. Otherwise the new node would run alone.
+func (n *nodeRole) prepare(ctx context.Context, view *enroll.Answer) error {
+	if n.joined != nil {
+		return nil
+	}
+	var errs []error
+	for _, node := range view.Nodes {
+		c, err := (&net.Dialer{Timeout: 2 * time.Second}).DialContext(ctx, "tcp", node.Gossip)
+		if err == nil {
+			return c.Close()
+		}
+		errs = append(errs, err)
+	}
+	return fmt.Errorf("no node's gossip port answers; open it between the nodes in the firewall, for TCP and UDP:\n%w", errors.Join(errs...))
+}
+
+func (n *nodeRole) files(answer *enroll.Answer) []file {
+	if answer.Cluster == nil { // It has joined before.
+		return nil
+	}
+	var seeds []string
+	for _, node := range answer.Nodes {
+		seeds = append(seeds, node.Gossip)
+	}
+	return n.nodeFiles(answer.Cluster, seeds)
+}
+
+func (n *nodeRole) start(ctx context.Context) error {
+	others := 1
+	if n.joined != nil { // It may be the only one that is left.
+		others = 0
+	}
+	view, c, err := n.startNode(ctx, others)
+	if err != nil || n.NoStart {
+		return err
+	}
+	c.Close()
+	n.say("Node %s is running at %s. Nodes in the cluster: %d.", n.Name, view.Nodes[0].URLs[0], len(view.Nodes))
+	return nil
+}

@@ -1,0 +1,279 @@
+//go:build linux
+
+package e2e
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"rollcall/internal/node/nodetest"
+	"rollcall/lbsync/lbtest"
+)
+
+// A rootDir is a directory that stands for a machine without systemd. Its services run in the background until the test ends.
+type rootDir struct {
+	t       *testing.T
+	name    string
+	root    string
+	address string // of its node
+	gossip  string
+}
+
+func newRootDir(t *testing.T, name string) *rootDir {
+	t.Helper()
+	s := &rootDir{t: t, name: name, root: t.TempDir(), address: nodetest.FreeAddress(t), gossip: nodetest.FreeAddress(t)}
+	t.Cleanup(func() {
+		s.kill()
+		if logs, _ := filepath.Glob(s.path("var/log/*")); t.Failed() {
+			for _, log := range logs {
+				t.Logf("%s:\n%s", log, s.read(strings.TrimPrefix(log, s.root)))
+			}
+		}
+	})
+	return s
+}
+
+func (s *rootDir) path(name string) string { return filepath.Join(s.root, name) }
+
+func (s *rootDir) read(name string) string {
+	text, _ := os.ReadFile(s.path(name)) // A missing file is empty.
+	return string(text)
+}
+
+func (s *rootDir) write(name, text string) {
+	s.t.Helper()
+	if err := errors.Join(os.MkdirAll(filepath.Dir(s.path(name)), 0o700), os.WriteFile(s.path(name), []byte(text), 0o600)); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// files returns the contents of all files, and an empty text for each directory.
+func (s *rootDir) files() map[string]string {
+	all := map[string]string{}
+	_ = fs.WalkDir(os.DirFS(s.root), ".", func(name string, _ fs.DirEntry, _ error) error { all[name] = s.read(name); return nil })
+	return all
+}
+
+// kill ends its services.
+func (s *rootDir) kill() {
+	files, _ := filepath.Glob(s.path("run/*.pid"))
+	for _, file := range files {
+		text, _ := os.ReadFile(file)
+		if pid, err := strconv.Atoi(strings.TrimSpace(string(text))); err == nil && os.Remove(file) == nil {
+			_ = syscall.Kill(-pid, syscall.SIGKILL)
+			lbtest.Eventually(s.t, 10*time.Second, "the service has ended", func() bool {
+				threads, _ := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid)) // A zombie has one.
+				return len(threads) <= 1
+			})
+		}
+	}
+}
+
+// try runs a command with its client settings, and returns its output and exit code.
+func (s *rootDir) try(command string) (string, int) {
+	args := strings.Fields(strings.TrimPrefix(command, "registry "))
+	if args[0] == "init" || args[0] == "join" {
+		args = append([]string{args[0], "--root", s.root, "--name", s.name}, args[1:]...)
+	}
+	if args[0] == "init" || args[0] == "join" && strings.Contains(command, "rc-node-") {
+		args = append(args, "--listen", s.address, "--gossip-listen", s.gossip)
+	}
+	cmd := exec.Command("registry", args...)
+	cmd.Env = append(os.Environ(), "GORACE=atexit_sleep_ms=0", "ROLLCALL_CLIENT_CONFIG="+s.path("etc/rollcall/client.yaml"))
+	out, _ := cmd.CombinedOutput()
+	return string(out), cmd.ProcessState.ExitCode()
+}
+
+func (s *rootDir) run(command string) string {
+	s.t.Helper()
+	out, code := s.try(command)
+	if code != 0 {
+		s.t.Fatalf("%s: %s: exit code %d\n%s", s.name, command, code, out)
+	}
+	return out
+}
+
+func (s *rootDir) refuses(command string, wantCode int, want string) {
+	s.t.Helper()
+	if out, code := s.try(command); code != wantCode || !strings.Contains(out, want) {
+		s.t.Errorf("%s: %s: exit code %d, want %d and %q\n%s", s.name, command, code, wantCode, want, out)
+	}
+}
+
+func (s *rootDir) eventually(command, want string) {
+	s.t.Helper()
+	lbtest.Eventually(s.t, 30*time.Second, s.name+": "+command+" prints "+want, func() bool {
+		out, _ := s.try(command)
+		return strings.Contains(out, want)
+	})
+}
+
+type invitation struct{ ID, Token, Command string }
+
+// invite creates a token. A host's service is the node's own port, with the default check.
+func (s *rootDir) invite(flags string) (i invitation) {
+	s.t.Helper()
+	if err := json.Unmarshal([]byte(s.run("token create --json "+flags)), &i); err != nil {
+		s.t.Fatal(err)
+	}
+	_, port, _ := strings.Cut(s.address, ":")
+	i.Command = strings.Replace(i.Command, "8080 --check /", port, 1)
+	return i
+}
+
+// A join that fails says why, and leaves the machine as it was.
+func TestJoinLeavesNothingBehind(t *testing.T) {
+	t.Parallel()
+	first, other := newRootDir(t, "n1"), newRootDir(t, "n1")
+	first.run("init")
+	other.run("init")
+	host, node := first.invite("--role host --service web --reusable"), first.invite("--role node")
+	revoked := first.invite("--role balancer")
+	first.run("token revoke " + revoked.ID)
+	newRootDir(t, "taken").run(host.Command + " --no-start")
+	for _, c := range []struct {
+		command, file string
+		code          int
+		want          string
+	}{
+		{first.invite("--role balancer --ttl 1ns").Command, "", 4, "expired at"},
+		{revoked.Command, "", 4, "unknown or revoked"},
+		{"join " + other.address + " --token " + node.Token, "", 4, "the token is for another cluster"},
+		{"join " + nodetest.FreeAddress(t) + " --token " + node.Token, "", 2, "no node answered"},
+		{"join " + first.address + " --token " + strings.Replace(host.Token, "host", "node", 1), "", 4, "is for the role host, not node"},
+		{node.Command + " --service web", "", 1, "the token is for a node"},
+		{host.Command + " --service db", "", 4, `not "db"`},
+		{host.Command + " --name taken", "", 4, "another host is named taken"},
+		{host.Command + " --check ftp://x:1", "", 1, "--check"},
+		{node.Command[:len(node.Command)-1], "", 1, "invalid token"},
+		{host.Command, "etc/rollcall/register.d/web.yaml", 1, "refusing to overwrite"},
+		{host.Command, "etc/rollcall/ca.pem", 1, "another cluster"},
+		{node.Command, "etc/rollcall/registry.yaml", 1, "refusing to overwrite"},
+		{node.Command, "etc/rollcall/gossip.keys", 1, "refusing to overwrite"},
+		{node.Command, "var/lib/rollcall/registry/index", 1, "data of another registry"},
+		{"init", "etc/rollcall/registry.yaml", 1, "refusing to overwrite"},
+		{"init", "etc/rollcall/access.yaml", 1, "refusing to overwrite"},
+		{"init", "etc", 1, "not a directory"},
+	} {
+		s := newRootDir(t, "new")
+		if c.file != "" {
+			s.write(c.file, "mine: true\n")
+		}
+		before := s.files()
+		s.refuses(c.command, c.code, c.want)
+		if after := s.files(); !maps.Equal(before, after) {
+			t.Errorf("%s has left %v", c.command, after)
+		}
+	}
+	if got := first.run("machines"); strings.Contains(got, "new") {
+		t.Errorf("machines:\n%s", got)
+	}
+	newRootDir(t, "n2").run(node.Command) // The single-use token is still unused.
+}
+
+// Each role can do what it needs and no more. No request gets the CA key.
+func TestJoinedRoles(t *testing.T) {
+	t.Parallel()
+	node, host, balancer, script := newRootDir(t, "n1"), newRootDir(t, "ops"), newRootDir(t, "lb"), newRootDir(t, "script")
+	node.run("init --no-start")
+	node.write("etc/rollcall/access.yaml", node.read("etc/rollcall/access.yaml")+
+		"  - {certificate: ops, role: admin}\n  - {enrolled: balancer, role: balancer, keys: [/*/tokens/*]}\n")
+	node.run("init")
+	host.run(node.invite("--role host --service web,api").Command + " --no-start")
+	if got := balancer.run(node.invite("--role balancer").Command); !strings.Contains(got, "registry lbsync init") {
+		t.Errorf("without HAProxy: %s", got)
+	}
+	host.run("set /services/web/ops 127.0.0.1:80")
+	for _, command := range []string{
+		"set /services/web/other 127.0.0.1:80", "set /services/api/ops 127.0.0.1:80", "set /services/web/ops 192.0.2.1:80",
+		"rm -r /services/web", "token create --role admin", "machines revoke lb",
+	} {
+		host.refuses(command, 4, `host "ops" has the role host`)
+	}
+	balancer.refuses("token create --role admin", 4, `balancer "lb"`)
+	balancer.refuses("rm /services/web/ops", 4, `balancer "lb"`)
+
+	script.write("etc/rollcall/client.yaml", fmt.Sprintf("endpoints: [https://%s]\ncacert: %s\ntoken_file: token\n", node.address, node.path("etc/rollcall/ca.pem")))
+	script.write("etc/rollcall/token", node.invite("--role node").Token)
+	script.refuses("ls", 4, "this is a join token")
+	reader := node.invite("--role reader")
+	script.write("etc/rollcall/token", reader.Token)
+	script.run("ls")
+	script.refuses("set /a b", 4, "the role reader")
+	node.run("token revoke " + reader.ID)
+	script.refuses("ls", 4, "unknown or revoked")
+	admin := node.invite("--role admin")
+	script.write("etc/rollcall/token", admin.Token)
+	script.run("set /a b")
+
+	served := script.run("ls -r --json /_access")
+	for _, secret := range []string{strings.Split(node.read("etc/rollcall/ca.key"), "\n")[2], strings.TrimSpace(node.read("etc/rollcall/gossip.keys")), admin.Token[18:]} {
+		if !strings.Contains(served, admin.ID) || strings.Contains(served, secret) {
+			t.Errorf("the keys API serves %s", served)
+		}
+	}
+	if info, err := os.Stat(node.path("etc/rollcall/ca.key")); err != nil || info.Mode() != 0o600 {
+		t.Errorf("ca.key: %v, %v", info, err)
+	}
+}
+
+// A node that was away learns what was revoked meanwhile. The revoked host needs a new token, and then gets a new key.
+func TestRevocationReachesAbsentNode(t *testing.T) {
+	t.Parallel()
+	first, away, host := newRootDir(t, "n1"), newRootDir(t, "n2"), newRootDir(t, "fe1")
+	first.run("init")
+	joinAway := first.invite("--role node").Command
+	away.run(joinAway)
+	token := first.invite("--role host --service web --reusable")
+	host.run(token.Command + " --no-start")
+	atAway := " --endpoints https://" + away.address
+	away.eventually("machines"+atAway, "fe1")
+	away.kill()
+	first.run("machines revoke fe1")
+	host.refuses(token.Command, 4, "host fe1 was revoked")
+	first.run("token revoke " + token.ID)
+
+	away.run(joinAway)
+	first.kill()
+	host.refuses("ls"+atAway, 4, "host fe1 was revoked")
+	newRootDir(t, "fe2").refuses(token.Command, 4, "unknown or revoked")
+	oldKey := host.read("var/lib/rollcall/host/key.pem")
+	host.run(regexp.MustCompile(`rc-host-\S+`).ReplaceAllString(token.Command, away.invite("--role host --service web").Token) + " --no-start")
+	if host.run("ls"); host.read("var/lib/rollcall/host/key.pem") == oldKey {
+		t.Error("the revoked key is in use again")
+	}
+}
+
+// A host and a load balancer that joined a single node use the nodes that come later, and outlive the first.
+func TestJoinedMachinesLearnNodes(t *testing.T) {
+	t.Parallel()
+	lbtest.Program(t, "haproxy")
+	first, second, host, balancer := newRootDir(t, "n1"), newRootDir(t, "n2"), newRootDir(t, "fe1"), newRootDir(t, "lb")
+	first.run("init --cert-lifetime 30s")
+	host.run(first.invite("--role host --service web").Command + " --check true")
+	balancer.write("etc/haproxy/haproxy.cfg", "global\n stats socket "+balancer.path("a.sock")+" level admin\ndefaults\n timeout connect 1s\n timeout client 9s\n timeout server 9s\n")
+	balancer.write("etc/default/haproxy", `EXTRAOPTS="-S `+balancer.path("m.sock")+"\"\n")
+	balancer.run(first.invite("--role balancer").Command + " --bind " + balancer.address)
+	second.run(first.invite("--role node").Command)
+	lbtest.Eventually(t, 30*time.Second, "both know the second node", func() bool {
+		return strings.Contains(host.read("var/lib/rollcall/host/endpoints"), second.address) &&
+			strings.Contains(balancer.read("var/log/rollcall-lbsync.log"), second.address)
+	})
+	first.kill()
+	second.run("rm /services/web/fe1")
+	host.eventually("get /services/web/fe1", ":")
+	second.run("set /services/web/new 127.0.0.2:9")
+	lbtest.Eventually(t, 30*time.Second, "HAProxy gets a new host", func() bool { return strings.Contains(balancer.read("etc/haproxy/pools.cfg"), "127.0.0.2:9") })
+}
