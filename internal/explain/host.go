@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/hostname"
 	"rollcall/lbsync"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/guard"
@@ -48,7 +49,7 @@ type Balancer struct {
 	State  string `json:"state"`
 }
 
-// Host returns what the status says about a host, by service and address. The host is an IP, an IP:PORT or a key.
+// Host returns what the status says about a host, by service and address. The host is a [hostname.Name].
 func Host(status lbsync.Status, host string) []Explanation {
 	var found []Explanation
 	for _, s := range status.Services {
@@ -68,7 +69,7 @@ func Host(status lbsync.Status, host string) []Explanation {
 			}
 		}
 		for _, addr := range servedOnly(status, s.Name, known) {
-			if isAddr(addr, host) {
+			if hostname.Name(host).MatchesAddress(addr) {
 				found = append(found, explainHost(status, s, guard.HostStatus{
 					Addr: addr, Reason: "the service does not know it; a balancer still has it",
 				}))
@@ -92,24 +93,9 @@ func servedOnly(status lbsync.Status, service string, known map[netip.AddrPort]b
 	return slices.Compact(out)
 }
 
-// isHost reports whether a host has that name: its key, absolute or below the prefix, or its address.
+// isHost reports whether a host has that name: its key below the prefix, or any that package hostname knows.
 func isHost(s follow.ServiceStatus, h guard.HostStatus, name string) bool {
-	if h.Key != "" && (name == h.Key || name == absoluteKey(s.Prefix, h.Key)) {
-		return true
-	}
-	return isAddr(h.Addr, name)
-}
-
-// isAddr reports whether name is an address, with or without its port.
-func isAddr(addr netip.AddrPort, name string) bool {
-	if !addr.IsValid() {
-		return false
-	}
-	if want, err := netip.ParseAddrPort(name); err == nil {
-		return addr == netip.AddrPortFrom(want.Addr().Unmap(), want.Port())
-	}
-	ip, err := netip.ParseAddr(name)
-	return err == nil && addr.Addr() == ip.Unmap()
+	return h.Key != "" && name == h.Key || hostname.Name(name).Matches(absoluteKey(s.Prefix, h.Key), h.InstanceID, h.Addr)
 }
 
 func absoluteKey(prefix, key string) string {

@@ -5,12 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/netip"
 	"path"
 	"slices"
-	"strings"
-	"time"
 
+	"rollcall/internal/hostname"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
@@ -21,49 +19,27 @@ type target string
 
 func (t target) isMachine() bool { return path.Dir(string(t)) == "/" }
 
-// An address is an IP address, with a port or with 0 for any.
-type address struct{ netip.AddrPort }
-
-// parseAddress reads 10.0.1.1, 10.0.1.1:8080, fd00::1, [fd00::1] and [fd00::1]:8080.
-func parseAddress(name string) (address, bool) {
-	at, err := netip.ParseAddrPort(name)
-	if err != nil {
-		var ip netip.Addr
-		ip, err = netip.ParseAddr(strings.Trim(name, "[]"))
-		at = netip.AddrPortFrom(ip, 0)
-	}
-	return address{netip.AddrPortFrom(at.Addr().Unmap(), at.Port())}, err == nil
-}
-
-func (a address) matches(at netip.AddrPort) bool {
-	return a.Addr() == at.Addr().Unmap() && (a.Port() == 0 || a.Port() == at.Port())
-}
-
-// targets returns what a name stands for. A key and an id stand for themselves. An address stands for the hosts that have it, and for the
+// targets returns what a name stands for. A key stands for itself. An address stands for the hosts that have it, and for the
 // drains that were made by it: a host that is stopped may have no entry.
 func (o *Operator) targets(ctx context.Context, name string) ([]target, error) {
 	own := target(path.Clean("/" + name))
-	addr, isAddress := parseAddress(string(own[1:]))
-	if !isAddress {
+	addr := hostname.Name(own[1:])
+	switch {
+	case !own.isMachine() || own == "/":
 		return []target{own}, nil
+	case !addr.IsAddress():
+		return o.named(ctx, own)
 	}
-	found := map[target]bool{}
+	found, err := o.drainedBy(ctx, own)
+	if err != nil {
+		return nil, err
+	}
 	keys, err := o.keysAt(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
 	for _, key := range keys {
 		found[target(key)] = true
-	}
-	marks, err := o.list(ctx, drain.Dir)
-	if err != nil {
-		return nil, err
-	}
-	for key, value := range marks {
-		t, s := target(strings.TrimPrefix(key, drain.Dir)), parseState(value, time.Now())
-		if t == own || slices.ContainsFunc(s.drains, func(d drain.Mark) bool { return d.Address == string(own[1:]) }) {
-			found[t] = true
-		}
 	}
 	if len(found) == 0 { // A machine may have an address as its id, and serve at another.
 		if keys, err = o.entries(ctx, own); len(keys) > 0 {
@@ -74,8 +50,8 @@ func (o *Operator) targets(ctx context.Context, name string) ([]target, error) {
 }
 
 // keysAt returns the keys of the hosts with an address. Balancers also know it where an entry has a name or no port, or is gone.
-func (o *Operator) keysAt(ctx context.Context, addr address) ([]string, error) {
-	keys, err := o.machines().KeysAt(ctx, addr.matches)
+func (o *Operator) keysAt(ctx context.Context, addr hostname.Name) ([]string, error) {
+	keys, err := o.machines().KeysAt(ctx, addr.MatchesAddress)
 	if err != nil {
 		return nil, err
 	}
@@ -89,7 +65,7 @@ func (o *Operator) keysAt(ctx context.Context, addr address) ([]string, error) {
 	}
 	for i := range balancers {
 		for name, at := range balancers[i].Addresses {
-			if !addr.matches(at) {
+			if !addr.MatchesAddress(at) {
 				continue
 			}
 			key := path.Join(balancers[i].Prefix, name)
@@ -97,7 +73,7 @@ func (o *Operator) keysAt(ctx context.Context, addr address) ([]string, error) {
 			if err != nil {
 				return nil, err
 			}
-			if server, err := pool.ParseValue(value, at.Port()); err != nil || server.Host != "" || addr.matches(server.Addr) { // Or it has moved.
+			if server, err := pool.ParseValue(value, at.Port()); err != nil || server.Host != "" || addr.MatchesAddress(server.Addr) { // Or it has moved.
 				keys = append(keys, key)
 			}
 		}
