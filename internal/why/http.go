@@ -4,13 +4,14 @@ import (
 	"encoding/json"
 	"net/http"
 	"strings"
+	"time"
 
 	"rollcall/registry"
 	"rollcall/registry/client"
 	"rollcall/registry/httpapi"
 )
 
-// Handler serves [Notes] below [client.WhyPath].
+// Handler serves [Notes] below [client.WhyPath], and [client.HostChanges] at its root with the parameter hosts.
 func Handler(store *registry.Store, clients *Clients) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet {
@@ -30,6 +31,10 @@ func Handler(store *registry.Store, clients *Clients) http.HandlerFunc {
 			}
 		}
 		w.Header().Set("Content-Type", "application/json")
+		if key == registry.Root && r.URL.Query().Has("hosts") {
+			_ = json.NewEncoder(w).Encode(client.HostChanges{Hosts: hostChanges(store, httpapi.CallerOf(r), time.Now())})
+			return
+		}
 		_ = json.NewEncoder(w).Encode(client.History{Notes: Notes(store, clients, key)}) // The client is gone if this fails.
 	}
 }
