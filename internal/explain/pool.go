@@ -122,6 +122,15 @@ func list(ctx context.Context, c *client.Client, dir string, at time.Time) (entr
 	return entries, true, nil
 }
 
+// PoolDir returns the directory to which the keys of the hosts of [Pool] are relative.
+func PoolDir(ctx context.Context, c *client.Client, root, service string, at time.Time) (string, error) {
+	dir := path.Clean("/" + service)
+	if _, there, err := list(ctx, c, dir, at); err != nil || there || strings.HasPrefix(service, "/") {
+		return dir, err
+	}
+	return prefixOf(ctx, c, root, service, at)
+}
+
 // prefixOf looks for the prefix of a service with another name in the reports. It returns that of the name if there is none.
 func prefixOf(ctx context.Context, c *client.Client, root, service string, at time.Time) (string, error) {
 	found, _, err := list(ctx, c, root, at)

@@ -1,0 +1,259 @@
+// Package overview reads all services, hosts, load balancers and nodes of a registry for the command line, and finds hosts by name.
+//
+// It only fetches, counts and prints. Packages fleet and hoststate judge, as they do for the web page.
+package overview
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"rollcall/internal/hoststate"
+	"rollcall/internal/roster"
+	"rollcall/internal/traffic"
+	"rollcall/lbsync/drain"
+	"rollcall/lbsync/fleet"
+	"rollcall/lbsync/pool"
+	"rollcall/lbsync/reports"
+	"rollcall/registry/client"
+)
+
+// A Snapshot is what a registry has about all services.
+type Snapshot struct {
+	at       time.Time
+	services []*service // sorted by prefix
+	// ended are the hosts that have expired or were removed, as far as the node remembers.
+	ended []client.HostChange
+	// noHistory is why ended is unknown; nil if it is known.
+	noHistory error
+	// denied are the directories that the caller may not read.
+	denied []string
+	// hidden is the prefix of some service in one of them; empty for none.
+	hidden string
+}
+
+type service struct {
+	fleet.Service
+	prefix    string
+	balancers []hoststate.Balancer // the silent ones too
+	hosts     []fleet.Host
+}
+
+// Read returns all services: the directories that load balancers follow, and those in which some value is an IP address.
+func Read(ctx context.Context, r roster.Registry) (*Snapshot, error) {
+	s := &Snapshot{}
+	root, err := s.readTree(ctx, r.Client, "/")
+	if err != nil {
+		return nil, err
+	}
+	found, err := s.readBalancers(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	addEntries(root, found)
+	s.services = slices.SortedFunc(maps.Values(found), func(a, b *service) int { return strings.Compare(a.prefix, b.prefix) })
+	for _, read := range []func(context.Context, roster.Registry) error{s.readMarks, s.readTraffic, s.readHistory} {
+		if err := read(ctx, r); err != nil {
+			return nil, err
+		}
+	}
+	s.at = time.Now()
+	for _, one := range s.services {
+		one.hosts = one.Hosts(s.at)
+	}
+	return s, nil
+}
+
+// readTree returns a directory with all below it that the caller may read. One that does not exist is empty.
+func (s *Snapshot) readTree(ctx context.Context, c *client.Client, dir string) (*client.Node, error) {
+	resp, err := c.Get(ctx, dir, client.GetOptions{Recursive: true})
+	switch {
+	case client.IsNotFound(err):
+		return &client.Node{Dir: true}, nil
+	case isDenied(err): // A secret directory may be below.
+		return s.readLevel(ctx, c, dir)
+	case err != nil:
+		return nil, err
+	case resp.Node == nil:
+		return nil, fmt.Errorf("%s: invalid response from the node", dir)
+	}
+	return resp.Node, nil
+}
+
+// readLevel reads each subdirectory by itself.
+func (s *Snapshot) readLevel(ctx context.Context, c *client.Client, dir string) (*client.Node, error) {
+	resp, err := c.Get(ctx, dir, client.GetOptions{})
+	if isDenied(err) && dir != "/" {
+		s.denied = append(s.denied, dir)
+		return &client.Node{Key: dir, Dir: true}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	for i, child := range resp.Node.Nodes {
+		if !child.Dir {
+			continue
+		}
+		if resp.Node.Nodes[i], err = s.readTree(ctx, c, child.Key); err != nil {
+			return nil, err
+		}
+	}
+	return resp.Node, nil
+}
+
+func isDenied(err error) bool {
+	refusal, ok := errors.AsType[*client.Error](err)
+	return ok && refusal.Code == client.CodeUnauthorized
+}
+
+// files yields the files below a directory at all levels.
+func files(dir *client.Node) iter.Seq[*client.Node] {
+	return func(yield func(*client.Node) bool) {
+		for todo := slices.Clone(dir.Nodes); len(todo) > 0; todo = append(todo[1:], todo[0].Nodes...) {
+			if !todo[0].Dir && !yield(todo[0]) {
+				return
+			}
+		}
+	}
+}
+
+// readBalancers returns the services that have load balancers, by their prefixes.
+func (s *Snapshot) readBalancers(ctx context.Context, r roster.Registry) (map[string]*service, error) {
+	balancers, err := r.All(ctx)
+	found := map[string]*service{}
+	for _, b := range balancers {
+		if slices.ContainsFunc(s.denied, func(dir string) bool { return isAtOrBelow(b.Prefix, dir) }) {
+			s.hidden = b.Prefix
+			continue
+		}
+		one := serviceAt(found, b.Prefix)
+		one.balancers = append(one.balancers, b)
+		one.AddBalancer(b)
+	}
+	return found, err
+}
+
+func isAtOrBelow(key, dir string) bool {
+	return strings.HasPrefix(key+"/", strings.TrimSuffix(dir, "/")+"/")
+}
+
+func serviceAt(found map[string]*service, prefix string) *service {
+	if found[prefix] == nil {
+		found[prefix] = &service{prefix: prefix, Service: fleet.NewService()}
+	}
+	return found[prefix]
+}
+
+// name returns a key relative to the prefix, and whether it is below that.
+func (s *service) name(key string) (string, bool) {
+	return strings.CutPrefix(key, strings.TrimSuffix(s.prefix, "/")+"/")
+}
+
+// addEntries adds the entries below a directory to their services.
+func addEntries(parent *client.Node, found map[string]*service) {
+	for _, dir := range parent.Nodes {
+		if found[dir.Key] != nil || slices.ContainsFunc(dir.Nodes, isHost) && !hasServiceAbove(found, dir.Key) {
+			one := serviceAt(found, dir.Key)
+			for n := range files(dir) {
+				name, _ := one.name(n.Key)
+				one.Entries[name] = fleet.Entry{Value: n.Value, Left: time.Duration(n.TTL) * time.Second}
+			}
+		}
+		addEntries(dir, found)
+	}
+}
+
+func hasServiceAbove(found map[string]*service, key string) bool {
+	return slices.ContainsFunc(roster.Above(key), func(dir string) bool { return found[dir] != nil })
+}
+
+func isHost(n *client.Node) bool {
+	server, err := pool.ParseValue(n.Value, 1)
+	return !n.Dir && err == nil && server.Host == ""
+}
+
+func (s *Snapshot) readMarks(ctx context.Context, r roster.Registry) error {
+	marks, err := s.readTree(ctx, r.Client, drain.Dir)
+	if err != nil {
+		return err
+	}
+	for n := range files(marks) {
+		for _, one := range s.services {
+			one.AddMark(one.prefix, n.Key, n.Value)
+		}
+	}
+	return nil
+}
+
+// readTraffic adds the request counts of the load balancers to their reports.
+func (s *Snapshot) readTraffic(ctx context.Context, r roster.Registry) error {
+	dir, err := s.readTree(ctx, r.Client, traffic.Dir(r.Root))
+	if err != nil {
+		return err
+	}
+	type balancer struct{ name, config, member string }
+	summaries := map[balancer]traffic.Summary{}
+	for n := range files(dir) {
+		if summary, err := traffic.Parse(n.Value); err == nil {
+			summaries[balancer{summary.Name, summary.Config, summary.Member}] = summary
+		}
+	}
+	for _, one := range s.services {
+		for i, report := range one.Reports {
+			one.Reports[i].Traffic = summaries[balancer{report.Name, report.Config, report.Member}].Services[report.Service]
+		}
+	}
+	return nil
+}
+
+// readHistory adds the hosts whose heartbeats have stopped, the times of recent changes, and conflicting registrations.
+func (s *Snapshot) readHistory(ctx context.Context, r roster.Registry) error {
+	dismissals := reports.AbsenceDir(r.Root) + "/:hosts" // The web page writes them.
+	dir, err := s.readTree(ctx, r.Client, dismissals)
+	if err != nil {
+		return err
+	}
+	dismissed := map[string]time.Time{}
+	for n := range files(dir) {
+		dismissed[n.Key], _ = time.Parse(time.RFC3339Nano, n.Value) // Another value dismisses nothing.
+	}
+	var changes []client.HostChange
+	changes, s.noHistory = r.Client.HostChanges(ctx)
+	for _, one := range s.services {
+		until := dismissed[reports.Dir(dismissals, one.prefix)]
+		for _, change := range changes {
+			one.addChange(change, until)
+		}
+	}
+	s.ended = slices.DeleteFunc(changes, func(c client.HostChange) bool { return c.Ended.IsZero() })
+	return ctx.Err()
+}
+
+// addChange takes over a change of a host of the service. Hosts that expired before dismissed are not missed.
+func (s *service) addChange(c client.HostChange, dismissed time.Time) {
+	name, isBelow := s.name(c.Key)
+	if !isBelow {
+		return
+	}
+	if entry, exists := s.Entries[name]; exists {
+		if c.Ended.IsZero() {
+			entry.Since, entry.Rival = c.Since, c.Conflict
+			s.Entries[name] = entry
+		}
+		return
+	}
+	server, _ := pool.ParseValue(c.Value, 1) // The node lists only valid values.
+	_, leaves := s.Machines[drain.Machine(c.Key, server.InstanceID)]
+	if c.Expired && !leaves && server.State != pool.Drain && c.Ended.After(dismissed) && time.Since(c.Ended) <= reports.AbsenceTTL {
+		s.Expired[name] = fleet.Entry{Value: c.Value, Since: c.Since}
+	}
+}
+
+// key returns the absolute key of a host.
+func (s *service) key(h fleet.Host) string { return path.Join(s.prefix, h.Key) }
