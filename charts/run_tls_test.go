@@ -181,7 +181,7 @@ func wantBackups(t *testing.T, volume string, n int) {
 		t.Fatalf("%v, %v; want %d", files, err, n)
 	}
 	latest := filepath.Join(volume, files[n-1].Name())
-	if out, err := runRegistry(t, "restore", "--dry-run", latest); err != nil || !strings.Contains(out, "is whole") {
+	if out, err := runRegistry(t, "restore", "--dry-run", latest); err != nil || !strings.Contains(out, "is valid") {
 		t.Errorf("%v: %s", err, out)
 	}
 }

@@ -4,12 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"rollcall/internal/hostname"
+	"rollcall/internal/overview"
+	"rollcall/internal/roster"
 	"rollcall/lbsync/applied"
-	"rollcall/lbsync/config"
 )
 
 const (
@@ -30,54 +33,68 @@ type appliedOptions struct {
 func newAppliedCommand(app *cli) *cobra.Command {
 	var opts appliedOptions
 	cmd := &cobra.Command{
-		Use:   "applied KEY",
-		Short: "Wait until all load balancers serve a host, or have let it go",
-		Long: `Wait until each load balancer of the service serves the host with the value that its key
-has now, whatever its health. With --gone, wait until none sends it anything and its
-sessions have ended, while the entry is gone, asks for drain or down, or was drained. Each
-load balancer of a directory above the key must answer; "registry balancers" lists them.
+		Use:        "applied HOST",
+		SuggestFor: []string{"wait", "rollout"},
+		Short:      "Wait until all load balancers serve a host, or have removed it",
+		Long: `Wait until every load balancer of the service serves the host with its current value,
+healthy or not. With --gone, wait until it is deregistered, down or drained, gets no
+requests and has no open sessions. Use the key for a host that is not registered yet.
 
-Each load balancer that is done is printed, and each that cannot be seen. The exit code is
-5 when the time is over, and the error says which load balancer is missing and why. It is 7
-when one is silent or cannot be seen, and may still use the host: do not stop the host then.`,
+Exit code 5 is a timeout; the error names the load balancers and the reasons. Exit code 7
+means that a load balancer may still use the host: do not stop it.`,
+		Example: `  registry applied /web/fe1 --healthy
+  registry applied fe1 --gone --timeout 5m`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			w, err := opts.waiter(app, args[0])
-			if err != nil {
+			if err := opts.validate(); err != nil {
 				return &usageError{cmd: cmd, err: err}
 			}
-			return w.Wait(cmd.Context(), opts.limit)
+			return opts.run(cmd, app, hostname.Name(args[0]))
 		},
 	}
 	flags := cmd.Flags()
-	flags.BoolVar(&opts.Gone, "gone", false, "wait until the host is gone and its sessions have ended")
-	flags.BoolVar(&opts.Healthy, "healthy", false, "wait until the host also passes the load balancers' health checks")
+	flags.BoolVar(&opts.Gone, "gone", false, "wait until the host is safe to stop")
+	flags.BoolVar(&opts.Healthy, "healthy", false, "also wait for the load balancers' health checks to pass")
 	cmd.MarkFlagsMutuallyExclusive("gone", "healthy")
-	flags.IntVar(&opts.Min, "min", 1, "how many load balancers have to report at least")
-	flags.BoolVar(&opts.quiet, "quiet", false, "print no progress")
-	flags.StringVar(&opts.Reports, "report", config.DefaultReport, "directory of the reports, as in lbsync.yaml")
-	flags.StringSliceVar(&opts.endpoints, "endpoints", []string{defaultEndpoint}, "URLs of the nodes, in order of preference")
-	flags.DurationVar(&opts.limit, "timeout", appliedTimeout, "how long to wait in all")
+	flags.IntVar(&opts.Min, "min", 1, "minimum number of load balancers that must report")
+	flags.BoolVar(&opts.quiet, "quiet", false, "do not print progress")
+	registerReports(flags, &opts.Reports)
+	registerEndpoints(flags, &opts.endpoints)
+	flags.DurationVar(&opts.limit, "timeout", appliedTimeout, "maximum time to wait")
 	registerCredentials(flags, &opts.tls, &opts.tokenFile)
 	opts.timeout = attemptTimeout
-	cmd.Args = keyArgs(1, 1)
+	cmd.Args = hostArg
 	cmd.ValidArgsFunction = completeKeys(app, &opts.keyFlags)
 	return cmd
 }
 
-func (o *appliedOptions) waiter(app *cli, key string) (*applied.Waiter, error) {
+func (o *appliedOptions) validate() error {
 	switch {
 	case o.limit <= 0:
-		return nil, fmt.Errorf("--timeout %v: must be positive", o.limit)
+		return fmt.Errorf("--timeout %v: must be positive", o.limit)
 	case o.Min < 1:
-		return nil, errors.New("--min must be 1 or more")
+		return errors.New("--min must be 1 or more")
 	}
+	return nil
+}
+
+func (o *appliedOptions) run(cmd *cobra.Command, app *cli, name hostname.Name) error {
 	c, err := o.client(app)
 	if err != nil {
-		return nil, err
+		return &usageError{cmd: cmd, err: err}
 	}
-	o.Key, o.Progress = key, app.stdout
-	if o.quiet {
+	registry := roster.Registry{Client: c, Root: path.Clean("/" + o.Reports)}
+	if o.Key, err = overview.Resolve(cmd.Context(), registry, name); err != nil {
+		return err
+	}
+	if o.Progress = app.stdout; o.quiet {
 		o.Progress = io.Discard
 	}
-	return applied.New(c, o.Options)
+	w, err := applied.New(c, o.Options)
+	if err != nil {
+		return &usageError{cmd: cmd, err: err}
+	}
+	if err := w.Wait(cmd.Context(), o.limit); err != nil || !o.Gone {
+		return err
+	}
+	return overview.ConfirmGone(cmd.Context(), registry, name, o.Key)
 }

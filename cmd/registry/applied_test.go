@@ -264,7 +264,7 @@ func TestAppliedMistakes(t *testing.T) {
 		code   int
 		stderr string
 	}{
-		"no key":        {nil, exitFailure, "key required"},
+		"no key":        {nil, exitFailure, "host required"},
 		"top level":     {[]string{"/fe1"}, exitFailure, "not a key in a directory"},
 		"no time":       {[]string{"/a/b", "--timeout", "0s"}, exitFailure, "must be positive"},
 		"no balancers":  {[]string{"/a/b", "--min", "0"}, exitFailure, "--min must be 1 or more"},

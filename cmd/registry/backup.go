@@ -17,19 +17,13 @@ import (
 func newBackupCommand(app *cli) *cobra.Command {
 	var flags backupFlags
 	cmd := &cobra.Command{
-		Use:   "backup FILE",
-		Short: "Write a backup of all that the cluster holds to a file",
-		Long: `Write all that a node holds, which is what the cluster holds, to a file. It shows one
-moment; the node goes on serving meanwhile.
-
-The backup is verified before the file gets its name. Until then it is FILE.partial, and an
-older FILE stays. Only its owner can read it, since values may be secrets. With - for FILE
-the backup goes to standard output, and the exit code tells whether it is whole.
-
-With --keep N, FILE is a directory: the backup gets a name with the time in it, and then the
-oldest are removed until N are left.`,
-		Example: `  registry backup --endpoints http://10.0.0.1:4001,http://10.0.0.2:4001 /var/backups/rollcall
-  registry backup --keep 7 /var/backups
+		Use:        "backup FILE",
+		SuggestFor: []string{"snapshot", "export", "dump", "save"},
+		Short:      "Save a backup of the cluster to a file",
+		Long: `Save a consistent snapshot of all keys while the cluster keeps serving. It is written to
+FILE.partial, verified, then renamed. Only its owner can read it, because values may be
+secrets. If FILE is -, it goes to standard output; check the exit code.`,
+		Example: `  registry backup --keep 7 /var/backups
   registry backup - | age -r age1... >rollcall.age`,
 		Args: fileArg,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -61,15 +55,15 @@ func (f *backupFlags) validate(file string) error {
 	case f.keep < 0:
 		return fmt.Errorf("--keep %d: must be 1 or more", f.keep)
 	case f.keep > 0 && file == "-":
-		return errors.New("--keep: needs a directory, and - is standard output")
+		return errors.New("--keep requires a directory, not standard output")
 	}
 	return nil
 }
 
 func (f *backupFlags) register(flags *pflag.FlagSet) {
-	flags.StringSliceVar(&f.endpoints, "endpoints", []string{defaultEndpoint}, "URLs of the nodes, in order of preference")
-	flags.DurationVar(&f.timeout, "timeout", 5*time.Second, "how long one node may take to begin")
-	flags.IntVar(&f.keep, "keep", 0, "make the backup in the directory FILE and keep so many there (default 0: FILE is a file)")
+	registerEndpoints(flags, &f.endpoints)
+	flags.DurationVar(&f.timeout, "timeout", 5*time.Second, "maximum time for a node to start sending")
+	flags.IntVar(&f.keep, "keep", 0, "treat FILE as a directory of timestamped backups, and keep this many")
 	f.registerRounds(flags)
 	registerCredentials(flags, &f.tls, &f.tokenFile)
 }
@@ -123,7 +117,7 @@ func (f *backupFlags) save(app *cli, b *client.Backup, file string, began time.T
 	if f.keep > 0 {
 		removed, err := backup.Prune(filepath.Dir(file), name, f.keep, began)
 		if err != nil {
-			return fmt.Errorf("%s was made, and older ones cannot be removed: %w", file, err)
+			return fmt.Errorf("saved %s, but failed to remove older backups: %w", file, err)
 		}
 		pruned = fmt.Sprintf("; %d older removed", removed)
 	}

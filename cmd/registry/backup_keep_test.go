@@ -37,7 +37,7 @@ func TestBackupKeeps(t *testing.T) {
 		}
 	}
 	wantFiles(t, dir, "notes", "rollcall-2020.backup", "rollcall-20200101T000000Z.backup.txt", "rollcall-20201301T000000Z.backup", recent, recent+".partial", made)
-	wantRun(t, 0, ": 2 entries, .*; is whole in", "^$", "restore", filepath.Join(dir, made), "--dry-run")
+	wantRun(t, 0, ": 2 entries, .*; is valid in", "^$", "restore", filepath.Join(dir, made), "--dry-run")
 }
 
 // A backup that fails removes nothing.
@@ -52,7 +52,7 @@ func TestBackupKeepsWhenItFails(t *testing.T) {
 func TestBackupKeepIsChecked(t *testing.T) {
 	t.Parallel()
 	wantRun(t, exitFailure, "^$", "--keep -1: must be 1 or more", "backup", "--keep", "-1", t.TempDir())
-	wantRun(t, exitFailure, "^$", "--keep: needs a directory, and - is standard output", "backup", "--keep", "1", "-")
+	wantRun(t, exitFailure, "^$", "--keep requires a directory, not standard output", "backup", "--keep", "1", "-")
 	wantRun(t, exitFailure, "^$", "no such file or directory", "backup", "--keep", "1", filepath.Join(t.TempDir(), "none"), "--endpoints", startedNode(t))
 }
 

@@ -94,7 +94,7 @@ func TestBackupAndRestore(t *testing.T) {
 	file, data := filepath.Join(dir, "file"), filepath.Join(dir, "data")
 	holds := fmt.Sprintf(`: 5 entries, 2 of them directories, 1 with a lease, \d+ bytes, index %d, of node dot of cluster blue at \d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ`, index)
 	wantRun(t, 0, "^"+file+holds+", from "+n.URL()+` in [0-9.]+m?s\n$`, "^$", "backup", file, "--endpoints", n.URL())
-	wantRun(t, 0, "^"+file+holds+`; is whole in [0-9.]+[mµ]?s\n$`, "^$", "restore", file, "--dry-run")
+	wantRun(t, 0, "^"+file+holds+`; is valid in [0-9.]+[mµ]?s\n$`, "^$", "restore", file, "--dry-run")
 	wantFiles(t, dir, "file")
 	wantRun(t, 0, "^"+file+holds+"; restored into "+data+` in [0-9.]+m?s\n$`, "^$", "restore", file, "--data-dir", data)
 	if info, err := os.Stat(file); err != nil || info.Mode().Perm() != 0o600 {

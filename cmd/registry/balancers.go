@@ -13,19 +13,21 @@ import (
 
 	"rollcall/internal/roster"
 	"rollcall/internal/text"
-	"rollcall/lbsync/config"
 )
 
 func newBalancersCommand(app *cli) *cobra.Command {
 	var flags keyFlags
 	var root, forget string
 	cmd := &cobra.Command{
-		Use:   "balancers",
-		Short: "List the load balancers that waits need an answer from",
-		Long: `List the load balancers with their services. A silent one does not report: it may still
-send requests to any host, so waits end with exit code 7. Start its lbsync, or forget it
-if the load balancer is gone for good.`,
-		Args: keyArgs(0, 0),
+		Use:        "balancers",
+		Aliases:    []string{"balancer", "lbs"},
+		SuggestFor: []string{"lb", "loadbalancers", "load-balancers", "proxies"},
+		Short:      "List load balancers, or forget one",
+		Long: `List load balancers and their services. A silent one does not report and may still use any
+host, so waits exit with code 7. Start its lbsync, or forget it if it is retired.`,
+		Example: `  registry balancers
+  registry balancers --forget lb1`,
+		Args: listArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := flags.client(app)
 			if err != nil {
@@ -45,8 +47,8 @@ if the load balancer is gone for good.`,
 		},
 	}
 	flags.register(cmd.Flags())
-	cmd.Flags().StringVar(&forget, "forget", "", "forget the load balancer with this ID, or the silent ones with this name or instance id")
-	cmd.Flags().StringVar(&root, "report", config.DefaultReport, "directory of the reports, as in lbsync.yaml")
+	cmd.Flags().StringVar(&forget, "forget", "", "forget the load balancer with this ID, or the silent ones with this name or instance ID")
+	registerReports(cmd.Flags(), &root)
 	return cmd
 }
 
@@ -56,11 +58,11 @@ func forgetBalancers(ctx context.Context, w io.Writer, registry roster.Registry,
 		return which == "" || e.ID != which && e.Name != which && e.InstanceID != which
 	})
 	if len(named) == 0 {
-		return fmt.Errorf(`no load balancer is called %q; "registry balancers" lists them`, which)
+		return fmt.Errorf(`load balancer %q not found; run "registry balancers" for a list`, which)
 	}
 	named = slices.DeleteFunc(named, func(e roster.Entry) bool { return !e.Silent && e.ID != which })
 	if len(named) == 0 {
-		return fmt.Errorf("%s still reports; stop it first, or forget it by its ID", text.Printable(which))
+		return fmt.Errorf("%s is still reporting; stop it first, or forget it by its ID", text.Printable(which))
 	}
 	for _, e := range named {
 		if err := registry.Forget(ctx, e); err != nil {

@@ -60,11 +60,11 @@ func TestBalancersCommand(t *testing.T) {
 	nodetest.WantMetrics(t, n.URL(), "rollcall_silent_balancers 2")
 
 	for _, unknown := range []string{"zurich", "ended", ""} {
-		balancers(1, "no load balancer is called", "--forget", unknown)
+		balancers(1, "not found", "--forget", unknown)
 	}
 	balancers(0, "spot.00000003: forgotten", "--forget", "i-3")
 	balancers(0, "lb.00000002: forgotten", "--forget", "lb")
-	balancers(1, "lb still reports", "--forget", "lb")
+	balancers(1, "lb is still reporting", "--forget", "lb")
 	nodetest.WantMetrics(t, n.URL(), "rollcall_silent_balancers 0")
 	balancers(0, "lb.00000001: forgotten", "--forget", "lb.00000001")
 	balancers(0, "[]", "--json")
@@ -85,7 +85,7 @@ func TestHooksForgetBalancers(t *testing.T) {
 	}
 	for args, want := range map[string]string{
 		"--balancers gcp": "must be ec2 or deployment/NAME", "--balancers deployment/": "must be ec2 or deployment/NAME",
-		"--balancers ec2 --kubernetes shop": "does not go with", "--balancers deployment/lb": "only in a pod",
+		"--balancers ec2 --kubernetes shop": "cannot be combined with", "--balancers deployment/lb": "only in a pod",
 	} {
 		if got := runCommand(t.Context(), testEnv(append([]string{"hooks", "--endpoints", n.URL()}, strings.Fields(args)...))); got.code == 0 || !strings.Contains(got.stderr, want) {
 			t.Errorf("%s: %+v", args, got)

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -41,7 +42,11 @@ func describeCommand(out *strings.Builder, head string, c *cobra.Command) {
 	if text == "" {
 		text = c.Short + "."
 	}
-	fmt.Fprintf(out, "\n## %s\n\n    %s\n\n%s\n", c.CommandPath(), strings.TrimSuffix(c.UseLine(), " [flags]"), strings.NewReplacer("<", "\\<", "*", "\\*").Replace(text))
+	fmt.Fprintf(out, "\n## %s\n\n", c.CommandPath())
+	if use := strings.TrimSuffix(c.UseLine(), " [flags]"); use != c.CommandPath() {
+		fmt.Fprintf(out, "    %s\n\n", use)
+	}
+	fmt.Fprintln(out, strings.NewReplacer("<", "\\<", "*", "\\*").Replace(text))
 	if c.Example != "" {
 		fmt.Fprintf(out, "\n```sh\n%s\n```\n", strings.ReplaceAll(strings.Trim(c.Example, "\n"), "\n  ", "\n")[len("  "):])
 	}
@@ -52,14 +57,21 @@ func describeCommand(out *strings.Builder, head string, c *cobra.Command) {
 	}
 	rows := ""
 	c.LocalFlags().VisitAll(func(f *pflag.Flag) {
-		inHead := strings.Contains(head, "| `--"+f.Name+"` |") && (f.Name != "key" || c.Name() != "register") && (f.Name != "timeout" || f.DefValue == "5s")
-		if f.Name == "help" || f.Hidden || inHead {
-			return
+		inHead := strings.Contains(head, "| `--"+f.Name+"` |") && (f.Name != "key" || c.Name() != "register") && (f.Name != "timeout" || f.Usage == usageTimeout)
+		if f.Name != "help" && f.Name != "output" && !f.Hidden && !inHead {
+			rows += describeFlag(f)
 		}
-		meaning, value := meaningOf(f)
-		rows += fmt.Sprintf("| `--%s` | %s | %s |\n", f.Name, value, strings.ReplaceAll(meaning, "|", `\|`))
 	})
 	if rows != "" {
-		fmt.Fprintf(out, "\n| flag | default | meaning |\n|---|---|---|\n%s", rows)
+		fmt.Fprintf(out, "\n%s", rows)
 	}
+}
+
+// describeFlag returns an item of a list. It has the default unless that is off or empty.
+func describeFlag(f *pflag.Flag) string {
+	meaning, value := meaningOf(f)
+	if !slices.Contains([]string{"none", "`false`", "`0`"}, value) {
+		meaning += " (default: " + value + ")"
+	}
+	return fmt.Sprintf("* `--%s`: %s\n", f.Name, strings.ReplaceAll(meaning, "*", `\*`))
 }

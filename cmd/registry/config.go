@@ -15,7 +15,8 @@ func newConfigCommand(app *cli) *cobra.Command {
 		Long: `Print the settings that "registry serve" would have with the same flags, environment and
 file, and where each is from. The output is a configuration file itself. Secrets are not
 shown.`,
-		Args: keyArgs(0, 0),
+		Example: "  registry config --config /etc/rollcall/registry.yaml",
+		Args:    keyArgs(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return settings.Print(app.stdout, cmd.Flags(), app.origins)
 		},

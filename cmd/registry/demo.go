@@ -10,12 +10,13 @@ import (
 func newDemoCommand(app *cli) *cobra.Command {
 	d := &demo.Demo{}
 	cmd := &cobra.Command{
-		Use:   "demo",
-		Short: "Show it all at work on this machine; Ctrl-C stops it",
-		Long: `Start a registry node, three small frontends that register and heartbeat, lbsync, and
-HAProxy when it is installed, all on loopback and all in memory, and print what to try.
-Ctrl-C stops everything and leaves nothing behind.`,
-		Args: keyArgs(0, 0),
+		Use:        "demo",
+		SuggestFor: []string{"dev"},
+		Short:      "Run a complete demo on this machine",
+		Long: `Run a node, three web hosts, lbsync and, if installed, HAProxy, on loopback and in memory.
+Ctrl-C stops everything and cleans up.`,
+		Example: "  registry demo",
+		Args:    keyArgs(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !cmd.Flags().Changed("log-level") {
 				app.logging.level = "warn" // The demo prints what happens. The log would repeat it.
@@ -32,6 +33,6 @@ Ctrl-C stops everything and leaves nothing behind.`,
 	}
 	cmd.Flags().StringVar(&d.Listen, "listen", "127.0.0.1:4001", "HOST:PORT of the registry node")
 	cmd.Flags().StringVar(&d.Balance, "balance", "127.0.0.1:8080", "IP:PORT of the load balancer")
-	cmd.Flags().StringVar(&d.HAProxy, "haproxy", "haproxy", "HAProxy's program")
+	cmd.Flags().StringVar(&d.HAProxy, "haproxy", "haproxy", "HAProxy executable")
 	return cmd
 }

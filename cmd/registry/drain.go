@@ -24,26 +24,22 @@ func newDrainCommand(app *cli) *cobra.Command {
 	var opts maintenance.DrainOptions
 	var cutAfter time.Duration
 	cmd := &cobra.Command{
-		Use:   "drain KEY",
-		Short: "Take a host out of service, whatever its heartbeats say",
-		Long: `Take the host of an entry out of service: load balancers send it no new clients until
-"registry undrain KEY", or until the time of --for is over. Its heartbeats go on and change
-nothing, and neither does a restart of anything. Whoever registers under the key is drained.
-An instance id such as i-0abc instead of a key drains all entries of that machine, and an
-address such as 10.0.1.1 or 10.0.1.1:8080 all hosts that have it.
+		Use:        "drain HOST",
+		SuggestFor: []string{"deregister", "unregister", "maint", "maintenance", "cordon", "disable"},
+		Short:      "Take a host out of service",
+		Long: `Take a host out of service for maintenance or a zero-downtime deploy. It gets no new clients
+until "registry undrain" or the end of --for, regardless of heartbeats and restarts. A name,
+instance ID or address drains all hosts of that machine, a key only one. A drain replaces
+one with the same --reason; others stay.
 
-A drain replaces one with the same --reason. Drains with other reasons stay beside it.
+With --min-healthy, the drain first waits, for up to another --wait, until each load balancer
+has enough other healthy hosts and no deploy with the same reason holds the host. A timeout
+or interrupt then leaves the host unchanged.
 
---wait, or "registry applied KEY --gone", waits until no load balancer uses the host. An lbsync
-that is older than this command does not know it, and leaves the host in its pool.
-
-With --min-healthy the drain first waits its turn, for up to another --wait: until each load
-balancer has so many other healthy hosts, and no deploy with the same reason has the host. If it
-times out or is interrupted, the host is left as it was.
-
---cut-after ends the connections that the host still has after that time, such as WebSockets.
-It implies --down. For nginx, lbsync needs the right to trace nginx's workers (CAP_SYS_PTRACE);
-without it, only nginx's worker_shutdown_timeout ends them. An older lbsync cuts nothing.`,
+--cut-after closes long-lived connections such as WebSockets. For nginx, lbsync needs
+CAP_SYS_PTRACE; otherwise only worker_shutdown_timeout closes them.`,
+		Example: `  registry drain fe1 --for 2h --reason "disk swap"
+  registry drain web/fe1 --reason deploy --min-healthy 2 --wait 5m`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch key := path.Clean("/" + args[0]); {
 			case opts.For < 0:
@@ -53,9 +49,9 @@ without it, only nginx's worker_shutdown_timeout ends them. An older lbsync cuts
 			case opts.MinHealthy < 0:
 				return &usageError{cmd: cmd, err: fmt.Errorf("--min-healthy %d: must not be negative", opts.MinHealthy)}
 			case opts.MinHealthy > 0 && opts.Wait <= 0:
-				return &usageError{cmd: cmd, err: errors.New("--min-healthy needs --wait")}
+				return &usageError{cmd: cmd, err: errors.New("--min-healthy requires --wait")}
 			case strings.Contains(key, "/_"):
-				return &usageError{cmd: cmd, err: fmt.Errorf("%s: cannot be drained, because a name in it begins with an underscore", key)}
+				return &usageError{cmd: cmd, err: fmt.Errorf("%s: cannot drain a hidden key (a name in it begins with an underscore)", key)}
 			}
 			o, err := app.newOperator(&flags, drainedUntil)
 			if err != nil {
@@ -67,13 +63,13 @@ without it, only nginx's worker_shutdown_timeout ends them. An older lbsync cuts
 			return o.Drain(cmd.Context(), args[0], opts)
 		},
 	}
-	cmd.Flags().DurationVar(&opts.For, "for", 0, "when it ends by itself, such as 2h (default never)")
-	cmd.Flags().DurationVar(&opts.Wait, "wait", 0, "maximum time to wait until no load balancer uses the host, as applied --gone does (default do not wait)")
-	cmd.Flags().DurationVar(&cutAfter, "cut-after", 0, "when to end the connections that are left, such as 30s (default never)")
-	cmd.Flags().IntVar(&opts.MinHealthy, "min-healthy", 0, "wait rather than leave a load balancer fewer healthy hosts than this; needs --wait")
-	cmd.Flags().StringVar(&opts.Mark.Reason, "reason", "", "why, for all who look at the host, and for undrain --reason")
-	cmd.Flags().BoolVar(&opts.Mark.Down, "down", false, "also take it from the clients that stick to it by a cookie")
-	return newKeyCommand(app, cmd, &flags, 1)
+	cmd.Flags().DurationVar(&opts.For, "for", 0, "end the drain after this time (default never)")
+	cmd.Flags().DurationVar(&opts.Wait, "wait", 0, "maximum time to wait until the host is safe to stop (default no wait)")
+	cmd.Flags().DurationVar(&cutAfter, "cut-after", 0, "close remaining connections after this time; implies --down (default never)")
+	cmd.Flags().IntVar(&opts.MinHealthy, "min-healthy", 0, "healthy hosts that each load balancer must keep; requires --wait")
+	cmd.Flags().StringVar(&opts.Mark.Reason, "reason", "", "reason, shown with the host and matched by undrain --reason")
+	cmd.Flags().BoolVar(&opts.Mark.Down, "down", false, "also move sticky sessions to other hosts")
+	return newHostCommand(app, cmd, &flags)
 }
 
 func drainedUntil(r maintenance.Result) string {
@@ -87,21 +83,19 @@ func newUndrainCommand(app *cli) *cobra.Command {
 	var flags keyFlags
 	var opts maintenance.UndrainOptions
 	cmd := &cobra.Command{
-		Use:   "undrain KEY",
-		Short: "Put a drained host back into service",
-		Long: `Put a drained host back into service. As for drain, an instance id or an address may stand
-for the key.
-
-If the host has one drain, that ends, whoever has made it. Of several, only your own without
---min-healthy end, and the command fails and names the others. A deploy gives --reason: then only
-the drain with that reason ends. If others remain, the host stays out, and the command succeeds
-without waiting.`,
+		Use:        "undrain HOST",
+		SuggestFor: []string{"uncordon", "enable", "resume"},
+		Short:      "Put a drained host back into service",
+		Long: `Put a drained host back into service. A single drain ends, whoever made it. Of several, only
+your own without --min-healthy end, and the command fails and lists the rest. With --reason,
+only that drain ends; if others remain, the command succeeds without waiting.`,
+		Example: "  registry undrain fe1 --wait 1m",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case opts.Reason == "" && cmd.Flags().Changed("reason"): // An unset variable must not end an operator's drain.
 				return &usageError{cmd: cmd, err: errors.New("--reason must not be empty")}
 			case opts.Reason != "" && opts.All:
-				return &usageError{cmd: cmd, err: errors.New("give either --reason or --all")}
+				return &usageError{cmd: cmd, err: errors.New("--reason and --all are mutually exclusive")}
 			}
 			o, err := app.newOperator(&flags, maintenance.Result.Undrained)
 			if err != nil {
@@ -110,10 +104,11 @@ without waiting.`,
 			return o.Undrain(cmd.Context(), args[0], opts)
 		},
 	}
-	cmd.Flags().DurationVar(&opts.Wait, "wait", 0, "maximum time to wait until the host is in service and passes the load balancers' health checks; a replica need not pass (default do not wait)")
+	cmd.Flags().DurationVar(&opts.Wait, "wait", 0,
+		"maximum time to wait until the host passes the load balancers' health checks, or is a replica (default no wait)")
 	cmd.Flags().StringVar(&opts.Reason, "reason", "", "end only the drain with this reason")
-	cmd.Flags().BoolVar(&opts.All, "all", false, "end all drains of the key, also those of others")
-	return newKeyCommand(app, cmd, &flags, 1)
+	cmd.Flags().BoolVar(&opts.All, "all", false, "end all drains, including other users'")
+	return newHostCommand(app, cmd, &flags)
 }
 
 // newOperator returns the user of the command, who is shown each result in words or as JSON.

@@ -31,9 +31,9 @@ func TestDrainCommands(t *testing.T) {
 		{"drain 10.0.1.2 --reason disk", 0, "/frontends/fe2: drained until it is undrained\n", ""},
 		{"undrain 10.0.1.2:8080 --reason deploy", 0, "/frontends/fe2: still drained by ", "its own value says down"},
 		{"undrain /frontends/fe2 --reason=", 1, "", "must not be empty"},
-		{"undrain /frontends/fe2 --reason disk --all", 1, "", "either --reason or --all"},
+		{"undrain /frontends/fe2 --reason disk --all", 1, "", "--reason and --all are mutually exclusive"},
 		{"undrain 10.0.1.2 --all", 0, "/frontends/fe2: undrained\n", "its own value says down"},
-		{"drain /frontends/fe2 --min-healthy 1", 1, "", "--min-healthy needs --wait"},
+		{"drain /frontends/fe2 --min-healthy 1", 1, "", "--min-healthy requires --wait"},
 		{"drain /frontends/fe2 --min-healthy -1 --wait 1s", 1, "", "must not be negative"},
 		{"drain /frontends/fe2 --min-healthy 1 --wait 1ms", 5, "", "was not drained within 1ms: no balancer reports on /frontends"},
 		{"drain /frontends", 1, "", "/frontends: is a directory; name one host"},
@@ -95,7 +95,7 @@ func TestTheLastHost(t *testing.T) {
 		_, is, err := drain.Get(t.Context(), f.Client, key)
 		return is && err == nil
 	}
-	const warning = "Warning:  /frontends has no other host: its visitors get no answer now\n"
+	const warning = "Warning:  /frontends has no other host: requests to it will now fail\n"
 	for _, host := range []string{"fe1", "fe2", "a/fe3"} {
 		nodetest.Set(t, f.Client, "/frontends/"+host, "10.0.1.1:8080")
 	}

@@ -10,6 +10,7 @@ import (
 
 	"rollcall/internal/explain"
 	"rollcall/internal/maintenance"
+	"rollcall/internal/overview"
 	"rollcall/lbsync"
 	"rollcall/lbsync/applied"
 	"rollcall/registry/backup"
@@ -20,10 +21,12 @@ import (
 const (
 	exitFailure     = 1   // Wrong usage, or a failure on this machine.
 	exitUnavailable = 2   // No node, or no lbsync, answers; or the answer to a write was lost.
+	exitDegraded    = 3   // Only of status: there are problems, and no outage.
 	exitRefused     = 4   // A node, or an lbsync, has answered and refused.
 	exitTimeout     = 5   // Only of waits: the balancers did not serve the host, let it go, or have enough others in time.
 	exitForeign     = 6   // lbsync refuses a file that it did not write. Its unit is not started again then.
-	exitUnknown     = 7   // Only of waits: the same, and all that is missing is that some balancers are silent or cannot be seen.
+	exitUnknown     = 7   // Of waits: as 5, and all that is missing is that some balancers are silent or cannot be seen. Of status: unknown.
+	exitOutage      = 8   // Only of status: clients of a service get no response.
 	exitInterrupted = 130 // Ended by an interrupt before it was done.
 )
 
@@ -45,11 +48,11 @@ type codeError struct {
 func (e *codeError) Error() string { return e.err.Error() }
 func (e *codeError) Unwrap() error { return e.err }
 
-// programError is the exit code of a program that this one has run. It is not 0. The program has said the rest.
+// programError is an exit code other than 0 that needs no message: the output, or a program that this one has run, has said the rest.
 type programError int
 
 func (e programError) Error() string {
-	return fmt.Sprintf("the program has ended with exit code %d", int(e))
+	return fmt.Sprintf("exited with code %d", int(e))
 }
 
 // report prints an error, with a hint where one helps, and returns the exit code.
@@ -77,11 +80,12 @@ func exitCode(err error) int {
 	turn, isTurn := errors.AsType[*maintenance.TurnError](err)
 	ofLbsync, isOfLbsync := errors.AsType[*explain.Error](err)
 	_, isIncomplete := errors.AsType[*backup.SourceError](err)
+	_, isUnsure := errors.AsType[*overview.UnsureError](err)
 	_, isRefused := errors.AsType[*client.Error](err)
 	switch {
 	case hasCode:
 		return own.code
-	case isTimeout && timeout.Unknown, isTurn && turn.Unknown:
+	case isTimeout && timeout.Unknown, isTurn && turn.Unknown, isUnsure:
 		return exitUnknown
 	case isTimeout, isTurn:
 		return exitTimeout
@@ -93,6 +97,14 @@ func exitCode(err error) int {
 		return exitRefused
 	}
 	return exitFailure
+}
+
+// hostArg accepts one host.
+func hostArg(cmd *cobra.Command, args []string) error {
+	if len(args) == 0 || args[0] == "" {
+		return &usageError{cmd: cmd, err: errors.New("host required: a name, key, address or instance ID")}
+	}
+	return keyArgs(1, 1)(cmd, args)
 }
 
 // keyArgs accepts between low and high arguments.

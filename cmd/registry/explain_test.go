@@ -75,6 +75,19 @@ func TestExplainJSON(t *testing.T) {
 	}
 }
 
+func TestExplainByAnyName(t *testing.T) {
+	t.Parallel()
+	status := oneHost()
+	status.Services[0].Hosts[0].InstanceID = "i-2"
+	url := startLbsync(t, fakeState{status: status})
+	for _, name := range []string{"fe2", "frontends/zone-b/fe2", "/frontends/zone-b/fe2", "10.0.1.2:8080", "i-2"} {
+		got := runCommand(t.Context(), testEnv([]string{"lbsync", "explain", name, "--json", "--status", url}))
+		if got.code != 0 || !strings.Contains(got.stdout, `"key":"/frontends/zone-b/fe2"`) {
+			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}
+
 func TestExplainText(t *testing.T) {
 	t.Parallel()
 	url := startLbsync(t, fakeState{status: oneHost()})
@@ -96,7 +109,7 @@ func TestExplainFails(t *testing.T) {
 		code   int
 		stderr string
 	}{
-		"unknown":        {[]string{"explain", "10.9.9.9", "--status", url}, exitFailure, "10.9.9.9: no service and no load balancer of this lbsync knows it"},
+		"unknown":        {[]string{"explain", "10.9.9.9", "--status", url}, exitFailure, "10.9.9.9: host not found in any service or load balancer of this lbsync"},
 		"no host":        {[]string{"explain"}, exitFailure, "host required"},
 		"two hosts":      {[]string{"explain", "a", "b"}, exitFailure, `unexpected argument "b"`},
 		"no such format": {[]string{"explain", "a", "--output", "xml", "--status", url}, exitFailure, "must be text or json"},

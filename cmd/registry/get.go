@@ -14,8 +14,10 @@ func newGetCommand(app *cli) *cobra.Command {
 	var flags keyFlags
 	var opts client.GetOptions
 	cmd := &cobra.Command{
-		Use:   "get KEY",
-		Short: "Print the value of a key",
+		Use:        "get KEY",
+		SuggestFor: []string{"kv", "cat", "read"},
+		Short:      "Print the value of a key",
+		Example:    "  registry get /web/fe1",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := flags.client(app)
 			if err != nil {
@@ -28,8 +30,8 @@ func newGetCommand(app *cli) *cobra.Command {
 			return flags.print(app.stdout, resp, printFile)
 		},
 	}
-	cmd.Flags().BoolVar(&opts.Sorted, "sort", false, "return the result in sorted order")
-	cmd.Flags().BoolVarP(&opts.Quorum, "quorum", "q", false, "require a quorum for the read; for etcd servers")
+	cmd.Flags().BoolVar(&opts.Sorted, "sort", false, "sort the result")
+	cmd.Flags().BoolVarP(&opts.Quorum, "quorum", "q", false, "quorum read; only etcd servers use it")
 	return newKeyCommand(app, cmd, &flags, 1)
 }
 

@@ -29,14 +29,13 @@ type healthcheck struct {
 func newHealthcheckCommand(app *cli) *cobra.Command {
 	var h healthcheck
 	cmd := &cobra.Command{
-		Use:   "healthcheck",
-		Short: "Ask a node or an lbsync of this machine whether it is well",
-		Long: `Ask a node or an lbsync of this machine whether it is well. The exit code is 0 if the answer
-is 200 within the time, else 1. For containers, which have no curl.
-
-/livez tells whether the process works, /readyz whether it also answers for keys. The
-certificate of an https URL is not verified.`,
-		Args: keyArgs(0, 0),
+		Use:        "healthcheck",
+		SuggestFor: []string{"ping"},
+		Short:      "Probe a local node or lbsync, for container health checks",
+		Long: `Probe a local node or lbsync without curl: /livez for liveness, /readyz for readiness. Exits
+with code 0 for HTTP 200, otherwise 1. TLS certificates are not verified.`,
+		Example: "  registry healthcheck --url http://127.0.0.1:4001/readyz",
+		Args:    keyArgs(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := h.validate(); err != nil {
 				return &usageError{cmd: cmd, err: err}
@@ -45,8 +44,8 @@ certificate of an https URL is not verified.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&h.url, "url", "http://127.0.0.1:4001/livez", "what to ask")
-	flags.DurationVar(&h.timeout, "timeout", defaultHealthTimeout, "time for the whole of it")
+	flags.StringVar(&h.url, "url", "http://127.0.0.1:4001/livez", "URL to probe")
+	flags.DurationVar(&h.timeout, "timeout", defaultHealthTimeout, "timeout of the probe")
 	return cmd
 }
 
@@ -56,7 +55,7 @@ func (h *healthcheck) validate() error {
 		return fmt.Errorf("--url %q: must be a URL such as http://127.0.0.1:4001/readyz", h.url)
 	}
 	if h.timeout <= 0 {
-		return fmt.Errorf("--timeout %v: must be more than 0", h.timeout)
+		return fmt.Errorf("--timeout %v: must be positive", h.timeout)
 	}
 	return nil
 }
@@ -77,7 +76,7 @@ func (h *healthcheck) run(ctx context.Context, out io.Writer) error {
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxHealthAnswer))
 	text := strings.TrimSpace(string(body))
 	if resp.StatusCode != http.StatusOK {
-		return &codeError{code: exitFailure, err: fmt.Errorf("%s: %s: %s", h.url, resp.Status, cmp.Or(text, "no reason given"))}
+		return &codeError{code: exitFailure, err: fmt.Errorf("%s: %s: %s", h.url, resp.Status, cmp.Or(text, "empty response"))}
 	}
 	if err != nil {
 		return &codeError{code: exitFailure, err: fmt.Errorf("%s: %w", h.url, err)}

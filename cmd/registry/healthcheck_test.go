@@ -43,7 +43,7 @@ func TestHealthcheckTellsByItsExitCode(t *testing.T) {
 		{"hangs", []string{"--url", server.URL + "/hangs", "--timeout", "50ms"}, 1, "", "deadline exceeded"},
 		{"nobody there", []string{"--url", gone.URL + "/livez"}, 1, "", "connection refused"},
 		{"no URL", []string{"--url", "127.0.0.1:4001"}, 1, "", "must be a URL"},
-		{"no time", []string{"--timeout", "0s"}, 1, "", "must be more than 0"},
+		{"no time", []string{"--timeout", "0s"}, 1, "", "must be positive"},
 		{"a certificate of nobody", []string{"--url", secure.URL + "/livez"}, 0, "ok\n", ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -20,7 +20,6 @@ import (
 	"rollcall/internal/node"
 	"rollcall/internal/roster"
 	"rollcall/internal/whereami"
-	"rollcall/lbsync/config"
 	"rollcall/lbsync/pool"
 	"rollcall/metrics"
 )
@@ -42,28 +41,25 @@ func newHooksCommand(app *cli) *cobra.Command {
 	var f hooksFlags
 	cmd := &cobra.Command{
 		Use:   "hooks {--queue URL | --kubernetes NAMESPACE | --balancers WHERE | {--group NAME | --command COMMAND} --service DIRECTORY --port PORT}",
-		Short: "Have groups of machines and the load balancers wait for each other",
-		Long: `With --queue, read an SQS queue with the messages of lifecycle hooks. A machine that is to
-end is drained; when no load balancer uses it any more, its entries are removed and the group
-goes on. A new machine is in service for its group when all load balancers serve it. Machines
-are found by the instance_id in their entries, or by the name of the key.
+		Short: "Sync autoscaling groups and Kubernetes pods with the registry",
+		Long: `--queue handles AWS lifecycle hooks from SQS. A terminating instance is drained and
+deregistered before its hook completes. A launch completes when all load balancers serve the
+instance. Instances are matched by instance_id or by the last part of the key.
 
-With --group, keep the members of an autoscaling group in the registry. Those that leave the
-group are drained and removed. Nothing runs on the machines.
+--group registers the members of an Auto Scaling group without an agent, and drains and
+removes those that leave. --command takes the members from a shell command: one
+"NAME ADDRESS" per line, or JSON. A failure or empty list changes nothing, and the loss of
+half the members is applied with a delay.
 
-With --command, the group is what a shell command prints: a line "NAME ADDRESS" for each
-machine, or JSON. A failure or an empty list changes nothing, and a list that has lost half of
-its machines takes effect late.
+--kubernetes runs in a pod and registers the pods of Services labelled rollcall.service.
 
-With --kubernetes, in a pod, keep the pods of each Service with the label rollcall.service
-in the registry: see docs/kubernetes.md.
+--balancers forgets silent load balancers that no longer exist: "ec2" for terminated or
+stopped instances (implied by --queue and --group), or "deployment/NAME" for deleted pods
+in the same namespace.
 
-With --balancers, forget silent load balancers that have ended: "ec2" for instances that are
-terminated or stopped, which --queue and --group include, or, in a pod, "deployment/NAME"
-for deleted pods of that Deployment in the same namespace.
-
-Several processes may do the same. docs/autoscaling.md has the set-up and examples.`,
-		Args: keyArgs(0, 0),
+Replicas can run in parallel. See docs/autoscaling.md and docs/kubernetes.md.`,
+		Example: "  registry hooks --group web-asg --service web --port 8080",
+		Args:    keyArgs(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := f.validate(); err != nil {
 				return &usageError{cmd: cmd, err: err}
@@ -72,18 +68,18 @@ Several processes may do the same. docs/autoscaling.md has the set-up and exampl
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&f.queue, "queue", "", "URL of the SQS queue (default none)")
-	flags.StringVar(&f.group, "group", "", "name of the autoscaling group to keep in the registry; with --command any name; with --kubernetes a name for the cluster, which begins its keys (default none)")
-	flags.StringVar(&f.command, "command", "", "shell command that prints the members of a group, run every 10 seconds (default none)")
-	flags.StringVar(&f.namespace, "kubernetes", "", "namespace whose labelled Services to keep in the registry, or * for all (default none)")
-	flags.StringVar(&f.metricsListen, "metrics-listen", "", "HOST:PORT for /metrics and /status (default none)")
-	flags.StringVar(&f.balancers, "balancers", "", "where the load balancers run, to forget those that have ended: ec2 or deployment/NAME (default none)")
-	flags.StringVar(&f.service, "service", "", "directory for the members of the group, such as frontends")
-	flags.Uint16Var(&f.port, "port", 0, "port of the service on the members of the group")
-	flags.DurationVar(&f.drainTimeout, "drain-timeout", machines.DrainTimeout, "how long the end of a machine may wait for the load balancers")
-	flags.DurationVar(&f.launchTimeout, "launch-timeout", machines.LaunchTimeout, "how long a new machine may take until all load balancers serve it; then its group replaces it")
-	flags.StringVar(&f.reports, "report", config.DefaultReport, "directory of the load balancers' reports, as in lbsync.yaml")
-	flags.StringSliceVar(&f.endpoints, "endpoints", []string{defaultEndpoint}, "URLs of the nodes, in order of preference")
+	flags.StringVar(&f.queue, "queue", "", "URL of the SQS queue")
+	flags.StringVar(&f.group, "group", "", "Auto Scaling group; with --command any name; with --kubernetes a cluster name that prefixes the keys")
+	flags.StringVar(&f.command, "command", "", "shell command that lists the members, run every 10 seconds")
+	flags.StringVar(&f.namespace, "kubernetes", "", "namespace to watch, or * for all")
+	flags.StringVar(&f.metricsListen, "metrics-listen", "", "HOST:PORT for /metrics and /status")
+	flags.StringVar(&f.balancers, "balancers", "", "where the load balancers run: ec2 or deployment/NAME")
+	flags.StringVar(&f.service, "service", "", "directory to register the members in")
+	flags.Uint16Var(&f.port, "port", 0, "port of the service on the members")
+	flags.DurationVar(&f.drainTimeout, "drain-timeout", machines.DrainTimeout, "maximum time to wait for the load balancers on termination")
+	flags.DurationVar(&f.launchTimeout, "launch-timeout", machines.LaunchTimeout, "maximum time until a new instance is served; then its group replaces it")
+	registerReports(flags, &f.reports)
+	registerEndpoints(flags, &f.endpoints)
 	registerCredentials(flags, &f.tls, &f.tokenFile)
 	f.timeout = attemptTimeout
 	return cmd
@@ -96,15 +92,15 @@ func (f *hooksFlags) validate() error {
 	case f.balancers != "" && f.balancers != onEC2 && !pool.IsWord(f.deployment()):
 		return fmt.Errorf("invalid --balancers %q: must be ec2 or deployment/NAME", f.balancers)
 	case f.balancers != "" && (!isOfAWS || f.queue != "" || f.group != ""):
-		return errors.New("--balancers does not go with --queue, --group, --command and --kubernetes")
+		return errors.New("--balancers cannot be combined with --queue, --group, --command or --kubernetes")
 	case f.namespace != "" && (f.queue != "" || f.command != "" || f.service != "" || f.port != 0):
-		return errors.New("--kubernetes does not go with --queue, --command, --service and --port")
+		return errors.New("--kubernetes cannot be combined with --queue, --command, --service or --port")
 	case f.command != "" && strings.Trim(f.service, "/") == "":
-		return errors.New("--command needs --service")
+		return errors.New("--command requires --service")
 	case !isOfAWS && f.group != "" && !pool.IsWord(f.group):
-		return errors.New("--group: a name has letters, digits and ._-")
+		return errors.New("invalid --group: use only letters, digits and ._-")
 	case isOfAWS && f.group != "" && (f.service == "" || f.port == 0):
-		return errors.New("--group needs --service and --port")
+		return errors.New("--group requires --service and --port")
 	case isOfAWS && f.group == "" && (f.service != "" || f.port != 0):
 		return errors.New("--service and --port have no effect without --group or --command")
 	case f.drainTimeout <= 0 || f.launchTimeout <= 0:
@@ -225,7 +221,7 @@ func runNode(ctx context.Context, app *cli, cfg node.Config, queueURL string) er
 	if queueURL != "" {
 		q := newQueue(app, queueURL, n.Machines())
 		group.Go(func() {
-			cfg.Faults.Note(faults.Source, queueSubject, errors.New("no region and credentials of AWS yet; see the log"))
+			cfg.Faults.Note(faults.Source, queueSubject, errors.New("waiting for an AWS region and credentials; see the log"))
 			if conf, err := hooks.AwaitAWS(reading, app.log); err == nil {
 				q.AWS = conf
 				hooks.CountRequests(&q.AWS, requests)

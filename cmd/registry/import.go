@@ -18,21 +18,16 @@ import (
 func newImportCommand(app *cli) *cobra.Command {
 	var flags importFlags
 	cmd := &cobra.Command{
-		Use:   "import --from URL[,URL]",
-		Short: "Copy keys from an etcd, or another server of its v2 API, into the registry",
-		Long: `Copy keys from an etcd, or another server of its v2 API, into the registry: directories,
-values, and what is left of TTLs. You can run it again and again: it removes nothing, and
-leaves keys that exist. It names those with another value; --overwrite replaces them, except
-when both sides have a TTL, since the host speaks for itself.
+		Use:        "import --from URL[,URL]",
+		SuggestFor: []string{"migrate"},
+		Short:      "Copy keys from an etcd v2 server into the registry",
+		Long: `Copy directories, values and remaining TTLs, but not indexes, from an etcd v2 API. It is safe
+to repeat: nothing is removed, and existing keys that differ are only listed. Import each
+hidden directory (a name that begins with "_") separately with --prefix.
 
-Listings do not show hidden keys, whose names begin with "_": name each hidden directory
-with --prefix. Indexes are not copied.
-
-The last two lines are the sums; "open" entries may not be written. The exit code is 4 when
-entries were refused; they are named.`,
-		Example: `  registry import --from http://10.0.9.1:2379,http://10.0.9.2:2379 --dry-run
-  registry import --from http://10.0.9.1:2379 --prefix /config --endpoints http://10.0.0.1:4001`,
-		Args: keyArgs(0, 0),
+In the totals, "open" keys may not have been written. Exit code 4 means that keys were refused.`,
+		Example: "  registry import --from http://10.0.9.1:2379 --prefix /config --dry-run",
+		Args:    keyArgs(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(flags.from) == 0 {
 				return &usageError{cmd: cmd, err: errors.New("--from required")}
@@ -54,15 +49,15 @@ type importFlags struct {
 }
 
 func (f *importFlags) register(flags *pflag.FlagSet) {
-	flags.StringSliceVar(&f.from, "from", nil, "URLs of the source's nodes, in order of preference")
-	flags.StringVar(&f.fromTLS.CACert, "from-cacert", "", "PEM file with the authorities to trust for an https source (default the system's)")
-	flags.StringVar(&f.fromTLS.Cert, "from-cert", "", "PEM file with the certificate to show a source that asks for one")
-	flags.StringVar(&f.fromTLS.Key, "from-key", "", "PEM file with the key of --from-cert")
-	flags.StringVar(&f.prefix, "prefix", "/", "the directory, or the key, to copy; it keeps its name")
-	flags.BoolVar(&f.options.DryRun, "dry-run", false, "only compare, and say what would be done")
-	flags.BoolVar(&f.options.Overwrite, "overwrite", false, "give keys that differ the source's value, but those with a TTL on both sides")
-	flags.StringSliceVar(&f.endpoints, "endpoints", []string{defaultEndpoint}, "URLs of the registry's nodes, in order of preference")
-	flags.DurationVar(&f.timeout, "timeout", time.Minute, "time-out of one attempt at one node; all keys are read in one")
+	flags.StringSliceVar(&f.from, "from", nil, "source URLs, in order of preference")
+	flags.StringVar(&f.fromTLS.CACert, "from-cacert", "", "--cacert for the source")
+	flags.StringVar(&f.fromTLS.Cert, "from-cert", "", "--cert for the source")
+	flags.StringVar(&f.fromTLS.Key, "from-key", "", "--key for the source")
+	flags.StringVar(&f.prefix, "prefix", "/", "directory or key to copy")
+	flags.BoolVar(&f.options.DryRun, "dry-run", false, "only compare and print what would change")
+	flags.BoolVar(&f.options.Overwrite, "overwrite", false, "replace values that differ, unless both have a TTL")
+	registerEndpoints(flags, &f.endpoints)
+	flags.DurationVar(&f.timeout, "timeout", time.Minute, "timeout of one request; all keys are read in one")
 	registerCredentials(flags, &f.tls, &f.tokenFile)
 }
 
@@ -125,5 +120,5 @@ func refusedImport(j *importer.Job) error {
 	if refused == 0 {
 		return nil
 	}
-	return &codeError{code: exitRefused, err: fmt.Errorf("%d of %d entries cannot be copied", refused, len(j.Items))}
+	return &codeError{code: exitRefused, err: fmt.Errorf("failed to copy %d of %d entries", refused, len(j.Items))}
 }

@@ -111,7 +111,7 @@ func TestImportFromEtcd(t *testing.T) {
 	}
 	got := runImport(t, etcd, base)
 	wantImport(t, got, exitRefused, append(differs, "made: 7, replaced: 0, same: 3, differ: 4, refused: 5, expired: 0, open: 0")...)
-	if want := "Error:  5 of 19 entries cannot be copied\n"; got.stderr != want {
+	if want := "Error:  failed to copy 5 of 19 entries\n"; got.stderr != want {
 		t.Errorf("%q, want %q", got.stderr, want)
 	}
 	want := []string{

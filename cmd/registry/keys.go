@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"strings"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 
 	"rollcall/internal/node"
 	"rollcall/internal/text"
+	"rollcall/lbsync/config"
 	"rollcall/registry/client"
 )
 
@@ -34,15 +34,35 @@ type keyFlags struct {
 }
 
 func (f *keyFlags) register(flags *pflag.FlagSet) {
-	flags.StringSliceVar(&f.endpoints, "endpoints", []string{defaultEndpoint}, "URLs of the nodes, in order of preference")
-	flags.DurationVar(&f.timeout, "timeout", 5*time.Second, "time-out of one attempt at one node")
-	flags.BoolVar(&f.json, "json", false, "print the node's answer as it is")
+	registerEndpoints(flags, &f.endpoints)
+	flags.DurationVar(&f.timeout, "timeout", 5*time.Second, usageTimeout)
+	flags.BoolVar(&f.json, "json", false, usageJSON)
 	f.registerRounds(flags)
 	registerCredentials(flags, &f.tls, &f.tokenFile)
 }
 
+// The descriptions of flags that several commands define.
+const (
+	usageEndpoints = "node URLs, in order of preference"
+	usageTimeout   = "timeout of one request to one node"
+	usageJSON      = "print JSON"
+	usageReports   = "directory of the load balancer reports, as in lbsync.yaml"
+	usageCACert    = "PEM file with the CAs that verify the server (default the system CAs)"
+	usageCert      = "PEM file with the client certificate for mTLS"
+	usageKey       = "PEM file with the private key of --cert"
+	usageTokenFile = "file with the API token; read for each request"
+)
+
+func registerEndpoints(flags *pflag.FlagSet, endpoints *[]string) {
+	flags.StringSliceVar(endpoints, "endpoints", []string{defaultEndpoint}, usageEndpoints)
+}
+
+func registerReports(flags *pflag.FlagSet, dir *string) {
+	flags.StringVar(dir, "report", config.DefaultReport, usageReports)
+}
+
 func (f *keyFlags) registerRounds(flags *pflag.FlagSet) {
-	flags.IntVar(&f.rounds, "rounds", 0, "how often to try all nodes, with growing pauses; 15 times take half a minute (default 2)")
+	flags.IntVar(&f.rounds, "rounds", 0, "how many times to try all nodes, with backoff; 15 rounds take about 30s (default 2)")
 }
 
 // client returns a client for these flags.
@@ -65,6 +85,12 @@ func newKeyCommand(app *cli, cmd *cobra.Command, flags *keyFlags, maxArgs int) *
 	return cmd
 }
 
+// newHostCommand is newKeyCommand for a command whose argument is a host.
+func newHostCommand(app *cli, cmd *cobra.Command, flags *keyFlags) *cobra.Command {
+	newKeyCommand(app, cmd, flags, 1).Args = hostArg
+	return cmd
+}
+
 // print writes the answer as it came with --json, and else by show.
 func (f *keyFlags) print(w io.Writer, resp *client.Response, show func(io.Writer, *client.Response) error) error {
 	if f.json {
@@ -72,7 +98,7 @@ func (f *keyFlags) print(w io.Writer, resp *client.Response, show func(io.Writer
 		return err
 	}
 	if resp.Node == nil {
-		return errors.New("the node's answer does not tell about the key")
+		return errors.New("invalid response from the node: it has no key")
 	}
 	return show(w, resp)
 }
@@ -97,7 +123,7 @@ func valueArg(app *cli, cmd *cobra.Command, args []string) (string, error) {
 	}
 	value, err := io.ReadAll(app.stdin)
 	if err != nil {
-		return "", fmt.Errorf("read value: %w", err)
+		return "", fmt.Errorf("failed to read the value from standard input: %w", err)
 	}
 	if len(value) == 0 {
 		return "", missing
@@ -105,31 +131,18 @@ func valueArg(app *cli, cmd *cobra.Command, args []string) (string, error) {
 	return string(value), nil
 }
 
-// ttlFlag adds --ttl, in seconds as with etcdctl.
-func ttlFlag(flags *pflag.FlagSet) *secondsValue {
-	var ttl secondsValue
-	flags.Uint64Var((*uint64)(&ttl), "ttl", 0, "key time-to-live in seconds; 0 means for good")
-	return &ttl
-}
-
-// secondsValue is a number of seconds given on the command line.
-type secondsValue uint64
-
-// duration fails above 292 years, which is all that a time.Duration holds.
-func (s secondsValue) duration() (time.Duration, error) {
-	if s > secondsValue(math.MaxInt64/time.Second) {
-		return 0, fmt.Errorf("--ttl %d: too large", uint64(s))
-	}
-	return time.Duration(s) * time.Second, nil
+// ttlFlag adds --ttl.
+func ttlFlag(flags *pflag.FlagSet, ttl *time.Duration) {
+	flags.DurationVar(ttl, "ttl", 0, "time until the key expires (default never)")
 }
 
 // registerCredentials adds the flags of all commands that ask nodes, with the names that etcdctl has for them; etcdctlNames
 // knows its older ones.
 func registerCredentials(flags *pflag.FlagSet, files *client.TLSFiles, token *string) {
-	flags.StringVar(&files.CACert, "cacert", "", "PEM file with the authorities to trust for https nodes (default the system's)")
-	flags.StringVar(&files.Cert, "cert", "", "PEM file with the certificate to show nodes that ask for one")
-	flags.StringVar(&files.Key, "key", "", "PEM file with the key of --cert")
-	flags.StringVar(token, "token-file", "", "file with the token to show nodes that ask who calls; read for each request")
+	flags.StringVar(&files.CACert, "cacert", "", usageCACert)
+	flags.StringVar(&files.Cert, "cert", "", usageCert)
+	flags.StringVar(&files.Key, "key", "", usageKey)
+	flags.StringVar(token, "token-file", "", usageTokenFile)
 }
 
 // completionTimeout bounds the time that a person waits after the tab key.

@@ -37,27 +37,21 @@ type lbsyncFlags struct {
 func newLbsyncCommand(app *cli) *cobra.Command {
 	var f lbsyncFlags
 	cmd := &cobra.Command{
-		Use:   "lbsync",
-		Short: "Keep HAProxy and nginx in step with the registry",
-		Long: `Follow prefixes of the registry and write them into the configurations of HAProxy and
-nginx. The load balancer checks every file before it replaces the old one. If it does not
-load the new one, lbsync puts the old one back. While the registry cannot be reached, or
-lists no host, everything stays as it is.
+		Use:        "lbsync",
+		SuggestFor: []string{"sync", "haproxy", "nginx", "template"},
+		Short:      "Keep HAProxy and nginx in sync with the registry",
+		Long: `Watch services in the registry and update the configuration of HAProxy and nginx. The load
+balancer validates each file first, and lbsync rolls back if the reload fails. Nothing
+changes while the registry is unreachable or lists no host.
 
-lbsync refuses a file that it did not write, and leaves it and the load balancer as they
-are. With --adopt it takes the file over, and keeps a copy beside it.
+lbsync refuses to overwrite a file that it did not write, unless you pass --adopt. SIGHUP
+reloads lbsync.yaml and the templates; if they are invalid, the previous ones stay in use.
 
-SIGHUP reads lbsync.yaml and the templates again. If they have a mistake, the old ones stay
-in use.
-
---dry-run prints how each file differs from the one that would be written, and what would be
-done to the running load balancer. It changes nothing. The exit code is 0, unless a file
-would be refused.
-
---check-config says whether lbsync.yaml, the templates and the files for TLS are good.
-HAProxy or nginx checks what a template makes of samples. It asks no running load balancer,
-and the registry only for services below prefixes such as /services/*.`,
-		Args: keyArgs(0, 0),
+--dry-run exits with code 0 unless a file would be refused. --check-config has HAProxy or
+nginx validate the templates with sample hosts. It contacts no running load balancer, and
+the registry only for prefixes such as /services/*.`,
+		Example: "  registry lbsync --config /etc/rollcall/lbsync.yaml --dry-run",
+		Args:    keyArgs(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := f.validate(); err != nil {
 				return &usageError{cmd: cmd, err: err}
@@ -70,12 +64,12 @@ and the registry only for services below prefixes such as /services/*.`,
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&f.config, "config", "", "path of lbsync.yaml")
-	flags.BoolVar(&f.adopt, "adopt", false, "take over files that lbsync did not write; a copy is kept beside each")
-	flags.BoolVar(&f.once, "once", false, "bring every file up to date once, and end; fails when one could not be")
-	flags.BoolVar(&f.dryRun, "dry-run", false, "print what would change, change nothing, and end")
-	flags.BoolVar(&f.checkOnly, "check-config", false, "only check the configuration and all files that it names, and end")
+	flags.BoolVar(&f.adopt, "adopt", false, "take over files that lbsync did not write, and keep a copy beside each")
+	flags.BoolVar(&f.once, "once", false, "update all files once and exit; fails if an update fails")
+	flags.BoolVar(&f.dryRun, "dry-run", false, "print the diffs and planned actions, change nothing, and exit")
+	flags.BoolVar(&f.checkOnly, "check-config", false, "validate the configuration, templates and TLS files, and exit")
 	flags.StringVar(&f.color, "color", "auto", "colors of --dry-run: always, never, or auto: on a terminal, unless NO_COLOR is set")
-	flags.BoolVar(&f.printSchema, "print-schema", false, "print the JSON schema of lbsync.yaml, and end")
+	flags.BoolVar(&f.printSchema, "print-schema", false, "print the JSON schema of lbsync.yaml and exit")
 	registerCredentials(flags, &f.tls, &f.tokenFile)
 	cmd.AddCommand(newInitCommand(app), newLbsyncStatusCommand(app), newExplainCommand(app), newReleaseCommand(app))
 	for _, c := range cmd.Commands() {
@@ -93,7 +87,7 @@ func (f *lbsyncFlags) validate() error {
 	}
 	switch {
 	case modes > 1:
-		return errors.New("--once, --dry-run, --check-config and --print-schema exclude each other")
+		return errors.New("--once, --dry-run, --check-config and --print-schema are mutually exclusive")
 	case f.config == "" && !f.printSchema:
 		return errors.New("--config is required")
 	case f.color != "auto" && f.color != "always" && f.color != "never":

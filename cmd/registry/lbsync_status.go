@@ -17,17 +17,16 @@ import (
 func newLbsyncStatusCommand(app *cli) *cobra.Command {
 	var flags statusFlags
 	cmd := &cobra.Command{
-		Use:   "status",
-		Short: "Show the services and load balancers of a running lbsync",
-		Long: `Show the services of a running lbsync with their hosts by verdict, and its load balancers
-with what they run.`,
-		Args: keyArgs(0, 0),
+		Use:     "status",
+		Short:   "Show the services and load balancers of a running lbsync",
+		Example: "  registry lbsync status",
+		Args:    keyArgs(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			status, err := flags.status(cmd.Context(), cmd)
 			if err != nil {
 				return err
 			}
-			if flags.output == outputJSON {
+			if flags.isJSON() {
 				return printJSON(app.stdout, status)
 			}
 			return explain.PrintStatus(app.stdout, status)
@@ -41,7 +40,7 @@ with what they run.`,
 func printJSON(w io.Writer, v any) error {
 	text, err := json.Marshal(v)
 	if err != nil {
-		return fmt.Errorf("output: %w", err)
+		return fmt.Errorf("failed to encode JSON: %w", err)
 	}
 	_, err = fmt.Fprintf(w, "%s\n", text)
 	return err
@@ -60,19 +59,24 @@ const (
 type statusFlags struct {
 	url    string
 	output string
+	json   bool
 	tls    client.TLSFiles
 }
 
 func (f *statusFlags) register(flags *pflag.FlagSet) {
-	flags.StringVar(&f.url, "status", defaultStatusURL, "URL of lbsync: the address of listen in lbsync.yaml, https:// with listen_tls")
-	flags.StringVar(&f.tls.CACert, "cacert", "", "PEM file with the authorities to trust for an https lbsync (default the system's)")
-	flags.StringVar(&f.tls.Cert, "cert", "", "PEM file with the certificate to show an lbsync that asks for one")
-	flags.StringVar(&f.tls.Key, "key", "", "PEM file with the key of --cert")
+	flags.StringVar(&f.url, "status", defaultStatusURL, "URL of lbsync: listen in lbsync.yaml, https:// with listen_tls")
+	flags.StringVar(&f.tls.CACert, "cacert", "", usageCACert)
+	flags.StringVar(&f.tls.Cert, "cert", "", usageCert)
+	flags.StringVar(&f.tls.Key, "key", "", usageKey)
 }
 
 func (f *statusFlags) registerOutput(flags *pflag.FlagSet) {
-	flags.StringVar(&f.output, "output", outputText, "text or json")
+	flags.BoolVar(&f.json, "json", false, usageJSON)
+	flags.StringVarP(&f.output, "output", "o", outputText, "text, or json as with --json")
 }
+
+// isJSON reports whether either spelling asks for JSON.
+func (f *statusFlags) isJSON() bool { return f.json || f.output == outputJSON }
 
 // status asks lbsync for its status.
 func (f *statusFlags) status(ctx context.Context, cmd *cobra.Command) (lbsync.Status, error) {

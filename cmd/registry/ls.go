@@ -15,8 +15,10 @@ func newLsCommand(app *cli) *cobra.Command {
 	var opts client.GetOptions
 	var slash bool
 	cmd := &cobra.Command{
-		Use:   "ls [KEY]",
-		Short: "List a directory",
+		Use:        "ls [KEY]",
+		SuggestFor: []string{"list", "keys"},
+		Short:      "List a directory",
+		Example:    "  registry ls -r /web",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := flags.client(app)
 			if err != nil {
@@ -31,10 +33,10 @@ func newLsCommand(app *cli) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&opts.Sorted, "sort", false, "return the result in sorted order")
-	cmd.Flags().BoolVarP(&opts.Recursive, "recursive", "r", false, "list all keys below as well")
+	cmd.Flags().BoolVar(&opts.Sorted, "sort", false, "sort the result")
+	cmd.Flags().BoolVarP(&opts.Recursive, "recursive", "r", false, "include subdirectories")
 	cmd.Flags().BoolVarP(&slash, "slash", "p", false, "append a slash to directories")
-	cmd.Flags().BoolVarP(&opts.Quorum, "quorum", "q", false, "require a quorum for the read; for etcd servers")
+	cmd.Flags().BoolVarP(&opts.Quorum, "quorum", "q", false, "quorum read; only etcd servers use it")
 	newKeyCommand(app, cmd, &flags, 1)
 	cmd.Args = keyArgs(0, 1)
 	return cmd

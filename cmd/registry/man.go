@@ -16,9 +16,10 @@ func newManCommand(app *cli) *cobra.Command {
 	return &cobra.Command{
 		Use:   "man DIR",
 		Short: "Write manual pages and shell completions into a directory",
-		Long: `Write the manual pages of all commands into DIR/man1, and the completions for bash, zsh
-and fish into DIR/completions. The packages have them in place.`,
-		Hidden: true, // It is for those who make packages.
+		Long: `Write manual pages into DIR/man1, and completions for bash, zsh and fish into
+DIR/completions. The packages include them.`,
+		Example: "  registry man build",
+		Hidden:  true, // It is for those who make packages.
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return &usageError{cmd: cmd, err: errors.New("directory required")}
@@ -42,7 +43,7 @@ func (app *cli) writeManual(dir string) error {
 	date := app.sourceDate()
 	header := &doc.GenManHeader{Section: "1", Source: "Rollcall", Manual: "Rollcall", Date: &date}
 	if err := doc.GenManTree(root, header, pages); err != nil {
-		return fmt.Errorf("manual: %w", err)
+		return fmt.Errorf("failed to write manual pages: %w", err)
 	}
 	if err := root.GenBashCompletionFileV2(filepath.Join(completions, "registry.bash"), true); err != nil {
 		return err

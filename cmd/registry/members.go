@@ -20,13 +20,15 @@ func newMembersCommand(app *cli) *cobra.Command {
 	var flags keyFlags
 	var forget string
 	cmd := &cobra.Command{
-		Use:   "members",
-		Short: "List the nodes of the cluster",
-		Long: `List the nodes as one of them sees it: itself first, then the others by name, with the URLs
-for clients and the address for other nodes. Nodes that have died come last, with the time
-since when they are missing: until they come back, are forgotten with --forget, or have been
-missing for a week.`,
-		Args: keyArgs(0, 0),
+		Use:        "members",
+		Aliases:    []string{"nodes", "node", "member"},
+		SuggestFor: []string{"peers", "cluster", "leave", "force-leave"},
+		Short:      "List the nodes of the cluster, or forget one",
+		Long: `List the nodes with their client URLs and gossip addresses, the queried node first. A failed
+node is listed as missing until it returns, is forgotten, or a week has passed.`,
+		Example: `  registry members
+  registry members --forget n3`,
+		Args: listArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := flags.client(app)
 			if err != nil {
@@ -47,7 +49,7 @@ missing for a week.`,
 		},
 	}
 	flags.register(cmd.Flags())
-	cmd.Flags().StringVar(&forget, "forget", "", "take the missing node of this NAME off the lists of all others")
+	cmd.Flags().StringVar(&forget, "forget", "", "remove the missing node with this name from all member lists")
 	return cmd
 }
 

@@ -32,7 +32,7 @@ func (app *cli) serveMetrics(ctx context.Context, address string, collector prom
 	})
 	go func() {
 		if err := httpapi.Serve(ctx, l, mux, app.log); err != nil {
-			app.log.ErrorContext(ctx, "no metrics any more", "error", err)
+			app.log.ErrorContext(ctx, "metrics server failed", "error", err)
 		}
 	}()
 	return nil

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"time"
+
 	"github.com/spf13/cobra"
 
 	"rollcall/registry/client"
@@ -10,22 +12,21 @@ func newMkCommand(app *cli) *cobra.Command {
 	var flags keyFlags
 	var inOrder bool
 	cmd := &cobra.Command{
-		Use:   "mk KEY [VALUE]",
-		Short: "Make a key that does not exist; without VALUE it is read from standard input",
+		Use:        "mk KEY [VALUE]",
+		SuggestFor: []string{"create"},
+		Short:      "Create a new key with VALUE or standard input",
+		Example:    "  registry mk /locks/deploy anna --ttl 10m",
 	}
-	ttl := ttlFlag(cmd.Flags())
-	cmd.Flags().BoolVar(&inOrder, "in-order", false, "make an in-order key in the directory KEY")
+	var ttl time.Duration
+	ttlFlag(cmd.Flags(), &ttl)
+	cmd.Flags().BoolVar(&inOrder, "in-order", false, "create an in-order key in the directory KEY")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		life, err := ttl.duration()
-		if err != nil {
-			return err
-		}
 		if inOrder {
 			return flags.send(app, cmd, args, func(c *client.Client, value string) (*client.Response, error) {
-				return c.CreateInOrder(cmd.Context(), args[0], value, client.CreateOptions{TTL: life})
+				return c.CreateInOrder(cmd.Context(), args[0], value, client.CreateOptions{TTL: ttl})
 			})
 		}
-		return flags.write(app, cmd, args, client.SetOptions{TTL: life, PrevExist: client.PrevAbsent})
+		return flags.write(app, cmd, args, client.SetOptions{TTL: ttl, PrevExist: client.PrevAbsent})
 	}
 	return newKeyCommand(app, cmd, &flags, 2)
 }

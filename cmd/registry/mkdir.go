@@ -1,6 +1,8 @@
 package main
 
 import (
+	"time"
+
 	"github.com/spf13/cobra"
 
 	"rollcall/registry/client"
@@ -8,18 +10,19 @@ import (
 
 func newMkdirCommand(app *cli) *cobra.Command {
 	var flags keyFlags
-	cmd := &cobra.Command{Use: "mkdir KEY", Short: "Make a directory"}
-	ttl := ttlFlag(cmd.Flags())
+	cmd := &cobra.Command{
+		Use:     "mkdir KEY",
+		Short:   "Create a directory",
+		Example: "  registry mkdir /web",
+	}
+	var ttl time.Duration
+	ttlFlag(cmd.Flags(), &ttl)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		life, err := ttl.duration()
-		if err != nil {
-			return err
-		}
 		c, err := flags.client(app)
 		if err != nil {
 			return err
 		}
-		resp, err := c.Create(cmd.Context(), args[0], "", client.CreateOptions{TTL: life, Dir: true})
+		resp, err := c.Create(cmd.Context(), args[0], "", client.CreateOptions{TTL: ttl, Dir: true})
 		if err != nil {
 			return err
 		}

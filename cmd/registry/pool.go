@@ -1,14 +1,18 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"rollcall/internal/explain"
-	"rollcall/lbsync/config"
+	"rollcall/internal/overview"
+	lbfleet "rollcall/lbsync/fleet"
 	"rollcall/registry/client"
 )
 
@@ -21,12 +25,11 @@ func newPoolCommand(app *cli) *cobra.Command {
 	var watch bool
 	cmd := &cobra.Command{
 		Use:   "pool SERVICE",
-		Short: "List the hosts of a service and the load balancers that serve them",
-		Long: `List the hosts of a service: what their entries ask for, how long these live without a
-heartbeat, who has drained them, and which load balancers send them requests. SERVICE is
-a directory such as /frontends, or a name of lbsync.yaml. Load balancers are those whose
-lbsync reports. "registry lbsync explain" says why one of them has a host or not. With --at
-the hosts are listed as they were then, as far as the node remembers.`,
+		Short: "Show or watch the pool of a service, now or in the past",
+		Long: `Show the hosts of a service with weight, remaining TTL, drains and the load balancers that
+use them. SERVICE is a directory or a service name in lbsync.yaml.`,
+		Example: `  registry pool web --watch
+  registry pool web --at 14:02:10`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			at, err := parseTime(then, time.Now())
 			if err != nil {
@@ -37,9 +40,14 @@ the hosts are listed as they were then, as far as the node remembers.`,
 				return err
 			}
 			table := explain.NewPoolTable(app.stdout)
+			list := poolJSON{w: app.stdout, dir: func(ctx context.Context) (string, error) { return explain.PoolDir(ctx, c, reports, args[0], at) }}
 			for first := true; ; first = false {
 				members, err := explain.Pool(cmd.Context(), c, reports, args[0], at)
-				if err == nil {
+				switch {
+				case err != nil:
+				case opts.json:
+					err = list.print(cmd.Context(), members)
+				default:
 					err = table.Print(members)
 					table.PrintHelp(app.stderr, members)
 				}
@@ -55,21 +63,46 @@ the hosts are listed as they were then, as far as the node remembers.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.BoolVarP(&watch, "watch", "w", false, "go on, and print each host that changes")
-	flags.StringVar(&then, "at", "", "time in UTC: 14:02:10 is the latest one, 2026-01-02T14:02:10Z any")
+	flags.BoolVarP(&watch, "watch", "w", false, "keep running and print changes")
+	flags.StringVar(&then, "at", "", "show the pool at this UTC time: 14:02:10 or 2026-01-02T14:02:10Z")
 	cmd.MarkFlagsMutuallyExclusive("watch", "at")
-	flags.StringVar(&reports, "report", config.DefaultReport, "directory of the reports, as in lbsync.yaml")
-	flags.StringSliceVar(&opts.endpoints, "endpoints", []string{defaultEndpoint}, "URLs of the nodes, in order of preference")
-	flags.DurationVar(&opts.timeout, "timeout", attemptTimeout, "time-out of one attempt at one node")
+	registerReports(flags, &reports)
+	registerEndpoints(flags, &opts.endpoints)
+	flags.DurationVar(&opts.timeout, "timeout", attemptTimeout, usageTimeout)
+	flags.BoolVar(&opts.json, "json", false, usageJSON)
 	registerCredentials(flags, &opts.tls, &opts.tokenFile)
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
-			return &usageError{cmd: cmd, err: errors.New("service required, such as /frontends")}
+			return &usageError{cmd: cmd, err: errors.New("service required, such as web")}
 		}
 		return keyArgs(1, 1)(cmd, args)
 	}
 	cmd.ValidArgsFunction = completeKeys(app, &opts)
 	return cmd
+}
+
+// poolJSON prints a list of all hosts, one line each time that it has changed.
+type poolJSON struct {
+	w     io.Writer
+	dir   func(context.Context) (string, error)
+	shown []overview.Host // without their TTLs; nil before the first line
+}
+
+func (p *poolJSON) print(ctx context.Context, members []lbfleet.Host) error {
+	dir, err := p.dir(ctx)
+	if err != nil {
+		return err
+	}
+	hosts := overview.NewHosts(dir, members)
+	steady := slices.Clone(hosts)
+	for i := range steady {
+		steady[i].TTL = 0
+	}
+	if p.shown != nil && slices.Equal(p.shown, steady) {
+		return nil
+	}
+	p.shown = steady
+	return printJSON(p.w, hosts)
 }
 
 // parseTime reads a time in the past, or a time of the day: the latest one in UTC. Empty is the zero time.
@@ -86,7 +119,7 @@ func parseTime(s string, now time.Time) (time.Time, error) {
 	}
 	at, err := time.Parse(time.RFC3339, s)
 	if err != nil || at.After(now) {
-		return time.Time{}, fmt.Errorf("%.50q is no time in the past, such as 14:02:10 or 2026-01-02T14:02:10Z", s)
+		return time.Time{}, fmt.Errorf("invalid time %.50q: must be in the past, such as 14:02:10 or 2026-01-02T14:02:10Z", s)
 	}
 	return at, nil
 }

@@ -130,8 +130,8 @@ fe1   10.0.1.1:80  up     100     -     lb1 haproxy.cfg
 	}
 	for args, want := range map[string]string{
 		"/frontends --at 2020-01-02T03:04:05Z": "is not remembered",
-		"/frontends --at noon":                 "no time in the past",
-		"/frontends --at 2999-01-02T03:04:05Z": "no time in the past",
+		"/frontends --at noon":                 "must be in the past",
+		"/frontends --at 2999-01-02T03:04:05Z": "must be in the past",
 		"/frontend --at " + then:               "there is no directory /frontend",
 	} {
 		if got := f.pool(strings.Fields(args)...); got.code == 0 || !strings.Contains(got.stderr, want) {

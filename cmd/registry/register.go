@@ -44,45 +44,38 @@ func newRegisterCommand(app *cli) *cobra.Command {
 	f := registerFlags{Settings: agent.Defaults(), faults: &faults.Set{}}
 	f.Endpoints = []string{defaultEndpoint}
 	cmd := &cobra.Command{
-		Use:   "register --key KEY --value VALUE [-- COMMAND ARGS...]",
-		Short: "Keep this host in the registry for as long as it works",
-		Long: `Register this host, send its heartbeats, and take it out of service when it stops. While
-the registry is away, everything goes on.
+		Use:        "register --key KEY --value VALUE [-- COMMAND ARGS...]",
+		SuggestFor: []string{"agent"},
+		Short:      "Register this host, with heartbeats and health checks",
+		Long: `Register this host, send heartbeats, and drain it on shutdown. The service keeps running
+while the registry is unavailable.
 
-In --key and --value, {hostname} is the host's name, and {ip} its address on the route
-to the registry, or that of --interface. With --cloud there are {zone} and {instance_id},
-which is the machine's id in AWS, and its name in GCP and Azure. GCP has {numeric_id}, too.
+--key and --value expand {hostname} and {ip}. --cloud adds {zone}, {instance_id} (the ID in
+AWS, the name in GCP and Azure) and, in GCP, {numeric_id}.
 
---check is an http or https URL, tcp://HOST:PORT, grpc://HOST:PORT[/SERVICE], or a
-command without quotes. The host is registered after --rise good checks. After --fall bad
-ones its entry says "state":"down" until the check is good again. So does that of a service
-that accepts connections and whose check has never been good. Load balancers try such hosts
-only if all are down and the service has fail_open. A check that cannot be made changes nothing.
+--check is an http(s) URL, tcp://HOST:PORT, grpc://HOST:PORT[/SERVICE], or a command without
+quotes. The host registers after --rise passed checks. It is marked "state":"down" after
+--fall failures, or if it accepts connections but has never passed. Down hosts get traffic
+only if all are down and the service has fail_open. A check that cannot run changes nothing.
 
-SIGTERM has all load balancers drain the host, waits until none uses it any more, removes
-the entry, and ends. Where no load balancer reports, or one has no other host, the entry is
-removed, and the host goes on for 5 seconds. A second Ctrl-C ends the wait.
+SIGTERM drains the host, waits until no load balancer uses it, deregisters it and exits. If
+no load balancer reports, or one has no other host, it deregisters and waits 5 seconds.
+A second Ctrl-C skips the wait. With --cloud, a termination or spot notice also drains the
+host; it returns if the machine stays.
 
-With --cloud, load balancers also let go of the host when the cloud ends its machine or
-takes a spot machine back. The program goes on, and the host returns if the machine may
-stay. With --lifecycle-hook, a group in AWS waits no longer than that takes.
+COMMAND is the service itself. It receives signals, but is stopped only after the drain.
+SIGQUIT, --stop-signal and, without a terminal, SIGWINCH also stop it; --stop-signal follows
+if it keeps running. The rest of its process group gets SIGTERM when it exits or after 30
+seconds, and other stop signals immediately. If it exits, the host is deregistered
+immediately. The exit code is COMMAND's: 0 if the stop signal ended it, 127 if it is not
+found, 126 if it is not executable.
 
-A COMMAND is the service itself. It gets the signals, but is stopped only when no load
-balancer uses it any more. The other processes of its group get SIGTERM when it has ended
-or after 30 seconds, and another stop signal at once. SIGQUIT, --stop-signal and,
-without a terminal, SIGWINCH stop it, too; --stop-signal follows if it goes on.
-If it ends, the entry is removed at once. The
-exit code is that of the COMMAND: 0 if the signal that stops it has ended it, 127 if it is
-missing, 126 if it cannot be run.
-
---dir is a directory of YAML files, one for each service, with these flags as keys, such as
-"drain_timeout: 1m". What a file does not have is taken from the command line. SIGHUP reads
-the files again. A faulty file changes nothing, and the others count.
-
---docker registers containers by their labels: see docs/docker.md.`,
+--dir has one YAML file per service, with these flags as keys ("drain_timeout: 1m") and the
+command line as defaults. SIGHUP reloads the files; an invalid one changes nothing.`,
+		Example: "  registry register --key '/web/{hostname}' --value '{ip}:8080' --check http://127.0.0.1:8080/health",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if dash := cmd.ArgsLenAtDash(); len(args) > 0 && dash != 0 {
-				return &usageError{cmd: cmd, err: fmt.Errorf("unexpected argument %q; a command stands behind --", args[0])}
+				return &usageError{cmd: cmd, err: fmt.Errorf("unexpected argument %q; put the command after --", args[0])}
 			}
 			return nil
 		},
@@ -98,14 +91,14 @@ the files again. A faulty file changes nothing, and the others count.
 		},
 	}
 	registerService(cmd.Flags(), &f.Settings)
-	cmd.Flags().StringVar(&f.dir, "dir", "", "directory of YAML files with services, such as /etc/rollcall/register.d (default none)")
-	cmd.Flags().BoolVar(&f.docker, "docker", false, "register the containers with the label rollcall.service, of the engine at DOCKER_HOST or the usual socket")
-	cmd.Flags().StringVar(&f.stopSignal, "stop-signal", "SIGTERM", "signal that stops the COMMAND, as STOPSIGNAL of its image")
-	cmd.Flags().StringVar(&f.metricsListen, "metrics-listen", "", "HOST:PORT for /metrics and /status (default none)")
-	cmd.Flags().StringVar(&f.Cloud, "cloud", "", "cloud that says when the machine has to leave: aws, gcp, azure, or auto (default none)")
-	cmd.Flags().StringVar(&f.hook, "lifecycle-hook", "", "hook of the AWS autoscaling group to complete when the host has left (default none)")
-	cmd.Flags().StringVar(&f.identity, "identity", "", "where the token is from that proves who the host is: aws, gcp, auto, or file:PATH (default none)")
-	cmd.Flags().StringVar(&f.audience, "audience", "rollcall", "audience of a token from aws or gcp, as in the rules of the nodes")
+	cmd.Flags().StringVar(&f.dir, "dir", "", "directory of service files, such as /etc/rollcall/register.d")
+	cmd.Flags().BoolVar(&f.docker, "docker", false, "register containers labelled rollcall.service, from DOCKER_HOST or the default socket; see docs/docker.md")
+	cmd.Flags().StringVar(&f.stopSignal, "stop-signal", "SIGTERM", "signal that stops COMMAND, like STOPSIGNAL of its image")
+	cmd.Flags().StringVar(&f.metricsListen, "metrics-listen", "", "HOST:PORT for /metrics and /status")
+	cmd.Flags().StringVar(&f.Cloud, "cloud", "", "cloud to watch for termination notices: aws, gcp, azure or auto")
+	cmd.Flags().StringVar(&f.hook, "lifecycle-hook", "", "AWS Auto Scaling lifecycle hook to complete after the drain")
+	cmd.Flags().StringVar(&f.identity, "identity", "", "source of the host's identity token: aws, gcp, auto or file:PATH")
+	cmd.Flags().StringVar(&f.audience, "audience", "rollcall", "audience of an aws or gcp token, as in the access rules")
 	return cmd
 }
 
@@ -114,16 +107,16 @@ func (f *registerFlags) newHost(log *slog.Logger) (*agent.Host, error) {
 	host := &agent.Host{Load: func() ([]agent.Settings, error) { return f.load(log) }, Log: log, Faults: f.faults}
 	switch {
 	case f.hook != "" && f.Cloud == "":
-		return nil, errors.New("--lifecycle-hook needs --cloud")
+		return nil, errors.New("--lifecycle-hook requires --cloud")
 	case f.identity != "" && f.TokenFile != "":
-		return nil, errors.New("--identity and --token-file exclude each other")
+		return nil, errors.New("--identity and --token-file are mutually exclusive")
 	}
 	if path, ok := strings.CutPrefix(f.identity, "file:"); ok && path != "" {
 		f.identity, f.TokenFile = "", path
 	}
 	if f.Cloud == cloud.Auto {
 		if f.Cloud = cloud.Detect(); f.Cloud == "" {
-			log.Info("this machine is not in AWS, GCP or Azure: nothing says when it has to leave")
+			log.Info("AWS, GCP or Azure not detected; termination notices are disabled")
 		}
 	}
 	var err error
@@ -141,23 +134,23 @@ func (f *registerFlags) newHost(log *slog.Logger) (*agent.Host, error) {
 
 // registerService adds the flags of one service. They fill its settings, whose values are the defaults.
 func registerService(flags *pflag.FlagSet, s *agent.Settings) {
-	flags.StringSliceVar(&s.Endpoints, "endpoints", s.Endpoints, "URLs of the nodes, in order of preference")
-	flags.StringVar(&s.Key, "key", s.Key, "key of the entry, such as /frontends/{hostname}")
-	flags.StringVar(&s.Value, "value", s.Value, "value of the entry: an address such as {ip}:8080, or JSON")
-	flags.StringVar(&s.Interface, "interface", s.Interface, "network interface with the address for {ip} (default that of the route to the registry)")
-	flags.DurationVar(&s.TTL, "ttl", s.TTL, "time after which the entry of a dead host ends; there are three heartbeats in it")
-	flags.StringVar(&s.Check.Target, "check", s.Check.Target, "what shows that the service works (default none: it always does)")
-	flags.StringVar(&s.Check.Host, "check-host", s.Check.Host, "header Host of an HTTP check (default that of its URL)")
-	flags.IntVar(&s.Check.Rise, "rise", s.Check.Rise, "good checks in a row that bring the service up")
-	flags.IntVar(&s.Check.Fall, "fall", s.Check.Fall, "bad checks in a row that take it down")
-	flags.DurationVar(&s.Check.Interval, "check-interval", s.Check.Interval, "time between two checks")
-	flags.DurationVar(&s.Check.Timeout, "check-timeout", s.Check.Timeout, "time limit of a check")
-	flags.DurationVar(&s.DrainTimeout, "drain-timeout", s.DrainTimeout, "how long the end may wait for the load balancers")
-	flags.StringVar(&s.Reports, "report", s.Reports, "directory of the load balancers' reports, as in lbsync.yaml")
-	flags.StringVar(&s.TLS.CACert, "cacert", s.TLS.CACert, "PEM file with the authorities to trust for https nodes (default the system's)")
-	flags.StringVar(&s.TLS.Cert, "cert", s.TLS.Cert, "PEM file with the certificate to show nodes that ask for one")
-	flags.StringVar(&s.TLS.Key, "cert-key", s.TLS.Key, "PEM file with the key of --cert")
-	flags.StringVar(&s.TokenFile, "token-file", s.TokenFile, "file with the token to show nodes that ask who calls; read for each request")
+	flags.StringSliceVar(&s.Endpoints, "endpoints", s.Endpoints, usageEndpoints)
+	flags.StringVar(&s.Key, "key", s.Key, "key of the host, such as /web/{hostname}")
+	flags.StringVar(&s.Value, "value", s.Value, "an address such as {ip}:8080, or JSON")
+	flags.StringVar(&s.Interface, "interface", s.Interface, "network interface for {ip} (default that of the route to the registry)")
+	flags.DurationVar(&s.TTL, "ttl", s.TTL, "time until a dead host expires; three heartbeats are sent per TTL")
+	flags.StringVar(&s.Check.Target, "check", s.Check.Target, "health check")
+	flags.StringVar(&s.Check.Host, "check-host", s.Check.Host, "Host header of an HTTP check (default from the URL)")
+	flags.IntVar(&s.Check.Rise, "rise", s.Check.Rise, "consecutive passed checks that mark the host up")
+	flags.IntVar(&s.Check.Fall, "fall", s.Check.Fall, "consecutive failed checks that mark it down")
+	flags.DurationVar(&s.Check.Interval, "check-interval", s.Check.Interval, "time between checks")
+	flags.DurationVar(&s.Check.Timeout, "check-timeout", s.Check.Timeout, "timeout of a check")
+	flags.DurationVar(&s.DrainTimeout, "drain-timeout", s.DrainTimeout, "maximum time to wait for the load balancers on shutdown")
+	flags.StringVar(&s.Reports, "report", s.Reports, usageReports)
+	flags.StringVar(&s.TLS.CACert, "cacert", s.TLS.CACert, usageCACert)
+	flags.StringVar(&s.TLS.Cert, "cert", s.TLS.Cert, usageCert)
+	flags.StringVar(&s.TLS.Key, "cert-key", s.TLS.Key, usageKey)
+	flags.StringVar(&s.TokenFile, "token-file", s.TokenFile, usageTokenFile)
 }
 
 // run keeps the services in the registry until ctx ends, beside a command if there is one.

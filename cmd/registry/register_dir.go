@@ -39,7 +39,7 @@ func (f *registerFlags) load(log *slog.Logger) ([]agent.Settings, error) {
 	for _, path := range paths {
 		s, err := f.loadFile(path)
 		if err == nil && isTaken(s.Key) {
-			err = fmt.Errorf("%s: another service has the key %s", path, s.Key)
+			err = fmt.Errorf("%s: duplicate key %s: another service uses it", path, s.Key)
 		}
 		if err != nil {
 			errs, s = append(errs, err), f.loaded[path]
@@ -52,7 +52,7 @@ func (f *registerFlags) load(log *slog.Logger) ([]agent.Settings, error) {
 		return nil, errors.Join(errs...)
 	}
 	for _, err := range errs {
-		log.Error("a file is faulty, and changes nothing", "error", err)
+		log.Error("invalid service file ignored", "error", err)
 	}
 	f.faults.Note(faults.Config, "--dir", errors.Join(errs...))
 	f.loaded = loaded
@@ -76,7 +76,7 @@ func (f *registerFlags) files(log *slog.Logger) ([]string, error) {
 		case ext == ".yaml" || ext == ".yml":
 			others = append(others, path)
 		case !e.IsDir() && !leftOver.MatchString(e.Name()):
-			log.Warn("a file is ignored: its name must end in .yaml or .yml", "file", path)
+			log.Warn("file ignored: its name must end in .yaml or .yml", "file", path)
 		}
 	}
 	return append(used, others...), err
@@ -91,6 +91,7 @@ func (f *registerFlags) loadFile(path string) (agent.Settings, error) {
 	}
 	cmd := &cobra.Command{Annotations: map[string]string{cobra.CommandDisplayNameAnnotation: "registry register"}}
 	registerService(cmd.Flags(), &s)
+	acceptSeconds(cmd.Flags())
 	if _, err := settings.FromFile(cmd, path, text); err != nil {
 		return s, err
 	}

@@ -60,7 +60,7 @@ func TestRegisterSettings(t *testing.T) {
 	if good, err := f.load(logger); err != nil || len(good) != 1 {
 		t.Errorf("a start with faulty files: %+v, %v", good, err)
 	}
-	for _, want := range []string{"api.yml:3:1", "a.yaml: another service has the key", "did you mean check_interval?", "c.conf"} {
+	for _, want := range []string{"api.yml:3:1", "a.yaml: duplicate key", "did you mean check_interval?", "c.conf"} {
 		if !log.Has(want) {
 			t.Errorf("the log does not say %q", want)
 		}
@@ -79,9 +79,9 @@ func TestRegisterSettings(t *testing.T) {
 		"":                                   "--key is required",
 		"--key=/a/{zone} --value=10.0.1.1":   "{zone} is known only in AWS, GCP and Azure, with --cloud",
 		"--cloud=ibm":                        "--cloud ibm: must be aws, gcp, azure or auto",
-		"--lifecycle-hook=drain":             "--lifecycle-hook needs --cloud",
+		"--lifecycle-hook=drain":             "--lifecycle-hook requires --cloud",
 		"--identity=azure":                   "--identity must be file:PATH, aws or gcp, or auto on a machine there",
-		"--identity=aws --token-file=token":  "--identity and --token-file exclude each other",
+		"--identity=aws --token-file=token":  "--identity and --token-file are mutually exclusive",
 	} {
 		got := runCommand(t.Context(), testEnv(append([]string{"register"}, strings.Fields(args)...)))
 		if got.code != exitFailure || !strings.Contains(got.stderr, want) {

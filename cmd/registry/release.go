@@ -12,10 +12,10 @@ import (
 func newReleaseCommand(app *cli) *cobra.Command {
 	var flags statusFlags
 	cmd := &cobra.Command{
-		Use:   "release SERVICE",
-		Short: "Let the held hosts of a service go",
-		Long: `Let the hosts of a service go that a running lbsync holds in the pool although the
-registry no longer lists them: you know that they are really gone.`,
+		Use:     "release SERVICE",
+		Short:   "Remove the held hosts of a service",
+		Long:    "Remove the hosts that lbsync holds in the pool although they are no longer registered.",
+		Example: "  registry lbsync release web",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return &usageError{cmd: cmd, err: errors.New("service required")}

@@ -16,18 +16,15 @@ func newRestoreCommand(app *cli) *cobra.Command {
 	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "restore FILE --data-dir DIR",
-		Short: "Make a data directory from a backup, for the first node of a new cluster",
-		Long: `Make a data directory from a backup, for the first node of a new cluster. The directory must
-be empty or absent. The whole file is verified before anything is written; what is damaged,
-not complete, or of a newer version of this program is refused.
+		Short: "Create the data directory of a new cluster from a backup",
+		Long: `Verify a backup and create a data directory from it. A backup that is corrupt, truncated or
+from a newer version is refused. Start one node from the directory, and let the others join
+empty. Indexes are kept, and TTLs restart.
 
-Start one node from the directory, and let the others join it empty. Entries keep their
-indexes, and leases begin anew with their whole TTL. Do not restore into a cluster that
-runs: that brings back what was removed more than a day ago. See docs/backup.md.`,
-		Example: `  registry restore --dry-run /var/backups/rollcall
-  registry restore /var/backups/rollcall --data-dir /var/lib/rollcall/registry
-  registry serve --data-dir /var/lib/rollcall/registry --join 10.0.0.1:7946,10.0.0.2:7946`,
-		Args: fileArg,
+Do not restore into a running cluster: keys removed more than a day ago would return.
+See docs/backup.md.`,
+		Example: "  registry restore /var/backups/rollcall --data-dir /var/lib/rollcall/registry",
+		Args:    fileArg,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if dir == "" && !dryRun {
 				return &usageError{cmd: cmd, err: errors.New("--data-dir required")}
@@ -37,7 +34,7 @@ runs: that brings back what was removed more than a day ago. See docs/backup.md.
 			if err != nil {
 				return err
 			}
-			done := "is whole"
+			done := "is valid"
 			if !dryRun {
 				if err := disk.RestoreBackup(dir, args[0], sum, disk.Options{}); err != nil {
 					return err
@@ -48,8 +45,8 @@ runs: that brings back what was removed more than a day ago. See docs/backup.md.
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&dir, "data-dir", "", "directory for the new node, empty or absent")
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only verify the backup and say what it holds")
+	cmd.Flags().StringVar(&dir, "data-dir", "", "data directory to create; must be empty or absent")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only verify the backup and print a summary")
 	cmd.ValidArgsFunction = oneFile
 	return cmd
 }

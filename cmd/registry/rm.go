@@ -21,8 +21,11 @@ func newRmCommand(app *cli) *cobra.Command {
 	var flags keyFlags
 	var opts client.DeleteOptions
 	cmd := &cobra.Command{
-		Use:   "rm KEY",
-		Short: "Remove a key or a directory",
+		Use:        "rm KEY",
+		Aliases:    []string{"del", "delete", "remove"},
+		SuggestFor: []string{"deregister", "unregister", "rmdir"},
+		Short:      "Remove a key or a directory",
+		Example:    "  registry rm /web/fe1",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkCompared(cmd, "with-value", "with-index"); err != nil {
 				return err
@@ -43,19 +46,19 @@ func newRmCommand(app *cli) *cobra.Command {
 				return err
 			}
 			if len(last) > 0 { // They include the held ones.
-				fmt.Fprintf(app.stderr, "Warning:  %s has no other host: its visitors get no answer now\n", text.Printable(service))
+				fmt.Fprintf(app.stderr, "Warning:  %s has no other host: requests to it will now fail\n", text.Printable(service))
 				held = last
 			}
 			if err := orderOut(cmd.Context(), c, held); err != nil {
-				fmt.Fprintf(app.stderr, "Warning:  load balancers go on sending it requests: %v\n", err)
+				fmt.Fprintf(app.stderr, "Warning:  failed to drain the host, so load balancers still send it requests: %v\n", err)
 			}
 			return flags.print(app.stdout, resp, printRemoved)
 		},
 	}
-	cmd.Flags().BoolVar(&opts.Dir, "dir", false, "remove the key if it is an empty directory or a file")
-	cmd.Flags().BoolVarP(&opts.Recursive, "recursive", "r", false, "remove a directory and all below it")
-	cmd.Flags().StringVar(&opts.PrevValue, "with-value", "", "remove only if this is the present value")
-	cmd.Flags().Uint64Var(&opts.PrevIndex, "with-index", 0, "remove only if this is the present modifiedIndex")
+	cmd.Flags().BoolVar(&opts.Dir, "dir", false, "also remove an empty directory")
+	cmd.Flags().BoolVarP(&opts.Recursive, "recursive", "r", false, "remove a directory and its contents")
+	cmd.Flags().StringVar(&opts.PrevValue, "with-value", "", "remove only if the key has this value")
+	cmd.Flags().Uint64Var(&opts.PrevIndex, "with-index", 0, "remove only if the key has this modifiedIndex")
 	return newKeyCommand(app, cmd, &flags, 1)
 }
 

@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -57,8 +58,12 @@ func run(ctx context.Context, env environment) int {
 
 // The groups of subcommands in the help.
 const (
-	groupServices = "services"
-	groupKeys     = "keys"
+	groupSetup   = "setup"
+	groupInspect = "inspect"
+	groupDeploy  = "deploy"
+	groupRun     = "run"
+	groupData    = "data"
+	groupKeys    = "keys"
 )
 
 // etcdctlNames lets people write flags as etcdctl 2 does: those for TLS, and --endpoint for one endpoint.
@@ -76,16 +81,23 @@ func etcdctlNames(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 	return pflag.NormalizedName(name)
 }
 
-// newRootCommand registers the subcommands. A new one needs a line here and a file of its own.
+// newRootCommand returns the whole tree of commands.
 func newRootCommand(app *cli) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "registry",
 		Short: "A service registry for load balancers",
-		Long: `Rollcall is a service registry for load balancers: hosts register under a key and
-renew it by heartbeats, and load balancers follow.
+		Long: `Rollcall is a service registry: hosts register and send heartbeats, and HAProxy and nginx
+follow. Start with "registry status", or try "registry demo".
 
-Every flag can also come from the environment: --data-dir from ROLLCALL_DATA_DIR.
-A flag on the command line wins. Those of serve can be in a file, too: see "registry config".`,
+A HOST is a name (fe1), a key (web/fe1 or /web/fe1), an address (10.0.1.1 or 10.0.1.1:8080)
+or an instance ID. A duration is 15s, 5m, 2h or a number of seconds. Each flag can also be
+set in the environment, such as --data-dir by ROLLCALL_DATA_DIR; the command line wins.
+
+The docs/ pages that the help names are in /usr/share/doc/rollcall/docs/.`,
+		Example: `  registry status
+  registry hosts web
+  registry drain fe1 --wait 1m`,
+		Version:           app.build.String(),
 		SilenceErrors:     true,
 		SilenceUsage:      true,
 		Args:              unknownCommand,
@@ -96,28 +108,37 @@ A flag on the command line wins. Those of serve can be in a file, too: see "regi
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return &usageError{cmd: cmd, err: err} })
 	root.SetGlobalNormalizationFunc(etcdctlNames)
 	app.logging.register(root.PersistentFlags())
-	root.AddGroup(
-		&cobra.Group{ID: groupServices, Title: "Services:"},
-		&cobra.Group{ID: groupKeys, Title: "Keys, as with etcdctl:"},
-	)
-	addGroup(root, groupServices, newServeCommand(app), newMembersCommand(app), newBalancersCommand(app), newPoolCommand(app), newWhyCommand(app), newLbsyncCommand(app), newRegisterCommand(app), newAppliedCommand(app), newDrainCommand(app), newUndrainCommand(app), newHooksCommand(app), newDemoCommand(app), newBackupCommand(app), newRestoreCommand(app), newImportCommand(app))
-	addGroup(root, groupKeys,
-		newGetCommand(app),
-		newSetCommand(app),
-		newMkCommand(app),
-		newUpdateCommand(app),
-		newLsCommand(app),
-		newMkdirCommand(app),
-		newRmCommand(app),
-		newWatchCommand(app),
-	)
-	root.AddCommand(newHealthcheckCommand(app), newVersionCommand(app), newConfigCommand(app), newManCommand(app))
+	root.SetVersionTemplate("{{.Version}}\n")
+	root.Flags().Bool("version", false, "print the version")
+	addCommands(root, app)
+	applyConventions(root)
 	for _, c := range root.Commands() {
 		if c.ValidArgsFunction == nil {
 			c.ValidArgsFunction = cobra.NoFileCompletions // Shells would offer files where no argument is wanted.
 		}
 	}
 	return root
+}
+
+// addCommands lists the subcommands by task. A new one needs a line here and a file of its own.
+func addCommands(root *cobra.Command, app *cli) {
+	root.AddGroup(
+		&cobra.Group{ID: groupSetup, Title: "Set up a cluster:"},
+		&cobra.Group{ID: groupInspect, Title: "Inspect and troubleshoot:"},
+		&cobra.Group{ID: groupDeploy, Title: "Deploy and maintain hosts:"},
+		&cobra.Group{ID: groupRun, Title: "Run a daemon:"},
+		&cobra.Group{ID: groupData, Title: "Back up and migrate:"},
+		&cobra.Group{ID: groupKeys, Title: "Read and write keys, as with etcdctl:"},
+	)
+	addGroup(root, groupSetup, newDemoCommand(app), newConfigCommand(app))
+	addGroup(root, groupInspect, newStatusCommand(app), newServicesCommand(app), newHostsCommand(app), newPoolCommand(app), newWhyCommand(app),
+		newMembersCommand(app), newBalancersCommand(app), newHealthcheckCommand(app))
+	addGroup(root, groupDeploy, newDrainCommand(app), newUndrainCommand(app), newAppliedCommand(app))
+	addGroup(root, groupRun, newServeCommand(app), newRegisterCommand(app), newLbsyncCommand(app), newHooksCommand(app))
+	addGroup(root, groupData, newBackupCommand(app), newRestoreCommand(app), newImportCommand(app))
+	addGroup(root, groupKeys, newGetCommand(app), newSetCommand(app), newMkCommand(app), newUpdateCommand(app), newLsCommand(app),
+		newMkdirCommand(app), newRmCommand(app), newWatchCommand(app))
+	root.AddCommand(newVersionCommand(app), newManCommand(app))
 }
 
 func addGroup(root *cobra.Command, group string, commands ...*cobra.Command) {
@@ -137,13 +158,16 @@ func (app *cli) prepare(cmd *cobra.Command) error {
 		}
 		return err
 	}
+	if err := applyOutput(cmd.Flags(), app.origins); err != nil {
+		return &usageError{cmd: cmd, err: err}
+	}
 	log, err := app.logging.logger(app.logStream(cmd), isTerminal(app.stderr))
 	if err != nil {
 		return &usageError{cmd: cmd, err: app.origins.Locate(err)}
 	}
 	app.log = log
 	for name, meant := range settings.Misspelt(cmd, app.environ) {
-		log.Warn("a variable is not known, and has no effect", "variable", name, "did_you_mean", meant)
+		log.Warn("unknown environment variable ignored", "variable", name, "did_you_mean", meant)
 	}
 	return nil
 }
@@ -154,10 +178,23 @@ func unknownCommand(cmd *cobra.Command, args []string) error {
 		return nil
 	}
 	text := fmt.Sprintf("unknown command %q", args[0])
-	if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
+	if near := suggestions(cmd, args[0]); len(near) > 0 {
 		text += "; did you mean " + strings.Join(near, " or ") + "?"
 	}
 	return &usageError{cmd: cmd, err: errors.New(text)}
+}
+
+// suggestions returns the commands that are known to be meant by a word, or else those with a similar name: deregister is not register.
+func suggestions(root *cobra.Command, word string) (names []string) {
+	for _, c := range root.Commands() {
+		if slices.Contains(c.SuggestFor, word) {
+			names = append(names, c.Name())
+		}
+	}
+	if names == nil {
+		return root.SuggestionsFor(word)
+	}
+	return names
 }
 
 // logFlags are the flags for the log.
@@ -167,8 +204,8 @@ type logFlags struct {
 }
 
 func (f *logFlags) register(flags *pflag.FlagSet) {
-	flags.StringVar(&f.level, "log-level", "info", "least level to log: debug, info, warn or error")
-	flags.StringVar(&f.format, "log-format", "auto", "text, json, or auto: text on a terminal, JSON elsewhere")
+	flags.StringVar(&f.level, "log-level", "info", "minimum log level: debug, info, warn or error")
+	flags.StringVar(&f.format, "log-format", "auto", "text, json, or auto: text on a terminal, otherwise JSON")
 }
 
 // logger returns a logger that writes to w, which may lead to a terminal.

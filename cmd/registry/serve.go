@@ -19,25 +19,23 @@ func newServeCommand(app *cli) *cobra.Command {
 	var checkOnly bool
 	var queueURL string
 	cmd := &cobra.Command{
-		Use:   "serve",
-		Short: "Run a registry node",
-		Long: `Run a registry node: it serves etcd's v2 keys API to hosts, load balancers and people, with
-/metrics, /livez and /readyz beside it.
+		Use:        "serve",
+		SuggestFor: []string{"agent", "server", "start", "run"},
+		Short:      "Run a registry node",
+		Long: `Run a registry node. It serves the etcd v2 keys API, /metrics, /livez and /readyz.
 
-With --join nodes replicate: any of them takes writes and answers reads. List all nodes on
-each of them, and start them in any order. Without --join and --gossip-listen the node runs
-alone.
+For high availability, list all nodes in --join on each node, and start them in any order.
+Every node accepts reads and writes. Without --join and --gossip-listen the node runs alone.
 
-With --data-dir everything is back after a restart. If the directory is damaged, the node
-says so and does not start; with --resync it takes everything from the others.
+A node with a corrupt --data-dir does not start; --resync recovers it from the other nodes.
 
-With --config the settings come from a YAML file whose keys are the flags, with _ for -;
-flags and the environment win. --check-config says whether all is well with them, and
-"registry config" which value each has and why.
+--config reads these flags from a YAML file, with _ for -. Flags and environment variables
+override it; "registry config" shows the result.
 
-With --lbsync the node also does what "registry lbsync" does, for load balancers on the same
-machine. It follows itself unless the file names endpoints. SIGHUP reads the file again.`,
-		Args: keyArgs(0, 0),
+With --lbsync, the node also runs lbsync, against itself unless the file has endpoints.
+SIGHUP reloads that file.`,
+		Example: "  registry serve --data-dir /var/lib/rollcall/registry --join 10.0.0.1:7946,10.0.0.2:7946",
+		Args:    keyArgs(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := cfg.Validate(); err != nil {
 				return &usageError{cmd: cmd, err: app.origins.Locate(err)}
@@ -61,8 +59,8 @@ machine. It follows itself unless the file names endpoints. SIGHUP reads the fil
 	}
 	settings.AddFile(cmd)
 	flags := cmd.Flags()
-	flags.StringVar(&queueURL, "hooks-queue", "", `URL of an SQS queue with messages of autoscaling groups, as for "registry hooks" (default none)`)
-	flags.BoolVar(&checkOnly, "check-config", false, "only check flags, environment and all files that they name, and end")
+	flags.StringVar(&queueURL, "hooks-queue", "", `URL of an SQS queue with lifecycle hooks, as for "registry hooks" (default none)`)
+	flags.BoolVar(&checkOnly, "check-config", false, "validate flags, environment and all referenced files, and exit")
 	registerServe(flags, &cfg)
 	return cmd
 }
@@ -76,18 +74,18 @@ func hangups() (c <-chan os.Signal, stop func()) {
 
 // registerServe adds the flags of a node. They fill its configuration, whose values are the defaults.
 func registerServe(flags *pflag.FlagSet, c *node.Config) {
-	flags.StringVar(&c.Name, "name", c.Name, "name of the node, unique in the cluster (default the host's name)")
-	flags.StringVar(&c.DataDir, "data-dir", c.DataDir, "directory for what survives a restart (default none: all is in memory only)")
-	flags.BoolVar(&c.Resync, "resync", c.Resync, "set aside what is in the data directory and take everything from the other nodes")
+	flags.StringVar(&c.Name, "name", c.Name, "node name, unique in the cluster (default the hostname)")
+	flags.StringVar(&c.DataDir, "data-dir", c.DataDir, "directory for persistent data (default none: in memory only)")
+	flags.BoolVar(&c.Resync, "resync", c.Resync, "move the data directory's contents aside and copy all data from the other nodes")
 	flags.StringVar(&c.Listen, "listen", c.Listen, "HOST:PORT for clients")
-	flags.StringSliceVar(&c.Advertise, "advertise", c.Advertise, "URL[,URL] under which clients reach the node (default made from --listen; give it when that is 0.0.0.0)")
-	flags.StringSliceVar(&c.CORS, "cors", c.CORS, "origins of web pages that may read and write here, such as https://ui.example, or * for all (default none)")
-	flags.BoolVar(&c.RenewalEvents, "renewal-events", c.RenewalEvents, "make each heartbeat an event, to the letter as etcd; every one then wakes all watches")
-	flags.BoolVar(&c.NoFastPath, "no-fast-path", c.NoFastPath, "leave all requests to Go's net/http, as with TLS: a heartbeat then takes 1.5 times the processor time")
-	flags.Int64Var(&c.MaxBody, "max-body", c.MaxBody, "largest request body in bytes")
-	flags.BoolVar(&c.EtcdMetrics, "etcd-metrics", c.EtcdMetrics, "show etcd's names on /metrics, too, for dashboards made for etcd")
+	flags.StringSliceVar(&c.Advertise, "advertise", c.Advertise, "URL[,URL] at which clients reach the node (default from --listen; set it if that is 0.0.0.0)")
+	flags.StringSliceVar(&c.CORS, "cors", c.CORS, "origins allowed to read and write (CORS), such as https://ui.example, or * for all (default none)")
+	flags.BoolVar(&c.RenewalEvents, "renewal-events", c.RenewalEvents, "emit an event for each heartbeat, exactly as etcd does; each one wakes all watches")
+	flags.BoolVar(&c.NoFastPath, "no-fast-path", c.NoFastPath, "serve all requests with Go's net/http, as with TLS; a heartbeat then uses 1.5 times the CPU time")
+	flags.Int64Var(&c.MaxBody, "max-body", c.MaxBody, "maximum request body size in bytes")
+	flags.BoolVar(&c.EtcdMetrics, "etcd-metrics", c.EtcdMetrics, "also export etcd's metric names, for etcd dashboards")
 	flags.StringVar(&c.DebugListen, "debug-listen", c.DebugListen, "HOST:PORT for profiles under /debug/pprof/ (default none)")
-	flags.StringVar(&c.Lbsync, "lbsync", c.Lbsync, "path of an lbsync.yaml: keep HAProxy and nginx of this machine in step, too (default none)")
+	flags.StringVar(&c.Lbsync, "lbsync", c.Lbsync, "path of an lbsync.yaml: also keep the local HAProxy and nginx in sync (default none)")
 	registerAccess(flags, c)
 	registerTLS(flags, &c.TLS)
 	registerLimits(flags, &c.Limits)
@@ -95,38 +93,44 @@ func registerServe(flags *pflag.FlagSet, c *node.Config) {
 }
 
 func registerAccess(flags *pflag.FlagSet, c *node.Config) {
-	flags.StringVar(&c.Access, "access", "", "YAML file with the rules who may do what; reloaded when it changes (default none: everybody may do everything)")
-	flags.StringVar(&c.AuditLog, "audit-log", "", "file that gets a line of JSON for each change of a client; it is rotated (default none)")
-	flags.StringSliceVar(&c.SecretPrefix, "secret-prefix", nil, "directories whose values are not in the audit log, and with --access only for callers with secrets: true (default none)")
+	flags.StringVar(&c.Access, "access", "", "YAML file with the access rules; reloaded on change (default none: no access control)")
+	flags.StringVar(&c.AuditLog, "audit-log", "", "file for a JSON audit log of client changes; rotated automatically (default none)")
+	flags.StringSliceVar(&c.SecretPrefix, "secret-prefix", nil,
+		"directories whose values are left out of the audit log and, with --access, require secrets: true (default none)")
 }
 
 func registerGossip(flags *pflag.FlagSet, c *node.GossipConfig) {
 	flags.StringVar(&c.Listen, "gossip-listen", "", "HOST:PORT for other nodes, TCP and UDP (default "+node.DefaultGossipListen+" with --join, else none)")
-	flags.StringVar(&c.Advertise, "gossip-advertise", "", "HOST:PORT under which other nodes reach this one (default made from --gossip-listen)")
-	flags.StringSliceVar(&c.Join, "join", nil, "HOST:PORT[,HOST:PORT] of other nodes; a name may have many addresses, nodes need not be up yet")
-	flags.StringVar(&c.KeyFile, "gossip-key-file", "", "file with the keys for gossip: base64 of 16, 24 or 32 bytes, one a line, the first is used; reloaded when it changes (default none: gossip is not encrypted)")
-	flags.StringVar(&c.Cluster, "cluster", c.Cluster, "name of the cluster; nodes of another are kept out")
-	flags.StringVar(&c.ClusterID, "cluster-id", "", "id of the cluster if it has none yet; nodes of another are kept out (default the first nodes make one)")
+	flags.StringVar(&c.Advertise, "gossip-advertise", "", "HOST:PORT at which other nodes reach this one (default from --gossip-listen)")
+	flags.StringSliceVar(&c.Join, "join", nil, "HOST:PORT[,HOST:PORT] of other nodes, which need not be up yet; a DNS name may have several addresses")
+	flags.StringVar(&c.KeyFile, "gossip-key-file", "",
+		"file with gossip encryption keys, one per line: base64 of 16, 24 or 32 bytes; the first encrypts; reloaded on change (default none: no encryption)")
+	flags.StringVar(&c.Cluster, "cluster", c.Cluster, "cluster name; nodes with another name are rejected")
+	flags.StringVar(&c.ClusterID, "cluster-id", "", "cluster ID, if there is none yet; nodes with another ID are rejected (default generated by the first nodes)")
 }
 
 func registerLimits(flags *pflag.FlagSet, c *node.Limits) {
 	s, clients := &c.Store, &c.Clients
-	flags.IntVar(&s.Value, "max-value", s.Value, "largest value in bytes (default what --max-body permits)")
-	flags.IntVar(&s.Key, "max-key", s.Key, "longest new key in bytes")
-	flags.IntVar(&s.Depth, "max-depth", s.Depth, "most segments of a new key")
-	flags.IntVar(&s.Entries, "max-entries", s.Entries, "most keys and directories; 0 for no limit")
-	flags.IntVar(&s.Pool, "max-pool", s.Pool, "entries in a directory at which a client that holds many leases adds no more; 0 for no limit")
-	flags.Int64Var(&s.Bytes, "max-bytes", s.Bytes, "most bytes of all keys and values; 0 for no limit")
-	flags.IntVar(&s.Removals, "max-removals", s.Removals, "removed keys remembered at which no new keys are made; 0 for no limit")
-	flags.IntVar(&s.Watches, "max-watches", s.Watches, "most watches that wait; 0 for no limit")
-	flags.IntVar(&clients.WatchesPerClient, "max-watches-per-client", clients.WatchesPerClient, "most watches of one client address that wait (default 0, no limit)")
-	flags.Float64Var(&clients.Rate, "max-rate", clients.Rate, "requests for keys a second and client address; heartbeats and removals go on above it (default 0, no limit)")
-	flags.Int64Var(&clients.Answers, "max-answers", 0, "most bytes of large answers that are being sent (default a quarter of GOMEMLIMIT, at most 256 MiB)")
-	flags.IntVar(&clients.Connections, "max-connections", clients.Connections, "open connections of clients at which idle ones are closed for new ones; 0 for no limit")
+	flags.IntVar(&s.Value, "max-value", s.Value, "maximum value size in bytes (default limited by --max-body)")
+	flags.IntVar(&s.Key, "max-key", s.Key, "maximum length of a new key in bytes")
+	flags.IntVar(&s.Depth, "max-depth", s.Depth, "maximum number of segments in a new key")
+	flags.IntVar(&s.Entries, "max-entries", s.Entries, "maximum number of keys and directories; 0 for no limit")
+	flags.IntVar(&s.Pool, "max-pool", s.Pool, "directory size at which a client with many leases cannot add entries; 0 for no limit")
+	flags.Int64Var(&s.Bytes, "max-bytes", s.Bytes, "maximum total size of keys and values in bytes; 0 for no limit")
+	flags.IntVar(&s.Removals, "max-removals", s.Removals, "number of tombstones (removed keys) at which new keys are refused; 0 for no limit")
+	flags.IntVar(&s.Watches, "max-watches", s.Watches, "maximum number of open watches; 0 for no limit")
+	flags.IntVar(&clients.WatchesPerClient, "max-watches-per-client", clients.WatchesPerClient, "maximum open watches per client address (default 0, no limit)")
+	flags.Float64Var(&clients.Rate, "max-rate", clients.Rate,
+		"rate limit for key requests per second and client address; heartbeats and removals are exempt (default 0, no limit)")
+	flags.Int64Var(&clients.Answers, "max-answers", 0, "maximum total bytes of large responses in flight (default a quarter of GOMEMLIMIT, at most 256 MiB)")
+	flags.IntVar(&clients.Connections, "max-connections", clients.Connections,
+		"number of client connections at which idle ones are closed for new ones; 0 for no limit")
 }
 
 func registerTLS(flags *pflag.FlagSet, c *tlsfiles.Config) {
-	flags.StringVar(&c.Cert, "tls-cert", "", "PEM file with the node's certificate and its chain: clients then use https; reloaded when it changes and on SIGHUP (default none: plain HTTP)")
-	flags.StringVar(&c.Key, "tls-key", "", "PEM file with the key of --tls-cert; reloaded with it")
-	flags.StringVar(&c.ClientCA, "tls-client-ca", "", "PEM file with authorities: clients need a certificate of one of them, but for probes and metrics; reloaded when it changes and on SIGHUP (default none)")
+	flags.StringVar(&c.Cert, "tls-cert", "",
+		"PEM file with the node's certificate chain; enables HTTPS; reloaded on change and on SIGHUP (default none: plain HTTP)")
+	flags.StringVar(&c.Key, "tls-key", "", "PEM file with the private key of --tls-cert; reloaded with it")
+	flags.StringVar(&c.ClientCA, "tls-client-ca", "",
+		"PEM file with the CAs for client certificates (mTLS), required except for probes and metrics; reloaded on change and on SIGHUP (default none)")
 }

@@ -12,17 +12,17 @@ func newSetCommand(app *cli) *cobra.Command {
 	var flags keyFlags
 	var opts client.SetOptions
 	cmd := &cobra.Command{
-		Use:   "set KEY [VALUE]",
-		Short: "Set the value of a key; without VALUE it is read from standard input",
+		Use:        "set KEY [VALUE]",
+		Aliases:    []string{"put"},
+		SuggestFor: []string{"kv", "add", "write"},
+		Short:      "Set a key to VALUE or to standard input",
+		Example:    "  registry set /web/fe1 10.0.1.1:8080 --ttl 15s",
 	}
-	ttl := ttlFlag(cmd.Flags())
-	cmd.Flags().StringVar(&opts.PrevValue, "swap-with-value", "", "set only if this is the present value")
-	cmd.Flags().Uint64Var(&opts.PrevIndex, "swap-with-index", 0, "set only if this is the present modifiedIndex")
-	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
+	ttlFlag(cmd.Flags(), &opts.TTL)
+	cmd.Flags().StringVar(&opts.PrevValue, "swap-with-value", "", "set only if the key has this value")
+	cmd.Flags().Uint64Var(&opts.PrevIndex, "swap-with-index", 0, "set only if the key has this modifiedIndex")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := checkCompared(cmd, "swap-with-value", "swap-with-index"); err != nil {
-			return err
-		}
-		if opts.TTL, err = ttl.duration(); err != nil {
 			return err
 		}
 		return flags.write(app, cmd, args, opts)
@@ -65,7 +65,7 @@ func checkCompared(cmd *cobra.Command, names ...string) error {
 	for _, name := range names {
 		flag := cmd.Flags().Lookup(name)
 		if flag.Changed && flag.Value.String() == flag.DefValue {
-			return &usageError{cmd: cmd, err: fmt.Errorf("--%s=%q cannot be compared with", name, flag.DefValue)}
+			return &usageError{cmd: cmd, err: fmt.Errorf("invalid --%s=%q: cannot compare with an empty value or index 0", name, flag.DefValue)}
 		}
 	}
 	return nil

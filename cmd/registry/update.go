@@ -1,6 +1,8 @@
 package main
 
 import (
+	"time"
+
 	"github.com/spf13/cobra"
 
 	"rollcall/registry/client"
@@ -9,16 +11,14 @@ import (
 func newUpdateCommand(app *cli) *cobra.Command {
 	var flags keyFlags
 	cmd := &cobra.Command{
-		Use:   "update KEY [VALUE]",
-		Short: "Set the value of a key that exists; without VALUE it is read from standard input",
+		Use:     "update KEY [VALUE]",
+		Short:   "Set an existing key to VALUE or to standard input",
+		Example: "  registry update /web/fe1 10.0.1.1:8081",
 	}
-	ttl := ttlFlag(cmd.Flags())
+	var ttl time.Duration
+	ttlFlag(cmd.Flags(), &ttl)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		life, err := ttl.duration()
-		if err != nil {
-			return err
-		}
-		return flags.write(app, cmd, args, client.SetOptions{TTL: life, PrevExist: client.PrevPresent})
+		return flags.write(app, cmd, args, client.SetOptions{TTL: ttl, PrevExist: client.PrevPresent})
 	}
 	return newKeyCommand(app, cmd, &flags, 2)
 }

@@ -59,9 +59,10 @@ func (b build) String() string {
 func newVersionCommand(app *cli) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use:   "version",
-		Short: "Print version, revision and Go version",
-		Args:  keyArgs(0, 0),
+		Use:     "version",
+		Short:   "Print the version, revision and Go version",
+		Example: "  registry version --json",
+		Args:    keyArgs(0, 0),
 		RunE: func(*cobra.Command, []string) error {
 			if asJSON {
 				return json.NewEncoder(app.stdout).Encode(app.build)
@@ -70,6 +71,6 @@ func newVersionCommand(app *cli) *cobra.Command {
 			return err
 		},
 	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
+	cmd.Flags().BoolVar(&asJSON, "json", false, usageJSON)
 	return cmd
 }

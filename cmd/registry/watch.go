@@ -17,8 +17,9 @@ func newWatchCommand(app *cli) *cobra.Command {
 	var opts client.WatchOptions
 	var forever bool
 	cmd := &cobra.Command{
-		Use:   "watch KEY",
-		Short: "Wait for a change of a key and print it",
+		Use:     "watch KEY",
+		Short:   "Wait for a key to change and print it",
+		Example: "  registry watch -r -f /web",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := flags.client(app)
 			if err != nil {
@@ -35,9 +36,9 @@ func newWatchCommand(app *cli) *cobra.Command {
 			return w.next(cmd.Context())
 		},
 	}
-	cmd.Flags().BoolVarP(&forever, "forever", "f", false, "go on until interrupted, also while no node answers")
-	cmd.Flags().Uint64Var(&opts.AfterIndex, "after-index", 0, "watch after this index; 0 means from now on")
-	cmd.Flags().BoolVarP(&opts.Recursive, "recursive", "r", false, "watch all keys below as well")
+	cmd.Flags().BoolVarP(&forever, "forever", "f", false, "keep watching until interrupted, even while no node responds")
+	cmd.Flags().Uint64Var(&opts.AfterIndex, "after-index", 0, "watch from after this index; 0 means now")
+	cmd.Flags().BoolVarP(&opts.Recursive, "recursive", "r", false, "include all keys below KEY")
 	return newKeyCommand(app, cmd, &flags, 1)
 }
 

@@ -1,36 +1,45 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
-	"path"
 
 	"github.com/spf13/cobra"
 
 	"rollcall/internal/explain"
+	"rollcall/internal/hostname"
+	"rollcall/internal/overview"
+	"rollcall/internal/roster"
 	"rollcall/internal/text"
+	"rollcall/lbsync/config"
 	"rollcall/registry/client"
 )
 
 func newWhyCommand(app *cli) *cobra.Command {
 	var flags keyFlags
 	cmd := &cobra.Command{
-		Use:   "why KEY",
-		Short: "Tell what has happened to a host",
-		Long: `Tell what has happened to the host of an entry, the oldest first: when and by whom it was
-registered, changed, drained or removed, when its heartbeats stopped, and when each
-load balancer began and ended to send it requests. All nodes are asked. Each remembers the
-latest changes, also over a restart in good order.`,
+		Use:        "why HOST",
+		SuggestFor: []string{"describe", "inspect", "history", "events", "logs", "explain"},
+		Short:      "Show the history of a host",
+		Long: `Show when and by whom a host was registered, changed, drained or removed, when its
+heartbeats stopped, and when each load balancer started or stopped using it. All nodes are
+queried. Their recent history survives a clean restart.`,
+		Example: "  registry why fe1",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := flags.client(app)
 			if err != nil {
 				return err
 			}
-			key := path.Clean("/" + args[0])
+			key, err := whyKey(cmd.Context(), c, hostname.Name(args[0]))
+			if err != nil {
+				return err
+			}
 			notes, err := c.Why(cmd.Context(), key)
 			if len(notes) == 0 {
 				if err == nil {
-					err = fmt.Errorf("nothing is known of %s", text.Printable(key))
+					err = fmt.Errorf(`no history found for %s; run "registry hosts" for a list`, text.Printable(args[0]))
 				}
 				return err
 			}
@@ -43,5 +52,15 @@ latest changes, also over a restart in good order.`,
 			return explain.PrintNotes(app.stdout, notes)
 		},
 	}
-	return newKeyCommand(app, cmd, &flags, 1)
+	return newHostCommand(app, cmd, &flags)
+}
+
+// whyKey returns the key of the host with a name. If no host has it, the name is a top-level key or a drained machine.
+func whyKey(ctx context.Context, c *client.Client, name hostname.Name) (string, error) {
+	key, err := overview.Resolve(ctx, roster.Registry{Client: c, Root: config.DefaultReport}, name)
+	if errors.Is(err, overview.ErrNoHost) {
+		key, _ = name.Key()
+		return key, nil
+	}
+	return key, err
 }

@@ -60,7 +60,7 @@ lb1 haproxy.cfg still sends it requests
 	if text := strings.Join(texts, ""); text != want {
 		t.Errorf("%s%s", text, got.stderr)
 	}
-	if got := f.why("/frontends/fe2"); got.code != exitFailure || !strings.Contains(got.stderr, "nothing is known of /frontends/fe2") {
+	if got := f.why("/frontends/fe2"); got.code != exitFailure || !strings.Contains(got.stderr, "no history found for /frontends/fe2") {
 		t.Errorf("%d: %s", got.code, got.stderr)
 	}
 }

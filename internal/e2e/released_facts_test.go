@@ -74,7 +74,7 @@ func commandFacts(t *testing.T, path ...string) (all []string) {
 	}
 	if _, commands, found := strings.Cut(above, "[command]\n"); found {
 		for _, c := range helpCommand.FindAllStringSubmatch(commands, -1) {
-			if c[1] != "help" {
+			if c[1] != "help" && c[1] != "registry" { // An example begins with the name of the program.
 				all = append(all, commandFacts(t, append(slices.Clone(path), c[1])...)...)
 			}
 		}

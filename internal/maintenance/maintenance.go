@@ -101,7 +101,7 @@ func (o *Operator) Drain(ctx context.Context, name string, opts DrainOptions) er
 	}
 	for _, t := range targets {
 		if service, last, _ := explain.Last(ctx, o.Client, o.Reports, string(t)); len(last) > 0 { // An error comes again.
-			o.warnf("%s has no other host: its visitors get no answer now", service)
+			o.warnf("%s has no other host: requests to it will now fail", service)
 		}
 		resp, err := Add(ctx, o.Client, string(t), opts.Mark, opts.For)
 		if err == nil {

@@ -1,0 +1,40 @@
+package main
+
+import (
+	"github.com/spf13/cobra"
+
+	"rollcall/internal/overview"
+)
+
+func newHostsCommand(app *cli) *cobra.Command {
+	var flags overviewFlags
+	cmd := &cobra.Command{
+		Use:        "hosts [SERVICE]",
+		Aliases:    []string{"host", "instances", "ps"},
+		SuggestFor: []string{"list", "endpoints", "servers", "targets", "pods"},
+		Short:      "List hosts with their state and load balancers",
+		Long:       "List the hosts of one or all services, including those whose heartbeats have stopped.",
+		Example:    "  registry hosts web",
+		Args:       keyArgs(0, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			snapshot, err := flags.read(cmd.Context(), app)
+			if err != nil {
+				return err
+			}
+			hosts, err := snapshot.Hosts(append(args, "")[0])
+			if err != nil && isListWord(args) { // No service has this name.
+				hosts, err = snapshot.Hosts("")
+			}
+			switch {
+			case err != nil:
+				return err
+			case flags.json:
+				return printJSON(app.stdout, hosts)
+			}
+			return overview.PrintHosts(app.stdout, hosts)
+		},
+	}
+	flags.register(cmd.Flags())
+	cmd.ValidArgsFunction = completeKeys(app, &flags.keyFlags)
+	return cmd
+}

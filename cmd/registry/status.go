@@ -1,0 +1,54 @@
+package main
+
+import (
+	"github.com/spf13/cobra"
+
+	"rollcall/internal/overview"
+)
+
+func newStatusCommand(app *cli) *cobra.Command {
+	var flags overviewFlags
+	var all bool
+	cmd := &cobra.Command{
+		Use:     "status",
+		Aliases: []string{"health", "info"},
+		Short:   "Show the health of the cluster, its problems and how to fix them",
+		Long: `Show nodes, load balancers, services and problems on one screen, the worst first.
+
+Exit codes: 0 no problems; 3 degraded; 7 unknown, because a load balancer or node could not
+be checked; 8 outage of a service; 2 no node is available.`,
+		Example: `  registry status
+  registry status --json | jq .problems`,
+		Args: keyArgs(0, 0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			registry, err := flags.registry(app)
+			if err != nil {
+				return err
+			}
+			status, err := overview.ReadStatus(cmd.Context(), registry)
+			switch {
+			case err != nil:
+			case flags.json:
+				err = printJSON(app.stdout, status)
+			default:
+				err = status.Print(app.stdout, all)
+			}
+			if err != nil {
+				return err
+			}
+			return healthError(status.Health)
+		},
+	}
+	flags.register(cmd.Flags())
+	cmd.Flags().BoolVar(&all, "all", false, "show all services and problems")
+	return cmd
+}
+
+// healthError sets the exit code without a message: the output has the problems.
+func healthError(health overview.Health) error {
+	codes := map[overview.Health]programError{overview.Degraded: exitDegraded, overview.Unknown: exitUnknown, overview.Outage: exitOutage}
+	if code, fails := codes[health]; fails {
+		return code
+	}
+	return nil
+}
