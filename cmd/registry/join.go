@@ -29,7 +29,7 @@ It overwrites none of your files, and is safe to repeat. A refused join changes 
 Exit codes: 2 if no node answers, 4 if it is refused.`,
 		Example: `  registry join 10.0.0.1 --token rc-node-...
   registry join 10.0.0.1,10.0.0.2 --token rc-host-... --service web --port 8080 --check /health`,
-		Args: keyArgs(1, 1),
+		Args: oneArg("the address of a node is required"),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if o.Token, err = joinToken(token, tokenFile); err == nil {
 				err = checkRoleFlags(app.origins, o.Token.Role)

@@ -17,12 +17,7 @@ func newMachinesCommand(app *cli) *cobra.Command {
 		Use: "machines", Aliases: []string{"machine"},
 		Short:   "List the machines that have joined, or revoke one",
 		Example: "  registry machines",
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 1 && (args[0] == "list" || args[0] == "ls") {
-				return nil
-			}
-			return unknownCommand(cmd, args)
-		},
+		Args: listArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := flags.client(app)
 			if err != nil {
@@ -61,7 +56,7 @@ func newMachinesRevokeCommand(app *cli) *cobra.Command {
 		Short: "Revoke a machine's certificate on all nodes, and free its name",
 		Example: `  registry machines revoke fe1
   registry machines revoke host/vm2`,
-		Args: keyArgs(1, 1),
+		Args: oneArg(`a machine's name is required; "registry machines" lists them`),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := flags.client(app)
 			if err != nil {

@@ -1,100 +1,54 @@
 package main
 
 import (
-	"context"
-	"encoding/json"
-	"fmt"
-	"io"
-
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
-	"rollcall/internal/explain"
-	"rollcall/lbsync"
-	"rollcall/registry/client"
+	"rollcall/internal/overview"
 )
 
-func newLbsyncStatusCommand(app *cli) *cobra.Command {
-	var flags statusFlags
+func newStatusCommand(app *cli) *cobra.Command {
+	var flags overviewFlags
+	var all bool
 	cmd := &cobra.Command{
-		Use:   "status",
-		Short: "Show the services and load balancers of a running lbsync",
-		Long: `Show the services of a running lbsync with their hosts by verdict, and its load balancers
-with what they run.`,
+		Use:     "status",
+		Aliases: []string{"health", "info"},
+		Short:   "Show the health of the cluster, its problems and how to fix them",
+		Long: `Show nodes, load balancers, services and problems on one screen, the worst first.
+
+Exit codes: 0 no problems; 3 degraded; 7 unknown, because a load balancer or node could not
+be checked; 8 outage of a service; 2 no node is available.`,
+		Example: `  registry status
+  registry status --json | jq .problems`,
 		Args: keyArgs(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			status, err := flags.status(cmd.Context(), cmd)
+			registry, err := flags.registry(app)
 			if err != nil {
 				return err
 			}
-			if flags.output == outputJSON {
-				return printJSON(app.stdout, status)
+			status, err := overview.ReadStatus(cmd.Context(), registry)
+			switch {
+			case err != nil:
+			case flags.json:
+				err = printJSON(app.stdout, status)
+			default:
+				err = status.Print(app.stdout, all)
 			}
-			return explain.PrintStatus(app.stdout, status)
+			if err != nil {
+				return err
+			}
+			return healthError(status.Health)
 		},
 	}
 	flags.register(cmd.Flags())
-	flags.registerOutput(cmd.Flags())
+	cmd.Flags().BoolVar(&all, "all", false, "show all services and problems")
 	return cmd
 }
 
-func printJSON(w io.Writer, v any) error {
-	text, err := json.Marshal(v)
-	if err != nil {
-		return fmt.Errorf("output: %w", err)
+// healthError sets the exit code without a message: the output has the problems.
+func healthError(health overview.Health) error {
+	codes := map[overview.Health]programError{overview.Degraded: exitDegraded, overview.Unknown: exitUnknown, overview.Outage: exitOutage}
+	if code, fails := codes[health]; fails {
+		return code
 	}
-	_, err = fmt.Fprintf(w, "%s\n", text)
-	return err
-}
-
-// defaultStatusURL is where the example of lbsync.yaml has lbsync listen.
-const defaultStatusURL = "http://127.0.0.1:4002"
-
-// The forms of output.
-const (
-	outputText = "text"
-	outputJSON = "json"
-)
-
-// statusFlags are the flags of the commands that ask an lbsync process.
-type statusFlags struct {
-	url    string
-	output string
-	tls    client.TLSFiles
-}
-
-func (f *statusFlags) register(flags *pflag.FlagSet) {
-	flags.StringVar(&f.url, "status", defaultStatusURL, "URL of lbsync: the address of listen in lbsync.yaml, https:// with listen_tls")
-	flags.StringVar(&f.tls.CACert, "cacert", "", "PEM file with the authorities to trust for an https lbsync (default the system's)")
-	flags.StringVar(&f.tls.Cert, "cert", "", "PEM file with the certificate to show an lbsync that asks for one")
-	flags.StringVar(&f.tls.Key, "key", "", "PEM file with the key of --cert")
-}
-
-func (f *statusFlags) registerOutput(flags *pflag.FlagSet) {
-	flags.StringVar(&f.output, "output", outputText, "text or json")
-}
-
-// status asks lbsync for its status.
-func (f *statusFlags) status(ctx context.Context, cmd *cobra.Command) (lbsync.Status, error) {
-	var status lbsync.Status
-	if f.output != outputText && f.output != outputJSON {
-		return status, &usageError{cmd: cmd, err: fmt.Errorf("--output %q: must be text or json", f.output)}
-	}
-	c, err := f.client()
-	if err != nil {
-		return status, err
-	}
-	return c.Status(ctx)
-}
-
-func (f *statusFlags) client() (*explain.Client, error) {
-	conf, err := f.tls.Config()
-	if err != nil {
-		return nil, err
-	}
-	c, err := explain.NewClient(f.url, conf)
-	if err != nil {
-		return nil, fmt.Errorf("--status: %w", err)
-	}
-	return c, nil
+	return nil
 }

@@ -125,7 +125,7 @@ func newTokenRevokeCommand(app *cli) *cobra.Command {
 		Use: "revoke ID", Aliases: []string{"delete", "rm"},
 		Short:   "Revoke a token on all nodes; machines that joined with it stay",
 		Example: "  registry token revoke k3v7qa2m",
-		Args:    keyArgs(1, 1),
+		Args:    oneArg(`a token's ID is required; "registry token list" shows them`),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := flags.client(app)
 			if err != nil {
