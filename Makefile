@@ -1,9 +1,9 @@
 # Rollcall. The two commands to start with:
 #
-#   make run     build the registry and see it work on this machine
+#   make run     build the registry and run a demo on this machine
 #   make test    everything that continuous integration runs
 #
-# Both need Go, make and git, nothing else: what else they use they install, from Debian packages and from pinned
+# Both need only Go, make and git. They install other dependencies from Debian packages and pinned
 # Go modules. `make help` lists the rest.
 
 GO ?= go
@@ -16,13 +16,13 @@ FUZZTIME ?= 10m
 SIM_SEEDS ?= 5000
 SIM_FIRST ?= 1
 
-# How many times each test of `make kills` kills.
+# Rounds in each test of `make kills`.
 KILLS ?= 200
 
-# How long `make soak` goes on.
+# Duration of `make soak`.
 SOAK ?= 10m
 
-# How long `make page-load` looks.
+# Duration of `make page-load`.
 PAGE_LOAD ?= 1m
 
 # How many times `make flaky` runs the tests, and of which packages.
@@ -35,10 +35,10 @@ TROUBLE ?= 20m
 # How many hosts end at each balancer of `make fleet`.
 FLEET ?= 500
 
-# The suites of `make test-balancers`; none is all that it knows.
+# The suites of `make test-balancers`; empty means all.
 SUITES ?=
 
-# The commit of the release that `make compat` and `make try-kubernetes` look at.
+# The released commit that `make compat` and `make try-kubernetes` test against.
 RELEASED ?= df47d83
 
 # The haproxy.cfg and nginx.conf files for `make try-init`.
@@ -82,8 +82,8 @@ export PATH := $(PATH):/usr/local/sbin:/usr/sbin:/sbin
 help: ## Show this list.
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' Makefile
 
-run: build ## Build, and show it at work: a node, lbsync, HAProxy, three frontends. Ctrl-C stops all.
-	@.ci/install-tools haproxy || echo "==> going on without HAProxy"
+run: build ## Build and run a demo: a node, lbsync, HAProxy and three hosts. Ctrl-C stops it.
+	@.ci/install-tools haproxy || echo "==> continuing without HAProxy"
 	@exec bin/registry demo
 
 build: ## Build bin/registry.
@@ -91,7 +91,7 @@ build: ## Build bin/registry.
 	@CGO_ENABLED=0 $(GO) build -trimpath -o bin/registry ./cmd/registry
 
 # The tests come last, so that the last lines are theirs.
-test: ## Install what the tests need, check the code, run all tests.
+test: ## Install test dependencies, lint, and run all tests.
 	@.ci/install-tools $(TEST_TOOLS)
 	@$(MAKE) --no-print-directory check
 	@$(MAKE) --no-print-directory chart-tools
@@ -99,13 +99,13 @@ test: ## Install what the tests need, check the code, run all tests.
 	@echo "==> go test -race"
 	@$(RACE_GO) test -race -shuffle=on -timeout=25m -vet=off -ldflags=-w ./... # The linters include vet; nobody debugs these programs.
 
-flaky: ## Run the tests many times, and count those that ever fail: make flaky FLAKY=20 PACKAGES=./internal/hooks.
+flaky: ## Repeat the tests and count flaky ones: make flaky FLAKY=20 PACKAGES=./internal/hooks.
 	@.ci/install-tools $(TEST_TOOLS)
 	@$(MAKE) --no-print-directory chart-tools
 	@$(RACE_ENV) .ci/flaky $(FLAKY) $(PACKAGES)
 
 # The linters look at the code as the race detector needs it, so that the tests need not compile all packages once more.
-check: $(GOLANGCI) ## Look at the code without running it: vet, linters, formatting, go.mod.
+check: $(GOLANGCI) ## Run static checks: vet, linters, formatting, go.mod.
 	@echo "==> go mod tidy -diff"
 	@$(GO) mod tidy -diff
 	@echo "==> golangci-lint $(GOLANGCI_VERSION)"
@@ -115,33 +115,33 @@ $(GOLANGCI):
 	@echo "==> build golangci-lint $(GOLANGCI_VERSION) (the first time it takes minutes)"
 	@$(RACE_ENV) GOFLAGS= GOBIN=$(CURDIR)/$(@D) $(GO) install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_VERSION)
 
-audit: ## Look for code that nothing uses and for known vulnerabilities; needs vuln.go.dev.
+audit: ## Check for dead code and known vulnerabilities; needs vuln.go.dev.
 	@echo "==> deadcode"
 	@$(DEADCODE) -test ./...
 	@echo "==> govulncheck"
 	@$(VULNCHECK) ./...
 
-bench: bin/bench ## Compare speed and memory with etcd and a bare handler; prints a table. Then bench-cluster.
+bench: bin/bench ## Benchmark a node against etcd and a bare handler, then run bench-cluster.
 	@.ci/install-tools $(BENCH_TOOLS)
 	@bin/bench node -dir .cache $(BENCHFLAGS)
 	@$(MAKE) --no-print-directory bench-cluster
 
-bench-cluster: bin/bench ## Measure replication between three nodes, beside three of etcd; prints a table.
+bench-cluster: bin/bench ## Benchmark replication between three nodes against etcd.
 	@.ci/install-tools $(BENCH_TOOLS)
 	@bin/bench cluster -dir .cache $(CLUSTERBENCHFLAGS)
 
-bench-lbsync: bin/bench ## Measure lbsync with real balancers under load, beside confd's way of working; prints a table.
+bench-lbsync: bin/bench ## Benchmark lbsync with HAProxy and nginx under load, against confd-style polling.
 	@.ci/install-tools $(LBSYNC_TOOLS)
 	@bin/bench lbsync $(LBSYNCBENCHFLAGS)
 
-compare: bin/bench .cache/others/bin/consul ## Give Rollcall, Consul, Traefik and etcd the same bad days; prints a table. Needs root and micromamba.
+compare: bin/bench .cache/others/bin/consul ## Compare Rollcall, Consul, Traefik and etcd in failure scenarios; needs root and micromamba.
 	@.ci/install-tools haproxy etcd curl jq ip
 	@PATH=$$PATH:$(CURDIR)/.cache/others/bin unshare --net sh -c 'ip link set lo up && exec bin/bench compare $(COMPAREFLAGS)'
 
 .cache/others/bin/consul: .ci/install-rivals
 	@.ci/install-rivals $(CURDIR)/.cache/others
 
-dashboards: bin/bench ## Run a cluster with a Prometheus, see that every panel has data, and draw docs/dashboards.svg.
+dashboards: bin/bench ## Check against Prometheus that every panel has data, and draw docs/dashboards.svg.
 	@.ci/install-tools promtool haproxy openssl
 	@bin/bench dashboards $(DASHBOARDSFLAGS)
 
@@ -150,77 +150,77 @@ bin/bench: build
 	@mkdir -p .cache
 	@$(GO) build -trimpath -o bin/bench ./internal/bench
 
-screenshots: ## Take the README's picture of the page.
+screenshots: ## Update the README's screenshot of the status page.
 	@.ci/install-tools chromium
 	@$(GO) test -run '^TestScreenshot$$' -count=1 ./internal/page -page.screenshot=$(CURDIR)/docs/page.webp
 
-page-load: ## Look at the page with 5,000 hosts that change all the time, and measure it: make page-load PAGE_LOAD=10m.
+page-load: ## Load-test the status page with 5,000 changing hosts: make page-load PAGE_LOAD=10m.
 	@.ci/install-tools chromium
 	@$(GO) test -run 'UnderLoad|BesideViewers' -count=1 -v -timeout=2h ./internal/page -page.load=$(PAGE_LOAD) -page.hosts=5000
 
-sim: ## Simulate many clusters under faults, with the race detector: make sim SIM_SEEDS=5000 SIM_FIRST=1.
+sim: ## Simulate clusters with packet loss and partitions: make sim SIM_SEEDS=5000 SIM_FIRST=1.
 	@$(RACE_GO) test -race -run '^TestSimulation$$' -count=1 -failfast -timeout=24h ./internal/node \
 		-sim.seeds=$(SIM_SEEDS) -sim.first=$(SIM_FIRST)
 
-kills: ## Kill nodes under load, alone and of three, and see that nothing acknowledged is lost: make kills KILLS=200.
+kills: ## Kill nodes under load and check that no acknowledged write is lost: make kills KILLS=200.
 	@$(RACE_GO) test -race -run '^TestKill(One|OfThree)$$' -count=1 -v -timeout=2h ./internal/e2e -kill.rounds=$(KILLS)
 
-soak: ## Run one node and three under mixed load with kills for long: make soak SOAK=10m.
+soak: ## Soak-test one and three nodes under mixed load, with kills: make soak SOAK=10m.
 	@$(GO) test -run '^TestSoak$$' -count=1 -v -timeout=48h ./internal/e2e -soak.for=$(SOAK)
 
-trouble: ## Have checks, agents, hosts, lbsync and the registry fail at random, and see that no request does; then compare with a static HAProxy: make trouble TROUBLE=20m.
+trouble: ## Inject random failures under load, then compare with a static HAProxy: make trouble TROUBLE=20m.
 	@.ci/install-tools haproxy redis-server
 	@$(GO) test -run '^TestTrouble$$/^at_random$$' -count=1 -v -timeout=48h ./internal/e2e -trouble.for=$(TROUBLE) -trouble.seed=0
 	@$(GO) test -run '^TestAnswersAtRandom$$' -count=1 -v -timeout=48h ./internal/e2e -answers.for=$(TROUBLE)
 	@$(GO) test -run '^TestNeverWorse' -count=1 -v -timeout=48h ./internal/e2e -neverworse.for=$(TROUBLE)
 
-fleet: ## Have hosts come and go under load, behind HAProxy and nginx; no request may fail, but POSTs at nginx's reloads: make fleet FLEET=500.
+fleet: ## Replace hosts under load; only POSTs during nginx reloads may fail: make fleet FLEET=500.
 	@.ci/install-tools $(LBSYNC_TOOLS)
 	@$(GO) test -run '^TestFleet$$' -count=1 -v -timeout=2h ./internal/e2e -fleet.hosts=$(FLEET)
 
-compat: ## Build a release, and see that this tree offers all that it did and that they read each other's data: make compat RELEASED=COMMIT.
+compat: ## Test interface and data compatibility with a release: make compat RELEASED=COMMIT.
 	@$(GO) test -run '^TestReleased$$' -count=1 ./internal/e2e -released=$(RELEASED)
 
-try-arm: ## Run the programs for ARM in an emulator, beside that of this machine.
+try-arm: ## Test the ARM binaries in an emulator, together with the native one.
 	@.ci/install-tools qemu-arm qemu-aarch64
 	@$(GO) test -run '^TestReleased$$' -count=1 ./internal/e2e -released.for=arm
 	@$(GO) test -run '^TestReleased$$' -count=1 ./internal/e2e -released.for=arm64
 
-try-docker: build ## Run the examples of docs/docker.md on two engines under load, and see that no request fails; needs root.
+try-docker: build ## Run the examples of docs/docker.md on two engines under load; needs root.
 	@.ci/install-tools haproxy ip iptables dockerd docker-compose
 	@$(GO) test -exec 'unshare --net' -run '^TestDocker$$' -count=1 -timeout 20m -v ./internal/e2e -docker
 
-try-kubernetes: build chart-tools ## Upgrade the released chart in a real cluster, and have trouble under load; needs root and micromamba.
+try-kubernetes: build chart-tools ## Upgrade the released chart in a real cluster and inject failures; needs root and micromamba.
 	@.ci/install-tools haproxy
 	@PATH=$(CURDIR)/.cache/helm-$(HELM_VERSION):$$PATH .ci/kubernetes/try .cache/kubernetes $(RELEASED)
 
 test-balancers: ## Run lbsync's tests with the HAProxy and nginx of each Debian suite: make test-balancers SUITES="trixie sid".
 	@.ci/test-balancers $(SUITES)
 
-try-init: ## Run lbsync init on files of other people, and compare: make try-init FOLDER=/path. No balancer starts.
+try-init: ## Check lbsync init against a directory of configurations, without starting them: make try-init FOLDER=/path.
 	@.ci/install-tools haproxy nginx ngx_stream_module.so ip
 	@$(GO) test -c -o .cache/setup.test ./lbsync/setup
 	@cd lbsync/setup && unshare --net sh -c 'ip link set lo up && exec ../../.cache/setup.test -test.run "^TestFolder$$" -test.v -setup.folder "$(abspath $(FOLDER))"'
 
-test-sqs: ## Test `registry hooks` with another SQS than that of make test; its first build takes minutes.
+test-sqs: ## Test `registry hooks` against a second SQS implementation; the first build takes minutes.
 	@cd internal/hooks/sqstest && $(GO) mod tidy -diff && $(RACE_GO) test -race -count=1 ./...
 
-mutants: ## Break replication, lbsync, waits and more in many ways, one at a time, and see that the tests notice.
+mutants: ## Run mutation tests: inject one bug at a time and check that a test fails.
 	@$(GO) run .ci/mutants*.go
 
-fuzz: ## Fuzz each target for long: make fuzz FUZZTIME=10m.
+fuzz: ## Run every fuzz target: make fuzz FUZZTIME=10m.
 	@.ci/fuzz $(FUZZTIME)
 
-release: ## Make binaries, Debian and RPM packages and checksums in dist: make release VERSION=v1.2.3.
+release: ## Build binaries, Debian and RPM packages and checksums in dist: make release VERSION=v1.2.3.
 	@.ci/release $(VERSION)
 
-try-deb: ## Install, start, upgrade, remove and purge the Debian package in a booted Debian of its own; needs root.
+try-deb: ## Install, start, upgrade, remove and purge the Debian package in a booted container; needs root.
 	@.ci/try-package deb
 
-try-rpm: ## The same with the RPM package and Debian's rpm.
+try-rpm: ## Run the same test on the RPM package, with Debian's rpm.
 	@.ci/try-package rpm
 
-install-tools: $(GOLANGCI) ## Install all that test, run and bench use.
+install-tools: $(GOLANGCI) ## Install the dependencies of test, run and bench.
 	@.ci/install-tools $(TEST_TOOLS) $(BENCH_TOOLS)
 
 .PHONY: chart chart-tools
@@ -234,5 +234,5 @@ chart-tools: .cache/helm-$(HELM_VERSION)/helm
 	@echo "==> build helm $(HELM_VERSION) (the first time it takes minutes)"
 	@$(RACE_ENV) GOFLAGS= GOBIN=$(CURDIR)/$(@D) $(GO) install -ldflags="-s -w" helm.sh/helm/v3/cmd/helm@$(HELM_VERSION)
 
-clean: ## Remove what these targets have built.
+clean: ## Remove build output and caches.
 	rm -rf bin dist .cache
