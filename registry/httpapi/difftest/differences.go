@@ -23,7 +23,7 @@ func Differences() []Difference {
 		},
 		{
 			"renewals-silent", "Every PUT is an event.",
-			"A heartbeat, a PUT that repeats a living entry's value and TTL, is no event, unless the node runs with --renewal-events.",
+			"A heartbeat, a PUT that repeats a living entry's value and TTL, is not an event, unless the node runs with --renewal-events.",
 			"Heartbeats would wake every watcher and flush the history.",
 		},
 		{
@@ -39,7 +39,7 @@ func Differences() []Difference {
 		{
 			"history-by-path", "In history the removal of /d also matches names that begin with it, such as /dd.",
 			"It matches /d and what is below.",
-			"The rest is an accident.",
+			"The other matches are accidental.",
 		},
 		{
 			"history-hidden", "A recursive watch sees hidden keys in history.",
@@ -62,17 +62,17 @@ func Differences() []Difference {
 			"That is what a resumed stream is for.",
 		},
 		{
-			"slow-stream", "A stream whose reader is too slow ends without a word.",
+			"slow-stream", "A stream whose reader is too slow is closed silently.",
 			"Its last document is errorCode 401.",
 			"The client learns that it must list again.",
 		},
 		{
 			"expiry-prompt", "An entry may outlive its TTL by half a second.",
-			"It ends within milliseconds.",
+			"It expires within milliseconds.",
 			"A dead host must leave the load balancer on time.",
 		},
 		{
-			"ttl-overflow", "A TTL that ends after the year 2262 is dropped; the largest ones expire at once.",
+			"ttl-overflow", "A TTL that ends after the year 2262 is dropped; the largest ones expire immediately.",
 			"A TTL that ends after the year 2262 is always dropped.",
 			"An overflow must not delete.",
 		},
@@ -87,7 +87,7 @@ func Differences() []Difference {
 			"One request must not make thousands of directories.",
 		},
 		{
-			"lost-parameters", "A PUT or POST without any known parameter sets an empty value. A body that is no form is ignored, and so is a form in the body of a DELETE.",
+			"lost-parameters", "A PUT or POST without any known parameter sets an empty value. A body that is not a form is ignored, and so is a form in the body of a DELETE.",
 			"The first two get 400 and errorCode 210; a DELETE reads its form. An empty form sets an empty value.",
 			"A lost value must not make a host without an address.",
 		},
@@ -99,7 +99,7 @@ func Differences() []Difference {
 		{
 			"closed-to-pages", "Web pages of all origins may read and write.",
 			"Only those of the origins in --cors.",
-			"Any page that somebody opens could change the pool.",
+			"Any page that a user opens could change the pool.",
 		},
 		{
 			"members-read-only", "Members are added and removed through /v2/members.",
