@@ -1,100 +1,100 @@
 # yaml-language-server: $schema=../lbsync.schema.json
 #
-# An example of lbsync.yaml with all keys. What is commented out shows its default, or is not for everyone;
-# docs/lbsync.md explains the keys. "registry lbsync --print-schema" prints a JSON schema for editors.
+# Example lbsync.yaml. Keys that are commented out are optional or show their default.
+# docs/lbsync-yaml.md is the reference. "registry lbsync --print-schema" prints a JSON schema for editors.
 #
 #   registry lbsync --config lbsync.yaml --dry-run     shows what would change
-#   registry lbsync --config lbsync.yaml               keeps the files; SIGHUP reads this file again
+#   registry lbsync --config lbsync.yaml               keeps the load balancers updated; SIGHUP reloads this file
 
-# Registry nodes, in order of preference: one is asked at a time. With "registry serve --lbsync" that node is the default.
+# Registry nodes, tried in order. With "registry serve --lbsync", the default is that node.
 endpoints:
   - http://127.0.0.1:4001
 
-# For endpoints that are https.
+# TLS for https endpoints.
 # tls:
-#   cacert: /etc/rollcall/ca.pem          # whom to trust; default: the system's authorities
-#   cert: /etc/rollcall/lb.pem            # what nodes get that ask for a certificate
+#   cacert: /etc/rollcall/ca.pem          # CA to trust; default: the system's CAs
+#   cert: /etc/rollcall/lb.pem            # client certificate for mTLS
 #   key: /etc/rollcall/lb.key
 
-# For endpoints that ask who calls.
+# API token for endpoints that require authentication.
 # token_file: /etc/rollcall/token
 
-# This instance's name in what it reports.
-# name: lb-1                              # default: the host's name
+# Name of this lbsync in reports.
+# name: lb-1                              # default: the machine's name
 
-# Where /status, /metrics, /livez, /readyz and the feeds are served. Without it they are not.
+# Address for /status, /metrics, /livez, /readyz and the feeds. Default: not served.
 listen: 127.0.0.1:4002
 
-# With these, clients of listen use https.
+# TLS for listen.
 # listen_tls:
 #   cert: /etc/rollcall/lb.pem
 #   key: /etc/rollcall/lb.key
-#   client_ca: /etc/rollcall/ca.pem       # whose certificates clients need, but for probes and metrics; default: none
+#   client_ca: /etc/rollcall/ca.pem       # require client certificates from this CA, except for probes and metrics
 
-# Where the last good pools and files are kept. Without it the pools lie beside each load balancer's file.
+# Directory for the last good pools and files. Default: pools are stored beside each load balancer's file.
 state_dir: /var/lib/rollcall/lbsync
 
-# The directory of the registry under which lbsync reports what is served; none is off.
+# Registry directory for lbsync's reports; none disables them.
 # report: /_lbsync
 
 # timing:
-#   quiet: 200ms                          # a burst is over when nothing more has changed for so long
-#   max_delay: 2s                         # and is applied after this at the latest
-#   relist: 60s                           # how often everything is listed although nothing seems to have changed
-#   drift: 5s                             # how often the running load balancers are compared with what they should be
+#   quiet: 200ms                          # quiet period before a reload
+#   max_delay: 2s                         # maximum delay of a reload
+#   relist: 60s                           # interval for rereading all entries
+#   drift: 5s                             # interval for checking the load balancers for drift
 
-# Pools. The port is for values that are a bare address.
+# One pool per service. The port applies to values without one.
 services:
   frontends:
     prefix: /frontends
     port: 8080
-    # remote:                             # a second site with a registry of its own, whose hosts are backups
+    # remote:                             # failover to a second site's registry; its hosts are backups
     #   endpoints: [http://10.8.0.1:4001]
     #   prefix: /frontends                # default: the service's
-    #   below: 1                          # ordinary hosts while fewer own hosts than this are alive
-    # host_names: false                   # whether values may be host names, which lbsync resolves
-    # registry_nodes: false               # whether hosts may be nodes of the registry, to balance them
+    #   below: 1                          # share traffic with them while fewer local hosts are alive
+    # host_names: false                   # accept and resolve host names in values
+    # registry_nodes: false               # accept registry nodes as hosts
     # mode: http                          # or tcp
-    # balance: roundrobin                 # or leastconn, or source: a client's address always gets the same host
-    # http_check: {path: /healthz, host: shop.example, status: 200}   # HAProxy; default: TCP connections
-    # tls: {name: shop.example}           # HAProxy speaks TLS with the hosts; ca: FILE, verify: false
-    # cookie: SRV                         # HAProxy: a client gets the same host again
-    # upstream: shop.example              # name of the upstream in nginx; default: the service's
-    # extra: {haproxy: "timeout server 2m"}   # lines of your own for the service's section
+    # balance: roundrobin                 # or leastconn, or source for sticky sessions by IP
+    # http_check: {path: /healthz, host: shop.example, status: 200}   # HAProxy health check; default: TCP
+    # tls: {name: shop.example}           # TLS from HAProxy to the hosts; also ca: FILE, verify: false
+    # cookie: SRV                         # HAProxy: sticky sessions by cookie
+    # upstream: shop.example              # nginx upstream name; default: the service name
+    # extra: {haproxy: "timeout server 2m"}   # your own backend or upstream lines
     # verbatim: true                      # lbsync adds no settings of its own; excludes balance, http_check, tls and cookie
     # from: web                           # with verbatim: the defaults section of HAProxy's backend; default: the last one
-    max_loss: 15%                         # hosts whose leases run out are held when more than this share goes
-    loss_window: 30s                      # within this time,
-    max_hold: 10m                         # for this long without an answer at most; 0 is for ever
-    # probe: tcp                          # held hosts that refuse connections go after all; none does not ask them
-    # fail_open: true                     # when no host passes its checks, use those that still answer; default: false with mode tcp
+    max_loss: 15%                         # hold expired hosts once more than this share is lost
+    loss_window: 30s                      # period over which losses are counted
+    max_hold: 10m                         # how long an unresponsive host is held; 0 is unlimited
+    # probe: tcp                          # remove held hosts that refuse connections; none disables probes
+    # fail_open: true                     # when no host passes its checks, use those that still respond; default: false with mode tcp
     # max_unavailable: 40%                # fail open as soon as more than this share is out; default: only when all are
-    # min_servers: 0                      # so many stay whatever expires, unless they are dead
-    # max_servers: 10000                  # the pool takes no more
-    on_empty: keep                        # keep the last ones, use the fallback hosts, or really be empty
+    # min_servers: 0                      # hosts kept despite expiry, unless they are dead
+    # max_servers: 10000                  # maximum pool size
+    on_empty: keep                        # when no host is left: keep the last ones, fallback, or empty
     # fallback: [10.0.9.1, "10.0.9.2:8081"]   # for on_empty: fallback
-    # bad_grace: 60s                      # how long an entry's last good value stands in for a bad one
-    # damping: true                       # keep hosts out for a while that come and go all the time
+    # bad_grace: 60s                      # how long the last valid value replaces an invalid one
+    # damping: true                       # delay the return of flapping hosts
 
 # A file with the services' backends, which HAProxy loads after your haproxy.cfg: haproxy -f haproxy.cfg -f pools.cfg
 haproxy:
   - config: /etc/haproxy/pools.cfg
     services: [frontends]
-    # bind: ":80"                         # with it, the file is HAProxy's whole configuration, with a frontend here
+    # bind: ":80"                         # write a complete configuration, with a frontend at this address
     # template: /etc/rollcall/haproxy.cfg.tmpl
-    runtime_socket: /run/haproxy/admin.sock   # with it, changes of hosts need no reload
-    master_socket: /run/haproxy-master.sock   # reloads go through it, so that "reload" may be missing
+    runtime_socket: /run/haproxy/admin.sock   # apply host changes without a reload
+    master_socket: /run/haproxy-master.sock   # used for reloads; makes "reload" optional
     # zone: eu-1a                         # hosts of other zones become backups
     # reloads: {min_gap: 1s, per_minute: 60, jitter: 100ms}
     check: [haproxy, -c, -f, /etc/haproxy/haproxy.cfg, -f, "{file}"]
     # reload: [systemctl, reload, haproxy]
 
-# A file of upstream blocks for nginx; a server block of your own says "proxy_pass http://frontends;".
+# A file of upstream blocks for nginx; use one in your server block with "proxy_pass http://frontends;".
 nginx:
   - config: /etc/nginx/conf.d/frontends.conf
     services: [frontends]
     # template: /etc/rollcall/nginx.conf.tmpl
-    verify: 127.0.0.1:8999                # where nginx tells which generation it serves
+    verify: 127.0.0.1:8999                # where nginx reports the loaded version of this file
     # zone: eu-1a
     # reloads: {min_gap: 400ms, per_minute: 100, jitter: 100ms}
     check: [nginx, -t]
