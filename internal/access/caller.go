@@ -174,3 +174,8 @@ func (c *caller) MayAdminister() error {
 	}
 	return c.refusal("this", "the role "+roleAdmin)
 }
+
+// Roles returns the caller's roles, sorted and without duplicates. The page shows them.
+func (c *caller) Roles() []string {
+	return slices.Compact(slices.Sorted(slices.Values(c.roles)))
+}

@@ -204,17 +204,18 @@ func (n *Node) newHandler(version string) (http.Handler, error) {
 	}
 	n.ready = options.Ready
 	var api http.Handler
-	options.Page = n.newPage(options.Members, func(w http.ResponseWriter, r *http.Request) { api.ServeHTTP(w, r) })
+	options.Page = n.newPage(version, options.Members, func(w http.ResponseWriter, r *http.Request) { api.ServeHTTP(w, r) })
 	api = httpapi.New(n.store, options)
 	return n.protect(httpapi.KeepLocal(n.listener, hostsOf(n.cfg.Advertise), api)), nil
 }
 
-func (n *Node) newPage(members func() []httpapi.Member, api http.HandlerFunc) http.Handler {
+func (n *Node) newPage(version string, members func() []httpapi.Member, api http.HandlerFunc) http.Handler {
 	secret, _ := n.cfg.secretKeys() // openAccess has refused others.
 	return page.New(page.Options{
 		Name: n.cfg.Name, URLs: n.cfg.Advertise, Members: members, Store: n.store, API: api, Reports: config.DefaultReport, Secret: secret, Ready: n.synced,
-		Notes:  func(key registry.Key) []client.Note { return why.Notes(n.store, &n.clients, key) },
-		Writer: func(key registry.Key) string { return n.clients.Writer(n.store, key) },
+		Version: version,
+		Notes:   func(key registry.Key) []client.Note { return why.Notes(n.store, &n.clients, key) },
+		Writer:  func(key registry.Key) string { return n.clients.Writer(n.store, key) },
 	})
 }
 

@@ -143,7 +143,7 @@ func (p *Page) showAbsence(w http.ResponseWriter, r *http.Request) {
 		redirect(w, "../ui")
 		return
 	}
-	answer(w, http.StatusOK, execute("balancer-page", map[string]any{"Text": l.absences[i].problem(l.at).Text, "Of": l.absences[i].Absence}))
+	p.answerPlain(w, r, http.StatusOK, l.absences[i].problem(l.at).Text, execute("balancer-page", l.absences[i].Absence))
 }
 
 // forgetAbsence has the page miss a load balancer no longer, or the silent hosts of a service.
@@ -154,7 +154,7 @@ func (p *Page) forgetAbsence(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	err = p.change(r, func(ctx context.Context, c *client.Client) (err error) {
-		if slices.ContainsFunc(p.opts.rosterDirs(), key.IsBelow) {
+		if p.opts.isRosterKey(key) {
 			err = roster.Registry{Client: c}.ForgetKey(ctx, string(key))
 		} else {
 			now := time.Now().UTC().Format(time.RFC3339Nano)
@@ -163,7 +163,7 @@ func (p *Page) forgetAbsence(w http.ResponseWriter, r *http.Request) {
 		return err
 	})
 	if err != nil && !client.IsNotFound(err) { // Somebody else may have been faster.
-		refuse(w, http.StatusForbidden, err)
+		p.refuse(w, r, http.StatusForbidden, err)
 		return
 	}
 	redirect(w, "../ui")

@@ -35,7 +35,7 @@ type plan struct {
 // previewChange says what a change will do.
 func (p *Page) previewChange(w http.ResponseWriter, r *http.Request) {
 	if change := p.plan(w, r); change != nil {
-		answer(w, http.StatusOK, execute("change-page", change))
+		p.answerPlain(w, r, http.StatusOK, change.Title+"?", execute("change-page", change))
 	}
 }
 
@@ -46,15 +46,15 @@ func (p *Page) applyChange(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if err := p.change(r, change.apply); err != nil {
-		refuse(w, http.StatusConflict, err)
+		p.refuse(w, r, http.StatusConflict, err)
 		return
 	}
 	redirect(w, "host?key="+url.QueryEscape(string(change.host)))
 }
 
 // refuse says why nothing was changed.
-func refuse(w http.ResponseWriter, code int, err error) {
-	answer(w, code, execute("refused-page", err.Error()))
+func (p *Page) refuse(w http.ResponseWriter, r *http.Request, code int, err error) {
+	p.answerPlain(w, r, code, "Not changed", execute("refused-page", err.Error()))
 }
 
 // plan returns the change that a request asks for. If that cannot be made, it answers and returns nil.
@@ -74,11 +74,11 @@ func (p *Page) plan(w http.ResponseWriter, r *http.Request) (change *plan) {
 	switch {
 	case err != nil && (do == "add" || do == "edit"):
 		f.Problem = err.Error()
-		answer(w, http.StatusBadRequest, execute("form-page", f))
+		p.answerForm(w, r, http.StatusBadRequest, f)
 	case err != nil:
-		refuse(w, http.StatusConflict, err)
+		p.refuse(w, r, http.StatusConflict, err)
 	case !mayWrite(r, change.key):
-		refuse(w, http.StatusForbidden, fmt.Errorf("the rules do not let %s write %s", sender(r), change.key))
+		p.deny(w, r, change.key)
 	default:
 		change.Fields = r.Form
 		return change

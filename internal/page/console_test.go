@@ -51,10 +51,10 @@ func TestConsole(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.do(chromedp.Navigate(n.URL()))
-	b.press("Add a host", "Add a host to /web", "Show what")
+	b.press("Add a host", "Add a host to /web", "Preview")
 	b.fill("name", "fe2")
 	b.fill("addr", " 10.0.1.2:80")
-	b.press("Show what", "It gets the value 10.0.1.2:80", "Cancel")
+	b.press("Preview", "It gets the value 10.0.1.2:80", "Cancel")
 	has("/web/fe2", "404")
 	b.press("Add /web/fe2", "State up", "Remove")
 	has("/web/fe2", "10.0.1.2:80")
@@ -64,7 +64,7 @@ func TestConsole(t *testing.T) {
 
 	b.do(chromedp.Navigate(n.URL() + "/ui/edit?key=/web/fe1"))
 	b.fill("weight", "50")
-	b.press("Show what", "It becomes", "Cancel")
+	b.press("Preview", "It becomes", "Cancel")
 	b.press("Change", "Weight 50", "Drain the whole machine")
 	has("/web/fe1", `{"addr":"10.0.1.1:80","own":9007199254740993,"tags":{"team":"shop"},"weight":50}`)
 	b.press("Drain the whole machine", "/web/fe1 gets no new requests", "/xmpp/fe1 gets no new requests", "No other host of /xmpp works", "Cancel")
@@ -91,9 +91,9 @@ func TestConsoleRefuses(t *testing.T) {
 	before, _ := ask(t, http.MethodGet, n.URL()+"/v2/keys/", "", admin)
 	const add = "do=add&service=/web&name="
 	for _, tt := range []struct{ who, form, want string }{
-		{reader, add + "fe2&addr=10.0.1.3", "the rules do not let"},
-		{reader, "do=remove&key=/web/fe1", "the rules do not let"},
-		{reader, "do=drain-machine&key=/web/fe1", "the rules do not let"},
+		{reader, add + "fe2&addr=10.0.1.3", "permission denied"},
+		{reader, "do=remove&key=/web/fe1", "permission denied"},
+		{reader, "do=drain-machine&key=/web/fe1", "permission denied"},
 		{admin, add + "fe1&addr=10.0.1.3", "exists already"},
 		{admin, add + "..&addr=10.0.1.3", "a name has"},
 		{admin, add + "fe2&addr=:80", "cannot use this"},

@@ -41,12 +41,25 @@ func (p *Page) showForm(w http.ResponseWriter, r *http.Request) {
 	if f.Key != "" {
 		_, entry, err := p.editable(registry.Key(f.Key))
 		if err != nil {
-			refuse(w, http.StatusConflict, err)
+			p.refuse(w, r, http.StatusConflict, err)
 			return
 		}
 		f.fill(entry.Value)
 	}
-	answer(w, http.StatusOK, execute("form-page", f))
+	p.answerForm(w, r, http.StatusOK, f)
+}
+
+// answerForm sends a form, unless the viewer may not submit it.
+func (p *Page) answerForm(w http.ResponseWriter, r *http.Request, code int, f hostForm) {
+	title, key := "Edit "+f.Key, f.Key
+	if f.Key == "" {
+		title, key = "Add a host to "+f.Service, anyHostKey(f.Service)
+	}
+	if !mayWrite(r, key) {
+		p.deny(w, r, key)
+		return
+	}
+	p.answerPlain(w, r, code, title, execute("form-page", f))
 }
 
 // fill takes over the value of an entry. Of one that cannot be used it takes nothing.

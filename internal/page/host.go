@@ -25,6 +25,8 @@ type hostView struct {
 	hostRow
 	// MayDrain is true if the rules let the viewer drain and undrain the host.
 	MayDrain bool
+	// MayDrainMachine is true if they let the viewer drain and undrain all hosts of its machine.
+	MayDrainMachine bool
 	// MayEdit is true if its entry has no TTL, and the rules let the viewer change it.
 	MayEdit bool
 	// Renewer is who keeps an entry with a TTL alive.
@@ -78,7 +80,9 @@ func (p *Page) answerHost(w http.ResponseWriter, r *http.Request, code int, prob
 	for _, e := range view.elements() {
 		parts = append(parts, template.HTML(e.html)) //nolint:gosec // A template has made it.
 	}
-	answer(w, code, execute("host-page", map[string]any{"Path": view.Path, "Events": "host/events?key=" + url.QueryEscape(view.Path), "Problem": problem, "Parts": parts}))
+	answer(w, code, execute("host-page", map[string]any{
+		"Path": view.Path, "Events": "host/events?key=" + url.QueryEscape(view.Path), "Problem": problem, "Parts": parts, "Session": p.session(r),
+	}))
 }
 
 // viewHost returns what the sender of a request may see of the host that it names.
@@ -95,6 +99,10 @@ func (p *Page) viewHost(r *http.Request) (view hostView, there bool) {
 	view.hostRow = rowOf(s, h, l.at)
 	view.IsLast = s.isLeftEmpty(func(other fleet.Host) bool { return other.Key == h.Key })
 	view.IsFree, view.IsWholeMachine = h.IsDrained && s.IsFree(h), h.IsDrained && !hasMark
+	view.MayDrainMachine = h.Machine != "" && mayWrite(r, drain.Key(h.Machine))
+	if view.IsWholeMachine {
+		view.MayDrain = view.MayDrainMachine
+	}
 	view.MayEdit = hasEntry && view.Lease == "" && mayWrite(r, key)
 	if view.Lease != "" {
 		view.Renewer = p.renewer(registry.Key(key))
@@ -121,12 +129,6 @@ func (p *Page) streamHost(w http.ResponseWriter, r *http.Request) {
 		shown = now
 		return "", events, time.Now().Add(interval)
 	})
-}
-
-// mayWrite tells whether the rules let the sender of a request change a key.
-func mayWrite(r *http.Request, key string) bool {
-	caller := httpapi.CallerOf(r)
-	return caller == nil || caller.MayWrite(httpapi.Write{Key: registry.Key(key), KeepsValue: true}) == nil
 }
 
 // changeHost drains a host, or ends that.

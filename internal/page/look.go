@@ -23,8 +23,7 @@ type look struct {
 	id       string
 	at       time.Time
 	next     time.Time // when it is too old
-	title    string
-	summary  element
+	summary  summary
 	services []*service // those with a problem first
 	absences []absence
 	nodes    table
@@ -69,7 +68,7 @@ func (p *Page) newLook(now time.Time) *look {
 	}
 	slices.SortStableFunc(l.services, func(a, b *service) int { return int(b.urgency - a.urgency) })
 	sum.sort()
-	l.summary, l.title = newElement("summary", "summary", &sum), sum.Title()
+	l.summary = sum
 	return l
 }
 

@@ -23,6 +23,8 @@ type Options struct {
 	// Name is that of the node, URLs are where clients reach it.
 	Name string
 	URLs []string
+	// Version is the program's version.
+	Version string
 	// Members returns the other nodes. Nil if there are none.
 	Members func() []httpapi.Member
 	// Store has what the page shows.
@@ -95,21 +97,31 @@ const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src
 
 func protect(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		h := w.Header()
-		h.Set("Content-Security-Policy", policy)
-		h.Set("X-Content-Type-Options", "nosniff")
-		h.Set("Referrer-Policy", "same-origin") // With no-referrer a form of the page would come without its origin, as one of a stranger.
-		h.Set("Cache-Control", "no-cache")
+		setSecurityHeaders(w.Header(), policy)
 		next.ServeHTTP(w, r)
 	})
 }
 
+func setSecurityHeaders(h http.Header, contentPolicy string) {
+	h.Set("Content-Security-Policy", contentPolicy)
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set("Referrer-Policy", "same-origin") // With no-referrer the page's own forms would have no origin, and be refused.
+	h.Set("Cache-Control", "no-cache")
+}
+
 func (p *Page) show(w http.ResponseWriter, r *http.Request) {
 	l, query := p.look(), strings.TrimSpace(r.FormValue("q"))
-	top := execute("top", map[string]string{
-		"Events": "ui/events?" + url.Values{"from": {l.id}, "q": {query}}.Encode(), "Query": query, "Title": l.title, "Time": l.at.UTC().Format(time.TimeOnly),
+	v := p.view(l, query, p.permissions(r, l))
+	top := execute("top", map[string]any{
+		"Events": "ui/events?" + url.Values{"from": {v.id}, "q": {query}}.Encode(), "Query": query, "Title": l.summary.Title(),
+		"Time": l.at.UTC().Format(time.TimeOnly), "Session": p.session(r),
 	})
-	answer(w, http.StatusOK, top+p.view(l, query).html()+execute("bottom", nil))
+	answer(w, http.StatusOK, top+v.html()+execute("bottom", nil))
+}
+
+// answerPlain sends a page without live updates.
+func (p *Page) answerPlain(w http.ResponseWriter, r *http.Request, code int, title, content string) {
+	answer(w, code, execute("plain-top", map[string]any{"Title": title, "Session": p.session(r)})+content+execute("plain-bottom", nil))
 }
 
 // answer sends a page.
@@ -147,7 +159,7 @@ func (p *Page) streamFleet(w http.ResponseWriter, r *http.Request) {
 	}
 	stream(w, r, func() (string, []string, time.Time) {
 		l := p.look()
-		v := p.view(l, query)
+		v := p.view(l, query, p.permissions(r, l))
 		events := p.changes(shown, v)
 		shown = v
 		return l.id, events, l.next

@@ -160,11 +160,11 @@ func TestSummary(t *testing.T) {
 		},
 		"a load balancer is missing": {
 			reports: map[string]string{"lb1": checked("lb1")}, missing: []reports.Absence{absent("lb1"), absent("lb2")},
-			want: "Visitors get answers. 1 problem.\nLoad balancer lb2 haproxy.cfg has not reported since TIME\nGone for good",
+			want: "Visitors get answers. 1 problem.\nLoad balancer lb2 haproxy.cfg has not reported since TIME\nForget",
 		},
 		"the only load balancer is missing": {
 			missing: []reports.Absence{absent("lb1")},
-			want:    "Nobody knows whether visitors get answers. 1 problem.\nLoad balancer lb1 haproxy.cfg has not reported since TIME\nGone for good",
+			want:    "Nobody knows whether visitors get answers. 1 problem.\nLoad balancer lb1 haproxy.cfg has not reported since TIME\nForget",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -97,7 +97,7 @@ func TestRules(t *testing.T) {
 		code         int
 		has          string // the body; without it what begins with "no "
 	}{
-		{"GET", "/ui", []string{html}, 401, "user authentication"},
+		{"GET", "/ui", []string{html}, 401, "Login required"},
 		{"GET", "/ui/events", nil, 401, "user authentication"},
 		{"GET", "/ui", []string{reader}, 200, "fe1"},
 		{"GET", "/ui", []string{admin}, 200, "no creds"},

@@ -58,8 +58,8 @@ type table struct {
 
 // A caption stands above a table, or in the place of a service that is folded.
 type caption struct {
-	Name, About           string
-	IsService, HasProblem bool
+	Name, About        string
+	MayAdd, HasProblem bool
 }
 
 // A hostRow is what the page shows of a host.

@@ -18,9 +18,9 @@ const (
 	maxViews = 32
 )
 
-// A view is what the page shows of a look for one search. All viewers with that search share it.
+// A view is what the page shows of a look for one search. All viewers with that search and the same permissions share it.
 type view struct {
-	id, query string // the id is that of the look
+	id, query string // the id is made of those of the look and the permissions
 	summary   element
 	tables    []table
 	rows      map[string]renderedRow // of all services, by their keys
@@ -29,23 +29,23 @@ type view struct {
 }
 
 // view returns what a look shows for a search.
-func (p *Page) view(l *look, query string) *view {
+func (p *Page) view(l *look, query string, may permissions) *view {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	last := &view{}
 	for _, v := range p.views {
 		if v.query == query {
-			if last = v; v.id == l.id {
+			if last = v; v.id == l.id+may.id {
 				return v
 			}
 		}
 	}
-	v := newView(l, query, last)
+	v := newView(l, query, may, last)
 	p.views = append(slices.Delete(p.views, 0, max(0, len(p.views)+1-maxViews)), v)
 	return v
 }
 
-// formerView returns the view of the look with an id; nil if it is not kept any more.
+// formerView returns the view with an id; nil if it is not kept any more.
 func (p *Page) formerView(id, query string) *view {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -58,15 +58,16 @@ func (p *Page) formerView(id, query string) *view {
 }
 
 // newView renders a view. It takes the rows that have not changed from the last one.
-func newView(l *look, query string, last *view) *view {
-	v := &view{id: l.id, query: query, summary: l.summary, rows: make(map[string]renderedRow, len(last.rows)), changes: map[string][]string{}}
+func newView(l *look, query string, may permissions, last *view) *view {
+	v := &view{id: l.id + may.id, query: query, rows: make(map[string]renderedRow, len(last.rows)), changes: map[string][]string{}}
+	v.summary = newElement("summary", "summary", may.restrict(l.summary))
 	folded := table{id: "services", kind: "services"}
 	for _, s := range l.services {
 		hosts, isFound := s.search(query)
 		if !isFound {
 			continue
 		}
-		about := caption{Name: string(s.prefix), About: s.about(), IsService: true, HasProblem: s.urgency > healthy}
+		about := caption{Name: string(s.prefix), About: s.about(), MayAdd: may.add[string(s.prefix)], HasProblem: s.urgency > healthy}
 		if len(v.rows) >= maxRows || query == "" && !about.HasProblem && len(l.services) > maxOpen {
 			folded.rows = append(folded.rows, newElement("service", idOf(fmt.Sprint(s.prefix, " ", s.urgency)), about)) // A row never moves.
 			continue

@@ -166,7 +166,18 @@ func (a *api) refuseCaller(w http.ResponseWriter, r *http.Request, err error) {
 	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
 		w.Header().Set("Connection", "close") // The client's next certificate comes with another connection.
 	}
+	if login, ok := a.opts.Page.(LoginPage); ok && isPagePath(r.URL.Path) && wantsHTML(r) {
+		w.Header().Add("Vary", "Accept")
+		login.ServeUnauthorized(w, r, err)
+		return
+	}
 	Unauthorized(w, err, a.store.Index())
+}
+
+// LoginPage is an optional interface of [Options.Page]. Without it, browsers get the same JSON error as other clients.
+type LoginPage interface {
+	// ServeUnauthorized answers a browser that asks for the page without valid credentials. It must send status 401; WWW-Authenticate is set.
+	ServeUnauthorized(w http.ResponseWriter, r *http.Request, cause error)
 }
 
 // Unauthorized answers like etcd to a client without permission.

@@ -69,7 +69,7 @@ func (a *api) pageRoutes(notFound http.Handler) []Route {
 	}
 	page := a.instrument(pageRoute, a.opts.Page)
 	root := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if strings.Contains(r.Header.Get("Accept"), "text/html") {
+		if wantsHTML(r) {
 			w.Header().Set("Vary", "Accept")
 			page.ServeHTTP(w, r)
 			return
@@ -77,6 +77,12 @@ func (a *api) pageRoutes(notFound http.Handler) []Route {
 		notFound.ServeHTTP(w, r)
 	})
 	return []Route{{"/", root}, {pagePath, page}, {pageRoute, page}, {pageEvents, a.instrument(pageEvents, a.opts.Page)}}
+}
+
+func wantsHTML(r *http.Request) bool { return strings.Contains(r.Header.Get("Accept"), "text/html") }
+
+func isPagePath(p string) bool {
+	return p == "/" || p == pagePath || strings.HasPrefix(p, pagePath+"/")
 }
 
 // keysHandler splits the keys API in two for the metrics: what answers at once and
