@@ -53,7 +53,7 @@ func TestBalancersCommand(t *testing.T) {
 	}
 	nodetest.WantMetrics(t, n.URL(), "rollcall_silent_balancers 3")
 
-	if page := nodetest.Answer(t, http.MethodGet, n.URL()+"/ui", ""); !strings.Contains(page, "<button>Forget</button>") || !strings.Contains(page, `value="`+byPage+`"`) {
+	if page := nodetest.Answer(t, http.MethodGet, n.URL()+"/ui", ""); !strings.Contains(page, ">Forget<") || !strings.Contains(page, `value="`+byPage+`"`) {
 		t.Errorf("the page has no button for the member:\n%s", page)
 	}
 	nodetest.Answer(t, http.MethodPost, n.URL()+"/ui/forget", "key="+url.QueryEscape(byPage))

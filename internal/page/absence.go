@@ -27,7 +27,7 @@ type absence struct {
 }
 
 func (a absence) problem(now time.Time) problem {
-	what := " does not report"
+	what := " is not reporting"
 	if !a.Since.IsZero() {
 		what = " has not reported since " + text.Clock(a.Since, now)
 	}
@@ -150,7 +150,7 @@ func (p *Page) showAbsence(w http.ResponseWriter, r *http.Request) {
 func (p *Page) forgetAbsence(w http.ResponseWriter, r *http.Request) {
 	key, err := registry.ParseKey(r.PostFormValue("key"))
 	if err != nil || key == registry.Root {
-		http.Error(w, "This is neither a load balancer nor a service.", http.StatusBadRequest)
+		http.Error(w, "Invalid key: expected a load balancer or a service.", http.StatusBadRequest)
 		return
 	}
 	err = p.change(r, func(ctx context.Context, c *client.Client) (err error) {

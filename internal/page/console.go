@@ -60,7 +60,7 @@ func (p *Page) refuse(w http.ResponseWriter, r *http.Request, code int, err erro
 // plan returns the change that a request asks for. If that cannot be made, it answers and returns nil.
 func (p *Page) plan(w http.ResponseWriter, r *http.Request) (change *plan) {
 	f, do := readForm(r), r.FormValue("do")
-	err := errors.New("this is no change that the page knows")
+	err := errors.New("unknown action: expected add, edit, remove or drain-machine")
 	switch do {
 	case "add":
 		change, err = p.planAdd(f)
@@ -89,19 +89,19 @@ func (p *Page) plan(w http.ResponseWriter, r *http.Request) (change *plan) {
 func (p *Page) planAdd(f hostForm) (*plan, error) {
 	key, err := registry.ParseKey(f.Service + "/" + f.Name)
 	if err != nil || !pool.IsWord(f.Name) || strings.HasPrefix(f.Name, "_") || string(key.Parent()) != f.Service {
-		return nil, errors.New("a name has letters, digits and ._-, and does not begin with _")
+		return nil, errors.New("invalid name: use only letters, digits and ._-, and do not start with _")
 	}
 	s := p.look().serviceOf(key)
 	if s == nil || p.reader.isSecret(key) {
-		return nil, errors.New("there is no such service")
+		return nil, errors.New("no such service")
 	}
 	if _, err := p.opts.Store.Get(key, registry.GetOptions{}); err == nil {
-		return nil, fmt.Errorf("%s exists already", key)
+		return nil, fmt.Errorf("%s already exists", key)
 	}
 	value, err := f.value("")
 	return &plan{
 		Title: "Add " + string(key), key: string(key), host: key, Warnings: s.obstacles(key, value),
-		Says: []string{"It gets the value " + value, s.prospect(f), "It has no TTL, and stays until somebody removes it."},
+		Says: []string{"Value: " + value, s.prospect(f), "The entry has no TTL and stays until it is removed."},
 		apply: func(ctx context.Context, c *client.Client) error {
 			_, err := c.Create(ctx, string(key), value, client.CreateOptions{})
 			return err
@@ -115,12 +115,12 @@ func (p *Page) planEdit(f hostForm) (*plan, error) {
 		return nil, err
 	}
 	if reports.ValueHash(entry.Value) != f.Was {
-		return nil, errors.New("somebody has changed this host meanwhile: open its page again")
+		return nil, errors.New("the host was modified after you opened the form: reload its page")
 	}
 	value, err := f.value(entry.Value)
 	return &plan{
 		Title: "Change " + f.Key, key: f.Key, host: entry.Key, Warnings: s.obstacles(entry.Key, value),
-		Says: []string{"Its value is " + entry.Value, "It becomes " + value, s.prospect(f)},
+		Says: []string{"Current value: " + entry.Value, "New value: " + value, s.prospect(f)},
 		apply: func(ctx context.Context, c *client.Client) error {
 			_, err := c.Set(ctx, f.Key, value, client.SetOptions{PrevIndex: entry.ModifiedIndex})
 			return err
@@ -135,7 +135,7 @@ func (p *Page) planRemove(key registry.Key) (*plan, error) {
 	}
 	return &plan{
 		Title: "Remove " + string(key), key: string(key), host: key,
-		Says:     []string{"Its value is " + entry.Value, "Load balancers send it no new requests, and let it finish those that it has."},
+		Says:     []string{"Current value: " + entry.Value, "Load balancers send it no new requests. Requests in flight can finish."},
 		Warnings: s.warnIfLeftEmpty(func(h fleet.Host) bool { return h.Key == s.name(key) }),
 		apply: func(ctx context.Context, c *client.Client) error {
 			_, err := c.Delete(ctx, string(key), client.DeleteOptions{PrevIndex: entry.ModifiedIndex})
@@ -167,11 +167,11 @@ func (p *Page) planDrainMachine(key registry.Key, mark drain.Mark) (*plan, error
 		}
 		change.Warnings = append(change.Warnings, s.warnIfLeftEmpty(goes)...)
 	}
-	change.Says = append(change.Says, "That holds until somebody undrains the machine, also for what it registers later.")
+	change.Says = append(change.Says, "This applies until the machine is undrained, including to hosts that it registers later.")
 	return change, nil
 }
 
-var errNoHost = errors.New("there is no such host")
+var errNoHost = errors.New("no such host")
 
 // editable returns the entry of a host that the page shows and nobody renews, and its service.
 func (p *Page) editable(key registry.Key) (*service, *registry.Node, error) {
@@ -193,7 +193,7 @@ func (s *service) warnIfLeftEmpty(goes func(fleet.Host) bool) []string {
 	if !s.isLeftEmpty(goes) {
 		return nil
 	}
-	return []string{"No other host of " + string(s.prefix) + " works. Its visitors will get no answer."}
+	return []string{string(s.prefix) + " has no other healthy host. This change causes an outage."}
 }
 
 // prospect says when the host of a form gets requests. Only lbsync can tell whether it accepts the value.
@@ -201,9 +201,9 @@ func (s *service) prospect(f hostForm) string {
 	const conditions = "if they accept the value and the host passes their health check."
 	switch {
 	case len(s.Reports) == 0:
-		return "No load balancer reports on " + string(s.prefix) + ", so it is not known whether it gets requests."
+		return "No load balancer reports on " + string(s.prefix) + ", so it is unknown whether the host will get requests."
 	case f.Backup:
-		return "Load balancers send it requests when all other hosts are out, " + conditions
+		return "Load balancers send it requests when all other hosts are unavailable, " + conditions
 	}
 	return "Load balancers send it requests " + conditions
 }
@@ -215,24 +215,24 @@ func (s *service) obstacles(key registry.Key, value string) (warnings []string) 
 		return nil // The form is refused.
 	}
 	if _, _, err := net.SplitHostPort(addr); err != nil {
-		warnings = append(warnings, "The address has no port. It gets no requests unless lbsync.yaml gives the service a port.")
+		warnings = append(warnings, "The address has no port. The host gets no requests unless lbsync.yaml sets a port for the service.")
 	}
 	if server.Host != "" {
-		warnings = append(warnings, "The address is a host name. It gets no requests unless lbsync.yaml gives the service host_names: true.")
+		warnings = append(warnings, "The address is a host name. The host gets no requests unless lbsync.yaml sets host_names: true for the service.")
 	}
 	if server.State != pool.Up {
-		warnings = append(warnings, "The value says "+string(server.State)+", so it gets no new requests.")
+		warnings = append(warnings, "The state is "+string(server.State)+", so the host gets no new requests.")
 	}
 	isDrained := func(marks map[string]string, name string) bool {
 		mark, there := marks[name]
 		return there && !drain.Parse(mark).Over(time.Now())
 	}
 	if isDrained(s.Drained, s.name(key)) || isDrained(s.Machines, drain.Machine(s.name(key), server.InstanceID)) {
-		warnings = append(warnings, "This host or its machine is drained. It gets no requests until somebody undrains it.")
+		warnings = append(warnings, "This host or its machine is drained. It gets no requests until it is undrained.")
 	}
 	for _, h := range s.hosts {
 		if _, hasEntry := s.Entries[h.Key]; hasEntry && h.Addr == addr && h.Key != s.name(key) {
-			warnings = append(warnings, h.Key+" has this address, too. Load balancers use only one of the two entries.")
+			warnings = append(warnings, h.Key+" has the same address. Load balancers use only one of the two entries.")
 		}
 	}
 	return warnings

@@ -54,20 +54,20 @@ func TestConsole(t *testing.T) {
 	b.press("Add a host", "Add a host to /web", "Preview")
 	b.fill("name", "fe2")
 	b.fill("addr", " 10.0.1.2:80")
-	b.press("Preview", "It gets the value 10.0.1.2:80", "Cancel")
+	b.press("Preview", "Value: 10.0.1.2:80", "Cancel")
 	has("/web/fe2", "404")
 	b.press("Add /web/fe2", "State up", "Remove")
 	has("/web/fe2", "10.0.1.2:80")
-	b.press("Remove", "no visitors", "Cancel")
+	b.press("Remove", "no outage", "Cancel")
 	b.press("Remove /web/fe2", "State gone")
 	has("/web/fe2", "404")
 
 	b.do(chromedp.Navigate(n.URL() + "/ui/edit?key=/web/fe1"))
 	b.fill("weight", "50")
-	b.press("Preview", "It becomes", "Cancel")
+	b.press("Preview", "New value", "Cancel")
 	b.press("Change", "Weight 50", "Drain the whole machine")
 	has("/web/fe1", `{"addr":"10.0.1.1:80","own":9007199254740993,"tags":{"team":"shop"},"weight":50}`)
-	b.press("Drain the whole machine", "/web/fe1 gets no new requests", "/xmpp/fe1 gets no new requests", "No other host of /xmpp works", "Cancel")
+	b.press("Drain the whole machine", "/web/fe1 gets no new requests", "/xmpp/fe1 gets no new requests", "/xmpp has no other healthy host", "Cancel")
 	b.fill("reason", "new disk")
 	b.press("Drain the machine fe1", "(new disk)", "All hosts of the machine fe1 get requests again")
 
@@ -94,17 +94,17 @@ func TestConsoleRefuses(t *testing.T) {
 		{reader, add + "fe2&addr=10.0.1.3", "permission denied"},
 		{reader, "do=remove&key=/web/fe1", "permission denied"},
 		{reader, "do=drain-machine&key=/web/fe1", "permission denied"},
-		{admin, add + "fe1&addr=10.0.1.3", "exists already"},
-		{admin, add + "..&addr=10.0.1.3", "a name has"},
-		{admin, add + "fe2&addr=:80", "cannot use this"},
+		{admin, add + "fe1&addr=10.0.1.3", "already exists"},
+		{admin, add + "..&addr=10.0.1.3", "invalid name"},
+		{admin, add + "fe2&addr=:80", "invalid host entry"},
 		{admin, add + "fe2&addr=10.0.1.3&weight=0", "from 1 to 256"},
 		{admin, "do=add&service=/conf&name=x&addr=10.0.1.3", "no such service"},
-		{admin, "do=edit&key=/web/fe1&was=0&addr=10.0.1.3", "has changed this host meanwhile"},
+		{admin, "do=edit&key=/web/fe1&was=0&addr=10.0.1.3", "was modified after"},
 		{admin, "do=edit&key=/web/alive&addr=10.0.1.3", "renewed by token &#34;admin&#34; 127.0.0.1"},
 		{admin, "do=remove&key=/web/alive", "renewed by"},
 		{admin, "do=remove&key=/web/secret", "no such host"},
 		{admin, "do=remove&key=/conf/a", "no such host"},
-		{admin, "do=x", "no change"},
+		{admin, "do=x", "unknown action"},
 	} {
 		if resp, body := ask(t, http.MethodPost, n.URL()+"/ui/change", tt.form, tt.who); resp.StatusCode < 400 || !strings.Contains(body, tt.want) {
 			t.Errorf("%s: %d %s", tt.form, resp.StatusCode, textOf(body))

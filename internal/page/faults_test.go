@@ -76,8 +76,8 @@ func TestFaults(t *testing.T) {
 			return strings.HasPrefix(eval[string](b, "document.title"), text)
 		})
 	}
-	visit("Visitors get answers.")
-	b.says("", "Visitors get answers. The only load balancer serves 3 hosts.")
+	visit("Requests succeed.")
+	b.says("", "Requests succeed. The only load balancer serves 3 hosts.")
 
 	nodetest.Set(t, c, "/web/a b", "127.0.0.9:9")
 	nodetest.Set(t, c, "/web/portless", "127.0.0.9")
@@ -85,8 +85,8 @@ func TestFaults(t *testing.T) {
 	servers[0].Close()
 	b.sees(patience, "/web/a b: cannot be used: a key has letters", "/web/portless: cannot be used: write the port", "lb2 haproxy.cfg has not reported since",
 		"/web/fe1: the load balancer's health check fails", "Connection refused")
-	visit("Visitors get answers.")
-	b.says("warn", "Visitors get answers. 4 problems.")
+	visit("Requests succeed.")
+	b.says("warn", "Requests succeed. 4 problems.")
 
 	nodetest.Set(t, c, drain.Key("/web/fe1"), "")
 	nodetest.Set(t, c, drain.Key("/web/fe2"), "")
@@ -94,8 +94,8 @@ func TestFaults(t *testing.T) {
 	b.says("warn outage", "Visitors of /web get no answer: no host is in service")
 	nodetest.Remove(t, c, drain.Key("/web/fe2"))
 	b.sees(patience, "no get no answer")
-	visit("Visitors get answers.")
-	b.says("warn", "Visitors get answers.")
+	visit("Requests succeed.")
+	b.says("warn", "Requests succeed.")
 	status.Store(http.StatusInternalServerError) // The host still passes its check.
 	visit("Visitors of /web get no answer: most requests end in a 5xx")
 	servers[1].Close()
@@ -118,7 +118,7 @@ func TestNodeHangs(t *testing.T) {
 	func() {
 		hangs.Lock()
 		defer hangs.Unlock()
-		b.sees(patience, "This registry node does not answer", "no live")
+		b.sees(patience, "This registry node is not responding", "no live")
 	}()
-	b.sees(patience, "live", "no does not answer")
+	b.sees(patience, "live", "no not responding")
 }

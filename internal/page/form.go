@@ -75,9 +75,9 @@ func (f *hostForm) value(former string) (string, error) {
 	weight, err := strconv.Atoi(cmp.Or(f.Weight, strconv.Itoa(pool.DefaultWeight)))
 	switch {
 	case err != nil || weight < 1 || weight > pool.MaxWeight:
-		return "", fmt.Errorf("the weight is a number from 1 to %d", pool.MaxWeight)
+		return "", fmt.Errorf("invalid weight: must be a number from 1 to %d", pool.MaxWeight)
 	case f.Zone != "" && !pool.IsWord(f.Zone):
-		return "", errors.New("a zone has letters, digits and ._-")
+		return "", errors.New("invalid zone: use only letters, digits and ._-")
 	}
 	var kept map[string]json.RawMessage
 	_ = json.Unmarshal([]byte(former), &kept) // A plain address has no fields.
@@ -101,7 +101,7 @@ func (f *hostForm) value(former string) (string, error) {
 		_, err = pool.ParseValue(string(value), 1)
 	}
 	if rejected, ok := errors.AsType[*pool.RejectError](err); ok {
-		return "", errors.New("load balancers cannot use this: " + rejected.Reason.Help())
+		return "", errors.New("invalid host entry: " + rejected.Reason.Help())
 	}
 	if len(fields) == 1 {
 		return pool.Canonical(f.Addr), err

@@ -73,7 +73,7 @@ func (p *Page) showHost(w http.ResponseWriter, r *http.Request) {
 func (p *Page) answerHost(w http.ResponseWriter, r *http.Request, code int, problem string) {
 	view, there := p.viewHost(r)
 	if !there {
-		http.Error(w, "Nothing is known of such a host.", http.StatusNotFound)
+		http.Error(w, "Host not found.", http.StatusNotFound)
 		return
 	}
 	parts := []template.HTML{}
@@ -144,7 +144,7 @@ func (p *Page) changeHost(w http.ResponseWriter, r *http.Request) {
 				err = nil // Somebody else was faster.
 			}
 		default:
-			err = errors.New("this is neither drain nor undrain")
+			err = errors.New("invalid action: expected drain or undrain")
 		}
 		return err
 	})

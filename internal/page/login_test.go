@@ -161,7 +161,8 @@ func TestLoginPage(t *testing.T) {
 		for _, url := range []string{"/", "/ui", "/ui/host?key=/web/fe1"} {
 			got := browse(h, token, url)
 			header, body := got.Header(), got.Body.String()
-			if got.Code != http.StatusUnauthorized || header.Get("WWW-Authenticate") != `Basic realm="rollcall"` || !strings.HasPrefix(header.Get("Content-Type"), "text/html") {
+			if got.Code != http.StatusUnauthorized || header.Get("WWW-Authenticate") != `Basic realm="rollcall"` ||
+				!strings.HasPrefix(header.Get("Content-Type"), "text/html") {
 				t.Errorf("%s with %q: %d %v", url, token, got.Code, header)
 			}
 			if !strings.Contains(body, "<h1>"+want) || !strings.Contains(body, "registry token create --role reader") || strings.Contains(body, "1.2.3") {

@@ -51,7 +51,7 @@ func (p *Page) newLook(now time.Time) *look {
 	l := &look{id: strconv.FormatUint(rand.Uint64(), 36), at: now}
 	var sum summary
 	if err := p.opts.Ready(); err != nil {
-		sum.add(problem{Problem: fleet.Problem{Text: "This node does not know the hosts yet: " + err.Error()}, Link: "#nodes"})
+		sum.add(problem{Problem: fleet.Problem{Text: "This node is not ready: " + err.Error()}, Link: "#nodes"})
 		sum.isBlind = true
 	} else {
 		l.services, l.absences = p.reader.services(now), p.reader.absences()

@@ -78,8 +78,8 @@ func New(o Options) *Page {
 	mux.Handle("GET /ui/assets/", http.StripPrefix("/ui/", http.FileServerFS(assets)))
 	origin := http.NewCrossOriginProtection() // whatever pages may use the API
 	origin.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		http.Error(w, "This form is not from a page of "+r.Host+". A proxy in front of the page must keep the Host header, "+
-			"in nginx by proxy_set_header Host $http_host;", http.StatusForbidden)
+		http.Error(w, "Cross-origin request refused: the form is not from "+r.Host+". A reverse proxy must pass on the Host header; "+
+			"in nginx: proxy_set_header Host $http_host;", http.StatusForbidden)
 	}))
 	p.Handler = protect(origin.Handler(mux))
 	return p

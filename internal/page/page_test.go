@@ -105,7 +105,7 @@ Registry node n1 is missing since TIME
 |fe2|10.0.1.2|drained by anna@admin1||50|b||none||
 |fe3||rejected (FORMS)|TIME|||60m|none||
 |fe4|10.0.1.4|drained by the group web||100|||none||
-|fe9|10.0.1.9:8080|held (not registered any more)|||||both||
+|fe9|10.0.1.9:8080|held (no longer registered)|||||both||
 /services/mail
  1 up Add a host
 |Host|Address|State|Since, UTC|Weight|Zone|Lease|Served by|Requests|Errors
@@ -113,7 +113,7 @@ Registry node n1 is missing since TIME
 Nodes
  2 up, 1 missing
 |Node|Health|Address
-|n1|missing since TIME| If it is gone for good: registry members --forget n1
+|n1|missing since TIME| To remove it permanently: registry members --forget n1
 |n2|up (this node)|http://10.0.0.2:4001
 |n3|up|http://10.0.0.3:4001`
 	want = strings.ReplaceAll(want, "FORMS", template.HTMLEscapeString(pool.ReasonSyntax.Help()))
@@ -147,11 +147,11 @@ func TestSummary(t *testing.T) {
 	}{
 		"all well": {
 			reports: map[string]string{"lb1": checked("lb1"), "lb2": checked("lb2")},
-			want:    "Visitors get answers. Both load balancers serve the same 2 hosts.",
+			want:    "Requests succeed. Both load balancers serve the same 2 hosts.",
 		},
 		"one host is sick": {
 			reports: map[string]string{"lb1": checked("lb1", "10.0.1.1:80")},
-			want:    "Visitors get answers. 1 problem.\n/web/fe1: the load balancer&#39;s health check fails", has: "(fails the check of lb1 haproxy.cfg)",
+			want:    "Requests succeed. 1 problem.\n/web/fe1: the load balancer&#39;s health check fails", has: "(fails the check of lb1 haproxy.cfg)",
 		},
 		"all hosts are sick": {
 			reports: map[string]string{"lb1": sick}, want: "Visitors of /web get no answer: all 2 hosts fail the load balancer&#39;s check\n" +
@@ -160,11 +160,11 @@ func TestSummary(t *testing.T) {
 		},
 		"a load balancer is missing": {
 			reports: map[string]string{"lb1": checked("lb1")}, missing: []reports.Absence{absent("lb1"), absent("lb2")},
-			want: "Visitors get answers. 1 problem.\nLoad balancer lb2 haproxy.cfg has not reported since TIME\nForget",
+			want: "Requests succeed. 1 problem.\nLoad balancer lb2 haproxy.cfg has not reported since TIME\nForget",
 		},
 		"the only load balancer is missing": {
 			missing: []reports.Absence{absent("lb1")},
-			want:    "Nobody knows whether visitors get answers. 1 problem.\nLoad balancer lb1 haproxy.cfg has not reported since TIME\nForget",
+			want:    "Traffic status is unknown. 1 problem.\nLoad balancer lb1 haproxy.cfg has not reported since TIME\nForget",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -133,7 +133,7 @@ func rowOf(s *service, h fleet.Host, now time.Time) hostRow {
 	case h.Note != "":
 		row.Note = "(" + h.Note + ")"
 	case h.State == fleet.StateHeld:
-		row.Note = "(not registered any more)"
+		row.Note = "(no longer registered)"
 	}
 	counted := s.TrafficOf(h)
 	row.Rate, row.Errors, row.Check = counted.Rate(), counted.ErrorShare(), counted.Check

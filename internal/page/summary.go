@@ -114,9 +114,9 @@ func (s *summary) Sentence() string {
 	first := s.evidence.sentence() + " "
 	switch {
 	case s.isBlind:
-		first = "Nobody knows whether visitors get answers. "
+		first = "Traffic status is unknown. "
 	case len(s.balancers) == 0 && s.known == 0:
-		first = "No host is registered. "
+		first = "No hosts are registered. "
 	case len(s.balancers) == 0:
 		first = text.Count(s.known, "host") + " registered. "
 	}
@@ -125,7 +125,7 @@ func (s *summary) Sentence() string {
 	case len(s.Problems) > 0:
 		return first + text.Count(len(s.texts), "problem") + "."
 	case n == 0:
-		return first + "No load balancer reports what it serves."
+		return first + "No load balancer is reporting."
 	case n == 1:
 		return first + "The only load balancer serves " + hosts + "."
 	case n == 2:

@@ -59,11 +59,11 @@ func (e *evidence) sentence() string {
 	case e.degraded:
 		return "Some requests have failed."
 	case n > 0 && n == e.services:
-		return "Visitors get answers."
+		return "Requests succeed."
 	case n > most:
-		return fmt.Sprintf("Visitors of %s and %d more get answers.", strings.Join(e.answering[:most-1], ", "), n-most+1)
+		return fmt.Sprintf("Requests to %s and %d more succeed.", strings.Join(e.answering[:most-1], ", "), n-most+1)
 	case n > 0:
-		return "Visitors of " + strings.Join(e.answering, ", ") + " get answers."
+		return "Requests to " + strings.Join(e.answering, ", ") + " succeed."
 	case !e.counted:
 		return "Requests are not counted."
 	case e.uncounted:
@@ -71,7 +71,7 @@ func (e *evidence) sentence() string {
 	case e.connecting:
 		return "Hosts accept connections."
 	case e.busy:
-		return "Too few answers to tell whether the hosts work."
+		return "Too few responses to judge host health."
 	}
 	return "No requests in the last minute."
 }

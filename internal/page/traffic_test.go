@@ -51,14 +51,14 @@ func TestFirstLineRestsOnCounters(t *testing.T) {
 		a, b map[string]traffic.Service
 		want string
 	}{
-		{good, good, "Visitors get answers. Both load balancers serve the same 4 hosts."},
-		{good, idle, "Visitors get answers. "}, // A standby balancer.
+		{good, good, "Requests succeed. Both load balancers serve the same 4 hosts."},
+		{good, idle, "Requests succeed. "}, // A standby balancer.
 		{idle, idle, "No requests in the last minute. "},
 		{nil, nil, "Requests are not counted. "},
 		{good, nil, "Not all requests are counted. "},
-		{are(traffic.Idle, traffic.Answering), idle, "Visitors of /web get answers. "},
+		{are(traffic.Idle, traffic.Answering), idle, "Requests to /web succeed. "},
 		{are(traffic.Connecting, traffic.Idle), idle, "Hosts accept connections. "},
-		{are(traffic.Unclear, "of a later release"), idle, "Too few answers to tell"},
+		{are(traffic.Unclear, "of a later release"), idle, "Too few responses to judge"},
 		{are(traffic.Answering, traffic.Degraded), good, "Some requests have failed. 1 problem.\n/web: 20% of the requests of the last minute have failed"},
 		{hangs, hangs, "Visitors of /web get no answer: requests wait"},
 		{good, hangs, "Visitors of /web get no answer from lb haproxy.cfg: requests wait"},
@@ -114,12 +114,12 @@ func TestPreviewPromisesNoRequests(t *testing.T) {
 		add + "new&addr=fe3.example:80":     "host_names: true",
 		add + "old&addr=10.0.1.3:80":        "is drained",
 		add + "box&addr=10.0.1.3:80":        "is drained",
-		add + "new&addr=10.0.1.1:80":        "fe1 has this address",
-		add + "b&addr=10.0.1.3:80&backup=1": "when all other hosts are out",
+		add + "new&addr=10.0.1.1:80":        "fe1 has the same address",
+		add + "b&addr=10.0.1.3:80&backup=1": "when all other hosts are unavailable",
 
 		"do=add&service=/mail&name=m2&addr=10.0.2.2:25":                              "No load balancer reports on /mail",
 		"do=edit&key=/web/fe1&addr=10.0.1.1&was=" + reports.ValueHash("10.0.1.1:80"): "has no port",
-		"do=edit&key=/web/fe2&addr=10.0.1.2:80&was=" + reports.ValueHash(down):       "The value says down",
+		"do=edit&key=/web/fe2&addr=10.0.1.2:80&was=" + reports.ValueHash(down):       "The state is down",
 	} {
 		if got := textOf(get(t, p, "/ui/change?"+query).Body.String()); !strings.Contains(got, want) {
 			t.Errorf("%s: no %q in:\n%s", query, want, got)

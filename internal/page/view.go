@@ -74,7 +74,7 @@ func newView(l *look, query string, may permissions, last *view) *view {
 		}
 		shown := s.mostUrgent(hosts, maxRows-len(v.rows), l.at)
 		if len(shown) < len(hosts) {
-			about.About += fmt.Sprintf("; %d are not shown: search for them", len(hosts)-len(shown))
+			about.About += fmt.Sprintf("; %d are not shown: use the search", len(hosts)-len(shown))
 		}
 		t := table{id: idOf(about.Name), kind: "hosts", caption: newElement("caption", idOf(about.Name)+"c", about)}
 		for _, h := range shown {

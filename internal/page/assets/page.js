@@ -6,10 +6,10 @@ let latest = Date.now();
 
 function lost() {
   if (!fresh.classList.contains("warn")) {
-    fresh.textContent = "no answer since " + new Date(latest).toISOString().slice(11, 19) + " UTC";
+    fresh.textContent = "no response since " + new Date(latest).toISOString().slice(11, 19) + " UTC";
     fresh.classList.add("warn");
-    stale.textContent = "This registry node does not answer. What follows may be out of date: open the page of another node.";
-    document.title = "This registry node does not answer - Rollcall";
+    stale.textContent = "This registry node is not responding. The data below may be stale. Open the page of another node.";
+    document.title = "This registry node is not responding - Rollcall";
   }
 }
 
