@@ -8,7 +8,7 @@ import (
 
 const (
 	refusedName = "rollcall_access_refused_requests_total"
-	refusedHelp = "Requests that were refused because of the credentials or the rules."
+	refusedHelp = "Requests rejected because of their credentials or the access rules."
 )
 
 // NewRefusedCollector returns the counter of refused requests for a node that has no rules and asks for certificates.
@@ -30,11 +30,11 @@ func NewAccessCollector(stats func() access.Stats) *Access {
 		rows: []row[access.Stats]{
 			newRow(prometheus.CounterValue, refusedName, refusedHelp,
 				func(s access.Stats) float64 { return float64(s.Refused) }),
-			newRow(prometheus.GaugeValue, "rollcall_access_last_reload_success", "1 if the rules file, as it was last looked at, is in use.",
+			newRow(prometheus.GaugeValue, "rollcall_access_last_reload_success", "1 if the latest reload of the access rules succeeded.",
 				func(s access.Stats) float64 { return boolean(!s.Unusable) }),
 		},
 		keysEnd: prometheus.NewDesc("rollcall_access_issuer_keys_expiry_timestamp_seconds",
-			"Until when an issuer's public keys are good if no newer ones can be fetched, 0 without keys.", []string{"issuer"}, nil),
+			"Time at which the cached public keys of an issuer expire, 0 without keys.", []string{"issuer"}, nil),
 	}
 }
 
@@ -60,6 +60,6 @@ func (c *Access) Collect(ch chan<- prometheus.Metric) {
 // NewAuditCollector returns the metric of the audit log.
 func NewAuditCollector(lost func() uint64) prometheus.Collector {
 	return prometheus.NewCounterFunc(prometheus.CounterOpts{
-		Name: "rollcall_audit_lost_lines_total", Help: "Changes that are not in the audit log, since the disk was too slow or full.",
+		Name: "rollcall_audit_lost_lines_total", Help: "Audit log lines lost because the disk was too slow or full.",
 	}, func() float64 { return float64(lost()) })
 }

@@ -20,13 +20,13 @@ func NewDisk() *Disk {
 	return &Disk{
 		commits: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:                           "rollcall_disk_commit_duration_seconds",
-			Help:                           "Time of the commits that were synced to disk; writes without a TTL wait for one, several for the same.",
+			Help:                           "Duration of commits synced to disk. A write without a TTL waits for one; several writes can share it.",
 			Buckets:                        []float64{.0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5},
 			NativeHistogramBucketFactor:    1.1,
 			NativeHistogramMaxBucketNumber: 100,
 		}),
 		rows: []row[disk.Stats]{
-			newRow(prometheus.GaugeValue, "rollcall_disk_healthy", "Whether the disk takes writes: 1, or 0 while it refuses them, hangs, or is lost until the next start.",
+			newRow(prometheus.GaugeValue, "rollcall_disk_healthy", "1 if the disk accepts writes, 0 while it fails, hangs, or is unusable until a restart.",
 				func(s disk.Stats) float64 { return boolean(s.Err == nil) }),
 			newRow(prometheus.GaugeValue, "rollcall_disk_bytes", "Size of the journal on disk.",
 				func(s disk.Stats) float64 { return float64(s.Bytes) }),

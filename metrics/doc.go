@@ -22,7 +22,7 @@ func NewRegistry(version string, cs ...prometheus.Collector) *prometheus.Registr
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name:        "rollcall_build_info",
-			Help:        "1, labelled with the version of the program.",
+			Help:        "Always 1, labeled with the program's version.",
 			ConstLabels: prometheus.Labels{"version": version},
 		}, func() float64 { return 1 }),
 	)

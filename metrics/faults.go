@@ -8,7 +8,7 @@ import (
 
 // NewFaultsCollector returns the gauge of a process's current faults, by kind.
 func NewFaultsCollector(set *faults.Set) prometheus.Collector {
-	desc := prometheus.NewDesc("rollcall_faults", "What the process currently fails to do, by kind; its status names the causes.", []string{"kind"}, nil)
+	desc := prometheus.NewDesc("rollcall_faults", "Current faults, by kind. The process's status shows the causes.", []string{"kind"}, nil)
 	return prometheus.CollectorFunc(func(ch chan<- prometheus.Metric) {
 		for _, kind := range faults.Kinds() {
 			ch <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, float64(len(set.Lines(kind))), string(kind))

@@ -6,6 +6,6 @@ import "github.com/prometheus/client_golang/prometheus"
 func NewHostChecks() *prometheus.CounterVec {
 	return prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "rollcall_host_checks_total",
-		Help: "Checks of this host's services, by result: good, bad, or unknown for one that could not be made.",
+		Help: "Health checks of this host's services, by result: good, bad, or unknown if the check could not run.",
 	}, []string{"key", "result"})
 }

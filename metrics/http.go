@@ -28,14 +28,14 @@ func NewHTTP() *HTTP {
 		}, []string{"route", "method", "code"}),
 		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name:                           "rollcall_http_request_duration_seconds",
-			Help:                           "Time from the request's header to the end of its answer. Watches have a route of their own.",
+			Help:                           "Request latency, from the request header to the end of the response. Watches have their own route.",
 			Buckets:                        []float64{.0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5},
 			NativeHistogramBucketFactor:    1.1,
 			NativeHistogramMaxBucketNumber: 100,
 		}, []string{"route", "method"}),
 		inFlight: prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "rollcall_http_requests_in_flight",
-			Help: "Requests being served now, watches included.",
+			Help: "Requests in flight, including watches.",
 		}, []string{"route"}),
 	}
 }

@@ -21,9 +21,9 @@ func NewLbsyncReloadsCollector(stats func() LbsyncReloads) *LbsyncConfig {
 	return &LbsyncConfig{
 		stats: stats,
 		reloads: prometheus.NewDesc("rollcall_lbsync_config_reloads_total",
-			"Times that lbsync.yaml and the templates were read again, by result.", []string{"result"}, nil),
+			"Reloads of lbsync.yaml and the templates, by result.", []string{"result"}, nil),
 		lastOK: prometheus.NewDesc("rollcall_lbsync_config_last_reload_success",
-			"1 if lbsync.yaml and the templates, when last read, were right and are in use.", nil, nil),
+			"1 if the latest load of lbsync.yaml and the templates succeeded.", nil, nil),
 	}
 }
 

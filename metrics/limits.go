@@ -21,13 +21,13 @@ func NewLimitsCollector(store func() registry.Stats, clients func() httpapi.Clie
 		store:   store,
 		clients: clients,
 		refusals: prometheus.NewDesc("rollcall_limit_refusals_total",
-			"Writes, watches, requests and connections that a limit has refused, by limit.", []string{"limit"}, nil),
+			"Writes, watches, requests and connections rejected by a limit, by limit.", []string{"limit"}, nil),
 		rows: []row[httpapi.ClientLimitStats]{
-			newRow(prometheus.GaugeValue, "rollcall_http_connections", "Connections of clients that are open.",
+			newRow(prometheus.GaugeValue, "rollcall_http_connections", "Open client connections.",
 				func(s httpapi.ClientLimitStats) float64 { return float64(s.Connections) }),
-			newRow(prometheus.GaugeValue, "rollcall_http_answer_bytes", "Bytes of large answers that are being sent.",
+			newRow(prometheus.GaugeValue, "rollcall_http_answer_bytes", "Bytes of large responses in flight.",
 				func(s httpapi.ClientLimitStats) float64 { return float64(s.AnswerBytes) }),
-			newRow(prometheus.CounterValue, "rollcall_http_connections_evicted_total", "Idle connections that were closed to make room for new ones.",
+			newRow(prometheus.CounterValue, "rollcall_http_connections_evicted_total", "Idle connections closed to accept new ones.",
 				func(s httpapi.ClientLimitStats) float64 { return float64(s.Evicted) }),
 		},
 	}

@@ -169,7 +169,7 @@ rollcall_memberlist_push_pull_streams_total 39
 rollcall_memberlist_queued_messages 40
 rollcall_memberlist_streams_accepted_total 38
 `)
-	want := `# HELP rollcall_memberlist_probe_duration_seconds Time of probes of another node, until its answer or until it is suspected.
+	want := `# HELP rollcall_memberlist_probe_duration_seconds Duration of probes of a peer, until it responds or becomes suspect.
 # TYPE rollcall_memberlist_probe_duration_seconds histogram
 rollcall_memberlist_probe_duration_seconds_bucket{le="0.1"} 1
 rollcall_memberlist_probe_duration_seconds_bucket{le="1"} 2

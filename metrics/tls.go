@@ -18,13 +18,13 @@ type TLS struct {
 // NewTLSCollector returns a collector that calls stats for each scrape.
 func NewTLSCollector(stats func() TLSStats) *TLS {
 	return &TLS{stats: stats, rows: []row[TLSStats]{
-		newRow(prometheus.GaugeValue, "rollcall_tls_certificate_expiry_timestamp_seconds", "When the certificate that clients get expires.",
+		newRow(prometheus.GaugeValue, "rollcall_tls_certificate_expiry_timestamp_seconds", "Time at which the server certificate expires.",
 			func(s TLSStats) float64 { return timestamp(s.NotAfter) }),
-		newRow(prometheus.GaugeValue, "rollcall_tls_certificate_start_timestamp_seconds", "From when on that certificate is valid.",
+		newRow(prometheus.GaugeValue, "rollcall_tls_certificate_start_timestamp_seconds", "Time from which the server certificate is valid.",
 			func(s TLSStats) float64 { return timestamp(s.NotBefore) }),
-		newRow(prometheus.GaugeValue, "rollcall_tls_last_reload_success", "1 if the TLS files, as they were last looked at, are in use.",
+		newRow(prometheus.GaugeValue, "rollcall_tls_last_reload_success", "1 if the latest reload of the TLS files succeeded.",
 			func(s TLSStats) float64 { return boolean(!s.Unusable) }),
-		newRow(prometheus.CounterValue, "rollcall_tls_reload_failures_total", "Times that changed TLS files could not be used, so that the former ones stayed.",
+		newRow(prometheus.CounterValue, "rollcall_tls_reload_failures_total", "Failed reloads of the TLS files. The previous files stayed in use.",
 			func(s TLSStats) float64 { return float64(s.Failures) }),
 	}}
 }
