@@ -255,10 +255,10 @@ func TestLint(t *testing.T) {
 // What cannot work is refused with a sentence, before anything is installed.
 func TestRefusals(t *testing.T) {
 	for _, c := range []struct{ setting, want string }{
-		{"tls.enabled=true", "needs tls.existingSecret or tls.certManager.enabled"},
-		{"balancer.enabled=true,balancer.defaultService=other", "is none of balancer.services"},
-		{"tls.enabled=true,tls.existingSecret=x,tls.clientCAKey=ca.crt", "tls.clientCAKey needs tls.clientSecret or tls.certManager.enabled"},
-		{"balancer.enabled=true,balancer.lbsync.extraConfig.listen_tls.cert=x", "listen_tls does not go with the chart"},
+		{"tls.enabled=true", "requires tls.existingSecret or tls.certManager.enabled"},
+		{"balancer.enabled=true,balancer.defaultService=other", "is not defined in balancer.services"},
+		{"tls.enabled=true,tls.existingSecret=x,tls.clientCAKey=ca.crt", "tls.clientCAKey requires tls.clientSecret or tls.certManager.enabled"},
+		{"balancer.enabled=true,balancer.lbsync.extraConfig.listen_tls.cert=x", "listen_tls is not supported"},
 		{"limits.entry=5", "additional properties 'entry' not allowed"},
 		{"limits.depth=200", "maximum"},
 		{"limits.key=0", "minimum"},
@@ -381,10 +381,10 @@ func TestNotes(t *testing.T) {
 		{"default", "Gossip is NOT encrypted", "There is no network policy"},
 		{"ha", "5 node(s) of Rollcall", "Gossip is NOT encrypted"},
 		{"monitoring", "curl -L --insecure https://127.0.0.1:4001/v2/keys/frontends/fe1", "http://"},
-		{"monitoring", "Check it", "certificate"},
+		{"monitoring", "To test the release", "certificate"},
 		{"tls", "curl -L --insecure --cert client.pem --key client.key https://127.0.0.1:4001/v2/keys/frontends/fe1", "http://127.0.0.1"},
-		{"tls", "Nodes want a certificate of each client", "registry backup"},
-		{"backup", "Backups are made by the CronJob rc-rollcall-backup (*/30 * * * *), 7 are kept in the claim rollcall-backups.", "HAProxy"},
+		{"tls", "Nodes require a client certificate", "registry backup"},
+		{"backup", "The CronJob rc-rollcall-backup (*/30 * * * *) keeps the last 7 backups in the PVC rollcall-backups.", "HAProxy"},
 		{"balancer", "HAProxy serves api, frontends at", "There is no network policy"},
 		{"minimal", "There is no network policy", "HAProxy"},
 	} {

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: rollcall
-description: A service registry for load balancers, with etcd's v2 keys API, replicated by gossip; and HAProxy kept in step with it
+description: Service discovery for load balancers, with the etcd v2 keys API, gossip replication and an optional HAProxy that stays in sync
 type: application
 # The chart's own version. It changes with each release that changes the chart.
 version: 0.1.0

@@ -1,188 +1,188 @@
-# Values of the chart. A line that begins with "# --" describes the value below it; README.md is made from these lines
-# (make chart CHARTFLAGS=-update), and values.schema.json refuses every other name.
+# Default values. A line that begins with "# --" documents the value below it. README.md is generated from these lines
+# (make chart CHARTFLAGS=-update). values.schema.json rejects unknown values.
 
 global:
-  # -- Registry that replaces the one of every image, for mirrors
+  # -- Image registry for all images, such as a mirror. Overrides the per-image setting
   imageRegistry: ""
-  # -- Names of pull secrets for every image
+  # -- Names of image pull Secrets for all images
   imagePullSecrets: []
 
-# -- Replaces the chart's name in the names of objects
+# -- Overrides the chart name in object names
 nameOverride: ""
-# -- Replaces the whole name of objects, which is else made from the release's name
+# -- Overrides the full object name, which by default is derived from the release name
 fullnameOverride: ""
-# -- Labels for every object
+# -- Labels for all objects
 commonLabels: {}
-# -- Annotations for every object
+# -- Annotations for all objects
 commonAnnotations: {}
-# -- More objects, each a manifest; strings in them are templates
+# -- Extra manifests to deploy. Strings in them are rendered as templates
 extraObjects: []
 
 image:
-  # -- Registry of the node's image, and by default of the balancer's
+  # -- Image registry for nodes, and by default for load balancers
   registry: ""
-  # -- Name of the node's image. It is built by the Dockerfile of the repository
+  # -- Node image, built from the repository's Dockerfile
   repository: rollcall
-  # -- Tag; empty is the chart's appVersion
+  # -- Image tag. Defaults to the chart's appVersion
   tag: ""
-  # -- Digest, sha256:...; wins over the tag
+  # -- Image digest (sha256:...). Overrides the tag
   digest: ""
-  # -- When the kubelet pulls it
+  # -- Image pull policy
   pullPolicy: IfNotPresent
 
-# -- Number of nodes. Each holds everything, so any one may go
+# -- Number of nodes. Every node holds all data, so any node can fail
 replicaCount: 3
-# -- Name of the cluster. Nodes of another are kept out
+# -- Cluster name. Nodes with a different name cannot join
 clusterName: rollcall
-# -- Family of the addresses that nodes listen on and tell each other: IPv4 or IPv6
+# -- IP family that nodes listen on and advertise: IPv4 or IPv6
 ipFamily: IPv4
 
 node:
-  # -- Make each heartbeat an event, to the letter as etcd
+  # -- Emit a watch event for every heartbeat, as etcd does
   renewalEvents: false
-  # -- Largest request body in bytes, up to 8388608
+  # -- Maximum request body size in bytes, up to 8388608
   maxBody: 1048576
-  # -- Least level to log: debug, info, warn or error
+  # -- Log level: debug, info, warn or error
   logLevel: info
-  # -- Form of the log: json, text or auto
+  # -- Log format: json, text or auto
   logFormat: json
-  # -- Memory at which Go's collector works harder (GOMEMLIMIT); some nine tenths of resources.limits.memory. Empty is none
+  # -- Soft memory limit of the Go runtime (GOMEMLIMIT). Use about 90% of resources.limits.memory. Empty disables it
   goMemLimit: 460MiB
-  # -- More arguments of "registry serve"
+  # -- Extra arguments for "registry serve"
   extraArgs: []
-  # -- More environment variables
+  # -- Extra environment variables
   extraEnv: []
-  # -- More volumes of the pod
+  # -- Extra pod volumes
   extraVolumes: []
-  # -- More mounts of the container
+  # -- Extra volume mounts
   extraVolumeMounts: []
 
-# The names are those of docs/limits.md, the numbers the node's own. They are the same for all nodes. 512Mi of memory are full
-# long before: count 400 bytes for an entry beside its key and value.
+# See docs/limits.md. The defaults are those of the node, and apply to all nodes. A node with 512Mi runs out of memory
+# long before it reaches them: allow 400 bytes per entry, plus its key and value.
 limits:
-  # -- Largest value in bytes; 0 is what node.maxBody permits
+  # -- Maximum value size in bytes; 0 allows up to node.maxBody
   value: 0
-  # -- Longest new key in bytes
+  # -- Maximum length of a new key in bytes
   key: 4096
-  # -- Most segments of a new key
+  # -- Maximum number of path segments in a new key
   depth: 64
-  # -- Most keys and directories; 0 for no limit
+  # -- Maximum number of keys and directories; 0 for no limit
   entries: 2000000
-  # -- Entries in a directory at which a client that holds many leases adds no more; 0 for no limit
+  # -- Directory size at which a client that holds many leases can add no more entries; 0 for no limit
   pool: 50000
-  # -- Most bytes of all keys and values; 0 for no limit
+  # -- Maximum total size of keys and values in bytes; 0 for no limit
   bytes: 2147483648
-  # -- Removed keys remembered at which no new keys are made; 0 for no limit
+  # -- Number of tombstones (removed keys) at which new keys are rejected; 0 for no limit
   removals: 5000000
-  # -- Most watches that wait; 0 for no limit
+  # -- Maximum number of open watches; 0 for no limit
   watches: 50000
-  # -- Most watches of one client address that wait; 0 for no limit
+  # -- Maximum number of open watches per client address; 0 for no limit
   watchesPerClient: 0
-  # -- Requests for keys a second and client address; heartbeats and removals go on above it; 0 for no limit
+  # -- Rate limit in key requests per second per client address. Heartbeats and removals are exempt; 0 for no limit
   rate: 0
-  # -- Open connections of clients at which idle ones are closed for new ones; 0 for no limit
+  # -- Number of client connections at which idle ones are closed to accept new ones; 0 for no limit
   connections: 65536
-  # -- Most bytes of large answers that are being sent; 0 is a quarter of node.goMemLimit
+  # -- Maximum total size of large responses in flight, in bytes; 0 is a quarter of node.goMemLimit
   answers: 0
 
 ports:
-  # -- Port of the container for clients, probes and metrics
+  # -- Container port for clients, probes and metrics
   client: 4001
-  # -- Port of the container for other nodes, TCP and UDP
+  # -- Container port for gossip between nodes, TCP and UDP
   gossip: 7946
 
 gossip:
-  # -- Name of a secret with the keys for gossip. Without one gossip is not encrypted. The file is read again when it changes
+  # -- Name of a Secret with the gossip keys, which are reloaded on change. Without it, gossip is not encrypted
   existingSecret: ""
-  # -- Key in that secret that holds the key file
+  # -- Key of the key file in that Secret
   secretKey: gossip.keys
 
-# Who may do what, see docs/access.md. The chart's own pods get what they need.
+# Access control; see docs/access.md. The chart's own pods get the permissions that they need.
 access:
-  # -- The issuer of the cluster's service account tokens, as "kubectl get --raw /.well-known/openid-configuration" shows it. It switches rules on; empty lets everybody do everything
+  # -- Issuer of the cluster's service account tokens, from "kubectl get --raw /.well-known/openid-configuration". Enables access control; empty gives everyone full access
   issuer: ""
-  # -- Its public keys, as "kubectl get --raw /openid/v1/jwks" shows them. Empty has the nodes ask the issuer; one outside of the cluster needs networkPolicy.extraEgress
+  # -- The issuer's public keys, from "kubectl get --raw /openid/v1/jwks". If empty, nodes fetch them; an issuer outside the cluster then needs networkPolicy.extraEgress
   keys: ""
-  # -- SHA-256 of tokens by name, for clients outside of the cluster
+  # -- SHA-256 hashes of tokens by name, for clients outside the cluster
   tokens: {}
-  # -- Rules for your clients. The issuer's name in them is kubernetes
+  # -- Access rules for your clients. In them, the issuer is named kubernetes
   rules: []
 
 tls:
-  # -- Serve clients by TLS
+  # -- Enable TLS on the client port
   enabled: false
-  # -- Name of the secret with the certificate. With certManager it is made; empty is FULLNAME-tls
+  # -- Name of the Secret with the server certificate. With certManager it is created. Defaults to FULLNAME-tls
   existingSecret: ""
-  # -- Key in that secret that holds the certificate
+  # -- Key of the certificate in that Secret
   certKey: tls.crt
-  # -- Key in that secret that holds its private key
+  # -- Key of the private key in that Secret
   keyKey: tls.key
-  # -- Ask clients for a certificate of this authority: a key in the secret, such as ca.crt. Empty asks for none
+  # -- Key of the client CA in that Secret, such as ca.crt. Enables client certificates (mTLS); empty disables them
   clientCAKey: ""
-  # -- Key in the secret with the authority of the nodes' certificate, which the chart's clients trust. Empty trusts the image's
+  # -- Key of the CA in that Secret that the chart's clients use to verify nodes. Empty uses the image's CA bundle
   caKey: ca.crt
-  # -- Name of a secret with the certificate that these show to nodes with a clientCAKey. With certManager it is made; empty is FULLNAME-client
+  # -- Name of the Secret with the certificate of the chart's clients, for clientCAKey. With certManager it is created. Defaults to FULLNAME-client
   clientSecret: ""
   certManager:
-    # -- Have cert-manager make the certificate
+    # -- Issue the certificates with cert-manager
     enabled: false
-    # -- The issuer, as in a Certificate: name, kind, group
+    # -- issuerRef of the Certificate: name, kind, group
     issuerRef: {}
-    # -- How long a certificate is good
+    # -- Certificate lifetime
     duration: 2160h
-    # -- How long before its end it is renewed
+    # -- How long before expiry to renew the certificate
     renewBefore: 720h
-    # -- More DNS names for it
+    # -- Extra DNS names for the certificate
     extraDnsNames: []
 
 persistence:
-  # -- Give each node a volume for --data-dir. Without it an emptyDir is used, which ends with the pod
+  # -- Give each node a persistent volume for --data-dir. Otherwise it uses an emptyDir, which is deleted with the pod
   enabled: true
-  # -- Size of the volume. docs/kubernetes.md says how to change it later
+  # -- Volume size. See docs/kubernetes.md to resize it later
   size: 1Gi
-  # -- Storage class; empty is the cluster's default
+  # -- Storage class. Empty uses the cluster's default
   storageClass: ""
   # -- Access modes
   accessModes: [ReadWriteOnce]
-  # -- Annotations of the claims
+  # -- PVC annotations
   annotations: {}
-  # -- What becomes of the claims when the chart goes: Retain or Delete
+  # -- PVC retention policy when the chart is uninstalled: Retain or Delete
   whenDeleted: Retain
-  # -- What becomes of the claims of nodes that are scaled away: Retain or Delete
+  # -- PVC retention policy on scale-down: Retain or Delete
   whenScaled: Retain
 
-# -- Requests and limits of a node
+# -- Resource requests and limits of a node
 resources:
   requests: {cpu: 100m, memory: 256Mi}
   limits: {cpu: "2", memory: 512Mi}
 
 service:
-  # -- Type of the service for clients
+  # -- Type of the client Service
   type: ClusterIP
-  # -- Its port
+  # -- Service port
   port: 4001
-  # -- Its annotations
+  # -- Service annotations
   annotations: {}
-  # -- Cluster or Local: whether clients inside the cluster reach nodes on other machines
+  # -- Cluster or Local. Local routes in-cluster clients only to nodes on the same machine
   internalTrafficPolicy: Cluster
   # -- Cluster or Local, for the types NodePort and LoadBalancer
   externalTrafficPolicy: Cluster
-  # -- Where a LoadBalancer may be reached from, as CIDRs
+  # -- CIDRs that may reach a Service of type LoadBalancer
   loadBalancerSourceRanges: []
 
 serviceAccount:
-  # -- Make a service account. It needs no rights
+  # -- Create a service account. It needs no RBAC permissions
   create: true
-  # -- Its name; empty is the full name
+  # -- Service account name. Defaults to the full name
   name: ""
-  # -- Its annotations
+  # -- Service account annotations
   annotations: {}
 
-# -- Labels of the nodes' pods
+# -- Labels for node pods
 podLabels: {}
-# -- Annotations of the nodes' pods
+# -- Annotations for node pods
 podAnnotations: {}
-# -- Security of the nodes' pods
+# -- Security context of node pods
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 65532
@@ -190,212 +190,212 @@ podSecurityContext:
   fsGroup: 65532
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: {type: RuntimeDefault}
-# -- Security of every container
+# -- Security context of all containers
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
-# -- Priority class of the nodes' pods
+# -- Priority class of node pods
 priorityClassName: ""
-# -- Labels that a machine must have for nodes
+# -- Node selector of node pods
 nodeSelector: {}
-# -- Taints that nodes bear
+# -- Tolerations of node pods
 tolerations: []
-# -- Affinity of the nodes' pods
+# -- Affinity of node pods
 affinity: {}
 
 spread:
-  # -- Spread nodes over zones: ScheduleAnyway, DoNotSchedule or "" for not at all
+  # -- Topology spread across zones: ScheduleAnyway, DoNotSchedule, or "" to disable it
   zone: ScheduleAnyway
-  # -- Spread nodes over machines: ScheduleAnyway, DoNotSchedule or "" for not at all
+  # -- Topology spread across machines: ScheduleAnyway, DoNotSchedule, or "" to disable it
   host: ScheduleAnyway
 
 podDisruptionBudget:
-  # -- Let only so many nodes be evicted at a time. Without effect for one node
+  # -- Create a PodDisruptionBudget for nodes. Has no effect with one replica
   enabled: true
-  # -- How many
+  # -- Maximum number of nodes evicted at a time
   maxUnavailable: 1
 
 probes:
-  # -- Timing of the startup probe, which asks /livez
+  # -- Timing of the startup probe (/livez)
   startup: {periodSeconds: 1, timeoutSeconds: 2, failureThreshold: 60}
-  # -- Timing of the liveness probe, which asks /livez; that never depends on other nodes
+  # -- Timing of the liveness probe (/livez), which never depends on other nodes
   liveness: {periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 3}
-  # -- Timing of the readiness probe, which asks /readyz
+  # -- Timing of the readiness probe (/readyz)
   readiness: {periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 2}
 
-# -- Seconds between the moment a node leaves its service and SIGTERM, in which clients go elsewhere
+# -- Seconds between a node's removal from the Service and SIGTERM, so that clients can fail over
 preStopSeconds: 5
-# -- Seconds for preStop and the node's own stop, which takes up to 10
+# -- Grace period for preStop and the node's shutdown, which takes up to 10 seconds
 terminationGracePeriodSeconds: 30
 
 networkPolicy:
-  # -- Let in only what is listed here. Gossip comes from the chart's own nodes alone
+  # -- Create NetworkPolicies that allow only the traffic listed here, and gossip only between this release's nodes
   enabled: true
-  # -- Who may reach the client port, as peers of a NetworkPolicy. Without access.issuer the client port has no authentication. For hosts outside of the cluster add an ipBlock
+  # -- NetworkPolicy peers that may reach the client port, which has no authentication without access.issuer. Add an ipBlock for hosts outside the cluster
   clients:
     - podSelector: {}
-  # -- Who may read metrics, as peers of a NetworkPolicy. It is the same port as that of clients
+  # -- NetworkPolicy peers that may scrape metrics. This is also the client port
   monitoring: []
-  # -- More rules for what nodes may reach. Without more they reach DNS and each other
+  # -- Extra egress rules for nodes. By default they reach only DNS and each other
   extraEgress: []
 
 metrics:
   serviceMonitor:
-    # -- Make a ServiceMonitor for Prometheus' operator
+    # -- Create a ServiceMonitor for the Prometheus Operator
     enabled: false
-    # -- Its labels, by which Prometheus selects it
+    # -- Labels that Prometheus selects the ServiceMonitor by
     labels: {}
-    # -- How often to scrape
+    # -- Scrape interval
     interval: 15s
-    # -- Time-out of a scrape
+    # -- Scrape timeout
     scrapeTimeout: 10s
-    # -- TLS settings of a scrape, for tls.enabled
+    # -- TLS settings for scrapes, used with tls.enabled
     tlsConfig: {insecureSkipVerify: true}
   prometheusRule:
-    # -- Make a PrometheusRule with the alerts of files/alerts.yaml, bound to this release
+    # -- Create a PrometheusRule with the alerts in files/alerts.yaml, scoped to this release
     enabled: false
-    # -- Its labels, by which Prometheus selects it
+    # -- Labels that Prometheus selects the PrometheusRule by
     labels: {}
-    # -- What to put in front of a runbook's link, which is docs/alerts.md#NAME: the URL of a copy of the repository
+    # -- Base URL for runbook links (docs/alerts.md#NAME): the URL of a copy of the repository
     runbookBase: ""
-    # -- Labels for every alert
+    # -- Labels for all alerts
     alertLabels: {}
-    # -- Names of alerts to leave out
+    # -- Names of alerts to disable
     disabled: []
   dashboards:
-    # -- Make a ConfigMap for each file in dashboards/
+    # -- Create a ConfigMap for each Grafana dashboard in dashboards/
     enabled: false
-    # -- Its labels, by which Grafana's sidecar finds it
+    # -- Labels that the Grafana sidecar selects the ConfigMaps by
     labels: {grafana_dashboard: "1"}
-    # -- Its annotations, such as the folder
+    # -- ConfigMap annotations, such as the Grafana folder
     annotations: {}
 
 balancer:
-  # -- Run HAProxy with lbsync beside it
+  # -- Run HAProxy with an lbsync sidecar
   enabled: false
   image:
-    # -- Registry of the balancer's image. Empty is image.registry, unless the repository has another path than image.repository, such as acme/balancer
+    # -- Image registry for load balancers. Defaults to image.registry, unless the repository has a different path than image.repository, such as acme/balancer
     registry: ""
-    # -- Name of the balancer's image, which holds HAProxy and the command: the stage "balancer" of the Dockerfile
+    # -- Load balancer image with HAProxy and the registry binary: the "balancer" stage of the Dockerfile
     repository: rollcall-balancer
-    # -- Tag; empty is the chart's appVersion
+    # -- Image tag. Defaults to the chart's appVersion
     tag: ""
-    # -- Digest, sha256:...; wins over the tag
+    # -- Image digest (sha256:...). Overrides the tag
     digest: ""
-    # -- When the kubelet pulls it
+    # -- Image pull policy
     pullPolicy: IfNotPresent
-  # -- Number of balancers
+  # -- Number of load balancers
   replicaCount: 2
-  # -- The services that are balanced, as in lbsync.yaml
+  # -- Services to load-balance, as in lbsync.yaml
   services:
     frontends: {prefix: /frontends, port: 8080}
-  # -- The service that requests without a Host of another one go to
+  # -- Service for requests whose Host header matches no other service
   defaultService: frontends
-  # -- Your haproxy.cfg, a template with the stats socket /run/rollcall/admin.sock, level admin. Empty sends requests to the service of their Host
+  # -- Custom haproxy.cfg, rendered as a template. It needs the stats socket /run/rollcall/admin.sock, level admin. Empty routes by Host header
   haproxyConfig: ""
-  # -- Connections that a HAProxy takes at most. It needs some more than two open files for each, and does not start without
+  # -- Maximum connections per HAProxy. HAProxy needs slightly more than two file descriptors for each, and does not start without them
   maxConnections: 8000
-  # -- Seconds for running requests at the end of a balancer
+  # -- Seconds for in-flight requests to finish when a load balancer shuts down
   drainSeconds: 30
-  # -- Run a pod that forgets the balancers of deleted pods, so that no drain waits for them. It may get pods in the namespace, and has the resources of lbsync
+  # -- Run a pod that deregisters the load balancers of deleted pods, so that drains do not wait for them. It may get pods in the namespace, and uses balancer.lbsync.resources
   forgetDeletedPods: true
   ports:
-    # -- Port of the container that HAProxy listens on
+    # -- Container port of HAProxy
     http: 8080
-    # -- Port of the container with lbsync's metrics, probes, status and feeds
+    # -- Container port for lbsync's metrics, probes, status and feeds
     status: 4002
   service:
-    # -- Type of the service in front of the balancers
+    # -- Type of the Service in front of the load balancers
     type: ClusterIP
-    # -- Its port
+    # -- Service port
     port: 80
-    # -- Its annotations
+    # -- Service annotations
     annotations: {}
-    # -- Cluster or Local, for the types NodePort and LoadBalancer; Local keeps the address of the client
+    # -- Cluster or Local, for the types NodePort and LoadBalancer. Local preserves the client IP
     externalTrafficPolicy: Cluster
-    # -- Where a LoadBalancer may be reached from, as CIDRs
+    # -- CIDRs that may reach a Service of type LoadBalancer
     loadBalancerSourceRanges: []
-  # -- Requests and limits of HAProxy
+  # -- Resource requests and limits of HAProxy
   resources:
     requests: {cpu: 100m, memory: 128Mi}
     limits: {cpu: "2", memory: 512Mi}
   lbsync:
-    # -- Requests and limits of lbsync
+    # -- Resource requests and limits of lbsync
     resources:
       requests: {cpu: 50m, memory: 64Mi}
       limits: {cpu: "1", memory: 256Mi}
-    # -- More top-level keys of lbsync.yaml, such as timing
+    # -- Extra top-level keys for lbsync.yaml, such as timing
     extraConfig: {}
   podDisruptionBudget:
-    # -- Let only so many balancers be evicted at a time. Without effect for one balancer
+    # -- Create a PodDisruptionBudget for load balancers. Has no effect with one replica
     enabled: true
-    # -- How many
+    # -- Maximum number of load balancers evicted at a time
     maxUnavailable: 1
   networkPolicy:
-    # -- Who may reach HAProxy, as peers of a NetworkPolicy
+    # -- NetworkPolicy peers that may reach HAProxy
     clients:
       - ipBlock: {cidr: 0.0.0.0/0}
       - ipBlock: {cidr: "::/0"}
-  # -- Labels of the balancers' pods
+  # -- Labels for load balancer pods
   podLabels: {}
-  # -- Annotations of the balancers' pods
+  # -- Annotations for load balancer pods
   podAnnotations: {}
-  # -- Priority class of the balancers' pods
+  # -- Priority class of load balancer pods
   priorityClassName: ""
-  # -- Labels that a machine must have for balancers
+  # -- Node selector of load balancer pods
   nodeSelector: {}
-  # -- Taints that balancers bear
+  # -- Tolerations of load balancer pods
   tolerations: []
-  # -- Affinity of the balancers' pods
+  # -- Affinity of load balancer pods
   affinity: {}
 
 endpointSync:
-  # -- Keep the pods of each Service with the label rollcall.service in the registry. It runs on the machines that nodes may use
+  # -- Register the pods of every Service that has the label rollcall.service. Scheduled on the same machines as node pods may use
   enabled: false
-  # -- Namespace of these Services; empty is that of the release, * is all
+  # -- Namespace of those Services. Empty is the release's namespace, * is all namespaces
   namespace: ""
-  # -- A name for this cluster, if several write to one registry. Keys become GROUP.POD.NAMESPACE
+  # -- Name of this Kubernetes cluster, if several write to one registry. Keys become GROUP.POD.NAMESPACE
   group: ""
-  # -- Number of its pods. One of them writes
+  # -- Number of replicas. Only one writes at a time
   replicaCount: 2
-  # -- Requests and limits of each
+  # -- Resource requests and limits of each replica
   resources:
     requests: {cpu: 10m, memory: 48Mi}
     limits: {cpu: "1", memory: 256Mi}
 
 backup:
-  # -- Make a backup regularly, by a CronJob that writes to a volume
+  # -- Create a CronJob that writes backups to a volume
   enabled: false
-  # -- When, as cron has it, in the time zone of the cluster
+  # -- Cron schedule, in the cluster's time zone
   schedule: "17 3 * * *"
-  # -- How many backups the volume keeps
+  # -- Number of backups to keep
   keep: 7
-  # -- Seconds that one may take
+  # -- Timeout of a backup in seconds
   timeoutSeconds: 600
-  # -- Name of a claim for the backups. Empty makes one, which stays when the chart goes
+  # -- Name of an existing PVC for backups. Empty creates one, which is kept on uninstall
   existingClaim: ""
-  # -- Size of the claim that is made
+  # -- Size of the created PVC
   size: 1Gi
-  # -- Its storage class; empty is the cluster's default
+  # -- Storage class of the created PVC. Empty uses the cluster's default
   storageClass: ""
-  # -- Its access modes
+  # -- Access modes of the created PVC
   accessModes: [ReadWriteOnce]
-  # -- Its annotations
+  # -- Annotations of the created PVC
   annotations: {}
-  # -- Requests and limits of a backup
+  # -- Resource requests and limits of a backup pod
   resources:
     requests: {cpu: 50m, memory: 64Mi}
     limits: {cpu: "1", memory: 128Mi}
-  # -- Labels of its pods
+  # -- Labels for backup pods
   podLabels: {}
-  # -- Annotations of its pods
+  # -- Annotations for backup pods
   podAnnotations: {}
-  # -- Labels that a machine must have for it
+  # -- Node selector of backup pods
   nodeSelector: {}
-  # -- Taints that it bears
+  # -- Tolerations of backup pods
   tolerations: []
 
 tests:
-  # -- Make the pod of "helm test", which registers a key, reads it, and waits until its lease ends
+  # -- Create the "helm test" pod, which registers a key, reads it, and waits for it to expire
   enabled: true

@@ -1,7 +1,7 @@
-# Alerts on Rollcall, a plain file of rules for Prometheus. The nodes are scraped as the job "rollcall", lbsync as the job
-# "rollcall-lbsync", `registry register` and `registry hooks` as the job "rollcall-agent"; the chart puts the release's names
-# there. RollcallMembersMissing is for three nodes: outside of the chart, change the number.
-# docs/alerts.md says for each what to do.
+# Prometheus alerting rules for Rollcall. They expect the job "rollcall" for nodes, "rollcall-lbsync" for lbsync, and
+# "rollcall-agent" for `registry register` and `registry hooks`; the chart replaces these with the release's names.
+# RollcallMembersMissing assumes three nodes: change the number if you use this file without the chart.
+# The runbook is docs/alerts.md.
 groups:
   - name: rollcall
     rules:
@@ -10,16 +10,16 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.instance }} cannot be scraped"
-          description: "The node does not answer, or the network to it is cut. The others go on; its leases have one more TTL."
+          summary: "Node {{ $labels.instance }} is down"
+          description: "Prometheus cannot scrape the node: it is down or unreachable. The other nodes keep serving. Its leases last one more TTL."
           runbook_url: docs/alerts.md#rollcallnodedown
       - alert: RollcallDown
         expr: sum(up{job="rollcall"}) == 0 or absent(up{job="rollcall"})
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "No registry node answers"
-          description: "Balancers keep what they have, and nothing new comes in. Hosts come back with their heartbeats."
+          summary: "All registry nodes are down"
+          description: "Load balancers keep their current hosts and get no updates. Hosts register again with their next heartbeat once a node is back."
           runbook_url: docs/alerts.md#rollcalldown
       - alert: RollcallNodeNotReady
         expr: >-
@@ -29,7 +29,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.instance }} is not ready"
-          description: "A readiness check has failed for two minutes; /readyz?verbose says what is missing."
+          description: "A readiness check has failed for 2 minutes. /readyz?verbose shows which one."
           runbook_url: docs/alerts.md#rollcallnodenotready
       - alert: RollcallDiskFailing
         expr: rollcall_disk_healthy{job="rollcall"} == 0
@@ -37,7 +37,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Node {{ $labels.instance }} cannot write to its data directory"
-          description: "The disk is full or fails, or the directory was deleted. Writes without a TTL, such as drains, are refused; heartbeats continue."
+          description: "The disk is full or failing, or the directory was deleted. Writes without a TTL, such as drains, are rejected. Heartbeats continue."
           runbook_url: docs/alerts.md#rollcalldiskfailing
       - alert: RollcallMembersMissing
         expr: sum by (namespace, job, instance) (rollcall_gossip_members{job="rollcall",status=~"alive|suspect"}) < 3
@@ -45,23 +45,23 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.instance }} sees only {{ $value }} nodes"
-          description: "A node is down or the network between nodes is cut. TCP and UDP must pass between all of them."
+          description: "A node is down, or there is a network partition. Firewalls must allow TCP and UDP on the gossip port between all nodes."
           runbook_url: docs/alerts.md#rollcallmembersmissing
       - alert: RollcallNodesDiffer
         expr: min_over_time((max by (namespace, job) (rollcall_entries{job="rollcall"}) - min by (namespace, job) (rollcall_entries{job="rollcall"}))[5m:30s]) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "The nodes have not held the same for five minutes"
-          description: "They differ by {{ $value }} entries at least. Replication is stalled, or the cluster is split."
+          summary: "Nodes have been out of sync for 5 minutes"
+          description: "They differ by at least {{ $value }} entries. Replication is stalled, or there is a network partition."
           runbook_url: docs/alerts.md#rollcallnodesdiffer
       - alert: RollcallReplicationSilent
         expr: time() - rollcall_gossip_last_contact_timestamp_seconds{job="rollcall"} > 60 and rollcall_gossip_last_contact_timestamp_seconds{job="rollcall"} > 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.instance }} has not heard of another one for {{ $value | humanizeDuration }}"
-          description: "Nodes that are well hear of each other every few seconds."
+          summary: "Node {{ $labels.instance }} has had no contact with other nodes for {{ $value | humanizeDuration }}"
+          description: "Healthy nodes exchange messages every few seconds. Check the other nodes and the gossip port."
           runbook_url: docs/alerts.md#rollcallreplicationsilent
       - alert: RollcallReplicationLags
         expr: >-
@@ -71,16 +71,16 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.instance }} gets what {{ $labels.peer }} has only after {{ $value | humanizeDuration }}"
-          description: "The other node counts as alive, yet what it is asked for comes late or not at all: TCP between the two is cut, large packets are lost, or one of them is overloaded."
+          summary: "Replication from {{ $labels.peer }} to {{ $labels.instance }} lags by {{ $value | humanizeDuration }}"
+          description: "The peer answers pings, but replication is slow or stalled: TCP is blocked, large packets are dropped (MTU), or a node is overloaded."
           runbook_url: docs/alerts.md#rollcallreplicationlags
       - alert: RollcallForwardedHeartbeatsPending
         expr: min_over_time(rollcall_renewals_pending{job="rollcall"}[2m]) > 10
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.instance }} waits for answers to heartbeats that it passed on"
-          description: "{{ $value }} heartbeats are not answered by the nodes that keep the leases. They take part slowly or not at all."
+          summary: "Node {{ $labels.instance }} has unacknowledged forwarded heartbeats"
+          description: "{{ $value }} heartbeats are not acknowledged by the nodes that own the leases. Those nodes are slow or unreachable."
           runbook_url: docs/alerts.md#rollcallforwardedheartbeatspending
       - alert: RollcallReplicationFaults
         expr: >-
@@ -90,31 +90,31 @@ groups:
           or increase(rollcall_replication_mismatches_total{job="rollcall"}[10m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.instance }} refuses what another node sends"
-          description: "A clock that is wrong by more than a day, programs that do not fit together, or a bug. The log names the records."
+          summary: "Node {{ $labels.instance }} rejects replication data from another node"
+          description: "Possible causes: clock skew of more than a day, incompatible versions, or a bug. The log names the records."
           runbook_url: docs/alerts.md#rollcallreplicationfaults
       - alert: RollcallStrangers
         expr: increase(rollcall_gossip_rejected_total{job="rollcall"}[5m]) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Somebody with another key or cluster name talks to node {{ $labels.instance }}"
-          description: "During a change of keys: a node was left out. Else a stranger, or another cluster's address in --join."
+          summary: "Node {{ $labels.instance }} receives gossip with a wrong key or cluster name"
+          description: "A node was missed in a key rotation, --join points to another cluster, or an unknown sender reaches the gossip port."
           runbook_url: docs/alerts.md#rollcallstrangers
       - alert: RollcallGossipKeysUnusable
         expr: rollcall_gossip_keys_last_reload_success{job="rollcall"} == 0 or increase(rollcall_gossip_key_failures_total{job="rollcall"}[5m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.instance }} cannot use its gossip key file"
-          description: "The old keys are still in use. The node would not start again with this file."
+          summary: "Node {{ $labels.instance }} failed to load its gossip key file"
+          description: "The previous keys are still in use. A restart would fail."
           runbook_url: docs/alerts.md#rollcallgossipkeysunusable
       - alert: RollcallClockAhead
         expr: rollcall_clock_ahead_seconds{job="rollcall"} > 0.5
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "A node's clock is {{ $value | humanizeDuration }} ahead of that of {{ $labels.instance }}"
-          description: "Writes of the node whose clock is ahead win against newer ones. Set the clocks."
+          summary: "Clock skew: another node is {{ $value | humanizeDuration }} ahead of {{ $labels.instance }}"
+          description: "Writes on the node whose clock is ahead override newer writes. Synchronize the clocks with NTP."
           runbook_url: docs/alerts.md#rollcallclockahead
       - alert: RollcallEntriesDropped
         expr: >-
@@ -125,24 +125,24 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "Node {{ $labels.instance }} has lost more than three tenths of its entries within ten minutes"
-          description: "{{ $value }} are left, and the leases of the others have run out: hosts do not reach the registry, or have died. lbsync holds hosts that are still alive."
+          summary: "Node {{ $labels.instance }} lost more than 30% of its entries in 10 minutes"
+          description: "{{ $value }} entries are left; the others expired. Hosts are down or cannot reach the registry. lbsync keeps the hosts that still respond."
           runbook_url: docs/alerts.md#rollcallentriesdropped
       - alert: RollcallBalancerSilent
         expr: max by (namespace, job) (rollcall_silent_balancers{job="rollcall"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} load balancers do not report"
-          description: "They may send requests to any host, so drains and deploys exit with code 7. registry balancers names them."
+          summary: "{{ $value }} load balancers are not reporting"
+          description: "They may be sending requests to any host, so drains and deploys exit with code 7. Run registry balancers to list them."
           runbook_url: docs/alerts.md#rollcallbalancersilent
       - alert: RollcallLeasesOrphaned
         expr: min_over_time(rollcall_leases_orphaned{job="rollcall"}[5m]) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} leases on node {{ $labels.instance }} have no node that keeps them"
-          description: "Their node is gone for longer than usual TTLs, and their hosts heartbeat nowhere else."
+          summary: "Node {{ $labels.instance }} has {{ $value }} orphaned leases"
+          description: "The node that owned them has been gone for longer than a typical TTL, and their hosts send heartbeats to no other node."
           runbook_url: docs/alerts.md#rollcallleasesorphaned
       - alert: RollcallHeartbeatsRefused
         expr: >-
@@ -151,16 +151,16 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.instance }} refuses more than a twentieth of all writes"
-          description: "Heartbeats are writes: hosts whose every heartbeat is refused will expire. 500 is a node that is not ready, 400 and 413 are wrong requests."
+          summary: "Node {{ $labels.instance }} rejects more than 5% of writes"
+          description: "Heartbeats are writes, so the affected hosts will expire. Status 500 means that the node is not ready; 400 and 413 are invalid requests."
           runbook_url: docs/alerts.md#rollcallheartbeatsrefused
       - alert: RollcallCredentialsRefused
         expr: increase(rollcall_access_refused_requests_total{job="rollcall"}[3m]) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.instance }} keeps refusing a client's credentials"
-          description: "A host, lbsync or script has a token or certificate that is unknown, has expired, or lacks a rule. The node's log names its address."
+          summary: "Node {{ $labels.instance }} keeps rejecting a client's credentials"
+          description: "The token or certificate of a host, lbsync or script is unknown, has expired, or matches no access rule. The node's log has the client's address."
           runbook_url: docs/alerts.md#rollcallcredentialsrefused
       - alert: RollcallLimitReached
         expr: >-
@@ -170,14 +170,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.instance }} keeps reaching a limit: {{ or $labels.limit \"connections\" }}"
-          description: "It refuses requests, or closes idle connections to make room for new ones."
+          description: "The node rejects requests, or closes idle connections to accept new ones."
           runbook_url: docs/alerts.md#rollcalllimitreached
       - alert: RollcallAuditLinesLost
         expr: increase(rollcall_audit_lost_lines_total{job="rollcall"}[15m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.instance }} loses lines of its audit log"
-          description: "The disk of the audit log is full or slow. Changes are made all the same."
+          summary: "Node {{ $labels.instance }} is dropping audit log lines"
+          description: "The audit log's disk is full or slow. Changes are still applied."
           runbook_url: docs/alerts.md#rollcallauditlineslost
       - alert: RollcallQueueUnreachable
         expr: rollcall_faults{job="rollcall",kind="source"} > 0
@@ -185,63 +185,63 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.instance }} cannot read its SQS queue"
-          description: "If no other process reads it, machines end without a drain when their lifecycle hooks time out."
+          description: "Unless another process reads the queue, instances terminate without a drain when their lifecycle hooks time out."
           runbook_url: docs/alerts.md#rollcallqueueunreachable
       - alert: RollcallWatchersLost
         expr: increase(rollcall_watches_lost_total{job="rollcall"}[10m]) > 5
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Watches of node {{ $labels.instance }} lose their place again and again"
-          description: "They are read too slowly and have to list anew."
+          summary: "Node {{ $labels.instance }} keeps dropping slow watches"
+          description: "Clients read their watches too slowly and have to list again."
           runbook_url: docs/alerts.md#rollcallwatcherslost
       - alert: RollcallNodeSlow
         expr: increase(rollcall_process_pauses_total{job="rollcall"}[10m]) > 2 or (min_over_time(rollcall_gossip_health_score{job="rollcall"}[5m]) > 0 and on (namespace, job, instance) rollcall_gossip_members{job="rollcall",status="alive"} > 1)
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.instance }} is too slow for its peers"
-          description: "It gets no processor for seconds at a time, or its packets get lost. Its peers take it for dead then."
+          summary: "Node {{ $labels.instance }} is responding slowly"
+          description: "The node gets no CPU time for seconds, or there is packet loss. Its peers may declare it dead."
           runbook_url: docs/alerts.md#rollcallnodeslow
       - alert: RollcallRemovalsPileUp
         expr: rollcall_replication_removals{job="rollcall"} > 500000
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.instance }} remembers {{ $value }} removals"
-          description: "Keys are made under ever new names. Each removal is remembered for 24 hours and costs memory."
+          summary: "Node {{ $labels.instance }} holds {{ $value }} tombstones"
+          description: "Clients keep creating keys with new names. Each removed key uses memory for 24 hours."
           runbook_url: docs/alerts.md#rollcallremovalspileup
       - alert: RollcallMemoryNearLimit
         expr: process_resident_memory_bytes{job="rollcall"} > 0.9 * go_gc_gomemlimit_bytes{job="rollcall"} and go_gc_gomemlimit_bytes{job="rollcall"} < 1e15
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.instance }} uses {{ $value | humanize1024 }}B, nearly all memory that it may"
-          description: "All nodes hold everything, so the others are near their limits, too."
+          summary: "Node {{ $labels.instance }} uses {{ $value | humanize1024 }}B, over 90% of its memory limit"
+          description: "It may run out of memory. Every node holds all data, so the other nodes are near their limits too."
           runbook_url: docs/alerts.md#rollcallmemorynearlimit
       - alert: RollcallFilesNearLimit
         expr: process_open_fds{job="rollcall"} > 0.8 * process_max_fds{job="rollcall"}
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.instance }} has {{ $value }} files open, nearly all that it may"
-          description: "At the limit it accepts no more connections."
+          summary: "Node {{ $labels.instance }} has {{ $value }} open files, over 80% of its limit"
+          description: "At the file descriptor limit, the node cannot accept new connections."
           runbook_url: docs/alerts.md#rollcallfilesnearlimit
       - alert: RollcallGoroutinesLeak
         expr: go_goroutines{job="rollcall"} > 1000 + 5 * process_open_fds{job="rollcall"}
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.instance }} runs {{ $value }} goroutines, more than its connections explain"
-          description: "A bug. Memory will follow; a restart helps for a while."
+          summary: "Node {{ $labels.instance }} may have a goroutine leak: {{ $value }} goroutines"
+          description: "This is a bug, and memory use will grow. A restart helps temporarily."
           runbook_url: docs/alerts.md#rollcallgoroutinesleak
       - alert: RollcallPacketsLost
         expr: increase(rollcall_memberlist_probe_fallbacks_total{job="rollcall"}[10m]) > 5
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.instance }} reaches another one by TCP alone"
-          description: "UDP does not pass between the two. Nodes find out late that others are gone, and suspect some that are well."
+          summary: "Node {{ $labels.instance }} reaches a peer only over TCP"
+          description: "UDP is blocked between the two nodes. Failure detection is slower, and healthy nodes may be suspected."
           runbook_url: docs/alerts.md#rollcallpacketslost
       - alert: RollcallCertificateExpires
         expr: >-
@@ -252,38 +252,38 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The certificate of node {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          description: "Less than 14 days and less than a fifth of its life are left, so whatever should have renewed it has not."
+          description: "Less than 14 days and less than 20% of its lifetime are left. Renewal is overdue."
           runbook_url: docs/alerts.md#rollcallcertificateexpires
       - alert: RollcallCertificateExpired
         expr: rollcall_tls_certificate_expiry_timestamp_seconds{job="rollcall"} - time() <= 0
         labels: {severity: critical}
         annotations:
           summary: "The certificate of node {{ $labels.instance }} has expired"
-          description: "Clients refuse it: no heartbeat arrives there. The nodes still replicate."
+          description: "Clients reject the certificate, so the node receives no heartbeats. Replication continues."
           runbook_url: docs/alerts.md#rollcallcertificateexpired
       - alert: RollcallTLSFilesUnusable
         expr: rollcall_tls_last_reload_success{job="rollcall"} == 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.instance }} cannot use its TLS files"
-          description: "The former ones are still in use, until they expire. A restart would fail."
+          summary: "Node {{ $labels.instance }} failed to load its TLS files"
+          description: "The previous certificates stay in use until they expire. A restart would fail."
           runbook_url: docs/alerts.md#rollcalltlsfilesunusable
       - alert: RollcallIssuerKeysExpire
         expr: rollcall_access_issuer_keys_expiry_timestamp_seconds{job="rollcall"} - time() < 6 * 86400
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.instance }} has not reached the issuer {{ $labels.issuer }} for a day"
-          description: "Its public keys are good for a week after the last fetch. Then the node refuses all tokens of this issuer."
+          summary: "Node {{ $labels.instance }} has failed to fetch the keys of issuer {{ $labels.issuer }} for a day"
+          description: "Cached public keys are valid for a week after the last fetch. After that, the node rejects all tokens from this issuer."
           runbook_url: docs/alerts.md#rollcallissuerkeysexpire
       - alert: RollcallRulesUnusable
         expr: rollcall_access_last_reload_success{job="rollcall"} == 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.instance }} cannot use its rules file"
-          description: "The former rules are still in use. A restart would fail."
+          summary: "Node {{ $labels.instance }} failed to load its access rules"
+          description: "The previous rules are still in use. A restart would fail."
           runbook_url: docs/alerts.md#rollcallrulesunusable
   - name: rollcall-agent
     rules:
@@ -293,23 +293,23 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Agent {{ $labels.instance }} cannot write to the registry"
-          description: "Its credentials are refused, no node answers, or a key is taken. Its entries expire. Its /status names the cause."
+          description: "Its credentials are rejected, no node responds, or another host has the same key. Its entries will expire. The agent's /status shows the cause."
           runbook_url: docs/alerts.md#rollcallagentcannotregister
       - alert: RollcallAgentSourceUnreachable
         expr: rollcall_faults{job="rollcall-agent",kind="source"} > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Agent {{ $labels.instance }} cannot find out which hosts there are"
-          description: "Docker, Kubernetes, AWS or its command fails. Entries stay as they are, and new hosts get no traffic. Its /status names the cause."
+          summary: "Agent {{ $labels.instance }} cannot discover hosts"
+          description: "Docker, Kubernetes, AWS or the discovery command is failing. Existing entries stay, and new hosts get no traffic. The agent's /status shows the cause."
           runbook_url: docs/alerts.md#rollcallagentsourceunreachable
       - alert: RollcallAgentMisconfigured
         expr: rollcall_faults{job="rollcall-agent",kind=~"config|check"} > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Agent {{ $labels.instance }} cannot use a file, a label or a health check"
-          description: "The service concerned stays as it was, or is not registered. Its /status names the cause."
+          summary: "Agent {{ $labels.instance }} has an invalid file, label or health check"
+          description: "The affected service keeps its previous state or is not registered. The agent's /status shows the cause."
           runbook_url: docs/alerts.md#rollcallagentmisconfigured
   - name: rollcall-lbsync
     rules:
@@ -318,24 +318,24 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "lbsync {{ $labels.instance }} cannot be scraped"
-          description: "Its balancers go on with what they have and learn of no change."
+          summary: "lbsync {{ $labels.instance }} is down"
+          description: "Prometheus cannot scrape it. If it is not running, its load balancers keep their current hosts and get no updates."
           runbook_url: docs/alerts.md#rollcalllbsyncdown
       - alert: RollcallLbsyncOutOfDate
         expr: rollcall_lbsync_target_in_sync{job="rollcall-lbsync"} == 0
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.kind }} at {{ $labels.instance }} does not run what the registry says"
-          description: "lbsync could not bring {{ $labels.config }} up to date for two minutes. The balancer goes on with the last good one."
+          summary: "{{ $labels.kind }} at {{ $labels.instance }} is out of sync with the registry"
+          description: "lbsync has failed to update {{ $labels.config }} for 2 minutes. The load balancer runs the last good configuration."
           runbook_url: docs/alerts.md#rollcalllbsyncoutofdate
       - alert: RollcallLbsyncNoRegistry
         expr: rollcall_lbsync_registry_up{job="rollcall-lbsync"} == 0
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "lbsync {{ $labels.instance }} reaches no registry node"
-          description: "The pools stay as they are until it does."
+          summary: "lbsync {{ $labels.instance }} cannot reach any registry node"
+          description: "Pools stay unchanged until it reconnects."
           runbook_url: docs/alerts.md#rollcalllbsyncnoregistry
       - alert: RollcallLbsyncReportsFail
         expr: rollcall_lbsync_reports_failing{job="rollcall-lbsync"} == 1 unless on (namespace, job, instance) rollcall_lbsync_registry_up{job="rollcall-lbsync"} == 0
@@ -343,7 +343,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "lbsync {{ $labels.instance }} cannot publish its reports"
-          description: "Drains and deploys cannot confirm what its load balancers do. registry lbsync status names the cause."
+          description: "Drains and deploys get no confirmation from its load balancers. Run registry lbsync status for the cause."
           runbook_url: docs/alerts.md#rollcalllbsyncreportsfail
       - alert: RollcallLbsyncNoSecondSite
         expr: rollcall_lbsync_remote_up{job="rollcall-lbsync"} == 0
@@ -351,15 +351,15 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "lbsync {{ $labels.instance }} cannot read the second site of {{ $labels.service }}"
-          description: "Its list of that site's hosts is out of date."
+          description: "Its list of that site's hosts is stale."
           runbook_url: docs/alerts.md#rollcalllbsyncnosecondsite
       - alert: RollcallLbsyncHoldsPool
         expr: rollcall_lbsync_pool_preserving{job="rollcall-lbsync"} == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "lbsync {{ $labels.instance }} sends requests to hosts of {{ $labels.service }} that are down, fail checks or are not registered"
-          description: "The service fails open because its health checks fail, or too many heartbeats are missing. registry lbsync status says which."
+          summary: "lbsync {{ $labels.instance }} sends requests to unhealthy or unregistered hosts of {{ $labels.service }}"
+          description: "The service fails open because its health checks fail, or too many heartbeats are missing. Run registry lbsync status for the cause."
           runbook_url: docs/alerts.md#rollcalllbsyncholdspool
       - alert: RollcallLbsyncPoolEmpty
         expr: >-
@@ -369,8 +369,8 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "Visitors of {{ $labels.service }} get no answer at {{ $labels.instance }}"
-          description: "The service has hosts, and none of them works: they are drained, down, or fail the balancer's checks."
+          summary: "Service {{ $labels.service }} has no healthy host at {{ $labels.instance }}"
+          description: "All of its hosts are drained, down, or fail the load balancer's health check. Requests fail with 502 or 503."
           runbook_url: docs/alerts.md#rollcalllbsyncpoolempty
       - alert: RollcallLbsyncRequestsFail
         expr: rollcall_lbsync_target_outage{job="rollcall-lbsync"} == 1
@@ -378,7 +378,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Most requests for {{ $labels.service }} fail or hang at {{ $labels.instance }}"
-          description: "HAProxy counts 5xx, timeouts or requests without a response, or no frontend leads to the backend. The registry's page says which."
+          description: "HAProxy counts 5xx responses, timeouts or unanswered requests, or no frontend routes to the backend. The status page shows the cause."
           runbook_url: docs/alerts.md#rollcalllbsyncrequestsfail
       - alert: RollcallLbsyncEntriesRejected
         expr: sum by (namespace, job, instance, service, reason) (rollcall_lbsync_rejected_entries{job="rollcall-lbsync"}) > 0
@@ -386,22 +386,22 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} entries of {{ $labels.service }} are rejected: {{ $labels.reason }}"
-          description: "They get no traffic. /status names them."
+          description: "These hosts get no traffic. Run registry lbsync status to list them."
           runbook_url: docs/alerts.md#rollcalllbsyncentriesrejected
       - alert: RollcallLbsyncReloadsFail
         expr: increase(rollcall_lbsync_target_reloads_total{job="rollcall-lbsync",result="failure"}[15m]) > 2
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.kind }} at {{ $labels.instance }} refuses to reload"
-          description: "lbsync put the last good file back each time. Its log quotes the balancer."
+          summary: "{{ $labels.kind }} at {{ $labels.instance }} fails to reload"
+          description: "lbsync rolled back to the last good configuration each time. Its log has the load balancer's error."
           runbook_url: docs/alerts.md#rollcalllbsyncreloadsfail
       - alert: RollcallLbsyncConfigRefused
         expr: rollcall_lbsync_config_last_reload_success{job="rollcall-lbsync"} == 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "lbsync {{ $labels.instance }} refuses its lbsync.yaml"
-          description: "The one from before is still in use. The log gives line and column of each error."
+          summary: "lbsync {{ $labels.instance }} failed to load lbsync.yaml"
+          description: "The previous configuration is still in use. The log has the line and column of each error."
           runbook_url: docs/alerts.md#rollcalllbsyncconfigrefused
       - alert: RollcallLbsyncCertificateExpires
         expr: >-
@@ -412,21 +412,21 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The certificate of lbsync {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          description: "That of its own port. When it has expired, feeds are refused and metrics may be; the balancers go on."
+          description: "This is the certificate in listen_tls. After it expires, feeds and possibly scrapes fail. The load balancers keep running."
           runbook_url: docs/alerts.md#rollcalllbsynccertificateexpires
       - alert: RollcallLbsyncTLSFilesUnusable
         expr: rollcall_tls_last_reload_success{job="rollcall-lbsync"} == 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "lbsync {{ $labels.instance }} cannot use the files of its listen_tls"
-          description: "The former ones are still in use, until they expire. A restart would fail."
+          summary: "lbsync {{ $labels.instance }} failed to load the files in listen_tls"
+          description: "The previous certificates stay in use until they expire. A restart would fail."
           runbook_url: docs/alerts.md#rollcalllbsynctlsfilesunusable
       - alert: RollcallLbsyncSlow
         expr: histogram_quantile(0.99, sum by (namespace, job, le) (rate(rollcall_lbsync_change_seconds_bucket{job="rollcall-lbsync"}[15m]))) > 10
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "Changes take {{ $value | humanizeDuration }} from the registry to a balancer"
-          description: "Reloads are limited, fail, or the machine is too busy."
+          summary: "Changes take {{ $value | humanizeDuration }} to reach a load balancer"
+          description: "Reloads are rate-limited or failing, or the machine is overloaded."
           runbook_url: docs/alerts.md#rollcalllbsyncslow

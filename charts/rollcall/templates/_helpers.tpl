@@ -107,7 +107,7 @@ imagePullSecrets:
 {{- else if .Values.tls.certManager.enabled -}}
 {{- include "rollcall.fullname" . }}-tls
 {{- else -}}
-{{- fail "tls.enabled needs tls.existingSecret or tls.certManager.enabled" -}}
+{{- fail "tls.enabled requires tls.existingSecret or tls.certManager.enabled" -}}
 {{- end -}}
 {{- end -}}
 
@@ -119,7 +119,7 @@ imagePullSecrets:
 {{- else if .Values.tls.certManager.enabled -}}
 {{- include "rollcall.fullname" . }}-client
 {{- else -}}
-{{- fail "tls.clientCAKey needs tls.clientSecret or tls.certManager.enabled for the balancer, backups and helm test" -}}
+{{- fail "tls.clientCAKey requires tls.clientSecret or tls.certManager.enabled for the load balancer, backups and helm test" -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}

@@ -1,10 +1,10 @@
 {{- if .Values.balancer.enabled }}
 {{- $balancer := .Values.balancer }}
 {{- if hasKey $balancer.lbsync.extraConfig "listen_tls" }}
-{{- fail "balancer.lbsync.extraConfig: listen_tls does not go with the chart, whose probes and monitors ask lbsync by plain HTTP" }}
+{{- fail "balancer.lbsync.extraConfig: listen_tls is not supported, because the chart's probes and monitors use plain HTTP; remove it" }}
 {{- end }}
 {{- if not (hasKey $balancer.services $balancer.defaultService) }}
-{{- fail (printf "balancer.defaultService: %q is none of balancer.services" $balancer.defaultService) }}
+{{- fail (printf "balancer.defaultService: %q is not defined in balancer.services" $balancer.defaultService) }}
 {{- end }}
 {{- $full := printf "%s-balancer" (include "rollcall.fullname" .) }}
 {{- $image := include "rollcall.image" (dict "root" $ "image" (include "rollcall.balancerImage" . | fromYaml)) }}

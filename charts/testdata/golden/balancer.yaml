@@ -843,28 +843,28 @@ spec:
       rules:
         - alert: RollcallNodeDown
           annotations:
-            description: The node does not answer, or the network to it is cut. The others
-              go on; its leases have one more TTL.
+            description: 'Prometheus cannot scrape the node: it is down or unreachable. The
+              other nodes keep serving. Its leases last one more TTL.'
             runbook_url: docs/alerts.md#rollcallnodedown
-            summary: Node {{ $labels.instance }} cannot be scraped
+            summary: Node {{ $labels.instance }} is down
           expr: up{namespace="ns",job="rc-rollcall"} == 0
           for: 1m
           labels:
             severity: warning
         - alert: RollcallDown
           annotations:
-            description: Balancers keep what they have, and nothing new comes in. Hosts come
-              back with their heartbeats.
+            description: Load balancers keep their current hosts and get no updates. Hosts
+              register again with their next heartbeat once a node is back.
             runbook_url: docs/alerts.md#rollcalldown
-            summary: No registry node answers
+            summary: All registry nodes are down
           expr: sum(up{namespace="ns",job="rc-rollcall"}) == 0 or absent(up{namespace="ns",job="rc-rollcall"})
           for: 1m
           labels:
             severity: critical
         - alert: RollcallNodeNotReady
           annotations:
-            description: A readiness check has failed for two minutes; /readyz?verbose says
-              what is missing.
+            description: A readiness check has failed for 2 minutes. /readyz?verbose shows
+              which one.
             runbook_url: docs/alerts.md#rollcallnodenotready
             summary: Node {{ $labels.instance }} is not ready
           expr: rollcall_ready{namespace="ns",job="rc-rollcall"} == 0 or on (namespace, job,
@@ -875,8 +875,8 @@ spec:
             severity: warning
         - alert: RollcallDiskFailing
           annotations:
-            description: The disk is full or fails, or the directory was deleted. Writes without
-              a TTL, such as drains, are refused; heartbeats continue.
+            description: The disk is full or failing, or the directory was deleted. Writes
+              without a TTL, such as drains, are rejected. Heartbeats continue.
             runbook_url: docs/alerts.md#rollcalldiskfailing
             summary: Node {{ $labels.instance }} cannot write to its data directory
           expr: rollcall_disk_healthy{namespace="ns",job="rc-rollcall"} == 0
@@ -885,8 +885,8 @@ spec:
             severity: critical
         - alert: RollcallMembersMissing
           annotations:
-            description: A node is down or the network between nodes is cut. TCP and UDP must
-              pass between all of them.
+            description: A node is down, or there is a network partition. Firewalls must allow
+              TCP and UDP on the gossip port between all nodes.
             runbook_url: docs/alerts.md#rollcallmembersmissing
             summary: Node {{ $labels.instance }} sees only {{ $value }} nodes
           expr: sum by (namespace, job, instance) (rollcall_gossip_members{namespace="ns",job="rc-rollcall",status=~"alive|suspect"})
@@ -896,10 +896,10 @@ spec:
             severity: warning
         - alert: RollcallNodesDiffer
           annotations:
-            description: They differ by {{ $value }} entries at least. Replication is stalled,
-              or the cluster is split.
+            description: They differ by at least {{ $value }} entries. Replication is stalled,
+              or there is a network partition.
             runbook_url: docs/alerts.md#rollcallnodesdiffer
-            summary: The nodes have not held the same for five minutes
+            summary: Nodes have been out of sync for 5 minutes
           expr: min_over_time((max by (namespace, job) (rollcall_entries{namespace="ns",job="rc-rollcall"})
             - min by (namespace, job) (rollcall_entries{namespace="ns",job="rc-rollcall"}))[5m:30s])
             > 0
@@ -908,10 +908,11 @@ spec:
             severity: critical
         - alert: RollcallReplicationSilent
           annotations:
-            description: Nodes that are well hear of each other every few seconds.
+            description: Healthy nodes exchange messages every few seconds. Check the other
+              nodes and the gossip port.
             runbook_url: docs/alerts.md#rollcallreplicationsilent
-            summary: Node {{ $labels.instance }} has not heard of another one for {{ $value
-              | humanizeDuration }}
+            summary: Node {{ $labels.instance }} has had no contact with other nodes for {{
+              $value | humanizeDuration }}
           expr: time() - rollcall_gossip_last_contact_timestamp_seconds{namespace="ns",job="rc-rollcall"}
             > 60 and rollcall_gossip_last_contact_timestamp_seconds{namespace="ns",job="rc-rollcall"}
             > 0
@@ -920,11 +921,10 @@ spec:
             severity: warning
         - alert: RollcallReplicationLags
           annotations:
-            description: 'The other node counts as alive, yet what it is asked for comes late
-              or not at all: TCP between the two is cut, large packets are lost, or one of
-              them is overloaded.'
+            description: 'The peer answers pings, but replication is slow or stalled: TCP
+              is blocked, large packets are dropped (MTU), or a node is overloaded.'
             runbook_url: docs/alerts.md#rollcallreplicationlags
-            summary: Node {{ $labels.instance }} gets what {{ $labels.peer }} has only after
+            summary: Replication from {{ $labels.peer }} to {{ $labels.instance }} lags by
               {{ $value | humanizeDuration }}
           expr: rollcall_gossip_peer_round_trip_seconds{namespace="ns",job="rc-rollcall"}
             > 2 or rollcall_gossip_peer_exchange_age_seconds{namespace="ns",job="rc-rollcall"}
@@ -935,11 +935,10 @@ spec:
             severity: warning
         - alert: RollcallForwardedHeartbeatsPending
           annotations:
-            description: '{{ $value }} heartbeats are not answered by the nodes that keep
-              the leases. They take part slowly or not at all.'
+            description: '{{ $value }} heartbeats are not acknowledged by the nodes that own
+              the leases. Those nodes are slow or unreachable.'
             runbook_url: docs/alerts.md#rollcallforwardedheartbeatspending
-            summary: Node {{ $labels.instance }} waits for answers to heartbeats that it passed
-              on
+            summary: Node {{ $labels.instance }} has unacknowledged forwarded heartbeats
           expr: min_over_time(rollcall_renewals_pending{namespace="ns",job="rc-rollcall"}[2m])
             > 10
           for: 2m
@@ -947,10 +946,10 @@ spec:
             severity: warning
         - alert: RollcallReplicationFaults
           annotations:
-            description: A clock that is wrong by more than a day, programs that do not fit
-              together, or a bug. The log names the records.
+            description: 'Possible causes: clock skew of more than a day, incompatible versions,
+              or a bug. The log names the records.'
             runbook_url: docs/alerts.md#rollcallreplicationfaults
-            summary: Node {{ $labels.instance }} refuses what another node sends
+            summary: Node {{ $labels.instance }} rejects replication data from another node
           expr: increase(rollcall_replication_records_refused_total{namespace="ns",job="rc-rollcall"}[10m])
             > 0 or increase(rollcall_gossip_malformed_total{namespace="ns",job="rc-rollcall"}[10m])
             > 0 or increase(rollcall_gossip_apply_errors_total{namespace="ns",job="rc-rollcall"}[10m])
@@ -960,11 +959,11 @@ spec:
             severity: warning
         - alert: RollcallStrangers
           annotations:
-            description: 'During a change of keys: a node was left out. Else a stranger, or
-              another cluster''s address in --join.'
+            description: A node was missed in a key rotation, --join points to another cluster,
+              or an unknown sender reaches the gossip port.
             runbook_url: docs/alerts.md#rollcallstrangers
-            summary: Somebody with another key or cluster name talks to node {{ $labels.instance
-              }}
+            summary: Node {{ $labels.instance }} receives gossip with a wrong key or cluster
+              name
           expr: increase(rollcall_gossip_rejected_total{namespace="ns",job="rc-rollcall"}[5m])
             > 0
           for: 5m
@@ -972,10 +971,9 @@ spec:
             severity: warning
         - alert: RollcallGossipKeysUnusable
           annotations:
-            description: The old keys are still in use. The node would not start again with
-              this file.
+            description: The previous keys are still in use. A restart would fail.
             runbook_url: docs/alerts.md#rollcallgossipkeysunusable
-            summary: Node {{ $labels.instance }} cannot use its gossip key file
+            summary: Node {{ $labels.instance }} failed to load its gossip key file
           expr: rollcall_gossip_keys_last_reload_success{namespace="ns",job="rc-rollcall"}
             == 0 or increase(rollcall_gossip_key_failures_total{namespace="ns",job="rc-rollcall"}[5m])
             > 0
@@ -983,23 +981,21 @@ spec:
             severity: warning
         - alert: RollcallClockAhead
           annotations:
-            description: Writes of the node whose clock is ahead win against newer ones. Set
-              the clocks.
+            description: Writes on the node whose clock is ahead override newer writes. Synchronize
+              the clocks with NTP.
             runbook_url: docs/alerts.md#rollcallclockahead
-            summary: A node's clock is {{ $value | humanizeDuration }} ahead of that of {{
-              $labels.instance }}
+            summary: 'Clock skew: another node is {{ $value | humanizeDuration }} ahead of
+              {{ $labels.instance }}'
           expr: rollcall_clock_ahead_seconds{namespace="ns",job="rc-rollcall"} > 0.5
           for: 2m
           labels:
             severity: warning
         - alert: RollcallEntriesDropped
           annotations:
-            description: '{{ $value }} are left, and the leases of the others have run out:
-              hosts do not reach the registry, or have died. lbsync holds hosts that are still
-              alive.'
+            description: '{{ $value }} entries are left; the others expired. Hosts are down
+              or cannot reach the registry. lbsync keeps the hosts that still respond.'
             runbook_url: docs/alerts.md#rollcallentriesdropped
-            summary: Node {{ $labels.instance }} has lost more than three tenths of its entries
-              within ten minutes
+            summary: Node {{ $labels.instance }} lost more than 30% of its entries in 10 minutes
           expr: rollcall_entries{namespace="ns",job="rc-rollcall"} < 0.7 * max_over_time(rollcall_entries{namespace="ns",job="rc-rollcall"}[10m])
             and max_over_time(rollcall_entries{namespace="ns",job="rc-rollcall"}[10m]) >=
             10 and on (namespace, job) sum by (namespace, job) (increase(rollcall_expirations_total{namespace="ns",job="rc-rollcall"}[10m]))
@@ -1009,10 +1005,10 @@ spec:
             severity: critical
         - alert: RollcallBalancerSilent
           annotations:
-            description: They may send requests to any host, so drains and deploys exit with
-              code 7. registry balancers names them.
+            description: They may be sending requests to any host, so drains and deploys exit
+              with code 7. Run registry balancers to list them.
             runbook_url: docs/alerts.md#rollcallbalancersilent
-            summary: '{{ $value }} load balancers do not report'
+            summary: '{{ $value }} load balancers are not reporting'
           expr: max by (namespace, job) (rollcall_silent_balancers{namespace="ns",job="rc-rollcall"})
             > 0
           for: 5m
@@ -1020,11 +1016,10 @@ spec:
             severity: warning
         - alert: RollcallLeasesOrphaned
           annotations:
-            description: Their node is gone for longer than usual TTLs, and their hosts heartbeat
-              nowhere else.
+            description: The node that owned them has been gone for longer than a typical
+              TTL, and their hosts send heartbeats to no other node.
             runbook_url: docs/alerts.md#rollcallleasesorphaned
-            summary: '{{ $value }} leases on node {{ $labels.instance }} have no node that
-              keeps them'
+            summary: Node {{ $labels.instance }} has {{ $value }} orphaned leases
           expr: min_over_time(rollcall_leases_orphaned{namespace="ns",job="rc-rollcall"}[5m])
             > 0
           for: 15m
@@ -1032,10 +1027,10 @@ spec:
             severity: warning
         - alert: RollcallHeartbeatsRefused
           annotations:
-            description: 'Heartbeats are writes: hosts whose every heartbeat is refused will
-              expire. 500 is a node that is not ready, 400 and 413 are wrong requests.'
+            description: Heartbeats are writes, so the affected hosts will expire. Status
+              500 means that the node is not ready; 400 and 413 are invalid requests.
             runbook_url: docs/alerts.md#rollcallheartbeatsrefused
-            summary: Node {{ $labels.instance }} refuses more than a twentieth of all writes
+            summary: Node {{ $labels.instance }} rejects more than 5% of writes
           expr: sum by (namespace, job, instance) (rate(rollcall_http_requests_total{namespace="ns",job="rc-rollcall",route="/v2/keys/*",method=~"PUT|POST",code=~"400|403|413|5.."}[5m]))
             > 0.05 * sum by (namespace, job, instance) (rate(rollcall_http_requests_total{namespace="ns",job="rc-rollcall",route="/v2/keys/*",method=~"PUT|POST"}[5m]))
           for: 5m
@@ -1043,10 +1038,10 @@ spec:
             severity: warning
         - alert: RollcallCredentialsRefused
           annotations:
-            description: A host, lbsync or script has a token or certificate that is unknown,
-              has expired, or lacks a rule. The node's log names its address.
+            description: The token or certificate of a host, lbsync or script is unknown,
+              has expired, or matches no access rule. The node's log has the client's address.
             runbook_url: docs/alerts.md#rollcallcredentialsrefused
-            summary: Node {{ $labels.instance }} keeps refusing a client's credentials
+            summary: Node {{ $labels.instance }} keeps rejecting a client's credentials
           expr: increase(rollcall_access_refused_requests_total{namespace="ns",job="rc-rollcall"}[3m])
             > 0
           for: 10m
@@ -1054,8 +1049,8 @@ spec:
             severity: warning
         - alert: RollcallLimitReached
           annotations:
-            description: It refuses requests, or closes idle connections to make room for
-              new ones.
+            description: The node rejects requests, or closes idle connections to accept new
+              ones.
             runbook_url: docs/alerts.md#rollcalllimitreached
             summary: 'Node {{ $labels.instance }} keeps reaching a limit: {{ or $labels.limit
               "connections" }}'
@@ -1067,18 +1062,17 @@ spec:
             severity: warning
         - alert: RollcallAuditLinesLost
           annotations:
-            description: The disk of the audit log is full or slow. Changes are made all the
-              same.
+            description: The audit log's disk is full or slow. Changes are still applied.
             runbook_url: docs/alerts.md#rollcallauditlineslost
-            summary: Node {{ $labels.instance }} loses lines of its audit log
+            summary: Node {{ $labels.instance }} is dropping audit log lines
           expr: increase(rollcall_audit_lost_lines_total{namespace="ns",job="rc-rollcall"}[15m])
             > 0
           labels:
             severity: warning
         - alert: RollcallQueueUnreachable
           annotations:
-            description: If no other process reads it, machines end without a drain when their
-              lifecycle hooks time out.
+            description: Unless another process reads the queue, instances terminate without
+              a drain when their lifecycle hooks time out.
             runbook_url: docs/alerts.md#rollcallqueueunreachable
             summary: Node {{ $labels.instance }} cannot read its SQS queue
           expr: rollcall_faults{namespace="ns",job="rc-rollcall",kind="source"} > 0
@@ -1087,9 +1081,9 @@ spec:
             severity: warning
         - alert: RollcallWatchersLost
           annotations:
-            description: They are read too slowly and have to list anew.
+            description: Clients read their watches too slowly and have to list again.
             runbook_url: docs/alerts.md#rollcallwatcherslost
-            summary: Watches of node {{ $labels.instance }} lose their place again and again
+            summary: Node {{ $labels.instance }} keeps dropping slow watches
           expr: increase(rollcall_watches_lost_total{namespace="ns",job="rc-rollcall"}[10m])
             > 5
           for: 10m
@@ -1097,10 +1091,10 @@ spec:
             severity: warning
         - alert: RollcallNodeSlow
           annotations:
-            description: It gets no processor for seconds at a time, or its packets get lost.
-              Its peers take it for dead then.
+            description: The node gets no CPU time for seconds, or there is packet loss. Its
+              peers may declare it dead.
             runbook_url: docs/alerts.md#rollcallnodeslow
-            summary: Node {{ $labels.instance }} is too slow for its peers
+            summary: Node {{ $labels.instance }} is responding slowly
           expr: increase(rollcall_process_pauses_total{namespace="ns",job="rc-rollcall"}[10m])
             > 2 or (min_over_time(rollcall_gossip_health_score{namespace="ns",job="rc-rollcall"}[5m])
             > 0 and on (namespace, job, instance) rollcall_gossip_members{namespace="ns",job="rc-rollcall",status="alive"}
@@ -1110,20 +1104,21 @@ spec:
             severity: warning
         - alert: RollcallRemovalsPileUp
           annotations:
-            description: Keys are made under ever new names. Each removal is remembered for
-              24 hours and costs memory.
+            description: Clients keep creating keys with new names. Each removed key uses
+              memory for 24 hours.
             runbook_url: docs/alerts.md#rollcallremovalspileup
-            summary: Node {{ $labels.instance }} remembers {{ $value }} removals
+            summary: Node {{ $labels.instance }} holds {{ $value }} tombstones
           expr: rollcall_replication_removals{namespace="ns",job="rc-rollcall"} > 500000
           for: 30m
           labels:
             severity: warning
         - alert: RollcallMemoryNearLimit
           annotations:
-            description: All nodes hold everything, so the others are near their limits, too.
+            description: It may run out of memory. Every node holds all data, so the other
+              nodes are near their limits too.
             runbook_url: docs/alerts.md#rollcallmemorynearlimit
-            summary: Node {{ $labels.instance }} uses {{ $value | humanize1024 }}B, nearly
-              all memory that it may
+            summary: Node {{ $labels.instance }} uses {{ $value | humanize1024 }}B, over 90%
+              of its memory limit
           expr: process_resident_memory_bytes{namespace="ns",job="rc-rollcall"} > 0.9 * go_gc_gomemlimit_bytes{namespace="ns",job="rc-rollcall"}
             and go_gc_gomemlimit_bytes{namespace="ns",job="rc-rollcall"} < 1e15
           for: 10m
@@ -1131,30 +1126,30 @@ spec:
             severity: warning
         - alert: RollcallFilesNearLimit
           annotations:
-            description: At the limit it accepts no more connections.
+            description: At the file descriptor limit, the node cannot accept new connections.
             runbook_url: docs/alerts.md#rollcallfilesnearlimit
-            summary: Node {{ $labels.instance }} has {{ $value }} files open, nearly all that
-              it may
+            summary: Node {{ $labels.instance }} has {{ $value }} open files, over 80% of
+              its limit
           expr: process_open_fds{namespace="ns",job="rc-rollcall"} > 0.8 * process_max_fds{namespace="ns",job="rc-rollcall"}
           for: 5m
           labels:
             severity: warning
         - alert: RollcallGoroutinesLeak
           annotations:
-            description: A bug. Memory will follow; a restart helps for a while.
+            description: This is a bug, and memory use will grow. A restart helps temporarily.
             runbook_url: docs/alerts.md#rollcallgoroutinesleak
-            summary: Node {{ $labels.instance }} runs {{ $value }} goroutines, more than its
-              connections explain
+            summary: 'Node {{ $labels.instance }} may have a goroutine leak: {{ $value }}
+              goroutines'
           expr: go_goroutines{namespace="ns",job="rc-rollcall"} > 1000 + 5 * process_open_fds{namespace="ns",job="rc-rollcall"}
           for: 15m
           labels:
             severity: warning
         - alert: RollcallPacketsLost
           annotations:
-            description: UDP does not pass between the two. Nodes find out late that others
-              are gone, and suspect some that are well.
+            description: UDP is blocked between the two nodes. Failure detection is slower,
+              and healthy nodes may be suspected.
             runbook_url: docs/alerts.md#rollcallpacketslost
-            summary: Node {{ $labels.instance }} reaches another one by TCP alone
+            summary: Node {{ $labels.instance }} reaches a peer only over TCP
           expr: increase(rollcall_memberlist_probe_fallbacks_total{namespace="ns",job="rc-rollcall"}[10m])
             > 5
           for: 5m
@@ -1162,8 +1157,8 @@ spec:
             severity: warning
         - alert: RollcallCertificateExpires
           annotations:
-            description: Less than 14 days and less than a fifth of its life are left, so
-              whatever should have renewed it has not.
+            description: Less than 14 days and less than 20% of its lifetime are left. Renewal
+              is overdue.
             runbook_url: docs/alerts.md#rollcallcertificateexpires
             summary: The certificate of node {{ $labels.instance }} expires in {{ $value |
               humanizeDuration }}
@@ -1176,7 +1171,8 @@ spec:
             severity: warning
         - alert: RollcallCertificateExpired
           annotations:
-            description: 'Clients refuse it: no heartbeat arrives there. The nodes still replicate.'
+            description: Clients reject the certificate, so the node receives no heartbeats.
+              Replication continues.
             runbook_url: docs/alerts.md#rollcallcertificateexpired
             summary: The certificate of node {{ $labels.instance }} has expired
           expr: rollcall_tls_certificate_expiry_timestamp_seconds{namespace="ns",job="rc-rollcall"}
@@ -1185,21 +1181,21 @@ spec:
             severity: critical
         - alert: RollcallTLSFilesUnusable
           annotations:
-            description: The former ones are still in use, until they expire. A restart would
-              fail.
+            description: The previous certificates stay in use until they expire. A restart
+              would fail.
             runbook_url: docs/alerts.md#rollcalltlsfilesunusable
-            summary: Node {{ $labels.instance }} cannot use its TLS files
+            summary: Node {{ $labels.instance }} failed to load its TLS files
           expr: rollcall_tls_last_reload_success{namespace="ns",job="rc-rollcall"} == 0
           for: 1m
           labels:
             severity: warning
         - alert: RollcallIssuerKeysExpire
           annotations:
-            description: Its public keys are good for a week after the last fetch. Then the
-              node refuses all tokens of this issuer.
+            description: Cached public keys are valid for a week after the last fetch. After
+              that, the node rejects all tokens from this issuer.
             runbook_url: docs/alerts.md#rollcallissuerkeysexpire
-            summary: Node {{ $labels.instance }} has not reached the issuer {{ $labels.issuer
-              }} for a day
+            summary: Node {{ $labels.instance }} has failed to fetch the keys of issuer {{
+              $labels.issuer }} for a day
           expr: rollcall_access_issuer_keys_expiry_timestamp_seconds{namespace="ns",job="rc-rollcall"}
             - time() < 6 * 86400
           for: 5m
@@ -1207,9 +1203,9 @@ spec:
             severity: warning
         - alert: RollcallRulesUnusable
           annotations:
-            description: The former rules are still in use. A restart would fail.
+            description: The previous rules are still in use. A restart would fail.
             runbook_url: docs/alerts.md#rollcallrulesunusable
-            summary: Node {{ $labels.instance }} cannot use its rules file
+            summary: Node {{ $labels.instance }} failed to load its access rules
           expr: rollcall_access_last_reload_success{namespace="ns",job="rc-rollcall"} == 0
           for: 1m
           labels:
@@ -1218,8 +1214,8 @@ spec:
       rules:
         - alert: RollcallAgentCannotRegister
           annotations:
-            description: Its credentials are refused, no node answers, or a key is taken.
-              Its entries expire. Its /status names the cause.
+            description: Its credentials are rejected, no node responds, or another host has
+              the same key. Its entries will expire. The agent's /status shows the cause.
             runbook_url: docs/alerts.md#rollcallagentcannotregister
             summary: Agent {{ $labels.instance }} cannot write to the registry
           expr: rollcall_faults{namespace="ns",job="rc-rollcall-agent",kind="register"} >
@@ -1229,20 +1225,20 @@ spec:
             severity: warning
         - alert: RollcallAgentSourceUnreachable
           annotations:
-            description: Docker, Kubernetes, AWS or its command fails. Entries stay as they
-              are, and new hosts get no traffic. Its /status names the cause.
+            description: Docker, Kubernetes, AWS or the discovery command is failing. Existing
+              entries stay, and new hosts get no traffic. The agent's /status shows the cause.
             runbook_url: docs/alerts.md#rollcallagentsourceunreachable
-            summary: Agent {{ $labels.instance }} cannot find out which hosts there are
+            summary: Agent {{ $labels.instance }} cannot discover hosts
           expr: rollcall_faults{namespace="ns",job="rc-rollcall-agent",kind="source"} > 0
           for: 5m
           labels:
             severity: warning
         - alert: RollcallAgentMisconfigured
           annotations:
-            description: The service concerned stays as it was, or is not registered. Its
-              /status names the cause.
+            description: The affected service keeps its previous state or is not registered.
+              The agent's /status shows the cause.
             runbook_url: docs/alerts.md#rollcallagentmisconfigured
-            summary: Agent {{ $labels.instance }} cannot use a file, a label or a health check
+            summary: Agent {{ $labels.instance }} has an invalid file, label or health check
           expr: rollcall_faults{namespace="ns",job="rc-rollcall-agent",kind=~"config|check"}
             > 0
           for: 5m
@@ -1252,20 +1248,21 @@ spec:
       rules:
         - alert: RollcallLbsyncDown
           annotations:
-            description: Its balancers go on with what they have and learn of no change.
+            description: Prometheus cannot scrape it. If it is not running, its load balancers
+              keep their current hosts and get no updates.
             runbook_url: docs/alerts.md#rollcalllbsyncdown
-            summary: lbsync {{ $labels.instance }} cannot be scraped
+            summary: lbsync {{ $labels.instance }} is down
           expr: up{namespace="ns",job="rc-rollcall-lbsync"} == 0 or absent(up{namespace="ns",job="rc-rollcall-lbsync"})
           for: 2m
           labels:
             severity: critical
         - alert: RollcallLbsyncOutOfDate
           annotations:
-            description: lbsync could not bring {{ $labels.config }} up to date for two minutes.
-              The balancer goes on with the last good one.
+            description: lbsync has failed to update {{ $labels.config }} for 2 minutes. The
+              load balancer runs the last good configuration.
             runbook_url: docs/alerts.md#rollcalllbsyncoutofdate
-            summary: '{{ $labels.kind }} at {{ $labels.instance }} does not run what the registry
-              says'
+            summary: '{{ $labels.kind }} at {{ $labels.instance }} is out of sync with the
+              registry'
           expr: rollcall_lbsync_target_in_sync{namespace="ns",job="rc-rollcall-lbsync"} ==
             0
           for: 2m
@@ -1273,17 +1270,17 @@ spec:
             severity: critical
         - alert: RollcallLbsyncNoRegistry
           annotations:
-            description: The pools stay as they are until it does.
+            description: Pools stay unchanged until it reconnects.
             runbook_url: docs/alerts.md#rollcalllbsyncnoregistry
-            summary: lbsync {{ $labels.instance }} reaches no registry node
+            summary: lbsync {{ $labels.instance }} cannot reach any registry node
           expr: rollcall_lbsync_registry_up{namespace="ns",job="rc-rollcall-lbsync"} == 0
           for: 2m
           labels:
             severity: warning
         - alert: RollcallLbsyncReportsFail
           annotations:
-            description: Drains and deploys cannot confirm what its load balancers do. registry
-              lbsync status names the cause.
+            description: Drains and deploys get no confirmation from its load balancers. Run
+              registry lbsync status for the cause.
             runbook_url: docs/alerts.md#rollcalllbsyncreportsfail
             summary: lbsync {{ $labels.instance }} cannot publish its reports
           expr: rollcall_lbsync_reports_failing{namespace="ns",job="rc-rollcall-lbsync"} ==
@@ -1294,7 +1291,7 @@ spec:
             severity: warning
         - alert: RollcallLbsyncNoSecondSite
           annotations:
-            description: Its list of that site's hosts is out of date.
+            description: Its list of that site's hosts is stale.
             runbook_url: docs/alerts.md#rollcalllbsyncnosecondsite
             summary: lbsync {{ $labels.instance }} cannot read the second site of {{ $labels.service
               }}
@@ -1305,10 +1302,10 @@ spec:
         - alert: RollcallLbsyncHoldsPool
           annotations:
             description: The service fails open because its health checks fail, or too many
-              heartbeats are missing. registry lbsync status says which.
+              heartbeats are missing. Run registry lbsync status for the cause.
             runbook_url: docs/alerts.md#rollcalllbsyncholdspool
-            summary: lbsync {{ $labels.instance }} sends requests to hosts of {{ $labels.service
-              }} that are down, fail checks or are not registered
+            summary: lbsync {{ $labels.instance }} sends requests to unhealthy or unregistered
+              hosts of {{ $labels.service }}
           expr: rollcall_lbsync_pool_preserving{namespace="ns",job="rc-rollcall-lbsync"} ==
             1
           for: 5m
@@ -1316,10 +1313,10 @@ spec:
             severity: warning
         - alert: RollcallLbsyncPoolEmpty
           annotations:
-            description: 'The service has hosts, and none of them works: they are drained,
-              down, or fail the balancer''s checks.'
+            description: All of its hosts are drained, down, or fail the load balancer's health
+              check. Requests fail with 502 or 503.
             runbook_url: docs/alerts.md#rollcalllbsyncpoolempty
-            summary: Visitors of {{ $labels.service }} get no answer at {{ $labels.instance
+            summary: Service {{ $labels.service }} has no healthy host at {{ $labels.instance
               }}
           expr: (sum by (namespace, job, instance, service) (rollcall_lbsync_pool_servers{namespace="ns",job="rc-rollcall-lbsync",state="up"})
             == 0 or min by (namespace, job, instance, service) (rollcall_lbsync_target_working_servers{namespace="ns",job="rc-rollcall-lbsync"})
@@ -1330,8 +1327,8 @@ spec:
             severity: critical
         - alert: RollcallLbsyncRequestsFail
           annotations:
-            description: HAProxy counts 5xx, timeouts or requests without a response, or no
-              frontend leads to the backend. The registry's page says which.
+            description: HAProxy counts 5xx responses, timeouts or unanswered requests, or
+              no frontend routes to the backend. The status page shows the cause.
             runbook_url: docs/alerts.md#rollcalllbsyncrequestsfail
             summary: Most requests for {{ $labels.service }} fail or hang at {{ $labels.instance
               }}
@@ -1342,7 +1339,7 @@ spec:
             severity: critical
         - alert: RollcallLbsyncEntriesRejected
           annotations:
-            description: They get no traffic. /status names them.
+            description: These hosts get no traffic. Run registry lbsync status to list them.
             runbook_url: docs/alerts.md#rollcalllbsyncentriesrejected
             summary: '{{ $value }} entries of {{ $labels.service }} are rejected: {{ $labels.reason
               }}'
@@ -1353,20 +1350,20 @@ spec:
             severity: warning
         - alert: RollcallLbsyncReloadsFail
           annotations:
-            description: lbsync put the last good file back each time. Its log quotes the
-              balancer.
+            description: lbsync rolled back to the last good configuration each time. Its
+              log has the load balancer's error.
             runbook_url: docs/alerts.md#rollcalllbsyncreloadsfail
-            summary: '{{ $labels.kind }} at {{ $labels.instance }} refuses to reload'
+            summary: '{{ $labels.kind }} at {{ $labels.instance }} fails to reload'
           expr: increase(rollcall_lbsync_target_reloads_total{namespace="ns",job="rc-rollcall-lbsync",result="failure"}[15m])
             > 2
           labels:
             severity: warning
         - alert: RollcallLbsyncConfigRefused
           annotations:
-            description: The one from before is still in use. The log gives line and column
-              of each error.
+            description: The previous configuration is still in use. The log has the line
+              and column of each error.
             runbook_url: docs/alerts.md#rollcalllbsyncconfigrefused
-            summary: lbsync {{ $labels.instance }} refuses its lbsync.yaml
+            summary: lbsync {{ $labels.instance }} failed to load lbsync.yaml
           expr: rollcall_lbsync_config_last_reload_success{namespace="ns",job="rc-rollcall-lbsync"}
             == 0
           for: 1m
@@ -1374,8 +1371,8 @@ spec:
             severity: warning
         - alert: RollcallLbsyncCertificateExpires
           annotations:
-            description: That of its own port. When it has expired, feeds are refused and
-              metrics may be; the balancers go on.
+            description: This is the certificate in listen_tls. After it expires, feeds and
+              possibly scrapes fail. The load balancers keep running.
             runbook_url: docs/alerts.md#rollcalllbsynccertificateexpires
             summary: The certificate of lbsync {{ $labels.instance }} expires in {{ $value
               | humanizeDuration }}
@@ -1388,10 +1385,10 @@ spec:
             severity: warning
         - alert: RollcallLbsyncTLSFilesUnusable
           annotations:
-            description: The former ones are still in use, until they expire. A restart would
-              fail.
+            description: The previous certificates stay in use until they expire. A restart
+              would fail.
             runbook_url: docs/alerts.md#rollcalllbsynctlsfilesunusable
-            summary: lbsync {{ $labels.instance }} cannot use the files of its listen_tls
+            summary: lbsync {{ $labels.instance }} failed to load the files in listen_tls
           expr: rollcall_tls_last_reload_success{namespace="ns",job="rc-rollcall-lbsync"}
             == 0
           for: 1m
@@ -1399,9 +1396,9 @@ spec:
             severity: warning
         - alert: RollcallLbsyncSlow
           annotations:
-            description: Reloads are limited, fail, or the machine is too busy.
+            description: Reloads are rate-limited or failing, or the machine is overloaded.
             runbook_url: docs/alerts.md#rollcalllbsyncslow
-            summary: Changes take {{ $value | humanizeDuration }} from the registry to a balancer
+            summary: Changes take {{ $value | humanizeDuration }} to reach a load balancer
           expr: histogram_quantile(0.99, sum by (namespace, job, le) (rate(rollcall_lbsync_change_seconds_bucket{namespace="ns",job="rc-rollcall-lbsync"}[15m])))
             > 10
           for: 15m
