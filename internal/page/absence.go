@@ -27,7 +27,7 @@ type absence struct {
 }
 
 func (a absence) problem(now time.Time) problem {
-	what := " does not report"
+	what := " is not reporting"
 	if !a.Since.IsZero() {
 		what = " has not reported since " + text.Clock(a.Since, now)
 	}
@@ -143,18 +143,18 @@ func (p *Page) showAbsence(w http.ResponseWriter, r *http.Request) {
 		redirect(w, "../ui")
 		return
 	}
-	answer(w, http.StatusOK, execute("balancer-page", map[string]any{"Text": l.absences[i].problem(l.at).Text, "Of": l.absences[i].Absence}))
+	p.answerPlain(w, r, http.StatusOK, l.absences[i].problem(l.at).Text, execute("balancer-page", l.absences[i].Absence))
 }
 
 // forgetAbsence has the page miss a load balancer no longer, or the silent hosts of a service.
 func (p *Page) forgetAbsence(w http.ResponseWriter, r *http.Request) {
 	key, err := registry.ParseKey(r.PostFormValue("key"))
 	if err != nil || key == registry.Root {
-		http.Error(w, "This is neither a load balancer nor a service.", http.StatusBadRequest)
+		http.Error(w, "Invalid key: expected a load balancer or a service.", http.StatusBadRequest)
 		return
 	}
 	err = p.change(r, func(ctx context.Context, c *client.Client) (err error) {
-		if slices.ContainsFunc(p.opts.rosterDirs(), key.IsBelow) {
+		if p.opts.isRosterKey(key) {
 			err = roster.Registry{Client: c}.ForgetKey(ctx, string(key))
 		} else {
 			now := time.Now().UTC().Format(time.RFC3339Nano)
@@ -163,7 +163,7 @@ func (p *Page) forgetAbsence(w http.ResponseWriter, r *http.Request) {
 		return err
 	})
 	if err != nil && !client.IsNotFound(err) { // Somebody else may have been faster.
-		refuse(w, http.StatusForbidden, err)
+		p.refuse(w, r, http.StatusForbidden, err)
 		return
 	}
 	redirect(w, "../ui")

@@ -41,12 +41,25 @@ func (p *Page) showForm(w http.ResponseWriter, r *http.Request) {
 	if f.Key != "" {
 		_, entry, err := p.editable(registry.Key(f.Key))
 		if err != nil {
-			refuse(w, http.StatusConflict, err)
+			p.refuse(w, r, http.StatusConflict, err)
 			return
 		}
 		f.fill(entry.Value)
 	}
-	answer(w, http.StatusOK, execute("form-page", f))
+	p.answerForm(w, r, http.StatusOK, f)
+}
+
+// answerForm sends a form, unless the viewer may not submit it.
+func (p *Page) answerForm(w http.ResponseWriter, r *http.Request, code int, f hostForm) {
+	title, key := "Edit "+f.Key, f.Key
+	if f.Key == "" {
+		title, key = "Add a host to "+f.Service, anyHostKey(f.Service)
+	}
+	if !mayWrite(r, key) {
+		p.deny(w, r, key)
+		return
+	}
+	p.answerPlain(w, r, code, title, execute("form-page", f))
 }
 
 // fill takes over the value of an entry. Of one that cannot be used it takes nothing.
@@ -62,9 +75,9 @@ func (f *hostForm) value(former string) (string, error) {
 	weight, err := strconv.Atoi(cmp.Or(f.Weight, strconv.Itoa(pool.DefaultWeight)))
 	switch {
 	case err != nil || weight < 1 || weight > pool.MaxWeight:
-		return "", fmt.Errorf("the weight is a number from 1 to %d", pool.MaxWeight)
+		return "", fmt.Errorf("invalid weight: must be a number from 1 to %d", pool.MaxWeight)
 	case f.Zone != "" && !pool.IsWord(f.Zone):
-		return "", errors.New("a zone has letters, digits and ._-")
+		return "", errors.New("invalid zone: use only letters, digits and ._-")
 	}
 	var kept map[string]json.RawMessage
 	_ = json.Unmarshal([]byte(former), &kept) // A plain address has no fields.
@@ -88,7 +101,7 @@ func (f *hostForm) value(former string) (string, error) {
 		_, err = pool.ParseValue(string(value), 1)
 	}
 	if rejected, ok := errors.AsType[*pool.RejectError](err); ok {
-		return "", errors.New("load balancers cannot use this: " + rejected.Reason.Help())
+		return "", errors.New("invalid host entry: " + rejected.Reason.Help())
 	}
 	if len(fields) == 1 {
 		return pool.Canonical(f.Addr), err

@@ -23,8 +23,7 @@ type look struct {
 	id       string
 	at       time.Time
 	next     time.Time // when it is too old
-	title    string
-	summary  element
+	summary  summary
 	services []*service // those with a problem first
 	absences []absence
 	nodes    table
@@ -52,7 +51,7 @@ func (p *Page) newLook(now time.Time) *look {
 	l := &look{id: strconv.FormatUint(rand.Uint64(), 36), at: now}
 	var sum summary
 	if err := p.opts.Ready(); err != nil {
-		sum.add(problem{Problem: fleet.Problem{Text: "This node does not know the hosts yet: " + err.Error()}, Link: "#nodes"})
+		sum.add(problem{Problem: fleet.Problem{Text: "This node is not ready: " + err.Error()}, Link: "#nodes"})
 		sum.isBlind = true
 	} else {
 		l.services, l.absences = p.reader.services(now), p.reader.absences()
@@ -69,7 +68,7 @@ func (p *Page) newLook(now time.Time) *look {
 	}
 	slices.SortStableFunc(l.services, func(a, b *service) int { return int(b.urgency - a.urgency) })
 	sum.sort()
-	l.summary, l.title = newElement("summary", "summary", &sum), sum.Title()
+	l.summary = sum
 	return l
 }
 

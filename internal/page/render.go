@@ -58,8 +58,8 @@ type table struct {
 
 // A caption stands above a table, or in the place of a service that is folded.
 type caption struct {
-	Name, About           string
-	IsService, HasProblem bool
+	Name, About        string
+	MayAdd, HasProblem bool
 }
 
 // A hostRow is what the page shows of a host.
@@ -133,7 +133,7 @@ func rowOf(s *service, h fleet.Host, now time.Time) hostRow {
 	case h.Note != "":
 		row.Note = "(" + h.Note + ")"
 	case h.State == fleet.StateHeld:
-		row.Note = "(not registered any more)"
+		row.Note = "(no longer registered)"
 	}
 	counted := s.TrafficOf(h)
 	row.Rate, row.Errors, row.Check = counted.Rate(), counted.ErrorShare(), counted.Check
