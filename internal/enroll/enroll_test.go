@@ -223,7 +223,7 @@ func TestNameOfOfflineMachine(t *testing.T) {
 	}
 	n.joins(request(token, "b", "web"))
 	must(n.admin.RevokeMachine(t.Context(), "host/b"))
-	if err := n.ledger.sweep(time.Now().Add(3*DefaultLifetime), DefaultLifetime); err != nil {
+	if err := n.sweep(time.Now().Add(3 * DefaultLifetime)); err != nil {
 		t.Fatal(err)
 	}
 	if machines, revocations := len(n.ledger.list(machinesDir)), len(n.ledger.list(revokedDir)); machines != 0 || revocations != 1 {
@@ -249,7 +249,7 @@ func TestPartition(t *testing.T) {
 	a.pull(b)
 	b.pull(a)
 	for _, n := range []*testNode{a, b} {
-		if err := n.ledger.sweep(time.Now(), DefaultLifetime); err != nil {
+		if err := errors.Join(n.sweep(time.Now()), n.sweep(time.Now().Add(conflictGrace))); err != nil {
 			t.Fatal(err)
 		}
 		_, err := n.join(request(token, "late", "web"), someAddress, time.Now())
@@ -257,6 +257,20 @@ func TestPartition(t *testing.T) {
 		if want := []Code{CodeUnknownToken, CodeRevoked, "", CodeRevoked}; !slices.Equal(got, want) {
 			t.Errorf("token, stolen host, first and second twin: %v, want %v", got, want)
 		}
+	}
+}
+
+// A backup can show a machine as online whose name has long gone to another one. The living one stays.
+func TestRestoredMachineDisplacesNobody(t *testing.T) {
+	ca := newCA()
+	original, restored := newTestNode(t, ca), newTestNode(t, ca)
+	dead := restored.joins(request(restored.token(pki.Host, false, "web"), "a", "web"))
+	living := original.joins(request(original.token(pki.Host, false, "web"), "a", "web"))
+	must(restored.checkIn(living, someAddress, time.Now()))
+	err := errors.Join(restored.sweep(time.Now()), restored.sweep(time.Now().Add(2*onlineTTL)))
+	restored.goOffline(dead)
+	if err := errors.Join(err, restored.sweep(time.Now().Add(conflictGrace)), restored.CheckRevoked(identity(living))); err != nil {
+		t.Error(err)
 	}
 }
 

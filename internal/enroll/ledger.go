@@ -120,35 +120,6 @@ func (l ledger) replace(old Machine, now time.Time, lifetime time.Duration) erro
 	return l.remove(machineKey(old.Identity))
 }
 
-// sweep removes the records of machines whose certificates have expired. If two nodes have given one name to two machines, as they can in
-// a network partition, the machine that joined first keeps it.
-func (l ledger) sweep(now time.Time, lifetime time.Duration) error {
-	var errs []error
-	holders := map[string]Machine{}
-	for _, m := range l.machines("") {
-		name := machinePrefix(m.Role, m.Name)
-		other, taken := holders[name]
-		switch {
-		case now.After(m.Expires):
-			errs = append(errs, l.remove(machineKey(m.Identity)))
-		case !l.isOnline(m.ID) || l.checkRevoked(m.Identity) != nil:
-		case !taken:
-			holders[name] = m
-		case m.Joined.Before(other.Joined):
-			holders[name] = m
-			errs = append(errs, l.replace(other, now, lifetime))
-		default:
-			errs = append(errs, l.replace(m, now, lifetime))
-		}
-	}
-	for _, entry := range l.list(revokedDir) {
-		if r, ok := read[revocation](l, entry.Key); ok && !r.ReplacedUntil.IsZero() && now.After(r.ReplacedUntil) {
-			errs = append(errs, l.remove(entry.Key))
-		}
-	}
-	return errors.Join(errs...)
-}
-
 func refuse(code Code, format string, args ...any) error {
 	return &Refusal{Code: code, Message: fmt.Sprintf(format, args...)}
 }

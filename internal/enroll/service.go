@@ -47,6 +47,8 @@ type Service struct {
 	opts   Options
 	ledger ledger
 	mu     sync.Mutex // serializes changes of the records, so that a name or a single-use token goes to one machine
+	// conflicts has, for each name of several online machines, since when that is so. mu guards it.
+	conflicts map[string]time.Time
 }
 
 // ReadCA reads the CA from a bundle of certificates and a key.
@@ -127,7 +129,7 @@ func (s *Service) maintain(now time.Time) (time.Duration, error) {
 	if pin, _ := s.ledger.value(pinKey); pin != s.opts.CA.Pin() {
 		err = errors.Join(err, s.ledger.put(pinKey, s.opts.CA.Pin(), 0))
 	}
-	return interval, errors.Join(err, s.ledger.sweep(now, s.opts.Lifetime))
+	return interval, errors.Join(err, s.sweep(now))
 }
 
 // renewOwn returns the node's certificate after renewing it if it is due, and nil if it is not from the cluster's CA. It needs no other
