@@ -1,18 +1,18 @@
-# Who may do what in the registry: "registry serve --access access.yaml". docs/access.md explains the keys.
-# The file is read again when it changes; "registry serve --check-config" says whether it is good. What no rule allows is refused.
+# Access rules for "registry serve --access access.yaml"; see docs/access.md. What no rule allows is refused.
+# The node reloads the file when it changes. "registry serve --check-config" validates it.
 
-# Tokens, by the name of who has them. Here stands the SHA-256 of a token, never the token itself:
+# Tokens by the name of their holder. Give the SHA-256 of a token, never the token itself:
 #   openssl rand -hex 32 >token; tr -d '\n' <token | sha256sum
 tokens:
   ops: "0000000000000000000000000000000000000000000000000000000000000001"
   prometheus: "0000000000000000000000000000000000000000000000000000000000000002"
 
-# Whose JWTs are accepted.
+# Issuers whose JWTs are accepted.
 issuers:
   aws:
     type: aws                       # aws, gcp, kubernetes or oidc
     url: https://00000000-0000-0000-0000-000000000000.tokens.sts.global.api.aws
-    audience: rollcall              # what the token must be made for
+    audience: rollcall              # the audience that a token must have
 
 rules:
   - role: host                      # reads; writes its own entry
