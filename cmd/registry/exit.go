@@ -106,11 +106,16 @@ func exitCode(err error) int {
 }
 
 // hostArg accepts one host.
-func hostArg(cmd *cobra.Command, args []string) error {
-	if len(args) == 0 || args[0] == "" {
-		return &usageError{cmd: cmd, err: errors.New("host required: a name, key, address or instance ID")}
+var hostArg = oneArg("host required: a name, key, address or instance ID")
+
+// oneArg accepts one argument, and says what is missing without it.
+func oneArg(missing string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 || args[0] == "" {
+			return &usageError{cmd: cmd, err: errors.New(missing)}
+		}
+		return keyArgs(1, 1)(cmd, args)
 	}
-	return keyArgs(1, 1)(cmd, args)
 }
 
 // keyArgs accepts between low and high arguments.

@@ -9,6 +9,7 @@ import (
 
 	"rollcall/internal/enroll"
 	"rollcall/internal/pki"
+	"rollcall/internal/text"
 )
 
 func newMachinesCommand(app *cli) *cobra.Command {
@@ -17,7 +18,7 @@ func newMachinesCommand(app *cli) *cobra.Command {
 		Use: "machines", Aliases: []string{"machine"},
 		Short:   "List the machines that have joined, or revoke one",
 		Example: "  registry machines",
-		Args: listArgs,
+		Args:    listArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := flags.client(app)
 			if err != nil {
@@ -34,7 +35,7 @@ func newMachinesCommand(app *cli) *cobra.Command {
 			for _, m := range machines {
 				rows = append(rows, []string{m.Name, string(m.Role), strings.Join(m.Services, ","), m.Address, m.State, m.Token, m.Expires.Format(time.RFC3339)})
 			}
-			return printRows(app.stdout, rows)
+			return text.PrintTable(app.stdout, rows)
 		},
 	}
 	flags.register(cmd.Flags())

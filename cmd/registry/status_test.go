@@ -162,8 +162,10 @@ func TestStatusOfNodes(t *testing.T) {
 	mux.Handle("/", httputil.NewSingleHostReverseProxy(n1))
 	mux.HandleFunc("/v2/members", func(w http.ResponseWriter, _ *http.Request) {
 		_ = json.NewEncoder(w).Encode(client.Membership{Members: []client.Member{
-			{Name: "n1"}, {Name: "n2", ClientURLs: []string{other.URL}},
-			{Name: "n3", ClientURLs: []string{"http://127.0.0.1:1"}}, {Name: "n4", MissingSince: time.Now()},
+			{Name: "n1"},
+			{Name: "n2", ClientURLs: []string{other.URL}},
+			{Name: "n3", ClientURLs: []string{"http://127.0.0.1:1"}},
+			{Name: "n4", MissingSince: time.Now()},
 		}})
 	})
 	front := httptest.NewServer(mux)

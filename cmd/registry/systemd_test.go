@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"rollcall/internal/child/childtest"
+	"rollcall/internal/node/nodetest"
 	"rollcall/lbsync/lbtest"
 )
 

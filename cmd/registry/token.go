@@ -3,9 +3,7 @@ package main
 import (
 	"cmp"
 	"fmt"
-	"io"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -112,7 +110,7 @@ func newTokenListCommand(app *cli) *cobra.Command {
 			for _, t := range tokens {
 				rows = append(rows, []string{t.ID, string(t.Role), strings.Join(t.Services, ","), uses(t.Token), t.State, t.Expires.Format(time.RFC3339), t.Description})
 			}
-			return printRows(app.stdout, rows)
+			return text.PrintTable(app.stdout, rows)
 		},
 	}
 	flags.register(cmd.Flags())
@@ -144,16 +142,4 @@ func newTokenRevokeCommand(app *cli) *cobra.Command {
 	}
 	flags.register(cmd.Flags())
 	return cmd
-}
-
-// printRows prints a table, with a dash for an empty cell.
-func printRows(w io.Writer, rows [][]string) error {
-	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	for _, row := range rows {
-		for i, cell := range row {
-			row[i] = cmp.Or(text.Printable(cell), "-")
-		}
-		fmt.Fprintln(table, strings.Join(row, "\t"))
-	}
-	return table.Flush()
 }

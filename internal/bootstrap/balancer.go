@@ -13,6 +13,7 @@ import (
 	"rollcall/internal/roster"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/setup"
+	"rollcall/registry/client"
 )
 
 // balancerRole joins a load balancer. Only a fresh HAProxy is configured: any other has visitors, and its operator decides what changes.
@@ -86,20 +87,32 @@ func (b *balancerRole) start(ctx context.Context) error {
 	if err := b.machine.start(ctx, lbsync); err != nil || b.NoStart {
 		return err
 	}
-	if err := await(ctx, startTimeout, func() error { return b.checkReports(ctx) }); err != nil {
-		return b.failed(ctx, lbsync, err)
-	}
-	b.say("HAProxy is running, and lbsync keeps its backends up to date. The frontend is yours to edit: %s", b.path("etc/haproxy/frontend.cfg"))
-	return nil
-}
-
-// checkReports returns an error until this machine's lbsync reports to the registry.
-func (b *balancerRole) checkReports(ctx context.Context) error {
 	c, err := b.client(b.endpoints())
 	if err != nil {
 		return err
 	}
 	defer c.Close()
+	outcome := "HAProxy is running, and lbsync keeps its backends up to date."
+	if !hasHosts(ctx, c) { // lbsync reports from the first host on.
+		outcome = "HAProxy answers 503 until the first host has joined."
+	} else if err := await(ctx, startTimeout, func() error { return b.checkReports(ctx, c) }); err != nil {
+		return b.failed(ctx, lbsync, err)
+	}
+	b.say("%s The frontend is yours to edit: %s", outcome, b.path("etc/haproxy/frontend.cfg"))
+	return nil
+}
+
+// hasHosts reports whether a service has an entry, or may have one.
+func hasHosts(ctx context.Context, c *client.Client) bool {
+	all, err := c.Get(ctx, string(enroll.ServicesDir), client.GetOptions{Recursive: true})
+	if err != nil {
+		return !client.IsNotFound(err)
+	}
+	return slices.ContainsFunc(all.Node.Nodes, func(service *client.Node) bool { return len(service.Nodes) > 0 })
+}
+
+// checkReports returns an error until this machine's lbsync reports to the registry.
+func (b *balancerRole) checkReports(ctx context.Context, c *client.Client) error {
 	all, err := roster.Registry{Client: c, Root: config.DefaultReport}.List(ctx)
 	if err == nil && !slices.ContainsFunc(all, func(e roster.Entry) bool { return e.Name == b.Name && !e.Silent }) {
 		err = errors.New("lbsync does not report to the registry")

@@ -262,10 +262,15 @@ func TestJoinedMachinesLearnNodes(t *testing.T) {
 	lbtest.Program(t, "haproxy")
 	first, second, host, balancer := newRootDir(t, "n1"), newRootDir(t, "n2"), newRootDir(t, "fe1"), newRootDir(t, "lb")
 	first.run("init --cert-lifetime 30s")
-	host.run(first.invite("--role host --service web").Command + " --check true")
 	balancer.write("etc/haproxy/haproxy.cfg", "global\n stats socket "+balancer.path("a.sock")+" level admin\ndefaults\n timeout connect 1s\n timeout client 9s\n timeout server 9s\n")
 	balancer.write("etc/default/haproxy", `EXTRAOPTS="-S `+balancer.path("m.sock")+"\"\n")
-	balancer.run(first.invite("--role balancer").Command + " --bind " + balancer.address)
+	join := first.invite("--role balancer").Command + " --bind " + balancer.address
+	balancer.run(join + " --no-start")
+	balancer.write("etc/rollcall/lbsync.yaml", strings.Replace(balancer.read("etc/rollcall/lbsync.yaml"), "127.0.0.1:4002", "127.0.0.1:0", 1))
+	if got := balancer.run(join); !strings.Contains(got, "503 until the first host") {
+		t.Errorf("before any host: %s", got)
+	}
+	host.run(first.invite("--role host --service web").Command + " --check true")
 	second.run(first.invite("--role node").Command)
 	lbtest.Eventually(t, 30*time.Second, "both know the second node", func() bool {
 		return strings.Contains(host.read("var/lib/rollcall/host/endpoints"), second.address) &&

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 
 	"rollcall/internal/text"
 )
@@ -20,32 +19,13 @@ const (
 	maxNames    = 4
 )
 
-// printTable aligns rows, with a dash for each empty cell but the last.
-func printTable(w io.Writer, rows [][]string) error {
-	var aligned strings.Builder
-	table := tabwriter.NewWriter(&aligned, 0, 0, 2, ' ', 0)
-	for _, row := range rows {
-		for _, cell := range row[:len(row)-1] {
-			fmt.Fprint(table, text.Printable(cmp.Or(cell, "-")), "\t")
-		}
-		fmt.Fprintln(table, text.Printable(row[len(row)-1]))
-	}
-	err := table.Flush()
-	for line := range strings.Lines(aligned.String()) {
-		if err == nil {
-			_, err = fmt.Fprintln(w, strings.TrimRight(line, " \n"))
-		}
-	}
-	return err
-}
-
 // PrintHosts prints a table of hosts.
 func PrintHosts(w io.Writer, hosts []Host) error {
 	rows := [][]string{{"HOST", "ADDRESS", "STATE", "SERVED BY", "NOTE"}}
 	for _, h := range hosts {
 		rows = append(rows, []string{h.Key, h.Address, h.State, h.ServedBy, h.Note})
 	}
-	return printTable(w, rows)
+	return text.PrintTable(w, rows)
 }
 
 // PrintServices prints a table of services.
@@ -58,7 +38,7 @@ func PrintServices(w io.Writer, services []Service) error {
 		}
 		rows = append(rows, []string{s.Prefix, words(string(s.Health)), balancers, s.Requests, s.Errors, counts(s.Hosts, "up")})
 	}
-	return printTable(w, rows)
+	return text.PrintTable(w, rows)
 }
 
 // words turns a code such as not_ready into text.
@@ -108,7 +88,7 @@ func (t *tally) String() string {
 // Print prints the status on one screen: totals, the worst services, and the worst problems. With all it leaves nothing out.
 func (s *Status) Print(w io.Writer, all bool) error {
 	var head, services, problems strings.Builder
-	if err := printTable(&head, s.totals()); err != nil {
+	if err := text.PrintTable(&head, s.totals()); err != nil {
 		return err
 	}
 	s.printProblems(&problems, all)
@@ -139,8 +119,11 @@ func (s *Status) totals() [][]string {
 		}
 	}
 	return [][]string{
-		{"Status:", s.headline()}, {"Nodes:", nodes.String()}, {"Load balancers:", balancers.String()},
-		{"Services:", counts(services, string(OK))}, {"Hosts:", counts(hosts, "up")},
+		{"Status:", s.headline()},
+		{"Nodes:", nodes.String()},
+		{"Load balancers:", balancers.String()},
+		{"Services:", counts(services, string(OK))},
+		{"Hosts:", counts(hosts, "up")},
 	}
 }
 
