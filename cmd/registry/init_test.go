@@ -20,7 +20,7 @@ func TestLbsyncInit(t *testing.T) {
 	}
 	args := []string{"lbsync", "init", own, "--config", config, "--endpoints", "http://127.0.0.1:1"}
 	got := runCommand(t.Context(), testEnv(args))
-	if got.code != 0 || !strings.Contains(got.stdout, "+    default_backend web-hosts\n") || !strings.Contains(got.stdout, "Nothing is written.") {
+	if got.code != 0 || !strings.Contains(got.stdout, "+    default_backend web-hosts\n") || !strings.Contains(got.stdout, "No files were written.") {
 		t.Errorf("exit code %d: %s%s", got.code, got.stdout, got.stderr)
 	}
 	if _, err := os.Stat(config); err == nil {

@@ -36,7 +36,7 @@ var NotInFile = []string{fileFlag, "check-config", "resync", "help"}
 func AddFile(cmd *cobra.Command) {
 	annotate(cmd, hasConfigFile, "")
 	annotate(cmd, keysHint, `see "registry config" or docs/configuration.md for all keys`)
-	cmd.Flags().String(fileFlag, "", "path of a YAML file with settings; flags and the environment win over it (default none)")
+	cmd.Flags().String(fileFlag, "", "path of a YAML file with settings; flags and environment variables override it (default none)")
 }
 
 // fileOf returns the path of the command's configuration file.
@@ -82,7 +82,7 @@ func (r *fileReader) document(body ast.Node) {
 	}
 	settings, ok := body.(ast.MapNode)
 	if !ok {
-		r.fail(body, "the file must hold settings, such as listen: 0.0.0.0:4001")
+		r.fail(body, "the file must contain key-value settings, such as listen: 0.0.0.0:4001")
 		return
 	}
 	for entries := settings.MapRange(); entries.Next(); {
@@ -102,7 +102,7 @@ func (r *fileReader) setting(key ast.MapKeyNode, value ast.Node) {
 		r.fail(key, "unknown key %q; %s", word, r.reference())
 		return
 	case slices.Contains(NotInFile, f.Name):
-		r.fail(key, "%q is for the command line, not for a file", word)
+		r.fail(key, "%q is a command-line flag and is not allowed in a file", word)
 		return
 	case word != YAMLKey(f.Name):
 		r.fail(key, "unknown key %q; did you mean %s?", word, YAMLKey(f.Name))
@@ -189,7 +189,7 @@ func wanted(f *pflag.Flag) string {
 	case "bool":
 		return "true or false"
 	case "int", "int64", "uint64":
-		return "a whole number"
+		return "an integer"
 	case "float64":
 		return "a number"
 	case "duration":

@@ -80,15 +80,15 @@ func (m *mover) noteAffinity(old *section, servers []oldServer, s *service) {
 	if hash := hashLine(old); hash != "" {
 		s.note(otherServers, hash)
 		if twin := m.twinOf(old, servers); twin != nil {
-			s.note("a client gets the same machine as from %s %s only if both move and keep the same machines. Each change of a server is a reload", twin.Kind(), twin.Name())
+			s.note("clients reach the same machine as through %s %s only if both are migrated and keep the same machines. Every server change needs a reload", twin.Kind(), twin.Name())
 		} else if old.value("hash-type") != "consistent" {
-			s.note(`each change of a server is a reload, and most clients change servers: add "hash-type consistent" to "extra" in lbsync.yaml to avoid that`)
+			s.note(`every server change needs a reload and moves most clients to another server: add "hash-type consistent" to "extra" in lbsync.yaml to avoid that`)
 		}
 	}
 	if stick := about(old.Lines, "stick"); stick != nil {
 		s.note(otherServers, withoutComment(stick.Text))
 	}
 	if table := about(old.Lines, "stick-table"); table != nil && slices.Contains(table.Words, "peers") {
-		s.note("peers share its stick table again when they have made the same change")
+		s.note("peers share its stick table again once they have the same change")
 	}
 }

@@ -82,7 +82,7 @@ func checkLines(old *section) (why string) {
 		case subject == "default-server" && slices.ContainsFunc(lines[:i], isServer):
 			return quote(line) + " applies to only some of its servers"
 		case !utf8.ValidString(withoutComment(line.Text)):
-			return quote(line) + " is not UTF-8, as lbsync.yaml has to be"
+			return quote(line) + " is not valid UTF-8, which lbsync.yaml requires"
 		case isUndone:
 		case obstacles[subject] != "":
 			return quote(line) + " " + obstacles[subject]
@@ -130,13 +130,13 @@ func (s *service) readLines(old *section, lines []haproxy.Line) {
 // advise notes what a backend loses once, and what one whose servers come and go should have.
 func (s *service) advise(old *section, servers []oldServer) {
 	if from := old.value("load-server-state-from-file"); from != "" && from != "none" {
-		s.note(`saved states of servers, such as maintenance, do not apply to the new names: use "registry drain"`)
+		s.note(`saved server states, such as maintenance, do not apply to the new server names: use "registry drain"`)
 	}
 	switch {
 	case !slices.ContainsFunc(servers, func(o oldServer) bool { return slices.Contains(o.options, "check") }):
-		s.note(`the servers have no health check, so a dead one gets requests and counts as healthy: add "default-server check" to "extra" in lbsync.yaml`)
+		s.note(`the servers have no health check, so a failed server still receives requests and is reported as healthy: add "default-server check" to "extra" in lbsync.yaml`)
 	case !old.hasOption("redispatch"):
-		s.note(`a request for a server that has just died fails: add "option redispatch" to "extra" in lbsync.yaml to retry it on another one`)
+		s.note(`requests to a server that has just failed are not retried: add "option redispatch" to "extra" in lbsync.yaml to retry them on another server`)
 	}
 }
 

@@ -58,10 +58,10 @@ func checkOwn(ctx context.Context, path string, check config.Command) error {
 		return nil
 	}
 	if os.Geteuid() != 0 && strings.Contains(strings.ToLower(err.Error()), "permission denied") {
-		return fmt.Errorf("%s cannot be checked by this user: run this again as root: %w", path, err)
+		return fmt.Errorf("failed to validate %s as this user; run the command as root: %w", path, err)
 	}
 	if r, isRefusal := errors.AsType[refusal](err); isRefusal {
 		err = errors.New(r.place + r.fault)
 	}
-	return fmt.Errorf("%s has a fault already, or cannot be checked. %s says: %w", path, check[0], err)
+	return fmt.Errorf("%s is already invalid, or cannot be validated. %s reports: %w", path, check[0], err)
 }

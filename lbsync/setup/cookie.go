@@ -53,7 +53,7 @@ func (s *service) readCookie(old *section, servers []oldServer) {
 		}
 		return
 	}
-	s.note("the cookies have new values: each client may get another server once")
+	s.note("the cookie values change: sticky sessions may move to another server once")
 	if slices.Contains(cookie.Words[2:], "dynamic") {
 		s.keep(cookie.Text)
 	} else {

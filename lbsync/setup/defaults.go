@@ -27,7 +27,7 @@ func checkDefaults(old *section, all []*section) (why string) {
 	case old.defaults == last && old.from() == "":
 		return ""
 	case old.defaults == nil:
-		return "it stands before the first defaults section, and would inherit from the last one"
+		return "it comes before the first defaults section, and would inherit from the last one"
 	case slices.ContainsFunc(all, isNamesake):
 		return "two defaults sections have the name " + old.defaults.name()
 	}

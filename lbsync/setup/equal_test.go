@@ -90,7 +90,7 @@ func compareAnswers(t *testing.T, text, reason string) {
 	n, _ := nodetest.Run(t, node.Config{Name: "one"})
 	said, err := run(t, next.dir, "haproxy.cfg", func(o *setup.Options) { o.Yes, o.Endpoints = true, []string{n.URL()} })
 	if reason != "" {
-		if err == nil || !regexp.MustCompile(`web stays as it is: [^;]*`+regexp.QuoteMeta(reason)).MatchString(err.Error()) {
+		if err == nil || !regexp.MustCompile(`web is not migrated: [^;]*`+regexp.QuoteMeta(reason)).MatchString(err.Error()) {
 			t.Errorf("web does not stay because of %q: %v\n%s", reason, err, said)
 		}
 		return
@@ -124,7 +124,7 @@ func compareAnswers(t *testing.T, text, reason string) {
 	same(t, "without hosts", old, next, nil)
 
 	stop()
-	do(t, next.dir, said, "The way back:")
+	do(t, next.dir, said, "To roll back:")
 	if out, err := exec.CommandContext(t.Context(), "haproxy", "-c", "-f", next.dir+"/haproxy.cfg", "-f", pools).CombinedOutput(); err != nil {
 		t.Errorf("HAProxy cannot reload after the way back: %s", out)
 	}

@@ -95,5 +95,5 @@ func mustBeNew(path, text string) error {
 	case err != nil:
 		return err
 	}
-	return fmt.Errorf("%s: %w, and is not replaced. Move it away first, or edit it by hand", path, fs.ErrExist)
+	return fmt.Errorf("%s: %w; it is not overwritten. Move it away first, or edit it manually", path, fs.ErrExist)
 }

@@ -116,7 +116,7 @@ func tryHAProxy(t *testing.T, text string) {
 				t.Errorf("%s %s has lost lines", old.kind, old.name)
 			}
 			if hasServers && slices.Contains([]string{"backend", "listen"}, old.kind) {
-				p.says(old.kind, old.kind+" "+old.name+" stays as it is")
+				p.says(old.kind, old.kind+" "+old.name+" is not migrated")
 			}
 			continue
 		}
@@ -142,7 +142,7 @@ func (p *tried) compare(old part, now *part, fresh part) {
 		case slices.Contains(fresh.lines, line):
 		case stays && !ofServers.MatchString(line):
 		case words[0] == "cookie" && slices.ContainsFunc(fresh.lines, func(l string) bool { return strings.HasPrefix(l, "cookie "+words[1]) }):
-			p.says("the values of the cookie", "the cookies have new values")
+			p.says("the values of the cookie", "the cookie values change")
 		case words[0] == "stick" && slices.ContainsFunc(fresh.lines, func(l string) bool { return strings.Replace(l, " table "+old.name, "", 1) == line }):
 		default:
 			p.says("a line", line)

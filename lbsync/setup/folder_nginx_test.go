@@ -102,7 +102,7 @@ func tryNginx(t *testing.T, text string) {
 	for _, block := range regexp.MustCompile(`(?m)^[^#\n]*\bupstream\s+(\S+?)\s*\{([^}]*)\}`).FindAllStringSubmatch(all, -1) {
 		fresh := regexp.MustCompile(`upstream ` + regexp.QuoteMeta(block[1]) + ` \{([^}]*)\}`).FindString(p.pools)
 		if fresh == "" {
-			p.says("an upstream", "upstream "+block[1]+" stays as it is")
+			p.says("an upstream", "upstream "+block[1]+" is not migrated")
 			continue
 		}
 		for one := range strings.SplitSeq(block[2], ";") {

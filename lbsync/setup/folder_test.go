@@ -39,7 +39,7 @@ func TestFolder(t *testing.T) {
 func wantFault(t *testing.T, dir, file string) {
 	t.Helper()
 	said, err := run(t, dir, file, func(o *setup.Options) { o.Yes = true })
-	if err == nil || !regexp.MustCompile(`(?:haproxy|nginx) says: \S`).MatchString(err.Error()) {
+	if err == nil || !regexp.MustCompile(`(?:haproxy|nginx) reports: \S`).MatchString(err.Error()) {
 		t.Errorf("the balancer refuses the file, and init says %v\n%s", err, said)
 	}
 	t.Log(err)
@@ -58,7 +58,7 @@ func propose(t *testing.T, dir, file string) *tried {
 	t.Helper()
 	before := read(t, filepath.Join(dir, file))
 	said, err := run(t, dir, file, func(o *setup.Options) { o.Yes = true })
-	if err != nil && strings.Contains(err.Error(), "nothing for lbsync to do") {
+	if err != nil && strings.Contains(err.Error(), "nothing that lbsync can manage") {
 		t.Log(err)
 		return &tried{T: t, said: strings.Join(strings.Fields(err.Error()), " "), before: before, after: before}
 	}
@@ -76,7 +76,7 @@ func propose(t *testing.T, dir, file string) *tried {
 			got.config = text
 		}
 	}
-	_, notes, _ := strings.Cut(said, "\nPlease note:\n")
+	_, notes, _ := strings.Cut(said, "\nNotes:\n")
 	notes, _, _ = strings.Cut(notes, "\n\n")
 	t.Log("notes:\n" + notes)
 	return got

@@ -46,9 +46,9 @@ func proposeHAProxy(ctx context.Context, o Options, left map[string]string) (*pr
 		return nil, p.nothing("no backend has servers")
 	}
 	p.Files = []*poolsFile{{Path: poolsPath(o.File), Services: p.Services}}
-	p.note("in logs and statistics, the new backends and their servers have names of their own")
+	p.note("in logs and statistics, the new backends and their servers have new names")
 	if !slices.ContainsFunc(site.files, func(f *ownFile) bool { return strings.Contains(f.text, "idle-close-on-response") }) {
-		p.note("without \"option idle-close-on-response\" in your defaults, each reload of HAProxy may cut some requests on kept connections")
+		p.note("without \"option idle-close-on-response\" in your defaults, an HAProxy reload can fail some requests on keep-alive connections")
 	}
 	p.RuntimeSocket = site.openSocket()
 	site.loadPools(p)
@@ -237,7 +237,7 @@ func (s *haproxySite) propose(ctx context.Context, p *proposal, left map[string]
 			why = m.move(ctx, one, service)
 		}
 		if why != "" {
-			p.note("%s %s stays as it is: %s", one.Kind(), one.Name(), why)
+			p.note("%s %s is not migrated: %s", one.Kind(), one.Name(), why)
 			continue
 		}
 		p.Services, next[service.Old] = append(p.Services, service), service.Name

@@ -39,7 +39,7 @@ func TestPeculiarities(t *testing.T) {
 		},
 		"a listen section that is a frontend already": {
 			" use_backend app\nlisten app\n bind 127.0.0.1:2525\n default_backend web\n server a 127.0.0.11:25 check\nbackend web\n server w 127.0.0.12:80 check\n",
-			[]string{" use_backend app\nlisten app\n bind 127.0.0.1:2525\n default_backend web-hosts\n server a", "listen app stays as it is: \"default_backend web\" (line 16) sends its requests to another backend"},
+			[]string{" use_backend app\nlisten app\n bind 127.0.0.1:2525\n default_backend web-hosts\n server a", "listen app is not migrated: \"default_backend web\" (line 16) sends its requests to another backend"},
 			nil,
 		},
 		"the options of a listen section's servers": {
@@ -64,7 +64,7 @@ func TestPeculiarities(t *testing.T) {
 		},
 		"a computed name that cannot be followed": {
 			" use_backend %[req.hdr(host)]%[path]\n default_backend other\nbackend web\n server a 127.0.0.11:80 check\nbackend other\n server b 127.0.0.12:80\n",
-			[]string{"has nothing for lbsync to do: backend web stays as it is: \"use_backend %[req.hdr(host)]%[path]\" (line 13) may compute its name"},
+			[]string{"has nothing that lbsync can manage: backend web is not migrated: \"use_backend %[req.hdr(host)]%[path]\" (line 13) may compute its name"},
 			nil,
 		},
 		"a check that finds the primary": {
@@ -74,7 +74,7 @@ func TestPeculiarities(t *testing.T) {
 		},
 		"a server for each client": {
 			" default_backend db\nbackend db\n balance source\n server a 127.0.0.12:80 check\n server b 127.0.0.11:80 check\n",
-			[]string{"with \"balance source\", clients may get other servers than before, once"},
+			[]string{"with \"balance source\", clients may move to another server once"},
 			nil,
 		},
 		"a comment in an old character set": {
@@ -94,7 +94,7 @@ func TestPeculiarities(t *testing.T) {
 		},
 		"a table of another backend": {
 			" http-request track-sc0 src table web\n http-request deny if { src_conn_cnt(web) gt 100 }\n default_backend web\nbackend web\n stick-table type ip size 10k store conn_cnt\n server a 127.0.0.11:80 check\n",
-			[]string{"backend web stays as it is: the changed configuration would be invalid: Proxy 'www': unable to find table 'web'"},
+			[]string{"backend web is not migrated: the changed configuration would be invalid: Proxy 'www': unable to find table 'web'"},
 			nil,
 		},
 		"one backup": {
@@ -120,12 +120,12 @@ func TestPeculiarities(t *testing.T) {
 		},
 		"options that add up": {
 			" default_backend web\nbackend web\n load-server-state-from-file global\n server a 127.0.0.11:80 send-proxy-v2 proxy-v2-options ssl proxy-v2-options authority\n",
-			[]string{"default-server send-proxy-v2 proxy-v2-options ssl proxy-v2-options authority\n", "saved states of servers"},
+			[]string{"default-server send-proxy-v2 proxy-v2-options ssl proxy-v2-options authority\n", "saved server states"},
 			nil,
 		},
 		"the same hash for two ports": {
 			"listen a\n bind 127.0.0.1:2525\n balance source\n server a 127.0.0.11:80\n server b 127.0.0.12:80\nlisten b\n bind 127.0.0.1:2526\n balance source\n server a 127.0.0.11:81\n server b 127.0.0.12:81\n",
-			[]string{"a-hosts: a client gets the same machine as from listen b only if"},
+			[]string{"a-hosts: clients reach the same machine as through listen b only if"},
 			nil,
 		},
 		"a name for the defaults": {
@@ -136,7 +136,7 @@ func TestPeculiarities(t *testing.T) {
 		"a frontend that looks at the cookie": {
 			" use_backend beta if { req.cook(site) -m str beta }\n default_backend web\nbackend web\n cookie site insert\n server a 127.0.0.11:80 cookie live check\n" +
 				"backend beta\n cookie site insert\n server b 127.0.0.12:80 cookie beta check\n",
-			[]string{"backend web stays as it is: \"use_backend beta if { req.cook(site) -m str beta }\" (line 13) may depend on the values of its cookie"},
+			[]string{"backend web is not migrated: \"use_backend beta if { req.cook(site) -m str beta }\" (line 13) may depend on the values of its cookie"},
 			nil,
 		},
 		"a cookie of the defaults": {
@@ -159,7 +159,7 @@ func TestPeculiarities(t *testing.T) {
 		},
 		"a server that DNS tells": {
 			" default_backend web\nbackend web\n server-template a 3 tasks.web:80 check resolvers dns init-addr none\n",
-			[]string{"\n    server-template a 3 tasks.web:80 check resolvers dns init-addr none weight 100\n", "its name is followed in DNS"},
+			[]string{"\n    server-template a 3 tasks.web:80 check resolvers dns init-addr none weight 100\n", "its name is resolved through DNS at runtime"},
 			nil,
 		},
 		"a server of the environment": {
@@ -167,11 +167,11 @@ func TestPeculiarities(t *testing.T) {
 		},
 		"HAProxy's own port": {
 			" default_backend web\nbackend web\n server self 127.0.0.1:8080\n",
-			[]string{"backend web stays as it is: the registry cannot have \"server self 127.0.0.1:8080\": this load balancer itself listens there"},
+			[]string{"backend web is not migrated: the registry cannot represent \"server self 127.0.0.1:8080\": this load balancer itself listens there"},
 			nil,
 		},
 		"a Unix socket": {
-			" default_backend web\nbackend web\n server app /run/app.sock\n", []string{"the registry cannot have \"server app /run/app.sock\": it is a Unix socket"}, nil,
+			" default_backend web\nbackend web\n server app /run/app.sock\n", []string{"the registry cannot represent \"server app /run/app.sock\": it is a Unix socket"}, nil,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -191,7 +191,7 @@ func TestReasonsToStay(t *testing.T) {
 		"sends all clients to the first server":        " stick-table type ip size 1\n stick on dst\n" + b + "\n" + a,
 		"no longer agree with that of backend ws":      " balance source\n hash-type consistent\n" + a + "\n" + b + "\nbackend ws\n balance source\n" + a + "81",
 		"it has only backups":                          a + " backup",
-		"is not UTF-8":                                 " http-request deny if { path /b\xfcro }\n" + a,
+		"is not valid UTF-8":                                 " http-request deny if { path /b\xfcro }\n" + a,
 		"only HAProxy knows":                           " server a \"127.0.0.11:${APP_PORT-99}\"\nglobal\n setenv APP_PORT 80",
 		"%[srv_name]\" (line 16) may depend":           " option httpchk\n http-check send hdr Host %[srv_name]\n" + a + " check",
 		"sni srv_name\" (line 15) may depend":          a + " ssl verify none sni srv_name",
@@ -217,7 +217,7 @@ func TestReasonsToStay(t *testing.T) {
 		write(t, filepath.Join(dir, "check"), "test $HAPROXY_SERVER_NAME = a\n")
 		write(t, filepath.Join(dir, "script.lua"), "local function servers() return core.backends['web'].servers end\n")
 		write(t, filepath.Join(dir, "haproxy.cfg"), head+" default_backend web\nbackend web\n"+strings.ReplaceAll(lines, "DIR", dir)+"\n")
-		if _, err := run(t, dir, "haproxy.cfg", nil); err == nil || !strings.Contains(err.Error(), "stays as it is") || !strings.Contains(err.Error(), reason) {
+		if _, err := run(t, dir, "haproxy.cfg", nil); err == nil || !strings.Contains(err.Error(), "is not migrated") || !strings.Contains(err.Error(), reason) {
 			t.Errorf("%q: got %v, want the reason %q", lines, err, reason)
 		}
 	}
@@ -227,7 +227,7 @@ func TestReasonsToStay(t *testing.T) {
 func checkResult(t *testing.T, dir, file string, want, never []string) {
 	t.Helper()
 	said, err := run(t, dir, file, func(o *setup.Options) { o.Yes = true })
-	if err != nil && !strings.Contains(err.Error(), "nothing for lbsync to do") {
+	if err != nil && !strings.Contains(err.Error(), "nothing that lbsync can manage") {
 		t.Fatal(err)
 	}
 	var found []string
@@ -286,7 +286,7 @@ func TestNginxPeculiarities(t *testing.T) {
 			nil,
 		},
 		"a Unix socket": {
-			"http { upstream app { server unix:/run/app.sock; } }\n", []string{"nothing for lbsync to do: the upstream app stays as it is: the registry cannot have \"server unix:/run/app.sock;\": it is a Unix socket"}, nil,
+			"http { upstream app { server unix:/run/app.sock; } }\n", []string{"nothing that lbsync can manage: the upstream app is not migrated: the registry cannot represent \"server unix:/run/app.sock;\": it is a Unix socket"}, nil,
 		},
 		"options of servers": {
 			"http { upstream app { server 127.0.0.11:80 max_fails=0; } }\n", []string{"server 127.0.0.11:80 weight=1 max_fails=0 fail_timeout=10s;"}, nil,
@@ -298,7 +298,7 @@ func TestNginxPeculiarities(t *testing.T) {
 			"http { upstream app { server 127.0.0.11:80; keepalive 8; } }\n", []string{"\n    keepalive 8;\n"}, []string{"keepalive_timeout"},
 		},
 		"a host name": {
-			"http { upstream app { server localhost:81; } }\n", []string{"server 127.0.0.1:81 ", "localhost:81 counts with its address of today, 127.0.0.1"}, nil,
+			"http { upstream app { server localhost:81; } }\n", []string{"server 127.0.0.1:81 ", "localhost:81 is registered with its current IP address, 127.0.0.1"}, nil,
 		},
 		"servers in a file of their own": {
 			"http { upstream app { include servers; } }\n", []string{"server 127.0.0.14:80 "}, []string{"include servers"},

@@ -43,7 +43,7 @@ func proposeNginx(ctx context.Context, o Options, left map[string]string) (*prop
 		return nil, err
 	}
 	if dir := filepath.Dir(o.File); o.Config == usualConfig && !strings.HasPrefix(dir+"/", filepath.Dir(nginxFile)+"/") {
-		p.note("the unit rollcall-lbsync may not write to %s: add \"ReadWritePaths=%[1]s\" below [Service] with \"systemctl edit rollcall-lbsync\"", dir)
+		p.note("the unit rollcall-lbsync cannot write to %s: add \"ReadWritePaths=%[1]s\" below [Service] with \"systemctl edit rollcall-lbsync\"", dir)
 	}
 	p.sources, p.checkChanged = site.ownFiles(), site.checkChanged
 	return p, p.complete(ctx)
@@ -76,7 +76,7 @@ func (n *nginxSite) propose(ctx context.Context, p *proposal, left map[string]st
 				why = s.readUpstream(ctx, upstream, isOwn)
 			}
 			if why != "" {
-				p.note("the upstream %s stays as it is: %s", s.Old, why)
+				p.note("the upstream %s is not migrated: %s", s.Old, why)
 				continue
 			}
 			file.Services = append(file.Services, s)
@@ -154,13 +154,13 @@ func (n *nginxSite) protectReloads(ctx context.Context, p *proposal) error {
 		return err
 	}
 	if !known {
-		p.note("each change of hosts reloads nginx, which can fail requests on kept connections. nginx 1.27.4 has %s against that. "+
+		p.note("every host change reloads nginx, which can fail requests on keep-alive connections. nginx 1.27.4 has %s to prevent that. "+
 			"With this version, see the recipe \"nginx in front of a local HAProxy\" in docs/recipes.md", minTimeout)
 		return nil
 	}
 	n.insert(http[0].File, http[0].End-1, minTimeout+" 5s;")
-	p.note("\"%s 5s\" keeps reloads from failing most requests on kept connections, for all sites. The price: old workers live up to "+
-		"5 seconds longer and need memory, a removed host can get requests for that long, and drains wait for it", minTimeout)
+	p.note("\"%s 5s\" prevents most failed requests on keep-alive connections during reloads, for all sites. The cost: old workers run up to "+
+		"5 seconds longer and use memory, a removed host can receive requests for that long, and drains wait for it", minTimeout)
 	return nil
 }
 

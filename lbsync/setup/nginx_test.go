@@ -18,15 +18,15 @@ import (
 func TestUpstreamsThatStay(t *testing.T) {
 	withBalancers(t)
 	for body, why := range map[string]string{
-		"ip_hash; server 127.0.0.12:80; server 127.0.0.11:80;":                     `with "ip_hash;", clients would get other servers, because lbsync lists them as 127.0.0.11:80 weight=1, 127.0.0.12:80 weight=1`,
-		"hash $uri; server 127.0.0.11:80 weight=5; server 127.0.0.12:80 weight=5;": `with "hash $uri;", clients would get other servers`,
-		"hash $uri consistent; server 127.0.0.11; server 127.0.0.12;":              `with "hash $uri consistent;", clients would get other servers`,
+		"ip_hash; server 127.0.0.12:80; server 127.0.0.11:80;":                     `with "ip_hash;", clients would move to other servers, because lbsync lists them as 127.0.0.11:80 weight=1, 127.0.0.12:80 weight=1`,
+		"hash $uri; server 127.0.0.11:80 weight=5; server 127.0.0.12:80 weight=5;": `with "hash $uri;", clients would move to other servers`,
+		"hash $uri consistent; server 127.0.0.11; server 127.0.0.12;":              `with "hash $uri consistent;", clients would move to other servers`,
 		"server 127.0.0.11:80 max_fails=2; server 127.0.0.12:80;":                  `"server 127.0.0.11:80 max_fails=2;" and "server 127.0.0.12:80;" differ in max_fails`,
-		"server 127.0.0.11:80; server 127.0.0.11;":                                 `the registry cannot have "server 127.0.0.11;": 127.0.0.11:80 is there twice`,
-		"server 127.0.0.11:80; server unix:/run/app.sock;":                         `the registry cannot have "server unix:/run/app.sock;": it is a Unix socket`,
+		"server 127.0.0.11:80; server 127.0.0.11;":                                 `the registry cannot represent "server 127.0.0.11;": 127.0.0.11:80 is listed twice`,
+		"server 127.0.0.11:80; server unix:/run/app.sock;":                         `the registry cannot represent "server unix:/run/app.sock;": it is a Unix socket`,
 		"server 127.0.0.11:80 down;":                                               "all its servers are down",
 		"server 127.0.0.11:80 weight=1000; server 127.0.0.12:80;":                  "its weights do not fit",
-		"server 127.0.0.11:80; hash \"a\nb\";":                                     "lbsync.yaml cannot have the line",
+		"server 127.0.0.11:80; hash \"a\nb\";":                                     "lbsync.yaml cannot contain the line",
 		"server 127.0.0.11:80; hash \"a;b\";":                                      "the changed configuration would be invalid",
 		"zone others 1m; server 127.0.0.11:80;":                                    "the upstream sockets has the same zone",
 	} {
@@ -34,7 +34,7 @@ func TestUpstreamsThatStay(t *testing.T) {
 			t.Parallel()
 			dir, upstream := lbtest.ShortDir(t), "upstream app { "+body+" }\n"
 			write(t, filepath.Join(dir, "nginx.conf"), nginxHead(dir)+"http {\n"+upstream+"upstream other { server 127.0.0.13; }\nupstream sockets { zone others 1m; server unix:/a; }\n}\n")
-			checkResult(t, dir, "nginx.conf", []string{"the upstream app stays as it is: " + why, "\nupstream other {\n"}, []string{"\nupstream app {\n"})
+			checkResult(t, dir, "nginx.conf", []string{"the upstream app is not migrated: " + why, "\nupstream other {\n"}, []string{"\nupstream app {\n"})
 			if changed := read(t, filepath.Join(dir, ".nginx.conf.with-lbsync")); !strings.Contains(changed, upstream) {
 				t.Errorf("the upstream has changed:\n%s", changed)
 			}
@@ -50,7 +50,7 @@ func TestNginxLayouts(t *testing.T) {
 		"http and https":         {"http { map_hash_bucket_size 64; include app.site; }", app + "server { listen 127.0.0.1:8080; " + both + " }", "64; include /DIR/pools.conf; include app.site;"},
 		"the size of maps, last": {"http {\n" + app + "include app.site;\n}", "map_hash_bucket_size 128;", "include app.site;\n    include /DIR/pools.conf;\n}"},
 		"http in another file":   {"include app.site;", "http {\n" + app + "}", "http {\n    include /DIR/pools.conf;\n}"},
-		"one file in two blocks": {"http { include app.site; upstream b { server 127.0.0.12; } } stream { include ./app.site; }", app, "app stays as it is: both http and stream include its file"},
+		"one file in two blocks": {"http { include app.site; upstream b { server 127.0.0.12; } } stream { include ./app.site; }", app, "app is not migrated: both http and stream include its file"},
 		"a pattern for pools":    {"http { include p*.conf; include app.site; }", app, "include /DIR/pools.lbsync;"},
 		"a brace in a word":      {"http { server { listen 127.0.0.1:8080; return 200 a}b; } include app.site; }", app, "include app.site; include /DIR/pools.conf; }"},
 		"UDP":                    {"stream { include app.site; server { listen 127.0.0.1:5353 udp; proxy_pass app; } }", app, "probe: none"},
@@ -103,7 +103,7 @@ sed s/keepalive_min_timeout/`+other+`/g "$file" >"$file.other"
 }
 
 func TestKeepaliveMinTimeout(t *testing.T) {
-	const added, price, recipe = "+    keepalive_min_timeout 5s;", "The price: old workers", `"nginx in front of a local HAProxy"`
+	const added, price, recipe = "+    keepalive_min_timeout 5s;", "The cost: old workers", `"nginx in front of a local HAProxy"`
 	for name, tt := range map[string]struct {
 		has       bool
 		own, want string

@@ -81,7 +81,7 @@ func (s *nginxServer) readParameter(word string) (why string) {
 	case "resolve":
 		return whyDNS
 	default:
-		return fmt.Sprintf("an entry has nothing like %q", word)
+		return fmt.Sprintf("a registry entry has no equivalent of %q", word)
 	}
 	return ""
 }

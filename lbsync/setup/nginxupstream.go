@@ -46,7 +46,7 @@ func (s *service) readUpstream(ctx context.Context, block *nginxconf.Directive, 
 	for _, one := range u.servers {
 		servers = append(servers, one.oldServer)
 		if !strings.Contains(one.written, one.addr.Addr().String()) {
-			s.note("%s counts with its address of today, %s", one.written, one.addr.Addr())
+			s.note("%s is registered with its current IP address, %s", one.written, one.addr.Addr())
 		}
 	}
 	if why := s.readServers(ctx, servers, isOwn); why != "" {
@@ -74,13 +74,13 @@ func (u *upstream) find(names ...string) *nginxconf.Directive {
 // readServers reads the server lines. Backups that cannot be entries are carried over, since their lines do not depend on the others.
 func (u *upstream) readServers(ctx context.Context, lines []*nginxconf.Directive, isOwn func(netip.AddrPort) bool) (why string) {
 	if method := u.find(nginxconf.MethodsWithoutBackup...); method != nil {
-		u.keepsBackups = "nginx takes a backup only before \"" + method.Line() + "\""
+		u.keepsBackups = "nginx accepts a backup only before \"" + method.Line() + "\""
 	}
 	for _, line := range lines {
 		servers, why := readNginxServer(ctx, line, isOwn)
 		for _, one := range servers {
 			if slices.ContainsFunc(u.servers, func(other nginxServer) bool { return other.addr == one.addr }) {
-				why = one.addr.String() + " is there twice"
+				why = one.addr.String() + " is listed twice"
 			}
 			u.servers = append(u.servers, one)
 		}
@@ -89,7 +89,7 @@ func (u *upstream) readServers(ctx context.Context, lines []*nginxconf.Directive
 		case isBackup(line):
 			u.keepsBackups = why
 		default:
-			return fmt.Sprintf("the registry cannot have \"%s\": %s", line.Line(), why)
+			return fmt.Sprintf("the registry cannot represent \"%s\": %s", line.Line(), why)
 		}
 	}
 	return ""
@@ -111,7 +111,7 @@ func (u *upstream) commonFailures() (common failures, why string) {
 		switch {
 		case s.failures == common || s.has("disabled"):
 		case s.has("backup"):
-			u.keepsBackups = "the other servers have other values of max_fails and fail_timeout"
+			u.keepsBackups = "the other servers have different values of max_fails and fail_timeout"
 		default:
 			return common, fmt.Sprintf("\"%s\" and \"%s\" differ in max_fails or fail_timeout, and lbsync writes the same for all hosts. "+
 				"Make them equal, and run init again", u.servers[first].text, s.text)
@@ -129,14 +129,14 @@ func (u *upstream) carryOver(s *service) (why string) {
 		line := d.Line()
 		switch {
 		case isBackup(d) && u.keepsBackups != "":
-			s.note("the backup \"%s\" keeps its line, in \"extra\" of lbsync.yaml: %s. Do not register it", line, u.keepsBackups)
+			s.note("the backup \"%s\" remains a static line under \"extra\" in lbsync.yaml: %s. Do not register it", line, u.keepsBackups)
 		case d.Name() == "server":
 			continue
 		case !slices.Contains(carriedOver, d.Name()):
-			return fmt.Sprintf("it is not known whether %q does the same with lbsync's servers", d.Name())
+			return fmt.Sprintf("directive %q may behave differently with lbsync's servers", d.Name())
 		}
 		if !utf8.ValidString(line) || strings.ContainsAny(line, "\r\n") {
-			return fmt.Sprintf("lbsync.yaml cannot have the line %q", line)
+			return fmt.Sprintf("lbsync.yaml cannot contain the line %q", line)
 		}
 		s.keep(line)
 	}
@@ -162,7 +162,7 @@ func (u *upstream) compareHash(s *service) (why string) {
 	if same {
 		return ""
 	}
-	return fmt.Sprintf("with \"%s\", clients would get other servers, because lbsync lists them as %s. "+
+	return fmt.Sprintf("with \"%s\", clients would move to other servers, because lbsync lists them as %s. "+
 		"If clients may move once, write the servers that way, and run init again", method.Line(), strings.Join(lines, ", "))
 }
 
@@ -172,7 +172,7 @@ func checkZone(block, upstream *nginxconf.Directive) (why string) {
 		isSame := func(d *nginxconf.Directive) bool { return d.Words[1] == zone.Words[1] }
 		for _, other := range block.Find("upstream") {
 			if other != upstream && slices.ContainsFunc(other.Find("zone"), isSame) {
-				return fmt.Sprintf("the upstream %s has the same zone, which could not grow with the hosts. Give each a zone of its own, and run init again", other.Words[1])
+				return fmt.Sprintf("the upstream %s has the same zone, which could not grow with the hosts. Give each upstream its own zone, and run init again", other.Words[1])
 			}
 		}
 	}

@@ -80,7 +80,7 @@ func (p *proposal) nothing(usual string) error {
 	if len(p.notes) > 0 {
 		why = strings.Join(p.notes, "; ")
 	}
-	return fmt.Errorf("%s has nothing for lbsync to do: %s", p.Source, why)
+	return fmt.Errorf("%s has nothing that lbsync can manage: %s", p.Source, why)
 }
 
 // A poolsFile is a file that lbsync is to keep, with the servers of today.
@@ -115,7 +115,7 @@ func (p *proposal) complete(ctx context.Context) error {
 	p.config = text.String()
 	cfg, err := balancers.Parse(p.ConfigPath, text.Bytes())
 	if err != nil {
-		return refusal{fault: "the proposed lbsync.yaml is not good: " + err.Error()}
+		return refusal{fault: "the generated lbsync.yaml is invalid: " + err.Error()}
 	}
 	for i, f := range p.Files {
 		target, err := cfg.Targets[i].(lbsync.Opener).Open("", cfg.Services)

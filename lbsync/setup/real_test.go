@@ -86,7 +86,7 @@ func reload(t *testing.T, dir string) {
 func do(t *testing.T, dir, said, after string) {
 	t.Helper()
 	_, rest, found := strings.Cut(strings.ReplaceAll(said, "/DIR", dir), after)
-	commands := regexp.MustCompile(`(?m)^       (?:cmp|cp|truncate) .*$`).FindAllString(strings.Split(rest, "The way back:")[0], -1)
+	commands := regexp.MustCompile(`(?m)^       (?:cmp|cp|truncate) .*$`).FindAllString(strings.Split(rest, "To roll back:")[0], -1)
 	if !found || len(commands) == 0 {
 		t.Fatalf("no commands after %q: %s", after, said)
 	}
@@ -130,7 +130,7 @@ func TestHAProxyGoesOver(t *testing.T) {
 		t.Errorf("HAProxy runs the file of init, and needs no reload: %s", log)
 	}
 	lbtest.Eventually(t, 10*time.Second, "the old server stays beside the one of the registry", func() bool { return lbtest.Only(t.Context(), port, "old", "next") })
-	do(t, dir, strings.ReplaceAll(said, "Send requests", ""), "The way back:")
+	do(t, dir, strings.ReplaceAll(said, "Send requests", ""), "To roll back:")
 	reload(t, dir)
 	wantOld(t, port, "after the way back")
 	if read(t, file) != text {

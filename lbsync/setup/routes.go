@@ -74,7 +74,7 @@ func (r routes) check(old *section) (why string) {
 		}
 	}
 	if !old.listens() && !r.isTarget(old) {
-		return "no frontend names it"
+		return "no frontend uses it"
 	}
 	return ""
 }

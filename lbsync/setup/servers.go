@@ -131,7 +131,7 @@ func shareOptions(old *section, servers []oldServer) (shared []string, why strin
 			return nil, fmt.Sprintf("only some of its servers have %q, and all hosts of a service have the same options", option)
 		}
 		if other.value("namespace") != "" {
-			return nil, fmt.Sprintf("\"%s\" is in a network namespace, which only a server line can name", withoutComment(other.text))
+			return nil, fmt.Sprintf("\"%s\" is in a network namespace, which only a server line can specify", withoutComment(other.text))
 		}
 		if other.value("track") != "" || other.value("addr") != "" {
 			return nil, fmt.Sprintf("the health of \"%s\" is checked at another server or address", withoutComment(other.text))

@@ -42,7 +42,7 @@ func (s *service) note(format string, args ...any) {
 func (s *service) keep(line string) { s.Lines = append(s.Lines, strings.ToValidUTF8(line, "?")) }
 
 // otherServers is for what chooses a server for each client: the servers have a new order.
-const otherServers = "with %q, clients may get other servers than before, once"
+const otherServers = "with %q, clients may move to another server once"
 
 // names are those that are taken, of services and of directories of the registry.
 type names map[string]bool
@@ -116,9 +116,9 @@ func (o oldServer) value(name string) string {
 const (
 	whySocket = "it is a Unix socket"
 	whyOwn    = "this load balancer itself listens there"
-	whyDNS    = "its name is followed in DNS"
+	whyDNS    = "its name is resolved through DNS at runtime"
 	whyText   = "its address is not HOST:PORT"
-	whyName   = "its name has no address here"
+	whyName   = "its name cannot be resolved on this machine"
 	whyTwice  = "another server has the same address"
 )
 
@@ -127,7 +127,7 @@ const (
 func (s *service) readServers(ctx context.Context, servers []oldServer, isOwn func(netip.AddrPort) bool) (why string) {
 	scale, ok := scaleWeights(servers)
 	if !ok {
-		return fmt.Sprintf("its weights do not fit into the range of entries, 1 to %d", pool.MaxWeight)
+		return fmt.Sprintf("its weights do not fit the registry's range of 1 to %d", pool.MaxWeight)
 	}
 	isLocal := true
 	why = "it has no server"
@@ -138,14 +138,14 @@ func (s *service) readServers(ctx context.Context, servers []oldServer, isOwn fu
 			s.noteAddresses(old, entries)
 			continue
 		}
-		why = fmt.Sprintf("the registry cannot have \"%s\": %s", old.text, reason)
+		why = fmt.Sprintf("the registry cannot represent \"%s\": %s", old.text, reason)
 		isLocal = isLocal && (reason == whySocket || reason == whyOwn)
 		if weight == old.weight() {
 			s.keep(old.text)
 		} else {
 			s.keep(old.withWeight(weight))
 		}
-		s.note("\"%s\" keeps its line, in \"extra\" of lbsync.yaml: %s. Delete the line if the server ever registers", old.text, reason)
+		s.note("\"%s\" remains a static line under \"extra\" in lbsync.yaml: %s. Delete the line if the server ever registers", old.text, reason)
 	}
 	if len(s.servers) > 0 || !isLocal {
 		return ""
@@ -167,7 +167,7 @@ func (s *service) add(entries []pool.Server) (why string) {
 func (s *service) noteAddresses(old oldServer, entries []pool.Server) {
 	for _, one := range entries {
 		if !strings.Contains(old.address, one.Addr.Addr().String()) {
-			s.note("%s counts with its address of today, %s", old.address, one.Addr.Addr())
+			s.note("%s is registered with its current IP address, %s", old.address, one.Addr.Addr())
 		}
 	}
 }

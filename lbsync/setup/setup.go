@@ -71,7 +71,7 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	if !o.Yes && o.In == nil {
-		return say(o.Out, "Nothing is written. To write the files, run this again with --yes.\n")
+		return say(o.Out, "No files were written. To write the files, run this again with --yes.\n")
 	}
 	if !o.Yes {
 		if err := say(o.Out, "Write these files? [y/N] "); err != nil {
@@ -79,7 +79,7 @@ func Run(ctx context.Context, o Options) error {
 		}
 		var answer string
 		if _, err := fmt.Fscanln(o.In, &answer); err != nil || !slices.Contains([]string{"y", "yes"}, strings.ToLower(answer)) {
-			return say(o.Out, "Nothing is written.\n")
+			return say(o.Out, "No files were written.\n")
 		}
 	}
 	if err := p.write(); err != nil {
@@ -169,7 +169,7 @@ func findFile(path string) (string, error) {
 			return path, nil
 		}
 	}
-	return "", fmt.Errorf("there is neither %s nor %s: name your file", haproxyFile, nginxFile)
+	return "", fmt.Errorf("neither %s nor %s exists: pass the path of your configuration file", haproxyFile, nginxFile)
 }
 
 var (
@@ -186,7 +186,7 @@ func looksLikeNginx(path string) (bool, error) {
 	text, err := os.ReadFile(path)
 	isNginx := nginxBlock.Match(text)
 	if isNginx && !mainBlock.Match(text) {
-		err = fmt.Errorf("%s is a part of nginx's configuration: name the main file, such as %s", path, nginxFile)
+		err = fmt.Errorf("%s is only part of the nginx configuration: pass the main file, such as %s", path, nginxFile)
 	}
 	return isNginx, err
 }

@@ -77,7 +77,7 @@ func tree(t *testing.T, dir string) map[string]string {
 }
 
 // poolsText is lbsync's own file in what init shows. The drivers' tests have golden files of that.
-var poolsText = regexp.MustCompile(`(?s)(New file \S+, with the servers of today:\n).*?(\n(?:Change of|For you))`)
+var poolsText = regexp.MustCompile(`(?s)(New file \S+, with the current servers:\n).*?(\nChanges to apply)`)
 
 // The balancers accept each proposal, before and after the operator's change, or there would be an error. Without a yes, nothing is
 // written.
@@ -193,14 +193,14 @@ func TestFaults(t *testing.T) {
 		"no file":             {nil, "", "haproxy.cfg: no such file"},
 		"unreadable":          {nil, "/proc/self/mem", "/proc/self/mem: "},
 		"no backends":         {map[string]string{"haproxy.cfg": lbtest.HAProxyConf("8080")}, "", "no backend has servers"},
-		"a backend not used":  {map[string]string{"haproxy.cfg": strings.Replace(small, "default_backend", "#", 1)}, "", "has nothing for lbsync to do: backend web stays as it is: no frontend names it"},
-		"refused by HAProxy":  {map[string]string{"haproxy.cfg": small + "    nonsense\n"}, "", "haproxy.cfg has a fault already, or cannot be checked. haproxy says: DIR/haproxy.cfg, line 11: unknown keyword 'nonsense' in 'backend' section"},
-		"a fault and quiet":   {map[string]string{"haproxy.cfg": "global\n    quiet\n" + small + "    nonsense\n"}, "", "haproxy says: DIR/haproxy.cfg, line 13: unknown keyword 'nonsense'"},
+		"a backend not used":  {map[string]string{"haproxy.cfg": strings.Replace(small, "default_backend", "#", 1)}, "", "has nothing that lbsync can manage: backend web is not migrated: no frontend uses it"},
+		"refused by HAProxy":  {map[string]string{"haproxy.cfg": small + "    nonsense\n"}, "", "haproxy.cfg is already invalid, or cannot be validated. haproxy reports: DIR/haproxy.cfg, line 11: unknown keyword 'nonsense' in 'backend' section"},
+		"a fault and quiet":   {map[string]string{"haproxy.cfg": "global\n    quiet\n" + small + "    nonsense\n"}, "", "haproxy reports: DIR/haproxy.cfg, line 13: unknown keyword 'nonsense'"},
 		"a file is missing":   {map[string]string{"haproxy.cfg": small, "default": "CONFIG=DIR/haproxy.cfg\nEXTRAOPTS=\"-f DIR/none.cfg\"\n"}, "", "none.cfg: no such file"},
-		"lbsync.yaml exists":  {map[string]string{"haproxy.cfg": small, "lbsync.yaml": "x"}, "", "lbsync.yaml: file already exists, and is not replaced"},
-		"pools.cfg exists":    {map[string]string{"haproxy.cfg": small, "pools.cfg": "# Mine.\n"}, "", "pools.cfg: file already exists, and is not replaced"},
-		"refused by nginx":    {map[string]string{"haproxy.cfg": "events {}\npid DIR/pid;\nhttp {\n    nonsense on;\n}\n"}, "", `nginx says: DIR/haproxy.cfg, line 4: unknown directive "nonsense"`},
-		"a part of nginx's":   {map[string]string{"haproxy.cfg": "upstream web { server 127.0.0.11; }\n"}, "", "is a part of nginx's configuration: name the main file"},
+		"lbsync.yaml exists":  {map[string]string{"haproxy.cfg": small, "lbsync.yaml": "x"}, "", "lbsync.yaml: file already exists; it is not overwritten"},
+		"pools.cfg exists":    {map[string]string{"haproxy.cfg": small, "pools.cfg": "# Mine.\n"}, "", "pools.cfg: file already exists; it is not overwritten"},
+		"refused by nginx":    {map[string]string{"haproxy.cfg": "events {}\npid DIR/pid;\nhttp {\n    nonsense on;\n}\n"}, "", `nginx reports: DIR/haproxy.cfg, line 4: unknown directive "nonsense"`},
+		"a part of nginx's":   {map[string]string{"haproxy.cfg": "upstream web { server 127.0.0.11; }\n"}, "", "is only part of the nginx configuration: pass the main file"},
 		"nginx, no upstreams": {map[string]string{"haproxy.cfg": "events {}\nhttp {}\n"}, "", "no upstream has servers"},
 	} {
 		t.Run(name, func(t *testing.T) {

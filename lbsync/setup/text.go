@@ -13,19 +13,19 @@ import (
 // text shows the files to write, and the lines that the operator is to change later.
 func (p *proposal) text() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "From %s. Your files stay as they are, until you change them.\n", p.Source)
+	fmt.Fprintf(&b, "Generated from %s. Your own files are not changed.\n", p.Source)
 	for _, s := range p.Services {
 		fmt.Fprintf(&b, "  %s: its servers come from %s in the registry.\n", s.Old, s.Prefix)
 	}
 	fmt.Fprintf(&b, "\nNew file %s:\n\n%s", p.ConfigPath, indent(p.config))
 	for _, f := range p.Files {
-		fmt.Fprintf(&b, "\nNew file %s, with the servers of today:\n\n%s", f.Path, indent(f.text))
+		fmt.Fprintf(&b, "\nNew file %s, with the current servers:\n\n%s", f.Path, indent(f.text))
 	}
-	b.WriteString("\nFor you to change later, when the registry has your servers:\n\n")
+	b.WriteString("\nChanges to apply later, after your servers are registered:\n\n")
 	for _, f := range p.changedFiles() {
 		b.WriteString(indent(udiff.Unified(f.path, f.path, f.text, f.changed())))
 	}
-	b.WriteString("\nPlease note:\n")
+	b.WriteString("\nNotes:\n")
 	for _, note := range append(p.serviceNotes(), p.notes...) {
 		fmt.Fprintf(&b, "  * %s.\n", note)
 	}
@@ -86,7 +86,7 @@ func (p *proposal) nextSteps() string {
 	if len(register) == 0 {
 		return steps
 	}
-	return steps + "\nLater, run one of these on each server. It takes over the server's entry and sends heartbeats. Keep the whole value:\n" +
+	return steps + "\nLater, run one of these on each server. It takes over the server's entry and sends heartbeats. Keep the full value:\n" +
 		"a host with a bare address is active and has a weight of 100. --endpoints must be reachable from the server.\n\n" + indent(strings.Join(register, "\n"))
 }
 
@@ -102,16 +102,16 @@ func (p *proposal) switchStep() string {
 		}
 	}
 	over = append(compare, over...)
-	wayBack := "     The way back:\n"
+	wayBack := "     To roll back:\n"
 	if p.needsChange {
-		wayBack = "     The way back: stop lbsync, whose file needs the changed one. Then:\n"
+		wayBack = "     To roll back: stop lbsync, because its file depends on the changes. Then:\n"
 		back = append(back, "truncate -s 0 "+text.ShellWord(p.Files[0].Path))
 	}
-	text := "  2. Send requests to lbsync's servers: put the copies with the change above in place. If you have changed a file since, cmp says so and\n" +
-		"     nothing happens. Then make the change by hand.\n"
+	text := "  2. Send requests to lbsync's servers: install the copies that contain the changes above. If you have edited a file since, cmp fails and\n" +
+		"     nothing is copied. In that case, apply the changes manually.\n"
 	if p.arguments != "" {
-		return text + commands(" &&", over) + "     Then start HAProxy again, with these arguments besides -W and yours. Requests fail meanwhile.\n" +
-			commands("", []string{p.arguments}) + wayBack + commands(" &&", back) + "     Then have HAProxy reload its files.\n"
+		return text + commands(" &&", over) + "     Then restart HAProxy with these arguments, in addition to -W and your own. Requests fail during the restart.\n" +
+			commands("", []string{p.arguments}) + wayBack + commands(" &&", back) + "     Then reload HAProxy.\n"
 	}
 	load, reload := "systemctl reload haproxy", "systemctl reload haproxy"
 	if p.Kind == "nginx" {
@@ -119,7 +119,7 @@ func (p *proposal) switchStep() string {
 	}
 	if p.restarts {
 		load = "systemctl restart haproxy"
-		text += "     HAProxy restarts, so that it loads lbsync's file, too. For about a second, requests fail: choose a quiet time.\n"
+		text += "     HAProxy must restart to load lbsync's file. Requests fail for about a second, so choose a time with little traffic.\n"
 	}
 	return text + commands(" &&", append(over, load)) + wayBack + commands(" &&", append(back, reload))
 }
