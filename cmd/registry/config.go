@@ -1,7 +1,7 @@
 package main
 
 import (
-	"fmt"
+	"log/slog"
 
 	"github.com/spf13/cobra"
 
@@ -11,25 +11,21 @@ import (
 func newConfigCommand(app *cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "config",
-		Short: "Print the configuration of a node, and where each setting is from",
-		Long: `Print the settings that "registry serve" would have with the same flags, environment and
-file, and where each is from. The output is a configuration file itself. Secrets are not
-shown.`,
+		Short: "Print a node's effective configuration and the source of each setting",
+		Long: `Print the settings that "registry serve" would use with the same flags, environment and
+file, and the source of each. Without any setting, it reads /etc/rollcall/registry.yaml if
+that exists. The output is a valid configuration file. Secrets are not shown.`,
 		Args: keyArgs(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if app.target.Unit() != "" {
+				if err := app.target.Check(nodeNeeds(cmd.Flags()), app.log, func(*slog.Logger) error { return nil }); err != nil {
+					app.log.Warn("the service would fail to start", "unit", app.target.Unit(), "error", err)
+				}
+			}
 			return settings.Print(app.stdout, cmd.Flags(), app.origins)
 		},
 	}
 	settings.AddFile(cmd)
 	cmd.Flags().AddFlagSet(newServeCommand(app).Flags())
 	return cmd
-}
-
-// reportCheck prints that a configuration is good, or returns the error with the origin of the wrong setting.
-func (app *cli) reportCheck(err error) error {
-	if err != nil {
-		return app.origins.Locate(err)
-	}
-	_, err = fmt.Fprintln(app.stdout, "the configuration is good")
-	return err
 }

@@ -13,6 +13,7 @@ import (
 	"rollcall/docs"
 	"rollcall/internal/explain"
 	"rollcall/internal/lbsyncd"
+	"rollcall/internal/preflight"
 	"rollcall/internal/systemd"
 	"rollcall/internal/text"
 	"rollcall/lbsync"
@@ -63,7 +64,7 @@ and the registry only for services below prefixes such as /services/*.`,
 				return &usageError{cmd: cmd, err: err}
 			}
 			if f.checkOnly {
-				return app.reportCheck(lbsyncd.Check(f.config, app.log, f.overrides()...))
+				return app.reportCheck(preflight.Needs{}, func(log *slog.Logger) error { return lbsyncd.Check(f.config, log, f.overrides()...) })
 			}
 			return f.run(cmd.Context(), app)
 		},

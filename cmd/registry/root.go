@@ -14,6 +14,7 @@ import (
 	"golang.org/x/term"
 
 	"rollcall/internal/logqueue"
+	"rollcall/internal/preflight"
 	"rollcall/internal/settings"
 	"rollcall/internal/text"
 )
@@ -38,6 +39,8 @@ type cli struct {
 	build build
 	// origins are those of the subcommand's flags. They are set before it runs.
 	origins settings.Origins
+	// target is who will run the configuration that the subcommand checks or prints.
+	target preflight.Target
 }
 
 // run is the whole program: it runs a subcommand until it is done or ctx ends, and returns the exit code.
@@ -131,7 +134,7 @@ func addGroup(root *cobra.Command, group string, commands ...*cobra.Command) {
 // PersistentPreRunE of its own has to call it.
 func (app *cli) prepare(cmd *cobra.Command) error {
 	var err error
-	if app.origins, err = settings.Complete(cmd, app.lookup); err != nil {
+	if app.origins, err = settings.Complete(cmd, app.serviceLookup(cmd)); err != nil {
 		if _, ok := errors.AsType[*settings.VariableError](err); ok {
 			return &usageError{cmd: cmd, err: err}
 		}

@@ -20,7 +20,7 @@ type outcome struct {
 
 // testEnv is an environment with the given variables, each NAME=VALUE, and an empty input.
 func testEnv(args []string, vars ...string) environment {
-	values := map[string]string{settings.ClientVariable: ""} // The settings of this machine must not apply.
+	values := map[string]string{settings.ClientVariable: "", "ROLLCALL_CONFIG": ""} // The settings of this machine must not apply.
 	for _, v := range vars {
 		name, value, _ := strings.Cut(v, "=")
 		values[name] = value

@@ -31,6 +31,7 @@ func TestScripts(t *testing.T) {
 		Setup: func(env *testscript.Env) error {
 			env.Setenv("ETCD", difftest.StartEtcd(env.T().(testing.TB)).URL)
 			env.Setenv(settings.ClientVariable, "")
+			env.Setenv("ROLLCALL_CONFIG", "")
 			env.Setenv("GORACE", "atexit_sleep_ms=0") // Else each command sleeps a second at its end.
 			return nil
 		},

@@ -43,7 +43,7 @@ machine. It follows itself unless the file names endpoints. SIGHUP reads the fil
 				return &usageError{cmd: cmd, err: app.origins.Locate(err)}
 			}
 			if checkOnly {
-				return app.reportCheck(cfg.Check(app.log))
+				return app.reportCheck(nodeNeeds(cmd.Flags()), cfg.Check)
 			}
 			if cfg.Lbsync != "" {
 				reload, stop := hangups()

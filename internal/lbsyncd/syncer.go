@@ -33,6 +33,9 @@ func Check(path string, log *slog.Logger, options ...config.Option) error {
 			log.Warn("tls without a name trusts a certificate of any name: add the name that the servers' certificates have", "service", name)
 		}
 	}
+	if err := checkCredentials(cfg, log); err != nil {
+		return err
+	}
 	ctx, o := context.Background(), lbsync.Options{Logger: log}
 	if err := findServices(ctx, cfg, &o); err != nil {
 		return err
