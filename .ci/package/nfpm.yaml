@@ -9,9 +9,9 @@ maintainer: The Rollcall developers <rollcall@localhost>
 license: "${LICENSE}"
 homepage: "${HOMEPAGE}"
 description: |
-  service registry for load balancers
-  Hosts register under a key and renew it by heartbeats, and HAProxy and nginx follow.
-  One program: registry serve is a node, registry lbsync configures the balancers.
+  service registry and service discovery for load balancers
+  Hosts register and send heartbeats, and HAProxy and nginx are updated to match.
+  "registry serve" runs a node, and "registry lbsync" configures a load balancer.
 mtime: ${SOURCE_DATE}
 depends: [passwd]
 overrides:
@@ -21,8 +21,7 @@ contents:
   # RPM removes only directories that are named.
   - {dst: /etc/rollcall, type: dir, file_info: {mode: 0755}}
   - {dst: /etc/rollcall/register.d, type: dir, file_info: {mode: 0755}}
-  - {dst: /usr/share/doc/rollcall, type: dir, file_info: {mode: 0755}}
-  - {dst: /usr/share/doc/rollcall/examples, type: dir, file_info: {mode: 0755}}
+  - {src: "${DIST}/doc", dst: /usr/share/doc/rollcall, type: tree}
   - {src: "${DIST}/${ARCH}/registry", dst: /usr/bin/registry, file_info: {mode: 0755}}
   - {src: ${DIST}/${ARCH}/rollcall-registry.service, dst: /usr/lib/systemd/system/rollcall-registry.service, file_info: {mode: 0644}}
   - {src: ${DIST}/${ARCH}/rollcall-lbsync.service, dst: /usr/lib/systemd/system/rollcall-lbsync.service, file_info: {mode: 0644}}
@@ -30,8 +29,6 @@ contents:
   - {src: ${DIST}/${ARCH}/rollcall.sysusers, dst: /usr/lib/sysusers.d/rollcall.conf, file_info: {mode: 0644}}
   - {src: "${DIST}/${ARCH}/registry.yaml", dst: /etc/rollcall/registry.yaml, type: "config|noreplace", file_info: {mode: 0644}, packager: rpm}
   - {src: "${DIST}/${ARCH}/registry.yaml", dst: /usr/share/rollcall/registry.yaml, file_info: {mode: 0644}, packager: deb} # for postinst
-  - {src: ${DIST}/${ARCH}/lbsync.yaml, dst: /usr/share/doc/rollcall/examples/lbsync.yaml, file_info: {mode: 0644}}
-  - {src: "${DIST}/${ARCH}/access.yaml", dst: /usr/share/doc/rollcall/examples/access.yaml, file_info: {mode: 0644}}
   - {src: "${DIST}/man/man1/*.1.gz", dst: /usr/share/man/man1/, file_info: {mode: 0644}}
   - {src: "${DIST}/man/completions/registry.bash", dst: /usr/share/bash-completion/completions/registry, file_info: {mode: 0644}}
   - {src: "${DIST}/man/completions/_registry", dst: "/usr/share/zsh/vendor-completions/_registry", file_info: {mode: 0644}, packager: deb}

@@ -6,7 +6,6 @@ keys=http://127.0.0.1:4001/v2/keys
 node=rollcall-registry.service
 lbsync=rollcall-lbsync.service
 settings=/etc/rollcall/registry.yaml
-# shellcheck disable=SC2034 # Used by those who read this file.
 variables=/etc/default/rollcall-registry
 
 # "! command" would not end the script.
@@ -28,6 +27,43 @@ pid() { systemctl show -P MainPID "$1"; }
 says() { systemctl show -P StatusText "$1" | grep -q "^$2"; }
 is_file() { [ "$(stat -c '%a %U:%G' "$2")" = "$1" ]; }
 
+# The documents that the program and its units name are installed, and their links work.
+documents_installed() {
+	doc=/usr/share/doc/rollcall
+	is_file "755 root:root" $doc/docs
+	for name in README.md examples/lbsync.yaml examples/access.yaml \
+		$(grep -aoh 'docs/[a-z-]*\.md' /usr/bin/registry /usr/lib/systemd/system/rollcall-* $settings | sort -u); do
+		is_file "644 root:root" "$doc/$name"
+	done
+	for page in "$doc"/README.md "$doc"/docs/*.md; do
+		grep -o ']([^):#]*[)#]' "$page" | sed 's/^..//; s/.$//' | while read -r link; do
+			[ -e "${page%/*}/$link" ]
+		done
+	done
+}
+
+# check_refuses LINE REASON: with this line in the packaged file, a check without flags fails, as the service would.
+check_refuses() {
+	cp $settings /root/good
+	echo "$1" >>$settings
+	refused registry serve --check-config 2>/root/check
+	cp /root/good $settings
+	grep -q "$2" /root/check
+}
+
+# A check by root has the file, the variables, the user and the sandbox of the service.
+check_is_like_service() {
+	registry serve --check-config 2>&1 | grep -q "^Using $settings, as $node does"
+	(umask 077 && head -c 32 /dev/urandom | base64 >/etc/rollcall/try.keys)
+	gossip=$(printf 'gossip_listen: 127.0.0.1:7946\ngossip_key_file: /etc/rollcall/try.keys')
+	check_refuses "$gossip" 'cannot read /etc/rollcall/try.keys'
+	check_refuses 'audit_log: /var/log/audit.log' ProtectSystem
+	rm /etc/rollcall/try.keys
+	echo ROLLCALL_MAX_DEPTH=0 >$variables
+	check_refuses '' ROLLCALL_MAX_DEPTH
+	rm $variables
+}
+
 # Installed: files have their modes and owners, manual and completions work, there is a user, and nothing runs.
 installed() {
 	is_file "755 root:root" /usr/bin/registry
@@ -38,6 +74,8 @@ installed() {
 	[ "$(systemctl is-active $node $lbsync | sort -u)" = inactive ]
 	[ "$(systemctl is-enabled $node $lbsync | sort -u)" = disabled ]
 	registry serve --check-config --config $settings
+	documents_installed
+	check_is_like_service
 	lexgrog /usr/share/man/man1/registry*.1.gz
 	[ -z "$(man --warnings -l /usr/share/man/man1/registry-serve.1.gz 2>&1 >/dev/null)" ]
 	completed=$(bash -c '. /usr/share/bash-completion/bash_completion; _completion_loader registry
