@@ -64,7 +64,8 @@ and the registry only for services below prefixes such as /services/*.`,
 				return &usageError{cmd: cmd, err: err}
 			}
 			if f.checkOnly {
-				return app.reportCheck(preflight.Needs{}, func(log *slog.Logger) error { return lbsyncd.Check(f.config, log, f.overrides()...) })
+				check := func(log *slog.Logger) error { return lbsyncd.Check(f.config, log, f.overrides()...) }
+				return app.reportCheck(preflight.Needs{}, check)
 			}
 			return f.run(cmd.Context(), app)
 		},

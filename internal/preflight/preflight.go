@@ -110,8 +110,8 @@ func (t Target) checkAsUnit(needs Needs, log *slog.Logger, check func(*slog.Logg
 		return errors.Join(check(log), sandbox)
 	}
 	if t.user != nil && errors.Is(err, os.ErrPermission) {
-		err = fmt.Errorf("%w\n%s runs as user %s: give that user access to the files above and their parent directories, such as with chgrp %s and chmod g+rX",
-			err, t.Unit(), t.user.name, t.user.group)
+		err = fmt.Errorf("%w\n%s runs as user %s. Use \"chgrp %s\" and \"chmod g+rX\" on files and directories that it reads, "+
+			"and \"chown -R %[3]s\" on those that it writes", err, t.Unit(), t.user.name, t.user.group)
 	}
 	return errors.Join(err, sandbox)
 }

@@ -129,7 +129,8 @@ func TestVariables(t *testing.T) {
 	s := newSite(t)
 	s.write("default", "# A=comment\nB='from file'\nC=from file\n")
 	own := func(name string) (string, bool) { return "own", name == "C" }
-	lookup := s.target("Environment=\"A=from unit\" B=1\nEnvironmentFiles=DIR/default (ignore_errors=yes)\nEnvironmentFiles=DIR/none (ignore_errors=yes)").Lookup(own)
+	lookup := s.target("Environment=\"A=from unit\" B=1\nEnvironmentFiles=DIR/default (ignore_errors=yes)\n" +
+		"EnvironmentFiles=DIR/none (ignore_errors=yes)").Lookup(own)
 	for name, want := range map[string]string{"A": "from unit", "B": "from file", "C": "own", "D": ""} {
 		if got, _ := lookup(name); got != want {
 			t.Errorf("%s=%q, want %q", name, got, want)

@@ -80,7 +80,8 @@ func (m *mover) noteAffinity(old *section, servers []oldServer, s *service) {
 	if hash := hashLine(old); hash != "" {
 		s.note(otherServers, hash)
 		if twin := m.twinOf(old, servers); twin != nil {
-			s.note("clients reach the same machine as through %s %s only if both are migrated and keep the same machines. Every server change needs a reload", twin.Kind(), twin.Name())
+			s.note("clients reach the same machine as through %s %s only if both are migrated and keep the same machines. "+
+				"Every server change needs a reload", twin.Kind(), twin.Name())
 		} else if old.value("hash-type") != "consistent" {
 			s.note(`every server change needs a reload and moves most clients to another server: add "hash-type consistent" to "extra" in lbsync.yaml to avoid that`)
 		}

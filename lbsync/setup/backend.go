@@ -134,7 +134,8 @@ func (s *service) advise(old *section, servers []oldServer) {
 	}
 	switch {
 	case !slices.ContainsFunc(servers, func(o oldServer) bool { return slices.Contains(o.options, "check") }):
-		s.note(`the servers have no health check, so a failed server still receives requests and is reported as healthy: add "default-server check" to "extra" in lbsync.yaml`)
+		s.note(`the servers have no health check, so a failed server still receives requests and is reported as healthy: ` +
+			`add "default-server check" to "extra" in lbsync.yaml`)
 	case !old.hasOption("redispatch"):
 		s.note(`requests to a server that has just failed are not retried: add "option redispatch" to "extra" in lbsync.yaml to retry them on another server`)
 	}

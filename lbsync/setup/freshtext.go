@@ -63,7 +63,8 @@ func (p *freshProposal) nextSteps() string {
 	if p.service.file != nil {
 		start = commands("", []string{"systemctl restart haproxy"}) + "     Without systemd:\n" + start
 	}
-	register := fmt.Sprintf("registry register --key '%s/%s/{hostname}' --value '{ip}:8080' --endpoints %s", servicesDir, p.Service, strings.Join(p.Endpoints, ","))
+	register := fmt.Sprintf("registry register --key '%s/%s/{hostname}' --value '{ip}:8080' --endpoints %s",
+		servicesDir, p.Service, strings.Join(p.Endpoints, ","))
 	return "Next steps:\n\n" +
 		"  1. Restart HAProxy so that it loads the new files. It answers 503 until a host registers.\n" + start + "\n" +
 		"  2. Start lbsync. \"registry lbsync status\" then lists the hosts.\n" + commands("", []string{startCommand(p.Config)}) + "\n" +

@@ -191,7 +191,7 @@ func TestReasonsToStay(t *testing.T) {
 		"sends all clients to the first server":        " stick-table type ip size 1\n stick on dst\n" + b + "\n" + a,
 		"no longer agree with that of backend ws":      " balance source\n hash-type consistent\n" + a + "\n" + b + "\nbackend ws\n balance source\n" + a + "81",
 		"it has only backups":                          a + " backup",
-		"is not valid UTF-8":                                 " http-request deny if { path /b\xfcro }\n" + a,
+		"is not valid UTF-8":                           " http-request deny if { path /b\xfcro }\n" + a,
 		"only HAProxy knows":                           " server a \"127.0.0.11:${APP_PORT-99}\"\nglobal\n setenv APP_PORT 80",
 		"%[srv_name]\" (line 16) may depend":           " option httpchk\n http-check send hdr Host %[srv_name]\n" + a + " check",
 		"sni srv_name\" (line 15) may depend":          a + " ssl verify none sni srv_name",

@@ -172,7 +172,8 @@ func checkZone(block, upstream *nginxconf.Directive) (why string) {
 		isSame := func(d *nginxconf.Directive) bool { return d.Words[1] == zone.Words[1] }
 		for _, other := range block.Find("upstream") {
 			if other != upstream && slices.ContainsFunc(other.Find("zone"), isSame) {
-				return fmt.Sprintf("the upstream %s has the same zone, which could not grow with the hosts. Give each upstream its own zone, and run init again", other.Words[1])
+				return fmt.Sprintf("the upstream %s has the same zone, which could not grow with the hosts. "+
+					"Give each upstream its own zone, and run init again", other.Words[1])
 			}
 		}
 	}
