@@ -13,6 +13,7 @@ import (
 	"rollcall/docs"
 	"rollcall/internal/explain"
 	"rollcall/internal/lbsyncd"
+	"rollcall/internal/preflight"
 	"rollcall/internal/systemd"
 	"rollcall/internal/text"
 	"rollcall/lbsync"
@@ -57,7 +58,8 @@ the registry only for prefixes such as /services/*.`,
 				return &usageError{cmd: cmd, err: err}
 			}
 			if f.checkOnly {
-				return app.reportCheck(lbsyncd.Check(f.config, app.log, f.overrides()...))
+				check := func(log *slog.Logger) error { return lbsyncd.Check(f.config, log, f.overrides()...) }
+				return app.reportCheck(preflight.Needs{}, check)
 			}
 			return f.run(cmd.Context(), app)
 		},

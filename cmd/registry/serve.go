@@ -41,7 +41,7 @@ SIGHUP reloads that file.`,
 				return &usageError{cmd: cmd, err: app.origins.Locate(err)}
 			}
 			if checkOnly {
-				return app.reportCheck(cfg.Check(app.log))
+				return app.reportCheck(nodeNeeds(cmd.Flags()), cfg.Check)
 			}
 			if cfg.Lbsync != "" {
 				reload, stop := hangups()
