@@ -104,7 +104,7 @@ func TestReloadByOthersIsNoticedAtOnce(t *testing.T) {
 	s.write(t, "h/haproxy.cfg", strings.Join(lines, ""))
 	s.tellSocket(t, "h/master.sock", "reload")
 	lbtest.Eventually(t, 10*time.Second, "the reload is noticed", func() bool { // A look at changed health may be the first to find it.
-		return s.log.Has("reloaded or restarted by somebody else") || s.log.Has("drift repaired")
+		return s.log.Has("reloaded or restarted externally") || s.log.Has("drift repaired")
 	})
 	s.serves(t, s.haproxyPort, soon, "one", "two", "three")
 }

@@ -106,7 +106,7 @@ func newBacklog(running, wanted pool.Pool, removed []netip.AddrPort) backlog {
 	return b
 }
 
-var errProbe = errors.New("the probe has failed")
+var errProbe = errors.New("probe failed")
 
 // allWork probes the hosts of the backlogs at the same time.
 func allWork(ctx context.Context, all []backlog) bool {

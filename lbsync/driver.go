@@ -40,7 +40,7 @@ type Driver interface {
 }
 
 // ErrBusy is wrapped by errors of a balancer that answers, but too slowly. A reload would only add to its load.
-var ErrBusy = errors.New("the balancer is busy")
+var ErrBusy = errors.New("the load balancer is busy")
 
 // A RestartDetector is a [Driver] that notices at little cost when somebody else reloads or restarts the balancer.
 type RestartDetector interface {

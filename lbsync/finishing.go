@@ -109,10 +109,10 @@ func (t *target) finish(ctx context.Context) {
 	for _, addr := range f.due(now, v.Hosts) {
 		n, err := cutter.Cut(ctx, addr)
 		if n > 0 {
-			t.log.Info("connections cut", "host", addr.String(), "connections", n)
+			t.log.Info("connections closed", "host", addr.String(), "connections", n)
 		}
 		if err != nil && f.warn(addr) {
-			t.log.Warn("failed to cut connections", "host", addr.String(), "error", err)
+			t.log.Warn("failed to close connections", "host", addr.String(), "error", err)
 		}
 	}
 }

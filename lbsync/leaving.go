@@ -43,7 +43,7 @@ func (t *target) hasEnded(ctx context.Context, began time.Time, endsForGood bool
 			wait = finishWait
 		}
 		if time.Since(began) >= wait {
-			t.log.Info("the load balancer still runs and stays a member")
+			t.log.Info("load balancer still running; keeping its membership")
 			return false
 		}
 	}

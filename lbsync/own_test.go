@@ -109,7 +109,7 @@ func TestAdoptedFilesAreKept(t *testing.T) {
 		if err := r.once(t); err != nil || r.file(t) != served {
 			t.Fatalf("the file is %q, %v", r.file(t), err)
 		}
-		if !r.log.Has("takes over", ".balancer.cfg.before-lbsync-") {
+		if !r.log.Has("adopting a file", ".balancer.cfg.before-lbsync-") {
 			t.Error("the log does not tell where the copy is")
 		}
 	}
@@ -200,7 +200,7 @@ func TestUnreadableFileIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, r.strict = range []bool{true, false} {
-		if err := r.once(t); err == nil || !strings.Contains(err.Error(), "cannot tell") || r.reloads() != 0 {
+		if err := r.once(t); err == nil || !strings.Contains(err.Error(), "cannot determine") || r.reloads() != 0 {
 			t.Errorf("%d reloads, %v", r.reloads(), err)
 		}
 	}

@@ -43,7 +43,7 @@ func (s *Syncer) DryRun(ctx context.Context) ([]Preview, error) {
 }
 
 // errNoPools is returned for a target if the registry has answered for none of its services.
-var errNoPools = errors.New("nothing is known of its services, nothing would be written")
+var errNoPools = errors.New("no data from the registry for its services; nothing would be written")
 
 // preview builds and renders, and asks the driver for its plan.
 func (t *target) preview(ctx context.Context) (Preview, error) {

@@ -44,7 +44,7 @@ func (t *target) writeFirst(ctx context.Context, pools []pool.Pool) phase {
 		return t.fail(StepWrite, err)
 	}
 	t.file.Accept()
-	t.log.Info("first file written, without servers: the balancer can start with it")
+	t.log.Info("wrote initial file without servers so that the load balancer can start")
 	return t.afterRound
 }
 
@@ -156,6 +156,6 @@ func (t *target) commit() phase {
 // saveState saves the file and the pools, for restarts and failed reloads.
 func (t *target) saveState() {
 	if err := t.file.Save(t.wanted.save()); err != nil {
-		t.log.Warn("last good state not saved", "error", err)
+		t.log.Warn("failed to save last good state", "error", err)
 	}
 }

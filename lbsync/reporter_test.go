@@ -128,6 +128,6 @@ func TestReportOfTooManyHosts(t *testing.T) {
 	r.start(t)
 	lbtest.Eventually(t, 10*time.Second, "the report says why it has no hosts", func() bool {
 		report, ok := r.report(t, "a")
-		return ok && report.Version == 2 && !report.Complete && len(report.Hosts) == 0 && report.IncompleteReason == "9000 hosts are too many for a report"
+		return ok && report.Version == 2 && !report.Complete && len(report.Hosts) == 0 && report.IncompleteReason == "too many hosts for a report (9000)"
 	})
 }

@@ -18,7 +18,7 @@ import (
 )
 
 // ErrSucceeded is the cause with which to end the context of [Syncer.Run] if another Syncer continues. Then no balancer leaves.
-var ErrSucceeded = errors.New("another configuration takes over")
+var ErrSucceeded = errors.New("replaced by a new configuration")
 
 // reporting tells registries what the balancers serve: the own one, and those of second sites, whose hosts get requests from here, too.
 type reporting struct {

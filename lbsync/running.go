@@ -29,7 +29,7 @@ type running struct {
 // look takes what a look at the balancer has shown. An error means that it runs, but cannot be asked.
 func (r *running) look(result SyncResult, err error) {
 	if err != nil {
-		result = SyncResult{Running: true, OldWorkers: r.latest.OldWorkers, IncompleteReason: "the balancer cannot be asked: " + err.Error()}
+		result = SyncResult{Running: true, OldWorkers: r.latest.OldWorkers, IncompleteReason: "failed to query the load balancer: " + err.Error()}
 	}
 	r.latest, r.lookedAt = result, time.Now()
 	if !errors.Is(err, ErrBusy) {
@@ -122,7 +122,7 @@ func (t *target) view() {
 	case !result.RunsFile && result.IncompleteReason != "":
 		v.Stale = true
 	case t.hasApplied() && result.ReloadReason != "":
-		v.IncompleteReason, v.Stale = "the balancer "+result.ReloadReason, true
+		v.IncompleteReason, v.Stale = "the load balancer "+result.ReloadReason, true
 	case t.hasApplied() && result.OldTraffic != nil:
 		v.AssumeWith(t.wanted.pools, *result.OldTraffic)
 		v.Confirm(t.wanted.snapshots)
@@ -179,7 +179,7 @@ func (t *target) restarted(ctx context.Context) bool {
 		return false
 	}
 	if t.running.latest.Running { // Otherwise it was not seen before.
-		t.log.Info("the balancer was reloaded or restarted by somebody else")
+		t.log.Info("load balancer was reloaded or restarted externally")
 	}
 	return true
 }
@@ -193,7 +193,7 @@ func (t *target) healthChanged() bool {
 // A balancer that does not run has no requests, and nobody waits for it. When it starts, it loads the file in place. So lbsync goes on to
 // replace that file, and reports which hosts it has.
 
-var errStopped = errors.New("the balancer does not run")
+var errStopped = errors.New("the load balancer is not running")
 
 // prepareStart puts the desired file in place for the next start of the balancer. There is nothing to reload.
 func (t *target) prepareStart(context.Context) phase {

@@ -110,8 +110,8 @@ func (t *target) renderSaved(saved map[string]configfile.SavedPool) []byte {
 func (t *target) checkOwner() error {
 	err := t.file.CheckOwner()
 	if errors.Is(err, ErrForeign) {
-		return fmt.Errorf("%s: %w, and leaves it and the balancer as they are. To keep it, name a new file in lbsync.yaml, and %s. "+
-			"To have it replaced, run \"registry lbsync\" with --adopt, which keeps a copy", t.conf.Config, err, t.conf.IncludeHint)
+		return fmt.Errorf("%s: %w, and leaves it and the load balancer unchanged. To keep it, set a different file in lbsync.yaml and %s. "+
+			"To replace it, run \"registry lbsync\" with --adopt, which keeps a backup copy", t.conf.Config, err, t.conf.IncludeHint)
 	}
 	return err
 }
@@ -245,7 +245,7 @@ func generation(file []byte) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-var errNoAnswer = errors.New("the balancer does not answer")
+var errNoAnswer = errors.New("the load balancer is not responding")
 
 // syncServers changes the running balancer as far as possible without a reload, and decides what else has to be done.
 func (t *target) syncServers(ctx context.Context) phase {
@@ -259,11 +259,11 @@ func (t *target) syncServers(ctx context.Context) phase {
 	t.running.reloads.reason = ""
 	switch {
 	case err != nil && !same && !t.running.isBusy():
-		reason = "the balancer cannot be asked: " + err.Error()
+		reason = "failed to query the load balancer: " + err.Error()
 	case err != nil:
 		return t.fail(StepRuntime, err)
 	case result.FileUnknown && t.running.applied == nil && t.file.Has(t.desired.text):
-		reason = "lbsync does not know whether the balancer has loaded the file"
+		reason = "lbsync cannot verify that the load balancer has loaded the file"
 	case result.FileUnknown && !same:
 		reason = "the file has changed"
 	case result.FileUnknown:
@@ -320,14 +320,14 @@ func (t *target) fail(step Step, err error) phase {
 	failures := t.schedule.failures + 1
 	t.end(step, err)
 	t.schedule.failures = failures
-	t.log.Error("change not applied", "step", string(step), "failures", failures, "error", err)
+	t.log.Error("failed to apply change", "step", string(step), "failures", failures, "error", err)
 	return t.afterRound
 }
 
 // waitFor ends a round that cannot go on before something has changed outside of lbsync. It logs the reason once.
 func (t *target) waitFor(step Step, err error) phase {
 	if t.published.status.Error != err.Error() { // Only this goroutine changes it.
-		t.log.Error("change not applied", "step", string(step), "error", err)
+		t.log.Error("failed to apply change", "step", string(step), "error", err)
 	}
 	t.end(step, err)
 	return t.afterRound

@@ -73,6 +73,6 @@ func (s *Syncer) publishTraffic(ctx context.Context, t *target) {
 	failedBefore := t.traffic.publisher.Failing()
 	err := t.traffic.publisher.Publish(ctx, time.Now(), reporter.Put, reporter.Root, summary)
 	if err != nil && !failedBefore && ctx.Err() == nil {
-		t.log.Info("failed to publish traffic; the page does not show it", "error", err)
+		t.log.Info("failed to publish traffic statistics; the status page will not show them", "error", err)
 	}
 }

@@ -143,7 +143,7 @@ func TestAppliedWaitsForMore(t *testing.T) {
 	f := newFleet(t)
 	nodetest.Set(t, f.Client, "/frontends/fe1", "10.0.1.1:8080")
 	f.report("lb1", servedFe1)
-	if got := f.notApplied("/frontends/fe1", "--min", "2"); got != "/frontends/fe1 is not served everywhere within 300ms: 1 of 2 balancers report" {
+	if got := f.notApplied("/frontends/fe1", "--min", "2"); got != "/frontends/fe1 is not served everywhere within 300ms: 1 of 2 load balancers report" {
 		t.Error(got)
 	}
 	p := f.applied("/frontends/fe1", "--min", "2")
@@ -225,24 +225,24 @@ func TestAppliedTimeout(t *testing.T) {
 		args []string
 		want string
 	}{
-		{"no entry", func() {}, nil, fe1 + "there is no such entry"},
-		{"no report", func() { nodetest.Set(t, f.Client, "/frontends/fe1", "10.0.1.1:8080") }, nil, fe1 + "no balancer reports on /frontends"},
-		{"no report, deeper", func() { nodetest.Set(t, f.Client, "/a/b/c", "10.0.1.1:8080") }, []string{"/a/b/c"}, "/a/b/c is not served everywhere within 300ms: no balancer reports on /a/b or /a"},
+		{"no entry", func() {}, nil, fe1 + "entry not found"},
+		{"no report", func() { nodetest.Set(t, f.Client, "/frontends/fe1", "10.0.1.1:8080") }, nil, fe1 + "no load balancer reports on /frontends"},
+		{"no report, deeper", func() { nodetest.Set(t, f.Client, "/a/b/c", "10.0.1.1:8080") }, []string{"/a/b/c"}, "/a/b/c is not served everywhere within 300ms: no load balancer reports on /a/b or /a"},
 		{"not in the pool", func() { f.report("lb1", otherHost); f.report("lb2", servedFe1) }, nil, fe1 + "lb1 haproxy.cfg: does not have it"},
 		{"older", func() { f.report("lb1", "fe1 10.0.1.1:8080 up 0 10.0.1.1:8081") }, nil, fe1 + "lb1 haproxy.cfg: serves an older value"},
 		{"two", func() { f.report("lb2", "fe1 10.0.1.1:8080 drain 0 10.0.1.1:8080") }, nil, fe1 + "lb1 haproxy.cfg: serves an older value; lb2 haproxy.cfg: has no session with it"},
-		{"not gone", func() {}, []string{"--gone"}, no + "the entry is still there and asks for traffic; lb1 haproxy.cfg: serves an older value"},
+		{"not gone", func() {}, []string{"--gone"}, no + "the entry is still registered with state up; lb1 haproxy.cfg: serves an older value"},
 		{"sessions", func() {
 			nodetest.Remove(t, f.Client, "/frontends/fe1")
 			f.report("lb1", "fe1 10.0.1.1:8080 leaving 3 x")
 		}, []string{"--gone"}, no + "lb1 haproxy.cfg: still 3 sessions"},
-		{"unusable", func() { nodetest.Set(t, f.Client, "/frontends/fe1", "10.0.1.1:0"); f.report("lb1"); f.report("lb2") }, nil, fe1 + "the entry cannot be used: bad_port; lb1 haproxy.cfg: does not have it; lb2 haproxy.cfg: does not have it"},
+		{"unusable", func() { nodetest.Set(t, f.Client, "/frontends/fe1", "10.0.1.1:0"); f.report("lb1"); f.report("lb2") }, nil, fe1 + "invalid entry: bad_port; lb1 haproxy.cfg: does not have it; lb2 haproxy.cfg: does not have it"},
 		{"drain", func() {
 			nodetest.Set(t, f.Client, "/frontends/fe1", `{"addr":"10.0.1.1","port":1,"weight":0}`)
 			f.report("lb2", `fe1 10.0.1.1:1 drain 0 {"addr":"10.0.1.1","port":1,"weight":0}`)
 			nodetest.Remove(t, f.Client, "/_lbsync/frontends/lb1.0a1b2c3d")
-		}, nil, fe1 + "the entry asks for drain; lb2 haproxy.cfg: has no session with it"},
-		{"broken", func() { nodetest.Set(t, f.Client, "/_lbsync/frontends/lb2.0a1b2c3d", "{") }, nil, fe1 + "the entry asks for drain; lb2.0a1b2c3d: its report cannot be read"},
+		}, nil, fe1 + "the entry has state drain; lb2 haproxy.cfg: has no session with it"},
+		{"broken", func() { nodetest.Set(t, f.Client, "/_lbsync/frontends/lb2.0a1b2c3d", "{") }, nil, fe1 + "the entry has state drain; lb2.0a1b2c3d: its report cannot be read"},
 	}
 	for _, step := range steps {
 		step.do()
@@ -321,8 +321,8 @@ func TestGoneUnknown(t *testing.T) {
 	unseen("lb2", "no socket")
 	args := []string{"applied", "/frontends/fe1", "--gone", "--timeout", "3s", "--endpoints", f.url}
 	want := outcome{
-		exitUnknown, "lb2 haproxy.cfg: not seen: no socket\nlb1 haproxy.cfg: does not have it\n",
-		"Error:  it is not known whether /frontends/fe1 is gone everywhere, after 3s: lb2 haproxy.cfg: not seen: no socket\n",
+		exitUnknown, "lb2 haproxy.cfg: incomplete view: no socket\nlb1 haproxy.cfg: does not have it\n",
+		"Error:  cannot confirm that /frontends/fe1 is gone everywhere after 3s: lb2 haproxy.cfg: incomplete view: no socket\n",
 	}
 	if got := runCommand(t.Context(), testEnv(args)); got != want {
 		t.Errorf("got %+v\nwant %+v", got, want)
@@ -333,7 +333,7 @@ func TestGoneUnknown(t *testing.T) {
 	}
 	f.report("lb1", otherHost)
 	p := f.applied("/frontends/fe1", "--gone")
-	p.want(t, "lb2 haproxy.cfg: not seen: no socket", "lb1 haproxy.cfg: does not have it")
+	p.want(t, "lb2 haproxy.cfg: incomplete view: no socket", "lb1 haproxy.cfg: does not have it")
 	f.report("lb2", otherHost)
 	p.want(t, "lb2 haproxy.cfg: does not have it")
 	p.wantCode(t, 0)
@@ -348,7 +348,7 @@ func TestGoneIsNotSilence(t *testing.T) {
 	p := f.applied("/frontends/fe1", "--gone", "--timeout", "3s")
 	p.want(t, "lb1 haproxy.cfg: does not have it") // The first look is over.
 	nodetest.Remove(t, f.Client, "/_lbsync/frontends/lb2.0a1b2c3d")
-	p.want(t, "lb2 haproxy.cfg: its lbsync has stopped to report, and it had not let go")
+	p.want(t, "lb2 haproxy.cfg: its lbsync stopped reporting before it released the host")
 	p.wantCode(t, exitUnknown)
 }
 

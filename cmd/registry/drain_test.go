@@ -29,19 +29,19 @@ func TestDrainCommands(t *testing.T) {
 		{"drain i-0abc --wait 1s", 1, "", "nothing is registered for the machine i-0abc;"},
 		{"drain 10.0.1.9", 1, "", "no host has the address 10.0.1.9"},
 		{"drain 10.0.1.2 --reason disk", 0, "/frontends/fe2: drained until it is undrained\n", ""},
-		{"undrain 10.0.1.2:8080 --reason deploy", 0, "/frontends/fe2: still drained by ", "its own value says down"},
+		{"undrain 10.0.1.2:8080 --reason deploy", 0, "/frontends/fe2: still drained by ", "its own entry still has state down"},
 		{"undrain /frontends/fe2 --reason=", 1, "", "must not be empty"},
 		{"undrain /frontends/fe2 --reason disk --all", 1, "", "either --reason or --all"},
-		{"undrain 10.0.1.2 --all", 0, "/frontends/fe2: undrained\n", "its own value says down"},
+		{"undrain 10.0.1.2 --all", 0, "/frontends/fe2: undrained\n", "its own entry still has state down"},
 		{"drain /frontends/fe2 --min-healthy 1", 1, "", "--min-healthy needs --wait"},
 		{"drain /frontends/fe2 --min-healthy -1 --wait 1s", 1, "", "must not be negative"},
-		{"drain /frontends/fe2 --min-healthy 1 --wait 1ms", 5, "", "was not drained within 1ms: no balancer reports on /frontends"},
+		{"drain /frontends/fe2 --min-healthy 1 --wait 1ms", 5, "", "was not drained within 1ms: no load balancer reports on /frontends"},
 		{"drain /frontends", 1, "", "/frontends: is a directory; name one host"},
 		{"drain /_lbsync/fe1", 1, "", "begins with an underscore"},
 		{"drain /frontends/fe1 --for -2h", 1, "", "must be positive"},
 		{"undrain /frontends/fe9", 0, "/frontends/fe9: undrained\n", "Warning:  nothing is registered"},
 		{"undrain /frontends/fe9", 0, "/frontends/fe9: was not drained\n", "Warning:  nothing is registered"},
-		{"undrain /frontends/fe2", 0, "/frontends/fe2: was not drained\n", "Warning:  its own value says down"},
+		{"undrain /frontends/fe2", 0, "/frontends/fe2: was not drained\n", "Warning:  its own entry still has state down"},
 	} {
 		got := runCommand(t.Context(), testEnv(append(strings.Fields(tt.args), "--endpoints", f.url)))
 		if got.code != tt.code || !strings.HasPrefix(got.stdout, tt.stdout) || !strings.Contains(got.stderr, tt.stderr) || tt.stderr == "" && got.stderr != "" {
@@ -67,7 +67,7 @@ func TestAppliedOfDrainedHost(t *testing.T) {
 	f := newFleet(t)
 	nodetest.Set(t, f.Client, "/frontends/fe1", "10.0.1.1:8080")
 	f.report("lb1", "fe1 10.0.1.1:8080 drain 0 10.0.1.1:8080")
-	if got := f.notApplied("/frontends/fe1", "--gone"); !strings.Contains(got, "asks for traffic") {
+	if got := f.notApplied("/frontends/fe1", "--gone"); !strings.Contains(got, "still registered with state up") {
 		t.Error(got)
 	}
 	nodetest.Set(t, f.Client, drain.Key("/frontends/fe1"), "")
@@ -95,7 +95,7 @@ func TestTheLastHost(t *testing.T) {
 		_, is, err := drain.Get(t.Context(), f.Client, key)
 		return is && err == nil
 	}
-	const warning = "Warning:  /frontends has no other host: its visitors get no answer now\n"
+	const warning = "Warning:  /frontends has no other host: requests to it will now fail\n"
 	for _, host := range []string{"fe1", "fe2", "a/fe3"} {
 		nodetest.Set(t, f.Client, "/frontends/"+host, "10.0.1.1:8080")
 	}

@@ -53,7 +53,7 @@ func oneHost() lbsync.Status {
 	addr := netip.MustParseAddrPort("10.0.1.2:8080")
 	return lbsync.Status{
 		Services: []follow.ServiceStatus{{Name: "frontends", Prefix: "/frontends", Hosts: []guard.HostStatus{
-			{Key: "zone-b/fe2", Addr: addr, Verdict: guard.VerdictDraining, Reason: "its entry says drain"},
+			{Key: "zone-b/fe2", Addr: addr, Verdict: guard.VerdictDraining, Reason: "its entry has state drain"},
 		}}},
 		Targets: []lbsync.TargetStatus{{Config: "a.cfg", Kind: "haproxy", Services: []string{"frontends"}, Servers: []lbsync.ServedStatus{
 			{Service: "frontends", Addr: addr, State: pool.Drain, Sessions: 1},
@@ -100,7 +100,7 @@ func TestExplainFails(t *testing.T) {
 		"no host":        {[]string{"explain"}, exitFailure, "host required"},
 		"two hosts":      {[]string{"explain", "a", "b"}, exitFailure, `unexpected argument "b"`},
 		"no such format": {[]string{"explain", "a", "--output", "xml", "--status", url}, exitFailure, "must be text or json"},
-		"nobody listens": {[]string{"explain", "a", "--status", "127.0.0.1:1"}, exitUnavailable, "lbsync does not answer at http://127.0.0.1:1: "},
+		"nobody listens": {[]string{"explain", "a", "--status", "127.0.0.1:1"}, exitUnavailable, "failed to reach lbsync at http://127.0.0.1:1: "},
 		"another server": {[]string{"status", "--status", other.URL}, exitRefused, "404 page not found"},
 		"status args":    {[]string{"status", "x"}, exitFailure, `unexpected argument "x"`},
 	} {

@@ -50,7 +50,7 @@ func TestLbsyncDryRun(t *testing.T) {
 		t.Errorf("the directory has changed: %s", d)
 	}
 	d.Write(t, "haproxy.cfg", "# one\n# 10.0.1.1:8080\n# 10.0.1.2:81\n")
-	if got := runCommand(t.Context(), testEnv(args)); got.code != 0 || !strings.Contains(got.stdout, "the file stays as it is") || strings.Contains(got.stdout, "@@") {
+	if got := runCommand(t.Context(), testEnv(args)); got.code != 0 || !strings.Contains(got.stdout, "the file would not change") || strings.Contains(got.stdout, "@@") {
 		t.Errorf("exit code %d: %s\n%s", got.code, got.stdout, got.stderr)
 	}
 }
@@ -80,7 +80,7 @@ func snapshot(t *testing.T, dir string) map[string]string {
 func TestLbsyncDryRunThatFails(t *testing.T) {
 	d := nodetest.NewLbsyncDir(t, nodetest.Endpoints(nodetest.StartRegistry(t, http.StatusServiceUnavailable, `{"errorCode":300,"message":"x","index":0}`)))
 	got := runCommand(t.Context(), testEnv([]string{"lbsync", "--dry-run", "--config", d.File("lbsync.yaml")}))
-	if got.code != exitUnavailable || got.stdout != "" || !strings.Contains(got.stderr, "nothing is known of its services") {
+	if got.code != exitUnavailable || got.stdout != "" || !strings.Contains(got.stderr, "no data from the registry for its services") {
 		t.Errorf("exit code %d: %s\n%s", got.code, got.stdout, got.stderr)
 	}
 }

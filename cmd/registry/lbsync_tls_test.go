@@ -91,7 +91,7 @@ func TestLbsyncPortOverTLS(t *testing.T) {
 		{[]string{"explain", "10.0.1.1", "--status", l.url, "--cacert", l.cacert}, outcome{0, "10.0.1.1:8080 in frontends: in\n", ""}},
 		{[]string{"release", "frontends", "--status", l.url, "--cacert", l.cacert}, outcome{0, "frontends: 0 hosts released\n", ""}},
 		{[]string{"status", "--status", l.url}, outcome{exitUnavailable, "", "lbsync at " + l.url + ": tls: failed to verify certificate: x509: certificate signed by unknown authority\n"}},
-		{[]string{"status", "--status", plain}, outcome{exitUnavailable, "", "lbsync at " + plain + " speaks TLS, use https://\n"}},
+		{[]string{"status", "--status", plain}, outcome{exitUnavailable, "", "lbsync at " + plain + " expects TLS; use https://\n"}},
 		{[]string{"status", "--status", l.url, "--cacert", "/none"}, outcome{exitFailure, "", "open /none: no such file"}},
 		{[]string{"status", "--status", l.url, "--cert", "/none"}, outcome{exitFailure, "", "a certificate needs its key"}},
 		{[]string{"status", "--status", "https://" + startLbsync(t, fakeState{})[len("http://"):]}, outcome{exitUnavailable, "", "server gave HTTP response to HTTPS client"}},
@@ -181,7 +181,7 @@ func TestLbsyncTLSFilesChange(t *testing.T) {
 	plain, _, _ := strings.Cut(l.YAML, "listen_tls:")
 	l.Write(t, "lbsync.yaml", plain)
 	l.reload()
-	lbtest.Eventually(t, 10*time.Second, "a warning", func() bool { return l.log.Has("a new listen_tls needs a restart") })
+	lbtest.Eventually(t, 10*time.Second, "a warning", func() bool { return l.log.Has("changing listen_tls requires a restart") })
 	stays.Want(t, l.url+"/livez", http.StatusOK, "ok\n")
 }
 

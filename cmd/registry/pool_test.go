@@ -24,7 +24,7 @@ func (f fleet) pool(args ...string) outcome {
 func TestPool(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
-	if got := f.pool("web"); got.code != 1 || !strings.Contains(got.stderr, "there is no directory /web, and no lbsync reports on a service web") {
+	if got := f.pool("web"); got.code != 1 || !strings.Contains(got.stderr, "directory /web not found, and no lbsync reports on a service named web") {
 		t.Errorf("%d: %s", got.code, got.stderr)
 	}
 	for key, value := range map[string]string{
@@ -132,7 +132,7 @@ fe1   10.0.1.1:80  up     100     -     lb1 haproxy.cfg
 		"/frontends --at 2020-01-02T03:04:05Z": "is not remembered",
 		"/frontends --at noon":                 "no time in the past",
 		"/frontends --at 2999-01-02T03:04:05Z": "no time in the past",
-		"/frontend --at " + then:               "there is no directory /frontend",
+		"/frontend --at " + then:               "directory /frontend not found",
 	} {
 		if got := f.pool(strings.Fields(args)...); got.code == 0 || !strings.Contains(got.stderr, want) {
 			t.Errorf("%s: %d: %s", args, got.code, got.stderr)

@@ -43,7 +43,7 @@ func newRmCommand(app *cli) *cobra.Command {
 				return err
 			}
 			if len(last) > 0 { // They include the held ones.
-				fmt.Fprintf(app.stderr, "Warning:  %s has no other host: its visitors get no answer now\n", text.Printable(service))
+				fmt.Fprintf(app.stderr, "Warning:  %s has no other host: requests to it will now fail\n", text.Printable(service))
 				held = last
 			}
 			if err := orderOut(cmd.Context(), c, held); err != nil {

@@ -90,7 +90,7 @@ func (p process) wantOnceSeen(t *testing.T, want string) {
 	for {
 		select {
 		case got := <-p.lines:
-			if strings.Contains(got, ": not seen: an old worker") {
+			if strings.Contains(got, ": incomplete view: an old worker") {
 				continue
 			}
 			if got != want {

@@ -50,8 +50,8 @@ lb1 haproxy.cfg sends it requests
 drained by anna@admin1 (127.0.0.1)
 lb1 haproxy.cfg sends it no new requests
 undrained (127.0.0.1)
-its value became 10.0.1.1:81 (127.0.0.1)
-its entry says down (127.0.0.1)
+value changed to 10.0.1.1:81 (127.0.0.1)
+its entry has state down (127.0.0.1)
 lb1 haproxy.cfg sends it requests
 drained by the group web (127.0.0.1)
 removed (127.0.0.1)

@@ -198,7 +198,7 @@ func TestFaults(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		go func() { done <- h.Run(ctx, context.WithoutCancel(ctx)) }()
-		want("a key holds a setting", 1, "not a host's entry")
+		want("a key holds a setting", 1, "not a host entry")
 		f.report(t, "", 0) // Now the directory is a service.
 		all = slices.Clone(all)
 		all[2].Key = "/frontends/fe4"

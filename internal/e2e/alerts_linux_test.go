@@ -390,7 +390,7 @@ func testAlertLbsync(t *testing.T) {
 	putFile(t, rules, strings.Replace(adminRules(token), "admin", "balancer", 1))
 	m.fires(alerts...)
 	awaitText(t, "http://"+status+"/status", `"report_error"`)
-	line("its reports are refused, a second site does not answer")
+	line("failed to publish reports, remote site unreachable")
 	nodetest.StartProcess(t, nil, "--listen", remote)
 	putFile(t, rules, adminRules(token))
 	m.quiet(alerts...)

@@ -92,7 +92,7 @@ var hostCases = []hostCase{
 		name: "drained while lbsync is dead", at: anyKind, make: func(s *answersSite) {
 			s.lbsync.Stop(s.t, syscall.SIGKILL)
 			s.drain()
-		}, getsRequests: true, word: "drain", why: "does not report any more", applied: 5, healthy: 5, gone: 7,
+		}, getsRequests: true, word: "drain", why: "stopped reporting", applied: 5, healthy: 5, gone: 7,
 	},
 }
 

@@ -89,7 +89,7 @@ func someChecksFail(t *testing.T, s *troubleSite) {
 func haproxysChecksFail(t *testing.T, s *troubleSite) {
 	t.Helper()
 	s.unready.Store(true)
-	lbtest.Eventually(t, troublePatience, "lbsync sees it", func() bool { return s.log.Has("HAProxy's checks are ignored") })
+	lbtest.Eventually(t, troublePatience, "lbsync sees it", func() bool { return s.log.Has("ignoring HAProxy health checks") })
 	s.awaitVisits(t, s.hosts...)
 	s.unready.Store(false)
 }

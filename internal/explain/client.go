@@ -91,12 +91,12 @@ func (c *Client) do(ctx context.Context, method, path string, v any) error {
 	case err != nil:
 		return c.notAnswering(err)
 	case resp.StatusCode == http.StatusBadRequest && string(body) == plainToTLS:
-		return &Error{err: fmt.Errorf("lbsync at %s speaks TLS, use https://", c.url)}
+		return &Error{err: fmt.Errorf("lbsync at %s expects TLS; use https://", c.url)}
 	case resp.StatusCode != http.StatusOK:
 		return &Error{Refused: true, err: fmt.Errorf("lbsync at %s: %s", c.url, cmp.Or(firstLine(string(body)), resp.Status))}
 	}
 	if err := json.Unmarshal(body, v); err != nil {
-		return &Error{err: fmt.Errorf("%s is not an lbsync with a status: %w", c.url, err)}
+		return &Error{err: fmt.Errorf("%s did not return an lbsync status: %w", c.url, err)}
 	}
 	return nil
 }
@@ -117,7 +117,7 @@ func (c *Client) notAnswering(err error) error {
 	if untrusted || errors.Is(err, http.ErrSchemeMismatch) {
 		return &Error{err: fmt.Errorf("lbsync at %s: %w", c.url, err)}
 	}
-	return &Error{err: fmt.Errorf("lbsync does not answer at %s: %w; does its lbsync.yaml have listen?", c.url, err)}
+	return &Error{err: fmt.Errorf("failed to reach lbsync at %s: %w; check that listen is set in its lbsync.yaml", c.url, err)}
 }
 
 // firstLine returns the first line of a message, without control characters.

@@ -70,7 +70,7 @@ func Host(status lbsync.Status, host string) []Explanation {
 		for _, addr := range servedOnly(status, s.Name, known) {
 			if isAddr(addr, host) {
 				found = append(found, explainHost(status, s, guard.HostStatus{
-					Addr: addr, Reason: "the service does not know it; a balancer still has it",
+					Addr: addr, Reason: "not in the service's pool, but a load balancer still has it",
 				}))
 			}
 		}
@@ -128,7 +128,7 @@ func explainHost(status lbsync.Status, s follow.ServiceStatus, h guard.HostStatu
 		e.Notes = append(e.Notes, help)
 	}
 	if words := registryWords(status, s); words != "ok" {
-		e.Notes = append(e.Notes, "the registry: "+words)
+		e.Notes = append(e.Notes, "registry: "+words)
 	}
 	if s.Preserving != "" {
 		e.Notes = append(e.Notes, "hosts are held: "+s.Preserving)
@@ -145,14 +145,14 @@ func explainHost(status lbsync.Status, s follow.ServiceStatus, h guard.HostStatu
 func explainRemote(status lbsync.Status, r *follow.RemoteStatus, h guard.HostStatus) Explanation {
 	e := explainHost(status, r.ServiceStatus, h)
 	e.Remote = true
-	e.Notes = append([]string{"the second site's: " + partWords(r)}, e.Notes...)
+	e.Notes = append([]string{"remote site: " + partWords(r)}, e.Notes...)
 	return e
 }
 
 // partWords says what the hosts of a second site are for.
 func partWords(r *follow.RemoteStatus) string {
 	if r.Share {
-		return "shares the traffic, because too few own hosts are alive"
+		return "shares the traffic because too few local hosts are alive"
 	}
 	return "backup"
 }

@@ -16,9 +16,9 @@ func (b Balancer) words() string {
 	if b.Refused == "" {
 		return b.serverWords()
 	}
-	words := "refused by the balancer: " + text.Printable(b.Refused)
+	words := "rejected by the load balancer: " + text.Printable(b.Refused)
 	if b.Server != nil {
-		words += "; its former value serves: " + b.serverWords()
+		words += "; its previous value is in use: " + b.serverWords()
 	}
 	return words
 }
@@ -27,9 +27,9 @@ func (b Balancer) serverWords() string {
 	unseen := text.Printable(b.Unseen)
 	switch {
 	case b.Stopped:
-		return "does not run"
+		return "is not running"
 	case b.Server == nil && (b.Silent || b.Unseen != ""):
-		return "not known: " + cmp.Or(unseen, "it was not seen yet")
+		return "unknown: " + cmp.Or(unseen, "not observed yet")
 	case b.Server == nil:
 		return "does not have it"
 	}
@@ -48,7 +48,7 @@ func (b Balancer) serverWords() string {
 		words += ", " + still
 	}
 	if unseen != "" {
-		words += ", maybe more: " + unseen
+		words += ", possibly incomplete: " + unseen
 	}
 	return words
 }

@@ -55,7 +55,7 @@ func Pool(ctx context.Context, c *client.Client, root, service string, at time.T
 		all = append(all, hostsOf(prefix, one, entries, marks, balancers, cmp.Or(at, time.Now()))...)
 	}
 	if !there && len(balancers)+len(all) == 0 {
-		return nil, fmt.Errorf("there is no directory %s, and no lbsync reports on a service %s", prefix, service)
+		return nil, fmt.Errorf("directory %s not found, and no lbsync reports on a service named %s", prefix, service)
 	}
 	slices.SortStableFunc(all, func(a, b fleet.Host) int { return strings.Compare(a.Key, b.Key) })
 	return slices.CompactFunc(all, func(a, b fleet.Host) bool { return a.Key == b.Key }), nil

@@ -84,11 +84,11 @@ func (p *previewPrinter) line(color, line string) {
 func fileWords(v lbsync.Preview, diff string) string {
 	switch {
 	case v.Refused != nil:
-		return "the file would be refused, and stay as it is"
+		return "the new file would be rejected; the current one is kept"
 	case v.Before == nil:
-		return "the file would be made"
+		return "the file would be created"
 	case diff == "":
-		return "the file stays as it is"
+		return "the file would not change"
 	default:
 		return "the file would be replaced"
 	}
@@ -99,11 +99,11 @@ func planLines(v lbsync.Preview) []string {
 	var lines []string
 	switch {
 	case v.PlanErr != nil:
-		return []string{"what the running balancer needs cannot be told: " + v.PlanErr.Error()}
+		return []string{"failed to plan changes for the running load balancer: " + v.PlanErr.Error()}
 	case !v.Plan.Running && v.Plan.ReloadReason == "":
-		return []string{"no running balancer answers, so it is not known what it runs"}
+		return []string{"the load balancer is not responding, so its running configuration is unknown"}
 	case len(v.Plan.Commands) == 0 && v.Plan.ReloadReason == "":
-		return []string{"the running balancer needs nothing"}
+		return []string{"the running load balancer needs no changes"}
 	}
 	for _, command := range v.Plan.Commands {
 		lines = append(lines, "command: "+command)

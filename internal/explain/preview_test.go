@@ -34,18 +34,18 @@ haproxy a.cfg: the file would be replaced
 +++ b.conf
 @@ -0,0 +1 @@
 +x
-nginx b.conf: the file would be made
-  no running balancer answers, so it is not known what it runs
-nginx c.conf: the file stays as it is
-  the running balancer needs nothing
-nginx d.conf: the file stays as it is
-  what the running balancer needs cannot be told: no\x00thing
+nginx b.conf: the file would be created
+  the load balancer is not responding, so its running configuration is unknown
+nginx c.conf: the file would not change
+  the running load balancer needs no changes
+nginx d.conf: the file would not change
+  failed to plan changes for the running load balancer: no\x00thing
 --- e.conf
 +++ e.conf
 @@ -1 +1 @@
 -x
 +y
-nginx e.conf: the file would be refused, and stay as it is
+nginx e.conf: the new file would be rejected; the current one is kept
 `
 	if d := cmp.Diff(want, p.String()); d != "" {
 		t.Errorf("-want +got\n%s", d)
@@ -56,7 +56,7 @@ func TestPreviewColors(t *testing.T) {
 	p := previewPrinter{colored: true}
 	p.print(lbsync.Preview{Config: "a", Kind: "nginx", Before: []byte("-- x\n"), After: []byte("++ x\n"), Plan: lbsync.Plan{Running: true}})
 	want := "\x1b[1m--- a\x1b[0m\n\x1b[1m+++ a\x1b[0m\n\x1b[36m@@ -1 +1 @@\x1b[0m\n\x1b[31m--- x\x1b[0m\n\x1b[32m+++ x\x1b[0m\n" +
-		"\x1b[1mnginx a: the file would be replaced\x1b[0m\n  the running balancer needs nothing\n"
+		"\u001b[1mnginx a: the file would be replaced\u001b[0m\n  the running load balancer needs no changes\n"
 	if d := cmp.Diff(want, p.String()); d != "" {
 		t.Errorf("-want +got\n%s", d)
 	}

@@ -31,7 +31,7 @@ func someStatus() lbsync.Status {
 				Preserving: "4 of 5 hosts expired within 10s",
 				Hosts: []guard.HostStatus{
 					{Key: "fe1", Addr: addrPort("10.0.1.1:8080"), Verdict: guard.VerdictHeld, Reason: "expired together with 3 others", Since: now.Add(-12 * time.Second), Until: now.Add(48 * time.Second)},
-					{Key: "zone-b/fe2", Addr: addrPort("10.0.1.2:8080"), Verdict: guard.VerdictDraining, Reason: "its entry says drain", Since: now.Add(-5 * time.Minute)},
+					{Key: "zone-b/fe2", Addr: addrPort("10.0.1.2:8080"), Verdict: guard.VerdictDraining, Reason: "its entry has state drain", Since: now.Add(-5 * time.Minute)},
 					{Key: "fe\x1b[2J", Verdict: guard.VerdictRejected, Reason: "bad_key", Since: now.Add(-3 * time.Hour)},
 				},
 			},
@@ -74,13 +74,13 @@ func TestPrintHosts(t *testing.T) {
   until    in 48s (2026-01-02T03:04:53Z)
   note     hosts are held: 4 of 5 hosts expired within 10s
   haproxy  /etc/haproxy.cfg: up, 3 sessions, health up; in sync for 60s
-  nginx    /etc/nginx.conf: not known: it was not seen yet; not in sync for 30s: reload: exit status 1
+  nginx    /etc/nginx.conf: unknown: not observed yet; not in sync for 30s: reload: exit status 1
 `
 	api := `10.0.1.1:81 in api: in
   key      /api/fe1
   why      as the registry says
   since    3d ago (2025-12-30T03:04:05Z)
-  note     the registry: away for 5m
+  note     registry: unreachable for 5m
   haproxy  /etc/haproxy.cfg: does not have it; in sync for 60s
 `
 	for name, tt := range map[string]struct{ host, want string }{
@@ -89,7 +89,7 @@ func TestPrintHosts(t *testing.T) {
 		"absolute key":    {"/frontends/fe1", held},
 		"ip of two":       {"10.0.1.1", api + "\n" + held},
 		"relative key":    {"fe1", api + "\n" + held},
-		"a balancer only": {"10.0.1.9", "10.0.1.9:8080 in frontends: unknown\n  key      -\n  why      the service does not know it; a balancer still has it\n" + "  note     hosts are held: 4 of 5 hosts expired within 10s\n  haproxy  /etc/haproxy.cfg: leaving, 2 sessions, health unknown; in sync for 60s\n  nginx    /etc/nginx.conf: not known: it was not seen yet; not in sync for 30s: reload: exit status 1\n"},
+		"a balancer only": {"10.0.1.9", "10.0.1.9:8080 in frontends: unknown\n  key      -\n  why      not in the service's pool, but a load balancer still has it\n" + "  note     hosts are held: 4 of 5 hosts expired within 10s\n  haproxy  /etc/haproxy.cfg: leaving, 2 sessions, health unknown; in sync for 60s\n  nginx    /etc/nginx.conf: unknown: not observed yet; not in sync for 30s: reload: exit status 1\n"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if diff := cmp.Diff(tt.want, printedHosts(t, tt.host)); diff != "" {
@@ -114,9 +114,9 @@ func TestPrintStatus(t *testing.T) {
 	if err := PrintStatus(&got, someStatus()); err != nil {
 		t.Fatal(err)
 	}
-	want := `SERVICE    PREFIX      IN  HELD  DRAINING  DOWN  DAMPED  REJECTED  OUT  FALLBACK  REGISTRY     NOTE
-api        /api        1   0     0         0     0       0         0    0         away for 5m  -
-frontends  /frontends  0   1     1         0     0       1         0    0         ok           4 of 5 hosts expired within 10s
+	want := `SERVICE    PREFIX      IN  HELD  DRAINING  DOWN  DAMPED  REJECTED  OUT  FALLBACK  REGISTRY            NOTE
+api        /api        1   0     0         0     0       0         0    0         unreachable for 5m  -
+frontends  /frontends  0   1     1         0     0       1         0    0         ok                  4 of 5 hosts expired within 10s
 
 KIND     CONFIG            SERVICES       SERVERS  RUNS              STATE
 haproxy  /etc/haproxy.cfg  api,frontends  3        00000000000000aa  in sync for 60s
@@ -124,7 +124,7 @@ nginx    /etc/nginx.conf   frontends      -        -                 not in sync
 
 HOST        ADDRESS        SERVICE    IS        FOR  WHY
 fe1         10.0.1.1:8080  frontends  held      12s  expired together with 3 others
-zone-b/fe2  10.0.1.2:8080  frontends  draining  5m   its entry says drain
+zone-b/fe2  10.0.1.2:8080  frontends  draining  5m   its entry has state drain
 fe\x1b[2J   -              frontends  rejected  3h   bad_key
 `
 	if diff := cmp.Diff(want, got.String()); diff != "" {
@@ -150,14 +150,14 @@ func TestRefusedEntryIsExplained(t *testing.T) {
 	refuse(0, "10.0.1.1:8080")
 	refuse(1, "10.0.1.7:8080")
 	balancers := Host(status, "/frontends/fe1")[0].Balancers
-	if got, want := balancers[0].words(), "refused by the balancer: no\\x1bbackup; its former value serves: up, 3 sessions, health up"; got != want {
+	if got, want := balancers[0].words(), "rejected by the load balancer: no\\x1bbackup; its previous value is in use: up, 3 sessions, health up"; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
-	if got := balancers[1].words(); got != "not known: it was not seen yet" {
+	if got := balancers[1].words(); got != "unknown: not observed yet" {
 		t.Errorf("another host is called refused: %s", got)
 	}
 	status.Targets[0].Servers, status.Targets[0].ServersUnknown = nil, true
-	if got, want := Host(status, "/frontends/fe1")[0].Balancers[0].words(), "refused by the balancer: no\\x1bbackup"; got != want {
+	if got, want := Host(status, "/frontends/fe1")[0].Balancers[0].words(), "rejected by the load balancer: no\\x1bbackup"; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 }
@@ -175,7 +175,7 @@ func TestSecondSiteIsExplained(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		"\nfrontends (remote)  /far        1   0     0         0     0       0         0    0         away for 60s  backup\n",
+		"\nfrontends (remote)  /far        1   0     0         0     0       0         0    0         unreachable for 60s  backup\n",
 		"\nfe7         10.8.1.7:80    frontends (remote)  in        60s  as the registry says\n",
 	} {
 		if !strings.Contains(got.String(), want) {
@@ -185,7 +185,7 @@ func TestSecondSiteIsExplained(t *testing.T) {
 	status.Services[1].Remote.Share = true
 	for _, name := range []string{"10.8.1.7", "/far/fe7"} {
 		found := Host(status, name)
-		want := []string{"the second site's: shares the traffic, because too few own hosts are alive", "the registry: away for 60s"}
+		want := []string{"remote site: shares the traffic because too few local hosts are alive", "registry: unreachable for 60s"}
 		if len(found) != 1 || !found[0].Remote || found[0].Key != "/far/fe7" || !cmp.Equal(found[0].Notes, want) {
 			t.Errorf("%s: %+v", name, found)
 		}

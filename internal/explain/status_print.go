@@ -60,7 +60,7 @@ func PrintStatus(w io.Writer, status lbsync.Status) error {
 		return err
 	}
 	if status.ReportError != "" {
-		fmt.Fprintf(w, "\nFailed to publish reports, so no wait gets an answer from here: %s\n", text.Printable(status.ReportError))
+		fmt.Fprintf(w, "\nFailed to publish reports, so waits get no confirmation from this lbsync: %s\n", text.Printable(status.ReportError))
 	}
 	return printLatest(w, status)
 }
@@ -104,7 +104,7 @@ func printLatest(w io.Writer, status lbsync.Status) error {
 	add := func(service, name string, all []guard.HostStatus) {
 		for _, h := range all {
 			if at := failingAt(status, service, h.Addr); at != "" {
-				h.Reason += "; " + at + " finds it unhealthy"
+				h.Reason += "; " + at + " reports it unhealthy"
 			} else if h.Verdict == guard.VerdictIn && status.Time.Sub(h.Since) >= time.Hour {
 				continue
 			}
@@ -140,7 +140,7 @@ func printLatest(w io.Writer, status lbsync.Status) error {
 func stateWords(status lbsync.Status, t lbsync.TargetStatus) string {
 	words := syncWords(status, t)
 	if t.IncompleteReason != "" {
-		words += "; not all is seen: " + text.Printable(t.IncompleteReason)
+		words += "; incomplete view: " + text.Printable(t.IncompleteReason)
 	}
 	return words
 }
@@ -148,9 +148,9 @@ func stateWords(status lbsync.Status, t lbsync.TargetStatus) string {
 func registryWords(status lbsync.Status, s follow.ServiceStatus) string {
 	switch {
 	case s.LastContact.IsZero():
-		return "never answered"
+		return "never reached"
 	case !s.Reachable:
-		return "away for " + age(status.Time, s.LastContact)
+		return "unreachable for " + age(status.Time, s.LastContact)
 	}
 	return "ok"
 }

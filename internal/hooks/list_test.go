@@ -69,7 +69,7 @@ func TestListIsRefused(t *testing.T) {
 		"2001:db8::1, 2001:db8::2":            "several addresses",
 		"10.0.0.1,10.0.0.2":                   "needs an IP address",
 		"10.0.0.1 8080":                       "needs an IP address",
-		"a 0.0.0.0":                           "an address that the balancers can reach",
+		"a 0.0.0.0":                           "an address that the load balancers can reach",
 		`a {"addr":"10.0.0.1","weight":5}`:    "needs an IP address",
 		"a 10.0.0.1 8080":                     "ADDRESS:PORT",
 		"a 10.0.0.1#8080":                     "ADDRESS:PORT",

@@ -28,8 +28,8 @@ func TestParse(t *testing.T) {
 		"test notification": {`{"Event":"autoscaling:TEST_NOTIFICATION","AutoScalingGroupName":"web"}`, wanted(other, "{   }", "")},
 		"after the fact":    {`{"detail-type":"EC2 Instance Terminate Successful","detail":{"EC2InstanceId":"i-1"}}`, wanted(other, "{   }", "")},
 		"no JSON":           {`hello`, "error: invalid character"},
-		"no instance":       {strings.Replace(raw, "i-1", "", 1), "error: \"\" is not an instance id"},
-		"no word":           {strings.Replace(raw, "i-1", "../a", 1), "error: \"../a\" is not an instance id"},
+		"no instance":       {strings.Replace(raw, "i-1", "", 1), "error: invalid instance ID \"\""},
+		"no word":           {strings.Replace(raw, "i-1", "../a", 1), "error: invalid instance ID \"../a\""},
 	} {
 		e, err := parse(tt.body)
 		got := fmt.Sprint(e)

@@ -54,11 +54,11 @@ func TestVerdicts(t *testing.T) {
 		"without a key":    {all, lines{"- 10.0.1.1:80 up 0 -"}, Active, "serves an older value", ""},
 		"another key":      {all, lines{"fe2 10.0.1.1:80 up 0 v"}, Active, "serves it as fe2", ""},
 		"a state to come":  {all, lines{"fe1 10.0.1.1:80 maint 0 v"}, Active, "serves an older value", ""},
-		"another backend":  {all, lines{"fe1 10.0.1.1:80 down 0 v", "fe1 10.0.1.1:80 elsewhere 0 -"}, Active, "still serves it in another backend: remove it there, too", ""},
-		"sticky":           {all, lines{"fe1 10.0.1.1:80 drain 2 v", "fe1 10.0.1.1:80 sticky 2 -"}, Active, "clients that stick to it still come while it drains: use registry drain --down", ""},
-		"the last":         {all, lines{up, "fe1 10.0.1.1:80 open 0 -"}, Active, "still serves it, because too few others work", "AL"},
+		"another backend":  {all, lines{"fe1 10.0.1.1:80 down 0 v", "fe1 10.0.1.1:80 elsewhere 0 -"}, Active, "still serves it in another backend; remove it there too", ""},
+		"sticky":           {all, lines{"fe1 10.0.1.1:80 drain 2 v", "fe1 10.0.1.1:80 sticky 2 -"}, Active, "sticky sessions still reach it while it drains; use registry drain --down", ""},
+		"the last":         {all, lines{up, "fe1 10.0.1.1:80 open 0 -"}, Active, "still serves it because too few other hosts are healthy", "AL"},
 		"the last, before": {all, lines{"fe1 10.0.1.1:80 up 0 w", "fe1 10.0.1.1:80 open 0 -"}, Active, "serves an older value", ""},
-		"unchecked":        {reports.Report{Unchecked: addrs}, lines{up}, Active, "serves it, and has not checked it yet", "A"},
+		"unchecked":        {reports.Report{Unchecked: addrs}, lines{up}, Active, "serves it, but has not health-checked it yet", "A"},
 		"a duplicate":      {reports.Report{Complete: true, Duplicates: map[string]netip.AddrPort{"fe1": netip.MustParseAddrPort("10.0.1.9:80")}}, lines{"fe2 10.0.1.9:80 up 0 v"}, Active, "serves it as fe2", ""},
 		"one failed check": {reports.Report{CheckFailed: addrs}, lines{up}, Active, "serves it, although it failed the latest health check", "A"},
 
@@ -71,20 +71,20 @@ func TestVerdicts(t *testing.T) {
 		"sessions, as fe2":   {all, lines{"fe1 10.0.1.1:80 drain 0 v", "fe2 10.0.1.1:80 leaving 2 -"}, Draining, "still 2 sessions as fe2", ""},
 		"at the old address": {all, lines{"fe1 10.0.1.1:80 drain 0 v", "fe1 10.0.1.2:80 leaving 2 w"}, Draining, "still 2 sessions", ""},
 		"old worker":         {all, lines{"fe1 10.0.1.1:80 leaving 0 v", "fe1 10.0.1.1:80 old-worker 0 -"}, Draining, "an old worker may still send it requests", ""},
-		"in the file":        {all, lines{"fe1 10.0.1.1:80 file 0 -"}, Draining, "its file still has it, so a reload would bring it back", ""},
-		"drained again":      {all, lines{"fe1 10.0.1.1:80 drain 0 w"}, Draining, "has not followed the newest value yet", ""},
+		"in the file":        {all, lines{"fe1 10.0.1.1:80 file 0 -"}, Draining, "its configuration file still has it, so a reload would bring it back", ""},
+		"drained again":      {all, lines{"fe1 10.0.1.1:80 drain 0 w"}, Draining, "has not applied the latest value yet", ""},
 
 		"drained":       {all, lines{"fe1 10.0.1.1:80 drain 0 v", "fe1 10.0.1.2:80 leaving 0 w"}, None, "has no session with it", "GL"},
 		"absent":        {all, lines{"fe2 10.0.1.2:80 up 0 v", "- 10.0.1.9:80 drain 2 -"}, None, "does not have it", "GL"},
 		"second site's": {all, lines{"(remote)/fe1 10.0.2.1:80 up 0 v"}, None, "does not have it", "GL"},
 
-		"stopped":           {stopped, lines{"fe1 10.0.1.1:80 drain 0 v"}, None, "does not run", "ARHGL"},
-		"stopped, has it":   {stopped, lines{"fe1 10.0.1.1:80 file 0 -"}, Standby, "does not run, and its file has it", "ARH"},
-		"unseen":            {unseen, nil, Unknown, "not seen: why", ""},
-		"unseen, idle":      {unseen, lines{"fe1 10.0.1.1:80 leaving 0 v"}, Unknown, "not seen: why", ""},
+		"stopped":           {stopped, lines{"fe1 10.0.1.1:80 drain 0 v"}, None, "is not running", "ARHGL"},
+		"stopped, has it":   {stopped, lines{"fe1 10.0.1.1:80 file 0 -"}, Standby, "is not running, but has it in its configuration file", "ARH"},
+		"unseen":            {unseen, nil, Unknown, "incomplete view: why", ""},
+		"unseen, idle":      {unseen, lines{"fe1 10.0.1.1:80 leaving 0 v"}, Unknown, "incomplete view: why", ""},
 		"unseen, a session": {unseen, lines{"fe1 10.0.1.1:80 leaving 1 v"}, Draining, "still 1 session", ""},
 		"unseen, up":        {unseen, lines{up}, Active, "serves it", "ARH"},
-		"old lbsync":        {reports.Report{}, lines{"fe1 10.0.1.1:80 drain 0 v"}, Unknown, "its lbsync is too old to say what it does not see: update it", ""},
+		"old lbsync":        {reports.Report{}, lines{"fe1 10.0.1.1:80 drain 0 v"}, Unknown, "its lbsync is too old to report whether its view is complete; upgrade it", ""},
 	} {
 		b, h := balancerOf(t, tt.report, tt.lines...), Host{Key: "fe1", Addrs: addrs, Hash: reports.ValueHash("v")}
 		if v := b.Of(h); v.State() != tt.state || v.String() != tt.text || met(b, h) != tt.met || v.SafeToStop() != (tt.state == None) {

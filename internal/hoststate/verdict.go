@@ -84,7 +84,7 @@ var reasons = map[Reason]struct {
 }{
 	Serves:        {Active, "serves it"},
 	OlderValue:    {Active, "serves an older value"},
-	Unchecked:     {Active, "serves it, and has not checked it yet"},
+	Unchecked:     {Active, "serves it, but has not health-checked it yet"},
 	CheckFailed:   {Active, "serves it, although it failed the latest health check"},
 	FailsOpen:     {Active, reports.FromFailOpen.Describe()},
 	OtherBackend:  {Active, reports.FromOtherBackend.Describe()},
@@ -92,26 +92,26 @@ var reasons = map[Reason]struct {
 
 	Backup:      {Standby, "has it as a backup"},
 	Replica:     {Standby, "has it as a replica, which fails the check for the primary"},
-	AwaitsStart: {Standby, "does not run, and its file has it"},
+	AwaitsStart: {Standby, "is not running, but has it in its configuration file"},
 
 	FailsChecks: {Unhealthy, "sends it no requests, because it fails the health check"},
 
 	OldWorker:  {Draining, reports.FromOldWorker.Describe()},
 	InFile:     {Draining, reports.FromFile.Describe()},
 	Sessions:   {Draining, "still {}"},
-	StaleValue: {Draining, "has not followed the newest value yet"},
+	StaleValue: {Draining, "has not applied the latest value yet"},
 
 	Idle:      {None, "has no session with it"},
 	Absent:    {None, "does not have it"},
 	Succeeded: {None, "serves its address for {}"},
-	Stopped:   {None, "does not run"},
+	Stopped:   {None, "is not running"},
 
-	Silent:      {Unknown, `its lbsync does not report; if the load balancer is gone for good, run "registry balancers --forget {}"`},
+	Silent:      {Unknown, `its lbsync is not reporting; if the load balancer was removed permanently, run "registry balancers --forget {}"`},
 	Unanswered:  {Unknown, "its lbsync has not confirmed this change"},
 	Unreadable:  {Unknown, "its report cannot be read"},
-	Unseen:      {Unknown, "not seen: {}"},
-	TooOld:      {Unknown, "its lbsync is too old to say what it does not see: update it"},
-	UnknownKeys: {Unknown, "uses hosts of which it does not know the keys"},
+	Unseen:      {Unknown, "incomplete view: {}"},
+	TooOld:      {Unknown, "its lbsync is too old to report whether its view is complete; upgrade it"},
+	UnknownKeys: {Unknown, "uses hosts whose keys it does not know"},
 }
 
 // A Verdict is what one balancer does with one host. Verdicts can be compared.

@@ -32,7 +32,7 @@ func TestCheckOfThePresentConfiguration(t *testing.T) {
 	if err := lbsyncd.Check(filepath.Join(dir, "lbsync.yaml"), logger); err != nil {
 		t.Error(err)
 	}
-	if !log.Has("WARN", "the balancer refuses its configuration as it is now", "uses ROLLCALL_TEST_BIND, which is not set here") {
+	if !log.Has("WARN", "the load balancer rejects its current configuration", "uses ROLLCALL_TEST_BIND, which is not set here") {
 		t.Error("the log does not name the variable")
 	}
 }

@@ -69,7 +69,7 @@ func (d *directories) load(stateDir string) {
 		err = json.Unmarshal(text, &d.names)
 	}
 	if err != nil || d.names == nil {
-		d.log.Warn("the names of services of an earlier run are not known", "error", err)
+		d.log.Warn("failed to load saved service names", "error", err)
 		d.names = map[string]map[string]time.Time{}
 	}
 }
@@ -243,7 +243,7 @@ func (d *directories) follow(ctx context.Context, source follow.Source, prefix s
 func (d *directories) note(prefix string, entries []pool.Entry, whole bool) (hadRoom bool) {
 	fresh, hadRoom, err := d.see(prefix, entries, whole, time.Now())
 	if err != nil {
-		d.log.Warn("the names of services are not kept", "error", err)
+		d.log.Warn("failed to save service names", "error", err)
 	}
 	d.ignored.see(prefix, entries, whole, d.has(prefix))
 	if fresh {

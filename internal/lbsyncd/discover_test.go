@@ -76,7 +76,7 @@ func TestIgnoredDirectories(t *testing.T) {
 	if err := explain.PrintStatus(&printed, s.Status()); err != nil {
 		t.Fatal(err)
 	}
-	for name, cause := range map[string]string{"3d-view": "a letter first", "Billing": "only a-z", "db": "prefix /db has this name", "loose": "not a directory"} {
+	for name, cause := range map[string]string{"3d-view": "must start with a letter", "Billing": "only a-z", "db": "prefix /db already has this name", "loose": "not a directory"} {
 		if !log.Has("WARN", "/services/"+name, cause) || !regexp.MustCompile("/services/"+name+" .*"+cause).MatchString(printed.String()) {
 			t.Errorf("the log or the status lacks %q for %s:\n%s", cause, name, &printed)
 		}

@@ -74,7 +74,7 @@ func serveStatus(w http.ResponseWriter, r *http.Request, status lbsync.Status) {
 	if name := r.URL.Query().Get("service"); name != "" {
 		status = statusOf(status, name)
 		if len(status.Services) == 0 {
-			http.Error(w, fmt.Sprintf("no service %q", name), http.StatusNotFound)
+			http.Error(w, fmt.Sprintf("unknown service %q", name), http.StatusNotFound)
 			return
 		}
 	}
@@ -85,7 +85,7 @@ func serveStatus(w http.ResponseWriter, r *http.Request, status lbsync.Status) {
 // send Origin with every POST, other programs do not.
 func serveRelease(w http.ResponseWriter, r *http.Request, state State) {
 	if r.Header.Get("Origin") != "" || r.Header.Get("Sec-Fetch-Site") != "" {
-		http.Error(w, "requests of browsers are refused", http.StatusForbidden)
+		http.Error(w, "requests from browsers are not allowed", http.StatusForbidden)
 		return
 	}
 	name := r.PathValue("name")
@@ -149,7 +149,7 @@ func readiness(stats lbsync.Stats) (lines string, ready bool) {
 	if stats.Registry.Reachable {
 		out.WriteString("[+]registry ok\n")
 	} else {
-		out.WriteString("[?]registry does not answer; the balancers keep what they have\n")
+		out.WriteString("[?]registry unreachable; the load balancers keep their current hosts\n")
 	}
 	return out.String(), ready
 }

@@ -86,7 +86,7 @@ func TestStatusRequest(t *testing.T) {
 	if len(got.Services) != 1 || got.Services[0].Name != "api" || len(got.Targets) != 1 || got.Targets[0].Kind != "haproxy" {
 		t.Errorf("of one service: %+v", got)
 	}
-	if w := handle(h, http.MethodGet, "/status?service=none"); w.Code != 404 || w.Body.String() != "no service \"none\"\n" {
+	if w := handle(h, http.MethodGet, "/status?service=none"); w.Code != 404 || w.Body.String() != "unknown service \"none\"\n" {
 		t.Errorf("of none: %d %s", w.Code, w.Body)
 	}
 }
@@ -105,10 +105,10 @@ func TestReleaseRequest(t *testing.T) {
 		"program":        {http.MethodPost, path, nil, 200, `{"released":2}` + "\n"},
 		"unknown":        {http.MethodPost, "/v1/services/none/release", nil, 404, "release \"none\": no such service\n"},
 		"link":           {http.MethodGet, path, nil, 405, "Method Not Allowed\n"},
-		"another origin": {http.MethodPost, path, []string{"Origin", "http://evil.example"}, 403, "requests of browsers are refused\n"},
-		"own origin":     {http.MethodPost, path, []string{"Origin", "http://example.com"}, 403, "requests of browsers are refused\n"},
-		"opaque origin":  {http.MethodPost, path, []string{"Origin", "null"}, 403, "requests of browsers are refused\n"},
-		"cross site":     {http.MethodPost, path, []string{"Sec-Fetch-Site", "cross-site"}, 403, "requests of browsers are refused\n"},
+		"another origin": {http.MethodPost, path, []string{"Origin", "http://evil.example"}, 403, "requests from browsers are not allowed\n"},
+		"own origin":     {http.MethodPost, path, []string{"Origin", "http://example.com"}, 403, "requests from browsers are not allowed\n"},
+		"opaque origin":  {http.MethodPost, path, []string{"Origin", "null"}, 403, "requests from browsers are not allowed\n"},
+		"cross site":     {http.MethodPost, path, []string{"Sec-Fetch-Site", "cross-site"}, 403, "requests from browsers are not allowed\n"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if w := handle(h, tt.method, tt.path, tt.headers...); w.Code != tt.code || w.Body.String() != tt.body {
@@ -149,7 +149,7 @@ func TestLbsyncProbes(t *testing.T) {
 		body  string
 	}{
 		"ready":         {lbsync.Stats{Registry: follow.RegistryStats{Reachable: true}, Targets: []lbsync.TargetStats{ok}}, 200, "[+]a.cfg ok\n[+]registry ok\nok\n"},
-		"registry away": {lbsync.Stats{Targets: []lbsync.TargetStats{ok}}, 200, "[+]a.cfg ok\n[?]registry does not answer; the balancers keep what they have\nok\n"},
+		"registry away": {lbsync.Stats{Targets: []lbsync.TargetStats{ok}}, 200, "[+]a.cfg ok\n[?]registry unreachable; the load balancers keep their current hosts\nok\n"},
 		"not yet":       {lbsync.Stats{Registry: follow.RegistryStats{Reachable: true}, Targets: []lbsync.TargetStats{{Config: "a.cfg"}}}, 503, "[-]a.cfg failed: not applied yet\n[+]registry ok\n"},
 		"no more":       {lbsync.Stats{Registry: follow.RegistryStats{Reachable: true}, Targets: []lbsync.TargetStats{{Config: "a.cfg", LastSuccess: time.Unix(61, 0)}}}, 503, "[-]a.cfg failed: not in sync since 00:01:01Z\n[+]registry ok\n"},
 	} {

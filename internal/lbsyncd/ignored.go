@@ -65,7 +65,7 @@ func (g *ignored) see(prefix string, entries []pool.Entry, whole bool, hasRoom f
 		dir := prefix + "/" + name
 		reason := g.reasonLocked(dir, name, isBelow)
 		if reason == "" && whole && !g.covered[dir] && !hasRoom(name) {
-			reason = fmt.Sprintf("the limit of %d services for one prefix is reached; remove directories, or add a prefix", maxDirectories)
+			reason = fmt.Sprintf("service limit reached (%d per prefix); remove directories or add a prefix", maxDirectories)
 		}
 		if reason == "" {
 			continue
@@ -88,7 +88,7 @@ func (g *ignored) reasonLocked(dir, name string, isDirectory bool) string {
 	case !config.IsServiceName(name):
 		return "invalid service name (" + config.ServiceNameRule + "); " + advice
 	case taken:
-		return "the service with the prefix " + other.Prefix + " has this name; " + advice
+		return "the service with the prefix " + other.Prefix + " already has this name; " + advice
 	}
 	return ""
 }
@@ -101,7 +101,7 @@ func (g *ignored) logLocked(dir, reason string) {
 		g.logged = map[string]bool{}
 	}
 	if g.logged[dir] = true; len(g.logged) > maxIgnored {
-		g.log.Warn("more directories are ignored than the log names; see \"registry lbsync status\"", "named", maxIgnored)
+		g.log.Warn("too many ignored directories to log; see \"registry lbsync status\"", "named", maxIgnored)
 		return
 	}
 	g.log.Warn("directory ignored", "path", text.Shorten(dir), "reason", reason)

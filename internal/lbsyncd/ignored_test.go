@@ -13,7 +13,7 @@ import (
 // A flood of directories fills neither the log nor the status, and a second listing logs nothing.
 func TestIgnoredIsBounded(t *testing.T) {
 	t.Parallel()
-	for format, want := range map[string]string{"Job%d/1": "invalid service name", "job%d/1": "the limit of 5000 services"} {
+	for format, want := range map[string]string{"Job%d/1": "invalid service name", "job%d/1": "service limit reached (5000 per prefix)"} {
 		var log strings.Builder
 		g := ignored{log: slog.New(slog.NewTextHandler(&log, nil))}
 		g.use(&config.Config{})

@@ -18,10 +18,10 @@ func (s *Supervisor) notify(began time.Time) {
 	stats := s.Stats()
 	status, inSync := statusLine(stats)
 	if !s.Reloads().LastOK {
-		status += ", lbsync.yaml is refused"
+		status += ", failed to reload lbsync.yaml"
 	}
 	if s.tls != nil && s.tls.Stats().Unusable {
-		status += ", the files of listen_tls cannot be used"
+		status += ", failed to load the listen_tls files"
 	}
 	if inSync || time.Since(began) > startTimeout {
 		s.options.Notify.SetReady()
@@ -39,12 +39,12 @@ func statusLine(stats lbsync.Stats) (line string, inSync bool) {
 	}
 	line = fmt.Sprintf("%d of %s in sync", n, text.Count(len(stats.Targets), "file"))
 	if !stats.Registry.Reachable {
-		line += ", the registry does not answer"
+		line += ", registry unreachable"
 	} else if stats.ReportsFailing {
-		line += ", its reports are refused"
+		line += ", failed to publish reports"
 	}
 	if slices.ContainsFunc(stats.Services, func(s lbsync.ServiceStats) bool { return s.Remote != nil && !s.Remote.Reachable }) {
-		line += ", a second site does not answer"
+		line += ", remote site unreachable"
 	}
 	return line, n == len(stats.Targets)
 }

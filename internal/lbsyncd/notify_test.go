@@ -29,7 +29,7 @@ func TestNotifyOfLbsyncWithoutRegistry(t *testing.T) {
 	}
 	defer s.Close()
 	s.SendStatus(time.Now())
-	if lines := host.Until(t, "STATUS=0 of 1 file in sync, the registry does not answer"); slices.Contains(lines, "READY=1") {
+	if lines := host.Until(t, "STATUS=0 of 1 file in sync, registry unreachable"); slices.Contains(lines, "READY=1") {
 		t.Errorf("ready at once: %q", lines)
 	}
 	s.SendStatus(time.Now().Add(-lbsyncd.StartTimeout - time.Second))
@@ -52,7 +52,7 @@ func TestNotifyOfFaults(t *testing.T) {
 	go func() { done <- s.Run(ctx, reload) }()
 	d.Write(t, "lbsync.yaml", "servces:")
 	reload <- syscall.SIGHUP
-	nodetest.Eventually(t, "0 of 1 file in sync, the registry does not answer, a second site does not answer, lbsync.yaml is refused", status)
+	nodetest.Eventually(t, "0 of 1 file in sync, registry unreachable, remote site unreachable, failed to reload lbsync.yaml", status)
 	cancel()
 	if err := <-done; err != nil {
 		t.Error(err)

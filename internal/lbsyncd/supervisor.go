@@ -208,7 +208,7 @@ func (s *Supervisor) Run(ctx context.Context, reload <-chan os.Signal) error {
 	s.log.InfoContext(ctx, "lbsync is up", "endpoints", s.current.cfg.Endpoints, "listen", s.Addr())
 	group.Go(func() error { return s.runInstances(ctx, reload) })
 	err := group.Wait()
-	s.log.InfoContext(ctx, "lbsync has stopped")
+	s.log.InfoContext(ctx, "lbsync stopped")
 	return err
 }
 
@@ -261,7 +261,7 @@ func (s *Supervisor) runCurrent(ctx context.Context, reload <-chan os.Signal) (n
 			s.notify(began)
 		case <-s.directories.appeared:
 			if next, err = s.loadAgain(ctx); err != nil {
-				s.log.Error("a new service is not served", "error", err)
+				s.log.Error("failed to add new service", "error", err)
 				continue
 			}
 			s.log.Info("new services", "services", slices.Sorted(maps.Keys(next.cfg.Services)))
@@ -297,15 +297,15 @@ func (s *Supervisor) recordReload(next instance, err error) {
 	former := s.current.cfg
 	s.mu.Unlock()
 	if err != nil {
-		s.log.Error("configuration not reloaded, the former one stays", "config", s.options.Path, "error", err)
+		s.log.Error("failed to reload configuration; keeping the previous one", "config", s.options.Path, "error", err)
 		return
 	}
 	s.log.Info("configuration reloaded", "config", s.options.Path, "endpoints", next.cfg.Endpoints)
 	yamlfile.Warn(s.log, next.cfg.Unset)
 	if next.cfg.Listen != former.Listen {
-		s.log.Warn("a new listen needs a restart", "listen", next.cfg.Listen, "still", s.Addr())
+		s.log.Warn("changing listen requires a restart", "listen", next.cfg.Listen, "still", s.Addr())
 	}
 	if next.cfg.ListenTLS != former.ListenTLS {
-		s.log.Warn("a new listen_tls needs a restart; new files under the old names need none")
+		s.log.Warn("changing listen_tls requires a restart; replacing the files at the same paths does not")
 	}
 }

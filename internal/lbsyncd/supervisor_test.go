@@ -23,7 +23,7 @@ func TestSupervisorReloads(t *testing.T) {
 	d.Write(t, "lbsync.yaml", strings.Replace(d.YAML, "port: 8080", "port: 0", 1))
 	reload()
 	nodetest.WantMetrics(t, url, `rollcall_lbsync_config_reloads_total{result="failure"} 1`, "rollcall_lbsync_config_last_reload_success 0")
-	if !log.Has("configuration not reloaded", "lbsync.yaml:5:41: port must be") {
+	if !log.Has("failed to reload configuration", "lbsync.yaml:5:41: port must be") {
 		t.Error("the log does not name the place")
 	}
 
@@ -42,7 +42,7 @@ func TestSupervisorReloads(t *testing.T) {
 	d.Has(t, "haproxy.cfg", "# two\n# 10.0.1.1:8080\n# 10.0.1.2:81\n")
 	nodetest.WantMetrics(t, url, `rollcall_lbsync_config_reloads_total{result="success"} 1`, "rollcall_lbsync_config_last_reload_success 1",
 		`rollcall_lbsync_pool_servers{service="frontends",state="up"} 2`)
-	if !log.Has("a new listen needs a restart", "127.0.0.1:1") {
+	if !log.Has("changing listen requires a restart", "127.0.0.1:1") {
 		t.Error("the log is silent about the new listen")
 	}
 }
@@ -63,7 +63,7 @@ func TestSupervisorStartsWithTheLastGoodTemplate(t *testing.T) {
 	d.Has(t, "haproxy.cfg", "# one\n# 10.0.1.1:8080\n")
 	url := "http://" + s.Addr()
 	nodetest.WantMetrics(t, url, "rollcall_lbsync_config_last_reload_success 0", `rollcall_lbsync_config_reloads_total{result="failure"} 0`)
-	if !log.Has("template refused, the last good one is used", "haproxy.tmpl") {
+	if !log.Has("invalid template; using the last good one", "haproxy.tmpl") {
 		t.Error("the log is silent")
 	}
 	reload() // A reload has the former configuration to go back to, and says so.
@@ -124,7 +124,7 @@ func TestForeignFileAtReload(t *testing.T) {
 	d.Write(t, "lbsync.yaml", strings.Replace(d.YAML, "/haproxy.cfg", "/mine.cfg", 1))
 	reload()
 	lbtest.Eventually(t, 10*time.Second, "the refusal is logged", func() bool {
-		return log.Has("configuration not reloaded", "did not write this file")
+		return log.Has("failed to reload configuration", "did not write this file")
 	})
 	text, err := os.ReadFile(d.File("mine.cfg"))
 	stays := err == nil && string(text) == "mine\n"

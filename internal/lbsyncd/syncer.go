@@ -30,7 +30,7 @@ func Check(path string, log *slog.Logger, options ...config.Option) error {
 	yamlfile.Warn(log, cfg.Unset)
 	for _, name := range slices.Sorted(maps.Keys(cfg.Services)) {
 		if s := cfg.Services[name]; s.TLS.TakesAnyName() && !strings.Contains(s.Extra["haproxy"], "sni ") {
-			log.Warn("tls without a name trusts a certificate of any name: add the name that the servers' certificates have", "service", name)
+			log.Warn("tls.name is not set, so certificates for any host name are accepted; set it to the name in the servers' certificates", "service", name)
 		}
 	}
 	ctx, o := context.Background(), lbsync.Options{Logger: log}
@@ -43,7 +43,7 @@ func Check(path string, log *slog.Logger, options ...config.Option) error {
 	}
 	for _, t := range o.Targets {
 		if err := lint.Present(ctx, t.Driver, t.Config); err != nil {
-			log.Warn("the balancer refuses its configuration as it is now", "config", t.Config, "error", err)
+			log.Warn("the load balancer rejects its current configuration", "config", t.Config, "error", err)
 		}
 	}
 	syncer, err := lbsync.New(cfg, o)
@@ -51,7 +51,7 @@ func Check(path string, log *slog.Logger, options ...config.Option) error {
 		return err
 	}
 	if err := syncer.CheckFiles(); err != nil {
-		log.Warn("lbsync would not start", "error", err)
+		log.Warn("lbsync would fail to start", "error", err)
 	}
 	return errors.Join(faults...)
 }
@@ -88,7 +88,7 @@ func newSyncer(ctx context.Context, cfg *config.Config, templates *templateCopie
 		return nil, err
 	}
 	for _, fault := range faults {
-		o.Logger.Warn("the template needs a change", "error", fault)
+		o.Logger.Warn("template check failed", "error", fault)
 	}
 	o.Targets, o.IndexTime, o.EndsForGood = targets, changeTime, os.Getenv("KUBERNETES_SERVICE_HOST") != ""
 	hostname, _ := os.Hostname() // Without one, a pod has no id.
@@ -112,7 +112,7 @@ func openTargets(ctx context.Context, cfg *config.Config, templates *templateCop
 		}
 		found, asked := lint.Template{Balancer: t.Driver, Config: t.Config, Services: t.Services, Hints: t.Hints}.Check(ctx)
 		if !asked {
-			log.Warn("the balancer is not installed here, and has not checked the template", "template", template)
+			log.Warn("load balancer not installed; skipping its check of the template", "template", template)
 		}
 		for _, fault := range found {
 			faults = append(faults, fmt.Errorf("%s: %w", template, fault))

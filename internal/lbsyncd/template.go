@@ -34,7 +34,7 @@ func (k *templateCopies) target(config, template string, make func(template stri
 	kept := k.path(config)
 	if err == nil {
 		if err := keepTemplate(template, kept); err != nil {
-			k.log.Warn("template not kept", "template", template, "error", err)
+			k.log.Warn("failed to save a copy of the template", "template", template, "error", err)
 		}
 		return t, nil
 	}
@@ -46,7 +46,7 @@ func (k *templateCopies) target(config, template string, make func(template stri
 		return t, err
 	}
 	k.copyUsed = true
-	k.log.Error("template refused, the last good one is used", "template", template, "error", err)
+	k.log.Error("invalid template; using the last good one", "template", template, "error", err)
 	return t, nil
 }
 

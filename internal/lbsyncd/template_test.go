@@ -56,7 +56,7 @@ func TestFaultsOfTemplates(t *testing.T) {
 		"haproxy: good": {program: "haproxy"},
 		"haproxy: no generation": {
 			"haproxy", "    set-var proc.rollcall_gen str({{.Generation}})\n", "",
-			[]string{"does not name its generation", `write "set-var proc.rollcall_gen str({{.Generation}})"`},
+			[]string{"does not set its generation", `add the line "set-var proc.rollcall_gen str({{.Generation}})"`},
 		},
 		"haproxy: drained as live": {
 			"haproxy", "{{.Line}}", "{{.Name}} {{.Address}}",
@@ -71,7 +71,7 @@ func TestFaultsOfTemplates(t *testing.T) {
 			[]string{"rendered file has none of the 5 servers of api"},
 		},
 		"haproxy: refused": {
-			"haproxy", "check #", "chek #", []string{"haproxy refuses what the template makes of servers of all kinds", "'chek'"},
+			"haproxy", "check #", "chek #", []string{"haproxy rejects the template's output for servers of all kinds", "'chek'"},
 		},
 		"nginx: good": {program: "nginx"},
 		"nginx: drained as live": {
@@ -113,7 +113,7 @@ func TestFaultsOfTemplates(t *testing.T) {
 			if _, err := lbsyncd.NewSyncer(t.Context(), cfg, lbsync.Options{Logger: logger}); err != nil {
 				t.Errorf("lbsync does not start: %v", err)
 			}
-			if log.Has("level=WARN", "the template needs a change") != (tt.want != nil) {
+			if log.Has("level=WARN", "template check failed") != (tt.want != nil) {
 				t.Error("the log is wrong")
 			}
 			if left, err := filepath.Glob(filepath.Join(filepath.Dir(path), ".*")); err != nil || len(left) > 0 {
@@ -130,7 +130,7 @@ func TestTemplateWithoutBalancer(t *testing.T) {
 	if err := lbsyncd.Check(writeTemplate(t, haproxyTemplate, haproxyYAML, "/none/haproxy"), logger); err != nil {
 		t.Error(err)
 	}
-	if !log.Has("level=WARN", "the balancer is not installed here") {
+	if !log.Has("level=WARN", "load balancer not installed") {
 		t.Error("the log is silent")
 	}
 	if err := lbsyncd.Check(writeTemplate(t, strings.ReplaceAll(haproxyTemplate, ".Line", ".Name"), haproxyYAML, "/none/haproxy"), logger); err == nil {
@@ -155,7 +155,7 @@ func TestCheckAsksForTheNameOfCertificates(t *testing.T) {
 		if err := lbsyncd.Check(path, logger); err != nil {
 			t.Error(err)
 		}
-		if got := log.Has("level=WARN", "tls without a name"); got != want {
+		if got := log.Has("level=WARN", "tls.name is not set"); got != want {
 			t.Errorf("%s: warning %v", options, got)
 		}
 	}

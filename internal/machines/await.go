@@ -86,7 +86,7 @@ func (m *Machines) serve(ctx context.Context, entries []*client.Node, deadline t
 				if !late.Unknown {
 					problems[i] = late.Error()
 				} else if m.Log != nil {
-					m.Log.WarnContext(ctx, "the launch continues unconfirmed", "error", late)
+					m.Log.WarnContext(ctx, "continuing the launch without confirmation from the load balancers", "error", late)
 				}
 				return nil
 			}
@@ -114,7 +114,7 @@ func (m *Machines) AwaitLeft(ctx context.Context, ids []string, since time.Time)
 			return err
 		}
 		if entries = append(entries, previous...); len(entries) == 0 {
-			return fmt.Errorf("the registry does not know the machine %s", id)
+			return fmt.Errorf("machine %s not found in the registry", id)
 		}
 		for _, entry := range entries {
 			waiter, err := applied.New(m.Client, applied.Options{Key: entry.Key, Gone: true, Min: 1, Reports: m.Reports, Progress: io.Discard})

@@ -16,7 +16,7 @@ import (
 )
 
 // ErrNotHost means that a key holds something that a registration must not replace.
-var ErrNotHost = errors.New("the key holds data that is not a host's entry; remove it or register under another key")
+var ErrNotHost = errors.New("the key holds data that is not a host entry; remove it or register under another key")
 
 // maxHeartbeatTTL is the longest TTL that suggests heartbeats. Settings may have TTLs too; one that is taken for a host loses this much at most.
 const maxHeartbeatTTL = 5 * time.Minute

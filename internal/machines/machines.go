@@ -64,7 +64,7 @@ type Machines struct {
 // CheckID returns why a text cannot be the id of a machine.
 func CheckID(id string) error {
 	if !pool.IsWord(id) || strings.HasPrefix(id, "_") || strings.Trim(id, ".") == "" {
-		return fmt.Errorf("%.200q is not an instance id", id)
+		return fmt.Errorf("invalid instance ID %.200q", id)
 	}
 	return nil
 }
@@ -253,7 +253,7 @@ func (m *Machines) remove(ctx context.Context, id, key string, deadline time.Tim
 func (m *Machines) mayRemove(ctx context.Context, n *client.Node) (bool, error) {
 	v, err := m.classify(ctx, n)
 	if v == maybeHost && m.Log != nil {
-		m.Log.WarnContext(ctx, "key not removed with its machine: it may be a setting; if it is a host, remove it with registry rm", "key", n.Key)
+		m.Log.WarnContext(ctx, "key not removed with its machine because it may be a setting; if it is a host, remove it with registry rm", "key", n.Key)
 	}
 	return v == isHost, err
 }

@@ -245,7 +245,7 @@ func TestAwaitLeft(t *testing.T) {
 	}
 	nodetest.Remove(t, s.Client, "/frontends/"+id)
 	fresh := machines.Machines{Client: s.Client, Reports: s.Reports}
-	if err := fresh.AwaitLeft(t.Context(), []string{id, "db"}, since); err == nil || !strings.Contains(err.Error(), "know the machine db") {
+	if err := fresh.AwaitLeft(t.Context(), []string{id, "db"}, since); err == nil || !strings.Contains(err.Error(), "machine db not found") {
 		t.Error(err)
 	}
 }

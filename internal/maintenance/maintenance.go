@@ -101,7 +101,7 @@ func (o *Operator) Drain(ctx context.Context, name string, opts DrainOptions) er
 	}
 	for _, t := range targets {
 		if service, last, _ := explain.Last(ctx, o.Client, o.Reports, string(t)); len(last) > 0 { // An error comes again.
-			o.warnf("%s has no other host: its visitors get no answer now", service)
+			o.warnf("%s has no other host: requests to it will now fail", service)
 		}
 		resp, err := Add(ctx, o.Client, string(t), opts.Mark, opts.For)
 		if err == nil {
@@ -143,7 +143,7 @@ func (o *Operator) checkRegistered(ctx context.Context, t target, waits bool) er
 	if _, drained, _ := drain.Get(ctx, o.Client, string(t)); waits && !drained {
 		return fmt.Errorf("nothing is registered %s; if the name is right, drain it without --wait first", where)
 	}
-	o.warnf("nothing is registered %s now; a host that registers there is drained", where)
+	o.warnf("nothing is registered %s now; a host that registers there will be drained", where)
 	return nil
 }
 
@@ -155,7 +155,7 @@ func (o *Operator) Undrain(ctx context.Context, name string, opts UndrainOptions
 	}
 	if len(targets) == 0 { // The time of --for may be over, and the host not back yet.
 		if opts.Wait > 0 {
-			return fmt.Errorf("no host has the address %s, and none is drained by it", name)
+			return fmt.Errorf("no host has the address %s, and no drain matches it", name)
 		}
 		o.warnf("no host has the address %s", name)
 		return o.Done(Result{Key: name})
@@ -170,7 +170,7 @@ func (o *Operator) Undrain(ctx context.Context, name string, opts UndrainOptions
 		if len(others) == 0 {
 			back = append(back, t)
 		} else if opts.Reason == "" {
-			kept = append(kept, fmt.Sprintf("%s stays %s", t, text.Printable(describe(others))))
+			kept = append(kept, fmt.Sprintf("%s is still %s", t, text.Printable(describe(others))))
 		}
 	}
 	if len(kept) > 0 {
@@ -189,7 +189,7 @@ func (o *Operator) undrain(ctx context.Context, t target, opts UndrainOptions) (
 		if !found {
 			o.warnf("nothing is registered at %s now", t)
 		} else if server, err := pool.ParseValue(value, 1); err == nil && server.State != pool.Up {
-			o.warnf("its own value says %s", server.State)
+			o.warnf("its own entry still has state %s", server.State)
 		}
 	}
 	hadOwn := false // Also at an earlier attempt, whose answer was lost.
@@ -227,7 +227,7 @@ func (o *Operator) awaitBack(ctx context.Context, targets []target, opts Undrain
 		value, _, _ := o.readEntry(ctx, key) // An error comes again in the wait.
 		for _, t := range []target{target(key), machineOf(key, value)} {
 			if s, _, _ := read(ctx, o.Client, string(t)); len(s.all()) > 0 {
-				o.warnf("%s stays out of service: %s is %s; \"registry undrain %[2]s\" ends that", key, t, describe(s.all()))
+				o.warnf("%s stays out of service: %s is %s; to end that drain, run \"registry undrain %[2]s\"", key, t, describe(s.all()))
 				return opts.Reason != ""
 			}
 		}

@@ -320,7 +320,7 @@ func TestTwoDeploysOfOneHost(t *testing.T) {
 	must(t, ci.Drain(ctx, fe1, deploy(time.Hour)))
 	first := wantMark(t, c, fe1, "deploy")
 	wantNoTurn(t, ci.Drain(ctx, fe1, deploy(time.Millisecond)), `registry drain /web/fe1 --reason "deploy"`)
-	wantNoTurn(t, operator(lagging, "ci").Drain(ctx, fe1, deploy(time.Millisecond)), "has not reached this node")
+	wantNoTurn(t, operator(lagging, "ci").Drain(ctx, fe1, deploy(time.Millisecond)), "has not replicated to this node")
 	if m := wantMark(t, c, fe1, "deploy"); m != first {
 		t.Errorf("changed: %+v", m)
 	}

@@ -122,7 +122,7 @@ func (o *Operator) readEntry(ctx context.Context, key string) (value string, fou
 	case err != nil:
 		return "", false, err
 	case resp.Node == nil:
-		return "", false, errors.New("the node's answer does not tell about the key")
+		return "", false, errors.New("the node's response does not include the key")
 	case resp.Node.Dir:
 		return "", false, fmt.Errorf("%s: is a directory; name one host", key)
 	}

@@ -86,7 +86,7 @@ func (t *turn) run(ctx context.Context) error {
 		if failure := t.takeBack(ctx); failure != nil {
 			t.warnf("%v", failure)
 		} else if wasDrained {
-			t.warnf("the drain was taken back")
+			t.warnf("the drain was rolled back")
 		}
 		return err
 	}
@@ -169,7 +169,7 @@ func (t *turn) balancers(ctx context.Context) ([]hoststate.Balancer, error) {
 		return nil, err
 	}
 	if len(all) == 0 {
-		return nil, notYetf("no balancer reports on %s", strings.Join(prefixes, " or "))
+		return nil, notYetf("no load balancer reports on %s", strings.Join(prefixes, " or "))
 	}
 	for i := range all {
 		if b := &all[i]; !b.Reports() {
@@ -217,10 +217,10 @@ func (t *turn) check(ctx context.Context, balancers []hoststate.Balancer, claim 
 			return notYetf("%s would keep %s of %s, and --min-healthy is %d", b.Balancer(), text.Count(left, "healthy host"), b.Prefix, t.opts.MinHealthy)
 		}
 		if hasOtherClaim(b, marks, claim) {
-			return notYetf("another drain of %s is taking its turn", b.Prefix)
+			return notYetf("another drain of %s is in progress", b.Prefix)
 		}
 		if claim != "" && !loses && slices.ContainsFunc(leaving, b.Lists) && t.mayLag(b, marks) {
-			return notYetf("%s knows a drain that has not reached this node", b.Balancer())
+			return notYetf("%s reports a drain that has not replicated to this node yet", b.Balancer())
 		}
 	}
 	return nil
@@ -327,7 +327,7 @@ func (t *turn) renew(ctx context.Context, age time.Duration) error {
 		t.claims[key] = time.Now()
 		_, value := drain.Question("", "")
 		if _, err := t.Client.Update(ctx, key, value, client.UpdateOptions{TTL: claimTTL}); client.IsNotFound(err) {
-			return notYetf("the turn has expired")
+			return notYetf("this drain's turn has expired")
 		} else if err != nil {
 			return err
 		}

@@ -83,8 +83,8 @@ func TestDrainNeedsAdministrator(t *testing.T) {
 		{"ops", "DELETE", drainURL, 405, ""},
 		{"ops", "POST", drainURL + "?timeout=5", 400, "timeout must be"},
 		{"ops", "POST", drainURL + "?timeout=49h", 400, "timeout must be"},
-		{"ops", "POST", "/v1/hosts/_x/drain", 400, "is not an instance id"},
-		{"ops", "POST", "/v1/hosts/a%20b/drain", 400, "is not an instance id"},
+		{"ops", "POST", "/v1/hosts/_x/drain", 400, "invalid instance ID"},
+		{"ops", "POST", "/v1/hosts/a%20b/drain", 400, "invalid instance ID"},
 		{"ops", "POST", drainURL, 200, `"state":"gone"`},
 		{"prom", "GET", drainURL, 200, `"state":"gone"`},
 	} {

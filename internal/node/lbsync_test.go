@@ -94,14 +94,14 @@ func TestServeStopsAfterLbsync(t *testing.T) {
 	if got := nodetest.Answer(t, http.MethodGet, n.URL()+"/v2/keys/frontends/fe1", ""); !strings.Contains(got, "10.0.1.1") {
 		t.Errorf("the stopping node answers %s", got)
 	}
-	if log.Has("lbsync has stopped") {
+	if log.Has("lbsync stopped") {
 		t.Error("lbsync has not finished its reload")
 	}
 	d.Write(t, "go", "")
 	if err := <-done; err != nil {
 		t.Error(err)
 	}
-	if !log.Has("lbsync has stopped") || !log.Has("node has stopped") {
+	if !log.Has("lbsync stopped") || !log.Has("node has stopped") {
 		t.Error("not all has stopped")
 	}
 }

@@ -83,7 +83,7 @@ func TestFaults(t *testing.T) {
 	nodetest.Set(t, c, "/web/portless", "127.0.0.9")
 	nodetest.SetOK(t, n.URL()+"/v2/keys/_lbsync/web/lb2", "ttl=5&value="+report(t, "lb2", "/web"))
 	servers[0].Close()
-	b.sees(patience, "/web/a b: cannot be used: a key has letters", "/web/portless: cannot be used: write the port", "lb2 haproxy.cfg has not reported since",
+	b.sees(patience, "/web/a b: entry rejected: a key may contain only letters", "/web/portless: entry rejected: write the port", "lb2 haproxy.cfg has not reported since",
 		"/web/fe1: the load balancer's health check fails", "Connection refused")
 	visit("Visitors get answers.")
 	b.says("warn", "Visitors get answers. 4 problems.")
@@ -91,17 +91,17 @@ func TestFaults(t *testing.T) {
 	nodetest.Set(t, c, drain.Key("/web/fe1"), "")
 	nodetest.Set(t, c, drain.Key("/web/fe2"), "")
 	nodetest.Set(t, c, drain.Key("/web/fe3"), "")
-	b.says("warn outage", "Visitors of /web get no answer: no host is in service")
+	b.says("warn outage", "Requests to /web fail: no host is in service")
 	nodetest.Remove(t, c, drain.Key("/web/fe2"))
-	b.sees(patience, "no get no answer")
+	b.sees(patience, "no Requests to /web fail")
 	visit("Visitors get answers.")
 	b.says("warn", "Visitors get answers.")
 	status.Store(http.StatusInternalServerError) // The host still passes its check.
-	visit("Visitors of /web get no answer: most requests end in a 5xx")
+	visit("Requests to /web fail: most requests end in a 5xx")
 	servers[1].Close()
-	b.says("warn outage", "Visitors of /web get no answer: the only host fails")
+	b.says("warn outage", "Requests to /web fail: the only host fails")
 	haproxy.Kill(t)
-	b.says("warn outage", "Visitors of /web get no answer: no load balancer runs")
+	b.says("warn outage", "Requests to /web fail: no load balancer is running")
 }
 
 // The page says so when its node hangs, and goes on when the node does.

@@ -97,7 +97,7 @@ func TestPage(t *testing.T) {
 	got := get(t, p, "/ui")
 	want := `Requests are not counted. 2 problems.
 Registry node n1 is missing since TIME
-/frontends/fe3: cannot be used: FORMS
+/frontends/fe3: entry rejected: FORMS
 /frontends
  2 drained, 1 held, 1 rejected, 1 up; load balancers: lb1 haproxy.cfg, lb2 haproxy.cfg Add a host
 |Host|Address|State|Since, UTC|Weight|Zone|Lease|Served by|Requests|Errors
@@ -151,10 +151,10 @@ func TestSummary(t *testing.T) {
 		},
 		"one host is sick": {
 			reports: map[string]string{"lb1": checked("lb1", "10.0.1.1:80")},
-			want:    "Visitors get answers. 1 problem.\n/web/fe1: the load balancer&#39;s health check fails", has: "(fails the check of lb1 haproxy.cfg)",
+			want:    "Visitors get answers. 1 problem.\n/web/fe1: the load balancer&#39;s health check fails", has: "(fails the health check of lb1 haproxy.cfg)",
 		},
 		"all hosts are sick": {
-			reports: map[string]string{"lb1": sick}, want: "Visitors of /web get no answer: all 2 hosts fail the load balancer&#39;s check\n" +
+			reports: map[string]string{"lb1": sick}, want: "Requests to /web fail: all 2 hosts fail the load balancer&#39;s health check\n" +
 				"/web/fe1, /web/fe2: the load balancer&#39;s health check fails",
 			has: `<p class="warn outage"><a href="ui?q=%2Fweb%2F#k`,
 		},
@@ -214,7 +214,7 @@ func TestManyServices(t *testing.T) {
 	set(t, store, "/s/200/z", "nonsense", 0)
 	set(t, store, "/_lbsync/s:250/lb1", report(t, "lb1", "/s/250"), 0)
 	for query, want := range map[string]string{
-		"":        `^Visitors of /s/250 get no answer.*\n/s/250\n.*\n/s/200\n[^\n]*503 are not shown.*\|z\|\|rejected.*\n\|/s/000\|1 up\n\|/s/001\|`,
+		"":        `^Requests to /s/250 fail.*\n/s/250\n.*\n/s/200\n[^\n]*503 are not shown.*\|z\|\|rejected.*\n\|/s/000\|1 up\n\|/s/001\|`,
 		"H1499":   `Served by.Requests.Errors\n\|h1499\|[^\n]*\nNodes`,
 		":1007":   `\n/s/007\n.*Served by.Requests.Errors\n\|fe\|10.0.1.1:1007[^\n]*\nNodes`,
 		"/s/008/": `\n/s/008\n.*Served by.Requests.Errors\n\|fe\|10.0.1.1:1008[^\n]*\nNodes`,
@@ -270,7 +270,7 @@ func TestTwoMachinesOneKey(t *testing.T) {
 	p := page.New(page.Options{Name: "n1", Store: store, Reports: "/_lbsync", Ready: func() error { return nil }})
 	set(t, store, "/web/fe1", `{"addr":"10.0.1.1:80","rival":"10.0.1.2:80"}`, time.Hour)
 	set(t, store, "/web/fe1", "10.0.1.1:80", time.Hour)
-	if got := textOf(get(t, p, "/").Body.String()); !strings.Contains(got, "/web/fe1: another machine, 10.0.1.2:80, has this name") {
+	if got := textOf(get(t, p, "/").Body.String()); !strings.Contains(got, "/web/fe1: conflicting registration: another machine, 10.0.1.2:80, uses the same name") {
 		t.Error(got)
 	}
 }

@@ -59,11 +59,11 @@ func TestFirstLineRestsOnCounters(t *testing.T) {
 		{are(traffic.Idle, traffic.Answering), idle, "Visitors of /web get answers. "},
 		{are(traffic.Connecting, traffic.Idle), idle, "Hosts accept connections. "},
 		{are(traffic.Unclear, "of a later release"), idle, "Too few answers to tell"},
-		{are(traffic.Answering, traffic.Degraded), good, "Some requests have failed. 1 problem.\n/web: 20% of the requests of the last minute have failed"},
-		{hangs, hangs, "Visitors of /web get no answer: requests wait"},
-		{good, hangs, "Visitors of /web get no answer from lb haproxy.cfg: requests wait"},
-		{are(traffic.Failing, traffic.Idle), nil, "Visitors of /api get no answer from lb haproxy.cfg: most requests end in a 5xx"},
-		{are(traffic.Unrouted, traffic.Idle), idle, "Visitors of /api get no answer from lb haproxy.cfg: no frontend leads"},
+		{are(traffic.Answering, traffic.Degraded), good, "Some requests have failed. 1 problem.\n/web: 20% of requests failed in the last minute"},
+		{hangs, hangs, "Requests to /web fail: requests hang"},
+		{good, hangs, "Requests to /web fail on lb haproxy.cfg: requests hang"},
+		{are(traffic.Failing, traffic.Idle), nil, "Requests to /api fail on lb haproxy.cfg: most requests end in a 5xx"},
+		{are(traffic.Unrouted, traffic.Idle), idle, "Requests to /api fail on lb haproxy.cfg: no frontend routes"},
 	} {
 		if got := textOf(get(t, twins(t, tt.a, tt.b), "/ui").Body.String()); !strings.HasPrefix(got, tt.want) {
 			t.Errorf("want %q, got:\n%s", tt.want, got)

@@ -153,7 +153,7 @@ func (s Service) urgency() int {
 func toJSON(v any) string {
 	text, err := json.Marshal(v)
 	if err != nil {
-		panic("a summary always has a JSON form: " + err.Error())
+		panic("failed to encode traffic summary: " + err.Error())
 	}
 	return string(text)
 }

@@ -110,11 +110,11 @@ func entryText(e *registry.Event) string {
 		return "registered as " + e.Node.Value + lifeOf(e.Node) + rejectionOf(e.Node)
 	case e.Prev.Value != e.Node.Value:
 		if before, now := stateOf(e.Prev), stateOf(e.Node); now != "" && now != before {
-			return "its entry says " + now
+			return "its entry has state " + now
 		}
-		return "its value became " + e.Node.Value + rejectionOf(e.Node)
+		return "value changed to " + e.Node.Value + rejectionOf(e.Node)
 	case e.Prev.TTL() != e.Node.TTL():
-		return "registered anew" + lifeOf(e.Node)
+		return "re-registered" + lifeOf(e.Node)
 	}
 	return "" // a heartbeat
 }
@@ -178,7 +178,7 @@ func reportText(e *registry.Event, dir registry.Key, host string) string {
 	now, h := balancerIn(e.Node.Value, dir, host), hoststate.Host{Key: host}
 	switch {
 	case isRemoval(e) && before.Lists(h):
-		return before.Balancer() + " does not report any more"
+		return before.Balancer() + " stopped reporting"
 	case now.Name == "" || !now.Lists(h) && !before.Lists(h) || phase(&now, h) == phase(&before, h):
 		return ""
 	}
@@ -189,9 +189,9 @@ func reportText(e *registry.Event, dir registry.Key, host string) string {
 func phase(b *hoststate.Balancer, h hoststate.Host) string {
 	switch v := b.Of(h); {
 	case !b.Lists(h) && b.IncompleteReason == "":
-		return "does not have it any more"
+		return "no longer has it"
 	case !b.Lists(h):
-		return "cannot be seen"
+		return "cannot be observed"
 	case v.State() == hoststate.Active:
 		return "sends it requests"
 	case v.State() == hoststate.Standby || v.State() == hoststate.Unhealthy:

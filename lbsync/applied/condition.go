@@ -92,15 +92,15 @@ func (c condition) missing(s snapshot) string {
 	gone := c.goal.IsDeparture()
 	switch {
 	case gone && s.present && !s.drained && wantsTraffic(s.value):
-		return "the entry is still there and asks for traffic"
+		return "the entry is still registered with state up"
 	case !gone && !s.present:
-		return "there is no such entry"
+		return "entry not found"
 	case len(s.balancers) == 0:
-		return "no balancer reports on " + strings.Join(c.prefixes(), " or ")
+		return "no load balancer reports on " + strings.Join(c.prefixes(), " or ")
 	case len(s.balancers) < c.min:
-		return fmt.Sprintf("%d of %d balancers report", len(s.balancers), c.min)
+		return fmt.Sprintf("%d of %d load balancers report", len(s.balancers), c.min)
 	case !gone && !slices.ContainsFunc(s.balancers, func(b hoststate.Balancer) bool { return !b.Stopped }):
-		return "no load balancer runs"
+		return "no load balancer is running"
 	}
 	return ""
 }
@@ -119,11 +119,11 @@ func (c condition) hint(s snapshot) string {
 	server, err := pool.ParseValue(s.value, 1)
 	switch {
 	case err != nil:
-		return "the entry cannot be used: " + strings.TrimPrefix(err.Error(), "entry rejected: ")
+		return "invalid entry: " + strings.TrimPrefix(err.Error(), "entry rejected: ")
 	case server.State != pool.Up:
-		return "the entry asks for " + string(server.State)
+		return "the entry has state " + string(server.State)
 	case s.drained:
-		return "an operator has drained it, which registry undrain ends"
+		return "an operator has drained it; run registry undrain to end the drain"
 	}
 	return ""
 }

@@ -60,7 +60,7 @@ func (w *Waiter) ask(ctx context.Context, s snapshot) (id string, err error) {
 			*q = question{refused: true}
 			return "", nil
 		default:
-			return "", fmt.Errorf("ask the load balancers of %s: %w", b.Prefix, err)
+			return "", fmt.Errorf("query the load balancers of %s: %w", b.Prefix, err)
 		}
 	}
 	return q.id, nil
@@ -99,9 +99,9 @@ func (w *Waiter) judge(ctx context.Context, s snapshot) (results []result) {
 		switch {
 		case !r.met:
 		case gone && w.mayBeOlder(s, b) && time.Since(w.began) < reportLag:
-			r.met, r.reason = false, "its report may be older than the host"
+			r.met, r.reason = false, "its report may predate the host's registration"
 		case time.Since(w.back) < reportLag: // The registry may have started again with earlier reports, or without some members.
-			r.met, r.reason = false, "its report may be from before the registry was away"
+			r.met, r.reason = false, "its report may predate the registry outage"
 		}
 		w.listed[r.id] = w.listed[r.id] || b.Lists(hoststate.Host{Key: w.condition.host(s, b).Key})
 		for one := range vanished {
@@ -125,9 +125,9 @@ type balancerID struct{ name, prefix, label string }
 // lost a member in a restart. The lbsync of any other may have died a moment ago.
 func (w *Waiter) judgeVanished(ctx context.Context, vanished map[balancerID]bool) (results []result) {
 	for one := range vanished {
-		r := result{id: fmt.Sprint(one), name: one.name, unknown: true, reason: "its lbsync has stopped to report, and it had not let go"}
+		r := result{id: fmt.Sprint(one), name: one.name, unknown: true, reason: "its lbsync stopped reporting before it released the host"}
 		if one.label != "" {
-			r.reason = "the registry has lost it, and its lbsync has not reported since"
+			r.reason = "the registry lost its record of this load balancer, and its lbsync has not reported since"
 		}
 		if one.label != "" && w.registry.HasEnded(ctx, one.label) {
 			delete(w.unfinished, one)

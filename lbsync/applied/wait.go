@@ -166,9 +166,9 @@ func (w *Waiter) timeout(limit time.Duration) error {
 		wanted = "served everywhere"
 	}
 	if w.unknown {
-		return &TimeoutError{true, fmt.Sprintf("it is not known whether %s is %s, after %v: %s", w.condition.key, wanted, limit, w.reasons)}
+		return &TimeoutError{true, fmt.Sprintf("cannot confirm that %s is %s after %v: %s", w.condition.key, wanted, limit, w.reasons)}
 	}
-	reasons := cmp.Or(w.reasons, "the registry has not answered")
+	reasons := cmp.Or(w.reasons, "no response from the registry")
 	return &TimeoutError{false, fmt.Sprintf("%s is not %s within %v: %s", w.condition.key, wanted, limit, reasons)}
 }
 

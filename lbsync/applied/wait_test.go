@@ -174,7 +174,7 @@ func TestSilentMember(t *testing.T) {
 			}
 			result := s.wait(applied.Options{Gone: gone})
 			s.want(result(), "", "")
-			s.want(result(), "unknown", `lb1 a.cfg: its lbsync does not report; if the load balancer is gone for good, run "registry balancers --forget lb1.0a1b2c3d"`)
+			s.want(result(), "unknown", `lb1 a.cfg: its lbsync is not reporting; if the load balancer was removed permanently, run "registry balancers --forget lb1.0a1b2c3d"`)
 		})
 	}
 }
@@ -193,7 +193,7 @@ func TestVanishedMember(t *testing.T) {
 			s.remove("/r/web/lb1.1")
 			if !isForgotten {
 				s.remove(member.Key("/r"))
-				s.want(result(), "unknown", "lb1 a.cfg: the registry has lost it")
+				s.want(result(), "unknown", "lb1 a.cfg: the registry lost its record")
 			} else if err := (roster.Registry{Client: s.Client}).ForgetKey(s.t.Context(), member.Key("/r")); err == nil {
 				s.want(result(), "met", "")
 			} else {

@@ -145,7 +145,7 @@ var configFaults = []configFault{
 	{valid, "endpoint with a password", "http://127", "http://a:b@127", "f.yaml:1:13: endpoint must be a URL"},
 	{valid, "endpoint with a path", "4001]", "4001/v2/keys]", "f.yaml:1:13: endpoint must be a URL"},
 	{valid, "listen", "services:\n  f", "listen: here\nservices:\n  f", "f.yaml:2:9: listen must be HOST:PORT"},
-	{valid, "listen_tls without a key", "services:\n  f", "listen: :1\nlisten_tls: {cert: a}\nservices:\n  f", "f.yaml:3:14: cert and key go together"},
+	{valid, "listen_tls without a key", "services:\n  f", "listen: :1\nlisten_tls: {cert: a}\nservices:\n  f", "f.yaml:3:14: cert and key must be set together"},
 	{valid, "listen_tls without a certificate", "services:\n  f", "listen: :1\nlisten_tls: {client_ca: a}\nservices:\n  f", "f.yaml:3:25: client_ca needs cert and key"},
 	{valid, "listen_tls without listen", "services:\n  f", "listen_tls: {cert: a, key: b}\nservices:\n  f", "f.yaml:2:14: listen_tls has no effect without listen"},
 	{valid, "listen_tls with an empty path", "services:\n  f", "listen: :1\nlisten_tls: {cert: '', key: b}\nservices:\n  f", "f.yaml:3:20: cert must be the path of a file"},
@@ -155,7 +155,7 @@ var configFaults = []configFault{
 	{valid, "prefix that climbs", "prefix: /frontends", "prefix: /a/../b", "f.yaml:3:23: prefix must be"},
 	{valid, "prefix missing", "{prefix: /frontends, port: 8080}", "{port: 8080}", "f.yaml:3:15: prefix must be"},
 	{valid, "unknown service", "    services: [frontends]\n    check: [nginx", "    services: [frontends, api]\n    check: [nginx", `f.yaml:12:27: unknown service "api"`},
-	{valid, "service twice", "[frontends]\n    check: [hap", "[frontends, frontends]\n    check: [hap", `f.yaml:7:27: service "frontends" comes twice`},
+	{valid, "service twice", "[frontends]\n    check: [hap", "[frontends, frontends]\n    check: [hap", `f.yaml:7:27: duplicate service "frontends"`},
 	{valid, "no service", "[frontends]\n    check: [hap", "[]\n    check: [hap", "f.yaml:7:15: services needs at least one"},
 	{valid, "bind", `":80"`, `":80000"`, "f.yaml:6:11: bind must be"},
 	{valid, "bind that injects", `":80"`, `":80\n  x"`, "f.yaml:6:11: bind must be"},
@@ -168,7 +168,7 @@ var configFaults = []configFault{
 	{valid, "config missing", "config: conf.d/frontends.conf\n    services", "services", "f.yaml:11:5: config must be the path"},
 	{valid, "one file for two", "conf.d/frontends.conf", "/etc/haproxy/../haproxy/haproxy.cfg", "f.yaml:11:13: two targets write"},
 	{valid, "template for a target", "config: conf.d/frontends.conf\n", "config: a\n    template: ./a\n", "f.yaml:12:15: template must not be"},
-	{valid, "no targets", targets, "", "f.yaml:1:1: neither haproxy nor nginx"},
+	{valid, "no targets", targets, "", "f.yaml:1:1: no load balancer is configured: neither haproxy nor nginx"},
 	{valid, "two documents", "nginx:", "---\nnginx:", "f.yaml:11:6: more than one YAML document"},
 }
 

@@ -160,12 +160,12 @@ func emptyFields(v reflect.Value, path string) []string {
 
 var keyFaults = []configFault{
 	{full, "", "cacert: ca.pem", `cacert: ""`, "f.yaml:50:15: cacert must be the path of a file"},
-	{full, "", ", key: lb.key", "", "f.yaml:50:7: cert and key go together"},
-	{full, "", "cert: lb.pem, ", "", "f.yaml:50:7: cert and key go together"},
+	{full, "", ", key: lb.key", "", "f.yaml:50:7: cert and key must be set together"},
+	{full, "", "cert: lb.pem, ", "", "f.yaml:50:7: cert and key must be set together"},
 	{full, "", "cacert: ca.pem", "ca: ca.pem", `f.yaml:50:7: unknown field "ca"`},
-	{full, "", "name: lb-1", "name: lb 1", "f.yaml:2:7: name: only"},
-	{full, "", "name: lb-1", "name: _lb", "f.yaml:2:7: name: only"},
-	{full, "", "name: lb-1", "name: ..", "f.yaml:2:7: name: only"},
+	{full, "", "name: lb-1", "name: lb 1", "f.yaml:2:7: name must start with"},
+	{full, "", "name: lb-1", "name: _lb", "f.yaml:2:7: name must start with"},
+	{full, "", "name: lb-1", "name: ..", "f.yaml:2:7: name must start with"},
 	{full, "", "state_dir: /var/lib/rollcall/lbsync", `state_dir: ""`, "f.yaml:4:12: state_dir must be"},
 	{full, "", "state_dir: /var/lib/rollcall/lbsync", `state_dir: "a\0b"`, "f.yaml:4:12: state_dir must be"},
 	{full, "", "report: /_lbsync", "report: lbsync", "f.yaml:5:9: report must be"},
@@ -173,18 +173,18 @@ var keyFaults = []configFault{
 	{full, "", "report: /_lbsync", "report: /web/lb", `f.yaml:5:9: report /web/lb and the prefix /web of service "web-1" overlap`},
 	{full, "", "prefix: /api", "prefix: /_lbsync/api/", `f.yaml:5:9: report /_lbsync and the prefix /_lbsync/api/ of service "api" overlap`},
 	{full, "", "quiet: 100ms", "quiet: 100", "f.yaml:7:10: quiet must be a duration"},
-	{full, "", "quiet: 100ms", "quiet: 0s", "f.yaml:7:10: quiet must be more than 0"},
+	{full, "", "quiet: 100ms", "quiet: 0s", "f.yaml:7:10: quiet must be greater than 0"},
 	{full, "", "quiet: 100ms", "quiet: 1s", "f.yaml:8:14: max_delay must not be shorter than quiet"},
 	{full, "", "max_delay: 300ms", "max_delay: soon", "f.yaml:8:14: max_delay must be a duration"},
 	{full, "", "relist: 1m", "relist: -1m", "f.yaml:9:11: relist must be a duration"},
 	{full, "", "drift: 10s", "drift: [10s]", "f.yaml:10:10: drift must be a duration"},
 	{full, "", "port: 8080", "port: 0", "f.yaml:14:11: port must be"},
 	{full, "", "host_names: true", "host_names: maybe", "f.yaml:15:17: host_names must be true or false"},
-	{full, "", "max_loss: 15%", "max_loss: 15", "f.yaml:16:15: max_loss must be a share"},
-	{full, "", "max_loss: 15%", "max_loss: 101%", "f.yaml:16:15: max_loss must be a share"},
-	{full, "", "max_loss: 15%", "max_loss: NaN%", "f.yaml:16:15: max_loss must be a share"},
-	{full, "", "max_loss: 15%", "max_loss: -1%", "f.yaml:16:15: max_loss must be a share"},
-	{full, "", "loss_window: 30s", "loss_window: 0", "f.yaml:17:18: loss_window must be more than 0"},
+	{full, "", "max_loss: 15%", "max_loss: 15", "f.yaml:16:15: max_loss must be a percentage"},
+	{full, "", "max_loss: 15%", "max_loss: 101%", "f.yaml:16:15: max_loss must be a percentage"},
+	{full, "", "max_loss: 15%", "max_loss: NaN%", "f.yaml:16:15: max_loss must be a percentage"},
+	{full, "", "max_loss: 15%", "max_loss: -1%", "f.yaml:16:15: max_loss must be a percentage"},
+	{full, "", "loss_window: 30s", "loss_window: 0", "f.yaml:17:18: loss_window must be greater than 0"},
 	{full, "", "loss_window: 30s", "loss_window: 30 s", "f.yaml:17:18: loss_window must be a duration"},
 	{full, "", "max_hold: 0", "max_hold: -1s", "f.yaml:18:15: max_hold must be a duration"},
 	{full, "", "probe: tcp", "max_fails: -1", "f.yaml:19:16: max_fails must be a number, 0 or more"},
@@ -195,11 +195,11 @@ var keyFaults = []configFault{
 	{full, "", "min_servers: 1", "min_servers: 1.5", "f.yaml:20:18: min_servers must be a number"},
 	{full, "", "max_servers: 1000", "max_servers: 0", "f.yaml:26:296: max_servers must be a number, 1 or more"},
 	{full, "", "on_empty: fallback", "on_empty: drop", "f.yaml:22:15: on_empty must be keep, fallback or empty"},
-	{full, "", "on_empty: fallback", "on_empty: keep", "f.yaml:23:15: fallback has no use"},
+	{full, "", "on_empty: fallback", "on_empty: keep", "f.yaml:23:15: fallback has no effect"},
 	{full, "", "fallback: [10", "# fallback: [10", "f.yaml:13:5: on_empty: fallback needs"},
 	{full, "", "[10.0.0.1,", "[10.0.0.256,", "f.yaml:23:16: fallback server: entry rejected: bad_syntax"},
-	{full, "", "[10.0.0.1,", "[backup.example,", "f.yaml:23:16: fallback server must be an address"},
-	{full, "", "[10.0.0.1,", "['2001:db8::1'," + ` "[2001:db8::1]:8080",`, "f.yaml:23:31: fallback server [2001:db8::1]:8080 comes twice"},
+	{full, "", "[10.0.0.1,", "[backup.example,", "f.yaml:23:16: fallback server must be an IP address"},
+	{full, "", "[10.0.0.1,", "['2001:db8::1'," + ` "[2001:db8::1]:8080",`, "f.yaml:23:31: duplicate fallback server [2001:db8::1]:8080"},
 	{full, "", "port: 8080", "# no port", "f.yaml:23:16: fallback server: entry rejected: no_port"},
 	{full, "", "bad_grace: 1m", "bad_grace: 1 min", "f.yaml:24:16: bad_grace must be a duration"},
 	{full, "", "mode: http", "mode: udp", "f.yaml:26:29: mode must be one of http, tcp"},
@@ -213,15 +213,15 @@ var keyFaults = []configFault{
 	{full, "", "name: a.example", "name: a b", "f.yaml:26:122: name must be"},
 	{full, "", "ca: /ca.pem", "ca: ca.pem", "f.yaml:26:137: ca must be"},
 	{full, "", "cookie: SRV", "cookie: S V", "f.yaml:26:170: cookie must be"},
-	{full, "", "upstream: a.example", "verbatim: true", "f.yaml:26:312: verbatim excludes balance"},
+	{full, "", "upstream: a.example", "verbatim: true", "f.yaml:26:312: verbatim cannot be combined with balance"},
 	{full, "", "upstream: a.example", "from: web", `f.yaml:26:308: from needs "verbatim: true"`},
 	{full, "", "upstream: a.example", "upstream: a b", "f.yaml:26:312: upstream must be"},
-	{full, "", "extra: {haproxy: timeout server 2m}", "extra: {haproxi: timeout server 2m}", `f.yaml:26:183: extra: no balancer "haproxi"`},
-	{full, "", "timeout server 2m", "backend other", "f.yaml:26:192: extra: \"backend\" would begin another section"},
+	{full, "", "extra: {haproxy: timeout server 2m}", "extra: {haproxi: timeout server 2m}", `f.yaml:26:183: extra: unknown load balancer "haproxi"`},
+	{full, "", "timeout server 2m", "backend other", "f.yaml:26:192: extra: \"backend\" would start a new section"},
 	{full, "", `["http://10.8.0.1:4001"]`, "[]", "f.yaml:26:232: endpoints needs at least one"},
 	{full, "", `endpoints: ["http://10.8.0.1:4001"], `, "", "f.yaml:26:221: endpoints needs at least one"},
 	{full, "", "http://10.8.0.1:4001", "10.8.0.1:4001", "f.yaml:26:233: endpoint must be a URL"},
-	{full, "", "prefix: /far", "prefix: far", "f.yaml:26:266: prefix must be an absolute path"},
+	{full, "", "prefix: /far", "prefix: far", "f.yaml:26:266: prefix must be an absolute registry path"},
 	{full, "", "prefix: /far", "prefix: /far/*", "f.yaml:26:266: prefix must end in /* if"},
 	{full, "", `"http://10.8.0.1:4001"`, "http://10.8.0.1:4001", "f.yaml:26:248: a text with a colon must be in quotes here"},
 	{full, "", "below: 3", "below: 0", "f.yaml:26:279: below must be a number, 1 or more"},
@@ -230,10 +230,10 @@ var keyFaults = []configFault{
 	{full, "", "/run/haproxy/admin.sock", `"/run/admin.sock level user"`, "f.yaml:32:21: runtime_socket must be an absolute path"},
 	{full, "", "/run/haproxy/admin.sock", "/run/$X", "f.yaml:32:21: runtime_socket must be an absolute path"},
 	{full, "", "/run/haproxy/admin.sock", "ipv4@0.0.0.0:80", "f.yaml:32:21: runtime_socket must be an absolute path"},
-	{full, "", "/run/haproxy/admin.sock", "/run/" + strings.Repeat("a", 91), "f.yaml:32:21: runtime_socket has 96 bytes"},
+	{full, "", "/run/haproxy/admin.sock", "/run/" + strings.Repeat("a", 91), "f.yaml:32:21: runtime_socket is 96 bytes long"},
 	{full, "", "/run/haproxy/master.sock", "/run/haproxy/../haproxy/admin.sock", "f.yaml:33:20: /run/haproxy/admin.sock is used twice"},
 	{full, "", "/run/haproxy/master.sock", "abns@x", "f.yaml:33:20: master_socket must be"},
-	{full, "", "zone: eu-1a", "zone: eu 1a", "f.yaml:34:11: zone: only"},
+	{full, "", "zone: eu-1a", "zone: eu 1a", "f.yaml:34:11: zone must contain only"},
 	{full, "", "min_gap: 2s", "min_gap: 2x", "f.yaml:36:16: min_gap must be a duration"},
 	{full, "", "per_minute: 20", "per_minute: 0", "f.yaml:37:19: per_minute must be a number, 1 or more"},
 	{full, "", "jitter: 0s", "jitter: 0.5", "f.yaml:38:15: jitter must be a duration"},
@@ -292,11 +292,11 @@ func TestWhatNginxCannotDo(t *testing.T) {
 	text := strings.Replace(full, "nginx.conf.tmpl\n    services: [web-1]", "nginx.conf.tmpl\n    services: [web-1, api, dns]", 1)
 	text = strings.Replace(text, "haproxy:\n", "  dns: {prefix: /dns, mode: tcp, extra: {nginx: \"keepalive 32;\\n} server {\"}}\nhaproxy:\n", 1)
 	_, err := Parse("f.yaml", []byte(text))
-	want := `f.yaml:26:68: http_check: nginx has no health checks; leave it out, and nginx avoids servers that fail requests
+	want := `f.yaml:26:68: http_check: nginx has no active health checks; remove it, and nginx avoids servers whose requests fail
 f.yaml:26:116: tls: in nginx, write "proxy_pass https://a.example" in your own location instead
-f.yaml:26:170: cookie: nginx cannot do that; use "balance: source" instead
-f.yaml:27:29: mode must be that of service "web-1", which is in the same file of nginx: write two files
-f.yaml:27:49: extra: "} server {" is not one directive of an upstream block, like "keepalive 32;"`
+f.yaml:26:170: cookie: sticky sessions by cookie are not supported for nginx; use "balance: source" instead
+f.yaml:27:29: mode must match that of service "web-1" in the same nginx file; otherwise use two files
+f.yaml:27:49: extra: "} server {" must be a single upstream directive, like "keepalive 32;"`
 	if err == nil || err.Error() != want {
 		t.Errorf("got  %v\nwant %s", err, want)
 	}
@@ -308,8 +308,8 @@ func TestUpstreamsOfOneName(t *testing.T) {
 	text = strings.Replace(text, "haproxy:\n", "  shop: {prefix: /shop, upstream: web-1}\n  old: {prefix: /old, upstream: Old}\n"+
 		"  all: {prefix: /services/*, upstream: all.example}\nhaproxy:\n", 1)
 	_, err := Parse("f.yaml", []byte(text))
-	want := `f.yaml:27:35: upstream "web-1" is that of service "web-1", too
-f.yaml:29:40: upstream is for one service, and there is one for each directory of /services`
+	want := `f.yaml:27:35: upstream "web-1" is already used by service "web-1"
+f.yaml:29:40: upstream applies to a single service, but each directory of /services is a service`
 	if err == nil || err.Error() != want {
 		t.Errorf("got  %v\nwant %s", err, want)
 	}

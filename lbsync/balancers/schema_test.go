@@ -162,9 +162,9 @@ func TestSchemaTakesWhatIsRight(t *testing.T) {
 
 // beyondSchema are the faults that a schema cannot see.
 var beyondSchema = []string{
-	"overlap", "twice", "two targets", "must not be shorter", "entry rejected", "fallback server must be an address", "unknown service",
+	"overlap", "twice", "duplicate service", "duplicate fallback", "two targets", "must not be shorter", "entry rejected", "fallback server must be an IP address", "unknown service",
 	"endpoint must be a URL", "template must not be", "already defined", "more than one YAML document", "endpoints needs",
-	"status: 299-200", "must end in /*", "would begin another section",
+	"status: 299-200", "must end in /*", "would start a new section",
 }
 
 // What the program refuses the schema refuses as well, as far as a schema can.

@@ -97,7 +97,7 @@ func (v *Validator) balancing(path string, b Balancing) {
 	v.verbatim(path, b)
 	if c := b.HTTPCheck; c != nil {
 		if !strings.HasPrefix(c.Path, "/") || !pool.ConsistsOf(c.Path, "/._~%?=&+,:@!*()-") {
-			v.Fault(path+".http_check.path", "path must be that of a request, like /healthz")
+			v.Fault(path+".http_check.path", "path must be a URL path, like /healthz")
 		}
 		if c.Host != "" && !isHost(c.Host) {
 			v.Fault(path+".http_check.host", "host must be a host name, like shop.example")
@@ -120,7 +120,7 @@ func (v *Validator) balancing(path string, b Balancing) {
 func (v *Validator) verbatim(path string, b Balancing) {
 	switch {
 	case b.Verbatim && (b.Balance != "" || b.HTTPCheck != nil || b.TLS != nil || b.Cookie != ""):
-		v.Fault(path+".verbatim", "verbatim excludes balance, http_check, tls and cookie: write such lines into extra")
+		v.Fault(path+".verbatim", "verbatim cannot be combined with balance, http_check, tls or cookie: put those directives in extra")
 	case b.From != "" && !b.Verbatim:
 		v.Fault(path+".from", "from needs \"verbatim: true\"")
 	case !pool.ConsistsOf(b.From, "._:-"):
@@ -133,7 +133,7 @@ func (v *Validator) extra(sections []Section) {
 	for _, name := range slices.Sorted(maps.Keys(v.services)) {
 		for key := range v.services[name].Extra {
 			if !slices.ContainsFunc(sections, func(s Section) bool { return s.key == key }) {
-				v.Fault("$.services."+name+".extra", "extra: no balancer %q", key)
+				v.Fault("$.services."+name+".extra", "extra: unknown load balancer %q", key)
 			}
 		}
 	}

@@ -50,7 +50,7 @@ func (c Command) WithFile(path string) Command {
 // the command's output. A command that takes too long is killed with all that it has started in its process group. It gets the variables of
 // this process, and others as NAME=VALUE.
 func (c Command) Run(ctx context.Context, timeout time.Duration, variables ...string) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("no end within %v", timeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("timed out after %v", timeout))
 	defer cancel()
 	var out tail
 	cmd := exec.CommandContext(ctx, c[0], c[1:]...)

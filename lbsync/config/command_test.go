@@ -43,7 +43,7 @@ func TestCommandThatHangs(t *testing.T) {
 	hang := Command{"sh", "-c", "sleep 1000 & echo $! >" + pidFile + "; wait"}
 	began := time.Now()
 	err := hang.Run(t.Context(), 300*time.Millisecond)
-	if err == nil || !strings.Contains(err.Error(), "no end within 300ms") {
+	if err == nil || !strings.Contains(err.Error(), "timed out after 300ms") {
 		t.Errorf("got %v", err)
 	}
 	if took := time.Since(began); took > 5*time.Second {

@@ -31,7 +31,7 @@ func (v *Validator) checkServices() {
 		}
 		s, path := services[name], "$.services."+name
 		if !isPrefix(strings.TrimSuffix(s.Prefix, AnyDirectory)) {
-			v.Fault(path+".prefix", "prefix must be an absolute path of the registry, like /frontends or /services/*")
+			v.Fault(path+".prefix", "prefix must be an absolute registry path, like /frontends or /services/*")
 		}
 		v.port(path+".port", s.Port)
 		v.remote(path+".remote", s)
@@ -50,9 +50,9 @@ func (v *Validator) remote(path string, s Service) {
 	switch directory, isPattern := strings.CutSuffix(r.Prefix, AnyDirectory); {
 	case !v.Given(path + ".prefix"):
 	case !isPrefix(directory):
-		v.Fault(path+".prefix", "prefix must be an absolute path of the registry, like /frontends")
+		v.Fault(path+".prefix", "prefix must be an absolute registry path, like /frontends")
 	case isPattern != strings.HasSuffix(s.Prefix, AnyDirectory):
-		v.Fault(path+".prefix", "prefix must end in %s if the service's prefix does, and only then", AnyDirectory)
+		v.Fault(path+".prefix", "prefix must end in %s if and only if the service's prefix does", AnyDirectory)
 	}
 	v.count(path+".below", r.Below, 1)
 }
@@ -89,10 +89,10 @@ func (v *Validator) isInteger(path string) bool {
 // protection checks what guards a pool against loss.
 func (v *Validator) protection(path string, s Service) {
 	if s.MaxLoss != nil && *s.MaxLoss < 0 {
-		v.Fault(path+".max_loss", "max_loss must be a share from 0%% to 100%%, such as 15%%")
+		v.Fault(path+".max_loss", "max_loss must be a percentage from 0%% to 100%%, such as 15%%")
 	}
 	if s.MaxUnavailable != nil && *s.MaxUnavailable < 0 {
-		v.Fault(path+".max_unavailable", "max_unavailable must be a share from 0%% to 100%%, such as 40%%")
+		v.Fault(path+".max_unavailable", "max_unavailable must be a percentage from 0%% to 100%%, such as 40%%")
 	}
 	v.positive(path+".loss_window", s.LossWindow)
 	v.duration(path+".max_hold", s.MaxHold)
@@ -109,7 +109,7 @@ func (v *Validator) onEmpty(path string, s Service) {
 	switch s.OnEmpty {
 	case "", guard.OnEmptyKeep, guard.OnEmptyEmpty:
 		if len(s.Fallback) > 0 {
-			v.Fault(path+".fallback", "fallback has no use without \"on_empty: %s\"", guard.OnEmptyFallback)
+			v.Fault(path+".fallback", "fallback has no effect without \"on_empty: %s\"", guard.OnEmptyFallback)
 		}
 	case guard.OnEmptyFallback:
 		if len(s.Fallback) == 0 {
@@ -131,16 +131,16 @@ func (v *Validator) fallback(path string, s Service) {
 		case err != nil:
 			v.Fault(at, "fallback server: %v", pool.Explain(err))
 		case server.Host != "":
-			v.Fault(at, "fallback server must be an address, not a host name")
+			v.Fault(at, "fallback server must be an IP address, not a host name")
 		case taken[server.Addr]:
-			v.Fault(at, "fallback server %s comes twice", server.Addr)
+			v.Fault(at, "duplicate fallback server %s", server.Addr)
 		}
 		taken[server.Addr] = true
 	}
 }
 
 // ServiceNameRule says which names [IsServiceName] accepts.
-const ServiceNameRule = "only a-z, 0-9, '_' and '-', a letter first, at most 63"
+const ServiceNameRule = "must start with a letter and contain only a-z, 0-9, '_' and '-', at most 63 characters"
 
 // IsServiceName tells whether both balancers and host names can carry the name.
 func IsServiceName(s string) bool {

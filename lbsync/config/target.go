@@ -28,7 +28,7 @@ func (v *Validator) Target(at, config string, names []string) {
 		if _, ok := v.services[name]; !ok {
 			v.Fault(place, "unknown service %q", name)
 		} else if seen[name] {
-			v.Fault(place, "service %q comes twice", name)
+			v.Fault(place, "duplicate service %q", name)
 		}
 		seen[name] = true
 	}
@@ -52,7 +52,7 @@ func (v *Validator) Unique(at, what string) {
 // Zone checks the name of an availability zone, which may be empty.
 func (v *Validator) Zone(at, zone string) {
 	if zone != "" && !pool.IsWord(zone) {
-		v.Fault(at, "zone: only letters, digits, '.', '_' and '-', at most %d", pool.MaxWordLen)
+		v.Fault(at, "zone must contain only letters, digits, '.', '_' and '-', at most %d characters", pool.MaxWordLen)
 	}
 }
 

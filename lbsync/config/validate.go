@@ -94,7 +94,7 @@ func (v *Validator) targets(targets []Target, sections []Section) {
 		for i, s := range sections {
 			keys[i] = s.key
 		}
-		v.Fault("$", "neither %s has a target", strings.Join(keys, " nor "))
+		v.Fault("$", "no load balancer is configured: neither %s has a target", strings.Join(keys, " nor "))
 	}
 	count := map[reflect.Type]int{}
 	for _, t := range targets {
@@ -111,7 +111,7 @@ func (v *Validator) Given(path string) bool { return v.node(path) != nil }
 // process checks what is about the process as a whole.
 func (v *Validator) process(c *Config) {
 	if c.Name != "" && !isInstanceName(c.Name) {
-		v.Fault("$.name", "name: only letters, digits, '.', '_' and '-', a letter or digit first, at most %d", pool.MaxWordLen)
+		v.Fault("$.name", "name must start with a letter or digit and contain only letters, digits, '.', '_' and '-', at most %d characters", pool.MaxWordLen)
 	}
 	if _, _, err := net.SplitHostPort(c.Listen); c.Listen != "" && err != nil {
 		v.Fault("$.listen", "listen must be HOST:PORT")
@@ -136,7 +136,7 @@ func (v *Validator) report(c *Config) {
 		root = DefaultReport
 	}
 	if !isPrefix(root) {
-		v.Fault("$.report", "report must be an absolute path of the registry, like %s, or %q", DefaultReport, ReportOff)
+		v.Fault("$.report", "report must be an absolute registry path, like %s, or %q", DefaultReport, ReportOff)
 		return
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Services)) {
@@ -165,7 +165,7 @@ func (v *Validator) timing(t Timing) {
 // positive checks a duration that is missing or more than 0.
 func (v *Validator) positive(path string, d Duration) {
 	if v.duration(path, &d); d == 0 && v.Given(path) {
-		v.Fault(path, "%s must be more than 0", LastKey(path))
+		v.Fault(path, "%s must be greater than 0", LastKey(path))
 	}
 }
 
@@ -197,7 +197,7 @@ func (v *Validator) tls(c TLS) {
 	v.filePath("$.tls.cert", c.Cert)
 	v.filePath("$.tls.key", c.Key)
 	if (c.Cert == "") != (c.Key == "") {
-		v.Fault("$.tls", "cert and key go together")
+		v.Fault("$.tls", "cert and key must be set together")
 	}
 }
 
@@ -208,7 +208,7 @@ func (v *Validator) listenTLS(c *Config) {
 	v.filePath("$.listen_tls.client_ca", t.ClientCA)
 	switch {
 	case (t.Cert == "") != (t.Key == ""):
-		v.Fault("$.listen_tls", "cert and key go together")
+		v.Fault("$.listen_tls", "cert and key must be set together")
 	case t.ClientCA != "" && t.Cert == "":
 		v.Fault("$.listen_tls.client_ca", "client_ca needs cert and key")
 	case t.Cert != "" && c.Listen == "":

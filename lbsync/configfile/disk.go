@@ -59,9 +59,9 @@ func (f diskFile) stage(text []byte) (path string, err error) {
 	case err == nil:
 		return path, nil
 	case f.dir == filepath.Dir(f.path):
-		return "", fmt.Errorf("candidate: %w; with state_dir in lbsync.yaml it gets a place there", err)
+		return "", fmt.Errorf("write candidate file: %w; set state_dir in lbsync.yaml to write it there instead", err)
 	}
-	return "", fmt.Errorf("candidate: %w", err)
+	return "", fmt.Errorf("write candidate file: %w", err)
 }
 
 // create writes a new file with the mode, the owner and the access control list of this one. If it fails, no file is left.
@@ -91,7 +91,7 @@ func (f diskFile) backUp(text []byte) (path string, err error) {
 			return path, nil
 		}
 	}
-	return "", fmt.Errorf("%d copies are kept already: does another program write %s, too?", maxCopies, f.path)
+	return "", fmt.Errorf("%d backup copies already exist; check whether another program also writes %s", maxCopies, f.path)
 }
 
 // copyAttributes gives a new file the mode of this one and, where permitted, its owner and its extended attributes.
@@ -145,7 +145,7 @@ func (f diskFile) remove() error {
 }
 
 // ErrLocked is returned if another lbsync uses a target's file.
-var ErrLocked = errors.New("another lbsync keeps this file")
+var ErrLocked = errors.New("another lbsync manages this file")
 
 // lock locks the file for this process until release is called or the process ends. If the directory is not writable,
 // no lock is needed: lbsync cannot replace the file either, and each change reports that. A file that is written in place is its own

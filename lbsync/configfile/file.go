@@ -64,16 +64,16 @@ func (f *File) Start() (saved map[string]SavedPool, release func(), err error) {
 	if f.disk.isInPlace() {
 		finished, err := f.disk.finish()
 		if err != nil {
-			f.conf.Log.Warn("the file cannot be written in place", "error", err)
+			f.conf.Log.Warn("failed to write the file in place", "error", err)
 		}
 		if finished {
-			f.conf.Log.Info("the file was half written, and is whole again")
+			f.conf.Log.Info("recovered a partially written file")
 		}
 	}
 	saved = f.Load()
 	if len(f.inPlace) > 0 {
 		if err := f.recordOwner(nil, f.inPlace); err != nil {
-			f.conf.Log.Warn("the file is not recorded as lbsync's", "error", err)
+			f.conf.Log.Warn("failed to record ownership of the file", "error", err)
 		}
 	}
 	return saved, release, nil
@@ -82,14 +82,14 @@ func (f *File) Start() (saved map[string]SavedPool, release func(), err error) {
 // Load reads the file, and what an earlier run has saved: the pools by name, and the last good text.
 func (f *File) Load() map[string]SavedPool {
 	if f.Read(); f.readErr != nil {
-		f.conf.Log.Warn("configuration unreadable", "error", f.readErr)
+		f.conf.Log.Warn("failed to read configuration file", "error", f.readErr)
 	}
 	if len(bytes.TrimSpace(f.inPlace)) > 0 { // HAProxy loads an empty file and serves nothing.
 		f.lastGood = f.inPlace
 	}
 	saved, err := f.state.load()
 	if err != nil {
-		f.conf.Log.Warn("remembered pools unreadable", "error", err)
+		f.conf.Log.Warn("failed to load saved pools", "error", err)
 	}
 	if saved.file != nil {
 		f.lastGood = saved.file

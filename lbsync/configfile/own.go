@@ -19,7 +19,7 @@ func (f *File) CheckOwner() error {
 	case err != nil && f.disk.hasRecord():
 		return nil
 	case err != nil:
-		return fmt.Errorf("%w; lbsync cannot tell whether it wrote this file, and leaves it and the balancer as they are", err)
+		return fmt.Errorf("%w; lbsync cannot determine whether it wrote this file, and leaves it and the load balancer unchanged", err)
 	case f.conf.Adopt || f.isOwn(text):
 		return nil
 	}
@@ -38,7 +38,7 @@ func (f *File) prepareReplace(next []byte) error {
 		if err != nil {
 			return err
 		}
-		f.conf.Log.Warn("lbsync takes over a file that it did not write, and keeps a copy", "copy", kept)
+		f.conf.Log.Warn("adopting a file that lbsync did not write; backup copy saved", "copy", kept)
 	}
 	return f.recordOwner(next, present)
 }

@@ -14,7 +14,7 @@ import (
 func encode(v any) []byte {
 	text, err := json.Marshal(v)
 	if err != nil {
-		panic("feed: pools always have a JSON form: " + err.Error())
+		panic("feed: failed to encode pools: " + err.Error())
 	}
 	return append(text, '\n')
 }

@@ -24,7 +24,7 @@ const (
 	// maxRequest is far above what Envoy says about itself in a request.
 	maxRequest = 1 << 20
 	// unknownYet is the answer while a pool is not known: half a list would take servers out.
-	unknownYet = "not all pools are known yet: the registry has not answered since lbsync started; try again"
+	unknownYet = "not all pools are loaded yet: no response from the registry since lbsync started; retry later"
 )
 
 // Handler serves all feeds. pools returns the pools of all services and whether all of them are known; it is called for
@@ -37,7 +37,7 @@ func Handler(pools func() (all []pool.Pool, known bool)) http.Handler {
 		mux.HandleFunc("GET "+path, whenKnown(pools, func(w http.ResponseWriter, r *http.Request, all []pool.Pool) {
 			if name := r.PathValue("service"); name != "" {
 				if all = named(all, name); len(all) == 0 {
-					http.Error(w, fmt.Sprintf("no service %q", name), http.StatusNotFound)
+					http.Error(w, fmt.Sprintf("unknown service %q", name), http.StatusNotFound)
 					return
 				}
 			}
@@ -97,10 +97,10 @@ func discover(w http.ResponseWriter, r *http.Request, all []pool.Pool) {
 	}
 	switch {
 	case err != nil:
-		http.Error(w, "not a DiscoveryRequest: "+err.Error(), http.StatusBadRequest)
+		http.Error(w, "invalid DiscoveryRequest: "+err.Error(), http.StatusBadRequest)
 		return
 	case ask.TypeURL != "" && ask.TypeURL != EndpointType:
-		http.Error(w, "only endpoints are served here: "+EndpointType, http.StatusBadRequest)
+		http.Error(w, "unsupported resource type; only endpoints are served: "+EndpointType, http.StatusBadRequest)
 		return
 	}
 	if names := slices.Concat(ask.ResourceNames, ask.CamelNames); len(names) > 0 {

@@ -68,7 +68,7 @@ func TestHandlerServesOneService(t *testing.T) {
 	if got := ask(h, http.MethodGet, PathPrometheus+"/nobody", ""); got.code != 200 || got.body != "[]\n" {
 		t.Errorf("a service without servers: %d %s", got.code, got.body)
 	}
-	if got := ask(h, http.MethodGet, PathPrometheus+"/none", ""); got.code != 404 || got.body != "no service \"none\"\n" {
+	if got := ask(h, http.MethodGet, PathPrometheus+"/none", ""); got.code != 404 || got.body != "unknown service \"none\"\n" {
 		t.Errorf("a service that is none: %d %s", got.code, got.body)
 	}
 }
@@ -78,7 +78,7 @@ func TestHandlerWaitsForAllPools(t *testing.T) {
 	h := Handler(fixed(false, somePools()...))
 	for _, path := range []string{PathTraefik, PathEnvoy, PathPrometheus, PathPrometheus + "/api"} {
 		got := ask(h, http.MethodGet, path, "")
-		if got.code != 503 || !strings.Contains(got.body, "not all pools are known yet") || got.header.Get("Retry-After") == "" {
+		if got.code != 503 || !strings.Contains(got.body, "not all pools are loaded yet") || got.header.Get("Retry-After") == "" {
 			t.Errorf("%s: %d %s", path, got.code, got.body)
 		}
 	}
@@ -104,9 +104,9 @@ func TestDiscovery(t *testing.T) {
 		"old version":  {`{"version_info":"x","resource_names":["api"]}`, 200, api},
 		"the latest":   {`{"version_info":"` + version + `","resource_names":["api"]}`, 304, ""},
 		"of others":    {`{"version_info":"` + version + `"}`, 200, all},
-		"another type": {`{"type_url":"type.googleapis.com/envoy.config.cluster.v3.Cluster"}`, 400, "only endpoints are served here: " + EndpointType + "\n"},
-		"too large":    {`{"x":"` + strings.Repeat("x", maxRequest) + `"}`, 400, "not a DiscoveryRequest: http: request body too large\n"},
-		"no JSON":      {"", 400, "not a DiscoveryRequest: unexpected end of JSON input\n"},
+		"another type": {`{"type_url":"type.googleapis.com/envoy.config.cluster.v3.Cluster"}`, 400, "unsupported resource type; only endpoints are served: " + EndpointType + "\n"},
+		"too large":    {`{"x":"` + strings.Repeat("x", maxRequest) + `"}`, 400, "invalid DiscoveryRequest: http: request body too large\n"},
+		"no JSON":      {"", 400, "invalid DiscoveryRequest: unexpected end of JSON input\n"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if got := ask(h, http.MethodPost, PathDiscovery, tt.body); got.code != tt.code || got.body != tt.want {

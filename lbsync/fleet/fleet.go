@@ -219,7 +219,7 @@ func (h *Host) read(e Entry) {
 	}
 	h.State, h.Weight, h.Zone = string(s.State), s.Weight, s.Zone
 	if e.Rival != "" && e.Rival != addr {
-		h.Note = "another machine, " + e.Rival + ", has this name, too, and gets no requests"
+		h.Note = "conflicting registration: another machine, " + e.Rival + ", uses the same name and gets no requests"
 	}
 }
 
@@ -279,7 +279,7 @@ func (h *Host) addBalancers(all []Report) {
 		}
 		open = open || v == hoststate.Verdict{Reason: hoststate.FailsOpen} && (h.State == string(pool.Down) || h.State == string(pool.Drain))
 		if v.State() == hoststate.Unhealthy && v.As == "" {
-			h.Note, h.Fails = cmp.Or(h.Note, "fails the check of "+r.Balancer()), true
+			h.Note, h.Fails = cmp.Or(h.Note, "fails the health check of "+r.Balancer()), true
 		}
 		switch state := v.State(); {
 		case state == hoststate.None, v.Reason == hoststate.UnknownKeys, h.State == StateGone && !r.balancer.Lists(hoststate.Host{Key: h.Key}):
@@ -288,7 +288,7 @@ func (h *Host) addBalancers(all []Report) {
 			with = append(with, r.Balancer())
 			plain++
 		case r.Stopped:
-			with = append(with, r.Balancer()+" (does not run)")
+			with = append(with, r.Balancer()+" (not running)")
 		case state == hoststate.Active || state == hoststate.Draining:
 			with = append(with, r.Balancer()+" ("+v.String()+")")
 		default:
@@ -302,7 +302,7 @@ func (h *Host) addBalancers(all []Report) {
 	case h.State == string(pool.Up) && serving == 0 && rejected != "":
 		h.State, h.Note = StateRejected, string(rejected)
 	case open:
-		h.State, h.Note = StateHeld, "its entry says "+h.State+", but too few others work"
+		h.State, h.Note = StateHeld, "its entry has state "+h.State+", but too few other hosts are healthy"
 	}
 	switch {
 	case plain < len(with) || len(with) < 3 || len(with) <= len(without):

@@ -42,18 +42,18 @@ func TestDifferences(t *testing.T) {
 		s.Reports = append(s.Reports, NewReport(b.report))
 	}
 	want := []Problem{
-		{Text: "standby haproxy.cfg does not run"},
-		{Text: "Visitors of /web get no answer from lb2 haproxy.cfg: no host is in service", IsOutage: true},
-		{Text: `lb2 haproxy.cfg does not serve /web/fe1, /web/fe2 and 2 more: it does not run its latest configuration, and "registry lbsync status" there says why`, Host: "fe1"},
-		{Text: `lb3 haproxy.cfg does not serve /web/fe4: "registry lbsync explain" there says why`, Host: "fe4"},
-		{Text: `lb3 haproxy.cfg still serves /web/fe5: "registry lbsync explain" there says why`, Host: "fe5"},
+		{Text: "standby haproxy.cfg is not running"},
+		{Text: "Requests to /web fail on lb2 haproxy.cfg: no host is in service", IsOutage: true},
+		{Text: `lb2 haproxy.cfg does not serve /web/fe1, /web/fe2 and 2 more: it is not running its latest configuration; run "registry lbsync status" there for details`, Host: "fe1"},
+		{Text: `lb3 haproxy.cfg does not serve /web/fe4: run "registry lbsync explain" there for details`, Host: "fe4"},
+		{Text: `lb3 haproxy.cfg still serves /web/fe5: run "registry lbsync explain" there for details`, Host: "fe5"},
 		{Text: "lb4 haproxy.cfg does not serve /web/fe4: its socket does not answer", Host: "fe4"},
 		{Text: "lb4 haproxy.cfg still serves /web/gone: its socket does not answer", Host: "gone"},
 	}
 	if diff := cmp.Diff(want, s.Problems("/web", s.Hosts(now), now)); diff != "" {
 		t.Error(diff)
 	}
-	if got := s.Hosts(now)[0].Balancers; got != "lb1 haproxy.cfg, lb3 haproxy.cfg, standby haproxy.cfg (does not run), lb4 haproxy.cfg" {
+	if got := s.Hosts(now)[0].Balancers; got != "lb1 haproxy.cfg, lb3 haproxy.cfg, standby haproxy.cfg (not running), lb4 haproxy.cfg" {
 		t.Errorf("fe1 is served by %s", got)
 	}
 	s.Reports = s.Reports[:1]
@@ -81,12 +81,12 @@ func TestOutages(t *testing.T) {
 	}{
 		"all work":             {[]balancer{all, all}, nil},
 		"one host is sick":     {[]balancer{{served, reports.Report{Checked: true, Failing: []netip.AddrPort{fe1}}}}, nil},
-		"all hosts are sick":   {[]balancer{sick, sick}, []string{"Visitors of /web get no answer: all 2 hosts fail the load balancer's check"}},
-		"sick at one balancer": {[]balancer{sick, all}, []string{"Visitors of /web get no answer from lb0 haproxy.cfg: all 2 hosts fail the load balancer's check"}},
-		"all are drained":      {[]balancer{none}, []string{"Visitors of /web get no answer: no host is in service"}},
+		"all hosts are sick":   {[]balancer{sick, sick}, []string{"Requests to /web fail: all 2 hosts fail the load balancer's health check"}},
+		"sick at one balancer": {[]balancer{sick, all}, []string{"Requests to /web fail on lb0 haproxy.cfg: all 2 hosts fail the load balancer's health check"}},
+		"all are drained":      {[]balancer{none}, []string{"Requests to /web fail: no host is in service"}},
 		"nobody knows":         {[]balancer{{nil, reports.Report{IncompleteReason: "no socket"}}}, nil},
-		"one does not run":     {[]balancer{all, stopped}, []string{"lb1 haproxy.cfg does not run"}},
-		"none runs":            {[]balancer{stopped}, []string{"lb0 haproxy.cfg does not run", "Visitors of /web get no answer: no load balancer runs"}},
+		"one does not run":     {[]balancer{all, stopped}, []string{"lb1 haproxy.cfg is not running"}},
+		"none runs":            {[]balancer{stopped}, []string{"lb0 haproxy.cfg is not running", "Requests to /web fail: no load balancer is running"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := Service{Entries: map[string]Entry{"fe1": {Value: "10.0.1.1:80"}, "fe2": {Value: "10.0.1.2:80"}}}
@@ -100,7 +100,7 @@ func TestOutages(t *testing.T) {
 			var got []string
 			for _, p := range s.outages("/web") {
 				got = append(got, p.Text)
-				if p.IsOutage != strings.HasPrefix(p.Text, "Visitors") {
+				if p.IsOutage != strings.HasPrefix(p.Text, "Requests to ") {
 					t.Errorf("%+v", p)
 				}
 			}
@@ -148,7 +148,7 @@ func TestFailOpen(t *testing.T) {
 	s := Service{Entries: map[string]Entry{"fe1": {Value: value}}, Reports: []Report{NewReport(report)}}
 	want := Host{
 		Key: "fe1", Machine: "fe1", Addr: "10.0.1.1:80", State: StateHeld, Traffic: "active", Weight: 100, Balancers: "lb1 haproxy.cfg",
-		Note: "its entry says down, but too few others work",
+		Note: "its entry has state down, but too few other hosts are healthy",
 	}
 	if diff := cmp.Diff([]Host{want}, s.Hosts(time.Now())); diff != "" {
 		t.Error(diff)

@@ -20,21 +20,21 @@ func (s Service) outages(prefix string) (all []Problem) {
 	}
 	for _, r := range s.Reports {
 		if r.Stopped {
-			all = append(all, Problem{Text: r.Balancer() + " does not run"})
+			all = append(all, Problem{Text: r.Balancer() + " is not running"})
 		}
 	}
 	if len(s.Reports) > 0 && s.running() == 0 {
-		all = append(all, Problem{Text: "Visitors of " + prefix + " get no answer: no load balancer runs", IsOutage: true})
+		all = append(all, Problem{Text: "Requests to " + prefix + " fail: no load balancer is running", IsOutage: true})
 	}
 	for _, reason := range reasons {
 		at := ""
 		if len(without[reason]) < s.running() {
-			at = " from " + strings.Join(without[reason], ", ")
+			at = " on " + strings.Join(without[reason], ", ")
 		}
-		all = append(all, Problem{Text: "Visitors of " + prefix + " get no answer" + at + ": " + reason, IsOutage: true})
+		all = append(all, Problem{Text: "Requests to " + prefix + " fail" + at + ": " + reason, IsOutage: true})
 	}
 	if len(reasons) == 0 && s.CountVerdicts(traffic.Degraded) > 0 {
-		all = append(all, Problem{Text: prefix + ": " + s.Traffic().ErrorShare() + " of the requests of the last minute have failed"})
+		all = append(all, Problem{Text: prefix + ": " + s.Traffic().ErrorShare() + " of requests failed in the last minute"})
 	}
 	return all
 }
@@ -49,9 +49,9 @@ func (r Report) outage(registered int) string {
 	case working > 0 || serving == 0 && !r.Complete:
 		return countedOutages[r.Traffic.Verdict]
 	case serving == 1:
-		return "the only host fails the load balancer's check"
+		return "the only host fails the load balancer's health check"
 	case serving > 1:
-		return fmt.Sprintf("all %d hosts fail the load balancer's check", serving)
+		return fmt.Sprintf("all %d hosts fail the load balancer's health check", serving)
 	case registered == 0:
 		return "no host is registered"
 	}
@@ -60,6 +60,6 @@ func (r Report) outage(registered int) string {
 
 var countedOutages = map[traffic.Verdict]string{
 	traffic.Failing:  "most requests end in a 5xx, a timeout or a failed connection",
-	traffic.Hanging:  "requests wait, and no host responds",
-	traffic.Unrouted: "no frontend leads to its backend; add use_backend or default_backend to HAProxy's configuration",
+	traffic.Hanging:  "requests hang and no host responds",
+	traffic.Unrouted: "no frontend routes to its backend; add use_backend or default_backend to HAProxy's configuration",
 }

@@ -70,11 +70,11 @@ func (s Service) Fault(h Host, now time.Time) string {
 	case h.IsSilent:
 		return "no heartbeat"
 	case h.State == StateRejected:
-		return "cannot be used: " + cmp.Or(pool.Reason(h.Note).Help(), h.Note)
+		return "entry rejected: " + cmp.Or(pool.Reason(h.Note).Help(), h.Note)
 	case h.Fails:
 		return "the load balancer's health check fails"
 	case h.State == string(pool.Down):
-		return "down, as its own check says"
+		return "down according to its own health check"
 	case h.State == StateHeld && now.Sub(h.Since) >= followTime:
 		return h.Note
 	case h.State != string(pool.Up):
@@ -161,7 +161,7 @@ func (r Report) why() string {
 	case r.IncompleteReason != "":
 		return r.IncompleteReason
 	case !r.InSync:
-		return `it does not run its latest configuration, and "registry lbsync status" there says why`
+		return `it is not running its latest configuration; run "registry lbsync status" there for details`
 	}
-	return `"registry lbsync explain" there says why`
+	return `run "registry lbsync explain" there for details`
 }

@@ -101,7 +101,7 @@ func (d *drains) noteFailure(ctx context.Context, err error) {
 	defer d.mu.Unlock()
 	if _, refused := errors.AsType[*client.Error](err); refused && !d.warned && !client.IsUnavailable(err) && ctx.Err() == nil {
 		d.warned = true
-		d.log.Warn("it is not known which hosts operators have drained", "error", err)
+		d.log.Warn("failed to read manual drains", "error", err)
 	}
 }
 

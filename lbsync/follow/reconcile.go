@@ -188,7 +188,7 @@ func (s *Service) warnOfHeldHostsLocked() {
 	}
 	s.warned = s.decided.Preserving
 	if s.warned == "" {
-		s.log.Info("loss protection has ended", "servers", len(s.decided.Servers))
+		s.log.Info("loss protection ended", "servers", len(s.decided.Servers))
 		return
 	}
 	s.log.Warn("loss protection", "preserving", s.warned, "servers", len(s.decided.Servers))
@@ -215,7 +215,7 @@ func (s *Service) logPoolChange(next pool.Pool, hosts []guard.HostStatus) {
 		joined.add(strings.TrimSpace(name(server) + " " + pool.PortHint(server.Addr)))
 	}
 	for _, server := range gone {
-		left.add(name(server) + ": " + cmp.Or(known(server).Reason, "its entry is gone"))
+		left.add(name(server) + ": " + cmp.Or(known(server).Reason, "its entry was removed"))
 	}
 	s.log.Info("hosts changed", "joined", joined.String(), "left", left.String(), "servers", len(next.Servers))
 }

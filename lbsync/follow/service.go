@@ -280,7 +280,7 @@ func (s *Service) currentIndex() uint64 {
 func (s *Service) noteContactLocked() {
 	now := time.Now()
 	if s.contact.warned {
-		s.log.Info("the registry answers again")
+		s.log.Info("registry reachable again")
 	}
 	if !s.contact.reachable && s.contact.failures > 0 && s.back != nil {
 		Wake(s.back)
@@ -301,7 +301,7 @@ func (s *Service) noteFailure(err error) {
 	s.mu.Unlock()
 	switch {
 	case warn:
-		s.log.Warn("registry unreachable, pool kept", "error", err)
+		s.log.Warn("registry unreachable; keeping the current pool", "error", err)
 	case was:
 		s.log.Info("waiting for the registry", "error", err)
 	}

@@ -64,7 +64,7 @@ func TestKeepOfExpired(t *testing.T) {
 	r.want("another one", 2)
 	r.wantHost(1, VerdictOut, "lease expired")
 	r.lose(CauseExpired, 2)
-	r.wantHost(2, VerdictHeld, "no more may go") // Host 1 has left only now.
+	r.wantHost(2, VerdictHeld, "the loss limit is reached") // Host 1 has left only now.
 }
 
 func TestKeepReleaseOfHeld(t *testing.T) {
@@ -90,7 +90,7 @@ func TestFallback(t *testing.T) {
 	r.want("two are", 1, 2)
 	r.lose(CauseDeleted, 1, 2)
 	r.want("both deleted", 200, 201)
-	r.wantHost(200, VerdictFallback, "serves until something is listed")
+	r.wantHost(200, VerdictFallback, "used until a host is listed")
 	r.wantTimes(200, r.now, time.Time{})
 	r.wantHost(1, VerdictOut, "deleted")
 	r.pass(time.Hour)

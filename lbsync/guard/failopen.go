@@ -203,7 +203,7 @@ func (g *Guard) setListedVerdict(now time.Time, h *host) {
 	}
 	switch {
 	case g.failsOpen(h):
-		v, reason = VerdictHeld, reason+", and it gets requests all the same: "+g.texts.openings[g.opening]
+		v, reason = VerdictHeld, reason+", but it still gets requests (fail-open): "+g.texts.openings[g.opening]
 	case h.open:
 		v, reason = VerdictIn, reason+", and "+g.texts.openings[g.opening]
 	}

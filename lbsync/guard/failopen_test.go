@@ -69,8 +69,8 @@ func TestShare(t *testing.T) {
 	r.wantHost(1, VerdictDown, "down")
 	r.say(pool.Down, 5)
 	r.serve("five may not", span(1, 10)...)
-	r.wantHost(1, VerdictHeld, "its entry says down, and it gets requests all the same: too many hosts are out at once (max_unavailable 40%)")
-	if p := r.decide().Preserving; p != "5 of 10: down or draining, and get requests all the same: too many hosts are out at once (max_unavailable 40%)" {
+	r.wantHost(1, VerdictHeld, "its entry has state down, but it still gets requests (fail-open): too many hosts are unavailable (max_unavailable 40%)")
+	if p := r.decide().Preserving; p != "5 of 10: down or draining, but still get requests (fail-open): too many hosts are unavailable (max_unavailable 40%)" {
 		t.Error(p)
 	}
 	r.say(pool.Up, 1)
@@ -135,7 +135,7 @@ func TestOthersMustAnswerFirst(t *testing.T) {
 		r.observe()
 		r.wantProbes("the other one is asked", 2)
 		r.serve("it has not answered", 1, 2)
-		r.wantHost(1, VerdictIn, string(state)+", and the others have yet to answer lbsync")
+		r.wantHost(1, VerdictIn, string(state)+", and the other hosts have not answered lbsync's probes yet")
 		if d := r.decide(); d.Preserving != "" || d.Hosts[0].Open {
 			t.Errorf("this is nothing to tell of: %+v", d)
 		}
@@ -145,7 +145,7 @@ func TestOthersMustAnswerFirst(t *testing.T) {
 		r.wantProbes("it is asked again", 2)
 		r.answer(false, 2)
 		r.serve("it has died", 1, 2)
-		r.wantHost(1, VerdictHeld, "gets requests all the same")
+		r.wantHost(1, VerdictHeld, "still gets requests")
 		r.say(pool.Up, 1)
 		r.pass(time.Minute)
 		r.wantProbes("all is well again")
@@ -186,7 +186,7 @@ func TestLastHostThatLeaves(t *testing.T) {
 	r.serve("two leave", 3)
 	r.say(pool.Drain, 3)
 	r.serve("all leave", 1, 2, 3)
-	r.wantHost(3, VerdictHeld, "its entry says drain, and it gets requests all the same: no other host is left")
+	r.wantHost(3, VerdictHeld, "its entry has state drain, but it still gets requests (fail-open): no other host is left")
 	r.lose(CauseDeleted, 1, 2)
 	r.serve("the last one", 3)
 	r.lose(CauseDeleted, 3)

@@ -31,7 +31,7 @@ func TestDampingDoubles(t *testing.T) {
 		r.want("removals pass", 2)
 		r.pass(time.Second)
 		r.list(1)
-		r.wantHost(1, VerdictDamped, "came and went more than 3 times within a minute")
+		r.wantHost(1, VerdictDamped, "flapping: joined and left more than 3 times within a minute")
 		r.wantTimes(1, r.now, r.now.Add(wait))
 		r.pass(wait - 1)
 		r.want("still waiting", 2)
@@ -155,8 +155,8 @@ func TestHeldHostThatComesBackIsNoDeparture(t *testing.T) {
 
 func TestADampedHostThatGoesIsOut(t *testing.T) {
 	for c, reason := range map[Cause]string{
-		CauseUnknown: "not listed any more", CauseDeleted: "deleted", CauseExpired: "lease expired",
-		CauseRejected: "its value is not usable", CauseEmptied: "its value is empty",
+		CauseUnknown: "no longer listed", CauseDeleted: "deleted", CauseExpired: "lease expired",
+		CauseRejected: "its value is invalid", CauseEmptied: "its value is empty",
 	} {
 		r := newRun(t, nil)
 		r.list(1, 2)

@@ -61,9 +61,9 @@ func TestLossOrderIsByAddress(t *testing.T) {
 		}
 		r.wantHost(n, VerdictOut, "lease expired")
 	}
-	r.wantHost(8, VerdictHeld, "lease expired, and no more may go (15% within 30s); stays until it is listed again")
+	r.wantHost(8, VerdictHeld, "lease expired, but the loss limit is reached (15% within 30s); kept until it is listed again")
 	r.wantHost(9, VerdictHeld, "lease expired")
-	if got := r.decide().Preserving; got != "2 of 17: leases expired beyond what may go (15% within 30s)" {
+	if got := r.decide().Preserving; got != "2 of 17: leases expired beyond the loss limit (15% within 30s)" {
 		t.Errorf("preserving: %q", got)
 	}
 }

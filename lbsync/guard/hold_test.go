@@ -75,7 +75,7 @@ func TestBadGrace(t *testing.T) {
 	begun := r.now
 	r.lose(CauseRejected, 1, 2, 3)
 	r.want("the last good servers stay", span(1, 5)...)
-	r.wantHost(1, VerdictHeld, "its value is not usable any more; the last good one serves for 1m0s")
+	r.wantHost(1, VerdictHeld, "its value is invalid; the last valid one is used for 1m0s")
 	r.wantTimes(1, begun, begun.Add(time.Minute))
 	r.pass(30 * time.Second)
 	r.cause["k3"] = CauseDeleted
@@ -83,8 +83,8 @@ func TestBadGrace(t *testing.T) {
 	r.want("a bad one is deleted", 1, 2, 4, 5)
 	r.pass(30 * time.Second)
 	r.want("then as expired", 2, 4, 5)
-	r.wantHost(1, VerdictOut, "its value is not usable any more for 1m0s")
-	r.wantHost(2, VerdictHeld, "its value is not usable any more for 1m0s, and no more may go")
+	r.wantHost(1, VerdictOut, "its value is invalid for 1m0s")
+	r.wantHost(2, VerdictHeld, "its value is invalid for 1m0s, but the loss limit is reached")
 	r.list(2)
 	r.wantHost(2, VerdictIn, "listed")
 }
@@ -96,7 +96,7 @@ func TestEmptiedValue(t *testing.T) {
 	r.lose(CauseEmptied, 1, 2, 3, 4)
 	r.pass(24 * time.Hour)
 	r.want("a day later", span(1, 5)...)
-	r.wantHost(1, VerdictHeld, "its value is empty; the last good one serves until there is a new one or the entry is removed")
+	r.wantHost(1, VerdictHeld, "its value is empty; the last valid one is used until a new one is set or the entry is removed")
 	r.cause["k1"], r.cause["k2"] = CauseDeleted, CauseExpired
 	r.observe()
 	r.want("removed and expired", 3, 4, 5)
@@ -117,12 +117,12 @@ func TestBadGraceThenExpired(t *testing.T) {
 func TestRemember(t *testing.T) {
 	r := newRun(t, nil)
 	r.g.Remember(r.now, []pool.Member{{Key: "", Server: hostServer(3)}, {Key: "", Server: hostServer(1)}, {Key: "", Server: hostServer(2)}})
-	r.wantHost(1, VerdictHeld, "earlier run; stays until the registry has answered")
+	r.wantHost(1, VerdictHeld, "previous run; kept until the registry responds")
 	r.pass(time.Hour)
 	r.want("nothing was heard", 1, 2, 3)
 	r.list(2, 4)
 	r.want("held", 1, 2, 3, 4)
-	r.wantHost(1, VerdictHeld, "earlier run and not listed; stays until it is listed again")
+	r.wantHost(1, VerdictHeld, "previous run and not listed; kept until it is listed again")
 	r.wantHost(2, VerdictIn, "listed")
 	r.wantProbes("not yet")
 	r.pass(30 * time.Second)
@@ -140,7 +140,7 @@ func TestUnreachable(t *testing.T) {
 	r.lose(CauseRejected, 2)
 	r.pass(31 * time.Second) // One second longer than until the probe of 1.
 	r.g.Contact(r.now, false)
-	if p := r.decide().Preserving; !strings.Contains(p, "not reachable") {
+	if p := r.decide().Preserving; !strings.Contains(p, "unreachable") {
 		t.Errorf("preserving: %q", p)
 	}
 	r.wantTimes(1, r.now.Add(-31*time.Second), time.Time{})

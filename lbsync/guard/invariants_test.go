@@ -253,7 +253,7 @@ func (m *model) checkExpiries(t *rapid.T, d Decision, pool map[netip.AddrPort]po
 
 // checkMinimum: what leaves neither on purpose, nor dead or unhealthy, nor as one of the last leaves min_servers.
 func (m *model) checkMinimum(t *rapid.T, step string) {
-	lasts := strings.Contains(m.last.Preserving, "the last ones")
+	lasts := strings.Contains(m.last.Preserving, "last remaining hosts")
 	if step == "release" || step == "answer" || step == "list" || step == "swap" || lasts || len(m.deleted) > 0 || m.p.MinServers == 0 {
 		return
 	}

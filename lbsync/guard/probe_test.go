@@ -45,7 +45,7 @@ func TestProbesSwitchedOff(t *testing.T) {
 	r.list(span(1, 20)...)
 	r.lose(CauseExpired, span(1, 5)...)
 	r.wantProbes("off")
-	r.wantHost(5, VerdictHeld, "stays until it is listed again, 10m0s are over or the operator")
+	r.wantHost(5, VerdictHeld, "kept until it is listed again, 10m0s pass or the operator")
 }
 
 // An address without an entry that was seen dead leaves for good, however few are left: the next to answer there may be anybody.

@@ -245,7 +245,7 @@ func (m *model) release(t *rapid.T) {
 	n := m.g.Release(m.now)
 	m.check(t, "release")
 	for _, h := range m.last.Hosts {
-		if h.Verdict == VerdictHeld && !strings.Contains(h.Reason, "no other host is left") && !strings.Contains(h.Reason, "and it gets requests") {
+		if h.Verdict == VerdictHeld && !strings.Contains(h.Reason, "no other host is left") && !strings.Contains(h.Reason, "but it still gets requests") {
 			t.Fatalf("%v is held after a release", h)
 		}
 	}

@@ -9,22 +9,22 @@ import (
 // What is said of hosts: what has happened and what ends it.
 const (
 	reasonListed  = "listed in the registry"
-	reasonDrain   = "its entry says drain"
-	reasonDown    = "its entry says down"
+	reasonDrain   = "its entry has state drain"
+	reasonDown    = "its entry has state down"
 	reasonDeleted = "deleted"
 	reasonOrdered = "drained by an operator"
 	// reasonAnnounced is of a host whose entry has gone for whatever cause.
-	reasonAnnounced  = "gone after it was drained or down"
+	reasonAnnounced  = "removed after it was drained or down"
 	reasonMoved      = "its entry moved to "
 	reasonExpired    = "lease expired"
 	reasonProbe      = "probe failed"
 	reasonReassigned = "another service has registered its address"
-	reasonEnded      = "its container, pod or machine has ended"
+	reasonEnded      = "its container, pod or machine has terminated"
 	reasonReleased   = "released by operator"
-	reasonGone       = "not listed any more"
-	reasonRejected   = "its value is not usable any more"
-	reasonEmptied    = "its value is empty; the last good one serves until there is a new one or the entry is removed"
-	reasonFallback   = "nothing else is left: serves until something is listed"
+	reasonGone       = "no longer listed"
+	reasonRejected   = "its value is invalid"
+	reasonEmptied    = "its value is empty; the last valid one is used until a new one is set or the entry is removed"
+	reasonFallback   = "no other host is left; used until a host is listed"
 )
 
 func causeReason(c Cause) string {
@@ -54,15 +54,15 @@ type texts struct {
 }
 
 func newTexts(p Policy) texts {
-	ends := "; stays until it is listed again"
+	ends := "; kept until it is listed again"
 	if p.Probe {
 		ends += ", a probe fails"
 	}
 	switch {
 	case p.MaxHold > 0 && p.Probe:
-		ends += ", " + p.MaxHold.String() + " are over without an answer"
+		ends += ", " + p.MaxHold.String() + " pass without a response"
 	case p.MaxHold > 0:
-		ends += ", " + p.MaxHold.String() + " are over"
+		ends += ", " + p.MaxHold.String() + " pass"
 	}
 	ends += " or the operator releases it"
 	limit := fmt.Sprintf("%.4g%% within %s", p.MaxLoss*100, p.LossWindow)
@@ -70,20 +70,20 @@ func newTexts(p Policy) texts {
 		limit += fmt.Sprintf(", min_servers %d", p.MinServers)
 	}
 	w := texts{
-		remembered:         "in the pool of an earlier run; stays until the registry has answered",
-		rememberedUnlisted: "in the pool of an earlier run and not listed" + ends,
-		overLimit:          ", and no more may go (" + limit + ")" + ends,
-		unknown:            "not listed any more and nothing tells why" + ends,
-		grace:              reasonRejected + "; the last good one serves for " + p.BadGrace.String(),
+		remembered:         "restored from the previous run; kept until the registry responds",
+		rememberedUnlisted: "restored from the previous run and not listed" + ends,
+		overLimit:          ", but the loss limit is reached (" + limit + ")" + ends,
+		unknown:            "no longer listed, cause unknown" + ends,
+		grace:              reasonRejected + "; the last valid one is used for " + p.BadGrace.String(),
 		graceOver:          reasonRejected + " for " + p.BadGrace.String(),
 		overdue:            "held for " + p.MaxHold.String(),
-		tooFew: fmt.Sprintf("held for %s, but min_servers is %d; stays until others are listed or the operator releases it",
+		tooFew: fmt.Sprintf("held for %s, but min_servers is %d; kept until other hosts are listed or the operator releases it",
 			p.MaxHold, p.MinServers),
 		limit: limit,
 		openings: map[opening]string{
 			openNoneLeft:   "no other host is left",
-			openTooManyOut: fmt.Sprintf("too many hosts are out at once (max_unavailable %.4g%%)", p.MaxUnavailable*100),
-			openUnproven:   "the others have yet to answer lbsync",
+			openTooManyOut: fmt.Sprintf("too many hosts are unavailable (max_unavailable %.4g%%)", p.MaxUnavailable*100),
+			openUnproven:   "the other hosts have not answered lbsync's probes yet",
 		},
 	}
 	if p.BadGrace <= 0 {
@@ -93,12 +93,12 @@ func newTexts(p Policy) texts {
 }
 
 func (w texts) damped(wait time.Duration) string {
-	return fmt.Sprintf("came and went more than %d times within a minute; comes back after it has stayed listed for %s",
+	return fmt.Sprintf("flapping: joined and left more than %d times within a minute; added again once it has stayed listed for %s",
 		flapsFree, wait)
 }
 
 func (w texts) last(why string) string {
-	return why + ", but no other host is left; stays until one is listed, a probe fails or the operator releases it"
+	return why + ", but no other host is left; kept until one is listed, a probe fails or the operator releases it"
 }
 
 // preserving sums up why hosts are held.
@@ -107,27 +107,27 @@ func (g *Guard) preserving() string {
 	if g.opening == openUnproven {
 		open = 0
 	}
-	unknown := "not listed and nothing tells why"
+	unknown := "not listed, cause unknown"
 	if g.view == 0 {
-		unknown = "in the pool of an earlier run"
+		unknown = "restored from the previous run"
 	}
 	var parts []string
 	for _, p := range []struct {
 		n    int
 		text string
 	}{
-		{n[stateExpired], "leases expired beyond what may go (" + g.texts.limit + ")"},
+		{n[stateExpired], "leases expired beyond the loss limit (" + g.texts.limit + ")"},
 		{n[stateUnknown], unknown},
-		{n[stateGrace], "values not usable any more"},
-		{n[stateLast], "the last ones, nothing else is listed"},
-		{open, "down or draining, and get requests all the same: " + g.texts.openings[g.opening]},
+		{n[stateGrace], "invalid values"},
+		{n[stateLast], "last remaining hosts, no others are listed"},
+		{open, "down or draining, but still get requests (fail-open): " + g.texts.openings[g.opening]},
 	} {
 		if p.n > 0 {
 			parts = append(parts, fmt.Sprintf("%d of %d: %s", p.n, g.size(), p.text))
 		}
 	}
 	if len(parts) > 0 && g.unreachable {
-		parts = append(parts, "the registry is not reachable and nothing is removed")
+		parts = append(parts, "the registry is unreachable, so no host is removed")
 	}
 	return strings.Join(parts, "; ")
 }

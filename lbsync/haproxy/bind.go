@@ -8,7 +8,7 @@ import (
 	"rollcall/lbsync/pool"
 )
 
-var errBind = errors.New("not [IP]:PORT")
+var errBind = errors.New("expected [IP]:PORT")
 
 // ParseBind reads an address to listen on and returns it in the form in which balancers write it. Without an IP, or with
 // *, it means all IPv4 addresses.

@@ -120,7 +120,7 @@ func (c *workerCache) complete(b *backend) []*serverLine {
 	for i, s := range b.servers {
 		var err error
 		if servers[i], err = s.withDefaults(defaults); err != nil {
-			c.addRefusal(b.name, "lbsync does not understand a default-server line")
+			c.addRefusal(b.name, "lbsync cannot parse a default-server line")
 		}
 	}
 	return servers
@@ -133,7 +133,7 @@ func (c *workerCache) takesServers(backend string) bool {
 
 // addRefusal records that a backend takes no servers by command.
 func (c *workerCache) addRefusal(backend, words string) {
-	c.refusals[backend] = fmt.Sprintf("backend %s takes no servers by command: %s", backend, shorten(words))
+	c.refusals[backend] = fmt.Sprintf("backend %s does not support dynamic servers: %s", backend, shorten(words))
 }
 
 // record records the effect of a change.

@@ -20,7 +20,7 @@ func TestFaultCheckFailsNowAndThen(t *testing.T) {
 		r.registry.Delete(prefix, name)
 		r.converged(t, "one")
 	}
-	if r.log.Has("refuses an entry") {
+	if r.log.Has("rejected an entry") {
 		t.Error("a good host was blamed")
 	}
 }

@@ -45,7 +45,7 @@ func TestCandidateThatHAProxyRefuses(t *testing.T) {
 	if readFile(t, r.config) != before || !r.old(t) {
 		t.Error("the file in place was replaced")
 	}
-	if !r.log.Has("change not applied", "step=check", "unable to find required default_backend") {
+	if !r.log.Has("failed to apply change", "step=check", "unable to find required default_backend") {
 		t.Error("the log does not say what HAProxy says")
 	}
 }

@@ -144,7 +144,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		SetStandings:  d.health.setStandings,
 		ForReload:     d.forReload,
 		Listeners:     d.listeners,
-		IncludeHint:   "have HAProxy load both (haproxy -f haproxy.cfg -f pools.cfg)",
+		IncludeHint:   "make HAProxy load both (haproxy -f haproxy.cfg -f pools.cfg)",
 		Hints:         lint.Hints{ServerLine: "server {{.Line}} check", Check: d.checkGeneration},
 	}, nil
 }

@@ -74,12 +74,12 @@ func (d *Driver) KeepServing(ctx context.Context, log *slog.Logger) {
 func logIgnored(log *slog.Logger, before, now map[string]string) map[string]string {
 	for name, reason := range now {
 		if before[name] == "" {
-			log.Warn("HAProxy's checks are ignored", "backend", name, "reason", reason)
+			log.Warn("ignoring HAProxy health checks", "backend", name, "reason", reason)
 		}
 	}
 	for name := range before {
 		if now[name] == "" {
-			log.Info("HAProxy's checks count again", "backend", name)
+			log.Info("no longer ignoring HAProxy health checks", "backend", name)
 		}
 	}
 	return now
@@ -229,7 +229,7 @@ func (k *healthKeeper) decide(name string, servers []checkedServer) (commands []
 	k.changed = k.changed || w.up != up || w.open != open || !maps.Equal(w.failing, failing)
 	delete(k.ignored, name)
 	if w.open > 0 {
-		k.ignored[name] = fmt.Sprintf("%d of %d fail HAProxy's health checks, and get requests all the same", w.open, len(w.wanted))
+		k.ignored[name] = fmt.Sprintf("%d of %d fail HAProxy's health checks, but still get requests (fail-open)", w.open, len(w.wanted))
 	}
 	return commands
 }

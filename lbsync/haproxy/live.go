@@ -73,7 +73,7 @@ func (d *Driver) change(ctx context.Context, want *parsedFile) (lbsync.SyncResul
 		}
 	}
 	for _, c := range p.required() {
-		reload = append(reload, fmt.Sprintf("server %s is not as it should be after its commands", c.ref))
+		reload = append(reload, fmt.Sprintf("server %s is not in the expected state after Runtime API commands", c.ref))
 	}
 	d.lastSeen = observation{worker, time.Now()}
 	d.health.update(want, worker, d.cache)
@@ -171,7 +171,7 @@ func (d *Driver) isDynamic(want *parsedFile, worker *runningWorker) bool {
 // Plan returns what Sync would do.
 func (d *Driver) Plan(ctx context.Context, file []byte) (lbsync.Plan, error) {
 	if d.runtime == nil {
-		return lbsync.Plan{ReloadReason: "every change is one, because lbsync.yaml gives no runtime_socket"}, nil
+		return lbsync.Plan{ReloadReason: "required for every change because runtime_socket is not set in lbsync.yaml"}, nil
 	}
 	want := d.parse(file)
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
@@ -184,7 +184,7 @@ func (d *Driver) Plan(ctx context.Context, file []byte) (lbsync.Plan, error) {
 		return lbsync.Plan{Running: true}, err
 	}
 	if want.generation == "" {
-		return lbsync.Plan{Running: true, ReloadReason: "every change is one, because the template does not name the generation"}, nil
+		return lbsync.Plan{Running: true, ReloadReason: "required for every change because the template does not set the generation"}, nil
 	}
 	return lbsync.Plan{Running: true, Commands: p.commands(), ReloadReason: reasons(p.reload)}, nil
 }

@@ -304,7 +304,7 @@ func TestStaticBackendReloads(t *testing.T) {
 	one, two := lbtest.NewBackend(t, "one", "127.0.0.2"), lbtest.NewBackend(t, "two", "127.0.0.3")
 	r := newLiveRig(t, func(s string) string { return withLines(s, "balance static-rr") }, one.Addr)
 	live := r.bring(t, one.Addr, two.Addr)
-	if !strings.Contains(live.ReloadReason, "takes no servers by command") || live.Dynamic {
+	if !strings.Contains(live.ReloadReason, "does not support dynamic servers") || live.Dynamic {
 		t.Errorf("%+v", live)
 	}
 	if err := r.reload(t); err != nil {

@@ -146,7 +146,7 @@ func reloadByMaster(ctx context.Context, path string) (int, error) {
 	master, patient := socket{path, commandTimeout}, socket{path, masterTimeout}
 	before, err := awaitMaster(ctx, master)
 	if err != nil {
-		return 0, fmt.Errorf("HAProxy's master: %w", err)
+		return 0, fmt.Errorf("HAProxy master: %w", err)
 	}
 	// If there is no answer, as after a lost connection, the list of processes shows the result.
 	reply, _ := patient.send(ctx, cmdReload)
@@ -187,7 +187,7 @@ func parseReload(reply string) error {
 	case strings.TrimSpace(reply) == "" || result == "Success=1":
 		return nil
 	case result == "Success=0":
-		return fmt.Errorf("HAProxy has not loaded the configuration: %s", shorten(strings.TrimPrefix(words, "--\n")))
+		return fmt.Errorf("HAProxy failed to load the configuration: %s", shorten(strings.TrimPrefix(words, "--\n")))
 	default:
 		return &replyError{command: cmdReload, reply: reply}
 	}
@@ -201,7 +201,7 @@ func awaitReload(ctx context.Context, master commandSender, before int) (int, er
 		now, err := readProcesses(ctx, master)
 		if err == nil && now.reloads != before {
 			if now.failed > 0 {
-				return 0, fmt.Errorf("HAProxy has not loaded the configuration: %d reloads in a row have failed", now.failed)
+				return 0, fmt.Errorf("HAProxy failed to load the configuration: %d consecutive reloads failed", now.failed)
 			}
 			if w, ok := now.newWorker(); ok {
 				return w.pid, nil

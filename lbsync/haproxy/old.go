@@ -42,9 +42,9 @@ func (d *Driver) oldWorkers(ctx context.Context, pid int) (old []oldWorker, inco
 		n, visible := siblings(procs.List(), pid)
 		switch {
 		case !visible:
-			incomplete = "HAProxy's old workers cannot be seen: give master_socket in lbsync.yaml"
+			incomplete = "cannot inspect old HAProxy workers: set master_socket in lbsync.yaml"
 		case n > 0:
-			incomplete = "old workers of HAProxy may have requests: they end by themselves, or give master_socket in lbsync.yaml"
+			incomplete = "old HAProxy workers may still have requests: wait for them to exit, or set master_socket in lbsync.yaml"
 		}
 		return make([]oldWorker, n), incomplete
 	}
@@ -55,7 +55,7 @@ func (d *Driver) oldWorkers(ctx context.Context, pid int) (old []oldWorker, inco
 	others := slices.DeleteFunc(slices.Clone(all), func(p process) bool { return p.pid == pid })
 	switch {
 	case err != nil:
-		incomplete = "HAProxy's old workers cannot be seen, its master does not answer at master_socket"
+		incomplete = "cannot inspect old HAProxy workers: the master is not responding on master_socket"
 	case len(others) == len(all):
 		incomplete = "the HAProxy at runtime_socket is not a worker of the master at master_socket"
 	}
@@ -66,7 +66,7 @@ func (d *Driver) oldWorkers(ctx context.Context, pid int) (old []oldWorker, inco
 	for _, w := range d.oldByPID {
 		old = append(old, w)
 		if !w.answered {
-			incomplete = "an old worker of HAProxy does not tell its requests"
+			incomplete = "an old HAProxy worker does not report its requests"
 		}
 	}
 	return old, incomplete

@@ -285,7 +285,7 @@ func unquote(word string) string {
 	return word
 }
 
-var errNotPlain = errors.New("not a server that commands can add")
+var errNotPlain = errors.New("server cannot be added through the Runtime API")
 
 // parseServer reads NAME ADDRESS OPTIONS. Everything has to be plain: a line with variables is left to the structure.
 func parseServer(words []string) (*serverLine, error) {

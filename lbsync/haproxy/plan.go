@@ -109,7 +109,7 @@ func structureDiffers(want, got string) string {
 	if got == "" {
 		return "HAProxy runs a configuration without a generation"
 	}
-	return fmt.Sprintf("HAProxy runs the structure %s, and the file has %s", got, want)
+	return fmt.Sprintf("HAProxy runs generation %s, but the file has %s", got, want)
 }
 
 // A planner makes a plan.
@@ -283,7 +283,7 @@ func (p *planner) replace(want *serverLine, got *runningServer, what string) {
 		return
 	}
 	if got.sessions > 0 || got.takesTraffic() && !p.hasAlternative(got) || !p.cache.takesServers(got.backend) || mayBeRefused(want, what) {
-		p.reload = append(p.reload, fmt.Sprintf("server %s has another %s", got.ref, what))
+		p.reload = append(p.reload, fmt.Sprintf("server %s: %s changed", got.ref, what))
 		return
 	}
 	delete(p.idsOf(got.backend), got.id)

@@ -62,7 +62,7 @@ func (r *rig) checkIsolation(t *testing.T) {
 		file := readFile(t, r.config)
 		return !strings.Contains(file, addr["bad"]) && strings.Contains(file, addr["api"]) && strings.Contains(file, addr["two"])
 	})
-	if n := strings.Count(r.log.String(), "the balancer refuses an entry"); n != 1 {
+	if n := strings.Count(r.log.String(), "load balancer rejected an entry"); n != 1 {
 		t.Errorf("it is logged %d times", n)
 	}
 	r.registry.Set(prefix, "bad", addr["bad"])

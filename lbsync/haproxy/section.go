@@ -125,15 +125,15 @@ func (t *Settings) checkBalancing(v *config.Validator) {
 	for _, name := range t.Services {
 		b, path := v.Service(name).Balancing, "$.services."+name
 		if b.Mode == config.ModeTCP && t.Bind != "" && t.Template == "" {
-			v.Fault(path+".mode", "mode: %s needs a frontend of your own: keep your haproxy.cfg, and leave out bind", config.ModeTCP)
+			v.Fault(path+".mode", "mode: %s needs your own frontend: keep your haproxy.cfg and omit bind", config.ModeTCP)
 		}
 		if b.From != "" && t.Bind != "" && t.Template == "" {
-			v.Fault(path+".from", "from needs a defaults section of your own: keep your haproxy.cfg, and leave out bind")
+			v.Fault(path+".from", "from needs your own defaults section: keep your haproxy.cfg and omit bind")
 		}
 		for _, line := range b.ExtraLines(extraKey) {
 			words := words(line)
 			if len(words) > 0 && beginsSection(words[0]) {
-				v.Fault(path+".extra."+extraKey, "extra: %q would begin another section", words[0])
+				v.Fault(path+".extra."+extraKey, "extra: %q would start a new section", words[0])
 			}
 		}
 	}

@@ -16,8 +16,8 @@ import (
 
 // Why something of HAProxy cannot be seen, and what helps.
 const (
-	reasonNoSocket = "HAProxy cannot be asked: give runtime_socket in lbsync.yaml"
-	reasonNoAnswer = "no HAProxy answers at runtime_socket"
+	reasonNoSocket = "cannot query HAProxy: set runtime_socket in lbsync.yaml"
+	reasonNoAnswer = "HAProxy is not responding on runtime_socket"
 )
 
 // readServers adds the servers of all workers to the result, also those that lbsync did not write.
@@ -39,7 +39,7 @@ func (d *Driver) readServers(ctx context.Context, result *lbsync.SyncResult, wan
 	case err != nil:
 		result.IncompleteReason = err.Error()
 	case at != "":
-		result.IncompleteReason = "HAProxy does not tell where server " + at + " sends requests: give it an address and a port"
+		result.IncompleteReason = "HAProxy does not report where server " + at + " sends requests: give it an address and a port"
 	}
 }
 

@@ -71,7 +71,7 @@ func TestSeenWithoutAGeneration(t *testing.T) {
 		t.Errorf("%+v", live)
 	}
 	plan, err := r.driver.Plan(t.Context(), r.render(t, "127.0.0.3:1"))
-	if err != nil || !plan.Running || !strings.Contains(plan.ReloadReason, "does not name the generation") {
+	if err != nil || !plan.Running || !strings.Contains(plan.ReloadReason, "does not set the generation") {
 		t.Errorf("%+v, %v", plan, err)
 	}
 	r.kill(t)

@@ -60,7 +60,7 @@ func (t *Settings) Validate(v *config.Validator, at string) {
 	v.Pace(at+".reloads", t.Pace)
 	v.Command(at+".check", t.Check)
 	if len(t.Check) > 0 && !t.Check.HasFile() {
-		v.Fault(at+".check", "check must contain \"{file}\", which stands for the candidate")
+		v.Fault(at+".check", "check must contain \"{file}\", the placeholder for the file to check")
 	}
 	if t.MasterSocket == "" || v.Given(at+".reload") {
 		v.Command(at+".reload", t.Reload)
@@ -76,7 +76,7 @@ func checkSocket(v *config.Validator, at, path string) {
 	case !filepath.IsAbs(path) || !pool.ConsistsOf(path, "/._-"):
 		v.Fault(at, "%s must be an absolute path of letters, digits, '.', '_', '-' and '/'", config.LastKey(at))
 	case len(path) > maxSocketLen:
-		v.Fault(at, "%s has %d bytes; HAProxy can bind to %d at most", config.LastKey(at), len(path), maxSocketLen)
+		v.Fault(at, "%s is %d bytes long; HAProxy's limit for socket paths is %d", config.LastKey(at), len(path), maxSocketLen)
 	default:
 		v.Unique(at, filepath.Clean(path))
 	}

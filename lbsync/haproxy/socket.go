@@ -29,7 +29,7 @@ const (
 )
 
 // errNotRunning means that no process listens at a socket.
-var errNotRunning = errors.New("no HAProxy answers")
+var errNotRunning = errors.New("HAProxy is not responding")
 
 // A replyError is an unexpected reply. It quotes the beginning.
 type replyError struct {
@@ -37,7 +37,7 @@ type replyError struct {
 }
 
 func (e *replyError) Error() string {
-	return fmt.Sprintf("%s: HAProxy says %q", e.command, shorten(e.reply))
+	return fmt.Sprintf("%s: HAProxy replied %q", e.command, shorten(e.reply))
 }
 
 // shorten cuts a text of HAProxy to a length that fits into an error.
@@ -81,7 +81,7 @@ func (s socket) send(ctx context.Context, command string, more ...string) (strin
 		return "", errNotRunning
 	}
 	if err != nil {
-		return "", fmt.Errorf("HAProxy's socket: %w", err)
+		return "", fmt.Errorf("HAProxy socket: %w", err)
 	}
 	defer func() { _ = conn.Close() }() // The reply was read already.
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
@@ -91,7 +91,7 @@ func (s socket) send(ctx context.Context, command string, more ...string) (strin
 		err = fmt.Errorf("%w: %w", lbsync.ErrBusy, err)
 	}
 	if err != nil {
-		return "", fmt.Errorf("HAProxy's socket: %s: %w", command, err)
+		return "", fmt.Errorf("HAProxy socket: %s: %w", command, err)
 	}
 	return reply, nil
 }
@@ -112,9 +112,9 @@ func exchange(conn *net.UnixConn, command string) (string, error) {
 	case err != nil:
 		return "", err
 	case len(reply) > maxReply:
-		return "", fmt.Errorf("an answer of more than %d bytes", maxReply)
+		return "", fmt.Errorf("response exceeds %d bytes", maxReply)
 	case reply != "" && !strings.HasSuffix(reply, "\n"):
-		return "", errors.New("the answer ends in the middle")
+		return "", errors.New("truncated response")
 	}
 	keepReplyBuffer(buffer) // Not after an error: the reply may have been endless.
 	return reply, nil
@@ -151,11 +151,11 @@ func keepReplyBuffer(b *bytes.Buffer) {
 // command, backslashes and quotes hide one, and << starts a payload.
 func checkCommand(command string) error {
 	if command == "" || len(command) > maxCommand {
-		return fmt.Errorf("a command of %d bytes is not for HAProxy", len(command))
+		return fmt.Errorf("invalid HAProxy command length: %d bytes", len(command))
 	}
 	for _, r := range command {
 		if !isPlain(r) && r != ' ' {
-			return fmt.Errorf("command %q has a character that is not for HAProxy", command)
+			return fmt.Errorf("HAProxy command %q contains an invalid character", command)
 		}
 	}
 	return nil

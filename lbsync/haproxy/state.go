@@ -231,7 +231,7 @@ func (t table) places(header string) ([]int, error) {
 	places := make([]int, len(t.columns))
 	for i, column := range t.columns {
 		if places[i] = slices.Index(names, column); places[i] < 0 {
-			return nil, fmt.Errorf("%s: no column %s", t.command, column)
+			return nil, fmt.Errorf("%s: missing column %s", t.command, column)
 		}
 	}
 	return places, nil
@@ -361,7 +361,7 @@ func (worker *runningWorker) readState(reply string) error {
 		}
 	})
 	if err == nil && seen != worker.count() {
-		err = fmt.Errorf("%s: %d servers, and %d in show stat", cmdState, seen, worker.count())
+		err = fmt.Errorf("%s: %d servers, but %d in show stat", cmdState, seen, worker.count())
 	}
 	return err
 }

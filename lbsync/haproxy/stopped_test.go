@@ -70,7 +70,7 @@ func TestStoppedHAProxy(t *testing.T) {
 	if file := readFile(t, r.config); strings.Contains(file, two.Addr) || !strings.Contains(file, one.Addr) {
 		t.Errorf("the file is\n%s", file)
 	}
-	if status := r.syncer.Status().Targets[0]; !status.Stopped || status.InSync || status.Error != "the balancer does not run" {
+	if status := r.syncer.Status().Targets[0]; !status.Stopped || status.InSync || status.Error != "the load balancer is not running" {
 		t.Errorf("the status is %+v", status)
 	}
 

@@ -194,8 +194,8 @@ func (d *Driver) checkGeneration(file []byte) error {
 	if d.runtime == nil || parseFile(file).generation != "" {
 		return nil
 	}
-	return errors.New("the file does not name its generation, so that every change is a reload, and lbsync cannot see HAProxy's servers; " +
-		"write \"set-var proc.rollcall_gen str({{.Generation}})\" as a line of the global section")
+	return errors.New("the file does not set its generation, so every change needs a reload and lbsync cannot inspect HAProxy's servers; " +
+		"add the line \"set-var proc.rollcall_gen str({{.Generation}})\" to the global section")
 }
 
 func (d *Driver) execute(view View) ([]byte, error) {

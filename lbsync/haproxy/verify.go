@@ -16,7 +16,7 @@ import (
 	"rollcall/lbsync/internal/procs"
 )
 
-var errNoWorker = errors.New("no new haproxy worker has come up")
+var errNoWorker = errors.New("no new HAProxy worker started")
 
 // verifyTimeout is longer than HAProxy tries to bind an address that is taken, which is 2 s, with time to spare for a
 // busy machine.
@@ -97,9 +97,9 @@ func notVerified(err error, generation, want string) error {
 		return err
 	}
 	if generation == "" {
-		return errors.New("HAProxy has not loaded the file: it needs -f for it, after that of your own file")
+		return errors.New("HAProxy has not loaded the file: pass it with -f, after the -f for your own configuration")
 	}
-	return fmt.Errorf("HAProxy has the generation %q, and the file has %q", generation, want)
+	return fmt.Errorf("HAProxy runs generation %q, but the file has %q", generation, want)
 }
 
 // A pidSet has the process ids of the HAProxy processes at one moment. True are those that have bound their addresses.

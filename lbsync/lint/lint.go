@@ -24,7 +24,7 @@ func Text(text []byte) error {
 	case len(text) > maxFileLen:
 		return fmt.Errorf("rendered file has more than %d bytes", maxFileLen)
 	case text[len(text)-1] != '\n':
-		return errors.New("rendered file does not end with a line feed")
+		return errors.New("rendered file does not end with a newline")
 	case !utf8.Valid(text):
 		return errors.New("rendered file is not UTF-8")
 	}

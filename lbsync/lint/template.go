@@ -52,7 +52,7 @@ type Hints struct {
 }
 
 // errNotInstalled means that the program of the check command is missing.
-var errNotInstalled = errors.New("the balancer is not installed")
+var errNotInstalled = errors.New("the load balancer is not installed")
 
 // sampleServers returns one server of each kind, with other addresses for each number. The first is up.
 func sampleServers(number int) []pool.Server {
@@ -101,7 +101,7 @@ func Try(b Balancer, services []string) error {
 			err = cmp.Or(Text(text), Servers(text, pools))
 		}
 		if err != nil {
-			return fmt.Errorf("%s template, tried with %d servers: %w", b.Kind(), n, err)
+			return fmt.Errorf("%s template, tested with %d servers: %w", b.Kind(), n, err)
 		}
 	}
 	return nil
@@ -147,7 +147,7 @@ func (t Template) checkStates() error {
 		ip := sampleServers(i)[1].Addr.Addr().String()
 		for _, state := range []pool.State{pool.Drain, pool.Down} {
 			if up := lines[pool.Up][ip]; up != nil && slices.Equal(lines[state][ip], up) {
-				return fmt.Errorf("%s: a server with \"state\":%q has the same line as one that is up, and goes on to get requests; write %s",
+				return fmt.Errorf("%s: a server with \"state\":%q has the same line as one that is up, so it still gets requests; write %s",
 					name, state, t.Hints.ServerLine)
 			}
 		}
@@ -190,10 +190,10 @@ func (t Template) checkSample(ctx context.Context, what string, pools []pool.Poo
 	}
 	for words, line := range t.Hints.Refusals {
 		if strings.Contains(err.Error(), words) {
-			return fmt.Errorf("%s refuses what the template makes of %s; %s (%w)", t.Kind(), what, line, err)
+			return fmt.Errorf("%s rejects the template's output for %s; %s (%w)", t.Kind(), what, line, err)
 		}
 	}
-	return fmt.Errorf("%s refuses what the template makes of %s: %w", t.Kind(), what, err)
+	return fmt.Errorf("%s rejects the template's output for %s: %w", t.Kind(), what, err)
 }
 
 // writeSample writes a file beside the target's, where the balancer can read it, or else into the directory for temporary files.

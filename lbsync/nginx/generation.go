@@ -139,9 +139,9 @@ func (m marker) block() string {
 
 func (m marker) includeHint() string {
 	if m.Stream {
-		return "have nginx include it inside stream"
+		return "include it in nginx's stream block"
 	}
-	return "have nginx include it inside http, as it does with /etc/nginx/conf.d/*.conf"
+	return "include it in nginx's http block, like /etc/nginx/conf.d/*.conf"
 }
 
 // ask asks once, on a new connection.

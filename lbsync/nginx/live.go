@@ -11,7 +11,7 @@ import (
 	"rollcall/lbsync"
 )
 
-var errNoGeneration = errors.New("the file carries no generation")
+var errNoGeneration = errors.New("the file has no generation marker")
 
 // Sync asks nginx, on new connections, for the generation that it serves. It changes nothing, because nginx needs a
 // reload for every change. If Verify is not set, it only looks at the old workers.
@@ -25,7 +25,7 @@ func (d *Driver) Sync(ctx context.Context, file []byte) (lbsync.SyncResult, erro
 	result := lbsync.SyncResult{OldWorkers: len(found.leaving), RunsFile: visible}
 	result.OldTraffic, result.IncompleteReason = d.workers.traffic(found)
 	if !visible {
-		result.IncompleteReason = "no process of nginx can be seen, so old workers may have requests"
+		result.IncompleteReason = "no nginx process is visible, so old workers may still have requests"
 	}
 	if d.conf.Verify == "" {
 		result.FileUnknown = true
@@ -43,7 +43,7 @@ func (d *Driver) Sync(ctx context.Context, file []byte) (lbsync.SyncResult, erro
 		return result, nil
 	}
 	if err != nil {
-		return result, fmt.Errorf("ask nginx for its generation: %w", err)
+		return result, fmt.Errorf("query nginx for its generation: %w", err)
 	}
 	result.Running, result.RunsFile, result.ReloadReason = true, true, generationMismatch(served, wanted)
 	return result, nil
@@ -58,10 +58,10 @@ func (d *Driver) Plan(ctx context.Context, file []byte) (lbsync.Plan, error) {
 	plan := lbsync.Plan{Running: len(findProcesses(d.main).workers) > 0}
 	inPlace, err := os.ReadFile(d.conf.Config)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return plan, fmt.Errorf("file in place: %w", err)
+		return plan, fmt.Errorf("read installed file: %w", err)
 	}
 	if !bytes.Equal(inPlace, file) {
-		plan.ReloadReason = "the file in place is another one"
+		plan.ReloadReason = "the installed file differs"
 	}
 	return plan, nil
 }

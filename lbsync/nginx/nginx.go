@@ -144,7 +144,7 @@ var readOnlyPath = regexp.MustCompile(`\[emerg\] (?:\d+#\d+: )?(?:open|mkdir|cho
 func (d *Driver) Reload(ctx context.Context) (lbsync.Verify, error) {
 	file, err := os.ReadFile(d.conf.Config)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("file in place: %w", err)
+		return nil, fmt.Errorf("read installed file: %w", err)
 	}
 	r := &reload{main: d.main, before: findProcesses(d.main), marker: d.marker, log: d.openErrorLog()}
 	d.workers.update(r.before)

@@ -18,7 +18,7 @@ import (
 // nginx does not report what its old workers do. This file finds out from the file that each of them has loaded, and from its sockets.
 
 const (
-	reasonUnknownWorkers = "workers of nginx from before lbsync's start may have requests: they end by themselves"
+	reasonUnknownWorkers = "nginx workers that started before lbsync may still have requests: wait for them to exit"
 	// maxFiles is how many files are remembered that nginx may have loaded.
 	maxFiles = 8
 )
@@ -244,7 +244,7 @@ func (d *Driver) Cut(_ context.Context, addr netip.AddrPort) (n int, err error) 
 
 func (w *worker) cut(pid int, addr netip.AddrPort) (n int, err error) {
 	if w.config.foreign[addr] {
-		return 0, errors.New("another file of nginx has the address, too")
+		return 0, errors.New("another nginx configuration file also uses the address")
 	}
 	sockets, err := procs.Sockets(pid)
 	if errors.Is(err, os.ErrNotExist) {

@@ -220,7 +220,7 @@ func TestReloadThatTheMasterRefuses(t *testing.T) {
 	r.registry.Set(prefix, "fe2", two.Addr)
 	lbtest.Eventually(t, 5*time.Second, "verify fails", func() bool { return r.failures(lbsync.StepVerify) >= 1 })
 	lbtest.Eventually(t, 5*time.Second, "nginx is quoted", func() bool {
-		return r.log.Has("has not exchanged its workers", "bind() to "+one.Addr+" failed", "still could not bind()")
+		return r.log.Has("has not replaced its workers", "bind() to "+one.Addr+" failed", "still could not bind()")
 	})
 	if readFile(t, r.config) != good || !r.only(t, "one") {
 		t.Error("the good file is not back or not served")

@@ -62,7 +62,7 @@ func TestRefusedEntryIsIsolated(t *testing.T) {
 	if stats := r.syncer.Stats().Services[1]; stats.Rejected[pool.ReasonRefused] != 1 || stats.Rejections[pool.ReasonRefused] != 1 {
 		t.Errorf("counted are %v now, %v in all", stats.Rejected, stats.Rejections)
 	}
-	if !r.log.Has("ERROR", "the balancer refuses an entry", "service=frontends", "key=bad", `does not support parameter`) {
+	if !r.log.Has("ERROR", "load balancer rejected an entry", "service=frontends", "key=bad", `does not support parameter`) {
 		t.Error("the log does not name the entry")
 	}
 

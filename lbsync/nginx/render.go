@@ -45,7 +45,7 @@ func (d *Driver) Render(pools []pool.Pool) ([]byte, error) {
 		return nil, fmt.Errorf("template: %w", err)
 	}
 	if len(bytes.TrimSpace(out.Bytes())) == 0 {
-		return nil, errors.New("template: it yields nothing")
+		return nil, errors.New("template: output is empty")
 	}
 	draft, err := d.marker.write(out.Bytes(), "")
 	if err != nil {

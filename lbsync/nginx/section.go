@@ -63,27 +63,27 @@ func (t *Settings) checkBalancing(v *config.Validator) {
 		b, path := v.Service(name).Balancing, "$.services."+name
 		upstream := upstreamName(name, b)
 		if owner, taken := owners[upstream]; taken {
-			v.Fault(path+".upstream", "upstream %q is that of service %q, too", upstream, owner)
+			v.Fault(path+".upstream", "upstream %q is already used by service %q", upstream, owner)
 		}
 		owners[upstream] = name
 		if directory, many := strings.CutSuffix(v.Service(name).Prefix, config.AnyDirectory); many && b.Upstream != "" {
-			v.Fault(path+".upstream", "upstream is for one service, and there is one for each directory of %s", directory)
+			v.Fault(path+".upstream", "upstream applies to a single service, but each directory of %s is a service", directory)
 		}
 		if first := t.Services[0]; isTCP(b) != isTCP(v.Service(first).Balancing) {
-			v.Fault(path+".mode", "mode must be that of service %q, which is in the same file of nginx: write two files", first)
+			v.Fault(path+".mode", "mode must match that of service %q in the same nginx file; otherwise use two files", first)
 		}
 		if b.HTTPCheck != nil {
-			v.Fault(path+".http_check", "http_check: nginx has no health checks; leave it out, and nginx avoids servers that fail requests")
+			v.Fault(path+".http_check", "http_check: nginx has no active health checks; remove it, and nginx avoids servers whose requests fail")
 		}
 		if b.TLS != nil {
 			v.Fault(path+".tls", "tls: in nginx, write \"proxy_pass https://%s\" in your own location instead", upstream)
 		}
 		if b.Cookie != "" {
-			v.Fault(path+".cookie", "cookie: nginx cannot do that; use \"balance: %s\" instead", config.Source)
+			v.Fault(path+".cookie", "cookie: sticky sessions by cookie are not supported for nginx; use \"balance: %s\" instead", config.Source)
 		}
 		for _, line := range b.ExtraLines(extraKey) {
 			if !directiveForm.MatchString(line) {
-				v.Fault(path+".extra."+extraKey, "extra: %q is not one directive of an upstream block, like \"keepalive 32;\"", line)
+				v.Fault(path+".extra."+extraKey, "extra: %q must be a single upstream directive, like \"keepalive 32;\"", line)
 			}
 		}
 	}

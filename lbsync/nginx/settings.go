@@ -46,7 +46,7 @@ func (t *Settings) Validate(v *config.Validator, at string) {
 	v.Pace(at+".reloads", t.Pace)
 	v.Command(at+".check", t.Check)
 	if len(t.Check) > 0 && !t.Check.HasFile() && t.Check.Program("nginx") < 0 {
-		v.Fault(at+".check", "check must call nginx, or contain \"{file}\", which stands for the candidate")
+		v.Fault(at+".check", "check must call nginx or contain \"{file}\", the placeholder for the file to check")
 	}
 	v.Command(at+".reload", t.Reload)
 }

@@ -13,7 +13,7 @@ import (
 	"rollcall/lbsync/internal/procs"
 )
 
-var errSameWorkers = errors.New("nginx has not exchanged its workers")
+var errSameWorkers = errors.New("nginx has not replaced its workers")
 
 const (
 	masterTitle = "nginx: master process"
@@ -109,7 +109,7 @@ func (r *reload) wait(ctx context.Context) error {
 		return nil
 	}
 	if words := r.log.newErrors(r.before.masters()); len(words) > 0 {
-		return fmt.Errorf("%w; its error log says %q", r.lastErr, words)
+		return fmt.Errorf("%w; nginx error log: %q", r.lastErr, words)
 	}
 	return r.lastErr
 }
@@ -140,7 +140,7 @@ func (r *reload) serves(ctx context.Context) error {
 	}
 	served, _, err := r.marker.askAll(ctx, r.wanted)
 	if err != nil {
-		return fmt.Errorf("ask nginx for its generation: %w", err)
+		return fmt.Errorf("query nginx for its generation: %w", err)
 	}
 	if trouble := generationMismatch(served, r.wanted); trouble != "" {
 		return fmt.Errorf("nginx %s; is the file included in its %s block?", trouble, r.marker.block())

@@ -108,7 +108,7 @@ func (d *Driver) checkWrapped(ctx context.Context, path string) (err error) {
 	}
 	candidate, err := filepath.Abs(path)
 	if err != nil {
-		return fmt.Errorf("candidate: %w", err)
+		return fmt.Errorf("write candidate file: %w", err)
 	}
 	dir, err := makeCheckDir(candidate)
 	if err != nil {

@@ -40,7 +40,7 @@ func parseJSON(value string, defaultPort uint16) (Server, error) {
 // An object is a JSON object with its values not yet decoded.
 type object map[string]json.RawMessage
 
-var errNotObject = errors.New("not one JSON object with unique fields")
+var errNotObject = errors.New("not a single JSON object with unique fields")
 
 func splitObject(value string) (object, error) {
 	dec := json.NewDecoder(strings.NewReader(value))

@@ -59,9 +59,10 @@ func Reasons() []Reason {
 func (r Reason) Help() string {
 	switch r {
 	case ReasonKey:
-		return "a key has letters, digits and ._:@+=~[]- and at most 1024 bytes"
+		return "a key may contain only letters, digits and ._:@+=~[]- and be at most 1024 bytes long"
 	case ReasonEmpty, ReasonTooLong, ReasonSyntax:
-		return "write 10.0.1.1:8080, [2001:db8::1]:8080 or {\"addr\":\"10.0.1.1\",\"port\":8080}; an address has no space inside, and a host name needs a dot"
+		return "write 10.0.1.1:8080, [2001:db8::1]:8080 or {\"addr\":\"10.0.1.1\",\"port\":8080}; " +
+			"an address must not contain spaces, and a host name needs a dot"
 	case ReasonSeveral:
 		return "the value has several addresses, as \"hostname -I\" prints them: write one, or use {ip} with \"registry register\""
 	case ReasonURL:
@@ -69,25 +70,26 @@ func (r Reason) Help() string {
 	case ReasonJSON:
 		return "write one JSON object, like {\"addr\":\"10.0.1.1\",\"port\":8080}"
 	case ReasonField:
-		return "a field has a wrong type or is out of range, see docs/lbsync-yaml.md#values"
+		return "a field has the wrong type or is out of range; see docs/lbsync-yaml.md#values"
 	case ReasonPort:
-		return "a port is a number from 1 to 65535, and the same wherever it is given"
+		return "the port must be a number from 1 to 65535, and must match if it is given twice"
 	case ReasonNoPort:
 		return "write the port: 10.0.1.1:8080 or [2001:db8::1]:8080; or give the service a port in lbsync.yaml"
 	case ReasonAddress:
-		return "write an address that the balancers can reach: not 0.0.0.0, link-local, multicast, reserved or a cloud's metadata service"
+		return "write an address that the load balancers can reach: not 0.0.0.0, link-local, multicast, reserved or a cloud metadata service"
 	case ReasonHostName:
-		return "write an IP address, or give the service host_names: true in lbsync.yaml"
+		return "write an IP address, or set host_names: true for the service in lbsync.yaml"
 	case ReasonHost:
-		return "the name must lead to an address that the balancers can reach"
+		return "the host name must resolve to an address that the load balancers can reach"
 	case ReasonOwn:
-		return "a balancer of this machine, lbsync or the registry listens there: write the address of the host's own service; to balance the registry's nodes, give the service registry_nodes: true in lbsync.yaml"
+		return "a local load balancer, lbsync or the registry listens on this address: write the address of the host's own service; " +
+			"to load-balance the registry nodes, set registry_nodes: true for the service in lbsync.yaml"
 	case ReasonDuplicate:
 		return "another entry has this address: remove one of them"
 	case ReasonFull:
-		return "remove entries that are no hosts, or raise the service's max_servers in lbsync.yaml"
+		return "remove entries that are not hosts, or raise the service's max_servers in lbsync.yaml"
 	case ReasonRefused:
-		return "\"registry lbsync explain KEY\" tells what the balancer says"
+		return "\"registry lbsync explain KEY\" shows the load balancer's error"
 	}
 	return ""
 }

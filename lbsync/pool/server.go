@@ -83,7 +83,7 @@ func (s Server) Value() string {
 		addr, s.Addr.Port(), s.Weight, state, s.Backup, s.MaxConn, int(s.SlowStart / time.Second), s.Zone, s.InstanceID, s.Tags.Map(), s.Ended,
 	})
 	if err != nil {
-		panic("lbsync: a server always has a JSON form: " + err.Error())
+		panic("lbsync: failed to encode server: " + err.Error())
 	}
 	return string(text)
 }

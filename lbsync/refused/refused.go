@@ -162,7 +162,7 @@ func (l *List) record(refused map[place]refusal, snapshots []follow.Snapshot) {
 		r.trials, r.tryAt = 1, r.Since.Add(l.Retry(1))
 		known[at] = r
 		l.Services[at.service].CountRejection(pool.ReasonRefused)
-		l.Log.Error("the balancer refuses an entry, the others go on",
+		l.Log.Error("load balancer rejected an entry; continuing with the others",
 			"service", r.Service, "key", text.Shorten(r.Key), "addr", r.Addr, "error", r.Error)
 	}
 	l.set(known)

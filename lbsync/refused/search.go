@@ -19,7 +19,7 @@ const (
 	searchPause = time.Minute
 )
 
-var errManyRefused = fmt.Errorf("more entries may be refused than %d checks can find", maxSearchChecks)
+var errManyRefused = fmt.Errorf("could not find all rejected entries within %d configuration checks", maxSearchChecks)
 
 // A search finds the servers for which a balancer refuses pools.
 type search struct {

@@ -62,7 +62,7 @@ func (l *List) Tried(err error) bool {
 	case !known:
 		return false
 	case err == nil:
-		l.Log.Info("the balancer accepts the entry now", "service", r.Service, "key", text.Shorten(r.Key), "addr", r.Addr)
+		l.Log.Info("load balancer now accepts the entry", "service", r.Service, "key", text.Shorten(r.Key), "addr", r.Addr)
 		delete(l.entries, l.trial.of)
 		l.set(l.entries)
 		return true

@@ -32,7 +32,7 @@ func (a Absence) Key(root string) string {
 func (a Absence) Text() string {
 	text, err := json.Marshal(a)
 	if err != nil {
-		panic("an absence always has a JSON form: " + err.Error())
+		panic("failed to encode absence record: " + err.Error())
 	}
 	return string(text)
 }
@@ -40,7 +40,7 @@ func (a Absence) Text() string {
 // ParseAbsence reads an absence from the registry.
 func ParseAbsence(text string) (a Absence, err error) {
 	if err = json.Unmarshal([]byte(text), &a); err == nil && (a.Name == "" || a.Since.IsZero()) {
-		err = errors.New("not an absence")
+		err = errors.New("invalid absence record")
 	}
 	return a, err
 }

@@ -143,7 +143,8 @@ func (r *Reporter) Leave(ctx context.Context, config string) {
 	}
 	delete(r.members, config)
 	if err != nil && m != nil {
-		r.Log.Warn("failed to leave; waits may need this load balancer until it is forgotten", "command", "registry balancers --forget "+m.Label(), "error", err)
+		r.Log.Warn("failed to deregister load balancer; waits may block on it until it is forgotten",
+			"command", "registry balancers --forget "+m.Label(), "error", err)
 	}
 }
 

@@ -36,7 +36,7 @@ func (h Host) MarshalText() ([]byte, error) {
 	return append(append(b, ' '), h.Hash...), nil
 }
 
-var errHost = errors.New("not a host of a report")
+var errHost = errors.New("invalid host line in report")
 
 // UnmarshalText reads the one-line form.
 func (h *Host) UnmarshalText(text []byte) error {
@@ -105,15 +105,15 @@ const (
 func (s UnwantedTraffic) Describe() string {
 	switch s {
 	case FromOtherBackend:
-		return "still serves it in another backend: remove it there, too"
+		return "still serves it in another backend; remove it there too"
 	case FromOldWorker:
 		return "an old worker may still send it requests"
 	case FromFile:
-		return "its file still has it, so a reload would bring it back"
+		return "its configuration file still has it, so a reload would bring it back"
 	case FromStickyClients:
-		return "clients that stick to it still come while it drains: use registry drain --down"
+		return "sticky sessions still reach it while it drains; use registry drain --down"
 	case FromFailOpen:
-		return "still serves it, because too few others work"
+		return "still serves it because too few other hosts are healthy"
 	}
 	return ""
 }

@@ -40,7 +40,7 @@ func (m Member) Key(root string) string { return path.Join(MemberDir(root), m.La
 func (m Member) Text() string {
 	text, err := json.Marshal(m)
 	if err != nil {
-		panic("a member always has a JSON form: " + err.Error())
+		panic("failed to encode member record: " + err.Error())
 	}
 	return string(text)
 }
@@ -48,7 +48,7 @@ func (m Member) Text() string {
 // ParseMember reads a member from the registry.
 func ParseMember(text string) (m Member, err error) {
 	if err = json.Unmarshal([]byte(text), &m); err == nil && (m.ID == "" || m.Name == "") {
-		err = errors.New("not a member")
+		err = errors.New("invalid member record")
 	}
 	return m, err
 }

@@ -97,14 +97,14 @@ const maxReportLen = 800 << 10
 func (r Report) Text() string {
 	text, err := json.Marshal(r)
 	if err != nil {
-		panic("a report always has a JSON form: " + err.Error())
+		panic("failed to encode report: " + err.Error())
 	}
 	if len(text) > maxReportLen && (r.Standby != nil || r.Unchecked != nil) { // They matter less than the hosts.
 		r.Standby, r.Unchecked = nil, nil
 		return r.Text()
 	}
 	if len(text) > maxReportLen && r.Hosts != nil {
-		r.IncompleteReason = fmt.Sprintf("%d hosts are too many for a report", len(r.Hosts))
+		r.IncompleteReason = fmt.Sprintf("too many hosts for a report (%d)", len(r.Hosts))
 		r.Version, r.Complete, r.Checked, r.Hosts, r.Failing, r.Replicas, r.CheckFailed, r.Duplicates = 2, false, false, nil, nil, nil, nil, nil
 		return r.Text()
 	}

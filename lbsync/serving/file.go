@@ -13,7 +13,7 @@ import (
 // again, brings hosts back that were removed. So a host is gone only when the file in place says so as well.
 
 // ReasonOldFile is why a balancer may get hosts back that it does not have.
-const ReasonOldFile = "the file in place is an older one: until lbsync has replaced it, a reload may bring hosts back"
+const ReasonOldFile = "the installed file is out of date: until lbsync replaces it, a reload may bring hosts back"
 
 // AddFile adds the hosts of an older file that get less by the present pools. Known is false if nobody knows the file's pools. The view must
 // be a new one that nobody has a copy of.

@@ -102,7 +102,7 @@ func ofProcess(p procs.Process) (l Launch, ok bool) {
 	case hasUnit:
 		l.variables, l.unread = u.variables, u.unread
 	default:
-		l.unread = fmt.Errorf("the variables of HAProxy's process cannot be read: %w", err)
+		l.unread = fmt.Errorf("failed to read the environment of the HAProxy process: %w", err)
 	}
 	return l, true
 }
@@ -172,7 +172,7 @@ func (l Launch) Variables(configuration string) (values []string, err error) {
 	}
 	reason := l.unread
 	if l.From == "" {
-		reason = errors.New("no HAProxy with these files runs here, and no unit would start one")
+		reason = errors.New("found no running HAProxy and no systemd unit that uses these files")
 	}
 	if len(unknown) > 0 && reason != nil {
 		err = fmt.Errorf("the configuration uses %s, which is not set here: %w", strings.Join(unknown, ", "), reason)

@@ -34,7 +34,7 @@ func (w *Wait) Look(unbound []netip.AddrPort, now time.Time) {
 		*w = Wait{}
 		return
 	}
-	w.missing, w.Err = missing, fmt.Errorf("the balancer cannot bind %s now: the address is not on this machine", missing[0])
+	w.missing, w.Err = missing, fmt.Errorf("the load balancer cannot bind %s: the address is not assigned to this machine", missing[0])
 }
 
 // End ends the wait if all addresses are back, and tells whether it has.

@@ -43,7 +43,7 @@ func (p *parser) next(form *regexp.Regexp) string {
 // block reads directives up to the end of the block or the file.
 func (p *parser) block(depth int) (found []*Directive, err error) {
 	if depth > maxDepth {
-		return nil, fmt.Errorf("%s has more than %d blocks within each other", p.file.Path, maxDepth)
+		return nil, fmt.Errorf("%s has blocks nested more than %d deep", p.file.Path, maxDepth)
 	}
 	for d := (&Directive{File: p.file}); ; {
 		switch word := p.next(token); {

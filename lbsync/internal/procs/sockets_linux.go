@@ -119,7 +119,7 @@ func dumpTCP(family uint8, f func(*tcpSocket)) error {
 			case unix.NLMSG_DONE:
 				return nil
 			case unix.NLMSG_ERROR:
-				return errors.New("the kernel refuses sock_diag")
+				return errors.New("the kernel rejected the sock_diag request")
 			}
 			var s tcpSocket
 			if err := s.decode(m.Data); err != nil {
@@ -138,7 +138,7 @@ func (s *tcpSocket) decode(data []byte) error {
 	for at+unix.SizeofRtAttr <= len(data) {
 		size, kind := int(binary.NativeEndian.Uint16(data[at:])), binary.NativeEndian.Uint16(data[at+2:])
 		if size < unix.SizeofRtAttr || at+size > len(data) {
-			return errors.New("invalid attribute in a reply of sock_diag")
+			return errors.New("invalid attribute in sock_diag reply")
 		}
 		if kind == diagInfo {
 			// Other kernels have fewer or more fields. The struct has padding, which binary.Decode would skip.
