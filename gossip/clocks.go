@@ -65,7 +65,7 @@ func (n *Node) Clock() error {
 	if farthest < 0 {
 		direction = "ahead of"
 	}
-	return fmt.Errorf("the clock of this machine is %v %s those of other nodes; set it", farthest.Abs().Round(time.Minute), direction)
+	return fmt.Errorf("clock skew: this machine's clock is %v %s the other nodes' clocks; synchronize it (NTP)", farthest.Abs().Round(time.Minute), direction)
 }
 
 // followClock logs when this machine's clock begins or ceases to seem wrong, until the context ends.
@@ -76,7 +76,7 @@ func (n *Node) followClock(ctx context.Context) {
 		case err != nil && !wrong:
 			n.log.Error("this node is not ready", "error", err)
 		case err == nil && wrong:
-			n.log.Info("the clock of this machine is right again")
+			n.log.Info("clock skew resolved")
 		}
 		wrong = err != nil
 	}

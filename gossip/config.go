@@ -97,15 +97,15 @@ type Config struct {
 func (c *Config) validate() error {
 	switch {
 	case c.Name == "" || len(c.Name) > 128:
-		return errors.New("gossip: a node's name has 1 to 128 bytes")
+		return errors.New("gossip: the node name must be 1 to 128 bytes long")
 	case len(c.Cluster) > memberlist.LabelMaxSize:
-		return fmt.Errorf("gossip: the cluster's name is longer than %d bytes", memberlist.LabelMaxSize)
+		return fmt.Errorf("gossip: the cluster name is longer than %d bytes", memberlist.LabelMaxSize)
 	case c.State == nil || c.Log == nil:
 		return errors.New("gossip: State and Log are required")
 	case c.State.Author() == 0:
 		return errors.New("gossip: the author id must not be 0")
 	case c.Listen == "" && c.Transport == nil:
-		return errors.New("gossip: no address to listen on")
+		return errors.New("gossip: a listen address is required")
 	}
 	for _, d := range []time.Duration{c.DigestInterval, c.RejoinInterval, c.KeyInterval, c.AloneAfter, c.JoinWait, c.Settle} {
 		if d < 0 {
@@ -113,7 +113,7 @@ func (c *Config) validate() error {
 		}
 	}
 	if c.NeedsPeer && len(c.Seeds) == 0 {
-		return errors.New("gossip: a node that needs a peer needs seeds")
+		return errors.New("gossip: seeds are required for a node that must sync from a peer")
 	}
 	for _, s := range c.Seeds {
 		if _, _, err := splitAddr(s); err != nil {
@@ -155,7 +155,7 @@ func splitAddr(addr string) (host string, port int, err error) {
 	}
 	p, err := strconv.ParseUint(digits, 10, 16)
 	if err != nil {
-		return "", 0, fmt.Errorf("%q has no port in digits", addr)
+		return "", 0, fmt.Errorf("%q: the port must be a number", addr)
 	}
 	return host, int(p), nil
 }

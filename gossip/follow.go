@@ -108,10 +108,10 @@ func (n *Node) logChange(before, after entry) {
 	switch {
 	case after.Self:
 	case !after.Status.isLive() && (!known || before.Status.isLive()):
-		log.Info("member is gone", "status", after.Status.String())
+		log.Info("member left or failed", "status", after.Status.String())
 	case after.Status.isLive() && (!known || !before.Status.isLive()):
 		log.Info("member joined")
 	case after.Author != before.Author:
-		log.Info("member has started again")
+		log.Info("member restarted")
 	}
 }

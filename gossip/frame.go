@@ -80,31 +80,31 @@ func decodeFrame(b []byte) (frame, error) {
 	case len(b) > maxFrame:
 		return frame{}, errors.New("message: too long")
 	case b[0] != plainFrame && b[0] != numberedFrame:
-		return frame{}, fmt.Errorf("message: version %d is unknown", b[0])
+		return frame{}, fmt.Errorf("message: unsupported version %d", b[0])
 	}
 	f := frame{kind: frameKind(b[1]), author: binary.BigEndian.Uint64(b[2:]), body: b[frameHead:]}
 	if b[0] == numberedFrame {
 		if len(f.body) < numberedHead {
-			return frame{}, errors.New("message: no number")
+			return frame{}, errors.New("message: missing sequence number")
 		}
 		f.to, f.number = binary.BigEndian.Uint64(f.body), binary.BigEndian.Uint64(f.body[8:])
 		f.clock, f.clusterID = int64(binary.BigEndian.Uint64(f.body[16:])), binary.BigEndian.Uint64(f.body[24:])
 		f.body = f.body[numberedHead:]
 		if f.to == 0 {
-			return frame{}, errors.New("message: no receiver")
+			return frame{}, errors.New("message: missing receiver")
 		}
 	}
 	if f.author == 0 {
-		return frame{}, errors.New("message: no author")
+		return frame{}, errors.New("message: missing author")
 	}
 	if f.kind == 0 || f.kind >= frameKinds {
 		return frame{}, fmt.Errorf("message: unknown kind %d", f.kind)
 	}
 	if f.hasID() && len(f.body) < 8 {
-		return frame{}, errors.New("message: no ask id")
+		return frame{}, errors.New("message: missing request id")
 	}
 	if f.kind == frameEnd && len(f.body) != endLen {
-		return frame{}, errors.New("message: bad end")
+		return frame{}, errors.New("message: invalid trailer")
 	}
 	if f.kind == frameRelay && len(f.body)%8 != 0 {
 		return frame{}, errors.New("message: invalid list of authors")
@@ -221,7 +221,7 @@ func decodeMeta(b []byte) (meta, error) {
 		return meta{}, errors.New("meta: empty")
 	}
 	if b[0] != metaVersion {
-		return meta{}, fmt.Errorf("meta: version %d, not %d", b[0], metaVersion)
+		return meta{}, fmt.Errorf("meta: unsupported version %d, expected %d", b[0], metaVersion)
 	}
 	if len(b) < metaHead {
 		return meta{}, errors.New("meta: too short")
@@ -231,19 +231,19 @@ func decodeMeta(b []byte) (meta, error) {
 		tag: b[2], author: binary.BigEndian.Uint64(b[3:]),
 	}
 	if m.author == 0 {
-		return meta{}, errors.New("meta: no author")
+		return meta{}, errors.New("meta: missing author")
 	}
 	hasID := b[1]&metaClusterID != 0
 	if b = b[metaHead:]; hasID {
 		if len(b) < 8 {
-			return meta{}, errors.New("meta: no cluster id")
+			return meta{}, errors.New("meta: missing cluster id")
 		}
 		m.clusterID, b = binary.BigEndian.Uint64(b), b[8:]
 	}
 	for len(b) > 0 {
 		size, n := binary.Uvarint(b)
 		if n <= 0 || size > uint64(len(b)-n) {
-			return meta{}, errors.New("meta: bad client URL")
+			return meta{}, errors.New("meta: invalid client URL")
 		}
 		m.urls = append(m.urls, string(b[n:n+int(size)]))
 		b = b[n+int(size):]

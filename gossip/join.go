@@ -136,7 +136,7 @@ func (s *joiner) logReached(reached, tried int) {
 		s.since = now
 	case !s.unreachable && now.Sub(s.since) >= lostAfter:
 		s.unreachable = true
-		s.node.log.Warn("no seed or former peer outside the cluster can be joined", "tried", tried)
+		s.node.log.Warn("failed to join any seed or previous peer that is not already a member", "tried", tried)
 	}
 }
 
@@ -154,7 +154,7 @@ func (s *joiner) join(ctx context.Context, addr string) bool {
 		host, _, _ := net.SplitHostPort(addr)
 		s.node.logWriter.warn(host, reason)
 	}
-	s.node.log.Debug("cannot join", "addr", addr, "error", err)
+	s.node.log.Debug("failed to join", "addr", addr, "error", err)
 	return false
 }
 
@@ -165,7 +165,7 @@ func joinRefusal(text string) (reason string, ok bool) {
 		return reason, true
 	}
 	if strings.Contains(text, "EOF") || strings.Contains(text, "connection reset") {
-		return "it hangs up, as with another cluster name", true
+		return "connection closed by the peer, possibly a cluster name mismatch", true
 	}
 	return "", false
 }
@@ -208,7 +208,7 @@ func (s *joiner) resolve(ctx context.Context) []string {
 		if failed := err != nil; failed != s.unresolved[seed] && ctx.Err() == nil {
 			s.unresolved[seed] = failed
 			if failed {
-				s.node.log.Warn("seed cannot be resolved", "seed", seed, "error", err)
+				s.node.log.Warn("failed to resolve seed", "seed", seed, "error", err)
 			}
 		}
 		for _, ip := range ips {

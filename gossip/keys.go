@@ -41,7 +41,7 @@ func openKeys(file string, log *slog.Logger) (*keys, error) {
 	}
 	k.Begin(content)
 	k.Log = func(err error) {
-		log.Error("key file cannot be used, the keys stay as they were", "file", file, "error", err)
+		log.Error("failed to reload the gossip key file; keeping the previous keys", "file", file, "error", err)
 	}
 	k.Use = func(content string) error {
 		all, err := parseKeys(content)
@@ -49,7 +49,7 @@ func openKeys(file string, log *slog.Logger) (*keys, error) {
 			err = install(k.ring, all)
 		}
 		if err == nil {
-			log.Info("gossip keys changed", "file", file, "keys", len(all))
+			log.Info("gossip keys reloaded", "file", file, "keys", len(all))
 		}
 		return err
 	}
@@ -69,18 +69,18 @@ func parseKeys(content string) ([][]byte, error) {
 		}
 		key, err := base64.StdEncoding.DecodeString(line)
 		if err != nil {
-			return nil, fmt.Errorf("line %d is not base64", number)
+			return nil, fmt.Errorf("line %d is not valid base64", number)
 		}
 		if memberlist.ValidateKey(key) != nil {
-			return nil, fmt.Errorf("line %d has %d bytes, not 16, 24 or 32", number, len(key))
+			return nil, fmt.Errorf("line %d: the key has %d bytes; it must have 16, 24 or 32", number, len(key))
 		}
 		if slices.ContainsFunc(all, func(k []byte) bool { return bytes.Equal(k, key) }) {
-			return nil, fmt.Errorf("line %d repeats a key", number)
+			return nil, fmt.Errorf("line %d: duplicate key", number)
 		}
 		all = append(all, key)
 	}
 	if len(all) == 0 {
-		return nil, errors.New("there is no key in it")
+		return nil, errors.New("no key found")
 	}
 	return all, nil
 }

@@ -28,11 +28,11 @@ func TestParseKeys(t *testing.T) {
 	for content, want := range map[string]string{
 		key("a") + "\n# old\n  " + key("b"): "",
 		"\ufeff" + key("a"):                 "",
-		"":                                  "there is no key in it",
-		"# only this\n":                     "there is no key in it",
-		key("a") + "???":                    "line 2 is not base64",
-		"YWJj\n":                            "line 1 has 3 bytes, not 16, 24 or 32",
-		key("a") + key("a"):                 "line 2 repeats a key",
+		"":                                  "no key found",
+		"# only this\n":                     "no key found",
+		key("a") + "???":                    "line 2 is not valid base64",
+		"YWJj\n":                            "line 1: the key has 3 bytes; it must have 16, 24 or 32",
+		key("a") + key("a"):                 "line 2: duplicate key",
 	} {
 		_, err := parseKeys(content)
 		if got := fmt.Sprint(err); want != "" && got != want || want == "" && err != nil {
@@ -68,8 +68,8 @@ func TestKeyFileChanges(t *testing.T) {
 			t.Errorf("after %q: keys %s, want %s", step.content, got, step.want)
 		}
 	}
-	if k.Failures() != 1 || log.count("cannot be used") != 1 {
-		t.Errorf("%d failures, %d lines", k.Failures(), log.count("cannot be used"))
+	if k.Failures() != 1 || log.count("failed to reload") != 1 {
+		t.Errorf("%d failures, %d lines", k.Failures(), log.count("failed to reload"))
 	}
 }
 
@@ -129,7 +129,7 @@ func TestNodesWithoutTheKeyStayOut(t *testing.T) {
 					t.Error("it is in")
 				}
 				// Two warn about one, one about two.
-				if got := c.log.count("another key or cluster name"); got < 3 || got > 11*4 {
+				if got := c.log.count("different key or cluster name"); got < 3 || got > 11*4 {
 					t.Errorf("%d warnings in ten minutes: %q", got, c.log.lines)
 				}
 				if nodes[0].Stats().Rejected == 0 {

@@ -162,5 +162,5 @@ func (n *Node) ipOf(host string) (net.IP, error) {
 			return ip, nil
 		}
 	}
-	return nil, fmt.Errorf("no address for %q", host)
+	return nil, fmt.Errorf("no address found for %q", host)
 }

@@ -91,7 +91,7 @@ func (l *logWriter) warn(remote, reason string) {
 	if !ok || l.quiet.Load() {
 		return
 	}
-	l.log.Warn("a node with another key or cluster name is trying to talk",
+	l.log.Warn("rejected gossip from a node with a different key or cluster name",
 		"remote", remote, "reason", reason, "suppressed", suppressed)
 }
 
@@ -120,17 +120,17 @@ func parseLine(line string) (slog.Level, string) {
 // rejections are the words by which memberlist refuses a message from a node with another key or
 // cluster name, and what they mean.
 var rejections = []struct{ words, reason string }{
-	{"with unacceptable label", "another cluster name"},
+	{"with unacceptable label", "cluster name mismatch"},
 	{"label header", "malformed cluster name"},
 	{"cannot decode label", "malformed cluster name"},
-	{"Decrypt packet failed", "another key"},
-	{"o installed keys could decrypt", "another key"}, // with N and n
-	{"remote state is not encrypted", "it does not encrypt"},
-	{"remote state is encrypted", "it encrypts, this node does not"},
-	{"Failed to decode ", "it cannot be read"},
-	{"not supported from=", "it cannot be read"},
-	{errOtherCluster.Error(), "another cluster of the same name; to join it, start this node once with --resync"},
-	{"Received invalid msgType", "it cannot be read"},
+	{"Decrypt packet failed", "gossip key mismatch"},
+	{"o installed keys could decrypt", "gossip key mismatch"}, // with N and n
+	{"remote state is not encrypted", "the peer does not use encryption"},
+	{"remote state is encrypted", "the peer uses encryption, but this node does not"},
+	{"Failed to decode ", "malformed message"},
+	{"not supported from=", "malformed message"},
+	{errOtherCluster.Error(), "a different cluster with the same name; to join it, start this node once with --resync"},
+	{"Received invalid msgType", "malformed message"},
 }
 
 // rejection reports whether a line is about such a message.

@@ -12,7 +12,7 @@ import (
 
 // ErrNameTaken is returned by [Node.Run] when a node with this node's name was there
 // before and still is.
-var ErrNameTaken = errors.New("another node has this name")
+var ErrNameTaken = errors.New("node name is already in use")
 
 const (
 	// reclaimAfter is how long a dead node's name stays bound to its address. A node that comes
@@ -42,7 +42,7 @@ func (n *Node) handleNameConflict(r conflictingNode, now time.Time) {
 	young := now.Sub(n.ready.since()) < youngFor || n.Ready() != nil
 	if r.author == 0 || r.author >= n.author || !young {
 		if suppressed, ok := n.logLimit.pass("name", now); ok {
-			n.log.Warn("another node has this node's name", "addr", r.addr, "suppressed", suppressed)
+			n.log.Warn("node name conflict: another node has the same name", "addr", r.addr, "suppressed", suppressed)
 		}
 		return
 	}
@@ -57,7 +57,7 @@ func (n *Node) handleNameConflict(r conflictingNode, now time.Time) {
 // checkName waits until the other node answers, or until the cluster has had enough time to find
 // it dead.
 func (n *Node) checkName(ctx context.Context, r conflictingNode) {
-	n.log.Info("this node's name was another's, waiting whether it is still there", "addr", r.addr)
+	n.log.Info("node name was in use; waiting to see whether the other node is still alive", "addr", r.addr)
 	answers := 0
 	for end := time.Now().Add(detectionTime(len(n.peers.list()) + 1)); ; {
 		if n.answers(n.cfg.Name, r.addr) {
@@ -79,7 +79,7 @@ func (n *Node) checkName(ctx context.Context, r conflictingNode) {
 		n.fail(fmt.Errorf("%w: %q at %s", ErrNameTaken, n.cfg.Name, r.addr))
 		return
 	}
-	n.log.Info("this node's name is free", "addr", r.addr)
+	n.log.Info("node name is no longer in use by another node", "addr", r.addr)
 }
 
 // answers reports whether a node with that name answers at an address.

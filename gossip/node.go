@@ -132,7 +132,7 @@ func (n *Node) open() error {
 	n.list = list
 	n.addr = list.LocalNode().Address()
 	if n.keys == nil && !bind.loopback {
-		n.log.Warn("gossip is not encrypted: who reaches the port can read and write", "addr", n.addr)
+		n.log.Warn("gossip is not encrypted: anyone who can reach the port can read and write all data", "addr", n.addr)
 	}
 	return nil
 }
@@ -173,7 +173,7 @@ func (n *Node) Forget(name string) bool {
 	addr, ok := n.table.forget(name)
 	if ok {
 		n.joiner.peersFile.forget(addr)
-		n.log.Info("member is forgotten", "name", name, "addr", addr)
+		n.log.Info("member removed", "name", name, "addr", addr)
 	}
 	return ok
 }
@@ -203,10 +203,10 @@ func (n *Node) Run(ctx context.Context) error {
 	defer cancel()
 	n.ready.start(time.Now())
 	if len(n.cfg.Seeds) == 0 && n.joiner.peersFile.isEmpty() {
-		n.becomeReady("there are no seeds")
+		n.becomeReady("no seeds configured")
 	}
 	if !n.tasks.open(inner) {
-		return errors.New("gossip: the node has run or is closed")
+		return errors.New("gossip: the node was already started or is closed")
 	}
 	for _, task := range n.loops() {
 		n.tasks.run(task)
@@ -246,7 +246,7 @@ func (n *Node) leave() {
 	n.updateMeta()
 	n.pushMeta()
 	if err := n.list.Leave(max(leaveTimeout-time.Since(begin), metaTimeout)); err != nil { // 0 or less would mean no timeout
-		n.log.Debug("left without an answer", "error", err)
+		n.log.Debug("left the cluster without an acknowledgement", "error", err)
 	}
 }
 
@@ -292,7 +292,7 @@ func (n *Node) updateMeta() {
 	n.updatingMeta <- struct{}{} // a channel and not a mutex, because it is held for up to metaTimeout
 	defer func() { <-n.updatingMeta }()
 	if err := n.list.UpdateNode(metaTimeout); err != nil {
-		n.log.Debug("meta has not reached all members yet", "error", err)
+		n.log.Debug("node metadata has not reached all members yet", "error", err)
 	}
 }
 
@@ -332,6 +332,6 @@ func (n *Node) wakeSenders() {
 // logError logs an unexpected error, at most once a minute for each kind.
 func (n *Node) logError(what string, err error) {
 	if suppressed, ok := n.logLimit.pass(what, time.Now()); ok {
-		n.log.Error("gossip goes on after an error", "what", what, "error", err, "suppressed", suppressed)
+		n.log.Error("gossip error; continuing", "what", what, "error", err, "suppressed", suppressed)
 	}
 }

@@ -65,7 +65,7 @@ func TestAloneWithSeeds(t *testing.T) {
 			t.Errorf("ready after %v", took)
 		}
 		time.Sleep(10 * time.Minute)
-		if got := c.log.count("can be joined"); got != 1 {
+		if got := c.log.count("failed to join any seed"); got != 1 {
 			t.Errorf("%d lines about seeds that cannot be reached", got)
 		}
 		c.whole(time.Minute, append([]*member{n}, c.start(1, addrs(0, 3))))
@@ -252,7 +252,7 @@ func TestNameTaken(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		nodes[2].state.publish("still here")
 		c.until(time.Second, "all have it", func() bool { return isWhole(nodes) && have(nodes, 1) })
-		if got := c.log.count("WARN another node has this node's name"); got != 1 {
+		if got := c.log.count("WARN node name conflict: another node has the same name"); got != 1 {
 			t.Errorf("%d warnings", got)
 		}
 	})

@@ -175,7 +175,7 @@ func (k *peersFile) save(members []Member) {
 	if err == nil {
 		k.saved = content
 	} else if !k.failed {
-		k.log.Error("peers cannot be kept", "file", k.file, "error", err)
+		k.log.Error("failed to save the peers file", "file", k.file, "error", err)
 	}
 	k.failed = err != nil
 }
@@ -196,7 +196,7 @@ func (k *peersFile) write(content []byte) error {
 				return err
 			}
 		case <-timeout:
-			return fmt.Errorf("the disk has not answered for %v", saveTimeout)
+			return fmt.Errorf("the disk has not responded for %v", saveTimeout)
 		}
 	}
 }

@@ -240,7 +240,7 @@ func (n *Node) pushLeaseMessages(p *peer) (bool, error) {
 func (n *Node) pushOwn(p *peer) (bool, error) {
 	delta, then, err := n.state.OwnDelta(p.cursor, chunkSize)
 	if err != nil {
-		n.logError("a cursor of this node cannot be read", err)
+		n.logError("failed to parse this node's cursor", err)
 		p.cursor = n.state.Digest()
 		return false, nil
 	}

@@ -79,19 +79,19 @@ func (r *readiness) evaluate(now time.Time, s syncState) (why string, err error)
 	case s.synced && s.clock != nil:
 		err = s.clock
 	case s.synced:
-		return "a ready peer has answered", nil
+		return "synced with a ready peer", nil
 	case s.needsPeer && s.peers > 0:
-		err = fmt.Errorf("none of %d peers is ready, and this node needs the state of one that is", s.peers)
+		err = fmt.Errorf("none of %d peers is ready, and this node must sync from a ready peer", s.peers)
 	case s.peers == 0 && now.Sub(r.aloneSince) >= s.alone && !s.needsPeer:
-		return "no peer was found, it goes on alone", nil
+		return "no peer found; continuing as a single node", nil
 	case s.peers == 0:
 		err = errors.New("no peer found yet")
 	case s.missing > 0:
-		err = fmt.Errorf("%d of %d peers have not answered yet, none that did is ready", s.missing, s.peers)
+		err = fmt.Errorf("%d of %d peers have not responded yet, and none of the others is ready", s.missing, s.peers)
 	case calm < s.joinWait || now.Sub(r.began) < s.joinWait:
 		err = errors.New("no peer is ready, waiting for more to join")
 	default:
-		return "all peers have answered, none was ready", nil
+		return "all peers responded, none was ready", nil
 	}
 	r.err = err
 	return "", err

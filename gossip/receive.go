@@ -90,7 +90,7 @@ func (n *Node) handle(f frame) {
 	case frameLease:
 		if err := n.state.HandleLeaseMessages(f.author, f.body); err != nil {
 			n.counters.applyErrors.Add(1)
-			n.logError("lease messages of a peer were refused", err)
+			n.logError("rejected lease messages from a peer", err)
 		}
 	default: // receive keeps the others
 	}
@@ -101,7 +101,7 @@ func (n *Node) apply(from uint64, delta []byte) error {
 	_, gap, err := n.state.Apply(from, delta)
 	if err != nil {
 		n.counters.applyErrors.Add(1)
-		n.logError("a delta of a peer was refused", err)
+		n.logError("rejected a delta from a peer", err)
 	}
 	if gap {
 		n.counters.gaps.Add(1)

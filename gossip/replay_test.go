@@ -132,7 +132,7 @@ func TestWrongClock(t *testing.T) {
 				offsets[2].Store(int64(off))
 				third := c.start(2, addrs(0, 3), clock(2))
 				time.Sleep(15 * time.Second)
-				if err := third.Ready(); err == nil || !strings.Contains(err.Error(), "clock of this machine is") {
+				if err := third.Ready(); err == nil || !strings.Contains(err.Error(), "clock skew: this machine's clock is") {
 					t.Errorf("a node with a wrong clock starts: %v", err)
 				}
 				offsets[2].Store(0)

@@ -119,7 +119,7 @@ func (s *server) sendMissing(ctx context.Context, p *peer, id uint64, digest []b
 	delta, then, err := n.state.Delta(digest, chunkSize)
 	if err != nil {
 		n.counters.malformed.Add(1)
-		n.logError("a peer's digest cannot be read", err)
+		n.logError("failed to parse a peer's digest", err)
 		return
 	}
 	if delta != nil {
@@ -136,7 +136,7 @@ func (s *server) sendMissing(ctx context.Context, p *peer, id uint64, digest []b
 			return
 		}
 		if delta, then, err = n.state.Delta(then, chunkSize); err != nil {
-			n.logError("a cursor of this node cannot be read", err)
+			n.logError("failed to parse this node's cursor", err)
 			return
 		}
 	}

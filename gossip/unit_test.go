@@ -123,7 +123,7 @@ func TestSeedNameWithManyAddresses(t *testing.T) {
 		}
 		c.whole(10*time.Second, nodes)
 		time.Sleep(5 * time.Minute)
-		if got := c.log.count("seed cannot be resolved"); got != 4 {
+		if got := c.log.count("failed to resolve seed"); got != 4 {
 			t.Errorf("%d lines about the name that does not resolve", got)
 		}
 	})

@@ -155,7 +155,7 @@ const progressBytes = 10
 func parseDigest(b []byte) (*digest, error) {
 	r := reader{b: b}
 	if v := r.byte(); v != wireVersion {
-		return nil, fmt.Errorf("digest of version %d: %w", v, errMalformed)
+		return nil, fmt.Errorf("unsupported digest version %d: %w", v, errMalformed)
 	}
 	d := &digest{flags: r.byte()}
 	if d.flags&digestReset != 0 {
@@ -201,7 +201,7 @@ func (h deltaHead) encode() []byte {
 
 func (r *reader) deltaHead() (deltaHead, error) {
 	if v := r.byte(); v != wireVersion {
-		return deltaHead{}, fmt.Errorf("delta of version %d: %w", v, errMalformed)
+		return deltaHead{}, fmt.Errorf("unsupported delta version %d: %w", v, errMalformed)
 	}
 	h := deltaHead{flags: r.byte()}
 	if h.flags&deltaReset != 0 {
@@ -308,7 +308,7 @@ func parseRecord(b []byte, by *author) (incoming, error) {
 	case r.bad, f >= recordMoved<<1, in.kind == 0, in.kind >= nKinds, in.action == Get, in.action >= nActions, in.seq == 0, in.time >= maxStamp:
 		return in, fmt.Errorf("record: %w", errMalformed)
 	case in.kind != kindFile && in.value != "", !in.kind.isEntry() && in.is(leased):
-		return in, fmt.Errorf("record of %.100q has fields that its kind has not: %w", in.key, errMalformed)
+		return in, fmt.Errorf("record %.100q has fields that are invalid for its kind: %w", in.key, errMalformed)
 	}
 	if err := checkWireKey(in.key); err != nil {
 		return in, err
@@ -342,7 +342,7 @@ func appendLeaseMessage(b []byte, v leaseMessage) []byte {
 func parseLeaseMessages(b []byte) ([]leaseMessage, error) {
 	r := reader{b: b}
 	if v := r.byte(); v != wireVersion {
-		return nil, fmt.Errorf("lease messages of version %d: %w", v, errMalformed)
+		return nil, fmt.Errorf("unsupported lease message version %d: %w", v, errMalformed)
 	}
 	var messages []leaseMessage
 	for len(r.b) > 0 {

@@ -91,7 +91,7 @@ func (s *Store) Persist(ctx context.Context) error {
 		return nil
 	}
 	s.stopPersisting(err)
-	return fmt.Errorf("nothing more is kept on disk: %w", err)
+	return fmt.Errorf("persistence has stopped: %w", err)
 }
 
 // persist is Persist for a journal whose commits return.
@@ -199,10 +199,10 @@ func (c pendingSync) await() error {
 			return c.err
 		case <-c.journal.Refusing():
 			if why := c.journal.Err(); why != nil { // nil if the disk takes writes again
-				return fmt.Errorf("not on disk: %w", why)
+				return fmt.Errorf("failed to write to disk: %w", why)
 			}
 		case <-timeout.C:
-			err := fmt.Errorf("not on disk after %v", diskTimeout)
+			err := fmt.Errorf("disk write timed out after %v", diskTimeout)
 			if why := c.journal.Err(); why != nil {
 				err = fmt.Errorf("%w: %w", err, why)
 			}

@@ -75,7 +75,7 @@ func TestDiskThatHangs(t *testing.T) {
 		begin := time.Now()
 		_, err := s.Put("/creds", file("1"))
 		var late *Error
-		if !errors.As(err, &late) || late.Code != CodeNotPersisted || !strings.Contains(late.Cause, "the write was done") {
+		if !errors.As(err, &late) || late.Code != CodeNotPersisted || !strings.Contains(late.Cause, "the write was applied") {
 			t.Errorf("a write that the disk does not answer: %v", err)
 		}
 		remove(t, s, "/hosts/a")
@@ -116,7 +116,7 @@ func TestDiskThatBecomesFull(t *testing.T) {
 		})
 		for range writers {
 			var full *Error
-			if err := <-wrote; !errors.As(err, &full) || full.Code != CodeNotPersisted || !strings.HasPrefix(full.Cause, "not on disk: no space left; the write was done") {
+			if err := <-wrote; !errors.As(err, &full) || full.Code != CodeNotPersisted || !strings.HasPrefix(full.Cause, "failed to write to disk: no space left; the write was applied") {
 				t.Errorf("a write: %v", err)
 			}
 		}

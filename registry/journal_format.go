@@ -28,7 +28,7 @@ const (
 	persistedDerived = 1 << 0 // before a record
 )
 
-var errJournal = errors.New("the journal holds what no node writes; it is damaged, or of another version")
+var errJournal = errors.New("the journal contains invalid data; it is damaged or from another version")
 
 // persistedAuthor is what the journal holds of an author. The number of records and the checksums
 // show whether a record is missing in the journal.
@@ -125,7 +125,7 @@ type loader struct {
 func (l *loader) check() error {
 	for id, a := range l.store.authors {
 		if got, want := a.persisted(), l.authors[id]; got != want {
-			return fmt.Errorf("%w: of author %d it has %d records, %d should be there", errJournal, id, got.records, want.records)
+			return fmt.Errorf("%w: author %d has %d records, expected %d", errJournal, id, got.records, want.records)
 		}
 	}
 	return nil

@@ -150,11 +150,11 @@ var overLimit = [nLimits]string{
 	LimitValue:    "bytes in the value",
 	LimitKey:      "bytes in the key",
 	LimitDepth:    "segments in the key",
-	LimitEntries:  "entries with this write",
-	LimitPool:     "entries in the directory with this write",
-	LimitBytes:    "bytes of keys and values with this write",
-	LimitRemovals: "removals to remember with this key's",
-	LimitWatches:  "watches with this one",
+	LimitEntries:  "entries including this write",
+	LimitPool:     "entries in the directory including this write",
+	LimitBytes:    "bytes of keys and values including this write",
+	LimitRemovals: "tombstones including this key's",
+	LimitWatches:  "watches including this one",
 }
 
 // refuse counts a refusal and returns its error.

@@ -357,10 +357,10 @@ func TestLimits(t *testing.T) {
 		{"depth", Limits{Depth: 2}, nil, putter("/a/b/c", file("1")), "209 3 segments in the key; the limit is 2 (max-depth)"},
 		{"depth in order", Limits{Depth: 1}, nil, poster("/q", "1"), "209 2 segments in the key; the limit is 1 (max-depth)"},
 		{"entries at the limit", Limits{Entries: 3}, nil, putter("/a/b/c", file("1")), ""},
-		{"entries", Limits{Entries: 2}, nil, putter("/a/b/c", file("1")), "120 3 entries with this write; the limit is 2 (max-entries)"},
-		{"entries, create", Limits{Entries: 1}, filler("/a"), putter("/b", PutOptions{Exist: MustNotExist}), "120 2 entries with this write; the limit is 1 (max-entries)"},
-		{"entries, directory", Limits{Entries: 1}, filler("/a"), putter("/b", PutOptions{Dir: true}), "120 2 entries with this write; the limit is 1 (max-entries)"},
-		{"entries, in order", Limits{Entries: 1}, nil, poster("/q", "1"), "120 2 entries with this write; the limit is 1 (max-entries)"},
+		{"entries", Limits{Entries: 2}, nil, putter("/a/b/c", file("1")), "120 3 entries including this write; the limit is 2 (max-entries)"},
+		{"entries, create", Limits{Entries: 1}, filler("/a"), putter("/b", PutOptions{Exist: MustNotExist}), "120 2 entries including this write; the limit is 1 (max-entries)"},
+		{"entries, directory", Limits{Entries: 1}, filler("/a"), putter("/b", PutOptions{Dir: true}), "120 2 entries including this write; the limit is 1 (max-entries)"},
+		{"entries, in order", Limits{Entries: 1}, nil, poster("/q", "1"), "120 2 entries including this write; the limit is 1 (max-entries)"},
 		{"entries, change", Limits{Entries: 1}, filler("/a"), putter("/a", file("2")), ""},
 		{"entries, swap", Limits{Entries: 1}, filler("/a"), putter("/a", PutOptions{Value: "2", PrevValue: "1"}), ""},
 		{"entries, no such key", Limits{Entries: 1}, filler("/a"), putter("/b", PutOptions{Exist: MustExist}), "100 /b"},
@@ -371,18 +371,18 @@ func TestLimits(t *testing.T) {
 			s.limits = Limits{Entries: 1, Value: 1, Bytes: 1, Key: 1}
 		}, putter("/abc", leased), ""},
 		{"pool at the limit", Limits{Pool: 2}, filler("/p/a"), putter("/p/b", leased), ""},
-		{"pool", Limits{Pool: 1}, filler("/p/a"), putter("/p/b", leased), "120 2 entries in the directory with this write; the limit is 1 (max-pool)"},
-		{"pool, create", Limits{Pool: 1}, filler("/p/a"), putter("/p/b", PutOptions{TTL: time.Hour, Exist: MustNotExist}), "120 2 entries in the directory with this write; the limit is 1 (max-pool)"},
+		{"pool", Limits{Pool: 1}, filler("/p/a"), putter("/p/b", leased), "120 2 entries in the directory including this write; the limit is 1 (max-pool)"},
+		{"pool, create", Limits{Pool: 1}, filler("/p/a"), putter("/p/b", PutOptions{TTL: time.Hour, Exist: MustNotExist}), "120 2 entries in the directory including this write; the limit is 1 (max-pool)"},
 		{"pool, without a lease", Limits{Pool: 1}, filler("/p/a"), putter("/p/b", file("1")), ""},
 		{"pool, change", Limits{Pool: 1}, filler("/p/a"), putter("/p/a", leased), ""},
-		{"pool, a new directory in it", Limits{Pool: 1}, filler("/p/a"), putter("/p/b/c", leased), "120 2 entries in the directory with this write; the limit is 1 (max-pool)"},
+		{"pool, a new directory in it", Limits{Pool: 1}, filler("/p/a"), putter("/p/b/c", leased), "120 2 entries in the directory including this write; the limit is 1 (max-pool)"},
 		{"pool, another directory", Limits{Pool: 2}, func(s *Store) { filler("/p/a")(s); filler("/p/b")(s) }, putter("/q/a", leased), ""},
 		{"bytes at the limit", Limits{Bytes: 7}, nil, putter("/a/b", file("1")), ""},
-		{"bytes", Limits{Bytes: 6}, nil, putter("/a/b", file("1")), "120 7 bytes of keys and values with this write; the limit is 6 (max-bytes)"},
-		{"bytes, growth", Limits{Bytes: 3}, filler("/a"), putter("/a", file("12")), "120 4 bytes of keys and values with this write; the limit is 3 (max-bytes)"},
+		{"bytes", Limits{Bytes: 6}, nil, putter("/a/b", file("1")), "120 7 bytes of keys and values including this write; the limit is 6 (max-bytes)"},
+		{"bytes, growth", Limits{Bytes: 3}, filler("/a"), putter("/a", file("12")), "120 4 bytes of keys and values including this write; the limit is 3 (max-bytes)"},
 		{"bytes, no growth", Limits{Bytes: 3}, filler("/a"), putter("/a", file("2")), ""},
-		{"bytes, growth by a swap", Limits{Bytes: 3}, filler("/a"), putter("/a", PutOptions{Value: "12", PrevValue: "1"}), "120 4 bytes of keys and values with this write; the limit is 3 (max-bytes)"},
-		{"removals", Limits{Removals: 1}, removed("/a"), putter("/b", file("1")), "120 2 removals to remember with this key's; the limit is 1 (max-removals)"},
+		{"bytes, growth by a swap", Limits{Bytes: 3}, filler("/a"), putter("/a", PutOptions{Value: "12", PrevValue: "1"}), "120 4 bytes of keys and values including this write; the limit is 3 (max-bytes)"},
+		{"removals", Limits{Removals: 1}, removed("/a"), putter("/b", file("1")), "120 2 tombstones including this key's; the limit is 1 (max-removals)"},
 		{"removals, of this key", Limits{Removals: 1}, removed("/a"), putter("/a", file("1")), ""},
 	}
 	for _, tt := range tests {
@@ -483,7 +483,7 @@ func TestWatchLimit(t *testing.T) {
 	watch(t, s, Root, WatchOptions{Recursive: true, Stream: true})
 	for _, o := range []WatchOptions{{}, {Stream: true, Since: since}} {
 		_, err := s.Watch("/a", o)
-		if got := refusal(t, err); got != "120 3 watches with this one; the limit is 2 (max-watches)" {
+		if got := refusal(t, err); got != "120 3 watches including this one; the limit is 2 (max-watches)" {
 			t.Errorf("a third watch %+v: %q", o, got)
 		}
 	}

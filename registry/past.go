@@ -36,7 +36,7 @@ func (s *Store) ListAt(key Key, at time.Time) (Listing, error) {
 	now, missing := s.read(key, GetOptions{Recursive: true})
 	events := s.Events(key)
 	if from := s.remembersFrom(key, events); at.Before(from) {
-		return Listing{}, forgotten(now.Index, "what was in %s before %s", key, from.UTC().Format(time.RFC3339))
+		return Listing{}, forgotten(now.Index, "the content of %s before %s", key, from.UTC().Format(time.RFC3339))
 	}
 	if missing != nil && len(events) == 0 {
 		return Listing{}, missing
@@ -50,7 +50,7 @@ func (s *Store) ListAt(key Key, at time.Time) (Listing, error) {
 		case !e.Time().After(at):
 			continue
 		case e.removesDir() && e.Prev.dir == lostEntries:
-			return Listing{}, forgotten(now.Index, "what was in %s when it was removed at %s", e.Node.Key, e.Time().Format(time.RFC3339))
+			return Listing{}, forgotten(now.Index, "the content of %s when it was removed at %s", e.Node.Key, e.Time().Format(time.RFC3339))
 		case e.Prev == nil || e.Prev.IsDir():
 			delete(files, e.Node.Key)
 		default:
@@ -67,7 +67,7 @@ func (s *Store) ListAt(key Key, at time.Time) (Listing, error) {
 }
 
 func forgotten(index uint64, format string, args ...any) error {
-	return &Error{Code: CodeIndexCleared, Cause: fmt.Sprintf(format, args...) + " is not remembered", Index: index}
+	return &Error{Code: CodeIndexCleared, Cause: fmt.Sprintf(format, args...) + " is not in the history", Index: index}
 }
 
 // eachFile calls do with each file of a listing.

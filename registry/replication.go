@@ -87,7 +87,7 @@ func (s *state) renumber(believed uint64) {
 	if believed <= s.self.have || believed > maxSeq/2 {
 		return
 	}
-	s.log.Error("a peer has seen more of this node's records than there are; all are numbered anew", "have", s.self.have, "peer_has", believed)
+	s.log.Error("a peer has seen more of this node's records than this node has; renumbering all records", "have", s.self.have, "peer_has", believed)
 	s.self.have = believed
 	for _, r := range s.self.records.Values() {
 		s.self.records.Delete(r.seq)
@@ -139,7 +139,7 @@ func (s *state) requestDifferent(peer *author, d *digest) bool {
 	}
 	maps.Copy(d.vector, differ)
 	s.stats.mismatches.Add(1)
-	s.log.Warn("another node holds other entries although it has received the same; they are sent again", "author", peer.id)
+	s.log.Warn("replica mismatch: a peer has different entries after the same updates; resending them", "author", peer.id)
 	return true
 }
 
@@ -310,7 +310,7 @@ func (s *state) outgoing(now time.Time, r *record) (incoming, bool) {
 	}
 	at, err := s.tree.find(r.key)
 	if err != nil || at.node.rec != r {
-		s.log.Error("a record has no node; please report it", "key", r.key)
+		s.log.Error("internal error: a record has no tree node; please report this bug", "key", r.key)
 		return in, false
 	}
 	in.value, in.ttl = at.node.Value, at.node.TTL()
@@ -365,7 +365,7 @@ func (s *Store) applySpan(session *resetSession, head spanHead, r *reader) (chan
 			err = errMalformed
 		}
 		if err != nil {
-			s.update(func(now time.Time) { s.logInvalid(now, by, "a record was dropped", err) })
+			s.update(func(now time.Time) { s.logInvalid(now, by, "dropped an invalid record", err) })
 			continue
 		}
 		if batch = append(batch, in); len(batch) == applyBatch {
@@ -385,7 +385,7 @@ func (s *state) applyAll(now time.Time, session *resetSession, by *author, batch
 	for i := range batch {
 		in := &batch[i]
 		if by == s.self && in.seq > s.self.have {
-			s.logInvalid(now, by, "a record was dropped: this node has not written it", nil)
+			s.logInvalid(now, by, "dropped a record attributed to this node that it did not write", nil)
 			continue
 		}
 		if ahead := s.clock.ahead(now, in.time); ahead > maxSkew {
@@ -434,5 +434,5 @@ func (s *state) logSkew(now time.Time, by *author, ahead time.Duration) {
 		return
 	}
 	by.invalidLogged = now
-	s.log.Warn("the clock of another node is ahead of this one's", "author", by.id, "ahead", ahead.String())
+	s.log.Warn("clock skew: another node's clock is ahead of this node's", "author", by.id, "ahead", ahead.String())
 }

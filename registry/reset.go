@@ -68,7 +68,7 @@ func (s *Store) endPart(session *resetSession, head deltaHead, vector []byte) er
 	if head.flags&deltaLast != 0 {
 		var err error
 		if last, err = parseDigest(vector); err != nil {
-			return fmt.Errorf("end of a reset: %w", err)
+			return fmt.Errorf("finish reset: %w", err)
 		}
 	}
 	s.mu.Lock()
@@ -106,7 +106,7 @@ func (s *Store) sweep(session *resetSession) {
 	}
 	s.update(func(time.Time) { s.unclean = false })
 	s.stats.resets.Add(1)
-	s.log.Info("entries that were removed while this node was away are gone", "dropped", dropped)
+	s.log.Info("dropped entries that were deleted while this node was disconnected", "dropped", dropped)
 }
 
 // authorsWith returns the authors that this node or a digest knows.

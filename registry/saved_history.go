@@ -125,7 +125,7 @@ func (s *Store) SaveHistory() ([]byte, error) {
 
 var (
 	errDamagedHistory = errors.New("the saved history is damaged")
-	errOtherHistory   = errors.New("the saved history does not lead to the state in the journal")
+	errOtherHistory   = errors.New("the saved history does not match the state in the journal")
 )
 
 // LoadHistory takes over the history of the earlier run from which the journal is, so that all

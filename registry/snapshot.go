@@ -191,7 +191,7 @@ func NewRestoration(stamp uint64) *Restoration {
 }
 
 // errEntry is the error for an entry that no store can hold.
-var errEntry = errors.New("no store can hold this entry")
+var errEntry = errors.New("invalid entry")
 
 // maxEntry is how long an entry's key and value may be together. The rest of its record takes
 // less than the difference.

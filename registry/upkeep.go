@@ -42,7 +42,7 @@ func (s *state) compensate(now time.Time) {
 		s.leases.epoch = s.leases.epoch.Add(late)
 		clear(s.pending)
 		s.stats.pauses.Add(1)
-		s.log.Warn("this process was stopped for a while; all leases are given that time", "pause", late.String())
+		s.log.Warn("process was paused; extending all leases by the length of the pause", "pause", late.String())
 	}
 	s.lastTick = now
 }

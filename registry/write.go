@@ -125,7 +125,7 @@ func (s *Store) write(action Action, check func(now time.Time) (write, *Error)) 
 	if err := c.await(); err != nil && c.required {
 		return nil, &Error{
 			Code: CodeNotPersisted, Index: e.Index(),
-			Cause: err.Error() + "; the write was done, and is lost if the node ends before it is on disk",
+			Cause: err.Error() + "; the write was applied, but is lost if the node stops before it reaches the disk",
 		}
 	}
 	return e, nil

@@ -45,7 +45,7 @@ func TestTokenFile(t *testing.T) {
 		{"set /frontends/fe2 1 --token-file " + file, outcome{4, "", "writing /frontends/fe2 needs a rule"}},
 		{"get /frontends/fe1", outcome{4, "", "authentication required"}},
 		{"get /frontends/fe1 --token-file /none", outcome{1, "", "/none"}},
-		{"backup - --token-file /dev/null", outcome{1, "", "does not hold one token"}},
+		{"backup - --token-file /dev/null", outcome{1, "", "must contain exactly one token"}},
 	} {
 		got := runCommand(t.Context(), testEnv(strings.Fields(c.args), "ROLLCALL_ENDPOINTS="+url))
 		if got.code != c.want.code || got.stdout != c.want.stdout || !strings.Contains(got.stderr, c.want.stderr) || strings.Contains(got.stderr, "secret") {

@@ -92,7 +92,7 @@ func TestBackupAndRestore(t *testing.T) {
 	index := nodetest.SetIndex(t, n.URL())
 	dir := t.TempDir()
 	file, data := filepath.Join(dir, "file"), filepath.Join(dir, "data")
-	holds := fmt.Sprintf(`: 5 entries, 2 of them directories, 1 with a lease, \d+ bytes, index %d, of node dot of cluster blue at \d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ`, index)
+	holds := fmt.Sprintf(`: 5 entries, 2 of them directories, 1 with a lease, \d+ bytes, index %d, from node dot of cluster blue at \d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ`, index)
 	wantRun(t, 0, "^"+file+holds+", from "+n.URL()+` in [0-9.]+m?s\n$`, "^$", "backup", file, "--endpoints", n.URL())
 	wantRun(t, 0, "^"+file+holds+`; is whole in [0-9.]+[mµ]?s\n$`, "^$", "restore", file, "--dry-run")
 	wantFiles(t, dir, "file")
@@ -159,10 +159,10 @@ func TestRestoreRefusesEachDamage(t *testing.T) {
 	for at := range good {
 		bad := bytes.Clone(good)
 		bad[at] ^= 0x55
-		refused(fmt.Sprint("flip of byte ", at), bad, "the backup is|this is no backup")
-		refused(fmt.Sprint("cut at byte ", at), good[:at], "the backup is not complete: it ends after [0-9]+ bytes; nothing was written")
+		refused(fmt.Sprint("flip of byte ", at), bad, "the backup is|not a backup file")
+		refused(fmt.Sprint("cut at byte ", at), good[:at], "the backup is truncated: it ends after [0-9]+ bytes; nothing was written")
 	}
-	refused("newer", []byte("rollcall backup, format 2\n"), "made by a newer version of this program: it has format 2, this one knows up to format 1; nothing was written")
+	refused("newer", []byte("rollcall backup, format 2\n"), "made by a newer version of this program: it has format 2, and this version supports up to format 1; nothing was written")
 	wantRun(t, 0, "restored into", "^$", "restore", writtenTo(t, good), "--data-dir", dir)
 }
 
@@ -206,12 +206,12 @@ func TestBackupThatFails(t *testing.T) {
 		return s.URL
 	}
 	for what, tt := range map[string]struct{ url, want string }{
-		"cut off":      {breaking(t, func(*http.Request) { panic(http.ErrAbortHandler) }), "no backup was made: http://.*: unexpected EOF"},
-		"ended early":  {breaking(t, func(*http.Request) {}), "no backup was made: the backup is not complete"},
-		"damaged":      {server(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(damaged) })), "no backup was made: the backup is damaged"},
+		"cut off":      {breaking(t, func(*http.Request) { panic(http.ErrAbortHandler) }), "backup failed: http://.*: unexpected EOF"},
+		"ended early":  {breaking(t, func(*http.Request) {}), "backup failed: the backup is truncated"},
+		"damaged":      {server(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(damaged) })), "backup failed: the backup is damaged"},
 		"not ready":    {server(httpapi.New(registry.New(registry.Options{}), httpapi.Options{Refuse: func() error { return errors.New("no peer has answered") }})), "no registry node answers: .*no peer has answered"},
-		"another":      {server(http.NotFoundHandler()), "too old for backups"},
-		"a web page":   {server(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("<html>")) })), "this is no backup"},
+		"another":      {server(http.NotFoundHandler()), "does not support backups"},
+		"a web page":   {server(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("<html>")) })), "not a backup file"},
 		"nobody there": {"http://127.0.0.1:1", "refused"},
 	} {
 		file := writtenTo(t, []byte("of before"))
@@ -251,7 +251,7 @@ func TestBackupOntoAFullDisk(t *testing.T) {
 	lbtest.SmallDisk(t, dir)
 	n, _ := nodetest.Run(t, node.Config{Name: "dot"})
 	nodetest.Answer(t, "PUT", n.URL()+"/v2/keys/large", "value="+strings.Repeat("x", 300<<10))
-	wantRun(t, exitFailure, "^$", "no backup was made: .*no space left on device", "backup", filepath.Join(dir, "file"), "--endpoints", n.URL())
+	wantRun(t, exitFailure, "^$", "backup failed: .*no space left on device", "backup", filepath.Join(dir, "file"), "--endpoints", n.URL())
 	wantFiles(t, dir)
 	wantRun(t, exitFailure, "^$", "no such file or directory", "backup", filepath.Join(dir, "none", "file"), "--endpoints", n.URL())
 }

@@ -85,7 +85,7 @@ func TestHooksForgetBalancers(t *testing.T) {
 	}
 	for args, want := range map[string]string{
 		"--balancers gcp": "must be ec2 or deployment/NAME", "--balancers deployment/": "must be ec2 or deployment/NAME",
-		"--balancers ec2 --kubernetes shop": "does not go with", "--balancers deployment/lb": "only in a pod",
+		"--balancers ec2 --kubernetes shop": "does not go with", "--balancers deployment/lb": "not running in a pod",
 	} {
 		if got := runCommand(t.Context(), testEnv(append([]string{"hooks", "--endpoints", n.URL()}, strings.Fields(args)...))); got.code == 0 || !strings.Contains(got.stderr, want) {
 			t.Errorf("%s: %+v", args, got)

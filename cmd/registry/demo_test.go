@@ -118,7 +118,7 @@ func TestDemo(t *testing.T) {
 	ask := func() string { return served(t, balance) }
 	nodetest.Eventually(t, "fe1 fe2 fe3", ask)
 
-	if got := fetch(t, http.MethodPost, leave+"/leave"); !strings.Contains(got, "fe2 leaves") {
+	if got := fetch(t, http.MethodPost, leave+"/leave"); !strings.Contains(got, "fe2 is draining") {
 		t.Errorf("leave: %s", got)
 	}
 	nodetest.Eventually(t, "fe1 fe3", ask)

@@ -96,12 +96,12 @@ func TestImportFromEtcd(t *testing.T) {
 	before := listed(t, base)
 
 	differs := []string{
-		"differs: /both2: another value, with a TTL here and there",
+		"differs: /both2: different value, with a TTL on both sides",
 		"differs: /config/db: another value",
-		"refused: /dir: a value here, a directory there; so is all below it",
-		"refused: /file: a directory here, a value there",
-		"differs: /loses: a TTL there, none here",
-		"differs: /stays: a TTL here, none there",
+		"refused: /dir: a value in the registry, a directory in the source; everything below it is refused too",
+		"refused: /file: a directory in the registry, a value in the source",
+		"differs: /loses: a TTL in the source, none in the registry",
+		"differs: /stays: a TTL in the registry, none in the source",
 		"read: 19 entries, 6 of them directories, at index 19",
 	}
 	wantImport(t, runImport(t, etcd, base, "--dry-run"), exitRefused,
@@ -131,7 +131,7 @@ func TestImportFromEtcd(t *testing.T) {
 	wantImport(t, runImport(t, etcd, base, "--overwrite", "--prefix", "/config"), 0,
 		"read: 3 entries, 1 of them directories, at index 19", "made: 0, replaced: 1, same: 2, differ: 0, refused: 0, expired: 0, open: 0")
 	wantImport(t, runImport(t, etcd, base, "--overwrite", "--prefix", "/both2"), 0,
-		"differs: /both2: another value, with a TTL here and there",
+		"differs: /both2: different value, with a TTL on both sides",
 		"read: 1 entries, 0 of them directories, at index 19", "made: 0, replaced: 0, same: 0, differ: 1, refused: 0, expired: 0, open: 0")
 	wantImport(t, runImport(t, etcd, base, "--prefix", "/config/_secret"), 0,
 		"read: 2 entries, 1 of them directories, at index 19", "made: 2, replaced: 0, same: 0, differ: 0, refused: 0, expired: 0, open: 0")
@@ -174,9 +174,9 @@ func TestImportThatCannotGoOn(t *testing.T) {
 	}{
 		"full":          {func(w http.ResponseWriter) bool { return v2Error(w, 403, 120) }, exitRefused, "120: m (c) [1]"},
 		"not permitted": {func(w http.ResponseWriter) bool { return v2Error(w, 401, 110) }, exitRefused, "110: m (c) [1]"},
-		"disk full":     {func(w http.ResponseWriter) bool { return v2Error(w, 500, 300) }, exitUnavailable, "the write may have been done or not: 300: m (c) [1]"},
+		"disk full":     {func(w http.ResponseWriter) bool { return v2Error(w, 500, 300) }, exitUnavailable, "the write may or may not have been applied: 300: m (c) [1]"},
 		"not ready":     {func(w http.ResponseWriter) bool { return v2Error(w, 500, 301) }, exitUnavailable, "no registry node answers"},
-		"cut off":       {func(http.ResponseWriter) bool { panic(http.ErrAbortHandler) }, exitUnavailable, "the write may have been done or not: EOF"},
+		"cut off":       {func(http.ResponseWriter) bool { panic(http.ErrAbortHandler) }, exitUnavailable, "the write may or may not have been applied: EOF"},
 	} {
 		var writes, fails atomic.Int64
 		fails.Store(1)
@@ -261,8 +261,8 @@ func TestImportUsage(t *testing.T) {
 	}{
 		{exitFailure, "^Error:  --from required\n", nil},
 		{exitFailure, "^Error:  unexpected argument \"/a\"\n", []string{"--from", etcd, "/a"}},
-		{exitFailure, "^Error:  source: client: a certificate needs its key", []string{"--from", etcd, "--from-cert", "x"}},
-		{exitFailure, "^Error:  client: a certificate needs its key", []string{"--from", etcd, "--cert", "x"}},
+		{exitFailure, "^Error:  source: client: the certificate and its key must be set together", []string{"--from", etcd, "--from-cert", "x"}},
+		{exitFailure, "^Error:  client: the certificate and its key must be set together", []string{"--from", etcd, "--cert", "x"}},
 		{exitRefused, `^Error:  source: 100: Key not found \(/none\)`, []string{"--from", etcd, "--prefix", "/none"}},
 		{exitUnavailable, "^Error:  source: no registry node answers: http://127.0.0.1:1: ", []string{"--from", "http://127.0.0.1:1"}},
 		{exitUnavailable, "^Error:  source: no registry node answers: http://root:xxxxx@127.0.0.1:[0-9]+/no: ", []string{"--from", secret.String()}},

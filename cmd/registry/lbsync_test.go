@@ -66,7 +66,7 @@ func TestLbsyncOnceThatFails(t *testing.T) {
 		"no servers":    {http.StatusNotFound, `{"errorCode":100,"message":"Key not found","cause":"/frontends","index":7}`, exitFailure, "no servers in the registry"},
 		"not ready":     {http.StatusServiceUnavailable, `{"errorCode":300,"message":"x","index":0}`, exitUnavailable, "no registry node answers"},
 		"no directory":  {http.StatusOK, `{"action":"get","node":{"key":"/frontends","value":"x"}}`, exitFailure, "not a directory"},
-		"not an answer": {http.StatusOK, `<html>`, exitUnavailable, "not an answer"},
+		"not an answer": {http.StatusOK, `<html>`, exitUnavailable, "not a keys API response"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := newLbsyncDir(t, tt.status, tt.body)

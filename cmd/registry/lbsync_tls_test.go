@@ -93,7 +93,7 @@ func TestLbsyncPortOverTLS(t *testing.T) {
 		{[]string{"status", "--status", l.url}, outcome{exitUnavailable, "", "lbsync at " + l.url + ": tls: failed to verify certificate: x509: certificate signed by unknown authority\n"}},
 		{[]string{"status", "--status", plain}, outcome{exitUnavailable, "", "lbsync at " + plain + " speaks TLS, use https://\n"}},
 		{[]string{"status", "--status", l.url, "--cacert", "/none"}, outcome{exitFailure, "", "open /none: no such file"}},
-		{[]string{"status", "--status", l.url, "--cert", "/none"}, outcome{exitFailure, "", "a certificate needs its key"}},
+		{[]string{"status", "--status", l.url, "--cert", "/none"}, outcome{exitFailure, "", "the certificate and its key must be set together"}},
 		{[]string{"status", "--status", "https://" + startLbsync(t, fakeState{})[len("http://"):]}, outcome{exitUnavailable, "", "server gave HTTP response to HTTPS client"}},
 	} {
 		got := l.command(t, tt.args...)

@@ -129,7 +129,7 @@ fe1   10.0.1.1:80  up     100     -     lb1 haproxy.cfg
 		t.Errorf("%s%s", got.stdout, got.stderr)
 	}
 	for args, want := range map[string]string{
-		"/frontends --at 2020-01-02T03:04:05Z": "is not remembered",
+		"/frontends --at 2020-01-02T03:04:05Z": "is not in the history",
 		"/frontends --at noon":                 "no time in the past",
 		"/frontends --at 2999-01-02T03:04:05Z": "no time in the past",
 		"/frontend --at " + then:               "there is no directory /frontend",

@@ -77,10 +77,10 @@ func TestRegisterSettings(t *testing.T) {
 		"fe1":                                `unexpected argument "fe1"`,
 		"--key=/a/b --value=10.0.1.1 x -- y": `unexpected argument "x"`,
 		"":                                   "--key is required",
-		"--key=/a/{zone} --value=10.0.1.1":   "{zone} is known only in AWS, GCP and Azure, with --cloud",
+		"--key=/a/{zone} --value=10.0.1.1":   "{zone} is only available in AWS, GCP and Azure, with --cloud",
 		"--cloud=ibm":                        "--cloud ibm: must be aws, gcp, azure or auto",
 		"--lifecycle-hook=drain":             "--lifecycle-hook needs --cloud",
-		"--identity=azure":                   "--identity must be file:PATH, aws or gcp, or auto on a machine there",
+		"--identity=azure":                   "--identity must be file:PATH, aws or gcp, or auto on a machine in AWS or GCP",
 		"--identity=aws --token-file=token":  "--identity and --token-file exclude each other",
 	} {
 		got := runCommand(t.Context(), testEnv(append([]string{"register"}, strings.Fields(args)...)))

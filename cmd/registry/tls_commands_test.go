@@ -125,10 +125,10 @@ func TestCommandsWithWrongFiles(t *testing.T) {
 		t.Errorf("applied: %+v", got)
 	}
 	for want, args := range map[string][]string{
-		"open /none: no such file":                   {"--cacert", "/none"},
-		"holds no certificate in PEM":                {"--cacert", p.key},
-		"a certificate needs its key":                {"--cert", p.cert},
-		"certificate " + p.cert + " and key /none: ": {"--cert", p.cert, "--key", "/none"},
+		"open /none: no such file":                         {"--cacert", "/none"},
+		"no PEM certificate found":                         {"--cacert", p.key},
+		"the certificate and its key must be set together": {"--cert", p.cert},
+		"certificate " + p.cert + " and key /none: ":       {"--cert", p.cert, "--key", "/none"},
 	} {
 		if got := runCommand(t.Context(), testEnv(append([]string{"get", "/a"}, args...))); got.code != exitFailure || !strings.Contains(got.stderr, want) {
 			t.Errorf("%v: %+v, want %q", args, got, want)

@@ -23,7 +23,7 @@ func TestPlainHTTPToTLS(t *testing.T) {
 		t.Errorf("%s %q, %v", resp.Status, body, err)
 	}
 	got := runCommand(t.Context(), testEnv([]string{"get", "/a", "--endpoints", plain}))
-	if got.code != exitUnavailable || !strings.Contains(got.stderr, "the node speaks TLS, use https://") {
+	if got.code != exitUnavailable || !strings.Contains(got.stderr, "the node requires TLS, use https://") {
 		t.Errorf("exit %d: %s", got.code, got.stderr)
 	}
 }

@@ -95,11 +95,11 @@ func TestTokensOfAnIssuer(t *testing.T) {
 			"another key":        {sign(t, other, "k1", nil), "signature"},
 			"an unknown key":     {sign(t, other, "k2", nil), "unknown signing key"},
 			"no key id":          {sign(t, other, "", nil), "signature"},
-			"no signature":       {unsigned(t, "none", good) + ".", "not a JWT with a verifiable signature"},
+			"no signature":       {unsigned(t, "none", good) + ".", "a verifiable signature"},
 			"a cut signature":    {parts[0] + "." + parts[1] + ".", "signature"},
 			"other claims":       {parts[0] + "." + strings.Split(s.token(claims{"sub": "fe9"}), ".")[1] + "." + parts[2], "signature"},
 			"the public key as a secret": {
-				withMAC(t, unsigned(t, "HS256", good), pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: public})), "not a JWT with a verifiable signature",
+				withMAC(t, unsigned(t, "HS256", good), pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: public})), "a verifiable signature",
 			},
 		} {
 			code, body := s.ask(c.token, request, form)

@@ -115,9 +115,9 @@ func (s *Service) follow(ctx context.Context, state pool.State, states chan<- po
 		switch {
 		case result == told:
 		case result == resultUnknown:
-			s.logger().WarnContext(ctx, "the check cannot be made, the service stays as it is", "error", err)
+			s.logger().WarnContext(ctx, "failed to run the health check; service state unchanged", "error", err)
 		case result == resultBad && state == "":
-			s.logger().WarnContext(ctx, "the check fails, the service is not registered yet", "error", err)
+			s.logger().WarnContext(ctx, "health check failed; service not registered yet", "error", err)
 		}
 		told = result
 		if result == resultUnknown && state != "" {
@@ -128,9 +128,9 @@ func (s *Service) follow(ctx context.Context, state pool.State, states chan<- po
 			continue
 		}
 		if state = next; state == pool.Down {
-			s.logger().WarnContext(ctx, "the check fails, the service is down", "error", err)
+			s.logger().WarnContext(ctx, "health check failed; service is down", "error", err)
 		} else {
-			s.logger().InfoContext(ctx, "the check is good, the service is up")
+			s.logger().InfoContext(ctx, "health check passed; service is up")
 		}
 		send(state)
 	}
@@ -184,7 +184,7 @@ func (t *tally) note(good bool) pool.State {
 
 // once checks within the time limit.
 func (c *Check) once(ctx context.Context, try probe) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, c.Timeout, fmt.Errorf("no answer within %v", c.Timeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, c.Timeout, fmt.Errorf("timed out after %v", c.Timeout))
 	defer cancel()
 	err := try(ctx)
 	if err != nil && ctx.Err() != nil {
@@ -224,7 +224,7 @@ func httpProbe(target, host string) probe {
 		}
 		defer resp.Body.Close()
 		if host == "" && (resp.StatusCode == http.StatusBadRequest || resp.StatusCode == http.StatusForbidden) { // as Django and Rails answer
-			return fmt.Errorf("HTTP status %s (if the service wants its own name as Host, give that with --check-host)", resp.Status)
+			return fmt.Errorf("HTTP status %s (if the service expects a specific Host header, set it with --check-host)", resp.Status)
 		}
 		if resp.StatusCode >= 400 {
 			return fmt.Errorf("HTTP status %s", resp.Status)

@@ -61,17 +61,17 @@ func TestProbes(t *testing.T) {
 		web.URL:                           "",
 		web.URL + "/moved":                "",
 		web.URL + "/sick":                 "HTTP status 503 Service Unavailable",
-		web.URL + "/slow":                 "no answer within 200ms",
+		web.URL + "/slow":                 "timed out after 200ms",
 		"http://" + address:               "HTTP status 400 Bad Request", // It speaks https.
 		"tcp://" + address:                "",
 		"tcp://" + closed.Addr().String(): "connection refused",
 		"grpc://" + health:                "",
 		"grpc://" + health + "/good":      "",
-		"grpc://" + health + "/sick":      "does not say SERVING",
+		"grpc://" + health + "/sick":      "is not SERVING",
 		"grpc://" + health + "/unknown":   `gRPC status "5": unknown service`,
 		"true with http://arguments":      "",
 		"cat /none":                       "exit status 1: \"cat: /none: ",
-		"sleep 60":                        "no answer within 200ms",
+		"sleep 60":                        "timed out after 200ms",
 	} {
 		c := Check{Target: target, Timeout: 200 * time.Millisecond}
 		if want == "" {

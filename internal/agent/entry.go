@@ -50,7 +50,7 @@ func (s *Settings) expand(ctx context.Context, machine cloud.Machine) (entry, er
 			_, value, err = machine.Describe(ctx)
 		}
 		if err == nil && value == "" {
-			err = fmt.Errorf("the cloud does not say what %s is", name)
+			err = fmt.Errorf("the cloud metadata has no value for %s", name)
 		}
 		return value, err
 	})
@@ -85,16 +85,16 @@ func (s *Settings) validateEntry() error {
 			return "192.0.2.1", nil
 		case "{numeric_id}":
 			if s.Cloud != cloud.GCP {
-				return "", fmt.Errorf("%s is known only in GCP, with --cloud", name)
+				return "", fmt.Errorf("%s is only available in GCP, with --cloud", name)
 			}
 			return "1", nil
 		case "{instance_id}", "{zone}":
 			if s.Cloud == "" {
-				return "", fmt.Errorf("%s is known only in AWS, GCP and Azure, with --cloud", name)
+				return "", fmt.Errorf("%s is only available in AWS, GCP and Azure, with --cloud", name)
 			}
 			return "host", nil
 		}
-		return "", fmt.Errorf("there is no placeholder %s", name)
+		return "", fmt.Errorf("unknown placeholder %s", name)
 	})
 	if err != nil {
 		return err

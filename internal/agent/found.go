@@ -74,7 +74,7 @@ func (h *Host) startMarking(ctx context.Context, settings Settings, mark func(*S
 		if old != nil {
 			<-old.done
 		}
-		_ = s.eventually(ctx, retryPause, "mark the entry as ended", func() error { // Failures are logged.
+		_ = s.eventually(ctx, retryPause, "mark the entry as terminated", func() error { // Failures are logged.
 			attempt, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*dialTimeout) // The first node may be dead.
 			defer cancel()
 			return mark(s, attempt)

@@ -59,7 +59,7 @@ func checkHealth(resp *http.Response) error {
 	case status != "0":
 		return fmt.Errorf("HTTP status %d, gRPC status %q: %s", resp.StatusCode, status, reason)
 	case len(answer) < grpcHeader || !bytes.Equal(answer[grpcHeader:], serving):
-		return errors.New("the health service does not say SERVING")
+		return errors.New("the gRPC health status is not SERVING")
 	}
 	return nil
 }

@@ -103,7 +103,7 @@ func (h *Host) Run(ctx, patience context.Context) error {
 			registered, all := h.count()
 			status := fmt.Sprintf("%d of %d services are registered", registered, all)
 			if h.notice != "" {
-				status += ", the machine has to leave: " + h.notice
+				status += ", the machine is leaving service: " + h.notice
 			}
 			h.Notify.Alive(status + faults.Summary(h.Faults.Lines(faults.Kinds()...)))
 			if registered == all || time.Since(started) > readyTimeout {
@@ -125,7 +125,7 @@ func (h *Host) Run(ctx, patience context.Context) error {
 // noteSettings takes the outcome of a change of the settings.
 func (h *Host) noteSettings(ctx context.Context, subject string, err error) {
 	if h.Faults.Note(faults.Config, subject, err); err != nil {
-		h.Log.ErrorContext(ctx, "invalid settings; the previous ones stay in use", "error", err)
+		h.Log.ErrorContext(ctx, "invalid settings; keeping the previous ones", "error", err)
 	}
 }
 
@@ -162,7 +162,7 @@ func (h *Host) load(ctx, patience context.Context) error {
 		return err
 	}
 	if len(all) == 0 && h.Find == nil {
-		h.Log.WarnContext(ctx, "there are no services")
+		h.Log.WarnContext(ctx, "no services to register")
 	}
 	h.clients = nil // Their files may have changed.
 	return h.apply(ctx, patience, all)
@@ -173,7 +173,7 @@ func (h *Host) apply(ctx, patience context.Context, all []Settings) error {
 	wanted := map[string]*Service{}
 	for _, settings := range slices.Concat(all, h.found) {
 		if wanted[settings.Key] != nil {
-			return fmt.Errorf("two services have the key %s", settings.Key)
+			return fmt.Errorf("two services have the same key %s", settings.Key)
 		}
 		s, err := newService(settings, h)
 		if err != nil {

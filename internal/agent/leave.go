@@ -36,7 +36,7 @@ func (s *Service) leave(patience context.Context, r *client.Registration, stop f
 	s.remove(patience, r, stop)
 	switch last := s.linger(patience, waiter, limit); {
 	case last == nil:
-		s.logger().InfoContext(patience, "no load balancer uses the service any more")
+		s.logger().InfoContext(patience, "service drained; no load balancer uses it")
 	case (isBalanced || err != nil) && patience.Err() == nil:
 		if _, saysWhy := errors.AsType[*applied.TimeoutError](last); saysWhy || err == nil {
 			err = last
@@ -54,7 +54,7 @@ func (s *Service) draining(shutdownCtx context.Context) (context.Context, contex
 func (s *Service) remove(ctx context.Context, r *client.Registration, stop func()) {
 	stop()
 	if err := r.Remove(context.WithoutCancel(ctx)); err != nil {
-		s.logger().WarnContext(ctx, "the entry stays until it expires", "error", err)
+		s.logger().WarnContext(ctx, "failed to deregister; the entry remains until its TTL expires", "error", err)
 	}
 }
 
@@ -65,7 +65,7 @@ func (s *Service) drain(patience context.Context, r *client.Registration, waiter
 	defer cancel()
 	deadline, _ := ctx.Deadline()
 	balancers := 0
-	err = s.eventually(ctx, retryPause, "ask which load balancers use the service", func() (err error) {
+	err = s.eventually(ctx, retryPause, "list the load balancers that use the service", func() (err error) {
 		balancers, err = waiter.Balancers(ctx)
 		return err
 	})
@@ -80,7 +80,7 @@ func (s *Service) drain(patience context.Context, r *client.Registration, waiter
 	if err != nil {
 		return false, err
 	}
-	return true, s.eventually(ctx, retryPause, "ask whether load balancers use the service", func() error {
+	return true, s.eventually(ctx, retryPause, "check whether load balancers use the service", func() error {
 		return waiter.WaitOrLast(patience, time.Until(deadline))
 	})
 }
@@ -91,7 +91,7 @@ func (s *Service) linger(patience context.Context, waiter *applied.Waiter, limit
 	ctx, cancel := context.WithTimeout(patience, limit)
 	defer cancel()
 	deadline, _ := ctx.Deadline()
-	return s.eventually(ctx, retryPause, "ask whether load balancers use the service", func() error { return waiter.Wait(patience, time.Until(deadline)) })
+	return s.eventually(ctx, retryPause, "check whether load balancers use the service", func() error { return waiter.Wait(patience, time.Until(deadline)) })
 }
 
 var errNoBalancers = errors.New("no load balancer has reported yet")
@@ -102,7 +102,7 @@ func (s *Service) isUsed(patience context.Context) (used bool) {
 	ctx, cancel := s.draining(patience)
 	defer cancel()
 	var firstAnswer time.Time
-	err := s.eventually(ctx, retryPause, "ask whether load balancers use the service", func() error {
+	err := s.eventually(ctx, retryPause, "check whether load balancers use the service", func() error {
 		found, _, err := roster.Registry{Client: s.client, Root: s.Reports}.Balancers(ctx, roster.Above(s.entry.key)...)
 		if _, isRefused := errors.AsType[*client.Error](err); isRefused && !client.IsUnavailable(err) {
 			return nil // Waiting does not help.

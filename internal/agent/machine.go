@@ -30,7 +30,7 @@ func (h *Host) followMachine(ctx context.Context) <-chan string {
 	case <-ctx.Done():
 	}
 	if h.isWarming = cloud.IsWarmPool(h.notice); h.notice != "" && !h.isWarming {
-		h.Log.WarnContext(ctx, "the machine has to leave, no service is registered", "notice", h.notice)
+		h.Log.WarnContext(ctx, "cloud notice pending; not registering any service", "notice", h.notice)
 	}
 	return notices
 }
@@ -44,7 +44,7 @@ func (h *Host) poll(ctx context.Context, notices chan<- string) {
 			notice = last
 		}
 		if err != nil && !failing && ctx.Err() == nil {
-			h.Log.WarnContext(ctx, "the cloud does not say whether the machine has to leave, trying again", "error", err)
+			h.Log.WarnContext(ctx, "failed to poll the cloud for termination notices; retrying", "error", err)
 		}
 		failing = err != nil
 		if notice == last && !first {
@@ -65,13 +65,13 @@ func (h *Host) obey(ctx, patience context.Context, notice string) {
 		h.comeBack()
 	}
 	if notice == "" {
-		h.Log.InfoContext(ctx, "the machine stays, its services return")
+		h.Log.InfoContext(ctx, "cloud notice cleared; registering the services again")
 		if err := h.apply(ctx, patience, h.settings); err != nil {
-			h.Log.ErrorContext(ctx, "the services cannot return", "error", err)
+			h.Log.ErrorContext(ctx, "failed to register the services again", "error", err)
 		}
 		return
 	}
-	h.Log.InfoContext(ctx, "the machine has to leave", "notice", notice)
+	h.Log.InfoContext(ctx, "cloud notice received; draining all services", "notice", notice)
 	for _, r := range h.services {
 		r.leave()
 	}
@@ -89,18 +89,18 @@ func (h *Host) reportLeft(ctx context.Context, services []*running) {
 			return
 		}
 	}
-	h.Log.InfoContext(ctx, "all services have left")
+	h.Log.InfoContext(ctx, "all services deregistered")
 	if machine, ok := h.Machine.(cloud.Approver); ok && len(services) > 0 {
 		others := machines.Machines{Client: services[0].client, Reports: services[0].Reports}
 		if err := machine.Approve(ctx, func(ids []string) error { return others.AwaitLeft(ctx, ids, before) }); err != nil && ctx.Err() == nil {
-			h.Log.InfoContext(ctx, "the cloud's event is not approved, it begins at its time", "cause", err)
+			h.Log.InfoContext(ctx, "cloud event not approved; it starts at its scheduled time", "cause", err)
 		}
 	}
 	if h.Left == nil {
 		return
 	}
 	if err := h.Left(ctx); err != nil && ctx.Err() == nil {
-		h.Log.WarnContext(ctx, "cannot complete the lifecycle hook, it ends by its time-out", "error", err)
+		h.Log.WarnContext(ctx, "failed to complete the lifecycle hook; it will time out", "error", err)
 	}
 }
 
@@ -114,7 +114,7 @@ func (s *Service) sayReady(ctx context.Context, states <-chan pool.State) {
 			return
 		}
 	}
-	s.logger().InfoContext(ctx, "the service is ready for the warm pool, and asks for no requests")
+	s.logger().InfoContext(ctx, "service is ready for the warm pool; it receives no traffic")
 	ctx, cancel := context.WithTimeout(ctx, machines.LaunchTimeout) // There may be no queue.
 	defer cancel()
 	server, _ := pool.ParseValue(s.entry.value, 1) // Validate has checked it.

@@ -108,7 +108,7 @@ func TestMachineLeavesAndReturns(t *testing.T) {
 		if m.asked < 150 {
 			t.Errorf("the notice was read %d times", m.asked)
 		}
-		for line, want := range map[string]int{"msg=deregistered": 2, "the machine has to leave": 1, "not permitted": 1} {
+		for line, want := range map[string]int{"msg=deregistered": 2, "cloud notice received; draining all services": 1, "not permitted": 1} {
 			if n := strings.Count(m.log.String(), line); n != want {
 				t.Errorf("%d log lines with %q, want %d", n, line, want)
 			}

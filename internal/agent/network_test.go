@@ -87,7 +87,7 @@ func TestCertificateForServers(t *testing.T) {
 		dir.WritePair(t, "c", ca.Issue(t, tlstest.Cert{Name: "fe1"}))
 		time.Sleep(5 * time.Minute)
 		shown, err := conf.GetClientCertificate(nil)
-		if err != nil || !slices.Contains(shown.Leaf.ExtKeyUsage, x509.ExtKeyUsageClientAuth) || len(log.Lines("not for clients")) != 1 {
+		if err != nil || !slices.Contains(shown.Leaf.ExtKeyUsage, x509.ExtKeyUsageClientAuth) || len(log.Lines("not a client certificate")) != 1 {
 			t.Errorf("%v, %v", shown.Leaf.ExtKeyUsage, err)
 		}
 		stop()

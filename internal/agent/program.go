@@ -66,7 +66,7 @@ func (p *Program) Run(ctx, patience context.Context, serve func(ctx, patience co
 	case err != nil, wasStopped && (code == 128+int(signal) || code == 128+int(p.Stop)):
 		return 0, err
 	case !wasStopped && code == 0:
-		p.Log.WarnContext(ctx, "the command has ended by itself, and its entry with it; if it goes to the background, have it stay in the foreground")
+		p.Log.WarnContext(ctx, "the command exited, so its entry was removed; if it daemonizes, run it in the foreground")
 	}
 	return code, nil
 }
@@ -133,7 +133,7 @@ func (p *Program) awaitGroup() {
 	for limit := time.Now().Add(groupTimeout); syscall.Kill(group, 0) == nil; time.Sleep(10 * time.Millisecond) {
 		_, _ = syscall.Wait4(group, nil, syscall.WNOHANG, nil) // None may have ended yet.
 		if time.Now().After(limit) {
-			p.Log.Warn("processes of the command have not ended, and are killed", "after", groupTimeout.String())
+			p.Log.Warn("processes of the command did not exit in time; killing them", "after", groupTimeout.String())
 			_ = syscall.Kill(group, syscall.SIGKILL) // They may have ended just now.
 			return
 		}

@@ -35,12 +35,12 @@ func (s *Service) awaitKey(ctx, patience context.Context) bool {
 				break
 			}
 			told = time.Now()
-			s.warnOfRival(ctx, addressIn(resp.Node.Value), "this one waits until that entry ends")
+			s.warnOfRival(ctx, addressIn(resp.Node.Value), "this machine waits until the other entry is gone")
 			_, _ = s.client.Set(ctx, s.entry.key, withField(resp.Node.Value, "rival", addressIn(s.entry.value)), // own_address refuses it.
 				client.SetOptions{PrevValue: resp.Node.Value, TTL: time.Duration(resp.Node.TTL) * time.Second})
 		}
 		if err == nil {
-			err = fmt.Errorf("the machine at %s has this key; give each a name of its own", addressIn(resp.Node.Value))
+			err = fmt.Errorf("conflicting registration: the machine at %s has this key; give each machine a unique name", addressIn(resp.Node.Value))
 		}
 		s.noteFault(faults.Register, err)
 		if pause = retryPause; ctx.Err() != nil {
@@ -86,14 +86,14 @@ func (s *Service) yieldsTo(ctx context.Context, value string) bool {
 		yields = rival < addressIn(s.entry.value)
 	}
 	if rival != "" && !yields {
-		s.warnOfRival(ctx, rival, "this one keeps it")
+		s.warnOfRival(ctx, rival, "this machine keeps the key")
 	}
 	return yields
 }
 
 func (s *Service) warnOfRival(ctx context.Context, address, outcome string) {
 	if s.rival != address {
-		s.logger().WarnContext(ctx, "two machines have this key: give each a name of its own", "other", address, "outcome", outcome)
+		s.logger().WarnContext(ctx, "conflicting registration: two machines have this key; give each a unique name", "other", address, "outcome", outcome)
 	}
 	s.rival = address
 }

@@ -202,7 +202,7 @@ func (s *Service) runEntry(ctx, patience context.Context) (again bool) {
 	replaced := make(chan string, 1)
 	r, err := s.newRegistration(replaced)
 	if err != nil { // Validate has checked the same.
-		s.logger().ErrorContext(ctx, "cannot register", "error", err)
+		s.logger().ErrorContext(ctx, "failed to register", "error", err)
 		return false
 	}
 	stop := s.keepAlive(ctx, r)
@@ -282,7 +282,7 @@ func (s *Service) hasMoved(ctx context.Context) bool {
 	if err != nil || ip == s.entry.ip {
 		return false
 	}
-	s.logger().InfoContext(ctx, "the host has another address", "from", s.entry.ip, "to", ip)
+	s.logger().InfoContext(ctx, "host address changed", "from", s.entry.ip, "to", ip)
 	return true
 }
 
@@ -294,7 +294,7 @@ func (s *Service) checkCertificate(ctx context.Context) {
 	err := s.TLS.CheckCert()
 	s.noteFault(faults.Config, err)
 	if err != nil && !s.hasBadCert {
-		s.logger().WarnContext(ctx, "the certificate cannot be used; a former one stays in use until it ends or the agent restarts", "error", err)
+		s.logger().WarnContext(ctx, "failed to reload the certificate; the previous one stays in use until it expires or the agent restarts", "error", err)
 	}
 	s.certChecked, s.hasBadCert = time.Now(), err != nil
 }
@@ -336,7 +336,7 @@ func (s *Service) eventually(ctx context.Context, pause time.Duration, action st
 		}
 		s.noteFault(faults.Register, fmt.Errorf("failed to %s: %w", action, err))
 		if !told {
-			s.logger().WarnContext(ctx, "not possible yet, trying again", "action", action, "error", err)
+			s.logger().WarnContext(ctx, "operation failed; retrying", "action", action, "error", err)
 		}
 		told = true
 	}

@@ -133,7 +133,7 @@ func (l *Log) write(next line) {
 	if l.regular && l.size >= maxSize {
 		l.size = 0 // If there can be no new file, the old one is used for as long again.
 		if err := l.rotate(); err != nil {
-			l.log.Error("the audit log has no new file, the old one goes on", "error", err)
+			l.log.Error("failed to rotate the audit log; continuing with the current file", "error", err)
 		}
 	}
 	n, err := l.file.Write(append(text.PlainJSON(line), '\n'))
@@ -141,7 +141,7 @@ func (l *Log) write(next line) {
 	if err != nil {
 		l.lost.Add(1)
 		if !l.failed.Load() {
-			l.log.Error("the audit log cannot be written, its lines are lost", "error", err)
+			l.log.Error("failed to write the audit log; lines are being lost", "error", err)
 		}
 	}
 	l.failed.Store(err != nil)

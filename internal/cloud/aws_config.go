@@ -26,7 +26,7 @@ func LoadAWS(ctx context.Context) (aws.Config, error) {
 	logger := config.WithLogger(logging.StandardLogger{Logger: log.New(log.Writer(), "SDK ", log.LstdFlags)}) // The default blocks on os.Stderr.
 	settings, err := config.LoadDefaultConfig(ctx, logger, config.WithHTTPClient(withoutProxy()))
 	if err != nil {
-		return settings, fmt.Errorf("configuration of AWS: %w", err)
+		return settings, fmt.Errorf("AWS configuration: %w", err)
 	}
 	metadata := imds.NewFromConfig(settings)
 	conf, err := config.LoadDefaultConfig(ctx, logger,
@@ -37,9 +37,9 @@ func LoadAWS(ctx context.Context) (aws.Config, error) {
 	)
 	switch {
 	case err != nil:
-		return conf, fmt.Errorf("configuration of AWS: %w (outside of AWS set AWS_REGION)", Explain(err))
+		return conf, fmt.Errorf("AWS configuration: %w (outside of AWS set AWS_REGION)", Explain(err))
 	case conf.Region == "":
-		return conf, errors.New("the region of AWS is not known: set AWS_REGION")
+		return conf, errors.New("unknown AWS region: set AWS_REGION")
 	}
 	return conf, nil
 }
@@ -61,4 +61,4 @@ func Explain(err error) error {
 	return fmt.Errorf("%w: %w", errHopLimit, err)
 }
 
-var errHopLimit = errors.New("the metadata service does not answer; a container on EC2 needs hop limit 2 or host networking")
+var errHopLimit = errors.New("the metadata service does not respond; a container on EC2 needs hop limit 2 or host networking")

@@ -39,7 +39,7 @@ func NewToken(name, audience string, log *slog.Logger) (*Token, error) {
 	}
 	fetch := map[string]func(context.Context, string) (string, error){AWS: awsToken, GCP: gcpToken}[name]
 	if fetch == nil {
-		return nil, errors.New("--identity must be file:PATH, aws or gcp, or auto on a machine there")
+		return nil, errors.New("--identity must be file:PATH, aws or gcp, or auto on a machine in AWS or GCP")
 	}
 	return &Token{
 		fetch: func(ctx context.Context) (string, error) { return fetch(ctx, audience) }, log: log, tried: make(chan struct{}),
@@ -67,7 +67,7 @@ func (t *Token) Run(ctx context.Context) {
 			continue
 		}
 		if retry == tokenPause {
-			t.log.WarnContext(ctx, "cannot fetch a token from the cloud, trying again", "error", err)
+			t.log.WarnContext(ctx, "failed to fetch a token from the cloud; retrying", "error", err)
 		}
 		pause(ctx, retry)
 		retry = min(2*retry, maxTokenPause)
@@ -89,7 +89,7 @@ func (t *Token) renew(ctx context.Context) (life time.Duration, err error) {
 	}
 	t.err = nil
 	if t.text == "" {
-		t.err = fmt.Errorf("there is no token yet: %w", err)
+		t.err = fmt.Errorf("no token available yet: %w", err)
 	}
 	return life, err
 }
@@ -99,7 +99,7 @@ func lifeOf(token string) (time.Duration, error) {
 	var claims struct{ Iat, Exp int64 }
 	parts := strings.Split(token, ".")
 	if len(parts) != 3 {
-		return 0, errors.New("the cloud's answer is no JWT")
+		return 0, errors.New("the token from the cloud is not a JWT")
 	}
 	text, err := base64.RawURLEncoding.DecodeString(parts[1])
 	if err == nil {

@@ -49,7 +49,7 @@ func (d *Demo) Run(ctx context.Context) (err error) {
 
 	dir, err := os.MkdirTemp("", "rollcall-demo-")
 	if err != nil {
-		return fmt.Errorf("directory for the demo: %w", err)
+		return fmt.Errorf("create the demo directory: %w", err)
 	}
 	parts.onStop(func() error { return os.RemoveAll(dir) })
 	node, err := d.startNode(ctx, parts)

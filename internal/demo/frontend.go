@@ -92,7 +92,7 @@ func (f *frontend) handler() http.Handler {
 		fmt.Fprintf(w, "Hello from %s at %s\n", f.name, f.listener.Addr())
 	})
 	mux.HandleFunc("POST /crash", f.end(f.crash, "%s has crashed: its entry expires within %v.\n"))
-	mux.HandleFunc("POST /leave", f.end(f.leave, "%s leaves: its entry goes as soon as the balancer has let go, not after %v.\n"))
+	mux.HandleFunc("POST /leave", f.end(f.leave, "%s is draining: its entry is removed as soon as the load balancer stops using it, not after %v.\n"))
 	return mux
 }
 

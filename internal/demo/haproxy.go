@@ -75,7 +75,7 @@ func (b *balancer) follow(ctx context.Context, parts *parts, d *Demo, registry s
 		return err
 	}
 	if err := parts.waitFor(ctx, b.ready); err != nil {
-		return fmt.Errorf("HAProxy does not answer at %s: %w%s", b.bind, err, b.output.text())
+		return fmt.Errorf("HAProxy does not respond at %s: %w%s", b.bind, err, b.output.text())
 	}
 	return nil
 }
@@ -86,7 +86,7 @@ func (b *balancer) Sync(ctx context.Context, file []byte) (lbsync.SyncResult, er
 	case <-b.started:
 		return b.Driver.Sync(ctx, file)
 	default:
-		return lbsync.SyncResult{IncompleteReason: "HAProxy does not run yet"}, nil // Those that leave must wait for it.
+		return lbsync.SyncResult{IncompleteReason: "HAProxy is not running yet"}, nil // Those that leave must wait for it.
 	}
 }
 
@@ -155,7 +155,7 @@ func (b *balancer) run(ctx context.Context) error {
 	case <-time.After(haproxyStop):
 		_ = b.cmd.Process.Kill()
 		<-b.exited
-		return errors.New("HAProxy did not end by itself and was killed")
+		return errors.New("HAProxy did not exit in time and was killed")
 	}
 }
 

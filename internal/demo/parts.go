@@ -8,7 +8,7 @@ import (
 )
 
 // errPartEnded is the failure of a part that ends before it is stopped, without an error of its own.
-var errPartEnded = errors.New("a part of the program has ended")
+var errPartEnded = errors.New("a component stopped unexpectedly")
 
 // parts are goroutines that need each other: those that were started first are stopped last.
 type parts struct {

@@ -24,7 +24,7 @@ func (t *instructions) print(w io.Writer) error {
 }
 
 var instructionsTemplate = template.Must(template.New("demo").Funcs(template.FuncMap{"indent": indent}).Parse(`
-Rollcall is up. To see it, open {{.Node}} in a browser.
+Rollcall is up. Open {{.Node}} in a browser to see its status page.
 
   registry node   {{.Node}}
 {{- if .Config}}
@@ -33,32 +33,32 @@ Rollcall is up. To see it, open {{.Node}} in a browser.
   load balancer   none: HAProxy is not installed
 {{- end}}
 {{- range .Frontends}}
-  frontend        {{.URL}}   registered as {{$.Prefix}}/{{.Name}} for {{$.TTL}}, and renews that
+  frontend        {{.URL}}   registered as {{$.Prefix}}/{{.Name}} with a TTL of {{$.TTL}}, renewed by heartbeats
 {{- end}}
 {{if .Preview}}
-No load balancer is running: for that, install HAProxy and start again. On Debian or Ubuntu:
+No load balancer is running. To get one, install HAProxy and restart the demo. On Debian or Ubuntu:
   sudo apt-get install haproxy
-lbsync follows the registry all the same. This is what it would have HAProxy check and then load;
-as nothing has checked it, it is not written to any file:
+lbsync still watches the registry. This is the configuration that HAProxy would validate and load.
+It has not been validated, so it is not written to a file:
 
 {{indent .Preview}}
 {{end}}
 Try, in another terminal:
 
-  Who is registered
+  List the registered hosts
     curl {{.Node}}/v2/keys{{.Prefix}}/
 {{- if .Config}}
-  The balancer goes round
+  Send requests through the load balancer (round robin)
     for i in 1 2 3 4 5 6; do curl -s {{.Balance}}/; done
 {{- end}}
-  A frontend dies without a word: its entry expires within {{.TTL}}{{if .Config}}, and the balancer goes on without it{{end}}
+  Crash a frontend: its entry expires within {{.TTL}}{{if .Config}}, and the load balancer continues without it{{end}}
     curl -X POST {{.First}}/crash
-  A frontend leaves in good order: it drains, and its entry goes{{if .Config}} when the balancer has let go{{end}}
+  Stop a frontend gracefully: it drains, and its entry is removed{{if .Config}} when the load balancer stops using it{{end}}
     curl -X POST {{.Second}}/leave
-  Register something of your own
+  Register a host of your own
     curl {{.Node}}/v2/keys{{.Prefix}}/mine -XPUT -d value=127.0.0.1:9000 -d ttl=60
 
-Ctrl-C stops everything. What changes under {{.Prefix}}:
+Ctrl-C stops everything. Changes under {{.Prefix}}:
 
 `))
 

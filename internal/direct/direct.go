@@ -55,7 +55,7 @@ func (a *answer) serve(h http.Handler, r *http.Request) {
 	defer func() {
 		if p := recover(); p != nil {
 			a.WriteHeader(http.StatusInternalServerError)
-			a.to.CloseWithError(fmt.Errorf("the handler has panicked: %v", p))
+			a.to.CloseWithError(fmt.Errorf("handler panicked: %v", p))
 		}
 	}()
 	h.ServeHTTP(a, r)

@@ -189,5 +189,5 @@ func (c *container) port() (uint16, error) {
 			return slices.Collect(maps.Keys(numbers))[0], nil
 		}
 	}
-	return 0, errors.New("it has no port or several: name one in the label rollcall.port")
+	return 0, errors.New("it has no port or more than one: set the label rollcall.port")
 }

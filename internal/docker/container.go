@@ -102,7 +102,7 @@ func machineName(s agent.Settings) string {
 func (c *container) service(s agent.Settings) (agent.Settings, error) {
 	for _, label := range slices.Sorted(maps.Keys(c.Labels)) {
 		if name, ours := strings.CutPrefix(label, labelPrefix); ours && !slices.Contains(labelNames, name) {
-			return s, fmt.Errorf("unknown label %s; there are %s", label, strings.Join(labelNames, ", "))
+			return s, fmt.Errorf("unknown label %s; valid labels are %s", label, strings.Join(labelNames, ", "))
 		}
 	}
 	at, err := c.addresses()

@@ -21,7 +21,7 @@ func TestServiceOfContainer(t *testing.T) {
 		`{"Labels":{"rollcall.weight":"5","rollcall.check":"/up"}}`: `"weight":5} http://172.17.0.2:80/up <nil>`,
 		`{"NetworkSettings":{"Networks":{"host":{}}}}`:              `"{ip}:80"`,
 		`{"Status":"Up 2 minutes (unhealthy)"}`:                     `"state":"down"`,
-		`{"Ports":[]}`:                                              "name one in the label",
+		`{"Ports":[]}`:                                              "set the label",
 		`{"Labels":{"rollcall.check":"rm -r /"}}`:                   "must be a path",
 		`{"Labels":{"rollcall.wieght":"5"}}`:                        "unknown label",
 		`{"Labels":{"rollcall.service":""}}`:                        "must be in a directory",

@@ -104,7 +104,7 @@ func (e *Engine) Follow(ctx context.Context, found chan<- agent.Found) {
 func (e *Engine) noteAnswer(ctx context.Context, err error) {
 	isNews := e.failure == nil || errors.Is(err, errStaleSocket) && !errors.Is(e.failure, errStaleSocket)
 	if err != nil && isNews && ctx.Err() == nil {
-		e.log.WarnContext(ctx, "Docker does not answer, its containers stay as they are", "error", err)
+		e.log.WarnContext(ctx, "Docker is unreachable; keeping the current container registrations", "error", err)
 	}
 	e.failure = err
 	e.Faults.Note(faults.Source, "Docker", err)
@@ -187,7 +187,7 @@ func (e *Engine) watch(ctx context.Context, a *api, stop <-chan struct{}, events
 		select {
 		case one, open := <-events:
 			if !open {
-				return errors.New("the stream of events has ended")
+				return errors.New("the event stream was closed")
 			}
 			if e.note(ctx, a, one); one.Action == "die" {
 				died = append(died, one.Actor.ID)

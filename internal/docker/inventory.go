@@ -90,10 +90,10 @@ func (v *inventory) update(ctx context.Context, containers []container) {
 		}
 		if err := v.add(c); err != nil {
 			if faults[c.ID] = err.Error(); faults[c.ID] != v.faults[c.ID] {
-				v.log.WarnContext(ctx, "a container cannot be registered", "container", c.name(), "error", err)
+				v.log.WarnContext(ctx, "failed to register container", "container", c.name(), "error", err)
 			}
 		} else if caveats[c.ID] = c.caveat(); caveats[c.ID] != v.caveats[c.ID] && caveats[c.ID] != "" {
-			v.log.WarnContext(ctx, "a container is registered, but requests may fail", "container", c.name(), "address", c.address(), "cause", caveats[c.ID])
+			v.log.WarnContext(ctx, "container registered, but requests to it may fail", "container", c.name(), "address", c.address(), "cause", caveats[c.ID])
 		}
 	}
 	v.faults, v.caveats = faults, caveats

@@ -64,7 +64,7 @@ func TestFullDisk(t *testing.T) {
 	if got := strings.Count(s.Log.String(), `"level":"ERROR"`); got != 1 {
 		t.Errorf("%d lines of errors:\n%s", got, s.Log)
 	}
-	if !strings.Contains(s.Log.String(), "the disk takes writes again") {
+	if !strings.Contains(s.Log.String(), "disk writes recovered") {
 		t.Errorf("the recovery is not told:\n%s", s.Log)
 	}
 
@@ -110,7 +110,7 @@ func TestStopWithFullDisk(t *testing.T) {
 	s.Fails = true
 	lbtest.Fill(t, disk)
 	fillJournal(t, s.Base+"/v2/keys")
-	if code := s.Stop(t, syscall.SIGTERM); code != 1 || !strings.Contains(s.Log.String(), "not closed in good order") {
+	if code := s.Stop(t, syscall.SIGTERM); code != 1 || !strings.Contains(s.Log.String(), "failed to close data directory") {
 		t.Errorf("code %d:\n%s", code, s.Log)
 	}
 }

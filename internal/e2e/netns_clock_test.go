@@ -85,7 +85,7 @@ func testNetnsClock(t *testing.T) {
 		n3.start()
 		l.watchFor(3 * time.Second)
 		a, err := l.ask(n3, labPatience, http.MethodGet, "/readyz?verbose", "")
-		if err != nil || a.status != http.StatusServiceUnavailable || !strings.Contains(string(a.body), "the clock of this machine is") {
+		if err != nil || a.status != http.StatusServiceUnavailable || !strings.Contains(string(a.body), "clock skew: this machine's clock is") {
 			t.Errorf("a node with a wrong clock says: %d %s %v", a.status, a.body, err)
 		}
 		if a, err := l.ask(n1, labPatience, http.MethodGet, "/v2/keys/_hosts/n3", ""); err != nil || a.status != http.StatusOK {

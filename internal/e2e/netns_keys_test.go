@@ -54,10 +54,10 @@ func testNetnsKeyRotation(t *testing.T) {
 	defer end()
 	for step, keys := range [][]string{{before, after}, {after, before}, {after}} {
 		for i, n := range l.nodes { // one node after another, as an operator does
-			changes := len(n.log.Lines("gossip keys changed"))
+			changes := len(n.log.Lines("gossip keys reloaded"))
 			l.writeKeys(files[i], keys...)
 			l.eventually(10*time.Second, n.name+" has read its keys", func() bool {
-				return len(n.log.Lines("gossip keys changed")) > changes
+				return len(n.log.Lines("gossip keys reloaded")) > changes
 			})
 		}
 		t.Logf("key rotation: step %d, %d keys", step+1, len(keys))
@@ -66,7 +66,7 @@ func testNetnsKeyRotation(t *testing.T) {
 	end()
 	t.Logf("key rotation: %d writes, equal after %v", written, round(l.waitEqual(labHealBound, l.nodes...)))
 	for _, n := range l.nodes {
-		if lines := n.log.Lines("a node with another key"); len(lines) > 0 {
+		if lines := n.log.Lines("a node with a different key"); len(lines) > 0 {
 			t.Errorf("%s warned: %s", n.name, strings.Join(lines, "\n"))
 		}
 	}

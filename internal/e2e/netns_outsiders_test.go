@@ -98,7 +98,7 @@ func testNetnsNameTaken(t *testing.T) {
 	}
 	t.Logf("name taken: refused after %v", round(time.Since(begin)))
 	lines := twin.log.Lines("Error:")
-	if len(lines) != 1 || !strings.Contains(lines[0], "another node has this name") || !strings.Contains(lines[0], n1.addr+":7946") {
+	if len(lines) != 1 || !strings.Contains(lines[0], "node name is already in use") || !strings.Contains(lines[0], n1.addr+":7946") {
 		t.Errorf("it ended with %q", lines)
 	}
 	l.watchFor(labTTL + time.Second) // what it left behind would show by now

@@ -101,7 +101,7 @@ func checkCannotStart(t *testing.T, s *troubleSite) {
 		h.setCheckMode(t, 0o600)
 	}
 	for _, h := range s.hosts {
-		lbtest.Eventually(t, troublePatience, h.name+" tells of its check", func() bool { return s.log.Has("the check cannot be made", h.key) })
+		lbtest.Eventually(t, troublePatience, h.name+" tells of its check", func() bool { return s.log.Has("failed to run the health check", h.key) })
 	}
 	s.awaitReport(t, "up", s.hosts...)
 	for _, h := range s.hosts {

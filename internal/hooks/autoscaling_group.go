@@ -42,7 +42,7 @@ func (g *AutoScalingGroup) Members(ctx context.Context, registered map[string]Me
 		return nil, err
 	}
 	if len(out.AutoScalingGroups) != 1 {
-		return nil, fmt.Errorf("there is no autoscaling group %q in %s", g.Name, g.AWS.Region)
+		return nil, fmt.Errorf("autoscaling group %q not found in %s", g.Name, g.AWS.Region)
 	}
 	instances := slices.DeleteFunc(out.AutoScalingGroups[0].Instances, func(i types.Instance) bool { return i.LifecycleState != types.LifecycleStateInService })
 	var unknown []string

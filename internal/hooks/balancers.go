@@ -31,7 +31,7 @@ type Balancers struct {
 
 // Run polls until ctx ends.
 func (b *Balancers) Run(ctx context.Context) {
-	forgetting := fault{log: b.Log, what: "forget the load balancers of machines or pods that have ended"}
+	forgetting := fault{log: b.Log, what: "forget the load balancers of terminated machines or pods"}
 	for ; ctx.Err() == nil; pause(ctx, backoff(b.Period, forgetting.failures)) {
 		forgetting.note(ctx, b.Poll(ctx))
 	}
@@ -52,12 +52,12 @@ func (b *Balancers) Poll(ctx context.Context) error {
 		}
 	}
 	ended, err := b.Source.Ended(ctx, slices.Sorted(maps.Keys(silent)))
-	b.Faults.Note(faults.Source, "ended load balancers", err)
+	b.Faults.Note(faults.Source, "terminated load balancers", err)
 	for _, id := range ended {
 		for _, e := range silent[id] {
 			failure := b.Registry.Forget(ctx, e)
 			if err = errors.Join(err, failure); failure == nil {
-				b.Log.InfoContext(ctx, "load balancer forgotten: its machine or pod has ended", "balancer", e.ID, "instance_id", id)
+				b.Log.InfoContext(ctx, "load balancer forgotten: its machine or pod was terminated", "balancer", e.ID, "instance_id", id)
 			}
 		}
 	}

@@ -49,7 +49,7 @@ func (c *Command) Members(ctx context.Context, registered map[string]Member) (ma
 		return nil, err
 	}
 	if len(l.ignored) > 0 && !maps.Equal(l.ignored, c.ignored) {
-		c.Log.WarnContext(ctx, "a part of the list has no effect", "cause", fmt.Sprintf("%.1000s", strings.Join(slices.Sorted(maps.Keys(l.ignored)), "; ")))
+		c.Log.WarnContext(ctx, "part of the list is ignored", "cause", fmt.Sprintf("%.1000s", strings.Join(slices.Sorted(maps.Keys(l.ignored)), "; ")))
 	}
 	c.ignored = l.ignored
 	c.keepMissing(l.members, registered, time.Now())
@@ -58,7 +58,7 @@ func (c *Command) Members(ctx context.Context, registered map[string]Member) (ma
 
 // run returns what the command prints.
 func (c *Command) run(ctx context.Context) ([]byte, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, commandTimeout, fmt.Errorf("no end within %v", commandTimeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, commandTimeout, fmt.Errorf("timed out after %v", commandTimeout))
 	defer cancel()
 	var list, complaints boundedBuffer
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", c.Line)
@@ -66,7 +66,7 @@ func (c *Command) run(ctx context.Context) ([]byte, error) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	if err := cmd.Run(); err != nil {
-		return nil, fmt.Errorf("the command: %w: %.300q", cmp.Or(context.Cause(ctx), err), bytes.TrimSpace(complaints))
+		return nil, fmt.Errorf("command failed: %w: %.300q", cmp.Or(context.Cause(ctx), err), bytes.TrimSpace(complaints))
 	}
 	return text.UTF8(list), nil
 }
@@ -76,7 +76,7 @@ type boundedBuffer []byte
 
 func (b *boundedBuffer) Write(p []byte) (int, error) {
 	if len(*b)+len(p) > maxList {
-		return 0, errors.New("it prints too much")
+		return 0, errors.New("output too large")
 	}
 	*b = append(*b, p...)
 	return len(p), nil
@@ -94,7 +94,7 @@ func (c *Command) keepMissing(members, registered map[string]Member, now time.Ti
 	until := now
 	if isNews && len(missing) > 1 && 2*len(missing) >= len(registered) {
 		until = now.Add(massLossDelay)
-		c.Log.Warn(`many members are missing from the list, and stay for now; "registry drain" takes one out at once`,
+		c.Log.Warn(`many members are missing from the list; delaying their removal; use "registry drain" to remove one immediately`,
 			"missing", len(missing), "of", len(registered), "until", until.UTC().Format(time.RFC3339))
 	}
 	for name, end := range missing {

@@ -21,12 +21,12 @@ func TestCommand(t *testing.T) {
 		`echo a 10.0.0.1; echo no token >&2; exit 3`:                     `exit status 3: "no token"`,
 		`true`:                             "is empty",
 		`echo []`:                          "is empty",
-		`printf 'a 10.0.0.1\nb 10.0.0.2'`:  "cut short",
+		`printf 'a 10.0.0.1\nb 10.0.0.2'`:  "may be truncated",
 		`echo '[{"addr":"10.0.0.1"},'`:     "unexpected end",
-		`echo NAME IPV4; echo a 10.0.0.1`:  `"NAME IPV4": it needs an IP address`,
-		`echo a 10.0.0.1; echo a 10.0.0.2`: "comes twice",
-		`echo ../a 10.0.0.1`:               "a name has",
-		`yes`:                              "the command: ",
+		`echo NAME IPV4; echo a 10.0.0.1`:  `"NAME IPV4": an IP address is required`,
+		`echo a 10.0.0.1; echo a 10.0.0.2`: "duplicate name",
+		`echo ../a 10.0.0.1`:               "a name may contain only",
+		`yes`:                              "command failed: ",
 	} {
 		members, err := (&Command{Line: line, Port: 80}).Members(t.Context(), nil)
 		if got := fmt.Sprint(members, err); !strings.Contains(got, want) || err != nil && members != nil {

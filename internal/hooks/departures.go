@@ -24,7 +24,7 @@ func (d *departures) start(ctx context.Context, id string, drain func(context.Co
 		defer d.stops.Delete(id)
 		defer stop()
 		if users, err := drain(ctx); err != nil {
-			d.log.DebugContext(ctx, "a machine is not out of service yet", "instance_id", id, "error", err)
+			d.log.DebugContext(ctx, "machine not drained yet", "instance_id", id, "error", err)
 		} else {
 			logGone(ctx, d.log, id, users)
 		}
@@ -41,8 +41,8 @@ func (d *departures) stop(id string) {
 // logGone tells who may still use a machine that is out of service.
 func logGone(ctx context.Context, log *slog.Logger, id, users string) {
 	if users != "" {
-		log.WarnContext(ctx, "a machine is out of service, and load balancers may still use it", "instance_id", id, "cause", users)
+		log.WarnContext(ctx, "machine out of service, but load balancers may still use it", "instance_id", id, "cause", users)
 		return
 	}
-	log.InfoContext(ctx, "a machine is out of service, and no load balancer uses it", "instance_id", id)
+	log.InfoContext(ctx, "machine out of service; no load balancer uses it", "instance_id", id)
 }

@@ -79,7 +79,7 @@ func (g *Group) Run(ctx context.Context) {
 	g.leaving.log, g.seen = g.Log, map[string]sighting{}
 	defer g.leaving.group.Wait()
 	asking := fault{log: g.Log, what: "list the group " + g.Name}
-	writing := fault{log: g.Log, what: "keep the group " + g.Name + " in the registry"}
+	writing := fault{log: g.Log, what: "sync the group " + g.Name + " to the registry"}
 	for ctx.Err() == nil {
 		writing.note(ctx, g.look(ctx, &asking))
 		next := backoff(g.Period, min(asking.failures, 2)) // The hook of a member that leaves waits for a minute.

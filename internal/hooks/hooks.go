@@ -30,7 +30,7 @@ func backoff(first time.Duration, failures int) time.Duration {
 
 // AwaitAWS returns the configuration of AWS as soon as it is known: the metadata service may be away. It fails only when ctx ends.
 func AwaitAWS(ctx context.Context, log *slog.Logger) (aws.Config, error) {
-	loading := fault{log: log, what: "find region and credentials of AWS"}
+	loading := fault{log: log, what: "load the AWS region and credentials"}
 	for ; ; pause(ctx, backoff(time.Second, loading.failures)) {
 		conf, err := cloud.LoadAWS(ctx)
 		if loading.note(ctx, err); err == nil || ctx.Err() != nil {
@@ -76,9 +76,9 @@ func (f *fault) note(ctx context.Context, err error) {
 	switch {
 	case ctx.Err() != nil:
 	case err != nil && f.failures == 0:
-		f.log.WarnContext(ctx, "not possible now, trying again", "action", f.what, "error", cloud.Explain(err))
+		f.log.WarnContext(ctx, "operation failed; retrying", "action", f.what, "error", cloud.Explain(err))
 	case err == nil && f.failures > 0:
-		f.log.InfoContext(ctx, "possible again", "action", f.what)
+		f.log.InfoContext(ctx, "operation recovered", "action", f.what)
 	}
 	if f.failures++; err == nil {
 		f.failures = 0

@@ -51,14 +51,14 @@ func parseList(text []byte, port uint16) (*list, error) {
 		all, err = l.parseLines(string(text))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the list: %w", err)
+		return nil, fmt.Errorf("invalid list: %w", err)
 	}
 	if len(all) == 0 {
 		return nil, errors.New("the list is empty")
 	}
 	for _, one := range all {
 		if err := l.add(one); err != nil {
-			return nil, fmt.Errorf("the list has %.200q: %w", strings.TrimSpace(one.text("name")+" "+one.text("addr")), err)
+			return nil, fmt.Errorf("invalid list entry %.200q: %w", strings.TrimSpace(one.text("name")+" "+one.text("addr")), err)
 		}
 	}
 	return l, l.checkWhole()
@@ -76,7 +76,7 @@ func (l *list) checkWhole() error {
 		names[addr], serves = name, serves || m.State == ""
 	}
 	if !serves {
-		return errors.New(`every machine of the list has weight 0, or is drained or down; to take the last one out, use "registry drain"`)
+		return errors.New(`every machine in the list has weight 0, or is drained or down; to remove the last one, use "registry drain"`)
 	}
 	return nil
 }
@@ -90,7 +90,7 @@ func (l *list) parseLines(text string) (all []listed, err error) {
 		words, _, _ := strings.Cut(line, "#")
 		switch columns := strings.Fields(words); {
 		case !strings.HasSuffix(line, "\n"):
-			err = errors.New("the last line has no line end, so it may be cut short")
+			err = errors.New("the last line has no newline, so the list may be truncated")
 		case len(columns) == 0:
 			continue
 		case columns[0][0] == '{':
@@ -118,9 +118,9 @@ func (l *list) parseColumns(columns []string) (listed, error) {
 	}
 	switch {
 	case len(addrs) > 1:
-		return nil, errors.New(`several addresses in one line; print one machine in each line, for example with | tr -s '[:space:]' '\n'`)
+		return nil, errors.New(`several addresses on one line; print one machine per line, for example with | tr -s '[:space:]' '\n'`)
 	case len(columns) > 3:
-		return nil, errors.New("write NAME ADDRESS, or NAME ADDRESS ZONE")
+		return nil, errors.New("expected NAME ADDRESS, or NAME ADDRESS ZONE")
 	case len(columns) == 1:
 		return listed{"addr": quote(columns[0])}, nil
 	case len(columns) == 2:
@@ -157,10 +157,10 @@ func (l *list) add(one listed) error {
 	}
 	name = cmp.Or(one.text("name"), name)
 	if machines.CheckID(name) != nil {
-		return errors.New("a name has letters, digits and ._-")
+		return errors.New("a name may contain only letters, digits and ._-")
 	}
 	if _, twice := l.members[name]; twice {
-		return errors.New("this name comes twice")
+		return errors.New("duplicate name")
 	}
 	m := Member{Addr: server.Addr.Addr(), Port: server.Addr.Port(), Zone: server.Zone, Backup: server.Backup, MaxConn: server.MaxConn, SlowStart: int(server.SlowStart / time.Second)}
 	if server.Weight != pool.DefaultWeight {
@@ -191,7 +191,7 @@ func (l *list) dropIgnored(one listed) {
 	case "":
 		delete(one, "state")
 	default:
-		l.ignoref("the state %.40q is ignored, and counts as up: write up, drain or down", state)
+		l.ignoref("unknown state %.40q is treated as up: use up, drain or down", state)
 		delete(one, "state")
 	}
 }
@@ -214,7 +214,7 @@ func (l *listed) UnmarshalJSON(text []byte) error {
 		}
 		field := strings.ToLower(fmt.Sprint(token))
 		if (*l)[field] != nil && slices.Contains(listFields, field) {
-			return fmt.Errorf("the field %q comes twice in %.200s", field, text)
+			return fmt.Errorf("duplicate field %q in %.200s", field, text)
 		}
 		if string(value) != "null" {
 			(*l)[field] = value
@@ -235,7 +235,7 @@ func (l listed) text(field string) string {
 // server reads the fields as those of an entry's value. It adds one after the other, so that an error can name the field.
 func (l listed) server(port uint16) (server pool.Server, err error) {
 	if server, err = pool.ParseValue(l.text("addr"), 1); err != nil || server.Host != "" || strings.HasPrefix(l.text("addr"), "{") {
-		return server, fmt.Errorf("it needs an IP address%s", help(err))
+		return server, fmt.Errorf("an IP address is required%s", help(err))
 	}
 	addr := server.Addr.Addr().String()
 	if own, err := pool.ParseValue(l.text("addr"), 0); err == nil {
@@ -253,7 +253,7 @@ func (l listed) server(port uint16) (server pool.Server, err error) {
 		}
 	}
 	if server, err = pool.ParseValue(value(), port); err != nil {
-		return server, errors.New("it needs a port, unless --port gives one")
+		return server, errors.New("a port is required unless --port is set")
 	}
 	return server, nil
 }

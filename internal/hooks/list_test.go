@@ -48,7 +48,7 @@ func TestListIsUnderstood(t *testing.T) {
 		"a 10.0.0.1\n10.0.0.2 10.0.0.2:81":                  "10.0.0.1:80",
 		a + `"wieght":1,"tags":{}}`:                         `10.0.0.1:80; the field "tags" is ignored; the field "wieght" is ignored`,
 		a + `"port":0}`:                                     "10.0.0.1:80; port 0 is ignored",
-		a + `"state":"running"}`:                            `10.0.0.1:80; the state "running" is ignored, and counts as up: write up, drain or down`,
+		a + `"state":"running"}`:                            `10.0.0.1:80; unknown state "running" is treated as up: use up, drain or down`,
 		"a 10.0.0.1\nb 10.0.0.1:80":                         "10.0.0.1:80; a and b have the same address 10.0.0.1:80, so only one counts",
 		"a 2001:db8::1:8080":                                "[2001:db8::1:8080]:80; 2001:db8::1:8080 has no port (is 8080 the port? then write [2001:db8::1]:8080)",
 	} {
@@ -67,10 +67,10 @@ func TestListIsRefused(t *testing.T) {
 		"10.0.0.1 10.0.0.2 10.0.0.3 10.0.0.4": "several addresses",
 		"a 10.0.0.1 192.168.0.1":              "several addresses",
 		"2001:db8::1, 2001:db8::2":            "several addresses",
-		"10.0.0.1,10.0.0.2":                   "needs an IP address",
-		"10.0.0.1 8080":                       "needs an IP address",
+		"10.0.0.1,10.0.0.2":                   "an IP address is required",
+		"10.0.0.1 8080":                       "an IP address is required",
 		"a 0.0.0.0":                           "an address that the balancers can reach",
-		`a {"addr":"10.0.0.1","weight":5}`:    "needs an IP address",
+		`a {"addr":"10.0.0.1","weight":5}`:    "an IP address is required",
 		"a 10.0.0.1 8080":                     "ADDRESS:PORT",
 		"a 10.0.0.1#8080":                     "ADDRESS:PORT",
 		"a 10.0.0.1 backup":                   "third column is a zone",
@@ -79,10 +79,10 @@ func TestListIsRefused(t *testing.T) {
 		a + `"weight":0.5}`:                   "invalid weight 0.5",
 		a + `"weight":257}`:                   "invalid weight 257",
 		a + `"backup":"maybe"}`:               "invalid backup",
-		a + `"Addr":"10.0.0.2"}`:              `"addr" comes twice`,
+		a + `"Addr":"10.0.0.2"}`:              `duplicate field "addr"`,
 		a + `"weight":0}`:                     "every machine",
 		`[{"addr":"10.0.0.1"},null]`:          "null is not an object",
-		`[{"addr":["10.0.0.1","10.0.0.2"]}]`:  "needs an IP address",
+		`[{"addr":["10.0.0.1","10.0.0.2"]}]`:  "an IP address is required",
 	} {
 		if got := readList(t, text); !strings.HasPrefix(got, "refused") || !strings.Contains(got, want) {
 			t.Errorf("%q: %s, want %s", text, got, want)

@@ -105,7 +105,7 @@ func (q *Queue) Run(ctx context.Context) {
 func (q *Queue) read(ctx context.Context, m types.Message) event {
 	e, err := parse(aws.ToString(m.Body))
 	if err != nil {
-		q.Log.WarnContext(ctx, "a message is not understood, and deleted", "error", err, "body", fmt.Sprintf("%.300s", aws.ToString(m.Body)))
+		q.Log.WarnContext(ctx, "deleting an unrecognized message", "error", err, "body", fmt.Sprintf("%.300s", aws.ToString(m.Body)))
 		return event{}
 	}
 	return e
@@ -114,7 +114,7 @@ func (q *Queue) read(ctx context.Context, m types.Message) event {
 // takeBack ends the drain of machines that are in service again, until ctx ends. After a new root volume no message says that. And a late
 // message may have drained a machine that was back from the warm pool, while AWS could not be asked.
 func (q *Queue) takeBack(ctx context.Context) {
-	asking := fault{log: q.Log, what: "ask whether drained machines are in service again (autoscaling:DescribeAutoScalingInstances)"}
+	asking := fault{log: q.Log, what: "check whether drained machines are back in service (autoscaling:DescribeAutoScalingInstances)"}
 	for ; ctx.Err() == nil; pause(ctx, backoff(q.Lock/12, asking.failures)) {
 		marks, _ := q.Machines.Departures(ctx, "/") // The next round asks again.
 		maps.DeleteFunc(marks, func(_ string, m drain.Mark) bool {
@@ -133,7 +133,7 @@ func (q *Queue) takeBack(ctx context.Context) {
 func (q *Queue) resume(ctx context.Context) {
 	marks, err := q.Machines.Departures(ctx, "/")
 	if err != nil {
-		q.Log.DebugContext(ctx, "departures cannot go on", "error", err)
+		q.Log.DebugContext(ctx, "failed to resume drains", "error", err)
 	}
 	for id, mark := range marks {
 		if !mark.Removed {
@@ -161,7 +161,7 @@ func (q *Queue) handle(ctx context.Context, m types.Message, e event) {
 		q.lock(context.WithoutCancel(ctx), m, 0) // Another node need not wait.
 	default:
 		if _, told := q.failing.LoadOrStore(id, true); !told {
-			q.Log.WarnContext(ctx, "a message cannot be handled now, trying again", "instance_id", id, "error", err)
+			q.Log.WarnContext(ctx, "failed to handle a message; retrying", "instance_id", id, "error", err)
 		}
 	}
 }
@@ -228,10 +228,10 @@ func (q *Queue) launch(ctx context.Context, e event, await func(context.Context,
 		return err
 	}
 	if problem != "" {
-		q.Log.WarnContext(ctx, "a new machine is given up", "instance_id", e.action.Instance, "cause", problem)
+		q.Log.WarnContext(ctx, "abandoning the launch of a new machine", "instance_id", e.action.Instance, "cause", problem)
 		return q.scaling.complete(ctx, e.action, lifecycle.Abandon)
 	}
-	q.Log.InfoContext(ctx, "a new machine is ready", "instance_id", e.action.Instance)
+	q.Log.InfoContext(ctx, "new machine is ready", "instance_id", e.action.Instance)
 	return q.scaling.complete(ctx, e.action, lifecycle.Continue)
 }
 
@@ -270,13 +270,13 @@ func (q *Queue) lock(ctx context.Context, m types.Message, d time.Duration) {
 		QueueUrl: &q.URL, ReceiptHandle: m.ReceiptHandle, VisibilityTimeout: seconds(d),
 	})
 	if err != nil {
-		q.Log.DebugContext(ctx, "the lock of a message was not changed", "error", err)
+		q.Log.DebugContext(ctx, "failed to change the visibility timeout of a message", "error", err)
 	}
 }
 
 // remove deletes a message. If it fails, the message comes again, and finds nothing to do.
 func (q *Queue) remove(ctx context.Context, m types.Message) {
 	if _, err := q.messages.DeleteMessage(ctx, &sqs.DeleteMessageInput{QueueUrl: &q.URL, ReceiptHandle: m.ReceiptHandle}); err != nil {
-		q.Log.DebugContext(ctx, "a message was not deleted", "error", err)
+		q.Log.DebugContext(ctx, "failed to delete a message", "error", err)
 	}
 }

@@ -79,7 +79,8 @@ func (s *scaling) period(ctx context.Context, a lifecycle.Action) time.Duration 
 	case err == nil && len(out.LifecycleHooks) == 1 && aws.ToInt32(out.LifecycleHooks[0].HeartbeatTimeout) > 0:
 		p = period{time.Duration(*out.LifecycleHooks[0].HeartbeatTimeout) * time.Second / 2, time.Now().Add(timeoutLife)}
 	case !known:
-		s.log.WarnContext(ctx, "the time-out of a hook is not known, so it gets many heartbeats: allow autoscaling:DescribeLifecycleHooks", "hook", a.Hook, "error", err)
+		s.log.WarnContext(ctx, "failed to get the lifecycle hook's timeout; sending frequent heartbeats; allow autoscaling:DescribeLifecycleHooks",
+			"hook", a.Hook, "error", err)
 	}
 	if s.periods == nil {
 		s.periods = map[lifecycle.Action]period{}

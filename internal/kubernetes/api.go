@@ -35,7 +35,7 @@ func InCluster(lookup func(string) (string, bool)) (*API, error) {
 	host, there := lookup("KUBERNETES_SERVICE_HOST")
 	port, _ := lookup("KUBERNETES_SERVICE_PORT")
 	if !there {
-		return nil, errors.New("it works only in a pod: KUBERNETES_SERVICE_HOST is not set")
+		return nil, errors.New("not running in a pod: KUBERNETES_SERVICE_HOST is not set")
 	}
 	conf, err := client.TLSFiles{CACert: accountDir + "ca.crt"}.Config()
 	transport := &http.Transport{

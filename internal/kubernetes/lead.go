@@ -43,7 +43,7 @@ func (l *lease) lead(ctx context.Context, work func(context.Context)) {
 		if !l.holds(ctx, false) {
 			continue
 		}
-		l.log.InfoContext(ctx, "this process keeps the pods in the registry now")
+		l.log.InfoContext(ctx, "became the leader; this process now syncs pods to the registry")
 		working, stop := context.WithCancel(ctx)
 		var running sync.WaitGroup
 		running.Go(func() { work(working) })
@@ -53,7 +53,7 @@ func (l *lease) lead(ctx context.Context, work func(context.Context)) {
 		stop()
 		running.Wait()
 		if ctx.Err() == nil {
-			l.log.InfoContext(ctx, "another process keeps the pods in the registry now")
+			l.log.InfoContext(ctx, "not the leader; another process now syncs pods to the registry")
 		}
 	}
 	ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaseInterval)
@@ -67,7 +67,7 @@ func (l *lease) holds(ctx context.Context, had bool) bool {
 	wasAway := l.isAway
 	l.isAway = err != nil && !client.IsTestFailed(err) && !client.IsExists(err) && !client.IsNotFound(err)
 	if l.isAway && !wasAway && ctx.Err() == nil {
-		l.log.WarnContext(ctx, "not possible now, trying again", "action", "ask whose turn it is to write", "error", err)
+		l.log.WarnContext(ctx, "operation failed; retrying", "action", "acquire the leader lease", "error", err)
 	}
 	return ctx.Err() == nil && (has || l.isAway && had)
 }

@@ -26,9 +26,10 @@ func (s *endpointSlice) port(used []uint16, registered map[string]hooks.Member) 
 	case len(found) == 1, len(found) == 0 && len(s.Endpoints) == 0:
 		return cmp.Or(found...), nil
 	case wanted != "":
-		return 0, fmt.Errorf("no pod of the Service %s joins: its label %s=%s is not the name or the target port of one TCP port", s.service(), portLabel, wanted)
+		return 0, fmt.Errorf("cannot register the pods of Service %s: its label %s=%s is not the name or the target port of exactly one TCP port",
+			s.service(), portLabel, wanted)
 	case len(found) == 0:
-		return 0, fmt.Errorf("no pod of the Service %s joins: it has no TCP port", s.service())
+		return 0, fmt.Errorf("cannot register the pods of Service %s: it has no TCP port", s.service())
 	}
 	var ofEntries []uint16
 	for _, m := range registered {
@@ -36,10 +37,11 @@ func (s *endpointSlice) port(used []uint16, registered map[string]hooks.Member) 
 	}
 	for _, preferred := range [][]uint16{used, ofEntries, s.tcpPorts(defaultPortName)} {
 		if left := slices.DeleteFunc(slices.Clone(found), func(p uint16) bool { return !slices.Contains(preferred, p) }); len(left) == 1 {
-			return left[0], fmt.Errorf("the Service %s has the ports %v, and its pods use %d: name the port in its label %s", s.service(), found, left[0], portLabel)
+			return left[0], fmt.Errorf("Service %s has the ports %v, and its pods are registered with %d: select the port with its label %s",
+				s.service(), found, left[0], portLabel)
 		}
 	}
-	return 0, fmt.Errorf("no pod of the Service %s joins: it has the ports %v; name one in its label %s", s.service(), found, portLabel)
+	return 0, fmt.Errorf("cannot register the pods of Service %s: it has the ports %v; select one with its label %s", s.service(), found, portLabel)
 }
 
 // tcpPorts returns the ports with a name or number, or all if that is empty. Two ports of a Service may lead to the same one.

@@ -26,14 +26,14 @@ func TestPort(t *testing.T) {
 		{"plain=80 tls=80", "", 0, 0, "80 <nil>"},
 		{"web=80 admin=9", "admin", 80, 80, "9 <nil>"},
 		{"web=80 admin=9", "9", 0, 0, "9 <nil>"},
-		{"web=80 admin=9", "", 80, 9, "80 the Service shop/web has the ports [9 80], and its pods use 80"},
-		{"web=80 admin=9", "", 0, 80, "80 the Service"},
-		{"http=80 admin=9", "", 0, 0, "80 the Service"},
-		{"grpc=90 http=80", "", 90, 0, "90 the Service"},
-		{"grpc=90 http=80", "", 0, 90, "90 the Service"},
-		{"web=80 admin=9", "", 81, 81, "0 no pod of the Service shop/web joins: it has the ports [9 80]; name one in its label rollcall.port"},
-		{"http=80", "htp", 80, 80, "0 no pod of the Service shop/web joins: its label rollcall.port=htp"},
-		{"", "", 80, 80, "0 no pod of the Service shop/web joins: it has no TCP port"},
+		{"web=80 admin=9", "", 80, 9, "80 Service shop/web has the ports [9 80], and its pods are registered with 80"},
+		{"web=80 admin=9", "", 0, 80, "80 Service"},
+		{"http=80 admin=9", "", 0, 0, "80 Service"},
+		{"grpc=90 http=80", "", 90, 0, "90 Service"},
+		{"grpc=90 http=80", "", 0, 90, "90 Service"},
+		{"web=80 admin=9", "", 81, 81, "0 cannot register the pods of Service shop/web: it has the ports [9 80]; select one with its label rollcall.port"},
+		{"http=80", "htp", 80, 80, "0 cannot register the pods of Service shop/web: its label rollcall.port=htp"},
+		{"", "", 80, 80, "0 cannot register the pods of Service shop/web: it has no TCP port"},
 	} {
 		var s endpointSlice
 		if err := json.Unmarshal([]byte(sliceOf(c.ports, "a=127.0.0.2")), &s); err != nil {

@@ -228,7 +228,7 @@ func (s *service) report(ctx context.Context, problems map[string]error) {
 		all = errors.Join(all, problems[name])
 	}
 	if all != nil && all.Error() != s.told {
-		s.group.Log.WarnContext(ctx, "the port of a Service is unclear", "error", all)
+		s.group.Log.WarnContext(ctx, "failed to determine the port of a Service", "error", all)
 	}
 	s.told = fmt.Sprint(all)
 	s.noteFault(all)

@@ -59,7 +59,7 @@ func (v *view) expectListing(ctx context.Context) {
 		v.mu.Lock()
 		defer v.mu.Unlock()
 		if v.lost = !v.current; v.lost && !v.failing {
-			v.fail(ctx, fmt.Errorf("no answer within %v", lostAfter))
+			v.fail(ctx, fmt.Errorf("timed out after %v", lostAfter))
 		}
 	})
 }
@@ -70,7 +70,7 @@ func (v *view) fail(ctx context.Context, err error) {
 		return
 	}
 	if !v.failing {
-		v.log.WarnContext(ctx, "Kubernetes does not list the pods, their entries stay", "error", err)
+		v.log.WarnContext(ctx, "failed to list pods from Kubernetes; keeping their entries", "error", err)
 	}
 	v.failing = true
 	v.faults.Note(faults.Source, "Kubernetes", err)
@@ -83,7 +83,7 @@ func (v *view) set(ctx context.Context, all map[string]endpointSlice) {
 		v.deadline.Stop()
 	}
 	if v.lost {
-		v.log.InfoContext(ctx, "Kubernetes lists the pods again")
+		v.log.InfoContext(ctx, "listing pods from Kubernetes recovered")
 	}
 	v.current, v.deadline, v.lost, v.failing = true, nil, false, false
 	v.faults.Note(faults.Source, "Kubernetes", nil)

@@ -64,7 +64,7 @@ func ofInterface() (net.IP, error) {
 		}
 	}
 	if best == nil {
-		return nil, errors.New("this machine has no address to advertise, name one")
+		return nil, errors.New("no address to advertise found on this machine; specify one")
 	}
 	return best, nil
 }

@@ -98,7 +98,7 @@ func (p *Process) End(signal syscall.Signal) (code int, err error) {
 	select {
 	case <-ended:
 	case <-time.After(patience):
-		err = fmt.Errorf("%v: not gone %v after %v", p.Args, patience, signal)
+		err = fmt.Errorf("%v: still running %v after %v", p.Args, patience, signal)
 		_ = cmd.Process.Kill() // It may have ended just now.
 		<-ended
 	}

@@ -46,7 +46,7 @@ func New(lookup func(string) (string, bool), log *slog.Logger) *Notifier {
 	}
 	conn, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: path, Net: "unixgram"})
 	if err != nil {
-		log.Warn("systemd gets no messages from this service", "error", err)
+		log.Warn("failed to connect to the systemd notification socket", "error", err)
 		return nil
 	}
 	return newTo(conn, watchdog(lookup), log)
@@ -172,6 +172,6 @@ func (n *Notifier) sendLocked(lines ...string) {
 	_, err := n.conn.Write([]byte(strings.Join(lines, "\n")))
 	if err != nil && !n.failed {
 		n.failed = true
-		n.log.Warn("systemd does not take messages", "error", err)
+		n.log.Warn("failed to notify systemd", "error", err)
 	}
 }

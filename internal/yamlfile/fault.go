@@ -39,26 +39,26 @@ func At(name string, tk *token.Token, format string, args ...any) *Error {
 func fault(name string, err error) *Error {
 	e, ok := errors.AsType[yaml.Error](err)
 	if !ok {
-		return &Error{File: name, Message: "this is not YAML"}
+		return &Error{File: name, Message: "invalid YAML"}
 	}
 	tk := e.GetToken()
 	fault := At(name, tk, "%s", e.GetMessage())
 	if strings.HasPrefix(fault.Message, "found character '\t'") {
-		fault.Message = "there is a tab; indent with spaces"
+		fault.Message = "found a tab; indent with spaces"
 	}
 	if wanted := wants(err); wanted != "" {
 		fault.Message = keyOf(tk) + " must be " + wanted
 	}
 	// In {a: [http://host:80]}, the decoder takes host:80 for a key and its value.
 	if e, ok := errors.AsType[*yaml.TypeError](err); ok && e.SrcType != nil && e.SrcType.Kind() == reflect.Map && e.DstType.Kind() == reflect.String {
-		fault.Message = "a text with a colon must be in quotes here"
+		fault.Message = "a string that contains a colon must be quoted here"
 	}
 	return fault
 }
 
 var (
-	nodes = map[ast.NodeType]string{ast.SequenceType: "a list, such as [a, b]", ast.MappingType: "keys with values, such as {a: b}"}
-	kinds = map[reflect.Kind]string{reflect.Bool: "true or false", reflect.Int: "a whole number", reflect.Uint16: "a whole number", reflect.String: "a text"}
+	nodes = map[ast.NodeType]string{ast.SequenceType: "a list, such as [a, b]", ast.MappingType: "a mapping, such as {a: b}"}
+	kinds = map[reflect.Kind]string{reflect.Bool: "true or false", reflect.Int: "a whole number", reflect.Uint16: "a whole number", reflect.String: "a string"}
 )
 
 // wants says what should stand in the place of a value of a wrong type. It is empty for other errors.

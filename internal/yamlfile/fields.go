@@ -128,7 +128,7 @@ func (w *walker) empty(key *token.Token, kind reflect.Kind) {
 		return
 	}
 	w.seen[key] = true
-	w.unset = append(w.unset, Unset{key.Value, At(w.name, key, "%s has no value: write one, or remove the key", key.Value)})
+	w.unset = append(w.unset, Unset{key.Value, At(w.name, key, "%s has no value: set one, or remove the key", key.Value)})
 }
 
 // Warn logs keys without a value in one line of bounded length.

@@ -64,7 +64,7 @@ func checkMarks(name, text string) error {
 		}
 	}
 	if marks > maxMarks {
-		return &Error{File: name, Message: fmt.Sprintf("the file has %d line ends and punctuation marks; the limit is %d", marks, maxMarks)}
+		return &Error{File: name, Message: fmt.Sprintf("the file has %d newlines and punctuation marks; the limit is %d", marks, maxMarks)}
 	}
 	return nil
 }
@@ -172,11 +172,11 @@ func (n *nesting) excess() string {
 	case len(n.levels)+n.properties > maxDepth:
 		return fmt.Sprintf("values are nested deeper than the limit of %d levels; check brackets and indentation", maxDepth)
 	case top.pathBytes > maxPathBytes:
-		return fmt.Sprintf("this key and those above it are longer than the limit of %d bytes", maxPathBytes)
+		return fmt.Sprintf("this key and its parent keys are longer than the limit of %d bytes", maxPathBytes)
 	case top.entries > maxEntries:
 		return fmt.Sprintf("a list or mapping has more than the limit of %d entries", maxEntries)
 	case n.pairs > maxPairs:
-		return fmt.Sprintf("several lists or mappings are near the limit of %d entries, which is too much together", maxEntries)
+		return fmt.Sprintf("several lists or mappings are near the limit of %d entries; together they are too large", maxEntries)
 	case n.documents > maxDocuments:
 		return severalDocuments
 	}

@@ -38,7 +38,7 @@ func TestLimits(t *testing.T) {
 		"UTF-16":            {"\xff\xfe" + r("[\x00", n), tooDeep},
 		"long key":          {r("k", n) + ": [" + r("a,", n) + "]", "longer than the limit of 512 bytes"},
 		"many keys":         {lines(maxEntries+1, func(i int) string { return fmt.Sprint("k", i, ": v") }), "more than the limit of 20000 entries"},
-		"many long lists":   {lines(3, func(i int) string { return fmt.Sprint("k", i, ":\n", r("-\n", 19_000)) }), "too much together"},
+		"many long lists":   {lines(3, func(i int) string { return fmt.Sprint("k", i, ":\n", r("-\n", 19_000)) }), "together they are too large"},
 		"invalid tokens":    {r("@", 1<<20), "reserved character"},
 		"directives":        {r("% ", 1<<20), "punctuation marks"},
 		"many documents":    {r("---\na\n", n), "more than one YAML document"},

@@ -46,13 +46,13 @@ func misleading(tk *token.Token, block bool) (r rune, found bool) {
 func describe(r rune) string {
 	switch {
 	case r == utf8.RuneError:
-		return "this is not UTF-8; save the file as UTF-8"
+		return "invalid UTF-8; save the file as UTF-8"
 	case r == '\u00a0':
-		return "there is a no-break space; replace it by a space, or put the text in quotes"
+		return "found a no-break space; replace it with a space, or quote the string"
 	case unicode.IsSpace(r), unicode.Is(unicode.Cf, r):
-		return fmt.Sprintf("there is an invisible character, %U; replace it by a space, or put the text in quotes", r)
+		return fmt.Sprintf("found an invisible character, %U; replace it with a space, or quote the string", r)
 	}
-	return fmt.Sprintf("%c is not a quote in YAML; write \"", r)
+	return fmt.Sprintf("%c is not a quote in YAML; use \"", r)
 }
 
 // find moves a fault from the start of a token to a character in it.

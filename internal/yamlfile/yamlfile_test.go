@@ -50,13 +50,13 @@ func TestTextOfEditors(t *testing.T) {
 // Characters that people do not see have a place and a name, where they change what the file says.
 func TestTextThatMisleads(t *testing.T) {
 	for text, want := range map[string]string{
-		"a: 1\nb:\u00a02\n":              "f.yaml:2:3: there is a no-break space",
-		"a:\n\u00a0 b: 1\n":              "f.yaml:2:1: there is a no-break space",
-		"a: [b,\u202fc]\n":               "f.yaml:1:7: there is an invisible character, U+202F",
-		"a: b\u200b\n":                   "f.yaml:1:5: there is an invisible character, U+200B",
+		"a: 1\nb:\u00a02\n":              "f.yaml:2:3: found a no-break space",
+		"a:\n\u00a0 b: 1\n":              "f.yaml:2:1: found a no-break space",
+		"a: [b,\u202fc]\n":               "f.yaml:1:7: found an invisible character, U+202F",
+		"a: b\u200b\n":                   "f.yaml:1:5: found an invisible character, U+200B",
 		"a: “b”\n":                       "f.yaml:1:4: “ is not a quote in YAML",
-		"a: caf\xe9\n":                   "f.yaml:1:7: this is not UTF-8",
-		"a: 'caf\xe9'\n":                 "f.yaml:1:8: this is not UTF-8",
+		"a: caf\xe9\n":                   "f.yaml:1:7: invalid UTF-8",
+		"a: 'caf\xe9'\n":                 "f.yaml:1:8: invalid UTF-8",
 		"a: b # caf\xe9\u00a0“\n":        "",
 		"a: \"b\u00a0c\" # d\n":          "",
 		"a: |\n  “b”\u00a0c\nd: Zürich”": "",
@@ -72,14 +72,14 @@ func TestTextThatMisleads(t *testing.T) {
 // A fault names the key and what it takes, and not the types of the program.
 func TestFault(t *testing.T) {
 	for text, want := range map[string]string{
-		"labels:\n\ta: b":         "f.yaml:2:1: there is a tab; indent with spaces",
+		"labels:\n\ta: b":         "f.yaml:2:1: found a tab; indent with spaces",
 		"on: yes":                 "f.yaml:1:5: on must be true or false",
 		"port: web":               "f.yaml:1:7: port must be a whole number",
 		"port: 70000":             "f.yaml:1:7: port must be a whole number up to 65535",
 		"names: a":                "f.yaml:1:8: names must be a list, such as [a, b]",
-		"labels: a":               "f.yaml:1:9: labels must be keys with values, such as {a: b}",
-		"names: [a, [b]]":         "f.yaml:1:12: this must be a text",
-		"names: [a:1, {}]":        "f.yaml:1:14: a text with a colon must be in quotes here",
+		"labels: a":               "f.yaml:1:9: labels must be a mapping, such as {a: b}",
+		"names: [a, [b]]":         "f.yaml:1:12: this must be a string",
+		"names: [a:1, {}]":        "f.yaml:1:14: a string that contains a colon must be quoted here",
 		"sub: {1: a}":             `f.yaml:1:7: unknown field "1"`,
 		"span: *a":                `f.yaml:1:8: could not find alias "a"`,
 		"on: true\n---\non: true": "f.yaml:3:3: more than one YAML document",

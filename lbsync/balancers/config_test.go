@@ -138,7 +138,7 @@ var configFaults = []configFault{
 	{valid, "port too large", "port: 8080", "port: 65536", "f.yaml:3:41: port must be a whole number up to 65535"},
 	{valid, "port 0", "port: 8080", "port: 0", "f.yaml:3:41: port must be a number from 1 to 65535"},
 	{valid, "port in quotes with a fraction", "port: 8080", `port: "80.5"`, "f.yaml:3:41: port must be"},
-	{valid, "no-break space", "port: 8080", "port:\u00a08080", "f.yaml:3:40: there is a no-break space"},
+	{valid, "no-break space", "port: 8080", "port:\u00a08080", "f.yaml:3:40: found a no-break space"},
 	{valid, "port with a fraction", "port: 8080", "port: 80.5", "f.yaml:3:41: port must be"},
 	{valid, "no endpoints", "[http://127.0.0.1:4001]", "[]", "f.yaml:1:12: endpoints needs at least one"},
 	{valid, "endpoint without a scheme", "http://127.0.0.1:4001", "127.0.0.1:4001", "f.yaml:1:13: endpoint must be a URL"},

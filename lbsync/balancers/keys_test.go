@@ -223,7 +223,7 @@ var keyFaults = []configFault{
 	{full, "", "http://10.8.0.1:4001", "10.8.0.1:4001", "f.yaml:26:233: endpoint must be a URL"},
 	{full, "", "prefix: /far", "prefix: far", "f.yaml:26:266: prefix must be an absolute path"},
 	{full, "", "prefix: /far", "prefix: /far/*", "f.yaml:26:266: prefix must end in /* if"},
-	{full, "", `"http://10.8.0.1:4001"`, "http://10.8.0.1:4001", "f.yaml:26:248: a text with a colon must be in quotes here"},
+	{full, "", `"http://10.8.0.1:4001"`, "http://10.8.0.1:4001", "f.yaml:26:248: a string that contains a colon must be quoted here"},
 	{full, "", "below: 3", "below: 0", "f.yaml:26:279: below must be a number, 1 or more"},
 	{full, "", "below: 3", "above: 3", `f.yaml:26:272: unknown field "above"`},
 	{full, "", "/run/haproxy/admin.sock", "run/admin.sock", "f.yaml:32:21: runtime_socket must be an absolute path"},

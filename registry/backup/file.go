@@ -24,9 +24,9 @@ func Copy(to io.Writer, from io.Reader) (Summary, error) {
 		return sum, nil
 	}
 	if target.err != nil {
-		return sum, fmt.Errorf("no backup was made: %w", target.err)
+		return sum, fmt.Errorf("backup failed: %w", target.err)
 	}
-	return sum, &SourceError{fmt.Errorf("no backup was made: %w", err)}
+	return sum, &SourceError{fmt.Errorf("backup failed: %w", err)}
 }
 
 // An errorWriter remembers the errors of a writer.

@@ -58,7 +58,7 @@ type Summary struct {
 
 // String says in words what the backup holds.
 func (s Summary) String() string {
-	return fmt.Sprintf("%d entries, %d of them directories, %d with a lease, %d bytes, index %d, of node %s of cluster %s at %s",
+	return fmt.Sprintf("%d entries, %d of them directories, %d with a lease, %d bytes, index %d, from node %s of cluster %s at %s",
 		s.Entries, s.Dirs, s.Leased, s.Bytes, s.Index, s.Node, s.Cluster, s.Time.Format(time.RFC3339))
 }
 

@@ -20,11 +20,11 @@ var (
 	// ErrDamaged is the error for a backup whose content has changed since it was written.
 	ErrDamaged = errors.New("the backup is damaged")
 	// ErrTruncated is the error for a backup that ends too early.
-	ErrTruncated = errors.New("the backup is not complete")
+	ErrTruncated = errors.New("the backup is truncated")
 	// ErrNewer is the error for a backup that a newer program has written.
 	ErrNewer = errors.New("the backup was made by a newer version of this program")
 	// ErrNone is the error for something that is not a backup.
-	ErrNone = errors.New("this is no backup")
+	ErrNone = errors.New("not a backup file")
 )
 
 // Verify reads a backup to its end.
@@ -80,7 +80,7 @@ func (b *reader) start() error {
 	case err != nil || !ok || wrong != nil || strconv.FormatUint(version, 10) != digits || version == 0:
 		return fmt.Errorf("%w: it does not begin with %q and a number", ErrNone, magic)
 	case version > Version:
-		return fmt.Errorf("%w: it has format %d, this one knows up to format %d", ErrNewer, version, Version)
+		return fmt.Errorf("%w: it has format %d, and this version supports up to format %d", ErrNewer, version, Version)
 	}
 	b.took(line)
 	return nil
@@ -121,7 +121,7 @@ func (b *reader) damage(err error) error {
 	return fmt.Errorf("%w: %w (entry %d, before byte %d)", ErrDamaged, err, b.summary.Entries+1, b.summary.Bytes)
 }
 
-var errChecksum = errors.New("a block is not as it was written")
+var errChecksum = errors.New("block checksum mismatch")
 
 // next reads a block with its length and checks its checksum.
 func (b *reader) next() error {
@@ -191,11 +191,11 @@ func (b *reader) fits(e registry.Entry) bool {
 func (b *reader) final(f *fields) error {
 	b.sum.Sum(b.summary.SHA256[:0])
 	if want := b.summary.final(nil); !bytes.Equal(f.take(uint64(len(f.b))), want) {
-		return fmt.Errorf("%w: the counts or the sum at its end are of another", ErrDamaged)
+		return fmt.Errorf("%w: the counts or the checksum in its trailer do not match its content", ErrDamaged)
 	}
 	switch _, err := b.r.ReadByte(); {
 	case err == nil:
-		return fmt.Errorf("%w: something follows its end", ErrDamaged)
+		return fmt.Errorf("%w: unexpected data after its end", ErrDamaged)
 	case !errors.Is(err, io.EOF):
 		return err
 	}

@@ -37,13 +37,13 @@ func (c *Client) Backup(ctx context.Context) (*Backup, error) {
 }
 
 // errNoBackups is the error for a server without backups, such as an etcd.
-var errNoBackups = errors.New("no registry node, or one that is too old for backups")
+var errNoBackups = errors.New("not a registry node, or its version does not support backups")
 
 // openBackup waits for the headers within the time-out of a request. The rest has no time-out.
 func (c *Client) openBackup(ctx context.Context, e endpoint, r request) (*Backup, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	give := func() { cancel(nil) }
-	timer := time.AfterFunc(c.timeout, func() { cancel(fmt.Errorf("no answer within %v", c.timeout)) })
+	timer := time.AfterFunc(c.timeout, func() { cancel(fmt.Errorf("timed out after %v", c.timeout)) })
 	answer, err := c.send(ctx, e, r)
 	timer.Stop()
 	if err != nil {
@@ -55,7 +55,7 @@ func (c *Client) openBackup(ctx context.Context, e endpoint, r request) (*Backup
 		defer closeBody(answer)
 		return nil, noBackup(ctx, e, answer)
 	}
-	silent := time.AfterFunc(backupSilence, func() { cancel(fmt.Errorf("nothing came for %v", backupSilence)) })
+	silent := time.AfterFunc(backupSilence, func() { cancel(fmt.Errorf("timed out: no data received for %v", backupSilence)) })
 	silent.Stop()
 	return &Backup{
 		Endpoint: string(e), body: answer.Body, cancel: give, silent: silent,

@@ -40,9 +40,9 @@ func TestBackupOfAnotherNode(t *testing.T) {
 		}{
 			"refused":    {refused, "connection refused"},
 			"cut":        {cut, "connection reset"},
-			"hangs":      {hangs, "no answer within 5s"},
+			"hangs":      {hangs, "timed out after 5s"},
 			"not ready":  {refuses(http.StatusServiceUnavailable, 301), "301: not ready: /k"},
-			"old server": {says(http.StatusNotFound, 0, "404 page not found"), "too old for backups"},
+			"old server": {says(http.StatusNotFound, 0, "404 page not found"), "does not support backups"},
 			"a proxy":    {says(http.StatusBadGateway, 0, "<html>"), "HTTP status 502"},
 		} {
 			c, _ := newFake(t, Options{}, tt.node, good)
@@ -69,7 +69,7 @@ func TestBackupThatBreaksOff(t *testing.T) {
 			took time.Duration
 		}{
 			"a cut":   {brokenPoll(7, "half of it"), "http://a: unexpected EOF", 0},
-			"silence": {silentPoll(7), "http://a: nothing came for 30s", backupSilence},
+			"silence": {silentPoll(7), "http://a: timed out: no data received for 30s", backupSilence},
 		} {
 			c, _ := newFake(t, Options{}, tt.node)
 			b, err := c.Backup(t.Context())

@@ -64,7 +64,7 @@ func New(endpoints []string, opts Options) (*Client, error) {
 		return nil, err
 	}
 	if opts.Timeout < 0 || opts.Rounds < 0 {
-		return nil, errors.New("client: negative time-out or number of rounds")
+		return nil, errors.New("client: the timeout and the number of rounds must not be negative")
 	}
 	c := &Client{nodes: nodes, token: opts.Token, timeout: opts.Timeout, rounds: opts.Rounds, log: opts.Logger, registrations: &registrations{all: map[*Registration]bool{}}}
 	c.onFailure = opts.OnFailure

@@ -15,7 +15,7 @@ type endpoint string
 func (e endpoint) String() string {
 	u, err := url.Parse(string(e))
 	if err != nil {
-		return "(unreadable URL)"
+		return "(invalid URL)"
 	}
 	return u.Redacted()
 }
@@ -53,7 +53,7 @@ func parseEndpoint(s string) (endpoint, error) {
 	case u.Scheme != "http" && u.Scheme != "https":
 		return "", errors.New("scheme must be http or https")
 	case u.Hostname() == "":
-		return "", errors.New("no host")
+		return "", errors.New("missing host")
 	case u.RawQuery != "" || u.Fragment != "":
 		return "", errors.New("must not have a query or a fragment")
 	}

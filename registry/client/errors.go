@@ -71,7 +71,7 @@ type OutcomeUnknownError struct {
 }
 
 func (e *OutcomeUnknownError) Error() string {
-	return fmt.Sprintf("%s: the write may have been done or not: %v", e.Endpoint, e.Err)
+	return fmt.Sprintf("%s: the write may or may not have been applied: %v", e.Endpoint, e.Err)
 }
 
 func (e *OutcomeUnknownError) Unwrap() error { return e.Err }

@@ -108,7 +108,7 @@ func (c *Client) nameProxy(failed *nodeError) {
 		return
 	}
 	if proxy, _ := transport.Proxy(&http.Request{URL: node}); proxy != nil {
-		failed.err = fmt.Errorf("%w (through the proxy %s; to go without it, add %s to NO_PROXY)", failed.err, proxy.Host, node.Hostname())
+		failed.err = fmt.Errorf("%w (through the proxy %s; to bypass it, add %s to NO_PROXY)", failed.err, proxy.Host, node.Hostname())
 	}
 }
 
@@ -118,7 +118,7 @@ func (c *Client) attempt(ctx context.Context, e endpoint, r request) (*Response,
 	if r.timeout > 0 {
 		timeout = r.timeout
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("no answer within %v", timeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("timed out after %v", timeout))
 	defer cancel()
 	answer, err := c.send(ctx, e, r)
 	if err != nil {
@@ -171,7 +171,7 @@ func closeBody(answer *http.Response) {
 func readAnswer(ctx context.Context, e endpoint, answer *http.Response, decode decoder) (*Response, error) {
 	body, err := io.ReadAll(io.LimitReader(answer.Body, maxAnswer+1))
 	if err == nil && len(body) > maxAnswer {
-		err = fmt.Errorf("answer is longer than %d bytes", maxAnswer)
+		err = fmt.Errorf("response is larger than %d bytes", maxAnswer)
 	}
 	if err != nil {
 		return nil, &nodeError{endpoint: e, err: reason(ctx, err), sent: true}

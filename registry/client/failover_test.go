@@ -189,7 +189,7 @@ func TestPasswordIsNotTold(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	_, ended := c.attempt(ctx, c.nodes.all[0], request{method: http.MethodGet})
-	for want, err := range map[string]error{"no registry node answers": unavailable, "may have been done": unknown, "context canceled": ended} {
+	for want, err := range map[string]error{"no registry node answers": unavailable, "may or may not have been applied": unknown, "context canceled": ended} {
 		if text := fmt.Sprint(err); strings.Contains(text, "secret") || !strings.Contains(text, "root:xxxxx@") || !strings.Contains(text, want) {
 			t.Errorf("the error is %q, want one with %q and without the password", text, want)
 		}
@@ -207,7 +207,7 @@ func TestHungNode(t *testing.T) {
 		}
 		c, _ = newFake(t, Options{}, hangs)
 		_, err := c.Create(t.Context(), "/k", "v", CreateOptions{})
-		if !IsOutcomeUnknown(err) || !strings.Contains(err.Error(), "no answer within 5s") {
+		if !IsOutcomeUnknown(err) || !strings.Contains(err.Error(), "timed out after 5s") {
 			t.Errorf("error %v", err)
 		}
 	})

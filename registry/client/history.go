@@ -46,7 +46,7 @@ func (c *Client) Why(ctx context.Context, key string) ([]Note, error) {
 		}
 		notes, fault := c.whyAt(ctx, m.ClientURLs, key)
 		if fault != nil {
-			err = errors.Join(err, fmt.Errorf("%s does not tell what it knows: %w", m.Name, fault))
+			err = errors.Join(err, fmt.Errorf("failed to get the history from %s: %w", m.Name, fault))
 		}
 		all = mergeNotes(all, notes)
 	}

@@ -39,7 +39,7 @@ func TestWhyAsksAllNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	got, err := c.Why(t.Context(), "/frontends/fe 1")
-	if err == nil || !strings.Contains(err.Error(), "n3 does not tell") || strings.Contains(err.Error(), "n1") {
+	if err == nil || !strings.Contains(err.Error(), "failed to get the history from n3") || strings.Contains(err.Error(), "n1") {
 		t.Errorf("of n3: %v", err)
 	}
 	want := []Note{{at(0), "up", "fe1"}, {at(2), "down", "fe1"}, {at(3), "up", "fe2"}, {at(40), "up", ""}, {at(50), "gone", ""}}

@@ -58,10 +58,10 @@ func (c *Client) ForgetMember(ctx context.Context, name string) error {
 	}
 	i := slices.IndexFunc(known.Members, func(m Member) bool { return m.Name == name })
 	if i < 0 {
-		return fmt.Errorf("%s knows no member %q", known.Endpoint, name)
+		return fmt.Errorf("%s has no member named %q", known.Endpoint, name)
 	}
 	if known.Members[i].MissingSince.IsZero() {
-		return fmt.Errorf("member %q is alive: stop it, and it leaves", name)
+		return fmt.Errorf("member %q is alive: stop it, and it leaves the cluster by itself", name)
 	}
 	for _, m := range known.Members {
 		if m.MissingSince.IsZero() && len(m.ClientURLs) > 0 {

@@ -21,7 +21,7 @@ const (
 
 // errIndexBehind means that the node has not come to the index that the watcher has seen: it is another node, or it
 // has lost its data. Waiting there could take for ever.
-var errIndexBehind = errors.New("the node's index is lower")
+var errIndexBehind = errors.New("the node's index is behind the watcher's")
 
 // poll asks the watcher's node once for the next change. No change and no error means that the poll ended without one.
 // A nodeError means that the node failed; other errors are its refusal.
@@ -73,7 +73,7 @@ func (w *Watcher) open(ctx context.Context, e endpoint, cancel context.CancelFun
 	if timer.Stop() || err == nil {
 		return answer, err
 	}
-	return nil, &nodeError{endpoint: e, err: fmt.Errorf("no answer within %v", w.client.timeout)}
+	return nil, &nodeError{endpoint: e, err: fmt.Errorf("timed out after %v", w.client.timeout)}
 }
 
 // locate compares the node's index at the begin of the poll with what the watcher knows. A watch from now on takes its

@@ -99,7 +99,7 @@ func (c *Client) NewRegistration(key, value string, opts RegisterOptions) (*Regi
 	case opts.Interval <= 0 || opts.Interval >= opts.TTL:
 		return nil, fmt.Errorf("client: register: the interval %v must be between 0 and the TTL %v", opts.Interval, opts.TTL)
 	case opts.DeregisterTimeout < 0:
-		return nil, errors.New("client: register: the time-out of the removal is negative")
+		return nil, errors.New("client: register: the deregistration timeout must not be negative")
 	}
 	if _, err := newSet(key, value, SetOptions{TTL: opts.TTL}); err != nil {
 		return nil, err
@@ -223,7 +223,7 @@ func (g *Registration) heartbeat(ctx context.Context) error {
 // noteAnswer passes on what the answer to a write says beside success.
 func (g *Registration) noteAnswer(ctx context.Context, resp *Response) {
 	if resp.Warning != "" {
-		g.log.LogAttrs(ctx, slog.LevelWarn, "the registry warns", slog.String("warning", resp.Warning))
+		g.log.LogAttrs(ctx, slog.LevelWarn, "warning from the registry", slog.String("warning", resp.Warning))
 	}
 	if prev := resp.PrevNode; prev != nil && g.accepted && g.opts.OnReplaced != nil && !slices.Contains(g.written, prev.Value) {
 		g.opts.OnReplaced(prev.Value)

@@ -64,12 +64,12 @@ type Node struct {
 }
 
 // errNoAnswer marks what is not an answer of the keys API at all: a proxy's page, half a body, another service.
-var errNoAnswer = errors.New("not an answer of the keys API")
+var errNoAnswer = errors.New("not a keys API response")
 
 // errSpeaksTLS says what to do about a node that speaks TLS where plain HTTP was tried; speaksTLS is how net/http's
 // servers begin their answer then.
 var (
-	errSpeaksTLS = fmt.Errorf("%w: the node speaks TLS, use https://", errNoAnswer)
+	errSpeaksTLS = fmt.Errorf("%w: the node requires TLS, use https://", errNoAnswer)
 	speaksTLS    = []byte("Client sent an HTTP request to an HTTPS server")
 )
 

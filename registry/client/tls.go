@@ -22,7 +22,7 @@ type TLSFiles struct {
 	Cert, Key string
 }
 
-var errHalfPair = errors.New("client: a certificate needs its key, and a key its certificate")
+var errHalfPair = errors.New("client: the certificate and its key must be set together")
 
 // Config reads the files and returns what [Options].TLS takes, nil when there are none. Cert and Key are read again for
 // each connection, so that they can be renewed; when they cannot be used then, the last ones that could be are.
@@ -57,11 +57,11 @@ const byteOrderMark = "\ufeff"
 func readRoots(path string) (*x509.CertPool, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
-		return nil, fmt.Errorf("client: certificates to trust: %w", err)
+		return nil, fmt.Errorf("client: CA certificates: %w", err)
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(bytes.TrimPrefix(text, []byte(byteOrderMark))) {
-		return nil, fmt.Errorf("client: certificates to trust: %s holds no certificate in PEM", path)
+		return nil, fmt.Errorf("client: CA certificates: no PEM certificate found in %s", path)
 	}
 	return roots, nil
 }
@@ -102,7 +102,7 @@ func (f TLSFiles) CheckCert() error {
 	}
 	pair, err := f.readPair()
 	if err == nil && !isForClients(pair.Leaf) {
-		err = fmt.Errorf("client: certificate %s is not for clients: it lacks the extended key usage clientAuth", f.Cert)
+		err = fmt.Errorf("client: certificate %s is not a client certificate: it lacks the extended key usage clientAuth", f.Cert)
 	}
 	return err
 }

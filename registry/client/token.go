@@ -23,7 +23,7 @@ func TokenFile(path string) TokenSource {
 		}
 		token := strings.TrimSpace(strings.TrimPrefix(string(text), byteOrderMark))
 		if token == "" || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
-			return "", errors.New("client: token: " + path + " does not hold one token")
+			return "", errors.New("client: token: " + path + " must contain exactly one token")
 		}
 		return token, nil
 	}

@@ -142,7 +142,7 @@ func (db *DB) readNumber() (uint64, error) {
 	}
 	defer closer.Close()
 	if len(value) != 8 {
-		return 0, damaged(db.dir, errors.New("the number of the latest commit is invalid"))
+		return 0, damaged(db.dir, errors.New("invalid latest commit number"))
 	}
 	return binary.BigEndian.Uint64(value), nil
 }
@@ -275,11 +275,11 @@ func (db *DB) Close() error {
 	select {
 	case err = <-done:
 	case <-time.After(wait):
-		err = fmt.Errorf("the disk has not answered for %v", wait)
+		err = fmt.Errorf("the disk has not responded for %v", wait)
 	}
 	db.faults.end()
 	if err = cmp.Or(trouble, err); err != nil {
-		return fmt.Errorf("data directory %s was not closed in good order: %w", db.dir, err)
+		return fmt.Errorf("failed to close data directory %s cleanly: %w", db.dir, err)
 	}
 	return nil
 }

@@ -97,7 +97,7 @@ func (f *faults) begin(err error) bool {
 			close(f.refusing)
 		}
 		f.err = err
-		f.log.Error("the disk refuses writes; what has no TTL cannot be written until it takes them again", "error", err)
+		f.log.Error("disk writes are failing; keys without a TTL cannot be written until the disk recovers", "error", err)
 	}
 	return true
 }
@@ -110,7 +110,7 @@ func (f *faults) resume() {
 		return
 	}
 	f.err, f.refusing = nil, make(chan struct{})
-	f.log.Info("the disk takes writes again")
+	f.log.Info("disk writes recovered")
 }
 
 // refusal returns a channel that is closed while operations wait.
@@ -183,7 +183,7 @@ func (f *faults) failLocked(err error) {
 		f.fatal = fmt.Errorf("%w; restart the node", err)
 	}
 	if f.armed {
-		f.log.Error("nothing more can be kept on disk; reads and leases go on, restart the node when the disk works", "error", err)
+		f.log.Error("persistence stopped after a disk failure; reads and leases still work; fix the disk and restart the node", "error", err)
 	}
 }
 
@@ -212,7 +212,7 @@ func (f *faults) now() error {
 	case f.err != nil:
 		return f.err
 	case !f.began.IsZero() && time.Since(f.began) > slowAfter:
-		return fmt.Errorf("the disk has not answered for %v", time.Since(f.began).Round(100*time.Millisecond))
+		return fmt.Errorf("the disk has not responded for %v", time.Since(f.began).Round(100*time.Millisecond))
 	default:
 		return nil
 	}

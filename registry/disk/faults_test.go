@@ -137,7 +137,7 @@ func TestWritesFailForAWhile(t *testing.T) {
 			if err := db.Close(); err != nil {
 				t.Fatal(err)
 			}
-			if got := strings.Count(log.String(), "level=ERROR"); got != 1 || !strings.Contains(log.String(), "takes writes again") {
+			if got := strings.Count(log.String(), "level=ERROR"); got != 1 || !strings.Contains(log.String(), "disk writes recovered") {
 				t.Errorf("%d errors logged:\n%s", got, log)
 			}
 			again := mustOpen(t, db.dir)
@@ -242,7 +242,7 @@ func TestHangingDisk(t *testing.T) {
 	done := commitLater(db, "1")
 	waitFor(t, "the disk is told to be slow", func() bool {
 		err := db.Err()
-		return err != nil && strings.Contains(err.Error(), "the disk has not answered for")
+		return err != nil && strings.Contains(err.Error(), "the disk has not responded for")
 	})
 	began := time.Now()
 	if err := db.Close(); err == nil {

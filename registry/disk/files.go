@@ -21,7 +21,7 @@ func readText(fs vfs.FS, path string) (string, error) {
 	return string(text), errors.Join(err, f.Close())
 }
 
-var errNoNumber = errors.New("which is no number")
+var errNoNumber = errors.New("which is not a number")
 
 // readNumber returns the number that a file holds, 0 if there is no file.
 func readNumber(disk vfs.FS, path string) (number uint64, err error) {
@@ -31,7 +31,7 @@ func readNumber(disk vfs.FS, path string) (number uint64, err error) {
 	}
 	if err == nil {
 		if number, err = strconv.ParseUint(strings.TrimSpace(text), 10, 64); err != nil {
-			err = fmt.Errorf("%s holds %.40q, %w", path, text, errNoNumber)
+			err = fmt.Errorf("%s contains %.40q, %w", path, text, errNoNumber)
 		}
 	}
 	return number, err

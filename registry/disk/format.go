@@ -41,7 +41,8 @@ func damage(dir string, err error) error {
 	if errors.Is(err, ErrDamaged) {
 		err = errors.New(err.Error()) // said once
 	}
-	return fmt.Errorf("%s: %w: %w; start with --resync to take everything from the other nodes, or restore a backup into an empty directory", dir, ErrDamaged, err)
+	return fmt.Errorf("%s: %w: %w; start with --resync to copy all data from the other nodes, or restore a backup into an empty directory",
+		dir, ErrDamaged, err)
 }
 
 // prepare makes an empty journal if there was none. Otherwise it checks that the journal can be
@@ -50,7 +51,7 @@ func prepare(dir string, o *pebble.Options) error {
 	path := filepath.Join(dir, dbDir)
 	if _, err := o.FS.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		if isThere(o.FS, filepath.Join(dir, syncedFile)) {
-			return damage(dir, fmt.Errorf("%s is gone", dbDir))
+			return damage(dir, fmt.Errorf("%s is missing", dbDir))
 		}
 		return create(dir, o, nil)
 	} else if err != nil {
@@ -60,7 +61,7 @@ func prepare(dir string, o *pebble.Options) error {
 		return err
 	}
 	if is, err := pebble.Peek(path, o.FS); err != nil || !is.Exists {
-		return damage(dir, errors.Join(errors.New("the database's description is gone"), err))
+		return damage(dir, errors.Join(errors.New("the database manifest is missing"), err))
 	}
 	return nil
 }
@@ -69,14 +70,14 @@ func prepare(dir string, o *pebble.Options) error {
 func checkFormat(disk vfs.FS, path string) error {
 	text, err := readText(disk, filepath.Join(path, formatFile))
 	if err != nil {
-		return fmt.Errorf("%s is no journal of this program: %w", path, err)
+		return fmt.Errorf("%s is not a Rollcall journal: %w", path, err)
 	}
 	var version int
 	if _, err := fmt.Sscanf(text, formatText, &version); err != nil {
-		return fmt.Errorf("%s says %.40q, not which format it has", filepath.Join(path, formatFile), text)
+		return fmt.Errorf("%s contains %.40q instead of a format version", filepath.Join(path, formatFile), text)
 	}
 	if version > format {
-		return fmt.Errorf("%s has format %d: %w, which knows up to format %d", path, version, ErrNewer, format)
+		return fmt.Errorf("%s has format %d: %w; this version supports up to format %d", path, version, ErrNewer, format)
 	}
 	return nil
 }

@@ -97,7 +97,7 @@ func (m *IndexBound) Run(ctx context.Context, current func() uint64, log *slog.L
 	select {
 	case <-ended:
 	case <-time.After(troubledCloseTimeout):
-		log.Warn("index bound not written at the end", "error", fmt.Errorf("the disk has not answered for %v", troubledCloseTimeout))
+		log.Warn("failed to write the index bound at shutdown", "error", fmt.Errorf("the disk has not responded for %v", troubledCloseTimeout))
 	}
 }
 
@@ -108,16 +108,16 @@ func (m *IndexBound) run(ctx context.Context, current func() uint64, log *slog.L
 		err := m.Raise(current())
 		switch {
 		case err != nil && !failing:
-			log.Warn("index bound not written; after a crash indexes may repeat if the clock goes back", "error", err)
+			log.Warn("failed to write the index bound; after a crash, indexes may repeat if the clock goes back", "error", err)
 		case err == nil && failing:
-			log.Info("index bound is written again")
+			log.Info("index bound writes recovered")
 		}
 		failing = err != nil
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
 			if err := m.lower(current()); err != nil {
-				log.Warn("index bound not written at the end", "error", err)
+				log.Warn("failed to write the index bound at shutdown", "error", err)
 			}
 			return
 		}

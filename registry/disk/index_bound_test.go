@@ -145,7 +145,7 @@ func TestMarkEndsOnAHangingDisk(t *testing.T) {
 	case <-time.After(10 * troubledCloseTimeout):
 		t.Fatal("it waits for the disk")
 	}
-	if !strings.Contains(log.String(), "the disk has not answered") {
+	if !strings.Contains(log.String(), "the disk has not responded") {
 		t.Errorf("the log: %s", log)
 	}
 }
@@ -155,7 +155,7 @@ func TestMarkRefusesGarbage(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, indexFile), []byte("12x\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := OpenIndexBound(dir, 1000); err == nil || !strings.Contains(err.Error(), indexFile+` holds "12x\n", which is no number; restore it, or remove it`) {
+	if _, err := OpenIndexBound(dir, 1000); err == nil || !strings.Contains(err.Error(), indexFile+` contains "12x\n", which is not a number; restore it, or remove it`) {
 		t.Errorf("error %v, want one that names the file", err)
 	}
 }

@@ -70,7 +70,7 @@ func CheckEmpty(dir string) error {
 	}
 	for _, name := range names {
 		if !slices.Contains(empty, name) {
-			return fmt.Errorf("%s: %w: it holds %s", dir, ErrNotEmpty, name)
+			return fmt.Errorf("%s: %w: it contains %s", dir, ErrNotEmpty, name)
 		}
 	}
 	return nil
@@ -166,4 +166,4 @@ func (u incomplete) Err() error                                     { return err
 func (u incomplete) Failed() <-chan struct{}                        { return nil }
 func (u incomplete) Refusing() <-chan struct{}                      { return nil }
 
-var errIncomplete = errors.New("the journal is not complete")
+var errIncomplete = errors.New("the journal is incomplete")

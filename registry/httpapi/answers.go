@@ -99,7 +99,7 @@ func (cl *ClientLimits) encode(size int, encode func() []byte) []byte {
 
 // noRoom is the refusal of an answer for which there is no room.
 func (cl *ClientLimits) noRoom() *refusal {
-	err := cl.refuse(LimitAnswers, fmt.Sprintf("answers of %d bytes are being sent; the limit is %d (max-answers)", cl.answers.inUse(), cl.answers.limit))
+	err := cl.refuse(LimitAnswers, fmt.Sprintf("responses in progress use %d bytes; the limit is %d (max-answers)", cl.answers.inUse(), cl.answers.limit))
 	err.status = http.StatusServiceUnavailable
 	return err
 }
@@ -113,7 +113,7 @@ func (cl *ClientLimits) beginBackup() (release func(), refused *refusal) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.backups == maxBackups {
-		err := cl.refuse(LimitAnswers, fmt.Sprintf("%d backups are being sent", maxBackups))
+		err := cl.refuse(LimitAnswers, fmt.Sprintf("%d backups are already in progress", maxBackups))
 		err.status = http.StatusServiceUnavailable
 		return nil, err
 	}

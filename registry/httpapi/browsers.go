@@ -53,7 +53,7 @@ func (o *Origins) protect(next http.Handler) http.Handler {
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !o.all && o.foreign.Check(r) != nil {
-			http.Error(w, "This web page may not write here. To permit it start the node with --cors and the page's origin.", http.StatusForbidden)
+			http.Error(w, "Cross-origin write denied. To allow it, start the node with --cors and the page's origin.", http.StatusForbidden)
 			return
 		}
 		o.permit(w.Header(), r)
@@ -86,7 +86,8 @@ func (o *Origins) permit(h http.Header, r *http.Request) {
 func LocalNames(names []string, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if host := hostName(r.Host); !isLocalName(host) && !slices.Contains(names, host) && !isProgram(r) {
-			http.Error(w, fmt.Sprintf("This server is for this machine alone, and browsers may not call it %q. Call it localhost, or start it with --advertise and a URL of that name.", host),
+			http.Error(w, fmt.Sprintf("Host name %q is not allowed: this server listens on loopback only. Use localhost, "+
+				"or start it with --advertise and a URL with that name.", host),
 				http.StatusMisdirectedRequest)
 			return
 		}

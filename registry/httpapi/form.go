@@ -129,8 +129,7 @@ func (f *form) read(w http.ResponseWriter, r *http.Request, maxBody int64) error
 	return err
 }
 
-var errNoParameters = errors.New("there is no known parameter, neither in the body nor in the query; send a form such as value=10.0.0.1 " +
-	"(a redirect on the way may have dropped the body)")
+var errNoParameters = errors.New("no known parameter in the body or the query; send a form such as value=10.0.0.1 (a redirect may have dropped the body)")
 
 const formType = "application/x-www-form-urlencoded"
 
@@ -143,7 +142,7 @@ func (f *form) readBody(w http.ResponseWriter, r *http.Request, maxBody int64) (
 		*buf = body
 	}
 	if errors.Is(err, io.ErrUnexpectedEOF) {
-		return false, fmt.Errorf("the body ended early, after %d bytes", len(body))
+		return false, fmt.Errorf("the request body was truncated after %d bytes", len(body))
 	}
 	if err != nil {
 		return false, err

@@ -103,7 +103,7 @@ func TestLostParametersAreRefused(t *testing.T) {
 		})
 	}
 	cut := io.MultiReader(strings.NewReader("value=10.0."), iotest.ErrReader(io.ErrUnexpectedEOF)) // as net/http has it
-	if w := send("PUT", "/v2/keys/a", formType, cut); w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), "ended early, after 11 bytes") {
+	if w := send("PUT", "/v2/keys/a", formType, cut); w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), "truncated after 11 bytes") {
 		t.Errorf("a body cut short: %d %s", w.Code, w.Body)
 	}
 	if w := send("DELETE", "/v2/keys/a", formType, strings.NewReader("prevValue=other")); w.Code != http.StatusPreconditionFailed {

@@ -116,7 +116,7 @@ func (a *api) forget(w http.ResponseWriter, r *http.Request, id string) {
 	case i < 0 && id != a.id:
 		writeMessage(w, http.StatusNotFound, "No such member: "+id)
 	case i < 0 || !a.opts.Forget(others[i].Name):
-		writeMessage(w, http.StatusConflict, "The member is alive. Stop it, and it leaves")
+		writeMessage(w, http.StatusConflict, "The member is alive. Stop it, and it leaves the cluster by itself")
 	default:
 		a.report(r, CallerOf(r), Change{Action: "forget", Key: others[i].Name})
 		w.WriteHeader(http.StatusNoContent)

@@ -105,7 +105,7 @@ func (cl *ClientLimits) beginWatch(r *http.Request) (release func(), refused *re
 	defer cl.mu.Unlock()
 	if n := cl.watches[client] + 1; n > cl.opts.WatchesPerClient {
 		return nil, cl.refuse(LimitWatchesPerClient, fmt.Sprintf(
-			"%d watches of %s with this one; the limit is %d (max-watches-per-client)", n, client, cl.opts.WatchesPerClient))
+			"%d watches from %s including this one; the limit is %d (max-watches-per-client)", n, client, cl.opts.WatchesPerClient))
 	}
 	cl.watches[client]++
 	return func() { cl.endWatch(client) }, nil
@@ -121,7 +121,7 @@ func (cl *ClientLimits) endWatch(client netip.Addr) {
 
 // refuseRate counts a refusal because of the rate, and returns its error.
 func (cl *ClientLimits) refuseRate(r *http.Request) *refusal {
-	err := cl.refuse(LimitRate, fmt.Sprintf("more than %v requests a second from %s (max-rate)", cl.opts.Rate, clientOf(r)))
+	err := cl.refuse(LimitRate, fmt.Sprintf("rate limit exceeded: more than %v requests per second from %s (max-rate)", cl.opts.Rate, clientOf(r)))
 	err.after = max(int(math.Ceil(1/cl.opts.Rate)), 1)
 	return err
 }

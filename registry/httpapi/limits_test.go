@@ -26,10 +26,10 @@ func TestStoreLimitsAnswer(t *testing.T) {
 		{registry.Limits{Value: 3}, "PUT", "value=1234", 400, 209, "4 bytes in the value; the limit is 3 (max-value)"},
 		{registry.Limits{Key: 5}, "PUT", "value=1", 400, 209, "7 bytes in the key; the limit is 5 (max-key)"},
 		{registry.Limits{Depth: 1}, "PUT", "value=1", 400, 209, "2 segments in the key; the limit is 1 (max-depth)"},
-		{registry.Limits{Entries: 1}, "PUT", "value=1", 403, 120, "2 entries with this write; the limit is 1 (max-entries)"},
-		{registry.Limits{Entries: 1}, "PUT", "prevExist=false", 403, 120, "2 entries with this write; the limit is 1 (max-entries)"},
-		{registry.Limits{Entries: 2}, "POST", "value=1", 403, 120, "3 entries with this write; the limit is 2 (max-entries)"},
-		{registry.Limits{Bytes: 8}, "PUT", "value=1", 403, 120, "10 bytes of keys and values with this write; the limit is 8 (max-bytes)"},
+		{registry.Limits{Entries: 1}, "PUT", "value=1", 403, 120, "2 entries including this write; the limit is 1 (max-entries)"},
+		{registry.Limits{Entries: 1}, "PUT", "prevExist=false", 403, 120, "2 entries including this write; the limit is 1 (max-entries)"},
+		{registry.Limits{Entries: 2}, "POST", "value=1", 403, 120, "3 entries including this write; the limit is 2 (max-entries)"},
+		{registry.Limits{Bytes: 8}, "PUT", "value=1", 403, 120, "10 bytes of keys and values including this write; the limit is 8 (max-bytes)"},
 	} {
 		store := registry.New(registry.Options{Limits: tt.limits})
 		w := call(New(store, Options{}), tt.method, "/v2/keys/a/long", tt.form)
@@ -117,7 +117,8 @@ func TestRate(t *testing.T) {
 			}
 			refused++
 			got := decode(t, w)
-			if got.Code != 120 || got.Cause != "more than 4 requests a second from 10.0.0.1 (max-rate)" || w.Header().Get("Retry-After") != "1" {
+			if got.Code != 120 || got.Cause != "rate limit exceeded: more than 4 requests per second from 10.0.0.1 (max-rate)" ||
+				w.Header().Get("Retry-After") != "1" {
 				t.Errorf("%v %s", w.Header(), w.Body)
 			}
 		}
@@ -208,13 +209,14 @@ func TestWatchLimits(t *testing.T) {
 		defer begin("10.0.0.1:2")()
 		w := callFrom(h, "10.0.0.1:3", "GET", "/v2/keys/a?wait=true", "")
 		if got := decode(t, w); w.Code != 429 || got.Code != 120 || w.Header().Get("Retry-After") != "1" ||
-			got.Cause != "3 watches of 10.0.0.1 with this one; the limit is 2 (max-watches-per-client)" {
+			got.Cause != "3 watches from 10.0.0.1 including this one; the limit is 2 (max-watches-per-client)" {
 			t.Errorf("the third watch of a client: %d %s", w.Code, w.Body)
 		}
 		defer begin("10.0.0.2:1")()
 		w = callFrom(h, "10.0.0.3:1", "GET", "/v2/keys/a?wait=true", "")
 		if got := decode(t, w); w.Code != 503 || got.Code != 120 || w.Header().Get("Retry-After") != "1" ||
-			w.Header().Get("X-Etcd-Index") != strconv.FormatUint(store.Index(), 10) || got.Cause != "4 watches with this one; the limit is 3 (max-watches)" {
+			w.Header().Get("X-Etcd-Index") != strconv.FormatUint(store.Index(), 10) ||
+			got.Cause != "4 watches including this one; the limit is 3 (max-watches)" {
 			t.Errorf("the fourth watch of all: %d %v %s", w.Code, w.Header(), w.Body)
 		}
 		end()

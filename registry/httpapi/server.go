@@ -58,7 +58,7 @@ func ServeWith(ctx context.Context, server *http.Server, l net.Listener, log *sl
 		defer cancel()
 		err := server.Shutdown(limit)
 		if errors.Is(err, context.DeadlineExceeded) {
-			log.Warn("some requests did not end in time and were cut off", "timeout", stopTimeout.String())
+			log.Warn("shutdown timed out; remaining requests were aborted", "timeout", stopTimeout.String())
 			err = server.Close()
 		}
 		stopped <- err

@@ -85,7 +85,7 @@ func (j *Job) readSource(ctx context.Context, from *client.Client, prefix string
 	eachNode(resp.Node, func(n *client.Node) {
 		key, invalid := registry.ParseKey(n.Key)
 		if invalid != nil || key != registry.Key(n.Key) || key != asked && !key.IsBelow(asked) {
-			err = fmt.Errorf("asked for %s, it answers with the key %q; nothing was written", asked, n.Key)
+			err = fmt.Errorf("requested %s, but the source returned the key %q; nothing was written", asked, n.Key)
 		}
 		j.Items = append(j.Items, &Item{Key: n.Key, value: n.Value, Dir: n.Dir, ttl: time.Duration(n.TTL) * time.Second})
 	})
@@ -177,21 +177,21 @@ func (i *Item) judge(there *client.Node, overwrite bool) {
 	case there == nil:
 		i.Outcome, i.Why = Made, ""
 	case there.Dir && !i.Dir:
-		i.Outcome, i.Why = Refused, "a directory here, a value there"
+		i.Outcome, i.Why = Refused, "a directory in the registry, a value in the source"
 	case !there.Dir && i.Dir:
-		i.Outcome, i.Why = Refused, "a value here, a directory there; so is all below it"
+		i.Outcome, i.Why = Refused, "a value in the registry, a directory in the source; everything below it is refused too"
 	case i.Dir, there.Value == i.value && (there.TTL > 0) == (i.ttl > 0):
 		i.Outcome = Same
 	case there.TTL > 0 && i.ttl > 0:
-		i.Outcome, i.Why = Different, "another value, with a TTL here and there"
+		i.Outcome, i.Why = Different, "different value, with a TTL on both sides"
 	case overwrite:
 		i.Outcome, i.Why = Replaced, ""
 	case there.Value != i.value:
-		i.Outcome, i.Why = Different, "another value"
+		i.Outcome, i.Why = Different, "different value"
 	case there.TTL > 0:
-		i.Outcome, i.Why = Different, "a TTL here, none there"
+		i.Outcome, i.Why = Different, "a TTL in the registry, none in the source"
 	default:
-		i.Outcome, i.Why = Different, "a TTL there, none here"
+		i.Outcome, i.Why = Different, "a TTL in the source, none in the registry"
 	}
 }
 

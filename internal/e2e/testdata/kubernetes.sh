@@ -99,7 +99,7 @@ scale() {
 	first=$(kubectl get pod r-rollcall-0 -o jsonpath='{.metadata.uid}')
 	for n in 5 3 1 3; do upgrade --set replicaCount=$n; nodes $n; done
 	[ "$(kubectl get pod r-rollcall-0 -o jsonpath='{.metadata.uid}')" = "$first" ]
-	[ "$(kubectl logs r-rollcall-0 | grep -c 'no seed or former peer')" = 0 ]
+	[ "$(kubectl logs r-rollcall-0 | grep -c 'failed to join any seed')" = 0 ]
 }
 
 machine_without_power() {
