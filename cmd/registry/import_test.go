@@ -97,7 +97,7 @@ func TestImportFromEtcd(t *testing.T) {
 
 	differs := []string{
 		"differs: /both2: different value, with a TTL on both sides",
-		"differs: /config/db: another value",
+		"differs: /config/db: different value",
 		"refused: /dir: a value in the registry, a directory in the source; everything below it is refused too",
 		"refused: /file: a directory in the registry, a value in the source",
 		"differs: /loses: a TTL in the source, none in the registry",
@@ -239,7 +239,7 @@ func TestImportBesideOthers(t *testing.T) {
 		}
 		return false
 	})
-	wantImport(t, runImport(t, from, base), 0, "differs: /d/002: another value", "read: 202 entries, 2 of them directories, at index "+indexOf(t, from),
+	wantImport(t, runImport(t, from, base), 0, "differs: /d/002: different value", "read: 202 entries, 2 of them directories, at index "+indexOf(t, from),
 		"made: 200, replaced: 0, same: 1, differ: 1, refused: 0, expired: 0, open: 0")
 	if n, err := store.Get("/d/002", registry.GetOptions{}); err != nil || n.Value != "2" {
 		t.Errorf("%q, %v", n.Value, err)

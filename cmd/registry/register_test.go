@@ -197,7 +197,7 @@ func TestRegisteredServiceEnds(t *testing.T) {
 func TestRegisterExitCodes(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
-	for command, want := range map[string]string{"/none": "127 .*no such file", "/dev/null": "126 .*permission denied", "true": "0 .*ROLLCALL_ENDPOINTS.*background"} {
+	for command, want := range map[string]string{"/none": "127 .*no such file", "/dev/null": "126 .*permission denied", "true": "0 .*ROLLCALL_ENDPOINTS.*foreground"} {
 		cmd := exec.CommandContext(t.Context(), "registry", "register", "--endpoints", f.url, "--key", "/frontends/fe1", "--value", "127.0.1.1:80", "--", command)
 		cmd.Env = append(os.Environ(), "ROLLCALL_ENDPOINT=x")
 		out, _ := cmd.CombinedOutput()
