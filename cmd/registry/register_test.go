@@ -77,10 +77,10 @@ func TestRegisterSettings(t *testing.T) {
 		"fe1":                                `unexpected argument "fe1"`,
 		"--key=/a/b --value=10.0.1.1 x -- y": `unexpected argument "x"`,
 		"":                                   "--key is required",
-		"--key=/a/{zone} --value=10.0.1.1":   "{zone} is known only in AWS, GCP and Azure, with --cloud",
+		"--key=/a/{zone} --value=10.0.1.1":   "{zone} is only available in AWS, GCP and Azure, with --cloud",
 		"--cloud=ibm":                        "--cloud ibm: must be aws, gcp, azure or auto",
 		"--lifecycle-hook=drain":             "--lifecycle-hook requires --cloud",
-		"--identity=azure":                   "--identity must be file:PATH, aws or gcp, or auto on a machine there",
+		"--identity=azure":                   "--identity must be file:PATH, aws or gcp, or auto on a machine in AWS or GCP",
 		"--identity=aws --token-file=token":  "--identity and --token-file are mutually exclusive",
 	} {
 		got := runCommand(t.Context(), testEnv(append([]string{"register"}, strings.Fields(args)...)))
@@ -197,7 +197,7 @@ func TestRegisteredServiceEnds(t *testing.T) {
 func TestRegisterExitCodes(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
-	for command, want := range map[string]string{"/none": "127 .*no such file", "/dev/null": "126 .*permission denied", "true": "0 .*ROLLCALL_ENDPOINTS.*background"} {
+	for command, want := range map[string]string{"/none": "127 .*no such file", "/dev/null": "126 .*permission denied", "true": "0 .*ROLLCALL_ENDPOINTS.*foreground"} {
 		cmd := exec.CommandContext(t.Context(), "registry", "register", "--endpoints", f.url, "--key", "/frontends/fe1", "--value", "127.0.1.1:80", "--", command)
 		cmd.Env = append(os.Environ(), "ROLLCALL_ENDPOINT=x")
 		out, _ := cmd.CombinedOutput()
