@@ -1,10 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"rollcall/internal/enroll"
 	"rollcall/lbsync/setup"
 	"rollcall/registry/client"
 )
@@ -34,6 +36,9 @@ terminal, nothing is written unless you pass --yes.`,
 			o.File, o.Out = append(args, "")[0], app.stdout
 			if isTerminal(app.stdin) {
 				o.In = app.stdin
+			}
+			if id, joined := enroll.Joined(o.TLS.Cert); joined {
+				o.Name, o.Joined = cmp.Or(o.Name, id.Name), true
 			}
 			conf, err := o.TLS.Config()
 			if err != nil {

@@ -73,7 +73,7 @@ func (b *balancerRole) files(*enroll.Answer) []file {
 
 func (b *balancerRole) start(ctx context.Context) error {
 	if b.plan == nil {
-		b.say("The load balancer's configuration is unchanged (%v).\nTo connect it, run: registry lbsync init", b.notFresh)
+		b.say("The load balancer's configuration is unchanged (%v).\nTo connect it, run: registry lbsync init%s", b.notFresh, b.credentialFlags())
 		return nil
 	}
 	haproxy := service{unit: "haproxy", command: append(b.plan.Command, "-db"), onChange: keep} // -db: its pid stays

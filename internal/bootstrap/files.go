@@ -16,6 +16,7 @@ import (
 	"rollcall/internal/atomicfile"
 	"rollcall/internal/enroll"
 	"rollcall/internal/pki"
+	"rollcall/internal/text"
 )
 
 // A file is one to write.
@@ -62,11 +63,11 @@ func (m *machine) checkAbsent(paths ...string) error {
 
 // checkCA returns an error if this machine trusts another CA than the one with a pin.
 func (m *machine) checkCA(pin string) error {
-	text, err := os.ReadFile(m.tls().CACert)
+	bundle, err := os.ReadFile(m.tls().CACert)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	certs, _ := pki.ParseCerts(text) // A file without certificates does not have the CA either.
+	certs, _ := pki.ParseCerts(bundle) // A file without certificates does not have the CA either.
 	if err != nil || slices.ContainsFunc(certs, func(c *x509.Certificate) bool { return pki.Fingerprint(c.RawSubjectPublicKeyInfo) == pin }) {
 		return err
 	}
@@ -203,6 +204,15 @@ func (m *machine) clientSettings(endpoints []string) file {
 	tls := m.tls()
 	return file{path: m.etc("client.yaml"), mode: publicMode, content: "# Defaults of the registry commands on this machine. See docs/access.md.\n" +
 		list("endpoints", endpoints) + setting("cacert", tls.CACert) + setting("cert", tls.Cert) + setting("key", tls.Key)}
+}
+
+// credentialFlags returns what a command needs to act in this role, and nothing if the client settings do that.
+func (m *machine) credentialFlags() string {
+	tls := m.tls()
+	if present, _ := os.ReadFile(m.etc("client.yaml")); strings.Contains(string(present), tls.Key) {
+		return ""
+	}
+	return " --cert " + text.ShellWord(tls.Cert) + " --key " + text.ShellWord(tls.Key)
 }
 
 // setting returns a line of YAML.

@@ -180,6 +180,9 @@ func (m *machine) startNode(ctx context.Context, others int) (view *enroll.Answe
 	if err != nil {
 		return nil, nil, m.failed(ctx, s, err)
 	}
+	if flags := m.credentialFlags(); flags != "" {
+		m.say("%s has other credentials. For the administrator's, add to commands:%s", m.etc("client.yaml"), flags)
+	}
 	return view, c, nil
 }
 

@@ -195,6 +195,11 @@ func TestJoinedRoles(t *testing.T) {
 	if got := balancer.run(node.invite("--role balancer").Command); !strings.Contains(got, "registry lbsync init") {
 		t.Errorf("without HAProxy: %s", got)
 	}
+	balancer.write("haproxy.cfg", "defaults\n mode http\nfrontend f\n bind :80\n default_backend web\nbackend web\n server a 192.0.2.1:80\n")
+	proposal := balancer.run("lbsync init --config " + balancer.path("lbsync.yaml") + " " + balancer.path("haproxy.cfg"))
+	if !strings.Contains(proposal, "prefix: /services/web") || !regexp.MustCompile(`name: "?lb`).MatchString(proposal) {
+		t.Errorf("lbsync init must use what the machine has joined as:\n%s", proposal)
+	}
 	host.run("set /services/web/ops 127.0.0.1:80")
 	for _, command := range []string{
 		"set /services/web/other 127.0.0.1:80", "set /services/api/ops 127.0.0.1:80", "set /services/web/ops 192.0.2.1:80",

@@ -85,7 +85,7 @@ func SaveEndpoints(cert string, urls []string) error {
 
 // Endpoints adds to the configured URLs those of the other nodes that a joined machine knows. cert is the path of its certificate.
 func Endpoints(cert string, configured []string) []string {
-	if !isJoined(cert) {
+	if _, joined := Joined(cert); !joined {
 		return configured
 	}
 	all := slices.Clone(configured)
@@ -97,10 +97,13 @@ func Endpoints(cert string, configured []string) []string {
 	return all
 }
 
-// isJoined reports whether a file holds the certificate of a machine that has joined.
-func isJoined(path string) bool {
+// Joined returns the identity in a file, if that holds the certificate of a machine that has joined.
+func Joined(path string) (pki.Identity, bool) {
 	cert, err := ReadCert(path)
-	return err == nil && IsRenewed(cert)
+	if err != nil {
+		return pki.Identity{}, false
+	}
+	return pki.IdentityOf(cert)
 }
 
 // IsRenewed reports whether a certificate is of the kind that renews itself.

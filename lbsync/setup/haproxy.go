@@ -232,7 +232,7 @@ func (s *haproxySite) propose(ctx context.Context, p *proposal, left map[string]
 		if !one.hasServers() {
 			continue
 		}
-		service, why := names.newService(one.Name(), "-hosts"), left[one.Name()]
+		service, why := names.newService(one.Name(), "-hosts", p.joined), left[one.Name()]
 		if why == "" {
 			why = m.move(ctx, one, service)
 		}

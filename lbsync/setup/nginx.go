@@ -61,7 +61,7 @@ func (n *nginxSite) propose(ctx context.Context, p *proposal, left map[string]st
 	for _, block := range slices.Concat(n.Main.Find("http"), n.Main.Find("stream")) {
 		file := &poolsFile{Path: n.poolsPath(block)}
 		for _, upstream := range block.Find("upstream") {
-			s := names.newService(upstream.Words[1], "")
+			s := names.newService(upstream.Words[1], "", p.joined)
 			if block.Name() == "stream" {
 				s.Mode = config.ModeTCP
 			}

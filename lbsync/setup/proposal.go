@@ -55,9 +55,12 @@ type connection struct {
 	Endpoints       []string
 	TLS             client.TLSFiles
 	TokenFile, Name string
+	joined          bool // see [Options].Joined
 }
 
-func (o Options) connection() connection { return connection{o.Endpoints, o.TLS, o.TokenFile, o.Name} }
+func (o Options) connection() connection {
+	return connection{o.Endpoints, o.TLS, o.TokenFile, o.Name, o.Joined}
+}
 
 // credentialFlags returns the flags that give a command the same CA and credentials, each after a space.
 func (c connection) credentialFlags() (flags string) {

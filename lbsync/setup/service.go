@@ -48,7 +48,7 @@ const otherServers = "with %q, clients may move to another server once"
 type names map[string]bool
 
 // newService returns a service for a backend. Its name ends in suffix.
-func (n names) newService(old, suffix string) *service {
+func (n names) newService(old, suffix string, joined bool) *service {
 	word := strings.Map(func(r rune) rune {
 		if r >= 'a' && r <= 'z' || r >= '0' && r <= '9' || r == '_' || r == '-' {
 			return r
@@ -59,7 +59,11 @@ func (n names) newService(old, suffix string) *service {
 	if word == "" || word[0] < 'a' || word[0] > 'z' {
 		word = "s" + word
 	}
-	return &service{Name: n.free(word + suffix), Old: old, Prefix: n.free("/" + word)}
+	s := &service{Name: n.free(word + suffix), Old: old, Prefix: n.free("/" + word)}
+	if joined {
+		s.Prefix = servicesDir + s.Prefix
+	}
+	return s
 }
 
 // maxName leaves room for a suffix and a number in the 63 characters of a service's name.

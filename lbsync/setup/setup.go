@@ -45,6 +45,8 @@ type Options struct {
 	TokenFile string
 	// Service and Bind are used only for an HAProxy without frontends and backends, as in [Fresh].
 	Service, Bind string
+	// Joined is set for a load balancer that has joined a cluster. Hosts that join can register only below /services.
+	Joined bool
 }
 
 // An offer is a set of files that [Run] shows and writes.

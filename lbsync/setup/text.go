@@ -2,6 +2,7 @@ package setup
 
 import (
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -73,16 +74,28 @@ func (p *proposal) nextSteps() string {
 	var set, register []string
 	for _, s := range p.Services {
 		for i, server := range s.servers {
-			key, value := fmt.Sprintf("%s%s%d", s.Prefix, s.Prefix, i+1), text.ShellWord(server.Value())
+			key, value := fmt.Sprintf("%s/%s%d", s.Prefix, path.Base(s.Prefix), i+1), text.ShellWord(server.Value())
+			if p.joined { // This machine's certificate cannot write entries.
+				set = append(set, "registry set "+key+" "+value)
+				continue
+			}
 			endpoints := " --endpoints " + strings.Join(p.Endpoints, ",")
 			set = append(set, "registry set "+key+" "+value+endpoints+p.credentialFlags())
 			register = append(register, "registry register --key "+key+" --value "+value+endpoints)
 		}
 	}
+	where := ""
+	if p.joined {
+		where = ", on a node"
+	}
 	steps := "Next steps:\n\n" +
-		"  1. Register your servers. These entries have no TTL.\n" + commands("", set) + "\n" +
+		"  1. Register your servers" + where + ". These entries have no TTL.\n" + commands("", set) + "\n" +
 		p.switchStep() + "\n" +
 		"  3. Start lbsync. Then \"registry lbsync status\" shows your servers.\n" + commands("", []string{startCommand(p.ConfigPath)})
+	if p.joined {
+		return steps + "\nLater, run \"registry join\" on each server, with the last two parts of its key as --service and --name. It takes over the entry,\n" +
+			"with a weight of 100: for another weight or a backup, set the value in its file in /etc/rollcall/register.d.\n"
+	}
 	if len(register) == 0 {
 		return steps
 	}
