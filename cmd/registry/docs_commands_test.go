@@ -82,6 +82,7 @@ func TestDocumentsNameRealCommands(t *testing.T) {
 			flags.VisitAll(func(f *pflag.Flag) { known[settings.EnvName(f.Name)] = true })
 		}
 	})
+	known[settings.ClientVariable] = true
 	calls := 0
 	for _, path := range append(paths, "../../README.md") {
 		text, err := os.ReadFile(path)
