@@ -96,7 +96,7 @@ func nodeNeeds(flags *pflag.FlagSet) (n preflight.Needs) {
 func (app *cli) reportCheck(needs preflight.Needs, check func(*slog.Logger) error) error {
 	err := app.origins.Locate(app.target.Check(needs, app.log, check))
 	if err == nil {
-		_, err = fmt.Fprintln(app.stdout, "the configuration is good")
+		_, err = fmt.Fprintln(app.stdout, "the configuration is valid")
 	}
 	return err
 }
