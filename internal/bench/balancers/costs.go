@@ -54,7 +54,7 @@ func (b *bench) runCosts(ctx context.Context, report *measure.Report) error {
 		}
 		work := fmt.Sprintf("one host more or less than %d", size.hosts)
 		addFigure(report, work, "lbsync, HAProxy alone", "CPU ms/change", measure.AtMost(size.target), change)
-		addFigure(report, work, "lbsync, HAProxy alone", "% of a processor without changes", measure.Target{}, idle)
+		addFigure(report, work, "lbsync, HAProxy alone", "% of a core when idle", measure.Target{}, idle)
 	}
 	return nil
 }

@@ -53,7 +53,7 @@ func (b *bench) runHeartbeats(ctx context.Context, report *measure.Report) error
 	addFigure(report, work, "lbsync", "files written", none, files)
 	addFigure(report, work, nameHAProxy, "reloads", none, grown[3])
 	addFigure(report, work, nameNginx, "reloads", none, grown[4])
-	addFigure(report, work, "lbsync", "% of a processor", measure.AtMost(1), 100*grown[2]/float64(b.idle))
+	addFigure(report, work, "lbsync", "% of a core", measure.AtMost(1), 100*grown[2]/float64(b.idle))
 	return nil
 }
 

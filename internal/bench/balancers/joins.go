@@ -78,7 +78,7 @@ func (r *rig) awaitFirst(ctx context.Context, addr string, at time.Time, results
 	return r.untilBoth(ctx, time.Millisecond, "the first request from ", func(i int) error {
 		first := r.witness.first(addr, results[i].name)
 		if first.IsZero() {
-			return errors.New("there is none")
+			return errors.New("not found")
 		}
 		results[i].joins = append(results[i].joins, first.Sub(at))
 		return nil

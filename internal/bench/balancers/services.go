@@ -57,7 +57,7 @@ func (b *bench) runServices(ctx context.Context, report *measure.Report) error {
 	addFigure(report, work, of, "CPU ms/change", measure.AtMost(50), 1000*(changes[0]-share*rest[0])/float64(b.steps))
 	addFigure(report, work, of, "writes to the node/change", measure.AtMost(2), (changes[1]-share*rest[1])/float64(b.steps))
 	addFigure(report, work, of, "until HAProxy has it, p50 ms", measure.AtMost(50), measure.Percentile(times, 50))
-	addFigure(report, work, of, "% of a processor without changes", measure.AtMost(2), 100*rest[0]/b.rest.Seconds())
+	addFigure(report, work, of, "% of a core when idle", measure.AtMost(2), 100*rest[0]/b.rest.Seconds())
 	addFigure(report, work, of, "kB of /metrics", measure.Target{}, float64(len(metrics))/1000)
 	return err
 }

@@ -101,7 +101,7 @@ func (b *bench) check() error {
 	case b.deaths >= deathHosts:
 		return fmt.Errorf("-deaths must be below %d", deathHosts)
 	case b.large+2*b.steps > maxLarge:
-		return fmt.Errorf("-large and twice -steps together must be at most %d, which is what HAProxy's round robin takes", maxLarge)
+		return fmt.Errorf("-large and twice -steps together must be at most %d, the limit of HAProxy's round robin", maxLarge)
 	}
 	return nil
 }

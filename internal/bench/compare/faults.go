@@ -14,8 +14,8 @@ import (
 )
 
 var faults = []day{
-	{"200 hosts come and go", underLoad((*site).turnOver)},
-	{"a deploy, host by host", underLoad((*site).deploy)},
+	{"200 hosts replaced", underLoad((*site).turnOver)},
+	{"rolling deploy", underLoad((*site).deploy)},
 	{"a machine dies", underLoad((*site).death)},
 	{"all health checks fail for a minute", underLoad((*site).sickness)},
 	{"half of the hosts are broken for 30 seconds", underLoad((*site).halfBroken)},
@@ -24,10 +24,10 @@ var faults = []day{
 		return s.without(ctx, 2*time.Minute, s.nodes[:2]...)
 	})},
 	{"all nodes restart together", underLoad(func(s *site, ctx context.Context) (string, error) { return s.without(ctx, 0, s.nodes...) })},
-	{"the program beside the load balancer is away for a minute", underLoad(func(s *site, ctx context.Context) (string, error) {
+	{"load balancer's sidecar down for a minute", underLoad(func(s *site, ctx context.Context) (string, error) {
 		return s.without(ctx, time.Minute, s.beside)
 	})},
-	{"somebody registers two addresses as one", underLoad((*site).nonsense)},
+	{"invalid address registered", underLoad((*site).nonsense)},
 }
 
 // underLoad has a day begin with a site in good order, and counts its failed requests.

@@ -165,7 +165,7 @@ func (b *Bench) runRows(ctx context.Context, rows []Row, report *Report) error {
 			return fmt.Errorf("row %s: %w", r.Name, err)
 		}
 		report.Facts = append(report.Facts,
-			fmt.Sprintf("%s took %.0f s; others used %s %% of the processors meanwhile", r.Name, took.Seconds(), Number(others)))
+			fmt.Sprintf("%s took %.0f s; other processes used %s %% of the CPU", r.Name, took.Seconds(), Number(others)))
 	}
 	return nil
 }

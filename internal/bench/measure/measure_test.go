@@ -185,7 +185,7 @@ func TestProcess(t *testing.T) {
 		t.Errorf("%g and %g bytes, %v s of %v, %v", now, most, cpu, after.own-before.own, errors.Join(err, cpuErr, memErr))
 	}
 	p.Stop()
-	if err := p.WaitReady(t.Context(), func() error { return nil }); err == nil || !strings.Contains(err.Error(), "ended; a shell said: done") {
+	if err := p.WaitReady(t.Context(), func() error { return nil }); err == nil || !strings.Contains(err.Error(), "exited; output of a shell: done") {
 		t.Errorf("after its end: %v", err)
 	}
 }

@@ -47,7 +47,7 @@ func (p *Process) Restart(ctx context.Context) error {
 
 // WaitReady asks until ready has no error.
 func (p *Process) WaitReady(ctx context.Context, ready func() error) error {
-	ended := errors.New("it has ended")
+	ended := errors.New("the process has exited")
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	err := Until(ctx, 10*time.Millisecond, startTimeout, "start "+p.name, func() error {
@@ -67,7 +67,7 @@ func (p *Process) Explain(err error) error {
 	}
 	text, _ := os.ReadFile(p.log) // Without a log there is nothing to add.
 	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
-	return fmt.Errorf("%w; %s said: %s", err, p.name, strings.Join(lines[max(0, len(lines)-5):], "\n"))
+	return fmt.Errorf("%w; output of %s: %s", err, p.name, strings.Join(lines[max(0, len(lines)-5):], "\n"))
 }
 
 // Stop ends the process, kindly first.

@@ -149,7 +149,7 @@ func (b *Bench) leastDisturbed(turn func() (Turn, error)) (Turn, error) {
 		if b.Others >= 100 || best[Others] <= b.Others {
 			return best, nil
 		}
-		b.Say("others took %.0f %% of the processors", t[Others])
+		b.Say("other processes used %.0f %% of the CPU", t[Others])
 	}
 	if best == nil {
 		return nil, latest

@@ -149,6 +149,6 @@ func (b *bench) oneAgent(ctx context.Context, s *server, report *measure.Report)
 		report.Figures.Add(slices.Concat([]string{"an agent's process, with a check each 2 s", "none", figure}, target.Judge([]float64{value}), []string{""})...)
 	}
 	add("private MB after a minute", measure.AtMost(15), private/1e6)
-	add("% of a processor", measure.AtMost(0.5), 100*cpu[0]/(agentAge/2).Seconds())
+	add("% of a core", measure.AtMost(0.5), 100*cpu[0]/(agentAge/2).Seconds())
 	return nil
 }

@@ -98,7 +98,7 @@ func (b *bench) commonFlags(fs *flag.FlagSet, rounds int, duration time.Duration
 	fs.IntVar(&b.rounds, "rounds", rounds, "how often each system has its turn")
 	fs.DurationVar(&b.duration, "duration", duration, "of one turn under load")
 	fs.StringVar(&b.profile, "profile", "", "write CPU profiles of the registry, ROW.prof or ROW-NODE.prof, to this `directory`")
-	fs.Float64Var(&b.Others, "strangers", others, "`percent` of the processors that others may take in a turn before it is repeated; 100 is all")
+	fs.Float64Var(&b.Others, "strangers", others, "`percent` of the CPU that other processes may use before a turn is repeated; 100 for no limit")
 }
 
 func (b *bench) nodeFlags(fs *flag.FlagSet) {

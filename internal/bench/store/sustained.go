@@ -40,7 +40,7 @@ func (b *bench) runSustained(ctx context.Context, report *measure.Report) error 
 	}
 	defer theirs.stop()
 	rounds := measure.Rounds{
-		Row: "sustained", Work: "changes at one node, as many as it takes",
+		Row: "sustained", Work: "changes at one node, at the maximum rate",
 		Columns: []string{
 			"connections", changeRate, "answered p50 ms", "answered p99 ms", seenP50, seenP99, "seen max ms", "seen %", growth, "memory MiB",
 			perChange, measure.Others,
