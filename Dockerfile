@@ -1,13 +1,13 @@
-# Two images, made for any platform from one machine; docs/install.md says how.
+# Two images, cross-compiled for any platform. See docs/install.md.
 #
-#   docker build --target registry -t rollcall .            the command alone: a node, or lbsync for files elsewhere
-#   docker build --target balancer -t rollcall-balancer .   HAProxy and the command, for the chart's balancer
+#   docker build --target registry -t rollcall .            only the binary: a node, or lbsync for mounted files
+#   docker build --target balancer -t rollcall-balancer .   HAProxy and the binary, for the chart's load balancer
 #
-# The bases are arguments, for mirrors and for pinned digests.
+# The base images are arguments, for mirrors and for pinned digests.
 ARG GO_IMAGE=golang:1.26-bookworm
 ARG HAPROXY_IMAGE=haproxy:3.2-bookworm
 
-# The Go tool runs on the machine that builds, and compiles for the platform that is asked for.
+# Go runs on the build platform and compiles for the target platform.
 FROM --platform=$BUILDPLATFORM ${GO_IMAGE} AS build
 WORKDIR /src
 COPY go.mod go.sum ./

@@ -153,7 +153,7 @@ spec:
           command: [haproxy, -W, -n, {{ $balancer.maxConnections | toString | quote }}, -S, /run/rollcall/master.sock, {{ if not $whole }}-f, /config/haproxy.cfg, {{ end }}-f, {{ $file }}]
           ports:
             - {name: http, containerPort: {{ $balancer.ports.http }}, protocol: TCP}
-          # The file of the start serves nobody: no traffic before lbsync has written the first one with a host in it.
+          # The initial file has no servers: no traffic until lbsync has written one with a host.
           startupProbe:
             tcpSocket: {port: http}
             periodSeconds: 1
@@ -169,7 +169,7 @@ spec:
           lifecycle:
             preStop:
               exec:
-                # New connections end after the sleep, running requests have the time of the second one.
+                # New connections stop after the first sleep. Running requests can finish during the second.
                 command: [sh, -c, "sleep {{ .Values.preStopSeconds }}; kill -USR1 1; sleep {{ $balancer.drainSeconds }}"]
           securityContext:
             {{- toYaml .Values.securityContext | nindent 12 }}
@@ -185,7 +185,7 @@ spec:
           command: [registry, lbsync, --config=/config/lbsync.yaml, --adopt, --log-format=json]
           ports:
             - {name: status, containerPort: {{ $balancer.ports.status }}, protocol: TCP}
-          # Never /readyz: a balancer that is not in sync still serves what it has, so it stays. An alert tells.
+          # Not /readyz: a load balancer that is out of sync still serves its current hosts. An alert reports that.
           startupProbe:
             httpGet: {path: /livez, port: status}
             periodSeconds: 1
@@ -201,7 +201,7 @@ spec:
             timeoutSeconds: 2
           lifecycle:
             preStop:
-              # It outlives HAProxy, so that hosts that go meanwhile get no requests.
+              # lbsync outlives HAProxy, so that hosts removed meanwhile get no requests.
               sleep: {seconds: {{ add .Values.preStopSeconds $balancer.drainSeconds }}}
           securityContext:
             {{- toYaml .Values.securityContext | nindent 12 }}

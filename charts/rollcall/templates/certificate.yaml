@@ -23,7 +23,7 @@ spec:
     {{- toYaml .Values.tls.certManager.issuerRef | nindent 4 }}
 {{- with include "rollcall.clientSecret" . }}
 ---
-# What the balancer, backups and helm test show to the nodes.
+# The client certificate of the load balancer, backups and helm test.
 apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:

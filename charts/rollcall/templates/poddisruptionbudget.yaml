@@ -5,7 +5,7 @@ metadata:
   {{- include "rollcall.metadata" (dict "root" $ "name" (include "rollcall.fullname" .) "component" "node") | nindent 2 }}
 spec:
   maxUnavailable: {{ .Values.podDisruptionBudget.maxUnavailable }}
-  # A node that is not ready holds up nothing: it may be evicted.
+  # A node that is not ready may always be evicted.
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:

@@ -20,7 +20,7 @@ spec:
       tlsConfig:
         {{- toYaml $monitor.tlsConfig | nindent 8 }}
       {{- end }}
-      # The alerts ask for this job.
+      # The alerts expect this job name.
       relabelings:
         - {action: replace, targetLabel: job, replacement: {{ $full }}}
 {{- if (.Values.endpointSync).enabled }}

@@ -1,5 +1,5 @@
 {{- $full := include "rollcall.fullname" . }}
-# A node alone waits for nobody. This is not in the pods, so that scaling restarts none.
+# A single node waits for no peers. This is not in the pod spec, so that scaling restarts no pod.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -35,7 +35,7 @@ spec:
     spec:
       serviceAccountName: {{ include "rollcall.serviceAccount" . }}
       automountServiceAccountToken: false
-      # Else a service called rollcall would put ROLLCALL_... variables into the environment.
+      # Otherwise a Service called rollcall would put ROLLCALL_... variables into the environment.
       enableServiceLinks: false
       {{- with include "rollcall.pullSecrets" . }}
       {{- . | nindent 6 }}

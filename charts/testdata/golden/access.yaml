@@ -150,7 +150,7 @@ metadata:
     helm.sh/chart: rollcall-0.1.0
 spec:
   maxUnavailable: 1
-  # A node that is not ready holds up nothing: it may be evicted.
+  # A node that is not ready may always be evicted.
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
@@ -362,7 +362,7 @@ data:
     backend frontends
 ---
 # Source: rollcall/templates/statefulset.yaml
-# A node alone waits for nobody. This is not in the pods, so that scaling restarts none.
+# A single node waits for no peers. This is not in the pod spec, so that scaling restarts no pod.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -682,7 +682,7 @@ spec:
           command: [haproxy, -W, -n, "8000", -S, /run/rollcall/master.sock, -f, /config/haproxy.cfg, -f, /run/rollcall/pools.cfg]
           ports:
             - {name: http, containerPort: 8080, protocol: TCP}
-          # The file of the start serves nobody: no traffic before lbsync has written the first one with a host in it.
+          # The initial file has no servers: no traffic until lbsync has written one with a host.
           startupProbe:
             tcpSocket: {port: http}
             periodSeconds: 1
@@ -698,7 +698,7 @@ spec:
           lifecycle:
             preStop:
               exec:
-                # New connections end after the sleep, running requests have the time of the second one.
+                # New connections stop after the first sleep. Running requests can finish during the second.
                 command: [sh, -c, "sleep 5; kill -USR1 1; sleep 30"]
           securityContext:
             allowPrivilegeEscalation: false
@@ -723,7 +723,7 @@ spec:
           command: [registry, lbsync, --config=/config/lbsync.yaml, --adopt, --log-format=json]
           ports:
             - {name: status, containerPort: 4002, protocol: TCP}
-          # Never /readyz: a balancer that is not in sync still serves what it has, so it stays. An alert tells.
+          # Not /readyz: a load balancer that is out of sync still serves its current hosts. An alert reports that.
           startupProbe:
             httpGet: {path: /livez, port: status}
             periodSeconds: 1
@@ -739,7 +739,7 @@ spec:
             timeoutSeconds: 2
           lifecycle:
             preStop:
-              # It outlives HAProxy, so that hosts that go meanwhile get no requests.
+              # lbsync outlives HAProxy, so that hosts removed meanwhile get no requests.
               sleep: {seconds: 35}
           securityContext:
             allowPrivilegeEscalation: false
@@ -970,7 +970,7 @@ spec:
     spec:
       serviceAccountName: rc-rollcall
       automountServiceAccountToken: false
-      # Else a service called rollcall would put ROLLCALL_... variables into the environment.
+      # Otherwise a Service called rollcall would put ROLLCALL_... variables into the environment.
       enableServiceLinks: false
       terminationGracePeriodSeconds: 30
       securityContext:
@@ -1297,7 +1297,7 @@ spec:
       interval: 15s
       scrapeTimeout: 10s
       scheme: http
-      # The alerts ask for this job.
+      # The alerts expect this job name.
       relabelings:
         - {action: replace, targetLabel: job, replacement: rc-rollcall}
 ---

@@ -78,7 +78,7 @@ metadata:
 automountServiceAccountToken: false
 ---
 # Source: rollcall/templates/statefulset.yaml
-# A node alone waits for nobody. This is not in the pods, so that scaling restarts none.
+# A single node waits for no peers. This is not in the pod spec, so that scaling restarts no pod.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -184,7 +184,7 @@ spec:
     spec:
       serviceAccountName: rc-rollcall
       automountServiceAccountToken: false
-      # Else a service called rollcall would put ROLLCALL_... variables into the environment.
+      # Otherwise a Service called rollcall would put ROLLCALL_... variables into the environment.
       enableServiceLinks: false
       terminationGracePeriodSeconds: 30
       securityContext:

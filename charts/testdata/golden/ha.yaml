@@ -79,7 +79,7 @@ metadata:
     example.com/owner: edge
 spec:
   maxUnavailable: 1
-  # A node that is not ready holds up nothing: it may be evicted.
+  # A node that is not ready may always be evicted.
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
@@ -107,7 +107,7 @@ metadata:
 automountServiceAccountToken: false
 ---
 # Source: rollcall/templates/statefulset.yaml
-# A node alone waits for nobody. This is not in the pods, so that scaling restarts none.
+# A single node waits for no peers. This is not in the pod spec, so that scaling restarts no pod.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -232,7 +232,7 @@ spec:
     spec:
       serviceAccountName: rc-rollcall
       automountServiceAccountToken: false
-      # Else a service called rollcall would put ROLLCALL_... variables into the environment.
+      # Otherwise a Service called rollcall would put ROLLCALL_... variables into the environment.
       enableServiceLinks: false
       imagePullSecrets:
         - name: registry-example

@@ -75,7 +75,7 @@ metadata:
     helm.sh/chart: rollcall-0.1.0
 spec:
   maxUnavailable: 1
-  # A node that is not ready holds up nothing: it may be evicted.
+  # A node that is not ready may always be evicted.
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
@@ -213,7 +213,7 @@ metadata:
   name: 'rc-rollcall-extra'
 ---
 # Source: rollcall/templates/statefulset.yaml
-# A node alone waits for nobody. This is not in the pods, so that scaling restarts none.
+# A single node waits for no peers. This is not in the pod spec, so that scaling restarts no pod.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -319,7 +319,7 @@ spec:
     spec:
       serviceAccountName: rc-rollcall
       automountServiceAccountToken: false
-      # Else a service called rollcall would put ROLLCALL_... variables into the environment.
+      # Otherwise a Service called rollcall would put ROLLCALL_... variables into the environment.
       enableServiceLinks: false
       terminationGracePeriodSeconds: 30
       securityContext:
@@ -933,7 +933,7 @@ spec:
       scheme: https
       tlsConfig:
         insecureSkipVerify: true
-      # The alerts ask for this job.
+      # The alerts expect this job name.
       relabelings:
         - {action: replace, targetLabel: job, replacement: rc-rollcall}
 ---
