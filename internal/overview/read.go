@@ -1,6 +1,6 @@
 // Package overview reads all services, hosts, load balancers and nodes of a registry for the command line, and finds hosts by name.
 //
-// It only fetches, counts and prints. Packages fleet and hoststate judge, as they do for the web page.
+// It only fetches, counts and prints. Packages catalog, fleet and hoststate judge, as they do for the web page.
 package overview
 
 import (
@@ -14,13 +14,12 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/catalog"
 	"rollcall/internal/hoststate"
 	"rollcall/internal/roster"
 	"rollcall/internal/traffic"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/fleet"
-	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
 	"rollcall/registry/client"
 )
 
@@ -45,19 +44,18 @@ type service struct {
 	hosts     []fleet.Host
 }
 
-// Read returns all services: the directories that load balancers follow, and those in which some value is an IP address.
+// Read returns all services.
 func Read(ctx context.Context, r roster.Registry) (*Snapshot, error) {
 	s := &Snapshot{}
 	root, err := s.readTree(ctx, r.Client, "/")
 	if err != nil {
 		return nil, err
 	}
-	found, err := s.readBalancers(ctx, r)
+	balancers, err := s.readBalancers(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	addEntries(root, found)
-	s.services = slices.SortedFunc(maps.Values(found), func(a, b *service) int { return strings.Compare(a.prefix, b.prefix) })
+	s.addServices(root, balancers)
 	for _, read := range []func(context.Context, roster.Registry) error{s.readMarks, s.readTraffic, s.readHistory} {
 		if err := read(ctx, r); err != nil {
 			return nil, err
@@ -123,18 +121,16 @@ func files(dir *client.Node) iter.Seq[*client.Node] {
 	}
 }
 
-// readBalancers returns the services that have load balancers, by their prefixes.
-func (s *Snapshot) readBalancers(ctx context.Context, r roster.Registry) (map[string]*service, error) {
+// readBalancers returns the load balancers by the prefixes of their services.
+func (s *Snapshot) readBalancers(ctx context.Context, r roster.Registry) (map[string][]hoststate.Balancer, error) {
 	balancers, err := r.All(ctx)
-	found := map[string]*service{}
+	found := map[string][]hoststate.Balancer{}
 	for _, b := range balancers {
 		if slices.ContainsFunc(s.denied, func(dir string) bool { return isAtOrBelow(b.Prefix, dir) }) {
 			s.hidden = b.Prefix
-			continue
+		} else {
+			found[b.Prefix] = append(found[b.Prefix], b)
 		}
-		one := serviceAt(found, b.Prefix)
-		one.balancers = append(one.balancers, b)
-		one.AddBalancer(b)
 	}
 	return found, err
 }
@@ -143,39 +139,31 @@ func isAtOrBelow(key, dir string) bool {
 	return strings.HasPrefix(key+"/", strings.TrimSuffix(dir, "/")+"/")
 }
 
-func serviceAt(found map[string]*service, prefix string) *service {
-	if found[prefix] == nil {
-		found[prefix] = &service{prefix: prefix, Service: fleet.NewService()}
+// addServices adds all services with their load balancers and entries.
+func (s *Snapshot) addServices(root *client.Node, balancers map[string][]hoststate.Balancer) {
+	found := map[string]*service{}
+	for _, prefix := range catalog.Prefixes(slices.Collect(maps.Keys(balancers)), maps.All(valuesOf(root))) {
+		one := &service{Service: fleet.NewService(), prefix: prefix, balancers: balancers[prefix]}
+		for _, b := range one.balancers {
+			one.AddBalancer(b)
+		}
+		found[prefix], s.services = one, append(s.services, one)
 	}
-	return found[prefix]
-}
-
-// name returns a key relative to the prefix, and whether it is below that.
-func (s *service) name(key string) (string, bool) {
-	return strings.CutPrefix(key, strings.TrimSuffix(s.prefix, "/")+"/")
-}
-
-// addEntries adds the entries below a directory to their services.
-func addEntries(parent *client.Node, found map[string]*service) {
-	for _, dir := range parent.Nodes {
-		if found[dir.Key] != nil || slices.ContainsFunc(dir.Nodes, isHost) && !hasServiceAbove(found, dir.Key) {
-			one := serviceAt(found, dir.Key)
-			for n := range files(dir) {
-				name, _ := one.name(n.Key)
-				one.Entries[name] = fleet.Entry{Value: n.Value, Left: time.Duration(n.TTL) * time.Second}
+	for n := range files(root) {
+		for _, dir := range roster.Above(n.Key) {
+			if one := found[dir]; one != nil {
+				one.Entries[n.Key[len(dir)+1:]] = fleet.Entry{Value: n.Value, Left: time.Duration(n.TTL) * time.Second}
 			}
 		}
-		addEntries(dir, found)
 	}
 }
 
-func hasServiceAbove(found map[string]*service, key string) bool {
-	return slices.ContainsFunc(roster.Above(key), func(dir string) bool { return found[dir] != nil })
-}
-
-func isHost(n *client.Node) bool {
-	server, err := pool.ParseValue(n.Value, 1)
-	return !n.Dir && err == nil && server.Host == ""
+func valuesOf(dir *client.Node) map[string]string {
+	values := map[string]string{}
+	for n := range files(dir) {
+		values[n.Key] = n.Value
+	}
+	return values
 }
 
 func (s *Snapshot) readMarks(ctx context.Context, r roster.Registry) error {
@@ -214,45 +202,18 @@ func (s *Snapshot) readTraffic(ctx context.Context, r roster.Registry) error {
 
 // readHistory adds the hosts whose heartbeats have stopped, the times of recent changes, and conflicting registrations.
 func (s *Snapshot) readHistory(ctx context.Context, r roster.Registry) error {
-	dismissals := reports.AbsenceDir(r.Root) + "/:hosts" // The web page writes them.
-	dir, err := s.readTree(ctx, r.Client, dismissals)
+	dir, err := s.readTree(ctx, r.Client, catalog.DismissalDir(r.Root))
 	if err != nil {
 		return err
 	}
-	dismissed := map[string]time.Time{}
-	for n := range files(dir) {
-		dismissed[n.Key], _ = time.Parse(time.RFC3339Nano, n.Value) // Another value dismisses nothing.
-	}
+	dismissals := valuesOf(dir)
 	var changes []client.HostChange
 	changes, s.noHistory = r.Client.HostChanges(ctx)
 	for _, one := range s.services {
-		until := dismissed[reports.Dir(dismissals, one.prefix)]
-		for _, change := range changes {
-			one.addChange(change, until)
-		}
+		catalog.AddChanges(&one.Service, one.prefix, changes, dismissals[catalog.DismissalKey(r.Root, one.prefix)], time.Now())
 	}
 	s.ended = slices.DeleteFunc(changes, func(c client.HostChange) bool { return c.Ended.IsZero() })
 	return ctx.Err()
-}
-
-// addChange takes over a change of a host of the service. Hosts that expired before dismissed are not missed.
-func (s *service) addChange(c client.HostChange, dismissed time.Time) {
-	name, isBelow := s.name(c.Key)
-	if !isBelow {
-		return
-	}
-	if entry, exists := s.Entries[name]; exists {
-		if c.Ended.IsZero() {
-			entry.Since, entry.Rival = c.Since, c.Conflict
-			s.Entries[name] = entry
-		}
-		return
-	}
-	server, _ := pool.ParseValue(c.Value, 1) // The node lists only valid values.
-	_, leaves := s.Machines[drain.Machine(c.Key, server.InstanceID)]
-	if c.Expired && !leaves && server.State != pool.Drain && c.Ended.After(dismissed) && time.Since(c.Ended) <= reports.AbsenceTTL {
-		s.Expired[name] = fleet.Entry{Value: c.Value, Since: c.Since}
-	}
 }
 
 // key returns the absolute key of a host.

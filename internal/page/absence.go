@@ -1,7 +1,6 @@
 package page
 
 import (
-	"cmp"
 	"context"
 	"net/http"
 	"net/url"
@@ -9,12 +8,12 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/catalog"
 	"rollcall/internal/hoststate"
 	"rollcall/internal/roster"
 	"rollcall/internal/text"
-	"rollcall/lbsync/drain"
+	"rollcall/internal/why"
 	"rollcall/lbsync/fleet"
-	"rollcall/lbsync/pool"
 	"rollcall/lbsync/reports"
 	"rollcall/registry"
 	"rollcall/registry/client"
@@ -83,56 +82,14 @@ func (r *reader) latestReport(m reports.Member) time.Time {
 
 // readHistory adds what the node's history knows: hosts whose heartbeats have stopped within the last day, and those that want another's key.
 func (r *reader) readHistory(found map[registry.Key]*service, now time.Time) {
-	tops := map[string]bool{} // The history has one list of events for each name at the top.
-	for prefix := range found {
-		top, _, _ := strings.Cut(string(prefix[1:]), "/")
-		tops[top] = true
-	}
-	for top := range tops {
-		for _, e := range r.opts.Store.Events(registry.Key("/" + top)) {
-			for dir := e.Node.Key.Parent(); dir != registry.Root; dir = dir.Parent() {
-				if s := found[dir]; s != nil {
-					r.readEvent(s, e, now)
-				}
-			}
+	changes := why.HostChanges(r.opts.Store, func(key registry.Key) bool { return !r.isSecret(key) }, now)
+	for prefix, s := range found {
+		var dismissal string
+		if file, err := r.opts.Store.Get(r.opts.forgetKey(prefix), registry.GetOptions{Uncounted: true}); err == nil {
+			dismissal = file.Value
 		}
+		catalog.AddChanges(&s.Service, string(prefix), changes, dismissal, now)
 	}
-}
-
-func (r *reader) readEvent(s *service, e *registry.Event, now time.Time) {
-	name := s.name(e.Node.Key)
-	delete(s.Expired, name)
-	if r.isMissed(s, e, now) {
-		s.Expired[name] = fleet.Entry{Value: e.Prev.Value, Since: e.Time().Add(-e.Prev.TTL())}
-	}
-	if entry, there := s.Entries[name]; there && now.Sub(e.At()) < 2*fleet.RivalInterval {
-		entry.Rival = cmp.Or(fleet.RivalIn(e.Node.Value), entry.Rival)
-		s.Entries[name] = entry
-	}
-}
-
-// isMissed tells whether an event is the end of a host that nobody has announced before, or accepted since.
-func (r *reader) isMissed(s *service, e *registry.Event, now time.Time) bool {
-	if e.Action != registry.Expire || now.Sub(e.Time()) > reports.AbsenceTTL || r.isSecret(e.Node.Key) {
-		return false
-	}
-	server, err := pool.ParseValue(e.Prev.Value, 1)
-	_, isBack := s.Entries[s.name(e.Node.Key)]
-	_, leaves := s.Machines[drain.Machine(string(e.Node.Key), server.InstanceID)]
-	if err != nil || isBack || leaves || server.State == pool.Drain {
-		return false
-	}
-	forgotten, err := r.opts.Store.Get(forgottenKey(r.opts.Reports, s.prefix), registry.GetOptions{Uncounted: true})
-	if err != nil {
-		return true
-	}
-	until, _ := time.Parse(time.RFC3339Nano, forgotten.Value) // Another value forgets nothing.
-	return e.Time().After(until)
-}
-
-// forgottenKey has the time up to which the missing hosts of a service are gone for good.
-func forgottenKey(root, prefix registry.Key) registry.Key {
-	return registry.Key(reports.Dir(reports.AbsenceDir(string(root))+"/:hosts", string(prefix)))
 }
 
 // showAbsence says what is known of a load balancer that does not report.
@@ -158,7 +115,7 @@ func (p *Page) forgetAbsence(w http.ResponseWriter, r *http.Request) {
 			err = roster.Registry{Client: c}.ForgetKey(ctx, string(key))
 		} else {
 			now := time.Now().UTC().Format(time.RFC3339Nano)
-			_, err = c.Set(ctx, string(forgottenKey(p.opts.Reports, key)), now, client.SetOptions{TTL: reports.AbsenceTTL})
+			_, err = c.Set(ctx, string(p.opts.forgetKey(key)), now, client.SetOptions{TTL: reports.AbsenceTTL})
 		}
 		return err
 	})

@@ -274,3 +274,18 @@ func TestTwoMachinesOneKey(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+// A stray address in a directory above a service does not hide that service's hosts.
+func TestNestedService(t *testing.T) {
+	t.Parallel()
+	store := registry.New(registry.Options{})
+	p := page.New(page.Options{
+		Name: "n1", Store: store, Reports: "/_lbsync", Ready: func() error { return nil }, Members: func() []httpapi.Member { return nil },
+	})
+	set(t, store, "/services/gateway", "10.0.0.1", 0)
+	set(t, store, "/services/web/fe1", "10.0.1.1:8080", 0)
+	set(t, store, "/_lbsync/services:web/lb1.1", report(t, "lb1", "/services/web", "fe1 10.0.1.1:8080 up 0 v"), 0)
+	if got := textOf(get(t, p, "/ui").Body.String()); strings.Contains(got, "held") {
+		t.Error(got)
+	}
+}

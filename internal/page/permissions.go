@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"rollcall/internal/catalog"
 	"rollcall/registry"
 	"rollcall/registry/httpapi"
 )
@@ -29,7 +30,7 @@ func (o Options) forgetKey(absence registry.Key) registry.Key {
 	if o.isRosterKey(absence) {
 		return absence
 	}
-	return forgottenKey(o.Reports, absence)
+	return registry.Key(catalog.DismissalKey(string(o.Reports), string(absence)))
 }
 
 func (o Options) isRosterKey(key registry.Key) bool {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/catalog"
 	"rollcall/internal/hoststate"
 	"rollcall/internal/text"
 	"rollcall/lbsync/drain"
@@ -36,18 +37,17 @@ type decodedReport struct {
 	balancer hoststate.Balancer
 }
 
-// services returns all services, sorted by prefix. They are the directories on which balancers report, and those in which some value is
-// an address.
+// services returns all services, sorted by prefix.
 func (r *reader) services(now time.Time) []*service {
-	found := map[registry.Key]*service{}
+	var followed []string
 	reporting, roster := map[registry.Key][]hoststate.Balancer{}, r.readRoster()
 	for _, b := range r.readReports() {
 		if prefix, err := registry.ParseKey("/" + b.Prefix); err == nil && !r.isSecret(prefix) {
-			serviceAt(found, prefix)
+			followed = append(followed, string(prefix))
 			reporting[prefix] = append(reporting[prefix], b)
 		}
 	}
-	r.readEntries(r.list(registry.Root), found, now)
+	found := r.readEntries(followed, now)
 	for mark := range r.files(r.list(drain.Dir)) {
 		if r.isSecret(registry.Key(strings.TrimPrefix(string(mark.Key), drain.Dir))) {
 			continue
@@ -63,13 +63,6 @@ func (r *reader) services(now time.Time) []*service {
 	}
 	r.readHistory(found, now)
 	return slices.SortedFunc(maps.Values(found), func(a, b *service) int { return strings.Compare(string(a.prefix), string(b.prefix)) })
-}
-
-func serviceAt(found map[registry.Key]*service, prefix registry.Key) *service {
-	if found[prefix] == nil {
-		found[prefix] = &service{prefix: prefix, leases: map[string]string{}, Service: fleet.NewService()}
-	}
-	return found[prefix]
 }
 
 // name returns the key of a host below the prefix.
@@ -137,29 +130,22 @@ func (r *reader) readReports() []hoststate.Balancer {
 	return all
 }
 
-// readEntries adds the entries of the services in a directory.
-func (r *reader) readEntries(entries []registry.Listing, found map[registry.Key]*service, now time.Time) {
-	for _, dir := range entries {
-		if !dir.IsDir() || r.isSecret(dir.Key) {
-			continue
-		}
-		if found[dir.Key] == nil && !slices.ContainsFunc(dir.Entries, isHost) {
-			r.readEntries(dir.Entries, found, now)
-			continue
-		}
-		s := serviceAt(found, dir.Key)
-		for file := range r.files(dir.Entries) {
+// readEntries returns all services with their entries. Followed are the prefixes of the load balancers.
+func (r *reader) readEntries(followed []string, now time.Time) map[registry.Key]*service {
+	values := func(yield func(key, value string) bool) {
+		r.files(r.list(registry.Root))(func(file *registry.Node) bool { return yield(string(file.Key), file.Value) })
+	}
+	found := map[registry.Key]*service{}
+	for _, prefix := range catalog.Prefixes(followed, values) {
+		s := &service{prefix: registry.Key(prefix), leases: map[string]string{}, Service: fleet.NewService()}
+		for file := range r.files(r.list(s.prefix)) {
 			name := s.name(file.Key)
 			s.Entries[name] = fleet.Entry{Value: file.Value, Since: file.Since()}
 			s.leases[name] = lease(file, now)
 		}
+		found[s.prefix] = s
 	}
-}
-
-// isHost tells whether the value of an entry is an IP address.
-func isHost(e registry.Listing) bool {
-	server, err := pool.ParseValue(e.Value, 1)
-	return !e.IsDir() && err == nil && server.Host == ""
+	return found
 }
 
 // lease says how long an entry lasts without a heartbeat, such as 30s. Heartbeats renew it all the time, so the time left is told only

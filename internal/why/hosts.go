@@ -8,14 +8,13 @@ import (
 	"rollcall/lbsync/pool"
 	"rollcall/registry"
 	"rollcall/registry/client"
-	"rollcall/registry/httpapi"
 )
 
 // recent is how long a change of an existing host is listed. It covers two announcements of a conflicting registration.
 const recent = 2 * fleet.RivalInterval
 
-// hostChanges returns the hosts that are gone or have recently changed, as far as the caller, which may be nil, may read them.
-func hostChanges(store *registry.Store, caller httpapi.Caller, now time.Time) []client.HostChange {
+// HostChanges returns the hosts that are gone or have recently changed, if their keys may be shown.
+func HostChanges(store *registry.Store, mayShow func(registry.Key) bool, now time.Time) []client.HostChange {
 	all := []client.HostChange{}
 	root, err := store.Get(registry.Root, registry.GetOptions{Uncounted: true})
 	if err != nil {
@@ -26,7 +25,7 @@ func hostChanges(store *registry.Store, caller httpapi.Caller, now time.Time) []
 			continue
 		}
 		for key, change := range latestChanges(store.Events(top.Key), now) {
-			if _, err := pool.ParseValue(change.Value, 1); err == nil && (caller == nil || caller.MayRead(key, false) == nil) {
+			if _, err := pool.ParseValue(change.Value, 1); err == nil && mayShow(key) {
 				all = append(all, change)
 			}
 		}

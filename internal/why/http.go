@@ -24,7 +24,8 @@ func Handler(store *registry.Store, clients *Clients) http.HandlerFunc {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
-		if caller := httpapi.CallerOf(r); caller != nil {
+		caller := httpapi.CallerOf(r)
+		if caller != nil {
 			if err := caller.MayRead(key, false); err != nil {
 				httpapi.Unauthorized(w, err, store.Index())
 				return
@@ -32,7 +33,8 @@ func Handler(store *registry.Store, clients *Clients) http.HandlerFunc {
 		}
 		w.Header().Set("Content-Type", "application/json")
 		if key == registry.Root && r.URL.Query().Has("hosts") {
-			_ = json.NewEncoder(w).Encode(client.HostChanges{Hosts: hostChanges(store, httpapi.CallerOf(r), time.Now())})
+			mayRead := func(key registry.Key) bool { return caller == nil || caller.MayRead(key, false) == nil }
+			_ = json.NewEncoder(w).Encode(client.HostChanges{Hosts: HostChanges(store, mayRead, time.Now())})
 			return
 		}
 		_ = json.NewEncoder(w).Encode(client.History{Notes: Notes(store, clients, key)}) // The client is gone if this fails.
