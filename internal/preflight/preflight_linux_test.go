@@ -137,3 +137,13 @@ func TestVariables(t *testing.T) {
 		}
 	}
 }
+
+// ProtectSystem leaves home directories to ProtectHome.
+func TestDataInHomeDirectory(t *testing.T) {
+	needs := Needs{Dirs: []Setting{{"--data-dir", "/home/no-such/data"}}}
+	for protect, works := range map[string]bool{"no": true, "read-only": false, "yes": false} {
+		if err := parseUnit("ProtectSystem=strict\nProtectHome=" + protect).checkSandbox(needs); (err == nil) != works {
+			t.Errorf("ProtectHome=%s: %v", protect, err)
+		}
+	}
+}

@@ -135,6 +135,9 @@ func (u *unit) checkSandbox(n Needs) error {
 		if u.get("PrivateTmp") == "yes" {
 			open = append(open, "/tmp", "/var/tmp")
 		}
+		if u.get("ProtectHome") == "no" { // ProtectSystem does not cover them.
+			open = append(open, homeDirs...)
+		}
 		for _, dir := range slices.Clone(open) {
 			open = append(open, u.resolve(strings.TrimLeft(dir, "-+")))
 		}
@@ -145,8 +148,10 @@ func (u *unit) checkSandbox(n Needs) error {
 	}))
 }
 
+var homeDirs = []string{"/root", "/home", "/run/user"}
+
 func (u *unit) checkHome(path string) error {
-	if u.get("ProtectHome") == "yes" && isIn(path, "/root", "/home", "/run/user") {
+	if u.get("ProtectHome") == "yes" && isIn(path, homeDirs...) {
 		return fmt.Errorf("%s cannot see %s (ProtectHome): move it out of the home directory", u.get("Id"), path)
 	}
 	return nil
