@@ -274,6 +274,26 @@ func TestRestoredMachineDisplacesNobody(t *testing.T) {
 	}
 }
 
+// A renewal that the machine cannot save does not count.
+func TestOverdue(t *testing.T) {
+	n := newTestNode(t, newCA())
+	cert := n.joins(request(n.token(pki.Host, false, "web"), "fe1", "web"))
+	late := time.Now().Add(DefaultLifetime * 9 / 10)
+	want := func(when string, overdue bool) {
+		t.Helper()
+		if m := must(n.admin.Machines(t.Context()))[0]; m.Overdue.IsZero() || late.After(m.Overdue) != overdue {
+			t.Errorf("%s: overdue at %v", when, m.Overdue)
+		}
+	}
+	want("without a check-in", true)
+	must(n.checkIn(cert, someAddress, late))
+	want("after a renewal", false)
+	renewed := must(pki.ParseCerts([]byte(must(n.checkIn(cert, someAddress, late)).Certificate)))[0]
+	want("with the old certificate again", true)
+	must(n.checkIn(renewed, someAddress, late))
+	want("with the new certificate", false)
+}
+
 func TestCheckIn(t *testing.T) {
 	n := newTestNode(t, newCA())
 	cert := n.joins(request(n.token(pki.Host, false, "web"), "a", "web"))

@@ -74,7 +74,7 @@ func (s *Service) checkIn(cert *x509.Certificate, from netip.Addr, now time.Time
 	if !ok {
 		return nil, refuse(CodeCertificate, "the certificate is not from the cluster's CA")
 	}
-	answer := &Answer{}
+	answer, used := &Answer{}, cert
 	if s.isDue(cert, now) {
 		var err error
 		if cert, err = s.opts.CA.Issue(id, cert.PublicKey, pki.Addresses(cert), now, s.opts.Lifetime); err != nil {
@@ -84,7 +84,7 @@ func (s *Service) checkIn(cert *x509.Certificate, from netip.Addr, now time.Time
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	err := s.record(cert, from.String(), now)
+	err := s.record(cert, used, from.String(), now)
 	if _, revoked := errors.AsType[*Refusal](err); revoked {
 		return nil, err
 	}
@@ -121,7 +121,7 @@ func (s *Service) join(req *joinRequest, from netip.Addr, now time.Time) (*Answe
 	if err != nil {
 		return nil, refuse(CodeInvalid, "%v", err)
 	}
-	a.machine.Expires = cert.NotAfter
+	a.machine.Expires, a.machine.Overdue = cert.NotAfter, overdueAt(cert)
 	if err := s.commit(a, now); err != nil {
 		return nil, err
 	}

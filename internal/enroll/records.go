@@ -41,6 +41,8 @@ type Machine struct {
 	Token   string    `json:"token,omitempty"`   // the ID of the token that it joined with
 	Joined  time.Time `json:"joined"`
 	Expires time.Time `json:"expires"` // of its latest certificate
+	// Overdue is when the certificate that it uses should long have been renewed; zero for unknown.
+	Overdue time.Time `json:"overdue,omitzero"`
 }
 
 // machinePrefix begins the keys of all machines with one role and name.

@@ -124,7 +124,7 @@ func (s *Service) maintain(now time.Time) (time.Duration, error) {
 	interval := checkInInterval
 	if cert != nil {
 		interval = intervalOf(cert)
-		err = errors.Join(err, s.record(cert, "", now))
+		err = errors.Join(err, s.record(cert, cert, "", now))
 	}
 	if pin, _ := s.ledger.value(pinKey); pin != s.opts.CA.Pin() {
 		err = errors.Join(err, s.ledger.put(pinKey, s.opts.CA.Pin(), 0))
@@ -161,8 +161,12 @@ func (s *Service) isDue(cert *x509.Certificate, now time.Time) bool {
 	return pki.IsDue(cert, now) || cert.NotAfter.Sub(now) > 2*s.opts.Lifetime
 }
 
+// overdueAt returns when a fifth of a certificate's lifetime is left.
+func overdueAt(cert *x509.Certificate) time.Time { return cert.NotAfter.Add(-pki.Lifetime(cert) / 5) }
+
 // record notes that a machine is online and has a certificate. A record that was lost, as by a restore, comes back this way.
-func (s *Service) record(cert *x509.Certificate, address string, now time.Time) error {
+// Used is the certificate that the machine has shown, and cert is that or its renewal.
+func (s *Service) record(cert, used *x509.Certificate, address string, now time.Time) error {
 	id, _ := pki.IdentityOf(cert)
 	if err := s.ledger.checkRevoked(id); err != nil {
 		return err
@@ -171,8 +175,12 @@ func (s *Service) record(cert *x509.Certificate, address string, now time.Time) 
 	if !known {
 		m = Machine{Joined: now}
 	}
-	if !m.Expires.Equal(cert.NotAfter) {
-		m.Identity, m.Expires, m.Address = id, cert.NotAfter, cmp.Or(address, m.Address)
+	overdue := overdueAt(cert)
+	if used.NotAfter.Before(m.Expires) { // The machine has failed to save the previous renewal.
+		overdue = overdueAt(used)
+	}
+	if !m.Expires.Equal(cert.NotAfter) || !m.Overdue.Equal(overdue) {
+		m.Identity, m.Expires, m.Overdue, m.Address = id, cert.NotAfter, overdue, cmp.Or(address, m.Address)
 		if err := write(s.ledger, machineKey(id), m); err != nil {
 			return err
 		}
