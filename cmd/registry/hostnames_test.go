@@ -76,3 +76,18 @@ func TestGoneByShortName(t *testing.T) {
 		})
 	}
 }
+
+// A name is also a top-level key, and that of a drained machine.
+func TestWhyOfTopLevelName(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	nodetest.Set(t, f.Client, "/web/fe1", "10.0.1.1:80")
+	nodetest.Set(t, f.Client, "/api/fe1", "10.0.1.1:81")
+	f.want("drain fe1", 0)
+	f.want("why fe1", 0, "drained by", "/api/fe1, /web/fe1")
+
+	nodetest.Set(t, f.Client, "/color", "red")
+	nodetest.Set(t, f.Client, "/settings/color", "blue")
+	nodetest.Remove(t, f.Client, "/settings/color")
+	f.want("why color", 0, "red")
+}

@@ -32,11 +32,7 @@ queried. Their recent history survives a clean restart.`,
 			if err != nil {
 				return err
 			}
-			key, err := whyKey(cmd.Context(), c, hostname.Name(args[0]))
-			if err != nil {
-				return err
-			}
-			notes, err := c.Why(cmd.Context(), key)
+			notes, err := app.history(cmd.Context(), c, hostname.Name(args[0]))
 			if len(notes) == 0 {
 				if err == nil {
 					err = fmt.Errorf(`no history found for %s; run "registry hosts" for a list`, text.Printable(args[0]))
@@ -55,12 +51,19 @@ queried. Their recent history survives a clean restart.`,
 	return newHostCommand(app, cmd, &flags)
 }
 
-// whyKey returns the key of the host with a name. If no host has it, the name is a top-level key or a drained machine.
-func whyKey(ctx context.Context, c *client.Client, name hostname.Name) (string, error) {
-	key, err := overview.Resolve(ctx, roster.Registry{Client: c, Root: config.DefaultReport}, name)
-	if errors.Is(err, overview.ErrNoHost) {
+// history returns that of the host with a name. Unless exactly one host has it, the name is a top-level key or a drained machine.
+func (app *cli) history(ctx context.Context, c *client.Client, name hostname.Name) ([]client.Note, error) {
+	key, unresolved := overview.Resolve(ctx, roster.Registry{Client: c, Root: config.DefaultReport}, name)
+	if unresolved != nil {
 		key, _ = name.Key()
-		return key, nil
 	}
-	return key, err
+	notes, err := c.Why(ctx, key)
+	switch {
+	case unresolved == nil, errors.Is(unresolved, overview.ErrNoHost):
+	case len(notes) == 0:
+		return nil, unresolved
+	default:
+		fmt.Fprintf(app.stderr, "Warning:  showing only %s: %s\n", text.Printable(key), text.Printable(unresolved.Error()))
+	}
+	return notes, err
 }
