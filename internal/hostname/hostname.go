@@ -1,7 +1,7 @@
-// Package hostname defines the names by which users refer to a host on the command line. It has no network.
+// Package hostname defines the names by which users refer to a host on the command line.
 //
 // A name with a slash is a key: /web/fe1 or web/fe1. Any other name is an address (10.0.1.1, 10.0.1.1:8080), an instance ID, or the last
-// part of a key (fe1).
+// part of a key (fe1). The key of a joined host, /services/web/fe1, can also be written web/fe1.
 package hostname
 
 import (
@@ -47,7 +47,8 @@ func (n Name) MatchesAddress(at netip.AddrPort) bool {
 // Matches reports whether the name refers to a host. The key is absolute. Whatever is unknown about the host is zero.
 func (n Name) Matches(key, instanceID string, at netip.AddrPort) bool {
 	if own, isKey := n.Key(); isKey {
-		return own == key
+		joined, ok := n.joinedKey()
+		return own == key || ok && joined == key
 	}
 	return n != "" && (string(n) == instanceID || key != "" && string(n) == path.Base(key) || n.MatchesAddress(at))
 }

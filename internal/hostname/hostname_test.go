@@ -5,6 +5,14 @@ import (
 	"testing"
 )
 
+func TestJoinedKey(t *testing.T) {
+	for name, want := range map[Name]bool{"web/fe1": true, "services/web/fe1": true, "/web/fe1": false, "api/fe1": false} {
+		if got := name.Matches("/services/web/fe1", "", netip.AddrPort{}); got != want {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
+}
+
 func TestMatches(t *testing.T) {
 	t.Parallel()
 	for name, want := range map[Name]bool{

@@ -81,6 +81,7 @@ func (o *Operator) warnf(format string, args ...any) {
 
 // Drain takes the hosts with a key, a machine's id or an address out of service.
 func (o *Operator) Drain(ctx context.Context, name string, opts DrainOptions) error {
+	name = o.locate(ctx, name)
 	targets, err := o.targets(ctx, name)
 	if err != nil {
 		return err
@@ -149,6 +150,7 @@ func (o *Operator) checkRegistered(ctx context.Context, t target, waits bool) er
 
 // Undrain puts the hosts with a key, a machine's id or an address back into service, unless others have drained them too.
 func (o *Operator) Undrain(ctx context.Context, name string, opts UndrainOptions) error {
+	name = o.locate(ctx, name)
 	targets, err := o.targets(ctx, name)
 	if err != nil {
 		return err

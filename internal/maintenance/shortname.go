@@ -9,8 +9,14 @@ import (
 	"time"
 
 	"rollcall/internal/hostname"
+	"rollcall/internal/roster"
 	"rollcall/lbsync/drain"
 )
+
+// locate returns the key of a joined host for SERVICE/NAME, and any other name as it is.
+func (o *Operator) locate(ctx context.Context, name string) string {
+	return string(hostname.Name(name).Locate(ctx, roster.Registry{Client: o.Client, Root: o.Reports}))
+}
 
 // named returns what a name without a directory stands for. That is the machine with this id. If it has no entries, it is the host whose
 // key ends in the name, which has another instance id then. Drains that were made by the name count too: their hosts may have no entry now.

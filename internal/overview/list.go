@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/enroll"
 	"rollcall/internal/hoststate"
 	"rollcall/lbsync/fleet"
 	"rollcall/lbsync/pool"
@@ -48,12 +49,15 @@ func NewHosts(prefix string, hosts []fleet.Host) []Host {
 	return all
 }
 
-// Hosts returns the hosts of a service, sorted by service and key. The service is a directory or a name in lbsync.yaml; empty is all.
+// Hosts returns the hosts of a service, sorted by service and key. The service is a directory, also below /services, or a name in
+// lbsync.yaml; empty is all.
 func (s *Snapshot) Hosts(name string) ([]Host, error) {
 	dir := path.Clean("/" + name)
 	services := s.filter(func(one *service) bool { return isAtOrBelow(one.prefix, dir) })
 	if len(services) == 0 {
-		services = s.filter(func(one *service) bool { return slices.Contains(one.names(), name) })
+		services = s.filter(func(one *service) bool {
+			return slices.Contains(one.names(), name) || one.prefix == string(enroll.ServicesDir)+"/"+name
+		})
 	}
 	if len(services) == 0 && dir != "/" {
 		return nil, fmt.Errorf(`service %q not found; run "registry services" for a list`, name)

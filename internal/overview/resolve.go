@@ -27,7 +27,7 @@ func (e *UnsureError) Error() string { return e.message }
 // Resolve returns the key of the one host with a name. A key stands for itself, registered or not. Hosts that have expired or were
 // removed count only if no other host matches.
 func Resolve(ctx context.Context, r roster.Registry, name hostname.Name) (string, error) {
-	if key, isKey := name.Key(); isKey {
+	if key, isKey := name.Locate(ctx, r).Key(); isKey {
 		return key, nil
 	}
 	s, err := Read(ctx, r)
