@@ -146,6 +146,10 @@ func TestStatusWithSecrets(t *testing.T) {
 	if hosts := f.want("hosts"+reader, 0, "/app/web/fe1", "Warning:"); strings.Contains(hosts, "10.0.9.") {
 		t.Error(hosts)
 	}
+	report := reports.Report{Version: 1, Complete: true, Name: "lb1", Prefix: "/app/creds", Stopped: true}
+	f.want("set "+reports.Dir(config.DefaultReport, report.Prefix)+"/lb1.0a1b2c3d "+report.Text()+admin, 0)
+	f.want("status"+admin, exitOutage)
+	f.want("status"+reader, exitUnknown, "/app/creds", "secrets: true")
 }
 
 func TestStatusOfNodes(t *testing.T) {

@@ -25,7 +25,8 @@ type Status struct {
 // A Balancer is an entry of `registry balancers` with its state.
 type Balancer struct {
 	roster.Entry
-	// State is reporting, silent, or stopped if lbsync reports that HAProxy or nginx is not running.
+	// State is reporting, silent, stopped if lbsync reports that HAProxy or nginx is not running, or waiting if it has joined and has
+	// had no host yet.
 	State string `json:"state"`
 }
 
@@ -54,12 +55,27 @@ func ReadStatus(ctx context.Context, r roster.Registry) (*Status, error) {
 	for _, one := range s.Services {
 		s.add(one.problems...)
 	}
-	if err := snapshot.noHistory; err != nil {
-		s.add(Problem{Severity: Unknown, Text: "Failed to check for hosts without heartbeats: " + err.Error(), Action: "Check the version and the log of the node."})
+	machines, err := s.readMachines(ctx, r.Client)
+	if err != nil {
+		return nil, err
 	}
+	for _, m := range machines {
+		s.addMachine(m, snapshot)
+	}
+	s.addBlindSpots(snapshot)
 	slices.SortStableFunc(s.Problems, func(a, b Problem) int { return b.Severity.rank() - a.Severity.rank() })
 	s.Health = worst(s.Problems)
 	return s, nil
+}
+
+// addBlindSpots adds what the snapshot lacks, if that may hide a problem.
+func (s *Status) addBlindSpots(snapshot *Snapshot) {
+	if err := snapshot.noHistory; err != nil {
+		s.add(Problem{Severity: Unknown, Text: "Failed to check for hosts without heartbeats: " + err.Error(), Action: "Check the version and the log of the node."})
+	}
+	if prefix := snapshot.hidden; prefix != "" {
+		s.add(Problem{Unknown, prefix, "Failed to check the service " + prefix + ": access denied", "Use a credential whose rule has secrets: true."})
+	}
 }
 
 // add lists each problem once. One that several services have belongs to none of them.

@@ -1,0 +1,92 @@
+package main
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+	"time"
+
+	"rollcall/internal/enroll"
+	"rollcall/internal/node/nodetest"
+	"rollcall/internal/pki"
+	"rollcall/lbsync/config"
+	"rollcall/lbsync/reports"
+)
+
+// A joined host registers at /services/SERVICE/NAME.
+func TestJoinedHostNames(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	nodetest.Set(t, f.Client, "/services/web/fe1", "10.0.1.1:8080")
+	nodetest.Set(t, f.Client, "/web/color", "blue")
+	f.want("hosts web", 0, "/services/web/fe1")
+	f.reportFor("/services/web", 0, "lb1", servedFe1, otherHost)
+	f.want("why web/fe1", 0, "registered as")
+	f.want("applied web/fe1 --timeout 2s", 0, "serves it")
+	f.want("drain web/fe1", 0, "/services/web/fe1: drained")
+	f.want("applied web/fe1 --gone --timeout 100ms", exitTimeout, "/services/web/fe1 is not gone")
+	nodetest.Remove(t, f.Client, "/services/web/fe1")
+	f.want("undrain web/fe1", 0, "/services/web/fe1: undrained")
+
+	nodetest.Set(t, f.Client, "/services/web/fe1", "10.0.1.1:8080")
+	f.want("drain /web/fe1", 0, "nothing is registered at /web/fe1")
+	f.want("undrain web/fe1", 0, "nothing is registered at /web/fe1")
+	f.reportFor("/web", 0, "lb1")
+	f.want("drain web/fe1", 0, "nothing is registered at /web/fe1")
+}
+
+// addMachine writes the record of a joined machine, whose certificate is overdue for renewal after some time.
+func (f fleet) addMachine(id string, role pki.Role, name, state string, overdueIn time.Duration) {
+	f.t.Helper()
+	m := enroll.Machine{Identity: pki.Identity{ID: id, Role: role, Name: name, Services: []string{"web"}}}
+	m.Overdue, m.Expires = time.Now().Add(overdueIn), time.Now().Add(overdueIn+24*time.Hour)
+	record, err := json.Marshal(m)
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	nodetest.Set(f.t, f.Client, "/_access/ca", "pin")
+	nodetest.Set(f.t, f.Client, "/_access/machines/"+string(role)+":"+name+":"+id, string(record))
+	if state != enroll.Offline {
+		nodetest.Set(f.t, f.Client, "/_access/"+state+"/"+id, "{}")
+	}
+}
+
+func TestStatusOfCertificates(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	for _, name := range []string{"fe1", "fe2", "fe3"} {
+		nodetest.Set(t, f.Client, "/services/web/"+name, "10.0.1."+name[2:]+":8080")
+	}
+	f.addMachine("a", pki.Host, "fe1", enroll.Online, time.Hour)
+	f.addMachine("b", pki.Host, "fe1", enroll.Offline, -time.Hour) // replaced
+	f.addMachine("c", pki.Host, "fe2", enroll.Revoked, -time.Hour)
+	f.addMachine("d", pki.Host, "retired", enroll.Offline, -time.Hour)
+	f.addMachine("e", pki.Node, "n0", enroll.Offline, -time.Hour)
+	f.addMachine("f", pki.Balancer, "lb1", enroll.Offline, -time.Hour)
+	f.want("status", 0)
+	if hosts := f.want("hosts", 0) + f.want("services", 0); strings.Contains(hosts, "_access") {
+		t.Error(hosts)
+	}
+	f.addMachine("g", pki.Host, "fe3", enroll.Offline, -time.Hour)
+	f.want("status", exitDegraded, "1 problem", "certificate of host fe3", "journalctl -u rollcall-host")
+	f.addMachine("h", pki.Node, "n1", enroll.Online, -time.Hour)
+	f.reportFor("/services/api", 0, "lb1")
+	f.want("status --all", exitOutage, "certificate of node n1", "certificate of balancer lb1")
+}
+
+func TestStatusOfJoinedBalancer(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	f.addMachine("a", pki.Balancer, "lb1", enroll.Online, time.Hour)
+	f.addMachine("b", pki.Balancer, "retired", enroll.Offline, time.Hour)
+	f.want("status", 0, "1 waiting (lb1: waiting)", "no host is registered yet")
+	nodetest.Set(t, f.Client, "/services/web/fe1", "10.0.1.1:8080")
+	f.want("status", exitUnknown, "lb1 has joined but does not report", "registry lbsync status")
+	f.reportFor("/services/web", 0, "lb1", servedFe1)
+	f.want("status", 0, "1 reporting (lb1)")
+	f.addMachine("c", pki.Balancer, "lb2", enroll.Online, time.Hour)
+	f.want("status", exitUnknown, "lb2 has joined but does not report")
+	silent := reports.Member{ID: "0a1b2c3d", Name: "lb2", Prefixes: []string{"/services/web"}}
+	nodetest.Set(t, f.Client, silent.Key(config.DefaultReport), silent.Text())
+	f.want("status", exitUnknown, "1 problem", "1 reporting, 1 silent")
+}
