@@ -163,7 +163,7 @@ func (q *quickstart) repeats(joins map[string]string) {
 	q.eventually("vm4", "systemctl show -P StatusText rollcall-host", "2 of 2")
 }
 
-// revokes locks a host out: the other node refuses it, and its entry expires.
+// revokes locks a host out: the other node refuses it, and the load balancer drops it.
 func (q *quickstart) revokes() {
 	q.t.Helper()
 	q.do("vm2", "registry machines revoke vm7")

@@ -245,8 +245,10 @@ func TestRevocationReachesAbsentNode(t *testing.T) {
 	host.run(token.Command + " --no-start")
 	atAway := " --endpoints https://" + away.address
 	away.eventually("machines"+atAway, "fe1")
+	host.run("set /services/web/fe1 127.0.0.1:80")
 	away.kill()
 	first.run("machines revoke fe1")
+	first.refuses("get /services/web/fe1", 4, "Key not found")
 	host.refuses(token.Command, 4, "host fe1 was revoked")
 	first.run("token revoke " + token.ID)
 
