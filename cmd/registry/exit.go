@@ -83,7 +83,7 @@ func exitCode(err error) int {
 	_, isIncomplete := errors.AsType[*backup.SourceError](err)
 	_, isUnsure := errors.AsType[*overview.UnsureError](err)
 	_, isRefused := errors.AsType[*client.Error](err)
-	_, isNotAdmitted := errors.AsType[*enroll.Refusal](err)
+	_, isNotAdmitted := errors.AsType[*enroll.RefusedError](err)
 	switch {
 	case hasCode:
 		return own.code

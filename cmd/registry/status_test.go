@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -92,7 +93,7 @@ func TestStatusOfMissingHost(t *testing.T) {
 	if _, err := f.Set(t.Context(), "/frontends/fe2", "10.0.1.2:8080", client.SetOptions{TTL: time.Second}); err != nil {
 		t.Fatal(err)
 	}
-	nodetest.Eventually(t, "true", func() string { return fmt.Sprint(strings.Contains(f.registry("hosts").stdout, "missing")) })
+	nodetest.Eventually(t, "true", func() string { return strconv.FormatBool(strings.Contains(f.registry("hosts").stdout, "missing")) })
 	f.want("status", exitDegraded, "/frontends/fe2", "1 up, 1 missing")
 	f.want("why fe2", 0, "expired")
 	nodetest.Answer(t, "POST", f.url+"/ui/forget", "key=/frontends")

@@ -113,7 +113,7 @@ func (j *joiner) resume(ctx context.Context) (*enroll.Answer, bool) {
 }
 
 func isRefusal(err error, code enroll.Code) bool {
-	refusal, ok := errors.AsType[*enroll.Refusal](err)
+	refusal, ok := errors.AsType[*enroll.RefusedError](err)
 	return ok && refusal.Code == code
 }
 
@@ -131,7 +131,7 @@ func (j *joiner) enrol(ctx context.Context, r role) error {
 		return c.rollBack(err)
 	}
 	answer, err := j.request().Join(ctx, view.Endpoints())
-	if _, refused := errors.AsType[*enroll.Refusal](err); refused {
+	if _, refused := errors.AsType[*enroll.RefusedError](err); refused {
 		return c.rollBack(err)
 	}
 	if err != nil {

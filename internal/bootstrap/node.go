@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
-	"net/netip"
 	"os"
 	"regexp"
 	"slices"
@@ -59,7 +58,7 @@ func (o *NodeOptions) complete(peer string) error {
 	if len(o.Addresses) > 0 {
 		return nil
 	}
-	if ip, err := netip.ParseAddr(host); host != "" && (err != nil || !ip.IsUnspecified()) {
+	if host != "" && !net.ParseIP(host).IsUnspecified() {
 		o.Addresses = []string{host}
 		return nil
 	}

@@ -37,7 +37,7 @@ func (r Request) Try(ctx context.Context, endpoints []string) (*Answer, error) {
 		return nil, err
 	}
 	if skew := time.Since(answer.Time); skew.Abs() > maxSkew {
-		return nil, fmt.Errorf("clock skew: this machine says %s and node %s says %s; set the clock, for example with NTP",
+		return nil, fmt.Errorf("clock skew: it is %s on this machine and, on node %s, %s; set the clock, for example with NTP",
 			stamp(time.Now()), answer.Nodes[0].Name, stamp(answer.Time))
 	}
 	return answer, nil
@@ -110,7 +110,7 @@ func post(ctx context.Context, conf *tls.Config, endpoints []string, path string
 	var failures []error
 	for _, endpoint := range endpoints {
 		answer, err := postOne(ctx, c, strings.TrimRight(endpoint, "/")+path, body)
-		refused, isRefusal := errors.AsType[*Refusal](err)
+		refused, isRefusal := errors.AsType[*RefusedError](err)
 		switch {
 		case err == nil || ctx.Err() != nil:
 			return answer, cmp.Or(ctx.Err(), err)
@@ -145,7 +145,7 @@ func postOne(ctx context.Context, c *http.Client, address string, body []byte) (
 		return nil, err
 	}
 	var answer Answer
-	var refusal Refusal
+	var refusal RefusedError
 	switch {
 	case resp.StatusCode == http.StatusOK && json.Unmarshal(text, &answer) == nil && len(answer.Nodes) > 0:
 		return &answer, nil

@@ -111,7 +111,7 @@ func identity(cert *x509.Certificate) pki.Identity {
 }
 
 func codeOf(err error) Code {
-	if refusal, ok := errors.AsType[*Refusal](err); ok {
+	if refusal, ok := errors.AsType[*RefusedError](err); ok {
 		return refusal.Code
 	}
 	return Code(must("", err))
@@ -201,7 +201,7 @@ func TestSingleUse(t *testing.T) {
 	}
 	token := n.token(pki.Host, false, "web")
 	var group sync.WaitGroup
-	for _, name := range strings.Split("bcdefghi", "") {
+	for name := range strings.SplitSeq("bcdefghi", "") {
 		req := request(token, name, "web")
 		group.Go(func() { _, _ = n.join(req, someAddress, time.Now()) })
 	}

@@ -60,7 +60,7 @@ func saveRenewed(path string, renewed []byte) error {
 		return nil // A join has replaced the file meanwhile.
 	}
 	if now := time.Now(); now.Before(certs[0].NotBefore) || now.After(certs[0].NotAfter) {
-		return fmt.Errorf("clock skew: the new certificate is valid from %s to %s, and this machine says %s",
+		return fmt.Errorf("clock skew: the new certificate is valid from %s to %s, but it is %s on this machine",
 			stamp(certs[0].NotBefore), stamp(certs[0].NotAfter), stamp(now))
 	}
 	return WriteFile(path, renewed)

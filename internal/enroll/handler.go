@@ -31,7 +31,7 @@ func (s *Service) Handler(refused func(*http.Request, error)) http.Handler {
 		}
 		r.Body = http.MaxBytesReader(w, r.Body, maxRequest)
 		answer, err := s.serve(r)
-		refusal, isRefusal := errors.AsType[*Refusal](err)
+		refusal, isRefusal := errors.AsType[*RefusedError](err)
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Cache-Control", "no-store")
 		switch {
@@ -85,7 +85,7 @@ func (s *Service) checkIn(cert *x509.Certificate, from netip.Addr, now time.Time
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	err := s.record(cert, used, from.String(), now)
-	if _, revoked := errors.AsType[*Refusal](err); revoked {
+	if _, revoked := errors.AsType[*RefusedError](err); revoked {
 		return nil, err
 	}
 	return answer, nil // Certificates must not expire because the disk or the registry is full. The next check-in writes the record.

@@ -67,7 +67,7 @@ func (l ledger) token(s Secret, now time.Time) (Token, error) {
 	case t.Role != s.Role:
 		return t, refuse(CodeRole, "token %s is for the role %s, not %s", s.ID, t.Role, s.Role)
 	case !now.Before(t.Expires):
-		return t, refuse(CodeExpired, `token %s expired at %s (the node's clock says %s); create another with "registry token create"`,
+		return t, refuse(CodeExpired, `token %s expired at %s (node time: %s); create another with "registry token create"`,
 			s.ID, stamp(t.Expires), stamp(now))
 	}
 	return t, nil
@@ -121,5 +121,5 @@ func (l ledger) replace(old Machine, now time.Time, lifetime time.Duration) erro
 }
 
 func refuse(code Code, format string, args ...any) error {
-	return &Refusal{Code: code, Message: fmt.Sprintf(format, args...)}
+	return &RefusedError{Code: code, Message: fmt.Sprintf(format, args...)}
 }

@@ -89,13 +89,13 @@ const (
 	CodeCertificate  Code = "certificate" // missing, expired, or not of the cluster's CA
 )
 
-// A Refusal is a node's reason for not admitting a machine. The node has changed nothing.
-type Refusal struct {
+// A RefusedError is a node's reason for not admitting a machine. The node has changed nothing.
+type RefusedError struct {
 	Code    Code   `json:"code"`
 	Message string `json:"message"`
 }
 
-func (r *Refusal) Error() string { return r.Message }
+func (r *RefusedError) Error() string { return r.Message }
 
 // A Request says who wants to join.
 type Request struct {

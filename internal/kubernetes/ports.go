@@ -37,7 +37,7 @@ func (s *endpointSlice) port(used []uint16, registered map[string]hooks.Member) 
 	}
 	for _, preferred := range [][]uint16{used, ofEntries, s.tcpPorts(defaultPortName)} {
 		if left := slices.DeleteFunc(slices.Clone(found), func(p uint16) bool { return !slices.Contains(preferred, p) }); len(left) == 1 {
-			return left[0], fmt.Errorf("Service %s has the ports %v, and its pods are registered with %d: select the port with its label %s",
+			return left[0], fmt.Errorf("the Service %s has the ports %v, and its pods are registered with %d: select the port with its label %s",
 				s.service(), found, left[0], portLabel)
 		}
 	}

@@ -193,7 +193,7 @@ func (h *hosts) answer(w http.ResponseWriter, r *http.Request, id string) {
 		unavailable(w, err)
 		return
 	case (!drained || mark.Deadline.IsZero()) && r.Method != http.MethodPost: // A POST may be about to begin.
-		http.Error(w, fmt.Sprintf("no recent drain request for %s", id), http.StatusNotFound)
+		http.Error(w, "no recent drain request for "+id, http.StatusNotFound)
 		return
 	}
 	body := departure{InstanceID: id, State: stateDraining, Cause: mark.Users, Deadline: mark.Deadline}

@@ -30,11 +30,11 @@ import (
 // restricted returns the API of a node with the page. Each of its tokens is the same as its name.
 func restricted(t *testing.T, store *registry.Store) http.Handler {
 	t.Helper()
-	rules := "tokens:\n"
+	var tokens []string
 	for _, name := range []string{"anna", "bob", "deploy", "nobody"} {
-		rules += fmt.Sprintf("  %s: %x\n", name, sha256.Sum256([]byte(name)))
+		tokens = append(tokens, fmt.Sprintf("%s: %x", name, sha256.Sum256([]byte(name))))
 	}
-	rules += `rules:
+	rules := "tokens: {" + strings.Join(tokens, ", ") + "}\n" + `rules:
   - {role: admin, token: anna}
   - {role: reader, token: bob}
   - {role: reader, token: deploy}

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"os"
 	"os/user"
+	"strconv"
 )
 
 // A Service is a systemd unit of the package.
@@ -129,7 +130,7 @@ func lookUp(name, group string, others []string) *account {
 	if err != nil {
 		u, err = user.LookupId(name)
 	}
-	if err != nil || u.Uid == fmt.Sprint(os.Geteuid()) {
+	if err != nil || u.Uid == strconv.Itoa(os.Geteuid()) {
 		return nil
 	}
 	a := &account{name: u.Username, group: u.Gid, uid: u.Uid, gid: u.Gid}

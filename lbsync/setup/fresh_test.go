@@ -82,7 +82,11 @@ func TestFreshServesLaterHosts(t *testing.T) {
 	}
 	done := make(chan error)
 	go func() { done <- s.Run(t.Context(), nil) }()
-	t.Cleanup(func() { <-done })
+	t.Cleanup(func() {
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	})
 
 	nodetest.SetOK(t, n.URL()+"/v2/keys/services/shop/a", "value="+lbtest.NewBackend(t, "a", "127.0.0.2").Addr)
 	lbtest.Eventually(t, 20*time.Second, "the host answers", func() bool { return lbtest.Only(t.Context(), port, "a") })

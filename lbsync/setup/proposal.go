@@ -63,13 +63,14 @@ func (o Options) connection() connection {
 }
 
 // credentialFlags returns the flags that give a command the same CA and credentials, each after a space.
-func (c connection) credentialFlags() (flags string) {
+func (c connection) credentialFlags() string {
+	var flags strings.Builder
 	for _, f := range [][2]string{{"cacert", c.TLS.CACert}, {"cert", c.TLS.Cert}, {"key", c.TLS.Key}, {"token-file", c.TokenFile}} {
 		if f[1] != "" {
-			flags += " --" + f[0] + " " + text.ShellWord(f[1])
+			flags.WriteString(" --" + f[0] + " " + text.ShellWord(f[1]))
 		}
 	}
-	return flags
+	return flags.String()
 }
 
 // note adds a note for the operator that is not about one service.
