@@ -19,6 +19,11 @@ func (p *proposal) noteEntries(ctx context.Context, registry *client.Client) {
 			p.note(`failed to ask the registry whether these directories are in use: check that with "registry ls" before step 1`)
 			return
 		}
+		for _, entry := range listing.Node.Nodes {
+			if host, err := pool.ParseValue(entry.Value, 0); err == nil && host.Addr.IsValid() {
+				s.registered = append(s.registered, host.Addr)
+			}
+		}
 		for _, entry := range append(listing.Node.Nodes, listing.Node) {
 			host, err := pool.ParseValue(entry.Value, 0)
 			isKnown := err == nil && slices.ContainsFunc(s.servers, func(o pool.Server) bool { return o.Addr == host.Addr })

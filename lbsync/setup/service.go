@@ -30,6 +30,8 @@ type service struct {
 	NginxKeys []string
 	// servers are those of the old backend, as entries of the registry have them, by address.
 	servers []pool.Server
+	// registered are the addresses that its directory has already.
+	registered []netip.AddrPort
 	// notes say what is different.
 	notes []string
 }

@@ -74,6 +74,9 @@ func (p *proposal) nextSteps() string {
 	var set, register []string
 	for _, s := range p.Services {
 		for i, server := range s.servers {
+			if slices.Contains(s.registered, server.Addr) { // A second entry without a TTL would outlive the host's own.
+				continue
+			}
 			key, value := fmt.Sprintf("%s/%s%d", s.Prefix, path.Base(s.Prefix), i+1), text.ShellWord(server.Value())
 			if p.joined { // This machine's certificate cannot write entries.
 				set = append(set, "registry set "+key+" "+value)
