@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -56,6 +57,9 @@ func (f *backupFlags) validate(file string) error {
 		return fmt.Errorf("--keep %d: must be 1 or more", f.keep)
 	case f.keep > 0 && file == "-":
 		return errors.New("--keep requires a directory, not standard output")
+	}
+	if info, err := os.Stat(file); err == nil && info.IsDir() && f.keep == 0 && file != "-" {
+		return fmt.Errorf("%s is a directory; name a file, or add --keep", file)
 	}
 	return nil
 }
