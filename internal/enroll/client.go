@@ -57,7 +57,7 @@ func (r Request) send(ctx context.Context, endpoints []string, dryRun bool) (*An
 	if err != nil {
 		return nil, err
 	}
-	body, err := json.Marshal(joinRequest{Token: r.Token.Text(), CSR: csr, Name: r.Name, Service: r.Service, Addresses: r.Addresses, DryRun: dryRun})
+	body, err := json.Marshal(joinRequest{Token: r.Token.Text(), CSR: csr, Name: r.Name, Service: r.Service, Others: r.Others, Addresses: r.Addresses, DryRun: dryRun})
 	if err != nil {
 		return nil, err
 	}

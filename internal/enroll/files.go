@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -95,6 +96,31 @@ func Endpoints(cert string, configured []string) []string {
 		}
 	}
 	return all
+}
+
+// maxSeeds is how many addresses of other nodes a node keeps.
+const maxSeeds = 16
+
+func seedsFile(cert string) string { return filepath.Join(filepath.Dir(cert), "seeds") }
+
+// Seeds returns the gossip addresses of the nodes that a node has met, the latest first. cert is the path of its certificate.
+func Seeds(cert string) []string {
+	text, _ := os.ReadFile(seedsFile(cert)) // Without the file it has met none.
+	return slices.DeleteFunc(strings.Fields(string(text)), func(address string) bool {
+		_, _, err := net.SplitHostPort(address)
+		return err != nil
+	})
+}
+
+// addSeeds keeps those that have left, too: they may only have been stopped before this node.
+func addSeeds(cert string, current []string) error {
+	known := Seeds(cert)
+	current = current[:min(len(current), maxSeeds)]
+	if !slices.ContainsFunc(current, func(address string) bool { return !slices.Contains(known, address) }) {
+		return nil
+	}
+	all := slices.Concat(current, slices.DeleteFunc(known, func(address string) bool { return slices.Contains(current, address) }))
+	return WriteFile(seedsFile(cert), []byte(strings.Join(all[:min(len(all), maxSeeds)], "\n")+"\n"))
 }
 
 // Joined returns the identity in a file, if that holds the certificate of a machine that has joined.

@@ -30,7 +30,9 @@ func (s *Service) Handler(refused func(*http.Request, error)) http.Handler {
 			return
 		}
 		r.Body = http.MaxBytesReader(w, r.Body, maxRequest)
-		answer, err := s.serve(r)
+		remote, _ := netip.ParseAddrPort(r.RemoteAddr) // Without an address, no entry is the caller's.
+		from := remote.Addr().Unmap().WithZone("")
+		answer, err := s.serve(r, from)
 		refusal, isRefusal := errors.AsType[*RefusedError](err)
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Cache-Control", "no-store")
@@ -42,18 +44,16 @@ func (s *Service) Handler(refused func(*http.Request, error)) http.Handler {
 		case err != nil:
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		default:
-			answer.Time, answer.Nodes = time.Now(), s.opts.Members()
+			answer.Time, answer.From, answer.Nodes = time.Now(), from, s.opts.Members()
 			_ = json.NewEncoder(w).Encode(answer)
 		}
 	})
 }
 
-func (s *Service) serve(r *http.Request) (*Answer, error) {
+func (s *Service) serve(r *http.Request, from netip.Addr) (*Answer, error) {
 	if err := s.opts.Ready(); err != nil {
 		return nil, err
 	}
-	remote, _ := netip.ParseAddrPort(r.RemoteAddr) // Without an address, no entry is the caller's.
-	from := remote.Addr().Unmap().WithZone("")
 	if r.URL.Path == CheckInPath {
 		cert, err := tlsfiles.ClientCertificate(r)
 		if cert == nil {
@@ -155,9 +155,17 @@ func (s *Service) admit(req *joinRequest, from netip.Addr, now time.Time) (*admi
 		return nil, err
 	}
 	a.machine = Machine{Identity: id, Address: from.String(), Token: a.token.ID, Joined: now}
-	if isKnown { // A host adds a service.
-		a.machine.Joined, a.machine.Services = known.Joined, slices.Compact(slices.Sorted(slices.Values(append(known.Services, id.Services...))))
+	if isKnown {
+		a.machine.Joined = known.Joined
 	}
+	services := slices.Concat(known.Services, id.Services)
+	for _, other := range req.Others {
+		one := pki.Identity{Role: id.Role, Name: id.Name, Services: []string{other}}
+		if id.Role == pki.Host && slices.Contains(a.token.Services, other) && s.checkEntry(one, known, from) == nil {
+			services = append(services, other)
+		}
+	}
+	a.machine.Services = slices.Compact(slices.Sorted(slices.Values(services)))
 	a.replaces, err = s.claimName(a.token, id, isKnown)
 	return a, err
 }
@@ -196,7 +204,7 @@ func (s *Service) checkEntry(id pki.Identity, known Machine, from netip.Addr) er
 // claimName returns the machines that lose their name to this one. They are offline, and the token covers all their services.
 func (s *Service) claimName(t Token, id pki.Identity, isKnown bool) ([]Machine, error) {
 	if id.Role == pki.Node && !isKnown && slices.ContainsFunc(s.opts.Members(), func(m Member) bool { return m.Name == id.Name && !m.Missing }) {
-		return nil, refuse(CodeNameTaken, "a running node is named %s; choose another --name", id.Name)
+		return nil, refuse(CodeNameTaken, "a running node is named %s; stop it, or choose another --name", id.Name)
 	}
 	others := slices.DeleteFunc(s.ledger.machines(machinePrefix(id.Role, id.Name)), func(m Machine) bool {
 		return m.ID == id.ID || s.ledger.checkRevoked(m.Identity) != nil

@@ -1,6 +1,9 @@
 package enroll
 
 import (
+	"cmp"
+	"net/netip"
+	"slices"
 	"time"
 
 	"rollcall/internal/pki"
@@ -25,6 +28,8 @@ type joinRequest struct {
 	Name string `json:"name"`
 	// Service is the one that a host wants to register in.
 	Service string `json:"service,omitempty"`
+	// Others are further services of a host. It gets those that the token allows.
+	Others []string `json:"others,omitempty"`
 	// Addresses are those of a node, for its certificate.
 	Addresses []string `json:"addresses,omitempty"`
 	// DryRun checks everything, changes nothing, and returns neither a certificate nor secrets.
@@ -35,6 +40,8 @@ type joinRequest struct {
 type Answer struct {
 	// Time is the node's clock.
 	Time time.Time `json:"time"`
+	// From is the address that the node sees the machine at.
+	From netip.Addr `json:"from,omitzero"`
 	// Nodes are all nodes of the cluster: the one that answers first, missing ones last.
 	Nodes []Member `json:"nodes"`
 	// Certificate is a new certificate followed by the CA's, in PEM. It is empty if the present one is not due.
@@ -52,6 +59,16 @@ func (a *Answer) Endpoints() []string {
 		urls = append(urls, node.URLs...)
 	}
 	return urls
+}
+
+// JoinOrder returns the client URLs in an order that is the same for all machines. So joins that race for a name or for a single-use
+// token meet at one node, which admits only one.
+func (a *Answer) JoinOrder() []string {
+	rank := map[bool]int{true: 1}
+	sorted := Answer{Nodes: slices.SortedFunc(slices.Values(a.Nodes), func(x, y Member) int {
+		return cmp.Or(cmp.Compare(rank[x.Missing], rank[y.Missing]), cmp.Compare(x.Name, y.Name))
+	})}
+	return sorted.Endpoints()
 }
 
 // A Member is a node of the cluster.
@@ -101,8 +118,9 @@ func (r *RefusedError) Error() string { return r.Message }
 type Request struct {
 	Token Secret
 	Name  string
-	// Service is for a host, and Addresses are for a node.
+	// Service and Others are for a host, and Addresses are for a node.
 	Service   string
+	Others    []string
 	Addresses []string
 	// Key is the machine's private key in PEM. It is not sent.
 	Key []byte

@@ -3,6 +3,7 @@ package enroll
 import (
 	"context"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -122,21 +123,31 @@ func notify(c chan<- struct{}) {
 // failureRepeat is the least time between two log lines about failed check-ins with one certificate.
 const failureRepeat = time.Hour
 
-// A failureLog logs when check-ins begin to fail, and once an hour while they do.
+// A failureLog logs when check-ins begin to fail, when a node gives a new reason, and once an hour while they do.
 type failureLog struct {
 	log    *slog.Logger
-	logged map[string]time.Time // by certificate
+	logged map[string]failure // by certificate
+}
+
+// A failure is one that was logged.
+type failure struct {
+	at   time.Time
+	code Code // empty if no node has refused
 }
 
 func (f *failureLog) note(ctx context.Context, cert string, err error) {
-	switch {
+	now := failure{at: time.Now()}
+	if refusal, ok := errors.AsType[*RefusedError](err); ok {
+		now.code = refusal.Code
+	}
+	switch last := f.logged[cert]; {
 	case err == nil:
 		delete(f.logged, cert)
-	case ctx.Err() == nil && time.Since(f.logged[cert]) > failureRepeat:
+	case ctx.Err() == nil && (now.at.Sub(last.at) > failureRepeat || now.code != "" && now.code != last.code):
 		if f.logged == nil {
-			f.logged = map[string]time.Time{}
+			f.logged = map[string]failure{}
 		}
-		f.logged[cert] = time.Now()
+		f.logged[cert] = now
 		f.log.WarnContext(ctx, "failed to check in for certificate renewal; retrying", "cert", cert, "error", err)
 	}
 }

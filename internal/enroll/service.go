@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -29,7 +30,9 @@ type Options struct {
 	// Lifetime is that of the certificates that this node issues.
 	Lifetime time.Duration
 	// Cert is the path of the node's own certificate. It is renewed if it is from CA.
-	Cert  string
+	Cert string
+	// Hosts are those in the node's advertised URLs. Its certificate is reissued if it lacks one.
+	Hosts []string
 	Store *registry.Store
 	// Ready returns nil once the node has the state of the others, and while its clock agrees with theirs.
 	Ready func() error
@@ -99,15 +102,38 @@ func (s *Service) Run(ctx context.Context) {
 		return
 	}
 	failed := failureLog{log: s.opts.Log}
+	due, members := time.NewTimer(0), time.NewTicker(membersInterval)
+	defer due.Stop()
+	defer members.Stop()
 	for {
-		interval, err := s.maintain(time.Now())
-		failed.note(ctx, s.opts.Cert, err)
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(interval):
+		case <-members.C:
+			_ = s.saveMembers() // maintain reports a failure that lasts.
+		case <-due.C:
+			interval, err := s.maintain(time.Now())
+			failed.note(ctx, s.opts.Cert, errors.Join(err, s.saveMembers()))
+			due.Reset(interval)
 		}
 	}
+}
+
+// membersInterval is how soon a node saves the addresses of a new one.
+const membersInterval = 2 * time.Second
+
+// saveMembers saves the addresses of the other nodes beside the certificate. There they outlast the data directory: a first node that
+// has lost that would otherwise start a cluster of its own.
+func (s *Service) saveMembers() error {
+	if _, joined := Joined(s.opts.Cert); !joined || s.opts.Ready() != nil {
+		return nil //nolint:nilerr // Until then it may not know them.
+	}
+	all := Answer{Nodes: s.opts.Members()}
+	var seeds []string
+	for _, m := range all.Nodes[1:] {
+		seeds = append(seeds, m.Gossip)
+	}
+	return errors.Join(SaveEndpoints(s.opts.Cert, all.Endpoints()), addSeeds(s.opts.Cert, seeds))
 }
 
 // notReadyInterval is how often a node that is starting checks whether it can write its records.
@@ -143,10 +169,11 @@ func (s *Service) renewOwn(now time.Time) (*x509.Certificate, error) {
 	if !ok {
 		return nil, nil //nolint:nilnil // The operator's own certificate is the operator's to renew.
 	}
-	if !s.isDue(cert, now) {
+	lacking := slices.DeleteFunc(slices.Clone(s.opts.Hosts), func(host string) bool { return cert.VerifyHostname(host) == nil })
+	if !s.isDue(cert, now) && len(lacking) == 0 {
 		return cert, nil
 	}
-	renewed, err := s.opts.CA.Issue(id, cert.PublicKey, pki.Addresses(cert), now, s.opts.Lifetime)
+	renewed, err := s.opts.CA.Issue(id, cert.PublicKey, append(pki.Addresses(cert), lacking...), now, s.opts.Lifetime)
 	if err == nil {
 		err = WriteFile(s.opts.Cert, pki.EncodeCerts(renewed, s.opts.CA.Cert))
 	}

@@ -111,6 +111,7 @@ func (c *Config) Validate() error {
 	if err := cmp.Or(err, c.TLS.Validate(), c.validateEnroll(), c.Gossip.validate()); err != nil {
 		return err
 	}
+	c.addSeeds()
 	if c.Resync && (c.DataDir == "" || len(c.Gossip.Join) == 0) {
 		return errors.New("--resync: needs --data-dir and --join, because all data is copied from other nodes")
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 
 	"rollcall/internal/enroll"
@@ -23,6 +24,18 @@ func (c *Config) validateEnroll() error {
 		return fmt.Errorf("--cert-lifetime %v: must be at least %v", c.CertLifetime, enroll.MinLifetime)
 	}
 	return nil
+}
+
+// addSeeds adds the nodes that a joined node has met to those that it is told to join.
+func (c *Config) addSeeds() {
+	if c.CAKey == "" || !c.Gossip.isOn() {
+		return
+	}
+	for _, seed := range enroll.Seeds(c.TLS.Cert) {
+		if !slices.Contains(c.Gossip.Join, seed) {
+			c.Gossip.Join = append(c.Gossip.Join, seed)
+		}
+	}
 }
 
 func (c *Config) checkCA() error {
@@ -43,7 +56,7 @@ func (n *Node) openEnroll() error {
 		return named("--ca-key", err)
 	}
 	o := enroll.Options{
-		CA: ca, Lifetime: n.cfg.CertLifetime, Cert: n.cfg.TLS.Cert, Store: n.store, Log: n.log,
+		CA: ca, Lifetime: n.cfg.CertLifetime, Cert: n.cfg.TLS.Cert, Hosts: hostsOf(n.cfg.Advertise), Store: n.store, Log: n.log,
 		Ready: n.readyToEnroll, Members: n.enrollMembers, Cluster: n.cfg.sharedByNodes, Audit: func(httpapi.Change) {},
 	}
 	if n.audit != nil {
