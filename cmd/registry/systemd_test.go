@@ -148,8 +148,9 @@ func TestHostUnit(t *testing.T) {
 func TestUnitsKeepTheState(t *testing.T) {
 	for unit, file := range map[string]string{lbsyncUnit: lbsyncExample, nodeUnit: nodeSettings} {
 		key := map[string]string{lbsyncUnit: "state_dir", nodeUnit: "data_dir"}[unit]
-		state := unitSettings(t, unit, "StateDirectory")
-		if len(state) != 1 || !strings.Contains(readFile(t, file), "\n"+key+": /var/lib/"+state[0]+"\n") {
+		certs := map[string]string{lbsyncUnit: "rollcall/balancer", nodeUnit: "rollcall/node"}[unit]
+		state := strings.Fields(strings.Join(unitSettings(t, unit, "StateDirectory"), " "))
+		if len(state) != 2 || state[1] != certs || !strings.Contains(readFile(t, file), "\n"+key+": /var/lib/"+state[0]+"\n") {
 			t.Errorf("%s: StateDirectory is %q", unit, state)
 		}
 	}

@@ -6,12 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"slices"
+	"strings"
 	"syscall"
 
 	"rollcall/internal/enroll"
 	"rollcall/internal/roster"
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/haproxy/launch"
 	"rollcall/lbsync/setup"
 	"rollcall/registry/client"
 )
@@ -24,10 +27,19 @@ type balancerRole struct {
 }
 
 func (b *balancerRole) check(context.Context) error {
-	if b.opts.Service == "" {
-		return nil
+	err := errors.Join(checkFlag(b.frontend(), "--bind", b.opts.Bind), checkFlag(b.frontend(), "--service", b.opts.Service))
+	if b.opts.Service != "" {
+		err = cmp.Or(enroll.CheckService(b.opts.Service), err)
 	}
-	return enroll.CheckService(b.opts.Service)
+	return err
+}
+
+func (b *balancerRole) frontend() string { return b.path("etc/haproxy/frontend.cfg") }
+
+// isLoaded reports whether a running HAProxy has loaded the frontend. Then it may have visitors, and needs no restart.
+func (b *balancerRole) isLoaded() bool {
+	running, ok := launch.Of(b.frontend())
+	return ok && slices.Contains(launch.Expand(running.Configs, ""), launch.RealPath(b.frontend()))
 }
 
 func (b *balancerRole) prepare(ctx context.Context, view *enroll.Answer) (err error) {
@@ -42,10 +54,13 @@ func (b *balancerRole) prepare(ctx context.Context, view *enroll.Answer) (err er
 		b.notFresh = err
 		return nil
 	}
-	if err != nil || !slices.ContainsFunc(b.plan.Files, func(f setup.File) bool { return f.Path == b.path("etc/haproxy/frontend.cfg") }) {
+	if err != nil || exists(b.frontend()) {
 		return err
 	}
-	return checkBind(ctx, cmp.Or(b.opts.Bind, ":80"))
+	if err = checkBind(ctx, cmp.Or(b.opts.Bind, ":80")); err != nil && b.opts.Bind == "" { // Its load balancer may be nginx.
+		b.plan, b.notFresh, err = nil, errors.New("port 80 is in use; for a new HAProxy frontend on another port, repeat with --bind"), nil
+	}
+	return err
 }
 
 // checkBind returns an error if another program has the frontend's port, as a web server on this machine may.
@@ -73,11 +88,11 @@ func (b *balancerRole) files(*enroll.Answer) []file {
 
 func (b *balancerRole) start(ctx context.Context) error {
 	if b.plan == nil {
-		b.say("The load balancer's configuration is unchanged (%v).\nTo connect it, run: registry lbsync init%s", b.notFresh, b.credentialFlags())
+		b.sayHowToConnect()
 		return nil
 	}
-	haproxy := service{unit: "haproxy", command: append(b.plan.Command, "-db"), onChange: keep} // -db: its pid stays
-	if len(b.plan.Files) > 0 || b.joined == nil {                                               // A reload would not load more files. It has no visitors yet.
+	haproxy := service{unit: "haproxy", command: append(b.plan.Command, "-db"), onChange: keep} // With -db it keeps its pid.
+	if !b.isLoaded() {                                                                          // A reload would not load more files.
 		haproxy.onChange = restart
 	}
 	lbsync := ownService("rollcall-lbsync", reload, "lbsync", "--config="+b.etc("lbsync.yaml"))
@@ -95,11 +110,23 @@ func (b *balancerRole) start(ctx context.Context) error {
 	outcome := "HAProxy is running, and lbsync keeps its backends up to date."
 	if !hasHosts(ctx, c) { // lbsync reports from the first host on.
 		outcome = "HAProxy answers 503 until the first host has joined."
-	} else if err := await(ctx, startTimeout, func() error { return b.checkReports(ctx, c) }); err != nil {
+	} else if err := await(ctx, startTimeout, func() error { return cmp.Or(b.checkRunning(ctx, lbsync), b.checkReports(ctx, c)) }); err != nil {
 		return b.failed(ctx, lbsync, err)
 	}
-	b.say("%s The frontend is yours to edit: %s", outcome, b.path("etc/haproxy/frontend.cfg"))
+	b.say("%s The frontend is yours to edit: %s", outcome, b.frontend())
 	return nil
+}
+
+func (b *balancerRole) sayHowToConnect() {
+	settings, err := os.ReadFile(b.etc("lbsync.yaml"))
+	switch tls := b.tls(); {
+	case err != nil:
+		b.say("The load balancer's configuration is unchanged (%v).", b.notFresh)
+		b.say("To connect it, run: registry lbsync init%s FILE\nFILE is your haproxy.cfg or nginx.conf.", b.credentialFlags())
+	case !strings.Contains(string(settings), tls.Key):
+		b.say("%s is unchanged. To use this cluster, set these keys there, and restart lbsync:", b.etc("lbsync.yaml"))
+		b.say("%s%stls: {cacert: %q, cert: %q, key: %q}", setting("name", b.Name), list("endpoints", b.endpoints()), tls.CACert, tls.Cert, tls.Key)
+	}
 }
 
 // hasHosts reports whether a service has an entry, or may have one.

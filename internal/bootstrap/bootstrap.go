@@ -6,6 +6,7 @@
 package bootstrap
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -14,6 +15,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 	"time"
 
 	"rollcall/internal/enroll"
@@ -48,17 +50,44 @@ type machine struct {
 	isNew bool
 }
 
-// open reads what earlier runs have left. It changes nothing.
-func open(o Options, role pki.Role) (_ *machine, err error) {
+// lock waits until no other init or join runs on this machine. Closing the result ends the lock. It is on a directory, and so leaves no file.
+func (o *Options) lock(ctx context.Context) (_ io.Closer, err error) {
 	if o.Root == "" && os.Geteuid() != 0 {
 		return nil, errors.New("this writes to /etc/rollcall and needs root: use sudo, or choose another directory with --root")
 	}
 	if o.Root != "" {
-		if o.Root, err = filepath.Abs(o.Root); err != nil {
+		if o.Root, err = filepath.Abs(o.Root); err == nil {
+			err = os.MkdirAll(o.Root, 0o755)
+		}
+		if err != nil {
 			return nil, err
 		}
 	}
+	dir, err := os.Open(cmp.Or(o.Root, "/etc"))
+	if err != nil {
+		return nil, err
+	}
+	err = await(ctx, lockTimeout, func() error {
+		if errors.Is(syscall.Flock(int(dir.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
+			return fmt.Errorf("another init or join is still running: it has locked %s", dir.Name())
+		}
+		return nil // Some file systems have no locks.
+	})
+	if err != nil {
+		return nil, errors.Join(err, dir.Close())
+	}
+	return dir, nil
+}
+
+// lockTimeout is longer than several joins take.
+const lockTimeout = 5 * time.Minute
+
+// open reads what earlier runs have left. It changes nothing.
+func open(o Options, role pki.Role) (_ *machine, err error) {
 	m := &machine{Options: o, role: role}
+	if private := m.path("var/lib/private/rollcall", string(role)); exists(private) && !exists(m.stateDir()) {
+		return nil, fmt.Errorf("%s was removed, but it was only systemd's link to %s; remove that too", m.stateDir(), private)
+	}
 	if m.key, err = os.ReadFile(m.tls().Key); errors.Is(err, fs.ErrNotExist) {
 		m.key, err = pki.NewKey()
 	} else {
@@ -119,12 +148,12 @@ func (m *machine) client(endpoints []string) (*client.Client, error) {
 
 func (m *machine) say(format string, args ...any) { fmt.Fprintf(m.Out, format+"\n", args...) }
 
-// await calls check until it returns nil, and returns its last error after a timeout.
+// await calls check until it returns nil or [errExited], and returns its last error after a timeout.
 func await(ctx context.Context, timeout time.Duration, check func() error) error {
 	const interval = 200 * time.Millisecond
 	for deadline := time.Now().Add(timeout); ; {
 		err := check()
-		if err == nil || time.Now().After(deadline) {
+		if err == nil || errors.Is(err, errExited) || time.Now().After(deadline) {
 			return err
 		}
 		select {

@@ -61,6 +61,14 @@ func (m *machine) checkAbsent(paths ...string) error {
 	return fmt.Errorf("refusing to overwrite %s; move that away, or continue the set-up by hand (docs/cluster.md)", strings.Join(paths, ", "))
 }
 
+// checkFlag returns an error if a file of an earlier run lacks the value of a flag. The file stays, so the flag would have no effect.
+func checkFlag(path, flag, value string) error {
+	if present, err := os.ReadFile(path); err != nil || strings.Contains(string(present), value) {
+		return nil //nolint:nilerr // A missing file is written.
+	}
+	return fmt.Errorf("%s: refusing to overwrite %s, which does not have %q; edit it and restart the service, or omit the flag", flag, path, value)
+}
+
 // checkCA returns an error if this machine trusts another CA than the one with a pin.
 func (m *machine) checkCA(pin string) error {
 	bundle, err := os.ReadFile(m.tls().CACert)

@@ -1,16 +1,20 @@
 package bootstrap
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"rollcall/internal/agent"
 	"rollcall/internal/enroll"
+	"rollcall/internal/ownaddr"
 	"rollcall/registry/client"
 )
 
@@ -21,6 +25,7 @@ const registerTimeout = 8 * time.Second
 type hostRole struct {
 	*joiner
 	settings agent.Settings
+	seenAt   netip.Addr // by a node
 }
 
 func (h *hostRole) file() string { return h.etc("register.d/" + h.opts.Service + ".yaml") }
@@ -63,7 +68,32 @@ func (h *hostRole) entrySettings() string {
 	return setting("key", h.settings.Key) + setting("value", h.settings.Value) + setting("check", h.settings.Check.Target)
 }
 
-func (h *hostRole) prepare(context.Context, *enroll.Answer) error { return nil }
+func (h *hostRole) prepare(_ context.Context, view *enroll.Answer) error {
+	h.seenAt = view.From
+	return nil
+}
+
+// joinedServices returns those whose files use the host's certificate. A new certificate should cover them too.
+func (m *machine) joinedServices() (services []string) {
+	entries, _ := os.ReadDir(m.etc("register.d")) // Without the directory there are none.
+	for _, e := range entries {
+		service, isYAML := strings.CutSuffix(e.Name(), ".yaml")
+		if content, _ := os.ReadFile(m.etc("register.d/" + e.Name())); isYAML && strings.Contains(string(content), m.tls().Key) {
+			services = append(services, service)
+		}
+	}
+	return services
+}
+
+// warnOfLostServices names those that the certificate does not cover.
+func (h *hostRole) warnOfLostServices() {
+	id, _ := enroll.Joined(h.tls().Cert)
+	for _, service := range h.joinedServices() {
+		if !slices.Contains(id.Services, service) {
+			h.say("Warning: this host can no longer register in %s. Join again with a token for that service.", service)
+		}
+	}
+}
 
 func (h *hostRole) files(answer *enroll.Answer) []file {
 	tls := h.tls()
@@ -72,6 +102,7 @@ func (h *hostRole) files(answer *enroll.Answer) []file {
 }
 
 func (h *hostRole) start(ctx context.Context) error {
+	h.warnOfLostServices()
 	s := ownService("rollcall-host", reload, "register", "--dir="+h.etc("register.d"))
 	if h.isNew { // systemd gives the service access to the state directory when it starts it.
 		s.onChange = restart
@@ -87,9 +118,12 @@ func (h *hostRole) start(ctx context.Context) error {
 	var entry *client.Response
 	err = await(ctx, registerTimeout, func() (err error) {
 		entry, err = c.Get(ctx, h.settings.Key, client.GetOptions{})
-		return err
+		return cmp.Or(h.checkRunning(ctx, s), err)
 	})
 	switch {
+	case client.IsNotFound(err) && !h.seenAt.IsLoopback() && !ownaddr.IsLocal(h.seenAt):
+		h.say("Not registered yet. The nodes see this host as %s (NAT or a proxy), so own_address in their access.yaml refuses it. Read %s.",
+			h.seenAt, h.logOf(ctx, s))
 	case client.IsNotFound(err):
 		h.say("Not registered yet: that happens when the check %s passes. Read %s.", h.settings.Check.Target, h.logOf(ctx, s))
 	case err != nil:

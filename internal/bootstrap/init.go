@@ -43,13 +43,16 @@ func Init(ctx context.Context, o InitOptions) ([]Invitation, error) {
 	if o.CertLifetime < enroll.MinLifetime {
 		return nil, fmt.Errorf("--cert-lifetime %v: must be at least %v", o.CertLifetime, enroll.MinLifetime)
 	}
-	m, err := open(o.Options, pki.Node)
+	lock, err := o.lock(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if m.joined != nil {
-		m.say("This machine is already node %s; its files stay as they are.", m.Name)
-	} else if err := m.createCluster(ctx, o.CertLifetime); err != nil {
+	defer lock.Close()
+	m, err := open(o.Options, pki.Node)
+	if err == nil {
+		err = m.becomeFirstNode(ctx, o.CertLifetime)
+	}
+	if err != nil {
 		return nil, err
 	}
 	view, c, err := m.startNode(ctx, 0)
@@ -72,6 +75,21 @@ func Init(ctx context.Context, o InitOptions) ([]Invitation, error) {
 		all = append(all, invitation)
 	}
 	return all, nil
+}
+
+// becomeFirstNode creates a cluster, unless the machine is a node already.
+func (m *machine) becomeFirstNode(ctx context.Context, lifetime time.Duration) error {
+	if m.joined == nil {
+		return m.createCluster(ctx, lifetime)
+	}
+	err := m.checkNodeFlags()
+	if lifetime != enroll.DefaultLifetime {
+		err = errors.Join(err, checkFlag(m.etc("registry.yaml"), "--cert-lifetime", lifetime.String()))
+	}
+	if err == nil {
+		m.say("This machine is already node %s; its files stay as they are.", m.Name)
+	}
+	return err
 }
 
 // createCluster writes the files of the first node.
@@ -99,6 +117,10 @@ func (m *machine) createCluster(ctx context.Context, lifetime time.Duration) err
 	cluster := &enroll.Cluster{
 		Name: "rollcall", CAKey: string(caKey), GossipKeys: base64.StdEncoding.EncodeToString(gossipKey) + "\n", Rules: defaultRules, CertLifetime: lifetime,
 	}
+	created := "the CA, a certificate, the gossip key and the access rules"
+	if exists(m.tls().CACert) {
+		created = "a certificate with the existing CA"
+	}
 	c := &change{machine: m}
 	if err = c.saveKey(); err == nil {
 		err = c.install(m.nodeFiles(cluster, nil), string(pki.EncodeCerts(cert, ca.Cert)), []string{m.Node.url()})
@@ -106,7 +128,7 @@ func (m *machine) createCluster(ctx context.Context, lifetime time.Duration) err
 	if err != nil {
 		return c.rollBack(err)
 	}
-	m.say("Created the CA, a certificate, the gossip key and the access rules. Settings: %s", m.etc("registry.yaml"))
+	m.say("Created %s. Settings: %s", created, m.etc("registry.yaml"))
 	return nil
 }
 

@@ -50,6 +50,11 @@ type joiner struct {
 
 // Join sets this machine up in the role of the token. A machine that has joined already needs no valid token.
 func Join(ctx context.Context, o JoinOptions) error {
+	lock, err := o.lock(ctx)
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
 	j, r, err := newJoiner(o)
 	if err != nil {
 		return err
@@ -130,7 +135,7 @@ func (j *joiner) enrol(ctx context.Context, r role) error {
 	if err := c.saveKey(); err != nil {
 		return c.rollBack(err)
 	}
-	answer, err := j.request().Join(ctx, view.Endpoints())
+	answer, err := j.request().Join(ctx, view.JoinOrder())
 	if _, refused := errors.AsType[*enroll.RefusedError](err); refused {
 		return c.rollBack(err)
 	}
@@ -149,6 +154,9 @@ func (j *joiner) request() enroll.Request {
 	r := enroll.Request{Token: j.opts.Token, Name: j.Name, Service: j.opts.Service, Key: j.key}
 	if j.role == pki.Node {
 		r.Addresses = j.certAddresses()
+	}
+	if j.role == pki.Host {
+		r.Others = j.joinedServices()
 	}
 	return r
 }
@@ -197,7 +205,7 @@ func (j *joiner) preferred(answer *enroll.Answer) []string {
 type nodeRole struct{ *joiner }
 
 func (n *nodeRole) check(ctx context.Context) error {
-	if err := n.Node.complete(n.peer); err != nil {
+	if err := errors.Join(n.checkNodeFlags(), n.Node.complete(n.peer)); err != nil {
 		return err
 	}
 	return errors.Join(n.checkNode(ctx), n.checkNoData())

@@ -90,6 +90,18 @@ func (m *machine) certAddresses() []string {
 
 func (m *machine) dataDir() string { return m.path("var/lib/rollcall/registry") }
 
+// checkNodeFlags returns an error for addresses that a node has not joined with. Call it before [NodeOptions.complete].
+func (m *machine) checkNodeFlags() error {
+	if m.joined == nil {
+		return nil
+	}
+	path, advertised := m.etc("registry.yaml"), ""
+	if len(m.Node.Addresses) > 0 {
+		advertised = "https://" + net.JoinHostPort(m.Node.Addresses[0], "")
+	}
+	return errors.Join(checkFlag(path, "--address", advertised), checkFlag(path, "--listen", m.Node.Listen), checkFlag(path, "--gossip-listen", m.Node.GossipListen))
+}
+
 // checkNode returns why this machine cannot become a node.
 func (m *machine) checkNode(ctx context.Context) error {
 	paths := []string{m.etc("ca.key"), m.etc("gossip.keys"), m.etc("access.yaml")}
@@ -165,7 +177,7 @@ func (m *machine) startNode(ctx context.Context, others int) (view *enroll.Answe
 	}
 	err = await(ctx, startTimeout, func() error {
 		if view, err = m.askSelf(ctx); err != nil {
-			return err
+			return cmp.Or(m.checkRunning(ctx, s), err)
 		}
 		if len(view.Nodes) <= others {
 			return fmt.Errorf("the node has found no other one; open TCP and UDP port %s between the nodes in the firewall", portOf(view.Nodes[0].Gossip))

@@ -127,6 +127,18 @@ func (m *machine) startInBackground(s service) error {
 	return atomicfile.WriteBytes(m.pidFile(s), []byte(strconv.Itoa(cmd.Process.Pid)+"\n"))
 }
 
+var errExited = errors.New("it has exited")
+
+// checkRunning returns [errExited] with the end of the log, if a service that runs in the background has exited.
+func (m *machine) checkRunning(ctx context.Context, s service) error {
+	if m.pidOf(s) != 0 || m.hasUnit(ctx, s) {
+		return nil
+	}
+	log, _ := os.ReadFile(m.logFile(s)) // Without a log there is no more to say.
+	log = bytes.TrimSpace(log)
+	return fmt.Errorf("%w: %s", errExited, log[bytes.LastIndexByte(log, '\n')+1:])
+}
+
 // pidOf returns the process that an earlier run has started for a service, or 0.
 func (m *machine) pidOf(s service) int {
 	saved, _ := os.ReadFile(m.pidFile(s)) // Without the file there is no such process.

@@ -149,6 +149,11 @@ func (q *quickstart) repeats(joins map[string]string) {
 			q.t.Errorf("%s, repeated: %s", name, got)
 		}
 	}
+	const haproxy = "systemctl show -P MainPID haproxy"
+	before := q.do("vm6", haproxy)
+	if q.do("vm6", "rm /var/lib/rollcall/balancer/cert.pem\n"+q.do("vm2", "registry token create --role balancer")); q.do("vm6", haproxy) != before {
+		q.t.Error("HAProxy has visitors, and a new certificate has restarted it")
+	}
 	for name, service := range map[string]string{"vm3": "web", "vm4": "api"} {
 		want := fmt.Sprintf("Registered /services/%s/%s as 10.0.0.%s:8080", service, name, name[2:])
 		if got := q.do(name, q.do("vm2", "registry token create --role host --service "+service)); !strings.Contains(got, want) {

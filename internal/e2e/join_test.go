@@ -14,6 +14,8 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -195,12 +197,15 @@ func TestJoinedRoles(t *testing.T) {
 	if got := balancer.run(node.invite("--role balancer").Command); !strings.Contains(got, "registry lbsync init") {
 		t.Errorf("without HAProxy: %s", got)
 	}
-	balancer.write("haproxy.cfg", "defaults\n mode http\nfrontend f\n bind :80\n default_backend web\nbackend web\n server a 192.0.2.1:80\n")
-	proposal := balancer.run("lbsync init --config " + balancer.path("lbsync.yaml") + " " + balancer.path("haproxy.cfg"))
+	host.run("set /services/web/ops 127.0.0.1:81")
+	balancer.write("haproxy.cfg", "defaults\n mode http\nfrontend f\n bind :80\n default_backend web\nbackend web\n server a 127.0.0.9:81\n server b 127.0.0.1:81\n")
+	proposal := balancer.run("lbsync init --yes --config " + balancer.path("lbsync.yaml") + " " + balancer.path("haproxy.cfg"))
 	if !strings.Contains(proposal, "prefix: /services/web") || !regexp.MustCompile(`name: "?lb`).MatchString(proposal) {
 		t.Errorf("lbsync init must use what the machine has joined as:\n%s", proposal)
 	}
-	host.run("set /services/web/ops 127.0.0.1:80")
+	if strings.Count(proposal, "registry set /services/web/") != 1 {
+		t.Errorf("only the server that has not joined is to be registered:\n%s", proposal)
+	}
 	for _, command := range []string{
 		"set /services/web/other 127.0.0.1:80", "set /services/api/ops 127.0.0.1:80", "set /services/web/ops 192.0.2.1:80",
 		"rm -r /services/web", "token create --role admin", "machines revoke lb",
@@ -261,6 +266,79 @@ func TestRevocationReachesAbsentNode(t *testing.T) {
 	if host.run("ls"); host.read("var/lib/rollcall/host/key.pem") == oldKey {
 		t.Error("the revoked key is in use again")
 	}
+}
+
+// The first node has no "join" in its settings. Without its data it must still wait for the others, and not start a cluster of its own.
+func TestFirstNodeLosesItsData(t *testing.T) {
+	t.Parallel()
+	first, second := newRootDir(t, "n1"), newRootDir(t, "n2")
+	first.run("init")
+	second.run(first.invite("--role node").Command)
+	second.run("set /kept yes")
+	lbtest.Eventually(t, 30*time.Second, "n1 has saved n2", func() bool { return strings.Contains(first.read("var/lib/rollcall/node/seeds"), second.gossip) })
+	first.kill()
+	if err := os.RemoveAll(first.path("var/lib/rollcall/registry")); err != nil {
+		t.Fatal(err)
+	}
+	first.run("init")
+	if first.run("get /kept --endpoints https://" + first.address); strings.Count(first.read("var/log/rollcall-registry.log"), "no seeds") != 1 {
+		t.Error("n1 has started without seeds again")
+	}
+}
+
+// A repeated command does not ignore other flags, the edit that it asks for works, and a node that cannot start says why.
+func TestNodeIsCorrected(t *testing.T) {
+	t.Parallel()
+	node := newRootDir(t, "n1")
+	node.address = strings.Replace(node.address, "127.0.0.1", "127.0.0.3", 1)
+	node.run("init --address 127.0.0.2 --no-start")
+	node.refuses("init --address 127.0.0.3", 1, "--address: refusing to overwrite")
+	node.refuses("init --cert-lifetime 5h", 1, "--cert-lifetime: refusing to overwrite")
+	node.write("etc/rollcall/registry.yaml", strings.Replace(node.read("etc/rollcall/registry.yaml"), "https://127.0.0.2", "https://127.0.0.3", 1))
+	if got := node.run("init --address 127.0.0.3"); !strings.Contains(got, "running at https://127.0.0.3:") {
+		t.Errorf("after the edit: %s", got)
+	}
+	node.kill()
+	node.write("etc/rollcall/ca.key", "lost")
+	node.refuses("init", 1, "it has exited: Error:  --ca-key")
+}
+
+// Joins that race get one key on one machine, and one machine for a single-use token. A host that joins anew keeps its services.
+func TestJoinsAtTheSameTime(t *testing.T) {
+	t.Parallel()
+	first, second, host := newRootDir(t, "n1"), newRootDir(t, "n2"), newRootDir(t, "fe1")
+	first.run("init")
+	second.run(first.invite("--role node").Command)
+	var group sync.WaitGroup
+	var joined atomic.Int32
+	join := func(d *rootDir, command string) {
+		group.Go(func() {
+			if _, code := d.try(command + " --no-start"); code == 0 {
+				joined.Add(1)
+			}
+		})
+	}
+	const rounds = 5
+	for round := range rounds {
+		token := first.invite("--role balancer")
+		second.eventually("token list", token.ID)
+		for i, node := range []*rootDir{first, second} {
+			join(newRootDir(t, fmt.Sprintf("lb%d-%d", round, i)), "join "+node.address+" --token "+token.Token)
+		}
+		group.Wait()
+	}
+	command := first.invite("--role host --service web,api,db").Command
+	for _, service := range []string{"web", "api", "db"} {
+		join(host, command+" --service "+service)
+	}
+	if group.Wait(); joined.Load() != rounds+3 {
+		t.Errorf("%d joins have succeeded, want one for each token and three on the host", joined.Load())
+	}
+	first.run("machines revoke fe1")
+	if got := host.run(first.invite("--role host --service web,api").Command + " --no-start"); !strings.Contains(got, "no longer register in db") {
+		t.Errorf("joined anew: %s", got)
+	}
+	host.run("set /services/api/fe1 127.0.0.1:80")
 }
 
 // A host and a load balancer that joined a single node use the nodes that come later, and outlive the first.
