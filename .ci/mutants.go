@@ -120,6 +120,7 @@ func main() {
 		{waitMutants, waitTests},
 		{initMutants, initTests},
 		{churnMutants, churnTests},
+		{joinMutants, joinTests},
 	} {
 		for _, m := range group.mutants {
 			if strings.Contains(m.name, only) {

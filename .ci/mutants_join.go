@@ -1,0 +1,27 @@
+//go:build ignore
+
+package main
+
+// joinMutants break joins, revocation and renewal.
+var joinMutants = []mutant{
+	{"join: a token is good for any role", "internal/enroll/ledger.go", "case t.Role != s.Role:", "case false:"},
+	{"join: a token is good for any service", "internal/enroll/handler.go", "id.Role == pki.Host && !slices.Contains(t.Services", "false && !slices.Contains(t.Services"},
+	{"join: a host keeps services that its token lacks", "internal/enroll/handler.go", " && slices.Contains(a.token.Services, other)", ""},
+	{"join: a living machine loses its name", "internal/enroll/handler.go", "case s.ledger.isOnline(m.ID):", "case false:"},
+	{"join: any server gets the token", "internal/enroll/client.go", " || chain[0].CheckSignatureFrom(chain[i]) != nil", ""},
+	{"join: a revoked machine is served", "internal/access/enrolled.go", "err == nil && who.enrolled != nil", "false"},
+	{"join: a machine gets the rules of a certificate with its name", "internal/access/caller.go",
+		"return id.name, r.Enrolled == id.enrolled.Role", "return id.name, r.Enrolled == id.enrolled.Role || r.Certificate == id.name"},
+	{"join: a wide rule can make tokens", "internal/access/caller.go", "w.Key == enroll.Dir || w.Key.IsBelow(enroll.Dir)", "w.Key == enroll.Dir"},
+	{"join: a connection fails when its certificate expires", "internal/tlsfiles/clients.go", "case k.hasOutlivedCertificate(r, now):", "case false:"},
+	{"join: a refusal leaves the key", "internal/bootstrap/join.go", "view, err := j.try(ctx)", "_ = (&change{machine: j.machine}).saveKey()\nview, err := j.try(ctx)"},
+	{"join: two run at the same time", "internal/bootstrap/bootstrap.go", "syscall.LOCK_EX", "syscall.LOCK_SH"},
+	{"join: the first node forgets the others", "internal/node/config.go", "\tc.addSeeds()\n", ""},
+	{"join: an agent stays with its first nodes", "internal/agent/host.go",
+		"\t\tsettings.Endpoints = enroll.Endpoints(settings.TLS.Cert, settings.Endpoints)\n", ""},
+}
+
+var joinTests = [][]string{
+	{"./internal/enroll", "./internal/tlsfiles"},
+	{"./internal/e2e", "-failfast", "-run", "^TestJoin|^TestRevocationReaches|^TestFirstNode"},
+}
