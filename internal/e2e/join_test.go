@@ -363,7 +363,7 @@ func TestJoinedMachinesLearnNodes(t *testing.T) {
 	})
 	first.kill()
 	second.run("rm /services/web/fe1")
-	host.eventually("get /services/web/fe1", ":")
+	host.eventually("ls /services/web", "/services/web/fe1\n")
 	second.run("set /services/web/new 127.0.0.2:9")
 	lbtest.Eventually(t, 30*time.Second, "HAProxy gets a new host", func() bool { return strings.Contains(balancer.read("etc/haproxy/pools.cfg"), "127.0.0.2:9") })
 }
