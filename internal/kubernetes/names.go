@@ -6,10 +6,12 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"path"
 	"strings"
 
 	"rollcall/internal/hooks"
 	"rollcall/lbsync/pool"
+	"rollcall/registry/client"
 )
 
 // hashLen is how many bytes of a hash stand for the part that is cut from a long name.
@@ -67,5 +69,17 @@ func (n naming) entries(ctx context.Context, g *hooks.Group) (own, unnamed map[s
 		delete(own, name)
 		delete(unnamed, name)
 	}
+	n.removeDuplicates(ctx, g, own, unnamed)
 	return own, unnamed, errors.Join(errOwn, errUnnamed, err)
+}
+
+// removeDuplicates deletes the unnamed entries of pods that have one in the named group too. While a process without the group is still
+// terminating, both register a new pod.
+func (n naming) removeDuplicates(ctx context.Context, g *hooks.Group, own, unnamed map[string]hooks.Member) {
+	for name, m := range unnamed {
+		if own[n.key(name)].Addr == m.Addr {
+			delete(unnamed, name)
+			_, _ = g.Machines.Client.Delete(ctx, path.Join("/", g.Service, name), client.DeleteOptions{}) // The next round retries.
+		}
+	}
 }

@@ -48,6 +48,16 @@ func TestTwoClusters(t *testing.T) {
 	}
 }
 
+// While a group is being added, the processes with and without it both register a new pod. One entry stays: that of the group.
+func TestPodWithBothKeys(t *testing.T) {
+	t.Parallel()
+	c := newRegistry(t)
+	nodetest.Set(t, c, "/frontends/web-0.shop", entryOf("kubernetes.shop", "127.0.0.2"))
+	nodetest.Set(t, c, "/frontends/east.web-0.shop", strings.Replace(entryOf("east", "127.0.0.2"), "web-0", "east.web-0", 1))
+	runSync(t, c, newCluster(t, sliceOf("web=80", "web-0=127.0.0.2")).addr, inGroup("east"))
+	awaitHosts(t, c, "east.web-0.shop=127.0.0.2:80")
+}
+
 // A pod gives its key up to a cluster that still runs an earlier version, and does not fight for it.
 func TestKeyIsTakenOver(t *testing.T) {
 	t.Parallel()
