@@ -110,10 +110,10 @@ func (q *quickstart) install() {
 	q.run("install -m 755 registry /usr/bin/\n")
 }
 
-// formerSettings are those of /etc/default/rollcall-host when the unit was a loop around curl. They register one more service.
-const formerSettings = `cat >/etc/default/rollcall-host <<END
+// legacySettings are those of /etc/default/rollcall-host when the unit was a loop around curl. They register one more service.
+const legacySettings = `cat >/etc/default/rollcall-host <<END
 NODES=http://10.0.0.9:4001 http://10.0.0.1:4001
-KEY=/former/fe1
+KEY=/legacy/fe1
 VALUE=10.0.0.1:8080
 TTL=15
 CHECK=curl --silent --fail --output /dev/null http://10.0.0.1:8080/
@@ -121,16 +121,16 @@ END
 `
 
 // hostFails kills the unit that keeps a machine in the registry, where the machine then stays; stopping it takes the machine out.
-// The new start reads the former settings, too.
+// The new start reads the legacy settings, too.
 func (q *quickstart) hostFails(name string) {
 	q.t.Helper()
 	get := "registry get /frontends/" + name + " || true\n"
 	do := func(commands string) string { return q.runBlock(docBlock{where: name, text: commands + get}, name) }
 	killed := "systemctl kill --signal=KILL rollcall-host\nuntil systemctl show --property=SubState rollcall-host | grep -q auto-restart; do sleep 0.1; done\n"
-	if got := do(formerSettings + killed); !strings.HasSuffix(got, ":8080\n") {
+	if got := do(legacySettings + killed); !strings.HasSuffix(got, ":8080\n") {
 		q.t.Errorf("%s, whose unit has failed: %s", name, got)
 	}
-	q.eventually(name, "registry get /former/fe1 || true", "10.0.0.1:8080\n")
+	q.eventually(name, "registry get /legacy/fe1 || true", "10.0.0.1:8080\n")
 	if got := do("until systemctl is-active --quiet rollcall-host; do sleep 0.1; done\nrm /etc/default/rollcall-host\nsystemctl stop rollcall-host\n"); strings.HasSuffix(got, ":8080\n") {
 		q.t.Errorf("%s, whose unit was stopped, is in the registry: %s", name, got)
 	}

@@ -78,7 +78,7 @@ func CheckService(name string) error {
 }
 
 // ServicesDir has a directory for each service that hosts join.
-const ServicesDir registry.Key = "/services"
+const ServicesDir registry.Key = config.ServicesDir
 
 // EntryKey returns where a joined host registers.
 func EntryKey(service, name string) registry.Key { return ServicesDir.Child(service).Child(name) }

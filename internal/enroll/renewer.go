@@ -14,6 +14,7 @@ import (
 
 	"rollcall/internal/faults"
 	"rollcall/internal/pki"
+	"rollcall/lbsync/follow"
 	"rollcall/registry/client"
 )
 
@@ -47,7 +48,7 @@ func (r *Renewer) Use(certs map[client.TLSFiles][]string) {
 	defer r.mu.Unlock()
 	if !maps.EqualFunc(r.certs, certs, slices.Equal) {
 		r.certs = certs
-		notify(r.wake)
+		follow.Wake(r.wake)
 	}
 }
 
@@ -103,21 +104,14 @@ func (r *Renewer) checkIn(ctx context.Context, files client.TLSFiles, used []str
 		return min(retryInterval, intervalOf(cert)), err
 	}
 	r.faults.Note(faults.Config, files.Cert, nil)
-	if renewed, err := ReadCert(files.Cert); err == nil && answer.Certificate != "" {
-		cert = renewed
+	if renewed, err := pki.ParseCerts([]byte(answer.Certificate)); err == nil {
+		cert = renewed[0]
 		r.log.InfoContext(ctx, "certificate renewed", "cert", files.Cert, "not_after", stamp(cert.NotAfter))
 	}
 	if len(Endpoints(files.Cert, used)) > len(used) {
-		notify(r.newNodes)
+		follow.Wake(r.newNodes)
 	}
 	return intervalOf(cert), nil
-}
-
-func notify(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // failureRepeat is the least time between two log lines about failed check-ins with one certificate.

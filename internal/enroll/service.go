@@ -110,7 +110,7 @@ func (s *Service) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-members.C:
-			_ = s.saveMembers() // maintain reports a failure that lasts.
+			_ = s.saveMembers() // A failure that lasts is logged below.
 		case <-due.C:
 			interval, err := s.maintain(time.Now())
 			failed.note(ctx, s.opts.Cert, errors.Join(err, s.saveMembers()))

@@ -142,6 +142,9 @@ func (v *Validator) fallback(path string, s Service) {
 // ServiceNameRule says which names [IsServiceName] accepts.
 const ServiceNameRule = "must start with a letter and contain only a-z, 0-9, '_' and '-', at most 63 characters"
 
+// ServicesDir has a directory for each service, on a new HAProxy and in a cluster that machines join.
+const ServicesDir = "/services"
+
 // IsServiceName tells whether both balancers and host names can carry the name.
 func IsServiceName(s string) bool {
 	return s != "" && len(s) <= 63 && s[0] >= 'a' && s[0] <= 'z' && s == strings.ToLower(s) && pool.ConsistsOf(s, "_-")

@@ -73,7 +73,7 @@ const (
 	// usualStateDir is the one that the systemd unit of lbsync creates.
 	usualStateDir = "/var/lib/rollcall/lbsync"
 	// servicesDir has a directory for each service.
-	servicesDir = "/services"
+	servicesDir = config.ServicesDir
 	// frontendHeader begins the frontend file.
 	frontendHeader = "# Frontend created by Rollcall."
 )
