@@ -146,9 +146,7 @@ const ServiceNameRule = "must start with a letter and contain only a-z, 0-9, '_'
 const ServicesDir = "/services"
 
 // IsServiceName tells whether both balancers and host names can carry the name.
-func IsServiceName(s string) bool {
-	return s != "" && len(s) <= 63 && s[0] >= 'a' && s[0] <= 'z' && s == strings.ToLower(s) && pool.ConsistsOf(s, "_-")
-}
+func IsServiceName(s string) bool { return pool.IsServiceName(s) }
 
 func isPrefix(s string) bool {
 	if !strings.HasPrefix(s, "/") || len(s) > 512 || !pool.ConsistsOf(s, "/._-") {

@@ -209,6 +209,11 @@ func ConsistsOf(s, more string) bool {
 // IsWord tells whether s is of the characters that zones, instance ids and tags have, and not longer than [MaxWordLen].
 func IsWord(s string) bool { return s != "" && len(s) <= MaxWordLen && ConsistsOf(s, "._-") }
 
+// IsServiceName reports whether both balancers and host names can carry the name.
+func IsServiceName(s string) bool {
+	return s != "" && len(s) <= 63 && s[0] >= 'a' && s[0] <= 'z' && s == strings.ToLower(s) && ConsistsOf(s, "_-")
+}
+
 // CheckKey refuses keys that no honest host has. Only what [KeyName] returns of a key is rendered; this is so that a hostile one
 // is noticed.
 func CheckKey(key string) error {

@@ -1,0 +1,56 @@
+package route
+
+import (
+	"fmt"
+	"strings"
+)
+
+// A Reason is the code for why a load balancer does not run a route as the registry has it.
+type Reason string
+
+// The reasons.
+const (
+	InvalidName   Reason = "invalid_name"
+	InvalidTarget Reason = "invalid_target"
+	// OtherDomain is normal where load balancers serve different domains.
+	OtherDomain    Reason = "other_domain"
+	ServiceDenied  Reason = "service_denied"
+	HostDenied     Reason = "host_denied"
+	UnknownService Reason = "unknown_service"
+	NotInRegistry  Reason = "not_in_registry"
+	NoHealthyHost  Reason = "no_healthy_host"
+	OldWorkers     Reason = "old_workers"
+	NotApplied     Reason = "not_applied"
+)
+
+// sentences have a place for [Fault].Detail.
+var sentences = map[Reason]string{
+	InvalidName:    "invalid name: %s",
+	InvalidTarget:  "invalid target: %s",
+	OtherDomain:    "routes in lbsync.yaml does not list the domain",
+	ServiceDenied:  "routes in lbsync.yaml does not allow service %s for this name",
+	HostDenied:     `routes in lbsync.yaml does not allow hosts of %s to create this route; add a rule with from_hosts, or use "registry route set"`,
+	UnknownService: "the load balancer has no HTTP service %s",
+	NotInRegistry:  `kept although the registry no longer has it; restore it with "registry route set", or run "registry route rm"`,
+	NoHealthyHost:  "service %s has no healthy host",
+	OldWorkers:     "an old worker may still use the previous route for its open connections",
+	NotApplied:     "lbsync failed to apply routes: %s",
+}
+
+// A Fault is a reason with its detail, mostly a service. The zero value is none.
+type Fault struct {
+	Reason Reason `json:"reason,omitempty"`
+	Detail string `json:"detail,omitempty"`
+}
+
+// String returns the sentence, or the code of a newer version.
+func (f Fault) String() string {
+	switch sentence := sentences[f.Reason]; {
+	case sentence == "":
+		return strings.TrimSpace(string(f.Reason) + " " + f.Detail)
+	case strings.Contains(sentence, "%s"):
+		return fmt.Sprintf(sentence, f.Detail)
+	default:
+		return sentence
+	}
+}

@@ -1,0 +1,100 @@
+package route
+
+import (
+	"errors"
+	"fmt"
+	"iter"
+	"strings"
+
+	"rollcall/lbsync/pool"
+)
+
+// A Name is a host name in lower case, which may begin with "*.", and an optional path prefix without a final slash: shop.example.com/api.
+type Name string
+
+const (
+	maxHostLen  = 253
+	maxLabelLen = 63
+	maxPathLen  = 200
+
+	wildcard = "*."
+)
+
+// ParseName accepts upper case and a final dot in the host name, and a final slash.
+func ParseName(text string) (Name, error) {
+	if strings.Contains(text, "://") {
+		return "", errors.New("write the name without a scheme, like shop.example.com/api")
+	}
+	host, path, _ := strings.Cut(strings.TrimSuffix(text, "/"), "/")
+	if err := checkHost(strings.TrimPrefix(strings.TrimSuffix(host, "."), wildcard)); err != nil {
+		return "", err
+	}
+	host = strings.ToLower(strings.TrimSuffix(host, "."))
+	if path == "" {
+		return Name(host), nil
+	}
+	if err := checkPath(path); err != nil {
+		return "", err
+	}
+	return Name(host + "/" + path), nil
+}
+
+func checkHost(host string) error {
+	switch {
+	case strings.Contains(host, ":"):
+		return errors.New("the host name must not have a port")
+	case strings.Contains(host, "*"):
+		return errors.New(`a wildcard must be the whole first label, like "*.example.com"`)
+	case len(host) > maxHostLen:
+		return fmt.Errorf("the host name is longer than %d characters", maxHostLen)
+	}
+	for label := range strings.SplitSeq(host, ".") {
+		if label == "" || len(label) > maxLabelLen || !pool.ConsistsOf(label, "-") || label[0] == '-' {
+			return fmt.Errorf("each label of the host name must have 1 to %d letters, digits or '-'; write international names in Punycode", maxLabelLen)
+		}
+	}
+	return nil
+}
+
+func checkPath(path string) error {
+	if len(path) > maxPathLen {
+		return fmt.Errorf("the path is longer than %d characters", maxPathLen)
+	}
+	for segment := range strings.SplitSeq(path, "/") {
+		if segment == "" || segment == "." || segment == ".." || !pool.ConsistsOf(segment, "._~-") {
+			return errors.New("the path must be a plain prefix like /api/v1, of letters, digits, '.', '_', '~' and '-'")
+		}
+	}
+	return nil
+}
+
+// Host returns the name without its path.
+func (n Name) Host() string {
+	host, _, _ := strings.Cut(string(n), "/")
+	return host
+}
+
+// Path returns the prefix with its first slash; empty for none.
+func (n Name) Path() string { return string(n[len(n.Host()):]) }
+
+// Parent returns the domain below which a wildcard matches.
+func (n Name) Parent() (domain string, isWildcard bool) { return strings.CutPrefix(n.Host(), wildcard) }
+
+// Candidates returns the names that match a request, the best first: those of the host before those of its wildcard, and longer paths before
+// shorter ones. A wildcard stands for one label. Host is the header's value, and path is as the client has sent it, without the query.
+func Candidates(host, path string) iter.Seq[Name] {
+	host, _, _ = strings.Cut(strings.ToLower(host), ":")
+	hosts := []string{strings.TrimSuffix(host, ".")}
+	if label, parent, found := strings.Cut(hosts[0], "."); found && label != "" {
+		hosts = append(hosts, wildcard+parent)
+	}
+	return func(yield func(Name) bool) {
+		for _, host := range hosts {
+			for end := len(path); end >= 0; end = strings.LastIndexByte(path[:end], '/') {
+				if !yield(Name(host + path[:end])) {
+					return
+				}
+			}
+		}
+	}
+}

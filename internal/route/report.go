@@ -1,0 +1,135 @@
+package route
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// KindFeed is [Report].Kind of an lbsync whose routes are in its feeds alone. It cannot see what their readers do.
+const KindFeed = "feed"
+
+// MaxProblems is how many problems a report names.
+const MaxProblems = 100
+
+// A Report says what one load balancer does with the routes. Its lbsync writes it below [ReportDir] with a TTL. It lists only exceptions, so
+// its size does not depend on the number of routes. It has no field "v": readers of host reports skip it.
+type Report struct {
+	// Name, Kind, Config and Member are as in the reports about hosts. Member is empty until the load balancer is enrolled.
+	Name   string `json:"name"`
+	Kind   string `json:"kind"`
+	Config string `json:"config,omitempty"`
+	Member string `json:"member,omitempty"`
+	// Limits are those of its lbsync.yaml.
+	Limits Limits `json:"limits"`
+	// Services are those that it can route to, and Unhealthy those of them without a healthy host. Both are sorted.
+	Services  []string `json:"services"`
+	Unhealthy []string `json:"unhealthy,omitempty"`
+	// Error says why its routes could not be applied or read back; empty if they were, or are about to be.
+	Error string `json:"error,omitempty"`
+	// Stopped is true if it provably does not run. It has the routes when it starts.
+	Stopped bool `json:"stopped,omitempty"`
+	// Problems are the names that it does not run as the registry has them: first those that it serves all the same. [OtherDomain] is left out
+	// unless a previous route stays. MoreProblems counts those that have no room.
+	Problems     []State `json:"problems,omitempty"`
+	MoreProblems int     `json:"more_problems,omitempty"`
+	// Answers are by the ids of the open questions. Each was read back from the load balancer after the question had arrived, and the file
+	// for its next start says the same. An answer without a fault is the end of a wait.
+	Answers map[string]State `json:"answers,omitempty"`
+}
+
+// ReportDir is the directory of all such reports, below that of lbsync's reports. No prefix has this name there.
+func ReportDir(root string) string { return root + "/:routes" }
+
+// Key is where the report is written. It has the shape that access rules allow a load balancer.
+func (r Report) Key(root string) string {
+	return fmt.Sprintf("%s/%s.%08x", ReportDir(root), r.Name, crc32.ChecksumIEEE([]byte(r.Config+"\x00"+r.Member)))
+}
+
+// Text returns the report as it is written into the registry.
+func (r Report) Text() string {
+	text, err := json.Marshal(r)
+	if err != nil {
+		panic("failed to encode route report: " + err.Error())
+	}
+	return string(text)
+}
+
+// ParseReport reads a report from the registry.
+func ParseReport(text string) (r Report, err error) {
+	if err = json.Unmarshal([]byte(text), &r); err != nil {
+		return Report{}, err
+	}
+	isInvalid := func(l Limit) bool {
+		return slices.ContainsFunc(l.Domains, func(domain string) bool { return CheckDomain(domain) != nil })
+	}
+	if r.Name == "" || slices.ContainsFunc(r.Limits, isInvalid) {
+		return Report{}, errors.New("invalid route report")
+	}
+	return r, nil
+}
+
+// Balancer is the name that people know the load balancer by.
+func (r Report) Balancer() string {
+	if r.Kind == KindFeed {
+		return r.Name + " feed"
+	}
+	return strings.TrimSpace(r.Name + " " + filepath.Base(r.Config))
+}
+
+// Has reports whether the load balancer can route to a service.
+func (r Report) Has(service string) bool {
+	_, found := slices.BinarySearch(r.Services, service)
+	return found
+}
+
+// IsHealthy reports whether it has a service, and a host of it works.
+func (r Report) IsHealthy(service string) bool {
+	_, unhealthy := slices.BinarySearch(r.Unhealthy, service)
+	return r.Has(service) && !unhealthy
+}
+
+// Check returns why the load balancer would not serve a route as it is written. [NoHealthyHost] is the only fault with which it has it.
+func (r Report) Check(route Route) Fault {
+	if fault := r.Limits.Check(route); fault != (Fault{}) {
+		return fault
+	}
+	for side := range route.Target.Sides {
+		if !r.Has(side.Service) {
+			return Fault{UnknownService, side.Service}
+		}
+	}
+	return route.Target.HealthFault(r.IsHealthy)
+}
+
+// HealthFault names a service that has a share and no healthy host.
+func (t Target) HealthFault(isHealthy func(service string) bool) Fault {
+	for side := range t.Sides {
+		if side.Share > 0 && !isHealthy(side.Service) {
+			return Fault{NoHealthyHost, side.Service}
+		}
+	}
+	return Fault{}
+}
+
+// Table returns the routes that the load balancer has for the entries of the registry, as far as the report shows them.
+func (r Report) Table(entries Entries) Table {
+	var kept Table
+	for _, p := range r.Problems {
+		if p.Target != (Target{}) {
+			e, _ := entries.Find(p.Name)
+			kept = append(kept, Rule{Route: Route{p.Name, p.Target, e.FromHost && p.Reason != NotInRegistry}})
+		}
+	}
+	slices.SortFunc(kept, func(a, b Rule) int { return strings.Compare(string(a.Name), string(b.Name)) })
+	checked := slices.Clone(entries)
+	for i, e := range checked {
+		checked[i] = r.Limits.Apply(e)
+	}
+	table, _ := Resolve(Registry{Entries: checked}, kept, Balancer{r.Limits, r.Has, r.IsHealthy})
+	return table
+}

@@ -1,0 +1,101 @@
+package route
+
+// A Registry is what the registry says about routes.
+type Registry struct {
+	// Entries have the faults that [Limits.Check] finds, too.
+	Entries Entries
+	// Removed are the names that were removed on purpose. Only they leave a table: a registry may have lost any other.
+	Removed map[Name]bool
+}
+
+// A Balancer is what a decision needs to know of one load balancer.
+type Balancer struct {
+	Limits Limits
+	// Has reports whether it can send HTTP requests to a service, and IsHealthy whether a host of that service works.
+	Has, IsHealthy func(service string) bool
+}
+
+// A State is what a load balancer does with a name.
+type State struct {
+	Name Name `json:"name"`
+	// Target is that of its route; zero if it has none. With a fault it may be an earlier one.
+	Target Target `json:"target,omitzero"`
+	Fault
+}
+
+// Resolve returns the table that follows a previous one, and the names for which it differs from the registry, sorted.
+//
+// A route that cannot be used leaves the previous one in place. Without one, a route to an unknown service gets 503, and any other is left out.
+func Resolve(from Registry, previous Table, b Balancer) (next Table, problems []State) {
+	next = make(Table, 0, max(len(previous), len(from.Entries)))
+	add := func(name Name, r Route, fault Fault) {
+		if r.Name != "" {
+			next = append(next, Rule{r, b.effective(r.Target)})
+		}
+		if fault != (Fault{}) {
+			problems = append(problems, State{name, r.Target, fault})
+		}
+	}
+	keep := func() {
+		if r := b.kept(previous[0].Route, from); r.Name != "" {
+			add(r.Name, r, Fault{Reason: NotInRegistry})
+		}
+		previous = previous[1:]
+	}
+	for e := range from.Entries.Visible {
+		for len(previous) > 0 && previous[0].Name < e.Name {
+			keep()
+		}
+		var before Route
+		if len(previous) > 0 && previous[0].Name == e.Name {
+			if previous[0].Route != e.Route {
+				before = b.kept(previous[0].Route, from)
+			}
+			previous = previous[1:]
+		}
+		r, fault := b.choose(e, before)
+		add(e.Name, r, fault)
+	}
+	for len(previous) > 0 {
+		keep()
+	}
+	return next, problems
+}
+
+// kept returns a previous route if it may stay, else the zero value.
+func (b Balancer) kept(r Route, from Registry) Route {
+	if from.Removed[r.Name] || b.Limits.Check(r) != (Fault{}) {
+		return Route{}
+	}
+	return r
+}
+
+// choose returns the route for an entry. Before is another one that the load balancer has for the name. Each may be zero.
+func (b Balancer) choose(e Entry, before Route) (Route, Fault) {
+	switch {
+	case e.FromHost && before.Name != "" && !before.FromHost:
+		return before, Fault{Reason: NotInRegistry}
+	case e.Fault != Fault{}:
+		return before, e.Fault
+	}
+	for side := range e.Target.Sides {
+		switch fault := (Fault{UnknownService, side.Service}); {
+		case b.Has(side.Service):
+		case before.Target.Among(b.Has) != Target{}: // The backend of a new service follows a moment later.
+			return before, fault
+		default:
+			return e.Route, fault
+		}
+	}
+	return e.Route, Fault{}
+}
+
+// effective returns where the requests for a target go. If no side is healthy, the shares stay: the load balancer may know better.
+func (b Balancer) effective(t Target) Target {
+	if t = t.Among(b.Has); t.IsSplit() {
+		if healthy := t.Among(b.IsHealthy); healthy != (Target{}) {
+			return healthy
+		}
+	}
+	return t
+}
