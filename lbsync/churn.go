@@ -32,7 +32,7 @@ func (t *target) batchUntil(ctx context.Context, now time.Time) time.Time {
 	}
 	until := t.schedule.BatchUntil(t.schedule.firstChange, t.schedule.lastChange)
 	backlogs, canWait := t.backlogs()
-	if !canWait || !now.Before(until) {
+	if !canWait || t.routesAreAwaited() || !now.Before(until) {
 		return time.Time{}
 	}
 	if now.Sub(r.reloads.probedAt) >= probeInterval {

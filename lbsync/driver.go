@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"regexp"
 
+	"rollcall/internal/route"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/lint"
@@ -141,6 +142,10 @@ type Target struct {
 	// ForReload returns the file to load in place of a rendered one, so that servers get no traffic before their checks. The Sync after the
 	// reload makes up the difference. It may be nil.
 	ForReload func(file []byte) []byte
+	// RouteMap takes the routes of a balancer that changes them without a reload. SetRoutes takes those of any other for the next call of
+	// Render, which writes [route.Table.AppendComments], too. Both are nil without routes.
+	RouteMap  RouteMap
+	SetRoutes func(route.Table)
 	// IncludeHint tells the operator how the balancer loads lbsync's file together with one of the operator's.
 	IncludeHint string
 	// Hints are for mistakes in templates.

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 
+	"rollcall/internal/route"
 	"rollcall/lbsync/lint"
 )
 
@@ -37,6 +39,9 @@ func (s *Syncer) DryRun(ctx context.Context) ([]Preview, error) {
 			continue
 		}
 		previews = append(previews, p)
+		if t.conf.RouteMap != nil {
+			previews = append(previews, t.previewMap(ctx))
+		}
 		errs = append(errs, p.Refused)
 	}
 	return previews, errors.Join(append(errs, ctx.Err())...)
@@ -44,6 +49,22 @@ func (s *Syncer) DryRun(ctx context.Context) ([]Preview, error) {
 
 // errNoPools is returned for a target if the registry has answered for none of its services.
 var errNoPools = errors.New("no data from the registry for its services; nothing would be written")
+
+// preview returns the routes that would follow those of a file, once the balancer has the backends of all services.
+func (r *router) preview(ctx context.Context, file []byte) route.Table {
+	r.plan.Store(&routePlan{table: route.ReadComments(file)})
+	return r.decide(ctx, nil, true).table
+}
+
+// previewMap says what a round would do to the file of the routes. Changes of the running balancer follow from it.
+func (t *target) previewMap(ctx context.Context) Preview {
+	routes := t.conf.RouteMap
+	before, _ := os.ReadFile(routes.Path()) // The check of its owner says why it cannot be read.
+	return Preview{
+		Config: routes.Path(), Kind: t.conf.Driver.Kind(), Before: before, After: routes.Render(t.router.preview(ctx, before)),
+		Refused: t.router.outlet.checkOwner(), Plan: Plan{Running: true},
+	}
+}
 
 // preview builds and renders, and asks the driver for its plan.
 func (t *target) preview(ctx context.Context) (Preview, error) {
@@ -54,6 +75,9 @@ func (t *target) preview(ctx context.Context) (Preview, error) {
 	pools := t.wanted.poolsOf(snapshots)
 	if !anyServer(pools) && !mayBeEmpty(snapshots) {
 		return Preview{}, ErrNoServers
+	}
+	if t.inFile != nil {
+		t.conf.SetRoutes(t.router.preview(ctx, t.file.Text()))
 	}
 	after, err := t.conf.Driver.Render(pools)
 	if err == nil {

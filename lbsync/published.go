@@ -128,11 +128,22 @@ func (p *published) snapshotStats() (TargetStats, Histogram) {
 	defer p.mu.Unlock()
 	out := p.stats
 	out.Failures, out.Reloads = maps.Clone(out.Failures), maps.Clone(out.Reloads)
-	out.Working = nil
-	if p.view.Hosts != nil && !p.view.Stale && !p.status.Stopped {
-		out.Working = p.view.Working(p.status.Services)
-	}
+	out.Working = p.workingLocked()
 	return out, p.delays.clone()
+}
+
+// working returns how many hosts of each service work, nil if that is not known, and whether the balancer is stopped.
+func (p *published) working() (hosts map[string]int, stopped bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.workingLocked(), p.status.Stopped
+}
+
+func (p *published) workingLocked() map[string]int {
+	if p.view.Hosts == nil || p.view.Stale || p.status.Stopped {
+		return nil
+	}
+	return p.view.Working(p.status.Services)
 }
 
 func (p *published) snapshotView() (serving.View, TargetStatus) {

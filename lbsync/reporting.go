@@ -51,7 +51,10 @@ func (s *Syncer) newReporting(cfg *config.Config, o Options) reporting {
 			},
 		}
 		if site == "" {
-			r.Back = s.follower.Back
+			r.Back, r.Routed = s.follower.Back, map[string]bool{}
+			for _, t := range s.targets {
+				r.Routed[t.conf.Config] = t.router != nil
+			}
 		} else {
 			r.Log = r.Log.With("site", "remote")
 		}

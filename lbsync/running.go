@@ -78,6 +78,7 @@ func (t *target) sync(ctx context.Context) (SyncResult, error) {
 	}
 	t.view()
 	t.published.setLook(t.running.latest, drift, t.running.view)
+	t.wakeRouter()
 	t.finish(ctx)
 	return result, err
 }
@@ -201,6 +202,7 @@ func (t *target) prepareStart(context.Context) phase {
 	if t.file.Err() != nil || !t.file.Has(t.desired.text) {
 		return t.check
 	}
+	t.confirmRoutes()
 	return t.waitFor(StepRuntime, errStopped)
 }
 

@@ -51,6 +51,8 @@ type TargetStatus struct {
 	Error string `json:"error,omitempty"`
 	// Refused are the entries that the balancer refuses, sorted by service and address.
 	Refused []refused.Entry `json:"refused,omitempty"`
+	// Routes is nil if the balancer takes none.
+	Routes *RouteStatus `json:"routes,omitempty"`
 	// Reload is the latest reload.
 	Reload ReloadStatus `json:"reload,omitzero"`
 	// Servers are what the balancer runs, as far as it is seen. ServersUnknown is true if it cannot be seen at all.
@@ -107,6 +109,7 @@ func (s *Syncer) Status() Status {
 // status returns that of the target, with a verdict on each server.
 func (t *target) status() TargetStatus {
 	status, balancers := t.published.snapshotStatus(), map[string]*hoststate.Balancer{}
+	status.Routes = t.router.status()
 	for _, r := range t.reports("") {
 		balancers[r.Service] = new(hoststate.NewBalancer(r))
 	}

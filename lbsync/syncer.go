@@ -57,6 +57,7 @@ type Syncer struct {
 	name      string
 	follower  *follow.Follower
 	targets   []*target
+	routers   []*router
 	reporting reporting
 }
 
@@ -85,7 +86,9 @@ func New(cfg *config.Config, o Options) (*Syncer, error) {
 			}
 			services = append(services, svc)
 		}
-		s.targets = append(s.targets, newTarget(conf, services, o))
+		t := newTarget(conf, services, o)
+		s.addRouter(t, cfg, o)
+		s.targets = append(s.targets, t)
 	}
 	s.reporting = s.newReporting(cfg, o)
 	return s, nil
@@ -139,6 +142,14 @@ func (s *Syncer) start() (release func(), err error) {
 		}
 		releases = append(releases, r)
 	}
+	for _, router := range s.routers {
+		r, err := router.start()
+		if err != nil {
+			release()
+			return nil, err
+		}
+		releases = append(releases, r)
+	}
 	return release, nil
 }
 
@@ -156,6 +167,9 @@ func (s *Syncer) CheckFiles() error {
 	var errs []error
 	for _, t := range s.targets {
 		errs = append(errs, t.checkOwner())
+	}
+	for _, r := range s.routers {
+		errs = append(errs, r.outlet.checkOwner())
 	}
 	return errors.Join(errs...)
 }
@@ -178,6 +192,12 @@ func (s *Syncer) Run(ctx context.Context) error {
 		group.Go(func() { s.countTraffic(ctx, t) })
 		if k, is := t.conf.Driver.(HealthKeeper); is {
 			keepers.Go(func() { k.KeepServing(keeping, t.log) })
+		}
+	}
+	for _, r := range s.routers {
+		group.Go(func() { r.run(ctx) })
+		if reporter := s.reporting.bySite[""]; reporter != nil {
+			group.Go(func() { reportRoutes(ctx, r, reporter) })
 		}
 	}
 	group.Go(func() { s.follower.Run(ctx) })
@@ -246,6 +266,9 @@ func (t *target) succeed(former *target) {
 		t.file.Succeed(former.file)
 	}
 	t.traffic = former.traffic
+	if t.router != nil && former.router != nil {
+		t.router.succeed(former.router)
+	}
 	now, was := &t.running, former.running
 	now.applied, now.reloads.ends, now.reloads.failed = was.applied, was.reloads.ends, was.reloads.failed
 	t.schedule.changedAt = former.schedule.changedAt

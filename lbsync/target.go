@@ -42,6 +42,8 @@ type target struct {
 	poolChanged chan struct{} // one slot: some pool has changed
 	published   published
 	traffic     *targetTraffic
+	router      *router     // nil without routes
+	inFile      *fileOutlet // its outlet, if the routes are in the target's file
 
 	// Only the goroutine that runs the phases uses what follows.
 	wanted     wanted
@@ -129,8 +131,14 @@ func (t *target) run(ctx context.Context) {
 // once runs the phases a single time with the present pools.
 func (t *target) once(ctx context.Context) error {
 	t.wanted.started = true
+	if t.inFile != nil {
+		t.router.decide(ctx, nil, false)
+	}
 	for next := phase(t.build); next != nil; {
 		next = next(ctx)
+	}
+	if t.router != nil && t.inFile == nil { // After the backends.
+		return errors.Join(t.lastErr, t.router.round(ctx))
 	}
 	return t.lastErr
 }
@@ -205,6 +213,7 @@ func (t *target) build(ctx context.Context) phase {
 	pools := w.poolsOf(snapshots)
 	if !anyServer(pools) && !anyServer(w.pools) && !mayBeEmpty(snapshots) {
 		t.lastErr = ErrNoServers
+		t.takeRoutes()
 		if t.conf.NeededAtStart && t.file.LastGood() == nil {
 			return t.writeFirst(ctx, pools)
 		}
@@ -221,6 +230,7 @@ func (t *target) build(ctx context.Context) phase {
 // render makes the desired file. It keeps the present one if the pools are the same.
 func (t *target) render(context.Context) phase {
 	pools := t.wanted.pools
+	t.takeRoutes()
 	if t.desired.text == nil || !slices.EqualFunc(pools, t.desired.pools, pool.Pool.Equal) {
 		text, err := t.conf.Driver.Render(pools)
 		if err == nil {
@@ -303,6 +313,7 @@ func (t *target) recordApplied() {
 		t.view()
 	}
 	t.published.setApplied(t.desired.generation, isNew, delays, t.running.view)
+	t.wakeRouter()
 }
 
 // inSync records a successful round.
@@ -311,6 +322,7 @@ func (t *target) inSync() phase {
 		t.log.Info("in sync again", "failures", t.schedule.failures)
 	}
 	t.file.Remember(t.desired.text, t.desired.pools)
+	t.confirmRoutes()
 	t.end("", nil)
 	return t.afterRound
 }

@@ -22,6 +22,7 @@ type wanted struct {
 	firstKnownAt time.Time
 	snapshots    []follow.Snapshot
 	pools        []pool.Pool
+	routes       *routePlan     // if they are rendered into the file
 	delayed      map[place]bool // new servers that wait for their turn
 	applied      []uint64       // of each service, the changes that the balancer has
 }

@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"rollcall/internal/route"
 	"rollcall/internal/yamlfile"
 	"rollcall/lbsync/guard"
 )
@@ -36,7 +37,9 @@ type Config struct {
 	// Services are the pools by name. Names are written into the balancers' files, so they are lower-case letters,
 	// digits, '_' and '-', and begin with a letter.
 	Services map[string]Service `yaml:"services"`
-	// Targets are the files to write, from the balancers' sections in their order. At least one.
+	// Routes say which domains and services can be published. Without them lbsync ignores the registry's routes.
+	Routes route.Limits `yaml:"routes"`
+	// Targets are the files to write, from the balancers' sections in their order. At least one, unless Listen serves the feeds.
 	Targets []Target `yaml:"-"`
 	// Unset are the keys that the file has without a value. They have their defaults.
 	Unset []yamlfile.Unset `yaml:"-"`

@@ -23,6 +23,8 @@ type Validator struct {
 	faults   []error
 	services map[string]Service
 	taken    map[string]bool // files, sockets and addresses that a target has already
+	// hasLimits is true if the file limits routes, and routed if a target uses them.
+	hasLimits, routed bool
 }
 
 func newValidator(name string, body ast.Node) *Validator {
@@ -73,7 +75,7 @@ func (v *Validator) position(path string) (line, column int) {
 func (v *Validator) node(path string) ast.Node { return v.nodes[path] }
 
 func (v *Validator) config(c *Config, sections []Section) error {
-	v.services = c.Services
+	v.services, v.hasLimits = c.Services, len(c.Routes) > 0
 	v.endpoints("$.endpoints", c.Endpoints)
 	v.tls(c.TLS)
 	v.filePath("$.token_file", c.TokenFile)
@@ -84,6 +86,7 @@ func (v *Validator) config(c *Config, sections []Section) error {
 	v.extra(sections)
 	v.report(c)
 	v.targets(c.Targets, sections)
+	v.checkRoutes(c)
 	return errors.Join(v.faults...)
 }
 

@@ -67,6 +67,8 @@ func (o Options) withDefaults(cfg *config.Config) (Options, error) {
 type Follower struct {
 	// Services are sorted by name.
 	Services []*Service
+	// Routes is nil if the configuration has none.
+	Routes *Routes
 	// Source is the registry.
 	Source Source
 	// Back has a signal when the registry answers after it did not. It may have been started again with an earlier state.
@@ -89,6 +91,9 @@ func New(cfg *config.Config, o Options) (*Follower, error) {
 		}
 		f.Services = append(f.Services, s)
 	}
+	if len(cfg.Routes) > 0 {
+		f.Routes = newRoutes(cfg.Routes, o)
+	}
 	return f, nil
 }
 
@@ -103,6 +108,9 @@ func (f *Follower) Service(name string) *Service {
 // Run keeps the pools up to date until ctx ends.
 func (f *Follower) Run(ctx context.Context) {
 	var group sync.WaitGroup
+	if f.Routes != nil {
+		group.Go(func() { f.Routes.follow(ctx) })
+	}
 	followed := map[*drains]bool{}
 	for _, s := range slices.Concat(f.Services, f.remotes()) {
 		if !followed[s.drains] {
@@ -126,6 +134,9 @@ func (f *Follower) List(ctx context.Context) []error {
 			continue
 		}
 		svc.decide(ctx, nil)
+	}
+	if f.Routes != nil {
+		errs = append(errs, f.Routes.list(ctx))
 	}
 	return errs
 }
@@ -161,6 +172,9 @@ func (f *Follower) listRemotes(ctx context.Context) {
 // Succeed takes over what a former Follower has learnt, as far as both have the same services.
 func (f *Follower) Succeed(former *Follower) {
 	f.claims.succeed(former.claims)
+	if f.Routes != nil && former.Routes != nil {
+		f.Routes.succeed(former.Routes)
+	}
 	for _, s := range f.Services {
 		if before := former.Service(s.Name); before != nil && before.conf.Prefix == s.conf.Prefix {
 			s.succeed(before)

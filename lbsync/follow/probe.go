@@ -3,8 +3,10 @@ package follow
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"net"
 	"net/netip"
+	"sync"
 	"syscall"
 	"time"
 
@@ -93,3 +95,28 @@ func provesDeath(err error) bool {
 	netErr, ok := errors.AsType[net.Error](err)
 	return ok && netErr.Timeout()
 }
+
+// Accepts reports whether one of some hosts accepts connections. It is true for a service whose hosts are not to be probed.
+func (s *Service) Accepts(ctx context.Context, hosts []netip.AddrPort) bool {
+	if s.conf.Probe == config.ProbeNone || len(hosts) == 0 {
+		return len(hosts) > 0
+	}
+	if _, answered, _ := s.prober.try(ctx, hosts[rand.N(len(hosts))]); answered {
+		return true
+	}
+	ctx, found := context.WithCancel(ctx)
+	defer found()
+	var group sync.WaitGroup
+	for _, addr := range hosts {
+		group.Go(func() {
+			if s.prober.alive(ctx, addr) {
+				found()
+			}
+		})
+	}
+	group.Wait()
+	return ctx.Err() != nil
+}
+
+// IsHTTP reports whether the service can be the target of a route.
+func (s *Service) IsHTTP() bool { return s.conf.Mode != config.ModeTCP }

@@ -150,7 +150,7 @@ func (s *Service) list(ctx context.Context) error {
 	var changes []Change
 	read := true
 	if len(missing) > 0 && after != 0 {
-		changes, read = s.history(ctx, missing, after, listing.Index)
+		changes, read = history(ctx, s.source, s.conf.Prefix, missing, after, listing.Index)
 	}
 	s.mu.Lock()
 	s.view.replace(listing.Entries, changes)
@@ -190,11 +190,11 @@ func (s *Service) noteHistoryLocked(after uint64, read bool) {
 
 // history reads the changes from one index to another to find out why keys are missing. read is false if a later try
 // may find more. It finds nothing if the history does not reach back far enough, or belongs to another registry.
-func (s *Service) history(ctx context.Context, missing map[string]bool, after, upTo uint64) (changes []Change, read bool) {
+func history(ctx context.Context, source Source, prefix string, missing map[string]bool, after, upTo uint64) (changes []Change, read bool) {
 	ctx, cancel := context.WithTimeout(ctx, explainTimeout)
 	defer cancel()
 	for after < upTo {
-		c, err := s.nextInHistory(ctx, len(missing) == 0, after)
+		c, err := nextInHistory(ctx, source, prefix, len(missing) == 0, after)
 		switch {
 		case errors.Is(err, ErrLostPlace):
 			return changes, true
@@ -211,13 +211,13 @@ func (s *Service) history(ctx context.Context, missing map[string]bool, after, u
 }
 
 // nextInHistory returns the first change after an index.
-func (s *Service) nextInHistory(ctx context.Context, explained bool, after uint64) (Change, error) {
+func nextInHistory(ctx context.Context, source Source, prefix string, explained bool, after uint64) (Change, error) {
 	if explained {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, explainIdleTimeout)
 		defer cancel()
 	}
-	return s.source.Next(ctx, s.conf.Prefix, after)
+	return source.Next(ctx, prefix, after)
 }
 
 // changes applies changes until it is time to list again, or somebody asks. It sets relists to 0 if the watch has worked.

@@ -135,7 +135,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		return lbsync.Target{}, err
 	}
 	d.readOwnBackends()
-	return lbsync.Target{
+	target := lbsync.Target{
 		Config: conf.Config, Services: conf.Services, Driver: d, Zone: conf.Zone, Pace: timing.NewPace(conf.Pace, timing.Pace{}),
 		NeededAtStart: len(d.loading().others()) > 0,
 		Signature:     ownFile,
@@ -146,7 +146,11 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		Listeners:     d.listeners,
 		IncludeHint:   "make HAProxy load both (haproxy -f haproxy.cfg -f pools.cfg)",
 		Hints:         lint.Hints{ServerLine: "server {{.Line}} check", Check: d.checkGeneration},
-	}, nil
+	}
+	if conf.RoutesMap != "" && d.runtime != nil {
+		target.RouteMap = &routeMap{path: conf.RoutesMap, runtime: d.runtime, master: d.master, workers: map[int]*workerMap{}}
+	}
+	return target, nil
 }
 
 // open reads and checks the files and addresses of the configuration.

@@ -30,6 +30,9 @@ type Settings struct {
 	// MasterSocket is the path of the master's socket (-S). With it, lbsync reloads HAProxy through the socket, and
 	// Reload may be missing.
 	MasterSocket string `yaml:"master_socket"`
+	// RoutesMap is the path of the map file that lbsync writes the routes into; empty is no routes. It needs RuntimeSocket, and the
+	// frontend needs [RouteRules].
+	RoutesMap string `yaml:"routes_map"`
 	// Zone is the balancer's availability zone: servers of other zones become backups. Empty is none.
 	Zone string `yaml:"zone"`
 	// Pace bounds the reloads.
@@ -56,6 +59,7 @@ func (t *Settings) Validate(v *config.Validator, at string) {
 	t.checkBalancing(v)
 	checkSocket(v, at+".runtime_socket", t.RuntimeSocket)
 	checkSocket(v, at+".master_socket", t.MasterSocket)
+	t.checkRoutes(v, at+".routes_map")
 	v.Zone(at+".zone", t.Zone)
 	v.Pace(at+".reloads", t.Pace)
 	v.Command(at+".check", t.Check)
@@ -64,6 +68,21 @@ func (t *Settings) Validate(v *config.Validator, at string) {
 	}
 	if t.MasterSocket == "" || v.Given(at+".reload") {
 		v.Command(at+".reload", t.Reload)
+	}
+}
+
+// checkRoutes checks the map's path, which is written into HAProxy's file and commands.
+func (t *Settings) checkRoutes(v *config.Validator, at string) {
+	if t.RoutesMap == "" {
+		return
+	}
+	v.Routes(at)
+	v.Unique(at, t.RoutesMap)
+	if !filepath.IsAbs(t.RoutesMap) || filepath.Clean(t.RoutesMap) != t.RoutesMap || !pool.ConsistsOf(t.RoutesMap, "/._-") {
+		v.Fault(at, "routes_map must be an absolute path of letters, digits, '.', '_', '-' and '/'")
+	}
+	if t.RuntimeSocket == "" {
+		v.Fault(at, "routes_map needs runtime_socket")
 	}
 }
 

@@ -98,10 +98,14 @@ var withVerbatim = strings.NewReplacer("\nbackend {{.Name}}", "\nbackend {{.Name
 // builtInText returns the built-in template. Its text is part of the generation: extending it for all files would cost each of them a
 // reload when lbsync is upgraded.
 func (d *Driver) builtInText() string {
+	text := builtIn
 	if slices.ContainsFunc(d.conf.Services, func(name string) bool { return d.options.Services[name].Verbatim }) {
-		return withVerbatim.Replace(builtIn)
+		text = withVerbatim.Replace(text)
 	}
-	return builtIn
+	if d.conf.RoutesMap != "" && d.conf.Bind != "" {
+		text = withRoutes(text, d.conf.RoutesMap)
+	}
+	return text
 }
 
 // loadTemplate returns the template at a path, or else that of a text, and the text that it has used.

@@ -28,6 +28,7 @@ import (
 	"text/template"
 	"time"
 
+	"rollcall/internal/route"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/internal/nginxconf"
@@ -67,6 +68,7 @@ type Driver struct {
 	main     string // main configuration file, as the commands name it by -c or the usual one
 	nearby   bool   // whether its processes were visible once
 	workers  workerTable
+	routes   route.Table // for the next rendering
 }
 
 // NewTarget makes a target for the syncer. It reads the template and returns an error if it cannot work.
@@ -94,7 +96,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		return lbsync.Target{}, err
 	}
 	pace := timing.Pace{MinGap: minGap, PerMinute: perMinute, Batch: !d.marker.Stream} // A reload closes no connection of a stream.
-	return lbsync.Target{
+	target := lbsync.Target{
 		Config: conf.Config, Services: conf.Services, Driver: d, Zone: conf.Zone, Pace: timing.NewPace(conf.Pace, pace),
 		NeededAtStart: true,
 		Signature:     ownFile,
@@ -102,7 +104,11 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		Listeners:     d.listeners,
 		IncludeHint:   d.marker.includeHint(),
 		Hints:         templateHints,
-	}, nil
+	}
+	if conf.Routes {
+		target.SetRoutes = func(table route.Table) { d.routes = table }
+	}
+	return target, nil
 }
 
 // Kind is "nginx".

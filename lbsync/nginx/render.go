@@ -33,7 +33,7 @@ func loadTemplate(path string) (*template.Template, error) {
 	return t, nil
 }
 
-// Render renders the template and appends the marker with the file's generation, which is the hash of the file without
+// Render renders the template and appends the routes, and the marker with the file's generation, which is the hash of the file without
 // it.
 func (d *Driver) Render(pools []pool.Pool) ([]byte, error) {
 	view := View{Block: d.marker.block()}
@@ -46,6 +46,9 @@ func (d *Driver) Render(pools []pool.Pool) ([]byte, error) {
 	}
 	if len(bytes.TrimSpace(out.Bytes())) == 0 {
 		return nil, errors.New("template: output is empty")
+	}
+	if d.conf.Routes {
+		out.Write(renderRoutes(d.routes, view.Pools))
 	}
 	draft, err := d.marker.write(out.Bytes(), "")
 	if err != nil {

@@ -19,6 +19,8 @@ type Settings struct {
 	// Verify is the address, IP:PORT, at which nginx reports the generation that it serves; a loopback address is best.
 	// If it is empty, lbsync can only see in the process table whether a reload has worked.
 	Verify string `yaml:"verify"`
+	// Routes has the file define $rollcall_route, which the operator's location uses by [RouteRules].
+	Routes bool `yaml:"routes"`
 	// Zone is the balancer's availability zone: servers of other zones become backups. Empty is none.
 	Zone string `yaml:"zone"`
 	// Pace bounds the reloads.
@@ -42,6 +44,12 @@ func (t *Settings) Validate(v *config.Validator, at string) {
 	t.checkBalancing(v)
 	v.Template(at, t.Template)
 	checkVerify(v, at+".verify", t.Verify)
+	if t.Routes {
+		v.Routes(at + ".routes")
+		if len(t.Services) > 0 && isTCP(v.Service(t.Services[0]).Balancing) {
+			v.Fault(at+".routes", "routes need services with mode http")
+		}
+	}
 	v.Zone(at+".zone", t.Zone)
 	v.Pace(at+".reloads", t.Pace)
 	v.Command(at+".check", t.Check)

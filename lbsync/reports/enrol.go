@@ -34,7 +34,7 @@ func (r *Reporter) enrol(ctx context.Context, reports []Report, what scope) (cha
 	var enrolled map[string]Member
 	for config, served := range prefixes {
 		served = slices.Compact(slices.Sorted(slices.Values(served)))
-		if m := r.members[config]; what == changedOnly && m != nil && slices.Equal(m.Prefixes, served) {
+		if m := r.members[config]; what == changedOnly && m != nil && slices.Equal(m.Prefixes, served) && m.Routes == r.Routed[config] {
 			continue
 		}
 		if enrolled == nil {
@@ -74,7 +74,7 @@ func (r *Reporter) enrolOne(ctx context.Context, config string, prefixes []strin
 	r.members[config] = m
 	r.ids.Store(config, m.ID)
 	known, isEnrolled := enrolled[m.Label()]
-	m.Prefixes = prefixes
+	m.Prefixes, m.Routes = prefixes, r.Routed[config]
 	for _, other := range enrolled {
 		sharesKeys := other.Name == m.Name && other.Config == m.Config && other.ID != m.ID && !other.Clone
 		m.Clone = m.Clone || known.Clone || sharesKeys && (!isEnrolled || other.ID < m.ID)

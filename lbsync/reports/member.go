@@ -17,6 +17,8 @@ type Member struct {
 	Config string `json:"config"`
 	// Prefixes are those of its services.
 	Prefixes []string `json:"prefixes"`
+	// Routes is true if it takes routes, so that their waits need its answer.
+	Routes bool `json:"routes,omitempty"`
 	// InstanceID is that of its pod, or of its machine in a cloud; empty for unknown.
 	InstanceID string `json:"instance_id,omitempty"`
 	// Started is when its lbsync began to use the id. Of two that use one id, the later keeps it.

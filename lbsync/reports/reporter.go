@@ -40,6 +40,8 @@ type Reporter struct {
 	// Name and InstanceID are those of the members, and Identities keep their ids, by their files.
 	Name, InstanceID string
 	Identities       map[string]Identity
+	// Routed are the files of those that take routes.
+	Routed map[string]bool
 	// Reports returns the reports as they are now.
 	Reports func() []Report
 	// Changed has one slot: some report has changed. Back has one slot, too: the registry may have earlier reports.

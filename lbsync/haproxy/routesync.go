@@ -1,0 +1,303 @@
+package haproxy
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"rollcall/internal/route"
+	"rollcall/lbsync/internal/procs"
+	"rollcall/lbsync/pool"
+)
+
+const (
+	cmdBackendNames = "show backend"
+	// maxBatch is the longest line of commands in bytes. HAProxy accepts 16 KiB, and the master's socket adds to each command.
+	maxBatch = 8 << 10
+	// maxLookups is how many changed entries are read back one by one. After more, the whole map is.
+	maxLookups = 16
+	// oldRoutesTimeout limits the time for the maps of all old workers in one round.
+	oldRoutesTimeout = 500 * time.Millisecond
+)
+
+// A routeMap is the [lbsync.RouteMap] of one HAProxy. It changes single entries, so a bad or lost command costs one route and never the map.
+type routeMap struct {
+	path            string
+	runtime, master commandSender
+
+	pid      int // of the serving worker; 0 for none
+	backends map[string]bool
+	workers  map[int]*workerMap
+}
+
+// A workerMap is the map of one process, as it was read last.
+type workerMap struct {
+	values      map[string]string // by key; nil: not read yet
+	onlyTunnels bool              // see [oldWorker]
+}
+
+// A mapChange gives a key a value, or with an empty one deletes it.
+type mapChange struct {
+	key, value string
+	to         route.Target
+	isNew      bool
+}
+
+// Path implements [lbsync.RouteMap].
+func (m *routeMap) Path() string { return m.path }
+
+// Backends implements [lbsync.RouteMap].
+func (m *routeMap) Backends(ctx context.Context) (names map[string]bool, isNew bool) {
+	pid, err := m.servingPID(ctx)
+	if err != nil || pid == m.pid {
+		return m.backends, false
+	}
+	reply, err := m.runtime.send(ctx, cmdBackendNames)
+	if err != nil || !strings.HasPrefix(reply, "# name\n") {
+		return m.backends, false
+	}
+	m.pid, m.backends = pid, map[string]bool{}
+	for name := range strings.FieldsSeq(strings.TrimPrefix(reply, "# name\n")) {
+		m.backends[name] = true
+	}
+	return m.backends, true
+}
+
+func (m *routeMap) servingPID(ctx context.Context) (int, error) {
+	info, err := m.runtime.send(ctx, cmdInfo)
+	if err != nil {
+		return 0, err
+	}
+	return parsePID(info)
+}
+
+// Sync implements [lbsync.RouteMap].
+func (m *routeMap) Sync(ctx context.Context, table route.Table, reread bool) (isBehind func(route.Name) bool, err error) {
+	serving := m.worker(m.pid)
+	if reread {
+		serving.values = nil
+	}
+	if _, err := m.syncWorker(ctx, m.runtime, serving, table, nil); err != nil {
+		return nil, err
+	}
+	isBehind = m.syncOld(ctx, table)
+	if pid, err := m.servingPID(ctx); err != nil || pid != m.pid { // Some commands may have reached the next worker.
+		clear(m.workers)
+		return everyName, err
+	}
+	return isBehind, nil
+}
+
+func everyName(route.Name) bool { return true }
+
+func (m *routeMap) worker(pid int) *workerMap {
+	if m.workers[pid] == nil {
+		m.workers[pid] = &workerMap{}
+	}
+	return m.workers[pid]
+}
+
+// syncOld changes the maps of the other workers: each idle connection of theirs may bring one more request. While HAProxy reads its files,
+// which may be earlier ones, the master does not answer or has another worker.
+func (m *routeMap) syncOld(ctx context.Context, table route.Table) (isBehind func(route.Name) bool) {
+	ctx, cancel := context.WithTimeout(ctx, oldRoutesTimeout)
+	defer cancel()
+	others, areKnown := m.otherWorkers(ctx)
+	behind := map[string]bool{}
+	for _, pid := range others {
+		skipped, err := m.syncOldWorker(ctx, workerSender{m.master, pid}, m.worker(pid), table)
+		areKnown = areKnown && err == nil
+		for _, c := range skipped {
+			behind[c.key] = true
+		}
+	}
+	return func(name route.Name) bool { return !areKnown || behind[mapKey(name)] }
+}
+
+// otherWorkers returns those that can be asked, and whether these are all. It forgets those that have ended.
+func (m *routeMap) otherWorkers(ctx context.Context) (pids []int, areAll bool) {
+	if m.master == nil {
+		m.workers = map[int]*workerMap{m.pid: m.worker(m.pid)}
+		n, visible := siblings(procs.List(), m.pid)
+		return nil, visible && n == 0
+	}
+	now, err := readProcesses(ctx, m.master)
+	if err != nil {
+		return nil, false
+	}
+	for _, p := range slices.Concat(now.workers, now.old) {
+		pids = append(pids, p.pid)
+	}
+	maps.DeleteFunc(m.workers, func(pid int, _ *workerMap) bool { return !slices.Contains(pids, pid) })
+	areAll = slices.Contains(pids, m.pid)
+	return slices.DeleteFunc(pids, func(pid int) bool { return pid == m.pid }), areAll
+}
+
+// syncOldWorker leaves a route as it is if the worker has no servers for the new one: they have come after its time.
+func (m *routeMap) syncOldWorker(ctx context.Context, to commandSender, w *workerMap, table route.Table) (skipped []mapChange, err error) {
+	if w.onlyTunnels {
+		return nil, nil
+	}
+	readServers := sync.OnceValue(func() oldWorker {
+		servers, _ := serversOf(ctx, to) // Without an answer it has none.
+		return oldWorker{servers: servers}
+	})
+	hasServer := func(backend string) bool {
+		return slices.ContainsFunc(readServers().servers, func(s *runningServer) bool { return s.backend == backend && s.state == pool.Up })
+	}
+	skipped, err = m.syncWorker(ctx, to, w, table, func(t route.Target) bool { return t.Among(hasServer) == t })
+	if len(skipped) > 0 || err != nil {
+		if w.onlyTunnels = hasOnlyTunnels(ctx, to, readServers().sessions()); w.onlyTunnels {
+			return nil, nil
+		}
+	}
+	return skipped, err
+}
+
+// syncWorker changes a worker's map and reads it back. It skips the changes to targets that canServe refuses, if that is not nil.
+func (m *routeMap) syncWorker(
+	ctx context.Context, to commandSender, w *workerMap, table route.Table, canServe func(route.Target) bool,
+) (skipped []mapChange, err error) {
+	if w.values == nil {
+		if w.values, err = m.read(ctx, to); err != nil {
+			return nil, err
+		}
+	}
+	changes := slices.DeleteFunc(mapChanges(w.values, table), func(c mapChange) bool {
+		skips := canServe != nil && !canServe(c.to)
+		if skips {
+			skipped = append(skipped, c)
+		}
+		return skips
+	})
+	if err = m.send(ctx, to, changes); err == nil {
+		err = m.readBack(ctx, to, w, changes)
+	}
+	if err != nil {
+		w.values = nil
+	}
+	return skipped, err
+}
+
+// mapChanges returns the changes in an order in which no request falls to a shorter prefix or a wildcard on the way.
+func mapChanges(values map[string]string, table route.Table) (changes []mapChange) {
+	found := 0
+	for _, r := range table {
+		value, there := values[mapKey(r.Name)]
+		if there {
+			found++
+		}
+		if wanted := mapValue(r.To); value != wanted {
+			changes = append(changes, mapChange{mapKey(r.Name), wanted, r.To, !there})
+		}
+	}
+	moreSpecific := func(a, b mapChange) int { return cmp.Compare(b.key, a.key) } // A prefix sorts before what it begins, * before a letter.
+	slices.SortFunc(changes, moreSpecific)
+	if found == len(values) {
+		return changes
+	}
+	var deletions []mapChange
+	for key := range values {
+		name, hasSlash := strings.CutSuffix(key, "/")
+		if _, wanted := table.Find(route.Name(name)); !wanted || !hasSlash {
+			deletions = append(deletions, mapChange{key: key})
+		}
+	}
+	slices.SortFunc(deletions, func(a, b mapChange) int { return moreSpecific(b, a) })
+	return append(changes, deletions...)
+}
+
+// send sends the commands for changes, many on each connection. What they have done is read back, so their replies do not matter.
+func (m *routeMap) send(ctx context.Context, to commandSender, changes []mapChange) error {
+	var batch []string
+	size := 0
+	for i, c := range changes {
+		command := fmt.Sprintf("set map %s %s %s", m.path, c.key, c.value)
+		switch {
+		case c.value == "":
+			command = fmt.Sprintf("del map %s %s", m.path, c.key)
+		case c.isNew: // For an existing key it would add a second entry, and the first would win.
+			command = fmt.Sprintf("add map %s %s %s", m.path, c.key, c.value)
+		}
+		if batch, size = append(batch, command), size+len(command); size < maxBatch && i < len(changes)-1 {
+			continue
+		}
+		if _, err := to.send(ctx, batch[0], batch[1:]...); err != nil {
+			return err
+		}
+		batch, size = nil, 0
+	}
+	return nil
+}
+
+// readBack updates what is known of a worker's map, and fails unless it has the changes.
+func (m *routeMap) readBack(ctx context.Context, to commandSender, w *workerMap, changes []mapChange) (err error) {
+	if len(changes) > maxLookups {
+		if w.values, err = m.read(ctx, to); err != nil {
+			return err
+		}
+	}
+	for _, c := range changes {
+		if len(changes) <= maxLookups {
+			if err := m.lookUp(ctx, to, c.key, w.values); err != nil {
+				return err
+			}
+		}
+		if got := w.values[c.key]; got != c.value {
+			return fmt.Errorf("map entry %s is %q instead of %q after Runtime API commands", c.key, got, c.value)
+		}
+	}
+	return nil
+}
+
+var lookupResult = regexp.MustCompile(`^type=beg, .*\bfound=(?:no|yes, .*\bkey="([^"]*)", value="([^"]*)")`)
+
+// lookUp has HAProxy match a key as it does for a request, and records the result in values.
+func (m *routeMap) lookUp(ctx context.Context, to commandSender, key string, values map[string]string) error {
+	command := fmt.Sprintf("get map %s %s", m.path, key)
+	reply, err := to.send(ctx, command)
+	if err != nil {
+		return err
+	}
+	switch found := lookupResult.FindStringSubmatch(reply); {
+	case found == nil:
+		return &replyError{command, reply}
+	case found[1] == key:
+		values[key] = found[2]
+	default:
+		delete(values, key)
+	}
+	return nil
+}
+
+// read returns a worker's whole map. It leaves out keys that no command can name; only a person can have added them.
+func (m *routeMap) read(ctx context.Context, to commandSender) (map[string]string, error) {
+	command := "show map " + m.path
+	reply, err := to.send(ctx, command)
+	switch {
+	case err != nil:
+		return nil, err
+	case strings.HasPrefix(reply, "Unknown map identifier"):
+		return nil, fmt.Errorf("HAProxy does not use %s: add the route rules to its frontend and reload it, see docs/routes.md", m.path)
+	case reply != "\n" && (!strings.HasPrefix(reply, "0x") || !strings.HasSuffix(reply, "\n\n")):
+		return nil, &replyError{command, reply}
+	}
+	values := make(map[string]string, strings.Count(reply, "\n"))
+	for row := range strings.Lines(reply) {
+		_, entry, _ := strings.Cut(strings.TrimSuffix(row, "\n"), " ")
+		key, value, _ := strings.Cut(entry, " ")
+		if earlier, twice := values[key]; twice && earlier != value {
+			value = "?" // "set map" changes all entries of a key.
+		}
+		if key != "" && !strings.ContainsFunc(key, notPlain) {
+			values[key] = value
+		}
+	}
+	return values, nil
+}

@@ -1,0 +1,214 @@
+package lbsync
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"rollcall/internal/route"
+	"rollcall/lbsync/config"
+	"rollcall/lbsync/configfile"
+	"rollcall/lbsync/follow"
+	"rollcall/lbsync/reports"
+	"rollcall/lbsync/timing"
+)
+
+// How a Syncer makes its routers, and what it reports of them.
+
+// addRouter gives a target that takes routes its router.
+func (s *Syncer) addRouter(t *target, cfg *config.Config, o Options) {
+	if s.follower.Routes == nil || t.conf.RouteMap == nil && t.conf.SetRoutes == nil {
+		return
+	}
+	report := route.Report{Name: s.name, Kind: t.conf.Driver.Kind(), Config: t.conf.Config, Limits: cfg.Routes}
+	r := newRouter(report, s.follower.Routes, t.wanted.services, o.Timing, t.log)
+	r.observe, r.probes = t.published.working, t.conf.Failing == nil
+	if routes := t.conf.RouteMap; routes != nil {
+		file := configfile.Open(configfile.Options{Path: routes.Path(), StateDir: o.StateDir, Adopt: o.Adopt, Signature: ownRoutes, Log: t.log})
+		r.outlet = &mapOutlet{routes: routes, file: file, drift: o.Timing.Drift}
+	} else {
+		t.inFile = &fileOutlet{target: t}
+		r.outlet = t.inFile
+	}
+	t.router, s.routers = r, append(s.routers, r)
+}
+
+// publish makes the report for a round.
+func (r *router) publish(plan *routePlan, result outcome, stopped bool) {
+	previous := r.snapshot()
+	next := previous
+	next.Services, next.Unhealthy, next.Stopped, next.Error = plan.services, plan.unhealthy, stopped, r.lastingError(result.err)
+	next.Problems, next.MoreProblems, next.Answers = nil, 0, nil
+	for _, isServed := range []bool{true, false} {
+		for _, p := range plan.problems {
+			switch {
+			case (p.Target != route.Target{}) != isServed || p.Reason == route.OtherDomain && !isServed:
+			case len(next.Problems) < route.MaxProblems:
+				next.Problems = append(next.Problems, p)
+			default:
+				next.MoreProblems++
+			}
+		}
+	}
+	if result.done {
+		next.Answers = answers(plan, result, next)
+		r.logChanges(plan)
+	}
+	r.logProblems(previous, next)
+	if next.Text() != previous.Text() {
+		r.mu.Lock()
+		next.Member = r.report.Member
+		r.report = next
+		r.mu.Unlock()
+		follow.Wake(r.reported)
+	}
+}
+
+// answers returns what a balancer that runs a plan does with each name that somebody asks for.
+func answers(plan *routePlan, result outcome, report route.Report) map[string]route.State {
+	all := make(map[string]route.State, len(plan.from.Questions))
+	for id, name := range plan.from.Questions {
+		rule, _ := plan.table.Find(name)
+		state := route.State{Name: name, Target: rule.Target}
+		i, hasProblem := slices.BinarySearchFunc(plan.problems, name, func(p route.State, name route.Name) int { return cmp.Compare(p.Name, name) })
+		switch {
+		case hasProblem:
+			state.Fault = plan.problems[i].Fault
+		case result.isBehind != nil && result.isBehind(name):
+			state.Reason = route.OldWorkers
+		default:
+			state.Fault = rule.Target.HealthFault(report.IsHealthy)
+		}
+		all[id] = state
+	}
+	return all
+}
+
+// lastingError returns the text of an error once rounds have failed for a while.
+func (r *router) lastingError(err error) string {
+	switch {
+	case err == nil:
+		r.failingSince = time.Time{}
+	case r.failingSince.IsZero():
+		r.failingSince = time.Now()
+	case time.Since(r.failingSince) >= errorDelay:
+		return err.Error()
+	}
+	return ""
+}
+
+func (r *router) logProblems(previous, next route.Report) {
+	if next.Error != "" && previous.Error == "" {
+		r.log.Error("failed to apply routes", "error", next.Error)
+	}
+	logged := 0
+	for _, p := range next.Problems {
+		if logged < maxLoggedRoutes && !slices.Contains(previous.Problems, p) {
+			r.log.Warn("route not applied", "route", string(p.Name), "reason", string(p.Reason), "help", p.Fault.String(), "target", p.Target.String())
+			logged++
+		}
+	}
+}
+
+// logChanges names the routes in which a plan that the balancer runs differs from the one before.
+func (r *router) logChanges(plan *routePlan) {
+	previous := r.logged
+	if r.logged = plan; previous == plan {
+		return
+	}
+	logged := 0
+	for name, rule := range plan.table.Changes(previous.table) {
+		if logged++; logged > maxLoggedRoutes {
+			r.log.Info("more routes changed", "routes", len(plan.table))
+			return
+		}
+		if rule.Name == "" {
+			r.log.Info("route removed", "route", string(name))
+		} else {
+			r.log.Info("route applied", "route", string(name), "target", rule.Target.String(), "serves", cmp.Or(rule.To.String(), "503"))
+		}
+	}
+}
+
+// snapshot returns the report. Its Services are nil before the first round.
+func (r *router) snapshot() route.Report {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.report
+}
+
+// setMember records the id of the balancer, once it has one.
+func (r *router) setMember(id string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.report.Member = cmp.Or(id, r.report.Member)
+}
+
+const (
+	// routeReportGap is the pause between two reports about routes.
+	routeReportGap = 20 * time.Millisecond
+	// routeReportTimeout limits the time for one of them, and withdrawTimeout that for the last one.
+	routeReportTimeout, withdrawTimeout = 5 * time.Second, time.Second
+)
+
+// reportRoutes keeps a router's report in the registry until ctx ends. Then it withdraws it: whether anybody has to wait for the balancer
+// is for its member to say.
+func reportRoutes(ctx context.Context, r *router, to *reports.Reporter) {
+	put := func(ctx context.Context, key, text string, ttl, timeout time.Duration) error {
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		return to.Put(ctx, key, text, ttl)
+	}
+	withdraw := func() {
+		if r.reportKey != "" {
+			_ = put(context.WithoutCancel(ctx), r.reportKey, "", time.Second, withdrawTimeout) // Else it expires.
+		}
+	}
+	tick := time.NewTicker(r.delays.RestartCheck)
+	defer tick.Stop()
+	var sent string
+	for renewAt := (time.Time{}); ctx.Err() == nil; {
+		r.setMember(to.MemberID(r.snapshot().Config))
+		report := r.snapshot()
+		if text := report.Text(); report.Services != nil && (text != sent || time.Now().After(renewAt)) {
+			if key := report.Key(to.Root); key != r.reportKey {
+				withdraw()
+				r.reportKey = key
+			}
+			sent, renewAt = text, time.Now().Add(reports.TTL/3)
+			if put(ctx, r.reportKey, text, reports.TTL, routeReportTimeout) != nil { // The reports about hosts fail, too, and are logged.
+				renewAt = time.Now().Add(time.Second)
+			}
+			timing.Sleep(ctx, routeReportGap)
+		}
+		select {
+		case <-r.reported:
+		case <-tick.C:
+		case <-ctx.Done():
+		}
+	}
+	if !errors.Is(context.Cause(ctx), ErrSucceeded) {
+		withdraw()
+	}
+}
+
+// RouteStatus is what a balancer does with the routes.
+type RouteStatus struct {
+	// Count is how many it has.
+	Count int `json:"count"`
+	// Error, Problems and MoreProblems are those of [route.Report].
+	Error        string        `json:"error,omitempty"`
+	Problems     []route.State `json:"problems,omitempty"`
+	MoreProblems int           `json:"more_problems,omitempty"`
+}
+
+// status returns nil for a nil router.
+func (r *router) status() *RouteStatus {
+	if r == nil || r.plan.Load() == nil {
+		return nil
+	}
+	report := r.snapshot()
+	return &RouteStatus{len(r.plan.Load().table), report.Error, report.Problems, report.MoreProblems}
+}
