@@ -107,21 +107,3 @@ func Reports(ctx context.Context, c *client.Client, root, prefix string, at time
 	}
 	return out, err
 }
-
-// watch signals each change of a key, or below it, until ctx ends. It may miss a change; the Waiter also reads without a signal.
-func (w *Waiter) watch(ctx context.Context, key string, after uint64, changed chan<- struct{}) {
-	watcher := w.registry.Client.Watch(key, client.WatchOptions{AfterIndex: after, Recursive: true})
-	for ctx.Err() == nil {
-		_, err := watcher.Next(ctx)
-		switch {
-		case client.IsLostPlace(err):
-			watcher = w.registry.Client.Watch(key, client.WatchOptions{Recursive: true})
-		case err != nil && !client.IsUnavailable(err):
-			return
-		}
-		select {
-		case changed <- struct{}{}:
-		default:
-		}
-	}
-}

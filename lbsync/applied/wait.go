@@ -125,7 +125,7 @@ func (w *Waiter) Wait(ctx context.Context, limit time.Duration) error {
 	}
 	changed := make(chan struct{}, 1)
 	for _, key := range append(w.dirs(), w.condition.key, drain.Key(w.condition.key)) {
-		group.Go(func() { w.watch(waiting, key, index, changed) })
+		group.Go(func() { roster.Watch(waiting, w.registry.Client, key, index, changed) })
 	}
 	for !met {
 		select {
