@@ -10,11 +10,17 @@ import (
 
 // nearest returns the name of the flag that a word is probably a misspelling of; empty for none.
 func nearest(flags *pflag.FlagSet, word string) string {
+	var names []string
+	flags.VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
+	return Nearest(names, strings.ToLower(strings.ReplaceAll(word, "_", "-")))
+}
+
+// Nearest returns the name that a word is probably a misspelling of; empty for none.
+func Nearest(known []string, word string) string {
 	var names cobra.Command // It knows which words are near.
-	flags.VisitAll(func(f *pflag.Flag) {
-		names.AddCommand(&cobra.Command{Use: f.Name, Run: func(*cobra.Command, []string) {}})
-	})
-	word = strings.ToLower(strings.ReplaceAll(word, "_", "-"))
+	for _, name := range known {
+		names.AddCommand(&cobra.Command{Use: name, Run: func(*cobra.Command, []string) {}})
+	}
 	for edits := 1; edits <= min(2, len(word)/3); edits++ {
 		names.SuggestionsMinimumDistance = edits
 		for _, name := range names.SuggestionsFor(word) {
