@@ -12,6 +12,7 @@ import (
 	"rollcall/internal/explain"
 	"rollcall/internal/maintenance"
 	"rollcall/internal/overview"
+	"rollcall/internal/routing"
 	"rollcall/lbsync"
 	"rollcall/lbsync/applied"
 	"rollcall/registry/backup"
@@ -79,6 +80,8 @@ func exitCode(err error) int {
 	own, hasCode := errors.AsType[*codeError](err)
 	timeout, isTimeout := errors.AsType[*applied.TimeoutError](err)
 	turn, isTurn := errors.AsType[*maintenance.TurnError](err)
+	ofRoute, isOfRoute := errors.AsType[*routing.WaitError](err)
+	_, isRouteRefused := errors.AsType[*routing.RefusedError](err)
 	ofLbsync, isOfLbsync := errors.AsType[*explain.Error](err)
 	_, isIncomplete := errors.AsType[*backup.SourceError](err)
 	_, isUnsure := errors.AsType[*overview.UnsureError](err)
@@ -87,9 +90,9 @@ func exitCode(err error) int {
 	switch {
 	case hasCode:
 		return own.code
-	case isTimeout && timeout.Unknown, isTurn && turn.Unknown, isUnsure:
+	case isTimeout && timeout.Unknown, isTurn && turn.Unknown, isOfRoute && ofRoute.Unknown, isUnsure:
 		return exitUnknown
-	case isTimeout, isTurn:
+	case isTimeout, isTurn, isOfRoute:
 		return exitTimeout
 	case errors.Is(err, enroll.ErrUnreachable):
 		return exitUnavailable
@@ -99,7 +102,7 @@ func exitCode(err error) int {
 		return exitForeign
 	case isIncomplete, isOfLbsync && !ofLbsync.Refused, client.IsUnavailable(err), client.IsOutcomeUnknown(err):
 		return exitUnavailable
-	case isRefused, isOfLbsync, client.IsLostPlace(err):
+	case isRefused, isRouteRefused, isOfLbsync, client.IsLostPlace(err):
 		return exitRefused
 	}
 	return exitFailure

@@ -26,6 +26,46 @@ func (r Registry) Read(ctx context.Context) (View, error) {
 	return r.readBalancers(ctx, routes)
 }
 
+// readNames returns a view with the routes of some names. Its cost does not depend on the number of routes.
+func (r Registry) readNames(ctx context.Context, names ...route.Name) (View, error) {
+	routes := map[string]string{}
+	for _, name := range names {
+		for _, key := range []string{name.Key(), name.HostKey()} {
+			value, found, err := r.get(ctx, key)
+			if err != nil {
+				return View{}, err
+			}
+			if found {
+				routes[key] = value
+			}
+		}
+	}
+	return r.readBalancers(ctx, routes)
+}
+
+// readMatching returns a view with the routes that match a request.
+func (r Registry) readMatching(ctx context.Context, host, path string) (View, error) {
+	var names []route.Name
+	for name := range route.Candidates(host, path) {
+		if parsed, err := route.ParseName(string(name)); err == nil && parsed == name {
+			names = append(names, name)
+		}
+	}
+	return r.readNames(ctx, names...)
+}
+
+// get returns the value of a key. A directory counts as missing.
+func (r Registry) get(ctx context.Context, key string) (value string, found bool, err error) {
+	resp, err := r.Client.Get(ctx, key, client.GetOptions{})
+	if client.IsNotFound(err) || client.IsNotDir(err) {
+		return "", false, nil
+	}
+	if err != nil {
+		return "", false, err
+	}
+	return resp.Node.Value, !resp.Node.Dir, nil
+}
+
 // readBalancers completes a view of some routes.
 func (r Registry) readBalancers(ctx context.Context, routes map[string]string) (View, error) {
 	var values [2][]string

@@ -17,6 +17,8 @@ type View struct {
 	Reports []route.Report
 	// Silent are the load balancers that take routes and do not report.
 	Silent []reports.Member
+
+	members []reports.Member // all, also those that have ended or take no routes
 }
 
 // NewView takes the values of [route.Dir] by their absolute keys, those of [route.ReportDir], and those of [reports.MemberDir].
@@ -35,14 +37,21 @@ func NewView(routes map[string]string, routeReports, members []string) (v View) 
 	}
 	for _, text := range members {
 		m, err := reports.ParseMember(text)
-		wrote := func(r route.Report) bool {
-			return m.Wrote(reports.Report{Name: r.Name, Config: r.Config, Member: r.Member})
+		if err != nil {
+			continue
 		}
-		if err == nil && m.Routes && !m.Ended && !slices.ContainsFunc(v.Reports, wrote) {
+		switch v.members = append(v.members, m); {
+		case m.Ended: // The report of a forgotten one lasts until its TTL is over.
+			v.Reports = slices.DeleteFunc(v.Reports, func(r route.Report) bool { return r.Member != "" && wrote(m, r) })
+		case m.Routes && !slices.ContainsFunc(v.Reports, func(r route.Report) bool { return wrote(m, r) }):
 			v.Silent = append(v.Silent, m)
 		}
 	}
 	return v
+}
+
+func wrote(m reports.Member, r route.Report) bool {
+	return m.Wrote(reports.Report{Name: r.Name, Config: r.Config, Member: r.Member})
 }
 
 // A Status is one route, and what the load balancers do with it.

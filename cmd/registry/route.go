@@ -1,0 +1,186 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"path"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"rollcall/internal/route"
+	"rollcall/internal/routing"
+	"rollcall/internal/settings"
+)
+
+func newRouteCommand(app *cli) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "route", Aliases: []string{"routes"},
+		SuggestFor: []string{"ingress", "canary", "publish", "expose"},
+		Short:      "Send a host name or path to a service, and shift traffic",
+		Long: `A route sends the requests for a host name, a wildcard or a path prefix to a service, or to
+two services with shares, on every load balancer that takes routes. See docs/routes.md.`,
+		Example: "  registry route set shop.example.com web --wait 30s",
+		Args:    unknownCommand,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.AddCommand(newRouteSetCommand(app), newRouteRmCommand(app), newRouteLsCommand(app))
+	return cmd
+}
+
+// routeFlags are those of the commands on routes.
+type routeFlags struct {
+	keyFlags
+	reports string
+	wait    time.Duration
+}
+
+func (f *routeFlags) addTo(cmd *cobra.Command) *cobra.Command {
+	f.register(cmd.Flags())
+	registerReports(cmd.Flags(), &f.reports)
+	cmd.ValidArgsFunction = cobra.NoFileCompletions
+	return cmd
+}
+
+func (f *routeFlags) registerWait(cmd *cobra.Command) {
+	cmd.Flags().DurationVar(&f.wait, "wait", 0, "maximum time to wait until all load balancers have the change (default no wait)")
+}
+
+func (f *routeFlags) registry(app *cli) (routing.Registry, error) {
+	c, err := f.client(app)
+	return routing.Registry{Client: c, Reports: path.Clean("/" + f.reports)}, err
+}
+
+func (f *routeFlags) operator(app *cli, cmd *cobra.Command) (routing.Operator, error) {
+	if f.wait < 0 {
+		return routing.Operator{}, &usageError{cmd: cmd, err: fmt.Errorf("--wait %v: must be positive", f.wait)}
+	}
+	registry, err := f.registry(app)
+	o := routing.Operator{Registry: registry, Wait: f.wait, Progress: app.stderr}
+	o.Done = func(c routing.Change) error {
+		if f.json {
+			return printJSON(app.stdout, c)
+		}
+		_, err := fmt.Fprintln(app.stdout, c)
+		return err
+	}
+	for _, name := range []string{"wait", "endpoints", "cacert", "cert", "key", "token-file", "report"} {
+		value := cmd.Flag(name).Value.String()
+		if name == "endpoints" {
+			value = strings.Join(f.endpoints, ",")
+		}
+		if app.origins[name].Source == settings.Flag {
+			o.Flags = append(o.Flags, "--"+name+"="+value)
+		}
+	}
+	return o, err
+}
+
+func parseRouteName(cmd *cobra.Command, arg string) (route.Name, error) {
+	name, err := route.ParseName(arg)
+	if err != nil {
+		return "", &usageError{cmd: cmd, err: fmt.Errorf("invalid route name %q: %w", arg, err)}
+	}
+	return name, nil
+}
+
+func newRouteSetCommand(app *cli) *cobra.Command {
+	var flags routeFlags
+	var force bool
+	cmd := &cobra.Command{
+		Use: "set NAME {SERVICE | A=SHARE B=SHARE}", Aliases: []string{"add", "create"},
+		Short: "Create or change a route",
+		Long: `Create or change a route, and print the command that undoes the change. NAME is a host name
+or a wildcard, with an optional path prefix. Shares are percentages of the clients.
+
+Exit code 4 means that nothing was written: no load balancer allows the route or has the
+service, or requests that are served now would get 503. With --wait, the route is written
+only once every load balancer for the domain has the service with a healthy host.
+
+Exit code 5 means that the route was written, but a load balancer does not serve it, or
+somebody else has changed it. Exit code 7 means that a load balancer does not report.`,
+		Example: `  registry route set shop.example.com web --wait 30s
+  registry route set shop.example.com/api api
+  registry route set '*.example.com' blue=90 green=10 --wait 30s`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) < 2 {
+				return &usageError{cmd: cmd, err: errors.New("name and service required, such as shop.example.com web")}
+			}
+			return nil
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			name, err := parseRouteName(cmd, args[0])
+			if err != nil {
+				return err
+			}
+			words := strings.Join(args[1:], " ")
+			target, err := route.ParseTarget(words)
+			if err != nil {
+				return &usageError{cmd: cmd, err: fmt.Errorf("invalid target %q: %w", words, err)}
+			}
+			o, err := flags.operator(app, cmd)
+			if err != nil {
+				return err
+			}
+			return o.Set(cmd.Context(), name, target, force)
+		},
+	}
+	flags.registerWait(cmd)
+	cmd.Flags().BoolVar(&force, "force", false, "write the route without checking that the load balancers can serve it")
+	return flags.addTo(cmd)
+}
+
+func newRouteRmCommand(app *cli) *cobra.Command {
+	var flags routeFlags
+	cmd := &cobra.Command{
+		Use: "rm NAME", Aliases: []string{"remove", "delete"},
+		Short: "Remove a route",
+		Long: `Remove a route, and print the command that restores it. NAME is as "registry route ls" shows
+it. Its requests then match a shorter path or a wildcard, or else the load balancer's own
+configuration. Exit code 4 means that there is no such route; 5 and 7 are as for "route set".`,
+		Example: "  registry route rm shop.example.com/api --wait 30s",
+		Args:    oneArg(`name required; run "registry route ls" for a list`),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			o, err := flags.operator(app, cmd)
+			if err != nil {
+				return err
+			}
+			if routing.IsKey(args[0]) {
+				return o.RemoveKey(cmd.Context(), args[0])
+			}
+			name, err := parseRouteName(cmd, args[0])
+			if err != nil {
+				return err
+			}
+			return o.Remove(cmd.Context(), name)
+		},
+	}
+	flags.registerWait(cmd)
+	return flags.addTo(cmd)
+}
+
+func newRouteLsCommand(app *cli) *cobra.Command {
+	var flags routeFlags
+	return flags.addTo(&cobra.Command{
+		Use: "ls", Aliases: []string{"list"},
+		Short:   "List routes, with their load balancers and problems",
+		Example: "  registry route ls",
+		Args:    keyArgs(0, 0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			registry, err := flags.registry(app)
+			if err != nil {
+				return err
+			}
+			view, err := registry.Read(cmd.Context())
+			if err != nil {
+				return err
+			}
+			view.PrintWarnings(app.stderr)
+			if flags.json {
+				return printJSON(app.stdout, append([]routing.Status{}, view.Routes()...))
+			}
+			return routing.PrintRoutes(app.stdout, view.Routes())
+		},
+	})
+}

@@ -1,0 +1,116 @@
+package routing
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"rollcall/internal/route"
+	"rollcall/internal/settings"
+)
+
+// What speaks against writing a route.
+
+const (
+	docTurnOn = "docs/routes.md#turn-routes-on"
+	docLimits = "docs/routes.md#limits"
+)
+
+// An objection is a cause with its fix. The zero value is none.
+type objection struct {
+	text string
+	// lasts is true if waiting does not help.
+	lasts bool
+}
+
+// object returns why a route should not be written now. With all, each load balancer for its domain must be ready for it.
+func (r Registry) object(ctx context.Context, v View, wanted route.Route, all bool) (objection, error) {
+	allowing := slices.DeleteFunc(slices.Clone(v.Reports), func(b route.Report) bool { return b.Limits.Check(wanted) != route.Fault{} })
+	if len(allowing) == 0 {
+		return v.nobodyAllows(wanted), nil
+	}
+	for side := range wanted.Target.Sides {
+		if !slices.ContainsFunc(allowing, func(b route.Report) bool { return b.Has(side.Service) }) {
+			return objection{text: unknownService(allowing, wanted.Name, side.Service)}, nil
+		}
+	}
+	if outage, err := r.outage(ctx, allowing, wanted); err != nil || outage != "" || !all {
+		return objection{text: outage}, err
+	}
+	return objection{text: notReady(allowing, wanted)}, nil
+}
+
+func (v View) nobodyAllows(wanted route.Route) objection {
+	var causes []string
+	for _, b := range v.Reports {
+		causes = append(causes, b.Balancer()+": "+b.Limits.Check(wanted).String())
+	}
+	for _, m := range v.Silent {
+		causes = append(causes, balancerOf(m)+": "+silence(m))
+	}
+	switch list := strings.Join(causes, "; "); {
+	case len(causes) == 0:
+		return objection{text: "no load balancer takes routes; in lbsync.yaml, add routes, and routes_map for HAProxy or routes: true for nginx (" + docTurnOn + ")"}
+	case len(v.Reports) == 0:
+		return objection{text: "no load balancer that takes routes is reporting (" + list + ")"}
+	default:
+		return objection{"no load balancer allows it (" + list + "); add a rule to routes in lbsync.yaml (" + docLimits + ")", len(v.Silent) == 0}
+	}
+}
+
+func unknownService(balancers []route.Report, name route.Name, service string) string {
+	var known []string
+	for _, b := range balancers {
+		known = append(known, b.Services...)
+	}
+	slices.Sort(known)
+	cause := fmt.Sprintf("no load balancer for %s has an HTTP service %s", name.Host(), service)
+	if near := settings.Nearest(slices.Compact(known), service); near != "" {
+		cause += " (did you mean " + near + "?)"
+	}
+	return cause + `; register a host of it, or check "registry services" and services in lbsync.yaml`
+}
+
+// outage says where requests that are served now would get 503. They may match a shorter path or a wildcard so far.
+func (r Registry) outage(ctx context.Context, balancers []route.Report, wanted route.Route) (string, error) {
+	failing := slices.DeleteFunc(slices.Clone(balancers), func(b route.Report) bool { return b.Stopped || works(b, wanted.Target) })
+	if len(failing) == 0 {
+		return "", nil
+	}
+	host, path := wanted.Name.Host(), wanted.Name.Path()
+	v, err := r.readMatching(ctx, host, path)
+	if err != nil {
+		return "", err
+	}
+	for _, b := range failing {
+		now, _ := b.Table(v.Entries).Match(host, path)
+		fault := b.Check(wanted)
+		if stays := fault.Reason == route.UnknownService && now.Name == wanted.Name; works(b, now.To) && !stays {
+			return fmt.Sprintf(`requests that %s serves now would get 503 on %s: %s; check "registry hosts %s"`, now.To, b.Balancer(), fault, fault.Detail), nil
+		}
+	}
+	return "", nil
+}
+
+// works reports whether some side of a target has a healthy host.
+func works(b route.Report, t route.Target) bool { return t.Among(b.IsHealthy) != route.Target{} }
+
+// notReady names the load balancers that could not confirm a route.
+func notReady(balancers []route.Report, wanted route.Route) string {
+	var causes []string
+	for _, b := range balancers {
+		if fault := b.Check(wanted); blocks(b, fault) {
+			causes = append(causes, b.Balancer()+": "+fault.String())
+		}
+	}
+	if len(causes) == 0 {
+		return ""
+	}
+	return "not all load balancers are ready (" + strings.Join(causes, "; ") + `); check "registry hosts" and services in lbsync.yaml`
+}
+
+// blocks reports whether a fault keeps a wait from ending. A stopped load balancer knows nothing of health.
+func blocks(b route.Report, fault route.Fault) bool {
+	return fault.Reason != "" && (!b.Stopped || fault.Reason != route.NoHealthyHost)
+}
