@@ -12,27 +12,34 @@ import (
 	"rollcall/internal/hostname"
 	"rollcall/internal/overview"
 	"rollcall/internal/roster"
+	"rollcall/internal/routing"
 	"rollcall/internal/text"
-	"rollcall/lbsync/config"
 	"rollcall/registry/client"
 )
 
 func newWhyCommand(app *cli) *cobra.Command {
-	var flags keyFlags
+	var flags routeFlags
 	cmd := &cobra.Command{
-		Use:        "why HOST",
+		Use:        "why {HOST | URL}",
 		SuggestFor: []string{"describe", "inspect", "history", "events", "logs", "explain"},
-		Short:      "Show the history of a host",
+		Short:      "Show the history of a host, or where a request goes",
 		Long: `Show when and by whom a host was registered, changed, drained or removed, when its
 heartbeats stopped, and when each load balancer started or stopped using it. All nodes are
-queried. Their recent history survives a clean restart.`,
-		Example: "  registry why fe1",
+queried. Their recent history survives a clean restart.
+
+With an http:// or https:// URL, show which route matches on each load balancer, and which
+services and hosts get the request, or why it gets 503. No request is sent.`,
+		Example: `  registry why fe1
+  registry why https://shop.example.com/api/x`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := flags.client(app)
+			registry, err := flags.registry(app)
 			if err != nil {
 				return err
 			}
-			notes, err := app.history(cmd.Context(), c, hostname.Name(args[0]))
+			if routing.IsURL(args[0]) {
+				return app.explainRequest(cmd, registry, args[0], flags.json)
+			}
+			notes, err := app.history(cmd.Context(), roster.Registry{Client: registry.Client, Root: registry.Reports}, hostname.Name(args[0]))
 			if len(notes) == 0 {
 				if err == nil {
 					err = fmt.Errorf(`no history found for %s; run "registry hosts" for a list`, text.Printable(args[0]))
@@ -48,16 +55,33 @@ queried. Their recent history survives a clean restart.`,
 			return explain.PrintNotes(app.stdout, notes)
 		},
 	}
-	return newHostCommand(app, cmd, &flags)
+	registerReports(cmd.Flags(), &flags.reports)
+	return newHostCommand(app, cmd, &flags.keyFlags)
+}
+
+func (app *cli) explainRequest(cmd *cobra.Command, registry routing.Registry, url string, asJSON bool) error {
+	request, err := routing.ParseRequest(url)
+	if err != nil {
+		return &usageError{cmd: cmd, err: err}
+	}
+	explanation, err := registry.Explain(cmd.Context(), request)
+	if err != nil {
+		return err
+	}
+	if asJSON {
+		return printJSON(app.stdout, explanation)
+	}
+	_, err = fmt.Fprintln(app.stdout, explanation)
+	return err
 }
 
 // history returns that of the host with a name. Unless exactly one host has it, the name is a top-level key or a drained machine.
-func (app *cli) history(ctx context.Context, c *client.Client, name hostname.Name) ([]client.Note, error) {
-	key, unresolved := overview.Resolve(ctx, roster.Registry{Client: c, Root: config.DefaultReport}, name)
+func (app *cli) history(ctx context.Context, registry roster.Registry, name hostname.Name) ([]client.Note, error) {
+	key, unresolved := overview.Resolve(ctx, registry, name)
 	if unresolved != nil {
 		key, _ = name.Key()
 	}
-	notes, err := c.Why(ctx, key)
+	notes, err := registry.Client.Why(ctx, key)
 	switch {
 	case unresolved == nil, errors.Is(unresolved, overview.ErrNoHost):
 	case len(notes) == 0:
