@@ -42,6 +42,8 @@ type mapOutlet struct {
 	file   *configfile.File
 	drift  time.Duration
 
+	// assumed are the backends that the file names. Until the balancer has answered, no route moves to another one.
+	assumed   map[string]bool
 	plan      *routePlan // of the latest attempt
 	text      []byte     // of its table
 	result    outcome
@@ -64,12 +66,16 @@ func (o *mapOutlet) start() (route.Table, func(), error) {
 	if o.file.Text() == nil && o.file.Err() == nil { // The balancer does not start without it.
 		_ = o.write(o.routes.Render(nil)) // The first round fails in the same way, and reports it.
 	}
-	return route.ReadComments(o.file.Text()), release, nil
+	previous := route.ReadComments(o.file.Text())
+	o.assumed = previous.Services()
+	return previous, release, nil
 }
 
 func (o *mapOutlet) backends(ctx context.Context) map[string]bool {
 	names, isNew := o.routes.Backends(ctx)
-	o.isNew = o.isNew || isNew
+	if o.isNew = o.isNew || isNew; names == nil {
+		return o.assumed
+	}
 	return names
 }
 

@@ -52,9 +52,13 @@ type router struct {
 type routePlan struct {
 	table    route.Table
 	problems []route.State
-	// What it was made from. Services and unhealthy are sorted.
-	from                *follow.RouteSnapshot
-	services, unhealthy []string
+	// What it was made from. The lists of services are sorted.
+	from                       *follow.RouteSnapshot
+	services, unhealthy, empty []string
+}
+
+func (p *routePlan) hasInputsOf(o *routePlan) bool {
+	return p.from == o.from && slices.Equal(p.services, o.services) && slices.Equal(p.unhealthy, o.unhealthy) && slices.Equal(p.empty, o.empty)
 }
 
 // An outlet brings plans to one kind of balancer. Only the router's goroutine calls it.
@@ -115,12 +119,7 @@ func (r *router) start() (release func(), err error) {
 
 // unknownServices returns those that a table sends requests to, and that the router does not have.
 func (r *router) unknownServices(table route.Table) []string {
-	unknown := map[string]bool{}
-	for _, rule := range table {
-		for side := range rule.To.Sides {
-			unknown[side.Service] = true
-		}
-	}
+	unknown := table.Services()
 	for _, s := range r.services {
 		delete(unknown, s.Name)
 	}
@@ -188,17 +187,21 @@ func (r *router) decide(ctx context.Context, working map[string]int, stopped boo
 		if !r.isHealthy(s, working) {
 			next.unhealthy = append(next.unhealthy, s.Name)
 		}
+		if slices.Contains(*r.dead.Load(), s.Name) && !s.HasLiveHost() {
+			next.empty = append(next.empty, s.Name)
+		}
 	}
 	for _, name := range r.inherited {
 		if i, _ := slices.BinarySearch(next.services, name); loaded == nil || loaded[name] {
 			next.services = slices.Insert(next.services, i, name)
 		}
 	}
-	if next.from == previous.from && slices.Equal(next.services, previous.services) && slices.Equal(next.unhealthy, previous.unhealthy) {
+	if next.hasInputsOf(previous) {
 		return previous
 	}
 	view := route.Report{Services: next.services, Unhealthy: next.unhealthy}
-	next.table, next.problems = route.Resolve(next.from.Registry, previous.table, route.Balancer{Limits: r.snapshot().Limits, Has: view.Has, IsHealthy: view.IsHealthy})
+	balancer := route.Balancer{Limits: r.snapshot().Limits, Has: view.Has, IsHealthy: view.IsHealthy, Empty: next.empty}
+	next.table, next.problems = route.Resolve(next.from.Registry, previous.table, balancer)
 	if !next.from.Known {
 		next.problems = nil
 	}
@@ -226,19 +229,20 @@ func hostsInService(s follow.Snapshot) (hosts []netip.AddrPort) {
 	return hosts
 }
 
-// probeSides finds the sides of splits of which no host accepts connections, until ctx ends.
+// probeSides finds the routed services of which no host accepts connections, until ctx ends. It probes only where that changes a route:
+// the sides of splits, and services without a live host.
 func (r *router) probeSides(ctx context.Context) {
 	for timing.Sleep(ctx, sideProbeInterval); ctx.Err() == nil; timing.Sleep(ctx, sideProbeInterval) {
-		sides := map[string]bool{}
+		inSplit := map[string]bool{} // by the routed services
 		for _, rule := range r.plan.Load().table {
-			if rule.Target.IsSplit() {
-				sides[rule.Target.First], sides[rule.Target.Second] = true, true
+			for side := range rule.Target.Sides {
+				inSplit[side.Service] = inSplit[side.Service] || rule.Target.IsSplit()
 			}
 		}
 		dead := make([]string, len(r.services))
 		var group sync.WaitGroup
 		for i, s := range r.services {
-			if !sides[s.Name] {
+			if isSide, isRouted := inSplit[s.Name]; !isRouted || !isSide && s.HasLiveHost() {
 				continue
 			}
 			group.Go(func() {

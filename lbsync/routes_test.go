@@ -1,16 +1,27 @@
 package lbsync_test
 
 import (
+	"context"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
+	"rollcall/internal/lbsyncd"
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
 	"rollcall/internal/route"
 	"rollcall/internal/route/routetest"
+	"rollcall/lbsync"
+	"rollcall/lbsync/balancers"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/drain"
+	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
 )
 
@@ -29,6 +40,41 @@ func eachRoutedSite(t *testing.T, limits string, test func(*testing.T, routedSit
 			test(t, routedSite{start(t, "lb1", n.URL(), limits), nodetest.NewClient(t, n.URL())})
 		})
 	}
+}
+
+// run runs lbsync until the test ends or stop is called.
+func (s routedSite) run(t *testing.T) (log *lbtest.Log, stop func()) {
+	t.Helper()
+	log, logger := lbtest.NewLog(t)
+	supervisor, err := lbsyncd.New(t.Context(), lbsyncd.Options{Path: s.File("lbsync.yaml"), Log: logger})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	var group sync.WaitGroup
+	group.Go(func() {
+		if err := supervisor.Run(ctx, nil); err != nil {
+			t.Error(err)
+		}
+	})
+	stop = func() { cancel(); group.Wait() }
+	t.Cleanup(stop)
+	return log, stop
+}
+
+// syncer returns one for a single round.
+func (s routedSite) syncer(t *testing.T) *lbsync.Syncer {
+	t.Helper()
+	cfg, err := balancers.Load(s.File("lbsync.yaml"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, logger := lbtest.NewLog(t)
+	syncer, err := lbsyncd.NewSyncer(t.Context(), cfg, lbsync.Options{Logger: logger})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return syncer
 }
 
 // report returns the load balancer's; zero if there is none.
@@ -86,12 +132,198 @@ func TestRoutesMatchAlike(t *testing.T) {
 		for name, target := range routes {
 			routetest.Set(t, s.client, name, target)
 		}
-		nodetest.RunLbsync(t, s.LbsyncDir)
+		s.run(t)
 		s.awaitAnswer(t, "all.test", "api=100 web=0", "")
 		for request, want := range requests {
 			if got := s.Get(t.Context(), request); got != want {
 				t.Errorf("%s: got %q, want %q", request, got, want)
 			}
 		}
+	})
+}
+
+// sides returns who answers each of 400 clients.
+func (s routedSite) sides(t *testing.T) (byClient []string, green int) {
+	t.Helper()
+	for i := range 400 {
+		byClient = append(byClient, s.GetFrom(t.Context(), fmt.Sprintf("127.1.%d.%d", i/200, 1+i%200), "a.test/"))
+		if side := byClient[i]; side == "green" {
+			green++
+		} else if side != "blue" {
+			t.Fatalf("client %d got %q", i, side)
+		}
+	}
+	return byClient, green
+}
+
+func (s routedSite) shift(t *testing.T, target string) {
+	t.Helper()
+	routetest.Set(t, s.client, "a.test", target)
+	parsed, _ := route.ParseTarget(target)
+	s.awaitAnswer(t, "a.test", parsed.String(), "")
+}
+
+func TestSharesAreTrueAndSticky(t *testing.T) {
+	t.Parallel()
+	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) {
+		s.Write(t, "lbsync.yaml", strings.Replace(s.YAML, "/services/*", "/services/*, balance: leastconn", 1))
+		routetest.AddHost(t, s.client, "blue", "one")
+		for _, name := range []string{"one", "two", "three"} {
+			routetest.AddHost(t, s.client, "green", name)
+		}
+		s.run(t)
+		var before []string
+		for _, share := range []int{0, 10, 50, 100} {
+			s.shift(t, fmt.Sprintf("green=%d blue=%d", share, 100-share))
+			now, green := s.sides(t)
+			if tolerance := min(share, 100-share, 5) * 4; green < 4*share-tolerance || green > 4*share+tolerance {
+				t.Errorf("green has %d%%, and gets %d of 400 clients", share, green)
+			}
+			for i, side := range before {
+				if side == "green" && now[i] != side {
+					t.Errorf("client %d went back at %d%%", i, share)
+				}
+			}
+			before = now
+		}
+	})
+}
+
+// switchableHost registers a host whose health check and listener can fail.
+func (s routedSite) switchableHost(t *testing.T, service string) (failCheck *atomic.Bool, server *httptest.Server) {
+	t.Helper()
+	failCheck = new(atomic.Bool)
+	server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/health" && failCheck.Load() {
+			w.WriteHeader(http.StatusInternalServerError)
+		}
+		fmt.Fprint(w, service)
+	}))
+	t.Cleanup(server.Close)
+	nodetest.Set(t, s.client, "/services/"+service+"/one", server.Listener.Addr().String())
+	return failCheck, server
+}
+
+func TestHealthySideServes(t *testing.T) {
+	t.Parallel()
+	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) {
+		routetest.AddHost(t, s.client, "blue", "one")
+		failCheck, green := s.switchableHost(t, "green")
+		s.run(t)
+		s.shift(t, "blue=0 green=100")
+		if s.Kind == "haproxy" { // Alone, green would fail open.
+			failCheck.Store(true)
+			s.awaitAnswer(t, "a.test", "blue=0 green=100", route.NoHealthyHost)
+			if _, n := s.sides(t); n > 0 {
+				t.Errorf("green fails its check, and gets %d clients", n)
+			}
+			failCheck.Store(false)
+			s.Await(t, "a.test/", "green")
+		}
+		green.Close() // It stays registered.
+		s.awaitAnswer(t, "a.test", "blue=0 green=100", route.NoHealthyHost)
+		s.sides(t)
+	})
+}
+
+func TestRouteWithoutHostsIs503(t *testing.T) {
+	t.Parallel()
+	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) {
+		routetest.AddHost(t, s.client, "web", "one")
+		_, api := s.switchableHost(t, "api")
+		routetest.Set(t, s.client, "a.test/api", "api")
+		s.run(t)
+		s.shift(t, "web")
+		nodetest.Remove(t, s.client, "/services/api/one")
+		s.awaitAnswer(t, "a.test/api", "api", "")
+		if got := s.Get(t.Context(), "a.test/api"); got != "api" {
+			t.Errorf("the last host is held and works, and a request gets %q", got)
+		}
+		api.Close()
+		s.Await(t, "a.test/api", "503")
+		routetest.AddHost(t, s.client, "api", "two")
+		s.Await(t, "a.test/api", "api")
+	})
+}
+
+func TestBadRouteCostsOnlyItself(t *testing.T) {
+	t.Parallel()
+	eachRoutedSite(t, `[{domains: ["*.test"], services: [web, api, new]}]`, func(t *testing.T, s routedSite) {
+		for _, service := range []string{"web", "api", "internal"} {
+			routetest.AddHost(t, s.client, service, "one")
+		}
+		log, _ := s.run(t)
+		s.shift(t, "web")
+		const hostile = "x\n}; include EVIL; #\"\\ $(EVIL);del map"
+		for _, key := range []string{"b.test" + hostile, "b.test:" + hostile, "A.test", "dir/b.test"} {
+			nodetest.Set(t, s.client, route.Dir+"/"+key, "api")
+		}
+		nodetest.Set(t, s.client, route.Name("a.test/api").HostKey(), "api")
+		routetest.Set(t, s.client, "other.example", "api")
+		routetest.Set(t, s.client, "c.test", "api")
+		for value, reason := range map[string]route.Reason{"api" + hostile: route.InvalidTarget, "internal": route.ServiceDenied, "new": route.UnknownService} {
+			routetest.Set(t, s.client, "a.test", value)
+			s.awaitAnswer(t, "a.test", "web", reason)
+			for request, want := range map[string]string{"a.test/": "web", "a.test/api": "web", "c.test/": "api", "b.test/": "default", "other.example/": "default"} {
+				if got := s.Get(t.Context(), request); got != want {
+					t.Errorf("%s with the value %q: got %q, want %q", request, value, got, want)
+				}
+			}
+			if !log.Has("route not applied", "route=a.test ", string(reason)) {
+				t.Errorf("the log lacks %s", reason)
+			}
+		}
+		for _, name := range []string{"routes.map", "pools.cfg", "conf.d/pools.conf"} {
+			if text, _ := os.ReadFile(s.File(name)); strings.Contains(string(text), "EVIL") {
+				t.Errorf("%s has text from the registry:\n%s", name, text)
+			}
+		}
+		routetest.Set(t, s.client, "a.test", "new")
+		routetest.AddHost(t, s.client, "new", "one")
+		s.Await(t, "a.test/", "new")
+	})
+}
+
+// lbsync starts again with a registry that is away, one that is empty, and one in which it has missed a removal.
+func TestOnlyRemovalsRemoveRoutes(t *testing.T) {
+	t.Parallel()
+	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) {
+		web := routetest.AddHost(t, s.client, "web", "one")
+		for _, name := range []route.Name{"b.test", "c.test", "d.test"} {
+			routetest.Set(t, s.client, name, "web")
+		}
+		log, stop := s.run(t)
+		s.shift(t, "web")
+		nodetest.Remove(t, s.client, route.Name("d.test").Key())
+		s.awaitAnswer(t, "d.test", "", "")
+		check := func(when string, want ...string) {
+			t.Helper()
+			for i, request := range []string{"a.test/", "b.test/", "c.test/", "d.test/"} {
+				if got := s.Get(t.Context(), request); got != want[i] {
+					t.Errorf("%s: %s gets %q, want %q", when, request, got, want[i])
+				}
+			}
+		}
+		restart := func(endpoint string) {
+			stop()
+			s.Write(t, "lbsync.yaml", nodetest.Endpoints(endpoint)+s.YAML[strings.Index(s.YAML, "\n"):])
+			log, stop = s.run(t)
+		}
+		restart("http://" + nodetest.FreeAddress(t))
+		lbtest.Eventually(t, 20*time.Second, "lbsync gives up on the registry", func() bool { return log.Has("failed to apply routes") })
+		check("without a registry", "web", "web", "web", "default")
+
+		empty, _ := nodetest.Run(t, node.Config{})
+		s.client = nodetest.NewClient(t, empty.URL())
+		nodetest.Set(t, s.client, route.Name("c.test").TombstoneKey(), "")
+		restart(empty.URL())
+		nodetest.Set(t, s.client, "/services/web/one", web.Addr)
+		s.awaitAnswer(t, "a.test", "web", route.NotInRegistry)
+		check("with an empty registry", "web", "web", "default", "default")
+
+		stop()
+		s.Daemon.Kill(t)
+		s.Start(t)
+		check("after a restart of the load balancer", "web", "web", "default", "default")
 	})
 }

@@ -25,7 +25,7 @@ func ParseName(text string) (Name, error) {
 	if strings.Contains(text, "://") {
 		return "", errors.New("write the name without a scheme, like shop.example.com/api")
 	}
-	host, path, _ := strings.Cut(strings.TrimSuffix(text, "/"), "/")
+	host, path, _ := strings.Cut(text, "/")
 	if err := checkHost(strings.TrimPrefix(strings.TrimSuffix(host, "."), wildcard)); err != nil {
 		return "", err
 	}
@@ -33,6 +33,7 @@ func ParseName(text string) (Name, error) {
 	if path == "" {
 		return Name(host), nil
 	}
+	path = strings.TrimSuffix(path, "/")
 	if err := checkPath(path); err != nil {
 		return "", err
 	}

@@ -130,6 +130,6 @@ func (r Report) Table(entries Entries) Table {
 	for i, e := range checked {
 		checked[i] = r.Limits.Apply(e)
 	}
-	table, _ := Resolve(Registry{Entries: checked}, kept, Balancer{r.Limits, r.Has, r.IsHealthy})
+	table, _ := Resolve(Registry{Entries: checked}, kept, Balancer{Limits: r.Limits, Has: r.Has, IsHealthy: r.IsHealthy})
 	return table
 }

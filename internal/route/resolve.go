@@ -1,5 +1,7 @@
 package route
 
+import "slices"
+
 // A Registry is what the registry says about routes.
 type Registry struct {
 	// Entries have the faults that [Limits.Check] finds, too.
@@ -13,6 +15,8 @@ type Balancer struct {
 	Limits Limits
 	// Has reports whether it can send HTTP requests to a service, and IsHealthy whether a host of that service works.
 	Has, IsHealthy func(service string) bool
+	// Empty are services whose servers are all dead and unregistered, where the load balancer would not answer 503 by itself.
+	Empty []string
 }
 
 // A State is what a load balancer does with a name.
@@ -92,7 +96,7 @@ func (b Balancer) choose(e Entry, before Route) (Route, Fault) {
 
 // effective returns where the requests for a target go. If no side is healthy, the shares stay: the load balancer may know better.
 func (b Balancer) effective(t Target) Target {
-	if t = t.Among(b.Has); t.IsSplit() {
+	if t = t.Among(func(service string) bool { return b.Has(service) && !slices.Contains(b.Empty, service) }); t.IsSplit() {
 		if healthy := t.Among(b.IsHealthy); healthy != (Target{}) {
 			return healthy
 		}

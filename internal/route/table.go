@@ -37,6 +37,17 @@ func (t Table) Match(host, path string) (Rule, bool) {
 	return Rule{}, false
 }
 
+// Services returns those that get requests.
+func (t Table) Services() map[string]bool {
+	all := map[string]bool{}
+	for _, r := range t {
+		for side := range r.To.Sides {
+			all[side.Service] = true
+		}
+	}
+	return all
+}
+
 // The file that a load balancer reads is also lbsync's memory of its routes: they stand in it as comments. So the two cannot differ after a
 // crash.
 const (

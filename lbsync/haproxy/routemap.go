@@ -20,14 +20,16 @@ const (
 	Unavailable = "rollcall.unavailable"
 )
 
-// routeRules choose a side for each request, so they need no lbsync when all hosts of one fail. They never name a backend that HAProxy
-// lacks: then it would use the default backend, which is another application.
+// routeRules choose a side for each request, so they need no lbsync when all hosts of one fail. Shares decide also if neither side has
+// a server, since an old worker of HAProxy 2.6 counts none. The rules never name a backend that HAProxy lacks: then it would use the
+// default backend, which is another application.
 const routeRules = `http-request set-var-fmt(txn.rc_key) %[req.fhdr(host),lower,field(1,:/),rtrim(.)]%[path]/
 http-request set-var(txn.rc_route) var(txn.rc_key),map_beg(MAP)
 http-request set-var(txn.rc_route,ifnotset) var(txn.rc_key),regsub(^[^./]+,*),map_beg(MAP)
 http-request set-var(txn.rc_client) src,crc32(1),mod(100)
-use_backend %[var(txn.rc_route),field(1,:)] if { var(txn.rc_route),field(2,:),sub(txn.rc_client) gt 0 } { var(txn.rc_route),field(1,:),nbsrv gt 0 }
-use_backend %[var(txn.rc_route),field(3,:)] if { var(txn.rc_route),field(3,:),nbsrv gt 0 }
+use_backend %[var(txn.rc_route),field(1,:)] if { var(txn.rc_route),field(1,:),nbsrv gt 0 } !{ var(txn.rc_route),field(3,:),nbsrv gt 0 }
+use_backend %[var(txn.rc_route),field(3,:)] if { var(txn.rc_route),field(3,:),nbsrv gt 0 } !{ var(txn.rc_route),field(1,:),nbsrv gt 0 }
+use_backend %[var(txn.rc_route),field(3,:)] if { var(txn.rc_route),field(3,:),nbsrv -m found } { var(txn.rc_route),field(2,:),sub(txn.rc_client) le 0 }
 use_backend %[var(txn.rc_route),field(1,:)] if { var(txn.rc_route),field(1,:),nbsrv -m found }
 use_backend ` + Unavailable + ` if { var(txn.rc_route) -m found }`
 

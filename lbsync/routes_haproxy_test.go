@@ -1,0 +1,183 @@
+package lbsync_test
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"rollcall/internal/node"
+	"rollcall/internal/node/nodetest"
+	"rollcall/internal/route"
+	"rollcall/internal/route/routetest"
+	"rollcall/lbsync"
+	"rollcall/lbsync/lbtest"
+)
+
+func newRoutedHAProxy(t *testing.T, services ...string) routedSite {
+	t.Helper()
+	n, _ := nodetest.Run(t, node.Config{})
+	s := routedSite{routetest.HAProxy(t, "lb1", n.URL(), routetest.AllowAll), nodetest.NewClient(t, n.URL())}
+	for _, service := range services {
+		routetest.AddHost(t, s.client, service, "one")
+	}
+	return s
+}
+
+// command sends one to a socket of HAProxy, and returns the reply.
+func (s routedSite) command(t *testing.T, socket, command string) string {
+	t.Helper()
+	conn, err := new(net.Dialer).DialContext(t.Context(), "unix", s.File(socket))
+	if err != nil {
+		return err.Error()
+	}
+	defer conn.Close()
+	fmt.Fprintln(conn, command)
+	_ = conn.(*net.UnixConn).CloseWrite() // The reply shows a failure.
+	reply, _ := io.ReadAll(conn)
+	return string(reply)
+}
+
+func (s routedSite) worker(t *testing.T) string {
+	t.Helper()
+	_, rest, _ := strings.Cut(s.command(t, "admin.sock", "show info"), "\nPid: ")
+	pid, _, _ := strings.Cut(rest, "\n")
+	return pid
+}
+
+// keptConnection returns an idle connection to the serving worker.
+func (s routedSite) keptConnection(t *testing.T) *http.Transport {
+	t.Helper()
+	kept := &http.Transport{}
+	t.Cleanup(kept.CloseIdleConnections)
+	s.GetWith(t.Context(), kept, "a.test/")
+	return kept
+}
+
+func TestManyRoutesNeedNoReload(t *testing.T) {
+	t.Parallel()
+	s := newRoutedHAProxy(t, "blue", "green")
+	s.run(t)
+	s.shift(t, "blue")
+	worker, long := s.worker(t), strings.Repeat("x", 200)
+	name := func(i int) route.Name { return route.Name(fmt.Sprintf("h%d.test/%s", i, long)) }
+	for i := range 300 {
+		routetest.Set(t, s.client, name(i), "green")
+	}
+	s.shift(t, "green")
+	s.command(t, "admin.sock", "clear map "+s.File("routes.map")+"; add map "+s.File("routes.map")+" stray.test/ blue")
+	s.Await(t, "stray.test/", routetest.Default)
+	for i := range 300 {
+		if got := s.Get(t.Context(), string(name(i))); got != "green" {
+			t.Fatalf("route %d after the repair: got %q", i, got)
+		}
+	}
+	if s.worker(t) != worker {
+		t.Error("HAProxy was reloaded")
+	}
+}
+
+func TestOldWorkersFollowRoutes(t *testing.T) {
+	t.Parallel()
+	s := newRoutedHAProxy(t, "blue", "green")
+	s.run(t)
+	s.shift(t, "blue")
+	first, second, third, worker := s.keptConnection(t), s.keptConnection(t), s.keptConnection(t), s.worker(t)
+	routetest.AddHost(t, s.client, "new", "one")
+	lbtest.Eventually(t, 20*time.Second, "a reload", func() bool { now := s.worker(t); return now != worker && now != "" })
+	want := func(kept *http.Transport, service string) {
+		t.Helper()
+		if got := s.GetWith(t.Context(), kept, "a.test/"); got != service {
+			t.Errorf("a connection to the old worker gets %q, want %q", got, service)
+		}
+	}
+	s.shift(t, "blue=0 green=100")
+	want(first, "green")
+
+	routetest.Set(t, s.client, "a.test", "new") // The old worker has no such backend.
+	s.awaitAnswer(t, "a.test", "new", route.OldWorkers)
+	want(second, "green")
+	routetest.Set(t, s.client, "b.test", "blue")
+	s.awaitAnswer(t, "b.test", "blue", "")
+	want(third, "green")
+	s.awaitAnswer(t, "a.test", "new", "")
+}
+
+func TestRoutesWithoutRulesAreReported(t *testing.T) {
+	t.Parallel()
+	s := newRoutedHAProxy(t, "web")
+	s.Write(t, "lbsync.yaml", strings.Replace(s.YAML, "routes.map", "other.map", 1))
+	routetest.Set(t, s.client, "a.test", "web")
+	nodetest.Set(t, s.client, route.Name("a.test").QuestionKey("id"), "")
+	s.run(t)
+	lbtest.Eventually(t, 20*time.Second, "the report names the cause", func() bool { return strings.Contains(s.report(t).Error, "add the route rules") })
+	if answers := s.report(t).Answers; len(answers) > 0 {
+		t.Errorf("answers: %v", answers)
+	}
+}
+
+func TestForeignMapIsNotReplaced(t *testing.T) {
+	t.Parallel()
+	s := newRoutedHAProxy(t, "web")
+	s.Write(t, "routes.map", "mine.test/ own.app\n")
+	err := s.syncer(t).Once(t.Context())
+	if text, _ := os.ReadFile(s.File("routes.map")); !errors.Is(err, lbsync.ErrForeign) || string(text) != "mine.test/ own.app\n" {
+		t.Errorf("error %v, and the file is %q", err, text)
+	}
+}
+
+// Without its state, lbsync knows no service of /services/* at first.
+func TestRoutesServeWhileServicesAreUnknown(t *testing.T) {
+	t.Parallel()
+	s := newRoutedHAProxy(t, "web")
+	_, stop := s.run(t)
+	s.shift(t, "web")
+	stop()
+	if err := os.RemoveAll(s.File("state")); err != nil {
+		t.Fatal(err)
+	}
+	nodetest.Remove(t, s.client, "/services/web/one")
+	s.run(t)
+	s.awaitAnswer(t, "a.test", "web", "")
+	if got := s.Get(t.Context(), "a.test/"); got != "web" {
+		t.Errorf("got %q", got)
+	}
+}
+
+// While HAProxy does not answer, nobody knows whether it has the backend of a new service.
+func TestRouteWaitsForItsBackend(t *testing.T) {
+	t.Parallel()
+	s := newRoutedHAProxy(t, "blue")
+	_, stop := s.run(t)
+	s.shift(t, "blue")
+	stop()
+	s.Write(t, "lbsync.yaml", strings.ReplaceAll(s.YAML, ".sock\n", ".gone\n"))
+	routetest.AddHost(t, s.client, "green", "one")
+	routetest.Set(t, s.client, "a.test", "green")
+	s.run(t)
+	lbtest.Eventually(t, 20*time.Second, "the report has an error", func() bool { return s.report(t).Error != "" })
+	s.Has(t, "routes.map", "a.test/ blue\n")
+}
+
+func TestOnceAppliesRoutes(t *testing.T) {
+	t.Parallel()
+	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) {
+		routetest.AddHost(t, s.client, "web", "one")
+		routetest.Set(t, s.client, "a.test", "web")
+		previews, err := s.syncer(t).DryRun(t.Context())
+		if err != nil || !strings.Contains(string(previews[len(previews)-1].After), "# route a.test web\n") || s.Get(t.Context(), "a.test/") != routetest.Default {
+			t.Errorf("dry run: %v", err)
+		}
+		if err := s.syncer(t).Once(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if got := s.Get(t.Context(), "a.test/"); got != "web" {
+			t.Errorf("got %q", got)
+		}
+	})
+}
