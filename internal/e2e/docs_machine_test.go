@@ -141,7 +141,7 @@ func (m *machine) report() {
 	if !m.t.Failed() {
 		return
 	}
-	args := append(m.enter(), "journalctl", "--no-pager", "--output=cat", "--lines=40", "--unit=rollcall-*", "--unit=haproxy", "--unit=nginx")
+	args := append(m.enter(), "journalctl", "--no-pager", "--output=cat", "--lines=40", "--unit=rollcall-*", "--unit=haproxy", "--unit=nginx", "--unit=https@*")
 	text, err := exec.Command(args[0], args[1:]...).CombinedOutput()
 	console, _ := os.ReadFile(m.home + ".console") // As much as there is.
 	m.t.Logf("%s logged (%v):\n%s\nits console:\n%s", m.name, err, text, console[max(0, len(console)-2000):])
