@@ -43,6 +43,12 @@ state_dir: /var/lib/rollcall/lbsync
 #   relist: 60s                           # interval for rereading all entries
 #   drift: 5s                             # interval for checking the load balancers for drift
 
+# Which services can be published at which domains; see docs/routes.md. Default: routes are ignored.
+# routes:
+#   - domains: ["*.example.com"]
+#     services: [frontends]
+#     from_hosts: false                   # let its hosts create missing routes
+
 # One pool per service. The port applies to values without one.
 services:
   frontends:
@@ -84,6 +90,7 @@ haproxy:
     # template: /etc/rollcall/haproxy.cfg.tmpl
     runtime_socket: /run/haproxy/admin.sock   # apply host changes without a reload
     master_socket: /run/haproxy-master.sock   # used for reloads; makes "reload" optional
+    # routes_map: /etc/haproxy/routes.map # map file for routes
     # zone: eu-1a                         # hosts of other zones become backups
     # reloads: {min_gap: 1s, per_minute: 60, jitter: 100ms}
     check: [haproxy, -c, -f, /etc/haproxy/haproxy.cfg, -f, "{file}"]
@@ -95,6 +102,7 @@ nginx:
     services: [frontends]
     # template: /etc/rollcall/nginx.conf.tmpl
     verify: 127.0.0.1:8999                # where nginx reports the loaded version of this file
+    # routes: true                        # define $rollcall_route
     # zone: eu-1a
     # reloads: {min_gap: 400ms, per_minute: 100, jitter: 100ms}
     check: [nginx, -t]

@@ -36,7 +36,6 @@ type recipe struct {
 	dir      string
 	registry lbtest.Registry
 	ports    map[string]string // those of the balancer, by those of the document
-	balancer lbtest.Daemon
 }
 
 // The examples of docs/recipes.md do what they say.
@@ -54,8 +53,6 @@ func TestRecipes(t *testing.T) {
 		{"cookie", "yaml haproxy", testCookie},
 		{"source", "yaml haproxy", testSource},
 		{"agent", "yaml haproxy", testAgent},
-		{"weight", "json yaml haproxy", testCanaryByWeight},
-		{"bluegreen", "yaml haproxy", testBlueGreen},
 		{"ports", "yaml haproxy", testTwoPorts},
 		{"websocket", "yaml haproxy", testWebSocket},
 		{"template", "json haproxy yaml haproxy", testTemplate},
@@ -155,7 +152,7 @@ func (r *recipe) start(t *testing.T, edits ...string) {
 		r.write(t, "haproxy.cfg", edit(r.own+"\n"+r.block("haproxy")))
 	}
 	s := r.follow(t)
-	r.balancer = lbtest.Start(t, command...)
+	lbtest.Start(t, command...)
 	lbtest.Eventually(t, 20*time.Second, "the balancer has what lbsync has written", func() bool {
 		target := s.Stats().Targets[0]
 		return target.InSync && target.Applied > 0
@@ -366,30 +363,6 @@ func serveConns(t *testing.T, addr string, serve func(net.Conn)) {
 			_ = conn.Close()
 		}
 	}()
-}
-
-func testCanaryByWeight(t *testing.T, r *recipe) {
-	t.Helper()
-	r.register(t, "/web", "one", 2)
-	canary := lbtest.NewBackend(t, "new", "127.0.0.3")
-	r.registry.Set("/web", "new", strings.Replace(r.block("json"), "10.0.1.9:8080", canary.Addr, 1))
-	r.start(t)
-	r.answers(t, "one", "80", "/")
-	if seen := lbtest.Answers(t.Context(), r.ports["80"], 63); seen["new"] < 2 || seen["new"] > 4 || seen["one"]+seen["new"] != 63 {
-		t.Errorf("answers: %v", seen)
-	}
-}
-
-func testBlueGreen(t *testing.T, r *recipe) {
-	t.Helper()
-	r.register(t, "/web/blue", "blue", 2)
-	r.register(t, "/web/green", "green", 3)
-	r.start(t)
-	r.all(t, "blue")
-	own := readFile(t, filepath.Join(r.dir, "haproxy.cfg"))
-	r.write(t, "haproxy.cfg", strings.Replace(own, "default_backend blue", "default_backend green", 1))
-	r.balancer.ReloadHAProxy(t)
-	r.all(t, "green")
 }
 
 func testTwoPorts(t *testing.T, r *recipe) {

@@ -151,7 +151,7 @@ func TestSchemaTakesWhatIsRight(t *testing.T) {
 		t.Errorf("the example begins with %q", line)
 	}
 	for name, text := range map[string]string{
-		"example": string(example), "issue": issueExample, "full": full, "valid": valid,
+		"example": string(example), "issue": issueExample, "full": full, "routed": routed, "valid": valid,
 		"nothing protected": strings.Replace(issueExample, "15%", "100%", 1),
 	} {
 		if err := validate(t, text); err != nil {
@@ -164,12 +164,12 @@ func TestSchemaTakesWhatIsRight(t *testing.T) {
 var beyondSchema = []string{
 	"overlap", "twice", "duplicate service", "duplicate fallback", "two targets", "must not be shorter", "entry rejected", "fallback server must be an IP address", "unknown service",
 	"endpoint must be a URL", "template must not be", "already defined", "more than one YAML document", "endpoints needs",
-	"status: 299-200", "must end in /*", "would start a new section",
+	"status: 299-200", "must end in /*", "would start a new section", "needs routes at the top",
 }
 
 // What the program refuses the schema refuses as well, as far as a schema can.
 func TestSchemaRefusesWhatIsWrong(t *testing.T) {
-	for _, tt := range slices.Concat(keyFaults, configFaults) {
+	for _, tt := range slices.Concat(keyFaults, configFaults, routeFaults) {
 		if slices.ContainsFunc(beyondSchema, func(s string) bool { return strings.Contains(tt.new+tt.want, s) }) || tt.name == "syntax" {
 			continue
 		}
