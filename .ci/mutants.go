@@ -121,6 +121,7 @@ func main() {
 		{initMutants, initTests},
 		{churnMutants, churnTests},
 		{joinMutants, joinTests},
+		{routeMutants, routeTests},
 	} {
 		for _, m := range group.mutants {
 			if strings.Contains(m.name, only) {

@@ -1,0 +1,25 @@
+//go:build ignore
+
+package main
+
+// routeMutants break the limits of routes, their way to the load balancers, and the evidence of waits.
+var routeMutants = []mutant{
+	{"routes: a general rule gives a host a reserved name", "internal/route/limits.go", "best, hostMay = rank, false", "best = rank"},
+	{"routes: a host gets a path of any site", "internal/route/limits.go", " && isClaimable(domain, r.Name)", ""},
+	{"routes: an empty registry removes them", "internal/route/resolve.go", "if from.Removed[r.Name] ||", "if true ||"},
+	{"routes: a host replaces a lost route", "internal/route/resolve.go", `case e.FromHost && before.Name != "" && !before.FromHost:`, "case false:"},
+	{"routes: sides keep the operator's order", "internal/route/target.go", "case first.Service > second.Service:", "case false:"},
+	{"routes: a missed deletion is a loss", "lbsync/follow/routes.go", "len(missing) > 0 {", "len(missing) < 0 {"},
+	{"routes: a side that fails open keeps its share", "lbsync/router.go", "return working[s.Name] > 0", "return true"},
+	{"routes: a route moves before its backend is seen", "lbsync/outlets.go", "return o.assumed", "return nil"},
+	{"routes: the map file is not written", "lbsync/outlets.go", "writeErr := o.write(o.text)", "var writeErr error"},
+	{"routes: old workers keep theirs", "lbsync/haproxy/routesync.go", "isBehind = m.syncOld(ctx, table)", ""},
+	{"routes: an old worker gets a backend that it lacks", "lbsync/haproxy/routesync.go", "canServe != nil && !canServe(c.to)", "false"},
+	{"routes: /api matches /apix in nginx", "lbsync/nginx/routes.go", `(?:[/?]|$)" %s;`, `" %s;`},
+	{"routes: a long name fails nginx", "lbsync/nginx/routes.go", "maxHashKey = 46", "maxHashKey = 47"},
+}
+
+var routeTests = [][]string{
+	{"./internal/route"},
+	{"./lbsync/follow", "./lbsync", "-failfast", "-run", "Route|TestShares|TestHealthySide"},
+}
