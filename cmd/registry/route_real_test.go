@@ -91,7 +91,7 @@ func TestRouteWaitNeedsEveryLbsync(t *testing.T) {
 	f.want("route set shop.test blue --wait 30s", 0)
 	f.want("route set other.test green --wait 30s", 0)
 	f.lbsyncs[1].Stop(t, syscall.SIGKILL)
-	f.want("route set shop.test green --wait 1s", exitTimeout, "lb2 pools.conf: its lbsync has not confirmed", "To undo: registry route set shop.test blue")
+	f.want("route set shop.test green --wait 2s", exitTimeout, "lb2 pools.conf: its lbsync has not confirmed", "To undo: registry route set shop.test blue")
 	if got := f.balancers[1].Get(t.Context(), "shop.test/"); got != "blue" {
 		t.Errorf("nginx answers %q without its lbsync", got)
 	}

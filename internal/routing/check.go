@@ -15,6 +15,8 @@ import (
 const (
 	docTurnOn = "docs/routes.md#turn-routes-on"
 	docLimits = "docs/routes.md#limits"
+
+	howToTurnOn = `in lbsync.yaml, add "routes", and "routes_map" for HAProxy or "routes: true" for nginx (` + docTurnOn + ")"
 )
 
 // An objection is a cause with its fix. The zero value is none.
@@ -51,7 +53,7 @@ func (v View) nobodyAllows(wanted route.Route) objection {
 	}
 	switch list := strings.Join(causes, "; "); {
 	case len(causes) == 0:
-		return objection{text: "no load balancer takes routes; in lbsync.yaml, add routes, and routes_map for HAProxy or routes: true for nginx (" + docTurnOn + ")"}
+		return objection{text: "no load balancer takes routes; " + howToTurnOn}
 	case len(v.Reports) == 0:
 		return objection{text: "no load balancer that takes routes is reporting (" + list + ")"}
 	default:

@@ -121,14 +121,11 @@ func (w *waiter) awaitReady(ctx context.Context, force bool) (v View, err error)
 			}
 		}
 		v, o = next, found
-		if o.text == "" || o.lasts || w.Wait == 0 {
-			return true, nil
-		}
-		w.printOnce("Waiting to set the route: " + o.text)
-		return false, nil
+		return o.text == "" || o.lasts || w.Wait == 0, nil
 	}
 	done, err := check(ctx)
 	if err == nil && !done {
+		w.printf("Waiting to set the route: %s", o.text)
 		err = w.repeat(ctx, check)
 	}
 	if err == nil && o.text != "" {
