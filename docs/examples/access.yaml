@@ -24,6 +24,7 @@ rules:
   - role: host
     certificate: "{instance}.frontends.example"
     keys: ["/frontends/{instance}"]
+    routes: true                    # may create missing routes to frontends
 
   - role: balancer                  # reads; lbsync writes its own reports
     certificate: "lb*.example"

@@ -55,6 +55,8 @@ type Options struct {
 	KeysDir string
 	// Secret are the directories that only callers with "secrets: true" may read.
 	Secret []registry.Key
+	// HostRoutes returns how many routes hosts have created. Default: their number has no limit.
+	HostRoutes func() int
 	// Log gets warnings. It gets no token.
 	Log *slog.Logger
 }
@@ -133,6 +135,7 @@ func (c *Control) parse(text string, former map[string]*issuer) (*ruleset, error
 	if err != nil {
 		return nil, err
 	}
+	file.hostRoutes = c.opts.HostRoutes
 	rules := &ruleset{file: file, tokens: map[digest]*caller{}, issuers: map[string]*issuer{}}
 	for name, hash := range file.Tokens {
 		var d digest

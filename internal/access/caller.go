@@ -11,6 +11,7 @@ import (
 	"rollcall/internal/enroll"
 	"rollcall/internal/ownaddr"
 	"rollcall/internal/pki"
+	"rollcall/internal/route"
 	"rollcall/lbsync/pool"
 	"rollcall/registry"
 	"rollcall/registry/httpapi"
@@ -36,6 +37,8 @@ type caller struct {
 	hidden   []registry.Key // what a caller without the right to secrets can neither read nor write
 	roles    []string
 	patterns []writeRule
+
+	routeServices []string // patterns for the services that it may create routes to
 }
 
 // writeRule is a key pattern of a rule with the caller's name in it.
@@ -67,6 +70,9 @@ func callerOf(id *identity, rules *rulesFile, secret []registry.Key) *caller {
 		for _, key := range r.Keys {
 			for _, pattern := range id.keysOf(key, instance) {
 				c.patterns = append(c.patterns, writeRule{pattern, r.OwnAddress})
+				if r.Routes && !strings.HasPrefix(pattern, "/_") { // Hidden directories hold no entries.
+					c.routeServices = append(c.routeServices, servicePattern(pattern))
+				}
 			}
 		}
 	}
@@ -148,7 +154,7 @@ func (c *caller) MayWrite(w httpapi.Write) error {
 	}
 	var why error
 	for _, p := range c.patterns {
-		if ok, err := path.Match(p.pattern, string(w.Key)); !ok || err != nil {
+		if ok, err := path.Match(p.pattern, string(w.Key)); !ok || err != nil || !p.reaches(w.Key) {
 			continue
 		}
 		if w.OfDirectory {
@@ -162,6 +168,9 @@ func (c *caller) MayWrite(w httpapi.Write) error {
 	}
 	if why != nil {
 		return why
+	}
+	if w.Key.IsBelow(route.HostsDir) {
+		return c.mayClaim(w)
 	}
 	return c.refusal("writing "+string(w.Key), "a rule whose keys match it, or the role "+roleAdmin)
 }

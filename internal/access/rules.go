@@ -38,7 +38,8 @@ type rulesFile struct {
 	// Rules say who may do what. What no rule allows is refused.
 	Rules []rule `yaml:"rules"`
 
-	unset []yamlfile.Unset
+	unset      []yamlfile.Unset
+	hostRoutes func() int // see [Options]
 }
 
 // rule gives a role to the callers that it matches: by certificate, token or issuer.
@@ -56,6 +57,8 @@ type rule struct {
 	Keys []string `yaml:"keys"`
 	// OwnAddress demands that the value of an entry is an address of the caller's.
 	OwnAddress bool `yaml:"own_address"`
+	// Routes lets a host create missing routes to the services that Keys are in.
+	Routes bool `yaml:"routes"`
 	// Secrets allows to read what is below --secret-prefix, and to write it where Keys match.
 	Secrets bool `yaml:"secrets"`
 }
@@ -162,6 +165,8 @@ func (r *rule) completeRole() error {
 		return fmt.Errorf("keys are only valid for the roles %s and %s", roleHost, roleBalancer)
 	case r.Role != roleHost && r.OwnAddress:
 		return fmt.Errorf("own_address is only valid for the role %s", roleHost)
+	case r.Role != roleHost && r.Routes:
+		return fmt.Errorf("routes is only valid for the role %s", roleHost)
 	}
 	for _, key := range r.Keys {
 		if _, err := path.Match(key, ""); err != nil || !strings.HasPrefix(key, "/") || path.Clean(key) != key || strings.Contains(key, `\`) {

@@ -38,6 +38,7 @@ func (n *Node) openAccess() error {
 	}
 	if n.cfg.Access != "" {
 		options := access.Options{Rules: n.cfg.Access, Secret: secret, Log: n.log}
+		options.HostRoutes = func() int { return access.CountHostRoutes(n.store) }
 		if n.cfg.DataDir != "" {
 			options.KeysDir = filepath.Join(n.cfg.DataDir, "issuers")
 		}

@@ -40,6 +40,8 @@ type Write struct {
 	KeepsValue bool
 	// OfDirectory is for a change that could reach what is below the key.
 	OfDirectory bool
+	// CreatesOnly is for a PUT that can only create a missing file, without a TTL.
+	CreatesOnly bool
 	// From is the address that the request comes from.
 	From netip.Addr
 }
@@ -123,6 +125,7 @@ func (a *api) permits(caller Caller, r *http.Request, key registry.Key, p params
 			found, err := a.store.Get(key, registry.GetOptions{})
 			w.OfDirectory = err == nil && found.IsDir()
 		}
+		w.CreatesOnly = p.exist == registry.MustNotExist && p.ttl == 0 && !p.refresh && !w.OfDirectory
 	case http.MethodPost:
 		w.Key = key.Child("00000000000000000000") // its name is not known yet
 	case http.MethodDelete:
