@@ -115,6 +115,8 @@ func (f *registerFlags) newHost(log *slog.Logger) (*agent.Host, error) {
 	switch {
 	case f.hook != "" && f.Cloud == "":
 		return nil, errors.New("--lifecycle-hook requires --cloud")
+	case len(f.Routes) > 0 && f.Key == "":
+		return nil, errors.New("--route requires --key; with --dir put route in the service's file, with --docker use the label rollcall.route")
 	case f.identity != "" && f.TokenFile != "":
 		return nil, errors.New("--identity and --token-file are mutually exclusive")
 	}
@@ -144,6 +146,7 @@ func registerService(flags *pflag.FlagSet, s *agent.Settings) {
 	flags.StringSliceVar(&s.Endpoints, "endpoints", s.Endpoints, usageEndpoints)
 	flags.StringVar(&s.Key, "key", s.Key, "key of the host, such as /web/{hostname}")
 	flags.StringVar(&s.Value, "value", s.Value, "an address such as {ip}:8080, or JSON")
+	flags.StringSliceVar(&s.Routes, "route", s.Routes, "routes to create for this service if they are missing, such as shop.example.com/api")
 	flags.StringVar(&s.Interface, "interface", s.Interface, "network interface for {ip} (default that of the route to the registry)")
 	flags.DurationVar(&s.TTL, "ttl", s.TTL, "time until a dead host expires; three heartbeats are sent per TTL")
 	flags.StringVar(&s.Check.Target, "check", s.Check.Target, "health check")

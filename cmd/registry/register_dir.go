@@ -84,7 +84,7 @@ func (f *registerFlags) files(log *slog.Logger) ([]string, error) {
 
 func (f *registerFlags) loadFile(path string) (agent.Settings, error) {
 	s := f.givenSettings()
-	s.Key, s.Value, s.Endpoints = "", "", slices.Clone(s.Endpoints)
+	s.Key, s.Value, s.Routes, s.Endpoints = "", "", nil, slices.Clone(s.Endpoints)
 	text, err := yamlfile.Read(path)
 	if err != nil {
 		return s, err

@@ -29,7 +29,7 @@ func TestRegisterSettings(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	write("web.yaml", "key: /web/fe1\nvalue: 10.0.1.1:80\nendpoints: [http://10.0.0.2:4001]\ncheck: tcp://127.0.0.1:80\nttl: 1m\n")
+	write("web.yaml", "key: /web/fe1\nvalue: 10.0.1.1:80\nendpoints: [http://10.0.0.2:4001]\ncheck: tcp://127.0.0.1:80\nttl: 1m\nroute: [a.test, a.test/api]\n")
 	write("api.yml", "key: /api/fe1\nvalue: 10.0.1.1:81\n")
 	f := registerFlags{Settings: agent.Defaults()}
 	f.dir, f.Endpoints, f.Check.Rise, f.identity = dir, []string{"http://10.0.0.1:4001"}, 5, "file:/run/token"
@@ -47,6 +47,9 @@ func TestRegisterSettings(t *testing.T) {
 	}
 	if web.Key != "/web/fe1" || web.Endpoints[0] != "http://10.0.0.2:4001" || web.Check.Target != "tcp://127.0.0.1:80" || web.TTL != time.Minute {
 		t.Errorf("%+v", web)
+	}
+	if len(web.Routes) != 2 || api.Routes != nil {
+		t.Errorf("routes: %q and %q", web.Routes, api.Routes)
 	}
 	write("api.yml", "key: /api/fe1\nvalue: 10.0.1.1:81\nport: 8\n")
 	write("a.yaml", "key: /web/fe1\nvalue: 10.0.9.9:80\n")
@@ -78,6 +81,8 @@ func TestRegisterSettings(t *testing.T) {
 		"--key=/a/b --value=10.0.1.1 x -- y": `unexpected argument "x"`,
 		"":                                   "--key is required",
 		"--key=/a/{zone} --value=10.0.1.1":   "{zone} is only available in AWS, GCP and Azure, with --cloud",
+		"--route=a.test":                     "--route requires --key",
+		"--key=/a/b --value=::1 --route=a:1": `invalid route "a:1": the host name must not have a port`,
 		"--cloud=ibm":                        "--cloud ibm: must be aws, gcp, azure or auto",
 		"--lifecycle-hook=drain":             "--lifecycle-hook requires --cloud",
 		"--identity=azure":                   "--identity must be file:PATH, aws or gcp, or auto on a machine in AWS or GCP",

@@ -18,6 +18,7 @@ import (
 
 	"rollcall/internal/faults"
 	"rollcall/internal/ownaddr"
+	"rollcall/internal/routing"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
@@ -45,6 +46,8 @@ type Settings struct {
 	// DrainTimeout is how long the end may wait for the balancers.
 	DrainTimeout time.Duration
 	Reports      string // Directory of the balancers' reports.
+	// Routes are names such as shop.example.com/api. Those without a route get one to this service.
+	Routes []string
 	// OutlivesAgent leaves the entry to its TTL when the agent ends, so that the agent can restart.
 	OutlivesAgent bool
 	// ResumesSince, unless zero, is the start of a container whose health is unknown. The service then only continues an entry that is up, and
@@ -74,6 +77,9 @@ func (s *Settings) Validate() error {
 	}
 	if err := s.Check.validate(); err != nil {
 		return err
+	}
+	if _, err := routing.ParseClaims(s.Routes); err != nil {
+		return fmt.Errorf("--route: %w", err)
 	}
 	return s.validateEntry()
 }
@@ -199,19 +205,21 @@ func (s *Service) runEntry(ctx, patience context.Context) (again bool) {
 	if s.state == "" && !s.begin(ctx, patience, states) {
 		return false
 	}
-	replaced := make(chan string, 1)
-	r, err := s.newRegistration(replaced)
+	replaced, routes := make(chan string, 1), newClaimer()
+	r, err := s.newRegistration(replaced, routes)
 	if err != nil { // Validate has checked the same.
 		s.logger().ErrorContext(ctx, "failed to register", "error", err)
 		return false
 	}
 	stop := s.keepAlive(ctx, r)
 	defer stop()
+	defer s.claimRoutes(ctx, routes)()
 	tick := time.NewTicker(s.TTL / 3)
 	defer tick.Stop()
 	for ctx.Err() == nil {
 		select {
 		case s.state = <-states:
+			routes.noteValue(s.entry.in(s.state))
 			r.SetValue(s.entry.in(s.state))
 		case value := <-replaced:
 			if s.yieldsTo(ctx, value) {
@@ -255,10 +263,12 @@ func (s *Service) begin(ctx, patience context.Context, states <-chan pool.State)
 }
 
 // newRegistration returns that of the entry. The channel gets values of others that its heartbeats replace.
-func (s *Service) newRegistration(replaced chan<- string) (*client.Registration, error) {
+func (s *Service) newRegistration(replaced chan<- string, routes *claimer) (*client.Registration, error) {
+	routes.noteValue(s.entry.in(s.state))
 	return s.client.NewRegistration(s.entry.key, s.entry.in(s.state), client.RegisterOptions{
 		TTL:         s.TTL,
-		OnHeartbeat: func(err error) { s.noteFault(faults.Register, err) },
+		OnHeartbeat: func(err error) { s.noteFault(faults.Register, err); routes.noteHeartbeat(err) },
+		OnRecreated: func() { routes.recreated.Store(true) },
 		OnRegistered: func() {
 			if !s.isRegistered() {
 				close(s.registered)

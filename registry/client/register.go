@@ -39,6 +39,8 @@ type RegisterOptions struct {
 	OnHeartbeat func(error)
 	// OnReplaced, if not nil, is called with a value of somebody else that a heartbeat has replaced. It must be quick.
 	OnReplaced func(value string)
+	// OnRecreated, if not nil, is called when a heartbeat has found the entry missing and has written it again. It must be quick.
+	OnRecreated func()
 	// Logger receives changes of state: registered, failing, recovered, removed. nil means the client's.
 	Logger *slog.Logger
 }
@@ -224,6 +226,9 @@ func (g *Registration) heartbeat(ctx context.Context) error {
 func (g *Registration) noteAnswer(ctx context.Context, resp *Response) {
 	if resp.Warning != "" {
 		g.log.LogAttrs(ctx, slog.LevelWarn, "warning from the registry", slog.String("warning", resp.Warning))
+	}
+	if resp.PrevNode == nil && g.accepted && g.opts.OnRecreated != nil {
+		g.opts.OnRecreated()
 	}
 	if prev := resp.PrevNode; prev != nil && g.accepted && g.opts.OnReplaced != nil && !slices.Contains(g.written, prev.Value) {
 		g.opts.OnReplaced(prev.Value)
