@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"rollcall/internal/agent"
+	"rollcall/internal/routing"
 	"rollcall/lbsync/pool"
 )
 
@@ -22,7 +23,7 @@ const (
 	serviceLabel = labelPrefix + "service"
 )
 
-var labelNames = []string{"service", "port", "weight", "zone", "check", "network"}
+var labelNames = []string{"service", "port", "weight", "zone", "check", "network", "route"}
 
 // The states of a container's own health check. One without a check counts as healthy.
 const (
@@ -110,6 +111,7 @@ func (c *container) service(s agent.Settings) (agent.Settings, error) {
 		return s, err
 	}
 	s.Key, s.OutlivesAgent = c.key(s), true
+	s.Routes, _ = c.routes() // The inventory reports the invalid ones.
 	if s.Value, err = c.value(at.outside, machineName(s)); err != nil {
 		return s, err
 	}
@@ -126,6 +128,15 @@ func (c *container) service(s agent.Settings) (agent.Settings, error) {
 		s.Check.Target = "http://" + at.inside + check
 	}
 	return s, s.Validate()
+}
+
+// routes returns the valid names in its label, and an error for the others.
+func (c *container) routes() (valid []string, err error) {
+	names, err := routing.ParseClaims(strings.Split(c.label("route"), ","))
+	for _, name := range names {
+		valid = append(valid, string(name))
+	}
+	return valid, err
 }
 
 func (c *container) value(address, machine string) (string, error) {

@@ -92,7 +92,14 @@ func (v *inventory) update(ctx context.Context, containers []container) {
 			if faults[c.ID] = err.Error(); faults[c.ID] != v.faults[c.ID] {
 				v.log.WarnContext(ctx, "failed to register container", "container", c.name(), "error", err)
 			}
-		} else if caveats[c.ID] = c.caveat(); caveats[c.ID] != v.caveats[c.ID] && caveats[c.ID] != "" {
+			continue
+		}
+		if _, err := c.routes(); err != nil {
+			if faults[c.ID] = err.Error(); faults[c.ID] != v.faults[c.ID] {
+				v.log.WarnContext(ctx, "invalid route ignored", "container", c.name(), "error", err)
+			}
+		}
+		if caveats[c.ID] = c.caveat(); caveats[c.ID] != v.caveats[c.ID] && caveats[c.ID] != "" {
 			v.log.WarnContext(ctx, "container registered, but requests to it may fail", "container", c.name(), "address", c.address(), "cause", caveats[c.ID])
 		}
 	}
@@ -129,7 +136,7 @@ func (v *inventory) add(c container) error {
 	return nil
 }
 
-// fault returns why containers of the latest listing cannot be registered.
+// fault returns why containers of the latest listing cannot be registered, or have invalid routes.
 func (v *inventory) fault() (err error) {
 	for _, id := range slices.Sorted(maps.Keys(v.faults)) {
 		err = errors.Join(err, fmt.Errorf("container %.12s: %s", id, v.faults[id]))
