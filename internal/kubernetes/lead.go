@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"rollcall/lbsync/timing"
@@ -32,6 +33,9 @@ type lease struct {
 
 	me     string
 	isAway bool // the last request to the registry has failed
+
+	// wasMissing is set whenever the key is missing, as in a registry that has lost its data. Its reader clears it.
+	wasMissing atomic.Bool
 }
 
 // lead runs work whenever this process has the lease, until ctx ends. The registry has no locks, so two may work for a moment, or
@@ -78,6 +82,7 @@ func (l *lease) claim(ctx context.Context) (has bool, err error) {
 	switch resp, err := l.client.Get(ctx, l.key, client.GetOptions{}); {
 	case client.IsNotFound(err):
 		options.PrevExist = client.PrevAbsent
+		l.wasMissing.Store(true)
 	case err != nil:
 		return false, err
 	case strings.HasPrefix(resp.Node.Value, l.me), strings.HasSuffix(resp.Node.Value, offered) && l.view.isCurrent():

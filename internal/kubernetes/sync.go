@@ -1,5 +1,4 @@
-// Package kubernetes keeps the pods of labelled Services in the registry. It reads their EndpointSlices by two kinds of requests, so it speaks
-// plain HTTP.
+// Package kubernetes keeps the pods of labelled Services in the registry. It only lists and watches, so it speaks plain HTTP.
 package kubernetes
 
 import (
@@ -20,6 +19,7 @@ import (
 	"rollcall/internal/faults"
 	"rollcall/internal/hooks"
 	"rollcall/internal/machines"
+	"rollcall/internal/routing"
 	"rollcall/registry/client"
 )
 
@@ -47,13 +47,15 @@ func (s *Sync) Run(ctx context.Context) {
 	defer running.Wait()
 	running.Go(func() { v.run(ctx, s.API, s.Namespace) })
 	l := &lease{client: s.Machines.Client, key: hooksDir + s.name(), view: v, log: s.Log}
-	l.lead(ctx, func(ctx context.Context) { s.follow(ctx, v) })
+	routes := &routeSync{sync: s, lease: l, claims: map[string]*routing.Claims{}}
+	l.lead(ctx, func(ctx context.Context) { s.follow(ctx, v, routes) })
 }
 
 // follow writes what a view has, until ctx ends.
-func (s *Sync) follow(ctx context.Context, v *view) {
+func (s *Sync) follow(ctx context.Context, v *view, routes *routeSync) {
 	var running sync.WaitGroup
 	defer running.Wait()
+	running.Go(func() { routes.run(ctx) })
 	services := s.registered(ctx)
 	for name, one := range services {
 		running.Go(one.prepare(ctx, s.group(name), s.Faults))
