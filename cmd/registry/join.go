@@ -48,6 +48,7 @@ Exit codes: 2 if no node answers, 4 if it is refused.`,
 	flags.StringVar(&o.Service, "service", "", "host: service to register in; load balancer: service for a new frontend (default the token's)")
 	flags.Uint16Var(&o.Port, "port", 0, "host: port of the service")
 	flags.StringVar(&o.Check, "check", "", "host: health check; an HTTP path, a URL or a command (default a TCP connection)")
+	flags.StringSliceVar(&o.RouteNames, "route", nil, "host: routes to create for the service if they are missing, such as shop.example.com/api")
 	flags.StringVar(&o.Bind, "bind", "", "load balancer: address of a new frontend (default :80)")
 	return cmd
 }

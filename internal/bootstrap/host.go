@@ -46,6 +46,7 @@ func (h *hostRole) check(context.Context) error {
 	case isURLPath(s.Check.Target):
 		s.Check.Target = "http://127.0.0.1:" + port + s.Check.Target
 	}
+	s.Routes = h.opts.RouteNames
 	h.settings = s
 	if _, err := agent.New(s, nil); err != nil {
 		return err
@@ -65,7 +66,7 @@ func isURLPath(check string) bool {
 }
 
 func (h *hostRole) entrySettings() string {
-	return setting("key", h.settings.Key) + setting("value", h.settings.Value) + setting("check", h.settings.Check.Target)
+	return setting("key", h.settings.Key) + setting("value", h.settings.Value) + setting("check", h.settings.Check.Target) + list("route", h.settings.Routes)
 }
 
 func (h *hostRole) prepare(_ context.Context, view *enroll.Answer) error {

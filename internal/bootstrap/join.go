@@ -24,6 +24,8 @@ type JoinOptions struct {
 	// Port and Check are for a host. Check is a path, or what "registry register --check" takes. Default: a TCP connection to the port.
 	Port  uint16
 	Check string
+	// RouteNames are the routes that a host creates if they are missing.
+	RouteNames []string
 	// Bind is where a fresh HAProxy listens. Default: port 80.
 	Bind string
 }

@@ -159,6 +159,7 @@ func TestJoinLeavesNothingBehind(t *testing.T) {
 		{host.Command + " --service db", "", 4, `not "db"`},
 		{host.Command + " --name taken", "", 4, "another host is named taken"},
 		{host.Command + " --check ftp://x:1", "", 1, "--check"},
+		{host.Command + " --route a.test:80", "", 1, "must not have a port"},
 		{node.Command[:len(node.Command)-1], "", 1, "invalid token"},
 		{host.Command, "etc/rollcall/register.d/web.yaml", 1, "refusing to overwrite"},
 		{host.Command, "etc/rollcall/ca.pem", 1, "another cluster"},
@@ -193,11 +194,15 @@ func TestJoinedRoles(t *testing.T) {
 	node.write("etc/rollcall/access.yaml", node.read("etc/rollcall/access.yaml")+
 		"  - {certificate: ops, role: admin}\n  - {enrolled: balancer, role: balancer, keys: [/*/tokens/*]}\n")
 	node.run("init")
-	host.run(node.invite("--role host --service web,api").Command + " --no-start")
+	host.run(node.invite("--role host --service web,api").Command + " --no-start --route a.test")
+	if got := host.read("etc/rollcall/register.d/web.yaml"); !strings.Contains(got, `route: ["a.test"]`) {
+		t.Errorf("the host's file:\n%s", got)
+	}
 	if got := balancer.run(node.invite("--role balancer").Command); !strings.Contains(got, "registry lbsync init") {
 		t.Errorf("without HAProxy: %s", got)
 	}
 	host.run("set /services/web/ops 127.0.0.1:81")
+	host.run("mk /_routes/from_hosts/a.test web")
 	balancer.write("haproxy.cfg", "defaults\n mode http\nfrontend f\n bind :80\n default_backend web\nbackend web\n server a 127.0.0.9:81\n server b 127.0.0.1:81\n")
 	proposal := balancer.run("lbsync init --yes --config " + balancer.path("lbsync.yaml") + " " + balancer.path("haproxy.cfg"))
 	if !strings.Contains(proposal, "prefix: /services/web") || !regexp.MustCompile(`name: "?lb`).MatchString(proposal) {
@@ -209,6 +214,7 @@ func TestJoinedRoles(t *testing.T) {
 	for _, command := range []string{
 		"set /services/web/other 127.0.0.1:80", "set /services/api/ops 127.0.0.1:80", "set /services/web/ops 192.0.2.1:80",
 		"rm -r /services/web", "token create --role admin", "machines revoke lb",
+		"mk /_routes/from_hosts/b.test db", "set /_routes/from_hosts/a.test api", "rm /_routes/from_hosts/a.test", "mk /_routes/b.test web",
 	} {
 		host.refuses(command, 4, `host "ops" has the role host`)
 	}
