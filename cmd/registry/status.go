@@ -13,10 +13,10 @@ func newStatusCommand(app *cli) *cobra.Command {
 		Use:     "status",
 		Aliases: []string{"health", "info"},
 		Short:   "Show the health of the cluster, its problems and how to fix them",
-		Long: `Show nodes, load balancers, services and problems on one screen, the worst first.
+		Long: `Show nodes, load balancers, routes, services and problems on one screen, the worst first.
 
 Exit codes: 0 no problems; 3 degraded; 7 unknown, because a load balancer or node could not
-be checked; 8 outage of a service; 2 no node is available.`,
+be checked; 8 outage of a service or route; 2 no node is available.`,
 		Example: `  registry status
   registry status --json | jq .problems`,
 		Args: keyArgs(0, 0),
@@ -40,7 +40,7 @@ be checked; 8 outage of a service; 2 no node is available.`,
 		},
 	}
 	flags.register(cmd.Flags())
-	cmd.Flags().BoolVar(&all, "all", false, "show all services and problems")
+	cmd.Flags().BoolVar(&all, "all", false, "show all routes, services and problems")
 	return cmd
 }
 

@@ -118,7 +118,7 @@ func (s *Snapshot) Services() []Service {
 		counted := one.Traffic()
 		all[i] = Service{
 			Prefix: one.prefix, Names: one.names(), Hosts: map[string]int{}, Balancers: len(one.balancers), Reporting: len(one.Reports),
-			Requests: counted.Rate(), Errors: counted.ErrorShare(), problems: one.problems(s.at),
+			Requests: counted.Rate(), Errors: counted.ErrorShare(), problems: one.problems(s.routes, s.at),
 		}
 		for _, h := range one.hosts {
 			all[i].Hosts[h.Word()]++

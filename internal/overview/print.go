@@ -17,6 +17,8 @@ const (
 	screenLines = 23 // One is for the prompt.
 	maxProblems = 5
 	maxNames    = 4
+
+	maxProblemsWithRoutes = 3
 )
 
 // PrintHosts prints a table of hosts.
@@ -85,22 +87,29 @@ func (t *tally) String() string {
 	return counts(t.states, t.normal) + " (" + strings.Join(names, ", ") + ")"
 }
 
-// Print prints the status on one screen: totals, the worst services, and the worst problems. With all it leaves nothing out.
+// Print prints the status on one screen: totals, the worst routes and services, and the worst problems. With all it leaves nothing out.
 func (s *Status) Print(w io.Writer, all bool) error {
-	var head, services, problems strings.Builder
+	var head, routes, services, problems strings.Builder
 	if err := text.PrintTable(&head, s.totals()); err != nil {
 		return err
 	}
 	s.printProblems(&problems, all)
 	const frame = 3 // an empty line, the header, and the line about those left out
 	room := screenLines - frame - strings.Count(head.String()+problems.String(), "\n")
+	routeRoom := room - frame - min(len(s.Services), (room-frame)/2) // Services keep up to half of the rows.
 	if all {
+		routeRoom = 2 * len(s.Routes)
+	}
+	if err := s.printRoutes(&routes, routeRoom); err != nil {
+		return err
+	}
+	if room -= strings.Count(routes.String(), "\n"); all {
 		room = len(s.Services)
 	}
 	if err := s.printServices(&services, room); err != nil {
 		return err
 	}
-	_, err := io.WriteString(w, head.String()+services.String()+problems.String())
+	_, err := io.WriteString(w, head.String()+routes.String()+services.String()+problems.String())
 	return err
 }
 
@@ -118,13 +127,21 @@ func (s *Status) totals() [][]string {
 			hosts[state] += n
 		}
 	}
-	return [][]string{
+	rows := [][]string{
 		{"Status:", s.headline()},
 		{"Nodes:", nodes.String()},
 		{"Load balancers:", balancers.String()},
 		{"Services:", counts(services, string(OK))},
 		{"Hosts:", counts(hosts, "up")},
 	}
+	routes := map[string]int{}
+	for _, r := range s.Routes {
+		routes[string(r.Health)]++
+	}
+	if len(routes) > 0 {
+		rows = append(rows, []string{"Routes:", counts(routes, string(OK))})
+	}
+	return rows
 }
 
 func (s *Status) headline() string {
@@ -161,7 +178,11 @@ func (s *Status) printServices(w io.Writer, room int) error {
 func (s *Status) printProblems(w io.Writer, all bool) {
 	shown := s.Problems
 	if !all {
-		shown = shown[:min(maxProblems, len(shown))]
+		most := maxProblems
+		if len(s.Routes) > 0 {
+			most = maxProblemsWithRoutes
+		}
+		shown = shown[:min(most, len(shown))]
 	}
 	if len(shown) > 0 {
 		fmt.Fprintln(w)

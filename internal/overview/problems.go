@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"rollcall/internal/hoststate"
+	"rollcall/internal/routehealth"
 	"rollcall/internal/text"
 	"rollcall/lbsync/fleet"
 	"rollcall/lbsync/pool"
@@ -53,8 +54,8 @@ func worst(problems []Problem) Health {
 }
 
 // problems returns those that the web page shows for the service, and what its reports leave open.
-func (s *service) problems(now time.Time) (all []Problem) {
-	for _, found := range s.Problems(s.prefix, s.hosts, now) {
+func (s *service) problems(routes routehealth.List, now time.Time) (all []Problem) {
+	for _, found := range routes.Soften(s.prefix, s.Service, s.Problems(s.prefix, s.hosts, now)) {
 		p := Problem{Degraded, s.prefix, found.Text, s.action(found)}
 		if found.IsOutage {
 			p.Severity = Outage

@@ -1,6 +1,6 @@
 // Package overview reads all services, hosts, load balancers and nodes of a registry for the command line, and finds hosts by name.
 //
-// It only fetches, counts and prints. Packages catalog, fleet and hoststate judge, as they do for the web page.
+// It only fetches, counts and prints. Packages catalog, fleet, hoststate and routehealth judge, as they do for the web page.
 package overview
 
 import (
@@ -17,6 +17,7 @@ import (
 	"rollcall/internal/catalog"
 	"rollcall/internal/hoststate"
 	"rollcall/internal/roster"
+	"rollcall/internal/routehealth"
 	"rollcall/internal/traffic"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/fleet"
@@ -27,6 +28,7 @@ import (
 type Snapshot struct {
 	at       time.Time
 	services []*service // sorted by prefix
+	routes   routehealth.List
 	// ended are the hosts that have expired or were removed, as far as the node remembers.
 	ended []client.HostChange
 	// noHistory is why ended is unknown; nil if it is known.
@@ -44,8 +46,17 @@ type service struct {
 	hosts     []fleet.Host
 }
 
-// Read returns all services.
+// Read returns all services and routes.
 func Read(ctx context.Context, r roster.Registry) (*Snapshot, error) {
+	s, err := readServices(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	return s, s.readRoutes(ctx, r)
+}
+
+// readServices returns a snapshot without routes.
+func readServices(ctx context.Context, r roster.Registry) (*Snapshot, error) {
 	s := &Snapshot{}
 	root, err := s.readTree(ctx, r.Client, "/")
 	if err != nil {

@@ -30,7 +30,7 @@ func Resolve(ctx context.Context, r roster.Registry, name hostname.Name) (string
 	if key, isKey := name.Locate(ctx, r).Key(); isKey {
 		return key, nil
 	}
-	s, err := Read(ctx, r)
+	s, err := readServices(ctx, r)
 	if err != nil {
 		return "", err
 	}
@@ -98,7 +98,7 @@ func ConfirmGone(ctx context.Context, r roster.Registry, name hostname.Name, key
 	if _, isKey := name.Key(); isKey {
 		return nil
 	}
-	s, err := Read(ctx, r)
+	s, err := readServices(ctx, r)
 	if err != nil {
 		return err
 	}

@@ -16,6 +16,8 @@ type Status struct {
 	Nodes     []Node     `json:"nodes"`
 	Balancers []Balancer `json:"balancers"`
 	Services  []Service  `json:"services"`
+	// Routes are sorted: those with problems first, then splits.
+	Routes []Route `json:"routes,omitempty"`
 	// Problems are sorted by severity, the worst first.
 	Problems []Problem `json:"problems"`
 	// Denied are the directories that the caller may not read. The status does not cover them.
@@ -55,6 +57,7 @@ func ReadStatus(ctx context.Context, r roster.Registry) (*Status, error) {
 	for _, one := range s.Services {
 		s.add(one.problems...)
 	}
+	s.addRoutes(snapshot)
 	machines, err := s.readMachines(ctx, r.Client)
 	if err != nil {
 		return nil, err
