@@ -226,6 +226,7 @@ func TestAccessible(t *testing.T) {
 	t.Parallel()
 	n, _ := nodetest.Run(t, node.Config{Name: "n1"})
 	showFleet(t, nodetest.NewClient(t, n.URL()))
+	showRoutes(t, nodetest.NewClient(t, n.URL()))
 	unzipped, err := gzip.NewReader(bytes.NewReader(axe))
 	if err != nil {
 		t.Fatal(err)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/routehealth"
 	"rollcall/lbsync/fleet"
 	"rollcall/registry"
 )
@@ -27,6 +28,8 @@ type look struct {
 	services []*service // those with a problem first
 	absences []absence
 	nodes    table
+	routes   routehealth.List
+	routed   routehealth.Services // empty without routes
 }
 
 // look returns what the registry has now.
@@ -48,7 +51,7 @@ func (p *Page) look() *look {
 }
 
 func (p *Page) newLook(now time.Time) *look {
-	l := &look{id: strconv.FormatUint(rand.Uint64(), 36), at: now}
+	l := &look{id: strconv.FormatUint(rand.Uint64(), 36), at: now, routed: routehealth.Services{}}
 	var sum summary
 	if err := p.opts.Ready(); err != nil {
 		sum.add(problem{Problem: fleet.Problem{Text: "This node is not ready: " + err.Error()}, Link: "#nodes"})
@@ -56,6 +59,7 @@ func (p *Page) newLook(now time.Time) *look {
 	} else {
 		l.services, l.absences = p.reader.services(now), p.reader.absences()
 		p.reader.readTraffic(l.services)
+		l.routes = p.reader.readRoutes()
 	}
 	for _, a := range l.absences {
 		sum.add(a.problem(now))
@@ -63,9 +67,13 @@ func (p *Page) newLook(now time.Time) *look {
 	l.nodes = p.nodes(&sum, now)
 	for _, s := range l.services {
 		s.hosts = s.Hosts(now)
-		s.urgency = sum.addService(s, now)
+		s.urgency = sum.addService(s, l.routes, now)
 		sum.isBlind = sum.isBlind || len(l.absences) > 0 && len(s.Reports) == 0
+		if len(l.routes.Routes) > 0 {
+			l.routed.Add(string(s.prefix), s.Service, s.hosts)
+		}
 	}
+	sum.addRoutes(l, p.opts.Reports)
 	slices.SortStableFunc(l.services, func(a, b *service) int { return int(b.urgency - a.urgency) })
 	sum.sort()
 	l.summary = sum
@@ -103,5 +111,5 @@ func (p *Page) lookAgain() {
 func (p *Page) forgetAll() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.latest, p.views, p.reader.reports = nil, nil, nil
+	p.latest, p.views, p.reader = nil, nil, reader{opts: p.opts}
 }

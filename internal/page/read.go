@@ -30,6 +30,7 @@ type service struct {
 type reader struct {
 	opts    Options
 	reports map[registry.Key]decodedReport
+	routes  judgedRoutes
 }
 
 type decodedReport struct {

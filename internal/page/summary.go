@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"rollcall/internal/routehealth"
 	"rollcall/internal/text"
 	"rollcall/lbsync/fleet"
 )
@@ -51,7 +52,7 @@ func (s *summary) add(p problem) {
 	}
 }
 
-func (s *summary) addService(of *service, now time.Time) (u urgency) {
+func (s *summary) addService(of *service, routes routehealth.List, now time.Time) (u urgency) {
 	if s.balancers == nil {
 		s.balancers = map[string]bool{}
 	}
@@ -66,7 +67,7 @@ func (s *summary) addService(of *service, now time.Time) (u urgency) {
 	}
 	s.known += len(of.Entries)
 	prefix := string(of.prefix)
-	for _, found := range of.Problems(prefix, of.hosts, now) {
+	for _, found := range routes.Soften(prefix, of.Service, of.Problems(prefix, of.hosts, now)) {
 		p := problem{Problem: found, Link: "ui?q=" + url.QueryEscape(prefix+"/") + "#" + idOf(prefix) + "c"}
 		if p.Host != "" {
 			p.Link = "ui/host?key=" + url.QueryEscape(prefix+"/"+p.Host)

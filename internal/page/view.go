@@ -61,6 +61,9 @@ func (p *Page) formerView(id, query string) *view {
 func newView(l *look, query string, may permissions, last *view) *view {
 	v := &view{id: l.id + may.id, query: query, rows: make(map[string]renderedRow, len(last.rows)), changes: map[string][]string{}}
 	v.summary = newElement("summary", "summary", may.restrict(l.summary))
+	if routes := l.routeTable(query); len(routes.rows) > 0 {
+		v.tables = append(v.tables, routes)
+	}
 	folded := table{id: "services", kind: "services"}
 	for _, s := range l.services {
 		hosts, isFound := s.search(query)
