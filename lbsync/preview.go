@@ -21,6 +21,8 @@ type Preview struct {
 	// Plan is what would be done to the running balancer. PlanErr says why there is no plan.
 	Plan    Plan
 	PlanErr error
+	// IsRouteMap is true for the map of a target's routes. Its Plan has no commands: they follow from the file.
+	IsRouteMap bool
 }
 
 // DryRun lists every prefix once and returns, for each target in the order of the configuration, what Once would do. It
@@ -62,7 +64,7 @@ func (t *target) previewMap(ctx context.Context) Preview {
 	before, _ := os.ReadFile(routes.Path()) // The check of its owner says why it cannot be read.
 	return Preview{
 		Config: routes.Path(), Kind: t.conf.Driver.Kind(), Before: before, After: routes.Render(t.router.preview(ctx, before)),
-		Refused: t.router.outlet.checkOwner(), Plan: Plan{Running: true},
+		Refused: t.router.outlet.checkOwner(), Plan: Plan{Running: true}, IsRouteMap: true,
 	}
 }
 

@@ -146,7 +146,7 @@ func partWords(r *follow.RemoteStatus) string {
 func explainTarget(status lbsync.Status, t lbsync.TargetStatus, service string, addr netip.AddrPort) Balancer {
 	b := Balancer{
 		Kind: t.Kind, Config: t.Config, Silent: t.ServersUnknown && !t.Stopped, Stopped: t.Stopped, Unseen: t.IncompleteReason,
-		InSync: t.InSync, State: syncWords(status, t),
+		InSync: t.InSync, State: syncWords(status, t) + routeWords(t.Routes),
 	}
 	for _, r := range t.Refused {
 		if r.Service == service && r.Addr == addr {

@@ -98,6 +98,8 @@ func fileWords(v lbsync.Preview, diff string) string {
 func planLines(v lbsync.Preview) []string {
 	var lines []string
 	switch {
+	case v.IsRouteMap:
+		return []string{"the routes of the running load balancer would be set to those of this file, without a reload"}
 	case v.PlanErr != nil:
 		return []string{"failed to plan changes for the running load balancer: " + v.PlanErr.Error()}
 	case !v.Plan.Running && v.Plan.ReloadReason == "":

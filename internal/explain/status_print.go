@@ -59,6 +59,9 @@ func PrintStatus(w io.Writer, status lbsync.Status) error {
 	if err := table.Flush(); err != nil {
 		return err
 	}
+	if err := printRouteProblems(w, status.Targets); err != nil {
+		return err
+	}
 	if status.ReportError != "" {
 		fmt.Fprintf(w, "\nFailed to publish reports, so waits get no confirmation from this lbsync: %s\n", text.Printable(status.ReportError))
 	}
@@ -138,7 +141,7 @@ func printLatest(w io.Writer, status lbsync.Status) error {
 
 // stateWords says whether a balancer runs what it should, and what lbsync cannot see of it.
 func stateWords(status lbsync.Status, t lbsync.TargetStatus) string {
-	words := syncWords(status, t)
+	words := syncWords(status, t) + routeWords(t.Routes)
 	if t.IncompleteReason != "" {
 		words += "; incomplete view: " + text.Printable(t.IncompleteReason)
 	}
