@@ -104,6 +104,16 @@ type TargetStats struct {
 	Traffic map[string]traffic.Stats
 	// Generation names the applied file; empty while it is not known.
 	Generation string
+	// Routes is nil if the balancer takes none.
+	Routes *RouteStats
+}
+
+// RouteStats counts the routes of one balancer.
+type RouteStats struct {
+	// Count is how many it has, and Problems how many it does not run as the registry has them.
+	Count, Problems int
+	// Applied is false while lbsync fails to read or apply routes.
+	Applied bool
 }
 
 func newTargetStats(config, kind string) TargetStats {
@@ -132,6 +142,9 @@ func (s *Syncer) Stats() Stats {
 		maps.DeleteFunc(target.Working, func(service string, _ int) bool { return retired[service] })
 		target.Traffic = t.traffic.stats()
 		maps.DeleteFunc(target.Traffic, func(service string, _ traffic.Stats) bool { return retired[service] })
+		if routes := t.router.status(); routes != nil {
+			target.Routes = &RouteStats{routes.Count, len(routes.Problems) + routes.MoreProblems, routes.Error == ""}
+		}
 		stats.Targets = append(stats.Targets, target)
 		stats.Changes[target.Kind] = stats.Changes[target.Kind].plus(delays)
 	}

@@ -23,6 +23,7 @@ type Lbsync struct {
 	working, generation, changes                  *prometheus.Desc
 
 	requests, failedRequests, waiting, outage *prometheus.Desc
+	routes, routeProblems, routesApplied      *prometheus.Desc
 }
 
 // NewLbsyncCollector returns a collector that calls stats for each scrape.
@@ -66,6 +67,10 @@ func NewLbsyncCollector(stats func() lbsync.Stats) *Lbsync {
 		failedRequests: desc("target_failed_requests_total", "Requests that ended in a 5xx, a timeout or a failed connection.", "config", "kind", "service"),
 		waiting:        desc("target_waiting_requests", "Requests whose response has not started.", "config", "kind", "service"),
 		outage:         desc("target_outage", "1 if most requests of a service fail, hang or find no backend.", "config", "kind", "service"),
+
+		routes:        desc("target_routes", "Routes that the load balancer has.", "config", "kind"),
+		routeProblems: desc("target_route_problems", "Routes that the load balancer does not run as the registry has them.", "config", "kind"),
+		routesApplied: desc("target_routes_applied", "0 while lbsync fails to read or apply routes.", "config", "kind"),
 	}
 }
 
@@ -75,7 +80,7 @@ func (c *Lbsync) Describe(ch chan<- *prometheus.Desc) {
 		c.registryUp, c.registryContact, c.registryFailures, c.reportsFailing, c.servers, c.rejected,
 		c.rejections, c.hosts, c.preserving, c.remoteUp, c.remoteHosts, c.inSync, c.lastSuccess, c.applied, c.failures,
 		c.reloads, c.commands, c.drift, c.oldWorkers, c.leaving, c.working, c.generation, c.changes,
-		c.requests, c.failedRequests, c.waiting, c.outage,
+		c.requests, c.failedRequests, c.waiting, c.outage, c.routes, c.routeProblems, c.routesApplied,
 	} {
 		ch <- d
 	}
@@ -152,6 +157,11 @@ func (c *Lbsync) collectTarget(out sink, t lbsync.TargetStats) {
 		out.counter(c.failedRequests, uint64(counted.Failed), t.Config, t.Kind, service)
 		out.gauge(c.waiting, float64(counted.Waiting), t.Config, t.Kind, service)
 		out.gauge(c.outage, boolean(counted.Outage), t.Config, t.Kind, service)
+	}
+	if r := t.Routes; r != nil {
+		out.gauge(c.routes, float64(r.Count), t.Config, t.Kind)
+		out.gauge(c.routeProblems, float64(r.Problems), t.Config, t.Kind)
+		out.gauge(c.routesApplied, boolean(r.Applied), t.Config, t.Kind)
 	}
 	if t.Generation != "" {
 		out.gauge(c.generation, 1, t.Config, t.Kind, t.Generation)

@@ -223,6 +223,7 @@ func lbsyncStats() lbsync.Stats {
 			Failures: map[lbsync.Step]uint64{lbsync.StepCheck: 5},
 			Reloads:  map[string]uint64{"success": 6}, Commands: 40, Drift: 2, OldWorkers: 3, Leaving: 1, Working: map[string]int{"frontends": 4},
 			Generation: "0123456789abcdef",
+			Routes:     &lbsync.RouteStats{Count: 12, Problems: 2, Applied: true},
 			Traffic:    map[string]traffic.Stats{"frontends": {Counts: traffic.Counts{Requests: 90, Failed: 80}, Waiting: 7, Outage: true}},
 		}},
 		Changes: map[string]lbsync.Histogram{"haproxy": {Count: 3, Sum: 1.5, Buckets: map[float64]uint64{0.1: 1, 1: 2}}},
@@ -262,6 +263,9 @@ rollcall_lbsync_target_outage{config="/etc/haproxy/haproxy.cfg",kind="haproxy",s
 rollcall_lbsync_target_reloads_total{config="/etc/haproxy/haproxy.cfg",kind="haproxy",result="failure"} 0
 rollcall_lbsync_target_reloads_total{config="/etc/haproxy/haproxy.cfg",kind="haproxy",result="success"} 6
 rollcall_lbsync_target_requests_total{config="/etc/haproxy/haproxy.cfg",kind="haproxy",service="frontends"} 90
+rollcall_lbsync_target_route_problems{config="/etc/haproxy/haproxy.cfg",kind="haproxy"} 2
+rollcall_lbsync_target_routes{config="/etc/haproxy/haproxy.cfg",kind="haproxy"} 12
+rollcall_lbsync_target_routes_applied{config="/etc/haproxy/haproxy.cfg",kind="haproxy"} 1
 rollcall_lbsync_target_waiting_requests{config="/etc/haproxy/haproxy.cfg",kind="haproxy",service="frontends"} 7
 rollcall_lbsync_target_working_servers{config="/etc/haproxy/haproxy.cfg",kind="haproxy",service="frontends"} 4
 `)

@@ -388,6 +388,14 @@ groups:
           summary: "{{ $value }} entries of {{ $labels.service }} are rejected: {{ $labels.reason }}"
           description: "These hosts get no traffic. Run registry lbsync status to list them."
           runbook_url: docs/alerts.md#rollcalllbsyncentriesrejected
+      - alert: RollcallLbsyncRoutesNotApplied
+        expr: rollcall_lbsync_target_routes_applied{job="rollcall-lbsync"} == 0 or rollcall_lbsync_target_route_problems{job="rollcall-lbsync"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.kind }} at {{ $labels.instance }} does not run all routes as the registry has them"
+          description: "Their requests get 503, or follow a previous route or none. Run registry lbsync status to see the cause."
+          runbook_url: docs/alerts.md#rollcalllbsyncroutesnotapplied
       - alert: RollcallLbsyncReloadsFail
         expr: increase(rollcall_lbsync_target_reloads_total{job="rollcall-lbsync",result="failure"}[15m]) > 2
         labels: {severity: warning}

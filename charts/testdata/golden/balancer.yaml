@@ -1348,6 +1348,19 @@ spec:
           for: 10m
           labels:
             severity: warning
+        - alert: RollcallLbsyncRoutesNotApplied
+          annotations:
+            description: Their requests get 503, or follow a previous route or none. Run registry
+              lbsync status to see the cause.
+            runbook_url: docs/alerts.md#rollcalllbsyncroutesnotapplied
+            summary: '{{ $labels.kind }} at {{ $labels.instance }} does not run all routes
+              as the registry has them'
+          expr: rollcall_lbsync_target_routes_applied{namespace="ns",job="rc-rollcall-lbsync"}
+            == 0 or rollcall_lbsync_target_route_problems{namespace="ns",job="rc-rollcall-lbsync"}
+            > 0
+          for: 5m
+          labels:
+            severity: warning
         - alert: RollcallLbsyncReloadsFail
           annotations:
             description: lbsync rolled back to the last good configuration each time. Its
