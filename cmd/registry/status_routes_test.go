@@ -70,7 +70,8 @@ func TestStatusOfRoutes(t *testing.T) {
 
 func (f fleet) reportRoutes(name string) {
 	f.t.Helper()
-	r := route.Report{Name: name, Config: "/etc/haproxy/haproxy.cfg", Limits: route.Limits{{Domains: []string{"*"}, Services: []string{"*"}}}, Services: []string{"x"}}
+	limits := route.Limits{{Domains: []string{"*"}, Services: []string{"*"}}}
+	r := route.Report{Name: name, Config: "/etc/haproxy/haproxy.cfg", Limits: limits, Services: []string{"x"}}
 	nodetest.Set(f.t, f.Client, r.Key(config.DefaultReport), r.Text())
 }
 
