@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"rollcall/internal/route"
 	"rollcall/lbsync/pool"
 )
 
@@ -25,6 +26,8 @@ const (
 	maxRequest = 1 << 20
 	// unknownYet is the answer while a pool is not known: half a list would take servers out.
 	unknownYet = "not all pools are loaded yet: no response from the registry since lbsync started; retry later"
+	// noRoutesYet is the same for routes.
+	noRoutesYet = "the routes are not loaded yet: no response from the registry since lbsync started; retry later"
 )
 
 // Handler serves all feeds. pools returns the pools of all services and whether all of them are known; it is called for
@@ -32,6 +35,11 @@ const (
 //
 // GET and HEAD carry an ETag and understand If-None-Match. While a pool is not known everything is 503.
 func Handler(pools func() (all []pool.Pool, known bool)) http.Handler {
+	return HandlerWithRoutes(pools, func() (route.Table, bool) { return nil, true })
+}
+
+// HandlerWithRoutes is [Handler] with a router in Traefik's feed for each route. That feed is 503 while the routes are not known, too.
+func HandlerWithRoutes(pools func() (all []pool.Pool, known bool), routes func() (all route.Table, known bool)) http.Handler {
 	mux := http.NewServeMux()
 	get := func(path string, feed func([]pool.Pool) []byte) {
 		mux.HandleFunc("GET "+path, whenKnown(pools, func(w http.ResponseWriter, r *http.Request, all []pool.Pool) {
@@ -44,7 +52,16 @@ func Handler(pools func() (all []pool.Pool, known bool)) http.Handler {
 			Serve(w, r, feed(all))
 		}))
 	}
-	get(PathTraefik, Traefik)
+	mux.HandleFunc("GET "+PathTraefik, func(w http.ResponseWriter, r *http.Request) {
+		table, known := routes() // Before the pools: a service is there earlier than a route to it.
+		whenKnown(pools, func(w http.ResponseWriter, r *http.Request, all []pool.Pool) {
+			if !known {
+				retryLater(w, noRoutesYet)
+				return
+			}
+			Serve(w, r, traefikWithRoutes(all, table))
+		})(w, r)
+	})
 	get(PathEnvoy, Envoy)
 	get(PathPrometheus, Prometheus)
 	get(PathPrometheus+"/{service}", Prometheus)
@@ -59,12 +76,16 @@ func whenKnown(
 	return func(w http.ResponseWriter, r *http.Request) {
 		all, known := pools()
 		if !known {
-			w.Header().Set("Retry-After", "1")
-			http.Error(w, unknownYet, http.StatusServiceUnavailable)
+			retryLater(w, unknownYet)
 			return
 		}
 		next(w, r, all)
 	}
+}
+
+func retryLater(w http.ResponseWriter, why string) {
+	w.Header().Set("Retry-After", "1")
+	http.Error(w, why, http.StatusServiceUnavailable)
 }
 
 // Serve answers a GET or HEAD with a feed.

@@ -3,10 +3,11 @@ package feed
 import (
 	"slices"
 
+	"rollcall/internal/route"
 	"rollcall/lbsync/pool"
 )
 
-// The dynamic configuration that Traefik's HTTP provider polls, cut down to services. The names are those of
+// The dynamic configuration that Traefik's HTTP provider polls, cut down to services and routers. The names are those of
 // pkg/config/dynamic/http_config.go (HTTPConfiguration, Service, ServersLoadBalancer, Server) in traefik/traefik.
 //
 // Traefik reads it with github.com/traefik/paerser, which refuses the whole document for an object without members
@@ -17,10 +18,12 @@ type (
 		HTTP *traefikHTTP `json:"http,omitempty"`
 	}
 	traefikHTTP struct {
+		Routers  map[string]traefikRouter  `json:"routers,omitempty"`
 		Services map[string]traefikService `json:"services"`
 	}
 	traefikService struct {
-		LoadBalancer traefikLoadBalancer `json:"loadBalancer"`
+		LoadBalancer *traefikLoadBalancer `json:"loadBalancer,omitempty"`
+		Weighted     *traefikWeighted     `json:"weighted,omitempty"`
 	}
 	traefikLoadBalancer struct {
 		Servers []traefikServer `json:"servers"`
@@ -34,14 +37,17 @@ type (
 // Traefik returns the pools as dynamic configuration for Traefik's HTTP provider: one service each, to which routers from
 // elsewhere refer as NAME@http. Servers that drain or are down are left out, and so are backups while another server is up:
 // Traefik has no such states. A pool without servers is a service without servers, which answers 503.
-func Traefik(pools []pool.Pool) []byte {
-	var conf traefikConfig
-	if len(pools) > 0 {
-		conf.HTTP = &traefikHTTP{Services: map[string]traefikService{}}
+func Traefik(pools []pool.Pool) []byte { return traefikWithRoutes(pools, nil) }
+
+func traefikWithRoutes(pools []pool.Pool, routes route.Table) []byte {
+	if len(pools)+len(routes) == 0 {
+		return encode(traefikConfig{})
 	}
+	conf := traefikConfig{&traefikHTTP{Services: map[string]traefikService{}}}
 	for _, p := range pools {
-		conf.HTTP.Services[p.Name] = traefikService{traefikLoadBalancer{Servers: traefikServers(p.Servers)}}
+		conf.HTTP.Services[p.Name] = traefikService{LoadBalancer: &traefikLoadBalancer{Servers: traefikServers(p.Servers)}}
 	}
+	conf.HTTP.addRouters(routes)
 	return encode(conf)
 }
 
