@@ -80,7 +80,7 @@ export PATH := $(PATH):/usr/local/sbin:/usr/sbin:/sbin
 export ROLLCALL_CLIENT_CONFIG :=
 
 .DEFAULT_GOAL := help
-.PHONY: help run build test flaky check audit bench bench-cluster bench-lbsync compare dashboards screenshots page-load sim kills soak trouble fleet compat try-arm try-docker try-kubernetes test-balancers try-init test-sqs mutants fuzz release try-deb try-rpm install-tools clean
+.PHONY: help run build test flaky check audit bench bench-cluster bench-lbsync compare dashboards screenshots page-load sim kills soak trouble fleet compat try-arm try-docker try-kubernetes test-balancers test-traefik try-init test-sqs mutants fuzz release try-deb try-rpm install-tools clean
 
 help: ## Show this list.
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' Makefile
@@ -137,9 +137,12 @@ bench-lbsync: bin/bench ## Benchmark lbsync with HAProxy and nginx under load, a
 	@.ci/install-tools $(LBSYNC_TOOLS)
 	@bin/bench lbsync $(LBSYNCBENCHFLAGS)
 
-compare: bin/bench .cache/others/bin/consul ## Compare Rollcall, Consul, Traefik and etcd in failure scenarios; needs root and micromamba.
+compare: bin/bench test-traefik ## Compare Rollcall, Consul, Traefik and etcd in failure scenarios; needs root and micromamba.
 	@.ci/install-tools haproxy etcd curl jq ip
 	@PATH=$$PATH:$(CURDIR)/.cache/others/bin unshare --net sh -c 'ip link set lo up && exec bin/bench compare $(COMPAREFLAGS)'
+
+test-traefik: .cache/others/bin/consul ## Test the feed's routers with the real Traefik; needs micromamba.
+	@PATH=$$PATH:$(CURDIR)/.cache/others/bin $(GO) test -tags traefik -run '^TestTraefik' -count=1 ./lbsync
 
 .cache/others/bin/consul: .ci/install-rivals
 	@.ci/install-rivals $(CURDIR)/.cache/others

@@ -56,8 +56,8 @@ func (s routedSite) awaitAnswer(t *testing.T, name route.Name, target string, re
 	})
 }
 
-func TestRoutesMatchAlike(t *testing.T) {
-	t.Parallel()
+// matchingCases returns routes with their targets, and requests with who answers them.
+func matchingCases() (map[route.Name]string, map[string]string) {
 	long := strings.Repeat(strings.Repeat("l", 60)+".", 4) + "test"
 	routes := map[route.Name]string{
 		"a.test": "web", "a.test/api": "api", "a.test/api/v2": "web", "a.test/a.b": "api", "a.test/own": "api", "only.test/api": "api",
@@ -79,6 +79,12 @@ func TestRoutesMatchAlike(t *testing.T) {
 		"include/": "api", "default/": "api", "hostnames/": "api",
 		"unknown.test/": "503", "empty.test/": "503", "half.test/": "web", "all.test/": "api", "none.test/": "web", "internal.test/": "503",
 	}
+	return routes, requests
+}
+
+func TestRoutesMatchAlike(t *testing.T) {
+	t.Parallel()
+	routes, requests := matchingCases()
 	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) {
 		routetest.AddHost(t, s.client, "web", "one")
 		routetest.AddHost(t, s.client, "api", "one")

@@ -35,6 +35,8 @@ type Stats struct {
 	Registry follow.RegistryStats
 	// ReportsFailing is true if the latest attempt to publish a report has failed.
 	ReportsFailing bool
+	// FeedsLoading is true if there is no target, and the feeds do not answer yet.
+	FeedsLoading bool
 	// Services are in the order of their names, without the retired ones.
 	Services []follow.ServiceStats
 	// Targets are in the order of the configuration.
@@ -120,6 +122,7 @@ func newTargetStats(config, kind string) TargetStats {
 // Stats returns a snapshot. It may be called at any time, from any goroutine.
 func (s *Syncer) Stats() Stats {
 	stats := Stats{Registry: s.follower.RegistryStats(), ReportsFailing: s.reporting.failure() != ""}
+	stats.FeedsLoading = s.feedsAreLoading()
 	retired := map[string]bool{}
 	for _, svc := range s.follower.Services {
 		if retired[svc.Name] = svc.IsRetired(); !retired[svc.Name] {

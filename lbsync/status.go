@@ -20,6 +20,9 @@ type Status struct {
 	Time     time.Time              `json:"time"`
 	Services []follow.ServiceStatus `json:"services"`
 	Targets  []TargetStatus         `json:"targets"`
+	// FeedsLoading is as in [Stats]. FeedRoutes are those in Traefik's feed; nil if it has none.
+	FeedsLoading bool         `json:"feeds_loading,omitempty"`
+	FeedRoutes   *RouteStatus `json:"feed_routes,omitempty"`
 	// ReportError says why a registry does not have the latest reports; empty if all have.
 	ReportError string `json:"report_error,omitempty"`
 	// Ignored are up to 100 directories below prefixes such as /services/* that no service has. A Syncer itself knows of none.
@@ -93,6 +96,7 @@ type ServedStatus struct {
 // Status returns what is known and decided now. It may be called at any time, from any goroutine.
 func (s *Syncer) Status() Status {
 	out := Status{Name: s.name, Time: time.Now(), ReportError: s.reporting.failure()}
+	out.FeedsLoading, out.FeedRoutes = s.feedsAreLoading(), s.feeds.router.status()
 	for _, svc := range s.follower.Services {
 		one := svc.Status()
 		if ignored := s.ignoredChecks(svc.Name); ignored != "" {

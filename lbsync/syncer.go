@@ -24,7 +24,7 @@ var ErrNoServers = errors.New("no servers in the registry yet")
 
 // Options are what a Syncer needs besides its configuration.
 type Options struct {
-	// Targets are the files to keep, made from the configuration by the drivers' packages. At least one.
+	// Targets are the files to keep, made from the configuration by the drivers' packages. At least one, unless it has Listen.
 	Targets []Target
 	// Source is the registry; nil means the configuration's endpoints.
 	Source follow.Source
@@ -58,6 +58,7 @@ type Syncer struct {
 	follower  *follow.Follower
 	targets   []*target
 	routers   []*router
+	feeds     feeds
 	reporting reporting
 }
 
@@ -90,6 +91,7 @@ func New(cfg *config.Config, o Options) (*Syncer, error) {
 		s.addRouter(t, cfg, o)
 		s.targets = append(s.targets, t)
 	}
+	s.feeds = s.newFeeds(cfg, o)
 	s.reporting = s.newReporting(cfg, o)
 	return s, nil
 }
@@ -107,7 +109,7 @@ func instanceName(cfg *config.Config) string {
 }
 
 func (o Options) withDefaults(cfg *config.Config) (Options, error) {
-	if len(o.Targets) == 0 {
+	if len(o.Targets) == 0 && cfg.Listen == "" {
 		return o, errors.New("lbsync: no targets")
 	}
 	if o.Logger == nil {
@@ -183,6 +185,7 @@ func (s *Syncer) Run(ctx context.Context) error {
 		return err
 	}
 	defer release()
+	s.feeds.start()
 	var group, keepers sync.WaitGroup
 	defer keepers.Wait()
 	keeping, stop := context.WithCancel(context.WithoutCancel(ctx)) // until the last round has ended
@@ -200,6 +203,7 @@ func (s *Syncer) Run(ctx context.Context) error {
 			group.Go(func() { reportRoutes(ctx, r, reporter) })
 		}
 	}
+	group.Go(func() { s.feeds.run(ctx, s.reporting.bySite[""]) })
 	group.Go(func() { s.follower.Run(ctx) })
 	group.Go(func() { s.reporting.run(ctx) })
 	group.Wait()
@@ -240,7 +244,7 @@ func (s *Syncer) Pools() (pools []pool.Pool, known bool) {
 	for _, svc := range s.follower.Services {
 		snap := svc.Snapshot()
 		pools = append(pools, snap.PoolIn(""))
-		known = known && snap.Known
+		known = known && (snap.Known || s.feeds.saver.wasEmpty(svc.Name))
 	}
 	return pools, known
 }
@@ -257,6 +261,7 @@ func (s *Syncer) Succeed(former *Syncer) {
 		}
 		follow.Wake(t.poolChanged) // The pools may be known already.
 	}
+	s.feeds.succeed(former.feeds)
 	s.reporting.succeed(former.reporting)
 }
 

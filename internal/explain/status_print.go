@@ -50,6 +50,11 @@ func PrintStatus(w io.Writer, status lbsync.Status) error {
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\n",
 			t.Kind, text.Printable(t.Config), dash(strings.Join(t.Services, ",")), servers, dash(t.Applied), stateWords(status, t))
 	}
+	if status.FeedsLoading {
+		fmt.Fprintln(table, "feed\t-\t-\t-\t-\tnot loaded yet")
+	} else if len(status.Targets) == 0 {
+		fmt.Fprintln(table, "feed\t-\t-\t-\t-\tserving")
+	}
 	if len(status.Ignored) > 0 {
 		fmt.Fprintln(table, "\nIGNORED\tWHY")
 	}

@@ -46,6 +46,8 @@ type directories struct {
 	names map[string]map[string]time.Time
 	// removed are the directories, by prefix and name, in which the latest change was a removal on purpose.
 	removed map[string]bool
+	// listed are the prefixes that the registry has listed since the start.
+	listed []string
 }
 
 // load reads what an earlier run has found. stateDir may be empty. A file that cannot be read is no reason not to start: the registry
@@ -81,6 +83,13 @@ func (d *directories) of(prefix string) []string {
 	return slices.Sorted(maps.Keys(d.names[prefix]))
 }
 
+// areEmpty reports whether the registry has listed all prefixes, and none has a directory.
+func (d *directories) areEmpty(prefixes []string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return !slices.ContainsFunc(prefixes, func(prefix string) bool { return !slices.Contains(d.listed, prefix) || len(d.names[prefix]) > 0 })
+}
+
 // has returns a function that reports whether a name below a prefix is known.
 func (d *directories) has(prefix string) func(name string) bool {
 	d.mu.Lock()
@@ -102,6 +111,9 @@ func (d *directories) see(prefix string, entries []pool.Entry, whole bool, now t
 	names := maps.Clone(before)
 	if names == nil {
 		names = map[string]time.Time{}
+	}
+	if whole && !slices.Contains(d.listed, prefix) {
+		d.listed = append(d.listed, prefix)
 	}
 	if whole {
 		for name, gone := range names {

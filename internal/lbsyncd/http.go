@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"rollcall/internal/route"
 	"rollcall/internal/tlsfiles"
 	"rollcall/lbsync"
 	"rollcall/lbsync/feed"
@@ -27,6 +28,11 @@ type State interface {
 	Pools() (pools []pool.Pool, known bool)
 }
 
+// A routedState is a [State] with routes for Traefik's feed.
+type routedState interface {
+	Routes() (routes route.Table, known bool)
+}
+
 // ReleasePath is where hosts of a service are released.
 const ReleasePath = "/v1/services/{name}/release"
 
@@ -42,6 +48,9 @@ func Handler(state State, version string, more ...prometheus.Collector) http.Han
 	mux.HandleFunc("GET /status", func(w http.ResponseWriter, r *http.Request) { serveStatus(w, r, state.Status()) })
 	mux.HandleFunc("POST "+ReleasePath, func(w http.ResponseWriter, r *http.Request) { serveRelease(w, r, state) })
 	feeds := feed.Handler(state.Pools)
+	if routed, is := state.(routedState); is {
+		feeds = feed.HandlerWithRoutes(state.Pools, routed.Routes)
+	}
 	mux.Handle("/feeds/", feeds)
 	mux.Handle(feed.PathDiscovery, feeds)
 	return mux
@@ -131,10 +140,12 @@ func statusOf(status lbsync.Status, service string) lbsync.Status {
 }
 
 // readiness returns a line for each balancer and the registry. lbsync is ready if all balancers are in sync, also while the registry does
-// not answer: the balancers keep their hosts then.
+// not answer: the balancers keep their hosts then. Without a balancer it is ready when the feeds answer.
 func readiness(stats lbsync.Stats) (lines string, ready bool) {
 	var out strings.Builder
-	ready = true
+	if ready = !stats.FeedsLoading; !ready {
+		out.WriteString("[-]feeds failed: not loaded from the registry yet\n")
+	}
 	for _, t := range stats.Targets {
 		switch {
 		case t.InSync:

@@ -38,6 +38,11 @@ func statusLine(stats lbsync.Stats) (line string, inSync bool) {
 		}
 	}
 	line = fmt.Sprintf("%d of %s in sync", n, text.Count(len(stats.Targets), "file"))
+	if stats.FeedsLoading {
+		line = "feeds not loaded yet"
+	} else if len(stats.Targets) == 0 {
+		line = "serving feeds"
+	}
 	if !stats.Registry.Reachable {
 		line += ", registry unreachable"
 	} else if stats.ReportsFailing {
@@ -46,5 +51,5 @@ func statusLine(stats lbsync.Stats) (line string, inSync bool) {
 	if slices.ContainsFunc(stats.Services, func(s lbsync.ServiceStats) bool { return s.Remote != nil && !s.Remote.Reachable }) {
 		line += ", remote site unreachable"
 	}
-	return line, n == len(stats.Targets)
+	return line, n == len(stats.Targets) && !stats.FeedsLoading
 }

@@ -4,6 +4,7 @@ package lbsyncd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -17,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"rollcall/internal/enroll"
+	"rollcall/internal/route"
 	"rollcall/internal/systemd"
 	"rollcall/internal/tlsfiles"
 	"rollcall/internal/yamlfile"
@@ -80,6 +82,8 @@ type instance struct {
 	// source is where directories become services that are below prefixes.
 	source   follow.Source
 	prefixes []string
+	// unlisted are the prefixes of which it has no service, perhaps because the registry had not answered.
+	unlisted []string
 }
 
 // New loads the configuration and binds its port. Run or Close releases the port.
@@ -129,7 +133,14 @@ func (s *Supervisor) load(ctx context.Context, templates *templateCopies) (insta
 		o.Source = s.options.Source(cfg)
 	}
 	s.directories.load(cfg.StateDir)
-	prefixes := cfg.Expand(s.directories.of)
+	var unlisted []string
+	prefixes := cfg.Expand(func(prefix string) []string {
+		names := s.directories.of(prefix)
+		if len(names) == 0 {
+			unlisted = append(unlisted, prefix)
+		}
+		return names
+	})
 	if len(prefixes) > 0 && o.Source == nil {
 		if o.Source, err = follow.ConfiguredSource(cfg, s.log); err != nil {
 			return instance{}, err
@@ -140,13 +151,20 @@ func (s *Supervisor) load(ctx context.Context, templates *templateCopies) (insta
 	if err != nil {
 		return instance{}, err
 	}
-	return instance{cfg, syncer, o.Source, prefixes}, syncer.CheckFiles()
+	return instance{cfg, syncer, o.Source, prefixes, unlisted}, syncer.CheckFiles()
 }
 
 // loadAgain makes the next instance. A template must be good now; no copy stands in for it.
 func (s *Supervisor) loadAgain(ctx context.Context) (instance, error) {
-	return s.load(ctx, &templateCopies{log: s.log})
+	next, err := s.load(ctx, &templateCopies{log: s.log})
+	if err == nil && len(next.cfg.Targets) == 0 && len(s.current.cfg.Targets) > 0 {
+		return instance{}, errLastTarget
+	}
+	return next, err
 }
+
+// errLastTarget keeps a truncated lbsync.yaml from ending the updates of all balancers.
+var errLastTarget = errors.New("no load balancer is configured any more; to serve only the feeds, restart lbsync")
 
 // Close releases the port of a supervisor that was never run.
 func (s *Supervisor) Close() {
@@ -171,11 +189,18 @@ func (s *Supervisor) Syncer() *lbsync.Syncer {
 }
 
 // Stats returns those of the running syncer.
-func (s *Supervisor) Stats() lbsync.Stats { return s.Syncer().Stats() }
+func (s *Supervisor) Stats() lbsync.Stats {
+	syncer, complete := s.syncerForFeeds()
+	stats := syncer.Stats()
+	stats.FeedsLoading = stats.FeedsLoading || len(stats.Targets) == 0 && !complete
+	return stats
+}
 
 // Status returns that of the running syncer, with the directories that it does not serve.
 func (s *Supervisor) Status() lbsync.Status {
-	status := s.Syncer().Status()
+	syncer, complete := s.syncerForFeeds()
+	status := syncer.Status()
+	status.FeedsLoading = status.FeedsLoading || len(status.Targets) == 0 && !complete
 	status.Ignored = s.directories.ignored.status()
 	return status
 }
@@ -184,7 +209,22 @@ func (s *Supervisor) Status() lbsync.Status {
 func (s *Supervisor) Release(service string) (int, error) { return s.Syncer().Release(service) }
 
 // Pools returns those of the running syncer.
-func (s *Supervisor) Pools() (pools []pool.Pool, known bool) { return s.Syncer().Pools() }
+func (s *Supervisor) Pools() (pools []pool.Pool, known bool) {
+	syncer, complete := s.syncerForFeeds()
+	pools, known = syncer.Pools()
+	return pools, known && complete
+}
+
+// Routes returns those of the running syncer for the feeds.
+func (s *Supervisor) Routes() (routes route.Table, known bool) { return s.Syncer().Routes() }
+
+// syncerForFeeds returns the running syncer. complete is false while it may lack all services of a prefix such as /services/*.
+func (s *Supervisor) syncerForFeeds() (syncer *lbsync.Syncer, complete bool) {
+	s.mu.Lock()
+	current := s.current
+	s.mu.Unlock()
+	return current.syncer, s.directories.areEmpty(current.unlisted)
+}
 
 // Reloads returns how many reloads succeeded and failed.
 func (s *Supervisor) Reloads() metrics.LbsyncReloads {

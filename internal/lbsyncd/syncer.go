@@ -66,6 +66,9 @@ func NewSyncer(ctx context.Context, cfg *config.Config, o lbsync.Options) (*lbsy
 		return nil, err
 	}
 	yamlfile.Warn(o.Logger, cfg.Unset)
+	if len(cfg.Targets) == 0 {
+		o.Logger.Info("no files to write: lbsync.yaml has only feeds, which need a running lbsync")
+	}
 	return newSyncer(ctx, cfg, nil, o)
 }
 

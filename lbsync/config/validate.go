@@ -85,22 +85,22 @@ func (v *Validator) config(c *Config, sections []Section) error {
 	v.checkServices()
 	v.extra(sections)
 	v.report(c)
-	v.targets(c.Targets, sections)
+	v.targets(c, sections)
 	v.checkRoutes(c)
 	return errors.Join(v.faults...)
 }
 
 // targets checks the balancers' sections.
-func (v *Validator) targets(targets []Target, sections []Section) {
-	if len(targets) == 0 {
+func (v *Validator) targets(c *Config, sections []Section) {
+	if len(c.Targets) == 0 && c.Listen == "" {
 		keys := make([]string, len(sections))
 		for i, s := range sections {
 			keys[i] = s.key
 		}
-		v.Fault("$", "no load balancer is configured: neither %s has a target", strings.Join(keys, " nor "))
+		v.Fault("$", "no load balancer is configured: neither %s has a target; add one, or set listen to serve only the feeds", strings.Join(keys, " nor "))
 	}
 	count := map[reflect.Type]int{}
-	for _, t := range targets {
+	for _, t := range c.Targets {
 		item := reflect.TypeOf(t).Elem()
 		i := slices.IndexFunc(sections, func(s Section) bool { return s.item == item })
 		t.Validate(v, fmt.Sprintf("$.%s[%d]", sections[i].key, count[item]))

@@ -1,0 +1,12 @@
+package configfile
+
+// A PoolsFile saves pools for restarts where there is no balancer's file. It is the path.
+type PoolsFile string
+
+// Load returns the saved pools by name; nil if there is no file.
+func (f PoolsFile) Load() (map[string]SavedPool, error) { return f.state().loadPools() }
+
+// Save replaces the file. It creates the directory.
+func (f PoolsFile) Save(pools map[string]SavedPool) error { return f.state().save(pools, nil) }
+
+func (f PoolsFile) state() stateDir { return stateDir{pools: diskFile{path: string(f)}} }
