@@ -359,9 +359,16 @@ func TestBalancerRuns(t *testing.T) {
 	runBalancer(t, all, "http://"+release+"-rollcall:4001", url, nil)
 }
 
-// runBalancer runs the balancer's pod at a node whose URL is another one than that of the service. Clients are the flags of
-// commands that ask it, more are further replacements.
-func runBalancer(t *testing.T, all []object, service, url string, clients []string, more ...string) {
+// A balancerPod has the volumes of the balancer's pod, as its init container leaves them.
+type balancerPod struct {
+	dir   string
+	ports []string // of HAProxy and of lbsync
+	here  []string // replacements for paths and addresses
+	spec  map[string]any
+}
+
+// newBalancerPod makes one for a node whose URL is another one than that of the service. More are further replacements.
+func newBalancerPod(t *testing.T, all []object, service, url string, more ...string) balancerPod {
 	t.Helper()
 	dir := t.TempDir()
 	for _, d := range []string{"config", "run", "state"} {
@@ -374,27 +381,57 @@ func runBalancer(t *testing.T, all []object, service, url string, clients []stri
 		"/run/rollcall", dir + "/run", "/var/lib/rollcall", dir + "/state", "/config/", dir + "/config/", service, url,
 		"0.0.0.0:4002", "127.0.0.1:" + ports[1], "[::]:4002", "127.0.0.1:" + ports[1], "[::]:8080", "127.0.0.1:" + ports[0], ":8080", "127.0.0.1:" + ports[0],
 	})
-	config := find(t, all, "ConfigMap", release+"-rollcall-balancer")
-	for name, text := range at[map[string]any](config, "data") {
-		writeFile(t, filepath.Join(dir, "config", name), strings.NewReplacer(here...).Replace(text.(string)))
-	}
 	spec := at[map[string]any](find(t, all, "Deployment", release+"-rollcall-balancer"), "spec", "template", "spec")
-	command := func(c map[string]any) []string { return replaced(words(c, "command"), here...) }
-	start := command(list(spec, "initContainers")[0])
+	pod := balancerPod{dir, ports, here, spec}
+	pod.mount(t, all)
+	start := pod.command(list(spec, "initContainers")[0])
 	if out, err := exec.CommandContext(t.Context(), start[0], start[1:]...).CombinedOutput(); err != nil {
 		t.Fatalf("%q: %v: %s", start, err, out)
 	}
-	for _, c := range list(spec, "containers") {
-		words := command(c)
+	return pod
+}
+
+// mount writes the files of the ConfigMap.
+func (p balancerPod) mount(t *testing.T, all []object) {
+	t.Helper()
+	for name, text := range at[map[string]any](find(t, all, "ConfigMap", release+"-rollcall-balancer"), "data") {
+		writeFile(t, filepath.Join(p.dir, "config", name), strings.NewReplacer(p.here...).Replace(text.(string)))
+	}
+}
+
+func (p balancerPod) command(c map[string]any) []string {
+	return replaced(words(c, "command"), p.here...)
+}
+
+// start runs the containers until the test ends.
+func (p balancerPod) start(t *testing.T) {
+	t.Helper()
+	for _, c := range list(p.spec, "containers") {
+		var env []string
+		for _, v := range list(c, "env") {
+			env = append(env, at[string](v, "name")+"="+at[string](v, "value"))
+		}
+		words := p.command(c)
 		if words[0] == "registry" {
 			words[0] = registryProgram(t)
 		}
-		startProcess(t, words[0], words[1:]...)
+		startProcess(t, "env", append(env, words...)...)
 	}
+}
 
-	haproxy := list(spec, "containers")[0]
-	ready := replaced(words(at[map[string]any](haproxy, "readinessProbe", "exec"), "command"), here...)
-	probe := func() error { return exec.CommandContext(t.Context(), ready[0], ready[1:]...).Run() }
+// probe runs HAProxy's readiness probe.
+func (p balancerPod) probe(t *testing.T) error {
+	t.Helper()
+	ready := p.command(at[map[string]any](list(p.spec, "containers")[0], "readinessProbe", "exec"))
+	return exec.CommandContext(t.Context(), ready[0], ready[1:]...).Run()
+}
+
+// runBalancer runs the balancer's pod, see [newBalancerPod]. Clients are the flags of commands that ask the node.
+func runBalancer(t *testing.T, all []object, service, url string, clients []string, more ...string) {
+	t.Helper()
+	pod := newBalancerPod(t, all, service, url, more...)
+	pod.start(t)
+	dir, ports, probe := pod.dir, pod.ports, func() error { return pod.probe(t) }
 	eventually(t, "HAProxy listens", func() error {
 		if err := fetch("http://127.0.0.1:"+ports[0]+"/", ""); err == nil || !strings.Contains(err.Error(), "503") {
 			return fmt.Errorf("%w, want a 503", err)

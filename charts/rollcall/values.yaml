@@ -292,6 +292,9 @@ balancer:
     frontends: {prefix: /frontends, port: 8080}
   # -- Service for requests whose Host header matches no other service
   defaultService: frontends
+  # -- Which domains and services routes may publish, as in lbsync.yaml. A rule with from_hosts lets annotated Services create routes. Empty turns routes off
+  routes:
+    - {domains: ["*"], services: ["*"]}
   # -- Custom haproxy.cfg, rendered as a template. It needs the stats socket /run/rollcall/admin.sock, level admin. Empty routes by Host header
   haproxyConfig: ""
   # -- Maximum connections per HAProxy. HAProxy needs slightly more than two file descriptors for each, and does not start without them

@@ -39,7 +39,7 @@ func TestKubernetes(t *testing.T) {
 		}
 	}
 	const clients = 12 // of a load
-	for step := range strings.FieldsSeq("upgrade_release pods_come_and_go second_port rolling_restart scale tls_and_rules group balancer_deleted_by_force policy_and_backup second_release restore machine_without_power") {
+	for step := range strings.FieldsSeq("upgrade_release pods_come_and_go second_port rolling_restart scale tls_and_rules group routes balancer_deleted_by_force policy_and_backup second_release restore machine_without_power") {
 		began, load := time.Now(), lbtest.StartLoad(t, "80", 60, toBalancer)
 		run(step)
 		failures := load.Stop()

@@ -1,12 +1,12 @@
 {{/*
 Pods of "registry hooks" with an account and a role of their own, which holds in a namespace or in "*":
-(dict "root" $ "component" "sync" "args" $list "namespace" "*" "rule" "{...}" "volume" "rollcall.apiVolume" "replicas" 2 "resources" $dict).
+(dict "root" $ "component" "sync" "args" $list "namespace" "*" "rules" (list "{...}") "volume" "rollcall.apiVolume" "replicas" 2 "resources" $dict).
 */}}
 {{- define "rollcall.hooks" -}}
 {{- $component := .component }}
 {{- $args := .args }}
 {{- $namespace := .namespace }}
-{{- $rule := .rule }}
+{{- $rules := .rules }}
 {{- $volume := .volume }}
 {{- $replicas := .replicas }}
 {{- $resources := .resources }}
@@ -28,7 +28,9 @@ kind: {{ $kind }}
 metadata:
   {{- toYaml $role | nindent 2 }}
 rules:
-  - {{ $rule }}
+  {{- range $rules }}
+  - {{ . }}
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: {{ $kind }}Binding

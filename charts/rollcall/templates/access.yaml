@@ -20,7 +20,11 @@
 {{- /* They hold for any group: nodes get new rules later than the pods get a new group. */}}
 {{- $hosts := print "/[^_]*/*." (default .Release.Namespace .Values.endpointSync.namespace) }}
 {{- $pod := dict "namespace" .Release.Namespace "serviceaccount" (dict "name" (print $full "-sync")) }}
-{{- $rules = append $rules (dict "role" "host" "issuer" "kubernetes" "claims" (dict "kubernetes.io" $pod) "keys" (list $hosts (print "/_drain" $hosts) "/_hooks/*")) }}
+{{- $rule := dict "role" "host" "issuer" "kubernetes" "claims" (dict "kubernetes.io" $pod) "keys" (list $hosts (print "/_drain" $hosts) "/_hooks/*") }}
+{{- range .Values.balancer.routes }}
+{{- if .from_hosts }}{{ $_ := set $rule "routes" true }}{{ end }}
+{{- end }}
+{{- $rules = append $rules $rule }}
 {{- end }}
 {{- if include "rollcall.forgets" . }}
 {{- $pod := dict "namespace" .Release.Namespace "serviceaccount" (dict "name" (print $full "-forget")) }}

@@ -21,6 +21,12 @@
     "runtime_socket" "/run/rollcall/admin.sock"
     "master_socket" "/run/rollcall/master.sock"
     "check" (list "haproxy" "-c" "-f" "/config/haproxy.cfg" "-f" "{file}"))) }}
+{{- $routed := include "rollcall.routed" . }}
+{{- $map := include "rollcall.routesMap" . }}
+{{- if $routed }}
+{{- $_ := set $config "routes" $balancer.routes }}
+{{- $_ := set (first $config.haproxy) "routes_map" $map }}
+{{- end }}
 {{- with include "rollcall.clientFiles" . | fromYaml }}
 {{- $_ := set $config "tls" . }}
 {{- end }}
@@ -66,10 +72,20 @@ data:
     {{/* HAProxy 3.3 refuses a frontend with the name of a backend. A service has no dot in its name. */ -}}
     frontend web{{ if has "web" $services }}.http{{ end }}
         bind {{ $bind }}
+        {{- if $routed }}
+        {{- /* Routes win over the chart's defaults below. */}}
+        {{- include "rollcall.routeLookups" . | nindent 8 }}
+        {{- include "rollcall.routeChoices" . | nindent 8 }}
+        {{- end }}
         {{- range rest $services }}
-        use_backend {{ . }} if { req.hdr(host),field(1,:),field(1,.),lower -m str {{ . }} }
+        {{- /* A service such as /services/* has no backend of its own name, unless a directory has that name, too. */}}
+        use_backend {{ if hasSuffix "/*" (get $balancer.services .).prefix }}%[str({{ . }})]{{ else }}{{ . }}{{ end }} if { req.hdr(host),field(1,:),field(1,.),lower -m str {{ . }} }
         {{- end }}
         default_backend {{ $balancer.defaultService }}
+    {{- if $routed }}
+
+    backend rollcall.unavailable
+    {{- end }}
     {{- end }}
   # The services without servers: what HAProxy starts with, until lbsync has written its first file a moment later.
   pools.cfg: |
@@ -135,7 +151,9 @@ spec:
           image: {{ $image }}
           imagePullPolicy: {{ $balancer.image.pullPolicy }}
           {{- if $whole }}
-          command: [sh, -c, "cat /config/haproxy.cfg /config/pools.cfg >{{ $file }}"]
+          command: [sh, -c, "cat /config/haproxy.cfg /config/pools.cfg >{{ $file }}{{ if $routed }} && true >>{{ $map }}{{ end }}"]
+          {{- else if $routed }}
+          command: [sh, -c, "cp /config/pools.cfg {{ $file }} && true >>{{ $map }}"]
           {{- else }}
           command: [cp, /config/pools.cfg, {{ $file }}]
           {{- end }}
@@ -151,6 +169,10 @@ spec:
           image: {{ $image }}
           imagePullPolicy: {{ $balancer.image.pullPolicy }}
           command: [haproxy, -W, -n, {{ $balancer.maxConnections | toString | quote }}, -S, /run/rollcall/master.sock, {{ if not $whole }}-f, /config/haproxy.cfg, {{ end }}-f, {{ $file }}]
+          {{- if $routed }}
+          env:
+            - {name: HAS_ROUTES_MAP, value: "1"}
+          {{- end }}
           ports:
             - {name: http, containerPort: {{ $balancer.ports.http }}, protocol: TCP}
           # The initial file has no servers: no traffic until lbsync has written one with a host.
@@ -164,7 +186,8 @@ spec:
             timeoutSeconds: 5
           readinessProbe:
             exec:
-              command: [sh, -c, "grep -q rollcall_gen {{ $file }}"]
+              {{- /* The map stays empty until lbsync knows the routes. Until then their requests would go to the default service. */}}
+              command: [sh, -c, "grep -q rollcall_gen {{ $file }}{{ if $routed }} && grep -q . {{ $map }}{{ end }}"]
             periodSeconds: 2
           lifecycle:
             preStop:

@@ -4,6 +4,6 @@
 {{- $args := list (print "--kubernetes=" $namespace) }}
 {{- with $sync.group }}{{ $args = append $args (print "--group=" .) }}{{ end }}
 {{- include "rollcall.hooks" (dict "root" $ "component" "sync" "args" $args "namespace" $namespace
-  "rule" "{apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}"
+  "rules" (list "{apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}" "{apiGroups: [\"\"], resources: [services], verbs: [list]}")
   "volume" "rollcall.apiVolume" "replicas" $sync.replicaCount "resources" $sync.resources) }}
 {{- end }}

@@ -1,6 +1,6 @@
 {{- if include "rollcall.forgets" . }}
 {{- $args := list (printf "--balancers=deployment/%s-balancer" (include "rollcall.fullname" .)) (print "--report=" (include "rollcall.reports" .)) }}
 {{- include "rollcall.hooks" (dict "root" $ "component" "forget" "args" $args "namespace" .Release.Namespace
-  "rule" `{apiGroups: [""], resources: [pods], verbs: [get]}`
+  "rules" (list `{apiGroups: [""], resources: [pods], verbs: [get]}`)
   "volume" "rollcall.forgetVolume" "replicas" 1 "resources" .Values.balancer.lbsync.resources) }}
 {{- end }}

@@ -324,10 +324,16 @@ data:
       - '{file}'
       config: /run/rollcall/pools.cfg
       master_socket: /run/rollcall/master.sock
+      routes_map: /run/rollcall/routes.map
       runtime_socket: /run/rollcall/admin.sock
       services:
       - frontends
     listen: 0.0.0.0:4002
+    routes:
+    - domains:
+      - '*'
+      services:
+      - '*'
     services:
       frontends:
         port: 8080
@@ -356,7 +362,21 @@ data:
 
     frontend web
         bind :8080
+        .if defined(HAS_ROUTES_MAP)
+        http-request set-var-fmt(txn.rc_key) %[req.fhdr(host),lower,field(1,:/),rtrim(.)]%[path]/
+        http-request set-var(txn.rc_route) var(txn.rc_key),map_beg(/run/rollcall/routes.map)
+        http-request set-var(txn.rc_route,ifnotset) var(txn.rc_key),regsub(^[^./]+,*),map_beg(/run/rollcall/routes.map)
+        http-request set-var(txn.rc_client) src,crc32(1),mod(100)
+        .endif
+        .if defined(HAS_ROUTES_MAP)
+        use_backend %[var(txn.rc_route),field(1,:)] if { var(txn.rc_route),field(2,:),sub(txn.rc_client) gt 0 } { var(txn.rc_route),field(1,:),nbsrv gt 0 }
+        use_backend %[var(txn.rc_route),field(3,:)] if { var(txn.rc_route),field(3,:),nbsrv gt 0 }
+        use_backend %[var(txn.rc_route),field(1,:)] if { var(txn.rc_route),field(1,:),nbsrv -m found }
+        use_backend rollcall.unavailable if { var(txn.rc_route) -m found }
+        .endif
         default_backend frontends
+
+    backend rollcall.unavailable
   # The services without servers: what HAProxy starts with, until lbsync has written its first file a moment later.
   pools.cfg: |
     backend frontends
@@ -418,6 +438,7 @@ metadata:
   namespace: ns
 rules:
   - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
+  - {apiGroups: [""], resources: [services], verbs: [list]}
 ---
 # Source: rollcall/templates/forget.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -631,7 +652,7 @@ spec:
         app.kubernetes.io/instance: rc
         app.kubernetes.io/name: rollcall
       annotations:
-        checksum/config: 6cab7eaa80aa3b34e7377f70cef869ccdc1fae450aab7cfcaaab4797f2356fbd
+        checksum/config: e4e7e2eca7aeded6a39e60e1679d22185d18f8d88b9436f9ffe794387603760e
     spec:
       serviceAccountName: rc-rollcall
       automountServiceAccountToken: false
@@ -658,7 +679,7 @@ spec:
         - name: start
           image: rollcall-balancer:0.1.0
           imagePullPolicy: IfNotPresent
-          command: [cp, /config/pools.cfg, /run/rollcall/pools.cfg]
+          command: [sh, -c, "cp /config/pools.cfg /run/rollcall/pools.cfg && true >>/run/rollcall/routes.map"]
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:
@@ -680,6 +701,8 @@ spec:
           image: rollcall-balancer:0.1.0
           imagePullPolicy: IfNotPresent
           command: [haproxy, -W, -n, "8000", -S, /run/rollcall/master.sock, -f, /config/haproxy.cfg, -f, /run/rollcall/pools.cfg]
+          env:
+            - {name: HAS_ROUTES_MAP, value: "1"}
           ports:
             - {name: http, containerPort: 8080, protocol: TCP}
           # The initial file has no servers: no traffic until lbsync has written one with a host.
@@ -693,7 +716,7 @@ spec:
             timeoutSeconds: 5
           readinessProbe:
             exec:
-              command: [sh, -c, "grep -q rollcall_gen /run/rollcall/pools.cfg"]
+              command: [sh, -c, "grep -q rollcall_gen /run/rollcall/pools.cfg && grep -q . /run/rollcall/routes.map"]
             periodSeconds: 2
           lifecycle:
             preStop:

@@ -213,11 +213,17 @@ data:
       - '{file}'
       config: /run/rollcall/pools.cfg
       master_socket: /run/rollcall/master.sock
+      routes_map: /run/rollcall/routes.map
       runtime_socket: /run/rollcall/admin.sock
       services:
       - frontends
       - api
     listen: 0.0.0.0:4002
+    routes:
+    - domains:
+      - '*'
+      services:
+      - '*'
     services:
       api:
         port: 9090
@@ -251,8 +257,22 @@ data:
 
     frontend web
         bind :8080
+        .if defined(HAS_ROUTES_MAP)
+        http-request set-var-fmt(txn.rc_key) %[req.fhdr(host),lower,field(1,:/),rtrim(.)]%[path]/
+        http-request set-var(txn.rc_route) var(txn.rc_key),map_beg(/run/rollcall/routes.map)
+        http-request set-var(txn.rc_route,ifnotset) var(txn.rc_key),regsub(^[^./]+,*),map_beg(/run/rollcall/routes.map)
+        http-request set-var(txn.rc_client) src,crc32(1),mod(100)
+        .endif
+        .if defined(HAS_ROUTES_MAP)
+        use_backend %[var(txn.rc_route),field(1,:)] if { var(txn.rc_route),field(2,:),sub(txn.rc_client) gt 0 } { var(txn.rc_route),field(1,:),nbsrv gt 0 }
+        use_backend %[var(txn.rc_route),field(3,:)] if { var(txn.rc_route),field(3,:),nbsrv gt 0 }
+        use_backend %[var(txn.rc_route),field(1,:)] if { var(txn.rc_route),field(1,:),nbsrv -m found }
+        use_backend rollcall.unavailable if { var(txn.rc_route) -m found }
+        .endif
         use_backend api if { req.hdr(host),field(1,:),field(1,.),lower -m str api }
         default_backend frontends
+
+    backend rollcall.unavailable
   # The services without servers: what HAProxy starts with, until lbsync has written its first file a moment later.
   pools.cfg: |
     backend frontends
@@ -446,7 +466,7 @@ spec:
         app.kubernetes.io/instance: rc
         app.kubernetes.io/name: rollcall
       annotations:
-        checksum/config: 17f67c8bbbe328d4c88d28c8ed4d0fc62761207b51ea408231a10609aeb1f477
+        checksum/config: 1b865ec9e8692f4becc36d8e824fb979ebf8ec4b6e584e6f9bb4db53be779d9b
     spec:
       serviceAccountName: rc-rollcall
       automountServiceAccountToken: false
@@ -473,7 +493,7 @@ spec:
         - name: start
           image: rollcall-balancer:0.1.0
           imagePullPolicy: IfNotPresent
-          command: [cp, /config/pools.cfg, /run/rollcall/pools.cfg]
+          command: [sh, -c, "cp /config/pools.cfg /run/rollcall/pools.cfg && true >>/run/rollcall/routes.map"]
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:
@@ -495,6 +515,8 @@ spec:
           image: rollcall-balancer:0.1.0
           imagePullPolicy: IfNotPresent
           command: [haproxy, -W, -n, "8000", -S, /run/rollcall/master.sock, -f, /config/haproxy.cfg, -f, /run/rollcall/pools.cfg]
+          env:
+            - {name: HAS_ROUTES_MAP, value: "1"}
           ports:
             - {name: http, containerPort: 8080, protocol: TCP}
           # The initial file has no servers: no traffic until lbsync has written one with a host.
@@ -508,7 +530,7 @@ spec:
             timeoutSeconds: 5
           readinessProbe:
             exec:
-              command: [sh, -c, "grep -q rollcall_gen /run/rollcall/pools.cfg"]
+              command: [sh, -c, "grep -q rollcall_gen /run/rollcall/pools.cfg && grep -q . /run/rollcall/routes.map"]
             periodSeconds: 2
           lifecycle:
             preStop:

@@ -209,10 +209,16 @@ data:
       - '{file}'
       config: /run/rollcall/pools.cfg
       master_socket: /run/rollcall/master.sock
+      routes_map: /run/rollcall/routes.map
       runtime_socket: /run/rollcall/admin.sock
       services:
       - frontends
     listen: '[::]:4002'
+    routes:
+    - domains:
+      - '*'
+      services:
+      - '*'
     services:
       frontends:
         port: 8080
@@ -244,7 +250,21 @@ data:
 
     frontend web
         bind [::]:8080
+        .if defined(HAS_ROUTES_MAP)
+        http-request set-var-fmt(txn.rc_key) %[req.fhdr(host),lower,field(1,:/),rtrim(.)]%[path]/
+        http-request set-var(txn.rc_route) var(txn.rc_key),map_beg(/run/rollcall/routes.map)
+        http-request set-var(txn.rc_route,ifnotset) var(txn.rc_key),regsub(^[^./]+,*),map_beg(/run/rollcall/routes.map)
+        http-request set-var(txn.rc_client) src,crc32(1),mod(100)
+        .endif
+        .if defined(HAS_ROUTES_MAP)
+        use_backend %[var(txn.rc_route),field(1,:)] if { var(txn.rc_route),field(2,:),sub(txn.rc_client) gt 0 } { var(txn.rc_route),field(1,:),nbsrv gt 0 }
+        use_backend %[var(txn.rc_route),field(3,:)] if { var(txn.rc_route),field(3,:),nbsrv gt 0 }
+        use_backend %[var(txn.rc_route),field(1,:)] if { var(txn.rc_route),field(1,:),nbsrv -m found }
+        use_backend rollcall.unavailable if { var(txn.rc_route) -m found }
+        .endif
         default_backend frontends
+
+    backend rollcall.unavailable
   # The services without servers: what HAProxy starts with, until lbsync has written its first file a moment later.
   pools.cfg: |
     backend frontends
@@ -459,7 +479,7 @@ spec:
         app.kubernetes.io/instance: rc
         app.kubernetes.io/name: rollcall
       annotations:
-        checksum/config: fcdf4d9c52904230e69cd6b7d799b40478b5712b82a1dffb74704d9bb148df81
+        checksum/config: 920e2d5fc75119b2fabaea18943e53f617b22c9b810df3cf4bdd709badd25b58
     spec:
       serviceAccountName: rc-rollcall
       automountServiceAccountToken: false
@@ -486,7 +506,7 @@ spec:
         - name: start
           image: rollcall-balancer:0.1.0
           imagePullPolicy: IfNotPresent
-          command: [cp, /config/pools.cfg, /run/rollcall/pools.cfg]
+          command: [sh, -c, "cp /config/pools.cfg /run/rollcall/pools.cfg && true >>/run/rollcall/routes.map"]
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:
@@ -508,6 +528,8 @@ spec:
           image: rollcall-balancer:0.1.0
           imagePullPolicy: IfNotPresent
           command: [haproxy, -W, -n, "8000", -S, /run/rollcall/master.sock, -f, /config/haproxy.cfg, -f, /run/rollcall/pools.cfg]
+          env:
+            - {name: HAS_ROUTES_MAP, value: "1"}
           ports:
             - {name: http, containerPort: 8080, protocol: TCP}
           # The initial file has no servers: no traffic until lbsync has written one with a host.
@@ -521,7 +543,7 @@ spec:
             timeoutSeconds: 5
           readinessProbe:
             exec:
-              command: [sh, -c, "grep -q rollcall_gen /run/rollcall/pools.cfg"]
+              command: [sh, -c, "grep -q rollcall_gen /run/rollcall/pools.cfg && grep -q . /run/rollcall/routes.map"]
             periodSeconds: 2
           lifecycle:
             preStop:

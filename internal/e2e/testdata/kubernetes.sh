@@ -89,6 +89,23 @@ group() {
 }
 apply() { (echo ---; tr -d '\t') | kubectl apply -f -; }
 
+# answers CODE NAME waits until the load balancers answer a host name with a status code.
+answers() {
+	for _ in $(seq 60); do [ "$(curl -so /dev/null -w '%{http_code}' -H "Host: $2" http://r-rollcall-balancer)" != "$1" ] || return 0; sleep 1; done
+	return 1
+}
+
+# A route to a service that the load balancers lack gets 503, also from new pods. Then an annotation creates a route, under access rules.
+routes() {
+	ask set /_routes/closed.test nosuch
+	answers 503 closed.test
+	upgrade --set-json 'balancer.routes=[{"domains":["*"],"services":["*"]},{"domains":["web.test"],"services":["frontends"],"from_hosts":true}]'
+	answers 503 closed.test
+	kubectl annotate service web rollcall.route=web.test
+	has 1 frontends get /_routes/from_hosts/web.test
+	answers 200 web.test
+}
+
 rolling_restart() {
 	kubectl rollout restart statefulset,deployment
 	rolled
