@@ -257,8 +257,9 @@ data:
         http-request set-var(txn.rc_client) src,crc32(1),mod(100)
         .endif
         .if defined(HAS_ROUTES_MAP)
-        use_backend %[var(txn.rc_route),field(1,:)] if { var(txn.rc_route),field(2,:),sub(txn.rc_client) gt 0 } { var(txn.rc_route),field(1,:),nbsrv gt 0 }
-        use_backend %[var(txn.rc_route),field(3,:)] if { var(txn.rc_route),field(3,:),nbsrv gt 0 }
+        use_backend %[var(txn.rc_route),field(1,:)] if { var(txn.rc_route),field(1,:),nbsrv gt 0 } !{ var(txn.rc_route),field(3,:),nbsrv gt 0 }
+        use_backend %[var(txn.rc_route),field(3,:)] if { var(txn.rc_route),field(3,:),nbsrv gt 0 } !{ var(txn.rc_route),field(1,:),nbsrv gt 0 }
+        use_backend %[var(txn.rc_route),field(3,:)] if { var(txn.rc_route),field(3,:),nbsrv -m found } { var(txn.rc_route),field(2,:),sub(txn.rc_client) le 0 }
         use_backend %[var(txn.rc_route),field(1,:)] if { var(txn.rc_route),field(1,:),nbsrv -m found }
         use_backend rollcall.unavailable if { var(txn.rc_route) -m found }
         .endif
