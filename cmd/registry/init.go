@@ -23,12 +23,16 @@ changed: a copy beside it has the changes, and one step installs it or rolls it 
 
 A new HAProxy without frontends or backends gets a frontend on --bind, in frontend.cfg, that
 sends requests to the hosts in /services/SERVICE. A line appended to /etc/default/haproxy
-loads the new files.
+loads the new files. With HAProxy 2.6 or later, that frontend follows routes.
+
+--routes adds the rules for "registry route set" to your own frontends or server blocks. If
+lbsync.yaml exists, it writes nothing, and prints the lines to add to each file.
 
 FILE defaults to /etc/haproxy/haproxy.cfg, then /etc/nginx/nginx.conf. It can be a directory
 that HAProxy loads. The endpoints and credentials are written into lbsync.yaml. Without a
 terminal, nothing is written unless you pass --yes.`,
 		Example: `  registry lbsync init
+  registry lbsync init --routes
   registry lbsync init --service shop --bind :8080 --endpoints https://10.0.0.1:4001 --cacert /etc/rollcall/ca.pem
   registry lbsync init --endpoints http://10.0.0.1:4001,http://10.0.0.2:4001 /etc/haproxy/haproxy.cfg`,
 		Args: keyArgs(0, 1),
@@ -55,6 +59,7 @@ terminal, nothing is written unless you pass --yes.`,
 	flags.StringVar(&o.Config, "config", "/etc/rollcall/lbsync.yaml", "path of the lbsync.yaml to write")
 	flags.StringSliceVar(&o.Endpoints, "endpoints", []string{defaultEndpoint}, "URLs of the nodes, in order of preference")
 	flags.BoolVar(&o.Yes, "yes", false, "write the files without asking for confirmation")
+	flags.BoolVar(&o.Routes, "routes", false, "add the rules and keys for routes")
 	flags.StringVar(&o.Name, "name", "", "name of this load balancer in its reports (default the hostname)")
 	flags.StringVar(&o.Service, "service", "web", "for a new HAProxy: the service that receives the frontend's requests")
 	flags.StringVar(&o.Bind, "bind", ":80", "for a new HAProxy: [IP]:PORT of the frontend")

@@ -16,12 +16,13 @@ import (
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/haproxy"
 	"rollcall/lbsync/haproxy/launch"
+	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
 )
 
 // Fresh describes the setup of an HAProxy that has no frontend, listen or backend section yet. Empty paths are those of Debian.
 type Fresh struct {
-	// File is haproxy.cfg. It is never changed: frontend.cfg and pools.cfg are created beside it.
+	// File is haproxy.cfg. It is never changed: frontend.cfg, pools.cfg and routes.map are created beside it.
 	File string
 	// ServiceFile has the arguments of HAProxy's service.
 	ServiceFile string
@@ -50,6 +51,8 @@ type FreshPlan struct {
 	Files []File
 	// Command starts this HAProxy without systemd. It runs in the background if haproxy.cfg has "daemon", as on Debian.
 	Command []string
+	// HasRoutes is true if the frontend follows routes. That needs HAProxy 2.6.
+	HasRoutes bool
 }
 
 // A File is the whole new content of a file.
@@ -90,6 +93,8 @@ type freshSite struct {
 	service haproxyService
 	// These have no text if they are missing.
 	frontend, pools, config *ownFile
+	// routesMap is the path of the map; empty without routes.
+	routesMap string
 }
 
 // readFresh fills in the defaults and reads all files. It returns [ErrNotFresh] if there is something else to preserve.
@@ -174,6 +179,7 @@ func (s *freshSite) plan(ctx context.Context) (*FreshPlan, error) {
 	if !config.IsServiceName(s.Service) {
 		return nil, fmt.Errorf("invalid service name %q: use up to 63 of a-z, 0-9, _ and -, starting with a letter", s.Service)
 	}
+	s.routesMap = s.findRoutesMap(ctx)
 	service := s.service.loading(s.frontend.path, s.pools.path)
 	files, err := s.missingFiles(service)
 	if err != nil {
@@ -184,7 +190,19 @@ func (s *freshSite) plan(ctx context.Context) (*FreshPlan, error) {
 			return nil, err
 		}
 	}
-	return &FreshPlan{Files: files, Command: s.command(service)}, nil
+	return &FreshPlan{Files: files, Command: s.command(service), HasRoutes: s.routesMap != ""}, nil
+}
+
+// findRoutesMap returns the path of the map, or "" for no routes. The files of an earlier run decide: a new one must fit them.
+func (s *freshSite) findRoutesMap(ctx context.Context) string {
+	path := routesMapPath(s.File)
+	switch {
+	case s.frontend.text != "":
+		return routesMapOf(s.frontend)
+	case s.config.text != "" && !strings.Contains(s.config.text, path), !pool.ConsistsOf(path, "/._-"), !haproxy.SupportsRoutes(ctx, s.program):
+		return ""
+	}
+	return path
 }
 
 // checkCommand returns the command that checks the operator's files, and others after them.
@@ -202,12 +220,18 @@ func (s *freshSite) check(ctx context.Context, files []File) (err error) {
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	paths := []string{s.frontend.path, s.pools.path}
+	texts := map[string]string{s.frontend.path: s.frontend.text}
 	for _, f := range files {
-		if i := slices.Index(paths, f.Path); i >= 0 {
-			paths[i] = filepath.Join(dir, filepath.Base(f.Path))
-			if err := os.WriteFile(paths[i], f.Content, 0o600); err != nil {
-				return err
-			}
+		texts[f.Path] = string(f.Content)
+	}
+	for i, path := range paths {
+		text, err := withEmptyMap(texts[path], s.routesMap, dir)
+		if err == nil && text != "" {
+			paths[i] = filepath.Join(dir, filepath.Base(path))
+			err = os.WriteFile(paths[i], []byte(text), 0o600)
+		}
+		if err != nil {
+			return err
 		}
 	}
 	err = run(ctx, append(s.checkCommand(paths...), loud))

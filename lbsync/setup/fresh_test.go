@@ -102,7 +102,7 @@ func TestFreshRepeats(t *testing.T) {
 	f, dir := newFresh(t, "# Defaults\n")
 	f.Name, f.TLS = "lb1", client.TLSFiles{CACert: dir + "/ca.pem", Cert: dir + "/lb.pem", Key: dir + "/lb.key"} // They do not exist.
 	all, _ := carryOut(t, f)
-	if !slices.Equal(all, []string{"frontend.cfg", "pools.cfg", "default", "lbsync.yaml"}) {
+	if !slices.Equal(all, []string{"routes.map", "frontend.cfg", "pools.cfg", "default", "lbsync.yaml"}) {
 		t.Fatal(all)
 	}
 	if cfg := load(t, dir); cfg.Name != "lb1" || client.TLSFiles(cfg.TLS) != f.TLS || cfg.StateDir != f.StateDir || cfg.Listen != "127.0.0.1:4002" {

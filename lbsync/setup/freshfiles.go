@@ -8,6 +8,7 @@ import (
 
 	"rollcall/lbsync"
 	"rollcall/lbsync/balancers"
+	"rollcall/lbsync/haproxy"
 	"rollcall/lbsync/pool"
 )
 
@@ -43,6 +44,9 @@ func (s *freshSite) missingFiles(service haproxyService) (files []File, err erro
 			files = append(files, File{f.path, []byte(texts[f]), f.mode})
 		}
 	}
+	for _, f := range firstMap(s.routesMap) {
+		files = append(files, File{f.path, []byte(f.text), f.mode})
+	}
 	add(s.frontend)
 	add(s.pools)
 	files = append(files, service.changedFile()...)
@@ -52,11 +56,13 @@ func (s *freshSite) missingFiles(service haproxyService) (files []File, err erro
 
 func (s *freshSite) render(name string, service haproxyService) (string, error) {
 	var b strings.Builder
+	lookups, choices := haproxy.RouteRules(s.routesMap)
 	err := freshTemplates.ExecuteTemplate(&b, name, map[string]any{
 		"Endpoints": s.Endpoints, "Name": s.Name, "TLS": s.TLS, "TokenFile": s.tokenFile, "StateDir": s.StateDir,
 		"Header": frontendHeader, "Bind": s.Bind, "Service": s.Service, "Others": names{s.Service: true}.free("others"), "Dir": servicesDir,
 		"Frontend": s.frontend.path, "Pools": s.pools.path, "Check": s.checkCommand(s.frontend.path, "{file}"),
 		"RuntimeSocket": s.runtimeSocket(), "AddsSocket": findSocket(s.own) == "", "MasterSocket": masterSocketOf(service.args()),
+		"Map": s.routesMap, "Lookups": lookups, "Choices": choices, "Unavailable": haproxy.Unavailable,
 	})
 	return b.String(), err
 }

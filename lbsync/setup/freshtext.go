@@ -9,6 +9,7 @@ import (
 	"github.com/aymanbagabas/go-udiff"
 
 	"rollcall/internal/text"
+	"rollcall/lbsync/haproxy"
 )
 
 // A freshProposal is a plan that [Run] shows and writes.
@@ -26,6 +27,9 @@ func proposeFresh(ctx context.Context, o Options) (*freshProposal, error) {
 	site, err := readFresh(f, o.TokenFile)
 	if err != nil {
 		return nil, err
+	}
+	if o.Routes && !haproxy.SupportsRoutes(ctx, site.program) {
+		return nil, errOldHAProxy
 	}
 	plan, err := site.plan(ctx)
 	return &freshProposal{site, plan}, err
@@ -65,8 +69,12 @@ func (p *freshProposal) nextSteps() string {
 	}
 	register := fmt.Sprintf("registry register --key '%s/%s/{hostname}' --value '{ip}:8080' --endpoints %s",
 		servicesDir, p.Service, strings.Join(p.Endpoints, ","))
-	return "Next steps:\n\n" +
+	steps := "Next steps:\n\n" +
 		"  1. Restart HAProxy so that it loads the new files. It answers 503 until a host registers.\n" + start + "\n" +
 		"  2. Start lbsync. \"registry lbsync status\" then lists the hosts.\n" + commands("", []string{startCommand(p.Config)}) + "\n" +
 		"  3. Run this on each host, with the port of your service and, if the registry needs them, the host's credentials.\n" + commands("", []string{register})
+	if p.HasRoutes {
+		steps += publishStep
+	}
+	return steps
 }

@@ -41,7 +41,8 @@ func proposeHAProxy(ctx context.Context, o Options, left map[string]string) (*pr
 		return nil, err
 	}
 	p := &proposal{Kind: "haproxy", Source: o.File, ConfigPath: o.Config, connection: o.connection(), sources: site.files, Check: site.check("{file}")}
-	site.propose(ctx, p, left)
+	all := sectionsOf(site.files)
+	site.propose(ctx, p, all, left)
 	if len(p.Services) == 0 {
 		return nil, p.nothing("no backend has servers")
 	}
@@ -50,9 +51,16 @@ func proposeHAProxy(ctx context.Context, o Options, left map[string]string) (*pr
 	if !slices.ContainsFunc(site.files, func(f *ownFile) bool { return strings.Contains(f.text, "idle-close-on-response") }) {
 		p.note("without \"option idle-close-on-response\" in your defaults, an HAProxy reload can fail some requests on keep-alive connections")
 	}
+	if !o.Routes {
+		p.offerRoutes()
+	} else if err := site.proposeRoutes(ctx, p, all); err != nil {
+		return nil, err
+	}
 	p.RuntimeSocket = site.openSocket()
 	site.loadPools(p)
-	p.checkChanged = func(ctx context.Context, dir string) error { return site.checkChanged(ctx, p.Files[0].in(dir)) }
+	p.checkChanged = func(ctx context.Context, dir string) error {
+		return site.checkChanged(ctx, p.Files[0].in(dir), p.routesMap())
+	}
 	return p, p.complete(ctx)
 }
 
@@ -198,12 +206,16 @@ func originIn(dir string) func(line string) string {
 }
 
 // checkChanged has HAProxy check the configuration as it is after the operator's change, with a copy of lbsync's file.
-func (s *haproxySite) checkChanged(ctx context.Context, pools string) error {
+func (s *haproxySite) checkChanged(ctx context.Context, pools, routesMap string) error {
 	check := config.Command{"haproxy", "-c", loud}
 	for i, file := range s.files {
 		path := file.path
 		// The copy lies in another directory, so it has to name that of the original.
-		if text := defaultPath.ReplaceAllStringFunc(file.changed(), originIn(filepath.Dir(file.path))); text != file.text {
+		text, err := withEmptyMap(defaultPath.ReplaceAllStringFunc(file.changed(), originIn(filepath.Dir(file.path))), routesMap, filepath.Dir(pools))
+		if err != nil {
+			return err
+		}
+		if text != file.text {
 			path = filepath.Join(filepath.Dir(pools), fmt.Sprintf("%d-%s", i, filepath.Base(file.path)))
 			if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 				return err
@@ -215,12 +227,12 @@ func (s *haproxySite) checkChanged(ctx context.Context, pools string) error {
 }
 
 // propose adds the services, and changes the operator's files for them.
-func (s *haproxySite) propose(ctx context.Context, p *proposal, left map[string]string) {
+func (s *haproxySite) propose(ctx context.Context, p *proposal, all []*section, left map[string]string) {
 	var listeners []string
 	for _, file := range s.files {
 		listeners = append(listeners, haproxy.Binds(file.text)...)
 	}
-	all, names, next := sectionsOf(s.files), names{}, map[string]string{}
+	names, next := names{}, map[string]string{}
 	for _, one := range all {
 		names[one.Name()] = true
 	}

@@ -42,6 +42,11 @@ func proposeNginx(ctx context.Context, o Options, left map[string]string) (*prop
 	if err := site.protectReloads(ctx, p); err != nil {
 		return nil, err
 	}
+	if !o.Routes {
+		p.offerRoutes()
+	} else if err := site.proposeRoutes(p); err != nil {
+		return nil, err
+	}
 	if dir := filepath.Dir(o.File); o.Config == usualConfig && !strings.HasPrefix(dir+"/", filepath.Dir(nginxFile)+"/") {
 		p.note("the unit rollcall-lbsync cannot write to %s: add \"ReadWritePaths=%[1]s\" below [Service] with \"systemctl edit rollcall-lbsync\"", dir)
 	}

@@ -34,6 +34,8 @@ type proposal struct {
 	Files                       []*poolsFile
 	RuntimeSocket, MasterSocket string
 	Check, Reload               config.Command
+	// Routing is nil without routes.
+	Routing *routing
 
 	config string
 	notes  []string
@@ -89,10 +91,11 @@ func (p *proposal) nothing(usual string) error {
 
 // A poolsFile is a file that lbsync is to keep, with the servers of today.
 type poolsFile struct {
-	Path     string
-	Services []*service
-	text     string
-	driver   lbsync.Driver
+	Path      string
+	Services  []*service
+	HasRoutes bool
+	text      string
+	driver    lbsync.Driver
 }
 
 func (f *poolsFile) pools() (pools []pool.Pool) {
@@ -121,6 +124,7 @@ func (p *proposal) complete(ctx context.Context) error {
 	if err != nil {
 		return refusal{fault: "the generated lbsync.yaml is invalid: " + err.Error()}
 	}
+	cfg.Expand(func(string) []string { return nil })
 	for i, f := range p.Files {
 		target, err := cfg.Targets[i].(lbsync.Opener).Open("", cfg.Services)
 		if err != nil {
@@ -179,7 +183,15 @@ func (p *proposal) newFiles() (files []newFile) {
 	for _, f := range p.Files {
 		files = append(files, newFile{f.Path, f.text, mode})
 	}
-	return append(files, newFile{p.ConfigPath, p.config, mode})
+	return append(append(files, firstMap(p.routesMap())...), newFile{p.ConfigPath, p.config, mode})
+}
+
+// routesMap returns the path of HAProxy's map, or "".
+func (p *proposal) routesMap() string {
+	if p.Routing == nil {
+		return ""
+	}
+	return p.Routing.Map
 }
 
 // changedFiles are those that the operator is to replace.

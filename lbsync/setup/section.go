@@ -19,14 +19,14 @@ type section struct {
 	conditional bool
 }
 
-// sectionsOf returns the sections of all files, without directives such as ".if".
+// sectionsOf returns the sections of all files, without directives such as ".if", and without the choices of routes.
 func sectionsOf(files []*ownFile) (all []*section) {
 	var defaults []*section
 	for _, file := range files {
 		skippable := conditionalRows(file)
 		for _, parsed := range haproxy.Sections(file.text) {
 			s := &section{Section: parsed, file: file}
-			s.Lines = slices.DeleteFunc(s.Lines, func(l haproxy.Line) bool { return strings.HasPrefix(l.Words[0], ".") })
+			s.Lines = slices.DeleteFunc(s.Lines, func(l haproxy.Line) bool { return strings.HasPrefix(l.Words[0], ".") || isRouteChoice(l) })
 			for _, d := range defaults {
 				if s.from() == d.name() && d.name() != "" || s.from() == "" && s.isProxy() {
 					s.defaults = d

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -47,6 +48,8 @@ type Options struct {
 	Service, Bind string
 	// Joined is set for a load balancer that has joined a cluster. Hosts that join can register only below /services.
 	Joined bool
+	// Routes adds routes to the proposal. If Config exists, Run only shows the lines to add. A fresh HAProxy has routes without it.
+	Routes bool
 }
 
 // An offer is a set of files that [Run] shows and writes.
@@ -63,8 +66,17 @@ const (
 )
 
 // Run proposes lbsync.yaml and the first file of lbsync's, checks them, shows them, asks, and writes them. It ends with the steps that
-// are left to the operator. A file that exists already is an error.
-func Run(ctx context.Context, o Options) error {
+// are left to the operator. A file that exists already is an error, except lbsync.yaml with [Options].Routes.
+func Run(ctx context.Context, o Options) (err error) {
+	if o.File, err = findFile(o.File); err != nil {
+		return err
+	}
+	if err := makeAbsolute(&o.Config, &o.TLS.CACert, &o.TLS.Cert, &o.TLS.Key, &o.TokenFile); err != nil {
+		return err
+	}
+	if o.Routes && errors.Is(mustBeNew(o.Config, ""), fs.ErrExist) {
+		return explainRoutes(ctx, o)
+	}
 	p, err := propose(ctx, o)
 	if err != nil {
 		return err
@@ -97,18 +109,10 @@ func say(out io.Writer, text string) error {
 
 // propose reads the operator's configuration, and makes a proposal that the balancer accepts.
 func propose(ctx context.Context, o Options) (offer, error) {
-	path, err := findFile(o.File)
-	if err != nil {
-		return nil, err
-	}
-	o.File = path
-	if err := makeAbsolute(&o.Config, &o.TLS.CACert, &o.TLS.Cert, &o.TLS.Key, &o.TokenFile); err != nil {
-		return nil, err
-	}
 	if err := mustBeNew(o.Config, ""); err != nil {
 		return nil, err
 	}
-	isNginx, err := looksLikeNginx(path)
+	isNginx, err := looksLikeNginx(o.File)
 	if err != nil {
 		return nil, err
 	}

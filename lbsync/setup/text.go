@@ -22,6 +22,9 @@ func (p *proposal) text() string {
 	for _, f := range p.Files {
 		fmt.Fprintf(&b, "\nNew file %s, with the current servers:\n\n%s", f.Path, indent(f.text))
 	}
+	for _, f := range firstMap(p.routesMap()) {
+		fmt.Fprintf(&b, "\nNew file %s:\n\n%s", f.path, indent(f.text))
+	}
 	b.WriteString("\nChanges to apply later, after your servers are registered:\n\n")
 	for _, f := range p.changedFiles() {
 		b.WriteString(indent(udiff.Unified(f.path, f.path, f.text, f.changed())))
@@ -95,6 +98,9 @@ func (p *proposal) nextSteps() string {
 		"  1. Register your servers" + where + ". These entries have no TTL.\n" + commands("", set) + "\n" +
 		p.switchStep() + "\n" +
 		"  3. Start lbsync. Then \"registry lbsync status\" shows your servers.\n" + commands("", []string{startCommand(p.ConfigPath)})
+	if p.Routing != nil {
+		steps += publishStep
+	}
 	if p.joined {
 		return steps + "\nLater, run \"registry join\" on each server, with the last two parts of its key as --service and --name. It takes over the entry,\n" +
 			"with a weight of 100: for another weight or a backup, set the value in its file in /etc/rollcall/register.d.\n"

@@ -1,0 +1,204 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"rollcall/lbsync/config"
+	"rollcall/lbsync/haproxy"
+)
+
+// routeLookup matches the first of [haproxy.RouteRules] that names the map.
+var routeLookup = regexp.MustCompile(`(?m)^[^#\n]*var\(txn\.rc_key\),map_beg\(([^)]+)\)`)
+
+// isRouteChoice reports whether a line is one of the choices of [haproxy.RouteRules]. These name only lbsync's backends, so the operator's
+// can move although the lines compute names.
+func isRouteChoice(line haproxy.Line) bool {
+	return line.Words[0] == "use_backend" && strings.Contains(line.Text, "var(txn.rc_route)")
+}
+
+// routesMapOf returns the map that the files use for routes, or "".
+func routesMapOf(files ...*ownFile) string {
+	for _, f := range files {
+		if found := routeLookup.FindStringSubmatch(f.text); found != nil {
+			return found[1]
+		}
+	}
+	return ""
+}
+
+var errOldHAProxy = errors.New("routes need HAProxy 2.6 or later: upgrade it, or omit --routes")
+
+// proposeRoutes adds routes to a proposal. New backends inherit the same defaults as the first one that is migrated.
+func (s *haproxySite) proposeRoutes(ctx context.Context, p *proposal, all []*section) error {
+	p.addRouting(p.Files[0], proxyNames(all))
+	if i := slices.IndexFunc(p.Services, (*service).isHTTP); i >= 0 {
+		p.Routing.From = p.Services[i].From
+	}
+	p.Routing.Map = cmp.Or(routesMapOf(s.files...), routesMapPath(p.Source))
+	notes, err := s.addRoutes(ctx, all, p.Routing)
+	p.notes = append(p.notes, notes...)
+	return err
+}
+
+func proxyNames(all []*section) (names []string) {
+	for _, s := range all {
+		if s.isProxy() { // HAProxy 3.3 also refuses a backend with the name of a frontend.
+			names = append(names, s.Name())
+		}
+	}
+	return names
+}
+
+// addRoutes adds the rules and their backend to the operator's files, and returns notes.
+func (s *haproxySite) addRoutes(ctx context.Context, all []*section, r *routing) (notes []string, err error) {
+	if !haproxy.SupportsRoutes(ctx, "haproxy") {
+		return nil, errOldHAProxy
+	}
+	var entrances []entrance
+	for _, one := range all {
+		if one.isProxy() && one.listens() {
+			entrances = append(entrances, entrance{one.Kind() + " " + one.Name(), one.reach(), one.checkRoutes(), func() { one.addRules(r.Map) }})
+		}
+	}
+	if notes, err = addToEntrances(entrances); err != nil {
+		return nil, err
+	}
+	if !slices.ContainsFunc(all, func(one *section) bool { return one.Name() == haproxy.Unavailable }) {
+		head := "backend " + haproxy.Unavailable
+		if r.From != "" {
+			head += " from " + r.From
+		}
+		s.files[len(s.files)-1].appendText("\n# Answers 503 for a route without hosts.\n" + head + "\n    mode http\n")
+	}
+	notes = append(notes, "your use_backend rules win over routes, and routes win over default_backend. "+
+		"A routed request passes the frontend's rules, but not those of the default backend, such as its access rules")
+	if !slices.ContainsFunc(all, func(one *section) bool { return one.value("timeout http-keep-alive") != "" }) {
+		notes = append(notes, `after a reload, "registry route set --wait" can last until idle connections of old workers close: `+
+			`add "timeout http-keep-alive 10s" to your defaults`)
+	}
+	return notes, nil
+}
+
+func (s *section) reach() reach {
+	var addresses []string
+	for _, line := range s.Lines {
+		if line.Words[0] == "bind" && len(line.Words) > 1 {
+			addresses = append(addresses, strings.Split(line.Words[1], ",")...)
+		}
+	}
+	return reachOf(addresses)
+}
+
+// finalActions answer a request, so that it reaches no backend.
+var finalActions = []string{"redirect", "return", "deny", "reject", "tarpit", "silent-drop", "use-service"}
+
+// actionOf returns the action of an http-request rule, or "".
+func actionOf(line haproxy.Line) string {
+	if line.Words[0] != "http-request" || len(line.Words) < 2 {
+		return ""
+	}
+	return line.Words[1]
+}
+
+// isAllow reports whether a line can end the evaluation of the http-request rules, and let the request pass.
+func isAllow(line haproxy.Line) bool { return actionOf(line) == "allow" }
+
+// checkRoutes returns why a frontend or listen section cannot have routes, or "".
+func (s *section) checkRoutes() (why string) {
+	switch {
+	case s.value("mode") != config.ModeHTTP:
+		return "its mode is not http"
+	case s.conditional:
+		return `a part of it or of its defaults depends on ".if"`
+	case slices.ContainsFunc(s.inherited(), isAllow):
+		return `"http-request allow" in its defaults would skip the rules`
+	case !s.hasServers() && !slices.ContainsFunc(s.effective(), func(l haproxy.Line) bool { return targetOf(l) != "" }):
+		return "it sends no requests to a backend"
+	}
+	mayPass := false
+	for _, line := range s.effective() {
+		mayPass = mayPass || isAllow(line)
+		isFinal := line.Words[0] == "redirect" || line.Words[0] == "use_backend" || !mayPass && slices.Contains(finalActions, actionOf(line))
+		if isFinal && !slices.ContainsFunc(line.Words, isCondition) {
+			return quote(line) + " takes all its requests"
+		}
+	}
+	return ""
+}
+
+// addRules adds the rules for routes, unless the section has them.
+func (s *section) addRules(routesMap string) {
+	if slices.ContainsFunc(s.Lines, func(l haproxy.Line) bool { return routeLookup.MatchString(l.Text) }) {
+		return
+	}
+	lookups, choices := haproxy.RouteRules(routesMap)
+	end := len(s.Lines)
+	if s.Lines[end-1].Words[0] == "default_backend" {
+		end--
+	}
+	s.insert(s.lookupsPlace(end), "# Rollcall: look up the request's route.", lookups)
+	s.insert(end, "# Rollcall: follow the route. Rules above win.", choices)
+}
+
+// lookupsPlace returns how many lines come before the lookups, at most end. They follow the operator's http-request rules, which may
+// change the host name or the path. They precede an allow rule, which would skip them, and the lines after which HAProxy warns of them.
+func (s *section) lookupsPlace(end int) int {
+	if i := slices.IndexFunc(s.Lines, isAllow); i >= 0 {
+		return i
+	}
+	for i, line := range slices.Backward(s.Lines[:end]) {
+		switch line.Words[0] {
+		case "http-request":
+			return end
+		case "use_backend", "use-server", "redirect":
+			end = i
+		}
+	}
+	return end
+}
+
+// insert adds lines after the first n of the section, and after those that it has added there before.
+func (s *section) insert(n int, comment string, lines []string) {
+	previous := s.Head
+	if n > 0 {
+		previous = s.Lines[n-1]
+	}
+	row := s.row(previous)
+	indent := indentOf(strings.SplitAfter(s.file.text, "\n")[s.Lines[0].Number-1])
+	if *row != "" && !strings.HasSuffix(*row, "\n") {
+		*row += "\n"
+	}
+	*row += indent + comment + "\n" + indent + strings.Join(lines, "\n"+indent) + "\n"
+}
+
+// appendText adds lines to the end of the changed file.
+func (f *ownFile) appendText(text string) {
+	if now := f.changed(); now != "" && !strings.HasSuffix(now, "\n") {
+		text = "\n" + text
+	}
+	f.rows = append(f.rows, text)
+}
+
+// withEmptyMap returns a text whose rules use a map that it creates in dir, for a check before the real map exists.
+func withEmptyMap(text, routesMap, dir string) (string, error) {
+	lookup, empty := "map_beg("+routesMap+")", filepath.Join(dir, "routes.map")
+	if !strings.Contains(text, lookup) {
+		return text, nil
+	}
+	return strings.ReplaceAll(text, lookup, "map_beg("+empty+")"), os.WriteFile(empty, nil, 0o600)
+}
+
+// firstMap returns the map without routes, unless there is a map or no need for one.
+func firstMap(path string) []newFile {
+	if _, err := os.Stat(path); path == "" || err == nil {
+		return nil
+	}
+	return []newFile{{path, haproxy.MapHeader, 0o644}}
+}

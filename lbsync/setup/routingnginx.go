@@ -1,0 +1,151 @@
+package setup
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"rollcall/lbsync/internal/nginxconf"
+	"rollcall/lbsync/nginx"
+)
+
+// proposeRoutes adds routes to a proposal.
+func (n *nginxSite) proposeRoutes(p *proposal) error {
+	var upstreams []string
+	for _, file := range p.Files {
+		if !file.Services[0].isHTTP() {
+			continue
+		}
+		for _, s := range file.Services {
+			upstreams = append(upstreams, s.Old)
+		}
+		p.addRouting(file, n.upstreamNames(anyFile))
+	}
+	notes, err := n.addRoutes(upstreams)
+	p.notes = append(p.notes, notes...)
+	return err
+}
+
+// upstreamNames returns those of the HTTP upstreams in some files, in lower case: nginx ignores it.
+func (n *nginxSite) upstreamNames(isIn func(path string) bool) (names []string) {
+	for _, http := range n.Main.Find("http") {
+		for _, upstream := range http.Find("upstream") {
+			if isIn(upstream.File.Path) {
+				names = append(names, strings.ToLower(upstream.Words[1]))
+			}
+		}
+	}
+	return names
+}
+
+func anyFile(string) bool { return true }
+
+// addRoutes adds the rules to each "location /" that passes requests to one of lbsync's upstreams, and returns notes.
+func (n *nginxSite) addRoutes(upstreams []string) (notes []string, err error) {
+	var entrances []entrance
+	for _, http := range n.Main.Find("http") {
+		for _, server := range http.Find("server") {
+			root := rootLocation(server)
+			e := entrance{title: serverTitle(server), reach: serverReach(server), obstacle: `it has no "location /"`, add: func() { n.addRules(root) }}
+			if root != nil {
+				e.obstacle = cmp.Or(checkPass(root, upstreams), checkBranches(root), checkCache(root, server, http))
+			}
+			entrances = append(entrances, e)
+		}
+	}
+	if notes, err = addToEntrances(entrances); err != nil {
+		return nil, err
+	}
+	return append(notes, "a server block gets only the routes for the names in its server_name, or for all other names if it is the default "+
+		"server of its port. Its other locations win over routes. The settings and access rules of \"location /\" apply to routed requests, too"), nil
+}
+
+func serverTitle(server *nginxconf.Directive) string {
+	return fmt.Sprintf("the server block in %s, line %d,", server.File.Path, 1+strings.Count(server.File.Text[:server.Start], "\n"))
+}
+
+func serverReach(server *nginxconf.Directive) reach {
+	var addresses []string
+	for _, listen := range server.Find("listen") {
+		addresses = append(addresses, listen.Words[1])
+	}
+	if addresses == nil {
+		return visitors // It listens on port 80.
+	}
+	return reachOf(addresses)
+}
+
+// rootLocation returns the location for all paths, or nil.
+func rootLocation(server *nginxconf.Directive) *nginxconf.Directive {
+	for _, location := range server.Find("location") {
+		if path := strings.Join(location.Words[1:], ""); path == "/" || path == "^~/" {
+			return location
+		}
+	}
+	return nil
+}
+
+// checkPass returns why the proxy settings of a location may not suit the services of routes, or "".
+func checkPass(location *nginxconf.Directive, upstreams []string) (why string) {
+	for _, pass := range location.Find("proxy_pass") {
+		target := strings.TrimSuffix(pass.Words[1], "/")
+		if slices.ContainsFunc(upstreams, func(name string) bool { return strings.EqualFold(target, "http://"+name) }) {
+			return ""
+		}
+	}
+	return `its "location /" has no proxy_pass to http:// and one of lbsync's upstreams`
+}
+
+// checkBranches returns why the rules would not work together with those of a location, or "". nginx uses the settings of only the last "if"
+// that matches, and runs none after "break" or in limit_except.
+func checkBranches(location *nginxconf.Directive) (why string) {
+	for _, d := range location.Inside() {
+		conflicts := d.Name() == "limit_except" || isBreak(d)
+		if d.Name() == "if" && !isRouteRule(d) {
+			conflicts = slices.ContainsFunc(d.Inside(), func(one *nginxconf.Directive) bool {
+				return isBreak(one) || !slices.Contains([]string{"return", "rewrite", "set"}, one.Name())
+			})
+		}
+		if conflicts {
+			return fmt.Sprintf(`"%s" in its "location /" conflicts with the "if" of routes`, strings.Join(d.Written, " "))
+		}
+	}
+	return ""
+}
+
+func isBreak(d *nginxconf.Directive) bool {
+	return d.Name() == "break" || d.Name() == "rewrite" && d.Words[len(d.Words)-1] == "break"
+}
+
+// isRouteRule reports whether a directive is one of [nginx.RouteRules].
+func isRouteRule(d *nginxconf.Directive) bool {
+	return d.Name() == "if" && strings.Contains(d.Line(), "$rollcall_route")
+}
+
+// checkCache returns why a cache could give one service's response for another, or "". The innermost block comes first.
+func checkCache(blocks ...*nginxconf.Directive) (why string) {
+	for _, block := range blocks {
+		for _, key := range block.Find("proxy_cache_key") {
+			if strings.Contains(key.Words[1], "host") {
+				return ""
+			}
+			return "its proxy_cache_key has no host name, so services would share cached responses"
+		}
+	}
+	return ""
+}
+
+// addRules adds the rules at the end of a location, unless it has them. Several server blocks may include the same one.
+func (n *nginxSite) addRules(location *nginxconf.Directive) {
+	at, text := location.End-1, location.File.Text
+	indent := text[strings.LastIndexByte(text[:at], '\n')+1 : at]
+	rules := strings.Join(nginx.RouteRules, " ") + " "
+	if strings.TrimSpace(indent) == "" {
+		at, rules = at-len(indent), indent+"    "+strings.Join(nginx.RouteRules, "\n"+indent+"    ")+"\n"
+	}
+	edit := nginxEdit{at, at, rules}
+	if !slices.Contains(n.edits[location.File], edit) && !slices.ContainsFunc(location.Inside(), isRouteRule) {
+		n.edits[location.File] = append(n.edits[location.File], edit)
+	}
+}
