@@ -114,6 +114,9 @@ func (b *balancerRole) start(ctx context.Context) error {
 		return b.failed(ctx, lbsync, err)
 	}
 	b.say("%s The frontend is yours to edit: %s", outcome, b.frontend())
+	if b.plan.HasRoutes {
+		b.say("To publish another service, run on a node: %s", setup.RouteExample)
+	}
 	return nil
 }
 
@@ -123,6 +126,7 @@ func (b *balancerRole) sayHowToConnect() {
 	case err != nil:
 		b.say("The load balancer's configuration is unchanged (%v).", b.notFresh)
 		b.say("To connect it, run: registry lbsync init%s FILE\nFILE is your haproxy.cfg or nginx.conf.", b.credentialFlags())
+		b.say("Add --routes to publish new services with \"registry route set\".")
 	case !strings.Contains(string(settings), tls.Key):
 		b.say("%s is unchanged. To use this cluster, set these keys there, and restart lbsync:", b.etc("lbsync.yaml"))
 		b.say("%s%stls: {cacert: %q, cert: %q, key: %q}", setting("name", b.Name), list("endpoints", b.endpoints()), tls.CACert, tls.Cert, tls.Key)

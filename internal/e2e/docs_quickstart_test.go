@@ -161,6 +161,10 @@ func (q *quickstart) repeats(joins map[string]string) {
 		}
 	}
 	q.do("vm2", "registry applied /services/api/vm4 --quiet")
+	q.t.Log(q.run("registry route set api.example.com api --wait 30s\n"))
+	if got := q.do("vm2", "curl -s -H 'Host: api.example.com' 'http://10.0.0.6/?[1-6]'"); got != strings.Repeat("hello from vm4\n", 6) {
+		q.t.Errorf("visitors of the route get %q", got)
+	}
 	vm4 := q.machines["vm4"]
 	vm4.loses(docBlock{where: "vm4", text: "systemctl poweroff --force --force"})
 	vm4.press()

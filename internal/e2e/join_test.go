@@ -352,7 +352,7 @@ func TestJoinedMachinesLearnNodes(t *testing.T) {
 	join := first.invite("--role balancer").Command + " --bind " + balancer.address
 	balancer.run(join + " --no-start")
 	balancer.write("etc/rollcall/lbsync.yaml", strings.Replace(balancer.read("etc/rollcall/lbsync.yaml"), "127.0.0.1:4002", "127.0.0.1:0", 1))
-	if got := balancer.run(join); !strings.Contains(got, "503 until the first host") {
+	if got := balancer.run(join); !strings.Contains(got, "503 until the first host") || !strings.Contains(got, "registry route set ") {
 		t.Errorf("before any host: %s", got)
 	}
 	host.run(first.invite("--role host --service web").Command + " --check true")
