@@ -85,7 +85,7 @@ export ROLLCALL_CLIENT_CONFIG :=
 help: ## Show this list.
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' Makefile
 
-run: build ## Build and run a demo: a node, lbsync, HAProxy and three hosts. Ctrl-C stops it.
+run: build ## Build and run a demo: a node, lbsync, HAProxy and four hosts. Ctrl-C stops it.
 	@.ci/install-tools haproxy || echo "==> continuing without HAProxy"
 	@exec bin/registry demo
 

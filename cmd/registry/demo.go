@@ -1,10 +1,13 @@
 package main
 
 import (
+	"os"
+
 	"github.com/spf13/cobra"
 
 	"rollcall/internal/demo"
 	"rollcall/internal/logqueue"
+	"rollcall/internal/text"
 )
 
 func newDemoCommand(app *cli) *cobra.Command {
@@ -13,7 +16,7 @@ func newDemoCommand(app *cli) *cobra.Command {
 		Use:        "demo",
 		SuggestFor: []string{"dev"},
 		Short:      "Run a complete demo on this machine",
-		Long: `Run a node, three web hosts, lbsync and, if installed, HAProxy, on loopback and in memory.
+		Long: `Run a node, four web hosts, lbsync and, if installed, HAProxy, on loopback and in memory.
 Ctrl-C stops everything and cleans up.`,
 		Example: "  registry demo",
 		Args:    keyArgs(0, 0),
@@ -27,7 +30,7 @@ Ctrl-C stops everything and cleans up.`,
 			}
 			out := logqueue.New(app.stdout, app.droppedNotice)
 			defer out.Close()
-			d.Version, d.Out, d.Log = app.build.Version, out, log
+			d.Program, d.Version, d.Out, d.Log = text.ShellWord(os.Args[0]), app.build.Version, out, log
 			return d.Run(cmd.Context())
 		},
 	}

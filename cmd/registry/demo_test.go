@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"os/exec"
 	"regexp"
 	"strconv"
 	"strings"
@@ -109,6 +110,24 @@ func served(t *testing.T, balance string) string {
 	return strings.Join(out, " ")
 }
 
+// followRouteHints runs each printed route command, and the curl command after it.
+func followRouteHints(t *testing.T, text string) {
+	t.Helper()
+	hints := regexp.MustCompile(` (route set .*)\n(.*curl.*)`).FindAllStringSubmatch(text, -1)
+	if len(hints) != 2 {
+		t.Fatalf("no route and shift in:\n%s", text)
+	}
+	for i, hint := range hints {
+		if got := runCommand(t.Context(), testEnv(strings.Fields(hint[1]))); got.code != 0 {
+			t.Fatalf("%s: %+v", hint[1], got)
+		}
+		out, err := exec.CommandContext(t.Context(), "sh", "-c", hint[2]).Output()
+		if isSplit := i == 1; err != nil || !strings.Contains(string(out), "Hello from canary1") || strings.Contains(string(out), "Hello from fe") != isSplit {
+			t.Errorf("%s: %v: %s", hint[2], err, out)
+		}
+	}
+}
+
 // TestDemo does what the demo invites to: the balancer goes round the frontends; one that dies and one that leaves get
 // no more requests; a stop leaves nothing behind.
 func TestDemo(t *testing.T) {
@@ -117,6 +136,7 @@ func TestDemo(t *testing.T) {
 	crash, leave := found(t, text, `(http://\S+)/crash`), found(t, text, `(http://\S+)/leave`)
 	ask := func() string { return served(t, balance) }
 	nodetest.Eventually(t, "fe1 fe2 fe3", ask)
+	followRouteHints(t, text)
 
 	if got := fetch(t, http.MethodPost, leave+"/leave"); !strings.Contains(got, "fe2 is draining") {
 		t.Errorf("leave: %s", got)

@@ -9,16 +9,20 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
 	"rollcall/internal/node"
+	"rollcall/lbsync/haproxy"
 	"rollcall/registry/client"
 	"rollcall/registry/httpapi"
 )
 
 const (
 	prefix = "/frontends"
+	// canaryPrefix is that of a second service, for routes.
+	canaryPrefix = "/" + canaryName
 	// ttl is how long a dead frontend stays in the registry: short enough to watch, long enough for a busy laptop.
 	ttl = 5 * time.Second
 	// checkInterval is short, so that nobody waits for the demo to start.
@@ -27,7 +31,7 @@ const (
 	startTimeout = 15 * time.Second
 )
 
-// Demo runs all parts on one machine: a node, three frontends that register, lbsync, and HAProxy when it is there.
+// Demo runs all parts on one machine: a node, frontends that register, lbsync, and HAProxy when it is there.
 type Demo struct {
 	// Listen is the HOST:PORT of the node.
 	Listen string
@@ -35,6 +39,8 @@ type Demo struct {
 	Balance string
 	// HAProxy is HAProxy's program. Without one the demo shows what it would run.
 	HAProxy string
+	// Program is the command that runs this program, for the hints.
+	Program string
 	// Version is that of the node.
 	Version string
 	// Out gets what to try, and then what happens in the registry.
@@ -60,7 +66,7 @@ func (d *Demo) Run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	show := instructions{node: node.URL(), frontends: frontends, balance: d.Balance}
+	show := instructions{node: node.URL(), frontends: frontends, balance: d.Balance, program: d.Program}
 	if err := d.startBalancer(ctx, parts, dir, &show); err != nil {
 		return err
 	}
@@ -83,14 +89,14 @@ func (d *Demo) startNode(ctx context.Context, parts *parts) (*node.Node, error) 
 // startFrontends returns when all of them have registered.
 func (d *Demo) startFrontends(ctx context.Context, parts *parts, registry string) ([]*frontend, error) {
 	var all []*frontend
-	for _, name := range []string{"fe1", "fe2", "fe3"} {
-		f, err := newFrontend(ctx, name, registry, d.Log)
+	for _, key := range []string{prefix + "/fe1", prefix + "/fe2", prefix + "/fe3", canaryPrefix + "/canary1"} {
+		f, err := newFrontend(ctx, key, registry, d.Log)
 		if err != nil {
-			return nil, fmt.Errorf("frontend %s: %w", name, err)
+			return nil, fmt.Errorf("frontend %s: %w", key, err)
 		}
 		parts.start(ctx, f.run)
 		if err := parts.waitFor(ctx, f.service.Registered()); err != nil {
-			return nil, fmt.Errorf("frontend %s: %w", name, err)
+			return nil, fmt.Errorf("frontend %s: %w", key, err)
 		}
 		all = append(all, f)
 	}
@@ -113,8 +119,11 @@ func (d *Demo) startBalancer(ctx context.Context, parts *parts, dir string, show
 		return err
 	}
 	b := newBalancer(program, dir, d.Balance)
+	if haproxy.SupportsRoutes(ctx, program) {
+		b.routesMap = filepath.Join(dir, "routes.map")
+	}
 	parts.start(ctx, b.run)
-	show.config = b.config
+	show.config, show.hasRoutes = b.config, b.routesMap != ""
 	return b.follow(ctx, parts, d, show.node)
 }
 

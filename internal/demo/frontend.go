@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"path"
 	"time"
 
 	"rollcall/internal/agent"
@@ -16,28 +17,29 @@ import (
 // frontend is a web server that registers itself, as "registry register" does for a real one.
 type frontend struct {
 	name     string
+	key      string
 	listener net.Listener
 	service  *agent.Service
 	crash    chan struct{} // POST /crash: gone without a word.
 	leave    chan struct{} // POST /leave: gone in good order.
 }
 
-func newFrontend(ctx context.Context, name, registry string, log *slog.Logger) (*frontend, error) {
-	f := &frontend{name: name, crash: make(chan struct{}, 1), leave: make(chan struct{}, 1)}
+func newFrontend(ctx context.Context, key, registry string, log *slog.Logger) (*frontend, error) {
+	f := &frontend{name: path.Base(key), key: key, crash: make(chan struct{}, 1), leave: make(chan struct{}, 1)}
 	var err error
 	if f.listener, err = new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0"); err != nil {
 		return nil, err
 	}
 	settings := agent.Defaults()
-	settings.Endpoints, settings.Key, settings.Value, settings.TTL = []string{registry}, prefix+"/"+name, f.listener.Addr().String(), ttl
+	settings.Endpoints, settings.Key, settings.Value, settings.TTL = []string{registry}, key, f.listener.Addr().String(), ttl
 	settings.DrainTimeout = ttl // Without HAProxy, lbsync never lets go.
 	settings.Check.Target, settings.Check.Interval = f.URL(), checkInterval
 	f.service, err = agent.New(settings, log)
 	return f, err
 }
 
-// Name is the last part of its key.
-func (f *frontend) Name() string { return f.name }
+// Key is that of its entry.
+func (f *frontend) Key() string { return f.key }
 
 // URL is where the frontend answers by itself.
 func (f *frontend) URL() string { return "http://" + f.listener.Addr().String() }

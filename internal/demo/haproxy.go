@@ -43,6 +43,8 @@ type balancer struct {
 	bind    string
 	config  string
 	master  string // socket
+	// routesMap is empty for an HAProxy that is too old for routes.
+	routesMap string
 
 	started chan struct{} // closed when cmd runs
 	exited  chan struct{} // closed when cmd has ended
@@ -63,7 +65,7 @@ func newBalancer(program, dir, bind string) *balancer {
 // follow starts lbsync and returns when HAProxy answers.
 func (b *balancer) follow(ctx context.Context, parts *parts, d *Demo, registry string) error {
 	target, err := haproxy.NewTarget(haproxy.Settings{
-		Config: b.config, Bind: b.bind, Services: []string{serviceName},
+		Config: b.config, Bind: b.bind, Services: []string{serviceName, canaryName}, RoutesMap: b.routesMap,
 		Check:         config.Command{b.program, "-c", "-f", "{file}"},
 		RuntimeSocket: filepath.Join(filepath.Dir(b.config), "admin.sock"), MasterSocket: b.master,
 	}, haproxy.Options{RunAs: haproxy.DefaultRunAs()})

@@ -9,22 +9,27 @@ import (
 	"sync"
 	"time"
 
+	"rollcall/internal/route"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/haproxy"
 	"rollcall/lbsync/timing"
 )
 
-// serviceName is the name of the demo's pool.
-const serviceName = "frontends"
+// The demo's services. The first gets the requests without a route.
+const serviceName, canaryName = "frontends", "canary"
 
 // startSyncer starts lbsync with one target.
 func startSyncer(ctx context.Context, parts *parts, target lbsync.Target, registry string, opts lbsync.Options) error {
 	opts.Targets = []lbsync.Target{target}
-	s, err := lbsync.New(&config.Config{
+	cfg := &config.Config{
 		Endpoints: []string{registry},
-		Services:  map[string]config.Service{serviceName: {Prefix: prefix}},
-	}, opts)
+		Services:  map[string]config.Service{serviceName: {Prefix: prefix}, canaryName: {Prefix: canaryPrefix}},
+	}
+	if target.RouteMap != nil {
+		cfg.Routes = route.Limits{{Domains: []string{"*"}, Services: []string{"*"}}}
+	}
+	s, err := lbsync.New(cfg, opts)
 	if err != nil {
 		return err
 	}
@@ -50,7 +55,7 @@ func newPreview() *preview {
 // follow starts lbsync and returns when it has rendered its first configuration.
 func (p *preview) follow(ctx context.Context, parts *parts, dir string, d *Demo, registry string) error {
 	target, err := haproxy.NewTarget(haproxy.Settings{
-		Config: filepath.Join(dir, "haproxy.cfg"), Bind: d.Balance, Services: []string{serviceName},
+		Config: filepath.Join(dir, "haproxy.cfg"), Bind: d.Balance, Services: []string{serviceName, canaryName},
 	}, haproxy.Options{RunAs: haproxy.DefaultRunAs()})
 	if err != nil {
 		return err

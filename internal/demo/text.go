@@ -12,13 +12,15 @@ type instructions struct {
 	balance   string // IP:PORT
 	config    string // the file that HAProxy runs; "" without HAProxy
 	preview   string // the configuration that HAProxy would run; "" with HAProxy
+	program   string
+	hasRoutes bool
 	frontends []*frontend
 }
 
 func (t *instructions) print(w io.Writer) error {
 	return instructionsTemplate.Execute(w, map[string]any{
 		"Node": t.node, "Balance": "http://" + t.balance, "Config": t.config, "Preview": t.preview,
-		"Frontends": t.frontends, "TTL": ttl, "Prefix": prefix,
+		"Frontends": t.frontends, "TTL": ttl, "Prefix": prefix, "Program": t.program, "HasRoutes": t.hasRoutes,
 		"First": t.frontends[0].URL(), "Second": t.frontends[1].URL(),
 	})
 }
@@ -33,7 +35,7 @@ Rollcall is up. Open {{.Node}} in a browser to see its status page.
   load balancer   none: HAProxy is not installed
 {{- end}}
 {{- range .Frontends}}
-  frontend        {{.URL}}   registered as {{$.Prefix}}/{{.Name}} with a TTL of {{$.TTL}}, renewed by heartbeats
+  frontend        {{.URL}}   registered as {{.Key}} with a TTL of {{$.TTL}}, renewed by heartbeats
 {{- end}}
 {{if .Preview}}
 No load balancer is running. To get one, install HAProxy and restart the demo. On Debian or Ubuntu:
@@ -50,6 +52,14 @@ Try, in another terminal:
 {{- if .Config}}
   Send requests through the load balancer (round robin)
     for i in 1 2 3 4 5 6; do curl -s {{.Balance}}/; done
+{{- end}}
+{{- if .HasRoutes}}
+  Route a host name to the second service
+    {{.Program}} route set shop.test canary --wait 10s --endpoints {{.Node}}
+    curl -H 'Host: shop.test' {{.Balance}}/
+  Split its clients between both services. Each client address stays on one side
+    {{.Program}} route set shop.test frontends=50 canary=50 --wait 10s --endpoints {{.Node}}
+    for i in 1 2 3 4 5 6; do curl -s --interface 127.0.0.$i -H 'Host: shop.test' {{.Balance}}/; done
 {{- end}}
   Crash a frontend: its entry expires within {{.TTL}}{{if .Config}}, and the load balancer continues without it{{end}}
     curl -X POST {{.First}}/crash
