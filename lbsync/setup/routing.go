@@ -24,7 +24,8 @@ import (
 const RouteExample = "registry route set api.example.com api --wait 30s"
 
 // publishStep follows the steps of a set-up with routes.
-const publishStep = "\nTo publish a service whose hosts register in " + servicesDir + "/api, run this as an administrator of the registry:\n       " + RouteExample + "\n"
+const publishStep = "\nTo publish a service whose hosts register in " + servicesDir + "/api, run this as an administrator of the registry:\n" +
+	"       " + RouteExample + "\n"
 
 // routesMapPath returns the path of lbsync's map beside a file of the operator's, who may have a routes.map of their own.
 func routesMapPath(own string) string {
