@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"rollcall/internal/tlsfiles/tlstest"
-	"rollcall/lbsync/haproxy"
 	"rollcall/lbsync/lbtest"
 )
 
@@ -97,7 +96,7 @@ PEBBLE_VA_NOSLEEP=1 PEBBLE_WFE_NONCEREJECT=0 PEBBLE_AUTHZREUSE=0 pebble -config 
 func (s *httpsSite) follow() {
 	s.t.Helper()
 	s.runBlock(s.sh("echo 'secret_prefix"), "vm1")
-	s.turnRoutesOn(s.take("yaml", "services:").text)
+	s.mergeSettings(s.take("yaml", "services:").text)
 	renew := strings.Replace(s.sh("#!/bin/sh").text, "lego --path", "lego --server https://127.0.0.1:14000/dir --path", 1)
 	s.do("vm1", saving("/usr/local/sbin/https-renew", renew))
 	s.onBalancers(saving("/usr/local/sbin/https-install", s.sh("#!/bin/sh").text))
@@ -112,25 +111,13 @@ func (s *httpsSite) follow() {
 		"sed -i '/bind :80/r https.cfg' /etc/haproxy/frontend.cfg\nsystemctl reload haproxy")
 }
 
-// turnRoutesOn gives the load balancers a frontend with routes, and the document's part of lbsync.yaml.
-func (s *httpsSite) turnRoutesOn(yaml string) {
+// mergeSettings edits the lbsync.yaml of the join. The document's rule replaces the one that allows all routes.
+func (s *httpsSite) mergeSettings(yaml string) {
 	s.t.Helper()
-	lookups, choices := haproxy.RouteRules("/etc/haproxy/routes.map")
-	frontend := "frontend rollcall.http\nbind :80\noption idle-close-on-response\n" + strings.Join(append(lookups, choices...), "\n") +
-		"\ndefault_backend web\nbackend " + haproxy.Unavailable + "\n"
-	yaml = strings.Replace(yaml, "services:\n", "services:\n  web: {prefix: /services/web}\n  others: {prefix: /services/*}\n", 1) + `haproxy:
-  - config: /etc/haproxy/pools.cfg
-    services: [web, others, acme]
-    routes_map: /etc/haproxy/routes.map
-    runtime_socket: /run/haproxy/admin.sock
-    master_socket: /run/haproxy-master.sock
-    check: [haproxy, -c, -f, /etc/haproxy/haproxy.cfg, -f, /etc/haproxy/frontend.cfg, -f, "{file}"]
-`
-	s.onBalancers(saving("own.yaml", yaml) + saving("/etc/haproxy/frontend.cfg", frontend) + `
-sed -i -E '/^(services|routes):/,$d' /etc/rollcall/lbsync.yaml
-cat own.yaml >>/etc/rollcall/lbsync.yaml
-touch /etc/haproxy/routes.map
-systemctl reload haproxy rollcall-lbsync`)
+	service, rule, _ := strings.Cut(strings.TrimPrefix(yaml, "services:\n"), "routes:\n")
+	s.onBalancers(saving("service.yaml", service) + saving("rule.yaml", rule) + `
+sed -i -e '/^services:/r service.yaml' -e '/^routes:/r rule.yaml' -e '/^  - {domains:/d' -e 's/^    services: \[/&acme, /' /etc/rollcall/lbsync.yaml
+systemctl reload rollcall-lbsync`)
 }
 
 // httpsVisit is the command that asks a load balancer for the site. It verifies the certificate.
