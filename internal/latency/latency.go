@@ -11,7 +11,7 @@ import (
 )
 
 // Relay listens on a free port of 127.0.0.1 until ctx ends, and returns that address. It forwards each connection to a server. Bytes and the
-// close take half of the round trip in each direction.
+// close take half of the round trip in each direction. The server sees the IP of the client.
 func Relay(ctx context.Context, server string, roundTrip time.Duration) (string, error) {
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
 	if err != nil {
@@ -33,7 +33,11 @@ func Relay(ctx context.Context, server string, roundTrip time.Duration) (string,
 // connect serves a client until both sides have closed.
 func connect(ctx context.Context, client net.Conn, addr string, delay time.Duration) {
 	defer func() { _ = client.Close() }() // All is written.
-	server, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	var dialer net.Dialer
+	if ip := client.RemoteAddr().(*net.TCPAddr).IP; !ip.Equal(client.LocalAddr().(*net.TCPAddr).IP) {
+		dialer.LocalAddr = &net.TCPAddr{IP: ip}
+	}
+	server, err := dialer.DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return
 	}

@@ -4,6 +4,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -46,5 +47,28 @@ func TestRelayDelaysBytesAndClose(t *testing.T) {
 	}
 	if took := time.Since(<-closed); took < roundTrip/2 {
 		t.Errorf("the close took %v", took)
+	}
+}
+
+func TestRelayKeepsClientIP(t *testing.T) {
+	t.Parallel()
+	server := lbtest.Serve(t, "127.0.0.1:0", func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.WriteString(w, r.RemoteAddr) // The test sees what is missing.
+	})
+	addr, err := Relay(t.Context(), server, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 1, 7)}}
+	conn, err := dialer.DialContext(t.Context(), "tcp", addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = conn.Close() }() // It has been read.
+	if _, err := io.WriteString(conn, "GET / HTTP/1.0\r\n\r\n"); err != nil {
+		t.Fatal(err)
+	}
+	if answer, err := io.ReadAll(conn); err != nil || !strings.Contains(string(answer), "127.0.1.7:") {
+		t.Errorf("got %q, %v", answer, err)
 	}
 }
