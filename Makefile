@@ -138,7 +138,7 @@ bench-lbsync: bin/bench ## Benchmark lbsync with HAProxy and nginx under load, a
 	@bin/bench lbsync $(LBSYNCBENCHFLAGS)
 
 compare: bin/bench .cache/others/bin/consul ## Compare Rollcall, Consul, Traefik and etcd in failure scenarios; needs root and micromamba.
-	@.ci/install-tools haproxy etcd curl jq ip
+	@.ci/install-tools haproxy nginx etcd curl jq ip
 	@PATH=$$PATH:$(CURDIR)/.cache/others/bin unshare --net sh -c 'ip link set lo up && exec bin/bench compare $(COMPAREFLAGS)'
 
 .cache/others/bin/consul: .ci/install-rivals

@@ -98,11 +98,15 @@ var agents = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 50}}
 
 // put asks the agent of a machine.
 func (c *consul) put(ctx context.Context, machine int, path string, body any) error {
+	return putJSON(ctx, fmt.Sprintf("http://%s.0.%d:8500/v1/agent/%s", c.net, firstMachine+machine, path), body)
+}
+
+func putJSON(ctx context.Context, url string, body any) error {
 	text, err := json.Marshal(body)
 	if err != nil {
 		return err
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPut, fmt.Sprintf("http://%s.0.%d:8500/v1/agent/%s", c.net, firstMachine+machine, path), bytes.NewReader(text))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPut, url, bytes.NewReader(text))
 	if err != nil {
 		return err
 	}
@@ -112,7 +116,7 @@ func (c *consul) put(ctx context.Context, machine int, path string, body any) er
 	}
 	defer resp.Body.Close()
 	if text, err = io.ReadAll(resp.Body); resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %s: %s", path, resp.Status, text)
+		return fmt.Errorf("%s: %s: %s", url, resp.Status, text)
 	}
 	return err
 }

@@ -80,7 +80,16 @@ type site struct {
 	processes []*measure.Process // guarded by mu
 }
 
-func (s *site) start(ctx context.Context, parent string, k kind) (err error) {
+func (s *site) start(ctx context.Context, parent string, k kind) error {
+	if err := s.writeConfigs(parent); err != nil {
+		return err
+	}
+	s.system = k.of(s)
+	return s.system.start(ctx)
+}
+
+// writeConfigs makes the site's directory.
+func (s *site) writeConfigs(parent string) (err error) {
 	if s.dir, err = os.MkdirTemp(parent, ""); err != nil {
 		return err
 	}
@@ -89,10 +98,7 @@ func (s *site) start(ctx context.Context, parent string, k kind) (err error) {
 		text, unread := configs.ReadFile("config/" + f.Name())
 		err = errors.Join(err, unread, os.WriteFile(filepath.Join(s.dir, f.Name()), []byte(s.fill(string(text))), 0o644))
 	}
-	if s.system = k.of(s); err != nil {
-		return err
-	}
-	return s.system.start(ctx)
+	return err
 }
 
 func (s *site) fill(text string) string {

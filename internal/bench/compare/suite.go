@@ -33,14 +33,19 @@ func Suite(b *measure.Bench) measure.Suite {
 	chosen := func() []day {
 		return slices.DeleteFunc(slices.Clone(faults), func(d day) bool { return !pattern.MatchString(d.name) })
 	}
+	routes := &routeBench{Bench: b}
 	return measure.Suite{
 		Flags: func(fs *flag.FlagSet) {
 			fs.TextVar(pattern, "days", pattern, "`regexp` that selects days of the row faults")
+			routes.addFlags(fs)
 		},
 		Head: head, Check: checkNetwork, Facts: facts,
 		Rows: []measure.Row{
 			{Name: "faults", Run: func(ctx context.Context, r *measure.Report) error { return runDays(ctx, b, r, chosen(), len(kinds)) }},
 			{Name: "crowd", Run: func(ctx context.Context, r *measure.Report) error { return runDays(ctx, b, r, crowded, 1) }},
+			{Name: "routes", Run: routes.changes(haproxyRoutes, traefikKV, traefikKVTuned)},
+			{Name: "routes-more", Run: routes.changes(nginxRoutes, traefikKVUnthrottled, traefikTagsTuned)},
+			{Name: "routes-idle", Run: routes.idle},
 		},
 	}
 }
