@@ -7,7 +7,7 @@ var routeMutants = []mutant{
 	{"routes: a general rule gives a host a reserved name", "internal/route/limits.go", "best, hostMay = rank, false", "best = rank"},
 	{"routes: a host gets a path of any site", "internal/route/limits.go", " && isClaimable(domain, r.Name)", ""},
 	{"routes: an empty registry removes them", "internal/route/resolve.go", "if from.Removed[r.Name] ||", "if true ||"},
-	{"routes: a host replaces a lost route", "internal/route/resolve.go", `case e.FromHost && before.Name != "" && !before.FromHost:`, "case false:"},
+	{"routes: a host replaces a lost route", "internal/route/resolve.go", `case e.FromHost && before.Name != "":`, "case false:"},
 	{"routes: sides keep the operator's order", "internal/route/target.go", "case first.Service > second.Service:", "case false:"},
 	{"routes: a missed deletion is a loss", "lbsync/follow/routes.go", "len(missing) > 0 {", "len(missing) < 0 {"},
 	{"routes: a side that fails open keeps its share", "lbsync/router.go", "return working[s.Name] > 0", "return true"},

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"rollcall/internal/route"
+	"rollcall/lbsync/config"
 	"rollcall/lbsync/pool"
 	"rollcall/registry"
 	"rollcall/registry/httpapi"
@@ -20,8 +21,14 @@ func (p writeRule) reaches(key registry.Key) bool {
 	return key != route.Dir && !key.IsBelow(route.Dir) || strings.HasPrefix(p.pattern, route.Dir+"/")
 }
 
-// servicePattern returns the directory of the entries that a key pattern matches.
-func servicePattern(pattern string) string { return path.Base(path.Dir(pattern)) }
+// servicePattern returns the name of the service whose entries a key pattern matches. Below /services, its entries may have subdirectories.
+func servicePattern(pattern string) string {
+	if rest, isBelow := strings.CutPrefix(path.Dir(pattern), config.ServicesDir+"/"); isBelow {
+		service, _, _ := strings.Cut(rest, "/")
+		return service
+	}
+	return path.Base(path.Dir(pattern))
+}
 
 // mayClaim decides on a write below [route.HostsDir] that no key pattern allows.
 func (c *caller) mayClaim(w httpapi.Write) error {

@@ -13,7 +13,7 @@ import (
 var routeRules = fmt.Sprintf(`
 tokens: {fe1: %s, old.test: %s, sync: %s, ci: %s, ops: %s}
 rules:
-  - {role: host, token: fe1, keys: ["/services/web/{instance}", "/_drain/api/x"], own_address: true, routes: true}
+  - {role: host, token: fe1, keys: ["/services/web/{instance}", "/services/web/*/{instance}", "/_drain/api/x"], own_address: true, routes: true}
   - {role: host, token: fe1, keys: ["/services/db/{instance}"]}
   - {role: host, token: old.test, keys: ["/*", "/*/{instance}", "/*/*/{instance}"]}
   - {role: host, token: sync, keys: ["/[^_]*/*.shop"], routes: true}

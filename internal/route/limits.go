@@ -11,8 +11,8 @@ import (
 
 // A Limit is one rule below routes in lbsync.yaml: these services may be published at these domains.
 type Limit struct {
-	// Domains are names, with or without a path. "*.example.com" covers names of any depth below it, and "*" all names. {service} stands
-	// for the name of the route's service.
+	// Domains are names, with or without a path. "*.example.com" covers names of any depth below it, and "*" all names. {service} gives
+	// each service its own name.
 	Domains []string `yaml:"domains" json:"domains"`
 	// Services are names, in which * stands for any characters.
 	Services []string `yaml:"services" json:"services"`
@@ -29,6 +29,11 @@ const (
 func CheckDomain(domain string) error {
 	if domain == anyDomain {
 		return nil
+	}
+	for part := range strings.FieldsFuncSeq(domain, isSeparator) {
+		if part != serviceVariable && strings.Contains(part, serviceVariable) {
+			return errors.New(serviceVariable + " must be a whole label or path segment")
+		}
 	}
 	sample := strings.ReplaceAll(domain, serviceVariable, "web")
 	name, err := ParseName(sample)
@@ -63,23 +68,23 @@ func (limits Limits) Check(r Route) Fault {
 }
 
 func (limits Limits) check(r Route, service string) Reason {
-	best, listed, hostMay := -1, false, false
+	var best []int
+	listed, hostMay := false, false
 	for _, limit := range limits {
 		for _, pattern := range limit.Domains {
-			domain := Name(strings.ReplaceAll(pattern, serviceVariable, service))
-			rank := specificity(domain, r.Name)
-			if rank < 0 {
+			domain, owner := limit.expand(pattern, r.Name)
+			if !covers(domain, r.Name) {
 				continue
 			}
-			allows := limit.lists(service)
-			if listed = listed || allows; rank > best {
+			allows, rank := limit.lists(service) && (owner == "" || owner == service), specificity(domain, Name(pattern))
+			if listed = listed || allows; slices.Compare(rank, best) > 0 {
 				best, hostMay = rank, false
 			}
-			hostMay = hostMay || rank == best && allows && limit.FromHosts && isClaimable(domain, r.Name)
+			hostMay = hostMay || slices.Equal(rank, best) && allows && limit.FromHosts && isClaimable(domain, r.Name)
 		}
 	}
 	switch {
-	case best < 0:
+	case best == nil:
 		return OtherDomain
 	case !listed:
 		return ServiceDenied
@@ -89,6 +94,20 @@ func (limits Limits) check(r Route, service string) Reason {
 	return ""
 }
 
+// expand returns a domain of the rule for a name. If it has {service}, owner is the service whose name it is.
+func (l Limit) expand(pattern string, name Name) (domain Name, owner string) {
+	if strings.Contains(pattern, serviceVariable) {
+		for part := range strings.FieldsFuncSeq(string(name), isSeparator) {
+			if domain = Name(strings.ReplaceAll(pattern, serviceVariable, part)); l.lists(part) && covers(domain, name) {
+				return domain, part
+			}
+		}
+	}
+	return Name(pattern), ""
+}
+
+func isSeparator(r rune) bool { return r == '.' || r == '/' }
+
 func (l Limit) lists(service string) bool {
 	return slices.ContainsFunc(l.Services, func(pattern string) bool {
 		matches, _ := path.Match(pattern, service) // [CheckService] has refused what is malformed.
@@ -96,18 +115,23 @@ func (l Limit) lists(service string) bool {
 	})
 }
 
-// specificity returns how closely a domain of a rule covers a name; negative if it does not. The host name counts more than the path.
-func specificity(domain, name Name) int {
-	host, prefix := domain.Host(), domain.Path()
-	rest, isBelow := strings.CutPrefix(name.Path(), prefix)
-	switch {
-	case !isBelow || rest != "" && rest[0] != '/':
-	case host[0] == '*' && strings.HasSuffix(name.Host(), host[1:]):
-		return len(host)*(maxPathLen+2) + len(prefix)
-	case host == name.Host():
-		return (len(host)+1)*(maxPathLen+2) + len(prefix)
+// covers reports whether a name is at or below a domain of a rule.
+func covers(domain, name Name) bool {
+	host := domain.Host()
+	rest, isBelow := strings.CutPrefix(name.Path(), domain.Path())
+	return isBelow && (rest == "" || rest[0] == '/') && (host == name.Host() || host[0] == '*' && strings.HasSuffix(name.Host(), host[1:]))
+}
+
+// specificity orders the domains that cover a name. The host name counts more than the path, and a literal more than * or {service}.
+func specificity(domain, pattern Name) []int {
+	literal := func(is bool) int {
+		if is {
+			return 1
+		}
+		return 0
 	}
-	return -1
+	host, prefix := domain.Host(), domain.Path()
+	return []int{len(host), literal(host[0] != '*'), literal(host == pattern.Host()), len(prefix), literal(prefix == pattern.Path())}
 }
 
 // isClaimable reports whether a domain of a rule, which covers a name, gives it to hosts.

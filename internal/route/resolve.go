@@ -77,7 +77,7 @@ func (b Balancer) kept(r Route, from Registry) Route {
 // choose returns the route for an entry. Before is another one that the load balancer has for the name. Each may be zero.
 func (b Balancer) choose(e Entry, before Route) (Route, Fault) {
 	switch {
-	case e.FromHost && before.Name != "" && !before.FromHost:
+	case e.FromHost && before.Name != "": // A host never changes a route, not even one that the registry has lost.
 		return before, Fault{Reason: NotInRegistry}
 	case e.Fault != Fault{}:
 		return before, e.Fault

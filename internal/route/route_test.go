@@ -74,6 +74,8 @@ func TestLimits(t *testing.T) {
 		{Domains: []string{"shop.test/api"}, Services: []string{"api"}, FromHosts: true},
 		{Domains: []string{"www.test", "*.corp.test"}, Services: []string{"web"}},
 		{Domains: []string{"{service}.apps.example"}, Services: []string{"*"}, FromHosts: true},
+		{Domains: []string{"{service}.apps.test", "{service}.mixed.example"}, Services: []string{"team-*"}, FromHosts: true},
+		{Domains: []string{"team-b.mixed.example"}, Services: []string{"web"}},
 	}
 	for _, c := range []struct {
 		name           Name
@@ -96,7 +98,11 @@ func TestLimits(t *testing.T) {
 		{"www.test", "web", "", HostDenied},
 		{"x.corp.test", "web", "", HostDenied},
 		{"db.apps.example/x", "db", "", ""},
-		{"db.apps.example", "web", OtherDomain, OtherDomain},
+		{"db.apps.example", "web", ServiceDenied, ServiceDenied},
+		{"team-a.apps.test", "team-a", "", ""},
+		{"team-a.apps.test", "app-1", "", HostDenied},
+		{"other.apps.test", "app-1", "", ""},
+		{"team-b.mixed.example/login", "team-b", "", HostDenied},
 	} {
 		target, _ := ParseTarget(c.target)
 		operator, host := limits.Check(Route{c.name, target, false}).Reason, limits.Check(Route{c.name, target, true}).Reason
@@ -112,29 +118,31 @@ func TestResolve(t *testing.T) {
 		Has:       func(service string) bool { return service != "new" },
 		IsHealthy: func(service string) bool { return service != "down" && service != "dead" },
 	}
-	const before = "# route a blue\n"
+	const before = "# lbsync route a blue\n"
 	for _, c := range []struct {
 		what, previous, operator, host string
 		removed                        bool
 		want                           string
 		reason                         Reason
 	}{
-		{what: "a change", previous: before, operator: "green", want: "# route a green\n"},
+		{what: "a change", previous: before, operator: "green", want: "# lbsync route a green\n"},
 		{what: "a lost route", previous: before, want: before, reason: NotInRegistry},
 		{what: "a removal", previous: before, removed: true},
-		{what: "a lost route outside the limits", previous: "# route a db\n"},
+		{what: "a lost route outside the limits", previous: "# lbsync route a db\n"},
 		{what: "a typo", previous: before, operator: "green=90", want: before, reason: InvalidTarget},
 		{what: "an internal service", previous: before, operator: "db", want: before, reason: ServiceDenied},
-		{what: "narrower limits", previous: "# route a db\n", operator: "db", reason: ServiceDenied},
+		{what: "narrower limits", previous: "# lbsync route a db\n", operator: "db", reason: ServiceDenied},
 		{what: "a backend that is not there yet", previous: before, operator: "new", want: before, reason: UnknownService},
-		{what: "a first route without a backend", operator: "new", want: "# route a new; serves:\n", reason: UnknownService},
-		{what: "a side without a backend", operator: "blue=1 new=99", want: "# route a blue=1 new=99; serves:blue\n", reason: UnknownService},
-		{what: "an unhealthy side", operator: "blue=0 down=100", want: "# route a blue=0 down=100; serves:blue\n"},
-		{what: "two unhealthy sides", operator: "dead=10 down=90", want: "# route a dead=10 down=90\n"},
-		{what: "a host's route", host: "green", want: "# route from a host: a green\n"},
+		{what: "a first route without a backend", operator: "new", want: "# lbsync route a new; serves:\n", reason: UnknownService},
+		{what: "a side without a backend", operator: "blue=1 new=99", want: "# lbsync route a blue=1 new=99; serves:blue\n", reason: UnknownService},
+		{what: "an unhealthy side", operator: "blue=0 down=100", want: "# lbsync route a blue=0 down=100; serves:blue\n"},
+		{what: "two unhealthy sides", operator: "dead=10 down=90", want: "# lbsync route a dead=10 down=90\n"},
+		{what: "a host's route", host: "green", want: "# lbsync route from a host: a green\n"},
 		{what: "the operator against a host", operator: "blue", host: "green", want: before},
 		{what: "a host after the registry's loss", previous: before, host: "green", want: before, reason: NotInRegistry},
-		{what: "a host after a removal", previous: before, host: "green", removed: true, want: "# route from a host: a green\n"},
+		{what: "a host after a removal", previous: before, host: "green", removed: true, want: "# lbsync route from a host: a green\n"},
+		{what: "a host against a host", previous: "# lbsync route from a host: a blue\n", host: "green", want: "# lbsync route from a host: a blue\n", reason: NotInRegistry},
+		{what: "a comment of the operator's", previous: "# route a blue\n"},
 		{what: "a host with shares", host: "blue=50 green=50", reason: InvalidTarget},
 	} {
 		from := Registry{Removed: map[Name]bool{"a": c.removed}}

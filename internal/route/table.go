@@ -51,8 +51,8 @@ func (t Table) Services() map[string]bool {
 // The file that a load balancer reads is also lbsync's memory of its routes: they stand in it as comments. So the two cannot differ after a
 // crash.
 const (
-	operatorComment = "# route "
-	hostComment     = "# route from a host: "
+	operatorComment = "# lbsync route "
+	hostComment     = "# lbsync route from a host: "
 	servesComment   = "; serves:"
 )
 
