@@ -146,6 +146,8 @@ type Target struct {
 	// Render, which writes [route.Table.AppendComments], too. Both are nil without routes.
 	RouteMap  RouteMap
 	SetRoutes func(route.Table)
+	// CheckRouteRules comes with SetRoutes. It returns an error if the balancer's configuration provably ignores the routes.
+	CheckRouteRules func() error
 	// IncludeHint tells the operator how the balancer loads lbsync's file together with one of the operator's.
 	IncludeHint string
 	// Hints are for mistakes in templates.

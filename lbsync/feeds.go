@@ -21,7 +21,10 @@ type feeds struct {
 	outlet *feedOutlet
 	// reports is true if no target takes routes. Otherwise the targets speak for this lbsync.
 	reports bool
-	saver   *poolSaver // nil if there is nothing to save
+	// isRead has one slot: Traefik's feed has a reader. Beside a target the router waits for that, so that it costs nothing and confirms
+	// no wait where nobody uses it.
+	isRead chan struct{}
+	saver  *poolSaver // nil if there is nothing to save
 }
 
 // newFeeds is called when the targets have their routers.
@@ -37,6 +40,9 @@ func (s *Syncer) newFeeds(cfg *config.Config, o Options) (f feeds) {
 		return f
 	}
 	f.outlet, f.reports = &feedOutlet{log: log}, len(s.routers) == 0
+	if f.isRead = make(chan struct{}, 1); len(s.targets) == 0 {
+		follow.Wake(f.isRead)
+	}
 	if o.StateDir != "" {
 		f.outlet.path = filepath.Join(dir, "routes")
 	}
@@ -76,9 +82,17 @@ func (f feeds) run(ctx context.Context, reporter *reports.Reporter) {
 	if f.saver != nil {
 		group.Go(func() { f.saver.run(ctx) })
 	}
-	if f.router != nil {
-		group.Go(func() { f.router.run(ctx) })
+	if f.router == nil {
+		return
 	}
+	if !f.outlet.known.Load() { // Else it had a reader before.
+		select {
+		case <-f.isRead:
+		case <-ctx.Done():
+			return
+		}
+	}
+	group.Go(func() { f.router.run(ctx) })
 	if f.reports && reporter != nil {
 		group.Go(func() { reportRoutes(ctx, f.router, reporter) })
 	}
@@ -98,6 +112,7 @@ func (s *Syncer) Routes() (routes route.Table, known bool) {
 		return nil, true
 	}
 	if known = s.feeds.outlet.known.Load(); !known {
+		follow.Wake(s.feeds.isRead)
 		return nil, false
 	}
 	if plan := s.feeds.router.plan.Load(); plan != nil {

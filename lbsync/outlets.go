@@ -25,9 +25,9 @@ type RouteMap interface {
 	Render(table route.Table) []byte
 	// Backends returns those of the running balancer as it was seen last, or nil. isNew is true if that is another process than before.
 	Backends(ctx context.Context) (names map[string]bool, isNew bool)
-	// Sync changes the running balancer's map and reads it back: all of it with reread, else what has changed. isBehind reports whether
-	// some process may still use another route for a name.
-	Sync(ctx context.Context, table route.Table, reread bool) (isBehind func(route.Name) bool, err error)
+	// Sync changes the running balancer's map and reads it back: all of it with reread, else what has changed or is asked for. isBehind
+	// reports whether some process may still use another route for a name.
+	Sync(ctx context.Context, table route.Table, asked []route.Name, reread bool) (isBehind func(route.Name) bool, err error)
 }
 
 // ownRoutes matches the files of routes that lbsync has written.
@@ -95,7 +95,7 @@ func (o *mapOutlet) apply(ctx context.Context, plan *routePlan) outcome {
 		o.file.Read()
 	}
 	writeErr := o.write(o.text) // If that fails, the running balancer still gets the routes.
-	isBehind, err := o.routes.Sync(ctx, plan.table, reread)
+	isBehind, err := o.routes.Sync(ctx, plan.table, plan.askedSince(o.plan), reread)
 	if err != nil {
 		err = fmt.Errorf("%w: %w", errRoutesNotRun, err)
 	}
@@ -126,6 +126,8 @@ type fileOutlet struct {
 	offered *routePlan
 	// loaded is the plan that the balancer was last seen to run; nil while another file may be on its way.
 	loaded atomic.Pointer[routePlan]
+	// unused says that the operator's files lack the rules for routes; nil if they have them.
+	unused atomic.Pointer[error]
 }
 
 func (o *fileOutlet) checkOwner() error { return nil }
@@ -142,6 +144,9 @@ func (o *fileOutlet) apply(_ context.Context, plan *routePlan) outcome {
 		follow.Wake(o.target.poolChanged)
 	}
 	result := outcome{done: o.loaded.Load() == plan}
+	if unused := o.unused.Load(); result.done && unused != nil {
+		return outcome{err: *unused}
+	}
 	if _, status := o.target.published.snapshotView(); !result.done && status.Error != "" {
 		result.err = errors.New(status.Error)
 	}
@@ -165,10 +170,16 @@ func (t *target) takeRoutes() {
 
 // confirmRoutes records that the balancer runs the desired file, or will when it starts.
 func (t *target) confirmRoutes() {
-	if t.inFile != nil {
-		t.inFile.loaded.Store(t.wanted.routes)
-		t.wakeRouter()
+	if t.inFile == nil {
+		return
 	}
+	var unused *error
+	if err := t.conf.CheckRouteRules(); err != nil {
+		unused = &err
+	}
+	t.inFile.unused.Store(unused)
+	t.inFile.loaded.Store(t.wanted.routes)
+	t.wakeRouter()
 }
 
 // wakeRouter has the router see what is new about the balancer.

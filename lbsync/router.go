@@ -32,8 +32,10 @@ type router struct {
 	observe func() (working map[string]int, stopped bool)
 	// probes is true if the balancer has no health checks. Then the router probes the sides of splits itself.
 	probes bool
-	// inherited are the services of an earlier run's map that lbsync does not know, perhaps not yet. They serve while the balancer has them.
+	// inherited are the services of an earlier run's map that lbsync does not know, perhaps not yet. They serve while the balancer has them,
+	// until isInSync reports that it runs lbsync's file: a backend that is left then is the operator's. Without isInSync there are none.
 	inherited []string
+	isInSync  func() bool
 
 	changed  chan struct{} // one slot: it is time for a round
 	reported chan struct{} // one slot: the report has changed
@@ -59,6 +61,16 @@ type routePlan struct {
 
 func (p *routePlan) hasInputsOf(o *routePlan) bool {
 	return p.from == o.from && slices.Equal(p.services, o.services) && slices.Equal(p.unhealthy, o.unhealthy) && slices.Equal(p.empty, o.empty)
+}
+
+// askedSince returns the names of the questions that a previous plan, which may be nil, did not have.
+func (p *routePlan) askedSince(previous *routePlan) (names []route.Name) {
+	for id, name := range p.from.Questions {
+		if previous == nil || previous.from.Questions[id] != name {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // An outlet brings plans to one kind of balancer. Only the router's goroutine calls it.
@@ -111,7 +123,7 @@ func (r *router) start() (release func(), err error) {
 	}
 	r.plan.CompareAndSwap(nil, &routePlan{table: previous})
 	r.logged = cmp.Or(r.logged, r.plan.Load())
-	if _, isMap := r.outlet.(*mapOutlet); isMap {
+	if r.isInSync != nil {
 		r.inherited = r.unknownServices(r.plan.Load().table)
 	}
 	return release, nil
@@ -190,6 +202,9 @@ func (r *router) decide(ctx context.Context, working map[string]int, stopped boo
 		if slices.Contains(*r.dead.Load(), s.Name) && !s.HasLiveHost() {
 			next.empty = append(next.empty, s.Name)
 		}
+	}
+	if len(r.inherited) > 0 && r.isInSync() {
+		r.inherited = nil
 	}
 	for _, name := range r.inherited {
 		if i, _ := slices.BinarySearch(next.services, name); loaded == nil || loaded[name] {

@@ -16,6 +16,7 @@ import (
 	"rollcall/internal/route"
 	"rollcall/internal/route/routetest"
 	"rollcall/lbsync"
+	"rollcall/lbsync/haproxy"
 	"rollcall/lbsync/lbtest"
 )
 
@@ -110,15 +111,44 @@ func TestOldWorkersFollowRoutes(t *testing.T) {
 
 func TestRoutesWithoutRulesAreReported(t *testing.T) {
 	t.Parallel()
+	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) {
+		s.Write(t, "lbsync.yaml", strings.Replace(s.YAML, "routes.map", "other.map", 1))
+		s.Write(t, "nginx.conf", strings.Replace(lbtest.NginxConf(s.Path, s.Port), "frontends", "127.0.0.1:9", 1))
+		routetest.AddHost(t, s.client, "web", "one")
+		routetest.Set(t, s.client, "a.test", "web")
+		nodetest.Set(t, s.client, route.Name("a.test").QuestionKey("id"), "")
+		s.run(t)
+		lbtest.Eventually(t, 20*time.Second, "the report names the cause", func() bool { return strings.Contains(s.report(t).Error, "add the route rules") })
+		if answers := s.report(t).Answers; len(answers) > 0 {
+			t.Errorf("answers: %v", answers)
+		}
+	})
+}
+
+func TestAnswersAreReadBack(t *testing.T) {
+	t.Parallel()
 	s := newRoutedHAProxy(t, "web")
-	s.Write(t, "lbsync.yaml", strings.Replace(s.YAML, "routes.map", "other.map", 1))
-	routetest.Set(t, s.client, "a.test", "web")
-	nodetest.Set(t, s.client, route.Name("a.test").QuestionKey("id"), "")
+	s.Write(t, "lbsync.yaml", s.YAML+"timing: {drift: 1h}\n")
 	s.run(t)
-	lbtest.Eventually(t, 20*time.Second, "the report names the cause", func() bool { return strings.Contains(s.report(t).Error, "add the route rules") })
-	if answers := s.report(t).Answers; len(answers) > 0 {
-		t.Errorf("answers: %v", answers)
+	s.shift(t, "web")
+	s.command(t, "admin.sock", "del map "+s.File("routes.map")+" a.test/")
+	s.awaitAnswer(t, "a.test", "web", "")
+	if got := s.Get(t.Context(), "a.test/"); got != "web" {
+		t.Errorf("got %q", got)
 	}
+}
+
+// An earlier run has routed to a service whose name is that of the operator's backend now.
+func TestOperatorsBackendIsNotInherited(t *testing.T) {
+	t.Parallel()
+	s := newRoutedHAProxy(t, "web")
+	own, _ := os.ReadFile(s.File("haproxy.cfg"))
+	s.Write(t, "haproxy.cfg", string(own)+"backend admin\n    http-request return status 200 content-type text/plain string admin\n")
+	s.Write(t, "routes.map", haproxy.MapHeader+"a.test/ admin\n# lbsync route a.test admin\n")
+	routetest.Set(t, s.client, "a.test", "admin")
+	s.run(t)
+	s.awaitAnswer(t, "a.test", "admin", route.UnknownService)
+	s.Await(t, "a.test/", "503")
 }
 
 func TestForeignMapIsNotReplaced(t *testing.T) {
@@ -170,7 +200,7 @@ func TestOnceAppliesRoutes(t *testing.T) {
 		routetest.AddHost(t, s.client, "web", "one")
 		routetest.Set(t, s.client, "a.test", "web")
 		previews, err := s.syncer(t).DryRun(t.Context())
-		if err != nil || !strings.Contains(string(previews[len(previews)-1].After), "# route a.test web\n") || s.Get(t.Context(), "a.test/") != routetest.Default {
+		if err != nil || !strings.Contains(string(previews[len(previews)-1].After), "# lbsync route a.test web\n") || s.Get(t.Context(), "a.test/") != routetest.Default {
 			t.Errorf("dry run: %v", err)
 		}
 		if err := s.syncer(t).Once(t.Context()); err != nil {

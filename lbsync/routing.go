@@ -28,6 +28,7 @@ func (s *Syncer) addRouter(t *target, cfg *config.Config, o Options) {
 	if routes := t.conf.RouteMap; routes != nil {
 		file := configfile.Open(configfile.Options{Path: routes.Path(), StateDir: o.StateDir, Adopt: o.Adopt, Signature: ownRoutes, Log: t.log})
 		r.outlet = &mapOutlet{routes: routes, file: file, drift: o.Timing.Drift}
+		r.isInSync = func() bool { _, status := t.published.snapshotView(); return status.InSync }
 	} else {
 		t.inFile = &fileOutlet{target: t}
 		r.outlet = t.inFile

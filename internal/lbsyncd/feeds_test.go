@@ -196,6 +196,23 @@ func TestFeedBesideATargetDoesNotReport(t *testing.T) {
 	}
 }
 
+// The operator has forgotten routes_map. A feed that nobody reads must not confirm a wait in HAProxy's place.
+func TestFeedBesideATargetReportsOnceItIsRead(t *testing.T) {
+	t.Parallel()
+	n, _ := nodetest.Run(t, node.Config{})
+	c, b := nodetest.NewClient(t, n.URL()), routetest.HAProxy(t, "lb1", n.URL(), routetest.AllowAll)
+	b.Write(t, "lbsync.yaml", strings.Replace(b.YAML, "routes_map:", "#", 1)+"listen: 127.0.0.1:0\n")
+	host := routetest.AddHost(t, c, "web", "one")
+	routetest.Set(t, c, "a.test", "web")
+	s, _, _ := nodetest.RunLbsync(t, b.LbsyncDir)
+	b.Has(t, "pools.cfg", host.Addr)
+	if found := routeReports(t, c); len(found) > 0 {
+		t.Errorf("reports: %+v", found)
+	}
+	awaitFeed(t, s, `"service":"web"`)
+	awaitRouteAnswer(t, c, "a.test", "feed: web")
+}
+
 func TestReloadKeepsTheLastTarget(t *testing.T) {
 	t.Parallel()
 	d := nodetest.NewLbsyncDir(t, nodetest.Endpoints(nodetest.StartRegistry(t, http.StatusOK, nodetest.ListingOfTwo)))

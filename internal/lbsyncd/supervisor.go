@@ -218,12 +218,14 @@ func (s *Supervisor) Pools() (pools []pool.Pool, known bool) {
 // Routes returns those of the running syncer for the feeds.
 func (s *Supervisor) Routes() (routes route.Table, known bool) { return s.Syncer().Routes() }
 
-// syncerForFeeds returns the running syncer. complete is false while it may lack all services of a prefix such as /services/*.
+// syncerForFeeds returns the running syncer. complete is false while it may lack all services of a prefix such as /services/*,
+// and that would empty the feeds or give their routes 503.
 func (s *Supervisor) syncerForFeeds() (syncer *lbsync.Syncer, complete bool) {
 	s.mu.Lock()
 	current := s.current
 	s.mu.Unlock()
-	return current.syncer, s.directories.areEmpty(current.unlisted)
+	matters := len(current.cfg.Targets) == 0 || len(current.cfg.Routes) > 0
+	return current.syncer, !matters || s.directories.areEmpty(current.unlisted)
 }
 
 // Reloads returns how many reloads succeeded and failed.

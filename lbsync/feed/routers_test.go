@@ -25,12 +25,12 @@ func getWithRoutes(t *testing.T, path string, routes route.Table, known bool) *h
 
 func TestRouters(t *testing.T) {
 	t.Parallel()
-	routes := route.ReadComments([]byte(`# route a.test blue
-# route a.test/api blue=90 green=10
-# route *.w.test/api blue=0 green=100
-# route unhealthy.test blue=50 green=50; serves:green
-# route half.test blue=10 gone=90
-# route gone.test gone
+	routes := route.ReadComments([]byte(`# lbsync route a.test blue
+# lbsync route a.test/api blue=90 green=10
+# lbsync route *.w.test/api blue=0 green=100
+# lbsync route unhealthy.test blue=50 green=50; serves:green
+# lbsync route half.test blue=10 gone=90
+# lbsync route gone.test gone
 `))
 	var got struct {
 		HTTP struct {

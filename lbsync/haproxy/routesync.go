@@ -34,6 +34,8 @@ type routeMap struct {
 	pid      int // of the serving worker; 0 for none
 	backends map[string]bool
 	workers  map[int]*workerMap
+	// rereadBackends is true if the next call of Backends has to ask, whatever the process id.
+	rereadBackends bool
 }
 
 // A workerMap is the map of one process, as it was read last.
@@ -55,18 +57,22 @@ func (m *routeMap) Path() string { return m.path }
 // Backends implements [lbsync.RouteMap].
 func (m *routeMap) Backends(ctx context.Context) (names map[string]bool, isNew bool) {
 	pid, err := m.servingPID(ctx)
-	if err != nil || pid == m.pid {
+	if err != nil { // In a container, the next process may have the same id.
+		m.pid = 0
+		clear(m.workers)
+	}
+	if err != nil || pid == m.pid && !m.rereadBackends {
 		return m.backends, false
 	}
 	reply, err := m.runtime.send(ctx, cmdBackendNames)
 	if err != nil || !strings.HasPrefix(reply, "# name\n") {
 		return m.backends, false
 	}
-	m.pid, m.backends = pid, map[string]bool{}
+	isNew, m.pid, m.backends, m.rereadBackends = pid != m.pid, pid, map[string]bool{}, false
 	for name := range strings.FieldsSeq(strings.TrimPrefix(reply, "# name\n")) {
 		m.backends[name] = true
 	}
-	return m.backends, true
+	return m.backends, isNew
 }
 
 func (m *routeMap) servingPID(ctx context.Context) (int, error) {
@@ -78,10 +84,15 @@ func (m *routeMap) servingPID(ctx context.Context) (int, error) {
 }
 
 // Sync implements [lbsync.RouteMap].
-func (m *routeMap) Sync(ctx context.Context, table route.Table, reread bool) (isBehind func(route.Name) bool, err error) {
+func (m *routeMap) Sync(ctx context.Context, table route.Table, asked []route.Name, reread bool) (isBehind func(route.Name) bool, err error) {
 	serving := m.worker(m.pid)
-	if reread {
-		serving.values = nil
+	if reread || len(asked) > maxLookups {
+		serving.values, m.rereadBackends = nil, true
+	}
+	for _, name := range asked {
+		if serving.values != nil && m.lookUp(ctx, m.runtime, mapKey(name), serving.values) != nil {
+			serving.values = nil
+		}
 	}
 	if _, err := m.syncWorker(ctx, m.runtime, serving, table, nil); err != nil {
 		return nil, err

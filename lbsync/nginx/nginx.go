@@ -107,6 +107,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 	}
 	if conf.Routes {
 		target.SetRoutes = func(table route.Table) { d.routes = table }
+		target.CheckRouteRules = d.checkRouteRules
 	}
 	return target, nil
 }

@@ -1,6 +1,7 @@
 package nginx
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"regexp"
@@ -19,6 +20,19 @@ var RouteRules = []string{
 
 // WithoutRoutes defines the variable of [RouteRules] in a first file, which is not yet lbsync's own work.
 const WithoutRoutes = "map \"\" $rollcall_route { default \"\"; }\n"
+
+// routeUse matches $rollcall_route, except where a map defines it.
+var routeUse = regexp.MustCompile(`\$\{?rollcall_route\b\s*[^\s{]`)
+
+// checkRouteRules returns an error if all files of nginx can be read, and none uses the routes.
+func (d *Driver) checkRouteRules() error {
+	for _, text := range readConfiguration(d.main) {
+		if text == nil || routeUse.Match(comment.ReplaceAll(text, nil)) {
+			return nil
+		}
+	}
+	return errors.New("nginx does not use $rollcall_route: add the route rules to a location and reload it, see docs/routes.md")
+}
 
 // A request's host name selects an upstream, or a variable that selects one by the path or by the client:
 //
