@@ -146,6 +146,11 @@ type Target struct {
 	// Render, which writes [route.Table.AppendComments], too. Both are nil without routes.
 	RouteMap  RouteMap
 	SetRoutes func(route.Table)
+	// FindClashes returns, by name, the backends of the rendered file that the balancer would refuse because another section has their
+	// name, with that section's kind, name and file. Written are the files of all targets, which are not the operator's. It may be nil.
+	FindClashes func(ctx context.Context, written []string) map[string]string
+	// Clashes are the services among those, whether or not they are left in Services. No route leads to them.
+	Clashes map[string]string
 	// IncludeHint tells the operator how the balancer loads lbsync's file together with one of the operator's.
 	IncludeHint string
 	// Hints are for mistakes in templates.

@@ -23,8 +23,11 @@ type RouteMap interface {
 	Path() string
 	// Render returns the file. It begins with "# Written by registry lbsync." and has the comments of [route.Table.AppendComments].
 	Render(table route.Table) []byte
-	// Backends returns those of the running balancer as it was seen last, or nil. isNew is true if that is another process than before.
+	// Backends returns those of the running balancer as it was seen last, without the operator's, or nil. isNew is true if that is
+	// another process than before.
 	Backends(ctx context.Context) (names map[string]bool, isNew bool)
+	// Succeed takes over what the map of the previous configuration has seen of the balancer.
+	Succeed(previous RouteMap)
 	// Sync changes the running balancer's map and reads it back: all of it with reread, else what has changed. isBehind reports whether
 	// some process may still use another route for a name.
 	Sync(ctx context.Context, table route.Table, reread bool) (isBehind func(route.Name) bool, err error)

@@ -34,6 +34,8 @@ type router struct {
 	probes bool
 	// inherited are the services of an earlier run's map that lbsync does not know, perhaps not yet. They serve while the balancer has them.
 	inherited []string
+	// clashes are [Target].Clashes: the balancer's backend with such a name is the operator's.
+	clashes map[string]string
 
 	changed  chan struct{} // one slot: it is time for a round
 	reported chan struct{} // one slot: the report has changed
@@ -123,6 +125,9 @@ func (r *router) unknownServices(table route.Table) []string {
 	for _, s := range r.services {
 		delete(unknown, s.Name)
 	}
+	for name := range r.clashes {
+		delete(unknown, name)
+	}
 	return slices.Collect(maps.Keys(unknown))
 }
 
@@ -130,6 +135,11 @@ func (r *router) unknownServices(table route.Table) []string {
 func (r *router) succeed(previous *router) {
 	if plan := previous.plan.Load(); plan != nil {
 		r.plan.Store(&routePlan{table: plan.table})
+	}
+	if from, ok := previous.outlet.(*mapOutlet); ok {
+		if to, ok := r.outlet.(*mapOutlet); ok {
+			to.routes.Succeed(from.routes)
+		}
 	}
 	r.dead.Store(previous.dead.Load())
 	report := previous.snapshot()
@@ -180,7 +190,7 @@ func (r *router) decide(ctx context.Context, working map[string]int, stopped boo
 	}
 	previous, next := r.plan.Load(), &routePlan{from: r.routes.Snapshot(), services: []string{}}
 	for _, s := range r.services {
-		if loaded != nil && !loaded[s.Name] {
+		if loaded != nil && !loaded[s.Name] || r.clashes[s.Name] != "" {
 			continue
 		}
 		next.services = append(next.services, s.Name)

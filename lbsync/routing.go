@@ -24,7 +24,7 @@ func (s *Syncer) addRouter(t *target, cfg *config.Config, o Options) {
 	}
 	report := route.Report{Name: s.name, Kind: t.conf.Driver.Kind(), Config: t.conf.Config, Limits: cfg.Routes}
 	r := newRouter(report, s.follower.Routes, t.wanted.services, o.Timing, t.log)
-	r.observe, r.probes = t.published.working, t.conf.Failing == nil
+	r.observe, r.probes, r.clashes = t.published.working, t.conf.Failing == nil, t.conf.Clashes
 	if routes := t.conf.RouteMap; routes != nil {
 		file := configfile.Open(configfile.Options{Path: routes.Path(), StateDir: o.StateDir, Adopt: o.Adopt, Signature: ownRoutes, Log: t.log})
 		r.outlet = &mapOutlet{routes: routes, file: file, drift: o.Timing.Drift}

@@ -20,7 +20,7 @@ import (
 // maxIgnored is how many ignored directories the status has, and how many the log names until lbsync restarts.
 const maxIgnored = 100
 
-// ignored are the directories below prefixes such as /services/* that no service has.
+// ignored are the directories below prefixes such as /services/* that no service has, or that a target leaves out.
 //
 // Other names than those of [config.IsServiceName] are not safe to serve unasked. nginx takes Billing and billing for one upstream, an
 // upstream shop.example captures "proxy_pass http://shop.example", and 3d-view would sort first and become HAProxy's default backend.
@@ -29,7 +29,8 @@ type ignored struct {
 
 	mu       sync.Mutex // guards what follows
 	services map[string]config.Service
-	covered  map[string]bool // the prefixes of the services, and all directories above them
+	covered  map[string]bool   // the prefixes of the services, and all directories above them
+	clashes  map[string]string // by directory: the section of a load balancer that has its name
 	found    map[string]ignoredDirectory
 	logged   map[string]bool
 }
@@ -40,14 +41,22 @@ type ignoredDirectory struct {
 	entry string
 }
 
-// use sets the configuration, which is expanded. It forgets what was found, since the listings that follow may judge it otherwise.
-func (g *ignored) use(cfg *config.Config) {
+// use sets the configuration, which is expanded, and its targets. It forgets what was found, since the next listings may judge it otherwise.
+func (g *ignored) use(cfg *config.Config, targets []lbsync.Target) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.services, g.covered, g.found = cfg.Services, map[string]bool{}, map[string]ignoredDirectory{}
 	for _, s := range cfg.Services {
 		for dir := path.Clean(s.Prefix); len(dir) > 1; dir = path.Dir(dir) {
 			g.covered[dir] = true
+		}
+	}
+	g.clashes = map[string]string{}
+	for _, t := range targets {
+		for name, section := range t.Clashes {
+			if s := cfg.Services[name]; s.Pattern != "" {
+				g.clashes[s.Prefix] = section
+			}
 		}
 	}
 }
@@ -81,6 +90,8 @@ func (g *ignored) reasonLocked(dir, name string, isDirectory bool) string {
 	const advice = "rename it, or add a service with this prefix to lbsync.yaml"
 	other, taken := g.services[name]
 	switch {
+	case isDirectory && g.clashes[dir] != "":
+		return g.clashes[dir] + " already has this name; rename the directory, or rename that section and reload lbsync"
 	case g.covered[dir]:
 		return ""
 	case !isDirectory:

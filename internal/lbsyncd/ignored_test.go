@@ -16,7 +16,7 @@ func TestIgnoredIsBounded(t *testing.T) {
 	for format, want := range map[string]string{"Job%d/1": "invalid service name", "job%d/1": "service limit reached (5000 per prefix)"} {
 		var log strings.Builder
 		g := ignored{log: slog.New(slog.NewTextHandler(&log, nil))}
-		g.use(&config.Config{})
+		g.use(&config.Config{}, nil)
 		var entries []pool.Entry
 		for i := range 10 * maxIgnored {
 			entries = append(entries, pool.Entry{Key: fmt.Sprintf(format, i)})

@@ -77,8 +77,9 @@ type Supervisor struct {
 
 // An instance is one loaded configuration with its syncer.
 type instance struct {
-	cfg    *config.Config
-	syncer *lbsync.Syncer
+	cfg     *config.Config
+	syncer  *lbsync.Syncer
+	targets []lbsync.Target
 	// source is where directories become services that are below prefixes.
 	source   follow.Source
 	prefixes []string
@@ -147,11 +148,11 @@ func (s *Supervisor) load(ctx context.Context, templates *templateCopies) (insta
 		}
 	}
 	templates.dir = cfg.StateDir
-	syncer, err := newSyncer(ctx, cfg, templates, o)
+	syncer, err := newSyncer(ctx, cfg, templates, &o)
 	if err != nil {
 		return instance{}, err
 	}
-	return instance{cfg, syncer, o.Source, prefixes, unlisted}, syncer.CheckFiles()
+	return instance{cfg, syncer, o.Targets, o.Source, prefixes, unlisted}, syncer.CheckFiles()
 }
 
 // loadAgain makes the next instance. A template must be good now; no copy stands in for it.
@@ -294,7 +295,7 @@ func (s *Supervisor) runCurrent(ctx context.Context, reload <-chan os.Signal) (n
 	defer stop(nil)
 	ended := make(chan error, 1)
 	go func() { ended <- s.Syncer().Run(running) }()
-	s.directories.ignored.use(s.current.cfg)
+	s.directories.ignored.use(s.current.cfg, s.current.targets)
 	s.renewer.Use(map[client.TLSFiles][]string{client.TLSFiles(s.current.cfg.TLS): s.current.cfg.Endpoints})
 	for _, prefix := range s.current.prefixes {
 		go s.directories.follow(running, s.current.source, prefix)

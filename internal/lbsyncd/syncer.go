@@ -37,13 +37,15 @@ func Check(path string, log *slog.Logger, options ...config.Option) error {
 		return err
 	}
 	ctx, o := context.Background(), lbsync.Options{Logger: log}
-	if err := findServices(ctx, cfg, &o); err != nil {
+	logIgnored, err := findServices(ctx, cfg, &o)
+	if err != nil {
 		return err
 	}
 	var faults []error
 	if o.Targets, faults, err = openTargets(ctx, cfg, nil, log); err != nil {
 		return err
 	}
+	logIgnored()
 	for _, t := range o.Targets {
 		if err := lint.Present(ctx, t.Driver, t.Config); err != nil {
 			log.Warn("the load balancer rejects its current configuration", "config", t.Config, "error", err)
@@ -62,33 +64,36 @@ func Check(path string, log *slog.Logger, options ...config.Option) error {
 // NewSyncer makes the targets of a configuration and what keeps them. If the configuration has services such as /services/*, it asks
 // the registry for them.
 func NewSyncer(ctx context.Context, cfg *config.Config, o lbsync.Options) (*lbsync.Syncer, error) {
-	if err := findServices(ctx, cfg, &o); err != nil {
+	logIgnored, err := findServices(ctx, cfg, &o)
+	if err != nil {
 		return nil, err
 	}
+	defer logIgnored()
 	yamlfile.Warn(o.Logger, cfg.Unset)
 	if len(cfg.Targets) == 0 {
 		o.Logger.Info("no files to write: lbsync.yaml has only feeds, which need a running lbsync")
 	}
-	return newSyncer(ctx, cfg, nil, o)
+	return newSyncer(ctx, cfg, nil, &o)
 }
 
-// findServices asks the registry for the services of prefixes such as /services/*.
-func findServices(ctx context.Context, cfg *config.Config, o *lbsync.Options) (err error) {
+// findServices asks the registry for the services of prefixes such as /services/*. Call logIgnored when o has the targets.
+func findServices(ctx context.Context, cfg *config.Config, o *lbsync.Options) (logIgnored func(), err error) {
 	found, listed := &directories{log: o.Logger, ignored: ignored{log: o.Logger}}, map[string][]pool.Entry{}
 	prefixes := cfg.Expand(func(prefix string) []string {
 		entries, listErr := found.list(ctx, cfg, o, prefix)
 		listed[prefix], err = entries, errors.Join(err, listErr)
 		return found.of(prefix)
 	})
-	found.ignored.use(cfg)
-	for _, prefix := range prefixes {
-		found.ignored.see(prefix, listed[prefix], true, found.has(prefix))
-	}
-	return err
+	return func() {
+		found.ignored.use(cfg, o.Targets)
+		for _, prefix := range prefixes {
+			found.ignored.see(prefix, listed[prefix], true, found.has(prefix))
+		}
+	}, err
 }
 
-// newSyncer is [NewSyncer] with copies of the templates. It only logs the faults of templates: earlier versions took them.
-func newSyncer(ctx context.Context, cfg *config.Config, templates *templateCopies, o lbsync.Options) (*lbsync.Syncer, error) {
+// newSyncer is [NewSyncer] with copies of the templates, and completes o. It only logs the faults of templates: earlier versions took them.
+func newSyncer(ctx context.Context, cfg *config.Config, templates *templateCopies, o *lbsync.Options) (*lbsync.Syncer, error) {
 	targets, faults, err := openTargets(ctx, cfg, templates, o.Logger)
 	if err != nil {
 		return nil, err
@@ -99,7 +104,7 @@ func newSyncer(ctx context.Context, cfg *config.Config, templates *templateCopie
 	o.Targets, o.IndexTime, o.EndsForGood = targets, changeTime, os.Getenv("KUBERNETES_SERVICE_HOST") != ""
 	hostname, _ := os.Hostname() // Without one, a pod has no id.
 	o.InstanceID = whereami.ID(os.DirFS("/"), hostname)
-	return lbsync.New(cfg, o)
+	return lbsync.New(cfg, *o)
 }
 
 // openTargets makes the targets of a configuration. The faults are what [lint.Template.Check] finds in the operator's templates.
@@ -107,7 +112,7 @@ func openTargets(ctx context.Context, cfg *config.Config, templates *templateCop
 	for _, conf := range cfg.Targets {
 		file, template := conf.Paths()
 		t, err := templates.target(file, template, func(template string) (lbsync.Target, error) {
-			return conf.(lbsync.Opener).Open(template, cfg.Services)
+			return openTarget(ctx, cfg, conf, template)
 		})
 		if err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", file, err)

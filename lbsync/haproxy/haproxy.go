@@ -142,13 +142,14 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		Backends:      d.backends,
 		Failing:       d.health.failing,
 		SetStandings:  d.health.setStandings,
+		FindClashes:   d.findClashes,
 		ForReload:     d.forReload,
 		Listeners:     d.listeners,
 		IncludeHint:   "make HAProxy load both (haproxy -f haproxy.cfg -f pools.cfg)",
 		Hints:         lint.Hints{ServerLine: "server {{.Line}} check", Check: d.checkGeneration},
 	}
 	if conf.RoutesMap != "" && d.runtime != nil {
-		target.RouteMap = &routeMap{path: conf.RoutesMap, runtime: d.runtime, master: d.master, workers: map[int]*workerMap{}}
+		target.RouteMap = &routeMap{path: conf.RoutesMap, runtime: d.runtime, master: d.master, workers: map[int]*workerMap{}, operators: d.operatorSections}
 	}
 	return target, nil
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"rollcall/internal/route"
+	"rollcall/lbsync"
 	"rollcall/lbsync/internal/procs"
 	"rollcall/lbsync/pool"
 )
@@ -30,6 +31,7 @@ const (
 type routeMap struct {
 	path            string
 	runtime, master commandSender
+	operators       func(written []string) []namedSection // see [Driver.operatorSections]
 
 	pid      int // of the serving worker; 0 for none
 	backends map[string]bool
@@ -66,7 +68,19 @@ func (m *routeMap) Backends(ctx context.Context) (names map[string]bool, isNew b
 	for name := range strings.FieldsSeq(strings.TrimPrefix(reply, "# name\n")) {
 		m.backends[name] = true
 	}
+	for _, s := range m.operators(nil) {
+		if s.isBackend() {
+			delete(m.backends, s.name)
+		}
+	}
 	return m.backends, true
+}
+
+// Succeed implements [lbsync.RouteMap]. A backend that the operator has removed from their file stays theirs until HAProxy reloads.
+func (m *routeMap) Succeed(previous lbsync.RouteMap) {
+	if p, ok := previous.(*routeMap); ok && p.path == m.path {
+		m.pid, m.backends = p.pid, p.backends
+	}
 }
 
 func (m *routeMap) servingPID(ctx context.Context) (int, error) {

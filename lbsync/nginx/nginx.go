@@ -101,6 +101,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		NeededAtStart: true,
 		Signature:     ownFile,
 		Backends:      d.backends,
+		FindClashes:   d.findClashes,
 		Listeners:     d.listeners,
 		IncludeHint:   d.marker.includeHint(),
 		Hints:         templateHints,

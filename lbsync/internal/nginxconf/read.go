@@ -80,6 +80,7 @@ type Config struct {
 	byPath    map[string]*File
 	byPattern map[string][]string
 	dir       string
+	wanted    func(path string) bool // see [ReadSome]; nil for [Read]
 	// inclusions counts the files that have been read, and size their bytes.
 	inclusions, size int
 }
@@ -91,8 +92,11 @@ const (
 )
 
 // Read reads the main file and all that it includes.
-func Read(path string) (c *Config, err error) {
-	c = &Config{byPath: map[string]*File{}, byPattern: map[string][]string{}, dir: filepath.Dir(path)}
+func Read(path string) (c *Config, err error) { return ReadSome(path, nil) }
+
+// ReadSome is [Read], but files are empty if they are not wanted or cannot be read. With nil it is the same as Read.
+func ReadSome(path string, wanted func(path string) bool) (c *Config, err error) {
+	c = &Config{byPath: map[string]*File{}, byPattern: map[string][]string{}, dir: filepath.Dir(path), wanted: wanted}
 	c.Main, err = c.read(path, nil)
 	return c, err
 }
@@ -103,9 +107,13 @@ func (c *Config) read(path string, above []string) (*Directive, error) {
 		return nil, fmt.Errorf("%w: include loop: %s includes %s. Remove one of these include lines, or narrow its pattern",
 			ErrEndless, path, strings.Join(slices.Concat(above[i+1:], []string{path}), ", which includes "))
 	}
-	file, err := c.file(path)
-	if err != nil {
-		return nil, err
+	file := &File{Path: path}
+	if c.wanted == nil || c.wanted(path) {
+		if found, err := c.file(path); err == nil {
+			file = found
+		} else if c.wanted == nil {
+			return nil, err
+		}
 	}
 	c.inclusions, c.size = c.inclusions+1, c.size+len(file.Text)
 	if c.inclusions > maxInclusions || c.size > maxSize {
