@@ -46,18 +46,19 @@ type routing struct {
 	Reserved []string
 }
 
-// newRouting returns the keys beside services with these prefixes, by name. Own are the names of the operator's backends or upstreams.
+// newRouting returns the keys beside services with these prefixes, by name.
 //
-// A second backend with such a name would make the load balancer refuse all of lbsync's changes. A second one for the hosts of a service
-// would let a route bypass that service's settings and access rules. An entry in lbsync.yaml that no target lists prevents both.
-func newRouting(prefixes map[string]string, own []string) *routing {
+// A second backend for the hosts of a service would let a route bypass that service's settings and access rules. An entry in lbsync.yaml
+// that no target lists prevents that.
+func newRouting(prefixes map[string]string) *routing {
+	var used []string
 	r, taken := &routing{}, names{}
 	for name, prefix := range prefixes {
 		if taken[name] = true; path.Dir(prefix) == servicesDir {
-			own = append(own, path.Base(prefix))
+			used = append(used, path.Base(prefix))
 		}
 	}
-	for _, name := range slices.Sorted(slices.Values(own)) {
+	for _, name := range slices.Sorted(slices.Values(used)) {
 		if pool.IsServiceName(name) && !taken[name] {
 			r.Reserved = append(r.Reserved, taken.free(name))
 		}
@@ -67,12 +68,12 @@ func newRouting(prefixes map[string]string, own []string) *routing {
 }
 
 // addRouting gives lbsync.yaml the keys for routes. The file is that of the HTTP services.
-func (p *proposal) addRouting(file *poolsFile, own []string) {
+func (p *proposal) addRouting(file *poolsFile) {
 	prefixes := map[string]string{}
 	for _, s := range p.Services {
 		prefixes[s.Name] = s.Prefix
 	}
-	p.Routing, file.HasRoutes = newRouting(prefixes, own), true
+	p.Routing, file.HasRoutes = newRouting(prefixes), true
 	p.note("whoever may write to %s in the registry can publish every service under every name, also those of your site. "+
 		"Narrow that under \"routes\" in lbsync.yaml", route.Dir)
 	for _, s := range file.Services {

@@ -37,7 +37,7 @@ var errOldHAProxy = errors.New("routes need HAProxy 2.6 or later: upgrade it, or
 
 // proposeRoutes adds routes to a proposal. New backends inherit the same defaults as the first one that is migrated.
 func (s *haproxySite) proposeRoutes(ctx context.Context, p *proposal, all []*section) error {
-	p.addRouting(p.Files[0], proxyNames(all))
+	p.addRouting(p.Files[0])
 	if i := slices.IndexFunc(p.Services, (*service).isHTTP); i >= 0 {
 		p.Routing.From = p.Services[i].From
 	}
@@ -45,15 +45,6 @@ func (s *haproxySite) proposeRoutes(ctx context.Context, p *proposal, all []*sec
 	notes, err := s.addRoutes(ctx, all, p.Routing)
 	p.notes = append(p.notes, notes...)
 	return err
-}
-
-func proxyNames(all []*section) (names []string) {
-	for _, s := range all {
-		if s.isProxy() { // HAProxy 3.3 also refuses a backend with the name of a frontend.
-			names = append(names, s.Name())
-		}
-	}
-	return names
 }
 
 // addRoutes adds the rules and their backend to the operator's files, and returns notes.

@@ -56,7 +56,7 @@ func explainRoutes(ctx context.Context, o Options) error {
 }
 
 // missingServices returns the services that routes need, unless lbsync.yaml follows /services/* already.
-func missingServices(cfg *config.Config, own []string) *routing {
+func missingServices(cfg *config.Config) *routing {
 	prefixes := map[string]string{}
 	for name, s := range cfg.Services {
 		if s.Prefix == servicesDir+config.AnyDirectory {
@@ -64,7 +64,7 @@ func missingServices(cfg *config.Config, own []string) *routing {
 		}
 		prefixes[name] = s.Prefix
 	}
-	return newRouting(prefixes, own)
+	return newRouting(prefixes)
 }
 
 func errNotServed(o Options) error {
@@ -92,7 +92,7 @@ func (l *laterRouting) readHAProxy(ctx context.Context, o Options, cfg *config.C
 		return errNotServed(o)
 	}
 	all := sectionsOf(site.files)
-	l.routing = missingServices(cfg, proxyNames(all))
+	l.routing = missingServices(cfg)
 	l.Kind, l.File, l.NeedsKey, l.NeedsSocket = "haproxy", target.Config, target.RoutesMap == "", target.RuntimeSocket == ""
 	l.Map, l.sources = cmp.Or(target.RoutesMap, routesMapOf(site.files...), routesMapPath(target.Config)), site.files
 	if i := slices.IndexFunc(target.Services, func(name string) bool { return cfg.Services[name].Mode != config.ModeTCP }); i >= 0 {
@@ -117,7 +117,7 @@ func (l *laterRouting) readNginx(o Options, cfg *config.Config) error {
 			continue
 		}
 		if upstreams := site.upstreamNames(func(path string) bool { return sameFile(path, target.Config) }); upstreams != nil {
-			l.routing = missingServices(cfg, site.upstreamNames(anyFile))
+			l.routing = missingServices(cfg)
 			l.Kind, l.File, l.NeedsKey = "nginx", target.Config, !target.Routes
 			l.notes, err = site.addRoutes(upstreams)
 			l.sources = site.ownFiles()

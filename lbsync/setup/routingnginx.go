@@ -20,7 +20,7 @@ func (n *nginxSite) proposeRoutes(p *proposal) error {
 		for _, s := range file.Services {
 			upstreams = append(upstreams, s.Old)
 		}
-		p.addRouting(file, n.upstreamNames(anyFile))
+		p.addRouting(file)
 	}
 	notes, err := n.addRoutes(upstreams)
 	p.notes = append(p.notes, notes...)
@@ -38,8 +38,6 @@ func (n *nginxSite) upstreamNames(isIn func(path string) bool) (names []string) 
 	}
 	return names
 }
-
-func anyFile(string) bool { return true }
 
 // addRoutes adds the rules to each "location /" that passes requests to one of lbsync's upstreams, and returns notes.
 func (n *nginxSite) addRoutes(upstreams []string) (notes []string, err error) {
