@@ -148,6 +148,11 @@ type Target struct {
 	SetRoutes func(route.Table)
 	// CheckRouteRules comes with SetRoutes. It returns an error if the balancer's configuration provably ignores the routes.
 	CheckRouteRules func() error
+	// FindClashes returns, by name, the backends of the rendered file that the balancer would refuse because another section has their
+	// name, with that section's kind, name and file. Written are the files of all targets, which are not the operator's. It may be nil.
+	FindClashes func(ctx context.Context, written []string) map[string]string
+	// Clashes are the services among those, whether or not they are left in Services. No route leads to them.
+	Clashes map[string]string
 	// IncludeHint tells the operator how the balancer loads lbsync's file together with one of the operator's.
 	IncludeHint string
 	// Hints are for mistakes in templates.

@@ -32,10 +32,10 @@ type router struct {
 	observe func() (working map[string]int, stopped bool)
 	// probes is true if the balancer has no health checks. Then the router probes the sides of splits itself.
 	probes bool
-	// inherited are the services of an earlier run's map that lbsync does not know, perhaps not yet. They serve while the balancer has them,
-	// until isInSync reports that it runs lbsync's file: a backend that is left then is the operator's. Without isInSync there are none.
+	// inherited are the services of an earlier run's map that lbsync does not know, perhaps not yet. They serve while the balancer has them.
 	inherited []string
-	isInSync  func() bool
+	// clashes are [Target].Clashes: the balancer's backend with such a name is the operator's.
+	clashes map[string]string
 
 	changed  chan struct{} // one slot: it is time for a round
 	reported chan struct{} // one slot: the report has changed
@@ -123,7 +123,7 @@ func (r *router) start() (release func(), err error) {
 	}
 	r.plan.CompareAndSwap(nil, &routePlan{table: previous})
 	r.logged = cmp.Or(r.logged, r.plan.Load())
-	if r.isInSync != nil {
+	if _, isMap := r.outlet.(*mapOutlet); isMap {
 		r.inherited = r.unknownServices(r.plan.Load().table)
 	}
 	return release, nil
@@ -135,6 +135,9 @@ func (r *router) unknownServices(table route.Table) []string {
 	for _, s := range r.services {
 		delete(unknown, s.Name)
 	}
+	for name := range r.clashes {
+		delete(unknown, name)
+	}
 	return slices.Collect(maps.Keys(unknown))
 }
 
@@ -142,6 +145,11 @@ func (r *router) unknownServices(table route.Table) []string {
 func (r *router) succeed(previous *router) {
 	if plan := previous.plan.Load(); plan != nil {
 		r.plan.Store(&routePlan{table: plan.table})
+	}
+	if from, ok := previous.outlet.(*mapOutlet); ok {
+		if to, ok := r.outlet.(*mapOutlet); ok {
+			to.routes.Succeed(from.routes)
+		}
 	}
 	r.dead.Store(previous.dead.Load())
 	report := previous.snapshot()
@@ -192,7 +200,7 @@ func (r *router) decide(ctx context.Context, working map[string]int, stopped boo
 	}
 	previous, next := r.plan.Load(), &routePlan{from: r.routes.Snapshot(), services: []string{}}
 	for _, s := range r.services {
-		if loaded != nil && !loaded[s.Name] {
+		if loaded != nil && !loaded[s.Name] || r.clashes[s.Name] != "" {
 			continue
 		}
 		next.services = append(next.services, s.Name)
@@ -202,9 +210,6 @@ func (r *router) decide(ctx context.Context, working map[string]int, stopped boo
 		if slices.Contains(*r.dead.Load(), s.Name) && !s.HasLiveHost() {
 			next.empty = append(next.empty, s.Name)
 		}
-	}
-	if len(r.inherited) > 0 && r.isInSync() {
-		r.inherited = nil
 	}
 	for _, name := range r.inherited {
 		if i, _ := slices.BinarySearch(next.services, name); loaded == nil || loaded[name] {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"rollcall/internal/route"
+	"rollcall/lbsync"
 	"rollcall/lbsync/internal/procs"
 	"rollcall/lbsync/pool"
 )
@@ -30,8 +31,10 @@ const (
 type routeMap struct {
 	path            string
 	runtime, master commandSender
+	operators       func(written []string) []namedSection // see [Driver.operatorSections]
 
-	pid      int // of the serving worker; 0 for none
+	pid      int    // of the serving worker; 0 for none
+	listing  string // its reply to cmdBackendNames
 	backends map[string]bool
 	workers  map[int]*workerMap
 	// rereadBackends is true if the next call of Backends has to ask, whatever the process id.
@@ -58,7 +61,7 @@ func (m *routeMap) Path() string { return m.path }
 func (m *routeMap) Backends(ctx context.Context) (names map[string]bool, isNew bool) {
 	pid, err := m.servingPID(ctx)
 	if err != nil { // In a container, the next process may have the same id.
-		m.pid = 0
+		m.rereadBackends = true
 		clear(m.workers)
 	}
 	if err != nil || pid == m.pid && !m.rereadBackends {
@@ -68,11 +71,26 @@ func (m *routeMap) Backends(ctx context.Context) (names map[string]bool, isNew b
 	if err != nil || !strings.HasPrefix(reply, "# name\n") {
 		return m.backends, false
 	}
-	isNew, m.pid, m.backends, m.rereadBackends = pid != m.pid, pid, map[string]bool{}, false
+	if m.rereadBackends = false; pid == m.pid && reply == m.listing {
+		return m.backends, true
+	}
+	m.pid, m.listing, m.backends = pid, reply, map[string]bool{}
 	for name := range strings.FieldsSeq(strings.TrimPrefix(reply, "# name\n")) {
 		m.backends[name] = true
 	}
-	return m.backends, isNew
+	for _, s := range m.operators(nil) {
+		if s.isBackend() {
+			delete(m.backends, s.name)
+		}
+	}
+	return m.backends, true
+}
+
+// Succeed implements [lbsync.RouteMap]. A backend that the operator has removed from their file stays theirs until HAProxy reloads.
+func (m *routeMap) Succeed(previous lbsync.RouteMap) {
+	if p, ok := previous.(*routeMap); ok && p.path == m.path {
+		m.pid, m.listing, m.backends = p.pid, p.listing, p.backends
+	}
 }
 
 func (m *routeMap) servingPID(ctx context.Context) (int, error) {
