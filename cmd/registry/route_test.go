@@ -256,6 +256,12 @@ func TestRouteWait(t *testing.T) {
 			w.answer(lb1, "green", none)
 			w.want("balancers --forget lb2.00000002", 0)
 		}, 0, []string{"serves green"}},
+		"routes turned off": {"3s", func(w *routeWait) {
+			off := memberOf(lb2)
+			off.Routes = false
+			w.enrol(off)
+			w.answer(lb1, "green", none)
+		}, 0, []string{"serves green"}},
 		"overwritten": {"1h", func(w *routeWait) { w.want("route set a.test blue=50 green=50", 0) },
 			exitTimeout, []string{"somebody else has changed it to blue=50 green=50"}},
 		"undone": {"1h", func(w *routeWait) { w.want("route set a.test blue", 0) }, exitTimeout, []string{"somebody else has undone"}},

@@ -41,7 +41,7 @@ func NewView(routes map[string]string, routeReports, members []string) (v View) 
 			continue
 		}
 		switch v.members = append(v.members, m); {
-		case m.Ended: // The report of a forgotten one lasts until its TTL is over.
+		case m.Ended || !m.Routes: // Its last report lasts until its TTL is over.
 			v.Reports = slices.DeleteFunc(v.Reports, func(r route.Report) bool { return r.Member != "" && wrote(m, r) })
 		case m.Routes && !slices.ContainsFunc(v.Reports, func(r route.Report) bool { return wrote(m, r) }):
 			v.Silent = append(v.Silent, m)
