@@ -163,6 +163,12 @@ func (t *target) takeRoutes() {
 	t.desired = rendering{}
 }
 
+// lacksFileForRoutes reports whether the balancer cannot start with its route rules, and has no service to bring the file, as with an
+// empty /services/*.
+func (t *target) lacksFileForRoutes() bool {
+	return t.router != nil && len(t.wanted.services) == 0 && t.conf.NeededAtStart && t.file.LastGood() == nil
+}
+
 // confirmRoutes records that the balancer runs the desired file, or will when it starts.
 func (t *target) confirmRoutes() {
 	if t.inFile != nil {

@@ -333,3 +333,45 @@ func TestOnlyRemovalsRemoveRoutes(t *testing.T) {
 		check("after a restart of the load balancer", "web", "web", "default", "default")
 	})
 }
+
+// stopWithoutFiles ends the load balancer, and deletes the files that lbsync writes.
+func (s routedSite) stopWithoutFiles(t *testing.T) {
+	t.Helper()
+	s.Daemon.Kill(t)
+	for _, name := range []string{"routes.map", "pools.cfg", "conf.d/pools.conf"} {
+		if err := os.RemoveAll(s.File(name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestBalancerStartsBeforeTheFirstService(t *testing.T) {
+	t.Parallel()
+	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) {
+		s.stopWithoutFiles(t)
+		log, _ := s.run(t)
+		lbtest.Eventually(t, 20*time.Second, "the first file", func() bool { return log.Has("wrote initial file") })
+		s.Start(t)
+		routetest.AddHost(t, s.client, "web", "one")
+		s.shift(t, "web")
+		s.Await(t, "a.test/", "web")
+	})
+}
+
+// At its first start, lbsync knows no service of /services/* for a moment.
+func TestFirstFileHasTheRegisteredServices(t *testing.T) {
+	t.Parallel()
+	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) {
+		s.stopWithoutFiles(t)
+		host := routetest.AddHost(t, s.client, "web", "one")
+		log, _ := s.run(t)
+		lbtest.Eventually(t, 20*time.Second, "a file with the host", func() bool {
+			forHAProxy, _ := os.ReadFile(s.File("pools.cfg"))
+			forNginx, _ := os.ReadFile(s.File("conf.d/pools.conf"))
+			return strings.Contains(string(forHAProxy)+string(forNginx), host.Addr)
+		})
+		if log.Has("wrote initial file") {
+			t.Error("lbsync wrote a file without servers first")
+		}
+	})
+}

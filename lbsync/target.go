@@ -42,6 +42,7 @@ type target struct {
 	poolChanged chan struct{} // one slot: some pool has changed
 	published   published
 	traffic     *targetTraffic
+	createdAt   time.Time
 	router      *router     // nil without routes
 	inFile      *fileOutlet // its outlet, if the routes are in the target's file
 
@@ -67,7 +68,7 @@ type rendering struct {
 func newTarget(conf Target, services []*follow.Service, o Options) *target {
 	kind := conf.Driver.Kind()
 	t := &target{
-		conf: conf, log: o.Logger.With("balancer", kind, "config", conf.Config), poolChanged: make(chan struct{}, 1),
+		conf: conf, log: o.Logger.With("balancer", kind, "config", conf.Config), poolChanged: make(chan struct{}, 1), createdAt: time.Now(),
 		published: published{
 			changed: o.servedChanged, stats: newTargetStats(conf.Config, kind), delays: newHistogram(changeBuckets),
 			status: TargetStatus{Config: conf.Config, Kind: kind, Services: conf.Services, Since: time.Now()},
@@ -146,7 +147,7 @@ func (t *target) once(ctx context.Context) error {
 // wait blocks until a pool changes, a background check ends, or the time of the next round has come.
 func (t *target) wait(ctx context.Context) phase {
 	pause := t.running.pause(t.schedule.Delays)
-	if t.wanted.waitsForOthers() {
+	if t.wanted.waitsForOthers() || t.lacksFileForRoutes() {
 		pause = min(pause, t.schedule.StartWait)
 	}
 	timer := time.NewTimer(time.Until(t.schedule.next(time.Now(), pause, countServers(t.wanted.pools))))
@@ -206,6 +207,10 @@ func (t *target) debounce(ctx context.Context) phase {
 func (t *target) build(ctx context.Context) phase {
 	t.lastErr, t.schedule.wakeAt = nil, time.Time{}
 	w := &t.wanted
+	if t.lacksFileForRoutes() && time.Since(t.createdAt) >= t.schedule.StartWait { // Until then, services may still be found.
+		t.takeRoutes()
+		return t.writeFirst(ctx, nil)
+	}
 	snapshots, known := w.collect()
 	if !w.mayStart(known, t.schedule.StartWait) {
 		return t.afterRound
