@@ -69,7 +69,7 @@ KUBE_SCHEMAS_SUM := h1:tGKuv0awYHn11Cb6KPsZKxUmHgavF46K3NvVH0Nse9U=
 CHARTFLAGS ?=
 
 # Programs that the tests start or that the race detector needs; .ci/install-tools knows the package of each.
-TEST_TOOLS  := haproxy nginx ngx_stream_module.so keepalived redis-server etcd etcdctl promtool ip nft cc systemd-analyze systemd-nspawn curl openssl jq chromium ansible-playbook
+TEST_TOOLS  := haproxy nginx ngx_stream_module.so keepalived redis-server etcd etcdctl promtool ip nft cc systemd-analyze systemd-nspawn curl openssl jq chromium ansible-playbook lego pebble
 BENCH_TOOLS := etcd wrk ip
 LBSYNC_TOOLS := haproxy nginx
 
@@ -138,7 +138,7 @@ bench-lbsync: bin/bench ## Benchmark lbsync with HAProxy and nginx under load, a
 	@bin/bench lbsync $(LBSYNCBENCHFLAGS)
 
 compare: bin/bench test-traefik ## Compare Rollcall, Consul, Traefik and etcd in failure scenarios; needs root and micromamba.
-	@.ci/install-tools haproxy etcd curl jq ip
+	@.ci/install-tools haproxy nginx etcd curl jq ip
 	@PATH=$$PATH:$(CURDIR)/.cache/others/bin unshare --net sh -c 'ip link set lo up && exec bin/bench compare $(COMPAREFLAGS)'
 
 test-traefik: .cache/others/bin/consul ## Test the feed's routers with the real Traefik; needs micromamba.
