@@ -1,9 +1,9 @@
 package lbsync_test
 
 import (
-	"fmt"
 	"os"
 	"os/exec"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -31,7 +31,7 @@ func (s routedSite) addOwn(t *testing.T, text string) (remove func()) {
 // A directory with the name of the operator's backend costs only itself, and no route publishes that backend.
 func TestDirectoryWithOperatorsName(t *testing.T) {
 	t.Parallel()
-	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) {
+	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) { //nolint:thelper // It is the test.
 		secret := lbtest.NewBackend(t, "secret", "127.0.0.2")
 		remove := s.addOwn(t, map[string]string{"haproxy": privateBackend, "nginx": "upstream Private { server " + secret.Addr + "; }\n"}[s.Kind])
 		routetest.AddHost(t, s.client, "private", "a")
@@ -44,7 +44,7 @@ func TestDirectoryWithOperatorsName(t *testing.T) {
 		}
 		s.Await(t, "web.test/", "web")
 		s.Await(t, "private.test/", "503")
-		nodetest.Eventually(t, "1", func() string { return fmt.Sprint(len(supervisor.Status().Ignored)) })
+		nodetest.Eventually(t, "1", func() string { return strconv.Itoa(len(supervisor.Status().Ignored)) })
 		if !log.Has("directory ignored", "/services/private", "rivate in "+s.Path, "rename") {
 			t.Errorf("the log lacks cause and fix: %s", log)
 		}
@@ -92,7 +92,7 @@ func TestRouteToOperatorsBackend(t *testing.T) {
 // A directory is left out only if the load balancer would refuse it.
 func TestNamesThatDoNotClash(t *testing.T) {
 	t.Parallel()
-	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) {
+	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) { //nolint:thelper // It is the test.
 		want := "web"
 		if s.Kind == "haproxy" {
 			s.addOwn(t, ".if 0\nbackend skipped\n.endif\ndefaults base\n    timeout client 1s\nfrontend web\n    bind "+s.File("web.sock")+"\n")

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -14,8 +13,9 @@ import (
 	"time"
 
 	"rollcall/internal/route"
+	"rollcall/lbsync/config"
+	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/follow"
-	"rollcall/lbsync/pool"
 	"rollcall/lbsync/timing"
 )
 
@@ -95,13 +95,29 @@ type outcome struct {
 }
 
 const (
-	// sideProbeInterval is how often the sides of splits are probed.
-	sideProbeInterval = 500 * time.Millisecond
 	// errorDelay keeps the errors during a reload out of the log and the report.
 	errorDelay = 2 * time.Second
 	// maxLoggedRoutes is how many changes and new problems of one round have a line of the log each.
 	maxLoggedRoutes = 20
 )
+
+// addRouter gives a target that takes routes its router.
+func (s *Syncer) addRouter(t *target, cfg *config.Config, o Options) {
+	if s.follower.Routes == nil || t.conf.RouteMap == nil && t.conf.SetRoutes == nil {
+		return
+	}
+	report := route.Report{Name: s.name, Kind: t.conf.Driver.Kind(), Config: t.conf.Config, Limits: cfg.Routes}
+	r := newRouter(report, s.follower.Routes, t.wanted.services, o.Timing, t.log)
+	r.observe, r.probes, r.clashes = t.published.working, t.conf.Failing == nil, t.conf.Clashes
+	if routes := t.conf.RouteMap; routes != nil {
+		file := configfile.Open(configfile.Options{Path: routes.Path(), StateDir: o.StateDir, Adopt: o.Adopt, Signature: ownRoutes, Log: t.log})
+		r.outlet = &mapOutlet{routes: routes, file: file, drift: o.Timing.Drift}
+	} else {
+		t.inFile = &fileOutlet{target: t, changed: map[route.Name]bool{}}
+		r.outlet = t.inFile
+	}
+	t.router, s.routers = r, append(s.routers, r)
+}
 
 func newRouter(report route.Report, routes *follow.Routes, services []*follow.Service, delays timing.Delays, log *slog.Logger) *router {
 	services = slices.DeleteFunc(slices.Clone(services), func(s *follow.Service) bool { return !s.IsHTTP() })
@@ -227,52 +243,4 @@ func (r *router) decide(ctx context.Context, working map[string]int, stopped boo
 	}
 	r.plan.Store(next)
 	return next
-}
-
-func (r *router) isHealthy(s *follow.Service, working map[string]int) bool {
-	if slices.Contains(*r.dead.Load(), s.Name) {
-		return false
-	}
-	if working != nil {
-		return working[s.Name] > 0
-	}
-	snapshot := s.Snapshot()
-	return !snapshot.Known || len(hostsInService(snapshot)) > 0
-}
-
-func hostsInService(s follow.Snapshot) (hosts []netip.AddrPort) {
-	for _, server := range s.PoolIn("").Servers {
-		if server.State == pool.Up {
-			hosts = append(hosts, server.Addr)
-		}
-	}
-	return hosts
-}
-
-// probeSides finds the routed services of which no host accepts connections, until ctx ends. It probes only where that changes a route:
-// the sides of splits, and services without a live host.
-func (r *router) probeSides(ctx context.Context) {
-	for timing.Sleep(ctx, sideProbeInterval); ctx.Err() == nil; timing.Sleep(ctx, sideProbeInterval) {
-		inSplit := map[string]bool{} // by the routed services
-		for _, rule := range r.plan.Load().table {
-			for side := range rule.Target.Sides {
-				inSplit[side.Service] = inSplit[side.Service] || rule.Target.IsSplit()
-			}
-		}
-		dead := make([]string, len(r.services))
-		var group sync.WaitGroup
-		for i, s := range r.services {
-			if isSide, isRouted := inSplit[s.Name]; !isRouted || !isSide && s.HasLiveHost() {
-				continue
-			}
-			group.Go(func() {
-				if hosts := hostsInService(s.Snapshot()); len(hosts) > 0 && !s.Accepts(ctx, hosts) {
-					dead[i] = s.Name
-				}
-			})
-		}
-		group.Wait()
-		r.dead.Store(new(slices.DeleteFunc(dead, func(name string) bool { return name == "" })))
-		follow.Wake(r.changed)
-	}
 }

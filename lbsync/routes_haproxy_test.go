@@ -111,7 +111,7 @@ func TestOldWorkersFollowRoutes(t *testing.T) {
 
 func TestRoutesWithoutRulesAreReported(t *testing.T) {
 	t.Parallel()
-	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) {
+	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) { //nolint:thelper // It is the test.
 		s.Write(t, "lbsync.yaml", strings.Replace(s.YAML, "routes.map", "other.map", 1))
 		s.Write(t, "nginx.conf", strings.Replace(lbtest.NginxConf(s.Path, s.Port), "frontends", "127.0.0.1:9", 1))
 		routetest.AddHost(t, s.client, "web", "one")
@@ -196,7 +196,7 @@ func TestRouteWaitsForItsBackend(t *testing.T) {
 
 func TestOnceAppliesRoutes(t *testing.T) {
 	t.Parallel()
-	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) {
+	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) { //nolint:thelper // It is the test.
 		routetest.AddHost(t, s.client, "web", "one")
 		routetest.Set(t, s.client, "a.test", "web")
 		previews, err := s.syncer(t).DryRun(t.Context())

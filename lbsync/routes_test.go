@@ -131,7 +131,7 @@ func matchingCases() (map[route.Name]string, map[string]string) {
 func TestRoutesMatchAlike(t *testing.T) {
 	t.Parallel()
 	routes, requests := matchingCases()
-	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) {
+	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) { //nolint:thelper // It is the test.
 		routetest.AddHost(t, s.client, "web", "one")
 		routetest.AddHost(t, s.client, "api", "one")
 		nodetest.Set(t, s.client, "/services/empty/one", "invalid")
@@ -171,7 +171,7 @@ func (s routedSite) shift(t *testing.T, target string) {
 
 func TestSharesAreTrueAndSticky(t *testing.T) {
 	t.Parallel()
-	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) {
+	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) { //nolint:thelper // It is the test.
 		s.Write(t, "lbsync.yaml", strings.Replace(s.YAML, "/services/*", "/services/*, balance: leastconn", 1))
 		routetest.AddHost(t, s.client, "blue", "one")
 		for _, name := range []string{"one", "two", "three"} {
@@ -212,7 +212,7 @@ func (s routedSite) switchableHost(t *testing.T, service string) (failCheck *ato
 
 func TestHealthySideServes(t *testing.T) {
 	t.Parallel()
-	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) {
+	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) { //nolint:thelper // It is the test.
 		routetest.AddHost(t, s.client, "blue", "one")
 		failCheck, green := s.switchableHost(t, "green")
 		s.run(t)
@@ -234,7 +234,7 @@ func TestHealthySideServes(t *testing.T) {
 
 func TestRouteWithoutHostsIs503(t *testing.T) {
 	t.Parallel()
-	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) {
+	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) { //nolint:thelper // It is the test.
 		routetest.AddHost(t, s.client, "web", "one")
 		_, api := s.switchableHost(t, "api")
 		routetest.Set(t, s.client, "a.test/api", "api")
@@ -254,7 +254,7 @@ func TestRouteWithoutHostsIs503(t *testing.T) {
 
 func TestBadRouteCostsOnlyItself(t *testing.T) {
 	t.Parallel()
-	eachRoutedSite(t, `[{domains: ["*.test"], services: [web, api, new]}]`, func(t *testing.T, s routedSite) {
+	eachRoutedSite(t, `[{domains: ["*.test"], services: [web, api, new]}]`, func(t *testing.T, s routedSite) { //nolint:thelper // It is the test.
 		for _, service := range []string{"web", "api", "internal"} {
 			routetest.AddHost(t, s.client, service, "one")
 		}
@@ -293,7 +293,7 @@ func TestBadRouteCostsOnlyItself(t *testing.T) {
 // lbsync starts again with a registry that is away, one that is empty, and one in which it has missed a removal.
 func TestOnlyRemovalsRemoveRoutes(t *testing.T) {
 	t.Parallel()
-	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) {
+	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) { //nolint:thelper // It is the test.
 		web := routetest.AddHost(t, s.client, "web", "one")
 		for _, name := range []route.Name{"b.test", "c.test", "d.test"} {
 			routetest.Set(t, s.client, name, "web")
@@ -312,7 +312,7 @@ func TestOnlyRemovalsRemoveRoutes(t *testing.T) {
 		}
 		restart := func(endpoint string) {
 			stop()
-			s.Write(t, "lbsync.yaml", nodetest.Endpoints(endpoint)+s.YAML[strings.Index(s.YAML, "\n"):])
+			s.Write(t, "lbsync.yaml", nodetest.Endpoints(endpoint)+"\n"+strings.SplitN(s.YAML, "\n", 2)[1])
 			log, stop = s.run(t)
 		}
 		restart("http://" + nodetest.FreeAddress(t))
@@ -347,7 +347,7 @@ func (s routedSite) stopWithoutFiles(t *testing.T) {
 
 func TestBalancerStartsBeforeTheFirstService(t *testing.T) {
 	t.Parallel()
-	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) {
+	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) { //nolint:thelper // It is the test.
 		s.stopWithoutFiles(t)
 		log, _ := s.run(t)
 		lbtest.Eventually(t, 20*time.Second, "the first file", func() bool { return log.Has("wrote initial file") })
@@ -361,7 +361,7 @@ func TestBalancerStartsBeforeTheFirstService(t *testing.T) {
 // At its first start, lbsync knows no service of /services/* for a moment.
 func TestFirstFileHasTheRegisteredServices(t *testing.T) {
 	t.Parallel()
-	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) {
+	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) { //nolint:thelper // It is the test.
 		s.stopWithoutFiles(t)
 		host := routetest.AddHost(t, s.client, "web", "one")
 		log, _ := s.run(t)

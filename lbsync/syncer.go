@@ -274,6 +274,9 @@ func (t *target) succeed(former *target) {
 	if t.router != nil && former.router != nil {
 		t.router.succeed(former.router)
 	}
+	if t.inFile != nil && former.inFile != nil {
+		t.inFile.succeed(former.inFile)
+	}
 	now, was := &t.running, former.running
 	now.applied, now.reloads.ends, now.reloads.failed = was.applied, was.reloads.ends, was.reloads.failed
 	t.schedule.changedAt = former.schedule.changedAt

@@ -150,6 +150,9 @@ func (t *target) wait(ctx context.Context) phase {
 	if t.wanted.waitsForOthers() || t.lacksFileForRoutes() {
 		pause = min(pause, t.schedule.StartWait)
 	}
+	if t.routesAreAwaited() && len(t.inFile.unsettled) > 0 {
+		pause = min(pause, t.schedule.LeavingCheck)
+	}
 	timer := time.NewTimer(time.Until(t.schedule.next(time.Now(), pause, countServers(t.wanted.pools))))
 	defer timer.Stop()
 	look := time.NewTicker(t.schedule.RestartCheck)

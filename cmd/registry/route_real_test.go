@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"fmt"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -37,7 +38,7 @@ func newRoutedFleet(t *testing.T, services ...string) routedFleet {
 				enrolled++
 			}
 		}
-		return fmt.Sprint(enrolled)
+		return strconv.Itoa(enrolled)
 	})
 	return f
 }

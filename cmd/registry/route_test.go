@@ -10,6 +10,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -89,7 +90,7 @@ func (w *routeWait) asked() *routeWait {
 				w.question = id
 			}
 		}
-		return fmt.Sprint(w.question != "")
+		return strconv.FormatBool(w.question != "")
 	})
 	return w
 }
@@ -262,8 +263,11 @@ func TestRouteWait(t *testing.T) {
 			w.enrol(off)
 			w.answer(lb1, "green", none)
 		}, 0, []string{"serves green"}},
-		"overwritten": {"1h", func(w *routeWait) { w.want("route set a.test blue=50 green=50", 0) },
-			exitTimeout, []string{"somebody else has changed it to blue=50 green=50"}},
+		"overwritten": {
+			"1h", func(w *routeWait) { w.want("route set a.test blue=50 green=50", 0) },
+			exitTimeout,
+			[]string{"somebody else has changed it to blue=50 green=50"},
+		},
 		"undone": {"1h", func(w *routeWait) { w.want("route set a.test blue", 0) }, exitTimeout, []string{"somebody else has undone"}},
 		"question lost": {"1h", func(w *routeWait) {
 			nodetest.Remove(w.t, w.Client, route.Name("a.test").QuestionKey(w.question))

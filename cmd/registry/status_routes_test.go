@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -116,9 +117,11 @@ func TestRoutesAreOrdinaryKeys(t *testing.T) {
 	nodetest.Set(t, f.Client, "/frontends/fe1", "10.0.1.1:8080")
 	f.report("lb1", servedFe1)
 	read := func() (all string) {
+		var allSb119 strings.Builder
 		for _, line := range []string{"services --json", "hosts --json", "balancers --json", "pool /", "pool x", "ls -r /"} {
-			all += f.want(line, 0)
+			allSb119.WriteString(f.want(line, 0))
 		}
+		all += allSb119.String()
 		return all
 	}
 	before := read()
@@ -132,7 +135,7 @@ func TestRoutesAreOrdinaryKeys(t *testing.T) {
 	}
 	nodetest.Eventually(t, "true", func() string {
 		log, _ := os.ReadFile(filepath.Join(dir, "audit"))
-		return fmt.Sprint(strings.Contains(string(log), `"action":"set","key":"/_routes/a.test:api","value":"x"`))
+		return strconv.FormatBool(strings.Contains(string(log), `"action":"set","key":"/_routes/a.test:api","value":"x"`))
 	})
 
 	f.want("backup "+filepath.Join(dir, "backup"), 0)

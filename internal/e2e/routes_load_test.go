@@ -96,6 +96,7 @@ func (s *rolloutSite) awaitEnrolled(t *testing.T) {
 // rollOut takes a host name from no route to one service, through shares to another, and back to no route. Each service is registered just
 // before its route, and removed as soon as a wait says that it is unused.
 func (s *rolloutSite) rollOut(t *testing.T, lane, number int) error {
+	t.Helper()
 	r := newRollout(fmt.Sprintf("app%d.test", number))
 	blue, green := fmt.Sprint("blue", number), fmt.Sprint("green", number)
 	s.current[lane].Store(r)
@@ -119,6 +120,7 @@ type rolloutStep struct {
 }
 
 func (s *rolloutSite) take(t *testing.T, r *rollout, step rolloutStep) error {
+	t.Helper()
 	if step.adds != "" {
 		if _, err := s.client.Set(t.Context(), "/services/"+step.adds+"/one", s.startHost(t, step.adds), client.SetOptions{}); err != nil {
 			return err
@@ -145,6 +147,7 @@ func (s *rolloutSite) take(t *testing.T, r *rollout, step rolloutStep) error {
 
 // route runs the command with a wait. Unlike nodetest.Command, it does not let the race detector delay the exit, which would hide an early return.
 func (s *rolloutSite) route(t *testing.T, args []string) error {
+	t.Helper()
 	p := nodetest.NewProcess(t, &lbtest.Log{}, nil, slices.Concat([]string{"registry", "route"}, args, []string{"--wait=1m", "--endpoints=" + s.endpoint})...)
 	if err := p.Start(); err != nil {
 		return err
@@ -156,17 +159,26 @@ func (s *rolloutSite) route(t *testing.T, args []string) error {
 }
 
 // routeFaults happen to one load balancer. Half a second is long enough for several changes to be missed, and for a reload to finish.
-var routeFaults = []func(*faultyBalancer, *testing.T){
-	func(b *faultyBalancer, t *testing.T) { b.withoutLbsync(t, func() {}) },
-	func(b *faultyBalancer, t *testing.T) { b.Daemon.ReloadHAProxy(t) },
-	func(b *faultyBalancer, t *testing.T) { b.withoutLbsync(t, func() { time.Sleep(time.Second / 2) }) },
-	func(b *faultyBalancer, t *testing.T) { b.Daemon.ReloadHAProxy(t); b.withoutLbsync(t, func() {}) },
-	func(b *faultyBalancer, t *testing.T) {
+var routeFaults = []func(*testing.T, *faultyBalancer){
+	func(t *testing.T, b *faultyBalancer) { t.Helper(); b.withoutLbsync(t, func() {}) },
+	func(t *testing.T, b *faultyBalancer) { t.Helper(); b.Daemon.ReloadHAProxy(t) },
+	func(t *testing.T, b *faultyBalancer) {
+		t.Helper()
+		b.withoutLbsync(t, func() { time.Sleep(time.Second / 2) })
+	},
+	func(t *testing.T, b *faultyBalancer) {
+		t.Helper()
+		b.Daemon.ReloadHAProxy(t)
+		b.withoutLbsync(t, func() {})
+	},
+	func(t *testing.T, b *faultyBalancer) {
+		t.Helper()
 		b.withoutLbsync(t, func() { b.Daemon.ReloadHAProxy(t); time.Sleep(time.Second / 2) })
 	},
 }
 
 func (b *faultyBalancer) withoutLbsync(t *testing.T, meanwhile func()) {
+	t.Helper()
 	b.lbsync.Stop(t, syscall.SIGKILL)
 	meanwhile()
 	b.lbsync.Run(t)
@@ -174,6 +186,7 @@ func (b *faultyBalancer) withoutLbsync(t *testing.T, meanwhile func()) {
 
 // injectFault lets a fault coincide with some of the changes, and returns a function that waits for its end. Each load balancer gets each fault.
 func (s *rolloutSite) injectFault(t *testing.T) (wait func()) {
+	t.Helper()
 	var fault sync.WaitGroup
 	if n := int(s.changes.Add(1)); n%changesPerFault == 0 {
 		n /= changesPerFault
@@ -182,7 +195,7 @@ func (s *rolloutSite) injectFault(t *testing.T) (wait func()) {
 		fault.Go(func() {
 			defer b.mu.Unlock()
 			time.Sleep(rand.N(50 * time.Millisecond)) // before, during or after the write
-			routeFaults[n%len(routeFaults)](b, t)
+			routeFaults[n%len(routeFaults)](t, b)
 		})
 	}
 	return fault.Wait

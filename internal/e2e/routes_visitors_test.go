@@ -91,11 +91,12 @@ func (r *rollout) judge(began int, a answer) error {
 
 // startHost returns the address of a host that answers with the name of its service, and counts the requests of clients.
 func (s *rolloutSite) startHost(t *testing.T, service string) string {
+	t.Helper()
 	return lbtest.Serve(t, "127.0.0.2:0", func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/" {
 			s.served.Add(1)
 		}
-		io.WriteString(w, service)
+		_, _ = io.WriteString(w, service)
 	})
 }
 

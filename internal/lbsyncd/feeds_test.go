@@ -69,13 +69,15 @@ func routeReports(t *testing.T, c *client.Client) (all []route.Report) {
 	return all
 }
 
-func awaitRouteAnswer(t *testing.T, c *client.Client, name route.Name, want string) {
+func awaitRouteAnswer(t *testing.T, c *client.Client, want string) {
 	t.Helper()
-	nodetest.Set(t, c, name.QuestionKey("q"), "")
+	nodetest.Set(t, c, route.Name("a.test").QuestionKey("q"), "")
 	nodetest.Eventually(t, want, func() (got string) {
+		var gotSb76 strings.Builder
 		for _, r := range routeReports(t, c) {
-			got += r.Kind + ": " + r.Answers["q"].Target.String() + string(r.Answers["q"].Reason)
+			gotSb76.WriteString(r.Kind + ": " + r.Answers["q"].Target.String() + string(r.Answers["q"].Reason))
 		}
+		got += gotSb76.String()
 		return got
 	})
 }
@@ -95,7 +97,7 @@ func TestFeedsAloneSurviveARestart(t *testing.T) {
 		awaitFeed(t, s, "removed.test", `"empty"`)
 		reload()
 		nodetest.Remove(t, c, route.Name("removed.test").Key())
-		awaitRouteAnswer(t, c, "a.test", "feed: web")
+		awaitRouteAnswer(t, c, "feed: web")
 		before = awaitFeed(t, s, host.Addr, "{\"a.test\":{\"rule\":\"Host(`a.test`)\",\"priority\":-1000,\"service\":\"web\"}}")
 		if status := s.Status(); status.FeedRoutes.Count != 1 || status.FeedsLoading {
 			t.Errorf("status %+v", status)
@@ -114,7 +116,7 @@ func TestFeedsAloneSurviveARestart(t *testing.T) {
 	t.Run("empty registry", func(t *testing.T) {
 		n, _ := nodetest.Run(t, node.Config{})
 		s, _, _ := nodetest.RunLbsync(t, feedsOnly(t, dir, n.URL(), allRoutes))
-		awaitRouteAnswer(t, nodetest.NewClient(t, n.URL()), "a.test", "feed: web"+string(route.NotInRegistry))
+		awaitRouteAnswer(t, nodetest.NewClient(t, n.URL()), "feed: web"+string(route.NotInRegistry))
 		if got := awaitFeed(t, s, "200 "); got != before {
 			t.Errorf("got %s, want %s", got, before)
 		}
@@ -190,7 +192,7 @@ func TestFeedBesideATargetDoesNotReport(t *testing.T) {
 	routetest.Set(t, c, "a.test", "web")
 	s, log, _ := nodetest.RunLbsync(t, b.LbsyncDir)
 	awaitFeed(t, s, `"service":"web"`)
-	awaitRouteAnswer(t, c, "a.test", "haproxy: web")
+	awaitRouteAnswer(t, c, "haproxy: web")
 	if strings.Contains(log.String(), "balancer=feed") {
 		t.Errorf("the feed repeats what the target logs:\n%s", log)
 	}
@@ -210,7 +212,7 @@ func TestFeedBesideATargetReportsOnceItIsRead(t *testing.T) {
 		t.Errorf("reports: %+v", found)
 	}
 	awaitFeed(t, s, `"service":"web"`)
-	awaitRouteAnswer(t, c, "a.test", "feed: web")
+	awaitRouteAnswer(t, c, "feed: web")
 }
 
 func TestReloadKeepsTheLastTarget(t *testing.T) {

@@ -2,6 +2,7 @@ package route
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -177,10 +178,7 @@ func TestRoutesAreIndependent(t *testing.T) {
 				from.Entries = from.Entries.Set(b.Limits.Apply(ParseEntry(key, value)))
 			}
 			next, problems := Resolve(from, table, b)
-			changed := map[Name]Rule{}
-			for name, rule := range next.Changes(table) {
-				changed[name] = rule
-			}
+			changed := maps.Collect(next.Changes(table))
 			for _, name := range []Name{"x", "x/api", "x-y", "x.y", "*.y", "z"} {
 				own := Registry{Entries: slices.DeleteFunc(slices.Clone(from.Entries), func(e Entry) bool { return e.Name != name })}
 				alone, _ := Resolve(own, slices.DeleteFunc(slices.Clone(table), func(r Rule) bool { return r.Name != name }), b)

@@ -22,8 +22,8 @@ func balancer(name string, unhealthy ...string) route.Report {
 	return route.Report{Name: name, Config: "h.cfg", Limits: limits, Services: []string{"blue", "green", "web"}, Unhealthy: unhealthy}
 }
 
-func with(r route.Report, name route.Name, serves string, reason route.Reason, detail string) route.Report {
-	r.Problems = []route.State{{Name: name, Target: route.To(serves), Fault: route.Fault{Reason: reason, Detail: detail}}}
+func with(r route.Report, serves string, reason route.Reason, detail string) route.Report {
+	r.Problems = []route.State{{Name: "a.test", Target: route.To(serves), Fault: route.Fault{Reason: reason, Detail: detail}}}
 	return r
 }
 
@@ -57,12 +57,12 @@ func TestVerdicts(t *testing.T) {
 		{view("a.test web", balancer("lb1", "web")), []string{"a.test outage", "OUTAGE Requests to a.test fail: no healthy host in service web"}},
 		{view("a.test web", good, balancer("lb2", "web")), []string{"a.test outage", "OUTAGE Requests to a.test fail on lb2 h.cfg: no healthy"}},
 		{view("a.test typo", good), []string{"a.test outage", "OUTAGE Requests to a.test fail: the load balancer has no HTTP service typo"}},
-		{view("a.test new", with(good, "a.test", "web", route.UnknownService, "new")), []string{"a.test degraded", "Route a.test on lb1 h.cfg: the load"}},
+		{view("a.test new", with(good, "web", route.UnknownService, "new")), []string{"a.test degraded", "Route a.test on lb1 h.cfg: the load"}},
 		{view(split, balancer("lb1", "green")), []string{"a.test degraded", "Route a.test on lb1 h.cfg: service green has no healthy host; the other"}},
 		{view(split, balancer("lb1", "blue", "green")), []string{"a.test outage", "OUTAGE Requests to a.test fail: no healthy host in service blue or green"}},
 		{view("a.test blue=100 green=0", balancer("lb1", "green")), []string{"a.test ok"}},
-		{view("", with(good, "a.test", "web", route.NotInRegistry, "")), []string{"a.test degraded", "Route a.test on lb1 h.cfg: kept although"}},
-		{view("", with(balancer("lb1", "web"), "a.test", "web", route.NotInRegistry, "")), []string{"a.test outage", "OUTAGE Requests", "Route a.test on"}},
+		{view("", with(good, "web", route.NotInRegistry, "")), []string{"a.test degraded", "Route a.test on lb1 h.cfg: kept although"}},
+		{view("", with(balancer("lb1", "web"), "web", route.NotInRegistry, "")), []string{"a.test outage", "OUTAGE Requests", "Route a.test on"}},
 		{view("a.test a b c", good), []string{"a.test degraded", "Route a.test: invalid target"}},
 		{view("a.org web", good), []string{"a.org degraded", "Route a.org on lb1 h.cfg: routes in lbsync.yaml does not list"}},
 		{view("a.test web;b.test web", failing), []string{"a.test degraded", "b.test degraded", "Load balancer lb1 h.cfg: lbsync failed to apply routes: disk"}},
@@ -102,7 +102,7 @@ func TestSoften(t *testing.T) {
 		"an emptied side":               {view("a.test blue=100 green=0", down), "", false},
 		"no routes":                     {view("", down), "", true},
 		"another route needs it":        {view(split+";b.test green", down), "", true},
-		"a previous route needs it":     {view(split, with(down, "a.test", "green", route.ServiceDenied, "blue")), "", true},
+		"a previous route needs it":     {view(split, with(down, "green", route.ServiceDenied, "blue")), "", true},
 		"both sides are down":           {view(split, balancer("lb1", "blue", "green")), "", true},
 		"the operator's rule needs it":  {view(split, down), traffic.Failing, true},
 		"its balancer takes no routes":  {view(split, balancer("lb2", "green")), "", true},

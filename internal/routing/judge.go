@@ -43,9 +43,9 @@ func judge(b route.Report, question string, wanted route.Route) result {
 	case answer.Reason == route.OtherDomain && answer.Target == route.Target{} && !isRemoval && b.Limits.Check(wanted).Reason == route.OtherDomain:
 		r.progress, r.text = unrelated, "does not serve this domain"
 	case slices.Contains([]route.Reason{route.OtherDomain, route.ServiceDenied, route.InvalidName, route.InvalidTarget}, answer.Reason):
-		r.progress, r.text = rejected, answer.Fault.String()
+		r.progress, r.text = rejected, answer.String()
 	case blocks(b, answer.Fault):
-		r.text = answer.Fault.String()
+		r.text = answer.String()
 	case answer.Target != wanted.Target:
 		r.text = "still has " + cmp.Or(answer.Target.String(), "no route")
 	default:

@@ -34,7 +34,7 @@ func foldProblems(problems []Problem) string {
 	var sentences []string
 	balancers := map[string][]string{}
 	for _, p := range problems {
-		sentence := p.Fault.String()
+		sentence := p.String()
 		if p.Serves != (route.Target{}) {
 			sentence += fmt.Sprintf(" (serves %s)", p.Serves)
 		}

@@ -121,11 +121,11 @@ func (v View) kept(name route.Name) route.Target {
 
 // command returns a command line to copy.
 func (o Operator) command(args ...string) string {
-	line := "registry"
+	words := []string{"registry"}
 	for _, word := range slices.Concat(args, o.Flags) {
-		line += " " + text.ShellWord(word)
+		words = append(words, text.ShellWord(word))
 	}
-	return line
+	return strings.Join(words, " ")
 }
 
 func (o Operator) printf(format string, args ...any) {

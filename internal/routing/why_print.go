@@ -44,9 +44,9 @@ func (d Decision) lines() []string {
 		case p.Name != d.Route:
 			lines = append(lines, fmt.Sprintf("  route %s would match, but is refused: %s", p.Name, p.Fault))
 		case p.Reason == route.NotInRegistry:
-			lines = append(lines, "  the route is "+p.Fault.String())
+			lines = append(lines, "  the route is "+p.String())
 		default:
-			lines = append(lines, "  this is the previous target; the one in the registry is refused: "+p.Fault.String())
+			lines = append(lines, "  this is the previous target; the one in the registry is refused: "+p.String())
 		}
 	}
 	if d.Error != "" {
@@ -78,7 +78,7 @@ func (d Decision) summary() string {
 func (to Destination) lines() []string {
 	lines := []string{fmt.Sprintf("  %s gets %d%% of the clients", to.Service, to.Share)}
 	if to.Reason != "" {
-		lines[0] = "  " + to.Fault.String()
+		lines[0] = "  " + to.String()
 	}
 	for i, h := range to.Hosts {
 		if i == maxHostsShown {

@@ -93,7 +93,9 @@ func (t *workerTable) traffic(found processes) (old *serving.OldTraffic, incompl
 		if w.poll(sockets[pid], network); w.anywhere && w.unknown {
 			incomplete = reasonUnknownWorkers
 		}
-		w.addTo(old)
+		if w.addTo(old); !w.sealed {
+			old.TakeRequests = append(old.TakeRequests, pid)
+		}
 	}
 	slices.SortFunc(old.Unlisted, netip.AddrPort.Compare)
 	old.Unlisted = slices.Compact(old.Unlisted)
@@ -108,6 +110,7 @@ type worker struct {
 	// The rest is for an old worker.
 	reach    map[netip.AddrPort]bool // where it may still connect; nil before the first poll
 	anywhere bool                    // whether it may connect to other addresses, too
+	sealed   bool                    // whether none of its clients can begin another request
 	conns    map[procs.Inode]conn
 }
 
@@ -144,7 +147,7 @@ func (w *worker) poll(sockets map[procs.Inode]int, readNetwork func() (procs.Net
 		return
 	}
 	maps.DeleteFunc(w.conns, func(inode procs.Inode, _ conn) bool { _, open := sockets[inode]; return !open })
-	if len(w.reach) == 0 && !w.anywhere && !isFirst {
+	if w.sealed && len(w.reach) == 0 && !w.anywhere {
 		return // No connection is added, however long the others last.
 	}
 	network, err := readNetwork()
@@ -196,10 +199,11 @@ func (w *worker) narrow() {
 	case clients.all != upstreams.all:
 	case w.config.multiplexes && (clients.tunnels < clients.all || upstreams.tunnels < upstreams.all):
 	case len(waiting) > 0 && (w.config.redirects || w.anywhere):
+		w.sealed = true
 	default:
 		retried := w.config.alternatives(waiting)
 		maps.DeleteFunc(w.reach, func(addr netip.AddrPort, _ bool) bool { return !retried[addr] })
-		w.anywhere = false
+		w.anywhere, w.sealed = false, true
 	}
 }
 

@@ -17,6 +17,8 @@ type OldTraffic struct {
 	Anywhere bool
 	// Unlisted are addresses that they use and that may be those of hosts that left before lbsync's start, sorted.
 	Unlisted []netip.AddrPort
+	// TakeRequests are the process ids of those whose clients may still begin a request.
+	TakeRequests []int
 }
 
 // AssumeWith is [View.Assume] for old workers of which more is known than their number.

@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -241,7 +242,7 @@ func TestRoutesLater(t *testing.T) {
 			s.replace(t, "lbsync.yaml", "]\n    ", ", others]"+part("Append others to its list of services.", "  2. ")+"    ")
 			hangUp()
 			s.Has(t, map[string]string{"haproxy": "routes.map", "nginx": "pools.conf"}[kind], map[string]string{"haproxy": "#", "nginx": "$rollcall_route"}[kind])
-			patch := exec.CommandContext(t.Context(), "git", "apply", "--unsafe-paths", "-p"+fmt.Sprint(strings.Count(s.Path, "/")+1))
+			patch := exec.CommandContext(t.Context(), "git", "apply", "--unsafe-paths", "-p"+strconv.Itoa(strings.Count(s.Path, "/")+1))
 			patch.Dir, patch.Stdin = s.Path, strings.NewReader(part("Make these changes:\n", "\n  4. "))
 			if out, err := patch.CombinedOutput(); err != nil {
 				t.Fatalf("%v: %s", err, out)

@@ -124,8 +124,8 @@ func isRouteRule(d *nginxconf.Directive) bool {
 // checkCache returns why a cache could give one service's response for another, or "". The innermost block comes first.
 func checkCache(blocks ...*nginxconf.Directive) (why string) {
 	for _, block := range blocks {
-		for _, key := range block.Find("proxy_cache_key") {
-			if strings.Contains(key.Words[1], "host") {
+		if keys := block.Find("proxy_cache_key"); len(keys) > 0 {
+			if strings.Contains(keys[0].Words[1], "host") {
 				return ""
 			}
 			return "its proxy_cache_key has no host name, so services would share cached responses"

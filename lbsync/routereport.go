@@ -2,38 +2,14 @@ package lbsync
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"slices"
 	"time"
 
 	"rollcall/internal/route"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/follow"
-	"rollcall/lbsync/reports"
-	"rollcall/lbsync/timing"
 )
 
-// How a Syncer makes its routers, and what it reports of them.
-
-// addRouter gives a target that takes routes its router.
-func (s *Syncer) addRouter(t *target, cfg *config.Config, o Options) {
-	if s.follower.Routes == nil || t.conf.RouteMap == nil && t.conf.SetRoutes == nil {
-		return
-	}
-	report := route.Report{Name: s.name, Kind: t.conf.Driver.Kind(), Config: t.conf.Config, Limits: cfg.Routes}
-	r := newRouter(report, s.follower.Routes, t.wanted.services, o.Timing, t.log)
-	r.observe, r.probes, r.clashes = t.published.working, t.conf.Failing == nil, t.conf.Clashes
-	if routes := t.conf.RouteMap; routes != nil {
-		file := configfile.Open(configfile.Options{Path: routes.Path(), StateDir: o.StateDir, Adopt: o.Adopt, Signature: ownRoutes, Log: t.log})
-		r.outlet = &mapOutlet{routes: routes, file: file, drift: o.Timing.Drift}
-	} else {
-		t.inFile = &fileOutlet{target: t}
-		r.outlet = t.inFile
-	}
-	t.router, s.routers = r, append(s.routers, r)
-}
+// What a router reports and logs of its rounds.
 
 // publish makes the report for a round.
 func (r *router) publish(plan *routePlan, result outcome, stopped bool) {
@@ -106,7 +82,7 @@ func (r *router) logProblems(previous, next route.Report) {
 	logged := 0
 	for _, p := range next.Problems {
 		if logged < maxLoggedRoutes && !slices.Contains(previous.Problems, p) {
-			r.log.Warn("route not applied", "route", string(p.Name), "reason", string(p.Reason), "help", p.Fault.String(), "target", p.Target.String())
+			r.log.Warn("route not applied", "route", string(p.Name), "reason", string(p.Reason), "help", p.String(), "target", p.Target.String())
 			logged++
 		}
 	}
@@ -144,54 +120,6 @@ func (r *router) setMember(id string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.report.Member = cmp.Or(id, r.report.Member)
-}
-
-const (
-	// routeReportGap is the pause between two reports about routes.
-	routeReportGap = 20 * time.Millisecond
-	// routeReportTimeout limits the time for one of them, and withdrawTimeout that for the last one.
-	routeReportTimeout, withdrawTimeout = 5 * time.Second, time.Second
-)
-
-// reportRoutes keeps a router's report in the registry until ctx ends. Then it withdraws it: whether anybody has to wait for the balancer
-// is for its member to say.
-func reportRoutes(ctx context.Context, r *router, to *reports.Reporter) {
-	put := func(ctx context.Context, key, text string, ttl, timeout time.Duration) error {
-		ctx, cancel := context.WithTimeout(ctx, timeout)
-		defer cancel()
-		return to.Put(ctx, key, text, ttl)
-	}
-	withdraw := func() {
-		if r.reportKey != "" {
-			_ = put(context.WithoutCancel(ctx), r.reportKey, "", time.Second, withdrawTimeout) // Else it expires.
-		}
-	}
-	tick := time.NewTicker(r.delays.RestartCheck)
-	defer tick.Stop()
-	var sent string
-	for renewAt := (time.Time{}); ctx.Err() == nil; {
-		r.setMember(to.MemberID(r.snapshot().Config))
-		report := r.snapshot()
-		if text := report.Text(); report.Services != nil && (text != sent || time.Now().After(renewAt)) {
-			if key := report.Key(to.Root); key != r.reportKey {
-				withdraw()
-				r.reportKey = key
-			}
-			sent, renewAt = text, time.Now().Add(reports.TTL/3)
-			if put(ctx, r.reportKey, text, reports.TTL, routeReportTimeout) != nil { // The reports about hosts fail, too, and are logged.
-				renewAt = time.Now().Add(time.Second)
-			}
-			timing.Sleep(ctx, routeReportGap)
-		}
-		select {
-		case <-r.reported:
-		case <-tick.C:
-		case <-ctx.Done():
-		}
-	}
-	if !errors.Is(context.Cause(ctx), ErrSucceeded) {
-		withdraw()
-	}
 }
 
 // RouteStatus is what a balancer does with the routes.

@@ -6,15 +6,11 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"rollcall/internal/route"
 	"rollcall/lbsync/configfile"
-	"rollcall/lbsync/follow"
 )
-
-// The ways by which routes reach a balancer: a map beside the target's file, or the file itself.
 
 // A RouteMap is a file of routes whose entries a running balancer takes without a reload. One goroutine uses it, at the same time as the
 // [Driver].
@@ -121,85 +117,4 @@ func (o *mapOutlet) write(text []byte) error {
 		return fmt.Errorf("%s: %w", o.routes.Path(), err)
 	}
 	return nil
-}
-
-// A fileOutlet has the target render the routes into its own file, so that they are checked, loaded and verified with the pools.
-type fileOutlet struct {
-	target  *target
-	offered *routePlan
-	// loaded is the plan that the balancer was last seen to run; nil while another file may be on its way.
-	loaded atomic.Pointer[routePlan]
-	// unused says that the operator's files lack the rules for routes; nil if they have them.
-	unused atomic.Pointer[error]
-}
-
-func (o *fileOutlet) checkOwner() error { return nil }
-
-func (o *fileOutlet) start() (route.Table, func(), error) {
-	return route.ReadComments(o.target.file.Text()), func() {}, nil
-}
-
-func (o *fileOutlet) backends(context.Context) map[string]bool { return nil }
-
-func (o *fileOutlet) apply(_ context.Context, plan *routePlan) outcome {
-	if plan != o.offered {
-		o.offered = plan
-		follow.Wake(o.target.poolChanged)
-	}
-	result := outcome{done: o.loaded.Load() == plan}
-	if unused := o.unused.Load(); result.done && unused != nil {
-		return outcome{err: *unused}
-	}
-	if _, status := o.target.published.snapshotView(); !result.done && status.Error != "" {
-		result.err = errors.New(status.Error)
-	}
-	return result
-}
-
-// takeRoutes gives the driver the routes for the next rendering. If they have changed, the previous rendering is void.
-func (t *target) takeRoutes() {
-	if t.inFile == nil {
-		return
-	}
-	previous := t.wanted.routes
-	t.wanted.routes = t.router.plan.Load()
-	if previous == t.wanted.routes || previous != nil && slices.Equal(previous.table, t.wanted.routes.table) {
-		return
-	}
-	t.inFile.loaded.Store(nil)
-	t.conf.SetRoutes(t.wanted.routes.table)
-	t.desired = rendering{}
-}
-
-// lacksFileForRoutes reports whether the balancer cannot start with its route rules, and has no service to bring the file, as with an
-// empty /services/*.
-func (t *target) lacksFileForRoutes() bool {
-	return t.router != nil && len(t.wanted.services) == 0 && t.conf.NeededAtStart && t.file.LastGood() == nil
-}
-
-// confirmRoutes records that the balancer runs the desired file, or will when it starts.
-func (t *target) confirmRoutes() {
-	if t.inFile == nil {
-		return
-	}
-	var unused *error
-	if err := t.conf.CheckRouteRules(); err != nil {
-		unused = &err
-	}
-	t.inFile.unused.Store(unused)
-	t.inFile.loaded.Store(t.wanted.routes)
-	t.wakeRouter()
-}
-
-// wakeRouter has the router see what is new about the balancer.
-func (t *target) wakeRouter() {
-	if t.router != nil {
-		follow.Wake(t.router.changed)
-	}
-}
-
-// routesAreAwaited reports whether somebody waits for routes that need a reload.
-func (t *target) routesAreAwaited() bool {
-	plan := t.wanted.routes
-	return plan != nil && plan.from != nil && len(plan.from.Questions) > 0
 }
