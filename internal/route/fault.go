@@ -37,7 +37,7 @@ var sentences = map[Reason]string{
 	NotApplied:     "lbsync failed to apply routes: %s",
 }
 
-// A Fault is a reason with its detail, mostly a service. The zero value is none.
+// A Fault is a reason with its detail, mostly a service. The zero value means no fault.
 type Fault struct {
 	Reason Reason `json:"reason,omitempty"`
 	Detail string `json:"detail,omitempty"`

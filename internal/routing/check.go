@@ -10,7 +10,7 @@ import (
 	"rollcall/internal/settings"
 )
 
-// What speaks against writing a route.
+// The checks before a route is written.
 
 const (
 	docTurnOn = "docs/routes.md#turn-routes-on"
@@ -19,7 +19,7 @@ const (
 	howToTurnOn = `in lbsync.yaml, add "routes", and "routes_map" for HAProxy or "routes: true" for nginx (` + docTurnOn + ")"
 )
 
-// An objection is a cause with its fix. The zero value is none.
+// An objection is a cause with its fix. The zero value means no objection.
 type objection struct {
 	text string
 	// lasts is true if waiting does not help.

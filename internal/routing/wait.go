@@ -106,7 +106,7 @@ func (w *waiter) repeat(ctx context.Context, step func(context.Context) (done bo
 	return cmp.Or(ctx.Err(), last)
 }
 
-// awaitReady returns a view in which nothing speaks against the route.
+// awaitReady returns a view in which the route passes all checks.
 func (w *waiter) awaitReady(ctx context.Context, force bool) (v View, err error) {
 	var o objection
 	check := func(ctx context.Context) (bool, error) {
