@@ -38,7 +38,7 @@ type registrySource struct {
 	client *client.Client
 
 	mu       sync.Mutex                 // guards watchers
-	watchers map[string]*client.Watcher // by prefix; each is used by the one goroutine that follows the prefix
+	watchers map[string]*client.Watcher // by prefix; those that are not in use
 }
 
 func (r *registrySource) List(ctx context.Context, prefix string) (Listing, error) {
@@ -73,37 +73,38 @@ func appendEntries(to *[]pool.Entry, dir *client.Node, prefix string) {
 // Next uses the watcher of the last call if index is where that one has stopped. The watcher asks the same node, to
 // which the index belongs.
 func (r *registrySource) Next(ctx context.Context, prefix string, index uint64) (Change, error) {
-	w := r.watcher(prefix, index)
+	w := r.takeWatcher(prefix, index)
 	resp, err := w.Next(ctx)
+	if !client.IsLostPlace(err) { // Such a watcher would never ask again, and the next listing may have the same index.
+		r.putBack(prefix, w)
+	}
 	switch {
 	case err == nil:
 		return ChangeOf(resp, prefix), nil
 	case ctx.Err() != nil:
 		return Change{}, ctx.Err()
 	case client.IsLostPlace(err):
-		r.forget(prefix)
 		return Change{}, ErrLostPlace
 	}
 	return Change{}, fmt.Errorf("watch %s: %w", prefix, err)
 }
 
-func (r *registrySource) watcher(prefix string, index uint64) *client.Watcher {
+// takeWatcher returns one that nobody else uses until it is put back: several services may follow one prefix.
+func (r *registrySource) takeWatcher(prefix string, index uint64) *client.Watcher {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	w := r.watchers[prefix]
 	if w == nil || w.After() != index {
-		w = r.client.Watch(prefix, client.WatchOptions{AfterIndex: index, Recursive: true})
-		r.watchers[prefix] = w
+		return r.client.Watch(prefix, client.WatchOptions{AfterIndex: index, Recursive: true})
 	}
+	delete(r.watchers, prefix)
 	return w
 }
 
-// forget drops a watcher that has lost its place. It would never ask again, and the next listing may have the same
-// index.
-func (r *registrySource) forget(prefix string) {
+func (r *registrySource) putBack(prefix string, w *client.Watcher) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.watchers, prefix)
+	r.watchers[prefix] = w
 }
 
 // ChangeOf returns what an event of the v2 API changes below a prefix.
