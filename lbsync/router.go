@@ -30,7 +30,7 @@ type router struct {
 	log      *slog.Logger
 	// observe returns how many hosts of each service work at the balancer, nil if that is not known, and whether the balancer is stopped.
 	observe func() (working map[string]int, stopped bool)
-	// probes is true if the balancer has no health checks. Then the router probes the sides of splits itself.
+	// probes is true if the balancer has no health checks. Then the router probes hosts itself, see [router.probeSides].
 	probes bool
 	// inherited are the services of an earlier run's map that lbsync does not know, perhaps not yet. They serve while the balancer has them.
 	inherited []string
@@ -73,7 +73,7 @@ func (p *routePlan) askedSince(previous *routePlan) (names []route.Name) {
 	return names
 }
 
-// An outlet brings plans to one kind of balancer. Only the router's goroutine calls it.
+// An outlet brings plans to one kind of balancer. One goroutine at a time calls it.
 type outlet interface {
 	// checkOwner returns an error if it has a file of its own that it may not replace.
 	checkOwner() error

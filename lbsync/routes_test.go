@@ -77,7 +77,7 @@ func (s routedSite) syncer(t *testing.T) *lbsync.Syncer {
 	return syncer
 }
 
-// report returns the load balancer's; zero if there is none.
+// report returns the load balancer's; zero while it does not report.
 func (s routedSite) report(t *testing.T) (report route.Report) {
 	t.Helper()
 	if resp, err := s.client.Get(t.Context(), route.ReportDir(config.DefaultReport), client.GetOptions{}); err == nil {

@@ -249,45 +249,45 @@ func (s *Syncer) Pools() (pools []pool.Pool, known bool) {
 	return pools, known
 }
 
-// Succeed makes a Syncer go on where a former one has stopped, as far as both have the same services and files: pools are known at
-// once, a balancer that runs the right file is left alone, and held hosts stay as long as they would have. Call it when the former
-// one's Run has returned, and before that of this one. The former one can still be asked for what it knows.
-func (s *Syncer) Succeed(former *Syncer) {
-	s.follower.Succeed(former.follower)
+// Succeed makes a Syncer go on where a previous one has stopped, as far as both have the same services and files: pools are known at
+// once, a balancer that runs the right file is left alone, and held hosts stay as long as they would have. Call it when the previous
+// one's Run has returned, and before that of this one. The previous one can still be asked for what it knows.
+func (s *Syncer) Succeed(previous *Syncer) {
+	s.follower.Succeed(previous.follower)
 	for _, t := range s.targets {
-		i := slices.IndexFunc(former.targets, func(f *target) bool { return f.file.Is(t.file) && f.conf.Driver.Kind() == t.conf.Driver.Kind() })
+		i := slices.IndexFunc(previous.targets, func(f *target) bool { return f.file.Is(t.file) && f.conf.Driver.Kind() == t.conf.Driver.Kind() })
 		if i >= 0 {
-			t.succeed(former.targets[i])
+			t.succeed(previous.targets[i])
 		}
 		follow.Wake(t.poolChanged) // The pools may be known already.
 	}
-	s.feeds.succeed(former.feeds)
-	s.reporting.succeed(former.reporting)
+	s.feeds.succeed(previous.feeds)
+	s.reporting.succeed(previous.reporting)
 }
 
 // succeed takes over what is known of the balancer.
-func (t *target) succeed(former *target) {
-	if slices.Equal(t.conf.Services, former.conf.Services) {
-		t.file.Succeed(former.file)
+func (t *target) succeed(previous *target) {
+	if slices.Equal(t.conf.Services, previous.conf.Services) {
+		t.file.Succeed(previous.file)
 	}
-	t.traffic = former.traffic
-	if t.router != nil && former.router != nil {
-		t.router.succeed(former.router)
+	t.traffic = previous.traffic
+	if t.router != nil && previous.router != nil {
+		t.router.succeed(previous.router)
 	}
-	if t.inFile != nil && former.inFile != nil {
-		t.inFile.succeed(former.inFile)
+	if t.inFile != nil && previous.inFile != nil {
+		t.inFile.succeed(previous.inFile)
 	}
-	now, was := &t.running, former.running
+	now, was := &t.running, previous.running
 	now.applied, now.reloads.ends, now.reloads.failed = was.applied, was.reloads.ends, was.reloads.failed
-	t.schedule.changedAt = former.schedule.changedAt
+	t.schedule.changedAt = previous.schedule.changedAt
 	refs := now.view.Refs
 	now.view = was.view
 	now.view.Refs, now.view.Confirmed = refs, nil
 	for i, svc := range t.wanted.services {
 		t.wanted.applied[i] = svc.Snapshot().LastChange
-		if j := slices.Index(former.conf.Services, svc.Name); j >= 0 {
-			t.wanted.applied[i], refs[i] = former.wanted.applied[j], was.view.Refs[j]
+		if j := slices.Index(previous.conf.Services, svc.Name); j >= 0 {
+			t.wanted.applied[i], refs[i] = previous.wanted.applied[j], was.view.Refs[j]
 		}
 	}
-	t.published.succeed(&former.published, now.view, t.conf.Services)
+	t.published.succeed(&previous.published, now.view, t.conf.Services)
 }

@@ -93,6 +93,9 @@ func (r Report) IsHealthy(service string) bool {
 	return r.Has(service) && !unhealthy
 }
 
+// CanServe reports whether some side of a target has a healthy host. Otherwise its requests get 503.
+func (r Report) CanServe(t Target) bool { return t.Among(r.IsHealthy) != Target{} }
+
 // Check returns why the load balancer would not serve a route as it is written. [NoHealthyHost] is the only fault with which it has it.
 func (r Report) Check(route Route) Fault {
 	if fault := r.Limits.Check(route); fault != (Fault{}) {

@@ -124,7 +124,7 @@ func (f *findings) causesOf(s routing.Status, p routing.Problem) (all []cause) {
 func (f *findings) outage(balancer string, target route.Target) route.Fault {
 	for _, r := range f.byName[balancer] {
 		switch known := target.Among(r.Has); {
-		case r.Stopped || target.First == "" || target.Among(r.IsHealthy).First != "":
+		case r.Stopped || target.First == "" || r.CanServe(target):
 		case known.First == "":
 			return route.Fault{Reason: route.UnknownService, Detail: target.First}
 		case known.IsSplit():

@@ -76,7 +76,7 @@ func unknownService(balancers []route.Report, name route.Name, service string) s
 
 // outage says where requests that are served now would get 503. They may match a shorter path or a wildcard so far.
 func (r Registry) outage(ctx context.Context, balancers []route.Report, wanted route.Route) (string, error) {
-	failing := slices.DeleteFunc(slices.Clone(balancers), func(b route.Report) bool { return b.Stopped || works(b, wanted.Target) })
+	failing := slices.DeleteFunc(slices.Clone(balancers), func(b route.Report) bool { return b.Stopped || b.CanServe(wanted.Target) })
 	if len(failing) == 0 {
 		return "", nil
 	}
@@ -88,15 +88,12 @@ func (r Registry) outage(ctx context.Context, balancers []route.Report, wanted r
 	for _, b := range failing {
 		now, _ := b.Table(v.Entries).Match(host, path)
 		fault := b.Check(wanted)
-		if stays := fault.Reason == route.UnknownService && now.Name == wanted.Name; works(b, now.To) && !stays {
+		if stays := fault.Reason == route.UnknownService && now.Name == wanted.Name; b.CanServe(now.To) && !stays {
 			return fmt.Sprintf(`requests that %s serves now would get 503 on %s: %s; check "registry hosts %s"`, now.To, b.Balancer(), fault, fault.Detail), nil
 		}
 	}
 	return "", nil
 }
-
-// works reports whether some side of a target has a healthy host.
-func works(b route.Report, t route.Target) bool { return t.Among(b.IsHealthy) != route.Target{} }
 
 // notReady names the load balancers that could not confirm a route.
 func notReady(balancers []route.Report, wanted route.Route) string {

@@ -126,7 +126,7 @@ func (e *Explanation) add(balancer string, d Decision) {
 func decide(b route.Report, entries route.Entries, req Request, pools []hoststate.Balancer) Decision {
 	rule, matches := b.Table(entries).Match(req.Host, req.Path)
 	d := Decision{
-		Route: rule.Name, Target: rule.Target, FromHost: rule.FromHost, Unavailable: matches && !b.Stopped && !works(b, rule.To),
+		Route: rule.Name, Target: rule.Target, FromHost: rule.FromHost, Unavailable: matches && !b.Stopped && !b.CanServe(rule.To),
 		Problems: problemsUpTo(b, entries, req, rule), Stopped: b.Stopped, Error: b.Error, Feed: b.Kind == route.KindFeed,
 	}
 	shares := map[string]int{}

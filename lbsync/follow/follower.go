@@ -169,29 +169,29 @@ func (f *Follower) listRemotes(ctx context.Context) {
 	group.Wait()
 }
 
-// Succeed takes over what a former Follower has learnt, as far as both have the same services.
-func (f *Follower) Succeed(former *Follower) {
-	f.claims.succeed(former.claims)
-	if f.Routes != nil && former.Routes != nil {
-		f.Routes.succeed(former.Routes)
+// Succeed takes over what a previous Follower has learnt, as far as both have the same services.
+func (f *Follower) Succeed(previous *Follower) {
+	f.claims.succeed(previous.claims)
+	if f.Routes != nil && previous.Routes != nil {
+		f.Routes.succeed(previous.Routes)
 	}
 	for _, s := range f.Services {
-		if before := former.Service(s.Name); before != nil && before.conf.Prefix == s.conf.Prefix {
+		if before := previous.Service(s.Name); before != nil && before.conf.Prefix == s.conf.Prefix {
 			s.succeed(before)
 		}
 	}
 }
 
-// succeed takes over what a former service has learnt. The entries are read again, for the configuration may say something else of
+// succeed takes over what a previous service has learnt. The entries are read again, for the configuration may say something else of
 // them now.
-func (s *Service) succeed(former *Service) {
-	s.serviceState = former.serviceState
-	s.drains.succeed(former.drains)
+func (s *Service) succeed(previous *Service) {
+	s.serviceState = previous.serviceState
+	s.drains.succeed(previous.drains)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.guard.SetPolicy(s.conf.Policy())
 	s.view.dirty = true
-	if s.remote != nil && former.remote != nil && s.remote.conf.Prefix == former.remote.conf.Prefix {
-		s.remote.succeed(former.remote)
+	if s.remote != nil && previous.remote != nil && s.remote.conf.Prefix == previous.remote.conf.Prefix {
+		s.remote.succeed(previous.remote)
 	}
 }

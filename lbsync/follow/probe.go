@@ -117,16 +117,3 @@ func (s *Service) Accepts(ctx context.Context, hosts []netip.AddrPort) bool {
 	group.Wait()
 	return ctx.Err() != nil
 }
-
-// HasLiveHost reports whether a host is registered and in service, here or at the second site. Without one, the pool has only held hosts.
-func (s *Service) HasLiveHost() bool {
-	if s.remote != nil && s.remote.HasLiveHost() {
-		return true
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.decided.Alive > 0
-}
-
-// IsHTTP reports whether the service can be the target of a route.
-func (s *Service) IsHTTP() bool { return s.conf.Mode != config.ModeTCP }

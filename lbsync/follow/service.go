@@ -104,6 +104,19 @@ func newService(name string, conf config.Service, o Options) *Service {
 	return s
 }
 
+// HasLiveHost reports whether a host is registered and in service, here or at the second site. Without one, the pool has only held hosts.
+func (s *Service) HasLiveHost() bool {
+	if s.remote != nil && s.remote.HasLiveHost() {
+		return true
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.decided.Alive > 0
+}
+
+// IsHTTP reports whether the service can be the target of a route.
+func (s *Service) IsHTTP() bool { return s.conf.Mode != config.ModeTCP }
+
 // follow keeps the view up to date until ctx ends.
 func (s *Service) follow(ctx context.Context) {
 	for failures, relists := 0, 0; ctx.Err() == nil; {

@@ -18,7 +18,7 @@ var RouteRules = []string{
 	"if ($rollcall_route) { proxy_pass http://$rollcall_route; }",
 }
 
-// WithoutRoutes defines the variable of [RouteRules] in a first file, which is not yet lbsync's own work.
+// WithoutRoutes defines the variable of [RouteRules] for an nginx that starts before lbsync has written its file.
 const WithoutRoutes = "map \"\" $rollcall_route { default \"\"; }\n"
 
 // routeUse matches $rollcall_route, except where a map defines it.
