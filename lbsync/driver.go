@@ -100,6 +100,8 @@ type SyncResult struct {
 	// IncompleteReason says why the balancer may send requests to hosts that the other fields do not show, and what
 	// helps. Empty if they show all.
 	IncompleteReason string
+	// Partial is true if the driver has read only some backends, see [Target].LimitSync. The other servers are as it saw them before.
+	Partial bool
 }
 
 // Plan is what a driver would change in a running balancer.
@@ -139,6 +141,9 @@ type Target struct {
 	Failing func() map[string]guard.Failing
 	// SetStandings gets those of the services before each Sync. It may be nil.
 	SetStandings func(map[string]guard.Standing)
+	// LimitSync says that the file of the next Sync differs from that of the previous one only in the servers of these services. The driver
+	// may then compare only their backends, and those that share an address with them. It may be nil.
+	LimitSync func(services []string)
 	// ForReload returns the file to load in place of a rendered one, so that servers get no traffic before their checks. The Sync after the
 	// reload makes up the difference. It may be nil.
 	ForReload func(file []byte) []byte
