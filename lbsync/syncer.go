@@ -46,6 +46,8 @@ type Options struct {
 	// Closed are addresses that no entry can name, besides those of the configuration: where the registry listens for others than
 	// clients. Empty ones are none.
 	Closed []string
+	// Discovery finds the directories of wildcards while the Syncer runs.
+	Discovery follow.Discovery
 	// Logger is nil to discard.
 	Logger *slog.Logger
 
@@ -68,7 +70,9 @@ func New(cfg *config.Config, o Options) (*Syncer, error) {
 	if err != nil {
 		return nil, err
 	}
-	followed := follow.Options{Source: o.Source, Resolver: o.Resolver, Timing: o.Timing, IndexTime: o.IndexTime, Closed: o.Closed, Logger: o.Logger}
+	followed := follow.Options{
+		Source: o.Source, Resolver: o.Resolver, Timing: o.Timing, IndexTime: o.IndexTime, Closed: o.Closed, Discovery: o.Discovery, Logger: o.Logger,
+	}
 	for _, conf := range o.Targets {
 		if conf.Listeners != nil {
 			followed.Balancers = append(followed.Balancers, conf.Listeners)

@@ -26,12 +26,8 @@ const (
 	// directoryAge is how long a service stays whose directory is gone: all its hosts may have failed, and a frontend of the operator's
 	// may still name it.
 	directoryAge = 24 * time.Hour
-	// maxDirectories is how many services one prefix can stand for. Each has a watch at the registry, and each new one is a reload.
+	// maxDirectories is how many services one prefix can stand for. Each new one is a reload.
 	maxDirectories = 5000
-	// listGap is the shortest time between two listings that are to find room.
-	listGap = 10 * time.Second
-	// askPause is the time between two requests to a registry that does not answer.
-	askPause = time.Second
 )
 
 // directories are the services that were found below prefixes such as /services/*: by prefix and name, since when a listing lacks the
@@ -108,6 +104,10 @@ func (d *directories) see(prefix string, entries []pool.Entry, whole bool, now t
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	before := d.names[prefix]
+	isNews := func(name string) bool { gone, known := before[name]; return !known || !gone.IsZero() }
+	if !whole && !slices.ContainsFunc(namesOf(entries), isNews) {
+		return false, true, nil
+	}
 	names := maps.Clone(before)
 	if names == nil {
 		names = map[string]time.Time{}
@@ -221,33 +221,18 @@ func (d *directories) list(ctx context.Context, cfg *config.Config, o *lbsync.Op
 	return listing.Entries, err
 }
 
-// follow watches a prefix until ctx ends.
-func (d *directories) follow(ctx context.Context, source follow.Source, prefix string) {
-	for ctx.Err() == nil {
-		listing, err := source.List(ctx, prefix)
-		if err != nil {
-			pause(ctx, askPause)
-			continue
-		}
-		listedAt := time.Now()
-		d.note(prefix, listing.Entries, true)
-		for index := listing.Index; err == nil; {
-			var change follow.Change
-			if change, err = source.Next(ctx, prefix, index); err == nil {
-				index = change.Index
-				d.noteCause(prefix, change)
-				if change.Kind == follow.ChangeDeleted || change.Kind == follow.ChangeExpired {
-					d.ignored.see(prefix, d.ignored.removed(ctx, source, prefix, change.Key), false, d.has(prefix))
-				}
-				if change.Kind == follow.ChangeSet && !d.note(prefix, []pool.Entry{change.Entry}, false) {
-					err = follow.ErrLostPlace // A listing shows which are gone.
-					pause(ctx, time.Until(listedAt.Add(listGap)))
-				}
+// discovery returns what lets the directories see the listings and changes of prefixes.
+func (d *directories) discovery(source follow.Source, prefixes []string) follow.Discovery {
+	return follow.Discovery{
+		Prefixes: prefixes,
+		Listed:   func(prefix string, entries []pool.Entry) { d.note(prefix, entries, true) },
+		Changed: func(ctx context.Context, prefix string, c follow.Change) (needsListing bool) {
+			d.noteCause(prefix, c)
+			if c.Kind == follow.ChangeDeleted || c.Kind == follow.ChangeExpired {
+				d.ignored.see(prefix, d.ignored.removed(ctx, source, prefix, c.Key), false, d.has(prefix))
 			}
-		}
-		if !errors.Is(err, follow.ErrLostPlace) {
-			pause(ctx, askPause)
-		}
+			return c.Kind == follow.ChangeSet && !d.note(prefix, []pool.Entry{c.Entry}, false) // A listing shows which are gone.
+		},
 	}
 }
 
@@ -265,11 +250,4 @@ func (d *directories) note(prefix string, entries []pool.Entry, whole bool) (had
 		}
 	}
 	return hadRoom
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }

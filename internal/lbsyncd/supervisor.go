@@ -81,8 +81,7 @@ type instance struct {
 	syncer  *lbsync.Syncer
 	targets []lbsync.Target
 	// source is where directories become services that are below prefixes.
-	source   follow.Source
-	prefixes []string
+	source follow.Source
 	// unlisted are the prefixes of which it has no service, perhaps because the registry had not answered.
 	unlisted []string
 }
@@ -147,12 +146,12 @@ func (s *Supervisor) load(ctx context.Context, templates *templateCopies) (insta
 			return instance{}, err
 		}
 	}
-	templates.dir = cfg.StateDir
+	o.Discovery, templates.dir = s.directories.discovery(o.Source, prefixes), cfg.StateDir
 	syncer, err := newSyncer(ctx, cfg, templates, &o)
 	if err != nil {
 		return instance{}, err
 	}
-	return instance{cfg, syncer, o.Targets, o.Source, prefixes, unlisted}, syncer.CheckFiles()
+	return instance{cfg, syncer, o.Targets, o.Source, unlisted}, syncer.CheckFiles()
 }
 
 // loadAgain makes the next instance. A template must be good now; no copy stands in for it.
@@ -296,12 +295,9 @@ func (s *Supervisor) runCurrent(ctx context.Context, reload <-chan os.Signal) (n
 	running, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	ended := make(chan error, 1)
-	go func() { ended <- s.Syncer().Run(running) }()
 	s.directories.ignored.use(s.current.cfg, s.current.targets)
+	go func() { ended <- s.Syncer().Run(running) }()
 	s.renewer.Use(map[client.TLSFiles][]string{client.TLSFiles(s.current.cfg.TLS): s.current.cfg.Endpoints})
-	for _, prefix := range s.current.prefixes {
-		go s.directories.follow(running, s.current.source, prefix)
-	}
 	began := time.Now()
 	for {
 		select {

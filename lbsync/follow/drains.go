@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -17,22 +18,40 @@ import (
 
 // drains are the hosts that operators have drained. All services of one registry share it.
 type drains struct {
-	source   Source
-	timing   timing.Delays
-	log      *slog.Logger
-	services []*Service
+	source Source
+	timing timing.Delays
+	log    *slog.Logger
 
-	mu  sync.Mutex // guards what follows
-	set *drainSet  // nil: not known yet
-	// questions are the ids of those that are open, sorted, by the prefix without slashes at its ends. They come with the set.
-	questions map[string][]string
-	warned    bool // whether the log says that they cannot be read
+	mu        sync.Mutex // guards what follows
+	services  map[*Service]bool
+	set       *drainSet // nil: not known yet
+	questions questions // They come with the set.
+	warned    bool      // whether the log says that they cannot be read
 }
 
-func newDrains(o Options) *drains { return &drains{source: o.Source, timing: o.Timing, log: o.Logger} }
+// questions are the ids of those that are open, sorted, by the prefix without slashes at its ends. Nobody changes them.
+type questions map[string][]string
 
-// follow keeps the set up to date until ctx ends. Each change is followed by a listing, since there are few of both.
-func (d *drains) follow(ctx context.Context) {
+func (q questions) about(prefix string) []string { return q[strings.Trim(prefix, "/")] }
+
+func newDrains(o Options) *drains {
+	return &drains{source: o.Source, timing: o.Timing, log: o.Logger, services: map[*Service]bool{}}
+}
+
+func (d *drains) add(s *Service) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.services[s] = true
+}
+
+func (d *drains) remove(s *Service) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	delete(d.services, s)
+}
+
+// run keeps the set up to date until ctx ends. Each change is followed by a listing, since there are few of both.
+func (d *drains) run(ctx context.Context) {
 	for failures := 0; ctx.Err() == nil; {
 		index, err := d.list(ctx)
 		if err == nil {
@@ -80,7 +99,7 @@ func (d *drains) list(ctx context.Context) (index uint64, err error) {
 		d.noteFailure(ctx, err)
 		return 0, err
 	}
-	marks, questions := make(map[string]drain.Mark, len(listing.Entries)), map[string][]string{}
+	marks, questions := make(map[string]drain.Mark, len(listing.Entries)), questions{}
 	for _, e := range listing.Entries {
 		if prefix, id, ok := drain.ParseQuestion(e.Key); ok {
 			questions[prefix] = append(questions[prefix], id)
@@ -106,31 +125,33 @@ func (d *drains) noteFailure(ctx context.Context, err error) {
 }
 
 // replace sets the marks and questions, and signals the services for which that is news.
-func (d *drains) replace(marks map[string]drain.Mark, questions map[string][]string) {
+func (d *drains) replace(marks map[string]drain.Mark, open questions) {
 	set := newDrainSet(marks, time.Now())
 	d.mu.Lock()
-	defer d.mu.Unlock()
-	changed := d.set == nil || !maps.Equal(d.set.marks, set.marks)
-	if changed {
+	before, wereOpen, services := d.set, d.questions, slices.Collect(maps.Keys(d.services))
+	if before == nil || !maps.Equal(before.marks, set.marks) {
 		d.set = set
 	}
-	for _, s := range d.services {
-		prefix := strings.Trim(s.conf.Prefix, "/")
-		if slices.ContainsFunc(questions[prefix], func(id string) bool { return !slices.Contains(d.questions[prefix], id) }) {
-			Wake(s.asked)
+	d.questions = open
+	d.mu.Unlock()
+	changes := set.changesSince(before)
+	for _, s := range services {
+		if slices.ContainsFunc(open.about(s.conf.Prefix), func(id string) bool { return !slices.Contains(wereOpen.about(s.conf.Prefix), id) }) {
+			s.ask()
 		}
-		if changed {
+		if before == nil || changes.concern(s) {
 			Wake(s.dirty)
 		}
 	}
-	d.questions = questions
 }
 
 // open returns the ids of the questions about a prefix.
-func (d *drains) open(prefix string) []string {
+func (d *drains) open(prefix string) []string { return d.allOpen().about(prefix) }
+
+func (d *drains) allOpen() questions {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.questions[strings.Trim(prefix, "/")]
+	return d.questions
 }
 
 // current returns the set without the marks that have ended. It is nil as long as it is not known. It is the same one until something
@@ -174,12 +195,64 @@ func newDrainSet(marks map[string]drain.Mark, now time.Time) *drainSet {
 	return set
 }
 
-// ends returns when the next mark ends; zero is never.
-func (s *drainSet) ends() time.Time {
-	if s == nil {
-		return time.Time{}
+// markChanges say where two sets differ.
+type markChanges struct {
+	keys map[string]bool // of the marks that are new, changed or gone
+	dirs map[string]bool // all above these keys
+}
+
+// changesSince compares the set with an earlier one, which may be nil.
+func (s *drainSet) changesSince(before *drainSet) markChanges {
+	c := markChanges{keys: map[string]bool{}, dirs: map[string]bool{}}
+	if before == nil {
+		return c
 	}
-	return s.next
+	for _, marks := range []map[string]drain.Mark{s.marks, before.marks} {
+		for key := range marks {
+			now, is := s.marks[key]
+			if then, was := before.marks[key]; is != was || now != then {
+				c.keys[key] = true
+			}
+		}
+	}
+	for key := range c.keys {
+		for dir := path.Dir(key); dir != path.Dir(dir); dir = path.Dir(dir) {
+			c.dirs[dir] = true
+		}
+	}
+	return c
+}
+
+// concern reports whether a mark has changed for a key of the service, or for one of its machines.
+func (c markChanges) concern(s *Service) bool {
+	if len(c.keys) == 0 {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return c.dirs[strings.Trim(s.conf.Prefix, "/")] || slices.ContainsFunc(s.machines, func(id string) bool { return c.keys[id] })
+}
+
+// nextEnd returns when the next mark ends that is for a key below a prefix, or for one of the machines; zero is never.
+func (s *drainSet) nextEnd(prefix string, machines []string) (next time.Time) {
+	if s == nil || s.next.IsZero() {
+		return next
+	}
+	note := func(m drain.Mark) {
+		if !m.Until.IsZero() && (next.IsZero() || m.Until.Before(next)) {
+			next = m.Until
+		}
+	}
+	prefix = strings.Trim(prefix, "/") + "/"
+	for key, m := range s.marks {
+		if strings.HasPrefix(key, prefix) {
+			note(m)
+		}
+	}
+	for _, id := range machines {
+		note(s.marks[id])
+	}
+	return next
 }
 
 // idsBelow returns the ids of the marks for keys below a prefix.

@@ -4,7 +4,6 @@ package follow
 import (
 	"context"
 	"log/slog"
-	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -30,6 +29,8 @@ type Options struct {
 	Balancers []func() []string
 	// Closed are further addresses that no entry can name. Empty ones are none.
 	Closed []string
+	// Discovery finds the directories of wildcards while the Follower runs.
+	Discovery Discovery
 	// Logger is nil to discard.
 	Logger *slog.Logger
 
@@ -38,6 +39,8 @@ type Options struct {
 	drains    *drains
 	claims    *claims
 	back      chan struct{}
+	wildcards map[string]*wildcard // by prefix
+	sites     map[string]*Options  // of the second sites, by name
 }
 
 func (o Options) withDefaults(cfg *config.Config) (Options, error) {
@@ -60,12 +63,13 @@ func (o Options) withDefaults(cfg *config.Config) (Options, error) {
 	o.Timing = o.Timing.WithDefaults()
 	o.prober, o.listeners, o.drains = newProber(nil), newListeners(cfg, o), newDrains(o)
 	o.claims, o.back = newClaims(), make(chan struct{}, 1)
+	o.wildcards, o.sites = map[string]*wildcard{}, map[string]*Options{}
 	return o, nil
 }
 
 // A Follower follows the services of a configuration.
 type Follower struct {
-	// Services are sorted by name.
+	// Services are sorted by name. Where [Follower.SetServices] may run at the same time, use [Follower.All].
 	Services []*Service
 	// Routes is nil if the configuration has none.
 	Routes *Routes
@@ -74,7 +78,12 @@ type Follower struct {
 	// Back has a signal when the registry answers after it did not. It may have been started again with an earlier state.
 	Back <-chan struct{}
 
-	claims *claims
+	options    Options
+	discovered []*wildcard   // those of the Discovery, which run without services, too
+	changed    chan struct{} // one slot: Services or starting have changed
+
+	mu       sync.Mutex // guards starting and Services, which are replaced as a whole
+	starting []*Service // new ones that run, and are not in Services yet
 }
 
 // New makes a Follower. It asks nothing yet.
@@ -83,13 +92,13 @@ func New(cfg *config.Config, o Options) (*Follower, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &Follower{Source: o.Source, Back: o.back, claims: o.claims}
-	for _, name := range slices.Sorted(maps.Keys(cfg.Services)) {
-		s, err := newServiceWithRemote(name, cfg, o)
-		if err != nil {
-			return nil, err
-		}
-		f.Services = append(f.Services, s)
+	f := &Follower{Source: o.Source, Back: o.back, options: o, changed: make(chan struct{}, 1)}
+	for _, prefix := range o.Discovery.Prefixes {
+		w := o.wildcardOf(prefix)
+		w.discovery, f.discovered = &o.Discovery, append(f.discovered, w)
+	}
+	if f.Services, _, err = f.servicesOf(cfg); err != nil {
+		return nil, err
 	}
 	if len(cfg.Routes) > 0 {
 		f.Routes = newRoutes(cfg.Routes, o)
@@ -97,37 +106,63 @@ func New(cfg *config.Config, o Options) (*Follower, error) {
 	return f, nil
 }
 
+// All returns the present services, sorted by name. The caller must not change the slice.
+func (f *Follower) All() []*Service {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.Services
+}
+
 // Service returns the service with a name; nil if there is none.
 func (f *Follower) Service(name string) *Service {
-	if i, found := slices.BinarySearchFunc(f.Services, name, func(s *Service, name string) int { return strings.Compare(s.Name, name) }); found {
-		return f.Services[i]
+	all := f.All()
+	if i, found := slices.BinarySearchFunc(all, name, func(s *Service, name string) int { return strings.Compare(s.Name, name) }); found {
+		return all[i]
 	}
 	return nil
 }
 
 // Run keeps the pools up to date until ctx ends.
 func (f *Follower) Run(ctx context.Context) {
-	var group sync.WaitGroup
-	if f.Routes != nil {
-		group.Go(func() { f.Routes.follow(ctx) })
-	}
-	followed := map[*drains]bool{}
-	for _, s := range slices.Concat(f.Services, f.remotes()) {
-		if !followed[s.drains] {
-			followed[s.drains] = true
-			group.Go(func() { s.drains.follow(ctx) })
+	var running workers[task]
+	defer running.stop()
+	for ctx.Err() == nil {
+		running.set(ctx, f.tasks(), task.run)
+		select {
+		case <-f.changed:
+		case <-ctx.Done():
 		}
-		group.Go(func() { s.follow(ctx) })
-		group.Go(func() { s.reconcile(ctx) })
 	}
-	group.Wait()
+}
+
+// A task is a part of a Follower with its own goroutine.
+type task interface{ run(ctx context.Context) }
+
+// tasks returns all that has to run now. What services share is there more than once.
+func (f *Follower) tasks() (all []task) {
+	if f.Routes != nil {
+		all = append(all, f.Routes)
+	}
+	for _, w := range f.discovered {
+		all = append(all, w, w.drains)
+	}
+	f.mu.Lock()
+	services := slices.Concat(f.Services, f.starting)
+	f.mu.Unlock()
+	for _, s := range append(services, remotes(services)...) {
+		all = append(all, s, s.drains)
+		if s.wildcard != nil {
+			all = append(all, s.wildcard)
+		}
+	}
+	return all
 }
 
 // List lists every prefix once and decides the pools.
 func (f *Follower) List(ctx context.Context) []error {
 	f.listRemotes(ctx)
 	var errs []error
-	for _, svc := range f.Services {
+	for _, svc := range f.All() {
 		if err := svc.list(ctx); err != nil {
 			svc.noteFailure(err)
 			errs = append(errs, err)
@@ -141,10 +176,10 @@ func (f *Follower) List(ctx context.Context) []error {
 	return errs
 }
 
-// remotes returns the second sites of all services.
-func (f *Follower) remotes() []*Service {
+// remotes returns the second sites of services.
+func remotes(services []*Service) []*Service {
 	var out []*Service
-	for _, svc := range f.Services {
+	for _, svc := range services {
 		if svc.remote != nil {
 			out = append(out, svc.remote)
 		}
@@ -157,7 +192,7 @@ func (f *Follower) listRemotes(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, remoteTimeout)
 	defer cancel()
 	var group sync.WaitGroup
-	for _, remote := range f.remotes() {
+	for _, remote := range remotes(f.All()) {
 		group.Go(func() {
 			if err := remote.list(ctx); err != nil {
 				remote.noteFailure(err)
@@ -171,11 +206,11 @@ func (f *Follower) listRemotes(ctx context.Context) {
 
 // Succeed takes over what a previous Follower has learnt, as far as both have the same services.
 func (f *Follower) Succeed(previous *Follower) {
-	f.claims.succeed(previous.claims)
+	f.options.claims.succeed(previous.options.claims)
 	if f.Routes != nil && previous.Routes != nil {
 		f.Routes.succeed(previous.Routes)
 	}
-	for _, s := range f.Services {
+	for _, s := range f.All() {
 		if before := previous.Service(s.Name); before != nil && before.conf.Prefix == s.conf.Prefix {
 			s.succeed(before)
 		}

@@ -55,7 +55,7 @@ func (s *Service) decide(ctx context.Context, probes *sync.WaitGroup) (next time
 	if s.names.Incomplete() {
 		next = time.Now().Add(pool.LookupRetry)
 	}
-	for _, at := range []time.Time{d.Next, s.drained.ends()} {
+	for _, at := range []time.Time{d.Next, s.marksEnd} {
 		if !at.IsZero() && at.Before(next) {
 			next = at
 		}
@@ -84,7 +84,9 @@ func (s *Service) observe(ctx context.Context) {
 
 	s.avoided, s.drained = avoid, drained
 	marks := drained.idsBelow(s.conf.Prefix)
+	machines := make([]string, 0, len(entries))
 	markOf := func(key, instanceID string) (drain.Mark, bool) {
+		machines = append(machines, drain.Machine(key, instanceID))
 		m, is := drained.of(s.conf.Prefix, key, instanceID)
 		if is {
 			marks = append(marks, m.ID) // Those of machines matter only to their services.
@@ -133,8 +135,18 @@ func (s *Service) observe(ctx context.Context) {
 		}
 		return gone[key]
 	})
+	s.noteMachinesLocked(machines)
 	slices.Sort(marks)
 	s.observed, s.seenQuestions, s.seenMarks = true, questions, slices.DeleteFunc(slices.Compact(marks), func(id string) bool { return id == "" })
+}
+
+// noteMachinesLocked records the machines whose marks matter. A mark that has come meanwhile was compared with the previous ones, and
+// may not have woken the service.
+func (s *Service) noteMachinesLocked(machines []string) {
+	s.machines, s.marksEnd = machines, s.drained.nextEnd(s.conf.Prefix, machines)
+	if s.drains.current(time.Now()) != s.drained {
+		Wake(s.dirty)
+	}
 }
 
 // duplicatesOf returns the addresses of the entries that have lost them to others; nil for none. The entries are sorted by key.

@@ -30,23 +30,38 @@ func newServiceWithRemote(name string, cfg *config.Config, o Options) (*Service,
 	if conf.Remote == nil {
 		return s, nil
 	}
-	o.Logger = o.Logger.With("site", "remote")
-	second := *cfg
-	second.Endpoints = conf.Remote.Endpoints
-	var err error
-	if o.Source, err = ConfiguredSource(&second, o.Logger); err != nil {
+	site, err := o.secondSite(cfg, conf.Remote)
+	if err != nil {
 		return nil, fmt.Errorf("remote of service %s: %w", name, err)
 	}
-	o.drains, o.back = newDrains(o), nil
 	conf.Prefix = cmp.Or(conf.Remote.Prefix, conf.Prefix)
 	if conf.OnEmpty == guard.OnEmptyFallback { // The fallback servers are the service's own.
 		conf.OnEmpty, conf.Fallback = guard.OnEmptyEmpty, nil
 	}
 	conf.Remote = nil
-	s.remote = newService(name, conf, o)
-	s.remote.poolWatchers = append(s.remote.poolWatchers, s.dirty)
+	s.remote = newService(name, conf, *site)
+	s.remote.Watch(s.dirty)
 	return s, nil
 }
+
+// secondSite returns the options for the services of a second site. They share its client, its drain marks and its wildcards.
+func (o Options) secondSite(cfg *config.Config, remote *config.Remote) (_ *Options, err error) {
+	name := siteName(remote)
+	if site := o.sites[name]; site != nil {
+		return site, nil
+	}
+	o.Logger = o.Logger.With("site", "remote")
+	second := *cfg
+	second.Endpoints = remote.Endpoints
+	if o.Source, err = ConfiguredSource(&second, o.Logger); err != nil {
+		return nil, err
+	}
+	o.drains, o.wildcards, o.back = newDrains(o), map[string]*wildcard{}, nil
+	o.sites[name] = &o
+	return &o, nil
+}
+
+func siteName(remote *config.Remote) string { return strings.Join(remote.Endpoints, ",") }
 
 // RemoteSite returns a name for the registry of the service's second site, the service's prefix there, and that registry. The name is empty
 // without a second site.
@@ -54,7 +69,7 @@ func (s *Service) RemoteSite() (site, prefix string, source Source) {
 	if s.remote == nil {
 		return "", "", nil
 	}
-	return strings.Join(s.conf.Remote.Endpoints, ","), s.remote.conf.Prefix, s.remote.source
+	return siteName(s.conf.Remote), s.remote.conf.Prefix, s.remote.source
 }
 
 // decideWithRemoteLocked returns the guard's decision, and whether the second site now takes another part.

@@ -89,8 +89,8 @@ func (r *Routes) Snapshot() *RouteSnapshot {
 	return s
 }
 
-// follow keeps the routes up to date until ctx ends.
-func (r *Routes) follow(ctx context.Context) {
+// run keeps the routes up to date until ctx ends.
+func (r *Routes) run(ctx context.Context) {
 	for failures := 0; ctx.Err() == nil; {
 		began := time.Now()
 		err := r.list(ctx)

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"log/slog"
 	"net/netip"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -16,9 +18,9 @@ import (
 	"rollcall/lbsync/timing"
 )
 
-// A Service follows one prefix and decides its pool. Two goroutines work on it: follow keeps the view of the registry
-// up to date, reconcile makes the pool from the whole view. A lost, repeated or late event therefore does no harm.
-// Events only add why a key has gone.
+// A Service follows one prefix and decides its pool. Two goroutines work on it: follow, its own or its wildcard's, keeps the view
+// of the registry up to date, reconcile makes the pool from the whole view. A lost, repeated or late event therefore
+// does no harm. Events only add why a key has gone.
 type Service struct {
 	Name         string
 	conf         config.Service
@@ -31,12 +33,15 @@ type Service struct {
 	avoided      *listenerSet // where the entries that were read last could not be
 	drains       *drains
 	drained      *drainSet // when the entries were read last
+	marksEnd     time.Time // when the next of its marks among these ends; zero: none does
+	machines     []string  // those whose marks were looked up then; guarded by mu
+	wildcard     *wildcard // follows the prefix in its place; nil: none
 	claims       *claims
 	balancers    map[string]balancer // by the path of each target; guarded by mu
 	startedAt    time.Time
 	dirty        chan struct{}     // one slot: the view has changed
 	asked        chan struct{}     // one slot: there is a new question, see [drain.Question]
-	poolWatchers []chan<- struct{} // one-slot signals of the targets
+	poolWatchers []chan<- struct{} // one-slot signals of the targets; guarded by mu
 	back         chan<- struct{}   // see [Follower.Back]; nil for a second site
 	remote       *Service          // the second site; nil: none
 	*serviceState
@@ -79,7 +84,8 @@ type contact struct {
 	reachable bool
 	last      time.Time
 	failures  uint64
-	warned    bool // whether the log says that the registry is unreachable
+	shared    uint64 // those of the failures that another service of the wildcard counts
+	warned    bool   // whether the log says that the registry is unreachable
 }
 
 // A rejection is a [pool.Rejection] and the time when it began.
@@ -100,8 +106,35 @@ func newService(name string, conf config.Service, o Options) *Service {
 			pool: pool.Pool{Name: name}, rejectCounts: map[pool.Reason]uint64{},
 		},
 	}
-	o.drains.services = append(o.drains.services, s)
+	parent, isDirectory := strings.CutSuffix(conf.Prefix, "/"+name)
+	if isDirectory && conf.Pattern != "" {
+		s.wildcard = o.wildcardOf(parent)
+	}
+	o.drains.add(s)
+	if s.wildcard != nil {
+		s.wildcard.add(s)
+	}
 	return s
+}
+
+func byName(a, b *Service) int { return strings.Compare(a.Name, b.Name) }
+
+// run keeps the pool up to date until ctx ends.
+func (s *Service) run(ctx context.Context) {
+	var group sync.WaitGroup
+	defer group.Wait()
+	if s.wildcard == nil {
+		group.Go(func() { s.follow(ctx) })
+	}
+	s.reconcile(ctx)
+}
+
+// ask has the prefix listed again.
+func (s *Service) ask() {
+	Wake(s.asked)
+	if s.wildcard != nil {
+		s.wildcard.ask(s)
+	}
 }
 
 // HasLiveHost reports whether a host is registered and in service, here or at the second site. Without one, the pool has only held hosts.
@@ -118,32 +151,9 @@ func (s *Service) HasLiveHost() bool {
 func (s *Service) IsHTTP() bool { return s.conf.Mode != config.ModeTCP }
 
 // follow keeps the view up to date until ctx ends.
-func (s *Service) follow(ctx context.Context) {
-	for failures, relists := 0, 0; ctx.Err() == nil; {
-		err := s.list(ctx)
-		if err == nil {
-			failures = 0
-			timing.Sleep(ctx, s.timing.ListGap)
-			relists++
-			err = s.changes(ctx, &relists)
-			if relists > freeRelists {
-				timing.Sleep(ctx, s.timing.RegistryRetry(relists-freeRelists))
-			}
-		}
-		if err != nil && ctx.Err() == nil {
-			failures++
-			s.noteFailure(err)
-			timing.Sleep(ctx, s.timing.RegistryRetry(failures))
-		}
-	}
-}
+func (s *Service) follow(ctx context.Context) { listAndWatch(ctx, s.timing, s) }
 
-// freeRelists is how many listings in a row may follow each other without a pause because the watch was lost. After
-// that there are pauses, so that a registry that loses every watch is not listed all the time.
-const freeRelists = 5
-
-// list replaces the view by a listing, once it is known who is drained. The registry's history tells why keys are missing. If it cannot
-// be read, later listings try again.
+// list replaces the view by a listing, once it is known who is drained.
 func (s *Service) list(ctx context.Context) error {
 	select {
 	case <-s.asked: // This listing answers it.
@@ -157,8 +167,15 @@ func (s *Service) list(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	s.useListing(ctx, listing, questions, 0)
+	return nil
+}
+
+// useListing replaces the view by a listing that began after the questions. The registry's history tells why keys are missing. If it
+// cannot be read, later listings retry. watched is how far the watch of a wildcard has come, or 0.
+func (s *Service) useListing(ctx context.Context, listing Listing, questions []string, watched uint64) {
 	s.mu.Lock()
-	missing, after := s.view.missing(listing.Entries), cmp.Or(s.historyFrom, s.index)
+	missing, after := s.view.missing(listing.Entries), cmp.Or(s.historyFrom, max(s.index, watched))
 	s.mu.Unlock()
 	var changes []Change
 	read := true
@@ -177,7 +194,6 @@ func (s *Service) list(ctx context.Context) error {
 		s.log.Debug("listed", "entries", len(listing.Entries), "index", listing.Index)
 	}
 	Wake(s.dirty)
-	return nil
 }
 
 const (
@@ -235,33 +251,13 @@ func nextInHistory(ctx context.Context, source Source, prefix string, explained 
 
 // changes applies changes until it is time to list again, or somebody asks. It sets relists to 0 if the watch has worked.
 func (s *Service) changes(ctx context.Context, relists *int) error {
-	wait, cancel := context.WithTimeout(ctx, s.timing.NextListing())
-	var group sync.WaitGroup
-	defer group.Wait()
+	period, cancel := context.WithTimeout(ctx, s.timing.NextListing())
 	defer cancel()
-	group.Go(func() {
-		select {
-		case <-s.asked:
-			cancel()
-		case <-wait.Done():
-		}
-	})
-	for {
+	_, err := watchUntil(period, s.asked, func(wait context.Context) (bool, error) {
 		c, err := s.source.Next(wait, s.conf.Prefix, s.currentIndex())
-		switch {
-		case errors.Is(err, ErrLostPlace):
-			return nil
-		case wait.Err() != nil:
-			*relists = 0
-			return nil
-		case err != nil:
-			return err
-		}
-		if !s.apply(c) {
-			return nil
-		}
-		*relists = 0
-	}
+		return err == nil && s.apply(c), err
+	}, relists)
+	return err
 }
 
 // apply applies one change to the view. It returns whether the view is still valid; if not, a listing is needed.
@@ -303,23 +299,30 @@ func (s *Service) noteContactLocked() {
 }
 
 // noteFailure records that the registry did not answer. The pool stays.
-func (s *Service) noteFailure(err error) {
+func (s *Service) noteFailure(err error) { s.recordFailure(err, false) }
+
+// recordFailure is noteFailure. A shared failure is logged and counted by another service.
+func (s *Service) recordFailure(err error, shared bool) {
 	s.mu.Lock()
 	was := s.contact.reachable || s.contact.failures == 0
 	s.contact.reachable = false
 	s.contact.failures++
+	if shared {
+		s.contact.shared++
+	}
 	s.guard.Contact(time.Now(), false)
-	warn := !s.contact.warned && !s.mayBeStartingLocked()
+	warn := !shared && !s.contact.warned && !s.mayBeStartingLocked()
 	s.contact.warned = s.contact.warned || warn
+	watchers := s.poolWatchers
 	s.mu.Unlock()
 	switch {
 	case warn:
 		s.log.Warn("registry unreachable; keeping the current pool", "error", err)
-	case was:
+	case was && !shared:
 		s.log.Info("waiting for the registry", "error", err)
 	}
 	if was {
-		wake(s.poolWatchers) // From now on a saved pool is used.
+		wake(watchers) // From now on a saved pool is used.
 	}
 }
 
@@ -353,11 +356,15 @@ func (s *Service) useSavedPool(saved configfile.SavedPool) {
 	s.decideLocked(now)
 }
 
-// Watch has changes of the pool signalled to a channel with one slot.
+// Watch has changes of the pool signalled to a channel with one slot. It may be called at any time, also again with the same channel.
 func (s *Service) Watch(signal chan<- struct{}) {
-	s.poolWatchers = append(s.poolWatchers, signal)
 	if s.remote != nil {
-		s.remote.poolWatchers = append(s.remote.poolWatchers, signal)
+		s.remote.Watch(signal)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !slices.Contains(s.poolWatchers, signal) {
+		s.poolWatchers = append(s.poolWatchers, signal)
 	}
 }
 

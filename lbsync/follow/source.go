@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"path"
 	"strings"
 	"sync"
 	"time"
@@ -22,7 +23,7 @@ func NewRegistrySource(endpoints []string, opts client.Options) (Source, error) 
 	if err != nil {
 		return nil, fmt.Errorf("registry client: %w", err)
 	}
-	return &registrySource{client: c, watchers: map[string]*client.Watcher{}}, nil
+	return &registrySource{client: c, watchers: map[string]*watcher{}}, nil
 }
 
 // ConfiguredSource returns the registry that a configuration names.
@@ -37,11 +38,24 @@ func ConfiguredSource(cfg *config.Config, logger *slog.Logger) (Source, error) {
 type registrySource struct {
 	client *client.Client
 
-	mu       sync.Mutex                 // guards watchers
-	watchers map[string]*client.Watcher // by prefix; those that are not in use
+	mu       sync.Mutex          // guards watchers
+	watchers map[string]*watcher // by prefix; those that are not in use
 }
 
+// A watcher also knows how far it is behind.
+type watcher struct {
+	*client.Watcher
+	// The node had come to the index reached at the time reachedAt. The watcher has not passed that index.
+	reached   uint64
+	reachedAt time.Time
+}
+
+// List drops the watcher of the parent directory. The next one asks the node that has answered here, and loses its place if its index is
+// from another node. So a wildcard never continues with the listings of one node and the changes of another.
 func (r *registrySource) List(ctx context.Context, prefix string) (Listing, error) {
+	r.mu.Lock()
+	delete(r.watchers, path.Dir(prefix))
+	r.mu.Unlock()
 	resp, err := r.client.Get(ctx, prefix, client.GetOptions{Recursive: true})
 	if client.IsNotFound(err) {
 		return Listing{Index: indexOf(err)}, nil
@@ -75,6 +89,9 @@ func appendEntries(to *[]pool.Entry, dir *client.Node, prefix string) {
 func (r *registrySource) Next(ctx context.Context, prefix string, index uint64) (Change, error) {
 	w := r.takeWatcher(prefix, index)
 	resp, err := w.Next(ctx)
+	if err == nil && resp.Node.ModifiedIndex > w.reached {
+		w.reached, w.reachedAt = resp.Index, time.Now()
+	}
 	if !client.IsLostPlace(err) { // Such a watcher would never ask again, and the next listing may have the same index.
 		r.putBack(prefix, w)
 	}
@@ -90,21 +107,31 @@ func (r *registrySource) Next(ctx context.Context, prefix string, index uint64) 
 }
 
 // takeWatcher returns one that nobody else uses until it is put back: several services may follow one prefix.
-func (r *registrySource) takeWatcher(prefix string, index uint64) *client.Watcher {
+func (r *registrySource) takeWatcher(prefix string, index uint64) *watcher {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	w := r.watchers[prefix]
 	if w == nil || w.After() != index {
-		return r.client.Watch(prefix, client.WatchOptions{AfterIndex: index, Recursive: true})
+		return &watcher{Watcher: r.client.Watch(prefix, client.WatchOptions{AfterIndex: index, Recursive: true})}
 	}
 	delete(r.watchers, prefix)
 	return w
 }
 
-func (r *registrySource) putBack(prefix string, w *client.Watcher) {
+func (r *registrySource) putBack(prefix string, w *watcher) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.watchers[prefix] = w
+}
+
+// lag returns how long the change that Next has just returned for a prefix had waited at the node, at least.
+func (r *registrySource) lag(prefix string) time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if w := r.watchers[prefix]; w != nil && !w.reachedAt.IsZero() {
+		return time.Since(w.reachedAt)
+	}
+	return 0
 }
 
 // ChangeOf returns what an event of the v2 API changes below a prefix.

@@ -110,12 +110,12 @@ type RegistryStats struct {
 // RegistryStats returns how the registry has answered all services.
 func (f *Follower) RegistryStats() RegistryStats {
 	stats := RegistryStats{Reachable: true}
-	for i, s := range f.Services {
+	for i, s := range f.All() {
 		s.mu.Lock()
 		contact := s.contact
 		s.mu.Unlock()
 		stats.Reachable = stats.Reachable && contact.reachable
-		stats.Failures += contact.failures
+		stats.Failures += contact.failures - contact.shared
 		if i == 0 || contact.last.Before(stats.LastContact) {
 			stats.LastContact = contact.last
 		}

@@ -1,0 +1,50 @@
+package follow
+
+import (
+	"testing"
+	"time"
+
+	"rollcall/lbsync/config"
+	"rollcall/lbsync/drain"
+)
+
+// A mark wakes the services that have its key or its machine, also when it ends or goes. A question wakes the one that it is about.
+func TestMarksWakeOnlyTheirServices(t *testing.T) {
+	o, err := Options{Source: listOnly{}}.withDefaults(&config.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var services []*Service
+	for name, value := range map[string]string{"a": "10.0.0.1", "b": `{"addr":"10.0.0.2","instance_id":"i-2"}`, "c": "10.0.0.3"} {
+		s := newService(name, config.Service{Prefix: "/s/" + name, Port: 80}, o)
+		newListed(t, s)(entry("zone/host-"+name, value))
+		<-s.dirty
+		services = append(services, s)
+	}
+	until := time.Now().Add(time.Second * 30)
+	for _, step := range []struct {
+		mark, question, want string
+		ends                 bool
+	}{
+		{"s/a/zone/host-a", "", "a", true}, {"", "", "a", false}, {"i-2", "", "b", true}, {"", "", "b", false},
+		{"host-c", "", "c", true}, {"", "", "c", false}, {"s/ab/1", "", "", false}, {"", "s/b", "b", false},
+	} {
+		marks := map[string]drain.Mark{}
+		if step.mark != "" {
+			marks[step.mark] = drain.Mark{ID: "id", Until: until}
+		}
+		o.drains.replace(marks, questions{step.question: {"id"}})
+		for _, s := range services {
+			if woken := len(s.dirty)+len(s.asked) > 0; woken != (s.Name == step.want) {
+				t.Errorf("%+v: %s is woken: %v", step, s.Name, woken)
+			}
+			if ends := s.decide(t.Context(), nil).Equal(until); ends != (step.ends && s.Name == step.want) {
+				t.Errorf("%+v: %s waits for the end: %v", step, s.Name, ends)
+			}
+			select {
+			case <-s.dirty:
+			default:
+			}
+		}
+	}
+}

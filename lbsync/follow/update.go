@@ -1,0 +1,88 @@
+package follow
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"rollcall/lbsync/config"
+)
+
+// ErrNewSite is returned by [Follower.SetServices] for a service whose second site no previous service had.
+var ErrNewSite = errors.New("a service has a new second site")
+
+// SetServices has a running Follower follow the services of a configuration that differs from its own only in the directories of
+// wildcards. Services with the same name and prefix continue undisturbed. New ones appear in [Follower.All] when their pools are known, or
+// after the delay StartWait. One goroutine at a time may call it.
+func (f *Follower) SetServices(ctx context.Context, cfg *config.Config) error {
+	for _, conf := range cfg.Services {
+		if conf.Remote != nil && f.options.sites[siteName(conf.Remote)] == nil {
+			return ErrNewSite
+		}
+	}
+	next, added, err := f.servicesOf(cfg)
+	if err != nil {
+		return err
+	}
+	previous := f.All()
+	f.publish(previous, added)
+	awaitPools(ctx, added, f.options.Timing.StartWait)
+	f.publish(next, nil)
+	for _, s := range previous {
+		if f.Service(s.Name) != s {
+			s.leave()
+		}
+	}
+	return nil
+}
+
+// servicesOf returns those of a configuration, sorted by name, and the ones among them that it had to make.
+func (f *Follower) servicesOf(cfg *config.Config) (all, added []*Service, err error) {
+	for _, name := range slices.Sorted(maps.Keys(cfg.Services)) {
+		s := f.Service(name)
+		if s == nil || s.conf.Prefix != cfg.Services[name].Prefix {
+			if s, err = newServiceWithRemote(name, cfg, f.options); err != nil {
+				return nil, nil, err
+			}
+			added = append(added, s)
+		}
+		all = append(all, s)
+	}
+	return all, added, nil
+}
+
+func (f *Follower) publish(services, starting []*Service) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.Services, f.starting = services, starting
+	Wake(f.changed)
+}
+
+// awaitPools waits until the pools of the services are known, for a limited time.
+func awaitPools(ctx context.Context, services []*Service, limit time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	changed := make(chan struct{}, 1)
+	for _, s := range services {
+		s.Watch(changed)
+		for !s.ownSnapshot().Known && ctx.Err() == nil {
+			select {
+			case <-changed:
+			case <-ctx.Done():
+			}
+		}
+	}
+}
+
+// leave takes a service out of all that it shares with others.
+func (s *Service) leave() {
+	s.drains.remove(s)
+	if s.wildcard != nil {
+		s.wildcard.remove(s)
+	}
+	if s.remote != nil {
+		s.remote.leave()
+	}
+}
