@@ -64,13 +64,16 @@ var waitMutants = []mutant{
 	{"waits: a question is answered from the previous listing", "lbsync/follow/reconcile.go",
 		"questions := s.listedAfter",
 		"questions := s.drains.open(s.conf.Prefix)"},
-	{"waits: a change is confirmed before nginx has loaded it", "lbsync/running.go",
-		"\tv.IncompleteReason, v.Stale = result.IncompleteReason, false\n",
-		"\tv.IncompleteReason, v.Stale = result.IncompleteReason, false\n\tv.Confirm(t.wanted.snapshots)\n"},
+	{"waits: a change is confirmed before nginx has loaded it", "lbsync/internal/live/hosts.go",
+		"\th.IncompleteReason, h.Stale = seen.IncompleteReason, false\n",
+		"\th.IncompleteReason, h.Stale = seen.IncompleteReason, false\n\th.Confirm(goal.Snapshots)\n"},
+	{"waits: a question is answered from some backends", "lbsync/internal/live/balancer.go",
+		"if b.hosts.isAsked(i, goal.Snapshots[i]) {",
+		"if false {"},
 }
 
 var waitTests = [][]string{
-	{"./internal/hoststate", "./lbsync/applied", "-count=1", "-failfast"},
+	{"./internal/hoststate", "./lbsync/applied", "./lbsync/internal/live", "-count=1", "-failfast"},
 	{"./internal/machines", "-count=1", "-failfast"},
 	{"./lbsync", "-count=1", "-failfast", "-run", "Confirm"},
 }
@@ -90,21 +93,21 @@ var initTests = [][]string{{"./lbsync/setup", "-count=1", "-failfast", "-run", "
 
 // churnMutants break the batching of nginx's reloads.
 var churnMutants = []mutant{
-	{"churn: a dead host waits", "lbsync/churn.go",
-		"if b.urgent || t.isAwaited(i) {",
-		"if t.isAwaited(i) {"},
-	{"churn: a deploy waits", "lbsync/churn.go",
-		"if b.urgent || t.isAwaited(i) {",
+	{"churn: a dead host waits", "lbsync/internal/live/churn.go",
+		"if b.urgent || h.isAsked(i, goal.Snapshots[i]) {",
+		"if h.isAsked(i, goal.Snapshots[i]) {"},
+	{"churn: a deploy waits", "lbsync/internal/live/churn.go",
+		"if b.urgent || h.isAsked(i, goal.Snapshots[i]) {",
 		"if b.urgent {"},
-	{"churn: hosts that fail their probes wait", "lbsync/churn.go",
+	{"churn: hosts that fail their probes wait", "lbsync/internal/live/churn.go",
 		"return group.Wait() == nil",
 		"return group.Wait() == nil || true"},
-	{"churn: a single change waits", "lbsync/churn.go",
+	{"churn: a single change waits", "lbsync/internal/live/churn.go",
 		"return all, changes > 1",
 		"return all, changes > 0"},
-	{"churn: old workers are not polled while a reload is pending", "lbsync/running.go",
-		"v.AssumeWith(t.running.pools, *result.OldTraffic)",
-		"_ = result"},
+	{"churn: old workers are not polled while a reload is pending", "lbsync/internal/live/hosts.go",
+		"h.AssumeWith(applied.Pools, *seen.OldTraffic)",
+		"_ = seen"},
 }
 
 var churnTests = [][]string{{"./lbsync", "-count=1", "-failfast", "-run", "Churn|SingleChanges|PendingReload"}}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/lbsync"
 	"rollcall/lbsync/lbtest"
 )
 
@@ -88,9 +89,10 @@ func TestWorkerHasChangedSinceItWasSeen(t *testing.T) {
 }
 
 // Somebody else has HAProxy load a file that is older than what the former worker was told. The new worker is brought up to date long
-// before the next regular look.
+// before the next regular look, also by a driver in a wrapper that has none of the optional interfaces.
 func TestReloadByOthersIsNoticedAtOnce(t *testing.T) {
 	s := newSite(t)
+	s.targets[0].Driver = struct{ lbsync.Driver }{s.targets[0].Driver}
 	s.timing.Drift, s.timing.Relist = time.Minute, time.Minute
 	s.register(t, "one", "two", "three")
 	s.start(t)

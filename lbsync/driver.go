@@ -67,6 +67,18 @@ type HealthKeeper interface {
 	HealthChanged() bool
 }
 
+// A Cutter is a [Driver] that can end the connections to a host.
+type Cutter interface {
+	// Cut ends those that the latest Sync has seen at an address that is out of service, and no others. It returns how many these were.
+	Cut(ctx context.Context, addr netip.AddrPort) (int, error)
+}
+
+// A HiddenWatcher is a [Driver] that can tell the end of a balancer whose processes it does not see.
+type HiddenWatcher interface {
+	// HiddenMaster reports whether the balancer has answered from another PID namespace, and whether its master process may still run.
+	HiddenMaster(ctx context.Context) (watched, runs bool)
+}
+
 // A Verify waits until the balancer runs the new configuration, for a limited time. It also returns nil if there is no
 // way to find out.
 type Verify func(ctx context.Context) error
@@ -122,6 +134,9 @@ type Target struct {
 	Services []string
 	// Driver controls the balancer.
 	Driver Driver
+	// Base is the driver that the target was opened with. If Driver is replaced by a wrapper, the optional interfaces that the wrapper lacks,
+	// such as [RestartDetector], are those of Base. It may be nil.
+	Base Driver
 	// Zone is the balancer's own availability zone; empty for none. Servers of other zones become backups.
 	Zone string
 	// Pace limits the reloads.

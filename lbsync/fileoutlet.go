@@ -8,6 +8,7 @@ import (
 
 	"rollcall/internal/route"
 	"rollcall/lbsync/follow"
+	"rollcall/lbsync/internal/live"
 )
 
 // A fileOutlet has the target render the routes into its own file, so that they are checked, loaded and verified with the pools.
@@ -18,6 +19,7 @@ type fileOutlet struct {
 	loaded atomic.Pointer[loadedRoutes]
 
 	// Only the target's goroutine uses what follows.
+	taken     *routePlan          // for the latest rendering
 	changed   map[route.Name]bool // since the latest confirmation
 	unsettled []unsettledChange
 	wasSeen   bool // whether there was a confirmation
@@ -63,12 +65,13 @@ func (o *fileOutlet) succeed(previous *fileOutlet) {
 }
 
 // settle takes the latest observation of the balancer, and returns for which names an old worker may still use another route.
-func (o *fileOutlet) settle(seen SyncResult) (isBehind func(route.Name) bool) {
-	if seen.OldTraffic == nil && !seen.Stopped || seen.IncompleteReason != "" && seen.OldWorkers == 0 { // Its processes are not visible.
+func (o *fileOutlet) settle(seen live.Observation) (isBehind func(route.Name) bool) {
+	stopped := seen.State == live.Stopped
+	if seen.OldTraffic == nil && !stopped || seen.IncompleteReason != "" && seen.OldWorkers == 0 { // Its processes are not visible.
 		return func(route.Name) bool { return true }
 	}
 	var workers []int
-	if !seen.Stopped {
+	if !stopped {
 		workers = seen.OldTraffic.TakeRequests
 	}
 	switch {
@@ -86,54 +89,45 @@ func (o *fileOutlet) settle(seen SyncResult) (isBehind func(route.Name) bool) {
 	}
 }
 
-// takeRoutes gives the driver the routes for the next rendering. If they have changed, the previous rendering is void.
-func (t *target) takeRoutes() {
-	if t.inFile == nil {
-		return
+// The methods that follow are for the target's goroutine. They do nothing for a nil outlet.
+
+// take gives the driver the routes for the next rendering, and reports whether they have changed.
+func (o *fileOutlet) take() bool {
+	if o == nil {
+		return false
 	}
-	previous, next := t.wanted.routes, t.router.plan.Load()
-	if t.wanted.routes = next; previous == next || previous != nil && slices.Equal(previous.table, next.table) {
-		return
+	previous, next := o.taken, o.target.router.plan.Load()
+	if o.taken = next; previous == next || previous != nil && slices.Equal(previous.table, next.table) {
+		return false
 	}
-	t.inFile.loaded.Store(nil)
+	o.loaded.Store(nil)
 	var before route.Table
 	if previous != nil {
 		before = previous.table
 	} else {
-		before = route.ReadComments(t.file.Text())
+		before = route.ReadComments(o.target.file.Text())
 	}
 	for name := range next.table.Changes(before) {
-		t.inFile.changed[name] = true
+		o.changed[name] = true
 	}
-	t.conf.SetRoutes(next.table)
-	t.desired = rendering{}
+	o.target.conf.SetRoutes(next.table)
+	return true
 }
 
-// confirmRoutes records that the balancer runs the desired file, or will when it starts.
-func (t *target) confirmRoutes() {
-	if t.inFile == nil {
+// confirm records that the balancer runs the routes that were taken last, or will when it starts.
+func (o *fileOutlet) confirm(seen live.Observation) {
+	if o == nil {
 		return
 	}
-	err := t.conf.CheckRouteRules()
-	t.inFile.loaded.Store(&loadedRoutes{t.wanted.routes, outcome{err == nil, t.inFile.settle(t.running.latest), err}})
-	t.wakeRouter()
+	err := o.target.conf.CheckRouteRules()
+	o.loaded.Store(&loadedRoutes{o.taken, outcome{err == nil, o.settle(seen), err}})
+	o.target.router.wake()
 }
 
-// lacksFileForRoutes reports whether the balancer cannot start with its route rules, and has no service to bring the file, as with an
-// empty /services/*.
-func (t *target) lacksFileForRoutes() bool {
-	return t.router != nil && len(t.wanted.services) == 0 && t.conf.NeededAtStart && t.file.LastGood() == nil
+// isAwaited reports whether somebody waits for routes that need a reload.
+func (o *fileOutlet) isAwaited() bool {
+	return o != nil && o.taken != nil && o.taken.from != nil && len(o.taken.from.Questions) > 0
 }
 
-// wakeRouter has the router see what is new about the balancer.
-func (t *target) wakeRouter() {
-	if t.router != nil {
-		follow.Wake(t.router.changed)
-	}
-}
-
-// routesAreAwaited reports whether somebody waits for routes that need a reload.
-func (t *target) routesAreAwaited() bool {
-	plan := t.wanted.routes
-	return plan != nil && plan.from != nil && len(plan.from.Questions) > 0
-}
+// awaitsOldWorkers reports whether only the end of old workers can end that wait.
+func (o *fileOutlet) awaitsOldWorkers() bool { return o.isAwaited() && len(o.unsettled) > 0 }

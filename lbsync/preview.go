@@ -35,14 +35,14 @@ func (s *Syncer) DryRun(ctx context.Context) ([]Preview, error) {
 	errs := s.follower.List(ctx)
 	var previews []Preview
 	for _, t := range s.targets {
-		p, err := t.preview(ctx)
+		p, err := previewFile(ctx, t)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", t.conf.Config, err))
 			continue
 		}
 		previews = append(previews, p)
 		if t.conf.RouteMap != nil {
-			previews = append(previews, t.previewMap(ctx))
+			previews = append(previews, previewMap(ctx, t))
 		}
 		errs = append(errs, p.Refused)
 	}
@@ -59,7 +59,7 @@ func (r *router) preview(ctx context.Context, file []byte) route.Table {
 }
 
 // previewMap says what a round would do to the file of the routes. Changes of the running balancer follow from it.
-func (t *target) previewMap(ctx context.Context) Preview {
+func previewMap(ctx context.Context, t *target) Preview {
 	routes := t.conf.RouteMap
 	before, _ := os.ReadFile(routes.Path()) // The check of its owner says why it cannot be read.
 	return Preview{
@@ -68,8 +68,8 @@ func (t *target) previewMap(ctx context.Context) Preview {
 	}
 }
 
-// preview builds and renders, and asks the driver for its plan.
-func (t *target) preview(ctx context.Context) (Preview, error) {
+// previewFile builds and renders, and asks the driver for its plan.
+func previewFile(ctx context.Context, t *target) (Preview, error) {
 	snapshots, known := t.wanted.collect()
 	if known == 0 {
 		return Preview{}, errNoPools
@@ -91,7 +91,7 @@ func (t *target) preview(ctx context.Context) (Preview, error) {
 	if err := t.file.Err(); err != nil {
 		return Preview{}, err
 	}
-	p := Preview{Config: t.conf.Config, Kind: t.conf.Driver.Kind(), Before: t.file.Text(), After: after, Refused: t.checkOwner()}
+	p := Preview{Config: t.conf.Config, Kind: t.conf.Driver.Kind(), Before: t.file.Text(), After: after, Refused: t.file.checkOwner()}
 	if p.Refused == nil {
 		p.Plan, p.PlanErr = t.conf.Driver.Plan(ctx, after)
 	}

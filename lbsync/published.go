@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"rollcall/lbsync/follow"
+	"rollcall/lbsync/internal/live"
 	"rollcall/lbsync/refused"
 	"rollcall/lbsync/serving"
 )
@@ -21,34 +22,27 @@ type published struct {
 	delays Histogram
 }
 
-// setLook publishes what a look at the balancer has shown. Drift means that the commands were to repair a change by somebody else.
-func (p *published) setLook(result SyncResult, drift bool, view serving.View) {
+// setBalancer publishes what a Sync has done and seen. Delays are the times that its changes took.
+func (p *published) setBalancer(b *live.Balancer, o live.Outcome, delays []time.Duration) {
+	seen, view := b.Latest(), b.View()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.stats.Commands += uint64(result.Commands)
-	if drift {
+	p.stats.Commands += uint64(seen.Commands)
+	if o.Drift {
 		p.stats.Drift++
 	}
-	p.stats.OldWorkers, p.stats.Leaving = result.OldWorkers, view.Leaving()
-	p.status.Stopped, p.view = result.Stopped, view
-}
-
-// setApplied publishes the entries that the balancer serves now, and what file it runs if that has changed. Delays are the times that the
-// changes took.
-func (p *published) setApplied(generation string, hasChanged bool, delays []time.Duration, view serving.View) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if hasChanged {
+	if o.New {
 		p.stats.Applied++
-		p.status.Applied = generation
+		p.status.Applied = b.Generation()
 	}
 	for _, d := range delays {
 		p.delays.add(d)
 	}
-	p.view = view
+	p.stats.OldWorkers, p.stats.Leaving = seen.OldWorkers, view.Leaving()
+	p.status.Stopped, p.view = seen.State == live.Stopped, view
 }
 
-// setView publishes what is known by itself, without a look.
+// setView publishes a view that has changed between two rounds.
 func (p *published) setView(view serving.View) {
 	defer follow.Wake(p.changed)
 	p.mu.Lock()
@@ -63,13 +57,13 @@ func (p *published) setRefused(entries []refused.Entry) {
 }
 
 // setReload publishes the end of a reload.
-func (p *published) setReload(r ReloadStatus) {
+func (p *published) setReload(r live.Reload) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.status.Reload = r
+	p.status.Reload = ReloadStatus{At: r.At, Took: r.Took, Reason: r.Reason}
 	result := "success"
-	if r.Error != "" {
-		result = "failure"
+	if r.Err != nil {
+		result, p.status.Reload.Error = "failure", r.Err.Error()
 	}
 	p.stats.Reloads[result]++
 }

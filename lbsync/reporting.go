@@ -99,7 +99,7 @@ func (r *reporting) leave(ctx context.Context, targets []*target) {
 	}
 	ctx, began := context.WithoutCancel(ctx), time.Now()
 	for _, t := range targets {
-		if t.hasEnded(ctx, began, r.endsForGood) {
+		if t.balancer.HasEnded(ctx, began, r.endsForGood) {
 			for _, one := range r.bySite {
 				one.Leave(ctx, t.conf.Config)
 			}

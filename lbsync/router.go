@@ -119,6 +119,13 @@ func (s *Syncer) addRouter(t *target, cfg *config.Config, o Options) {
 	t.router, s.routers = r, append(s.routers, r)
 }
 
+// wake has a router see what is new about its balancer. It may be nil.
+func (r *router) wake() {
+	if r != nil {
+		follow.Wake(r.changed)
+	}
+}
+
 func newRouter(report route.Report, routes *follow.Routes, services []*follow.Service, delays timing.Delays, log *slog.Logger) *router {
 	services = slices.DeleteFunc(slices.Clone(services), func(s *follow.Service) bool { return !s.IsHTTP() })
 	slices.SortFunc(services, func(a, b *follow.Service) int { return strings.Compare(a.Name, b.Name) })

@@ -6,28 +6,25 @@ import (
 	"rollcall/lbsync/timing"
 )
 
-// lookGap is the shortest time between two looks at the balancer, for each server: with thousands of them, a look keeps both busy. It is
-// ten times what HAProxy takes to load a server.
-const lookGap = 150 * time.Microsecond
-
 // A schedule says when a target's next round begins, and when it writes its file.
 type schedule struct {
 	timing.Delays
-	failures       int       // rounds in a row
-	wakeAt         time.Time // when to begin a round if no pool changes; zero: after the pause
-	changedAt      time.Time // when the balancer was last changed
-	inBurst        bool      // whether the latest change came soon after the one before it
-	firstChange    time.Time // of the pools, since the balancer last had them; zero: it has them
-	lastChange     time.Time // of the pools
-	fileStaleSince time.Time // since when the file is older than what is applied; zero: it is not older
+	failures    int       // rounds in a row
+	wakeAt      time.Time // when to begin a round if no pool changes; zero: after the pause
+	firstChange time.Time // of the pools, since the balancer last had them; zero: it has them
+	lastChange  time.Time // of the pools
+	changedAt   time.Time // when the balancer was last changed
+	burstSince  time.Time // since when it was changed without a longer pause
+	checkedAt   time.Time // when the latest check of a file began
+	writeDue    time.Time // when to check and write the file if no round comes first; zero: there is nothing to write
 }
 
-// next returns when to begin a round without a signal: after the pause, or later if there are many servers to look at.
-func (s *schedule) next(now time.Time, pause time.Duration, servers int) time.Time {
+// next returns when to begin a round without a signal.
+func (s *schedule) next(now time.Time, pause time.Duration) time.Time {
 	if s.failures > 0 {
 		return now.Add(s.Retry(s.failures))
 	}
-	at := now.Add(max(pause, time.Duration(servers)*lookGap))
+	at := now.Add(pause)
 	if !s.wakeAt.IsZero() && s.wakeAt.Before(at) {
 		return s.wakeAt
 	}
@@ -43,21 +40,22 @@ func (s *schedule) poolChanged(now time.Time) {
 
 // changed records a change of the balancer.
 func (s *schedule) changed(now time.Time) {
-	s.inBurst = now.Sub(s.changedAt) < s.Quiet
+	if now.Sub(s.changedAt) >= s.MaxDelay/2 {
+		s.burstSince = now
+	}
 	s.changedAt = now
 }
 
-// delaysFile tells whether to wait for more changes before the file is written, because a check takes longer than a change by commands. The
-// first change after a quiet time is written at once.
-func (s *schedule) delaysFile(now time.Time) bool {
-	limit := s.fileStaleSince.Add(s.MaxDelay)
-	if !s.inBurst || !now.Before(limit) {
-		return false
+// writeAt returns when to check and write changes that the balancer has already. A check costs more than many changes by commands, so a burst
+// shares it: its first change is written immediately, and then the pause doubles from Quiet to MaxDelay. It stays at Quiet while somebody
+// waits for the file.
+func (s *schedule) writeAt(isAwaited bool) time.Time {
+	lasted := s.checkedAt.Sub(s.burstSince)
+	switch {
+	case lasted < 0:
+		return time.Time{}
+	case isAwaited:
+		lasted = 0
 	}
-	s.inBurst = false
-	s.wakeAt = now.Add(s.Quiet)
-	if s.wakeAt.After(limit) {
-		s.wakeAt = limit
-	}
-	return true
+	return s.checkedAt.Add(min(max(lasted, s.Quiet), s.MaxDelay))
 }

@@ -139,7 +139,7 @@ func (s *Syncer) ignoredChecks(service string) string {
 
 // ignoredChecks says that a balancer sends requests also to servers of a service that fail its checks, and why; empty if it does not.
 func (t *target) ignoredChecks(service string) string {
-	if k, is := t.conf.Driver.(HealthKeeper); is {
+	if k, is := optional[HealthKeeper](t.conf); is {
 		return k.IgnoredChecks()[service]
 	}
 	return ""

@@ -168,7 +168,7 @@ var (
 func (s *Syncer) CheckFiles() error {
 	var errs []error
 	for _, t := range s.targets {
-		errs = append(errs, t.checkOwner())
+		errs = append(errs, t.file.checkOwner())
 	}
 	for _, r := range s.routers {
 		errs = append(errs, r.outlet.checkOwner())
@@ -193,7 +193,7 @@ func (s *Syncer) Run(ctx context.Context) error {
 	for _, t := range s.targets {
 		group.Go(func() { t.run(ctx) })
 		group.Go(func() { s.countTraffic(ctx, t) })
-		if k, is := t.conf.Driver.(HealthKeeper); is {
+		if k, is := optional[HealthKeeper](t.conf); is {
 			keepers.Go(func() { k.KeepServing(keeping, t.log) })
 		}
 	}
@@ -255,7 +255,7 @@ func (s *Syncer) Pools() (pools []pool.Pool, known bool) {
 func (s *Syncer) Succeed(previous *Syncer) {
 	s.follower.Succeed(previous.follower)
 	for _, t := range s.targets {
-		i := slices.IndexFunc(previous.targets, func(f *target) bool { return f.file.Is(t.file) && f.conf.Driver.Kind() == t.conf.Driver.Kind() })
+		i := slices.IndexFunc(previous.targets, func(f *target) bool { return f.file.Is(t.file.File) && f.conf.Driver.Kind() == t.conf.Driver.Kind() })
 		if i >= 0 {
 			t.succeed(previous.targets[i])
 		}
@@ -263,31 +263,4 @@ func (s *Syncer) Succeed(previous *Syncer) {
 	}
 	s.feeds.succeed(previous.feeds)
 	s.reporting.succeed(previous.reporting)
-}
-
-// succeed takes over what is known of the balancer.
-func (t *target) succeed(previous *target) {
-	if slices.Equal(t.conf.Services, previous.conf.Services) {
-		t.file.Succeed(previous.file)
-	}
-	t.traffic = previous.traffic
-	if t.router != nil && previous.router != nil {
-		t.router.succeed(previous.router)
-	}
-	if t.inFile != nil && previous.inFile != nil {
-		t.inFile.succeed(previous.inFile)
-	}
-	now, was := &t.running, previous.running
-	now.applied, now.reloads.ends, now.reloads.failed = was.applied, was.reloads.ends, was.reloads.failed
-	t.schedule.changedAt = previous.schedule.changedAt
-	refs := now.view.Refs
-	now.view = was.view
-	now.view.Refs, now.view.Confirmed = refs, nil
-	for i, svc := range t.wanted.services {
-		t.wanted.applied[i] = svc.Snapshot().LastChange
-		if j := slices.Index(previous.conf.Services, svc.Name); j >= 0 {
-			t.wanted.applied[i], refs[i] = previous.wanted.applied[j], was.view.Refs[j]
-		}
-	}
-	t.published.succeed(&previous.published, now.view, t.conf.Services)
 }

@@ -1,7 +1,6 @@
 package lbsync
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -12,121 +11,108 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/follow"
+	"rollcall/lbsync/internal/live"
 	"rollcall/lbsync/lint"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/refused"
-	"rollcall/lbsync/serving"
 	"rollcall/lbsync/timing"
 )
 
 // A phase does one step to bring a target to its pools, and returns the next step; nil ends the run.
 //
-//	wait -> debounce -> build -> render -> syncServers -+-> check -> replace -+-> reload -> verify -> wait
+//	wait -> debounce -> build -> render -> syncServers -+-> check -> replace -+-> reload -> confirm -> wait
 //	                                                    +-> wait              +-> wait
 //
 // syncServers changes the running balancer without a reload, as far as possible. Then the file is checked and replaced,
-// and the balancer reloads it if syncServers has found a reason. If the balancer has the change already, the check runs
-// in the background while the target waits for the next change.
+// and the balancer reloads it if it needs to. If the balancer has the change already, the check runs in the background
+// while the target waits for the next change.
 //
 // Each phase from render on may fail. Then the last good file is put back if the new one is in place already. The
-// target tries again after a pause, or as soon as a pool changes.
+// target retries after a pause, or as soon as a pool changes.
 type phase func(context.Context) phase
 
-// A target keeps one file up to date. It knows three versions: desired is what the pools ask for, file has what is on the disk, and running
-// has what the balancer runs, as far as known.
+// A target keeps one file up to date. It moves changes between three parts: wanted has the pools, file what is on the disk, and balancer
+// what runs.
 type target struct {
 	conf        Target
 	log         *slog.Logger
 	poolChanged chan struct{} // one slot: some pool has changed
 	published   published
 	traffic     *targetTraffic
-	createdAt   time.Time
 	router      *router     // nil without routes
 	inFile      *fileOutlet // its outlet, if the routes are in the target's file
 
 	// Only the goroutine that runs the phases uses what follows.
 	wanted     wanted
-	desired    rendering
-	file       *configfile.File
-	candidate  configfile.Candidate
-	stagedFor  string // the generation of desired when the candidate was made
-	running    running
+	goal       live.Goal
+	file       *targetFile
+	balancer   *live.Balancer
 	schedule   schedule
-	afterRound phase // where a round ends: wait, or nil for a single round
-	lastErr    error // of the latest round
-}
-
-// A rendering is the file for some pools. The zero value is none.
-type rendering struct {
-	text       []byte
-	pools      []pool.Pool
-	generation string
+	watch      <-chan time.Time // when to watch the balancer between rounds
+	afterRound phase            // where a round ends: wait, or nil for a single round
+	lastErr    error            // of the latest round
 }
 
 func newTarget(conf Target, services []*follow.Service, o Options) *target {
 	kind := conf.Driver.Kind()
 	t := &target{
-		conf: conf, log: o.Logger.With("balancer", kind, "config", conf.Config), poolChanged: make(chan struct{}, 1), createdAt: time.Now(),
+		conf: conf, log: o.Logger.With("balancer", kind, "config", conf.Config), poolChanged: make(chan struct{}, 1),
 		published: published{
 			changed: o.servedChanged, stats: newTargetStats(conf.Config, kind), delays: newHistogram(changeBuckets),
 			status: TargetStatus{Config: conf.Config, Kind: kind, Services: conf.Services, Since: time.Now()},
 		},
-		wanted:   wanted{services: services, zone: conf.Zone, applied: make([]uint64, len(services))},
-		running:  running{view: serving.View{Refs: make([]follow.Refs, len(services))}, reloads: reloads{pace: conf.Pace.WithDefaults()}},
+		wanted:   wanted{services: services, zone: conf.Zone, applied: make([]uint64, len(services)), since: time.Now()},
 		schedule: schedule{Delays: o.Timing},
 		traffic:  &targetTraffic{},
 	}
-	t.file = configfile.Open(configfile.Options{
-		Path: conf.Config, StateDir: o.StateDir, Adopt: o.Adopt, Signature: conf.Signature,
-		Check: conf.Driver.CheckCandidate, Render: t.renderSaved, Log: t.log,
-	})
+	t.file = openTargetFile(&t.conf, o, t.log)
+	t.balancer = live.New(live.Options{Driver: adapter{&t.conf}, Disk: t.file.onDisk, Pace: conf.Pace, Delays: o.Timing, Log: t.log}, services)
 	t.wanted.refused = refused.New(refused.Options{
-		File: t.file, Render: conf.Driver.Render, Services: services, Retry: o.Timing.Retry, Publish: t.published.setRefused, Log: t.log,
+		File: t.file.File, Render: conf.Driver.Render, Services: services, Retry: o.Timing.Retry, Publish: t.published.setRefused, Log: t.log,
 	})
 	for _, s := range services {
 		s.Watch(t.poolChanged)
 	}
-	t.informServices()
+	t.wanted.inform(conf)
 	return t
 }
 
-// renderSaved renders the pools of an earlier run.
-func (t *target) renderSaved(saved map[string]configfile.SavedPool) []byte {
-	var pools []pool.Pool
-	for _, name := range t.conf.Services {
-		p := pool.Pool{Name: name}
-		for _, host := range saved[name].Hosts {
-			p.Servers = append(p.Servers, host.Server)
-		}
-		pools = append(pools, p.InZone(t.conf.Zone))
+// succeed takes over what is known of the balancer.
+func (t *target) succeed(previous *target) {
+	if slices.Equal(t.conf.Services, previous.conf.Services) {
+		t.file.Succeed(previous.file.File)
 	}
-	text, err := t.conf.Driver.Render(pools)
-	if err != nil {
-		return nil
+	t.traffic, t.schedule.changedAt = previous.traffic, previous.schedule.changedAt
+	if t.router != nil && previous.router != nil {
+		t.router.succeed(previous.router)
 	}
-	return text
+	if t.inFile != nil && previous.inFile != nil {
+		t.inFile.succeed(previous.inFile)
+	}
+	t.wanted.succeed(&previous.wanted)
+	t.balancer.Succeed(previous.balancer)
+	t.published.succeed(&previous.published, t.balancer.View(), t.conf.Services)
 }
 
-// checkOwner returns an error that says what to do if the file may not be replaced.
-func (t *target) checkOwner() error {
-	err := t.file.CheckOwner()
-	if errors.Is(err, ErrForeign) {
-		return fmt.Errorf("%s: %w, and leaves it and the load balancer unchanged. To keep it, set a different file in lbsync.yaml and %s. "+
-			"To replace it, run \"registry lbsync\" with --adopt, which keeps a backup copy", t.conf.Config, err, t.conf.IncludeHint)
-	}
-	return err
-}
-
-// run goes through the phases until ctx ends.
+// run goes through the phases until ctx ends. Then it writes the changes that the balancer has and its file lacks.
 func (t *target) run(ctx context.Context) {
-	t.afterRound = t.wait
-	for next := t.wait; next != nil; {
+	watch := time.NewTicker(t.schedule.RestartCheck)
+	defer watch.Stop()
+	t.watch, t.afterRound = watch.C, t.wait
+	runPhases(ctx, t.wait)
+	t.file.candidate.Drop()
+	t.wanted.refused.DropTrial()
+	if state, _ := t.balancer.State(); state == live.Current && t.goal.Generation == t.balancer.Generation() && !t.file.Has(t.goal.Text) {
+		t.afterRound = nil
+		runPhases(context.WithoutCancel(ctx), t.writeLast)
+	}
+}
+
+func runPhases(ctx context.Context, next phase) {
+	for next != nil {
 		next = next(ctx)
 	}
-	t.candidate.Drop()
-	t.wanted.refused.DropTrial()
 }
 
 // once runs the phases a single time with the present pools.
@@ -135,52 +121,63 @@ func (t *target) once(ctx context.Context) error {
 	if t.inFile != nil {
 		t.router.decide(ctx, nil, false)
 	}
-	for next := phase(t.build); next != nil; {
-		next = next(ctx)
-	}
+	runPhases(ctx, t.build)
 	if t.router != nil && t.inFile == nil { // After the backends.
 		return errors.Join(t.lastErr, t.router.round(ctx))
 	}
 	return t.lastErr
 }
 
-// wait blocks until a pool changes, a background check ends, or the time of the next round has come.
+// wait blocks until a pool changes, a background check ends, or the time of the next round or of the next write has come.
 func (t *target) wait(ctx context.Context) phase {
-	pause := t.running.pause(t.schedule.Delays)
+	now := time.Now()
+	pause := t.balancer.Pause(now)
 	if t.wanted.waitsForOthers() || t.lacksFileForRoutes() {
 		pause = min(pause, t.schedule.StartWait)
 	}
-	if t.routesAreAwaited() && len(t.inFile.unsettled) > 0 {
-		pause = min(pause, t.schedule.LeavingCheck)
+	if t.inFile.awaitsOldWorkers() {
+		pause = min(pause, max(t.schedule.LeavingCheck, t.balancer.PollGap()))
 	}
-	timer := time.NewTimer(time.Until(t.schedule.next(time.Now(), pause, countServers(t.wanted.pools))))
-	defer timer.Stop()
-	look := time.NewTicker(t.schedule.RestartCheck)
-	defer look.Stop()
+	round := time.After(t.schedule.next(now, pause).Sub(now))
+	var write <-chan time.Time
+	if !t.schedule.writeDue.IsZero() {
+		write = time.After(t.schedule.writeDue.Sub(now))
+	}
 	for {
 		select {
 		case <-t.poolChanged:
 			return t.debounce
-		case err := <-t.candidate.Result:
-			t.candidate.Result = nil
+		case err := <-t.file.candidate.Result:
+			t.file.candidate.Result = nil
 			return t.checked(ctx, err)
 		case err := <-t.wanted.refused.Trial():
 			if t.wanted.refused.Tried(err) {
 				return t.build
 			}
-		case <-timer.C:
+		case <-round:
 			return t.build
-		case <-look.C:
-			if t.restarted(ctx) || t.running.reloads.addresses.End() || !t.forgetFormerFile(ctx) || t.healthChanged() {
+		case <-write:
+			return t.check
+		case <-t.watch:
+			if t.watchBalancer(ctx) {
 				return t.build
-			}
-			if !t.candidate.IsChecked() {
-				t.wanted.refused.Try(ctx, t.wanted.pools)
 			}
 		case <-ctx.Done():
 			return nil
 		}
 	}
+}
+
+// watchBalancer reports whether the balancer needs a round although no pool has changed.
+func (t *target) watchBalancer(ctx context.Context) bool {
+	roundIsDue, viewChanged := t.balancer.Watch(ctx)
+	if viewChanged {
+		t.published.setView(t.balancer.View())
+	}
+	if !roundIsDue && !t.file.candidate.IsChecked() {
+		t.wanted.refused.Try(ctx, t.wanted.pools)
+	}
+	return roundIsDue
 }
 
 // debounce joins a burst of changes into one. If changes need no reload, it only keeps a short gap between rounds.
@@ -189,18 +186,15 @@ func (t *target) debounce(ctx context.Context) phase {
 	for last := first; ; {
 		t.schedule.poolChanged(last)
 		at := t.schedule.ApplyAt(first, last, t.schedule.changedAt)
-		if t.running.latest.Dynamic {
+		if t.balancer.Latest().Dynamic {
 			at = timing.Later(first, t.schedule.changedAt.Add(t.schedule.LiveGap))
 		}
-		timer := time.NewTimer(time.Until(at))
 		select {
 		case <-t.poolChanged:
 			last = time.Now()
-			timer.Stop()
-		case <-timer.C:
+		case <-time.After(time.Until(at)):
 			return t.build
 		case <-ctx.Done():
-			timer.Stop()
 			return nil
 		}
 	}
@@ -208,9 +202,9 @@ func (t *target) debounce(ctx context.Context) phase {
 
 // build collects the pools, when enough of them are known.
 func (t *target) build(ctx context.Context) phase {
-	t.lastErr, t.schedule.wakeAt = nil, time.Time{}
+	t.lastErr, t.schedule.wakeAt, t.schedule.writeDue = nil, time.Time{}, time.Time{}
 	w := &t.wanted
-	if t.lacksFileForRoutes() && time.Since(t.createdAt) >= t.schedule.StartWait { // Until then, services may still be found.
+	if t.lacksFileForRoutes() && time.Since(w.since) >= t.schedule.StartWait { // Until then, services may still be found.
 		t.takeRoutes()
 		return t.writeFirst(ctx, nil)
 	}
@@ -228,18 +222,46 @@ func (t *target) build(ctx context.Context) phase {
 		t.log.Info("waiting for the first server, nothing written")
 		return t.afterRound
 	}
-	w.snapshots, w.pools = snapshots, w.inTurns(pools, !t.running.latest.Dynamic || t.afterRound == nil)
+	w.snapshots, w.pools = snapshots, w.inTurns(pools, !t.balancer.Latest().Dynamic || t.afterRound == nil)
 	if w.delayed != nil {
 		t.schedule.wakeAt = time.Now()
 	}
 	return t.render
 }
 
-// render makes the desired file. It keeps the present one if the pools are the same.
+// lacksFileForRoutes reports whether the balancer cannot start with its route rules, and has no service to bring the file, as with an
+// empty /services/*.
+func (t *target) lacksFileForRoutes() bool {
+	return t.router != nil && len(t.wanted.services) == 0 && t.conf.NeededAtStart && t.file.LastGood() == nil
+}
+
+// takeRoutes gives the driver the routes for the next rendering. If they have changed, the goal is void.
+func (t *target) takeRoutes() {
+	if t.inFile.take() {
+		t.goal = live.Goal{}
+	}
+}
+
+// writeFirst writes a file without servers where there is none, so that the balancer can start. A balancer that runs does not load
+// it.
+func (t *target) writeFirst(ctx context.Context, pools []pool.Pool) phase {
+	text, err := t.conf.Driver.Render(pools)
+	if err != nil {
+		return t.fail(StepRender, err)
+	}
+	if step, err := t.file.install(ctx, text); err != nil {
+		return t.fail(step, err)
+	}
+	t.file.Accept()
+	t.log.Info("wrote initial file without servers so that the load balancer can start")
+	return t.afterRound
+}
+
+// render makes the goal. It keeps the present text if the pools are the same.
 func (t *target) render(context.Context) phase {
 	pools := t.wanted.pools
 	t.takeRoutes()
-	if t.desired.text == nil || !slices.EqualFunc(pools, t.desired.pools, pool.Pool.Equal) {
+	if t.goal.Text == nil || !slices.EqualFunc(pools, t.goal.Pools, pool.Pool.Equal) {
 		text, err := t.conf.Driver.Render(pools)
 		if err == nil {
 			err = cmp.Or(lint.Text(text), lint.Servers(text, pools))
@@ -247,8 +269,9 @@ func (t *target) render(context.Context) phase {
 		if err != nil {
 			return t.fail(StepRender, err)
 		}
-		t.desired = rendering{text, pools, generation(text)}
+		t.goal.Text, t.goal.Generation = text, generation(text)
 	}
+	t.goal.Pools, t.goal.Snapshots = pools, t.wanted.snapshots
 	// If the file cannot be read, the running balancer still gets its changes. The phase check reports the error.
 	t.file.Read()
 	return t.syncServers
@@ -263,65 +286,197 @@ func generation(file []byte) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-var errNoAnswer = errors.New("the load balancer is not responding")
-
-// syncServers changes the running balancer as far as possible without a reload, and decides what else has to be done.
+// syncServers changes the running balancer as far as possible without a reload. Its state says what else has to be done.
 func (t *target) syncServers(ctx context.Context) phase {
 	defer follow.Wake(t.published.changed)
-	wasStopped := t.running.latest.Stopped
-	result, err := t.sync(ctx)
-	if result.Stopped {
+	t.record(t.balancer.Sync(ctx, t.goal))
+	switch state, cause := t.balancer.State(); state {
+	case live.Stopped:
 		return t.prepareStart
-	}
-	same, reason := t.hasApplied(), ""
-	t.running.reloads.reason = ""
-	switch {
-	case err != nil && !same && !t.running.isBusy():
-		reason = "failed to query the load balancer: " + err.Error()
-	case err != nil:
-		return t.fail(StepRuntime, err)
-	case result.FileUnknown && t.running.applied == nil && t.file.Has(t.desired.text):
-		reason = "lbsync cannot verify that the load balancer has loaded the file"
-	case result.FileUnknown && !same:
-		reason = "the file has changed"
-	case result.FileUnknown:
-		t.recordApplied() // The same file may come from other entries now.
-	case !result.Running && (same || wasStopped):
-		return t.fail(StepRuntime, errNoAnswer) // It may be starting or stopping; loading the same file again would not help.
-	case !result.Running:
-		reason = errNoAnswer.Error()
-	case result.ReloadReason != "":
-		reason = result.ReloadReason
-	default:
-		t.recordApplied()
-	}
-	if t.running.reloads.reason = reason; reason != "" {
+	case live.Unreachable:
+		return t.fail(StepRuntime, cause)
+	case live.NeedsReload:
 		return t.delayReload(ctx)
+	default:
+		return t.delayWrite(ctx)
 	}
-	t.running.reloads.cancel()
-	if t.file.Has(t.desired.text) {
-		return t.inSync()
-	}
-	return t.delayWrite
 }
 
-// recordApplied records that the balancer runs the desired file.
-func (t *target) recordApplied() {
-	now, isNew := time.Now(), !t.hasApplied()
-	t.schedule.inBurst, t.running.pools = false, t.desired.pools
-	t.schedule.firstChange = time.Time{}
-	if isNew {
+// record passes on what a Sync has found.
+func (t *target) record(o live.Outcome) {
+	t.wanted.inform(t.conf)
+	now := time.Now()
+	var delays []time.Duration
+	if o.Applied {
+		t.schedule.firstChange, delays = time.Time{}, t.wanted.markApplied(now)
+	}
+	if o.New {
 		t.schedule.changed(now)
-		t.running.applied = t.desired.text
-		t.log.Info("change applied", "servers", countServers(t.wanted.pools), "generation", t.desired.generation)
+		t.log.Info("change applied", "servers", pool.CountServers(t.goal.Pools), "generation", t.goal.Generation)
 	}
-	delays := t.wanted.markApplied(now)
-	t.running.view.UpdateRefs(t.wanted.snapshots)
-	if t.running.latest.Servers == nil { // Otherwise the look has shown them.
-		t.view()
+	t.published.setBalancer(t.balancer, o, delays)
+	t.router.wake()
+}
+
+var errStopped = errors.New("the load balancer is not running")
+
+// prepareStart puts the goal in place for the next start of the balancer. There is nothing to reload.
+func (t *target) prepareStart(context.Context) phase {
+	if t.file.Err() != nil || !t.file.Has(t.goal.Text) {
+		return t.check
 	}
-	t.published.setApplied(t.desired.generation, isNew, delays, t.running.view)
-	t.wakeRouter()
+	t.wanted.markApplied(time.Now())
+	t.inFile.confirm(t.balancer.Latest())
+	return t.waitFor(StepRuntime, errStopped)
+}
+
+// delayWrite collects changes that the balancer has already before the file is checked and written.
+func (t *target) delayWrite(context.Context) phase {
+	at := t.schedule.writeAt(t.balancer.FileIsAwaited())
+	switch {
+	case t.file.Has(t.goal.Text):
+		return t.inSync()
+	case t.file.candidate.IsChecked():
+		return t.afterRound // Newer changes wait for the next candidate.
+	case t.afterRound == nil || !time.Now().Before(at):
+		return t.check
+	}
+	t.schedule.writeDue = at
+	return t.afterRound
+}
+
+// delayReload waits until the balancer may reload; other rounds continue meanwhile. While an address is missing, only the file is replaced.
+func (t *target) delayReload(ctx context.Context) phase {
+	now := time.Now()
+	at, err := t.balancer.ReloadAt(now)
+	switch {
+	case err != nil && t.file.Has(t.goal.Text):
+		return t.waitFor(StepReload, err)
+	case err != nil:
+		return t.check
+	case t.afterRound == nil:
+		timing.Sleep(ctx, at.Sub(now))
+		return t.check
+	case !now.Before(at) && !t.inFile.isAwaited():
+		at = t.balancer.BatchUntil(ctx, now, t.schedule.BatchUntil(t.schedule.firstChange, t.schedule.lastChange))
+	}
+	if !now.Before(at) {
+		return t.check
+	}
+	t.schedule.wakeAt = at
+	return t.afterRound
+}
+
+// check writes the candidate and has the balancer check it. If the running balancer has the change already, the check
+// runs in the background, so that the next change does not wait for it.
+func (t *target) check(ctx context.Context) phase {
+	t.file.candidate.Drop()
+	t.wanted.refused.DropTrial()
+	t.schedule.checkedAt, t.schedule.writeDue = time.Now(), time.Time{}
+	state, _ := t.balancer.State()
+	if err := t.file.stage(t.goal, state == live.NeedsReload && t.balancer.CannotBind() == nil); err != nil {
+		return t.fail(StepWrite, err)
+	}
+	if state == live.NeedsReload || state == live.Stopped || t.afterRound == nil {
+		return t.checked(ctx, t.file.candidate.Check(ctx))
+	}
+	t.file.candidate.CheckLater(ctx)
+	return t.afterRound
+}
+
+// checked continues after the check of a candidate. If the balancer refuses it because of single entries, the others continue.
+func (t *target) checked(ctx context.Context, err error) phase {
+	if err == nil {
+		t.log.Debug("candidate accepted")
+		return t.replace
+	}
+	t.file.candidate.Remove()
+	isFound := ctx.Err() == nil && t.wanted.refused.Find(ctx, err, t.wanted.snapshots, t.wanted.pools)
+	switch {
+	case ctx.Err() != nil:
+		return nil
+	case isFound:
+		return t.build // Without them.
+	}
+	return t.fail(StepCheck, err)
+}
+
+// replace puts the candidate in place. From here to the end of the round, the end of ctx is ignored: stopped halfway,
+// the balancer would run another file than the one in place. The commands have their own time limits.
+func (t *target) replace(ctx context.Context) phase {
+	if err := t.file.Put(&t.file.candidate); err != nil {
+		return t.fail(StepWrite, err)
+	}
+	t.balancer.FileReplaced()
+	if err := t.conf.Driver.CheckInstalled(context.WithoutCancel(ctx)); err != nil {
+		return t.fail(StepCheck, errors.Join(err, t.file.Undo()))
+	}
+	switch state, _ := t.balancer.State(); {
+	case t.file.stagedFor != t.goal.Generation: // Changes have come since.
+		t.file.Accept()
+		return t.delayWrite
+	case state == live.Stopped || state == live.Unreachable:
+		t.saveState()
+		return t.syncServers // It may have started before the file was replaced.
+	case state != live.NeedsReload:
+		t.saveState()
+		return t.inSync()
+	case t.balancer.CannotBind() != nil:
+		return t.waitFor(StepReload, t.balancer.CannotBind())
+	}
+	return t.reload
+}
+
+// writeLast installs the goal when lbsync ends, so that a restart of the balancer finds the servers that it has now.
+func (t *target) writeLast(ctx context.Context) phase {
+	if t.file.Err() != nil || t.schedule.failures > 0 {
+		return nil
+	}
+	if err := t.file.stage(t.goal, false); err != nil {
+		return t.fail(StepWrite, err)
+	}
+	if err := t.file.candidate.Check(ctx); err != nil {
+		t.file.candidate.Remove()
+		return t.fail(StepCheck, err)
+	}
+	return t.replace
+}
+
+// reload has the balancer load the file. If that fails, it gets the last good file again.
+func (t *target) reload(ctx context.Context) phase {
+	r := t.balancer.Reload(ctx)
+	t.schedule.changedAt = time.Now()
+	t.published.setReload(r)
+	if r.Err == nil {
+		return t.confirm
+	}
+	step := StepReload
+	if r.Accepted {
+		step = StepVerify
+	}
+	return t.fail(step, errors.Join(r.Err, t.balancer.RollBack(ctx, r, t.file.Restore)))
+}
+
+// confirm compares the balancer with the file after a reload, and replaces a file that was made for that reload only. If the servers still
+// differ, the file is kept, and the round is retried.
+func (t *target) confirm(ctx context.Context) phase {
+	outcome, err := t.balancer.Confirm(ctx)
+	t.record(outcome)
+	if _, err := t.file.install(context.WithoutCancel(ctx), t.goal.Text); err != nil {
+		return t.fail(StepWrite, err)
+	}
+	t.saveState()
+	if err != nil {
+		return t.fail(StepVerify, err)
+	}
+	return t.inSync()
+}
+
+// saveState saves the file and the pools, for restarts and failed reloads.
+func (t *target) saveState() {
+	if err := t.file.Save(t.wanted.save()); err != nil {
+		t.log.Warn("failed to save last good state", "error", err)
+	}
 }
 
 // inSync records a successful round.
@@ -329,13 +484,13 @@ func (t *target) inSync() phase {
 	if t.schedule.failures > 0 {
 		t.log.Info("in sync again", "failures", t.schedule.failures)
 	}
-	t.file.Remember(t.desired.text, t.desired.pools)
-	t.confirmRoutes()
+	t.file.Remember(t.goal.Text, t.goal.Pools)
+	t.inFile.confirm(t.balancer.Latest())
 	t.end("", nil)
 	return t.afterRound
 }
 
-// fail records a failure; the round is tried again after a pause.
+// fail records a failure; the round is retried after a pause.
 func (t *target) fail(step Step, err error) phase {
 	failures := t.schedule.failures + 1
 	t.end(step, err)
@@ -344,7 +499,7 @@ func (t *target) fail(step Step, err error) phase {
 	return t.afterRound
 }
 
-// waitFor ends a round that cannot go on before something has changed outside of lbsync. It logs the reason once.
+// waitFor ends a round that cannot continue before something has changed outside of lbsync. It logs the reason once.
 func (t *target) waitFor(step Step, err error) phase {
 	if t.published.status.Error != err.Error() { // Only this goroutine changes it.
 		t.log.Error("failed to apply change", "step", string(step), "error", err)
@@ -359,13 +514,9 @@ func (t *target) end(step Step, err error) {
 	if err != nil {
 		t.lastErr = fmt.Errorf("%s: %s: %w", t.conf.Config, step, err)
 	}
-	t.published.setRound(step, err, t.desired.generation, t.generationOf(t.file.Text()), t.generationOf(t.running.applied))
-}
-
-// generationOf names a file, which mostly is the desired one.
-func (t *target) generationOf(file []byte) string {
-	if bytes.Equal(file, t.desired.text) {
-		return t.desired.generation
+	written := t.goal.Generation
+	if !t.file.Has(t.goal.Text) {
+		written = generation(t.file.Text())
 	}
-	return generation(file)
+	t.published.setRound(step, err, t.goal.Generation, written, t.balancer.Generation())
 }

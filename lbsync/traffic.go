@@ -51,7 +51,7 @@ func (t *targetTraffic) services() map[string]traffic.Service {
 
 // countTraffic reads a balancer's counters and publishes what they say, until ctx ends.
 func (s *Syncer) countTraffic(ctx context.Context, t *target) {
-	counter, counts := t.conf.Driver.(TrafficCounter)
+	counter, counts := optional[TrafficCounter](t.conf)
 	for counts && ctx.Err() == nil {
 		began := time.Now()
 		reading, err := counter.ReadTraffic(ctx)

@@ -17,12 +17,12 @@ type wanted struct {
 	services []*follow.Service
 	zone     string
 	refused  *refused.List
+	since    time.Time // when the target was made
 
 	started      bool // whether to go on without services that the registry has not answered for
 	firstKnownAt time.Time
 	snapshots    []follow.Snapshot
 	pools        []pool.Pool
-	routes       *routePlan     // if they are rendered into the file
 	delayed      map[place]bool // new servers that wait for their turn
 	applied      []uint64       // of each service, the changes that the balancer has
 }
@@ -67,13 +67,33 @@ func (w *wanted) poolsOf(snapshots []follow.Snapshot) []pool.Pool {
 	return w.refused.Without(snapshots, pools)
 }
 
-// standings returns those of the services.
-func (w *wanted) standings() map[string]guard.Standing {
-	all := make(map[string]guard.Standing, len(w.snapshots))
-	for _, snap := range w.snapshots {
-		all[snap.Pool.Name] = snap.Standing
+// inform tells the services what the balancer's configuration has for them, and which hosts fail its checks.
+func (w *wanted) inform(conf Target) {
+	var backends map[string]guard.Backend
+	var failing map[string]guard.Failing
+	if conf.Backends != nil {
+		backends = conf.Backends()
 	}
-	return all
+	if conf.Failing != nil {
+		failing = conf.Failing()
+	}
+	for _, s := range w.services {
+		s.SetBalancer(conf.Config, backends[s.Name], failing[s.Name])
+	}
+}
+
+// succeed takes over which changes the balancer has.
+func (w *wanted) succeed(previous *wanted) {
+	applied := make(map[string]uint64, len(previous.services))
+	for i, s := range previous.services {
+		applied[s.Name] = previous.applied[i]
+	}
+	for i, s := range w.services {
+		var known bool
+		if w.applied[i], known = applied[s.Name]; !known {
+			w.applied[i] = s.Snapshot().LastChange
+		}
+	}
 }
 
 func anyServer(pools []pool.Pool) bool {
@@ -82,14 +102,6 @@ func anyServer(pools []pool.Pool) bool {
 
 func mayBeEmpty(snapshots []follow.Snapshot) bool {
 	return slices.ContainsFunc(snapshots, func(s follow.Snapshot) bool { return s.MayBeEmpty })
-}
-
-func countServers(pools []pool.Pool) int {
-	n := 0
-	for _, p := range pools {
-		n += len(p.Servers)
-	}
-	return n
 }
 
 // maxNewServers is how many new servers of a service a running balancer gets in one round. HAProxy takes up to a second for so many

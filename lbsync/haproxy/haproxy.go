@@ -136,7 +136,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 	}
 	d.readOwnBackends()
 	target := lbsync.Target{
-		Config: conf.Config, Services: conf.Services, Driver: d, Zone: conf.Zone, Pace: timing.NewPace(conf.Pace, timing.Pace{}),
+		Config: conf.Config, Services: conf.Services, Driver: d, Base: d, Zone: conf.Zone, Pace: timing.NewPace(conf.Pace, timing.Pace{}),
 		NeededAtStart: len(d.loading().others()) > 0,
 		Signature:     ownFile,
 		Backends:      d.backends,

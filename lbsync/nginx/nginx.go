@@ -97,7 +97,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 	}
 	pace := timing.Pace{MinGap: minGap, PerMinute: perMinute, Batch: !d.marker.Stream} // A reload closes no connection of a stream.
 	target := lbsync.Target{
-		Config: conf.Config, Services: conf.Services, Driver: d, Zone: conf.Zone, Pace: timing.NewPace(conf.Pace, pace),
+		Config: conf.Config, Services: conf.Services, Driver: d, Base: d, Zone: conf.Zone, Pace: timing.NewPace(conf.Pace, pace),
 		NeededAtStart: true,
 		Signature:     ownFile,
 		Backends:      d.backends,

@@ -156,6 +156,14 @@ func (p Pool) Equal(o Pool) bool {
 	return p.Name == o.Name && slices.Equal(p.Servers, o.Servers)
 }
 
+// CountServers returns how many servers the pools have together.
+func CountServers(pools []Pool) (n int) {
+	for _, p := range pools {
+		n += len(p.Servers)
+	}
+	return n
+}
+
 // Has tells whether a server has the address. The servers must be sorted by address.
 func (p Pool) Has(addr netip.AddrPort) bool {
 	i := sort.Search(len(p.Servers), func(i int) bool { return p.Servers[i].Addr.Compare(addr) >= 0 }) // It copies no server.

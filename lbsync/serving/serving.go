@@ -85,9 +85,10 @@ func (v *View) Confirm(snapshots []follow.Snapshot) {
 }
 
 // AwaitsCheck reports whether a host gets requests although it has not passed its latest check.
-func (v *View) AwaitsCheck() bool {
-	return slices.ContainsFunc(v.Hosts, func(s Host) bool { return s.works() && (s.CheckFailed || s.Unchecked) })
-}
+func (v *View) AwaitsCheck() bool { return slices.ContainsFunc(v.Hosts, Host.AwaitsCheck) }
+
+// AwaitsCheck reports whether the host gets requests although it has not passed its latest check.
+func (s Host) AwaitsCheck() bool { return (s.CheckFailed || s.Unchecked) && s.works() }
 
 // ConfirmUnchanged is [View.Confirm] for those services whose pools are the same as in the file that the balancer runs.
 func (v *View) ConfirmUnchanged(snapshots []follow.Snapshot, wanted, running []pool.Pool) {

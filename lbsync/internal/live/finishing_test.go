@@ -1,4 +1,4 @@
-package lbsync
+package live
 
 import (
 	"net/netip"

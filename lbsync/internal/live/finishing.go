@@ -1,4 +1,4 @@
-package lbsync
+package live
 
 import (
 	"context"
@@ -12,12 +12,6 @@ import (
 )
 
 // Hosts that are out of service and still have connections: how often to poll the balancer for them, and when to cut the connections.
-
-// A Cutter is a [Driver] that can end the connections to a host.
-type Cutter interface {
-	// Cut ends those that the latest Sync has seen at an address that is out of service, and no others. It returns how many these were.
-	Cut(ctx context.Context, addr netip.AddrPort) (int, error)
-}
 
 const (
 	// eagerTime is how long polls for a finishing host may take a third of the time. A WebSocket can stay for days: later they take a
@@ -94,25 +88,15 @@ func (f *finishing) pause(now time.Time, d timing.Delays) time.Duration {
 	return min(d.Drift, max(d.LeavingCheck, pause))
 }
 
-// finish follows the finishing hosts after a poll, and cuts the connections of those whose time is over.
-func (t *target) finish(ctx context.Context) {
-	f, v, now := &t.running.finishing, &t.running.view, time.Now()
-	if v.Stale {
-		return
-	}
-	f.update(now, v.Hosts, t.markOf)
-	cutter, can := t.conf.Driver.(Cutter)
-	isCurrent := t.running.latest.Servers != nil || t.hasApplied() || t.running.latest.OldTraffic != nil && t.runsFileInPlace()
-	if !can || !isCurrent {
-		return
-	}
-	for _, addr := range f.due(now, v.Hosts) {
-		n, err := cutter.Cut(ctx, addr)
+// cut closes the connections of the hosts whose time is over.
+func (f *finishing) cut(ctx context.Context, o Options, hosts []serving.Host) {
+	for _, addr := range f.due(time.Now(), hosts) {
+		n, err := o.Driver.Cut(ctx, addr)
 		if n > 0 {
-			t.log.Info("connections closed", "host", addr.String(), "connections", n)
+			o.Log.Info("connections closed", "host", addr.String(), "connections", n)
 		}
 		if err != nil && f.warn(addr) {
-			t.log.Warn("failed to close connections", "host", addr.String(), "error", err)
+			o.Log.Warn("failed to close connections", "host", addr.String(), "error", err)
 		}
 	}
 }
@@ -126,15 +110,4 @@ func (f *finishing) warn(addr netip.AddrPort) (isFirst bool) {
 		}
 	}
 	return isFirst
-}
-
-// markOf returns the mark that drains a host; the zero value for none.
-func (t *target) markOf(h serving.Host) (m drain.Mark) {
-	if i := slices.Index(t.conf.Services, h.Service); i >= 0 {
-		refs := t.running.view.Refs[i]
-		if at, known := refs.Search(h.Addr); known {
-			m, _ = t.wanted.services[i].MarkOf(refs[at])
-		}
-	}
-	return m
 }

@@ -1,4 +1,4 @@
-package lbsync
+package live
 
 import (
 	"context"
@@ -11,7 +11,6 @@ import (
 
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/pool"
-	"rollcall/lbsync/timing"
 )
 
 // Each reload of nginx closes the idle connections of its clients, and a request that is on its way then is lost. So in churn, a reload waits
@@ -24,49 +23,22 @@ const (
 	probeInterval = 250 * time.Millisecond
 )
 
-// batchUntil returns when to decide again on a reload that waits for more changes, or zero if it does not wait.
-func (t *target) batchUntil(ctx context.Context, now time.Time) time.Time {
-	r := &t.running
-	if t.afterRound == nil || r.applied == nil || !r.reloads.pace.InChurn(now, r.reloads.ends) || len(r.pools) != len(t.wanted.pools) {
-		return time.Time{}
-	}
-	until := t.schedule.BatchUntil(t.schedule.firstChange, t.schedule.lastChange)
-	backlogs, canWait := t.backlogs()
-	if !canWait || t.routesAreAwaited() || !now.Before(until) {
-		return time.Time{}
-	}
-	if now.Sub(r.reloads.probedAt) >= probeInterval {
-		if !allWork(ctx, backlogs) {
-			return time.Time{}
-		}
-		r.reloads.probedAt = now
-	}
-	return timing.Earlier(until, r.reloads.probedAt.Add(probeInterval))
-}
-
 // backlogs returns the pending changes, if there are several and all of them can wait. A single one may be the step of a rolling deploy,
 // whose next step comes only after the reload.
-func (t *target) backlogs() (all []backlog, canWait bool) {
+func backlogs(applied, goal Goal, services []*follow.Service, h *hosts) (all []backlog, canWait bool) {
 	changes := 0
-	for i, wanted := range t.wanted.pools {
-		if wanted.Equal(t.running.pools[i]) {
+	for i, wanted := range goal.Pools {
+		if wanted.Equal(applied.Pools[i]) {
 			continue
 		}
-		b := newBacklog(t.running.pools[i], wanted, t.wanted.snapshots[i].Removed)
-		if b.urgent || t.isAwaited(i) {
+		b := newBacklog(applied.Pools[i], wanted, goal.Snapshots[i].Removed)
+		if b.urgent || h.isAsked(i, goal.Snapshots[i]) {
 			return nil, false
 		}
-		b.service, changes = t.wanted.services[i], changes+b.changes
+		b.service, changes = services[i], changes+b.changes
 		all = append(all, b)
 	}
 	return all, changes > 1
-}
-
-// isAwaited reports whether a service has a new drain mark or question: somebody waits for the balancer.
-func (t *target) isAwaited(service int) bool {
-	confirmed := t.running.view.Confirmed
-	return service >= len(confirmed) ||
-		slices.ContainsFunc(t.wanted.snapshots[service].Confirms, func(id string) bool { return !slices.Contains(confirmed[service], id) })
 }
 
 // A backlog is how the wanted pool of a service differs from the running one.

@@ -1,0 +1,103 @@
+package lbsync
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+
+	"rollcall/lbsync/configfile"
+	"rollcall/lbsync/internal/live"
+	"rollcall/lbsync/pool"
+)
+
+// A targetFile is the file of a target, with the candidate that may replace it.
+type targetFile struct {
+	*configfile.File
+	conf      *Target
+	candidate configfile.Candidate
+	stagedFor string // the generation of the goal for which the candidate was made
+}
+
+func openTargetFile(conf *Target, o Options, log *slog.Logger) *targetFile {
+	f := &targetFile{conf: conf}
+	f.File = configfile.Open(configfile.Options{
+		Path: conf.Config, StateDir: o.StateDir, Adopt: o.Adopt, Signature: conf.Signature,
+		Check: conf.Driver.CheckCandidate, Render: f.renderSaved, Log: log,
+	})
+	return f
+}
+
+// renderSaved renders the pools of an earlier run.
+func (f *targetFile) renderSaved(saved map[string]configfile.SavedPool) []byte {
+	var pools []pool.Pool
+	for _, name := range f.conf.Services {
+		p := pool.Pool{Name: name}
+		for _, host := range saved[name].Hosts {
+			p.Servers = append(p.Servers, host.Server)
+		}
+		pools = append(pools, p.InZone(f.conf.Zone))
+	}
+	text, err := f.conf.Driver.Render(pools)
+	if err != nil {
+		return nil
+	}
+	return text
+}
+
+// checkOwner returns an error that says what to do if the file may not be replaced.
+func (f *targetFile) checkOwner() error {
+	err := f.CheckOwner()
+	if errors.Is(err, ErrForeign) {
+		return fmt.Errorf("%s: %w, and leaves it and the load balancer unchanged. To keep it, set a different file in lbsync.yaml and %s. "+
+			"To replace it, run \"registry lbsync\" with --adopt, which keeps a backup copy", f.conf.Config, err, f.conf.IncludeHint)
+	}
+	return err
+}
+
+// stage writes the candidate for a goal. If the balancer loads it as soon as it is in place, its text is that of [Target].ForReload.
+func (f *targetFile) stage(goal live.Goal, reloadFollows bool) (err error) {
+	if err := f.Err(); err != nil {
+		return err
+	}
+	text := goal.Text
+	if f.conf.ForReload != nil && reloadFollows {
+		text = f.conf.ForReload(text)
+	}
+	f.stagedFor = goal.Generation
+	if f.candidate, err = f.Stage(text); err == nil {
+		f.Remember(text, goal.Pools)
+	}
+	return err
+}
+
+// install checks a text and puts it in place. It returns the step that has failed.
+func (f *targetFile) install(ctx context.Context, text []byte) (Step, error) {
+	if f.Has(text) {
+		return "", nil
+	}
+	c, err := f.Stage(text)
+	if err != nil {
+		return StepWrite, err
+	}
+	if err := c.Check(ctx); err != nil {
+		c.Remove()
+		return StepCheck, err
+	}
+	return StepWrite, f.Put(&c)
+}
+
+// onDisk returns what the balancer may load.
+func (f *targetFile) onDisk() (disk live.Disk) {
+	version := func(text []byte) live.File {
+		pools, known := f.PoolsOf(text)
+		return live.File{Text: text, Pools: pools, Known: known}
+	}
+	if f.Err() == nil {
+		disk.Installed = version(f.Text())
+	}
+	if f.candidate.IsChecked() {
+		disk.Next = new(version(f.candidate.Text))
+	}
+	return disk
+}
