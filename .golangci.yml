@@ -97,9 +97,9 @@ linters:
             - {pkg: rollcall/metrics, desc: imports go downwards}
             - {pkg: rollcall/registry$, desc: lbsync sees the registry through its client}
             - {pkg: rollcall/registry/httpapi, desc: lbsync sees the registry through its client}
-        # Inside lbsync: setup -> balancers -> haproxy, nginx, feed -> lbsync -> follow, configfile -> config -> guard -> pool.
+        # Inside lbsync: setup -> balancers -> haproxy, nginx, feed -> lbsync -> live -> follow, configfile -> config -> guard -> pool.
         lbsync-parts:
-          files: ["${config-path}/lbsync/{pool,guard,config,configfile,follow,lint,refused,reports,serving,timing}/*.go", "!$test"]
+          files: ["${config-path}/lbsync/{pool,guard,config,configfile,follow,internal/live,lint,refused,reports,serving,timing}/*.go", "!$test"]
           deny:
             - {pkg: rollcall/lbsync$, desc: imports go downwards}
             - {pkg: rollcall/lbsync/balancers, desc: imports go downwards}

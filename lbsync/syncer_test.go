@@ -259,7 +259,7 @@ func TestSlowCheckHoldsNoCommandsBack(t *testing.T) {
 	}
 }
 
-// lbsync stops without waiting for a check, and deletes the candidate.
+// lbsync leaves no candidate behind when it stops during a check.
 func TestStopDuringACheck(t *testing.T) {
 	r := newRig(t, "a")
 	r.dynamic, r.slow = true, make(chan struct{})

@@ -445,7 +445,7 @@ func (t *target) writeLast(ctx context.Context) phase {
 // reload has the balancer load the file. If that fails, it gets the last good file again.
 func (t *target) reload(ctx context.Context) phase {
 	r := t.balancer.Reload(ctx)
-	t.schedule.changedAt = time.Now()
+	t.schedule.changed(time.Now())
 	t.published.setReload(r)
 	if r.Err == nil {
 		return t.confirm

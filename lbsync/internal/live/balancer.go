@@ -98,7 +98,7 @@ type Outcome struct {
 // Sync brings the load balancer to a goal as far as that needs no reload, and finds its state. An unreachable or unverified one needs a reload
 // if that may bring it the goal.
 func (b *Balancer) Sync(ctx context.Context, goal Goal) Outcome {
-	wasStopped := b.state == Stopped
+	wasStopped := b.latest.State == Stopped
 	b.observe(ctx, goal)
 	b.state, b.cause = b.judge(wasStopped)
 	return b.conclude(ctx)
