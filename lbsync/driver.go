@@ -162,6 +162,9 @@ type Target struct {
 	// ForReload returns the file to load in place of a rendered one, so that servers get no traffic before their checks. The Sync after the
 	// reload makes up the difference. It may be nil.
 	ForReload func(file []byte) []byte
+	// SetServices gives the driver other services between two rounds: the names of those to render, and the options of all. After an error
+	// it keeps the previous ones. If it is nil or returns [ErrNeedsSuccessor], only a new Target can have them.
+	SetServices func(names []string, options map[string]config.Service) error
 	// RouteMap takes the routes of a balancer that changes them without a reload. SetRoutes takes those of any other for the next call of
 	// Render, which writes [route.Table.AppendComments], too. Both are nil without routes.
 	RouteMap  RouteMap

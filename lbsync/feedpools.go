@@ -18,7 +18,7 @@ const saveGap = time.Second
 // A poolSaver keeps the pools that only the feeds serve over a restart, as a target keeps its own.
 type poolSaver struct {
 	file     configfile.PoolsFile
-	services []*follow.Service
+	services atomic.Pointer[[]*follow.Service]
 	log      *slog.Logger
 	changed  chan struct{} // one slot: some pool has changed
 	loaded   atomic.Pointer[map[string]configfile.SavedPool]
@@ -26,12 +26,19 @@ type poolSaver struct {
 }
 
 func newPoolSaver(file configfile.PoolsFile, services []*follow.Service, log *slog.Logger) *poolSaver {
-	p := &poolSaver{file: file, services: services, log: log, changed: make(chan struct{}, 1)}
+	p := &poolSaver{file: file, log: log, changed: make(chan struct{}, 1)}
 	p.loaded.Store(new(map[string]configfile.SavedPool))
+	p.setServices(services)
+	return p
+}
+
+// setServices may be called at any time.
+func (p *poolSaver) setServices(services []*follow.Service) {
 	for _, s := range services {
 		s.Watch(p.changed)
 	}
-	return p
+	p.services.Store(&services)
+	follow.Wake(p.changed)
 }
 
 // load gives the services the pools of an earlier run.
@@ -40,7 +47,7 @@ func (p *poolSaver) load() {
 	if err != nil {
 		p.log.Warn("failed to load saved pools", "error", err)
 	}
-	for _, s := range p.services {
+	for _, s := range *p.services.Load() {
 		s.UseSaved(saved)
 	}
 	p.loaded.Store(&saved)
@@ -75,8 +82,11 @@ func (p *poolSaver) run(ctx context.Context) {
 
 // save writes the pools. One that is not known yet stays as it was loaded.
 func (p *poolSaver) save() {
+	if len(*p.services.Load()) == 0 { // A wildcard may bring some.
+		return
+	}
 	pools := map[string]configfile.SavedPool{}
-	for _, s := range p.services {
+	for _, s := range *p.services.Load() {
 		if snap := s.Snapshot(); snap.Known {
 			snap.Save(pools)
 		} else if saved, found := (*p.loaded.Load())[s.Name]; found {

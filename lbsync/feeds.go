@@ -33,7 +33,7 @@ func (s *Syncer) newFeeds(cfg *config.Config, o Options) (f feeds) {
 		return f
 	}
 	log, dir := o.Logger.With("balancer", route.KindFeed), filepath.Join(o.StateDir, "feeds")
-	if services := s.servicesWithoutTarget(); o.StateDir != "" && len(services) > 0 {
+	if services := s.servicesWithoutTarget(); o.StateDir != "" && len(services)+len(o.Discovery.Prefixes) > 0 {
 		f.saver = newPoolSaver(configfile.PoolsFile(filepath.Join(dir, "pools.json")), services, log)
 	}
 	if s.follower.Routes == nil {
@@ -49,20 +49,30 @@ func (s *Syncer) newFeeds(cfg *config.Config, o Options) (f feeds) {
 	if !f.reports {
 		log = slog.New(slog.DiscardHandler) // Each line about a route would come twice.
 	}
-	f.router = newRouter(route.Report{Name: s.name, Kind: route.KindFeed, Limits: cfg.Routes}, s.follower.Routes, s.follower.Services, o.Timing, log)
+	f.router = newRouter(route.Report{Name: s.name, Kind: route.KindFeed, Limits: cfg.Routes}, s.follower.Routes, o.Timing, log)
+	f.router.setServices(s.follower.All(), nil)
 	f.router.outlet, f.router.probes = f.outlet, true
 	f.router.observe = func() (map[string]int, bool) { return nil, false }
 	return f
 }
 
 func (s *Syncer) servicesWithoutTarget() []*follow.Service {
-	taken := map[*follow.Service]bool{}
+	taken := map[string]bool{}
 	for _, t := range s.targets {
-		for _, svc := range t.wanted.services {
-			taken[svc] = true
+		_, status := t.published.snapshotView()
+		for _, name := range status.Services {
+			taken[name] = true
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(s.follower.Services), func(svc *follow.Service) bool { return taken[svc] })
+	return slices.DeleteFunc(slices.Clone(s.follower.All()), func(svc *follow.Service) bool { return taken[svc.Name] })
+}
+
+// setServices may be called while the feeds run.
+func (f feeds) setServices(all, withoutTarget []*follow.Service) {
+	f.router.setServices(all, nil)
+	if f.saver != nil {
+		f.saver.setServices(withoutTarget)
+	}
 }
 
 // start takes over what an earlier run has saved. Call it before the follower runs.

@@ -19,7 +19,9 @@ type published struct {
 	stats  TargetStats
 	status TargetStatus
 	view   serving.View
-	delays Histogram
+	// services are those of status.Services and of the view, in their order.
+	services []*follow.Service
+	delays   Histogram
 }
 
 // setBalancer publishes what a Sync has done and seen. Delays are the times that its changes took.
@@ -48,6 +50,13 @@ func (p *published) setView(view serving.View) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.view = view
+}
+
+// setServices publishes other services, with a view that is arranged for them.
+func (p *published) setServices(services []*follow.Service, view serving.View) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.services, p.status.Services, p.view = services, namesOf(services), view
 }
 
 func (p *published) setRefused(entries []refused.Entry) {
@@ -144,4 +153,10 @@ func (p *published) snapshotView() (serving.View, TargetStatus) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.view, p.status
+}
+
+func (p *published) snapshotServices() (serving.View, TargetStatus, []*follow.Service) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.view, p.status, p.services
 }

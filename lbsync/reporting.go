@@ -35,7 +35,7 @@ func (s *Syncer) newReporting(cfg *config.Config, o Options) reporting {
 		return all
 	}
 	sources := map[string]follow.Source{"": s.follower.Source}
-	for _, svc := range s.follower.Services {
+	for _, svc := range s.follower.All() {
 		if site, _, source := svc.RemoteSite(); site != "" {
 			sources[site] = source
 		}
@@ -130,12 +130,11 @@ func (r *reporting) failure() string {
 // reports returns one report for each service of each balancer that was seen, for the registry of a site.
 func (s *Syncer) reports(site string) (all []reports.Report) {
 	for _, t := range s.targets {
-		for i, r := range t.reports(s.name) {
-			switch remote, prefix, _ := t.wanted.services[i].RemoteSite(); site {
-			case "":
+		for _, r := range t.reports(s.name) {
+			if site == "" {
 				r.Confirmed = idsOf(r.Confirmed, false)
 				all = append(all, r)
-			case remote:
+			} else if prefix, isThere := s.prefixAt(site, r.Service); isThere {
 				all = append(all, forSecondSite(r, prefix))
 			}
 		}
@@ -144,15 +143,15 @@ func (s *Syncer) reports(site string) (all []reports.Report) {
 }
 
 func (t *target) reports(name string) []reports.Report {
-	view, status := t.published.snapshotView()
+	view, status, services := t.published.snapshotServices()
 	if view.Stale {
 		view.Hosts = nil
 	}
 	if view.Hosts == nil && view.IncompleteReason == "" {
 		return nil
 	}
-	out := view.Report(t.conf.Services)
-	for i, svc := range t.wanted.services {
+	out := view.Report(status.Services)
+	for i, svc := range services {
 		r := &out[i]
 		r.Version, r.Complete, r.IncompleteReason = 1, view.IncompleteReason == "", view.IncompleteReason
 		if !r.Complete {

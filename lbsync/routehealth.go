@@ -47,9 +47,10 @@ func (r *router) probeSides(ctx context.Context) {
 				inSplit[side.Service] = inSplit[side.Service] || rule.Target.IsSplit()
 			}
 		}
-		dead := make([]string, len(r.services))
+		services := r.services.Load().all
+		dead := make([]string, len(services))
 		var group sync.WaitGroup
-		for i, s := range r.services {
+		for i, s := range services {
 			if isSide, isRouted := inSplit[s.Name]; !isRouted || !isSide && s.HasLiveHost() {
 				continue
 			}

@@ -24,7 +24,7 @@ import (
 //	registry + services + health -> plan -> outlet -> outcome -> report
 type router struct {
 	routes   *follow.Routes
-	services []*follow.Service // sorted by name
+	services atomic.Pointer[routedServices]
 	outlet   outlet
 	delays   timing.Delays
 	log      *slog.Logger
@@ -34,8 +34,6 @@ type router struct {
 	probes bool
 	// inherited are the services of an earlier run's map that lbsync does not know, perhaps not yet. They serve while the balancer has them.
 	inherited []string
-	// clashes are [Target].Clashes: the balancer's backend with such a name is the operator's.
-	clashes map[string]string
 
 	changed  chan struct{} // one slot: it is time for a round
 	reported chan struct{} // one slot: the report has changed
@@ -48,6 +46,19 @@ type router struct {
 
 	mu     sync.Mutex // guards report
 	report route.Report
+}
+
+// routedServices are those that routes can lead to. Nobody changes them.
+type routedServices struct {
+	all []*follow.Service // sorted by name
+	// clashes are [Target].Clashes: the balancer's backend with such a name is the operator's.
+	clashes map[string]string
+}
+
+// has reports whether lbsync knows a name, as a service or as a clash.
+func (s *routedServices) has(name string) bool {
+	_, found := slices.BinarySearchFunc(s.all, name, func(one *follow.Service, name string) int { return strings.Compare(one.Name, name) })
+	return found || s.clashes[name] != ""
 }
 
 // A routePlan is what a balancer should run. Nobody changes it.
@@ -107,8 +118,9 @@ func (s *Syncer) addRouter(t *target, cfg *config.Config, o Options) {
 		return
 	}
 	report := route.Report{Name: s.name, Kind: t.conf.Driver.Kind(), Config: t.conf.Config, Limits: cfg.Routes}
-	r := newRouter(report, s.follower.Routes, t.wanted.services, o.Timing, t.log)
-	r.observe, r.probes, r.clashes = t.published.working, t.conf.Failing == nil, t.conf.Clashes
+	r := newRouter(report, s.follower.Routes, o.Timing, t.log)
+	r.setServices(t.wanted.services, t.conf.Clashes)
+	r.observe, r.probes = t.published.working, t.conf.Failing == nil
 	if routes := t.conf.RouteMap; routes != nil {
 		file := configfile.Open(configfile.Options{Path: routes.Path(), StateDir: o.StateDir, Adopt: o.Adopt, Signature: ownRoutes, Log: t.log})
 		r.outlet = &mapOutlet{routes: routes, file: file, drift: o.Timing.Drift}
@@ -126,16 +138,25 @@ func (r *router) wake() {
 	}
 }
 
-func newRouter(report route.Report, routes *follow.Routes, services []*follow.Service, delays timing.Delays, log *slog.Logger) *router {
-	services = slices.DeleteFunc(slices.Clone(services), func(s *follow.Service) bool { return !s.IsHTTP() })
-	slices.SortFunc(services, func(a, b *follow.Service) int { return strings.Compare(a.Name, b.Name) })
+func newRouter(report route.Report, routes *follow.Routes, delays timing.Delays, log *slog.Logger) *router {
 	r := &router{
-		routes: routes, services: services, delays: delays, log: log, report: report,
+		routes: routes, delays: delays, log: log, report: report,
 		changed: make(chan struct{}, 1), reported: make(chan struct{}, 1),
 	}
 	routes.Watch(r.changed)
 	r.dead.Store(new([]string))
 	return r
+}
+
+// setServices may be called at any time. The router may be nil.
+func (r *router) setServices(services []*follow.Service, clashes map[string]string) {
+	if r == nil {
+		return
+	}
+	services = slices.DeleteFunc(slices.Clone(services), func(s *follow.Service) bool { return !s.IsHTTP() })
+	slices.SortFunc(services, func(a, b *follow.Service) int { return strings.Compare(a.Name, b.Name) })
+	r.services.Store(&routedServices{services, clashes})
+	r.wake()
 }
 
 // start takes the routes of an earlier run, unless the router has succeeded another one.
@@ -147,21 +168,9 @@ func (r *router) start() (release func(), err error) {
 	r.plan.CompareAndSwap(nil, &routePlan{table: previous})
 	r.logged = cmp.Or(r.logged, r.plan.Load())
 	if _, isMap := r.outlet.(*mapOutlet); isMap {
-		r.inherited = r.unknownServices(r.plan.Load().table)
+		r.inherited = slices.Collect(maps.Keys(r.plan.Load().table.Services()))
 	}
 	return release, nil
-}
-
-// unknownServices returns those that a table sends requests to, and that the router does not have.
-func (r *router) unknownServices(table route.Table) []string {
-	unknown := table.Services()
-	for _, s := range r.services {
-		delete(unknown, s.Name)
-	}
-	for name := range r.clashes {
-		delete(unknown, name)
-	}
-	return slices.Collect(maps.Keys(unknown))
 }
 
 // succeed takes over the routes, and what is reported of them.
@@ -222,8 +231,10 @@ func (r *router) decide(ctx context.Context, working map[string]int, stopped boo
 		loaded = nil
 	}
 	previous, next := r.plan.Load(), &routePlan{from: r.routes.Snapshot(), services: []string{}}
-	for _, s := range r.services {
-		if loaded != nil && !loaded[s.Name] || r.clashes[s.Name] != "" {
+	known := r.services.Load()
+	r.inherited = slices.DeleteFunc(r.inherited, known.has)
+	for _, s := range known.all {
+		if loaded != nil && !loaded[s.Name] || known.clashes[s.Name] != "" {
 			continue
 		}
 		next.services = append(next.services, s.Name)

@@ -134,7 +134,7 @@ func (s *Syncer) Stats() Stats {
 	stats := Stats{Registry: s.follower.RegistryStats(), ReportsFailing: s.reporting.failure() != ""}
 	stats.FeedsLoading = s.feedsAreLoading()
 	retired := map[string]bool{}
-	for _, svc := range s.follower.Services {
+	for _, svc := range s.follower.All() {
 		if retired[svc.Name] = svc.IsRetired(); !retired[svc.Name] {
 			stats.Services = append(stats.Services, svc.Stats())
 		}

@@ -97,7 +97,7 @@ type ServedStatus struct {
 func (s *Syncer) Status() Status {
 	out := Status{Name: s.name, Time: time.Now(), ReportError: s.reporting.failure()}
 	out.FeedsLoading, out.FeedRoutes = s.feedsAreLoading(), s.feeds.router.status()
-	for _, svc := range s.follower.Services {
+	for _, svc := range s.follower.All() {
 		one := svc.Status()
 		if ignored := s.ignoredChecks(svc.Name); ignored != "" {
 			one.Preserving = strings.TrimPrefix(one.Preserving+"; "+ignored, "; ")

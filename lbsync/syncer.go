@@ -245,7 +245,7 @@ func (s *Syncer) Release(service string) (int, error) {
 // registry does not answer, from an earlier run.
 func (s *Syncer) Pools() (pools []pool.Pool, known bool) {
 	known = true
-	for _, svc := range s.follower.Services {
+	for _, svc := range s.follower.All() {
 		snap := svc.Snapshot()
 		pools = append(pools, snap.PoolIn(""))
 		known = known && (snap.Known || s.feeds.saver.wasEmpty(svc.Name))

@@ -35,13 +35,14 @@ type phase func(context.Context) phase
 // A target keeps one file up to date. It moves changes between three parts: wanted has the pools, file what is on the disk, and balancer
 // what runs.
 type target struct {
-	conf        Target
-	log         *slog.Logger
-	poolChanged chan struct{} // one slot: some pool has changed
-	published   published
-	traffic     *targetTraffic
-	router      *router     // nil without routes
-	inFile      *fileOutlet // its outlet, if the routes are in the target's file
+	conf           Target // Its Services are those of the start, see [Syncer.SetServices].
+	log            *slog.Logger
+	poolChanged    chan struct{}       // one slot: some pool has changed
+	serviceChanges chan *serviceChange // one slot
+	published      published
+	traffic        *targetTraffic
+	router         *router     // nil without routes
+	inFile         *fileOutlet // its outlet, if the routes are in the target's file
 
 	// Only the goroutine that runs the phases uses what follows.
 	wanted     wanted
@@ -58,8 +59,9 @@ func newTarget(conf Target, services []*follow.Service, o Options) *target {
 	kind := conf.Driver.Kind()
 	t := &target{
 		conf: conf, log: o.Logger.With("balancer", kind, "config", conf.Config), poolChanged: make(chan struct{}, 1),
+		serviceChanges: make(chan *serviceChange, 1),
 		published: published{
-			changed: o.servedChanged, stats: newTargetStats(conf.Config, kind), delays: newHistogram(changeBuckets),
+			changed: o.servedChanged, stats: newTargetStats(conf.Config, kind), delays: newHistogram(changeBuckets), services: services,
 			status: TargetStatus{Config: conf.Config, Kind: kind, Services: conf.Services, Since: time.Now()},
 		},
 		wanted:   wanted{services: services, zone: conf.Zone, applied: make([]uint64, len(services)), since: time.Now()},
@@ -80,7 +82,7 @@ func newTarget(conf Target, services []*follow.Service, o Options) *target {
 
 // succeed takes over what is known of the balancer.
 func (t *target) succeed(previous *target) {
-	if slices.Equal(t.conf.Services, previous.conf.Services) {
+	if slices.Equal(t.conf.Services, namesOf(previous.wanted.services)) {
 		t.file.Succeed(previous.file.File)
 	}
 	t.traffic, t.schedule.changedAt = previous.traffic, previous.schedule.changedAt
@@ -147,6 +149,9 @@ func (t *target) wait(ctx context.Context) phase {
 		select {
 		case <-t.poolChanged:
 			return t.debounce
+		case c := <-t.serviceChanges:
+			c.done <- t.changeServices(ctx, c)
+			return t.build
 		case err := <-t.file.candidate.Result:
 			t.file.candidate.Result = nil
 			return t.checked(ctx, err)

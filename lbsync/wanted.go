@@ -96,6 +96,17 @@ func (w *wanted) succeed(previous *wanted) {
 	}
 }
 
+// setServices changes the services, and forgets all that was arranged for the previous ones.
+func (w *wanted) setServices(services []*follow.Service) {
+	previous := *w
+	*w = wanted{
+		services: services, zone: w.zone, refused: w.refused, since: w.since, started: w.started, firstKnownAt: w.firstKnownAt,
+		applied: make([]uint64, len(services)),
+	}
+	w.succeed(&previous)
+	w.refused.SetServices(services)
+}
+
 func anyServer(pools []pool.Pool) bool {
 	return slices.ContainsFunc(pools, func(p pool.Pool) bool { return len(p.Servers) > 0 })
 }

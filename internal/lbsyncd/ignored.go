@@ -43,22 +43,36 @@ type ignoredDirectory struct {
 
 // use sets the configuration, which is expanded, and its targets. It forgets what was found, since the next listings may judge it otherwise.
 func (g *ignored) use(cfg *config.Config, targets []lbsync.Target) {
+	clashes := map[string]string{}
+	for _, t := range targets {
+		maps.Copy(clashes, t.Clashes)
+	}
+	g.update(cfg, clashes)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.services, g.covered, g.found = cfg.Services, map[string]bool{}, map[string]ignoredDirectory{}
+	g.found = map[string]ignoredDirectory{}
+}
+
+// update sets the services, and the clashes by their names. It returns the directories whose clashes are new.
+func (g *ignored) update(cfg *config.Config, clashes map[string]string) (dirs []string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.services, g.covered = cfg.Services, map[string]bool{}
 	for _, s := range cfg.Services {
 		for dir := path.Clean(s.Prefix); len(dir) > 1; dir = path.Dir(dir) {
 			g.covered[dir] = true
 		}
 	}
+	previous := g.clashes
 	g.clashes = map[string]string{}
-	for _, t := range targets {
-		for name, section := range t.Clashes {
-			if s := cfg.Services[name]; s.Pattern != "" {
-				g.clashes[s.Prefix] = section
+	for name, section := range clashes {
+		if s := cfg.Services[name]; s.Pattern != "" {
+			if g.clashes[s.Prefix] = section; previous[s.Prefix] == "" {
+				dirs = append(dirs, s.Prefix)
 			}
 		}
 	}
+	return dirs
 }
 
 // see records and logs which entries are ignored. A whole listing replaces what is known of the prefix. Only then
@@ -119,8 +133,13 @@ func (g *ignored) logLocked(dir, reason string) {
 }
 
 // removed forgets the directories that a removal may have emptied, and returns the entries that they still have.
-func (g *ignored) removed(ctx context.Context, source follow.Source, prefix, key string) (left []pool.Entry) {
-	for _, dir := range g.forget(prefix, key) {
+func (g *ignored) removed(ctx context.Context, source follow.Source, prefix, key string) []pool.Entry {
+	return lastEntries(ctx, source, g.forget(prefix, key)...)
+}
+
+// lastEntries returns one entry of each directory that has any, with the directory's name in its key.
+func lastEntries(ctx context.Context, source follow.Source, dirs ...string) (left []pool.Entry) {
+	for _, dir := range dirs {
 		listing, err := source.List(ctx, dir)
 		if err == nil && len(listing.Entries) > 0 { // After a failure, the next heartbeat or listing finds it again.
 			left = append(left, pool.Entry{Key: path.Base(dir) + "/" + listing.Entries[len(listing.Entries)-1].Key})

@@ -77,13 +77,12 @@ type Supervisor struct {
 
 // An instance is one loaded configuration with its syncer.
 type instance struct {
-	cfg     *config.Config
+	expansion
+	expand  func() expansion // makes the next one
 	syncer  *lbsync.Syncer
 	targets []lbsync.Target
 	// source is where directories become services that are below prefixes.
 	source follow.Source
-	// unlisted are the prefixes of which it has no service, perhaps because the registry had not answered.
-	unlisted []string
 }
 
 // New loads the configuration and binds its port. Run or Close releases the port.
@@ -133,25 +132,20 @@ func (s *Supervisor) load(ctx context.Context, templates *templateCopies) (insta
 		o.Source = s.options.Source(cfg)
 	}
 	s.directories.load(cfg.StateDir)
-	var unlisted []string
-	prefixes := cfg.Expand(func(prefix string) []string {
-		names := s.directories.of(prefix)
-		if len(names) == 0 {
-			unlisted = append(unlisted, prefix)
-		}
-		return names
-	})
-	if len(prefixes) > 0 && o.Source == nil {
+	expand := s.directories.expander(cfg)
+	expanded := expand()
+	cfg = expanded.cfg
+	if len(expanded.prefixes) > 0 && o.Source == nil {
 		if o.Source, err = follow.ConfiguredSource(cfg, s.log); err != nil {
 			return instance{}, err
 		}
 	}
-	o.Discovery, templates.dir = s.directories.discovery(o.Source, prefixes), cfg.StateDir
+	o.Discovery, templates.dir = s.directories.discovery(o.Source, expanded.prefixes), cfg.StateDir
 	syncer, err := newSyncer(ctx, cfg, templates, &o)
 	if err != nil {
 		return instance{}, err
 	}
-	return instance{cfg, syncer, o.Targets, o.Source, unlisted}, syncer.CheckFiles()
+	return instance{expanded, expand, syncer, o.Targets, o.Source}, syncer.CheckFiles()
 }
 
 // loadAgain makes the next instance. A template must be good now; no copy stands in for it.
@@ -296,7 +290,7 @@ func (s *Supervisor) runCurrent(ctx context.Context, reload <-chan os.Signal) (n
 	defer stop(nil)
 	ended := make(chan error, 1)
 	s.directories.ignored.use(s.current.cfg, s.current.targets)
-	go func() { ended <- s.Syncer().Run(running) }()
+	go func() { ended <- s.Syncer().Run(running); stop(nil) }()
 	s.renewer.Use(map[client.TLSFiles][]string{client.TLSFiles(s.current.cfg.TLS): s.current.cfg.Endpoints})
 	began := time.Now()
 	for {
@@ -306,13 +300,10 @@ func (s *Supervisor) runCurrent(ctx context.Context, reload <-chan os.Signal) (n
 		case <-s.options.NotifyTicks:
 			s.notify(began)
 		case <-s.directories.appeared:
-			if next, err = s.loadAgain(ctx); err != nil {
-				s.log.Error("failed to add new service", "error", err)
-				continue
+			if next = s.addServices(running); next.syncer != nil {
+				stop(lbsync.ErrSucceeded)
+				return next, <-ended
 			}
-			s.log.Info("new services", "services", slices.Sorted(maps.Keys(next.cfg.Services)))
-			stop(lbsync.ErrSucceeded)
-			return next, <-ended
 		case <-s.renewer.NewNodes():
 			if next, err = s.loadAgain(ctx); err != nil {
 				s.log.Error("failed to load the configuration; new registry nodes are not used", "error", err)
@@ -337,6 +328,22 @@ func (s *Supervisor) runCurrent(ctx context.Context, reload <-chan os.Signal) (n
 			return next, <-ended
 		}
 	}
+}
+
+// addServices serves new directories. It returns an instance only if the running one cannot do that.
+func (s *Supervisor) addServices(ctx context.Context) instance {
+	err := s.updateServices(ctx)
+	if errors.Is(err, lbsync.ErrNeedsSuccessor) {
+		var next instance
+		if next, err = s.loadAgain(ctx); err == nil {
+			s.log.InfoContext(ctx, "new services", "services", slices.Sorted(maps.Keys(next.cfg.Services)))
+			return next
+		}
+	}
+	if err != nil && ctx.Err() == nil {
+		s.log.ErrorContext(ctx, "failed to add new service", "error", err)
+	}
+	return instance{}
 }
 
 // recordReload counts and logs the result of a reload.

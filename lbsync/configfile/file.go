@@ -121,6 +121,9 @@ func (f *File) Is(other *File) bool { return f.disk == other.disk }
 // Succeed takes over of which pools the texts were made that another File of the same path has had.
 func (f *File) Succeed(former *File) { f.made = former.made }
 
+// ForgetPools is for a change of the services: the pools of earlier texts no longer match them.
+func (f *File) ForgetPools() { f.made = nil }
+
 // Put puts a candidate in the file's place. If that fails, the candidate is gone.
 func (f *File) Put(c *Candidate) error {
 	err := f.prepareReplace(c.Text)

@@ -10,16 +10,18 @@ import (
 	"rollcall/lbsync/config"
 )
 
-// ErrNewSite is returned by [Follower.SetServices] for a service whose second site no previous service had.
-var ErrNewSite = errors.New("a service has a new second site")
+// ErrNeedsSuccessor is returned by [Follower.SetServices] for a change that only a new Follower can make: a second site that no previous
+// service had, or a name that has moved to another prefix.
+var ErrNeedsSuccessor = errors.New("the change of services needs a reload of lbsync")
 
 // SetServices has a running Follower follow the services of a configuration that differs from its own only in the directories of
-// wildcards. Services with the same name and prefix continue undisturbed. New ones appear in [Follower.All] when their pools are known, or
+// wildcards. The other services continue undisturbed. New ones appear in [Follower.All] when their pools are known, or
 // after the delay StartWait. One goroutine at a time may call it.
 func (f *Follower) SetServices(ctx context.Context, cfg *config.Config) error {
-	for _, conf := range cfg.Services {
-		if conf.Remote != nil && f.options.sites[siteName(conf.Remote)] == nil {
-			return ErrNewSite
+	for name, conf := range cfg.Services {
+		s := f.Service(name)
+		if s != nil && s.conf.Prefix != conf.Prefix || conf.Remote != nil && f.options.sites[siteName(conf.Remote)] == nil {
+			return ErrNeedsSuccessor
 		}
 	}
 	next, added, err := f.servicesOf(cfg)
@@ -31,7 +33,7 @@ func (f *Follower) SetServices(ctx context.Context, cfg *config.Config) error {
 	awaitPools(ctx, added, f.options.Timing.StartWait)
 	f.publish(next, nil)
 	for _, s := range previous {
-		if f.Service(s.Name) != s {
+		if f.Service(s.Name) == nil {
 			s.leave()
 		}
 	}
@@ -42,7 +44,7 @@ func (f *Follower) SetServices(ctx context.Context, cfg *config.Config) error {
 func (f *Follower) servicesOf(cfg *config.Config) (all, added []*Service, err error) {
 	for _, name := range slices.Sorted(maps.Keys(cfg.Services)) {
 		s := f.Service(name)
-		if s == nil || s.conf.Prefix != cfg.Services[name].Prefix {
+		if s == nil {
 			if s, err = newServiceWithRemote(name, cfg, f.options); err != nil {
 				return nil, nil, err
 			}

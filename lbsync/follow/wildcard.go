@@ -73,9 +73,7 @@ func (w *wildcard) add(s *Service) {
 func (w *wildcard) remove(s *Service) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.services[s.Name] == s {
-		delete(w.services, s.Name)
-	}
+	delete(w.services, s.Name)
 }
 
 // ask has the directory of a service listed.

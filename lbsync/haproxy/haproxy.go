@@ -36,6 +36,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"text/template"
 	"time"
 
@@ -84,6 +85,7 @@ func DefaultRunAs() string {
 
 // Driver is HAProxy as an lbsync.Driver.
 type Driver struct {
+	naming   sync.Mutex // guards changes of conf.Services, see serviceNames
 	conf     Settings
 	options  Options
 	template *template.Template
@@ -143,6 +145,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		Failing:       d.health.failing,
 		SetStandings:  d.health.setStandings,
 		FindClashes:   d.findClashes,
+		SetServices:   d.setServices,
 		ForReload:     d.forReload,
 		Listeners:     d.listeners,
 		IncludeHint:   "make HAProxy load both (haproxy -f haproxy.cfg -f pools.cfg)",

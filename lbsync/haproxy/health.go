@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"rollcall/lbsync/config"
@@ -35,7 +36,7 @@ const (
 // and never switches one off. So without lbsync, HAProxy is back to its own results after "fall" checks.
 type healthKeeper struct {
 	runtime  commandSender
-	services map[string]config.Service
+	services atomic.Pointer[map[string]config.Service]
 
 	polling sync.Mutex // held during a poll
 
@@ -47,7 +48,9 @@ type healthKeeper struct {
 }
 
 func newHealthKeeper(runtime commandSender, services map[string]config.Service) *healthKeeper {
-	return &healthKeeper{runtime: runtime, services: services, backends: map[string]*watchedBackend{}, ignored: map[string]string{}}
+	k := &healthKeeper{runtime: runtime, backends: map[string]*watchedBackend{}, ignored: map[string]string{}}
+	k.services.Store(&services)
+	return k
 }
 
 // KeepServing polls HAProxy's checks until ctx ends.
@@ -66,7 +69,7 @@ func (d *Driver) KeepServing(ctx context.Context, log *slog.Logger) {
 		case len(ignored) > 0:
 			pause = openInterval
 		}
-		timing.Sleep(ctx, max(pause, time.Duration(min(rows, fewServers))*rowGap, time.Duration(len(d.conf.Services))*rowGap))
+		timing.Sleep(ctx, max(pause, time.Duration(min(rows, fewServers))*rowGap, time.Duration(len(d.serviceNames()))*rowGap))
 	}
 }
 
@@ -140,11 +143,12 @@ func (k *healthKeeper) backendLocked(name string) *watchedBackend {
 	if w := k.backends[name]; w != nil {
 		return w
 	}
-	service, known := k.services[name]
+	services := *k.services.Load()
+	service, known := services[name]
 	policy := service.Policy()
 	if !known {
-		for _, other := range k.services {
-			if len(k.services) == 1 || !other.Policy().FailsOpen(guard.Backend{}) {
+		for _, other := range services {
+			if len(services) == 1 || !other.Policy().FailsOpen(guard.Backend{}) {
 				policy = other.Policy()
 			}
 		}
@@ -202,7 +206,7 @@ func (k *healthKeeper) due(ctx context.Context) (names []string) {
 func (k *healthKeeper) examine(ctx context.Context, names []string) (rows int) {
 	k.polling.Lock()
 	defer k.polling.Unlock()
-	backends := readBackends(ctx, k.runtime, names, len(k.services))
+	backends := readBackends(ctx, k.runtime, names, len(*k.services.Load()))
 	for _, name := range names {
 		if servers, read := backends[name]; read {
 			for _, command := range k.decide(name, servers) {
@@ -240,7 +244,7 @@ func (k *healthKeeper) startProbes(ctx context.Context, probes *sync.WaitGroup) 
 	for name, w := range k.backends {
 		for _, addr := range w.probes {
 			probes.Go(func() {
-				answer := knock.Request(ctx, knock.NewDialer().DialContext, addr, k.services[name].Balancing)
+				answer := knock.Request(ctx, knock.NewDialer().DialContext, addr, (*k.services.Load())[name].Balancing)
 				k.mu.Lock()
 				defer k.mu.Unlock()
 				w.checks.Answered(addr, answer)

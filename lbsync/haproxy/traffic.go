@@ -27,7 +27,7 @@ func (d *Driver) ReadTraffic(ctx context.Context) (traffic.Reading, error) {
 	if err != nil {
 		return traffic.Reading{}, err
 	}
-	r, err := parseTraffic(reply, d.conf.Services)
+	r, err := parseTraffic(reply, d.serviceNames())
 	for name, b := range r.Backends {
 		if r.Unrouted > 0 && b.Requests == 0 { // Only then are the files worth reading.
 			b.NoRoute = d.routes.lacks(name, d.loading)

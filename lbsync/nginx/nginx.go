@@ -84,7 +84,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 	}
 	d := &Driver{
 		conf: conf, options: o,
-		marker: newMarker(conf.Config, conf.Verify, len(conf.Services) > 0 && isTCP(o.Services[conf.Services[0]].Balancing)),
+		marker: newMarker(conf.Config, conf.Verify, isStream(conf.Services, o.Services)),
 		main:   cmp.Or(flagValue("-c", conf.Check, conf.Reload), defaultMain),
 	}
 	d.workers = workerTable{main: d.main, config: conf.Config}
@@ -102,6 +102,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		Signature:     ownFile,
 		Backends:      d.backends,
 		FindClashes:   d.findClashes,
+		SetServices:   d.setServices,
 		Listeners:     d.listeners,
 		IncludeHint:   d.marker.includeHint(),
 		Hints:         templateHints,
@@ -111,6 +112,26 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		target.CheckRouteRules = d.checkRouteRules
 	}
 	return target, nil
+}
+
+// isStream reports whether a file with these services belongs in the stream block.
+func isStream(names []string, options map[string]config.Service) bool {
+	return len(names) > 0 && isTCP(options[names[0]].Balancing)
+}
+
+// setServices implements [lbsync.Target].SetServices.
+func (d *Driver) setServices(names []string, options map[string]config.Service) error {
+	if isStream(names, options) != d.marker.Stream {
+		return lbsync.ErrNeedsSuccessor
+	}
+	previous := d.options.Services
+	d.options.Services = options
+	if err := lint.Try(d, names); err != nil {
+		d.options.Services = previous
+		return err
+	}
+	d.conf.Services = names
+	return nil
 }
 
 // Kind is "nginx".

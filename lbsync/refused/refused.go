@@ -73,6 +73,19 @@ type List struct {
 // New makes an empty list.
 func New(o Options) *List { return &List{Options: o} }
 
+// SetServices changes the services of the next pools. The entries of those that stay are still refused.
+func (l *List) SetServices(services []*follow.Service) {
+	l.DropTrial()
+	entries := map[place]refusal{}
+	for at, r := range l.entries {
+		if i := slices.Index(services, l.Services[at.service]); i >= 0 {
+			entries[place{i, at.addr}] = r
+		}
+	}
+	l.Services, l.searched = services, search{}
+	l.set(entries)
+}
+
 // Without returns the pools without the entries that are known to be refused. It forgets those that have changed, and, so that
 // no pool gets empty, those that the balancer may accept alone.
 func (l *List) Without(snapshots []follow.Snapshot, pools []pool.Pool) []pool.Pool {

@@ -53,7 +53,7 @@ func (h *hosts) update(seen Observation, goal, applied Goal, disk Disk) {
 		h.Assume(goal.Pools, seen.OldWorkers)
 		h.Confirm(goal.Snapshots)
 	case applied.is(disk.Installed.Text): // A pending change must not hold up the waits for earlier ones, or for other services.
-		if seen.OldTraffic != nil {
+		if seen.OldTraffic != nil && applied.Pools != nil { // After a change of the services they are unknown, and the hosts stay.
 			h.AssumeWith(applied.Pools, *seen.OldTraffic)
 		}
 		h.ConfirmUnchanged(goal.Snapshots, goal.Pools, applied.Pools)

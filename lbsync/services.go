@@ -1,0 +1,149 @@
+package lbsync
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"rollcall/lbsync/config"
+	"rollcall/lbsync/follow"
+	"rollcall/lbsync/internal/live"
+)
+
+// How a running Syncer takes other services.
+
+// ErrNeedsSuccessor is returned by [Syncer.SetServices] for a change that only a new Syncer can make, see [Syncer.Succeed].
+var ErrNeedsSuccessor = follow.ErrNeedsSuccessor
+
+// SetServices gives a running Syncer the services of a configuration that differs from its own only in the directories of wildcards, see
+// [config.Config.Expand]. The other services continue undisturbed. It returns when each target has taken its list, with the
+// [Target].Clashes of all. A target that fails keeps its services. One goroutine at a time may call it, and ctx must end when Run does.
+func (s *Syncer) SetServices(ctx context.Context, cfg *config.Config) (clashes map[string]string, err error) {
+	if ctx.Err() != nil { // The targets may not have taken the previous change.
+		return nil, ctx.Err()
+	}
+	changes := make([]*serviceChange, len(s.targets))
+	for i, t := range s.targets {
+		at := slices.IndexFunc(cfg.Targets, func(one config.Target) bool { file, _ := one.Paths(); return file == t.conf.Config })
+		if at < 0 || t.conf.SetServices == nil {
+			return nil, ErrNeedsSuccessor
+		}
+		changes[i] = &serviceChange{cfg: cfg, names: *cfg.Targets[at].ServiceNames(), follower: s.follower, done: make(chan error, 1)}
+	}
+	if err := s.follower.SetServices(ctx, cfg); err != nil {
+		return nil, err
+	}
+	for i, t := range s.targets {
+		t.serviceChanges <- changes[i]
+	}
+	clashes = map[string]string{}
+	for _, c := range changes {
+		select {
+		case failure := <-c.done:
+			err = errors.Join(err, failure)
+			maps.Copy(clashes, c.clashes)
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+	s.feeds.setServices(s.follower.All(), s.servicesWithoutTarget())
+	return clashes, err
+}
+
+// A serviceChange is handed to the goroutine of a target.
+type serviceChange struct {
+	cfg      *config.Config
+	names    []string // of the target's services
+	follower *follow.Follower
+
+	done    chan error        // one slot
+	clashes map[string]string // set before done
+}
+
+// changeServices gives a target other services between two rounds.
+func (t *target) changeServices(ctx context.Context, c *serviceChange) error {
+	if slices.Equal(c.servicesOf(c.names), t.wanted.services) {
+		return nil
+	}
+	names, err := t.prepareDriver(ctx, c)
+	if err != nil {
+		return fmt.Errorf("%s: %w", t.conf.Config, err)
+	}
+	services := c.servicesOf(names)
+	t.file.candidate.Drop()
+	t.file.ForgetPools()
+	t.goal = live.Goal{}
+	t.wanted.setServices(services)
+	t.balancer.SetServices(services)
+	for _, s := range services {
+		s.Watch(t.poolChanged)
+	}
+	t.wanted.inform(t.conf)
+	t.published.setServices(services, t.balancer.View())
+	t.router.setServices(services, c.clashes)
+	return nil
+}
+
+func (c *serviceChange) servicesOf(names []string) []*follow.Service {
+	services := make([]*follow.Service, len(names))
+	for i, name := range names {
+		services[i] = c.follower.Service(name)
+	}
+	return services
+}
+
+// prepareDriver gives the driver the services whose names do not clash, and returns these. After an error it has its previous ones.
+func (t *target) prepareDriver(ctx context.Context, c *serviceChange) (names []string, err error) {
+	if err := t.conf.SetServices(c.names, c.cfg.Services); err != nil {
+		return nil, err
+	}
+	conf := t.conf
+	conf.Services = c.names
+	if names, c.clashes = conf.WithoutClashes(ctx, c.cfg); len(names) == len(c.names) {
+		return names, nil
+	}
+	if err := t.conf.SetServices(names, c.cfg.Services); err != nil {
+		return nil, errors.Join(err, t.conf.SetServices(namesOf(t.wanted.services), c.cfg.Services))
+	}
+	return names, nil
+}
+
+// prefixAt returns the prefix of a service at a second site. The service may have left.
+func (s *Syncer) prefixAt(site, service string) (prefix string, isThere bool) {
+	svc := s.follower.Service(service)
+	if svc == nil {
+		return "", false
+	}
+	remote, prefix, _ := svc.RemoteSite()
+	return prefix, remote == site
+}
+
+func namesOf(services []*follow.Service) []string {
+	names := make([]string, len(services))
+	for i, s := range services {
+		names[i] = s.Name
+	}
+	return names
+}
+
+// WithoutClashes returns the services without the directories whose names the load balancer has already: it would refuse the whole file.
+// A service that lbsync.yaml names stays, so that the load balancer's check reports the mistake. The clashes are for [Target].Clashes.
+func (t Target) WithoutClashes(ctx context.Context, cfg *config.Config) (kept []string, clashes map[string]string) {
+	if t.FindClashes == nil {
+		return t.Services, nil
+	}
+	var written []string
+	for _, one := range cfg.Targets {
+		file, _ := one.Paths()
+		written = append(written, file)
+	}
+	found, clashes := t.FindClashes(ctx, written), map[string]string{}
+	return slices.DeleteFunc(slices.Clone(t.Services), func(name string) bool {
+		if found[name] != "" {
+			clashes[name] = found[name]
+		}
+		return found[name] != "" && cfg.Services[name].Pattern != ""
+	}), clashes
+}
