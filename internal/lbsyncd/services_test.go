@@ -14,6 +14,7 @@ import (
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
 	"rollcall/internal/route"
+	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/lbtest"
@@ -34,6 +35,7 @@ nginx:
 // byHostHeader sends a request to the backend that its Host header names, or else to frontends.
 const byHostHeader = `defaults
     mode http
+    option idle-close-on-response
     timeout client 5s
     timeout server 5s
     timeout connect 5s
@@ -125,5 +127,50 @@ func TestNewDirectoryAddsAService(t *testing.T) {
 	})
 	if failed := load.Stop(); len(failed) > 0 || s.Syncer() != syncer || log.Has("level=ERROR") {
 		t.Errorf("failed requests: %v; the Syncer is the same: %v", failed, s.Syncer() == syncer)
+	}
+}
+
+// newWildcardDir has lbsync write the pools of /services/*, with further options of that service.
+func newWildcardDir(t *testing.T, n *node.Node, options string) *nodetest.LbsyncDir {
+	t.Helper()
+	d := nodetest.NewLbsyncDir(t, nodetest.Endpoints(n.URL())+"\nstate_dir: STATE")
+	d.Write(t, "lbsync.yaml", strings.NewReplacer("STATE", d.Path, "/frontends", "/services/*"+options).Replace(d.YAML))
+	d.Write(t, "haproxy.tmpl", "# file\n{{range .Pools}}# {{.Name}}:{{range .Servers}} {{.Address}}{{end}}\n{{end}}# end\n")
+	return d
+}
+
+// A directory that has been gone for a day leaves when another one comes.
+func TestForgottenDirectoryLeaves(t *testing.T) {
+	t.Parallel()
+	n, _ := nodetest.Run(t, node.Config{Name: "n1"})
+	c, d := nodetest.NewClient(t, n.URL()), newWildcardDir(t, n, "")
+	d.Write(t, "services.json", `{"/services": {"old": "2020-01-01T00:00:00Z", "web": "0001-01-01T00:00:00Z"}}`)
+	nodetest.Set(t, c, "/services/web/1", "10.0.0.1")
+	s, _, _ := nodetest.RunLbsync(t, d)
+	syncer := s.Syncer()
+	d.Has(t, "haproxy.cfg", "# file\n# old:\n# web: 10.0.0.1:8080\n# end\n")
+	nodetest.Set(t, c, "/services/www/1", "10.0.0.2")
+	d.Has(t, "haproxy.cfg", "# file\n# web: 10.0.0.1:8080\n# www: 10.0.0.2:8080\n# end\n")
+	if services := s.Status().Services; s.Syncer() != syncer || len(services) != 2 {
+		t.Errorf("services: %v; the Syncer is the same: %v", services, s.Syncer() == syncer)
+	}
+}
+
+// The first service with a second site needs a new Syncer, which reports there, too. Later ones do not.
+func TestNewDirectoryWithASecondSite(t *testing.T) {
+	t.Parallel()
+	own, _ := nodetest.Run(t, node.Config{Name: "own"})
+	second, _ := nodetest.Run(t, node.Config{Name: "second"})
+	d := newWildcardDir(t, own, ", remote: {endpoints: ["+second.URL()+"]}")
+	s, _, _ := nodetest.RunLbsync(t, d)
+	syncers := []*lbsync.Syncer{s.Syncer()}
+	for _, name := range []string{"web", "api"} {
+		nodetest.Set(t, nodetest.NewClient(t, second.URL()), "/services/"+name+"/2", "10.0.0.2")
+		nodetest.Set(t, nodetest.NewClient(t, own.URL()), "/services/"+name+"/1", "10.0.0.1")
+		d.Has(t, "haproxy.cfg", "# "+name+": 10.0.0.1:8080 10.0.0.2:8080\n")
+		syncers = append(syncers, s.Syncer())
+	}
+	if syncers[0] == syncers[1] || syncers[1] != syncers[2] {
+		t.Errorf("syncers: %p %p %p", syncers[0], syncers[1], syncers[2])
 	}
 }
