@@ -208,7 +208,7 @@ func (s *site) changeGoodOnes(t *testing.T) {
 // commandForms are all that lbsync may say to HAProxy, to the letter. NAME is a server's name and ADDR its address.
 var commandForms = map[string]string{
 	"info":    `show info`,
-	"stat":    `show stat`,
+	"stat":    `show stat(?: (?:frontends|[0-9]+) [26] -1)?`,
 	"traffic": `show stat -1 7 -1`,
 	"cookies": `show stat -1 2 -1`,
 	"state":   `show servers state(?: frontends)?`,
@@ -217,7 +217,7 @@ var commandForms = map[string]string{
 		`check inter 2s fastinter 500ms downinter 1s fall 2 rise 2`,
 	"copy": `add server NAME\.check ADDR id [0-9]{5} check inter 2s fastinter 500ms downinter 1s fall 2 rise 2 weight 0 ` +
 		`downinter 3ms inter 200ms fastinter 1h rise 1 fall 1000000; enable health NAME\.check; set server NAME\.check health up`,
-	"copy read": `show stat frontends 4 [0-9]{5}`,
+	"copy read": `show stat -1 4 [0-9]{5}`,
 	"copy del":  `del server NAME\.check`,
 	"unchecked": `set server NAME (?:state drain|health down)`,
 	"health":    `enable health NAME`,

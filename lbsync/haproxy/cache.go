@@ -35,7 +35,10 @@ type workerCache struct {
 }
 
 func newWorkerCache(deleteAfter time.Duration) *workerCache {
-	return &workerCache{options: map[ref]string{}, weights: map[ref]int{}, prechecked: map[ref]bool{}, refusals: map[string]string{}, deleteAfter: deleteAfter}
+	return &workerCache{
+		options: map[ref]string{}, weights: map[ref]int{}, prechecked: map[ref]bool{}, refusals: map[string]string{},
+		idleSince: map[ref]time.Time{}, deleteAfter: deleteAfter,
+	}
 }
 
 // load begins anew for a new worker. It reads the options from the file in place: the worker has loaded that file, or commands have changed
@@ -63,32 +66,33 @@ func (c *workerCache) joined(changes []change) {
 	}
 }
 
-// update takes the worker's servers.
+// update takes the worker's servers. Of a partial worker, it keeps the other backends.
 func (c *workerCache) update(worker *runningWorker) {
-	c.backends = worker.backends
+	if worker.isPartial() {
+		maps.Copy(c.backends, worker.backends)
+	} else {
+		c.backends = worker.backends
+	}
 	for _, name := range worker.externallyChecked { // The files may have changed since, or be out of lbsync's sight.
 		c.traits[name] = traits{c.traits[name].Backend, "option external-check", c.traits[name].checksRole}
 	}
-	maps.DeleteFunc(c.prechecked, func(at ref, _ bool) bool { return c.backends[at.backend][at.server] == nil })
-	c.recordIdle(time.Now())
+	maps.DeleteFunc(c.prechecked, func(at ref, _ bool) bool { return worker.lacks(at) })
+	c.recordIdle(time.Now(), worker)
 }
 
-func (c *workerCache) recordIdle(now time.Time) {
-	before := c.idleSince
-	c.idleSince = map[ref]time.Time{}
-	for _, servers := range c.backends {
+// recordIdle begins the idle time only of servers that were just read.
+func (c *workerCache) recordIdle(now time.Time, worker *runningWorker) {
+	maps.DeleteFunc(c.idleSince, func(at ref, _ time.Time) bool { return !c.backends[at.backend][at.server].isIdle() })
+	for _, servers := range worker.backends {
 		for _, s := range servers {
-			if !s.maint || s.sessions > 0 {
-				continue
+			if s.isIdle() && c.idleSince[s.ref].IsZero() {
+				c.idleSince[s.ref] = now
 			}
-			at, known := before[s.ref]
-			if !known {
-				at = now
-			}
-			c.idleSince[s.ref] = at
 		}
 	}
 }
+
+func (s *runningServer) isIdle() bool { return s != nil && s.maint && s.sessions == 0 }
 
 // isUnused tells whether no request can come back to a server that is in maintenance.
 func (c *workerCache) isUnused(at ref) bool {

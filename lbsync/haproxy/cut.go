@@ -14,8 +14,8 @@ import (
 // cutBatch is how many streams one line of commands ends.
 const cutBatch = 50
 
-// Cut ends the sessions at an address, as of the latest Sync: in the worker that serves and, with the master's socket, in old ones. It
-// leaves a server alone that is up in the worker that serves.
+// Cut ends the sessions at an address in the backends that the latest Sync has read: in the worker that serves and, with the master's
+// socket, in old ones. It leaves a server alone that is up in the worker that serves.
 func (d *Driver) Cut(ctx context.Context, addr netip.AddrPort) (n int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()

@@ -11,6 +11,8 @@
 //   - If it has another one, or if HAProxy refuses a command or gives an unexpected answer, HAProxy has to load the file.
 //     In master-worker mode reloads lose no connection.
 //
+// With the built-in template, a change of a few pools renders (splice.go) and reads (limited.go) only their backends.
+//
 // A server that drains has weight 0, both in the file and by command, so that it still drains after a restart.
 //
 // A server that joins has to pass HAProxy's check first (ready.go). When no server passes, the backend may fail open (health.go).
@@ -41,6 +43,7 @@ import (
 
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/guard"
 	"rollcall/lbsync/lint"
 	"rollcall/lbsync/timing"
 )
@@ -103,6 +106,11 @@ type Driver struct {
 	bare *parsedFile
 	// lastSeen is the running worker after the latest Sync.
 	lastSeen observation
+	// baseline is set if the next Sync may be limited, and limit has the services to which it is.
+	baseline baseline
+	limit    []string
+	// ownBackends is the latest result of backends; nil if that may have changed.
+	ownBackends map[string]guard.Backend
 	// servingPID is the process id of the worker that was seen last; 0 for none.
 	servingPID int
 	sighting   sighting
@@ -142,6 +150,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		Backends:      d.backends,
 		Failing:       d.health.failing,
 		SetStandings:  d.health.setStandings,
+		LimitSync:     d.limitSync,
 		FindClashes:   d.findClashes,
 		ForReload:     d.forReload,
 		Listeners:     d.listeners,

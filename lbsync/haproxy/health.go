@@ -119,11 +119,14 @@ func (k *healthKeeper) setStandings(standings map[string]guard.Standing) {
 	k.standings = standings
 }
 
-// update takes the servers that should run and those that do.
+// update takes the servers that should run and those that do. For a partial file, the other backends stay as they are.
 func (k *healthKeeper) update(want *parsedFile, worker *runningWorker, cache *workerCache) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	backends := make(map[string]*watchedBackend, len(want.backends))
+	backends := k.backends
+	if want.scope == nil {
+		backends = make(map[string]*watchedBackend, len(want.backends))
+	}
 	for _, b := range want.backends {
 		w := k.backendLocked(b.name)
 		w.checks.Backend = cache.traits[b.name].Backend

@@ -20,6 +20,8 @@ const syncTimeout = 30 * time.Second
 // FileUnknown. If the worker has another structure, Sync changes its servers, too: the reload that must follow may
 // fail, and after it the old worker still serves some clients.
 func (d *Driver) Sync(ctx context.Context, file []byte) (lbsync.SyncResult, error) {
+	base, limit := d.baseline, d.limit
+	d.baseline, d.limit = baseline{}, nil
 	if d.runtime == nil {
 		return lbsync.SyncResult{FileUnknown: true, IncompleteReason: reasonNoSocket}, nil
 	}
@@ -29,12 +31,15 @@ func (d *Driver) Sync(ctx context.Context, file []byte) (lbsync.SyncResult, erro
 	if want.generation == "" {
 		return d.observe(ctx, want), nil
 	}
-	result, err := d.change(ctx, want)
+	result, err := d.changeWithin(ctx, want, base, limit)
 	if errors.Is(err, errNotRunning) {
 		return d.silent(ctx), nil
 	}
 	if err != nil {
 		return lbsync.SyncResult{Running: true}, err
+	}
+	if isSettled(result) {
+		d.baseline = baseline{want, result.Servers}
 	}
 	return result, nil
 }
@@ -44,32 +49,32 @@ func (d *Driver) Sync(ctx context.Context, file []byte) (lbsync.SyncResult, erro
 const maxPasses = 2
 
 // change reads the worker, changes its servers, and reads it again. If the worker was read a moment ago, change skips
-// the first read.
+// the first read. After an error, only Commands is set.
 func (d *Driver) change(ctx context.Context, want *parsedFile) (lbsync.SyncResult, error) {
 	made, reload, err := d.changeServers(ctx, want)
 	d.lastSeen = observation{}
+	result := lbsync.SyncResult{Commands: made}
 	if err != nil {
-		return lbsync.SyncResult{}, err
+		return result, err
 	}
 	worker, p, err := d.compare(ctx, want)
 	if err != nil {
-		return lbsync.SyncResult{}, err
+		return result, err
 	}
 	if len(p.required()) > 0 {
 		reload = nil // The commands may have been refused because the worker has changed. They are tried again below.
 	}
-	result := lbsync.SyncResult{Running: true, Commands: made}
 	for pass := 0; pass < maxPasses && p.needsPass(pass, reload); pass++ {
 		made, refused, err := d.apply(ctx, want, worker, p)
 		if err != nil {
-			return lbsync.SyncResult{}, err
+			return result, err
 		}
 		result.Commands, reload = result.Commands+made, append(reload, refused...)
 		if len(p.required()) == 0 {
 			break // The next read shows which servers were deleted.
 		}
 		if worker, p, err = d.compare(ctx, want); err != nil {
-			return lbsync.SyncResult{}, err
+			return result, err
 		}
 	}
 	for _, c := range p.required() {
@@ -77,7 +82,7 @@ func (d *Driver) change(ctx context.Context, want *parsedFile) (lbsync.SyncResul
 	}
 	d.lastSeen = observation{worker, time.Now()}
 	d.health.update(want, worker, d.cache)
-	result.Dynamic, result.ReloadReason = d.isDynamic(want, worker), reasons(append(reload, p.reload...))
+	result.Running, result.Dynamic, result.ReloadReason = true, d.isDynamic(want, worker), reasons(append(reload, p.reload...))
 	d.readServers(ctx, &result, want, worker)
 	return result, nil
 }
@@ -108,10 +113,12 @@ type observation struct {
 	at     time.Time
 }
 
+func (o observation) isRecent() bool { return o.worker != nil && time.Since(o.at) <= maxObservationAge }
+
 // changeServers sends commands based on the last observation, if that is recent, and returns which were refused. With
 // thousands of servers, reading takes longer than changing, and one read afterwards shows everything.
 func (d *Driver) changeServers(ctx context.Context, want *parsedFile) (made int, refused []string, err error) {
-	if d.lastSeen.worker == nil || time.Since(d.lastSeen.at) > maxObservationAge || !d.isDynamic(want, d.lastSeen.worker) {
+	if !d.lastSeen.isRecent() || !d.isDynamic(want, d.lastSeen.worker) {
 		return 0, nil, nil
 	}
 	p := newPlan(want, d.lastSeen.worker, d.cache, d.conf.Services)
@@ -147,15 +154,26 @@ func (p plan) needsPass(pass int, refused []string) bool {
 
 // compare reads the worker and makes a plan.
 func (d *Driver) compare(ctx context.Context, want *parsedFile) (*runningWorker, plan, error) {
-	worker, err := readWorker(ctx, d.runtime)
+	worker, err := d.read(ctx, want)
 	if err != nil {
 		return nil, plan{}, err
+	}
+	if !worker.isPartial() || slices.ContainsFunc(want.backends, func(b *backend) bool { return len(b.static) > 0 }) {
+		d.ownBackends = nil
 	}
 	if d.cache.pid != worker.pid {
 		d.cache.load(worker, want, d.loading())
 	}
 	d.cache.update(worker)
 	return worker, newPlan(want, worker, d.cache, d.conf.Services), nil
+}
+
+// read reads as much of the worker as a file is compared with.
+func (d *Driver) read(ctx context.Context, want *parsedFile) (*runningWorker, error) {
+	if want.scope != nil {
+		return d.readPart(ctx, want)
+	}
+	return readWorker(ctx, d.runtime)
 }
 
 // isDynamic tells whether the worker takes new servers without a reload.
@@ -173,6 +191,7 @@ func (d *Driver) Plan(ctx context.Context, file []byte) (lbsync.Plan, error) {
 	if d.runtime == nil {
 		return lbsync.Plan{ReloadReason: "required for every change because runtime_socket is not set in lbsync.yaml"}, nil
 	}
+	d.baseline = baseline{} // The cache may be that of another worker afterwards.
 	want := d.parse(file)
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()

@@ -27,6 +27,12 @@ type parsedFile struct {
 	structure []byte
 	// backends are the backend and listen sections in their order.
 	backends []*backend
+	// rows are the numbers of the lines of their servers, from 0. Only parseFile sets them.
+	rows []int
+	// allStatic is true if, from some line on, all servers belong to the structure.
+	allStatic bool
+	// scope names the backends of the worker that a partial file is compared with, see limited.go. It is nil for a whole file.
+	scope []string
 }
 
 // A backend is one backend or listen section.
@@ -34,8 +40,6 @@ type backend struct {
 	name string
 	// servers are those with a name given by lbsync that commands can add.
 	servers []*serverLine
-	// rows are the numbers of their lines in the file, from 0.
-	rows []int
 	// static has the names of the other servers, which belong to the structure.
 	static map[string]bool
 	// hasTemplate is true if the section has a server-template, whose servers have no lines.
@@ -123,17 +127,16 @@ func (c lineCache) parseFile(text []byte) *parsedFile {
 	number := -1
 	for row := range bytes.Lines(text) {
 		if number++; p.fromCache(row) || p.line(string(row)) {
-			p.section.rows = append(p.section.rows, number)
-			p.servers++
+			p.file.rows = append(p.file.rows, number)
 			continue
 		}
 		structure.Write(row)
 	}
-	p.file.structure = structure.Bytes()
+	p.file.structure, p.file.allStatic = structure.Bytes(), p.allStatic
 	if found := generationLine.FindSubmatch(p.file.structure); found != nil {
 		p.file.generation = string(found[1])
 	}
-	if len(c) > 2*p.servers {
+	if len(c) > 2*len(p.file.rows) {
 		clear(c)
 	}
 	return p.file
@@ -163,8 +166,6 @@ type parser struct {
 	inDefaults *string
 	// conditions counts the .if blocks around the line at hand.
 	conditions int
-	// servers counts the lines of servers.
-	servers int
 }
 
 // fromCache adds the server of a line that was parsed before. It returns false if the line is not in the cache.

@@ -73,9 +73,14 @@ func (d *Driver) runFirstChecks(ctx context.Context, p plan) (copies []*serverCo
 
 // readResult reports whether the check is over.
 func (c *serverCopy) readResult(ctx context.Context, a commandSender) (over bool) {
-	command, status := fmt.Sprintf("%s %s 4 %d", cmdStat, c.backend, c.id), ""
+	// Of all proxies: by its name, HAProxy would find a frontend that is named as the backend.
+	command, status := fmt.Sprintf("%s -1 4 %d", cmdStat, c.id), ""
 	reply, _ := a.send(ctx, command) // Without a reply there is no result.
-	_ = table{command, ',', []string{"check_status"}}.read(reply, func(r *record) { status = r.text("check_status") })
+	_ = table{command, ',', []string{"pxname", "check_status"}}.read(reply, func(r *record) {
+		if r.text("pxname") == c.backend {
+			status = r.text("check_status")
+		}
+	})
 	if status == "INI" && !c.overdueAt.IsZero() && time.Now().After(c.overdueAt) {
 		c.overdueAt = time.Time{}
 		_, _ = a.send(ctx, deletion(c.ref).text) // The next read shows whether these have worked.
@@ -108,17 +113,19 @@ func (d *Driver) forReload(file []byte) []byte {
 	if d.lastSeen.worker == nil {
 		return file
 	}
-	rows := slices.Collect(bytes.Lines(file))
-	for _, b := range d.parse(file).backends {
+	rows, parsed, first := slices.Collect(bytes.Lines(file)), parseFile(file), 0
+	for _, b := range parsed.backends {
 		running := d.lastSeen.worker.backends[b.name]
 		canWait := b.continues(running) || len(running) > 0 && !running.anyTakesTraffic()
 		for i, s := range d.cache.complete(b) {
 			got := running[s.name]
 			if s.check && s.takesTraffic() && (got == nil && canWait || got != nil && got.health == "down") {
-				line, _, _ := bytes.Cut(rows[b.rows[i]], []byte("#"))
-				rows[b.rows[i]] = fmt.Appendf(nil, "%s disabled\n", bytes.TrimRight(line, space))
+				at := parsed.rows[first+i]
+				line, _, _ := bytes.Cut(rows[at], []byte("#"))
+				rows[at] = fmt.Appendf(nil, "%s disabled\n", bytes.TrimRight(line, space))
 			}
 		}
+		first += len(b.servers)
 	}
 	return bytes.Join(rows, nil)
 }

@@ -174,11 +174,24 @@ func (d *Driver) sticky(ctx context.Context, want *parsedFile, worker *runningWo
 			found[b.name] = true
 		}
 	}
-	reply, err := d.runtime.send(ctx, cmdBackends)
-	if err != nil {
-		return found, err
+	if !worker.isPartial() {
+		return found, readCookies(ctx, d.runtime, cmdBackends, found)
 	}
-	return found, table{cmdBackends, ',', []string{"pxname", "cookie"}}.read(reply, func(r *record) {
+	for _, proxy := range worker.proxies {
+		if err := readCookies(ctx, d.runtime, cmdStat+" "+proxy+" 2 -1", found); err != nil {
+			return found, err
+		}
+	}
+	return found, nil
+}
+
+// readCookies adds the backends that have a cookie to found.
+func readCookies(ctx context.Context, a commandSender, command string, found map[string]bool) error {
+	reply, err := a.send(ctx, command)
+	if err != nil {
+		return err
+	}
+	return table{command, ',', []string{"pxname", "cookie"}}.read(reply, func(r *record) {
 		if r.text("cookie") != "" {
 			found[strings.Clone(r.text("pxname"))] = true
 		}

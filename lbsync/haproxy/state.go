@@ -47,6 +47,16 @@ type runningWorker struct {
 	backends map[string]runningServers
 	// externallyChecked has the backend of each server with the result of an external check.
 	externallyChecked []string
+	// proxies select the backends in show stat if only some were read; nil if all were.
+	proxies []string
+}
+
+func (worker *runningWorker) isPartial() bool { return worker.proxies != nil }
+
+// lacks reports whether the worker is known not to have a server.
+func (worker *runningWorker) lacks(at ref) bool {
+	servers, read := worker.backends[at.backend]
+	return servers[at.server] == nil && (read || !worker.isPartial())
 }
 
 // runningServers are those of a backend, by name.

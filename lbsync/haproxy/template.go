@@ -136,10 +136,19 @@ type rendering struct {
 }
 
 // Render renders the file. Running servers keep their ids, as seen by the latest Sync.
-//
-// The generation is the hash of a draft without it. Most changes keep the structure, so Render tries the latest
-// generation first: if the structure is the same as before, the generation is right.
 func (d *Driver) Render(pools []pool.Pool) ([]byte, error) {
+	if spliced, ok := d.splice(pools); ok {
+		d.latest = spliced
+		return spliced.text, nil
+	}
+	return d.renderAll(pools)
+}
+
+// renderAll executes the template for all pools.
+//
+// The generation is the hash of a draft without it. Most changes keep the structure, so renderAll tries the latest
+// generation first: if the structure is the same as before, the generation is right.
+func (d *Driver) renderAll(pools []pool.Pool) ([]byte, error) {
 	view := View{Generation: noGeneration, File: filepath.Base(d.conf.Config), Bind: d.bind, RunAs: d.options.RunAs, RuntimeSocket: d.conf.RuntimeSocket}
 	formers := make(map[string][]*Server, len(pools))
 	for _, p := range d.latest.view.Pools {

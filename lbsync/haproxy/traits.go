@@ -196,7 +196,15 @@ func (d *Driver) readOwnBackends() {
 }
 
 // backends implements [lbsync.Target].Backends. A static server is a fallback unless HAProxy reports it as down.
+// The caller must not change the map.
 func (d *Driver) backends() map[string]guard.Backend {
+	if d.ownBackends == nil {
+		d.ownBackends = d.findBackends()
+	}
+	return d.ownBackends
+}
+
+func (d *Driver) findBackends() map[string]guard.Backend {
 	found := make(map[string]guard.Backend, len(d.bare.backends))
 	var renamed guard.Backend // of those that a template has named otherwise than their services
 	for _, b := range d.bare.backends {

@@ -1,0 +1,104 @@
+package haproxy
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"path/filepath"
+	"testing"
+
+	"rollcall/lbsync"
+	"rollcall/lbsync/config"
+	"rollcall/lbsync/lbtest"
+	"rollcall/lbsync/pool"
+)
+
+// A meter counts the bytes of HAProxy's replies.
+type meter struct {
+	commandSender
+	bytes int
+}
+
+func (m *meter) send(ctx context.Context, command string, more ...string) (string, error) {
+	reply, err := m.commandSender.send(ctx, command, more...)
+	m.bytes += len(reply)
+	return reply, err
+}
+
+// newLargeRig runs services of five hosts, which are hardly ever checked. The frontend has the name of the first backend, if HAProxy
+// allows that, and leads to it. Its hosts are backups.
+func newLargeRig(t *testing.T, services int) (*liveRig, []pool.Pool) {
+	t.Helper()
+	r, pools := prepareLiveRig(t), make([]pool.Pool, services)
+	r.own, r.conf.Bind, r.conf.Services = filepath.Join(r.dir, "own.cfg"), "", nil
+	r.conf.Check = config.Command{r.conf.Check[0], "-c", "-f", r.own, "-f", "{file}"}
+	for i := range pools {
+		pools[i].Name = fmt.Sprintf("service%d", i)
+		r.conf.Services = append(r.conf.Services, pools[i].Name)
+		for n := range 5 {
+			s := hostAt(5*i + n + 1)
+			s.Backup = i == 0
+			pools[i].Servers = append(pools[i].Servers, s)
+		}
+	}
+	frontend := "service0"
+	if (&Driver{conf: r.conf, options: Options{CheckTimeout: checkTimeout}}).needsUniqueNames(t.Context()) {
+		frontend = "own"
+	}
+	writeFile(t, r.own, "global\n stats socket "+r.conf.RuntimeSocket+" level admin\n"+
+		"defaults\n mode http\n timeout connect 1s\n timeout client 5s\n timeout server 5s\n default-server inter 24h\n"+
+		"frontend "+frontend+"\n bind 127.0.0.1:"+r.port+"\n default_backend service0\n")
+	r.driver = r.newDriver(t)
+	file, err := r.driver.Render(pools)
+	if err != nil {
+		t.Fatal(err)
+	}
+	writeFile(t, r.config, string(file))
+	r.launch(t)
+	syncPools(t, r.driver, pools)
+	return r, pools
+}
+
+// syncPools is limited to the changed services, if there are any.
+func syncPools(t *testing.T, d *Driver, pools []pool.Pool, changed ...string) lbsync.SyncResult {
+	t.Helper()
+	file, err := d.Render(pools)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if changed != nil {
+		d.limitSync(changed)
+	}
+	result, err := d.Sync(t.Context(), file)
+	if err != nil || !isSettled(result) {
+		t.Fatalf("%v; reload: %q; incomplete: %q", err, result.ReloadReason, result.IncompleteReason)
+	}
+	return result
+}
+
+func TestLimitedSyncReadsLittleAndLeavesDriftToTheNext(t *testing.T) {
+	t.Parallel()
+	r, pools := newLargeRig(t, 100)
+	one, socket := lbtest.NewBackend(t, "one", "127.2.0.1"), &meter{commandSender: r.driver.runtime}
+	if err := sendSilent(t.Context(), socket, setState(ref{"service7", pools[7].Servers[0].Name()}, "maint")); err != nil {
+		t.Fatal(err)
+	}
+	r.driver.runtime = socket
+	pools[0].Servers[0].State = pool.Drain
+	pools[0].Servers = append(pools[0].Servers, pool.Server{Addr: netip.MustParseAddrPort(one.Addr), Weight: 1, State: pool.Up})
+	socket.bytes = 0
+	result := syncPools(t, r.driver, pools, "service0")
+	if !result.Partial || len(result.Servers) != 501 || socket.bytes > 12_000 {
+		t.Errorf("partial is %v, with %d servers from %d bytes", result.Partial, len(result.Servers), socket.bytes)
+	}
+	if !lbtest.Only(t.Context(), r.port, "one") {
+		t.Error("the new host does not get the requests")
+	}
+	if result = syncPools(t, r.driver, pools); result.Partial || result.Commands == 0 {
+		t.Errorf("the next Sync: partial is %v, with %d commands", result.Partial, result.Commands)
+	}
+	worker, err := readWorker(t.Context(), socket)
+	if err != nil || worker.backends["service7"][pools[7].Servers[0].Name()].maint {
+		t.Errorf("the drift is not repaired: %v", err)
+	}
+}
