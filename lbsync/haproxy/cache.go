@@ -32,12 +32,20 @@ type workerCache struct {
 	traits map[string]traits
 	// backends are its servers as they were read last.
 	backends map[string]runningServers
+	// completed has the latest result of complete for each backend.
+	completed map[string]completion
+}
+
+// A completion is a section, and its servers with all their options.
+type completion struct {
+	of      *backend
+	servers []*serverLine
 }
 
 func newWorkerCache(deleteAfter time.Duration) *workerCache {
 	return &workerCache{
 		options: map[ref]string{}, weights: map[ref]int{}, prechecked: map[ref]bool{}, refusals: map[string]string{},
-		idleSince: map[ref]time.Time{}, deleteAfter: deleteAfter,
+		idleSince: map[ref]time.Time{}, completed: map[string]completion{}, deleteAfter: deleteAfter,
 	}
 }
 
@@ -113,6 +121,9 @@ func (c *workerCache) readOptions(file *parsedFile) {
 
 // complete returns a section's servers with the options that default-server lines give them.
 func (c *workerCache) complete(b *backend) []*serverLine {
+	if done := c.completed[b.name]; done.of == b {
+		return done.servers
+	}
 	defaults := b.defaults
 	if b.outer {
 		defaults = slices.Concat(c.defaults.of(b.from), defaults)
@@ -127,6 +138,7 @@ func (c *workerCache) complete(b *backend) []*serverLine {
 			c.addRefusal(b.name, "lbsync cannot parse a default-server line")
 		}
 	}
+	c.completed[b.name] = completion{b, servers}
 	return servers
 }
 

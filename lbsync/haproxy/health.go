@@ -152,7 +152,7 @@ func (k *healthKeeper) backendLocked(name string) *watchedBackend {
 			}
 		}
 	}
-	k.backends[name] = &watchedBackend{checks: guard.Checks{Policy: policy}, starting: map[string]guard.Result{}}
+	k.backends[name] = &watchedBackend{checks: guard.Checks{Policy: policy}, starting: map[string]guard.Result{}, leaving: map[string]bool{}}
 	return k.backends[name]
 }
 

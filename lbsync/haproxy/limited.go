@@ -43,6 +43,9 @@ func isSettled(r lbsync.SyncResult) bool {
 func (d *Driver) changeWithin(ctx context.Context, want *parsedFile, base baseline, services []string) (lbsync.SyncResult, error) {
 	names := d.scope(want, base, services)
 	if names == nil {
+		if want == base.file {
+			d.lastSeen = observation{} // It was compared with this file already.
+		}
 		return d.change(ctx, want)
 	}
 	seen := d.lastSeen

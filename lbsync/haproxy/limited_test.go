@@ -100,7 +100,6 @@ func stateRows(id int, name string, servers runningServers) (rows string) {
 // A twin is a driver with a simulated HAProxy. One that is limited gets to know which services have changed.
 type twin struct {
 	limited bool
-	target  lbsync.Target
 	driver  *Driver
 	worker  *simulatedWorker
 	file    []byte
@@ -114,13 +113,14 @@ func newTwin(t fataler, dir string, limited bool, pools []pool.Pool) *twin {
 	for _, p := range pools {
 		conf.Services = append(conf.Services, p.Name)
 	}
-	target, err := NewTarget(conf, Options{DeleteAfter: time.Hour})
-	if err != nil {
+	// NewTarget would spend most of the test's time on the process table.
+	w := &twin{limited: limited, driver: &Driver{conf: conf, cache: newWorkerCache(time.Hour), lines: lineCache{}}, worker: &simulatedWorker{pid: 1 << 23}}
+	if err := w.driver.open(); err != nil {
 		t.Fatal(err)
 	}
-	w := &twin{limited: limited, target: target, driver: target.Driver.(*Driver), worker: &simulatedWorker{pid: 1 << 23}}
 	w.driver.runtime, w.driver.master, w.driver.health.runtime = w.worker, w.worker, w.worker
 	w.render(t, pools)
+	w.driver.bare = parseFile(w.file)
 	w.worker.start(w.file)
 	w.sync(t, pools)
 	return w
@@ -140,7 +140,7 @@ func (w *twin) render(t fataler, pools []pool.Pool) {
 func (w *twin) sync(t fataler, pools []pool.Pool, changed ...string) {
 	w.render(t, pools)
 	if w.worker.changes = nil; w.limited {
-		w.target.LimitSync(changed)
+		w.driver.limitSync(changed)
 	}
 	var err error
 	if w.result, err = w.driver.Sync(context.Background(), w.file); err != nil {
@@ -207,7 +207,7 @@ func compareTwins(t *rapid.T, full, limited *twin) {
 		"parsed file": {fresh, parsed},
 		"commands":    {full.worker.changes, limited.worker.changes},
 		"result":      {full.result, result},
-		"backends":    {full.target.Backends(), limited.target.Backends()},
+		"backends":    {full.driver.backends(), limited.driver.backends()},
 		"watched":     {watchedServers(full.driver), watchedServers(limited.driver)},
 		"idle":        {idleServers(full.driver), idleServers(limited.driver)},
 	} {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/lbsync/haproxy/launch"
 	"rollcall/lbsync/internal/procs"
 	"rollcall/lbsync/pool"
 )
@@ -39,7 +40,7 @@ type oldWorker struct {
 // during a reload. Without the master's socket it only counts the old workers.
 func (d *Driver) oldWorkers(ctx context.Context, pid int) (old []oldWorker, incomplete string) {
 	if d.master == nil {
-		n, visible := siblings(procs.List(), pid)
+		n, visible := siblings(procs.Named(func(name string) bool { return launch.IsHAProxy(procs.Process{Name: name}) }), pid)
 		switch {
 		case !visible:
 			incomplete = "cannot inspect old HAProxy workers: set master_socket in lbsync.yaml"

@@ -3,6 +3,7 @@ package haproxy
 import (
 	"cmp"
 	"context"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -27,7 +28,7 @@ func (d *Driver) readServers(ctx context.Context, result *lbsync.SyncResult, wan
 	for name, servers := range worker.backends {
 		check := d.cache.traits[name].checksRole
 		for _, s := range servers {
-			s.notPrimary, s.prechecked = check.isReplica(s), d.cache.pid == worker.pid && d.cache.prechecked[s.ref]
+			s.notPrimary, s.prechecked = check.isReplica(s), d.cache.pid == worker.pid && s.checkStatus <= statusChecked && d.cache.prechecked[s.ref]
 		}
 	}
 	sticky, err := d.sticky(ctx, want, worker)
@@ -78,11 +79,19 @@ func listServers(want *parsedFile, worker *runningWorker, old []oldWorker, stick
 		}
 		list = append(list, one)
 	}
-	written := make(map[string]bool, len(want.backends))
+	sections := make(map[string]*backend, len(want.backends))
 	for _, b := range want.backends {
-		written[b.name] = true
-		servers, found := worker.backends[b.name], 0
-		for _, line := range b.servers { // In the file's order, which is mostly that of the list.
+		sections[b.name] = b
+	}
+	for _, name := range slices.Sorted(maps.Keys(worker.backends)) { // So the list is mostly sorted.
+		b, servers, found := sections[name], worker.backends[name], 0
+		if b == nil {
+			for _, s := range servers {
+				add(s, isOurs(s.server))
+			}
+			continue
+		}
+		for _, line := range b.servers {
 			if s := servers[line.name]; s != nil {
 				add(s, false)
 				found++
@@ -92,14 +101,7 @@ func listServers(want *parsedFile, worker *runningWorker, old []oldWorker, stick
 			add(s, !b.static[name] && !b.hasTemplate)
 		}
 	}
-	for name, servers := range worker.backends {
-		for _, s := range servers {
-			if !written[name] {
-				add(s, isOurs(s.server))
-			}
-		}
-	}
-	m := oldWorkerMerger{list: list, written: written, sticky: sticky}
+	m := oldWorkerMerger{list: list, written: sections, sticky: sticky}
 	for _, w := range old {
 		m.merge(w)
 	}
@@ -125,7 +127,7 @@ func (s *runningServer) role() serving.Role {
 // new ones. HAProxy does not let anybody change the servers of an old worker.
 type oldWorkerMerger struct {
 	list    []serving.Server
-	written map[string]bool // the file's backends
+	written map[string]*backend // the file's backends
 	sticky  map[string]bool
 	at      map[backendAddr]int // in list
 }
@@ -147,7 +149,7 @@ func (m *oldWorkerMerger) merge(w oldWorker) {
 			i = len(m.list)
 			m.at[backendAddr{s.backend, s.addr}] = i
 			m.list = append(m.list, serving.Server{
-				Backend: s.backend, Addr: s.addr, State: pool.Down, Leaving: m.written[s.backend] || isOurs(s.server), Health: "unknown",
+				Backend: s.backend, Addr: s.addr, State: pool.Down, Leaving: m.written[s.backend] != nil || isOurs(s.server), Health: "unknown",
 			})
 		}
 		one := &m.list[i]

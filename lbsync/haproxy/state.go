@@ -2,11 +2,9 @@ package haproxy
 
 import (
 	"context"
-	"encoding/csv"
 	"fmt"
 	"maps"
 	"net/netip"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -95,7 +93,7 @@ type runningServer struct {
 	checkStatus int
 	// notPrimary is true if it fails the check as a replica does.
 	notPrimary bool
-	// prechecked is true if it passed a check before it joined.
+	// prechecked is true if it passed a check before it joined, and has had none since.
 	prechecked bool
 	// state is the server's state, by configuration or by command.
 	state pool.State
@@ -189,134 +187,37 @@ var (
 	}
 )
 
-// A table is a reply with rows below a header such as "# name,name...".
-type table struct {
-	command   string
-	separator byte
-	columns   []string // those to read
-}
-
-// A record is one row of a table. It has the fields of the table's columns, and keeps the first error.
-type record struct {
-	table  table
-	fields []string
-	err    error
-	// header and row are the lines as they are.
-	header, row string
-}
-
-// read calls f for each row. A reply without an empty line at its end was cut off. The columns have no quoted fields: HAProxy quotes only
-// texts of checks, see [record.checkReason], and they follow after all columns that are read here.
-func (t table) read(reply string, f func(*record)) error {
-	body, ok := strings.CutPrefix(reply, "# ")
-	body, complete := strings.CutSuffix(body, "\n\n")
-	if !ok || !complete {
-		return &replyError{command: t.command, reply: reply}
-	}
-	header, body, _ := strings.Cut(body, "\n")
-	places, err := t.places(header)
-	if err != nil {
-		return err
-	}
-	r := record{table: t, fields: make([]string, len(t.columns)), header: header}
-	all := make([]string, slices.Max(places)+1)
-	for row := range strings.Lines(body) {
-		if !cut(strings.TrimSuffix(row, "\n"), t.separator, all) {
-			return &replyError{command: t.command, reply: row}
-		}
-		r.row = row
-		for i, place := range places {
-			r.fields[i] = all[place]
-		}
-		if f(&r); r.err != nil {
-			return fmt.Errorf("%s: %w", t.command, r.err)
-		}
-	}
-	return nil
-}
-
-// places returns the positions of the columns.
-func (t table) places(header string) ([]int, error) {
-	names := strings.Split(header, string(t.separator))
-	places := make([]int, len(t.columns))
-	for i, column := range t.columns {
-		if places[i] = slices.Index(names, column); places[i] < 0 {
-			return nil, fmt.Errorf("%s: missing column %s", t.command, column)
-		}
-	}
-	return places, nil
-}
-
-// cut fills fields with the first fields of a row, and tells whether the row has enough. Fields are short: to look at each character takes
-// a fifth of the time of [strings.Cut].
-func cut(row string, separator byte, fields []string) bool {
-	n, from := 0, 0
-	for at := 0; at < len(row) && n < len(fields); at++ {
-		if row[at] == separator {
-			fields[n], from = row[from:at], at+1
-			n++
-		}
-	}
-	if n < len(fields) {
-		fields[n] = row[from:]
-		n++
-	}
-	return n == len(fields)
-}
-
-func (r *record) text(column string) string {
-	return r.fields[slices.Index(r.table.columns, column)]
-}
-
-// number returns the number in a column, 0 for an empty field.
-func (r *record) number(column string) int {
-	text := r.text(column)
-	if text == "" {
-		return 0
-	}
-	n, err := strconv.Atoi(text)
-	if err != nil && r.err == nil {
-		r.err = fmt.Errorf("column %s: %w", column, err)
-	}
-	return n
-}
-
 // readStat reads the backends and their servers from show stat.
 func (worker *runningWorker) readStat(reply string) error {
 	worker.backends = map[string]runningServers{}
+	var name string
+	var servers runningServers
 	return table{cmdStat, ',', statColumns}.read(reply, func(r *record) {
-		name := strings.Clone(r.text("pxname"))
-		switch r.text("type") {
-		case "1": // Backend.
-			worker.backend(name)
-		case "2": // Server.
+		kind := r.text("type")
+		if kind != "1" && kind != "2" { // Neither a backend nor a server.
+			return
+		}
+		if servers == nil || name != r.text("pxname") { // The rows of a backend follow each other.
+			name, servers = strings.Clone(r.text("pxname")), runningServers{}
+			worker.backends[name] = servers
+		}
+		if kind == "2" {
 			s := readStatServer(r, name)
-			worker.backend(name)[s.server] = s
+			servers[s.server] = s
 		}
 	})
-}
-
-func (worker *runningWorker) backend(name string) runningServers {
-	if worker.backends[name] == nil {
-		worker.backends[name] = runningServers{}
-	}
-	return worker.backends[name]
 }
 
 // checkReason returns what HAProxy says about a check that has failed, such as "Layer4 connection problem: Connection refused". It is
 // empty if HAProxy says nothing.
 func (r *record) checkReason() string {
-	lines, err := csv.NewReader(strings.NewReader(r.header + "\n" + r.row)).ReadAll()
-	if err != nil || len(lines) != 2 {
-		return "" // A reason is a help for people. The check has failed all the same.
-	}
 	var found []string
 	for _, column := range []string{"check_desc", "last_chk"} {
-		if i := slices.Index(lines[0], column); i >= 0 && lines[1][i] != "" {
-			found = append(found, lines[1][i])
+		if text := r.optional(column); text != "" {
+			found = append(found, text)
 		}
 	}
-	return shorten(strings.Join(found, ": "))
+	return strings.Clone(shorten(strings.Join(found, ": ")))
 }
 
 func readStatServer(r *record, backend string) *runningServer {

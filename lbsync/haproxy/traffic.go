@@ -2,9 +2,7 @@ package haproxy
 
 import (
 	"context"
-	"encoding/csv"
 	"errors"
-	"io"
 	"net/netip"
 	"os"
 	"slices"
@@ -37,24 +35,60 @@ func (d *Driver) ReadTraffic(ctx context.Context) (traffic.Reading, error) {
 	return r, err
 }
 
-// A statRow is a row of show stat. Unlike a [record], it has the columns that follow quoted texts.
+// A trafficColumn is an index into trafficColumns. To look up 20 columns by name in each row would take longer than all the rest.
+type trafficColumn int
+
+const (
+	colProxy trafficColumn = iota
+	colServer
+	colType
+	colMode
+	colAddr
+	colStatus
+	colTotal
+	colOpen
+	colQueued
+	colCached
+	colResponseTime
+	colConnectErrors
+	colResponseErrors
+	colRetries
+	colRedispatches
+	colAborted
+	col1xx
+	col2xx
+	col3xx
+	col4xx
+	col5xx
+	colOtherStatus
+	colCheckStatus
+	colCheckDescription
+	colCheckCode
+	colCheckOutput
+)
+
+var trafficColumns = []string{
+	colProxy: "pxname", colServer: "svname", colType: "type", colMode: "mode", colAddr: "addr",
+	colStatus: "status", colTotal: "stot", colOpen: "scur", colQueued: "qcur", colCached: "cache_hits",
+	colResponseTime: "rtime", colConnectErrors: "econ", colResponseErrors: "eresp", colRetries: "wretr", colRedispatches: "wredis",
+	colAborted: "cli_abrt", col1xx: "hrsp_1xx", col2xx: "hrsp_2xx", col3xx: "hrsp_3xx", col4xx: "hrsp_4xx",
+	col5xx: "hrsp_5xx", colOtherStatus: "hrsp_other", colCheckStatus: "check_status", colCheckDescription: "check_desc", colCheckCode: "check_code",
+	colCheckOutput: "last_chk",
+}
+
+// A statRow is a row of show stat, with the places of trafficColumns.
 type statRow struct {
-	places map[string]int
-	fields []string
+	tableRow
+	places []int
 }
 
 // text returns "" for a column that this HAProxy does not have.
-func (r statRow) text(column string) string {
-	if i, there := r.places[column]; there && i < len(r.fields) {
-		return r.fields[i]
-	}
-	return ""
-}
+func (r *statRow) text(c trafficColumn) string { return r.field(r.places[c]) }
 
 // sum adds columns. Those that do not apply to the row are empty.
-func (r statRow) sum(columns ...string) (sum int64) {
+func (r *statRow) sum(columns ...trafficColumn) (sum int64) {
 	for _, column := range columns {
-		if text := r.text(column); text != "" {
+		if text := r.text(column); text != "" && text != "0" {
 			n, _ := strconv.ParseInt(text, 10, 64)
 			sum += n
 		}
@@ -63,75 +97,68 @@ func (r statRow) sum(columns ...string) (sum int64) {
 }
 
 func parseTraffic(reply string, services []string) (traffic.Reading, error) {
-	body, ok := strings.CutPrefix(reply, "# ")
-	rows := csv.NewReader(strings.NewReader(body))
-	rows.ReuseRecord, rows.LazyQuotes, rows.FieldsPerRecord = true, true, -1
-	header, err := rows.Read()
-	if !ok || err != nil || !strings.HasSuffix(body, "\n\n") {
-		return traffic.Reading{}, &replyError{command: cmdTraffic, reply: reply}
+	t := table{cmdTraffic, ',', trafficColumns}
+	header, rows, err := t.split(reply)
+	if err != nil {
+		return traffic.Reading{}, err
 	}
-	row, servers := statRow{places: map[string]int{}}, make(map[string]map[string]traffic.Server, len(services))
-	for i, column := range header {
-		row.places[column] = i
-	}
+	row, servers := statRow{places: t.places(header)}, make(map[string]map[string]traffic.Server, len(services))
 	for _, name := range services {
 		servers[name] = map[string]traffic.Server{}
 	}
-	r := traffic.Reading{Backends: map[string]traffic.Backend{}}
-	for row.fields, err = rows.Read(); err == nil; row.fields, err = rows.Read() {
-		name := row.text("pxname")
-		switch kind := row.text("type"); {
+	r, fields := traffic.Reading{Backends: make(map[string]traffic.Backend, len(services))}, slices.Max(row.places)+1
+	for line := range strings.Lines(rows) {
+		row.cut(line, t.separator, fields)
+		name := row.text(colProxy)
+		switch kind, own := row.text(colType), servers[name]; {
 		case kind == "0": // Frontend.
-			r.Unrouted += row.sum("hrsp_5xx")
+			r.Unrouted += row.sum(col5xx)
 		case kind == "1": // Backend.
-			if r.Unrouted -= row.sum("hrsp_5xx"); servers[name] != nil {
-				r.Backends[strings.Clone(name)] = row.backend(servers[name])
+			if r.Unrouted -= row.sum(col5xx); own != nil {
+				r.Backends[strings.Clone(name)] = row.backend(own)
 			}
-		case kind == "2" && servers[name] != nil && !strings.HasSuffix(row.text("svname"), copySuffix):
-			servers[name][strings.Clone(row.text("svname"))] = row.server()
+		case kind == "2" && own != nil && !strings.HasSuffix(row.text(colServer), copySuffix):
+			own[strings.Clone(row.text(colServer))] = row.server()
 		}
-	}
-	if !errors.Is(err, io.EOF) {
-		return traffic.Reading{}, &replyError{command: cmdTraffic, reply: reply}
 	}
 	r.Unrouted = max(r.Unrouted, 0)
 	return r, nil
 }
 
 // backend reads the row of a backend. Its 5xx include HAProxy's own: 502, 503 without a server, and 504 at a timeout.
-func (r statRow) backend(servers map[string]traffic.Server) traffic.Backend {
+func (r *statRow) backend(servers map[string]traffic.Server) traffic.Backend {
 	b := traffic.Backend{
-		TCP: r.text("mode") == "tcp", Requests: r.sum("stot"), Failed: r.sum("hrsp_5xx"), Cached: r.sum("cache_hits"), Queued: r.sum("qcur"),
-		ResponseTime: time.Duration(r.sum("rtime")) * time.Millisecond, Servers: servers,
+		TCP: r.text(colMode) == "tcp", Requests: r.sum(colTotal), Failed: r.sum(col5xx), Cached: r.sum(colCached), Queued: r.sum(colQueued),
+		ResponseTime: time.Duration(r.sum(colResponseTime)) * time.Millisecond, Servers: servers,
 	}
 	if b.TCP {
-		b.Failed = r.sum("econ")
+		b.Failed = r.sum(colConnectErrors)
 	}
 	return b
 }
 
 // server reads the row of a server. Its responses are counted when their headers arrive, and have none of HAProxy's own.
-func (r statRow) server() traffic.Server {
+func (r *statRow) server() traffic.Server {
 	s := traffic.Server{
-		Requests: r.sum("stot") - r.sum("wretr", "wredis"), Answered: r.sum("hrsp_1xx", "hrsp_2xx", "hrsp_3xx", "hrsp_4xx", "hrsp_other"),
-		Failed: r.sum("hrsp_5xx", "econ", "eresp"), Aborted: r.sum("cli_abrt"), Open: r.sum("scur"), Check: r.failedCheck(),
+		Requests: r.sum(colTotal) - r.sum(colRetries, colRedispatches), Answered: r.sum(col1xx, col2xx, col3xx, col4xx, colOtherStatus),
+		Failed: r.sum(col5xx, colConnectErrors, colResponseErrors), Aborted: r.sum(colAborted), Open: r.sum(colOpen), Check: r.failedCheck(),
 	}
-	s.Addr, _ = netip.ParseAddrPort(r.text("addr")) // Invalid for a Unix socket.
+	s.Addr, _ = netip.ParseAddrPort(r.text(colAddr)) // Invalid for a Unix socket.
 	return s
 }
 
 // failedCheck returns the output of the latest check if that has failed, also if the server is up because its backend fails open.
-func (r statRow) failedCheck() string {
-	status := strings.TrimPrefix(r.text("check_status"), "* ") // The next check is running.
+func (r *statRow) failedCheck() string {
+	status := strings.TrimPrefix(r.text(colCheckStatus), "* ") // The next check is running.
 	if slices.Contains([]string{"", "UNK", "INI", "CHECKED", "L4OK", "L6OK", "L7OK", "L7OKC", "PROCOK"}, status) ||
-		strings.HasPrefix(r.text("status"), "MAINT") {
+		strings.HasPrefix(r.text(colStatus), "MAINT") {
 		return ""
 	}
-	output := []string{r.text("check_desc")}
-	if code := r.text("check_code"); code != "" && code != "0" {
+	output := []string{r.text(colCheckDescription)}
+	if code := r.text(colCheckCode); code != "" && code != "0" {
 		output[0] += " " + code
 	}
-	if detail := r.text("last_chk"); detail != "" {
+	if detail := r.text(colCheckOutput); detail != "" {
 		output = append(output, detail)
 	}
 	return strings.Clone(strings.Join(output, ": "))

@@ -2,6 +2,7 @@ package haproxy
 
 import (
 	"net/netip"
+	"slices"
 	"time"
 
 	"rollcall/lbsync/guard"
@@ -10,8 +11,9 @@ import (
 // A watchedBackend translates between HAProxy's checks of one backend and [guard.Checks].
 type watchedBackend struct {
 	checks guard.Checks
-	// wanted are the servers of the file that have a check and should take traffic, by name.
+	// wanted are the servers of the file that have a check and should take traffic, by name. Lines are all of them.
 	wanted map[string]*serverLine
+	lines  []*serverLine
 	// running are the worker's servers at the latest update, and leaving those of them that are about to lose their traffic.
 	running runningServers
 	leaving map[string]bool
@@ -29,12 +31,11 @@ type watchedBackend struct {
 
 // update takes the backend as it should run, with the complete options of its servers, and as it does.
 func (w *watchedBackend) update(b *backend, lines []*serverLine, running runningServers) {
-	w.wanted, w.running, w.leaving = make(map[string]*serverLine, len(lines)), running, map[string]bool{}
-	for _, line := range lines {
-		if line.check && line.takesTraffic() {
-			w.wanted[line.name] = line
-		}
+	if !slices.Equal(lines, w.lines) {
+		w.setWanted(lines)
 	}
+	w.running = running
+	clear(w.leaving)
 	up, allUp := 0, len(w.failing) == 0
 	for name, s := range running {
 		if s.takesTraffic() {
@@ -51,6 +52,15 @@ func (w *watchedBackend) update(b *backend, lines []*serverLine, running running
 	for name := range w.starting {
 		if w.wanted[name] == nil {
 			delete(w.starting, name)
+		}
+	}
+}
+
+func (w *watchedBackend) setWanted(lines []*serverLine) {
+	w.wanted, w.lines = make(map[string]*serverLine, len(lines)), lines
+	for _, line := range lines {
+		if line.check && line.takesTraffic() {
+			w.wanted[line.name] = line
 		}
 	}
 }
