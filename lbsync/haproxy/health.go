@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -183,6 +184,9 @@ func (k *healthKeeper) due(ctx context.Context) (names []string) {
 		if total += len(w.wanted); len(w.wanted) > 0 {
 			names = append(names, name)
 		}
+		if total > fewServers {
+			break
+		}
 	}
 	k.mu.Unlock()
 	if total <= fewServers {
@@ -242,15 +246,19 @@ func (k *healthKeeper) startProbes(ctx context.Context, probes *sync.WaitGroup) 
 	defer k.mu.Unlock()
 	for name, w := range k.backends {
 		for _, addr := range w.probes {
-			probes.Go(func() {
-				answer := knock.Request(ctx, knock.NewDialer().DialContext, addr, k.services[name].Balancing)
-				k.mu.Lock()
-				defer k.mu.Unlock()
-				w.checks.Answered(addr, answer)
-			})
+			k.startProbe(ctx, probes, name, w, addr)
 		}
 		w.probes = nil
 	}
+}
+
+func (k *healthKeeper) startProbe(ctx context.Context, probes *sync.WaitGroup, name string, w *watchedBackend, addr netip.AddrPort) {
+	probes.Go(func() {
+		answer := knock.Request(ctx, knock.NewDialer().DialContext, addr, k.services[name].Balancing)
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		w.checks.Answered(addr, answer)
+	})
 }
 
 // awaitSuccessors returns when backends whose last servers are about to leave have others, or will not have any soon.
