@@ -113,7 +113,7 @@ func newTwin(t fataler, dir string, limited bool, pools []pool.Pool) *twin {
 	for _, p := range pools {
 		conf.Services = append(conf.Services, p.Name)
 	}
-	// NewTarget would spend most of the test's time on the process table.
+	// NewTarget and the first Sync would spend most of the test's time on the process table.
 	w := &twin{limited: limited, driver: &Driver{conf: conf, cache: newWorkerCache(time.Hour), lines: lineCache{}}, worker: &simulatedWorker{pid: 1 << 23}}
 	if err := w.driver.open(); err != nil {
 		t.Fatal(err)
@@ -122,6 +122,8 @@ func newTwin(t fataler, dir string, limited bool, pools []pool.Pool) *twin {
 	w.render(t, pools)
 	w.driver.bare = parseFile(w.file)
 	w.worker.start(w.file)
+	w.driver.cache.load(&runningWorker{pid: w.worker.pid, generation: w.worker.generation}, w.driver.bare, loading{own: conf.Config})
+	w.driver.sighting.pid = w.worker.pid
 	w.sync(t, pools)
 	return w
 }

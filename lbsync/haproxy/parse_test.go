@@ -45,7 +45,7 @@ frontend f
 		}}},
 	}
 	d := cmp.Diff(want, m.backends, cmp.AllowUnexported(backend{}, serverLine{}), cmpopts.IgnoreFields(serverLine{}, "own", "rise", "fall"),
-		cmpopts.IgnoreFields(backend{}, "rows"), cmpopts.EquateComparable(netip.AddrPort{}))
+		cmpopts.EquateComparable(netip.AddrPort{}))
 	if d != "" {
 		t.Errorf("-want +got\n%s", d)
 	}
