@@ -18,6 +18,7 @@ func (d *Driver) setServices(names []string, options map[string]config.Service) 
 	running := d.cache.traits
 	d.readOwnBackends()
 	maps.Copy(d.cache.traits, running)
+	d.baseline, d.ownBackends = baseline{}, nil
 	return nil
 }
 
