@@ -161,7 +161,7 @@ func TestNewDirectoryWithASecondSite(t *testing.T) {
 	t.Parallel()
 	own, _ := nodetest.Run(t, node.Config{Name: "own"})
 	second, _ := nodetest.Run(t, node.Config{Name: "second"})
-	d := newWildcardDir(t, own, ", remote: {endpoints: ["+second.URL()+"]}")
+	d := newWildcardDir(t, own, ", remote: {endpoints: ['"+second.URL()+"']}")
 	s, _, _ := nodetest.RunLbsync(t, d)
 	syncers := []*lbsync.Syncer{s.Syncer()}
 	for _, name := range []string{"web", "api"} {
