@@ -19,6 +19,15 @@ var guardMutants = []mutant{
 	{"guard: hosts that hang get requests when failing open", "lbsync/guard/rule.go",
 		"best := AnswerError",
 		"best := AnswerDead"},
+	{"guard: hosts are presumed dead beyond the loss limit", "lbsync/guard/dead.go",
+		"n+g.unlisted()+g.loss.expired(now) <= g.loss.budget(now)",
+		"n <= g.loss.budget(now)"},
+	{"guard: a host with timely heartbeats is presumed dead", "lbsync/guard/dead.go",
+		"if missedIn > 0 {",
+		"if missedIn > 0 && age < heartbeatSlack {"},
+	{"guard: a host is presumed dead although no other passes", "lbsync/guard/dead.go",
+		" && !g.count().nonePasses()",
+		""},
 }
 
 var guardTests = [][]string{{"./lbsync/guard", "-count=1", "-failfast", "-rapid.nofailfile"}}

@@ -183,7 +183,7 @@ func idsOf(all []string, remote bool) (ids []string) {
 // forSecondSite returns a report as the second site needs it: with its hosts under their keys there, and without those of this site.
 func forSecondSite(r reports.Report, prefix string) reports.Report {
 	all, kept := r.Hosts, map[netip.AddrPort]bool{}
-	r.Prefix, r.Rejected, r.Duplicates, r.Hosts = prefix, nil, nil, []reports.Host{}
+	r.Prefix, r.Rejected, r.Duplicates, r.Dead, r.Hosts = prefix, nil, nil, nil, []reports.Host{}
 	r.Confirmed = idsOf(r.Confirmed, true)
 	for _, h := range all {
 		if key, isRemote := strings.CutPrefix(h.Key, reports.RemoteKey); isRemote || key == reports.Unknown {

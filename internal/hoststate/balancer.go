@@ -119,6 +119,8 @@ func (b *Balancer) Of(h Host) Verdict {
 		v.Reason = AwaitsStart
 	case b.Stopped && v.SafeToStop():
 		v = Verdict{Reason: Stopped}
+	case v.Reason == Absent && slices.Contains(b.Dead, h.Key):
+		v.Reason = Dead
 	}
 	return v
 }

@@ -66,6 +66,7 @@ const (
 
 	Idle      Reason = "idle"
 	Absent    Reason = "absent"
+	Dead      Reason = "presumed_dead"
 	Succeeded Reason = "succeeded"
 	Stopped   Reason = "stopped"
 
@@ -103,6 +104,7 @@ var reasons = map[Reason]struct {
 
 	Idle:      {None, "has no session with it"},
 	Absent:    {None, "does not have it"},
+	Dead:      {None, "has removed it as dead: it missed a heartbeat and the health check cannot connect"},
 	Succeeded: {None, "serves its address for {}"},
 	Stopped:   {None, "is not running"},
 

@@ -55,7 +55,11 @@ func (n *Node) lbsyncSource(cfg *config.Config) follow.Source {
 	if !slices.Equal(cfg.Endpoints, []string{n.ownURL()}) {
 		return nil
 	}
-	return &storeSource{store: n.store, ready: n.synced}
+	source := &storeSource{store: n.store, ready: n.synced}
+	if overHTTP, err := follow.ConfiguredSource(cfg, n.log); err == nil { // Only the leases of other nodes need it.
+		source.nodes, _ = overHTTP.(follow.LeaseReader)
+	}
+	return source
 }
 
 // ownURL is where the node reaches itself.

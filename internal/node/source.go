@@ -26,6 +26,8 @@ func (n *Node) Client() *client.Client {
 type storeSource struct {
 	store *registry.Store
 	ready func() error // nil once the node has the state of the other nodes
+	// nodes reads the leases that other nodes own; nil for none.
+	nodes follow.LeaseReader
 }
 
 // List implements [follow.Source].
@@ -86,6 +88,27 @@ func (s *storeSource) Put(_ context.Context, key, value string, ttl time.Duratio
 		return fmt.Errorf("set %s: %w", key, err)
 	}
 	return nil
+}
+
+// Lease implements [follow.LeaseReader].
+func (s *storeSource) Lease(ctx context.Context, key string) (client.Lease, error) {
+	at, err := s.key(key)
+	if err != nil {
+		return client.Lease{}, fmt.Errorf("lease of %s: %w", key, err)
+	}
+	found, err := s.store.Get(at, registry.GetOptions{})
+	if err != nil {
+		return client.Lease{}, fmt.Errorf("lease of %s: %w", key, err)
+	}
+	if !found.HasLease() {
+		return client.Lease{}, nil
+	}
+	now := time.Now()
+	lease := client.Lease{TTL: found.TTL(), Age: found.TTL() - found.Expiration(now).Sub(now)}
+	if lease.Age == 0 && s.nodes != nil { // Another node owns it.
+		return s.nodes.Lease(ctx, key)
+	}
+	return lease, nil
 }
 
 // key reads a key. It fails as long as the node refuses requests for keys.

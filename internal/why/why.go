@@ -188,6 +188,8 @@ func reportText(e *registry.Event, dir registry.Key, host string) string {
 // phase says what a balancer does with a host, without what changes all the time.
 func phase(b *hoststate.Balancer, h hoststate.Host) string {
 	switch v := b.Of(h); {
+	case v.Reason == hoststate.Dead:
+		return v.String()
 	case !b.Lists(h) && b.IncompleteReason == "":
 		return "no longer has it"
 	case !b.Lists(h):

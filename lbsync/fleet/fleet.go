@@ -281,6 +281,9 @@ func (h *Host) addBalancers(all []Report) {
 		if v.State() == hoststate.Unhealthy && v.As == "" {
 			h.Note, h.Fails = cmp.Or(h.Note, "fails the health check of "+r.Balancer()), true
 		}
+		if v.Reason == hoststate.Dead && h.State == string(pool.Up) { // A report may outlast the entry.
+			h.Note, h.Fails, traffic = r.Balancer()+" "+v.String(), true, traffic.Join(hoststate.Unhealthy)
+		}
 		switch state := v.State(); {
 		case state == hoststate.None, v.Reason == hoststate.UnknownKeys, h.State == StateGone && !r.balancer.Lists(hoststate.Host{Key: h.Key}):
 			without = append(without, r.Balancer())

@@ -2,7 +2,6 @@ package follow
 
 import (
 	"maps"
-	"net/netip"
 
 	"rollcall/lbsync/guard"
 )
@@ -31,7 +30,14 @@ func (s *Service) joinBalancersLocked() (all balancer) {
 			all.failing, first = maps.Clone(b.failing), false
 		}
 		all.backend = all.backend.Join(b.backend)
-		maps.DeleteFunc(all.failing, func(addr netip.AddrPort, _ guard.Failure) bool { return b.failing[addr] == 0 })
+		for addr, failure := range all.failing {
+			switch {
+			case b.failing[addr] == 0:
+				delete(all.failing, addr)
+			case failure == guard.FailsToConnect: // It takes all of them to presume a host dead.
+				all.failing[addr] = b.failing[addr]
+			}
+		}
 	}
 	return all
 }

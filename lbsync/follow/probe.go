@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/internal/knock"
@@ -27,8 +29,9 @@ const (
 
 // A prober checks whether hosts accept connections. It is safe for concurrent use.
 type prober struct {
-	dial  knock.DialFunc
-	slots chan struct{}
+	dial   knock.DialFunc
+	slots  chan struct{}
+	leases *rate.Limiter // see [Service.readLease]
 }
 
 // newProber returns a prober. A nil dial uses the network.
@@ -36,7 +39,7 @@ func newProber(dial knock.DialFunc) *prober {
 	if dial == nil {
 		dial = knock.NewDialer().DialContext
 	}
-	return &prober{dial: dial, slots: make(chan struct{}, probeParallel)}
+	return &prober{dial: dial, slots: make(chan struct{}, probeParallel), leases: rate.NewLimiter(leasesPerSecond, leasesPerSecond)}
 }
 
 // alive returns false if two of three tries, one second apart, show that the host is dead. It returns true as soon as one is answered, or

@@ -51,6 +51,9 @@ func (s *Service) decide(ctx context.Context, probes *sync.WaitGroup) (next time
 		for _, addr := range d.Probes {
 			probes.Go(func() { s.probe(ctx, addr) })
 		}
+		for _, h := range d.Suspects {
+			s.inquire(ctx, probes, h)
+		}
 	}
 	if s.names.Incomplete() {
 		next = time.Now().Add(pool.LookupRetry)

@@ -62,11 +62,11 @@ func (s *Service) Status() ServiceStatus {
 	return out
 }
 
-// ReportRejected adds the entries that cannot be used to a report.
+// ReportRejected adds the entries that cannot be used to a report, and those whose hosts are presumed dead.
 func (s *Service) ReportRejected(to *reports.Report) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	to.Duplicates = s.duplicates
+	to.Duplicates, to.Dead = s.duplicates, s.decided.Dead
 	for _, r := range s.rejected {
 		to.Reject(r.Key, r.Reason)
 	}

@@ -57,6 +57,7 @@ type Failure int
 const (
 	FailsNow        Failure = iota + 1
 	FailsSinceStart         // does not count against the share
+	FailsToConnect          // is FailsNow where the latest check could not connect
 )
 
 // Failing are the servers that a balancer's checks have taken out, or would have without overrides.
@@ -214,6 +215,8 @@ func (c *Checks) Failing() Failing {
 		switch {
 		case s.failed && s.Starting:
 			failing[addr] = FailsSinceStart
+		case s.failed && s.Unreachable:
+			failing[addr] = FailsToConnect
 		case s.failed:
 			failing[addr] = FailsNow
 		}

@@ -18,13 +18,16 @@ func (g *Guard) build(now time.Time) Decision {
 			d.Alive++
 			d.Passes = d.Passes || g.failing[h.server.Addr] == 0
 		}
-		if h.inPool() {
+		switch {
+		case h.presumedDead():
+			d.Dead = append(d.Dead, h.key)
+		case h.inPool():
 			s := h.server
 			if h.open {
 				s.State = pool.Up
 			}
 			d.Servers = append(d.Servers, s)
-		} else if h.exit.kind == exitOnPurpose && !h.exit.final {
+		case h.exit.kind == exitOnPurpose && !h.exit.final:
 			d.Removed = append(d.Removed, h.server.Addr)
 		}
 		d.Hosts = append(d.Hosts, g.status(now, h))
@@ -47,7 +50,7 @@ func (g *Guard) standing(now time.Time) Standing {
 		if r := g.registration(now, h); r != 0 {
 			s.Registrations[h.server.Addr] = r
 		}
-		if h.unhealthy() && h.worked && !h.open {
+		if h.unhealthy() && h.worked && !h.open || h.presumedDead() {
 			s.Out++
 		}
 	}
@@ -77,6 +80,9 @@ func (g *Guard) status(now time.Time, h *host) HostStatus {
 	}
 	if h.held() && g.frozen() || h.answer == AnswerGood && h.unlisted() || !h.until.After(now) { // Time alone does not end it.
 		s.Until = time.Time{}
+	}
+	if h.presumedDead() {
+		s.Verdict, s.Reason, s.Since = VerdictOut, reasonDead, h.deadSince
 	}
 	return s
 }

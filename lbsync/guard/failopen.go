@@ -123,10 +123,10 @@ func (g *Guard) count() (n census) {
 			n.starting = append(n.starting, h)
 		case h.terminating():
 			n.terminating = append(n.terminating, h)
-		case h.passing() && g.failing[h.server.Addr] == FailsNow:
-			n.out++
-		case h.passing() && g.failing[h.server.Addr] == 0:
+		case h.passing() && g.failure(h) == 0:
 			n.addSurvivor(h)
+		case h.passing() && g.failure(h) != FailsSinceStart:
+			n.out++
 		}
 	}
 	n.out += len(n.unhealthy) + g.recentDeaths()

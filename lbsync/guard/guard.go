@@ -45,6 +45,10 @@ type Decision struct {
 	Next time.Time
 	// Probes are hosts to probe now. Answer each with Probed or Answered; until then it is not named again.
 	Probes []netip.AddrPort
+	// Suspects are hosts to inquire about now.
+	Suspects []Suspect
+	// Dead are the keys of the listed hosts that are left out because they are presumed dead.
+	Dead []string
 	// Arrived are the addresses that new hosts have registered since the previous decision.
 	Arrived []netip.AddrPort
 	// Removed are the hosts that have lately left on purpose, and may still work. They are sorted.
@@ -216,9 +220,12 @@ func (g *Guard) Decide(now time.Time) Decision {
 	}
 	g.tick(now)
 	g.commit(now)
+	suspects, nextRead := dueSuspects(now, g.reviewSuspects(now))
 	g.decision = g.build(now)
+	g.decision.Next = earlier(g.decision.Next, nextRead)
 	g.dirty = false
 	d := g.decision
+	d.Suspects = suspects
 	d.Probes, d.Arrived, g.arrived = g.dueProbes(now), g.arrived, nil
 	return d
 }

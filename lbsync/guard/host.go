@@ -54,6 +54,8 @@ type host struct {
 	nextProbe time.Time
 	// answer is that of the latest probe in this state.
 	answer Answer
+	// deadSince is since when it is presumed dead, see dead.go; zero if it is not. nextRead is when to read its lease again.
+	deadSince, nextRead time.Time
 
 	// came is when it came into the pool.
 	came time.Time
@@ -99,7 +101,7 @@ func (h *host) inPool() bool { return h.state != stateOut && h.state != stateDam
 
 // alive tells whether the host is in the pool and can be expected to take requests.
 func (h *host) alive() bool {
-	return h.passing() && h.state != stateLast && h.answer != AnswerDead
+	return h.passing() && h.state != stateLast && h.answer != AnswerDead && !h.presumedDead()
 }
 
 // idle tells whether the host is in the pool and wants no new traffic.
@@ -194,6 +196,7 @@ func (g *Guard) move(h *host, s hostState) {
 	g.counts[s]++
 	g.epochs++
 	h.state, h.epoch, h.until, h.nextProbe, h.answer = s, g.epochs, time.Time{}, time.Time{}, AnswerUnknown
+	h.deadSince, h.nextRead = time.Time{}, time.Time{}
 	if s != stateListed && s != stateGrace { // Who is held gets requests.
 		h.open = false
 		if s == stateExpired || s == stateLast || s == stateUnknown && g.view > 0 {

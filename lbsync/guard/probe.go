@@ -109,7 +109,7 @@ func (g *Guard) DropReassigned(now time.Time, claimed func(netip.AddrPort) time.
 		if h.unlisted() && isClaimed(h) {
 			g.leave(h, exit{kind: exitProbed, reason: reasonReassigned, final: true})
 		}
-		fails := h.unhealthy() || h.inPool() && g.failing[h.server.Addr] != 0
+		fails := h.unhealthy() || h.inPool() && g.failure(h) != 0
 		if reassigned := fails && (h.reassigned || isClaimed(h)); reassigned != h.reassigned {
 			h.reassigned, g.dirty = reassigned, true
 		}

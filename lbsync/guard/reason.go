@@ -17,6 +17,7 @@ const (
 	reasonAnnounced  = "removed after it was drained or down"
 	reasonMoved      = "its entry moved to "
 	reasonExpired    = "lease expired"
+	reasonDead       = "presumed dead: it missed a heartbeat and the health check cannot connect; returns with a heartbeat or an accepted connection"
 	reasonProbe      = "probe failed"
 	reasonReassigned = "another service has registered its address"
 	reasonEnded      = "its container, pod or machine has terminated"

@@ -65,6 +65,8 @@ type Report struct {
 	Rejected map[string]pool.Reason `json:"rejected,omitempty"`
 	// Duplicates are the addresses of entries that are rejected because another entry has them too, by their keys.
 	Duplicates map[string]netip.AddrPort `json:"duplicates,omitempty"`
+	// Dead are the keys of entries that lbsync leaves out because their hosts are presumed dead. Old programs do not set it.
+	Dead []string `json:"dead,omitempty"`
 	// Hosts are those that the balancer serves or is about to remove, in no particular order. They are the last field.
 	Hosts []Host `json:"hosts"`
 }

@@ -124,6 +124,9 @@ func (a *api) get(w http.ResponseWriter, req *http.Request, caller Caller, key r
 		return
 	}
 	now := time.Now()
+	if asksForLease(req) {
+		describeLease(w.Header(), r.Node, now)
+	}
 	if r.Rendering == nil {
 		buf := buffers.Get().(*[]byte)
 		defer putBuffer(buf)
