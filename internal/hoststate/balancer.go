@@ -119,7 +119,7 @@ func (b *Balancer) Of(h Host) Verdict {
 		v.Reason = AwaitsStart
 	case b.Stopped && v.SafeToStop():
 		v = Verdict{Reason: Stopped}
-	case v.Reason == Absent && slices.Contains(b.Dead, h.Key):
+	case (v.Reason == Absent || v.Reason == Idle) && slices.Contains(b.Dead, h.Key):
 		v.Reason = Dead
 	}
 	return v
