@@ -12,12 +12,7 @@ import (
 	"rollcall/lbsync/lbtest"
 )
 
-const haproxyConf = `defaults
-  mode http
-  timeout connect 5s
-  timeout client 5s
-  timeout server 5s
-listen fast
+var haproxyConf = lbtest.HAProxy{}.Text() + `listen fast
   bind %s
   server s %s
 listen plain

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"testing"
@@ -94,6 +95,17 @@ func Get(ctx context.Context, port string, header ...string) (body, trouble stri
 	return get(ctx, port, 2*time.Second, host)
 }
 
+// StartGet is [Get] in the background, for a request that a host keeps open. It delivers the body, or the status or error.
+func StartGet(t *testing.T, port string) <-chan string {
+	t.Helper()
+	answer := make(chan string, 1)
+	go func() {
+		body, trouble := get(t.Context(), port, time.Hour, "")
+		answer <- body + trouble
+	}()
+	return answer
+}
+
 // get is Get with a time-out; an empty host is that of the address.
 func get(ctx context.Context, port string, timeout time.Duration, host string) (body, trouble string) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -128,24 +140,26 @@ func Answers(ctx context.Context, port string, times int) map[string]int {
 
 // Only tells whether ten requests in a row are answered by those who are named, and by each of them.
 func Only(ctx context.Context, port string, who ...string) bool {
-	seen := Answers(ctx, port, 10)
-	for _, name := range who {
-		if seen[name] == 0 {
+	missing := slices.Clone(who)
+	for range 10 {
+		body, trouble := Get(ctx, port)
+		if !slices.Contains(who, body+trouble) {
 			return false
 		}
-		delete(seen, name)
+		missing = slices.DeleteFunc(missing, func(name string) bool { return name == body+trouble })
 	}
-	return len(seen) == 0
+	return len(missing) == 0
 }
 
-// Eventually waits until ok holds, and fails the test after limit.
+// Eventually waits until ok holds, and fails the test after limit. It polls every 10 ms, and down to every 100 ms if ok is expensive, so that
+// waiting tests leave the CPU to what they wait for.
 func Eventually(t *testing.T, limit time.Duration, what string, ok func() bool) {
 	t.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(limit); !ok(); <-tick.C {
+	deadline := time.Now().Add(limit)
+	for began := time.Now(); !ok(); began = time.Now() {
 		if time.Now().After(deadline) {
 			t.Fatalf("not within %v: %s", limit, what)
 		}
+		time.Sleep(min(max(4*time.Since(began), 10*time.Millisecond), 100*time.Millisecond))
 	}
 }

@@ -8,19 +8,19 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/testenv"
 	"rollcall/lbsync/internal/procs"
 )
 
-// Program finds a program that the test cannot do without.
+// Program returns the path of a program that the test needs, see [testenv.Program].
 func Program(t *testing.T, name string) string {
 	t.Helper()
-	for _, path := range []string{name, "/usr/sbin/" + name, "/usr/local/sbin/" + name} {
-		if found, err := exec.LookPath(path); err == nil {
-			return found
-		}
-	}
-	t.Fatalf("%s is not installed; make test installs it", name)
-	return ""
+	return testenv.Program(t, name)
+}
+
+// AddSbinToPath is for TestMain. It lets commands find the load balancers by name: Debian keeps them in a directory that is only in root's PATH.
+func AddSbinToPath() {
+	_ = os.Setenv("PATH", os.Getenv("PATH")+":/usr/local/sbin:/usr/sbin:/sbin") // The name is valid.
 }
 
 // Daemon is a process in the foreground that ends with the test, with all of its process group.

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"rollcall/internal/testenv"
 )
 
 // privateVariable tells a test that it runs in a namespace of its own.
@@ -56,8 +58,9 @@ func private(t *testing.T, namespace uintptr) bool {
 	if os.Getenv(privateVariable) == t.Name() {
 		return true
 	}
+	testenv.Root(t)
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.count=1", "-test.v") //nolint:gosec // It is this very program.
-	cmd.Env = append(os.Environ(), privateVariable+"="+t.Name())
+	cmd.Env = append(os.Environ(), privateVariable+"="+t.Name(), "GORACE=atexit_sleep_ms=0")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: namespace & syscall.CLONE_NEWPID, Unshareflags: namespace &^ syscall.CLONE_NEWPID, Pdeathsig: syscall.SIGKILL}
 	out, err := cmd.CombinedOutput()
 	if err != nil {

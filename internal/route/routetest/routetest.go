@@ -61,16 +61,7 @@ const haproxyYAML = commonYAML + `haproxy:
     check: [PROGRAM, -c, -f, DIR/haproxy.cfg, -f, "{file}"]
 `
 
-const haproxyConf = `global
-    stats socket DIR/admin.sock mode 600 level admin
-defaults
-    mode http
-    option idle-close-on-response
-    timeout connect 1s
-    timeout client 30s
-    timeout server 30s
-frontend front
-    bind 127.0.0.1:PORT
+var haproxyConf = lbtest.HAProxy{Socket: "DIR/admin.sock", Defaults: []string{"option idle-close-on-response"}, Bind: "127.0.0.1:PORT"}.Text() + `
     LOOKUPS
     use_backend own.app if { path_beg /own }
     CHOICES
@@ -178,7 +169,7 @@ func (b *Balancer) Await(t *testing.T, hostAndPath, want string) {
 		if time.Now().After(deadline) {
 			t.Fatalf("%s answers %s with %q, want %q", b.Kind, hostAndPath, got, want)
 		}
-		time.Sleep(10 * time.Millisecond)
+		time.Sleep(25 * time.Millisecond)
 	}
 }
 
