@@ -67,6 +67,7 @@ func TestOneLookForOneChange(t *testing.T) {
 
 // A change that somebody else has made meanwhile is found by the read afterwards. It needs no reload.
 func TestWorkerHasChangedSinceItWasSeen(t *testing.T) {
+	t.Parallel()
 	s := settled(t)
 	reloads := s.syncer.Stats().Targets[0].Reloads["success"]
 	for _, name := range []string{"one", "two"} {
@@ -90,6 +91,7 @@ func TestWorkerHasChangedSinceItWasSeen(t *testing.T) {
 // Somebody else has HAProxy load a file that is older than what the former worker was told. The new worker is brought up to date long
 // before the next regular look.
 func TestReloadByOthersIsNoticedAtOnce(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	s.timing.Drift, s.timing.Relist = time.Minute, time.Minute
 	s.register(t, "one", "two", "three")

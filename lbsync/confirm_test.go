@@ -31,6 +31,7 @@ func (r *rig) ask(id string) {
 
 // A balancer that has to reload confirms nothing until it runs the file.
 func TestConfirmAfterTheReload(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "a")
 	r.registry.Set("/a", "fe1", "10.0.1.1")
 	r.start(t)
@@ -53,6 +54,7 @@ func TestConfirmAfterTheReload(t *testing.T) {
 
 // A file that the balancer refuses because of one service holds up no wait for another.
 func TestConfirmBesideARefusedChange(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "a", "b")
 	r.registry.Set("/a", "fe1", "10.0.1.1")
 	r.start(t)
@@ -67,6 +69,7 @@ func TestConfirmBesideARefusedChange(t *testing.T) {
 
 // Nobody but lbsync knows the address of an entry without a port.
 func TestReportOfADuplicate(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "a")
 	r.registry.Set("/a", "fe1", "10.0.1.1")
 	r.registry.Set("/a", "fe2", "10.0.1.1")
@@ -97,6 +100,7 @@ func (l laggingWatch) Next(ctx context.Context, prefix string, index uint64) (fo
 
 // Entries come by another watch than questions and marks, which may lag. An answer has all that was there before the question.
 func TestConfirmAfterANewListing(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "a")
 	r.timing.Relist, r.source = time.Hour, laggingWatch{&r.registry}
 	r.registry.Set("/a", "fe1", "10.0.1.1")
@@ -113,6 +117,7 @@ func TestConfirmAfterANewListing(t *testing.T) {
 
 // The mark of a machine changes only the reports of its services.
 func TestConfirmMarks(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "a", "b")
 	r.registry.Set("/a", "fe1", "10.0.1.1")
 	r.registry.Set("/a", "fe2", `{"addr":"10.0.1.2","instance_id":"i-1"}`)

@@ -88,6 +88,7 @@ func killAt(t *testing.T, path, place string) {
 // reloads, because it does not know whether the balancer has loaded the file. An incomplete candidate of an earlier
 // crash does no harm.
 func TestKilledAtAnyStep(t *testing.T) {
+	t.Parallel()
 	for place, left := range map[string]string{inCheck: "old\n", inReload: "a: s_10.0.1.1_80\n"} {
 		t.Run(place, func(t *testing.T) {
 			r := newRig(t, "a")

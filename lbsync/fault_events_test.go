@@ -54,6 +54,7 @@ func (r *rig) deleteHost(h int) { r.registry.Delete("/a", fmt.Sprintf("fe%d", h)
 // Changes get lost, repeated, delayed and reordered. Listings are right, and so is the final pool. Hosts whose removal
 // was missed are held, in this test only for a moment.
 func TestChaosConverges(t *testing.T) {
+	t.Parallel()
 	damping, hold := false, config.Duration(100*time.Millisecond)
 	r := newRig(t, "a")
 	r.runService(t, &lbtest.Chaos{Source: &r.registry}, config.Service{Damping: &damping, MaxHold: &hold, Probe: "none"})
@@ -78,6 +79,7 @@ func TestChaosConverges(t *testing.T) {
 // Some events about removals were missed. The removals are applied if the history has them; otherwise the hosts are
 // held.
 func TestWatchGap(t *testing.T) {
+	t.Parallel()
 	for name, tt := range map[string]struct {
 		historyGone bool
 		want        string
@@ -134,6 +136,7 @@ func (b *backwards) Next(context.Context, string, uint64) (follow.Change, error)
 // A registry restarts without data, and the hosts register again one by one. The pool never gets smaller and is
 // complete at the end.
 func TestRegistryRestartedEmpty(t *testing.T) {
+	t.Parallel()
 	for name, source := range map[string]func(*lbtest.Registry) follow.Source{
 		"wiped":           func(r *lbtest.Registry) follow.Source { return r },
 		"index backwards": func(r *lbtest.Registry) follow.Source { return &backwards{Source: r, less: 90} },
@@ -163,6 +166,7 @@ func TestRegistryRestartedEmpty(t *testing.T) {
 
 // The registry does not answer when lbsync starts. The last good pools are served, even if the file was lost.
 func TestBootWithoutRegistry(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "a")
 	r.setHost(1)
 	r.setHost(2)
@@ -185,6 +189,7 @@ func TestBootWithoutRegistry(t *testing.T) {
 
 // The saved state is corrupt and the registry does not answer. Everything stays as it is until the registry answers.
 func TestBootWithCorruptState(t *testing.T) {
+	t.Parallel()
 	for name, damage := range map[string]func(path string) error{
 		"empty":       func(path string) error { return os.WriteFile(path, nil, 0o600) },
 		"half":        func(path string) error { return os.Truncate(path, 20) },

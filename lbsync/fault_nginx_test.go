@@ -16,6 +16,7 @@ const inTime = 3 * time.Second
 // One lbsync serves both balancers, and nginx fails in some way. HAProxy still gets every change in time and fails no
 // request. nginx gets the present state when it works again.
 func TestDeadNginxBesideALivingHAProxy(t *testing.T) {
+	t.Parallel()
 	for name, tt := range map[string]struct {
 		fail, heal func(*testing.T, *site)
 		step       lbsync.Step // where nginx's rounds fail

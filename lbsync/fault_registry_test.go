@@ -50,6 +50,7 @@ var sickCases = map[string]sickCase{
 // While the registry fails in any way, HAProxy keeps all registered servers and fails no request. When the registry
 // works again, changes made during the fault and new ones arrive soon.
 func TestSickRegistry(t *testing.T) {
+	t.Parallel()
 	for name, tt := range sickCases {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -122,6 +123,7 @@ func (s *site) getWell(t *testing.T, tt sickCase) {
 // A host that is missing in a listing, without a known reason, is held. When the history tells that it was removed, it
 // leaves.
 func TestReasonOfARemovalComesLate(t *testing.T) {
+	t.Parallel()
 	for name, sickness := range map[string]lbtest.Sickness{"silent watch": lbtest.SilentWatch, "slow": lbtest.Slow} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -143,6 +145,7 @@ func TestReasonOfARemovalComesLate(t *testing.T) {
 // The registry restarts without its data and with lower or higher indexes. No host leaves while the hosts register
 // again one by one. Later changes arrive as before.
 func TestRegistryReplacedByAnEmptyOne(t *testing.T) {
+	t.Parallel()
 	high := registry.New(registry.Options{}).Index() + 1e12
 	for name, after := range map[string]struct{ first, second uint64 }{"lower index": {high, 0}, "higher index": {0, high}} {
 		t.Run(name, func(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -71,6 +72,7 @@ var hostileKeys = []string{
 // is rejected for its own reason. Valid entries come, change and go meanwhile, and commands and files contain only
 // these.
 func TestInjectionByHTTP(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	s.service.Port = 8080
 	s.addNginx(t)
@@ -96,6 +98,7 @@ func TestInjectionByHTTP(t *testing.T) {
 
 // Without a default port, an address alone is rejected: HAProxy would use the port that the client asked for.
 func TestInjectionByHTTPWithoutAPort(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	s.register(t, "one")
 	want := map[string]string{}
@@ -242,10 +245,19 @@ const (
 	nginxServer   = `    server ADDR weight=[1-9][0-9]{0,2}(?: max_conns=[1-9][0-9]{0,6})? max_fails=[03] fail_timeout=[15]s(?: down)?;`
 )
 
+// compiledForms has the results of form by their patterns.
+var compiledForms sync.Map
+
 // form makes a form of one server of the site into a regular expression for whole lines.
 func form(text, addr, prefix string) *regexp.Regexp {
 	name := prefix + "s_" + strings.ReplaceAll(addr, ":", "_")
-	return regexp.MustCompile("^" + strings.NewReplacer("NAME", regexp.QuoteMeta(name), "ADDR", regexp.QuoteMeta(addr)).Replace(text) + "\n$")
+	pattern := "^" + strings.NewReplacer("NAME", regexp.QuoteMeta(name), "ADDR", regexp.QuoteMeta(addr)).Replace(text) + "\n$"
+	compiled, known := compiledForms.Load(pattern)
+	if !known {
+		compiled = regexp.MustCompile(pattern)
+		compiledForms.Store(pattern, compiled)
+	}
+	return compiled.(*regexp.Regexp)
 }
 
 // fits tells whether a line is of a form, for one of the site's web servers.

@@ -111,6 +111,7 @@ func (withoutBalancer) Reload(context.Context) (lbsync.Verify, error) {
 // A hostile key or value is rejected, the log and the stats say why, and both files have exactly the same bytes as
 // without it.
 func TestInjection(t *testing.T) {
+	t.Parallel()
 	p := newPair(t)
 	p.registry.Set("/frontends", "fe1", "10.0.1.1")
 	p.registry.Set("/frontends", "fe2", "10.0.1.2:8081")
@@ -166,6 +167,7 @@ func (p *pair) attack(t *testing.T, s *lbsync.Syncer, reason pool.Reason, key, v
 
 // With all hostile entries present at once, valid ones still come and go.
 func TestInjectionAllTogether(t *testing.T) {
+	t.Parallel()
 	p := newPair(t)
 	p.registry.Set("/frontends", "fe1", "10.0.1.1")
 	clean := p.once(t)

@@ -96,19 +96,10 @@ http {
 }
 `
 
-const drainHAProxy = `global
-    stats socket DIR/admin level admin
-defaults
-    mode http
-    option idle-close-on-response
-    timeout connect 10s
-    timeout client 5m
-    timeout server 5m
-frontend http
-    bind 127.0.0.1:PORT,127.0.0.5:PORT
-    use_backend chat if { path_beg /chat }
-    default_backend web
-`
+var drainHAProxy = lbtest.HAProxy{
+	Socket: "DIR/admin", Bind: "127.0.0.1:PORT,127.0.0.5:PORT", Backend: "web",
+	Defaults: []string{"option idle-close-on-response", "timeout connect 10s", "timeout client 5m", "timeout server 5m"},
+}.Text() + "    use_backend chat if { path_beg /chat }\n"
 
 // The drivers with a count of their polls.
 type (
@@ -212,7 +203,8 @@ func (s *drainSite) startSyncer(t *testing.T) {
 func (s *drainSite) status() lbsync.TargetStatus { return s.syncer.Status().Targets[0] }
 
 func (s *drainSite) workers() int {
-	return len(slices.DeleteFunc(procs.List(), func(p procs.Process) bool { return p.Parent != s.daemon.PID }))
+	balancers := procs.Named(func(name string) bool { return name == "haproxy" || name == "nginx" })
+	return len(slices.DeleteFunc(balancers, func(p procs.Process) bool { return p.Parent != s.daemon.PID }))
 }
 
 // reloadHAProxy makes the worker an old one. For nginx, each drain does that.

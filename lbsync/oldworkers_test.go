@@ -15,8 +15,12 @@ import (
 
 func eachBalancer(t *testing.T, test func(t *testing.T, s *drainSite, reload func())) {
 	t.Helper()
-	t.Run("nginx", func(t *testing.T) { test(t, newDrainSite(t, "nginx"), func() {}) })
+	t.Run("nginx", func(t *testing.T) {
+		t.Parallel()
+		test(t, newDrainSite(t, "nginx"), func() {})
+	})
 	t.Run("haproxy", func(t *testing.T) {
+		t.Parallel()
 		s := newDrainSite(t, "haproxy")
 		test(t, s, func() { s.reloadHAProxy(t) })
 	})
@@ -24,6 +28,7 @@ func eachBalancer(t *testing.T, test func(t *testing.T, s *drainSite, reload fun
 
 // WebSockets of an old worker hold up their own host, and no other: neither of another service nor of the same.
 func TestWebSocketsHoldOnlyTheirHost(t *testing.T) {
+	t.Parallel()
 	eachBalancer(t, func(t *testing.T, s *drainSite, reload func()) {
 		t.Helper()
 		chat, web := s.webSocket(t, "/chat/ws"), s.webSocket(t, "/ws")
@@ -47,6 +52,7 @@ func TestWebSocketsHoldOnlyTheirHost(t *testing.T) {
 
 // A request that an old worker is still reading can go anywhere, whatever else the worker has.
 func TestRequestBeingReadHoldsADrain(t *testing.T) {
+	t.Parallel()
 	eachBalancer(t, func(t *testing.T, s *drainSite, reload func()) {
 		t.Helper()
 		c := s.connect(t, "POST / HTTP/1.1\r\nHost: x\r\n")
@@ -63,6 +69,7 @@ func TestRequestBeingReadHoldsADrain(t *testing.T) {
 
 // A request without a response may be retried at any host of its upstream, and at no other.
 func TestNginxRetryHoldsItsUpstream(t *testing.T) {
+	t.Parallel()
 	s := newDrainSite(t, "nginx")
 	s.connect(t, getOf("/hang"))
 	awaitCount(t, "the request is under way", &s.web.open, 1)
@@ -79,6 +86,7 @@ func TestNginxRetryHoldsItsUpstream(t *testing.T) {
 
 // With error_page, a request can move to another service.
 func TestNginxRedirectHoldsADrain(t *testing.T) {
+	t.Parallel()
 	s := newDrainSite(t, "nginx", "CHAT", "error_page 502 /sorry;")
 	s.connect(t, getOf("/chat/hang"))
 	awaitCount(t, "the request is under way", &s.chat.open, 1)
@@ -93,6 +101,7 @@ func TestNginxRedirectHoldsADrain(t *testing.T) {
 
 // One HTTP/2 connection with a response from another service looks like a WebSocket, and has a second request that is being read.
 func TestNginxHTTP2HoldsADrain(t *testing.T) {
+	t.Parallel()
 	s := newDrainSite(t, "nginx", "LISTEN", "http2")
 	start := s.http2(t)
 	body, upload := io.Pipe()
@@ -112,6 +121,7 @@ func TestNginxHTTP2HoldsADrain(t *testing.T) {
 
 // Where a connection may carry several requests, a WebSocket is known by its traffic.
 func TestNginxWebSocketBesideOtherRequests(t *testing.T) {
+	t.Parallel()
 	s := newDrainSite(t, "nginx", "CHAT", "ssi on;")
 	ws := s.webSocket(t, "/chat/ws")
 	s.drain("web/web", drain.Mark{})
@@ -125,6 +135,7 @@ func TestNginxWebSocketBesideOtherRequests(t *testing.T) {
 
 // An old HAProxy worker takes another request on a connection that is kept.
 func TestHAProxyKeepAliveHoldsADrain(t *testing.T) {
+	t.Parallel()
 	s := newDrainSite(t, "haproxy")
 	s.webSocket(t, "/chat/ws")
 	c := s.connect(t, getOf("/chat"))
@@ -141,6 +152,7 @@ func TestHAProxyKeepAliveHoldsADrain(t *testing.T) {
 
 // So it does with HTTP/2, although each client has a session at another service.
 func TestHAProxyHTTP2HoldsADrain(t *testing.T) {
+	t.Parallel()
 	s := newDrainSite(t, "haproxy")
 	start := s.http2(t)
 	start(http.MethodGet, "/chat/stream", http.NoBody)
@@ -152,6 +164,7 @@ func TestHAProxyHTTP2HoldsADrain(t *testing.T) {
 
 // A new lbsync does not know what old workers have loaded, nor the hosts that left before it.
 func TestNginxOldWorkersAfterARestart(t *testing.T) {
+	t.Parallel()
 	s := newDrainSite(t, "nginx")
 	chat, web := s.webSocket(t, "/chat/ws"), s.webSocket(t, "/ws")
 	c := s.connect(t, "GET / HTTP/1.1\r\nHost: x\r\n")
@@ -177,6 +190,7 @@ func TestNginxOldWorkersAfterARestart(t *testing.T) {
 
 // A cut ends the connections of one host in all workers, after its time by lbsync's clock, and no others.
 func TestCutAfter(t *testing.T) {
+	t.Parallel()
 	eachBalancer(t, func(t *testing.T, s *drainSite, reload func()) {
 		t.Helper()
 		chat := s.webSocket(t, "/chat/ws")
@@ -197,6 +211,7 @@ func TestCutAfter(t *testing.T) {
 
 // While a reload is pending, as one always is in churn, earlier drains still end, and their connections are cut.
 func TestPendingReloadHoldsUpNoDrain(t *testing.T) {
+	t.Parallel()
 	s := newDrainSite(t, "nginx")
 	s.stop()
 	s.pace.PerMinute = 3 // One at the start, and one for each drain.
@@ -219,6 +234,7 @@ func TestPendingReloadHoldsUpNoDrain(t *testing.T) {
 // With keepalive_min_timeout, an old worker keeps an idle client, whose next request goes to a removed host. An nginx without the directive
 // closes the connection. Either way, a host that is called gone gets no request.
 func TestIdleClientOfOldNginxWorker(t *testing.T) {
+	t.Parallel()
 	program, err := os.ReadFile(lbtest.Program(t, "nginx"))
 	if err != nil {
 		t.Fatal(err)

@@ -45,6 +45,7 @@ func readText(t *testing.T, path string) string {
 // A file that is mounted by itself is written in place, also in a directory that is read-only. The next lbsync knows it. Two of them
 // cannot keep it, though each container has a directory of its own around it.
 func TestMountedFile(t *testing.T) {
+	t.Parallel()
 	if !lbtest.PrivateMounts(t) {
 		return
 	}
@@ -75,6 +76,7 @@ func TestMountedFile(t *testing.T) {
 
 // Without a place for the candidate, the error says what to do.
 func TestMountedFileWithoutStateDirectory(t *testing.T) {
+	t.Parallel()
 	if !lbtest.PrivateMounts(t) {
 		return
 	}
@@ -90,6 +92,7 @@ func TestMountedFileWithoutStateDirectory(t *testing.T) {
 // After a crash within the write, the next start writes the whole text, before it knows anything of the registry. A file that its
 // owner has changed since is refused.
 func TestHalfWrittenFile(t *testing.T) {
+	t.Parallel()
 	if !lbtest.PrivateMounts(t) {
 		return
 	}
@@ -118,6 +121,7 @@ func TestHalfWrittenFile(t *testing.T) {
 
 // If the disk is full, a file that is written in place keeps its old text.
 func TestMountedFileOnFullDisk(t *testing.T) {
+	t.Parallel()
 	if !lbtest.PrivateMounts(t) {
 		return
 	}
@@ -144,6 +148,7 @@ func TestMountedFileOnFullDisk(t *testing.T) {
 
 // A new file keeps the access control list and the other extended attributes of the old one.
 func TestAttributesAreKept(t *testing.T) {
+	t.Parallel()
 	if !lbtest.PrivateMounts(t) {
 		return
 	}

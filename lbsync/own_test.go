@@ -125,6 +125,7 @@ func TestAdoptedFilesAreKept(t *testing.T) {
 
 // If somebody replaces lbsync's file while lbsync runs, lbsync restores it and keeps a copy of the other file.
 func TestForeignFileWhileRunning(t *testing.T) {
+	t.Parallel()
 	r := newStrictRig(t)
 	r.start(t)
 	r.runs(t, served)

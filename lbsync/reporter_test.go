@@ -32,6 +32,7 @@ func (r *rig) report(t *testing.T, service string) (reports.Report, bool) {
 }
 
 func TestReports(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "a", "b")
 	r.registry.Set("/a", "fe1", "10.0.1.1")
 	r.registry.Set("/a", "fe2", `{"addr":"10.0.1.2","state":"drain"}`)
@@ -88,6 +89,7 @@ func TestReports(t *testing.T) {
 
 // A balancer that ignores its checks is seen in the status, in the metrics and in the registry.
 func TestIgnoredChecksAreTold(t *testing.T) {
+	t.Parallel()
 	const why = "2 of 3 fail HAProxy's checks"
 	r := newRig(t, "a", "b")
 	r.ignored = map[string]string{"a": why}
@@ -107,6 +109,7 @@ func TestIgnoredChecksAreTold(t *testing.T) {
 
 // When the registry is back, all is reported again: it may have been started with an earlier state.
 func TestReportsWhenTheRegistryIsBack(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "a")
 	r.registry.Set("/a", "fe1", "10.0.1.1")
 	r.start(t)
@@ -120,6 +123,7 @@ func TestReportsWhenTheRegistryIsBack(t *testing.T) {
 
 func TestReportOfTooManyHosts(t *testing.T) {
 	r := newRig(t, "a")
+	r.timing.Relist, r.timing.Drift = time.Hour, time.Hour
 	dir := strings.Repeat("long/", 20)
 	for i := range 9000 {
 		addr := netip.AddrFrom4([4]byte{10, 1, byte(i >> 8), byte(i)}).String()

@@ -29,17 +29,6 @@ var prompt = timing.Delays{
 	Drift: 300 * time.Millisecond, RetryMin: 50 * time.Millisecond, RetryMax: 300 * time.Millisecond,
 }
 
-// before is what HAProxy runs before lbsync comes.
-const before = `defaults
-    mode http
-    timeout connect 1s
-    timeout client 5s
-    timeout server 5s
-frontend before
-    bind 127.0.0.1:PORT
-    http-request return status 503
-`
-
 // A site is a registry with its HTTP API, a HAProxy and, where a test asks for it, an nginx, all real, and a Syncer.
 // Every runtime command goes by a relay, and every file that a balancer is asked to check is kept.
 type site struct {
@@ -111,8 +100,9 @@ func (s *site) startHAProxy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.write(t, "haproxy.tmpl", strings.ReplaceAll(string(template), "{{.RuntimeSocket}}", s.path("h/own.sock")))
-	s.write(t, "h/haproxy.cfg", strings.ReplaceAll(before, "PORT", s.haproxyPort))
+	edits := strings.NewReplacer("{{.RuntimeSocket}}", s.path("h/own.sock"), "\nglobal\n", "\nglobal\n    "+lbtest.NoSystemCAs+"\n")
+	s.write(t, "haproxy.tmpl", edits.Replace(string(template)))
+	s.write(t, "h/haproxy.cfg", lbtest.HAProxyConf(s.haproxyPort))
 	s.relay = lbtest.NewRelay(t, s.path("h/relay.sock"), s.path("h/own.sock"))
 	s.master = lbtest.NewRelay(t, s.path("h/mrelay.sock"), s.path("h/master.sock"))
 	program := lbtest.Program(t, "haproxy")

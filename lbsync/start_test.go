@@ -9,6 +9,7 @@ import (
 
 // If lbsync starts beside balancers that run, and a registry that takes a moment to start, there is nothing to warn of.
 func TestNormalStartLogsNoWarning(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	s.addNginx(t)
 	s.register(t, "one", "two")

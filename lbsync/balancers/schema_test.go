@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/goccy/go-yaml"
@@ -112,18 +113,22 @@ func (s *schemaReader) resolve(node map[string]any) map[string]any {
 	return found
 }
 
-// validate has the schema judge a configuration.
-func validate(t *testing.T, text string) error {
-	t.Helper()
+var compiledSchema = sync.OnceValues(func() (*jsonschema.Schema, error) {
 	schema, err := jsonschema.UnmarshalJSON(strings.NewReader(docs.LbsyncSchema))
 	if err != nil {
-		t.Fatal(err)
+		return nil, err
 	}
 	c := jsonschema.NewCompiler()
 	if err := c.AddResource("schema.json", schema); err != nil {
-		t.Fatal(err)
+		return nil, err
 	}
-	compiled, err := c.Compile("schema.json")
+	return c.Compile("schema.json")
+})
+
+// validate has the schema judge a configuration.
+func validate(t *testing.T, text string) error {
+	t.Helper()
+	compiled, err := compiledSchema()
 	if err != nil {
 		t.Fatal(err)
 	}

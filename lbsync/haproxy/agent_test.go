@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
@@ -51,7 +50,7 @@ func newAgentRig(t *testing.T, answer string) *agentRig {
 func (r *agentRig) awaitAgent(t *testing.T, i int) {
 	t.Helper()
 	before := r.asked[i].Load()
-	lbtest.Eventually(t, 5*time.Second, "HAProxy asks the agent", func() bool { return r.asked[i].Load() > before+3 })
+	lbtest.Eventually(t, patience, "HAProxy asks the agent", func() bool { return r.asked[i].Load() > before+3 })
 }
 
 func (r *agentRig) weightOf(t *testing.T, addr string) int {
@@ -65,9 +64,10 @@ func (r *agentRig) weightOf(t *testing.T, addr string) int {
 
 // An agent on the host changes the server's weight, and lbsync leaves that alone until the entry changes.
 func TestAgentSetsTheWeight(t *testing.T) {
+	t.Parallel()
 	r := newAgentRig(t, "30%")
 	r.mustBring(t, r.one, r.two)
-	lbtest.Eventually(t, 5*time.Second, "the agents have set both weights", func() bool {
+	lbtest.Eventually(t, patience, "the agents have set both weights", func() bool {
 		return r.weightOf(t, r.one) == 30 && r.weightOf(t, r.two) == 30
 	})
 	if again := r.mustBring(t, r.one, r.two); again.Commands != 0 {
@@ -77,10 +77,12 @@ func TestAgentSetsTheWeight(t *testing.T) {
 
 // An agent's word does not bring a host back that has left, and counts again when the host has come back.
 func TestAgentOfAHostThatLeaves(t *testing.T) {
+	t.Parallel()
 	for _, answer := range []string{"ready", "50%"} {
 		for _, state := range []string{"drain", "down", "gone"} {
 			for _, between := range []string{"nothing", "restart of lbsync", "reload"} {
 				t.Run(strings.Join([]string{answer, state, between}, "/"), func(t *testing.T) {
+					t.Parallel()
 					r := newAgentRig(t, answer)
 					r.mustBring(t, r.one, r.two)
 					r.awaitAgent(t, 1)

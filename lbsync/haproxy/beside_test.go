@@ -43,6 +43,7 @@ func writeCA(t *testing.T, s *httptest.Server) (path string) {
 
 // A server that is added by command has the options of the default-server line in the operator's own file.
 func TestDefaultServerOfOwnFile(t *testing.T) {
+	t.Parallel()
 	one, two := newTLSBackend(t, "one", "127.0.0.2"), newTLSBackend(t, "two", "127.0.0.3")
 	for name, options := range map[string]string{
 		"plain":  "verify none",
@@ -50,10 +51,11 @@ func TestDefaultServerOfOwnFile(t *testing.T) {
 		"system": "verify none ca-file @system-ca",
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			r := newPoolsRig(t, "default-server ssl inter 300ms maxconn 50 "+options, config.Balancing{}, one.Listener.Addr().String())
 			r.mustBring(t, one.Listener.Addr().String())
 			r.mustBring(t, one.Listener.Addr().String(), two.Listener.Addr().String())
-			lbtest.Eventually(t, 5*time.Second, "both get traffic", func() bool { return r.only(t, "one", "two") })
+			lbtest.Eventually(t, patience, "both get traffic", func() bool { return r.only(t, "one", "two") })
 			if again := r.mustBring(t, one.Listener.Addr().String(), two.Listener.Addr().String()); again.Commands != 0 {
 				t.Errorf("%d commands although nothing has changed", again.Commands)
 			}
@@ -80,6 +82,7 @@ func TestVariableInDefaultServerOfOwnFile(t *testing.T) {
 
 // The cookie of a client leads to its server also when that was added by command.
 func TestCookieOfAddedServer(t *testing.T) {
+	t.Parallel()
 	one, two := lbtest.NewBackend(t, "one", "127.0.0.2"), lbtest.NewBackend(t, "two", "127.0.0.3")
 	r := newPoolsRig(t, "", config.Balancing{Cookie: "SRV"}, one.Addr)
 	r.mustBring(t, one.Addr, two.Addr)
@@ -121,11 +124,11 @@ func visit(t *testing.T, client *http.Client, port string, cookie *http.Cookie) 
 // HAProxy does not start while a frontend of the operator's names a backend that is missing. So lbsync writes the first file before
 // there is a server.
 func TestFirstFileLetsHAProxyStart(t *testing.T) {
+	t.Parallel()
 	r := prepareLiveRig(t)
 	r.own, r.conf.Bind = filepath.Join(r.dir, "own.cfg"), ""
 	r.conf.Check = config.Command{lbtest.Program(t, "haproxy"), "-c", "-f", r.own, "-f", "{file}"}
-	writeFile(t, r.own, "defaults\n mode http\n timeout connect 1s\n timeout client 5s\n timeout server 5s\n"+
-		"frontend own\n bind 127.0.0.1:"+r.port+"\n default_backend frontends\n")
+	writeFile(t, r.own, lbtest.HAProxy{Bind: "127.0.0.1:" + r.port, Backend: "frontends"}.Text())
 	target, err := NewTarget(r.conf, Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -148,8 +151,10 @@ func TestFirstFileLetsHAProxyStart(t *testing.T) {
 
 // A host that does not work yet gets no request, and gets some as soon as it works.
 func TestNewHostGetsTrafficWhenItWorks(t *testing.T) {
+	t.Parallel()
 	for name, check := range map[string]*config.HTTPCheck{"tcp": nil, "http": {Path: "/healthz", Host: "shop.example", Status: "200"}} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			one, port := lbtest.NewBackend(t, "one", "127.0.0.2"), lbtest.FreePort(t)
 			var works atomic.Bool
 			start := func() {
@@ -172,7 +177,7 @@ func TestNewHostGetsTrafficWhenItWorks(t *testing.T) {
 			if check == nil {
 				start()
 			}
-			lbtest.Eventually(t, 10*time.Second, "both get traffic", func() bool { return r.only(t, "one", "new") })
+			lbtest.Eventually(t, patience, "both get traffic", func() bool { return r.only(t, "one", "new") })
 			visits.Check(t)
 		})
 	}

@@ -72,7 +72,7 @@ func faultConf(t *testing.T, dir, etc, port string) (conf Settings, socket strin
 	socket = filepath.Join(dir, "run", "h.sock")
 	template := filepath.Join(dir, "haproxy.tmpl")
 	if _, err := os.Stat(template); err != nil {
-		writeFile(t, template, strings.ReplaceAll(builtIn, "{{.RuntimeSocket}}", socket))
+		writeFile(t, template, strings.NewReplacer("{{.RuntimeSocket}}", socket, "\nglobal\n", "\nglobal\n    "+lbtest.NoSystemCAs+"\n").Replace(builtIn))
 	}
 	return Settings{
 		Config: filepath.Join(etc, "haproxy.cfg"), Bind: "127.0.0.1:" + port, Services: []string{"frontends"}, Template: template,

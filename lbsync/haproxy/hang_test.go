@@ -34,6 +34,7 @@ func TestCheckThatHangs(t *testing.T) {
 
 // A candidate that HAProxy refuses, here from an operator's template, is never put in place.
 func TestCandidateThatHAProxyRefuses(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	before := readFile(t, r.config)
 	r.conf.Template = filepath.Join(t.TempDir(), "bad.tmpl")
@@ -41,7 +42,7 @@ func TestCandidateThatHAProxyRefuses(t *testing.T) {
 		"backend y\n{{range (index .Pools 0).Servers}}    server {{.Name}} {{.Address}}\n{{end}}")
 	r.registry.Set(prefix, "fe1", "127.0.0.2:80")
 	r.start(t)
-	lbtest.Eventually(t, 10*time.Second, "the check fails twice", func() bool { return r.failures(lbsync.StepCheck) >= 2 })
+	lbtest.Eventually(t, patience, "the check fails twice", func() bool { return r.failures(lbsync.StepCheck) >= 2 })
 	if readFile(t, r.config) != before || !r.old(t) {
 		t.Error("the file in place was replaced")
 	}

@@ -68,7 +68,7 @@ func (r *liveRig) keepServing(t *testing.T) (stop func()) {
 // awaitHealth waits until HAProxy finds exactly these hosts good.
 func (r *liveRig) awaitHealth(t *testing.T, good ...*checkedHost) {
 	t.Helper()
-	lbtest.Eventually(t, 20*time.Second, fmt.Sprintf("%d hosts pass their checks", len(good)), func() bool {
+	lbtest.Eventually(t, patience, fmt.Sprintf("%d hosts pass their checks", len(good)), func() bool {
 		worker, err := readWorker(t.Context(), r.driver.runtime)
 		if err != nil {
 			return false
@@ -87,7 +87,7 @@ func (r *liveRig) awaitHealth(t *testing.T, good ...*checkedHost) {
 
 func (r *liveRig) awaitIgnored(t *testing.T, want bool) {
 	t.Helper()
-	lbtest.Eventually(t, 20*time.Second, fmt.Sprintf("the checks are ignored: %v", want), func() bool {
+	lbtest.Eventually(t, patience, fmt.Sprintf("the checks are ignored: %v", want), func() bool {
 		return len(r.driver.IgnoredChecks()) > 0 == want
 	})
 }
@@ -95,6 +95,7 @@ func (r *liveRig) awaitIgnored(t *testing.T, want bool) {
 // When the checks of all hosts fail, no request does, also after a restart of lbsync and after a reload. A host that refuses connections
 // gets none. When the checks pass again, they count again.
 func TestChecksDoNotTakeOutAll(t *testing.T) {
+	t.Parallel()
 	hosts := []*checkedHost{newCheckedHost(t, "127.0.0.2", "a"), newCheckedHost(t, "127.0.0.3", "b"), newCheckedHost(t, "127.0.0.4", "c")}
 	dead := "127.0.0.5:" + lbtest.FreePort(t)
 	values := []string{hosts[0].addr, hosts[1].addr, hosts[2].addr, dead}
@@ -116,7 +117,7 @@ func TestChecksDoNotTakeOutAll(t *testing.T) {
 	r.mustBring(t, values...)
 	for _, h := range hosts {
 		seen := h.visits.Load()
-		lbtest.Eventually(t, 5*time.Second, "each host gets requests", func() bool { return h.visits.Load() > seen+100 })
+		lbtest.Eventually(t, patience, "each host gets requests", func() bool { return h.visits.Load() > seen+100 })
 	}
 	for _, h := range hosts {
 		h.sick.Store(false)
@@ -132,11 +133,12 @@ func TestChecksDoNotTakeOutAll(t *testing.T) {
 
 // When HAProxy finds all hosts dead, a look is due, and it shows them as they are.
 func TestDeadHostsAreSeen(t *testing.T) {
+	t.Parallel()
 	host := newCheckedHost(t, "127.0.0.2", "a")
 	dead := "127.0.0.3:" + lbtest.FreePort(t)
 	r, _ := newHealthRig(t, host.addr, dead)
-	lbtest.Eventually(t, 10*time.Second, "HAProxy finds a host dead, and the driver tells", r.driver.HealthChanged)
-	lbtest.Eventually(t, 10*time.Second, "a look shows it", func() bool {
+	lbtest.Eventually(t, patience, "HAProxy finds a host dead, and the driver tells", r.driver.HealthChanged)
+	lbtest.Eventually(t, patience, "a look shows it", func() bool {
 		servers := slices.DeleteFunc(r.mustBring(t, host.addr, dead).Servers, func(s serving.Server) bool { return s.Health != "down" })
 		return len(servers) == 1 && servers[0].Addr.String() == dead
 	})
@@ -147,6 +149,7 @@ func TestDeadHostsAreSeen(t *testing.T) {
 
 // Backups that pass their checks serve when all other hosts fail theirs. When the backups fail, too, the others serve again.
 func TestBackupsServeBeforeChecksAreIgnored(t *testing.T) {
+	t.Parallel()
 	own, backup := newCheckedHost(t, "127.0.0.2", "own"), newCheckedHost(t, "127.0.0.3", "backup")
 	r, _ := newHealthRig(t, own.addr, fmt.Sprintf(`{"addr":%q,"backup":true}`, backup.addr))
 	r.awaitHealth(t, own, backup)
@@ -157,11 +160,12 @@ func TestBackupsServeBeforeChecksAreIgnored(t *testing.T) {
 	}
 	backup.sick.Store(true)
 	r.awaitIgnored(t, true)
-	lbtest.Eventually(t, 10*time.Second, "the host that is no backup serves", func() bool { return r.only(t, "own") })
+	lbtest.Eventually(t, patience, "the host that is no backup serves", func() bool { return r.only(t, "own") })
 }
 
 // New hosts that do not work yet get no requests, however many they are.
 func TestNewHostsAreNotTakenForFailedOnes(t *testing.T) {
+	t.Parallel()
 	old := newCheckedHost(t, "127.0.0.2", "old")
 	r, _ := newHealthRig(t, old.addr)
 	values, hosts := []string{old.addr}, []*checkedHost{old}
@@ -173,7 +177,7 @@ func TestNewHostsAreNotTakenForFailedOnes(t *testing.T) {
 	r.mustBring(t, values...)
 	r.awaitHealth(t, old)
 	load := lbtest.StartLoad(t, r.port, 100)
-	lbtest.Eventually(t, 10*time.Second, "some seconds pass", func() bool { return load.Done() > 300 })
+	lbtest.Eventually(t, patience, "some seconds pass", func() bool { return load.Done() > 300 })
 	for _, h := range hosts[1:] {
 		if n := h.visits.Load(); n > 0 {
 			t.Errorf("%d requests to a new host that does not work", n)
@@ -185,24 +189,27 @@ func TestNewHostsAreNotTakenForFailedOnes(t *testing.T) {
 
 // A new host that fails HAProxy's check takes over before the last old one leaves, or drains.
 func TestNewHostTakesOverWhenChecksFail(t *testing.T) {
-	for _, last := range []string{"", `{"addr":%q,"state":"drain"}`} {
-		old, young := newCheckedHost(t, "127.0.0.2", "old"), newCheckedHost(t, "127.0.0.3", "young")
-		r, _ := newHealthRig(t, old.addr)
-		// Of a server that has never passed one, a single failed check is enough.
-		lbtest.Eventually(t, 10*time.Second, "HAProxy has checked the host", func() bool { return old.passed.Load() > 1 })
-		load := lbtest.StartLoad(t, r.port, 200)
-		young.sick.Store(true)
-		old.sick.Store(true)
-		r.awaitIgnored(t, true)
-		values := []string{young.addr}
-		if last != "" {
-			values = append(values, fmt.Sprintf(last, old.addr))
-		}
-		r.mustBring(t, values...)
-		lbtest.Eventually(t, 5*time.Second, "the new host serves", func() bool { return young.visits.Load() > 100 })
-		if failures := load.Stop(); len(failures) > 0 {
-			t.Errorf("%d of %d requests failed: %q", len(failures), load.Done(), failures[0])
-		}
+	for name, last := range map[string]string{"leaves": "", "drains": `{"addr":%q,"state":"drain"}`} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			old, young := newCheckedHost(t, "127.0.0.2", "old"), newCheckedHost(t, "127.0.0.3", "young")
+			r, _ := newHealthRig(t, old.addr)
+			// Of a server that has never passed one, a single failed check is enough.
+			lbtest.Eventually(t, patience, "HAProxy has checked the host", func() bool { return old.passed.Load() > 1 })
+			load := lbtest.StartLoad(t, r.port, 200)
+			young.sick.Store(true)
+			old.sick.Store(true)
+			r.awaitIgnored(t, true)
+			values := []string{young.addr}
+			if last != "" {
+				values = append(values, fmt.Sprintf(last, old.addr))
+			}
+			r.mustBring(t, values...)
+			lbtest.Eventually(t, patience, "the new host serves", func() bool { return young.visits.Load() > 100 })
+			if failures := load.Stop(); len(failures) > 0 {
+				t.Errorf("%d of %d requests failed: %q", len(failures), load.Done(), failures[0])
+			}
+		})
 	}
 }
 
@@ -244,6 +251,7 @@ func TestNewHostSurvivesOneFailedCheck(t *testing.T) {
 
 // A check that an operator or an earlier release has switched off is switched on again.
 func TestChecksThatAreOffComeBack(t *testing.T) {
+	t.Parallel()
 	one, two := newCheckedHost(t, "127.0.0.2", "one"), newCheckedHost(t, "127.0.0.3", "two")
 	r, _ := newHealthRig(t, one.addr, two.addr)
 	r.tell(t, "disable health "+nameOf(t, one.addr))

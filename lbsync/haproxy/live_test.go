@@ -59,22 +59,16 @@ func newPoolsRig(t *testing.T, defaults string, balancing config.Balancing, valu
 	r.own, r.conf.Bind = filepath.Join(r.dir, "own.cfg"), ""
 	r.conf.Check = config.Command{lbtest.Program(t, "haproxy"), "-c", "-f", r.own, "-f", "{file}"}
 	r.options.Services = map[string]config.Service{"frontends": {Balancing: balancing}}
-	writeFile(t, r.own, "global\n stats socket "+r.conf.RuntimeSocket+" level admin\n"+
-		"defaults\n mode http\n timeout connect 1s\n timeout client 5s\n timeout server 5s\n option idle-close-on-response\n "+defaults+"\n"+
-		"frontend own\n bind 127.0.0.1:"+r.port+"\n default_backend frontends\n")
+	writeFile(t, r.own, lbtest.HAProxy{
+		Socket: r.conf.RuntimeSocket, Defaults: []string{"option idle-close-on-response", defaults}, Bind: "127.0.0.1:" + r.port, Backend: "frontends",
+	}.Text())
 	r.start(t, values...)
 	return r
 }
 
 func prepareLiveRig(t *testing.T) *liveRig {
 	t.Helper()
-	r := &liveRig{port: lbtest.FreePort(t)}
-	var err error
-	// The directories of t.TempDir are too long for a socket's path.
-	if r.dir, err = os.MkdirTemp("", "hx"); err != nil { //nolint:usetesting // See above.
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(r.dir) }) // What is left lies in the system's directory for that.
+	r := &liveRig{dir: lbtest.ShortDir(t), port: lbtest.FreePort(t)}
 	r.config = filepath.Join(r.dir, "haproxy.cfg")
 	r.conf = Settings{
 		Config: r.config, Bind: "127.0.0.1:" + r.port, Services: []string{"frontends"},
@@ -113,7 +107,7 @@ func (r *liveRig) launch(t *testing.T) {
 		command = append(command, "-f", r.own)
 	}
 	r.daemon = lbtest.Start(t, append(command, "-f", r.config)...)
-	lbtest.Eventually(t, 5*time.Second, "HAProxy answers", func() bool {
+	lbtest.Eventually(t, patience, "HAProxy answers", func() bool {
 		_, _, err := identify(t.Context(), r.driver.runtime)
 		// The master executes itself again after its start, and does not answer until then.
 		_, masterErr := readProcesses(t.Context(), socket{filepath.Join(r.dir, "m.sock"), commandTimeout})
@@ -127,7 +121,7 @@ func (r *liveRig) kill(t *testing.T) {
 	if err := syscall.Kill(-r.daemon.PID, syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	lbtest.Eventually(t, 5*time.Second, "HAProxy has ended", func() bool {
+	lbtest.Eventually(t, patience, "HAProxy has ended", func() bool {
 		_, err := r.driver.runtime.send(t.Context(), cmdInfo)
 		return errors.Is(err, errNotRunning)
 	})
@@ -236,6 +230,7 @@ func TestChangesUnderLoad(t *testing.T) {
 
 // From an empty backend with balance random, every server gets traffic (haproxy/haproxy issue 3413).
 func TestRandomBalanceFromEmpty(t *testing.T) {
+	t.Parallel()
 	r := newLiveRig(t, func(s string) string { return withLines(s, "balance random") })
 	var addrs, names []string
 	for i := range 4 {
@@ -258,11 +253,7 @@ func TestServerThatIsBusyLeavesLater(t *testing.T) {
 	one := lbtest.NewBackend(t, "one", "127.0.0.2")
 	release, slow := slowBackend(t)
 	r.mustBring(t, slow)
-	answer := make(chan string, 1)
-	go func() {
-		body, trouble := lbtest.Get(context.WithoutCancel(t.Context()), r.port)
-		answer <- body + trouble
-	}()
+	answer := lbtest.StartGet(t, r.port)
 	lbtest.Eventually(t, 5*time.Second, "the request is under way", func() bool {
 		return r.mustBring(t, slow).Servers[0].Sessions == 1
 	})
@@ -301,6 +292,7 @@ func slowBackend(t *testing.T) (release func(), addr string) {
 
 // A backend that takes no servers by command needs a reload for new ones. Removed servers are still disabled at once.
 func TestStaticBackendReloads(t *testing.T) {
+	t.Parallel()
 	one, two := lbtest.NewBackend(t, "one", "127.0.0.2"), lbtest.NewBackend(t, "two", "127.0.0.3")
 	r := newLiveRig(t, func(s string) string { return withLines(s, "balance static-rr") }, one.Addr)
 	live := r.bring(t, one.Addr, two.Addr)
@@ -320,6 +312,7 @@ func TestStaticBackendReloads(t *testing.T) {
 
 // Changes of servers by hand are undone.
 func TestDriftIsRepaired(t *testing.T) {
+	t.Parallel()
 	r := newLiveRig(t, nil)
 	one, two := lbtest.NewBackend(t, "one", "127.0.0.2"), lbtest.NewBackend(t, "two", "127.0.0.3")
 	three := lbtest.NewBackend(t, "three", "127.0.0.4")
@@ -362,6 +355,7 @@ func present(live lbsync.SyncResult) int {
 // If no command can change an option, the server is deleted and added again. If it is the only one, HAProxy is
 // reloaded.
 func TestOtherOptions(t *testing.T) {
+	t.Parallel()
 	r := newLiveRig(t, nil)
 	one, two := lbtest.NewBackend(t, "one", "127.0.0.2"), lbtest.NewBackend(t, "two", "127.0.0.3")
 	slow := fmt.Sprintf(`{"addr":%q,"slowstart":1}`, one.Addr)
@@ -391,6 +385,7 @@ func TestOtherOptions(t *testing.T) {
 // If HAProxy is restarted by hand with an old file, lbsync sets its servers again. While HAProxy is down, lbsync
 // reports that it is not running.
 func TestRestartByHand(t *testing.T) {
+	t.Parallel()
 	one, two := lbtest.NewBackend(t, "one", "127.0.0.2"), lbtest.NewBackend(t, "two", "127.0.0.3")
 	r := newLiveRig(t, nil, one.Addr)
 	r.mustBring(t, one.Addr)
@@ -409,6 +404,7 @@ func TestRestartByHand(t *testing.T) {
 
 // A new driver, as after a restart of lbsync, changes nothing that is right, and keeps the ids of running servers.
 func TestNewDriverFindsAllRight(t *testing.T) {
+	t.Parallel()
 	one, two := lbtest.NewBackend(t, "one", "127.0.0.2"), lbtest.NewBackend(t, "two", "127.0.0.3")
 	r := newLiveRig(t, nil, one.Addr)
 	r.tell(t, fmt.Sprintf("add server %s %s id 77 weight 100 check", nameOf(t, two.Addr), two.Addr))
@@ -424,6 +420,7 @@ func TestNewDriverFindsAllRight(t *testing.T) {
 
 // Another structure needs a reload. Removed servers are disabled before it.
 func TestOtherStructure(t *testing.T) {
+	t.Parallel()
 	one, two := lbtest.NewBackend(t, "one", "127.0.0.2"), lbtest.NewBackend(t, "two", "127.0.0.3")
 	r := newLiveRig(t, nil, one.Addr)
 	r.conf.Template = filepath.Join(r.dir, "tmpl")
@@ -443,6 +440,7 @@ func TestOtherStructure(t *testing.T) {
 
 // Plan returns the changes without making them.
 func TestPlanChangesNothing(t *testing.T) {
+	t.Parallel()
 	one, two := lbtest.NewBackend(t, "one", "127.0.0.2"), lbtest.NewBackend(t, "two", "127.0.0.3")
 	r := newLiveRig(t, nil, one.Addr)
 	for range 2 {
@@ -461,11 +459,7 @@ func TestOldWorkersAreCounted(t *testing.T) {
 	release, slow := slowBackend(t)
 	one := lbtest.NewBackend(t, "one", "127.0.0.2")
 	r := newLiveRig(t, nil, slow)
-	answer := make(chan string, 1)
-	go func() {
-		body, trouble := lbtest.Get(context.WithoutCancel(t.Context()), r.port)
-		answer <- body + trouble
-	}()
+	answer := lbtest.StartGet(t, r.port)
 	lbtest.Eventually(t, 5*time.Second, "the request is under way", func() bool {
 		return r.mustBring(t, slow).Servers[0].Sessions == 1
 	})
@@ -510,6 +504,7 @@ func TestFourThousandServers(t *testing.T) {
 }
 
 func TestReloadByCommandIsProvenByTheMarker(t *testing.T) {
+	t.Parallel()
 	one := lbtest.NewBackend(t, "one", "127.0.0.2")
 	r := newLiveRig(t, nil, one.Addr)
 	r.conf.MasterSocket = ""
@@ -523,6 +518,7 @@ func TestReloadByCommandIsProvenByTheMarker(t *testing.T) {
 
 // If HAProxy cannot load a file, the old worker stays, and the failure is reported.
 func TestMasterTellsOfFailure(t *testing.T) {
+	t.Parallel()
 	one := lbtest.NewBackend(t, "one", "127.0.0.2")
 	r := newLiveRig(t, nil, one.Addr)
 	good := readFile(t, r.config)
@@ -549,6 +545,7 @@ func TestMasterTellsOfFailure(t *testing.T) {
 
 // HAProxy uses connections to a server again, also if that was added by command.
 func TestConnectionsOfAddedServerAreUsedAgain(t *testing.T) {
+	t.Parallel()
 	var mu sync.Mutex // guards connections
 	connections := map[string]bool{}
 	added := lbtest.Serve(t, "127.0.0.2:"+lbtest.FreePort(t), func(_ http.ResponseWriter, r *http.Request) {
@@ -572,6 +569,7 @@ func TestConnectionsOfAddedServerAreUsedAgain(t *testing.T) {
 
 // HAProxy 3.1 and later may serve without the stats socket after failed reloads. Then commands go through the master's.
 func TestWithoutTheStatsSocket(t *testing.T) {
+	t.Parallel()
 	one, two := lbtest.NewBackend(t, "one", "127.0.0.2"), lbtest.NewBackend(t, "two", "127.0.0.3")
 	r := newLiveRig(t, nil, one.Addr)
 	good := readFile(t, r.config)

@@ -11,16 +11,13 @@ import (
 	"rollcall/lbsync/lbtest"
 )
 
-const (
-	commonLines = "defaults\n mode http\n timeout connect 1s\n timeout client 5s\n timeout server 5s\n"
-	poolLines   = "backend web\n server s 127.0.0.1:1\n"
-)
+const poolLines = "backend web\n server s 127.0.0.1:1\n"
 
 // A loadedDir is a directory with the operator's files and lbsync's among them, as HAProxy loads it.
 func loadedDir(t *testing.T) (dir, own string) {
 	t.Helper()
 	dir = t.TempDir()
-	writeFile(t, filepath.Join(dir, "10-front.cfg"), commonLines+"frontend f\n bind \"$ROLLCALL_TEST_BIND\"\n use_backend z if { path /z }\n default_backend web\n")
+	writeFile(t, filepath.Join(dir, "10-front.cfg"), lbtest.HAProxy{Bind: `"$ROLLCALL_TEST_BIND"`, Backend: "web"}.Text()+" use_backend z if { path /z }\n")
 	writeFile(t, filepath.Join(dir, "pools.cfg"), poolLines)
 	writeFile(t, filepath.Join(dir, "z.cfg"), "backend z\n server s 127.0.0.1:1\n")
 	writeFile(t, filepath.Join(dir, ".hidden.cfg"), "nonsense\n")
@@ -30,6 +27,7 @@ func loadedDir(t *testing.T) (dir, own string) {
 // The check has all that the running HAProxy has: its variables, and all files of a directory, in which the candidate takes the place of
 // lbsync's file.
 func TestCheckIsAboutWhatHAProxyLoads(t *testing.T) {
+	t.Parallel()
 	dir, own := loadedDir(t)
 	program, candidate := lbtest.Program(t, "haproxy"), filepath.Join(dir, ".pools.cfg.rollcall-new")
 	lbtest.Start(t, "env", "ROLLCALL_TEST_BIND=127.0.0.1:"+lbtest.FreePort(t), program, "-W", "-f", dir)

@@ -12,20 +12,15 @@ import (
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/lbtest"
+	"rollcall/lbsync/timing"
 )
 
 const prefix = "/frontends"
 
-// bootstrap is what a balancer runs before lbsync comes: a file of somebody else.
-const bootstrap = `defaults
-    mode http
-    timeout connect 1s
-    timeout client 5s
-    timeout server 5s
-frontend old
-    bind 127.0.0.1:PORT
-    http-request return status 200 content-type text/plain string old
-`
+// bootstrapAt returns what a balancer runs before lbsync comes: a file of somebody else.
+func bootstrapAt(port string) string {
+	return lbtest.HAProxy{Bind: "127.0.0.1:" + port}.Text() + "    http-request return status 200 content-type text/plain string old\n"
+}
 
 // A rig is a real HAProxy in master-worker mode with a Syncer and a registry.
 type rig struct {
@@ -36,6 +31,7 @@ type rig struct {
 	registry lbtest.Registry
 	source   follow.Source // nil means registry
 	options  Options
+	timing   timing.Delays
 	log      *lbtest.Log
 	syncer   *lbsync.Syncer
 }
@@ -44,10 +40,11 @@ func newRig(t *testing.T) *rig {
 	t.Helper()
 	dir := t.TempDir()
 	r := &rig{config: filepath.Join(dir, "haproxy.cfg"), port: lbtest.FreePort(t)}
+	r.timing = timing.Delays{Drift: time.Hour, Relist: time.Hour} // No change may have to wait for the regular polls.
 	writeFile(t, r.config, bootstrapAt(r.port))
 	haproxy := lbtest.Program(t, "haproxy")
 	r.pid = lbtest.Start(t, haproxy, "-W", "-S", filepath.Join(dir, "master.sock"), "-f", r.config).PID
-	lbtest.Eventually(t, 5*time.Second, "the old file is served", func() bool { return r.old(t) })
+	lbtest.Eventually(t, patience, "the old file is served", func() bool { return r.old(t) })
 	r.conf = Settings{
 		Config: r.config, Bind: "127.0.0.1:" + r.port, Services: []string{"frontends"},
 		Check:  config.Command{haproxy, "-c", "-f", "{file}"},
@@ -86,7 +83,7 @@ func (r *rig) start(t *testing.T) {
 	for _, name := range r.conf.Services {
 		cfg.Services[name] = config.Service{Prefix: "/" + name, Port: 8080, MaxLoss: &all}
 	}
-	r.syncer, err = lbsync.New(cfg, lbsync.Options{Targets: []lbsync.Target{target}, Source: r.source, Logger: logger, Adopt: true})
+	r.syncer, err = lbsync.New(cfg, lbsync.Options{Targets: []lbsync.Target{target}, Source: r.source, Logger: logger, Timing: r.timing, Adopt: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -94,6 +91,7 @@ func (r *rig) start(t *testing.T) {
 }
 
 func TestServersComeAndGo(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	one, two := lbtest.NewBackend(t, "one", "127.0.0.2"), lbtest.NewBackend(t, "two", "127.0.0.3")
 	r.start(t)
@@ -101,50 +99,52 @@ func TestServersComeAndGo(t *testing.T) {
 		t.Fatal("an empty registry has changed the balancer")
 	}
 	r.registry.Set(prefix, "fe1", one.Addr)
-	lbtest.Eventually(t, 5*time.Second, "one gets traffic", func() bool { return r.only(t, "one") })
+	lbtest.Eventually(t, patience, "one gets traffic", func() bool { return r.only(t, "one") })
 
 	r.registry.Set(prefix, "fe2", two.Addr)
-	lbtest.Eventually(t, 5*time.Second, "both get traffic", func() bool { return r.only(t, "one", "two") })
+	lbtest.Eventually(t, patience, "both get traffic", func() bool { return r.only(t, "one", "two") })
 
 	r.registry.Delete(prefix, "fe1")
 	began := time.Now()
-	lbtest.Eventually(t, 5*time.Second, "two alone gets traffic", func() bool { return r.only(t, "two") })
+	lbtest.Eventually(t, patience, "two alone gets traffic", func() bool { return r.only(t, "two") })
 	t.Logf("removed server was out after %v", time.Since(began))
 
 	// The last one goes, and stays: a pool is never emptied.
 	r.registry.Delete(prefix, "fe2")
-	lbtest.Eventually(t, 5*time.Second, "the pool is held", func() bool { return r.syncer.Stats().Services[0].Preserving })
+	lbtest.Eventually(t, patience, "the pool is held", func() bool { return r.syncer.Stats().Services[0].Preserving })
 	if !r.only(t, "two") {
 		t.Fatal("the last server has lost its traffic")
 	}
 }
 
 func TestDrainAndDownGetNothing(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	one, two := lbtest.NewBackend(t, "one", "127.0.0.2"), lbtest.NewBackend(t, "two", "127.0.0.3")
 	r.registry.Set(prefix, "fe1", one.Addr)
 	r.registry.Set(prefix, "fe2", two.Addr)
 	r.start(t)
-	lbtest.Eventually(t, 5*time.Second, "both get traffic", func() bool { return r.only(t, "one", "two") })
+	lbtest.Eventually(t, patience, "both get traffic", func() bool { return r.only(t, "one", "two") })
 	for _, state := range []string{"drain", "down"} {
 		r.registry.Set(prefix, "fe2", `{"addr":"`+two.Addr+`","state":"`+state+`"}`)
-		lbtest.Eventually(t, 5*time.Second, state, func() bool { return r.only(t, "one") })
+		lbtest.Eventually(t, patience, state, func() bool { return r.only(t, "one") })
 		r.registry.Set(prefix, "fe2", two.Addr)
-		lbtest.Eventually(t, 5*time.Second, "up again", func() bool { return r.only(t, "one", "two") })
+		lbtest.Eventually(t, patience, "up again", func() bool { return r.only(t, "one", "two") })
 	}
 }
 
 func TestRegistryDownChangesNothing(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	one := lbtest.NewBackend(t, "one", "127.0.0.2")
 	r.registry.Set(prefix, "fe1", one.Addr)
 	r.start(t)
-	lbtest.Eventually(t, 5*time.Second, "one gets traffic", func() bool { return r.only(t, "one") })
+	lbtest.Eventually(t, patience, "one gets traffic", func() bool { return r.only(t, "one") })
 	before := readFile(t, r.config)
 
 	r.registry.Fail(prefix, errors.New("no route"))
 	r.registry.Delete(prefix, "fe1")
-	lbtest.Eventually(t, 5*time.Second, "the loss is noticed twice", func() bool { return r.syncer.Stats().Registry.Failures >= 2 })
+	lbtest.Eventually(t, patience, "the loss is noticed twice", func() bool { return r.syncer.Stats().Registry.Failures >= 2 })
 	if readFile(t, r.config) != before || !r.only(t, "one") {
 		t.Error("the balancer has changed")
 	}
@@ -154,43 +154,45 @@ func TestRegistryDownChangesNothing(t *testing.T) {
 	two := lbtest.NewBackend(t, "two", "127.0.0.3")
 	r.registry.Set(prefix, "fe2", two.Addr)
 	r.registry.Fail(prefix, nil)
-	lbtest.Eventually(t, 10*time.Second, "two gets traffic", func() bool { return r.only(t, "two") })
+	lbtest.Eventually(t, patience, "two gets traffic", func() bool { return r.only(t, "two") })
 }
 
 func TestFailedReloadIsUndoneAndTriedAgain(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	one, two := lbtest.NewBackend(t, "one", "127.0.0.2"), lbtest.NewBackend(t, "two", "127.0.0.3")
 	broken := filepath.Join(t.TempDir(), "broken")
 	r.conf.Reload = config.Command{"sh", "-c", "test ! -e " + broken + " && kill -USR2 " + strconv.Itoa(r.pid)}
 	r.registry.Set(prefix, "fe1", one.Addr)
 	r.start(t)
-	lbtest.Eventually(t, 5*time.Second, "one gets traffic", func() bool { return r.only(t, "one") })
+	lbtest.Eventually(t, patience, "one gets traffic", func() bool { return r.only(t, "one") })
 	good := readFile(t, r.config)
 
 	writeFile(t, broken, "")
 	r.registry.Set(prefix, "fe2", two.Addr)
-	lbtest.Eventually(t, 5*time.Second, "the reload is tried twice", func() bool { return r.failures(lbsync.StepReload) >= 2 })
-	lbtest.Eventually(t, 5*time.Second, "the good file is back", func() bool { return readFile(t, r.config) == good })
+	lbtest.Eventually(t, patience, "the reload is tried twice", func() bool { return r.failures(lbsync.StepReload) >= 2 })
+	lbtest.Eventually(t, patience, "the good file is back", func() bool { return readFile(t, r.config) == good })
 	if r.syncer.Stats().Targets[0].InSync {
 		t.Error("stats call the target in sync")
 	}
 	if err := os.Remove(broken); err != nil {
 		t.Fatal(err)
 	}
-	lbtest.Eventually(t, 10*time.Second, "both get traffic", func() bool { return r.only(t, "one", "two") })
+	lbtest.Eventually(t, patience, "both get traffic", func() bool { return r.only(t, "one", "two") })
 }
 
 // If an address is taken, the check and the reload command succeed. Only the missing new worker shows the failure.
 func TestReloadThatDoesNothingIsNoticed(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	one := lbtest.NewBackend(t, "one", "127.0.0.2")
 	r.conf.Bind = one.Addr
 	before := readFile(t, r.config)
 	r.registry.Set(prefix, "fe1", "127.0.0.3:80")
 	r.start(t)
-	lbtest.Eventually(t, 15*time.Second, "verify fails", func() bool { return r.failures(lbsync.StepVerify) >= 1 })
-	lbtest.Eventually(t, 5*time.Second, "the file found at start is back", func() bool { return readFile(t, r.config) == before })
-	lbtest.Eventually(t, 5*time.Second, "the old configuration serves", func() bool { return r.old(t) })
+	lbtest.Eventually(t, patience, "verify fails", func() bool { return r.failures(lbsync.StepVerify) >= 1 })
+	lbtest.Eventually(t, patience, "the file found at start is back", func() bool { return readFile(t, r.config) == before })
+	lbtest.Eventually(t, patience, "the old configuration serves", func() bool { return r.old(t) })
 }
 
 func (r *rig) failures(step lbsync.Step) uint64 {
@@ -199,6 +201,7 @@ func (r *rig) failures(step lbsync.Step) uint64 {
 
 // When the servers that are not backups are out, all backups share the traffic.
 func TestBackupsShareTheTraffic(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.registry.Set(prefix, "fe1", "127.0.0.2:"+lbtest.FreePort(t))
 	for _, name := range []string{"one", "two", "three"} {
@@ -206,5 +209,5 @@ func TestBackupsShareTheTraffic(t *testing.T) {
 		r.registry.Set(prefix, name, `{"addr":"`+b.Addr+`","backup":true}`)
 	}
 	r.start(t)
-	lbtest.Eventually(t, 10*time.Second, "all backups get traffic", func() bool { return r.only(t, "one", "two", "three") })
+	lbtest.Eventually(t, patience, "all backups get traffic", func() bool { return r.only(t, "one", "two", "three") })
 }

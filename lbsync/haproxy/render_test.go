@@ -229,5 +229,3 @@ func readFile(t *testing.T, path string) string {
 	}
 	return string(text)
 }
-
-func bootstrapAt(port string) string { return strings.ReplaceAll(bootstrap, "PORT", port) }

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
@@ -14,12 +13,13 @@ import (
 
 // Without a name in lbsync.yaml, the servers' certificates may have any name. The first server comes by command, too.
 func TestTLSWithoutName(t *testing.T) {
+	t.Parallel()
 	one, two := newTLSBackend(t, "one", "127.0.0.2"), newTLSBackend(t, "two", "127.0.0.3")
 	r := newPoolsRig(t, "", config.Balancing{TLS: &config.ServerTLS{CA: writeCA(t, one)}, HTTPCheck: &config.HTTPCheck{Path: "/", Host: "other.test"}})
 	r.mustBring(t, one.Listener.Addr().String())
 	r.mustBring(t, one.Listener.Addr().String(), two.Listener.Addr().String())
 	r.awaitStat(t, two.Listener.Addr().String(), "L7OK")
-	lbtest.Eventually(t, 5*time.Second, "both get traffic", func() bool { return r.only(t, "one", "two") })
+	lbtest.Eventually(t, patience, "both get traffic", func() bool { return r.only(t, "one", "two") })
 }
 
 // An expression for the name, in a default-server line, stays in force.
@@ -37,7 +37,9 @@ func TestTLSWithNameByExpression(t *testing.T) {
 
 // The system's authorities can be used beside the operator's ca-base, which Debian's haproxy.cfg has.
 func TestTLSBesideCABase(t *testing.T) {
-	r := newPoolsRig(t, "\nglobal\n ca-base /etc/ssl/certs", config.Balancing{TLS: &config.ServerTLS{Name: "shop.example"}})
+	t.Parallel()
+	const debian = "\nglobal\n ca-base /etc/ssl/certs\n httpclient.ssl.verify required"
+	r := newPoolsRig(t, debian, config.Balancing{TLS: &config.ServerTLS{Name: "shop.example"}})
 	r.mustBring(t, "127.0.0.2:443")
 	checkFile(t, r.own, r.config)
 }
@@ -45,7 +47,7 @@ func TestTLSBesideCABase(t *testing.T) {
 // awaitStat waits until HAProxy's statistics have a word for a server.
 func (r *liveRig) awaitStat(t *testing.T, addr, word string) {
 	t.Helper()
-	lbtest.Eventually(t, 10*time.Second, word+" of "+addr, func() bool {
+	lbtest.Eventually(t, patience, word+" of "+addr, func() bool {
 		reply, err := r.driver.runtime.send(t.Context(), cmdStat)
 		_, row, _ := strings.Cut(reply, "\nfrontends,"+server(t, addr).Name()+",")
 		row, _, _ = strings.Cut(row, "\n")
@@ -56,6 +58,7 @@ func (r *liveRig) awaitStat(t *testing.T, addr, word string) {
 // The check of a TCP service is a connection, whatever the operator's defaults say. It ends before the server sees it: databases shut
 // out clients that often say nothing.
 func TestCheckOfTCPService(t *testing.T) {
+	t.Parallel()
 	r := newPoolsRig(t, "option httpchk\n mode tcp", config.Balancing{Mode: config.ModeTCP})
 	listener, err := net.Listen("tcp", "127.0.0.2:0")
 	if err != nil {
@@ -87,7 +90,6 @@ func TestCheckOfDefaultsForTCPService(t *testing.T) {
 
 // A server that is added by command is checked by TLS and the PROXY protocol if one of the file would be.
 func TestCheckConnectsAsRequestsDo(t *testing.T) {
-	t.Parallel()
 	plain, secure, proxied := newCheckedHost(t, "127.0.0.2", "host"), newTLSBackend(t, "host", "127.0.0.2"), "127.0.0.2:"+lbtest.FreePort(t)
 	_, plainPort, _ := net.SplitHostPort(plain.addr)
 	acceptsProxy := "\nfrontend proxied\n bind " + proxied + " accept-proxy\n http-request return status 200 content-type text/plain string host"

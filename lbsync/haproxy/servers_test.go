@@ -1,7 +1,6 @@
 package haproxy
 
 import (
-	"context"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -30,6 +29,7 @@ func at(live lbsync.SyncResult, backend, addr string) serving.Server {
 // Servers that lbsync did not write are reported, too. If HAProxy does not report a server's address, the result says
 // that it is incomplete.
 func TestAllBackendsAreSeen(t *testing.T) {
+	t.Parallel()
 	one, two := lbtest.NewBackend(t, "one", "127.0.0.2"), lbtest.NewBackend(t, "two", "127.0.0.3")
 	static := "\nbackend static\n    server mine " + one.Addr + "\n    server local unix@/tmp/x.sock\n    server off 0.0.0.0 disabled\n"
 	r := newLiveRig(t, func(s string) string { return s + static }, one.Addr, two.Addr)
@@ -46,6 +46,7 @@ func TestAllBackendsAreSeen(t *testing.T) {
 
 // A server that drains still gets the requests of sticky clients.
 func TestStickyClientsOfADrainingServer(t *testing.T) {
+	t.Parallel()
 	for name, line := range map[string]string{
 		"none": "", "cookie": "cookie SRV insert dynamic\n    dynamic-cookie-key x", "table": "stick-table type ip size 1k\n    stick on src",
 	} {
@@ -63,6 +64,7 @@ func TestStickyClientsOfADrainingServer(t *testing.T) {
 
 // If the file has no generation, lbsync changes nothing in HAProxy but still reports its servers.
 func TestSeenWithoutAGeneration(t *testing.T) {
+	t.Parallel()
 	r := newLiveRig(t, func(s string) string {
 		return strings.Replace(s, "set-var proc.rollcall_gen str({{.Generation}})", "", 1)
 	}, "127.0.0.2:1")
@@ -86,7 +88,7 @@ func TestOldWorkerMaySendMore(t *testing.T) {
 	release, slow := slowBackend(t)
 	one := lbtest.NewBackend(t, "one", "127.0.0.2")
 	r := newLiveRig(t, nil, slow)
-	go lbtest.Get(context.WithoutCancel(t.Context()), r.port)
+	lbtest.StartGet(t, r.port)
 	lbtest.Eventually(t, 5*time.Second, "the request is under way", func() bool {
 		return at(r.mustBring(t, slow), "frontends", slow).Sessions == 1
 	})
@@ -106,10 +108,11 @@ func TestOldWorkerMaySendMore(t *testing.T) {
 
 // Without the master's socket, old workers are counted, but their requests are unknown.
 func TestOldWorkersWithoutTheMaster(t *testing.T) {
+	t.Parallel()
 	release, slow := slowBackend(t)
 	r := newLiveRig(t, nil, slow)
-	go lbtest.Get(context.WithoutCancel(t.Context()), r.port)
-	lbtest.Eventually(t, 5*time.Second, "the request is under way", func() bool {
+	lbtest.StartGet(t, r.port)
+	lbtest.Eventually(t, patience, "the request is under way", func() bool {
 		return at(r.mustBring(t, slow), "frontends", slow).Sessions == 1
 	})
 	r.conf.MasterSocket = ""
@@ -125,7 +128,7 @@ func TestOldWorkersWithoutTheMaster(t *testing.T) {
 		t.Errorf("with an old worker: %+v", live)
 	}
 	release()
-	lbtest.Eventually(t, 10*time.Second, "the old worker is gone", func() bool { return r.mustBring(t, slow).IncompleteReason == "" })
+	lbtest.Eventually(t, patience, "the old worker is gone", func() bool { return r.mustBring(t, slow).IncompleteReason == "" })
 }
 
 func TestSiblings(t *testing.T) {

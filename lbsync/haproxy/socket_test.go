@@ -50,6 +50,7 @@ func fakeSocket(t *testing.T, talk func(conn net.Conn, command string)) string {
 
 // If another program listens at the socket, send fails within the time limit of a command.
 func TestSocketOfSomethingElse(t *testing.T) {
+	t.Parallel()
 	say := func(text string) func(net.Conn, string) {
 		return func(conn net.Conn, _ string) { _, _ = conn.Write([]byte(text)) } // The client sees what is missing.
 	}
@@ -162,11 +163,12 @@ func TestCommandsThatAreNotSent(t *testing.T) {
 
 // The statistics of 50,000 busy servers are read as a whole, and something endless is not.
 func TestLongReplies(t *testing.T) {
+	t.Parallel()
 	row := strings.Repeat("1234567,", 62) + "\n"
 	path := fakeSocket(t, func(conn net.Conn, command string) {
 		rows, err := strconv.Atoi(command)
-		for ; rows > 0 && err == nil; rows-- {
-			_, err = io.WriteString(conn, row)
+		for ; rows > 0 && err == nil; rows -= 1000 {
+			_, err = io.WriteString(conn, strings.Repeat(row, min(rows, 1000)))
 		}
 	})
 	if reply, err := (socket{path, time.Minute}).send(t.Context(), "50000"); err != nil || len(reply) != 50_000*len(row) {

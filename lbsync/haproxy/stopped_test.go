@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/internal/procs"
@@ -42,10 +43,12 @@ func reported(report reports.Report, key string) string {
 // A HAProxy that does not run keeps nobody waiting. The report lets a host go when the file does not have it any more, and HAProxy starts
 // with that file.
 func TestStoppedHAProxy(t *testing.T) {
+	t.Parallel()
 	if !lbtest.PrivateProcesses(t) {
 		return
 	}
 	r := newRig(t)
+	r.timing.Drift = time.Second // A poll finds that it has stopped.
 	dir := filepath.Dir(r.config)
 	r.conf.RuntimeSocket, r.conf.MasterSocket = filepath.Join(dir, "rt"), filepath.Join(dir, "master.sock")
 	r.conf.Pace = config.Pace{MinGap: new(config.Duration)}
@@ -86,6 +89,7 @@ func TestStoppedHAProxy(t *testing.T) {
 
 // A HAProxy counts as stopped when it has no process any more. That its sockets are gone is not enough.
 func TestSilentHAProxyMayRun(t *testing.T) {
+	t.Parallel()
 	if !lbtest.PrivateProcesses(t) {
 		return
 	}

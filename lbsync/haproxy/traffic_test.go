@@ -57,8 +57,10 @@ func TestTraffic(t *testing.T) {
 	dir, ports := lbtest.ShortDir(t), map[string]string{}
 	conf := Settings{Config: filepath.Join(dir, "haproxy.cfg"), Check: config.Command{"haproxy", "-c", "-f", "{file}"}}
 	var text strings.Builder
-	text.WriteString("global\n maxconn 200\n stats socket " + dir + "/s level admin\n" +
-		"defaults\n mode http\n timeout connect 1m\n timeout client 1h\n timeout server 1h\n timeout queue 1h\n")
+	text.WriteString(lbtest.HAProxy{
+		Socket: dir + "/s", Global: []string{"maxconn 200"},
+		Defaults: []string{"timeout connect 1m", "timeout client 1h", "timeout server 1h", "timeout queue 1h"},
+	}.Text())
 	for name, tt := range cases {
 		conf.Services, ports[name] = append(conf.Services, name), lbtest.FreePort(t)
 		fmt.Fprintf(&text, "backend %s\n %s\nfrontend to.%[1]s\n bind 127.0.0.1:%[3]s\n", name, tt.lines, ports[name])

@@ -13,6 +13,7 @@ import (
 // While an address of the configuration is at the other balancer, HAProxy is not reloaded: that would pause all its listeners, in vain.
 // Hosts come and go meanwhile. The reload follows when the address is back. Once HAProxy listens there, it needs the address no more.
 func TestReloadWaitsForAddress(t *testing.T) {
+	t.Parallel()
 	if !lbtest.PrivateNetwork(t) {
 		return
 	}

@@ -35,6 +35,7 @@ func TestNothingToSeeIsNoFailure(t *testing.T) {
 // A new process that cannot bind its address tries for a while. Workers do so since HAProxy 3.1, and in all versions a process
 // without a master does.
 func TestNewProcessThatCannotBind(t *testing.T) {
+	t.Parallel()
 	config, port := filepath.Join(t.TempDir(), "haproxy.cfg"), lbtest.FreePort(t)
 	writeFile(t, config, bootstrapAt(port))
 	program := lbtest.Program(t, "haproxy")

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"rollcall/internal/testenv"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
@@ -13,6 +14,7 @@ import (
 // readOnlyRig is a rig whose check, unlike nginx itself, finds a directory read-only. It returns that directory.
 func readOnlyRig(t *testing.T) (*rig, string) {
 	t.Helper()
+	testenv.Root(t)
 	r, dir := newRig(t), lbtest.ShortDir(t)
 	script := `mount --bind -o ro "$0" "$0" && exec "$@"`
 	r.conf.Check = append(config.Command{"unshare", "--mount", "sh", "-c", script, dir}, r.conf.Check...)

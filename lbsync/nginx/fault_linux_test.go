@@ -116,10 +116,10 @@ func (r *rig) reloads(t *testing.T) int {
 
 // The checker fails or the disk is full. nginx keeps its servers, and gets the change after the repair.
 func TestFaultFile(t *testing.T) {
+	t.Parallel()
 	if !lbtest.PrivateMounts(t) {
 		return
 	}
-	t.Parallel()
 	r := newRig(t)
 	one, two := lbtest.NewBackend(t, "one", "127.0.0.2"), lbtest.NewBackend(t, "two", "127.0.0.3")
 	r.registry.Set(prefix, "fe", one.Addr)

@@ -1,7 +1,6 @@
 package nginx
 
 import (
-	"context"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -48,6 +47,7 @@ func (r *rig) live(t *testing.T, file []byte) lbsync.SyncResult {
 }
 
 func TestLiveTellsWhatNginxServes(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	first := r.put(t, newPoolOf(t, "frontends", "127.0.0.2:80"))
 	if live := r.live(t, first); live.FileUnknown || !live.Running || live.ReloadReason != "serves no generation" {
@@ -72,6 +72,7 @@ func TestLiveTellsWhatNginxServes(t *testing.T) {
 }
 
 func TestNginxThatDoesNotRun(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	file := r.put(t, newPoolOf(t, "frontends", "127.0.0.2:80"))
 	pid, err := os.ReadFile(filepath.Join(r.dir, "pid"))
@@ -81,13 +82,14 @@ func TestNginxThatDoesNotRun(t *testing.T) {
 	if err := (config.Command{"kill", strings.TrimSpace(string(pid))}).Run(t.Context(), time.Second); err != nil {
 		t.Fatal(err)
 	}
-	lbtest.Eventually(t, 5*time.Second, "it is seen not to run", func() bool {
+	lbtest.Eventually(t, patience, "it is seen not to run", func() bool {
 		live := r.live(t, file)
 		return !live.Running && live.ReloadReason == "" && !live.FileUnknown
 	})
 }
 
 func TestWithoutVerify(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.conf.Verify = ""
 	driver := newTarget(t, r.conf).Driver
@@ -108,6 +110,7 @@ func TestWithoutVerify(t *testing.T) {
 
 // A worker with a request under way stays.
 func TestOldWorkersAreCounted(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	release, arrived := make(chan struct{}), make(chan struct{})
 	slow := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
@@ -119,11 +122,7 @@ func TestOldWorkersAreCounted(t *testing.T) {
 	if err := r.reload(t); err != nil {
 		t.Fatal(err)
 	}
-	answered := make(chan string, 1)
-	go func() {
-		_, trouble := lbtest.Get(context.WithoutCancel(t.Context()), r.port)
-		answered <- trouble
-	}()
+	answered := lbtest.StartGet(t, r.port)
 	<-arrived
 	if err := r.reload(t); err != nil {
 		t.Fatal(err)
@@ -139,11 +138,12 @@ func TestOldWorkersAreCounted(t *testing.T) {
 	if trouble := <-answered; trouble != "" {
 		t.Error("the request under way failed:", trouble)
 	}
-	lbtest.Eventually(t, 5*time.Second, "the old worker is gone", func() bool { return r.live(t, file).OldWorkers == 0 })
+	lbtest.Eventually(t, patience, "the old worker is gone", func() bool { return r.live(t, file).OldWorkers == 0 })
 }
 
 // Two files report their generations at the same address.
 func TestTwoTargetsInOneNginx(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	one, two := lbtest.NewBackend(t, "one", "127.0.0.2"), lbtest.NewBackend(t, "two", "127.0.0.3")
 	port := lbtest.FreePort(t)
@@ -157,10 +157,10 @@ func TestTwoTargetsInOneNginx(t *testing.T) {
 	r.registry.Set(prefix, "fe1", one.Addr)
 	r.registry.Set(apiPrefix, "api1", two.Addr)
 	r.start(t)
-	lbtest.Eventually(t, 10*time.Second, "each has its own", func() bool {
+	lbtest.Eventually(t, patience, "each has its own", func() bool {
 		return r.only(t, "one") && lbtest.Only(t.Context(), port, "two")
 	})
-	lbtest.Eventually(t, 10*time.Second, "both are in sync", func() bool {
+	lbtest.Eventually(t, patience, "both are in sync", func() bool {
 		targets := r.syncer.Stats().Targets
 		return targets[0].InSync && targets[1].InSync
 	})

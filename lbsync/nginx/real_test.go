@@ -14,6 +14,7 @@ import (
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
+	"rollcall/lbsync/timing"
 )
 
 const (
@@ -30,6 +31,7 @@ type rig struct {
 	more     []Settings                // further targets of the same nginx
 	services map[string]config.Service // options by name; those that are missing get a prefix alone
 	registry lbtest.Registry
+	timing   timing.Delays
 	log      *lbtest.Log
 	syncer   *lbsync.Syncer
 }
@@ -54,6 +56,7 @@ func newRigOf(t *testing.T, conf func(dir, port string) string, answers func(por
 		t.Fatal(err)
 	}
 	r := &rig{dir: dir, config: filepath.Join(dir, "conf.d", "frontends.conf"), port: lbtest.FreePort(t)}
+	r.timing = timing.Delays{Drift: time.Hour, Relist: time.Hour} // No change may have to wait for the regular polls.
 	main := filepath.Join(dir, "nginx.conf")
 	writeFile(t, main, conf(dir, r.port))
 	writeFile(t, r.config, "upstream frontends { server 127.0.0.1:1 down; }\n")
@@ -62,7 +65,7 @@ func newRigOf(t *testing.T, conf func(dir, port string) string, answers func(por
 		nginx = append(nginx, flags[0], dir)
 	}
 	lbtest.Start(t, nginx...)
-	lbtest.Eventually(t, 5*time.Second, "nginx answers", func() bool { return answers(r.port) })
+	lbtest.Eventually(t, patience, "nginx answers", func() bool { return answers(r.port) })
 	r.conf = Settings{
 		Config: r.config, Services: []string{"frontends"},
 		Check:  slices.Concat(nginx, config.Command{"-t"}),
@@ -101,7 +104,7 @@ func (r *rig) start(t *testing.T) {
 		}
 	}
 	var err error
-	r.syncer, err = lbsync.New(cfg, lbsync.Options{Targets: targets, Source: &r.registry, Logger: logger, Adopt: true})
+	r.syncer, err = lbsync.New(cfg, lbsync.Options{Targets: targets, Source: &r.registry, Logger: logger, Timing: r.timing, Adopt: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -119,24 +122,25 @@ func (r *rig) failures(step lbsync.Step) uint64 {
 }
 
 func TestServersComeAndGo(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	one, two := lbtest.NewBackend(t, "one", "127.0.0.2"), lbtest.NewBackend(t, "two", "127.0.0.3")
 	r.start(t)
 	r.registry.Set(prefix, "fe1", one.Addr)
-	lbtest.Eventually(t, 5*time.Second, "one gets traffic", func() bool { return r.only(t, "one") })
+	lbtest.Eventually(t, patience, "one gets traffic", func() bool { return r.only(t, "one") })
 	r.registry.Set(prefix, "fe2", two.Addr)
-	lbtest.Eventually(t, 5*time.Second, "both get traffic", func() bool { return r.only(t, "one", "two") })
+	lbtest.Eventually(t, patience, "both get traffic", func() bool { return r.only(t, "one", "two") })
 
-	lbtest.Eventually(t, 5*time.Second, "both changes are applied", func() bool { return r.applied() == 2 })
+	lbtest.Eventually(t, patience, "both changes are applied", func() bool { return r.applied() == 2 })
 
 	r.registry.Delete(prefix, "fe1")
-	lbtest.Eventually(t, 5*time.Second, "the removal is applied", func() bool { return r.applied() == 3 })
+	lbtest.Eventually(t, patience, "the removal is applied", func() bool { return r.applied() == 3 })
 	// "Applied" is a promise: no old worker answers any more.
 	if !r.only(t, "two") {
 		t.Error("a removed server gets traffic after the change was called applied")
 	}
 	r.registry.Delete(prefix, "fe2")
-	lbtest.Eventually(t, 5*time.Second, "the pool is held", func() bool { return r.syncer.Stats().Services[0].Preserving })
+	lbtest.Eventually(t, patience, "the pool is held", func() bool { return r.syncer.Stats().Services[0].Preserving })
 	if !r.only(t, "two") {
 		t.Error("the last server has lost its traffic")
 	}
@@ -144,12 +148,13 @@ func TestServersComeAndGo(t *testing.T) {
 
 // Once a removal counts as applied, no request reaches the server.
 func TestNothingReachesARemovedServer(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	one, two := lbtest.NewBackend(t, "one", "127.0.0.2"), lbtest.NewBackend(t, "two", "127.0.0.3")
 	r.registry.Set(prefix, "fe1", one.Addr)
 	r.registry.Set(prefix, "fe2", two.Addr)
 	r.start(t)
-	lbtest.Eventually(t, 5*time.Second, "both are applied", func() bool { return r.log.Has("change applied", "servers=2") })
+	lbtest.Eventually(t, patience, "both are applied", func() bool { return r.log.Has("change applied", "servers=2") })
 	ctx, cancel := context.WithCancel(t.Context())
 	var load sync.WaitGroup
 	for range 4 {
@@ -160,9 +165,9 @@ func TestNothingReachesARemovedServer(t *testing.T) {
 		})
 	}
 	r.registry.Delete(prefix, "fe1")
-	lbtest.Eventually(t, 5*time.Second, "the removal is applied", func() bool { return r.log.Has("change applied", "servers=1") })
+	lbtest.Eventually(t, patience, "the removal is applied", func() bool { return r.log.Has("change applied", "servers=1") })
 	applied := time.Now()
-	lbtest.Eventually(t, 5*time.Second, "the other one works on", func() bool {
+	lbtest.Eventually(t, patience, "the other one works on", func() bool {
 		return two.LastRequest().Sub(applied) > 200*time.Millisecond
 	})
 	cancel()
@@ -176,6 +181,7 @@ func (r *rig) applied() uint64 { return r.syncer.Stats().Targets[0].Applied }
 
 // The candidate is valid, but the operator's own configuration is not. Nothing is reloaded, and no file is left.
 func TestBrokenTreeAroundTheFile(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	one := lbtest.NewBackend(t, "one", "127.0.0.2")
 	other := filepath.Join(r.dir, "conf.d", "other.conf")
@@ -183,15 +189,16 @@ func TestBrokenTreeAroundTheFile(t *testing.T) {
 	before := readFile(t, r.config)
 	r.registry.Set(prefix, "fe1", one.Addr)
 	r.start(t)
-	lbtest.Eventually(t, 5*time.Second, "the check fails twice", func() bool { return r.failures(lbsync.StepCheck) >= 2 })
-	lbtest.Eventually(t, 5*time.Second, "the old file is back", func() bool { return readFile(t, r.config) == before })
+	lbtest.Eventually(t, patience, "the check fails twice", func() bool { return r.failures(lbsync.StepCheck) >= 2 })
+	lbtest.Eventually(t, patience, "the old file is back", func() bool { return readFile(t, r.config) == before })
 	if err := os.Remove(other); err != nil {
 		t.Fatal(err)
 	}
-	lbtest.Eventually(t, 10*time.Second, "one gets traffic", func() bool { return r.only(t, "one") })
+	lbtest.Eventually(t, patience, "one gets traffic", func() bool { return r.only(t, "one") })
 }
 
 func TestBrokenTreeWithoutAnEarlierFile(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	other := filepath.Join(r.dir, "conf.d", "other.conf")
 	if err := os.Rename(r.config, other); err != nil {
@@ -199,8 +206,8 @@ func TestBrokenTreeWithoutAnEarlierFile(t *testing.T) {
 	}
 	r.registry.Set(prefix, "fe1", "127.0.0.2:80")
 	r.start(t)
-	lbtest.Eventually(t, 5*time.Second, "the check fails twice", func() bool { return r.failures(lbsync.StepCheck) >= 2 })
-	lbtest.Eventually(t, 5*time.Second, "no file is left", func() bool {
+	lbtest.Eventually(t, patience, "the check fails twice", func() bool { return r.failures(lbsync.StepCheck) >= 2 })
+	lbtest.Eventually(t, patience, "no file is left", func() bool {
 		_, err := os.Stat(r.config)
 		return os.IsNotExist(err)
 	})
@@ -208,18 +215,19 @@ func TestBrokenTreeWithoutAnEarlierFile(t *testing.T) {
 
 // nginx accepts the signal and the command returns 0, but then nginx cannot bind a port that is taken.
 func TestReloadThatTheMasterRefuses(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	one, two := lbtest.NewBackend(t, "one", "127.0.0.2"), lbtest.NewBackend(t, "two", "127.0.0.3")
 	r.registry.Set(prefix, "fe1", one.Addr)
 	r.start(t)
-	lbtest.Eventually(t, 5*time.Second, "one gets traffic", func() bool { return r.only(t, "one") })
+	lbtest.Eventually(t, patience, "one gets traffic", func() bool { return r.only(t, "one") })
 	good := readFile(t, r.config)
 
 	conflict := filepath.Join(r.dir, "conf.d", "conflict.conf")
 	writeFile(t, conflict, "server { listen "+one.Addr+"; }\n")
 	r.registry.Set(prefix, "fe2", two.Addr)
-	lbtest.Eventually(t, 5*time.Second, "verify fails", func() bool { return r.failures(lbsync.StepVerify) >= 1 })
-	lbtest.Eventually(t, 5*time.Second, "nginx is quoted", func() bool {
+	lbtest.Eventually(t, patience, "verify fails", func() bool { return r.failures(lbsync.StepVerify) >= 1 })
+	lbtest.Eventually(t, patience, "nginx is quoted", func() bool {
 		return r.log.Has("has not replaced its workers", "bind() to "+one.Addr+" failed", "still could not bind()")
 	})
 	if readFile(t, r.config) != good || !r.only(t, "one") {
@@ -228,7 +236,7 @@ func TestReloadThatTheMasterRefuses(t *testing.T) {
 	if err := os.Remove(conflict); err != nil {
 		t.Fatal(err)
 	}
-	lbtest.Eventually(t, 20*time.Second, "both get traffic", func() bool { return r.only(t, "one", "two") })
+	lbtest.Eventually(t, patience, "both get traffic", func() bool { return r.only(t, "one", "two") })
 }
 
 // A port that is taken only for a moment causes no failure.

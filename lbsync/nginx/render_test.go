@@ -33,12 +33,19 @@ func newPoolOf(t *testing.T, name string, values ...string) pool.Pool {
 func newDriver(t *testing.T, conf Settings) *Driver {
 	t.Helper()
 	conf.Config, conf.Services = "/etc/nginx/conf.d/frontends.conf", []string{"frontends"}
-	conf.Check = config.Command{lbtest.Program(t, "nginx"), "-t"}
+	conf.Check = config.Command{"nginx", "-t"}
 	target, err := NewTarget(conf, Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return target.Driver.(*Driver)
+}
+
+// checkFile has the real nginx examine a candidate.
+func checkFile(t *testing.T, path string) error {
+	t.Helper()
+	conf := Settings{Config: "/etc/nginx/conf.d/frontends.conf", Services: []string{"frontends"}, Check: config.Command{lbtest.Program(t, "nginx"), "-t"}}
+	return newTarget(t, conf).Driver.CheckCandidate(t.Context(), path)
 }
 
 func TestRenderGolden(t *testing.T) {
@@ -74,7 +81,7 @@ func TestRenderGolden(t *testing.T) {
 			if diff := cmp.Diff(readFile(t, golden), string(got)); diff != "" {
 				t.Errorf("-want +got\n%s", diff)
 			}
-			if err := d.CheckCandidate(t.Context(), golden); err != nil {
+			if err := checkFile(t, golden); err != nil {
 				t.Error(err)
 			}
 		})
@@ -96,7 +103,7 @@ func TestZoneIsLargeEnough(t *testing.T) {
 			}
 			path := filepath.Join(t.TempDir(), "upstreams.conf")
 			writeFile(t, path, string(text))
-			if err := d.CheckCandidate(t.Context(), path); err != nil {
+			if err := checkFile(t, path); err != nil {
 				t.Errorf("%d servers like %s: %v", size, form, err)
 			}
 		}
@@ -111,7 +118,7 @@ func TestCheckWithoutTemporaryFiles(t *testing.T) {
 	if err := os.Mkdir(path+".check", 0o700); err != nil { // A crash has left it.
 		t.Fatal(err)
 	}
-	if err := newDriver(t, Settings{}).CheckCandidate(t.Context(), path); err != nil {
+	if err := checkFile(t, path); err != nil {
 		t.Error(err)
 	}
 	if left, err := os.ReadDir(filepath.Dir(path)); err != nil || len(left) != 1 {
@@ -120,11 +127,10 @@ func TestCheckWithoutTemporaryFiles(t *testing.T) {
 }
 
 func TestCandidateThatIsNoUpstreamIsRefused(t *testing.T) {
-	d := newDriver(t, Settings{})
 	for _, text := range []string{"upstream x {}\n", "upstream x { server 10.0.0.1:80 }\n", "load_module x.so;\n", "}\n"} {
 		path := filepath.Join(t.TempDir(), "bad.conf")
 		writeFile(t, path, text)
-		if err := d.CheckCandidate(t.Context(), path); err == nil {
+		if err := checkFile(t, path); err == nil {
 			t.Errorf("%q: accepted", text)
 		}
 	}

@@ -64,6 +64,7 @@ func TestLeastConn(t *testing.T) {
 
 // All requests of an address go to one server; a backup gets them when no other is up.
 func TestSourceWithABackup(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.balanced(config.Balancing{Balance: config.Source})
 	for name, ip := range map[string]string{"one": "127.0.0.2", "two": "127.0.0.3"} {
@@ -71,11 +72,11 @@ func TestSourceWithABackup(t *testing.T) {
 	}
 	r.registry.Set(prefix, "spare", backup(lbtest.NewBackend(t, "spare", "127.0.0.4").Addr))
 	r.start(t)
-	lbtest.Eventually(t, 5*time.Second, "one of the two gets all", func() bool { return r.only(t, "one") || r.only(t, "two") })
+	lbtest.Eventually(t, patience, "one of the two gets all", func() bool { return r.only(t, "one") || r.only(t, "two") })
 	r.registry.Delete(prefix, "one")
-	lbtest.Eventually(t, 5*time.Second, "the other one gets all", func() bool { return r.only(t, "two") })
+	lbtest.Eventually(t, patience, "the other one gets all", func() bool { return r.only(t, "two") })
 	r.registry.Delete(prefix, "two")
-	lbtest.Eventually(t, 5*time.Second, "the backup gets all", func() bool { return r.only(t, "spare") })
+	lbtest.Eventually(t, patience, "the backup gets all", func() bool { return r.only(t, "spare") })
 }
 
 // What the operator writes replaces the template's own line of that kind.
@@ -145,13 +146,14 @@ func TestVerbatimZoneGrows(t *testing.T) {
 
 // The operator's files may have a zone with the name of the service, and the variables of extra lines.
 func TestNamesOfTheOperator(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	writeFile(t, filepath.Join(r.dir, "conf.d", "operator.conf"),
 		"limit_conn_zone $binary_remote_addr zone=frontends:1m;\nmap $uri $part { default a; }\nmap $uri $backend { default b; }\n")
 	r.balanced(config.Balancing{Extra: map[string]string{"nginx": "hash $part$backend;"}})
 	r.registry.Set(prefix, "fe1", lbtest.NewBackend(t, "one", "127.0.0.2").Addr)
 	r.start(t)
-	lbtest.Eventually(t, 5*time.Second, "one gets traffic", func() bool { return r.only(t, "one") })
+	lbtest.Eventually(t, patience, "one gets traffic", func() bool { return r.only(t, "one") })
 }
 
 // The candidate is checked with the operator's modules for its block.
@@ -169,6 +171,7 @@ func TestModules(t *testing.T) {
 
 // nginx closes a connection that it keeps open before servers such as Node's do: after 5 seconds.
 func TestIdleConnectionsEndEarly(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	port := lbtest.FreePort(t)
 	writeFile(t, filepath.Join(r.dir, "conf.d", "operator.conf"), "server { listen 127.0.0.1:"+port+
@@ -210,6 +213,7 @@ func TestAllServersFail(t *testing.T) {
 		"backup":     {config.Balancing{}, backup, 3 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			r := newRig(t)
 			r.balanced(tt.balancing)
 			addrs := []string{"127.0.0.2:" + lbtest.FreePort(t), "127.0.0.3:" + lbtest.FreePort(t)}
@@ -262,7 +266,7 @@ func TestTimedOutRequestRunsOncePerServer(t *testing.T) {
 		t.Errorf("got %q, want 504", trouble)
 	}
 	for i := range runs {
-		lbtest.Eventually(t, 10*time.Second, "the server has the request", func() bool { return runs[i].Load() > 0 })
+		lbtest.Eventually(t, patience, "the server has the request", func() bool { return runs[i].Load() > 0 })
 		if got := runs[i].Load(); got != 1 {
 			t.Errorf("server %d ran the request %d times", i, got)
 		}
@@ -270,6 +274,7 @@ func TestTimedOutRequestRunsOncePerServer(t *testing.T) {
 }
 
 func TestStream(t *testing.T) {
+	t.Parallel()
 	r := newRigOf(t, lbtest.NginxStreamConf, func(port string) bool {
 		conn, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", "127.0.0.1:"+port)
 		return err == nil && conn.Close() == nil
@@ -279,15 +284,15 @@ func TestStream(t *testing.T) {
 	r.registry.Set(prefix, "fe1", one.Addr)
 	r.registry.Set(prefix, "fe2", two.Addr)
 	r.start(t)
-	lbtest.Eventually(t, 5*time.Second, "both get traffic", func() bool { return r.only(t, "one", "two") })
-	lbtest.Eventually(t, 5*time.Second, "the change is applied", func() bool { return r.applied() == 1 })
+	lbtest.Eventually(t, patience, "both get traffic", func() bool { return r.only(t, "one", "two") })
+	lbtest.Eventually(t, patience, "the change is applied", func() bool { return r.applied() == 1 })
 	driver := newTargetFor(t, r.conf, r.services).Driver
 	live, err := driver.Sync(t.Context(), []byte(readFile(t, r.config)))
 	if err != nil || !live.Running || live.FileUnknown || live.ReloadReason != "" {
 		t.Errorf("nginx tells %+v, %v", live, err)
 	}
 	r.registry.Delete(prefix, "fe1")
-	lbtest.Eventually(t, 5*time.Second, "the removal is applied", func() bool { return r.applied() == 2 })
+	lbtest.Eventually(t, patience, "the removal is applied", func() bool { return r.applied() == 2 })
 	if !r.only(t, "two") || r.failures(lbsync.StepVerify)+r.failures(lbsync.StepCheck) > 0 {
 		t.Error("a removed server gets traffic, or something had to be tried again")
 	}

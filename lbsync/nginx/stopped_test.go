@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
@@ -13,10 +14,13 @@ import (
 
 // An nginx that does not run keeps nobody waiting: a host is gone when the file does not have it any more. nginx starts with that file.
 func TestStoppedNginx(t *testing.T) {
+	t.Parallel()
 	for name, verify := range map[string]bool{"with verify": true, "without": false} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			newRig(t) // Another nginx on the same machine.
 			r := newRig(t)
+			r.timing.Drift = time.Second // A poll finds that it runs again.
 			if !verify {
 				r.conf.Verify = ""
 			}

@@ -14,7 +14,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -27,7 +26,7 @@ import (
 )
 
 const (
-	global = "global\n maxconn 200\n stats socket @dir/admin.sock level admin\n"
+	global = "global\n maxconn 200\n stats socket @dir/admin.sock level admin\n " + lbtest.NoSystemCAs + "\n"
 	basics = " mode http\n timeout connect 1s\n timeout check 10s\n timeout client 10s\n timeout server 10s\n default-server inter 300ms\n"
 	usual  = "defaults\n" + basics
 	front  = "frontend www\n bind @bind\n default_backend web\n"
@@ -70,17 +69,14 @@ var configurations = map[string]struct{ text, reason string }{
 // The same requests get the same answers from the operator's configuration and from the proposal: with the servers in lbsync's file, with
 // servers that lbsync has added by command, and while one host and all hosts are down.
 func TestSameAnswers(t *testing.T) {
+	t.Parallel()
 	withBalancers(t)
-	var group sync.WaitGroup
-	slots := make(chan struct{}, 5) // The cases mostly wait for health checks.
 	for name, tt := range configurations {
-		slots <- struct{}{}
-		group.Go(func() {
-			defer func() { <-slots }()
-			t.Run(name, func(t *testing.T) { compareAnswers(t, tt.text, tt.reason) })
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			compareAnswers(t, tt.text, tt.reason)
 		})
 	}
-	group.Wait()
 }
 
 func compareAnswers(t *testing.T, text, reason string) {
@@ -226,10 +222,12 @@ func (s site) servers(t *testing.T, hosts map[string]*httptest.Server) (servers 
 func (s site) answers(t *testing.T) map[string]int {
 	t.Helper()
 	counts := map[string]int{}
+	transport := &http.Transport{} // HAProxy chooses a server for each request of a connection.
+	defer transport.CloseIdleConnections()
 	get := func(path, client, cookie string) (answer, setCookie string) {
 		r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://127.0.0.1:"+s.port+path, nil)
-		r.Close, r.Header = true, http.Header{"X-Client": {client}, "Cookie": {cookie}}
-		response, err := http.DefaultClient.Do(r)
+		r.Header = http.Header{"X-Client": {client}, "Cookie": {cookie}}
+		response, err := transport.RoundTrip(r)
 		if err != nil {
 			return "no answer", ""
 		}
@@ -276,6 +274,7 @@ func same(t *testing.T, when string, old, next site, hosts map[string]*httptest.
 
 // A host that registers with a bare address gets the share of a usual server, and the commands for agents keep what is special.
 func TestWeightsOfEntries(t *testing.T) {
+	t.Parallel()
 	withBalancers(t)
 	for servers, want := range map[string][]string{
 		"weight 1|weight 1|weight 1":    {"127.0.0.11:80", "127.0.0.12:80", "127.0.0.13:80"},

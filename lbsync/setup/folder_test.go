@@ -16,6 +16,7 @@ var folder = flag.String("setup.folder", "testdata", "try init on every haproxy.
 // TestFolder runs init on other people's files, and compares each proposal with the original. It starts no balancer, only their checks.
 // "make try-init" runs it without a network.
 func TestFolder(t *testing.T) {
+	t.Parallel()
 	withBalancers(t)
 	err := filepath.WalkDir(*folder, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.Type().IsRegular() && filepath.Ext(path) != ".golden" {

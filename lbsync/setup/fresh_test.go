@@ -19,15 +19,8 @@ import (
 	"rollcall/registry/client"
 )
 
-// stock is a haproxy.cfg as a package installs it.
-const stock = `global
-    stats socket DIR/run/admin.sock mode 660 level admin
-defaults
-    mode http
-    timeout connect 5000
-    timeout client 50000
-    timeout server 50000
-`
+// stock is a haproxy.cfg without a frontend, as a package installs it.
+var stock = lbtest.HAProxy{Socket: "DIR/run/admin.sock"}.Text()
 
 // newFresh returns a fresh HAProxy in a directory of its own.
 func newFresh(t *testing.T, service string) (f setup.Fresh, dir string) {
@@ -64,6 +57,7 @@ func carryOut(t *testing.T, f setup.Fresh) (names, command []string) {
 
 // HAProxy starts before any host has registered. A visitor then gets an answer from the first, and another service gets a backend.
 func TestFreshServesLaterHosts(t *testing.T) {
+	t.Parallel()
 	f, dir := newFresh(t, "EXTRAOPTS=\"-S DIR/master.sock\"\n")
 	n, _ := nodetest.Run(t, node.Config{Name: "one"})
 	port := lbtest.FreePort(t)
@@ -99,6 +93,7 @@ func TestFreshServesLaterHosts(t *testing.T) {
 
 // A plan has exactly the files that are missing, whichever an earlier run has written and the user has edited.
 func TestFreshRepeats(t *testing.T) {
+	t.Parallel()
 	f, dir := newFresh(t, "# Defaults\n")
 	f.Name, f.TLS = "lb1", client.TLSFiles{CACert: dir + "/ca.pem", Cert: dir + "/lb.pem", Key: dir + "/lb.key"} // They do not exist.
 	all, _ := carryOut(t, f)
@@ -129,6 +124,7 @@ func TestFreshRepeats(t *testing.T) {
 }
 
 func TestFreshServiceFile(t *testing.T) {
+	t.Parallel()
 	const master, files = "-S /run/haproxy-master.sock", " -f DIR/frontend.cfg -f DIR/pools.cfg"
 	for before, want := range map[string]string{
 		"#EXTRAOPTS=\"-de -m 16\"\n":             `EXTRAOPTS="` + master + files + `"`,
@@ -149,6 +145,7 @@ func TestFreshServiceFile(t *testing.T) {
 }
 
 func TestFreshRefusals(t *testing.T) {
+	t.Parallel()
 	for name, tt := range map[string]struct {
 		file, text, want string
 		notFresh         bool

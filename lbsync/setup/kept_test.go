@@ -10,22 +10,12 @@ import (
 )
 
 // head is what the small inputs begin with. The defaults are those of an old file.
-const head = `global
-    external-check
-    insecure-fork-wanted
-defaults
-    mode http
-    timeout connect 1s
-    timeout client 3s
-    timeout server 3s
-resolvers dns
-    nameserver one 127.0.0.1:53
-frontend www
-    bind 127.0.0.1:8080
-`
+var head = lbtest.HAProxy{Global: []string{"external-check", "insecure-fork-wanted"}}.Text() +
+	"resolvers dns\n    nameserver one 127.0.0.1:53\nfrontend www\n    bind 127.0.0.1:8080\n"
 
 // What init makes of one peculiarity each. The balancer accepts every result, or there would be an error.
 func TestPeculiarities(t *testing.T) {
+	t.Parallel()
 	withBalancers(t)
 	for name, tt := range map[string]struct {
 		text string
@@ -39,7 +29,7 @@ func TestPeculiarities(t *testing.T) {
 		},
 		"a listen section that is a frontend already": {
 			" use_backend app\nlisten app\n bind 127.0.0.1:2525\n default_backend web\n server a 127.0.0.11:25 check\nbackend web\n server w 127.0.0.12:80 check\n",
-			[]string{" use_backend app\nlisten app\n bind 127.0.0.1:2525\n default_backend web-hosts\n server a", "listen app is not migrated: \"default_backend web\" (line 16) sends its requests to another backend"},
+			[]string{" use_backend app\nlisten app\n bind 127.0.0.1:2525\n default_backend web-hosts\n server a", "listen app is not migrated: \"default_backend web\" (line 17) sends its requests to another backend"},
 			nil,
 		},
 		"the options of a listen section's servers": {
@@ -64,7 +54,7 @@ func TestPeculiarities(t *testing.T) {
 		},
 		"a computed name that cannot be followed": {
 			" use_backend %[req.hdr(host)]%[path]\n default_backend other\nbackend web\n server a 127.0.0.11:80 check\nbackend other\n server b 127.0.0.12:80\n",
-			[]string{"has nothing that lbsync can manage: backend web is not migrated: \"use_backend %[req.hdr(host)]%[path]\" (line 13) may compute its name"},
+			[]string{"has nothing that lbsync can manage: backend web is not migrated: \"use_backend %[req.hdr(host)]%[path]\" (line 14) may compute its name"},
 			nil,
 		},
 		"a check that finds the primary": {
@@ -136,7 +126,7 @@ func TestPeculiarities(t *testing.T) {
 		"a frontend that looks at the cookie": {
 			" use_backend beta if { req.cook(site) -m str beta }\n default_backend web\nbackend web\n cookie site insert\n server a 127.0.0.11:80 cookie live check\n" +
 				"backend beta\n cookie site insert\n server b 127.0.0.12:80 cookie beta check\n",
-			[]string{"backend web is not migrated: \"use_backend beta if { req.cook(site) -m str beta }\" (line 13) may depend on the values of its cookie"},
+			[]string{"backend web is not migrated: \"use_backend beta if { req.cook(site) -m str beta }\" (line 14) may depend on the values of its cookie"},
 			nil,
 		},
 		"a cookie of the defaults": {
@@ -184,6 +174,7 @@ func TestPeculiarities(t *testing.T) {
 
 // A backend stays in the operator's file, with the reason, if it might behave otherwise in lbsync's.
 func TestReasonsToStay(t *testing.T) {
+	t.Parallel()
 	withBalancers(t)
 	const a, b = " server a 127.0.0.11:80", " server b 127.0.0.12:80"
 	for reason, lines := range map[string]string{
@@ -193,9 +184,9 @@ func TestReasonsToStay(t *testing.T) {
 		"it has only backups":                          a + " backup",
 		"is not valid UTF-8":                           " http-request deny if { path /b\xfcro }\n" + a,
 		"only HAProxy knows":                           " server a \"127.0.0.11:${APP_PORT-99}\"\nglobal\n setenv APP_PORT 80",
-		"%[srv_name]\" (line 16) may depend":           " option httpchk\n http-check send hdr Host %[srv_name]\n" + a + " check",
-		"sni srv_name\" (line 15) may depend":          a + " ssl verify none sni srv_name",
-		"(%s)\" (line 15) may depend":                  " http-response set-header By lb(%s)\n" + a,
+		"%[srv_name]\" (line 17) may depend":           " option httpchk\n http-check send hdr Host %[srv_name]\n" + a + " check",
+		"sni srv_name\" (line 16) may depend":          a + " ssl verify none sni srv_name",
+		"(%s)\" (line 16) may depend":                  " http-response set-header By lb(%s)\n" + a,
 		"disables it":                                  " disabled\n" + a,
 		"sends the names of its servers":               " http-send-name-header Host\n" + a,
 		"selects servers by their names":               " use-server %[req.hdr(to)] if TRUE\n" + a,
@@ -206,9 +197,9 @@ func TestReasonsToStay(t *testing.T) {
 		"only some of its servers have a cookie value": " cookie SRV insert\n" + a + " cookie a\n" + b + " backup",
 		"share a cookie value":                         " cookie SRV insert\n" + a + " cookie a\n" + b + " cookie a backup",
 		"backend ws has the same values":               " cookie SRV insert\n" + a + " cookie a\nbackend ws\n cookie SRV insert\n" + a + "81 cookie a",
-		"(line 15) may depend on its name":             " http-request deny if { str(web),nbsrv lt 1 }\n" + a,
-		"(line 16) may depend on its name":             " option external-check\n external-check command DIR/check\n" + a + " check",
-		"(line 17) may depend on its name":             a + "\nglobal\n lua-load DIR/script.lua",
+		"(line 16) may depend on its name":             " http-request deny if { str(web),nbsrv lt 1 }\n" + a,
+		"(line 17) may depend on its name":             " option external-check\n external-check command DIR/check\n" + a + " check",
+		"(line 18) may depend on its name":             a + "\nglobal\n lua-load DIR/script.lua",
 		"two defaults sections have the name":          "defaults d\n mode http\nlisten l\n bind 127.0.0.1:2525\n" + a + "\ndefaults d\n mode tcp",
 		"may belong to its frontend or to its backend": "listen l\n bind 127.0.0.1:2525\n no option transparent\n" + a,
 		"unable to find server 'a'":                    " http-request deny if { srv_conn(a) gt 9 }\n" + a,
@@ -260,6 +251,7 @@ func nginxHead(dir string) string {
 
 // The same with nginx, where everything that names an upstream stays as it is.
 func TestNginxPeculiarities(t *testing.T) {
+	t.Parallel()
 	withBalancers(t)
 	for name, tt := range map[string]struct {
 		text        string

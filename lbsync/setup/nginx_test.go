@@ -16,6 +16,7 @@ import (
 
 // An upstream that would behave differently stays, with the reason. Another one beside it is taken over.
 func TestUpstreamsThatStay(t *testing.T) {
+	t.Parallel()
 	withBalancers(t)
 	for body, why := range map[string]string{
 		"ip_hash; server 127.0.0.12:80; server 127.0.0.11:80;":                     `with "ip_hash;", clients would move to other servers, because lbsync lists them as 127.0.0.11:80 weight=1, 127.0.0.12:80 weight=1`,
@@ -44,6 +45,7 @@ func TestUpstreamsThatStay(t *testing.T) {
 
 // nginx accepts the real files after the change, wherever the upstreams and their uses are.
 func TestNginxLayouts(t *testing.T) {
+	t.Parallel()
 	withBalancers(t)
 	const app, both = "upstream app { server 127.0.0.11:80; }\n", "location / { proxy_pass http://app; } location /a { proxy_pass https://APP/; }"
 	for name, tt := range map[string]struct{ text, site, want string }{
@@ -77,6 +79,7 @@ func TestNginxLayouts(t *testing.T) {
 }
 
 func TestNginxIncludeLoop(t *testing.T) {
+	t.Parallel()
 	withBalancers(t)
 	dir := t.TempDir()
 	write(t, filepath.Join(dir, "nginx.conf"), nginxHead(dir)+"http { include a; }\n")

@@ -21,16 +21,7 @@ import (
 )
 
 // own is a haproxy.cfg as people have it, with an ACL and a backend that lbsync has nothing to do with.
-const own = `global
-    stats socket DIR/admin.sock mode 600 level admin
-defaults
-    mode http
-    timeout connect 1s
-    timeout client 5s
-    timeout server 5s
-frontend www
-    bind 127.0.0.1:PORT
-    acl is_ping path /ping
+var own = lbtest.HAProxy{Socket: "DIR/admin.sock", Bind: "127.0.0.1:PORT"}.Text() + `    acl is_ping path /ping
     http-request return status 200 content-type text/plain string pong if is_ping
     default_backend web
 backend web
@@ -103,6 +94,7 @@ func wantOld(t *testing.T, port, when string) {
 
 // An operator goes over to the registry and back, by the steps that init prints. Requests are served all the time.
 func TestHAProxyGoesOver(t *testing.T) {
+	t.Parallel()
 	withBalancers(t)
 	dir, port := t.TempDir(), lbtest.FreePort(t)
 	n, _ := nodetest.Run(t, node.Config{Name: "one"})
@@ -140,6 +132,7 @@ func TestHAProxyGoesOver(t *testing.T) {
 
 // A check that lets one server pass, as for a database's primary, goes on to decide, also while lbsync runs.
 func TestOneServerPasses(t *testing.T) {
+	t.Parallel()
 	withBalancers(t)
 	dir, port := t.TempDir(), lbtest.FreePort(t)
 	n, _ := nodetest.Run(t, node.Config{Name: "one"})
@@ -162,7 +155,7 @@ func TestOneServerPasses(t *testing.T) {
 	onlyPrimary := func() bool { return lbtest.Only(t.Context(), port, "primary") }
 	lbtest.Eventually(t, 10*time.Second, "the primary alone answers", onlyPrimary)
 	runSyncer(t, dir)
-	for until := time.Now().Add(3 * time.Second); time.Now().Before(until); {
+	for until := time.Now().Add(3 * time.Second); time.Now().Before(until); time.Sleep(30 * time.Millisecond) {
 		if !onlyPrimary() {
 			t.Fatal("a replica gets requests")
 		}
@@ -171,6 +164,7 @@ func TestOneServerPasses(t *testing.T) {
 
 // The same with nginx.
 func TestNginxGoesOver(t *testing.T) {
+	t.Parallel()
 	withBalancers(t)
 	dir, port := t.TempDir(), lbtest.FreePort(t)
 	n, _ := nodetest.Run(t, node.Config{Name: "one"})
@@ -194,6 +188,7 @@ func TestNginxGoesOver(t *testing.T) {
 
 // A directory that has other hosts than the servers of a backend may be that of another service.
 func TestDirectoryInUse(t *testing.T) {
+	t.Parallel()
 	withBalancers(t)
 	n, _ := nodetest.Run(t, node.Config{Name: "one"})
 	registry, err := client.New([]string{n.URL()}, client.Options{})

@@ -92,6 +92,7 @@ const ownBackend = "backend own\n    http-request return status 200 content-type
 
 // A fresh HAProxy follows routes. The operator's rules work at the places that the file names.
 func TestFreshRoutes(t *testing.T) {
+	t.Parallel()
 	f, dir := newFresh(t, "EXTRAOPTS=\"-S DIR/master.sock\"\n")
 	s := newRoutedSite(t, "haproxy", dir)
 	f.Endpoints, f.Bind = []string{s.url}, "127.0.0.1:"+s.Port
@@ -141,15 +142,7 @@ func TestFreshWithoutRoutes(t *testing.T) {
 }
 
 // routedHAProxy has an allow rule, after which no http-request rule runs, and a last defaults section that suits no HTTP backend.
-const routedHAProxy = `global
-    stats socket DIR/admin.sock mode 600 level admin
-defaults
-    mode http
-    timeout connect 1s
-    timeout client 5s
-    timeout server 5s
-frontend www
-    bind 127.0.0.1:PORT
+var routedHAProxy = lbtest.HAProxy{Socket: "DIR/admin.sock", Bind: "127.0.0.1:PORT"}.Text() + `
     http-request set-header Host api.test if { hdr(host) alias.test }
     http-request allow if !{ path_beg /admin }
     http-request deny
@@ -203,9 +196,11 @@ func (s *routedSite) wantOwnRoutes(t *testing.T) {
 }
 
 func TestInitWithRoutes(t *testing.T) {
+	t.Parallel()
 	withBalancers(t)
 	for kind := range routetest.Kinds {
 		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
 			s := newOwnSite(t, kind)
 			said := s.init(t, true)
 			do(t, s.Path, said, "Send requests")
@@ -221,9 +216,11 @@ func TestInitWithRoutes(t *testing.T) {
 
 // The operator of a running lbsync follows the printed steps.
 func TestRoutesLater(t *testing.T) {
+	t.Parallel()
 	withBalancers(t)
 	for kind := range routetest.Kinds {
 		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
 			s := newOwnSite(t, kind)
 			do(t, s.Path, s.init(t, false), "Send requests")
 			before := tree(t, s.Path)
@@ -242,7 +239,7 @@ func TestRoutesLater(t *testing.T) {
 			s.replace(t, "lbsync.yaml", "]\n    ", ", others]"+part("Append others to its list of services.", "  2. ")+"    ")
 			hangUp()
 			s.Has(t, map[string]string{"haproxy": "routes.map", "nginx": "pools.conf"}[kind], map[string]string{"haproxy": "#", "nginx": "$rollcall_route"}[kind])
-			patch := exec.CommandContext(t.Context(), "git", "apply", "--unsafe-paths", "-p"+strconv.Itoa(strings.Count(s.Path, "/")+1))
+			patch := exec.CommandContext(t.Context(), lbtest.Program(t, "git"), "apply", "--unsafe-paths", "-p"+strconv.Itoa(strings.Count(s.Path, "/")+1))
 			patch.Dir, patch.Stdin = s.Path, strings.NewReader(part("Make these changes:\n", "\n  4. "))
 			if out, err := patch.CombinedOutput(); err != nil {
 				t.Fatalf("%v: %s", err, out)
@@ -255,6 +252,7 @@ func TestRoutesLater(t *testing.T) {
 
 // Rules for routes that the operator has added compute names of backends, and keep none from moving.
 func TestRulesBeforeInit(t *testing.T) {
+	t.Parallel()
 	withBalancers(t)
 	dir := t.TempDir()
 	lookups, choices := haproxy.RouteRules(dir + "/mine.map")
@@ -273,6 +271,7 @@ func TestRulesBeforeInit(t *testing.T) {
 
 // Only the frontends for visitors get routes, and HAProxy has no warning for them.
 func TestFrontendsForRoutes(t *testing.T) {
+	t.Parallel()
 	withBalancers(t)
 	const app, internal, noBackend = "\ndefault_backend web", "its address looks internal", "it sends no requests to a backend"
 	frontends := map[string]string{ // The text after the name, and why it gets no routes.
@@ -310,6 +309,7 @@ func TestFrontendsForRoutes(t *testing.T) {
 
 // A location in which a routed request could get another application's response gets no routes.
 func TestLocationsWithoutRoutes(t *testing.T) {
+	t.Parallel()
 	withBalancers(t)
 	const pass = " proxy_pass http://frontends;"
 	for lines, why := range map[string]string{

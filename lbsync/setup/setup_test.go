@@ -18,12 +18,16 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files anew")
 
-// withBalancers has lbsync.yaml's commands find the balancers' programs.
+func TestMain(m *testing.M) {
+	lbtest.AddSbinToPath()
+	m.Run()
+}
+
+// withBalancers declares that a test needs both load balancers.
 func withBalancers(t *testing.T) {
 	t.Helper()
-	for _, name := range []string{"haproxy", "nginx"} {
-		t.Setenv("PATH", os.Getenv("PATH")+":"+filepath.Dir(lbtest.Program(t, name)))
-	}
+	lbtest.Program(t, "haproxy")
+	lbtest.Program(t, "nginx")
 }
 
 // run runs init on a file of dir, with lbsync.yaml there, too.
@@ -119,20 +123,11 @@ func TestProposals(t *testing.T) {
 	}
 }
 
-const small = `defaults
-    mode http
-    timeout connect 1s
-    timeout client 5s
-    timeout server 5s
-frontend www
-    bind 127.0.0.1:8080
-    default_backend web
-backend web
-    server web1 127.0.0.11:8080
-`
+var small = lbtest.HAProxy{Bind: "127.0.0.1:8080", Backend: "web"}.Text() + "backend web\n    server web1 127.0.0.11:8080\n"
 
 // HAProxy loads lbsync's file by Debian's file, of which the rest stays as it is.
 func TestServiceFile(t *testing.T) {
+	t.Parallel()
 	withBalancers(t)
 	for name, tt := range map[string]struct{ before, after string }{
 		"as Debian has it": {
@@ -149,7 +144,7 @@ func TestServiceFile(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			in := func(text string) string { return strings.ReplaceAll(text, "DIR", dir) }
-			write(t, filepath.Join(dir, "haproxy.cfg"), small)
+			write(t, filepath.Join(dir, "haproxy.cfg"), small[strings.Index(small, "defaults"):]) // A file needs no global section.
 			write(t, filepath.Join(dir, "more.cfg"), "# Nothing.\n")
 			write(t, filepath.Join(dir, "default"), in(tt.before))
 			if said, err := run(t, dir, "haproxy.cfg", func(o *setup.Options) { o.Yes = true }); err != nil {
@@ -164,6 +159,7 @@ func TestServiceFile(t *testing.T) {
 
 // Only a yes counts as one.
 func TestQuestion(t *testing.T) {
+	t.Parallel()
 	withBalancers(t)
 	for answer, want := range map[string]bool{"y\n": true, "Yes\n": true, "\n": false, "": false, "no\n": false, "yesterday\n": false, "yes or no?\n": false} {
 		dir := t.TempDir()
@@ -184,6 +180,7 @@ func TestQuestion(t *testing.T) {
 
 // What init cannot do is an error in words, and changes nothing.
 func TestFaults(t *testing.T) {
+	t.Parallel()
 	withBalancers(t)
 	for name, tt := range map[string]struct {
 		files map[string]string
@@ -194,8 +191,8 @@ func TestFaults(t *testing.T) {
 		"unreadable":          {nil, "/proc/self/mem", "/proc/self/mem: "},
 		"no backends":         {map[string]string{"haproxy.cfg": lbtest.HAProxyConf("8080")}, "", "no backend has servers"},
 		"a backend not used":  {map[string]string{"haproxy.cfg": strings.Replace(small, "default_backend", "#", 1)}, "", "has nothing that lbsync can manage: backend web is not migrated: no frontend uses it"},
-		"refused by HAProxy":  {map[string]string{"haproxy.cfg": small + "    nonsense\n"}, "", "haproxy.cfg is already invalid, or cannot be validated. haproxy reports: DIR/haproxy.cfg, line 11: unknown keyword 'nonsense' in 'backend' section"},
-		"a fault and quiet":   {map[string]string{"haproxy.cfg": "global\n    quiet\n" + small + "    nonsense\n"}, "", "haproxy reports: DIR/haproxy.cfg, line 13: unknown keyword 'nonsense'"},
+		"refused by HAProxy":  {map[string]string{"haproxy.cfg": small + "    nonsense\n"}, "", "haproxy.cfg is already invalid, or cannot be validated. haproxy reports: DIR/haproxy.cfg, line 13: unknown keyword 'nonsense' in 'backend' section"},
+		"a fault and quiet":   {map[string]string{"haproxy.cfg": "global\n    quiet\n" + small + "    nonsense\n"}, "", "haproxy reports: DIR/haproxy.cfg, line 15: unknown keyword 'nonsense'"},
 		"a file is missing":   {map[string]string{"haproxy.cfg": small, "default": "CONFIG=DIR/haproxy.cfg\nEXTRAOPTS=\"-f DIR/none.cfg\"\n"}, "", "none.cfg: no such file"},
 		"lbsync.yaml exists":  {map[string]string{"haproxy.cfg": small, "lbsync.yaml": "x"}, "", "lbsync.yaml: file already exists; it is not overwritten"},
 		"pools.cfg exists":    {map[string]string{"haproxy.cfg": small, "pools.cfg": "# Mine.\n"}, "", "pools.cfg: file already exists; it is not overwritten"},
@@ -227,6 +224,7 @@ func TestFaults(t *testing.T) {
 
 // A run that could not write all files may be repeated.
 func TestHalfWritten(t *testing.T) {
+	t.Parallel()
 	withBalancers(t)
 	dir := t.TempDir()
 	write(t, filepath.Join(dir, "haproxy.cfg"), small)

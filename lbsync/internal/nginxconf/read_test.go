@@ -52,6 +52,10 @@ func TestEndlessConfigurations(t *testing.T) {
 	for i := range 40 {
 		doubling[strconv.Itoa(i)] = fmt.Sprintf("include %d; include %[1]d;", i+1)
 	}
+	doubling["40"] = "include empty*;" // Empty files reach the limit at the least cost.
+	for i := range 100 {
+		doubling[fmt.Sprint("empty", i)] = ""
+	}
 	for want, files := range map[string]map[string]string{
 		"loop: DIR/main includes DIR/main.":                 {"main": "include m*;"},
 		"loop: DIR/a includes DIR/b, which includes DIR/a.": {"main": "include a;", "a": "http { include b; }", "b": "include ./a;"},
