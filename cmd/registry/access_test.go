@@ -15,6 +15,7 @@ import (
 
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
+	"rollcall/lbsync/lbtest"
 )
 
 // protected runs a node on which the token in a file may write /frontends/fe1.
@@ -79,27 +80,32 @@ func TestTokenOfLbsync(t *testing.T) {
 func TestTokenAsPassword(t *testing.T) {
 	t.Parallel()
 	url, _ := protected(t)
-	writes := map[string]func(key, password string) error{
-		"etcdctl": func(key, password string) error {
+	writes := map[string]func(t *testing.T, key, password string) error{
+		"etcdctl": func(t *testing.T, key, password string) error {
+			t.Helper()
 			if got := runEtcdctl(t, url, []string{"--username", "any:" + password, "set", key, "1"}); got.code != 0 {
 				return fmt.Errorf("%+v", got)
 			}
 			return nil
 		},
-		"curl": func(key, password string) error {
-			out, err := exec.CommandContext(t.Context(), "curl", "-sSf", "-u", "any:"+password, url+"/v2/keys"+key, "-XPUT", "-d", "value=1").CombinedOutput()
+		"curl": func(t *testing.T, key, password string) error {
+			t.Helper()
+			curl := lbtest.Program(t, "curl")
+			out, err := exec.CommandContext(t.Context(), curl, "-sSf", "-u", "any:"+password, url+"/v2/keys"+key, "-XPUT", "-d", "value=1").CombinedOutput()
 			if err != nil {
 				return fmt.Errorf("%w: %s", err, out)
 			}
 			return nil
 		},
-		"go-etcd": func(key, password string) error {
+		"go-etcd": func(t *testing.T, key, password string) error {
+			t.Helper()
 			c := goetcd.NewClient([]string{url})
 			c.SetCredentials("any", password)
 			_, err := c.Set(key, "1", 0)
 			return err
 		},
-		"client/v2": func(key, password string) error {
+		"client/v2": func(t *testing.T, key, password string) error {
+			t.Helper()
 			c, err := clientv2.New(clientv2.Config{Endpoints: []string{url}, Username: "any", Password: password, Transport: http.DefaultTransport.(*http.Transport)})
 			if err != nil {
 				return err
@@ -109,13 +115,15 @@ func TestTokenAsPassword(t *testing.T) {
 		},
 	}
 	for name, write := range writes {
-		if err := write("/frontends/fe1", "secret"); err != nil {
-			t.Errorf("%s: %v", name, err)
-		}
-		for _, c := range []struct{ key, password string }{{"/frontends/fe2", "secret"}, {"/frontends/fe1", "wrong"}} {
-			if err := write(c.key, c.password); err == nil || !strings.Contains(err.Error(), "110") && !strings.Contains(err.Error(), "401") {
-				t.Errorf("%s: %s with the password %s: %v", name, c.key, c.password, err)
+		t.Run(name, func(t *testing.T) {
+			if err := write(t, "/frontends/fe1", "secret"); err != nil {
+				t.Errorf("%s: %v", name, err)
 			}
-		}
+			for _, c := range []struct{ key, password string }{{"/frontends/fe2", "secret"}, {"/frontends/fe1", "wrong"}} {
+				if err := write(t, c.key, c.password); err == nil || !strings.Contains(err.Error(), "110") && !strings.Contains(err.Error(), "401") {
+					t.Errorf("%s: %s with the password %s: %v", name, c.key, c.password, err)
+				}
+			}
+		})
 	}
 }

@@ -244,6 +244,7 @@ func TestBackupThatIsInterrupted(t *testing.T) {
 }
 
 func TestBackupOntoAFullDisk(t *testing.T) {
+	t.Parallel()
 	if !lbtest.PrivateMounts(t) {
 		return
 	}
@@ -258,6 +259,7 @@ func TestBackupOntoAFullDisk(t *testing.T) {
 
 // A disk that is full in the middle of a restore leaves a directory that is good for another.
 func TestRestoreOntoAFullDisk(t *testing.T) {
+	t.Parallel()
 	if !lbtest.PrivateMounts(t) {
 		return
 	}

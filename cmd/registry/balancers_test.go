@@ -15,6 +15,7 @@ import (
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/reports"
+	"rollcall/registry/client"
 )
 
 // enrolMember writes a member that does not report, and returns its key.
@@ -76,10 +77,18 @@ func TestHooksForgetBalancers(t *testing.T) {
 	cloud.Setenv(t)
 	cloud.SetMember("i-1", "Terminated")
 	n, _ := nodetest.Run(t, node.Config{Name: "n1"})
+	c := nodetest.NewClient(t, n.URL())
 	for _, args := range []string{"--balancers ec2", "--queue http://127.0.0.1/queue", "--group web --service web --port 80"} {
 		key := enrolMember(t, n.URL(), reports.Member{ID: "00000001", Name: "lb", InstanceID: "i-1"})
 		hooks := start(t, testEnv(append([]string{"hooks", "--endpoints", n.URL()}, strings.Fields(args)...)))
-		lbtest.Eventually(t, time.Minute, args+" forgets", func() bool { return nodetest.Value(t, n, key) == "404" })
+		lbtest.Eventually(t, time.Minute, args+" forgets", func() bool {
+			resp, err := c.Get(t.Context(), key, client.GetOptions{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			member, err := reports.ParseMember(resp.Node.Value)
+			return err == nil && member.Ended && resp.Node.TTL > 0 // The key stays for that time.
+		})
 		hooks.stop()
 		hooks.wantCode(t, 0)
 	}

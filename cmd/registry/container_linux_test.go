@@ -13,12 +13,14 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/testenv"
 	"rollcall/lbsync/lbtest"
 )
 
 // asFirstProcess runs the command as the first process of a PID namespace, as containers do.
 func asFirstProcess(t *testing.T, args ...string) *exec.Cmd {
 	t.Helper()
+	testenv.Root(t)
 	path, err := exec.LookPath("registry")
 	if err != nil {
 		t.Fatal(err)

@@ -113,6 +113,7 @@ func served(t *testing.T, balance string) string {
 // followRouteHints runs each printed route command, and the curl command after it.
 func followRouteHints(t *testing.T, text string) {
 	t.Helper()
+	lbtest.Program(t, "curl")
 	hints := regexp.MustCompile(` (route set .*)\n(.*curl.*)`).FindAllStringSubmatch(text, -1)
 	if len(hints) != 2 {
 		t.Fatalf("no route and shift in:\n%s", text)
@@ -131,6 +132,7 @@ func followRouteHints(t *testing.T, text string) {
 // TestDemo does what the demo invites to: the balancer goes round the frontends; one that dies and one that leaves get
 // no more requests; a stop leaves nothing behind.
 func TestDemo(t *testing.T) {
+	lbtest.Program(t, "haproxy")
 	p, text, balance := runDemo(t)
 	node := found(t, text, `registry node +(http://\S+)`)
 	crash, leave := found(t, text, `(http://\S+)/crash`), found(t, text, `(http://\S+)/leave`)
@@ -189,6 +191,7 @@ func TestDemoWithoutHAProxy(t *testing.T) {
 
 // TestDemoPortTaken: the error names the address and the flag to change.
 func TestDemoPortTaken(t *testing.T) {
+	lbtest.Program(t, "haproxy")
 	t.Setenv("TMPDIR", t.TempDir())
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
@@ -212,6 +215,7 @@ func TestDemoPortTaken(t *testing.T) {
 
 // TestDemoEndsWithItsBalancer: when HAProxy goes, the demo does not pretend.
 func TestDemoEndsWithItsBalancer(t *testing.T) {
+	lbtest.Program(t, "haproxy")
 	p, _, _ := runDemo(t)
 	dirs, err := os.ReadDir(os.Getenv("TMPDIR"))
 	if err != nil || len(dirs) != 1 {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"rollcall/lbsync/lbtest"
 	"rollcall/registry/httpapi/difftest"
 )
 
@@ -84,15 +85,12 @@ func TestAsEtcdctl(t *testing.T) {
 
 func runEtcdctl(t *testing.T, endpoint string, args []string) outcome {
 	t.Helper()
-	binary, err := exec.LookPath("etcdctl")
-	if err != nil {
-		t.Fatalf("etcdctl is missing (Debian package etcd-client; make test installs it): %v", err)
-	}
+	binary := lbtest.Program(t, "etcdctl")
 	var stdout, stderr bytes.Buffer
 	cmd := exec.CommandContext(t.Context(), binary, append([]string{"--endpoints", endpoint}, args...)...)
 	cmd.Env = []string{"ETCDCTL_API=2"}
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
-	err = cmd.Run()
+	err := cmd.Run()
 	if _, isExit := errors.AsType[*exec.ExitError](err); err != nil && !isExit {
 		t.Fatal(err)
 	}

@@ -16,19 +16,9 @@ import (
 
 // operatorsConf is a main file whose backends are in another one, which lbsync keeps. Without idle-close-on-response a reload may cut a
 // client's next request off, whoever has asked for it.
-const operatorsConf = `global
-    stats socket DIR/r level admin
-    hard-stop-after 30s
-defaults
-    mode http
-    option idle-close-on-response
-    timeout connect 1s
-    timeout client 10s
-    timeout server 10s
-frontend f
-    bind 127.0.0.1:PORT
-    default_backend frontends
-`
+var operatorsConf = lbtest.HAProxy{
+	Socket: "DIR/r", Global: []string{"hard-stop-after 30s"}, Defaults: []string{"option idle-close-on-response"}, Bind: "127.0.0.1:PORT", Backend: "frontends",
+}.Text()
 
 const besideConf = `endpoints: [NODE]
 name: lb1

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 	"maps"
 	"net/http"
 	"net/http/httptest"
@@ -23,18 +22,10 @@ import (
 )
 
 // goneTemplate is a whole configuration of somebody else, with lbsync's servers in it.
-const goneTemplate = `global
-    stats socket {{.RuntimeSocket}} level admin
-    set-var proc.rollcall_gen str({{.Generation}})
-defaults
-    mode http
-    timeout connect 1s
-    timeout client 60s
-    timeout server 60s
-frontend f
-    bind {{.Bind}}
-    default_backend frontends
-backend frontends
+var goneTemplate = lbtest.HAProxy{
+	Socket: "{{.RuntimeSocket}}", Global: []string{"set-var proc.rollcall_gen str({{.Generation}})"},
+	Defaults: []string{"timeout client 5m", "timeout server 5m"}, Bind: "{{.Bind}}", Backend: "frontends",
+}.Text() + `backend frontends
     balance roundrobin
 {{- range (index .Pools 0).Servers}}
     server {{.Line}}
@@ -89,27 +80,13 @@ func newGoneSite(t *testing.T) *goneSite {
 	start(t, testEnv([]string{"lbsync", "--adopt", "--config", filepath.Join(dir, "lbsync.yaml")}))
 	s.wantAll(t, "serves it", "/frontends/fe1")
 	for _, port := range s.ports {
-		go func() { s.answered <- patientGet(t.Context(), port) }()
+		answer := lbtest.StartGet(t, port)
+		go func() { s.answered <- <-answer }()
 	}
 	lbtest.Eventually(t, 20*time.Second, "all requests are under way", func() bool { return int(arrived.Load()) == len(s.ports) })
 	nodetest.Set(t, s.Client, "/frontends/fe2", lbtest.NewBackend(t, "fe2", "127.0.0.2").Addr)
 	s.wantAll(t, "serves it", "/frontends/fe2")
 	return s
-}
-
-// patientGet has no time-out of its own.
-func patientGet(ctx context.Context, port string) string {
-	r, err := http.NewRequestWithContext(context.WithoutCancel(ctx), http.MethodGet, "http://127.0.0.1:"+port+"/", http.NoBody)
-	if err != nil {
-		return err.Error()
-	}
-	resp, err := http.DefaultClient.Do(r)
-	if err != nil {
-		return err.Error()
-	}
-	defer resp.Body.Close()
-	body, err := io.ReadAll(resp.Body)
-	return string(body) + fmt.Sprint(err)
 }
 
 func (s *goneSite) write(t *testing.T, name, text string) string {
@@ -215,6 +192,7 @@ func (s *goneSite) wantNone(t *testing.T, when string) {
 // Whatever template a HAProxy has, a host is not gone while a request runs there: neither when it drains, nor when it is
 // removed. Before that it is seen to be served, by explain as well.
 func TestNothingIsGoneWithARequestUnderWay(t *testing.T) {
+	t.Parallel()
 	s := newGoneSite(t)
 	s.wantAll(t, "serves it", "/frontends/fe1")
 	explained := runCommand(t.Context(), testEnv([]string{"lbsync", "explain", "/frontends/fe1", "--status", s.status})).stdout
@@ -235,7 +213,7 @@ func TestNothingIsGoneWithARequestUnderWay(t *testing.T) {
 	s.wantNone(t, "removed")
 	s.release()
 	for range s.names {
-		if got := <-s.answered; got != "slow<nil>" {
+		if got := <-s.answered; got != "slow" {
 			t.Errorf("a request got %q", got)
 		}
 	}

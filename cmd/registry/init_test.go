@@ -11,7 +11,8 @@ import (
 
 // Without a terminal, "lbsync init" shows its proposal and writes it only with --yes.
 func TestLbsyncInit(t *testing.T) {
-	t.Setenv("PATH", os.Getenv("PATH")+":"+filepath.Dir(lbtest.Program(t, "haproxy")))
+	t.Parallel()
+	lbtest.Program(t, "haproxy")
 	dir := t.TempDir()
 	own, config := filepath.Join(dir, "haproxy.cfg"), filepath.Join(dir, "new", "lbsync.yaml")
 	text := lbtest.HAProxyConf("8080") + "    default_backend web\nbackend web\n    server web1 127.0.0.11:8080\n"

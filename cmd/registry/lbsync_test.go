@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"rollcall/internal/node/nodetest"
+	"rollcall/lbsync/lbtest"
 )
 
 // lbsyncConfig is a configuration of one HAProxy file, which nothing loads.
@@ -36,8 +37,8 @@ func newLbsyncDir(t *testing.T, status int, body string) string {
 }
 
 func TestLbsyncOnce(t *testing.T) {
+	lbtest.Program(t, "haproxy")
 	dir := newLbsyncDir(t, http.StatusOK, nodetest.ListingOfTwo)
-	t.Setenv("PATH", os.Getenv("PATH")+":/usr/sbin:/usr/local/sbin")
 	got := runCommand(t.Context(), testEnv([]string{"lbsync", "--once"}, "ROLLCALL_CONFIG="+filepath.Join(dir, "lbsync.yaml")))
 	if got.code != 0 {
 		t.Fatalf("exit code %d: %s", got.code, got.stderr)

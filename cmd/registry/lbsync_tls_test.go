@@ -54,7 +54,7 @@ func (l *tlsLbsync) command(t *testing.T, args ...string) outcome {
 // curl runs the real program and returns what it prints and its exit code.
 func curl(t *testing.T, args ...string) (string, int) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), "curl", append([]string{"--silent", "--show-error", "--max-time", "10"}, args...)...)
+	cmd := exec.CommandContext(t.Context(), lbtest.Program(t, "curl"), append([]string{"--silent", "--show-error", "--max-time", "10"}, args...)...)
 	out, err := cmd.CombinedOutput()
 	if err != nil && cmd.ProcessState == nil {
 		t.Fatal(err)

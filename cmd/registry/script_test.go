@@ -1,15 +1,18 @@
 package main
 
 import (
+	"bytes"
 	"errors"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strconv"
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"rollcall/internal/settings"
+	"rollcall/lbsync/lbtest"
 	"rollcall/registry/httpapi/difftest"
 )
 
@@ -17,11 +20,17 @@ func TestMain(m *testing.M) {
 	if err := os.Setenv(settings.ClientVariable, ""); err != nil { // The settings of this machine must not apply.
 		panic(err)
 	}
+	if err := os.Setenv("GORACE", "atexit_sleep_ms=0"); err != nil { // Else each command sleeps a second at its end.
+		panic(err)
+	}
+	if filepath.Base(os.Args[0]) != "registry" { // The command itself has the PATH that its test gives it.
+		lbtest.AddSbinToPath()
+	}
 	testscript.Main(m, map[string]func(){"registry": main})
 }
 
-// TestScripts runs the command as a user does: a script holds commands, input and output. Each script has a real etcd
-// of its own, at $ETCD. With UPDATE_SCRIPTS set, wrong output is written into the scripts as the right one.
+// TestScripts runs the command as a user does: a script holds commands, input and output. A script that names $ETCD has a
+// real etcd of its own there. With UPDATE_SCRIPTS set, wrong output is written into the scripts as the right one.
 func TestScripts(t *testing.T) {
 	t.Parallel()
 	testscript.Run(t, testscript.Params{
@@ -29,10 +38,17 @@ func TestScripts(t *testing.T) {
 		UpdateScripts: os.Getenv("UPDATE_SCRIPTS") != "",
 		Cmds:          map[string]func(*testscript.TestScript, bool, []string){"code": codeCommand},
 		Setup: func(env *testscript.Env) error {
-			env.Setenv("ETCD", difftest.StartEtcd(env.T().(testing.TB)).URL)
+			tb := env.T().(testing.TB)
+			script, err := os.ReadFile("testdata/script/" + filepath.Base(tb.Name()) + ".txtar")
+			if err != nil {
+				return err
+			}
+			if bytes.Contains(script, []byte("$ETCD")) {
+				env.Setenv("ETCD", difftest.StartEtcd(tb).URL)
+			}
 			env.Setenv(settings.ClientVariable, "")
 			env.Setenv("ROLLCALL_CONFIG", "")
-			env.Setenv("GORACE", "atexit_sleep_ms=0") // Else each command sleeps a second at its end.
+			env.Setenv("GORACE", os.Getenv("GORACE"))
 			return nil
 		},
 	})

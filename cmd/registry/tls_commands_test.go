@@ -52,7 +52,7 @@ func startMutual(t *testing.T, pair tlstest.Cert, args ...string) *mutualProcess
 // output runs a program that has to succeed.
 func output(t *testing.T, vars []string, name string, args ...string) string {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), name, args...)
+	cmd := exec.CommandContext(t.Context(), lbtest.Program(t, name), args...)
 	cmd.Env = vars
 	text, err := cmd.CombinedOutput()
 	if err != nil {

@@ -18,7 +18,7 @@ func TestCheckOfThePresentConfiguration(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	for name, text := range map[string]string{
-		"own.cfg":   "defaults\n timeout connect 1s\n timeout client 1s\n timeout server 1s\nfrontend f\n bind \"$ROLLCALL_TEST_BIND\"\n default_backend web\n",
+		"own.cfg":   lbtest.HAProxy{Bind: `"$ROLLCALL_TEST_BIND"`, Backend: "web"}.Text(),
 		"pools.cfg": "backend web\n",
 		"lbsync.yaml": "endpoints: [\"http://127.0.0.1:1\"]\nservices: {web: {prefix: /web}}\nhaproxy:\n  - {config: DIR/pools.cfg, services: [web], " +
 			"check: [PROGRAM, -c, -f, DIR/own.cfg, -f, \"{file}\"], reload: [\"true\"]}\n",

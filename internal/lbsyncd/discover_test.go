@@ -16,6 +16,7 @@ import (
 
 // With a prefix such as /services/*, a directory that appears is a service, also after a restart without the registry.
 func TestServicesAppear(t *testing.T) {
+	t.Parallel()
 	n, stopNode := nodetest.Run(t, node.Config{Name: "dot"})
 	d := nodetest.NewLbsyncDir(t, nodetest.Endpoints(n.URL())+"\nstate_dir: STATE")
 	d.YAML = strings.NewReplacer("STATE", t.TempDir(), "/frontends", "/services/*", "[frontends]", "[frontends]").Replace(d.YAML)

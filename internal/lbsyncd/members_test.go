@@ -18,6 +18,7 @@ import (
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
 	"rollcall/internal/roster"
+	"rollcall/internal/testenv"
 	"rollcall/lbsync"
 	"rollcall/lbsync/balancers"
 	"rollcall/lbsync/config"
@@ -190,6 +191,7 @@ type container struct {
 // startContainer also writes the lbsync.yaml for it.
 func (s *site) startContainer(t *testing.T) container {
 	t.Helper()
+	testenv.Root(t)
 	dir, haproxy := lbtest.ShortDir(t), lbtest.Program(t, "haproxy")
 	c := container{port: lbtest.FreePort(t), master: dir + "/master"}
 	head, _, _ := strings.Cut(s.YAML, "haproxy:\n")

@@ -69,6 +69,7 @@ func reloadsOf(s *lbsyncd.Supervisor) map[string]uint64 {
 // A SIGHUP that changes nothing is felt by nobody: feeds and /readyz answer all the time, no balancer is reloaded, and neither that
 // nor a normal start says anything at the level of warnings.
 func TestSighupWithoutAChange(t *testing.T) {
+	t.Parallel()
 	d := startBalancers(t)
 	t.Run("first run", func(t *testing.T) {
 		s, _, _ := nodetest.RunLbsync(t, d)

@@ -15,6 +15,7 @@ import (
 )
 
 func TestSupervisorReloads(t *testing.T) {
+	t.Parallel()
 	d := nodetest.NewLbsyncDir(t, nodetest.Endpoints(nodetest.StartRegistry(t, http.StatusOK, nodetest.ListingOfTwo)))
 	s, log, reload := nodetest.RunLbsync(t, d)
 	d.Has(t, "haproxy.cfg", "# one\n# 10.0.1.1:8080\n")
@@ -49,6 +50,7 @@ func TestSupervisorReloads(t *testing.T) {
 
 // A template that is bad at the start is replaced by the last good one; without one lbsync does not start.
 func TestSupervisorStartsWithTheLastGoodTemplate(t *testing.T) {
+	t.Parallel()
 	d := nodetest.NewLbsyncDir(t, nodetest.Endpoints(nodetest.StartRegistry(t, http.StatusOK, nodetest.ListingOfTwo)))
 	d.Write(t, "lbsync.yaml", d.YAML+"state_dir: "+d.File("state")+"\n")
 	t.Run("good", func(t *testing.T) {
@@ -116,6 +118,7 @@ func TestLbsyncNeedsGoodTLS(t *testing.T) {
 
 // At SIGHUP a new target is refused when its file is not lbsync's; what ran before goes on.
 func TestForeignFileAtReload(t *testing.T) {
+	t.Parallel()
 	d := nodetest.NewLbsyncDir(t, nodetest.Endpoints(nodetest.StartRegistry(t, http.StatusOK, nodetest.ListingOfTwo)))
 	s, log, reload := nodetest.RunLbsync(t, d)
 	d.Has(t, "haproxy.cfg", "10.0.1.2:81")

@@ -24,15 +24,7 @@ const nginxYAML = templateYAML + `nginx:
   - {config: DIR/pools.conf, template: DIR/template, services: [web, api], check: [PROGRAM, -t], reload: ["true"]}
 `
 
-const haproxyTemplate = `global
-    set-var proc.rollcall_gen str({{.Generation}})
-defaults
-    timeout connect 1s
-    timeout client 1s
-    timeout server 1s
-frontend own
-    bind 127.0.0.1:8080
-    default_backend web
+var haproxyTemplate = lbtest.HAProxy{Global: []string{"set-var proc.rollcall_gen str({{.Generation}})"}, Bind: "127.0.0.1:8080", Backend: "web"}.Text() + `
 {{range .Pools}}
 backend {{.Name}}
 {{range .Servers}}    server {{.Line}} check # {{.Key}} {{.Tags.team}}
