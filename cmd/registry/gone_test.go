@@ -192,7 +192,6 @@ func (s *goneSite) wantNone(t *testing.T, when string) {
 // Whatever template a HAProxy has, a host is not gone while a request runs there: neither when it drains, nor when it is
 // removed. Before that it is seen to be served, by explain as well.
 func TestNothingIsGoneWithARequestUnderWay(t *testing.T) {
-	t.Parallel()
 	s := newGoneSite(t)
 	s.wantAll(t, "serves it", "/frontends/fe1")
 	explained := runCommand(t.Context(), testEnv([]string{"lbsync", "explain", "/frontends/fe1", "--status", s.status})).stdout

@@ -12,7 +12,6 @@ import (
 
 // An entry that makes HAProxy refuse the file is left out. All others go on, until it is corrected.
 func TestRefusedEntryIsIsolated(t *testing.T) {
-	t.Parallel()
 	for name, socket := range map[string]string{"with reloads": "", "with commands": "admin.sock"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
