@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -119,11 +120,14 @@ func (k *healthKeeper) setStandings(standings map[string]guard.Standing) {
 	k.standings = standings
 }
 
-// update takes the servers that should run and those that do.
+// update takes the servers that should run and those that do. For a partial file, the other backends stay as they are.
 func (k *healthKeeper) update(want *parsedFile, worker *runningWorker, cache *workerCache) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	backends := make(map[string]*watchedBackend, len(want.backends))
+	backends := k.backends
+	if want.scope == nil {
+		backends = make(map[string]*watchedBackend, len(want.backends))
+	}
 	for _, b := range want.backends {
 		w := k.backendLocked(b.name)
 		w.checks.Backend = cache.traits[b.name].Backend
@@ -149,7 +153,7 @@ func (k *healthKeeper) backendLocked(name string) *watchedBackend {
 			}
 		}
 	}
-	k.backends[name] = &watchedBackend{checks: guard.Checks{Policy: policy}, starting: map[string]guard.Result{}}
+	k.backends[name] = &watchedBackend{checks: guard.Checks{Policy: policy}, starting: map[string]guard.Result{}, leaving: map[string]bool{}}
 	return k.backends[name]
 }
 
@@ -179,6 +183,9 @@ func (k *healthKeeper) due(ctx context.Context) (names []string) {
 	for name, w := range k.backends {
 		if total += len(w.wanted); len(w.wanted) > 0 {
 			names = append(names, name)
+		}
+		if total > fewServers {
+			break
 		}
 	}
 	k.mu.Unlock()
@@ -239,15 +246,19 @@ func (k *healthKeeper) startProbes(ctx context.Context, probes *sync.WaitGroup) 
 	defer k.mu.Unlock()
 	for name, w := range k.backends {
 		for _, addr := range w.probes {
-			probes.Go(func() {
-				answer := knock.Request(ctx, knock.NewDialer().DialContext, addr, k.services[name].Balancing)
-				k.mu.Lock()
-				defer k.mu.Unlock()
-				w.checks.Answered(addr, answer)
-			})
+			k.startProbe(ctx, probes, name, w, addr)
 		}
 		w.probes = nil
 	}
+}
+
+func (k *healthKeeper) startProbe(ctx context.Context, probes *sync.WaitGroup, name string, w *watchedBackend, addr netip.AddrPort) {
+	probes.Go(func() {
+		answer := knock.Request(ctx, knock.NewDialer().DialContext, addr, k.services[name].Balancing)
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		w.checks.Answered(addr, answer)
+	})
 }
 
 // awaitSuccessors returns when backends whose last servers are about to leave have others, or will not have any soon.
