@@ -66,7 +66,11 @@ func (b *bench) costs(ctx context.Context, hosts int, options string) (idle, cha
 	if err := r.startHosts(ctx, b, setting{hosts: hosts, crowd: true, keyOf: halfKey}); err != nil {
 		return 0, 0, err
 	}
-	if err := r.startAlone(ctx, b, options, map[string]string{"half0": "/half0", "half1": "/half1"}); err != nil {
+	template := filepath.Join(r.dir, "haproxy.tmpl")
+	if err := os.WriteFile(template, fmt.Appendf(nil, costsTemplate, options), 0o644); err != nil {
+		return 0, 0, err
+	}
+	if err := r.startAlone(ctx, b, fmt.Sprintf("template: %q", template), map[string]string{"half0": "/half0", "half1": "/half1"}); err != nil {
 		return 0, 0, err
 	}
 	rest, err := measure.During(func() error { return measure.Pause(ctx, b.rest) }, r.lbsync.CPU)
@@ -85,19 +89,18 @@ func halfKey(addr string) string {
 	return strings.Replace(keyOf(addr), prefix, fmt.Sprintf("/half%d", lastDigit%2), 1)
 }
 
-// startAlone starts lbsync for some prefixes by their names, and then HAProxy with the file that lbsync has written.
-func (r *rig) startAlone(ctx context.Context, b *bench, options string, prefixes map[string]string) error {
-	template, file, master := filepath.Join(r.dir, "haproxy.tmpl"), filepath.Join(r.dir, "haproxy.cfg"), filepath.Join(r.dir, "master.sock")
-	if err := os.WriteFile(template, fmt.Appendf(nil, costsTemplate, options), 0o644); err != nil {
-		return err
-	}
+// startAlone starts lbsync for some prefixes by their names, and then HAProxy with the file that lbsync has written. The option is one more
+// of HAProxy's in lbsync.yaml.
+func (r *rig) startAlone(ctx context.Context, b *bench, option string, prefixes map[string]string) error {
+	file, master := filepath.Join(r.dir, "haproxy.cfg"), filepath.Join(r.dir, "master.sock")
 	var services strings.Builder
 	for name, prefix := range prefixes {
 		fmt.Fprintf(&services, "  %s: {prefix: %s, max_servers: 30000}\n", name, prefix)
 	}
 	err := r.startLbsync(ctx, b, fmt.Sprintf("services:\n%s"+
-		"haproxy:\n  - {config: %q, template: %q, runtime_socket: %q, master_socket: %q, services: %s, check: %s}\n",
-		&services, file, template, filepath.Join(r.dir, "admin.sock"), master, list(slices.Sorted(maps.Keys(prefixes))), list(config.Command{b.haproxy, "-c", "-f", "{file}"})))
+		"haproxy:\n  - {config: %q, %s, runtime_socket: %q, master_socket: %q, services: %s, check: %s}\n",
+		&services, file, option, filepath.Join(r.dir, "admin.sock"), master,
+		list(slices.Sorted(maps.Keys(prefixes))), list(config.Command{b.haproxy, "-c", "-f", "{file}"})))
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package balancers
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -45,6 +46,7 @@ type balancer struct {
 // A rig is a registry, an HAProxy and an nginx, and an lbsync that keeps them.
 type rig struct {
 	dir      string
+	program  string   // of lbsync; empty is that of the node
 	port     uint16   // of all hosts
 	addrs    []string // of the hosts that are registered at the start
 	registry *registry
@@ -175,7 +177,7 @@ func (r *rig) startLbsync(ctx context.Context, b *bench, conf string) (err error
 		return err
 	}
 	r.lbsync, err = measure.Start(ctx, "lbsync", filepath.Join(r.dir, "lbsync.log"),
-		b.Registry, "lbsync", "--adopt", "--config", path, "--log-format", "text", "--log-level", "debug")
+		cmp.Or(r.program, b.Registry), "lbsync", "--adopt", "--config", path, "--log-format", "text", "--log-level", "debug")
 	if err == nil {
 		r.onStop(r.lbsync.Stop)
 	}

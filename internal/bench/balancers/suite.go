@@ -25,9 +25,10 @@ import (
 // bench is one run of the suite.
 type bench struct {
 	*measure.Bench
-	haproxy string // path or name of HAProxy
-	nginx   string // path or name of nginx
-	short   bool   // a run of seconds, to see that everything works
+	haproxy  string // path or name of HAProxy
+	nginx    string // path or name of nginx
+	baseline string // path of another registry binary; empty for none
+	short    bool   // a run of seconds, to see that everything works
 	sizes
 }
 
@@ -39,7 +40,7 @@ type sizes struct {
 	idle     int // seconds of heartbeats in the row "heartbeats"
 	beating  int // hosts in the row "heartbeats"
 	large    int // hosts in the row "large"
-	steps    int // single changes in the rows "large" and "costs"
+	steps    int // single changes in the rows "large", "costs" and "services"
 	huge     int // hosts in the second part of the row "costs"
 	services int // in the row "services"
 	kinds    int // of clients in the row "changes"
@@ -47,7 +48,7 @@ type sizes struct {
 
 	warmUp time.Duration // how long clients ask before the first change, and after the last one
 	calm   time.Duration // how long nothing changes before what is measured after calm
-	rest   time.Duration // how long lbsync is watched without changes in the row "costs"
+	rest   time.Duration // how long lbsync is watched without changes in the rows "costs" and "services"
 }
 
 // Suite is all rows about lbsync.
@@ -75,6 +76,7 @@ func (b *bench) flags(fs *flag.FlagSet) {
 	b.Others = 15
 	fs.StringVar(&b.haproxy, "haproxy", "haproxy", "`path` of HAProxy")
 	fs.StringVar(&b.nginx, "nginx", "nginx", "`path` of nginx")
+	fs.StringVar(&b.baseline, "baseline", "", "`path` of another registry binary, whose lbsync the row services measures too")
 	fs.BoolVar(&b.short, "short", false, "do a little of everything, to see that it works")
 	fs.IntVar(&b.changes, "changes", 200, "changes under load, for each kind of client")
 	fs.IntVar(&b.joins, "joins", 100, "hosts that join after calm, and as many in a stream of changes")
@@ -84,7 +86,7 @@ func (b *bench) flags(fs *flag.FlagSet) {
 	fs.IntVar(&b.large, "large", 4000, "hosts in a large pool")
 	fs.IntVar(&b.huge, "huge", 50000, "hosts in a huge pool")
 	fs.IntVar(&b.services, "services", 1000, "services below one prefix, with five hosts each")
-	fs.IntVar(&b.steps, "steps", 20, "single changes of the large pool, and of the huge one")
+	fs.IntVar(&b.steps, "steps", 20, "single changes in the rows large, costs and services")
 }
 
 func (b *bench) check() error {

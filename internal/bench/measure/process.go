@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/prometheus/procfs"
+	"golang.org/x/sys/unix"
 
 	"rollcall/internal/process"
 )
@@ -78,12 +79,20 @@ func (p *Process) Kill() { _, _ = p.End(syscall.SIGKILL) }
 
 // CPU is the processor time that the process has used so far, its own and the kernel's for it, in seconds.
 func (p *Process) CPU() (float64, error) {
+	var used unix.Timespec
+	err := unix.ClockGettime(int32(^p.PID()<<3|2), &used) // As clock_getcpuclockid on Linux. /proc counts in steps of 10 ms.
+	return time.Duration(used.Nano()).Seconds(), err
+}
+
+// ChildrenCPU is the CPU time of its child processes that have exited, in seconds.
+func (p *Process) ChildrenCPU() (float64, error) {
+	const ticksPerSecond = 100
 	proc, err := procfs.NewProc(p.PID())
 	if err != nil {
 		return 0, err
 	}
 	stat, err := proc.Stat()
-	return stat.CPUTime(), err
+	return float64(stat.CUTime+stat.CSTime) / ticksPerSecond, err
 }
 
 // Memory is what the process holds of the machine's memory, in bytes: now, and at the most since its start.
