@@ -133,7 +133,7 @@ func (b *bench) serviceCosts(ctx context.Context, name, program string, services
 		return c, err
 	}
 	addrs := addresses(3, b.steps*streamRate/2, r.port)
-	stream, err := r.usage(ctx, func() error { return errors.Join(r.putInStream(ctx, addrs), measure.Pause(ctx, b.calm)) })
+	stream, err := r.usage(ctx, func() error { return errors.Join(r.putInStream(ctx, addrs), measure.Pause(ctx, costsGap)) })
 	if err != nil {
 		return c, err
 	}
@@ -178,7 +178,7 @@ func (r *rig) usage(ctx context.Context, work func() error) (usage, error) {
 	return usage{1000 * used[0], 1000 * used[1], used[2], used[3], time.Since(began).Seconds()}, err
 }
 
-// putInStream registers hosts at the rate of a stream.
+// putInStream registers hosts at the rate of a stream, and returns when the file has the last one.
 func (r *rig) putInStream(ctx context.Context, addrs []string) error {
 	began := time.Now()
 	for i, addr := range addrs {
@@ -187,7 +187,12 @@ func (r *rig) putInStream(ctx context.Context, addrs []string) error {
 			return err
 		}
 	}
-	return nil
+	return measure.Until(ctx, 100*time.Millisecond, costsTimeout, "the last host in the file", func() error {
+		if text, err := os.ReadFile(r.haproxy.conf.Config); !bytes.Contains(text, []byte(addrs[len(addrs)-1])) {
+			return errors.Join(err, errors.New("not yet"))
+		}
+		return nil
+	})
 }
 
 // timeJoin registers a host, and returns when HAProxy had it. It pauses for the next change.
