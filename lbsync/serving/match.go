@@ -2,9 +2,9 @@ package serving
 
 import (
 	"cmp"
+	"hash/maphash"
 	"net/netip"
 	"slices"
-	"sort"
 
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/pool"
@@ -14,7 +14,7 @@ import (
 // match finds the services' hosts among a balancer's servers. These are servers in any backend with an address
 // that the pool has or had, and servers that lbsync has made and that are in no pool any more.
 func match(all []Server, pools []pool.Pool, refs []follow.Refs) []Host {
-	ours, there := map[string]bool{}, map[string]bool{} // backends by name
+	ours, there := make(map[string]bool, len(pools)), make(map[string]bool, len(pools)) // backends by name
 	for _, p := range pools {
 		ours[p.Name] = true
 	}
@@ -23,24 +23,20 @@ func match(all []Server, pools []pool.Pool, refs []follow.Refs) []Host {
 			there[s.Backend] = true
 		}
 	}
-	byAddr := func(a, b Server) int { return a.Addr.Compare(b.Addr) }
-	if !slices.IsSortedFunc(all, byAddr) {
-		all = slices.Clone(all)
-		slices.SortStableFunc(all, byAddr)
-	}
 	var leaving []*Server
 	for i := range all {
 		if all[i].Leaving {
 			leaving = append(leaving, &all[i])
 		}
 	}
-	out := make([]Host, 0, len(all))
+	out, index := make([]Host, 0, len(all)), indexByAddress(all)
+	var addrs []netip.AddrPort
+	var servers []*Server
 	for i, p := range pools {
 		m := matcher{pool: p, refs: refs[i], isOwn: func(s *Server) bool { return s.Backend == p.Name || !there[p.Name] && !ours[s.Backend] }}
-		rest := all
-		for _, addr := range m.addresses(leaving) {
-			var servers []Server
-			if servers, rest = cutAddress(rest, addr); len(servers) == 0 {
+		addrs = m.addresses(addrs, leaving)
+		for _, addr := range addrs {
+			if servers = index.find(servers, addr); len(servers) == 0 {
 				continue
 			}
 			if host, found := m.host(servers); found {
@@ -58,10 +54,10 @@ type matcher struct {
 	isOwn func(*Server) bool // whether the server is in the service's own backend
 }
 
-// addresses returns the addresses that the service has or had, and those of its own servers that leave, sorted.
-func (m *matcher) addresses(leaving []*Server) []netip.AddrPort {
+// addresses returns the addresses that the service has or had, and those of its own servers that leave, sorted. It overwrites buffer.
+func (m *matcher) addresses(buffer []netip.AddrPort, leaving []*Server) []netip.AddrPort {
 	now := m.pool.Servers
-	addrs := make([]netip.AddrPort, 0, len(now))
+	addrs := slices.Grow(buffer[:0], len(now))
 	for _, s := range now {
 		addrs = append(addrs, s.Addr)
 	}
@@ -84,30 +80,42 @@ func (m *matcher) addresses(leaving []*Server) []netip.AddrPort {
 	return slices.Compact(addrs)
 }
 
-// cutAddress returns the servers with an address, and those with larger ones. All are sorted by address. Mostly the address is among the
-// next ones, so the steps begin small.
-func cutAddress(all []Server, addr netip.AddrPort) (found, rest []Server) {
-	for step := 1; len(all) > 0 && all[0].Addr != addr; step *= 2 {
-		if step < len(all) && all[step].Addr.Compare(addr) < 0 {
-			all = all[step:]
-			continue
+// An addressIndex is a hash table of servers. It is built for each poll, so it has no pointers and allocates twice.
+type addressIndex struct {
+	all  []Server
+	seed maphash.Seed
+	// first has the first server of each bucket, and next the one after each server, as positions in all plus one. 0 is the end.
+	first, next []int32
+}
+
+func indexByAddress(all []Server) addressIndex {
+	x := addressIndex{all, maphash.MakeSeed(), make([]int32, 2*len(all)+1), make([]int32, len(all))}
+	for i := len(all) - 1; i >= 0; i-- {
+		first := x.bucket(all[i].Addr)
+		x.next[i], *first = *first, int32(i+1)
+	}
+	return x
+}
+
+func (x *addressIndex) bucket(addr netip.AddrPort) *int32 {
+	return &x.first[maphash.Comparable(x.seed, addr)%uint64(len(x.first))]
+}
+
+// find returns the servers with an address, in their order. It overwrites buffer.
+func (x *addressIndex) find(buffer []*Server, addr netip.AddrPort) []*Server {
+	found := buffer[:0]
+	for at := *x.bucket(addr); at > 0; at = x.next[at-1] {
+		if s := &x.all[at-1]; s.Addr == addr {
+			found = append(found, s)
 		}
-		near := all[:min(step, len(all))]
-		all = all[sort.Search(len(near), func(i int) bool { return near[i].Addr.Compare(addr) >= 0 }):]
-		break
 	}
-	n := 0
-	for n < len(all) && all[n].Addr == addr {
-		n++
-	}
-	return all[:n], all[n:]
+	return found
 }
 
 // host returns what the servers with one address are for the service, if they matter to it.
-func (m *matcher) host(servers []Server) (host Host, found bool) {
+func (m *matcher) host(servers []*Server) (host Host, found bool) {
 	inPool := m.pool.Has(servers[0].Addr)
-	for i := range servers {
-		s := &servers[i]
+	for _, s := range servers {
 		own := m.isOwn(s)
 		if matters := inPool || own && s.Leaving || m.isStillInUse(s); !matters {
 			continue

@@ -193,7 +193,7 @@ func (v *View) IsAwaited() bool { return slices.ContainsFunc(v.Hosts, Host.IsFin
 
 // UpdateRefs sets the entries of each service's addresses: those of the applied pool, and earlier ones of hosts that the balancer still has.
 func (v *View) UpdateRefs(snapshots []follow.Snapshot) {
-	served, before := byService(v.Hosts), v.Refs
+	served, before := byService(v.Hosts, len(snapshots)), v.Refs
 	v.Refs = make([]follow.Refs, len(snapshots))
 	for i, snap := range snapshots {
 		v.Refs[i] = currentRefs(snap.Refs, before[i], served[snap.Pool.Name])
@@ -215,9 +215,9 @@ func currentRefs(latest, before follow.Refs, served []Host) follow.Refs {
 	return latest.With(earlier)
 }
 
-// byService groups hosts. Those of a service mostly follow each other.
-func byService(all []Host) map[string][]Host {
-	groups := map[string][]Host{}
+// byService groups the hosts of some number of services. Those of a service mostly follow each other.
+func byService(all []Host, services int) map[string][]Host {
+	groups := make(map[string][]Host, services)
 	for len(all) > 0 {
 		name, n := all[0].Service, 1
 		for n < len(all) && all[n].Service == name {
@@ -234,11 +234,18 @@ func byService(all []Host) map[string][]Host {
 }
 
 // Report returns a report for each service that says what hosts it has.
-func (v *View) Report(services []string) []reports.Report {
-	hosts, out := byService(v.Hosts), make([]reports.Report, len(services))
+func (v *View) Report(services []string) []reports.Report { return v.ReportInto(nil, services) }
+
+// ReportInto is [View.Report] that overwrites an earlier result, and its lists of hosts, to save allocations.
+func (v *View) ReportInto(out []reports.Report, services []string) []reports.Report {
+	if len(out) != len(services) {
+		out = make([]reports.Report, len(services))
+	}
+	groups := byService(v.Hosts, len(services))
 	for i, name := range services {
-		out[i].Hosts = reportHosts(hosts[name], v.Refs[i])
-		reportHealth(&out[i], hosts[name])
+		hosts := groups[name]
+		out[i] = reports.Report{Hosts: reportHosts(out[i].Hosts, hosts, v.Refs[i])}
+		reportHealth(&out[i], hosts)
 		if i < len(v.Confirmed) {
 			out[i].Confirmed = v.Confirmed[i]
 		}
@@ -269,8 +276,11 @@ func reportHealth(r *reports.Report, all []Host) {
 	}
 }
 
-func reportHosts(all []Host, refs follow.Refs) []reports.Host {
-	out, entries := make([]reports.Host, 0, len(refs)), follow.RefReader{Refs: refs}
+func reportHosts(buffer []reports.Host, all []Host, refs follow.Refs) []reports.Host {
+	out, entries := buffer[:0], follow.RefReader{Refs: refs}
+	if out == nil { // [] in JSON, not null
+		out = make([]reports.Host, 0, len(refs))
+	}
 	for _, one := range all {
 		ref, _ := entries.Find(one.Addr) // Without one, the report has no key.
 		h := reports.Host{Key: ref.Key, Addr: one.Addr, State: string(one.State), Sessions: one.Sessions, Hash: ref.Hash}

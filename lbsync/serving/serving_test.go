@@ -1,6 +1,7 @@
 package serving
 
 import (
+	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -65,22 +66,43 @@ func TestMatch(t *testing.T) {
 	}
 }
 
-// cutAddress must find the first of several servers with an address, however far it is.
-func TestCutAddress(t *testing.T) {
-	addr := func(n int) netip.AddrPort {
-		return netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, byte(n >> 8), byte(n)}), 80)
-	}
-	for size := range 40 {
-		var all []Server
-		for i := range size { // Two of each even number.
-			all = append(all, Server{Addr: addr(i / 2 * 2)})
+func smallAddr(n int) netip.AddrPort {
+	return netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, byte(n / 2)}), uint16(80+n%2))
+}
+
+// The index finds what a search through all servers finds, in the same order.
+func TestAddressIndex(t *testing.T) {
+	for size := range 100 {
+		all := make([]Server, size)
+		for i := range all {
+			all[i] = Server{Addr: smallAddr(rand.N(size)), Sessions: i}
 		}
+		index := indexByAddress(all)
+		var found []*Server
 		for n := range size + 3 {
-			want := len(slices.DeleteFunc(slices.Clone(all), func(s Server) bool { return s.Addr != addr(n) }))
-			larger := len(slices.DeleteFunc(slices.Clone(all), func(s Server) bool { return s.Addr.Compare(addr(n)) <= 0 }))
-			if found, rest := cutAddress(all, addr(n)); len(found) != want || len(rest) != larger {
-				t.Fatalf("%d of %d servers: found %d, %d follow", n, size, len(found), len(rest))
+			want := slices.DeleteFunc(slices.Clone(all), func(s Server) bool { return s.Addr != smallAddr(n) })
+			if found = index.find(found, smallAddr(n)); !slices.EqualFunc(found, want, func(a *Server, b Server) bool { return *a == b }) {
+				t.Fatalf("found %d servers for %s in %v", len(found), smallAddr(n), all)
 			}
+		}
+	}
+}
+
+// Nothing of an earlier result shows in the one that overwrites it.
+func TestReportInto(t *testing.T) {
+	var reused []reports.Report
+	for range 500 {
+		services := []string{"a", "b", "c"}[:2+rand.N(2)]
+		view := View{Refs: make([]follow.Refs, len(services)), Confirmed: [][]string{{"id"}}[:rand.N(2)]}
+		for n := range rand.N(8) {
+			view.Hosts = append(view.Hosts, Host{
+				Service: services[rand.N(len(services))], Addr: smallAddr(n), State: []pool.State{pool.Up, pool.Drain, ""}[rand.N(3)],
+				Health: []string{"up", "down", "unknown"}[rand.N(3)], Role: Role{Backup: rand.N(2) == 0, Unchecked: rand.N(4) == 0},
+			})
+		}
+		reused = view.ReportInto(reused, services)
+		if want := view.Report(services); !slices.EqualFunc(reused, want, func(a, b reports.Report) bool { return a.Text() == b.Text() }) {
+			t.Fatalf("got %+v, want %+v", reused, want)
 		}
 	}
 }
@@ -104,11 +126,12 @@ func BenchmarkManyServices(b *testing.B) {
 		}
 		names, pools, snapshots = append(names, name), append(pools, snap.Pool), append(snapshots, snap)
 	}
+	var reused []reports.Report
 	for b.Loop() {
 		view.Look(all, pools)
 		view.UpdateRefs(snapshots)
-		if n := len(view.Report(names)); n != services || len(view.Hosts) != len(all) {
-			b.Fatal(n)
+		if reused = view.ReportInto(reused, names); len(reused) != services || len(view.Hosts) != len(all) {
+			b.Fatal(len(reused))
 		}
 	}
 }
