@@ -43,7 +43,7 @@ func (s *Syncer) newReporting(cfg *config.Config, o Options) reporting {
 	for site, source := range sources {
 		changed := make(chan struct{}, 1)
 		r := &reports.Reporter{
-			Root: cmp.Or(cfg.Report, config.DefaultReport), Put: source.Put, Reports: func() []reports.Report { return s.reports(site) },
+			Root: cmp.Or(cfg.Report, config.DefaultReport), Put: source.Put, Reports: s.reportsFor(site),
 			Name: s.name, InstanceID: o.InstanceID, Identities: map[string]reports.Identity{}, Changed: changed, Log: o.Logger,
 			List: func(ctx context.Context, dir string) ([]pool.Entry, error) {
 				listing, err := source.List(ctx, dir)
@@ -127,23 +127,33 @@ func (r *reporting) failure() string {
 	return ""
 }
 
-// reports returns one report for each service of each balancer that was seen, for the registry of a site.
-func (s *Syncer) reports(site string) (all []reports.Report) {
-	for _, t := range s.targets {
-		for i, r := range t.reports(s.name) {
-			switch remote, prefix, _ := t.wanted.services[i].RemoteSite(); site {
-			case "":
-				r.Confirmed = idsOf(r.Confirmed, false)
-				all = append(all, r)
-			case remote:
-				all = append(all, forSecondSite(r, prefix))
+// reportsFor returns a function that makes one report for each service of each balancer that was seen, for the registry of a site. Each call
+// overwrites the result of the previous one.
+func (s *Syncer) reportsFor(site string) func() []reports.Report {
+	var all []reports.Report
+	byTarget := make([][]reports.Report, len(s.targets))
+	return func() []reports.Report {
+		all = all[:0]
+		for n, t := range s.targets {
+			byTarget[n] = t.reportsInto(byTarget[n], s.name)
+			for i, r := range byTarget[n] {
+				switch remote, prefix, _ := t.wanted.services[i].RemoteSite(); site {
+				case "":
+					r.Confirmed = idsOf(r.Confirmed, false)
+					all = append(all, r)
+				case remote:
+					all = append(all, forSecondSite(r, prefix))
+				}
 			}
 		}
+		return all
 	}
-	return all
 }
 
-func (t *target) reports(name string) []reports.Report {
+func (t *target) reports(name string) []reports.Report { return t.reportsInto(nil, name) }
+
+// reportsInto overwrites an earlier result.
+func (t *target) reportsInto(out []reports.Report, name string) []reports.Report {
 	view, status := t.published.snapshotView()
 	if view.Stale {
 		view.Hosts = nil
@@ -151,7 +161,7 @@ func (t *target) reports(name string) []reports.Report {
 	if view.Hosts == nil && view.IncompleteReason == "" {
 		return nil
 	}
-	out := view.Report(t.conf.Services)
+	out = view.ReportInto(out, t.conf.Services)
 	for i, svc := range t.wanted.services {
 		r := &out[i]
 		r.Version, r.Complete, r.IncompleteReason = 1, view.IncompleteReason == "", view.IncompleteReason

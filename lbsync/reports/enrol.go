@@ -33,7 +33,8 @@ func (r *Reporter) enrol(ctx context.Context, reports []Report, what scope) (cha
 	}
 	var enrolled map[string]Member
 	for config, served := range prefixes {
-		served = slices.Compact(slices.Sorted(slices.Values(served)))
+		slices.Sort(served)
+		served = slices.Compact(served)
 		if m := r.members[config]; what == changedOnly && m != nil && slices.Equal(m.Prefixes, served) && m.Routes == r.Routed[config] {
 			continue
 		}
@@ -152,8 +153,8 @@ func (r *Reporter) Leave(ctx context.Context, config string) {
 func (r *Reporter) lastReports(config string) map[string]Report {
 	all := map[string]Report{}
 	for key, sent := range r.latest {
-		if sent.report.Config == config && r.identify(&sent.report) == key { // Another key is a clone's now.
-			all[key] = sent.report
+		if report := sent.report; report.Config == config && r.identify(&report) == key { // Another key is a clone's now.
+			all[key] = report
 		}
 	}
 	for _, report := range r.Reports() {

@@ -6,9 +6,9 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/netip"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -85,9 +85,21 @@ func (r *Report) Reject(key string, reason pool.Reason) {
 
 // Equal tells whether two reports say the same.
 func (r Report) Equal(o Report) bool {
-	sameHosts := slices.Equal(r.Hosts, o.Hosts)
-	r.Hosts, o.Hosts = nil, nil
-	return sameHosts && reflect.DeepEqual(r, o)
+	return r.At.Equal(o.At) && r.Generation == o.Generation && r.sameContent(&o)
+}
+
+// sameContent compares all but At and Generation. It runs for each service at each change, for which reflection is too slow.
+func (r *Report) sameContent(o *Report) bool {
+	return r.sameHead(o) && slices.Equal(r.Hosts, o.Hosts) && slices.Equal(r.Confirmed, o.Confirmed) &&
+		slices.Equal(r.Failing, o.Failing) && slices.Equal(r.Replicas, o.Replicas) && slices.Equal(r.CheckFailed, o.CheckFailed) &&
+		slices.Equal(r.Unchecked, o.Unchecked) && slices.Equal(r.Standby, o.Standby) &&
+		maps.Equal(r.Rejected, o.Rejected) && maps.Equal(r.Duplicates, o.Duplicates)
+}
+
+func (r *Report) sameHead(o *Report) bool {
+	return r.Version == o.Version && r.Name == o.Name && r.Kind == o.Kind && r.Config == o.Config && r.Service == o.Service && r.Prefix == o.Prefix &&
+		r.InSync == o.InSync && r.Member == o.Member && r.Complete == o.Complete && r.IncompleteReason == o.IncompleteReason &&
+		r.Stopped == o.Stopped && r.Ended == o.Ended && r.IgnoredChecks == o.IgnoredChecks && r.Checked == o.Checked
 }
 
 // maxReportLen is the longest report in bytes. By default a node takes requests of 1 MiB, and a form makes a report a fifth longer.

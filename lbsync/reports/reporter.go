@@ -42,7 +42,7 @@ type Reporter struct {
 	Identities       map[string]Identity
 	// Routed are the files of those that take routes.
 	Routed map[string]bool
-	// Reports returns the reports as they are now.
+	// Reports returns the reports as they are now. The next call may overwrite them, and their Hosts.
 	Reports func() []Report
 	// Changed has one slot: some report has changed. Back has one slot, too: the registry may have earlier reports.
 	Changed, Back <-chan struct{}
@@ -50,13 +50,12 @@ type Reporter struct {
 	EndsForGood bool
 	Log         *slog.Logger
 
-	members      map[string]*Member    // by file
-	ids          sync.Map              // of the members, by file, for other goroutines
-	previous     *Reporter             // until the balancers that only it had have left
-	latest       map[string]sentReport // by key
-	current      map[string]time.Time  // when a key last had a report to send
-	keys         map[[5]string]string  // by name, file, service, prefix and the id of a clone
-	enrolErr     error                 // of the latest attempt
+	members      map[string]*Member     // by file
+	ids          sync.Map               // of the members, by file, for other goroutines
+	previous     *Reporter              // until the balancers that only it had have left
+	latest       map[string]*sentReport // by key
+	keys         map[[5]string]string   // by name, file, service, prefix and the id of a clone
+	enrolErr     error                  // of the latest attempt
 	failure      atomic.Pointer[string]
 	failingSince time.Time // zero: the latest reports were published
 	warned       bool      // whether the log says that they are not
@@ -73,7 +72,7 @@ func (r *Reporter) Succeed(previous *Reporter) {
 	}
 	for key, sent := range previous.latest {
 		if r.members[sent.report.Config] != nil || r.List == nil {
-			r.latest[key], r.current[key] = sent, previous.current[key]
+			r.latest[key] = sent
 			delete(previous.latest, key)
 		}
 	}
@@ -82,8 +81,7 @@ func (r *Reporter) Succeed(previous *Reporter) {
 
 func (r *Reporter) init() {
 	if r.latest == nil {
-		r.members, r.latest, r.keys = map[string]*Member{}, map[string]sentReport{}, map[[5]string]string{}
-		r.current = map[string]time.Time{}
+		r.members, r.latest, r.keys = map[string]*Member{}, map[string]*sentReport{}, map[[5]string]string{}
 	}
 }
 
@@ -136,6 +134,7 @@ func (r *Reporter) LeaveAll(ctx context.Context) {
 type sentReport struct {
 	report Report
 	text   string
+	seenAt time.Time // when its key last had a report to send
 }
 
 // scope says which reports to send.
@@ -158,17 +157,18 @@ func (r *Reporter) report(ctx context.Context, what scope) (tried bool) {
 	}
 	var small []string
 	var failure error
-	send := func(key string, sent sentReport) { tried, failure = true, cmp.Or(failure, r.send(ctx, key, sent)) }
+	send := func(key string, sent *sentReport) { tried, failure = true, cmp.Or(failure, r.send(ctx, key, sent)) }
+	began := time.Now()
 	for _, now := range reports {
 		key := r.identify(&now)
-		r.current[key] = time.Now()
-		sent, known := r.latest[key]
-		compared := now
-		compared.At, compared.Generation = sent.report.At, sent.report.Generation
+		sent := r.latest[key]
+		if sent != nil {
+			sent.seenAt = began
+		}
 		switch {
-		case !known || !compared.Equal(sent.report):
-			now.At = time.Now().UTC()
-			send(key, sentReport{now, now.Text()})
+		case sent == nil || !now.sameContent(&sent.report):
+			now.At, now.Hosts = time.Now().UTC(), slices.Clone(now.Hosts)
+			send(key, &sentReport{now, now.Text(), began})
 		case what == changedOnly:
 		case len(sent.text) <= smallReport:
 			small = append(small, key)
@@ -176,8 +176,7 @@ func (r *Reporter) report(ctx context.Context, what scope) (tried bool) {
 			send(key, sent)
 		}
 	}
-	maps.DeleteFunc(r.current, func(_ string, at time.Time) bool { return time.Since(at) > TTL })
-	maps.DeleteFunc(r.latest, func(key string, _ sentReport) bool { return r.current[key].IsZero() }) // It has expired.
+	maps.DeleteFunc(r.latest, func(_ string, sent *sentReport) bool { return began.Sub(sent.seenAt) > TTL }) // It has expired.
 	for keys := range slices.Chunk(small, batchSize) {
 		for _, key := range r.renew(ctx, keys) {
 			send(key, r.latest[key])
@@ -202,10 +201,12 @@ func (r *Reporter) identify(report *Report) string {
 		}
 	}
 	of := [5]string{report.Name, report.Config, report.Service, report.Prefix, clone}
-	if r.keys[of] == "" {
-		r.keys[of] = Dir(r.Root, report.Prefix) + "/" + report.Name + "." + reportHash(report.Config, report.Service+clone)
+	key := r.keys[of]
+	if key == "" {
+		key = Dir(r.Root, report.Prefix) + "/" + report.Name + "." + reportHash(report.Config, report.Service+clone)
+		r.keys[of] = key
 	}
-	return r.keys[of]
+	return key
 }
 
 // renew renews reports with one request, and returns the keys of those that have to be written.
@@ -213,7 +214,7 @@ func (r *Reporter) renew(ctx context.Context, keys []string) []string {
 	if r.Renew == nil || len(keys) == 1 {
 		return keys
 	}
-	values := map[string]string{}
+	values := make(map[string]string, len(keys))
 	for _, key := range keys {
 		values[key] = r.latest[key].text
 	}
@@ -227,7 +228,7 @@ func (r *Reporter) renew(ctx context.Context, keys []string) []string {
 }
 
 // send writes one report.
-func (r *Reporter) send(ctx context.Context, key string, sent sentReport) error {
+func (r *Reporter) send(ctx context.Context, key string, sent *sentReport) error {
 	err := r.put(ctx, key, sent.text, TTL)
 	if r.latest[key] = sent; err != nil {
 		delete(r.latest, key)

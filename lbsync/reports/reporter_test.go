@@ -44,3 +44,20 @@ func TestReportsOfManyServices(t *testing.T) {
 		}
 	})
 }
+
+// A change is seen although the source of the reports overwrites their hosts.
+func TestReportsMayBeOverwritten(t *testing.T) {
+	puts, all := 0, []Report{{Hosts: []Host{{State: "up"}}}}
+	r := Reporter{
+		Put:     func(context.Context, string, string, time.Duration) error { puts++; return nil },
+		Reports: func() []Report { return all },
+	}
+	r.init()
+	for _, state := range []string{"up", "up", "drain"} {
+		all[0].Hosts[0].State = state
+		r.report(t.Context(), changedOnly)
+	}
+	if puts != 2 {
+		t.Errorf("%d reports, want 2", puts)
+	}
+}
