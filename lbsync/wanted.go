@@ -25,6 +25,8 @@ type wanted struct {
 	routes       *routePlan     // if they are rendered into the file
 	delayed      map[place]bool // new servers that wait for their turn
 	applied      []uint64       // of each service, the changes that the balancer has
+
+	saved map[string]configfile.SavedPool // kept, so that unchanged pools are not copied again
 }
 
 // A place is an address in the pool of a service.
@@ -137,11 +139,13 @@ func (w *wanted) markApplied(now time.Time) (delays []time.Duration) {
 
 // save returns the pools for restarts.
 func (w *wanted) save() map[string]configfile.SavedPool {
-	saved := map[string]configfile.SavedPool{}
-	for _, snap := range w.snapshots {
-		snap.Save(saved)
+	if w.saved == nil {
+		w.saved = map[string]configfile.SavedPool{}
 	}
-	return saved
+	for _, snap := range w.snapshots {
+		snap.Save(w.saved)
+	}
+	return w.saved
 }
 
 // useSaved gives the services the pools of an earlier run.

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -41,6 +42,31 @@ func (f diskFile) read() ([]byte, error) {
 		text = []byte{}
 	}
 	return text, err
+}
+
+// reread is read for a file that probably has a known content. If so it returns that, and allocates no copy.
+func (f diskFile) reread(known []byte) ([]byte, error) {
+	if known != nil && f.has(known) {
+		return known, nil
+	}
+	return f.read()
+}
+
+// has reports whether the file can be read and has exactly a content.
+func (f diskFile) has(text []byte) bool {
+	in, err := os.Open(f.path)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = in.Close() }() // It was only read.
+	var chunk [32 << 10]byte
+	for same := true; same; {
+		n, err := in.Read(chunk[:])
+		if text, same = bytes.CutPrefix(text, chunk[:n]); err != nil {
+			return same && len(text) == 0 && errors.Is(err, io.EOF)
+		}
+	}
+	return false
 }
 
 // sibling returns a path in the same directory, or in that of a file that is written in place. Balancers do not include it by patterns such as *.cfg or *.conf.

@@ -39,6 +39,7 @@ type File struct {
 	lastGood []byte // the last text known to work, or found at the start; nil: none
 	staged   []byte // the text of the latest candidate
 	made     []madeText
+	encoder  poolEncoder
 }
 
 // A madeText is a text with the pools that it was made of.
@@ -98,7 +99,7 @@ func (f *File) Load() map[string]SavedPool {
 }
 
 // Read reads the text in place.
-func (f *File) Read() { f.inPlace, f.readErr = f.disk.read() }
+func (f *File) Read() { f.inPlace, f.readErr = f.disk.reread(f.inPlace) }
 
 // Path returns where the file is. If its name is a symbolic link, that is where it leads.
 func (f *File) Path() string { return f.disk.path }
@@ -138,10 +139,10 @@ func (f *File) Put(c *Candidate) error {
 // Accept records that the text in place works.
 func (f *File) Accept() { f.lastGood = f.inPlace }
 
-// Save accepts the text in place, and saves it with the pools that it was made of, for restarts.
+// Save accepts the text in place, and saves it with the pools that it was made of, for restarts. The caller must not change their hosts afterwards.
 func (f *File) Save(pools map[string]SavedPool) error {
 	f.Accept()
-	return f.state.save(pools, f.inPlace)
+	return f.state.save(f.encoder.encode(pools), f.inPlace)
 }
 
 // Undo puts the last good text back, or removes the file if there is none.

@@ -29,7 +29,7 @@ func (f *File) CheckOwner() error {
 // prepareReplace is called before a new file is put in place. It keeps a copy of a file that lbsync did not write, and
 // records the new file as lbsync's.
 func (f *File) prepareReplace(next []byte) error {
-	present, err := f.disk.read()
+	present, err := f.disk.reread(f.inPlace)
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,8 @@ type PoolsFile string
 func (f PoolsFile) Load() (map[string]SavedPool, error) { return f.state().loadPools() }
 
 // Save replaces the file. It creates the directory.
-func (f PoolsFile) Save(pools map[string]SavedPool) error { return f.state().save(pools, nil) }
+func (f PoolsFile) Save(pools map[string]SavedPool) error {
+	return f.state().save(new(poolEncoder).encode(pools), nil)
+}
 
 func (f PoolsFile) state() stateDir { return stateDir{pools: diskFile{path: string(f)}} }

@@ -49,7 +49,7 @@ func SavePools(stateDir, config string, pools []pool.Pool) error {
 		}
 		services[p.Name] = saved
 	}
-	return openState(stateDir, openDisk(config)).save(services, nil)
+	return openState(stateDir, openDisk(config)).save(new(poolEncoder).encode(services), nil)
 }
 
 // savedState is what load finds.
@@ -80,15 +80,11 @@ type savedHostForm struct {
 }
 
 // save replaces what is kept.
-func (d stateDir) save(services map[string]SavedPool, file []byte) error {
-	text, err := json.Marshal(formOf(services))
-	if err != nil {
-		return fmt.Errorf("pools: %w", err)
-	}
+func (d stateDir) save(pools, file []byte) error {
 	if err := os.MkdirAll(filepath.Dir(d.pools.path), 0o755); err != nil {
 		return fmt.Errorf("state directory: %w", err)
 	}
-	if err := d.pools.write(append(text, '\n')); err != nil {
+	if err := d.pools.write(pools); err != nil {
 		return fmt.Errorf("pools: %w", err)
 	}
 	if d.file.path == "" {
@@ -98,19 +94,6 @@ func (d stateDir) save(services map[string]SavedPool, file []byte) error {
 		return fmt.Errorf("last good file: %w", err)
 	}
 	return nil
-}
-
-func formOf(services map[string]SavedPool) savedForm {
-	form := savedForm{Services: map[string]savedPoolForm{}}
-	for name, svc := range services {
-		out := savedPoolForm{Index: svc.Index, Hosts: make([]savedHostForm, 0, len(svc.Hosts))}
-		for _, c := range svc.Hosts {
-			c.Server.Host = "" // The address is what was applied.
-			out.Hosts = append(out.Hosts, savedHostForm{Key: c.Key, Value: c.Server.Value()})
-		}
-		form.Services[name] = out
-	}
-	return form
 }
 
 // load reads the saved state. Parts that cannot be read are missing in the result and described in the error. Invalid

@@ -1,7 +1,10 @@
 package configfile
 
 import (
+	"bytes"
+	"math/rand/v2"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -21,7 +24,7 @@ func TestStateRoundTrip(t *testing.T) {
 			s.Host, s.Weight, s.Backup, s.Zone, s.MaxConn, s.SlowStart = "fe1.example", 7, true, "a", 9, time.Minute
 			s.Key, s.Tags = "fe1", "canary=true"
 			services := map[string]SavedPool{"a": {Index: 7, Hosts: []pool.Member{{Key: "fe1", Server: s}}}}
-			if err := d.save(services, []byte("file\n")); err != nil {
+			if err := d.save(new(poolEncoder).encode(services), []byte("file\n")); err != nil {
 				t.Fatal(err)
 			}
 			services["a"].Hosts[0].Server.Host = ""
@@ -47,5 +50,56 @@ func TestStateRoundTrip(t *testing.T) {
 				t.Errorf("half a file: %v, %v", saved, err)
 			}
 		})
+	}
+}
+
+// Whatever it has encoded before, the encoder writes what package json writes.
+func TestPoolEncoder(t *testing.T) {
+	var e poolEncoder
+	services := map[string]SavedPool{}
+	for range 2000 {
+		name := []string{"a", "b", "a<remote>", `"`}[rand.N(4)]
+		saved := services[name]
+		switch rand.N(4) {
+		case 0:
+			saved.Index = rand.Uint64()
+		case 1:
+			saved.Hosts = saved.Hosts[:rand.N(len(saved.Hosts)+1)]
+		default:
+			s := pool.Server{Addr: netip.MustParseAddrPort("10.0.1.1:80"), State: pool.Up, Weight: 1 + rand.N(3)}
+			saved.Hosts = append(slices.Clone(saved.Hosts[rand.N(len(saved.Hosts)+1):]), pool.Member{Key: "fe1", Server: s})
+		}
+		if services[name] = saved; rand.N(5) == 0 {
+			delete(services, name)
+		}
+		if rand.N(4) == 0 { // Several changes come together.
+			continue
+		}
+		form := savedForm{Services: map[string]savedPoolForm{}}
+		for name, saved := range services {
+			form.Services[name] = savedPoolForm{saved.Index, hostForms(saved.Hosts)}
+		}
+		if got, want := string(e.encode(services)), string(toJSON(form))+"\n"; got != want {
+			t.Fatalf("got %s, want %s", got, want)
+		}
+	}
+}
+
+// Whatever content is expected, reread returns the one on the disk.
+func TestReread(t *testing.T) {
+	f, long := diskFile{path: filepath.Join(t.TempDir(), "x.cfg")}, bytes.Repeat([]byte("line\n"), 20000)
+	short := long[:len(long)-1]
+	texts := [][]byte{nil, {}, long[:5], long[:32<<10], short, long, slices.Concat([]byte("x"), long[1:]), slices.Concat(short, []byte("x"))}
+	for i, want := range texts {
+		if want != nil {
+			if err := os.WriteFile(f.path, want, 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for j, known := range texts {
+			if got, err := f.reread(known); err != nil || !bytes.Equal(got, want) || (got == nil) != (want == nil) {
+				t.Errorf("text %d, expecting %d: %d bytes, %v", i, j, len(got), err)
+			}
+		}
 	}
 }

@@ -62,13 +62,17 @@ func (s *Service) ownSnapshot() Snapshot {
 	}
 }
 
-// entries returns the servers of the pool that come from entries, with their keys.
-func (s Snapshot) entries() []pool.Member {
-	out := make([]pool.Member, 0, len(s.Pool.Servers))
-	refs := RefReader{Refs: s.Refs}
+// entries returns the servers of the pool that come from entries, with their keys. That is previous if it has the same ones.
+func (s Snapshot) entries(previous []pool.Member) []pool.Member {
+	out, refs := previous[:0:0], RefReader{Refs: s.Refs}
 	for _, server := range s.Pool.Servers {
-		if ref, known := refs.Find(server.Addr); known {
-			out = append(out, pool.Member{Key: ref.Key, Server: server})
+		ref, known := refs.Find(server.Addr)
+		switch m, n := (pool.Member{Key: ref.Key, Server: server}), len(out); {
+		case !known:
+		case n < len(previous) && previous[n] == m:
+			out = previous[: n+1 : n+1] // Without room, so that append makes a copy.
+		default:
+			out, previous = append(slices.Grow(out, len(s.Pool.Servers)-n), m), nil
 		}
 	}
 	return out
@@ -109,10 +113,15 @@ func (s Snapshot) PoolIn(zone string) pool.Pool {
 	return s.Pool.InZone(zone).WithRemote(s.remote.Pool.Servers, false)
 }
 
-// Save adds the pool to those that are saved for restarts, and that of the second site.
+// Save adds the pool to those that are saved for restarts, and that of the second site. It keeps the hosts that saved has already if they are
+// the same, and never changes them.
 func (s Snapshot) Save(saved map[string]configfile.SavedPool) {
-	saved[s.Pool.Name] = configfile.SavedPool{Index: s.Index, Hosts: s.entries()}
+	s.saveAs(s.Pool.Name, saved)
 	if s.remote != nil {
-		saved[s.Pool.Name+savedRemote] = configfile.SavedPool{Index: s.remote.Index, Hosts: s.remote.entries()}
+		s.remote.saveAs(s.Pool.Name+savedRemote, saved)
 	}
+}
+
+func (s Snapshot) saveAs(name string, saved map[string]configfile.SavedPool) {
+	saved[name] = configfile.SavedPool{Index: s.Index, Hosts: s.entries(saved[name].Hosts)}
 }
