@@ -28,11 +28,9 @@ func Text(text []byte) error {
 	case !utf8.Valid(text):
 		return errors.New("rendered file is not UTF-8")
 	}
-	line := 0
-	for row := range bytes.Lines(text) {
-		line++
-		if slices.ContainsFunc(row[:len(row)-1], isControl) {
-			return fmt.Errorf("line %d of the rendered file has a control character", line)
+	for i, c := range text {
+		if isControl(c) && c != '\n' {
+			return fmt.Errorf("line %d of the rendered file has a control character", 1+bytes.Count(text[:i], []byte{'\n'}))
 		}
 	}
 	return nil

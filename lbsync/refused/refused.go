@@ -79,8 +79,12 @@ func (l *List) Without(snapshots []follow.Snapshot, pools []pool.Pool) []pool.Po
 	if len(l.entries) == 0 {
 		return pools
 	}
-	known := map[place]refusal{}
-	for i, p := range pools {
+	known, concerned := map[place]refusal{}, map[int]bool{}
+	for at := range l.entries {
+		concerned[at.service] = true
+	}
+	for i := range concerned {
+		p := pools[i]
 		refused := func(s pool.Server) (refusal, bool) {
 			r, is := l.entries[place{i, s.Addr}]
 			return r, is && r.server == s
