@@ -16,10 +16,11 @@ type TrafficCounter interface {
 }
 
 const (
-	// Counters are read every trafficInterval. A large or busy balancer spends no more than one part of trafficShare on that, unless its
-	// summary would expire.
+	// Counters are read every trafficInterval. A large or busy balancer spends no more than one part of trafficShare on that, and gets
+	// trafficPerServer for each server, unless its summary would expire.
 	trafficInterval    = 2 * time.Second
 	trafficShare       = 50
+	trafficPerServer   = time.Millisecond
 	maxTrafficInterval = traffic.TTL / 3
 )
 
@@ -55,13 +56,22 @@ func (s *Syncer) countTraffic(ctx context.Context, t *target) {
 	for counts && ctx.Err() == nil {
 		began := time.Now()
 		reading, err := counter.ReadTraffic(ctx)
-		pause := min(max(trafficInterval, trafficShare*time.Since(began)), maxTrafficInterval)
+		pause := trafficPause(reading, time.Since(began))
 		if err == nil { // Else the summary expires. The target's status says what is wrong with the balancer.
 			t.traffic.add(reading)
 			s.publishTraffic(ctx, t)
 		}
 		timing.Sleep(ctx, pause)
 	}
+}
+
+// trafficPause returns the time from a reading, which took some time, to the next one.
+func trafficPause(r traffic.Reading, took time.Duration) time.Duration {
+	servers := 0
+	for _, b := range r.Backends {
+		servers += len(b.Servers)
+	}
+	return min(max(trafficInterval, trafficShare*took, time.Duration(servers)*trafficPerServer), maxTrafficInterval)
 }
 
 func (s *Syncer) publishTraffic(ctx context.Context, t *target) {

@@ -3,6 +3,8 @@
 package traffic
 
 import (
+	"maps"
+	"math"
 	"net/netip"
 	"time"
 )
@@ -123,20 +125,28 @@ type serverSample struct {
 // Add takes a reading.
 func (m *Meter) Add(now time.Time, r Reading) {
 	unrouted := max(0, r.Unrouted-m.unrouted) // It is a difference of counters, so a fall need not be a restart.
-	services := make(map[string]*serviceMeter, len(r.Backends))
+	m.services = keepKeys(m.services, r.Backends)
 	for name, b := range r.Backends {
 		s := m.services[name]
 		switch {
 		case s == nil:
-			s = newServiceMeter(b, Counts{})
+			m.services[name] = newServiceMeter(b, Counts{})
 		case now.Sub(m.at) > maxGap:
-			s = newServiceMeter(b, s.total)
+			m.services[name] = newServiceMeter(b, s.total)
 		default:
 			s.add(sample{from: m.at, to: now, unrouted: unrouted}, b)
 		}
-		services[name] = s
 	}
-	m.at, m.unrouted, m.services = now, r.Unrouted, services
+	m.at, m.unrouted = now, r.Unrouted
+}
+
+// keepKeys deletes the meters of what a reading does not have any more. It never returns nil.
+func keepKeys[M, R any](meters map[string]M, reading map[string]R) map[string]M {
+	if meters == nil {
+		return make(map[string]M, len(reading))
+	}
+	maps.DeleteFunc(meters, func(name string, _ M) bool { _, there := reading[name]; return !there })
+	return meters
 }
 
 // newServiceMeter starts from a reading. Nobody knows when its requests were made, so only those count that still wait.
@@ -180,7 +190,7 @@ func (s *serviceMeter) add(one sample, b Backend) {
 // addServers adds the servers' part to a sample, and finds out how many requests wait. Open ones do not tell: WebSockets and downloads have
 // had their answers.
 func (s *serviceMeter) addServers(to *sample, b Backend) {
-	servers := make(map[string]*serverMeter, len(b.Servers))
+	s.servers = keepKeys(s.servers, b.Servers)
 	if s.waiting = b.Queued; b.TCP { // Connections may queue behind long ones that work.
 		s.waiting = 0
 	}
@@ -188,6 +198,7 @@ func (s *serviceMeter) addServers(to *sample, b Backend) {
 		one, grown := s.servers[name], server.since(s.latest.Servers[name])
 		if one == nil {
 			one = &serverMeter{}
+			s.servers[name] = one
 		}
 		if !b.TCP { // It has no responses to wait for.
 			unanswered := max(0, one.waiting+grown.Requests-grown.Answered-grown.Failed)
@@ -199,9 +210,7 @@ func (s *serviceMeter) addServers(to *sample, b Backend) {
 			one.requests, one.failed = one.requests+grown.Requests, one.failed+grown.Failed
 			to.servers = append(to.servers, serverSample{one, grown.Requests, grown.Failed})
 		}
-		servers[name] = one
 	}
-	s.servers = servers
 }
 
 func (s *serviceMeter) followHang(one sample) {
@@ -221,10 +230,10 @@ func (s *serviceMeter) followHang(one sample) {
 	}
 }
 
-// sum adds up the latest samples until enough says so.
-func (s *serviceMeter) sum(enough func(sample) bool) (sum sample) {
-	for i := len(s.samples) - 1; i >= 0 && !enough(sum); i-- {
-		one := s.samples[i]
+// sum adds up the latest samples until they have some number of outcomes and cover some time.
+func (s *serviceMeter) sum(outcomes int64, period time.Duration) (sum sample) {
+	for i := len(s.samples) - 1; i >= 0 && (sum.answered+sum.Failed < outcomes || sum.to.Sub(sum.from) < period); i-- {
+		one := &s.samples[i]
 		sum.from, sum.to = one.from, s.samples[len(s.samples)-1].to
 		sum.Counts, sum.answered, sum.unrouted = sum.Plus(one.Counts), sum.answered+one.answered, sum.unrouted+one.unrouted
 	}
@@ -233,8 +242,7 @@ func (s *serviceMeter) sum(enough func(sample) bool) (sum sample) {
 
 // judge returns the verdict and the sum of the window.
 func (s *serviceMeter) judge() (Verdict, sample) {
-	all := s.sum(func(sample) bool { return false })
-	latest := s.sum(func(sum sample) bool { return sum.to.Sub(sum.from) >= recent && sum.answered+sum.Failed >= minFailures })
+	all, latest := s.sum(math.MaxInt64, window), s.sum(minFailures, recent)
 	fails := func(sum sample, share float64) bool {
 		return sum.Failed >= minFailures && float64(sum.Failed) > share*float64(sum.Failed+sum.answered)
 	}
