@@ -193,10 +193,10 @@ func (v *View) IsAwaited() bool { return slices.ContainsFunc(v.Hosts, Host.IsFin
 
 // UpdateRefs sets the entries of each service's addresses: those of the applied pool, and earlier ones of hosts that the balancer still has.
 func (v *View) UpdateRefs(snapshots []follow.Snapshot) {
-	served, before := byService(v.Hosts, len(snapshots)), v.Refs
+	served, before := byService(v.Hosts, len(snapshots), func(i int) string { return snapshots[i].Pool.Name }), v.Refs
 	v.Refs = make([]follow.Refs, len(snapshots))
 	for i, snap := range snapshots {
-		v.Refs[i] = currentRefs(snap.Refs, before[i], served[snap.Pool.Name])
+		v.Refs[i] = currentRefs(snap.Refs, before[i], served[i])
 	}
 }
 
@@ -215,20 +215,22 @@ func currentRefs(latest, before follow.Refs, served []Host) follow.Refs {
 	return latest.With(earlier)
 }
 
-// byService groups the hosts of some number of services. Those of a service mostly follow each other.
-func byService(all []Host, services int) map[string][]Host {
-	groups := make(map[string][]Host, services)
-	for len(all) > 0 {
-		name, n := all[0].Service, 1
-		for n < len(all) && all[n].Service == name {
-			n++
+// byService groups the hosts of n services. Most hosts come in the order of the services; only the others need a map.
+func byService(all []Host, n int, name func(int) string) [][]Host {
+	groups := make([][]Host, n)
+	for i := range groups {
+		service, end := name(i), 0
+		for end < len(all) && all[end].Service == service {
+			end++
 		}
-		if groups[name] == nil {
-			groups[name] = all[:n:n]
-		} else {
-			groups[name] = append(groups[name], all[:n]...)
-		}
-		all = all[n:]
+		groups[i], all = all[:end:end], all[end:]
+	}
+	others := map[string][]Host{}
+	for _, h := range all {
+		others[h.Service] = append(others[h.Service], h)
+	}
+	for i := range groups {
+		groups[i] = append(groups[i], others[name(i)]...)
 	}
 	return groups
 }
@@ -241,9 +243,8 @@ func (v *View) ReportInto(out []reports.Report, services []string) []reports.Rep
 	if len(out) != len(services) {
 		out = make([]reports.Report, len(services))
 	}
-	groups := byService(v.Hosts, len(services))
-	for i, name := range services {
-		hosts := groups[name]
+	groups := byService(v.Hosts, len(services), func(i int) string { return services[i] })
+	for i, hosts := range groups {
 		out[i] = reports.Report{Hosts: reportHosts(out[i].Hosts, hosts, v.Refs[i])}
 		reportHealth(&out[i], hosts)
 		if i < len(v.Confirmed) {

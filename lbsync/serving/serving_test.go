@@ -88,6 +88,24 @@ func TestAddressIndex(t *testing.T) {
 	}
 }
 
+// Each service gets its hosts in their order, however they are mixed with others.
+func TestByService(t *testing.T) {
+	names := []string{"a", "b", "c", "removed"}
+	for range 500 {
+		all := make([]Host, rand.N(8))
+		for i := range all {
+			all[i] = Host{Service: names[rand.N(4)], Sessions: i}
+		}
+		before := slices.Clone(all)
+		for i, got := range byService(all, 3, func(i int) string { return names[i] }) {
+			want := slices.DeleteFunc(slices.Clone(before), func(h Host) bool { return h.Service != names[i] })
+			if !slices.Equal(got, want) || !slices.Equal(all, before) {
+				t.Fatalf("%s of %v: got %v", names[i], before, got)
+			}
+		}
+	}
+}
+
 // Nothing of an earlier result shows in the one that overwrites it.
 func TestReportInto(t *testing.T) {
 	var reused []reports.Report
