@@ -33,7 +33,7 @@ func match(all []Server, pools []pool.Pool, refs []follow.Refs) []Host {
 	var addrs []netip.AddrPort
 	var servers []*Server
 	for i, p := range pools {
-		m := matcher{pool: p, refs: refs[i], isOwn: func(s *Server) bool { return s.Backend == p.Name || !there[p.Name] && !ours[s.Backend] }}
+		m := matcher{pool: p, refs: refs[i], ours: ours, there: there}
 		addrs = m.addresses(addrs, leaving)
 		for _, addr := range addrs {
 			if servers = index.find(servers, addr); len(servers) == 0 {
@@ -49,9 +49,15 @@ func match(all []Server, pools []pool.Pool, refs []follow.Refs) []Host {
 
 // A matcher finds the hosts of one service.
 type matcher struct {
-	pool  pool.Pool
-	refs  follow.Refs
-	isOwn func(*Server) bool // whether the server is in the service's own backend
+	pool pool.Pool
+	refs follow.Refs
+	// ours are the backends that are named as a service, and there all that the balancer has.
+	ours, there map[string]bool
+}
+
+// isOwn reports whether a server is in the service's own backend.
+func (m *matcher) isOwn(s *Server) bool {
+	return s.Backend == m.pool.Name || !m.there[m.pool.Name] && !m.ours[s.Backend]
 }
 
 // addresses returns the addresses that the service has or had, and those of its own servers that leave, sorted. It overwrites buffer.
