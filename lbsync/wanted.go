@@ -151,10 +151,10 @@ func (w *wanted) markApplied(now time.Time) (delays []time.Duration) {
 
 // save returns the pools for restarts.
 func (w *wanted) save() map[string]configfile.SavedPool {
-	if w.saved == nil {
-		w.saved = map[string]configfile.SavedPool{}
-	}
+	previous := w.saved
+	w.saved = make(map[string]configfile.SavedPool, len(previous)) // Without services that are gone.
 	for _, snap := range w.snapshots {
+		w.saved[snap.Pool.Name] = previous[snap.Pool.Name]
 		snap.Save(w.saved)
 	}
 	return w.saved
