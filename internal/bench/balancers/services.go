@@ -115,6 +115,9 @@ func (b *bench) serviceCosts(ctx context.Context, name, program string, services
 	if err := r.startServices(ctx, b, services, serviceOf); err != nil {
 		return c, err
 	}
+	if err := measure.Pause(ctx, b.warmUp+rest/5); err != nil { // Until the first health checks are reported.
+		return c, err
+	}
 	idle, err := r.usage(ctx, func() error { return measure.Pause(ctx, rest) })
 	if err != nil {
 		return c, err
@@ -156,10 +159,7 @@ func (r *rig) startServices(ctx context.Context, b *bench, services int, service
 	if err != nil {
 		return err
 	}
-	if err := r.startAlone(ctx, b, fmt.Sprintf("bind: %q", bind), map[string]string{"all": "/services/*"}); err != nil {
-		return err
-	}
-	return measure.Pause(ctx, b.warmUp)
+	return r.startAlone(ctx, b, fmt.Sprintf("bind: %q", bind), map[string]string{"all": "/services/*"})
 }
 
 // usage returns what lbsync uses during some work.
