@@ -2,7 +2,7 @@ version: "2"
 
 run:
   timeout: 10m
-  build-tags: [traefik]
+  build-tags: [traefik, pebblegozstd]
 
 formatters:
   enable: [gofumpt, goimports]

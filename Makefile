@@ -1,13 +1,20 @@
 # Rollcall. The two commands to start with:
 #
 #   make run     build the registry and run a demo on this machine
-#   make test    everything that continuous integration runs
+#   make test    run all tests; continuous integration runs it after the linters of `make check`
 #
 # Both need only Go, make and git. They install other dependencies from Debian packages and pinned
 # Go modules. `make help` lists the rest.
 
 GO ?= go
 export GO
+
+# Flags of `make test`. Most tests wait, so more of them run side by side than there are cores.
+TESTFLAGS ?= -p 4 -parallel 8
+
+# The packages that take longest start first.
+SLOW_PACKAGES := ./internal/e2e ./lbsync/haproxy ./lbsync ./cmd/registry ./lbsync/setup ./lbsync/nginx ./internal/node ./registry/httpapi/... \
+	./internal/page ./gossip ./charts ./registry
 
 # Time per fuzz target in `make fuzz`.
 FUZZTIME ?= 10m
@@ -59,8 +66,18 @@ VULNCHECK := $(GO) run golang.org/x/vuln/cmd/govulncheck@v1.9.0
 # Tests under the race detector run with this toolchain where it can be had: Go 1.26's dies now and then, or at once, when two
 # threads run timers of one synctest bubble (golang/go#78156).
 RACE_TOOLCHAIN := go1.27.4
-RACE_ENV = $(if $(shell GOTOOLCHAIN=$(RACE_TOOLCHAIN) $(GO) version 2>/dev/null),GOTOOLCHAIN=$(RACE_TOOLCHAIN)) CGO_ENABLED=1
+
+# Tests, linters and all that they build share these flags, and so Go's cache. Nobody debugs these programs, so they have no DWARF and no
+# symbol table. The tag gives Pebble the zstd of a release, in place of a C library that is slow to compile.
+TEST_GOFLAGS = $(shell $(GO) env GOFLAGS) -gcflags=all=-dwarf=false -ldflags=-s -tags=pebblegozstd
+RACE_ENV = $(if $(shell GOTOOLCHAIN=$(RACE_TOOLCHAIN) $(GO) version 2>/dev/null),GOTOOLCHAIN=$(RACE_TOOLCHAIN)) CGO_ENABLED=1 GOFLAGS='$(TEST_GOFLAGS)'
 RACE_GO = $(RACE_ENV) $(GO)
+
+# Compiler and linker are a fifth faster when they collect garbage less often. This does not reach the tests or the keys of Go's cache.
+LESS_GC := -toolexec='env GOGC=400'
+
+# Tools are built as `make build` builds, so that they share its standard library.
+INSTALL_TOOL = $(RACE_ENV) CGO_ENABLED=0 GOBIN=$(CURDIR)/$(@D) $(GO) install -trimpath $(LESS_GC)
 
 # For the chart: helm is built when it is first used, into .cache; the schemas of Kubernetes come from a module.
 HELM_VERSION := v3.22.0
@@ -91,20 +108,27 @@ run: build ## Build and run a demo: a node, lbsync, HAProxy and four hosts. Ctrl
 
 build: ## Build bin/registry.
 	@echo "==> build bin/registry"
-	@CGO_ENABLED=0 $(GO) build -trimpath -o bin/registry ./cmd/registry
+	@CGO_ENABLED=0 $(GO) build -trimpath $(LESS_GC) -o bin/registry ./cmd/registry
 
-# The tests come last, so that the last lines are theirs.
-test: ## Install test dependencies, lint, and run all tests.
-	@.ci/install-tools $(TEST_TOOLS)
-	@$(MAKE) --no-print-directory check
-	@$(MAKE) --no-print-directory chart-tools
-	@$(RACE_ENV) $(MAKE) --no-print-directory build # Tests of the documents run it too, and then find all in Go's cache.
+# Without atexit_sleep_ms, each program with the race detector waits a second before it exits.
+test: ## Install test dependencies and run all tests.
+	@$(MAKE) --no-print-directory -j2 test-race-build test-static-build
 	@echo "==> go test -race"
-	@$(RACE_GO) test -race -shuffle=on -timeout=25m -vet=off -ldflags=-w ./... # The linters include vet; nobody debugs these programs.
+	@GORACE=atexit_sleep_ms=0 $(RACE_GO) test -race -shuffle=on -timeout=20m -vet=off $(LESS_GC) $(TESTFLAGS) $(SLOW_PACKAGES) ./...
 
-flaky: ## Repeat the tests and count flaky ones: make flaky FLAKY=20 PACKAGES=./internal/hooks.
-	@.ci/install-tools $(TEST_TOOLS)
+# These two share no compiled package, so one compiles while the other downloads. Tests that build programs then find them in Go's cache.
+.PHONY: test-race-build test-static-build test-tools
+test-race-build: test-tools
+	@$(RACE_GO) build -race $(LESS_GC) ./...
+
+test-static-build:
+	@$(RACE_ENV) $(MAKE) --no-print-directory build
 	@$(MAKE) --no-print-directory chart-tools
+
+test-tools:
+	@.ci/install-tools $(TEST_TOOLS)
+
+flaky: test-tools chart-tools ## Repeat the tests and count flaky ones: make flaky FLAKY=20 PACKAGES=./internal/hooks.
 	@$(RACE_ENV) .ci/flaky $(FLAKY) $(PACKAGES)
 
 # The linters look at the code as the race detector needs it, so that the tests need not compile all packages once more.
@@ -112,11 +136,11 @@ check: $(GOLANGCI) ## Run static checks: vet, linters, formatting, go.mod.
 	@echo "==> go mod tidy -diff"
 	@$(GO) mod tidy -diff
 	@echo "==> golangci-lint $(GOLANGCI_VERSION)"
-	@GOFLAGS=-race $(RACE_ENV) $(GOLANGCI) run ./...
+	@$(RACE_ENV) GOFLAGS='$(TEST_GOFLAGS) -race' $(GOLANGCI) run ./...
 
 $(GOLANGCI):
 	@echo "==> build golangci-lint $(GOLANGCI_VERSION) (the first time it takes minutes)"
-	@$(RACE_ENV) GOFLAGS= GOBIN=$(CURDIR)/$(@D) $(GO) install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_VERSION)
+	@$(INSTALL_TOOL) github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_VERSION)
 
 audit: ## Check for dead code and known vulnerabilities; needs vuln.go.dev.
 	@echo "==> deadcode"
@@ -167,6 +191,12 @@ page-load: ## Load-test the status page with 5,000 changing hosts: make page-loa
 sim: ## Simulate clusters with packet loss and partitions: make sim SIM_SEEDS=5000 SIM_FIRST=1.
 	@$(RACE_GO) test -race -run '^TestSimulation$$' -count=1 -failfast -timeout=24h ./internal/node \
 		-sim.seeds=$(SIM_SEEDS) -sim.first=$(SIM_FIRST)
+
+.PHONY: test-random
+test-random: ## Compare many random requests with etcd and with net/http; make test runs a few.
+	@.ci/install-tools etcd
+	@$(GO) test -run '^TestRandom$$' -count=1 -timeout=1h ./registry/httpapi/difftest -difftest.sequences=1000
+	@$(GO) test -run '^TestRequests$$' -count=1 ./internal/fastpath -fastpath.cases=2000000
 
 kills: ## Kill nodes under load and check that no acknowledged write is lost: make kills KILLS=200.
 	@$(RACE_GO) test -race -run '^TestKill(One|OfThree)$$' -count=1 -v -timeout=2h ./internal/e2e -kill.rounds=$(KILLS)
@@ -236,9 +266,10 @@ chart: chart-tools ## Check the Helm chart, its alerts and dashboards: make char
 
 chart-tools: .cache/helm-$(HELM_VERSION)/helm
 
+# Optimising helm would take longer than all its runs.
 .cache/helm-$(HELM_VERSION)/helm:
 	@echo "==> build helm $(HELM_VERSION) (the first time it takes minutes)"
-	@$(RACE_ENV) GOFLAGS= GOBIN=$(CURDIR)/$(@D) $(GO) install -ldflags="-s -w" helm.sh/helm/v3/cmd/helm@$(HELM_VERSION)
+	@$(INSTALL_TOOL) -gcflags='all=-N -l -dwarf=false' -gcflags=std=-dwarf=false helm.sh/helm/v3/cmd/helm@$(HELM_VERSION)
 
 clean: ## Remove build output and caches.
 	rm -rf bin dist .cache

@@ -6,12 +6,16 @@ import (
 	"path/filepath"
 	"regexp"
 	"testing"
+
+	"rollcall/internal/testenv"
 )
 
 // importer is a program outside of this module.
 const importer = `package main
 
-import "rollcall/registry/client"
+import (
+	"rollcall/registry/client"
+)
 
 func main() {
 	if _, err := client.New([]string{"http://127.0.0.1:4001"}, client.Options{}); err != nil {
@@ -24,6 +28,7 @@ func main() {
 // address leads to a repository in a directory.
 func TestImportFromGit(t *testing.T) {
 	t.Parallel()
+	testenv.Program(t, "git")
 	commands := regexp.MustCompile("(?ms)^```sh\n(go mod edit .*?)^```$").FindStringSubmatch(read(t, "install.md"))
 	if commands == nil {
 		t.Fatal("install.md does not say how to import the client")
@@ -45,7 +50,8 @@ func TestImportFromGit(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	env := append(os.Environ(), "GOPROXY=off", "GOPRIVATE=git.example.com", "GOFLAGS=-modcacherw", "GOWORK=off", "GOMODCACHE="+filepath.Join(dir, "modules"),
+	env := append(os.Environ(), "GOPROXY=off", "GOPRIVATE=git.example.com", "GOWORK=off", "GOMODCACHE="+filepath.Join(dir, "modules"),
+		"GOFLAGS="+os.Getenv("GOFLAGS")+" -modcacherw -trimpath", "CGO_ENABLED=0", // As in "make build": its standard library is in the cache.
 		"GIT_CONFIG_GLOBAL="+filepath.Join(dir, "gitconfig"), "GIT_CONFIG_NOSYSTEM=1")
 	run := func(in, script string) {
 		t.Helper()
