@@ -1,26 +1,31 @@
 package charts_test
 
 import (
+	"encoding/json"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/goccy/go-yaml"
+
+	"rollcall/internal/testenv"
 )
 
 const alertsFile = "rollcall/files/alerts.yaml"
 
 // rule is an alert as Prometheus has it.
 type rule struct {
-	Alert       string            `yaml:"alert"`
-	Expr        string            `yaml:"expr"`
-	For         string            `yaml:"for,omitempty"`
-	Labels      map[string]string `yaml:"labels"`
-	Annotations map[string]string `yaml:"annotations"`
+	Alert       string            `json:"alert"`
+	Expr        string            `json:"expr"`
+	For         string            `json:"for,omitempty"`
+	Labels      map[string]string `json:"labels"`
+	Annotations map[string]string `json:"annotations"`
 }
 
 type ruleGroups struct {
@@ -38,23 +43,34 @@ func (g ruleGroups) all() []rule {
 	return all
 }
 
+var alertsOnce = sync.OnceValues(func() ([]rule, error) {
+	text, err := os.ReadFile(alertsFile)
+	if err != nil {
+		return nil, err
+	}
+	var groups ruleGroups
+	err = yaml.UnmarshalWithOptions(text, &groups, yaml.Strict())
+	return groups.all(), err
+})
+
 func readAlerts(t *testing.T) []rule {
 	t.Helper()
-	var groups ruleGroups
-	if err := yaml.UnmarshalWithOptions(readFile(t, alertsFile), &groups, yaml.Strict()); err != nil {
+	all, err := alertsOnce()
+	if err != nil {
 		t.Fatal(err)
 	}
-	return groups.all()
+	return all
 }
 
 // promtool runs promtool and returns what it says.
 func promtool(t *testing.T, args ...string) (string, error) {
 	t.Helper()
-	out, err := exec.CommandContext(t.Context(), "promtool", args...).CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), testenv.Program(t, "promtool"), args...).CombinedOutput()
 	return string(out), err
 }
 
 func TestAlertsAreRules(t *testing.T) {
+	t.Parallel()
 	if out, err := promtool(t, "check", "rules", alertsFile); err != nil {
 		t.Errorf("%v: %s", err, out)
 	}
@@ -99,11 +115,11 @@ var builtIn = []string{
 	"process_resident_memory_bytes", "process_open_fds", "process_max_fds", "process_cpu_seconds_total", "process_start_time_seconds",
 }
 
-// unknownSeries says which series and labels of an expression docs/metrics.md does not have.
-func unknownSeries(t *testing.T, expr string) []string {
-	t.Helper()
+// documentedSeries returns the labels of each series in docs/metrics.md.
+var documentedSeries = sync.OnceValues(func() (map[string][]string, error) {
+	text, err := os.ReadFile("../docs/metrics.md")
 	labels := map[string][]string{}
-	for _, row := range tableRow.FindAllStringSubmatch(string(readFile(t, "../docs/metrics.md")), -1) {
+	for _, row := range tableRow.FindAllStringSubmatch(string(text), -1) {
 		names := strings.FieldsFunc(row[3], func(r rune) bool { return r == ',' || r == ' ' })
 		labels[row[1]] = names
 		if strings.HasPrefix(row[2], "histogram") {
@@ -112,13 +128,20 @@ func unknownSeries(t *testing.T, expr string) []string {
 			}
 		}
 	}
-	if len(labels) < 40 {
-		t.Fatalf("docs/metrics.md has %d series; it is not read as it should be", len(labels))
-	}
 	for _, name := range builtIn {
 		labels[name] = nil
 	}
 	labels["go_gc_duration_seconds"] = []string{"quantile"}
+	return labels, err
+})
+
+// unknownSeries says which series and labels of an expression docs/metrics.md does not have.
+func unknownSeries(t *testing.T, expr string) []string {
+	t.Helper()
+	labels, err := documentedSeries()
+	if err != nil || len(labels) < 40+len(builtIn) {
+		t.Fatalf("docs/metrics.md has %d series, error %v; it is not read as it should be", len(labels)-len(builtIn), err)
+	}
 	var problems []string
 	for _, found := range seriesInText.FindAllStringSubmatch(expr, -1) {
 		known, ok := labels[found[1]]
@@ -136,6 +159,7 @@ func unknownSeries(t *testing.T, expr string) []string {
 }
 
 func TestUnknownSeriesAreNoticed(t *testing.T) {
+	t.Parallel()
 	for expr, want := range map[string]int{
 		`rollcall_entries{job="a"} > 0`:                                          0,
 		`rollcall_entrys{job="a"} > 0`:                                           1,
@@ -390,42 +414,74 @@ func (s scenario) values(t *testing.T, series string, used map[string]int) strin
 	return fmt.Sprintf("%sx%d %s", before, 2*breakAt-1, own)
 }
 
-// TestAlertsFire holds each alert against what must and what must not make it fire.
-func TestAlertsFire(t *testing.T) {
-	rules, err := filepath.Abs(alertsFile)
+// rules returns the rules that read a series which the scenario changes, or all if it changes none. The others see healthy series only,
+// and the scenario without changes shows that they never fire then.
+func (s scenario) rules(all []rule) []rule {
+	var changed []string
+	for series := range healthy {
+		for part := range s.series {
+			if name, _, _ := strings.Cut(series, "{"); strings.Contains("^"+series, part) {
+				changed = append(changed, name)
+			}
+		}
+	}
+	reads := regexp.MustCompile(`\b(ALERTS|__name__|` + strings.Join(changed, "|") + `)\b`)
+	return slices.DeleteFunc(slices.Clone(all), func(r rule) bool { return len(changed) > 0 && !reads.MatchString(r.Expr) })
+}
+
+// write writes the scenario's test for promtool, and returns its path.
+func (s scenario) write(t *testing.T, all []rule) string {
+	t.Helper()
+	dir := t.TempDir()
+	rules, err := json.Marshal(s.rules(all))
 	if err != nil {
 		t.Fatal(err)
 	}
-	quiet := 0
-	fires := map[string]bool{}
+	writeFile(t, filepath.Join(dir, "rules.yaml"), fmt.Sprintf("groups: [{name: all, rules: %s}]", rules))
 	var file strings.Builder
-	fmt.Fprintf(&file, "rule_files: [%q]\nevaluation_interval: 30s\ntests:\n", rules)
+	fmt.Fprintf(&file, "rule_files: [rules.yaml]\nevaluation_interval: 30s\ntests:\n  - name: %q\n    interval: 30s\n    input_series:\n", s.name)
+	used := map[string]int{}
+	for series := range healthy {
+		fmt.Fprintf(&file, "      - {series: '%s', values: %q}\n", series, s.values(t, series, used))
+	}
+	for part := range s.series {
+		if used[part] != 1 {
+			t.Fatalf("%s: %q is in %d series, want 1", s.name, part, used[part])
+		}
+	}
+	firing := `ALERTS{alertstate="firing"}`
+	if len(s.series) == 0 {
+		firing = "max_over_time(" + firing + "[1d])"
+	}
+	var samples []string
+	for _, alert := range s.fires {
+		samples = append(samples, fmt.Sprintf("{labels: '{alertname=%q}', value: 1}", alert))
+	}
+	fmt.Fprintf(&file, "    promql_expr_test:\n      - expr: group by (alertname) (%s)\n        eval_time: %dm\n        exp_samples: [%s]\n",
+		firing, breakAt+s.at, strings.Join(samples, ", "))
+	path := filepath.Join(dir, "test.yaml")
+	writeFile(t, path, file.String())
+	return path
+}
+
+// TestAlertsFire holds each alert against what must and what must not make it fire.
+func TestAlertsFire(t *testing.T) {
+	t.Parallel()
+	all, args := readAlerts(t), []string{"test", "rules"}
+	quiet, fires := 0, map[string]bool{}
 	for _, s := range scenarios {
-		used := map[string]int{}
-		fmt.Fprintf(&file, "  - name: %q\n    interval: 30s\n    input_series:\n", s.name)
-		for series := range healthy {
-			fmt.Fprintf(&file, "      - {series: '%s', values: %q}\n", series, s.values(t, series, used))
-		}
-		for part := range s.series {
-			if used[part] != 1 {
-				t.Fatalf("%s: %q is in %d series, want 1", s.name, part, used[part])
-			}
-		}
-		fmt.Fprintf(&file, "    promql_expr_test:\n      - expr: group by (alertname) (ALERTS{alertstate=\"firing\"})\n        eval_time: %dm\n        exp_samples:\n", breakAt+s.at)
+		args = append(args, s.write(t, all))
 		for _, alert := range s.fires {
 			fires[alert] = true
-			fmt.Fprintf(&file, "          - {labels: '{alertname=%q}', value: 1}\n", alert)
 		}
 		if len(s.fires) == 0 {
 			quiet++
 		}
+		if s.at > scenarios[0].at {
+			t.Errorf("%q lasts longer than %q, which stands in for the rules that it leaves out", s.name, scenarios[0].name)
+		}
 	}
-	path := filepath.Join(t.TempDir(), "alerts_test.yaml")
-	writeFile(t, path, strings.ReplaceAll(file.String(), "exp_samples:\n  -", "exp_samples: []\n  -"))
-	if out, err := promtool(t, "test", "rules", path); err != nil {
-		t.Errorf("%v: %s", err, out)
-	}
-	for _, r := range readAlerts(t) {
+	for _, r := range all {
 		if !fires[r.Alert] {
 			t.Errorf("no scenario makes %s fire", r.Alert)
 		}
@@ -433,10 +489,14 @@ func TestAlertsFire(t *testing.T) {
 	if quiet < 15 {
 		t.Errorf("%d scenarios in which nothing fires, want 15 at least", quiet)
 	}
+	if out, err := promtool(t, args...); err != nil {
+		t.Errorf("%v: %s", err, out)
+	}
 }
 
 // The chart binds the alerts to its release.
 func TestPrometheusRule(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		set, members string
 		left         []string

@@ -14,6 +14,7 @@ import (
 
 // .dockerignore lets in all that the program is made from. A new package needs a line there.
 func TestBuildContextIsWhole(t *testing.T) {
+	t.Parallel()
 	ignore := strings.Split(string(readFile(t, "../.dockerignore")), "\n")
 	letIn := func(file string) bool {
 		if strings.HasSuffix(file, "_test.go") || strings.Contains(file, "/testdata/") {
@@ -72,6 +73,7 @@ func TestBuildContextIsWhole(t *testing.T) {
 
 // What makes the images safe is still in the Dockerfile.
 func TestDockerfile(t *testing.T) {
+	t.Parallel()
 	text := string(readFile(t, "../Dockerfile"))
 	stages := strings.Split(text, "\nFROM ")[1:]
 	if len(stages) != 3 {

@@ -27,6 +27,7 @@ func wantNoticed(t *testing.T, set string, damages []damage) {
 
 // The rules notice what they are there for.
 func TestPoliciesNotice(t *testing.T) {
+	t.Parallel()
 	workload := func(all []object) map[string]any {
 		for _, o := range all {
 			if o.kind() == "StatefulSet" {
@@ -101,6 +102,7 @@ func TestPoliciesNotice(t *testing.T) {
 
 // So do those for backups, and for what shows a certificate to the nodes.
 func TestPoliciesNoticeClients(t *testing.T) {
+	t.Parallel()
 	cron := func(all []object) map[string]any {
 		return (&policy{all: all}).named("CronJob", release+"-rollcall-backup")
 	}

@@ -20,6 +20,8 @@ import (
 
 	"github.com/goccy/go-yaml"
 	"github.com/google/go-cmp/cmp"
+
+	"rollcall/internal/testenv"
 )
 
 var update = flag.Bool("update", false, "write the golden files and the chart's README anew")
@@ -53,34 +55,26 @@ func pinned(t *testing.T, name string) string {
 	return value
 }
 
+// helmOnce returns the path of helm. The Makefile builds it, unless it is there.
 var helmOnce = sync.OnceValues(func() (string, error) {
 	version, err := pinnedInMakefile("HELM_VERSION")
 	if err != nil {
 		return "", err
 	}
-	dir, err := filepath.Abs("../.cache/helm-" + version)
-	if err != nil {
-		return "", err
-	}
-	// It is there after "make chart-tools", and nothing is done then.
-	program := filepath.Join(dir, "helm")
-	if _, err := os.Stat(program); err == nil {
-		return program, nil
-	}
-	cmd := exec.Command("go", "install", "-ldflags=-s -w", "helm.sh/helm/v3/cmd/helm@"+version)
-	cmd.Env = append(os.Environ(), "GOBIN="+dir, "CGO_ENABLED=0", "GOFLAGS=")
-	if out, err := cmd.CombinedOutput(); err != nil {
+	program := ".cache/helm-" + version + "/helm"
+	if out, err := exec.Command("make", "-C", "..", program).CombinedOutput(); err != nil {
 		return "", fmt.Errorf("%w: %s", err, out)
 	}
-	return program, nil
+	return filepath.Abs("../" + program)
 })
 
 // helm runs helm in its own empty home.
 func helm(t *testing.T, args ...string) (stdout, stderr string, err error) {
 	t.Helper()
+	testenv.Long(t)
 	program, err := helmOnce()
 	if err != nil {
-		t.Fatalf("helm cannot be built: %v", err)
+		return "", "", fmt.Errorf("failed to build helm: %w", err)
 	}
 	home := t.TempDir()
 	cmd := exec.CommandContext(t.Context(), program, args...)
@@ -121,18 +115,17 @@ func render(t *testing.T, set string, settings ...string) (string, error) {
 	return stdout, nil
 }
 
-var rendered sync.Map // of value sets, string to string
+// rendered has a function for each value set, which runs helm once.
+var rendered sync.Map
 
 func mustRender(t *testing.T, set string) string {
 	t.Helper()
-	if text, ok := rendered.Load(set); ok {
-		return text.(string)
-	}
-	text, err := render(t, set)
+	testenv.Long(t)
+	once, _ := rendered.LoadOrStore(set, sync.OnceValues(func() (string, error) { return render(t, set) }))
+	text, err := once.(func() (string, error))()
 	if err != nil {
 		t.Fatal(err)
 	}
-	rendered.Store(set, text)
 	return text
 }
 
@@ -174,12 +167,20 @@ func list(from map[string]any, path ...string) []map[string]any {
 	return all
 }
 
+// converted maps the YAML of a manifest to its JSON. Parsing YAML is slow, and most manifests are read many times.
+var converted sync.Map
+
+func toJSON(manifest string) ([]byte, error) {
+	once, _ := converted.LoadOrStore(manifest, sync.OnceValues(func() ([]byte, error) { return yaml.YAMLToJSON([]byte(manifest)) }))
+	return once.(func() ([]byte, error))()
+}
+
 // objects takes rendered text apart.
 func objects(t *testing.T, text string) []object {
 	t.Helper()
 	var all []object
 	for part := range strings.SplitSeq("\n"+text, "\n---") {
-		asJSON, err := yaml.YAMLToJSON([]byte(part + "\n")) // A literal at the end keeps its line feed.
+		asJSON, err := toJSON(part + "\n") // A literal at the end keeps its line feed.
 		if err != nil {
 			t.Fatalf("%v in:\n%s", err, part)
 		}
@@ -236,6 +237,7 @@ func golden(t *testing.T, path, got string) {
 var dashboardText = regexp.MustCompile(`(?m)^(  [-a-z]+\.json: \|\n)(    .*\n|\n)+`)
 
 func TestGolden(t *testing.T) {
+	t.Parallel()
 	for _, set := range valueSets(t) {
 		t.Run(set, func(t *testing.T) {
 			text := dashboardText.ReplaceAllString(mustRender(t, set), "$1    {}\n")
@@ -245,6 +247,7 @@ func TestGolden(t *testing.T) {
 }
 
 func TestLint(t *testing.T) {
+	t.Parallel()
 	for _, set := range valueSets(t) {
 		if stdout, stderr, err := helm(t, "lint", "--strict", chartDir, "--values", valuesFile(set)); err != nil {
 			t.Errorf("%s: %v\n%s%s", set, err, stdout, stderr)
@@ -254,6 +257,7 @@ func TestLint(t *testing.T) {
 
 // What cannot work is refused with a sentence, before anything is installed.
 func TestRefusals(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct{ setting, want string }{
 		{"tls.enabled=true", "requires tls.existingSecret or tls.certManager.enabled"},
 		{"balancer.enabled=true,balancer.defaultService=other", "is not defined in balancer.services"},
@@ -284,6 +288,7 @@ func TestRefusals(t *testing.T) {
 }
 
 func TestDashboards(t *testing.T) {
+	t.Parallel()
 	all := objects(t, mustRender(t, "monitoring"))
 	paths, err := filepath.Glob(filepath.Join(chartDir, "dashboards", "*.json"))
 	if err != nil || len(paths) == 0 {
@@ -372,6 +377,7 @@ func writeFile(t *testing.T, path, text string) {
 
 // What helm prints after an installation has the line that registers a host, and says what is not safe.
 func TestNotes(t *testing.T) {
+	t.Parallel()
 	extra := filepath.Join(t.TempDir(), "notes.yaml")
 	writeFile(t, extra, `extraObjects:
   - {apiVersion: v1, kind: ConfigMap, metadata: {name: notes}, data: {notes: '{{ include "rollcall/templates/NOTES.txt" . | b64enc }}'}}

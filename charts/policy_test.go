@@ -372,6 +372,7 @@ func covers(labels, selector map[string]any) bool {
 var existing = []string{"rollcall-gossip", "rollcall-certificate", "rollcall-backups"}
 
 func TestPolicies(t *testing.T) {
+	t.Parallel()
 	for _, set := range valueSets(t) {
 		for _, f := range findings(objects(t, mustRender(t, set)), existing) {
 			t.Errorf("%s: %s", set, f)
@@ -381,6 +382,7 @@ func TestPolicies(t *testing.T) {
 
 // An upgrade cannot change what selects pods, so no label that changes may be among them.
 func TestSelectorsStay(t *testing.T) {
+	t.Parallel()
 	text, err := render(t, "balancer", "commonLabels.team=edge", "podLabels.tier=x", "balancer.podLabels.tier=x")
 	if err != nil {
 		t.Fatal(err)
@@ -402,6 +404,7 @@ func TestSelectorsStay(t *testing.T) {
 
 // Scaling restarts no node.
 func TestScalingKeepsPods(t *testing.T) {
+	t.Parallel()
 	one, err := render(t, "default", "replicaCount=1")
 	if err != nil {
 		t.Fatal(err)
@@ -416,6 +419,7 @@ func TestScalingKeepsPods(t *testing.T) {
 
 // Names that YAML takes for something else stay names.
 func TestOddReleaseNames(t *testing.T) {
+	t.Parallel()
 	for _, name := range []string{"n", "1234"} {
 		text, stderr, err := helm(t, "template", name, chartDir, "--namespace", name, "--kube-version", kubeVersion)
 		if err != nil {

@@ -20,6 +20,7 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/testenv"
 	"rollcall/lbsync/lbtest"
 )
 
@@ -39,6 +40,7 @@ var registry = sync.OnceValues(func() (string, error) {
 
 func registryProgram(t *testing.T) string {
 	t.Helper()
+	testenv.Long(t)
 	program, err := registry()
 	if err != nil {
 		t.Fatal(err)
@@ -189,6 +191,7 @@ func nodeArgs(all []object) []string {
 
 // The node has the flags that each value set gives it.
 func TestNodeHasTheFlags(t *testing.T) {
+	t.Parallel()
 	help, err := exec.CommandContext(t.Context(), registryProgram(t), "serve", "--help").Output()
 	if err != nil {
 		t.Fatal(err)
@@ -212,6 +215,7 @@ var limitFlag = regexp.MustCompile(`(?m)^ +--max-([a-z-]+) \w+ .*?(?:\(default (
 
 // The values have each limit of the node, with the node's default.
 func TestLimitsAreTheNodes(t *testing.T) {
+	t.Parallel()
 	help, err := runRegistry(t, "serve", "--help")
 	if err != nil {
 		t.Fatal(err)
@@ -237,6 +241,7 @@ func TestLimitsAreTheNodes(t *testing.T) {
 
 // A node takes the limits of the values: what is above them is refused.
 func TestLimitsRun(t *testing.T) {
+	t.Parallel()
 	url := startOneNode(t, "backup")
 	for size, ok := range map[int]bool{4096: true, 4097: false} {
 		out, err := runRegistry(t, "set", "/a", strings.Repeat("x", size), "--endpoints="+url)
@@ -248,6 +253,7 @@ func TestLimitsRun(t *testing.T) {
 
 // The nodes of the default set become one cluster: what one takes, another has.
 func TestClusterRuns(t *testing.T) {
+	t.Parallel()
 	all := objects(t, mustRender(t, "default"))
 	ports := freePorts(t, 6)
 	join := "127.0.0.1:" + strings.Join(ports[3:], ",127.0.0.1:")
@@ -269,6 +275,7 @@ func TestClusterRuns(t *testing.T) {
 
 // A node alone waits for nobody.
 func TestMinimalRuns(t *testing.T) {
+	t.Parallel()
 	if join := at[string](find(t, objects(t, mustRender(t, "minimal")), "ConfigMap", "registry-join"), "data", "join"); join != "" {
 		t.Errorf("a node alone joins %s, and waits for others", join)
 	}
@@ -280,6 +287,7 @@ func TestMinimalRuns(t *testing.T) {
 
 // What "helm test" runs passes at a node, and fails where there is none.
 func TestHelmTestRuns(t *testing.T) {
+	t.Parallel()
 	url := startOneNode(t, "balancer")
 	runHelmTest(t, objects(t, mustRender(t, "default")), "http://"+release+"-rollcall:4001", url)
 	if err := fetch(url+"/v2/keys/_helm-test/", `"nodes"`); err == nil {
@@ -297,16 +305,15 @@ func runHelmTest(t *testing.T, all []object, service, url string, more ...string
 		t.Fatalf("%d steps, want six", len(steps))
 	}
 	for i, step := range steps {
-		args := replaced(words(step, "args"), append(more, service, url, "--ttl=30", "--ttl=8")...)
+		args := replaced(words(step, "args"), append(more, service, url, "--ttl=30", "--ttl=15")...)
+		if i == 0 { // Before the TTL begins to run.
+			nowhere := replaced(args, url, url[:strings.LastIndex(url, ":")]+":"+freePorts(t, 1)[0])
+			if _, err := runRegistry(t, nowhere...); err == nil {
+				t.Errorf("%s passes without a registry", at[string](step, "name"))
+			}
+		}
 		if out, err := runRegistry(t, args...); err != nil {
 			t.Fatalf("%s: %v: %s", at[string](step, "name"), err, out)
-		}
-		if i > 0 {
-			continue
-		}
-		nowhere := replaced(args, url, url[:strings.LastIndex(url, ":")]+":"+freePorts(t, 1)[0])
-		if _, err := runRegistry(t, nowhere...); err == nil {
-			t.Errorf("%s passes without a registry", at[string](step, "name"))
 		}
 	}
 }
@@ -329,6 +336,7 @@ func write(t *testing.T, path string, content []byte) {
 
 // The pod in docs/kubernetes.md is valid, and its second container registers it.
 func TestPodRegisters(t *testing.T) {
+	t.Parallel()
 	_, text, _ := strings.Cut(string(readFile(t, "../docs/kubernetes.md")), "```yaml\napiVersion: v1\nkind: Pod\n")
 	text, _, _ = strings.Cut(text, "```")
 	pod := objects(t, "apiVersion: v1\nkind: Pod\n"+text)[0]
@@ -354,6 +362,7 @@ func TestPodRegisters(t *testing.T) {
 // The balancer's pod works: HAProxy starts with the file from the ConfigMap, lbsync brings it to the registry's hosts, and
 // what is registered gets requests.
 func TestBalancerRuns(t *testing.T) {
+	t.Parallel()
 	all := objects(t, mustRender(t, "balancer"))
 	url := startOneNode(t, "balancer")
 	runBalancer(t, all, "http://"+release+"-rollcall:4001", url, nil)

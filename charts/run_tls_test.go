@@ -96,6 +96,7 @@ func (r tlsRelease) files() []string {
 
 // With TLS and certificates of clients the probes get their answers without one, and nothing else does.
 func TestTLSRuns(t *testing.T) {
+	t.Parallel()
 	r := startTLSRelease(t)
 	for _, o := range r.all {
 		if o.kind() != "StatefulSet" {
@@ -118,6 +119,7 @@ func TestTLSRuns(t *testing.T) {
 
 // What "helm test" runs shows a certificate, and does not pass without it.
 func TestHelmTestRunsWithTLS(t *testing.T) {
+	t.Parallel()
 	r := startTLSRelease(t)
 	runHelmTest(t, r.all, tlsService, r.url, "=/tls/", "="+r.clients+"/")
 	pod := find(t, r.all, "Pod", release+"-rollcall-test")
@@ -133,6 +135,7 @@ func TestHelmTestRunsWithTLS(t *testing.T) {
 }
 
 func TestBalancerRunsWithTLS(t *testing.T) {
+	t.Parallel()
 	r := startTLSRelease(t)
 	files := r.mount(t, find(t, r.all, "Deployment", release+"-rollcall-balancer"))
 	runBalancer(t, r.all, tlsService, r.url, r.files(), "/tls/", files+"/")
@@ -140,6 +143,7 @@ func TestBalancerRunsWithTLS(t *testing.T) {
 
 // A backup is a file in the volume that "registry restore" takes, and of these there are as many as the values say.
 func TestBackupRuns(t *testing.T) {
+	t.Parallel()
 	r := startTLSRelease(t)
 	volume := t.TempDir()
 	if out, err := runRegistry(t, append(r.files(), "set", "/creds/mq", "secret", "--endpoints="+r.url)...); err != nil {
@@ -155,6 +159,7 @@ func TestBackupRuns(t *testing.T) {
 
 // So it is without TLS, in a claim that was there.
 func TestPlainBackupRuns(t *testing.T) {
+	t.Parallel()
 	volume, url := t.TempDir(), startOneNode(t, "backup")
 	if out, err := runRegistry(t, "set", "/creds/mq", "secret", "--endpoints="+url); err != nil {
 		t.Fatalf("%v: %s", err, out)

@@ -8,21 +8,24 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/goccy/go-yaml"
 	"github.com/santhosh-tekuri/jsonschema/v6"
+
+	"rollcall/internal/testenv"
 )
 
 // kubeSchemas finds the schema of a kind: those of Kubernetes are in a module that embeds them, those of the operators in
 // testdata.
 type kubeSchemas struct {
-	dir      string // with api/v1.json and apis/GROUP/VERSION.json
-	compiled map[string]*jsonschema.Schema
+	dir string // with api/v1.json and apis/GROUP/VERSION.json
 }
 
 func newKubeSchemas(t *testing.T) *kubeSchemas {
 	t.Helper()
+	testenv.Long(t)
 	version, sum := pinned(t, "KUBE_SCHEMAS_VERSION"), pinned(t, "KUBE_SCHEMAS_SUM")
 	cmd := exec.CommandContext(t.Context(), "go", "mod", "download", "-json", "sigs.k8s.io/kubectl-validate@"+version)
 	cmd.Dir = t.TempDir() // outside of this module
@@ -35,10 +38,7 @@ func newKubeSchemas(t *testing.T) *kubeSchemas {
 	if module.Sum != sum {
 		t.Fatalf("the schemas of Kubernetes have the sum %s, want %s", module.Sum, sum)
 	}
-	return &kubeSchemas{
-		dir:      filepath.Join(module.Dir, "pkg", "openapiclient", "builtins", kubeVersion),
-		compiled: map[string]*jsonschema.Schema{},
-	}
+	return &kubeSchemas{dir: filepath.Join(module.Dir, "pkg", "openapiclient", "builtins", kubeVersion)}
 }
 
 // validate says what is wrong with an object.
@@ -59,11 +59,25 @@ func (k *kubeSchemas) validate(o object) error {
 	return schema.Validate(value)
 }
 
+// apiVersions has a function for each API version, which loads its schemas once.
+var apiVersions sync.Map
+
+// kinds maps each kind of an API version to a function that compiles its schema.
+type kinds map[string]func() (*jsonschema.Schema, error)
+
 func (k *kubeSchemas) schema(apiVersion, kind string) (*jsonschema.Schema, error) {
-	id := apiVersion + "/" + kind
-	if s := k.compiled[id]; s != nil {
-		return s, nil
+	once, _ := apiVersions.LoadOrStore(apiVersion, sync.OnceValues(func() (kinds, error) { return k.load(apiVersion) }))
+	all, err := once.(func() (kinds, error))()
+	if err != nil {
+		return nil, fmt.Errorf("no schema of %s: %w", apiVersion, err)
 	}
+	if all[kind] == nil {
+		return nil, fmt.Errorf("%s has no %s", apiVersion, kind)
+	}
+	return all[kind]()
+}
+
+func (k *kubeSchemas) load(apiVersion string) (kinds, error) {
 	path := filepath.Join(k.dir, "apis", filepath.FromSlash(apiVersion)+".json")
 	group, version, hasGroup := strings.Cut(apiVersion, "/")
 	if !hasGroup {
@@ -75,33 +89,29 @@ func (k *kubeSchemas) schema(apiVersion, kind string) (*jsonschema.Schema, error
 		text, err = os.ReadFile(filepath.Join("testdata", "schemas", group+"_"+version+".json"))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("no schema of %s: %w", id, err)
-	}
-	var doc map[string]any
-	if err := json.Unmarshal(text, &doc); err != nil {
 		return nil, err
 	}
-	name := ""
-	for key, value := range at[map[string]any](doc, "components", "schemas") {
+	doc, err := jsonschema.UnmarshalJSON(bytes.NewReader(text))
+	if err != nil {
+		return nil, err
+	}
+	var compiling sync.Mutex
+	all, compiler, url := kinds{}, jsonschema.NewCompiler(), "mem:///"+apiVersion
+	for name, value := range at[map[string]any](doc.(map[string]any), "components", "schemas") {
 		definition := value.(map[string]any)
 		forbidOthers(definition)
 		for _, gvk := range list(definition, "x-kubernetes-group-version-kind") {
-			if gvk["group"] == group && gvk["version"] == version && gvk["kind"] == kind {
-				name = key
+			if gvk["group"] != group || gvk["version"] != version {
+				continue
+			}
+			all[at[string](gvk, "kind")] = func() (*jsonschema.Schema, error) {
+				compiling.Lock()
+				defer compiling.Unlock()
+				return compiler.Compile(url + "#/components/schemas/" + name)
 			}
 		}
 	}
-	if name == "" {
-		return nil, fmt.Errorf("%s has no %s", path, kind)
-	}
-	compiler := jsonschema.NewCompiler()
-	url := "mem:///" + id
-	if err := compiler.AddResource(url, normal(doc)); err != nil {
-		return nil, err
-	}
-	s, err := compiler.Compile(url + "#/components/schemas/" + name)
-	k.compiled[id] = s
-	return s, err
+	return all, compiler.AddResource(url, doc)
 }
 
 // forbidOthers makes unknown fields an error, as a server with strict validation does.
@@ -121,20 +131,8 @@ func forbidOthers(schema map[string]any) {
 	}
 }
 
-// normal is the value as the compiler wants it.
-func normal(doc any) any {
-	text, err := json.Marshal(doc)
-	if err != nil {
-		panic(err) // It was JSON.
-	}
-	value, err := jsonschema.UnmarshalJSON(bytes.NewReader(text))
-	if err != nil {
-		panic(err)
-	}
-	return value
-}
-
 func TestObjectsAreValid(t *testing.T) {
+	t.Parallel()
 	schemas := newKubeSchemas(t)
 	for _, set := range valueSets(t) {
 		for _, o := range objects(t, mustRender(t, set)) {
@@ -147,6 +145,7 @@ func TestObjectsAreValid(t *testing.T) {
 
 // The validation notices what it is there for.
 func TestInvalidObjectsAreNoticed(t *testing.T) {
+	t.Parallel()
 	schemas := newKubeSchemas(t)
 	for _, c := range []struct{ name, text string }{
 		{"unknown field", "{apiVersion: v1, kind: Service, metadata: {name: a}, spec: {port: 1}}"},

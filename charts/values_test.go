@@ -63,6 +63,7 @@ const (
 )
 
 func TestReadmeHasAllValues(t *testing.T) {
+	t.Parallel()
 	var table strings.Builder
 	table.WriteString("\n| value | default | meaning |\n|---|---|---|\n")
 	for _, v := range readValues(t) {
@@ -79,6 +80,7 @@ func TestReadmeHasAllValues(t *testing.T) {
 
 // Each value has a comment, and the schema knows exactly the values that there are.
 func TestSchemaKnowsAllValues(t *testing.T) {
+	t.Parallel()
 	var schema map[string]any
 	if err := json.Unmarshal(readFile(t, filepath.Join(chartDir, "values.schema.json")), &schema); err != nil {
 		t.Fatal(err)
