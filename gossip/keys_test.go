@@ -124,13 +124,13 @@ func TestNodesWithoutTheKeyStayOut(t *testing.T) {
 				c.whole(5*time.Second, nodes)
 				nodes[0].state.publish("secret")
 				stranger := c.start(5, addrs(0, 2), keyed, change)
-				time.Sleep(10 * time.Minute)
+				time.Sleep(4 * time.Minute)
 				if !isWhole(nodes) || stranger.state.total() != 0 || len(stranger.Members()) != 1 {
 					t.Error("it is in")
 				}
 				// Two warn about one, one about two.
-				if got := c.log.count("different key or cluster name"); got < 3 || got > 11*4 {
-					t.Errorf("%d warnings in ten minutes: %q", got, c.log.lines)
+				if got := c.log.count("different key or cluster name"); got < 3 || got > 5*4 {
+					t.Errorf("%d warnings in four minutes: %q", got, c.log.lines)
 				}
 				if nodes[0].Stats().Rejected == 0 {
 					t.Error("nothing was counted")

@@ -164,7 +164,7 @@ func TestSlowPeerDelaysNobody(t *testing.T) {
 				nodes[3].state.slow = nil
 				nodes[3].state.mu.Unlock()
 				c.net.Resume(addr(3))
-				time.Sleep(10 * time.Minute)
+				c.until(10*time.Minute, "the slow peer catches up", func() bool { return have(nodes, 60) })
 			})
 		})
 	}

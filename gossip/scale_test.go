@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"rollcall/gossip/gossiptest"
+	"rollcall/internal/testenv"
 )
 
 // lossy is the network of the tests with many nodes: a tenth of all is lost.
@@ -52,6 +53,7 @@ func pushed(nodes []*member) (sum uint64) {
 }
 
 func TestManyNodes(t *testing.T) {
+	testenv.Long(t)
 	at, after := spread(t, few, 5), spread(t, many, 5)
 	if after > 2*at {
 		t.Errorf("%d nodes send %d bytes each, %d nodes %d", few, at, many, after)

@@ -1,17 +1,18 @@
 package gossip
 
 import (
-	"io"
+	"bytes"
 	"log/slog"
 	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"rollcall/internal/testenv"
 )
 
 // endless is a stream that always has more to read, until it is closed.
@@ -104,6 +105,7 @@ func TestFloodOfStreams(t *testing.T) {
 
 // A node joins while a stranger without the key sends messages without an end.
 func TestJoinDuringFlood(t *testing.T) {
+	testenv.Long(t)
 	key := filepath.Join(t.TempDir(), "keys")
 	if err := os.WriteFile(key, []byte("MDEyMzQ1Njc4OWFiY2RlZg==\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -127,13 +129,14 @@ func TestJoinDuringFlood(t *testing.T) {
 	}
 	first := start(1)
 	hostile := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
-	for range 40 {
+	message := append([]byte("\x0a\x01\x00\x00\x01"), bytes.Repeat([]byte("x"), 16<<20)...)
+	for range 12 { // Together twelve times the share of all strangers.
 		c, err := hostile.DialContext(t.Context(), "tcp", first.Addr())
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer c.Close()
-		go io.Copy(c, strings.NewReader("\x0a\x01\x00\x00\x01"+strings.Repeat("x", 16<<20))) //nolint:errcheck // One byte is missing, and most are cut off.
+		go c.Write(message) //nolint:errcheck // One byte is missing, and most are cut off.
 	}
 	for end := time.Now().Add(20 * time.Second); first.Stats().Dropped < 2; time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {

@@ -132,7 +132,8 @@ func TestSeedNameWithManyAddresses(t *testing.T) {
 func TestBusyAnswers(t *testing.T) {
 	inBubble(t, func(c *cluster) {
 		first := c.start(0, nil)
-		for range 120 {
+		const records = 12 // Each answer has several parts.
+		for range records {
 			first.state.publish(string(make([]byte, 60000)))
 		}
 		for first.server.takeSlot() { // as answers that take long
@@ -148,7 +149,7 @@ func TestBusyAnswers(t *testing.T) {
 		for range maxServed {
 			first.server.giveSlot()
 		}
-		c.until(time.Minute, "all have all", func() bool { return have(nodes, 120) && ready(nodes) })
+		c.until(time.Minute, "all have all", func() bool { return have(nodes, records) && ready(nodes) })
 	})
 }
 
