@@ -16,6 +16,6 @@
 // renewal events, which is etcd to the letter, and Rollcall as it is by default, where a renewal is no event.
 //
 // To replay a random sequence that failed: go test ./registry/httpapi/difftest -run Random -difftest.seed N. More of
-// them: -difftest.sequences N. To see that the harness itself holds: -run Harness compares etcd with etcd, and with an etcd
+// them: -difftest.sequences N. To see that the harness itself holds: -run Harness compares etcd with an etcd
 // whose answers a proxy spoils.
 package difftest

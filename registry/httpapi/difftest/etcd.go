@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"rollcall/internal/testenv"
 )
 
 // startTimeout bounds one start of etcd; it is ready in about 100 ms on an idle machine.
@@ -24,10 +26,8 @@ const startAttempts = 5
 // StartEtcd runs a real etcd with an empty data directory until the test ends.
 func StartEtcd(tb testing.TB) *Target {
 	tb.Helper()
-	binary, err := exec.LookPath("etcd")
-	if err != nil {
-		tb.Fatalf("the real etcd is missing (Debian package etcd-server; make test installs it): %v", err)
-	}
+	binary := testenv.Program(tb, "etcd")
+	var err error
 	for range startAttempts {
 		target, startErr := tryEtcd(tb, binary)
 		if startErr == nil {

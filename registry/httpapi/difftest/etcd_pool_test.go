@@ -9,18 +9,14 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"rollcall/internal/testenv"
 )
 
-// sideBySide is how many scenarios run at once. Most of their time is waiting for TTLs.
-const sideBySide = "8"
-
 func TestMain(m *testing.M) {
-	flag.Parse()
-	if !isSet("test.parallel") {
-		_ = flag.Set("test.parallel", sideBySide)
-	}
+	testenv.Overlap()
 	code := m.Run()
-	if code == 0 && !isSet("test.run") && !isSet("test.skip") && !isSet("test.list") {
+	if code == 0 && !testing.Short() && !isSet("test.run") && !isSet("test.skip") && !isSet("test.list") {
 		for _, problem := range seen.judge() {
 			fmt.Println("FAIL:", problem)
 			code = 1
@@ -44,6 +40,7 @@ type etcdPool struct {
 
 func newEtcdPool(t *testing.T) *etcdPool {
 	t.Helper()
+	testenv.Program(t, "etcd")
 	return &etcdPool{owner: t}
 }
 

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"rollcall/internal/testenv"
 )
 
 // commandTimeout bounds one run of etcdctl.
@@ -64,10 +66,7 @@ func (c etcdctl) clean(out string) string {
 
 func compareEtcdctl(t *testing.T, script func(*testing.T, etcdctl)) {
 	t.Helper()
-	path, err := exec.LookPath("etcdctl")
-	if err != nil {
-		t.Fatalf("etcdctl is missing (Debian package etcd-client; make test installs it): %v", err)
-	}
+	path := testenv.Program(t, "etcdctl")
 	compareClients(t, func(t *testing.T, r *recorder) {
 		t.Helper()
 		script(t, etcdctl{path, r})

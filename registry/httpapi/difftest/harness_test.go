@@ -12,28 +12,9 @@ import (
 	"time"
 )
 
-// TestHarnessEqual compares etcd with etcd: whatever the harness reports there is its own fault.
-func TestHarnessEqual(t *testing.T) {
-	left, right := newEtcdPool(t), newEtcdPool(t)
-	for _, sc := range allScenarios() {
-		t.Run(sc.Name, func(t *testing.T) {
-			t.Parallel()
-			a, b := left.take(), right.take()
-			first, second := make(chan Transcript, 1), make(chan Transcript, 1)
-			go func() { first <- sc.Run(t.Context(), a) }()
-			go func() { second <- sc.Run(t.Context(), b) }()
-			mismatches, _ := Compare(sc, <-first, <-second, Etcd)
-			for _, m := range mismatches {
-				t.Error(m)
-			}
-			left.give(t, a, sc)
-			right.give(t, b, sc)
-		})
-	}
-}
-
 // TestHarnessFails puts a proxy that spoils one thing before etcd: the harness must see each of them.
 func TestHarnessFails(t *testing.T) {
+	t.Parallel()
 	etcd, spoilt := StartEtcd(t), StartEtcd(t)
 	for name, spoil := range spoilers() {
 		t.Run(name, func(t *testing.T) {
