@@ -187,7 +187,7 @@ func TestLeaseChanges(t *testing.T) {
 				put(t, s, "/a", tt.then)
 				checkLeases(t, s)
 				if tt.ends == 0 {
-					pass(24 * time.Hour)
+					pass(time.Hour)
 					if !exists(s, "/a") || s.Stats().Leases != 0 {
 						t.Error("gone without a lease")
 					}

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"rollcall/internal/testenv"
 )
 
 // checkCountsLocked recounts what the limits count.
@@ -112,6 +114,7 @@ func (l *limited) open(t *rapid.T, author uint64) {
 // The counters are right and the limits refuse what they should, and nothing else, whatever
 // is done at the node, at its peer, by time, and by a restart.
 func TestLimitsUnderRandomOperations(t *testing.T) {
+	testenv.Long(t) // With -short, rapid takes too few steps to reach each limit.
 	synctest.Test(t, func(t *testing.T) {
 		var reached [nLimits]bool
 		run := func(t *rapid.T) {

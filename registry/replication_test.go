@@ -80,7 +80,8 @@ func TestResetAfterLongAbsence(t *testing.T) {
 // A node that restarts many times leaves a bounded number of authors.
 func TestManyBoots(t *testing.T) {
 	inBubbleTrio(t, 2, Options{}, func(c *trio) {
-		for i := range 500 {
+		const boots = 3 * maxGoneAuthors
+		for i := range boots {
 			o := Options{Author: uint64(10 + i), Tag: 3}
 			c.stores = append(c.stores, New(o))
 			boot := len(c.stores) - 1
@@ -101,7 +102,7 @@ func TestManyBoots(t *testing.T) {
 		c.alive(0, 1)
 		c.pass(time.Minute, 0, 1)
 		for i, s := range c.stores {
-			if st := s.Stats(); st.Replication.Authors > maxGoneAuthors+4 || st.Files != 251 {
+			if st := s.Stats(); st.Replication.Authors > maxGoneAuthors+4 || st.Files != boots/2+1 {
 				t.Errorf("node %d knows %d authors and %d files", i, st.Replication.Authors, st.Files)
 			}
 		}

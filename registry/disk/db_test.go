@@ -18,6 +18,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"rollcall/internal/testenv"
 	"rollcall/registry"
 )
 
@@ -202,6 +203,7 @@ func used(b []byte) int { return len(strings.TrimRight(string(b), "\x00")) }
 
 // Whatever happens to the files, a journal is refused or holds all that was acknowledged.
 func TestDamage(t *testing.T) {
+	testenv.Long(t)
 	flip := func(at func(b []byte) int) func([]byte) []byte {
 		return func(b []byte) []byte {
 			b[at(b)] ^= 0xff

@@ -226,6 +226,7 @@ func TestSyncFails(t *testing.T) {
 
 // A disk that hangs is told, and not waited for when the journal is closed.
 func TestHangingDisk(t *testing.T) {
+	t.Parallel()
 	hang := make(chan struct{})
 	s := &sick{fault: func(op errorfs.Op) error {
 		if isSync(op) || op.Kind == errorfs.OpFileWrite {
@@ -264,6 +265,7 @@ func TestHangingDisk(t *testing.T) {
 
 // A slow disk is in use for longer than it may be, and in order afterwards.
 func TestSlowDisk(t *testing.T) {
+	t.Parallel()
 	var took time.Duration
 	s := &sick{fault: func(op errorfs.Op) error {
 		if isSync(op) {
@@ -295,6 +297,7 @@ func TestSlowDisk(t *testing.T) {
 
 // A commit that comes when the journal is being closed fails, and no more than that.
 func TestCommitWhileClosing(t *testing.T) {
+	t.Parallel()
 	slow := make(chan struct{})
 	db, s, _ := openSick(t, func(op errorfs.Op) error {
 		if isSync(op) {

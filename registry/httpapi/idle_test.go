@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/testenv"
 	"rollcall/registry"
 )
 
@@ -29,6 +30,7 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
+	testenv.Overlap()
 	os.Exit(m.Run())
 }
 
@@ -62,6 +64,7 @@ const idleTakes = 32 << 10
 
 // 10,000 connections can sit idle while requests are answered as usual.
 func TestIdleConnections(t *testing.T) {
+	testenv.Long(t)
 	const idle = 10_000
 	limits := NewClientLimits(ClientLimitOptions{Connections: 65_536})
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/testenv"
 	"rollcall/registry"
 )
 
@@ -50,6 +51,7 @@ func tryAll(t *testing.T, h http.Handler, refusals int, request func(i int) (met
 // A store that is filled up to a limit, and as much again, stays within what the documents
 // say that it takes.
 func TestMemoryAtTheLimits(t *testing.T) {
+	testenv.Long(t)
 	const count, bytes = 20_000, 32 << 20
 	name := strings.Repeat("n", 100)
 	for _, tt := range []struct {

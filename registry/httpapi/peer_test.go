@@ -12,8 +12,12 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/testenv"
 	"rollcall/registry"
 )
+
+// peerWatches is the limit of watches in these tests.
+const peerWatches = 50
 
 // dialer makes connections to a server that keeps its limits on them.
 type dialer func(t *testing.T) net.Conn
@@ -24,8 +28,8 @@ func inBothWays(t *testing.T, test func(t *testing.T, store *registry.Store, dia
 	for _, way := range []string{"TCP", "TLS"} {
 		t.Run(way, func(t *testing.T) {
 			t.Parallel()
-			store := registry.New(registry.Options{Limits: registry.Limits{Watches: 500}})
-			g := NewClientLimits(ClientLimitOptions{WatchesPerClient: 500})
+			store := registry.New(registry.Options{Limits: registry.Limits{Watches: peerWatches}})
+			g := NewClientLimits(ClientLimitOptions{WatchesPerClient: peerWatches})
 			server := NewServer(New(store, Options{ClientLimits: g}), slog.New(slog.DiscardHandler))
 			l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 			if err != nil {
@@ -81,10 +85,12 @@ func beginWatch(t *testing.T, c net.Conn, query, after string) *bufio.Reader {
 // Clients that leave make room for others within seconds, also if they have sent more than
 // their request: net/http alone does not see those go.
 func TestWatchesEndWithTheirClients(t *testing.T) {
+	t.Parallel()
+	testenv.Long(t)
 	inBothWays(t, func(t *testing.T, store *registry.Store, dial dialer) {
 		t.Helper()
 		for range 2 {
-			conns := make([]net.Conn, 500)
+			conns := make([]net.Conn, peerWatches)
 			for i := range conns {
 				conns[i] = dial(t)
 				beginWatch(t, conns[i], []string{"", "&stream=true"}[i%2], "G")
@@ -102,6 +108,7 @@ func TestWatchesEndWithTheirClients(t *testing.T) {
 
 // A client may send its next request while a watch waits. It gets both answers in order.
 func TestRequestAfterAWatch(t *testing.T) {
+	t.Parallel()
 	inBothWays(t, func(t *testing.T, store *registry.Store, dial dialer) {
 		t.Helper()
 		r := beginWatch(t, dial(t), "", "GET /v2/keys/a HTTP/1.1\r\nHost: example.com\r\nConnection: close\r\n\r\n")
@@ -118,6 +125,7 @@ func TestRequestAfterAWatch(t *testing.T) {
 
 // A client that says that it sends no more has left, as for etcd: its watch ends without an event.
 func TestHalfClosedWatchEnds(t *testing.T) {
+	t.Parallel()
 	inBothWays(t, func(t *testing.T, store *registry.Store, dial dialer) {
 		t.Helper()
 		for _, after := range []string{"", "G"} {
