@@ -91,7 +91,13 @@ func TestAnchor(t *testing.T) {
 // Every link to a file or a heading of the repository leads somewhere.
 func TestLinks(t *testing.T) {
 	t.Parallel()
-	links := 0
+	links, known := 0, map[string]map[string]bool{}
+	anchorsOf := func(path string) map[string]bool {
+		if known[path] == nil {
+			known[path] = anchors(read(t, path))
+		}
+		return known[path]
+	}
 	for _, path := range documents(t) {
 		text := read(t, path)
 		for _, l := range link.FindAllStringSubmatch(fence.ReplaceAllString(text, ""), -1) {
@@ -106,7 +112,7 @@ func TestLinks(t *testing.T) {
 			}
 			if _, err := os.Stat(to); err != nil {
 				t.Errorf("%s: %s leads nowhere", path, l[1])
-			} else if at != "" && !anchors(read(t, to))[at] {
+			} else if at != "" && !anchorsOf(to)[at] {
 				t.Errorf("%s: %s has no heading of that name", path, l[1])
 			}
 		}

@@ -19,6 +19,7 @@ import (
 
 	"rollcall/gossip"
 	"rollcall/internal/access"
+	"rollcall/internal/testenv"
 	"rollcall/internal/tlsfiles"
 	"rollcall/internal/traffic"
 	"rollcall/lbsync"
@@ -310,7 +311,7 @@ func TestLint(t *testing.T) {
 	}
 	w := httptest.NewRecorder()
 	Handler(r).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", http.NoBody))
-	promtool := exec.CommandContext(t.Context(), "promtool", "check", "metrics")
+	promtool := exec.CommandContext(t.Context(), testenv.Program(t, "promtool"), "check", "metrics")
 	promtool.Stdin = bytes.NewReader(w.Body.Bytes())
 	if out, err := promtool.CombinedOutput(); err != nil {
 		t.Errorf("promtool check metrics: %v\n%s", err, out)

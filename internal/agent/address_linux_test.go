@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/testenv"
 	"rollcall/lbsync/lbtest"
 )
 
@@ -26,6 +27,7 @@ const (
 // isolate moves the test's thread into a new network namespace with privacy extensions, which needs root.
 func isolate(t *testing.T, commands ...string) {
 	t.Helper()
+	testenv.Root(t)
 	runtime.LockOSThread() // The thread ends with the test, and the namespace with it.
 	if err := syscall.Unshare(syscall.CLONE_NEWNET); err != nil {
 		t.Fatal(err)

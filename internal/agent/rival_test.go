@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"rollcall/internal/testenv"
 	"rollcall/lbsync/fleet"
 	"rollcall/registry/client"
 )
@@ -12,6 +13,7 @@ import (
 // Of two machines with one key, one keeps it, and both name the other. The second one takes over when the first has gone.
 func TestTwoMachinesOneKey(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	for _, together := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeSite(t)

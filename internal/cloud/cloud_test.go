@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"rollcall/internal/cloud/cloudtest"
+	"rollcall/internal/testenv"
 )
 
 // wantNotice asks a machine for its notice.
@@ -191,6 +192,7 @@ func TestLoadAWS(t *testing.T) {
 
 // With EC2's hop limit of 1, the answer with the token never reaches a container.
 func TestHopLimit(t *testing.T) {
+	testenv.Long(t)
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
 	defer server.Close()
 	t.Setenv("AWS_EC2_METADATA_SERVICE_ENDPOINT", server.URL)

@@ -10,6 +10,7 @@ import (
 
 	"rollcall/internal/agent"
 	"rollcall/internal/faults"
+	"rollcall/internal/testenv"
 )
 
 func TestServiceOfContainer(t *testing.T) {
@@ -203,6 +204,7 @@ func TestHealthAfterAgentRestart(t *testing.T) {
 // Podman shows the health in no listing, and sends no event when a container begins to stop.
 func TestPodman(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	for _, p := range []product{podman4, podman5} {
 		t.Run(p.podman, func(t *testing.T) {
 			t.Parallel()

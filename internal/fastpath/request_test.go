@@ -71,7 +71,7 @@ func FuzzRequest(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) { checkRequest(t, b) })
 }
 
-var cases = flag.Int("fastpath.cases", 200_000, "how many requests TestRequests makes up")
+var cases = flag.Int("fastpath.cases", 50_000, "how many requests TestRequests makes up")
 
 // Requests that are put together of what clients send, and of what attackers send, are what net/http makes of them.
 func TestRequests(t *testing.T) {

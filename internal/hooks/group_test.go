@@ -19,6 +19,7 @@ import (
 	"rollcall/internal/machines"
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
+	"rollcall/internal/testenv"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/lbtest"
@@ -270,6 +271,7 @@ func TestGroupReturnEndsDrain(t *testing.T) {
 // The examples of the document work. A machine that leaves a list is waited for, and goes on in other services.
 func TestGroupOfCommand(t *testing.T) {
 	t.Parallel()
+	testenv.Program(t, "git")
 	document, err := os.ReadFile("../../docs/autoscaling.md")
 	examples := regexp.MustCompile(`--command '(.*)'`).FindAllSubmatch(document, -1)
 	if err != nil || len(examples) != 2 {

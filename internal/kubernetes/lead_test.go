@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"rollcall/internal/faults"
+	"rollcall/internal/testenv"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
 )
@@ -13,6 +14,7 @@ import (
 // A writer that has lost the API hands over to a process that has it, and keeps its fault.
 func TestWriterWithoutAPIHandsOver(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	for _, failure := range []string{refuses, hangs} {
 		t.Run(failure, func(t *testing.T) {
 			t.Parallel()
@@ -33,6 +35,7 @@ func TestWriterWithoutAPIHandsOver(t *testing.T) {
 // If all have lost the API, one still renews the entries. It does not write what it saw before it lost the API.
 func TestAllWithoutAPI(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	c, first, second := newRegistry(t), newCluster(t, sliceOf("web=80", "a=127.0.0.2")), newCluster(t, sliceOf("web=80", "stale=127.0.0.3"))
 	stopFirst := runSync(t, c, first.addr)
 	awaitHosts(t, c, "a.shop=127.0.0.2:80")

@@ -27,7 +27,8 @@ func wantAccounted(t *testing.T, q *Queue, text string, n int) {
 	t.Helper()
 	var next, dropped, gap uint64
 	for line := range strings.Lines(text) {
-		if _, err := fmt.Sscanf(line, "dropped %d", &gap); err == nil {
+		if count, isNotice := strings.CutPrefix(line, "dropped "); isNotice {
+			gap, _ = strconv.ParseUint(strings.TrimSpace(count), 10, 64) // If it is no number, the next line is out of place.
 			next, dropped = next+gap, dropped+gap
 			continue
 		}

@@ -12,6 +12,7 @@ import (
 	"rollcall/internal/machines"
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
+	"rollcall/internal/testenv"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/lbtest"
@@ -68,6 +69,7 @@ func (s site) drain(timeout time.Duration) (users string, err error) {
 // All entries of a machine are removed once no balancer uses them, and no others. Heartbeats that still come do not bring it back.
 func TestDrain(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	s := newSite(t)
 	own := []string{"/frontends/" + id, "/frontends/web", "/api/v2/" + id}
 	others := []string{"/frontends/fe2", "/frontends/i-0abcd", "/other/" + id}
@@ -346,6 +348,7 @@ func TestHostWithoutEvidence(t *testing.T) {
 // machine is called gone before.
 func TestDrainOfAMachineInUse(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	const value = "10.0.0.1:80"
 	for still, letsGo := range map[reports.UnwantedTraffic]bool{reports.FromFailOpen: false, reports.FromStickyClients: true} {
 		s := newSite(t)

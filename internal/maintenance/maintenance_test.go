@@ -18,6 +18,7 @@ import (
 	"rollcall/internal/maintenance"
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
+	"rollcall/internal/testenv"
 	"rollcall/lbsync/applied"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/drain"
@@ -292,6 +293,7 @@ var silent = reports.Member{ID: "0a1b2c3e", Name: "lb2", Prefixes: []string{"/we
 // Neither node ever sees the other's writes. Both deploys finish, and the balancer always has a host.
 func TestDeploysAtDifferentNodes(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	nodes := map[string]*client.Client{fe1: newNode(t), fe2: newNode(t)}
 	startBalancer(t, func(r *reports.Report) {
 		if !slices.ContainsFunc(r.Hosts, reports.Host.Serves) {

@@ -6,12 +6,15 @@ import (
 	"testing"
 
 	"rollcall/internal/node/nodetest"
+	"rollcall/internal/testenv"
 	"rollcall/lbsync/reports"
 )
 
 // When a load balancer stops to report, all nodes can tell which one and since when. One that has gone for good is not missed, nor is a member, which
 // stays by itself. An entry that is no report is nothing. The absence ends with the next report.
 func TestAbsentBalancerIsRemembered(t *testing.T) {
+	t.Parallel()
+	testenv.Long(t)
 	nodes := nodetest.RunCluster(t, "a", "b")
 	report := reports.Report{Version: 1, Name: "lb1", Config: "/etc/haproxy/pools.cfg", Prefix: "/web"}
 	nodetest.SetOK(t, nodes[0].URL()+"/v2/keys/_lbsync/web/other", "value=x&ttl=4")

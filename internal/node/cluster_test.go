@@ -20,6 +20,7 @@ import (
 	"rollcall/gossip"
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
+	"rollcall/internal/testenv"
 )
 
 // metric returns a series of a node, as it is written.
@@ -62,6 +63,7 @@ func TestNodesReplicate(t *testing.T) {
 // A heartbeat counts wherever it lands.
 func TestHeartbeatsAtAnotherNode(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	nodes := nodetest.RunCluster(t, "dot", "dash")
 	const key, form = "/v2/keys/frontends/fe1", "value=10.0.1.1&ttl=2"
 	nodetest.Answer(t, "PUT", nodes[0].URL()+key, form)

@@ -14,6 +14,7 @@ import (
 
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
+	"rollcall/internal/testenv"
 )
 
 // What a node held comes back, with its indexes, and leases have their whole TTL again.
@@ -159,6 +160,7 @@ func damage(t *testing.T, dir string) {
 // acknowledged. Told to, it takes all from the others, and serves only then.
 func TestResync(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	first, stopFirst := nodetest.Run(t, nodetest.Joining("dot"))
 	cfg := nodetest.Joining("dash", first)
 	cfg.DataDir = t.TempDir()
@@ -192,6 +194,7 @@ func TestResync(t *testing.T) {
 // A resync whose peers cannot be reached waits for them for ever, also in the next run.
 func TestResyncNeedsAPeer(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	first, stopFirst := nodetest.Run(t, nodetest.Joining("dot"))
 	nodetest.WaitReady(t, first)
 	seed := first.GossipAddr()

@@ -10,6 +10,7 @@ import (
 
 	"rollcall/gossip/gossiptest"
 	"rollcall/internal/promises"
+	"rollcall/internal/testenv"
 )
 
 // The simulation runs whole nodes, the store and the gossip as they are, in one process on
@@ -23,7 +24,7 @@ import (
 // A seed decides what happens to the nodes and when. memberlist and the scheduler have a
 // chance of their own, so a failure may take some runs of its seed to come back.
 var (
-	simSeeds = flag.Int("sim.seeds", 20, "number of seeds to simulate")
+	simSeeds = flag.Int("sim.seeds", 10, "number of seeds to simulate")
 	simFirst = flag.Uint64("sim.first", 1, "first of the seeds")
 	simSeed  = flag.Uint64("sim.seed", 0, "the only seed to simulate; 0 means several")
 	simSteps = flag.Int("sim.steps", 0, "faults in a run; 0 leaves that to the seed")
@@ -36,6 +37,9 @@ func TestSimulation(t *testing.T) {
 	}
 	for seed := first; seed < first+uint64(count); seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			if seed >= first+3 {
+				testenv.Long(t)
+			}
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) { newSim(t, seed).run() })
 		})

@@ -14,6 +14,7 @@ import (
 
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
+	"rollcall/internal/testenv"
 	"rollcall/registry/client"
 )
 
@@ -55,6 +56,7 @@ func TestEndedNodeRefusesItsClient(t *testing.T) {
 // A request that never ends is cut off at the end of the time for stopping.
 func TestStopIsBounded(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	n, stop := nodetest.Run(t, node.Config{Name: "dot"})
 	conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", strings.TrimPrefix(n.URL(), "http://"))
 	if err != nil {

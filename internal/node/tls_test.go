@@ -18,6 +18,7 @@ import (
 
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
+	"rollcall/internal/testenv"
 	"rollcall/internal/tlsfiles/tlstest"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/httpapi"
@@ -183,6 +184,7 @@ func awaitRequests(t *testing.T, clients []*loadClient) {
 // Certificates change under load, and no request fails: neither on connections that stay nor on new ones.
 func TestTLSChangesUnderLoad(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	ca, d := tlstest.NewCA(t, "a"), tlstest.NewDir(t)
 	hup := make(chan os.Signal, 1)
 	cfg := nodetest.TLS(t, d, ca.Issue(t, tlstest.Cert{}))

@@ -6,10 +6,14 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"rollcall/internal/testenv"
 )
 
 // The address of the default route wins over that of docker0. A network namespace shows it, which needs root.
 func TestIP(t *testing.T) {
+	testenv.Root(t)
+	ip := testenv.Program(t, "ip")
 	const docker = "link add docker0 type bridge;link set docker0 up;addr add 172.17.0.1/16 dev docker0;"
 	const public = "link add eth0 type bridge;link set eth0 up;"
 	for name, tt := range map[string]struct{ commands, want string }{
@@ -25,7 +29,7 @@ func TestIP(t *testing.T) {
 				t.Fatal(err)
 			}
 			for command := range strings.SplitSeq(strings.Trim(tt.commands, ";"), ";") {
-				if out, err := exec.CommandContext(t.Context(), "ip", strings.Fields(command)...).CombinedOutput(); err != nil {
+				if out, err := exec.CommandContext(t.Context(), ip, strings.Fields(command)...).CombinedOutput(); err != nil {
 					t.Fatalf("ip %s: %v: %s", command, err, out)
 				}
 			}

@@ -24,13 +24,14 @@ import (
 
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
+	"rollcall/internal/testenv"
 	"rollcall/internal/traffic"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
 )
 
-// These tests look at the page of a real node with Chromium, as a person does.
+// These tests look at the page of a real node with Chromium, as a person does. Those with tight deadlines do not run in parallel.
 
 // remoteName is a name of this machine that the browser takes for one of another.
 const remoteName = "registry.test"
@@ -65,6 +66,7 @@ type tab struct {
 // open opens a page. It is a fault if the browser has anything to complain about until the end of the test.
 func open(t *testing.T, url string) *tab {
 	t.Helper()
+	testenv.Long(t)
 	browser, err := chromium()
 	if err != nil {
 		t.Fatalf("%v (Debian's package chromium has the browser)", err)
@@ -136,7 +138,6 @@ func (b *tab) sees(within time.Duration, parts ...string) {
 
 // What happens to a host shows within a second. Meanwhile the focus and the place stay.
 func TestLive(t *testing.T) {
-	t.Parallel()
 	n, _ := nodetest.Run(t, node.Config{Name: "n1"})
 	c := nodetest.NewClient(t, n.URL())
 	register := func(name string, ttl time.Duration) {
@@ -171,7 +172,6 @@ func TestLive(t *testing.T) {
 // A person drains a host with a reason, and ends that, by keyboard. The browser does not trust the origin of the page, as with a node on
 // another machine and without TLS: then only the header Origin tells the node that the form is its own.
 func TestDrainByKeyboard(t *testing.T) {
-	t.Parallel()
 	n, _ := nodetest.Run(t, node.Config{Name: "n1", Advertise: []string{"http://" + remoteName}})
 	c := nodetest.NewClient(t, n.URL())
 	nodetest.Set(t, c, "/frontends/fe1", `{"addr":"10.0.1.1:8080","instance_id":"i-1"}`)
@@ -200,7 +200,6 @@ func TestDrainByKeyboard(t *testing.T) {
 
 // Whatever strangers write is text: in keys, values and names, in the page and in its events.
 func TestHostile(t *testing.T) {
-	t.Parallel()
 	n, _ := nodetest.Run(t, node.Config{Name: "n1"})
 	c := nodetest.NewClient(t, n.URL())
 	const script = `<img src=x onerror=alert(1)>`
@@ -316,6 +315,7 @@ var screenshot = flag.String("page.screenshot", os.DevNull, "the file that gets 
 
 // TestScreenshot takes the picture for the README.
 func TestScreenshot(t *testing.T) {
+	testenv.Long(t)
 	nodes := nodetest.RunCluster(t, "node1", "node2", "node3")
 	showFleet(t, nodetest.NewClient(t, nodes[0].URL()))
 	b := open(t, nodes[0].URL())

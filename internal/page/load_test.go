@@ -16,6 +16,7 @@ import (
 
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
+	"rollcall/internal/testenv"
 	"rollcall/registry/client"
 )
 
@@ -68,6 +69,7 @@ func loadedNode(t *testing.T) (*node.Node, *client.Client) {
 
 // A browser that shows many hosts under constant change answers its user within 100 ms, and its memory does not grow.
 func TestBrowserUnderLoad(t *testing.T) {
+	testenv.Long(t)
 	n, _ := loadedNode(t)
 	b := open(t, n.URL())
 	b.sees(20*time.Second, "live", "fe00")
@@ -99,6 +101,7 @@ func TestBrowserUnderLoad(t *testing.T) {
 
 // Viewers do not slow heartbeats down.
 func TestHeartbeatsBesideViewers(t *testing.T) {
+	testenv.Long(t)
 	n, c := loadedNode(t)
 	// round returns how long a heartbeat takes, the median of many.
 	round := func() time.Duration {

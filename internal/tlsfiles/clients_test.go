@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/testenv"
 	"rollcall/internal/tlsfiles/tlstest"
 )
 
@@ -41,6 +42,7 @@ func TestClientVerdictEnds(t *testing.T) {
 // A connection that outlives a renewed certificate gets one more answer, and then needs the new one. Other certificates get none.
 func TestConnectionOutlivesCertificate(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	ca, d := tlstest.NewCA(t, "a"), tlstest.NewDir(t)
 	cfg := testConfig(t, d, ca.Issue(t, tlstest.Cert{}))
 	cfg.ClientCA = d.Write(t, "clients.pem", ca.PEM)

@@ -5,9 +5,12 @@ import (
 	"path/filepath"
 	"strconv"
 	"testing"
+
+	"rollcall/internal/testenv"
 )
 
 func TestWriteScript(t *testing.T) {
+	testenv.Long(t)
 	dir := t.TempDir()
 	KeepForking(t)
 	for i := range 1000 {

@@ -1,0 +1,12 @@
+package hooks_test
+
+import (
+	"testing"
+
+	"rollcall/internal/testenv"
+)
+
+func TestMain(m *testing.M) {
+	testenv.Overlap()
+	m.Run()
+}
