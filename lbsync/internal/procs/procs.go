@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 )
 
 // A Process is one running process.
@@ -27,23 +28,30 @@ func List() []Process { return Named(nil) }
 
 // Named returns the visible processes whose names match; nil matches all. It reads little of the others.
 func Named(match func(name string) bool) []Process {
-	dirs, err := filepath.Glob("/proc/[0-9]*")
-	if err != nil {
-		return nil
-	}
+	entries, _ := os.ReadDir("/proc") // Without it, no process is visible.
 	var all []Process
-	for _, dir := range dirs {
-		if match != nil {
-			name, err := os.ReadFile(filepath.Join(dir, "comm"))
-			if err != nil || !match(strings.TrimSuffix(string(name), "\n")) {
-				continue
-			}
+	for _, e := range entries {
+		dir := "/proc/" + e.Name()
+		if first := e.Name()[0]; first < '0' || first > '9' || match != nil && !match(nameOf(dir)) {
+			continue
 		}
 		if p, ok := read(dir); ok {
 			all = append(all, p)
 		}
 	}
 	return all
+}
+
+// nameOf returns the name of a process; empty if it has ended. It takes a third of the system calls of [os.ReadFile].
+func nameOf(dir string) string {
+	fd, err := syscall.Open(dir+"/comm", syscall.O_RDONLY|syscall.O_CLOEXEC, 0)
+	if err != nil {
+		return ""
+	}
+	defer func() { _ = syscall.Close(fd) }() // It was only read.
+	var name [64]byte
+	n, _ := syscall.Read(fd, name[:])
+	return strings.TrimSuffix(string(name[:max(n, 0)]), "\n")
 }
 
 func read(dir string) (Process, bool) {
