@@ -194,10 +194,10 @@ func (v *View) IsAwaited() bool { return slices.ContainsFunc(v.Hosts, Host.IsFin
 
 // UpdateRefs sets the entries of each service's addresses: those of the applied pool, and earlier ones of hosts that the balancer still has.
 func (v *View) UpdateRefs(snapshots []follow.Snapshot) {
-	served, before := byService(v.Hosts), v.Refs
+	served, before := byService(v.Hosts, len(snapshots), func(i int) string { return snapshots[i].Pool.Name }), v.Refs
 	v.Refs = make([]follow.Refs, len(snapshots))
 	for i, snap := range snapshots {
-		v.Refs[i] = currentRefs(snap.Refs, before[i], served[snap.Pool.Name])
+		v.Refs[i] = currentRefs(snap.Refs, before[i], served[i])
 	}
 }
 
@@ -216,30 +216,38 @@ func currentRefs(latest, before follow.Refs, served []Host) follow.Refs {
 	return latest.With(earlier)
 }
 
-// byService groups hosts. Those of a service mostly follow each other.
-func byService(all []Host) map[string][]Host {
-	groups := map[string][]Host{}
-	for len(all) > 0 {
-		name, n := all[0].Service, 1
-		for n < len(all) && all[n].Service == name {
-			n++
+// byService groups the hosts of n services. Most hosts come in the order of the services; only the others need a map.
+func byService(all []Host, n int, name func(int) string) [][]Host {
+	groups := make([][]Host, n)
+	for i := range groups {
+		service, end := name(i), 0
+		for end < len(all) && all[end].Service == service {
+			end++
 		}
-		if groups[name] == nil {
-			groups[name] = all[:n:n]
-		} else {
-			groups[name] = append(groups[name], all[:n]...)
-		}
-		all = all[n:]
+		groups[i], all = all[:end:end], all[end:]
+	}
+	others := map[string][]Host{}
+	for _, h := range all {
+		others[h.Service] = append(others[h.Service], h)
+	}
+	for i := range groups {
+		groups[i] = append(groups[i], others[name(i)]...)
 	}
 	return groups
 }
 
 // Report returns a report for each service that says what hosts it has.
-func (v *View) Report(services []string) []reports.Report {
-	hosts, out := byService(v.Hosts), make([]reports.Report, len(services))
-	for i, name := range services {
-		out[i].Hosts = reportHosts(hosts[name], v.Refs[i])
-		reportHealth(&out[i], hosts[name])
+func (v *View) Report(services []string) []reports.Report { return v.ReportInto(nil, services) }
+
+// ReportInto is [View.Report] that overwrites an earlier result, and its lists of hosts, to save allocations.
+func (v *View) ReportInto(out []reports.Report, services []string) []reports.Report {
+	if len(out) != len(services) {
+		out = make([]reports.Report, len(services))
+	}
+	groups := byService(v.Hosts, len(services), func(i int) string { return services[i] })
+	for i, hosts := range groups {
+		out[i] = reports.Report{Hosts: reportHosts(out[i].Hosts, hosts, v.Refs[i])}
+		reportHealth(&out[i], hosts)
 		if i < len(v.Confirmed) {
 			out[i].Confirmed = v.Confirmed[i]
 		}
@@ -270,8 +278,11 @@ func reportHealth(r *reports.Report, all []Host) {
 	}
 }
 
-func reportHosts(all []Host, refs follow.Refs) []reports.Host {
-	out, entries := make([]reports.Host, 0, len(refs)), follow.RefReader{Refs: refs}
+func reportHosts(buffer []reports.Host, all []Host, refs follow.Refs) []reports.Host {
+	out, entries := buffer[:0], follow.RefReader{Refs: refs}
+	if out == nil { // [] in JSON, not null
+		out = make([]reports.Host, 0, len(refs))
+	}
 	for _, one := range all {
 		ref, _ := entries.Find(one.Addr) // Without one, the report has no key.
 		h := reports.Host{Key: ref.Key, Addr: one.Addr, State: string(one.State), Sessions: one.Sessions, Hash: ref.Hash}
