@@ -35,7 +35,7 @@ func (s *Syncer) newReporting(cfg *config.Config, o Options) reporting {
 		return all
 	}
 	sources := map[string]follow.Source{"": s.follower.Source}
-	for _, svc := range s.follower.Services {
+	for _, svc := range s.follower.All() {
 		if site, _, source := svc.RemoteSite(); site != "" {
 			sources[site] = source
 		}
@@ -136,12 +136,11 @@ func (s *Syncer) reportsFor(site string) func() []reports.Report {
 		all = all[:0]
 		for n, t := range s.targets {
 			byTarget[n] = t.reportsInto(byTarget[n], s.name)
-			for i, r := range byTarget[n] {
-				switch remote, prefix, _ := t.wanted.services[i].RemoteSite(); site {
-				case "":
+			for _, r := range byTarget[n] {
+				if site == "" {
 					r.Confirmed = idsOf(r.Confirmed, false)
 					all = append(all, r)
-				case remote:
+				} else if prefix, isThere := s.prefixAt(site, r.Service); isThere {
 					all = append(all, forSecondSite(r, prefix))
 				}
 			}
@@ -154,15 +153,15 @@ func (t *target) reports(name string) []reports.Report { return t.reportsInto(ni
 
 // reportsInto overwrites an earlier result.
 func (t *target) reportsInto(out []reports.Report, name string) []reports.Report {
-	view, status := t.published.snapshotView()
+	view, status, services := t.published.snapshotServices()
 	if view.Stale {
 		view.Hosts = nil
 	}
 	if view.Hosts == nil && view.IncompleteReason == "" {
 		return nil
 	}
-	out = view.ReportInto(out, t.conf.Services)
-	for i, svc := range t.wanted.services {
+	out = view.ReportInto(out, status.Services)
+	for i, svc := range services {
 		r := &out[i]
 		r.Version, r.Complete, r.IncompleteReason = 1, view.IncompleteReason == "", view.IncompleteReason
 		if !r.Complete {

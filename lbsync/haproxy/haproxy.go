@@ -38,6 +38,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"text/template"
 	"time"
 
@@ -87,6 +88,7 @@ func DefaultRunAs() string {
 
 // Driver is HAProxy as an lbsync.Driver.
 type Driver struct {
+	naming   sync.Mutex // guards changes of conf.Services, see serviceNames
 	conf     Settings
 	options  Options
 	template *template.Template
@@ -152,6 +154,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		SetStandings:  d.health.setStandings,
 		LimitSync:     d.limitSync,
 		FindClashes:   d.findClashes,
+		SetServices:   d.setServices,
 		ForReload:     d.forReload,
 		Listeners:     d.listeners,
 		IncludeHint:   "make HAProxy load both (haproxy -f haproxy.cfg -f pools.cfg)",
