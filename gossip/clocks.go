@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"rollcall/internal/sleep"
 )
 
 // clockTolerance is how far the clocks of two nodes may be apart. Within it a node with a wrong clock
@@ -70,7 +72,7 @@ func (n *Node) Clock() error {
 
 // followClock logs when this machine's clock begins or ceases to seem wrong, until the context ends.
 func (n *Node) followClock(ctx context.Context) {
-	for wrong := false; sleep(ctx, nil, clockInterval); {
+	for wrong := false; sleep.For(ctx, clockInterval); {
 		err := n.Clock()
 		switch {
 		case err != nil && !wrong:

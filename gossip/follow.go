@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"rollcall/internal/sleep"
 )
 
 // gatherTime is how long callbacks are collected before they are handled. When many nodes start
@@ -20,7 +22,7 @@ func (n *Node) followMembers(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-n.incoming.signal:
-			if !sleep(ctx, nil, gatherTime) {
+			if !sleep.For(ctx, gatherTime) {
 				return
 			}
 			n.applyMemberEvents(n.incoming.take(), time.Now())

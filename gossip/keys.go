@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"rollcall/internal/reread"
+	"rollcall/internal/sleep"
 	"rollcall/internal/text"
 )
 
@@ -87,7 +88,7 @@ func parseKeys(content string) ([][]byte, error) {
 
 // run reads the file at intervals until the context ends.
 func (k *keys) run(ctx context.Context, every time.Duration) {
-	for sleep(ctx, nil, every) {
+	for sleep.For(ctx, every) {
 		k.Reread(false)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"net"
 	"net/netip"
 	"time"
+
+	"rollcall/internal/sleep"
 )
 
 // ErrNameTaken is returned by [Node.Run] when a node with this node's name was there
@@ -68,7 +70,7 @@ func (n *Node) checkName(ctx context.Context, r conflictingNode) {
 			break
 		}
 		fill(n.joiner.now)
-		if !sleep(ctx, nil, nameCheckInterval) {
+		if !sleep.For(ctx, nameCheckInterval) {
 			return
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"rollcall/internal/sleep"
 )
 
 // chunkSize is about the size of one delta. Above it memberlist's reliable send gets no
@@ -192,7 +194,7 @@ func (n *Node) drain(ctx context.Context, p *peer) bool {
 		switch {
 		case err != nil:
 			failed = true
-			if !sleep(ctx, p.gone, jitter(pause)) {
+			if !sleep.Unless(ctx, p.gone, jitter(pause)) {
 				return false
 			}
 			pause = min(2*pause, lastPause)
@@ -203,7 +205,7 @@ func (n *Node) drain(ctx context.Context, p *peer) bool {
 			return true
 		default:
 			pause = firstPause
-			if !sleep(ctx, p.gone, pushGap(len(n.peers.list()))) {
+			if !sleep.Unless(ctx, p.gone, pushGap(len(n.peers.list()))) {
 				return false
 			}
 		}
@@ -268,20 +270,6 @@ func (n *Node) send(p *peer, kind frameKind, body []byte) error {
 	}
 	n.counters.sent.count(kind, len(b))
 	return nil
-}
-
-// sleep waits. It reports false if stop is closed or the context ends first.
-func sleep(ctx context.Context, stop <-chan struct{}, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-stop:
-		return false
-	case <-t.C:
-		return true
-	}
 }
 
 // jitter returns a random duration from half of d to d.

@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"slices"
 	"time"
+
+	"rollcall/internal/sleep"
 )
 
 // relayInterval is how long a push may wait before a third node is asked to relay it, and how often
@@ -15,7 +17,7 @@ const relayInterval = 250 * time.Millisecond
 // relayStalled asks a random peer that is reachable to exchange digests with those that are not, until
 // the context ends. That peer has this node's changes, so the others request them from it.
 func (n *Node) relayStalled(ctx context.Context) {
-	for sleep(ctx, nil, relayInterval) {
+	for sleep.For(ctx, relayInterval) {
 		stalled, relays := splitStalled(n.peers.list(), time.Now())
 		if via := pick(relays); via != nil && stalled != nil {
 			n.tasks.run(func(context.Context) { _ = n.send(via, frameRelay, stalled) }) // the next round retries

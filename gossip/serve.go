@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"golang.org/x/time/rate"
+
+	"rollcall/internal/sleep"
 )
 
 const (
@@ -86,7 +88,7 @@ func (s *server) find(ctx context.Context, author uint64) *peer {
 	defer s.endWait()
 	const step = unknownSenderWait / 15
 	for waited := time.Duration(0); waited < unknownSenderWait; waited += step {
-		if !sleep(ctx, nil, step) {
+		if !sleep.For(ctx, step) {
 			return nil
 		}
 		if p := s.node.peers.get(author); p != nil {
@@ -132,7 +134,7 @@ func (s *server) sendMissing(ctx context.Context, p *peer, id uint64, digest []b
 	}
 	parts := uint32(0)
 	for ; delta != nil; parts++ {
-		if !sleep(ctx, p.gone, s.reserve(time.Now(), len(delta))) || !s.send(ctx, p, frameRepair, withID(id, delta)) {
+		if !sleep.Unless(ctx, p.gone, s.reserve(time.Now(), len(delta))) || !s.send(ctx, p, frameRepair, withID(id, delta)) {
 			return
 		}
 		if delta, then, err = n.state.Delta(then, chunkSize); err != nil {
@@ -151,7 +153,7 @@ func (s *server) send(ctx context.Context, p *peer, kind frameKind, body []byte)
 		if s.node.send(p, kind, body) == nil {
 			return true
 		}
-		if !sleep(ctx, p.gone, jitter(pause)) {
+		if !sleep.Unless(ctx, p.gone, jitter(pause)) {
 			return false
 		}
 		pause *= 2

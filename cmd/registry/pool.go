@@ -12,6 +12,7 @@ import (
 
 	"rollcall/internal/explain"
 	"rollcall/internal/overview"
+	"rollcall/internal/sleep"
 	lbfleet "rollcall/lbsync/fleet"
 	"rollcall/registry/client"
 )
@@ -54,9 +55,7 @@ use them. SERVICE is a directory or a service name in lbsync.yaml.`,
 				if !watch || err != nil && (first || !client.IsUnavailable(err)) {
 					return err
 				}
-				select {
-				case <-time.After(poolPeriod):
-				case <-cmd.Context().Done():
+				if !sleep.For(cmd.Context(), poolPeriod) {
 					return cmd.Context().Err()
 				}
 			}

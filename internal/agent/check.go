@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"rollcall/internal/faults"
+	"rollcall/internal/sleep"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/pool"
 )
@@ -100,7 +101,7 @@ func (s *Service) follow(ctx context.Context, state pool.State, states chan<- po
 		return
 	}
 	t := tally{rise: s.Check.Rise, fall: s.Check.Fall}
-	for told := ""; ; wait(ctx, s.Check.Interval) {
+	for told := ""; ; sleep.For(ctx, s.Check.Interval) {
 		err := s.Check.once(ctx, try)
 		if ctx.Err() != nil {
 			return

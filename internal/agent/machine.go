@@ -8,6 +8,7 @@ import (
 
 	"rollcall/internal/cloud"
 	"rollcall/internal/machines"
+	"rollcall/internal/sleep"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
@@ -38,7 +39,7 @@ func (h *Host) followMachine(ctx context.Context) <-chan string {
 // poll sends the notice that is in force, and each change of it, until ctx ends.
 func (h *Host) poll(ctx context.Context, notices chan<- string) {
 	last, failing := "", false
-	for first := true; ctx.Err() == nil; wait(ctx, noticePause) {
+	for first := true; ctx.Err() == nil; sleep.For(ctx, noticePause) {
 		notice, err := h.Machine.Notice(ctx)
 		if err != nil {
 			notice = last
@@ -118,7 +119,7 @@ func (s *Service) sayReady(ctx context.Context, states <-chan pool.State) {
 	ctx, cancel := context.WithTimeout(ctx, machines.LaunchTimeout) // There may be no queue.
 	defer cancel()
 	server, _ := pool.ParseValue(s.entry.value, 1) // Validate has checked it.
-	for ; ctx.Err() == nil; wait(ctx, s.TTL/3) {
+	for ; ctx.Err() == nil; sleep.For(ctx, s.TTL/3) {
 		if _, drained, _ := drain.Get(ctx, s.client, drain.Machine(s.entry.key, server.InstanceID)); drained {
 			return
 		}

@@ -8,6 +8,7 @@ import (
 
 	"rollcall/internal/faults"
 	"rollcall/internal/machines"
+	"rollcall/internal/sleep"
 	"rollcall/lbsync/fleet"
 	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
@@ -20,7 +21,7 @@ import (
 // awaitKey waits while another machine keeps the service's key alive. It returns false if ctx ends before.
 func (s *Service) awaitKey(ctx, patience context.Context) bool {
 	var told time.Time
-	for pause := time.Duration(0); ; wait(ctx, pause) {
+	for pause := time.Duration(0); ; sleep.For(ctx, pause) {
 		asking, cancel := context.WithTimeout(patience, dialTimeout)
 		resp, err := s.client.Get(asking, s.entry.key, client.GetOptions{})
 		cancel()
@@ -52,7 +53,7 @@ func (s *Service) awaitKey(ctx, patience context.Context) bool {
 // awaitWritable waits until the registry confirms that the service's entry would replace no setting or secret. It returns false if ctx
 // ends before.
 func (s *Service) awaitWritable(ctx context.Context) bool {
-	for warned := false; ctx.Err() == nil; wait(ctx, s.TTL/3) {
+	for warned := false; ctx.Err() == nil; sleep.For(ctx, s.TTL/3) {
 		var answer error
 		err := s.eventually(ctx, retryPause, "register", func() error {
 			if answer = s.checkKey(ctx); errors.Is(answer, machines.ErrNotHost) {

@@ -19,6 +19,7 @@ import (
 	"rollcall/internal/faults"
 	"rollcall/internal/ownaddr"
 	"rollcall/internal/routing"
+	"rollcall/internal/sleep"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
@@ -225,7 +226,7 @@ func (s *Service) runEntry(ctx, patience context.Context) (again bool) {
 			if s.yieldsTo(ctx, value) {
 				stop()
 				s.state = ""
-				wait(ctx, s.TTL/2) // for the other's next heartbeat
+				sleep.For(ctx, s.TTL/2) // for the other's next heartbeat
 				return true
 			}
 		case <-tick.C:
@@ -339,7 +340,7 @@ func (s *Service) keepAlive(ctx context.Context, r *client.Registration) (stop f
 // eventually calls f until it succeeds or ctx ends, with a pause after each failure, and returns its last error. It logs the first one.
 // A failure counts as a fault of the service until a heartbeat succeeds.
 func (s *Service) eventually(ctx context.Context, pause time.Duration, action string, f func() error) error {
-	for told := false; ; wait(ctx, pause) {
+	for told := false; ; sleep.For(ctx, pause) {
 		err := f()
 		if err == nil || ctx.Err() != nil {
 			return err
@@ -349,15 +350,5 @@ func (s *Service) eventually(ctx context.Context, pause time.Duration, action st
 			s.logger().WarnContext(ctx, "operation failed; retrying", "action", action, "error", err)
 		}
 		told = true
-	}
-}
-
-// wait lets some time pass, or less if ctx ends.
-func wait(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
 	}
 }

@@ -20,6 +20,7 @@ import (
 
 	"rollcall/internal/enroll"
 	"rollcall/internal/pki"
+	"rollcall/internal/sleep"
 	"rollcall/registry/client"
 )
 
@@ -156,10 +157,8 @@ func await(ctx context.Context, timeout time.Duration, check func() error) error
 		if err == nil || errors.Is(err, errExited) || time.Now().After(deadline) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, interval) {
 			return ctx.Err()
-		case <-time.After(interval):
 		}
 	}
 }

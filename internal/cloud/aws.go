@@ -19,6 +19,7 @@ import (
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"rollcall/internal/cloud/lifecycle"
+	"rollcall/internal/sleep"
 )
 
 // hookPause is the time between two looks at whether a lifecycle hook waits.
@@ -131,7 +132,7 @@ func completeHook(ctx context.Context, name string, interval time.Duration) erro
 	}
 	conf.Region = machine.Region
 	api := autoscaling.NewFromConfig(conf)
-	for ; ; pause(ctx, interval) {
+	for ; ; sleep.For(ctx, interval) {
 		found, err := api.DescribeAutoScalingInstances(ctx, &autoscaling.DescribeAutoScalingInstancesInput{InstanceIds: []string{machine.InstanceID}})
 		if err != nil || len(found.AutoScalingInstances) == 0 {
 			return err

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"rollcall/internal/sleep"
 )
 
 const (
@@ -63,13 +65,13 @@ func (t *Token) Run(ctx context.Context) {
 		tried()
 		if err == nil {
 			retry = tokenPause
-			pause(ctx, max(life*3/4, tokenPause))
+			sleep.For(ctx, max(life*3/4, tokenPause))
 			continue
 		}
 		if retry == tokenPause {
 			t.log.WarnContext(ctx, "failed to fetch a token from the cloud; retrying", "error", err)
 		}
-		pause(ctx, retry)
+		sleep.For(ctx, retry)
 		retry = min(2*retry, maxTokenPause)
 	}
 }
@@ -110,12 +112,4 @@ func lifeOf(token string) (time.Duration, error) {
 		left = whole
 	}
 	return left, err
-}
-
-// pause lets some time pass, or less if ctx ends.
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }

@@ -19,11 +19,11 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"rollcall/internal/agent"
 	"rollcall/internal/faults"
-	"rollcall/lbsync/timing"
-
-	"golang.org/x/sys/unix"
+	"rollcall/internal/sleep"
 )
 
 const (
@@ -88,7 +88,7 @@ func (e *Engine) Follow(ctx context.Context, found chan<- agent.Found) {
 	shutdownCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	context.AfterFunc(ctx, func() { time.AfterFunc(shutdownTimeout, cancel) })
-	for ; ctx.Err() == nil; timing.Sleep(ctx, retryPause) {
+	for ; ctx.Err() == nil; sleep.For(ctx, retryPause) {
 		err := e.follow(shutdownCtx, ctx.Done(), found)
 		if err != nil && e.socket.isStale() {
 			err = errStaleSocket

@@ -14,6 +14,7 @@ import (
 
 	"rollcall/internal/faults"
 	"rollcall/internal/roster"
+	"rollcall/internal/sleep"
 	"rollcall/internal/whereami"
 )
 
@@ -32,7 +33,7 @@ type Balancers struct {
 // Run polls until ctx ends.
 func (b *Balancers) Run(ctx context.Context) {
 	forgetting := fault{log: b.Log, what: "forget the load balancers of terminated machines or pods"}
-	for ; ctx.Err() == nil; pause(ctx, backoff(b.Period, forgetting.failures)) {
+	for ; ctx.Err() == nil; sleep.For(ctx, backoff(b.Period, forgetting.failures)) {
 		forgetting.note(ctx, b.Poll(ctx))
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	"github.com/aws/smithy-go/middleware"
 	"github.com/prometheus/client_golang/prometheus"
+	"rollcall/internal/sleep"
 )
 
 // maxPause is the longest time between two attempts at what fails.
@@ -31,7 +32,7 @@ func backoff(first time.Duration, failures int) time.Duration {
 // AwaitAWS returns the configuration of AWS as soon as it is known: the metadata service may be away. It fails only when ctx ends.
 func AwaitAWS(ctx context.Context, log *slog.Logger) (aws.Config, error) {
 	loading := fault{log: log, what: "load the AWS region and credentials"}
-	for ; ; pause(ctx, backoff(time.Second, loading.failures)) {
+	for ; ; sleep.For(ctx, backoff(time.Second, loading.failures)) {
 		conf, err := cloud.LoadAWS(ctx)
 		if loading.note(ctx, err); err == nil || ctx.Err() != nil {
 			return conf, err
@@ -82,13 +83,5 @@ func (f *fault) note(ctx context.Context, err error) {
 	}
 	if f.failures++; err == nil {
 		f.failures = 0
-	}
-}
-
-// pause lets some time pass, or less if ctx ends.
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
 	}
 }

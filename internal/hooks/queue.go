@@ -19,6 +19,7 @@ import (
 
 	"rollcall/internal/cloud/lifecycle"
 	"rollcall/internal/machines"
+	"rollcall/internal/sleep"
 	"rollcall/lbsync/drain"
 )
 
@@ -83,7 +84,7 @@ func (q *Queue) Run(ctx context.Context) {
 		reading.note(ctx, err)
 		if err != nil {
 			q.resume(ctx)
-			pause(ctx, retryPause)
+			sleep.For(ctx, retryPause)
 			continue
 		}
 		for _, m := range out.Messages {
@@ -115,7 +116,7 @@ func (q *Queue) read(ctx context.Context, m types.Message) event {
 // message may have drained a machine that was back from the warm pool, while AWS could not be asked.
 func (q *Queue) takeBack(ctx context.Context) {
 	asking := fault{log: q.Log, what: "check whether drained machines are back in service (autoscaling:DescribeAutoScalingInstances)"}
-	for ; ctx.Err() == nil; pause(ctx, backoff(q.Lock/12, asking.failures)) {
+	for ; ctx.Err() == nil; sleep.For(ctx, backoff(q.Lock/12, asking.failures)) {
 		marks, _ := q.Machines.Departures(ctx, "/") // The next round asks again.
 		maps.DeleteFunc(marks, func(_ string, m drain.Mark) bool {
 			mayBeBack := m.Reason == newRootVolume || m.Reason == inWarmPool && time.Since(m.At) < time.Hour
@@ -257,7 +258,7 @@ func (q *Queue) warm(ctx context.Context, e event) (problem string, err error) {
 
 // hold keeps the lock of a message until ctx ends.
 func (q *Queue) hold(ctx context.Context, m types.Message) {
-	for pause(ctx, q.Lock/3); ctx.Err() == nil; pause(ctx, q.Lock/3) {
+	for sleep.For(ctx, q.Lock/3); ctx.Err() == nil; sleep.For(ctx, q.Lock/3) {
 		q.lock(ctx, m, q.Lock)
 	}
 }

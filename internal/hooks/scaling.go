@@ -13,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/autoscaling"
 	"github.com/aws/aws-sdk-go-v2/service/autoscaling/types"
+	"rollcall/internal/sleep"
 )
 
 const (
@@ -41,11 +42,11 @@ type period struct {
 
 // keepWaiting sends the heartbeats of an event's hook until ctx ends or the hook is over.
 func (s *scaling) keepWaiting(ctx context.Context, e event) {
-	if pause(ctx, s.shortest); e.action.Hook == "" || ctx.Err() != nil { // Most ends are over by now.
+	if sleep.For(ctx, s.shortest); e.action.Hook == "" || ctx.Err() != nil { // Most ends are over by now.
 		return
 	}
 	if e.isStart() { // It has begun with a heartbeat.
-		pause(ctx, s.period(ctx, e.action)-s.shortest)
+		sleep.For(ctx, s.period(ctx, e.action)-s.shortest)
 	}
 	for failures := 0; ctx.Err() == nil; {
 		err := s.heartbeat(ctx, e.action)
@@ -58,7 +59,7 @@ func (s *scaling) keepWaiting(ctx context.Context, e event) {
 		} else {
 			next = min(next, backoff(s.shortest/4, failures))
 		}
-		pause(ctx, next)
+		sleep.For(ctx, next)
 	}
 }
 
@@ -110,7 +111,7 @@ func (s *scaling) patiently(ctx context.Context, request func() error) error {
 		if err := request(); !isThrottled(err) || ctx.Err() != nil {
 			return err
 		}
-		pause(ctx, backoff(s.shortest/10, failures))
+		sleep.For(ctx, backoff(s.shortest/10, failures))
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"rollcall/lbsync/timing"
+	"rollcall/internal/sleep"
 	"rollcall/registry/client"
 )
 
@@ -43,7 +43,7 @@ type lease struct {
 func (l *lease) lead(ctx context.Context, work func(context.Context)) {
 	host, _ := os.Hostname() // It is for people.
 	l.me = host + " " + rand.Text()
-	for ; ctx.Err() == nil; timing.Sleep(ctx, leaseInterval) {
+	for ; ctx.Err() == nil; sleep.For(ctx, leaseInterval) {
 		if !l.holds(ctx, false) {
 			continue
 		}
@@ -52,7 +52,7 @@ func (l *lease) lead(ctx context.Context, work func(context.Context)) {
 		var running sync.WaitGroup
 		running.Go(func() { work(working) })
 		for l.holds(ctx, true) {
-			timing.Sleep(ctx, leaseInterval)
+			sleep.For(ctx, leaseInterval)
 		}
 		stop()
 		running.Wait()

@@ -16,8 +16,8 @@ import (
 	"rollcall/internal/hooks"
 	"rollcall/internal/route"
 	"rollcall/internal/routing"
+	"rollcall/internal/sleep"
 	"rollcall/lbsync/pool"
-	"rollcall/lbsync/timing"
 	"rollcall/registry/client"
 )
 
@@ -61,7 +61,7 @@ type routeSync struct {
 func (r *routeSync) run(ctx context.Context) {
 	defer r.sync.Faults.Note(faults.Config, routeAnnotation, nil)
 	r.reopen()
-	for ; ctx.Err() == nil; timing.Sleep(ctx, routePeriod) {
+	for ; ctx.Err() == nil; sleep.For(ctx, routePeriod) {
 		if r.lease.wasMissing.Swap(false) {
 			r.reopen()
 		}

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"rollcall/internal/atomicfile"
+	"rollcall/internal/sleep"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
@@ -226,7 +227,7 @@ func (d *directories) follow(ctx context.Context, source follow.Source, prefix s
 	for ctx.Err() == nil {
 		listing, err := source.List(ctx, prefix)
 		if err != nil {
-			pause(ctx, askPause)
+			sleep.For(ctx, askPause)
 			continue
 		}
 		listedAt := time.Now()
@@ -241,12 +242,12 @@ func (d *directories) follow(ctx context.Context, source follow.Source, prefix s
 				}
 				if change.Kind == follow.ChangeSet && !d.note(prefix, []pool.Entry{change.Entry}, false) {
 					err = follow.ErrLostPlace // A listing shows which are gone.
-					pause(ctx, time.Until(listedAt.Add(listGap)))
+					sleep.For(ctx, time.Until(listedAt.Add(listGap)))
 				}
 			}
 		}
 		if !errors.Is(err, follow.ErrLostPlace) {
-			pause(ctx, askPause)
+			sleep.For(ctx, askPause)
 		}
 	}
 }
@@ -265,11 +266,4 @@ func (d *directories) note(prefix string, entries []pool.Entry, whole bool) (had
 		}
 	}
 	return hadRoom
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"rollcall/internal/sleep"
 	"rollcall/lbsync/applied"
 	"rollcall/registry/client"
 )
@@ -46,8 +47,8 @@ func (m *Machines) register(ctx context.Context, id string, deadline time.Time) 
 		case late:
 			return nil, "nothing is registered for it", nil
 		}
-		if err := wait(ctx, searchPeriod); err != nil {
-			return nil, "", err
+		if !sleep.For(ctx, searchPeriod) {
+			return nil, "", ctx.Err()
 		}
 	}
 }

@@ -23,6 +23,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"rollcall/internal/sleep"
 	"rollcall/lbsync/applied"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/pool"
@@ -188,7 +189,10 @@ func (m *Machines) release(ctx context.Context, id, key string, mark drain.Mark)
 		if err := m.remove(ctx, id, key, deadline); err != nil {
 			return "", err
 		}
-		return "", wait(ctx, min(applied.LingerTime, time.Until(deadline)))
+		if !sleep.For(ctx, min(applied.LingerTime, time.Until(deadline))) {
+			return "", ctx.Err()
+		}
+		return "", nil
 	}
 	err = waiter.Wait(ctx, max(time.Until(deadline)-deadline.Sub(mark.At)/downShare, lookTime))
 	if _, isLate := errors.AsType[*applied.TimeoutError](err); isLate && time.Now().Before(deadline) {
@@ -371,14 +375,4 @@ func join(texts []string) string {
 		}
 	}
 	return strings.Join(all, "; ")
-}
-
-// wait lets some time pass, and fails if ctx ends before.
-func wait(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

@@ -13,10 +13,10 @@ import (
 
 	"rollcall/internal/hoststate"
 	"rollcall/internal/roster"
+	"rollcall/internal/sleep"
 	"rollcall/internal/text"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/reports"
-	"rollcall/lbsync/timing"
 	"rollcall/registry/client"
 )
 
@@ -122,7 +122,7 @@ func (t *turn) wait(ctx context.Context) (err error) {
 		if err := t.takeBack(ctx); err != nil && !client.IsUnavailable(err) {
 			return err
 		}
-		timing.Sleep(ctx, min(retryPeriod/2+rand.N(retryPeriod), time.Until(deadline))) //nolint:gosec // It only separates two deploys.
+		sleep.For(ctx, min(retryPeriod/2+rand.N(retryPeriod), time.Until(deadline))) //nolint:gosec // It only separates two deploys.
 	}
 }
 
@@ -301,7 +301,7 @@ func (t *turn) confirm(ctx context.Context, balancers []hoststate.Balancer, clai
 		if time.Now().After(deadline) {
 			return nil, unknown(&balancers[late], hoststate.Verdict{Reason: hoststate.Unanswered})
 		}
-		timing.Sleep(ctx, confirmPeriod)
+		sleep.For(ctx, confirmPeriod)
 	}
 }
 

@@ -14,6 +14,8 @@ import (
 	"regexp"
 	"text/template"
 	"time"
+
+	"rollcall/internal/sleep"
 )
 
 const (
@@ -103,9 +105,7 @@ func (m marker) servedGeneration(ctx context.Context, wanted string) (string, er
 		if err != nil || agree || time.Now().After(deadline) {
 			return answer, err
 		}
-		select {
-		case <-time.After(mixedPause):
-		case <-ctx.Done():
+		if !sleep.For(ctx, mixedPause) {
 			return answer, ctx.Err()
 		}
 	}

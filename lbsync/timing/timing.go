@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"rollcall/internal/sleep"
 	"rollcall/lbsync/config"
 )
 
@@ -218,10 +219,5 @@ func orNone(d config.Duration) time.Duration {
 
 // Sleep waits for d or for the end of ctx.
 func Sleep(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
+	sleep.For(ctx, d)
 }

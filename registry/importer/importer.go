@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"rollcall/internal/sleep"
 	"rollcall/registry"
 	"rollcall/registry/client"
 )
@@ -231,8 +232,8 @@ func (j *Job) writeOne(ctx context.Context, item *Item) error {
 		case !isRefusal || client.IsUnavailable(err) || client.IsOutcomeUnknown(err):
 			return err
 		case refusal.Status == http.StatusTooManyRequests:
-			if err := wait(ctx, pause); err != nil {
-				return err
+			if !sleep.For(ctx, pause) {
+				return ctx.Err()
 			}
 		case refusal.Code == codeLimit, refusal.Code == client.CodeUnauthorized:
 			return err
@@ -269,14 +270,4 @@ func (j *Job) put(ctx context.Context, item *Item) error {
 	}
 	item.judge(resp.Node, false)
 	return nil
-}
-
-// wait returns after a while, or when ctx ends.
-func wait(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
 }

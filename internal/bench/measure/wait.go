@@ -8,16 +8,16 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"rollcall/internal/sleep"
 )
 
 // Pause waits, unless ctx ends first.
 func Pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
+	if !sleep.For(ctx, d) {
 		return context.Cause(ctx)
-	case <-time.After(d):
-		return nil
 	}
+	return nil
 }
 
 // Until asks again and again until done has no error, and fails with the latest one after limit.
