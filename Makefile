@@ -147,7 +147,7 @@ test-traefik: .cache/others/bin/consul ## Test the feed's routers with the real 
 .cache/others/bin/consul: .ci/install-rivals
 	@.ci/install-rivals $(CURDIR)/.cache/others
 
-dashboards: bin/bench ## Check against Prometheus that every panel has data, and draw docs/dashboards.svg.
+dashboards: bin/bench ## Check against Prometheus that every panel has data.
 	@.ci/install-tools promtool haproxy openssl
 	@bin/bench dashboards $(DASHBOARDSFLAGS)
 

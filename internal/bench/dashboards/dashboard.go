@@ -9,13 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
-
-	"github.com/prometheus/common/model"
 )
-
-// mayBeEmpty says of the panels, by title, that may have no data here why that is so.
-var mayBeEmpty = map[string]string{}
 
 // dashboard is what is used here of a dashboard of Grafana's.
 type dashboard struct {
@@ -37,30 +31,16 @@ type variable struct {
 }
 
 type panel struct {
-	Type        string   `json:"type"`
-	Title       string   `json:"title"`
-	Targets     []target `json:"targets"`
-	FieldConfig struct {
-		Defaults struct {
-			Unit string `json:"unit"`
-		} `json:"defaults"`
-	} `json:"fieldConfig"`
+	Type    string   `json:"type"`
+	Title   string   `json:"title"`
+	Targets []target `json:"targets"`
+
+	series int // how many of Prometheus's answers have data
 }
 
 type target struct {
-	Expr   string `json:"expr"`
-	Legend string `json:"legendFormat"`
-
-	lines []line // what Prometheus has answered
+	Expr string `json:"expr"`
 }
-
-// line is one series of an answer.
-type line struct {
-	legend string
-	points []point
-}
-
-type point struct{ at, value float64 }
 
 // readDashboards reads all dashboards of a directory, by their names.
 func readDashboards(dir string) ([]*dashboard, error) {
@@ -98,19 +78,9 @@ func (d *dashboard) panels() []*panel {
 	return all
 }
 
-// series counts what Prometheus has answered with.
-func (p *panel) series() int {
-	n := 0
-	for _, t := range p.Targets {
-		n += len(t.lines)
-	}
-	return n
-}
-
 var (
 	labelValues = regexp.MustCompile(`^label_values\((.+), (\w+)\)$`)
 	reference   = regexp.MustCompile(`\$(\w+)`)
-	placeholder = regexp.MustCompile(`{{\s*(\w+)\s*}}`)
 )
 
 // asks returns the selector and the label of which a variable has the values.
@@ -139,11 +109,4 @@ func (d *dashboard) expand(query string) (string, error) {
 		return value
 	})
 	return out, errors.Join(errs...)
-}
-
-// name fills labels into the legend of a target.
-func (t target) name(labels model.Metric) string {
-	return strings.TrimSpace(placeholder.ReplaceAllStringFunc(t.Legend, func(s string) string {
-		return cmp.Or(string(labels[model.LabelName(placeholder.FindStringSubmatch(s)[1])]), `""`)
-	}))
 }

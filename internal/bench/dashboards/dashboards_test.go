@@ -1,14 +1,10 @@
 package dashboards
 
 import (
-	"bytes"
 	"encoding/json"
-	"html"
 	"math"
-	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/prometheus/common/model"
 
@@ -24,26 +20,20 @@ func committed(t *testing.T) []*dashboard {
 	return boards
 }
 
-// The picture in docs shows each panel that there is now; after a change: make dashboards.
-func TestPictureHasEveryPanel(t *testing.T) {
-	picture, err := os.ReadFile("../../../docs/dashboards.svg")
-	if err != nil {
-		t.Fatal(err)
-	}
+func TestPanelsAreRead(t *testing.T) {
 	panels := 0
 	for _, d := range committed(t) {
-		for _, p := range append(d.panels(), &panel{Title: d.Title}) {
-			panels++
-			if !bytes.Contains(picture, []byte(">"+html.EscapeString(p.Title)+"</text>")) {
-				t.Errorf("%s: %q is not in the picture", d.Title, p.Title)
-			}
-		}
+		panels += len(d.panels())
 	}
-	if panels < 80 {
-		t.Errorf("%d panels; they are not read as they should be", panels)
+	if panels < 75 {
+		t.Errorf("read only %d panels", panels)
 	}
-	if bytes.Contains(picture, []byte("no data")) && len(mayBeEmpty) == 0 {
-		t.Error("a panel of the picture has no data")
+}
+
+func TestSeriesWithoutFiniteValueIsNoData(t *testing.T) {
+	nan, inf := model.SamplePair{Value: model.SampleValue(math.NaN())}, model.SamplePair{Value: model.SampleValue(math.Inf(1))}
+	if n := countWithData(model.Matrix{{}, {Values: []model.SamplePair{nan, inf}}, {Values: []model.SamplePair{nan, {}}}}); n != 1 {
+		t.Errorf("%d series with data, want 1", n)
 	}
 }
 
@@ -81,63 +71,12 @@ func TestVariables(t *testing.T) {
 }
 
 func TestReportFailsForAnEmptyPanel(t *testing.T) {
-	d := &dashboard{Title: "D", Panels: []panel{{Title: "full", Targets: []target{{lines: []line{{}}}}}, {Type: "row", Title: "row"}}}
+	d := &dashboard{Title: "D", Panels: []panel{{Title: "full", series: 1}, {Type: "row", Title: "row"}}}
 	if err := count(&measure.Report{}, []*dashboard{d}); err != nil {
 		t.Error(err)
 	}
 	d.Panels = append(d.Panels, panel{Title: "empty"})
 	if err := count(&measure.Report{}, []*dashboard{d}); err == nil || !strings.Contains(err.Error(), "empty") {
 		t.Errorf("error %v for an empty panel", err)
-	}
-}
-
-func TestLegend(t *testing.T) {
-	got := target{Legend: "{{a}} of {{ b }} and {{c}}"}.name(model.Metric{"a": "x", "b": "y"})
-	if want := `x of y and ""`; got != want {
-		t.Errorf("%q, want %q", got, want)
-	}
-}
-
-func TestAxis(t *testing.T) {
-	for _, c := range []struct {
-		value      float64
-		unit, want string
-	}{
-		{0, "s", "0 s"},
-		{0.0025, "s", "2.5 ms"},
-		{12, "s", "12 s"},
-		{3 << 20, "bytes", "3 MiB"},
-		{0.25, "percentunit", "25%"},
-		{1200, "short", "1.2 k"},
-		{4, "short", "4"},
-		{0.5, "ops", "0.5/s"},
-		{2500, "Bps", "2.5 kB/s"},
-	} {
-		if got := axisText(c.value, c.unit); got != c.want {
-			t.Errorf("%v in %s is %q, want %q", c.value, c.unit, got, c.want)
-		}
-	}
-	for _, v := range []float64{1e-9, 0.3, 1, 1.19, 7, 9.9, 100, 12345} {
-		if n := nice(v); n < v || n > 2*v {
-			t.Errorf("the axis for %v goes to %v", v, n)
-		}
-	}
-	if low, high := bounds([]line{{points: []point{{0, 5}}}}); low != 0 || high < 5 || math.IsInf(high, 0) {
-		t.Errorf("the axis for 5 is from %v to %v", low, high)
-	}
-}
-
-// Data that is missing for a while is a gap, one value alone a dot.
-func TestLinesHaveGaps(t *testing.T) {
-	d := &dashboard{Title: "D", Panels: []panel{{Title: "P", Type: "timeseries", Targets: []target{{lines: []line{
-		{legend: "a<b", points: []point{{0, 1}, {2, 1}, {30, 2}, {60, 3}, {62, 3}}},
-	}}}}}}
-	now := time.Unix(0, 0)
-	text := string(draw([]*dashboard{d}, span{start: now, end: now.Add(time.Minute)}))
-	if n := strings.Count(text, "<polyline"); n != 3 {
-		t.Errorf("%d pieces of a line with two gaps", n)
-	}
-	if !strings.Contains(text, "a&lt;b") {
-		t.Error("a legend is not escaped")
 	}
 }

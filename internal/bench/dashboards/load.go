@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"time"
 
+	v1 "github.com/prometheus/client_golang/api/prometheus/v1"
+
 	"rollcall/internal/bench/measure"
 	"rollcall/lbsync/lbtest/ports"
 )
@@ -23,11 +25,11 @@ const (
 )
 
 // play runs the load and what happens in it, and returns the time that there is to be asked of.
-func (r *rig) play(ctx context.Context, lasts time.Duration) (past span, err error) {
+func (r *rig) play(ctx context.Context, lasts time.Duration) (past v1.Range, err error) {
 	load, stop := context.WithCancel(ctx)
 	var group sync.WaitGroup
 	defer func() { stop(); group.Wait() }()
-	past.start = time.Now()
+	past = v1.Range{Start: time.Now(), Step: scrapeInterval}
 	begin := func(run func(context.Context)) { group.Go(func() { run(load) }) }
 	for i := range hosts {
 		begin(func(ctx context.Context) { r.host(ctx, i) })
@@ -48,7 +50,7 @@ func (r *rig) play(ctx context.Context, lasts time.Duration) (past span, err err
 		{0.65, "node-3 is started again", r.nodes[nodes-1].Restart},
 		{1, "the end", func(context.Context) error { return nil }},
 	} {
-		at := past.start.Add(time.Duration(step.at * float64(lasts)))
+		at := past.Start.Add(time.Duration(step.at * float64(lasts)))
 		if err := measure.Pause(ctx, time.Until(at)); err != nil {
 			return past, err
 		}
@@ -56,9 +58,8 @@ func (r *rig) play(ctx context.Context, lasts time.Duration) (past span, err err
 		if err := step.do(ctx); err != nil {
 			return past, fmt.Errorf("%s: %w", step.what, err)
 		}
-		past.marks = append(past.marks, mark{time.Now(), step.what})
 	}
-	past.end = time.Now()
+	past.End = time.Now()
 	return past, nil
 }
 

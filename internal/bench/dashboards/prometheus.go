@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	v1 "github.com/prometheus/client_golang/api/prometheus/v1"
@@ -19,20 +18,8 @@ const (
 	rateInterval = 4 * scrapeInterval
 )
 
-// span is a time of which something is asked, and what happened in it.
-type span struct {
-	start, end time.Time
-	marks      []mark
-}
-
-// mark is a moment at which something was done.
-type mark struct {
-	at   time.Time
-	what string
-}
-
 // ask has Prometheus answer all panels of a dashboard, with the variables filled in as Grafana does when it is opened.
-func (d *dashboard) ask(ctx context.Context, prometheus v1.API, past span) error {
+func (d *dashboard) ask(ctx context.Context, prometheus v1.API, past v1.Range) error {
 	d.values["__rate_interval"] = rateInterval.String()
 	for _, v := range d.Templating.List {
 		if v.Type == "datasource" {
@@ -45,10 +32,12 @@ func (d *dashboard) ask(ctx context.Context, prometheus v1.API, past span) error
 		d.values[v.Name] = value
 	}
 	for _, p := range d.panels() {
-		for i := range p.Targets {
-			if err := d.answer(ctx, prometheus, &p.Targets[i], past); err != nil {
+		for _, t := range p.Targets {
+			series, err := d.answer(ctx, prometheus, t, past)
+			if err != nil {
 				return fmt.Errorf("%s: %w", p.Title, err)
 			}
+			p.series += countWithData(series)
 		}
 	}
 	return nil
@@ -76,30 +65,31 @@ func (d *dashboard) value(ctx context.Context, prometheus v1.API, v variable) (s
 	return string(values[0]), nil
 }
 
-func (d *dashboard) answer(ctx context.Context, prometheus v1.API, t *target, past span) error {
+func (d *dashboard) answer(ctx context.Context, prometheus v1.API, t target, past v1.Range) (model.Matrix, error) {
 	expr, err := d.expand(t.Expr)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	value, _, _, err := prometheus.QueryRange(ctx, expr, v1.Range{Start: past.start, End: past.end, Step: scrapeInterval})
+	value, _, _, err := prometheus.QueryRange(ctx, expr, past)
 	if err != nil {
-		return fmt.Errorf("%s: %w", expr, err)
+		return nil, fmt.Errorf("%s: %w", expr, err)
 	}
 	series, ok := value.(model.Matrix)
 	if !ok {
-		return fmt.Errorf("%s: the answer is a %s", expr, value.Type())
+		return nil, fmt.Errorf("%s: the answer is a %s", expr, value.Type())
+	}
+	return series, nil
+}
+
+// countWithData counts the series that have a finite value. Grafana draws nothing for the others.
+func countWithData(series model.Matrix) (n int) {
+	finite := func(v model.SamplePair) bool {
+		return !math.IsNaN(float64(v.Value)) && !math.IsInf(float64(v.Value), 0)
 	}
 	for _, s := range series {
-		l := line{legend: t.name(s.Metric)}
-		for _, v := range s.Values {
-			if value := float64(v.Value); !math.IsNaN(value) && !math.IsInf(value, 0) {
-				l.points = append(l.points, point{v.Timestamp.Time().Sub(past.start).Seconds(), value})
-			}
-		}
-		if len(l.points) > 0 {
-			t.lines = append(t.lines, l)
+		if slices.ContainsFunc(s.Values, finite) {
+			n++
 		}
 	}
-	slices.SortFunc(t.lines, func(a, b line) int { return strings.Compare(a.legend, b.legend) })
-	return nil
+	return n
 }

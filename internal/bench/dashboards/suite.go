@@ -1,9 +1,6 @@
-// Package dashboards shows that the dashboards of the chart show something, and what: it runs three nodes, lbsync and a
+// Package dashboards checks that each panel of the chart's dashboards has data: it runs three nodes, lbsync and a
 // HAProxy under some load, has a Prometheus scrape them, kills a node and starts it again, and then asks Prometheus what
-// every panel asks, with the variables filled in as Grafana does. A panel without data is a failure. The answers are drawn
-// as one picture.
-//
-// It is no Grafana: how it looks there is Grafana's matter, and this shows only that what is asked is there.
+// every panel asks, with the variables filled in as Grafana does. A panel without data is a failure.
 package dashboards
 
 import (
@@ -11,7 +8,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"os"
 	"strconv"
 	"time"
 
@@ -23,7 +19,6 @@ type bench struct {
 	haproxy    string // path or name
 	prometheus string // path or name
 	dashboards string // directory
-	picture    string // path
 	lasts      time.Duration
 }
 
@@ -42,7 +37,6 @@ func (b *bench) flags(fs *flag.FlagSet) {
 	fs.StringVar(&b.haproxy, "haproxy", "haproxy", "`path` of HAProxy")
 	fs.StringVar(&b.prometheus, "prometheus", "prometheus", "`path` of Prometheus")
 	fs.StringVar(&b.dashboards, "dashboards", "charts/rollcall/dashboards", "`directory` of the dashboards")
-	fs.StringVar(&b.picture, "picture", "docs/dashboards.svg", "`path` of the picture to write")
 	fs.DurationVar(&b.lasts, "for", 3*time.Minute, "how long it all runs")
 }
 
@@ -72,21 +66,17 @@ func (b *bench) run(ctx context.Context, report *measure.Report) error {
 			return fmt.Errorf("%s: %w", d.Title, err)
 		}
 	}
-	if err := os.WriteFile(b.picture, draw(boards, past), 0o644); err != nil {
-		return err
-	}
 	return count(report, boards)
 }
 
-// count lists what the panels have, and fails if one has nothing without a good reason.
+// count lists what the panels have, and fails if one has nothing.
 func count(report *measure.Report, boards []*dashboard) error {
 	var empty []error
 	for _, d := range boards {
 		panels, series := 0, 0
 		for _, p := range d.panels() {
-			n := p.series()
-			panels, series = panels+1, series+n
-			if n == 0 && mayBeEmpty[p.Title] == "" {
+			panels, series = panels+1, series+p.series
+			if p.series == 0 {
 				empty = append(empty, fmt.Errorf("%s: %q has no data", d.Title, p.Title))
 			}
 		}
