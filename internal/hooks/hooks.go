@@ -9,14 +9,14 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"rollcall/internal/cloud"
-	"rollcall/internal/cloud/lifecycle"
-
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/aws/ratelimit"
 	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	"github.com/aws/smithy-go/middleware"
 	"github.com/prometheus/client_golang/prometheus"
+
+	"rollcall/internal/cloud"
+	"rollcall/internal/cloud/lifecycle"
 	"rollcall/internal/sleep"
 )
 

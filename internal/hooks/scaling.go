@@ -8,11 +8,11 @@ import (
 	"sync"
 	"time"
 
-	"rollcall/internal/cloud/lifecycle"
-
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/autoscaling"
 	"github.com/aws/aws-sdk-go-v2/service/autoscaling/types"
+
+	"rollcall/internal/cloud/lifecycle"
 	"rollcall/internal/sleep"
 )
 
