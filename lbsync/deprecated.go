@@ -1,6 +1,8 @@
 package lbsync
 
 import (
+	"context"
+
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/follow"
@@ -148,3 +150,10 @@ var (
 	DefaultEndpoints = config.DefaultEndpoints
 	OverrideTLS      = config.OverrideTLS
 )
+
+// CheckTemplate finds mistakes in the target's template; asked is false if the load balancer is not installed here.
+//
+// Deprecated: use [lint.Template.Check].
+func (t Target) CheckTemplate(ctx context.Context) (faults []error, asked bool) {
+	return lint.Template{Balancer: t.Driver, Config: t.Config, Services: t.Services, Hints: t.Hints}.Check(ctx)
+}

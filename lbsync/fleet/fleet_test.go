@@ -53,6 +53,9 @@ func TestDifferences(t *testing.T) {
 	if diff := cmp.Diff(want, s.Problems("/web", s.Hosts(now), now)); diff != "" {
 		t.Error(diff)
 	}
+	if got := s.Differences("/web", s.Hosts(now), now); len(got) != 5 || got[0] != want[2].Text {
+		t.Errorf("differences: %q", got)
+	}
 	if got := s.Hosts(now)[0].Balancers; got != "lb1 haproxy.cfg, lb3 haproxy.cfg, standby haproxy.cfg (not running), lb4 haproxy.cfg" {
 		t.Errorf("fe1 is served by %s", got)
 	}

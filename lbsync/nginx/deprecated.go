@@ -1,0 +1,6 @@
+package nginx
+
+import "context"
+
+// Deprecated: use [Driver.CheckInstalled].
+func (d *Driver) CheckLive(ctx context.Context) error { return d.CheckInstalled(ctx) }
