@@ -6,6 +6,7 @@
 //
 //	go run .ci/mutants*.go            # all of them: make mutants
 //	go run .ci/mutants*.go grace      # those with "grace" in their name
+//	go run .ci/mutants*.go -check     # only check that all still apply: make check
 //
 // The broken sources are laid over the real ones, which are not touched.
 package main
@@ -103,26 +104,33 @@ var replicationTests = [][]string{
 	{"./internal/node", "-run", "TestSimulation", "-count=1", "-failfast", "-sim.seeds=300"},
 }
 
+// groups has the mutants, with the tests of which one must fail.
+var groups = []struct {
+	mutants []mutant
+	tests   [][]string
+}{
+	{mutants, replicationTests},
+	{commandMutants, commandTests},
+	{guardMutants, guardTests},
+	{planMutants, planTests},
+	{waitMutants, waitTests},
+	{initMutants, initTests},
+	{churnMutants, churnTests},
+	{joinMutants, joinTests},
+	{routeMutants, routeTests},
+}
+
 func main() {
 	only := strings.Join(os.Args[1:], " ")
+	check(applicable())
+	if only == "-check" {
+		return
+	}
 	dir, err := os.MkdirTemp("", "mutants")
 	check(err)
 	defer os.RemoveAll(dir)
 	run, caught := 0, 0
-	for _, group := range []struct {
-		mutants []mutant
-		tests   [][]string
-	}{
-		{mutants, replicationTests},
-		{commandMutants, commandTests},
-		{guardMutants, guardTests},
-		{planMutants, planTests},
-		{waitMutants, waitTests},
-		{initMutants, initTests},
-		{churnMutants, churnTests},
-		{joinMutants, joinTests},
-		{routeMutants, routeTests},
-	} {
+	for _, group := range groups {
 		for _, m := range group.mutants {
 			if strings.Contains(m.name, only) {
 				run++
@@ -155,9 +163,6 @@ func (m mutant) try(dir string, tests [][]string) int {
 func (m mutant) write(dir string) string {
 	source, err := os.ReadFile(m.file)
 	check(err)
-	if n := strings.Count(string(source), m.old); n != 1 {
-		check(fmt.Errorf("%s: what the mutant %q replaces is there %d times", m.file, m.name, n))
-	}
 	broken := filepath.Join(dir, "broken.go")
 	check(os.WriteFile(broken, []byte(strings.Replace(string(source), m.old, m.new, 1)), 0o600))
 	real, err := filepath.Abs(m.file)
