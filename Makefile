@@ -38,8 +38,11 @@ FLEET ?= 500
 # The suites of `make test-balancers`; empty means all.
 SUITES ?=
 
-# The released commit that `make compat` and `make try-kubernetes` test against.
-RELEASED ?= df47d83
+# The released commit that `make compat` and `make try-kubernetes` test against, and that `make record-release` records.
+RELEASED ?= 789a4f3
+
+# The targets that `make test-long` runs, in this order.
+LONG ?= compat try-arm test-sqs test-traefik try-deb try-rpm try-docker try-kubernetes test-balancers mutants trouble flaky
 
 # The haproxy.cfg and nginx.conf files for `make try-init`.
 FOLDER ?=
@@ -108,11 +111,26 @@ flaky: ## Repeat the tests and count flaky ones: make flaky FLAKY=20 PACKAGES=./
 	@$(RACE_ENV) .ci/flaky $(FLAKY) $(PACKAGES)
 
 # The linters look at the code as the race detector needs it, so that the tests need not compile all packages once more.
-check: $(GOLANGCI) ## Run static checks: vet, linters, formatting, go.mod.
+check: $(GOLANGCI) ## Run static checks: vet, linters, formatting, go.mod, the released Go API, mutants.
 	@echo "==> go mod tidy -diff"
 	@$(GO) mod tidy -diff
 	@echo "==> golangci-lint $(GOLANGCI_VERSION)"
 	@GOFLAGS=-race $(RACE_ENV) $(GOLANGCI) run ./...
+	@$(MAKE) --no-print-directory check-api check-mutants
+
+.PHONY: check-api check-mutants record-release test-long
+# GOFLAGS is for the `go list` that it runs, which then finds the packages in Go's cache, as the linters left them.
+check-api:
+	@echo "==> Go API of the releases"
+	@$(RACE_GO) test -C .ci/api -vet=off .
+	@GOFLAGS=-race $(RACE_GO) run -C .ci/api -race=false .
+
+check-mutants:
+	@echo "==> mutants apply"
+	@$(RACE_GO) run .ci/mutants*.go -check
+
+test-long: ## Run all long suites, for hours, and print a table; needs root: make test-long LONG="compat flaky" FLAKY=3.
+	@.ci/test-long $(LONG)
 
 $(GOLANGCI):
 	@echo "==> build golangci-lint $(GOLANGCI_VERSION) (the first time it takes minutes)"
@@ -186,6 +204,11 @@ fleet: ## Replace hosts under load; only POSTs during nginx reloads may fail: ma
 
 compat: ## Test interface and data compatibility with a release: make compat RELEASED=COMMIT.
 	@$(GO) test -run '^TestReleased$$' -count=1 ./internal/e2e -released=$(RELEASED)
+
+record-release: ## Record the interfaces and the Go API of a new release, which must then stay: make record-release RELEASED=COMMIT.
+	@$(GO) test -run '^TestReleased$$/^offer$$' -count=1 ./internal/e2e -released=$(RELEASED) -released.record
+	@tree=$$(mktemp -d) && trap 'rm -rf "$$tree"' EXIT && git archive $(RELEASED) | tar -x -C "$$tree" && \
+		$(GO) run -C .ci/api . "$$tree" >"$$tree/api.txt" && mv "$$tree/api.txt" .ci/api/released/$(RELEASED).txt
 
 try-arm: ## Test the ARM binaries in an emulator, together with the native one.
 	@.ci/install-tools qemu-arm qemu-aarch64

@@ -1,14 +1,8 @@
 package e2e
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
-	"go/ast"
-	"go/parser"
-	"go/token"
-	"go/types"
-	"io/fs"
 	"net/http"
 	"os"
 	"os/exec"
@@ -28,7 +22,6 @@ func facts(t *testing.T, tree string) (all []string) {
 	t.Helper()
 	all = append(all, commandFacts(t)...)
 	all = append(all, nodeFacts(t)...)
-	all = append(all, goFacts(t, tree)...)
 	for name, path := range map[string]string{"chart value": "charts/rollcall/values.yaml", "lbsync.yaml": "docs/lbsync.schema.json"} {
 		var values any
 		if err := yaml.Unmarshal([]byte(readFile(t, filepath.Join(tree, path))), &values); err != nil {
@@ -202,137 +195,6 @@ func schemaFacts(path string, schema any) (all []string) {
 	case []any:
 		for _, child := range v {
 			all = append(all, schemaFacts(path, child)...)
-		}
-	}
-	return all
-}
-
-// goFacts are the exported names of the Go packages, those of the client with their types.
-func goFacts(t *testing.T, tree string) (all []string) {
-	t.Helper()
-	for _, top := range []string{"gossip", "lbsync", "metrics", "registry"} {
-		err := filepath.WalkDir(filepath.Join(tree, top), func(path string, d fs.DirEntry, err error) error {
-			if err != nil || d.IsDir() && (d.Name() == "internal" || strings.HasSuffix(d.Name(), "test")) {
-				return cmp.Or(err, fs.SkipDir)
-			}
-			if filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") {
-				return nil
-			}
-			file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
-			if err != nil {
-				return err
-			}
-			ast.Inspect(file, dropParameterNames)
-			for _, decl := range file.Decls {
-				if file.Name.Name == "client" {
-					all = append(all, declarationFacts(decl)...)
-				} else {
-					all = append(all, nameFacts(file.Name.Name, decl)...)
-				}
-			}
-			return nil
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	return all
-}
-
-// nameFacts are the exported names of a declaration. They may have become aliases, or variables instead of functions.
-func nameFacts(pkg string, decl ast.Decl) (all []string) {
-	add := func(name *ast.Ident) {
-		if name.IsExported() {
-			all = append(all, "go "+pkg+"."+name.Name)
-		}
-	}
-	switch d := decl.(type) {
-	case *ast.FuncDecl:
-		if d.Recv == nil {
-			add(d.Name)
-		}
-	case *ast.GenDecl:
-		for _, spec := range d.Specs {
-			switch s := spec.(type) {
-			case *ast.ValueSpec:
-				for _, name := range s.Names {
-					add(name)
-				}
-			case *ast.TypeSpec:
-				add(s.Name)
-			}
-		}
-	}
-	return all
-}
-
-// dropParameterNames leaves only the types of parameters and results: their names are no promise.
-func dropParameterNames(n ast.Node) bool {
-	if f, ok := n.(*ast.FuncType); ok {
-		for _, list := range []*ast.FieldList{f.Params, f.Results} {
-			if list == nil {
-				continue
-			}
-			var fields []*ast.Field
-			for _, field := range list.List {
-				for range max(1, len(field.Names)) {
-					fields = append(fields, &ast.Field{Type: field.Type})
-				}
-			}
-			list.List = fields
-		}
-	}
-	return true
-}
-
-func declarationFacts(decl ast.Decl) (all []string) {
-	switch d := decl.(type) {
-	case *ast.FuncDecl:
-		name := d.Name.Name
-		if d.Recv != nil {
-			receiver := types.ExprString(d.Recv.List[0].Type)
-			if !ast.IsExported(strings.TrimPrefix(receiver, "*")) {
-				return nil
-			}
-			name = "(" + receiver + ") " + name
-		}
-		if d.Name.IsExported() {
-			all = append(all, "go "+name+" "+types.ExprString(d.Type))
-		}
-	case *ast.GenDecl:
-		for _, spec := range d.Specs {
-			switch s := spec.(type) {
-			case *ast.ValueSpec:
-				for _, name := range s.Names {
-					if name.IsExported() {
-						all = append(all, "go "+d.Tok.String()+" "+name.Name)
-					}
-				}
-			case *ast.TypeSpec:
-				if s.Name.IsExported() {
-					all = append(all, typeFacts(s)...)
-				}
-			}
-		}
-	}
-	return all
-}
-
-// typeFacts has a fact for each exported field of a struct, since more may come; other types are one fact.
-func typeFacts(s *ast.TypeSpec) []string {
-	fields, ok := s.Type.(*ast.StructType)
-	if !ok {
-		return []string{"go type " + s.Name.Name + " " + types.ExprString(s.Type)}
-	}
-	all := []string{"go type " + s.Name.Name + " struct"}
-	for _, field := range fields.Fields.List {
-		for _, name := range field.Names {
-			if name.IsExported() {
-				all = append(all, "go field "+s.Name.Name+"."+name.Name+" "+types.ExprString(field.Type))
-			}
-		}
-		if field.Names == nil {
-			all = append(all, "go field "+s.Name.Name+" embeds "+types.ExprString(field.Type))
 		}
 	}
 	return all

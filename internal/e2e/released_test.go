@@ -14,19 +14,20 @@ import (
 )
 
 var (
-	releasedCommit = flag.String("released", "", "the commit of a release: write down what it offers, and exchange data with its program")
+	releasedCommit = flag.String("released", "", "the commit of a release: exchange data with its program")
+	releasedRecord = flag.Bool("released.record", false, "add what the commit of -released offers to "+releasedFile)
 	releasedFor    = flag.String("released.for", "", "arm or arm64: exchange data with the program for that processor, in an emulator")
 )
 
 const (
-	// releasedFile has what releases have offered to users and their programs, one fact a line. make compat writes it.
+	// releasedFile has what releases have offered to users and their programs, one fact a line. make record-release writes it.
 	releasedFile = "testdata/released.txt"
 	// correctedFile has the facts that may be gone, each group below its reason.
 	correctedFile = "testdata/corrected.txt"
 )
 
-// What a release has offered stays: commands, flags, routes, JSON, metrics, settings, values of the chart, Go packages, and what users
-// have stored. More may come.
+// What a release has offered stays: commands, flags, routes, JSON, metrics, settings, values of the chart, and what users have
+// stored. More may come. .ci/api checks the Go packages.
 func TestReleased(t *testing.T) {
 	now := os.Getenv("PATH")
 	other := now // finds the other program first; by default it is the same
@@ -35,7 +36,7 @@ func TestReleased(t *testing.T) {
 		tree := buildCommit(t, *releasedCommit)
 		other = filepath.Join(tree, "bin") + string(os.PathListSeparator) + now
 		t.Setenv("PATH", other)
-		writeReleased(t, facts(t, tree))
+		checkRecorded(t, facts(t, tree))
 		t.Setenv("PATH", now)
 	case *releasedFor != "":
 		other = buildEmulated(t, *releasedFor) + string(os.PathListSeparator) + now
@@ -114,6 +115,20 @@ func buildEmulated(t *testing.T, arch string) (dir string) {
 	script := fmt.Sprintf("#!/bin/sh\nexec %s %s \"$@\"\n", emulator, program)
 	childtest.WriteScript(t, filepath.Join(dir, "registry"), script)
 	return dir
+}
+
+// checkRecorded fails if facts of a release are not in releasedFile, or adds them with -released.record.
+func checkRecorded(t *testing.T, facts []string) {
+	t.Helper()
+	if *releasedRecord {
+		writeReleased(t, facts)
+	}
+	recorded := readLines(t, releasedFile)
+	for _, fact := range facts {
+		if !slices.Contains(recorded, fact) {
+			t.Errorf("not in %s; run make record-release: %s", releasedFile, fact)
+		}
+	}
 }
 
 // writeReleased adds the facts of a release to those of the others.
