@@ -91,7 +91,7 @@ func corrected(t *testing.T) map[string]bool {
 func buildCommit(t *testing.T, commit string) (tree string) {
 	t.Helper()
 	tree = t.TempDir()
-	script := `git -C ../.. archive "$1" | tar -x -C "$2" && cd "$2" && CGO_ENABLED=0 go build -buildvcs=false -o bin/registry ./cmd/registry`
+	script := `git -C ../.. archive "$1" | tar -x -C "$2" && cd "$2" && CGO_ENABLED=0 go build -buildvcs=false -trimpath -o bin/registry ./cmd/registry`
 	if out, err := exec.CommandContext(t.Context(), "sh", "-euc", script, "sh", commit, tree).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
