@@ -2,7 +2,7 @@ version: "2"
 
 run:
   timeout: 10m
-  build-tags: [traefik]
+  build-tags: [docker, kubernetes, traefik]
 
 formatters:
   enable: [gofumpt, goimports]

@@ -1,8 +1,9 @@
+//go:build docker
+
 package e2e
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"net"
 	"net/http"
@@ -13,11 +14,10 @@ import (
 	"testing"
 
 	"rollcall/internal/node/nodetest"
+	"rollcall/internal/testenv"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
 )
-
-var withDocker = flag.Bool("docker", false, "run TestDocker, in a network namespace without interfaces")
 
 // dockerMachine is a machine with an engine, in namespaces of its own. It has the number $1, and its files in the present directory.
 // The file restart$1 restarts the engine.
@@ -112,11 +112,10 @@ func (s *dockerSite) has(want int, expression string) {
 	})
 }
 
-// The examples of docs/docker.md work on two engines under load, and no request fails.
+// The examples of docs/docker.md work on two engines under load, and no request fails. "make try-docker" runs it, in a network namespace
+// without interfaces.
 func TestDocker(t *testing.T) {
-	if !*withDocker {
-		t.Skip("make try-docker runs it")
-	}
+	testenv.Root(t)
 	site := newDockerSite(t)
 	for _, part := range []struct {
 		name string

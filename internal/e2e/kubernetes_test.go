@@ -1,3 +1,5 @@
+//go:build kubernetes
+
 package e2e
 
 import (
@@ -20,7 +22,7 @@ var clusterDir = flag.String("kubernetes", "", "the folder of the cluster in who
 // server outside. Only those may fail that a machine has when it loses its power, or a balancer when its pod is deleted by force.
 func TestKubernetes(t *testing.T) {
 	if *clusterDir == "" {
-		t.Skip("make try-kubernetes runs it")
+		t.Fatal("-kubernetes is not set; run \"make try-kubernetes\"")
 	}
 	here, err := os.Getwd()
 	if err != nil {
