@@ -179,6 +179,7 @@ trouble: ## Inject random failures under load, then compare with a static HAProx
 	@$(GO) test -run '^TestTrouble$$/^at_random$$' -count=1 -v -timeout=48h ./internal/e2e -trouble.for=$(TROUBLE) -trouble.seed=0
 	@$(GO) test -run '^TestAnswersAtRandom$$' -count=1 -v -timeout=48h ./internal/e2e -answers.for=$(TROUBLE)
 	@$(GO) test -run '^TestNeverWorse' -count=1 -v -timeout=48h ./internal/e2e -neverworse.for=$(TROUBLE)
+	@$(GO) test -run '^TestRoutesUnderLoad$$' -count=1 -v ./internal/e2e -routes.rollouts=5
 
 fleet: ## Replace hosts under load; only POSTs during nginx reloads may fail: make fleet FLEET=500.
 	@.ci/install-tools $(LBSYNC_TOOLS)

@@ -59,7 +59,7 @@ func startMonitor(t *testing.T, jobs map[string][]string) *monitor {
 // await waits until a query has a result.
 func (m *monitor) await(query string) {
 	m.t.Helper()
-	m.t.Logf("%s after %v", query, poll(m.t, query, func() bool { return m.has(query) }))
+	m.t.Logf("%s after %v", query, pollSlowly(m.t, alertTimeout, query, func() bool { return m.has(query) }))
 }
 
 func (m *monitor) has(query string) bool {
@@ -80,7 +80,7 @@ func (m *monitor) fires(alerts ...string) {
 func (m *monitor) firesWhile(alert string, every time.Duration, cause func()) {
 	m.t.Helper()
 	var latest time.Time
-	poll(m.t, alert, func() bool {
+	pollSlowly(m.t, alertTimeout, alert, func() bool {
 		if time.Since(latest) >= every {
 			cause()
 			latest = time.Now()
@@ -93,18 +93,6 @@ func (m *monitor) firesWhile(alert string, every time.Duration, cause func()) {
 func (m *monitor) quiet(alerts ...string) {
 	m.t.Helper()
 	m.await(`absent(ALERTS{alertname=~"` + strings.Join(alerts, "|") + `"})`)
-}
-
-// poll waits for a condition that is expensive to check, and returns how long that took.
-func poll(t *testing.T, what string, ok func() bool) time.Duration {
-	t.Helper()
-	began := time.Now()
-	for tick := time.Tick(200 * time.Millisecond); !ok(); <-tick {
-		if time.Since(began) > alertTimeout {
-			t.Fatalf("not within %v: %s", alertTimeout, what)
-		}
-	}
-	return time.Since(began).Round(100 * time.Millisecond)
 }
 
 // textAt returns the body at a URL, or the error.
@@ -121,7 +109,7 @@ func textAt(url string) string {
 
 func awaitText(t *testing.T, url, want string) {
 	t.Helper()
-	poll(t, url+" has "+want, func() bool { return strings.Contains(textAt(url), want) })
+	pollSlowly(t, alertTimeout, url+" has "+want, func() bool { return strings.Contains(textAt(url), want) })
 }
 
 func putFile(t *testing.T, path, text string) string {
@@ -145,8 +133,8 @@ func startAgent(t *testing.T, vars []string, args ...string) (p *nodetest.Proces
 
 // Each fault is caused for real. It must show in the status of its process and fire its alert, and both must end with it.
 func TestAlerts(t *testing.T) {
-	t.Parallel()
-	var group sync.WaitGroup // They mostly wait, so all run together, whatever -parallel says.
+	runsLong(t)
+	var group sync.WaitGroup // They mostly wait, so all run together.
 	group.Go(func() { t.Run("DeletedDirectory", testAlertDeletedDirectory) })
 	group.Go(func() { t.Run("RefusedToken", testAlertRefusedToken) })
 	group.Go(func() { t.Run("Sources", testAlertSources) })
@@ -158,7 +146,7 @@ func TestAlerts(t *testing.T) {
 }
 
 func TestAlertOfFullDisk(t *testing.T) {
-	t.Parallel()
+	runsLight(t)
 	if !lbtest.PrivateMounts(t) {
 		return
 	}
@@ -183,7 +171,7 @@ func followStatus(t *testing.T, systemd *nodetest.Systemd) func(pattern string) 
 	latest := systemd.Follow()
 	return func(pattern string) {
 		t.Helper()
-		poll(t, "the status matches "+pattern, func() bool { return regexp.MustCompile(pattern).MatchString(latest()) })
+		pollSlowly(t, alertTimeout, "the status matches "+pattern, func() bool { return regexp.MustCompile(pattern).MatchString(latest()) })
 		t.Log(latest())
 	}
 }
@@ -347,7 +335,7 @@ func testAlertLargePackets(t *testing.T) {
 		return value
 	}
 	awaitValue := func(value string) {
-		poll(t, "the large value arrives", func() bool {
+		pollSlowly(t, alertTimeout, "the large value arrives", func() bool {
 			a, err := l.ask(n2, labPatience, http.MethodGet, "/v2/keys/large", "")
 			return err == nil && strings.Contains(string(a.body), value)
 		})

@@ -35,7 +35,7 @@ type troubledCluster struct {
 // Nodes lag and are partitioned, and lbsyncs die for longer than any TTL, while hosts are taken out and put back through any node. After
 // "safe to stop" no request arrives, and after "healthy" they do.
 func TestAnswersAtRandom(t *testing.T) {
-	t.Parallel()
+	runsLong(t)
 	seed := *answersSeed
 	if seed == 0 {
 		seed = rand.Uint64()

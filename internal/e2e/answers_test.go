@@ -98,7 +98,7 @@ var hostCases = []hostCase{
 
 // In each situation, what every command and the page say of a host agrees with the requests that it counts.
 func TestOneAnswer(t *testing.T) {
-	t.Parallel()
+	runsLong(t)
 	var group sync.WaitGroup // They wait far more than they compute.
 	for kind, check := range map[string]string{"haproxy": "/healthz", "database": "/primary", "nginx": ""} {
 		group.Go(func() { t.Run(kind, func(t *testing.T) { testOneAnswer(t, kind, check) }) })
@@ -186,11 +186,8 @@ func (s *answersSite) verify(t *testing.T, want hostCase) {
 			t.Log(strings.Join(wrong, "\n"))
 		}
 	}()
-	lbtest.Eventually(t, answersTimeout, "all agree", func() bool {
+	pollSlowly(t, answersTimeout, "all agree", func() bool {
 		wrong = s.disagreements(t, want)
-		if wrong != nil {
-			time.Sleep(200 * time.Millisecond) // Each round starts some programs.
-		}
 		return wrong == nil
 	})
 	var waits sync.WaitGroup
@@ -251,7 +248,7 @@ func (s *answersSite) disagreements(t *testing.T, want hostCase) (wrong []string
 
 // After a reload HAProxy has every server up until its first check. That is not healthy.
 func TestUncheckedIsNotHealthy(t *testing.T) {
-	t.Parallel()
+	runsLight(t)
 	n, _ := nodetest.Run(t, node.Config{Name: "n1"})
 	c := nodetest.NewClient(t, n.URL())
 	log, _ := lbtest.NewLog(t)

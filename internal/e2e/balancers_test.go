@@ -111,6 +111,7 @@ func (s *site) only(t *testing.T, balancer string, who ...string) {
 // after its TTL plus one second. One of three deaths has to be in time: a machine that
 // is busy with other tests tells nothing.
 func TestBalancersFollowTheNode(t *testing.T) {
+	runsLight(t)
 	const ttl = 2 * time.Second
 	s := newSite(t)
 	nodetest.StartLbsync(t, filepath.Join(s.dir, "lbsync.yaml"), "ROLLCALL_ADOPT=true")
@@ -137,6 +138,7 @@ func TestBalancersFollowTheNode(t *testing.T) {
 // Keys and values that would be configuration, written into a real registry, change
 // nothing for the others, and each is told.
 func TestInjectionThroughTheRegistry(t *testing.T) {
+	runsLight(t)
 	s := newSite(t)
 	nodetest.StartLbsync(t, filepath.Join(s.dir, "lbsync.yaml"), "ROLLCALL_ADOPT=true")
 	s.register(t, "fe1", "127.0.0.2", time.Minute)

@@ -16,7 +16,7 @@ import (
 // everything else, and recovers by itself. What it refused is not there after a restart
 // unless the answer said that it may be.
 func TestFullDisk(t *testing.T) {
-	t.Parallel()
+	runsLight(t)
 	if !lbtest.PrivateMounts(t) {
 		return
 	}
@@ -100,7 +100,7 @@ func fillJournal(t *testing.T, keys string) string {
 
 // A node whose disk is full ends when it is told to.
 func TestStopWithFullDisk(t *testing.T) {
-	t.Parallel()
+	runsLight(t)
 	if !lbtest.PrivateMounts(t) {
 		return
 	}

@@ -12,7 +12,7 @@ import (
 
 // The requests of docs/api.md get the answers that it shows, but for numbers, times and versions.
 func TestDocumentedAPI(t *testing.T) {
-	t.Parallel()
+	runsLight(t)
 	d := openDocument(t, "docs/api.md")
 	p := nodetest.StartProcess(t, nil, nodetest.AnyPort, "--name=a", "--data-dir="+t.TempDir())
 	term := openTerminal(t, nil, "env")

@@ -20,7 +20,7 @@ const consulHealth = `[
 
 // The bridge of docs/migrate-consul.md writes values that lbsync takes, one for each instance.
 func TestDocumentedConsulBridge(t *testing.T) {
-	t.Parallel()
+	runsLight(t)
 	d := openDocument(t, "docs/migrate-consul.md")
 	bridge := d.sh("while sleep 10")
 	d.sh("registry register ")

@@ -87,6 +87,7 @@ func (h *deployedHost) deploy(t *testing.T, downtime time.Duration) {
 // With each piece of rolling-deploy.md two hosts are stopped and started, and no request fails: alone, beside another deploy, and beside an
 // operator.
 func TestRollingDeploy(t *testing.T) {
+	runsLight(t)
 	f, d := startHAProxyFleet(t), &nodetest.LbsyncDir{Path: t.TempDir()}
 	hosts := map[string]*deployedHost{"fe1": {addr: "127.0.0.2:" + lbtest.FreePort(t)}, "fe2": {addr: "127.0.0.3:" + lbtest.FreePort(t)}}
 	for name, h := range hosts {
@@ -114,7 +115,7 @@ func TestRollingDeploy(t *testing.T) {
 	fe1, fe2 := hosts["fe1"], hosts["fe2"]
 	run := func(script string, want1, want2 int64) {
 		t.Helper()
-		runScript(t, d.Path, "export PATH=$PWD:$PATH HOME=$PWD LC_ALL=C.UTF-8 GORACE=atexit_sleep_ms=0 ROLLCALL_ENDPOINTS="+f.url+"\n"+script)
+		runScript(t, d.Path, "export PATH=$PWD:$PATH HOME=$PWD LC_ALL=C.UTF-8 ROLLCALL_ENDPOINTS="+f.url+"\n"+script)
 		if got1, got2, failures := fe1.deploys.Swap(0), fe2.deploys.Swap(0), load.Failures(); got1 != want1 || got2 != want2 || len(failures) > 0 {
 			t.Fatalf("%s\n%d and %d deploys; %d of %d requests have failed: %.2000v", script, got1, got2, len(failures), load.Done(), failures)
 		}

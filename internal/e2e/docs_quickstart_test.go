@@ -5,7 +5,6 @@ package e2e
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"runtime"
@@ -14,8 +13,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"rollcall/lbsync/lbtest"
 )
 
 // certLifetime is so short that every certificate expires, and each connection outlives its own, while the test runs.
@@ -24,7 +21,7 @@ const certLifetime = 30 * time.Second
 // The six commands of docs/quickstart.md set up a cluster from the Debian package, on booted machines. It survives the loss of its first
 // node: a host joins, and all certificates renew, without a failed request.
 func TestQuickstart(t *testing.T) {
-	t.Parallel()
+	runsLong(t)
 	q := &quickstart{document: openDocument(t, "docs/quickstart.md"), machines: newMachines(t, 7)}
 	q.installPackage()
 	for _, name := range []string{"vm3", "vm4", "vm5", "vm7"} {
@@ -55,15 +52,15 @@ const webServer = `rm -f /etc/nginx/sites-enabled/default
 echo "server { listen 8080; return 200 'hello from $(hostname)\\n'; }" >/etc/nginx/conf.d/hello.conf
 systemctl enable --now nginx`
 
-// installPackage builds the Debian package and installs it on all machines.
+// releaseDir returns a directory with the Debian package.
+var releaseDir = builtOnce("dist", func(dir string) error {
+	return runBuild([]string{"DIST=" + dir, "ARCHS=" + runtime.GOARCH, "FORMATS=deb"}, "../../.ci/release", "v0.1.0")
+})
+
+// installPackage installs the Debian package on all machines.
 func (q *quickstart) installPackage() {
 	q.t.Helper()
-	dist := filepath.Join(q.t.TempDir(), "dist")
-	release := exec.Command("../../.ci/release", "v0.1.0")
-	release.Env = append(os.Environ(), "DIST="+dist, "ARCHS="+runtime.GOARCH, "FORMATS=deb")
-	if out, err := release.CombinedOutput(); err != nil {
-		q.t.Fatalf("release: %v\n%s", err, out)
-	}
+	dist := releaseDir(q.t)
 	var names []string
 	for name, m := range q.machines {
 		if err := os.Link(filepath.Join(dist, "rollcall_0.1.0_"+runtime.GOARCH+".deb"), filepath.Join(m.home, "rollcall.deb")); err != nil {
@@ -256,5 +253,5 @@ func (q *quickstart) runBlock(b docBlock, names ...string) string {
 func (q *quickstart) eventually(name, command, want string) {
 	q.t.Helper()
 	b := docBlock{where: name, text: command}
-	lbtest.Eventually(q.t, time.Minute, command+" prints "+want, func() bool { return strings.Contains(q.runBlock(b, name), want) })
+	pollSlowly(q.t, time.Minute, command+" prints "+want, func() bool { return strings.Contains(q.runBlock(b, name), want) })
 }

@@ -14,7 +14,7 @@ import (
 // The commands of the README, in their order, do what it says. They run in a copy of the checkout with a network of
 // its own, so that its ports are free and nothing is left over.
 func TestReadme(t *testing.T) {
-	t.Parallel()
+	runsLight(t)
 	d := openDocument(t, "README.md")
 	place := newWorkplace(t, true)
 	one, two := place.open(), place.open()

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"rollcall/internal/child"
+	"rollcall/internal/testenv"
 	"rollcall/lbsync/lbtest"
 )
 
@@ -201,6 +202,7 @@ exec sleep infinity`
 // of unshare when the script has said that it is ready.
 func hold(t *testing.T, stdin *os.File, args []string, script string, params ...string) int {
 	t.Helper()
+	testenv.Root(t)
 	cmd := exec.Command("unshare", append(append(args, "sh", "-c", script, "sh"), params...)...)
 	cmd.SysProcAttr = child.Attributes()
 	if stdin != nil {

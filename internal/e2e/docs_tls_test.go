@@ -15,7 +15,7 @@ import (
 
 // The commands of docs/tls.md make files that a node takes, and talk to it.
 func TestDocumentedTLS(t *testing.T) {
-	t.Parallel()
+	runsLight(t)
 	d := openDocument(t, "docs/tls.md")
 	dir := t.TempDir()
 	term := openTerminal(t, nil, "env", "--chdir", dir)

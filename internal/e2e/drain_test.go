@@ -31,6 +31,7 @@ func startHAProxy(t *testing.T, flags ...string) (d *nodetest.LbsyncDir, port st
 // A real HAProxy keeps a drained host out of service over many heartbeats and a restart of the registry and of lbsync, until the time of
 // the drain is over.
 func TestDrainHolds(t *testing.T) {
+	runsLight(t)
 	d, port := startHAProxy(t)
 	address, data := nodetest.FreeAddress(t), t.TempDir()
 	serve := func() *nodetest.Process {
@@ -78,5 +79,5 @@ func TestDrainHolds(t *testing.T) {
 	registry("applied", "/services/web/fe2")
 	registry("drain", "/services/web/fe2", "--for=4s")
 	lbtest.Eventually(t, 3*time.Second, "two is out again", func() bool { return lbtest.Only(t.Context(), port, "one") })
-	lbtest.Eventually(t, 20*time.Second, "the time is over", func() bool { return lbtest.Only(t.Context(), port, "one", "two") })
+	pollSlowly(t, 20*time.Second, "the time is over", func() bool { return lbtest.Only(t.Context(), port, "one", "two") })
 }

@@ -32,6 +32,7 @@ var lostByReload = regexp.MustCompile(`^Post .*(EOF|reset by peer|broken pipe|cl
 
 // Hosts come and go under load, and no request fails. None reaches a host whose check has not passed. HAProxy is not reloaded.
 func TestFleet(t *testing.T) {
+	t.Parallel()
 	for name, test := range map[string]struct {
 		start    func(t *testing.T) *fleet
 		register func(f *fleet, t *testing.T) registerFunc
@@ -43,6 +44,7 @@ func TestFleet(t *testing.T) {
 		"metadata": {startHAProxyFleet, (*fleet).byMetadata},
 	} {
 		t.Run(name, func(t *testing.T) {
+			runsHeavy(t)
 			f := test.start(t)
 			stays := newWebHost(t)
 			t.Cleanup(f.byAgent(t)(t, "stays", stays))
@@ -93,7 +95,7 @@ func newFleet(t *testing.T, d *nodetest.LbsyncDir, port string) *fleet {
 	address := nodetest.FreeAddress(t) // No host gets this port, which lbsync would refuse.
 	f := &fleet{url: "http://" + address, port: port}
 	f.log, _ = lbtest.NewLog(t)
-	nodetest.StartProcess(t, []string{"PATH=" + os.Getenv("PATH")}, "--listen="+address, "--lbsync="+d.File("lbsync.yaml"))
+	nodetest.StartProgram(t, raceProgram(t), []string{"PATH=" + os.Getenv("PATH")}, "--listen="+address, "--lbsync="+d.File("lbsync.yaml"))
 	return f
 }
 
@@ -239,7 +241,7 @@ func (f *fleet) byAgent(*testing.T) registerFunc {
 func (f *fleet) startAgent(t *testing.T, name string, h *webHost, args ...string) (stop func()) {
 	t.Helper()
 	agent := nodetest.NewProcess(t, f.log, append(os.Environ(), h.environ...), append([]string{
-		"registry", "register", "--endpoints", f.url, "--key", "/services/web/" + name, "--value", h.server.Addr,
+		raceProgram(t), "register", "--endpoints", f.url, "--key", "/services/web/" + name, "--value", h.server.Addr,
 		"--check", "http://" + h.server.Addr + "/healthz", "--check-interval=100ms", fmt.Sprint("--rise=", fleetRise),
 	}, args...)...)
 	agent.Patience = time.Minute // The balancer has to let go of the host first.
@@ -269,8 +271,7 @@ func (f *fleet) byMessages(t *testing.T) registerFunc {
 	t.Helper()
 	queue := new(hookstest.SQS)
 	aws := hookstest.New(t, queue)
-	aws.Setenv(t)
-	hooks := nodetest.NewProcess(t, f.log, nil, "registry", "hooks", "--queue=http://127.0.0.1/queue", "--endpoints", f.url)
+	hooks := nodetest.NewProcess(t, f.log, append(os.Environ(), aws.Environ()...), raceProgram(t), "hooks", "--queue=http://127.0.0.1/queue", "--endpoints", f.url)
 	hooks.Run(t)
 	t.Cleanup(func() { hooks.Stop(t, syscall.SIGTERM) })
 	c := nodetest.NewClient(t, f.url)

@@ -93,7 +93,7 @@ func (s *rootDir) try(command string) (string, int) {
 		args = append(args, "--listen", s.address, "--gossip-listen", s.gossip)
 	}
 	cmd := exec.Command("registry", args...)
-	cmd.Env = append(os.Environ(), "GORACE=atexit_sleep_ms=0", "ROLLCALL_CLIENT_CONFIG="+s.path("etc/rollcall/client.yaml"))
+	cmd.Env = append(os.Environ(), "ROLLCALL_CLIENT_CONFIG="+s.path("etc/rollcall/client.yaml"))
 	out, _ := cmd.CombinedOutput()
 	return string(out), cmd.ProcessState.ExitCode()
 }
@@ -116,7 +116,7 @@ func (s *rootDir) refuses(command string, wantCode int, want string) {
 
 func (s *rootDir) eventually(command, want string) {
 	s.t.Helper()
-	lbtest.Eventually(s.t, 30*time.Second, s.name+": "+command+" prints "+want, func() bool {
+	pollSlowly(s.t, 30*time.Second, s.name+": "+command+" prints "+want, func() bool {
 		out, _ := s.try(command)
 		return strings.Contains(out, want)
 	})
@@ -137,7 +137,7 @@ func (s *rootDir) invite(flags string) (i invitation) {
 
 // A join that fails says why, and leaves the machine as it was.
 func TestJoinLeavesNothingBehind(t *testing.T) {
-	t.Parallel()
+	runsLight(t)
 	first, other := newRootDir(t, "n1"), newRootDir(t, "n1")
 	first.run("init")
 	other.run("init")
@@ -188,7 +188,7 @@ func TestJoinLeavesNothingBehind(t *testing.T) {
 
 // Each role can do what it needs and no more. No request gets the CA key.
 func TestJoinedRoles(t *testing.T) {
-	t.Parallel()
+	runsLight(t)
 	node, host, balancer, script := newRootDir(t, "n1"), newRootDir(t, "ops"), newRootDir(t, "lb"), newRootDir(t, "script")
 	node.run("init --no-start")
 	node.write("etc/rollcall/access.yaml", node.read("etc/rollcall/access.yaml")+
@@ -247,7 +247,7 @@ func TestJoinedRoles(t *testing.T) {
 
 // A node that was away learns what was revoked meanwhile. The revoked host needs a new token, and then gets a new key.
 func TestRevocationReachesAbsentNode(t *testing.T) {
-	t.Parallel()
+	runsLight(t)
 	first, away, host := newRootDir(t, "n1"), newRootDir(t, "n2"), newRootDir(t, "fe1")
 	first.run("init")
 	joinAway := first.invite("--role node").Command
@@ -276,7 +276,7 @@ func TestRevocationReachesAbsentNode(t *testing.T) {
 
 // The first node has no "join" in its settings. Without its data it must still wait for the others, and not start a cluster of its own.
 func TestFirstNodeLosesItsData(t *testing.T) {
-	t.Parallel()
+	runsLight(t)
 	first, second := newRootDir(t, "n1"), newRootDir(t, "n2")
 	first.run("init")
 	second.run(first.invite("--role node").Command)
@@ -294,7 +294,7 @@ func TestFirstNodeLosesItsData(t *testing.T) {
 
 // A repeated command does not ignore other flags, the edit that it asks for works, and a node that cannot start says why.
 func TestNodeIsCorrected(t *testing.T) {
-	t.Parallel()
+	runsLight(t)
 	node := newRootDir(t, "n1")
 	node.address = strings.Replace(node.address, "127.0.0.1", "127.0.0.3", 1)
 	node.run("init --address 127.0.0.2 --no-start")
@@ -311,7 +311,7 @@ func TestNodeIsCorrected(t *testing.T) {
 
 // Joins that race get one key on one machine, and one machine for a single-use token. A host that joins anew keeps its services.
 func TestJoinsAtTheSameTime(t *testing.T) {
-	t.Parallel()
+	runsLight(t)
 	first, second, host := newRootDir(t, "n1"), newRootDir(t, "n2"), newRootDir(t, "fe1")
 	first.run("init")
 	second.run(first.invite("--role node").Command)
@@ -349,7 +349,7 @@ func TestJoinsAtTheSameTime(t *testing.T) {
 
 // A host and a load balancer that joined a single node use the nodes that come later, and outlive the first.
 func TestJoinedMachinesLearnNodes(t *testing.T) {
-	t.Parallel()
+	runsLight(t)
 	lbtest.Program(t, "haproxy")
 	first, second, host, balancer := newRootDir(t, "n1"), newRootDir(t, "n2"), newRootDir(t, "fe1"), newRootDir(t, "lb")
 	first.run("init --cert-lifetime 30s")

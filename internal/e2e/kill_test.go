@@ -27,7 +27,7 @@ var killRounds = flag.Int("kill.rounds", 6, "how often each of the TestKill test
 
 // A node that is killed at any moment under load comes back with all that it has acknowledged.
 func TestKillOne(t *testing.T) {
-	t.Parallel()
+	runsHeavy(t)
 	f := newMortals(t, 1)
 	for range *killRounds {
 		f.round(f.nodes[0])
@@ -37,7 +37,7 @@ func TestKillOne(t *testing.T) {
 
 // So does a node of three, while the others go on, and all three killed at once.
 func TestKillOfThree(t *testing.T) {
-	t.Parallel()
+	runsHeavy(t)
 	f := newMortals(t, 3)
 	for i := range *killRounds {
 		if i%3 == 2 {
@@ -114,7 +114,7 @@ func newChecker(t *testing.T) *promises.Checker {
 func (f *mortals) start(nodes ...*mortal) {
 	f.t.Helper()
 	for _, m := range nodes {
-		m.process = nodetest.StartProcess(f.t, nil, m.args...)
+		m.process = nodetest.StartProgram(f.t, raceProgram(f.t), nil, m.args...)
 		m.base.Store(&m.process.Base)
 	}
 	for _, m := range nodes {

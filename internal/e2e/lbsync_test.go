@@ -12,7 +12,7 @@ import (
 )
 
 func TestServeWithLbsync(t *testing.T) {
-	t.Parallel()
+	runsLight(t)
 	d := nodetest.NewLbsyncDir(t, "") // The node itself.
 	s := nodetest.StartProcess(t, []string{"PATH=" + os.Getenv("PATH")}, nodetest.AnyPort, "--lbsync="+d.File("lbsync.yaml"))
 	nodetest.Answer(t, http.MethodPut, s.Base+"/v2/keys/frontends/fe1", "value=10.0.1.1")
@@ -35,6 +35,7 @@ func TestServeWithLbsync(t *testing.T) {
 
 // A process of its own lives through SIGHUPs and obeys them.
 func TestLbsyncProcessReloads(t *testing.T) {
+	runsLight(t)
 	d := nodetest.NewLbsyncDir(t, nodetest.Endpoints(nodetest.StartRegistry(t, http.StatusOK, nodetest.ListingOfTwo)))
 	lbsync := nodetest.StartLbsync(t, d.File("lbsync.yaml"))
 	d.Has(t, "haproxy.cfg", "# 10.0.1.1:8080\n")

@@ -1,30 +1,38 @@
 // Package e2e has the tests in which the program runs as a user runs it: in processes and network namespaces of its own, beside
 // real balancers, killed in the middle of its work, and as the documents say.
 //
-// All of them are in this one package, so that they do not run beside each other: many look at real time.
+// Many of them measure real time. They are in one package so that they can share the CPU by the rules in schedule_test.go.
 package e2e
 
 import (
+	"errors"
+	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"runtime/debug"
 	"testing"
 
 	"rollcall/internal/settings"
 )
 
+// buildsVariable names the directory of all that is built once. A test that runs itself again in a namespace inherits it.
+const buildsVariable = "TEST_BUILDS"
+
 func TestMain(m *testing.M) {
+	flag.Parse()
+	if testing.Short() || os.Getenv(buildsVariable) != "" {
+		m.Run()
+		return
+	}
 	dir, err := os.MkdirTemp("", "registry-")
 	if err == nil {
-		err = buildRegistry(filepath.Join(dir, "registry"))
-	}
-	if err == nil {
-		err = os.Setenv("PATH", dir+string(os.PathListSeparator)+os.Getenv("PATH"))
-	}
-	if err == nil {
-		err = os.Setenv(settings.ClientVariable, "") // The settings of this machine must not apply.
+		err = errors.Join(
+			os.Setenv(buildsVariable, dir),
+			os.Setenv("PATH", dir+string(os.PathListSeparator)+os.Getenv("PATH")),
+			os.Setenv(settings.ClientVariable, ""), // The settings of this machine must not apply.
+			flag.Set("test.parallel", "1000"),      // The queues set the limit. A test that waits in one counts as running.
+			buildPlain(filepath.Join(dir, "registry")),
+		)
 	}
 	code := 1
 	if err == nil {
@@ -34,21 +42,4 @@ func TestMain(m *testing.M) {
 	}
 	os.RemoveAll(dir)
 	os.Exit(code)
-}
-
-// buildRegistry builds the command. It has the race detector when the tests have it.
-func buildRegistry(program string, flags ...string) error {
-	args := append([]string{"build", "-buildvcs=false", "-o", program}, flags...)
-	if info, ok := debug.ReadBuildInfo(); ok {
-		for _, s := range info.Settings {
-			if s.Key == "-race" {
-				args = append(args, "-race="+s.Value)
-			}
-		}
-	}
-	build := exec.Command("go", append(args, "../../cmd/registry")...)
-	if out, err := build.CombinedOutput(); err != nil {
-		return fmt.Errorf("%v: %w\n%s", build.Args, err, out)
-	}
-	return nil
 }

@@ -36,7 +36,7 @@ func buildWithClock(t *testing.T) string {
 		t.Fatal(err)
 	}
 	program := filepath.Join(dir, "registry")
-	if err := buildRegistry(program, "-overlay="+filepath.Join(dir, "overlay.json")); err != nil {
+	if err := buildLikeTests(program, "-overlay="+filepath.Join(dir, "overlay.json")); err != nil {
 		t.Fatal(err)
 	}
 	return program

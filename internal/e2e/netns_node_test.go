@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"net/http"
-	"os/exec"
 	"slices"
 	"strings"
 	"syscall"
@@ -26,7 +25,7 @@ type labNode struct {
 	link string // the bridge's end of its link
 	args []string
 
-	program   string // "" for the one in the path
+	program   string // "" for raceProgram
 	clockFile string // of a program with a clock that can be wrong
 
 	process *process.Process // nil while it does not run
@@ -39,10 +38,7 @@ func (n *labNode) hasDataDir() bool { return slices.Contains(n.args, "--data-dir
 // launch starts the process and returns at once.
 func (n *labNode) launch() {
 	n.lab.t.Helper()
-	registry, err := exec.LookPath(cmp.Or(n.program, "registry")) // TestMain puts it there
-	if err != nil {
-		n.lab.t.Fatal(err)
-	}
+	registry := cmp.Or(n.program, raceProgram(n.lab.t))
 	args := []string{
 		"ip", "netns", "exec", n.ns, registry, "serve", "--name", n.name,
 		"--listen", n.addr + ":4001", "--gossip-listen", n.addr + ":7946",

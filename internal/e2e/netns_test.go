@@ -23,16 +23,16 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"rollcall/internal/promises"
+	"rollcall/internal/testenv"
 )
 
 // TestNetns has real processes form clusters, each in a network namespace of its own on a
 // bridge, and kills, pauses and cuts them off, while simulated hosts put themselves into
 // the registry. What must hold is checked from the clients' side, see [promises.Checker].
 //
-// The scenarios wait far more than they compute, so more of them run at once than
-// -parallel says. They need root.
+// The scenarios wait far more than they compute, so several run together. They need root.
 func TestNetns(t *testing.T) {
-	t.Parallel()
+	runsLong(t)
 	var group errgroup.Group
 	group.SetLimit(labsAtOnce)
 	begin := func(run func() bool) {
@@ -152,6 +152,7 @@ func (l *lab) plug(number int) *labNode {
 // addNamespace makes a namespace. The links in it go with it.
 func (l *lab) addNamespace(name string) {
 	l.t.Helper()
+	testenv.Root(l.t)
 	if err := runIP("netns", "add", name); err != nil {
 		l.t.Fatalf("no network namespace can be made, which needs root: %v", err)
 	}

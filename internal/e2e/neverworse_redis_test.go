@@ -22,7 +22,7 @@ const (
 
 // A role check sends writes to the master of a real Redis alone, as with a static haproxy.cfg. Each write has its own connection.
 func TestNeverWorseRedis(t *testing.T) {
-	t.Parallel()
+	runsLong(t)
 	first := startRedis(t, lbtest.FreePort(t), nil)
 	second, third, added := startRedis(t, lbtest.FreePort(t), first), startRedis(t, lbtest.FreePort(t), first), startRedis(t, lbtest.FreePort(t), first)
 	node := nodetest.StartProcess(t, nil, nodetest.AnyPort)

@@ -69,10 +69,10 @@ func (s situation) length() time.Duration { return s.settledAfter(agentDetection
 // One side has HAProxy's checks and one has only agents' checks. The latter is weaker in two ways. Agents by default need three failed
 // checks, so it gets their longer detection time. And it is not judged while lbsync is dead, as nothing can apply a verdict then.
 func TestNeverWorse(t *testing.T) {
-	t.Parallel()
+	runsLong(t)
 	seed := cmp.Or(*neverWorseSeed, rand.Uint64())
 	t.Logf("repeat with -neverworse.seed=%d -neverworse.for=%v", seed, *neverWorseFor)
-	var sites sync.WaitGroup // They mostly wait, so -parallel should not limit them.
+	var sites sync.WaitGroup // They mostly wait, so all run together.
 	run := func(name string, layout poolLayout, plan []situation) {
 		sites.Go(func() { t.Run(name, func(t *testing.T) { newComparedSite(t, layout).play(t, plan) }) })
 	}
@@ -163,8 +163,7 @@ func newComparedSite(t *testing.T, layout poolLayout) *comparedSite {
 	s.static = startStaticSide(t, "http", layout.rule, "option httpchk GET /healthz", servers)
 	s.byHAProxy, s.byAgents = start(node, "prefix: /web, http_check: {path: /healthz}"), start(agentsNode, "prefix: /web")
 	for _, one := range []*side{s.static, s.byHAProxy, s.byAgents} {
-		lbtest.Eventually(t, time.Minute, "the preferred hosts answer at port "+one.port, func() bool {
-			time.Sleep(pageGap)
+		pollSlowly(t, time.Minute, "the preferred hosts answer at port "+one.port, func() bool {
 			return lbtest.Only(t.Context(), one.port, s.rightAnswers()...)
 		})
 	}

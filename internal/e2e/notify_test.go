@@ -14,7 +14,7 @@ import (
 
 // A node alone is ready at once, feeds the watchdog, says how it fares, and says when it ends.
 func TestNotifyOfNodeAlone(t *testing.T) {
-	t.Parallel()
+	runsLight(t)
 	systemd := nodetest.NewSystemd(t)
 	node := nodetest.StartProcess(t, []string{systemd.Env(), "WATCHDOG_USEC=100000"}, nodetest.AnyPort)
 	systemd.Until(t, "READY=1")
@@ -35,7 +35,7 @@ func TestNotifyOfNodeAlone(t *testing.T) {
 
 // A node of a cluster is ready when it serves, and asks for more time until then.
 func TestNotifyOfCluster(t *testing.T) {
-	t.Parallel()
+	runsLight(t)
 	systemd := nodetest.NewSystemd(t)
 	one, two := "127.0.0.1:"+lbtest.FreePort(t), "127.0.0.1:"+lbtest.FreePort(t)
 	node := nodetest.StartProcess(t, []string{systemd.Env()}, nodetest.AnyPort, "--name=one", "--gossip-listen", one, "--join", two)
@@ -53,7 +53,7 @@ func TestNotifyOfCluster(t *testing.T) {
 
 // lbsync is ready when the balancers run what the registry has, and tells of its reloads.
 func TestNotifyOfLbsync(t *testing.T) {
-	t.Parallel()
+	runsLight(t)
 	systemd, d := nodetest.NewSystemd(t), nodetest.NewLbsyncDir(t, nodetest.Endpoints(nodetest.StartRegistry(t, http.StatusOK, nodetest.ListingOfTwo)))
 	lbsync := nodetest.StartLbsync(t, d.File("lbsync.yaml"), systemd.Env(), "WATCHDOG_USEC=100000")
 	systemd.Until(t, "READY=1")
@@ -77,7 +77,7 @@ func TestNotifyOfLbsync(t *testing.T) {
 
 // A service that has ended has told so before, however short its end was.
 func TestNotifyOfTheEnd(t *testing.T) {
-	t.Parallel()
+	runsLight(t)
 	d := nodetest.NewLbsyncDir(t, nodetest.Endpoints(nodetest.StartRegistry(t, http.StatusOK, nodetest.ListingOfTwo)))
 	d.Write(t, "lbsync.yaml", strings.Replace(d.YAML, "listen: 127.0.0.1:0\n", "", 1))
 	for range 20 {

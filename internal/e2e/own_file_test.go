@@ -42,6 +42,7 @@ func readFile(t *testing.T, path string) string {
 // The files that HAProxy and nginx run stay byte for byte, and so do the balancers. Taken over by --adopt, both have a copy
 // that neither balancer loads.
 func TestOperatorsFilesAreRefused(t *testing.T) {
+	runsLight(t)
 	s := newSite(t)
 	haproxy, nginx := filepath.Join(s.dir, "haproxy.cfg"), filepath.Join(s.dir, "conf.d", "frontends.conf")
 	before := map[string]string{haproxy: readFile(t, haproxy), nginx: readFile(t, nginx)}
@@ -99,6 +100,7 @@ haproxy:
 // HAProxy loads the operator's file and lbsync's one, as the refusal proposes and docs/lbsync.md describes. Both may
 // declare the same socket.
 func TestOwnFileBesideTheOperators(t *testing.T) {
+	runsLight(t)
 	n, _ := nodetest.Run(t, node.Config{Name: "dot"})
 	pools, mine := lbtest.FreePort(t), lbtest.FreePort(t)
 	s := &site{dir: t.TempDir(), node: n.URL(), listen: "127.0.0.1:" + lbtest.FreePort(t), balancer: map[string]string{"haproxy": pools}}

@@ -40,6 +40,7 @@ type recipe struct {
 
 // The examples of docs/recipes.md do what they say.
 func TestRecipes(t *testing.T) {
+	t.Parallel()
 	d := openDocument(t, "docs/recipes.md")
 	yaml, own := d.take("yaml", "endpoints:").text, d.take("haproxy", "global\n").text
 	for _, tt := range []struct {
@@ -66,7 +67,7 @@ func TestRecipes(t *testing.T) {
 			r.blocks = append(r.blocks, d.take(lang, ""))
 		}
 		t.Run(tt.name, func(t *testing.T) {
-			t.Parallel()
+			runsLight(t)
 			r.dir = t.TempDir()
 			tt.run(t, r)
 		})

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"rollcall/internal/child/childtest"
+	"rollcall/internal/testenv"
 )
 
 var (
@@ -28,6 +29,7 @@ const (
 // What a release has offered stays: commands, flags, routes, JSON, metrics, settings, values of the chart, Go packages, and what users
 // have stored. More may come.
 func TestReleased(t *testing.T) {
+	testenv.Long(t) // It changes the PATH, so it runs alone.
 	now := os.Getenv("PATH")
 	other := now // finds the other program first; by default it is the same
 	switch {

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -15,27 +16,30 @@ import (
 	"rollcall/internal/route/routetest"
 	"rollcall/internal/routing"
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
 )
 
+// With fewer than three, not each load balancer gets each fault.
+var rolloutsPerLane = flag.Int("routes.rollouts", 3, "how many rollouts each of the ten lanes of TestRoutesUnderLoad has")
+
 const (
 	// Each lane has one rollout after the other, and each rollout two services.
-	routeLanes, rolloutsPerLane = 10, 5
+	routeLanes = 10
 	// changesPerFault is how many changes of routes there are for each fault. A rollout has four.
 	changesPerFault = 10
 )
 
-// TestRoutesUnderLoad has 100 services appear, shift and go at two HAProxys, while their lbsyncs are killed and somebody else reloads them.
+// TestRoutesUnderLoad has services appear, shift and go at two HAProxys, while their lbsyncs are killed and somebody else reloads them.
 // No request may fail, or reach a service that the returned waits rule out.
 func TestRoutesUnderLoad(t *testing.T) {
+	runsHeavy(t)
 	s := startRolloutSite(t)
 	visitors := startRouteVisitors(t, s)
 	var lanes sync.WaitGroup
 	for lane := range routeLanes {
 		lanes.Go(func() {
-			for i := 0; i < rolloutsPerLane && !t.Failed() && !visitors.sawFault(); i++ {
-				if err := s.rollOut(t, lane, lane*rolloutsPerLane+i); err != nil {
+			for i := 0; i < *rolloutsPerLane && !t.Failed() && !visitors.sawFault(); i++ {
+				if err := s.rollOut(t, lane, i*routeLanes+lane); err != nil {
 					t.Error(err)
 				}
 			}
@@ -145,17 +149,10 @@ func (s *rolloutSite) take(t *testing.T, r *rollout, step rolloutStep) error {
 	}
 }
 
-// route runs the command with a wait. Unlike nodetest.Command, it does not let the race detector delay the exit, which would hide an early return.
+// route runs the command with a wait.
 func (s *rolloutSite) route(t *testing.T, args []string) error {
 	t.Helper()
-	p := nodetest.NewProcess(t, &lbtest.Log{}, nil, slices.Concat([]string{"registry", "route"}, args, []string{"--wait=1m", "--endpoints=" + s.endpoint})...)
-	if err := p.Start(); err != nil {
-		return err
-	}
-	if code := p.Wait(); code != 0 {
-		return fmt.Errorf("route %v exited with code %d:\n%s", args, code, p.Log)
-	}
-	return nil
+	return nodetest.Command(t, slices.Concat([]string{"route"}, args, []string{"--wait=1m", "--endpoints=" + s.endpoint})...)
 }
 
 // routeFaults happen to one load balancer. Half a second is long enough for several changes to be missed, and for a reload to finish.

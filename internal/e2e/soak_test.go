@@ -30,7 +30,7 @@ var soakFor = flag.Duration("soak.for", 10*time.Second, "how long TestSoak goes 
 // The first node of the cluster is never killed, nor is the single one in the second half, so
 // that their growth can be told from that of a start.
 func TestSoak(t *testing.T) {
-	t.Parallel()
+	runsHeavy(t)
 	for name, size := range map[string]int{"one node": 1, "three nodes": 3} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -19,7 +19,7 @@ import (
 
 // A service manager's SIGTERM and a person's Ctrl-C end a node with watches attached well.
 func TestSignalsEndANodeWell(t *testing.T) {
-	t.Parallel()
+	runsLight(t)
 	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT} {
 		t.Run(signal.String(), func(t *testing.T) {
 			t.Parallel()
@@ -43,7 +43,7 @@ func TestSignalsEndANodeWell(t *testing.T) {
 // out, from which the next goes on. A watch of the former run goes on, too. One that has yet to read a
 // change of a run that was killed is told to list again.
 func TestEndedProcessLeavesABound(t *testing.T) {
-	t.Parallel()
+	runsLight(t)
 	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 		t.Run(signal.String(), func(t *testing.T) {
 			t.Parallel()
@@ -74,7 +74,7 @@ func TestEndedProcessLeavesABound(t *testing.T) {
 // A client that waits for one change after the other gets each once, in order, although the node is
 // restarted again and again while others write, and the client is always behind.
 func TestWatchOverRestarts(t *testing.T) {
-	t.Parallel()
+	runsLight(t)
 	args := []string{nodetest.AnyPort, "--name", "dot", "--data-dir", t.TempDir()}
 	var written, seen []string
 	after := uint64(0)
@@ -122,7 +122,7 @@ func TestWatchOverRestarts(t *testing.T) {
 
 // After a crash a watch goes on if its reader had seen everything. Another reader is told to list again.
 func TestWatchOverCrash(t *testing.T) {
-	t.Parallel()
+	runsLight(t)
 	args := []string{nodetest.AnyPort, "--name", "dot", "--data-dir", t.TempDir()}
 	s := nodetest.StartProcess(t, nil, args...)
 	last := nodetest.SetIndex(t, s.Base)

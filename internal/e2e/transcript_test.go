@@ -29,7 +29,7 @@ func lease(t *testing.T, url, form string) (ttl int, end time.Time) {
 // A user's first steps, as curl sends them: two frontends register, one gets a lease,
 // which heartbeats keep and which ends without them.
 func TestTranscript(t *testing.T) {
-	t.Parallel()
+	runsLight(t)
 	s := nodetest.StartProcess(t, nil, nodetest.AnyPort, "--name", "dot", "--data-dir", filepath.Join(t.TempDir(), "dot"))
 	frontends := s.Base + "/v2/keys/frontends/"
 	const (

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"rollcall/internal/node/nodetest"
-	"rollcall/lbsync/lbtest"
 )
 
 const (
@@ -269,7 +268,7 @@ func (m *troubleMaker) removeHost(t *testing.T) {
 // insist runs a command until it succeeds: the node may be away.
 func (m *troubleMaker) insist(t *testing.T, args ...string) {
 	t.Helper()
-	lbtest.Eventually(t, troublePatience, strings.Join(args, " "), func() bool { return m.registry(t, args...) == nil })
+	pollSlowly(t, troublePatience, strings.Join(args, " "), func() bool { return m.registry(t, args...) == nil })
 }
 
 // killFollowers kills lbsync, the registry or both. It does nothing while another maker does the same: a host that leaves waits only for

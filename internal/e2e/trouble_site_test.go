@@ -106,7 +106,7 @@ func (s *troubleSite) registry(t *testing.T, args ...string) error {
 func (s *troubleSite) awaitReport(t *testing.T, state string, hosts ...*troubleHost) {
 	t.Helper()
 	for _, h := range hosts {
-		lbtest.Eventually(t, troublePatience, h.name+" is reported as "+state, func() bool { return s.reported(t, h) == state })
+		pollSlowly(t, troublePatience, h.name+" is reported as "+state, func() bool { return s.reported(t, h) == state })
 	}
 }
 

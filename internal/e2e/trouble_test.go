@@ -24,6 +24,7 @@ var (
 
 // As long as one web server answers, no request fails behind HAProxy, whatever else goes wrong.
 func TestTrouble(t *testing.T) {
+	t.Parallel()
 	for _, test := range []struct {
 		name string
 		run  func(t *testing.T, s *troubleSite)
@@ -46,7 +47,7 @@ func TestTrouble(t *testing.T) {
 		{"haproxy_reloaded", haproxyReloaded},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			t.Parallel()
+			runsLight(t)
 			s := newTroubleSite(t, siteOptions{hosts: 3, balance: "leastconn", byProgram: func(int) bool { return test.name == "check_cannot_start" }})
 			test.run(t, s)
 			s.awaitReport(t, "up", s.hosts...)
@@ -55,7 +56,7 @@ func TestTrouble(t *testing.T) {
 		})
 	}
 	t.Run("at_random", func(t *testing.T) {
-		t.Parallel()
+		runsHeavy(t)
 		troubleAtRandom(t)
 	})
 }
@@ -271,7 +272,7 @@ func (s *troubleSite) endAgents(t *testing.T, signal syscall.Signal, hosts ...*t
 // awaitEntry waits until the entry of a host has a text; empty waits until there is no entry.
 func (s *troubleSite) awaitEntry(t *testing.T, h *troubleHost, text string) {
 	t.Helper()
-	lbtest.Eventually(t, troublePatience, fmt.Sprintf("the entry of %s has %q", h.name, text), func() bool {
+	pollSlowly(t, troublePatience, fmt.Sprintf("the entry of %s has %q", h.name, text), func() bool {
 		resp, err := s.client.Get(t.Context(), h.key, client.GetOptions{})
 		if text == "" || err != nil {
 			return text == "" && client.IsNotFound(err)

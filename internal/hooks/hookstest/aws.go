@@ -48,11 +48,17 @@ func New(t *testing.T, sqs http.Handler) *AWS {
 // Setenv has the commands of this process use it until the test ends.
 func (a *AWS) Setenv(t *testing.T) {
 	t.Helper()
-	for name, value := range map[string]string{
-		"AWS_ENDPOINT_URL": *a.Config.BaseEndpoint, "AWS_REGION": a.Config.Region, "AWS_ACCESS_KEY_ID": "AKID", "AWS_SECRET_ACCESS_KEY": "secret",
-		"AWS_EC2_METADATA_DISABLED": "true",
-	} {
+	for _, variable := range a.Environ() {
+		name, value, _ := strings.Cut(variable, "=")
 		t.Setenv(name, value)
+	}
+}
+
+// Environ returns the variables of [AWS.Setenv], for another process.
+func (a *AWS) Environ() []string {
+	return []string{
+		"AWS_ENDPOINT_URL=" + *a.Config.BaseEndpoint, "AWS_REGION=" + a.Config.Region, "AWS_ACCESS_KEY_ID=AKID", "AWS_SECRET_ACCESS_KEY=secret",
+		"AWS_EC2_METADATA_DISABLED=true",
 	}
 }
 

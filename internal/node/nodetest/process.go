@@ -57,7 +57,13 @@ var nodeIsUp = regexp.MustCompile(`"msg":"node is up".*"listen":"([^"]+)"`)
 // It returns when the node answers.
 func StartProcess(t *testing.T, vars []string, args ...string) *Process {
 	t.Helper()
-	p := NewProcess(t, &lbtest.Log{}, append([]string{}, vars...), append([]string{"registry", "serve"}, args...)...)
+	return StartProgram(t, "registry", vars, args...)
+}
+
+// StartProgram is [StartProcess] for another build of the command.
+func StartProgram(t *testing.T, program string, vars []string, args ...string) *Process {
+	t.Helper()
+	p := NewProcess(t, &lbtest.Log{}, append([]string{}, vars...), append([]string{program, "serve"}, args...)...)
 	t.Cleanup(func() { p.Stop(t, syscall.SIGTERM) })
 	p.Run(t)
 	lbtest.Eventually(t, 30*time.Second, "the node is up", func() bool {
