@@ -39,6 +39,7 @@ cd "$dir/root"
 rm -rf etc/systemd/system/*.wants etc/rc?.d lib/systemd/system/multi-user.target.wants lib/systemd/system/timers.target.wants
 ln -sf /lib/systemd/system/multi-user.target etc/systemd/system/default.target
 echo "$name" >etc/hostname
+rm -f var/lib/man-db/auto-update # Or dpkg spends seconds on an index of all manual pages.
 cd /
 mkdir -p /run/systemd/nspawn
 mount -t tmpfs tmpfs /run/systemd/nspawn
