@@ -64,16 +64,15 @@ func newKeptBalancer(t *testing.T, log *lbtest.Log, name, checkPath string, endp
 	yaml := `{name: NAME, listen: "STATUS", endpoints: ["NODES"], services: {frontends: {prefix: /frontends, balance: roundrobin`
 	if checkPath != "" {
 		d, b.port = startHAProxy(t)
-		yaml += `, http_check: {path: ` + checkPath + `}}}, haproxy: [{config: DIR/haproxy.cfg, bind: "127.0.0.1:PORT", services: [frontends],
-  runtime_socket: DIR/r, master_socket: DIR/m, check: [HAPROXY, -c, -f, "{file}"]}]}`
+		yaml += `, http_check: {path: ` + checkPath + `}}}, ` + haproxyTarget(t, d, b.port, "frontends") + "}"
 	} else {
 		d, b.port = &nodetest.LbsyncDir{Path: lbtest.ShortDir(t)}, lbtest.FreePort(t)
 		lbtest.StartNginx(t, d.Path, "frontends.conf", b.port)
 		yaml += `}}, nginx: [{config: DIR/conf.d/frontends.conf, services: [frontends], check: [NGINX, -t, -c, DIR/nginx.conf],
   reload: [NGINX, -s, reload, -c, DIR/nginx.conf]}]}`
 	}
-	d.Write(t, "lbsync.yaml", strings.NewReplacer("NAME", name, "STATUS", b.status, "NODES", strings.Join(endpoints, `","`), "DIR", d.Path, "PORT", b.port,
-		"HAPROXY", lbtest.Program(t, "haproxy"), "NGINX", lbtest.Program(t, "nginx")).Replace(yaml))
+	d.Write(t, "lbsync.yaml", strings.NewReplacer("NAME", name, "STATUS", b.status, "NODES", strings.Join(endpoints, `","`), "DIR", d.Path,
+		"NGINX", lbtest.Program(t, "nginx")).Replace(yaml))
 	b.dir, b.lbsync = d, newProgram(t, log, "lbsync", "--adopt", "--config", d.File("lbsync.yaml"))
 	b.lbsync.Run(t)
 	return b

@@ -1,9 +1,9 @@
 package e2e
 
 import (
+	"fmt"
 	"net/http"
 	"os"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -12,17 +12,18 @@ import (
 	"rollcall/lbsync/lbtest"
 )
 
-const haproxyYAML = `services:
-  frontends: {prefix: "/services/*"}
-haproxy:
-  - {config: DIR/haproxy.cfg, bind: "127.0.0.1:PORT", services: [frontends], runtime_socket: DIR/r, master_socket: DIR/m, check: [HAPROXY, -c, -f, "{file}"]}
-`
+// haproxyTarget is the part of lbsync.yaml that has the HAProxy of [startHAProxy] serve a service.
+func haproxyTarget(t *testing.T, d *nodetest.LbsyncDir, port, service string) string {
+	t.Helper()
+	return fmt.Sprintf(`haproxy: [{config: %s, bind: "127.0.0.1:%s", services: [%s], runtime_socket: %s, master_socket: %s, check: [%s, -c, -f, "{file}"]}]`,
+		d.File("haproxy.cfg"), port, service, d.File("r"), d.File("m"), lbtest.Program(t, "haproxy"))
+}
 
 // startHAProxy starts a real HAProxy with some more flags, and returns the directory with the lbsync.yaml for it.
 func startHAProxy(t *testing.T, flags ...string) (d *nodetest.LbsyncDir, port string) {
 	t.Helper()
 	d, port = &nodetest.LbsyncDir{Path: lbtest.ShortDir(t)}, lbtest.FreePort(t)
-	d.Write(t, "lbsync.yaml", strings.NewReplacer("DIR", d.Path, "PORT", port, "HAPROXY", lbtest.Program(t, "haproxy")).Replace(haproxyYAML))
+	d.Write(t, "lbsync.yaml", "services: {frontends: {prefix: '/services/*'}}\n"+haproxyTarget(t, d, port, "frontends"))
 	lbtest.StartHAProxy(t, d.File("haproxy.cfg"), port, append([]string{"-S", d.File("m")}, flags...)...)
 	d.Write(t, "haproxy.cfg", "") // It is lbsync's now.
 	return d, port

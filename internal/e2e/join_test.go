@@ -353,7 +353,7 @@ func TestJoinedMachinesLearnNodes(t *testing.T) {
 	lbtest.Program(t, "haproxy")
 	first, second, host, balancer := newRootDir(t, "n1"), newRootDir(t, "n2"), newRootDir(t, "fe1"), newRootDir(t, "lb")
 	first.run("init --cert-lifetime 30s")
-	balancer.write("etc/haproxy/haproxy.cfg", "global\n stats socket "+balancer.path("a.sock")+" level admin\ndefaults\n timeout connect 1s\n timeout client 9s\n timeout server 9s\n")
+	balancer.write("etc/haproxy/haproxy.cfg", lbtest.HAProxy{Socket: balancer.path("a.sock"), Defaults: []string{"mode tcp"}}.Text())
 	balancer.write("etc/default/haproxy", `EXTRAOPTS="-S `+balancer.path("m.sock")+"\"\n")
 	join := first.invite("--role balancer").Command + " --bind " + balancer.address
 	balancer.run(join + " --no-start")

@@ -33,8 +33,7 @@ func (l *lab) addVRRPMachine(number int, keepalived, host string) *vrrpMachine {
 	m := &vrrpMachine{labNode: l.plug(number), dir: l.t.TempDir()}
 	for name, text := range map[string]string{
 		"keepalived.conf": strings.ReplaceAll(keepalived, "10.0.0.10", l.subnet+".10"),
-		"haproxy.cfg": "global\n maxconn 100\ndefaults\n mode http\n timeout connect 5s\n timeout client 30s\n timeout server 30s\n" +
-			"listen web\n bind :80\n server host " + host + "\n",
+		"haproxy.cfg":     lbtest.HAProxy{Global: []string{"maxconn 100"}}.Text() + "listen web\n bind :80\n server host " + host + "\n",
 	} {
 		if err := os.WriteFile(filepath.Join(m.dir, name), []byte(text), 0o600); err != nil {
 			l.t.Fatal(err)

@@ -23,21 +23,6 @@ var (
 	agentDetection   = detectionTimes{answering: 6 * time.Second, hanging: 12 * time.Second}
 )
 
-// sideConfig is the operator's haproxy.cfg, the same on all sides. The backend is in pools.cfg.
-const sideConfig = `global
-    maxconn 2000
-    stats socket %s level admin
-defaults
-    mode %s
-    timeout connect 1s
-    timeout client 30s
-    timeout server 30s
-frontend clients
-    bind 127.0.0.1:%s
-    %s
-    default_backend pool
-`
-
 const sideYAML = `endpoints: [%[1]s]
 name: lb%[2]s
 services:
@@ -66,7 +51,9 @@ type side struct {
 func startSide(t *testing.T, mode, rule, pools string) *side {
 	t.Helper()
 	d, port := &nodetest.LbsyncDir{Path: lbtest.ShortDir(t)}, lbtest.FreePort(t)
-	d.Write(t, "haproxy.cfg", fmt.Sprintf(sideConfig, d.File("r"), mode, port, rule))
+	d.Write(t, "haproxy.cfg", lbtest.HAProxy{
+		Socket: d.File("r"), Global: []string{"maxconn 2000"}, Defaults: []string{"mode " + mode}, Bind: "127.0.0.1:" + port, Backend: "pool",
+	}.Text()+rule+"\n")
 	d.Write(t, "pools.cfg", pools)
 	lbtest.Start(t, lbtest.Program(t, "haproxy"), "-W", "-S", d.File("m"), "-f", d.File("haproxy.cfg"), "-f", d.File("pools.cfg"))
 	return &side{port: port, dir: d}

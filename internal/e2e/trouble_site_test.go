@@ -26,8 +26,6 @@ const troubleYAML = `endpoints: [NODE]
 services:
   web:
     {prefix: /services/web, balance: BALANCE, KEYS http_check: {path: /ready}, max_hold: HOLD, extra: {haproxy: "EXTRA"}}
-haproxy:
-  - {config: DIR/haproxy.cfg, bind: "127.0.0.1:PORT", services: [web], runtime_socket: DIR/r, master_socket: DIR/m, check: [HAPROXY, -c, -f, "{file}"]}
 `
 
 const troubleExtra = `retries 10\noption redispatch 1\ndefault-server observe layer4 error-limit 1 on-error mark-down`
@@ -78,8 +76,8 @@ func newTroubleSite(t *testing.T, o siteOptions) *troubleSite {
 	if o.share {
 		keys += "max_unavailable: 40%, "
 	}
-	d.Write(t, "lbsync.yaml", strings.NewReplacer("DIR", d.Path, "PORT", port, "HAPROXY", lbtest.Program(t, "haproxy"), "NODE", s.url,
-		"BALANCE", o.balance, "KEYS", keys, "HOLD", troubleHold.String(), "EXTRA", troubleExtra).Replace(troubleYAML))
+	d.Write(t, "lbsync.yaml", strings.NewReplacer("NODE", s.url,
+		"BALANCE", o.balance, "KEYS", keys, "HOLD", troubleHold.String(), "EXTRA", troubleExtra).Replace(troubleYAML)+haproxyTarget(t, d, port, "web"))
 	s.node = newProgram(t, s.log, "serve", "--listen", address, "--data-dir", t.TempDir())
 	s.lbsync = newProgram(t, s.log, "lbsync", "--config", d.File("lbsync.yaml"))
 	s.node.Run(t)

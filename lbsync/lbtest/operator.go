@@ -114,16 +114,3 @@ stream {
     }
 }
 `
-
-// HAProxyConf returns a configuration of the operator's, which answers 503 on 127.0.0.1:port.
-func HAProxyConf(port string) string {
-	return haproxyConf + port + "\n    http-request return status 503\n"
-}
-
-const haproxyConf = `defaults
-    mode http
-    timeout connect 1s
-    timeout client 5s
-    timeout server 5s
-frontend before
-    bind 127.0.0.1:`
