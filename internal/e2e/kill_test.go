@@ -96,6 +96,7 @@ func newMortals(t *testing.T, size int) *mortals {
 		f.nodes = append(f.nodes, m)
 	}
 	f.start(f.nodes...)
+	nodetest.SetOK(t, f.nodes[0].process.Base+"/v2/keys/kill", "dir=true") // On a busy machine, the first kill may come before the first write.
 	return f
 }
 
