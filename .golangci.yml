@@ -2,7 +2,7 @@ version: "2"
 
 run:
   timeout: 10m
-  build-tags: [traefik, pebblegozstd]
+  build-tags: [docker, kubernetes, pebblegozstd, traefik]
 
 formatters:
   enable: [gofumpt, goimports]

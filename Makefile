@@ -227,6 +227,7 @@ trouble: ## Inject random failures under load, then compare with a static HAProx
 	@$(GO) test -run '^TestTrouble$$/^at_random$$' -count=1 -v -timeout=48h ./internal/e2e -trouble.for=$(TROUBLE) -trouble.seed=0
 	@$(GO) test -run '^TestAnswersAtRandom$$' -count=1 -v -timeout=48h ./internal/e2e -answers.for=$(TROUBLE)
 	@$(GO) test -run '^TestNeverWorse' -count=1 -v -timeout=48h ./internal/e2e -neverworse.for=$(TROUBLE)
+	@$(GO) test -run '^TestRoutesUnderLoad$$' -count=1 -v ./internal/e2e -routes.rollouts=5
 
 fleet: ## Replace hosts under load; only POSTs during nginx reloads may fail: make fleet FLEET=500.
 	@.ci/install-tools $(LBSYNC_TOOLS)
@@ -247,7 +248,7 @@ try-arm: ## Test the ARM binaries in an emulator, together with the native one.
 
 try-docker: build ## Run the examples of docs/docker.md on two engines under load; needs root.
 	@.ci/install-tools haproxy ip iptables dockerd docker-compose
-	@$(GO) test -exec 'unshare --net' -run '^TestDocker$$' -count=1 -timeout 20m -v ./internal/e2e -docker
+	@$(GO) test -tags docker -exec 'unshare --net' -run '^TestDocker$$' -count=1 -timeout 20m -v ./internal/e2e
 
 try-kubernetes: build chart-tools ## Upgrade the released chart in a real cluster and inject failures; needs root and micromamba.
 	@.ci/install-tools haproxy
