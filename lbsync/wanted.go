@@ -25,6 +25,8 @@ type wanted struct {
 	pools        []pool.Pool
 	delayed      map[place]bool // new servers that wait for their turn
 	applied      []uint64       // of each service, the changes that the balancer has
+
+	saved map[string]configfile.SavedPool // kept, so that unchanged pools are not copied again
 }
 
 // A place is an address in the pool of a service.
@@ -160,11 +162,13 @@ func (w *wanted) markApplied(now time.Time) (delays []time.Duration) {
 
 // save returns the pools for restarts.
 func (w *wanted) save() map[string]configfile.SavedPool {
-	saved := map[string]configfile.SavedPool{}
+	previous := w.saved
+	w.saved = make(map[string]configfile.SavedPool, len(previous)) // Without services that are gone.
 	for _, snap := range w.snapshots {
-		snap.Save(saved)
+		w.saved[snap.Pool.Name] = previous[snap.Pool.Name]
+		snap.Save(w.saved)
 	}
-	return saved
+	return w.saved
 }
 
 // useSaved gives the services the pools of an earlier run.
