@@ -13,6 +13,7 @@ import (
 
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
+	"rollcall/internal/testenv"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
 )
@@ -111,7 +112,7 @@ func (s *site) only(t *testing.T, balancer string, who ...string) {
 // after its TTL plus one second. One of three deaths has to be in time: a machine that
 // is busy with other tests tells nothing.
 func TestBalancersFollowTheNode(t *testing.T) {
-	runsLight(t)
+	testenv.Long(t) // It asserts on latency, so it runs alone.
 	const ttl = 2 * time.Second
 	s := newSite(t)
 	nodetest.StartLbsync(t, filepath.Join(s.dir, "lbsync.yaml"), "ROLLCALL_ADOPT=true")

@@ -11,7 +11,7 @@ import (
 )
 
 // Tests overlap, but only so far that timeouts and heartbeats keep their meaning. Each test that starts a program begins with one of the
-// functions below, in place of t.Parallel. There are two queues, so that a long test does not start last.
+// functions below in place of t.Parallel, or with testenv.Long to run alone. There are two queues, so that a long test does not start last.
 var (
 	queueSlots            = 2 * int64(max(2, runtime.GOMAXPROCS(0)))
 	longQueue, shortQueue = semaphore.NewWeighted(queueSlots), semaphore.NewWeighted(queueSlots)
