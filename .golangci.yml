@@ -2,7 +2,7 @@ version: "2"
 
 run:
   timeout: 10m
-  build-tags: [docker, kubernetes, traefik]
+  build-tags: [docker, kubernetes, pebblegozstd, traefik]
 
 formatters:
   enable: [gofumpt, goimports]
@@ -97,9 +97,9 @@ linters:
             - {pkg: rollcall/metrics, desc: imports go downwards}
             - {pkg: rollcall/registry$, desc: lbsync sees the registry through its client}
             - {pkg: rollcall/registry/httpapi, desc: lbsync sees the registry through its client}
-        # Inside lbsync: setup -> balancers -> haproxy, nginx, feed -> lbsync -> follow, configfile -> config -> guard -> pool.
+        # Inside lbsync: setup -> balancers -> haproxy, nginx, feed -> lbsync -> live -> follow, configfile -> config -> guard -> pool.
         lbsync-parts:
-          files: ["${config-path}/lbsync/{pool,guard,config,configfile,follow,lint,refused,reports,serving,timing}/*.go", "!$test"]
+          files: ["${config-path}/lbsync/{pool,guard,config,configfile,follow,internal/live,lint,refused,reports,serving,timing}/*.go", "!$test"]
           deny:
             - {pkg: rollcall/lbsync$, desc: imports go downwards}
             - {pkg: rollcall/lbsync/balancers, desc: imports go downwards}
@@ -148,7 +148,7 @@ linters:
             - {pkg: rollcall/gossip, desc: lbsync runs without a node}
             - {pkg: rollcall/internal/node, desc: lbsync runs without a node}
         plumbing:
-          files: ["${config-path}/internal/atomicfile/**", "${config-path}/internal/child/**", "${config-path}/internal/direct/**", "${config-path}/internal/logqueue/**", "${config-path}/internal/reread/**", "${config-path}/internal/systemd/**", "${config-path}/internal/text/**", "${config-path}/internal/tlsfiles/**", "${config-path}/internal/yamlfile/**", "!$test"]
+          files: ["${config-path}/internal/atomicfile/**", "${config-path}/internal/child/**", "${config-path}/internal/direct/**", "${config-path}/internal/logqueue/**", "${config-path}/internal/reread/**", "${config-path}/internal/sleep/**", "${config-path}/internal/systemd/**", "${config-path}/internal/text/**", "${config-path}/internal/tlsfiles/**", "${config-path}/internal/yamlfile/**", "!$test"]
           list-mode: lax
           allow: [rollcall/internal/reread, rollcall/internal/text]
           deny:

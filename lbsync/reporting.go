@@ -35,7 +35,7 @@ func (s *Syncer) newReporting(cfg *config.Config, o Options) reporting {
 		return all
 	}
 	sources := map[string]follow.Source{"": s.follower.Source}
-	for _, svc := range s.follower.Services {
+	for _, svc := range s.follower.All() {
 		if site, _, source := svc.RemoteSite(); site != "" {
 			sources[site] = source
 		}
@@ -43,7 +43,7 @@ func (s *Syncer) newReporting(cfg *config.Config, o Options) reporting {
 	for site, source := range sources {
 		changed := make(chan struct{}, 1)
 		r := &reports.Reporter{
-			Root: cmp.Or(cfg.Report, config.DefaultReport), Put: source.Put, Reports: func() []reports.Report { return s.reports(site) },
+			Root: cmp.Or(cfg.Report, config.DefaultReport), Put: source.Put, Reports: s.reportsFor(site),
 			Name: s.name, InstanceID: o.InstanceID, Identities: map[string]reports.Identity{}, Changed: changed, Log: o.Logger,
 			List: func(ctx context.Context, dir string) ([]pool.Entry, error) {
 				listing, err := source.List(ctx, dir)
@@ -99,7 +99,7 @@ func (r *reporting) leave(ctx context.Context, targets []*target) {
 	}
 	ctx, began := context.WithoutCancel(ctx), time.Now()
 	for _, t := range targets {
-		if t.hasEnded(ctx, began, r.endsForGood) {
+		if t.balancer.HasEnded(ctx, began, r.endsForGood) {
 			for _, one := range r.bySite {
 				one.Leave(ctx, t.conf.Config)
 			}
@@ -127,32 +127,41 @@ func (r *reporting) failure() string {
 	return ""
 }
 
-// reports returns one report for each service of each balancer that was seen, for the registry of a site.
-func (s *Syncer) reports(site string) (all []reports.Report) {
-	for _, t := range s.targets {
-		for i, r := range t.reports(s.name) {
-			switch remote, prefix, _ := t.wanted.services[i].RemoteSite(); site {
-			case "":
-				r.Confirmed = idsOf(r.Confirmed, false)
-				all = append(all, r)
-			case remote:
-				all = append(all, forSecondSite(r, prefix))
+// reportsFor returns a function that makes one report for each service of each balancer that was seen, for the registry of a site. Each call
+// overwrites the result of the previous one.
+func (s *Syncer) reportsFor(site string) func() []reports.Report {
+	var all []reports.Report
+	byTarget := make([][]reports.Report, len(s.targets))
+	return func() []reports.Report {
+		all = all[:0]
+		for n, t := range s.targets {
+			byTarget[n] = t.reportsInto(byTarget[n], s.name)
+			for _, r := range byTarget[n] {
+				if site == "" {
+					r.Confirmed = idsOf(r.Confirmed, false)
+					all = append(all, r)
+				} else if prefix, isThere := s.prefixAt(site, r.Service); isThere {
+					all = append(all, forSecondSite(r, prefix))
+				}
 			}
 		}
+		return all
 	}
-	return all
 }
 
-func (t *target) reports(name string) []reports.Report {
-	view, status := t.published.snapshotView()
+func (t *target) reports(name string) []reports.Report { return t.reportsInto(nil, name) }
+
+// reportsInto overwrites an earlier result.
+func (t *target) reportsInto(out []reports.Report, name string) []reports.Report {
+	view, status, services := t.published.snapshotServices()
 	if view.Stale {
 		view.Hosts = nil
 	}
 	if view.Hosts == nil && view.IncompleteReason == "" {
 		return nil
 	}
-	out := view.Report(t.conf.Services)
-	for i, svc := range t.wanted.services {
+	out = view.ReportInto(out, status.Services)
+	for i, svc := range services {
 		r := &out[i]
 		r.Version, r.Complete, r.IncompleteReason = 1, view.IncompleteReason == "", view.IncompleteReason
 		if !r.Complete {
@@ -183,7 +192,7 @@ func idsOf(all []string, remote bool) (ids []string) {
 // forSecondSite returns a report as the second site needs it: with its hosts under their keys there, and without those of this site.
 func forSecondSite(r reports.Report, prefix string) reports.Report {
 	all, kept := r.Hosts, map[netip.AddrPort]bool{}
-	r.Prefix, r.Rejected, r.Duplicates, r.Hosts = prefix, nil, nil, []reports.Host{}
+	r.Prefix, r.Rejected, r.Duplicates, r.Dead, r.Hosts = prefix, nil, nil, nil, []reports.Host{}
 	r.Confirmed = idsOf(r.Confirmed, true)
 	for _, h := range all {
 		if key, isRemote := strings.CutPrefix(h.Key, reports.RemoteKey); isRemote || key == reports.Unknown {

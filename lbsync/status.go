@@ -97,7 +97,7 @@ type ServedStatus struct {
 func (s *Syncer) Status() Status {
 	out := Status{Name: s.name, Time: time.Now(), ReportError: s.reporting.failure()}
 	out.FeedsLoading, out.FeedRoutes = s.feedsAreLoading(), s.feeds.router.status()
-	for _, svc := range s.follower.Services {
+	for _, svc := range s.follower.All() {
 		one := svc.Status()
 		if ignored := s.ignoredChecks(svc.Name); ignored != "" {
 			one.Preserving = strings.TrimPrefix(one.Preserving+"; "+ignored, "; ")
@@ -139,7 +139,7 @@ func (s *Syncer) ignoredChecks(service string) string {
 
 // ignoredChecks says that a balancer sends requests also to servers of a service that fail its checks, and why; empty if it does not.
 func (t *target) ignoredChecks(service string) string {
-	if k, is := t.conf.Driver.(HealthKeeper); is {
+	if k, is := optional[HealthKeeper](t.conf); is {
 		return k.IgnoredChecks()[service]
 	}
 	return ""

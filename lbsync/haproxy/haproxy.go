@@ -11,6 +11,8 @@
 //   - If it has another one, or if HAProxy refuses a command or gives an unexpected answer, HAProxy has to load the file.
 //     In master-worker mode reloads lose no connection.
 //
+// With the built-in template, a change of a few pools renders (splice.go) and reads (limited.go) only their backends.
+//
 // A server that drains has weight 0, both in the file and by command, so that it still drains after a restart.
 //
 // A server that joins has to pass HAProxy's check first (ready.go). When no server passes, the backend may fail open (health.go).
@@ -36,11 +38,13 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"text/template"
 	"time"
 
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/guard"
 	"rollcall/lbsync/lint"
 	"rollcall/lbsync/timing"
 )
@@ -84,6 +88,7 @@ func DefaultRunAs() string {
 
 // Driver is HAProxy as an lbsync.Driver.
 type Driver struct {
+	naming   sync.Mutex // guards changes of conf.Services, see serviceNames
 	conf     Settings
 	options  Options
 	template *template.Template
@@ -103,6 +108,11 @@ type Driver struct {
 	bare *parsedFile
 	// lastSeen is the running worker after the latest Sync.
 	lastSeen observation
+	// baseline is set if the next Sync may be limited, and limit has the services to which it is.
+	baseline baseline
+	limit    []string
+	// ownBackends is the latest result of backends; nil if that may have changed.
+	ownBackends map[string]guard.Backend
 	// servingPID is the process id of the worker that was seen last; 0 for none.
 	servingPID int
 	sighting   sighting
@@ -136,13 +146,15 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 	}
 	d.readOwnBackends()
 	target := lbsync.Target{
-		Config: conf.Config, Services: conf.Services, Driver: d, Zone: conf.Zone, Pace: timing.NewPace(conf.Pace, timing.Pace{}),
+		Config: conf.Config, Services: conf.Services, Driver: d, Base: d, Zone: conf.Zone, Pace: timing.NewPace(conf.Pace, timing.Pace{}),
 		NeededAtStart: len(d.loading().others()) > 0,
 		Signature:     ownFile,
 		Backends:      d.backends,
 		Failing:       d.health.failing,
 		SetStandings:  d.health.setStandings,
+		LimitSync:     d.limitSync,
 		FindClashes:   d.findClashes,
+		SetServices:   d.setServices,
 		ForReload:     d.forReload,
 		Listeners:     d.listeners,
 		IncludeHint:   "make HAProxy load both (haproxy -f haproxy.cfg -f pools.cfg)",

@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"rollcall/lbsync/config"
@@ -35,7 +37,7 @@ const (
 // and never switches one off. So without lbsync, HAProxy is back to its own results after "fall" checks.
 type healthKeeper struct {
 	runtime  commandSender
-	services map[string]config.Service
+	services atomic.Pointer[map[string]config.Service]
 
 	polling sync.Mutex // held during a poll
 
@@ -47,7 +49,9 @@ type healthKeeper struct {
 }
 
 func newHealthKeeper(runtime commandSender, services map[string]config.Service) *healthKeeper {
-	return &healthKeeper{runtime: runtime, services: services, backends: map[string]*watchedBackend{}, ignored: map[string]string{}}
+	k := &healthKeeper{runtime: runtime, backends: map[string]*watchedBackend{}, ignored: map[string]string{}}
+	k.services.Store(&services)
+	return k
 }
 
 // KeepServing polls HAProxy's checks until ctx ends.
@@ -66,7 +70,7 @@ func (d *Driver) KeepServing(ctx context.Context, log *slog.Logger) {
 		case len(ignored) > 0:
 			pause = openInterval
 		}
-		timing.Sleep(ctx, max(pause, time.Duration(min(rows, fewServers))*rowGap, time.Duration(len(d.conf.Services))*rowGap))
+		timing.Sleep(ctx, max(pause, time.Duration(min(rows, fewServers))*rowGap, time.Duration(len(d.serviceNames()))*rowGap))
 	}
 }
 
@@ -119,11 +123,14 @@ func (k *healthKeeper) setStandings(standings map[string]guard.Standing) {
 	k.standings = standings
 }
 
-// update takes the servers that should run and those that do.
+// update takes the servers that should run and those that do. For a partial file, the other backends stay as they are.
 func (k *healthKeeper) update(want *parsedFile, worker *runningWorker, cache *workerCache) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	backends := make(map[string]*watchedBackend, len(want.backends))
+	backends := k.backends
+	if want.scope == nil {
+		backends = make(map[string]*watchedBackend, len(want.backends))
+	}
 	for _, b := range want.backends {
 		w := k.backendLocked(b.name)
 		w.checks.Backend = cache.traits[b.name].Backend
@@ -140,16 +147,17 @@ func (k *healthKeeper) backendLocked(name string) *watchedBackend {
 	if w := k.backends[name]; w != nil {
 		return w
 	}
-	service, known := k.services[name]
+	services := *k.services.Load()
+	service, known := services[name]
 	policy := service.Policy()
 	if !known {
-		for _, other := range k.services {
-			if len(k.services) == 1 || !other.Policy().FailsOpen(guard.Backend{}) {
+		for _, other := range services {
+			if len(services) == 1 || !other.Policy().FailsOpen(guard.Backend{}) {
 				policy = other.Policy()
 			}
 		}
 	}
-	k.backends[name] = &watchedBackend{checks: guard.Checks{Policy: policy}, starting: map[string]guard.Result{}}
+	k.backends[name] = &watchedBackend{checks: guard.Checks{Policy: policy}, starting: map[string]guard.Result{}, leaving: map[string]bool{}}
 	return k.backends[name]
 }
 
@@ -180,6 +188,9 @@ func (k *healthKeeper) due(ctx context.Context) (names []string) {
 		if total += len(w.wanted); len(w.wanted) > 0 {
 			names = append(names, name)
 		}
+		if total > fewServers {
+			break
+		}
 	}
 	k.mu.Unlock()
 	if total <= fewServers {
@@ -202,7 +213,7 @@ func (k *healthKeeper) due(ctx context.Context) (names []string) {
 func (k *healthKeeper) examine(ctx context.Context, names []string) (rows int) {
 	k.polling.Lock()
 	defer k.polling.Unlock()
-	backends := readBackends(ctx, k.runtime, names, len(k.services))
+	backends := readBackends(ctx, k.runtime, names, len(*k.services.Load()))
 	for _, name := range names {
 		if servers, read := backends[name]; read {
 			for _, command := range k.decide(name, servers) {
@@ -239,15 +250,19 @@ func (k *healthKeeper) startProbes(ctx context.Context, probes *sync.WaitGroup) 
 	defer k.mu.Unlock()
 	for name, w := range k.backends {
 		for _, addr := range w.probes {
-			probes.Go(func() {
-				answer := knock.Request(ctx, knock.NewDialer().DialContext, addr, k.services[name].Balancing)
-				k.mu.Lock()
-				defer k.mu.Unlock()
-				w.checks.Answered(addr, answer)
-			})
+			k.startProbe(ctx, probes, name, w, addr)
 		}
 		w.probes = nil
 	}
+}
+
+func (k *healthKeeper) startProbe(ctx context.Context, probes *sync.WaitGroup, name string, w *watchedBackend, addr netip.AddrPort) {
+	probes.Go(func() {
+		answer := knock.Request(ctx, knock.NewDialer().DialContext, addr, (*k.services.Load())[name].Balancing)
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		w.checks.Answered(addr, answer)
+	})
 }
 
 // awaitSuccessors returns when backends whose last servers are about to leave have others, or will not have any soon.
