@@ -49,7 +49,7 @@ SUITES ?=
 RELEASED ?= 789a4f3
 
 # The targets that `make test-long` runs, in this order.
-LONG ?= compat try-arm test-sqs test-traefik try-deb try-rpm try-docker try-kubernetes test-balancers mutants trouble flaky
+LONG ?= compat test-random try-arm test-sqs test-traefik try-deb try-rpm try-docker try-kubernetes test-balancers mutants trouble flaky
 
 # The haproxy.cfg and nginx.conf files for `make try-init`.
 FOLDER ?=

@@ -59,7 +59,7 @@ func (s *Syncer) newFeeds(cfg *config.Config, o Options) (f feeds) {
 func (s *Syncer) servicesWithoutTarget() []*follow.Service {
 	taken := map[string]bool{}
 	for _, t := range s.targets {
-		_, status := t.published.snapshotView()
+		status := t.published.latestStatus()
 		for _, name := range status.Services {
 			taken[name] = true
 		}

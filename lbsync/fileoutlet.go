@@ -53,7 +53,7 @@ func (o *fileOutlet) apply(_ context.Context, plan *routePlan) outcome {
 	if loaded := o.loaded.Load(); loaded != nil && loaded.plan == plan {
 		return loaded.outcome
 	}
-	if _, status := o.target.published.snapshotView(); status.Error != "" {
+	if status := o.target.published.latestStatus(); status.Error != "" {
 		return outcome{err: errors.New(status.Error)}
 	}
 	return outcome{}

@@ -102,7 +102,7 @@ func (p *published) setRound(step Step, err error, desired, written, applied str
 // succeed takes over what a former target has published.
 func (p *published) succeed(former *published, view serving.View, services []string) {
 	stats, delays := former.snapshotStats()
-	_, status := former.snapshotView()
+	status := former.latestStatus()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.stats, p.delays, p.status, p.view = stats, delays, status, view
@@ -149,10 +149,11 @@ func (p *published) workingLocked() map[string]int {
 	return p.view.Working(p.status.Services)
 }
 
-func (p *published) snapshotView() (serving.View, TargetStatus) {
+// latestStatus is snapshotStatus without the servers.
+func (p *published) latestStatus() TargetStatus {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.view, p.status
+	return p.status
 }
 
 func (p *published) snapshotServices() (serving.View, TargetStatus, []*follow.Service) {

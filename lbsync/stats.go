@@ -162,7 +162,7 @@ func (s *Syncer) Stats() Stats {
 func (s *Syncer) countRefused(service string) int {
 	refused := map[netip.AddrPort]bool{}
 	for _, t := range s.targets {
-		_, status := t.published.snapshotView()
+		status := t.published.latestStatus()
 		for _, r := range status.Refused {
 			if r.Service == service {
 				refused[r.Addr] = true

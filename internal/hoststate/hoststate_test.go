@@ -49,10 +49,17 @@ func TestVerdicts(t *testing.T) {
 		met    string
 	}{
 		"up": {all, lines{up}, Active, "serves it", "ARH"},
-		"presumed dead": {reports.Report{Complete: true, Dead: []string{"fe1"}}, nil, None,
-			"has removed it as dead: it missed a heartbeat and the health check cannot connect", "GL"},
-		"dead, leaving": {reports.Report{Complete: true, Dead: []string{"fe1"}}, lines{"fe1 10.0.1.1:80 leaving 0 v"}, None,
-			"has removed it as dead: it missed a heartbeat and the health check cannot connect", "GL"},
+		"presumed dead": {
+			reports.Report{Complete: true, Dead: []string{"fe1"}},
+			nil, None,
+			"has removed it as dead: it missed a heartbeat and the health check cannot connect", "GL",
+		},
+		"dead, leaving": {
+			reports.Report{Complete: true, Dead: []string{"fe1"}},
+			lines{"fe1 10.0.1.1:80 leaving 0 v"},
+			None,
+			"has removed it as dead: it missed a heartbeat and the health check cannot connect", "GL",
+		},
 		"dead, not applied": {reports.Report{Complete: true, Dead: []string{"fe1"}}, lines{up}, Active, "serves it", "ARH"},
 		"older value":       {all, lines{"fe1 10.0.1.1:80 up 0 w"}, Active, "serves an older value", ""},
 		"moved":             {all, lines{"fe1 10.0.1.2:80 leaving 9 w", up}, Active, "serves it", "ARH"},

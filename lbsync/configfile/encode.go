@@ -25,7 +25,8 @@ type encodedPool struct {
 // encode returns the text of the file. The next call overwrites it.
 func (e *poolEncoder) encode(services map[string]SavedPool) []byte {
 	e.setNames(services)
-	text := append(e.text[:0], `{"services":{`...)
+	text := e.text[:0]
+	text = append(text, `{"services":{`...)
 	for i := range e.pools {
 		p := &e.pools[i]
 		saved := services[p.name]
@@ -39,8 +40,9 @@ func (e *poolEncoder) encode(services map[string]SavedPool) []byte {
 		text = append(strconv.AppendUint(text, saved.Index, 10), `,"hosts":`...)
 		text = append(append(text, p.hostsJSON...), '}')
 	}
-	e.text = append(text, "}}\n"...)
-	return e.text
+	text = append(text, "}}\n"...)
+	e.text = text
+	return text
 }
 
 // setNames starts over if the services are not those of the previous call.

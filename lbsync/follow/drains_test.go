@@ -26,8 +26,14 @@ func TestMarksWakeOnlyTheirServices(t *testing.T) {
 		mark, question, want string
 		ends                 bool
 	}{
-		{"s/a/zone/host-a", "", "a", true}, {"", "", "a", false}, {"i-2", "", "b", true}, {"", "", "b", false},
-		{"host-c", "", "c", true}, {"", "", "c", false}, {"s/ab/1", "", "", false}, {"", "s/b", "b", false},
+		{"s/a/zone/host-a", "", "a", true},
+		{"", "", "a", false},
+		{"i-2", "", "b", true},
+		{"", "", "b", false},
+		{"host-c", "", "c", true},
+		{"", "", "c", false},
+		{"s/ab/1", "", "", false},
+		{"", "s/b", "b", false},
 	} {
 		marks := map[string]drain.Mark{}
 		if step.mark != "" {

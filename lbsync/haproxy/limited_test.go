@@ -71,30 +71,33 @@ func (w *simulatedWorker) send(ctx context.Context, text string, _ ...string) (s
 }
 
 // rows returns those of the backend with a name or an id, or of all.
-func (w *simulatedWorker) rows(proxy string, of func(id int, name string, servers runningServers) string) (rows string) {
+func (w *simulatedWorker) rows(proxy string, of func(id int, name string, servers runningServers) string) string {
+	var rows strings.Builder
 	for i, name := range w.names {
 		if slices.Contains([]string{"", "-1", name, strconv.Itoa(i + 1)}, proxy) {
-			rows += of(i+1, name, w.backends[name].servers)
+			rows.WriteString(of(i+1, name, w.backends[name].servers))
 		}
 	}
-	return rows
+	return rows.String()
 }
 
 var flagValue = map[bool]int{true: 1}
 
-func statRows(_ int, name string, servers runningServers) (rows string) {
+func statRows(_ int, name string, servers runningServers) string {
+	var rows strings.Builder
 	for _, s := range servers {
-		rows += fmt.Sprintf("%s,%s,%d,,UP,%d,2,\n", name, s.server, s.sessions, flagValue[s.backup])
+		fmt.Fprintf(&rows, "%s,%s,%d,,UP,%d,2,\n", name, s.server, s.sessions, flagValue[s.backup])
 	}
-	return rows + name + ",BACKEND,0,,UP,0,1," + name[:len(name)%2] + "\n" // Some have a cookie.
+	return rows.String() + name + ",BACKEND,0,,UP,0,1," + name[:len(name)%2] + "\n" // Some have a cookie.
 }
 
-func stateRows(id int, name string, servers runningServers) (rows string) {
+func stateRows(id int, name string, servers runningServers) string {
+	var rows strings.Builder
 	for _, s := range servers {
-		rows += fmt.Sprintf("%d %d 3 %s %d %s %s %d %d 1 %d 0 %d %d\n", id, opRunning, name, s.id, s.server, s.addr.Addr(), flagValue[s.maint]*adminMaint,
+		fmt.Fprintf(&rows, "%d %d 3 %s %d %s %s %d %d 1 %d 0 %d %d\n", id, opRunning, name, s.id, s.server, s.addr.Addr(), flagValue[s.maint]*adminMaint,
 			s.weight, checkThere|flagValue[s.checkEnabled]*checkEnabled, s.addr.Port(), statusL4OK)
 	}
-	return rows
+	return rows.String()
 }
 
 // A twin is a driver with a simulated HAProxy. One that is limited gets to know which services have changed.
@@ -279,6 +282,7 @@ func TestWhenASyncIsNotLimited(t *testing.T) {
 		"other generation":        func(_ *testing.T, w *twin) { w.worker.generation = noGeneration },
 		"old workers are unknown": func(_ *testing.T, w *twin) { w.driver.master = &simulatedWorker{pid: 2} },
 		"limited Syncs do not renew the observation": func(t *testing.T, w *twin) {
+			t.Helper()
 			w.driver.lastSeen.at = time.Now().Add(-maxObservationAge / 2)
 			w.sync(t, twoPools(), "web")
 			w.driver.lastSeen.at = w.driver.lastSeen.at.Add(-maxObservationAge / 2)

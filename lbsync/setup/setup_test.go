@@ -144,7 +144,8 @@ func TestServiceFile(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			in := func(text string) string { return strings.ReplaceAll(text, "DIR", dir) }
-			write(t, filepath.Join(dir, "haproxy.cfg"), small[strings.Index(small, "defaults"):]) // A file needs no global section.
+			_, withoutGlobal, _ := strings.Cut(small, "defaults") // A file needs no global section.
+			write(t, filepath.Join(dir, "haproxy.cfg"), "defaults"+withoutGlobal)
 			write(t, filepath.Join(dir, "more.cfg"), "# Nothing.\n")
 			write(t, filepath.Join(dir, "default"), in(tt.before))
 			if said, err := run(t, dir, "haproxy.cfg", func(o *setup.Options) { o.Yes = true }); err != nil {

@@ -74,11 +74,9 @@ func newFake(t *testing.T) *fake {
 	return f
 }
 
-// sync calls [Balancer.Sync], and returns the state.
-func (f *fake) sync(t *testing.T, goal Goal) State {
+func (f *fake) sync(t *testing.T, goal Goal) {
 	t.Helper()
 	f.Sync(t.Context(), goal)
-	return f.state
 }
 
 func host(n int, state pool.State) pool.Server {
