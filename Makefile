@@ -132,7 +132,7 @@ test-tools:
 	@.ci/install-tools $(TEST_TOOLS)
 
 flaky: test-tools chart-tools ## Repeat the tests and count flaky ones: make flaky FLAKY=20 PACKAGES=./internal/hooks.
-	@$(RACE_ENV) .ci/flaky $(FLAKY) $(PACKAGES)
+	@GORACE=atexit_sleep_ms=0 $(RACE_ENV) .ci/flaky $(FLAKY) $(TESTFLAGS) $(PACKAGES)
 
 # The linters look at the code as the race detector needs it, so that the tests need not compile all packages once more.
 check: $(GOLANGCI) ## Run static checks: vet, linters, formatting, go.mod, the released Go API, mutants.
