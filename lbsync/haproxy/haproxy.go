@@ -88,7 +88,7 @@ func DefaultRunAs() string {
 
 // Driver is HAProxy as an lbsync.Driver.
 type Driver struct {
-	naming   sync.Mutex // guards changes of conf.Services, see serviceNames
+	naming   sync.Mutex // guards changes of conf.Services and source, see serviceNames
 	conf     Settings
 	options  Options
 	template *template.Template

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"rollcall/lbsync"
+	"rollcall/lbsync/pool"
 	"rollcall/lbsync/serving"
 )
 
@@ -65,7 +66,7 @@ func (d *Driver) changeWithin(ctx context.Context, want *parsedFile, base baseli
 }
 
 // scope returns the sorted names of the backends that a limited Sync must read; nil if it must read all. Sessions and traffic at an address
-// count across backends, so these are also the backends that share an address with one of the services.
+// count across backends, so these are also the backends that share an address with one of the services, or in which a host finishes its requests.
 func (d *Driver) scope(want *parsedFile, base baseline, services []string) []string {
 	if d.conf.Template != "" || base.file == nil || !d.lastSeen.isRecent() || len(services) == 0 || len(services) > maxLimited ||
 		!want.differsOnlyIn(base.file, services) {
@@ -82,7 +83,7 @@ func (d *Driver) scope(want *parsedFile, base baseline, services []string) []str
 	}
 	names := slices.Clone(services)
 	for i := range base.servers {
-		if s := &base.servers[i]; addrs[s.Addr] {
+		if s := &base.servers[i]; addrs[s.Addr] || s.Sessions > 0 && s.State != pool.Up {
 			names = append(names, s.Backend)
 		}
 	}

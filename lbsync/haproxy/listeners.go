@@ -7,7 +7,10 @@ import (
 
 // listeners returns where HAProxy listens by the files that it loads: the operator's, as they are now, and lbsync's.
 func (d *Driver) listeners() []string {
-	found := append(Binds(d.source), d.bind)
+	d.naming.Lock()
+	source := d.source
+	d.naming.Unlock()
+	found := append(Binds(source), d.bind)
 	for _, path := range d.loading().others() {
 		text, _ := os.ReadFile(path) // HAProxy itself says what is wrong with the file.
 		found = append(found, Binds(string(text))...)

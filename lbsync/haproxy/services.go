@@ -23,15 +23,19 @@ func (d *Driver) setServices(names []string, options map[string]config.Service) 
 }
 
 // renderFor sets the services of the next renderings, and tries the template with them.
-func (d *Driver) renderFor(names []string, options map[string]config.Service) (err error) {
+func (d *Driver) renderFor(names []string, options map[string]config.Service) error {
 	d.naming.Lock()
 	d.conf.Services = names
 	d.naming.Unlock()
 	d.options.Services, d.latest = options, rendering{}
 	if d.conf.Template == "" { // Its text depends on the services.
-		if d.template, d.source, err = loadTemplate("", d.builtInText()); err != nil {
+		template, source, err := loadTemplate("", d.builtInText())
+		if err != nil {
 			return err
 		}
+		d.naming.Lock()
+		d.template, d.source = template, source
+		d.naming.Unlock()
 	}
 	return lint.Try(d, names)
 }

@@ -94,7 +94,7 @@ func (r Report) Equal(o Report) bool {
 func (r *Report) sameContent(o *Report) bool {
 	return r.sameHead(o) && slices.Equal(r.Hosts, o.Hosts) && slices.Equal(r.Confirmed, o.Confirmed) &&
 		slices.Equal(r.Failing, o.Failing) && slices.Equal(r.Replicas, o.Replicas) && slices.Equal(r.CheckFailed, o.CheckFailed) &&
-		slices.Equal(r.Unchecked, o.Unchecked) && slices.Equal(r.Standby, o.Standby) &&
+		slices.Equal(r.Unchecked, o.Unchecked) && slices.Equal(r.Standby, o.Standby) && slices.Equal(r.Dead, o.Dead) &&
 		maps.Equal(r.Rejected, o.Rejected) && maps.Equal(r.Duplicates, o.Duplicates)
 }
 
