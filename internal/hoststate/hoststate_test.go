@@ -51,14 +51,14 @@ func TestVerdicts(t *testing.T) {
 		"up": {all, lines{up}, Active, "serves it", "ARH"},
 		"presumed dead": {
 			reports.Report{Complete: true, Dead: []string{"fe1"}},
-			nil, None,
-			"has removed it as dead: it missed a heartbeat and the health check cannot connect", "GL",
+			nil, Unhealthy, // It may return by itself, so it is not safe to stop.
+			"has removed it as dead: it missed a heartbeat and the health check cannot connect", "",
 		},
 		"dead, leaving": {
 			reports.Report{Complete: true, Dead: []string{"fe1"}},
 			lines{"fe1 10.0.1.1:80 leaving 0 v"},
-			None,
-			"has removed it as dead: it missed a heartbeat and the health check cannot connect", "GL",
+			Unhealthy,
+			"has removed it as dead: it missed a heartbeat and the health check cannot connect", "",
 		},
 		"dead, not applied": {reports.Report{Complete: true, Dead: []string{"fe1"}}, lines{up}, Active, "serves it", "ARH"},
 		"older value":       {all, lines{"fe1 10.0.1.1:80 up 0 w"}, Active, "serves an older value", ""},

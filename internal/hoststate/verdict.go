@@ -58,6 +58,7 @@ const (
 	AwaitsStart Reason = "awaits_start"
 
 	FailsChecks Reason = "fails_checks"
+	Dead        Reason = "presumed_dead"
 
 	OldWorker  Reason = "old_worker"
 	InFile     Reason = "in_file"
@@ -66,7 +67,6 @@ const (
 
 	Idle      Reason = "idle"
 	Absent    Reason = "absent"
-	Dead      Reason = "presumed_dead"
 	Succeeded Reason = "succeeded"
 	Stopped   Reason = "stopped"
 
@@ -96,6 +96,7 @@ var reasons = map[Reason]struct {
 	AwaitsStart: {Standby, "is not running, but has it in its configuration file"},
 
 	FailsChecks: {Unhealthy, "sends it no requests, because it fails the health check"},
+	Dead:        {Unhealthy, "has removed it as dead: it missed a heartbeat and the health check cannot connect"},
 
 	OldWorker:  {Draining, reports.FromOldWorker.Describe()},
 	InFile:     {Draining, reports.FromFile.Describe()},
@@ -104,7 +105,6 @@ var reasons = map[Reason]struct {
 
 	Idle:      {None, "has no session with it"},
 	Absent:    {None, "does not have it"},
-	Dead:      {None, "has removed it as dead: it missed a heartbeat and the health check cannot connect"},
 	Succeeded: {None, "serves its address for {}"},
 	Stopped:   {None, "is not running"},
 

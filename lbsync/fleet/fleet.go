@@ -278,14 +278,14 @@ func (h *Host) addBalancers(all []Report) {
 			serving++
 		}
 		open = open || v == hoststate.Verdict{Reason: hoststate.FailsOpen} && (h.State == string(pool.Down) || h.State == string(pool.Drain))
-		if v.State() == hoststate.Unhealthy && v.As == "" {
+		if v.Reason == hoststate.Dead {
+			h.Note, h.Fails = r.Balancer()+" "+v.String(), true
+		} else if v.State() == hoststate.Unhealthy && v.As == "" {
 			h.Note, h.Fails = cmp.Or(h.Note, "fails the health check of "+r.Balancer()), true
 		}
-		if v.Reason == hoststate.Dead && h.State == string(pool.Up) { // A report may outlast the entry.
-			h.Note, h.Fails, traffic = r.Balancer()+" "+v.String(), true, traffic.Join(hoststate.Unhealthy)
-		}
 		switch state := v.State(); {
-		case state == hoststate.None, v.Reason == hoststate.UnknownKeys, h.State == StateGone && !r.balancer.Lists(hoststate.Host{Key: h.Key}):
+		case state == hoststate.None, v.Reason == hoststate.UnknownKeys, v.Reason == hoststate.Dead,
+			h.State == StateGone && !r.balancer.Lists(hoststate.Host{Key: h.Key}):
 			without = append(without, r.Balancer())
 		case state == hoststate.Active && r.serves(h.Key):
 			with = append(with, r.Balancer())
