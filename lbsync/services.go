@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/internal/live"
 )
@@ -32,7 +33,7 @@ func (s *Syncer) SetServices(ctx context.Context, cfg *config.Config) (clashes m
 		}
 		changes[i] = &serviceChange{cfg: cfg, names: *cfg.Targets[at].ServiceNames(), follower: s.follower, done: make(chan error, 1)}
 	}
-	if err := s.follower.SetServices(ctx, cfg); err != nil {
+	if err := s.follower.SetServices(ctx, cfg, s.savedPools()...); err != nil {
 		return nil, err
 	}
 	for i, t := range s.targets {
@@ -50,6 +51,22 @@ func (s *Syncer) SetServices(ctx context.Context, cfg *config.Config) (clashes m
 	}
 	s.feeds.setServices(s.follower.All(), s.servicesWithoutTarget())
 	return clashes, err
+}
+
+// savedPools reads those of all targets and of the feeds. A new service may have had hosts in an earlier run.
+func (s *Syncer) savedPools() (all []map[string]configfile.SavedPool) {
+	var files []configfile.PoolsFile
+	for _, t := range s.targets {
+		files = append(files, t.file.Pools())
+	}
+	if s.feeds.saver != nil {
+		files = append(files, s.feeds.saver.file)
+	}
+	for _, file := range files {
+		saved, _ := file.Load() // The start has logged a file that cannot be read.
+		all = append(all, saved)
+	}
+	return all
 }
 
 // A serviceChange is handed to the goroutine of a target.

@@ -17,6 +17,7 @@ func TestMarksWakeOnlyTheirServices(t *testing.T) {
 	var services []*Service
 	for name, value := range map[string]string{"a": "10.0.0.1", "b": `{"addr":"10.0.0.2","instance_id":"i-2"}`, "c": "10.0.0.3"} {
 		s := newService(name, config.Service{Prefix: "/s/" + name, Port: 80}, o)
+		s.join()
 		newListed(t, s)(entry("zone/host-"+name, value))
 		<-s.dirty
 		services = append(services, s)

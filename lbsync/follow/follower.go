@@ -97,7 +97,7 @@ func New(cfg *config.Config, o Options) (*Follower, error) {
 		w := o.wildcardOf(prefix)
 		w.discovery, f.discovered = &o.Discovery, append(f.discovered, w)
 	}
-	if f.Services, _, err = f.servicesOf(cfg); err != nil {
+	if f.Services, _, err = f.servicesOf(cfg, nil); err != nil {
 		return nil, err
 	}
 	if len(cfg.Routes) > 0 {

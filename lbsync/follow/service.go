@@ -110,10 +110,6 @@ func newService(name string, conf config.Service, o Options) *Service {
 	if isDirectory && conf.Pattern != "" {
 		s.wildcard = o.wildcardOf(parent)
 	}
-	o.drains.add(s)
-	if s.wildcard != nil {
-		s.wildcard.add(s)
-	}
 	return s
 }
 

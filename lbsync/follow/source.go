@@ -48,13 +48,17 @@ type watcher struct {
 	// The node had come to the index reached at the time reachedAt. The watcher has not passed that index.
 	reached   uint64
 	reachedAt time.Time
+	// isOutdated is true if it may ask another node than the latest listing did.
+	isOutdated bool
 }
 
-// List drops the watcher of the parent directory. The next one asks the node that has answered here, and loses its place if its index is
-// from another node. So a wildcard never continues with the listings of one node and the changes of another.
+// List has the watcher of the parent directory renewed, with its lag. The new one asks the node that has answered here, and loses its
+// place if its index is from another node. So a wildcard never continues with the listings of one node and the changes of another.
 func (r *registrySource) List(ctx context.Context, prefix string) (Listing, error) {
 	r.mu.Lock()
-	delete(r.watchers, path.Dir(prefix))
+	if w := r.watchers[path.Dir(prefix)]; w != nil {
+		w.isOutdated = true
+	}
 	r.mu.Unlock()
 	resp, err := r.client.Get(ctx, prefix, client.GetOptions{Recursive: true})
 	if client.IsNotFound(err) {
@@ -112,9 +116,13 @@ func (r *registrySource) takeWatcher(prefix string, index uint64) *watcher {
 	defer r.mu.Unlock()
 	w := r.watchers[prefix]
 	if w == nil || w.After() != index {
-		return &watcher{Watcher: r.client.Watch(prefix, client.WatchOptions{AfterIndex: index, Recursive: true})}
+		w = &watcher{isOutdated: true}
+	} else {
+		delete(r.watchers, prefix)
 	}
-	delete(r.watchers, prefix)
+	if w.isOutdated {
+		w.Watcher, w.isOutdated = r.client.Watch(prefix, client.WatchOptions{AfterIndex: index, Recursive: true}), false
+	}
 	return w
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/configfile"
 )
 
 // ErrNeedsSuccessor is returned by [Follower.SetServices] for a change that only a new Follower can make: a second site that no previous
@@ -16,15 +17,15 @@ var ErrNeedsSuccessor = errors.New("the change of services needs a reload of lbs
 
 // SetServices has a running Follower follow the services of a configuration that differs from its own only in the directories of
 // wildcards. The other services continue undisturbed. New ones appear in [Follower.All] when their pools are known, or
-// after the delay StartWait. One goroutine at a time may call it.
-func (f *Follower) SetServices(ctx context.Context, cfg *config.Config) error {
+// after the delay StartWait. They begin with the saved pools, as at the start. One goroutine at a time may call it.
+func (f *Follower) SetServices(ctx context.Context, cfg *config.Config, saved ...map[string]configfile.SavedPool) error {
 	for name, conf := range cfg.Services {
 		s := f.Service(name)
 		if s != nil && s.conf.Prefix != conf.Prefix || conf.Remote != nil && f.options.sites[siteName(conf.Remote)] == nil {
 			return ErrNeedsSuccessor
 		}
 	}
-	next, added, err := f.servicesOf(cfg)
+	next, added, err := f.servicesOf(cfg, saved)
 	if err != nil {
 		return err
 	}
@@ -41,13 +42,17 @@ func (f *Follower) SetServices(ctx context.Context, cfg *config.Config) error {
 }
 
 // servicesOf returns those of a configuration, sorted by name, and the ones among them that it had to make.
-func (f *Follower) servicesOf(cfg *config.Config) (all, added []*Service, err error) {
+func (f *Follower) servicesOf(cfg *config.Config, saved []map[string]configfile.SavedPool) (all, added []*Service, err error) {
 	for _, name := range slices.Sorted(maps.Keys(cfg.Services)) {
 		s := f.Service(name)
 		if s == nil {
 			if s, err = newServiceWithRemote(name, cfg, f.options); err != nil {
 				return nil, nil, err
 			}
+			for _, pools := range saved {
+				s.UseSaved(pools)
+			}
+			s.join()
 			added = append(added, s)
 		}
 		all = append(all, s)
@@ -75,6 +80,17 @@ func awaitPools(ctx context.Context, services []*Service, limit time.Duration) {
 			case <-ctx.Done():
 			}
 		}
+	}
+}
+
+// join adds a service to all that it shares with others. From then on a listing may reach it.
+func (s *Service) join() {
+	s.drains.add(s)
+	if s.wildcard != nil {
+		s.wildcard.add(s)
+	}
+	if s.remote != nil {
+		s.remote.join()
 	}
 }
 

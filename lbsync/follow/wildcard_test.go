@@ -18,10 +18,12 @@ import (
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/lbtest"
+	"rollcall/lbsync/pool"
 	"rollcall/lbsync/timing"
 	"rollcall/registry/client"
 )
@@ -361,4 +363,21 @@ func TestSetServices(t *testing.T) {
 	r.set(t, "b/2")
 	wantServers(t, f.Service("b"), 2)
 	r.wantRequests(t, "1 list /services, 1 list /services/b")
+}
+
+// After a restart with an empty registry, the first host that returns does not take the place of all others.
+func TestAddedServiceHasItsSavedPool(t *testing.T) {
+	t.Parallel()
+	r := newFront(t)
+	r.set(t, "a/1", "b/1")
+	f := r.follow(t, "a")
+	var saved configfile.SavedPool
+	for _, key := range []string{"2", "3"} {
+		server, _ := pool.ParseValue(lbtest.NewBackend(t, key, "127.0.0.2").Addr, 0)
+		saved.Hosts = append(saved.Hosts, pool.Member{Key: key, Server: server})
+	}
+	if err := f.SetServices(t.Context(), wildcardConfig(nil, []string{r.url}, "a", "b"), map[string]configfile.SavedPool{"b": saved}); err != nil {
+		t.Fatal(err)
+	}
+	wantServers(t, f.Service("b"), 3)
 }
