@@ -17,6 +17,7 @@ func settled(t *testing.T) *site {
 	t.Helper()
 	s := newSite(t)
 	s.timing.Drift, s.timing.Relist, s.timing.RestartCheck = time.Minute, time.Minute, time.Minute
+	s.timing.LeavingCheck = time.Minute // It also paces the polls for servers that await their first check after a reload.
 	s.register(t, "one", "two")
 	s.start(t)
 	s.serves(t, s.haproxyPort, soon, "one", "two")

@@ -88,3 +88,17 @@ func TestFileIsWrittenAtTheEnd(t *testing.T) {
 		}
 	})
 }
+
+// A balancer that stops together with lbsync is reported as stopped, so that nobody waits for it.
+func TestStopIsSeenAtTheEnd(t *testing.T) {
+	t.Parallel()
+	inBurst(t, func(t *testing.T, r *rig, _, stop func()) {
+		t.Helper()
+		r.mu.Lock()
+		r.stopped = true
+		r.mu.Unlock()
+		if stop(); !r.syncer.Status().Targets[0].Stopped {
+			t.Error("the balancer is not reported as stopped")
+		}
+	})
+}

@@ -17,7 +17,8 @@ func TestIncompleteReport(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	target := &target{conf: Target{Services: []string{"a"}}, wanted: wanted{services: f.Services}}
+	target := &target{}
+	target.published.setServices(f.Services, serving.View{})
 	if got := target.reports("lb"); got != nil {
 		t.Errorf("before the first poll: %+v", got)
 	}

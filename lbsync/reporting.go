@@ -13,6 +13,7 @@ import (
 
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
+	"rollcall/lbsync/internal/live"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/reports"
 )
@@ -100,6 +101,7 @@ func (r *reporting) leave(ctx context.Context, targets []*target) {
 	ctx, began := context.WithoutCancel(ctx), time.Now()
 	for _, t := range targets {
 		if t.balancer.HasEnded(ctx, began, r.endsForGood) {
+			t.published.setBalancer(t.balancer, live.Outcome{}, nil)
 			for _, one := range r.bySite {
 				one.Leave(ctx, t.conf.Config)
 			}

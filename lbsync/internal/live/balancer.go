@@ -339,7 +339,20 @@ func (b *Balancer) RollBack(ctx context.Context, failed Reload, restore func() e
 }
 
 // HasEnded reports whether the load balancer ends with lbsync, whose own end began at some time. With together, it is enough that it shows
-// no sign of life.
+// no sign of life. What it observes goes into the view, for the last reports.
 func (b *Balancer) HasEnded(ctx context.Context, began time.Time, together bool) bool {
-	return hasEnded(ctx, b.o, b.goal, began, together)
+	if b.goal.Text == nil { // The driver has not observed it yet.
+		_, masterRuns := hiddenMaster(ctx, b.o.Driver)
+		return together && !masterRuns
+	}
+	return awaitEnd(ctx, b.o, func() (serves, stopped bool) {
+		brief, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		if b.o.Driver.MayServe(brief, b.goal) { // A Sync would change it, or may hang.
+			return true, false
+		}
+		b.isSuspect = true
+		b.observe(ctx, b.goal)
+		return b.latest.answers(), b.latest.State == Stopped
+	}, began, together)
 }

@@ -15,14 +15,10 @@ const (
 	endPoll = 100 * time.Millisecond
 )
 
-// hasEnded is [Balancer.HasEnded].
-func hasEnded(ctx context.Context, o Options, goal Goal, began time.Time, together bool) bool {
-	if goal.Text == nil { // The driver has not observed it yet.
-		_, masterRuns := hiddenMaster(ctx, o.Driver)
-		return together && !masterRuns
-	}
+// awaitEnd is [Balancer.HasEnded] for a load balancer that can be polled.
+func awaitEnd(ctx context.Context, o Options, poll func() (serves, stopped bool), began time.Time, together bool) bool {
 	for ; ; time.Sleep(endPoll) {
-		serves, stopped := lastPoll(ctx, o.Driver, goal)
+		serves, stopped := poll()
 		watched, masterRuns := hiddenMaster(ctx, o.Driver)
 		wait := signalWait
 		switch {
@@ -40,17 +36,6 @@ func hasEnded(ctx context.Context, o Options, goal Goal, began time.Time, togeth
 			return false
 		}
 	}
-}
-
-// lastPoll reports whether the balancer may take requests, and whether it provably does not run.
-func lastPoll(ctx context.Context, d Driver, goal Goal) (serves, stopped bool) {
-	brief, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	if d.MayServe(brief, goal) { // A Sync would change it, or may hang.
-		return true, false
-	}
-	seen := d.Sync(ctx, goal, nil)
-	return seen.answers(), seen.State == Stopped
 }
 
 func hiddenMaster(ctx context.Context, d Driver) (watched, runs bool) {
