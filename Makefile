@@ -10,11 +10,14 @@ GO ?= go
 export GO
 
 # Flags of `make test`. Most tests wait, so more of them run side by side than there are cores.
-TESTFLAGS ?= -p 4 -parallel 8
+TESTFLAGS ?= -parallel 4
 
-# The packages that take longest start first.
-SLOW_PACKAGES := ./internal/e2e ./lbsync/haproxy ./lbsync ./cmd/registry ./lbsync/setup ./lbsync/nginx ./internal/node ./registry/httpapi/... \
-	./internal/page ./gossip ./charts ./registry
+# These packages judge real programs by the clock. Each keeps two cores busy, so they run one after another.
+TIMED_PACKAGES := rollcall/internal/e2e rollcall/lbsync/haproxy rollcall/lbsync rollcall/cmd/registry
+
+# The others run side by side, and the slowest start first.
+OTHER_PACKAGES = ./lbsync/setup ./internal/node ./gossip ./registry/httpapi/... ./internal/page ./charts ./registry \
+	$(filter-out $(TIMED_PACKAGES),$(shell $(GO) list ./...))
 
 # Time per fuzz target in `make fuzz`.
 FUZZTIME ?= 10m
@@ -114,10 +117,12 @@ build: ## Build bin/registry.
 	@CGO_ENABLED=0 $(GO) build -trimpath $(LESS_GC) -o bin/registry ./cmd/registry
 
 # Without atexit_sleep_ms, each program with the race detector waits a second before it exits.
+RACE_TEST = GORACE=atexit_sleep_ms=0 $(RACE_GO) test -race -shuffle=on -timeout=20m -vet=off $(LESS_GC) $(TESTFLAGS)
+
 test: ## Install test dependencies and run all tests.
 	@$(MAKE) --no-print-directory -j2 test-race-build test-static-build
 	@echo "==> go test -race"
-	@GORACE=atexit_sleep_ms=0 $(RACE_GO) test -race -shuffle=on -timeout=20m -vet=off $(LESS_GC) $(TESTFLAGS) $(SLOW_PACKAGES) ./...
+	@$(RACE_TEST) -p 1 $(TIMED_PACKAGES); timed=$$?; $(RACE_TEST) -p 3 $(OTHER_PACKAGES) && exit $$timed
 
 # These two share no compiled package, so one compiles while the other downloads. Tests that build programs then find them in Go's cache.
 .PHONY: test-race-build test-static-build test-tools
@@ -132,7 +137,7 @@ test-tools:
 	@.ci/install-tools $(TEST_TOOLS)
 
 flaky: test-tools chart-tools ## Repeat the tests and count flaky ones: make flaky FLAKY=20 PACKAGES=./internal/hooks.
-	@GORACE=atexit_sleep_ms=0 $(RACE_ENV) .ci/flaky $(FLAKY) $(TESTFLAGS) $(PACKAGES)
+	@GORACE=atexit_sleep_ms=0 $(RACE_ENV) .ci/flaky $(FLAKY) -p 1 $(TESTFLAGS) $(PACKAGES)
 
 # The linters look at the code as the race detector needs it, so that the tests need not compile all packages once more.
 check: $(GOLANGCI) ## Run static checks: vet, linters, formatting, go.mod, the released Go API, mutants.

@@ -74,7 +74,7 @@ func TestProbes(t *testing.T) {
 		"sleep 60":                        "timed out after 200ms",
 	} {
 		c := Check{Target: target, Timeout: 200 * time.Millisecond}
-		if want == "" {
+		if !strings.HasPrefix(want, "timed out") {
 			c.Timeout = 10 * time.Second
 		}
 		try, err := c.probe()
