@@ -50,7 +50,7 @@ func newAgentRig(t *testing.T, answer string) *agentRig {
 func (r *agentRig) awaitAgent(t *testing.T, i int) {
 	t.Helper()
 	before := r.asked[i].Load()
-	lbtest.Eventually(t, patience, "HAProxy asks the agent", func() bool { return r.asked[i].Load() > before+3 })
+	lbtest.Eventually(t, waitLimit, "HAProxy asks the agent", func() bool { return r.asked[i].Load() > before+3 })
 }
 
 func (r *agentRig) weightOf(t *testing.T, addr string) int {
@@ -67,7 +67,7 @@ func TestAgentSetsTheWeight(t *testing.T) {
 	t.Parallel()
 	r := newAgentRig(t, "30%")
 	r.mustBring(t, r.one, r.two)
-	lbtest.Eventually(t, patience, "the agents have set both weights", func() bool {
+	lbtest.Eventually(t, waitLimit, "the agents have set both weights", func() bool {
 		return r.weightOf(t, r.one) == 30 && r.weightOf(t, r.two) == 30
 	})
 	if again := r.mustBring(t, r.one, r.two); again.Commands != 0 {

@@ -55,7 +55,7 @@ func TestDefaultServerOfOwnFile(t *testing.T) {
 			r := newPoolsRig(t, "default-server ssl inter 300ms maxconn 50 "+options, config.Balancing{}, one.Listener.Addr().String())
 			r.mustBring(t, one.Listener.Addr().String())
 			r.mustBring(t, one.Listener.Addr().String(), two.Listener.Addr().String())
-			lbtest.Eventually(t, patience, "both get traffic", func() bool { return r.only(t, "one", "two") })
+			lbtest.Eventually(t, waitLimit, "both get traffic", func() bool { return r.only(t, "one", "two") })
 			if again := r.mustBring(t, one.Listener.Addr().String(), two.Listener.Addr().String()); again.Commands != 0 {
 				t.Errorf("%d commands although nothing has changed", again.Commands)
 			}
@@ -177,7 +177,7 @@ func TestNewHostGetsTrafficWhenItWorks(t *testing.T) {
 			if check == nil {
 				start()
 			}
-			lbtest.Eventually(t, patience, "both get traffic", func() bool { return r.only(t, "one", "new") })
+			lbtest.Eventually(t, waitLimit, "both get traffic", func() bool { return r.only(t, "one", "new") })
 			visits.Check(t)
 		})
 	}

@@ -35,7 +35,7 @@ func TestFaultRefusedEntryComesBack(t *testing.T) {
 	writeFile(t, r.mode, r.backends["two"].Addr)
 	r.register("two", "three")
 	r.converged(t, "one", "three")
-	lbtest.Eventually(t, patience, "the entry is named", func() bool {
+	lbtest.Eventually(t, waitLimit, "the entry is named", func() bool {
 		refused := r.syncer.Status().Targets[0].Refused
 		return len(refused) == 1 && refused[0].Key == "two"
 	})

@@ -54,7 +54,7 @@ func TestFaultFile(t *testing.T) {
 			r.registry.Delete(prefix, in)
 			in, out = out, in
 			r.serves(t, "one", in)
-			lbtest.Eventually(t, patience, "the fault is reported", func() bool {
+			lbtest.Eventually(t, waitLimit, "the fault is reported", func() bool {
 				status := r.syncer.Status().Targets[0]
 				return r.failures(tt.step) > failures && !status.InSync && status.Step == tt.step && status.Error != ""
 			})

@@ -20,8 +20,8 @@ var quick = timing.Delays{
 	Drift: 300 * time.Millisecond, RetryMin: 50 * time.Millisecond, RetryMax: 300 * time.Millisecond,
 }
 
-// patience is for a busy machine: what is waited for takes a tenth of a second on an idle one.
-const patience = 30 * time.Second
+// waitLimit is for a busy machine: what is waited for takes a tenth of a second on an idle one.
+const waitLimit = 30 * time.Second
 
 // A faultRig is a rig whose HAProxy takes changes by commands and reloads through its master. The file, the sockets and
 // the state each have a directory of their own.
@@ -104,7 +104,7 @@ func checker(t *testing.T, mode string) config.Command {
 func (r *faultRig) launch(t *testing.T) {
 	t.Helper()
 	r.pid = lbtest.Start(t, lbtest.Program(t, "haproxy"), "-W", "-S", r.conf.MasterSocket, "-f", r.config).PID
-	lbtest.Eventually(t, patience, "HAProxy is up", func() bool {
+	lbtest.Eventually(t, waitLimit, "HAProxy is up", func() bool {
 		_, err := readProcesses(t.Context(), r.master())
 		return err == nil
 	})
@@ -162,14 +162,14 @@ func (r *faultRig) start(t *testing.T) (stop func()) {
 // serves waits until exactly those get traffic.
 func (r *faultRig) serves(t *testing.T, who ...string) {
 	t.Helper()
-	lbtest.Eventually(t, patience, strings.Join(who, " and ")+" get traffic", func() bool { return r.only(t, who...) })
+	lbtest.Eventually(t, waitLimit, strings.Join(who, " and ")+" get traffic", func() bool { return r.only(t, who...) })
 }
 
 // converged waits until lbsync is content and the file has exactly those, with the check of HAProxy.
 func (r *faultRig) converged(t *testing.T, who ...string) {
 	t.Helper()
 	r.serves(t, who...)
-	lbtest.Eventually(t, patience, "the target is in sync", func() bool {
+	lbtest.Eventually(t, waitLimit, "the target is in sync", func() bool {
 		return r.syncer.Stats().Targets[0].InSync && slices.Equal(r.inFile(t), r.addrs(who...))
 	})
 	r.wantChecked(t)

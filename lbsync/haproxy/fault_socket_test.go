@@ -39,7 +39,7 @@ func TestFaultSocket(t *testing.T) {
 			if tt.fault == lbtest.Missing || tt.fault == lbtest.Refuses {
 				r.converged(t, "one", "three")
 			} else {
-				lbtest.Eventually(t, patience, "the fault is reported", func() bool {
+				lbtest.Eventually(t, waitLimit, "the fault is reported", func() bool {
 					return r.syncer.Status().Targets[0].Step == lbsync.StepRuntime
 				})
 			}
@@ -67,7 +67,7 @@ func TestBusyHAProxyIsNotReloaded(t *testing.T) {
 	reloads := r.reloads(t)
 	r.relay.Set(t, lbtest.StatHangs)
 	r.register("two")
-	lbtest.Eventually(t, 2*patience, "two rounds fail", func() bool { return r.failures(lbsync.StepRuntime) >= 2 })
+	lbtest.Eventually(t, 2*waitLimit, "two rounds fail", func() bool { return r.failures(lbsync.StepRuntime) >= 2 })
 	if n := r.reloads(t) - reloads; n != 0 {
 		t.Errorf("%d reloads", n)
 	}
@@ -94,11 +94,11 @@ func TestFaultBind(t *testing.T) {
 	taken := listener.Addr().String()
 	r.conf.Bind = taken
 	r.start(t)
-	lbtest.Eventually(t, patience, "the reload fails", func() bool { return r.failures(lbsync.StepReload) >= 1 })
+	lbtest.Eventually(t, waitLimit, "the reload fails", func() bool { return r.failures(lbsync.StepReload) >= 1 })
 	r.register("three")
 	r.registry.Delete(prefix, "two")
 	r.serves(t, "one", "three")
-	lbtest.Eventually(t, patience, "the good file is back", func() bool { return readFile(t, r.config) == good })
+	lbtest.Eventually(t, waitLimit, "the good file is back", func() bool { return readFile(t, r.config) == good })
 	if err := listener.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -141,7 +141,7 @@ func TestFaultDeath(t *testing.T) {
 			kill(t, r.pid)
 		}
 		kill(t, p.workers[0].pid)
-		lbtest.Eventually(t, patience, "HAProxy is gone", func() bool {
+		lbtest.Eventually(t, waitLimit, "HAProxy is gone", func() bool {
 			_, trouble := lbtest.Get(t.Context(), r.port)
 			_, err := readProcesses(t.Context(), r.master())
 			return trouble != "" && err != nil

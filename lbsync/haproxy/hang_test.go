@@ -42,7 +42,7 @@ func TestCandidateThatHAProxyRefuses(t *testing.T) {
 		"backend y\n{{range (index .Pools 0).Servers}}    server {{.Name}} {{.Address}}\n{{end}}")
 	r.registry.Set(prefix, "fe1", "127.0.0.2:80")
 	r.start(t)
-	lbtest.Eventually(t, patience, "the check fails twice", func() bool { return r.failures(lbsync.StepCheck) >= 2 })
+	lbtest.Eventually(t, waitLimit, "the check fails twice", func() bool { return r.failures(lbsync.StepCheck) >= 2 })
 	if readFile(t, r.config) != before || !r.old(t) {
 		t.Error("the file in place was replaced")
 	}

@@ -68,7 +68,7 @@ func (r *liveRig) keepServing(t *testing.T) (stop func()) {
 // awaitHealth waits until HAProxy finds exactly these hosts good.
 func (r *liveRig) awaitHealth(t *testing.T, good ...*checkedHost) {
 	t.Helper()
-	lbtest.Eventually(t, patience, fmt.Sprintf("%d hosts pass their checks", len(good)), func() bool {
+	lbtest.Eventually(t, waitLimit, fmt.Sprintf("%d hosts pass their checks", len(good)), func() bool {
 		worker, err := readWorker(t.Context(), r.driver.runtime)
 		if err != nil {
 			return false
@@ -87,7 +87,7 @@ func (r *liveRig) awaitHealth(t *testing.T, good ...*checkedHost) {
 
 func (r *liveRig) awaitIgnored(t *testing.T, want bool) {
 	t.Helper()
-	lbtest.Eventually(t, patience, fmt.Sprintf("the checks are ignored: %v", want), func() bool {
+	lbtest.Eventually(t, waitLimit, fmt.Sprintf("the checks are ignored: %v", want), func() bool {
 		return len(r.driver.IgnoredChecks()) > 0 == want
 	})
 }
@@ -117,7 +117,7 @@ func TestChecksDoNotTakeOutAll(t *testing.T) {
 	r.mustBring(t, values...)
 	for _, h := range hosts {
 		seen := h.visits.Load()
-		lbtest.Eventually(t, patience, "each host gets requests", func() bool { return h.visits.Load() > seen+100 })
+		lbtest.Eventually(t, waitLimit, "each host gets requests", func() bool { return h.visits.Load() > seen+100 })
 	}
 	for _, h := range hosts {
 		h.sick.Store(false)
@@ -137,8 +137,8 @@ func TestDeadHostsAreSeen(t *testing.T) {
 	host := newCheckedHost(t, "127.0.0.2", "a")
 	dead := "127.0.0.3:" + lbtest.FreePort(t)
 	r, _ := newHealthRig(t, host.addr, dead)
-	lbtest.Eventually(t, patience, "HAProxy finds a host dead, and the driver tells", r.driver.HealthChanged)
-	lbtest.Eventually(t, patience, "a look shows it", func() bool {
+	lbtest.Eventually(t, waitLimit, "HAProxy finds a host dead, and the driver tells", r.driver.HealthChanged)
+	lbtest.Eventually(t, waitLimit, "a look shows it", func() bool {
 		servers := slices.DeleteFunc(r.mustBring(t, host.addr, dead).Servers, func(s serving.Server) bool { return s.Health != "down" })
 		return len(servers) == 1 && servers[0].Addr.String() == dead
 	})
@@ -160,7 +160,7 @@ func TestBackupsServeBeforeChecksAreIgnored(t *testing.T) {
 	}
 	backup.sick.Store(true)
 	r.awaitIgnored(t, true)
-	lbtest.Eventually(t, patience, "the host that is no backup serves", func() bool { return r.only(t, "own") })
+	lbtest.Eventually(t, waitLimit, "the host that is no backup serves", func() bool { return r.only(t, "own") })
 }
 
 // New hosts that do not work yet get no requests, however many they are.
@@ -177,7 +177,7 @@ func TestNewHostsAreNotTakenForFailedOnes(t *testing.T) {
 	r.mustBring(t, values...)
 	r.awaitHealth(t, old)
 	load := lbtest.StartLoad(t, r.port, 100)
-	lbtest.Eventually(t, patience, "some seconds pass", func() bool { return load.Done() > 300 })
+	lbtest.Eventually(t, waitLimit, "some seconds pass", func() bool { return load.Done() > 300 })
 	for _, h := range hosts[1:] {
 		if n := h.visits.Load(); n > 0 {
 			t.Errorf("%d requests to a new host that does not work", n)
@@ -195,7 +195,7 @@ func TestNewHostTakesOverWhenChecksFail(t *testing.T) {
 			old, young := newCheckedHost(t, "127.0.0.2", "old"), newCheckedHost(t, "127.0.0.3", "young")
 			r, _ := newHealthRig(t, old.addr)
 			// Of a server that has never passed one, a single failed check is enough.
-			lbtest.Eventually(t, patience, "HAProxy has checked the host", func() bool { return old.passed.Load() > 1 })
+			lbtest.Eventually(t, waitLimit, "HAProxy has checked the host", func() bool { return old.passed.Load() > 1 })
 			load := lbtest.StartLoad(t, r.port, 200)
 			young.sick.Store(true)
 			old.sick.Store(true)
@@ -205,7 +205,7 @@ func TestNewHostTakesOverWhenChecksFail(t *testing.T) {
 				values = append(values, fmt.Sprintf(last, old.addr))
 			}
 			r.mustBring(t, values...)
-			lbtest.Eventually(t, patience, "the new host serves", func() bool { return young.visits.Load() > 100 })
+			lbtest.Eventually(t, waitLimit, "the new host serves", func() bool { return young.visits.Load() > 100 })
 			if failures := load.Stop(); len(failures) > 0 {
 				t.Errorf("%d of %d requests failed: %q", len(failures), load.Done(), failures[0])
 			}

@@ -107,7 +107,7 @@ func (r *liveRig) launch(t *testing.T) {
 		command = append(command, "-f", r.own)
 	}
 	r.daemon = lbtest.Start(t, append(command, "-f", r.config)...)
-	lbtest.Eventually(t, patience, "HAProxy answers", func() bool {
+	lbtest.Eventually(t, waitLimit, "HAProxy answers", func() bool {
 		_, _, err := identify(t.Context(), r.driver.runtime)
 		// The master executes itself again after its start, and does not answer until then.
 		_, masterErr := readProcesses(t.Context(), socket{filepath.Join(r.dir, "m.sock"), commandTimeout})
@@ -121,7 +121,7 @@ func (r *liveRig) kill(t *testing.T) {
 	if err := syscall.Kill(-r.daemon.PID, syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	lbtest.Eventually(t, patience, "HAProxy has ended", func() bool {
+	lbtest.Eventually(t, waitLimit, "HAProxy has ended", func() bool {
 		_, err := r.driver.runtime.send(t.Context(), cmdInfo)
 		return errors.Is(err, errNotRunning)
 	})

@@ -72,7 +72,7 @@ func TestExternalCheck(t *testing.T) {
 	replicas := []*checkedHost{newCheckedHost(t, "127.0.0.3", "replica"), newCheckedHost(t, "127.0.0.4", "replica")}
 	for i, h := range replicas {
 		r.registry.Set(prefix, fmt.Sprint("replica", i), h.addr)
-		lbtest.Eventually(t, patience, "the file has the replica as it is", func() bool {
+		lbtest.Eventually(t, waitLimit, "the file has the replica as it is", func() bool {
 			file := readFile(t, r.config)
 			return strings.Contains(file, h.addr) && !strings.Contains(file, "disabled")
 		})
@@ -80,7 +80,7 @@ func TestExternalCheck(t *testing.T) {
 	r.register("two")
 	r.serves(t, "one", "two")
 	r.register("three")
-	for began := time.Now(); !strings.Contains(readFile(t, r.config), r.backends["three"].Addr) && time.Since(began) < patience; {
+	for began := time.Now(); !strings.Contains(readFile(t, r.config), r.backends["three"].Addr) && time.Since(began) < waitLimit; {
 		time.Sleep(time.Millisecond)
 	}
 	stop() // in the middle of the reload

@@ -44,7 +44,7 @@ func newRig(t *testing.T) *rig {
 	writeFile(t, r.config, bootstrapAt(r.port))
 	haproxy := lbtest.Program(t, "haproxy")
 	r.pid = lbtest.Start(t, haproxy, "-W", "-S", filepath.Join(dir, "master.sock"), "-f", r.config).PID
-	lbtest.Eventually(t, patience, "the old file is served", func() bool { return r.old(t) })
+	lbtest.Eventually(t, waitLimit, "the old file is served", func() bool { return r.old(t) })
 	r.conf = Settings{
 		Config: r.config, Bind: "127.0.0.1:" + r.port, Services: []string{"frontends"},
 		Check:  config.Command{haproxy, "-c", "-f", "{file}"},
@@ -99,19 +99,19 @@ func TestServersComeAndGo(t *testing.T) {
 		t.Fatal("an empty registry has changed the balancer")
 	}
 	r.registry.Set(prefix, "fe1", one.Addr)
-	lbtest.Eventually(t, patience, "one gets traffic", func() bool { return r.only(t, "one") })
+	lbtest.Eventually(t, waitLimit, "one gets traffic", func() bool { return r.only(t, "one") })
 
 	r.registry.Set(prefix, "fe2", two.Addr)
-	lbtest.Eventually(t, patience, "both get traffic", func() bool { return r.only(t, "one", "two") })
+	lbtest.Eventually(t, waitLimit, "both get traffic", func() bool { return r.only(t, "one", "two") })
 
 	r.registry.Delete(prefix, "fe1")
 	began := time.Now()
-	lbtest.Eventually(t, patience, "two alone gets traffic", func() bool { return r.only(t, "two") })
+	lbtest.Eventually(t, waitLimit, "two alone gets traffic", func() bool { return r.only(t, "two") })
 	t.Logf("removed server was out after %v", time.Since(began))
 
 	// The last one goes, and stays: a pool is never emptied.
 	r.registry.Delete(prefix, "fe2")
-	lbtest.Eventually(t, patience, "the pool is held", func() bool { return r.syncer.Stats().Services[0].Preserving })
+	lbtest.Eventually(t, waitLimit, "the pool is held", func() bool { return r.syncer.Stats().Services[0].Preserving })
 	if !r.only(t, "two") {
 		t.Fatal("the last server has lost its traffic")
 	}
@@ -124,12 +124,12 @@ func TestDrainAndDownGetNothing(t *testing.T) {
 	r.registry.Set(prefix, "fe1", one.Addr)
 	r.registry.Set(prefix, "fe2", two.Addr)
 	r.start(t)
-	lbtest.Eventually(t, patience, "both get traffic", func() bool { return r.only(t, "one", "two") })
+	lbtest.Eventually(t, waitLimit, "both get traffic", func() bool { return r.only(t, "one", "two") })
 	for _, state := range []string{"drain", "down"} {
 		r.registry.Set(prefix, "fe2", `{"addr":"`+two.Addr+`","state":"`+state+`"}`)
-		lbtest.Eventually(t, patience, state, func() bool { return r.only(t, "one") })
+		lbtest.Eventually(t, waitLimit, state, func() bool { return r.only(t, "one") })
 		r.registry.Set(prefix, "fe2", two.Addr)
-		lbtest.Eventually(t, patience, "up again", func() bool { return r.only(t, "one", "two") })
+		lbtest.Eventually(t, waitLimit, "up again", func() bool { return r.only(t, "one", "two") })
 	}
 }
 
@@ -139,12 +139,12 @@ func TestRegistryDownChangesNothing(t *testing.T) {
 	one := lbtest.NewBackend(t, "one", "127.0.0.2")
 	r.registry.Set(prefix, "fe1", one.Addr)
 	r.start(t)
-	lbtest.Eventually(t, patience, "one gets traffic", func() bool { return r.only(t, "one") })
+	lbtest.Eventually(t, waitLimit, "one gets traffic", func() bool { return r.only(t, "one") })
 	before := readFile(t, r.config)
 
 	r.registry.Fail(prefix, errors.New("no route"))
 	r.registry.Delete(prefix, "fe1")
-	lbtest.Eventually(t, patience, "the loss is noticed twice", func() bool { return r.syncer.Stats().Registry.Failures >= 2 })
+	lbtest.Eventually(t, waitLimit, "the loss is noticed twice", func() bool { return r.syncer.Stats().Registry.Failures >= 2 })
 	if readFile(t, r.config) != before || !r.only(t, "one") {
 		t.Error("the balancer has changed")
 	}
@@ -154,7 +154,7 @@ func TestRegistryDownChangesNothing(t *testing.T) {
 	two := lbtest.NewBackend(t, "two", "127.0.0.3")
 	r.registry.Set(prefix, "fe2", two.Addr)
 	r.registry.Fail(prefix, nil)
-	lbtest.Eventually(t, patience, "two gets traffic", func() bool { return r.only(t, "two") })
+	lbtest.Eventually(t, waitLimit, "two gets traffic", func() bool { return r.only(t, "two") })
 }
 
 func TestFailedReloadIsUndoneAndTriedAgain(t *testing.T) {
@@ -165,20 +165,20 @@ func TestFailedReloadIsUndoneAndTriedAgain(t *testing.T) {
 	r.conf.Reload = config.Command{"sh", "-c", "test ! -e " + broken + " && kill -USR2 " + strconv.Itoa(r.pid)}
 	r.registry.Set(prefix, "fe1", one.Addr)
 	r.start(t)
-	lbtest.Eventually(t, patience, "one gets traffic", func() bool { return r.only(t, "one") })
+	lbtest.Eventually(t, waitLimit, "one gets traffic", func() bool { return r.only(t, "one") })
 	good := readFile(t, r.config)
 
 	writeFile(t, broken, "")
 	r.registry.Set(prefix, "fe2", two.Addr)
-	lbtest.Eventually(t, patience, "the reload is tried twice", func() bool { return r.failures(lbsync.StepReload) >= 2 })
-	lbtest.Eventually(t, patience, "the good file is back", func() bool { return readFile(t, r.config) == good })
+	lbtest.Eventually(t, waitLimit, "the reload is tried twice", func() bool { return r.failures(lbsync.StepReload) >= 2 })
+	lbtest.Eventually(t, waitLimit, "the good file is back", func() bool { return readFile(t, r.config) == good })
 	if r.syncer.Stats().Targets[0].InSync {
 		t.Error("stats call the target in sync")
 	}
 	if err := os.Remove(broken); err != nil {
 		t.Fatal(err)
 	}
-	lbtest.Eventually(t, patience, "both get traffic", func() bool { return r.only(t, "one", "two") })
+	lbtest.Eventually(t, waitLimit, "both get traffic", func() bool { return r.only(t, "one", "two") })
 }
 
 // If an address is taken, the check and the reload command succeed. Only the missing new worker shows the failure.
@@ -190,9 +190,9 @@ func TestReloadThatDoesNothingIsNoticed(t *testing.T) {
 	before := readFile(t, r.config)
 	r.registry.Set(prefix, "fe1", "127.0.0.3:80")
 	r.start(t)
-	lbtest.Eventually(t, patience, "verify fails", func() bool { return r.failures(lbsync.StepVerify) >= 1 })
-	lbtest.Eventually(t, patience, "the file found at start is back", func() bool { return readFile(t, r.config) == before })
-	lbtest.Eventually(t, patience, "the old configuration serves", func() bool { return r.old(t) })
+	lbtest.Eventually(t, waitLimit, "verify fails", func() bool { return r.failures(lbsync.StepVerify) >= 1 })
+	lbtest.Eventually(t, waitLimit, "the file found at start is back", func() bool { return readFile(t, r.config) == before })
+	lbtest.Eventually(t, waitLimit, "the old configuration serves", func() bool { return r.old(t) })
 }
 
 func (r *rig) failures(step lbsync.Step) uint64 {
@@ -209,5 +209,5 @@ func TestBackupsShareTheTraffic(t *testing.T) {
 		r.registry.Set(prefix, name, `{"addr":"`+b.Addr+`","backup":true}`)
 	}
 	r.start(t)
-	lbtest.Eventually(t, patience, "all backups get traffic", func() bool { return r.only(t, "one", "two", "three") })
+	lbtest.Eventually(t, waitLimit, "all backups get traffic", func() bool { return r.only(t, "one", "two", "three") })
 }

@@ -38,7 +38,7 @@ func (r *rig) checkIsolation(t *testing.T) {
 	}
 	serve := func(who ...string) {
 		t.Helper()
-		lbtest.Eventually(t, patience, strings.Join(who, " and ")+" get traffic", func() bool { return r.only(t, who...) })
+		lbtest.Eventually(t, waitLimit, strings.Join(who, " and ")+" get traffic", func() bool { return r.only(t, who...) })
 	}
 	refused := func() []refused.Entry { return r.syncer.Status().Targets[0].Refused }
 
@@ -49,7 +49,7 @@ func (r *rig) checkIsolation(t *testing.T) {
 	r.registry.Set(prefix, "two", addr["two"])
 	serve("one", "two")
 	r.registry.Set("/api", "api1", addr["api"])
-	lbtest.Eventually(t, patience, "another service goes on", func() bool {
+	lbtest.Eventually(t, waitLimit, "another service goes on", func() bool {
 		body, _ := lbtest.Get(t.Context(), r.port, "api")
 		return body == "api"
 	})
@@ -58,7 +58,7 @@ func (r *rig) checkIsolation(t *testing.T) {
 	if all := refused(); len(all) != 1 || all[0].Key != "bad" || !strings.Contains(all[0].Error, "unknown keyword 'zone'") {
 		t.Errorf("refused are %+v", all)
 	}
-	lbtest.Eventually(t, patience, "the file has the others alone", func() bool {
+	lbtest.Eventually(t, waitLimit, "the file has the others alone", func() bool {
 		file := readFile(t, r.config)
 		return !strings.Contains(file, addr["bad"]) && strings.Contains(file, addr["api"]) && strings.Contains(file, addr["two"])
 	})

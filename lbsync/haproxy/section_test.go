@@ -19,7 +19,7 @@ func TestTLSWithoutName(t *testing.T) {
 	r.mustBring(t, one.Listener.Addr().String())
 	r.mustBring(t, one.Listener.Addr().String(), two.Listener.Addr().String())
 	r.awaitStat(t, two.Listener.Addr().String(), "L7OK")
-	lbtest.Eventually(t, patience, "both get traffic", func() bool { return r.only(t, "one", "two") })
+	lbtest.Eventually(t, waitLimit, "both get traffic", func() bool { return r.only(t, "one", "two") })
 }
 
 // An expression for the name, in a default-server line, stays in force.
@@ -47,7 +47,7 @@ func TestTLSBesideCABase(t *testing.T) {
 // awaitStat waits until HAProxy's statistics have a word for a server.
 func (r *liveRig) awaitStat(t *testing.T, addr, word string) {
 	t.Helper()
-	lbtest.Eventually(t, patience, word+" of "+addr, func() bool {
+	lbtest.Eventually(t, waitLimit, word+" of "+addr, func() bool {
 		reply, err := r.driver.runtime.send(t.Context(), cmdStat)
 		_, row, _ := strings.Cut(reply, "\nfrontends,"+server(t, addr).Name()+",")
 		row, _, _ = strings.Cut(row, "\n")

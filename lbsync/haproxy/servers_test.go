@@ -112,7 +112,7 @@ func TestOldWorkersWithoutTheMaster(t *testing.T) {
 	release, slow := slowBackend(t)
 	r := newLiveRig(t, nil, slow)
 	lbtest.StartGet(t, r.port)
-	lbtest.Eventually(t, patience, "the request is under way", func() bool {
+	lbtest.Eventually(t, waitLimit, "the request is under way", func() bool {
 		return at(r.mustBring(t, slow), "frontends", slow).Sessions == 1
 	})
 	r.conf.MasterSocket = ""
@@ -128,7 +128,7 @@ func TestOldWorkersWithoutTheMaster(t *testing.T) {
 		t.Errorf("with an old worker: %+v", live)
 	}
 	release()
-	lbtest.Eventually(t, patience, "the old worker is gone", func() bool { return r.mustBring(t, slow).IncompleteReason == "" })
+	lbtest.Eventually(t, waitLimit, "the old worker is gone", func() bool { return r.mustBring(t, slow).IncompleteReason == "" })
 }
 
 func TestSiblings(t *testing.T) {

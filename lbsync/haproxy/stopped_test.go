@@ -56,20 +56,20 @@ func TestStoppedHAProxy(t *testing.T) {
 	r.registry.Set(prefix, "one", one.Addr)
 	r.registry.Set(prefix, "two", two.Addr)
 	r.start(t)
-	lbtest.Eventually(t, patience, "both get traffic", func() bool { return r.only(t, "one", "two") })
-	lbtest.Eventually(t, patience, "lbsync has seen the new worker", func() bool { return r.report(t).InSync })
+	lbtest.Eventually(t, waitLimit, "both get traffic", func() bool { return r.only(t, "one", "two") })
+	lbtest.Eventually(t, waitLimit, "lbsync has seen the new worker", func() bool { return r.report(t).InSync })
 
 	if err := syscall.Kill(r.pid, syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	lbtest.Eventually(t, patience, "it is reported as stopped", func() bool {
+	lbtest.Eventually(t, waitLimit, "it is reported as stopped", func() bool {
 		report := r.report(t)
 		return report.Stopped && report.Complete && report.Version == 1 && reported(report, "two") == string(reports.FromFile)
 	})
 	r.registry.Set(prefix, "two", `{"addr":"`+two.Addr+`","state":"drain"}`)
-	lbtest.Eventually(t, patience, "the host drains in the file", func() bool { return reported(r.report(t), "two") == "drain" })
+	lbtest.Eventually(t, waitLimit, "the host drains in the file", func() bool { return reported(r.report(t), "two") == "drain" })
 	r.registry.Delete(prefix, "two")
-	lbtest.Eventually(t, patience, "the host is gone", func() bool { return reported(r.report(t), "two") == "" })
+	lbtest.Eventually(t, waitLimit, "the host is gone", func() bool { return reported(r.report(t), "two") == "" })
 	if file := readFile(t, r.config); strings.Contains(file, two.Addr) || !strings.Contains(file, one.Addr) {
 		t.Errorf("the file is\n%s", file)
 	}
@@ -78,7 +78,7 @@ func TestStoppedHAProxy(t *testing.T) {
 	}
 
 	lbtest.Start(t, lbtest.Program(t, "haproxy"), "-W", "-S", r.conf.MasterSocket, "-f", r.config)
-	lbtest.Eventually(t, patience, "it runs again", func() bool {
+	lbtest.Eventually(t, waitLimit, "it runs again", func() bool {
 		report := r.report(t)
 		return !report.Stopped && report.InSync && reported(report, "one") == "up"
 	})
@@ -105,7 +105,7 @@ func TestSilentHAProxyMayRun(t *testing.T) {
 		t.Errorf("without sockets: %+v", live)
 	}
 	r.daemon.Kill(t)
-	lbtest.Eventually(t, patience, "it is stopped", func() bool { return r.bring(t, "127.0.0.2:1").Stopped })
+	lbtest.Eventually(t, waitLimit, "it is stopped", func() bool { return r.bring(t, "127.0.0.2:1").Stopped })
 
 	// An lbsync that has not seen it run has to see all processes of the machine.
 	r.driver = r.newDriver(t)

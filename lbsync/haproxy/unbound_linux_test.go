@@ -27,12 +27,12 @@ func TestReloadWaitsForAddress(t *testing.T) {
 	template := readFile(t, r.conf.Template) + "\nfrontend shared\n    bind 10.99.0.9:8081\n    default_backend frontends\n"
 	writeFile(t, r.conf.Template, template)
 	stop = r.start(t)
-	lbtest.Eventually(t, patience, "the status names the address", func() bool {
+	lbtest.Eventually(t, waitLimit, "the status names the address", func() bool {
 		return strings.Contains(r.syncer.Status().Targets[0].Error, "cannot bind 10.99.0.9:8081")
 	})
 	r.register("two")
 	r.serves(t, "one", "two")
-	lbtest.Eventually(t, patience, "the file has the new host", func() bool { return slices.Equal(r.inFile(t), r.addrs("one", "two")) })
+	lbtest.Eventually(t, waitLimit, "the file has the new host", func() bool { return slices.Equal(r.inFile(t), r.addrs("one", "two")) })
 	if n := r.reloads(t) - before; n > 0 {
 		t.Errorf("%d reloads without the address", n)
 	}
