@@ -25,7 +25,7 @@ const maxLimited = 32
 // errNeedsFullSync means that the worker is not the one of the latest Sync, or cannot be read backend by backend.
 var errNeedsFullSync = errors.New("all backends must be read")
 
-// A baseline is what a limited Sync builds on: the file and the servers of the latest Sync. The zero value is none.
+// A baseline is what a limited Sync builds on: the file and the servers of the latest Sync. The zero value has no file.
 type baseline struct {
 	file    *parsedFile
 	servers []serving.Server

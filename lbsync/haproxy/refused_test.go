@@ -49,7 +49,7 @@ func (r *rig) checkIsolation(t *testing.T) {
 	r.registry.Set(prefix, "two", addr["two"])
 	serve("one", "two")
 	r.registry.Set("/api", "api1", addr["api"])
-	lbtest.Eventually(t, waitLimit, "another service goes on", func() bool {
+	lbtest.Eventually(t, waitLimit, "another service continues", func() bool {
 		body, _ := lbtest.Get(t.Context(), r.port, "api")
 		return body == "api"
 	})

@@ -35,12 +35,12 @@ func TestCheckWithReadOnlyPaths(t *testing.T) {
 			t.Parallel()
 			r, dir := readOnlyRig(t)
 			writeFile(t, filepath.Join(r.dir, "conf.d", "site.conf"), strings.NewReplacer("DIR", dir, "PORT", lbtest.FreePort(t)).Replace(site))
-			if err := r.conf.Check.Run(t.Context(), patience); err == nil {
+			if err := r.conf.Check.Run(t.Context(), waitLimit); err == nil {
 				t.Fatal("nginx -t passes")
 			}
 			r.registry.Set(prefix, "fe1", lbtest.NewBackend(t, "one", "127.0.0.2").Addr)
 			r.start(t)
-			lbtest.Eventually(t, patience, "the host gets traffic", func() bool { return r.only(t, "one") })
+			lbtest.Eventually(t, waitLimit, "the host gets traffic", func() bool { return r.only(t, "one") })
 		})
 	}
 }
@@ -53,7 +53,7 @@ func TestFaultsBesideReadOnlyPaths(t *testing.T) {
 		writeFile(t, filepath.Join(r.dir, "conf.d", "site.conf"), "error_log "+dir+"/error.log;\n"+fault)
 		r.registry.Set(prefix, "fe1", "127.0.0.2:80")
 		r.start(t)
-		lbtest.Eventually(t, patience, "a failure with "+fault, func() bool { return r.failures(step) > 0 })
+		lbtest.Eventually(t, waitLimit, "a failure with "+fault, func() bool { return r.failures(step) > 0 })
 		if r.applied() > 0 {
 			t.Errorf("%s: the change counts as applied", fault)
 		}

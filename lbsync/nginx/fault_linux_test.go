@@ -16,8 +16,8 @@ import (
 	"rollcall/lbsync/timing"
 )
 
-// patience is for a busy machine.
-const patience = 30 * time.Second
+// waitLimit is for a busy machine.
+const waitLimit = 30 * time.Second
 
 // faultSyncer makes a Syncer for the nginx in dir. Each reload adds a byte to the file reloads there.
 func faultSyncer(t *testing.T, dir, verify string, source follow.Source, place lbtest.Place) *lbsync.Syncer {
@@ -78,7 +78,7 @@ func TestFaultKilled(t *testing.T) {
 			helper.AwaitPlace(t)
 			helper.Kill(t)
 			left, reloads := readFile(t, r.config), r.reloads(t)
-			if err := r.conf.Check.Run(t.Context(), patience); err != nil {
+			if err := r.conf.Check.Run(t.Context(), waitLimit); err != nil {
 				t.Error("the file in place is bad:", err)
 			}
 
@@ -86,9 +86,9 @@ func TestFaultKilled(t *testing.T) {
 			s := faultSyncer(t, r.dir, r.conf.Verify, &r.registry, "")
 			began := time.Now()
 			stop := lbtest.Run(t, s)
-			lbtest.Eventually(t, patience, name+" gets traffic", func() bool { return r.only(t, name) })
+			lbtest.Eventually(t, waitLimit, name+" gets traffic", func() bool { return r.only(t, name) })
 			took = append(took, time.Since(began))
-			lbtest.Eventually(t, patience, "the target is in sync", func() bool { return s.Stats().Targets[0].InSync })
+			lbtest.Eventually(t, waitLimit, "the target is in sync", func() bool { return s.Stats().Targets[0].InSync })
 			stop()
 			if after := readFile(t, r.config); left != before && left != after {
 				t.Errorf("the file was\n%s\nthen\n%s\nand is\n%s", before, left, after)
@@ -127,8 +127,8 @@ func TestFaultFile(t *testing.T) {
 	lbtest.Run(t, s)
 	serves := func(name string) {
 		t.Helper()
-		lbtest.Eventually(t, patience, name+" gets traffic", func() bool { return r.only(t, name) })
-		lbtest.Eventually(t, patience, "the target is in sync", func() bool { return s.Stats().Targets[0].InSync })
+		lbtest.Eventually(t, waitLimit, name+" gets traffic", func() bool { return r.only(t, name) })
+		lbtest.Eventually(t, waitLimit, "the target is in sync", func() bool { return s.Stats().Targets[0].InSync })
 	}
 	serves("one")
 	next, addrs := []string{"two", "one"}, map[string]string{"one": one.Addr, "two": two.Addr}
@@ -148,7 +148,7 @@ func TestFaultFile(t *testing.T) {
 		before, failures := readFile(t, r.config), s.Stats().Targets[0].Failures[tt.step]
 		repair := tt.fault(t)
 		r.registry.Set(prefix, "fe", addrs[next[i]])
-		lbtest.Eventually(t, patience, fmt.Sprint("failures at ", tt.step), func() bool {
+		lbtest.Eventually(t, waitLimit, fmt.Sprint("failures at ", tt.step), func() bool {
 			return s.Stats().Targets[0].Failures[tt.step] >= failures+2
 		})
 		if now := readFile(t, r.config); tt.step == lbsync.StepWrite && now != before || strings.TrimSpace(now) == "" {

@@ -82,7 +82,7 @@ func TestNginxThatDoesNotRun(t *testing.T) {
 	if err := (config.Command{"kill", strings.TrimSpace(string(pid))}).Run(t.Context(), time.Second); err != nil {
 		t.Fatal(err)
 	}
-	lbtest.Eventually(t, patience, "it is seen not to run", func() bool {
+	lbtest.Eventually(t, waitLimit, "it is seen not to run", func() bool {
 		live := r.live(t, file)
 		return !live.Running && live.ReloadReason == "" && !live.FileUnknown
 	})
@@ -138,7 +138,7 @@ func TestOldWorkersAreCounted(t *testing.T) {
 	if trouble := <-answered; trouble != "" {
 		t.Error("the request under way failed:", trouble)
 	}
-	lbtest.Eventually(t, patience, "the old worker is gone", func() bool { return r.live(t, file).OldWorkers == 0 })
+	lbtest.Eventually(t, waitLimit, "the old worker is gone", func() bool { return r.live(t, file).OldWorkers == 0 })
 }
 
 // Two files report their generations at the same address.
@@ -157,10 +157,10 @@ func TestTwoTargetsInOneNginx(t *testing.T) {
 	r.registry.Set(prefix, "fe1", one.Addr)
 	r.registry.Set(apiPrefix, "api1", two.Addr)
 	r.start(t)
-	lbtest.Eventually(t, patience, "each has its own", func() bool {
+	lbtest.Eventually(t, waitLimit, "each has its own", func() bool {
 		return r.only(t, "one") && lbtest.Only(t.Context(), port, "two")
 	})
-	lbtest.Eventually(t, patience, "both are in sync", func() bool {
+	lbtest.Eventually(t, waitLimit, "both are in sync", func() bool {
 		targets := r.syncer.Stats().Targets
 		return targets[0].InSync && targets[1].InSync
 	})

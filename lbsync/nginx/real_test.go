@@ -65,7 +65,7 @@ func newRigOf(t *testing.T, conf func(dir, port string) string, answers func(por
 		nginx = append(nginx, flags[0], dir)
 	}
 	lbtest.Start(t, nginx...)
-	lbtest.Eventually(t, patience, "nginx answers", func() bool { return answers(r.port) })
+	lbtest.Eventually(t, waitLimit, "nginx answers", func() bool { return answers(r.port) })
 	r.conf = Settings{
 		Config: r.config, Services: []string{"frontends"},
 		Check:  slices.Concat(nginx, config.Command{"-t"}),
@@ -127,20 +127,20 @@ func TestServersComeAndGo(t *testing.T) {
 	one, two := lbtest.NewBackend(t, "one", "127.0.0.2"), lbtest.NewBackend(t, "two", "127.0.0.3")
 	r.start(t)
 	r.registry.Set(prefix, "fe1", one.Addr)
-	lbtest.Eventually(t, patience, "one gets traffic", func() bool { return r.only(t, "one") })
+	lbtest.Eventually(t, waitLimit, "one gets traffic", func() bool { return r.only(t, "one") })
 	r.registry.Set(prefix, "fe2", two.Addr)
-	lbtest.Eventually(t, patience, "both get traffic", func() bool { return r.only(t, "one", "two") })
+	lbtest.Eventually(t, waitLimit, "both get traffic", func() bool { return r.only(t, "one", "two") })
 
-	lbtest.Eventually(t, patience, "both changes are applied", func() bool { return r.applied() == 2 })
+	lbtest.Eventually(t, waitLimit, "both changes are applied", func() bool { return r.applied() == 2 })
 
 	r.registry.Delete(prefix, "fe1")
-	lbtest.Eventually(t, patience, "the removal is applied", func() bool { return r.applied() == 3 })
+	lbtest.Eventually(t, waitLimit, "the removal is applied", func() bool { return r.applied() == 3 })
 	// "Applied" is a promise: no old worker answers any more.
 	if !r.only(t, "two") {
 		t.Error("a removed server gets traffic after the change was called applied")
 	}
 	r.registry.Delete(prefix, "fe2")
-	lbtest.Eventually(t, patience, "the pool is held", func() bool { return r.syncer.Stats().Services[0].Preserving })
+	lbtest.Eventually(t, waitLimit, "the pool is held", func() bool { return r.syncer.Stats().Services[0].Preserving })
 	if !r.only(t, "two") {
 		t.Error("the last server has lost its traffic")
 	}
@@ -154,7 +154,7 @@ func TestNothingReachesARemovedServer(t *testing.T) {
 	r.registry.Set(prefix, "fe1", one.Addr)
 	r.registry.Set(prefix, "fe2", two.Addr)
 	r.start(t)
-	lbtest.Eventually(t, patience, "both are applied", func() bool { return r.log.Has("change applied", "servers=2") })
+	lbtest.Eventually(t, waitLimit, "both are applied", func() bool { return r.log.Has("change applied", "servers=2") })
 	ctx, cancel := context.WithCancel(t.Context())
 	var load sync.WaitGroup
 	for range 4 {
@@ -165,9 +165,9 @@ func TestNothingReachesARemovedServer(t *testing.T) {
 		})
 	}
 	r.registry.Delete(prefix, "fe1")
-	lbtest.Eventually(t, patience, "the removal is applied", func() bool { return r.log.Has("change applied", "servers=1") })
+	lbtest.Eventually(t, waitLimit, "the removal is applied", func() bool { return r.log.Has("change applied", "servers=1") })
 	applied := time.Now()
-	lbtest.Eventually(t, patience, "the other one works on", func() bool {
+	lbtest.Eventually(t, waitLimit, "the other one works on", func() bool {
 		return two.LastRequest().Sub(applied) > 200*time.Millisecond
 	})
 	cancel()
@@ -189,12 +189,12 @@ func TestBrokenTreeAroundTheFile(t *testing.T) {
 	before := readFile(t, r.config)
 	r.registry.Set(prefix, "fe1", one.Addr)
 	r.start(t)
-	lbtest.Eventually(t, patience, "the check fails twice", func() bool { return r.failures(lbsync.StepCheck) >= 2 })
-	lbtest.Eventually(t, patience, "the old file is back", func() bool { return readFile(t, r.config) == before })
+	lbtest.Eventually(t, waitLimit, "the check fails twice", func() bool { return r.failures(lbsync.StepCheck) >= 2 })
+	lbtest.Eventually(t, waitLimit, "the old file is back", func() bool { return readFile(t, r.config) == before })
 	if err := os.Remove(other); err != nil {
 		t.Fatal(err)
 	}
-	lbtest.Eventually(t, patience, "one gets traffic", func() bool { return r.only(t, "one") })
+	lbtest.Eventually(t, waitLimit, "one gets traffic", func() bool { return r.only(t, "one") })
 }
 
 func TestBrokenTreeWithoutAnEarlierFile(t *testing.T) {
@@ -206,8 +206,8 @@ func TestBrokenTreeWithoutAnEarlierFile(t *testing.T) {
 	}
 	r.registry.Set(prefix, "fe1", "127.0.0.2:80")
 	r.start(t)
-	lbtest.Eventually(t, patience, "the check fails twice", func() bool { return r.failures(lbsync.StepCheck) >= 2 })
-	lbtest.Eventually(t, patience, "no file is left", func() bool {
+	lbtest.Eventually(t, waitLimit, "the check fails twice", func() bool { return r.failures(lbsync.StepCheck) >= 2 })
+	lbtest.Eventually(t, waitLimit, "no file is left", func() bool {
 		_, err := os.Stat(r.config)
 		return os.IsNotExist(err)
 	})
@@ -220,14 +220,14 @@ func TestReloadThatTheMasterRefuses(t *testing.T) {
 	one, two := lbtest.NewBackend(t, "one", "127.0.0.2"), lbtest.NewBackend(t, "two", "127.0.0.3")
 	r.registry.Set(prefix, "fe1", one.Addr)
 	r.start(t)
-	lbtest.Eventually(t, patience, "one gets traffic", func() bool { return r.only(t, "one") })
+	lbtest.Eventually(t, waitLimit, "one gets traffic", func() bool { return r.only(t, "one") })
 	good := readFile(t, r.config)
 
 	conflict := filepath.Join(r.dir, "conf.d", "conflict.conf")
 	writeFile(t, conflict, "server { listen "+one.Addr+"; }\n")
 	r.registry.Set(prefix, "fe2", two.Addr)
-	lbtest.Eventually(t, patience, "verify fails", func() bool { return r.failures(lbsync.StepVerify) >= 1 })
-	lbtest.Eventually(t, patience, "nginx is quoted", func() bool {
+	lbtest.Eventually(t, waitLimit, "verify fails", func() bool { return r.failures(lbsync.StepVerify) >= 1 })
+	lbtest.Eventually(t, waitLimit, "nginx is quoted", func() bool {
 		return r.log.Has("has not replaced its workers", "bind() to "+one.Addr+" failed", "still could not bind()")
 	})
 	if readFile(t, r.config) != good || !r.only(t, "one") {
@@ -236,7 +236,7 @@ func TestReloadThatTheMasterRefuses(t *testing.T) {
 	if err := os.Remove(conflict); err != nil {
 		t.Fatal(err)
 	}
-	lbtest.Eventually(t, patience, "both get traffic", func() bool { return r.only(t, "one", "two") })
+	lbtest.Eventually(t, waitLimit, "both get traffic", func() bool { return r.only(t, "one", "two") })
 }
 
 // A port that is taken only for a moment causes no failure.

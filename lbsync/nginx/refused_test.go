@@ -40,7 +40,7 @@ func TestRefusedEntryIsIsolated(t *testing.T) {
 	}
 	serve := func(who ...string) {
 		t.Helper()
-		lbtest.Eventually(t, patience, "they get traffic", func() bool { return r.only(t, who...) })
+		lbtest.Eventually(t, waitLimit, "they get traffic", func() bool { return r.only(t, who...) })
 	}
 
 	r.registry.Set(prefix, "bad", backup(addr["bad"])) // Alone it is no backup, and served.
@@ -51,7 +51,7 @@ func TestRefusedEntryIsIsolated(t *testing.T) {
 	r.registry.Set(prefix, "two", addr["two"])
 	serve("one", "two")
 	r.registry.Set(apiPrefix, "api1", addr["api"])
-	lbtest.Eventually(t, patience, "another service goes on", func() bool { return lbtest.Only(t.Context(), port, "api") })
+	lbtest.Eventually(t, waitLimit, "another service goes on", func() bool { return lbtest.Only(t.Context(), port, "api") })
 	r.registry.Delete(prefix, "one")
 	serve("two")
 
@@ -72,7 +72,7 @@ func TestRefusedEntryIsIsolated(t *testing.T) {
 		t.Errorf("refused are %+v", refused)
 	}
 	r.registry.Set(prefix, "bad", backup(addr["bad"]))
-	lbtest.Eventually(t, patience, "it is refused again", func() bool { return len(r.syncer.Status().Targets[0].Refused) == 1 })
+	lbtest.Eventually(t, waitLimit, "it is refused again", func() bool { return len(r.syncer.Status().Targets[0].Refused) == 1 })
 	r.registry.Set(prefix, "one", addr["one"])
 	serve("one", "two", "bad") // By its former value.
 	r.registry.Delete(prefix, "bad")

@@ -72,11 +72,11 @@ func TestSourceWithABackup(t *testing.T) {
 	}
 	r.registry.Set(prefix, "spare", backup(lbtest.NewBackend(t, "spare", "127.0.0.4").Addr))
 	r.start(t)
-	lbtest.Eventually(t, patience, "one of the two gets all", func() bool { return r.only(t, "one") || r.only(t, "two") })
+	lbtest.Eventually(t, waitLimit, "one of the two gets all", func() bool { return r.only(t, "one") || r.only(t, "two") })
 	r.registry.Delete(prefix, "one")
-	lbtest.Eventually(t, patience, "the other one gets all", func() bool { return r.only(t, "two") })
+	lbtest.Eventually(t, waitLimit, "the other one gets all", func() bool { return r.only(t, "two") })
 	r.registry.Delete(prefix, "two")
-	lbtest.Eventually(t, patience, "the backup gets all", func() bool { return r.only(t, "spare") })
+	lbtest.Eventually(t, waitLimit, "the backup gets all", func() bool { return r.only(t, "spare") })
 }
 
 // What the operator writes replaces the template's own line of that kind.
@@ -153,7 +153,7 @@ func TestNamesOfTheOperator(t *testing.T) {
 	r.balanced(config.Balancing{Extra: map[string]string{"nginx": "hash $part$backend;"}})
 	r.registry.Set(prefix, "fe1", lbtest.NewBackend(t, "one", "127.0.0.2").Addr)
 	r.start(t)
-	lbtest.Eventually(t, patience, "one gets traffic", func() bool { return r.only(t, "one") })
+	lbtest.Eventually(t, waitLimit, "one gets traffic", func() bool { return r.only(t, "one") })
 }
 
 // The candidate is checked with the operator's modules for its block.
@@ -266,7 +266,7 @@ func TestTimedOutRequestRunsOncePerServer(t *testing.T) {
 		t.Errorf("got %q, want 504", trouble)
 	}
 	for i := range runs {
-		lbtest.Eventually(t, patience, "the server has the request", func() bool { return runs[i].Load() > 0 })
+		lbtest.Eventually(t, waitLimit, "the server has the request", func() bool { return runs[i].Load() > 0 })
 		if got := runs[i].Load(); got != 1 {
 			t.Errorf("server %d ran the request %d times", i, got)
 		}
@@ -284,15 +284,15 @@ func TestStream(t *testing.T) {
 	r.registry.Set(prefix, "fe1", one.Addr)
 	r.registry.Set(prefix, "fe2", two.Addr)
 	r.start(t)
-	lbtest.Eventually(t, patience, "both get traffic", func() bool { return r.only(t, "one", "two") })
-	lbtest.Eventually(t, patience, "the change is applied", func() bool { return r.applied() == 1 })
+	lbtest.Eventually(t, waitLimit, "both get traffic", func() bool { return r.only(t, "one", "two") })
+	lbtest.Eventually(t, waitLimit, "the change is applied", func() bool { return r.applied() == 1 })
 	driver := newTargetFor(t, r.conf, r.services).Driver
 	live, err := driver.Sync(t.Context(), []byte(readFile(t, r.config)))
 	if err != nil || !live.Running || live.FileUnknown || live.ReloadReason != "" {
 		t.Errorf("nginx tells %+v, %v", live, err)
 	}
 	r.registry.Delete(prefix, "fe1")
-	lbtest.Eventually(t, patience, "the removal is applied", func() bool { return r.applied() == 2 })
+	lbtest.Eventually(t, waitLimit, "the removal is applied", func() bool { return r.applied() == 2 })
 	if !r.only(t, "two") || r.failures(lbsync.StepVerify)+r.failures(lbsync.StepCheck) > 0 {
 		t.Error("a removed server gets traffic, or something had to be tried again")
 	}

@@ -28,15 +28,15 @@ func TestStoppedNginx(t *testing.T) {
 			r.registry.Set(prefix, "one", one.Addr)
 			r.registry.Set(prefix, "two", two.Addr)
 			r.start(t)
-			lbtest.Eventually(t, patience, "both are in sync", func() bool { return r.syncer.Status().Targets[0].InSync && r.only(t, "one", "two") })
+			lbtest.Eventually(t, waitLimit, "both are in sync", func() bool { return r.syncer.Status().Targets[0].InSync && r.only(t, "one", "two") })
 
 			quit := config.Command{"sh", "-c", "kill $(cat " + filepath.Join(r.dir, "pid") + ")"}
-			if err := quit.Run(t.Context(), patience); err != nil {
+			if err := quit.Run(t.Context(), waitLimit); err != nil {
 				t.Fatal(err)
 			}
-			lbtest.Eventually(t, patience, "nginx has ended", func() bool { _, trouble := lbtest.Get(t.Context(), r.port); return trouble != "" })
+			lbtest.Eventually(t, waitLimit, "nginx has ended", func() bool { _, trouble := lbtest.Get(t.Context(), r.port); return trouble != "" })
 			r.registry.Delete(prefix, "two")
-			lbtest.Eventually(t, patience, "the host is gone", func() bool {
+			lbtest.Eventually(t, waitLimit, "the host is gone", func() bool {
 				reports := strings.Join(slices.Collect(maps.Values(r.registry.Reports())), "")
 				return strings.Contains(reports, `"complete":true,"stopped":true`) && !strings.Contains(reports, two.Addr)
 			})
@@ -45,7 +45,7 @@ func TestStoppedNginx(t *testing.T) {
 			}
 
 			lbtest.Start(t, lbtest.Program(t, "nginx"), "-c", filepath.Join(r.dir, "nginx.conf"), "-p", r.dir)
-			lbtest.Eventually(t, patience, "it runs again", func() bool {
+			lbtest.Eventually(t, waitLimit, "it runs again", func() bool {
 				status := r.syncer.Status().Targets[0]
 				return !status.Stopped && status.InSync && r.only(t, "one")
 			})

@@ -31,7 +31,7 @@ func (s State) String() string {
 	return [...]string{"unreachable", "stopped", "unverified", "needs reload", "current"}[s]
 }
 
-// A Goal is what a load balancer should run. The zero value is none.
+// A Goal is what a load balancer should run. The zero value has no file.
 type Goal struct {
 	Text []byte
 	// Generation names the text.
