@@ -166,7 +166,7 @@ func TestProcess(t *testing.T) {
 		t.Fatal(err)
 	}
 	log := filepath.Join(t.TempDir(), "log")
-	p, err := Start(t.Context(), "a shell", log, "sh", "-c", "i=0; while [ $i -lt 20000 ]; do i=$((i+1)); done; echo done; exec sleep 60")
+	p, err := Start(t.Context(), "a shell", log, "sh", "-c", "i=0; while [ $i -lt 200000 ]; do i=$((i+1)); done; echo done; exec sleep 60")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -181,7 +181,9 @@ func TestProcess(t *testing.T) {
 	}
 	after, err := readUsage()
 	cpu, cpuErr := p.CPU()
-	if now, most, memErr := p.Memory(); errors.Join(err, cpuErr, memErr) != nil || now <= 0 || most < now || cpu <= 0 || after.own-before.own < seconds(cpu) {
+	const rounding = 40 * time.Millisecond // The CPU time is exact, but /proc rounds user and system time of both processes to 10 ms.
+	now, most, memErr := p.Memory()
+	if errors.Join(err, cpuErr, memErr) != nil || now <= 0 || most < now || cpu <= 0 || after.own-before.own+rounding < seconds(cpu) {
 		t.Errorf("%g and %g bytes, %v s of %v, %v", now, most, cpu, after.own-before.own, errors.Join(err, cpuErr, memErr))
 	}
 	p.Stop()
