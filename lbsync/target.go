@@ -247,8 +247,7 @@ func (t *target) takeRoutes() {
 	}
 }
 
-// writeFirst writes a file without servers where there is none, so that the balancer can start. A balancer that runs does not load
-// it.
+// writeFirst creates a missing file without servers, so that the balancer can start. A running balancer does not load it.
 func (t *target) writeFirst(ctx context.Context, pools []pool.Pool) phase {
 	text, err := t.conf.Driver.Render(pools)
 	if err != nil {

@@ -51,7 +51,7 @@ func TestRefusedEntryIsIsolated(t *testing.T) {
 	r.registry.Set(prefix, "two", addr["two"])
 	serve("one", "two")
 	r.registry.Set(apiPrefix, "api1", addr["api"])
-	lbtest.Eventually(t, waitLimit, "another service goes on", func() bool { return lbtest.Only(t.Context(), port, "api") })
+	lbtest.Eventually(t, waitLimit, "another service continues", func() bool { return lbtest.Only(t.Context(), port, "api") })
 	r.registry.Delete(prefix, "one")
 	serve("two")
 

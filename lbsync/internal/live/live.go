@@ -96,7 +96,7 @@ type Driver interface {
 // A Disk has the files that a load balancer would load if somebody reloaded it.
 type Disk struct {
 	Installed File
-	// Next is being checked and replaces Installed afterwards; nil if there is none.
+	// Next is being checked and replaces Installed afterwards; nil while no check runs.
 	Next *File
 }
 
