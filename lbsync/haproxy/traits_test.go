@@ -1,6 +1,8 @@
 package haproxy
 
 import (
+	"maps"
+	"strings"
 	"testing"
 
 	"rollcall/lbsync/guard"
@@ -39,6 +41,19 @@ func TestTraits(t *testing.T) {
 	} {
 		if got := traitsOf(Sections("defaults a\n mode http\n" + text))["web"]; got != want {
 			t.Errorf("%q: %+v, want %+v", text, got, want)
+		}
+	}
+}
+
+func TestRouteRulesChangeNoTraits(t *testing.T) {
+	lookups, choices := RouteRules("routes.map")
+	rules := strings.Join(append(lookups, choices...), "\n")
+	for _, own := range []string{"", "errorfile 503 /sorry.http", "monitor fail if { nbsrv(web) eq 0 }", "use_backend x if { var(txn.rc_route),nbsrv eq 0 }"} {
+		with := func(rules string) map[string]traits {
+			return traitsOf(Sections("defaults\n mode http\nfrontend f\n" + own + "\n" + rules + "\n default_backend web\nbackend web\nbackend api"))
+		}
+		if on, off := with(rules), with(""); !maps.Equal(on, off) {
+			t.Errorf("%q: %+v with routes, %+v without", own, on, off)
 		}
 	}
 }
