@@ -120,7 +120,11 @@ func (o *fileOutlet) confirm(seen live.Observation) {
 		return
 	}
 	err := o.target.conf.CheckRouteRules()
-	o.loaded.Store(&loadedRoutes{o.taken, outcome{err == nil, o.settle(seen), err}})
+	findings, isOfRoutes := errors.AsType[route.Findings](err)
+	if isOfRoutes {
+		err = nil
+	}
+	o.loaded.Store(&loadedRoutes{o.taken, outcome{done: err == nil, isBehind: o.settle(seen), findings: findings, err: err}})
 	o.target.router.wake()
 }
 

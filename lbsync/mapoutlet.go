@@ -29,6 +29,11 @@ type RouteMap interface {
 	Sync(ctx context.Context, table route.Table, asked []route.Name, reread bool) (isBehind func(route.Name) bool, err error)
 }
 
+// A routeReviewer is a [RouteMap] that can read the operator's own configuration.
+type routeReviewer interface {
+	Review(table route.Table) route.Findings
+}
+
 // ownRoutes matches the files of routes that lbsync has written.
 var ownRoutes = regexp.MustCompile(`\A# Written by registry lbsync\.`)
 
@@ -101,7 +106,10 @@ func (o *mapOutlet) apply(ctx context.Context, plan *routePlan) outcome {
 	if writeErr != nil {
 		err = writeErr
 	}
-	o.plan, o.isNew, o.result = plan, false, outcome{err == nil, isBehind, err}
+	o.plan, o.isNew, o.result = plan, false, outcome{done: err == nil, isBehind: isBehind, err: err}
+	if reviewer, ok := o.routes.(routeReviewer); ok {
+		o.result.findings = reviewer.Review(plan.table)
+	}
 	return o.result
 }
 

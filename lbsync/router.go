@@ -40,9 +40,10 @@ type router struct {
 	plan     atomic.Pointer[routePlan]
 	dead     atomic.Pointer[[]string] // the services whose probes fail
 
-	failingSince time.Time  // zero: the latest round has worked
-	logged       *routePlan // the latest one that the balancer has run
-	reportKey    string     // where the registry has the report; only [reportRoutes] uses it
+	failingSince time.Time      // zero: the latest round has worked
+	logged       *routePlan     // the latest one that the balancer has run
+	findings     route.Findings // about that one
+	reportKey    string         // where the registry has the report; only [reportRoutes] uses it
 
 	mu     sync.Mutex // guards report
 	report route.Report
@@ -102,6 +103,7 @@ type outcome struct {
 	done bool
 	// isBehind reports whether an old worker may still use another route for a name. It may be nil.
 	isBehind func(route.Name) bool
+	findings route.Findings
 	err      error
 }
 
@@ -186,7 +188,7 @@ func (r *router) succeed(previous *router) {
 	r.dead.Store(previous.dead.Load())
 	report := previous.snapshot()
 	r.report.Member, r.report.Problems, r.report.Error = report.Member, report.Problems, report.Error // They are not logged again.
-	r.failingSince, r.logged, r.reportKey = previous.failingSince, previous.logged, previous.reportKey
+	r.failingSince, r.logged, r.findings, r.reportKey = previous.failingSince, previous.logged, previous.findings, previous.reportKey
 }
 
 // run keeps the balancer's routes up to date until ctx ends.

@@ -2,6 +2,7 @@ package lbsync
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -17,8 +18,12 @@ func (r *router) publish(plan *routePlan, result outcome, stopped bool) {
 	next := previous
 	next.Services, next.Unhealthy, next.Stopped, next.Error = plan.services, plan.unhealthy, stopped, r.lastingError(result.err)
 	next.Problems, next.MoreProblems, next.Answers = nil, 0, nil
+	if result.done { // Else the latest findings stay, so that they do not come and go with each change.
+		r.findings = result.findings
+	}
+	problems := slices.Concat(plan.problems, plan.statesOf(r.findings))
 	for _, isServed := range []bool{true, false} {
-		for _, p := range plan.problems {
+		for _, p := range problems {
 			switch {
 			case (p.Target != route.Target{}) != isServed || p.Reason == route.OtherDomain && !isServed:
 			case len(next.Problems) < route.MaxProblems:
@@ -42,16 +47,34 @@ func (r *router) publish(plan *routePlan, result outcome, stopped bool) {
 	}
 }
 
+// statesOf returns the findings about those routes of the plan that have no other problem.
+func (p *routePlan) statesOf(findings route.Findings) (states []route.State) {
+	for _, name := range slices.Sorted(maps.Keys(findings)) {
+		if rule, found := p.table.Find(name); found && p.faultOf(name) == (route.Fault{}) {
+			states = append(states, route.State{Name: name, Target: rule.Target, Fault: findings[name]})
+		}
+	}
+	return states
+}
+
+// faultOf returns why the plan differs from the registry for a name.
+func (p *routePlan) faultOf(name route.Name) route.Fault {
+	if i, found := slices.BinarySearchFunc(p.problems, name, func(s route.State, name route.Name) int { return cmp.Compare(s.Name, name) }); found {
+		return p.problems[i].Fault
+	}
+	return route.Fault{}
+}
+
 // answers returns what a balancer that runs a plan does with each name that somebody asks for.
 func answers(plan *routePlan, result outcome, report route.Report) map[string]route.State {
 	all := make(map[string]route.State, len(plan.from.Questions))
 	for id, name := range plan.from.Questions {
 		rule, _ := plan.table.Find(name)
-		state := route.State{Name: name, Target: rule.Target}
-		i, hasProblem := slices.BinarySearchFunc(plan.problems, name, func(p route.State, name route.Name) int { return cmp.Compare(p.Name, name) })
-		switch {
-		case hasProblem:
-			state.Fault = plan.problems[i].Fault
+		state := route.State{Name: name, Target: rule.Target, Fault: plan.faultOf(name)}
+		switch finding := result.findings[name]; {
+		case state.Reason != "":
+		case finding.Reason != "" && finding.Reason != route.UnsafeRule:
+			state.Fault = finding
 		case result.isBehind != nil && result.isBehind(name):
 			state.Reason = route.OldWorkers
 		default:

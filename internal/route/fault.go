@@ -2,6 +2,8 @@ package route
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 )
 
@@ -21,6 +23,14 @@ const (
 	NoHealthyHost  Reason = "no_healthy_host"
 	OldWorkers     Reason = "old_workers"
 	NotApplied     Reason = "not_applied"
+
+	// Those that follow are the reasons of [Findings].
+
+	Shadowed      Reason = "shadowed"
+	SharesIgnored Reason = "shares_ignored"
+	Refused       Reason = "refused"
+	// UnsafeRule is the only reason with which a load balancer serves the route as it is written.
+	UnsafeRule Reason = "unsafe_rule"
 )
 
 // sentences have a place for [Fault].Detail.
@@ -35,6 +45,10 @@ var sentences = map[Reason]string{
 	NoHealthyHost:  "service %s has no healthy host",
 	OldWorkers:     "an old worker may still use the previous route for its open connections",
 	NotApplied:     "lbsync failed to apply routes: %s",
+	Shadowed:       "the load balancer's own configuration takes all its requests: %s",
+	SharesIgnored:  "the load balancer cannot keep its shares: %s",
+	Refused:        "the load balancer refuses it: %s",
+	UnsafeRule:     "a request can bypass an access rule and match the route: %s",
 }
 
 // A Fault is a reason with its detail, mostly a service. The zero value means no fault.
@@ -53,4 +67,16 @@ func (f Fault) String() string {
 	default:
 		return sentence
 	}
+}
+
+// Findings are what a load balancer and the operator's own configuration of it do to single routes of a [Table]. As an error they say that
+// all other routes work.
+type Findings map[Name]Fault
+
+func (f Findings) Error() string {
+	var all []string
+	for _, name := range slices.Sorted(maps.Keys(f)) {
+		all = append(all, fmt.Sprintf("route %s: %s", name, f[name]))
+	}
+	return strings.Join(all, "; ")
 }

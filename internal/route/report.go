@@ -109,6 +109,14 @@ func (r Report) Check(route Route) Fault {
 	return route.Target.HealthFault(r.IsHealthy)
 }
 
+// FaultOf returns that of a name among the problems.
+func (r Report) FaultOf(name Name) Fault {
+	if i := slices.IndexFunc(r.Problems, func(p State) bool { return p.Name == name }); i >= 0 {
+		return r.Problems[i].Fault
+	}
+	return Fault{}
+}
+
 // HealthFault names a service that has a share and no healthy host.
 func (t Target) HealthFault(isHealthy func(service string) bool) Fault {
 	for side := range t.Sides {

@@ -106,14 +106,15 @@ func (f *findings) add(s routing.Status) Health {
 // causesOf returns why a load balancer fails a route's requests, if it does, and why it does not serve the route as it is written.
 func (f *findings) causesOf(s routing.Status, p routing.Problem) (all []cause) {
 	target := p.Serves
-	if p.Reason == route.NoHealthyHost || p.Reason == route.UnknownService {
+	if slices.Contains([]route.Reason{route.NoHealthyHost, route.UnknownService, route.SharesIgnored, route.UnsafeRule}, p.Reason) {
 		target = cmp.Or(target, s.Target)
 	}
 	fault := f.outage(p.Balancer, target)
 	if fault.Reason != "" {
 		all = append(all, cause{Fault: fault, isOutage: true})
 	}
-	isSaid := p.Reason == route.NotApplied || fault.Reason != "" && target == s.Target // The first is one problem of the load balancer.
+	isOfSide := p.Reason == route.NoHealthyHost || p.Reason == route.UnknownService
+	isSaid := p.Reason == route.NotApplied || isOfSide && fault.Reason != "" && target == s.Target // The first is one problem of the load balancer.
 	if !isSaid {
 		all = append(all, cause{Fault: p.Fault})
 	}
@@ -188,6 +189,8 @@ func (c cause) action() string {
 		return `Correct the route with "registry route set".`
 	case route.OtherDomain, route.ServiceDenied, route.HostDenied:
 		return `Change routes in lbsync.yaml, or remove the route with "registry route rm".`
+	case route.Shadowed, route.SharesIgnored, route.UnsafeRule:
+		return "Correct the load balancer's configuration, and reload it. See docs/routes.md."
 	default:
 		return actionList
 	}

@@ -31,6 +31,11 @@ type result struct {
 
 func (r result) String() string { return r.balancer + ": " + r.text }
 
+// lastingReasons need an operator.
+var lastingReasons = []route.Reason{
+	route.OtherDomain, route.ServiceDenied, route.InvalidName, route.InvalidTarget, route.Shadowed, route.SharesIgnored, route.Refused,
+}
+
 // judge reads the answer to a question. The wanted target is zero for a removal.
 func judge(b route.Report, question string, wanted route.Route) result {
 	answer, answered := b.Answers[question]
@@ -42,7 +47,7 @@ func judge(b route.Report, question string, wanted route.Route) result {
 		r.text = "its lbsync has not confirmed this change"
 	case answer.Reason == route.OtherDomain && answer.Target == route.Target{} && !isRemoval && b.Limits.Check(wanted).Reason == route.OtherDomain:
 		r.progress, r.text = unrelated, "does not serve this domain"
-	case slices.Contains([]route.Reason{route.OtherDomain, route.ServiceDenied, route.InvalidName, route.InvalidTarget}, answer.Reason):
+	case slices.Contains(lastingReasons, answer.Reason):
 		r.progress, r.text = rejected, answer.String()
 	case blocks(b, answer.Fault):
 		r.text = answer.String()

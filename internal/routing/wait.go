@@ -194,6 +194,9 @@ func (w *waiter) assess(v View, question string, change Change) standing {
 	results := slices.Clone(w.vanished)
 	for _, b := range v.Reports {
 		results = append(results, judge(b, question, w.wanted))
+		if fault := b.FaultOf(change.Name); fault.Reason == route.UnsafeRule {
+			w.printOnce(fmt.Sprintf("Warning:  %s: %s", b.Balancer(), fault))
+		}
 	}
 	for _, m := range v.Silent {
 		results = append(results, result{balancerOf(m), unknown, silence(m)})
