@@ -49,7 +49,7 @@ FLEET ?= 500
 SUITES ?=
 
 # The released commit that `make compat` and `make try-kubernetes` test against, and that `make record-release` records.
-RELEASED ?= 789a4f3
+RELEASED ?= bb3b3f8
 
 # The targets that `make test-long` runs, in this order.
 LONG ?= compat test-random try-arm test-sqs test-traefik try-deb try-rpm try-docker try-kubernetes test-balancers mutants trouble flaky
