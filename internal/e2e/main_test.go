@@ -13,12 +13,14 @@ import (
 	"testing"
 
 	"rollcall/internal/settings"
+	"rollcall/lbsync/lbtest"
 )
 
 // buildsVariable names the directory of all that is built once. A test that runs itself again in a namespace inherits it.
 const buildsVariable = "TEST_BUILDS"
 
 func TestMain(m *testing.M) {
+	lbtest.AddSbinToPath()
 	flag.Parse()
 	if testing.Short() || os.Getenv(buildsVariable) != "" {
 		m.Run()

@@ -1,0 +1,58 @@
+package testsite
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"rollcall/lbsync/lbtest/ports"
+)
+
+// A Node is a machine that runs "registry serve".
+type Node struct {
+	*Machine
+	*Service
+	URL string
+
+	listen, gossip string
+}
+
+func (s *Site) addNode(ctx context.Context) error {
+	n := &Node{}
+	var errs [3]error
+	n.Machine, errs[0] = s.newMachine(fmt.Sprint("n", len(s.Nodes)+1))
+	n.listen, errs[1] = ports.FreeAddr(ctx)
+	n.gossip, errs[2] = ports.FreeAddr(ctx)
+	if err := errors.Join(errs[:]...); err != nil {
+		return err
+	}
+	if err := s.setup.node(ctx, n); err != nil {
+		return err
+	}
+	s.Nodes = append(s.Nodes, n)
+	if err := n.Start(); err != nil {
+		return err
+	}
+	return n.AwaitReady(ctx)
+}
+
+// AwaitReady returns when the node serves.
+func (n *Node) AwaitReady(ctx context.Context) error {
+	transport := &http.Transport{TLSClientConfig: n.site.TLS.Clone(), DisableKeepAlives: true}
+	return await(ctx, n.Service, func() error {
+		req, err := http.NewRequestWithContext(ctx, http.MethodGet, n.URL+"/readyz", http.NoBody)
+		if err != nil {
+			return err
+		}
+		resp, err := transport.RoundTrip(req)
+		if err != nil {
+			return err
+		}
+		defer resp.Body.Close()
+		if resp.StatusCode != http.StatusOK {
+			return errors.New(resp.Status)
+		}
+		return nil
+	})
+}
