@@ -1,6 +1,7 @@
 package lbsync_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +15,7 @@ import (
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
 	"rollcall/internal/route"
+	"rollcall/internal/route/haproxyrules"
 	"rollcall/internal/route/routetest"
 	"rollcall/lbsync"
 	"rollcall/lbsync/haproxy"
@@ -88,7 +90,7 @@ func TestOldWorkersFollowRoutes(t *testing.T) {
 	s := newRoutedHAProxy(t, "blue", "green")
 	s.run(t)
 	s.shift(t, "blue")
-	first, second, third, worker := s.keptConnection(t), s.keptConnection(t), s.keptConnection(t), s.worker(t)
+	first, second, third, fourth, worker := s.keptConnection(t), s.keptConnection(t), s.keptConnection(t), s.keptConnection(t), s.worker(t)
 	routetest.AddHost(t, s.client, "new", "one")
 	lbtest.Eventually(t, 20*time.Second, "a reload", func() bool { now := s.worker(t); return now != worker && now != "" })
 	want := func(kept *http.Transport, service string) {
@@ -99,6 +101,9 @@ func TestOldWorkersFollowRoutes(t *testing.T) {
 	}
 	s.shift(t, "blue=0 green=100")
 	want(first, "green")
+	s.shift(t, "blue=100 new=0") // A side without a share needs no servers there.
+	want(fourth, "blue")
+	s.shift(t, "green")
 
 	routetest.Set(t, s.client, "a.test", "new") // The old worker has no such backend.
 	s.awaitAnswer(t, "a.test", "new", route.OldWorkers)
@@ -210,4 +215,91 @@ func TestOnceAppliesRoutes(t *testing.T) {
 			t.Errorf("got %q", got)
 		}
 	})
+}
+
+// A stream in an old worker that lacks the new service delays no answer. The request that follows it must not reach the previous target.
+func TestStreamInOldWorker(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		hasRetry   bool
+		streamSite string
+		reason     route.Reason
+		next       string
+	}{
+		"retry":                   {true, "a.test/events", "", "new"},
+		"no retry, another site":  {false, "b.test", "", "503"},
+		"no retry, the same site": {false, "a.test/events", route.OldWorkers, "blue"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newRoutedHAProxy(t, "blue")
+			if !tt.hasRetry {
+				s.edit(t, haproxyrules.Retry, "")
+			}
+			end := make(chan struct{})
+			nodetest.Set(t, s.client, "/services/news/one", lbtest.Serve(t, "127.0.0.2:0", func(w http.ResponseWriter, r *http.Request) {
+				if r.URL.Path == "/events" {
+					w.(http.Flusher).Flush()
+					select {
+					case <-end:
+						fmt.Fprint(w, "whole")
+					case <-r.Context().Done():
+					}
+				}
+			}))
+			routetest.Set(t, s.client, route.Name(tt.streamSite), "news")
+			s.run(t)
+			s.shift(t, "blue")
+			s.awaitAnswer(t, route.Name(tt.streamSite), "news", "")
+			dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
+				return new(net.Dialer).DialContext(ctx, network, "127.0.0.1:"+s.Port)
+			}
+			visitor := &http.Client{Transport: &http.Transport{DialContext: dial, MaxConnsPerHost: 1}}
+			t.Cleanup(visitor.CloseIdleConnections)
+			get := func(host, path string) *http.Response { // All share one connection, as at a CDN.
+				req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://a.test"+path, http.NoBody)
+				req.Host = host
+				resp, err := visitor.Do(req)
+				if err != nil {
+					t.Fatal(err)
+				}
+				return resp
+			}
+			stream := get(route.Name(tt.streamSite).Host(), "/events")
+			routetest.AddHost(t, s.client, "new", "one")
+			routetest.Set(t, s.client, "a.test", "new")
+			s.Await(t, "a.test/", "new")
+			s.awaitAnswer(t, "a.test", "new", tt.reason)
+			close(end)
+			if body, err := io.ReadAll(stream.Body); string(body) != "whole" {
+				t.Errorf("the stream ends with %q, %v", body, err)
+			}
+			next := get("a.test", "/")
+			if body, _ := io.ReadAll(next.Body); string(body) != tt.next && next.Status[:3] != tt.next {
+				t.Errorf("the next request gets %s %q, want %s", next.Status, body, tt.next)
+			}
+		})
+	}
+}
+
+// edit changes haproxy.cfg, and reloads HAProxy.
+func (s routedSite) edit(t *testing.T, old, next string) {
+	t.Helper()
+	text, _ := os.ReadFile(s.File("haproxy.cfg"))
+	s.Write(t, "haproxy.cfg", strings.Replace(string(text), old, next, 1))
+	worker := s.worker(t)
+	s.Daemon.ReloadHAProxy(t)
+	lbtest.Eventually(t, 20*time.Second, "a reload", func() bool { now := s.worker(t); return now != worker && now != "" })
+}
+
+func TestOwnRuleIsReportedWhileItRuns(t *testing.T) {
+	t.Parallel()
+	s := newRoutedHAProxy(t, "blue")
+	s.run(t)
+	s.shift(t, "blue")
+	const rule = "http-request deny if { hdr(host) a.test }"
+	s.edit(t, routetest.OwnRules, rule)
+	s.awaitAnswer(t, "a.test", "blue", route.Shadowed)
+	s.edit(t, rule, "")
+	s.awaitAnswer(t, "a.test", "blue", "")
 }

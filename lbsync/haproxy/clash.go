@@ -21,18 +21,9 @@ func (s namedSection) isBackend() bool { return s.kind == "backend" || s.kind ==
 
 // namedSections returns those of a file.
 func namedSections(path string, text []byte) (found []namedSection) {
-	depth := 0
-	for _, s := range Sections("global\n" + string(text)) { // A condition may begin before the first section.
-		if slices.Contains([]string{"backend", "listen", "frontend", "defaults", "log-forward"}, s.Kind()) {
-			found = append(found, namedSection{s.Kind(), s.Name(), path, depth > 0})
-		}
-		for _, l := range s.Lines {
-			switch l.Words[0] {
-			case ".if":
-				depth++
-			case ".endif":
-				depth--
-			}
+	for _, s := range locatedSections(path, text) {
+		if kind := s.Head.Words[0]; slices.Contains([]string{"backend", "listen", "frontend", "defaults", "log-forward"}, kind) {
+			found = append(found, namedSection{kind, after(s.Head.Words, kind), path, s.Head.Conditional})
 		}
 	}
 	return found

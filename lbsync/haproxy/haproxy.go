@@ -161,7 +161,9 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		Hints:         lint.Hints{ServerLine: "server {{.Line}} check", Check: d.checkGeneration},
 	}
 	if conf.RoutesMap != "" && d.runtime != nil {
-		target.RouteMap = &routeMap{path: conf.RoutesMap, runtime: d.runtime, master: d.master, workers: map[int]*workerMap{}, operators: d.operatorSections}
+		target.RouteMap = &routeMap{
+			path: conf.RoutesMap, runtime: d.runtime, master: d.master, workers: map[int]*workerMap{}, operators: d.operatorSections, loading: d.loading,
+		}
 	}
 	return target, nil
 }

@@ -4,17 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
-	"time"
 
 	"rollcall/internal/route"
+	"rollcall/internal/route/haproxyrules"
 	"rollcall/lbsync"
-	"rollcall/lbsync/internal/procs"
-	"rollcall/lbsync/pool"
 )
 
 const (
@@ -23,8 +19,6 @@ const (
 	maxBatch = 8 << 10
 	// maxLookups is how many changed entries are read back one by one. After more, the whole map is.
 	maxLookups = 16
-	// oldRoutesTimeout limits the time for the maps of all old workers in one round.
-	oldRoutesTimeout = 500 * time.Millisecond
 )
 
 // A routeMap is the [lbsync.RouteMap] of one HAProxy. It changes single entries, so a bad or lost command costs one route and never the map.
@@ -32,19 +26,24 @@ type routeMap struct {
 	path            string
 	runtime, master commandSender
 	operators       func(written []string) []namedSection // see [Driver.operatorSections]
+	loading         func() loading
 
 	pid      int    // of the serving worker; 0 for none
 	listing  string // its reply to cmdBackendNames
 	backends map[string]bool
+	config   *haproxyrules.Config // of the serving worker; nil: not read yet
 	workers  map[int]*workerMap
 	// rereadBackends is true if the next call of Backends has to ask, whatever the process id.
 	rereadBackends bool
+	// wasAway is true if HAProxy may have restarted with the same process id.
+	wasAway bool
 }
 
 // A workerMap is the map of one process, as it was read last.
 type workerMap struct {
 	values      map[string]string // by key; nil: not read yet
 	onlyTunnels bool              // see [oldWorker]
+	closed      map[string]bool   // keys; see [routeMap.closeRoutes]
 }
 
 // A mapChange gives a key a value, or with an empty one deletes it.
@@ -61,7 +60,7 @@ func (m *routeMap) Path() string { return m.path }
 func (m *routeMap) Backends(ctx context.Context) (names map[string]bool, isNew bool) {
 	pid, err := m.servingPID(ctx)
 	if err != nil { // In a container, the next process may have the same id.
-		m.rereadBackends = true
+		m.rereadBackends, m.wasAway = true, true
 		clear(m.workers)
 	}
 	if err != nil || pid == m.pid && !m.rereadBackends {
@@ -70,6 +69,9 @@ func (m *routeMap) Backends(ctx context.Context) (names map[string]bool, isNew b
 	reply, err := m.runtime.send(ctx, cmdBackendNames)
 	if err != nil || !strings.HasPrefix(reply, "# name\n") {
 		return m.backends, false
+	}
+	if pid != m.pid || m.wasAway {
+		m.config, m.wasAway = nil, false
 	}
 	if m.rereadBackends = false; pid == m.pid && reply == m.listing {
 		return m.backends, true
@@ -89,7 +91,7 @@ func (m *routeMap) Backends(ctx context.Context) (names map[string]bool, isNew b
 // Succeed implements [lbsync.RouteMap]. A backend that the operator has removed from their file stays theirs until HAProxy reloads.
 func (m *routeMap) Succeed(previous lbsync.RouteMap) {
 	if p, ok := previous.(*routeMap); ok && p.path == m.path {
-		m.pid, m.listing, m.backends = p.pid, p.listing, p.backends
+		m.pid, m.listing, m.backends, m.config = p.pid, p.listing, p.backends, p.config
 	}
 }
 
@@ -127,66 +129,9 @@ func everyName(route.Name) bool { return true }
 
 func (m *routeMap) worker(pid int) *workerMap {
 	if m.workers[pid] == nil {
-		m.workers[pid] = &workerMap{}
+		m.workers[pid] = &workerMap{closed: map[string]bool{}}
 	}
 	return m.workers[pid]
-}
-
-// syncOld changes the maps of the other workers: each idle connection of theirs may bring one more request. While HAProxy reads its files,
-// which may be earlier ones, the master does not answer or has another worker.
-func (m *routeMap) syncOld(ctx context.Context, table route.Table) (isBehind func(route.Name) bool) {
-	ctx, cancel := context.WithTimeout(ctx, oldRoutesTimeout)
-	defer cancel()
-	others, areKnown := m.otherWorkers(ctx)
-	behind := map[string]bool{}
-	for _, pid := range others {
-		skipped, err := m.syncOldWorker(ctx, workerSender{m.master, pid}, m.worker(pid), table)
-		areKnown = areKnown && err == nil
-		for _, c := range skipped {
-			behind[c.key] = true
-		}
-	}
-	return func(name route.Name) bool { return !areKnown || behind[mapKey(name)] }
-}
-
-// otherWorkers returns those that can be asked, and whether these are all. It forgets those that have ended.
-func (m *routeMap) otherWorkers(ctx context.Context) (pids []int, areAll bool) {
-	if m.master == nil {
-		m.workers = map[int]*workerMap{m.pid: m.worker(m.pid)}
-		n, visible := siblings(procs.List(), m.pid)
-		return nil, visible && n == 0
-	}
-	now, err := readProcesses(ctx, m.master)
-	if err != nil {
-		return nil, false
-	}
-	for _, p := range slices.Concat(now.workers, now.old) {
-		pids = append(pids, p.pid)
-	}
-	maps.DeleteFunc(m.workers, func(pid int, _ *workerMap) bool { return !slices.Contains(pids, pid) })
-	areAll = slices.Contains(pids, m.pid)
-	return slices.DeleteFunc(pids, func(pid int) bool { return pid == m.pid }), areAll
-}
-
-// syncOldWorker leaves a route as it is if the worker has no servers for the new one: they have come after its time.
-func (m *routeMap) syncOldWorker(ctx context.Context, to commandSender, w *workerMap, table route.Table) (skipped []mapChange, err error) {
-	if w.onlyTunnels {
-		return nil, nil
-	}
-	readServers := sync.OnceValue(func() oldWorker {
-		servers, _ := serversOf(ctx, to) // Without an answer it has none.
-		return oldWorker{servers: servers}
-	})
-	hasServer := func(backend string) bool {
-		return slices.ContainsFunc(readServers().servers, func(s *runningServer) bool { return s.backend == backend && s.state == pool.Up })
-	}
-	skipped, err = m.syncWorker(ctx, to, w, table, func(t route.Target) bool { return t.Among(hasServer) == t })
-	if len(skipped) > 0 || err != nil {
-		if w.onlyTunnels = hasOnlyTunnels(ctx, to, readServers().sessions()); w.onlyTunnels {
-			return nil, nil
-		}
-	}
-	return skipped, err
 }
 
 // syncWorker changes a worker's map and reads it back. It skips the changes to targets that canServe refuses, if that is not nil.
@@ -205,13 +150,19 @@ func (m *routeMap) syncWorker(
 		}
 		return skips
 	})
-	if err = m.send(ctx, to, changes); err == nil {
+	return skipped, m.change(ctx, to, w, changes)
+}
+
+// change sends changes and reads them back.
+func (m *routeMap) change(ctx context.Context, to commandSender, w *workerMap, changes []mapChange) error {
+	err := m.send(ctx, to, changes)
+	if err == nil {
 		err = m.readBack(ctx, to, w, changes)
 	}
 	if err != nil {
 		w.values = nil
 	}
-	return skipped, err
+	return err
 }
 
 // mapChanges returns the changes in an order in which no request falls to a shorter prefix or a wildcard on the way.

@@ -39,20 +39,25 @@ func (w oldWorker) sessions() (n int) {
 
 var connectionCount = regexp.MustCompile(`(?m)^CurrConns: (\d+)$`)
 
-// hasOnlyTunnels reports whether a worker accepts no connections, and each of its clients has a tunnel to a server. Clients are counted
-// first: their number only falls.
+// hasOnlyTunnels reports whether a worker accepts no connections, and each of its clients has a tunnel to a server.
 func hasOnlyTunnels(ctx context.Context, worker commandSender, sessions int) bool {
+	clients, streams, isKnown := lastClients(ctx, worker, sessions)
+	return isKnown && countTunnels(streams) >= clients
+}
+
+// lastClients returns the number of a worker's clients and its reply to cmdStreams, if it accepts no connections and has no more clients
+// than sessions at its servers. Clients are counted first: their number only falls.
+func lastClients(ctx context.Context, worker commandSender, sessions int) (clients int, streams string, isKnown bool) {
 	info, err := worker.send(ctx, cmdInfo)
 	count := connectionCount.FindStringSubmatch(info)
 	if err != nil || count == nil || !strings.Contains(info, "\nStopping: 1\n") {
-		return false
+		return 0, "", false
 	}
-	clients, err := strconv.Atoi(count[1])
-	if err != nil || clients > sessions {
-		return false
+	if clients, err = strconv.Atoi(count[1]); err != nil || clients > sessions {
+		return 0, "", false
 	}
-	streams, err := worker.send(ctx, cmdStreams)
-	return err == nil && countTunnels(streams) >= clients
+	streams, err = worker.send(ctx, cmdStreams)
+	return clients, streams, err == nil
 }
 
 var (

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"text/template"
 
+	"rollcall/internal/route/haproxyrules"
 	"rollcall/lbsync"
 	"rollcall/lbsync/balancers"
 	"rollcall/lbsync/haproxy"
@@ -63,6 +64,7 @@ func (s *freshSite) render(name string, service haproxyService) (string, error) 
 		"Frontend": s.frontend.path, "Pools": s.pools.path, "Check": s.checkCommand(s.frontend.path, "{file}"),
 		"RuntimeSocket": s.runtimeSocket(), "AddsSocket": findSocket(s.own) == "", "MasterSocket": masterSocketOf(service.args()),
 		"Map": s.routesMap, "Lookups": lookups, "Choices": choices, "Unavailable": haproxy.Unavailable,
+		"Open": haproxyrules.Open(s.routesMap), "Close": haproxyrules.Close, "Retry": haproxyrules.Retry, "HostName": haproxyrules.HostName,
 	})
 	return b.String(), err
 }

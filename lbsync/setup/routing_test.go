@@ -14,6 +14,7 @@ import (
 
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
+	"rollcall/internal/route/haproxyrules"
 	"rollcall/internal/route/routetest"
 	"rollcall/lbsync/haproxy"
 	"rollcall/lbsync/lbtest"
@@ -76,6 +77,16 @@ func (s *routedSite) wantRoutes(t *testing.T, web string) {
 	}
 }
 
+// wantDenied checks that no spelling of api.test passes the operator's rule for a path.
+func (s *routedSite) wantDenied(t *testing.T, path string) {
+	t.Helper()
+	for _, host := range []string{"api.test", "api.test.", "api.test:80", "API.test:1"} {
+		if got := s.Get(t.Context(), host+path); got != "403" {
+			t.Errorf("%s gets %q", host+path, got)
+		}
+	}
+}
+
 // wantNoWarning has HAProxy check files.
 func wantNoWarning(t *testing.T, paths ...string) {
 	t.Helper()
@@ -99,7 +110,7 @@ func TestFreshRoutes(t *testing.T) {
 	const mine = "a.test mine\n"
 	s.Write(t, "routes.map", mine)
 	_, command := carryOut(t, f)
-	s.replace(t, "frontend.cfg", "# Your http-request rules go here.", "http-request deny if { path_beg /admin }")
+	s.replace(t, "frontend.cfg", "# Your http-request rules go here.", "http-request deny if { hdr(host) -i api.test } { path_beg /admin }")
 	s.replace(t, "frontend.cfg", "# use_backend api if { path_beg /api/ }", "use_backend own if { path_beg /own }")
 	s.Write(t, "frontend.cfg", read(t, s.File("frontend.cfg"))+ownBackend)
 	wantNoWarning(t, f.File, s.File("frontend.cfg"), s.File("pools.cfg"))
@@ -108,6 +119,7 @@ func TestFreshRoutes(t *testing.T) {
 	routetest.AddHost(t, s.registry, "web", "a")
 	s.runLbsync(t)
 	s.wantRoutes(t, "web")
+	s.wantDenied(t, "/admin")
 	if read(t, s.File("routes.map")) != mine {
 		t.Error("the operator's own routes.map has changed")
 	}
@@ -144,6 +156,9 @@ func TestFreshWithoutRoutes(t *testing.T) {
 // routedHAProxy has an allow rule, after which no http-request rule runs, and a last defaults section that suits no HTTP backend.
 var routedHAProxy = lbtest.HAProxy{Socket: "DIR/admin.sock", Bind: "127.0.0.1:PORT"}.Text() + `
     http-request set-header Host api.test if { hdr(host) alias.test }
+    acl twice req.hdr_cnt(host) gt 1
+    http-request deny if twice
+    http-request deny if { hdr(host) -i api.test } { path /private }
     http-request allow if !{ path_beg /admin }
     http-request deny
     redirect location / if { path /moved }
@@ -191,6 +206,8 @@ func (s *routedSite) wantOwnRoutes(t *testing.T) {
 		t.Error("a route reaches the hosts of web without its access rule")
 	}
 	if s.Kind == "haproxy" {
+		s.wantDenied(t, "/private")
+		s.Await(t, "api.test:8080/", "api")
 		wantNoWarning(t, s.File(s.main), s.File("pools.cfg"))
 	}
 }
@@ -266,6 +283,22 @@ func TestRulesBeforeInit(t *testing.T) {
 	if !strings.Contains(after, rules+"    default_backend web-hosts") || strings.Count(after, lookups[0]) != 1 ||
 		!strings.Contains(read(t, dir+"/lbsync.yaml"), dir+"/mine.map") {
 		t.Error(after, read(t, dir+"/lbsync.yaml"))
+	}
+}
+
+// A frontend that has only the lookups and choices gets the lines around its access rules, once.
+func TestCopiedRulesAreCompleted(t *testing.T) {
+	t.Parallel()
+	withBalancers(t)
+	s := newOwnSite(t, "haproxy")
+	do(t, s.Path, s.init(t, true), "Send requests")
+	complete := read(t, s.File(s.main))
+	s.Write(t, s.main, regexp.MustCompile(`(?m)^.*(?:plain name.*(?:\n.*){7}|rc_host.*)\n`).ReplaceAllString(complete, ""))
+	said := s.init(t, true)
+	for _, line := range append(haproxyrules.Open("/DIR/routes.map"), haproxyrules.Close) {
+		if !strings.Contains(said, "+    "+line) {
+			t.Errorf("the changes lack %s", line)
+		}
 	}
 }
 

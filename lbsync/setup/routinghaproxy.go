@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"rollcall/internal/route/haproxyrules"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/haproxy"
 )
@@ -66,10 +67,13 @@ func (s *haproxySite) addRoutes(ctx context.Context, all []*section, r *routing)
 		if r.From != "" {
 			head += " from " + r.From
 		}
-		s.files[len(s.files)-1].appendText("\n# Answers 503 for a route without hosts.\n" + head + "\n    mode http\n")
+		s.files[len(s.files)-1].appendText("\n# Answers 503 for a route without hosts. After a reload, an old worker sends the client to the new one.\n" +
+			head + "\n    mode http\n    " + haproxyrules.Retry + "\n")
 	}
 	notes = append(notes, "your use_backend rules win over routes, and routes win over default_backend. "+
-		"A routed request passes the frontend's rules, but not those of the default backend, such as its access rules")
+		"A routed request passes the frontend's rules, but not those of the default backend, such as its access rules",
+		"routes ignore the port and a final dot in the Host header. In an access rule below the lookups, test the name with { "+
+			haproxyrules.HostName+" -m str NAME }: hdr(host) can be bypassed there")
 	if !slices.ContainsFunc(all, func(one *section) bool { return one.value("timeout http-keep-alive") != "" }) {
 		notes = append(notes, `after a reload, "registry route set --wait" can last until idle connections of old workers close: `+
 			`add "timeout http-keep-alive 10s" to your defaults`)
@@ -124,9 +128,10 @@ func (s *section) checkRoutes() (why string) {
 	return ""
 }
 
-// addRules adds the rules for routes, unless the section has them.
+// addRules adds those of the rules for routes that the section lacks.
 func (s *section) addRules(routesMap string) {
-	if slices.ContainsFunc(s.Lines, func(l haproxy.Line) bool { return routeLookup.MatchString(l.Text) }) {
+	if first := slices.IndexFunc(s.Lines, func(l haproxy.Line) bool { return routeLookup.MatchString(l.Text) }); first >= 0 {
+		s.addPlainName(routesMap, first)
 		return
 	}
 	lookups, choices := haproxy.RouteRules(routesMap)
@@ -134,8 +139,49 @@ func (s *section) addRules(routesMap string) {
 	if s.Lines[end-1].Words[0] == "default_backend" {
 		end--
 	}
-	s.insert(s.lookupsPlace(end), "# Rollcall: look up the request's route.", lookups)
+	place := s.lookupsPlace(end)
+	s.insert(s.plainNamePlace(place), plainNameComment, haproxyrules.Open(routesMap))
+	s.insert(place, "# Rollcall: restore the Host header, and look up the request's route.", append([]string{haproxyrules.Close}, lookups...))
 	s.insert(end, "# Rollcall: follow the route. Rules above win.", choices)
+}
+
+const plainNameComment = "# Rollcall: show your rules the plain name of a routed request."
+
+// addPlainName completes a section that has the lookups, if rules of the operator's precede them. The line at lookup names the map.
+func (s *section) addPlainName(routesMap string, lookup int) {
+	end := slices.IndexFunc(s.Lines[:lookup+1], func(l haproxy.Line) bool { return strings.Contains(l.Text, "txn.rc_") })
+	place := s.plainNamePlace(end)
+	isComplete := slices.ContainsFunc(s.Lines, func(l haproxy.Line) bool { return strings.Contains(l.Text, "txn.rc_host") })
+	if place < end && !isComplete && !slices.ContainsFunc(s.Lines[:end], isAllow) {
+		s.insert(place, plainNameComment, haproxyrules.Open(routesMap))
+		s.insert(end, "# Rollcall: restore the Host header.", []string{haproxyrules.Close})
+	}
+}
+
+// hostCount matches a test of the number of Host headers.
+var hostCount = regexp.MustCompile(`(?i)hdr_cnt\(host\)`)
+
+// countsHosts reports whether a rule tests the number of Host headers, itself or by a named ACL.
+func (s *section) countsHosts(rule haproxy.Line) bool {
+	return hostCount.MatchString(rule.Text) || slices.ContainsFunc(s.Lines, func(l haproxy.Line) bool {
+		return l.Words[0] == "acl" && hostCount.MatchString(l.Text) && (slices.Contains(rule.Words, l.Words[1]) || slices.Contains(rule.Words, "!"+l.Words[1]))
+	})
+}
+
+// plainNamePlace returns how many lines come before [haproxyrules.Open], at most end. It precedes the operator's http-request rules, except
+// those that count Host headers, and those that rewrite the name or path before the first access rule.
+func (s *section) plainNamePlace(end int) int {
+	place, decides := end, false
+	for i, line := range s.Lines[:end] {
+		switch action := actionOf(line); {
+		case action == "":
+		case s.countsHosts(line), !decides && haproxyrules.Rewrites(line.Words):
+			place, decides = end, false
+		default:
+			place, decides = min(place, i), decides || haproxyrules.Denies(line.Words)
+		}
+	}
+	return place
 }
 
 // lookupsPlace returns how many lines come before the lookups, at most end. They follow the operator's http-request rules, which may

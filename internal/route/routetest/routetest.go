@@ -14,6 +14,7 @@ import (
 
 	"rollcall/internal/node/nodetest"
 	"rollcall/internal/route"
+	"rollcall/internal/route/haproxyrules"
 	"rollcall/lbsync/haproxy"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/nginx"
@@ -27,6 +28,9 @@ const (
 	// Own is that of the operator's own rule, for paths below /own.
 	Own = "own"
 )
+
+// OwnRules marks the place for the operator's http-request rules in haproxy.cfg.
+const OwnRules = "# Your http-request rules go here."
 
 // AllowAll are limits that let the operator publish everything.
 const AllowAll = `[{domains: ["*"], services: ["*"]}]`
@@ -62,11 +66,15 @@ const haproxyYAML = commonYAML + `haproxy:
 `
 
 var haproxyConf = lbtest.HAProxy{Socket: "DIR/admin.sock", Defaults: []string{"option idle-close-on-response"}, Bind: "127.0.0.1:PORT"}.Text() + `
+    OPEN
+    ` + OwnRules + `
+    ` + haproxyrules.Close + `
     LOOKUPS
     use_backend own.app if { path_beg /own }
     CHOICES
     default_backend default.app
 backend ` + haproxy.Unavailable + `
+    ` + haproxyrules.Retry + `
 backend own.app
     http-request return status 200 content-type text/plain string ` + Own + `
 backend default.app
@@ -78,7 +86,9 @@ func HAProxy(t *testing.T, name, endpoint, limits string) *Balancer {
 	t.Helper()
 	b, fill := newBalancer(t, "haproxy", name, endpoint, limits, haproxyYAML)
 	lookups, choices := haproxy.RouteRules(b.File("routes.map"))
-	b.Write(t, "haproxy.cfg", strings.NewReplacer("LOOKUPS", strings.Join(lookups, "\n    "), "CHOICES", strings.Join(choices, "\n    ")).Replace(fill(haproxyConf)))
+	join := func(lines []string) string { return strings.Join(lines, "\n    ") }
+	rules := strings.NewReplacer("OPEN", join(haproxyrules.Open(b.File("routes.map"))), "LOOKUPS", join(lookups), "CHOICES", join(choices))
+	b.Write(t, "haproxy.cfg", rules.Replace(fill(haproxyConf)))
 	b.Write(t, "routes.map", haproxy.MapHeader)
 	b.Write(t, "pools.cfg", "")
 	b.Start(t)

@@ -1,0 +1,107 @@
+package haproxyrules
+
+import (
+	"slices"
+	"strings"
+)
+
+// A Section is one of HAProxy's configuration.
+type Section struct {
+	Head Line
+	// Lines begin with those that it inherits from its defaults.
+	Lines []Line
+}
+
+// A proxy is a frontend, backend or listen section.
+type proxy struct {
+	Section
+	phases [phaseCount][]*rule
+	// hasRoutes is true if it looks routes up, and follows them.
+	hasRoutes bool
+	// ported are its patterns with a port other than 80 and 443, like a.example.com:8443.
+	ported []string
+}
+
+func (p *proxy) name() string { return word(p.Head.Words, 1) }
+
+// lines returns those with a keyword.
+func (p *proxy) lines(keyword string) (found []Line) {
+	for _, l := range p.Lines {
+		if l.Words[0] == keyword {
+			found = append(found, l)
+		}
+	}
+	return found
+}
+
+// last returns the words of the line with a keyword that counts, or nil.
+func (p *proxy) last(keyword string) []string {
+	if all := p.lines(keyword); all != nil {
+		return all[len(all)-1].Words
+	}
+	return nil
+}
+
+func (p *proxy) mentions(text string) bool {
+	return slices.ContainsFunc(p.Lines, func(l Line) bool { return strings.Contains(l.text(), text) })
+}
+
+func newProxy(s Section, routesMap string) *proxy {
+	p := &proxy{Section: s}
+	acls, has := p.acls(), map[action]bool{}
+	var fallback []*rule
+	for _, l := range s.Lines {
+		a, phase := classify(l, routesMap)
+		if has[a] = true; a == nothing {
+			continue
+		}
+		r := &rule{l, a, parseCondition(l.Words, acls)}
+		p.notePorts(r.condition)
+		switch {
+		case l.Words[0] != "default_backend":
+			p.phases[phase] = append(p.phases[phase], r)
+		case s.Head.Words[0] != "backend": // A backend has it only from its defaults.
+			fallback = []*rule{r}
+		}
+	}
+	if fallback == nil && s.Head.Words[0] == "listen" && p.lines("server") != nil {
+		fallback = []*rule{{Line: s.Head, action: useBackend}}
+	}
+	p.phases[backendPhase] = append(p.phases[backendPhase], fallback...)
+	p.hasRoutes = has[lookUp] && has[followRoute]
+	return p
+}
+
+// acls returns the named ones.
+func (p *proxy) acls() map[string][]*test {
+	all := map[string][]*test{}
+	for _, l := range p.lines("acl") {
+		name, t := word(l.Words, 1), parseTest(l.Words[min(2, len(l.Words)):])
+		if l.Conditional {
+			t.sample.source = unknown
+		}
+		all[name] = append(all[name], t)
+	}
+	return all
+}
+
+func (p *proxy) notePorts(c condition) {
+	for t := range c.tests {
+		for _, pattern := range t.patterns {
+			host, port, _ := strings.Cut(pattern, ":")
+			if host != "" && port != "" && port != "80" && port != "443" && strings.Trim(port, "0123456789") == "" {
+				p.ported = append(p.ported, pattern)
+			}
+		}
+	}
+}
+
+// usualHost returns the Host header of ordinary visitors: the name, with the port that the operator's rules expect.
+func (p *proxy) usualHost(name string) string {
+	for _, pattern := range p.ported {
+		if host, port, _ := strings.Cut(pattern, ":"); host == name || host[0] == '.' && strings.HasSuffix(name, host) {
+			return name + ":" + port
+		}
+	}
+	return name
+}

@@ -1,0 +1,150 @@
+package haproxyrules
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// A Line is one line of HAProxy's configuration.
+type Line struct {
+	File   string
+	Number int
+	// Words has at least one.
+	Words []string
+	// Conditional is true between ".if" and ".endif", where HAProxy may skip the line.
+	Conditional bool
+}
+
+func (l Line) place() string { return fmt.Sprintf("%s:%d", l.File, l.Number) }
+
+func (l Line) text() string { return strings.Join(l.Words, " ") }
+
+// word returns "" beyond the end.
+func word(words []string, i int) string {
+	if i < 0 || i >= len(words) {
+		return ""
+	}
+	return words[i]
+}
+
+// wordAfter returns "" without the keyword.
+func wordAfter(words []string, keyword string) string {
+	if i := slices.Index(words, keyword); i >= 0 {
+		return word(words, i+1)
+	}
+	return ""
+}
+
+// An action is what a rule does to a request.
+type action int
+
+const (
+	nothing action = iota
+	allow
+	setVariable
+	rewriteHost
+	rewritePath
+	// The lines for routes.
+	openName
+	closeName
+	lookUp
+	followRoute
+	// From here on, the operator's rule takes the request.
+	deny
+	redirect
+	answer
+	useBackend
+)
+
+// A rule is a line that acts on requests.
+type rule struct {
+	Line
+	action    action
+	condition condition
+}
+
+// Rewrites reports whether an http-request rule changes the host name or the path.
+func Rewrites(words []string) bool {
+	a := requestAction(words)
+	return a == rewriteHost || a == rewritePath
+}
+
+// Denies reports whether an http-request rule refuses requests.
+func Denies(words []string) bool { return requestAction(words) == deny }
+
+// requestAction returns that of an http-request line.
+func requestAction(words []string) action {
+	name, _, _ := strings.Cut(word(words, 1), "(")
+	switch name {
+	case "allow":
+		return allow
+	case "set-var", "set-var-fmt", "unset-var":
+		return setVariable
+	case "set-header", "add-header", "del-header", "replace-header", "replace-value":
+		if strings.EqualFold(word(words, 2), "host") {
+			return rewriteHost
+		}
+	case "set-uri", "replace-uri", "set-path", "set-pathq", "replace-path", "replace-pathq", "normalize-uri":
+		return rewritePath
+	case "deny", "reject", "tarpit", "silent-drop", "auth":
+		return deny
+	case "redirect":
+		return redirect
+	case "return", "use-service":
+		if status, _ := strconv.Atoi(wordAfter(words, "status")); status >= 400 && status < 500 { // Without one it is 200.
+			return deny
+		}
+		return answer
+	}
+	return nothing
+}
+
+// HAProxy evaluates the rules of a section in phases, whatever their order in the file.
+const (
+	contentPhase = iota
+	requestPhase
+	redirectPhase
+	backendPhase
+	phaseCount
+)
+
+// classify returns what a line does, and when.
+func classify(l Line, routesMap string) (a action, phase int) {
+	text := l.text()
+	switch l.Words[0] {
+	case "tcp-request":
+		if word(l.Words, 1) == "content" {
+			return map[string]action{"accept": allow, "reject": deny, "silent-drop": deny}[word(l.Words, 2)], contentPhase
+		}
+	case "http-request":
+		switch {
+		case text == addSentHost:
+			return openName, requestPhase
+		case text == Close:
+			return closeName, requestPhase
+		case strings.Contains(text, "(txn.rc_host)"): // openName stands for all of them.
+		case strings.HasPrefix(text, "http-request set-var(txn.rc_route) ") && strings.Contains(text, "map_beg("+routesMap+")"):
+			return lookUp, requestPhase
+		default:
+			return requestAction(l.Words), requestPhase
+		}
+	case "redirect":
+		return redirect, redirectPhase
+	case "use_backend":
+		if strings.Contains(word(l.Words, 1), "var(txn.rc_route)") {
+			return followRoute, backendPhase
+		}
+		return useBackend, backendPhase
+	case "default_backend":
+		return useBackend, backendPhase
+	}
+	return nothing, 0
+}
+
+// leadsToHTTPS reports whether a redirect sends the client to the same host name with TLS.
+func (r *rule) leadsToHTTPS(host string) bool {
+	to := strings.TrimLeft(wordAfter(r.Words, "location")+wordAfter(r.Words, "prefix"), `"'`)
+	return wordAfter(r.Words, "scheme") == "https" || strings.HasPrefix(to, "https://%") || strings.HasPrefix(to, "https://"+host)
+}
