@@ -306,6 +306,7 @@ func (m *Meter) Services(now time.Time) map[string]Service {
 	for name, s := range m.services {
 		verdict, sum := s.judge()
 		one := Service{Verdict: verdict, Counts: sum.Counts, Hosts: s.hosts()}
+		one.Past = verdict.IsOutage() && min(m.at.Sub(s.failedAt), m.at.Sub(s.waitedAt)) >= recent
 		if one.Counts != (Counts{}) { // The text of an idle service never changes.
 			one.Seconds = max(1, int(sum.to.Sub(sum.from).Round(time.Second)/time.Second))
 		}

@@ -140,3 +140,14 @@ func TestOldCounts(t *testing.T) {
 		}
 	}
 }
+
+// A service that has lost its traffic after a rollback keeps its verdict for a minute, but may have been repaired.
+func TestOutagePasses(t *testing.T) {
+	b := newBalancer()
+	if b.run(12, func() { b.fail(3) }); !b.service().FailsNow() {
+		t.Errorf("while requests fail: %+v", b.service())
+	}
+	if b.run(12, func() {}); b.service().FailsNow() || b.service().Verdict != Failing {
+		t.Errorf("without requests: %+v", b.service())
+	}
+}

@@ -61,10 +61,15 @@ type Service struct {
 	Verdict Verdict `json:"is"`
 	Counts
 	Seconds int `json:"seconds,omitempty"`
+	// Past is true for an outage in which no request has failed or waited for some seconds. The service may no longer get any.
+	Past bool `json:"past,omitempty"`
 	// Hosts are those with requests or a failed check. Partial is true if some of them are left out.
 	Hosts   map[netip.AddrPort]Host `json:"hosts,omitempty"`
 	Partial bool                    `json:"partial,omitempty"`
 }
+
+// FailsNow reports whether most requests fail or hang at present.
+func (s Service) FailsNow() bool { return (s.Verdict == Failing || s.Verdict == Hanging) && !s.Past }
 
 // A Host has the figures of one host of a service.
 type Host struct {
