@@ -10,7 +10,12 @@ var routeMutants = []mutant{
 	{"routes: a host replaces a lost route", "internal/route/resolve.go", `case e.FromHost && before.Name != "":`, "case false:"},
 	{"routes: sides keep the operator's order", "internal/route/target.go", "case first.Service > second.Service:", "case false:"},
 	{"routes: a missed deletion is a loss", "lbsync/follow/routes.go", "len(missing) > 0 {", "len(missing) < 0 {"},
-	{"routes: a side that fails open keeps its share", "lbsync/routehealth.go", "return working[s.Name] > 0", "return true"},
+	{"routes: a side that fails open keeps its share", "lbsync/routehealth.go", "failure != 0 && (", "false && ("},
+	{"routes: a terminating side keeps its share", "lbsync/guard/readiness.go", "return route.Terminating", "return route.Passed"},
+	{"routes: a side whose agents say down keeps its share", "lbsync/guard/readiness.go", "case h.saidDown:", "case false:"},
+	{"routes: unchecked is healthy", "lbsync/guard/readiness.go", "return route.Unchecked", "return route.Passed"},
+	{"routes: a restart moves clients", "internal/route/resolve.go", "r == Unchecked && had.Target == t", "false && had.Target == t"},
+	{"routes: a host's route comes before its backend", "internal/route/resolve.go", "case e.FromHost && had != e.Route &&", "case false &&"},
 	{"routes: a route moves before its backend is seen", "lbsync/mapoutlet.go", "return o.assumed", "return nil"},
 	{"routes: the map file is not written", "lbsync/mapoutlet.go", "writeErr := o.write(o.text)", "var writeErr error"},
 	{"routes: old workers keep theirs", "lbsync/haproxy/routesync.go", "isBehind = m.syncOld(ctx, table)", ""},
@@ -24,5 +29,5 @@ var routeMutants = []mutant{
 
 var routeTests = [][]string{
 	{"./internal/route"},
-	{"./lbsync/follow", "./lbsync", "-failfast", "-run", "Route|TestShares|TestHealthySide"},
+	{"./lbsync/follow", "./lbsync", "-failfast", "-run", "Route|Side|TestShares|TestUnchecked"},
 }

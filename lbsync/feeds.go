@@ -51,8 +51,7 @@ func (s *Syncer) newFeeds(cfg *config.Config, o Options) (f feeds) {
 	}
 	f.router = newRouter(route.Report{Name: s.name, Kind: route.KindFeed, Limits: cfg.Routes}, s.follower.Routes, o.Timing, log)
 	f.router.setServices(s.follower.All(), nil)
-	f.router.outlet, f.router.probes = f.outlet, true
-	f.router.observe = func() (map[string]int, bool) { return nil, false }
+	f.router.outlet = f.outlet
 	return f
 }
 

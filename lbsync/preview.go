@@ -42,7 +42,7 @@ func (s *Syncer) DryRun(ctx context.Context) ([]Preview, error) {
 		}
 		previews = append(previews, p)
 		if t.conf.RouteMap != nil {
-			previews = append(previews, previewMap(ctx, t))
+			previews = append(previews, previewMap(t))
 		}
 		errs = append(errs, p.Refused)
 	}
@@ -53,17 +53,17 @@ func (s *Syncer) DryRun(ctx context.Context) ([]Preview, error) {
 var errNoPools = errors.New("no data from the registry for its services; nothing would be written")
 
 // preview returns the routes that would follow those of a file, once the balancer has the backends of all services.
-func (r *router) preview(ctx context.Context, file []byte) route.Table {
+func (r *router) preview(file []byte) route.Table {
 	r.plan.Store(&routePlan{table: route.ReadComments(file)})
-	return r.decide(ctx, nil, true).table
+	return r.decide(nil, true).table
 }
 
 // previewMap says what a round would do to the file of the routes. Changes of the running balancer follow from it.
-func previewMap(ctx context.Context, t *target) Preview {
+func previewMap(t *target) Preview {
 	routes := t.conf.RouteMap
 	before, _ := os.ReadFile(routes.Path()) // The check of its owner says why it cannot be read.
 	return Preview{
-		Config: routes.Path(), Kind: t.conf.Driver.Kind(), Before: before, After: routes.Render(t.router.preview(ctx, before)),
+		Config: routes.Path(), Kind: t.conf.Driver.Kind(), Before: before, After: routes.Render(t.router.preview(before)),
 		Refused: t.router.outlet.checkOwner(), Plan: Plan{Running: true}, IsRouteMap: true,
 	}
 }
@@ -79,7 +79,7 @@ func previewFile(ctx context.Context, t *target) (Preview, error) {
 		return Preview{}, ErrNoServers
 	}
 	if t.inFile != nil {
-		t.conf.SetRoutes(t.router.preview(ctx, t.file.Text()))
+		t.conf.SetRoutes(t.router.preview(t.file.Text()))
 	}
 	after, err := t.conf.Driver.Render(pools)
 	if err == nil {

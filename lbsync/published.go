@@ -135,13 +135,14 @@ func (p *published) snapshotStats() (TargetStats, Histogram) {
 	return out, p.delays.clone()
 }
 
-// working returns how many hosts of each service work, nil if that is not known, and whether the balancer is stopped.
-func (p *published) working() (hosts map[string]int, stopped bool) {
+// seen returns the latest view, and whether the balancer is stopped.
+func (p *published) seen() (view serving.View, stopped bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.workingLocked(), p.status.Stopped
+	return p.view, p.status.Stopped
 }
 
+// workingLocked returns how many hosts of each service work; nil if that is not known.
 func (p *published) workingLocked() map[string]int {
 	if p.view.Hosts == nil || p.view.Stale || p.status.Stopped {
 		return nil

@@ -16,6 +16,8 @@ import (
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/follow"
+	"rollcall/lbsync/guard"
+	"rollcall/lbsync/serving"
 	"rollcall/lbsync/timing"
 )
 
@@ -28,17 +30,17 @@ type router struct {
 	outlet   outlet
 	delays   timing.Delays
 	log      *slog.Logger
-	// observe returns how many hosts of each service work at the balancer, nil if that is not known, and whether the balancer is stopped.
-	observe func() (working map[string]int, stopped bool)
-	// probes is true if the balancer has no health checks. Then the router probes hosts itself, see [router.probeSides].
-	probes bool
+	// observe returns what is known of the balancer's hosts, and whether it is stopped. It is nil for the feeds.
+	observe func() (view serving.View, stopped bool)
+	// failing is [Target].Failing.
+	failing func() map[string]guard.Failing
+	checks  *hostChecks
 	// inherited are the services of an earlier run's map that lbsync does not know, perhaps not yet. They serve while the balancer has them.
 	inherited []string
 
 	changed  chan struct{} // one slot: it is time for a round
 	reported chan struct{} // one slot: the report has changed
 	plan     atomic.Pointer[routePlan]
-	dead     atomic.Pointer[[]string] // the services whose probes fail
 
 	failingSince time.Time      // zero: the latest round has worked
 	logged       *routePlan     // the latest one that the balancer has run
@@ -67,12 +69,22 @@ type routePlan struct {
 	table    route.Table
 	problems []route.State
 	// What it was made from. The lists of services are sorted.
-	from                       *follow.RouteSnapshot
-	services, unhealthy, empty []string
+	from            *follow.RouteSnapshot
+	services, empty []string
+	readiness       map[string]route.Readiness // of the services that have not passed
+	// sides are the services of the table's splits.
+	sides map[string]bool
 }
 
 func (p *routePlan) hasInputsOf(o *routePlan) bool {
-	return p.from == o.from && slices.Equal(p.services, o.services) && slices.Equal(p.unhealthy, o.unhealthy) && slices.Equal(p.empty, o.empty)
+	return p.from == o.from && slices.Equal(p.services, o.services) && maps.Equal(p.readiness, o.readiness) && slices.Equal(p.empty, o.empty)
+}
+
+func (p *routePlan) readinessOf(service string) route.Readiness {
+	if r, found := p.readiness[service]; found {
+		return r
+	}
+	return route.Passed
 }
 
 // askedSince returns the names of the questions that a previous plan, which may be nil, did not have.
@@ -122,7 +134,7 @@ func (s *Syncer) addRouter(t *target, cfg *config.Config, o Options) {
 	report := route.Report{Name: s.name, Kind: t.conf.Driver.Kind(), Config: t.conf.Config, Limits: cfg.Routes}
 	r := newRouter(report, s.follower.Routes, o.Timing, t.log)
 	r.setServices(t.wanted.services, t.conf.Clashes)
-	r.observe, r.probes = t.published.working, t.conf.Failing == nil
+	r.observe, r.failing, r.checks.hasOwn = t.published.seen, t.conf.Failing, t.conf.Failing != nil
 	if routes := t.conf.RouteMap; routes != nil {
 		file := configfile.Open(configfile.Options{Path: routes.Path(), StateDir: o.StateDir, Adopt: o.Adopt, Signature: ownRoutes, Log: t.log})
 		r.outlet = &mapOutlet{routes: routes, file: file, drift: o.Timing.Drift}
@@ -142,11 +154,10 @@ func (r *router) wake() {
 
 func newRouter(report route.Report, routes *follow.Routes, delays timing.Delays, log *slog.Logger) *router {
 	r := &router{
-		routes: routes, delays: delays, log: log, report: report,
+		routes: routes, delays: delays, log: log, report: report, checks: &hostChecks{probes: map[string]probe{}},
 		changed: make(chan struct{}, 1), reported: make(chan struct{}, 1),
 	}
 	routes.Watch(r.changed)
-	r.dead.Store(new([]string))
 	return r
 }
 
@@ -158,6 +169,7 @@ func (r *router) setServices(services []*follow.Service, clashes map[string]stri
 	services = slices.DeleteFunc(slices.Clone(services), func(s *follow.Service) bool { return !s.IsHTTP() })
 	slices.SortFunc(services, func(a, b *follow.Service) int { return strings.Compare(a.Name, b.Name) })
 	r.services.Store(&routedServices{services, clashes})
+	r.checks.keep(r.services.Load())
 	r.wake()
 }
 
@@ -185,7 +197,7 @@ func (r *router) succeed(previous *router) {
 			to.routes.Succeed(from.routes)
 		}
 	}
-	r.dead.Store(previous.dead.Load())
+	r.checks.succeed(previous.checks)
 	report := previous.snapshot()
 	r.report.Member, r.report.Problems, r.report.Error = report.Member, report.Problems, report.Error // They are not logged again.
 	r.failingSince, r.logged, r.findings, r.reportKey = previous.failingSince, previous.logged, previous.findings, previous.reportKey
@@ -195,13 +207,11 @@ func (r *router) succeed(previous *router) {
 func (r *router) run(ctx context.Context) {
 	var group sync.WaitGroup
 	defer group.Wait()
-	if r.probes {
-		group.Go(func() { r.probeSides(ctx) })
-	}
 	tick := time.NewTicker(r.delays.RestartCheck)
 	defer tick.Stop()
 	for ctx.Err() == nil {
-		_ = r.round(context.WithoutCancel(ctx)) // It has logged and reported the error.
+		_ = r.round(context.WithoutCancel(ctx), false) // It has logged and reported the error.
+		r.startProbes(ctx, &group, r.plan.Load())
 		select {
 		case <-r.changed:
 		case <-tick.C:
@@ -210,10 +220,14 @@ func (r *router) run(ctx context.Context) {
 	}
 }
 
-// round brings the balancer to the present plan, and reports the outcome.
-func (r *router) round(ctx context.Context) error {
-	working, stopped := r.observe()
-	plan := r.decide(ctx, working, stopped)
+// round brings the balancer to the present plan, and reports the outcome. The only round of a run cannot wait for checks.
+func (r *router) round(ctx context.Context, isOnly bool) error {
+	stopped := r.look()
+	loaded := r.outlet.backends(ctx)
+	if stopped {
+		loaded = nil
+	}
+	plan := r.decide(loaded, isOnly || stopped)
 	if !plan.from.Known { // The balancer keeps what it has.
 		r.publish(plan, outcome{err: plan.from.Err}, stopped)
 		return plan.from.Err
@@ -226,41 +240,64 @@ func (r *router) round(ctx context.Context) error {
 	return result.err
 }
 
-// decide returns the plan, which is the previous one unless something has changed that it was made from.
-func (r *router) decide(ctx context.Context, working map[string]int, stopped bool) *routePlan {
-	loaded := r.outlet.backends(ctx)
-	if stopped {
-		loaded = nil
+// look takes the latest results of the balancer's checks, and reports whether it is stopped.
+func (r *router) look() (stopped bool) {
+	if r.observe == nil {
+		return false
 	}
-	previous, next := r.plan.Load(), &routePlan{from: r.routes.Snapshot(), services: []string{}}
-	known := r.services.Load()
-	r.inherited = slices.DeleteFunc(r.inherited, known.has)
-	for _, s := range known.all {
-		if loaded != nil && !loaded[s.Name] || known.clashes[s.Name] != "" {
-			continue
-		}
-		next.services = append(next.services, s.Name)
-		if !r.isHealthy(s, working) {
-			next.unhealthy = append(next.unhealthy, s.Name)
-		}
-		if slices.Contains(*r.dead.Load(), s.Name) && !s.HasLiveHost() {
-			next.empty = append(next.empty, s.Name)
-		}
+	view, stopped := r.observe()
+	if r.failing != nil && !stopped {
+		r.checks.look(view, r.failing())
 	}
-	for _, name := range r.inherited {
-		if i, _ := slices.BinarySearch(next.services, name); loaded == nil || loaded[name] {
-			next.services = slices.Insert(next.services, i, name)
-		}
-	}
+	return stopped
+}
+
+// decide returns the plan, which is the previous one unless something has changed that it was made from. Loaded are the backends of the
+// balancer; nil for all. If no check will follow, unchecked services are trusted.
+func (r *router) decide(loaded map[string]bool, trusts bool) *routePlan {
+	previous, next := r.plan.Load(), r.collect(loaded, trusts)
 	if next.hasInputsOf(previous) {
 		return previous
 	}
-	view := route.Report{Services: next.services, Unhealthy: next.unhealthy}
-	balancer := route.Balancer{Limits: r.snapshot().Limits, Has: view.Has, IsHealthy: view.IsHealthy, Empty: next.empty}
+	balancer := route.Balancer{Limits: r.snapshot().Limits, Has: route.Report{Services: next.services}.Has, Readiness: next.readinessOf, Empty: next.empty}
 	next.table, next.problems = route.Resolve(next.from.Registry, previous.table, balancer)
 	if !next.from.Known {
 		next.problems = nil
 	}
+	next.sides = map[string]bool{}
+	for _, rule := range next.table {
+		if rule.Target.IsSplit() {
+			next.sides[rule.Target.First], next.sides[rule.Target.Second] = true, true
+		}
+	}
 	r.plan.Store(next)
 	return next
+}
+
+// collect returns a plan that has only what it is made from.
+func (r *router) collect(loaded map[string]bool, trusts bool) *routePlan {
+	plan, known := &routePlan{from: r.routes.Snapshot(), services: []string{}, readiness: map[string]route.Readiness{}}, r.services.Load()
+	add := func(name string, readiness route.Readiness) {
+		plan.services = append(plan.services, name)
+		if readiness != route.Passed && (readiness != route.Unchecked || !trusts) {
+			plan.readiness[name] = readiness
+		}
+	}
+	for _, s := range known.all {
+		if loaded != nil && !loaded[s.Name] || known.clashes[s.Name] != "" {
+			continue
+		}
+		add(s.Name, r.checks.readiness(s))
+		if !r.checks.hasOwn && r.checks.probeOf(s.Name).result == guard.ResultFailed && !s.HasLiveHost() {
+			plan.empty = append(plan.empty, s.Name)
+		}
+	}
+	r.inherited = slices.DeleteFunc(r.inherited, known.has)
+	for _, name := range r.inherited {
+		if loaded == nil || loaded[name] {
+			add(name, route.Unchecked)
+		}
+	}
+	slices.Sort(plan.services)
+	return plan
 }

@@ -16,7 +16,9 @@ import (
 func (r *router) publish(plan *routePlan, result outcome, stopped bool) {
 	previous := r.snapshot()
 	next := previous
-	next.Services, next.Unhealthy, next.Stopped, next.Error = plan.services, plan.unhealthy, stopped, r.lastingError(result.err)
+	next.Services, next.Unhealthy, next.Readiness = plan.services, slices.Sorted(maps.Keys(plan.readiness)), maps.Clone(plan.readiness)
+	maps.DeleteFunc(next.Readiness, func(_ string, r route.Readiness) bool { return r == route.Unready })
+	next.Stopped, next.Error = stopped, r.lastingError(result.err)
 	next.Problems, next.MoreProblems, next.Answers = nil, 0, nil
 	if result.done { // Else the latest findings stay, so that they do not come and go with each change.
 		r.findings = result.findings
@@ -34,7 +36,7 @@ func (r *router) publish(plan *routePlan, result outcome, stopped bool) {
 		}
 	}
 	if result.done {
-		next.Answers = answers(plan, result, next)
+		next.Answers = answers(plan, result)
 		r.logChanges(plan)
 	}
 	r.logProblems(previous, next)
@@ -66,7 +68,7 @@ func (p *routePlan) faultOf(name route.Name) route.Fault {
 }
 
 // answers returns what a balancer that runs a plan does with each name that somebody asks for.
-func answers(plan *routePlan, result outcome, report route.Report) map[string]route.State {
+func answers(plan *routePlan, result outcome) map[string]route.State {
 	all := make(map[string]route.State, len(plan.from.Questions))
 	for id, name := range plan.from.Questions {
 		rule, _ := plan.table.Find(name)
@@ -78,7 +80,7 @@ func answers(plan *routePlan, result outcome, report route.Report) map[string]ro
 		case result.isBehind != nil && result.isBehind(name):
 			state.Reason = route.OldWorkers
 		default:
-			state.Fault = rule.Target.HealthFault(report.IsHealthy)
+			state.Fault = rule.Target.HealthFault(plan.readinessOf)
 		}
 		all[id] = state
 	}
@@ -104,7 +106,7 @@ func (r *router) logProblems(previous, next route.Report) {
 	}
 	logged := 0
 	for _, p := range next.Problems {
-		if logged < maxLoggedRoutes && !slices.Contains(previous.Problems, p) {
+		if logged < maxLoggedRoutes && p.Reason != route.AwaitsHost && !slices.Contains(previous.Problems, p) {
 			r.log.Warn("route not applied", "route", string(p.Name), "reason", string(p.Reason), "help", p.String(), "target", p.Target.String())
 			logged++
 		}

@@ -3,12 +3,9 @@ package lbsync_test
 import (
 	"context"
 	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -195,43 +192,6 @@ func TestSharesAreTrueAndSticky(t *testing.T) {
 	})
 }
 
-// switchableHost registers a host whose health check and listener can fail.
-func (s routedSite) switchableHost(t *testing.T, service string) (failCheck *atomic.Bool, server *httptest.Server) {
-	t.Helper()
-	failCheck = new(atomic.Bool)
-	server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/health" && failCheck.Load() {
-			w.WriteHeader(http.StatusInternalServerError)
-		}
-		fmt.Fprint(w, service)
-	}))
-	t.Cleanup(server.Close)
-	nodetest.Set(t, s.client, "/services/"+service+"/one", server.Listener.Addr().String())
-	return failCheck, server
-}
-
-func TestHealthySideServes(t *testing.T) {
-	t.Parallel()
-	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) { //nolint:thelper // It is the test.
-		routetest.AddHost(t, s.client, "blue", "one")
-		failCheck, green := s.switchableHost(t, "green")
-		s.run(t)
-		s.shift(t, "blue=0 green=100")
-		if s.Kind == "haproxy" { // Alone, green would fail open.
-			failCheck.Store(true)
-			s.awaitAnswer(t, "a.test", "blue=0 green=100", route.NoHealthyHost)
-			if _, n := s.sides(t); n > 0 {
-				t.Errorf("green fails its check, and gets %d clients", n)
-			}
-			failCheck.Store(false)
-			s.Await(t, "a.test/", "green")
-		}
-		green.Close() // It stays registered.
-		s.awaitAnswer(t, "a.test", "blue=0 green=100", route.NoHealthyHost)
-		s.sides(t)
-	})
-}
-
 func TestRouteWithoutHostsIs503(t *testing.T) {
 	t.Parallel()
 	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) { //nolint:thelper // It is the test.
@@ -241,7 +201,7 @@ func TestRouteWithoutHostsIs503(t *testing.T) {
 		s.run(t)
 		s.shift(t, "web")
 		nodetest.Remove(t, s.client, "/services/api/one")
-		s.awaitAnswer(t, "a.test/api", "api", "")
+		s.awaitAnswer(t, "a.test/api", "api", route.NoHealthyHost)
 		if got := s.Get(t.Context(), "a.test/api"); got != "api" {
 			t.Errorf("the last host is held and works, and a request gets %q", got)
 		}

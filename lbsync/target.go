@@ -121,11 +121,11 @@ func runPhases(ctx context.Context, next phase) {
 func (t *target) once(ctx context.Context) error {
 	t.wanted.started = true
 	if t.inFile != nil {
-		t.router.decide(ctx, nil, false)
+		t.router.decide(nil, true)
 	}
 	runPhases(ctx, t.build)
 	if t.router != nil && t.inFile == nil { // After the backends.
-		return errors.Join(t.lastErr, t.router.round(ctx))
+		return errors.Join(t.lastErr, t.router.round(ctx, true))
 	}
 	return t.lastErr
 }

@@ -17,6 +17,7 @@ import (
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
 	"rollcall/internal/route"
+	"rollcall/internal/traffic"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/reports"
 	"rollcall/registry/client"
@@ -137,9 +138,55 @@ func TestRouteSetRefuses(t *testing.T) {
 		f.want("route set "+name+" idle", exitRefused, "requests that blue serves now would get 503 on lb1 lb.cfg")
 	}
 	f.want("route set *.a.test green=0 idle=100", 0, "Warning:  lb1 lb.cfg: service idle has no healthy host") // The other side serves.
-	f.want("route set new.test idle", 0, "Warning:")
+	f.want("route set new.test idle", exitRefused, "service idle has no healthy host") // A default backend may have these requests.
 	f.want("route set *.a.test gone --force", 0)
 	f.want("route set *.a.test gone", 0, "(unchanged)")
+}
+
+// withGreen returns the report of a load balancer at which green has not passed its check.
+func withGreen(readiness route.Readiness) route.Report {
+	r := router("lb1")
+	r.Unhealthy, r.Readiness = []string{"green", "idle"}, map[string]route.Readiness{"green": readiness}
+	return r
+}
+
+func TestRouteSetNeedsAPassedCheck(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	f.publish(router("lb1"))
+	f.want("route set a.test blue", 0)
+	for _, readiness := range []route.Readiness{route.FailsOpen, route.Terminating} {
+		f.publish(withGreen(readiness))
+		f.want("route set a.test green", exitRefused, "service green has no healthy host")
+		f.want("route set a.test blue=90 green=10 --wait 100ms", exitRefused, "service green has no healthy host")
+	}
+	f.want("route set b.test green --force", 0)
+	f.want("why http://b.test", 0, "green gets 100% of the clients as a last resort")
+
+	f.publish(withGreen(route.Unchecked))
+	f.want("route set a.test green --wait 100ms", exitRefused, "no host of service green has passed a check yet")
+	w := f.startWait("route set a.test green")
+	f.want("get /_routes/a.test", 0, "blue")
+	f.publish(router("lb1"))
+	w.ends(0, "a.test: green")
+}
+
+func TestRouteSetRefusesFailingRequests(t *testing.T) {
+	t.Parallel()
+	f, lb := newFleet(t), router("lb1")
+	count := func(green traffic.Service) {
+		summary := traffic.Summary{Name: lb.Name, Config: lb.Config, Member: lb.Member, Services: map[string]traffic.Service{"green": green}}
+		nodetest.Set(t, f.Client, traffic.Dir(reportRoot)+"/lb1", summary.Text())
+	}
+	f.publish(lb)
+	f.want("route set a.test blue=50 green=50", 0)
+	for _, verdict := range []traffic.Verdict{traffic.Failing, traffic.Hanging} {
+		count(traffic.Service{Verdict: verdict})
+		f.want("route set a.test green", exitRefused, "most requests to service green fail or hang on lb1 lb.cfg", "--force")
+	}
+	f.want("route set a.test blue=90 green=10", 0) // A step back.
+	count(traffic.Service{Verdict: traffic.Failing, Past: true})
+	f.want("route set a.test green", 0)
 }
 
 func TestRouteUndo(t *testing.T) {
@@ -232,6 +279,19 @@ func TestRouteWait(t *testing.T) {
 			w.answer(limited("lb1", "b.test", "*"), "", otherDomain)
 			w.answer(limited("lb2", "b.test", "*"), "", otherDomain)
 		}, exitTimeout, []string{"no load balancer lists the domain"}},
+		"one does not publish the service": {"1h", func(w *routeWait) {
+			w.answer(limited("lb1", "*", "web"), "", route.Fault{Reason: route.ServiceDenied, Detail: "green"})
+			w.answer(lb2, "green", none)
+		}, 0, []string{"lb1 lb.cfg: does not publish this route", "lb2 lb.cfg: serves green"}},
+		"the operator's rule wins": {"1h", func(w *routeWait) {
+			w.answer(lb1, "green", route.Fault{Reason: route.Shadowed, Detail: "lb.cfg:3"})
+		}, exitTimeout, []string{"own configuration takes all its requests: lb.cfg:3"}},
+		"unsafe rule": {"1h", func(w *routeWait) {
+			unsafe := lb1
+			unsafe.Problems = []route.State{{Name: "a.test", Target: route.To("green"), Fault: route.Fault{Reason: route.UnsafeRule, Detail: "lb.cfg:3"}}}
+			w.answer(unsafe, "green", none)
+			w.answer(lb2, "green", none)
+		}, 0, []string{"Warning:  lb1 lb.cfg: a request can bypass an access rule"}},
 		"previous target and old workers": {"3s", func(w *routeWait) {
 			w.answer(lb1, "blue", none)
 			w.answer(lb2, "green", route.Fault{Reason: route.OldWorkers})
@@ -387,5 +447,8 @@ Your own rules in a load balancer's configuration win over routes, and are not s
 	}
 	f.want("why HTTP://A.test/%61pi", 0, "lb3 lb.cfg: 503 from route a.test -> idle")
 	f.want("why http://a.test:80/apix --json", 0, `"route":"a.test","target":"idle","unavailable":true`)
-	f.want("why http://c.test", 0, "503 from route c.test -> gone, created by a host\n  the load balancer has no HTTP service gone\n")
+	waiting := router("lb1")
+	waiting.Problems = []route.State{{Name: "c.test", Fault: route.Fault{Reason: route.AwaitsHost, Detail: "gone"}}}
+	f.publish(waiting)
+	f.want("why http://c.test", 0, "no route matches", "route c.test would match; it takes effect once the load balancer has checked a host of service gone")
 }

@@ -21,8 +21,11 @@ const (
 	UnknownService Reason = "unknown_service"
 	NotInRegistry  Reason = "not_in_registry"
 	NoHealthyHost  Reason = "no_healthy_host"
-	OldWorkers     Reason = "old_workers"
-	NotApplied     Reason = "not_applied"
+	NotChecked     Reason = "not_checked"
+	// AwaitsHost is that of a host's route which the load balancer does not have yet.
+	AwaitsHost Reason = "awaits_host"
+	OldWorkers Reason = "old_workers"
+	NotApplied Reason = "not_applied"
 
 	// Those that follow are the reasons of [Findings].
 
@@ -43,6 +46,8 @@ var sentences = map[Reason]string{
 	UnknownService: "the load balancer has no HTTP service %s",
 	NotInRegistry:  `kept although the registry no longer has it; restore it with "registry route set", or run "registry route rm"`,
 	NoHealthyHost:  "service %s has no healthy host",
+	NotChecked:     "no host of service %s has passed a check yet",
+	AwaitsHost:     "it takes effect once the load balancer has checked a host of service %s",
 	OldWorkers:     "an old worker may still use the previous route for its open connections",
 	NotApplied:     "lbsync failed to apply routes: %s",
 	Shadowed:       "the load balancer's own configuration takes all its requests: %s",
@@ -67,6 +72,11 @@ func (f Fault) String() string {
 	default:
 		return sentence
 	}
+}
+
+// IsFinding reports whether the fault is one of [Findings].
+func (f Fault) IsFinding() bool {
+	return slices.Contains([]Reason{Shadowed, SharesIgnored, Refused, UnsafeRule}, f.Reason)
 }
 
 // Findings are what a load balancer and the operator's own configuration of it do to single routes of a [Table]. As an error they say that

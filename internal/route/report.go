@@ -26,9 +26,11 @@ type Report struct {
 	Member string `json:"member,omitempty"`
 	// Limits are those of its lbsync.yaml.
 	Limits Limits `json:"limits"`
-	// Services are those that it can route to, and Unhealthy those of them without a healthy host. Both are sorted.
+	// Services are those that it can route to, and Unhealthy those of them that have not [Passed]. Both are sorted.
 	Services  []string `json:"services"`
 	Unhealthy []string `json:"unhealthy,omitempty"`
+	// Readiness is that of the unhealthy services. One that it lacks is [Unready].
+	Readiness map[string]Readiness `json:"readiness,omitempty"`
 	// Error says why its routes could not be applied or read back; empty if they were, or are about to be.
 	Error string `json:"error,omitempty"`
 	// Stopped is true if it provably does not run. It has the routes when it starts.
@@ -87,16 +89,23 @@ func (r Report) Has(service string) bool {
 	return found
 }
 
-// IsHealthy reports whether it has a service, and a host of it works.
-func (r Report) IsHealthy(service string) bool {
-	_, unhealthy := slices.BinarySearch(r.Unhealthy, service)
-	return r.Has(service) && !unhealthy
+// ReadinessOf returns that of any service.
+func (r Report) ReadinessOf(service string) Readiness {
+	if _, unhealthy := slices.BinarySearch(r.Unhealthy, service); r.Has(service) && !unhealthy {
+		return Passed
+	}
+	return r.Readiness[service]
 }
 
-// CanServe reports whether some side of a target has a healthy host. Otherwise its requests get 503.
-func (r Report) CanServe(t Target) bool { return t.Among(r.IsHealthy) != Target{} }
+// IsHealthy reports whether it has a service, and a host of it has passed its check.
+func (r Report) IsHealthy(service string) bool { return r.ReadinessOf(service) == Passed }
 
-// Check returns why the load balancer would not serve a route as it is written. [NoHealthyHost] is the only fault with which it has it.
+// CanServe reports whether some side of a target has a host that may work. Otherwise its requests get 503.
+func (r Report) CanServe(t Target) bool {
+	return t.Among(func(service string) bool { return r.ReadinessOf(service) > Unready }) != Target{}
+}
+
+// Check returns why the load balancer would not serve a route as it is written. Only with a [Target.HealthFault] it has the route.
 func (r Report) Check(route Route) Fault {
 	if fault := r.Limits.Check(route); fault != (Fault{}) {
 		return fault
@@ -106,23 +115,13 @@ func (r Report) Check(route Route) Fault {
 			return Fault{UnknownService, side.Service}
 		}
 	}
-	return route.Target.HealthFault(r.IsHealthy)
+	return route.Target.HealthFault(r.ReadinessOf)
 }
 
 // FaultOf returns that of a name among the problems.
 func (r Report) FaultOf(name Name) Fault {
 	if i := slices.IndexFunc(r.Problems, func(p State) bool { return p.Name == name }); i >= 0 {
 		return r.Problems[i].Fault
-	}
-	return Fault{}
-}
-
-// HealthFault names a service that has a share and no healthy host.
-func (t Target) HealthFault(isHealthy func(service string) bool) Fault {
-	for side := range t.Sides {
-		if side.Share > 0 && !isHealthy(side.Service) {
-			return Fault{NoHealthyHost, side.Service}
-		}
 	}
 	return Fault{}
 }
@@ -141,6 +140,6 @@ func (r Report) Table(entries Entries) Table {
 	for i, e := range checked {
 		checked[i] = r.Limits.Apply(e)
 	}
-	table, _ := Resolve(Registry{Entries: checked}, kept, Balancer{Limits: r.Limits, Has: r.Has, IsHealthy: r.IsHealthy})
+	table, _ := Resolve(Registry{Entries: checked}, kept, Balancer{Limits: r.Limits, Has: r.Has, Readiness: r.ReadinessOf})
 	return table
 }

@@ -13,8 +13,9 @@ type Registry struct {
 // A Balancer is what a decision needs to know of one load balancer.
 type Balancer struct {
 	Limits Limits
-	// Has reports whether it can send HTTP requests to a service, and IsHealthy whether a host of that service works.
-	Has, IsHealthy func(service string) bool
+	// Has reports whether it can send HTTP requests to a service.
+	Has       func(service string) bool
+	Readiness func(service string) Readiness
 	// Empty are services whose servers are all dead and unregistered, where the load balancer would not answer 503 by itself.
 	Empty []string
 }
@@ -29,12 +30,13 @@ type State struct {
 
 // Resolve returns the table that follows a previous one, and the names for which it differs from the registry, sorted.
 //
-// A route that cannot be used leaves the previous one in place. Without one, a route to an unknown service gets 503, and any other is left out.
+// A route that cannot be used leaves the previous one in place. Without one, the operator's route to an unknown service gets 503, and any
+// other is left out.
 func Resolve(from Registry, previous Table, b Balancer) (next Table, problems []State) {
 	next = make(Table, 0, max(len(previous), len(from.Entries)))
-	add := func(name Name, r Route, fault Fault) {
+	add := func(name Name, r Route, had Rule, fault Fault) {
 		if r.Name != "" {
-			next = append(next, Rule{r, b.effective(r.Target)})
+			next = append(next, Rule{r, b.effective(r.Target, had)})
 		}
 		if fault != (Fault{}) {
 			problems = append(problems, State{name, r.Target, fault})
@@ -42,7 +44,7 @@ func Resolve(from Registry, previous Table, b Balancer) (next Table, problems []
 	}
 	keep := func() {
 		if r := b.kept(previous[0].Route, from); r.Name != "" {
-			add(r.Name, r, Fault{Reason: NotInRegistry})
+			add(r.Name, r, previous[0], Fault{Reason: NotInRegistry})
 		}
 		previous = previous[1:]
 	}
@@ -50,15 +52,12 @@ func Resolve(from Registry, previous Table, b Balancer) (next Table, problems []
 		for len(previous) > 0 && previous[0].Name < e.Name {
 			keep()
 		}
-		var before Route
+		var had Rule
 		if len(previous) > 0 && previous[0].Name == e.Name {
-			if previous[0].Route != e.Route {
-				before = b.kept(previous[0].Route, from)
-			}
-			previous = previous[1:]
+			had, previous = previous[0], previous[1:]
 		}
-		r, fault := b.choose(e, before)
-		add(e.Name, r, fault)
+		r, fault := b.choose(e, had.Route, from)
+		add(e.Name, r, had, fault)
 	}
 	for len(previous) > 0 {
 		keep()
@@ -74,13 +73,19 @@ func (b Balancer) kept(r Route, from Registry) Route {
 	return r
 }
 
-// choose returns the route for an entry. Before is another one that the load balancer has for the name. Each may be zero.
-func (b Balancer) choose(e Entry, before Route) (Route, Fault) {
-	switch {
+// choose returns the route for an entry, given the one that the load balancer has for the name. Each may be zero.
+func (b Balancer) choose(e Entry, had Route, from Registry) (Route, Fault) {
+	var before Route
+	if had != e.Route {
+		before = b.kept(had, from)
+	}
+	switch service := e.Target.First; {
 	case e.FromHost && before.Name != "": // A host never changes a route, not even one that the registry has lost.
 		return before, Fault{Reason: NotInRegistry}
 	case e.Fault != Fault{}:
 		return before, e.Fault
+	case e.FromHost && had != e.Route && (!b.Has(service) || b.Readiness(service) == Unchecked): // No command has waited for the service.
+		return Route{}, Fault{AwaitsHost, service}
 	}
 	for side := range e.Target.Sides {
 		switch fault := (Fault{UnknownService, side.Service}); {
@@ -94,12 +99,14 @@ func (b Balancer) choose(e Entry, before Route) (Route, Fault) {
 	return e.Route, Fault{}
 }
 
-// effective returns where the requests for a target go. If no side is healthy, the shares stay: the load balancer may know better.
-func (b Balancer) effective(t Target) Target {
-	if t = t.Among(func(service string) bool { return b.Has(service) && !slices.Contains(b.Empty, service) }); t.IsSplit() {
-		if healthy := t.Among(b.IsHealthy); healthy != (Target{}) {
-			return healthy
+// effective returns where the requests for a target go. An unchecked side keeps the clients that it had: lbsync may just have started.
+func (b Balancer) effective(t Target, had Rule) Target {
+	usable := t.Among(func(service string) bool { return b.Has(service) && !slices.Contains(b.Empty, service) })
+	return usable.Favor(func(service string) Readiness {
+		r := b.Readiness(service)
+		if r == Unchecked && had.Target == t && had.To.ShareOf(service) > 0 {
+			return Passed
 		}
-	}
-	return t
+		return r
+	})
 }

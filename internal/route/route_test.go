@@ -115,9 +115,11 @@ func TestLimits(t *testing.T) {
 
 func TestResolve(t *testing.T) {
 	b := Balancer{
-		Limits:    Limits{{Domains: []string{"*"}, Services: []string{"blue", "green", "down", "dead", "new"}, FromHosts: true}},
-		Has:       func(service string) bool { return service != "new" },
-		IsHealthy: func(service string) bool { return service != "down" && service != "dead" },
+		Limits: Limits{{Domains: []string{"*"}, Services: []string{"blue", "green", "down", "dead", "new", "open", "stops", "fresh"}, FromHosts: true}},
+		Has:    func(service string) bool { return service != "new" },
+		Readiness: func(service string) Readiness {
+			return map[string]Readiness{"blue": Passed, "green": Passed, "open": FailsOpen, "stops": Terminating, "fresh": Unchecked}[service]
+		},
 	}
 	const before = "# lbsync route a blue\n"
 	for _, c := range []struct {
@@ -136,7 +138,17 @@ func TestResolve(t *testing.T) {
 		{what: "a backend that is not there yet", previous: before, operator: "new", want: before, reason: UnknownService},
 		{what: "a first route without a backend", operator: "new", want: "# lbsync route a new; serves:\n", reason: UnknownService},
 		{what: "a side without a backend", operator: "blue=1 new=99", want: "# lbsync route a blue=1 new=99; serves:blue\n", reason: UnknownService},
-		{what: "an unhealthy side", operator: "blue=0 down=100", want: "# lbsync route a blue=0 down=100; serves:blue\n"},
+		{what: "an unhealthy side", operator: "blue=0 down=100", want: "# lbsync route a blue=0 down=100; serves:blue=100 down=0\n"},
+		{what: "a side that fails open", operator: "blue=1 open=99", want: "# lbsync route a blue=1 open=99; serves:blue=100 open=0\n"},
+		{what: "a side that terminates", operator: "blue=1 stops=99", want: "# lbsync route a blue=1 stops=99; serves:blue=100 stops=0\n"},
+		{what: "only a side that fails open", operator: "down=99 open=1", want: "# lbsync route a down=99 open=1; serves:down=0 open=100\n"},
+		{what: "two last resorts", operator: "open=99 stops=1", want: "# lbsync route a open=99 stops=1; serves:open=0 stops=100\n"},
+		{what: "a new unchecked side", previous: before, operator: "blue=1 fresh=99", want: "# lbsync route a blue=1 fresh=99; serves:blue=100 fresh=0\n"},
+		{what: "an unchecked side in use", previous: "# lbsync route a blue=1 fresh=99\n", operator: "blue=1 fresh=99", want: "# lbsync route a blue=1 fresh=99\n"},
+		{what: "a host's route without a backend", host: "new", reason: AwaitsHost},
+		{what: "a host's route before the first check", host: "fresh", reason: AwaitsHost},
+		{what: "a host's route in use", previous: "# lbsync route from a host: a fresh\n", host: "fresh", want: "# lbsync route from a host: a fresh\n"},
+		{what: "a host's route to dead hosts", host: "dead", want: "# lbsync route from a host: a dead\n"},
 		{what: "two unhealthy sides", operator: "dead=10 down=90", want: "# lbsync route a dead=10 down=90\n"},
 		{what: "a host's route", host: "green", want: "# lbsync route from a host: a green\n"},
 		{what: "the operator against a host", operator: "blue", host: "green", want: before},
@@ -167,7 +179,7 @@ func TestResolve(t *testing.T) {
 // shows the table.
 func TestRoutesAreIndependent(t *testing.T) {
 	report := Report{Limits: Limits{{Domains: []string{"*"}, Services: []string{"a", "b", "new"}}}, Services: []string{"a", "b"}}
-	b := Balancer{Limits: report.Limits, Has: report.Has, IsHealthy: report.IsHealthy}
+	b := Balancer{Limits: report.Limits, Has: report.Has, Readiness: report.ReadinessOf}
 	keys := rapid.SampledFrom([]string{"x", "x:api", "x-y", "x.y", "*.y", "from_hosts/x", "X", "z"})
 	values := rapid.SampledFrom([]string{"a", "b", "a=5 b=95", "new", "db", "?"})
 	rapid.Check(t, func(t *rapid.T) {

@@ -11,7 +11,7 @@ import (
 // A Rule is a route that a load balancer has.
 type Rule struct {
 	Route
-	// To is where requests go now: the target without a service that the load balancer lacks, and without an unhealthy side.
+	// To is where requests go now: the target without a service that the load balancer lacks, and with no share for a side that is less ready.
 	To Target
 }
 

@@ -86,6 +86,16 @@ func (t Target) Sides(yield func(Side) bool) {
 	}
 }
 
+// ShareOf returns the percentage of the clients that a service gets.
+func (t Target) ShareOf(service string) int {
+	for side := range t.Sides {
+		if side.Service == service {
+			return side.Share
+		}
+	}
+	return 0
+}
+
 // Among returns the target without the services that are not usable. The other side gets their share.
 func (t Target) Among(usable func(service string) bool) Target {
 	first, second := t.First != "" && usable(t.First), t.IsSplit() && usable(t.Second)

@@ -45,6 +45,9 @@ func TestVerdicts(t *testing.T) {
 	const split = "a.test blue=90 green=10"
 	good, failing, stopped, full, silent := balancer("lb1"), balancer("lb1"), balancer("lb2", "web"), balancer("lb1"), view("a.test web")
 	failing.Error, stopped.Stopped, full.MoreProblems = "disk full", true, 7
+	open, unchecked, public := balancer("lb1", "web"), balancer("lb1", "web"), balancer("lb2")
+	open.Readiness, unchecked.Readiness = map[string]route.Readiness{"web": route.FailsOpen}, map[string]route.Readiness{"web": route.Unchecked}
+	public.Limits = route.Limits{{Domains: []string{"*"}, Services: []string{"blue"}}}
 	silent.Silent = []reports.Member{{Name: "lb1", Config: "h.cfg"}, {Name: "missed"}}
 	for _, tt := range []struct {
 		view routing.View
@@ -56,6 +59,12 @@ func TestVerdicts(t *testing.T) {
 		{silent, []string{"a.test no_balancer", "UNKNOWN Load balancer lb1 h.cfg does not report its routes"}},
 		{view("a.test web", balancer("lb1", "web")), []string{"a.test outage", "OUTAGE Requests to a.test fail: no healthy host in service web"}},
 		{view("a.test web", good, balancer("lb2", "web")), []string{"a.test outage", "OUTAGE Requests to a.test fail on lb2 h.cfg: no healthy"}},
+		{view("a.test web", open), []string{"a.test degraded", "Route a.test on lb1 h.cfg: service web has no healthy host; its failing or terminating"}},
+		{view("a.test web", unchecked), []string{"a.test ok"}},
+		{view("a.test web", good, public), []string{"a.test ok"}},
+		{view("a.test web", public), []string{"a.test degraded", "Route a.test on lb2 h.cfg: routes in lbsync.yaml does not allow"}},
+		{view("a.test web", with(good, "web", route.UnsafeRule, "")), []string{"a.test degraded", "Route a.test on lb1 h.cfg: a request can bypass"}},
+		{view("a.test web", with(balancer("lb1", "web"), "web", route.UnsafeRule, "")), []string{"a.test outage", "OUTAGE Requests", "Route a.test on"}},
 		{view("a.test typo", good), []string{"a.test outage", "OUTAGE Requests to a.test fail: the load balancer has no HTTP service typo"}},
 		{view("a.test new", with(good, "web", route.UnknownService, "new")), []string{"a.test degraded", "Route a.test on lb1 h.cfg: the load"}},
 		{view(split, balancer("lb1", "green")), []string{"a.test degraded", "Route a.test on lb1 h.cfg: service green has no healthy host; the other"}},

@@ -52,6 +52,8 @@ func (l List) Problems(hasBalancers bool, isMissed func(reports.Member) bool) []
 type cause struct {
 	route.Fault
 	isOutage bool
+	// isLastResort is true if the service without a healthy host keeps its requests.
+	isLastResort bool
 	// balancers are empty for an invalid route, and for requests that fail everywhere.
 	balancers string
 }
@@ -116,7 +118,10 @@ func (f *findings) causesOf(s routing.Status, p routing.Problem) (all []cause) {
 	isOfSide := p.Reason == route.NoHealthyHost || p.Reason == route.UnknownService
 	isSaid := p.Reason == route.NotApplied || isOfSide && fault.Reason != "" && target == s.Target // The first is one problem of the load balancer.
 	if !isSaid {
-		all = append(all, cause{Fault: p.Fault})
+		isLastResort := p.Reason == route.NoHealthyHost && slices.ContainsFunc(f.byName[p.Balancer], func(r route.Report) bool {
+			return target.Among(r.Has).Favor(r.ReadinessOf).ShareOf(p.Detail) > 0
+		})
+		all = append(all, cause{Fault: p.Fault, isLastResort: isLastResort})
 	}
 	return all
 }
@@ -171,6 +176,8 @@ func (c cause) sentence(names []route.Name) string {
 		return "Requests to " + some(names) + " fail" + at + ": no healthy host in service " + c.Detail
 	case c.isOutage:
 		return "Requests to " + some(names) + " fail" + at + ": " + c.String()
+	case c.isLastResort:
+		return routes + some(names) + at + ": " + c.String() + "; its failing or terminating hosts still get the requests"
 	case c.Reason == route.NoHealthyHost:
 		return routes + some(names) + at + ": " + c.String() + "; the other service gets its share"
 	}
@@ -181,7 +188,7 @@ func (c cause) action() string {
 	switch c.Reason {
 	case route.NoHealthyHost:
 		return `Run "registry hosts", then fix or undrain the hosts. Or change the route with "registry route set".`
-	case route.UnknownService:
+	case route.UnknownService, route.AwaitsHost:
 		return `Register a host of the service, and check services in lbsync.yaml. Or change the route with "registry route set".`
 	case route.InvalidName:
 		return `Remove the key with "registry rm", and use "registry route set".`

@@ -2,12 +2,16 @@ package routing
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"rollcall/internal/route"
 	"rollcall/internal/settings"
+	"rollcall/internal/traffic"
+	"rollcall/registry/client"
 )
 
 // The checks before a route is written.
@@ -24,6 +28,8 @@ type objection struct {
 	text string
 	// lasts is true if waiting does not help.
 	lasts bool
+	// passes is true if a first check ends it, so that even a command without a wait waits for that.
+	passes bool
 }
 
 // object returns why a route should not be written now. With all, each load balancer for its domain must be ready for it.
@@ -37,10 +43,15 @@ func (r Registry) object(ctx context.Context, v View, wanted route.Route, all bo
 			return objection{text: unknownService(allowing, wanted.Name, side.Service)}, nil
 		}
 	}
-	if outage, err := r.outage(ctx, allowing, wanted); err != nil || outage != "" || !all {
+	if outage, err := r.outage(ctx, allowing, wanted); err != nil || outage != "" {
 		return objection{text: outage}, err
 	}
-	return objection{text: notReady(allowing, wanted)}, nil
+	if o := notReady(allowing, wanted, all); o.text != "" {
+		return o, nil
+	}
+	current, _ := v.Entries.Find(wanted.Name)
+	failing, err := r.failingSide(ctx, allowing, current.Target, wanted.Target)
+	return objection{text: failing}, err
 }
 
 func (v View) nobodyAllows(wanted route.Route) objection {
@@ -57,7 +68,7 @@ func (v View) nobodyAllows(wanted route.Route) objection {
 	case len(v.Reports) == 0:
 		return objection{text: "no load balancer that takes routes is reporting (" + list + ")"}
 	default:
-		return objection{"no load balancer allows it (" + list + "); add a rule to routes in lbsync.yaml (" + docLimits + ")", len(v.Silent) == 0}
+		return objection{text: "no load balancer allows it (" + list + "); add a rule to routes in lbsync.yaml (" + docLimits + ")", lasts: len(v.Silent) == 0}
 	}
 }
 
@@ -95,18 +106,45 @@ func (r Registry) outage(ctx context.Context, balancers []route.Report, wanted r
 	return "", nil
 }
 
-// notReady names the load balancers that could not confirm a route.
-func notReady(balancers []route.Report, wanted route.Route) string {
+// notReady names the load balancers that would send requests to hosts that have not passed a check. With all, it names each one that could
+// not confirm the route.
+func notReady(balancers []route.Report, wanted route.Route, all bool) objection {
 	var causes []string
+	o := objection{passes: true}
 	for _, b := range balancers {
-		if fault := b.Check(wanted); blocks(b, fault) {
-			causes = append(causes, b.Balancer()+": "+fault.String())
+		sides := wanted.Target.Among(b.Has)
+		fault := sides.Favor(b.ReadinessOf).HealthFault(b.ReadinessOf)
+		if all {
+			fault = b.Check(wanted)
+		}
+		if blocks(b, fault) {
+			causes, o.passes = append(causes, b.Balancer()+": "+fault.String()), o.passes && fault.Reason == route.NotChecked
 		}
 	}
-	if len(causes) == 0 {
-		return ""
+	if len(causes) > 0 {
+		o.text = "not all load balancers are ready (" + strings.Join(causes, "; ") + `); check "registry hosts" and services in lbsync.yaml`
 	}
-	return "not all load balancers are ready (" + strings.Join(causes, "; ") + `); check "registry hosts" and services in lbsync.yaml`
+	return o
+}
+
+// failingSide names a service that would get more clients although most of its requests fail now. Only HAProxy counts requests.
+func (r Registry) failingSide(ctx context.Context, balancers []route.Report, current, wanted route.Target) (string, error) {
+	values, err := r.list(ctx, traffic.Dir(r.Reports))
+	if refusal, is := errors.AsType[*client.Error](err); is && refusal.Code == client.CodeUnauthorized {
+		return "", nil // An access rule for routes need not cover the counters.
+	}
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		counted, _ := traffic.Parse(values[key]) // Without services if it is invalid.
+		i := slices.IndexFunc(balancers, func(b route.Report) bool {
+			return !b.Stopped && b.Name == counted.Name && b.Config == counted.Config && b.Member == counted.Member
+		})
+		for side := range wanted.Sides {
+			if i >= 0 && side.Share > current.ShareOf(side.Service) && counted.Services[side.Service].FailsNow() {
+				return fmt.Sprintf(`most requests to service %s fail or hang on %s; check "registry status"`, side.Service, balancers[i].Balancer()), nil
+			}
+		}
+	}
+	return "", err
 }
 
 // blocks reports whether a fault keeps a wait from ending. A stopped load balancer knows nothing of health.

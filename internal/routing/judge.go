@@ -17,7 +17,7 @@ type progress int
 const (
 	pending   progress = iota
 	confirmed          // it has the change
-	unrelated          // it serves other domains
+	unrelated          // its limits leave the route out, and it has no previous one
 	unknown            // it does not report
 	rejected           // waiting does not help
 )
@@ -40,13 +40,16 @@ var lastingReasons = []route.Reason{
 func judge(b route.Report, question string, wanted route.Route) result {
 	answer, answered := b.Answers[question]
 	r := result{balancer: b.Balancer()}
-	switch isRemoval := wanted.Target == (route.Target{}); {
+	isWithheld := answer.Target == route.Target{} && answer.Reason != "" && answer.Reason == b.Limits.Check(wanted).Reason
+	switch {
 	case !answered && b.Error != "":
 		r.text = route.Fault{Reason: route.NotApplied, Detail: b.Error}.String()
 	case !answered:
 		r.text = "its lbsync has not confirmed this change"
-	case answer.Reason == route.OtherDomain && answer.Target == route.Target{} && !isRemoval && b.Limits.Check(wanted).Reason == route.OtherDomain:
+	case isWithheld && answer.Reason == route.OtherDomain:
 		r.progress, r.text = unrelated, "does not serve this domain"
+	case isWithheld:
+		r.progress, r.text = unrelated, "does not publish this route: "+answer.String()
 	case slices.Contains(lastingReasons, answer.Reason):
 		r.progress, r.text = rejected, answer.String()
 	case blocks(b, answer.Fault):

@@ -62,7 +62,7 @@ type Status struct {
 	FromHost bool         `json:"from_host,omitempty"`
 	// Balancers are those that report no problem with it.
 	Balancers []string `json:"balancers"`
-	// Problems leave out a load balancer for other domains, unless the route has no other.
+	// Problems leave out a load balancer whose limits withhold the route, unless the route has no other.
 	Problems []Problem `json:"problems,omitempty"`
 }
 
@@ -103,7 +103,7 @@ func (v View) status(e route.Entry, reported []map[route.Name]route.State) Statu
 	if e.Fault != (route.Fault{}) {
 		s.Problems = []Problem{{Fault: e.Fault}}
 	}
-	var otherDomains []Problem
+	var withheld []Problem
 	for i, r := range v.Reports {
 		state := reported[i][e.Name]
 		p := Problem{Balancer: r.Balancer(), Fault: cmp.Or(state.Fault, r.Check(e.Route))}
@@ -115,16 +115,16 @@ func (v View) status(e route.Entry, reported []map[route.Name]route.State) Statu
 		}
 		switch {
 		case e.Target == route.Target{} && p.Serves == route.Target{}:
-		case p.Reason == "":
+		case p.Reason == "", p.Reason == route.NotChecked:
 			s.Balancers = append(s.Balancers, p.Balancer)
-		case p.Reason == route.OtherDomain && p.Serves == route.Target{}:
-			otherDomains = append(otherDomains, p)
+		case (p.Reason == route.OtherDomain || p.Reason == route.ServiceDenied) && p.Serves == route.Target{}:
+			withheld = append(withheld, p)
 		default:
 			s.Problems = append(s.Problems, p)
 		}
 	}
 	if len(s.Balancers)+len(s.Problems) == 0 {
-		s.Problems = otherDomains
+		s.Problems = withheld
 	}
 	return s
 }

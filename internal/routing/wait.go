@@ -23,6 +23,8 @@ const (
 	rereadPeriod = time.Second
 	// replicationLag is how long a failure must last to end a wait early. A node may have the question before it has the change.
 	replicationLag = 2 * time.Second
+	// firstCheckWait is how long a command without a wait gives the first check of a new host.
+	firstCheckWait = 5 * time.Second
 )
 
 // A WaitError says why a change that the registry has taken was not confirmed.
@@ -49,7 +51,7 @@ type waiter struct {
 
 func (o Operator) newWaiter(ctx context.Context, name route.Name, target route.Target) *waiter {
 	w := &waiter{
-		Operator: o, wanted: route.Route{Name: name, Target: target}, deadline: time.Now().Add(o.Wait),
+		Operator: o, wanted: route.Route{Name: name, Target: target}, deadline: time.Now().Add(cmp.Or(o.Wait, firstCheckWait)),
 		changed: make(chan struct{}, 1), close: func() {}, printed: map[string]bool{},
 	}
 	if o.Wait == 0 {
@@ -121,7 +123,7 @@ func (w *waiter) awaitReady(ctx context.Context, force bool) (v View, err error)
 			}
 		}
 		v, o = next, found
-		return o.text == "" || o.lasts || w.Wait == 0, nil
+		return o.text == "" || o.lasts || w.Wait == 0 && !o.passes, nil
 	}
 	done, err := check(ctx)
 	if err == nil && !done {
@@ -215,7 +217,7 @@ func (w *waiter) assess(v View, question string, change Change) standing {
 	case len(results) == 0:
 		return standing{reasons: "no load balancer takes routes; see " + docTurnOn}
 	case count[unrelated] == len(results):
-		return standing{reasons: "no load balancer lists the domain below routes in its lbsync.yaml; see " + docLimits, hopeless: true}
+		return standing{reasons: "no load balancer lists the domain and service below routes in its lbsync.yaml; see " + docLimits, hopeless: true}
 	}
 	return standing{strings.Join(reasons, "; "), count[unknown] > 0 && count[unknown] == len(reasons), count[rejected] > 0}
 }

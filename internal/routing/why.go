@@ -78,7 +78,7 @@ type Destination struct {
 	Service string `json:"service"`
 	// Share is the percentage of the clients that it gets now.
 	Share int `json:"share"`
-	// Fault says why it cannot serve.
+	// Fault says why it cannot serve, or only as a last resort.
 	route.Fault
 	Hosts []Host `json:"hosts,omitempty"`
 }
@@ -129,16 +129,15 @@ func decide(b route.Report, entries route.Entries, req Request, pools []hoststat
 		Route: rule.Name, Target: rule.Target, FromHost: rule.FromHost, Unavailable: matches && !b.Stopped && !b.CanServe(rule.To),
 		Problems: problemsUpTo(b, entries, req, rule), Stopped: b.Stopped, Error: b.Error, Feed: b.Kind == route.KindFeed,
 	}
-	shares := map[string]int{}
-	for side := range rule.To.Sides {
-		shares[side.Service] = side.Share
-	}
 	for side := range rule.Target.Sides {
-		to := Destination{Service: side.Service, Share: shares[side.Service], Hosts: hostsOf(b, side.Service, pools)}
+		to := Destination{Service: side.Service, Share: rule.To.ShareOf(side.Service), Hosts: hostsOf(b, side.Service, pools)}
 		if !b.Has(side.Service) {
 			to.Fault = route.Fault{Reason: route.UnknownService, Detail: side.Service}
-		} else if fault := route.To(side.Service).HealthFault(b.IsHealthy); blocks(b, fault) {
-			to.Fault, to.Share = fault, 0
+		} else if fault := route.To(side.Service).HealthFault(b.ReadinessOf); blocks(b, fault) {
+			to.Fault = fault
+		}
+		if to.Reason != "" && b.ReadinessOf(side.Service) == route.Unready {
+			to.Share = 0
 		}
 		d.Services = append(d.Services, to)
 	}
@@ -148,11 +147,9 @@ func decide(b route.Report, entries route.Entries, req Request, pools []hoststat
 // problemsUpTo returns why the routes that would match before a rule are not used, and why the rule is not that of the registry.
 func problemsUpTo(b route.Report, entries route.Entries, req Request, rule route.Rule) (problems []route.State) {
 	for name := range route.Candidates(req.Host, req.Path) {
-		var fault route.Fault
+		fault := b.FaultOf(name)
 		e, found := entries.Find(name)
-		if i := slices.IndexFunc(b.Problems, func(p route.State) bool { return p.Name == name }); i >= 0 {
-			fault = b.Problems[i].Fault
-		} else if found {
+		if found && fault.Reason == "" {
 			fault = b.Limits.Apply(e).Fault
 		}
 		if isOfSide := fault.Reason == route.UnknownService && e.Route == rule.Route; fault.Reason != "" && !isOfSide {

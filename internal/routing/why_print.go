@@ -41,10 +41,14 @@ func (d Decision) lines() []string {
 	}
 	for _, p := range d.Problems {
 		switch {
+		case p.Reason == route.AwaitsHost:
+			lines = append(lines, fmt.Sprintf("  route %s would match; %s", p.Name, p.Fault))
 		case p.Name != d.Route:
 			lines = append(lines, fmt.Sprintf("  route %s would match, but is refused: %s", p.Name, p.Fault))
 		case p.Reason == route.NotInRegistry:
 			lines = append(lines, "  the route is "+p.String())
+		case p.IsFinding():
+			lines = append(lines, "  "+p.String())
 		default:
 			lines = append(lines, "  this is the previous target; the one in the registry is refused: "+p.String())
 		}
@@ -77,7 +81,10 @@ func (d Decision) summary() string {
 
 func (to Destination) lines() []string {
 	lines := []string{fmt.Sprintf("  %s gets %d%% of the clients", to.Service, to.Share)}
-	if to.Reason != "" {
+	switch {
+	case to.Reason != "" && to.Share > 0:
+		lines[0] += " as a last resort: " + to.String()
+	case to.Reason != "":
 		lines[0] = "  " + to.String()
 	}
 	for i, h := range to.Hosts {

@@ -94,7 +94,7 @@ func (s Snapshot) withRemote(remote Snapshot) Snapshot {
 	registrations := map[netip.AddrPort]guard.Registration{}
 	maps.Copy(registrations, remote.Standing.Registrations)
 	maps.Copy(registrations, s.Standing.Registrations)
-	s.Standing.Registrations = registrations
+	s.Standing.Registrations, s.Standing.Candidates = registrations, slices.Concat(s.Standing.Candidates, remote.Standing.Candidates)
 	s.Refs, s.Confirms, s.remote = s.Refs.With(refs), slices.Clone(s.Confirms), &remote
 	for _, id := range remote.Confirms {
 		s.Confirms = append(s.Confirms, reports.RemoteKey+id)

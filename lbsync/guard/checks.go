@@ -35,6 +35,8 @@ type Standing struct {
 	Out int
 	// Registrations has the hosts whose registration is not current. A failed check may mean that another program has the address.
 	Registrations map[netip.AddrPort]Registration
+	// Candidates are the hosts that get requests. With a load balancer's checks they say how ready the service is for a route.
+	Candidates candidates
 }
 
 // A Registration says how sure it is that an address is still that of a service's host.

@@ -45,7 +45,7 @@ func (g *Guard) build(now time.Time) Decision {
 }
 
 func (g *Guard) standing(now time.Time) Standing {
-	s := Standing{Registrations: map[netip.AddrPort]Registration{}}
+	s := Standing{Registrations: map[netip.AddrPort]Registration{}, Candidates: g.candidates()}
 	for _, h := range g.sorted() {
 		if r := g.registration(now, h); r != 0 {
 			s.Registrations[h.server.Addr] = r

@@ -1,0 +1,60 @@
+package route
+
+import "slices"
+
+// Readiness is how well a service can take requests at one load balancer: that of its best host. Greater is better.
+type Readiness int8
+
+// The degrees of readiness.
+const (
+	// Unready has no host that gets requests and accepts connections.
+	Unready Readiness = iota
+	// Unchecked has hosts whose first check has no result yet.
+	Unchecked
+	// FailsOpen has hosts that get requests although they fail their checks, or fallback servers.
+	FailsOpen
+	// Terminating has hosts that work, and are about to stop.
+	Terminating
+	// Passed has a host that has passed its check, or accepts connections where there is no check.
+	Passed
+)
+
+var readinessWords = []string{"unready", "unchecked", "fails_open", "terminating", "passed"}
+
+// MarshalText implements [encoding.TextMarshaler].
+func (r Readiness) MarshalText() ([]byte, error) { return []byte(readinessWords[r]), nil }
+
+// UnmarshalText implements [encoding.TextUnmarshaler]. A word of a newer version is [Unready].
+func (r *Readiness) UnmarshalText(text []byte) error {
+	*r = max(Unready, Readiness(slices.Index(readinessWords, string(text))))
+	return nil
+}
+
+// Favor returns the target with all clients at the side that is more ready. The other side stays with a share of 0: HAProxy turns to it by
+// itself if the first loses its last server.
+func (t Target) Favor(readiness func(service string) Readiness) Target {
+	if !t.IsSplit() {
+		return t
+	}
+	switch first, second := readiness(t.First), readiness(t.Second); {
+	case first > second:
+		t.Share = 100
+	case first < second:
+		t.Share = 0
+	}
+	return t
+}
+
+// HealthFault names a service that has a share and no host that has passed its check.
+func (t Target) HealthFault(readiness func(service string) Readiness) (fault Fault) {
+	for side := range t.Sides {
+		switch r := readiness(side.Service); {
+		case side.Share == 0 || r == Passed:
+		case r == Unchecked:
+			fault = Fault{NotChecked, side.Service}
+		default:
+			return Fault{NoHealthyHost, side.Service}
+		}
+	}
+	return fault
+}

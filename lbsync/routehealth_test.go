@@ -1,0 +1,171 @@
+package lbsync_test
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"rollcall/internal/node/nodetest"
+	"rollcall/internal/route"
+	"rollcall/internal/route/routetest"
+)
+
+// switchableHost registers a host whose health check and listener can fail.
+func (s routedSite) switchableHost(t *testing.T, service string) (failCheck *atomic.Bool, server *httptest.Server) {
+	t.Helper()
+	failCheck = new(atomic.Bool)
+	server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/health" && failCheck.Load() {
+			w.WriteHeader(http.StatusInternalServerError)
+		}
+		fmt.Fprint(w, service)
+	}))
+	t.Cleanup(server.Close)
+	nodetest.Set(t, s.client, "/services/"+service+"/one", server.Listener.Addr().String())
+	return failCheck, server
+}
+
+func TestHealthySideServes(t *testing.T) {
+	t.Parallel()
+	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) { //nolint:thelper // It is the test.
+		routetest.AddHost(t, s.client, "blue", "one")
+		failCheck, green := s.switchableHost(t, "green")
+		s.run(t)
+		s.shift(t, "blue=0 green=100")
+		if s.Kind == "haproxy" { // Alone, green would fail open.
+			failCheck.Store(true)
+			s.awaitAnswer(t, "a.test", "blue=0 green=100", route.NoHealthyHost)
+			if _, n := s.sides(t); n > 0 {
+				t.Errorf("green fails its check, and gets %d clients", n)
+			}
+			failCheck.Store(false)
+			s.Await(t, "a.test/", "green")
+		}
+		green.Close() // It stays registered.
+		s.awaitAnswer(t, "a.test", "blue=0 green=100", route.NoHealthyHost)
+		s.sides(t)
+	})
+}
+
+
+// say registers the one host of a service again, with the state that its agent would give it.
+func (s routedSite) say(t *testing.T, service, addr, state string) {
+	t.Helper()
+	nodetest.Set(t, s.client, "/services/"+service+"/one", fmt.Sprintf(`{"addr":%q,"state":%q}`, addr, state))
+}
+
+// awaitSides waits until 40 clients reach exactly some services. No request may fail meanwhile.
+func (s routedSite) awaitSides(t *testing.T, want string) {
+	t.Helper()
+	nodetest.Eventually(t, want, func() string {
+		var blue, green string
+		for i := range 40 {
+			switch got := s.GetFrom(t.Context(), fmt.Sprintf("127.1.0.%d", 1+i), "a.test/"); got {
+			case "blue":
+				blue = got
+			case "green":
+				green = got
+			default:
+				t.Fatalf("on the way to %s, a client got %q", want, got)
+			}
+		}
+		return strings.TrimSpace(blue + " " + green)
+	})
+}
+
+func TestBetterSideServes(t *testing.T) {
+	t.Parallel()
+	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) { //nolint:thelper // It is the test.
+		blue, green := routetest.AddHost(t, s.client, "blue", "one"), routetest.AddHost(t, s.client, "green", "one")
+		s.run(t)
+		s.shift(t, "blue=50 green=50")
+		for _, step := range []struct{ service, addr, state, want string }{
+			{"green", green.Addr, "down", "blue"},
+			{"blue", blue.Addr, "down", "blue green"}, // Both fail open.
+			{"green", green.Addr, "drain", "green"},
+			{"blue", blue.Addr, "up", "blue"},
+			{"green", green.Addr, "up", "blue green"},
+		} {
+			s.say(t, step.service, step.addr, step.state)
+			s.awaitSides(t, step.want)
+		}
+	})
+}
+
+// A restart of lbsync moves no client, neither to a side that fails nor from one that works.
+func TestRestartKeepsSides(t *testing.T) {
+	t.Parallel()
+	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) { //nolint:thelper // It is the test.
+		routetest.AddHost(t, s.client, "blue", "one")
+		routetest.AddHost(t, s.client, "green", "one")
+		nodetest.Set(t, s.client, "/services/closed/one", nodetest.FreeAddress(t))
+		routetest.Set(t, s.client, "b.test", "blue=50 closed=50")
+		_, stop := s.run(t)
+		s.shift(t, "blue=50 green=50")
+		s.awaitAnswer(t, "b.test", "blue=50 closed=50", route.NoHealthyHost)
+		stop()
+		log, _ := s.run(t)
+		s.awaitAnswer(t, "a.test", "blue=50 green=50", "")
+		s.awaitAnswer(t, "b.test", "blue=50 closed=50", route.NoHealthyHost)
+		if log.Has("route applied") {
+			t.Errorf("a route has changed:\n%s", log)
+		}
+	})
+}
+
+// The reports on which "registry route set" relies never call a service healthy that has not passed a check.
+func TestUncheckedIsNotHealthy(t *testing.T) {
+	t.Parallel()
+	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) { //nolint:thelper // It is the test.
+		routetest.AddHost(t, s.client, "blue", "one")
+		s.run(t)
+		s.shift(t, "blue")
+		nodetest.Set(t, s.client, "/services/closed/one", nodetest.FreeAddress(t))
+		s.say(t, "sick", routetest.AddHost(t, s.client, "other", "one").Addr, "down")
+		nodetest.Eventually(t, "true", func() string {
+			r := s.report(t)
+			if r.IsHealthy("closed") || r.IsHealthy("sick") {
+				t.Fatalf("report: %s", r.Text())
+			}
+			return fmt.Sprint(r.Has("closed") && r.ReadinessOf("closed") == route.Unready && r.Has("sick") && r.IsHealthy("other"))
+		})
+	})
+}
+
+func TestHostsRouteWaitsForItsService(t *testing.T) {
+	t.Parallel()
+	eachRoutedSite(t, `[{domains: [a.test], services: ["*"], from_hosts: true}]`, func(t *testing.T, s routedSite) { //nolint:thelper // It is the test.
+		routetest.AddHost(t, s.client, "web", "one")
+		s.run(t)
+		s.shift(t, "web")
+		nodetest.Set(t, s.client, route.Name("a.test/new").HostKey(), "new")
+		s.awaitAnswer(t, "a.test/new", "", route.AwaitsHost)
+		routetest.AddHost(t, s.client, "new", "one")
+		nodetest.Eventually(t, "new", func() string {
+			got := s.Get(t.Context(), "a.test/new")
+			if got != "web" && got != "new" {
+				t.Fatalf("a request got %q", got)
+			}
+			return got
+		})
+	})
+}
+
+// HAProxy needs no lbsync to return to a side that has recovered.
+func TestSpareSideServesWithoutLbsync(t *testing.T) {
+	t.Parallel()
+	s := newRoutedHAProxy(t)
+	_, blue := s.switchableHost(t, "blue")
+	failCheck, _ := s.switchableHost(t, "green")
+	_, stop := s.run(t)
+	s.shift(t, "blue=50 green=50")
+	failCheck.Store(true)
+	s.awaitSides(t, "blue")
+	stop()
+	failCheck.Store(false)
+	blue.Close()
+	s.Await(t, "a.test/", "green")
+}
