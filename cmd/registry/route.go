@@ -95,8 +95,8 @@ func newRouteSetCommand(app *cli) *cobra.Command {
 or a wildcard, with an optional path prefix. Shares are percentages of the clients.
 
 Exit code 4 means that nothing was written: no load balancer allows the route or has the
-service, or requests that are served now would get 503. With --wait, the route is written
-only once every load balancer for the domain has the service with a healthy host.
+service, no host of it has passed a check, or most of its requests fail. With --wait, the route
+is written only once every load balancer for the domain has the service with a healthy host.
 
 Exit code 5 means that the route was written, but a load balancer does not serve it, or
 somebody else has changed it. Exit code 7 means that a load balancer does not report.`,
