@@ -116,6 +116,7 @@ var groups = []struct {
 	{waitMutants, waitTests},
 	{initMutants, initTests},
 	{churnMutants, churnTests},
+	{restartMutants, restartTests},
 	{joinMutants, joinTests},
 	{routeMutants, routeTests},
 }

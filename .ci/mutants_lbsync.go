@@ -120,3 +120,11 @@ var churnMutants = []mutant{
 }
 
 var churnTests = [][]string{{"./lbsync", "-count=1", "-failfast", "-run", "Churn|SingleChanges|PendingReload"}}
+
+// restartMutants break what outlasts a restart of lbsync, or a reload of HAProxy.
+var restartMutants = []mutant{
+	{"restart: backends without a record vanish", "internal/lbsyncd/presumed.go", "if at < 0 {", "if at < 99 {"},
+	{"restart: outdated pools replace the file", "lbsync/syncer.go", "= t.file.isAheadOf(saved)", "= false"},
+}
+
+var restartTests = [][]string{{"./internal/lbsyncd", "-count=1", "-failfast", "-run", "^TestRestart|^TestRevoked|ServerStates"}}

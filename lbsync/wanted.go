@@ -19,6 +19,9 @@ type wanted struct {
 	refused  *refused.List
 	since    time.Time // when the target was made
 
+	// savedIsBehind is true if the saved pools lack servers that the file has. Then only the registry can replace it.
+	savedIsBehind bool
+
 	started      bool // whether to go on without services that the registry has not answered for
 	firstKnownAt time.Time
 	snapshots    []follow.Snapshot
@@ -40,15 +43,21 @@ func (w *wanted) collect() (snapshots []follow.Snapshot, known int) {
 	for _, s := range w.services {
 		snap := s.Snapshot()
 		snapshots = append(snapshots, snap)
-		if snap.Known {
+		if snap.Known && (w.started || !w.savedIsBehind || snap.Index > 0) { // A saved pool has no index.
 			known++
 		}
 	}
 	return snapshots, known
 }
 
+// patienceWithoutState is how many times longer a target waits for services that would lose their servers.
+const patienceWithoutState = 12
+
 // mayStart tells whether enough pools are known to go on: all of them, or some for a while.
 func (w *wanted) mayStart(known int, patience time.Duration) bool {
+	if w.savedIsBehind {
+		patience *= patienceWithoutState
+	}
 	if known > 0 && w.firstKnownAt.IsZero() {
 		w.firstKnownAt = time.Now()
 	}
@@ -103,7 +112,7 @@ func (w *wanted) setServices(services []*follow.Service) {
 	previous := *w
 	*w = wanted{
 		services: services, zone: w.zone, refused: w.refused, since: w.since, started: w.started, firstKnownAt: w.firstKnownAt,
-		applied: make([]uint64, len(services)),
+		savedIsBehind: w.savedIsBehind, applied: make([]uint64, len(services)),
 	}
 	w.succeed(&previous)
 	w.refused.SetServices(services)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/pool"
 )
@@ -17,7 +18,7 @@ import (
 func TestQuietServiceStays(t *testing.T) {
 	dir := t.TempDir()
 	d := &directories{log: slog.New(slog.DiscardHandler)}
-	d.load(dir)
+	d.load(&config.Config{StateDir: dir})
 	now := time.Now()
 	see := func(whole bool, after time.Duration, keys ...string) {
 		var entries []pool.Entry
@@ -51,7 +52,7 @@ func TestQuietServiceStays(t *testing.T) {
 		t.Errorf("written although no service came or went: %v", err)
 	}
 	again := &directories{log: d.log}
-	again.load(dir)
+	again.load(&config.Config{StateDir: dir})
 	if got := again.of("/s"); !slices.Equal(got, []string{"web"}) {
 		t.Errorf("after a restart: %v", got)
 	}
@@ -112,4 +113,23 @@ func TestGoneDirectoriesMakeRoom(t *testing.T) {
 	if slices.Contains(got, "job0") || len(got) != maxDirectories {
 		t.Errorf("%d services", len(got))
 	}
+}
+
+// A backend that no record explains stays until listings have lacked it for a while. Empty listings may be those of a wiped registry.
+func TestPresumedDirectoriesGo(t *testing.T) {
+	d := &directories{log: slog.New(slog.DiscardHandler), names: record{}, patience: presumedAge}
+	d.presumed = presumed{"old": {prefix: "/s"}, "web": {prefix: "/s"}, "db": {prefix: "/s"}}
+	now := time.Now()
+	see := func(prefix string, after time.Duration, entries []pool.Entry, wantChange bool, want ...string) {
+		t.Helper()
+		changed, _, err := d.see(prefix, entries, true, now.Add(after))
+		if got := d.of("/s"); err != nil || changed != wantChange || !slices.Equal(got, want) {
+			t.Errorf("after %v: %v, changed %v, %v; want %v", after, got, changed, err, want)
+		}
+	}
+	web := []pool.Entry{{Key: "web/1"}}
+	see("/other", 0, []pool.Entry{{Key: "db/1"}}, true, "old", "web")
+	see("/s", 0, web, true, "old", "web")
+	see("/s", time.Hour, nil, false, "old", "web")
+	see("/s", time.Hour, web, true, "web")
 }

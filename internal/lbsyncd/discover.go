@@ -2,20 +2,13 @@ package lbsyncd
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
-	"io"
-	"io/fs"
 	"log/slog"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"rollcall/internal/atomicfile"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
@@ -30,45 +23,44 @@ const (
 	maxDirectories = 5000
 )
 
-// directories are the services that were found below prefixes such as /services/*: by prefix and name, since when a listing lacks the
-// directory; zero while it is there. They are kept in the state directory, so that lbsync can start without the registry.
+// directories are the services that were found below prefixes such as /services/*. They are saved, so that lbsync can start without the
+// registry.
 type directories struct {
 	log      *slog.Logger
-	appeared chan struct{} // one slot: there is a new one
+	appeared chan struct{} // one slot: the services have changed
 	ignored  ignored
+	// patience is how long listings must lack a presumed directory.
+	patience time.Duration
 
-	mu    sync.Mutex // guards what follows
-	path  string     // empty: they are not kept
-	names map[string]map[string]time.Time
+	mu       sync.Mutex // guards what follows
+	files    recordFiles
+	names    record
+	isSaved  bool // whether the files have the names
+	presumed presumed
 	// removed are the directories, by prefix and name, in which the latest change was a removal on purpose.
 	removed map[string]bool
 	// listed are the prefixes that the registry has listed since the start.
 	listed []string
 }
 
-// load reads what an earlier run has found. stateDir may be empty. A file that cannot be read is no reason not to start: the registry
-// has the names, too.
-func (d *directories) load(stateDir string) {
+// load takes a configuration that is not expanded yet. The first call reads what an earlier run has found. A file that cannot be read is
+// no reason not to start: the registry has the names, too.
+func (d *directories) load(cfg *config.Config) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.names != nil {
-		return
+	d.files, d.isSaved = recordFilesOf(cfg), false
+	if d.names == nil {
+		var err error
+		if d.names, err = d.files.load(); err != nil {
+			d.log.Warn("failed to load saved service names", "error", err)
+		}
+		d.presumed = presume(cfg, d.names)
 	}
-	d.names = map[string]map[string]time.Time{}
-	if stateDir == "" {
-		return
-	}
-	d.path = filepath.Join(stateDir, "services.json")
-	text, err := os.ReadFile(d.path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return
-	}
-	if err == nil {
-		err = json.Unmarshal(text, &d.names)
-	}
-	if err != nil || d.names == nil {
-		d.log.Warn("failed to load saved service names", "error", err)
-		d.names = map[string]map[string]time.Time{}
+	d.names[noPrefix] = map[string]time.Time{}
+	for name, s := range cfg.Services {
+		if !isWildcard(s) {
+			d.names[noPrefix][name] = time.Time{}
+		}
 	}
 }
 
@@ -76,7 +68,14 @@ func (d *directories) load(stateDir string) {
 func (d *directories) of(prefix string) []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return slices.Sorted(maps.Keys(d.names[prefix]))
+	return slices.Sorted(slices.Values(slices.AppendSeq(d.presumed.below(prefix), maps.Keys(d.names[prefix]))))
+}
+
+// wereListed reports whether this run or an earlier one has listed all prefixes.
+func (d *directories) wereListed(prefixes []string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return !slices.ContainsFunc(prefixes, func(prefix string) bool { return d.names[prefix] == nil })
 }
 
 // areEmpty reports whether the registry has listed all prefixes, and none has a directory.
@@ -97,7 +96,7 @@ func (d *directories) has(prefix string) func(name string) bool {
 	}
 }
 
-// see records the directories of entries, and tells whether there are new ones. Only a whole listing can lack a directory; one that was
+// see records the directories of entries, and tells whether the services change. Only a whole listing can lack a directory; one that was
 // gone for long is forgotten, and earlier if there is no room for a new one. Without a whole listing, there may be no room before that:
 // then it returns false for hadRoom.
 func (d *directories) see(prefix string, entries []pool.Entry, whole bool, now time.Time) (fresh, hadRoom bool, err error) {
@@ -139,11 +138,12 @@ func (d *directories) see(prefix string, entries []pool.Entry, whole bool, now t
 		fresh, names[name] = true, time.Time{}
 	}
 	maps.DeleteFunc(names, func(_ string, gone time.Time) bool { return whole && !gone.IsZero() && now.Sub(gone) > directoryAge })
-	if maps.Equal(names, before) {
-		return false, hadRoom, nil
+	fresh = d.settleLocked(prefix, entries, whole, now) || fresh
+	if d.isSaved && before != nil && maps.Equal(names, before) {
+		return fresh, hadRoom, nil
 	}
-	d.names[prefix] = names
-	return fresh, hadRoom, d.saveLocked()
+	d.names[prefix], d.isSaved = names, true
+	return fresh, hadRoom, d.files.save(d.names)
 }
 
 // namesOf returns the names of the directories that entries are in and that can be services, each once.
@@ -188,15 +188,17 @@ func (d *directories) noteCause(prefix string, c follow.Change) {
 	d.removed[prefix+"/"+name] = true
 }
 
-// saveLocked writes what load reads.
-func (d *directories) saveLocked() error {
-	if d.path == "" {
-		return nil
+// settleLocked ends the presumptions that entries confirm or a whole listing refutes, and reports whether it has refuted any. An empty
+// listing may be that of a registry that has lost its data.
+func (d *directories) settleLocked(prefix string, entries []pool.Entry, whole bool, now time.Time) bool {
+	for _, name := range namesOf(entries) {
+		delete(d.presumed, name)
 	}
-	if err := os.MkdirAll(filepath.Dir(d.path), 0o755); err != nil {
-		return err
+	age := d.patience
+	if len(entries) == 0 {
+		age = directoryAge
 	}
-	return atomicfile.Write(d.path, func(w io.Writer) error { return json.NewEncoder(w).Encode(d.names) })
+	return whole && d.presumed.expire(prefix, age, now)
 }
 
 // listTimeout bounds the only listing of lbsync --once and --dry-run.
@@ -204,7 +206,6 @@ const listTimeout = 5 * time.Second
 
 // list asks once, and returns the entries. Without the registry, what an earlier run has found counts.
 func (d *directories) list(ctx context.Context, cfg *config.Config, o *lbsync.Options, prefix string) (_ []pool.Entry, err error) {
-	d.load(cfg.StateDir)
 	if o.Source == nil {
 		if o.Source, err = follow.ConfiguredSource(cfg, o.Logger); err != nil {
 			return nil, err
@@ -216,7 +217,7 @@ func (d *directories) list(ctx context.Context, cfg *config.Config, o *lbsync.Op
 	if err != nil {
 		return nil, nil // The syncer asks, too, and says it.
 	}
-	d.path = "" // Only the daemon writes.
+	d.files = recordFiles{} // Only the daemon writes.
 	_, _, err = d.see(prefix, listing.Entries, true, time.Now())
 	return listing.Entries, err
 }

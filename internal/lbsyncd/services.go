@@ -54,7 +54,9 @@ func (s *Supervisor) updateServices(ctx context.Context) error {
 	s.current.expansion = next
 	s.mu.Unlock()
 	added := slices.DeleteFunc(slices.Sorted(maps.Keys(next.cfg.Services)), func(name string) bool { return previous[name].Prefix != "" })
-	s.log.InfoContext(ctx, "new services", "services", added)
+	if len(added) > 0 {
+		s.log.InfoContext(ctx, "new services", "services", added)
+	}
 	for _, dir := range s.directories.ignored.update(next.cfg, clashes) {
 		prefix := path.Dir(dir)
 		s.directories.ignored.see(prefix, lastEntries(ctx, s.current.source, dir), false, s.directories.has(prefix))

@@ -89,7 +89,7 @@ type instance struct {
 func New(ctx context.Context, o Options) (*Supervisor, error) {
 	s := &Supervisor{options: o, log: o.Log, reloads: metrics.LbsyncReloads{LastOK: true}, reloadTLS: make(chan os.Signal, 1)}
 	s.renewer = enroll.NewRenewer(o.Log, nil)
-	s.directories = directories{log: o.Log, appeared: make(chan struct{}, 1), ignored: ignored{log: o.Log}}
+	s.directories = directories{log: o.Log, appeared: make(chan struct{}, 1), ignored: ignored{log: o.Log}, patience: presumedAge}
 	var err error
 	templates := &templateCopies{log: o.Log, allowCopies: true}
 	if s.current, err = s.load(ctx, templates); err != nil {
@@ -131,7 +131,7 @@ func (s *Supervisor) load(ctx context.Context, templates *templateCopies) (insta
 	if s.options.Source != nil {
 		o.Source = s.options.Source(cfg)
 	}
-	s.directories.load(cfg.StateDir)
+	s.directories.load(cfg)
 	expand := s.directories.expander(cfg)
 	expanded := expand()
 	cfg = expanded.cfg
@@ -219,7 +219,7 @@ func (s *Supervisor) syncerForFeeds() (syncer *lbsync.Syncer, complete bool) {
 	current := s.current
 	s.mu.Unlock()
 	matters := len(current.cfg.Targets) == 0 || len(current.cfg.Routes) > 0
-	return current.syncer, !matters || s.directories.areEmpty(current.unlisted)
+	return current.syncer, !matters && s.directories.wereListed(current.unlisted) || s.directories.areEmpty(current.unlisted)
 }
 
 // Reloads returns how many reloads succeeded and failed.

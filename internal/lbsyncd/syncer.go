@@ -79,6 +79,7 @@ func NewSyncer(ctx context.Context, cfg *config.Config, o lbsync.Options) (*lbsy
 // findServices asks the registry for the services of prefixes such as /services/*. Call logIgnored when o has the targets.
 func findServices(ctx context.Context, cfg *config.Config, o *lbsync.Options) (logIgnored func(), err error) {
 	found, listed := &directories{log: o.Logger, ignored: ignored{log: o.Logger}}, map[string][]pool.Entry{}
+	found.load(cfg)
 	prefixes := cfg.Expand(func(prefix string) []string {
 		entries, listErr := found.list(ctx, cfg, o, prefix)
 		listed[prefix], err = entries, errors.Join(err, listErr)
