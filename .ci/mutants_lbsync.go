@@ -124,6 +124,7 @@ var churnTests = [][]string{{"./lbsync", "-count=1", "-failfast", "-run", "Churn
 // restartMutants break what outlasts a restart of lbsync, or a reload of HAProxy.
 var restartMutants = []mutant{
 	{"restart: backends without a record vanish", "internal/lbsyncd/presumed.go", "if at < 0 {", "if at < 99 {"},
+	{"restart: a revoked host is held", "internal/enroll/revoked.go", "a.drainRevoked(ctx, entry), ", ""},
 	{"restart: outdated pools replace the file", "lbsync/syncer.go", "= t.file.isAheadOf(saved)", "= false"},
 }
 

@@ -45,7 +45,7 @@ func newMachinesCommand(app *cli) *cobra.Command {
 
 // afterRevocation says what is left to do for a revoked machine.
 var afterRevocation = map[pki.Role]string{
-	pki.Host:     "Its entries are deleted.",
+	pki.Host:     "Its entries are deleted, and load balancers stop sending it requests.",
 	pki.Balancer: `It keeps its last hosts. Stop it, then run "registry balancers --forget NAME".`,
 	pki.Node:     "It still has the CA key and the gossip key: wipe its disk. If it was stolen, see docs/access.md.",
 }

@@ -166,17 +166,7 @@ func (a Admin) RevokeMachine(ctx context.Context, name string) ([]MachineState, 
 			return nil, err
 		}
 	}
-	return found, a.removeEntries(ctx, found)
-}
-
-// removeEntries deletes the entries of hosts. If they only expired, load balancers might hold them for as long as they answer.
-func (a Admin) removeEntries(ctx context.Context, machines []MachineState) (err error) {
-	for _, m := range machines {
-		for _, service := range m.Services {
-			err = errors.Join(err, a.remove(ctx, EntryKey(service, m.Name)))
-		}
-	}
-	return err
+	return found, a.takeOutOfService(ctx, found)
 }
 
 // checkStopped returns an error if one of the machines is a node that runs.

@@ -19,6 +19,7 @@ import (
 
 	"rollcall/internal/direct"
 	"rollcall/internal/pki"
+	"rollcall/lbsync/drain"
 	"rollcall/registry"
 	"rollcall/registry/client"
 	"rollcall/registry/httpapi"
@@ -362,4 +363,38 @@ func TestClientChecksServer(t *testing.T) {
 			t.Errorf("%s: %v, want %q", name, err, c.want)
 		}
 	}
+}
+
+// A revoked host is drained until another machine has its name. The operator's own drain outlasts both.
+func TestRevokedHostIsDrained(t *testing.T) {
+	ca := newCA()
+	n, other := newTestNode(t, ca), newTestNode(t, ca)
+	want := func(name, reason string) {
+		t.Helper()
+		if mark, _, err := drain.Get(t.Context(), n.admin.Client, "/services/web/"+name); err != nil || mark.Reason != reason {
+			t.Errorf("%s is drained for %q, want %q: %v", name, mark.Reason, reason, err)
+		}
+	}
+	sweep := func() {
+		t.Helper()
+		if err := n.sweep(time.Now()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	must(drain.Set(t.Context(), n.admin.Client, "/services/web/kept", drain.Mark{Reason: "new disk"}, 0))
+	for _, name := range []string{"here", "elsewhere", "kept"} {
+		n.joins(request(n.token(pki.Host, false, "web"), name, "web"))
+		must(n.admin.RevokeMachine(t.Context(), name))
+	}
+	sweep()
+	want("here", revokedReason)
+	n.joins(request(n.token(pki.Host, false, "web"), "here", "web"))
+	n.joins(request(n.token(pki.Host, false, "web"), "kept", "web"))
+	want("here", "")
+	want("kept", "new disk")
+	want("elsewhere", revokedReason)
+	other.joins(request(other.token(pki.Host, false, "web"), "elsewhere", "web"))
+	n.pull(other)
+	sweep()
+	want("elsewhere", "")
 }

@@ -241,5 +241,5 @@ func (s *Service) commit(a *admission, now time.Time) error {
 	if err := write(s.ledger, key, a.machine); err != nil {
 		return err
 	}
-	return s.ledger.setOnline(a.machine.ID)
+	return errors.Join(s.ledger.undrainSuccessor(a.machine), s.ledger.setOnline(a.machine.ID))
 }

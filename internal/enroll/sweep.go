@@ -22,6 +22,7 @@ func (s *Service) sweep(now time.Time) error {
 			errs = append(errs, s.ledger.remove(machineKey(m.Identity)))
 		case m.Role != pki.Node && s.ledger.isOnline(m.ID) && s.ledger.checkRevoked(m.Identity) == nil: // Gossip settles the names of nodes.
 			holders[name] = append(holders[name], m)
+			errs = append(errs, s.ledger.undrainSuccessor(m)) // The node that it joined may not have had the drain.
 		}
 	}
 	for _, entry := range s.ledger.list(revokedDir) {

@@ -18,7 +18,7 @@ type Snapshot struct {
 	// Known is true if the pool may be used: the registry has answered, or it does not answer and an earlier run has
 	// saved a pool.
 	Known bool
-	// MayBeEmpty is true if the operator permits a pool without servers, or if its last ones have left for good.
+	// MayBeEmpty is true if the operator permits a pool without servers, or if its last ones have left for good or are drained.
 	MayBeEmpty bool
 	// LastChange is the number of the latest change in the pool, Index the registry's index of the listing or change
 	// that the pool was made from.
@@ -51,7 +51,7 @@ func (s *Service) ownSnapshot() Snapshot {
 	return Snapshot{
 		Pool:       s.pool, // Replaced as a whole.
 		Known:      s.poolFromRegistry || s.usesSavedPool && s.contact.failures > 0,
-		MayBeEmpty: s.conf.OnEmpty == guard.OnEmptyEmpty && s.poolFromRegistry || s.hadServers,
+		MayBeEmpty: (s.conf.OnEmpty == guard.OnEmptyEmpty || len(s.seenMarks) > 0) && s.poolFromRegistry || s.hadServers,
 		LastChange: s.stamps.inPool,
 		Index:      s.poolIndex,
 		Refs:       s.refs,

@@ -1,0 +1,89 @@
+package lbsyncd_test
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+	"time"
+
+	"rollcall/internal/enroll"
+	"rollcall/internal/node/nodetest"
+	"rollcall/internal/pki"
+	"rollcall/internal/route/routetest"
+	"rollcall/lbsync/lbtest"
+	"rollcall/registry/client"
+)
+
+// revoke revokes the machine one, as a host of services.
+func (s *edge) revoke(t *testing.T, services ...string) {
+	t.Helper()
+	record, err := json.Marshal(enroll.Machine{Identity: pki.Identity{Role: pki.Host, Name: "one", ID: services[0], Services: services}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	nodetest.Set(t, s.client, "/_access/ca", "pin")
+	nodetest.Set(t, s.client, "/_access/machines/host:one:"+services[0], string(record))
+	if _, err := (enroll.Admin{Client: s.client}).RevokeMachine(t.Context(), "one"); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// awaitUnused waits until the last hosts of services, which still answer, get no requests and are in no feed.
+func (s *edge) awaitUnused(t *testing.T, services ...string) {
+	t.Helper()
+	for _, service := range services {
+		lbtest.Eventually(t, 10*time.Second, service+" gets no requests", func() bool {
+			return strings.HasPrefix(s.Get(t.Context(), service+".test/"), "50")
+		})
+		pools, _ := s.lbsync.Pools()
+		for _, p := range pools {
+			if p.Name == service && len(p.Servers) > 0 {
+				t.Errorf("the feeds have %v", p)
+			}
+		}
+	}
+}
+
+func TestRevokedLastHostGetsNoRequests(t *testing.T) {
+	t.Parallel()
+	for kind := range routetest.Kinds {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			s := newEdge(t, kind)
+			s.start(t, s.url)
+			s.publish(t, "web")
+			s.publish(t, "stopped")
+			for service, state := range map[string]string{"failing": "down", "ending": "drain"} {
+				host := s.publish(t, service)
+				nodetest.Set(t, s.client, "/services/"+service+"/one", `{"addr":"`+host.Addr+`","state":"`+state+`"}`)
+			}
+			s.publish(t, "listed")
+			held := s.publish(t, "held")
+			if _, err := s.client.Set(t.Context(), "/services/held/one", held.Addr, client.SetOptions{TTL: time.Second}); err != nil {
+				t.Fatal(err)
+			}
+			lbtest.Eventually(t, 10*time.Second, "the host is held", func() bool { return s.log.Has("loss protection", "service=held") })
+			running := []string{"listed", "held", "failing", "ending"}
+			for _, service := range running {
+				s.Await(t, service+".test/", service)
+			}
+			s.revoke(t, running...)
+			s.awaitUnused(t, running...)
+
+			s.stop()
+			s.revoke(t, "stopped")
+			s.start(t, s.url)
+			s.awaitUnused(t, "stopped")
+			s.Await(t, "web.test/", "web")
+
+			s.stop()
+			s.revoke(t, "web")
+			s.remove(t, "state")
+			s.start(t, s.url)
+			s.awaitUnused(t, "web")
+
+			nodetest.Set(t, s.client, "/services/held/two", held.Addr)
+			s.Await(t, "held.test/", "held")
+		})
+	}
+}
