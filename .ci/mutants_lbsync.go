@@ -125,6 +125,7 @@ var churnTests = [][]string{{"./lbsync", "-count=1", "-failfast", "-run", "Churn
 var restartMutants = []mutant{
 	{"restart: backends without a record vanish", "internal/lbsyncd/presumed.go", "if at < 0 {", "if at < 99 {"},
 	{"restart: a revoked host is held", "internal/enroll/revoked.go", "a.drainRevoked(ctx, entry), ", ""},
+	{"reload: a state file changes lbsync's servers", "lbsync/haproxy/statefiles.go", `inherited == "" ||`, `inherited != "" ||`},
 	{"restart: outdated pools replace the file", "lbsync/syncer.go", "= t.file.isAheadOf(saved)", "= false"},
 }
 

@@ -96,6 +96,8 @@ type Driver struct {
 	// were when lbsync read its configuration.
 	defaults     []string
 	defaultCheck string
+	// defaultStates are [stateSettings].defaults of the same time.
+	defaultStates map[string]string
 	// source is the template's text.
 	source string
 	bind   string
@@ -140,6 +142,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 	if conf.Bind == "" {
 		files := d.loading().before()
 		d.defaults, d.defaultCheck = readDefaultServers(files).latest, readDefaultCheck(files)
+		d.defaultStates = readStateSettings(files).defaults
 	}
 	if err := d.open(); err != nil {
 		return lbsync.Target{}, err

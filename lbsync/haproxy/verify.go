@@ -26,6 +26,21 @@ const verifyTimeout = 10 * time.Second
 // function waits for a new worker with the file's generation, or for any new worker if the generation cannot be seen.
 func (d *Driver) Reload(ctx context.Context) (lbsync.Verify, error) {
 	d.lastSeen = observation{}
+	cleanUp := d.saveStates(ctx)
+	verify, err := d.reload(ctx)
+	if err != nil || d.master != nil { // The master has read all files.
+		cleanUp()
+		return verify, err
+	}
+	stop := time.AfterFunc(verifyTimeout, cleanUp).Stop // The caller may not verify.
+	return func(ctx context.Context) error {
+		stop()
+		defer cleanUp()
+		return verify(ctx)
+	}, nil
+}
+
+func (d *Driver) reload(ctx context.Context) (lbsync.Verify, error) {
 	if d.master != nil {
 		return d.reloadByMaster(ctx)
 	}

@@ -310,7 +310,7 @@ func (b *Balancer) BatchUntil(ctx context.Context, now, until time.Time) time.Ti
 // Reload has the load balancer load the installed file, and waits until it runs it. The end of ctx does not interrupt that. Call Confirm or
 // RollBack afterwards.
 func (b *Balancer) Reload(ctx context.Context) Reload {
-	ctx = context.WithoutCancel(ctx)
+	ctx = b.reloadContext(ctx)
 	r := Reload{At: time.Now(), Reason: b.cause.Error()}
 	b.applied = Goal{}
 	b.o.Log.Info("reload", "reason", r.Reason)
@@ -332,7 +332,7 @@ func (b *Balancer) RollBack(ctx context.Context, failed Reload, restore func() e
 		err = restore()
 	}
 	if failed.Accepted {
-		_, again := b.o.Driver.Reload(context.WithoutCancel(ctx))
+		_, again := b.o.Driver.Reload(b.reloadContext(ctx))
 		err = errors.Join(err, again)
 	}
 	return err
