@@ -112,16 +112,20 @@ func slowWildcard(t *testing.T, registry string) string {
 	return server.URL
 }
 
-// survives restarts lbsync with each registry, after prepare has changed its state. The service shop must answer all the time.
-func (s *edge) survives(t *testing.T, state string, prepare func(), registries map[string]string) {
+// survives restarts lbsync with each registry, after prepare has changed its state. The host of shop must answer all the time.
+func (s *edge) survives(t *testing.T, shop *lbtest.Backend, state string, prepare func(), registries map[string]string) {
 	t.Helper()
 	for name, endpoint := range registries {
 		s.stop()
 		prepare()
 		s.start(t, endpoint)
-		for end := time.Now().Add(600 * time.Millisecond); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-			if got := s.Get(t.Context(), "shop.test/"); got != "shop" || !s.has(" shop") {
-				t.Fatalf("%s, registry %s: shop answers %q, and is in the file: %v", state, name, got, s.has(" shop"))
+		began := time.Now()
+		for end := began.Add(600 * time.Millisecond); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+			if name == "down" && !s.log.Has("waiting for the registry") && time.Since(began) < 10*time.Second {
+				end = time.Now().Add(600 * time.Millisecond) // Saved pools are used only after a failure.
+			}
+			if got := s.Get(t.Context(), "shop.test/"); got != "shop" || !s.has(shop.Addr) {
+				t.Fatalf("%s, registry %s: shop answers %q, and is in the file: %v", state, name, got, s.has(shop.Addr))
 			}
 		}
 	}
@@ -138,16 +142,17 @@ func TestRestartKeepsWildcardServices(t *testing.T) {
 			names := []string{".*-services", "conf.d/.*-services"}
 			s.start(t, s.url)
 			s.publish(t, "web")
+			s.publish(t, "shop")
 			s.stop()
 			backup := filepath.Join(t.TempDir(), "state")
 			if err := os.CopyFS(backup, os.DirFS(s.File("state"))); err != nil {
 				t.Fatal(err)
 			}
 			s.start(t, s.url)
-			s.publish(t, "shop")
+			shop := s.publish(t, "shop") // At another address.
 
-			s.survives(t, "lost state_dir", func() { s.remove(t, append(names, "state")...) }, registries)
-			s.survives(t, "outdated state_dir", func() {
+			s.survives(t, shop, "lost state_dir", func() { s.remove(t, append(names, "state")...) }, registries)
+			s.survives(t, shop, "outdated state_dir", func() {
 				s.remove(t, append(names, "state")...)
 				if err := os.CopyFS(s.File("state"), os.DirFS(backup)); err != nil {
 					t.Fatal(err)
@@ -158,7 +163,7 @@ func TestRestartKeepsWildcardServices(t *testing.T) {
 			s.edit("state_dir:", "#")
 			s.start(t, s.url)
 			s.publish(t, "api")
-			s.survives(t, "no state_dir, and no names as of an earlier version", func() { s.remove(t, names...) }, registries)
+			s.survives(t, shop, "no state_dir, and no names as of an earlier version", func() { s.remove(t, names...) }, registries)
 		})
 	}
 }
