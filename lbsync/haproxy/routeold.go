@@ -128,12 +128,17 @@ var (
 	streamBackend    = regexp.MustCompile(`\n +backend=(\S+) \(id=[1-9]`)
 )
 
-// busyClients counts the client connections that have a stream at a backend, and returns those backends. With HTTP/2 one has many streams.
+// busyClients counts the client connections that have a stream at a backend; with HTTP/2 one has many. It also returns the backends of
+// those that can bring another request.
 func busyClients(reply string) (n int, backends []string) {
 	connections, names := map[string]bool{}, map[string]bool{}
 	for stream := range strings.SplitSeq(reply, "\n0x") {
-		if connection, backend := streamConnection.FindStringSubmatch(stream), streamBackend.FindStringSubmatch(stream); connection != nil && backend != nil {
-			connections[connection[1]], names[backend[1]] = true, true
+		connection, backend := streamConnection.FindStringSubmatch(stream), streamBackend.FindStringSubmatch(stream)
+		if connection == nil || backend == nil {
+			continue
+		}
+		if connections[connection[1]] = true; countTunnels(stream) == 0 {
+			names[backend[1]] = true
 		}
 	}
 	return len(connections), slices.Collect(maps.Keys(names))

@@ -52,6 +52,14 @@ func TestOnlyTunnels(t *testing.T) {
 	}
 }
 
+func TestBusyClients(t *testing.T) {
+	response := strings.NewReplacer("MSG_TUNNEL", "MSG_DATA", "=chat", "=news", "co0=0x55", "co0=0x66").Replace(tunnelStream)
+	unrouted := strings.NewReplacer("chat (id=4", "<NONE> (id=-1", "co0=0x55", "co0=0x77").Replace(tunnelStream)
+	if n, backends := busyClients(tunnelStream + response + response + unrouted); n != 2 || strings.Join(backends, " ") != "news" {
+		t.Errorf("%d clients at %q", n, backends)
+	}
+}
+
 // An established connection in mode tcp stays at its server.
 func TestTCPConnectionHoldsOnlyItsServer(t *testing.T) {
 	one, two := lbtest.NewBackend(t, "one", "127.0.0.2"), lbtest.NewBackend(t, "two", "127.0.0.3")

@@ -24,30 +24,19 @@ type probe struct {
 
 func (c *Config) bypasses(r route.Route) (all []bypass) {
 	for _, l := range c.routed {
-		for _, one := range c.rulesFor(l, r) {
-			if one.action >= deny || one.action == allow || one.action == setVariable {
-				all = append(all, probe{c, l, r, one}.bypasses()...)
+		sample := l.sample(r.Name, r.Name.Path()+anything)
+		for _, p := range []*proxy{l.frontend, c.backends[r.Target.First], c.backends[r.Target.Second]} {
+			if p == nil {
+				continue
 			}
-		}
-	}
-	return all
-}
-
-// rulesFor returns the rules that a route's requests meet and that read the name.
-func (c *Config) rulesFor(l listener, r route.Route) (found []*rule) {
-	for _, p := range []*proxy{l.frontend, c.backends[r.Target.First], c.backends[r.Target.Second]} {
-		if p == nil {
-			continue
-		}
-		for _, rules := range p.phases {
-			for _, one := range rules {
-				if one.condition.readsName() {
-					found = append(found, one)
+			for _, one := range p.byName {
+				if one.action == allow || one.condition.holds(sample) != no {
+					all = append(all, probe{c, l, r, one}.bypasses()...)
 				}
 			}
 		}
 	}
-	return found
+	return all
 }
 
 func (p probe) bypasses() (all []bypass) {
@@ -109,11 +98,8 @@ func (p probe) paths() []string {
 
 // try returns the detail of a bypass for a request, or "".
 func (p probe) try(usual request) string {
-	if p.rule.action != allow && !p.rule.condition.readsVariable() && p.rule.condition.holds(&usual) == no {
-		return ""
-	}
 	denier, _ := p.send(usual)
-	if denier == nil || !p.frontend.mentions("set-var-fmt(txn.rc_key) %["+HostName+"]") {
+	if denier == nil || !p.frontend.hasUsualKey {
 		return ""
 	}
 	if !denier.condition.readsName() {

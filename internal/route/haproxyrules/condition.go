@@ -76,7 +76,9 @@ func (c condition) holds(r *request) truth {
 	for _, clause := range c.clauses {
 		all := yes
 		for _, t := range clause {
-			all = min(all, t.holds(r))
+			if all = min(all, t.holds(r)); all == no {
+				break
+			}
 		}
 		result = max(result, all)
 	}
@@ -107,15 +109,6 @@ func (c condition) tests(yield func(*test) bool) {
 func (c condition) readsName() bool {
 	for t := range c.tests {
 		if t.sample.source != unrelated && t.sample.source != fromPath && t.sample.source != fromTLS {
-			return true
-		}
-	}
-	return false
-}
-
-func (c condition) readsVariable() bool {
-	for t := range c.tests {
-		if t.sample.source == fromVariable {
 			return true
 		}
 	}

@@ -18,6 +18,10 @@ type proxy struct {
 	phases [phaseCount][]*rule
 	// hasRoutes is true if it looks routes up, and follows them.
 	hasRoutes bool
+	// hasUsualKey is true if it looks routes up by [HostName].
+	hasUsualKey bool
+	// byName are the rules that depend on the name, and may decide whether a request is denied.
+	byName []*rule
 	// ported are its patterns with a port other than 80 and 443, like a.example.com:8443.
 	ported []string
 }
@@ -57,6 +61,9 @@ func newProxy(s Section, routesMap string) *proxy {
 		}
 		r := &rule{l, a, parseCondition(l.Words, acls)}
 		p.notePorts(r.condition)
+		if r.condition.readsName() && (a >= deny || a == allow || a == setVariable) {
+			p.byName = append(p.byName, r)
+		}
 		switch {
 		case l.Words[0] != "default_backend":
 			p.phases[phase] = append(p.phases[phase], r)
@@ -69,6 +76,7 @@ func newProxy(s Section, routesMap string) *proxy {
 	}
 	p.phases[backendPhase] = append(p.phases[backendPhase], fallback...)
 	p.hasRoutes = has[lookUp] && has[followRoute]
+	p.hasUsualKey = p.hasRoutes && p.mentions("set-var-fmt(txn.rc_key) %["+HostName+"]")
 	return p
 }
 

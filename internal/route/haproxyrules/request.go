@@ -3,6 +3,8 @@ package haproxyrules
 import (
 	"regexp"
 	"strings"
+
+	"rollcall/internal/route"
 )
 
 // A request is a sample that matches a route, on its way through the rules.
@@ -23,6 +25,12 @@ type request struct {
 	maySkip, mayBeTaken bool
 	// skippedBy is the allow rule that has ended the http-request rules before the lookup.
 	skippedBy *rule
+}
+
+// sample returns a request of an ordinary visitor for the host name of a route.
+func (l listener) sample(of route.Name, path string) *request {
+	name := strings.Replace(of.Host(), "*", anything, 1)
+	return &request{name: name, hosts: []string{l.frontend.usualHost(name)}, path: path, tls: l.hasTLS()}
 }
 
 var isMalformed = regexp.MustCompile(malformedHost).MatchString

@@ -71,7 +71,11 @@ func parseSample(text string) (s sample, method string) {
 
 // values returns those that an ACL tries, or nil if they are not known. Other uses take the last.
 func (s sample) values(r *request) (all []string) {
-	for _, value := range s.fetch(r) {
+	fetched := s.fetch(r)
+	if len(s.converters) == 0 {
+		return fetched
+	}
+	for _, value := range fetched {
 		for _, c := range s.converters {
 			var ok bool
 			if value, ok = c.convert(value); !ok {
@@ -86,7 +90,7 @@ func (s sample) values(r *request) (all []string) {
 func (s sample) fetch(r *request) []string {
 	hasBoth := r.hosts != nil && r.path != ""
 	switch {
-	case s.source == fromHost:
+	case s.source == fromHost, s.source == fromHostList && len(r.hosts) == 1 && !strings.Contains(r.hosts[0], ","):
 		return r.hosts
 	case s.source == fromHostList && r.hosts != nil:
 		return strings.Split(strings.Join(r.hosts, ","), ",")

@@ -74,14 +74,13 @@ func (c *Config) fates(listeners []listener, r route.Route) (all []fate) {
 }
 
 func (c *Config) fate(l listener, r route.Route, path string) fate {
-	name := strings.Replace(r.Name.Host(), "*", anything, 1)
-	sample := &request{name: name, hosts: []string{l.frontend.usualHost(name)}, path: path, tls: l.hasTLS()}
+	sample := l.sample(r.Name, path)
 	taker := sample.pass(l.frontend)
 	switch {
 	case taker == nil, taker.action == followRoute:
 		return fate{listener: l}
 	case taker.action == redirect:
-		return fate{l, taker, !sample.tls && taker.leadsToHTTPS(name)}
+		return fate{l, taker, !sample.tls && taker.leadsToHTTPS(sample.name)}
 	case taker.action != useBackend:
 		return fate{listener: l, taker: taker}
 	case c.relays[word(taker.Words, 1)], isOnlySide(word(taker.Words, 1), r.Target):
