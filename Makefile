@@ -48,6 +48,9 @@ FLEET ?= 500
 # The suites of `make test-balancers`; empty means all.
 SUITES ?=
 
+# The versions that `make test-traefik` runs: the oldest that has routers from the feed, and the latest.
+TRAEFIKS ?= 3.0 3
+
 # The released commit that `make compat` and `make try-kubernetes` test against, and that `make record-release` records.
 RELEASED ?= bb3b3f8
 
@@ -184,12 +187,17 @@ bench-lbsync: bin/bench ## Benchmark lbsync with HAProxy and nginx under load, a
 	@.ci/install-tools $(LBSYNC_TOOLS)
 	@bin/bench lbsync $(LBSYNCBENCHFLAGS)
 
-compare: bin/bench test-traefik ## Compare Rollcall, Consul, Traefik and etcd in failure scenarios; needs root and micromamba.
+compare: bin/bench test-traefik .cache/others/bin/consul ## Compare Rollcall, Consul, Traefik and etcd in failure scenarios; needs root and micromamba.
 	@.ci/install-tools haproxy nginx etcd curl jq ip
 	@PATH=$$PATH:$(CURDIR)/.cache/others/bin unshare --net sh -c 'ip link set lo up && exec bin/bench compare $(COMPAREFLAGS)'
 
-test-traefik: .cache/others/bin/consul ## Test the feed's routers with the real Traefik; needs micromamba.
-	@PATH=$$PATH:$(CURDIR)/.cache/others/bin $(GO) test -tags traefik -run '^TestTraefik' -count=1 ./lbsync
+test-traefik: $(TRAEFIKS:%=.cache/traefik-%/bin/traefik) ## Test the feed's routers with the real Traefik; needs micromamba.
+	@for program in $(abspath $^); do \
+		PATH=$${program%/*}:$$PATH $(GO) test -tags traefik -run '^TestTraefik' -count=1 ./lbsync || exit; \
+	done
+
+.cache/traefik-%/bin/traefik:
+	@micromamba create -qy -p $(CURDIR)/.cache/traefik-$* -c conda-forge traefik=$*
 
 .cache/others/bin/consul: .ci/install-rivals
 	@.ci/install-rivals $(CURDIR)/.cache/others

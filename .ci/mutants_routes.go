@@ -25,9 +25,12 @@ var routeMutants = []mutant{
 	{"routes: a redirect to HTTPS takes a route", "internal/route/haproxyrules/shadow.go", "f.taker != nil && !f.toHTTPS", "f.taker != nil"},
 	{"routes: /api matches /apix in nginx", "lbsync/nginx/routes.go", `(?:[/?]|$)" %s;`, `" %s;`},
 	{"routes: a long name fails nginx", "lbsync/nginx/routes.go", "maxHashKey = 46", "maxHashKey = 47"},
+	{"routes: a feed confirms them to Envoy", "lbsync/syncer.go", "s.feeds.noteReader()", ""},
+	{"routes: two splits of a host name share a cookie", "lbsync/feed/routers.go", "splits.cookieSuffix(r)", "splits.cookieSuffix(r)[:0]"},
 }
 
 var routeTests = [][]string{
 	{"./internal/route"},
 	{"./lbsync/follow", "./lbsync", "-failfast", "-run", "Route|Side|TestShares|TestUnchecked"},
+	{"./lbsync/feed"},
 }

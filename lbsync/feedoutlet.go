@@ -10,17 +10,44 @@ import (
 	"path/filepath"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"rollcall/internal/atomicfile"
 	"rollcall/internal/route"
+	"rollcall/lbsync/config"
 )
 
-// A feedOutlet only saves the routes for restarts. Readers of the feed get the router's plan when they ask.
+const (
+	// traefikGrace is how long after the first other reader Traefik may come. By default it polls every 5 seconds.
+	traefikGrace = 10 * time.Second
+
+	onlyOtherReaders = "only the feeds for Envoy or Prometheus are read, which have no routes; connect Traefik, or remove routes from this lbsync.yaml"
+	lacksTLS         = "service %s has tls in lbsync.yaml, which Traefik's feed ignores"
+)
+
+// feedReaders records who has asked for feeds. It is safe for concurrent use.
+type feedReaders struct {
+	first   atomic.Pointer[time.Time] // nil before the first request for any feed
+	traefik atomic.Bool
+}
+
+// withoutTraefik returns for how long feeds have been read, but never Traefik's.
+func (r *feedReaders) withoutTraefik() time.Duration {
+	if first := r.first.Load(); first != nil && !r.traefik.Load() {
+		return max(time.Since(*first), 1)
+	}
+	return 0
+}
+
+// A feedOutlet saves the routes for restarts, and knows which of them no reader can serve. Readers of the feed get the router's plan when they ask.
 type feedOutlet struct {
 	path string // empty: they are not saved
 	log  *slog.Logger
 	// known is true once the plan comes from the registry or from the file. An empty one before that would take all routers from Traefik.
-	known atomic.Bool
+	known   atomic.Bool
+	readers feedReaders
+	// needTLS are the services whose hosts expect TLS.
+	needTLS atomic.Pointer[map[string]bool]
 
 	saved   *routePlan
 	failing bool
@@ -52,7 +79,38 @@ func (o *feedOutlet) apply(_ context.Context, plan *routePlan) outcome {
 		}
 	}
 	o.saved, o.failing = plan, false
-	return outcome{done: true}
+	return o.review(plan.table)
+}
+
+// review confirms the routes that a reader can serve. Before there is any, that are all: Traefik may be started later.
+func (o *feedOutlet) review(table route.Table) outcome {
+	withoutTraefik := o.readers.withoutTraefik()
+	if withoutTraefik > 0 && withoutTraefik < traefikGrace {
+		return outcome{}
+	}
+	findings, needTLS := route.Findings{}, *o.needTLS.Load()
+	for _, r := range table {
+		for side := range r.Target.Sides {
+			if withoutTraefik > 0 {
+				findings[r.Name] = route.Fault{Reason: route.Refused, Detail: onlyOtherReaders}
+			} else if side.Share > 0 && needTLS[side.Service] {
+				findings[r.Name] = route.Fault{Reason: route.Refused, Detail: fmt.Sprintf(lacksTLS, side.Service)}
+			}
+		}
+	}
+	return outcome{done: true, findings: findings}
+}
+
+// setServices may be called at any time. The outlet may be nil.
+func (o *feedOutlet) setServices(services map[string]config.Service) {
+	if o == nil {
+		return
+	}
+	needTLS := map[string]bool{}
+	for name, s := range services {
+		needTLS[name] = s.TLS != nil
+	}
+	o.needTLS.Store(&needTLS)
 }
 
 func (o *feedOutlet) save(table route.Table) error {

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"time"
 
 	"rollcall/internal/route"
 	"rollcall/lbsync/config"
@@ -40,6 +41,7 @@ func (s *Syncer) newFeeds(cfg *config.Config, o Options) (f feeds) {
 		return f
 	}
 	f.outlet, f.reports = &feedOutlet{log: log}, len(s.routers) == 0
+	f.outlet.setServices(cfg.Services)
 	if f.isRead = make(chan struct{}, 1); len(s.targets) == 0 {
 		follow.Wake(f.isRead)
 	}
@@ -67,7 +69,8 @@ func (s *Syncer) servicesWithoutTarget() []*follow.Service {
 }
 
 // setServices may be called while the feeds run.
-func (f feeds) setServices(all, withoutTarget []*follow.Service) {
+func (f feeds) setServices(cfg *config.Config, all, withoutTarget []*follow.Service) {
+	f.outlet.setServices(cfg.Services)
 	f.router.setServices(all, nil)
 	if f.saver != nil {
 		f.saver.setServices(withoutTarget)
@@ -111,12 +114,28 @@ func (f feeds) succeed(previous feeds) {
 	if f.router != nil && previous.router != nil {
 		f.router.succeed(previous.router)
 		f.outlet.known.Store(previous.outlet.known.Load())
+		f.outlet.readers.first.Store(previous.outlet.readers.first.Load())
+		f.outlet.readers.traefik.Store(previous.outlet.readers.traefik.Load())
 	}
 }
 
 // Routes returns those for the feeds; none without routes or listen in the configuration. known is false until they have come from the
 // registry or from an earlier run.
 func (s *Syncer) Routes() (routes route.Table, known bool) {
+	if s.feeds.outlet != nil {
+		s.feeds.outlet.readers.traefik.Store(true)
+	}
+	return s.feedRoutes()
+}
+
+// noteReader records a request for some feed.
+func (f feeds) noteReader() {
+	if f.outlet != nil {
+		f.outlet.readers.first.CompareAndSwap(nil, new(time.Now()))
+	}
+}
+
+func (s *Syncer) feedRoutes() (routes route.Table, known bool) {
 	if s.feeds.router == nil {
 		return nil, true
 	}
@@ -135,7 +154,7 @@ func (s *Syncer) feedsAreLoading() bool {
 	if len(s.targets) > 0 {
 		return false
 	}
-	_, hasPools := s.Pools()
-	_, hasRoutes := s.Routes()
+	_, hasPools := s.pools()
+	_, hasRoutes := s.feedRoutes()
 	return !hasPools || !hasRoutes
 }

@@ -49,7 +49,7 @@ func (s *Syncer) SetServices(ctx context.Context, cfg *config.Config) (clashes m
 			return nil, ctx.Err()
 		}
 	}
-	s.feeds.setServices(s.follower.All(), s.servicesWithoutTarget())
+	s.feeds.setServices(cfg, s.follower.All(), s.servicesWithoutTarget())
 	return clashes, err
 }
 

@@ -245,6 +245,11 @@ func (s *Syncer) Release(service string) (int, error) {
 // Pools returns the present pools, sorted by name. known is true if all of them come from the registry or, while the
 // registry does not answer, from an earlier run.
 func (s *Syncer) Pools() (pools []pool.Pool, known bool) {
+	s.feeds.noteReader()
+	return s.pools()
+}
+
+func (s *Syncer) pools() (pools []pool.Pool, known bool) {
 	known = true
 	for _, svc := range s.follower.All() {
 		snap := svc.Snapshot()

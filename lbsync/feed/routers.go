@@ -3,11 +3,13 @@ package feed
 import (
 	"fmt"
 	"regexp"
+	"slices"
+	"strings"
 
 	"rollcall/internal/route"
 )
 
-// The parts of Traefik's dynamic configuration that routes need. The rules have the syntax of Traefik 3. A router names no entry points and
+// The parts of Traefik's dynamic configuration that routes need. The rules mean the same in the syntaxes v2 and v3. A router names no entry points and
 // no TLS: the static configuration decides both.
 type (
 	traefikRouter struct {
@@ -43,9 +45,10 @@ const (
 // addRouters adds a router for each route, and the services that these need besides the pools.
 func (h *traefikHTTP) addRouters(routes route.Table) {
 	h.Routers = make(map[string]traefikRouter, len(routes))
+	splits := splitsOf(routes)
 	for _, r := range routes {
 		rule, priority := traefikRule(r.Name)
-		h.Routers[string(r.Name)] = traefikRouter{rule, priority, h.serviceFor(r.To)}
+		h.Routers[string(r.Name)] = traefikRouter{rule, priority, h.serviceFor(r.To, splits.cookieSuffix(r))}
 	}
 }
 
@@ -53,7 +56,7 @@ func (h *traefikHTTP) addRouters(routes route.Table) {
 func traefikRule(name route.Name) (rule string, priority int) {
 	rule, priority = "Host(`"+name.Host()+"`)", hostPriority
 	if parent, isWildcard := name.Parent(); isWildcard {
-		rule, priority = "HostRegexp(`^[^.]+"+regexp.QuoteMeta("."+parent)+`\.?$`+"`)", wildcardPriority
+		rule, priority = wildcardRule(parent), wildcardPriority
 	}
 	if path := name.Path(); path != "" {
 		rule += " && (Path(`" + path + "`) || PathPrefix(`" + path + "/`))"
@@ -61,9 +64,42 @@ func traefikRule(name route.Name) (rule string, priority int) {
 	return rule, priority + len(name.Path())
 }
 
+// wildcardRule matches one label below a domain. Each half is for one syntax, and matches no host name in the other. A router's own
+// ruleSyntax would not do: it is deprecated, and a Traefik that does not know it refuses the whole feed.
+func wildcardRule(domain string) string {
+	v3, v2 := `^[^.]+`+regexp.QuoteMeta("."+domain)+`\.?$`, `{label:^[^.]+}.`+domain+`{dot:\.?}`
+	return "(HostRegexp(`" + v3 + "`) || HostRegexp(`" + v2 + "`))"
+}
+
+// splits are the targets with two sides in use, by the host names of their routes.
+type splits map[string][]route.Target
+
+func splitsOf(routes route.Table) splits {
+	all := splits{}
+	for _, r := range routes {
+		if host := r.Name.Host(); r.To.Share > 0 && r.To.Share < 100 && !slices.Contains(all[host], r.To) {
+			all[host] = append(all[host], r.To)
+		}
+	}
+	return all
+}
+
+// cookieSuffix is empty unless another route of the same host name has the same services with other shares. With one cookie for both, the
+// shares of the one that a client visits first would decide.
+func (s splits) cookieSuffix(r route.Rule) string {
+	_, parent, _ := strings.Cut(r.Name.Host(), ".")
+	differs := func(t route.Target) bool {
+		return t.First == r.To.First && t.Second == r.To.Second && t.Share != r.To.Share
+	}
+	if !slices.ContainsFunc(s[r.Name.Host()], differs) && !slices.ContainsFunc(s["*."+parent], differs) {
+		return ""
+	}
+	return strings.ReplaceAll(r.Name.Path(), "/", "+")
+}
+
 // serviceFor returns the name of the service for a target, and adds it unless it is a pool. It never names a missing one: Traefik would drop
 // the router, and another application would get its requests.
-func (h *traefikHTTP) serviceFor(to route.Target) string {
+func (h *traefikHTTP) serviceFor(to route.Target, cookieSuffix string) string {
 	to = to.Among(func(service string) bool { _, has := h.Services[service]; return has })
 	switch {
 	case to.First == "":
@@ -74,10 +110,11 @@ func (h *traefikHTTP) serviceFor(to route.Target) string {
 	case to.Share == 0:
 		return to.Second
 	}
-	name := fmt.Sprintf("%s.%d.%s", to.First, to.Share, to.Second)
+	name := fmt.Sprintf("%s.%d.%s%s", to.First, to.Share, to.Second, cookieSuffix)
+	cookie := "rollcall." + to.First + "." + to.Second + cookieSuffix // It outlasts a change of the shares.
 	h.Services[name] = traefikService{Weighted: &traefikWeighted{
 		Services: []traefikSide{{to.First, to.Share}, {to.Second, 100 - to.Share}},
-		Sticky:   traefikSticky{traefikCookie{Name: "rollcall." + to.First + "." + to.Second, HTTPOnly: true}}, // It outlasts a change of the shares.
+		Sticky:   traefikSticky{traefikCookie{Name: cookie, HTTPOnly: true}},
 	}}
 	return name
 }

@@ -31,6 +31,8 @@ func TestRouters(t *testing.T) {
 # lbsync route unhealthy.test blue=50 green=50; serves:green
 # lbsync route half.test blue=10 gone=90
 # lbsync route gone.test gone
+# lbsync route b.test blue=90 green=10
+# lbsync route b.test/api blue=50 green=50
 `))
 	var got struct {
 		HTTP struct {
@@ -48,15 +50,19 @@ func TestRouters(t *testing.T) {
 	if diff := cmp.Diff(map[string]map[string]any{
 		"a.test":         router("Host(`a.test`)", -1000, "blue"),
 		"a.test/api":     router("Host(`a.test`)"+api, -996, "blue.90.green"),
-		"*.w.test/api":   router("HostRegexp(`^[^.]+\\.w\\.test\\.?$`)"+api, -1996, "green"),
+		"*.w.test/api":   router("(HostRegexp(`^[^.]+\\.w\\.test\\.?$`) || HostRegexp(`{label:^[^.]+}.w.test{dot:\\.?}`))"+api, -1996, "green"),
 		"unhealthy.test": router("Host(`unhealthy.test`)", -1000, "green"),
 		"half.test":      router("Host(`half.test`)", -1000, "blue"),
+		"b.test":         router("Host(`b.test`)", -1000, "blue.90.green"),
+		"b.test/api":     router("Host(`b.test`)"+api, -996, "blue.50.green+api"),
 		"gone.test":      router("Host(`gone.test`)", -1000, "rollcall.unavailable"),
 	}, got.HTTP.Routers); diff != "" {
 		t.Error(diff)
 	}
 	for name, want := range map[string]string{
 		"rollcall.unavailable": `{"loadBalancer":{"servers":[]}}`,
+		"blue.50.green+api": `{"weighted":{"services":[{"name":"blue","weight":50},{"name":"green","weight":50}],` +
+			`"sticky":{"cookie":{"name":"rollcall.blue.green+api","httpOnly":true}}}}`,
 		"blue.90.green": `{"weighted":{"services":[{"name":"blue","weight":90},{"name":"green","weight":10}],` +
 			`"sticky":{"cookie":{"name":"rollcall.blue.green","httpOnly":true}}}}`,
 	} {
