@@ -3,8 +3,11 @@ package follow
 import (
 	"maps"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
+
+	"rollcall/lbsync/config"
 )
 
 // claimAge is how long a registration counts as new. The entry of the address's previous host may last for a TTL.
@@ -30,7 +33,7 @@ func newClaims() *claims {
 
 // add records new addresses of a service, and wakes the services that hold hosts.
 func (c *claims) add(now time.Time, by *Service, addrs []netip.AddrPort) {
-	if len(addrs) == 0 {
+	if len(addrs) == 0 || by.isPlaceholder {
 		return
 	}
 	c.mu.Lock()
@@ -46,6 +49,20 @@ func (c *claims) add(now time.Time, by *Service, addrs []netip.AddrPort) {
 		Wake(s.dirty)
 	}
 	clear(c.holders)
+}
+
+// isPlaceholder reports whether no target lists a service, but another one with the same prefix. Only that one has its pool in the target's
+// file, and so knows after a restart which hosts are new.
+func isPlaceholder(name string, cfg *config.Config) bool {
+	prefix := cfg.Services[name].Prefix
+	for _, target := range cfg.Targets {
+		if slices.Contains(*target.ServiceNames(), name) {
+			return false
+		}
+	}
+	return slices.ContainsFunc(cfg.Targets, func(target config.Target) bool {
+		return slices.ContainsFunc(*target.ServiceNames(), func(other string) bool { return cfg.Services[other].Prefix == prefix })
+	})
 }
 
 // against returns when another service has newly registered an address that a service holds, or the zero time.

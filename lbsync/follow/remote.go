@@ -27,6 +27,7 @@ const (
 func newServiceWithRemote(name string, cfg *config.Config, o Options) (*Service, error) {
 	conf := cfg.Services[name]
 	s := newService(name, conf, o)
+	s.isPlaceholder = isPlaceholder(name, cfg)
 	if conf.Remote == nil {
 		return s, nil
 	}

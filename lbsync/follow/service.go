@@ -45,6 +45,8 @@ type Service struct {
 	back         chan<- struct{}   // see [Follower.Back]; nil for a second site
 	remote       *Service          // the second site; nil: none
 	*serviceState
+
+	isPlaceholder bool
 }
 
 // A serviceState is what a service has learnt. The service of the next configuration takes it over.
