@@ -27,10 +27,12 @@ var routeMutants = []mutant{
 	{"routes: a long name fails nginx", "lbsync/nginx/routes.go", "maxHashKey = 46", "maxHashKey = 47"},
 	{"routes: a feed confirms them to Envoy", "lbsync/syncer.go", "s.feeds.noteReader()", ""},
 	{"routes: two splits of a host name share a cookie", "lbsync/feed/routers.go", "splits.cookieSuffix(r)", "splits.cookieSuffix(r)[:0]"},
+	{"routes: a placeholder claims the hosts of other backends", "lbsync/follow/claims.go", " || by.isPlaceholder", ""},
 }
 
 var routeTests = [][]string{
 	{"./internal/route"},
 	{"./lbsync/follow", "./lbsync", "-failfast", "-run", "Route|Side|TestShares|TestUnchecked"},
 	{"./lbsync/feed"},
+	{"./lbsync/setup", "-failfast", "-run", "TestRoutesChangeNothingElse"},
 }

@@ -112,32 +112,35 @@ const (
 `
 )
 
-// The same requests reach the same hosts on the same connections before init's steps and after them. DEAD refuses connections.
+// upstreams are those of TestNginxBehavesAsBefore. DEAD refuses connections.
+var upstreams = map[string]struct {
+	site, upstream string
+	phases         []string
+}{
+	"nginx's defaults":       {httpSite, "server @A; server @B; server @C;", phases},
+	"one server":             {httpSite, "server @A;", phases},
+	"one server that is up":  {httpSite, "server @A; server @B down max_fails=9;", phases},
+	"weights":                {httpSite, "server @A weight=5; server @B weight=2; server @C max_conns=4;", phases},
+	"a dead host":            {httpSite, "server @A; server @B; server @DEAD;", phases},
+	"hosts that hang":        {httpSite, "server @A; server @B;", []string{"hang=AB", ""}},
+	"never out":              {httpSite, "server @A max_fails=0; server @B max_fails=0;", phases},
+	"out after five":         {httpSite, "server @A max_fails=5 fail_timeout=1m; server @B fail_timeout=60 max_fails=5;", phases},
+	"backups":                {httpSite, "server @A; server @B backup weight=2; server @C backup;", phases},
+	"a backup of its own":    {httpSite, "server @A max_fails=2; server @B max_fails=2; server @C backup max_fails=0;", phases},
+	"kept connections":       {httpSite, "zone web 64k; least_conn; server @A; server @B; keepalive 4; keepalive_requests 3;", phases},
+	"keepalive comes first":  {httpSite, "keepalive 4; least_conn; server @A; server @B;", phases},
+	"only keepalive_timeout": {httpSite, "server @A; server @B; keepalive_timeout 30s;", phases},
+	"ip_hash":                {httpSite, "ip_hash; server @A; server @B down; server @C weight=2; server @D;", phases},
+	"hash":                   {httpSite, "server @A; server @B; server @C; hash '$uri  x';", phases},
+	"consistent hash":        {httpSite, "hash $uri consistent; server @C; server @A weight=3; server @B;", phases},
+	"a backup before hash":   {httpSite, "server @A; server @B; server @C backup; ip_hash;", phases},
+	"a stream":               {streamSite, "server @A weight=2; server @B; server @DEAD; server @C backup;", phases[:2]},
+}
+
+// The same requests reach the same hosts on the same connections before init's steps and after them.
 func TestNginxBehavesAsBefore(t *testing.T) {
 	withBalancers(t)
-	for name, tt := range map[string]struct {
-		site, upstream string
-		phases         []string
-	}{
-		"nginx's defaults":       {httpSite, "server @A; server @B; server @C;", phases},
-		"one server":             {httpSite, "server @A;", phases},
-		"one server that is up":  {httpSite, "server @A; server @B down max_fails=9;", phases},
-		"weights":                {httpSite, "server @A weight=5; server @B weight=2; server @C max_conns=4;", phases},
-		"a dead host":            {httpSite, "server @A; server @B; server @DEAD;", phases},
-		"hosts that hang":        {httpSite, "server @A; server @B;", []string{"hang=AB", ""}},
-		"never out":              {httpSite, "server @A max_fails=0; server @B max_fails=0;", phases},
-		"out after five":         {httpSite, "server @A max_fails=5 fail_timeout=1m; server @B fail_timeout=60 max_fails=5;", phases},
-		"backups":                {httpSite, "server @A; server @B backup weight=2; server @C backup;", phases},
-		"a backup of its own":    {httpSite, "server @A max_fails=2; server @B max_fails=2; server @C backup max_fails=0;", phases},
-		"kept connections":       {httpSite, "zone web 64k; least_conn; server @A; server @B; keepalive 4; keepalive_requests 3;", phases},
-		"keepalive comes first":  {httpSite, "keepalive 4; least_conn; server @A; server @B;", phases},
-		"only keepalive_timeout": {httpSite, "server @A; server @B; keepalive_timeout 30s;", phases},
-		"ip_hash":                {httpSite, "ip_hash; server @A; server @B down; server @C weight=2; server @D;", phases},
-		"hash":                   {httpSite, "server @A; server @B; server @C; hash '$uri  x';", phases},
-		"consistent hash":        {httpSite, "hash $uri consistent; server @C; server @A weight=3; server @B;", phases},
-		"a backup before hash":   {httpSite, "server @A; server @B; server @C backup; ip_hash;", phases},
-		"a stream":               {streamSite, "server @A weight=2; server @B; server @DEAD; server @C backup;", phases[:2]},
-	} {
+	for name, tt := range upstreams {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			dir, hosts := t.TempDir(), newWebHosts(t)
@@ -160,7 +163,7 @@ func TestNginxBehavesAsBefore(t *testing.T) {
 	}
 }
 
-var setCommand = regexp.MustCompile(`registry set (\S+) '?([^' ]+)'? --endpoints`)
+var setCommand = regexp.MustCompile(`registry set (\S+) '?([^'\s]+)`)
 
 // moveToRegistry runs init on dir/nginx.conf and follows its steps. lbsync then writes its file from the registry, and reloads nginx.
 func moveToRegistry(t *testing.T, dir string) {
