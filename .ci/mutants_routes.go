@@ -23,11 +23,13 @@ var routeMutants = []mutant{
 	{"routes: an old worker answers 503 after a download", "lbsync/haproxy/routeold.go", "if m.rules().HasRetry(Unavailable) ||", "if true ||"},
 	{"routes: a final dot passes an access rule", "internal/route/haproxyrules/lines.go", "[^a-z0-9._-]|[.]$", "[^a-z0-9._-]"},
 	{"routes: a redirect to HTTPS takes a route", "internal/route/haproxyrules/shadow.go", "f.taker != nil && !f.toHTTPS", "f.taker != nil"},
-	{"routes: /api matches /apix in nginx", "lbsync/nginx/routes.go", `(?:[/?]|$)" %s;`, `" %s;`},
-	{"routes: a long name fails nginx", "lbsync/nginx/routes.go", "maxHashKey = 46", "maxHashKey = 47"},
 	{"routes: a feed confirms them to Envoy", "lbsync/syncer.go", "s.feeds.noteReader()", ""},
 	{"routes: two splits of a host name share a cookie", "lbsync/feed/routers.go", "splits.cookieSuffix(r)", "splits.cookieSuffix(r)[:0]"},
 	{"routes: a placeholder claims the hosts of other backends", "lbsync/follow/claims.go", " || by.isPlaceholder", ""},
+	{"routes: /api matches /apix in nginx", "lbsync/nginx/routes.go", `(?:[/?].*)?(?:$|`, `.*(?:$|`},
+	{"routes: a small hash bucket fails nginx", "lbsync/nginx/routes.go", "[]int{46, 14, 0}", "[]int{46}"},
+	{"routes: dots pass a location of nginx", "lbsync/nginx/routes.go", `|/\.\.?(?:[/?]|$)|`, "|"},
+	{"routes: one that nginx refuses holds up the hosts", "lbsync/refusedroutes.go", "return ctx.Err() == nil && len(s.held) > 0", "clear(o.refused.held); return false"},
 }
 
 var routeTests = [][]string{

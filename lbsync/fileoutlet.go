@@ -19,10 +19,20 @@ type fileOutlet struct {
 	loaded atomic.Pointer[loadedRoutes]
 
 	// Only the target's goroutine uses what follows.
-	taken     *routePlan          // for the latest rendering
+	taken     *routePlan  // for the latest rendering
+	table     route.Table // that plan's, without what the balancer refuses
+	refused   refusedRoutes
 	changed   map[route.Name]bool // since the latest confirmation
 	unsettled []unsettledChange
 	wasSeen   bool // whether there was a confirmation
+}
+
+// A routeRenderer is a [Driver] that renders routes into its file.
+type routeRenderer interface {
+	// ForRouteRules returns an earlier file with all that the operator's route rules need.
+	ForRouteRules(file []byte) []byte
+	// Avoid reports whether the next rendering avoids the reason for which the balancer has refused a file.
+	Avoid(refusal error) bool
 }
 
 // loadedRoutes are a plan that a balancer has loaded, with the outcome.
@@ -96,21 +106,18 @@ func (o *fileOutlet) take() bool {
 	if o == nil {
 		return false
 	}
-	previous, next := o.taken, o.target.router.plan.Load()
-	if o.taken = next; previous == next || previous != nil && slices.Equal(previous.table, next.table) {
+	isFirst, before := o.taken == nil, o.table
+	o.taken = o.target.router.plan.Load()
+	if o.table = o.refused.without(o.taken.table); isFirst {
+		before = route.ReadComments(o.target.file.Text())
+	} else if slices.Equal(before, o.table) {
 		return false
 	}
 	o.loaded.Store(nil)
-	var before route.Table
-	if previous != nil {
-		before = previous.table
-	} else {
-		before = route.ReadComments(o.target.file.Text())
-	}
-	for name := range next.table.Changes(before) {
+	for name := range o.table.Changes(before) {
 		o.changed[name] = true
 	}
-	o.target.conf.SetRoutes(next.table)
+	o.target.conf.SetRoutes(o.table)
 	return true
 }
 
@@ -124,7 +131,7 @@ func (o *fileOutlet) confirm(seen live.Observation) {
 	if isOfRoutes {
 		err = nil
 	}
-	o.loaded.Store(&loadedRoutes{o.taken, outcome{done: err == nil, isBehind: o.settle(seen), findings: findings, err: err}})
+	o.loaded.Store(&loadedRoutes{o.taken, outcome{done: err == nil, isBehind: o.settle(seen), findings: o.refused.addTo(findings), err: err}})
 	o.target.router.wake()
 }
 

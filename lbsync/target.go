@@ -179,10 +179,14 @@ func (t *target) watchBalancer(ctx context.Context) bool {
 	if viewChanged {
 		t.published.setView(t.balancer.View())
 	}
-	if !roundIsDue && !t.file.candidate.IsChecked() {
-		t.wanted.refused.Try(ctx, t.wanted.pools)
+	if roundIsDue || t.file.candidate.IsChecked() {
+		return roundIsDue
 	}
-	return roundIsDue
+	if t.retryRefusedRoutes(ctx) {
+		return true
+	}
+	t.wanted.refused.Try(ctx, t.wanted.pools)
+	return false
 }
 
 // debounce joins a burst of changes into one. If changes need no reload, it only keeps a short gap between rounds.
@@ -254,6 +258,9 @@ func (t *target) writeFirst(ctx context.Context, pools []pool.Pool) phase {
 		return t.fail(StepRender, err)
 	}
 	if step, err := t.file.install(ctx, text); err != nil {
+		if step == StepCheck && (t.avoid(err) || t.findRefusedRoutes(ctx, pools, asCandidate)) {
+			return t.build
+		}
 		return t.fail(step, err)
 	}
 	t.file.Accept()
@@ -388,14 +395,14 @@ func (t *target) check(ctx context.Context) phase {
 	return t.afterRound
 }
 
-// checked continues after the check of a candidate. If the balancer refuses it because of single entries, the others continue.
+// checked continues after the check of a candidate. If the balancer refuses it because of single routes or entries, the others continue.
 func (t *target) checked(ctx context.Context, err error) phase {
 	if err == nil {
 		t.log.Debug("candidate accepted")
 		return t.replace
 	}
 	t.file.candidate.Remove()
-	isFound := ctx.Err() == nil && t.wanted.refused.Find(ctx, err, t.wanted.snapshots, t.wanted.pools)
+	isFound := ctx.Err() == nil && (t.avoid(err) || t.findRefusedRoutes(ctx, t.wanted.pools, asCandidate) || t.findRefusedEntries(ctx, err))
 	switch {
 	case ctx.Err() != nil:
 		return nil
@@ -403,6 +410,15 @@ func (t *target) checked(ctx context.Context, err error) phase {
 		return t.build // Without them.
 	}
 	return t.fail(StepCheck, err)
+}
+
+// findRefusedEntries reports whether the file can go on without some entries. The routes are left out of the search: they may be refused, too.
+func (t *target) findRefusedEntries(ctx context.Context, cause error) bool {
+	if t.inFile != nil {
+		t.conf.SetRoutes(nil)
+		defer t.conf.SetRoutes(t.inFile.table)
+	}
+	return t.wanted.refused.Find(ctx, cause, t.wanted.snapshots, t.wanted.pools)
 }
 
 // replace puts the candidate in place. From here to the end of the round, the end of ctx is ignored: stopped halfway,
@@ -413,7 +429,11 @@ func (t *target) replace(ctx context.Context) phase {
 	}
 	t.balancer.FileReplaced()
 	if err := t.conf.Driver.CheckInstalled(context.WithoutCancel(ctx)); err != nil {
-		return t.fail(StepCheck, errors.Join(err, t.file.Undo()))
+		undoErr := t.file.takeBack(t.file.Undo)
+		if undoErr == nil && t.findRefusedRoutes(ctx, t.goal.Pools, inPlace) {
+			return t.build // Without them.
+		}
+		return t.fail(StepCheck, errors.Join(err, undoErr))
 	}
 	switch state, _ := t.balancer.State(); {
 	case t.file.stagedFor != t.goal.Generation: // Changes have come since.
@@ -458,7 +478,9 @@ func (t *target) reload(ctx context.Context) phase {
 	if r.Accepted {
 		step = StepVerify
 	}
-	return t.fail(step, errors.Join(r.Err, t.balancer.RollBack(ctx, r, t.file.Restore)))
+	t.holdUnloadedRoutes(ctx, r.Err)
+	restore := func() error { return t.file.takeBack(t.file.Restore) }
+	return t.fail(step, errors.Join(r.Err, t.balancer.RollBack(ctx, r, restore)))
 }
 
 // confirm compares the balancer with the file after a reload, and replaces a file that was made for that reload only. If the servers still

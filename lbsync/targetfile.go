@@ -1,6 +1,7 @@
 package lbsync
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -85,6 +86,32 @@ func (f *targetFile) install(ctx context.Context, text []byte) (Step, error) {
 		return StepCheck, err
 	}
 	return StepWrite, f.Put(&c)
+}
+
+// takeBack puts the last good file back by a function of [configfile.File]. If that file is from before the routes, it gets what the route
+// rules need: the operator may have added them as soon as lbsync's file had the routes.
+func (f *targetFile) takeBack(restore func() error) error {
+	good := f.LastGood()
+	renderer, hasRoutes := optional[routeRenderer](*f.conf)
+	if !hasRoutes || good == nil {
+		return restore()
+	}
+	text := renderer.ForRouteRules(good)
+	if bytes.Equal(text, good) {
+		return restore()
+	}
+	c, err := f.Stage(text)
+	if err == nil {
+		err = f.Put(&c)
+	}
+	if err != nil {
+		return errors.Join(err, restore())
+	}
+	if pools, known := f.PoolsOf(good); known {
+		f.Remember(text, pools)
+	}
+	f.Accept()
+	return nil
 }
 
 // onDisk returns what the balancer may load.

@@ -69,6 +69,7 @@ type Driver struct {
 	nearby   bool   // whether its processes were visible once
 	workers  workerTable
 	routes   route.Table // for the next rendering
+	keyLimit int         // an index of keyLimits
 }
 
 // NewTarget makes a target for the syncer. It reads the template and returns an error if it cannot work.
@@ -108,6 +109,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		Hints:         templateHints,
 	}
 	if conf.Routes {
+		target.Base = routedDriver{d}
 		target.SetRoutes = func(table route.Table) { d.routes = table }
 		target.CheckRouteRules = d.checkRouteRules
 	}

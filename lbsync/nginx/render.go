@@ -48,7 +48,7 @@ func (d *Driver) Render(pools []pool.Pool) ([]byte, error) {
 		return nil, errors.New("template: output is empty")
 	}
 	if d.conf.Routes {
-		out.Write(renderRoutes(d.routes, view.Pools))
+		out.Write(renderRoutes(d.routes, view.Pools, keyLimits[d.keyLimit]))
 	}
 	draft, err := d.marker.write(out.Bytes(), "")
 	if err != nil {

@@ -1,6 +1,7 @@
 package nginx
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"maps"
@@ -34,60 +35,89 @@ func (d *Driver) checkRouteRules() error {
 	return errors.New("nginx does not use $rollcall_route: add the route rules to a location and reload it, see docs/routes.md")
 }
 
+// A routedDriver is the [lbsync.Target].Base of a file with routes.
+type routedDriver struct{ *Driver }
+
+// ForRouteRules returns an earlier file with the variable of [RouteRules], which the operator may have added since.
+func (routedDriver) ForRouteRules(file []byte) []byte {
+	if bytes.Contains(file, []byte(" $rollcall_route {")) {
+		return file
+	}
+	return slices.Concat(file, []byte("\n"+WithoutRoutes))
+}
+
+// Avoid reports whether the next rendering avoids the reason for which nginx has refused a file.
+func (d routedDriver) Avoid(refusal error) bool {
+	if !strings.Contains(refusal.Error(), "could not build map_hash") || d.keyLimit == len(keyLimits)-1 {
+		return false
+	}
+	d.keyLimit++
+	return true
+}
+
 // A request's host name selects an upstream, or a variable that selects one by the path or by the client:
 //
 //	map $host $rollcall_route { default $rollcall_wildcard; shop.example.com $rollcall_1; }
-//	map $request_uri $rollcall_1 { default $rollcall_2; "~^/api(?:[/?]|$)" api; }
+//	map $rollcall_path $rollcall_1 { default $rollcall_2; "~^/api..." api; }
 //	split_clients $remote_addr $rollcall_2 { 90% blue; * green; }
 //
-// The path is matched as the client has sent it, which is what the host gets, and what HAProxy matches.
+// A regular expression that matches replaces the operator's captures, such as $1. So none matches a host name without a route, unless there
+// are many wildcards.
 
 const (
 	// unavailable is the value for 503, which nginx would not answer for an upstream without servers.
 	unavailable = "503"
-	// maxHashKey is the longest key that fits nginx's default map_hash_bucket_size of 64. A longer one would fail the whole configuration,
-	// so it becomes a regular expression.
-	maxHashKey = 46
+	// noRoute is the value with which a request continues in the operator's location.
+	noRoute = `""`
+	// fewWildcards is how many are tried one after the other. More are looked up in a hash table.
+	fewWildcards = 32
 )
+
+// keyLimits are the longest keys of a map: for a map_hash_bucket_size of 64, for one of 32, which is the default on some CPUs, and for a hash
+// table that nginx cannot build at all. Longer names become regular expressions, which are slower.
+var keyLimits = []int{46, 14, 0}
 
 // mapParameters are not keys in a map, unless they begin with a backslash.
 var mapParameters = []string{"default", "hostnames", "include", "volatile"}
 
 // routeMaps collects the blocks for a table.
 type routeMaps struct {
+	table     route.Table
+	maxKey    int
 	upstreams map[string]string // by the services that have a server in service
 	variables map[string]string // by the source and body of their block; equal blocks share one
 	blocks    strings.Builder
 }
 
 // renderRoutes returns the blocks that define $rollcall_route. Pools are those of the same file, so no route names a missing upstream.
-func renderRoutes(table route.Table, pools []Pool) []byte {
-	m := routeMaps{upstreams: map[string]string{}, variables: map[string]string{}}
+func renderRoutes(table route.Table, pools []Pool, maxKey int) []byte {
+	m := routeMaps{table: table, maxKey: maxKey, upstreams: map[string]string{}, variables: map[string]string{}}
 	for _, p := range pools {
 		hasOwnServer := hasDirective(p.Lines, "server")
 		if hasOwnServer || slices.ContainsFunc(p.Servers, func(s Server) bool { return !s.Down }) {
 			m.upstreams[p.service] = p.Name
 		}
 	}
-	byHost := map[string][]route.Rule{}
+	byHost, byParent := map[string][]route.Rule{}, map[string][]route.Rule{}
 	for _, r := range table {
-		byHost[r.Name.Host()] = append(byHost[r.Name.Host()], r)
-	}
-	var hosts, wildcards strings.Builder
-	for _, host := range slices.Sorted(maps.Keys(byHost)) {
-		if parent, isWildcard := route.Name(host).Parent(); isWildcard {
-			fmt.Fprintf(&wildcards, "    %s %s;\n", hostKey(parent), m.byPath(byHost[host], `""`))
+		if parent, isWildcard := r.Name.Parent(); isWildcard {
+			byParent[parent] = append(byParent[parent], r)
 		} else {
-			fmt.Fprintf(&hosts, "    %s %s;\n", hostKey(host), m.byPath(byHost[host], "$rollcall_wildcard"))
+			byHost[r.Name.Host()] = append(byHost[r.Name.Host()], r)
 		}
 	}
-	return table.AppendComments(fmt.Appendf(nil, routesFormat, &m.blocks, &wildcards, &hosts))
+	source, key := "$host", func(parent string) string { return `"~^[^.]+\.` + regexp.QuoteMeta(parent) + `$"` }
+	if len(byParent) > fewWildcards {
+		source, key = m.variable("map $host", `default ""; "~^[^.]+\.(?<rollcall_domain>.+)$" $rollcall_domain;`), m.hostKey
+	}
+	wildcards, hosts := m.entries(byParent, key, noRoute), m.entries(byHost, m.hostKey, "$rollcall_wildcard")
+	return table.AppendComments(fmt.Appendf(nil, routesFormat, otherSpelling, &m.blocks, source, wildcards, hosts))
 }
 
 const routesFormat = `
 # Routes: $rollcall_route is an upstream, 503 for a route without hosts, or empty for no route.
-%smap $host $rollcall_parent { default ""; "~^[^.]+\.(?<rollcall_domain>.+)$" $rollcall_domain; }
-map $rollcall_parent $rollcall_wildcard {
+map $request_uri $rollcall_path { default $request_uri; "~*%s" "$request_uri\n$uri/"; }
+%smap %s $rollcall_wildcard {
     default "";
 %s}
 map $host $rollcall_route {
@@ -95,9 +125,18 @@ map $host $rollcall_route {
 %s}
 `
 
-func hostKey(host string) string {
+// entries returns the lines of a map for rules by their host names.
+func (m *routeMaps) entries(byName map[string][]route.Rule, key func(string) string, otherwise string) string {
+	var lines strings.Builder
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		fmt.Fprintf(&lines, "    %s %s;\n", key(name), m.byPath(byName[name], otherwise))
+	}
+	return lines.String()
+}
+
+func (m *routeMaps) hostKey(host string) string {
 	switch {
-	case len(host) > maxHashKey:
+	case len(host) > m.maxKey:
 		return `"~^` + regexp.QuoteMeta(host) + `$"`
 	case slices.Contains(mapParameters, host):
 		return `\` + host
@@ -105,12 +144,26 @@ func hostKey(host string) string {
 	return host
 }
 
+// The operator's locations see the normalized path, and a rule for $request_uri sees the path as sent. A request follows a route only if both
+// select it. $rollcall_path is the path as sent, so that a rewrite changes no route. Where normalizing may select another route, the
+// normalized path follows in a second line.
+const (
+	// otherSpelling matches a fragment, an empty segment, a dot segment, or the escape of a character that a route's path may have.
+	otherSpelling = `^[^?]*(?:#|//|/\.\.?(?:[/?]|$)|%(?:2[d-f]|3[0-9]|[46][1-9a-f]|[57][0-9a]|5f|7e))`
+	// pathFormat has the keys for a path in all lines of $rollcall_path, and in only one.
+	pathFormat = ` "~^%[1]s(?:[/?].*)?(?:$|\n%[1]s/)" %[2]s; "~^(?:%[1]s[/?\n]|.*\n%[1]s/)" %[3]s;`
+)
+
 // byPath returns the value for the rules of one host name, which are sorted. Otherwise is that for a request that none matches.
 func (m *routeMaps) byPath(rules []route.Rule, otherwise string) string {
+	ambiguous := noRoute
+	if _, hasAllPaths := m.table.Match(rules[0].Name.Host(), ""); hasAllPaths { // The name is not the default application's.
+		ambiguous = unavailable
+	}
 	var paths strings.Builder
 	for _, r := range slices.Backward(rules) { // The first match wins, and a prefix sorts before what it begins.
 		if path := r.Name.Path(); path != "" {
-			fmt.Fprintf(&paths, ` "~^%s(?:[/?]|$)" %s;`, regexp.QuoteMeta(path), m.byClient(r.To))
+			fmt.Fprintf(&paths, pathFormat, regexp.QuoteMeta(path), m.byClient(r.To), ambiguous)
 		} else {
 			otherwise = m.byClient(r.To)
 		}
@@ -118,7 +171,7 @@ func (m *routeMaps) byPath(rules []route.Rule, otherwise string) string {
 	if paths.Len() == 0 {
 		return otherwise
 	}
-	return m.variable("map $request_uri", "default "+otherwise+";"+paths.String())
+	return m.variable("map $rollcall_path", "default "+otherwise+";"+paths.String())
 }
 
 // byClient returns the value for a target.

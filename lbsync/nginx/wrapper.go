@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/internal/nginxconf"
+	"rollcall/lbsync/internal/paths"
 )
 
 // wrapper is a whole configuration around one candidate. nginx creates files even if it only tests; all of them are in
@@ -22,6 +24,7 @@ events {}
 error_log stderr;
 pid "DIR/pid";
 http {
+    SIZES
     VARIABLES
     access_log off;
     client_body_temp_path "DIR/body";
@@ -37,6 +40,7 @@ events {}
 error_log stderr;
 pid "DIR/pid";
 stream {
+    SIZES
     VARIABLES
     include "FILE";
 }
@@ -62,6 +66,30 @@ func loadModules(main string, stream bool) string {
 		}
 	}
 	return strings.Join(modules, "\n")
+}
+
+var hashSize = regexp.MustCompile(`^(?:map|variables)_hash_(?:bucket|max)_size$`)
+
+// hashSizes returns the operator's directives that limit the maps and variables of lbsync's file.
+func (d *Driver) hashSizes() (lines string) {
+	c, err := d.operatorFiles()
+	if err != nil { // nginx itself says what is wrong with the files.
+		return ""
+	}
+	seen := map[string]bool{} // A duplicate is not the candidate's fault.
+	for _, block := range c.Main.Find(d.marker.block()) {
+		for _, one := range block.Inside() {
+			if hashSize.MatchString(one.Name()) && !seen[one.Name()] {
+				seen[one.Name()], lines = true, lines+one.Line()
+			}
+		}
+	}
+	return lines
+}
+
+// operatorFiles reads nginx's configuration without lbsync's file, and without those that cannot be read.
+func (d *Driver) operatorFiles() (*nginxconf.Config, error) {
+	return nginxconf.ReadSome(d.main, func(path string) bool { return !paths.IsAmong(path, []string{d.conf.Config}) })
 }
 
 // readConfiguration returns the texts of the operator's main configuration file and of all files that it includes, in their order.
@@ -120,7 +148,7 @@ func (d *Driver) checkWrapped(ctx context.Context, path string) (err error) {
 	if d.marker.Stream {
 		text = streamWrapper
 	}
-	text = strings.NewReplacer("MODULES", loadModules(d.main, d.marker.Stream), "DIR", dir, "FILE", candidate).Replace(text)
+	text = strings.NewReplacer("MODULES", loadModules(d.main, d.marker.Stream), "SIZES", d.hashSizes(), "DIR", dir, "FILE", candidate).Replace(text)
 	conf := filepath.Join(dir, "nginx.conf")
 	command := slices.Concat(d.conf.Check[:at+1], config.Command{"-t", "-q", "-c", conf})
 	if prefix := flagValue("-p", d.conf.Check, d.conf.Reload); prefix != "" { // The paths of modules may begin there.

@@ -231,6 +231,31 @@ func TestInitWithRoutes(t *testing.T) {
 	}
 }
 
+// between returns a part of the printed steps, without its indentation.
+func between(said, from, to string) string {
+	_, text, _ := strings.Cut(said, from)
+	text, _, _ = strings.Cut(text, to)
+	return strings.ReplaceAll(text, "\n    ", "\n")
+}
+
+// addRouteKeys does the first of the steps that turn routes on later.
+func (s *routedSite) addRouteKeys(t *testing.T, said string) {
+	t.Helper()
+	s.replace(t, "lbsync.yaml", "\nservices:", between(said, "lbsync.yaml:\n", `# Below "services":`)+"services:"+between(said, `# Below "services":`, "# Below"))
+	s.replace(t, "lbsync.yaml", "]\n    ", ", others]"+between(said, "Append others to its list of services.", "  2. ")+"    ")
+}
+
+// applyChanges does the step that changes the load balancer's files.
+func (s *routedSite) applyChanges(t *testing.T, said string) {
+	t.Helper()
+	diff := between(said, "Make these changes:\n", ". Reload the load balancer")
+	patch := exec.CommandContext(t.Context(), lbtest.Program(t, "git"), "apply", "--unsafe-paths", "-p"+strconv.Itoa(strings.Count(s.Path, "/")+1))
+	patch.Dir, patch.Stdin = s.Path, strings.NewReader(diff[:strings.LastIndexByte(diff, '\n')])
+	if out, err := patch.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+}
+
 // The operator of a running lbsync follows the printed steps.
 func TestRoutesLater(t *testing.T) {
 	t.Parallel()
@@ -247,20 +272,10 @@ func TestRoutesLater(t *testing.T) {
 			}
 			s.Start(t)
 			hangUp := s.runLbsync(t)
-			part := func(from, to string) string {
-				_, text, _ := strings.Cut(said, from)
-				text, _, _ = strings.Cut(text, to)
-				return strings.ReplaceAll(text, "\n    ", "\n")
-			}
-			s.replace(t, "lbsync.yaml", "\nservices:", part("lbsync.yaml:\n", `# Below "services":`)+"services:"+part(`# Below "services":`, "# Below"))
-			s.replace(t, "lbsync.yaml", "]\n    ", ", others]"+part("Append others to its list of services.", "  2. ")+"    ")
+			s.addRouteKeys(t, said)
 			hangUp()
 			s.Has(t, map[string]string{"haproxy": "routes.map", "nginx": "pools.conf"}[kind], map[string]string{"haproxy": "#", "nginx": "$rollcall_route"}[kind])
-			patch := exec.CommandContext(t.Context(), lbtest.Program(t, "git"), "apply", "--unsafe-paths", "-p"+strconv.Itoa(strings.Count(s.Path, "/")+1))
-			patch.Dir, patch.Stdin = s.Path, strings.NewReader(part("Make these changes:\n", "\n  4. "))
-			if out, err := patch.CombinedOutput(); err != nil {
-				t.Fatalf("%v: %s", err, out)
-			}
+			s.applyChanges(t, said)
 			reload(t, s.Path)
 			s.wantOwnRoutes(t)
 		})

@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 
 	"github.com/aymanbagabas/go-udiff"
 
+	"rollcall/internal/text"
 	"rollcall/lbsync/balancers"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/haproxy"
@@ -25,6 +27,8 @@ type laterRouting struct {
 	// Which keys lbsync.yaml lacks.
 	NeedsLimits, NeedsKey, NeedsSocket bool
 
+	// await is the command that waits until lbsync has written what the rules need; empty if there is nothing to wait for.
+	await   string
 	sources []*ownFile
 	notes   []string
 }
@@ -119,6 +123,9 @@ func (l *laterRouting) readNginx(o Options, cfg *config.Config) error {
 		if upstreams := site.upstreamNames(func(path string) bool { return sameFile(path, target.Config) }); upstreams != nil {
 			l.routing = missingServices(cfg)
 			l.Kind, l.File, l.NeedsKey = "nginx", target.Config, !target.Routes
+			if written, _ := os.ReadFile(target.Config); !strings.Contains(string(written), "$rollcall_route") {
+				l.await = "until grep -q rollcall_route " + text.ShellWord(target.Config) + "; do sleep 1; done"
+			}
 			l.notes, err = site.addRoutes(upstreams)
 			l.sources = site.ownFiles()
 			return err
@@ -138,8 +145,10 @@ func (l *laterRouting) text(configPath string) (string, error) {
 	}
 	var steps []string
 	if added := strings.TrimLeft(keys.String(), "\n"); added != "" {
-		steps = append(steps, "Add these lines to "+configPath+":\n\n"+indent(added),
-			"Reload lbsync. It writes the routes, which the load balancer's rules need.\n"+commands("", []string{reloadCommand(configPath)}))
+		steps = append(steps, "Add these lines to "+configPath+":\n\n"+indent(added))
+	}
+	if steps != nil || l.await != "" {
+		steps = append(steps, l.reloadStep(configPath))
 	}
 	if diffs.Len() > 0 {
 		steps = append(steps, "Make these changes:\n\n"+indent(diffs.String()), "Reload the load balancer.\n"+commands("", []string{"systemctl reload " + l.Kind}))
@@ -158,6 +167,14 @@ func (l *laterRouting) text(configPath string) (string, error) {
 		b.WriteString("\nNotes:\n  * " + strings.Join(l.notes, ".\n  * ") + ".\n")
 	}
 	return b.String(), nil
+}
+
+func (l *laterRouting) reloadStep(configPath string) string {
+	step := "Reload lbsync. It writes the routes, which the load balancer's rules need.\n" + commands("", []string{reloadCommand(configPath)})
+	if l.await == "" {
+		return step
+	}
+	return step + "     Wait for them. If this takes more than a few seconds, \"registry lbsync status\" says why.\n" + commands("", []string{l.await})
 }
 
 // reloadCommand has lbsync reread an lbsync.yaml.

@@ -1,0 +1,175 @@
+package lbsync_test
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"strings"
+	"testing"
+
+	"rollcall/internal/node"
+	"rollcall/internal/node/nodetest"
+	"rollcall/internal/route"
+	"rollcall/internal/route/routetest"
+	"rollcall/lbsync/lbtest"
+)
+
+// editedNginx returns an nginx with the services web and api. Edits are pairs of old and new text for nginx.conf, which lbsync's first
+// reload loads.
+func editedNginx(t *testing.T, edits ...string) routedSite {
+	t.Helper()
+	n, _ := nodetest.Run(t, node.Config{})
+	s := routedSite{routetest.Nginx(t, "lb1", n.URL(), routetest.AllowAll), nodetest.NewClient(t, n.URL())}
+	text, err := os.ReadFile(s.File("nginx.conf"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Write(t, "nginx.conf", strings.NewReplacer(edits...).Replace(string(text)))
+	routetest.AddHost(t, s.client, "web", "one")
+	routetest.AddHost(t, s.client, "api", "one")
+	return s
+}
+
+// getAsWritten is Get without any change of the path.
+func (s routedSite) getAsWritten(t *testing.T, hostAndPath string) string {
+	t.Helper()
+	conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", "127.0.0.1:"+s.Port)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	host, path, _ := strings.Cut(hostAndPath, "/")
+	fmt.Fprintf(conn, "GET /%s HTTP/1.0\r\nHost: %s\r\n\r\n", path, host)
+	resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if body, _ := io.ReadAll(resp.Body); resp.StatusCode == http.StatusOK {
+		return string(body) + resp.Header.Get("X-Capture")
+	}
+	return resp.Status[:3]
+}
+
+// The service api is internal. No spelling of a path reaches it past the operator's rules, and the ordinary ones work.
+func TestNginxRulesSeeTheRoutesPath(t *testing.T) {
+	t.Parallel()
+	s := editedNginx(t, "location / {", `location /admin { deny all; }
+		location = /exact { deny all; }
+		location /exact/ { deny all; }
+		location / {
+			if ($request_uri ~ ^/raw) { return 403; }
+			rewrite ^/strip/(.*) /$1;
+			if ($uri ~ ^/capture/(.*)) { set $seen 1; }
+			add_header X-Capture $1;`)
+	for _, name := range []route.Name{"a.test/admin", "a.test/exact", "a.test/raw", "b.test/admin", "b.test/raw", "*.w.test/admin"} {
+		routetest.Set(t, s.client, name, "api")
+	}
+	for _, name := range []route.Name{"a.test/pub", "a.test/strip", "b.test", "c.test/pub"} {
+		routetest.Set(t, s.client, name, "web")
+	}
+	routetest.Set(t, s.client, "c.test", "api") // As if only "location /pub" were without a password.
+	s.run(t)
+	s.awaitAnswer(t, "c.test", "api", "")
+	const none = routetest.Default
+	want := map[string]string{
+		"a.test/pub/./x": "web", "a.test/pub//x": "web", "a.test/pub/a%2Fb": "web", "a.test/pub/%41?x=/../": "web", "a.test/pub?//": "web",
+		"a.test/strip/a%20b": "web", "b.test/x/../y": "web", "c.test/x/../pub": "503", "c.test/%70ub": "503", "c.test/pub#": "503",
+		"other.test/capture/kept": none + "kept", "a.test/capture/kept": none + "kept",
+		"a.test/exact%3F/./": none, "a.test/exact%0a": none, "a.test//exact%0a": none, "a.test/exact/../exact%0a/": none,
+	}
+	for _, path := range []string{
+		"admin/../users", "admin/..", "admin/%2e%2E/users", "admin/.%2e", "admin/..%2fusers", "admin/x%2F..%2F..", "admin/..?x", "admin/..#",
+		"admin//../users", "admin/../x%0a/admin/", "%72aw", "/raw", "./raw", "x/../raw/", "ra%77/x",
+	} {
+		want["a.test/"+path], want["x.w.test/"+path], want["b.test/"+path] = none, none, "503"
+	}
+	for request, answer := range want {
+		if got := s.getAsWritten(t, request); got != answer {
+			t.Errorf("%s: got %q, want %q", request, got, answer)
+		}
+	}
+}
+
+// standIn has the commands of lbsync.yaml call a script in place of nginx, which runs some lines first.
+func (s routedSite) standIn(t *testing.T, lines string) {
+	t.Helper()
+	program := lbtest.Program(t, "nginx")
+	s.Write(t, "nginx", "#!/bin/sh\ncd "+s.Path+"\n"+lines+"\nexec "+program+` "$@"`+"\n")
+	if err := os.Chmod(s.File("nginx"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	s.Write(t, "lbsync.yaml", strings.ReplaceAll(s.YAML, program, s.File("nginx")))
+}
+
+// included prints the text of lbsync's file that a command of nginx reads.
+const included = `included() { cat $(sed -n 's/.*include "\{0,1\}\([^";]*\).*/\1/p' "$1"); }; for last; do :; done
+`
+
+func TestRoutesFitAnyHashSizesOfNginx(t *testing.T) {
+	t.Parallel()
+	// nginx rounds the size of a bucket up to the CPU's cache line, so a script has to stand in for a CPU with 32 bytes.
+	const smallBucket = included + `if included "$last" | grep -Eq '^    [a-z0-9.-]{15,} '; then
+		echo "nginx: [emerg] could not build map_hash, you should increase map_hash_bucket_size: 32"; exit 1; fi`
+	for name, tt := range map[string]struct{ settings, script string }{
+		"small bucket": {script: smallBucket},
+		"small tables": {settings: "map_hash_max_size 1; variables_hash_max_size 8;"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := editedNginx(t, "http {", "http { "+tt.settings)
+			s.standIn(t, tt.script)
+			host := func(i int) string { return fmt.Sprintf("%s%d.test", strings.Repeat("n", 36), i) }
+			for i := range 1300 { // More than fit one bucket.
+				routetest.Set(t, s.client, route.Name(host(i)), "web")
+			}
+			for i := range 100 {
+				routetest.Set(t, s.client, route.Name(fmt.Sprintf("*.%s/%d", host(i), i)), "api")
+			}
+			s.run(t)
+			s.awaitAnswer(t, route.Name(host(7)), "web", "")
+			for request, want := range map[string]string{host(1299) + "/": "web", "x." + host(99) + "/99": "api", "x." + host(99) + "/98": routetest.Default} {
+				if got := s.Get(t.Context(), request); got != want {
+					t.Errorf("%s: got %q, want %q", request, got, want)
+				}
+			}
+		})
+	}
+}
+
+// An nginx without split_clients refuses a route with shares. That costs neither the hosts nor the other routes.
+func TestRouteThatNginxRefuses(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		when   string
+		reason route.Reason
+	}{
+		"candidate": {"true", route.Refused},
+		"in place":  {`[ "$last" = "$PWD/nginx.conf" ]`, route.Refused},
+		"reload":    {`[ "$1" = -s ]`, route.NotApplied},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := editedNginx(t)
+			s.standIn(t, included+`if [ ! -e mended ] && `+tt.when+` && included "$last" | grep -q ^split_clients; then
+				echo "nginx: [emerg] unknown directive \"split_clients\" in $PWD/conf.d/pools.conf:9"; exit 1; fi`)
+			routetest.Set(t, s.client, "a.test", "web")
+			_, stop := s.run(t)
+			s.Await(t, "a.test/", "web")
+			stop()
+			routetest.Set(t, s.client, "a.test", "api=99 web=1")
+			routetest.Set(t, s.client, "b.test", "new")
+			routetest.AddHost(t, s.client, "new", "one")
+			s.run(t)
+			s.Await(t, "b.test/", "new")
+			s.awaitAnswer(t, "a.test", "api=99 web=1", tt.reason)
+			if got, fault := s.Get(t.Context(), "a.test/"), s.report(t).FaultOf("a.test"); got != "web" || fault.Detail != `unknown directive "split_clients"` {
+				t.Errorf("the refused route leads to %s: %s", got, fault)
+			}
+			s.Write(t, "mended", "")
+			s.Await(t, "a.test/", "api")
+		})
+	}
+}
