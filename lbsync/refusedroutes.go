@@ -51,13 +51,15 @@ type refusedRoutes struct {
 	stage  stage // the latest one at which one of them was refused
 	trials int
 	tryAt  time.Time
+	// failedReloads counts those that each route has been part of.
+	failedReloads map[route.Name]int
 }
 
 // without returns the table to render in place of a wanted one. It forgets the routes that have changed.
 func (r *refusedRoutes) without(wanted route.Table) route.Table {
 	maps.DeleteFunc(r.held, func(name route.Name, h heldRoute) bool { now, _ := wanted.Find(name); return now != h.wanted })
 	if len(r.held) == 0 {
-		r.stage = asCandidate
+		r.stage, r.failedReloads = asCandidate, nil
 		return wanted
 	}
 	table := make(route.Table, 0, len(wanted))
@@ -83,7 +85,7 @@ func (r *refusedRoutes) addTo(findings route.Findings) route.Findings {
 }
 
 // due returns the routes to try again: first those that are not proved to be the reason. No check finds what only a reload refuses, so
-// these get their reload in random halves.
+// these get their reloads in halves, the least suspect first.
 func (r *refusedRoutes) due() []route.Rule {
 	var all, unproved []route.Rule
 	for _, h := range r.held {
@@ -95,6 +97,7 @@ func (r *refusedRoutes) due() []route.Rule {
 	case unproved == nil:
 		return all
 	case r.stage == atReload:
+		slices.SortFunc(unproved, func(a, b route.Rule) int { return r.failedReloads[a.Name] - r.failedReloads[b.Name] })
 		return unproved[:(len(unproved)+1)/2]
 	}
 	return unproved
@@ -104,6 +107,9 @@ func (r *refusedRoutes) due() []route.Rule {
 func (r *refusedRoutes) record(s *routeSearch, changes []route.Rule, delays timing.Delays) {
 	if r.held == nil {
 		r.held = map[route.Name]heldRoute{}
+	}
+	if r.failedReloads == nil {
+		r.failedReloads = map[route.Name]int{}
 	}
 	for _, rule := range changes {
 		h, isHeld := s.held[rule.Name]
@@ -231,6 +237,9 @@ func (t *target) holdUnloadedRoutes(ctx context.Context, cause error) {
 	changes := changesOf(t.inFile.table, s.table)
 	s.hold(changes, route.NotApplied, cause)
 	t.inFile.refused.record(s, changes, t.schedule.Delays)
+	for _, rule := range changes {
+		t.inFile.refused.failedReloads[rule.Name]++
+	}
 }
 
 // retryRefusedRoutes tries them again when that is due, and reports whether it has.

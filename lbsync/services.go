@@ -100,6 +100,7 @@ func (t *target) changeServices(ctx context.Context, c *serviceChange) error {
 	t.wanted.inform(t.conf)
 	t.published.setServices(services, t.balancer.View())
 	t.router.setServices(services, c.clashes)
+	t.inFile.awaitServices(ctx)
 	return nil
 }
 
