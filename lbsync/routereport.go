@@ -75,7 +75,7 @@ func answers(plan *routePlan, result outcome) map[string]route.State {
 		state := route.State{Name: name, Target: rule.Target, Fault: plan.faultOf(name)}
 		switch finding := result.findings[name]; {
 		case state.Reason != "":
-		case finding.Reason != "" && finding.Reason != route.UnsafeRule:
+		case finding.Reason != "" && !finding.Reason.IsWarning():
 			state.Fault = finding
 		case result.isBehind != nil && result.isBehind(name):
 			state.Reason = route.OldWorkers

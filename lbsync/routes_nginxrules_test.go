@@ -173,3 +173,57 @@ func TestRouteThatNginxRefuses(t *testing.T) {
 		})
 	}
 }
+
+// A server block of the operator's takes a route's name. That ends with the block.
+func TestNginxReportsAShadowedRoute(t *testing.T) {
+	t.Parallel()
+	s := editedNginx(t, ";\n        location /own", " default_server; location /own")
+	s.Write(t, "conf.d/a.conf", "server { listen 127.0.0.1:"+s.Port+"; server_name a.test; return 200 own; }")
+	routetest.Set(t, s.client, "a.test", "web")
+	routetest.Set(t, s.client, "b.test", "web")
+	s.run(t)
+	s.awaitAnswer(t, "a.test", "web", route.Shadowed)
+	s.awaitAnswer(t, "b.test", "web", "")
+	s.Await(t, "a.test/", routetest.Own)
+	s.Write(t, "conf.d/a.conf", "")
+	s.shift(t, "api")
+	s.Await(t, "a.test/", "api")
+}
+
+// A visitor of another site holds an event stream while a route changes. With HTTP/2, connections do not tell the number of requests.
+func TestStreamDoesNotHoldUpNginxRoute(t *testing.T) {
+	t.Parallel()
+	s := editedNginx(t, "    server {", "server { listen 127.0.0.1:"+lbtest.FreePort(t)+" http2; } server {")
+	nodetest.Set(t, s.client, "/services/news/one", lbtest.Serve(t, "127.0.0.2:"+lbtest.FreePort(t), func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("X-Accel-Buffering", "no")
+		fmt.Fprintln(w, "data: 1")
+		_ = http.NewResponseController(w).Flush()
+		<-r.Context().Done()
+	}))
+	routetest.Set(t, s.client, "news.test", "news")
+	s.run(t)
+	s.shift(t, "web")
+	req, _ := http.NewRequest(http.MethodGet, "http://127.0.0.1:"+s.Port, http.NoBody)
+	req.Host = "news.test"
+	resp, err := new(http.Transport).RoundTrip(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	s.shift(t, "api")
+}
+
+// The reload that brings a service also ends the 503 of its route.
+func TestNginxGetsAServiceWithItsRoute(t *testing.T) {
+	t.Parallel()
+	s := editedNginx(t)
+	s.standIn(t, included+`if included "$last" | grep -q '^upstream new' && included "$last" | grep -q 'a.test 503'; then touch late; fi`)
+	routetest.Set(t, s.client, "a.test", "new")
+	s.run(t)
+	s.awaitAnswer(t, "a.test", "new", route.UnknownService)
+	routetest.AddHost(t, s.client, "new", "one")
+	s.Await(t, "a.test/", "new")
+	if _, err := os.Stat(s.File("late")); err == nil {
+		t.Error("a file has the service, and 503 for its route")
+	}
+}

@@ -32,9 +32,12 @@ const (
 	Shadowed      Reason = "shadowed"
 	SharesIgnored Reason = "shares_ignored"
 	Refused       Reason = "refused"
-	// UnsafeRule is the only reason with which a load balancer serves the route as it is written.
-	UnsafeRule Reason = "unsafe_rule"
+	UnsafeRule    Reason = "unsafe_rule"
+	NameLeaks     Reason = "name_leaks"
 )
+
+// IsWarning reports whether a load balancer serves the route as it is written all the same.
+func (r Reason) IsWarning() bool { return r == UnsafeRule || r == NameLeaks }
 
 // sentences have a place for [Fault].Detail.
 var sentences = map[Reason]string{
@@ -54,6 +57,7 @@ var sentences = map[Reason]string{
 	SharesIgnored:  "the load balancer cannot keep its shares: %s",
 	Refused:        "the load balancer refuses it: %s",
 	UnsafeRule:     "a request can bypass an access rule and match the route: %s",
+	NameLeaks:      "its service gets its own name as Host, and its redirects to that name reach visitors: %s",
 }
 
 // A Fault is a reason with its detail, mostly a service. The zero value means no fault.

@@ -108,7 +108,7 @@ func (f *findings) add(s routing.Status) Health {
 // causesOf returns why a load balancer fails a route's requests, if it does, and why it does not serve the route as it is written.
 func (f *findings) causesOf(s routing.Status, p routing.Problem) (all []cause) {
 	target := p.Serves
-	if slices.Contains([]route.Reason{route.NoHealthyHost, route.UnknownService, route.SharesIgnored, route.UnsafeRule}, p.Reason) {
+	if slices.Contains([]route.Reason{route.NoHealthyHost, route.UnknownService, route.SharesIgnored, route.UnsafeRule, route.NameLeaks}, p.Reason) {
 		target = cmp.Or(target, s.Target)
 	}
 	fault := f.outage(p.Balancer, target)
@@ -196,7 +196,7 @@ func (c cause) action() string {
 		return `Correct the route with "registry route set".`
 	case route.OtherDomain, route.ServiceDenied, route.HostDenied:
 		return `Change routes in lbsync.yaml, or remove the route with "registry route rm".`
-	case route.Shadowed, route.SharesIgnored, route.UnsafeRule:
+	case route.Shadowed, route.SharesIgnored, route.UnsafeRule, route.NameLeaks:
 		return "Correct the load balancer's configuration, and reload it. See docs/routes.md."
 	default:
 		return actionList

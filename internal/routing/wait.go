@@ -196,7 +196,7 @@ func (w *waiter) assess(v View, question string, change Change) standing {
 	results := slices.Clone(w.vanished)
 	for _, b := range v.Reports {
 		results = append(results, judge(b, question, w.wanted))
-		if fault := b.FaultOf(change.Name); fault.Reason == route.UnsafeRule {
+		if fault := b.FaultOf(change.Name); fault.Reason.IsWarning() {
 			w.printOnce(fmt.Sprintf("Warning:  %s: %s", b.Balancer(), fault))
 		}
 	}

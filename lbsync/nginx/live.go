@@ -23,7 +23,7 @@ func (d *Driver) Sync(ctx context.Context, file []byte) (lbsync.SyncResult, erro
 		return lbsync.SyncResult{Stopped: true}, nil
 	}
 	result := lbsync.SyncResult{OldWorkers: len(found.leaving), RunsFile: visible}
-	result.OldTraffic, result.IncompleteReason = d.workers.traffic(found)
+	result.OldTraffic, result.IncompleteReason = d.workers.traffic(found, d.takesRequests)
 	if !visible {
 		result.IncompleteReason = "no nginx process is visible, so old workers may still have requests"
 	}

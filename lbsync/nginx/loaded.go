@@ -22,6 +22,10 @@ type loadedConfig struct {
 	// multiplexes is true if one client connection may stand for several requests to upstreams, at the same time or one after the other,
 	// or if data from an upstream need not be a response.
 	multiplexes bool
+	// keepsClients is true if a client of an old worker may send another request after a response.
+	keepsClients bool
+	// files are those of lbsync that the worker may run.
+	files [][]byte
 }
 
 var (
@@ -36,7 +40,7 @@ var (
 
 // newLoadedConfig reads the files that lbsync has put in place, and all texts of nginx's configuration. A text that could not be read is nil.
 func newLoadedConfig(files [][]byte, exact bool, texts [][]byte) *loadedConfig {
-	c := &loadedConfig{exact: exact, foreign: map[netip.AddrPort]bool{}}
+	c := &loadedConfig{files: files, exact: exact, foreign: map[netip.AddrPort]bool{}}
 	for _, file := range files {
 		c.upstreams = append(c.upstreams, upstreamsOf(file)...)
 	}
@@ -52,6 +56,7 @@ func newLoadedConfig(files [][]byte, exact bool, texts [][]byte) *loadedConfig {
 		text := harmlessCaches.ReplaceAll(comment.ReplaceAll(whole, nil), nil)
 		unread := whole == nil || len(includeWord.FindAll(text, -1)) > len(includeForm.FindAll(text, -1))
 		c.multiplexes = c.multiplexes || unread || multiplexWords.Match(text)
+		c.keepsClients = c.keepsClients || unread || bytes.Contains(text, []byte("keepalive_min_timeout"))
 		c.redirects = c.redirects || redirectWords.Match(text)
 	}
 	return c

@@ -78,7 +78,7 @@ func (t *workerTable) stopped() {
 }
 
 // traffic polls the old workers. incomplete says why they may use hosts that nobody can name.
-func (t *workerTable) traffic(found processes) (old *serving.OldTraffic, incomplete string) {
+func (t *workerTable) traffic(found processes, takesRequests func(*worker) bool) (old *serving.OldTraffic, incomplete string) {
 	t.update(found)
 	old = &serving.OldTraffic{Sessions: map[netip.AddrPort]int{}, Reach: map[netip.AddrPort]bool{}}
 	sockets := map[int]map[procs.Inode]int{} // All are listed before the network is read, so that one that is missing there was closed.
@@ -93,7 +93,7 @@ func (t *workerTable) traffic(found processes) (old *serving.OldTraffic, incompl
 		if w.poll(sockets[pid], network); w.anywhere && w.unknown {
 			incomplete = reasonUnknownWorkers
 		}
-		if w.addTo(old); !w.sealed {
+		if w.addTo(old); takesRequests(w) {
 			old.TakeRequests = append(old.TakeRequests, pid)
 		}
 	}
@@ -111,7 +111,9 @@ type worker struct {
 	reach    map[netip.AddrPort]bool // where it may still connect; nil before the first poll
 	anywhere bool                    // whether it may connect to other addresses, too
 	sealed   bool                    // whether none of its clients can begin another request
-	conns    map[procs.Inode]conn
+	// streaming is true if, at the latest poll, each client was getting a response from an upstream.
+	streaming bool
+	conns     map[procs.Inode]conn
 }
 
 // A conn is a connection of an old worker, from a client or to an upstream.
@@ -140,6 +142,7 @@ func (c conn) next(now procs.Conn, seenBefore bool) conn {
 // poll takes the sockets of an old worker; nil if they cannot be seen.
 func (w *worker) poll(sockets map[procs.Inode]int, readNetwork func() (procs.Network, error)) {
 	isFirst := w.reach == nil
+	w.streaming = false
 	if isFirst {
 		w.reach, w.anywhere = w.config.servers(), !w.config.exact
 	}
@@ -195,6 +198,7 @@ func (w *worker) narrow() {
 	if upstreams.answered > clients.answered { // nginx has not passed some response on, and may still reject it.
 		waiting = all
 	}
+	w.streaming = clients.answered == clients.all && clients.all <= upstreams.answered
 	switch {
 	case clients.all != upstreams.all:
 	case w.config.multiplexes && (clients.tunnels < clients.all || upstreams.tunnels < upstreams.all):

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/route"
 	"rollcall/lbsync/internal/procs"
 )
 
@@ -69,6 +70,34 @@ func TestReachOfAnOldWorker(t *testing.T) {
 		w.poll(sockets, read)
 		if got := sorted(w.reach); !slices.Equal(got, tt.want) {
 			t.Errorf("%s: %v", name, got)
+		}
+	}
+}
+
+// With keepalive_min_timeout, a client may send another request when its stream ends. That matters if the stream's site has moved.
+func TestWhichStreamsHoldUpARoute(t *testing.T) {
+	const routes = "# lbsync route chat.test chat\n# lbsync route shop.test web\n"
+	unrouted := netip.MustParseAddrPort("10.0.3.1:80")
+	for name, tt := range map[string]struct {
+		routes string
+		holds  []netip.AddrPort
+	}{
+		"a change":   {"# lbsync route chat.test chat\n# lbsync route shop.test green\n", []netip.AddrPort{web1}},
+		"a new path": {routes + "# lbsync route chat.test/new green\n", []netip.AddrPort{chat}},
+		"a new name": {routes + "# lbsync route new.test green\n", []netip.AddrPort{unrouted}},
+		"no change":  {routes, nil},
+	} {
+		d := &Driver{conf: Settings{Services: []string{"chat", "web"}}, routes: route.ReadComments([]byte(tt.routes))}
+		for _, addr := range []netip.AddrPort{web1, chat, unrouted} {
+			w := &worker{config: newLoadedConfig([][]byte{[]byte(twoUpstreams + routes)}, true, [][]byte{[]byte("keepalive_min_timeout 5s;")})}
+			w.conns = map[procs.Inode]conn{1: {answered: true}, 2: {Conn: procs.Conn{Remote: addr, Outgoing: true}, answered: true}}
+			if w.narrow(); d.takesRequests(w) != slices.Contains(tt.holds, addr) {
+				t.Errorf("%s, a stream from %s: got %v", name, addr, d.takesRequests(w))
+			}
+			w.conns[3] = conn{answered: true}
+			if w.narrow(); !d.takesRequests(w) {
+				t.Errorf("%s: an idle client does not count", name)
+			}
 		}
 	}
 }

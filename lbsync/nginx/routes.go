@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"rollcall/internal/route"
+	"rollcall/lbsync/internal/nginxconf"
+	"rollcall/lbsync/internal/nginxroutes"
 )
 
 // RouteRules are the lines with which a location follows the routes. A request without a route continues with the location's own proxy_pass.
@@ -25,14 +27,40 @@ const WithoutRoutes = "map \"\" $rollcall_route { default \"\"; }\n"
 // routeUse matches $rollcall_route, except where a map defines it.
 var routeUse = regexp.MustCompile(`\$\{?rollcall_route\b\s*[^\s{]`)
 
-// checkRouteRules returns an error if all files of nginx can be read, and none uses the routes.
+// checkRouteRules returns an error if no file of nginx uses the routes, or else the [route.Findings] about single ones. If a file cannot be
+// read, nothing is proved.
 func (d *Driver) checkRouteRules() error {
-	for _, text := range readConfiguration(d.main) {
-		if text == nil || routeUse.Match(comment.ReplaceAll(text, nil)) {
-			return nil
-		}
+	texts := readConfiguration(d.main)
+	if slices.ContainsFunc(texts, func(text []byte) bool { return text == nil }) {
+		return nil
 	}
-	return errors.New("nginx does not use $rollcall_route: add the route rules to a location and reload it, see docs/routes.md")
+	if !slices.ContainsFunc(texts, func(text []byte) bool { return routeUse.Match(comment.ReplaceAll(text, nil)) }) {
+		return errors.New("nginx does not use $rollcall_route: add the route rules to a location and reload it, see docs/routes.md")
+	}
+	if findings := d.review(); len(findings) > 0 {
+		return findings
+	}
+	return nil
+}
+
+func (d *Driver) review() route.Findings {
+	if len(d.routes) == 0 {
+		return nil
+	}
+	c, err := nginxconf.ReadSome(d.main, func(path string) bool { return d.conf.Template != "" || !d.isOwn(path) }) // A template may have servers.
+	if err != nil {
+		return nil
+	}
+	return nginxroutes.Review(c.Main, d.routes, d.upstreamNames())
+}
+
+// upstreamNames returns those of the services.
+func (d *Driver) upstreamNames() map[string]string {
+	names := map[string]string{}
+	for _, service := range d.conf.Services {
+		names[service] = upstreamName(service, d.options.Services[service].Balancing)
+	}
+	return names
 }
 
 // A routedDriver is the [lbsync.Target].Base of a file with routes.

@@ -72,7 +72,7 @@ var hashSize = regexp.MustCompile(`^(?:map|variables)_hash_(?:bucket|max)_size$`
 
 // hashSizes returns the operator's directives that limit the maps and variables of lbsync's file.
 func (d *Driver) hashSizes() (lines string) {
-	c, err := d.operatorFiles()
+	c, err := nginxconf.ReadSome(d.main, func(path string) bool { return !d.isOwn(path) })
 	if err != nil { // nginx itself says what is wrong with the files.
 		return ""
 	}
@@ -87,10 +87,7 @@ func (d *Driver) hashSizes() (lines string) {
 	return lines
 }
 
-// operatorFiles reads nginx's configuration without lbsync's file, and without those that cannot be read.
-func (d *Driver) operatorFiles() (*nginxconf.Config, error) {
-	return nginxconf.ReadSome(d.main, func(path string) bool { return !paths.IsAmong(path, []string{d.conf.Config}) })
-}
+func (d *Driver) isOwn(path string) bool { return paths.IsAmong(path, []string{d.conf.Config}) }
 
 // readConfiguration returns the texts of the operator's main configuration file and of all files that it includes, in their order.
 func readConfiguration(main string) (texts [][]byte) {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"rollcall/lbsync/internal/nginxconf"
+	"rollcall/lbsync/internal/nginxroutes"
 	"rollcall/lbsync/nginx"
 )
 
@@ -42,10 +43,15 @@ func (n *nginxSite) upstreamNames(isIn func(path string) bool) (names []string) 
 // addRoutes adds the rules to each "location /" that passes requests to one of lbsync's upstreams, and returns notes.
 func (n *nginxSite) addRoutes(upstreams []string) (notes []string, err error) {
 	var entrances []entrance
+	var advice []string
 	for _, http := range n.Main.Find("http") {
 		for _, server := range http.Find("server") {
 			root := rootLocation(server)
-			e := entrance{title: serverTitle(server), reach: serverReach(server), obstacle: `it has no "location /"`, add: func() { n.addRules(root) }}
+			e := entrance{title: serverTitle(server), reach: serverReach(server), obstacle: `it has no "location /"`}
+			e.add = func() {
+				n.addRules(root, rewritesFor(root, server, http))
+				advice = append(advice, adviceFor(root, server, http)...)
+			}
 			if root != nil {
 				e.obstacle = cmp.Or(checkPass(root, upstreams), checkBranches(root), checkCache(root, server, http))
 			}
@@ -55,8 +61,21 @@ func (n *nginxSite) addRoutes(upstreams []string) (notes []string, err error) {
 	if notes, err = addToEntrances(entrances); err != nil {
 		return nil, err
 	}
-	return append(notes, "a server block gets only the routes for the names in its server_name, or for all other names if it is the default "+
+	slices.Sort(advice)
+	return append(slices.Concat(notes, slices.Compact(advice)), "a server block gets only the routes for the names in its server_name, or for all other names if it is the default "+
 		"server of its port. Its other locations win over routes. The settings and access rules of \"location /\" apply to routed requests, too"), nil
+}
+
+// adviceFor returns notes for a location that gets the rules.
+func adviceFor(location, server, http *nginxconf.Directive) (notes []string) {
+	for _, advice := range nginxroutes.UnsafeRules(location, server, http) {
+		notes = append(notes, "a request can bypass an access rule and match a route: "+advice)
+	}
+	if nginxroutes.SendsUpstreamName(location, server, http) {
+		notes = append(notes, "the location in "+nginxroutes.Place(location)+" sends a service its own name as Host. If the services need "+
+			`the visitor's, add "proxy_set_header Host $host;" to your other proxy_set_header lines. That applies to requests without a route, too`)
+	}
+	return notes
 }
 
 func serverTitle(server *nginxconf.Directive) string {
@@ -134,16 +153,58 @@ func checkCache(blocks ...*nginxconf.Directive) (why string) {
 	return ""
 }
 
-// addRules adds the rules at the end of a location, unless it has them. Several server blocks may include the same one.
-func (n *nginxSite) addRules(location *nginxconf.Directive) {
-	at, text := location.End-1, location.File.Text
-	indent := text[strings.LastIndexByte(text[:at], '\n')+1 : at]
-	rules := strings.Join(nginx.RouteRules, " ") + " "
-	if strings.TrimSpace(indent) == "" {
-		at, rules = at-len(indent), indent+"    "+strings.Join(nginx.RouteRules, "\n"+indent+"    ")+"\n"
+// normalizePath sends a host the normalized path, as a proxy_pass with a final slash does. One with a variable cannot have that slash.
+const normalizePath = "rewrite ^ $uri break; "
+
+// rewritesFor returns [nginxroutes.MissingRewrites], unless another server block includes the same location and needs other lines.
+func rewritesFor(location, server, http *nginxconf.Directive) []string {
+	lines := nginxroutes.MissingRewrites(location, server, http)
+	for _, other := range http.Find("server") {
+		twin := rootLocation(other)
+		if twin != nil && twin.File == location.File && twin.Start == location.Start && !slices.Equal(lines, nginxroutes.MissingRewrites(twin, other, http)) {
+			return nil
+		}
 	}
-	edit := nginxEdit{at, at, rules}
-	if !slices.Contains(n.edits[location.File], edit) && !slices.ContainsFunc(location.Inside(), isRouteRule) {
-		n.edits[location.File] = append(n.edits[location.File], edit)
+	return lines
+}
+
+// addRules adds the rules to a location unless it has them, and more lines after them.
+func (n *nginxSite) addRules(location *nginxconf.Directive, more []string) {
+	hasSlash := func(pass *nginxconf.Directive) bool { return strings.HasSuffix(pass.Words[1], "/") }
+	normalizes := slices.ContainsFunc(location.Find("proxy_pass"), hasSlash)
+	var lines []string
+	if !slices.ContainsFunc(location.Inside(), isRouteRule) {
+		for _, rule := range nginx.RouteRules {
+			if normalizes {
+				rule = strings.Replace(rule, "proxy_pass", normalizePath+"proxy_pass", 1)
+			}
+			lines = append(lines, rule)
+		}
+	}
+	for _, rule := range location.Inside() {
+		if passes := rule.Find("proxy_pass"); normalizes && isRouteRule(rule) && len(passes) > 0 && len(rule.Inside()) == 1 {
+			n.insertOnce(passes[0].File, passes[0].Start, normalizePath)
+		}
+	}
+	if lines = append(lines, more...); len(lines) > 0 {
+		n.appendTo(location, lines)
+	}
+}
+
+// appendTo adds lines at the end of a block.
+func (n *nginxSite) appendTo(block *nginxconf.Directive, lines []string) {
+	at, text := block.End-1, block.File.Text
+	indent := text[strings.LastIndexByte(text[:at], '\n')+1 : at]
+	added := strings.Join(lines, " ") + " "
+	if strings.TrimSpace(indent) == "" {
+		at, added = at-len(indent), indent+"    "+strings.Join(lines, "\n"+indent+"    ")+"\n"
+	}
+	n.insertOnce(block.File, at, added)
+}
+
+// insertOnce adds a text unless that is proposed already: several server blocks may include the same location.
+func (n *nginxSite) insertOnce(file *nginxconf.File, at int, text string) {
+	if edit := (nginxEdit{at, at, text}); !slices.Contains(n.edits[file], edit) {
+		n.edits[file] = append(n.edits[file], edit)
 	}
 }
