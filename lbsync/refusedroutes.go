@@ -18,8 +18,8 @@ import (
 
 // If a balancer refuses its file because of some routes, the hosts and the other routes go on without them.
 
-// routeSearchTime is how long a search goes on once it has found a refused route. The balancer gets no changes meanwhile.
-const routeSearchTime = 2 * time.Second
+// maxRouteChecks ends a search that has found a refused route: the balancer gets no changes meanwhile. They find one among thousands.
+const maxRouteChecks = 30
 
 var errManyRoutes = errors.New("the load balancer refuses other routes that have changed at the same time; this one is tried soon")
 
@@ -103,7 +103,7 @@ func (r *refusedRoutes) due() []route.Rule {
 	return unproved
 }
 
-// record takes over what a search has found out about some changes. Searches take a tenth of the time at most.
+// record takes over what a search has found out about some changes. Other changes get at least as much time as searches.
 func (r *refusedRoutes) record(s *routeSearch, changes []route.Rule, delays timing.Delays) {
 	if r.held == nil {
 		r.held = map[route.Name]heldRoute{}
@@ -119,10 +119,13 @@ func (r *refusedRoutes) record(s *routeSearch, changes []route.Rule, delays timi
 			r.held[rule.Name] = h
 		}
 	}
-	if r.trials++; errors.Is(s.err, errManyRoutes) {
-		r.trials = 1
+	r.trials++
+	took := time.Since(s.began)
+	pause := max(delays.Retry(r.trials), 4*took)
+	if errors.Is(s.err, errManyRoutes) { // Routes without a fault may be waiting.
+		pause = took
 	}
-	r.stage, r.tryAt = max(r.stage, s.stage), time.Now().Add(max(delays.Retry(r.trials), 9*time.Since(s.began)))
+	r.stage, r.tryAt = max(r.stage, s.stage), time.Now().Add(pause)
 }
 
 // A routeSearch finds the routes for which a balancer refuses a file.
@@ -131,19 +134,21 @@ type routeSearch struct {
 	stage   stage
 	table   route.Table // accepted
 	began   time.Time
+	checks  int
 	held    map[route.Name]heldRoute
 	err     error // why it has ended early
 }
 
 // add makes those of the changes that the balancer accepts, and holds the others.
 func (s *routeSearch) add(changes []route.Rule) {
-	if s.err == nil && len(s.held) > 0 && time.Since(s.began) > routeSearchTime {
+	if s.err == nil && len(s.held) > 0 && s.checks >= maxRouteChecks {
 		s.err = errManyRoutes
 	}
 	if s.err != nil {
 		s.hold(changes, route.NotApplied, s.err)
 		return
 	}
+	s.checks++
 	next := withRules(s.table, changes)
 	switch err := s.accepts(next); {
 	case err == nil:
