@@ -8,7 +8,7 @@ import (
 // HostOptions describe a [Host].
 type HostOptions struct {
 	Name string
-	// Service is one of the site's. Default: the first.
+	// Service is the site's first by default.
 	Service string
 	// Address is the IP:PORT of the caller's server. The access rules allow only the address of an interface, such as 127.0.0.1.
 	Address string

@@ -89,7 +89,11 @@ func (j *joined) nginx(ctx context.Context, b *Balancer) error {
 // host writes the address in place of {ip}, which is never one of the loopback.
 func (j *joined) host(ctx context.Context, h *Host) error {
 	_, port, _ := strings.Cut(h.options.Address, ":")
-	commands, err := j.join(ctx, h.Machine, "host", "--service", h.options.Service, "--port", port, "--check", h.options.Check)
+	services := j.site.Services
+	if !slices.Contains(services, h.options.Service) {
+		services = []string{h.options.Service}
+	}
+	commands, err := j.join(ctx, h.Machine, "host --service "+strings.Join(services, ","), "--service", h.options.Service, "--port", port, "--check", h.options.Check)
 	if err != nil {
 		return err
 	}
@@ -107,17 +111,15 @@ func (j *joined) join(ctx context.Context, m *Machine, role string, flags ...str
 	return setUp(ctx, m, append([]string{"join", strings.Join(j.site.Endpoints(), ","), "--token", token}, flags...))
 }
 
-// token returns the reusable token of a role.
+// token returns the reusable token of a role. That of a host is followed by the flag with its services.
 func (j *joined) token(ctx context.Context, role string) (string, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.tokens[role] != "" {
 		return j.tokens[role], nil
 	}
-	args := []string{"token", "create", "--json", "--reusable", "--ttl=24h", "--role", role}
-	if role == "host" {
-		args = append(args, "--service", strings.Join(j.site.Services, ","))
-	}
+	args := []string{"token", "create", "--json", "--reusable", "--ttl=24h", "--role"}
+	args = append(args, strings.Fields(role)...)
 	var out string
 	err := await(ctx, j.site.Nodes[0].Service, func() (err error) { // A new node serves before it has announced its CA. "init" waits too.
 		out, err = j.site.Run(ctx, args...)
@@ -139,7 +141,7 @@ func (j *joined) token(ctx context.Context, role string) (string, error) {
 
 // setUp runs init or join, and returns the commands that start the machine's services.
 func setUp(ctx context.Context, m *Machine, args []string) (commands [][]string, err error) {
-	cmd := m.Command(ctx, slices.Concat(args, []string{"--root", m.root, "--name", m.Name, "--no-start"})...)
+	cmd := m.command(ctx, slices.Concat(m.enter, []string{m.site.options.Program}, args, []string{"--root", m.root, "--name", m.Name, "--no-start"}))
 	cmd.Env = append(cmd.Env, "ROLLCALL_CLIENT_CONFIG=") // The file does not exist yet.
 	out, err := output(cmd)
 	for line := range strings.Lines(out) {

@@ -18,6 +18,8 @@ type Machine struct {
 	Name string
 	root string
 	site *Site
+	// enter precedes its set-up and its services, if it has a network of its own.
+	enter []string
 }
 
 const clientFile = "etc/rollcall/client.yaml"
@@ -102,7 +104,11 @@ func mergeKey(into, key, value *yaml.Node) {
 
 // Command prepares a command of the program with the machine's client settings.
 func (m *Machine) Command(ctx context.Context, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, m.site.options.Program, args...)
+	return m.command(ctx, append([]string{m.site.options.Program}, args...))
+}
+
+func (m *Machine) command(ctx context.Context, argv []string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	cmd.Env = m.environment()
 	return cmd
 }

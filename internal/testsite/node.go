@@ -18,6 +18,9 @@ type Node struct {
 	listen, gossip string
 }
 
+// A Place is a network namespace of "ip netns" for one node, with an IP that the caller and the other nodes reach.
+type Place struct{ Namespace, IP string }
+
 func (s *Site) addNode(ctx context.Context) error {
 	n := &Node{}
 	var errs [3]error
@@ -26,6 +29,10 @@ func (s *Site) addNode(ctx context.Context) error {
 	n.gossip, errs[2] = ports.FreeAddr(ctx)
 	if err := errors.Join(errs[:]...); err != nil {
 		return err
+	}
+	if len(s.options.Places) > 0 {
+		place := s.options.Places[len(s.Nodes)]
+		n.listen, n.gossip, n.enter = place.IP+":4001", place.IP+":7946", []string{"ip", "netns", "exec", place.Namespace}
 	}
 	if err := s.setup.node(ctx, n); err != nil {
 		return err

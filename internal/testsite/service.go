@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"syscall"
 	"time"
 
@@ -20,7 +21,7 @@ type Service struct {
 
 // newService prepares a command of Rollcall. With nohup, a SIGHUP before it can handle one does not end it.
 func (m *Machine) newService(name string, args ...string) (*Service, error) {
-	return m.newProcess(name, m.site.options.Log, append([]string{"nohup"}, args...))
+	return m.newProcess(name, m.site.options.Log, slices.Concat([]string{"nohup"}, m.enter, args))
 }
 
 // newProxy prepares HAProxy or nginx. It logs to a file, because its workers would keep a pipe open.

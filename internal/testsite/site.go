@@ -32,7 +32,10 @@ type Options struct {
 	ByHand bool
 	// Nodes is their number. Default: 1.
 	Nodes int
-	// Services are those that hosts may join. The first gets the requests without a route. Default: web, and by hand frontends.
+	// Places has one for each node, or none. Default: free ports at 127.0.0.1.
+	Places []Place
+	// Services are known from the start; by hand there are no others. The first gets the requests without a route. Default: web, and by
+	// hand frontends.
 	Services []string
 	// Log gets the output of nodes, lbsyncs and agents. Default: a file for each in its machine's var/log.
 	Log io.Writer
