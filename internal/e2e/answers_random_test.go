@@ -5,7 +5,9 @@ package e2e
 import (
 	"context"
 	"flag"
+	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,25 +17,28 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/lbsync/lbtest"
+	"rollcall/internal/node/nodetest"
+	"rollcall/internal/testsite"
 	"rollcall/lbsync/reports"
 )
 
 var (
 	answersFor  = flag.Duration("answers.for", 50*time.Second, "how long TestAnswersAtRandom starts new troubles")
 	answersSeed = flag.Uint64("answers.seed", 0, "seed of TestAnswersAtRandom; 0 picks one")
+	answersHand = flag.Bool("answers.byhand", false, "run TestAnswersAtRandom on the set-up by hand, without routes")
 )
 
 // A troubledCluster has three nodes, a HAProxy and an nginx.
 type troubledCluster struct {
 	*lab
-	balancers []*keptBalancer
+	site      *testsite.Site
+	balancers []keptBalancer
 	// How many waits have ended with "safe to stop", with "healthy", and with a silent balancer.
 	stopped, healthy, silent atomic.Int64
 }
 
 // Nodes lag and are partitioned, and lbsyncs die for longer than any TTL, while hosts are taken out and put back through any node. After
-// "safe to stop" no request arrives, and after "healthy" they do.
+// "safe to stop" no request arrives, and after "healthy" they do. Meanwhile a route keeps the promise of [routeLane].
 func TestAnswersAtRandom(t *testing.T) {
 	runsLong(t)
 	seed := *answersSeed
@@ -42,9 +47,16 @@ func TestAnswersAtRandom(t *testing.T) {
 	}
 	t.Logf("-answers.seed=%d", seed)
 	c, hosts := newTroubledCluster(t)
-	calm := time.Now().Add(*answersFor)
 	var group sync.WaitGroup
 	random := func(stream int) *rand.Rand { return rand.New(rand.NewPCG(seed, uint64(stream))) }
+	var lane *routeLane
+	if !*answersHand {
+		lane = c.startLane(random(30))
+	}
+	calm := time.Now().Add(*answersFor)
+	if lane != nil {
+		group.Go(func() { c.troubleRoute(calm, lane) })
+	}
 	for i, b := range c.balancers {
 		group.Go(func() { b.visitAtRandom(t.Context(), calm, random(i)) })
 	}
@@ -62,29 +74,85 @@ func TestAnswersAtRandom(t *testing.T) {
 
 func newTroubledCluster(t *testing.T) (c *troubledCluster, hosts []*countingHost) {
 	t.Helper()
-	l, n1, n2, n3 := newTrio(t)
-	for _, n := range l.nodes {
-		n.launch()
+	c = &troubledCluster{lab: newLab(t)}
+	o := testsite.Options{ByHand: *answersHand, Nodes: 3}
+	for i := range o.Nodes {
+		n := c.plug(1 + i)
+		n.name = fmt.Sprint("n", 1+i)
+		c.nodes, o.Places = append(c.nodes, n), append(o.Places, testsite.Place{Namespace: n.ns, IP: n.addr})
 	}
-	for _, n := range l.nodes {
-		n.waitUp(1)
-		n.waitReady()
-		n.waitMembers(20*time.Second, "n1", "n2", "n3")
+	if !o.ByHand {
+		o.Services = laneServices
 	}
-	log, _ := lbtest.NewLog(t)
-	c = &troubledCluster{lab: l, balancers: []*keptBalancer{newKeptBalancer(t, log, "lb1", "/healthz", n1.url, n3.url), newKeptBalancer(t, log, "lb2", "", n2.url, n3.url)}}
+	c.site = startSite(t, o)
+	for i, check := range []string{"/ready", ""} {
+		b := joinKeptBalancer(t, c.site, fmt.Sprint("lb", 1+i), check)
+		must(t, b.Configure(fmt.Sprintf("endpoints: [%q, %q]", c.site.Nodes[i].URL, c.site.Nodes[2].URL)))
+		if !o.ByHand {
+			must(t, b.Configure(laneLimits))
+		}
+		must(t, b.Start(t.Context()))
+		c.balancers = append(c.balancers, b)
+	}
 	for i := range 5 {
-		hosts = append(hosts, newCountingHost(t, i))
-		if code, out := ask(t.Context(), "set", hosts[i].key, hosts[i].addr, "--endpoints", n1.url); code != 0 {
-			t.Fatal(out)
-		}
+		hosts = append(hosts, newCountingHost(t, c.site.Prefix(c.site.Services[0]), i))
+		nodetest.Set(t, c.site.Client, hosts[i].key, hosts[i].addr)
 	}
-	for _, n := range l.nodes { // All of them know both balancers.
-		if code, out := ask(t.Context(), "applied", hosts[0].key, "--healthy", "--min=2", "--endpoints", n.url); code != 0 {
-			t.Fatal(out)
-		}
+	for _, n := range c.site.Nodes { // All of them know both balancers.
+		_, err := c.site.Run(t.Context(), "applied", hosts[0].key, "--healthy", "--min=2", "--endpoints", n.URL)
+		must(t, err)
 	}
 	return c, hosts
+}
+
+// patience is enough for anything, since all troubles end before.
+func (*troubledCluster) patience() time.Duration { return min(*answersFor, time.Minute) + time.Minute }
+
+// command runs one at any node.
+func (c *troubledCluster) command(r *rand.Rand, args ...string) (code int, said string) {
+	n := c.site.Nodes[r.IntN(len(c.site.Nodes))]
+	code, said = outcome(c.site.Command(c.t.Context(), append(slices.Clip(args), "--endpoints", n.URL)...))
+	return code, strings.Join(args, " ") + " at " + n.Name + ":\n" + said
+}
+
+// startLane has agents that wait for a dead lbsync, and clients without kept connections, which a reload of nginx would close.
+func (c *troubledCluster) startLane(r *rand.Rand) *routeLane {
+	l := &routeLane{
+		site: c.site, balancers: []*testsite.Balancer{c.balancers[0].Balancer, c.balancers[1].Balancer}, patience: c.patience(), rand: r,
+		host:    troubleHostOptions{ip: c.subnet + ".254", agent: fmt.Sprintf("{check_interval: 200ms, check_timeout: 5s, drain_timeout: %v}", c.patience())},
+		command: func(args ...string) (int, string) { return c.command(r, args...) },
+	}
+	l.start(c.t, 30, func(client *http.Client) { client.Transport = &http.Transport{DisableKeepAlives: true} })
+	l.green.Agent.Patience = 2 * c.patience()
+	return l
+}
+
+// troubleRoute gets the route into one situation after the other.
+func (c *troubledCluster) troubleRoute(calm time.Time, l *routeLane) {
+	defer func() {
+		l.stop()
+		failures, requests := l.failures()
+		for _, f := range failures[:min(len(failures), 10)] {
+			c.t.Errorf("a request at %s has failed: %s", f.Began.Format(time.StampMilli), f.Text)
+		}
+		c.t.Logf("%d requests by the route, %d of them failed", requests, len(failures))
+	}()
+	for {
+		for _, situation := range l.shuffled() {
+			if failures, _ := l.failures(); time.Now().After(calm) || len(failures) > 0 || c.t.Failed() {
+				return
+			}
+			if !situation.failsOwnCheck {
+				c.note("route: %s", situation.name)
+				situation.run(l, c.t)
+			}
+		}
+	}
+}
+
+// note logs the beginning of a trouble.
+func (c *troubledCluster) note(format string, args ...any) {
+	c.t.Log(time.Now().Format(time.StampMilli), fmt.Sprintf(format, args...))
 }
 
 // pauseUpTo pauses for a random time, at most until the troubles end, and reports whether they continue.
@@ -94,7 +162,7 @@ func pauseUpTo(calm time.Time, r *rand.Rand, least, most time.Duration) bool {
 }
 
 // visitAtRandom sends some 30 requests a second, one in ten of them slow.
-func (b *keptBalancer) visitAtRandom(ctx context.Context, calm time.Time, r *rand.Rand) {
+func (b keptBalancer) visitAtRandom(ctx context.Context, calm time.Time, r *rand.Rand) {
 	var visitors sync.WaitGroup
 	defer visitors.Wait()
 	for pauseUpTo(calm, r, 0, 60*time.Millisecond) {
@@ -126,19 +194,38 @@ func (c *troubledCluster) troubleNetwork(calm time.Time, r *rand.Rand) {
 	}
 }
 
-// killLbsyncs kills or freezes one after the other. The first stays away for longer than its reports last.
+// killLbsyncs kills or freezes one after the other. The first stays away for longer than its reports last. A later one may start while all
+// nodes are down.
 func (c *troubledCluster) killLbsyncs(calm time.Time, r *rand.Rand) {
 	for least := reports.TTL + 5*time.Second; pauseUpTo(calm, r, 6*time.Second, 12*time.Second); least = time.Duration(r.IntN(4)/3) * reports.TTL {
-		p := c.balancers[r.IntN(len(c.balancers))].lbsync
-		if r.IntN(2) == 0 {
-			p.Stop(c.t, syscall.SIGKILL)
+		b := c.balancers[r.IntN(len(c.balancers))]
+		switch isKilled := r.IntN(2) == 0; {
+		case least == 0 && r.IntN(2) == 0:
+			c.restartWithoutNodes(calm, r, b)
+		case isKilled:
+			c.note("the lbsync of %s is killed for at least %v", b.Name, least)
+			endService(c.t, b.Lbsync, syscall.SIGKILL)
 			pauseUpTo(calm, r, least, least+4*time.Second)
-			p.Run(c.t)
-			continue
+			noError(c.t, b.Lbsync.Start())
+		default:
+			c.note("the lbsync of %s is frozen for at least %v", b.Name, least)
+			_ = b.Lbsync.Signal(syscall.SIGSTOP) // One that has ended is found by the waits.
+			pauseUpTo(calm, r, least, least+4*time.Second)
+			_ = b.Lbsync.Signal(syscall.SIGCONT)
 		}
-		_ = p.Signal(syscall.SIGSTOP) // One that has ended is found by the waits.
-		pauseUpTo(calm, r, least, least+4*time.Second)
-		_ = p.Signal(syscall.SIGCONT)
+	}
+}
+
+func (c *troubledCluster) restartWithoutNodes(calm time.Time, r *rand.Rand, b keptBalancer) {
+	c.note("the lbsync of %s restarts while all nodes are down", b.Name)
+	for _, n := range c.site.Nodes {
+		endService(c.t, n.Service, syscall.SIGKILL)
+	}
+	endService(c.t, b.Lbsync, syscall.SIGKILL)
+	noError(c.t, b.Lbsync.Start())
+	pauseUpTo(calm, r, 2*time.Second, 4*time.Second)
+	for _, n := range c.site.Nodes {
+		noError(c.t, n.Start())
 	}
 }
 
@@ -172,7 +259,7 @@ func (c *troubledCluster) deploy(calm time.Time, r *rand.Rand, h *countingHost) 
 		c.healthy.Add(1)
 		for _, b := range c.balancers {
 			if !b.reaches(c.t.Context(), h) {
-				c.t.Errorf("%s gets no request from %s after %s", h.name, b.name, said)
+				c.t.Errorf("%s gets no request from %s after %s", h.name, b.Name, said)
 			}
 		}
 	}
@@ -183,12 +270,13 @@ func (c *troubledCluster) insist(r *rand.Rand, commands [][]string) (said string
 	for deadline := time.Now().Add(*answersFor + 2*time.Minute); time.Now().Before(deadline); {
 		code := 0
 		for _, args := range commands {
-			n := c.nodes[r.IntN(len(c.nodes))]
-			code, said = ask(c.t.Context(), append(slices.Clip(args), "--endpoints", n.url)...)
-			said = strings.Join(args, " ") + " at " + n.name + ":\n" + said
+			code, said = c.command(r, args...)
 		}
 		if code == 0 {
 			return said
+		}
+		if code == 1 { // The node may be down.
+			time.Sleep(100 * time.Millisecond)
 		}
 		if code == 7 && strings.Contains(said, "registry balancers --forget lb") {
 			c.silent.Add(1)

@@ -1,23 +1,19 @@
 package e2e
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
-	"os/exec"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"rollcall/internal/node/nodetest"
+	"rollcall/internal/testsite"
 	"rollcall/lbsync/lbtest"
 )
 
-// A countingHost counts the requests of visitors. Each lasts as long as its parameter "for" says.
+// A countingHost has no agent, and counts the requests of visitors. Each lasts as long as its parameter "for" says.
 type countingHost struct {
 	name, key, addr string
 	visits, open    atomic.Int64
@@ -26,11 +22,11 @@ type countingHost struct {
 	hurries         atomic.Bool // ends the requests that it has
 }
 
-func newCountingHost(t *testing.T, number int) *countingHost {
+func newCountingHost(t *testing.T, prefix string, number int) *countingHost {
 	t.Helper()
-	h := &countingHost{name: fmt.Sprintf("fe%d", number), key: fmt.Sprintf("/frontends/fe%d", number)}
+	h := &countingHost{name: fmt.Sprintf("fe%d", number), key: fmt.Sprintf("%s/fe%d", prefix, number)}
 	h.addr = lbtest.Serve(t, fmt.Sprintf("127.0.3.%d:%s", 1+number, lbtest.FreePort(t)), func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/healthz" || r.URL.Path == "/primary" {
+		if r.URL.Path == "/ready" || r.URL.Path == "/primary" {
 			if h.failsCheck.Load() {
 				h.failedChecks.Add(1)
 				w.WriteHeader(http.StatusServiceUnavailable)
@@ -50,47 +46,28 @@ func newCountingHost(t *testing.T, number int) *countingHost {
 }
 
 // A keptBalancer is a real HAProxy or nginx with an lbsync of its own.
-type keptBalancer struct {
-	name, port, status string
-	dir                *nodetest.LbsyncDir
-	lbsync             *nodetest.Process
-}
+type keptBalancer struct{ *testsite.Balancer }
 
-// newKeptBalancer starts a HAProxy that checks a path, or an nginx if that is empty.
-func newKeptBalancer(t *testing.T, log *lbtest.Log, name, checkPath string, endpoints ...string) *keptBalancer {
+// joinKeptBalancer prepares a HAProxy that checks a path, or an nginx if that is empty.
+func joinKeptBalancer(t *testing.T, s *testsite.Site, name, checkPath string) keptBalancer {
 	t.Helper()
-	b := &keptBalancer{name: name, status: "127.0.0.1:" + lbtest.FreePort(t)}
-	var d *nodetest.LbsyncDir
-	yaml := `{name: NAME, listen: "STATUS", endpoints: ["NODES"], services: {frontends: {prefix: /frontends, balance: roundrobin`
-	if checkPath != "" {
-		d, b.port = startHAProxy(t)
-		yaml += `, http_check: {path: ` + checkPath + `}}}, ` + haproxyTarget(t, d, b.port, "frontends") + "}"
-	} else {
-		d, b.port = &nodetest.LbsyncDir{Path: lbtest.ShortDir(t)}, lbtest.FreePort(t)
-		lbtest.StartNginx(t, d.Path, "frontends.conf", b.port)
-		yaml += `}}, nginx: [{config: DIR/conf.d/frontends.conf, services: [frontends], check: [NGINX, -t, -c, DIR/nginx.conf],
-  reload: [NGINX, -s, reload, -c, DIR/nginx.conf]}]}`
+	if checkPath == "" {
+		lbtest.Program(t, "nginx")
 	}
-	d.Write(t, "lbsync.yaml", strings.NewReplacer("NAME", name, "STATUS", b.status, "NODES", strings.Join(endpoints, `","`), "DIR", d.Path,
-		"NGINX", lbtest.Program(t, "nginx")).Replace(yaml))
-	b.dir, b.lbsync = d, newProgram(t, log, "lbsync", "--adopt", "--config", d.File("lbsync.yaml"))
-	b.lbsync.Run(t)
-	return b
-}
-
-// reload has HAProxy load its file behind lbsync's back, and returns when a new worker answers.
-func (b *keptBalancer) reload(t *testing.T) {
-	t.Helper()
-	site := &troubleSite{dir: b.dir}
-	worker := func() string { return workerProcess.FindString(site.ask(t, "r", "show info")) }
-	before := worker()
-	site.ask(t, "m", "reload")
-	lbtest.Eventually(t, answersTimeout, "a new worker", func() bool { now := worker(); return now != "" && now != before })
+	b, err := s.JoinBalancer(t.Context(), testsite.BalancerOptions{Name: name, Nginx: checkPath == ""})
+	must(t, err)
+	if checkPath != "" {
+		must(t, b.Configure(fmt.Sprintf("services: {%s: {http_check: {path: %s}}}", s.Services[0], checkPath)))
+	}
+	if checkPath != "" && len(s.Services) > 1 {
+		must(t, b.Configure("services: {others: {http_check: {path: "+checkPath+"}}}"))
+	}
+	return keptBalancer{b}
 }
 
 // visit sends a request that a host takes some time for, and returns who has answered.
-func (b *keptBalancer) visit(ctx context.Context, lasts time.Duration) string {
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://127.0.0.1:"+b.port+"/?for="+lasts.String(), http.NoBody)
+func (b keptBalancer) visit(ctx context.Context, lasts time.Duration) string {
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://127.0.0.1:"+b.Port+"/?for="+lasts.String(), http.NoBody)
 	if err != nil {
 		return err.Error()
 	}
@@ -105,23 +82,11 @@ func (b *keptBalancer) visit(ctx context.Context, lasts time.Duration) string {
 }
 
 // reaches reports whether some of 40 requests get to a host.
-func (b *keptBalancer) reaches(ctx context.Context, h *countingHost) bool {
+func (b keptBalancer) reaches(ctx context.Context, h *countingHost) bool {
 	for range 40 {
 		if b.visit(ctx, 0) == h.name {
 			return true
 		}
 	}
 	return false
-}
-
-// ask runs the command, and returns its exit code and what it has printed.
-func ask(ctx context.Context, args ...string) (code int, output string) {
-	out, err := exec.CommandContext(ctx, "registry", args...).CombinedOutput()
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		return exit.ExitCode(), string(out)
-	}
-	if err != nil {
-		return -1, cmp.Or(string(out), err.Error())
-	}
-	return 0, string(out)
 }

@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"io"
 	"net/http"
 	"regexp"
 	"slices"
@@ -12,11 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
+	"rollcall/internal/testsite"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/lbtest"
-	"rollcall/registry/client"
 )
 
 // answersTimeout is more than a balancer needs to notice a change and report it.
@@ -24,10 +24,9 @@ const answersTimeout = 30 * time.Second
 
 // An answersSite has one balancer, the host that all questions are about, and one more.
 type answersSite struct {
-	*keptBalancer
+	keptBalancer
+	site        *testsite.Site
 	t           *testing.T // of the present case
-	url         string
-	client      *client.Client
 	host, other *countingHost
 }
 
@@ -47,15 +46,16 @@ type hostCase struct {
 var (
 	withChecks = []string{"haproxy"}
 	anyKind    = []string{"haproxy", "nginx"}
+	anySetUp   = []string{"haproxy", "nginx", "by hand"}
 )
 
 var hostCases = []hostCase{
 	{
-		name: "registered", at: anyKind, make: func(*answersSite) {},
+		name: "registered", at: anySetUp, make: func(*answersSite) {},
 		getsRequests: true, traffic: "active", word: "up", why: "sends it requests", gone: 5,
 	},
 	{
-		name: "drained", at: anyKind, make: (*answersSite).drain,
+		name: "drained", at: anySetUp, make: (*answersSite).drain,
 		traffic: "none", word: "drain", why: "sends it no new requests", applied: 5, healthy: 5,
 	},
 	{
@@ -84,13 +84,13 @@ var hostCases = []hostCase{
 	},
 	{
 		name: "says down, and is the last", at: anyKind, make: func(s *answersSite) {
-			nodetest.Set(s.t, s.client, drain.Key(s.other.key), "")
+			nodetest.Set(s.t, s.site.Client, drain.Key(s.other.key), "")
 			s.set(`"state":"down"`)
 		}, getsRequests: true, traffic: "active", word: "held", why: "sends it requests", healthy: 5, gone: 5,
 	},
 	{
 		name: "drained while lbsync is dead", at: anyKind, make: func(s *answersSite) {
-			s.lbsync.Stop(s.t, syscall.SIGKILL)
+			endService(s.t, s.Lbsync, syscall.SIGKILL)
 			s.drain()
 		}, getsRequests: true, word: "drain", why: "stopped reporting", applied: 5, healthy: 5, gone: 7,
 	},
@@ -100,18 +100,33 @@ var hostCases = []hostCase{
 func TestOneAnswer(t *testing.T) {
 	runsLong(t)
 	var group sync.WaitGroup // They wait far more than they compute.
-	for kind, check := range map[string]string{"haproxy": "/healthz", "database": "/primary", "nginx": ""} {
+	for kind, check := range map[string]string{"haproxy": "/ready", "database": "/primary", "nginx": "", "by hand": "/ready"} {
 		group.Go(func() { t.Run(kind, func(t *testing.T) { testOneAnswer(t, kind, check) }) })
+		if slices.Contains(anyKind, kind) {
+			group.Go(func() { t.Run("route at "+kind, func(t *testing.T) { testRouteAnswers(t, kind, check) }) })
+		}
 	}
 	group.Wait()
 }
 
+// newAnswersSite has not started its load balancer. The host is one of the last service, and the other one of the first.
+func newAnswersSite(t *testing.T, o testsite.Options, check string) *answersSite {
+	t.Helper()
+	site := startSite(t, o)
+	return &answersSite{
+		site: site, keptBalancer: joinKeptBalancer(t, site, "lb1", check),
+		host:  newCountingHost(t, site.Prefix(site.Services[len(site.Services)-1]), 1),
+		other: newCountingHost(t, site.Prefix(site.Services[0]), 0),
+	}
+}
+
 func testOneAnswer(t *testing.T, kind, check string) {
 	t.Helper()
-	n, _ := nodetest.Run(t, node.Config{Name: "n1"})
-	log, _ := lbtest.NewLog(t)
-	s := &answersSite{url: n.URL(), client: nodetest.NewClient(t, n.URL()), host: newCountingHost(t, 1), other: newCountingHost(t, 0)}
-	s.keptBalancer = newKeptBalancer(t, log, "lb1", check, s.url)
+	s := newAnswersSite(t, testsite.Options{ByHand: kind == "by hand"}, check)
+	if check == "" { // "lbsync init" keeps what an operator's upstream did, and that never failed open.
+		must(t, s.Configure("services: {web: {fail_open: true}}"))
+	}
+	must(t, s.Start(t.Context()))
 	for _, want := range hostCases {
 		if slices.Contains(want.at, kind) && !t.Failed() {
 			t.Run(want.name, func(t *testing.T) {
@@ -129,12 +144,9 @@ func (s *answersSite) reset(t *testing.T) {
 	t.Helper()
 	for _, h := range []*countingHost{s.other, s.host} {
 		h.failsCheck.Store(false)
-		nodetest.Set(t, s.client, h.key, h.addr)
-		for _, args := range [][]string{{"undrain", h.key}, {"applied", h.key, "--healthy"}} {
-			if code, out := s.ask(t.Context(), args...); code != 0 {
-				t.Fatalf("%v: %d: %s", args, code, out)
-			}
-		}
+		nodetest.Set(t, s.site.Client, h.key, h.addr)
+		s.succeeds(t, "undrain", h.key)
+		s.succeeds(t, "applied", h.key, "--healthy")
 		if !s.reaches(t.Context(), h) {
 			t.Fatalf("%s is called healthy, and gets no request", h.name)
 		}
@@ -142,19 +154,32 @@ func (s *answersSite) reset(t *testing.T) {
 }
 
 func (s *answersSite) ask(ctx context.Context, args ...string) (code int, output string) {
-	return ask(ctx, append(args, "--endpoints", s.url)...)
+	return outcome(s.site.Command(ctx, args...))
+}
+
+func (s *answersSite) succeeds(t *testing.T, args ...string) {
+	t.Helper()
+	_, err := s.site.Run(t.Context(), args...)
+	must(t, err)
+}
+
+// page returns a page of the node, as an administrator sees it.
+func (s *answersSite) page(t *testing.T, path string) string {
+	t.Helper()
+	c := http.Client{Transport: &http.Transport{TLSClientConfig: s.site.TLS.Clone(), DisableKeepAlives: true}}
+	resp, err := c.Get(s.site.Nodes[0].URL + path)
+	must(t, err)
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	must(t, err)
+	return string(text)
 }
 
 func (s *answersSite) set(field string) {
-	nodetest.Set(s.t, s.client, s.host.key, fmt.Sprintf(`{"addr":%q,%s}`, s.host.addr, field))
+	nodetest.Set(s.t, s.site.Client, s.host.key, fmt.Sprintf(`{"addr":%q,%s}`, s.host.addr, field))
 }
 
-func (s *answersSite) drain() {
-	t := s.t
-	if code, out := s.ask(t.Context(), "drain", s.host.key); code != 0 {
-		t.Fatal(out)
-	}
-}
+func (s *answersSite) drain() { s.succeeds(s.t, "drain", s.host.key) }
 
 // hold has the host work on a request until the test ends.
 func (s *answersSite) hold() {
@@ -224,24 +249,24 @@ func (s *answersSite) disagreements(t *testing.T, want hostCase) (wrong []string
 		}
 	}
 	isSilent := want.traffic == ""
-	_, pool := s.ask(t.Context(), "pool", "/frontends")
+	_, pool := s.ask(t.Context(), "pool", s.site.Prefix(s.site.Services[0]))
 	expect("pool", pool, `(?m)^fe1 +\S+ +`+want.word+` `, true)
 	expect("pool", pool, `(?m)^fe1( +\S+){4} +lb1 \S+(  |$)`, want.getsRequests && !isSilent) // without a remark
 	expect("pool", pool, `(?m)^fe1 .* lb1 \S+ \(unknown\)`, isSilent)
 	_, why := s.ask(t.Context(), "why", s.host.key)
 	expect("why", why, `lb1 .*`+want.why+`.*\n(?:[^l\n]*(?:l[^b][^l\n]*)*\n)*$`, true)
-	page := nodetest.Answer(t, http.MethodGet, s.url+"/ui/host?key="+s.host.key, "")
+	page := s.page(t, "/ui/host?key="+s.host.key)
 	expect("the page", page, `<dt>State<dd[^>]*>`+want.word, true)
 	expect("the page", page, `You can stop it now`, want.word == "drain" && want.gone == 0)
 	if isSilent {
 		return wrong
 	}
-	_, explained := ask(t.Context(), "lbsync", "explain", s.host.key, "--status", "http://"+s.status)
+	_, explained := s.ask(t.Context(), "lbsync", "explain", s.host.key, "--status", "http://"+s.Status)
 	expect("explain", explained, `: `+want.traffic+`: `, true)
-	_, status := ask(t.Context(), "lbsync", "status", "--output", "json", "--status", "http://"+s.status)
+	_, status := s.ask(t.Context(), "lbsync", "status", "--output", "json", "--status", "http://"+s.Status)
 	expect("status", status, `"addr":"`+s.host.addr+`"[^}]*"traffic":"`+want.traffic+`"`, true)
 	working := strings.Count(status, `"traffic":"active"`) + strings.Count(status, `"traffic_reason":"backup"`)
-	metrics := nodetest.Answer(t, http.MethodGet, "http://"+s.status+"/metrics", "")
+	metrics := nodetest.Answer(t, http.MethodGet, "http://"+s.Status+"/metrics", "")
 	expect("metrics", regexp.MustCompile(`(?m)^rollcall_lbsync_target_working_servers.*`).FindString(metrics), fmt.Sprintf(` %d$`, working), true)
 	return wrong
 }
@@ -249,28 +274,20 @@ func (s *answersSite) disagreements(t *testing.T, want hostCase) (wrong []string
 // After a reload HAProxy has every server up until its first check. That is not healthy.
 func TestUncheckedIsNotHealthy(t *testing.T) {
 	runsLight(t)
-	n, _ := nodetest.Run(t, node.Config{Name: "n1"})
-	c := nodetest.NewClient(t, n.URL())
-	log, _ := lbtest.NewLog(t)
-	works := newCountingHost(t, 0)
-	hangs := lbtest.Serve(t, "127.0.3.9:"+lbtest.FreePort(t), func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
-	nodetest.Set(t, c, works.key, works.addr)
-	nodetest.Set(t, c, "/frontends/hangs", hangs)
-	b := newKeptBalancer(t, log, "lb1", "/healthz", n.URL())
-	if code, out := ask(t.Context(), "applied", works.key, "--healthy", "--endpoints", n.URL()); code != 0 {
-		t.Fatal(out)
-	}
-	b.reload(t)
-	if code, out := ask(t.Context(), "applied", "/frontends/hangs", "--healthy", "--timeout=5s", "--endpoints", n.URL()); code == 0 {
+	s := newAnswersSite(t, testsite.Options{}, "/ready")
+	works, hangs := s.other.key, s.host.key
+	nodetest.Set(t, s.site.Client, works, s.other.addr)
+	nodetest.Set(t, s.site.Client, hangs, lbtest.Serve(t, "127.0.3.9:"+lbtest.FreePort(t), func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
+	must(t, s.Start(t.Context()))
+	s.succeeds(t, "applied", works, "--healthy")
+	reloadBehindLbsync(t, s.Balancer)
+	if code, out := s.ask(t.Context(), "applied", hangs, "--healthy", "--timeout=5s"); code == 0 {
 		t.Error(out)
 	}
-	for _, args := range [][]string{{"rm", works.key}, {"applied", works.key, "--gone"}} {
-		if code, out := ask(t.Context(), append(args, "--endpoints", n.URL())...); code != 0 {
-			t.Fatal(out)
-		}
-	}
-	b.reload(t) // lbsync marks the last server up before its first check, to be able to fail open.
-	if code, out := ask(t.Context(), "applied", "/frontends/hangs", "--healthy", "--timeout=5s", "--endpoints", n.URL()); code == 0 {
+	s.succeeds(t, "rm", works)
+	s.succeeds(t, "applied", works, "--gone")
+	reloadBehindLbsync(t, s.Balancer) // lbsync marks the last server up before its first check, to be able to fail open.
+	if code, out := s.ask(t.Context(), "applied", hangs, "--healthy", "--timeout=5s"); code == 0 {
 		t.Error("the last host:", out)
 	}
 }

@@ -1,9 +1,6 @@
 package e2e
 
 import (
-	"fmt"
-	"os"
-	"syscall"
 	"testing"
 	"time"
 
@@ -17,12 +14,4 @@ func newProgram(t *testing.T, log *lbtest.Log, args ...string) *nodetest.Process
 	p := nodetest.NewProcess(t, log, nil, append([]string{"nohup", "registry"}, args...)...)
 	p.Patience = time.Minute // An agent waits until the balancers have let go of its host.
 	return p
-}
-
-// hangup has a program read its settings again, if it runs. While nohup has not started it yet, it will read them anyway.
-func hangup(p *nodetest.Process) {
-	name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", p.PID())) // It may have ended.
-	if string(name) == "registry\n" {
-		_ = p.Signal(syscall.SIGHUP) // It may have ended.
-	}
 }

@@ -30,7 +30,8 @@ const (
 
 // A rollout records who may answer the requests for a host name.
 type rollout struct {
-	name string
+	name      string
+	balancers int
 
 	mu      sync.Mutex
 	phases  [][]string     // who may answer; even ones are between a wait and the next command, odd ones during a command
@@ -44,7 +45,7 @@ type answer struct {
 }
 
 func newRollout(name string) *rollout {
-	return &rollout{name: name, phases: [][]string{{routetest.Default}}}
+	return &rollout{name: name, balancers: 2, phases: [][]string{{routetest.Default}}}
 }
 
 // beginChange allows a new target beside the previous one.
@@ -60,7 +61,9 @@ func (r *rollout) endChange(target []string) (settled <-chan struct{}) {
 	defer r.mu.Unlock()
 	r.phases, r.missing, r.settled = append(r.phases, target), map[answer]int{}, make(chan struct{})
 	for _, service := range target {
-		r.missing[answer{0, service}], r.missing[answer{1, service}] = settledAnswers, settledAnswers
+		for balancer := range r.balancers {
+			r.missing[answer{balancer, service}] = settledAnswers
+		}
 	}
 	return r.settled
 }

@@ -55,7 +55,12 @@ func (s *troubleSite) isAllowed(f lbtest.Failure) bool {
 func (s *troubleSite) broken() (failures []lbtest.Failure, allowed int) {
 	all := s.load.Failures()
 	failures = slices.DeleteFunc(slices.Clone(all), s.isAllowed)
-	return failures, len(all) - len(failures)
+	allowed = len(all) - len(failures)
+	if s.lane != nil {
+		routed, _ := s.lane.failures()
+		failures = append(failures, routed...)
+	}
+	return failures, allowed
 }
 
 // holds tells whether the promise has been kept so far.
@@ -69,24 +74,29 @@ func (s *troubleSite) holds() bool {
 func (s *troubleSite) verify(t *testing.T) {
 	t.Helper()
 	s.load.Stop()
+	requests := s.load.Done()
+	if s.lane != nil {
+		s.lane.stop()
+		_, routed := s.lane.failures()
+		requests += routed
+	}
 	failures, allowed := s.broken()
 	for _, f := range failures[:min(len(failures), 10)] {
 		t.Errorf("a request from %s to %s has failed: %s%s", s.clock(f.Began), s.clock(f.Ended), f.Text, s.during(f))
 	}
 	for _, h := range s.hosts {
 		if n := h.late.Load(); n > 0 {
-			t.Errorf("%s got %d requests after it was released", h.name, n)
+			t.Errorf("%s got %d requests after it was released", h.Name, n)
 		}
 	}
-	now := s.readProcesses(t)
-	if s.reloaded.Load() {
-		now[1] = s.processes[1] // The worker is another one, as it should be.
+	if s.balancer.Proxy.HasEnded() {
+		t.Error("HAProxy has ended")
 	}
-	if now != s.processes {
-		t.Errorf("HAProxy's processes are %v, at the start %v", now, s.processes)
+	if now := workerOf(s.balancer); now != s.worker && !s.reloaded.Load() {
+		t.Errorf("HAProxy's worker is %q, at the start %q", now, s.worker)
 	}
 	t.Logf("%d requests, %d of them failed, %d more were at hosts that were killed; %d troubles within %s",
-		s.load.Done(), len(failures), allowed, len(s.troubles), s.clock(time.Now()))
+		requests, len(failures), allowed, len(s.troubles), s.clock(time.Now()))
 }
 
 // clock says when something was, from the beginning.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/node/nodetest"
+	"rollcall/internal/testsite"
 )
 
 const (
@@ -25,14 +25,23 @@ func troubleAtRandom(t *testing.T) {
 		seed = rand.Uint64()
 	}
 	choice := rand.New(rand.NewPCG(seed, 0))
-	o := siteOptions{
+	o := troubleOptions{
 		hosts: randomHosts, byProgram: func(host int) bool { return host%2 == 1 },
 		balance: []string{"roundrobin", "leastconn", "source"}[choice.IntN(3)], cookie: choice.IntN(2) == 0,
-		share: true, // The only hosts that pass their checks may be killed, and no request is to fail even then.
+		share:  true, // The only hosts that pass their checks may be killed, and no request is to fail even then.
+		byHand: *troubleHand, noStateDir: choice.IntN(2) == 0,
 	}
-	t.Logf("-trouble.seed=%d: balance %s, cookie %t", seed, o.balance, o.cookie)
+	if !o.byHand {
+		o.lane = rand.New(rand.NewPCG(seed, 1+randomAtOnce))
+	}
+	t.Logf("-trouble.seed=%d: balance %s, cookie %t, no state_dir %t", seed, o.balance, o.cookie, o.noStateDir)
 	s := newTroubleSite(t, o)
+	defer s.verify(t)
+	s.since = time.Now()
 	var makers sync.WaitGroup
+	if s.lane != nil {
+		makers.Go(func() { s.troubleRoute(t) })
+	}
 	for i := range randomAtOnce {
 		m := &troubleMaker{troubleSite: s, rand: rand.New(rand.NewPCG(seed, uint64(1+i)))}
 		makers.Go(func() { m.run(t) })
@@ -42,7 +51,31 @@ func troubleAtRandom(t *testing.T) {
 	s.awaitReport(t, "up", s.hosts...)
 	s.awaitVisits(t, s.hosts...)
 	t.Logf("all hosts serve %v after the last trouble", time.Since(began).Round(time.Millisecond))
-	s.verify(t)
+}
+
+// goesOn reports whether there is time for another trouble, and no request has failed.
+func (s *troubleSite) goesOn(t *testing.T) bool {
+	t.Helper()
+	return time.Since(s.since) < *troubleFor && s.holds() && !t.Failed()
+}
+
+// troubleRoute gets the route into one situation after the other. As in reloadHAProxy, no reload meets hosts that fail HAProxy's own check.
+func (s *troubleSite) troubleRoute(t *testing.T) {
+	t.Helper()
+	for {
+		for _, situation := range s.lane.shuffled() {
+			if !s.goesOn(t) {
+				return
+			}
+			func() {
+				if situation.reloads || situation.failsOwnCheck {
+					s.ownCheck.Lock()
+					defer s.ownCheck.Unlock()
+				}
+				s.happen(t, situation)
+			}()
+		}
+	}
 }
 
 // A troubleMaker makes one trouble after the other.
@@ -58,7 +91,7 @@ func (m *troubleMaker) run(t *testing.T) {
 		m.failChecks, m.failChecks, m.failHAProxysCheck, m.forbidChecks, m.changeChecks, m.restartAgents, m.killAgents, m.killHosts, m.killHosts,
 		m.deployHosts, m.deployHosts, m.drainHost, m.removeHost, m.killFollowers, m.killFollowers, m.reloadHAProxy,
 	}
-	for time.Since(m.began) < *troubleFor && m.holds() && !t.Failed() {
+	for m.goesOn(t) {
 		kinds[m.rand.IntN(len(kinds))](t)
 		m.pause(0, time.Second)
 	}
@@ -107,7 +140,7 @@ func (m *troubleMaker) take(most, leave int) (hosts []*troubleHost, release func
 func names(hosts []*troubleHost) string {
 	var all []string
 	for _, h := range hosts {
-		all = append(all, h.name)
+		all = append(all, h.Name)
 	}
 	return strings.Join(all, " ")
 }
@@ -131,10 +164,14 @@ func (m *troubleMaker) failHAProxysCheck(*testing.T) {
 		return
 	}
 	defer m.following.Unlock()
+	if !m.ownCheck.TryLock() {
+		return
+	}
+	defer m.ownCheck.Unlock()
 	defer m.begin("HAProxy's own check fails everywhere")()
-	m.unready.Store(true)
+	m.setUnready(true)
 	m.pause(0, 10*time.Second)
-	m.unready.Store(false)
+	m.setUnready(false)
 }
 
 func (m *troubleMaker) forbidChecks(t *testing.T) {
@@ -176,7 +213,7 @@ func (m *troubleMaker) restartAgents(t *testing.T) {
 	defer m.begin("the agents are restarted of %s", names(hosts))()
 	m.endAgents(t, syscall.SIGTERM, hosts...)
 	for _, h := range hosts {
-		h.agent.Run(t)
+		noError(t, h.Agent.Start())
 	}
 	m.awaitVisits(t, hosts...)
 }
@@ -192,7 +229,7 @@ func (m *troubleMaker) killAgents(t *testing.T) {
 	m.endAgents(t, syscall.SIGKILL, hosts...)
 	m.pause(0, 2*(troubleTTL+troubleHold))
 	for _, h := range hosts {
-		h.agent.Run(t)
+		noError(t, h.Agent.Start())
 	}
 	m.awaitVisits(t, hosts...)
 }
@@ -206,7 +243,7 @@ func (m *troubleMaker) killHosts(t *testing.T) {
 	}
 	defer m.begin("killed: %s", names(hosts))()
 	for _, h := range hosts {
-		h.kill(t)
+		m.kill(t, h)
 	}
 	m.pause(0, 3*troubleTTL)
 	for _, h := range hosts {
@@ -243,13 +280,13 @@ func (m *troubleMaker) drainHost(t *testing.T) {
 	hosts, release := m.take(1, 1)
 	defer release()
 	for _, h := range hosts {
-		defer m.begin("an operator drains %s", h.name)()
-		m.insist(t, "drain", h.key, "--down")
-		m.insist(t, "applied", h.key, "--gone")
+		defer m.begin("an operator drains %s", h.Name)()
+		m.insist(t, "drain", h.Key, "--down")
+		m.insist(t, "applied", h.Key, "--gone")
 		h.released.Store(true)
 		m.pause(0, 5*time.Second)
 		h.released.Store(false)
-		m.insist(t, "undrain", h.key)
+		m.insist(t, "undrain", h.Key)
 		m.awaitVisits(t, h)
 	}
 }
@@ -259,8 +296,8 @@ func (m *troubleMaker) removeHost(t *testing.T) {
 	hosts, release := m.take(1, 1)
 	defer release()
 	for _, h := range hosts {
-		defer m.begin("an operator removes %s", h.name)()
-		_ = m.registry(t, "rm", h.key) // The host may have no entry now, or the node is away.
+		defer m.begin("an operator removes %s", h.Name)()
+		_ = m.registry(t, "rm", h.Key) // The host may have no entry now, or the node is away.
 		m.awaitVisits(t, h)
 	}
 }
@@ -281,13 +318,13 @@ func (m *troubleMaker) killFollowers(t *testing.T) {
 	defer m.following.Unlock()
 	what := m.rand.IntN(3)
 	defer m.begin("killed: %s", []string{"lbsync", "the registry", "lbsync and the registry"}[what])()
-	killed := [][]*nodetest.Process{{m.lbsync}, {m.node}, {m.lbsync, m.node}}[what]
+	killed := [][]*testsite.Service{{m.balancer.Lbsync}, {m.node}, {m.balancer.Lbsync, m.node}}[what]
 	for _, p := range killed {
-		p.Stop(t, syscall.SIGKILL)
+		endService(t, p, syscall.SIGKILL)
 	}
-	m.pause(0, 3*time.Second)
-	for _, p := range killed {
-		p.Run(t)
+	for _, p := range killed { // lbsync starts while the registry is still away.
+		m.pause(0, 3*time.Second)
+		noError(t, p.Start())
 	}
 	m.pause(time.Second, 3*time.Second) // They work for a while.
 }
@@ -299,7 +336,10 @@ func (m *troubleMaker) reloadHAProxy(t *testing.T) {
 		return
 	}
 	defer m.following.Unlock()
-	t.Helper()
+	if !m.ownCheck.TryLock() {
+		return
+	}
+	defer m.ownCheck.Unlock()
 	defer m.begin("somebody reloads HAProxy")()
 	m.reload(t)
 	m.pause(3*time.Second, 4*time.Second) // Each server has passed a check by then.

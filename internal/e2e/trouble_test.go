@@ -3,6 +3,8 @@ package e2e
 import (
 	"flag"
 	"fmt"
+	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -20,45 +22,71 @@ const troublePatience = 25 * time.Second
 var (
 	troubleFor  = flag.Duration("trouble.for", 5*time.Second, "how long TestTrouble goes on at random")
 	troubleSeed = flag.Uint64("trouble.seed", 1, "seed of the random part of TestTrouble; 0 is any")
+	troubleHand = flag.Bool("trouble.byhand", false, "run the random part of TestTrouble on the set-up by hand, without routes")
 )
 
-// As long as one web server answers, no request fails behind HAProxy, whatever else goes wrong.
+// A troubleCase happens on a site of its own. Meanwhile a route may get into a situation.
+type troubleCase struct {
+	name    string
+	run     func(t *testing.T, s *troubleSite)
+	route   string // the name of one of routeSituations
+	options troubleOptions
+}
+
+var troubleCases = []troubleCase{
+	{name: "all_checks_fail", run: allChecksFail},
+	{name: "all_checks_fail_by_hand", run: allChecksFail, options: troubleOptions{byHand: true}},
+	{name: "some_checks_fail", run: someChecksFail},
+	{name: "haproxys_checks_fail", run: haproxysChecksFail},
+	{name: "check_cannot_start", run: checkCannotStart},
+	{name: "wrong_check", run: wrongCheck, route: "both_sides_fail"},
+	{name: "agents_restarted", run: agentsRestarted, route: "host_brings_route"},
+	{name: "agents_killed", run: agentsKilled, route: "target_fails_haproxys_check"},
+	{name: "host_killed", run: hostKilled, route: "canary_fails"},
+	{name: "hosts_killed", run: hostsKilled, route: "canary_fails_haproxys_check"},
+	{name: "hosts_deployed", run: hostsDeployed, route: "canary_stops"},
+	{name: "host_drained", run: hostDrained, route: "new_service"},
+	{name: "host_removed", run: hostRemoved},
+	{name: "held_host_removed", run: heldHostRemoved, route: "target_is_down"},
+	{name: "lbsync_killed_by_hand", run: lbsyncKilled, options: troubleOptions{byHand: true}},
+	{name: "lbsync_killed", run: lbsyncKilled},
+	{name: "registry_killed", run: registryKilled, route: "shift_and_rollback", options: troubleOptions{noStateDir: true}},
+	{name: "haproxy_reloaded", run: haproxyReloaded},
+}
+
+// As long as one web server answers, no request fails behind HAProxy, whatever else goes wrong. The same holds for a route, see [routeLane].
 func TestTrouble(t *testing.T) {
 	t.Parallel()
-	for _, test := range []struct {
-		name string
-		run  func(t *testing.T, s *troubleSite)
-	}{
-		{"all_checks_fail", allChecksFail},
-		{"some_checks_fail", someChecksFail},
-		{"haproxys_checks_fail", haproxysChecksFail},
-		{"check_cannot_start", checkCannotStart},
-		{"wrong_check", wrongCheck},
-		{"agents_restarted", agentsRestarted},
-		{"agents_killed", agentsKilled},
-		{"host_killed", hostKilled},
-		{"hosts_killed", hostsKilled},
-		{"hosts_deployed", hostsDeployed},
-		{"host_drained", hostDrained},
-		{"host_removed", hostRemoved},
-		{"held_host_removed", heldHostRemoved},
-		{"lbsync_killed", lbsyncKilled},
-		{"registry_killed", registryKilled},
-		{"haproxy_reloaded", haproxyReloaded},
-	} {
+	for _, test := range troubleCases {
 		t.Run(test.name, func(t *testing.T) {
 			runsLight(t)
-			s := newTroubleSite(t, siteOptions{hosts: 3, balance: "leastconn", byProgram: func(int) bool { return test.name == "check_cannot_start" }})
-			test.run(t, s)
-			s.awaitReport(t, "up", s.hosts...)
-			s.awaitVisits(t, s.hosts...)
-			s.verify(t)
+			test.try(t)
 		})
 	}
 	t.Run("at_random", func(t *testing.T) {
 		runsHeavy(t)
 		troubleAtRandom(t)
 	})
+}
+
+func (c troubleCase) try(t *testing.T) {
+	t.Helper()
+	o := c.options
+	o.hosts, o.byProgram = 3, func(int) bool { return c.name == "check_cannot_start" }
+	if c.route != "" {
+		o.lane = rand.New(rand.NewPCG(rand.Uint64(), 0))
+	}
+	s := newTroubleSite(t, o)
+	defer s.verify(t)
+	var route sync.WaitGroup
+	defer route.Wait()
+	if c.route != "" {
+		situation := routeSituations[slices.IndexFunc(routeSituations, func(one routeSituation) bool { return one.name == c.route })]
+		route.Go(func() { t.Run(c.route, func(t *testing.T) { s.happen(t, situation) }) })
+	}
+	c.run(t, s)
+	s.awaitReport(t, "up", s.hosts...)
+	s.awaitVisits(t, s.hosts...)
 }
 
 // Hosts whose checks fail are down. When all are, they get requests anyway.
@@ -89,10 +117,10 @@ func someChecksFail(t *testing.T, s *troubleSite) {
 // HAProxy ignores its own check when all hosts fail it.
 func haproxysChecksFail(t *testing.T, s *troubleSite) {
 	t.Helper()
-	s.unready.Store(true)
+	s.setUnready(true)
 	lbtest.Eventually(t, troublePatience, "lbsync sees it", func() bool { return s.log.Has("ignoring HAProxy health checks") })
 	s.awaitVisits(t, s.hosts...)
-	s.unready.Store(false)
+	s.setUnready(false)
 }
 
 // A check that cannot be made changes nothing.
@@ -102,7 +130,7 @@ func checkCannotStart(t *testing.T, s *troubleSite) {
 		h.setCheckMode(t, 0o600)
 	}
 	for _, h := range s.hosts {
-		lbtest.Eventually(t, troublePatience, h.name+" tells of its check", func() bool { return s.log.Has("failed to run the health check", h.key) })
+		lbtest.Eventually(t, troublePatience, h.Name+" tells of its check", func() bool { return s.log.Has("failed to run the health check", h.Key) })
 	}
 	s.awaitReport(t, "up", s.hosts...)
 	for _, h := range s.hosts {
@@ -130,7 +158,7 @@ func agentsRestarted(t *testing.T, s *troubleSite) {
 	s.endAgents(t, syscall.SIGTERM, s.hosts...)
 	s.awaitVisitsOf(t, 1)
 	for _, h := range s.hosts {
-		h.agent.Run(t)
+		noError(t, h.Agent.Start())
 	}
 }
 
@@ -144,7 +172,7 @@ func agentsKilled(t *testing.T, s *troubleSite) {
 	time.Sleep(troubleHold + time.Second) // This is the trouble.
 	s.awaitVisitsOf(t, len(s.hosts)-1)
 	for _, h := range s.hosts {
-		h.agent.Run(t)
+		noError(t, h.Agent.Start())
 	}
 }
 
@@ -153,7 +181,7 @@ func hostKilled(t *testing.T, s *troubleSite) {
 	t.Helper()
 	h := s.hosts[0]
 	for _, move := range []bool{false, true} {
-		h.kill(t)
+		s.kill(t, h)
 		s.awaitEntry(t, h, "")
 		s.awaitVisits(t, s.hosts[1:]...)
 		if move {
@@ -168,7 +196,7 @@ func hostKilled(t *testing.T, s *troubleSite) {
 func hostsKilled(t *testing.T, s *troubleSite) {
 	t.Helper()
 	for _, h := range s.hosts[1:] {
-		h.kill(t)
+		s.kill(t, h)
 	}
 	for _, h := range s.hosts[1:] {
 		s.awaitEntry(t, h, "")
@@ -192,7 +220,7 @@ func hostDrained(t *testing.T, s *troubleSite) {
 	h := s.hosts[0]
 	s.drain(t, h)
 	s.endAgents(t, syscall.SIGTERM, h)
-	h.agent.Run(t)
+	noError(t, h.Agent.Start())
 	s.awaitEntry(t, h, h.addr)
 	s.awaitVisits(t, s.hosts[1:]...)
 	s.undrain(t, h)
@@ -202,7 +230,7 @@ func hostDrained(t *testing.T, s *troubleSite) {
 func hostRemoved(t *testing.T, s *troubleSite) {
 	t.Helper()
 	h := s.hosts[0]
-	if err := s.registry(t, "rm", h.key); err != nil {
+	if err := s.registry(t, "rm", h.Key); err != nil {
 		t.Fatal(err)
 	}
 	s.awaitEntry(t, h, h.addr)
@@ -211,32 +239,31 @@ func hostRemoved(t *testing.T, s *troubleSite) {
 // HAProxy goes on without lbsync, which then follows what has changed meanwhile.
 func lbsyncKilled(t *testing.T, s *troubleSite) {
 	t.Helper()
-	s.lbsync.Stop(t, syscall.SIGKILL)
+	endService(t, s.balancer.Lbsync, syscall.SIGKILL)
 	s.hosts[0].setSick(t, true)
 	s.awaitEntry(t, s.hosts[0], `"state":"down"`)
-	s.lbsync.Run(t)
+	must(t, s.balancer.Lbsync.Start())
 	s.awaitReport(t, "down", s.hosts[0])
 	s.hosts[0].setSick(t, false)
 }
 
-// Nothing leaves while the registry is away.
+// Nothing leaves while the registry is away, even if lbsync restarts meanwhile.
 func registryKilled(t *testing.T, s *troubleSite) {
 	t.Helper()
-	s.node.Stop(t, syscall.SIGKILL)
+	endService(t, s.node, syscall.SIGKILL)
 	time.Sleep(troubleTTL + troubleHold) // This is the trouble.
 	s.awaitVisits(t, s.hosts...)
-	s.node.Run(t)
+	endService(t, s.balancer.Lbsync, syscall.SIGTERM)
+	must(t, s.balancer.Lbsync.Start())
+	time.Sleep(3 * time.Second) // So is this.
+	s.awaitVisits(t, s.hosts...)
+	must(t, s.node.Start())
 }
 
 // lbsync lets somebody else reload HAProxy.
 func haproxyReloaded(t *testing.T, s *troubleSite) {
 	t.Helper()
 	s.reload(t)
-	// The master cannot be asked from the start of the worker until it has started itself again.
-	lbtest.Eventually(t, troublePatience, "HAProxy's master has another worker", func() bool {
-		found := workerProcess.FindStringSubmatch(s.ask(t, "r", "show info"))
-		return found != nil && found[1] != s.processes[1] && strings.Contains(s.ask(t, "m", "show proc"), "\n"+found[1]+" ")
-	})
 }
 
 // "registry rm" takes out a host that is held without an entry.
@@ -248,14 +275,14 @@ func heldHostRemoved(t *testing.T, s *troubleSite) {
 	}
 	held := s.hosts[1]
 	s.awaitVisits(t, held)
-	if err := s.registry(t, "rm", held.key); err != nil {
+	if err := s.registry(t, "rm", held.Key); err != nil {
 		t.Fatal(err)
 	}
 	s.awaitReleased(t, held)
 	s.awaitVisits(t, s.hosts[2])
 	s.undrain(t, held)
 	for _, h := range s.hosts[:2] {
-		h.agent.Run(t)
+		noError(t, h.Agent.Start())
 	}
 }
 
@@ -264,7 +291,7 @@ func (s *troubleSite) endAgents(t *testing.T, signal syscall.Signal, hosts ...*t
 	t.Helper()
 	var all sync.WaitGroup
 	for _, h := range hosts {
-		all.Go(func() { h.agent.Stop(t, signal) })
+		all.Go(func() { endService(t, h.Agent, signal) })
 	}
 	all.Wait()
 }
@@ -272,8 +299,8 @@ func (s *troubleSite) endAgents(t *testing.T, signal syscall.Signal, hosts ...*t
 // awaitEntry waits until the entry of a host has a text; empty waits until there is no entry.
 func (s *troubleSite) awaitEntry(t *testing.T, h *troubleHost, text string) {
 	t.Helper()
-	pollSlowly(t, troublePatience, fmt.Sprintf("the entry of %s has %q", h.name, text), func() bool {
-		resp, err := s.client.Get(t.Context(), h.key, client.GetOptions{})
+	pollSlowly(t, troublePatience, fmt.Sprintf("the entry of %s has %q", h.Name, text), func() bool {
+		resp, err := s.Client.Get(t.Context(), h.Key, client.GetOptions{})
 		if text == "" || err != nil {
 			return text == "" && client.IsNotFound(err)
 		}
@@ -284,7 +311,7 @@ func (s *troubleSite) awaitEntry(t *testing.T, h *troubleHost, text string) {
 // awaitReleased waits until no balancer uses a host. From then on it must get no request.
 func (s *troubleSite) awaitReleased(t *testing.T, h *troubleHost) {
 	t.Helper()
-	if err := s.registry(t, "applied", h.key, "--gone"); err != nil {
+	if err := s.registry(t, "applied", h.Key, "--gone"); err != nil {
 		t.Fatal(err)
 	}
 	h.released.Store(true)
@@ -293,7 +320,7 @@ func (s *troubleSite) awaitReleased(t *testing.T, h *troubleHost) {
 // drain takes a host out of service, as an operator does.
 func (s *troubleSite) drain(t *testing.T, h *troubleHost) {
 	t.Helper()
-	if err := s.registry(t, "drain", h.key, "--down"); err != nil { // Clients may stick to it.
+	if err := s.registry(t, "drain", h.Key, "--down"); err != nil { // Clients may stick to it.
 		t.Fatal(err)
 	}
 	s.awaitReleased(t, h)
@@ -302,7 +329,7 @@ func (s *troubleSite) drain(t *testing.T, h *troubleHost) {
 func (s *troubleSite) undrain(t *testing.T, h *troubleHost) {
 	t.Helper()
 	h.released.Store(false)
-	if err := s.registry(t, "undrain", h.key); err != nil {
+	if err := s.registry(t, "undrain", h.Key); err != nil {
 		t.Fatal(err)
 	}
 }
