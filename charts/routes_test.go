@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"rollcall/internal/route/haproxyrules"
 	"rollcall/internal/route/routetest"
 	"rollcall/lbsync/haproxy"
 	"rollcall/lbsync/lbtest"
@@ -51,7 +52,7 @@ func TestRouteRulesAreThoseOfLbsync(t *testing.T) {
 	t.Parallel()
 	config := strings.ReplaceAll(balancerFile(t, objects(t, mustRender(t, "balancer")), "haproxy.cfg"), "\n    ", "\n")
 	lookups, choices := haproxy.RouteRules("/run/rollcall/routes.map")
-	for _, lines := range [][]string{lookups, choices, {"backend " + haproxy.Unavailable}} {
+	for _, lines := range [][]string{{haproxyrules.Close}, lookups, choices, {"backend " + haproxy.Unavailable, haproxyrules.Retry}} {
 		if want := strings.Join(lines, "\n"); !strings.Contains(config, "\n"+want+"\n") {
 			t.Errorf("haproxy.cfg lacks\n%s", want)
 		}
@@ -112,10 +113,16 @@ func TestOwnConfigurationWithRoutes(t *testing.T) {
 	config := "global\n    stats socket /run/rollcall/admin.sock level admin\ndefaults\n    mode http\n    timeout connect 1s\nfrontend http" +
 		strings.ReplaceAll("\n"+example, "\n    ", "\n")
 	url := startOneNode(t, "balancer")
-	pod := newBalancerPod(t, renderWith(t, "balancer", fmt.Sprintf("balancer: {haproxyConfig: %q}", config)), nodeService, url)
+	all := renderWith(t, "balancer", fmt.Sprintf("balancer: {haproxyConfig: %q}", config))
+	if want := strings.Join(haproxyrules.Open("/run/rollcall/routes.map"), "\n    "); !strings.Contains(balancerFile(t, all, "haproxy.cfg"), want) {
+		t.Errorf("haproxy.cfg lacks\n%s", want)
+	}
+	pod := newBalancerPod(t, all, nodeService, url)
 	pod.start(t)
-	setKeys(t, url, "/api/one", lbtest.NewBackend(t, "api", "127.0.0.2").Addr, "/_routes/a.test", "api", "/_routes/b.test", "nosuch")
+	setKeys(t, url, "/api/one", lbtest.NewBackend(t, "api", "127.0.0.2").Addr, "/_routes/a.test", "api", "/_routes/b.test", "nosuch",
+		"/_routes/admin.example.com", "api")
 	pod.await(t, "a.test/", "api")
+	pod.await(t, "admin.example.com.:80/", "403")
 	pod.await(t, "b.test/internal", "api")
 }
 

@@ -212,7 +212,7 @@ func TestRulesThatTakeARoute(t *testing.T) {
 		"use_backend blue if" + host + " ":                                            {"*.test", false},
 		"use_backend blue if" + host + " { req.cook(beta) -m found }":                 {"", false},
 		".if 0\nuse_backend blue if" + host + "\n.endif":                              {"", false},
-		"http-request deny if { hdr_dom(host) -i admin.test } !{ src 127.0.0.1 }":        {"", false},
+		"http-request deny if { hdr_dom(host) -i admin.test } !{ src 127.0.0.1 }":     {"", false},
 		"http-request set-header Host x.test if METH_POST\nuse_backend blue if FALSE": {"", false},
 	} {
 		t.Run(rules, func(t *testing.T) {

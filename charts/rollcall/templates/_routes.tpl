@@ -9,10 +9,24 @@ pods get the new ConfigMap, too, and HAProxy refuses a configuration whose map i
 */}}
 {{- define "rollcall.routeLookups" -}}
 .if defined(HAS_ROUTES_MAP)
+http-request set-header Host %[req.fhdr(host)] if { var(txn.rc_host) -m found }
 http-request set-var-fmt(txn.rc_key) %[req.fhdr(host),lower,field(1,:/),rtrim(.)]%[path]/
 http-request set-var(txn.rc_route) var(txn.rc_key),map_beg({{ include "rollcall.routesMap" . }})
 http-request set-var(txn.rc_route,ifnotset) var(txn.rc_key),regsub(^[^./]+,*),map_beg({{ include "rollcall.routesMap" . }})
 http-request set-var(txn.rc_client) src,crc32(1),mod(100)
+.endif
+{{- end -}}
+
+{{/* Precedes an operator's http-request rules, which rollcall.routeLookups must follow. They then see the plain name of a routed request. */}}
+{{- define "rollcall.routeNames" -}}
+.if defined(HAS_ROUTES_MAP)
+acl rc_routed var(txn.rc_key),map_beg({{ include "rollcall.routesMap" . }}) -m found
+acl rc_routed var(txn.rc_key),regsub(^[^./]+,*),map_beg({{ include "rollcall.routesMap" . }}) -m found
+http-request set-var-fmt(txn.rc_key) %[req.fhdr(host),lower,field(1,:/),rtrim(.)]%[path]/
+http-request set-var(txn.rc_host) req.fhdr(host) if { req.fhdr(host) -m reg [^a-z0-9._-]|[.]$ } rc_routed
+http-request deny deny_status 400 if { var(txn.rc_host) -m reg [^A-Za-z0-9._:-]|:.*[^0-9] }
+http-request set-header Host %[var(txn.rc_key),field(1,/)] if { var(txn.rc_host) -m found }
+http-request add-header Host %[var(txn.rc_host)] if { var(txn.rc_host) -m found }
 .endif
 {{- end -}}
 

@@ -85,6 +85,7 @@ data:
     {{- if $routed }}
 
     backend rollcall.unavailable
+        http-request redirect code 307 prefix //%[req.fhdr(host)] if { stopping }
     {{- end }}
     {{- end }}
   # The services without servers: what HAProxy starts with, until lbsync has written its first file a moment later.

@@ -251,6 +251,7 @@ data:
     frontend web
         bind [::]:8080
         .if defined(HAS_ROUTES_MAP)
+        http-request set-header Host %[req.fhdr(host)] if { var(txn.rc_host) -m found }
         http-request set-var-fmt(txn.rc_key) %[req.fhdr(host),lower,field(1,:/),rtrim(.)]%[path]/
         http-request set-var(txn.rc_route) var(txn.rc_key),map_beg(/run/rollcall/routes.map)
         http-request set-var(txn.rc_route,ifnotset) var(txn.rc_key),regsub(^[^./]+,*),map_beg(/run/rollcall/routes.map)
@@ -266,6 +267,7 @@ data:
         default_backend frontends
 
     backend rollcall.unavailable
+        http-request redirect code 307 prefix //%[req.fhdr(host)] if { stopping }
   # The services without servers: what HAProxy starts with, until lbsync has written its first file a moment later.
   pools.cfg: |
     backend frontends
