@@ -44,17 +44,17 @@ func (s *ruledSite) write(t *testing.T) {
 	}
 	lines = slices.Concat(lines, lookups, []string{s.after}, choices, []string{"default_backend web", s.more, "backend " + Unavailable})
 	text := lbtest.HAProxy{Bind: cmp.Or(s.bind, "127.0.0.1:PORT")}.Text() + strings.Join(lines, "\n") + "\n"
-	pools := ""
+	var pools strings.Builder
 	for service, lines := range map[string]string{"web": "", "blue": "", "green": s.inBackend} {
 		addr := lbtest.Serve(t, "127.0.0.2:0", func(w http.ResponseWriter, r *http.Request) {
 			fmt.Fprint(w, service, " ", r.Host, " ", r.Header.Get("X-Seen"))
 		})
-		pools += fmt.Sprintf("backend %s\n%s\nserver one %s\n", service, lines, addr)
+		fmt.Fprintf(&pools, "backend %s\n%s\nserver one %s\n", service, lines, addr)
 	}
 	pair := tlstest.NewCA(t, "ca").Issue(t, tlstest.Cert{Name: "admin.test"})
 	text = strings.NewReplacer("PORT", s.port, "DIR", s.dir, "HTTPS", "ssl crt "+s.dir+"/site.pem").Replace(text)
 	for name, content := range map[string]string{
-		"haproxy.cfg": text, "pools.cfg": pools, "routes.map": s.name + "/ green\n", "names": "# internal\nadmin.test\n", "site.pem": string(pair.Cert) + string(pair.Key),
+		"haproxy.cfg": text, "pools.cfg": pools.String(), "routes.map": s.name + "/ green\n", "names": "# internal\nadmin.test\n", "site.pem": string(pair.Cert) + string(pair.Key),
 	} {
 		if err := os.WriteFile(filepath.Join(s.dir, name), []byte(content), 0o600); err != nil {
 			t.Fatal(err)
