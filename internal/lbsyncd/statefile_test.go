@@ -54,10 +54,11 @@ func TestReloadKeepsServerStates(t *testing.T) {
 		"global\n", "global\nserver-state-base "+s.Path+"\nserver-state-file all\n", "defaults\n", "defaults\nload-server-state-from-file global\n",
 		"    use_backend own.app", "use_backend %[req.hdr(host)] if { req.hdr(host) -m end .own }\n    use_backend own.app",
 	).Replace(string(conf))
+	sections := []string{text}
 	for name, lines := range backends {
-		text += "backend " + name + ".own\n" + lines + "server s1 " + own.Addr + "\n"
+		sections = append(sections, "backend "+name+".own\n"+lines+"server s1 "+own.Addr+"\n")
 	}
-	s.Write(t, "haproxy.cfg", text)
+	s.Write(t, "haproxy.cfg", strings.Join(sections, ""))
 	s.reloadHAProxy(t)
 	s.start(t, s.url)
 	web := "web/s_" + strings.Replace(s.publish(t, "web").Addr, ":", "_", 1)
