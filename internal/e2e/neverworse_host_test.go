@@ -3,6 +3,7 @@ package e2e
 import (
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"sync/atomic"
 	"testing"
@@ -35,7 +36,7 @@ type sharedHost struct {
 
 func newSharedHost(t *testing.T, number int) *sharedHost {
 	t.Helper()
-	h := &sharedHost{name: fmt.Sprint("h", number), addr: fmt.Sprintf("127.0.0.%d:%s", 40+number, lbtest.FreePort(t))}
+	h := &sharedHost{name: fmt.Sprint("h", number), addr: "127.0.0.1:" + lbtest.FreePort(t)}
 	h.set(t, hostHealthy)
 	t.Cleanup(func() { h.set(t, hostDead) })
 	return h
@@ -73,11 +74,17 @@ func (h *sharedHost) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.WriteString(w, h.name) // The client may have gone.
 }
 
-var pageClient = &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
-
-// askForPage returns the page that a client gets, or else what went wrong.
-func askForPage(port string) string {
-	resp, err := pageClient.Get("http://127.0.0.1:" + port + "/")
+// askForPage returns the page that a visitor gets, or else what went wrong. Each has its own address. The route is for the static side.
+func askForPage(port string, visitor int, route splitRoute) string {
+	from := &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 1, byte(visitor/250), byte(1+visitor%250))}}
+	c := &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, DialContext: from.DialContext}}
+	req, err := http.NewRequest(http.MethodGet, "http://127.0.0.1:"+port+"/", http.NoBody)
+	if err != nil {
+		return err.Error()
+	}
+	req.Host = routedName
+	route.tellStaticSide(req.Header)
+	resp, err := c.Do(req)
 	if err != nil {
 		return "no answer"
 	}

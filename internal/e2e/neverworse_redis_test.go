@@ -3,10 +3,11 @@ package e2e
 import (
 	"fmt"
 	"net"
+	"syscall"
 	"testing"
 	"time"
 
-	"rollcall/internal/node/nodetest"
+	"rollcall/internal/testsite"
 	"rollcall/lbsync/lbtest"
 )
 
@@ -25,19 +26,15 @@ func TestNeverWorseRedis(t *testing.T) {
 	runsLong(t)
 	first := startRedis(t, lbtest.FreePort(t), nil)
 	second, third, added := startRedis(t, lbtest.FreePort(t), first), startRedis(t, lbtest.FreePort(t), first), startRedis(t, lbtest.FreePort(t), first)
-	node := nodetest.StartProcess(t, nil, nodetest.AnyPort)
-	registry := func(args ...string) {
-		if err := nodetest.Command(t, append(args, "--endpoints", node.Base)...); err != nil {
-			t.Error(err)
-		}
-	}
+	rollcall := newRollcallSide(t, testsite.Options{})
+	registry := func(args ...string) { rollcall.registry(t, args...) }
 	for _, r := range []*redisServer{first, second, third} {
 		registry("set", r.key, r.addr)
 	}
-	static := startStaticSide(t, "tcp", "", redisRoleCheck, []string{first.addr, second.addr, third.addr, added.addr})
-	rollcall := startRollcallSide(t, node, rollcallOptions{mode: "tcp", service: fmt.Sprintf("prefix: /redis, mode: tcp, extra: {haproxy: %q}", redisRoleCheck)})
+	static := startStaticSide(t, "tcp", "redis", staticBackend("redis", redisRoleCheck, []string{first.addr, second.addr, third.addr, added.addr}))
+	publishRedis(t, rollcall, first.key)
 	for _, s := range []*side{static, rollcall} {
-		lbtest.Eventually(t, time.Minute, "a write succeeds at port "+s.port, func() bool { return writeToRedis(s.port) == redisOK })
+		lbtest.Eventually(t, time.Minute, "a write succeeds at port "+s.port, func() bool { return writeToRedis(s.port, 0) == redisOK })
 	}
 
 	settled := haproxyDetection.hanging + checkInterval // At a replica, the check waits for its string until it times out.
@@ -78,6 +75,18 @@ func TestNeverWorseRedis(t *testing.T) {
 	}
 }
 
+// publishRedis starts the load balancer, and gives it a TCP frontend as an operator would: when lbsync has written the backend.
+func publishRedis(t *testing.T, s *side, master string) {
+	t.Helper()
+	b := s.balancer
+	const settings = "{services: {redis: {prefix: /services/redis, mode: tcp, extra: {haproxy: %q}}}, haproxy: [{services: [web, redis, others]}]}"
+	must(t, b.Configure(fmt.Sprintf(settings, redisRoleCheck)), b.Start(t.Context()))
+	s.registry(t, "applied", master, "--healthy")
+	s.port = lbtest.FreePort(t)
+	must(t, b.Edit(b.Frontend, "\nfrontend ", "\nfrontend writes\n mode tcp\n bind 127.0.0.1:"+s.port+"\n default_backend redis\n\nfrontend "))
+	must(t, b.Proxy.Signal(syscall.SIGUSR2))
+}
+
 type redisServer struct {
 	lbtest.Daemon
 	port, addr, key string
@@ -91,7 +100,7 @@ func startRedis(t *testing.T, port string, master *redisServer) *redisServer {
 	if master != nil {
 		argv = append(argv, "--replicaof", "127.0.0.1", master.port)
 	}
-	r := &redisServer{Daemon: lbtest.Start(t, argv...), port: port, addr: "127.0.0.1:" + port, key: "/redis/r" + port}
+	r := &redisServer{Daemon: lbtest.Start(t, argv...), port: port, addr: "127.0.0.1:" + port, key: "/services/redis/r" + port}
 	lbtest.Eventually(t, troublePatience, "Redis answers", func() bool { return askRedis(port, "PING") == "+PONG" })
 	return r
 }
@@ -108,7 +117,7 @@ func (r *redisServer) promote(t *testing.T, replicas ...*redisServer) {
 	}
 }
 
-func writeToRedis(port string) string { return askRedis(port, "SET k v") }
+func writeToRedis(port string, _ int) string { return askRedis(port, "SET k v") }
 
 // askRedis sends a command on a new connection, and returns the first word of the answer.
 func askRedis(port, command string) (word string) {

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"rollcall/internal/node/nodetest"
+	"rollcall/internal/testsite"
 	"rollcall/lbsync/lbtest"
 )
 
@@ -23,66 +25,61 @@ var (
 	agentDetection   = detectionTimes{answering: 6 * time.Second, hanging: 12 * time.Second}
 )
 
-const sideYAML = `endpoints: [%[1]s]
-name: lb%[2]s
-services:
-  pool: {%[3]s}
-haproxy:
-  - {config: %[4]s/pools.cfg, services: [pool], runtime_socket: %[4]s/r, master_socket: %[4]s/m,
-     check: [%[5]s, -c, -f, %[4]s/haproxy.cfg, -f, "{file}"], %[6]s}
-`
-
-// The static backend has the options and check times that lbsync writes by default.
-const staticBackend = `backend pool
-    balance roundrobin
-    option redispatch
-    option allbackups
-    default-server check inter 2s fastinter 500ms downinter 1s fall 2 rise 2
-`
-
-// A side is one of several HAProxys in front of the same hosts.
-type side struct {
-	port   string
-	dir    *nodetest.LbsyncDir
-	lbsync *nodetest.Process // nil on the static side
-}
-
-// startSide starts HAProxy with a rule in its frontend and the text of pools.cfg.
-func startSide(t *testing.T, mode, rule, pools string) *side {
-	t.Helper()
-	d, port := &nodetest.LbsyncDir{Path: lbtest.ShortDir(t)}, lbtest.FreePort(t)
-	d.Write(t, "haproxy.cfg", lbtest.HAProxy{
-		Socket: d.File("r"), Global: []string{"maxconn 2000"}, Defaults: []string{"mode " + mode}, Bind: "127.0.0.1:" + port, Backend: "pool",
-	}.Text()+rule+"\n")
-	d.Write(t, "pools.cfg", pools)
-	lbtest.Start(t, lbtest.Program(t, "haproxy"), "-W", "-S", d.File("m"), "-f", d.File("haproxy.cfg"), "-f", d.File("pools.cfg"))
-	return &side{port: port, dir: d}
-}
-
-// startStaticSide starts HAProxy with a check and fixed servers, each an address with its options.
-func startStaticSide(t *testing.T, mode, rule, check string, servers []string) *side {
-	t.Helper()
-	lines := []string{staticBackend, check}
+// staticBackend returns a backend with the options and check times that lbsync writes by default. A server is an address with its options.
+func staticBackend(name, check string, servers []string) string {
+	lines := []string{
+		"backend " + name, "balance roundrobin", "option redispatch", "option allbackups",
+		"default-server check inter 2s fastinter 500ms downinter 1s fall 2 rise 2", check,
+	}
 	for i, server := range servers {
 		lines = append(lines, fmt.Sprintf("server h%d %s", i, server))
 	}
-	return startSide(t, mode, rule, strings.Join(lines, "\n")+"\n")
+	return strings.Join(lines, "\n") + "\n"
 }
 
-// rollcallOptions are all that differs from the defaults on a side with lbsync.
-type rollcallOptions struct {
-	mode, rule        string // of the frontend
-	service, balancer string // keys of lbsync.yaml
+// A side is one of several HAProxys in front of the same hosts.
+type side struct {
+	port string
+	// The static side has neither.
+	site     *testsite.Site
+	balancer *testsite.Balancer
 }
 
-func startRollcallSide(t *testing.T, node *nodetest.Process, o rollcallOptions) *side {
+// startStaticSide starts HAProxy with the timeouts of a site's. The text continues its frontend, and has the backends.
+func startStaticSide(t *testing.T, mode, backend, text string) *side {
 	t.Helper()
-	s := startSide(t, o.mode, o.rule, "backend pool\n")
-	s.dir.Write(t, "lbsync.yaml", fmt.Sprintf(sideYAML, node.Base, s.port, o.service, s.dir.Path, lbtest.Program(t, "haproxy"), o.balancer))
-	log, _ := lbtest.NewLog(t)
-	s.lbsync = newProgram(t, log, "lbsync", "--config", s.dir.File("lbsync.yaml"), "--adopt")
-	s.lbsync.Run(t)
-	return s
+	d, port := &nodetest.LbsyncDir{Path: t.TempDir()}, lbtest.FreePort(t)
+	d.Write(t, "haproxy.cfg", lbtest.HAProxy{
+		Global: []string{"maxconn 2000"}, Defaults: []string{"mode " + mode, "timeout connect 5s"}, Bind: "127.0.0.1:" + port, Backend: backend,
+	}.Text()+text)
+	lbtest.Start(t, lbtest.Program(t, "haproxy"), "-f", d.File("haproxy.cfg"))
+	return &side{port: port}
+}
+
+// newRollcallSide starts a site with an HAProxy, which it does not start.
+func newRollcallSide(t *testing.T, o testsite.Options) *side {
+	t.Helper()
+	site := startSite(t, o)
+	b, err := site.JoinBalancer(t.Context(), testsite.BalancerOptions{Name: "lb"})
+	must(t, err)
+	return &side{port: b.Port, site: site, balancer: b}
+}
+
+// registry runs an administrator's command.
+func (s *side) registry(t *testing.T, args ...string) {
+	t.Helper()
+	if _, err := s.site.Run(t.Context(), args...); err != nil {
+		t.Error(err)
+	}
+}
+
+// awaitPools waits until lbsync's file has a text.
+func (s *side) awaitPools(t *testing.T, text string) {
+	t.Helper()
+	pollSlowly(t, time.Minute, s.balancer.Pools+" has "+text, func() bool {
+		pools, err := os.ReadFile(s.balancer.Pools)
+		return err == nil && strings.Contains(string(pools), text)
+	})
 }
 
 // A sideAnswer is what a client got, and when it asked.
@@ -95,7 +92,7 @@ type sideAnswers []sideAnswer
 
 // askSides sends each side a request every gap; a slow answer does not delay the next. Time is counted in requests, so it stands still
 // while the machine does.
-func askSides(length, gap time.Duration, ask func(port string) string, sides ...*side) map[*side]sideAnswers {
+func askSides(length, gap time.Duration, ask func(port string, number int) string, sides ...*side) map[*side]sideAnswers {
 	got := map[*side]sideAnswers{}
 	for _, s := range sides {
 		got[s] = make(sideAnswers, length/gap)
@@ -105,7 +102,7 @@ func askSides(length, gap time.Duration, ask func(port string) string, sides ...
 	var requests sync.WaitGroup
 	for i := range int(length / gap) {
 		for _, s := range sides {
-			requests.Go(func() { got[s][i] = sideAnswer{at: time.Duration(i) * gap, text: ask(s.port)} })
+			requests.Go(func() { got[s][i] = sideAnswer{at: time.Duration(i) * gap, text: ask(s.port, i)} })
 		}
 		<-tick.C
 	}

@@ -1,0 +1,115 @@
+package e2e
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+)
+
+const (
+	// schedulingSlack is for a busy machine. Two identical HAProxys already differ by a check interval, as their checks are out of phase.
+	schedulingSlack = time.Second
+	// lateFailover is the limit in docs/lbsync.md: how much longer a failover to a backup takes if lbsync dies while failing open.
+	lateFailover = 3500 * time.Millisecond
+)
+
+func (s *comparedSite) play(t *testing.T, plan []situation) {
+	t.Helper()
+	for _, next := range plan {
+		got := s.live(t, next)
+		right := s.rightAnswers()
+		t.Logf("wrong answers of %d: static %d, HAProxy's checks %d, agents' checks %d", len(got[s.static]),
+			len(got[s.static].wrong(0, right...)), len(got[s.byHAProxy].wrong(0, right...)), len(got[s.byAgents].wrong(0, right...)))
+		if err := s.judge(got[s.byHAProxy], got[s.static], haproxyDetection); err != nil {
+			t.Errorf("WORSE with HAProxy's checks: %v", err)
+		}
+		if err := s.judge(got[s.byAgents], got[s.static], agentDetection); err != nil && !next.lbsyncDead {
+			t.Errorf("WORSE with agents' checks: %v", err)
+		}
+	}
+}
+
+// pages returns those of the hosts in a condition that the route leads to, with or without the reserves.
+func (s *comparedSite) pages(in situation, c hostCondition, withReserves bool) (names []string) {
+	for i, h := range s.hosts {
+		if in.hosts[i] == c && in.route.leadsTo(s.layout.service(i)) && (withReserves || !s.layout.isReserve(i)) {
+			names = append(names, h.name)
+		}
+	}
+	return names
+}
+
+// rightAnswers returns the pages that a client may get now.
+func (s *comparedSite) rightAnswers() []string {
+	for _, withReserves := range []bool{false, true} {
+		if names := s.pages(s.current, hostHealthy, withReserves); len(names) > 0 {
+			return names
+		}
+	}
+	if s.layout.rule != "" {
+		return []string{sorryPage}
+	}
+	return s.pages(s.current, hostFailsCheck, true)
+}
+
+// judge compares the answers of one of Rollcall's sides with those of the static side.
+func (s *comparedSite) judge(rollcall, static sideAnswers, d detectionTimes) error {
+	right, settled := s.rightAnswers(), s.current.settledAfter(d)
+	if got, want := rollcall.wrong(settled, right...), static.wrong(settled, right...); len(got) > len(want) {
+		return fmt.Errorf("wrong answers after %v: %v, static %v", settled, got, want)
+	}
+	allowed := settled - s.current.settledAfter(haproxyDetection) + checkInterval + schedulingSlack
+	if s.failsOverLate() {
+		allowed += lateFailover
+	}
+	if got, want, tolerance := rollcall.wrong(0, right...), static.wrong(0, right...), int(allowed/pageGap); len(got) > len(want)+tolerance {
+		return fmt.Errorf("wrong answers in all: %v, static %v, tolerance %d", got, want, tolerance)
+	}
+	return cmp.Or(s.judgeShares(rollcall, static, settled), s.judgeFailingOpen(rollcall, settled))
+}
+
+// failsOverLate reports whether lbsync has died while failing open, a host has started to hang, and only backups have recovered.
+func (s *comparedSite) failsOverLate() bool {
+	wasFailingOpen := !s.previous.lbsyncDead && s.layout.rule == "" && len(s.pages(s.previous, hostHealthy, true)) == 0
+	startedHanging := slices.ContainsFunc(s.pages(s.current, hostHanging, false), func(name string) bool {
+		return !slices.Contains(s.pages(s.previous, hostHanging, false), name)
+	})
+	needsBackup := len(s.pages(s.current, hostHealthy, false)) == 0 && len(s.pages(s.current, hostHealthy, true)) > 0
+	return s.current.lbsyncDead && wasFailingOpen && startedHanging && needsBackup
+}
+
+// judgeShares demands that each visitor gets the service that the static side gives it.
+func (s *comparedSite) judgeShares(rollcall, static sideAnswers, settled time.Duration) error {
+	services := map[string]string{}
+	for i, h := range s.hosts {
+		services[h.name] = s.layout.service(i)
+	}
+	var moved sideAnswers
+	for i, a := range rollcall {
+		if got, want := services[a.text], services[static[i].text]; a.at >= settled && got != "" && want != "" && got != want {
+			moved = append(moved, a)
+		}
+	}
+	if len(moved) > 0 {
+		return fmt.Errorf("visitors got the other service after %v: %v", settled, moved)
+	}
+	return nil
+}
+
+// judgeFailingOpen demands more than the static side does when all checks fail and the pages work.
+func (s *comparedSite) judgeFailingOpen(rollcall sideAnswers, settled time.Duration) error {
+	if s.current.hosts != allHostsAre(hostFailsCheck) || s.current.lbsyncDead || s.layout.rule != "" {
+		return nil
+	}
+	lost := rollcall.wrong(settled, s.rightAnswers()...)
+	if len(lost) == 0 && s.previous.hosts == allHostsAre(hostHealthy) && !s.previous.lbsyncDead && s.current.restart.signal == 0 {
+		// No page has failed at any time. The first visitors may get the previous route.
+		lost = rollcall.wrong(0, slices.Concat(s.rightAnswers(), s.pages(s.previous, hostHealthy, true))...)
+	}
+	if len(lost) > 0 {
+		return fmt.Errorf("all checks fail and the pages work, but requests failed: %v", lost)
+	}
+	return nil
+}
