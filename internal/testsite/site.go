@@ -37,6 +37,8 @@ type Options struct {
 	// Services are known from the start; by hand there are no others. The first gets the requests without a route. Default: web, and by
 	// hand frontends.
 	Services []string
+	// Dir holds the machines, and is left to the caller. Default: a temporary one.
+	Dir string
 	// Log gets the output of nodes, lbsyncs and agents. Default: a file for each in its machine's var/log.
 	Log io.Writer
 }
@@ -80,7 +82,7 @@ func Start(ctx context.Context, o Options) (_ *Site, err error) {
 	if s.options.Program, err = exec.LookPath(cmp.Or(o.Program, "registry")); err != nil {
 		return nil, err
 	}
-	if s.dir, err = os.MkdirTemp("", "site"); err != nil { // The path of a socket must be short.
+	if s.dir, err = os.MkdirTemp(o.Dir, "site"); err != nil { // The path of a socket must be short.
 		return nil, err
 	}
 	for i := 0; i < max(1, o.Nodes) && err == nil; i++ {
@@ -95,7 +97,7 @@ func Start(ctx context.Context, o Options) (_ *Site, err error) {
 	return s, nil
 }
 
-// Close kills all services, and removes all files.
+// Close kills all services, and removes a temporary directory.
 func (s *Site) Close() error {
 	if s.Client != nil {
 		s.Client.Close()
@@ -105,6 +107,9 @@ func (s *Site) Close() error {
 	for _, service := range slices.Backward(s.running) {
 		service.Kill()
 		service.closeLog()
+	}
+	if s.options.Dir != "" {
+		return nil
 	}
 	return os.RemoveAll(s.dir)
 }

@@ -78,7 +78,7 @@ func (c *consul) join(ctx context.Context, h *host) (err error) {
 	}
 	// It begins as passing. Otherwise it would wait for its first check, which the agent puts off by a random part of the interval.
 	check := map[string]any{"HTTP": "http://" + h.addr() + c.checkPath, "Interval": checkPeriod.String(), "FailuresBeforeCritical": checkFall, "Status": "passing"}
-	return c.put(ctx, h.machine, "service/register", map[string]any{"ID": h.ip, "Name": "web", "Address": h.ip, "Port": 8080, "Tags": traefikTags, "Check": check})
+	return c.put(ctx, h.machine, "service/register", map[string]any{"ID": h.ip, "Name": "web", "Address": h.ip, "Port": h.port, "Tags": traefikTags, "Check": check})
 }
 
 func (c *consul) beat(ctx context.Context, i int, service, ip string, isFirst bool) error {

@@ -76,7 +76,7 @@ func (s *site) death(ctx context.Context) (string, error) {
 	h, began := s.hosts[0], time.Now()
 	h.crash()
 	h.server.Close()
-	err := measure.Until(ctx, 100*time.Millisecond, patience, "the end of "+h.ip, func() error {
+	err := measure.Until(ctx, 100*time.Millisecond, patience, "the end of "+h.addr(), func() error {
 		pools, err := s.system.pools(ctx)
 		if strings.Contains(pools, h.addr()) {
 			return errors.New("the load balancer has it")

@@ -8,6 +8,8 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
+	"regexp"
+	"slices"
 	"strconv"
 	"time"
 
@@ -48,6 +50,7 @@ type routerKind struct {
 // routeBench measures how soon a changed route is served.
 type routeBench struct {
 	*measure.Bench
+	systems      *regexp.Regexp
 	count        int
 	pause, limit time.Duration
 }
@@ -66,6 +69,7 @@ func (b *routeBench) changes(kinds ...routerKind) func(context.Context, *measure
 			Head:  []string{"system", "routes", "changes", "p50, ms", "p99, ms", "CPU per change at the load balancer, ms"},
 		}
 		defer func() { report.Details = append(report.Details, table) }()
+		kinds = slices.DeleteFunc(kinds, func(k routerKind) bool { return !b.systems.MatchString(k.name) })
 		for _, n := range []int{fewRoutes, manyRoutes} {
 			for _, k := range kinds {
 				err := b.withSite(ctx, k, n, func(s *routedSite) error {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"rollcall/internal/bench/measure"
+	"rollcall/internal/testsite"
 	"rollcall/lbsync/lbtest/ports"
 
 	"golang.org/x/sync/errgroup"
@@ -57,24 +58,26 @@ type kind struct {
 }
 
 var kinds = []kind{
-	{"Rollcall, HAProxy", func(s *site) system { return &rollcall{keys{site: s, port: "4001"}} }},
+	{"Rollcall, HAProxy", func(s *site) system { return &rollcall{site: s} }},
 	{"Consul, consul-template, HAProxy", func(s *site) system { return &consul{site: s, checkPath: healthPath} }},
 	{"Consul, Traefik", func(s *site) system { return &traefik{consul{site: s, checkPath: livenessPath}} }},
-	{"etcd, confd's way, HAProxy", func(s *site) system { return &etcd{keys{site: s, port: "2379"}} }},
+	{"etcd, confd's way, HAProxy", func(s *site) system { return &etcd{site: s} }},
 }
 
 // A site is one system with its hosts.
 type site struct {
-	system           system
-	net, dir         string // such as 127.10
-	program          string // Rollcall's
-	nodes            []*measure.Process
-	balancer, beside *measure.Process
-	hosts            [poolSize]*host       // each on a machine of its own
-	made             atomic.Int32          // hosts so far
-	failsChecks      atomic.Bool           // All checks fail, and the pages work.
-	unavailable      [poolSize]atomic.Bool // by machine: its host answers checks and visitors with 503
-	hasCrowd         bool                  // whether it has registered
+	system                system
+	net, dir              string         // such as 127.10
+	program               string         // Rollcall's
+	cluster               *testsite.Site // Rollcall's; nil for the others
+	poolsFile, haproxyLog string
+	nodes                 []*measure.Process
+	balancer, beside      *measure.Process
+	hosts                 [poolSize]*host       // each on a machine of its own
+	made                  atomic.Int32          // hosts so far
+	failsChecks           atomic.Bool           // All checks fail, and the pages work.
+	unavailable           [poolSize]atomic.Bool // by machine: its host answers checks and visitors with 503
+	hasCrowd              bool                  // whether it has registered
 
 	mu        sync.Mutex
 	processes []*measure.Process // guarded by mu
@@ -108,10 +111,15 @@ func (s *site) fill(text string) string {
 // run starts a program by a line with NET and DIR.
 func (s *site) run(ctx context.Context, name, line string, args ...any) (*measure.Process, error) {
 	p, err := measure.Start(ctx, name, filepath.Join(s.dir, name+".log"), strings.Fields(s.fill(fmt.Sprintf(line, args...)))...)
+	return s.own(p), err
+}
+
+// own has a process end with the site.
+func (s *site) own(p *measure.Process) *measure.Process {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.processes = append(s.processes, p)
-	return p, err
+	return p
 }
 
 // runNodes starts three nodes by a line with their number, and waits until each answers at a port and path.
@@ -137,7 +145,8 @@ func (s *site) await(ctx context.Context, p *measure.Process, place string) erro
 
 // runHAProxy starts it without hosts, and a program beside it.
 func (s *site) runHAProxy(ctx context.Context, beside string) (err error) {
-	if err := os.WriteFile(s.dir+"/pools.cfg", []byte("backend web\n"), 0o644); err != nil {
+	s.poolsFile, s.haproxyLog = s.dir+"/pools.cfg", s.dir+"/haproxy.log"
+	if err := os.WriteFile(s.poolsFile, []byte("backend web\n"), 0o644); err != nil {
 		return err
 	}
 	if s.balancer, err = s.run(ctx, "haproxy", "haproxy -W -S DIR/master.sock -p DIR/haproxy.pid -f DIR/haproxy.cfg -f DIR/pools.cfg"); err != nil {
@@ -152,13 +161,13 @@ func (s *site) runHAProxy(ctx context.Context, beside string) (err error) {
 
 // pools is for the systems with HAProxy.
 func (s *site) pools(context.Context) (string, error) {
-	text, err := os.ReadFile(s.dir + "/pools.cfg")
+	text, err := os.ReadFile(s.poolsFile)
 	return string(text), err
 }
 
 // reloads counts those of HAProxy.
 func (s *site) reloads() int {
-	log, _ := os.ReadFile(s.dir + "/haproxy.log") // Traefik has none.
+	log, _ := os.ReadFile(s.haproxyLog) // Traefik has none.
 	return bytes.Count(log, []byte("Reloading HAProxy"))
 }
 
@@ -171,25 +180,36 @@ func (s *site) stop() {
 		}
 		p.Kill()
 	}
+	if s.cluster != nil {
+		s.cluster.Close()
+	}
 }
 
 // A host is a web server.
 type host struct {
-	ip      string
-	machine int
-	server  *http.Server
-	latest  atomic.Int64 // when a visitor came, in Unix nanoseconds
+	ip                    string
+	port, number, machine int
+	server                *http.Server
+	latest                atomic.Int64 // when a visitor came, in Unix nanoseconds
 	// leave takes it out as its system advises, and returns when it may stop. crash ends what registers it, without a word.
 	leave func() error
 	crash func()
 }
 
-func (h *host) addr() string { return h.ip + ":8080" }
+func (h *host) addr() string { return fmt.Sprint(h.ip, ":", h.port) }
+
+// newHost gives each number another address.
+func (s *site) newHost(n int) *host {
+	if s.cluster != nil { // Its access rules allow only the address of an interface.
+		return &host{ip: "127.0.0.1", port: 9000 + n, number: n}
+	}
+	return &host{ip: fmt.Sprintf("%s.%d.%d", s.net, 2+n/250, 1+n%250), port: 8080, number: n}
+}
 
 // add starts a host with a new address on a machine.
 func (s *site) add(ctx context.Context, machine int) (err error) {
-	n := s.made.Add(1)
-	h := &host{ip: fmt.Sprintf("%s.%d.%d", s.net, 2+n/250, 1+n%250), machine: machine}
+	h := s.newHost(int(s.made.Add(1)))
+	h.machine = machine
 	h.server, err = ports.Serve(ctx, h.addr(), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/" {
 			h.latest.Store(time.Now().UnixNano())
@@ -222,7 +242,7 @@ func (s *site) refuses(machine int, path string) bool {
 // awaitVisit waits until the host of a machine gets a request.
 func (s *site) awaitVisit(ctx context.Context, machine int, limit time.Duration) error {
 	h, since := s.hosts[machine], time.Now().UnixNano()
-	return measure.Until(ctx, 2*time.Millisecond, limit, "a visitor at "+h.ip, func() error {
+	return measure.Until(ctx, 2*time.Millisecond, limit, "a visitor at "+h.addr(), func() error {
 		if h.latest.Load() < since {
 			return errNotServed
 		}

@@ -1,5 +1,5 @@
-// Package compare gives Rollcall and three other systems the same bad days, and counts what visitors notice. Their configurations are in
-// the folder config. All run on fixed ports of the loopback, so it wants a network namespace of its own.
+// Package compare gives Rollcall and three other systems the same bad days, and counts what visitors notice. The others' configurations are in
+// the folder config; Rollcall's are those of the quick start. It uses fixed ports of the loopback, so it wants a network namespace.
 package compare
 
 import (
@@ -29,20 +29,23 @@ func Suite(b *measure.Bench) measure.Suite {
 	for _, k := range kinds {
 		head = append(head, k.name)
 	}
-	pattern := regexp.MustCompile("")
+	pattern, systems := regexp.MustCompile(""), regexp.MustCompile("")
 	chosen := func() []day {
 		return slices.DeleteFunc(slices.Clone(faults), func(d day) bool { return !pattern.MatchString(d.name) })
 	}
-	routes := &routeBench{Bench: b}
+	routes := &routeBench{Bench: b, systems: systems}
 	return measure.Suite{
 		Flags: func(fs *flag.FlagSet) {
 			fs.TextVar(pattern, "days", pattern, "`regexp` that selects days of the row faults")
+			fs.TextVar(systems, "systems", systems, "`regexp` that selects systems")
 			routes.addFlags(fs)
 		},
 		Head: head, Check: checkNetwork, Facts: facts,
 		Rows: []measure.Row{
-			{Name: "faults", Run: func(ctx context.Context, r *measure.Report) error { return runDays(ctx, b, r, chosen(), len(kinds)) }},
-			{Name: "crowd", Run: func(ctx context.Context, r *measure.Report) error { return runDays(ctx, b, r, crowded, 1) }},
+			{Name: "faults", Run: func(ctx context.Context, r *measure.Report) error {
+				return runDays(ctx, b, r, systems, chosen(), len(kinds))
+			}},
+			{Name: "crowd", Run: func(ctx context.Context, r *measure.Report) error { return runDays(ctx, b, r, systems, crowded, 1) }},
 			{Name: "routes", Run: routes.changes(haproxyRoutes, traefikKV, traefikKVTuned)},
 			{Name: "routes-more", Run: routes.changes(nginxRoutes, traefikKVUnthrottled, traefikTagsTuned)},
 			{Name: "routes-idle", Run: routes.idle},
@@ -65,8 +68,8 @@ func facts(ctx context.Context) (all []string) {
 	return all
 }
 
-// runDays gives each system a site and all days, so many systems at a time.
-func runDays(ctx context.Context, b *measure.Bench, report *measure.Report, days []day, atOnce int) error {
+// runDays gives each selected system a site and all days, so many systems at a time.
+func runDays(ctx context.Context, b *measure.Bench, report *measure.Report, systems *regexp.Regexp, days []day, atOnce int) error {
 	rows := make([][]string, len(days))
 	for i, d := range days {
 		rows[i] = append([]string{d.name}, make([]string, len(kinds))...)
@@ -74,6 +77,9 @@ func runDays(ctx context.Context, b *measure.Bench, report *measure.Report, days
 	var group errgroup.Group
 	group.SetLimit(atOnce)
 	for column, k := range kinds {
+		if !systems.MatchString(k.name) {
+			continue
+		}
 		group.Go(func() error {
 			ctx, cancel := context.WithCancel(ctx)
 			s := &site{net: "127." + strconv.Itoa(10+column), program: b.Registry}

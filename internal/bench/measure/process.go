@@ -20,15 +20,20 @@ const startTimeout = time.Minute
 
 // A Process is a program that was started and runs until it is stopped.
 type Process struct {
-	process.Process
+	*process.Process
 	name string
 	log  string // path of what it says
 }
 
 // Start starts a process, whose output goes to a file. It does not wait until it is ready.
 func Start(ctx context.Context, name, log string, argv ...string) (*Process, error) {
-	p := &Process{Process: process.Process{Args: argv}, name: name, log: log}
+	p := Adopt(name, log, &process.Process{Args: argv})
 	return p, p.Restart(ctx)
+}
+
+// Adopt is for a process that someone else has prepared or started.
+func Adopt(name, log string, p *process.Process) *Process {
+	return &Process{Process: p, name: name, log: log}
 }
 
 // Restart starts it again after it has ended.
