@@ -60,10 +60,11 @@ func (s *comparedSite) judge(rollcall, static sideAnswers, d detectionTimes) err
 	if got, want := rollcall.wrong(settled, right...), static.wrong(settled, right...); len(got) > len(want) {
 		return fmt.Errorf("wrong answers after %v: %v, static %v", settled, got, want)
 	}
-	allowed := settled - s.current.settledAfter(haproxyDetection) + checkInterval + schedulingSlack
+	delay := checkInterval
 	if s.failsOverLate() {
-		allowed += lateFailover
+		delay = lateFailover
 	}
+	allowed := settled - s.current.settledAfter(haproxyDetection) + delay + schedulingSlack
 	if got, want, tolerance := rollcall.wrong(0, right...), static.wrong(0, right...), int(allowed/pageGap); len(got) > len(want)+tolerance {
 		return fmt.Errorf("wrong answers in all: %v, static %v, tolerance %d", got, want, tolerance)
 	}
