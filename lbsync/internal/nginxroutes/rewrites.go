@@ -65,7 +65,7 @@ func twins(directive string, name *regexp.Regexp, blocks []*nginxconf.Directive)
 		case strings.Contains(pattern, variable) || strings.Contains(pattern, "$proxy_host"):
 			return nil
 		case pattern == "default":
-			added = append(added, directive+" http://"+variable+"/ /;")
+			added = append(added, directive+" http://$proxy_host/ /;")
 		case name.MatchString(pattern) && len(d.Written) == 3:
 			added = append(added, directive+" "+name.ReplaceAllString(pattern, "$1$$proxy_host$2")+" "+d.Written[2]+";")
 		}
