@@ -26,6 +26,7 @@ var routeMutants = []mutant{
 	{"routes: a feed confirms them to Envoy", "lbsync/syncer.go", "s.feeds.noteReader()", ""},
 	{"routes: two splits of a host name share a cookie", "lbsync/feed/routers.go", "splits.cookieSuffix(r)", "splits.cookieSuffix(r)[:0]"},
 	{"routes: a placeholder claims the hosts of other backends", "lbsync/follow/claims.go", " || by.isPlaceholder", ""},
+	{"routes: their rules end failing open", "lbsync/haproxy/traits.go", "if followsRoutes(l) {", "if false {"},
 	{"routes: /api matches /apix in nginx", "lbsync/nginx/routes.go", `(?:[/?].*)?(?:$|`, `.*(?:$|`},
 	{"routes: a small hash bucket fails nginx", "lbsync/nginx/routes.go", "[]int{46, 14, 0}", "[]int{46}"},
 	{"routes: dots pass a location of nginx", "lbsync/nginx/routes.go", `|/\.\.?(?:[/?]|$)|`, "|"},
