@@ -1,9 +1,12 @@
 package lbsync_test
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -168,4 +171,27 @@ func TestSpareSideServesWithoutLbsync(t *testing.T) {
 	failCheck.Store(false)
 	blue.Close()
 	s.Await(t, "a.test/", "green")
+}
+
+// A Unix socket has no client's address to select a side by.
+func TestSideWithoutShareGetsNoSocketClient(t *testing.T) {
+	t.Parallel()
+	s := newRoutedHAProxy(t, "blue", "green")
+	conf, err := os.ReadFile(s.File("haproxy.cfg"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Daemon.Kill(t)
+	s.Write(t, "haproxy.cfg", strings.Replace(string(conf), "127.0.0.1:"+s.Port, "127.0.0.1:"+s.Port+","+s.File("http.sock"), 1))
+	s.Start(t)
+	s.run(t)
+	socket := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", s.File("http.sock"))
+	}}
+	for target, want := range map[string]string{"blue=0 green=100": "green", "blue=100 green=0": "blue"} {
+		s.shift(t, target)
+		if got := s.GetWith(t.Context(), socket, "a.test/"); got != want {
+			t.Errorf("%s: got %q", target, got)
+		}
+	}
 }

@@ -58,6 +58,8 @@ func mapKey(name route.Name) string { return string(name) + "/" }
 
 func mapValue(to route.Target) string {
 	switch {
+	case to.IsSplit() && to.Share == 0: // A client without an address, as on a Unix socket, gets the first side.
+		return to.Second + ":100:" + to.First
 	case to.IsSplit():
 		return to.First + ":" + strconv.Itoa(to.Share) + ":" + to.Second
 	case to.First == "":
