@@ -60,18 +60,24 @@ func (d *Driver) KeepServing(ctx context.Context, log *slog.Logger) {
 	defer probes.Wait()
 	var ignored map[string]string
 	for d.runtime != nil && ctx.Err() == nil {
-		began, pause := time.Now(), healthInterval
+		began := time.Now()
 		rows := d.health.poll(ctx)
 		d.health.startProbes(ctx, &probes)
 		ignored = logIgnored(log, ignored, d.IgnoredChecks())
-		switch took := time.Since(began); {
-		case took > slowPoll:
-			pause = 4 * took
-		case len(ignored) > 0:
-			pause = openInterval
-		}
+		pause := pollPause(time.Since(began), len(ignored) > 0)
 		timing.Sleep(ctx, max(pause, time.Duration(min(rows, fewServers))*rowGap, time.Duration(len(d.serviceNames()))*rowGap))
 	}
+}
+
+// pollPause returns the pause after a poll. Failing open lasts only while polls renew it, so a slow one does not delay the next.
+func pollPause(took time.Duration, failsOpen bool) time.Duration {
+	switch {
+	case failsOpen:
+		return openInterval
+	case took > slowPoll:
+		return 4 * took
+	}
+	return healthInterval
 }
 
 // logIgnored logs the differences, and returns now.

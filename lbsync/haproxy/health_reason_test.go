@@ -17,3 +17,9 @@ func TestReasonOfAFailedCheck(t *testing.T) {
 		}
 	}
 }
+
+func TestSlowPollDoesNotEndFailingOpen(t *testing.T) {
+	if open, closed := pollPause(2*slowPoll, true), pollPause(2*slowPoll, false); open > healthInterval || closed < 2*slowPoll {
+		t.Errorf("pauses after a slow poll: %v while failing open, else %v", open, closed)
+	}
+}
