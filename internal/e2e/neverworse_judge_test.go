@@ -89,7 +89,7 @@ func (s *comparedSite) judgeShares(rollcall, static sideAnswers, settled time.Du
 	}
 	var moved sideAnswers
 	for i, a := range rollcall {
-		if got, want := services[a.text], services[static[i].text]; a.at >= settled && got != "" && want != "" && got != want {
+		if got, want := services[a.text], services[static[i].text]; a.at >= settled && got != "" && want != "" && got != want && got != s.keepsAllShares() {
 			moved = append(moved, a)
 		}
 	}
@@ -97,6 +97,21 @@ func (s *comparedSite) judgeShares(rollcall, static sideAnswers, settled time.Du
 		return fmt.Errorf("visitors got the other service after %v: %v", settled, moved)
 	}
 	return nil
+}
+
+// keepsAllShares returns the service that had all visitors when lbsync died, if it is dead. That is a limit in docs/lbsync.md.
+func (s *comparedSite) keepsAllShares() string {
+	healthy := map[string]bool{}
+	for i, c := range s.lastLive.hosts {
+		healthy[s.layout.service(i)] = healthy[s.layout.service(i)] || c == hostHealthy
+	}
+	switch {
+	case !s.current.lbsyncDead || healthy[defaultService] == healthy[nextService]:
+		return ""
+	case healthy[defaultService]:
+		return defaultService
+	}
+	return nextService
 }
 
 // judgeFailingOpen demands more than the static side does when all checks fail and the pages work.

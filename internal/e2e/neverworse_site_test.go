@@ -18,6 +18,7 @@ type comparedSite struct {
 	hosts                       []*sharedHost
 	static, byHAProxy, byAgents *side
 	previous, current           situation
+	lastLive                    situation // the latest with lbsync
 }
 
 func newComparedSite(t *testing.T, layout poolLayout) *comparedSite {
@@ -88,6 +89,9 @@ func (s *comparedSite) live(t *testing.T, next situation) map[*side]sideAnswers 
 	t.Helper()
 	t.Logf("%s %+v", time.Now().Format(time.StampMilli), next)
 	s.previous, s.current = s.current, next
+	if !next.lbsyncDead {
+		s.lastLive = next
+	}
 	for _, one := range s.rollcallSides() {
 		if next.lbsyncDead {
 			one.balancer.Lbsync.Kill()
