@@ -97,9 +97,8 @@ func (s *site) oneMore(ctx context.Context) (found string, err error) {
 
 func (s *site) timeReplacements(ctx context.Context) (string, error) {
 	const rest = 30 * time.Second
-	pools, err := s.system.pools(ctx)
-	if n := strings.Count(pools, fmt.Sprint(":", crowdPort)); n < crowdSize {
-		return "", errors.Join(err, fmt.Errorf("the load balancer has %d of the crowd", n))
+	if err := s.awaitCrowd(ctx); err != nil {
+		return "", err
 	}
 	cpu := cpuOf(s.balancer, s.beside)
 	idle, err := measure.During(func() error { return measure.Pause(ctx, rest) }, cpu)
@@ -119,6 +118,18 @@ func (s *site) timeReplacements(ctx context.Context) (string, error) {
 	}
 	each := (used[0] - idle[0]*time.Since(began).Seconds()/rest.Seconds()) / poolSize
 	return fmt.Sprintf("served after %.0f ms; %.1f s of CPU", measure.Percentile(times, 50), each), nil
+}
+
+// awaitCrowd waits until the load balancer has all of the crowd and has checked it. Its services can come later than web.
+func (s *site) awaitCrowd(ctx context.Context) error {
+	err := measure.Until(ctx, time.Second, patience, "the crowd", func() error {
+		pools, err := s.system.pools(ctx)
+		if n := strings.Count(pools, fmt.Sprint(":", crowdPort)); n < crowdSize {
+			return errors.Join(err, fmt.Errorf("the load balancer has %d", n))
+		}
+		return nil
+	})
+	return errors.Join(err, measure.Pause(ctx, grace))
 }
 
 // cpuOf returns a counter of the seconds that programs have used, with all that they have started.
