@@ -6,15 +6,16 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
-	"sync"
 	"syscall"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
 
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/internal/knock"
+	"rollcall/lbsync/timing"
 )
 
 const (
@@ -25,13 +26,15 @@ const (
 	probePause = time.Second
 	// probeParallel limits the tries at the same time: after a loss of the registry, thousands of hosts may be held.
 	probeParallel = 64
+	// routeParallel is that for [Service.Accepts], so that it never delays the guard. One service gets probeParallel of them.
+	routeParallel = 8 * probeParallel
 )
 
 // A prober checks whether hosts accept connections. It is safe for concurrent use.
 type prober struct {
-	dial   knock.DialFunc
-	slots  chan struct{}
-	leases *rate.Limiter // see [Service.readLease]
+	dial              knock.DialFunc
+	slots, routeSlots chan struct{}
+	leases            *rate.Limiter // see [Service.readLease]
 }
 
 // newProber returns a prober. A nil dial uses the network.
@@ -39,7 +42,10 @@ func newProber(dial knock.DialFunc) *prober {
 	if dial == nil {
 		dial = knock.NewDialer().DialContext
 	}
-	return &prober{dial: dial, slots: make(chan struct{}, probeParallel), leases: rate.NewLimiter(leasesPerSecond, leasesPerSecond)}
+	return &prober{
+		dial: dial, slots: make(chan struct{}, probeParallel), routeSlots: make(chan struct{}, routeParallel),
+		leases: rate.NewLimiter(leasesPerSecond, leasesPerSecond),
+	}
 }
 
 // alive returns false if two of three tries, one second apart, show that the host is dead. It returns true as soon as one is answered, or
@@ -53,7 +59,7 @@ func (p *prober) alive(ctx context.Context, addr netip.AddrPort) bool {
 		case <-ctx.Done():
 			return true
 		}
-		begun, answered, dead := p.try(ctx, addr)
+		begun, answered, dead := p.try(ctx, addr, p.slots)
 		if dead {
 			failures++
 		}
@@ -66,10 +72,10 @@ func (p *prober) alive(ctx context.Context, addr netip.AddrPort) bool {
 
 // try waits for a slot and makes one try. It returns when the try began, and whether it was answered or shows that the host is dead. An
 // error of this machine says neither.
-func (p *prober) try(ctx context.Context, addr netip.AddrPort) (begun time.Time, answered, dead bool) {
+func (p *prober) try(ctx context.Context, addr netip.AddrPort, slots chan struct{}) (begun time.Time, answered, dead bool) {
 	select {
-	case p.slots <- struct{}{}:
-		defer func() { <-p.slots }()
+	case slots <- struct{}{}:
+		defer func() { <-slots }()
 	case <-ctx.Done():
 		return time.Now(), false, false
 	}
@@ -104,19 +110,32 @@ func (s *Service) Accepts(ctx context.Context, hosts []netip.AddrPort) bool {
 	if s.conf.Probe == config.ProbeNone || len(hosts) == 0 {
 		return len(hosts) > 0
 	}
-	if _, answered, _ := s.prober.try(ctx, hosts[rand.N(len(hosts))]); answered {
+	if _, answered, _ := s.prober.try(ctx, hosts[rand.N(len(hosts))], s.prober.routeSlots); answered {
 		return true
 	}
-	ctx, found := context.WithCancel(ctx)
+	search, found := context.WithCancel(ctx)
 	defer found()
-	var group sync.WaitGroup
+	var group errgroup.Group
+	group.SetLimit(probeParallel)
 	for _, addr := range hosts {
-		group.Go(func() {
-			if s.prober.alive(ctx, addr) {
+		group.Go(func() error {
+			if s.prober.accepts(search, addr) {
 				found()
 			}
+			return nil
 		})
 	}
-	group.Wait()
-	return ctx.Err() != nil
+	_ = group.Wait() // None fails.
+	return search.Err() != nil
+}
+
+// accepts reports whether one of two tries is answered. Unlike for [prober.alive], an error of this machine counts against the host: the
+// load balancer cannot reach it either.
+func (p *prober) accepts(ctx context.Context, addr netip.AddrPort) bool {
+	begun, answered, _ := p.try(ctx, addr, p.routeSlots)
+	if !answered {
+		timing.Sleep(ctx, time.Until(begun.Add(probePause)))
+		_, answered, _ = p.try(ctx, addr, p.routeSlots)
+	}
+	return answered
 }

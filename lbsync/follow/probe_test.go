@@ -175,3 +175,29 @@ func TestLookOnLoopback(t *testing.T) {
 func probeAddr(n int) netip.AddrPort {
 	return netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, byte(n)}), 80)
 }
+
+func TestAcceptsNeedsAConnection(t *testing.T) {
+	for want, errs := range map[bool][]error{false: {errNoNetwork, errNoNetwork, errNoNetwork}, true: {errSlow, errRefused, nil}} {
+		synctest.Test(t, func(t *testing.T) {
+			dial, _ := answers(errs...)
+			s := &Service{prober: newProber(dial)}
+			if got := s.Accepts(t.Context(), []netip.AddrPort{{}}); got != want {
+				t.Errorf("%v: got %v", errs, got)
+			}
+		})
+	}
+}
+
+func TestRoutesDoNotDelayTheGuardsProbes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &Service{prober: newProber(hang)}
+		var group sync.WaitGroup
+		defer group.Wait()
+		group.Go(func() { s.Accepts(t.Context(), make([]netip.AddrPort, 10*probeParallel)) })
+		time.Sleep(3 * probePause / 2)
+		began := time.Now()
+		if s.prober.alive(t.Context(), netip.AddrPort{}); time.Since(began) != probeFailures*probePause {
+			t.Errorf("the probe took %v", time.Since(began))
+		}
+	})
+}

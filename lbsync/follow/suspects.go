@@ -58,7 +58,7 @@ func (s *Service) readLease(ctx context.Context, reader LeaseReader, h guard.Sus
 func (s *Service) connect(ctx context.Context, h guard.Suspect) {
 	ctx, cancel := context.WithTimeout(ctx, inquiryTimeout)
 	defer cancel()
-	if _, answered, _ := s.prober.try(ctx, h.Addr); !answered {
+	if _, answered, _ := s.prober.try(ctx, h.Addr, s.prober.slots); !answered {
 		return
 	}
 	s.mu.Lock()
