@@ -186,6 +186,9 @@ func TestNginxReportsAShadowedRoute(t *testing.T) {
 	s.awaitAnswer(t, "b.test", "web", "")
 	s.Await(t, "a.test/", routetest.Own)
 	s.Write(t, "conf.d/a.conf", "")
+	routetest.Set(t, s.client, "a.test", "web") // The repeated command changes no file, so nginx still has the block.
+	s.awaitAnswer(t, "a.test", "web", route.Shadowed)
+	nodetest.Eventually(t, "true", func() string { return fmt.Sprint(strings.HasSuffix(s.report(t).FaultOf("a.test").Detail, "reload nginx")) })
 	s.shift(t, "api")
 	s.Await(t, "a.test/", "api")
 }

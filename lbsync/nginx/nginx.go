@@ -69,7 +69,8 @@ type Driver struct {
 	nearby   bool   // whether its processes were visible once
 	workers  workerTable
 	routes   route.Table // for the next rendering
-	keyLimit int         // an index of keyLimits
+	reviewed review
+	keyLimit int // an index of keyLimits
 }
 
 // NewTarget makes a target for the syncer. It reads the template and returns an error if it cannot work.

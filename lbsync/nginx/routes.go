@@ -37,10 +37,32 @@ func (d *Driver) checkRouteRules() error {
 	if !slices.ContainsFunc(texts, func(text []byte) bool { return routeUse.Match(comment.ReplaceAll(text, nil)) }) {
 		return errors.New("nginx does not use $rollcall_route: add the route rules to a location and reload it, see docs/routes.md")
 	}
-	if findings := d.review(); len(findings) > 0 {
+	if findings := d.withUnloaded(d.review()); len(findings) > 0 {
 		return findings
 	}
 	return nil
+}
+
+// A review is what was found about the files that some workers run.
+type review struct {
+	findings route.Findings
+	workers  map[int]map[int]bool
+}
+
+// withUnloaded adds the findings whose causes the operator has removed from the files without a reload.
+func (d *Driver) withUnloaded(found route.Findings) route.Findings {
+	if len(found)+len(d.reviewed.findings) == 0 {
+		return nil
+	}
+	workers, all := findProcesses(d.main).workers, route.Findings{}
+	if len(workers) > 0 && maps.EqualFunc(workers, d.reviewed.workers, maps.Equal) {
+		for name, fault := range d.reviewed.findings {
+			all[name] = route.Fault{Reason: fault.Reason, Detail: "the files are corrected, but nginx has not loaded them; reload nginx"}
+		}
+	}
+	maps.Copy(all, found)
+	d.reviewed = review{all, workers}
+	return all
 }
 
 func (d *Driver) review() route.Findings {
