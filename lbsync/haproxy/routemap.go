@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"rollcall/internal/route"
+	"rollcall/internal/route/haproxyrules"
 )
 
 // The map has a line for each route. Its key ends in a slash, so that /api does not match /apix. Its value is a backend, or two with the
@@ -51,7 +52,7 @@ func withRoutes(template, routesMap string) string {
 	lookups, choices := RouteRules(routesMap)
 	const bind, fallback = "    bind {{.Bind}}\n", "    default_backend {{(index .Pools 0).Name}}\n"
 	rules := "    " + strings.Join(append(lookups, choices...), "\n    ") + "\n"
-	return strings.NewReplacer(bind, bind+rules, fallback, fallback+"\nbackend "+Unavailable+"\n").Replace(template)
+	return strings.NewReplacer(bind, bind+rules, fallback, fallback+"\nbackend "+Unavailable+"\n    "+haproxyrules.Retry+"\n").Replace(template)
 }
 
 func mapKey(name route.Name) string { return string(name) + "/" }

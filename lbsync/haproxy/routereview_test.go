@@ -251,6 +251,7 @@ func TestReviewOfListeners(t *testing.T) {
 		"HTTPS with the certificate":    {ruledSite{bind: ":80", more: secure + "default_backend blue"}, route.Shadowed},
 		"HTTPS for other names":         {ruledSite{bind: ":80", name: "b.test", more: secure + "default_backend blue"}, ""},
 		"HTTPS with a rule":             {ruledSite{bind: ":80", name: "b.test", more: secure + "use_backend blue if { hdr(host) b.test }"}, route.Shadowed},
+		"HTTPS at another port":         {ruledSite{bind: ":80", more: "frontend admin\nbind :8443 HTTPS\nuse_backend blue unless { hdr(host) b.test }"}, ""},
 		"HTTPS to the target":           {ruledSite{before: upgrade, more: secure + "default_backend green"}, ""},
 		"HTTPS through a cache":         {ruledSite{more: secure + "default_backend blue"}, ""},
 		"HTTPS relayed":                 {ruledSite{bind: ":PORT", more: relay}, ""},

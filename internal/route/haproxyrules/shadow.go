@@ -53,7 +53,7 @@ func (c *Config) shadow(r route.Route) string {
 // be a cache that returns them to a local listener with routes.
 func (c *Config) divertsHTTPS(f fate, name route.Name) bool {
 	mayReturn := !f.isLocal() && slices.ContainsFunc(c.routed, listener.isLocal)
-	if !f.isTaken() || !f.hasTLS() || f.taker.action != useBackend || mayReturn {
+	if !f.isTaken() || !f.hasTLS() || f.port != "443" || f.taker.action != useBackend || mayReturn {
 		return false
 	}
 	covers := func(c *x509.Certificate) bool {
