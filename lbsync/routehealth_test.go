@@ -53,7 +53,6 @@ func TestHealthySideServes(t *testing.T) {
 	})
 }
 
-
 // say registers the one host of a service again, with the state that its agent would give it.
 func (s routedSite) say(t *testing.T, service, addr, state string) {
 	t.Helper()

@@ -80,7 +80,7 @@ func (f Fault) String() string {
 
 // IsFinding reports whether the fault is one of [Findings].
 func (f Fault) IsFinding() bool {
-	return slices.Contains([]Reason{Shadowed, SharesIgnored, Refused, UnsafeRule}, f.Reason)
+	return f.Reason.IsWarning() || slices.Contains([]Reason{Shadowed, SharesIgnored, Refused}, f.Reason)
 }
 
 // Findings are what a load balancer and the operator's own configuration of it do to single routes of a [Table]. As an error they say that

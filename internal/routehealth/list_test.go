@@ -48,6 +48,8 @@ func TestVerdicts(t *testing.T) {
 	open, unchecked, public := balancer("lb1", "web"), balancer("lb1", "web"), balancer("lb2")
 	open.Readiness, unchecked.Readiness = map[string]route.Readiness{"web": route.FailsOpen}, map[string]route.Readiness{"web": route.Unchecked}
 	public.Limits = route.Limits{{Domains: []string{"*"}, Services: []string{"blue"}}}
+	unsafe := with(balancer("lb1", "green"), "", route.UnsafeRule, "")
+	unsafe.Problems[0].Target = route.Target{First: "blue", Second: "green", Share: 90}
 	silent.Silent = []reports.Member{{Name: "lb1", Config: "h.cfg"}, {Name: "missed"}}
 	for _, tt := range []struct {
 		view routing.View
@@ -64,7 +66,8 @@ func TestVerdicts(t *testing.T) {
 		{view("a.test web", good, public), []string{"a.test ok"}},
 		{view("a.test web", public), []string{"a.test degraded", "Route a.test on lb2 h.cfg: routes in lbsync.yaml does not allow"}},
 		{view("a.test web", with(good, "web", route.UnsafeRule, "")), []string{"a.test degraded", "Route a.test on lb1 h.cfg: a request can bypass"}},
-		{view("a.test web", with(balancer("lb1", "web"), "web", route.UnsafeRule, "")), []string{"a.test outage", "OUTAGE Requests", "Route a.test on"}},
+		{view("a.test web", with(balancer("lb1", "web"), "web", route.UnsafeRule, "")), []string{"a.test outage", "Route a.test on", "OUTAGE Requests"}},
+		{view(split, unsafe), []string{"a.test degraded", "Route a.test on lb1 h.cfg: a request can bypass", "Route a.test on lb1 h.cfg: service green has no"}},
 		{view("a.test typo", good), []string{"a.test outage", "OUTAGE Requests to a.test fail: the load balancer has no HTTP service typo"}},
 		{view("a.test new", with(good, "web", route.UnknownService, "new")), []string{"a.test degraded", "Route a.test on lb1 h.cfg: the load"}},
 		{view(split, balancer("lb1", "green")), []string{"a.test degraded", "Route a.test on lb1 h.cfg: service green has no healthy host; the other"}},

@@ -108,7 +108,7 @@ func (f *findings) add(s routing.Status) Health {
 // causesOf returns why a load balancer fails a route's requests, if it does, and why it does not serve the route as it is written.
 func (f *findings) causesOf(s routing.Status, p routing.Problem) (all []cause) {
 	target := p.Serves
-	if slices.Contains([]route.Reason{route.NoHealthyHost, route.UnknownService, route.SharesIgnored, route.UnsafeRule, route.NameLeaks}, p.Reason) {
+	if slices.Contains([]route.Reason{route.NoHealthyHost, route.UnknownService, route.SharesIgnored}, p.Reason) {
 		target = cmp.Or(target, s.Target)
 	}
 	fault := f.outage(p.Balancer, target)

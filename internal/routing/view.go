@@ -106,6 +106,9 @@ func (v View) status(e route.Entry, reported []map[route.Name]route.State) Statu
 	var withheld []Problem
 	for i, r := range v.Reports {
 		state := reported[i][e.Name]
+		if state.Reason.IsWarning() { // It hides no other problem.
+			s.Problems, state.Fault = append(s.Problems, Problem{Balancer: r.Balancer(), Fault: state.Fault}), route.Fault{}
+		}
 		p := Problem{Balancer: r.Balancer(), Fault: cmp.Or(state.Fault, r.Check(e.Route))}
 		if r.Error != "" && p.Reason != route.OtherDomain {
 			p.Fault = route.Fault{Reason: route.NotApplied, Detail: r.Error}
