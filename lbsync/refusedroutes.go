@@ -177,7 +177,7 @@ func (s *routeSearch) hold(changes []route.Rule, reason route.Reason, cause erro
 
 // withRules returns a table with rules that are new, or replace those with their names.
 func withRules(table route.Table, rules []route.Rule) route.Table {
-	next := route.Table(slices.Concat(rules, table))
+	next := slices.Concat(rules, table)
 	slices.SortStableFunc(next, func(a, b route.Rule) int { return cmp.Compare(a.Name, b.Name) })
 	return slices.CompactFunc(next, func(a, b route.Rule) bool { return a.Name == b.Name })
 }

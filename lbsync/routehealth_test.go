@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -132,7 +133,7 @@ func TestUncheckedIsNotHealthy(t *testing.T) {
 			if r.IsHealthy("closed") || r.IsHealthy("sick") {
 				t.Fatalf("report: %s", r.Text())
 			}
-			return fmt.Sprint(r.Has("closed") && r.ReadinessOf("closed") == route.Unready && r.Has("sick") && r.IsHealthy("other"))
+			return strconv.FormatBool(r.Has("closed") && r.ReadinessOf("closed") == route.Unready && r.Has("sick") && r.IsHealthy("other"))
 		})
 	})
 }

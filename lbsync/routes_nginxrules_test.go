@@ -9,6 +9,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
@@ -188,7 +189,9 @@ func TestNginxReportsAShadowedRoute(t *testing.T) {
 	s.Write(t, "conf.d/a.conf", "")
 	routetest.Set(t, s.client, "a.test", "web") // The repeated command changes no file, so nginx still has the block.
 	s.awaitAnswer(t, "a.test", "web", route.Shadowed)
-	nodetest.Eventually(t, "true", func() string { return fmt.Sprint(strings.HasSuffix(s.report(t).FaultOf("a.test").Detail, "reload nginx")) })
+	lbtest.Eventually(t, 20*time.Second, "the advice to reload", func() bool {
+		return strings.Contains(s.report(t).FaultOf("a.test").Detail, "nginx has not loaded them")
+	})
 	s.shift(t, "api")
 	s.Await(t, "a.test/", "api")
 }

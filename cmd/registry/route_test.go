@@ -138,7 +138,7 @@ func TestRouteSetRefuses(t *testing.T) {
 		f.want("route set "+name+" idle", exitRefused, "requests that blue serves now would get 503 on lb1 lb.cfg")
 	}
 	f.want("route set *.a.test green=0 idle=100", 0, "Warning:  lb1 lb.cfg: service idle has no healthy host") // The other side serves.
-	f.want("route set new.test idle", exitRefused, "service idle has no healthy host") // A default backend may have these requests.
+	f.want("route set new.test idle", exitRefused, "service idle has no healthy host")                         // A default backend may have these requests.
 	f.want("route set *.a.test gone --force", 0)
 	f.want("route set *.a.test gone", 0, "(unchanged)")
 }

@@ -85,7 +85,7 @@ func (f Fault) IsFinding() bool {
 
 // Findings are what a load balancer and the operator's own configuration of it do to single routes of a [Table]. As an error they say that
 // all other routes work.
-type Findings map[Name]Fault
+type Findings map[Name]Fault //nolint:errname // It is mostly a value.
 
 func (f Findings) Error() string {
 	var all []string

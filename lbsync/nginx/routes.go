@@ -71,7 +71,7 @@ func (d *Driver) review() route.Findings {
 	}
 	c, err := nginxconf.ReadSome(d.main, func(path string) bool { return d.conf.Template != "" || !d.isOwn(path) }) // A template may have servers.
 	if err != nil {
-		return nil
+		return nil //nolint:nilerr // Nothing is proved.
 	}
 	return nginxroutes.Review(c.Main, d.routes, d.upstreamNames())
 }

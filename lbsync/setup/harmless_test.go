@@ -97,10 +97,7 @@ func fallbackVariants() map[string]variant {
 	)
 	site := func(defaults, frontend, backend string) string {
 		text := global + usual + " option httpchk GET /health\n" + defaults + "frontend www\n bind @bind\n" + frontend + byPath + " default_backend web\n"
-		for _, name := range []string{"web", "open", "closed"} {
-			text += "backend " + name + "\n" + backend + two
-		}
-		return text + spare
+		return text + "backend web\n" + backend + two + "backend open\n" + backend + two + "backend closed\n" + backend + two + spare
 	}
 	want := func(byDefault, ifTrue bool) map[string]bool {
 		return map[string]bool{"/": byDefault, "/open": ifTrue, "/closed": false}
@@ -164,7 +161,7 @@ func nginxVariants() map[string]variant {
 	places := strings.NewReplacer("@DEAD", "127.0.0.9:1", "@A", "@a", "@B", "@b", "@C", "@c", "@D", "@d")
 	for name, u := range upstreams {
 		if upstream := fmt.Sprint("web", len(listeners)); u.site == httpSite {
-			blocks += "upstream " + upstream + " { " + places.Replace(u.upstream) + " }\n"
+			blocks = fmt.Sprintf("%supstream %s { %s }\n", blocks, upstream, places.Replace(u.upstream))
 			add(name, `proxy_http_version 1.1; proxy_set_header Connection ""; location / { proxy_pass http://`+upstream+"; }")
 		}
 	}
