@@ -80,7 +80,7 @@ func answers(plan *routePlan, result outcome) map[string]route.State {
 		case result.isBehind != nil && result.isBehind(name):
 			state.Reason = route.OldWorkers
 		default:
-			state.Fault = rule.Target.HealthFault(plan.readinessOf)
+			state.Fault = rule.HealthFault(plan.readinessOf)
 		}
 		all[id] = state
 	}

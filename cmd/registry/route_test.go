@@ -139,6 +139,7 @@ func TestRouteSetRefuses(t *testing.T) {
 	}
 	f.want("route set *.a.test green=0 idle=100", 0, "Warning:  lb1 lb.cfg: service idle has no healthy host") // The other side serves.
 	f.want("route set new.test idle", exitRefused, "service idle has no healthy host")                         // A default backend may have these requests.
+	f.want("route set x.a.test/.well-known/acme-challenge idle", 0)                                            // Its client listens later.
 	f.want("route set *.a.test gone --force", 0)
 	f.want("route set *.a.test gone", 0, "(unchanged)")
 }

@@ -78,6 +78,10 @@ func (n Name) Host() string {
 // Path returns the prefix with its first slash; empty for none.
 func (n Name) Path() string { return string(n[len(n.Host()):]) }
 
+// IsChallenge reports whether the path is that of ACME's HTTP challenge. An ACME client listens only during one, so its route needs no
+// healthy host.
+func (n Name) IsChallenge() bool { return n.Path() == "/.well-known/acme-challenge" }
+
 // Parent returns the domain below which a wildcard matches.
 func (n Name) Parent() (domain string, isWildcard bool) { return strings.CutPrefix(n.Host(), wildcard) }
 

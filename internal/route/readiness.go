@@ -46,11 +46,11 @@ func (t Target) Favor(readiness func(service string) Readiness) Target {
 }
 
 // HealthFault names a service that has a share and no host that has passed its check.
-func (t Target) HealthFault(readiness func(service string) Readiness) (fault Fault) {
-	for side := range t.Sides {
-		switch r := readiness(side.Service); {
-		case side.Share == 0 || r == Passed:
-		case r == Unchecked:
+func (r Route) HealthFault(readiness func(service string) Readiness) (fault Fault) {
+	for side := range r.Target.Sides {
+		switch is := readiness(side.Service); {
+		case side.Share == 0 || is == Passed || r.Name.IsChallenge():
+		case is == Unchecked:
 			fault = Fault{NotChecked, side.Service}
 		default:
 			return Fault{NoHealthyHost, side.Service}

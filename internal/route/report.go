@@ -105,7 +105,7 @@ func (r Report) CanServe(t Target) bool {
 	return t.Among(func(service string) bool { return r.ReadinessOf(service) > Unready }) != Target{}
 }
 
-// Check returns why the load balancer would not serve a route as it is written. Only with a [Target.HealthFault] it has the route.
+// Check returns why the load balancer would not serve a route as it is written. Only with a [Route.HealthFault] it has the route.
 func (r Report) Check(route Route) Fault {
 	if fault := r.Limits.Check(route); fault != (Fault{}) {
 		return fault
@@ -115,7 +115,7 @@ func (r Report) Check(route Route) Fault {
 			return Fault{UnknownService, side.Service}
 		}
 	}
-	return route.Target.HealthFault(r.ReadinessOf)
+	return route.HealthFault(r.ReadinessOf)
 }
 
 // FaultOf returns that of a name among the problems.

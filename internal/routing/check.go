@@ -43,6 +43,9 @@ func (r Registry) object(ctx context.Context, v View, wanted route.Route, all bo
 			return objection{text: unknownService(allowing, wanted.Name, side.Service)}, nil
 		}
 	}
+	if wanted.Name.IsChallenge() {
+		return notReady(allowing, wanted, all), nil
+	}
 	if outage, err := r.outage(ctx, allowing, wanted); err != nil || outage != "" {
 		return objection{text: outage}, err
 	}
@@ -112,8 +115,8 @@ func notReady(balancers []route.Report, wanted route.Route, all bool) objection 
 	var causes []string
 	o := objection{passes: true}
 	for _, b := range balancers {
-		sides := wanted.Target.Among(b.Has)
-		fault := sides.Favor(b.ReadinessOf).HealthFault(b.ReadinessOf)
+		used := route.Route{Name: wanted.Name, Target: wanted.Target.Among(b.Has).Favor(b.ReadinessOf)}
+		fault := used.HealthFault(b.ReadinessOf)
 		if all {
 			fault = b.Check(wanted)
 		}

@@ -133,7 +133,7 @@ func decide(b route.Report, entries route.Entries, req Request, pools []hoststat
 		to := Destination{Service: side.Service, Share: rule.To.ShareOf(side.Service), Hosts: hostsOf(b, side.Service, pools)}
 		if !b.Has(side.Service) {
 			to.Fault = route.Fault{Reason: route.UnknownService, Detail: side.Service}
-		} else if fault := route.To(side.Service).HealthFault(b.ReadinessOf); blocks(b, fault) {
+		} else if fault := (route.Route{Target: route.To(side.Service)}).HealthFault(b.ReadinessOf); blocks(b, fault) {
 			to.Fault = fault
 		}
 		if to.Reason != "" && b.ReadinessOf(side.Service) == route.Unready {
