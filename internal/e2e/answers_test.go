@@ -98,7 +98,7 @@ var hostCases = []hostCase{
 
 // In each situation, what every command and the page say of a host agrees with the requests that it counts.
 func TestOneAnswer(t *testing.T) {
-	runsLong(t)
+	runsManySites(t)
 	var group sync.WaitGroup // They wait far more than they compute.
 	for kind, check := range map[string]string{"haproxy": "/ready", "database": "/primary", "nginx": "", "by hand": "/ready"} {
 		group.Go(func() { t.Run(kind, func(t *testing.T) { testOneAnswer(t, kind, check) }) })

@@ -77,7 +77,7 @@ func (s situation) length() time.Duration { return s.settledAfter(agentDetection
 // One side has HAProxy's checks and one has only agents' checks. The latter is weaker in two ways. Agents by default need three failed
 // checks, so it gets their longer detection time. And it is not judged while lbsync is dead, as nothing can apply a verdict then.
 func TestNeverWorse(t *testing.T) {
-	runsLong(t)
+	runsManySites(t)
 	seed := cmp.Or(*neverWorseSeed, rand.Uint64())
 	t.Logf("repeat with -neverworse.seed=%d -neverworse.for=%v", seed, *neverWorseFor)
 	var sites sync.WaitGroup // They mostly wait, so all run together.
