@@ -25,6 +25,9 @@ import (
 
 var killRounds = flag.Int("kill.rounds", 6, "how often each of the TestKill tests kills")
 
+// acksPerKill is the least load, in acknowledged writes. A busy machine needs longer for it.
+const acksPerKill = 20
+
 // A node that is killed at any moment under load comes back with all that it has acknowledged.
 func TestKillOne(t *testing.T) {
 	runsHeavy(t)
@@ -136,6 +139,7 @@ func (f *mortals) round(victims ...*mortal) {
 		}
 	}
 	time.Sleep(f.spell[0] + rand.N(f.spell[1]-f.spell[0])) // any moment
+	pollSlowly(f.t, time.Minute, "enough writes for a kill", func() bool { return f.acks() >= acksPerKill*(f.kills+len(victims)) })
 	for _, m := range victims {
 		_ = m.process.Signal(syscall.SIGKILL) // its state is looked at below
 	}
@@ -195,7 +199,7 @@ func (f *mortals) conclude() {
 	f.t.Helper()
 	acks := f.acks()
 	f.t.Logf("%d kills, %d acknowledged writes", f.kills, acks)
-	if acks < 20*f.kills {
+	if acks < acksPerKill*f.kills {
 		f.t.Errorf("%d kills among %d acknowledged writes is no load", f.kills, acks)
 	}
 }
@@ -203,7 +207,7 @@ func (f *mortals) conclude() {
 func (f *mortals) acks() (n int) {
 	for _, m := range f.nodes {
 		for _, s := range m.scribes {
-			n += s.acks
+			n += int(s.acks.Load())
 		}
 	}
 	return n
@@ -218,7 +222,7 @@ type scribe struct {
 	hosts []string      // that are registered
 	pause time.Duration // between two writes
 	n     int           // counts its values
-	acks  int           // writes that were acknowledged
+	acks  atomic.Int64  // writes that were acknowledged
 	err   error         // an answer that should not be
 	http  *http.Client
 }
@@ -281,7 +285,7 @@ func (s *scribe) do(method, keys, key, value, ttl string) bool {
 	switch {
 	case reply.ErrorCode == 0:
 		s.check.Written(key, reply.Node.ModifiedIndex)
-		s.acks++
+		s.acks.Add(1)
 	case reply.ErrorCode == 100 && method == http.MethodDelete:
 		s.check.NotFound(key)
 	default:
