@@ -166,7 +166,7 @@ func TestForeignMapIsNotReplaced(t *testing.T) {
 	}
 }
 
-// Without its state, lbsync knows no service of /services/* at first.
+// Without its state and with an empty registry, lbsync knows no host. HAProxy keeps those that it has.
 func TestRoutesServeWhileServicesAreUnknown(t *testing.T) {
 	t.Parallel()
 	s := newRoutedHAProxy(t, "web")
@@ -178,7 +178,7 @@ func TestRoutesServeWhileServicesAreUnknown(t *testing.T) {
 	}
 	nodetest.Remove(t, s.client, "/services/web/one")
 	s.run(t)
-	s.awaitAnswer(t, "a.test", "web", route.NotChecked)
+	s.awaitAnswer(t, "a.test", "web", route.NoHealthyHost)
 	if got := s.Get(t.Context(), "a.test/"); got != "web" {
 		t.Errorf("got %q", got)
 	}

@@ -137,7 +137,8 @@ func TestRoutesMatchAlike(t *testing.T) {
 			routetest.Set(t, s.client, name, target)
 		}
 		s.run(t)
-		s.awaitAnswer(t, "all.test", "api=100 web=0", "")
+		s.awaitAnswer(t, "all.test", "api=100 web=0", "") // Each answer confirms one service.
+		s.awaitAnswer(t, "none.test", "api=0 web=100", "")
 		for request, want := range requests {
 			if s.Kind == "nginx" && slices.Contains([]string{"a.test//api", "a.test/%61pi", "a.test/x/../api", "a.test/api/../x"}, request) {
 				want = "503" // Its locations see the path of another route.
