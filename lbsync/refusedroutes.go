@@ -28,8 +28,8 @@ var refusalWords = regexp.MustCompile(`\[emerg\] (?:\d+#\d+: )?(.+?)(?: in /\S+:
 
 // A heldRoute is left out of the file.
 type heldRoute struct {
-	wanted route.Rule
-	former route.Rule // what the file has instead; zero: nothing
+	wanted   route.Rule
+	previous route.Rule // what the file has instead; zero: nothing
 	// fault is [route.Refused] if the route is proved to be the reason, else [route.NotApplied].
 	fault route.Fault
 }
@@ -65,7 +65,7 @@ func (r *refusedRoutes) without(wanted route.Table) route.Table {
 	table := make(route.Table, 0, len(wanted))
 	for _, rule := range wanted {
 		if h, isHeld := r.held[rule.Name]; isHeld {
-			rule = h.former
+			rule = h.previous
 		}
 		if rule.Name != "" {
 			table = append(table, rule)
@@ -170,8 +170,8 @@ func (s *routeSearch) hold(changes []route.Rule, reason route.Reason, cause erro
 		detail = strings.ReplaceAll(found[1], `\"`, `"`)
 	}
 	for _, rule := range changes {
-		former, _ := s.table.Find(rule.Name)
-		s.held[rule.Name] = heldRoute{rule, former, route.Fault{Reason: reason, Detail: detail}}
+		previous, _ := s.table.Find(rule.Name)
+		s.held[rule.Name] = heldRoute{rule, previous, route.Fault{Reason: reason, Detail: detail}}
 	}
 }
 

@@ -114,7 +114,7 @@ func (s *comparedSite) live(t *testing.T, next situation) map[*side]sideAnswers 
 	return askSides(next.length(), pageGap, ask, s.static, s.byHAProxy, s.byAgents)
 }
 
-// An lbsyncRestart ends lbsync with a signal some time into a situation, and starts it again immediately. The zero value is none.
+// An lbsyncRestart ends lbsync with a signal some time into a situation, and starts it again immediately. The zero value means no restart.
 type lbsyncRestart struct {
 	signal syscall.Signal
 	after  time.Duration

@@ -16,7 +16,7 @@ import (
 	"rollcall/lbsync/lbtest"
 )
 
-// noError is [must] for any goroutine: the test goes on.
+// noError is [must] for any goroutine: the test continues.
 func noError(t *testing.T, errs ...error) {
 	t.Helper()
 	if err := errors.Join(errs...); err != nil {

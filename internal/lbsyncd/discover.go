@@ -96,7 +96,7 @@ func (d *directories) has(prefix string) func(name string) bool {
 	}
 }
 
-// see records the directories of entries, and tells whether the services change. Only a whole listing can lack a directory; one that was
+// see records the directories of entries, and reports whether the services change. Only a whole listing can lack a directory; one that was
 // gone for long is forgotten, and earlier if there is no room for a new one. Without a whole listing, there may be no room before that:
 // then it returns false for hadRoom.
 func (d *directories) see(prefix string, entries []pool.Entry, whole bool, now time.Time) (fresh, hadRoom bool, err error) {

@@ -46,7 +46,7 @@ func (m *Machine) Write(name, text string) error {
 	return os.Rename(draft, path)
 }
 
-// Edit replaces the first occurrence of a text in a file. It fails if there is none.
+// Edit replaces the first occurrence of a text in a file. It fails if the file lacks the text.
 func (m *Machine) Edit(name, old, replacement string) error {
 	text, err := os.ReadFile(m.Path(name))
 	if err != nil {

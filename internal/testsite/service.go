@@ -53,7 +53,7 @@ func (s *Service) closeLog() {
 
 func (s *Service) isRunning() bool { return s.Ended() != nil && !s.HasEnded() }
 
-// Kill ends it at once with its workers, if it runs.
+// Kill ends it immediately with its workers, if it runs.
 func (s *Service) Kill() {
 	if s.isRunning() {
 		_ = syscall.Kill(-s.PID(), syscall.SIGKILL) // It may have ended.

@@ -126,7 +126,7 @@ func (s *server) taker(host, prefix string) *nginxconf.Directive {
 	return longest.block
 }
 
-// longest returns the location with the longest prefix of a path; zero if there is none.
+// longest returns the location with the longest prefix of a path; zero if no location matches.
 func (s *server) longest(path string) (found location) {
 	for _, l := range s.locations {
 		if (l.modifier == "" || l.modifier == "^~") && strings.HasPrefix(path, l.path) && len(l.path) > len(found.path) {

@@ -1,0 +1,138 @@
+package lbsync
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"rollcall/lbsync/internal/live"
+)
+
+// The phases that check a target's file, put it in place and have the balancer load it, see [phase].
+
+// check writes the candidate and has the balancer check it. If the running balancer has the change already, the check
+// runs in the background, so that the next change does not wait for it.
+func (t *target) check(ctx context.Context) phase {
+	t.file.candidate.Drop()
+	t.wanted.refused.DropTrial()
+	t.schedule.checkedAt, t.schedule.writeDue = time.Now(), time.Time{}
+	state, _ := t.balancer.State()
+	if err := t.file.stage(t.goal, state == live.NeedsReload && t.balancer.CannotBind() == nil); err != nil {
+		return t.fail(StepWrite, err)
+	}
+	if state == live.NeedsReload || state == live.Stopped || t.afterRound == nil {
+		return t.checked(ctx, t.file.candidate.Check(ctx))
+	}
+	t.file.candidate.CheckLater(ctx)
+	return t.afterRound
+}
+
+// checked continues after the check of a candidate. If the balancer refuses it because of single routes or entries, the others continue.
+func (t *target) checked(ctx context.Context, err error) phase {
+	if err == nil {
+		t.log.Debug("candidate accepted")
+		return t.replace
+	}
+	t.file.candidate.Remove()
+	isFound := ctx.Err() == nil && (t.avoid(err) || t.findRefusedRoutes(ctx, t.wanted.pools, asCandidate) || t.findRefusedEntries(ctx, err))
+	switch {
+	case ctx.Err() != nil:
+		return nil
+	case isFound:
+		return t.build // Without them.
+	}
+	return t.fail(StepCheck, err)
+}
+
+// findRefusedEntries reports whether the file can be written without some entries. The routes are left out of the search: they may be refused, too.
+func (t *target) findRefusedEntries(ctx context.Context, cause error) bool {
+	if t.inFile != nil {
+		t.conf.SetRoutes(nil)
+		defer t.conf.SetRoutes(t.inFile.table)
+	}
+	return t.wanted.refused.Find(ctx, cause, t.wanted.snapshots, t.wanted.pools)
+}
+
+// replace puts the candidate in place. From here to the end of the round, the end of ctx is ignored: stopped halfway,
+// the balancer would run another file than the one in place. The commands have their own time limits.
+func (t *target) replace(ctx context.Context) phase {
+	if err := t.file.Put(&t.file.candidate); err != nil {
+		return t.fail(StepWrite, err)
+	}
+	t.balancer.FileReplaced()
+	if err := t.conf.Driver.CheckInstalled(context.WithoutCancel(ctx)); err != nil {
+		undoErr := t.file.takeBack(t.file.Undo)
+		if undoErr == nil && t.findRefusedRoutes(ctx, t.goal.Pools, inPlace) {
+			return t.build // Without them.
+		}
+		return t.fail(StepCheck, errors.Join(err, undoErr))
+	}
+	switch state, _ := t.balancer.State(); {
+	case t.file.stagedFor != t.goal.Generation: // Changes have come since.
+		t.file.Accept()
+		return t.delayWrite
+	case state == live.Stopped || state == live.Unreachable:
+		t.saveState()
+		return t.syncServers // It may have started before the file was replaced.
+	case state != live.NeedsReload:
+		t.saveState()
+		return t.inSync()
+	case t.balancer.CannotBind() != nil:
+		return t.waitFor(StepReload, t.balancer.CannotBind())
+	}
+	return t.reload
+}
+
+// writeLast installs the goal when lbsync ends, so that a restart of the balancer finds the servers that it has now.
+func (t *target) writeLast(ctx context.Context) phase {
+	if t.file.Err() != nil || t.schedule.failures > 0 {
+		return nil
+	}
+	if err := t.file.stage(t.goal, false); err != nil {
+		return t.fail(StepWrite, err)
+	}
+	if err := t.file.candidate.Check(ctx); err != nil {
+		t.file.candidate.Remove()
+		return t.fail(StepCheck, err)
+	}
+	return t.replace
+}
+
+// reload has the balancer load the file. If that fails, it gets the last good file again.
+func (t *target) reload(ctx context.Context) phase {
+	r := t.balancer.Reload(ctx)
+	t.schedule.changed(time.Now())
+	t.published.setReload(r)
+	if r.Err == nil {
+		return t.confirm
+	}
+	step := StepReload
+	if r.Accepted {
+		step = StepVerify
+	}
+	t.holdUnloadedRoutes(ctx, r.Err)
+	restore := func() error { return t.file.takeBack(t.file.Restore) }
+	return t.fail(step, errors.Join(r.Err, t.balancer.RollBack(ctx, r, restore)))
+}
+
+// confirm compares the balancer with the file after a reload, and replaces a file that was made for that reload only. If the servers still
+// differ, the file is kept, and the round is retried.
+func (t *target) confirm(ctx context.Context) phase {
+	outcome, err := t.balancer.Confirm(ctx)
+	t.record(outcome)
+	if _, err := t.file.install(context.WithoutCancel(ctx), t.goal.Text); err != nil {
+		return t.fail(StepWrite, err)
+	}
+	t.saveState()
+	if err != nil {
+		return t.fail(StepVerify, err)
+	}
+	return t.inSync()
+}
+
+// saveState saves the file and the pools, for restarts and failed reloads.
+func (t *target) saveState() {
+	if err := t.file.Save(t.wanted.save()); err != nil {
+		t.log.Warn("failed to save last good state", "error", err)
+	}
+}
