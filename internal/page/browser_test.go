@@ -113,12 +113,15 @@ func eval[T any](b *tab, expression string) T {
 	return value
 }
 
+// wholeText fails while the browser parses the page: keys that are pressed then miss the fields that follow the text.
+const wholeText = `if (document.readyState == "loading") throw "the page is still loading"; document.body.innerText`
+
 // sees waits until the page has a text, or none that begins with "no ".
 func (b *tab) sees(within time.Duration, parts ...string) {
 	b.t.Helper()
 	begin := time.Now()
 	for {
-		text, err := chromedp.Run(b.ctx, chromedp.Evaluate[string]("document.body.innerText"))
+		text, err := chromedp.Run(b.ctx, chromedp.Evaluate[string](wholeText))
 		if err != nil {
 			text = err.Error() // The browser is between two pages.
 		}
@@ -127,7 +130,7 @@ func (b *tab) sees(within time.Duration, parts ...string) {
 			without, unwanted := strings.CutPrefix(part, "no ")
 			return strings.Contains(text, without) != unwanted
 		})
-		if took := time.Since(begin); len(missing) == 0 {
+		if took := time.Since(begin); err == nil && len(missing) == 0 {
 			return
 		} else if took > within {
 			b.t.Fatalf("after %v: %q does not hold for:\n%s", took, missing, text)
