@@ -51,7 +51,7 @@ func (s *Syncer) newFeeds(cfg *config.Config, o Options) (f feeds) {
 	if !f.reports {
 		log = slog.New(slog.DiscardHandler) // Each line about a route would come twice.
 	}
-	f.router = newRouter(route.Report{Name: s.name, Kind: route.KindFeed, Limits: cfg.Routes}, s.follower.Routes, o.Timing, log)
+	f.router = s.newRouter(route.Report{Name: s.name, Kind: route.KindFeed, Limits: cfg.Routes}, o.Timing, log)
 	f.router.setServices(s.follower.All(), nil)
 	f.router.outlet = f.outlet
 	return f

@@ -5,12 +5,10 @@ import (
 	"errors"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"rollcall/internal/route"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/internal/live"
-	"rollcall/lbsync/timing"
 )
 
 // A fileOutlet has the target render the routes into its own file, so that they are checked, loaded and verified with the pools.
@@ -102,22 +100,6 @@ func (o *fileOutlet) settle(seen live.Observation) (isBehind func(route.Name) bo
 }
 
 // The methods that follow are for the target's goroutine. They do nothing for a nil outlet.
-
-// awaitServices gives the router a moment to plan with new services. Else the file that brings them would answer 503 for their routes.
-func (o *fileOutlet) awaitServices(ctx context.Context) {
-	if o == nil {
-		return
-	}
-	r := o.target.router
-	known := r.services.Load()
-	isMissing := func(s *follow.Service) bool {
-		_, found := slices.BinarySearch(r.plan.Load().services, s.Name)
-		return !found && known.clashes[s.Name] == ""
-	}
-	for end := time.Now().Add(time.Second); slices.ContainsFunc(known.all, isMissing) && ctx.Err() == nil && time.Now().Before(end); {
-		timing.Sleep(ctx, time.Millisecond)
-	}
-}
 
 // take gives the driver the routes for the next rendering, and reports whether they have changed.
 func (o *fileOutlet) take() bool {

@@ -27,6 +27,7 @@ import (
 type router struct {
 	routes   *follow.Routes
 	services atomic.Pointer[routedServices]
+	expected *expectedServices
 	outlet   outlet
 	delays   timing.Delays
 	log      *slog.Logger
@@ -72,12 +73,21 @@ type routePlan struct {
 	from            *follow.RouteSnapshot
 	services, empty []string
 	readiness       map[string]route.Readiness // of the services that have not passed
+	// expected are the services that the balancer is about to get; with unlisted, it may get any.
+	expected []string
+	unlisted bool
 	// sides are the services of the table's splits.
 	sides map[string]bool
 }
 
 func (p *routePlan) hasInputsOf(o *routePlan) bool {
-	return p.from == o.from && slices.Equal(p.services, o.services) && maps.Equal(p.readiness, o.readiness) && slices.Equal(p.empty, o.empty)
+	return p.from == o.from && slices.Equal(p.services, o.services) && maps.Equal(p.readiness, o.readiness) && slices.Equal(p.empty, o.empty) &&
+		slices.Equal(p.expected, o.expected) && p.unlisted == o.unlisted
+}
+
+func (p *routePlan) expects(service string) bool {
+	_, found := slices.BinarySearch(p.expected, service)
+	return found || p.unlisted
 }
 
 func (p *routePlan) readinessOf(service string) route.Readiness {
@@ -132,7 +142,7 @@ func (s *Syncer) addRouter(t *target, cfg *config.Config, o Options) {
 		return
 	}
 	report := route.Report{Name: s.name, Kind: t.conf.Driver.Kind(), Config: t.conf.Config, Limits: cfg.Routes}
-	r := newRouter(report, s.follower.Routes, o.Timing, t.log)
+	r := s.newRouter(report, o.Timing, t.log)
 	r.setServices(t.wanted.services, t.conf.Clashes)
 	r.observe, r.failing, r.checks.hasOwn = t.published.seen, t.conf.Failing, t.conf.Failing != nil
 	if routes := t.conf.RouteMap; routes != nil {
@@ -152,12 +162,19 @@ func (r *router) wake() {
 	}
 }
 
-func newRouter(report route.Report, routes *follow.Routes, delays timing.Delays, log *slog.Logger) *router {
+func (s *Syncer) wakeRouters() {
+	for _, r := range s.routers {
+		r.wake()
+	}
+	s.feeds.router.wake()
+}
+
+func (s *Syncer) newRouter(report route.Report, delays timing.Delays, log *slog.Logger) *router {
 	r := &router{
-		routes: routes, delays: delays, log: log, report: report, checks: &hostChecks{probes: map[string]probe{}},
+		routes: s.follower.Routes, expected: &s.expected, delays: delays, log: log, report: report, checks: &hostChecks{probes: map[string]probe{}},
 		changed: make(chan struct{}, 1), reported: make(chan struct{}, 1),
 	}
-	routes.Watch(r.changed)
+	r.routes.Watch(r.changed)
 	return r
 }
 
@@ -259,7 +276,9 @@ func (r *router) decide(loaded map[string]bool, trusts bool) *routePlan {
 	if next.hasInputsOf(previous) {
 		return previous
 	}
-	balancer := route.Balancer{Limits: r.snapshot().Limits, Has: route.Report{Services: next.services}.Has, Readiness: next.readinessOf, Empty: next.empty}
+	balancer := route.Balancer{
+		Limits: r.snapshot().Limits, Has: route.Report{Services: next.services}.Has, Expects: next.expects, Readiness: next.readinessOf, Empty: next.empty,
+	}
 	next.table, next.problems = route.Resolve(next.from.Registry, previous.table, balancer)
 	if !next.from.Known {
 		next.problems = nil
@@ -276,7 +295,9 @@ func (r *router) decide(loaded map[string]bool, trusts bool) *routePlan {
 
 // collect returns a plan that has only what it is made from.
 func (r *router) collect(loaded map[string]bool, trusts bool) *routePlan {
-	plan, known := &routePlan{from: r.routes.Snapshot(), services: []string{}, readiness: map[string]route.Readiness{}}, r.services.Load()
+	plan := &routePlan{from: r.routes.Snapshot(), services: []string{}, readiness: map[string]route.Readiness{}}
+	plan.expected, plan.unlisted = r.expected.names() // First: a service is known before it is no longer expected.
+	known := r.services.Load()
 	add := func(name string, readiness route.Readiness) {
 		plan.services = append(plan.services, name)
 		if readiness != route.Passed && (readiness != route.Unchecked || !trusts) {
@@ -284,7 +305,11 @@ func (r *router) collect(loaded map[string]bool, trusts bool) *routePlan {
 		}
 	}
 	for _, s := range known.all {
-		if loaded != nil && !loaded[s.Name] || known.clashes[s.Name] != "" {
+		if known.clashes[s.Name] != "" {
+			continue
+		}
+		if loaded != nil && !loaded[s.Name] {
+			plan.expected = append(plan.expected, s.Name)
 			continue
 		}
 		add(s.Name, r.checks.readiness(s))
@@ -299,5 +324,6 @@ func (r *router) collect(loaded map[string]bool, trusts bool) *routePlan {
 		}
 	}
 	slices.Sort(plan.services)
+	slices.Sort(plan.expected)
 	return plan
 }

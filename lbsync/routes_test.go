@@ -340,3 +340,32 @@ func TestFirstFileHasTheRegisteredServices(t *testing.T) {
 		}
 	})
 }
+
+// Requests go where they went before until the load balancer has the service of a new route: at lbsync's first start, and when the
+// service was registered while lbsync was stopped.
+func TestNewRouteAwaitsRegisteredService(t *testing.T) {
+	t.Parallel()
+	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) { //nolint:thelper // It is the test.
+		publish := func(service string) {
+			routetest.AddHost(t, s.client, service, "one")
+			routetest.Set(t, s.client, route.Name(service+".test"), service)
+		}
+		wantNoFailure := func(service string) {
+			got := routetest.Default
+			for deadline := time.Now().Add(20 * time.Second); got == routetest.Default && time.Now().Before(deadline); {
+				got = s.Get(t.Context(), service+".test/")
+			}
+			if got != service {
+				t.Errorf("%s.test is answered with %q", service, got)
+			}
+		}
+		publish("first")
+		_, stop := s.run(t)
+		wantNoFailure("first")
+		stop()
+
+		publish("second")
+		s.run(t)
+		wantNoFailure("second")
+	})
+}

@@ -50,6 +50,7 @@ func (s *Syncer) SetServices(ctx context.Context, cfg *config.Config) (clashes m
 		}
 	}
 	s.feeds.setServices(cfg, s.follower.All(), s.servicesWithoutTarget())
+	s.expected.settle(cfg.Services)
 	return clashes, err
 }
 
@@ -100,7 +101,6 @@ func (t *target) changeServices(ctx context.Context, c *serviceChange) error {
 	t.wanted.inform(t.conf)
 	t.published.setServices(services, t.balancer.View())
 	t.router.setServices(services, c.clashes)
-	t.inFile.awaitServices(ctx)
 	return nil
 }
 

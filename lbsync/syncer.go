@@ -60,6 +60,7 @@ type Syncer struct {
 	follower  *follow.Follower
 	targets   []*target
 	routers   []*router
+	expected  expectedServices
 	feeds     feeds
 	reporting reporting
 }
@@ -70,15 +71,17 @@ func New(cfg *config.Config, o Options) (*Syncer, error) {
 	if err != nil {
 		return nil, err
 	}
+	s := &Syncer{name: instanceName(cfg)}
+	s.expected = expectedServices{changed: s.wakeRouters, configured: cfg.Services}
 	followed := follow.Options{
-		Source: o.Source, Resolver: o.Resolver, Timing: o.Timing, IndexTime: o.IndexTime, Closed: o.Closed, Discovery: o.Discovery, Logger: o.Logger,
+		Source: o.Source, Resolver: o.Resolver, Timing: o.Timing, IndexTime: o.IndexTime, Closed: o.Closed, Logger: o.Logger,
+		Discovery: s.expected.observe(o.Discovery),
 	}
 	for _, conf := range o.Targets {
 		if conf.Listeners != nil {
 			followed.Balancers = append(followed.Balancers, conf.Listeners)
 		}
 	}
-	s := &Syncer{name: instanceName(cfg)}
 	if s.follower, err = follow.New(cfg, followed); err != nil {
 		return nil, err
 	}

@@ -22,7 +22,7 @@ const (
 	NotInRegistry  Reason = "not_in_registry"
 	NoHealthyHost  Reason = "no_healthy_host"
 	NotChecked     Reason = "not_checked"
-	// AwaitsHost is that of a host's route which the load balancer does not have yet.
+	// AwaitsHost is that of a new route which the load balancer leaves out until it has the service.
 	AwaitsHost Reason = "awaits_host"
 	OldWorkers Reason = "old_workers"
 	NotApplied Reason = "not_applied"

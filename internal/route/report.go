@@ -140,6 +140,9 @@ func (r Report) Table(entries Entries) Table {
 	for i, e := range checked {
 		checked[i] = r.Limits.Apply(e)
 	}
-	table, _ := Resolve(Registry{Entries: checked}, kept, Balancer{Limits: r.Limits, Has: r.Has, Readiness: r.ReadinessOf})
+	expects := func(service string) bool {
+		return slices.ContainsFunc(r.Problems, func(p State) bool { return p.Fault == Fault{AwaitsHost, service} })
+	}
+	table, _ := Resolve(Registry{Entries: checked}, kept, Balancer{Limits: r.Limits, Has: r.Has, Expects: expects, Readiness: r.ReadinessOf})
 	return table
 }

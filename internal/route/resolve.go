@@ -14,7 +14,9 @@ type Registry struct {
 type Balancer struct {
 	Limits Limits
 	// Has reports whether it can send HTTP requests to a service.
-	Has       func(service string) bool
+	Has func(service string) bool
+	// Expects reports whether it is about to get a service that it does not have.
+	Expects   func(service string) bool
 	Readiness func(service string) Readiness
 	// Empty are services whose servers are all dead and unregistered, where the load balancer would not answer 503 by itself.
 	Empty []string
@@ -30,8 +32,8 @@ type State struct {
 
 // Resolve returns the table that follows a previous one, and the names for which it differs from the registry, sorted.
 //
-// A route that cannot be used leaves the previous one in place. Without one, the operator's route to an unknown service gets 503, and any
-// other is left out.
+// A route that cannot be used leaves the previous one in place. Without one, the operator's route to a service that is neither known nor
+// expected gets 503, and any other is left out.
 func Resolve(from Registry, previous Table, b Balancer) (next Table, problems []State) {
 	next = make(Table, 0, max(len(previous), len(from.Entries)))
 	add := func(name Name, r Route, had Rule, fault Fault) {
@@ -86,6 +88,10 @@ func (b Balancer) choose(e Entry, had Route, from Registry) (Route, Fault) {
 		return before, e.Fault
 	case e.FromHost && had != e.Route && (!b.Has(service) || b.Readiness(service) == Unchecked): // No command has waited for the service.
 		return Route{}, Fault{AwaitsHost, service}
+	case had != e.Route && before.Name == "" && e.Target.Among(b.Has) == Target{}:
+		if expected := e.Target.Among(b.Expects); expected != (Target{}) {
+			return Route{}, Fault{AwaitsHost, expected.First}
+		}
 	}
 	for side := range e.Target.Sides {
 		switch fault := (Fault{UnknownService, side.Service}); {

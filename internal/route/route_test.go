@@ -115,8 +115,9 @@ func TestLimits(t *testing.T) {
 
 func TestResolve(t *testing.T) {
 	b := Balancer{
-		Limits: Limits{{Domains: []string{"*"}, Services: []string{"blue", "green", "down", "dead", "new", "open", "stops", "fresh"}, FromHosts: true}},
-		Has:    func(service string) bool { return service != "new" },
+		Limits:  Limits{{Domains: []string{"*"}, Services: []string{"blue", "green", "down", "dead", "new", "open", "stops", "fresh", "soon"}, FromHosts: true}},
+		Has:     func(service string) bool { return service != "new" && service != "soon" },
+		Expects: func(service string) bool { return service == "soon" },
 		Readiness: func(service string) Readiness {
 			return map[string]Readiness{"blue": Passed, "green": Passed, "open": FailsOpen, "stops": Terminating, "fresh": Unchecked}[service]
 		},
@@ -137,6 +138,10 @@ func TestResolve(t *testing.T) {
 		{what: "narrower limits", previous: "# lbsync route a db\n", operator: "db", reason: ServiceDenied},
 		{what: "a backend that is not there yet", previous: before, operator: "new", want: before, reason: UnknownService},
 		{what: "a first route without a backend", operator: "new", want: "# lbsync route a new; serves:\n", reason: UnknownService},
+		{what: "a first route whose backend is expected", operator: "soon", reason: AwaitsHost},
+		{what: "an expected side beside an unknown one", operator: "new=50 soon=50", reason: AwaitsHost},
+		{what: "an expected side beside a known one", operator: "blue=1 soon=99", want: "# lbsync route a blue=1 soon=99; serves:blue\n", reason: UnknownService},
+		{what: "a route in use whose backend is expected", previous: "# lbsync route a soon; serves:\n", operator: "soon", want: "# lbsync route a soon; serves:\n", reason: UnknownService},
 		{what: "a side without a backend", operator: "blue=1 new=99", want: "# lbsync route a blue=1 new=99; serves:blue\n", reason: UnknownService},
 		{what: "an unhealthy side", operator: "blue=0 down=100", want: "# lbsync route a blue=0 down=100; serves:blue=100 down=0\n"},
 		{what: "a side that fails open", operator: "blue=1 open=99", want: "# lbsync route a blue=1 open=99; serves:blue=100 open=0\n"},
@@ -178,10 +183,10 @@ func TestResolve(t *testing.T) {
 // Each name is decided alone, whatever else the registry and the table have. The changes lead from one table to the next, and a report
 // shows the table.
 func TestRoutesAreIndependent(t *testing.T) {
-	report := Report{Limits: Limits{{Domains: []string{"*"}, Services: []string{"a", "b", "new"}}}, Services: []string{"a", "b"}}
-	b := Balancer{Limits: report.Limits, Has: report.Has, Readiness: report.ReadinessOf}
+	report := Report{Limits: Limits{{Domains: []string{"*"}, Services: []string{"a", "b", "new", "soon"}}}, Services: []string{"a", "b"}}
+	b := Balancer{Limits: report.Limits, Has: report.Has, Expects: func(service string) bool { return service == "soon" }, Readiness: report.ReadinessOf}
 	keys := rapid.SampledFrom([]string{"x", "x:api", "x-y", "x.y", "*.y", "from_hosts/x", "X", "z"})
-	values := rapid.SampledFrom([]string{"a", "b", "a=5 b=95", "new", "db", "?"})
+	values := rapid.SampledFrom([]string{"a", "b", "a=5 b=95", "new", "soon", "new=5 soon=95", "db", "?"})
 	rapid.Check(t, func(t *rapid.T) {
 		var table Table
 		for step := range 3 {

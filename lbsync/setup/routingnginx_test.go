@@ -123,9 +123,8 @@ func TestRoutedApplicationWorksAsBefore(t *testing.T) {
 			if got := s.echoed(t); got != before {
 				t.Errorf("without a route: got %s, want %s", got, before)
 			}
-			s.runLbsync(t)
-			s.Has(t, "pools.conf", "upstream green") // Until then, "registry route set" refuses.
 			routetest.Set(t, s.registry, "shop.test", "green")
+			s.runLbsync(t)
 			got := before
 			lbtest.Eventually(t, 20*time.Second, "another answer", func() bool { got = s.echoed(t); return got != before })
 			if want := "[green]" + strings.TrimPrefix(before, "[web]"); got != want {
