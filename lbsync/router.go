@@ -36,8 +36,9 @@ type router struct {
 	// failing is [Target].Failing.
 	failing func() map[string]guard.Failing
 	checks  *hostChecks
-	// inherited are the services of an earlier run's map that lbsync does not know, perhaps not yet. They serve while the balancer has them.
-	inherited []string
+	// inherited are the services of an earlier run's map, until lbsync knows them and has seen the balancer's hosts. They may serve while the
+	// balancer has them: lbsync leaves it alone as long as it knows no host.
+	inherited map[string]bool
 
 	changed  chan struct{} // one slot: it is time for a round
 	reported chan struct{} // one slot: the report has changed
@@ -199,7 +200,7 @@ func (r *router) start() (release func(), err error) {
 	r.plan.CompareAndSwap(nil, &routePlan{table: previous})
 	r.logged = cmp.Or(r.logged, r.plan.Load())
 	if _, isMap := r.outlet.(*mapOutlet); isMap {
-		r.inherited = slices.Collect(maps.Keys(r.plan.Load().table.Services()))
+		r.inherited = r.plan.Load().table.Services()
 	}
 	return release, nil
 }
@@ -263,6 +264,9 @@ func (r *router) look() (stopped bool) {
 		return false
 	}
 	view, stopped := r.observe()
+	if view.Hosts != nil || stopped {
+		maps.DeleteFunc(r.inherited, func(name string, _ bool) bool { return r.services.Load().has(name) })
+	}
 	if r.failing != nil && !stopped {
 		r.checks.look(view, r.failing())
 	}
@@ -312,14 +316,17 @@ func (r *router) collect(loaded map[string]bool, trusts bool) *routePlan {
 			plan.expected = append(plan.expected, s.Name)
 			continue
 		}
-		add(s.Name, r.checks.readiness(s))
+		readiness := r.checks.readiness(s)
+		if r.inherited[s.Name] {
+			readiness = max(readiness, route.Unchecked)
+		}
+		add(s.Name, readiness)
 		if !r.checks.hasOwn && r.checks.probeOf(s.Name).result == guard.ResultFailed && !s.HasLiveHost() {
 			plan.empty = append(plan.empty, s.Name)
 		}
 	}
-	r.inherited = slices.DeleteFunc(r.inherited, known.has)
-	for _, name := range r.inherited {
-		if loaded == nil || loaded[name] {
+	for name := range r.inherited {
+		if !known.has(name) && (loaded == nil || loaded[name]) {
 			add(name, route.Unchecked)
 		}
 	}

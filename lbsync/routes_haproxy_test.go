@@ -178,7 +178,7 @@ func TestRoutesServeWhileServicesAreUnknown(t *testing.T) {
 	}
 	nodetest.Remove(t, s.client, "/services/web/one")
 	s.run(t)
-	s.awaitAnswer(t, "a.test", "web", route.NoHealthyHost)
+	s.awaitAnswer(t, "a.test", "web", route.NotChecked)
 	if got := s.Get(t.Context(), "a.test/"); got != "web" {
 		t.Errorf("got %q", got)
 	}
