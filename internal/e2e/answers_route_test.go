@@ -62,12 +62,8 @@ func testRouteAnswers(t *testing.T, kind, check string) {
 // resetRoute gives each side its share. Both get requests as soon as the wait says so.
 func (s *answersSite) resetRoute(t *testing.T) {
 	t.Helper()
-	for _, h := range []*countingHost{s.other, s.host} {
-		h.failsCheck.Store(false)
-		nodetest.Set(t, s.site.Client, h.key, h.addr)
-		s.succeeds(t, "undrain", h.key)
-		s.succeeds(t, "applied", h.key, "--healthy")
-	}
+	s.restore(t, s.other)
+	s.restore(t, s.host)
 	s.succeeds(t, "route", "set", laneName, "web=50", "canary=50", "--wait", answersTimeout.String())
 	if canary, other, failed := s.visitRoute(t); canary == 0 || other == 0 || failed > 0 {
 		t.Fatalf("after the wait, the canary has %d requests, the other side %d, and %d fail", canary, other, failed)

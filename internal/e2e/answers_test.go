@@ -143,14 +143,20 @@ func testOneAnswer(t *testing.T, kind, check string) {
 func (s *answersSite) reset(t *testing.T) {
 	t.Helper()
 	for _, h := range []*countingHost{s.other, s.host} {
-		h.failsCheck.Store(false)
-		nodetest.Set(t, s.site.Client, h.key, h.addr)
-		s.succeeds(t, "undrain", h.key)
-		s.succeeds(t, "applied", h.key, "--healthy")
+		s.restore(t, h)
 		if !s.reaches(t.Context(), h) {
 			t.Fatalf("%s is called healthy, and gets no request", h.name)
 		}
 	}
+}
+
+// restore makes a host healthy again, and waits until the load balancers say so.
+func (s *answersSite) restore(t *testing.T, h *countingHost) {
+	t.Helper()
+	h.failsCheck.Store(false)
+	nodetest.Set(t, s.site.Client, h.key, h.addr)
+	s.succeeds(t, "undrain", h.key)
+	s.succeeds(t, "applied", h.key, "--healthy")
 }
 
 func (s *answersSite) ask(ctx context.Context, args ...string) (code int, output string) {
