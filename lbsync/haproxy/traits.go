@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"rollcall/internal/route/haproxyrules"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/pool"
 )
@@ -131,7 +132,7 @@ func backendsOf(s Section, lines []Line) (names []string) {
 		return names
 	}
 	for _, l := range lines {
-		if l.Words[0] != "default_backend" && l.Words[0] != "use_backend" || followsRoutes(l) {
+		if l.Words[0] != "default_backend" && l.Words[0] != "use_backend" || haproxyrules.FollowsRoutes(l.Words) {
 			continue
 		}
 		name := after(l.Words, l.Words[0])
@@ -168,18 +169,12 @@ func traitsOfLines(lines []Line) (t traits) {
 
 const anyBackend = "*"
 
-// followsRoutes reports whether a line is one of the choices of [RouteRules]. They are lbsync's, in whatever file, and say nothing about
-// what the operator wants for a backend.
-func followsRoutes(l Line) bool {
-	return l.Words[0] == "use_backend" && strings.HasPrefix(after(l.Words, "use_backend"), "%[var(txn.rc_route)")
-}
-
 // watchedByRules returns the backends on whose health a rule depends.
 func watchedByRules(all []Section) map[string]bool {
 	watched := map[string]bool{}
 	for _, s := range all {
 		for _, l := range s.Lines {
-			if followsRoutes(l) {
+			if haproxyrules.FollowsRoutes(l.Words) {
 				continue
 			}
 			for _, use := range healthUse.FindAllStringSubmatch(strings.Join(l.Words, " "), -1) {

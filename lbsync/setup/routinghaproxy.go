@@ -18,12 +18,6 @@ import (
 // routeLookup matches the first of [haproxy.RouteRules] that names the map.
 var routeLookup = regexp.MustCompile(`(?m)^[^#\n]*var\(txn\.rc_key\),map_beg\(([^)]+)\)`)
 
-// isRouteChoice reports whether a line is one of the choices of [haproxy.RouteRules]. These name only lbsync's backends, so the operator's
-// can move although the lines compute names.
-func isRouteChoice(line haproxy.Line) bool {
-	return line.Words[0] == "use_backend" && strings.Contains(line.Text, "var(txn.rc_route)")
-}
-
 // routesMapOf returns the map that the files use for routes, or "".
 func routesMapOf(files ...*ownFile) string {
 	for _, f := range files {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"rollcall/internal/route/haproxyrules"
 	"rollcall/lbsync/haproxy"
 )
 
@@ -26,7 +27,9 @@ func sectionsOf(files []*ownFile) (all []*section) {
 		skippable := conditionalRows(file)
 		for _, parsed := range haproxy.Sections(file.text) {
 			s := &section{Section: parsed, file: file}
-			s.Lines = slices.DeleteFunc(s.Lines, func(l haproxy.Line) bool { return strings.HasPrefix(l.Words[0], ".") || isRouteChoice(l) })
+			s.Lines = slices.DeleteFunc(s.Lines, func(l haproxy.Line) bool {
+				return strings.HasPrefix(l.Words[0], ".") || haproxyrules.FollowsRoutes(l.Words)
+			})
 			for _, d := range defaults {
 				if s.from() == d.name() && d.name() != "" || s.from() == "" && s.isProxy() {
 					s.defaults = d

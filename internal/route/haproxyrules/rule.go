@@ -74,6 +74,12 @@ func Rewrites(words []string) bool {
 // Denies reports whether an http-request rule refuses requests.
 func Denies(words []string) bool { return requestAction(words) == deny }
 
+// FollowsRoutes reports whether a line is one of the use_backend rules for routes. They name only lbsync's backends, and say nothing about
+// what the operator wants for one.
+func FollowsRoutes(words []string) bool {
+	return word(words, 0) == "use_backend" && strings.HasPrefix(word(words, 1), "%[var(txn.rc_route)")
+}
+
 // requestAction returns that of an http-request line.
 func requestAction(words []string) action {
 	name, _, _ := strings.Cut(word(words, 1), "(")
@@ -133,7 +139,7 @@ func classify(l Line, routesMap string) (a action, phase int) {
 	case "redirect":
 		return redirect, redirectPhase
 	case "use_backend":
-		if strings.Contains(word(l.Words, 1), "var(txn.rc_route)") {
+		if FollowsRoutes(l.Words) {
 			return followRoute, backendPhase
 		}
 		return useBackend, backendPhase
