@@ -39,6 +39,9 @@ type router struct {
 	// inherited are the services of an earlier run's map, until lbsync knows them and has seen the balancer's hosts. They may serve while the
 	// balancer has them: lbsync leaves it alone as long as it knows no host.
 	inherited map[string]bool
+	// isNew is true until a balancer that has never served has loaded its services. Its routes do not wait for them: the requests would go
+	// to its default service, which has never had them.
+	isNew bool
 
 	changed  chan struct{} // one slot: it is time for a round
 	reported chan struct{} // one slot: the report has changed
@@ -156,6 +159,16 @@ func (s *Syncer) addRouter(t *target, cfg *config.Config, o Options) {
 	t.router, s.routers = r, append(s.routers, r)
 }
 
+// noteSaved tells the router whether its balancer is new: no earlier run has saved a host, and requests without a route may go to one of
+// lbsync's services. That is possible if lbsync.yaml names one, or if lbsync's file is the whole configuration.
+func (t *target) noteSaved(saved map[string]configfile.SavedPool) {
+	if t.router == nil || t.router.plan.Load() != nil { // A successor has taken it over.
+		return
+	}
+	hasServed := slices.ContainsFunc(slices.Collect(maps.Values(saved)), func(p configfile.SavedPool) bool { return len(p.Hosts) > 0 })
+	t.router.isNew = !hasServed && (len(t.wanted.services) > 0 || !t.conf.NeededAtStart)
+}
+
 // wake has a router see what is new about its balancer. It may be nil.
 func (r *router) wake() {
 	if r != nil {
@@ -216,6 +229,7 @@ func (r *router) succeed(previous *router) {
 		}
 	}
 	r.checks.succeed(previous.checks)
+	r.isNew = previous.isNew
 	report := previous.snapshot()
 	r.report.Member, r.report.Problems, r.report.Error = report.Member, report.Problems, report.Error // They are not logged again.
 	r.failingSince, r.logged, r.findings, r.reportKey = previous.failingSince, previous.logged, previous.findings, previous.reportKey
@@ -332,5 +346,8 @@ func (r *router) collect(loaded map[string]bool, trusts bool) *routePlan {
 	}
 	slices.Sort(plan.services)
 	slices.Sort(plan.expected)
+	if r.isNew = r.isNew && (plan.unlisted || len(plan.expected) > 0); r.isNew {
+		plan.expected, plan.unlisted = nil, false
+	}
 	return plan
 }

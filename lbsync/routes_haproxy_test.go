@@ -303,3 +303,24 @@ func TestOwnRuleIsReportedWhileItRuns(t *testing.T) {
 	s.edit(t, rule, "")
 	s.awaitAnswer(t, "a.test", "blue", "")
 }
+
+// The default service of a new load balancer is loaded before those of the wildcard. It must not answer for them.
+func TestNewBalancerSendsNoRoutedRequestToItsDefault(t *testing.T) {
+	t.Parallel()
+	s := newRoutedHAProxy(t, "web", "api")
+	routetest.Set(t, s.client, "api.test", "api")
+	conf, err := os.ReadFile(s.File("haproxy.cfg"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Write(t, "haproxy.cfg", strings.Replace(string(conf), "default_backend default.app", "default_backend web", 1)) // for the first reload
+	s.Write(t, "lbsync.yaml", strings.NewReplacer("services:\n", "services:\n  web: {prefix: /services/web}\n", "[all]", "[web, all]").Replace(s.YAML))
+	s.run(t)
+	got := ""
+	for deadline := time.Now().Add(20 * time.Second); got != "api" && got != "web" && time.Now().Before(deadline); {
+		got = s.Get(t.Context(), "api.test/")
+	}
+	if got != "api" {
+		t.Errorf("api.test is answered with %q", got)
+	}
+}

@@ -145,6 +145,7 @@ func (s *Syncer) start() (release func(), err error) {
 	for _, t := range s.targets {
 		saved, r, err := t.file.Start()
 		t.wanted.useSaved(saved)
+		t.noteSaved(saved)
 		t.wanted.savedIsBehind = t.file.isAheadOf(saved)
 		if err != nil {
 			release()

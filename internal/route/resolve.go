@@ -106,13 +106,17 @@ func (b Balancer) choose(e Entry, had Route, from Registry) (Route, Fault) {
 }
 
 // effective returns where the requests for a target go. An unchecked side keeps the clients that it had: lbsync may just have started.
+// If nobody has served them here, it is a better guess than a side that is known to fail its checks.
 func (b Balancer) effective(t Target, had Rule) Target {
 	usable := t.Among(func(service string) bool { return b.Has(service) && !slices.Contains(b.Empty, service) })
 	return usable.Favor(func(service string) Readiness {
-		r := b.Readiness(service)
-		if r == Unchecked && had.Target == t && had.To.ShareOf(service) > 0 {
+		switch r := b.Readiness(service); {
+		case r == Unchecked && had.Target == t && had.To.ShareOf(service) > 0:
 			return Passed
+		case r == Unchecked && had.To == Target{}:
+			return Terminating
+		default:
+			return r
 		}
-		return r
 	})
 }

@@ -149,6 +149,8 @@ func TestResolve(t *testing.T) {
 		{what: "only a side that fails open", operator: "down=99 open=1", want: "# lbsync route a down=99 open=1; serves:down=0 open=100\n"},
 		{what: "two last resorts", operator: "open=99 stops=1", want: "# lbsync route a open=99 stops=1; serves:open=0 stops=100\n"},
 		{what: "a new unchecked side", previous: before, operator: "blue=1 fresh=99", want: "# lbsync route a blue=1 fresh=99; serves:blue=100 fresh=0\n"},
+		{what: "a first route with an unchecked side", operator: "fresh=90 open=10", want: "# lbsync route a fresh=90 open=10; serves:fresh=100 open=0\n"},
+		{what: "an unchecked side beside one in use", previous: "# lbsync route a open\n", operator: "fresh=90 open=10", want: "# lbsync route a fresh=90 open=10; serves:fresh=0 open=100\n"},
 		{what: "an unchecked side in use", previous: "# lbsync route a blue=1 fresh=99\n", operator: "blue=1 fresh=99", want: "# lbsync route a blue=1 fresh=99\n"},
 		{what: "a host's route without a backend", host: "new", reason: AwaitsHost},
 		{what: "a host's route before the first check", host: "fresh", reason: AwaitsHost},
