@@ -3,6 +3,7 @@ package lbsync_test
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"os"
 	"slices"
 	"strings"
@@ -19,6 +20,7 @@ import (
 	"rollcall/lbsync/balancers"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/drain"
+	"rollcall/lbsync/follow"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
 )
@@ -43,8 +45,14 @@ func eachRoutedSite(t *testing.T, limits string, test func(*testing.T, routedSit
 // run runs lbsync until the test ends or stop is called.
 func (s routedSite) run(t *testing.T) (log *lbtest.Log, stop func()) {
 	t.Helper()
-	log, logger := lbtest.NewLog(t)
-	supervisor, err := lbsyncd.New(t.Context(), lbsyncd.Options{Path: s.File("lbsync.yaml"), Log: logger})
+	return s.runWith(t, lbsyncd.Options{})
+}
+
+func (s routedSite) runWith(t *testing.T, o lbsyncd.Options) (log *lbtest.Log, stop func()) {
+	t.Helper()
+	log, o.Log = lbtest.NewLog(t)
+	o.Path = s.File("lbsync.yaml")
+	supervisor, err := lbsyncd.New(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -368,4 +376,38 @@ func TestNewRouteAwaitsRegisteredService(t *testing.T) {
 		s.run(t)
 		wantNoFailure("second")
 	})
+}
+
+// A heldSource lists the services only when released is closed.
+type heldSource struct {
+	follow.Source
+	released chan struct{}
+}
+
+func (s heldSource) List(ctx context.Context, prefix string) (follow.Listing, error) {
+	if prefix == "/services" {
+		select {
+		case <-s.released:
+		case <-ctx.Done():
+		}
+	}
+	return s.Source.List(ctx, prefix)
+}
+
+// Only a listing shows that a service is unknown.
+func TestNewRouteAwaitsTheListing(t *testing.T) {
+	t.Parallel()
+	s := newRoutedHAProxy(t, "web")
+	routetest.Set(t, s.client, "a.test", "nosuch")
+	released := make(chan struct{})
+	s.runWith(t, lbsyncd.Options{Source: func(cfg *config.Config) follow.Source {
+		source, err := follow.ConfiguredSource(cfg, slog.New(slog.DiscardHandler))
+		if err != nil {
+			t.Error(err)
+		}
+		return heldSource{source, released}
+	}})
+	s.awaitAnswer(t, "a.test", "", route.AwaitsHost)
+	close(released)
+	s.Await(t, "a.test/", "503")
 }
