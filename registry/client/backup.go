@@ -28,8 +28,8 @@ func (c *Client) Backup(ctx context.Context) (*Backup, error) {
 	var b *Backup
 	_, err := c.do(ctx, request{
 		method: http.MethodGet, path: "/v1/backup", repeatable: true,
-		attempt: func(ctx context.Context, e endpoint, r request) (_ *Response, err error) {
-			b, err = c.openBackup(ctx, e, r)
+		attempt: func(ctx context.Context, place int, r request) (_ *Response, err error) {
+			b, err = c.openBackup(ctx, place, r)
 			return nil, err
 		},
 	})
@@ -40,11 +40,12 @@ func (c *Client) Backup(ctx context.Context) (*Backup, error) {
 var errNoBackups = errors.New("not a registry node, or its version does not support backups")
 
 // openBackup waits for the headers within the time-out of a request. The rest has no time-out.
-func (c *Client) openBackup(ctx context.Context, e endpoint, r request) (*Backup, error) {
+func (c *Client) openBackup(ctx context.Context, place int, r request) (*Backup, error) {
+	e := c.nodes.all[place]
 	ctx, cancel := context.WithCancelCause(ctx)
 	give := func() { cancel(nil) }
 	timer := time.AfterFunc(c.timeout, func() { cancel(fmt.Errorf("timed out after %v", c.timeout)) })
-	answer, err := c.send(ctx, e, r)
+	answer, err := c.send(ctx, place, r)
 	timer.Stop()
 	if err != nil {
 		give()

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -43,7 +44,7 @@ type Options struct {
 	Logger *slog.Logger
 }
 
-// Client sends requests to the nodes of a registry. It is safe for concurrent use; it owns no goroutine.
+// Client sends requests to the nodes of a registry. It is safe for concurrent use. While it is not used, it sends nothing.
 type Client struct {
 	nodes   *nodeList
 	http    *http.Client
@@ -90,6 +91,13 @@ func (c *Client) Endpoints() []string {
 	return c.nodes.urls()
 }
 
+// Outdated reports whether the node that answered last may lack changes that other nodes have: it is cut off from them, or was down and has
+// not met them all since. startIndex is its index when it started.
+func (c *Client) Outdated() (startIndex uint64, is bool) {
+	startIndex = c.nodes.state(c.nodes.first()).startIndex
+	return startIndex, startIndex != 0
+}
+
 // Close drops idle connections. Requests under way are not touched, and the client stays usable.
 func (c *Client) Close() {
 	c.http.CloseIdleConnections()
@@ -106,12 +114,24 @@ func newTransport(conf *tls.Config, timeout time.Duration) *http.Transport {
 	}
 	return &http.Transport{
 		Proxy:                 http.ProxyFromEnvironment,
-		DialContext:           dialer.DialContext,
+		DialContext:           resetOnClose(dialer),
 		TLSClientConfig:       conf,
 		TLSHandshakeTimeout:   maxDialTimeout,
 		MaxIdleConnsPerHost:   64,
 		IdleConnTimeout:       90 * time.Second,
 		ExpectContinueTimeout: time.Second,
+	}
+}
+
+// resetOnClose dials connections that discard what they have not delivered when they are closed. Otherwise the kernel would deliver an
+// abandoned write as soon as the node is reachable again.
+func resetOnClose(dialer *net.Dialer) func(context.Context, string, string) (net.Conn, error) {
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := dialer.DialContext(ctx, network, address)
+		if tcp, ok := conn.(*net.TCPConn); ok {
+			_ = tcp.SetLinger(0) // If the connection is broken, its first use says so.
+		}
+		return conn, err
 	}
 }
 

@@ -4,6 +4,13 @@
 // when that one fails, and after a whole round of failures waits a little, with jitter, before it goes round again.
 // It gives up after [Options].Rounds rounds with an [UnavailableError].
 //
+// # Nodes that hang
+//
+// When a request has waited for half a second, or a watch's node has been silent for 2.5 seconds, the client probes the node with
+// GET /health. If the probe gets no response within a second while another node responds quickly, requests and watches move there.
+// Nodes that are all slow keep their clients. The client also leaves a node that says it has lost all its peers, if another one has
+// some. A client with one endpoint sends no probes.
+//
 // # What is sent twice, and what is not
 //
 // When a connection breaks after a request was sent, nobody knows whether the node has done it. Reads, plain sets and

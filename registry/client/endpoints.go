@@ -3,9 +3,12 @@ package client
 import (
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
-	"sync/atomic"
+	"sync"
+	"time"
 )
 
 // endpoint is one node: a base URL without a trailing slash.
@@ -22,21 +25,48 @@ func (e endpoint) String() string {
 
 // nodeList holds the nodes in order of preference and remembers which one to ask first.
 type nodeList struct {
-	all     []endpoint
-	current atomic.Int64
+	all    []endpoint
+	checks []chan struct{} // by place, one slot: a check of the node is under way
+
+	mu      sync.Mutex // guards what follows
+	current int
+	states  []nodeState // by place
+	returns int         // how often in a row the client has moved to a node that it had just abandoned
 }
+
+// nodeState is what the client has learned about a node.
+type nodeState struct {
+	heardAt     time.Time     // of its latest response
+	latency     time.Duration // of that response
+	isolated    bool          // whether it said then that it has lost its peers
+	startIndex  uint64        // see [Client.Outdated]
+	searchedAt  time.Time     // when the client last searched for a node with peers instead
+	abandonedAt time.Time     // when the client last left it for a better one
+	abandons    int           // how often it has done that
+}
+
+// A visit is the use of one node by a request or a watch.
+type visit struct {
+	place    int
+	abandons int // of the node, when the visit began
+}
+
+func (l *nodeList) visit(i int) visit { return visit{i, l.state(i).abandons} }
+
+// isAbandoned reports whether the client has left the node for a better one during a visit.
+func (l *nodeList) isAbandoned(v visit) bool { return l.visit(v.place) != v }
 
 func newNodeList(urls []string) (*nodeList, error) {
 	if len(urls) == 0 {
 		return nil, errors.New("client: no endpoints")
 	}
-	l := &nodeList{}
+	l := &nodeList{states: make([]nodeState, len(urls))}
 	for _, u := range urls {
 		e, err := parseEndpoint(u)
 		if err != nil {
 			return nil, fmt.Errorf("client: endpoint %q: %w", u, err)
 		}
-		l.all = append(l.all, e)
+		l.all, l.checks = append(l.all, e), append(l.checks, make(chan struct{}, 1))
 	}
 	return l, nil
 }
@@ -62,17 +92,98 @@ func parseEndpoint(s string) (endpoint, error) {
 
 // first is the place in all of the node to ask first.
 func (l *nodeList) first() int {
-	return int(l.current.Load())
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.current
 }
 
-// prefer makes the node at place i the first to ask.
-func (l *nodeList) prefer(i int) {
-	l.current.Store(int64(i))
+// prefer makes a node the first to ask, unless it was abandoned during the visit.
+func (l *nodeList) prefer(v visit) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.states[v.place].abandons == v.abandons {
+		l.current = v.place
+	}
 }
 
 // leave moves on from the node at place i, unless somebody else has done so already.
 func (l *nodeList) leave(i int) {
-	l.current.CompareAndSwap(int64(i), int64(l.after(i)))
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.current == i {
+		l.current = l.after(i)
+	}
+}
+
+// abandon leaves a node for a better one. Requests and watches that wait there follow.
+func (l *nodeList) abandon(i, better int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.returns++; !l.isReturnLocked(better) {
+		l.returns = 0
+	}
+	s := &l.states[i]
+	l.current, s.abandonedAt, s.abandons, s.searchedAt = better, time.Now(), s.abandons+1, time.Time{}
+}
+
+// returnWindow is how long a move to an abandoned node counts as a return.
+const returnWindow = 30 * time.Second
+
+func (l *nodeList) isReturnLocked(i int) bool {
+	return time.Since(l.states[i].abandonedAt) < returnWindow
+}
+
+// hesitation is how much longer the client waits before it moves to a node. It grows with each return, because a node may be slow only
+// while all clients are there.
+func (l *nodeList) hesitation(i int, unit time.Duration) time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.isReturnLocked(i) {
+		return 0
+	}
+	return unit * time.Duration(1+2*l.returns)
+}
+
+func (l *nodeList) state(i int) nodeState {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.states[i]
+}
+
+// noteResponse records a response to a request that was sent at a time.
+func (l *nodeList) noteResponse(i int, sentAt time.Time, header http.Header) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s := &l.states[i]
+	s.heardAt, s.isolated = time.Now(), header[isolatedHeader] != nil
+	if s.startIndex = 0; header[outdatedHeader] != nil {
+		s.startIndex, _ = strconv.ParseUint(header.Get(outdatedHeader), 10, 64) // An invalid value says nothing.
+	}
+	s.latency = s.heardAt.Sub(sentAt)
+	if !s.isolated {
+		s.searchedAt = time.Time{}
+	}
+}
+
+// claimSearch reports whether the caller is to search for a node with peers, and whether that is the first search since this one lost its own.
+func (l *nodeList) claimSearch(i int) (due, first bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s := &l.states[i]
+	if len(l.all) == 1 || !s.isolated || time.Since(s.searchedAt) < isolationInterval {
+		return false, false
+	}
+	first, s.searchedAt = s.searchedAt.IsZero(), time.Now()
+	return true, first
+}
+
+// next returns the preferred node, or the first after it that was not tried.
+func (l *nodeList) next(tried []bool) visit {
+	i := l.first()
+	for tried[i] {
+		i = l.after(i)
+	}
+	return l.visit(i)
 }
 
 func (l *nodeList) after(i int) int {

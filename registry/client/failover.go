@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"time"
 )
 
 // maxAnswer bounds the size of an answer, in bytes: far above any listing, but small enough for
@@ -62,42 +63,58 @@ func (c *Client) doRounds(ctx context.Context, r request) (*Response, error) {
 // doRound tries each node once. It returns failures only when all of them have failed.
 //
 // Each node has its own rules, so one that refuses the credentials does not speak for the others. Its refusal is the result if no other
-// node answers, and it stays the preferred one then.
+// node answers, and it stays the preferred one then. So is the answer of a node that has lost its peers.
 func (c *Client) doRound(ctx context.Context, r request) (_ *Response, failures []error, _ error) {
-	attempt := c.attempt
-	if r.attempt != nil {
-		attempt = r.attempt
-	}
-	var refusal error
-	place := c.nodes.first()
-	for range c.nodes.all {
-		resp, err := attempt(ctx, c.nodes.all[place], r)
+	var spare *Response // with spareErr the result if no other node has one
+	var spareErr error
+	tried := make([]bool, len(c.nodes.all))
+	for range tried {
+		v, resp, err := c.attemptNext(ctx, tried, r)
 		failed, isFailure := errors.AsType[*nodeError](err)
 		if isFailure {
 			c.nameProxy(failed)
 		}
 		switch {
 		case isUnauthorized(err) && !isFailure:
-			refusal, place = cmp.Or(refusal, err), c.nodes.after(place)
+			if spare == nil && spareErr == nil {
+				spareErr = err
+			}
+			continue
+		case !isFailure && r.canMove() && c.leaveIsolated(ctx, v):
+			spare, spareErr = resp, err
 			continue
 		case !isFailure:
-			c.nodes.prefer(place)
+			c.nodes.prefer(v)
 			return resp, nil, err
 		case failed.sent && !r.repeatable:
-			c.nodes.leave(place)
+			c.nodes.leave(v.place)
 			return nil, nil, &OutcomeUnknownError{Endpoint: failed.endpoint.String(), Err: failed.err}
 		case ctx.Err() != nil:
-			return nil, nil, cmp.Or(refusal, fmt.Errorf("%s: %w", failed.endpoint, ctx.Err()))
+			return nil, nil, cmp.Or(spareErr, fmt.Errorf("%s: %w", failed.endpoint, ctx.Err()))
 		}
 		c.logFailure(ctx, failed)
-		c.nodes.leave(place)
-		place = c.nodes.after(place)
+		c.nodes.leave(v.place)
 		failures = append(failures, failed)
 	}
-	if refusal != nil {
-		return nil, nil, refusal
+	if spare != nil || spareErr != nil {
+		return spare, nil, spareErr
 	}
 	return nil, failures, nil
+}
+
+// attemptNext sends a request to the best node that was not tried, and marks that one. A request that cannot be sent to another node
+// afterwards goes only to one that has just responded.
+func (c *Client) attemptNext(ctx context.Context, tried []bool, r request) (v visit, resp *Response, err error) {
+	v = c.nodes.next(tried)
+	if !r.canMove() {
+		if err = c.vet(ctx, v.place); err == nil && c.leaveIsolated(ctx, v) {
+			v = c.nodes.next(tried)
+		}
+	}
+	if tried[v.place] = true; err == nil {
+		resp, err = c.attempt(ctx, v.place, r)
+	}
+	return v, resp, err
 }
 
 // nameProxy adds to a failure that a proxy was in between. Docker sets one for every container, and it may refuse private addresses.
@@ -113,14 +130,13 @@ func (c *Client) nameProxy(failed *nodeError) {
 }
 
 // attempt sends a request to one node, within the time-out of one attempt.
-func (c *Client) attempt(ctx context.Context, e endpoint, r request) (*Response, error) {
-	timeout := c.timeout
-	if r.timeout > 0 {
-		timeout = r.timeout
+func (c *Client) attempt(ctx context.Context, place int, r request) (*Response, error) {
+	if r.attempt != nil {
+		return r.attempt(ctx, place, r)
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("timed out after %v", timeout))
-	defer cancel()
-	answer, err := c.send(ctx, e, r)
+	ctx, stop := c.limit(ctx, place, cmp.Or(r.timeout, c.timeout))
+	defer stop()
+	answer, err := c.send(ctx, place, r)
 	if err != nil {
 		return nil, err
 	}
@@ -128,11 +144,12 @@ func (c *Client) attempt(ctx context.Context, e endpoint, r request) (*Response,
 	if r.decode == nil {
 		r.decode = decode
 	}
-	return readAnswer(ctx, e, answer, r.decode)
+	return readAnswer(ctx, c.nodes.all[place], answer, r.decode)
 }
 
 // send returns a node's answer with the body unread, or a nodeError.
-func (c *Client) send(ctx context.Context, e endpoint, r request) (*http.Response, error) {
+func (c *Client) send(ctx context.Context, place int, r request) (*http.Response, error) {
+	e := c.nodes.all[place]
 	req, err := r.build(ctx, e)
 	if err != nil {
 		return nil, &nodeError{endpoint: e, err: err}
@@ -144,10 +161,12 @@ func (c *Client) send(ctx context.Context, e endpoint, r request) (*http.Respons
 		}
 		req.Header.Set("Authorization", "Bearer "+token)
 	}
+	sentAt := time.Now()
 	answer, err := c.http.Do(req)
 	if err != nil {
 		return nil, &nodeError{endpoint: e, err: reason(ctx, err), sent: !neverSent(err)}
 	}
+	c.nodes.noteResponse(place, sentAt, answer.Header)
 	return answer, nil
 }
 

@@ -188,7 +188,7 @@ func TestPasswordIsNotTold(t *testing.T) {
 	_, unknown := c.Create(t.Context(), "/k", "v", CreateOptions{})
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	_, ended := c.attempt(ctx, c.nodes.all[0], request{method: http.MethodGet})
+	_, ended := c.attempt(ctx, 0, request{method: http.MethodGet})
 	for want, err := range map[string]error{"no registry node answers": unavailable, "may or may not have been applied": unknown, "context canceled": ended} {
 		if text := fmt.Sprint(err); strings.Contains(text, "secret") || !strings.Contains(text, "root:xxxxx@") || !strings.Contains(text, want) {
 			t.Errorf("the error is %q, want one with %q and without the password", text, want)

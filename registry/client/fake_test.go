@@ -22,7 +22,10 @@ type nodeFunc func(*http.Request) (*http.Response, error)
 type fakeNodes struct {
 	mu    sync.Mutex
 	nodes map[string]nodeFunc
-	asked []string // "host METHOD /path?query"
+	asked []string // "host METHOD /path?query", without probes
+	// probed is how nodes answer probes. Others that listen are healthy.
+	probed map[string]nodeFunc
+	probes int
 }
 
 func (f *fakeNodes) RoundTrip(req *http.Request) (*http.Response, error) {
@@ -31,7 +34,13 @@ func (f *fakeNodes) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 	f.mu.Lock()
 	node := f.nodes[req.URL.Host]
-	f.asked = append(f.asked, req.URL.Host+" "+req.Method+" "+req.URL.RequestURI())
+	if req.URL.Path != "/health" {
+		f.asked = append(f.asked, req.URL.Host+" "+req.Method+" "+req.URL.RequestURI())
+	} else if f.probes++; f.probed[req.URL.Host] != nil {
+		node = f.probed[req.URL.Host]
+	} else if node != nil {
+		node = says(http.StatusOK, 0, "")
+	}
 	f.mu.Unlock()
 	if node == nil {
 		return refused(req)
@@ -46,6 +55,22 @@ func (f *fakeNodes) set(host string, node nodeFunc) {
 	f.nodes[host] = node
 }
 
+// setAll replaces a node, for probes too.
+func (f *fakeNodes) setAll(host string, node nodeFunc) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.nodes[host], f.probed[host] = node, node
+}
+
+// takeProbes returns the number of probes since the last call.
+func (f *fakeNodes) takeProbes() int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	probes := f.probes
+	f.probes = 0
+	return probes
+}
+
 // takeAsked returns the requests since the last call.
 func (f *fakeNodes) takeAsked() []string {
 	f.mu.Lock()
@@ -58,7 +83,7 @@ func (f *fakeNodes) takeAsked() []string {
 // newFake returns a client of the nodes a, b, c, ... in this order, as many as are given.
 func newFake(t *testing.T, opts Options, nodes ...nodeFunc) (*Client, *fakeNodes) {
 	t.Helper()
-	f := &fakeNodes{nodes: map[string]nodeFunc{}}
+	f := &fakeNodes{nodes: map[string]nodeFunc{}, probed: map[string]nodeFunc{}}
 	var endpoints []string
 	for i, node := range nodes {
 		host := string(rune('a' + i))

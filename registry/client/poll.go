@@ -11,8 +11,7 @@ import (
 )
 
 const (
-	// pollTime ends a poll without an answer, so that a node that hangs with open connections is
-	// detected. Asking again costs a few hundred bytes.
+	// pollTime ends a poll without an answer, in case a proxy has lost it. Asking again costs a few hundred bytes.
 	pollTime = 5 * time.Minute
 	// shortPoll is the length below which a poll without a change counts as a failure of the
 	// node. The next poll then waits a little, so that the two do not loop without a pause.
@@ -30,7 +29,12 @@ func (w *Watcher) poll(ctx context.Context) (*Response, error) {
 	defer cancel()
 	began := time.Now()
 	e := w.client.nodes.all[w.place]
-	answer, err := w.open(ctx, e, cancel)
+	if w.client.leaveIsolated(ctx, w.visit) {
+		return nil, &nodeError{endpoint: e, err: errAbandoned}
+	}
+	supervised, stop := w.client.supervise(ctx, w.visit, patience{silence: watchSilence, grace: probeGrace})
+	defer stop()
+	answer, err := w.open(supervised, e, cancel)
 	if err != nil {
 		return nil, err
 	}
@@ -42,6 +46,9 @@ func (w *Watcher) poll(ctx context.Context) (*Response, error) {
 		return nil, err
 	}
 	body, err := io.ReadAll(io.LimitReader(answer.Body, maxAnswer))
+	if err != nil && supervised.Err() != nil && ctx.Err() == nil {
+		return nil, &nodeError{endpoint: e, err: context.Cause(supervised)}
+	}
 	if body = bytes.TrimSpace(body); err != nil || len(body) == 0 {
 		w.ended(answer.Header, err == nil, time.Since(began))
 		return nil, nil
@@ -69,7 +76,7 @@ func (w *Watcher) open(ctx context.Context, e endpoint, cancel context.CancelFun
 		setIndex(r.query, "waitIndex", w.after+1)
 	}
 	timer := time.AfterFunc(w.client.timeout, cancel)
-	answer, err := w.client.send(ctx, e, r)
+	answer, err := w.client.send(ctx, w.place, r)
 	if timer.Stop() || err == nil {
 		return answer, err
 	}

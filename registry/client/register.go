@@ -235,9 +235,10 @@ func (g *Registration) noteAnswer(ctx context.Context, resp *Response) {
 	}
 }
 
-// timeout bounds one attempt at one node, so that a heartbeat is with another node before the next one is due.
+// timeout bounds one attempt at one node, so that a heartbeat is with another node when the next one is due. A node that hangs is left in
+// half of that time.
 func (g *Registration) timeout() time.Duration {
-	return min(g.client.timeout, max(g.opts.Interval/2, minHeartbeatTimeout))
+	return min(g.client.timeout, max(g.opts.Interval, minHeartbeatTimeout))
 }
 
 // wait is the time to the next heartbeat: the interval, or less while the entry is in danger.

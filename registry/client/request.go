@@ -24,8 +24,11 @@ type request struct {
 	// decode reads the answer; nil means that it is one of the keys API.
 	decode decoder
 	// attempt sends it to one node and takes the answer; nil means the way that suits all but streams.
-	attempt func(ctx context.Context, e endpoint, r request) (*Response, error)
+	attempt func(ctx context.Context, place int, r request) (*Response, error)
 }
+
+// canMove reports whether the request can go to another node after one has received it.
+func (r request) canMove() bool { return r.repeatable && r.attempt == nil }
 
 // keysPath is where the keys API begins.
 const keysPath = "/v2/keys"

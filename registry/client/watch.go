@@ -17,7 +17,7 @@ type WatchOptions struct {
 
 // Watch returns a Watcher of a key or directory. Nothing is sent before the first Next.
 func (c *Client) Watch(key string, opts WatchOptions) *Watcher {
-	return &Watcher{client: c, key: key, recursive: opts.Recursive, after: opts.AfterIndex, place: c.nodes.first()}
+	return &Watcher{client: c, key: key, recursive: opts.Recursive, after: opts.AfterIndex, visit: c.nodes.visit(c.nodes.first())}
 }
 
 // Watcher gives the changes of a key or directory one by one, each once and in order. It holds no connection and no
@@ -28,7 +28,7 @@ type Watcher struct {
 	recursive bool
 
 	after  uint64        // All changes up to this index are known; 0 before the first contact.
-	place  int           // The node whose index that is; other requests of the client do not move it.
+	visit                // Of the node whose index that is. The watcher stays there when only another request fails.
 	failed int           // Polls in a row that failed, or ended at once without a change.
 	wait   time.Duration // The pause before the next poll.
 	lost   error         // Set once the place is lost.
@@ -65,11 +65,14 @@ func (w *Watcher) Next(ctx context.Context) (*Response, error) {
 			return resp, nil
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
+		case isFailure && w.client.nodes.isAbandoned(w.visit):
+			w.client.logFailure(ctx, failure)
+			w.visit = w.client.nodes.visit(w.client.nodes.first())
 		case isFailure:
 			failures = append(failures, failure)
 			w.moveOn(ctx, failure)
 		case isUnauthorized(err) && refusals < nodes-1: // Each node has its own rules.
-			refusal, w.place = err, w.client.nodes.after(w.place)
+			refusal, w.visit = err, w.client.nodes.visit(w.client.nodes.after(w.place))
 			refusals++
 		case err != nil:
 			return nil, w.refused(err)
@@ -95,10 +98,11 @@ func (w *Watcher) rest(ctx context.Context) error {
 // moveOn goes to the next node, and before a new round lets some time pass.
 func (w *Watcher) moveOn(ctx context.Context, failure error) {
 	w.client.logFailure(ctx, failure)
-	w.client.nodes.leave(w.place)
-	w.place = w.client.nodes.after(w.place)
+	nodes := w.client.nodes
+	nodes.leave(w.place)
+	w.visit = nodes.visit(nodes.after(w.place))
 	w.failed++
-	if n := len(w.client.nodes.all); w.failed%n == 0 {
+	if n := len(nodes.all); w.failed%n == 0 {
 		w.wait = pause(w.failed / n)
 	}
 }

@@ -139,7 +139,7 @@ func TestWatchFailover(t *testing.T) {
 
 			f.set("b", refuses(http.StatusBadRequest, CodeIndexCleared))
 			w := c.Watch("/d", WatchOptions{AfterIndex: 10})
-			w.place = 0
+			w.visit = c.nodes.visit(0)
 			for range 2 {
 				_, err = w.Next(t.Context())
 				e, ok := errors.AsType[*LostPlaceError](err)
