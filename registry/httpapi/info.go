@@ -41,6 +41,7 @@ func (a *api) version(w http.ResponseWriter, _ *http.Request) {
 
 // health answers as etcd's /health does. /readyz says what is missing.
 func (a *api) health(w http.ResponseWriter, _ *http.Request) {
+	a.store.Index() // A client that probes the node must wait if its requests do.
 	if a.opts.Refuse != nil && a.opts.Refuse() != nil {
 		writeText(w, http.StatusServiceUnavailable, `{"health":"false"}`)
 		return

@@ -44,6 +44,10 @@ func (a *api) keys(w http.ResponseWriter, r *http.Request) {
 		a.refuseCaller(w, r, err)
 		return
 	}
+	if a.isAbandoned(r, key, p) {
+		a.writeError(w, &registry.Error{Code: registry.CodeNotReady, Cause: abandonedCause, Index: a.store.Index()})
+		return
+	}
 	switch r.Method {
 	case http.MethodPut:
 		if overRate && !a.store.Repeats(key, p.put(r)) {

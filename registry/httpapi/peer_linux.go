@@ -20,6 +20,15 @@ func hasLeft(c net.Conn) bool {
 	return left
 }
 
+// isStale reports whether a connection was reset, or has received no data for some time.
+func isStale(c net.Conn, d time.Duration) (stale bool) {
+	control(c, func(fd int) {
+		info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
+		stale = err == nil && (info.State == unix.BPF_TCP_CLOSE || time.Duration(info.Last_data_recv)*time.Millisecond >= d)
+	})
+	return stale
+}
+
 // giveUpAfter has the kernel break a connection whose other side has acknowledged nothing for
 // some time: neither data, nor the probes that a silent connection gets. A few of those may be lost.
 func giveUpAfter(c net.Conn, d time.Duration) {
