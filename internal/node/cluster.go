@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"rollcall/gossip"
@@ -17,10 +18,11 @@ const rejoinInterval = 4 * time.Second
 
 // cluster is a node's part in replication: it joins the store and the gossip.
 type cluster struct {
-	store  *registry.Store
-	gossip *gossip.Node
-	data   *data // nil without a data directory
-	log    *slog.Logger
+	store   *registry.Store
+	gossip  *gossip.Node
+	data    *data // nil without a data directory
+	log     *slog.Logger
+	contact contact
 }
 
 // newCluster binds the port for the other nodes.
@@ -39,12 +41,18 @@ func newCluster(cfg Config, store *registry.Store, data *data, log *slog.Logger)
 	if c.gossip, err = gossip.New(g); err != nil {
 		return nil, err
 	}
+	c.contact.start(store.Index(), c.gossip.Members())
 	return c, nil
 }
 
 // run replicates until the context ends. If gossip ends earlier, the node stops.
 func (c *cluster) run(ctx context.Context, stop func()) error {
 	defer stop()
+	ctx, cancel := context.WithCancel(ctx)
+	var ticking sync.WaitGroup
+	defer ticking.Wait()
+	defer cancel()
+	ticking.Go(func() { c.contact.run(ctx, c.gossip.Members) })
 	return c.gossip.Run(ctx)
 }
 
@@ -83,9 +91,14 @@ func (c *cluster) others() []httpapi.Member {
 	return append(alive, missing...)
 }
 
-// onMembers gives the indexes of each node a tag of their own: if two nodes have the same tag, the younger takes a higher one. If no tag
-// is left, a client that changes between these two nodes may miss that it must list again.
 func (c *cluster) onMembers(members []gossip.Member) {
+	c.contact.see(c.gossip.Members)
+	c.avoidTagClash(members)
+}
+
+// avoidTagClash gives the indexes of each node a tag of their own: if two nodes have the same tag, the younger takes a higher one. If no tag
+// is left, a client that changes between these two nodes may miss that it must list again.
+func (c *cluster) avoidTagClash(members []gossip.Member) {
 	taken := make(map[uint64]bool)
 	clash := false
 	for _, m := range members {

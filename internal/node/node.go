@@ -214,6 +214,9 @@ func (n *Node) newHandler(version string) (http.Handler, error) {
 	var api http.Handler
 	options.Page = n.newPage(version, options.Members, func(w http.ResponseWriter, r *http.Request) { api.ServeHTTP(w, r) })
 	api = httpapi.New(n.store, options)
+	if n.cluster != nil {
+		api = n.cluster.contact.announce(api)
+	}
 	return n.protect(httpapi.KeepLocal(n.listener, hostsOf(n.cfg.Advertise), n.withEnroll(api, instrument))), nil
 }
 
