@@ -147,6 +147,13 @@ func write(ctx context.Context, c *client.Client, key string, s state, old *clie
 	case old != nil:
 		return c.Delete(ctx, drain.Key(key), client.DeleteOptions{PrevValue: old.Value})
 	}
+	if _, isOutdated := c.Outdated(); isOutdated { // Load balancers and other nodes may have a mark. A deletion ends it there.
+		ended := drain.Mark{Until: time.Unix(1, 0).UTC()}.Value()
+		if _, err := c.Create(ctx, drain.Key(key), ended, client.CreateOptions{}); err != nil {
+			return nil, err
+		}
+		return c.Delete(ctx, drain.Key(key), client.DeleteOptions{PrevValue: ended})
+	}
 	return nil, nil //nolint:nilnil // There is nothing to write.
 }
 

@@ -10,7 +10,9 @@ import (
 	"sync"
 	"time"
 
+	"rollcall/internal/route"
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/drain"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/timing"
 )
@@ -62,6 +64,7 @@ func (o Options) withDefaults(cfg *config.Config) (Options, error) {
 	}
 	o.Timing = o.Timing.WithDefaults()
 	o.prober, o.listeners, o.drains = newProber(nil), newListeners(cfg, o), newDrains(o)
+	o.drains.source = o.newLedger(drain.Dir, ledgerPath(cfg.StateDir, "registry-drains.json"))
 	o.claims, o.back = newClaims(), make(chan struct{}, 1)
 	o.wildcards, o.sites = map[string]*wildcard{}, map[string]*Options{}
 	return o, nil
@@ -102,6 +105,7 @@ func New(cfg *config.Config, o Options) (*Follower, error) {
 	}
 	if len(cfg.Routes) > 0 {
 		f.Routes = newRoutes(cfg.Routes, o)
+		f.Routes.source = o.newLedger(route.Dir, ledgerPath(cfg.StateDir, "registry-routes.json"))
 	}
 	return f, nil
 }
@@ -140,8 +144,14 @@ type task interface{ run(ctx context.Context) }
 
 // tasks returns all that has to run now. What services share is there more than once.
 func (f *Follower) tasks() (all []task) {
+	sources := []Source{f.options.drains.source}
 	if f.Routes != nil {
-		all = append(all, f.Routes)
+		all, sources = append(all, f.Routes), append(sources, f.Routes.source)
+	}
+	for _, source := range sources {
+		if l, is := source.(*ledger); is {
+			all = append(all, l)
+		}
 	}
 	for _, w := range f.discovered {
 		all = append(all, w, w.drains)
@@ -207,7 +217,9 @@ func (f *Follower) listRemotes(ctx context.Context) {
 // Succeed takes over what a previous Follower has learnt, as far as both have the same services.
 func (f *Follower) Succeed(previous *Follower) {
 	f.options.claims.succeed(previous.options.claims)
+	succeedLedger(f.options.drains.source, previous.options.drains.source)
 	if f.Routes != nil && previous.Routes != nil {
+		succeedLedger(f.Routes.source, previous.Routes.source)
 		f.Routes.succeed(previous.Routes)
 	}
 	for _, s := range f.All() {
@@ -227,6 +239,7 @@ func (s *Service) succeed(previous *Service) {
 	s.guard.SetPolicy(s.conf.Policy())
 	s.view.dirty = true
 	if s.remote != nil && previous.remote != nil && s.remote.conf.Prefix == previous.remote.conf.Prefix {
+		succeedLedger(s.remote.drains.source, previous.remote.drains.source)
 		s.remote.succeed(previous.remote)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/drain"
 	"rollcall/lbsync/guard"
 )
 
@@ -58,6 +59,7 @@ func (o Options) secondSite(cfg *config.Config, remote *config.Remote) (_ *Optio
 		return nil, err
 	}
 	o.drains, o.wildcards, o.back = newDrains(o), map[string]*wildcard{}, nil
+	o.drains.source = o.newLedger(drain.Dir, "")
 	o.sites[name] = &o
 	return &o, nil
 }

@@ -3,7 +3,6 @@ package follow
 import (
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
 	"net/netip"
 	"slices"
@@ -194,15 +193,8 @@ func (s *Service) useListing(ctx context.Context, listing Listing, questions []s
 	Wake(s.dirty)
 }
 
-const (
-	// explainTimeout limits how long the history is read. Without an answer the hosts are held.
-	explainTimeout = time.Second
-	// explainIdleTimeout is the limit once every missing key is explained. If the remaining changes are of other
-	// prefixes, the registry sends nothing.
-	explainIdleTimeout = 50 * time.Millisecond
-	// explainTries is how many listings read the same part of the history. They all happen within ten minutes.
-	explainTries = 10
-)
+// explainTries is how many listings read the same part of the history. They all happen within ten minutes.
+const explainTries = 10
 
 // noteHistoryLocked notes from which index the next listing reads the history. It notes none if everything is
 // explained, or after too many tries.
@@ -213,38 +205,6 @@ func (s *Service) noteHistoryLocked(after uint64, read bool) {
 		return
 	}
 	s.historyFrom = after
-}
-
-// history reads the changes from one index to another to find out why keys are missing. read is false if a later try
-// may find more. It finds nothing if the history does not reach back far enough, or belongs to another registry.
-func history(ctx context.Context, source Source, prefix string, missing map[string]bool, after, upTo uint64) (changes []Change, read bool) {
-	ctx, cancel := context.WithTimeout(ctx, explainTimeout)
-	defer cancel()
-	for after < upTo {
-		c, err := nextInHistory(ctx, source, prefix, len(missing) == 0, after)
-		switch {
-		case errors.Is(err, ErrLostPlace):
-			return changes, true
-		case err != nil:
-			return changes, len(missing) == 0
-		case c.Index > upTo || c.Index <= after:
-			return changes, true
-		}
-		changes = append(changes, c)
-		after = c.Index
-		c.explains(missing)
-	}
-	return changes, true
-}
-
-// nextInHistory returns the first change after an index.
-func nextInHistory(ctx context.Context, source Source, prefix string, explained bool, after uint64) (Change, error) {
-	if explained {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, explainIdleTimeout)
-		defer cancel()
-	}
-	return source.Next(ctx, prefix, after)
 }
 
 // changes applies changes until it is time to list again, or somebody asks. It sets relists to 0 if the watch has worked.

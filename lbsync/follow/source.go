@@ -54,7 +54,13 @@ type watcher struct {
 
 // List has the watcher of the parent directory renewed, with its lag. The new one asks the node that has answered here, and loses its
 // place if its index is from another node. So a wildcard never continues with the listings of one node and the changes of another.
-func (r *registrySource) List(ctx context.Context, prefix string) (Listing, error) {
+func (r *registrySource) List(ctx context.Context, prefix string) (listing Listing, err error) {
+	listing.Index, err = r.walk(ctx, prefix, func(e pool.Entry, _ uint64) { listing.Entries = append(listing.Entries, e) })
+	return listing, err
+}
+
+// walk lists a prefix, and passes each entry to a function, with the index of its latest change.
+func (r *registrySource) walk(ctx context.Context, prefix string, visit func(pool.Entry, uint64)) (index uint64, _ error) {
 	r.mu.Lock()
 	if w := r.watchers[path.Dir(prefix)]; w != nil {
 		w.isOutdated = true
@@ -62,28 +68,28 @@ func (r *registrySource) List(ctx context.Context, prefix string) (Listing, erro
 	r.mu.Unlock()
 	resp, err := r.client.Get(ctx, prefix, client.GetOptions{Recursive: true})
 	if client.IsNotFound(err) {
-		return Listing{Index: indexOf(err)}, nil
+		return indexOf(err), nil
 	}
 	if err != nil {
-		return Listing{}, fmt.Errorf("list %s: %w", prefix, err)
+		return 0, fmt.Errorf("list %s: %w", prefix, err)
 	}
 	if resp.Node == nil || !resp.Node.Dir {
-		return Listing{}, fmt.Errorf("list %s: not a directory", prefix)
+		return 0, fmt.Errorf("list %s: not a directory", prefix)
 	}
-	listing := Listing{Index: resp.Index}
-	appendEntries(&listing.Entries, resp.Node, strings.TrimSuffix(prefix, "/")+"/")
-	return listing, nil
+	visitFiles(resp.Node, strings.TrimSuffix(prefix, "/")+"/", visit)
+	return resp.Index, nil
 }
 
-// appendEntries collects the files below a directory.
-func appendEntries(to *[]pool.Entry, dir *client.Node, prefix string) {
+func (r *registrySource) outdated() (startIndex uint64, is bool) { return r.client.Outdated() }
+
+func visitFiles(dir *client.Node, prefix string, visit func(pool.Entry, uint64)) {
 	for _, n := range dir.Nodes {
 		switch {
 		case n == nil:
 		case n.Dir:
-			appendEntries(to, n, prefix)
+			visitFiles(n, prefix, visit)
 		default:
-			*to = append(*to, pool.Entry{Key: strings.TrimPrefix(n.Key, prefix), Value: n.Value})
+			visit(pool.Entry{Key: strings.TrimPrefix(n.Key, prefix), Value: n.Value}, n.ModifiedIndex)
 		}
 	}
 }

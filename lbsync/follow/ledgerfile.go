@@ -1,0 +1,98 @@
+package follow
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"time"
+
+	"rollcall/internal/atomicfile"
+	"rollcall/lbsync/timing"
+)
+
+// After it has written its file, a ledger waits saveRest times as long as that took, and saveGap at least.
+const (
+	saveGap  = 200 * time.Millisecond
+	saveRest = 50
+)
+
+// ledgerPath returns the file of a ledger; empty without a state directory.
+func ledgerPath(stateDir, name string) string {
+	if stateDir == "" {
+		return ""
+	}
+	return filepath.Join(stateDir, name)
+}
+
+// load reads what an earlier run knew. After a power failure, lbsync starts together with the nodes.
+func (l *ledger) load() {
+	if l.path == "" {
+		return
+	}
+	var saved record
+	text, err := os.ReadFile(l.path)
+	if err == nil {
+		err = json.Unmarshal(text, &saved)
+	}
+	if err == nil && saved.Facts != nil {
+		l.record = saved
+	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		l.log.Warn("failed to load saved registry state", "file", l.path, "error", err)
+	}
+}
+
+// run saves changes until ctx ends.
+func (l *ledger) run(ctx context.Context) {
+	for failed := false; ctx.Err() == nil || len(l.changed) > 0; {
+		select {
+		case <-l.changed:
+			began := time.Now()
+			err := l.save()
+			if err != nil && !failed {
+				l.log.Warn("failed to save registry state", "file", l.path, "error", err)
+			}
+			failed = err != nil
+			timing.Sleep(ctx, max(saveGap, saveRest*time.Since(began)))
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (l *ledger) save() error {
+	r := l.snapshot()
+	if l.path == "" || r.Index < indexesPerNode {
+		return nil
+	}
+	text, err := json.Marshal(r)
+	if err == nil {
+		err = os.MkdirAll(filepath.Dir(l.path), 0o700)
+	}
+	if err != nil {
+		return err
+	}
+	return atomicfile.WriteBytes(l.path, text)
+}
+
+func (l *ledger) snapshot() record {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	r := l.record
+	r.Facts = maps.Clone(r.Facts)
+	return r
+}
+
+// succeedLedger lets a source take over what the previous one knows, if both are ledgers.
+func succeedLedger(next, previous Source) {
+	l, is := next.(*ledger)
+	before, was := previous.(*ledger)
+	if is && was {
+		r := before.snapshot()
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.record = r
+	}
+}
