@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -23,6 +24,8 @@ import (
 const (
 	// requestTimeout bounds one request to one node.
 	requestTimeout = 5 * time.Second
+	// connectTimeout bounds the connection to one of several nodes, and then the TLS handshake.
+	connectTimeout = 1500 * time.Millisecond
 	// maxSkew is how far the clock of a machine that joins may be from a node's.
 	maxSkew = 5 * time.Minute
 )
@@ -102,10 +105,26 @@ func CheckIn(ctx context.Context, files client.TLSFiles, endpoints []string) (*A
 
 // post returns the first answer. Nodes may differ in what they know, so a refusal is the result only if no node accepts.
 func post(ctx context.Context, conf *tls.Config, endpoints []string, path string, body []byte) (*Answer, error) {
-	c := &http.Client{
-		Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: conf, DisableKeepAlives: true}, Timeout: requestTimeout,
+	if len(endpoints) > 1 { // A node that hangs costs little in the first round, and one that is slow gets its time in the second.
+		if answer, err := postInTurn(ctx, newHTTPClient(conf, connectTimeout), endpoints, path, body); !errors.Is(err, ErrUnreachable) {
+			return answer, err
+		}
+	}
+	return postInTurn(ctx, newHTTPClient(conf, requestTimeout), endpoints, path, body)
+}
+
+func newHTTPClient(conf *tls.Config, connect time.Duration) *http.Client {
+	return &http.Client{
+		Transport: &http.Transport{
+			Proxy: http.ProxyFromEnvironment, TLSClientConfig: conf, DisableKeepAlives: true,
+			DialContext: (&net.Dialer{Timeout: connect}).DialContext, TLSHandshakeTimeout: connect,
+		},
+		Timeout:       requestTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
+}
+
+func postInTurn(ctx context.Context, c *http.Client, endpoints []string, path string, body []byte) (*Answer, error) {
 	var refusal error
 	var failures []error
 	for _, endpoint := range endpoints {

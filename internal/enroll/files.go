@@ -70,27 +70,43 @@ func saveRenewed(path string, renewed []byte) error {
 // endpointsFile returns the file beside a certificate that lists the URLs of the nodes as of the latest check-in.
 func endpointsFile(cert string) string { return filepath.Join(filepath.Dir(cert), "endpoints") }
 
-func learnedEndpoints(cert string) []string {
-	text, _ := os.ReadFile(endpointsFile(cert)) // Without the file, the configured nodes are all.
+// retiredFile returns the one that lists the URLs of nodes that have left the cluster, the latest first.
+func retiredFile(cert string) string { return filepath.Join(filepath.Dir(cert), "retired") }
+
+// maxRetired is how many of them are kept.
+const maxRetired = 256
+
+func readURLs(path string) []string {
+	text, _ := os.ReadFile(path) // Without the file, the configured nodes are all.
 	return slices.DeleteFunc(strings.Fields(string(text)), func(url string) bool { return !strings.HasPrefix(url, "https://") })
 }
 
 // SaveEndpoints saves the URLs of the nodes beside a certificate.
 func SaveEndpoints(cert string, urls []string) error {
 	urls = slices.Sorted(slices.Values(urls))
-	if slices.Equal(urls, learnedEndpoints(cert)) {
+	before := readURLs(endpointsFile(cert))
+	if slices.Equal(urls, before) {
 		return nil
+	}
+	retired := slices.DeleteFunc(slices.Concat(before, readURLs(retiredFile(cert))), func(url string) bool { return slices.Contains(urls, url) })
+	if len(retired) > 0 {
+		if err := WriteFile(retiredFile(cert), []byte(strings.Join(retired[:min(len(retired), maxRetired)], "\n")+"\n")); err != nil {
+			return err
+		}
 	}
 	return WriteFile(endpointsFile(cert), []byte(strings.Join(urls, "\n")+"\n"))
 }
 
 // Endpoints adds to the configured URLs those of the other nodes that a joined machine knows. cert is the path of its certificate.
+// Configured nodes that have left the cluster come last: a node that was only stopped has left it too, and may be the first one back.
 func Endpoints(cert string, configured []string) []string {
 	if _, joined := Joined(cert); !joined {
 		return configured
 	}
-	all := slices.Clone(configured)
-	for _, url := range learnedEndpoints(cert) {
+	learned, retired := readURLs(endpointsFile(cert)), readURLs(retiredFile(cert))
+	present := slices.DeleteFunc(slices.Clone(configured), func(url string) bool { return slices.Contains(retired, url) && !slices.Contains(learned, url) })
+	var all []string
+	for _, url := range slices.Concat(present, learned, configured) {
 		if !slices.Contains(all, url) {
 			all = append(all, url)
 		}
