@@ -60,11 +60,7 @@ type Readiness struct {
 // Readiness asks the node with these URLs whether it is ready.
 func (c *Client) Readiness(ctx context.Context, urls []string) (Readiness, error) {
 	var found Readiness
-	at, err := c.at(urls)
-	if err != nil {
-		return found, err
-	}
-	_, err = at.do(ctx, request{
+	err := c.inquire(ctx, urls, request{
 		method: http.MethodGet, path: "/readyz", query: url.Values{"verbose": {"true"}}, repeatable: true,
 		decode: func(_ http.Header, status int, body []byte) (*Response, error) {
 			if found = parseReadiness(string(body)); status != http.StatusOK && len(found.Failures) == 0 {

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -39,25 +40,25 @@ func (c *Client) Why(ctx context.Context, key string) ([]Note, error) {
 	if err != nil {
 		return nil, err
 	}
+	notes, faults := make([][]Note, len(known.Members)), make([]error, len(known.Members))
+	var group sync.WaitGroup
+	for i, m := range known.Members {
+		if len(m.ClientURLs) > 0 {
+			group.Go(func() { notes[i], faults[i] = c.whyAt(ctx, m.ClientURLs, key) })
+		}
+	}
+	group.Wait()
 	var all []Note
-	for _, m := range known.Members {
-		if len(m.ClientURLs) == 0 {
-			continue
+	for i, m := range known.Members {
+		if faults[i] != nil {
+			err = errors.Join(err, fmt.Errorf("failed to get the history from %s: %w", m.Name, faults[i]))
 		}
-		notes, fault := c.whyAt(ctx, m.ClientURLs, key)
-		if fault != nil {
-			err = errors.Join(err, fmt.Errorf("failed to get the history from %s: %w", m.Name, fault))
-		}
-		all = mergeNotes(all, notes)
+		all = mergeNotes(all, notes[i])
 	}
 	return all, err
 }
 
 func (c *Client) whyAt(ctx context.Context, urls []string, key string) ([]Note, error) {
-	at, err := c.at(urls)
-	if err != nil {
-		return nil, err
-	}
 	r, err := newRequest(http.MethodGet, key)
 	if err != nil {
 		return nil, err
@@ -70,7 +71,7 @@ func (c *Client) whyAt(ctx context.Context, urls []string, key string) ([]Note, 
 		}
 		return new(Response), json.Unmarshal(body, &found)
 	}
-	_, err = at.do(ctx, r)
+	err = c.inquire(ctx, urls, r)
 	return found.Notes, err
 }
 

@@ -89,6 +89,22 @@ func (c *Client) forgetAt(ctx context.Context, urls []string, id string) error {
 	return err
 }
 
+// inquiryTimeout bounds a request that goes to each node, so that one that hangs does not delay the result for long.
+const inquiryTimeout = 2500 * time.Millisecond
+
+// inquire sends a request once to the node with these URLs.
+func (c *Client) inquire(ctx context.Context, urls []string, r request) error {
+	at, err := c.at(urls)
+	if err != nil {
+		return err
+	}
+	if at.rounds = 1; at.timeout == defaultTimeout {
+		at.timeout = inquiryTimeout
+	}
+	_, err = at.do(ctx, r)
+	return err
+}
+
 // at returns a client of one other node.
 func (c *Client) at(urls []string) (*Client, error) {
 	nodes, err := newNodeList(urls)
