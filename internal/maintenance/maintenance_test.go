@@ -386,3 +386,24 @@ func TestFailedDrainLeavesHostAsItWas(t *testing.T) {
 		}
 	}
 }
+
+// Load balancers keep a drain that the node has missed, until they see it deleted.
+func TestUndrainAtAnOutdatedNode(t *testing.T) {
+	t.Parallel()
+	n, _ := nodetest.Run(t, node.Config{Name: "n1"})
+	start := nodetest.SetIndex(t, n.URL())
+	c := nodetest.NewClient(t, nodetest.Outdated(t, n, start))
+	must(t, operator(c, "anna").Undrain(t.Context(), fe1, maintenance.UndrainOptions{}))
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	for watch := c.Watch(drain.Key(fe1), client.WatchOptions{AfterIndex: start}); ; {
+		change, err := watch.Next(ctx)
+		must(t, err)
+		if change.Action == client.ActionCompareAndDelete {
+			return
+		}
+		if !drain.Parse(change.Node.Value).Over(time.Now()) {
+			t.Errorf("the host was drained on the way: %s", change.Raw)
+		}
+	}
+}

@@ -254,6 +254,32 @@ func TestPeersAreKept(t *testing.T) {
 	nodetest.WaitMembers(t, second, "dash", "dot")
 }
 
+// Clients learn that a node has started without its peers, and that it may lack their changes.
+func TestNodeThatStartsFirstSaysSo(t *testing.T) {
+	t.Parallel()
+	first, stopFirst := nodetest.Run(t, nodetest.Joining("dot"))
+	cfg := nodetest.Joining("dash", first)
+	cfg.DataDir = t.TempDir()
+	second, stop := nodetest.Run(t, cfg)
+	nodetest.WaitMembers(t, second, "dash", "dot")
+	isOutdated := func() bool {
+		c := nodetest.NewClient(t, second.URL())
+		if _, err := c.Members(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		_, is := c.Outdated()
+		return is
+	}
+	if isOutdated() {
+		t.Error("a node with all its peers is outdated")
+	}
+	nodetest.WantSoon(t, stop)
+	nodetest.WantSoon(t, stopFirst)
+	if second, _ = nodetest.Run(t, cfg); !isOutdated() {
+		t.Error("a node that has started alone is not outdated")
+	}
+}
+
 // The official client keeps a node that was missing when it synchronised, and so goes on when the others are gone. It can take a
 // missing node off the list.
 func TestClientSynchronisesWithMissingNodes(t *testing.T) {

@@ -3,7 +3,12 @@ package nodetest
 import (
 	"encoding/base64"
 	"encoding/json"
+	"io"
+	"log"
 	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -124,4 +129,23 @@ func KeyFile(t *testing.T, letters ...string) string {
 		t.Fatal(err)
 	}
 	return name
+}
+
+// Outdated returns a URL at which a node that runs alone responds as one that was away and has not met its peers since. start is the index
+// that it names for its start.
+func Outdated(t *testing.T, n *node.Node, start uint64) string {
+	t.Helper()
+	target, err := url.Parse(n.URL())
+	if err != nil {
+		t.Fatal(err)
+	}
+	proxy := httptest.NewServer(&httputil.ReverseProxy{
+		Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(target) }, FlushInterval: -1, ErrorLog: log.New(io.Discard, "", 0),
+		ModifyResponse: func(r *http.Response) error {
+			r.Header.Set("X-Rollcall-Outdated", strconv.FormatUint(start, 10))
+			return nil
+		},
+	})
+	t.Cleanup(proxy.Close)
+	return proxy.URL
 }

@@ -1,0 +1,169 @@
+package follow_test
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"rollcall/internal/node"
+	"rollcall/internal/node/nodetest"
+	"rollcall/lbsync/config"
+	"rollcall/lbsync/follow"
+	"rollcall/lbsync/guard"
+	"rollcall/registry/client"
+)
+
+// twoNodes do not replicate: a test writes to each what it has heard of. lbsync uses the first until that stops.
+type twoNodes struct {
+	t             *testing.T
+	first, second *client.Client
+	stopFirst     func() error
+	cfg           *config.Config
+}
+
+func newTwoNodes(t *testing.T, isOutdated bool) *twoNodes {
+	t.Helper()
+	first, stop := nodetest.Run(t, node.Config{Name: "dot"})
+	second, _ := nodetest.Run(t, node.Config{Name: "dash"})
+	url := second.URL()
+	if isOutdated {
+		url = nodetest.Outdated(t, second, nodetest.SetIndex(t, url))
+	}
+	cfg, err := config.Parse("lbsync.yaml", fmt.Appendf(nil, "endpoints: [%s, %s]\nstate_dir: %s\nlisten: 127.0.0.1:0\nroutes: [{domains: ['*'], services: ['*']}]\n"+
+		"services: {web: {prefix: /web, probe: none}}\n", first.URL(), url, t.TempDir()), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := &twoNodes{t: t, first: nodetest.NewClient(t, first.URL()), second: nodetest.NewClient(t, second.URL()), stopFirst: stop, cfg: cfg}
+	for i := range 5 {
+		n.set(fmt.Sprint("/web/h", i), fmt.Sprintf("192.0.2.%d:80", i+1), n.first, n.second)
+	}
+	return n
+}
+
+// set writes a key at some nodes, at a later time than all changes before.
+func (n *twoNodes) set(key, value string, at ...*client.Client) {
+	n.t.Helper()
+	time.Sleep(20 * time.Millisecond) // Indexes count milliseconds, and a burst runs ahead of the clock.
+	for _, c := range at {
+		if value == "" {
+			nodetest.Remove(n.t, c, key)
+		} else {
+			nodetest.Set(n.t, c, key, value)
+		}
+	}
+}
+
+// follow runs a follower until stop is called. A previous one may be nil.
+func (n *twoNodes) follow(previous *follow.Follower) (_ *follow.Follower, stop func()) {
+	n.t.Helper()
+	f, err := follow.New(n.cfg, follow.Options{})
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	if previous != nil {
+		f.Succeed(previous)
+	}
+	ctx, cancel := context.WithCancel(n.t.Context())
+	done := make(chan struct{})
+	go func() { defer close(done); f.Run(ctx) }()
+	stop = func() { cancel(); <-done }
+	n.t.Cleanup(stop)
+	return f, stop
+}
+
+// want waits until the hosts that get no requests and the routes are as described.
+func (n *twoNodes) want(f *follow.Follower, description string) {
+	n.t.Helper()
+	nodetest.Eventually(n.t, description, func() string {
+		words := map[string]bool{}
+		for _, h := range f.Service("web").Status().Hosts {
+			if h.Verdict == guard.VerdictDraining {
+				words[h.Key] = true
+			}
+		}
+		for _, e := range f.Routes.Snapshot().Entries {
+			words[fmt.Sprint(e.Name, "=", e.Target)] = true
+		}
+		return strings.Join(slices.Sorted(maps.Keys(words)), " ")
+	})
+}
+
+// The second node has missed some changes. A route that it has wrong is left out, so that the load balancer keeps its own.
+func TestOutdatedNodeUndoesNothing(t *testing.T) {
+	t.Parallel()
+	for _, then := range []string{"continues", "reloads", "restarts"} {
+		t.Run(then, func(t *testing.T) {
+			t.Parallel()
+			n := newTwoNodes(t, true)
+			for key, value := range map[string]string{"_drain/web/h0": "x", "_drain/web/h1": "x", "_routes/a.test": "blue", "_routes/b.test": "blue", "_routes/c.test": "blue"} {
+				n.set(key, value, n.first, n.second)
+			}
+			f, stop := n.follow(nil)
+			n.want(f, "a.test=blue b.test=blue c.test=blue h0 h1")
+			for _, change := range [][2]string{{"_drain/web/h1"}, {"_drain/web/h2", "x"}, {"_routes/a.test", "green"}, {"_routes/b.test"}} {
+				n.set(change[0], change[1], n.first)
+			}
+			n.want(f, "a.test=green c.test=blue h0 h2")
+
+			if then != "continues" {
+				stop()
+			}
+			n.set("_drain/web/h0", "", n.second) // These are made there before lbsync comes.
+			n.set("_drain/web/h3", "x", n.second)
+			n.set("_routes/c.test", "red", n.second)
+			nodetest.WantSoon(t, n.stopFirst)
+			switch then {
+			case "reloads":
+				n.cfg.StateDir = ""
+				f, _ = n.follow(f)
+			case "restarts":
+				f, _ = n.follow(nil)
+			}
+			n.want(f, "c.test=red h2 h3")
+
+			n.set("_routes/a.test", "red", n.second)
+			n.set("_drain/web/h2", "x", n.second)
+			n.set("_drain/web/h2", "", n.second)
+			n.want(f, "a.test=red c.test=red h3")
+		})
+	}
+}
+
+// A registry that was restored from a backup is older on purpose.
+func TestOlderStateOfACompleteRegistryCounts(t *testing.T) {
+	t.Parallel()
+	n := newTwoNodes(t, false)
+	n.set("_routes/a.test", "blue", n.second)
+	n.set("_routes/a.test", "green", n.first)
+	n.set("_drain/web/h0", "x", n.first)
+	f, _ := n.follow(nil)
+	n.want(f, "a.test=green h0")
+	nodetest.WantSoon(t, n.stopFirst)
+	n.want(f, "a.test=blue")
+}
+
+// The first node never hears that h0 has deregistered, and the second never heard of h5.
+func TestHostDeregistersDuringAChangeOfNode(t *testing.T) {
+	t.Parallel()
+	n := newTwoNodes(t, false)
+	n.set("/web/h5", "192.0.2.6:80", n.first)
+	f, _ := n.follow(nil)
+	hosts := func() string {
+		var keys []string
+		for _, h := range f.Service("web").Status().Hosts {
+			if h.Verdict != guard.VerdictOut {
+				keys = append(keys, h.Key+":"+string(h.Verdict))
+			}
+		}
+		return strings.Join(keys, " ")
+	}
+	nodetest.Eventually(t, "h0:in h1:in h2:in h3:in h4:in h5:in", hosts)
+	n.set("/web/h0", "", n.second)
+	nodetest.WantSoon(t, n.stopFirst)
+	nodetest.Eventually(t, "h1:in h2:in h3:in h4:in h5:held", hosts)
+}
