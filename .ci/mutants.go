@@ -118,6 +118,7 @@ var groups = []struct {
 	{churnMutants, churnTests},
 	{restartMutants, restartTests},
 	{joinMutants, joinTests},
+	{hangMutants, hangTests},
 	{routeMutants, routeTests},
 }
 

@@ -1,0 +1,18 @@
+//go:build ignore
+
+package main
+
+// hangMutants break what happens when a node hangs, wakes or is outdated.
+var hangMutants = []mutant{
+	{"hang: a watch waits at a node that hangs", "registry/client/poll.go", "patience{silence: watchSilence,", "patience{silence: time.Hour,"},
+	{"hang: clients leave a node that is only slow", "registry/client/choice.go", "max(slowFactor*c.nodes.state(other).latency, c.nodes.hesitation(other, grace))", "0"},
+	{"hang: clients stay with an isolated node", "registry/client/endpoints.go", "header[isolatedHeader] != nil", "false"},
+	{"hang: a conditional write goes to a silent node", "registry/client/failover.go", "if !r.canMove() {", "if false {"},
+	{"hang: a node that wakes applies abandoned writes", "registry/httpapi/keys.go", "if a.isAbandoned(r, key, p) {", "if false {"},
+	{"hang: a late heartbeat is dropped", "registry/httpapi/abandoned.go", "p.ttl != 0 && a.store.Repeats", "false && a.store.Repeats"},
+	{"hang: an outdated node undoes drains", "lbsync/follow/ledger.go", "\tif isOutdated {\n", "\tif false {\n"},
+	{"hang: a restored registry is ignored", "lbsync/follow/ledger.go", "\tif isOutdated {\n", "\tif true {\n"},
+	{"hang: another node's history explains nothing", "lbsync/follow/history.go", "if !isSameNode(after, upTo) &&", "if false &&"},
+}
+
+var hangTests = [][]string{{"./registry/client", "./registry/httpapi", "./lbsync/follow"}}
