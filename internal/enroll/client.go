@@ -105,34 +105,21 @@ func CheckIn(ctx context.Context, files client.TLSFiles, endpoints []string) (*A
 
 // post returns the first answer. Nodes may differ in what they know, so a refusal is the result only if no node accepts.
 func post(ctx context.Context, conf *tls.Config, endpoints []string, path string, body []byte) (*Answer, error) {
-	if len(endpoints) > 1 { // A node that hangs costs little in the first round, and one that is slow gets its time in the second.
-		if answer, err := postInTurn(ctx, newHTTPClient(conf, connectTimeout), endpoints, path, body); !errors.Is(err, ErrUnreachable) {
-			return answer, err
-		}
-	}
-	return postInTurn(ctx, newHTTPClient(conf, requestTimeout), endpoints, path, body)
-}
-
-func newHTTPClient(conf *tls.Config, connect time.Duration) *http.Client {
-	return &http.Client{
-		Transport: &http.Transport{
-			Proxy: http.ProxyFromEnvironment, TLSClientConfig: conf, DisableKeepAlives: true,
-			DialContext: (&net.Dialer{Timeout: connect}).DialContext, TLSHandshakeTimeout: connect,
-		},
-		Timeout:       requestTimeout,
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	}
-}
-
-func postInTurn(ctx context.Context, c *http.Client, endpoints []string, path string, body []byte) (*Answer, error) {
 	var refusal error
 	var failures []error
-	for _, endpoint := range endpoints {
-		answer, err := postOne(ctx, c, strings.TrimRight(endpoint, "/")+path, body)
+	for i, queue := 0, slices.Clone(endpoints); i < len(queue); i++ {
+		endpoint, limit := queue[i], requestTimeout
+		if len(endpoints) > 1 && i < len(endpoints) {
+			limit = connectTimeout
+		}
+		answer, err := postOne(ctx, newHTTPClient(conf, limit), strings.TrimRight(endpoint, "/")+path, body)
 		refused, isRefusal := errors.AsType[*RefusedError](err)
+		netErr, isNet := errors.AsType[net.Error](err)
 		switch {
 		case err == nil || ctx.Err() != nil:
 			return answer, cmp.Or(ctx.Err(), err)
+		case isNet && netErr.Timeout() && limit == connectTimeout: // If it is only slow, it gets its time after the others.
+			queue = append(queue, endpoint)
 		case isRefusal && (refused.Code == CodeRevoked || refused.Code == CodeNeedsNewKey || refused.Code == CodeNameTaken || refused.Code == CodeUsed):
 			return nil, err // A node that would accept is behind.
 		case isRefusal:
@@ -144,6 +131,17 @@ func postInTurn(ctx context.Context, c *http.Client, endpoints []string, path st
 		}
 	}
 	return nil, cmp.Or(refusal, fmt.Errorf("%w; check the address and the firewall:\n%w", ErrUnreachable, errors.Join(failures...)))
+}
+
+func newHTTPClient(conf *tls.Config, connect time.Duration) *http.Client {
+	return &http.Client{
+		Transport: &http.Transport{
+			Proxy: http.ProxyFromEnvironment, TLSClientConfig: conf, DisableKeepAlives: true,
+			DialContext: (&net.Dialer{Timeout: connect}).DialContext, TLSHandshakeTimeout: connect,
+		},
+		Timeout:       requestTimeout,
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
 }
 
 func postOne(ctx context.Context, c *http.Client, address string, body []byte) (*Answer, error) {

@@ -206,11 +206,14 @@ func (o *Operator) undrain(ctx context.Context, t target, opts UndrainOptions) (
 		case hadOwn || len(s.all()) > 1:
 			return false
 		}
-		*s = state{}
+		s.drains, s.departure = nil, nil
 		return true
 	})
 	if err != nil {
 		return nil, err
+	}
+	if s.isUnsure && resp == nil {
+		o.warnf("the node may have missed a drain of %s, because other nodes are down; if the host stays out of service, undrain it with --all", t)
 	}
 	return s.all(), o.Done(Result{Key: string(t), Response: resp, Others: s.all()})
 }

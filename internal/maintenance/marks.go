@@ -3,6 +3,7 @@ package maintenance
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"slices"
 	"time"
 
@@ -23,6 +24,8 @@ type state struct {
 	drains []drain.Mark
 	// departure is the mark of a machine that leaves, or nil. It keeps the drains as its Order.
 	departure *drain.Mark
+	// isUnsure is true if the node has no mark, and may have missed one.
+	isUnsure bool
 }
 
 func parseState(value string, now time.Time) (s state) {
@@ -107,7 +110,8 @@ func read(ctx context.Context, c *client.Client, key string) (state, *client.Nod
 	resp, err := c.Get(ctx, drain.Key(key), client.GetOptions{})
 	switch {
 	case client.IsNotFound(err):
-		return state{}, nil, nil
+		refusal, _ := errors.AsType[*client.Error](err)
+		return state{isUnsure: refusal.Outdated != 0}, nil, nil
 	case err != nil || resp.Node == nil:
 		return state{}, nil, err
 	case resp.Node.Dir:
@@ -147,7 +151,7 @@ func write(ctx context.Context, c *client.Client, key string, s state, old *clie
 	case old != nil:
 		return c.Delete(ctx, drain.Key(key), client.DeleteOptions{PrevValue: old.Value})
 	}
-	if _, isOutdated := c.Outdated(); isOutdated { // Load balancers and other nodes may have a mark. A deletion ends it there.
+	if s.isUnsure { // Load balancers and other nodes may have a mark. A deletion ends it there.
 		ended := drain.Mark{Until: time.Unix(1, 0).UTC()}.Value()
 		if _, err := c.Create(ctx, drain.Key(key), ended, client.CreateOptions{}); err != nil {
 			return nil, err

@@ -21,6 +21,7 @@ import (
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
 	"rollcall/internal/testenv"
+	"rollcall/registry/client"
 )
 
 // metric returns a series of a node, as it is written.
@@ -263,12 +264,12 @@ func TestNodeThatStartsFirstSaysSo(t *testing.T) {
 	second, stop := nodetest.Run(t, cfg)
 	nodetest.WaitMembers(t, second, "dash", "dot")
 	isOutdated := func() bool {
-		c := nodetest.NewClient(t, second.URL())
-		if _, err := c.Members(t.Context()); err != nil {
+		_, err := nodetest.NewClient(t, second.URL()).Get(t.Context(), "/missing", client.GetOptions{})
+		refusal, ok := errors.AsType[*client.Error](err)
+		if !ok {
 			t.Fatal(err)
 		}
-		_, is := c.Outdated()
-		return is
+		return refusal.Outdated != 0
 	}
 	if isOutdated() {
 		t.Error("a node with all its peers is outdated")

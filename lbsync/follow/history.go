@@ -3,7 +3,6 @@ package follow
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 )
 
@@ -32,17 +31,17 @@ func (m moment) indexAt(other uint64) uint64 { return other - other%indexesPerNo
 
 func isSameNode(a, b uint64) bool { return a/indexesPerNode == b/indexesPerNode }
 
-// An outdatable is a [Source] that knows when its node may lack changes, as [client.Client.Outdated] does.
-type outdatable interface {
-	outdated() (startIndex uint64, is bool)
-}
-
 // history reads the changes from one index to another to find out why keys are missing. read is false if a later try
 // may find more. It finds nothing if the history does not reach back far enough, or belongs to another registry.
 func history(ctx context.Context, source Source, prefix string, missing map[string]bool, after, upTo uint64) (changes []Change, read bool) {
+	return historyFromAny(ctx, source, prefix, missing, historyStarts(after, upTo), upTo)
+}
+
+// historyFromAny is [history] from the first of some indexes that the node accepts. It refuses those of a time when it did not run.
+func historyFromAny(ctx context.Context, source Source, prefix string, missing map[string]bool, starts []uint64, upTo uint64) (_ []Change, read bool) {
 	ctx, cancel := context.WithTimeout(ctx, explainTimeout)
 	defer cancel()
-	for _, start := range historyStarts(source, after, upTo) {
+	for _, start := range starts {
 		changes, err := readHistory(ctx, source, prefix, missing, start, upTo)
 		if len(changes) > 0 || !errors.Is(err, ErrLostPlace) {
 			return changes, err == nil || errors.Is(err, ErrLostPlace) || len(missing) == 0
@@ -52,20 +51,13 @@ func history(ctx context.Context, source Source, prefix string, missing map[stri
 }
 
 // historyStarts returns the indexes from which to read the history of the node that upTo is from, the best first. If after is from
-// another node, its time counts. A node refuses an index from a time when it did not run.
-func historyStarts(source Source, after, upTo uint64) []uint64 {
-	starts := []uint64{after}
-	if !isSameNode(after, upTo) && min(after, upTo) >= indexesPerNode {
-		known := min(momentOf(after), momentOf(upTo))
-		starts = []uint64{known.before(unnoticedLag).indexAt(upTo), known.indexAt(upTo)}
+// another node, its time counts.
+func historyStarts(after, upTo uint64) []uint64 {
+	if isSameNode(after, upTo) || min(after, upTo) < indexesPerNode {
+		return []uint64{after}
 	}
-	if s, can := source.(outdatable); can {
-		if start, is := s.outdated(); is && isSameNode(start, upTo) && start > starts[0] {
-			starts = append(starts, start)
-			slices.Sort(starts)
-		}
-	}
-	return starts
+	known := min(momentOf(after), momentOf(upTo))
+	return []uint64{known.before(unnoticedLag).indexAt(upTo), known.indexAt(upTo)}
 }
 
 // readHistory returns the changes from one index to another of the same node, as far as it gets.

@@ -1,13 +1,14 @@
 package follow
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
-	"rollcall/internal/route"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/pool"
 )
@@ -21,9 +22,10 @@ type ledger struct {
 	log     *slog.Logger
 	changed chan struct{} // one slot: the file lacks a change
 
-	mu     sync.Mutex // guards what follows
-	record record
-	warned bool // whether the log says that a node is outdated
+	mu          sync.Mutex // guards what follows
+	record      record
+	historyFrom uint64 // the index from which the history is still to be read; 0 for none
+	warned      bool   // whether the log says that a node is outdated
 }
 
 // A record is what a ledger knows. It is also the content of its file.
@@ -56,32 +58,27 @@ func (o Options) newLedger(dir, path string) Source {
 // List implements [Source].
 func (l *ledger) List(ctx context.Context, dir string) (Listing, error) {
 	listed := map[string]fact{}
-	index, err := l.walk(ctx, dir, func(e pool.Entry, index uint64) { listed[e.Key] = fact{At: momentOf(index), Value: e.Value} })
+	index, outdated, err := l.walk(ctx, dir, func(e pool.Entry, index uint64) { listed[e.Key] = fact{At: momentOf(index), Value: e.Value} })
 	if err != nil {
 		return Listing{}, err
 	}
-	var deletions []Change
-	_, isOutdated := l.outdated()
-	if missing, after := l.missingIn(listed); isOutdated && len(missing) > 0 {
-		deletions, _ = history(ctx, l.registrySource, dir, missing, after, index)
-	}
+	deletions := l.findUndrains(ctx, listed, index, outdated)
 	if ctx.Err() != nil {
 		return Listing{}, ctx.Err()
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.record.Index = index
-	before, ignored := l.record.Facts, 0
-	if isOutdated {
+	before, behind := l.record.Facts, 0
+	if outdated != 0 {
 		l.record.Facts = maps.Clone(before)
-		ignored = l.record.merge(listed, deletions, l.dir == drain.Dir)
+		behind = l.record.merge(listed, index, deletions, l.dir == drain.Dir)
 	} else {
-		l.record.replace(listed)
+		l.record.replace(listed, index)
 	}
 	if !maps.Equal(before, l.record.Facts) {
 		Wake(l.changed)
 	}
-	l.warnLocked(ignored)
+	l.warnLocked(behind)
 	listing := Listing{Index: index, Entries: make([]pool.Entry, 0, len(listed))}
 	for key, f := range listed {
 		listing.Entries = append(listing.Entries, pool.Entry{Key: key, Value: f.Value})
@@ -89,81 +86,99 @@ func (l *ledger) List(ctx context.Context, dir string) (Listing, error) {
 	return listing, nil
 }
 
-// missingIn returns the drains that a listing lacks, and an index at which they were there.
-func (l *ledger) missingIn(listed map[string]fact) (missing map[string]bool, after uint64) {
+// findUndrains reads the history of an outdated node, which has started at an index, if its listing lacks drains. It returns the deletions.
+// The expiry of a mark proves nothing: the node may have had an older one.
+func (l *ledger) findUndrains(ctx context.Context, listed map[string]fact, index, start uint64) []Change {
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	missing = map[string]bool{}
-	for key, f := range l.record.Facts {
-		if _, isListed := listed[key]; !isListed && l.dir != route.Dir && f.drains() {
-			missing[key] = true
+	missing, after := map[string]bool{}, cmp.Or(l.historyFrom, l.record.Index)
+	if l.historyFrom = 0; start != 0 && l.dir == drain.Dir {
+		for key, f := range l.record.Facts {
+			if _, isListed := listed[key]; !isListed && f.drains() {
+				missing[key] = true
+			}
 		}
 	}
-	return missing, l.record.Index
+	l.mu.Unlock()
+	if len(missing) == 0 {
+		return nil
+	}
+	starts := historyStarts(after, index)
+	if start > starts[0] && isSameNode(start, index) {
+		starts = slices.Sorted(slices.Values(append(starts, start)))
+	}
+	changes, read := historyFromAny(ctx, l.registrySource, l.dir, missing, starts, index)
+	if len(changes) > 0 {
+		after = changes[len(changes)-1].Index
+	}
+	if !read {
+		l.mu.Lock()
+		l.historyFrom = after
+		l.mu.Unlock()
+	}
+	return slices.DeleteFunc(changes, func(c Change) bool { return c.Kind != ChangeDeleted })
 }
 
 // drains reports whether the fact is a mark that has not ended.
 func (f fact) drains() bool { return !f.Removed && !drain.Parse(f.Value).Over(time.Now()) }
 
-func (l *ledger) warnLocked(ignored int) {
+func (l *ledger) warnLocked(behind int) {
 	switch {
-	case ignored > 0 && !l.warned:
-		l.log.Warn("the registry node has missed changes; keeping the newer state until its peers are back", "directory", l.dir, "keys", ignored)
-	case ignored == 0 && l.warned:
+	case behind > 0 && !l.warned:
+		l.log.Warn("the registry node has missed changes; keeping the newer state until its peers are back", "directory", l.dir, "keys", behind)
+	case behind == 0 && l.warned:
 		l.log.Info("the registry node has caught up", "directory", l.dir)
 	}
-	l.warned = ignored > 0
+	l.warned = behind > 0
 }
 
 // Next implements [Source].
 func (l *ledger) Next(ctx context.Context, dir string, index uint64) (Change, error) {
-	c, err := l.registrySource.Next(ctx, dir, index)
-	_, isOutdated := l.outdated()
+	resp, err := l.next(ctx, dir, index)
+	if err != nil {
+		return Change{}, err
+	}
+	c := ChangeOf(resp, dir)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err == nil && isSameNode(c.Index, l.record.Index) && c.Index > l.record.Index { // Others are history.
-		if l.record.Index = c.Index; !isOutdated {
+	known, isKnown := l.record.Facts[c.Key]
+	if c.Kind == ChangeExpired && resp.Outdated != 0 && isKnown && resp.PrevNode != nil && resp.PrevNode.Value != known.Value {
+		c.Kind = ChangeNone // An older value has expired.
+	}
+	if isSameNode(c.Index, l.record.Index) && c.Index > l.record.Index { // Others are history.
+		if l.record.Index = c.Index; resp.Outdated == 0 {
 			l.record.Complete = momentOf(c.Index)
 		}
-		l.record.apply(c)
+		l.record.apply(c, func(fact) bool { return true })
 		Wake(l.changed)
 	}
-	return c, err
+	return c, nil
 }
 
-// apply records a change.
-func (r *record) apply(c Change) {
-	if c.Kind == ChangeSet {
-		r.Facts[c.Key] = fact{At: momentOf(c.Index), Value: c.Value}
-		return
-	}
-	r.remove(c, 0)
-}
-
-// remove records the removals of a change, except for keys that have changed since a moment; 0 excepts none.
-func (r *record) remove(c Change, since moment) {
-	if c.Kind != ChangeDeleted && c.Kind != ChangeExpired {
-		return
-	}
-	take := func(key string) {
-		if since == 0 || r.Facts[key].At <= since {
+// apply records a change. A removal counts only for the facts that it concerns.
+func (r *record) apply(c Change, concerns func(fact) bool) {
+	remove := func(key string) {
+		if concerns(r.Facts[key]) {
 			r.Facts[key] = fact{At: momentOf(c.Index), Removed: true}
 		}
 	}
-	if !c.Dir {
-		take(c.Key)
-		return
-	}
-	for key := range r.Facts {
-		if isBelow(key, c.Key) {
-			take(key)
+	switch {
+	case c.Kind == ChangeSet:
+		r.Facts[c.Key] = fact{At: momentOf(c.Index), Value: c.Value}
+	case c.Kind != ChangeDeleted && c.Kind != ChangeExpired:
+	case !c.Dir:
+		remove(c.Key)
+	default:
+		for key := range r.Facts {
+			if isBelow(key, c.Key) {
+				remove(key)
+			}
 		}
 	}
 }
 
 // replace takes the listing of a node that is not outdated. A removal is kept until [record.Complete] covers it.
-func (r *record) replace(listed map[string]fact) {
-	r.Complete = momentOf(r.Index)
+func (r *record) replace(listed map[string]fact, index uint64) {
+	r.Index, r.Complete = index, momentOf(index)
 	facts := maps.Clone(listed)
 	for key, f := range r.Facts {
 		if _, isListed := listed[key]; !isListed && !f.Removed {
@@ -177,28 +192,35 @@ func (r *record) replace(listed map[string]fact) {
 
 // merge takes what is new in the listing of an outdated node, and removes from the listing what is old. It returns the number of keys in
 // which the node is behind. Drains are put back into the listing. Routes are not: a load balancer keeps a route that is missing, and reports it.
-func (r *record) merge(listed map[string]fact, history []Change, areDrains bool) (behind int) {
-	for _, c := range history {
-		r.remove(c, momentOf(c.Index))
-	}
-	for key, f := range listed {
-		known, isKnown := r.Facts[key]
+func (r *record) merge(listed map[string]fact, index uint64, deletions []Change, areDrains bool) int {
+	isNew := func(at moment, known fact, isKnown bool) bool {
 		switch {
+		case isSameNode(index, r.Index) && at > momentOf(r.Index): // This holds also if the node's clock is wrong.
+			return true
+		case isKnown:
+			return at > known.At
+		}
+		return at >= r.Complete.before(unnoticedLag)
+	}
+	for _, c := range deletions {
+		r.apply(c, func(known fact) bool { return isNew(momentOf(c.Index), known, true) })
+	}
+	behind := map[string]bool{}
+	for key, f := range listed {
+		switch known, isKnown := r.Facts[key]; {
 		case isKnown && !known.Removed && known.Value == f.Value:
-		case isKnown && f.At > known.At || !isKnown && f.At >= r.Complete.before(unnoticedLag):
+		case isNew(f.At, known, isKnown):
 			r.Facts[key] = f
 		default:
 			delete(listed, key)
-			if !areDrains || !known.drains() || !isKnown {
-				behind++
-			}
+			behind[key] = true
 		}
 	}
 	for key, f := range r.Facts {
 		if _, isListed := listed[key]; !isListed && areDrains && f.drains() {
-			listed[key] = f
-			behind++
+			listed[key], behind[key] = f, true
 		}
 	}
-	return behind
+	r.Index = index
+	return len(behind)
 }

@@ -134,6 +134,25 @@ func TestOutdatedNodeUndoesNothing(t *testing.T) {
 	}
 }
 
+// The second node has missed that a drain for a second was made permanent.
+func TestOldMarkExpiresAtAnOutdatedNode(t *testing.T) {
+	t.Parallel()
+	n := newTwoNodes(t, true)
+	if _, err := n.second.Set(t.Context(), "_drain/web/h0", "for a second", client.SetOptions{TTL: time.Second}); err != nil {
+		t.Fatal(err)
+	}
+	n.set("_drain/web/h0", "for good", n.first)
+	f, _ := n.follow(nil)
+	n.want(f, "h0")
+	nodetest.WantSoon(t, n.stopFirst)
+	nodetest.Eventually(t, "true", func() string {
+		_, err := n.second.Get(t.Context(), "_drain/web/h0", client.GetOptions{})
+		return fmt.Sprint(client.IsNotFound(err))
+	})
+	n.set("_drain/web/h1", "x", n.second)
+	n.want(f, "h0 h1")
+}
+
 // A registry that was restored from a backup is older on purpose.
 func TestOlderStateOfACompleteRegistryCounts(t *testing.T) {
 	t.Parallel()

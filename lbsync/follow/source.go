@@ -55,32 +55,30 @@ type watcher struct {
 // List has the watcher of the parent directory renewed, with its lag. The new one asks the node that has answered here, and loses its
 // place if its index is from another node. So a wildcard never continues with the listings of one node and the changes of another.
 func (r *registrySource) List(ctx context.Context, prefix string) (listing Listing, err error) {
-	listing.Index, err = r.walk(ctx, prefix, func(e pool.Entry, _ uint64) { listing.Entries = append(listing.Entries, e) })
+	listing.Index, _, err = r.walk(ctx, prefix, func(e pool.Entry, _ uint64) { listing.Entries = append(listing.Entries, e) })
 	return listing, err
 }
 
-// walk lists a prefix, and passes each entry to a function, with the index of its latest change.
-func (r *registrySource) walk(ctx context.Context, prefix string, visit func(pool.Entry, uint64)) (index uint64, _ error) {
+// walk lists a prefix, and passes each entry to a function, with the index of its latest change. outdated is as in [client.Response].
+func (r *registrySource) walk(ctx context.Context, prefix string, visit func(pool.Entry, uint64)) (index, outdated uint64, _ error) {
 	r.mu.Lock()
 	if w := r.watchers[path.Dir(prefix)]; w != nil {
 		w.isOutdated = true
 	}
 	r.mu.Unlock()
 	resp, err := r.client.Get(ctx, prefix, client.GetOptions{Recursive: true})
-	if client.IsNotFound(err) {
-		return indexOf(err), nil
+	if e, refused := errors.AsType[*client.Error](err); refused && client.IsNotFound(err) {
+		return e.Index, e.Outdated, nil
 	}
 	if err != nil {
-		return 0, fmt.Errorf("list %s: %w", prefix, err)
+		return 0, 0, fmt.Errorf("list %s: %w", prefix, err)
 	}
 	if resp.Node == nil || !resp.Node.Dir {
-		return 0, fmt.Errorf("list %s: not a directory", prefix)
+		return 0, 0, fmt.Errorf("list %s: not a directory", prefix)
 	}
 	visitFiles(resp.Node, strings.TrimSuffix(prefix, "/")+"/", visit)
-	return resp.Index, nil
+	return resp.Index, resp.Outdated, nil
 }
-
-func (r *registrySource) outdated() (startIndex uint64, is bool) { return r.client.Outdated() }
 
 func visitFiles(dir *client.Node, prefix string, visit func(pool.Entry, uint64)) {
 	for _, n := range dir.Nodes {
@@ -97,6 +95,14 @@ func visitFiles(dir *client.Node, prefix string, visit func(pool.Entry, uint64))
 // Next uses the watcher of the last call if index is where that one has stopped. The watcher asks the same node, to
 // which the index belongs.
 func (r *registrySource) Next(ctx context.Context, prefix string, index uint64) (Change, error) {
+	resp, err := r.next(ctx, prefix, index)
+	if err != nil {
+		return Change{}, err
+	}
+	return ChangeOf(resp, prefix), nil
+}
+
+func (r *registrySource) next(ctx context.Context, prefix string, index uint64) (*client.Response, error) {
 	w := r.takeWatcher(prefix, index)
 	resp, err := w.Next(ctx)
 	if err == nil && resp.Node.ModifiedIndex > w.reached {
@@ -107,13 +113,13 @@ func (r *registrySource) Next(ctx context.Context, prefix string, index uint64) 
 	}
 	switch {
 	case err == nil:
-		return ChangeOf(resp, prefix), nil
+		return resp, nil
 	case ctx.Err() != nil:
-		return Change{}, ctx.Err()
+		return nil, ctx.Err()
 	case client.IsLostPlace(err):
-		return Change{}, ErrLostPlace
+		return nil, ErrLostPlace
 	}
-	return Change{}, fmt.Errorf("watch %s: %w", prefix, err)
+	return nil, fmt.Errorf("watch %s: %w", prefix, err)
 }
 
 // takeWatcher returns one that nobody else uses until it is put back: several services may follow one prefix.
@@ -183,14 +189,6 @@ func (r *registrySource) Put(ctx context.Context, key, value string, ttl time.Du
 // Renew implements [Renewer].
 func (r *registrySource) Renew(ctx context.Context, values map[string]string, ttl time.Duration) (others []string, err error) {
 	return r.client.Renew(ctx, values, ttl)
-}
-
-// indexOf returns the node's index from its error.
-func indexOf(err error) uint64 {
-	if e, ok := errors.AsType[*client.Error](err); ok {
-		return e.Index
-	}
-	return 0
 }
 
 // A Listing has all entries below a prefix at one moment.

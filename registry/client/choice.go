@@ -29,11 +29,8 @@ const (
 	maxProbeBody = 4 << 10
 )
 
-// The response headers of a node that has lost all its peers, and of one that may lack changes.
-const (
-	isolatedHeader = "X-Rollcall-Isolated"
-	outdatedHeader = "X-Rollcall-Outdated"
-)
+// isolatedHeader is in the responses of a node that has lost all its peers.
+const isolatedHeader = "X-Rollcall-Isolated"
 
 var errAbandoned = errors.New("another node is preferred, because this one hangs or has lost its peers")
 

@@ -172,6 +172,15 @@ func TestIsolatedNodeIsTheLastResort(t *testing.T) {
 	}
 }
 
+// A node that has just woken says that it is isolated, and still replicates.
+func TestDeletionThatIsRepeatedSucceeds(t *testing.T) {
+	t.Parallel()
+	c, f := newFake(t, Options{}, isolated(sets(5)), refuses(http.StatusNotFound, CodeKeyNotFound))
+	if _, err := c.Delete(t.Context(), "/k", DeleteOptions{}); err != nil || hosts(f.takeAsked()) != "ab" {
+		t.Error(err)
+	}
+}
+
 // A large listing takes its time at a node that is well.
 func TestSlowRequestStays(t *testing.T) {
 	t.Parallel()

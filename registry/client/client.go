@@ -91,13 +91,6 @@ func (c *Client) Endpoints() []string {
 	return c.nodes.urls()
 }
 
-// Outdated reports whether the node that answered last may lack changes that other nodes have: it is cut off from them, or was down and has
-// not met them all since. startIndex is its index when it started.
-func (c *Client) Outdated() (startIndex uint64, is bool) {
-	startIndex = c.nodes.state(c.nodes.first()).startIndex
-	return startIndex, startIndex != 0
-}
-
 // Close drops idle connections. Requests under way are not touched, and the client stays usable.
 func (c *Client) Close() {
 	c.http.CloseIdleConnections()

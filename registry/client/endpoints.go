@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -39,7 +38,6 @@ type nodeState struct {
 	heardAt     time.Time     // of its latest response
 	latency     time.Duration // of that response
 	isolated    bool          // whether it said then that it has lost its peers
-	startIndex  uint64        // see [Client.Outdated]
 	searchedAt  time.Time     // when the client last searched for a node with peers instead
 	abandonedAt time.Time     // when the client last left it for a better one
 	abandons    int           // how often it has done that
@@ -156,9 +154,6 @@ func (l *nodeList) noteResponse(i int, sentAt time.Time, header http.Header) {
 	defer l.mu.Unlock()
 	s := &l.states[i]
 	s.heardAt, s.isolated = time.Now(), header[isolatedHeader] != nil
-	if s.startIndex = 0; header[outdatedHeader] != nil {
-		s.startIndex, _ = strconv.ParseUint(header.Get(outdatedHeader), 10, 64) // An invalid value says nothing.
-	}
 	s.latency = s.heardAt.Sub(sentAt)
 	if !s.isolated {
 		s.searchedAt = time.Time{}

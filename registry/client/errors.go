@@ -31,6 +31,8 @@ type Error struct {
 	Cause   string `json:"cause"` // What the message is about, mostly a key.
 	Index   uint64 `json:"index"` // The node's index at that time; 0 when the request was not understood.
 	Status  int    `json:"-"`     // The HTTP status.
+	// Outdated is as in [Response].
+	Outdated uint64 `json:"-"`
 }
 
 // codeNotReady means that the node cannot answer for a moment.

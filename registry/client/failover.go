@@ -84,7 +84,9 @@ func (c *Client) doRound(ctx context.Context, r request) (_ *Response, failures 
 			spare, spareErr = resp, err
 			continue
 		case !isFailure:
-			c.nodes.prefer(v)
+			if c.nodes.prefer(v); spare != nil && r.method == http.MethodDelete && IsNotFound(err) { // The first deletion has got through.
+				return spare, nil, nil
+			}
 			return resp, nil, err
 		case failed.sent && !r.repeatable:
 			c.nodes.leave(v.place)

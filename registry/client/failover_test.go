@@ -114,7 +114,7 @@ func TestRefusalIsAnAnswer(t *testing.T) {
 	c, f := newFake(t, Options{}, refuses(http.StatusNotFound, CodeKeyNotFound), sets(5))
 	_, err := c.Get(t.Context(), "/k", GetOptions{})
 	e, ok := errors.AsType[*Error](err)
-	if !ok || !IsNotFound(err) || *e != (Error{CodeKeyNotFound, "m", "/k", 9, 404}) {
+	if !ok || !IsNotFound(err) || *e != (Error{CodeKeyNotFound, "m", "/k", 9, 404, 0}) {
 		t.Errorf("error %#v", err)
 	}
 	if e.Error() != "100: m (/k) [9]" {

@@ -41,6 +41,9 @@ type Response struct {
 	Endpoint string `json:"-"`
 	// Warning says why load balancers may not use a value that was written (X-Rollcall-Warning); it is mostly empty.
 	Warning string `json:"-"`
+	// Outdated is 0 unless the node may lack changes that other nodes have: it is cut off from them, or was down and has not met them all
+	// since. Then it is the node's index at its start (X-Rollcall-Outdated).
+	Outdated uint64 `json:"-"`
 	// Raw is the answer as it came, JSON.
 	Raw []byte `json:"-"`
 }
@@ -78,10 +81,18 @@ type decoder func(header http.Header, status int, body []byte) (*Response, error
 
 // decode is the decoder of the keys API. Errors other than the node's mean that this is no registry.
 func decode(header http.Header, status int, body []byte) (*Response, error) {
-	if status < 200 || status > 299 {
-		return nil, decodeError(status, body)
+	var outdated uint64
+	if text := header.Get("X-Rollcall-Outdated"); text != "" {
+		outdated, _ = strconv.ParseUint(text, 10, 64) // An invalid value says nothing.
 	}
-	r := &Response{Raw: body, ClusterID: header.Get("X-Etcd-Cluster-Id"), Warning: header.Get("X-Rollcall-Warning")}
+	if status < 200 || status > 299 {
+		err := decodeError(status, body)
+		if e, ok := errors.AsType[*Error](err); ok {
+			e.Outdated = outdated
+		}
+		return nil, err
+	}
+	r := &Response{Raw: body, Outdated: outdated, ClusterID: header.Get("X-Etcd-Cluster-Id"), Warning: header.Get("X-Rollcall-Warning")}
 	if err := json.Unmarshal(body, r); err != nil {
 		return nil, fmt.Errorf("%w: %w", errNoAnswer, err)
 	}

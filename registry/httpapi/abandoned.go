@@ -11,7 +11,7 @@ import (
 // proves nothing: nc and BusyBox's wget close their direction right after the request, and wait for the response.
 const staleAfter = 500 * time.Millisecond
 
-const abandonedCause = "the write was not applied, because the node was paused and the client has closed the connection"
+const abandonedCause = "the write was not applied, because the client had closed its connection or one direction of it"
 
 // isAbandoned reports whether a request is a write whose client has given up, as when the node wakes from a pause. The client may have
 // written newer values to other nodes since. A heartbeat is never abandoned: it changes no value, and an overloaded node must still renew.
