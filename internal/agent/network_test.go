@@ -3,11 +3,14 @@ package agent
 import (
 	"context"
 	"crypto/x509"
+	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -93,4 +96,28 @@ func TestCertificateForServers(t *testing.T) {
 		stop()
 		ended()
 	})
+}
+
+// The kernel must not deliver a heartbeat that the agent has given up, so the connection is reset and not shut down.
+func TestClosedConnectionIsReset(t *testing.T) {
+	t.Parallel()
+	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	settings := newSettings()
+	conn, err := settings.newTransport(nil).DialContext(t.Context(), "tcp", l.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	node, err := l.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer node.Close()
+	conn.Close()
+	if _, err := node.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("the node reads %v", err)
+	}
 }

@@ -137,9 +137,19 @@ func (h *Host) newClient(s *Settings) (*client.Client, error) {
 // Requests come from the address of {ip}, as a rule with own_address demands.
 func (s *Settings) newTransport(conf *tls.Config) *http.Transport {
 	return &http.Transport{
-		Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: dialTimeout, Control: ownaddr.PreferStable}).DialContext,
+		Proxy: http.ProxyFromEnvironment, DialContext: dialRegistry,
 		TLSClientConfig: conf, TLSHandshakeTimeout: dialTimeout, IdleConnTimeout: 2 * s.TTL,
 	}
+}
+
+// dialRegistry makes a connection that discards what it has not delivered when it is closed. Otherwise an abandoned heartbeat could arrive
+// after the host has deregistered, and register it again.
+func dialRegistry(ctx context.Context, network, address string) (net.Conn, error) {
+	conn, err := (&net.Dialer{Timeout: dialTimeout, Control: ownaddr.PreferStable}).DialContext(ctx, network, address)
+	if tcp, ok := conn.(*net.TCPConn); ok {
+		_ = tcp.SetLinger(0) // If the connection is broken, its first use says so.
+	}
+	return conn, err
 }
 
 // Registered is closed when the registry has accepted the entry for the first time.
