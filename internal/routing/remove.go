@@ -55,6 +55,13 @@ func (o Operator) remove(ctx context.Context, v View, name route.Name) error {
 	if _, err := o.Client.Set(ctx, name.TombstoneKey(), "", client.SetOptions{TTL: route.TombstoneTTL}); err != nil {
 		return err
 	}
+	if kept := v.kept(name); len(v.Entries) == 0 && kept != (route.Target{}) {
+		// A node that is down may still have the route, and only a deletion beats that. The load balancers serve this target already.
+		if _, err := o.Client.Set(ctx, name.Key(), kept.String(), client.SetOptions{}); err != nil {
+			return err
+		}
+		return o.delete(ctx, name.Key())
+	}
 	for _, e := range slices.Backward(v.Entries) {
 		key := name.Key()
 		if e.FromHost {
