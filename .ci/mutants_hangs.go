@@ -10,8 +10,8 @@ var hangMutants = []mutant{
 	{"hang: a conditional write goes to a silent node", "registry/client/failover.go", "if !r.canMove() {", "if false {"},
 	{"hang: a node that wakes applies abandoned writes", "registry/httpapi/keys.go", "if a.isAbandoned(r, key, p) {", "if false {"},
 	{"hang: a late heartbeat is dropped", "registry/httpapi/abandoned.go", "p.ttl != 0 && a.store.Repeats", "false && a.store.Repeats"},
-	{"hang: an outdated node undoes drains", "lbsync/follow/ledger.go", "\tif outdated != 0 {\n", "\tif false {\n"},
-	{"hang: a restored registry is ignored", "lbsync/follow/ledger.go", "\tif outdated != 0 {\n", "\tif true {\n"},
+	{"hang: an outdated node undoes drains", "lbsync/follow/ledger.go", "\tif found.outdated != 0 {\n", "\tif false {\n"},
+	{"hang: a restored registry is ignored", "lbsync/follow/ledger.go", "\tif found.outdated != 0 {\n", "\tif true {\n"},
 	{"hang: another node's history explains nothing", "lbsync/follow/history.go", "if isSameNode(after, upTo) ||", "if true ||"},
 }
 

@@ -41,7 +41,7 @@ func newCluster(cfg Config, store *registry.Store, data *data, log *slog.Logger)
 	if c.gossip, err = gossip.New(g); err != nil {
 		return nil, err
 	}
-	c.contact.start(store.Index(), c.gossip.Members())
+	c.contact.start(store.Index(), c.gossip.Members)
 	return c, nil
 }
 

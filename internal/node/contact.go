@@ -15,7 +15,7 @@ import (
 const (
 	// isolatedHeader says that the node has lost all its peers. Clients prefer another node.
 	isolatedHeader = "X-Rollcall-Isolated"
-	// outdatedHeader says that other nodes may have changes that this one lacks. Its value is the node's index at its start.
+	// outdatedHeader says that a peer is missing, and may have changes that this node lacks. Its value is the node's index at its start.
 	outdatedHeader = "X-Rollcall-Outdated"
 )
 
@@ -35,37 +35,31 @@ type contact struct {
 	// These are times since began.
 	tickedAt, isolatedUntil, outdatedUntil atomic.Int64
 
-	mu     sync.Mutex      // guards what follows
-	unseen map[string]bool // the members of the previous run that have not been alive in this one
+	mu sync.Mutex // keeps an older list of members from replacing a newer one
 }
 
-func (c *contact) start(index uint64, members []gossip.Member) {
-	c.began, c.firstIndex, c.unseen = time.Now(), []string{strconv.FormatUint(index, 10)}, map[string]bool{}
-	for _, m := range members {
-		c.unseen[m.Name] = true
-	}
-	c.see(func() []gossip.Member { return members })
+func (c *contact) start(index uint64, members func() []gossip.Member) {
+	c.began, c.firstIndex = time.Now(), []string{strconv.FormatUint(index, 10)}
+	c.see(members)
 }
 
-// see reads the members. A suspect counts as lost once another peer is dead, so that clients move seconds earlier.
+// see reads the members. For isolation, a suspect counts as lost once another peer is dead, so that clients move seconds earlier.
 func (c *contact) see(members func() []gossip.Member) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	count, unseen := map[gossip.Status]int{}, map[string]bool{}
+	count := map[gossip.Status]int{}
 	for _, m := range members() {
 		if !m.Self {
 			count[m.Status]++
 		}
-		if m.Status == gossip.Dead && c.unseen[m.Name] {
-			unseen[m.Name] = true
-		}
 	}
-	if c.unseen = unseen; c.isolated.Load() || c.outdated.Load() { // If that ends now, the changes are still on their way.
+	if c.outdated.Load() { // If that ends now, the changes are still on their way.
 		c.outdatedUntil.Store(int64(time.Since(c.began) + catchUpTime))
 	}
-	c.hasPeers.Store(count[gossip.Alive]+count[gossip.Suspect]+count[gossip.Dead] > 0)
+	missing := count[gossip.Suspect] + count[gossip.Dead]
+	c.hasPeers.Store(count[gossip.Alive]+missing > 0)
 	c.isolated.Store(count[gossip.Alive] == 0 && count[gossip.Dead] > 0)
-	c.outdated.Store(len(unseen) > 0)
+	c.outdated.Store(missing > 0)
 }
 
 // run notices pauses of the process until ctx ends, and members that were forgotten.
@@ -76,7 +70,7 @@ func (c *contact) run(ctx context.Context, members func() []gossip.Member) {
 		select {
 		case <-tick.C:
 			c.tick()
-			if c.isolated.Load() || c.outdated.Load() {
+			if c.outdated.Load() {
 				c.see(members)
 			}
 		case <-ctx.Done():

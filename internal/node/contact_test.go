@@ -43,23 +43,22 @@ func TestContact(t *testing.T) {
 		steps []step
 	}{
 		"is cut off": {nil, []step{
-			{[]gossip.Status{alive, dead}, "nothing", "nothing"},
-			{[]gossip.Status{suspect, suspect}, "nothing", "nothing"},
+			{[]gossip.Status{alive, alive}, "nothing", "nothing"},
+			{[]gossip.Status{suspect, suspect}, "outdated", "outdated"},
 			{[]gossip.Status{suspect, dead}, "isolated", "isolated"},
-			{[]gossip.Status{alive, dead}, "outdated", "nothing"},
+			{[]gossip.Status{alive, alive}, "outdated", "nothing"},
 		}},
 		"outlives the others": {nil, []step{{[]gossip.Status{left, left}, "nothing", "nothing"}}},
 		"starts first": {[]gossip.Status{dead, dead}, []step{
 			{[]gossip.Status{dead, dead}, "isolated", "isolated"},
 			{[]gossip.Status{alive, dead}, "outdated", "outdated"},
 			{[]gossip.Status{alive, alive}, "outdated", "nothing"},
-			{[]gossip.Status{alive, dead}, "nothing", "nothing"},
 		}},
 		"forgets its peers": {[]gossip.Status{dead, dead}, []step{{nil, "outdated", "nothing"}}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var node contact
-			node.start(7, membersOf(c.saved...))
+			node.start(7, func() []gossip.Member { return membersOf(c.saved...) })
 			for i, s := range c.steps {
 				node.see(func() []gossip.Member { return membersOf(s.peers...) })
 				first := node.says()
@@ -80,8 +79,7 @@ func TestNodeThatWakesIsIsolated(t *testing.T) {
 	for want, members := range map[string][]gossip.Member{"isolated": membersOf(gossip.Alive), "nothing": membersOf()} {
 		synctest.Test(t, func(t *testing.T) {
 			var node contact
-			node.start(7, nil)
-			node.see(func() []gossip.Member { return members })
+			node.start(7, func() []gossip.Member { return members })
 			time.Sleep(time.Minute)
 			for range catchUpTime / pauseTick {
 				if got := node.says(); got != want {

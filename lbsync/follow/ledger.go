@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -57,21 +58,21 @@ func (o Options) newLedger(dir, path string) Source {
 
 // List implements [Source].
 func (l *ledger) List(ctx context.Context, dir string) (Listing, error) {
-	listed := map[string]fact{}
-	index, outdated, err := l.walk(ctx, dir, func(e pool.Entry, index uint64) { listed[e.Key] = fact{At: momentOf(index), Value: e.Value} })
+	found, err := l.listFiles(ctx, dir)
 	if err != nil {
 		return Listing{}, err
 	}
-	deletions := l.findUndrains(ctx, listed, index, outdated)
+	listed, index := l.factsOf(found), found.index
+	undrains := l.findUndrains(ctx, listed, index, found.outdated)
 	if ctx.Err() != nil {
 		return Listing{}, ctx.Err()
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	before, behind := l.record.Facts, 0
-	if outdated != 0 {
+	if found.outdated != 0 {
 		l.record.Facts = maps.Clone(before)
-		behind = l.record.merge(listed, index, deletions, l.dir == drain.Dir)
+		behind = l.record.merge(listed, found, undrains, l.dir == drain.Dir)
 	} else {
 		l.record.replace(listed, index)
 	}
@@ -84,6 +85,27 @@ func (l *ledger) List(ctx context.Context, dir string) (Listing, error) {
 		listing.Entries = append(listing.Entries, pool.Entry{Key: key, Value: f.Value})
 	}
 	return listing, nil
+}
+
+// factsOf returns what a listing says. A node that starts gives its leases new indexes, so only their creation shows their age.
+func (l *ledger) factsOf(found fileListing) map[string]fact {
+	l.mu.Lock()
+	isFirst := !l.record.follows(found)
+	l.mu.Unlock()
+	facts := make(map[string]fact, len(found.files))
+	for _, n := range found.files {
+		index := n.ModifiedIndex
+		if isFirst && n.TTL > 0 && n.CreatedIndex <= found.outdated {
+			index = n.CreatedIndex
+		}
+		facts[strings.TrimPrefix(n.Key, l.dir+"/")] = fact{At: momentOf(index), Value: n.Value}
+	}
+	return facts
+}
+
+// follows reports whether the record's latest index is from the same run of an outdated node as a listing.
+func (r *record) follows(found fileListing) bool {
+	return isSameNode(r.Index, found.index) && r.Index >= found.outdated
 }
 
 // findUndrains reads the history of an outdated node, which has started at an index, if its listing lacks drains. It returns the deletions.
@@ -192,18 +214,18 @@ func (r *record) replace(listed map[string]fact, index uint64) {
 
 // merge takes what is new in the listing of an outdated node, and removes from the listing what is old. It returns the number of keys in
 // which the node is behind. Drains are put back into the listing. Routes are not: a load balancer keeps a route that is missing, and reports it.
-func (r *record) merge(listed map[string]fact, index uint64, deletions []Change, areDrains bool) int {
+func (r *record) merge(listed map[string]fact, found fileListing, undrains []Change, areDrains bool) int {
 	isNew := func(at moment, known fact, isKnown bool) bool {
 		switch {
-		case isSameNode(index, r.Index) && at > momentOf(r.Index): // This holds also if the node's clock is wrong.
-			return true
+		case r.follows(found): // Anything older was judged before. This holds also if the node's clock is wrong.
+			return at > momentOf(r.Index)
 		case isKnown:
 			return at > known.At
 		}
 		return at >= r.Complete.before(unnoticedLag)
 	}
-	for _, c := range deletions {
-		r.apply(c, func(known fact) bool { return isNew(momentOf(c.Index), known, true) })
+	for _, c := range undrains {
+		r.apply(c, func(known fact) bool { return momentOf(c.Index) > known.At || isNew(momentOf(c.Index), known, true) })
 	}
 	behind := map[string]bool{}
 	for key, f := range listed {
@@ -221,6 +243,6 @@ func (r *record) merge(listed map[string]fact, index uint64, deletions []Change,
 			listed[key], behind[key] = f, true
 		}
 	}
-	r.Index = index
+	r.Index = found.index
 	return len(behind)
 }

@@ -21,6 +21,7 @@ import (
 type twoNodes struct {
 	t             *testing.T
 	first, second *client.Client
+	secondNode    *node.Node
 	stopFirst     func() error
 	cfg           *config.Config
 }
@@ -38,7 +39,7 @@ func newTwoNodes(t *testing.T, isOutdated bool) *twoNodes {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := &twoNodes{t: t, first: nodetest.NewClient(t, first.URL()), second: nodetest.NewClient(t, second.URL()), stopFirst: stop, cfg: cfg}
+	n := &twoNodes{t: t, first: nodetest.NewClient(t, first.URL()), second: nodetest.NewClient(t, second.URL()), secondNode: second, stopFirst: stop, cfg: cfg}
 	for i := range 5 {
 		n.set(fmt.Sprint("/web/h", i), fmt.Sprintf("192.0.2.%d:80", i+1), n.first, n.second)
 	}
@@ -90,6 +91,20 @@ func (n *twoNodes) want(f *follow.Follower, description string) {
 			words[fmt.Sprint(e.Name, "=", e.Target)] = true
 		}
 		return strings.Join(slices.Sorted(maps.Keys(words)), " ")
+	})
+}
+
+// wantHosts waits until the pool is as described.
+func (n *twoNodes) wantHosts(f *follow.Follower, description string) {
+	n.t.Helper()
+	nodetest.Eventually(n.t, description, func() string {
+		var keys []string
+		for _, h := range f.Service("web").Status().Hosts {
+			if h.Verdict != guard.VerdictOut {
+				keys = append(keys, h.Key+":"+string(h.Verdict))
+			}
+		}
+		return strings.Join(keys, " ")
 	})
 }
 
@@ -153,6 +168,29 @@ func TestOldMarkExpiresAtAnOutdatedNode(t *testing.T) {
 	n.want(f, "h0 h1")
 }
 
+// A node that starts renews its leases, also that of a drain that has ended elsewhere.
+func TestResumedLeaseIsNoNewDrain(t *testing.T) {
+	t.Parallel()
+	n := newTwoNodes(t, false)
+	mark := func(c *client.Client, value string, opts client.SetOptions) {
+		opts.TTL = time.Hour
+		if _, err := c.Set(t.Context(), "_drain/web/h0", value, opts); err != nil {
+			t.Fatal(err)
+		}
+	}
+	mark(n.first, "x", client.SetOptions{})
+	mark(n.second, "x", client.SetOptions{})
+	n.cfg.Endpoints[1] = nodetest.Outdated(t, n.secondNode, nodetest.SetIndex(t, n.secondNode.URL()))
+	f, _ := n.follow(nil)
+	n.want(f, "h0")
+	n.set("_drain/web/h0", "", n.first)
+	n.want(f, "")
+	n.set("_drain/web/h1", "x", n.second)
+	mark(n.second, "", client.SetOptions{Refresh: true, PrevExist: client.PrevPresent})
+	nodetest.WantSoon(t, n.stopFirst)
+	n.want(f, "h1")
+}
+
 // A registry that was restored from a backup is older on purpose.
 func TestOlderStateOfACompleteRegistryCounts(t *testing.T) {
 	t.Parallel()
@@ -166,23 +204,36 @@ func TestOlderStateOfACompleteRegistryCounts(t *testing.T) {
 	n.want(f, "a.test=blue")
 }
 
+// The first node was cut off when h0 and h1 left. Then h1 comes back, which for the second node is only a heartbeat.
+func TestDeletionOutlastsAChangeOfNode(t *testing.T) {
+	t.Parallel()
+	n := newTwoNodes(t, true)
+	register := func() {
+		if _, err := n.second.Set(t.Context(), "/web/h1", "192.0.2.2:80", client.SetOptions{TTL: time.Minute}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	register()
+	f, _ := n.follow(nil)
+	n.wantHosts(f, "h0:in h1:in h2:in h3:in h4:in")
+	n.set("/web/h0", "", n.first)
+	n.set("/web/h1", "", n.first)
+	n.wantHosts(f, "h2:in h3:in h4:in")
+	n.set("/web/h5", "192.0.2.6:80", n.second)
+	nodetest.WantSoon(t, n.stopFirst)
+	n.wantHosts(f, "h2:in h3:in h4:in h5:in")
+	register()
+	n.wantHosts(f, "h1:in h2:in h3:in h4:in h5:in")
+}
+
 // The first node never hears that h0 has deregistered, and the second never heard of h5.
 func TestHostDeregistersDuringAChangeOfNode(t *testing.T) {
 	t.Parallel()
 	n := newTwoNodes(t, false)
 	n.set("/web/h5", "192.0.2.6:80", n.first)
 	f, _ := n.follow(nil)
-	hosts := func() string {
-		var keys []string
-		for _, h := range f.Service("web").Status().Hosts {
-			if h.Verdict != guard.VerdictOut {
-				keys = append(keys, h.Key+":"+string(h.Verdict))
-			}
-		}
-		return strings.Join(keys, " ")
-	}
-	nodetest.Eventually(t, "h0:in h1:in h2:in h3:in h4:in h5:in", hosts)
+	n.wantHosts(f, "h0:in h1:in h2:in h3:in h4:in h5:in")
 	n.set("/web/h0", "", n.second)
 	nodetest.WantSoon(t, n.stopFirst)
-	nodetest.Eventually(t, "h1:in h2:in h3:in h4:in h5:held", hosts)
+	n.wantHosts(f, "h1:in h2:in h3:in h4:in h5:held")
 }

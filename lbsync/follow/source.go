@@ -23,7 +23,7 @@ func NewRegistrySource(endpoints []string, opts client.Options) (Source, error) 
 	if err != nil {
 		return nil, fmt.Errorf("registry client: %w", err)
 	}
-	return &registrySource{client: c, watchers: map[string]*watcher{}}, nil
+	return &registrySource{client: c, deletions: &deletions{byKey: map[string]deletion{}, recheck: map[string]bool{}}, watchers: map[string]*watcher{}}, nil
 }
 
 // ConfiguredSource returns the registry that a configuration names.
@@ -36,7 +36,8 @@ func ConfiguredSource(cfg *config.Config, logger *slog.Logger) (Source, error) {
 }
 
 type registrySource struct {
-	client *client.Client
+	client    *client.Client
+	deletions *deletions
 
 	mu       sync.Mutex          // guards watchers
 	watchers map[string]*watcher // by prefix; those that are not in use
@@ -54,13 +55,25 @@ type watcher struct {
 
 // List has the watcher of the parent directory renewed, with its lag. The new one asks the node that has answered here, and loses its
 // place if its index is from another node. So a wildcard never continues with the listings of one node and the changes of another.
-func (r *registrySource) List(ctx context.Context, prefix string) (listing Listing, err error) {
-	listing.Index, _, err = r.walk(ctx, prefix, func(e pool.Entry, _ uint64) { listing.Entries = append(listing.Entries, e) })
-	return listing, err
+func (r *registrySource) List(ctx context.Context, prefix string) (Listing, error) {
+	found, err := r.listFiles(ctx, prefix)
+	if err != nil {
+		return Listing{}, err
+	}
+	listing, dir := Listing{Index: found.index}, strings.TrimSuffix(prefix, "/")
+	for _, n := range r.deletions.filter(dir, found) {
+		listing.Entries = append(listing.Entries, pool.Entry{Key: strings.TrimPrefix(n.Key, dir+"/"), Value: n.Value})
+	}
+	return listing, nil
 }
 
-// walk lists a prefix, and passes each entry to a function, with the index of its latest change. outdated is as in [client.Response].
-func (r *registrySource) walk(ctx context.Context, prefix string, visit func(pool.Entry, uint64)) (index, outdated uint64, _ error) {
+// A fileListing has the files below a prefix, at all levels.
+type fileListing struct {
+	files           []*client.Node
+	index, outdated uint64 // as in [client.Response]
+}
+
+func (r *registrySource) listFiles(ctx context.Context, prefix string) (fileListing, error) {
 	r.mu.Lock()
 	if w := r.watchers[path.Dir(prefix)]; w != nil {
 		w.isOutdated = true
@@ -68,37 +81,46 @@ func (r *registrySource) walk(ctx context.Context, prefix string, visit func(poo
 	r.mu.Unlock()
 	resp, err := r.client.Get(ctx, prefix, client.GetOptions{Recursive: true})
 	if e, refused := errors.AsType[*client.Error](err); refused && client.IsNotFound(err) {
-		return e.Index, e.Outdated, nil
+		return fileListing{index: e.Index, outdated: e.Outdated}, nil
 	}
 	if err != nil {
-		return 0, 0, fmt.Errorf("list %s: %w", prefix, err)
+		return fileListing{}, fmt.Errorf("list %s: %w", prefix, err)
 	}
 	if resp.Node == nil || !resp.Node.Dir {
-		return 0, 0, fmt.Errorf("list %s: not a directory", prefix)
+		return fileListing{}, fmt.Errorf("list %s: not a directory", prefix)
 	}
-	visitFiles(resp.Node, strings.TrimSuffix(prefix, "/")+"/", visit)
-	return resp.Index, resp.Outdated, nil
+	return fileListing{appendFiles(nil, resp.Node), resp.Index, resp.Outdated}, nil
 }
 
-func visitFiles(dir *client.Node, prefix string, visit func(pool.Entry, uint64)) {
+func appendFiles(files []*client.Node, dir *client.Node) []*client.Node {
 	for _, n := range dir.Nodes {
 		switch {
 		case n == nil:
 		case n.Dir:
-			visitFiles(n, prefix, visit)
+			files = appendFiles(files, n)
 		default:
-			visit(pool.Entry{Key: strings.TrimPrefix(n.Key, prefix), Value: n.Value}, n.ModifiedIndex)
+			files = append(files, n)
 		}
 	}
+	return files
 }
 
 // Next uses the watcher of the last call if index is where that one has stopped. The watcher asks the same node, to
 // which the index belongs.
 func (r *registrySource) Next(ctx context.Context, prefix string, index uint64) (Change, error) {
+	if r.deletions.needsRecheck(strings.TrimSuffix(prefix, "/")) {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, deletionRecheck, ErrLostPlace)
+		defer cancel()
+	}
 	resp, err := r.next(ctx, prefix, index)
+	if err != nil && errors.Is(context.Cause(ctx), ErrLostPlace) {
+		return Change{}, ErrLostPlace
+	}
 	if err != nil {
 		return Change{}, err
 	}
+	r.deletions.see(resp)
 	return ChangeOf(resp, prefix), nil
 }
 

@@ -41,8 +41,8 @@ type Response struct {
 	Endpoint string `json:"-"`
 	// Warning says why load balancers may not use a value that was written (X-Rollcall-Warning); it is mostly empty.
 	Warning string `json:"-"`
-	// Outdated is 0 unless the node may lack changes that other nodes have: it is cut off from them, or was down and has not met them all
-	// since. Then it is the node's index at its start (X-Rollcall-Outdated).
+	// Outdated is 0 unless the node may lack changes, because a member of its cluster is missing. Then it is the node's
+	// index at its start (X-Rollcall-Outdated).
 	Outdated uint64 `json:"-"`
 	// Raw is the answer as it came, JSON.
 	Raw []byte `json:"-"`

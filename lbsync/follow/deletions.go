@@ -1,0 +1,80 @@
+package follow
+
+import (
+	"maps"
+	"strings"
+	"sync"
+	"time"
+
+	"rollcall/registry/client"
+)
+
+const (
+	// deletionAge is how long a deletion is remembered that no listing has contradicted. lbsync has left an isolated node by then.
+	deletionAge = time.Minute
+	// deletionRecheck is the time between two listings while they have a deleted entry with a lease. If its host registers again, the
+	// node takes that for a heartbeat, and no watch wakes.
+	deletionRecheck = time.Second
+)
+
+// deletions are those that watches have seen lately. A node that was cut off before it noticed has kept its last ones to itself, so the
+// next node still lists these hosts.
+type deletions struct {
+	mu      sync.Mutex          // guards what follows
+	byKey   map[string]deletion // by absolute key
+	pruneAt int                 // the size at which old ones are dropped
+	recheck map[string]bool     // the prefixes whose latest listing had a deleted entry with a lease
+}
+
+type deletion struct {
+	index        uint64
+	seenAt       time.Time
+	contradicted bool
+}
+
+// see takes a change from a watch.
+func (d *deletions) see(change *client.Response) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if change.Action != client.ActionDelete && change.Action != client.ActionCompareAndDelete {
+		delete(d.byKey, change.Node.Key)
+		return
+	}
+	if len(d.byKey) >= d.pruneAt {
+		maps.DeleteFunc(d.byKey, func(_ string, one deletion) bool { return one.isOld() })
+		d.pruneAt = 2*len(d.byKey) + 64
+	}
+	d.byKey[change.Node.Key] = deletion{index: change.Node.ModifiedIndex, seenAt: time.Now()}
+}
+
+func (one deletion) isOld() bool { return !one.contradicted && time.Since(one.seenAt) > deletionAge }
+
+// filter returns the files of a listing without those whose deletion an outdated node has missed.
+func (d *deletions) filter(prefix string, l fileListing) []*client.Node {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	delete(d.recheck, prefix)
+	if l.outdated == 0 {
+		maps.DeleteFunc(d.byKey, func(key string, one deletion) bool { return one.contradicted && strings.HasPrefix(key, prefix+"/") })
+		return l.files
+	}
+	var kept []*client.Node
+	for _, n := range l.files {
+		one, is := d.byKey[n.Key]
+		isRenewed := n.TTL > 0 && time.Since(one.seenAt) > unnoticedLag+2*time.Duration(n.TTL)*time.Second
+		if !is || one.isOld() || isRenewed || isSameNode(one.index, l.index) || momentOf(n.ModifiedIndex) > momentOf(one.index) {
+			delete(d.byKey, n.Key)
+			kept = append(kept, n)
+			continue
+		}
+		one.contradicted = true
+		d.byKey[n.Key], d.recheck[prefix] = one, d.recheck[prefix] || n.TTL > 0
+	}
+	return kept
+}
+
+func (d *deletions) needsRecheck(prefix string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.recheck[prefix]
+}
