@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -162,7 +163,7 @@ func TestOldMarkExpiresAtAnOutdatedNode(t *testing.T) {
 	nodetest.WantSoon(t, n.stopFirst)
 	nodetest.Eventually(t, "true", func() string {
 		_, err := n.second.Get(t.Context(), "_drain/web/h0", client.GetOptions{})
-		return fmt.Sprint(client.IsNotFound(err))
+		return strconv.FormatBool(client.IsNotFound(err))
 	})
 	n.set("_drain/web/h1", "x", n.second)
 	n.want(f, "h0 h1")

@@ -113,7 +113,9 @@ func replies(nodes ...nodeFunc) nodeFunc {
 
 // says answers with a status, an index and a body.
 func says(status int, index uint64, body string) nodeFunc {
-	return saysReader(status, index, strings.NewReader(body))
+	return func(req *http.Request) (*http.Response, error) {
+		return saysReader(status, index, strings.NewReader(body))(req)
+	}
 }
 
 func saysReader(status int, index uint64, body io.Reader) nodeFunc {
@@ -123,9 +125,6 @@ func saysReader(status int, index uint64, body io.Reader) nodeFunc {
 			header.Set("X-Etcd-Index", strconv.FormatUint(index, 10))
 		}
 		header.Set("X-Etcd-Cluster-Id", "cafe")
-		if s, ok := body.(io.Seeker); ok {
-			_, _ = s.Seek(0, io.SeekStart)
-		}
 		return &http.Response{StatusCode: status, Header: header, Body: io.NopCloser(body), Request: req}, nil
 	}
 }
