@@ -63,8 +63,11 @@ func (l *ledger) run(ctx context.Context) {
 }
 
 func (l *ledger) save() error {
+	if l.path == "" {
+		return nil
+	}
 	r := l.snapshot()
-	if l.path == "" || r.Index < indexesPerNode {
+	if r.Index < indexesPerNode { // An etcd is never outdated.
 		return nil
 	}
 	text, err := json.Marshal(r)

@@ -37,6 +37,7 @@ type Options struct {
 	Token TokenSource
 	// Transport carries the requests; nil means one made for this purpose, with keep-alives that find a dead host
 	// within half a minute. It must not buffer answers: a watch relies on headers that come before the body.
+	// Its connections should have SO_LINGER 0, or the kernel may deliver a write after the client has given it up.
 	Transport http.RoundTripper
 	// OnFailure may be nil.
 	OnFailure FailureObserver
@@ -44,7 +45,7 @@ type Options struct {
 	Logger *slog.Logger
 }
 
-// Client sends requests to the nodes of a registry. It is safe for concurrent use. While it is not used, it sends nothing.
+// Client sends requests to the nodes of a registry. It is safe for concurrent use. A probe may outlast the request that caused it by one time-out.
 type Client struct {
 	nodes   *nodeList
 	http    *http.Client

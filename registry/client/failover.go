@@ -63,7 +63,9 @@ func (c *Client) doRounds(ctx context.Context, r request) (*Response, error) {
 // doRound tries each node once. It returns failures only when all of them have failed.
 //
 // Each node has its own rules, so one that refuses the credentials does not speak for the others. Its refusal is the result if no other
-// node answers, and it stays the preferred one then. So is the answer of a node that has lost its peers.
+// node answers, and it stays the preferred one then.
+//
+// The answer of a node that has lost its peers is likewise the result only if no node with peers answers.
 func (c *Client) doRound(ctx context.Context, r request) (_ *Response, failures []error, _ error) {
 	var spare *Response // with spareErr the result if no other node has one
 	var spareErr error
