@@ -11,7 +11,6 @@ import (
 	"rollcall/internal/text"
 	"rollcall/lbsync/fleet"
 	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
 )
 
 // Health is the verdict on a service or on the whole cluster, and the severity of a problem.
@@ -108,6 +107,9 @@ func hostAction(h fleet.Host, key string) string {
 	return fmt.Sprintf(`Run "registry why %s", and "registry lbsync explain %[1]s" on the load balancer.`, key)
 }
 
+// syncGrace is how long a load balancer may be out of sync before that is a problem, as it is while it starts.
+const syncGrace = 3 * time.Second
+
 // balancerProblem returns why it is unknown what a load balancer does with the service's hosts, or that it has been out of sync for long.
 // A silent one is a problem of the whole cluster.
 func (s *service) balancerProblem(b *hoststate.Balancer, now time.Time) (p Problem, found bool) {
@@ -119,7 +121,7 @@ func (s *service) balancerProblem(b *hoststate.Balancer, now time.Time) (p Probl
 		return Problem{Unknown, s.prefix, about + ": " + v.String(), "Use the same Rollcall version here as on the load balancer."}, true
 	case v.State() == hoststate.Unknown && slices.ContainsFunc(s.hosts, func(h fleet.Host) bool { return h.Traffic == string(hoststate.Unknown) }):
 		return Problem{Unknown, s.prefix, about + ": " + v.String(), actionLbsync}, true
-	case !b.InSync && !b.Stopped && !b.Report.At.IsZero() && now.Sub(b.Report.At) > reports.TTL:
+	case !b.InSync && !b.Stopped && !b.Report.At.IsZero() && now.Sub(b.Report.At) > syncGrace:
 		return Problem{Degraded, s.prefix, about + " does not run its latest configuration", actionLbsync}, true
 	}
 	return p, false

@@ -32,7 +32,7 @@ type Report struct {
 	Prefix     string    `json:"prefix"`
 	Generation string    `json:"generation"` // Of the file, when the report became what it is.
 	InSync     bool      `json:"in_sync"`
-	At         time.Time `json:"at"` // When the report became what it is.
+	At         time.Time `json:"at"` // When the report became what it is, or since when InSync is false.
 	// Member is the id of the balancer, see [Member]. Old programs set neither it nor Confirmed.
 	Member string `json:"member,omitempty"`
 	// Confirmed are the ids of drain marks and questions. lbsync has applied what the registry had with them, and has observed the balancer

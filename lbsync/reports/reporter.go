@@ -168,6 +168,9 @@ func (r *Reporter) report(ctx context.Context, what scope) (tried bool) {
 		switch {
 		case sent == nil || !now.sameContent(&sent.report):
 			now.At, now.Hosts = time.Now().UTC(), slices.Clone(now.Hosts)
+			if sent != nil && !sent.report.InSync && !now.InSync && sent.report.Stopped == now.Stopped { // Changing hosts must not hide how long it lasts.
+				now.At = sent.report.At
+			}
 			send(key, &sentReport{now, now.Text(), began})
 		case what == changedOnly:
 		case len(sent.text) <= smallReport:

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"rollcall/lbsync/pool"
 )
 
 // A change of one service writes one report, and the others are renewed together. One that the registry has lost is written again.
@@ -60,4 +62,29 @@ func TestReportsMayBeOverwritten(t *testing.T) {
 	if puts != 2 {
 		t.Errorf("%d reports, want 2", puts)
 	}
+}
+
+// Readers take from a report's time how long its load balancer has been out of sync, also while hosts change.
+func TestTimeStaysWhileOutOfSync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var now, sent Report
+		r := Reporter{
+			Put: func(_ context.Context, _, text string, _ time.Duration) (err error) {
+				sent, err = Parse(text)
+				return err
+			},
+			Reports: func() []Report { return []Report{now} },
+		}
+		r.init()
+		var ages []time.Duration
+		for i, inSync := range []bool{true, true, false, false, false, true} {
+			now = Report{Version: 1, InSync: inSync, Rejected: map[string]pool.Reason{strconv.Itoa(i): pool.ReasonRefused}}
+			r.report(t.Context(), changedOnly)
+			ages = append(ages, time.Since(sent.At))
+			time.Sleep(time.Second)
+		}
+		if want := []time.Duration{0, 0, 0, time.Second, 2 * time.Second, 0}; !slices.Equal(ages, want) {
+			t.Errorf("ages %v, want %v", ages, want)
+		}
+	})
 }
