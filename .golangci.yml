@@ -148,7 +148,7 @@ linters:
             - {pkg: rollcall/gossip, desc: lbsync runs without a node}
             - {pkg: rollcall/internal/node, desc: lbsync runs without a node}
         plumbing:
-          files: ["${config-path}/internal/atomicfile/**", "${config-path}/internal/child/**", "${config-path}/internal/direct/**", "${config-path}/internal/logqueue/**", "${config-path}/internal/reread/**", "${config-path}/internal/sleep/**", "${config-path}/internal/systemd/**", "${config-path}/internal/text/**", "${config-path}/internal/tlsfiles/**", "${config-path}/internal/yamlfile/**", "!$test"]
+          files: ["${config-path}/internal/atomicfile/**", "${config-path}/internal/child/**", "${config-path}/internal/direct/**", "${config-path}/internal/logqueue/**", "${config-path}/internal/reread/**", "${config-path}/internal/sleep/**", "${config-path}/internal/stall/**", "${config-path}/internal/systemd/**", "${config-path}/internal/text/**", "${config-path}/internal/tlsfiles/**", "${config-path}/internal/yamlfile/**", "!$test"]
           list-mode: lax
           allow: [rollcall/internal/reread, rollcall/internal/text]
           deny:

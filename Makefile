@@ -96,7 +96,7 @@ KUBE_SCHEMAS_SUM := h1:tGKuv0awYHn11Cb6KPsZKxUmHgavF46K3NvVH0Nse9U=
 CHARTFLAGS ?=
 
 # Programs that the tests start or that the race detector needs; .ci/install-tools knows the package of each.
-TEST_TOOLS  := haproxy nginx ngx_stream_module.so keepalived redis-server etcd etcdctl promtool ip nft cc systemd-analyze systemd-nspawn curl openssl jq chromium ansible-playbook lego pebble
+TEST_TOOLS  := haproxy nginx ngx_stream_module.so keepalived redis-server etcd etcdctl promtool ip nft mkfs.ext4 cc systemd-analyze systemd-nspawn curl openssl jq chromium ansible-playbook lego pebble
 BENCH_TOOLS := etcd wrk ip
 LBSYNC_TOOLS := haproxy nginx
 

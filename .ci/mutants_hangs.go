@@ -13,6 +13,9 @@ var hangMutants = []mutant{
 	{"hang: an outdated node undoes drains", "lbsync/follow/ledger.go", "\tif found.outdated != 0 {\n", "\tif false {\n"},
 	{"hang: a restored registry is ignored", "lbsync/follow/ledger.go", "\tif found.outdated != 0 {\n", "\tif true {\n"},
 	{"hang: another node's history explains nothing", "lbsync/follow/history.go", "if isSameNode(after, upTo) ||", "if true ||"},
+	{"hang: a write overtakes an overdue one", "internal/stall/stall.go", "case earlier != nil:", "case false:"},
+	{"hang: a slow disk is never written", "internal/stall/stall.go", "2*slow[w]", "0*slow[w]"},
+	{"hang: a file is trusted while it may be replaced", "lbsync/configfile/file.go", "opReplace); err != nil {", "opReplace); false {"},
 }
 
-var hangTests = [][]string{{"./registry/client", "./registry/httpapi", "./lbsync/follow"}}
+var hangTests = [][]string{{"./internal/stall", "./lbsync/configfile", "./registry/client", "./registry/httpapi", "./lbsync/follow"}}

@@ -14,6 +14,7 @@ import (
 
 	"rollcall/internal/atomicfile"
 	"rollcall/internal/route"
+	"rollcall/internal/stall"
 	"rollcall/lbsync/config"
 )
 
@@ -74,7 +75,7 @@ func (o *feedOutlet) apply(_ context.Context, plan *routePlan) outcome {
 			if !o.failing {
 				o.log.Warn("failed to save last good state", "error", err)
 			}
-			o.failing = true
+			o.saved, o.failing = nil, true // A stalled disk may still write it.
 			return outcome{err: fmt.Errorf("failed to save routes in state_dir: %w", err)}
 		}
 	}
@@ -114,8 +115,10 @@ func (o *feedOutlet) setServices(services map[string]config.Service) {
 }
 
 func (o *feedOutlet) save(table route.Table) error {
-	if err := os.MkdirAll(filepath.Dir(o.path), 0o755); err != nil {
-		return err
-	}
-	return atomicfile.WriteBytes(o.path, table.AppendComments(nil))
+	return stall.Do(o.path, "save", func() error {
+		if err := os.MkdirAll(filepath.Dir(o.path), 0o755); err != nil {
+			return err
+		}
+		return atomicfile.WriteBytes(o.path, table.AppendComments(nil))
+	})
 }

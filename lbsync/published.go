@@ -22,6 +22,31 @@ type published struct {
 	// services are those of status.Services and of the view, in their order.
 	services []*follow.Service
 	delays   Histogram
+	// stalled is set while a disk does not respond. Then the target is not in sync, whatever its latest round says.
+	stalled      error
+	stalledSince time.Time
+}
+
+func (p *published) setStalled(err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if (err == nil) != (p.stalled == nil) {
+		p.stalledSince = time.Now()
+		follow.Wake(p.changed)
+	}
+	p.stalled = err
+}
+
+// statusLocked returns the status with a stalled disk in it.
+func (p *published) statusLocked() TargetStatus {
+	out := p.status
+	if p.stalled != nil {
+		if out.InSync {
+			out.Since = p.stalledSince
+		}
+		out.InSync, out.Step, out.Error = false, StepWrite, p.stalled.Error()
+	}
+	return out
 }
 
 // setBalancer publishes what a Sync has done and seen. Delays are the times that its changes took.
@@ -88,7 +113,6 @@ func (p *published) setRound(step Step, err error, desired, written, applied str
 		p.status.InSync, p.status.Since = good, now
 	}
 	p.status.Step, p.status.Error = step, ""
-	p.stats.InSync = good
 	if good {
 		p.stats.LastSuccess = now
 	} else {
@@ -106,13 +130,14 @@ func (p *published) succeed(former *published, view serving.View, services []str
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.stats, p.delays, p.status, p.view = stats, delays, status, view
-	p.status.Services, p.status.Refused = services, nil // They are found again if they are still refused.
+	p.stalled, p.stalledSince = former.stalled, former.stalledSince // Nobody changes them any more.
+	p.status.Services, p.status.Refused = services, nil             // They are found again if they are still refused.
 }
 
 func (p *published) snapshotStatus() TargetStatus {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	out := p.status
+	out := p.statusLocked()
 	out.IncompleteReason = p.view.IncompleteReason
 	out.Servers = make([]ServedStatus, 0, len(p.view.Hosts)) // [] in JSON, not null
 	if out.ServersUnknown = p.view.Hosts == nil || p.view.Stale || out.Stopped; !out.ServersUnknown {
@@ -131,7 +156,7 @@ func (p *published) snapshotStats() (TargetStats, Histogram) {
 	defer p.mu.Unlock()
 	out := p.stats
 	out.Failures, out.Reloads = maps.Clone(out.Failures), maps.Clone(out.Reloads)
-	out.Working = p.workingLocked()
+	out.Working, out.InSync = p.workingLocked(), p.statusLocked().InSync
 	return out, p.delays.clone()
 }
 
@@ -150,7 +175,7 @@ func (p *published) workingLocked() map[string]int {
 	return p.view.Working(p.status.Services)
 }
 
-// latestStatus is snapshotStatus without the servers.
+// latestStatus returns that of the latest round, without the servers.
 func (p *published) latestStatus() TargetStatus {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -160,5 +185,5 @@ func (p *published) latestStatus() TargetStatus {
 func (p *published) snapshotServices() (serving.View, TargetStatus, []*follow.Service) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.view, p.status, p.services
+	return p.view, p.statusLocked(), p.services
 }

@@ -56,16 +56,21 @@ func (s routedSite) runWith(t *testing.T, o lbsyncd.Options) (log *lbtest.Log, s
 	if err != nil {
 		t.Fatal(err)
 	}
+	return log, runSupervisor(t, supervisor, nil)
+}
+
+func runSupervisor(t *testing.T, supervisor *lbsyncd.Supervisor, reload <-chan os.Signal) (stop func()) {
+	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	var group sync.WaitGroup
 	group.Go(func() {
-		if err := supervisor.Run(ctx, nil); err != nil {
+		if err := supervisor.Run(ctx, reload); err != nil {
 			t.Error(err)
 		}
 	})
 	stop = func() { cancel(); group.Wait() }
 	t.Cleanup(stop)
-	return log, stop
+	return stop
 }
 
 // syncer returns one for a single round.

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"rollcall/internal/stall"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/follow"
@@ -57,6 +58,7 @@ type Options struct {
 // A Syncer keeps targets up to date with the registry.
 type Syncer struct {
 	name      string
+	stateDir  string
 	follower  *follow.Follower
 	targets   []*target
 	routers   []*router
@@ -71,7 +73,7 @@ func New(cfg *config.Config, o Options) (*Syncer, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Syncer{name: instanceName(cfg)}
+	s := &Syncer{name: instanceName(cfg), stateDir: o.StateDir}
 	s.expected = expectedServices{changed: s.wakeRouters, configured: cfg.Services}
 	followed := follow.Options{
 		Source: o.Source, Resolver: o.Resolver, Timing: o.Timing, IndexTime: o.IndexTime, Closed: o.Closed, Logger: o.Logger,
@@ -189,6 +191,7 @@ func (s *Syncer) CheckFiles() error {
 // once. When ctx ends, a running round is finished first; its commands have time limits. Failures of the registry or of
 // a balancer are logged, counted and tried again.
 func (s *Syncer) Run(ctx context.Context) error {
+	defer stall.Enable()()
 	release, err := s.start()
 	if err != nil {
 		return err
@@ -202,6 +205,7 @@ func (s *Syncer) Run(ctx context.Context) error {
 	for _, t := range s.targets {
 		group.Go(func() { t.run(ctx) })
 		group.Go(func() { s.countTraffic(ctx, t) })
+		keepers.Go(func() { t.watchDisks(keeping, s.stateDir) })
 		if k, is := optional[HealthKeeper](t.conf); is {
 			keepers.Go(func() { k.KeepServing(keeping, t.log) })
 		}

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"rollcall/internal/stall"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/internal/live"
 	"rollcall/lbsync/lint"
@@ -333,7 +334,7 @@ var errStopped = errors.New("the load balancer is not running")
 
 // prepareStart puts the goal in place for the next start of the balancer. There is nothing to reload.
 func (t *target) prepareStart(context.Context) phase {
-	if t.file.Err() != nil || !t.file.Has(t.goal.Text) {
+	if t.file.Err() != nil || !t.file.Has(t.goal.Text) || t.file.isInterrupted {
 		return t.check
 	}
 	t.wanted.markApplied(time.Now())
@@ -345,7 +346,7 @@ func (t *target) prepareStart(context.Context) phase {
 func (t *target) delayWrite(context.Context) phase {
 	at := t.schedule.writeAt(t.balancer.FileIsAwaited())
 	switch {
-	case t.file.Has(t.goal.Text):
+	case t.file.Has(t.goal.Text) && !t.file.isInterrupted:
 		return t.inSync()
 	case t.file.candidate.IsChecked():
 		return t.afterRound // Newer changes wait for the next candidate.
@@ -389,8 +390,12 @@ func (t *target) inSync() phase {
 	return t.afterRound
 }
 
-// fail records a failure; the round is retried after a pause.
+// fail records a failure; the round is retried after a pause. A stalled disk needs no pause, which would slow down the running balancer's changes.
 func (t *target) fail(step Step, err error) phase {
+	if step == StepWrite && errors.Is(err, stall.ErrStalled) {
+		t.file.isInterrupted = true
+		return t.waitFor(step, err)
+	}
 	failures := t.schedule.failures + 1
 	t.end(step, err)
 	t.schedule.failures = failures

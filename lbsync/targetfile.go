@@ -18,6 +18,8 @@ type targetFile struct {
 	conf      *Target
 	candidate configfile.Candidate
 	stagedFor string // the generation of the goal for which the candidate was made
+	// isInterrupted is true from a stalled write to the next one that works. The text in place may lack its last check and its saved state.
+	isInterrupted bool
 }
 
 func openTargetFile(conf *Target, o Options, log *slog.Logger) *targetFile {

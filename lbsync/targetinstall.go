@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"rollcall/internal/stall"
 	"rollcall/lbsync/internal/live"
 )
 
@@ -59,6 +60,7 @@ func (t *target) replace(ctx context.Context) phase {
 	if err := t.file.Put(&t.file.candidate); err != nil {
 		return t.fail(StepWrite, err)
 	}
+	t.file.isInterrupted = false
 	t.balancer.FileReplaced()
 	if err := t.conf.Driver.CheckInstalled(context.WithoutCancel(ctx)); err != nil {
 		undoErr := t.file.takeBack(t.file.Undo)
@@ -132,7 +134,7 @@ func (t *target) confirm(ctx context.Context) phase {
 
 // saveState saves the file and the pools, for restarts and failed reloads.
 func (t *target) saveState() {
-	if err := t.file.Save(t.wanted.save()); err != nil {
+	if err := t.file.Save(t.wanted.save()); err != nil && !errors.Is(err, stall.ErrStalled) { // That is logged once.
 		t.log.Warn("failed to save last good state", "error", err)
 	}
 }

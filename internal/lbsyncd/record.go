@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"rollcall/internal/atomicfile"
+	"rollcall/internal/stall"
 	"rollcall/lbsync/config"
 )
 
@@ -77,9 +78,13 @@ func readRecord(path string) (r record, err error) {
 // save writes all copies. One is enough: the directory of a load balancer's file may be read-only.
 func (f recordFiles) save(r record) error {
 	text, err := json.Marshal(r)
-	if err != nil {
+	if err != nil || len(f.paths) == 0 {
 		return err
 	}
+	return stall.Save(f.paths[0], func() error { return f.write(text) })
+}
+
+func (f recordFiles) write(text []byte) error {
 	if f.stateDir != "" {
 		_ = os.MkdirAll(f.stateDir, 0o755) // The write reports it.
 	}

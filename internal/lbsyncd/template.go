@@ -4,12 +4,12 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
-	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
 
 	"rollcall/internal/atomicfile"
+	"rollcall/internal/stall"
 	"rollcall/lbsync"
 )
 
@@ -64,12 +64,11 @@ func keepTemplate(from, to string) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(filepath.Dir(to), 0o755); err != nil {
-		return err
-	}
-	err = atomicfile.Write(to, func(w io.Writer) error {
-		_, err := w.Write(text)
-		return err
+	err = stall.Save(to, func() error {
+		if err := os.MkdirAll(filepath.Dir(to), 0o755); err != nil {
+			return err
+		}
+		return atomicfile.WriteBytes(to, text)
 	})
 	if err != nil {
 		return fmt.Errorf("copy: %w", err)

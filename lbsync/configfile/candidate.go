@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 
+	"rollcall/internal/stall"
 	"rollcall/lbsync/config"
 )
 
@@ -13,6 +14,7 @@ type Candidate struct {
 	Text []byte
 	// Result is that of a check in the background; nil: none runs.
 	Result chan error
+	of     diskFile
 	path   string
 	check  func(ctx context.Context, path string) error
 	stop   func() // ends the check in the background early
@@ -20,12 +22,16 @@ type Candidate struct {
 
 // Stage writes a candidate to the disk.
 func (f *File) Stage(text []byte) (Candidate, error) {
-	path, err := f.disk.stage(text)
+	var path string
+	err := stall.Do(f.disk.path, "stage", func() (err error) {
+		path, err = f.disk.stage(text)
+		return err
+	})
 	if err != nil {
 		return Candidate{}, err
 	}
 	f.staged = text
-	return Candidate{Text: text, path: path, check: f.conf.Check}, nil
+	return Candidate{Text: text, of: f.disk, path: path, check: f.conf.Check}, nil
 }
 
 // Try has the balancer check a text once, and leaves nothing.
@@ -71,4 +77,7 @@ func (c *Candidate) Drop() {
 }
 
 // Remove deletes the candidate.
-func (c *Candidate) Remove() { _ = os.Remove(c.path) } // The next candidate removes what is left.
+func (c *Candidate) Remove() {
+	path := c.path
+	_ = stall.Do(c.of.path, "remove", func() error { return os.Remove(path) }) // The next candidate removes what is left.
+}

@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"rollcall/internal/atomicfile"
+	"rollcall/internal/stall"
 )
 
 // newFileMode is the mode of new files. Replaced files keep their mode. The files hold no secrets.
@@ -181,7 +182,7 @@ func (f diskFile) lock() (release func(), err error) {
 	if f.isInPlace() {
 		path = f.path
 	}
-	l, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+	l, err := openLock(path)
 	if err != nil {
 		return func() {}, nil //nolint:nilerr // As the comment says.
 	}
@@ -197,4 +198,17 @@ func (f diskFile) lock() (release func(), err error) {
 		_ = syscall.Flock(int(l.Fd()), syscall.LOCK_UN)
 		_ = l.Close()
 	}, nil
+}
+
+// openLock opens a file that is to be locked. NFS needs it open for writing, which a frozen file system does not allow.
+func openLock(path string) (*os.File, error) {
+	var l *os.File
+	err := stall.Save(path, func() (err error) {
+		l, err = os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+		return err
+	})
+	if errors.Is(err, stall.ErrStalled) {
+		return os.Open(path) // The garbage collector closes the other one.
+	}
+	return l, err
 }

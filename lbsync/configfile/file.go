@@ -5,11 +5,13 @@ package configfile
 import (
 	"bytes"
 	"context"
+	"errors"
 	"log/slog"
 	"path/filepath"
 	"regexp"
 	"slices"
 
+	"rollcall/internal/stall"
 	"rollcall/lbsync/pool"
 )
 
@@ -63,11 +65,14 @@ func (f *File) Start() (saved map[string]SavedPool, release func(), err error) {
 		return nil, nil, err
 	}
 	if f.disk.isInPlace() {
-		finished, err := f.disk.finish()
+		var finished bool
+		err := stall.Do(f.disk.path, opReplace, func() (err error) {
+			finished, err = f.disk.finish()
+			return err
+		})
 		if err != nil {
 			f.conf.Log.Warn("failed to write the file in place", "error", err)
-		}
-		if finished {
+		} else if finished {
 			f.conf.Log.Info("recovered a partially written file")
 		}
 	}
@@ -82,7 +87,7 @@ func (f *File) Start() (saved map[string]SavedPool, release func(), err error) {
 
 // Load reads the file, and what an earlier run has saved: the pools by name, and the last good text.
 func (f *File) Load() map[string]SavedPool {
-	if f.Read(); f.readErr != nil {
+	if f.inPlace, f.readErr = f.disk.read(); f.readErr != nil {
 		f.conf.Log.Warn("failed to read configuration file", "error", f.readErr)
 	}
 	if len(bytes.TrimSpace(f.inPlace)) > 0 { // HAProxy loads an empty file and serves nothing.
@@ -98,8 +103,27 @@ func (f *File) Load() map[string]SavedPool {
 	return saved.pools
 }
 
-// Read reads the text in place.
-func (f *File) Read() { f.inPlace, f.readErr = f.disk.reread(f.inPlace) }
+// Read reads the text in place. That fails while a stalled disk may still replace it.
+func (f *File) Read() {
+	if err := stall.Overdue(f.disk.path, opReplace); err != nil {
+		f.inPlace, f.readErr = nil, err
+		return
+	}
+	f.inPlace, f.readErr = f.disk.reread(f.inPlace)
+}
+
+const opReplace = "replace"
+
+// replace calls a function that puts a text in place, or removes the file for nil.
+func (f *File) replace(text []byte, write func() error) error {
+	err := stall.Do(f.disk.path, opReplace, write)
+	if err == nil {
+		f.inPlace = text
+	} else if errors.Is(err, stall.ErrStalled) {
+		f.Read()
+	}
+	return err
+}
 
 // Path returns where the file is. If its name is a symbolic link, that is where it leads.
 func (f *File) Path() string { return f.disk.path }
@@ -127,16 +151,14 @@ func (f *File) ForgetPools() { f.made = nil }
 
 // Put puts a candidate in the file's place. If that fails, the candidate is gone.
 func (f *File) Put(c *Candidate) error {
-	err := f.prepareReplace(c.Text)
+	path, err := c.path, f.prepareReplace(c.Text)
 	if err == nil {
-		err = f.disk.replace(c.path)
+		err = f.replace(c.Text, func() error { return f.disk.replace(path) })
 	}
 	if err != nil {
 		c.Remove()
-		return err
 	}
-	f.inPlace = c.Text
-	return nil
+	return err
 }
 
 // Accept records that the text in place works.
@@ -145,14 +167,17 @@ func (f *File) Accept() { f.lastGood = f.inPlace }
 // Save accepts the text in place, and saves it with the pools that it was made of, for restarts. The caller must not change their hosts afterwards.
 func (f *File) Save(pools map[string]SavedPool) error {
 	f.Accept()
-	return f.state.save(f.encoder.encode(pools), f.inPlace)
+	err := f.state.save(f.encoder.encode(pools), f.inPlace)
+	if err != nil {
+		f.encoder.text = nil // A stalled disk still needs it.
+	}
+	return err
 }
 
 // Undo puts the last good text back, or removes the file if there is none.
 func (f *File) Undo() error {
 	if f.lastGood == nil {
-		f.inPlace = nil
-		return f.disk.remove()
+		return f.replace(nil, f.disk.remove)
 	}
 	return f.Restore()
 }
@@ -162,11 +187,8 @@ func (f *File) Restore() error {
 	if f.lastGood == nil || f.Has(f.lastGood) {
 		return nil
 	}
-	if err := f.disk.write(f.lastGood); err != nil {
-		return err
-	}
-	f.inPlace = f.lastGood
-	return nil
+	text := f.lastGood
+	return f.replace(text, func() error { return f.disk.write(text) })
 }
 
 // Remember keeps the pools of a text that is in place, or about to get there, and forgets those of texts that will not come back.

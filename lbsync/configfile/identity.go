@@ -1,11 +1,14 @@
 package configfile
 
 import (
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"os"
 	"path/filepath"
 	"strings"
+
+	"rollcall/internal/stall"
 )
 
 // An Identity keeps the name and id under which the balancer of a file is a member of a registry.
@@ -28,8 +31,14 @@ func (i Identity) Label() string {
 
 // SaveLabel replaces it.
 func (i Identity) SaveLabel(label string) error {
-	if err := os.MkdirAll(filepath.Dir(i.file.path), 0o755); err != nil {
-		return err
+	err := stall.Save(i.file.path, func() error {
+		if err := os.MkdirAll(filepath.Dir(i.file.path), 0o755); err != nil {
+			return err
+		}
+		return i.file.write([]byte(label + "\n"))
+	})
+	if errors.Is(err, stall.ErrStalled) { // It is saved later, so the member must not take another one.
+		return nil
 	}
-	return i.file.write([]byte(label + "\n"))
+	return err
 }

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"rollcall/internal/stall"
 )
 
 // ErrForeign is returned for a file that lbsync did not write. lbsync leaves the file and its balancer as they are.
@@ -34,7 +36,11 @@ func (f *File) prepareReplace(next []byte) error {
 		return err
 	}
 	if !f.isOwn(present) {
-		kept, err := f.disk.backUp(present)
+		var kept string
+		err := stall.Do(f.disk.path, "back up", func() (err error) {
+			kept, err = f.disk.backUp(present)
+			return err
+		})
 		if err != nil {
 			return err
 		}
@@ -95,7 +101,7 @@ func (f diskFile) recordHashes(texts ...[]byte) error {
 	if former, err := f.hashFile().read(); err == nil && bytes.Equal(former, record.Bytes()) {
 		return nil
 	}
-	return f.hashFile().write(record.Bytes())
+	return stall.Do(f.path, "record", func() error { return f.hashFile().write(record.Bytes()) })
 }
 
 // hasHashOf tells whether the hash of a text is recorded.

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"rollcall/internal/stall"
 	"rollcall/lbsync/pool"
 )
 
@@ -81,6 +82,10 @@ type savedHostForm struct {
 
 // save replaces what is kept.
 func (d stateDir) save(pools, file []byte) error {
+	return stall.Save(d.pools.path, func() error { return d.write(pools, file) })
+}
+
+func (d stateDir) write(pools, file []byte) error {
 	if err := os.MkdirAll(filepath.Dir(d.pools.path), 0o755); err != nil {
 		return fmt.Errorf("state directory: %w", err)
 	}

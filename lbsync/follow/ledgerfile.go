@@ -11,13 +11,15 @@ import (
 	"time"
 
 	"rollcall/internal/atomicfile"
+	"rollcall/internal/stall"
 	"rollcall/lbsync/timing"
 )
 
-// After it has written its file, a ledger waits saveRest times as long as that took, and saveGap at least.
+// After it has written its file, a ledger waits saveRest times as long as that took, between saveGap and maxSaveGap.
 const (
-	saveGap  = 200 * time.Millisecond
-	saveRest = 50
+	saveGap    = 200 * time.Millisecond
+	maxSaveGap = 5 * time.Second
+	saveRest   = 50
 )
 
 // ledgerPath returns the file of a ledger; empty without a state directory.
@@ -55,8 +57,12 @@ func (l *ledger) run(ctx context.Context) {
 			if err != nil && !failed {
 				l.log.Warn("failed to save registry state", "file", l.path, "error", err)
 			}
-			failed = err != nil
-			timing.Sleep(ctx, max(saveGap, saveRest*time.Since(began)))
+			gap := min(max(saveGap, saveRest*time.Since(began)), maxSaveGap)
+			if failed = err != nil; failed && ctx.Err() == nil {
+				Wake(l.changed)
+				gap = maxSaveGap
+			}
+			timing.Sleep(ctx, gap)
 		case <-ctx.Done():
 		}
 	}
@@ -71,13 +77,15 @@ func (l *ledger) save() error {
 		return nil
 	}
 	text, err := json.Marshal(r)
-	if err == nil {
-		err = os.MkdirAll(filepath.Dir(l.path), 0o700)
-	}
 	if err != nil {
 		return err
 	}
-	return atomicfile.WriteBytes(l.path, text)
+	return stall.Save(l.path, func() error {
+		if err := os.MkdirAll(filepath.Dir(l.path), 0o700); err != nil {
+			return err
+		}
+		return atomicfile.WriteBytes(l.path, text)
+	})
 }
 
 func (l *ledger) snapshot() record {

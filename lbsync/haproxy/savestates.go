@@ -1,6 +1,7 @@
 package haproxy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 
+	"rollcall/internal/stall"
 	"rollcall/lbsync/internal/live"
 )
 
@@ -20,10 +22,15 @@ const stateVersion = "1\n"
 // saveStates writes the running servers' states to the files that HAProxy loads at a reload, as the operator's own reload does. It leaves
 // out lbsync's servers. A failure does not stop the reload. Call cleanUp after that: a file that nobody else writes would become stale.
 func (d *Driver) saveStates(ctx context.Context) (cleanUp func()) {
-	var created []string
+	created := map[string]*bool{} // known when the write has ended
 	cleanUp = func() {
-		for _, path := range created {
-			_ = os.Remove(path) // The operator's own reload may have removed it.
+		for path, isNew := range created {
+			_ = stall.Save(path, func() error { // The operator's own reload may have removed it.
+				if !*isNew {
+					return nil
+				}
+				return os.Remove(path)
+			})
 		}
 	}
 	files := d.stateFiles()
@@ -35,12 +42,13 @@ func (d *Driver) saveStates(ctx context.Context) (cleanUp func()) {
 		return cleanUp
 	}
 	for path, backends := range files {
-		isNew, err := false, readErr
+		isNew, err := false, cmp.Or(readErr, stall.Overdue(path, "write"))
 		if err == nil {
-			isNew, err = writeStates(path, operatorStates(states, backends))
-		}
-		if isNew {
-			created = append(created, path)
+			created[path] = &isNew
+			err = stall.Do(path, "write", func() (err error) {
+				isNew, err = writeStates(path, operatorStates(states, backends))
+				return err
+			})
 		}
 		if err != nil {
 			live.Log(ctx).Warn("failed to update HAProxy's server state file; the reload may give your own servers outdated states",

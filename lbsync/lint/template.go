@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/stall"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/pool"
 )
@@ -176,11 +177,19 @@ func (t Template) checkSample(ctx context.Context, what string, pools []pool.Poo
 	if err != nil {
 		return err
 	}
-	path, err := writeSample(t.Config, text)
+	var path string
+	samples := t.Config + sampleSuffix
+	if err := stall.Overdue(samples, "write"); err != nil { // The removal of that one must stay in line.
+		return err
+	}
+	defer func() { _ = stall.Save(samples, func() error { return os.Remove(path) }) }() // It is only a sample.
+	err = stall.Do(samples, "write", func() (err error) {
+		path, err = writeSample(t.Config, text)
+		return err
+	})
 	if err != nil {
 		return err
 	}
-	defer func() { _ = os.Remove(path) }() // It is only a sample.
 	err = t.CheckCandidate(ctx, path)
 	switch {
 	case err == nil:
@@ -196,9 +205,11 @@ func (t Template) checkSample(ctx context.Context, what string, pools []pool.Poo
 	return fmt.Errorf("%s rejects the template's output for %s: %w", t.Kind(), what, err)
 }
 
+const sampleSuffix = ".rollcall-sample-*"
+
 // writeSample writes a file beside the target's, where the balancer can read it, or else into the directory for temporary files.
 func writeSample(config string, text []byte) (path string, err error) {
-	name := "." + filepath.Base(config) + ".rollcall-sample-*"
+	name := "." + filepath.Base(config) + sampleSuffix
 	f, err := os.CreateTemp(filepath.Dir(config), name)
 	if err != nil {
 		f, err = os.CreateTemp("", name)

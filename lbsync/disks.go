@@ -1,0 +1,49 @@
+package lbsync
+
+import (
+	"context"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"rollcall/internal/stall"
+	"rollcall/lbsync/timing"
+)
+
+// diskProbeGap is the time between two probes of the directories that lbsync writes to.
+const diskProbeGap = 2 * time.Second
+
+// watchDisks publishes until ctx ends whether a disk of the target is stalled. It does not depend on a round, which may have nothing
+// to write, or hang in a read or in a command.
+func (t *target) watchDisks(ctx context.Context, stateDir string) {
+	dirs := slices.Compact(t.directories())
+	if stateDir != "" {
+		dirs = append(dirs, stateDir)
+	}
+	for wasStalled := false; ctx.Err() == nil; timing.Sleep(ctx, diskProbeGap) {
+		var err error
+		for i := 0; i < len(dirs) && err == nil; i++ {
+			err = stall.Probe(dirs[i])
+		}
+		switch {
+		case err != nil && !wasStalled:
+			t.log.Error("disk stalled; changes that need a file are delayed", "error", err)
+		case err == nil && wasStalled:
+			t.log.Info("disk responds again")
+		}
+		wasStalled = err != nil
+		t.published.setStalled(err)
+	}
+}
+
+// directories returns those of a target's files.
+func (t *target) directories() []string {
+	dirs := []string{filepath.Dir(t.file.Path())}
+	if t.router == nil {
+		return dirs
+	}
+	if routes, isMap := t.router.outlet.(*mapOutlet); isMap {
+		dirs = append(dirs, filepath.Dir(routes.file.Path()))
+	}
+	return dirs
+}
