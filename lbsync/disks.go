@@ -2,6 +2,7 @@ package lbsync
 
 import (
 	"context"
+	"errors"
 	"path/filepath"
 	"slices"
 	"time"
@@ -12,6 +13,26 @@ import (
 
 // diskProbeGap is the time between two probes of the directories that lbsync writes to.
 const diskProbeGap = 2 * time.Second
+
+// flushTimeout is how long lbsync waits for overdue writes when it ends: first for those of the targets, then for the others.
+const flushTimeout = 10 * time.Second
+
+// flushDeadline returns until when to wait for them after the end of ctx. A successor must not wait, and repeats the writes.
+func flushDeadline(ctx context.Context) time.Time {
+	if errors.Is(context.Cause(ctx), ErrSucceeded) {
+		return time.Time{}
+	}
+	return time.Now().Add(flushTimeout)
+}
+
+// flush lets a slow disk finish before the process exits.
+func (s *Syncer) flush(ctx context.Context) {
+	dirs := []string{s.stateDir}
+	for _, t := range s.targets {
+		dirs = append(dirs, t.directories()...)
+	}
+	stall.Await(flushDeadline(ctx), dirs...)
+}
 
 // watchDisks publishes until ctx ends whether a disk of the target is stalled. It does not depend on a round, which may have nothing
 // to write, or hang in a read or in a command.

@@ -29,7 +29,7 @@ func TestStalledDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	reload := make(chan os.Signal, 1)
-	runSupervisor(t, supervisor, reload)
+	stop := runSupervisor(t, supervisor, reload)
 	await := func(what string, holds func() bool) { t.Helper(); lbtest.Eventually(t, 30*time.Second, what, holds) }
 	isReady := func() bool {
 		answer := httptest.NewRecorder()
@@ -73,4 +73,13 @@ func TestStalledDisk(t *testing.T) {
 		names, _ := os.ReadFile(s.File("state/services.json"))
 		return isReady() && strings.Contains(string(pools), last.Addr) && !strings.Contains(string(routes), "blue") && strings.Contains(string(names), "new")
 	})
+
+	thaw = disk.Freeze(t) // A disk that responds again while lbsync stops gets the last change.
+	last = replaceHost("three", "four")
+	await("the write is overdue", func() bool { return !isReady() })
+	time.AfterFunc(time.Second, thaw)
+	stop()
+	if pools, _ := os.ReadFile(s.File("pools.cfg")); !strings.Contains(string(pools), last.Addr) {
+		t.Errorf("after the stop, the file lacks %s:\n%s", last.Addr, pools)
+	}
 }

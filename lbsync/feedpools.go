@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"rollcall/internal/stall"
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/timing"
@@ -22,7 +23,7 @@ type poolSaver struct {
 	log      *slog.Logger
 	changed  chan struct{} // one slot: some pool has changed
 	loaded   atomic.Pointer[map[string]configfile.SavedPool]
-	failing  bool
+	err      error // of the latest write
 }
 
 func newPoolSaver(file configfile.PoolsFile, services []*follow.Service, log *slog.Logger) *poolSaver {
@@ -68,7 +69,7 @@ func (p *poolSaver) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		p.save()
 		timing.Sleep(ctx, saveGap)
-		if !p.failing {
+		if p.err == nil || errors.Is(p.err, stall.ErrStalled) { // A stalled disk gets the pools without a retry.
 			select {
 			case <-p.changed:
 			case <-ctx.Done():
@@ -94,8 +95,8 @@ func (p *poolSaver) save() {
 		}
 	}
 	err := p.file.Save(pools)
-	if err != nil && !p.failing {
+	if err != nil && p.err == nil {
 		p.log.Warn("failed to save last good state", "error", err)
 	}
-	p.failing = err != nil
+	p.err = err
 }

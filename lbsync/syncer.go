@@ -221,6 +221,7 @@ func (s *Syncer) Run(ctx context.Context) error {
 	group.Go(func() { s.reporting.run(ctx) })
 	group.Wait()
 	s.reporting.leave(ctx, s.targets)
+	s.flush(ctx)
 	return nil
 }
 

@@ -109,6 +109,11 @@ func (t *target) run(ctx context.Context) {
 	if state, _ := t.balancer.State(); state == live.Current && t.goal.Generation == t.balancer.Generation() && !t.file.Has(t.goal.Text) {
 		t.afterRound = nil
 		runPhases(context.WithoutCancel(ctx), t.writeLast)
+		for deadline := flushDeadline(ctx); errors.Is(t.lastErr, stall.ErrStalled) && stall.Await(deadline, t.directories()...); {
+			t.lastErr = nil
+			t.file.Read()
+			runPhases(context.WithoutCancel(ctx), t.writeLast)
+		}
 	}
 }
 
@@ -390,10 +395,10 @@ func (t *target) inSync() phase {
 	return t.afterRound
 }
 
-// fail records a failure; the round is retried after a pause. A stalled disk needs no pause, which would slow down the running balancer's changes.
+// fail records a failure; the round is retried after a pause. For a stalled disk the pause does not grow: rounds also poll the balancer.
 func (t *target) fail(step Step, err error) phase {
 	if step == StepWrite && errors.Is(err, stall.ErrStalled) {
-		t.file.isInterrupted = true
+		t.file.isInterrupted, t.schedule.wakeAt = true, time.Now().Add(max(t.schedule.RetryMin, t.balancer.PollGap()))
 		return t.waitFor(step, err)
 	}
 	failures := t.schedule.failures + 1

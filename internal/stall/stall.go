@@ -9,7 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"strings"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -20,6 +20,8 @@ const (
 	timeout = 2 * time.Second
 	// maxTimeout is that on a disk that is known to be slow.
 	maxTimeout = 20 * time.Second
+	// stalledAfter is how long a write runs before a probe reports it, whether or not its caller still waits.
+	stalledAfter = 4 * time.Second
 )
 
 // ErrStalled is wrapped by the error for a write that is overdue, or that has not begun because an earlier one is.
@@ -28,16 +30,18 @@ var ErrStalled = errors.New("the disk is not responding")
 // A write is one kind of operation on a path.
 type write struct{ path, op string }
 
-// A backlog is what has yet to happen to a path.
-type backlog struct {
-	op   string       // of the overdue write
-	next func() error // follows it; nil for nothing
+// A job is a write that runs.
+type job struct {
+	write
+	began time.Time
+	next  func() error // follows it; nil for nothing
 }
 
 var (
 	mu      sync.Mutex // guards what follows
 	enabled int
-	overdue = map[string]*backlog{}
+	running = map[*job]bool{}
+	overdue = map[string]*job{}         // by path
 	slow    = map[write]time.Duration{} // how long the latest one took, if that was long
 )
 
@@ -78,18 +82,8 @@ func run(w write, f func() error, isSave bool) error {
 		return f()
 	}
 
-	result, own := make(chan error, 1), &backlog{op: w.op}
-	go func() {
-		began := time.Now()
-		err := f()
-		mu.Lock()
-		defer mu.Unlock()
-		if delete(slow, w); !isSave && time.Since(began) > timeout/2 {
-			slow[w] = time.Since(began)
-		}
-		result <- err
-		own.finishLocked(w.path)
-	}()
+	own := &job{write: w, began: time.Now()}
+	result := own.start(f, isSave)
 	select {
 	case err := <-result:
 		return err
@@ -104,17 +98,36 @@ func run(w write, f func() error, isSave bool) error {
 	return stalled(w.path)
 }
 
+func (j *job) start(f func() error, isSave bool) <-chan error {
+	mu.Lock()
+	defer mu.Unlock()
+	running[j] = true
+	result := make(chan error, 1)
+	go func() {
+		err := f()
+		mu.Lock()
+		defer mu.Unlock()
+		delete(slow, j.write)
+		if took := time.Since(j.began); !isSave && took > timeout/2 && took < maxTimeout {
+			slow[j.write] = took
+		}
+		result <- err
+		j.finishLocked()
+	}()
+	return result
+}
+
 // finishLocked does the writes that have waited, and frees the path.
-func (b *backlog) finishLocked(path string) {
-	for b.next != nil {
-		f := b.next
-		b.next = nil
+func (j *job) finishLocked() {
+	for j.next != nil {
+		f := j.next
+		j.next, j.began = nil, time.Now()
 		mu.Unlock()
 		_ = f() // Its caller has had an error already.
 		mu.Lock()
 	}
-	if overdue[path] == b {
-		delete(overdue, path)
+	if delete(running, j); overdue[j.path] == j {
+		delete(overdue, j.path)
 	}
 }
 
@@ -124,23 +137,40 @@ func stalled(path string) error { return fmt.Errorf("%s: %w", filepath.Dir(path)
 func Overdue(path, op string) error {
 	mu.Lock()
 	defer mu.Unlock()
-	if b := overdue[path]; b != nil && b.op == op {
+	if j := overdue[path]; j != nil && j.op == op {
 		return stalled(path)
 	}
 	return nil
 }
 
-// Probe returns an error if a write below a directory is overdue, or if its file system is frozen. It writes nothing: it removes a file
-// that does not exist, which waits for the file system as a write does.
+// Probe returns an error if a write below a directory has run for long, or if its file system is frozen. It writes nothing: it removes a
+// file that does not exist, which waits for the file system as a write does.
 func Probe(dir string) error {
 	absent := filepath.Join(dir, ".rollcall-probe")
-	_ = Save(absent, func() error { return syscall.Unlink(absent) }) // If it hangs, it is among the overdue writes.
-	mu.Lock()
-	defer mu.Unlock()
-	for path := range overdue {
-		if below, err := filepath.Rel(dir, path); err == nil && !strings.HasPrefix(below, "../") {
-			return stalled(absent)
-		}
+	if runsBelow(dir, stalledAfter) || errors.Is(Save(absent, func() error { return syscall.Unlink(absent) }), ErrStalled) {
+		return stalled(absent)
 	}
 	return nil
+}
+
+// Await waits until no write runs below some directories, and reports whether that was before a deadline.
+func Await(deadline time.Time, dirs ...string) bool {
+	for time.Now().Before(deadline) {
+		if !slices.ContainsFunc(dirs, func(dir string) bool { return runsBelow(dir, 0) }) {
+			return true
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+	return false
+}
+
+func runsBelow(dir string, atLeast time.Duration) bool {
+	mu.Lock()
+	defer mu.Unlock()
+	for j := range running {
+		if below, err := filepath.Rel(dir, j.path); err == nil && filepath.IsLocal(below) && time.Since(j.began) >= atLeast {
+			return true
+		}
+	}
+	return false
 }

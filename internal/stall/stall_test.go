@@ -34,14 +34,18 @@ func TestWritesKeepTheirOrder(t *testing.T) {
 		var d disk
 		dir := t.TempDir()
 		path := filepath.Join(dir, "below", "file")
-		want(t, ErrStalled, timeout, func() error { return Do(path, "replace", d.write("first", time.Hour)) })
+		want(t, ErrStalled, timeout, func() error { return Do(path, "replace", d.write("first", time.Minute)) })
 		want(t, ErrStalled, 0, func() error { return Save(path, d.write("replaced", 0)) })
 		want(t, ErrStalled, 0, func() error { return Save(path, d.write("latest", 0)) })
 		want(t, ErrStalled, 0, func() error { return Do(path, "stage", d.write("refused", 0)) })
 		want(t, ErrStalled, 0, func() error { return Overdue(path, "replace") })
+		want(t, nil, 0, func() error { return Probe(dir) }) // So far the disk is only slow.
+		if Await(time.Now().Add(stalledAfter-timeout), dir) {
+			t.Error("the write has ended early")
+		}
 		want(t, ErrStalled, 0, func() error { return Probe(dir) })
 		want(t, nil, 0, func() error { return errors.Join(Overdue(path, "stage"), Probe(dir+"2")) })
-		time.Sleep(time.Hour)
+		Await(time.Now().Add(time.Hour), dir)
 		want(t, nil, 0, func() error { return errors.Join(Overdue(path, "replace"), Probe(dir)) })
 		if !slices.Equal(d.written, []string{"first", "latest"}) {
 			t.Errorf("written: %v", d.written)
@@ -58,6 +62,8 @@ func TestSlowDiskIsStillWritten(t *testing.T) {
 		}
 		want(t, nil, time.Hour, do("replace", time.Hour))
 		defer Enable()()
+		want(t, ErrStalled, timeout, do("replace", time.Hour)) // A stall says nothing of the disk's speed.
+		time.Sleep(time.Hour)
 		for range 2 { // A quick write restores the time-out.
 			want(t, ErrStalled, timeout, do("replace", long))
 			time.Sleep(long)

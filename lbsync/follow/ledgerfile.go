@@ -58,7 +58,7 @@ func (l *ledger) run(ctx context.Context) {
 				l.log.Warn("failed to save registry state", "file", l.path, "error", err)
 			}
 			gap := min(max(saveGap, saveRest*time.Since(began)), maxSaveGap)
-			if failed = err != nil; failed && ctx.Err() == nil {
+			if failed = err != nil; failed && ctx.Err() == nil && !errors.Is(err, stall.ErrStalled) { // That needs no retry.
 				Wake(l.changed)
 				gap = maxSaveGap
 			}

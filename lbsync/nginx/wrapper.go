@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"rollcall/internal/stall"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/internal/nginxconf"
 	"rollcall/lbsync/internal/paths"
@@ -135,7 +136,11 @@ func (d *Driver) checkWrapped(ctx context.Context, path string) (err error) {
 	if err != nil {
 		return fmt.Errorf("write candidate file: %w", err)
 	}
-	dir, err := makeCheckDir(candidate)
+	var dir string
+	err = stall.Do(candidate, "check", func() (err error) { // Temporary files may have a disk of their own.
+		dir, err = makeCheckDir(candidate)
+		return err
+	})
 	if err != nil {
 		return fmt.Errorf("wrapper: %w", err)
 	}

@@ -4,12 +4,14 @@ package refused
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"maps"
 	"net/netip"
 	"slices"
 	"time"
 
+	"rollcall/internal/stall"
 	"rollcall/internal/text"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
@@ -148,7 +150,7 @@ func (l *List) Find(ctx context.Context, cause error, snapshots []follow.Snapsho
 	s.run(good)
 	l.searched = search{}
 	switch {
-	case ctx.Err() != nil || s.sawChange():
+	case ctx.Err() != nil || errors.Is(s.err, stall.ErrStalled) || s.sawChange():
 		return false
 	case len(s.refused) == 0 || l.wouldEmpty(s.pools, pools):
 		l.searched = s
