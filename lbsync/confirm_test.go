@@ -3,7 +3,9 @@ package lbsync_test
 import (
 	"context"
 	"slices"
+	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -127,5 +129,45 @@ func TestConfirmMarks(t *testing.T) {
 	r.registry.Set(drain.Dir, "b/unregistered", drain.Mark{ID: "key"}.Value())
 	if a, b := r.confirmed(t, "a", "machine"), r.confirmed(t, "b", "key"); len(a.Confirmed) != 1 || len(b.Confirmed) != 1 {
 		t.Errorf("a confirms %v, b %v", a.Confirmed, b.Confirmed)
+	}
+}
+
+// markListings counts the listings of the drain marks.
+type markListings struct {
+	*lbtest.Registry
+	count atomic.Int32
+}
+
+func (l *markListings) List(ctx context.Context, prefix string) (follow.Listing, error) {
+	if prefix == drain.Dir {
+		l.count.Add(1)
+	}
+	return l.Registry.List(ctx, prefix)
+}
+
+// The marks of hosts that are long gone are neither read nor reported at each drain. They still hold for a host that returns.
+func TestOldMarksAreNotRepeated(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, "a")
+	source := &markListings{Registry: &r.registry}
+	r.timing.Relist, r.source = time.Hour, source
+	r.registry.Set("/a", "fe1", "10.0.1.1")
+	for i := range 1000 {
+		id := "old" + strconv.Itoa(i)
+		r.registry.Set(drain.Dir, "a/"+id, drain.Mark{ID: id, At: time.Now().Add(-48 * time.Hour)}.Value())
+	}
+	r.start(t)
+	for _, id := range []string{"x", "y", "z"} {
+		r.registry.Set(drain.Dir, "a/"+id, drain.Mark{ID: id, At: time.Now()}.Value())
+		r.confirmed(t, "a", id)
+	}
+	r.registry.Set("/a", "old999", "10.0.1.2")
+	r.ask("back")
+	report := r.confirmed(t, "a", "back")
+	if serving, _ := report.Serving(); serving != 1 || !slices.Contains(report.Confirmed, "old999") {
+		t.Errorf("the host that is back is not confirmed as drained: %v", report.Hosts)
+	}
+	if len(report.Confirmed) > 110 || source.count.Load() > 2 {
+		t.Errorf("%d ids in the report, %d listings", len(report.Confirmed), source.count.Load())
 	}
 }

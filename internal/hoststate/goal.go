@@ -1,6 +1,9 @@
 package hoststate
 
-import "net/netip"
+import (
+	"net/netip"
+	"time"
+)
 
 // A Goal is what somebody waits for.
 type Goal int
@@ -48,6 +51,9 @@ func (b *Balancer) Meets(h Host, g Goal) (v Verdict, met bool) {
 func (b *Balancer) confirms(h Host) bool {
 	return b.Member == "" || (h.Question == "" || b.confirmed[h.Question]) && (h.Mark == "" || b.confirmed[h.Mark] || b.byKey[h.Key] == nil)
 }
+
+// IsOldMark reports whether a drain mark is so old that every report is younger. lbsync need not confirm it once its host is gone.
+func IsOldMark(at, now time.Time) bool { return !at.IsZero() && now.Sub(at) > 24*time.Hour }
 
 // Proves reports whether the report is known to be younger than the host's latest change.
 func (b *Balancer) Proves(h Host) bool { return b.confirmed[h.Question] || b.confirmed[h.Mark] }

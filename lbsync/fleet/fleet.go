@@ -106,11 +106,13 @@ func (s Service) IsFree(h Host) bool {
 	if entry, there := s.Entries[h.Key]; there {
 		host.Hash = reports.ValueHash(entry.Value)
 	}
-	mark, _ := s.markOf(h)
-	host.Mark = drain.Parse(mark).ID
+	value, _ := s.markOf(h)
+	mark := drain.Parse(value)
+	host.Mark = mark.ID
+	needsProof := mark.ID != "" && (host.Hash != "" || !hoststate.IsOldMark(mark.At, time.Now()))
 	return len(s.Reports) > 0 && len(s.silent) == 0 && !slices.ContainsFunc(s.Reports, func(r Report) bool {
 		_, met := r.balancer.Meets(host, hoststate.Gone)
-		return !met || r.Member != "" && host.Mark != "" && !r.balancer.Proves(host)
+		return !met || r.Member != "" && needsProof && !r.balancer.Proves(host)
 	})
 }
 

@@ -21,6 +21,8 @@ type drains struct {
 	source Source
 	timing timing.Delays
 	log    *slog.Logger
+	// listing has one slot, which is taken during a listing: an earlier one must not replace a later one, or the changes after that.
+	listing chan struct{}
 
 	mu        sync.Mutex // guards what follows
 	services  map[*Service]bool
@@ -34,8 +36,23 @@ type questions map[string][]string
 
 func (q questions) about(prefix string) []string { return q[strings.Trim(prefix, "/")] }
 
+// with returns the questions with one that is open, or without one that is not.
+func (q questions) with(prefix, id string, isOpen bool) questions {
+	next := questions{}
+	maps.Copy(next, q)
+	ids := slices.DeleteFunc(slices.Clone(q[prefix]), func(other string) bool { return other == id })
+	if isOpen {
+		ids = append(ids, id)
+		slices.Sort(ids)
+	}
+	if next[prefix] = ids; len(ids) == 0 {
+		delete(next, prefix)
+	}
+	return next
+}
+
 func newDrains(o Options) *drains {
-	return &drains{source: o.Source, timing: o.Timing, log: o.Logger, services: map[*Service]bool{}}
+	return &drains{source: o.Source, timing: o.Timing, log: o.Logger, listing: make(chan struct{}, 1), services: map[*Service]bool{}}
 }
 
 func (d *drains) add(s *Service) {
@@ -50,13 +67,15 @@ func (d *drains) remove(s *Service) {
 	delete(d.services, s)
 }
 
-// run keeps the set up to date until ctx ends. Each change is followed by a listing, since there are few of both.
+// run keeps the set up to date until ctx ends.
 func (d *drains) run(ctx context.Context) {
 	for failures := 0; ctx.Err() == nil; {
+		d.listing <- struct{}{}
 		index, err := d.list(ctx)
+		<-d.listing
 		if err == nil {
 			timing.Sleep(ctx, d.timing.ListGap)
-			err = d.wait(ctx, index)
+			err = d.watch(ctx, index)
 		}
 		if err == nil {
 			failures = 0
@@ -67,21 +86,58 @@ func (d *drains) run(ctx context.Context) {
 	}
 }
 
-// wait returns nil when it is time to list again.
-func (d *drains) wait(ctx context.Context, index uint64) error {
+// watch applies changes, and returns nil when it is time to list again.
+func (d *drains) watch(ctx context.Context, index uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, d.timing.NextListing())
 	defer cancel()
-	_, err := d.source.Next(ctx, drain.Dir, index)
-	if ctx.Err() != nil {
-		return nil
+	for {
+		c, err := d.source.Next(ctx, drain.Dir, index)
+		switch l, isLedger := d.source.(*ledger); {
+		case ctx.Err() != nil:
+			return nil
+		case err != nil:
+			return err
+		case c.Index <= index || isLedger && l.needsListing() || !d.apply(c):
+			return nil
+		}
+		index = c.Index
 	}
-	return err
+}
+
+// apply applies one change. It returns false if that takes a listing.
+func (d *drains) apply(c Change) (valid bool) {
+	switch prefix, id, isQuestion := drain.ParseQuestion(c.Key); {
+	case c.Kind == ChangeNone:
+	case c.Kind == ChangeOther:
+		return false
+	case c.Dir:
+		for range d.current(time.Now()).below(c.Key) {
+			return false
+		}
+		return c.Key != "" && len(d.allOpen()) == 0
+	case isQuestion:
+		d.update(nil, d.allOpen().with(prefix, id, c.Kind == ChangeSet))
+	case c.Kind == ChangeSet:
+		d.update(markEdits{c.Key: new(drain.Parse(c.Value))}, d.allOpen())
+	default:
+		d.update(markEdits{c.Key: nil}, d.allOpen())
+	}
+	return true
 }
 
 // ready returns nil when the set is known. A service calls it before it uses its first listing, so that a drained host never gets traffic
 // at the start. It fails if the registry does not answer any more. A registry that has answered the service and has no readable set
 // drains nobody.
 func (d *drains) ready(ctx context.Context) error {
+	if d.current(time.Now()) != nil {
+		return nil
+	}
+	select {
+	case d.listing <- struct{}{}:
+		defer func() { <-d.listing }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 	if d.current(time.Now()) != nil {
 		return nil
 	}
@@ -99,12 +155,12 @@ func (d *drains) list(ctx context.Context) (index uint64, err error) {
 		d.noteFailure(ctx, err)
 		return 0, err
 	}
-	marks, questions := make(map[string]drain.Mark, len(listing.Entries)), questions{}
+	marks, questions := make(markEdits, len(listing.Entries)), questions{}
 	for _, e := range listing.Entries {
 		if prefix, id, ok := drain.ParseQuestion(e.Key); ok {
 			questions[prefix] = append(questions[prefix], id)
 		} else {
-			marks[e.Key] = drain.Parse(e.Value)
+			marks[e.Key] = new(drain.Parse(e.Value))
 		}
 	}
 	for _, ids := range questions {
@@ -124,17 +180,34 @@ func (d *drains) noteFailure(ctx context.Context, err error) {
 	}
 }
 
-// replace sets the marks and questions, and signals the services for which that is news.
-func (d *drains) replace(marks map[string]drain.Mark, open questions) {
-	set := newDrainSet(marks, time.Now())
+// replace sets all marks and questions.
+func (d *drains) replace(marks markEdits, open questions) {
+	edits, before := markEdits{}, d.current(time.Now())
+	for key, m := range marks {
+		if known, found := before.get(key); !found || known != *m {
+			edits[key] = m
+		}
+	}
+	if before != nil {
+		for key := range before.marks.Scan {
+			if marks[key] == nil {
+				edits[key] = nil
+			}
+		}
+	}
+	d.update(edits, open)
+}
+
+// update edits the marks, sets the questions, and signals the services for which that is news.
+func (d *drains) update(edits markEdits, open questions) {
 	d.mu.Lock()
 	before, wereOpen, services := d.set, d.questions, slices.Collect(maps.Keys(d.services))
-	if before == nil || !maps.Equal(before.marks, set.marks) {
-		d.set = set
+	if before == nil || len(edits) > 0 {
+		d.set = before.with(edits)
 	}
 	d.questions = open
 	d.mu.Unlock()
-	changes := set.changesSince(before)
+	changes := edits.changes()
 	for _, s := range services {
 		if slices.ContainsFunc(open.about(s.conf.Prefix), func(id string) bool { return !slices.Contains(wereOpen.about(s.conf.Prefix), id) }) {
 			s.ask()
@@ -159,40 +232,23 @@ func (d *drains) allOpen() questions {
 func (d *drains) current(now time.Time) *drainSet {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.set != nil && !d.set.next.IsZero() && !now.Before(d.set.next) {
-		d.set = newDrainSet(d.set.marks, now)
-	}
+	d.set = d.set.withoutEnded(now)
 	return d.set
 }
 
 // succeed takes over what is known.
 func (d *drains) succeed(former *drains) {
-	set := former.current(time.Now())
+	former.mu.Lock()
+	set := former.set
+	if set != nil {
+		set = set.with(nil) // Each is copied under one lock only.
+	}
+	former.mu.Unlock()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.set == nil {
 		d.set = set
 	}
-}
-
-// A drainSet has the marks at one moment. Nobody changes it.
-type drainSet struct {
-	marks map[string]drain.Mark // by the key of the entry, without its first slash, or the id of the machine
-	next  time.Time             // when the next one ends; zero: none ends by itself
-}
-
-func newDrainSet(marks map[string]drain.Mark, now time.Time) *drainSet {
-	set := &drainSet{marks: make(map[string]drain.Mark, len(marks))}
-	for key, m := range marks {
-		if m.Over(now) {
-			continue
-		}
-		set.marks[key] = m
-		if !m.Until.IsZero() && (set.next.IsZero() || m.Until.Before(set.next)) {
-			set.next = m.Until
-		}
-	}
-	return set
 }
 
 // markChanges say where two sets differ.
@@ -201,21 +257,10 @@ type markChanges struct {
 	dirs map[string]bool // all above these keys
 }
 
-// changesSince compares the set with an earlier one, which may be nil.
-func (s *drainSet) changesSince(before *drainSet) markChanges {
+func (e markEdits) changes() markChanges {
 	c := markChanges{keys: map[string]bool{}, dirs: map[string]bool{}}
-	if before == nil {
-		return c
-	}
-	for _, marks := range []map[string]drain.Mark{s.marks, before.marks} {
-		for key := range marks {
-			now, is := s.marks[key]
-			if then, was := before.marks[key]; is != was || now != then {
-				c.keys[key] = true
-			}
-		}
-	}
-	for key := range c.keys {
+	for key := range e {
+		c.keys[key] = true
 		for dir := path.Dir(key); dir != path.Dir(dir); dir = path.Dir(dir) {
 			c.dirs[dir] = true
 		}
@@ -231,52 +276,4 @@ func (c markChanges) concern(s *Service) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return c.dirs[strings.Trim(s.conf.Prefix, "/")] || slices.ContainsFunc(s.machines, func(id string) bool { return c.keys[id] })
-}
-
-// nextEnd returns when the next mark ends that is for a key below a prefix, or for one of the machines; zero is never.
-func (s *drainSet) nextEnd(prefix string, machines []string) (next time.Time) {
-	if s == nil || s.next.IsZero() {
-		return next
-	}
-	note := func(m drain.Mark) {
-		if !m.Until.IsZero() && (next.IsZero() || m.Until.Before(next)) {
-			next = m.Until
-		}
-	}
-	prefix = strings.Trim(prefix, "/") + "/"
-	for key, m := range s.marks {
-		if strings.HasPrefix(key, prefix) {
-			note(m)
-		}
-	}
-	for _, id := range machines {
-		note(s.marks[id])
-	}
-	return next
-}
-
-// idsBelow returns the ids of the marks for keys below a prefix.
-func (s *drainSet) idsBelow(prefix string) (ids []string) {
-	if s == nil {
-		return nil
-	}
-	prefix = strings.Trim(prefix, "/") + "/"
-	for key, m := range s.marks {
-		if strings.HasPrefix(key, prefix) {
-			ids = append(ids, m.ID)
-		}
-	}
-	return ids
-}
-
-// of returns the mark for a key below a prefix, or else that of its machine. The first does not soften the second.
-func (s *drainSet) of(prefix, key, instanceID string) (m drain.Mark, drained bool) {
-	if s == nil || len(s.marks) == 0 {
-		return m, false
-	}
-	machine, leaves := s.marks[drain.Machine(key, instanceID)]
-	if m, drained = s.marks[strings.Trim(prefix, "/")+"/"+key]; drained {
-		return m.With(machine), true
-	}
-	return machine, leaves
 }

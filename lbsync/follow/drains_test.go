@@ -36,9 +36,9 @@ func TestMarksWakeOnlyTheirServices(t *testing.T) {
 		{"s/ab/1", "", "", false},
 		{"", "s/b", "b", false},
 	} {
-		marks := map[string]drain.Mark{}
+		marks := markEdits{}
 		if step.mark != "" {
-			marks[step.mark] = drain.Mark{ID: "id", Until: until}
+			marks[step.mark] = &drain.Mark{ID: "id", Until: until}
 		}
 		o.drains.replace(marks, questions{step.question: {"id"}})
 		for _, s := range services {

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"rollcall/internal/route"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/pool"
 )
@@ -28,6 +29,13 @@ type ledger struct {
 	historyFrom uint64 // the index from which the history is still to be read; 0 for none
 	warned      bool   // whether the log says that a node is outdated
 }
+
+const (
+	// removalMemory is how long a removal is remembered while the node is outdated. Nodes remember it no longer.
+	removalMemory = 24 * time.Hour
+	// maxDrainLag is how long a drain may wait behind others, each of which takes a request.
+	maxDrainLag = 250 * time.Millisecond
+)
 
 // A record is what a ledger knows. It is also the content of its file.
 type record struct {
@@ -63,6 +71,13 @@ func (l *ledger) List(ctx context.Context, dir string) (Listing, error) {
 		return Listing{}, err
 	}
 	listed, index := l.factsOf(found), found.index
+	listing := Listing{Index: index, Entries: make([]pool.Entry, 0, len(listed))}
+	for key, f := range listed {
+		if l.isQuestion(key) {
+			listing.Entries = append(listing.Entries, pool.Entry{Key: key, Value: f.Value})
+			delete(listed, key)
+		}
+	}
 	undrains := l.findUndrains(ctx, listed, index, found.outdated)
 	if ctx.Err() != nil {
 		return Listing{}, ctx.Err()
@@ -80,11 +95,28 @@ func (l *ledger) List(ctx context.Context, dir string) (Listing, error) {
 		Wake(l.changed)
 	}
 	l.warnLocked(behind)
-	listing := Listing{Index: index, Entries: make([]pool.Entry, 0, len(listed))}
 	for key, f := range listed {
 		listing.Entries = append(listing.Entries, pool.Entry{Key: key, Value: f.Value})
 	}
 	return listing, nil
+}
+
+// isQuestion reports whether a key is that of a wait. It has no fact: it lasts for seconds, and an old one undoes nothing.
+func (l *ledger) isQuestion(key string) bool {
+	if l.dir == drain.Dir {
+		_, _, is := drain.ParseQuestion(key)
+		return is
+	}
+	_, id, _ := route.ParseMark(key)
+	return id != ""
+}
+
+// needsListing reports whether the watch is not enough: it is behind, or the node is, which may catch up without an event.
+func (l *ledger) needsListing() bool {
+	isSlow := l.lag(l.dir) > maxDrainLag
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return isSlow || l.warned
 }
 
 // factsOf returns what a listing says. A node that starts gives its leases new indexes, so only their creation shows their age.
@@ -170,8 +202,10 @@ func (l *ledger) Next(ctx context.Context, dir string, index uint64) (Change, er
 		if l.record.Index = c.Index; resp.Outdated == 0 {
 			l.record.Complete = momentOf(c.Index)
 		}
-		l.record.apply(c, func(fact) bool { return true })
-		Wake(l.changed)
+		if c.Dir || !l.isQuestion(c.Key) {
+			l.record.apply(c, func(fact) bool { return true })
+			Wake(l.changed)
+		}
 	}
 	return c, nil
 }
@@ -239,8 +273,12 @@ func (r *record) merge(listed map[string]fact, found fileListing, undrains []Cha
 		}
 	}
 	for key, f := range r.Facts {
-		if _, isListed := listed[key]; !isListed && areDrains && f.drains() {
+		switch _, isListed := listed[key]; {
+		case isListed:
+		case areDrains && f.drains():
 			listed[key], behind[key] = f, true
+		case f.Removed && !behind[key] && f.At < momentOf(found.index).before(removalMemory):
+			delete(r.Facts, key)
 		}
 	}
 	r.Index = found.index

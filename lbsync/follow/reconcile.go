@@ -86,7 +86,7 @@ func (s *Service) observe(ctx context.Context) {
 	s.mu.Unlock()
 
 	s.avoided, s.drained = avoid, drained
-	marks := drained.idsBelow(s.conf.Prefix)
+	marks := drained.idsBelow(s.conf.Prefix, time.Now())
 	machines := make([]string, 0, len(entries))
 	markOf := func(key, instanceID string) (drain.Mark, bool) {
 		machines = append(machines, drain.Machine(key, instanceID))
@@ -138,6 +138,11 @@ func (s *Service) observe(ctx context.Context) {
 		}
 		return gone[key]
 	})
+	for i := range s.decided.Hosts {
+		if h := &s.decided.Hosts[i]; h.Verdict == guard.VerdictOut { // A load balancer may still have it.
+			markOf(h.Key, h.InstanceID)
+		}
+	}
 	s.noteMachinesLocked(machines)
 	slices.Sort(marks)
 	s.observed, s.seenQuestions, s.seenMarks = true, questions, slices.DeleteFunc(slices.Compact(marks), func(id string) bool { return id == "" })
