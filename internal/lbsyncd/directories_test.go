@@ -28,6 +28,10 @@ func TestQuietServiceStays(t *testing.T) {
 		if _, _, err := d.see("/s", entries, whole, now.Add(after)); err != nil {
 			t.Fatal(err)
 		}
+		d.isReviewDue("/s", false, now.Add(after))
+		if _, err := d.retire(d.takeDue(), func(string) bool { return false }, now.Add(after)); err != nil {
+			t.Fatal(err)
+		}
 	}
 	want := func(names ...string) {
 		t.Helper()

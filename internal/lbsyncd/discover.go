@@ -16,8 +16,7 @@ import (
 )
 
 const (
-	// directoryAge is how long a service stays whose directory is gone: all its hosts may have failed, and a frontend of the operator's
-	// may still name it.
+	// directoryAge is how long a service stays whose directory is gone: all its hosts may have failed. One in use stays longer.
 	directoryAge = 24 * time.Hour
 	// maxDirectories is how many services one prefix can stand for. Each new one is a reload.
 	maxDirectories = 5000
@@ -27,7 +26,7 @@ const (
 // registry.
 type directories struct {
 	log      *slog.Logger
-	appeared chan struct{} // one slot: the services have changed
+	appeared chan struct{} // one slot: the services have changed, or a review is due
 	ignored  ignored
 	// patience is how long listings must lack a presumed directory.
 	patience time.Duration
@@ -41,6 +40,9 @@ type directories struct {
 	removed map[string]bool
 	// listed are the prefixes that the registry has listed since the start.
 	listed []string
+	// used are the empty directories, by prefix and name, that were in use at their latest review.
+	used    map[string]bool
+	reviews reviews
 }
 
 // load takes a configuration that is not expanded yet. The first call reads what an earlier run has found. A file that cannot be read is
@@ -96,8 +98,8 @@ func (d *directories) has(prefix string) func(name string) bool {
 	}
 }
 
-// see records the directories of entries, and reports whether the services change. Only a whole listing can lack a directory; one that was
-// gone for long is forgotten, and earlier if there is no room for a new one. Without a whole listing, there may be no room before that:
+// see records the directories of entries, and reports whether the services change. Only a whole listing can lack a directory; one that is
+// gone is forgotten if there is no room for a new one. Without a whole listing, there may be no room before that:
 // then it returns false for hadRoom.
 func (d *directories) see(prefix string, entries []pool.Entry, whole bool, now time.Time) (fresh, hadRoom bool, err error) {
 	d.mu.Lock()
@@ -137,7 +139,6 @@ func (d *directories) see(prefix string, entries []pool.Entry, whole bool, now t
 		}
 		fresh, names[name] = true, time.Time{}
 	}
-	maps.DeleteFunc(names, func(_ string, gone time.Time) bool { return whole && !gone.IsZero() && now.Sub(gone) > directoryAge })
 	fresh = d.settleLocked(prefix, entries, whole, now) || fresh
 	if d.isSaved && before != nil && maps.Equal(names, before) {
 		return fresh, hadRoom, nil
@@ -164,7 +165,7 @@ func (d *directories) makeRoom(prefix string, names map[string]time.Time, now ti
 	oldest := ""
 	for name, gone := range names {
 		isGone := !gone.IsZero() && (d.removed[prefix+"/"+name] || now.Sub(gone) > time.Hour)
-		if isGone && (oldest == "" || gone.Before(names[oldest])) {
+		if isGone && !d.used[prefix+"/"+name] && (oldest == "" || gone.Before(names[oldest])) {
 			oldest = name
 		}
 	}
@@ -244,7 +245,7 @@ func (d *directories) note(prefix string, entries []pool.Entry, whole bool) (had
 		d.log.Warn("failed to save service names", "error", err)
 	}
 	d.ignored.see(prefix, entries, whole, d.has(prefix))
-	if fresh {
+	if whole && d.isReviewDue(prefix, len(entries) == 0, time.Now()) || fresh {
 		select {
 		case d.appeared <- struct{}{}:
 		default: // The other end has not taken the last one yet.

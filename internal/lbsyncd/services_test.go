@@ -139,20 +139,33 @@ func newWildcardDir(t *testing.T, n *node.Node, options string) *nodetest.Lbsync
 	return d
 }
 
-// A directory that has been gone for a day leaves when another one comes.
-func TestForgottenDirectoryLeaves(t *testing.T) {
+// A directory that has been gone for a day leaves, unless a rule or a route names it, or a held host still serves.
+func TestRetiredServiceLeaves(t *testing.T) {
 	t.Parallel()
 	n, _ := nodetest.Run(t, node.Config{Name: "n1"})
-	c, d := nodetest.NewClient(t, n.URL()), newWildcardDir(t, n, "")
-	d.Write(t, "services.json", `{"/services": {"old": "2020-01-01T00:00:00Z", "web": "0001-01-01T00:00:00Z"}}`)
-	nodetest.Set(t, c, "/services/web/1", "10.0.0.1")
+	c, d, port := nodetest.NewClient(t, n.URL()), &nodetest.LbsyncDir{Path: lbtest.ShortDir(t)}, lbtest.FreePort(t)
+	haproxy := lbtest.Program(t, "haproxy")
+	fill := strings.NewReplacer("URL", n.URL(), "DIR/state", d.Path, "DIR", d.Path, "PORT", port, "HAPROXY", haproxy, "PAST", `"2020-01-01T00:00:00Z"`)
+	yaml, _, _ := strings.Cut(wildcardBalancers, "nginx:")
+	d.Write(t, "lbsync.yaml", fill.Replace(yaml+"timing: {relist: 1s}\n"))
+	d.Write(t, "main.cfg", fill.Replace(strings.Replace(byHostHeader, "use_backend %[str(frontends)]", "use_backend named if { path /x }\ndefault_backend frontends", 1)))
+	d.Write(t, "services.json", fill.Replace(`{"/services": {"old": PAST, "named": PAST, "routed": PAST, "frontends": PAST}}`))
+	nodetest.Set(t, c, route.Dir+"/shop.example", "routed")
+	nodetest.Set(t, c, "/services/frontends/1", lbtest.NewBackend(t, "web1", "127.0.0.2").Addr)
+	nodetest.Set(t, c, "/services/held/1", lbtest.NewBackend(t, "held1", "127.0.0.2").Addr)
 	s, _, _ := nodetest.RunLbsync(t, d)
+	d.Has(t, "pools.cfg", "backend old")
+	lbtest.Start(t, haproxy, "-W", "-db", "-S", d.File("m"), "-f", d.File("main.cfg"), "-f", d.File("pools.cfg"))
+	answer := func(service string) string { got, _ := lbtest.Get(t.Context(), port, service); return got }
 	syncer := s.Syncer()
-	d.Has(t, "haproxy.cfg", "# file\n# old:\n# web: 10.0.0.1:8080\n# end\n")
-	nodetest.Set(t, c, "/services/www/1", "10.0.0.2")
-	d.Has(t, "haproxy.cfg", "# file\n# web: 10.0.0.1:8080\n# www: 10.0.0.2:8080\n# end\n")
-	if services := s.Status().Services; s.Syncer() != syncer || len(services) != 2 {
-		t.Errorf("services: %v; the Syncer is the same: %v", services, s.Syncer() == syncer)
+	lbtest.Eventually(t, 30*time.Second, "held1 answers", func() bool { return answer("held") == "held1" })
+	nodetest.Remove(t, c, "/services/held/1")
+	s.SkipADay("/services", "held")
+	lbtest.Eventually(t, 30*time.Second, "old has no backend", func() bool { return answer("old") == "web1" })
+	nodetest.Set(t, c, "/services/old/1", lbtest.NewBackend(t, "old1", "127.0.0.2").Addr)
+	lbtest.Eventually(t, 30*time.Second, "old is back", func() bool { return answer("old") == "old1" && len(s.Status().Targets[0].Servers) == 3 })
+	if answer("named") == "web1" || answer("routed") == "web1" || answer("held") != "held1" || s.Syncer() != syncer {
+		t.Errorf("named: %q, routed: %q, held: %q; the Syncer is the same: %v", answer("named"), answer("routed"), answer("held"), s.Syncer() == syncer)
 	}
 }
 

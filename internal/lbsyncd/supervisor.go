@@ -90,6 +90,7 @@ func New(ctx context.Context, o Options) (*Supervisor, error) {
 	s := &Supervisor{options: o, log: o.Log, reloads: metrics.LbsyncReloads{LastOK: true}, reloadTLS: make(chan os.Signal, 1)}
 	s.renewer = enroll.NewRenewer(o.Log, nil)
 	s.directories = directories{log: o.Log, appeared: make(chan struct{}, 1), ignored: ignored{log: o.Log}, patience: presumedAge}
+	s.directories.reviews.gap = reviewGap
 	var err error
 	templates := &templateCopies{log: o.Log, allowCopies: true}
 	if s.current, err = s.load(ctx, templates); err != nil {
@@ -300,6 +301,7 @@ func (s *Supervisor) runCurrent(ctx context.Context, reload <-chan os.Signal) (n
 		case <-s.options.NotifyTicks:
 			s.notify(began)
 		case <-s.directories.appeared:
+			s.retireServices(running)
 			if next = s.addServices(running); next.syncer != nil {
 				stop(lbsync.ErrSucceeded)
 				return next, <-ended
