@@ -41,6 +41,28 @@ func IsAddress(value string) bool {
 	return err == nil && server.Host == ""
 }
 
+// AddMarks gives services, by their prefixes, the values of the keys below [drain.Dir]. They share the marks of machines.
+func AddMarks(services map[string]*fleet.Service, marks iter.Seq2[string, string]) {
+	machines := map[string]string{}
+	for _, s := range services {
+		s.Machines = machines
+	}
+	for key, value := range marks {
+		drained := strings.TrimPrefix(key, drain.Dir)
+		if strings.LastIndexByte(drained, '/') == 0 {
+			machines[drained[1:]] = value
+		}
+		for i := range len(drained) {
+			if drained[i] != '/' {
+				continue
+			}
+			if s := services[drained[:max(i, 1)]]; s != nil {
+				s.Drained[drained[i+1:]] = value
+			}
+		}
+	}
+}
+
 // DismissalKey has the time up to which the missing hosts of a service are dismissed. Root is the directory of the reports.
 func DismissalKey(root, prefix string) string { return reports.Dir(DismissalDir(root), prefix) }
 

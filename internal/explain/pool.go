@@ -3,6 +3,7 @@ package explain
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -13,6 +14,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"rollcall/internal/catalog"
 	"rollcall/internal/hoststate"
 	"rollcall/internal/roster"
 	"rollcall/internal/text"
@@ -37,7 +39,7 @@ func Pool(ctx context.Context, c *client.Client, root, service string, at time.T
 	if err != nil {
 		return nil, err
 	}
-	marks, _, err := list(ctx, c, drain.Dir, at)
+	marks, err := marksFor(ctx, c, prefix, at)
 	if err != nil {
 		return nil, err
 	}
@@ -51,14 +53,20 @@ func Pool(ctx context.Context, c *client.Client, root, service string, at time.T
 		return nil, err
 	}
 	var all []fleet.Host
+	services, seen := assemble(prefixes, entries, marks, balancers), map[string]bool{}
 	for _, one := range prefixes {
-		all = append(all, hostsOf(prefix, one, entries, marks, balancers, cmp.Or(at, time.Now()))...)
+		below := strings.TrimPrefix(strings.TrimPrefix(one, prefix)+"/", "/")
+		for _, h := range services[one].Hosts(cmp.Or(at, time.Now())) {
+			if h.Key = below + h.Key; !seen[h.Key] { // The deepest service speaks for a host.
+				all, seen[h.Key] = append(all, h), true
+			}
+		}
 	}
 	if !there && len(balancers)+len(all) == 0 {
 		return nil, fmt.Errorf("directory %s not found, and no lbsync reports on a service named %s", prefix, service)
 	}
-	slices.SortStableFunc(all, func(a, b fleet.Host) int { return strings.Compare(a.Key, b.Key) })
-	return slices.CompactFunc(all, func(a, b fleet.Host) bool { return a.Key == b.Key }), nil
+	slices.SortFunc(all, func(a, b fleet.Host) int { return strings.Compare(a.Key, b.Key) })
+	return all, nil
 }
 
 // servicesAt returns the prefixes whose balancers serve the hosts of a directory: the directory itself if it is one, or else the services
@@ -73,27 +81,48 @@ func servicesAt(ctx context.Context, registry roster.Registry, dir string) ([]st
 	return append(prefixes, dir), nil
 }
 
-// hostsOf returns the hosts of a service at or below a directory. The keys of the entries and of the hosts are relative to that directory.
-func hostsOf(dir, prefix string, entries, marks map[string]*client.Node, balancers []hoststate.Balancer, now time.Time) []fleet.Host {
-	found, below := fleet.NewService(), strings.TrimPrefix(strings.TrimPrefix(prefix, dir)+"/", "/")
-	for _, n := range marks {
-		found.AddMark(prefix, n.Key, n.Value)
+// assemble returns the services with some prefixes.
+func assemble(prefixes []string, entries map[string]*client.Node, marks map[string]string, balancers []hoststate.Balancer) map[string]*fleet.Service {
+	services := make(map[string]*fleet.Service, len(prefixes))
+	for _, prefix := range prefixes {
+		services[prefix] = new(fleet.NewService())
 	}
-	for key, n := range entries {
-		if name, ok := strings.CutPrefix(key, below); ok {
-			found.Entries[name] = fleet.Entry{Value: n.Value, Left: time.Duration(n.TTL) * time.Second}
+	catalog.AddMarks(services, maps.All(marks))
+	for _, n := range entries {
+		for _, dir := range append(roster.Above(n.Key), "/") {
+			if s := services[dir]; s != nil {
+				s.Entries[strings.TrimPrefix(n.Key[len(dir):], "/")] = fleet.Entry{Value: n.Value, Left: time.Duration(n.TTL) * time.Second}
+			}
 		}
 	}
 	for _, b := range balancers {
-		if b.Prefix == prefix {
-			found.AddBalancer(b)
+		services[b.Prefix].AddBalancer(b)
+	}
+	return services
+}
+
+// marksFor returns the values of the drain marks of machines and of the keys below a directory, by their keys.
+func marksFor(ctx context.Context, c *client.Client, dir string, at time.Time) (map[string]string, error) {
+	isRecursive := map[string]bool{drain.Dir: false}
+	if !strings.Contains(dir, "/_") { // lbsync does not see the marks in a hidden directory.
+		isRecursive[path.Join(drain.Dir, dir)] = true
+	}
+	marks := map[string]string{}
+	for key, recursive := range isRecursive {
+		resp, err := c.Get(ctx, key, client.GetOptions{Recursive: recursive, At: at})
+		if refusal, ok := errors.AsType[*client.Error](err); client.IsNotFound(err) || ok && refusal.Code == client.CodeNotDir {
+			continue
+		}
+		if err != nil || resp.Node == nil {
+			return nil, err
+		}
+		for nodes := resp.Node.Nodes; len(nodes) > 0; nodes = append(nodes[1:], nodes[0].Nodes...) {
+			if !nodes[0].Dir {
+				marks[nodes[0].Key] = nodes[0].Value
+			}
 		}
 	}
-	hosts := found.Hosts(now)
-	for i := range hosts {
-		hosts[i].Key = below + hosts[i].Key
-	}
-	return hosts
+	return marks, nil
 }
 
 // list returns the entries below a directory by their relative keys, and whether it exists.

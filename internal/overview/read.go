@@ -182,11 +182,11 @@ func (s *Snapshot) readMarks(ctx context.Context, r roster.Registry) error {
 	if err != nil {
 		return err
 	}
-	for n := range files(marks) {
-		for _, one := range s.services {
-			one.AddMark(one.prefix, n.Key, n.Value)
-		}
+	services := map[string]*fleet.Service{}
+	for _, one := range s.services {
+		services[one.prefix] = &one.Service
 	}
+	catalog.AddMarks(services, maps.All(valuesOf(marks)))
 	return nil
 }
 

@@ -49,14 +49,7 @@ func (r *reader) services(now time.Time) []*service {
 		}
 	}
 	found := r.readEntries(followed, now)
-	for mark := range r.files(r.list(drain.Dir)) {
-		if r.isSecret(registry.Key(strings.TrimPrefix(string(mark.Key), drain.Dir))) {
-			continue
-		}
-		for prefix, s := range found {
-			s.AddMark(string(prefix), string(mark.Key), mark.Value)
-		}
-	}
+	r.readMarks(found)
 	for prefix, s := range found {
 		for _, b := range roster.Complete(string(prefix), reporting[prefix]) {
 			s.AddBalancer(b)
@@ -64,6 +57,18 @@ func (r *reader) services(now time.Time) []*service {
 	}
 	r.readHistory(found, now)
 	return slices.SortedFunc(maps.Values(found), func(a, b *service) int { return strings.Compare(string(a.prefix), string(b.prefix)) })
+}
+
+func (r *reader) readMarks(found map[registry.Key]*service) {
+	services := map[string]*fleet.Service{}
+	for prefix, s := range found {
+		services[string(prefix)] = &s.Service
+	}
+	catalog.AddMarks(services, func(yield func(key, value string) bool) {
+		r.files(r.list(drain.Dir))(func(mark *registry.Node) bool {
+			return r.isSecret(registry.Key(strings.TrimPrefix(string(mark.Key), drain.Dir))) || yield(string(mark.Key), mark.Value)
+		})
+	})
 }
 
 // name returns the key of a host below the prefix.

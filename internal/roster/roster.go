@@ -2,9 +2,11 @@
 package roster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
@@ -30,17 +32,29 @@ func Above(key string) (dirs []string) {
 	return dirs
 }
 
+// maxSingleReads is how many directories of reports are read one by one. Each retired service leaves an empty one.
+const maxSingleReads = 16
+
 // Balancers returns those of the services with some prefixes, the silent ones too, and an index from which watches can continue.
 func (r Registry) Balancers(ctx context.Context, prefixes ...string) (all []hoststate.Balancer, index uint64, err error) {
 	reporting := make([][]hoststate.Balancer, len(prefixes))
-	for i, prefix := range prefixes {
-		files, at, err := r.list(ctx, reports.Dir(r.Root, prefix))
-		if err != nil {
+	var dirs map[string][]*client.Node
+	if len(prefixes) > maxSingleReads {
+		if dirs, index, err = r.listAll(ctx); client.IsUnavailable(err) { // A caller may have access to some directories only.
 			return nil, 0, err
 		}
-		if reporting[i] = parse(files, prefix); i == 0 {
-			index = at
+	}
+	for i, prefix := range prefixes {
+		dir := reports.Dir(r.Root, prefix)
+		files, isRead := dirs[path.Clean("/"+dir)]
+		if !isRead {
+			var at uint64
+			if files, at, err = r.list(ctx, dir); err != nil {
+				return nil, 0, err
+			}
+			index = cmp.Or(index, at)
 		}
+		reporting[i] = parse(files, prefix)
 	}
 	roster, err := r.roster(ctx)
 	for i, prefix := range prefixes {
@@ -92,6 +106,19 @@ func (r Registry) Prefixes(ctx context.Context) (all []string, err error) {
 		}
 	}
 	return all, nil
+}
+
+// listAll returns the files of each directory of reports, sorted, and the index at which they were read.
+func (r Registry) listAll(ctx context.Context) (dirs map[string][]*client.Node, index uint64, err error) {
+	resp, err := r.Client.Get(ctx, r.Root, client.GetOptions{Recursive: true, Sorted: true, At: r.At})
+	if err != nil {
+		return nil, 0, err
+	}
+	dirs = map[string][]*client.Node{}
+	for _, dir := range resp.Node.Nodes {
+		dirs[dir.Key] = slices.DeleteFunc(dir.Nodes, func(n *client.Node) bool { return n.Dir })
+	}
+	return dirs, resp.Index, nil
 }
 
 // list returns the files of a directory, sorted, and the index at which they were read.
