@@ -289,3 +289,21 @@ func TestNestedService(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+// Drains outlast their hosts. They hide no host, in their own service or the next, and the search finds each.
+func TestOldDrainsHideNoHost(t *testing.T) {
+	t.Parallel()
+	store := registry.New(registry.Options{})
+	p := page.New(page.Options{Store: store, Reports: "/_lbsync", Ready: func() error { return nil }, Members: func() []httpapi.Member { return nil }})
+	for i := range 1100 {
+		set(t, store, fmt.Sprintf("/_drain/api/i-%04d", i), `{"at":"2020-01-01T00:00:00Z"}`, 0)
+	}
+	set(t, store, "/_drain/api/recent", `{"at":"2021-01-01T00:00:00Z"}`, 0)
+	set(t, store, "/api/live1", "10.0.1.1", 0)
+	set(t, store, "/web/live2", "10.0.1.2", 0)
+	for host, url := range map[string]string{"live1": "/ui", "live2": "/ui", "recent": "/ui", "i-1099": "/ui?q=i-1099"} {
+		if !strings.Contains(textOf(get(t, p, url).Body.String()), "|"+host+"|") {
+			t.Errorf("%s lacks %s", url, host)
+		}
+	}
+}

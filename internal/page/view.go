@@ -12,6 +12,8 @@ import (
 const (
 	// maxRows is how many hosts a view has. The search finds the others.
 	maxRows = 1000
+	// maxGone is how many hosts a service's table has of which only a drain is left.
+	maxGone = 20
 	// maxOpen is up to how many services all have a table. Of more, those without a problem fold into a line each.
 	maxOpen = 3
 	// maxViews is how many views are kept, so that a browser that has just got the page is sent only what has changed since.
@@ -123,22 +125,31 @@ func (s *service) search(query string) (hosts []fleet.Host, isFound bool) {
 	return hosts, len(hosts) > 0
 }
 
-// mostUrgent returns at most so many of the hosts, in their order. Those with a fault are left out last.
+// mostUrgent returns at most so many of the hosts, in their order. Those with a fault are left out last, and those of which only a drain
+// is left first, beginning with the oldest.
 func (s *service) mostUrgent(hosts []fleet.Host, most int, now time.Time) []fleet.Host {
-	if len(hosts) <= most {
+	if len(hosts) <= min(most, maxGone) {
 		return hosts
 	}
 	var faulty, others []fleet.Host
-	for _, h := range hosts {
+	var gone []*fleet.Host
+	for i, h := range hosts {
 		to := &others
 		if s.Fault(h, now) != "" {
 			to = &faulty
 		}
-		if len(*to) < most {
+		if h.State == fleet.StateGone && h.IsDrained && h.Addr == "" {
+			gone = append(gone, &hosts[i])
+		} else if len(*to) < most {
 			*to = append(*to, h)
 		}
 	}
-	hosts = slices.Concat(faulty, others)[:most]
+	slices.SortStableFunc(gone, func(a, b *fleet.Host) int { return b.Since.Compare(a.Since) })
+	hosts = slices.Concat(faulty, others)
+	for _, h := range gone[:min(len(gone), maxGone)] {
+		hosts = append(hosts, *h)
+	}
+	hosts = hosts[:min(len(hosts), most)]
 	slices.SortFunc(hosts, func(a, b fleet.Host) int { return strings.Compare(a.Key, b.Key) })
 	return hosts
 }
