@@ -42,7 +42,12 @@ func TestStalledDisk(t *testing.T) {
 		nodetest.Set(t, s.client, "/services/green/"+name, host.Addr)
 		nodetest.Remove(t, s.client, "/services/green/"+previous)
 		await("only "+name+" gets requests", func() bool {
-			return s.Get(t.Context(), "a.test/") == name && s.Get(t.Context(), "a.test/") == name && s.Get(t.Context(), "a.test/") == name
+			for range 3 {
+				if s.Get(t.Context(), "a.test/") != name {
+					return false
+				}
+			}
+			return true
 		})
 		return host
 	}
