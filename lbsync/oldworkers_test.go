@@ -6,10 +6,14 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"slices"
+	"sync"
+	"syscall"
 	"testing"
 	"time"
 
 	"rollcall/lbsync/drain"
+	"rollcall/lbsync/internal/procs"
 	"rollcall/lbsync/lbtest"
 )
 
@@ -264,4 +268,30 @@ func TestIdleClientOfOldNginxWorker(t *testing.T) {
 	if n := s.web.requests.Load() - before; n != 0 {
 		t.Errorf("%d requests at a host that is gone", n)
 	}
+}
+
+// A stopped worker holds up only the hosts that it has a tunnel to, or can reach.
+func TestStoppedOldWorker(t *testing.T) {
+	t.Parallel()
+	s := newDrainSite(t, "haproxy")
+	socket := s.webSocket(t, "/chat/ws")
+	all := procs.List()
+	worker := all[slices.IndexFunc(all, func(p procs.Process) bool { return p.Parent == s.daemon.PID })].PID
+	s.reloadHAProxy(t)
+	s.drain("web/spare", drain.Mark{})
+	s.awaitGone(t, s.spare)
+	if err := syscall.Kill(worker, syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	resume := sync.OnceFunc(func() { _ = syscall.Kill(worker, syscall.SIGCONT) }) // Otherwise the ping fails.
+	defer resume()
+	lbtest.Eventually(t, drainLimit, "the worker is stopped", func() bool { return procs.IsSuspended(worker, "haproxy") })
+	s.drain("chat/chat", drain.Mark{})
+	s.mustHold(t, s.chat)
+	s.drain("web/web", drain.Mark{})
+	s.awaitGone(t, s.web)
+	resume()
+	socket.ping(t)
+	_ = socket.Close() // Otherwise the host stays.
+	s.awaitGone(t, s.chat)
 }

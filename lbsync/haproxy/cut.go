@@ -27,10 +27,10 @@ func (d *Driver) Cut(ctx context.Context, addr netip.AddrPort) (n int, err error
 			}
 		}
 	}
-	for pid, w := range d.oldByPID {
+	for _, w := range d.oldByPID {
 		at := slices.DeleteFunc(slices.Clone(w.servers), func(s *runningServer) bool { return s.addr != addr || s.sessions == 0 })
 		if w.answered && len(at) > 0 {
-			cut, cutErr := cutStreams(ctx, workerSender{d.master, pid}, at)
+			cut, cutErr := cutStreams(ctx, w.to, at)
 			n, err = n+cut, errors.Join(err, cutErr)
 		}
 	}

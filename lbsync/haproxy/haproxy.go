@@ -120,7 +120,8 @@ type Driver struct {
 	sighting   sighting
 	// reloadFailed is true after a reload command that failed.
 	reloadFailed bool
-	oldByPID     map[int]oldWorker // by process id
+	old          *oldWatch
+	oldByPID     map[int]oldWorker // its latest result
 	busy         []*runningServer  // those of the serving worker that are out of service and have sessions
 	health       *healthKeeper
 	routes       routes // only ReadTraffic uses them
@@ -165,7 +166,8 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 	}
 	if conf.RoutesMap != "" && d.runtime != nil {
 		target.RouteMap = &routeMap{
-			path: conf.RoutesMap, runtime: d.runtime, master: d.master, workers: map[int]*workerMap{}, operators: d.operatorSections, loading: d.loading,
+			path: conf.RoutesMap, runtime: d.runtime, master: d.master, old: d.old, workers: map[int]*workerMap{},
+			operators: d.operatorSections, loading: d.loading,
 		}
 	}
 	return target, nil
@@ -185,6 +187,7 @@ func (d *Driver) open() error {
 	if d.master, err = openSocket(d.conf.MasterSocket); err != nil {
 		return fmt.Errorf("master_socket: %w", err)
 	}
+	d.old = newOldWatch(socket{path: d.conf.MasterSocket, timeout: oldReplyTimeout})
 	if d.runtime != nil && d.master != nil {
 		d.runtime = servingSender{stats: d.runtime, master: d.master}
 	}

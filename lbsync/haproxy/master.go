@@ -35,6 +35,7 @@ type processes struct {
 
 type process struct {
 	pid, reloads int
+	uptime       time.Duration
 }
 
 // newWorker returns the worker that the latest reload has started.
@@ -113,12 +114,23 @@ func parseProcess(row string, columns []string) (p process, kind string, err err
 			kind = fields[i]
 		case "<reloads>":
 			p.reloads, err = strconv.Atoi(fields[i])
+		case "<uptime>":
+			p.uptime = parseUptime(fields[i])
 		}
 		if err != nil {
 			return p, "", err
 		}
 	}
 	return p, kind, nil
+}
+
+// parseUptime reads "0d00h01m14s". It returns 0 for any other form.
+func parseUptime(text string) time.Duration {
+	var days, hours, minutes, seconds int
+	if _, err := fmt.Sscanf(text, "%dd%dh%dm%ds", &days, &hours, &minutes, &seconds); err != nil {
+		return 0
+	}
+	return time.Duration(max(0, ((days*24+hours)*60+minutes)*60+seconds)) * time.Second
 }
 
 func failures(row string) int {

@@ -3,6 +3,7 @@ package haproxy
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 )
@@ -42,9 +43,9 @@ func TestProcesses(t *testing.T) {
 		reply string
 		want  processes
 	}{
-		"2.4": {procs24, processes{reloads: 5, workers: []process{{1271, 0}}, old: []process{{1233, 3}}}},
-		"2.6": {procs26, processes{reloads: 2, failed: 1, workers: []process{{17467, 1}}, old: []process{{25526, 12}}}},
-		"3.4": {procs34, processes{reloads: 2, failed: 1, old: []process{{1554, 1}}}},
+		"2.4": {procs24, processes{reloads: 5, workers: []process{{1271, 0, 0}}, old: []process{{1233, 3, 43 * time.Second}}}},
+		"2.6": {procs26, processes{reloads: 2, failed: 1, workers: []process{{17467, 1, 51 * time.Second}}, old: []process{{25526, 12, 30 * time.Second}}}},
+		"3.4": {procs34, processes{reloads: 2, failed: 1, old: []process{{1554, 1, 2 * time.Second}}}},
 	} {
 		got, err := parseProcesses(tt.reply)
 		if err != nil {

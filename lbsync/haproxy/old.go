@@ -12,27 +12,22 @@ import (
 	"rollcall/lbsync/pool"
 )
 
-const (
-	// oldTimeout limits the time for all old workers in one round. They answer within a millisecond or not at all.
-	oldTimeout = 200 * time.Millisecond
-	// oldPause is how long an old worker that did not answer is not asked again.
-	oldPause = 5 * time.Second
-)
+// oldTimeout is how long a round waits for the master, and for the first answers of old workers.
+const oldTimeout = 200 * time.Millisecond
 
 // An oldWorker finishes connections with an earlier configuration.
 type oldWorker struct {
+	to commandSender
 	// servers are those that may get requests from it or have open ones, by its latest answer.
 	servers []*runningServer
-	// answered is true if it answered the latest question.
+	// cookies has the backends that keep clients at servers that drain.
+	cookies map[string]bool
+	// answered is true if it uses no other servers than these.
 	answered bool
-	// retryAt is when to ask it again after it did not answer.
-	retryAt time.Time
-	// onlyTunnels is true once all its clients have tunnels, such as WebSockets. Then it never sends another request.
-	onlyTunnels bool
-	// sealed is true if that was known before servers were read: a tunnel to any of them may have begun in between.
+	// stopping is true if it accepted no more clients when servers were read.
+	stopping bool
+	// sealed is true if all its clients had tunnels then, such as WebSockets. It never sends another request.
 	sealed bool
-	// tunnelsAt is when to ask it for that again.
-	tunnelsAt time.Time
 }
 
 // oldWorkers returns all workers except the one with the given process id, and says why they may be incomplete. It asks
@@ -61,8 +56,7 @@ func (d *Driver) oldWorkers(ctx context.Context, pid int) (old []oldWorker, inco
 		incomplete = "the HAProxy at runtime_socket is not a worker of the master at master_socket"
 	}
 	if err == nil {
-		d.readOldWorkers(brief, others)
-		d.findTunnels(ctx)
+		d.oldByPID = d.old.poll(ctx, others)
 	}
 	for _, w := range d.oldByPID {
 		old = append(old, w)
@@ -98,25 +92,31 @@ func siblings(all []procs.Process, pid int) (n int, visible bool) {
 	return n, self.Name == "haproxy"
 }
 
-// readOldWorkers asks the old workers for their servers, and forgets those that have ended.
-func (d *Driver) readOldWorkers(ctx context.Context, old []process) {
-	before := d.oldByPID
-	d.oldByPID = make(map[int]oldWorker, len(old))
-	for _, p := range old {
-		w := before[p.pid]
-		w.sealed = w.onlyTunnels
-		if now := time.Now(); now.After(w.retryAt) && ctx.Err() == nil {
-			servers, err := serversOf(ctx, workerSender{d.master, p.pid})
-			if w.answered = err == nil; w.answered {
-				w.servers = servers
-			} else {
-				w.retryAt = now.Add(oldPause)
-			}
-		} else {
-			w.answered = false
-		}
-		d.oldByPID[p.pid] = w
+// reread returns the worker as it is now.
+func (w oldWorker) reread(ctx context.Context) (oldWorker, error) {
+	info, err := w.to.send(ctx, cmdInfo)
+	if err != nil {
+		return w, err
 	}
+	clients, stopping := parseLastClients(info)
+	if w.sealed && stopping && clients == w.sessions() { // No tunnel has ended.
+		return w, nil
+	}
+	w.stopping = w.stopping || stopping
+	if w.servers, err = serversOf(ctx, w.to); err != nil {
+		return w, err
+	}
+	if !w.sealed && stopping && hasOnlyTunnels(ctx, w.to, w.sessions()) {
+		w.sealed = true
+		w.servers, err = serversOf(ctx, w.to) // A tunnel may have begun in between.
+	}
+	if w.sealed {
+		w.servers = slices.DeleteFunc(w.servers, func(s *runningServer) bool { return s.sessions == 0 })
+	} else if w.cookies == nil && slices.ContainsFunc(w.servers, func(s *runningServer) bool { return s.state == pool.Drain }) {
+		w.cookies = map[string]bool{}
+		err = readCookies(ctx, w.to, cmdBackends, w.cookies)
+	}
+	return w, err
 }
 
 // serversOf returns a worker's servers that may get requests or have open ones.

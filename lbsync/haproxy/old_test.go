@@ -2,49 +2,181 @@ package haproxy
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"rollcall/internal/route"
 )
 
-// A silentMaster has three old workers, the first of which hangs.
-type silentMaster struct{ asked map[string]int }
+// newestPID serves. No real process has such an id.
+const newestPID = 1 << 23
 
-func (m silentMaster) send(ctx context.Context, command string, _ ...string) (string, error) {
-	m.asked[command]++
+// A crowdedMaster has old workers with two servers each: web/a with a client, and web/b.
+type crowdedMaster struct {
+	sync.Mutex
+	old     int
+	edits   []string // of their replies
+	hung    int      // so many of them hang until the test ends
+	started time.Time
+	end     <-chan struct{}
+	stuck   int // commands to hung workers
+	dumps   int
+}
+
+var crowdedReplies = cannedWorker{
+	cmdInfo: "Name: HAProxy\nCurrConns: 1\nStopping: 1\n\n", cmdStreams: tunnelStream, "show map m": "\n",
+	cmdStat:     "# " + strings.Join(statColumns, ",") + "\nweb,a,1,0,UP,0,2\nweb,b,0,0,UP,0,2\n\n",
+	cmdState:    "1\n# " + strings.Join(stateColumns, " ") + "\nweb 1 a 10.0.0.1 0 1 1 0 0 80 0\nweb 2 b 10.0.0.2 0 1 1 0 0 80 0\n\n",
+	cmdBackends: "# pxname,cookie\nweb,SRV\n\n",
+}
+
+func (m *crowdedMaster) send(_ context.Context, command string, _ ...string) (string, error) {
+	reply, hangs := m.reply(command)
 	switch {
-	case command == cmdProcesses:
-		return "#<PID> <type> <reloads> <uptime> <version>\n1 master 3 0d00h01m14s 2.6.12\n# workers\n9 worker 0 0d00h00m01s 2.6.12\n" +
-			"# old workers\n2 worker 3 0d00h00m30s 2.6.12\n3 worker 2 0d00h00m20s 2.6.12\n4 worker 1 0d00h00m10s 2.6.12\n# programs\n\n\n", nil
-	case strings.HasPrefix(command, "@!2 "):
-		<-ctx.Done()
-		return "", ctx.Err()
-	default:
+	case hangs:
+		<-m.end
 		return "", errNotRunning
+	case strings.HasSuffix(command, cmdStat):
+		select {
+		case <-time.After(50 * time.Millisecond): // as with 2,000 servers
+		case <-m.end:
+		}
+	}
+	return reply, nil
+}
+
+func (m *crowdedMaster) reply(command string) (reply string, hangs bool) {
+	m.Lock()
+	defer m.Unlock()
+	var pid int
+	if _, err := fmt.Sscanf(command, "@!%d", &pid); err != nil {
+		rows := []string{"#<PID> <type> <uptime>\n1 master -\n# workers"}
+		for i := range m.old + 1 {
+			rows = append(rows, fmt.Sprintf("%d worker 0d00h00m%ds", newestPID+i, time.Since(m.started)/time.Second))
+		}
+		return strings.Join(rows, "\n") + "\n\n", false
+	}
+	if hangs = pid <= newestPID+m.hung; hangs {
+		m.stuck++
+	}
+	if _, command, _ = strings.Cut(command, " "); command == cmdStat {
+		m.dumps++
+	}
+	return strings.NewReplacer(m.edits...).Replace(crowdedReplies[command]), hangs
+}
+
+func (m *crowdedMaster) with(f func()) {
+	m.Lock()
+	defer m.Unlock()
+	f()
+}
+
+// crowdedRounds returns a function that polls for 10 seconds. That returns the hosts that cannot be stopped in the end, and how long the
+// rounds of the driver and of the route map have taken.
+func crowdedRounds(t *testing.T, m *crowdedMaster) func() (held string, took time.Duration) {
+	t.Helper()
+	m.started, m.end = time.Now(), t.Context().Done()
+	d := &Driver{master: m, old: newOldWatch(m)}
+	routes := &routeMap{path: "m", pid: newestPID, master: m, old: d.old, workers: map[int]*workerMap{}}
+	return func() (_ string, took time.Duration) {
+		var held []string
+		for range 20 {
+			time.Sleep(500 * time.Millisecond)
+			began := time.Now()
+			old, incomplete := d.oldWorkers(t.Context(), newestPID)
+			held = nil
+			for _, s := range listServers(&parsedFile{}, &runningWorker{}, old, nil) {
+				held = append(held, s.Addr.Addr().String())
+			}
+			if incomplete != "" {
+				held = []string{"all"}
+			}
+			if routes.syncOld(t.Context(), route.Table{})("a.test") {
+				held = append(held, "routes")
+			}
+			took += time.Since(began)
+		}
+		return strings.Join(held, " "), took
 	}
 }
 
-// An old worker that hangs delays a round only a little, and not every round.
-func TestOldWorkerThatHangs(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		m := silentMaster{asked: map[string]int{}}
-		d := &Driver{master: m, oldByPID: map[int]oldWorker{2: {servers: []*runningServer{{sessions: 3}}}, 7: {}}, conf: Settings{}}
-		began := time.Now()
-		for range 50 {
-			if old, unseen := d.oldWorkers(t.Context(), 9); len(old) != 3 || unseen == "" {
-				t.Fatalf("%d old workers, %q", len(old), unseen)
+func TestManyOldWorkers(t *testing.T) {
+	const one, both = "10.0.0.1", "10.0.0.1 10.0.0.2"
+	response := []string{"MSG_TUNNEL", "MSG_DATA"}
+	drained := slices.Concat(response, []string{"10.0.0.2 0 1", "10.0.0.2 0 0"})
+	for name, tt := range map[string]struct {
+		edits []string
+		want  string
+	}{
+		"tunnels":                  {nil, one},
+		"responses":                {response, both},
+		"a drained host":           {slices.Concat(drained, []string{"SRV", ""}), one},
+		"a drained host, a cookie": {drained, both},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			m := &crowdedMaster{old: 25, edits: tt.edits}
+			rounds := crowdedRounds(t, m)
+			if held, took := rounds(); held != tt.want || took > oldTimeout+oldRoutesTimeout {
+				t.Errorf("%s: %q held, rounds took %v", name, held, took)
 			}
-			time.Sleep(100 * time.Millisecond)
-		}
-		if took := time.Since(began) - 5*time.Second; took > 2*oldTimeout {
-			t.Errorf("50 rounds took %v longer", took)
-		}
-		if len(d.oldByPID[2].servers) != 1 {
-			t.Error("what was known of it is forgotten")
-		}
-		if m.asked["@!2 "+cmdStat] > 2 || m.asked["@!3 "+cmdStat] == 0 || m.asked["@!4 "+cmdStat] == 0 {
-			t.Errorf("asked: %v", m.asked)
+			m.with(func() { m.hung = m.old })
+			if held, took := rounds(); held != tt.want || took > 0 {
+				t.Errorf("%s, all hang: %q held, rounds took %v", name, held, took)
+			}
+			m.with(func() {
+				if m.stuck > maxOldCommands || m.dumps > 2*m.old {
+					t.Errorf("%s: %d of the master's connections are blocked; %d dumps", name, m.stuck, m.dumps)
+				}
+			})
+		})
+	}
+}
+
+// Without an answer that is still valid, a hung worker may use any host. It delays only one round, and blocks one connection.
+func TestOldWorkerThatHangs(t *testing.T) {
+	for name, tt := range map[string]struct {
+		master   *crowdedMaster
+		restarts bool
+		want     string
+	}{
+		"from the start":            {&crowdedMaster{old: 3, hung: 1}, false, "all routes"},
+		"while it takes clients":    {&crowdedMaster{old: 1, edits: []string{"Stopping: 1", "Stopping: 0"}}, false, "all"},
+		"with another's process id": {&crowdedMaster{old: 1}, true, "all routes"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			m := tt.master
+			rounds := crowdedRounds(t, m)
+			rounds()
+			synctest.Wait()
+			m.with(func() {
+				if m.hung = 1; tt.restarts {
+					m.started = time.Now()
+				}
+			})
+			held, took := rounds()
+			m.with(func() {
+				if held != tt.want || took > oldHangTime || m.stuck != 1 {
+					t.Errorf("%s: %q held, rounds took %v, %d connections are blocked", name, held, took, m.stuck)
+				}
+			})
+		})
+	}
+}
+
+// A host is free when the last tunnel to it ends, although the worker stays.
+func TestTunnelOfOldWorkerEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := &crowdedMaster{old: 2, edits: []string{"Conns: 1", "Conns: 2", "b,0", "b,1", tunnelStream, tunnelStream + tunnelStream}}
+		rounds := crowdedRounds(t, m)
+		before, _ := rounds()
+		m.with(func() { m.edits = nil })
+		if after, _ := rounds(); before != "10.0.0.1 10.0.0.2" || after != "10.0.0.1" {
+			t.Errorf("held %q, then %q", before, after)
 		}
 	})
 }

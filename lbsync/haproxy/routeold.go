@@ -6,7 +6,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"rollcall/internal/route"
@@ -14,7 +13,7 @@ import (
 	"rollcall/lbsync/pool"
 )
 
-// oldRoutesTimeout limits the time for the maps of all old workers in one round.
+// oldRoutesTimeout limits the time for the maps of all old workers in one round. What is done stays done, and each round has another order.
 const oldRoutesTimeout = 500 * time.Millisecond
 
 // syncOld changes the maps of the other workers: each idle connection of theirs may bring one more request. While HAProxy reads its files,
@@ -24,8 +23,8 @@ func (m *routeMap) syncOld(ctx context.Context, table route.Table) (isBehind fun
 	defer cancel()
 	others, areKnown := m.otherWorkers(ctx)
 	behind := map[string]bool{}
-	for _, pid := range others {
-		skipped, err := m.syncOldWorker(ctx, workerSender{m.master, pid}, m.worker(pid), table)
+	for pid, old := range others {
+		skipped, err := m.syncOldWorker(ctx, old, m.worker(pid), table)
 		areKnown = areKnown && err == nil
 		for _, c := range skipped {
 			behind[c.key] = true
@@ -35,7 +34,7 @@ func (m *routeMap) syncOld(ctx context.Context, table route.Table) (isBehind fun
 }
 
 // otherWorkers returns those that can be asked, and whether these are all. It forgets those that have ended.
-func (m *routeMap) otherWorkers(ctx context.Context) (pids []int, areAll bool) {
+func (m *routeMap) otherWorkers(ctx context.Context) (others map[int]oldWorker, areAll bool) {
 	if m.master == nil {
 		m.workers = map[int]*workerMap{m.pid: m.worker(m.pid)}
 		n, visible := siblings(procs.List(), m.pid)
@@ -45,35 +44,30 @@ func (m *routeMap) otherWorkers(ctx context.Context) (pids []int, areAll bool) {
 	if err != nil {
 		return nil, false
 	}
-	for _, p := range slices.Concat(now.workers, now.old) {
-		pids = append(pids, p.pid)
-	}
-	maps.DeleteFunc(m.workers, func(pid int, _ *workerMap) bool { return !slices.Contains(pids, pid) })
-	areAll = slices.Contains(pids, m.pid)
-	return slices.DeleteFunc(pids, func(pid int) bool { return pid == m.pid }), areAll
+	all := slices.Concat(now.workers, now.old)
+	runs := func(pid int) bool { return slices.ContainsFunc(all, func(p process) bool { return p.pid == pid }) }
+	maps.DeleteFunc(m.workers, func(pid int, _ *workerMap) bool { return !runs(pid) })
+	areAll = runs(m.pid)
+	return m.old.poll(ctx, slices.DeleteFunc(all, func(p process) bool { return p.pid == m.pid })), areAll
 }
 
 // syncOldWorker returns the routes that a worker may still send to a previous target. It leaves a route as it is if the worker has no
 // servers for the new one: they have come after its time.
-func (m *routeMap) syncOldWorker(ctx context.Context, to commandSender, w *workerMap, table route.Table) (behind []mapChange, err error) {
-	if w.onlyTunnels {
+func (m *routeMap) syncOldWorker(ctx context.Context, old oldWorker, w *workerMap, table route.Table) (behind []mapChange, err error) {
+	if w.onlyTunnels || old.sealed {
 		return nil, nil
 	}
-	readServers := sync.OnceValue(func() oldWorker {
-		servers, _ := serversOf(ctx, to) // Without an answer it has none.
-		return oldWorker{servers: servers}
-	})
-	behind, err = m.syncWorker(ctx, to, w, table, func(t route.Target) bool { return readServers().canServe(t) })
+	behind, err = m.syncWorker(ctx, old.to, w, table, old.canServe)
 	behind = slices.DeleteFunc(behind, func(c mapChange) bool { return w.closed[c.key] && w.values[c.key] == Unavailable })
 	if len(behind) == 0 && err == nil {
 		return nil, nil
 	}
-	clients, streams, isKnown := lastClients(ctx, to, readServers().sessions())
+	clients, streams, isKnown := lastClients(ctx, old.to, old.sessions())
 	if w.onlyTunnels = isKnown && countTunnels(streams) >= clients; w.onlyTunnels {
 		return nil, nil
 	}
 	if busy, backends := busyClients(streams); err == nil && isKnown && busy >= clients {
-		return m.closeRoutes(ctx, to, w, behind, backends)
+		return m.closeRoutes(ctx, old.to, w, behind, backends)
 	}
 	return behind, err
 }

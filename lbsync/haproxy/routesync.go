@@ -25,6 +25,7 @@ const (
 type routeMap struct {
 	path            string
 	runtime, master commandSender
+	old             *oldWatch
 	operators       func(written []string) []namedSection // see [Driver.operatorSections]
 	loading         func() loading
 
@@ -42,7 +43,7 @@ type routeMap struct {
 // A workerMap is the map of one process, as it was read last.
 type workerMap struct {
 	values      map[string]string // by key; nil: not read yet
-	onlyTunnels bool              // see [oldWorker]
+	onlyTunnels bool              // see [oldWorker].sealed
 	closed      map[string]bool   // keys; see [routeMap.closeRoutes]
 }
 

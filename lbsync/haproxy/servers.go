@@ -101,7 +101,7 @@ func listServers(want *parsedFile, worker *runningWorker, old []oldWorker, stick
 			add(s, !b.static[name] && !b.hasTemplate)
 		}
 	}
-	m := oldWorkerMerger{list: list, written: sections, sticky: sticky}
+	m := oldWorkerMerger{list: list, written: sections}
 	for _, w := range old {
 		m.merge(w)
 	}
@@ -128,7 +128,6 @@ func (s *runningServer) role() serving.Role {
 type oldWorkerMerger struct {
 	list    []serving.Server
 	written map[string]*backend // the file's backends
-	sticky  map[string]bool
 	at      map[backendAddr]int // in list
 }
 
@@ -140,7 +139,7 @@ func (m *oldWorkerMerger) merge(w oldWorker) {
 		}
 	}
 	for _, s := range w.servers {
-		sends := !w.sealed && (s.state == pool.Up || s.state == pool.Drain && m.sticky[s.backend])
+		sends := !w.sealed && (s.state == pool.Up || s.state == pool.Drain && m.isSticky(w, s.backend))
 		if !s.addr.IsValid() || !sends && s.sessions == 0 {
 			continue
 		}
@@ -158,6 +157,10 @@ func (m *oldWorkerMerger) merge(w oldWorker) {
 			one.UnwantedTraffic = reports.FromOldWorker
 		}
 	}
+}
+
+func (m *oldWorkerMerger) isSticky(w oldWorker, name string) bool {
+	return w.cookies[name] || m.written[name] != nil && m.written[name].sticky
 }
 
 // cmdBackends asks for the statistics of the backends alone. The column cookie follows texts of checks, which may

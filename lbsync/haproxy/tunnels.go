@@ -5,30 +5,10 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"time"
 )
 
-const (
-	// cmdStreams describes each stream in about 1.5 KB.
-	cmdStreams = "show sess all"
-	// streamsTimeout limits the time for that in one round, for all old workers.
-	streamsTimeout = time.Second
-	// streamsPause is how many times longer than such a question has taken the worker is not asked again.
-	streamsPause = 20
-)
-
-// findTunnels marks the old workers that have nothing but tunnels left.
-func (d *Driver) findTunnels(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, streamsTimeout)
-	defer cancel()
-	for pid, w := range d.oldByPID {
-		if began := time.Now(); w.answered && !w.onlyTunnels && !began.Before(w.tunnelsAt) && ctx.Err() == nil {
-			w.onlyTunnels = hasOnlyTunnels(ctx, workerSender{d.master, pid}, w.sessions())
-			w.tunnelsAt = time.Now().Add(min(streamsPause*time.Since(began), oldPause))
-			d.oldByPID[pid] = w
-		}
-	}
-}
+// cmdStreams describes each stream in about 1.5 KB.
+const cmdStreams = "show sess all"
 
 func (w oldWorker) sessions() (n int) {
 	for _, s := range w.servers {
@@ -38,6 +18,16 @@ func (w oldWorker) sessions() (n int) {
 }
 
 var connectionCount = regexp.MustCompile(`(?m)^CurrConns: (\d+)$`)
+
+// parseLastClients returns the number of clients in a reply to cmdInfo, if the worker accepts no more.
+func parseLastClients(info string) (clients int, stopping bool) {
+	count := connectionCount.FindStringSubmatch(info)
+	if count == nil || !strings.Contains(info, "\nStopping: 1\n") {
+		return 0, false
+	}
+	clients, err := strconv.Atoi(count[1])
+	return clients, err == nil
+}
 
 // hasOnlyTunnels reports whether a worker accepts no connections, and each of its clients has a tunnel to a server.
 func hasOnlyTunnels(ctx context.Context, worker commandSender, sessions int) bool {
@@ -49,11 +39,8 @@ func hasOnlyTunnels(ctx context.Context, worker commandSender, sessions int) boo
 // than sessions at its servers. Clients are counted first: their number only falls.
 func lastClients(ctx context.Context, worker commandSender, sessions int) (clients int, streams string, isKnown bool) {
 	info, err := worker.send(ctx, cmdInfo)
-	count := connectionCount.FindStringSubmatch(info)
-	if err != nil || count == nil || !strings.Contains(info, "\nStopping: 1\n") {
-		return 0, "", false
-	}
-	if clients, err = strconv.Atoi(count[1]); err != nil || clients > sessions {
+	clients, stopping := parseLastClients(info)
+	if err != nil || !stopping || clients > sessions {
 		return 0, "", false
 	}
 	streams, err = worker.send(ctx, cmdStreams)

@@ -54,6 +54,12 @@ func nameOf(dir string) string {
 	return strings.TrimSuffix(string(name[:max(n, 0)]), "\n")
 }
 
+// IsSuspended reports whether a visible process with this id and name is stopped by a signal.
+func IsSuspended(pid int, name string) bool {
+	stat, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat") // Then it is not visible.
+	return strings.Contains(string(stat), " ("+name+") T ")
+}
+
 func read(dir string) (Process, bool) {
 	stat, err := os.ReadFile(filepath.Join(dir, "stat"))
 	if err != nil {

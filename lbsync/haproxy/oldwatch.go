@@ -1,0 +1,104 @@
+package haproxy
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// oldPauseFactor keeps the reads of all old workers to a tenth of the time, as far as maxOldPause allows.
+	oldPauseFactor = 10
+	maxOldPause    = 5 * time.Second
+	// uptimeSlack is the error of a worker's uptime, which the master reports in seconds.
+	uptimeSlack = 2 * time.Second
+)
+
+// An oldWatch reads old workers in the background, for the driver and the route map. It is safe for concurrent use.
+//
+// An answer of a stopping worker stays valid: nobody can change its servers and it accepts no clients, so the hosts that it uses or can reach
+// only become fewer. A worker that is slow or hangs afterwards therefore holds up the drains of these hosts, and nothing else.
+type oldWatch struct {
+	master commandSender
+	slots  chan struct{} // see [maxOldCommands]
+
+	mu      sync.Mutex
+	workers map[int]*watchedWorker // by process id
+}
+
+type watchedWorker struct {
+	latest  oldWorker
+	seenAt  time.Time     // when the master first listed it
+	reading chan struct{} // closed when the open read ends; nil for none
+	askedAt time.Time     // when the latest read began
+	dueAt   time.Time     // when the next one may begin
+	failed  bool          // whether the latest read that has ended did
+}
+
+func newOldWatch(master commandSender) *oldWatch {
+	return &oldWatch{master: master, slots: make(chan struct{}, maxOldCommands), workers: map[int]*watchedWorker{}}
+}
+
+// poll returns what is known of these workers, and forgets all others. It waits only for first answers, and only briefly.
+func (o *oldWatch) poll(ctx context.Context, list []process) map[int]oldWorker {
+	began := time.Now()
+	watched := o.startReads(context.WithoutCancel(ctx), list)
+	known := make(map[int]oldWorker, len(watched))
+	for pid, p := range watched {
+		w := o.get(p)
+		if w.reading != nil && !w.latest.stopping && !w.failed {
+			select {
+			case <-w.reading:
+			case <-time.After(time.Until(w.askedAt.Add(oldTimeout))):
+			case <-ctx.Done():
+			}
+			w = o.get(p)
+		}
+		w.latest.answered = w.latest.stopping || w.reading == nil && !w.failed && !w.askedAt.Before(began)
+		known[pid] = w.latest
+	}
+	return known
+}
+
+func (o *oldWatch) get(w *watchedWorker) watchedWorker {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return *w
+}
+
+// startReads starts those that are due, and returns the workers of the list.
+func (o *oldWatch) startReads(ctx context.Context, list []process) map[int]*watchedWorker {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	now := time.Now()
+	maps.DeleteFunc(o.workers, func(pid int, w *watchedWorker) bool { // In a container, a younger process may have the same id.
+		return !slices.ContainsFunc(list, func(p process) bool { return p.pid == pid && p.uptime+uptimeSlack >= now.Sub(w.seenAt) })
+	})
+	for _, p := range list {
+		w := o.workers[p.pid]
+		if w == nil {
+			to := &oldSender{worker: workerSender{o.master, p.pid}, turn: make(chan struct{}, 1), slots: o.slots}
+			w = &watchedWorker{latest: oldWorker{to: to}, seenAt: now}
+			o.workers[p.pid] = w
+		}
+		if w.reading == nil && (!w.latest.stopping || !now.Before(w.dueAt)) {
+			w.reading, w.askedAt = make(chan struct{}), now
+			go o.read(ctx, w)
+		}
+	}
+	return maps.Clone(o.workers)
+}
+
+func (o *oldWatch) read(ctx context.Context, w *watchedWorker) {
+	next, err := o.get(w).latest.reread(ctx)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if w.failed = err != nil; !w.failed {
+		w.latest = next
+	}
+	w.dueAt = time.Now().Add(min(time.Since(w.askedAt)*time.Duration(oldPauseFactor*len(o.workers)), maxOldPause))
+	close(w.reading)
+	w.reading = nil
+}
