@@ -52,6 +52,7 @@ func (s *Store) Attach(j Journal) error {
 	if err := l.check(); err != nil {
 		return err
 	}
+	l.resumeTombstones()
 	s.journal = j
 	s.dirty.track(&l)
 	s.leases.hold(now)

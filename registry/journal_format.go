@@ -87,7 +87,8 @@ func (s *state) persistedKey(key Key) Change {
 	removed := s.tombstones.at(key)
 	for _, r := range []*record{removed.entry, removed.subtree} {
 		if r != nil {
-			c.Value = appendPersisted(c.Value, incoming{record: r}, 0, 0)
+			written, end := s.age.persisted(r)
+			c.Value = appendPersisted(c.Value, incoming{record: r}, written, end)
 		}
 	}
 	return c
@@ -217,7 +218,7 @@ func (l *loader) record(key []byte, r *reader) error {
 	}
 	in.addToAuthor()
 	if !in.kind.isEntry() {
-		s.tombstones.add(in.record, s.leases.instant(l.now.Add(s.retention)))
+		l.tombstone(in.record, created, modified)
 		return nil
 	}
 	return l.entry(in, created, modified)

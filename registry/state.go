@@ -15,6 +15,7 @@ type state struct {
 	renewalEvents bool
 	limits        Limits
 	retention     time.Duration
+	age           journalAge
 	log           *slog.Logger
 	stats         *counters
 

@@ -21,6 +21,7 @@ func (s *Store) upkeep() {
 	s.forgetDue()
 	s.update(func(now time.Time) {
 		s.compensate(now)
+		s.saveAge(now)
 		s.takeOverOverdue(now)
 		s.mergeUndisputed(now)
 		if now.Sub(s.lastPrune) >= pruneInterval {
