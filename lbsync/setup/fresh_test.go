@@ -91,6 +91,21 @@ func TestFreshServesLaterHosts(t *testing.T) {
 	}
 }
 
+// Old workers end and idle WebSockets stay. The operator's own limits win.
+func TestFreshTimeouts(t *testing.T) {
+	t.Parallel()
+	for own, want := range map[string][3]int{"": {1, 1, 2}, "\n    timeout tunnel 1d\nglobal\n    hard-stop-after 1d\n": {}} {
+		f, dir := newFresh(t, "")
+		write(t, f.File, read(t, f.File)+own)
+		carryOut(t, f)
+		count := func(name, line string) int { return strings.Count(read(t, dir+"/"+name), line) }
+		got := [3]int{count("frontend.cfg", "hard-stop-after 5m"), count("pools.cfg", "timeout tunnel 1h"), count("lbsync.yaml", "timeout tunnel 1h")}
+		if got != want {
+			t.Errorf("with %q: %v lines, want %v", own, got, want)
+		}
+	}
+}
+
 // A plan has exactly the files that are missing, whichever an earlier run has written and the user has edited.
 func TestFreshRepeats(t *testing.T) {
 	t.Parallel()

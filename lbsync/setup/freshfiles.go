@@ -3,6 +3,7 @@ package setup
 import (
 	_ "embed"
 	"fmt"
+	"slices"
 	"strings"
 	"text/template"
 
@@ -63,10 +64,22 @@ func (s *freshSite) render(name string, service haproxyService) (string, error) 
 		"Header": frontendHeader, "Bind": s.Bind, "Service": s.Service, "Others": names{s.Service: true}.free("others"), "Dir": servicesDir,
 		"Frontend": s.frontend.path, "Pools": s.pools.path, "Check": s.checkCommand(s.frontend.path, "{file}"),
 		"RuntimeSocket": s.runtimeSocket(), "AddsSocket": findSocket(s.own) == "", "MasterSocket": masterSocketOf(service.args()),
+		"AddsHardStop": !s.hasHardStop(), "AddsTunnel": !s.hasTunnelTimeout(),
 		"Map": s.routesMap, "Lookups": lookups, "Choices": choices, "Unavailable": haproxy.Unavailable,
 		"Open": haproxyrules.Open(s.routesMap), "Close": haproxyrules.Close, "Retry": haproxyrules.Retry, "HostName": haproxyrules.HostName,
 	})
 	return b.String(), err
+}
+
+// hasHardStop reports whether the operator limits the life of old workers.
+func (s *freshSite) hasHardStop() bool {
+	return slices.ContainsFunc(sectionsOf(s.own), func(one *section) bool { return about(one.Lines, "hard-stop-after") != nil })
+}
+
+// hasTunnelTimeout reports whether lbsync's backends inherit one. A frontend cannot set it.
+func (s *freshSite) hasTunnelTimeout() bool {
+	defaults := lastDefaults(sectionsOf(s.own))
+	return defaults != nil && about(defaults.effective(), "timeout tunnel") != nil
 }
 
 // renderPools returns the file that lbsync would write with this lbsync.yaml while no host is registered.
