@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -20,6 +22,7 @@ var faults = []day{
 	{"all health checks fail for a minute", underLoad((*site).sickness)},
 	{"half of the hosts are broken for 30 seconds", underLoad((*site).halfBroken)},
 	{"the primary changes three times", (*site).switchovers},
+	{"one node hangs", underLoad((*site).hangs)},
 	{"two of three nodes die for two minutes", underLoad(func(s *site, ctx context.Context) (string, error) {
 		return s.without(ctx, 2*time.Minute, s.nodes[:2]...)
 	})},
@@ -118,6 +121,38 @@ func (s *site) switchovers(ctx context.Context) (string, error) {
 	return s.visited(ctx, func() error { return errors.Join(term(1), term(2), term(3)) })
 }
 
+// hangs stops each node in turn, so that every system loses its leader and the node that its load balancer follows. Meanwhile three hosts
+// are replaced. The slowest replacement includes the old host's departure, in which a system may wait out the hang.
+func (s *site) hangs(ctx context.Context) (string, error) {
+	const perNode = 3
+	var late atomic.Int32
+	times := make([]time.Duration, perNode*len(s.nodes))
+	for n, node := range s.nodes {
+		if err := node.Signal(syscall.SIGSTOP); err != nil {
+			return "", err
+		}
+		var group errgroup.Group
+		for machine := n * perNode; machine < (n+1)*perNode; machine++ {
+			group.Go(func() error {
+				began := time.Now()
+				served, err := s.replace(ctx, machine, patience)
+				if times[machine] = time.Since(began); served > lateAfter {
+					late.Add(1)
+				}
+				if errors.Is(err, errNotServed) { // It counts with the time so far.
+					return nil
+				}
+				return err
+			})
+			_ = measure.Pause(ctx, replacePeriod) // The last pause has the error, too.
+		}
+		if err := errors.Join(node.Signal(syscall.SIGCONT), group.Wait(), measure.Pause(ctx, rejoinTime)); err != nil {
+			return "", err
+		}
+	}
+	return fmt.Sprintf("%d of %d new hosts late; slowest replacement %.0f s", late.Load(), len(times), slices.Max(times).Seconds()), nil
+}
+
 // without kills some programs for a time. Every 15 seconds a host is replaced, until half a minute after they are back.
 func (s *site) without(ctx context.Context, d time.Duration, programs ...*measure.Process) (string, error) {
 	for _, p := range programs {
@@ -138,6 +173,8 @@ func (s *site) without(ctx context.Context, d time.Duration, programs ...*measur
 
 const (
 	replacePeriod = 15 * time.Second
+	// rejoinTime lets a node become a full member again before the next one hangs.
+	rejoinTime = 30 * time.Second
 	// lateAfter is from when on a pool without a new host counts as wrong.
 	lateAfter = 10 * time.Second
 )

@@ -12,7 +12,7 @@ import (
 )
 
 // maxHosts is more than all days need together.
-const maxHosts = 250
+const maxHosts = 260
 
 // rollcall is set up by "registry init" and "registry join". Each host has an agent, which ends when no load balancer uses the host.
 type rollcall struct {
