@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"slices"
 	"testing"
+	"time"
 
 	"rollcall/lbsync"
 )
@@ -46,7 +47,7 @@ type stopper struct {
 func (s *stopper) stay(place Place) {
 	if s.place == place {
 		_, _ = io.WriteString(os.Stdout, here) // The parent waits for it.
-		select {}
+		time.Sleep(time.Hour)                  // Without a timer, the runtime may exit with a deadlock.
 	}
 }
 
