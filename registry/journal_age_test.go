@@ -70,6 +70,10 @@ func TestTombstonesAgeAcrossRestarts(t *testing.T) {
 			{paused: 50 * time.Minute, removes: "/b", minutes: 1, want: "[/a /b]"},
 			{minutes: 57, want: "[/a /b]"},
 		},
+		"a pause beyond the retention": {
+			{removes: "/a", minutes: 1, want: "[/a]"},
+			{paused: 2 * time.Hour, minutes: 1, want: "[/a]"},
+		},
 		"a rollback": {
 			{removes: "/a", minutes: 20, want: "[/a]"},
 			{removes: "/b", isOlder: true, want: "[/a /b]"},

@@ -56,6 +56,7 @@ func (s *Store) forgetDue() {
 }
 
 func (s *state) forget(now time.Time) (more bool) {
+	s.compensate(now)
 	for range forgetBatch {
 		r := s.tombstones.due(s.leases.instant(now))
 		if r == nil {
