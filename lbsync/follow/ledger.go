@@ -31,8 +31,8 @@ type ledger struct {
 }
 
 const (
-	// removalMemory is how long a removal is remembered while the node is outdated. Nodes remember it no longer.
-	removalMemory = 24 * time.Hour
+	// removalMemory is how long a removal is remembered while the node is outdated. A missing peer is forgotten after that time.
+	removalMemory = 7 * 24 * time.Hour
 	// maxDrainLag is how long a drain may wait behind others, each of which takes a request.
 	maxDrainLag = 250 * time.Millisecond
 )
