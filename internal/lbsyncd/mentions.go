@@ -25,6 +25,8 @@ type mentions struct {
 	inPart bool
 	// skipped are the files that are read already, or that lbsync writes.
 	skipped map[string]bool
+	// included are the files that others refer to.
+	included map[string]bool
 }
 
 var (
@@ -32,12 +34,12 @@ var (
 	commentLine    = regexp.MustCompile(`(?m)^\s*#.*`)
 	defaultBackend = regexp.MustCompile(`(?m)^\s*default_backend\s.*`)
 	// otherFile matches an include of nginx, and a map of HAProxy.
-	otherFile = regexp.MustCompile(`\b(?:include\s+|map\w*\()["']?(?:\w+@)?([^\s"',;)]+)`)
+	otherFile = regexp.MustCompile(`(?m)(?:(?:^|[;{}])\s*include\s+|\bmap\w*\()["']?(\w+@)?([^\s"',;)]+)`)
 )
 
 // readMentions reads the files of all targets. It fails if one cannot be read.
 func readMentions(cfg *config.Config) (*mentions, error) {
-	m := &mentions{words: map[string]bool{}, skipped: map[string]bool{}}
+	m := &mentions{words: map[string]bool{}, skipped: map[string]bool{}, included: map[string]bool{}}
 	var errs []error
 	for _, t := range cfg.Targets {
 		file, _ := t.Paths()
@@ -54,6 +56,9 @@ func readMentions(cfg *config.Config) (*mentions, error) {
 		for _, file := range files {
 			errs = append(errs, m.read(file, filepath.Dir(file)))
 		}
+		if n, is := t.(*nginx.Settings); is && !m.included[launch.RealPath(n.Config)] {
+			err = fmt.Errorf("%s does not include %s; name your nginx.conf with -c in the check command", files[0], n.Config)
+		}
 		errs = append(errs, err)
 	}
 	for _, s := range cfg.Services {
@@ -68,7 +73,9 @@ func readMentions(cfg *config.Config) (*mentions, error) {
 func operatorFiles(t config.Target) ([]string, error) {
 	switch t := t.(type) {
 	case *nginx.Settings:
-		return append(valuesOf("-c", slices.Concat(t.Check, t.Reload)), "/etc/nginx/nginx.conf")[:1], nil
+		words := config.Command(strings.Fields(strings.Join(slices.Concat(t.Check, t.Reload), " "))) // A shell's script is one argument.
+		files := slices.DeleteFunc(valuesOf("-c", words), func(file string) bool { return filepath.Ext(file) != ".conf" })
+		return append(files, "/etc/nginx/nginx.conf")[:1], nil
 	case *haproxy.Settings:
 		running, _ := launch.Of(t.Config)
 		files := launch.Expand(append(valuesOf("-f", t.Check.WithFile(t.Config)), running.Configs...), t.Config)
@@ -119,16 +126,32 @@ func (m *mentions) read(file, dir string) error {
 	text := commentLine.ReplaceAllString(string(raw), "")
 	m.add(text)
 	for _, match := range otherFile.FindAllStringSubmatch(text, -1) {
-		pattern := strings.ReplaceAll(match[1], "[!", "[^")
+		pattern := strings.ReplaceAll(match[2], "[!", "[^")
 		if !filepath.IsAbs(pattern) {
 			pattern = filepath.Join(dir, pattern)
 		}
-		others, _ := filepath.Glob(pattern) // The load balancer says what is wrong with it.
+		others, findErr := findFiles(pattern)
+		if match[1] == "" { // A map such as opt@FILE may be missing.
+			err = errors.Join(err, findErr)
+		}
 		for _, other := range others {
+			m.included[launch.RealPath(other)] = true
 			err = errors.Join(err, m.read(other, dir))
 		}
 	}
 	return err
+}
+
+// findFiles is [filepath.Glob] that fails for a missing file and for a directory that may not be read.
+func findFiles(pattern string) ([]string, error) {
+	if !strings.ContainsAny(pattern, "*?[") {
+		if _, err := os.Stat(pattern); err != nil {
+			return nil, err
+		}
+	} else if _, err := os.ReadDir(filepath.Dir(pattern)); errors.Is(err, fs.ErrPermission) {
+		return nil, err
+	}
+	return filepath.Glob(pattern)
 }
 
 func (m *mentions) add(text string) {

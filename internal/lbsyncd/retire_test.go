@@ -59,6 +59,7 @@ func TestMentions(t *testing.T) {
 		"nginx.conf": "http { include *.conf; }\n",
 		"site.conf":  "server { location / { proxy_pass http://Proxied/; } }\n",
 		"up.conf":    "upstream old {}\n",
+		"lost.cfg":   "use_backend %[path,map(${MAPS}/own.map)]\n",
 		"own.tmpl":   "",
 	} {
 		if err := os.WriteFile(at(name), []byte(strings.ReplaceAll(text, "DIR", dir)), 0o600); err != nil {
@@ -66,7 +67,7 @@ func TestMentions(t *testing.T) {
 		}
 	}
 	h := &haproxy.Settings{Config: at("pools.cfg"), RoutesMap: at("routes.map"), Check: config.Command{"haproxy", "-f", at("main.cfg"), "-f", "{file}"}}
-	cfg := &config.Config{Targets: []config.Target{h, &nginx.Settings{Config: at("up.conf"), Check: config.Command{"nginx", "-c", at("nginx.conf")}}}}
+	cfg := &config.Config{Targets: []config.Target{h, &nginx.Settings{Config: at("up.conf"), Check: config.Command{"sh", "-c", "nginx -t -c " + at("nginx.conf")}}}}
 	m, err := readMentions(cfg)
 	for _, name := range []string{"rule", "spare", "mapped", "first", "blue", "green", "proxied", "old"} {
 		if err != nil || m.has(name) != (name != "old") {
@@ -77,10 +78,14 @@ func TestMentions(t *testing.T) {
 	if m, _ := readMentions(cfg); !m.has("old") {
 		t.Error("a template may call the backend be_old")
 	}
-	for _, check := range []config.Command{{"my-check", "{file}"}, {"haproxy", "-f", at("elsewhere.cfg")}} {
+	for _, check := range []config.Command{{"my-check", "{file}"}, {"haproxy", "-f", at("elsewhere.cfg")}, {"haproxy", "-f", at("lost.cfg")}} {
 		h.Template, h.Check = "", check
 		if _, err := readMentions(cfg); err == nil {
 			t.Errorf("%v: the operator's file was not missed", check)
 		}
+	}
+	cfg.Targets = []config.Target{&nginx.Settings{Config: at("up.conf"), Check: config.Command{"nginx", "-c", at("site.conf")}}}
+	if _, err := readMentions(cfg); err == nil {
+		t.Error("the configuration of another nginx was accepted")
 	}
 }
