@@ -19,7 +19,7 @@ const (
 // An oldWatch reads old workers in the background, for the driver and the route map. It is safe for concurrent use.
 //
 // An answer of a stopping worker stays valid: nobody can change its servers and it accepts no clients, so the hosts that it uses or can reach
-// only become fewer. A worker that is slow or hangs afterwards therefore holds up the drains of these hosts, and nothing else.
+// only become fewer. A worker that is slow or hangs afterwards therefore holds up no drain of another host.
 type oldWatch struct {
 	master commandSender
 	slots  chan struct{} // see [maxOldCommands]
