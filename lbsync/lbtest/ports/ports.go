@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"sync/atomic"
+	"sync"
 	"syscall"
 )
 
@@ -15,23 +15,50 @@ import (
 // program before ours listens on it.
 const first, last = 11_000, 29_000
 
-// tried counts from a random port, so that two programs do not try the same ones.
-var tried atomic.Uint32
+// blockSize is how many ports a process claims at once. It listens on the first of them until it ends, so no other process returns the
+// others, even while their servers have not started yet or are down.
+const blockSize = 50
 
-func init() { tried.Store(rand.Uint32N(last - first)) }
+// A supply has the ports of one process.
+type supply struct {
+	mu        sync.Mutex     // guards what follows
+	claims    []net.Listener // The garbage collector would close them.
+	next, end uint16         // what is left of the latest block
+}
 
-// Free is a port that is free on all addresses of the machine, and that was not returned before.
-func Free(ctx context.Context) (uint16, error) {
-	var latest error
-	for range 100 {
-		port := uint16(first + tried.Add(1)%(last-first))
-		l, err := listen(ctx, fmt.Sprintf(":%d", port))
-		if err == nil {
+var own supply
+
+// Free is a port that is free on all addresses of the machine, and that was not returned before, here or in another running process.
+func Free(ctx context.Context) (uint16, error) { return own.take(ctx) }
+
+func (s *supply) take(ctx context.Context) (uint16, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for {
+		if s.next == s.end {
+			if err := s.claimLocked(ctx); err != nil {
+				return 0, fmt.Errorf("find a free port: %w", err)
+			}
+		}
+		port := s.next
+		s.next++
+		if l, err := listen(ctx, fmt.Sprintf(":%d", port)); err == nil {
 			return port, l.Close()
 		}
-		latest = err
 	}
-	return 0, fmt.Errorf("find a free port: %w", latest)
+}
+
+// claimLocked takes a random block, because the servers of a process that has just ended may still run.
+func (s *supply) claimLocked(ctx context.Context) (err error) {
+	for _, block := range rand.Perm((last - first) / blockSize) {
+		start := uint16(first + block*blockSize)
+		var l net.Listener
+		if l, err = listen(ctx, fmt.Sprintf(":%d", start)); err == nil {
+			s.claims, s.next, s.end = append(s.claims, l), start+1, start+blockSize
+			return nil
+		}
+	}
+	return err
 }
 
 // FreeAddr is such a port on the loopback, as HOST:PORT.

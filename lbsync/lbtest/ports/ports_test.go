@@ -22,7 +22,7 @@ func TestFree(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tried.Add(^uint32(0)) // The same port again, which is taken now.
+	own.next-- // The same port again, which is taken now.
 	if again, err := FreeAddr(t.Context()); err != nil || again == addr {
 		t.Errorf("%s after %s, %v", again, addr, err)
 	}
