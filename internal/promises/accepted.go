@@ -1,6 +1,7 @@
 package promises
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -213,12 +214,15 @@ func (c *Checker) allows(w *write, l Listing, key string) bool {
 func (c *Checker) Take(l Listing) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	const longestListing = time.Minute
+	maps.DeleteFunc(c.forgotten, func(_ string, at time.Time) bool { return time.Since(at) > longestListing })
 	for key, w := range c.writes {
 		value := l.Values[key]
 		switch {
 		case w.node != l.Node || !isBelow(key, l.Dir):
 		case value == "":
 			delete(c.writes, key)
+			c.forgotten[key] = l.Ended
 		default:
 			// If a peer brought it back, the node gives it an index that is not on its disk yet, and another one if it is killed
 			// again at once.

@@ -32,6 +32,8 @@ type Checker struct {
 	since  map[[2]string]time.Time // when they had told each other all
 	silent map[string]bool         // nodes whose changes the others may not have yet
 	lossy  bool
+	// forgotten has the deleted keys that [Checker.Take] has lately dropped from writes, and when. An earlier listing may still show them.
+	forgotten map[string]time.Time
 }
 
 // node is what is known of one node.
@@ -54,7 +56,7 @@ type shownIndex struct {
 func New(lag time.Duration, fail func(complaint string)) *Checker {
 	return &Checker{
 		lag: lag, fail: fail, hosts: map[string]*host{}, writes: map[string]*write{}, nodes: map[string]*node{},
-		apart: map[[2]string]bool{}, since: map[[2]string]time.Time{}, silent: map[string]bool{},
+		apart: map[[2]string]bool{}, since: map[[2]string]time.Time{}, silent: map[string]bool{}, forgotten: map[string]time.Time{},
 	}
 }
 
@@ -176,7 +178,7 @@ func (c *Checker) Listing(l Listing) {
 		}
 	}
 	for key := range l.Values {
-		if c.hosts[key] == nil && c.writes[key] == nil && !strings.HasSuffix(key, "/") {
+		if c.hosts[key] == nil && c.writes[key] == nil && !strings.HasSuffix(key, "/") && !l.Began.Before(c.forgotten[key]) {
 			c.failf("%s shows %s, which nobody wrote", l.Node, key)
 		}
 	}

@@ -143,6 +143,9 @@ func TestChecker(t *testing.T) {
 		{"a removal finds nothing", "write a k=1, lacks a k=", "a does not find /k to remove it"},
 		{"a removal finds nothing again", "write a k=1, write a k=, lacks a k=", ""},
 		{"after a kill counts what is shown", "write a 5 k=1, ask a k=2, takes a 9 k=2, ends a 10 k=2, ends a 10 k=1", `a shows "1" for /k`},
+		{"a listing from before a deletion comes late", "write a 5 k=1, begins a 5 k=1, wait 1s, write a 6 k=, takes a 6, takes a 6, comes", ""},
+		{"nobody wrote a key of a late listing", "begins a 5 k=1, wait 1s, takes a 6, comes", "a shows /k, which nobody wrote"},
+		{"a forgotten key returns", "write a 5 k=1, write a 6 k=, takes a 6, lists a 7 k=1", "a shows /k, which nobody wrote"},
 		{"after a kill nobody wrote what was deleted", "write a 5 k=1, write a k=, takes a 9, ends a 10 k=1", "a shows /k, which nobody wrote"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
