@@ -172,6 +172,33 @@ func TestRouteSetNeedsAPassedCheck(t *testing.T) {
 	w.ends(0, "a.test: green")
 }
 
+// nginx only connects to hosts, so it cannot say whether they would pass the check of a HAProxy that is silent.
+func TestRouteSetWithASilentBalancer(t *testing.T) {
+	t.Parallel()
+	f, nginx := newFleet(t), router("lb2")
+	nginx.Kind, nginx.Config = "nginx", "/etc/pools.conf"
+	f.publish(nginx)
+	f.enrol(memberOf(router("lb1")))
+	isWritten := func(target string) {
+		t.Helper()
+		f.registry("route set a.test " + target + " --wait 100ms")
+		if got := f.want("get /_routes/a.test", 0); got != target+"\n" {
+			t.Errorf("the route leads to %q, want %s", got, target)
+		}
+	}
+	f.want("route set a.test blue=90 green=10", 0)
+	isWritten("blue") // The rollback of a canary.
+	f.want("route set a.test green --wait 100ms", exitRefused, "service green", "--forget lb1.00000001", "--force")
+
+	f.publish(router("lb3"))
+	isWritten("green") // Another HAProxy has checked it.
+	f.want("balancers --forget lb1.00000001", 0)
+	f.want("balancers --forget lb3.00000003", 0)
+	nginx.Name, nginx.Member = "lb4", "00000004"
+	f.enrol(memberOf(nginx))
+	isWritten("blue") // A second nginx knows no more than the first.
+}
+
 func TestRouteSetRefusesFailingRequests(t *testing.T) {
 	t.Parallel()
 	f, lb := newFleet(t), router("lb1")

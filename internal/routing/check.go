@@ -53,6 +53,9 @@ func (r Registry) object(ctx context.Context, v View, wanted route.Route, all bo
 		return o, nil
 	}
 	current, _ := v.Entries.Find(wanted.Name)
+	if cause := v.unchecked(allowing, current.Target, wanted.Target); all && cause != "" {
+		return objection{text: cause}, nil
+	}
 	failing, err := r.failingSide(ctx, allowing, current.Target, wanted.Target)
 	return objection{text: failing}, err
 }
@@ -128,6 +131,22 @@ func notReady(balancers []route.Report, wanted route.Route, all bool) objection 
 		o.text = "not all load balancers are ready (" + strings.Join(causes, "; ") + `); check "registry hosts" and services in lbsync.yaml`
 	}
 	return o
+}
+
+// unchecked names a service that would get its first clients, although only a silent load balancer may have a health check for it. A
+// HAProxy speaks for a silent one, and so does one with the same file, so that one dead machine of several blocks no rollback.
+func (v View) unchecked(balancers []route.Report, current, wanted route.Target) string {
+	for _, m := range v.Silent {
+		if slices.ContainsFunc(balancers, func(b route.Report) bool { return !b.Stopped && (b.Kind == "haproxy" || b.Config == m.Config) }) {
+			continue
+		}
+		for side := range wanted.Sides {
+			if side.Share > 0 && current.ShareOf(side.Service) == 0 {
+				return fmt.Sprintf("the health of service %s is unknown on %s: %s", side.Service, balancerOf(m), silence(m))
+			}
+		}
+	}
+	return ""
 }
 
 // failingSide names a service that would get more clients although most of its requests fail now. Only HAProxy counts requests.
