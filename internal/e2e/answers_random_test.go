@@ -72,10 +72,11 @@ func TestAnswersAtRandom(t *testing.T) {
 	}
 }
 
-func newTroubledCluster(t *testing.T) (c *troubledCluster, hosts []*countingHost) {
+// startTroubledNodes starts the three nodes, each in a namespace of its own.
+func startTroubledNodes(t *testing.T, byHand bool) *troubledCluster {
 	t.Helper()
-	c = &troubledCluster{lab: newLab(t)}
-	o := testsite.Options{ByHand: *answersHand, Nodes: 3}
+	c := &troubledCluster{lab: newLab(t)}
+	o := testsite.Options{ByHand: byHand, Nodes: 3}
 	for i := range o.Nodes {
 		n := c.plug(1 + i)
 		n.name = fmt.Sprint("n", 1+i)
@@ -85,10 +86,16 @@ func newTroubledCluster(t *testing.T) (c *troubledCluster, hosts []*countingHost
 		o.Services = laneServices
 	}
 	c.site = startSite(t, o)
+	return c
+}
+
+func newTroubledCluster(t *testing.T) (c *troubledCluster, hosts []*countingHost) {
+	t.Helper()
+	c = startTroubledNodes(t, *answersHand)
 	for i, check := range []string{"/ready", ""} {
 		b := joinKeptBalancer(t, c.site, fmt.Sprint("lb", 1+i), check)
 		must(t, b.Configure(fmt.Sprintf("endpoints: [%q, %q]", c.site.Nodes[i].URL, c.site.Nodes[2].URL)))
-		if !o.ByHand {
+		if !*answersHand {
 			must(t, b.Configure(laneLimits))
 		}
 		must(t, b.Start(t.Context()))

@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -21,6 +22,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
 
 	"rollcall/internal/promises"
 	"rollcall/internal/testenv"
@@ -213,6 +215,25 @@ func (n *labNode) drop(matches ...string) {
 	if err := runIP("netns", "exec", n.ns, "nft", rules); err != nil {
 		n.lab.t.Fatal(err)
 	}
+}
+
+// inside calls a function in the namespace. The sockets and processes that it creates stay there.
+func (n *labNode) inside(f func()) {
+	t := n.lab.t
+	t.Helper()
+	runtime.LockOSThread()
+	home, err := os.Open("/proc/thread-self/ns/net")
+	must(t, err)
+	defer home.Close()
+	there, err := os.Open("/run/netns/" + n.ns)
+	must(t, err)
+	defer there.Close()
+	must(t, unix.Setns(int(there.Fd()), unix.CLONE_NEWNET))
+	defer func() {
+		must(t, unix.Setns(int(home.Fd()), unix.CLONE_NEWNET))
+		runtime.UnlockOSThread() // A thread that ends would take its child processes with it.
+	}()
+	f()
 }
 
 // dropNothing ends drop.

@@ -18,8 +18,8 @@ import (
 	"rollcall/lbsync/lbtest/ports"
 )
 
-// serviceHeader names the service of the host that has answered.
-const serviceHeader = "Service"
+// These name the host that has answered, and its service.
+const answererHeader, serviceHeader = "Answerer", "Service"
 
 // troubleHostOptions describe a troubleHost.
 type troubleHostOptions struct {
@@ -160,6 +160,7 @@ func (h *troubleHost) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if h.released.Load() {
 			h.late.Add(1)
 		}
+		w.Header().Set(answererHeader, h.options.name)
 		w.Header().Set(serviceHeader, h.options.service)
 		time.Sleep(5 * time.Millisecond) // Some requests are under way at each moment.
 	}
