@@ -18,7 +18,7 @@ const (
 )
 
 // deletions are those that watches have seen lately. A node that was cut off before it noticed has kept its last ones to itself, so the
-// next node still lists these hosts.
+// next node still lists these hosts. A new value, such as that of a host that drains, counts as the deletion of the previous one.
 type deletions struct {
 	mu      sync.Mutex          // guards what follows
 	byKey   map[string]deletion // by absolute key
@@ -27,16 +27,23 @@ type deletions struct {
 }
 
 type deletion struct {
-	index        uint64
-	seenAt       time.Time
-	contradicted bool
+	index          uint64
+	seenAt         time.Time
+	successor      *client.Node // the entry with its new value; nil if it is gone
+	contradictedAt uint64       // the index of the latest listing that had the previous value; 0 for none
 }
 
 // see takes a change from a watch.
 func (d *deletions) see(change *client.Response) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if change.Action != client.ActionDelete && change.Action != client.ActionCompareAndDelete {
+	one := deletion{index: change.Node.ModifiedIndex, seenAt: time.Now()}
+	switch listed, kind := d.byKey[change.Node.Key].contradictedAt, ChangeOf(change, "").Kind; {
+	case isSameNode(one.index, listed) && one.index <= listed: // It is from the node's history.
+		return
+	case kind == ChangeSet && change.PrevNode != nil && change.PrevNode.Value != change.Node.Value:
+		one.successor = change.Node
+	case kind != ChangeDeleted:
 		delete(d.byKey, change.Node.Key)
 		return
 	}
@@ -44,30 +51,41 @@ func (d *deletions) see(change *client.Response) {
 		maps.DeleteFunc(d.byKey, func(_ string, one deletion) bool { return one.isOld() })
 		d.pruneAt = 2*len(d.byKey) + 64
 	}
-	d.byKey[change.Node.Key] = deletion{index: change.Node.ModifiedIndex, seenAt: time.Now()}
+	d.byKey[change.Node.Key] = one
 }
 
-func (one deletion) isOld() bool { return !one.contradicted && time.Since(one.seenAt) > deletionAge }
+func (one deletion) isOld() bool {
+	return one.contradictedAt == 0 && time.Since(one.seenAt) > deletionAge
+}
 
-// filter returns the files of a listing without those whose deletion an outdated node has missed.
+// filter returns the files of a listing without those whose deletion an outdated node has missed, and with the values that it has missed.
 func (d *deletions) filter(prefix string, l fileListing) []*client.Node {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.recheck, prefix)
 	if l.outdated == 0 {
-		maps.DeleteFunc(d.byKey, func(key string, one deletion) bool { return one.contradicted && strings.HasPrefix(key, prefix+"/") })
+		maps.DeleteFunc(d.byKey, func(key string, one deletion) bool {
+			return one.contradictedAt != 0 && strings.HasPrefix(key, prefix+"/")
+		})
 		return l.files
 	}
 	var kept []*client.Node
 	for _, n := range l.files {
 		one, is := d.byKey[n.Key]
+		if one.successor != nil && one.successor.Value == n.Value { // It is remembered, because the next node may lack it.
+			kept = append(kept, n)
+			continue
+		}
 		isRenewed := n.TTL > 0 && time.Since(one.seenAt) > unnoticedLag+2*time.Duration(n.TTL)*time.Second
 		if !is || one.isOld() || isRenewed || isSameNode(one.index, l.index) || momentOf(n.ModifiedIndex) > momentOf(one.index) {
 			delete(d.byKey, n.Key)
 			kept = append(kept, n)
 			continue
 		}
-		one.contradicted = true
+		if one.successor != nil {
+			kept = append(kept, one.successor)
+		}
+		one.contradictedAt = l.index
 		d.byKey[n.Key], d.recheck[prefix] = one, d.recheck[prefix] || n.TTL > 0
 	}
 	return kept

@@ -227,6 +227,60 @@ func TestDeletionOutlastsAChangeOfNode(t *testing.T) {
 	n.wantHosts(f, "h1:in h2:in h3:in h4:in h5:in")
 }
 
+// The first node was cut off when h1 said that it drains. When it is up again, that is only a heartbeat for the second node.
+func TestNewValueOutlastsAChangeOfNode(t *testing.T) {
+	t.Parallel()
+	n := newTwoNodes(t, true)
+	register := func() {
+		if _, err := n.second.Set(t.Context(), "/web/h1", "192.0.2.2:80", client.SetOptions{TTL: time.Minute}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	register()
+	f, _ := n.follow(nil)
+	n.wantHosts(f, "h0:in h1:in h2:in h3:in h4:in")
+	n.set("/web/h1", `{"addr":"192.0.2.2:80","state":"drain"}`, n.first)
+	n.want(f, "h1")
+	n.set("/web/h5", "192.0.2.6:80", n.second)
+	nodetest.WantSoon(t, n.stopFirst)
+	n.wantHosts(f, "h0:in h1:draining h2:in h3:in h4:in h5:in")
+	register()
+	n.wantHosts(f, "h0:in h1:in h2:in h3:in h4:in h5:in")
+}
+
+// The first node was cut off when h0 left. lbsync passes h0's registration when it searches the second node's history for another host.
+func TestHistoryUndoesNoDeletion(t *testing.T) {
+	t.Parallel()
+	n := newTwoNodes(t, true)
+	source, err := follow.NewRegistrySource(n.cfg.Endpoints, client.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	list := func(want int) uint64 {
+		t.Helper()
+		l, err := source.List(t.Context(), "/web")
+		if err != nil || len(l.Entries) != want {
+			t.Fatalf("%v, %v; want %d entries", l.Entries, err, want)
+		}
+		return l.Index
+	}
+	next := func(after uint64) {
+		t.Helper()
+		if c, err := source.Next(t.Context(), "/web", after); err != nil || c.Key != "h0" {
+			t.Fatalf("%+v, %v", c, err)
+		}
+	}
+	past := nodetest.SetIndex(t, n.secondNode.URL())
+	n.set("/web/h0", "192.0.2.9:80", n.first, n.second)
+	index := list(5)
+	n.set("/web/h0", "", n.first)
+	next(index)
+	nodetest.WantSoon(t, n.stopFirst)
+	list(4)
+	next(past)
+	list(4)
+}
+
 // The first node never hears that h0 has deregistered, and the second never heard of h5.
 func TestHostDeregistersDuringAChangeOfNode(t *testing.T) {
 	t.Parallel()
