@@ -54,7 +54,9 @@ func (s *Syncer) newReporting(cfg *config.Config, o Options) reporting {
 		if site == "" {
 			r.Back, r.Routed = s.follower.Back, map[string]bool{}
 			for _, t := range s.targets {
-				r.Routed[t.conf.Config] = t.router != nil
+				if r.Routed[t.conf.Config] = t.router != nil; t.router != nil {
+					t.router.checks.tookEffect = o.servedChanged
+				}
 			}
 		} else {
 			r.Log = r.Log.With("site", "remote")
@@ -172,6 +174,9 @@ func (t *target) reportsInto(out []reports.Report, name string) []reports.Report
 		r.Name, r.Kind, r.Config, r.Service, r.Prefix = name, status.Kind, status.Config, svc.Name, svc.Prefix()
 		r.Generation, r.InSync, r.Stopped, r.IgnoredChecks = status.Applied, status.InSync, status.Stopped, t.ignoredChecks(svc.Name)
 		svc.ReportRejected(r)
+		if t.router != nil && slices.ContainsFunc(r.Hosts, reports.Host.FailsOpen) && t.router.isOverrated(svc) {
+			reportAsOlder(r.Hosts)
+		}
 		for _, e := range status.Refused {
 			if e.Service == svc.Name {
 				r.Reject(e.Key, pool.ReasonRefused)
@@ -179,6 +184,16 @@ func (t *target) reportsInto(out []reports.Report, name string) []reports.Report
 		}
 	}
 	return out
+}
+
+// reportAsOlder says that the hosts that fail open are served with an older value, as is true for their routes. An agent would otherwise
+// stop the last host of a side before the other side has its clients. The line of failing open follows the one with the value.
+func reportAsOlder(lines []reports.Host) {
+	for i := 1; i < len(lines); i++ {
+		if lines[i].FailsOpen() {
+			lines[i-1].Hash = reports.ValueHash("")
+		}
+	}
 }
 
 // idsOf returns those of the second site, or the others.

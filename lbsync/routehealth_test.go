@@ -3,6 +3,7 @@ package lbsync_test
 import (
 	"context"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -11,10 +12,13 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"rollcall/internal/node/nodetest"
 	"rollcall/internal/route"
 	"rollcall/internal/route/routetest"
+	"rollcall/lbsync/applied"
+	"rollcall/lbsync/config"
 )
 
 // switchableHost registers a host whose health check and listener can fail.
@@ -193,5 +197,40 @@ func TestSideWithoutShareGetsNoSocketClient(t *testing.T) {
 		if got := s.GetWith(t.Context(), socket, "a.test/"); got != want {
 			t.Errorf("%s: got %q", target, got)
 		}
+	}
+}
+
+// An agent stops the last host of a service soon after the load balancers have said that they have no other. So they say that only when
+// the other side has its clients, or is no better.
+func TestLastHostLeavesAfterItsShare(t *testing.T) {
+	t.Parallel()
+	s := editedNginx(t)
+	s.standIn(t, "while [ -s held ]; do sleep 0.05; done")
+	blue, green := routetest.AddHost(t, s.client, "blue", "one"), routetest.AddHost(t, s.client, "green", "one")
+	mayStop := func(service string, limit time.Duration) error {
+		w, err := applied.New(s.client, applied.Options{
+			Key: "/services/" + service + "/one", Gone: true, ValueIsUnique: true, Min: 1, Reports: config.DefaultReport, Progress: io.Discard,
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return w.WaitOrLast(t.Context(), limit)
+	}
+	s.run(t)
+	s.shift(t, "blue=50 green=50")
+	time.Sleep(time.Second) // After a quiet time, a change of a pool is ahead of that of the routes.
+	s.Write(t, "held", "yes")
+	s.say(t, "green", green.Addr, "drain")
+	if mayStop("green", time.Second) == nil {
+		t.Error("green may stop before nginx has reloaded")
+	}
+	s.Write(t, "held", "")
+	if err := mayStop("green", time.Minute); err != nil {
+		t.Fatal(err)
+	}
+	s.awaitSides(t, "blue")
+	s.say(t, "blue", blue.Addr, "drain")
+	if err := mayStop("blue", time.Minute); err != nil {
+		t.Error(err)
 	}
 }

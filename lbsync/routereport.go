@@ -38,6 +38,9 @@ func (r *router) publish(plan *routePlan, result outcome, stopped bool) {
 	if result.done {
 		next.Answers = answers(plan, result)
 		r.logChanges(plan)
+		if r.checks.inEffect.Swap(plan) != plan {
+			follow.Wake(r.checks.tookEffect)
+		}
 	}
 	r.logProblems(previous, next)
 	if next.Text() != previous.Text() {
