@@ -30,28 +30,29 @@ type deletion struct {
 	index          uint64
 	seenAt         time.Time
 	successor      *client.Node // the entry with its new value; nil if it is gone
-	contradictedAt uint64       // the index of the latest listing that had the previous value; 0 for none
+	contradictedAt uint64       // the index of the latest listing that lacked the change; 0 for none
 }
 
-// see takes a change from a watch.
-func (d *deletions) see(change *client.Response) {
+// see takes a change from a watch, and reports whether it counts. One from a node's history does not if another node has made a later one.
+func (d *deletions) see(change *client.Response) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	one := deletion{index: change.Node.ModifiedIndex, seenAt: time.Now()}
-	switch listed, kind := d.byKey[change.Node.Key].contradictedAt, ChangeOf(change, "").Kind; {
-	case isSameNode(one.index, listed) && one.index <= listed: // It is from the node's history.
-		return
-	case kind == ChangeSet && change.PrevNode != nil && change.PrevNode.Value != change.Node.Value:
+	switch known, kind := d.byKey[change.Node.Key], ChangeOf(change, "").Kind; {
+	case isSameNode(one.index, known.contradictedAt) && one.index <= known.contradictedAt && momentOf(one.index) <= momentOf(known.index):
+		return false
+	case kind == ChangeSet:
 		one.successor = change.Node
 	case kind != ChangeDeleted:
 		delete(d.byKey, change.Node.Key)
-		return
+		return true
 	}
 	if len(d.byKey) >= d.pruneAt {
 		maps.DeleteFunc(d.byKey, func(_ string, one deletion) bool { return one.isOld() })
 		d.pruneAt = 2*len(d.byKey) + 64
 	}
 	d.byKey[change.Node.Key] = one
+	return true
 }
 
 func (one deletion) isOld() bool {
@@ -69,6 +70,7 @@ func (d *deletions) filter(prefix string, l fileListing) []*client.Node {
 		})
 		return l.files
 	}
+	d.noteMissingLocked(prefix, l)
 	var kept []*client.Node
 	for _, n := range l.files {
 		one, is := d.byKey[n.Key]
@@ -89,6 +91,20 @@ func (d *deletions) filter(prefix string, l fileListing) []*client.Node {
 		d.byKey[n.Key], d.recheck[prefix] = one, d.recheck[prefix] || n.TTL > 0
 	}
 	return kept
+}
+
+// noteMissingLocked marks the new entries that a listing lacks. The node's history will be searched for their deletions.
+func (d *deletions) noteMissingLocked(prefix string, l fileListing) {
+	listed := make(map[string]bool, len(l.files))
+	for _, n := range l.files {
+		listed[n.Key] = true
+	}
+	for key, one := range d.byKey {
+		if one.successor != nil && !listed[key] && !one.isOld() && !isSameNode(one.index, l.index) && strings.HasPrefix(key, prefix+"/") {
+			one.contradictedAt = l.index
+			d.byKey[key] = one
+		}
+	}
 }
 
 func (d *deletions) needsRecheck(prefix string) bool {

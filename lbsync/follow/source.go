@@ -120,8 +120,11 @@ func (r *registrySource) Next(ctx context.Context, prefix string, index uint64) 
 	if err != nil {
 		return Change{}, err
 	}
-	r.deletions.see(resp)
-	return ChangeOf(resp, prefix), nil
+	c := ChangeOf(resp, prefix)
+	if !r.deletions.see(resp) {
+		c.Kind = ChangeNone
+	}
+	return c, nil
 }
 
 func (r *registrySource) next(ctx context.Context, prefix string, index uint64) (*client.Response, error) {
