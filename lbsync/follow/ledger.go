@@ -119,20 +119,25 @@ func (l *ledger) needsListing() bool {
 	return isSlow || l.warned
 }
 
-// factsOf returns what a listing says. A node that starts gives its leases new indexes, so only their creation shows their age.
+// factsOf returns what a listing says. A node that starts gives its leases new indexes, which say nothing of their age.
 func (l *ledger) factsOf(found fileListing) map[string]fact {
 	l.mu.Lock()
 	isFirst := !l.record.follows(found)
 	l.mu.Unlock()
 	facts := make(map[string]fact, len(found.files))
 	for _, n := range found.files {
-		index := n.ModifiedIndex
-		if isFirst && n.TTL > 0 && n.CreatedIndex <= found.outdated {
-			index = n.CreatedIndex
+		at := momentOf(n.ModifiedIndex)
+		if !n.Expiration.IsZero() && (n.ModifiedIndex <= found.outdated || isFirst && n.CreatedIndex <= found.outdated) {
+			at = min(at, writtenAt(n.Value, found.index))
 		}
-		facts[strings.TrimPrefix(n.Key, l.dir+"/")] = fact{At: momentOf(index), Value: n.Value}
+		facts[strings.TrimPrefix(n.Key, l.dir+"/")] = fact{At: at, Value: n.Value}
 	}
 	return facts
+}
+
+// writtenAt returns when a drain mark was made, by the index of the present. Any other value counts as older than all.
+func writtenAt(value string, index uint64) moment {
+	return momentOf(index).before(time.Since(drain.Parse(value).At))
 }
 
 // follows reports whether the record's latest index is from the same run of an outdated node as a listing.
@@ -197,6 +202,9 @@ func (l *ledger) Next(ctx context.Context, dir string, index uint64) (Change, er
 	known, isKnown := l.record.Facts[c.Key]
 	if c.Kind == ChangeExpired && resp.Outdated != 0 && isKnown && resp.PrevNode != nil && resp.PrevNode.Value != known.Value {
 		c.Kind = ChangeNone // An older value has expired.
+	}
+	if c.Index <= l.record.Index && !known.Removed && momentOf(c.Index) < known.At {
+		c.Kind = ChangeNone // The node's history lacks a later change.
 	}
 	if isSameNode(c.Index, l.record.Index) && c.Index > l.record.Index { // Others are history.
 		if l.record.Index = c.Index; resp.Outdated == 0 {
@@ -281,6 +289,18 @@ func (r *record) merge(listed map[string]fact, found fileListing, undrains []Cha
 			delete(r.Facts, key)
 		}
 	}
+	if !areDrains {
+		maps.DeleteFunc(listed, r.isOldTombstone)
+	}
 	r.Index = found.index
 	return len(behind)
+}
+
+// isOldTombstone reports whether a key is the tombstone of a route that was set again afterwards.
+func (r *record) isOldTombstone(key string, tombstone fact) bool {
+	name, id, isMark := route.ParseMark(key)
+	return isMark && id == "" && slices.ContainsFunc([]string{name.Key(), name.HostKey()}, func(key string) bool {
+		known := r.Facts[strings.TrimPrefix(key, route.Dir+"/")]
+		return !known.Removed && known.At > tombstone.At
+	})
 }

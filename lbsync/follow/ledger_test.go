@@ -13,6 +13,7 @@ import (
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/drain"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/guard"
 	"rollcall/registry/client"
@@ -190,6 +191,50 @@ func TestResumedLeaseIsNoNewDrain(t *testing.T) {
 	mark(n.second, "", client.SetOptions{Refresh: true, PrevExist: client.PrevPresent})
 	nodetest.WantSoon(t, n.stopFirst)
 	n.want(f, "h1")
+}
+
+// A node that starts gives all leases the index of its start, which is later than the changes that it has missed.
+func TestLeasesOfARestartedNodeAreOld(t *testing.T) {
+	t.Parallel()
+	n := newTwoNodes(t, false)
+	cfg := node.Config{Name: "dash", DataDir: t.TempDir()}
+	second, stopSecond := nodetest.Run(t, cfg)
+	n.second = nodetest.NewClient(t, second.URL())
+	lease := func(key, value string, at ...*client.Client) {
+		for _, c := range at {
+			if _, err := c.Set(t.Context(), key, value, client.SetOptions{TTL: time.Hour}); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	for i := range 5 {
+		n.set(fmt.Sprint("/web/h", i), fmt.Sprintf("192.0.2.%d:80", i+1), n.second)
+	}
+	earlier := time.Now().Add(-time.Second)
+	lease("_drain/web/h0", drain.Mark{At: earlier}.Value(), n.first, n.second)
+	lease("_drain/web/h1", drain.Mark{At: earlier, Until: earlier}.Value(), n.first, n.second)
+	lease("_routes/a.test@removed", "", n.first, n.second)
+	f, stop := n.follow(nil)
+	n.want(f, "h0")
+	n.set("_drain/web/h0", "", n.first)
+	n.set("_drain/web/h1", "for good", n.first)
+	n.set("_routes/a.test", "green", n.first)
+	n.want(f, "a.test=green h1")
+	stop()
+
+	lease("_drain/web/h2", drain.Mark{At: time.Now()}.Value(), n.second) // This one is news.
+	n.set("_routes/b.test", "red", n.second)
+	nodetest.WantSoon(t, stopSecond)
+	second, _ = nodetest.Run(t, cfg)
+	n.second, n.cfg.Endpoints = nodetest.NewClient(t, second.URL()), []string{nodetest.Outdated(t, second, nodetest.SetIndex(t, second.URL()))}
+	for _, target := range []string{"red", "blue"} { // The second listing is judged by the first.
+		n.set("_routes/b.test", target, n.second)
+		f, stop = n.follow(f)
+		n.want(f, "b.test="+target+" h1 h2")
+		if stop(); f.Routes.Snapshot().Removed["a.test"] {
+			t.Error("an old tombstone removes a newer route")
+		}
+	}
 }
 
 // A registry that was restored from a backup is older on purpose.

@@ -47,3 +47,27 @@ func TestOldRemovalsAreForgotten(t *testing.T) {
 		t.Error(r.Facts)
 	}
 }
+
+// An outdated node's history ends with a removal if it has missed that the route was set again.
+func TestEarlierDeletionRemovesNoRoute(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewServer(httpapi.New(registry.New(registry.Options{}), httpapi.Options{}))
+	defer server.Close()
+	source, err := NewRegistrySource([]string{server.URL}, client.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	l, key := Options{Source: source}.newLedger(route.Dir, "").(*ledger), route.Name("a.test").Key()
+	_ = source.Put(t.Context(), key, "blue", 0) // The deletion fails, too.
+	deleted, err := l.client.Delete(t.Context(), key, client.DeleteOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	index := deleted.Node.ModifiedIndex
+	for setAt, want := range map[uint64]ChangeKind{index - 1: ChangeDeleted, index + 1: ChangeNone} {
+		l.record = record{Index: index + 2, Facts: map[string]fact{"a.test": {At: momentOf(setAt), Value: "green"}}}
+		if c, err := l.Next(t.Context(), route.Dir, index-1); err != nil || c.Kind != want {
+			t.Errorf("%+v, %v; want kind %d", c, err, want)
+		}
+	}
+}
