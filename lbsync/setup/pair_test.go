@@ -21,12 +21,15 @@ import (
 
 	"rollcall/internal/lbsyncd"
 	"rollcall/internal/node/nodetest"
+	"rollcall/internal/route"
 	"rollcall/internal/route/routetest"
 	"rollcall/lbsync"
+	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/reports"
+	"rollcall/registry/client"
 )
 
 const allHosts = "abcd"
@@ -106,12 +109,27 @@ func startPair(t *testing.T, v variant) *pair {
 	p := &pair{hosts: newRecordingHosts(t), entries: map[string]string{}, listeners: map[string]string{"127.0.0.1": "first listener"}}
 	maps.Copy(p.listeners, v.more)
 	p.off, p.on = p.startTwin(t, v, off, false), p.startTwin(t, v, &on, true)
+	on.awaitConfirmation(t, "shop.test/api")
 	on.Await(t, "shop.test/api", "api")
 	p.reportDown(t, "")
 	if got := off.Get(t.Context(), "shop.test/api"); got == "api" {
 		t.Fatal("both load balancers have routes")
 	}
 	return p
+}
+
+// awaitConfirmation waits as "route set --wait" does. nginx serves a route before its last reload for it has ended.
+func (s *routedSite) awaitConfirmation(t *testing.T, name route.Name) {
+	t.Helper()
+	nodetest.Set(t, s.registry, name.QuestionKey("id"), "")
+	defer nodetest.Remove(t, s.registry, name.QuestionKey("id"))
+	lbtest.Eventually(t, 30*time.Second, "the route is confirmed", func() bool {
+		resp, err := s.registry.Get(t.Context(), route.ReportDir(config.DefaultReport), client.GetOptions{})
+		return err == nil && slices.ContainsFunc(resp.Node.Nodes, func(n *client.Node) bool {
+			report, _ := route.ParseReport(n.Value) // An invalid one has no answer.
+			return report.Answers["id"].Name == name && report.Answers["id"].Reason == ""
+		})
+	})
 }
 
 func (p *pair) startTwin(t *testing.T, v variant, s *routedSite, routes bool) twin {
