@@ -54,9 +54,7 @@ func (s *Syncer) newReporting(cfg *config.Config, o Options) reporting {
 		if site == "" {
 			r.Back, r.Routed = s.follower.Back, map[string]bool{}
 			for _, t := range s.targets {
-				if r.Routed[t.conf.Config] = t.router != nil; t.router != nil {
-					t.router.checks.tookEffect = o.servedChanged
-				}
+				r.Routed[t.conf.Config] = t.router != nil
 			}
 		} else {
 			r.Log = r.Log.With("site", "remote")

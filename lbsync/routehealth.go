@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"rollcall/internal/route"
@@ -34,11 +33,6 @@ type hostChecks struct {
 	own    map[serviceHost]ownCheck
 	// failing is more recent than the view, and has the hosts whose failures lbsync overrides.
 	failing map[string]guard.Failing
-
-	// inEffect is the latest plan that the load balancer was seen to run, with the readiness that it was made from. Anybody may read it.
-	inEffect atomic.Pointer[routePlan]
-	// tookEffect gets a signal for each such plan. It has one slot, or is nil.
-	tookEffect chan<- struct{}
 
 	mu     sync.Mutex // guards probes
 	probes map[string]probe
@@ -132,7 +126,7 @@ func (c *hostChecks) readiness(s *follow.Service) route.Readiness {
 
 // isOverrated reports whether the load balancer may still split a route as if a service had better hosts than its entries allow.
 func (r *router) isOverrated(s *follow.Service) bool {
-	plan := cmp.Or(r.checks.inEffect.Load(), r.plan.Load())
+	plan := cmp.Or(r.inEffect.Load(), r.plan.Load())
 	if plan == nil {
 		return false
 	}
@@ -140,7 +134,7 @@ func (r *router) isOverrated(s *follow.Service) bool {
 		return rule.Target.IsSplit() && (rule.Target.First == s.Name || rule.Target.Second == s.Name)
 	})
 	best := s.Snapshot().Standing.Candidates.Readiness(func(netip.AddrPort) guard.Checked { return guard.Checked{Result: guard.ResultPassed, Up: true} })
-	return isSide && (plan != r.checks.inEffect.Load() || plan.readinessOf(s.Name) > best)
+	return isSide && (plan != r.inEffect.Load() || plan.readinessOf(s.Name) > best)
 }
 
 func (c *hostChecks) probeOf(service string) probe {

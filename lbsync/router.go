@@ -47,6 +47,11 @@ type router struct {
 	reported chan struct{} // one slot: the report has changed
 	plan     atomic.Pointer[routePlan]
 
+	// inEffect is the latest plan that the load balancer was seen to run, with the readiness that it was made from. Anybody may read it.
+	inEffect atomic.Pointer[routePlan]
+	// tookEffect gets a signal for each such plan. It has one slot, or is nil.
+	tookEffect chan<- struct{}
+
 	failingSince time.Time      // zero: the latest round has worked
 	logged       *routePlan     // the latest one that the balancer has run
 	findings     route.Findings // about that one
@@ -148,6 +153,7 @@ func (s *Syncer) addRouter(t *target, cfg *config.Config, o Options) {
 	report := route.Report{Name: s.name, Kind: t.conf.Driver.Kind(), Config: t.conf.Config, Limits: cfg.Routes}
 	r := s.newRouter(report, o.Timing, t.log)
 	r.setServices(t.wanted.services, t.conf.Clashes)
+	r.tookEffect = o.servedChanged
 	r.observe, r.failing, r.checks.hasOwn = t.published.seen, t.conf.Failing, t.conf.Failing != nil
 	if routes := t.conf.RouteMap; routes != nil {
 		file := configfile.Open(configfile.Options{Path: routes.Path(), StateDir: o.StateDir, Adopt: o.Adopt, Signature: ownRoutes, Log: t.log})

@@ -38,8 +38,8 @@ func (r *router) publish(plan *routePlan, result outcome, stopped bool) {
 	if result.done {
 		next.Answers = answers(plan, result)
 		r.logChanges(plan)
-		if r.checks.inEffect.Swap(plan) != plan {
-			follow.Wake(r.checks.tookEffect)
+		if r.inEffect.Swap(plan) != plan {
+			follow.Wake(r.tookEffect)
 		}
 	}
 	r.logProblems(previous, next)
