@@ -15,6 +15,7 @@ var joinMutants = []mutant{
 	{"join: a wide rule can make tokens", "internal/access/caller.go", "w.Key == enroll.Dir || w.Key.IsBelow(enroll.Dir)", "w.Key == enroll.Dir"},
 	{"join: a connection fails when its certificate expires", "internal/tlsfiles/clients.go", "case k.hasOutlivedCertificate(r, now):", "case false:"},
 	{"join: a refusal leaves the key", "internal/bootstrap/join.go", "view, err := j.try(ctx)", "_ = (&change{machine: j.machine}).saveKey()\nview, err := j.try(ctx)"},
+	{"join: a service that is starting counts as exited", "internal/bootstrap/service.go", "return !exited.Load()", "return !exited.Load() && m.pidOf(s) != 0"},
 	{"join: two run at the same time", "internal/bootstrap/bootstrap.go", "syscall.LOCK_EX", "syscall.LOCK_SH"},
 	{"join: the first node forgets the others", "internal/node/config.go", "\tc.addSeeds()\n", ""},
 	{"join: an agent stays with its first nodes", "internal/agent/host.go",
@@ -22,6 +23,6 @@ var joinMutants = []mutant{
 }
 
 var joinTests = [][]string{
-	{"./internal/enroll", "./internal/tlsfiles"},
+	{"./internal/bootstrap", "./internal/enroll", "./internal/tlsfiles"},
 	{"./internal/e2e", "-failfast", "-run", "^TestJoin|^TestRevocationReaches|^TestFirstNode"},
 }

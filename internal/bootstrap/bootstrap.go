@@ -15,6 +15,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -49,6 +50,8 @@ type machine struct {
 	joined *pki.Identity
 	// isNew is set if this run has created the state directory.
 	isNew bool
+	// exited has a flag for each service that this run has started in the background, by its unit's name.
+	exited map[string]*atomic.Bool
 }
 
 // lock waits until no other init or join runs on this machine. Closing the result ends the lock. It is on a directory, and so leaves no file.
@@ -85,7 +88,7 @@ const lockTimeout = 5 * time.Minute
 
 // open reads what earlier runs have left. It changes nothing.
 func open(o Options, role pki.Role) (_ *machine, err error) {
-	m := &machine{Options: o, role: role}
+	m := &machine{Options: o, role: role, exited: map[string]*atomic.Bool{}}
 	if private := m.path("var/lib/private/rollcall", string(role)); exists(private) && !exists(m.stateDir()) {
 		return nil, fmt.Errorf("%s was removed, but it was only systemd's link to %s; remove that too", m.stateDir(), private)
 	}

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 
 	"rollcall/internal/atomicfile"
@@ -121,7 +122,12 @@ func (m *machine) startInBackground(s service) error {
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("failed to start %s: %w", s.unit, err)
 	}
-	go func() { _ = cmd.Wait() }() // Its log says why it has exited.
+	exited := new(atomic.Bool)
+	m.exited[s.unit] = exited
+	go func() {
+		_ = cmd.Wait() // Its log says why it has exited.
+		exited.Store(true)
+	}()
 	m.say("%s runs in the background without systemd (pid %d, log %s). It will not start at boot; its command is:\n  %s",
 		s.unit, cmd.Process.Pid, m.logFile(s), s.commandLine())
 	return atomicfile.WriteBytes(m.pidFile(s), []byte(strconv.Itoa(cmd.Process.Pid)+"\n"))
@@ -131,12 +137,21 @@ var errExited = errors.New("it has exited")
 
 // checkRunning returns [errExited] with the end of the log, if a service that runs in the background has exited.
 func (m *machine) checkRunning(ctx context.Context, s service) error {
-	if m.pidOf(s) != 0 || m.hasUnit(ctx, s) {
+	if m.runsInBackground(s) || m.hasUnit(ctx, s) {
 		return nil
 	}
 	log, _ := os.ReadFile(m.logFile(s)) // Without a log there is no more to say.
 	log = bytes.TrimSpace(log)
 	return fmt.Errorf("%w: %s", errExited, log[bytes.LastIndexByte(log, '\n')+1:])
+}
+
+// runsInBackground reports whether a service has a process. One that this run has started is not looked up in /proc, where its command
+// line is empty until the kernel has loaded the program.
+func (m *machine) runsInBackground(s service) bool {
+	if exited, started := m.exited[s.unit]; started {
+		return !exited.Load()
+	}
+	return m.pidOf(s) != 0
 }
 
 // pidOf returns the process that an earlier run has started for a service, or 0.
