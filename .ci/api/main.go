@@ -1,5 +1,5 @@
-// Api checks that programs written for a release still compile against this tree, and that constants keep their values.
-// It needs no git history: released/ has a snapshot of the exported Go API of each release.
+// Api checks that programs written for a release still compile against this tree, that constants keep their values, and that each new
+// exported name has a reason. It needs no git history: released/ has a snapshot of the exported Go API of each release.
 //
 //	go run -C .ci/api .              check the tree: make check
 //	go run -C .ci/api . DIRECTORY    print the snapshot of another tree: make record-release
@@ -25,8 +25,13 @@ import (
 	"golang.org/x/exp/apidiff"
 )
 
-// acceptedFile lists the incompatible changes that stay, each group below its reason.
-const acceptedFile = "accepted.txt"
+// An allowlist is a file with the findings that may stay, each group below its reason.
+type allowlist struct{ file, advice string }
+
+var (
+	acceptedChanges = allowlist{"accepted.txt", "these changes break programs written for a release; keep the old names in the package's deprecated.go"}
+	addedNames      = allowlist{"added.txt", "these exported names are new; move them to an internal package, or list them with a reason in .ci/api/added.txt"}
+)
 
 func main() {
 	if err := run(os.Args[1:]); err != nil {
@@ -54,12 +59,13 @@ func check(tree string) error {
 	if len(releases) == 0 {
 		return errors.New("no snapshots in .ci/api/released")
 	}
-	var found []string
+	var found, snapshots []string
 	for _, file := range releases {
 		released, err := os.ReadFile(file)
 		if err != nil {
 			return err
 		}
+		snapshots = append(snapshots, string(released))
 		changes, err := incompatible(string(released), now)
 		if err != nil {
 			return fmt.Errorf("%s: %w", file, err)
@@ -68,27 +74,41 @@ func check(tree string) error {
 			found = append(found, strings.TrimSuffix(filepath.Base(file), ".txt")+" "+change)
 		}
 	}
-	accepted, err := os.ReadFile(acceptedFile)
+	names, err := added(now, snapshots...)
 	if err != nil {
 		return err
 	}
-	return judge(found, strings.Split(string(accepted), "\n"))
+	return errors.Join(acceptedChanges.check(found), addedNames.check(names))
 }
 
-// judge fails for changes that are not accepted, and for accepted changes that are gone.
-func judge(found, accepted []string) error {
+func (l allowlist) check(found []string) error {
+	text, err := os.ReadFile(l.file)
+	if err != nil {
+		return err
+	}
+	return l.judge(found, strings.Split(string(text), "\n"))
+}
+
+// judge fails for findings that are not listed, and for lines without a finding or without a reason.
+func (l allowlist) judge(found, lines []string) error {
 	var errs []error
-	for _, change := range found {
-		if !slices.Contains(accepted, change) {
-			errs = append(errs, errors.New(change))
+	for _, finding := range found {
+		if !slices.Contains(lines, finding) {
+			errs = append(errs, errors.New(finding))
 		}
 	}
 	if errs != nil {
-		errs = append(errs, errors.New("these changes break programs written for a release; keep the old names in the package's deprecated.go"))
+		errs = append(errs, errors.New(l.advice))
 	}
-	for _, line := range accepted {
-		if line != "" && line[0] != '#' && !slices.Contains(found, line) {
-			errs = append(errs, fmt.Errorf("this change is gone; remove it from .ci/api/%s: %s", acceptedFile, line))
+	hasReason := false
+	for _, line := range lines {
+		switch {
+		case line == "" || line[0] == '#':
+			hasReason = strings.Trim(line, "# ") != ""
+		case !slices.Contains(found, line):
+			errs = append(errs, fmt.Errorf("this line no longer applies; remove it from .ci/api/%s: %s", l.file, line))
+		case !hasReason:
+			errs = append(errs, fmt.Errorf("this line of .ci/api/%s has no reason; write a comment above it: %s", l.file, line))
 		}
 	}
 	return errors.Join(errs...)

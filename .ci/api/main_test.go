@@ -66,13 +66,30 @@ func TestIncompatibleChanges(t *testing.T) {
 	}
 }
 
-func TestAcceptedChanges(t *testing.T) {
+func TestAddedNames(t *testing.T) {
+	first := snapshotOf(t, "func Restored() {}", "")
+	second := snapshotOf(t, "type S struct{ X int }; type I interface{ a() }; type Moved struct{ X int }", "")
+	now := snapshotOf(t,
+		"func Restored() {}; func New(b.Hidden) {}; const C = 1; var v int; type Moved = b.Moved; type I interface{ a(); B() }\n"+
+			"type S struct{ X, Y, z int; e }; type e struct{ Promoted int }; func (*S) Do() {}",
+		"type Moved struct{ X, Y int }; type Hidden struct{ X int }")
+	names, err := added(now, first, second)
+	if want := "A_C A_I.B A_Moved.Y A_New A_S.Do A_S.Promoted A_S.Y"; err != nil || strings.Join(names, " ") != want {
+		t.Errorf("got %v, %v; want %s", names, err, want)
+	}
+}
+
+func TestAllowlist(t *testing.T) {
+	judge := acceptedChanges.judge
 	accepted := []string{"# reason", "a", ""}
 	if err := judge([]string{"a"}, accepted); err != nil {
 		t.Error(err)
 	}
 	if judge([]string{"a", "b"}, accepted) == nil {
 		t.Error("a new change passes")
+	}
+	if judge([]string{"a", "b"}, append(accepted, "b")) == nil {
+		t.Error("a change without a reason passes")
 	}
 	if judge(nil, accepted) == nil {
 		t.Error("an accepted change that is gone passes")
