@@ -16,6 +16,7 @@ var joinMutants = []mutant{
 	{"join: a connection fails when its certificate expires", "internal/tlsfiles/clients.go", "case k.hasOutlivedCertificate(r, now):", "case false:"},
 	{"join: a refusal leaves the key", "internal/bootstrap/join.go", "view, err := j.try(ctx)", "_ = (&change{machine: j.machine}).saveKey()\nview, err := j.try(ctx)"},
 	{"join: a service that is starting counts as exited", "internal/bootstrap/service.go", "return !exited.Load()", "return !exited.Load() && m.pidOf(s) != 0"},
+	{"join: a missing certificate pauses renewal", "internal/enroll/renewer.go", "return minInterval, nil", "return checkInInterval, nil"},
 	{"join: two run at the same time", "internal/bootstrap/bootstrap.go", "syscall.LOCK_EX", "syscall.LOCK_SH"},
 	{"join: the first node forgets the others", "internal/node/config.go", "\tc.addSeeds()\n", ""},
 	{"join: an agent stays with its first nodes", "internal/agent/host.go",

@@ -18,12 +18,16 @@ import (
 	"rollcall/registry/client"
 )
 
-// retryInterval is the longest time until a failed check-in is retried.
-const retryInterval = 10 * time.Second
+const (
+	// retryInterval is the longest time until a failed check-in is retried.
+	retryInterval = 10 * time.Second
+	// minInterval suits the shortest lifetime, and so a certificate that cannot be read at the moment.
+	minInterval = MinLifetime / 8
+)
 
 // intervalOf returns the time between two check-ins. Several of them fall between a certificate's renewal time and its expiry.
 func intervalOf(cert *x509.Certificate) time.Duration {
-	return min(checkInInterval, max(pki.Lifetime(cert), MinLifetime)/8)
+	return min(checkInInterval, max(pki.Lifetime(cert)/8, minInterval))
 }
 
 // A Renewer does the check-ins of a host or a load balancer, which renew its certificate.
@@ -91,8 +95,11 @@ func (r *Renewer) run(ctx context.Context) {
 // checkIn returns the time until the next check-in.
 func (r *Renewer) checkIn(ctx context.Context, files client.TLSFiles, used []string) (time.Duration, error) {
 	cert, err := ReadCert(files.Cert)
-	if err != nil || !IsRenewed(cert) {
-		return checkInInterval, nil //nolint:nilerr // The owner reports files that it cannot read.
+	switch {
+	case files.Cert == "" || err == nil && !IsRenewed(cert):
+		return checkInInterval, nil
+	case err != nil:
+		return minInterval, nil //nolint:nilerr // The owner reports files that it cannot read.
 	}
 	order := slices.Clone(Endpoints(files.Cert, used))
 	rand.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })

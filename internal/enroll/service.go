@@ -151,6 +151,8 @@ func (s *Service) maintain(now time.Time) (time.Duration, error) {
 	if cert != nil {
 		interval = intervalOf(cert)
 		err = errors.Join(err, s.record(cert, cert, "", now))
+	} else if err != nil {
+		interval = minInterval
 	}
 	if pin, _ := s.ledger.value(pinKey); pin != s.opts.CA.Pin() {
 		err = errors.Join(err, s.ledger.put(pinKey, s.opts.CA.Pin(), 0))
