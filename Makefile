@@ -4,20 +4,13 @@
 #   make test    run all tests; continuous integration runs it after the linters of `make check`
 #
 # Both need only Go, make and git. They install other dependencies from Debian packages and pinned
-# Go modules. `make help` lists the rest.
+# Go modules, and helm with micromamba if that is there. `make help` lists the rest.
 
 GO ?= go
 export GO
 
 # Flags of `make test`. Most tests wait, so more of them run side by side than there are cores.
-TESTFLAGS ?= -parallel 4
-
-# These packages judge real programs by the clock. Each keeps two cores busy, so they run one after another.
-TIMED_PACKAGES := rollcall/internal/e2e rollcall/lbsync/haproxy rollcall/lbsync rollcall/cmd/registry
-
-# The others run side by side, and the slowest start first.
-OTHER_PACKAGES = ./lbsync/setup ./internal/node ./gossip ./registry/httpapi/... ./internal/page ./charts ./registry \
-	$(filter-out $(TIMED_PACKAGES),$(shell $(GO) list ./...))
+TESTFLAGS ?= -parallel 8
 
 # Time per fuzz target in `make fuzz`.
 FUZZTIME ?= 10m
@@ -35,9 +28,11 @@ SOAK ?= 10m
 # Duration of `make page-load`.
 PAGE_LOAD ?= 1m
 
-# How many times `make flaky` runs the tests, and of which packages.
-FLAKY    ?= 20
-PACKAGES ?= ./...
+# How many times `make flaky` runs the tests.
+FLAKY ?= 10
+
+# The packages of `make flaky` and `make test-race`; empty means all.
+PACKAGES ?=
 
 # How long each test of `make trouble` takes on the quick start's set-up, and on the set-up by hand.
 TROUBLE         ?= 20m
@@ -56,7 +51,7 @@ TRAEFIKS ?= 3.0 3
 RELEASED ?= bb3b3f8
 
 # The targets that `make test-long` runs, in this order.
-LONG ?= compat test-random try-arm test-sqs test-traefik try-deb try-rpm try-docker try-kubernetes test-balancers mutants trouble flaky
+LONG ?= compat test-race test-random try-arm test-sqs test-traefik try-deb try-rpm try-docker try-kubernetes test-balancers mutants trouble flaky
 
 # The haproxy.cfg and nginx.conf files for `make try-init`.
 FOLDER ?=
@@ -73,24 +68,25 @@ GOLANGCI := .cache/golangci-lint-$(GOLANGCI_VERSION)/golangci-lint
 DEADCODE := $(GO) run golang.org/x/tools/cmd/deadcode@v0.52.0
 VULNCHECK := $(GO) run golang.org/x/vuln/cmd/govulncheck@v1.9.0
 
-# Tests under the race detector run with this toolchain where it can be had: Go 1.26's dies now and then, or at once, when two
-# threads run timers of one synctest bubble (golang/go#78156).
-RACE_TOOLCHAIN := go1.27.4
+# Tests run with this toolchain where it can be had: Go 1.26's race detector sometimes crashes when two threads run timers of one
+# synctest bubble (golang/go#78156).
+TEST_TOOLCHAIN := go1.27.4
 
 # Tests, linters and all that they build share these flags, and so Go's cache. Nobody debugs these programs, so they have no DWARF and no
-# symbol table. The tag gives Pebble the zstd of a release, in place of a C library that is slow to compile.
-TEST_GOFLAGS = $(shell $(GO) env GOFLAGS) -gcflags=all=-dwarf=false -ldflags=-s -tags=pebblegozstd
-RACE_ENV = $(if $(shell GOTOOLCHAIN=$(RACE_TOOLCHAIN) $(GO) version 2>/dev/null),GOTOOLCHAIN=$(RACE_TOOLCHAIN)) CGO_ENABLED=1 GOFLAGS='$(TEST_GOFLAGS)'
-RACE_GO = $(RACE_ENV) $(GO)
+# symbol table. The tag gives Pebble the zstd of a release also with cgo, in place of a C library that is slow to compile.
+TEST_GOFLAGS = $(shell $(GO) env GOFLAGS) -trimpath -gcflags=all=-dwarf=false -ldflags=-s -tags=pebblegozstd
+TEST_ENV = $(if $(shell GOTOOLCHAIN=$(TEST_TOOLCHAIN) $(GO) version 2>/dev/null),GOTOOLCHAIN=$(TEST_TOOLCHAIN)) CGO_ENABLED=0 GOFLAGS='$(TEST_GOFLAGS)'
+TEST_GO = $(TEST_ENV) $(GO)
+RACE_GO = $(TEST_ENV) CGO_ENABLED=1 $(GO)
 
 # Compiler and linker are a fifth faster when they collect garbage less often. This does not reach the tests or the keys of Go's cache.
 LESS_GC := -toolexec='env GOGC=400'
 
-# Tools are built as `make build` builds, so that they share its standard library.
-INSTALL_TOOL = $(RACE_ENV) CGO_ENABLED=0 GOBIN=$(CURDIR)/$(@D) $(GO) install -trimpath $(LESS_GC)
+INSTALL_TOOL = $(TEST_ENV) GOBIN=$(CURDIR)/$(@D) $(GO) install $(LESS_GC)
 
-# For the chart: helm is built when it is first used, into .cache; the schemas of Kubernetes come from a module.
-HELM_VERSION := v3.22.0
+# For the chart: helm is installed into .cache when it is first used; the schemas of Kubernetes come from a module.
+HELM_VERSION := v3.19.0
+HELM_DIR := .cache/helm-$(HELM_VERSION)
 KUBE_SCHEMAS_VERSION := v0.0.4
 KUBE_SCHEMAS_SUM := h1:tGKuv0awYHn11Cb6KPsZKxUmHgavF46K3NvVH0Nse9U=
 CHARTFLAGS ?=
@@ -120,49 +116,51 @@ build: ## Build bin/registry.
 	@echo "==> build bin/registry"
 	@CGO_ENABLED=0 $(GO) build -trimpath $(LESS_GC) -o bin/registry ./cmd/registry
 
-# Without atexit_sleep_ms, each program with the race detector waits a second before it exits.
-RACE_TEST = GORACE=atexit_sleep_ms=0 $(RACE_GO) test -race -shuffle=on -timeout=20m -vet=off $(LESS_GC) $(TESTFLAGS)
+RUN_TESTS = $(TEST_ENV) TEST_REGISTRY=$(CURDIR)/.cache/registry TESTFLAGS='$(TESTFLAGS)'
 
-test: ## Install test dependencies and run all tests.
-	@$(MAKE) --no-print-directory -j2 test-race-build test-static-build
+test: test-setup ## Install test dependencies and run all tests.
+	@echo "==> go test"
+	@$(RUN_TESTS) .ci/test all
+
+test-race: test-setup ## Run the long tests with the race detector too: make test-race PACKAGES=./lbsync/....
 	@echo "==> go test -race"
-	@$(RACE_TEST) -p 1 $(TIMED_PACKAGES); timed=$$?; $(RACE_TEST) -p 3 $(OTHER_PACKAGES) && exit $$timed
+	@$(RUN_TESTS) .ci/test race $(or $(PACKAGES),./...)
 
-# These two share no compiled package, so one compiles while the other downloads. Tests that build programs then find them in Go's cache.
-.PHONY: test-race-build test-static-build test-tools
+flaky: test-setup ## Repeat the tests and count flaky ones: make flaky FLAKY=20 PACKAGES=./internal/hooks.
+	@$(RUN_TESTS) .ci/flaky $(FLAKY) $(if $(PACKAGES),plain $(PACKAGES),all)
+
+# The program compiles while the tools download. The race detector needs one of them, the C compiler.
+.PHONY: test-race test-race-build test-setup test-tools .cache/registry
+test-setup:
+	@$(MAKE) --no-print-directory -j3 .cache/registry test-race-build chart-tools
+
+.cache/registry:
+	@$(TEST_GO) build $(LESS_GC) -o $@ ./cmd/registry
+
 test-race-build: test-tools
-	@$(RACE_GO) build -race $(LESS_GC) ./...
-
-test-static-build:
-	@$(RACE_ENV) $(MAKE) --no-print-directory build
-	@$(MAKE) --no-print-directory chart-tools
+	@$(RACE_GO) list -race -export $(LESS_GC) ./cmd/registry >/dev/null
 
 test-tools:
 	@.ci/install-tools $(TEST_TOOLS)
 
-flaky: test-tools chart-tools ## Repeat the tests and count flaky ones: make flaky FLAKY=20 PACKAGES=./internal/hooks.
-	@GORACE=atexit_sleep_ms=0 $(RACE_ENV) .ci/flaky $(FLAKY) -p 1 $(TESTFLAGS) $(PACKAGES)
-
-# The linters look at the code as the race detector needs it, so that the tests need not compile all packages once more.
 check: $(GOLANGCI) ## Run static checks: vet, linters, formatting, go.mod, the released Go API, mutants.
 	@echo "==> go mod tidy -diff"
 	@$(GO) mod tidy -diff
 	@echo "==> golangci-lint $(GOLANGCI_VERSION)"
-	@$(RACE_ENV) GOFLAGS='$(TEST_GOFLAGS) -race' $(GOLANGCI) run ./...
+	@$(TEST_ENV) $(GOLANGCI) run ./...
 	@$(MAKE) --no-print-directory check-api check-mutants
 
 .PHONY: check-api check-mutants record-release test-long
-# GOFLAGS is for the `go list` that it runs, which then finds the packages in Go's cache, as the linters left them.
 check-api:
 	@echo "==> Go API of the releases"
-	@$(RACE_GO) test -C .ci/api -vet=off .
-	@$(RACE_ENV) GOFLAGS='$(TEST_GOFLAGS) -race' $(GO) run -C .ci/api -race=false .
+	@$(TEST_GO) test -C .ci/api -vet=off .
+	@$(TEST_GO) run -C .ci/api .
 
 check-mutants:
 	@echo "==> mutants apply"
-	@$(RACE_GO) run .ci/mutants*.go -check
+	@$(TEST_GO) run .ci/mutants*.go -check
 
-test-long: ## Run all long suites, for hours, and print a table; needs root: make test-long LONG="compat flaky" FLAKY=3.
+test-long: ## Run or resume all long suites, for hours, and print a table; needs root: make test-long LONG="compat flaky" FLAKY=3.
 	@.ci/test-long $(LONG)
 
 $(GOLANGCI):
@@ -243,7 +241,7 @@ trouble: ## Inject random failures under load, then compare with a static HAProx
 	@$(GO) test -run '^TestAnswersAtRandom$$' -count=1 -v -timeout=48h ./internal/e2e -answers.for=$(TROUBLE)
 	@$(GO) test -run '^TestAnswersAtRandom$$' -count=1 -v -timeout=48h ./internal/e2e -answers.for=$(TROUBLE_BY_HAND) -answers.byhand
 	@$(GO) test -run '^TestHangsAtRandom$$' -count=1 -v -timeout=48h ./internal/e2e -hangs.for=$(TROUBLE)
-	@$(GO) test -run '^TestNeverWorse' -count=1 -v -timeout=48h ./internal/e2e -neverworse.for=$(TROUBLE)
+	@$(GO) test -run '^TestNeverWorse' -count=1 -v -timeout=48h ./internal/e2e -neverworse.all -neverworse.for=$(TROUBLE)
 	@$(GO) test -run '^TestRoutesUnderLoad$$' -count=1 -v ./internal/e2e -routes.rollouts=5
 
 fleet: ## Replace hosts under load; only POSTs during nginx reloads may fail: make fleet FLEET=500.
@@ -257,6 +255,7 @@ record-release: ## Record the interfaces and the Go API of a new release, which 
 	@$(GO) test -run '^TestReleased$$/^offer$$' -count=1 ./internal/e2e -released=$(RELEASED) -released.record
 	@tree=$$(mktemp -d) && trap 'rm -rf "$$tree"' EXIT && git archive $(RELEASED) | tar -x -C "$$tree" && \
 		$(GO) run -C .ci/api . "$$tree" >"$$tree/api.txt" && mv "$$tree/api.txt" .ci/api/released/$(RELEASED).txt
+	@echo "==> remove the names of this release from .ci/api/added.txt; make check lists them"
 
 try-arm: ## Test the ARM binaries in an emulator, together with the native one.
 	@.ci/install-tools qemu-arm qemu-aarch64
@@ -269,7 +268,7 @@ try-docker: build ## Run the examples of docs/docker.md on two engines under loa
 
 try-kubernetes: build chart-tools ## Upgrade the released chart in a real cluster and inject failures; needs root and micromamba.
 	@.ci/install-tools haproxy
-	@PATH=$(CURDIR)/.cache/helm-$(HELM_VERSION):$$PATH .ci/kubernetes/try .cache/kubernetes $(RELEASED)
+	@PATH=$(CURDIR)/$(HELM_DIR)/bin:$$PATH .ci/kubernetes/try .cache/kubernetes $(RELEASED)
 
 test-balancers: ## Run lbsync's tests with the HAProxy and nginx of each Debian suite: make test-balancers SUITES="trixie sid".
 	@.ci/test-balancers $(SUITES)
@@ -282,8 +281,8 @@ try-init: ## Check lbsync init against a directory of configurations, without st
 test-sqs: ## Test `registry hooks` against a second SQS implementation; the first build takes minutes.
 	@cd internal/hooks/sqstest && $(GO) mod tidy -diff && $(RACE_GO) test -race -count=1 ./...
 
-mutants: ## Run mutation tests: inject one bug at a time and check that a test fails.
-	@$(GO) run .ci/mutants*.go
+mutants: test-tools ## Run mutation tests: inject one bug at a time and check that a test fails.
+	@$(TEST_GO) run .ci/mutants*.go
 
 fuzz: ## Run every fuzz target: make fuzz FUZZTIME=10m.
 	@.ci/fuzz $(FUZZTIME)
@@ -302,15 +301,18 @@ install-tools: $(GOLANGCI) ## Install the dependencies of test, run and bench.
 
 .PHONY: chart chart-tools
 chart: chart-tools ## Check the Helm chart, its alerts and dashboards: make chart CHARTFLAGS=-update after a change.
-	@.ci/install-tools promtool haproxy cc
-	@$(RACE_GO) test -race -count=1 ./charts $(CHARTFLAGS)
+	@.ci/install-tools promtool haproxy
+	@$(TEST_GO) test -count=1 ./charts $(CHARTFLAGS)
 
-chart-tools: .cache/helm-$(HELM_VERSION)/helm
+chart-tools: $(HELM_DIR)/bin/helm
 
-# Optimising helm would take longer than all its runs.
-.cache/helm-$(HELM_VERSION)/helm:
-	@echo "==> build helm $(HELM_VERSION) (the first time it takes minutes)"
-	@$(INSTALL_TOOL) -gcflags='all=-N -l -dwarf=false' -gcflags=std=-dwarf=false helm.sh/helm/v3/cmd/helm@$(HELM_VERSION)
+# Debian has no helm. Without micromamba it is built, but not optimised, which would take longer than all its runs.
+$(HELM_DIR)/bin/helm:
+	@echo "==> install helm $(HELM_VERSION)"
+	@command -v micromamba >/dev/null && \
+		micromamba create -qy -p $(CURDIR)/$(HELM_DIR) --override-channels -c conda-forge kubernetes-helm=$(HELM_VERSION:v%=%) || { \
+		echo "==> build helm, which takes minutes; micromamba would install it in seconds"; \
+		$(INSTALL_TOOL) -gcflags='all=-N -l -dwarf=false' -gcflags=std=-dwarf=false helm.sh/helm/v3/cmd/helm@$(HELM_VERSION); }
 
 clean: ## Remove build output and caches.
 	rm -rf bin dist .cache

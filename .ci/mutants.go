@@ -176,18 +176,18 @@ func (m mutant) write(dir string) string {
 	return overlay
 }
 
-// failedTest finds the tests that failed.
-var failedTest = regexp.MustCompile(`(?m)^\s*--- FAIL: (\S+)`)
+// failedTest finds the tests and packages that failed.
+var failedTest = regexp.MustCompile(`(?m)^(?:--- FAIL: |FAIL\t)(\S+)`)
 
 // killed tells whether the tests fail, and which. A mutant that does not compile is a mistake here.
 func killed(overlay string, args []string) (by string, failed bool) {
-	cmd := exec.Command("go", append([]string{"test", "-timeout=5m"}, args...)...)
-	cmd.Env = append(os.Environ(), "GOFLAGS=-overlay="+overlay) // Also for the tests that build the command themselves.
+	cmd := exec.Command("go", append([]string{"test", "-timeout=5m", "-failfast", "-vet=off"}, args...)...)
+	cmd.Env = append(os.Environ(), "GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+overlay) // Also for the tests that build the command themselves.
 	out, err := cmd.CombinedOutput()
 	if strings.Contains(string(out), "[build failed]") || strings.Contains(string(out), "[setup failed]") {
 		check(fmt.Errorf("the mutant does not compile:\n%s", out))
 	}
-	names := []string{args[0]}
+	var names []string
 	for _, found := range failedTest.FindAllStringSubmatch(string(out), -1) {
 		names = append(names, found[1])
 	}

@@ -55,13 +55,13 @@ func pinned(t *testing.T, name string) string {
 	return value
 }
 
-// helmOnce returns the path of helm. The Makefile builds it, unless it is there.
+// helmOnce returns the path of helm. The Makefile installs it, unless it is there.
 var helmOnce = sync.OnceValues(func() (string, error) {
 	version, err := pinnedInMakefile("HELM_VERSION")
 	if err != nil {
 		return "", err
 	}
-	program := ".cache/helm-" + version + "/helm"
+	program := ".cache/helm-" + version + "/bin/helm"
 	if out, err := exec.Command("make", "-C", "..", program).CombinedOutput(); err != nil {
 		return "", fmt.Errorf("%w: %s", err, out)
 	}
@@ -74,7 +74,7 @@ func helm(t *testing.T, args ...string) (stdout, stderr string, err error) {
 	testenv.Long(t)
 	program, err := helmOnce()
 	if err != nil {
-		return "", "", fmt.Errorf("failed to build helm: %w", err)
+		return "", "", fmt.Errorf("failed to install helm: %w", err)
 	}
 	home := t.TempDir()
 	cmd := exec.CommandContext(t.Context(), program, args...)

@@ -24,18 +24,14 @@ import (
 	"rollcall/lbsync/lbtest"
 )
 
-// registry is the program. It has the race detector, as the tests of other packages have: so all of them are built from the same parts.
+// registry returns the path of the program.
 var registry = sync.OnceValues(func() (string, error) {
-	program, err := filepath.Abs("../bin/chart-test/registry")
+	dir, err := filepath.Abs("../bin/chart-test")
 	if err != nil {
 		return "", err
 	}
-	cmd := exec.Command("go", "build", "-race", "-buildvcs=false", "-o", program, "./cmd/registry")
-	cmd.Dir = ".."
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("%w: %s", err, out)
-	}
-	return program, nil
+	program := filepath.Join(dir, "registry")
+	return program, errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o755), testenv.Registry(program))
 })
 
 func registryProgram(t *testing.T) string {

@@ -116,9 +116,11 @@ func (s *answersSite) verifyRoute(t *testing.T, want routeCase) {
 		}
 	}()
 	pollSlowly(t, answersTimeout, "requests and status agree with the situation", func() bool {
-		health = s.routeHealth(t)
+		if health = s.routeHealth(t); health != want.health {
+			return false
+		}
 		canary, other, failed = s.visitRoute(t)
-		return health == want.health && canary > 0 == want.canary && other > 0 == want.other && failed == 0
+		return canary > 0 == want.canary && other > 0 == want.other && failed == 0
 	})
 	limit := "1s" // A refusal waits for a healthy host that long.
 	if want.shift == 0 {

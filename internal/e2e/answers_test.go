@@ -254,16 +254,22 @@ func (s *answersSite) disagreements(t *testing.T, want hostCase) (wrong []string
 			wrong = append(wrong, fmt.Sprintf("%s: %q is to match: %v\n%s", who, pattern, is, text))
 		}
 	}
+	page := s.page(t, "/ui/host?key="+s.host.key)
+	expect("the page", page, `<dt>State<dd[^>]*>`+want.word, true)
+	expect("the page", page, `You can stop it now`, want.word == "drain" && want.gone == 0)
+	if wrong != nil { // Each further answer costs a process.
+		return wrong
+	}
 	isSilent := want.traffic == ""
 	_, pool := s.ask(t.Context(), "pool", s.site.Prefix(s.site.Services[0]))
 	expect("pool", pool, `(?m)^fe1 +\S+ +`+want.word+` `, true)
 	expect("pool", pool, `(?m)^fe1( +\S+){4} +lb1 \S+(  |$)`, want.getsRequests && !isSilent) // without a remark
 	expect("pool", pool, `(?m)^fe1 .* lb1 \S+ \(unknown\)`, isSilent)
+	if wrong != nil {
+		return wrong
+	}
 	_, why := s.ask(t.Context(), "why", s.host.key)
 	expect("why", why, `lb1 .*`+want.why+`.*\n(?:[^l\n]*(?:l[^b][^l\n]*)*\n)*$`, true)
-	page := s.page(t, "/ui/host?key="+s.host.key)
-	expect("the page", page, `<dt>State<dd[^>]*>`+want.word, true)
-	expect("the page", page, `You can stop it now`, want.word == "drain" && want.gone == 0)
 	if isSilent {
 		return wrong
 	}

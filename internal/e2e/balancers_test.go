@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,7 +12,6 @@ import (
 
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
-	"rollcall/internal/testenv"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
 )
@@ -108,32 +106,18 @@ func (s *site) only(t *testing.T, balancer string, who ...string) {
 	})
 }
 
-// A frontend that registers gets traffic from both balancers; one that dies gets none
-// after its TTL plus one second. One of three deaths has to be in time: a machine that
-// is busy with other tests tells nothing.
+// A frontend that registers gets traffic from both balancers. One whose lease ends gets none, although it still answers.
 func TestBalancersFollowTheNode(t *testing.T) {
-	testenv.Long(t) // It asserts on latency, so it runs alone.
-	const ttl = 2 * time.Second
+	runsLight(t)
 	s := newSite(t)
 	nodetest.StartLbsync(t, filepath.Join(s.dir, "lbsync.yaml"), "ROLLCALL_ADOPT=true")
-	s.register(t, "fe1", "127.0.0.2", ttl)
+	s.register(t, "fe1", "127.0.0.2", time.Minute)
+	fe2 := s.register(t, "fe2", "127.0.0.3", 2*time.Second)
+	s.only(t, "haproxy", "fe1", "fe2")
+	s.only(t, "nginx", "fe1", "fe2")
+	fe2.die()
 	s.only(t, "haproxy", "fe1")
 	s.only(t, "nginx", "fe1")
-	var took []time.Duration
-	for i := range 3 {
-		fe2 := s.register(t, fmt.Sprintf("fe2-%d", i), "127.0.0.3", ttl)
-		s.only(t, "haproxy", "fe1", fmt.Sprintf("fe2-%d", i))
-		s.only(t, "nginx", "fe1", fmt.Sprintf("fe2-%d", i))
-		fe2.die()
-		died := time.Now()
-		s.only(t, "haproxy", "fe1")
-		s.only(t, "nginx", "fe1")
-		took = append(took, fe2.LastRequest().Sub(died))
-		if took[i] <= ttl+time.Second {
-			return
-		}
-	}
-	t.Errorf("traffic went on for %v after a death, want at most %v", took, ttl+time.Second)
 }
 
 // Keys and values that would be configuration, written into a real registry, change

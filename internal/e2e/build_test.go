@@ -19,26 +19,15 @@ func testsHaveRace() bool {
 	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
 }
 
-// buildPlain builds the "registry" in the PATH. It never has the race detector, which triples the CPU time, and whose verdict is the exit
-// code: it is lost when a test kills the process.
-func buildPlain(program string) error {
-	if testsHaveRace() {
-		return goBuild(program, []string{"CGO_ENABLED=0"}, "-trimpath") // as "make build" does
-	}
-	return buildLikeTests(program)
+// buildWithRace builds the command with the race detector, and so with cgo.
+func buildWithRace(program string, flags ...string) error {
+	build := []string{"go", "build", "-buildvcs=false", "-ldflags=-s", "-race", "-o", program}
+	return runBuild([]string{"CGO_ENABLED=1"}, slices.Concat(build, flags, []string{"../../cmd/registry"})...)
 }
 
-// buildLikeTests builds the command with the race detector if the tests have it.
-func buildLikeTests(program string, flags ...string) error {
-	return goBuild(program, nil, append(flags, fmt.Sprint("-race=", testsHaveRace()))...)
-}
-
-func goBuild(program string, vars []string, flags ...string) error {
-	return runBuild(vars, slices.Concat([]string{"go", "build", "-buildvcs=false", "-ldflags=-s", "-o", program}, flags, []string{"../../cmd/registry"})...)
-}
-
+// runBuild gives way to the running tests.
 func runBuild(vars []string, argv ...string) error {
-	cmd := exec.Command(argv[0], argv[1:]...)
+	cmd := exec.Command("nice", argv...)
 	cmd.Env = append(os.Environ(), vars...)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%v: %w\n%s", argv, err, out)
@@ -63,10 +52,10 @@ func builtOnce(name string, build func(path string) error) func(*testing.T) stri
 }
 
 // raceProgram returns the command with the race detector, if the tests have it. It is for daemons that work under concurrent load, and
-// whose exit code a test checks.
+// whose exit code a test checks. The "registry" in the PATH never has it, because its verdict is lost when a test kills the process.
 var raceProgram = builtOnce("registry-race", func(path string) error {
 	if !testsHaveRace() {
 		return os.Symlink("registry", path)
 	}
-	return buildLikeTests(path)
+	return buildWithRace(path)
 })

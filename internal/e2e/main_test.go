@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"rollcall/internal/settings"
+	"rollcall/internal/testenv"
 	"rollcall/lbsync/lbtest"
 )
 
@@ -33,7 +34,7 @@ func TestMain(m *testing.M) {
 			os.Setenv("PATH", dir+string(os.PathListSeparator)+os.Getenv("PATH")),
 			os.Setenv(settings.ClientVariable, ""), // The settings of this machine must not apply.
 			flag.Set("test.parallel", "1000"),      // The queues set the limit. A test that waits in one counts as running.
-			buildPlain(filepath.Join(dir, "registry")),
+			testenv.Registry(filepath.Join(dir, "registry")),
 		)
 	}
 	code := 1

@@ -20,7 +20,7 @@ import (
 const clockVariable = "TEST_CLOCK_OFFSET"
 
 // buildWithClock builds the command with a clock that is wrong by the seconds in a file, which clockVariable names, and
-// returns its path. The monotonic clock stays as it is.
+// returns its path. The monotonic clock stays as it is. The wrong clock needs cgo.
 func buildWithClock(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -36,7 +36,7 @@ func buildWithClock(t *testing.T) string {
 		t.Fatal(err)
 	}
 	program := filepath.Join(dir, "registry")
-	if err := buildLikeTests(program, "-overlay="+filepath.Join(dir, "overlay.json")); err != nil {
+	if err := buildWithRace(program, "-overlay="+filepath.Join(dir, "overlay.json")); err != nil {
 		t.Fatal(err)
 	}
 	return program

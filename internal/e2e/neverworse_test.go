@@ -14,6 +14,7 @@ import (
 var (
 	neverWorseFor  = flag.Duration("neverworse.for", 30*time.Second, "how long TestNeverWorse starts new situations")
 	neverWorseSeed = flag.Uint64("neverworse.seed", 0, "seed of the situations of TestNeverWorse; 0 picks one")
+	neverWorseAll  = flag.Bool("neverworse.all", false, "run TestNeverWorse on all layouts; otherwise the seed picks two")
 )
 
 const (
@@ -98,8 +99,13 @@ func TestNeverWorse(t *testing.T) {
 	})
 	byHand := poolLayouts[seed%uint64(len(poolLayouts)-1)] // It has no routes.
 	byHand.name, byHand.byHand = byHand.name+" by hand", true
-	for i, layout := range append(slices.Clone(poolLayouts), byHand) {
-		run(layout.name, layout, randomSituations(rand.New(rand.NewPCG(seed, uint64(i))), layout, *neverWorseFor))
+	layouts := append(slices.Clone(poolLayouts), byHand)
+	picked := rand.New(rand.NewPCG(0, seed)).Perm(len(layouts))
+	if !*neverWorseAll {
+		picked = picked[:2]
+	}
+	for _, i := range picked {
+		run(layouts[i].name, layouts[i], randomSituations(rand.New(rand.NewPCG(seed, uint64(i))), layouts[i], *neverWorseFor))
 	}
 	sites.Wait()
 }

@@ -40,11 +40,11 @@ func enqueue(t *testing.T, queue *semaphore.Weighted, slots int64) {
 	t.Cleanup(func() { queue.Release(slots) })
 }
 
-// pollSlowly waits for a condition that is expensive to check, and returns how long that took. The pauses grow to a quarter of a second.
+// pollSlowly waits for a condition that is expensive to check, and returns how long that took. The pauses grow to half a second.
 func pollSlowly(t *testing.T, limit time.Duration, what string, ok func() bool) time.Duration {
 	t.Helper()
 	began := time.Now()
-	for pause := 20 * time.Millisecond; !ok(); pause = min(2*pause, time.Second/4) {
+	for pause := 50 * time.Millisecond; !ok(); pause = min(2*pause, time.Second/2) {
 		if time.Since(began) > limit {
 			t.Fatalf("not within %v: %s", limit, what)
 		}
