@@ -30,8 +30,9 @@ func (s *sighting) update(pid int, config string) {
 	if pid == s.pid {
 		return
 	}
-	all := procs.List()
-	s.pid, s.found = pid, slices.ContainsFunc(all, func(p procs.Process) bool { return p.PID == pid && mayServe(p, all, config) })
+	worker, visible := procs.Find(pid)
+	parent, _ := procs.Find(worker.Parent)
+	s.pid, s.found = pid, visible && mayServe(worker, []procs.Process{parent}, config)
 }
 
 func (s *sighting) isHidden() bool { return s.pid != 0 && !s.found }

@@ -127,8 +127,8 @@ const pauseSignal = 1 << (syscall.SIGTTOU - 1)
 // findProcesses returns the HAProxy processes that were started with the configuration file or with its directory.
 func findProcesses(config string) pidSet {
 	seen := pidSet{}
-	for _, p := range procs.List() {
-		if p.Name == "haproxy" && usesConfig(p.Title, config) {
+	for _, p := range procs.Named(func(name string) bool { return name == "haproxy" }) {
+		if usesConfig(p.Title, config) {
 			seen[p.PID] = p.Handled&pauseSignal != 0
 		}
 	}

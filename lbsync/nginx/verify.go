@@ -36,7 +36,7 @@ type processes struct {
 // findProcesses finds nginx's masters that use the main configuration file config, and their workers.
 func findProcesses(config string) processes {
 	seen := processes{workers: map[int]map[int]bool{}}
-	all := procs.List()
+	all := procs.Titled("nginx:")
 	for _, p := range all {
 		if strings.HasPrefix(p.Title, masterTitle) && usesConfig(p.Title, config) {
 			seen.workers[p.PID] = map[int]bool{}

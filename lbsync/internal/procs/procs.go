@@ -28,11 +28,20 @@ func List() []Process { return Named(nil) }
 
 // Named returns the visible processes whose names match; nil matches all. It reads little of the others.
 func Named(match func(name string) bool) []Process {
+	return list(func(dir string) bool { return match == nil || match(strings.TrimSuffix(readStart(dir+"/comm"), "\n")) })
+}
+
+// Titled returns the visible processes whose titles begin with a word. It reads little of the others.
+func Titled(word string) []Process {
+	return list(func(dir string) bool { return strings.HasPrefix(readStart(dir+"/cmdline"), word) })
+}
+
+func list(match func(dir string) bool) []Process {
 	entries, _ := os.ReadDir("/proc") // Without it, no process is visible.
 	var all []Process
 	for _, e := range entries {
 		dir := "/proc/" + e.Name()
-		if first := e.Name()[0]; first < '0' || first > '9' || match != nil && !match(nameOf(dir)) {
+		if first := e.Name()[0]; first < '0' || first > '9' || !match(dir) {
 			continue
 		}
 		if p, ok := read(dir); ok {
@@ -42,16 +51,16 @@ func Named(match func(name string) bool) []Process {
 	return all
 }
 
-// nameOf returns the name of a process; empty if it has ended. It takes a third of the system calls of [os.ReadFile].
-func nameOf(dir string) string {
-	fd, err := syscall.Open(dir+"/comm", syscall.O_RDONLY|syscall.O_CLOEXEC, 0)
+// readStart returns the first 64 bytes of a process's file; empty if it has ended. It takes a third of the system calls of [os.ReadFile].
+func readStart(path string) string {
+	fd, err := syscall.Open(path, syscall.O_RDONLY|syscall.O_CLOEXEC, 0)
 	if err != nil {
 		return ""
 	}
 	defer func() { _ = syscall.Close(fd) }() // It was only read.
-	var name [64]byte
-	n, _ := syscall.Read(fd, name[:])
-	return strings.TrimSuffix(string(name[:max(n, 0)]), "\n")
+	var start [64]byte
+	n, _ := syscall.Read(fd, start[:])
+	return string(start[:max(n, 0)])
 }
 
 // IsSuspended reports whether a visible process with this id and name is stopped by a signal.
