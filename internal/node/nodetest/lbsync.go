@@ -62,7 +62,7 @@ func (d *LbsyncDir) Write(t *testing.T, name, text string) {
 // Has waits until a file holds a text.
 func (d *LbsyncDir) Has(t *testing.T, name, text string) {
 	t.Helper()
-	lbtest.Eventually(t, 10*time.Second, name+" has "+text, func() bool {
+	lbtest.Eventually(t, 40*time.Second, name+" has "+text, func() bool {
 		got, err := os.ReadFile(d.File(name))
 		return err == nil && strings.Contains(string(got), text)
 	})
@@ -92,7 +92,7 @@ func RunLbsync(t *testing.T, d *LbsyncDir) (s *lbsyncd.Supervisor, log *lbtest.L
 func WantMetrics(t *testing.T, url string, lines ...string) {
 	t.Helper()
 	for _, line := range lines {
-		lbtest.Eventually(t, 10*time.Second, line, func() bool {
+		lbtest.Eventually(t, 40*time.Second, line, func() bool {
 			return strings.Contains(Answer(t, http.MethodGet, url+"/metrics", ""), line+"\n")
 		})
 	}

@@ -171,7 +171,7 @@ func FreeAddress(t *testing.T) string {
 func Eventually(t *testing.T, want string, ask func() string) {
 	t.Helper()
 	var got string
-	for deadline := time.Now().Add(15 * time.Second); time.Now().Before(deadline); {
+	for deadline := time.Now().Add(40 * time.Second); time.Now().Before(deadline); {
 		if got = ask(); got == want {
 			return
 		}

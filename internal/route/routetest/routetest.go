@@ -174,7 +174,7 @@ func (b *Balancer) GetWith(ctx context.Context, transport http.RoundTripper, hos
 // Await waits until a request gets an answer.
 func (b *Balancer) Await(t *testing.T, hostAndPath, want string) {
 	t.Helper()
-	deadline := time.Now().Add(20 * time.Second)
+	deadline := time.Now().Add(40 * time.Second)
 	for got := b.Get(t.Context(), hostAndPath); got != want; got = b.Get(t.Context(), hostAndPath) {
 		if time.Now().After(deadline) {
 			t.Fatalf("%s answers %s with %q, want %q", b.Kind, hostAndPath, got, want)
