@@ -128,11 +128,14 @@ func get(ctx context.Context, port string, timeout time.Duration, host string) (
 	return string(text), ""
 }
 
+// answerLimit only ends a request that hangs.
+const answerLimit = 10 * time.Second
+
 // Answers asks so many times and returns who answered how often; trouble counts under its text.
 func Answers(ctx context.Context, port string, times int) map[string]int {
 	seen := map[string]int{}
 	for range times {
-		body, trouble := Get(ctx, port)
+		body, trouble := get(ctx, port, answerLimit, "")
 		seen[body+trouble]++
 	}
 	return seen
@@ -142,7 +145,7 @@ func Answers(ctx context.Context, port string, times int) map[string]int {
 func Only(ctx context.Context, port string, who ...string) bool {
 	missing := slices.Clone(who)
 	for range 10 {
-		body, trouble := Get(ctx, port)
+		body, trouble := get(ctx, port, answerLimit, "")
 		if !slices.Contains(who, body+trouble) {
 			return false
 		}

@@ -110,6 +110,9 @@ func (r *Relay) accept(listener *net.UnixListener) {
 func (r *Relay) serve(conn *net.UnixConn) {
 	defer func() { _ = conn.Close() }()
 	command, _ := io.ReadAll(conn)
+	if len(command) == 0 { // The client has timed out before it wrote.
+		return
+	}
 	r.mu.Lock()
 	fault, released := r.fault, r.released
 	r.commands = append(r.commands, string(command))

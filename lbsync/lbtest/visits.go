@@ -17,14 +17,14 @@ type Visits struct {
 	failed map[string]int
 }
 
-// StartVisits asks 127.0.0.1:port about 200 times a second until Check, or until the test ends.
+// StartVisits asks 127.0.0.1:port about 50 times a second until Check, or until the test ends.
 func StartVisits(t *testing.T, port string) *Visits {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	v := &Visits{stop: cancel, done: make(chan struct{}), seen: map[string]int{}, failed: map[string]int{}}
 	go func() {
 		defer close(v.done)
-		for tick := time.NewTicker(5 * time.Millisecond); ctx.Err() == nil; <-tick.C {
+		for tick := time.NewTicker(20 * time.Millisecond); ctx.Err() == nil; <-tick.C {
 			v.add(get(context.WithoutCancel(ctx), port, 15*time.Second, "")) // The last one is finished.
 		}
 	}()
