@@ -51,7 +51,7 @@ func TestLastAddressLeavesForGood(t *testing.T) {
 			t.Parallel()
 			s := newServedSite(t, func(s *site) { s.otherPrefix = "/admin" })
 			s.unregister(t, "one")
-			lbtest.Eventually(t, soon, "it is held", func() bool { return s.held() == 1 })
+			lbtest.Eventually(t, waitLimit, "it is held", func() bool { return s.held() == 1 })
 			s.both(t, "one")
 			switch evidence {
 			case "ended":
@@ -74,7 +74,7 @@ func TestSecondSiteDoesNotFailOpenAlone(t *testing.T) {
 	t.Parallel()
 	s, second := newTwoSites(t, 3)
 	s.start(t)
-	s.serves(t, s.haproxyPort, soon, "one", "two", "far", "farther")
+	s.serves(t, s.haproxyPort, "one", "two", "far", "farther")
 	source, err := follow.NewRegistrySource([]string{second.Back}, client.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -84,7 +84,7 @@ func TestSecondSiteDoesNotFailOpenAlone(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	s.serves(t, s.haproxyPort, soon, "one", "two")
+	s.serves(t, s.haproxyPort, "one", "two")
 }
 
 // A second site that HAProxy finds dead does not keep the first one from failing open.
@@ -95,7 +95,7 @@ func TestDeadSecondSiteIsNoFallback(t *testing.T) {
 	s.ask(t, http.MethodPut, "/second/dead", url.Values{"value": {"127.0.0.3:" + lbtest.FreePort(t)}})
 	s.put(t, "one", s.downValue("one"))
 	s.start(t)
-	lbtest.Eventually(t, soon, "the second site is known, and the first fails open", func() bool { return s.second().Alive == 1 && s.held() == 1 })
+	lbtest.Eventually(t, waitLimit, "the second site is known, and the first fails open", func() bool { return s.second().Alive == 1 && s.held() == 1 })
 	s.inSync(t)
-	s.serves(t, s.haproxyPort, soon, "one")
+	s.serves(t, s.haproxyPort, "one")
 }

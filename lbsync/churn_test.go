@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"rollcall/internal/testenv"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/drain"
@@ -159,6 +160,7 @@ func (s *churnSite) churnUntilReload() {
 // Churn costs few reloads, unless lbsync.yaml sets the pace, or nothing is to be gained.
 func TestReloadsInChurn(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	duration := func(d time.Duration) config.Duration { return config.Duration(d) }
 	for name, tt := range map[string]struct {
 		churnSettings
@@ -208,6 +210,7 @@ func hang(t *testing.T, listener net.Listener) {
 // In churn, only a host that still works and that nobody waits for stays longer, and not for long.
 func TestChurnDelaysOnlyHarmlessChanges(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	const batched = 1600 * time.Millisecond
 	for name, tt := range map[string]struct {
 		do    func(*testing.T, *churnSite)

@@ -30,7 +30,7 @@ func TestStalledDisk(t *testing.T) {
 	}
 	reload := make(chan os.Signal, 1)
 	stop := runSupervisor(t, supervisor, reload)
-	await := func(what string, holds func() bool) { t.Helper(); lbtest.Eventually(t, 30*time.Second, what, holds) }
+	await := func(what string, holds func() bool) { t.Helper(); lbtest.Eventually(t, waitLimit, what, holds) }
 	isReady := func() bool {
 		answer := httptest.NewRecorder()
 		lbsyncd.Handler(supervisor, "").ServeHTTP(answer, httptest.NewRequest(http.MethodGet, "/readyz", nil))

@@ -17,7 +17,7 @@ import (
 // drained returns a Syncer in the time of a synctest bubble, for the service "a" at /a, and a function that tells the state of host x.
 func drained(t *testing.T, registry *lbtest.Registry) (run func() (stop func()), host func() guard.HostStatus) {
 	t.Helper()
-	cfg := &config.Config{Report: config.ReportOff, Services: map[string]config.Service{"a": {Prefix: "/a", Port: 80}}}
+	cfg := &config.Config{Report: config.ReportOff, Services: map[string]config.Service{"a": {Prefix: "/a", Port: 80, Probe: config.ProbeNone}}}
 	b := &balancer{path: t.TempDir() + "/balancer.cfg"}
 	var s *lbsync.Syncer
 	run = func() func() {
@@ -107,7 +107,7 @@ func TestOperatorsDrainEnds(t *testing.T) {
 		run, host := drained(t, &registry)
 		registry.Set("/a", "x", "10.0.0.1")
 		stop := run()
-		until := time.Now().Add(2 * time.Hour).UTC()
+		until := time.Now().Add(5 * time.Minute).UTC()
 		registry.Set(drain.Dir, "a/x", drain.Mark{Until: until}.Value())
 		if h := host(); h.Verdict != guard.VerdictDraining || !h.Until.Equal(until) || h.Reason != "drained by an operator until "+until.Format(time.RFC3339) {
 			t.Errorf("%+v", h)
@@ -193,7 +193,7 @@ func TestDrainsOfStartingNode(t *testing.T) {
 		notReady := errors.New("not ready")
 		registry.Fail("/a", notReady)
 		registry.Fail(drain.Dir, notReady)
-		cfg := &config.Config{Report: config.ReportOff, Services: map[string]config.Service{"a": {Prefix: "/a", Port: 80}}}
+		cfg := &config.Config{Report: config.ReportOff, Services: map[string]config.Service{"a": {Prefix: "/a", Port: 80, Probe: config.ProbeNone}}}
 		b := &balancer{path: t.TempDir() + "/balancer.cfg"}
 		s, err := lbsync.New(cfg, lbsync.Options{Targets: []lbsync.Target{{Config: b.path, Services: []string{"a"}, Driver: b}}, Source: &registry})
 		if err != nil {

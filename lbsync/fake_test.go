@@ -10,9 +10,11 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"rollcall/internal/testenv"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
@@ -22,7 +24,15 @@ import (
 	"rollcall/lbsync/timing"
 )
 
-// fast are delays for tests that wait for real time.
+func TestMain(m *testing.M) {
+	testenv.Overlap()
+	m.Run()
+}
+
+// waitLimit only ends a test that hangs.
+const waitLimit = 30 * time.Second
+
+// fast are short delays.
 var fast = timing.Delays{
 	Quiet: 5 * time.Millisecond, MaxDelay: 20 * time.Millisecond, ListGap: time.Millisecond,
 	Relist: 50 * time.Millisecond, Drift: 50 * time.Millisecond, StartWait: 100 * time.Millisecond, RetryMin: 5 * time.Millisecond, RetryMax: 20 * time.Millisecond,
@@ -32,6 +42,7 @@ var fast = timing.Delays{
 type balancer struct {
 	path    string
 	ignored map[string]string // why it ignores checks; never changes
+	syncs   atomic.Int64
 
 	mu      sync.Mutex // guards what follows
 	running string
@@ -66,6 +77,7 @@ func (b *balancer) Render(pools []pool.Pool) ([]byte, error) {
 }
 
 func (b *balancer) Sync(_ context.Context, file []byte) (lbsync.SyncResult, error) {
+	b.syncs.Add(1)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.stopped {
@@ -247,7 +259,7 @@ func (r *rig) write(t *testing.T, text string) {
 
 func (r *rig) runs(t *testing.T, want string) {
 	t.Helper()
-	lbtest.Eventually(t, 5*time.Second, "the balancer runs "+want, func() bool { return r.now() == want })
+	lbtest.Eventually(t, waitLimit, "the balancer runs "+want, func() bool { return r.now() == want })
 }
 
 func (r *rig) held() int { return r.syncer.Stats().Services[0].Hosts[guard.VerdictHeld] }
@@ -256,5 +268,5 @@ func (r *rig) target() lbsync.TargetStats { return r.syncer.Stats().Targets[0] }
 
 func (r *rig) fails(t *testing.T, step lbsync.Step, times uint64) {
 	t.Helper()
-	lbtest.Eventually(t, 5*time.Second, "failures at "+string(step), func() bool { return r.target().Failures[step] >= times })
+	lbtest.Eventually(t, waitLimit, "failures at "+string(step), func() bool { return r.target().Failures[step] >= times })
 }

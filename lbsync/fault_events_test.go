@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"rollcall/lbsync"
@@ -23,7 +24,7 @@ import (
 func (r *rig) runService(t *testing.T, source follow.Source, conf config.Service) {
 	t.Helper()
 	log, logger := lbtest.NewLog(t)
-	conf.Prefix, conf.Port = "/a", 80
+	conf.Prefix, conf.Port, conf.Probe = "/a", 80, config.ProbeNone
 	s, err := lbsync.New(&config.Config{Services: map[string]config.Service{"a": conf}}, lbsync.Options{
 		Targets: []lbsync.Target{{Config: r.path, Services: []string{"a"}, Driver: &r.balancer, Pace: timing.Pace{MinGap: -1, PerMinute: -1, Jitter: -1}}},
 		Source:  source, Timing: fast, Logger: logger,
@@ -55,25 +56,27 @@ func (r *rig) deleteHost(h int) { r.registry.Delete("/a", fmt.Sprintf("fe%d", h)
 // was missed are held, in this test only for a moment.
 func TestChaosConverges(t *testing.T) {
 	t.Parallel()
-	damping, hold := false, config.Duration(100*time.Millisecond)
-	r := newRig(t, "a")
-	r.runService(t, &lbtest.Chaos{Source: &r.registry}, config.Service{Damping: &damping, MaxHold: &hold, Probe: "none"})
-	there := []int{250}
-	r.setHost(250)
-	for range 15 {
-		for range 40 {
-			h := 1 + rand.N(10)
-			i := slices.Index(there, h)
-			if i < 0 {
-				r.setHost(h)
-				there = append(there, h)
-			} else {
-				r.deleteHost(h)
-				there = slices.Delete(there, i, i+1)
+	synctest.Test(t, func(t *testing.T) {
+		damping, hold := false, config.Duration(100*time.Millisecond)
+		r := newRig(t, "a")
+		r.runService(t, &lbtest.Chaos{Source: &r.registry}, config.Service{Damping: &damping, MaxHold: &hold})
+		there := []int{250}
+		r.setHost(250)
+		for range 15 {
+			for range 40 {
+				h := 1 + rand.N(10)
+				i := slices.Index(there, h)
+				if i < 0 {
+					r.setHost(h)
+					there = append(there, h)
+				} else {
+					r.deleteHost(h)
+					there = slices.Delete(there, i, i+1)
+				}
 			}
+			r.runs(t, poolText(slices.Clone(there)...))
 		}
-		r.runs(t, poolText(slices.Clone(there)...))
-	}
+	})
 }
 
 // Some events about removals were missed. The removals are applied if the history has them; otherwise the hosts are
@@ -88,29 +91,31 @@ func TestWatchGap(t *testing.T) {
 		"history is gone":  {true, poolText(1, 2, 3, 4)},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t, "a")
-			for h := range 3 {
-				r.setHost(h + 1)
-			}
-			r.runService(t, &r.registry, config.Service{Probe: "none"})
-			r.runs(t, poolText(1, 2, 3))
-			r.registry.Fail("/a", errBroken)
-			lbtest.Eventually(t, 5*time.Second, "the registry is away", func() bool { return !r.syncer.Stats().Registry.Reachable })
-			if tt.historyGone {
-				r.registry.Forget("/a")
-				r.setHost(1)
-			} else {
-				r.deleteHost(2)
-				r.deleteHost(3)
-			}
-			r.setHost(4)
-			r.registry.Fail("/a", nil)
-			r.runs(t, tt.want)
-			lists := r.registry.Lists()
-			lbtest.Eventually(t, 5*time.Second, "some relists", func() bool { return r.registry.Lists() > lists+3 })
-			if r.now() != tt.want {
-				t.Errorf("became %q", r.now())
-			}
+			synctest.Test(t, func(t *testing.T) {
+				r := newRig(t, "a")
+				for h := range 3 {
+					r.setHost(h + 1)
+				}
+				r.runService(t, &r.registry, config.Service{})
+				r.runs(t, poolText(1, 2, 3))
+				r.registry.Fail("/a", errBroken)
+				lbtest.Eventually(t, waitLimit, "the registry is away", func() bool { return !r.syncer.Stats().Registry.Reachable })
+				if tt.historyGone {
+					r.registry.Forget("/a")
+					r.setHost(1)
+				} else {
+					r.deleteHost(2)
+					r.deleteHost(3)
+				}
+				r.setHost(4)
+				r.registry.Fail("/a", nil)
+				r.runs(t, tt.want)
+				lists := r.registry.Lists()
+				lbtest.Eventually(t, waitLimit, "some relists", func() bool { return r.registry.Lists() > lists+3 })
+				if r.now() != tt.want {
+					t.Errorf("became %q", r.now())
+				}
+			})
 		})
 	}
 }
@@ -147,13 +152,13 @@ func TestRegistryRestartedEmpty(t *testing.T) {
 			for _, h := range all {
 				r.setHost(h)
 			}
-			r.runService(t, source(&r.registry), config.Service{Probe: "none"})
+			r.runService(t, source(&r.registry), config.Service{})
 			r.runs(t, poolText(all...))
 			r.registry.Forget("/a")
-			lbtest.Eventually(t, 5*time.Second, "all are held", func() bool { return r.held() == len(all) })
+			lbtest.Eventually(t, waitLimit, "all are held", func() bool { return r.held() == len(all) })
 			for i, h := range all {
 				r.setHost(h)
-				lbtest.Eventually(t, 5*time.Second, "one more is listed", func() bool { return r.held() == len(all)-i-1 })
+				lbtest.Eventually(t, waitLimit, "one more is listed", func() bool { return r.held() == len(all)-i-1 })
 			}
 			if r.reloads() != 1 || r.now() != poolText(all...) {
 				t.Errorf("%d reloads, and runs %q", r.reloads(), r.now())
@@ -172,14 +177,14 @@ func TestBootWithoutRegistry(t *testing.T) {
 	r.setHost(2)
 	stop := r.start(t)
 	r.runs(t, poolText(1, 2))
-	lbtest.Eventually(t, 5*time.Second, "in sync", func() bool { return r.target().InSync })
+	lbtest.Eventually(t, waitLimit, "in sync", func() bool { return r.target().InSync })
 	stop()
 	r.registry.Fail("/a", errBroken)
 	if err := os.Remove(r.path); err != nil {
 		t.Fatal(err)
 	}
 	r.runService(t, &r.registry, config.Service{})
-	lbtest.Eventually(t, 5*time.Second, "the file is there again", func() bool {
+	lbtest.Eventually(t, waitLimit, "the file is there again", func() bool {
 		return r.file(t) == poolText(1, 2) && r.target().InSync && r.reloads() == 2
 	})
 	r.setHost(3)
@@ -208,7 +213,7 @@ func TestBootWithCorruptState(t *testing.T) {
 			}
 			r.registry.Fail("/a", errBroken)
 			r.runService(t, &r.registry, config.Service{})
-			lbtest.Eventually(t, 5*time.Second, "the registry is asked", func() bool { return r.syncer.Stats().Registry.Failures >= 3 })
+			lbtest.Eventually(t, waitLimit, "the registry is asked", func() bool { return r.syncer.Stats().Registry.Failures >= 3 })
 			if r.file(t) != poolText(1) || r.reloads() != 1 {
 				t.Errorf("the file is %q after %d reloads", r.file(t), r.reloads())
 			}
@@ -224,28 +229,39 @@ func TestBootWithCorruptState(t *testing.T) {
 
 // One balancer fails, or its checker hangs. The other one still gets its changes.
 func TestOneOfTwoBalancersIsBroken(t *testing.T) {
-	good := newRig(t)
-	bad := &balancer{path: filepath.Join(t.TempDir(), "bad.cfg")}
-	cfg := &config.Config{Services: map[string]config.Service{"a": {Prefix: "/a", Port: 80}}}
-	targets := []lbsync.Target{
-		{Config: bad.path, Services: []string{"a"}, Driver: bad, Pace: timing.Pace{MinGap: -1, Jitter: -1}},
-		{Config: good.path, Services: []string{"a"}, Driver: &good.balancer, Pace: timing.Pace{MinGap: -1, Jitter: -1}},
-	}
-	s, err := lbsync.New(cfg, lbsync.Options{Targets: targets, Source: &good.registry, Timing: fast})
-	if err != nil {
-		t.Fatal(err)
-	}
-	lbtest.Run(t, s)
-	for h, step := range []lbsync.Step{lbsync.StepRender, lbsync.StepCheck, lbsync.StepReload, lbsync.StepVerify} {
-		bad.breakAt(step, errBroken)
-		good.setHost(h + 1)
-		var hosts []int
-		for i := range h + 1 {
-			hosts = append(hosts, i+1)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		good := newRig(t)
+		bad := &balancer{path: filepath.Join(t.TempDir(), "bad.cfg")}
+		cfg := &config.Config{Services: map[string]config.Service{"a": {Prefix: "/a", Port: 80, Probe: config.ProbeNone}}}
+		targets := []lbsync.Target{
+			{Config: bad.path, Services: []string{"a"}, Driver: bad, Pace: timing.Pace{MinGap: -1, Jitter: -1}},
+			{Config: good.path, Services: []string{"a"}, Driver: &good.balancer, Pace: timing.Pace{MinGap: -1, Jitter: -1}},
 		}
-		good.runs(t, poolText(hosts...))
-		lbtest.Eventually(t, 5*time.Second, "the fault is reported", func() bool { return s.Stats().Targets[0].Failures[step] > 0 })
-		bad.breakAt(step, nil)
-		lbtest.Eventually(t, 5*time.Second, "the bad one has recovered", func() bool { return bad.now() == poolText(hosts...) })
-	}
+		s, err := lbsync.New(cfg, lbsync.Options{Targets: targets, Source: &good.registry, Timing: fast})
+		if err != nil {
+			t.Fatal(err)
+		}
+		lbtest.Run(t, s)
+		for h, step := range []lbsync.Step{lbsync.StepRender, lbsync.StepCheck, lbsync.StepReload, lbsync.StepVerify} {
+			bad.breakAt(step, errBroken)
+			good.setHost(h + 1)
+			var hosts []int
+			for i := range h + 1 {
+				hosts = append(hosts, i+1)
+			}
+			good.runs(t, poolText(hosts...))
+			lbtest.Eventually(t, waitLimit, "the fault is reported", func() bool { return s.Stats().Targets[0].Failures[step] > 0 })
+			bad.breakAt(step, nil)
+			lbtest.Eventually(t, waitLimit, "the bad one has recovered", func() bool { return bad.now() == poolText(hosts...) })
+		}
+		bad.mu.Lock()
+		bad.slow = make(chan struct{})
+		bad.mu.Unlock()
+		defer close(bad.slow)
+		good.setHost(5)
+		good.runs(t, poolText(1, 2, 3, 4, 5))
+		good.setHost(6)
+		good.runs(t, poolText(1, 2, 3, 4, 5, 6))
+	})
 }

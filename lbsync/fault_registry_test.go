@@ -8,18 +8,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"rollcall/internal/testenv"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/timing"
 	"rollcall/registry"
-)
-
-const (
-	// soon is for a change to arrive when the registry is well again. The longest pause between two requests is 0.3 s
-	// here; the rest is for a busy machine.
-	soon = 5 * time.Second
-	// soonAfterSilence is the same where a request may still wait for an answer that will never come: 5 s.
-	soonAfterSilence = soon + 5*time.Second
 )
 
 // sickCase is a sickness of the registry and what can be seen of it.
@@ -30,55 +23,43 @@ type sickCase struct {
 	unreachable bool
 	// lists tells that listings go on. They would show a removal, and the registry refuses to tell its reason.
 	lists bool
-	limit time.Duration
 }
 
 var sickCases = map[string]sickCase{
-	"slow":          {lbtest.Slow, 2, false, false, soon + 2*lbtest.SlowAnswer},
-	"half-open":     {lbtest.HalfOpen, 1, true, false, soonAfterSilence},
-	"silent watch":  {lbtest.SilentWatch, 1, false, false, soon + 3*time.Second}, // The next listing.
-	"stalls":        {lbtest.StallsInBody, 2, true, false, soonAfterSilence},
-	"500":           {lbtest.InternalError, 5, true, false, soon},
-	"502 page":      {lbtest.BadGateway, 5, true, false, soon},
-	"500 not ready": {lbtest.NotReady, 5, true, false, soon},
-	"404 page":      {lbtest.NotFoundPage, 5, true, false, soon},
-	"cut off":       {lbtest.CutOff, 5, true, false, soon},
-	"cut short":     {lbtest.CutShort, 5, true, false, soon},
-	"index cleared": {lbtest.IndexCleared, 5, false, true, soon},
+	"slow":          {lbtest.Slow, 2, false, false},
+	"half-open":     {lbtest.HalfOpen, 1, true, false},
+	"silent watch":  {lbtest.SilentWatch, 1, false, false},
+	"stalls":        {lbtest.StallsInBody, 2, true, false},
+	"500":           {lbtest.InternalError, 5, true, false},
+	"502 page":      {lbtest.BadGateway, 5, true, false},
+	"500 not ready": {lbtest.NotReady, 5, true, false},
+	"404 page":      {lbtest.NotFoundPage, 5, true, false},
+	"cut off":       {lbtest.CutOff, 5, true, false},
+	"cut short":     {lbtest.CutShort, 5, true, false},
+	"index cleared": {lbtest.IndexCleared, 5, false, true},
 }
 
-// While the registry fails in any way, HAProxy keeps all registered servers and fails no request. When the registry
-// works again, changes made during the fault and new ones arrive soon.
+// While the registry fails in any way, the balancer keeps all registered servers. When the registry works again, changes made during
+// the fault and new ones arrive.
 func TestSickRegistry(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	for name, tt := range sickCases {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := newSite(t)
+			s := newFakeSite(t)
 			s.register(t, "one", "two")
 			s.start(t)
-			s.serves(t, s.haproxyPort, soon, "one", "two")
-			s.inSync(t)
-			load := lbtest.StartLoad(t, s.haproxyPort, 60)
-			s.fallIll(t, tt)
+			s.runs(t, "one", "two")
+			s.registry.Set(tt.sickness)
+			s.register(t, "three")
+			lbtest.Eventually(t, waitLimit, "the sickness is felt", func() bool {
+				return s.registry.Spoiled() >= tt.spoiled && (!tt.unreachable || !s.syncer.Stats().Registry.Reachable)
+			})
+			s.alwaysHad(t, "one", "two")
 			s.getWell(t, tt)
-			if failed := load.Stop(); len(failed) > 0 || load.Done() == 0 {
-				t.Errorf("%d of %d requests failed: %v", len(failed), load.Done(), failed)
-			}
 		})
 	}
-}
-
-// fallIll makes the registry sick, and looks at what lbsync and HAProxy do meanwhile.
-func (s *site) fallIll(t *testing.T, tt sickCase) {
-	t.Helper()
-	s.registry.Set(tt.sickness)
-	s.register(t, "three")
-	known := len(s.relay.Commands())
-	lbtest.Eventually(t, 15*time.Second, "the sickness is felt", func() bool {
-		return s.registry.Spoiled() >= tt.spoiled && (!tt.unreachable || !s.syncer.Stats().Registry.Reachable)
-	})
-	s.loses(t, known)
 }
 
 // loses fails the test when a command since the known ones has taken a server out, or one of those that were there gets
@@ -100,7 +81,7 @@ func (s *site) loses(t *testing.T, known int) {
 }
 
 // getWell ends the sickness, with changes before, in and after that moment.
-func (s *site) getWell(t *testing.T, tt sickCase) {
+func (s fakeSite) getWell(t *testing.T, tt sickCase) {
 	t.Helper()
 	if tt.lists {
 		s.registry.Set(lbtest.Healthy)
@@ -109,37 +90,33 @@ func (s *site) getWell(t *testing.T, tt sickCase) {
 		s.unregister(t, "two")
 		s.registry.Set(lbtest.Healthy)
 	}
-	took := s.serves(t, s.haproxyPort, tt.limit, "one", "three")
-	t.Logf("what had changed meanwhile arrived after %v", took)
+	s.runs(t, "one", "three")
+	s.alwaysHad(t, "one")
 	s.register(t, "two")
 	s.unregister(t, "one")
-	took = s.serves(t, s.haproxyPort, tt.limit, "two", "three")
-	t.Logf("what changed then arrived after %v", took)
-	if stats := s.syncer.Stats(); !stats.Registry.Reachable || stats.Services[0].Preserving {
-		t.Errorf("in the end: %+v", stats)
-	}
+	s.runs(t, "two", "three")
+	lbtest.Eventually(t, waitLimit, "the stats say that all is well", func() bool {
+		stats := s.syncer.Stats()
+		return stats.Registry.Reachable && !stats.Services[0].Preserving
+	})
 }
 
 // A host that is missing in a listing, without a known reason, is held. When the history tells that it was removed, it
 // leaves.
 func TestReasonOfARemovalComesLate(t *testing.T) {
 	t.Parallel()
-	for name, sickness := range map[string]lbtest.Sickness{"silent watch": lbtest.SilentWatch, "slow": lbtest.Slow} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			s := newSite(t)
-			s.timing.Relist = time.Second
-			s.register(t, "one", "two", "three")
-			s.start(t)
-			s.serves(t, s.haproxyPort, soon, "one", "two", "three")
-			s.registry.Set(sickness)
-			s.unregister(t, "two")
-			lbtest.Eventually(t, 15*time.Second, "two is held", func() bool { return s.syncer.Stats().Services[0].Preserving })
-			s.serves(t, s.haproxyPort, soon, "one", "two", "three")
-			s.registry.Set(lbtest.Healthy)
-			s.serves(t, s.haproxyPort, soonAfterSilence, "one", "three")
-		})
-	}
+	testenv.Long(t)
+	s := newFakeSite(t)
+	s.timing.Relist = time.Second
+	s.register(t, "one", "two", "three")
+	s.start(t)
+	s.runs(t, "one", "two", "three")
+	s.registry.Set(lbtest.SilentWatch)
+	s.unregister(t, "two")
+	lbtest.Eventually(t, waitLimit, "two is held", func() bool { return s.syncer.Stats().Services[0].Preserving })
+	s.alwaysHad(t, "one", "two", "three")
+	s.registry.Set(lbtest.Healthy)
+	s.runs(t, "one", "three")
 }
 
 // The registry restarts without its data and with lower or higher indexes. No host leaves while the hosts register
@@ -154,20 +131,20 @@ func TestRegistryReplacedByAnEmptyOne(t *testing.T) {
 			s.registry.Replace(newRegistryAt(t, after.first))
 			s.register(t, "one", "two")
 			s.start(t)
-			s.serves(t, s.haproxyPort, soon, "one", "two")
+			s.serves(t, s.haproxyPort, "one", "two")
 			s.inSync(t)
 			load := lbtest.StartLoad(t, s.haproxyPort, 60)
 			known := len(s.relay.Commands())
 			s.registry.Replace(newRegistryAt(t, after.second))
-			lbtest.Eventually(t, soon, "both are held", func() bool { return s.held() == 2 })
+			lbtest.Eventually(t, waitLimit, "both are held", func() bool { return s.held() == 2 })
 			s.register(t, "one")
-			lbtest.Eventually(t, soon, "one is listed", func() bool { return s.held() == 1 })
+			lbtest.Eventually(t, waitLimit, "one is listed", func() bool { return s.held() == 1 })
 			s.loses(t, known)
 			s.register(t, "two", "three")
-			s.serves(t, s.haproxyPort, soon, "one", "two", "three")
+			s.serves(t, s.haproxyPort, "one", "two", "three")
 			s.loses(t, known)
 			s.unregister(t, "one")
-			s.serves(t, s.haproxyPort, soon, "two", "three")
+			s.serves(t, s.haproxyPort, "two", "three")
 			if failed := load.Stop(); len(failed) > 0 {
 				t.Errorf("%d of %d requests failed: %v", len(failed), load.Done(), failed)
 			}

@@ -1,199 +1,310 @@
 package lbsync_test
 
 import (
-	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
+	"sync"
 	"testing"
-	"time"
 
-	"rollcall/lbsync"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/haproxy"
+	"github.com/google/go-cmp/cmp"
+
+	"rollcall/lbsync/guard"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/lbtest/hostile"
-	"rollcall/lbsync/nginx"
 	"rollcall/lbsync/pool"
 )
 
-// A pair is one HAProxy file and one nginx file with a registry.
-type pair struct {
-	dir      string
-	registry lbtest.Registry
-	log      *lbtest.Log
-	stats    lbsync.Stats
+// hostileKeys are keys as they stand in a URL's path. None of them is served, whatever its value is; those that the
+// registry itself refuses, or that lead elsewhere, are not even seen.
+var hostileKeys = []string{
+	"fe1%0Ainclude%20/etc/evil", "fe1%3B", "fe1;", "fe1%20evil", "%7Bevil%7D", "%24%7BHOME%7D", "evil%23", "evil%0D", "evil%09", "evil%22", "evil'",
+	"%D1%81%D0%B5", "%C3%A9vil", "%FF%FEevil", "evil%E2%80%A8", "evil%5C", "evil%2500", "evil%250A", "evil%60id%60", "%3Cevil%3E", "evil%7C", "*evil",
+	strings.Repeat("e", 1025), strings.Repeat("evil", 1<<10), strings.Repeat("evil", 16<<10), "evil%00", "%2e%2e/evil", "..%2Fevil", "a/../../evil", "..",
 }
 
-func newPair(t *testing.T) *pair {
-	t.Helper()
-	return &pair{dir: t.TempDir()}
-}
-
-// syncer makes a new Syncer of both files.
-func (p *pair) syncer(t *testing.T) *lbsync.Syncer {
-	t.Helper()
-	h, err := haproxy.NewTarget(haproxy.Settings{
-		Config: filepath.Join(p.dir, "haproxy.cfg"), Bind: ":80", Services: []string{"frontends"},
-		Check: config.Command{lbtest.Program(t, "haproxy"), "-c", "-f", "{file}"},
-	}, haproxy.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	main := filepath.Join(t.TempDir(), "nginx.conf") // The machine's own may load modules for another version.
-	if err := os.WriteFile(main, []byte("events {}\nhttp { include "+p.dir+"/frontends.conf; }\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	n, err := nginx.NewTarget(nginx.Settings{
-		Config: filepath.Join(p.dir, "frontends.conf"), Services: []string{"frontends"},
-		Check: config.Command{lbtest.Program(t, "nginx"), "-t", "-c", main},
-	}, nginx.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	h.Driver, n.Driver = withoutBalancer{h.Driver}, withoutBalancer{n.Driver}
-	log, logger := lbtest.NewLog(t)
-	p.log = log
-	s, err := lbsync.New(
-		&config.Config{Services: map[string]config.Service{"frontends": {Prefix: "/frontends", Port: 8080, HostNames: true}}},
-		lbsync.Options{Targets: []lbsync.Target{h, n}, Source: &p.registry, Logger: logger, Resolver: &resolver{}, Timing: fast},
-	)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return s
-}
-
-// start runs a Syncer until the test ends.
-func (p *pair) start(t *testing.T) *lbsync.Syncer {
-	t.Helper()
-	s := p.syncer(t)
-	lbtest.Run(t, s)
-	return s
-}
-
-// once brings both files to what the registry holds, with a new Syncer, and returns their bytes.
-func (p *pair) once(t *testing.T) string {
-	t.Helper()
-	s := p.syncer(t)
-	if err := s.Once(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	p.stats = s.Stats()
-	return p.files(t)
-}
-
-func (p *pair) files(t *testing.T) string {
-	t.Helper()
-	return p.read(t, "haproxy.cfg") + p.read(t, "frontends.conf")
-}
-
-func (p *pair) read(t *testing.T, name string) string {
-	t.Helper()
-	text, err := os.ReadFile(filepath.Join(p.dir, name))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
-}
-
-// withoutBalancer is a Driver whose balancer does not run: candidates are checked, nothing is loaded.
-type withoutBalancer struct {
-	lbsync.Driver
-}
-
-func (withoutBalancer) CheckLive(context.Context) error { return nil }
-
-func (withoutBalancer) Reload(context.Context) (lbsync.Verify, error) {
-	return func(context.Context) error { return nil }, nil
-}
-
-// A hostile key or value is rejected, the log and the stats say why, and both files have exactly the same bytes as
-// without it.
-func TestInjection(t *testing.T) {
+// Hostile entries are written over HTTP into a real registry, all at once. Each
+// is rejected for its own reason. Valid entries come, change and go meanwhile, and commands and files contain only
+// these.
+func TestInjectionByHTTP(t *testing.T) {
 	t.Parallel()
-	p := newPair(t)
-	p.registry.Set("/frontends", "fe1", "10.0.1.1")
-	p.registry.Set("/frontends", "fe2", "10.0.1.2:8081")
-	s := p.start(t)
-	lbtest.Eventually(t, 10*time.Second, "both files are applied", func() bool {
-		targets := s.Stats().Targets
-		return targets[0].InSync && targets[1].InSync
-	})
-	clean := p.files(t)
-	if !strings.Contains(clean, "10.0.1.1:8080") || !strings.Contains(clean, "10.0.1.2:8081") {
-		t.Fatalf("the files are\n%s", clean)
-	}
-	for reason, values := range hostile.Values {
-		for _, value := range values {
-			p.attack(t, s, pool.Reason(reason), "fe3", value)
+	s := newBareSite(t)
+	s.keepsFiles = true
+	s.startHAProxy(t)
+	s.service.Port = 8080
+	s.addNginx(t)
+	s.register(t, "one", "two")
+	s.start(t)
+	s.both(t, "one", "two")
+	want := s.attack(t)
+	s.quarantines(t, want)
+	s.explains(t, want)
+	s.changeGoodOnes(t)
+	s.quarantines(t, want)
+	s.inSync(t)
+	s.checkCommands(t)
+	s.checkFiles(t, "kept-h", "h/haproxy.cfg", haproxyServer)
+	s.checkFiles(t, "kept-n", "n/conf.d/frontends.conf", nginxServer)
+	for _, target := range s.syncer.Stats().Targets {
+		for step, n := range target.Failures {
+			if n > 0 {
+				t.Errorf("%s: %d failures to %s", target.Kind, n, step)
+			}
 		}
-	}
-	for _, key := range hostile.Keys {
-		p.attack(t, s, pool.ReasonKey, key, "10.0.1.3")
-	}
-	p.attack(t, s, pool.ReasonHost, "fe3", "nobody.example")
-	p.attack(t, s, pool.ReasonDuplicate, "fe3", "10.0.1.1:8080")
-	p.attack(t, s, pool.ReasonDuplicate, "fe3", `{"addr":"::ffff:10.0.1.1","weight":1}`)
-	for _, target := range s.Stats().Targets {
-		if target.Applied != 1 || !target.InSync {
-			t.Errorf("%s: %+v", target.Config, target)
-		}
-	}
-	if got := p.files(t); got != clean {
-		t.Errorf("the files became\n%s", got)
 	}
 }
 
-// attack sets an entry, and takes it away when it has been seen.
-func (p *pair) attack(t *testing.T, s *lbsync.Syncer, reason pool.Reason, key, value string) {
+// both waits until both balancers send requests to exactly those.
+func (s *site) both(t *testing.T, who ...string) {
 	t.Helper()
-	logged, clean := len(p.log.String()), p.files(t)
-	rejected := func() int { return s.Stats().Services[0].Rejected[reason] }
-	p.registry.Set("/frontends", key, value)
-	lbtest.Eventually(t, 5*time.Second, "an entry is rejected as "+string(reason), func() bool { return rejected() == 1 })
-	lbtest.Eventually(t, 5*time.Second, "a line of log", func() bool {
-		return strings.Contains(p.log.String()[logged:], "reason="+string(reason))
-	})
-	if n := len(p.log.String()) - logged; n > 2<<10 {
-		t.Errorf("key %.40q, value %.60q: %d bytes of log", key, value, n)
-	}
-	if got := p.files(t); got != clean {
-		t.Errorf("key %.40q, value %.60q: the files became\n%s", key, value, got)
-	}
-	p.registry.Delete("/frontends", key)
-	lbtest.Eventually(t, 5*time.Second, "the entry is gone", func() bool { return rejected() == 0 })
+	s.serves(t, s.haproxyPort, who...)
+	s.serves(t, s.nginxPort, who...)
 }
 
-// With all hostile entries present at once, valid ones still come and go.
-func TestInjectionAllTogether(t *testing.T) {
-	t.Parallel()
-	p := newPair(t)
-	p.registry.Set("/frontends", "fe1", "10.0.1.1")
-	clean := p.once(t)
-	bad := 0
-	for reason, values := range hostile.Values {
-		for i, value := range values {
-			p.registry.Set("/frontends", reason+"_"+strings.Repeat("x", i), value)
-			bad++
+// attack writes everything hostile, and returns the reason for each key that is there then.
+func (s *site) attack(t *testing.T) map[string]string {
+	t.Helper()
+	want := map[string]string{}
+	values := maps.Clone(hostile.Values)
+	values[string(pool.ReasonHostName)] = []string{"evil.example", "evil.example:80", `{"addr":"evil.example"}`}
+	// Package pool tests the other addresses. If one got through here, a real load balancer would connect to it.
+	values[string(pool.ReasonAddress)] = []string{"0.0.0.0:" + lbtest.FreePort(t)}
+	for reason, list := range values {
+		for i, value := range list {
+			s.hostile(t, want, fmt.Sprintf("v/%s/%d", reason, i), value, pool.Reason(reason))
 		}
 	}
-	for _, key := range hostile.Keys {
-		p.registry.Set("/frontends", key, "10.0.1.3")
-		bad++
+	s.hostile(t, want, "z/mapped", "[::ffff:"+strings.Replace(s.backends["two"].Addr, ":", "]:", 1), pool.ReasonDuplicate)
+	for i, key := range hostileKeys {
+		s.hostile(t, want, key, fmt.Sprintf("127.66.1.%d:1", i+1), pool.ReasonKey)
 	}
-	if got := p.once(t); got != clean {
-		t.Errorf("the files became\n%s", got)
+	for i, key := range hostile.Keys {
+		s.hostile(t, want, url.PathEscape(key), fmt.Sprintf("127.66.2.%d:1", i+1), pool.ReasonKey)
 	}
-	total := 0
-	for _, n := range p.stats.Services[0].Rejected {
-		total += n
+	for _, key := range []string{"z/a", "z/b"} { // Two keys that would be one server of the same name.
+		s.hostile(t, want, key, s.backends["two"].Addr, pool.ReasonDuplicate)
 	}
-	if total != bad {
-		t.Errorf("%d rejected of %d", total, bad)
+	t.Logf("%d hostile entries got into the registry", len(want))
+	if len(want) < 270 {
+		t.Error("too many were refused by the registry itself")
 	}
-	p.registry.Set("/frontends", "fe2", "10.0.1.2")
-	if got := p.once(t); got == clean || !strings.Contains(got, "s_10.0.1.2_8080 10.0.1.2:8080 ") {
-		t.Errorf("a good server was not added\n%s", got)
+	return want
+}
+
+// hostile puts an entry and notes why it must be rejected, if it is there then.
+func (s *site) hostile(t *testing.T, want map[string]string, path, value string, reason pool.Reason) {
+	t.Helper()
+	status := s.ask(t, http.MethodPut, "/frontends/"+path, url.Values{"value": {value}})
+	key, err := url.PathUnescape(path)
+	if err != nil {
+		t.Fatal(err)
 	}
+	if status/100 == 2 {
+		want[string([]rune(key))] = string(reason) // JSON has another character for each byte that is not UTF-8.
+	}
+}
+
+// quarantines waits until exactly those entries are rejected, each for its reason.
+func (s *site) quarantines(t *testing.T, want map[string]string) {
+	t.Helper()
+	var got map[string]string
+	defer func() {
+		if t.Failed() {
+			t.Logf("rejected entries: -want +got\n%.4000s", cmp.Diff(want, got))
+		}
+	}()
+	lbtest.Eventually(t, waitLimit, "the hostile entries are rejected", func() bool {
+		got = map[string]string{}
+		for _, h := range s.syncer.Status().Services[0].Hosts {
+			if h.Verdict == guard.VerdictRejected {
+				got[h.Key] = h.Reason
+			}
+		}
+		return cmp.Equal(want, got)
+	})
+}
+
+// explains waits until the stats and the log have the reasons. No line of the log is as long as a hostile entry can be.
+func (s *site) explains(t *testing.T, rejected map[string]string) {
+	t.Helper()
+	counts := map[string]int{}
+	for _, reason := range rejected {
+		counts[reason]++
+	}
+	for reason, n := range counts {
+		lbtest.Eventually(t, waitLimit, reason+" is counted and logged", func() bool {
+			return s.syncer.Stats().Services[0].Rejected[pool.Reason(reason)] == n && s.log.Has("reason="+reason)
+		})
+	}
+	for _, line := range s.log.Lines() {
+		if len(line) > 2<<10 {
+			t.Errorf("a line of %d bytes: %.200s", len(line), line)
+		}
+	}
+}
+
+// changeGoodOnes has good entries come, change and go, among them one that becomes hostile and one with hostile text in
+// fields that do not count.
+func (s *site) changeGoodOnes(t *testing.T) {
+	t.Helper()
+	three := func(more string) {
+		value := fmt.Sprintf(`{"addr":%q,"evil":"\n server evil 10.66.0.1:80;}","zone":"a","instance_id":"i-evil"%s}`, s.backends["three"].Addr, more)
+		s.ask(t, http.MethodPut, "/frontends/three", url.Values{"value": {value}})
+	}
+	three(`,"maxconn":30`)
+	s.both(t, "one", "two", "three")
+	three(`,"state":"drain"`)
+	s.both(t, "one", "two")
+	three(`,"weight":50,"maxconn":20`)
+	s.both(t, "one", "two", "three")
+	for _, value := range []string{"10.66.0.1:80\nserver evil", "${HOME}", ""} {
+		s.ask(t, http.MethodPut, "/frontends/one", url.Values{"value": {value}})
+		lbtest.Eventually(t, waitLimit, "the last good value stands in", func() bool { return s.held() == 1 })
+		s.both(t, "one", "two", "three")
+		s.register(t, "one")
+		lbtest.Eventually(t, waitLimit, "the good value is back", func() bool { return s.held() == 0 })
+	}
+	s.unregister(t, "three")
+	s.both(t, "one", "two")
+	lbtest.Eventually(t, waitLimit, "the removed server is deleted", func() bool { return s.syncer.Stats().Targets[0].Leaving == 0 })
+}
+
+// commandForms are all that lbsync may say to HAProxy, to the letter. NAME is a server's name and ADDR its address.
+var commandForms = map[string]string{
+	"info":    `show info`,
+	"stat":    `show stat(?: (?:frontends|[0-9]+) [26] -1)?`,
+	"traffic": `show stat -1 7 -1`,
+	"cookies": `show stat -1 2 -1`,
+	"state":   `show servers state(?: frontends)?`,
+	"marker":  `get var proc\.rollcall_gen`,
+	"add": `add server NAME ADDR id [1-9][0-9]{0,4} weight (?:0|[1-9][0-9]?|1[0-9]{2}|2[0-5][0-9]) pool-purge-delay 1s pool-max-conn -1 error-limit 10(?: maxconn [1-9][0-9]{0,6})? ` +
+		`check inter 2s fastinter 500ms downinter 1s fall 2 rise 2`,
+	"copy": `add server NAME\.check ADDR id [0-9]{5} check inter 2s fastinter 500ms downinter 1s fall 2 rise 2 weight 0 ` +
+		`downinter 3ms inter 200ms fastinter 1h rise 1 fall 1000000; enable health NAME\.check; set server NAME\.check health up`,
+	"copy read": `show stat -1 4 [0-9]{5}`,
+	"copy del":  `del server NAME\.check`,
+	"unchecked": `set server NAME (?:state drain|health down)`,
+	"health":    `enable health NAME`,
+	"works":     `set server NAME health up`,
+	"ready":     `set server NAME state ready`,
+	"maint":     `set server NAME state maint`,
+	"weight":    `set server NAME weight (?:0|[1-9][0-9]?|1[0-9]{2}|2[0-5][0-9])`,
+	"maxconn":   `set maxconn server NAME [0-9]{1,7}`,
+	"del":       `del server NAME`,
+	"streams":   `show sess all`,
+	"cut":       `shutdown sessions server NAME`,
+	"cut old":   `shutdown session 0x[0-9a-f]+`,
+	"proc":      `show proc`,
+	"reload":    `reload`,
+}
+
+var workerPrefix = regexp.MustCompile(`^@![1-9][0-9]* `)
+
+// The lines of servers in both files.
+const (
+	haproxyServer = `    server NAME ADDR id [1-9][0-9]{0,4} weight (?:0|[1-9][0-9]{0,2})(?: maxconn [1-9][0-9]{0,6})? check inter 2s fastinter 500ms downinter 1s fall 2 rise 2`
+	nginxServer   = `    server ADDR weight=[1-9][0-9]{0,2}(?: max_conns=[1-9][0-9]{0,6})? max_fails=[03] fail_timeout=[15]s(?: down)?;`
+)
+
+// compiledForms has the results of form by their patterns.
+var compiledForms sync.Map
+
+// form makes a form of one server of the site into a regular expression for whole lines.
+func form(text, addr, prefix string) *regexp.Regexp {
+	name := prefix + "s_" + strings.ReplaceAll(addr, ":", "_")
+	pattern := "^" + strings.NewReplacer("NAME", regexp.QuoteMeta(name), "ADDR", regexp.QuoteMeta(addr)).Replace(text) + "\n$"
+	compiled, known := compiledForms.Load(pattern)
+	if !known {
+		compiled = regexp.MustCompile(pattern)
+		compiledForms.Store(pattern, compiled)
+	}
+	return compiled.(*regexp.Regexp)
+}
+
+// fits tells whether a line is of a form, for one of the site's web servers.
+func (s *site) fits(line, text, prefix string) bool {
+	for _, b := range s.backends {
+		if form(text, b.Addr, prefix).MatchString(line) {
+			return true
+		}
+	}
+	return false
+}
+
+// formOf names the form of a command, empty for none. One by way of the master may be for a certain worker.
+func (s *site) formOf(command string) string {
+	command = workerPrefix.ReplaceAllString(command, "")
+	for name, text := range commandForms {
+		if s.fits(command, text, "frontends/") {
+			return name
+		}
+	}
+	return ""
+}
+
+// checkCommands fails the test for every command that is not of one of the forms.
+func (s *site) checkCommands(t *testing.T) {
+	t.Helper()
+	seen := map[string]int{}
+	for _, command := range append(s.relay.Commands(), s.master.Commands()...) {
+		known := s.formOf(command)
+		if known == "" {
+			t.Errorf("lbsync said %q", command)
+		}
+		seen[known]++
+	}
+	if seen["add"] == 0 || seen["health"] == 0 || seen["ready"] == 0 || seen["reload"] == 0 {
+		t.Errorf("commands seen: %v", seen)
+	}
+	t.Logf("commands: %v", seen)
+}
+
+var generation = regexp.MustCompile(`\b[0-9a-f]{16}\b`)
+
+// checkFiles fails the test unless all files that lbsync has had checked, and the one that is in place, are the same but
+// for their generations and the lines of good servers.
+func (s *site) checkFiles(t *testing.T, kept, live, server string) {
+	t.Helper()
+	var paths []string
+	lbtest.Eventually(t, waitLimit, "at least two files are checked", func() bool {
+		paths, _ = filepath.Glob(filepath.Join(s.path(kept), "kept.*")) // The pattern is good.
+		return len(paths) >= 2
+	})
+	want := s.withoutServers(t, s.path(live), server)
+	if strings.Contains(want, "server s_") || !strings.Contains(want, "frontends") {
+		t.Errorf("without its servers %s is\n%s", live, want)
+	}
+	files := 0
+	for _, path := range paths {
+		got := s.withoutServers(t, path, server)
+		if strings.Contains(got, "server 127.0.0.1:1 down;") && !strings.Contains(got, "Written by registry lbsync") {
+			continue // What was there before lbsync.
+		}
+		files++
+		if got != want {
+			t.Errorf("a file that was checked differs from %s: -in place +checked\n%s", live, cmp.Diff(want, got))
+		}
+	}
+	t.Logf("%d files of %s", files, live)
+}
+
+// withoutServers is a file without the lines of good servers and without its generation.
+func (s *site) withoutServers(t *testing.T, path, server string) string {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var out strings.Builder
+	for line := range strings.Lines(string(text)) {
+		if !s.fits(line, server, "") {
+			out.WriteString(generation.ReplaceAllString(line, "GENERATION"))
+		}
+	}
+	return out.String()
 }

@@ -25,9 +25,6 @@ import (
 	"rollcall/lbsync/timing"
 )
 
-// drainLimit is for what takes a fraction of a second on an idle machine.
-const drainLimit = 30 * time.Second
-
 // A drainSite is a real balancer with the services web and chat. Paths that begin with /chat are the latter's. The host "spare" is a
 // backup of web, so that it is known who gets a request.
 type drainSite struct {
@@ -160,12 +157,12 @@ func newDrainSite(t *testing.T, kind string, words ...string) *drainSite {
 			}, haproxy.Options{})
 		}
 	}
-	lbtest.Eventually(t, drainLimit, "the balancer answers", func() bool {
+	lbtest.Eventually(t, waitLimit, "the balancer answers", func() bool {
 		_, trouble := lbtest.Get(t.Context(), s.port)
 		return strings.HasPrefix(trouble, "50")
 	})
 	s.startSyncer(t)
-	lbtest.Eventually(t, drainLimit, "web gets requests from the only worker", func() bool {
+	lbtest.Eventually(t, waitLimit, "web gets requests from the only worker", func() bool {
 		before := s.web.requests.Load()
 		lbtest.Get(t.Context(), s.port)
 		return s.web.requests.Load() > before && s.status().InSync && s.workers() == 1
@@ -212,7 +209,7 @@ func (s *drainSite) reloadHAProxy(t *testing.T) {
 	t.Helper()
 	before := s.polls.Load()
 	s.daemon.ReloadHAProxy(t)
-	lbtest.Eventually(t, drainLimit, "lbsync sees the reload", func() bool {
+	lbtest.Eventually(t, waitLimit, "lbsync sees the reload", func() bool {
 		return s.workers() == 2 && s.polls.Load() > before && s.syncer.Stats().Targets[0].OldWorkers > 0 && s.status().IncompleteReason == ""
 	})
 }
@@ -230,15 +227,15 @@ func (s *drainSite) state(h *countingHost) (out, gone bool) {
 
 func (s *drainSite) awaitGone(t *testing.T, h *countingHost) {
 	t.Helper()
-	lbtest.Eventually(t, drainLimit, "the host is gone", func() bool { _, gone := s.state(h); return gone })
+	lbtest.Eventually(t, waitLimit, "the host is gone", func() bool { _, gone := s.state(h); return gone })
 }
 
 // mustHold fails the test if the host is called gone during some polls. It calls between while it waits.
 func (s *drainSite) mustHold(t *testing.T, h *countingHost, between ...func()) {
 	t.Helper()
-	lbtest.Eventually(t, drainLimit, "the host is out of service", func() bool { out, _ := s.state(h); return out })
+	lbtest.Eventually(t, waitLimit, "the host is out of service", func() bool { out, _ := s.state(h); return out })
 	last := s.polls.Load() + 8
-	lbtest.Eventually(t, drainLimit, "lbsync polls", func() bool {
+	lbtest.Eventually(t, waitLimit, "lbsync polls", func() bool {
 		if _, gone := s.state(h); gone {
 			t.Fatalf("the host is called gone: %+v", s.status())
 		}
@@ -251,7 +248,7 @@ func (s *drainSite) mustHold(t *testing.T, h *countingHost, between ...func()) {
 
 func awaitCount(t *testing.T, what string, count *atomic.Int64, want int64) {
 	t.Helper()
-	lbtest.Eventually(t, drainLimit, what, func() bool { return count.Load() == want })
+	lbtest.Eventually(t, waitLimit, what, func() bool { return count.Load() == want })
 }
 
 // A rawClient is one HTTP/1.1 connection.
@@ -282,7 +279,7 @@ func (c rawClient) send(t *testing.T, text string) {
 // await reads until a line begins with a text.
 func (c rawClient) await(t *testing.T, text string) {
 	t.Helper()
-	_ = c.SetReadDeadline(time.Now().Add(drainLimit)) // The read fails, too.
+	_ = c.SetReadDeadline(time.Now().Add(waitLimit)) // The read fails, too.
 	for line, err := "", error(nil); !strings.HasPrefix(line, text); {
 		if line, err = c.in.ReadString('\n'); err != nil {
 			t.Fatalf("waiting for %q: %v", text, err)

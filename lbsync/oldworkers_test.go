@@ -38,7 +38,7 @@ func TestWebSocketsHoldOnlyTheirHost(t *testing.T) {
 		chat, web := s.webSocket(t, "/chat/ws"), s.webSocket(t, "/ws")
 		reload()
 		s.drain("web/spare", drain.Mark{})
-		lbtest.Eventually(t, drainLimit, "the idle host is gone", func() bool {
+		lbtest.Eventually(t, waitLimit, "the idle host is gone", func() bool {
 			web.ping(t) // nginx may have sent it on a connection that it had kept.
 			_, gone := s.state(s.spare)
 			return gone
@@ -130,7 +130,7 @@ func TestNginxWebSocketBesideOtherRequests(t *testing.T) {
 	ws := s.webSocket(t, "/chat/ws")
 	s.drain("web/web", drain.Mark{})
 	s.mustHold(t, s.web)
-	lbtest.Eventually(t, drainLimit, "the host is gone", func() bool {
+	lbtest.Eventually(t, waitLimit, "the host is gone", func() bool {
 		ws.ping(t)
 		_, gone := s.state(s.web)
 		return gone
@@ -185,7 +185,7 @@ func TestNginxOldWorkersAfterARestart(t *testing.T) {
 	c.send(t, "\r\n")
 	awaitCount(t, "the removed host gets the request", &s.web.requests, 2)
 	_ = c.Close() // The test sees if it stays open.
-	lbtest.Eventually(t, drainLimit, "only WebSockets are left", func() bool { pings(); return s.status().IncompleteReason == "" })
+	lbtest.Eventually(t, waitLimit, "only WebSockets are left", func() bool { pings(); return s.status().IncompleteReason == "" })
 	s.mustHold(t, s.web)
 	_ = web.Close() // As above.
 	s.awaitGone(t, s.web)
@@ -220,7 +220,7 @@ func TestPendingReloadHoldsUpNoDrain(t *testing.T) {
 	s.stop()
 	s.pace.PerMinute = 3 // One at the start, and one for each drain.
 	s.startSyncer(t)
-	lbtest.Eventually(t, drainLimit, "lbsync has reloaded", func() bool { return s.status().InSync && s.workers() == 1 })
+	lbtest.Eventually(t, waitLimit, "lbsync has reloaded", func() bool { return s.status().InSync && s.workers() == 1 })
 	web := s.webSocket(t, "/ws")
 	s.webSocket(t, "/chat/ws")
 	s.drain("web/web", drain.Mark{})
@@ -285,7 +285,7 @@ func TestStoppedOldWorker(t *testing.T) {
 	}
 	resume := sync.OnceFunc(func() { _ = syscall.Kill(worker, syscall.SIGCONT) }) // Otherwise the ping fails.
 	defer resume()
-	lbtest.Eventually(t, drainLimit, "the worker is stopped", func() bool { return procs.IsSuspended(worker, "haproxy") })
+	lbtest.Eventually(t, waitLimit, "the worker is stopped", func() bool { return procs.IsSuspended(worker, "haproxy") })
 	s.drain("chat/chat", drain.Mark{})
 	s.mustHold(t, s.chat)
 	s.drain("web/web", drain.Mark{})

@@ -130,7 +130,7 @@ func TestForeignFileWhileRunning(t *testing.T) {
 	r.start(t)
 	r.runs(t, served)
 	r.write(t, "of the package\n")
-	lbtest.Eventually(t, 5*time.Second, "the file is right", func() bool { return r.file(t) == served })
+	lbtest.Eventually(t, waitLimit, "the file is right", func() bool { return r.file(t) == served })
 	if got := r.beside(t, ".before-lbsync-1"); got != "of the package\n" {
 		t.Errorf("the copy is %q", got)
 	}

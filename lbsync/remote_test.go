@@ -1,8 +1,11 @@
 package lbsync_test
 
 import (
+	"io"
+	"net/http"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -38,7 +41,7 @@ func (s *site) second() follow.RemoteStats { return *s.syncer.Stats().Services[0
 
 func (s *site) knowsSecond(t *testing.T) {
 	t.Helper()
-	lbtest.Eventually(t, soon, "the second site's hosts are known", func() bool { return s.second().Alive == 2 })
+	lbtest.Eventually(t, waitLimit, "the second site's hosts are known", func() bool { return s.second().Alive == 2 })
 	s.inSync(t)
 }
 
@@ -60,7 +63,7 @@ func (s *site) isGone(t *testing.T, name string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := w.Wait(t.Context(), soon); err != nil {
+	if err := w.Wait(t.Context(), waitLimit); err != nil {
 		t.Error(err)
 	}
 }
@@ -71,19 +74,19 @@ func TestSecondSiteIsABackup(t *testing.T) {
 	s, _ := newTwoSites(t, 0)
 	s.start(t)
 	s.knowsSecond(t)
-	s.serves(t, s.haproxyPort, soon, "one", "two")
+	s.serves(t, s.haproxyPort, "one", "two")
 	load := lbtest.StartLoad(t, s.haproxyPort, 100)
 	s.unregister(t, "one")
-	s.serves(t, s.haproxyPort, soon, "two")
+	s.serves(t, s.haproxyPort, "two")
 	if s.backends["far"].LastRequest().Unix() > 0 || s.backends["farther"].LastRequest().Unix() > 0 {
 		t.Error("the second site got requests while own hosts were there")
 	}
 	s.unregister(t, "two")
-	s.serves(t, s.haproxyPort, soon, "far", "farther")
+	s.serves(t, s.haproxyPort, "far", "farther")
 	s.isGone(t, "two")
 	s.isGone(t, "three") // Nobody knows its address any more.
 	s.register(t, "one")
-	s.serves(t, s.haproxyPort, soon, "one")
+	s.serves(t, s.haproxyPort, "one")
 	noneFailed(t, load)
 }
 
@@ -94,30 +97,40 @@ func TestSecondSiteHelpsFewHosts(t *testing.T) {
 	s.addNginx(t)
 	s.start(t)
 	s.knowsSecond(t)
-	s.serves(t, s.haproxyPort, soon, "one", "two")
-	s.serves(t, s.nginxPort, soon, "one", "two")
+	s.serves(t, s.haproxyPort, "one", "two")
+	s.serves(t, s.nginxPort, "one", "two")
 	load := lbtest.StartLoad(t, s.haproxyPort, 100)
 	s.unregister(t, "one")
-	s.serves(t, s.haproxyPort, soon, "two", "far", "farther")
-	s.serves(t, s.nginxPort, soon, "two", "far", "farther")
+	s.serves(t, s.haproxyPort, "two", "far", "farther")
+	s.serves(t, s.nginxPort, "two", "far", "farther")
 	s.unregister(t, "two")
-	s.serves(t, s.haproxyPort, soon, "far", "farther")
-	s.serves(t, s.nginxPort, soon, "far", "farther")
+	s.serves(t, s.haproxyPort, "far", "farther")
+	s.serves(t, s.nginxPort, "far", "farther")
 	noneFailed(t, load)
 }
 
 // A second site that takes requests and never answers delays neither the start nor a change.
 func TestSilentSecondSiteDelaysNothing(t *testing.T) {
 	t.Parallel()
-	s, second := newTwoSites(t, 2)
-	second.Set(lbtest.HalfOpen)
+	var gaveUp atomic.Bool
+	silent := lbtest.Serve(t, "127.0.0.1:0", func(_ http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body) // Only then does the server notice that a client has left.
+		<-r.Context().Done()
+		gaveUp.Store(true)
+	})
+	s := newFakeSite(t)
+	s.timing.StartWait = time.Hour
+	s.service.Remote = &config.Remote{Endpoints: []string{"http://" + silent}, Prefix: "/second", Below: 2}
+	s.register(t, "one", "two")
 	s.start(t)
-	const limit = 2 * time.Second // A request to the second site takes 5 s.
-	start := s.serves(t, s.haproxyPort, limit, "one", "two")
+	s.runs(t, "one", "two")
 	s.register(t, "three")
-	change := s.serves(t, s.haproxyPort, limit, "one", "two", "three")
-	t.Logf("start after %v, change after %v", start, change)
-	if stats := s.syncer.Stats(); !stats.Registry.Reachable || !stats.Targets[0].InSync || stats.Services[0].Remote.Reachable {
+	s.runs(t, "one", "two", "three")
+	if gaveUp.Load() {
+		t.Error("the change came only after a request to the second site had timed out")
+	}
+	s.inSync(t)
+	if stats := s.syncer.Stats(); !stats.Registry.Reachable || stats.Services[0].Remote.Reachable {
 		t.Errorf("%+v", stats)
 	}
 }
@@ -129,12 +142,12 @@ func TestSecondSiteGoesAway(t *testing.T) {
 	stop := s.start(t)
 	s.knowsSecond(t)
 	second.Set(lbtest.BadGateway)
-	lbtest.Eventually(t, soon, "the loss is noticed", func() bool { return !s.second().Reachable })
+	lbtest.Eventually(t, waitLimit, "the loss is noticed", func() bool { return !s.second().Reachable })
 	s.unregister(t, "one")
 	s.unregister(t, "two")
-	s.serves(t, s.haproxyPort, soon, "far", "farther")
+	s.serves(t, s.haproxyPort, "far", "farther")
 	load := lbtest.StartLoad(t, s.haproxyPort, 100)
-	lbtest.Eventually(t, soon, "the pools are saved", func() bool {
+	lbtest.Eventually(t, waitLimit, "the pools are saved", func() bool {
 		saved, err := os.ReadFile(s.path("h/.haproxy.cfg.rollcall-pools"))
 		return err == nil && strings.Contains(string(saved), `"farther"`) && !strings.Contains(string(saved), `"two"`)
 	})
@@ -147,9 +160,9 @@ func TestSecondSiteGoesAway(t *testing.T) {
 	}
 	s.start(t) // A Syncer that knows only what is on the disk.
 	s.register(t, "one")
-	s.serves(t, s.haproxyPort, soon, "one")
+	s.serves(t, s.haproxyPort, "one")
 	s.unregister(t, "one")
-	s.serves(t, s.haproxyPort, soon, "far", "farther")
+	s.serves(t, s.haproxyPort, "far", "farther")
 	noneFailed(t, load)
 }
 
@@ -158,7 +171,7 @@ func TestSecondSiteGetsReports(t *testing.T) {
 	t.Parallel()
 	s, second := newTwoSites(t, 3)
 	s.start(t)
-	s.serves(t, s.haproxyPort, soon, "one", "two", "far", "farther")
+	s.serves(t, s.haproxyPort, "one", "two", "far", "farther")
 	c, err := client.New([]string{second.Back}, client.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -168,7 +181,7 @@ func TestSecondSiteGetsReports(t *testing.T) {
 	}
 	w, err := applied.New(c, applied.Options{Key: "/second/far", Gone: true, Min: 1, Reports: config.DefaultReport, Progress: t.Output()})
 	if err == nil {
-		err = w.Wait(t.Context(), soon)
+		err = w.Wait(t.Context(), waitLimit)
 	}
 	if got := lbtest.Answers(t.Context(), s.haproxyPort, 20); err != nil || got["far"] > 0 {
 		t.Errorf("%v, and then %v", err, got)

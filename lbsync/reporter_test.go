@@ -8,10 +8,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 
+	"rollcall/internal/testenv"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/reports"
 )
@@ -33,57 +35,59 @@ func (r *rig) report(t *testing.T, service string) (reports.Report, bool) {
 
 func TestReports(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, "a", "b")
-	r.registry.Set("/a", "fe1", "10.0.1.1")
-	r.registry.Set("/a", "fe2", `{"addr":"10.0.1.2","state":"drain"}`)
-	r.start(t)
-	want := []reports.Host{
-		{Key: "fe1", Addr: netip.MustParseAddrPort("10.0.1.1:80"), State: "up", Hash: reports.ValueHash("10.0.1.1")},
-		{Key: "fe2", Addr: netip.MustParseAddrPort("10.0.1.2:80"), State: "drain", Hash: reports.ValueHash(`{"addr":"10.0.1.2","state":"drain"}`)},
-	}
-	lbtest.Eventually(t, 5*time.Second, "the pool is reported", func() bool {
-		report, ok := r.report(t, "a")
-		return ok && report.InSync && cmp.Equal(report.Hosts, want, cmp.Comparer(func(a, b netip.AddrPort) bool { return a == b }))
-	})
-	report, _ := r.report(t, "a")
-	if report.Version != 1 || report.Service != "a" || report.Prefix != "/a" || report.Config != r.path || len(report.Generation) != 16 {
-		t.Errorf("got %+v", report)
-	}
-	if age := time.Since(report.At); age < 0 || age > time.Minute {
-		t.Errorf("it is %v old", age)
-	}
-	same := r.registry.Reports()
-	puts := r.registry.Puts()
-	lbtest.Eventually(t, 10*time.Second, "the reports are renewed", func() bool { return r.registry.Puts() >= puts+2 })
-	if again := r.registry.Reports(); !maps.Equal(again, same) {
-		t.Errorf("a renewal says something else: %v, then %v", same, again)
-	}
-	if b, ok := r.report(t, "b"); !ok || len(b.Hosts) != 0 {
-		t.Errorf("the empty service: %+v", b)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, "a", "b")
+		r.registry.Set("/a", "fe1", "10.0.1.1")
+		r.registry.Set("/a", "fe2", `{"addr":"10.0.1.2","state":"drain"}`)
+		r.start(t)
+		want := []reports.Host{
+			{Key: "fe1", Addr: netip.MustParseAddrPort("10.0.1.1:80"), State: "up", Hash: reports.ValueHash("10.0.1.1")},
+			{Key: "fe2", Addr: netip.MustParseAddrPort("10.0.1.2:80"), State: "drain", Hash: reports.ValueHash(`{"addr":"10.0.1.2","state":"drain"}`)},
+		}
+		lbtest.Eventually(t, waitLimit, "the pool is reported", func() bool {
+			report, ok := r.report(t, "a")
+			return ok && report.InSync && cmp.Equal(report.Hosts, want, cmp.Comparer(func(a, b netip.AddrPort) bool { return a == b }))
+		})
+		report, _ := r.report(t, "a")
+		if report.Version != 1 || report.Service != "a" || report.Prefix != "/a" || report.Config != r.path || len(report.Generation) != 16 {
+			t.Errorf("got %+v", report)
+		}
+		if age := time.Since(report.At); age < 0 || age > time.Minute {
+			t.Errorf("it is %v old", age)
+		}
+		same := r.registry.Reports()
+		puts := r.registry.Puts()
+		lbtest.Eventually(t, 10*time.Second, "the reports are renewed", func() bool { return r.registry.Puts() >= puts+2 })
+		if again := r.registry.Reports(); !maps.Equal(again, same) {
+			t.Errorf("a renewal says something else: %v, then %v", same, again)
+		}
+		if b, ok := r.report(t, "b"); !ok || len(b.Hosts) != 0 {
+			t.Errorf("the empty service: %+v", b)
+		}
 
-	// Another value for the same server is a change, too: somebody may wait for it.
-	const sameServer = `{"addr":"10.0.1.1"}`
-	r.registry.Set("/a", "fe1", sameServer)
-	lbtest.Eventually(t, 5*time.Second, "the new value is reported", func() bool {
-		report, _ := r.report(t, "a")
-		return slices.ContainsFunc(report.Hosts, func(h reports.Host) bool { return h.Hash == reports.ValueHash(sameServer) })
-	})
+		// Another value for the same server is a change, too: somebody may wait for it.
+		const sameServer = `{"addr":"10.0.1.1"}`
+		r.registry.Set("/a", "fe1", sameServer)
+		lbtest.Eventually(t, waitLimit, "the new value is reported", func() bool {
+			report, _ := r.report(t, "a")
+			return slices.ContainsFunc(report.Hosts, func(h reports.Host) bool { return h.Hash == reports.ValueHash(sameServer) })
+		})
 
-	// While old workers may have sessions a removed host is leaving, a drained one has sessions.
-	r.setOldWorkers(2)
-	r.registry.Set("/a", "fe3", "10.0.1.3")
-	r.registry.Delete("/a", "fe1")
-	lbtest.Eventually(t, 5*time.Second, "fe1 is leaving", func() bool {
-		report, _ := r.report(t, "a")
-		return len(report.Hosts) == 3 && slices.ContainsFunc(report.Hosts, func(h reports.Host) bool {
-			return h.Key == "fe1" && h.State == reports.Leaving && h.Sessions > 0
-		}) && slices.ContainsFunc(report.Hosts, func(h reports.Host) bool { return h.Key == "fe2" && h.Sessions > 0 })
-	})
-	r.setOldWorkers(0)
-	lbtest.Eventually(t, 5*time.Second, "fe1 is gone", func() bool {
-		report, _ := r.report(t, "a")
-		return len(report.Hosts) == 2 && !slices.ContainsFunc(report.Hosts, func(h reports.Host) bool { return h.Key == "fe1" || h.Sessions > 0 })
+		// While old workers may have sessions a removed host is leaving, a drained one has sessions.
+		r.setOldWorkers(2)
+		r.registry.Set("/a", "fe3", "10.0.1.3")
+		r.registry.Delete("/a", "fe1")
+		lbtest.Eventually(t, waitLimit, "fe1 is leaving", func() bool {
+			report, _ := r.report(t, "a")
+			return len(report.Hosts) == 3 && slices.ContainsFunc(report.Hosts, func(h reports.Host) bool {
+				return h.Key == "fe1" && h.State == reports.Leaving && h.Sessions > 0
+			}) && slices.ContainsFunc(report.Hosts, func(h reports.Host) bool { return h.Key == "fe2" && h.Sessions > 0 })
+		})
+		r.setOldWorkers(0)
+		lbtest.Eventually(t, waitLimit, "fe1 is gone", func() bool {
+			report, _ := r.report(t, "a")
+			return len(report.Hosts) == 2 && !slices.ContainsFunc(report.Hosts, func(h reports.Host) bool { return h.Key == "fe1" || h.Sessions > 0 })
+		})
 	})
 }
 
@@ -96,7 +100,7 @@ func TestIgnoredChecksAreTold(t *testing.T) {
 	r.registry.Set("/a", "fe1", "10.0.1.1")
 	r.start(t)
 	for service, want := range map[string]string{"a": why, "b": ""} {
-		lbtest.Eventually(t, 5*time.Second, "the pool is reported", func() bool {
+		lbtest.Eventually(t, waitLimit, "the pool is reported", func() bool {
 			report, ok := r.report(t, service)
 			return ok && report.IgnoredChecks == want
 		})
@@ -110,18 +114,22 @@ func TestIgnoredChecksAreTold(t *testing.T) {
 // When the registry is back, all is reported again: it may have been started with an earlier state.
 func TestReportsWhenTheRegistryIsBack(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, "a")
-	r.registry.Set("/a", "fe1", "10.0.1.1")
-	r.start(t)
-	lbtest.Eventually(t, 5*time.Second, "the pool is reported", func() bool { _, ok := r.report(t, "a"); return ok })
-	r.registry.Fail("/a", errBroken)
-	lbtest.Eventually(t, 5*time.Second, "the registry is away", func() bool { return !r.syncer.Stats().Registry.Reachable })
-	puts := r.registry.Puts()
-	r.registry.Fail("/a", nil)
-	lbtest.Eventually(t, reports.TTL/5, "the pool is reported again", func() bool { return r.registry.Puts() > puts })
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, "a")
+		r.registry.Set("/a", "fe1", "10.0.1.1")
+		r.start(t)
+		lbtest.Eventually(t, waitLimit, "the pool is reported", func() bool { _, ok := r.report(t, "a"); return ok })
+		r.registry.Fail("/a", errBroken)
+		lbtest.Eventually(t, waitLimit, "the registry is away", func() bool { return !r.syncer.Stats().Registry.Reachable })
+		puts := r.registry.Puts()
+		r.registry.Fail("/a", nil)
+		lbtest.Eventually(t, reports.TTL/5, "the pool is reported again", func() bool { return r.registry.Puts() > puts })
+	})
 }
 
 func TestReportOfTooManyHosts(t *testing.T) {
+	t.Parallel()
+	testenv.Long(t)
 	r := newRig(t, "a")
 	r.timing.Relist, r.timing.Drift = time.Hour, time.Hour
 	dir := strings.Repeat("long/", 20)
@@ -130,7 +138,7 @@ func TestReportOfTooManyHosts(t *testing.T) {
 		r.registry.Set("/a", dir+addr, addr)
 	}
 	r.start(t)
-	lbtest.Eventually(t, 10*time.Second, "the report says why it has no hosts", func() bool {
+	lbtest.Eventually(t, waitLimit, "the report says why it has no hosts", func() bool {
 		report, ok := r.report(t, "a")
 		return ok && report.Version == 2 && !report.Complete && len(report.Hosts) == 0 && report.IncompleteReason == "too many hosts for a report (9000)"
 	})

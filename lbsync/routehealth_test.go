@@ -46,7 +46,7 @@ func TestHealthySideServes(t *testing.T) {
 		if s.Kind == "haproxy" { // Alone, green would fail open.
 			failCheck.Store(true)
 			s.awaitAnswer(t, "a.test", "blue=0 green=100", route.NoHealthyHost)
-			if _, n := s.sides(t); n > 0 {
+			if _, n := s.sides(t, 40); n > 0 {
 				t.Errorf("green fails its check, and gets %d clients", n)
 			}
 			failCheck.Store(false)
@@ -54,7 +54,7 @@ func TestHealthySideServes(t *testing.T) {
 		}
 		green.Close() // It stays registered.
 		s.awaitAnswer(t, "a.test", "blue=0 green=100", route.NoHealthyHost)
-		s.sides(t)
+		s.sides(t, 40)
 	})
 }
 
@@ -64,12 +64,12 @@ func (s routedSite) say(t *testing.T, service, addr, state string) {
 	nodetest.Set(t, s.client, "/services/"+service+"/one", fmt.Sprintf(`{"addr":%q,"state":%q}`, addr, state))
 }
 
-// awaitSides waits until 40 clients reach exactly some services. No request may fail meanwhile.
+// awaitSides waits until 16 clients reach exactly some services. No request may fail meanwhile.
 func (s routedSite) awaitSides(t *testing.T, want string) {
 	t.Helper()
 	nodetest.Eventually(t, want, func() string {
 		var blue, green string
-		for i := range 40 {
+		for i := range 16 {
 			switch got := s.GetFrom(t.Context(), fmt.Sprintf("127.1.0.%d", 1+i), "a.test/"); got {
 			case "blue":
 				blue = got

@@ -92,7 +92,7 @@ func TestOldWorkersFollowRoutes(t *testing.T) {
 	s.shift(t, "blue")
 	first, second, third, fourth, worker := s.keptConnection(t), s.keptConnection(t), s.keptConnection(t), s.keptConnection(t), s.worker(t)
 	routetest.AddHost(t, s.client, "new", "one")
-	lbtest.Eventually(t, 20*time.Second, "a reload", func() bool { now := s.worker(t); return now != worker && now != "" })
+	lbtest.Eventually(t, waitLimit, "a reload", func() bool { now := s.worker(t); return now != worker && now != "" })
 	want := func(kept *http.Transport, service string) {
 		t.Helper()
 		if got := s.GetWith(t.Context(), kept, "a.test/"); got != service {
@@ -123,7 +123,7 @@ func TestRoutesWithoutRulesAreReported(t *testing.T) {
 		routetest.Set(t, s.client, "a.test", "web")
 		nodetest.Set(t, s.client, route.Name("a.test").QuestionKey("id"), "")
 		s.run(t)
-		lbtest.Eventually(t, 20*time.Second, "the report names the cause", func() bool { return strings.Contains(s.report(t).Error, "add the route rules") })
+		lbtest.Eventually(t, waitLimit, "the report names the cause", func() bool { return strings.Contains(s.report(t).Error, "add the route rules") })
 		if answers := s.report(t).Answers; len(answers) > 0 {
 			t.Errorf("answers: %v", answers)
 		}
@@ -195,7 +195,7 @@ func TestRouteWaitsForItsBackend(t *testing.T) {
 	routetest.AddHost(t, s.client, "green", "one")
 	routetest.Set(t, s.client, "a.test", "green")
 	s.run(t)
-	lbtest.Eventually(t, 20*time.Second, "the report has an error", func() bool { return s.report(t).Error != "" })
+	lbtest.Eventually(t, waitLimit, "the report has an error", func() bool { return s.report(t).Error != "" })
 	s.Has(t, "routes.map", "a.test/ blue\n")
 }
 
@@ -289,7 +289,7 @@ func (s routedSite) edit(t *testing.T, old, next string) {
 	s.Write(t, "haproxy.cfg", strings.Replace(string(text), old, next, 1))
 	worker := s.worker(t)
 	s.Daemon.ReloadHAProxy(t)
-	lbtest.Eventually(t, 20*time.Second, "a reload", func() bool { now := s.worker(t); return now != worker && now != "" })
+	lbtest.Eventually(t, waitLimit, "a reload", func() bool { now := s.worker(t); return now != worker && now != "" })
 }
 
 func TestOwnRuleIsReportedWhileItRuns(t *testing.T) {
@@ -317,7 +317,7 @@ func TestNewBalancerSendsNoRoutedRequestToItsDefault(t *testing.T) {
 	s.Write(t, "lbsync.yaml", strings.NewReplacer("services:\n", "services:\n  web: {prefix: /services/web}\n", "[all]", "[web, all]").Replace(s.YAML))
 	s.run(t)
 	got := ""
-	for deadline := time.Now().Add(20 * time.Second); got != "api" && got != "web" && time.Now().Before(deadline); {
+	for deadline := time.Now().Add(waitLimit); got != "api" && got != "web" && time.Now().Before(deadline); time.Sleep(3 * time.Millisecond) {
 		got = s.Get(t.Context(), "api.test/")
 	}
 	if got != "api" {

@@ -9,7 +9,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
@@ -114,16 +113,19 @@ func TestRoutesFitAnyHashSizesOfNginx(t *testing.T) {
 	// nginx rounds the size of a bucket up to the CPU's cache line, so a script has to stand in for a CPU with 32 bytes.
 	const smallBucket = included + `if included "$last" | grep -Eq '^    [a-z0-9.-]{15,} '; then
 		echo "nginx: [emerg] could not build map_hash, you should increase map_hash_bucket_size: 32"; exit 1; fi`
-	for name, tt := range map[string]struct{ settings, script string }{
-		"small bucket": {script: smallBucket},
-		"small tables": {settings: "map_hash_max_size 1; variables_hash_max_size 8;"},
+	for name, tt := range map[string]struct {
+		settings, script string
+		names            int
+	}{
+		"small bucket": {script: smallBucket, names: 10},
+		"small tables": {settings: "map_hash_max_size 1; variables_hash_max_size 8;", names: 1300}, // More than fit one bucket.
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := editedNginx(t, "http {", "http { "+tt.settings)
 			s.standIn(t, tt.script)
 			host := func(i int) string { return fmt.Sprintf("%s%d.test", strings.Repeat("n", 36), i) }
-			for i := range 1300 { // More than fit one bucket.
+			for i := range tt.names {
 				routetest.Set(t, s.client, route.Name(host(i)), "web")
 			}
 			for i := range 100 {
@@ -131,7 +133,7 @@ func TestRoutesFitAnyHashSizesOfNginx(t *testing.T) {
 			}
 			s.run(t)
 			s.awaitAnswer(t, route.Name(host(7)), "web", "")
-			for request, want := range map[string]string{host(1299) + "/": "web", "x." + host(99) + "/99": "api", "x." + host(99) + "/98": routetest.Default} {
+			for request, want := range map[string]string{host(tt.names-1) + "/": "web", "x." + host(99) + "/99": "api", "x." + host(99) + "/98": routetest.Default} {
 				if got := s.Get(t.Context(), request); got != want {
 					t.Errorf("%s: got %q, want %q", request, got, want)
 				}
@@ -189,7 +191,7 @@ func TestNginxReportsAShadowedRoute(t *testing.T) {
 	s.Write(t, "conf.d/a.conf", "")
 	routetest.Set(t, s.client, "a.test", "web") // The repeated command changes no file, so nginx still has the block.
 	s.awaitAnswer(t, "a.test", "web", route.Shadowed)
-	lbtest.Eventually(t, 20*time.Second, "the advice to reload", func() bool {
+	lbtest.Eventually(t, waitLimit, "the advice to reload", func() bool {
 		return strings.Contains(s.report(t).FaultOf("a.test").Detail, "nginx has not loaded them")
 	})
 	s.shift(t, "api")

@@ -163,10 +163,10 @@ func TestRoutesMatchAlike(t *testing.T) {
 	})
 }
 
-// sides returns who answers each of 400 clients.
-func (s routedSite) sides(t *testing.T) (byClient []string, green int) {
+// sides returns who answers each of some clients.
+func (s routedSite) sides(t *testing.T, clients int) (byClient []string, green int) {
 	t.Helper()
-	for i := range 400 {
+	for i := range clients {
 		byClient = append(byClient, s.GetFrom(t.Context(), fmt.Sprintf("127.1.%d.%d", i/200, 1+i%200), "a.test/"))
 		if side := byClient[i]; side == "green" {
 			green++
@@ -196,7 +196,7 @@ func TestSharesAreTrueAndSticky(t *testing.T) {
 		var before []string
 		for _, share := range []int{0, 10, 50, 100} {
 			s.shift(t, fmt.Sprintf("green=%d blue=%d", share, 100-share))
-			now, green := s.sides(t)
+			now, green := s.sides(t, 400)
 			if tolerance := min(share, 100-share, 5) * 4; green < 4*share-tolerance || green > 4*share+tolerance {
 				t.Errorf("green has %d%%, and gets %d of 400 clients", share, green)
 			}
@@ -294,7 +294,7 @@ func TestOnlyRemovalsRemoveRoutes(t *testing.T) {
 			log, stop = s.run(t)
 		}
 		restart("http://" + nodetest.FreeAddress(t))
-		lbtest.Eventually(t, 20*time.Second, "lbsync gives up on the registry", func() bool { return log.Has("failed to apply routes") })
+		lbtest.Eventually(t, waitLimit, "lbsync gives up on the registry", func() bool { return log.Has("failed to apply routes") })
 		check("without a registry", "web", "web", "web", "default")
 
 		empty, _ := nodetest.Run(t, node.Config{})
@@ -328,7 +328,7 @@ func TestBalancerStartsBeforeTheFirstService(t *testing.T) {
 	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) { //nolint:thelper // It is the test.
 		s.stopWithoutFiles(t)
 		log, _ := s.run(t)
-		lbtest.Eventually(t, 20*time.Second, "the first file", func() bool { return log.Has("wrote initial file") })
+		lbtest.Eventually(t, waitLimit, "the first file", func() bool { return log.Has("wrote initial file") })
 		s.Start(t)
 		routetest.AddHost(t, s.client, "web", "one")
 		s.shift(t, "web")
@@ -343,7 +343,7 @@ func TestFirstFileHasTheRegisteredServices(t *testing.T) {
 		s.stopWithoutFiles(t)
 		host := routetest.AddHost(t, s.client, "web", "one")
 		log, _ := s.run(t)
-		lbtest.Eventually(t, 20*time.Second, "a file with the host", func() bool {
+		lbtest.Eventually(t, waitLimit, "a file with the host", func() bool {
 			forHAProxy, _ := os.ReadFile(s.File("pools.cfg"))
 			forNginx, _ := os.ReadFile(s.File("conf.d/pools.conf"))
 			return strings.Contains(string(forHAProxy)+string(forNginx), host.Addr)
@@ -365,7 +365,7 @@ func TestNewRouteAwaitsRegisteredService(t *testing.T) {
 		}
 		wantNoFailure := func(service string) {
 			got := routetest.Default
-			for deadline := time.Now().Add(20 * time.Second); got == routetest.Default && time.Now().Before(deadline); {
+			for deadline := time.Now().Add(waitLimit); got == routetest.Default && time.Now().Before(deadline); time.Sleep(3 * time.Millisecond) {
 				got = s.Get(t.Context(), service+".test/")
 			}
 			if got != service {

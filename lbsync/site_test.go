@@ -30,7 +30,7 @@ var prompt = timing.Delays{
 }
 
 // A site is a registry with its HTTP API, a HAProxy and, where a test asks for it, an nginx, all real, and a Syncer.
-// Every runtime command goes by a relay, and every file that a balancer is asked to check is kept.
+// Every runtime command goes by a relay.
 type site struct {
 	dir      string
 	registry *lbtest.SickRegistry
@@ -45,11 +45,20 @@ type site struct {
 
 	otherPrefix            string // of a second service, which no balancer has
 	haproxyPort, nginxPort string
-	nginxConf, nginxMode   string
+	nginxConf              string
+	keepsFiles             bool // whether checks leave copies of their files
 	nginx                  lbtest.Daemon
 }
 
 func newSite(t *testing.T) *site {
+	t.Helper()
+	s := newBareSite(t)
+	s.startHAProxy(t)
+	return s
+}
+
+// newBareSite has no balancer yet.
+func newBareSite(t *testing.T) *site {
 	t.Helper()
 	s := &site{
 		dir: t.TempDir(), registry: lbtest.NewSickRegistry(t, newRegistry(t)), backends: map[string]*lbtest.Backend{},
@@ -63,7 +72,6 @@ func newSite(t *testing.T) *site {
 	for _, name := range []string{"one", "two", "three"} {
 		s.backends[name] = lbtest.NewBackend(t, name, "127.0.0.2")
 	}
-	s.startHAProxy(t)
 	return s
 }
 
@@ -110,7 +118,7 @@ func (s *site) startHAProxy(t *testing.T) {
 	target, err := haproxy.NewTarget(haproxy.Settings{
 		Config: s.path("h/haproxy.cfg"), Bind: "127.0.0.1:" + s.haproxyPort, Services: []string{"frontends"},
 		Template: s.path("haproxy.tmpl"), RuntimeSocket: s.path("h/relay.sock"), MasterSocket: s.path("h/mrelay.sock"),
-		Check: keeping(s.path("kept-h"), "{file}", program, "-c", "-f", "{file}"), Pace: unpaced(),
+		Check: s.keeping(s.path("kept-h"), "{file}", program, "-c", "-f", "{file}"), Pace: unpaced(),
 	}, haproxy.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -119,22 +127,19 @@ func (s *site) startHAProxy(t *testing.T) {
 	s.answers(t, s.haproxyPort, "503")
 }
 
-// addNginx starts one and makes its target. The file nginxMode says how its check behaves; empty is well.
+// addNginx starts one and makes its target.
 func (s *site) addNginx(t *testing.T) {
 	t.Helper()
-	s.nginxPort, s.nginxConf, s.nginxMode = lbtest.FreePort(t), s.path("n/nginx.conf"), s.path("mode")
+	s.nginxPort, s.nginxConf = lbtest.FreePort(t), s.path("n/nginx.conf")
 	if err := os.Chmod(s.dir, 0o755); err != nil { // nginx's workers are somebody else.
 		t.Fatal(err)
 	}
 	s.write(t, "n/nginx.conf", lbtest.NginxConf(s.path("n"), s.nginxPort))
 	s.write(t, "n/conf.d/frontends.conf", "upstream frontends { server 127.0.0.1:1 down; }\n")
-	s.write(t, "mode", "")
 	s.startNginx(t)
 	s.answers(t, s.nginxPort, "502")
 	program := lbtest.Program(t, "nginx")
-	script := `if [ "$(cat ` + s.nginxMode + `)" = fail ]; then echo no; exit 1; fi; exec "$@"`
-	check := config.Command{"sh", "-c", script, "sh"}
-	check = append(check, keeping(s.path("kept-n"), s.path("n/conf.d/frontends.conf"), program, "-t", "-c", s.nginxConf)...)
+	check := s.keeping(s.path("kept-n"), s.path("n/conf.d/frontends.conf"), program, "-t", "-c", s.nginxConf)
 	target, err := nginx.NewTarget(nginx.Settings{
 		Config: s.path("n/conf.d/frontends.conf"), Services: []string{"frontends"}, Check: check,
 		Reload: config.Command{program, "-s", "reload", "-c", s.nginxConf}, Verify: "127.0.0.1:" + lbtest.FreePort(t), Pace: unpaced(),
@@ -150,8 +155,11 @@ func (s *site) startNginx(t *testing.T) {
 	s.nginx = lbtest.Start(t, lbtest.Program(t, "nginx"), "-c", s.nginxConf)
 }
 
-// keeping returns a check that leaves a copy of each file in a directory, and then runs a command.
-func keeping(dir, file string, command ...string) config.Command {
+// keeping returns a check that runs a command. With keepsFiles, it first leaves a copy of the file in a directory.
+func (s *site) keeping(dir, file string, command ...string) config.Command {
+	if !s.keepsFiles {
+		return command
+	}
 	const script = `f=$(mktemp -p "$2") && cp "$1" "$f" && mv "$f" "$2/kept.${f##*.}" || exit 1; shift 2; exec "$@"`
 	return append(config.Command{"sh", "-c", script, "sh", file, dir}, command...)
 }
@@ -163,7 +171,7 @@ func unpaced() config.Pace {
 // answers waits until a balancer answers with a status.
 func (s *site) answers(t *testing.T, port, status string) {
 	t.Helper()
-	lbtest.Eventually(t, 10*time.Second, "an answer of "+status, func() bool {
+	lbtest.Eventually(t, waitLimit, "an answer of "+status, func() bool {
 		_, trouble := lbtest.Get(t.Context(), port)
 		return strings.HasPrefix(trouble, status)
 	})
@@ -236,20 +244,58 @@ func (s *site) unregister(t *testing.T, name string) {
 	}
 }
 
-// serves waits until a balancer sends requests to exactly those, and returns how long that took.
-func (s *site) serves(t *testing.T, port string, limit time.Duration, who ...string) time.Duration {
+// serves waits until a balancer sends requests to exactly those.
+func (s *site) serves(t *testing.T, port string, who ...string) {
 	t.Helper()
-	began := time.Now()
-	lbtest.Eventually(t, limit, strings.Join(who, " and ")+" get traffic", func() bool {
-		return lbtest.Only(t.Context(), port, who...)
-	})
-	return time.Since(began)
+	lbtest.Eventually(t, waitLimit, strings.Join(who, " and ")+" get traffic", func() bool { return lbtest.Only(t.Context(), port, who...) })
 }
 
 // inSync waits until all targets are.
 func (s *site) inSync(t *testing.T) {
 	t.Helper()
-	lbtest.Eventually(t, 10*time.Second, "all targets are in sync", func() bool {
+	lbtest.Eventually(t, waitLimit, "all targets are in sync", func() bool {
 		return !slices.ContainsFunc(s.syncer.Stats().Targets, func(target lbsync.TargetStats) bool { return !target.InSync })
 	})
+}
+
+// A fakeSite is a site with a fake balancer, for tests of how lbsync reads the registry.
+type fakeSite struct {
+	*site
+	fake *stateBalancer
+}
+
+func newFakeSite(t *testing.T) fakeSite {
+	t.Helper()
+	s := fakeSite{newBareSite(t), &stateBalancer{}}
+	s.fake.path = s.path("balancer.cfg")
+	s.targets = []lbsync.Target{{Config: s.fake.path, Services: []string{"frontends"}, Driver: s.fake, Pace: timing.Pace{MinGap: -1, PerMinute: -1, Jitter: -1}}}
+	return s
+}
+
+// areUp reports whether a file has those as servers that get traffic.
+func (s fakeSite) areUp(file string, who ...string) bool {
+	return !slices.ContainsFunc(who, func(name string) bool {
+		return !strings.Contains(file, strings.ReplaceAll(s.backends[name].Addr, ":", "_")+" up ")
+	})
+}
+
+// runs waits until the balancer has exactly those.
+func (s fakeSite) runs(t *testing.T, who ...string) {
+	t.Helper()
+	lbtest.Eventually(t, waitLimit, "the balancer runs "+strings.Join(who, " and "), func() bool {
+		file := s.fake.now()
+		return s.areUp(file, who...) && strings.Count(file, "\n") == len(who)
+	})
+}
+
+// alwaysHad fails the test if the balancer has ever loaded a file without one of those.
+func (s fakeSite) alwaysHad(t *testing.T, who ...string) {
+	t.Helper()
+	s.fake.mu.Lock()
+	defer s.fake.mu.Unlock()
+	for _, file := range s.fake.loads {
+		if !s.areUp(file, who...) {
+			t.Errorf("a file lacks one of %q:\n%s", who, file)
+		}
+	}
 }

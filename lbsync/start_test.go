@@ -2,7 +2,6 @@ package lbsync_test
 
 import (
 	"testing"
-	"time"
 
 	"rollcall/lbsync/lbtest"
 )
@@ -16,9 +15,10 @@ func TestNormalStartLogsNoWarning(t *testing.T) {
 	run := func(t *testing.T) {
 		t.Helper()
 		s.start(t)
-		time.AfterFunc(500*time.Millisecond, func() { s.registry.Set(lbtest.Healthy) })
-		s.serves(t, s.haproxyPort, soon, "one", "two")
-		s.serves(t, s.nginxPort, soon, "one", "two")
+		lbtest.Eventually(t, waitLimit, "the registry is asked", func() bool { stats := s.syncer.Stats().Registry; return stats.Reachable || stats.Failures >= 3 })
+		s.registry.Set(lbtest.Healthy)
+		s.serves(t, s.haproxyPort, "one", "two")
+		s.serves(t, s.nginxPort, "one", "two")
 		s.inSync(t)
 	}
 	t.Run("takes over the files", run)
@@ -26,7 +26,7 @@ func TestNormalStartLogsNoWarning(t *testing.T) {
 		s.registry.Set(sickness)
 		t.Run("again", func(t *testing.T) {
 			run(t)
-			lbtest.Eventually(t, 10*time.Second, "the registry has answered", func() bool { return s.syncer.Stats().Registry.Reachable })
+			lbtest.Eventually(t, waitLimit, "the registry has answered", func() bool { return s.syncer.Stats().Registry.Reachable })
 			if s.log.Has("level=WARN") || s.log.Has("level=ERROR") {
 				t.Error("the log frightens")
 			}
