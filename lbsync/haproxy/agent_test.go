@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -80,16 +79,16 @@ func TestAgentOfAHostThatLeaves(t *testing.T) {
 	t.Parallel()
 	for _, answer := range []string{"ready", "50%"} {
 		for _, state := range []string{"drain", "down", "gone"} {
-			for _, between := range []string{"nothing", "restart of lbsync", "reload"} {
-				t.Run(strings.Join([]string{answer, state, between}, "/"), func(t *testing.T) {
-					t.Parallel()
-					r := newAgentRig(t, answer)
-					r.mustBring(t, r.one, r.two)
-					r.awaitAgent(t, 1)
-					left := []string{r.one}
-					if state != "gone" {
-						left = append(left, fmt.Sprintf(`{"addr":%q,"state":%q}`, r.two, state))
-					}
+			t.Run(answer+"/"+state, func(t *testing.T) {
+				t.Parallel()
+				r := newAgentRig(t, answer)
+				r.mustBring(t, r.one, r.two)
+				r.awaitAgent(t, 1)
+				left := []string{r.one}
+				if state != "gone" {
+					left = append(left, fmt.Sprintf(`{"addr":%q,"state":%q}`, r.two, state))
+				}
+				for _, between := range []string{"nothing", "restart of lbsync", "reload"} {
 					r.mustBring(t, left...)
 					switch between {
 					case "restart of lbsync":
@@ -103,15 +102,15 @@ func TestAgentOfAHostThatLeaves(t *testing.T) {
 					}
 					r.awaitAgent(t, 0)
 					if !r.only(t, "one") {
-						t.Error("the host still gets requests")
+						t.Errorf("%s in between: the host still gets requests", between)
 					}
 					r.mustBring(t, r.one, r.two)
 					r.awaitAgent(t, 1)
 					if !r.only(t, "one", "two") {
-						t.Error("the host gets no requests after its return")
+						t.Errorf("%s in between: the host gets no requests after its return", between)
 					}
-				})
-			}
+				}
+			})
 		}
 	}
 }

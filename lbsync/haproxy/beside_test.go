@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
@@ -52,7 +51,7 @@ func TestDefaultServerOfOwnFile(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := newPoolsRig(t, "default-server ssl inter 300ms maxconn 50 "+options, config.Balancing{}, one.Listener.Addr().String())
+			r := newPoolsRig(t, "default-server ssl inter 5s maxconn 50 "+options, config.Balancing{}, one.Listener.Addr().String())
 			r.mustBring(t, one.Listener.Addr().String())
 			r.mustBring(t, one.Listener.Addr().String(), two.Listener.Addr().String())
 			lbtest.Eventually(t, waitLimit, "both get traffic", func() bool { return r.only(t, "one", "two") })
@@ -77,7 +76,7 @@ func TestVariableInDefaultServerOfOwnFile(t *testing.T) {
 	if err := r.reload(t); err != nil {
 		t.Fatal(err)
 	}
-	lbtest.Eventually(t, 5*time.Second, "both get traffic", func() bool { return r.only(t, "one", "two") })
+	lbtest.Eventually(t, waitLimit, "both get traffic", func() bool { return r.only(t, "one", "two") })
 }
 
 // The cookie of a client leads to its server also when that was added by command.
@@ -172,7 +171,9 @@ func TestNewHostGetsTrafficWhenItWorks(t *testing.T) {
 			r.mustBring(t, one.Addr)
 			visits := lbtest.StartVisits(t, r.port)
 			r.mustBring(t, one.Addr, "127.0.0.1:"+port)
-			time.Sleep(300 * time.Millisecond) // About 60 requests.
+			if seen := lbtest.Answers(t.Context(), r.port, 20); seen["one"] != 20 {
+				t.Errorf("before the new host works: %v", seen)
+			}
 			works.Store(true)
 			if check == nil {
 				start()
@@ -185,6 +186,7 @@ func TestNewHostGetsTrafficWhenItWorks(t *testing.T) {
 
 // A host that works gets requests at once.
 func TestNewHostThatWorksGetsTrafficAtOnce(t *testing.T) {
+	t.Parallel()
 	one, two := lbtest.NewBackend(t, "one", "127.0.0.2"), lbtest.NewBackend(t, "two", "127.0.0.3")
 	r := newPoolsRig(t, "", config.Balancing{HTTPCheck: &config.HTTPCheck{Path: "/"}}, one.Addr)
 	r.mustBring(t, one.Addr, two.Addr)

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
@@ -33,7 +32,7 @@ func TestServerIsNotDeletedWhileARequestWaits(t *testing.T) {
 			dead := dying.Addr().String()
 			r.start(t, dead)
 			r.mustBring(t, dead)
-			lbtest.Eventually(t, 5*time.Second, "the first check has passed, and the next comes in an hour", func() bool {
+			lbtest.Eventually(t, waitLimit, "the first check has passed, and the next comes in an hour", func() bool {
 				stat, err := r.driver.runtime.send(t.Context(), cmdStat)
 				return err == nil && strings.Contains(stat, "L4OK")
 			})
@@ -49,7 +48,7 @@ func TestServerIsNotDeletedWhileARequestWaits(t *testing.T) {
 				}
 				answer <- err
 			}()
-			lbtest.Eventually(t, 5*time.Second, "the request waits", func() bool {
+			lbtest.Eventually(t, waitLimit, "the request waits", func() bool {
 				sessions, err := r.driver.runtime.send(t.Context(), cmdSessions)
 				return err == nil && strings.Contains(sessions, nameOf(t, dead)[len("frontends/"):])
 			})

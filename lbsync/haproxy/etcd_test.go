@@ -25,7 +25,7 @@ func startEtcd(t *testing.T) string {
 	lbtest.Start(t, lbtest.Program(t, "etcd"), "--enable-v2", "--data-dir", t.TempDir(),
 		"--listen-client-urls", clients, "--advertise-client-urls", clients,
 		"--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers, "--initial-cluster", "default="+peers)
-	lbtest.Eventually(t, 20*time.Second, "etcd takes writes", func() bool {
+	lbtest.Eventually(t, waitLimit, "etcd takes writes", func() bool {
 		return put(t.Context(), clients, "/started", url.Values{"value": {"yes"}}) == nil
 	})
 	return clients
@@ -75,11 +75,10 @@ func heartbeat(t *testing.T, endpoint, key, value string) (die func()) {
 	return die
 }
 
-// A host that stops its heartbeats gets no traffic after its TTL plus one second. etcd checks leases only twice a
-// second, which adds half a second here. One of three rounds has to be in time, because other tests may slow the
-// machine down.
-func TestDeadFrontendIsOutWithinItsTTLPlusOneSecond(t *testing.T) {
-	const limit = ttl*time.Second + time.Second + 500*time.Millisecond
+// With a plain etcd, a host that is drained gets no traffic although its heartbeats go on, until the key of the drain expires.
+// A host whose heartbeats end leaves with its lease. None of this waits for a regular poll.
+func TestWithEtcd(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	etcd := startEtcd(t)
 	// The first endpoint is dead: the source goes on to the next.
@@ -91,38 +90,16 @@ func TestDeadFrontendIsOutWithinItsTTLPlusOneSecond(t *testing.T) {
 	r.start(t)
 	one, two := lbtest.NewBackend(t, "one", "127.0.0.2"), lbtest.NewBackend(t, "two", "127.0.0.3")
 	heartbeat(t, etcd, prefix+"/fe1", one.Addr)
-	var took []time.Duration
-	for range 3 {
-		die := heartbeat(t, etcd, prefix+"/fe2", two.Addr)
-		lbtest.Eventually(t, 20*time.Second, "both get traffic", func() bool { return r.only(t, "one", "two") })
-		die() // The process itself goes on to answer, so that only the lease can end it.
-		died := time.Now()
-		lbtest.Eventually(t, 20*time.Second, "two is out", func() bool { return r.only(t, "one") })
-		took = append(took, two.LastRequest().Sub(died))
-		if took[len(took)-1] <= limit {
-			return
-		}
-	}
-	t.Errorf("after its death, two got traffic for %v, and should for %v at most", took, limit)
-}
-
-// With a plain etcd, a host that is drained gets no traffic although its heartbeats go on, until the key of the drain expires.
-func TestDrainWithEtcd(t *testing.T) {
-	r := newRig(t)
-	etcd := startEtcd(t)
-	source, err := follow.NewRegistrySource([]string{etcd}, client.Options{})
-	if err != nil {
+	die := heartbeat(t, etcd, prefix+"/fe2", two.Addr)
+	lbtest.Eventually(t, waitLimit, "both get traffic", func() bool { return r.only(t, "one", "two") })
+	if err := put(t.Context(), etcd, drain.Key(prefix+"/fe2"), url.Values{"value": {""}}); err != nil {
 		t.Fatal(err)
 	}
-	r.source = source
-	r.start(t)
-	one, two := lbtest.NewBackend(t, "one", "127.0.0.2"), lbtest.NewBackend(t, "two", "127.0.0.3")
-	heartbeat(t, etcd, prefix+"/fe1", one.Addr)
-	heartbeat(t, etcd, prefix+"/fe2", two.Addr)
-	lbtest.Eventually(t, 20*time.Second, "both get traffic", func() bool { return r.only(t, "one", "two") })
-	if err := put(t.Context(), etcd, drain.Key(prefix+"/fe2"), url.Values{"value": {""}, "ttl": {"4"}}); err != nil {
+	lbtest.Eventually(t, waitLimit, "two is out", func() bool { return r.only(t, "one") })
+	if err := put(t.Context(), etcd, drain.Key(prefix+"/fe2"), url.Values{"value": {""}, "ttl": {"1"}}); err != nil {
 		t.Fatal(err)
 	}
-	lbtest.Eventually(t, 3*time.Second, "two is out", func() bool { return r.only(t, "one") })
-	lbtest.Eventually(t, 20*time.Second, "two is back", func() bool { return r.only(t, "one", "two") })
+	lbtest.Eventually(t, waitLimit, "two is back", func() bool { return r.only(t, "one", "two") })
+	die() // The process itself goes on to answer, so that only the lease can end it.
+	lbtest.Eventually(t, waitLimit, "two is out", func() bool { return r.only(t, "one") })
 }

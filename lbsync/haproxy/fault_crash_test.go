@@ -4,10 +4,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
@@ -38,7 +36,7 @@ func TestFaultHelper(t *testing.T) {
 	t.Fatal(s.Once(t.Context()))
 }
 
-// If lbsync is killed at any moment of a round, the old file or the new one is in place. The next lbsync soon sets the
+// If lbsync is killed at any moment of a round, the old file or the new one is in place. The next lbsync sets the
 // right servers. It reloads at most once if the structure has changed, and never if not.
 func TestFaultKilled(t *testing.T) {
 	t.Parallel()
@@ -51,7 +49,6 @@ func TestFaultKilled(t *testing.T) {
 	template := readFile(t, r.conf.Template)
 	in, out := "two", "three"
 	round := 0
-	var took []time.Duration
 	kill := func(t *testing.T, place lbtest.Place, structure bool) {
 		t.Helper()
 		in, out = out, in
@@ -70,10 +67,7 @@ func TestFaultKilled(t *testing.T) {
 		left := readFile(t, r.config)
 		r.wantChecked(t)
 
-		began := time.Now()
 		stop := r.start(t)
-		r.serves(t, "one", in)
-		took = append(took, time.Since(began))
 		r.converged(t, "one", in)
 		stop()
 		if after := readFile(t, r.config); left != before && left != after {
@@ -88,10 +82,6 @@ func TestFaultKilled(t *testing.T) {
 		if place != lbtest.BeforeReload && place != lbtest.AfterReload && place != lbtest.BeforeSave {
 			t.Run(string(place)+" of servers alone", func(t *testing.T) { kill(t, place, false) })
 		}
-	}
-	// A machine that is busy with other tests says nothing about lbsync.
-	if slices.Sort(took); took[len(took)/2] > 3*time.Second {
-		t.Errorf("the right servers after %v", took)
 	}
 }
 

@@ -8,11 +8,17 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/testenv"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/timing"
 )
+
+func TestMain(m *testing.M) {
+	testenv.Overlap()
+	m.Run()
+}
 
 // quick are delays for tests that wait for real time and run a real HAProxy.
 var quick = timing.Delays{
@@ -33,6 +39,7 @@ type faultRig struct {
 	relay    *lbtest.Relay
 	mode     string // file that says how the checker behaves; empty for well
 	backends map[string]*lbtest.Backend
+	checked  map[string]bool // texts that wantChecked has seen
 }
 
 func newFaultRig(t *testing.T) *faultRig {
@@ -47,7 +54,7 @@ func newFaultRigIn(t *testing.T, dir, etc string) *faultRig {
 	r := &faultRig{
 		rig: &rig{config: filepath.Join(etc, "haproxy.cfg"), port: lbtest.FreePort(t)},
 		dir: dir, etc: etc, run: filepath.Join(dir, "run"), state: filepath.Join(dir, "state"),
-		mode: filepath.Join(dir, "mode"), backends: map[string]*lbtest.Backend{},
+		mode: filepath.Join(dir, "mode"), backends: map[string]*lbtest.Backend{}, checked: map[string]bool{},
 	}
 	for _, d := range []string{r.etc, r.run} {
 		if err := os.MkdirAll(d, 0o755); err != nil {
@@ -72,7 +79,7 @@ func faultConf(t *testing.T, dir, etc, port string) (conf Settings, socket strin
 	socket = filepath.Join(dir, "run", "h.sock")
 	template := filepath.Join(dir, "haproxy.tmpl")
 	if _, err := os.Stat(template); err != nil {
-		writeFile(t, template, strings.NewReplacer("{{.RuntimeSocket}}", socket, "\nglobal\n", "\nglobal\n    "+lbtest.NoSystemCAs+"\n").Replace(builtIn))
+		writeFile(t, template, withoutSystemCAs(strings.ReplaceAll(builtIn, "{{.RuntimeSocket}}", socket)))
 	}
 	return Settings{
 		Config: filepath.Join(etc, "haproxy.cfg"), Bind: "127.0.0.1:" + port, Services: []string{"frontends"}, Template: template,
@@ -200,7 +207,12 @@ func (r *faultRig) addrs(who ...string) []string {
 // wantChecked fails unless HAProxy takes the file in place.
 func (r *faultRig) wantChecked(t *testing.T) {
 	t.Helper()
-	if err := (config.Command{lbtest.Program(t, "haproxy"), "-c", "-f", r.config}).Run(t.Context(), 10*time.Second); err != nil {
+	text := readFile(t, r.config)
+	if r.checked[text] {
+		return
+	}
+	r.checked[text] = true
+	if err := (config.Command{lbtest.Program(t, "haproxy"), "-c", "-f", r.config}).Run(t.Context(), waitLimit); err != nil {
 		t.Error("the file in place is bad:", err)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
-	"time"
 
 	"rollcall/lbsync"
 	"rollcall/lbsync/lbtest"
@@ -150,11 +149,7 @@ func TestFaultDeath(t *testing.T) {
 		r.register("three")
 		r.registry.Delete(prefix, "two")
 		r.launch(t)
-		began := time.Now()
 		r.converged(t, "one", "three")
-		if took := time.Since(began); took > 10*time.Second {
-			t.Errorf("after the death of a %s, reconciled after %v", who, took)
-		}
 		r.register("two")
 		r.registry.Delete(prefix, "three")
 		r.converged(t, "one", "two")

@@ -125,6 +125,8 @@ type Driver struct {
 	busy         []*runningServer  // those of the serving worker that are out of service and have sessions
 	health       *healthKeeper
 	routes       routes // only ReadTraffic uses them
+	// extraCheckTime prolongs the wait for first checks. Tests set it, so that a busy machine does not change their results.
+	extraCheckTime time.Duration
 }
 
 // NewTarget makes a target for the syncer. It reads the template and renders samples with it, and returns an error if

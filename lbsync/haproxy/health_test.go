@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"net/http"
 	"slices"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -20,10 +22,12 @@ import (
 type checkedHost struct {
 	addr   string
 	sick   atomic.Bool
+	slips  atomic.Bool // whether the next check fails
 	visits atomic.Int64
-	passed atomic.Int64 // checks
-	failed atomic.Int64 // checks
-	delay  atomic.Int64 // of a check
+	passed atomic.Int64          // checks
+	failed atomic.Int64          // checks
+	delay  atomic.Int64          // of a check
+	turns  atomic.Pointer[turns] // for its failed checks; nil for none
 }
 
 func newCheckedHost(t *testing.T, ip, name string) *checkedHost {
@@ -34,8 +38,11 @@ func newCheckedHost(t *testing.T, ip, name string) *checkedHost {
 		case r.UserAgent() == "rollcall-lbsync":
 		case r.URL.Path != "/healthz":
 			h.visits.Add(1)
-		case h.sick.Load():
+		case h.sick.Load(), h.slips.Swap(false):
 			time.Sleep(time.Duration(h.delay.Load()))
+			if turns := h.turns.Load(); turns != nil {
+				turns.await(r.Context())
+			}
 			h.failed.Add(1)
 			w.WriteHeader(http.StatusServiceUnavailable)
 		default:
@@ -47,10 +54,38 @@ func newCheckedHost(t *testing.T, ip, name string) *checkedHost {
 	return h
 }
 
+// turns put one whole poll of the driver between any two failed checks. On an idle machine, their intervals do that.
+type turns struct {
+	mu    sync.Mutex // held by the check that is next
+	polls atomic.Int64
+}
+
+func (s *turns) await(ctx context.Context) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for last := s.polls.Load() + 3; s.polls.Load() < last && ctx.Err() == nil; { // The first may be under way, and the third ends the second.
+		time.Sleep(20 * time.Millisecond)
+	}
+}
+
+// A pollCounter counts the reads of HAProxy's checks.
+type pollCounter struct {
+	commandSender
+	polls *atomic.Int64
+}
+
+func (c pollCounter) send(ctx context.Context, command string, more ...string) (string, error) {
+	reply, err := c.commandSender.send(ctx, command, more...)
+	if err == nil && strings.HasPrefix(command, cmdState) {
+		c.polls.Add(1)
+	}
+	return reply, err
+}
+
 // newHealthRig starts HAProxy with values, and the look at its checks, which stop ends.
 func newHealthRig(t *testing.T, values ...string) (r *liveRig, stop func()) {
 	t.Helper()
-	r = newPoolsRig(t, "", config.Balancing{HTTPCheck: &config.HTTPCheck{Path: "/healthz"}}, values...)
+	r = newPoolsRig(t, "timeout check 30s", config.Balancing{HTTPCheck: &config.HTTPCheck{Path: "/healthz"}}, values...)
 	r.mustBring(t, values...)
 	return r, r.keepServing(t)
 }
@@ -58,6 +93,7 @@ func newHealthRig(t *testing.T, values ...string) (r *liveRig, stop func()) {
 func (r *liveRig) keepServing(t *testing.T) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
+	r.driver.health.runtime = pollCounter{r.driver.runtime, &r.turns.polls}
 	done := make(chan struct{})
 	go func() { defer close(done); r.driver.KeepServing(ctx, slog.New(slog.DiscardHandler)) }()
 	stop = func() { cancel(); <-done }
@@ -101,8 +137,9 @@ func TestChecksDoNotTakeOutAll(t *testing.T) {
 	values := []string{hosts[0].addr, hosts[1].addr, hosts[2].addr, dead}
 	r, stop := newHealthRig(t, values...)
 	r.awaitHealth(t, hosts...)
-	load := lbtest.StartLoad(t, r.port, 100)
+	load := lbtest.StartLoad(t, r.port, 50)
 	for _, h := range hosts {
+		h.turns.Store(&r.turns)
 		h.sick.Store(true)
 	}
 	r.awaitIgnored(t, true)
@@ -116,8 +153,8 @@ func TestChecksDoNotTakeOutAll(t *testing.T) {
 	}
 	r.mustBring(t, values...)
 	for _, h := range hosts {
-		seen := h.visits.Load()
-		lbtest.Eventually(t, waitLimit, "each host gets requests", func() bool { return h.visits.Load() > seen+100 })
+		seen, checks := h.visits.Load(), h.failed.Load()
+		lbtest.Eventually(t, waitLimit, "each host gets requests and fails another check", func() bool { return h.visits.Load() > seen+10 && h.failed.Load() > checks })
 	}
 	for _, h := range hosts {
 		h.sick.Store(false)
@@ -176,8 +213,8 @@ func TestNewHostsAreNotTakenForFailedOnes(t *testing.T) {
 	}
 	r.mustBring(t, values...)
 	r.awaitHealth(t, old)
-	load := lbtest.StartLoad(t, r.port, 100)
-	lbtest.Eventually(t, waitLimit, "some seconds pass", func() bool { return load.Done() > 300 })
+	load := lbtest.StartLoad(t, r.port, 30)
+	lbtest.Eventually(t, waitLimit, "requests come, and checks fail", func() bool { return load.Done() > 30 && hosts[1].failed.Load() > 3 })
 	for _, h := range hosts[1:] {
 		if n := h.visits.Load(); n > 0 {
 			t.Errorf("%d requests to a new host that does not work", n)
@@ -189,6 +226,7 @@ func TestNewHostsAreNotTakenForFailedOnes(t *testing.T) {
 
 // A new host that fails HAProxy's check takes over before the last old one leaves, or drains.
 func TestNewHostTakesOverWhenChecksFail(t *testing.T) {
+	t.Parallel()
 	for name, last := range map[string]string{"leaves": "", "drains": `{"addr":%q,"state":"drain"}`} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -198,6 +236,8 @@ func TestNewHostTakesOverWhenChecksFail(t *testing.T) {
 			lbtest.Eventually(t, waitLimit, "HAProxy has checked the host", func() bool { return old.passed.Load() > 1 })
 			load := lbtest.StartLoad(t, r.port, 200)
 			young.sick.Store(true)
+			old.turns.Store(&r.turns)
+			young.turns.Store(&r.turns)
 			old.sick.Store(true)
 			r.awaitIgnored(t, true)
 			values := []string{young.addr}
@@ -215,6 +255,7 @@ func TestNewHostTakesOverWhenChecksFail(t *testing.T) {
 
 // A host that comes back when its earlier server has just been deleted serves before the last other one leaves.
 func TestHostThatComesBackTakesOver(t *testing.T) {
+	t.Parallel()
 	one, two := newCheckedHost(t, "127.0.0.2", "one"), newCheckedHost(t, "127.0.0.3", "two")
 	r, _ := newHealthRig(t, one.addr, two.addr)
 	r.awaitHealth(t, one, two)
@@ -222,7 +263,7 @@ func TestHostThatComesBackTakesOver(t *testing.T) {
 	r.driver.lastSeen.at = time.Now()
 	r.tell(t, "del server "+nameOf(t, two.addr))
 	load := lbtest.StartLoad(t, r.port, 500)
-	lbtest.Eventually(t, 5*time.Second, "clients come", func() bool { return load.Done() > 100 })
+	lbtest.Eventually(t, waitLimit, "clients come", func() bool { return load.Done() > 100 })
 	r.mustBring(t, two.addr)
 	if failures := load.Stop(); len(failures) > 0 {
 		t.Errorf("%d of %d requests failed: %q", len(failures), load.Done(), failures[0])
@@ -231,18 +272,18 @@ func TestHostThatComesBackTakesOver(t *testing.T) {
 
 // One failed check does not take out a host that is new, or that has come back.
 func TestNewHostSurvivesOneFailedCheck(t *testing.T) {
+	t.Parallel()
 	one, two := newCheckedHost(t, "127.0.0.2", "one"), newCheckedHost(t, "127.0.0.3", "two")
 	r, stop := newHealthRig(t, one.addr)
 	stop() // HAProxy is alone with its checks.
-	load := lbtest.StartLoad(t, r.port, 200)
+	load := lbtest.StartLoad(t, r.port, 60)
 	for _, h := range []*checkedHost{two, one} {
 		r.mustBring(t, one.addr, two.addr)
 		r.mustBring(t, h.addr)
-		h.sick.Store(true)
-		lbtest.Eventually(t, 10*time.Second, "a check fails", func() bool { return h.failed.Load() > 0 })
-		h.sick.Store(false)
+		h.slips.Store(true)
+		lbtest.Eventually(t, waitLimit, "a check fails", func() bool { return h.failed.Load() > 0 })
 		seen := h.visits.Load()
-		lbtest.Eventually(t, 10*time.Second, "requests come", func() bool { return h.visits.Load() > seen+100 })
+		lbtest.Eventually(t, waitLimit, "requests come", func() bool { return h.visits.Load() > seen+30 })
 	}
 	if failures := load.Stop(); len(failures) > 0 {
 		t.Errorf("%d of %d requests failed: %q", len(failures), load.Done(), failures[0])

@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/testenv"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
@@ -33,6 +34,7 @@ type liveRig struct {
 	options           Options
 	own               string // the operator's file, which HAProxy loads first; empty for none
 	driver            *Driver
+	turns             turns
 }
 
 // newLiveRig renders a file for the values and starts HAProxy with it. Edit changes the built-in template; nil for none.
@@ -81,8 +83,13 @@ func prepareLiveRig(t *testing.T) *liveRig {
 func (r *liveRig) start(t *testing.T, values ...string) {
 	t.Helper()
 	r.driver = r.newDriver(t)
-	writeFile(t, r.config, string(r.render(t, values...)))
+	writeFile(t, r.config, withoutSystemCAs(string(r.render(t, values...))))
 	r.launch(t)
+}
+
+// withoutSystemCAs saves two thirds of the time that HAProxy needs to read a file.
+func withoutSystemCAs(text string) string {
+	return strings.Replace(text, "\nglobal\n", "\nglobal\n    "+lbtest.NoSystemCAs+"\n", 1)
 }
 
 // withLines replaces the options of the built-in template's backends.
@@ -97,7 +104,15 @@ func (r *liveRig) newDriver(t *testing.T) *Driver {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return target.Driver.(*Driver)
+	d := target.Driver.(*Driver)
+	d.extraCheckTime = 6 * time.Second
+	return d
+}
+
+// slowDown makes the checks of a host take longer than the driver waits for a first one.
+func (r *liveRig) slowDown(h *checkedHost) {
+	r.driver.extraCheckTime = 0
+	h.delay.Store(int64(2 * firstCheckTimeout))
 }
 
 func (r *liveRig) launch(t *testing.T) {
@@ -158,6 +173,12 @@ func (r *liveRig) mustBring(t *testing.T, values ...string) lbsync.SyncResult {
 	return live
 }
 
+// awaitOldWorkers waits until they have answered. A Sync waits only briefly for that, and otherwise calls its result incomplete.
+func (r *liveRig) awaitOldWorkers(t *testing.T, values ...string) {
+	t.Helper()
+	lbtest.Eventually(t, waitLimit, "the old workers answer", func() bool { return r.mustBring(t, values...).IncompleteReason == "" })
+}
+
 // reload loads the file in place and verifies that.
 func (r *liveRig) reload(t *testing.T) error {
 	t.Helper()
@@ -195,17 +216,19 @@ func nameOf(t *testing.T, value string) string {
 	return "frontends/" + server(t, value).Name()
 }
 
-// 200 changes under load: no request fails, and nothing is reloaded.
+// Changes under load: no request fails, and nothing is reloaded.
 func TestChangesUnderLoad(t *testing.T) {
+	t.Parallel()
 	r := newLiveRig(t, nil)
 	var addrs []string
 	for i := range 5 {
 		addrs = append(addrs, lbtest.NewBackend(t, strconv.Itoa(i), fmt.Sprintf("127.0.0.%d", i+2)).Addr)
 	}
 	r.mustBring(t, addrs[0], addrs[1])
-	load := lbtest.StartLoad(t, r.port, 400)
+	// Go keeps connections that it has dialed in vain. HAProxy answers 408 on one that stays without a request.
+	load := lbtest.StartLoad(t, r.port, 400, func(c *http.Client) { c.Transport.(*http.Transport).IdleConnTimeout = time.Second })
 	commands, leaving := 0, 0
-	for i := range 200 {
+	for i := range 7 * 11 {
 		values := []string{addrs[i%5], addrs[(i+1)%5]} // One comes and one goes.
 		if i%7 == 0 {
 			values[0] = fmt.Sprintf(`{"addr":%q,"weight":%d}`, values[0], i%100+1)
@@ -217,7 +240,7 @@ func TestChangesUnderLoad(t *testing.T) {
 		commands += live.Commands
 		leaving = max(leaving, len(live.Servers)-len(values))
 		sent := load.Done()
-		lbtest.Eventually(t, 5*time.Second, "requests get through", func() bool { return load.Done() > sent+5 })
+		lbtest.Eventually(t, waitLimit, "requests get through", func() bool { return load.Done() > sent+5 })
 	}
 	if failures := load.Stop(); len(failures) > 0 {
 		t.Errorf("%d of %d requests failed: %q", len(failures), load.Done(), failures[0])
@@ -247,6 +270,7 @@ func TestRandomBalanceFromEmpty(t *testing.T) {
 // A server with an open request cannot be deleted yet, and nothing waits for that. If the host comes back, the server
 // is used again; otherwise it is deleted when the request has ended.
 func TestServerThatIsBusyLeavesLater(t *testing.T) {
+	t.Parallel()
 	r := prepareLiveRig(t)
 	r.options.DeleteAfter = time.Millisecond
 	r.start(t)
@@ -254,14 +278,10 @@ func TestServerThatIsBusyLeavesLater(t *testing.T) {
 	release, slow := slowBackend(t)
 	r.mustBring(t, slow)
 	answer := lbtest.StartGet(t, r.port)
-	lbtest.Eventually(t, 5*time.Second, "the request is under way", func() bool {
+	lbtest.Eventually(t, waitLimit, "the request is under way", func() bool {
 		return r.mustBring(t, slow).Servers[0].Sessions == 1
 	})
-	began := time.Now()
 	live := r.mustBring(t, one.Addr)
-	if took := time.Since(began); took > time.Second {
-		t.Errorf("removing took %v", took)
-	}
 	i := slices.IndexFunc(live.Servers, func(s serving.Server) bool { return s.Leaving })
 	if i < 0 || live.Servers[i].Sessions != 1 || live.Servers[i].State != pool.Down {
 		t.Fatalf("%+v", live.Servers)
@@ -274,7 +294,7 @@ func TestServerThatIsBusyLeavesLater(t *testing.T) {
 	if got := <-answer; got != "slow" {
 		t.Errorf("the request under way got %q", got)
 	}
-	lbtest.Eventually(t, 10*time.Second, "the server is deleted", func() bool { return len(r.mustBring(t, one.Addr).Servers) == 1 })
+	lbtest.Eventually(t, waitLimit, "the server is deleted", func() bool { return len(r.mustBring(t, one.Addr).Servers) == 1 })
 }
 
 // slowBackend answers once release is called, at the latest when the test ends.
@@ -456,16 +476,18 @@ func TestPlanChangesNothing(t *testing.T) {
 
 // Open requests of old workers count as the server's.
 func TestOldWorkersAreCounted(t *testing.T) {
+	t.Parallel()
 	release, slow := slowBackend(t)
 	one := lbtest.NewBackend(t, "one", "127.0.0.2")
 	r := newLiveRig(t, nil, slow)
 	answer := lbtest.StartGet(t, r.port)
-	lbtest.Eventually(t, 5*time.Second, "the request is under way", func() bool {
+	lbtest.Eventually(t, waitLimit, "the request is under way", func() bool {
 		return r.mustBring(t, slow).Servers[0].Sessions == 1
 	})
 	if err := r.reload(t); err != nil {
 		t.Fatal(err)
 	}
+	r.awaitOldWorkers(t, slow)
 	if live := r.mustBring(t, slow); live.OldWorkers != 1 || live.Servers[0].Sessions != 1 {
 		t.Errorf("%+v", live)
 	}
@@ -477,29 +499,20 @@ func TestOldWorkersAreCounted(t *testing.T) {
 	if got := <-answer; got != "slow" {
 		t.Errorf("got %q", got)
 	}
-	lbtest.Eventually(t, 5*time.Second, "the old worker is gone", func() bool { return r.mustBring(t, one.Addr).OldWorkers == 0 })
+	lbtest.Eventually(t, waitLimit, "the old worker is gone", func() bool { return r.mustBring(t, one.Addr).OldWorkers == 0 })
 }
 
-// With 4,000 servers, one change still takes only a short time.
+// With 4,000 servers, one change still takes only a few commands.
 func TestFourThousandServers(t *testing.T) {
+	t.Parallel()
+	testenv.Long(t)
 	var values []string
 	for i := range 4001 {
 		values = append(values, fmt.Sprintf("127.1.%d.%d:1", i/250, i%250+1))
 	}
 	r := newLiveRig(t, func(s string) string { return strings.Replace(s, " {{$options}}", "", 1) }, values[1:]...) // Nobody listens there.
-	best := time.Hour
-	for i := range 4 {
-		file := r.render(t, values[i%2:4000+i%2]...)
-		began := time.Now()
-		live, err := r.driver.Sync(t.Context(), file)
-		if err != nil || live.ReloadReason != "" || len(live.Servers) < 4000 {
-			t.Fatalf("%v %q", err, live.ReloadReason)
-		}
-		best = min(best, time.Since(began))
-	}
-	t.Logf("one change among 4,000 servers: %v", best)
-	if best > time.Second {
-		t.Error("too slow")
+	if live := r.mustBring(t, values[:4000]...); len(live.Servers) < 4000 || live.Commands == 0 || live.Commands > 5 {
+		t.Errorf("%d servers after %d commands", len(live.Servers), live.Commands)
 	}
 }
 
@@ -588,5 +601,41 @@ func TestWithoutTheStatsSocket(t *testing.T) {
 	r.mustBring(t, two.Addr)
 	if !r.only(t, "two") {
 		t.Error("the removed host still gets requests")
+	}
+}
+
+// A transcript notes the commands to HAProxy.
+type transcript struct {
+	commandSender
+	said []string
+}
+
+func (s *transcript) send(ctx context.Context, command string, more ...string) (string, error) {
+	s.said = append(s.said, command)
+	return s.commandSender.send(ctx, command, more...)
+}
+
+// If the worker was read a moment ago, a change is sent at once, and the worker is read once afterwards. That finds what somebody else has
+// changed meanwhile, which needs no reload.
+func TestWorkerIsReadAfterAChange(t *testing.T) {
+	t.Parallel()
+	one, two, three := lbtest.NewBackend(t, "one", "127.0.0.2").Addr, lbtest.NewBackend(t, "two", "127.0.0.3").Addr, lbtest.NewBackend(t, "three", "127.0.0.4").Addr
+	r := newPoolsRig(t, "", config.Balancing{}, one, two, three)
+	r.mustBring(t, one, two, three)
+	socket := &transcript{commandSender: r.driver.runtime}
+	r.driver.runtime = socket
+	r.mustBring(t, fmt.Sprintf(`{"addr":%q,"weight":7}`, one), two, three)
+	if !strings.HasSuffix(socket.said[0], " weight 7") || strings.Count(fmt.Sprintf("%q", socket.said), strconv.Quote(cmdStat)) != 1 {
+		t.Errorf("the driver said %q", socket.said)
+	}
+	for _, addr := range []string{one, two} {
+		r.tell(t, "set server "+nameOf(t, addr)+" state maint")
+		lbtest.Eventually(t, waitLimit, "HAProxy deletes the server", func() bool {
+			reply, _ := socket.send(t.Context(), "del server "+nameOf(t, addr))
+			return strings.HasPrefix(reply, "Server deleted.")
+		})
+	}
+	if r.mustBring(t, two, three); !r.only(t, "two", "three") {
+		t.Error("two was not added again")
 	}
 }

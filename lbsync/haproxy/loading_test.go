@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
@@ -41,7 +40,7 @@ func TestCheckIsAboutWhatHAProxyLoads(t *testing.T) {
 				t.Fatal(err)
 			}
 			writeFile(t, candidate, poolLines)
-			lbtest.Eventually(t, 5*time.Second, "the check succeeds", func() bool {
+			lbtest.Eventually(t, waitLimit, "the check succeeds", func() bool {
 				err = target.Driver.CheckCandidate(t.Context(), candidate)
 				return err == nil
 			})

@@ -20,7 +20,9 @@ const (
 	// copySuffix ends the name of such a copy.
 	copySuffix = ".check"
 	// copyTimes give a copy one check after downinter, with inter as its timeout. They are harmless if lbsync dies before the deletion.
-	copyTimes = "downinter 3ms inter 200ms fastinter 1h rise 1 fall 1000000"
+	copyTimes = "downinter 3ms inter %dms fastinter 1h rise 1 fall 1000000"
+	// copyTimeout is that inter.
+	copyTimeout = 200 * time.Millisecond
 	// copyOverdue is when the check must have begun. If it was due before "enable health", HAProxy has postponed it by inter.
 	copyOverdue = 6 * time.Millisecond
 	// firstCheckTimeout bounds the wait for the results. A server without one joins as down, and comes up with its own first check.
@@ -32,8 +34,9 @@ const (
 // A serverCopy is the copy of the server of a change. Its id is above those of all others.
 type serverCopy struct {
 	ref
-	id int
-	of *change
+	id    int
+	of    *change
+	times string
 	// overdueAt is when to add it again if its check has not begun; zero after that.
 	overdueAt time.Time
 }
@@ -41,7 +44,7 @@ type serverCopy struct {
 // add reports whether HAProxy has taken the copy.
 func (c *serverCopy) add(ctx context.Context, a commandSender) (added bool, err error) {
 	s := c.of.joins
-	reply, err := a.send(ctx, fmt.Sprintf("add server %s %s id %d %s weight 0 %s", c.ref, s.addr, c.id, s.options+s.implied, copyTimes),
+	reply, err := a.send(ctx, fmt.Sprintf("add server %s %s id %d %s weight 0 %s", c.ref, s.addr, c.id, s.options+s.implied, c.times),
 		"enable health "+c.String(), setHealth(c.ref, "up"))
 	return strings.HasPrefix(reply, textRegistered), err
 }
@@ -49,11 +52,12 @@ func (c *serverCopy) add(ctx context.Context, a commandSender) (added bool, err 
 // runFirstChecks has HAProxy check the servers that begin to take traffic, and sets the results of their changes. It returns the copies to
 // delete.
 func (d *Driver) runFirstChecks(ctx context.Context, p plan) (copies []*serverCopy, err error) {
+	times := fmt.Sprintf(copyTimes, (copyTimeout + d.extraCheckTime/2).Milliseconds())
 	for i, c := range p.changes {
 		if c.joins == nil || !d.cache.takesServers(c.backend) {
 			continue
 		}
-		one := &serverCopy{ref: ref{c.backend, c.server + copySuffix}, id: maxID + 1 + i, of: &p.changes[i]}
+		one := &serverCopy{ref: ref{c.backend, c.server + copySuffix}, id: maxID + 1 + i, of: &p.changes[i], times: times}
 		added, err := one.add(ctx, d.runtime)
 		if err != nil {
 			return nil, err
@@ -62,9 +66,9 @@ func (d *Driver) runFirstChecks(ctx context.Context, p plan) (copies []*serverCo
 			one.overdueAt, copies = time.Now().Add(copyOverdue), append(copies, one)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, slowPoll)
+	ctx, cancel := context.WithTimeout(ctx, slowPoll+d.extraCheckTime)
 	defer cancel()
-	for began, pending := time.Now(), slices.Clone(copies); len(pending) > 0 && time.Since(began) < firstCheckTimeout; {
+	for began, pending := time.Now(), slices.Clone(copies); len(pending) > 0 && time.Since(began) < firstCheckTimeout+d.extraCheckTime; {
 		timing.Sleep(ctx, max(firstCheckPoll, time.Since(began)/8))
 		pending = slices.DeleteFunc(pending, func(one *serverCopy) bool { return one.readResult(ctx, d.runtime) })
 	}

@@ -45,13 +45,13 @@ func TestJoiningHostPassesTheRealCheck(t *testing.T) {
 func TestLastHostWaitsForASlowFirstCheck(t *testing.T) {
 	t.Parallel()
 	old, young := newCheckedHost(t, "127.0.0.2", "old"), newCheckedHost(t, "127.0.0.3", "young")
-	young.delay.Store(int64(2 * firstCheckTimeout))
 	r := newPoolsRig(t, "", withExtraLines("option httpchk GET /healthz\nhttp-check disable-on-404"), old.addr)
+	r.slowDown(young)
 	r.mustBring(t, old.addr)
 	load := lbtest.StartLoad(t, r.port, 200)
 	r.mustBring(t, old.addr, young.addr)
 	r.mustBring(t, young.addr)
-	lbtest.Eventually(t, 10*time.Second, "the new host serves", func() bool { return young.visits.Load() > 20 })
+	lbtest.Eventually(t, waitLimit, "the new host serves", func() bool { return young.visits.Load() > 20 })
 	if failures := load.Stop(); len(failures) > 0 {
 		t.Errorf("%d of %d requests failed: %q", len(failures), load.Done(), failures[0])
 	}
@@ -103,14 +103,14 @@ func TestUndrainWaitsForASlowCheck(t *testing.T) {
 	r, _ := newHealthRig(t, one.addr, two.addr)
 	r.mustBring(t, one.addr, fmt.Sprintf(`{"addr":%q,"state":"drain"}`, two.addr))
 	r.awaitHealth(t, one, two)
-	two.delay.Store(int64(2 * firstCheckTimeout))
+	r.slowDown(two)
 	two.sick.Store(true)
 	r.mustBring(t, one.addr, two.addr)
 	if seen := lbtest.Answers(t.Context(), r.port, 20); seen["two"] > 0 {
 		t.Errorf("answers: %v", seen)
 	}
 	two.sick.Store(false)
-	lbtest.Eventually(t, 10*time.Second, "both serve", func() bool { return r.only(t, "one", "two") })
+	lbtest.Eventually(t, waitLimit, "both serve", func() bool { return r.only(t, "one", "two") })
 }
 
 // Of two successors with slow checks, only the one that passes takes over from the last host.
@@ -119,12 +119,12 @@ func TestSuccessorsPassTheirChecks(t *testing.T) {
 	old, good, bad := newCheckedHost(t, "127.0.0.2", "old"), newCheckedHost(t, "127.0.0.3", "good"), newCheckedHost(t, "127.0.0.4", "bad")
 	r, _ := newHealthRig(t, old.addr)
 	r.awaitHealth(t, old)
-	good.delay.Store(int64(2 * firstCheckTimeout))
-	bad.delay.Store(int64(2 * firstCheckTimeout))
+	r.slowDown(good)
+	r.slowDown(bad)
 	bad.sick.Store(true)
 	load := lbtest.StartLoad(t, r.port, 200)
 	r.mustBring(t, good.addr, bad.addr)
-	lbtest.Eventually(t, 10*time.Second, "the good host serves", func() bool { return good.visits.Load() > 100 })
+	lbtest.Eventually(t, waitLimit, "the good host serves", func() bool { return good.visits.Load() > 100 })
 	if failures := load.Stop(); len(failures) > 0 || bad.visits.Load() > 0 {
 		t.Errorf("%d requests failed, and %d reached the bad host", len(failures), bad.visits.Load())
 	}
@@ -138,13 +138,13 @@ func TestSuccessorWithRareChecks(t *testing.T) {
 	for successor, extra := range map[string]string{"new": "", "undrained": "http-check disable-on-404"} {
 		one, two := newCheckedHost(t, "127.0.0.2", "undrained"), newCheckedHost(t, "127.0.0.3", "last")
 		r := newPoolsRig(t, "", withExtraLines("option httpchk GET /healthz\ndefault-server inter 1h\n"+extra), one.addr)
-		lbtest.Eventually(t, 10*time.Second, "HAProxy has checked the host", func() bool { return one.passed.Load() > 0 })
+		lbtest.Eventually(t, waitLimit, "HAProxy has checked the host", func() bool { return one.passed.Load() > 0 })
 		r.mustBring(t, drained(one), two.addr)
 		load := lbtest.StartLoad(t, r.port, 200)
 		if successor == "new" {
 			one = newCheckedHost(t, "127.0.0.4", "new")
 		}
-		one.delay.Store(int64(2 * firstCheckTimeout))
+		r.slowDown(one)
 		r.mustBring(t, one.addr, two.addr)
 		r.mustBring(t, one.addr, drained(two))
 		if !r.only(t, successor) {
@@ -161,12 +161,12 @@ func TestRollingDeployWithRareChecks(t *testing.T) {
 	t.Parallel()
 	one, two := newCheckedHost(t, "127.0.0.2", "one"), newCheckedHost(t, "127.0.0.3", "two")
 	drained := func(h *checkedHost) string { return fmt.Sprintf(`{"addr":%q,"state":"drain"}`, h.addr) }
-	one.delay.Store(int64(2 * firstCheckTimeout))
-	two.delay.Store(int64(2 * firstCheckTimeout))
 	r := newPoolsRig(t, "", withExtraLines("option httpchk GET /healthz\ndefault-server inter 1h"), one.addr)
+	r.slowDown(one)
+	r.slowDown(two)
 	r.mustBring(t, one.addr)
 	r.keepServing(t)
-	lbtest.Eventually(t, 10*time.Second, "HAProxy has checked the host", func() bool { return one.passed.Load() > 0 })
+	lbtest.Eventually(t, waitLimit, "HAProxy has checked the host", func() bool { return one.passed.Load() > 0 })
 	load := lbtest.StartLoad(t, r.port, 200)
 	r.mustBring(t, drained(one), two.addr) // It is new.
 	r.mustBring(t, one.addr, two.addr)
@@ -187,7 +187,7 @@ type postponer struct {
 
 func (p *postponer) send(ctx context.Context, command string, more ...string) (string, error) {
 	if len(more) > 0 && !p.done {
-		p.done, command = true, strings.Replace(command, copyTimes, "downinter 1h inter 1h", 1)
+		p.done, command = true, command+" downinter 1h inter 1h"
 	}
 	return p.commandSender.send(ctx, command, more...)
 }

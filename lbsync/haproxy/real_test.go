@@ -1,8 +1,6 @@
 package haproxy
 
 import (
-	"errors"
-	"os"
 	"path/filepath"
 	"strconv"
 	"testing"
@@ -90,95 +88,19 @@ func (r *rig) start(t *testing.T) {
 	lbtest.Run(t, r.syncer)
 }
 
-func TestServersComeAndGo(t *testing.T) {
-	t.Parallel()
-	r := newRig(t)
-	one, two := lbtest.NewBackend(t, "one", "127.0.0.2"), lbtest.NewBackend(t, "two", "127.0.0.3")
-	r.start(t)
-	if !r.old(t) {
-		t.Fatal("an empty registry has changed the balancer")
-	}
-	r.registry.Set(prefix, "fe1", one.Addr)
-	lbtest.Eventually(t, waitLimit, "one gets traffic", func() bool { return r.only(t, "one") })
-
-	r.registry.Set(prefix, "fe2", two.Addr)
-	lbtest.Eventually(t, waitLimit, "both get traffic", func() bool { return r.only(t, "one", "two") })
-
-	r.registry.Delete(prefix, "fe1")
-	began := time.Now()
-	lbtest.Eventually(t, waitLimit, "two alone gets traffic", func() bool { return r.only(t, "two") })
-	t.Logf("removed server was out after %v", time.Since(began))
-
-	// The last one goes, and stays: a pool is never emptied.
-	r.registry.Delete(prefix, "fe2")
-	lbtest.Eventually(t, waitLimit, "the pool is held", func() bool { return r.syncer.Stats().Services[0].Preserving })
-	if !r.only(t, "two") {
-		t.Fatal("the last server has lost its traffic")
-	}
-}
-
-func TestDrainAndDownGetNothing(t *testing.T) {
+// Without a runtime socket, each change comes by the file and the reload command.
+func TestChangesByReloads(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	one, two := lbtest.NewBackend(t, "one", "127.0.0.2"), lbtest.NewBackend(t, "two", "127.0.0.3")
 	r.registry.Set(prefix, "fe1", one.Addr)
-	r.registry.Set(prefix, "fe2", two.Addr)
 	r.start(t)
-	lbtest.Eventually(t, waitLimit, "both get traffic", func() bool { return r.only(t, "one", "two") })
 	for _, state := range []string{"drain", "down"} {
+		r.registry.Set(prefix, "fe2", two.Addr)
+		lbtest.Eventually(t, waitLimit, "both get traffic", func() bool { return r.only(t, "one", "two") })
 		r.registry.Set(prefix, "fe2", `{"addr":"`+two.Addr+`","state":"`+state+`"}`)
 		lbtest.Eventually(t, waitLimit, state, func() bool { return r.only(t, "one") })
-		r.registry.Set(prefix, "fe2", two.Addr)
-		lbtest.Eventually(t, waitLimit, "up again", func() bool { return r.only(t, "one", "two") })
 	}
-}
-
-func TestRegistryDownChangesNothing(t *testing.T) {
-	t.Parallel()
-	r := newRig(t)
-	one := lbtest.NewBackend(t, "one", "127.0.0.2")
-	r.registry.Set(prefix, "fe1", one.Addr)
-	r.start(t)
-	lbtest.Eventually(t, waitLimit, "one gets traffic", func() bool { return r.only(t, "one") })
-	before := readFile(t, r.config)
-
-	r.registry.Fail(prefix, errors.New("no route"))
-	r.registry.Delete(prefix, "fe1")
-	lbtest.Eventually(t, waitLimit, "the loss is noticed twice", func() bool { return r.syncer.Stats().Registry.Failures >= 2 })
-	if readFile(t, r.config) != before || !r.only(t, "one") {
-		t.Error("the balancer has changed")
-	}
-	if r.syncer.Stats().Registry.Reachable {
-		t.Error("stats call the registry reachable")
-	}
-	two := lbtest.NewBackend(t, "two", "127.0.0.3")
-	r.registry.Set(prefix, "fe2", two.Addr)
-	r.registry.Fail(prefix, nil)
-	lbtest.Eventually(t, waitLimit, "two gets traffic", func() bool { return r.only(t, "two") })
-}
-
-func TestFailedReloadIsUndoneAndTriedAgain(t *testing.T) {
-	t.Parallel()
-	r := newRig(t)
-	one, two := lbtest.NewBackend(t, "one", "127.0.0.2"), lbtest.NewBackend(t, "two", "127.0.0.3")
-	broken := filepath.Join(t.TempDir(), "broken")
-	r.conf.Reload = config.Command{"sh", "-c", "test ! -e " + broken + " && kill -USR2 " + strconv.Itoa(r.pid)}
-	r.registry.Set(prefix, "fe1", one.Addr)
-	r.start(t)
-	lbtest.Eventually(t, waitLimit, "one gets traffic", func() bool { return r.only(t, "one") })
-	good := readFile(t, r.config)
-
-	writeFile(t, broken, "")
-	r.registry.Set(prefix, "fe2", two.Addr)
-	lbtest.Eventually(t, waitLimit, "the reload is tried twice", func() bool { return r.failures(lbsync.StepReload) >= 2 })
-	lbtest.Eventually(t, waitLimit, "the good file is back", func() bool { return readFile(t, r.config) == good })
-	if r.syncer.Stats().Targets[0].InSync {
-		t.Error("stats call the target in sync")
-	}
-	if err := os.Remove(broken); err != nil {
-		t.Fatal(err)
-	}
-	lbtest.Eventually(t, waitLimit, "both get traffic", func() bool { return r.only(t, "one", "two") })
 }
 
 // If an address is taken, the check and the reload command succeed. Only the missing new worker shows the failure.

@@ -12,6 +12,7 @@ import (
 
 // An entry that makes HAProxy refuse the file is left out. All others go on, until it is corrected.
 func TestRefusedEntryIsIsolated(t *testing.T) {
+	t.Parallel()
 	for name, socket := range map[string]string{"with reloads": "", "with commands": "admin.sock"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -24,7 +25,7 @@ func TestRefusedEntryIsIsolated(t *testing.T) {
 			r.conf.Template = filepath.Join(t.TempDir(), "template")
 			const line = "server {{.Line}} {{$options}}"
 			text := strings.Replace(builtIn, line, line+"{{if .Zone}} zone {{.Zone}}{{end}}", 1) // HAProxy does not know "zone".
-			writeFile(t, r.conf.Template, text)
+			writeFile(t, r.conf.Template, withoutSystemCAs(text))
 			r.checkIsolation(t)
 		})
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"rollcall/internal/testenv"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
@@ -118,6 +119,8 @@ func checkFile(t *testing.T, paths ...string) {
 }
 
 func TestManyServersPassTheCheck(t *testing.T) {
+	t.Parallel()
+	testenv.Long(t)
 	p := pool.Pool{Name: "frontends"}
 	for i := range 4000 {
 		p.Servers = append(p.Servers, server(t, fmt.Sprintf("10.1.%d.%d", i/250, i%250+1)))

@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"rollcall/internal/route"
 	"rollcall/internal/route/haproxyrules"
@@ -76,7 +75,7 @@ func (s *ruledSite) review(t *testing.T) route.Fault {
 func (s *ruledSite) start(t *testing.T) {
 	t.Helper()
 	lbtest.Start(t, lbtest.Program(t, "haproxy"), "-db", "-f", s.dir+"/haproxy.cfg", "-f", s.dir+"/pools.cfg")
-	lbtest.Eventually(t, 20*time.Second, "HAProxy answers", func() bool { return s.send(t, "/", "any.test") != "" })
+	lbtest.Eventually(t, waitLimit, "HAProxy answers", func() bool { return s.send(t, "/", "any.test") != "" })
 }
 
 // send returns the body or the status code of the response, or "" without one.
@@ -98,8 +97,8 @@ func (s *ruledSite) send(t *testing.T, uri, host string) string {
 	return resp.Status[:3]
 }
 
-// passing returns the spellings of admin.test/admin that reach the route's service.
-func (s *ruledSite) passing(t *testing.T) (found []string) {
+// passing returns a spelling of admin.test/admin that reaches the route's service; empty for none.
+func (s *ruledSite) passing(t *testing.T) string {
 	t.Helper()
 	for _, host := range []string{
 		"admin.test", "admin.test.", "admin.test..", "admin.test:80", "admin.test:080", "admin.test:", "admin.test:1", "admin.test:8443", "admin.test.:" + s.port,
@@ -108,22 +107,23 @@ func (s *ruledSite) passing(t *testing.T) (found []string) {
 	} {
 		for _, uri := range []string{"/admin", "http://" + strings.Fields(host)[0] + "/admin", "http://admin.test/admin", "http://shop.test/admin"} {
 			if strings.HasPrefix(s.send(t, uri, host), "green") {
-				found = append(found, host+" "+uri)
+				return host + " " + uri
 			}
 		}
 	}
 	if strings.Contains(s.name, "/") {
 		for _, path := range []string{"//admin", "/%61dmin", "/x/../admin", "/./admin", "/ADMIN", "/admin/../x", "admin", "/admin?/", "/admin#", "/admin;x"} {
 			if strings.HasPrefix(s.send(t, path, "admin.test"), "green") {
-				found = append(found, path)
+				return path
 			}
 		}
 	}
-	return found
+	return ""
 }
 
 // The review reports an access rule exactly if HAProxy lets some spelling pass it.
 func TestSpellingsAndAccessRules(t *testing.T) {
+	t.Parallel()
 	const outside = " !{ src 10.0.0.0/8 }"
 	deny := func(test string) string { return "http-request deny if { " + test + " }" + outside }
 	usual, safe := deny("hdr(host) -i admin.test"), deny(haproxyrules.HostName+" -m str admin.test")
@@ -155,12 +155,13 @@ func TestSpellingsAndAccessRules(t *testing.T) {
 	} {
 		for copied, want := range map[bool]bool{false: tt.unsafe, true: tt.unsafeIfCopied} {
 			t.Run(fmt.Sprintf("%s, copied %v", name, copied), func(t *testing.T) {
+				t.Parallel()
 				s := tt.site
 				s.copied = copied
 				s.write(t)
 				s.start(t)
-				if passing := s.passing(t); (passing != nil) != want || slices.Contains(passing, "admin.test:8443 /admin") && name == "with a port" {
-					t.Errorf("these pass: %q", passing)
+				if passing := s.passing(t); (passing != "") != want || name == "with a port" && s.send(t, "/admin", "admin.test:8443") != "403" {
+					t.Errorf("this passes: %q", passing)
 				}
 				if fault := s.review(t); (fault.Reason == route.UnsafeRule) != want || !want && fault.Reason != "" {
 					t.Errorf("review: %s", fault)
@@ -172,6 +173,7 @@ func TestSpellingsAndAccessRules(t *testing.T) {
 
 // Hosts and the operator's formats get the client's Host. Without a route, the operator's ACLs see nothing else.
 func TestHostHeaderStays(t *testing.T) {
+	t.Parallel()
 	s := ruledSite{before: "http-request set-header X-Seen %[req.hdr(host)]\nhttp-request deny if { hdr(host) other.test }"}
 	s.write(t)
 	s.start(t)
@@ -186,6 +188,7 @@ func TestHostHeaderStays(t *testing.T) {
 
 // The review reports a rule if HAProxy sends no request of the route to its service.
 func TestRulesThatTakeARoute(t *testing.T) {
+	t.Parallel()
 	const host = " { hdr(host) -i admin.test }"
 	for rules, tt := range map[string]struct {
 		name string
@@ -216,6 +219,7 @@ func TestRulesThatTakeARoute(t *testing.T) {
 		"http-request set-header Host x.test if METH_POST\nuse_backend blue if FALSE": {"", false},
 	} {
 		t.Run(rules, func(t *testing.T) {
+			t.Parallel()
 			s := ruledSite{after: rules, name: tt.name, copied: true}
 			if strings.HasPrefix(rules, "http-request") {
 				s.before, s.after = rules, ""

@@ -90,6 +90,7 @@ func TestCheckOfDefaultsForTCPService(t *testing.T) {
 
 // A server that is added by command is checked by TLS and the PROXY protocol if one of the file would be.
 func TestCheckConnectsAsRequestsDo(t *testing.T) {
+	t.Parallel()
 	plain, secure, proxied := newCheckedHost(t, "127.0.0.2", "host"), newTLSBackend(t, "host", "127.0.0.2"), "127.0.0.2:"+lbtest.FreePort(t)
 	_, plainPort, _ := net.SplitHostPort(plain.addr)
 	acceptsProxy := "\nfrontend proxied\n bind " + proxied + " accept-proxy\n http-request return status 200 content-type text/plain string host"

@@ -5,7 +5,6 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
-	"time"
 
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
@@ -85,23 +84,25 @@ func TestSeenWithoutAGeneration(t *testing.T) {
 // An old worker that still has a request at another host may send new requests to a host that was removed after the
 // reload, because clients are still connected to the worker.
 func TestOldWorkerMaySendMore(t *testing.T) {
+	t.Parallel()
 	release, slow := slowBackend(t)
 	one := lbtest.NewBackend(t, "one", "127.0.0.2")
 	r := newLiveRig(t, nil, slow)
 	lbtest.StartGet(t, r.port)
-	lbtest.Eventually(t, 5*time.Second, "the request is under way", func() bool {
+	lbtest.Eventually(t, waitLimit, "the request is under way", func() bool {
 		return at(r.mustBring(t, slow), "frontends", slow).Sessions == 1
 	})
 	r.mustBring(t, slow, one.Addr)
 	if err := r.reload(t); err != nil {
 		t.Fatal(err)
 	}
+	r.awaitOldWorkers(t, slow)
 	live := r.mustBring(t, slow)
 	if got := at(live, "frontends", one.Addr); live.OldWorkers != 1 || got.UnwantedTraffic != reports.FromOldWorker || !got.Leaving {
 		t.Errorf("%+v", live)
 	}
 	release()
-	lbtest.Eventually(t, 10*time.Second, "the old worker is gone", func() bool {
+	lbtest.Eventually(t, waitLimit, "the old worker is gone", func() bool {
 		return !at(r.mustBring(t, slow), "frontends", one.Addr).Addr.IsValid()
 	})
 }

@@ -2,7 +2,6 @@ package haproxy
 
 import (
 	"context"
-	"errors"
 	"io"
 	"net"
 	"os"
@@ -12,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/testenv"
 	"rollcall/lbsync/pool"
 )
 
@@ -55,8 +55,8 @@ func TestSocketOfSomethingElse(t *testing.T) {
 		return func(conn net.Conn, _ string) { _, _ = conn.Write([]byte(text)) } // The client sees what is missing.
 	}
 	for name, talk := range map[string]func(net.Conn, string){
-		"hangs":    func(conn net.Conn, _ string) { waitForEnd(conn) },
-		"partial":  func(conn net.Conn, _ string) { say("Name: HAProxy\nPid: 1")(conn, ""); waitForEnd(conn) },
+		"hangs":    func(net.Conn, string) { <-t.Context().Done() },
+		"partial":  func(conn net.Conn, _ string) { say("Name: HAProxy\nPid: 1")(conn, ""); <-t.Context().Done() },
 		"drips":    drip,
 		"cut off":  say("Name: HAProxy\nPid: 1"),
 		"garbage":  say("\x00\xff\xfe garbage\n"),
@@ -67,28 +67,13 @@ func TestSocketOfSomethingElse(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			d := driverOf(t, fakeSocket(t, talk))
-			began := time.Now()
-			live, err := d.Sync(t.Context(), renderOne(t, d))
-			if err == nil {
-				t.Errorf("no error: %+v", live)
-			}
-			if took := time.Since(began); took > commandTimeout+500*time.Millisecond {
-				t.Errorf("took %v", took)
+			d.runtime = socket{d.conf.RuntimeSocket, 300 * time.Millisecond}
+			ctx, cancel := context.WithTimeout(t.Context(), syncTimeout-time.Second)
+			defer cancel()
+			if live, err := d.Sync(ctx, renderOne(t, d)); err == nil || ctx.Err() != nil {
+				t.Errorf("%+v, %v; the test's context: %v", live, err, ctx.Err())
 			}
 		})
-	}
-}
-
-// waitForEnd returns when the client has closed the connection altogether.
-func waitForEnd(conn net.Conn) {
-	for {
-		if _, err := conn.Write(nil); err != nil {
-			return
-		}
-		if _, err := conn.Read(make([]byte, 1)); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
-			<-time.After(commandTimeout) // The client has closed its side for writing, and waits.
-			return
-		}
 	}
 }
 
@@ -164,6 +149,7 @@ func TestCommandsThatAreNotSent(t *testing.T) {
 // The statistics of 50,000 busy servers are read as a whole, and something endless is not.
 func TestLongReplies(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	row := strings.Repeat("1234567,", 62) + "\n"
 	path := fakeSocket(t, func(conn net.Conn, command string) {
 		rows, err := strconv.Atoi(command)

@@ -75,7 +75,7 @@ func TestTraffic(t *testing.T) {
 	lbtest.Start(t, lbtest.Program(t, "haproxy"), "-f", conf.Config)
 	d := &Driver{conf: conf, runtime: socket{path: dir + "/s", timeout: commandTimeout}}
 	var first traffic.Reading
-	lbtest.Eventually(t, 30*time.Second, "HAProxy answers", func() bool {
+	lbtest.Eventually(t, waitLimit, "HAProxy answers", func() bool {
 		var err error
 		first, err = d.ReadTraffic(t.Context())
 		return err == nil
@@ -92,7 +92,7 @@ func TestTraffic(t *testing.T) {
 	}
 	var wrong []string
 	defer func() { t.Log(wrong) }()
-	lbtest.Eventually(t, 30*time.Second, "all verdicts are right", func() bool {
+	lbtest.Eventually(t, waitLimit, "all verdicts are right", func() bool {
 		reading, err := d.ReadTraffic(t.Context())
 		if err != nil {
 			t.Fatal(err)

@@ -5,7 +5,6 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"time"
 
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
@@ -62,6 +61,7 @@ func TestBusyClients(t *testing.T) {
 
 // An established connection in mode tcp stays at its server.
 func TestTCPConnectionHoldsOnlyItsServer(t *testing.T) {
+	t.Parallel()
 	one, two := lbtest.NewBackend(t, "one", "127.0.0.2"), lbtest.NewBackend(t, "two", "127.0.0.3")
 	r := newPoolsRig(t, "mode tcp", config.Balancing{Mode: config.ModeTCP}, one.Addr)
 	conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", "127.0.0.1:"+r.port)
@@ -69,12 +69,12 @@ func TestTCPConnectionHoldsOnlyItsServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = conn.Close() }() // Nothing was written.
-	lbtest.Eventually(t, 20*time.Second, "it is connected", func() bool { return at(r.mustBring(t, one.Addr), "frontends", one.Addr).Sessions == 1 })
+	lbtest.Eventually(t, waitLimit, "it is connected", func() bool { return at(r.mustBring(t, one.Addr), "frontends", one.Addr).Sessions == 1 })
 	r.mustBring(t, one.Addr, two.Addr)
 	if err := r.reload(t); err != nil {
 		t.Fatal(err)
 	}
-	lbtest.Eventually(t, 20*time.Second, "the old worker holds only its server", func() bool {
+	lbtest.Eventually(t, waitLimit, "the old worker holds only its server", func() bool {
 		live := r.mustBring(t, one.Addr)
 		return at(live, "frontends", one.Addr).Sessions == 1 && live.OldWorkers == 1 && live.IncompleteReason == "" &&
 			at(live, "frontends", two.Addr).UnwantedTraffic == ""

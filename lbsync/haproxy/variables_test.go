@@ -4,7 +4,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"rollcall/lbsync/lbtest"
 )
@@ -20,7 +19,7 @@ func TestWordsHaveTheValuesOfVariables(t *testing.T) {
 		t.Fatal(err)
 	}
 	lbtest.Start(t, "env", "ROLLCALL_TEST_WEB=127.0.1.1", lbtest.Program(t, "haproxy"), "-W", "-f", path)
-	lbtest.Eventually(t, 5*time.Second, "HAProxy tells the value", func() bool {
+	lbtest.Eventually(t, waitLimit, "HAProxy tells the value", func() bool {
 		SetVariables(path)
 		return os.Getenv("ROLLCALL_TEST_WEB") == "127.0.1.1"
 	})

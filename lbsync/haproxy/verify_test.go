@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"testing"
-	"time"
 
 	"rollcall/lbsync/lbtest"
 )
@@ -40,7 +39,7 @@ func TestNewProcessThatCannotBind(t *testing.T) {
 	writeFile(t, config, bootstrapAt(port))
 	program := lbtest.Program(t, "haproxy")
 	old := lbtest.Start(t, program, "-f", config)
-	lbtest.Eventually(t, 5*time.Second, "the old process serves", func() bool {
+	lbtest.Eventually(t, waitLimit, "the old process serves", func() bool {
 		body, _ := lbtest.Get(t.Context(), port)
 		return body == "old"
 	})
