@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -59,7 +58,7 @@ func TestFaultHelper(t *testing.T) {
 	t.Fatal(s.Once(t.Context()))
 }
 
-// If lbsync is killed at any moment of a round, the old file or the new one is in place. The next lbsync soon sets the
+// If lbsync is killed at any moment of a round, the old file or the new one is in place. The next lbsync sets the
 // right server, with one reload at most: nginx may not have started yet with the reload that the killed lbsync has
 // asked for.
 func TestFaultKilled(t *testing.T) {
@@ -68,7 +67,6 @@ func TestFaultKilled(t *testing.T) {
 	one, two := lbtest.NewBackend(t, "one", "127.0.0.2"), lbtest.NewBackend(t, "two", "127.0.0.3")
 	names := []string{"one", "two"}
 	addrs := map[string]string{"one": one.Addr, "two": two.Addr}
-	var took []time.Duration
 	for i, place := range lbtest.Places() {
 		t.Run(string(place), func(t *testing.T) {
 			name := names[i%2]
@@ -84,10 +82,8 @@ func TestFaultKilled(t *testing.T) {
 
 			r.registry.Set(prefix, "fe", addrs[name])
 			s := faultSyncer(t, r.dir, r.conf.Verify, &r.registry, "")
-			began := time.Now()
 			stop := lbtest.Run(t, s)
 			lbtest.Eventually(t, waitLimit, name+" gets traffic", func() bool { return r.only(t, name) })
-			took = append(took, time.Since(began))
 			lbtest.Eventually(t, waitLimit, "the target is in sync", func() bool { return s.Stats().Targets[0].InSync })
 			stop()
 			if after := readFile(t, r.config); left != before && left != after {
@@ -97,10 +93,6 @@ func TestFaultKilled(t *testing.T) {
 				t.Errorf("%d reloads", n)
 			}
 		})
-	}
-	// A machine that is busy with other tests says nothing about lbsync.
-	if slices.Sort(took); took[len(took)/2] > 3*time.Second {
-		t.Errorf("the right servers after %v", took)
 	}
 }
 

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
@@ -79,7 +78,7 @@ func TestNginxThatDoesNotRun(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := (config.Command{"kill", strings.TrimSpace(string(pid))}).Run(t.Context(), time.Second); err != nil {
+	if err := (config.Command{"kill", strings.TrimSpace(string(pid))}).Run(t.Context(), waitLimit); err != nil {
 		t.Fatal(err)
 	}
 	lbtest.Eventually(t, waitLimit, "it is seen not to run", func() bool {
@@ -173,13 +172,13 @@ func TestTwoTargetsInOneNginx(t *testing.T) {
 }
 
 func TestFileThatIsNotIncluded(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.conf.Config = filepath.Join(r.dir, "elsewhere.conf")
 	r.config = r.conf.Config
 	r.put(t, newPoolOf(t, "frontends", "127.0.0.2:80"))
-	begin := time.Now()
-	if err := r.reload(t); err == nil || time.Since(begin) > 5*time.Second {
-		t.Errorf("got %v after %v", err, time.Since(begin))
+	if r.reload(t) == nil {
+		t.Error("the reload counts as done")
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"rollcall/internal/testenv"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/pool"
@@ -90,6 +91,8 @@ func TestRenderGolden(t *testing.T) {
 
 // If the zone were too small, nginx would refuse the file.
 func TestZoneIsLargeEnough(t *testing.T) {
+	t.Parallel()
+	testenv.Long(t)
 	d := newDriver(t, Settings{})
 	for _, size := range []int{1, 51, 52, 64, 65, 100, 152, 153, 319, 320, 649, 1305, 3000} {
 		for _, form := range []string{"10.1.%d.%d", "2001:db8::%x:%x"} {
