@@ -176,7 +176,7 @@ func newSite(t *testing.T, text string, hosts map[string]*httptest.Server) site 
 func (s site) start(t *testing.T, more ...string) lbtest.Daemon {
 	t.Helper()
 	d := lbtest.Start(t, append([]string{lbtest.Program(t, "haproxy"), "-W", "-S", s.dir + "/master.sock", "-f", s.dir + "/haproxy.cfg"}, more...)...)
-	lbtest.Eventually(t, 20*time.Second, "HAProxy answers", func() bool { return len(s.stat(t)) > 0 })
+	lbtest.Eventually(t, waitLimit, "HAProxy answers", func() bool { return len(s.stat(t)) > 0 })
 	return d
 }
 
@@ -257,7 +257,7 @@ func (s site) answers(t *testing.T) map[string]int {
 func same(t *testing.T, when string, old, next site, hosts map[string]*httptest.Server) {
 	t.Helper()
 	var before, after []string
-	lbtest.Eventually(t, 30*time.Second, "all servers are checked "+when, func() bool {
+	lbtest.Eventually(t, waitLimit, "all servers are checked "+when, func() bool {
 		var oldSettled, nextSettled bool
 		before, oldSettled = old.servers(t, hosts)
 		after, nextSettled = next.servers(t, hosts)

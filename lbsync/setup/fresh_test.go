@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -64,7 +63,7 @@ func TestFreshServesLaterHosts(t *testing.T) {
 	f.Endpoints, f.Bind, f.Service = []string{n.URL()}, "127.0.0.1:"+port, "shop"
 	_, command := carryOut(t, f)
 	lbtest.Start(t, command...)
-	lbtest.Eventually(t, 20*time.Second, "HAProxy answers 503", func() bool {
+	lbtest.Eventually(t, waitLimit, "HAProxy answers 503", func() bool {
 		_, trouble := lbtest.Get(t.Context(), port)
 		return strings.HasPrefix(trouble, "503")
 	})
@@ -83,9 +82,9 @@ func TestFreshServesLaterHosts(t *testing.T) {
 	})
 
 	nodetest.SetOK(t, n.URL()+"/v2/keys/services/shop/a", "value="+lbtest.NewBackend(t, "a", "127.0.0.2").Addr)
-	lbtest.Eventually(t, 20*time.Second, "the host answers", func() bool { return lbtest.Only(t.Context(), port, "a") })
+	lbtest.Eventually(t, waitLimit, "the host answers", func() bool { return lbtest.Only(t.Context(), port, "a") })
 	nodetest.SetOK(t, n.URL()+"/v2/keys/services/api/b", "value="+lbtest.NewBackend(t, "b", "127.0.0.3").Addr)
-	lbtest.Eventually(t, 20*time.Second, "api has a backend", func() bool { return strings.Contains(read(t, dir+"/pools.cfg"), "\nbackend api\n") })
+	lbtest.Eventually(t, waitLimit, "api has a backend", func() bool { return strings.Contains(read(t, dir+"/pools.cfg"), "\nbackend api\n") })
 	if plan, err := f.Plan(t.Context()); err != nil || len(plan.Files) > 0 {
 		t.Errorf("a second plan: %+v, %v", plan, err)
 	}
@@ -121,7 +120,11 @@ func TestFreshRepeats(t *testing.T) {
 	write(t, dir+"/frontend.cfg", read(t, dir+"/frontend.cfg")+"backend mine\n    server a 127.0.0.2:80\n")
 	write(t, f.Config, read(t, f.Config)+"# Mine.\n")
 	complete := tree(t, dir)
-	for present := range 1 << len(all) {
+	sets := []int{1<<len(all) - 1}
+	for i := range all {
+		sets = append(sets, 1<<i-1, 1<<i, ^(1 << i)) // A run has ended before this file, only it exists, or only it is missing.
+	}
+	for _, present := range sets {
 		var missing []string
 		for i, name := range all {
 			write(t, filepath.Join(dir, name), complete["/"+name])

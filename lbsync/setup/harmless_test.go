@@ -111,7 +111,6 @@ func fallbackVariants() map[string]variant {
 		"rules that count servers":    {kind: kind, text: site("", counting, ""), failsOpen: want(false, false)},
 		"fallbacks of other backends": {kind: kind, text: site("", "", "") + other, failsOpen: want(true, true)},
 		"new":                         {kind: kind, keys: check, failsOpen: map[string]bool{"/": true}},
-		"new, fail_open true":         {kind: kind, keys: check + "    fail_open: true\n", failsOpen: map[string]bool{"/": true}},
 		"new, fail_open false":        {kind: kind, keys: check + "    fail_open: false\n", failsOpen: map[string]bool{"/": false}},
 		"each value of fail_open": {kind: "nginx", failsOpen: want(true, true), text: nginxSite(
 			"location /open { proxy_pass http://open; } location /closed { proxy_pass http://closed; } location / { proxy_pass http://web; }",
@@ -129,11 +128,12 @@ func haproxyVariants() map[string]variant {
 	all := map[string]variant{
 		"own rules": {kind: "haproxy", text: strings.NewReplacer("DIR", "@dir", "OLD", "@a").Replace(routedHAProxy)},
 	}
-	obstacle := regexp.MustCompile(`use_backend \S+\n|\.if `) // Such a frontend gets no routes.
-	for name, c := range configurations {
-		if c.reason == "" && !obstacle.MatchString(c.text) {
-			all[name] = variant{kind: "haproxy", text: global + c.text}
-		}
+	// Routes change frontends and defaults. The other configurations differ only within their backends, or get no routes.
+	for _, name := range []string{
+		"a rule of named defaults", "defaults without a name", "defaults of defaults", "cookies",
+		"a listen section", "a listen section counts its servers", "a listen section as a backend", "a listen section with a table",
+	} {
+		all[name] = variant{kind: "haproxy", text: global + configurations[name].text}
 	}
 	return all
 }

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -139,6 +138,7 @@ var upstreams = map[string]struct {
 
 // The same requests reach the same hosts on the same connections before init's steps and after them.
 func TestNginxBehavesAsBefore(t *testing.T) {
+	t.Parallel()
 	withBalancers(t)
 	for name, tt := range upstreams {
 		t.Run(name, func(t *testing.T) {
@@ -150,7 +150,7 @@ func TestNginxBehavesAsBefore(t *testing.T) {
 			text = strings.NewReplacer("@DEAD", "127.0.0.9:1", "@A", hosts.addrs[0], "@B", hosts.addrs[1], "@C", hosts.addrs[2], "@D", hosts.addrs[3]).Replace(text)
 			write(t, file, nginxHead(dir)+"daemon off;\n"+text)
 			lbtest.Start(t, lbtest.Program(t, "nginx"), "-c", file)
-			lbtest.Eventually(t, 20*time.Second, "nginx has written its pid", func() bool {
+			lbtest.Eventually(t, waitLimit, "nginx has written its pid", func() bool {
 				_, err := os.Stat(filepath.Join(dir, "pid"))
 				return err == nil
 			})

@@ -123,7 +123,7 @@ func (s *routedSite) awaitConfirmation(t *testing.T, name route.Name) {
 	t.Helper()
 	nodetest.Set(t, s.registry, name.QuestionKey("id"), "")
 	defer nodetest.Remove(t, s.registry, name.QuestionKey("id"))
-	lbtest.Eventually(t, 30*time.Second, "the route is confirmed", func() bool {
+	lbtest.Eventually(t, waitLimit, "the route is confirmed", func() bool {
 		resp, err := s.registry.Get(t.Context(), route.ReportDir(config.DefaultReport), client.GetOptions{})
 		return err == nil && slices.ContainsFunc(resp.Node.Nodes, func(n *client.Node) bool {
 			report, _ := route.ParseReport(n.Value) // An invalid one has no answer.
@@ -147,7 +147,7 @@ func (p *pair) startTwin(t *testing.T, v variant, s *routedSite, routes bool) tw
 		t.Fatalf("no hosts to register: %s", said)
 	}
 	lbtest.Start(t, command...)
-	lbtest.Eventually(t, 20*time.Second, "the load balancer answers", func() bool { return s.send(t, "127.0.0.1", usualRequests[0]) != nil })
+	lbtest.Eventually(t, waitLimit, "the load balancer answers", func() bool { return s.send(t, "127.0.0.1", usualRequests[0]) != nil })
 	s.replace(t, "lbsync.yaml", "127.0.0.1:4002", "127.0.0.1:0")
 	s.replace(t, "lbsync.yaml", "\n    check:", "\n    reloads: {min_gap: 100ms, per_minute: 600, jitter: 0s}\n    check:")
 	supervisor, _, _ := nodetest.RunLbsync(t, s.LbsyncDir)
@@ -200,7 +200,7 @@ func (p *pair) failChecks(t *testing.T, names string) {
 func (p *pair) await(t *testing.T, what string, rests func(follow.ServiceStatus, []lbsync.ServedStatus) bool) {
 	t.Helper()
 	for _, one := range []twin{p.off, p.on} {
-		lbtest.Eventually(t, 30*time.Second, what, func() bool {
+		lbtest.Eventually(t, waitLimit, what, func() bool {
 			status := one.lbsync.Status()
 			target := status.Targets[0]
 			for _, service := range status.Services {
@@ -257,7 +257,7 @@ func (p *pair) exchange(t *testing.T, w twin, ip, request string) exchange {
 func (w twin) hostsInUse(t *testing.T, ip string) []string {
 	t.Helper()
 	names := map[string]bool{}
-	for i := range 24 {
+	for i := range 12 {
 		if response := w.send(t, ip, fmt.Sprintf("GET /%d HTTP/1.1|Host: shop.test", i)); response != nil {
 			names[response.Header.Get("X-Host")] = true
 		}

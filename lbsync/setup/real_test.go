@@ -89,7 +89,7 @@ func do(t *testing.T, dir, said, after string) {
 
 func wantOld(t *testing.T, port, when string) {
 	t.Helper()
-	lbtest.Eventually(t, 10*time.Second, "the old server answers "+when, func() bool { return lbtest.Only(t.Context(), port, "old") })
+	lbtest.Eventually(t, waitLimit, "the old server answers "+when, func() bool { return lbtest.Only(t.Context(), port, "old") })
 }
 
 // An operator goes over to the registry and back, by the steps that init prints. Requests are served all the time.
@@ -121,7 +121,7 @@ func TestHAProxyGoesOver(t *testing.T) {
 	if log := syncOnce(t, dir); log.Has("msg=reload") || !log.Has("change applied") {
 		t.Errorf("HAProxy runs the file of init, and needs no reload: %s", log)
 	}
-	lbtest.Eventually(t, 10*time.Second, "the old server stays beside the one of the registry", func() bool { return lbtest.Only(t.Context(), port, "old", "next") })
+	lbtest.Eventually(t, waitLimit, "the old server stays beside the one of the registry", func() bool { return lbtest.Only(t.Context(), port, "old", "next") })
 	do(t, dir, strings.ReplaceAll(said, "Send requests", ""), "To roll back:")
 	reload(t, dir)
 	wantOld(t, port, "after the way back")
@@ -136,7 +136,7 @@ func TestOneServerPasses(t *testing.T) {
 	withBalancers(t)
 	dir, port := t.TempDir(), lbtest.FreePort(t)
 	n, _ := nodetest.Run(t, node.Config{Name: "one"})
-	text := strings.NewReplacer("DIR", dir, "PORT", port, "option httpchk GET /", "option httpchk GET /\n    http-check expect string primary").Replace(own)
+	text := strings.NewReplacer("DIR", dir, "PORT", port, "option httpchk GET /", "option httpchk GET /\n    http-check expect string primary\n    timeout check 30s").Replace(own)
 	text, _, _ = strings.Cut(text, "    server ")
 	servers := []string{text}
 	for i, name := range []string{"primary", "replica1", "replica2", "replica3"} {
@@ -153,9 +153,9 @@ func TestOneServerPasses(t *testing.T) {
 	do(t, dir, said, "Send requests")
 	lbtest.Start(t, lbtest.Program(t, "haproxy"), "-W", "-S", dir+"/master.sock", "-f", file, "-f", filepath.Join(dir, "pools.cfg"))
 	onlyPrimary := func() bool { return lbtest.Only(t.Context(), port, "primary") }
-	lbtest.Eventually(t, 10*time.Second, "the primary alone answers", onlyPrimary)
+	lbtest.Eventually(t, waitLimit, "the primary alone answers", onlyPrimary)
 	runSyncer(t, dir)
-	for until := time.Now().Add(3 * time.Second); time.Now().Before(until); time.Sleep(30 * time.Millisecond) {
+	for until := time.Now().Add(3 * time.Second); time.Now().Before(until); time.Sleep(200 * time.Millisecond) {
 		if !onlyPrimary() {
 			t.Fatal("a replica gets requests")
 		}
@@ -183,7 +183,7 @@ func TestNginxGoesOver(t *testing.T) {
 	wantOld(t, port, "although the files were changed too early")
 	nodetest.SetOK(t, n.URL()+"/v2/keys/frontends/next", "value="+next.Addr)
 	syncOnce(t, dir)
-	lbtest.Eventually(t, 10*time.Second, "the old server stays beside the one of the registry", func() bool { return lbtest.Only(t.Context(), port, "old", "next") })
+	lbtest.Eventually(t, waitLimit, "the old server stays beside the one of the registry", func() bool { return lbtest.Only(t.Context(), port, "old", "next") })
 }
 
 // A directory that has other hosts than the servers of a backend may be that of another service.

@@ -6,7 +6,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"rollcall/internal/node/nodetest"
 	"rollcall/internal/route/routetest"
@@ -126,7 +125,7 @@ func TestRoutedApplicationWorksAsBefore(t *testing.T) {
 			routetest.Set(t, s.registry, "shop.test", "green")
 			s.runLbsync(t)
 			got := before
-			lbtest.Eventually(t, 20*time.Second, "another answer", func() bool { got = s.echoed(t); return got != before })
+			lbtest.Eventually(t, waitLimit, "another answer", func() bool { got = s.echoed(t); return got != before })
 			if want := "[green]" + strings.TrimPrefix(before, "[web]"); got != want {
 				t.Errorf("with a route: got %s, want %s", got, want)
 			}

@@ -9,16 +9,22 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
+	"rollcall/internal/testenv"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/setup"
 )
 
 var update = flag.Bool("update", false, "write the golden files anew")
 
+// waitLimit only ends a test that hangs.
+const waitLimit = 30 * time.Second
+
 func TestMain(m *testing.M) {
+	testenv.Overlap()
 	lbtest.AddSbinToPath()
 	m.Run()
 }
