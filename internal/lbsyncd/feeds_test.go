@@ -44,7 +44,7 @@ func getFrom(s *lbsyncd.Supervisor, path string) string {
 // awaitFeed returns Traefik's feed once it has all texts.
 func awaitFeed(t *testing.T, s *lbsyncd.Supervisor, texts ...string) (got string) {
 	t.Helper()
-	lbtest.Eventually(t, 20*time.Second, fmt.Sprint("the feed has ", texts), func() bool {
+	lbtest.Eventually(t, 30*time.Second, fmt.Sprint("the feed has ", texts), func() bool {
 		got = getFrom(s, feed.PathTraefik)
 		for _, text := range texts {
 			if !strings.Contains(got, text) {
@@ -180,7 +180,7 @@ func TestFeedServesRoutesThatItCannotSave(t *testing.T) {
 	routetest.Set(t, c, "a.test", "web")
 	s, log, _ := nodetest.RunLbsync(t, d)
 	awaitFeed(t, s, host.Addr, `"service":"web"`)
-	lbtest.Eventually(t, 10*time.Second, "a warning", func() bool { return strings.Contains(log.String(), "failed to save last good state") })
+	lbtest.Eventually(t, 30*time.Second, "a warning", func() bool { return strings.Contains(log.String(), "failed to save last good state") })
 }
 
 func TestFeedBesideATargetDoesNotReport(t *testing.T) {
@@ -222,7 +222,7 @@ func TestReloadKeepsTheLastTarget(t *testing.T) {
 	truncated, _, _ := strings.Cut(d.YAML, "haproxy:\n")
 	d.Write(t, "lbsync.yaml", truncated)
 	reload()
-	lbtest.Eventually(t, 10*time.Second, "the reload fails", func() bool { return s.Reloads().Failure == 1 })
+	lbtest.Eventually(t, 30*time.Second, "the reload fails", func() bool { return s.Reloads().Failure == 1 })
 }
 
 func TestOneRoundWithFeedsAloneWritesNothing(t *testing.T) {

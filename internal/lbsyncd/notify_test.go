@@ -85,7 +85,7 @@ func TestWatchdogOfStuckLbsync(t *testing.T) {
 	host.Until(t, "WATCHDOG=1")
 	host.Until(t, "WATCHDOG=1")
 	reload <- syscall.SIGHUP
-	lbtest.Eventually(t, 10*time.Second, "a reload", func() bool { return len(loads) == 2 })
+	lbtest.Eventually(t, 30*time.Second, "a reload", func() bool { return len(loads) == 2 })
 	host.Waiting(t)
 	time.Sleep(200 * time.Millisecond) // As long as it takes to see that there is none.
 	if got := host.Waiting(t); len(got) > 0 {

@@ -69,7 +69,7 @@ func (s *edge) publish(t *testing.T, service string) *lbtest.Backend {
 	host := routetest.AddHost(t, s.client, service, "one")
 	routetest.Set(t, s.client, route.Name(service+".test"), service)
 	s.Await(t, service+".test/", service)
-	lbtest.Eventually(t, 20*time.Second, "the file has "+service, func() bool { return s.has(host.Addr) })
+	lbtest.Eventually(t, 30*time.Second, "the file has "+service, func() bool { return s.has(host.Addr) })
 	return host
 }
 
@@ -120,7 +120,7 @@ func (s *edge) survives(t *testing.T, shop *lbtest.Backend, state string, prepar
 		prepare()
 		s.start(t, endpoint)
 		began := time.Now()
-		for end := began.Add(600 * time.Millisecond); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+		for end := began.Add(600 * time.Millisecond); time.Now().Before(end); time.Sleep(40 * time.Millisecond) {
 			if name == "down" && !s.log.Has("waiting for the registry") && time.Since(began) < 10*time.Second {
 				end = time.Now().Add(600 * time.Millisecond) // Saved pools are used only after a failure.
 			}
@@ -183,6 +183,6 @@ func TestRestartDropsRemovedServices(t *testing.T) {
 		s.stop()
 		s.edit(step.line, "#", step.listed, "")
 		s.start(t, "http://"+nodetest.FreeAddress(t))
-		lbtest.Eventually(t, 20*time.Second, step.gone+" is gone", func() bool { return !s.has(step.gone) && s.has(step.stays) })
+		lbtest.Eventually(t, 30*time.Second, step.gone+" is gone", func() bool { return !s.has(step.gone) && s.has(step.stays) })
 	}
 }

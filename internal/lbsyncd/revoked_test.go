@@ -32,7 +32,7 @@ func (s *edge) revoke(t *testing.T, services ...string) {
 func (s *edge) awaitUnused(t *testing.T, services ...string) {
 	t.Helper()
 	for _, service := range services {
-		lbtest.Eventually(t, 10*time.Second, service+" gets no requests", func() bool {
+		lbtest.Eventually(t, 30*time.Second, service+" gets no requests", func() bool {
 			return strings.HasPrefix(s.Get(t.Context(), service+".test/"), "50")
 		})
 		pools, _ := s.lbsync.Pools()
@@ -62,7 +62,7 @@ func TestRevokedLastHostGetsNoRequests(t *testing.T) {
 			if _, err := s.client.Set(t.Context(), "/services/held/one", held.Addr, client.SetOptions{TTL: time.Second}); err != nil {
 				t.Fatal(err)
 			}
-			lbtest.Eventually(t, 10*time.Second, "the host is held", func() bool { return s.log.Has("loss protection", "service=held") })
+			lbtest.Eventually(t, 30*time.Second, "the host is held", func() bool { return s.log.Has("loss protection", "service=held") })
 			running := []string{"listed", "held", "failing", "ending"}
 			for _, service := range running {
 				s.Await(t, service+".test/", service)

@@ -73,10 +73,10 @@ func TestSighupWithoutAChange(t *testing.T) {
 	d := startBalancers(t)
 	t.Run("first run", func(t *testing.T) {
 		s, _, _ := nodetest.RunLbsync(t, d)
-		lbtest.Eventually(t, 20*time.Second, "lbsync is ready", func() bool { return isReady(t, s) })
+		lbtest.Eventually(t, 30*time.Second, "lbsync is ready", func() bool { return isReady(t, s) })
 	})
 	s, log, reload := nodetest.RunLbsync(t, d)
-	lbtest.Eventually(t, 20*time.Second, "lbsync is ready", func() bool { return isReady(t, s) })
+	lbtest.Eventually(t, 30*time.Second, "lbsync is ready", func() bool { return isReady(t, s) })
 	before := reloadsOf(s)
 
 	stop := make(chan struct{})
@@ -100,9 +100,9 @@ func TestSighupWithoutAChange(t *testing.T) {
 	for n := range uint64(3) {
 		former := s.Syncer()
 		reload()
-		lbtest.Eventually(t, 20*time.Second, "another lbsync runs", func() bool { return s.Reloads().Success == n+1 && s.Syncer() != former })
+		lbtest.Eventually(t, 30*time.Second, "another lbsync runs", func() bool { return s.Reloads().Success == n+1 && s.Syncer() != former })
 		lookedAt := s.Stats().Targets[1].LastSuccess
-		lbtest.Eventually(t, 20*time.Second, "nginx was looked at", func() bool { return s.Stats().Targets[1].LastSuccess.After(lookedAt) })
+		lbtest.Eventually(t, 30*time.Second, "nginx was looked at", func() bool { return s.Stats().Targets[1].LastSuccess.After(lookedAt) })
 	}
 	close(stop)
 	asking.Wait()

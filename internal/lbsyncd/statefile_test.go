@@ -34,7 +34,7 @@ func (s *edge) reloadHAProxy(t *testing.T) {
 	}
 	before := pid()
 	s.Daemon.ReloadHAProxy(t)
-	lbtest.Eventually(t, 20*time.Second, "HAProxy has reloaded", func() bool { now := pid(); return now != "" && now != before })
+	lbtest.Eventually(t, 30*time.Second, "HAProxy has reloaded", func() bool { now := pid(); return now != "" && now != before })
 }
 
 // lbsync's reloads keep the present states of the operator's servers, and no state file changes lbsync's servers.

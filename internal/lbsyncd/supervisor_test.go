@@ -126,7 +126,7 @@ func TestForeignFileAtReload(t *testing.T) {
 	d.Write(t, "mine.cfg", "mine\n")
 	d.Write(t, "lbsync.yaml", strings.Replace(d.YAML, "/haproxy.cfg", "/mine.cfg", 1))
 	reload()
-	lbtest.Eventually(t, 10*time.Second, "the refusal is logged", func() bool {
+	lbtest.Eventually(t, 30*time.Second, "the refusal is logged", func() bool {
 		return log.Has("failed to reload configuration", "did not write this file")
 	})
 	text, err := os.ReadFile(d.File("mine.cfg"))

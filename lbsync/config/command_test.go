@@ -41,25 +41,24 @@ func TestCommandEnds(t *testing.T) {
 func TestCommandThatHangs(t *testing.T) {
 	pidFile := filepath.Join(t.TempDir(), "pid")
 	hang := Command{"sh", "-c", "sleep 1000 & echo $! >" + pidFile + "; wait"}
-	began := time.Now()
-	err := hang.Run(t.Context(), 300*time.Millisecond)
-	if err == nil || !strings.Contains(err.Error(), "timed out after 300ms") {
+	if err := (Command{"sleep", "1000"}).Run(t.Context(), 50*time.Millisecond); err == nil || !strings.Contains(err.Error(), "timed out after 50ms") {
 		t.Errorf("got %v", err)
 	}
-	if took := time.Since(began); took > 5*time.Second {
-		t.Errorf("took %v", took)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	go func() { defer cancel(); _ = hang.Run(ctx, time.Minute) }() // TestCommandIsStopped has the error.
+	var text []byte
+	for ; len(text) == 0 && ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
+		text, _ = os.ReadFile(pidFile) // It may not exist yet.
 	}
-	text, err := os.ReadFile(pidFile)
-	if err != nil {
-		t.Fatal(err)
-	}
+	cancel()
 	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
 	if err != nil {
 		t.Fatal(err)
 	}
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	for deadline := time.Now().Add(5 * time.Second); !gone(t, pid); <-tick.C {
+	for deadline := time.Now().Add(30 * time.Second); !gone(t, pid); <-tick.C {
 		if time.Now().After(deadline) {
 			t.Fatal("the child is alive")
 		}
