@@ -38,14 +38,9 @@ type process struct {
 	uptime       time.Duration
 }
 
-// newWorker returns the worker that the latest reload has started.
-func (p processes) newWorker() (process, bool) {
-	for _, w := range p.workers {
-		if w.reloads == 0 {
-			return w, true
-		}
-	}
-	return process{}, false
+// hasNewWorker reports whether the latest reload has started a worker.
+func (p processes) hasNewWorker() bool {
+	return slices.ContainsFunc(p.workers, func(w process) bool { return w.reloads == 0 })
 }
 
 // serving returns the worker that was started last. After a failed reload, HAProxy 3.1 and later call it an old one.
@@ -150,20 +145,20 @@ func readProcesses(ctx context.Context, master commandSender) (processes, error)
 	return parseProcesses(reply)
 }
 
-// reloadByMaster has the master load the configuration and returns the new worker's process id. From HAProxy 2.7 on the
+// reloadByMaster has the master load the configuration, and waits for a new worker. From HAProxy 2.7 on the
 // answer says whether this has worked; before, the list of processes shows it.
-func reloadByMaster(ctx context.Context, path string) (int, error) {
+func reloadByMaster(ctx context.Context, path string) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, masterTimeout, errNoWorker)
 	defer cancel()
 	master, patient := socket{path, commandTimeout}, socket{path, masterTimeout}
 	before, err := awaitMaster(ctx, master)
 	if err != nil {
-		return 0, fmt.Errorf("HAProxy master: %w", err)
+		return fmt.Errorf("HAProxy master: %w", err)
 	}
 	// If there is no answer, as after a lost connection, the list of processes shows the result.
 	reply, _ := patient.send(ctx, cmdReload)
 	if err := parseReload(reply); err != nil {
-		return 0, err
+		return err
 	}
 	return awaitReload(ctx, master, before.reloads)
 }
@@ -206,23 +201,23 @@ func parseReload(reply string) error {
 }
 
 // awaitReload waits until the master counts one more reload. The master may be unreachable for a moment meanwhile.
-func awaitReload(ctx context.Context, master commandSender, before int) (int, error) {
+func awaitReload(ctx context.Context, master commandSender, before int) error {
 	tick := time.NewTicker(masterInterval)
 	defer tick.Stop()
 	for {
 		now, err := readProcesses(ctx, master)
 		if err == nil && now.reloads != before {
 			if now.failed > 0 {
-				return 0, fmt.Errorf("HAProxy failed to load the configuration: %d consecutive reloads failed", now.failed)
+				return fmt.Errorf("HAProxy failed to load the configuration: %d consecutive reloads failed", now.failed)
 			}
-			if w, ok := now.newWorker(); ok {
-				return w.pid, nil
+			if now.hasNewWorker() {
+				return nil
 			}
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return 0, errors.Join(context.Cause(ctx), err)
+			return errors.Join(context.Cause(ctx), err)
 		}
 	}
 }
@@ -241,6 +236,18 @@ func (w workerSender) send(ctx context.Context, command string, more ...string) 
 	return w.master.send(ctx, commands[0], commands[1:]...)
 }
 
+// A newestSender sends commands through the master's socket to the worker that was started last.
+type newestSender struct{ master commandSender }
+
+func (s newestSender) send(ctx context.Context, command string, more ...string) (string, error) {
+	now, err := readProcesses(ctx, s.master)
+	worker, there := now.serving()
+	if err != nil || !there {
+		return "", errNotRunning
+	}
+	return workerSender{master: s.master, pid: worker.pid}.send(ctx, command, more...)
+}
+
 // A servingSender sends commands to the stats socket, or through the master's socket if nobody listens there. After some failed reloads,
 // HAProxy 3.1 and later serve without the stats socket.
 type servingSender struct {
@@ -252,10 +259,5 @@ func (s servingSender) send(ctx context.Context, command string, more ...string)
 	if !errors.Is(err, errNotRunning) {
 		return reply, err
 	}
-	now, masterErr := readProcesses(ctx, s.master)
-	worker, there := now.serving()
-	if masterErr != nil || !there {
-		return "", err
-	}
-	return workerSender{master: s.master, pid: worker.pid}.send(ctx, command, more...)
+	return newestSender{s.master}.send(ctx, command, more...)
 }

@@ -58,11 +58,10 @@ func (d *Driver) reloadByMaster(ctx context.Context) (lbsync.Verify, error) {
 	if err != nil {
 		return nil, err
 	}
-	pid, err := reloadByMaster(ctx, d.conf.MasterSocket)
-	if err != nil {
+	if err := reloadByMaster(ctx, d.conf.MasterSocket); err != nil {
 		return nil, err
 	}
-	return verifyGeneration(workerSender{master: d.master, pid: pid}, generation, 0), nil
+	return verifyGeneration(newestSender{d.master}, generation, 0), nil // Somebody else's reload may replace the new worker.
 }
 
 // verifyCommand records which worker runs before the reload command, and returns the check for a new one.
