@@ -145,7 +145,7 @@ func (s *Syncer) start() (release func(), err error) {
 		}
 	}
 	for _, t := range s.targets {
-		saved, r, err := t.file.Start()
+		saved, r, err := t.file.start()
 		t.wanted.useSaved(saved)
 		t.noteSaved(saved)
 		t.wanted.savedIsBehind = t.file.isAheadOf(saved)

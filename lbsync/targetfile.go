@@ -20,6 +20,8 @@ type targetFile struct {
 	stagedFor string // the generation of the goal for which the candidate was made
 	// isInterrupted is true from a stalled write to the next one that works. The text in place may lack its last check and its saved state.
 	isInterrupted bool
+	// inherited is the text of an earlier run, if that has not saved it as the last good one.
+	inherited []byte
 }
 
 func openTargetFile(conf *Target, o Options, log *slog.Logger) *targetFile {
@@ -56,6 +58,32 @@ func (f *targetFile) checkOwner() error {
 			"To replace it, run \"registry lbsync\" with --adopt, which keeps a backup copy", f.conf.Config, err, f.conf.IncludeHint)
 	}
 	return err
+}
+
+// start is [configfile.File.Start].
+func (f *targetFile) start() (saved map[string]configfile.SavedPool, release func(), err error) {
+	if saved, release, err = f.Start(); !f.Has(f.LastGood()) {
+		f.inherited = f.Text()
+	}
+	return saved, release, err
+}
+
+// acceptInherited makes that text the last good one if the balancer runs it, as when lbsync was killed during the reload. A rollback to the
+// saved text would remove services that are in use.
+func (f *targetFile) acceptInherited(ctx context.Context) {
+	text := f.inherited
+	if f.inherited = nil; len(text) == 0 || !f.Has(text) {
+		return
+	}
+	if plan, err := f.conf.Driver.Plan(ctx, text); err != nil || !plan.Running || plan.ReloadReason != "" {
+		return
+	}
+	if c, err := f.Stage(text); err == nil {
+		defer c.Remove()
+		if c.Check(ctx) == nil { // Somebody may have edited it since the reload.
+			f.Accept()
+		}
+	}
 }
 
 // stage writes the candidate for a goal. If the balancer loads it as soon as it is in place, its text is that of [Target].ForReload.

@@ -17,6 +17,9 @@ func (t *target) check(ctx context.Context) phase {
 	t.file.candidate.Drop()
 	t.wanted.refused.DropTrial()
 	t.schedule.checkedAt, t.schedule.writeDue = time.Now(), time.Time{}
+	if seen := t.balancer.Latest().State; seen == live.Current || seen == live.NeedsReload { // It shows which file it runs.
+		t.file.acceptInherited(ctx)
+	}
 	state, _ := t.balancer.State()
 	if err := t.file.stage(t.goal, state == live.NeedsReload && t.balancer.CannotBind() == nil); err != nil {
 		return t.fail(StepWrite, err)
