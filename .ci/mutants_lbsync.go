@@ -126,9 +126,13 @@ var restartMutants = []mutant{
 	{"restart: backends without a record vanish", "internal/lbsyncd/presumed.go", "if at < 0 {", "if at < 99 {"},
 	{"restart: a rollback goes behind the running file", "lbsync/targetinstall.go", "t.file.acceptInherited(ctx)", "_ = ctx"},
 	{"restart: a file that was never loaded counts as good", "lbsync/targetfile.go", ` || plan.ReloadReason != ""`, ""},
+	{"reload: a cut connection to the master fails it", "lbsync/haproxy/master.go", "errors.Is(err, fs.ErrPermission)", "err != fs.ErrClosed"},
 	{"restart: a revoked host is held", "internal/enroll/revoked.go", "a.drainRevoked(ctx, entry), ", ""},
 	{"reload: a state file changes lbsync's servers", "lbsync/haproxy/statefiles.go", `inherited == "" ||`, `inherited != "" ||`},
 	{"restart: outdated pools replace the file", "lbsync/syncer.go", "= t.file.isAheadOf(saved)", "= false"},
 }
 
-var restartTests = [][]string{{"./lbsync", "-run", "^TestRollback"}, {"./internal/lbsyncd", "-count=1", "-failfast", "-run", "^TestRestart|^TestRevoked|ServerStates"}}
+var restartTests = [][]string{
+	{"./lbsync", "./lbsync/haproxy", "-run", "^TestRollback|^TestReloadWaits"},
+	{"./internal/lbsyncd", "-count=1", "-failfast", "-run", "^TestRestart|^TestRevoked|ServerStates"},
+}

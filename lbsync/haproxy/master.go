@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"regexp"
 	"slices"
 	"strconv"
@@ -164,21 +165,22 @@ func reloadByMaster(ctx context.Context, path string) error {
 }
 
 // awaitMaster reads the processes before a reload. It waits if the master is executing itself again, after its start or
-// an earlier reload.
+// another reload. Then it refuses connections, and cuts those that it has.
 func awaitMaster(ctx context.Context, master commandSender) (processes, error) {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	tick := time.NewTicker(masterInterval)
 	defer tick.Stop()
+	var first error // The last one may be that of the deadline.
 	for {
 		now, err := readProcesses(ctx, master)
-		if !errors.Is(err, errNotRunning) {
+		if first = cmp.Or(first, err); err == nil || errors.Is(err, fs.ErrPermission) {
 			return now, err
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return processes{}, err
+			return processes{}, first
 		}
 	}
 }

@@ -1,7 +1,10 @@
 package haproxy
 
 import (
+	"context"
+	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"rollcall/lbsync/lbtest"
 )
@@ -24,4 +27,28 @@ func TestReloadIsVerifiedAtItsSuccessor(t *testing.T) {
 	if err := verify(t.Context()); err != nil {
 		t.Error(err)
 	}
+}
+
+// An interruptedMaster has no reply for its first commands, and these errors.
+type interruptedMaster []error
+
+func (m *interruptedMaster) send(context.Context, string, ...string) (reply string, err error) {
+	if len(*m) == 0 {
+		return "#<PID> <type> <reloads> <uptime> <version>\n10 master 3 0d00h01m57s 2.6.12\n\n", nil
+	}
+	err, *m = (*m)[0], (*m)[1:]
+	return "", err
+}
+
+// Somebody else reloads HAProxy just before lbsync.
+func TestReloadWaitsForAnInterruptedMaster(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		if now, err := awaitMaster(t.Context(), &interruptedMaster{syscall.ECONNRESET, syscall.EPIPE, nil, errNotRunning}); err != nil || now.reloads != 3 {
+			t.Errorf("got %+v, %v", now, err)
+		}
+		if _, err := awaitMaster(t.Context(), &interruptedMaster{syscall.EACCES}); err == nil {
+			t.Error("it has waited for a permission")
+		}
+	})
 }
