@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -43,7 +45,6 @@ func TestInjectionByHTTP(t *testing.T) {
 	s.both(t, "one", "two")
 	want := s.attack(t)
 	s.quarantines(t, want)
-	s.explains(t, want)
 	s.changeGoodOnes(t)
 	s.quarantines(t, want)
 	s.inSync(t)
@@ -57,6 +58,31 @@ func TestInjectionByHTTP(t *testing.T) {
 			}
 		}
 	}
+}
+
+// The stats and the log say why an entry is rejected, and the log stays short however long the entry is.
+func TestRejectionIsExplained(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, "b")
+		r.timing.Relist, r.timing.Drift = time.Hour, time.Hour
+		r.start(t)
+		long := strings.Repeat("x", 64<<10)
+		for reason, entry := range map[pool.Reason]pool.Entry{
+			pool.ReasonKey:     {Key: long, Value: "127.0.0.2"},
+			pool.ReasonTooLong: {Key: "a", Value: long},
+			pool.ReasonSyntax:  {Key: "b", Value: long[:4096]},
+			pool.ReasonAddress: {Key: "c", Value: "0.0.0.0"},
+		} {
+			before := len(r.log.String())
+			r.registry.Set("/b", entry.Key, entry.Value)
+			time.Sleep(time.Second)
+			logged, n := r.log.String()[before:], r.syncer.Stats().Services[1].Rejected[reason]
+			if n != 1 || !strings.Contains(logged, "reason="+string(reason)) || len(logged) > 2<<10 {
+				t.Errorf("%s is counted %d times, with %d bytes of log: %.300s", reason, n, len(logged), logged)
+			}
+		}
+	})
 }
 
 // both waits until both balancers send requests to exactly those.
@@ -127,25 +153,6 @@ func (s *site) quarantines(t *testing.T, want map[string]string) {
 		}
 		return cmp.Equal(want, got)
 	})
-}
-
-// explains waits until the stats and the log have the reasons. No line of the log is as long as a hostile entry can be.
-func (s *site) explains(t *testing.T, rejected map[string]string) {
-	t.Helper()
-	counts := map[string]int{}
-	for _, reason := range rejected {
-		counts[reason]++
-	}
-	for reason, n := range counts {
-		lbtest.Eventually(t, waitLimit, reason+" is counted and logged", func() bool {
-			return s.syncer.Stats().Services[0].Rejected[pool.Reason(reason)] == n && s.log.Has("reason="+reason)
-		})
-	}
-	for _, line := range s.log.Lines() {
-		if len(line) > 2<<10 {
-			t.Errorf("a line of %d bytes: %.200s", len(line), line)
-		}
-	}
 }
 
 // changeGoodOnes has good entries come, change and go, among them one that becomes hostile and one with hostile text in
