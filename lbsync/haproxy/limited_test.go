@@ -15,6 +15,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"rollcall/internal/testenv"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/pool"
@@ -172,6 +173,7 @@ func withChange(t *rapid.T, p pool.Pool) pool.Pool {
 
 func TestLimitedAndFullSyncAgree(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	dir, partial := t.TempDir(), 0
 	rapid.Check(t, func(t *rapid.T) {
 		pools := []pool.Pool{{Name: "web"}, {Name: "web2"}, {Name: "api"}, {Name: "rollcall"}}
