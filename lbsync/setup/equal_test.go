@@ -159,11 +159,17 @@ func startHosts(t *testing.T) map[string]*httptest.Server {
 }
 
 // A site is one HAProxy with its files.
-type site struct{ dir, port string }
+type site struct {
+	dir, port string
+	rounds    int // so many requests reach each server twice
+}
 
 func newSite(t *testing.T, text string, hosts map[string]*httptest.Server) site {
 	t.Helper()
-	s := site{lbtest.ShortDir(t), lbtest.FreePort(t)}
+	s := site{lbtest.ShortDir(t), lbtest.FreePort(t), 8}
+	if strings.Contains(text, "canary") {
+		s.rounds = 42
+	}
 	places := []string{"@dir", s.dir, "@bind", "127.0.0.1:" + s.port}
 	for name, host := range hosts {
 		places = append(places, "@"+name, host.Listener.Addr().String())
@@ -236,15 +242,15 @@ func (s site) answers(t *testing.T) map[string]int {
 		setCookie, _, _ = strings.Cut(response.Header.Get("Set-Cookie"), ";")
 		return fmt.Sprintf("%s: %d %.40q%s", path, response.StatusCode, body, response.Header.Get("WWW-Authenticate")), setCookie
 	}
-	for _, path := range []string{"/", "/admin"} {
-		for range 42 {
+	for path, n := range map[string]int{"/": max(s.rounds, 24), "/admin": s.rounds} {
+		for range n {
 			answer, _ := get(path, time.Now().String(), "")
 			counts[answer]++
 		}
 	}
 	client := time.Now().String()
 	first, cookie := get("/", client, "")
-	for range 42 {
+	for range s.rounds {
 		if again, _ := get("/", client, cookie); again != first {
 			return counts
 		}

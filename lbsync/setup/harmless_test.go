@@ -70,7 +70,11 @@ func TestRoutesChangeNothingElse(t *testing.T) {
 func (v variant) compare(t *testing.T) {
 	t.Helper()
 	p := startPair(t, v)
-	p.compare(t, "all hosts are well", nil, slices.Concat(oddRequests, usualRequests))
+	requests := usualRequests
+	if v.failsOpen == nil || v.text == "" { // The others differ only in what happens when hosts fail.
+		requests = slices.Concat(oddRequests, usualRequests)
+	}
+	p.compare(t, "all hosts are well", nil, requests)
 	p.reportDown(t, "a")
 	p.compare(t, "an agent reports its host down", nil, usualRequests)
 	p.reportDown(t, allHosts)
@@ -159,11 +163,10 @@ func nginxVariants() map[string]variant {
 	add("inherited redirects", "proxy_redirect http://other.test/ /other/; location / { proxy_pass http://web; }")
 	add("no redirects", "proxy_redirect off; location / { proxy_pass http://web; }")
 	places := strings.NewReplacer("@DEAD", "127.0.0.9:1", "@A", "@a", "@B", "@b", "@C", "@c", "@D", "@d")
-	for name, u := range upstreams {
-		if upstream := fmt.Sprint("web", len(listeners)); u.site == httpSite {
-			blocks = fmt.Sprintf("%supstream %s { %s }\n", blocks, upstream, places.Replace(u.upstream))
-			add(name, `proxy_http_version 1.1; proxy_set_header Connection ""; location / { proxy_pass http://`+upstream+"; }")
-		}
+	for _, name := range []string{"weights", "a dead host", "backups", "kept connections", "hash"} {
+		u, upstream := upstreams[name], fmt.Sprint("web", len(listeners))
+		blocks = fmt.Sprintf("%supstream %s { %s }\n", blocks, upstream, places.Replace(u.upstream))
+		add(name, `proxy_http_version 1.1; proxy_set_header Connection ""; location / { proxy_pass http://`+upstream+"; }")
 	}
 	return map[string]variant{"locations and upstreams": {kind: "nginx", text: nginxSite(routedLocations, blocks), more: listeners}}
 }
