@@ -220,5 +220,5 @@ func mayBeDone(status int, err error) bool {
 // neverSent tells whether a request failed before its first byte was sent.
 func neverSent(err error) bool {
 	op, ok := errors.AsType[*net.OpError](err)
-	return ok && op.Op == "dial" || isRefusedHandshake(err)
+	return ok && op.Op == "dial" || isRefusedHandshake(err) || isHandshakeTimeout(err)
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/url"
 	"os"
 	"slices"
 	"sync"
@@ -155,4 +156,10 @@ func isRefusedHandshake(err error) bool {
 		}
 	}
 	return false
+}
+
+// isHandshakeTimeout reports whether net/http gave up a TLS handshake. It does not export that error.
+func isHandshakeTimeout(err error) bool {
+	failed, ok := errors.AsType[*url.Error](err)
+	return ok && failed.Err.Error() == "net/http: TLS handshake timeout"
 }

@@ -11,6 +11,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 // httptest's own certificate and key are all that these tests need: who trusts it, and who shows it.
@@ -106,6 +108,23 @@ func TestRefusedHandshakeIsNoUnknownOutcome(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+}
+
+// A node that hangs in the handshake has not seen the write.
+func TestHandshakeTimeoutIsNoUnknownOutcome(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		transport := &http.Transport{TLSHandshakeTimeout: time.Second, DialContext: func(context.Context, string, string) (net.Conn, error) {
+			conn, _ := net.Pipe()
+			return conn, nil
+		}}
+		c, err := New([]string{"https://127.0.0.1:1"}, Options{Rounds: 1, Transport: transport})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := c.Create(t.Context(), "/a", "1", CreateOptions{}); !IsUnavailable(err) || IsOutcomeUnknown(err) {
+			t.Error(err)
+		}
+	})
 }
 
 // The alert of a server that wants a certificate is known: with TLS 1.2 it comes in the handshake, with 1.3 after it.
