@@ -69,6 +69,7 @@ func (a *answer) Flush()              { a.WriteHeader(http.StatusOK) }
 func (a *answer) WriteHeader(code int) {
 	if a.response.StatusCode == 0 {
 		a.response.StatusCode, a.response.Header = code, a.header.Clone()
+		a.response.Status = fmt.Sprint(code, " ", http.StatusText(code))
 		a.begin()
 	}
 }
