@@ -112,7 +112,7 @@ func describe(ctx context.Context, conf aws.Config, ids []string, found map[stri
 	if err != nil {
 		return err
 	}
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := cmp.Or[aws.HTTPClient](conf.HTTPClient, http.DefaultClient).Do(req)
 	if err != nil {
 		return err
 	}
