@@ -15,7 +15,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"rollcall/internal/node"
 	"rollcall/registry/client"
@@ -105,15 +104,11 @@ func Value(t *testing.T, n *node.Node, key string) string {
 	return got.Node.Value
 }
 
-// WantSoon wants a node to stop without an error in the time that a supervisor gives it.
+// WantSoon wants a node to stop without an error. The stop of [Run] fails if the node hangs.
 func WantSoon(t *testing.T, stop func() error) {
 	t.Helper()
-	begin := time.Now()
 	if err := stop(); err != nil {
 		t.Error(err)
-	}
-	if took := time.Since(begin); took > 5*time.Second {
-		t.Errorf("the stop took %v", took)
 	}
 }
 

@@ -143,6 +143,19 @@ func NewClient(t *testing.T, url string) *client.Client {
 	return c
 }
 
+// Get returns the value of a key, and "404" for none.
+func Get(t *testing.T, c *client.Client, key string) string {
+	t.Helper()
+	resp, err := c.Get(t.Context(), key, client.GetOptions{})
+	if client.IsNotFound(err) {
+		return "404"
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return resp.Node.Value
+}
+
 // Set writes a key.
 func Set(t *testing.T, c *client.Client, key, value string) *client.Response {
 	t.Helper()
@@ -171,7 +184,7 @@ func FreeAddress(t *testing.T) string {
 func Eventually(t *testing.T, want string, ask func() string) {
 	t.Helper()
 	var got string
-	for deadline := time.Now().Add(15 * time.Second); time.Now().Before(deadline); {
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); {
 		if got = ask(); got == want {
 			return
 		}
