@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"rollcall/internal/agent"
+	"rollcall/internal/direct"
 	"rollcall/internal/faults"
 	"rollcall/lbsync/lbtest"
 )
@@ -65,11 +66,12 @@ func newFakeEngine(t *testing.T, list string) *fakeEngine {
 	return docker20.start(t, mockContainer{listed: list})
 }
 
+// start uses no socket, so it works in a synctest bubble.
 func (p product) start(t *testing.T, c mockContainer) *fakeEngine {
 	t.Helper()
 	f := &fakeEngine{product: p, t: t, events: make(chan string, 1), found: make(chan agent.Found)}
 	f.container.Store(&c)
-	f.follow("tcp://"+lbtest.Serve(t, "127.0.0.1:0", f.serve), func(*Engine) {})
+	f.follow("tcp://127.0.0.1:1", func(e *Engine) { e.client.Transport = &direct.Transport{Handler: http.HandlerFunc(f.serve)} })
 	return f
 }
 

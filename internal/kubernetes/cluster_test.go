@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"rollcall/internal/hooks"
-	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
@@ -25,16 +24,13 @@ const (
 
 // A cluster is an API with one slice.
 type cluster struct {
-	addr     string
 	slice    atomic.Pointer[string]
 	listings atomic.Int64
 }
 
-func newCluster(t *testing.T, slice string) *cluster {
-	t.Helper()
+func newCluster(slice string) *cluster {
 	c := &cluster{}
 	c.put(slice)
-	c.addr = lbtest.Serve(t, "127.0.0.1:0", c.serve)
 	return c
 }
 
@@ -49,7 +45,10 @@ func (c *cluster) serve(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusForbidden)
 	case now == hangs || r.FormValue("resourceVersion") == version:
 		for *c.slice.Load() == now && r.Context().Err() == nil {
-			time.Sleep(10 * time.Millisecond)
+			select {
+			case <-time.After(10 * time.Millisecond):
+			case <-r.Context().Done():
+			}
 		}
 	case r.FormValue("watch") == "":
 		fmt.Fprintf(w, `{"metadata":{"resourceVersion":%q},"items":[%s]}`, version, now)
@@ -73,8 +72,8 @@ func sliceOf(ports, pods string) string {
 
 func newRegistry(t *testing.T) *client.Client {
 	t.Helper()
-	n, _ := nodetest.Run(t, node.Config{Name: "n1"})
-	return nodetest.NewClient(t, n.URL())
+	c, _ := nodetest.InMemory(t)
+	return c
 }
 
 // awaitHosts waits until the entries of /frontends are these, each as KEY=ADDRESS:PORT.

@@ -5,6 +5,7 @@ import (
 	"path"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"rollcall/internal/node/nodetest"
@@ -37,13 +38,15 @@ func TestTwoClusters(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			registry := newRegistry(t)
-			if c.before != "" {
-				nodetest.Set(t, registry, "/frontends/web-0.shop", c.before)
-			}
-			runSync(t, registry, newCluster(t, sliceOf("web=80", "web-0=127.0.0.2")).addr, inGroup("east"))
-			runSync(t, registry, newCluster(t, sliceOf("web=80", "web-0=127.0.0.3")).addr, inGroup("west"))
-			awaitHosts(t, registry, c.want...)
+			synctest.Test(t, func(t *testing.T) {
+				registry := newRegistry(t)
+				if c.before != "" {
+					nodetest.Set(t, registry, "/frontends/web-0.shop", c.before)
+				}
+				runSync(t, registry, newCluster(sliceOf("web=80", "web-0=127.0.0.2")).serve, inGroup("east"))
+				runSync(t, registry, newCluster(sliceOf("web=80", "web-0=127.0.0.3")).serve, inGroup("west"))
+				awaitHosts(t, registry, c.want...)
+			})
 		})
 	}
 }
@@ -51,45 +54,51 @@ func TestTwoClusters(t *testing.T) {
 // While a group is being added, the processes with and without it both register a new pod. One entry stays: that of the group.
 func TestPodWithBothKeys(t *testing.T) {
 	t.Parallel()
-	c := newRegistry(t)
-	nodetest.Set(t, c, "/frontends/web-0.shop", entryOf("kubernetes.shop", "127.0.0.2"))
-	nodetest.Set(t, c, "/frontends/east.web-0.shop", strings.Replace(entryOf("east", "127.0.0.2"), "web-0", "east.web-0", 1))
-	runSync(t, c, newCluster(t, sliceOf("web=80", "web-0=127.0.0.2")).addr, inGroup("east"))
-	awaitHosts(t, c, "east.web-0.shop=127.0.0.2:80")
+	synctest.Test(t, func(t *testing.T) {
+		c := newRegistry(t)
+		nodetest.Set(t, c, "/frontends/web-0.shop", entryOf("kubernetes.shop", "127.0.0.2"))
+		nodetest.Set(t, c, "/frontends/east.web-0.shop", strings.Replace(entryOf("east", "127.0.0.2"), "web-0", "east.web-0", 1))
+		runSync(t, c, newCluster(sliceOf("web=80", "web-0=127.0.0.2")).serve, inGroup("east"))
+		awaitHosts(t, c, "east.web-0.shop=127.0.0.2:80")
+	})
 }
 
 // A pod gives its key up to a cluster that still runs an earlier version, and does not fight for it.
 func TestKeyIsTakenOver(t *testing.T) {
 	t.Parallel()
-	c, api := newRegistry(t), newCluster(t, sliceOf("web=80", "web-0=127.0.0.2 web-1=127.0.0.4"))
-	nodetest.Set(t, c, "/frontends/web-0.shop", entryOf("east", "127.0.0.2"))
-	runSync(t, c, api.addr, inGroup("east"))
-	awaitHosts(t, c, "east.web-1.shop=127.0.0.4:80", "web-0.shop=127.0.0.2:80")
-	api.put(sliceOf("web=80", "web-0=127.0.0.2"))
-	lbtest.Eventually(t, time.Minute, "the pod has another key", func() bool {
-		nodetest.Set(t, c, "/frontends/web-0.shop", entryOf("west", "127.0.0.3")) // As that version does at each poll.
-		_, err := c.Get(t.Context(), "/frontends/east.web-0.shop", client.GetOptions{})
-		return err == nil
+	synctest.Test(t, func(t *testing.T) {
+		c, api := newRegistry(t), newCluster(sliceOf("web=80", "web-0=127.0.0.2 web-1=127.0.0.4"))
+		nodetest.Set(t, c, "/frontends/web-0.shop", entryOf("east", "127.0.0.2"))
+		runSync(t, c, api.serve, inGroup("east"))
+		awaitHosts(t, c, "east.web-1.shop=127.0.0.4:80", "web-0.shop=127.0.0.2:80")
+		api.put(sliceOf("web=80", "web-0=127.0.0.2"))
+		lbtest.Eventually(t, time.Minute, "the pod has another key", func() bool {
+			nodetest.Set(t, c, "/frontends/web-0.shop", entryOf("west", "127.0.0.3")) // As that version does at each poll.
+			_, err := c.Get(t.Context(), "/frontends/east.web-0.shop", client.GetOptions{})
+			return err == nil
+		})
 	})
 }
 
 // Both kinds of keys say when their pods have ended.
 func TestEndedInGroup(t *testing.T) {
 	t.Parallel()
-	pods := sliceOf("web=80", "web-0=127.0.0.2 web-1=127.0.0.3")
-	c, api := newRegistry(t), newCluster(t, strings.ReplaceAll(pods, `"addresses"`, `"conditions":{"terminating":true},"addresses"`))
-	nodetest.Set(t, c, "/frontends/web-0.shop", entryOf("kubernetes.shop", "127.0.0.2"))
-	runSync(t, c, api.addr, inGroup("east"))
-	await := func(word string) {
-		t.Helper()
-		lbtest.Eventually(t, time.Minute, "both say "+word, func() bool {
-			resp, err := c.Get(t.Context(), "/frontends", client.GetOptions{})
-			return err == nil && len(resp.Node.Nodes) == 2 && strings.Contains(resp.Node.Nodes[0].Value, word) && strings.Contains(resp.Node.Nodes[1].Value, word)
-		})
-	}
-	await("drain")
-	api.put(sliceOf("", ""))
-	await("ended")
+	synctest.Test(t, func(t *testing.T) {
+		pods := sliceOf("web=80", "web-0=127.0.0.2 web-1=127.0.0.3")
+		c, api := newRegistry(t), newCluster(strings.ReplaceAll(pods, `"addresses"`, `"conditions":{"terminating":true},"addresses"`))
+		nodetest.Set(t, c, "/frontends/web-0.shop", entryOf("kubernetes.shop", "127.0.0.2"))
+		runSync(t, c, api.serve, inGroup("east"))
+		await := func(word string) {
+			t.Helper()
+			lbtest.Eventually(t, time.Minute, "both say "+word, func() bool {
+				resp, err := c.Get(t.Context(), "/frontends", client.GetOptions{})
+				return err == nil && len(resp.Node.Nodes) == 2 && strings.Contains(resp.Node.Nodes[0].Value, word) && strings.Contains(resp.Node.Nodes[1].Value, word)
+			})
+		}
+		await("drain")
+		api.put(sliceOf("", ""))
+		await("ended")
+	})
 }
 
 // Each key is visible, is an instance id, matches the access rule of its namespace, and differs from the others.

@@ -13,6 +13,7 @@ import (
 	"rollcall/internal/node/nodetest"
 	"rollcall/internal/route"
 	"rollcall/internal/route/routetest"
+	"rollcall/internal/testenv"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
 )
@@ -20,12 +21,13 @@ import (
 // An annotation creates its valid routes, and again after a loss of data. Services are not listed before a load balancer takes routes.
 func TestRouteAnnotation(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	n, _ := nodetest.Run(t, node.Config{Name: "n1"})
 	c := nodetest.NewClient(t, n.URL())
 	_, port, _ := strings.Cut(lbtest.NewBackend(t, "pod", "127.0.0.2").Addr, ":")
-	pods := newCluster(t, sliceOf("http="+port, "web-0=127.0.0.2"))
+	pods := newCluster(sliceOf("http="+port, "web-0=127.0.0.2"))
 	var listings atomic.Int64
-	api := lbtest.Serve(t, "127.0.0.1:0", func(w http.ResponseWriter, r *http.Request) {
+	api := func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/api/v1/namespaces/shop/services" {
 			pods.serve(w, r)
 			return
@@ -33,7 +35,7 @@ func TestRouteAnnotation(t *testing.T) {
 		listings.Add(1)
 		fmt.Fprint(w, `{"items":[{"metadata":{"name":"web","namespace":"shop","labels":{"rollcall.service":"frontends"},
 			"annotations":{"rollcall.route":"shop.test, http://bad.test,api.test/v1"}}}]}`)
-	})
+	}
 	var set faults.Set
 	log, logger := lbtest.NewLog(t)
 	runSync(t, c, api, func(s *Sync) { s.Faults, s.Log = &set, logger })

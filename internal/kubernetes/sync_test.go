@@ -10,12 +10,13 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"rollcall/internal/direct"
 	"rollcall/internal/faults"
 	"rollcall/internal/hooks"
 	"rollcall/internal/machines"
-	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
@@ -49,84 +50,86 @@ func TestMembers(t *testing.T) {
 // A process that starts while the API is away keeps the pods from expiring.
 func TestStartWithoutAPI(t *testing.T) {
 	t.Parallel()
-	n, _ := nodetest.Run(t, node.Config{Name: "n1"})
-	c := nodetest.NewClient(t, n.URL())
-	nodetest.Set(t, c, "/frontends/web-1.shop", `{"addr":"127.0.0.2","port":80,"instance_id":"web-1.shop","tags":{"autoscaling_group":"kubernetes.shop"}}`)
-	runSync(t, c, lbtest.Serve(t, "127.0.0.1:0", http.NotFound))
-	lbtest.Eventually(t, time.Minute, "it is renewed", func() bool {
-		resp, err := c.Get(t.Context(), "/frontends/web-1.shop", client.GetOptions{})
-		return err == nil && resp.Node.TTL > 0
+	synctest.Test(t, func(t *testing.T) {
+		c := newRegistry(t)
+		nodetest.Set(t, c, "/frontends/web-1.shop", `{"addr":"127.0.0.2","port":80,"instance_id":"web-1.shop","tags":{"autoscaling_group":"kubernetes.shop"}}`)
+		runSync(t, c, http.NotFound)
+		lbtest.Eventually(t, time.Minute, "it is renewed", func() bool {
+			resp, err := c.Get(t.Context(), "/frontends/web-1.shop", client.GetOptions{})
+			return err == nil && resp.Node.TTL > 0
+		})
 	})
 }
 
 // An API that refuses is a fault until it answers, and so is a slice without a clear port.
 func TestFaults(t *testing.T) {
 	t.Parallel()
-	n, _ := nodetest.Run(t, node.Config{Name: "n1"})
-	var items atomic.Pointer[string]
-	var set faults.Set
-	runSync(t, nodetest.NewClient(t, n.URL()), lbtest.Serve(t, "127.0.0.1:0", func(w http.ResponseWriter, r *http.Request) {
-		if list := items.Load(); list == nil {
-			w.WriteHeader(http.StatusForbidden)
-		} else if r.FormValue("watch") == "" {
-			fmt.Fprintf(w, `{"items":[%s]}`, *list)
+	synctest.Test(t, func(t *testing.T) {
+		var items atomic.Pointer[string]
+		var set faults.Set
+		runSync(t, newRegistry(t), func(w http.ResponseWriter, r *http.Request) {
+			if list := items.Load(); list == nil {
+				w.WriteHeader(http.StatusForbidden)
+			} else if r.FormValue("watch") == "" {
+				fmt.Fprintf(w, `{"items":[%s]}`, *list)
+			}
+		}, func(s *Sync) { s.Faults = &set })
+		await := func(want string) {
+			t.Helper()
+			lbtest.Eventually(t, time.Minute, want, func() bool { return strings.HasPrefix(fmt.Sprint(set.Lines(faults.Kinds()...)), want) })
 		}
-	}), func(s *Sync) { s.Faults = &set })
-	await := func(want string) {
-		t.Helper()
-		lbtest.Eventually(t, time.Minute, want, func() bool { return strings.HasPrefix(fmt.Sprint(set.Lines(faults.Kinds()...)), want) })
-	}
-	await("[source Kubernetes: HTTP status 403")
-	items.Store(new(strings.Replace(slice(""), `"ports":[`, `"ports":[{"name":"admin","protocol":"TCP","port":9},`, 1)))
-	await("[config frontends: ")
-	items.Store(new(slice("")))
-	await("[]")
+		await("[source Kubernetes: HTTP status 403")
+		items.Store(new(strings.Replace(slice(""), `"ports":[`, `"ports":[{"name":"admin","protocol":"TCP","port":9},`, 1)))
+		await("[config frontends: ")
+		items.Store(new(slice("")))
+		await("[]")
+	})
 }
 
 // One of two processes writes. The other one takes over, and removes the pods of a Service that it has never seen.
 func TestSync(t *testing.T) {
 	t.Parallel()
-	n, _ := nodetest.Run(t, node.Config{Name: "n1"})
-	c := nodetest.NewClient(t, n.URL())
-	lbtest.Follow(t, c, "lb1", "/frontends")
-	events := make(chan string)
-	run := func(items string) (stop func()) {
-		addr := lbtest.Serve(t, "127.0.0.1:0", func(w http.ResponseWriter, r *http.Request) {
-			if r.FormValue("resourceVersion") != "7" {
-				fmt.Fprintf(w, `{"metadata":{"resourceVersion":"7"},"items":[%s]}`, items)
-				return
-			}
-			for http.NewResponseController(w).Flush() == nil && r.Context().Err() == nil {
-				select {
-				case e := <-events:
-					fmt.Fprintln(w, e)
-				case <-r.Context().Done():
+	synctest.Test(t, func(t *testing.T) {
+		c := newRegistry(t)
+		lbtest.Follow(t, c, "lb1", "/frontends")
+		events := make(chan string)
+		run := func(items string) (stop func()) {
+			return runSync(t, c, func(w http.ResponseWriter, r *http.Request) {
+				if r.FormValue("resourceVersion") != "7" {
+					fmt.Fprintf(w, `{"metadata":{"resourceVersion":"7"},"items":[%s]}`, items)
+					return
 				}
-			}
-		})
-		return runSync(t, c, addr)
-	}
-	await := func(want string) {
-		t.Helper()
-		lbtest.Eventually(t, time.Minute, want, func() bool { return strings.Contains(nodetest.Value(t, n, "/frontends/web-1.shop"), want) })
-	}
-	stopFirst := run(slice(""))
-	await(`"zone":"z1"`)
-	run("")
-	events <- `{"type":"MODIFIED","object":` + slice(`"terminating":true`) + `}`
-	await("drain")
-	time.Sleep(leaseInterval) // The second one has asked for its turn.
-	if nodetest.Value(t, n, "/_drain/frontends/web-1.shop") != "404" {
-		t.Error("both write")
-	}
-	stopFirst()
-	await("404")
+				for http.NewResponseController(w).Flush() == nil && r.Context().Err() == nil {
+					select {
+					case e := <-events:
+						fmt.Fprintln(w, e)
+					case <-r.Context().Done():
+					}
+				}
+			})
+		}
+		await := func(want string) {
+			t.Helper()
+			lbtest.Eventually(t, time.Minute, want, func() bool { return strings.Contains(nodetest.Get(t, c, "/frontends/web-1.shop"), want) })
+		}
+		stopFirst := run(slice(""))
+		await(`"zone":"z1"`)
+		run("")
+		events <- `{"type":"MODIFIED","object":` + slice(`"terminating":true`) + `}`
+		await("drain")
+		time.Sleep(leaseInterval) // The second one has asked for its turn.
+		if nodetest.Get(t, c, "/_drain/frontends/web-1.shop") != "404" {
+			t.Error("both write")
+		}
+		stopFirst()
+		await("404")
+	})
 }
 
-func runSync(t *testing.T, c *client.Client, addr string, changes ...func(*Sync)) (stop func()) {
+func runSync(t *testing.T, c *client.Client, api http.HandlerFunc, changes ...func(*Sync)) (stop func()) {
 	t.Helper()
 	s := &Sync{
-		API: &API{"http://" + addr, http.DefaultClient, func() (string, error) { return "t", nil }}, Namespace: "shop",
+		API: &API{nodetest.MemoryURL, &http.Client{Transport: &direct.Transport{Handler: api}}, func() (string, error) { return "t", nil }}, Namespace: "shop",
 		Machines: &machines.Machines{Client: c, Reports: "/_lbsync"}, DrainTimeout: time.Minute, Log: slog.New(slog.DiscardHandler),
 	}
 	for _, change := range changes {

@@ -12,13 +12,13 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"rollcall/internal/machines"
 	"rollcall/internal/maintenance"
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
-	"rollcall/internal/testenv"
 	"rollcall/lbsync/applied"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/drain"
@@ -37,8 +37,7 @@ var member = reports.Member{ID: "0a1b2c3d", Name: "lb1", Config: "pools.cfg", Pr
 // newNode returns the client of a node that has the hosts fe1 and fe2, and no other node.
 func newNode(t *testing.T) *client.Client {
 	t.Helper()
-	n, _ := nodetest.Run(t, node.Config{Name: "n1"})
-	c := nodetest.NewClient(t, n.URL())
+	c, _ := nodetest.InMemory(t)
 	nodetest.Set(t, c, fe1, addr1)
 	nodetest.Set(t, c, fe2, addr2)
 	return c
@@ -181,67 +180,71 @@ func TestDrainsWithDifferentReasonsEndSeparately(t *testing.T) {
 
 func TestDeployBesideMachine(t *testing.T) {
 	t.Parallel()
-	c, ctx := newNode(t), t.Context()
-	ci := operator(c, "ci")
-	must(t, operator(c, "anna").Drain(ctx, "fe1", because("bad disk")))
-	must(t, ci.Drain(ctx, fe1, because("deploy")))
-	must(t, ci.Undrain(ctx, fe1, maintenance.UndrainOptions{Reason: "deploy", Wait: time.Hour}))
-	wantMark(t, c, fe1, "-")
-	wantMark(t, c, "fe1", "bad disk")
+	synctest.Test(t, func(t *testing.T) {
+		c, ctx := newNode(t), t.Context()
+		ci := operator(c, "ci")
+		must(t, operator(c, "anna").Drain(ctx, "fe1", because("bad disk")))
+		must(t, ci.Drain(ctx, fe1, because("deploy")))
+		must(t, ci.Undrain(ctx, fe1, maintenance.UndrainOptions{Reason: "deploy", Wait: time.Hour}))
+		wantMark(t, c, fe1, "-")
+		wantMark(t, c, "fe1", "bad disk")
 
-	// The machine leaves during a deploy, and comes back after it.
-	all := &machines.Machines{Client: c, Reports: config.DefaultReport}
-	must(t, ci.Drain(ctx, "fe2", because("deploy")))
-	_, err := all.Drain(ctx, "fe2", machines.Departure{By: "cloud", Reason: "ends", Stay: time.Hour})
-	must(t, err)
-	must(t, ci.Undrain(ctx, "fe2", afterDeploy))
-	if m := wantMark(t, c, "fe2", "ends"); m.Until.IsZero() {
-		t.Errorf("the departure never ends: %+v", m)
-	}
-	nodetest.Set(t, c, fe2, `{"addr":"`+addr2+`","instance_id":"fe2"}`)
-	startBalancer(t, nil, c)
-	wantNoTurn(t, ci.Drain(ctx, "fe2", deploy(time.Millisecond)), "is leaving")
-	must(t, all.Return(ctx, "fe2", ""))
-	wantMark(t, c, "fe2", "-")
+		// The machine leaves during a deploy, and comes back after it.
+		all := &machines.Machines{Client: c, Reports: config.DefaultReport}
+		must(t, ci.Drain(ctx, "fe2", because("deploy")))
+		_, err := all.Drain(ctx, "fe2", machines.Departure{By: "cloud", Reason: "ends", Stay: time.Hour})
+		must(t, err)
+		must(t, ci.Undrain(ctx, "fe2", afterDeploy))
+		if m := wantMark(t, c, "fe2", "ends"); m.Until.IsZero() {
+			t.Errorf("the departure never ends: %+v", m)
+		}
+		nodetest.Set(t, c, fe2, `{"addr":"`+addr2+`","instance_id":"fe2"}`)
+		startBalancer(t, nil, c)
+		wantNoTurn(t, ci.Drain(ctx, "fe2", deploy(time.Millisecond)), "is leaving")
+		must(t, all.Return(ctx, "fe2", ""))
+		wantMark(t, c, "fe2", "-")
+	})
 }
 
 func TestAddresses(t *testing.T) {
 	t.Parallel()
-	c, ctx := newNode(t), t.Context()
-	for key, value := range map[string]string{
-		"/api/a": `{"addr":"10.0.1.1:81","instance_id":"i-1"}`, "/api/b": `{"addr":"[fd00::1]:80","instance_id":"i-2"}`,
-		"/api/c": `{"addr":"10.0.1.11:80","instance_id":"10.0.9.9"}`, "/settings/db": addr1, fe2: "fe2.example",
-	} {
-		nodetest.Set(t, c, key, value)
-	}
-	startBalancer(t, nil, c)
-	var got []string
-	o := operator(c, "anna")
-	o.Done = func(r maintenance.Result) error {
-		got = append(got, r.Key)
-		return nil
-	}
-	for name, want := range map[string]string{
-		"10.0.1.1": "/api/a " + fe1, addr1: fe1, "fd00::1": "/api/b", "[fd00::1]:80": "/api/b", "10.0.1.2": fe2, "10.0.9.9": "/10.0.9.9", "10.0.1.1:82": "",
-	} {
-		got = nil
-		if err := o.Drain(ctx, name, because("")); (err != nil) != (want == "") || strings.Join(got, " ") != want {
-			t.Errorf("%s: %q, %v", name, got, err)
+	synctest.Test(t, func(t *testing.T) {
+		c, ctx := newNode(t), t.Context()
+		for key, value := range map[string]string{
+			"/api/a": `{"addr":"10.0.1.1:81","instance_id":"i-1"}`, "/api/b": `{"addr":"[fd00::1]:80","instance_id":"i-2"}`,
+			"/api/c": `{"addr":"10.0.1.11:80","instance_id":"10.0.9.9"}`, "/settings/db": addr1, fe2: "fe2.example",
+		} {
+			nodetest.Set(t, c, key, value)
 		}
-		must(t, o.Undrain(ctx, name, maintenance.UndrainOptions{}))
-		for key := range strings.FieldsSeq(want) {
-			wantMark(t, c, key, "-")
+		startBalancer(t, nil, c)
+		var got []string
+		o := operator(c, "anna")
+		o.Done = func(r maintenance.Result) error {
+			got = append(got, r.Key)
+			return nil
 		}
-	}
-	must(t, o.Drain(ctx, "fd00::1", because("")))
-	nodetest.Remove(t, c, "/api/b") // The host stops.
-	must(t, o.Undrain(ctx, "fd00::1", maintenance.UndrainOptions{}))
-	wantMark(t, c, "/api/b", "-")
+		for name, want := range map[string]string{
+			"10.0.1.1": "/api/a " + fe1, addr1: fe1, "fd00::1": "/api/b", "[fd00::1]:80": "/api/b", "10.0.1.2": fe2, "10.0.9.9": "/10.0.9.9", "10.0.1.1:82": "",
+		} {
+			got = nil
+			if err := o.Drain(ctx, name, because("")); (err != nil) != (want == "") || strings.Join(got, " ") != want {
+				t.Errorf("%s: %q, %v", name, got, err)
+			}
+			must(t, o.Undrain(ctx, name, maintenance.UndrainOptions{}))
+			for key := range strings.FieldsSeq(want) {
+				wantMark(t, c, key, "-")
+			}
+		}
+		must(t, o.Drain(ctx, "fd00::1", because("")))
+		nodetest.Remove(t, c, "/api/b") // The host stops.
+		must(t, o.Undrain(ctx, "fd00::1", maintenance.UndrainOptions{}))
+		wantMark(t, c, "/api/b", "-")
 
-	nodetest.Set(t, c, fe1, "10.0.1.5:80") // The report is older.
-	if err := o.Drain(ctx, addr1, because("")); err == nil {
-		t.Error("a host was drained by its previous address")
-	}
+		nodetest.Set(t, c, fe1, "10.0.1.5:80") // The report is older.
+		if err := o.Drain(ctx, addr1, because("")); err == nil {
+			t.Error("a host was drained by its previous address")
+		}
+	})
 }
 
 func TestWhoCountsAsHealthy(t *testing.T) {
@@ -270,20 +273,22 @@ func TestWhoCountsAsHealthy(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := newNode(t)
-			for key, value := range tt.writes {
-				nodetest.Set(t, c, key, value)
-			}
-			startBalancer(t, tt.adjust, c)
-			if tt.want == "" {
-				must(t, operator(c, "ci").Drain(t.Context(), fe1, deploy(time.Minute)))
-				wantMark(t, c, fe1, "deploy")
-				return
-			}
-			if unknown := wantNoTurn(t, operator(c, "ci").Drain(t.Context(), fe1, deploy(time.Millisecond)), tt.want); unknown != (tt.want != tooFew) {
-				t.Errorf("unknown: %v", unknown)
-			}
-			wantMark(t, c, fe1, "-")
+			synctest.Test(t, func(t *testing.T) {
+				c := newNode(t)
+				for key, value := range tt.writes {
+					nodetest.Set(t, c, key, value)
+				}
+				startBalancer(t, tt.adjust, c)
+				if tt.want == "" {
+					must(t, operator(c, "ci").Drain(t.Context(), fe1, deploy(time.Minute)))
+					wantMark(t, c, fe1, "deploy")
+					return
+				}
+				if unknown := wantNoTurn(t, operator(c, "ci").Drain(t.Context(), fe1, deploy(time.Millisecond)), tt.want); unknown != (tt.want != tooFew) {
+					t.Errorf("unknown: %v", unknown)
+				}
+				wantMark(t, c, fe1, "-")
+			})
 		})
 	}
 }
@@ -293,98 +298,105 @@ var silent = reports.Member{ID: "0a1b2c3e", Name: "lb2", Prefixes: []string{"/we
 // Neither node ever sees the other's writes. Both deploys finish, and the balancer always has a host.
 func TestDeploysAtDifferentNodes(t *testing.T) {
 	t.Parallel()
-	testenv.Long(t)
-	nodes := map[string]*client.Client{fe1: newNode(t), fe2: newNode(t)}
-	startBalancer(t, func(r *reports.Report) {
-		if !slices.ContainsFunc(r.Hosts, reports.Host.Serves) {
-			t.Error("both hosts are drained")
+	synctest.Test(t, func(t *testing.T) {
+		nodes := map[string]*client.Client{fe1: newNode(t), fe2: newNode(t)}
+		startBalancer(t, func(r *reports.Report) {
+			if !slices.ContainsFunc(r.Hosts, reports.Host.Serves) {
+				t.Error("both hosts are drained")
+			}
+		}, nodes[fe1], nodes[fe2])
+		for range 5 {
+			var group sync.WaitGroup
+			for key, c := range nodes {
+				group.Go(func() {
+					o := operator(c, "ci")
+					if err := errors.Join(o.Drain(t.Context(), key, deploy(time.Minute)), o.Undrain(t.Context(), key, afterDeploy)); err != nil {
+						t.Error(err)
+					}
+				})
+			}
+			group.Wait()
 		}
-	}, nodes[fe1], nodes[fe2])
-	for range 5 {
-		var group sync.WaitGroup
-		for key, c := range nodes {
-			group.Go(func() {
-				o := operator(c, "ci")
-				if err := errors.Join(o.Drain(t.Context(), key, deploy(time.Minute)), o.Undrain(t.Context(), key, afterDeploy)); err != nil {
-					t.Error(err)
-				}
-			})
-		}
-		group.Wait()
-	}
+	})
 }
 
 func TestTwoDeploysOfOneHost(t *testing.T) {
 	t.Parallel()
-	c, lagging, ctx := newNode(t), newNode(t), t.Context()
-	startBalancer(t, nil, c, lagging)
-	ci := operator(c, "ci")
-	must(t, ci.Drain(ctx, fe1, deploy(time.Hour)))
-	first := wantMark(t, c, fe1, "deploy")
-	wantNoTurn(t, ci.Drain(ctx, fe1, deploy(time.Millisecond)), `registry drain /web/fe1 --reason "deploy"`)
-	wantNoTurn(t, operator(lagging, "ci").Drain(ctx, fe1, deploy(time.Millisecond)), "has not replicated to this node")
-	if m := wantMark(t, c, fe1, "deploy"); m != first {
-		t.Errorf("changed: %+v", m)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c, lagging, ctx := newNode(t), newNode(t), t.Context()
+		startBalancer(t, nil, c, lagging)
+		ci := operator(c, "ci")
+		must(t, ci.Drain(ctx, fe1, deploy(time.Hour)))
+		first := wantMark(t, c, fe1, "deploy")
+		wantNoTurn(t, ci.Drain(ctx, fe1, deploy(time.Millisecond)), `registry drain /web/fe1 --reason "deploy"`)
+		wantNoTurn(t, operator(lagging, "ci").Drain(ctx, fe1, deploy(time.Millisecond)), "has not replicated to this node")
+		if m := wantMark(t, c, fe1, "deploy"); m != first {
+			t.Errorf("changed: %+v", m)
+		}
 
-	must(t, ci.Drain(ctx, fe1, because("deploy"))) // As the error says.
-	must(t, ci.Drain(ctx, fe1, deploy(time.Minute)))
+		must(t, ci.Drain(ctx, fe1, because("deploy"))) // As the error says.
+		must(t, ci.Drain(ctx, fe1, deploy(time.Minute)))
 
-	failed := drain.Mark{Reason: "deploy", Run: "failed", Turn: time.Now().Add(time.Second)}
-	_, err := drain.Set(ctx, c, fe1, failed, 0)
-	must(t, err)
-	must(t, ci.Drain(ctx, fe1, deploy(time.Minute)))
-	if time.Now().Before(failed.Turn) {
-		t.Error("the host was taken over too early")
-	}
-	must(t, ci.Undrain(ctx, fe1, afterDeploy))
-	wantMark(t, c, fe1, "-")
+		failed := drain.Mark{Reason: "deploy", Run: "failed", Turn: time.Now().Add(time.Second)}
+		_, err := drain.Set(ctx, c, fe1, failed, 0)
+		must(t, err)
+		must(t, ci.Drain(ctx, fe1, deploy(time.Minute)))
+		if time.Now().Before(failed.Turn) {
+			t.Error("the host was taken over too early")
+		}
+		must(t, ci.Undrain(ctx, fe1, afterDeploy))
+		wantMark(t, c, fe1, "-")
+	})
 }
 
 func TestClaimOfKilledDeployExpires(t *testing.T) {
 	t.Parallel()
-	c := newNode(t)
-	startBalancer(t, nil, c)
-	key, value := drain.Question("/web", "turn-killed")
-	nodetest.Set(t, c, key, value)
-	wantNoTurn(t, operator(c, "ci").Drain(t.Context(), fe1, deploy(time.Millisecond)), "another drain")
-	_, err := c.Set(t.Context(), key, value, client.SetOptions{TTL: time.Second})
-	must(t, err)
-	must(t, operator(c, "ci").Drain(t.Context(), fe1, deploy(time.Minute)))
+	synctest.Test(t, func(t *testing.T) {
+		c := newNode(t)
+		startBalancer(t, nil, c)
+		key, value := drain.Question("/web", "turn-killed")
+		nodetest.Set(t, c, key, value)
+		wantNoTurn(t, operator(c, "ci").Drain(t.Context(), fe1, deploy(time.Millisecond)), "another drain")
+		_, err := c.Set(t.Context(), key, value, client.SetOptions{TTL: time.Second})
+		must(t, err)
+		must(t, operator(c, "ci").Drain(t.Context(), fe1, deploy(time.Minute)))
+	})
 }
 
 // The host keeps a session, so that the drain cannot succeed.
 func TestFailedDrainLeavesHostAsItWas(t *testing.T) {
 	t.Parallel()
-	c := newNode(t)
-	var onDrain atomic.Pointer[context.CancelFunc]
-	startBalancer(t, func(r *reports.Report) {
-		r.Hosts[0].Sessions = 1
-		if cancel := onDrain.Load(); cancel != nil && !r.Hosts[0].Serves() {
-			(*cancel)()
+	synctest.Test(t, func(t *testing.T) {
+		c := newNode(t)
+		var onDrain atomic.Pointer[context.CancelFunc]
+		startBalancer(t, func(r *reports.Report) {
+			r.Hosts[0].Sessions = 1
+			if cancel := onDrain.Load(); cancel != nil && !r.Hosts[0].Serves() {
+				(*cancel)()
+			}
+		}, c)
+		ci := operator(c, "ci")
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		onDrain.Store(&cancel)
+		if err := ci.Drain(ctx, fe1, deploy(time.Hour)); !errors.Is(err, context.Canceled) {
+			t.Errorf("interrupted: %v", err)
 		}
-	}, c)
-	ci := operator(c, "ci")
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	onDrain.Store(&cancel)
-	if err := ci.Drain(ctx, fe1, deploy(time.Hour)); !errors.Is(err, context.Canceled) {
-		t.Errorf("interrupted: %v", err)
-	}
-	wantMark(t, c, fe1, "-")
-	for _, before := range []string{"-", "deploy"} {
-		if before != "-" { // A failed deploy has left a broken host.
-			must(t, ci.Drain(t.Context(), fe1, because(before)))
+		wantMark(t, c, fe1, "-")
+		for _, before := range []string{"-", "deploy"} {
+			if before != "-" { // A failed deploy has left a broken host.
+				must(t, ci.Drain(t.Context(), fe1, because(before)))
+			}
+			err := ci.Drain(t.Context(), fe1, deploy(time.Second))
+			_, isLate := errors.AsType[*applied.TimeoutError](err)
+			if _, hadNoTurn := errors.AsType[*maintenance.TurnError](err); !isLate && !hadNoTurn {
+				t.Errorf("timed out: %v", err)
+			}
+			if m := wantMark(t, c, fe1, before); m.Run != "" {
+				t.Errorf("not taken back: %+v", m)
+			}
 		}
-		err := ci.Drain(t.Context(), fe1, deploy(time.Second))
-		_, isLate := errors.AsType[*applied.TimeoutError](err)
-		if _, hadNoTurn := errors.AsType[*maintenance.TurnError](err); !isLate && !hadNoTurn {
-			t.Errorf("timed out: %v", err)
-		}
-		if m := wantMark(t, c, fe1, before); m.Run != "" {
-			t.Errorf("not taken back: %+v", m)
-		}
-	}
+	})
 }
 
 // Load balancers keep a drain that the node has missed, until they see it deleted.

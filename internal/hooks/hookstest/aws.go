@@ -14,6 +14,9 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/credentials"
+
+	"rollcall/internal/direct"
+	"rollcall/internal/node/nodetest"
 )
 
 // AWS is an Auto Scaling with one group that has the name web, an EC2 with its members, and an SQS.
@@ -35,12 +38,19 @@ type AWS struct {
 // New starts one that ends with the test.
 func New(t *testing.T, sqs http.Handler) *AWS {
 	t.Helper()
-	a := &AWS{sqs: sqs, states: map[string]string{}, active: map[string]string{}}
+	a := InMemory(sqs)
 	server := httptest.NewServer(a)
 	t.Cleanup(server.Close)
+	a.Config.BaseEndpoint, a.Config.HTTPClient = &server.URL, server.Client()
+	return a
+}
+
+// InMemory returns one that only its Config reaches, without sockets, for a synctest bubble.
+func InMemory(sqs http.Handler) *AWS {
+	a := &AWS{sqs: sqs, states: map[string]string{}, active: map[string]string{}}
 	a.Config = aws.Config{
-		Region: "eu-west-1", BaseEndpoint: &server.URL, Credentials: credentials.NewStaticCredentialsProvider("AKID", "secret", ""),
-		RetryMaxAttempts: 1,
+		Region: "eu-west-1", BaseEndpoint: aws.String(nodetest.MemoryURL), Credentials: credentials.NewStaticCredentialsProvider("AKID", "secret", ""),
+		RetryMaxAttempts: 1, HTTPClient: &http.Client{Transport: &direct.Transport{Handler: a}},
 	}
 	return a
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -19,7 +20,6 @@ import (
 
 	"rollcall/internal/hooks"
 	"rollcall/internal/machines"
-	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/drain"
@@ -28,7 +28,7 @@ import (
 	"rollcall/registry/client"
 )
 
-// TestQueue tests how nodes handle the messages of a queue. newSQS starts an SQS that ends with the test.
+// TestQueue tests how nodes handle the messages of a queue. newSQS starts an SQS that ends with the test. With an [SQS] the time is fake.
 func TestQueue(t *testing.T, newSQS func(t *testing.T) http.Handler) {
 	t.Helper()
 	for name, test := range map[string]func(*site){
@@ -37,7 +37,12 @@ func TestQueue(t *testing.T, newSQS func(t *testing.T) http.Handler) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			test(newSite(t, newSQS(t)))
+			handler := newSQS(t)
+			if _, isMock := handler.(*SQS); isMock {
+				synctest.Test(t, func(t *testing.T) { test(newSite(t, InMemory(handler))) })
+				return
+			}
+			test(newSite(t, New(t, handler)))
 		})
 	}
 }
@@ -50,22 +55,21 @@ type site struct {
 	aws      *AWS
 	sqs      *sqs.Client
 	queue    string
-	node     *node.Node
+	node     http.RoundTripper
 	registry *client.Client
 	balancer *lbtest.Follower
 }
 
-func newSite(t *testing.T, handler http.Handler) *site {
+func newSite(t *testing.T, cloud *AWS) *site {
 	t.Helper()
-	s := &site{t: t, aws: New(t, handler)}
+	s := &site{t: t, aws: cloud}
 	s.sqs = sqs.NewFromConfig(s.aws.Config)
 	queue, err := s.sqs.CreateQueue(t.Context(), &sqs.CreateQueueInput{QueueName: aws.String("lifecycle-" + rand.Text())}) // Emulators may share their queues.
 	if err != nil {
 		t.Fatal(err)
 	}
 	s.queue = *queue.QueueUrl
-	s.node, _ = nodetest.Run(t, node.Config{Name: "n1"})
-	s.registry = nodetest.NewClient(t, s.node.URL())
+	s.registry, s.node = nodetest.InMemory(t)
 	s.balancer = lbtest.Follow(t, s.registry, "lb1", "/frontends")
 	return s
 }
@@ -73,21 +77,27 @@ func newSite(t *testing.T, handler http.Handler) *site {
 // A wire can be cut: then nothing gets through, in both directions.
 type wire struct{ cut atomic.Bool }
 
+// A link sends requests over a wire.
+type link struct {
+	*wire
+	send func(*http.Request) (*http.Response, error)
+}
+
 // Do implements [aws.HTTPClient].
-func (w *wire) Do(r *http.Request) (*http.Response, error) { return w.RoundTrip(r) }
+func (l link) Do(r *http.Request) (*http.Response, error) { return l.RoundTrip(r) }
 
 // RoundTrip implements [http.RoundTripper].
-func (w *wire) RoundTrip(r *http.Request) (*http.Response, error) {
-	if w.cut.Load() {
+func (l link) RoundTrip(r *http.Request) (*http.Response, error) {
+	if l.cut.Load() {
 		return nil, errors.New("cut")
 	}
-	return http.DefaultTransport.RoundTrip(r)
+	return l.send(r)
 }
 
 // read reads the queue as a node does, until the test ends or stop is called.
 func (s *site) read(toAWS, toRegistry *wire, change func(*hooks.Queue)) (stop func()) {
 	s.t.Helper()
-	c, err := client.New([]string{s.node.URL()}, client.Options{Transport: toRegistry})
+	c, err := client.New([]string{nodetest.MemoryURL}, client.Options{Transport: link{toRegistry, s.node.RoundTrip}})
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -95,7 +105,7 @@ func (s *site) read(toAWS, toRegistry *wire, change func(*hooks.Queue)) (stop fu
 		URL: s.queue, Machines: &machines.Machines{Client: c, Reports: config.DefaultReport}, DrainTimeout: patient, LaunchTimeout: patient,
 		Lock: 3 * time.Second, Places: hooks.Places, AWS: s.aws.Config.Copy(), Log: slog.New(slog.DiscardHandler),
 	}
-	q.AWS.HTTPClient = toAWS
+	q.AWS.HTTPClient = link{toAWS, s.aws.Config.HTTPClient.Do}
 	if change != nil {
 		change(q)
 	}
