@@ -15,6 +15,7 @@ import (
 
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
+	"rollcall/internal/testenv"
 	"rollcall/lbsync/lbtest"
 )
 
@@ -58,6 +59,7 @@ func TestTokenFile(t *testing.T) {
 // lbsync shows its token, from the file or from the flag.
 func TestTokenOfLbsync(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	url, file := protected(t)
 	if got := runCommand(t.Context(), testEnv([]string{"set", "/frontends/fe1", "10.0.1.7:80"}, "ROLLCALL_ENDPOINTS="+url, "ROLLCALL_TOKEN_FILE="+file)); got.code != 0 {
 		t.Fatalf("%+v", got)

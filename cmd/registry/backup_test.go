@@ -145,7 +145,7 @@ func TestBackupToStandardOutput(t *testing.T) {
 	}
 }
 
-// Whatever byte is changed, and wherever the file ends: nothing is written.
+// Nothing is written of a damaged file. The tests of registry/backup damage every byte.
 func TestRestoreRefusesEachDamage(t *testing.T) {
 	good := aBackup(t)
 	dir := filepath.Join(t.TempDir(), "data")
@@ -156,7 +156,7 @@ func TestRestoreRefusesEachDamage(t *testing.T) {
 			t.Fatalf("%s: the directory is there: %v", what, err)
 		}
 	}
-	for at := range good {
+	for _, at := range []int{0, len(good) / 2, len(good) - 1} {
 		bad := bytes.Clone(good)
 		bad[at] ^= 0x55
 		refused(fmt.Sprint("flip of byte ", at), bad, "the backup is|not a backup file")

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"rollcall/internal/testenv"
 	"rollcall/lbsync/lbtest"
@@ -72,11 +71,11 @@ nginx:
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	lbtest.Eventually(t, 30*time.Second, "the process that was left behind has ended", func() bool {
+	lbtest.Eventually(t, patience, "the process that was left behind has ended", func() bool {
 		_, err := os.Stat(left)
 		return err == nil
 	})
-	lbtest.Eventually(t, 5*time.Second, "no zombie is left", func() bool {
+	lbtest.Eventually(t, patience, "no zombie is left", func() bool {
 		states := childrenOf(t, cmd.Process.Pid)
 		return len(states) > 0 && !slices.Contains(states, "Z")
 	})

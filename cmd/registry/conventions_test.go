@@ -15,7 +15,7 @@ import (
 // registry runs a command against the node.
 func (f fleet) registry(line string) outcome {
 	f.t.Helper()
-	return runCommand(f.t.Context(), testEnv(strings.Fields(line), "ROLLCALL_ENDPOINTS="+f.url))
+	return runCommand(f.t.Context(), f.env(strings.Fields(line)))
 }
 
 // want runs a command, and checks its exit code and some parts of its output.

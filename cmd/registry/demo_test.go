@@ -24,7 +24,7 @@ func runDemo(t *testing.T, args ...string) (p process, text, balance string) {
 	balance = nodetest.FreeAddress(t)
 	p = start(t, testEnv(append([]string{"demo", "--listen", "127.0.0.1:0", "--balance", balance}, args...)))
 	var lines strings.Builder
-	deadline := time.After(30 * time.Second)
+	deadline := time.After(patience)
 	for !strings.Contains(lines.String(), "Ctrl-C stops everything.") {
 		select {
 		case line, more := <-p.lines:
@@ -229,7 +229,7 @@ func TestDemoEndsWithItsBalancer(t *testing.T) {
 func killPID(t *testing.T, file string) {
 	t.Helper()
 	var text []byte
-	lbtest.Eventually(t, 10*time.Second, file+" is there", func() bool {
+	lbtest.Eventually(t, patience, file+" is there", func() bool {
 		var err error
 		text, err = os.ReadFile(file)
 		return err == nil && len(text) > 0

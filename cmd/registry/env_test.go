@@ -51,18 +51,17 @@ func subcommands() []string {
 	return names
 }
 
-// eachFlag visits the flags of a subcommand, each in a fresh tree of commands.
+// eachFlag visits the flags of a subcommand, in a fresh tree of commands.
 func eachFlag(name string, visit func(*cobra.Command, *pflag.Flag)) {
-	find := func() *cobra.Command {
-		cmd, _, err := newRootCommand(&cli{}).Find([]string{name})
-		if err != nil || !strings.HasPrefix(cmd.Use, name) {
-			panic("no subcommand " + name)
-		}
-		cmd.InheritedFlags() // Adds the root's flags to the command's own, as parsing does.
-		return cmd
+	cmd, _, err := newRootCommand(&cli{}).Find([]string{name})
+	if err != nil || !strings.HasPrefix(cmd.Use, name) {
+		panic("no subcommand " + name)
 	}
-	find().Flags().VisitAll(func(f *pflag.Flag) {
-		cmd := find()
-		visit(cmd, cmd.Flags().Lookup(f.Name))
+	cmd.InheritedFlags() // Adds the root's flags to the command's own, as parsing does.
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if f.Changed {
+			panic("--" + f.Name + " was set with another flag")
+		}
+		visit(cmd, f)
 	})
 }

@@ -88,7 +88,7 @@ func runEtcdctl(t *testing.T, endpoint string, args []string) outcome {
 	binary := lbtest.Program(t, "etcdctl")
 	var stdout, stderr bytes.Buffer
 	cmd := exec.CommandContext(t.Context(), binary, append([]string{"--endpoints", endpoint}, args...)...)
-	cmd.Env = []string{"ETCDCTL_API=2"}
+	cmd.Env = []string{"ETCDCTL_API=2", "GOMAXPROCS=1", "GOGC=off"}
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	err := cmd.Run()
 	if _, isExit := errors.AsType[*exec.ExitError](err); err != nil && !isExit {

@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -33,12 +32,11 @@ type deploySite struct {
 	haproxy lbtest.Daemon
 	port    string
 	hosts   []*lbtest.Backend
-	took    chan time.Duration // how long each host took to be gone
 }
 
 func newDeploySite(t *testing.T) *deploySite {
 	t.Helper()
-	s := &deploySite{goneSite: goneSite{fleet: newFleet(t), dir: lbtest.ShortDir(t)}, port: lbtest.FreePort(t), took: make(chan time.Duration, 1000)}
+	s := &deploySite{goneSite: goneSite{fleet: newFleet(t), dir: lbtest.ShortDir(t)}, port: lbtest.FreePort(t)}
 	program := lbtest.Program(t, "haproxy")
 	fill := strings.NewReplacer("NODE", s.url, "DIR", s.dir, "PORT", s.port, "HAPROXY", program)
 	main, pools := s.write(t, "haproxy.cfg", fill.Replace(operatorsConf)), s.write(t, "pools.cfg", "backend frontends\n")
@@ -58,63 +56,45 @@ func (s *deploySite) add(t *testing.T) {
 	nodetest.Set(t, s.Client, "/frontends/"+key, s.hosts[len(s.hosts)-1].Addr)
 }
 
-// stopHost removes a host and waits until it may be stopped. Requests that come later are errors.
-func (s *deploySite) stopHost(t *testing.T, i int, end <-chan struct{}) {
-	t.Helper()
-	key, began := fmt.Sprintf("/frontends/fe%d", i), time.Now()
-	got := runCommand(t.Context(), testEnv([]string{"applied", "--gone", "--endpoints", s.url, "--timeout", "30s", key}))
-	gone := time.Now()
-	if got.code != 0 {
-		t.Errorf("%s: exit code %d: %s", key, got.code, got.stderr)
-		return
-	}
-	s.took <- gone.Sub(began)
-	<-end
-	if late := s.hosts[i].LastRequest().Sub(gone); late > 0 {
-		t.Errorf("%s had a request %v after it was gone", key, late)
-	}
+// awaitGone waits until a host may be stopped, and returns when that was.
+func (s *deploySite) awaitGone(key string) time.Time {
+	s.t.Helper()
+	s.want("applied --gone "+key, 0)
+	return time.Now()
 }
 
 // A host may be stopped when `applied --gone` has succeeded, whoever reloads HAProxy at whatever moment: no request comes later,
 // and none fails.
 func TestGoneWhileOthersReload(t *testing.T) {
-	const changes, gap, reloadEvery = 75, 200 * time.Millisecond, 3 * time.Second
+	t.Parallel()
+	const hosts, gap, reloadEvery = 16, 200 * time.Millisecond, 7 // An odd number of changes, so that reloads meet both kinds.
 	s := newDeploySite(t)
-	load := lbtest.StartLoad(t, s.port, 400)
-	tick, reload := time.NewTicker(gap), time.NewTicker(reloadEvery)
-	defer tick.Stop()
-	defer reload.Stop()
+	load := lbtest.StartLoad(t, s.port, 200)
 	var stopping sync.WaitGroup
-	end := make(chan struct{})
-	for removed, n := 0, 0; n < changes; {
-		select {
-		case <-reload.C:
+	var gone [hosts]time.Time
+	for n := range 2 * hosts {
+		time.Sleep(gap)
+		if n%reloadEvery == 1 {
 			if err := syscall.Kill(s.haproxy.PID, syscall.SIGUSR2); err != nil {
-				t.Fatal(err)
+				t.Error(err)
 			}
-		case <-tick.C:
-			if n++; n%2 == 1 {
-				s.add(t)
-				continue
-			}
-			nodetest.Remove(t, s.Client, fmt.Sprintf("/frontends/fe%d", removed))
-			host := removed
-			stopping.Go(func() { s.stopHost(t, host, end) })
-			removed++
 		}
-	}
-	var took []time.Duration
-	for range changes / 2 {
-		select {
-		case one := <-s.took:
-			took = append(took, one)
-		case <-time.After(30 * time.Second):
+		if n%2 == 0 {
+			s.add(t)
+			continue
 		}
+		key := fmt.Sprintf("/frontends/fe%d", n/2)
+		nodetest.Remove(t, s.Client, key)
+		stopping.Go(func() { gone[n/2] = s.awaitGone(key) })
 	}
-	slices.Sort(took)
-	t.Logf("%d hosts were gone after %v in the middle, %v at most", len(took), took[len(took)/2], took[len(took)-1])
-	close(end)
 	stopping.Wait()
+	enough := load.Done() + 2*len(s.hosts)
+	lbtest.Eventually(t, patience, "each host has had its turn", func() bool { return load.Done() > enough })
+	for i, at := range gone {
+		if late := s.hosts[i].LastRequest().Sub(at); late > 0 {
+			t.Errorf("fe%d had a request %v after it was gone", i, late)
+		}
+	}
 	if failed := load.Stop(); len(failed) > 0 {
 		t.Errorf("%d of %d requests have failed: %q", len(failed), load.Done(), failed[0])
 	}

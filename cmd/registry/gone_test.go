@@ -14,7 +14,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"rollcall/internal/node/nodetest"
 	"rollcall/lbsync/lbtest"
@@ -83,7 +82,7 @@ func newGoneSite(t *testing.T) *goneSite {
 		answer := lbtest.StartGet(t, port)
 		go func() { s.answered <- <-answer }()
 	}
-	lbtest.Eventually(t, 20*time.Second, "all requests are under way", func() bool { return int(arrived.Load()) == len(s.ports) })
+	lbtest.Eventually(t, patience, "all requests are under way", func() bool { return int(arrived.Load()) == len(s.ports) })
 	nodetest.Set(t, s.Client, "/frontends/fe2", lbtest.NewBackend(t, "fe2", "127.0.0.2").Addr)
 	s.wantAll(t, "serves it", "/frontends/fe2")
 	return s
@@ -114,19 +113,21 @@ func (s *goneSite) addHAProxy(t *testing.T, conf *strings.Builder, name, port, t
 func (s *goneSite) addNginx(t *testing.T, conf *strings.Builder, port string) {
 	t.Helper()
 	lbtest.StartNginx(t, s.dir, "up.conf", port)
+	s.write(t, "conf.d/timeout.conf", "proxy_read_timeout 5m;\n")
 	program, config, main := lbtest.Program(t, "nginx"), filepath.Join(s.dir, "conf.d", "up.conf"), filepath.Join(s.dir, "nginx.conf")
 	fmt.Fprintf(conf, "nginx:\n  - {config: %s, services: [frontends], check: [%s, -t, -c, %s], reload: [%s, -s, reload, -c, %s]}\n",
 		config, program, main, program, main)
 }
 
-// slowHost answers when release is called.
+// slowHost holds one request of each balancer until release is called. It answers later ones immediately.
 func (s *goneSite) slowHost(t *testing.T) (arrived *atomic.Int32, addr string) {
 	t.Helper()
 	arrived = new(atomic.Int32)
 	ctx, release := context.WithCancel(context.WithoutCancel(t.Context()))
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		arrived.Add(1)
-		<-ctx.Done()
+		if int(arrived.Add(1)) <= len(s.ports) {
+			<-ctx.Done()
+		}
 		_, _ = w.Write([]byte("slow")) // The test sees what is missing.
 	}))
 	t.Cleanup(server.Close)
@@ -165,7 +166,7 @@ func (s *goneSite) wantAll(t *testing.T, words string, args ...string) {
 func (s *goneSite) alone(t *testing.T, names ...string) {
 	t.Helper()
 	for _, name := range names {
-		lbtest.Eventually(t, 30*time.Second, name+" sends nothing new to the host", func() bool {
+		lbtest.Eventually(t, patience, name+" sends nothing new to the host", func() bool {
 			return lbtest.Only(t.Context(), s.ports[name], "fe2")
 		})
 	}
@@ -192,6 +193,7 @@ func (s *goneSite) wantNone(t *testing.T, when string) {
 // Whatever template a HAProxy has, a host is not gone while a request runs there: neither when it drains, nor when it is
 // removed. Before that it is seen to be served, by explain as well.
 func TestNothingIsGoneWithARequestUnderWay(t *testing.T) {
+	t.Parallel()
 	s := newGoneSite(t)
 	s.wantAll(t, "serves it", "/frontends/fe1")
 	explained := runCommand(t.Context(), testEnv([]string{"lbsync", "explain", "/frontends/fe1", "--status", s.status})).stdout

@@ -29,7 +29,7 @@ func TestServeWithoutMetadata(t *testing.T) {
 	t.Setenv("AWS_EC2_METADATA_SERVICE_ENDPOINT", "http://"+lbtest.Serve(t, "127.0.0.1:0", func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
 	port := lbtest.FreePort(t)
 	node := start(t, testEnv([]string{"serve", "--listen", "127.0.0.1:" + port, "--hooks-queue", "http://127.0.0.1/queue"}))
-	lbtest.Eventually(t, 30*time.Second, "the node answers", func() bool {
+	lbtest.Eventually(t, patience, "the node answers", func() bool {
 		_, trouble := lbtest.Get(t.Context(), port)
 		return strings.HasPrefix(trouble, "404")
 	})

@@ -1,9 +1,12 @@
 package main
 
 import (
+	"sync"
 	"testing"
+	"testing/synctest"
 
 	"rollcall/internal/node/nodetest"
+	"rollcall/internal/testenv"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/reports"
 )
@@ -15,6 +18,7 @@ const (
 
 func TestHostNames(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	f := newFleet(t)
 	names := []string{"fe1", "frontends/fe1", "/frontends/fe1", "10.0.1.1", "10.0.1.1:8080", "i-1"}
 	nodetest.Set(t, f.Client, "/frontends/fe1", valueWithID)
@@ -30,10 +34,12 @@ func TestHostNames(t *testing.T) {
 	nodetest.Remove(t, f.Client, "/frontends/fe1")
 	f.want("undrain fe1", 0, "/frontends/fe1: undrained")
 	f.report("lb1")
+	var waits sync.WaitGroup
 	for _, name := range names { // The node's history has the host.
 		f.want("why "+name, 0, "removed")
-		f.want("applied --gone "+name, 0)
+		waits.Go(func() { f.want("applied --gone "+name, 0) })
 	}
+	waits.Wait()
 	f.want("applied fe9", exitFailure, `no host matches "fe9"`)
 	f.want("applied fe9 --gone", exitFailure, `no host matches "fe9"`)
 }
@@ -66,13 +72,15 @@ func TestGoneByShortName(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := newFleet(t)
-			nodetest.Set(t, f.Client, "/frontends/fe1", `{"addr":"10.0.1.1:8080","instance_id":"i-1","state":"drain"}`)
-			f.report("lb1")
-			f.want("applied --gone "+tt.host, 0)
-			tt.other(f)
-			f.want("applied --gone "+tt.host, tt.code, tt.stderr)
-			f.want("applied --gone /frontends/fe1", 0)
+			synctest.Test(t, func(t *testing.T) {
+				f := newMemoryFleet(t)
+				nodetest.Set(t, f.Client, "/frontends/fe1", `{"addr":"10.0.1.1:8080","instance_id":"i-1","state":"drain"}`)
+				f.report("lb1")
+				f.want("applied --gone "+tt.host, 0)
+				tt.other(f)
+				f.want("applied --gone "+tt.host, tt.code, tt.stderr)
+				f.want("applied --gone /frontends/fe1", 0)
+			})
 		})
 	}
 }

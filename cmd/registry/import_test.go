@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"rollcall/internal/node/nodetest"
+	"rollcall/internal/testenv"
 	"rollcall/registry"
 	"rollcall/registry/client"
 	"rollcall/registry/httpapi"
@@ -166,6 +167,7 @@ func importSource(t *testing.T) (base string) {
 // A registry that fails in the middle ends the import, with the sums, and the next run does the rest.
 func TestImportThatCannotGoOn(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	from := importSource(t)
 	for what, tt := range map[string]struct {
 		fail   func(w http.ResponseWriter) bool
@@ -208,6 +210,7 @@ func indexOf(t *testing.T, base string) string {
 // What one key is refused for does not stop the others; a node that finds the import too fast is waited for.
 func TestImportGoesOn(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	from := importSource(t)
 	var slowed atomic.Int64
 	base, _ := importTarget(t, func(_ *registry.Store, w http.ResponseWriter, r *http.Request) bool {

@@ -22,7 +22,7 @@ func TestJoinedHostNames(t *testing.T) {
 	f.want("hosts web", 0, "/services/web/fe1")
 	f.reportFor("/services/web", 0, "lb1", servedFe1, otherHost)
 	f.want("why web/fe1", 0, "registered as")
-	f.want("applied web/fe1 --timeout 2s", 0, "serves it")
+	f.want("applied web/fe1", 0, "serves it")
 	f.want("drain web/fe1", 0, "/services/web/fe1: drained")
 	f.want("applied web/fe1 --gone --timeout 100ms", exitTimeout, "/services/web/fe1 is not gone")
 	nodetest.Remove(t, f.Client, "/services/web/fe1")

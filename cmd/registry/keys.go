@@ -74,7 +74,9 @@ func (f *keyFlags) client(app *cli) (*client.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return client.New(f.endpoints, client.Options{Timeout: f.timeout, Rounds: f.rounds, TLS: conf, Token: client.TokenFile(f.tokenFile), Logger: app.log, OnFailure: f.onFailure})
+	return client.New(f.endpoints, client.Options{
+		Timeout: f.timeout, Rounds: f.rounds, TLS: conf, Token: client.TokenFile(f.tokenFile), Transport: app.transport, Logger: app.log, OnFailure: f.onFailure,
+	})
 }
 
 // newKeyCommand gives a command the flags, the completion and the argument check of a command on keys.

@@ -30,6 +30,7 @@ func TestLbsyncColors(t *testing.T) {
 
 // A dry run only reads: on the disk, and in the registry.
 func TestLbsyncDryRun(t *testing.T) {
+	t.Parallel()
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet {
 			t.Errorf("%s %s", r.Method, r.URL)

@@ -1,13 +1,11 @@
 package main
 
 import (
-	"context"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"rollcall/internal/node/nodetest"
 	"rollcall/lbsync/lbtest"
@@ -37,6 +35,7 @@ func newLbsyncDir(t *testing.T, status int, body string) string {
 }
 
 func TestLbsyncOnce(t *testing.T) {
+	t.Parallel()
 	lbtest.Program(t, "haproxy")
 	dir := newLbsyncDir(t, http.StatusOK, nodetest.ListingOfTwo)
 	got := runCommand(t.Context(), testEnv([]string{"lbsync", "--once"}, "ROLLCALL_CONFIG="+filepath.Join(dir, "lbsync.yaml")))
@@ -58,6 +57,7 @@ func TestLbsyncOnce(t *testing.T) {
 }
 
 func TestLbsyncOnceThatFails(t *testing.T) {
+	t.Parallel()
 	for name, tt := range map[string]struct {
 		status int
 		body   string
@@ -98,11 +98,10 @@ func TestLbsyncConfigErrors(t *testing.T) {
 
 func TestLbsyncStops(t *testing.T) {
 	dir := newLbsyncDir(t, http.StatusNotFound, `{"errorCode":100,"message":"Key not found","cause":"/frontends","index":7}`)
-	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
-	defer cancel()
-	began := time.Now()
-	got := runCommand(ctx, testEnv([]string{"lbsync", "--config", filepath.Join(dir, "lbsync.yaml")}))
-	if took := time.Since(began); got.code != 0 || took > 5*time.Second {
-		t.Errorf("exit code %d after %v: %s", got.code, took, got.stderr)
-	}
+	env, log := testEnv([]string{"lbsync", "--config", filepath.Join(dir, "lbsync.yaml")}), &lbtest.Log{}
+	env.stderr = log
+	p := start(t, env)
+	lbtest.Eventually(t, patience, "lbsync runs", func() bool { return log.Has("INFO") })
+	p.stop()
+	p.wantCode(t, 0)
 }

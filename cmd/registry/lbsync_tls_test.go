@@ -10,11 +10,11 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
-	"time"
 
 	"rollcall/internal/lbsyncd"
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
+	"rollcall/internal/testenv"
 	"rollcall/internal/tlsfiles/tlstest"
 	"rollcall/lbsync/lbtest"
 )
@@ -41,7 +41,7 @@ func startTLSLbsync(t *testing.T, more string) *tlsLbsync {
 	l.Write(t, "lbsync.yaml", l.YAML)
 	l.s, l.log, l.reload = nodetest.RunLbsync(t, l.LbsyncDir)
 	l.url = "https://" + l.s.Addr()
-	lbtest.Eventually(t, 10*time.Second, "the file is applied", func() bool { return l.s.Stats().Targets[0].InSync })
+	lbtest.Eventually(t, patience, "the file is applied", func() bool { return l.s.Stats().Targets[0].InSync })
 	return l
 }
 
@@ -65,6 +65,7 @@ func curl(t *testing.T, args ...string) (string, int) {
 // The port of lbsync speaks TLS: to curl, to the commands, and to nobody who does not trust it.
 func TestLbsyncPortOverTLS(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	l := startTLSLbsync(t, "")
 	for path, want := range map[string]string{
 		"/livez": "ok\n", "/status": `"services":[{"name":"frontends"`, "/feeds/prometheus": "10.0.1.1", "/metrics": "rollcall_tls_last_reload_success 1\n",
@@ -106,6 +107,7 @@ func TestLbsyncPortOverTLS(t *testing.T) {
 // With client_ca only probes and metrics go without a certificate.
 func TestLbsyncWantsCertificates(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	l := startTLSLbsync(t, ", client_ca: CA")
 	cert, key := l.pems.WritePair(t, "client", l.ca.Issue(t, tlstest.Cert{Client: true}))
 	strange, strangeKey := l.pems.WritePair(t, "strange", tlstest.NewCA(t, "b").Issue(t, tlstest.Cert{Client: true}))
@@ -158,20 +160,21 @@ func (l *tlsLbsync) lbsyncCert(t *testing.T) []byte {
 // keeps the former ones.
 func TestLbsyncTLSFilesChange(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	l := startTLSLbsync(t, "")
 	stays := tlstest.NewClient(t, l.ca)
 	stays.Want(t, l.url+"/livez", http.StatusOK, "ok\n")
 	next := l.ca.Issue(t, tlstest.Cert{})
 	l.pems.WritePair(t, "lb", next)
-	lbtest.Eventually(t, 10*time.Second, "the new certificate is served", func() bool { return bytes.Equal(l.lbsyncCert(t), next.Cert) })
+	lbtest.Eventually(t, patience, "the new certificate is served", func() bool { return bytes.Equal(l.lbsyncCert(t), next.Cert) })
 	l.Write(t, "lbsync.yaml", "nonsense")
 	last := l.ca.Issue(t, tlstest.Cert{})
 	l.pems.WritePair(t, "lb", last)
 	l.reload()
-	lbtest.Eventually(t, time.Second, "a signal has the files looked at", func() bool { return bytes.Equal(l.lbsyncCert(t), last.Cert) })
+	lbtest.Eventually(t, patience, "the files are read although lbsync.yaml is invalid", func() bool { return bytes.Equal(l.lbsyncCert(t), last.Cert) })
 	l.pems.Write(t, "lb.key", nil)
 	l.reload()
-	lbtest.Eventually(t, 10*time.Second, "an error", func() bool {
+	lbtest.Eventually(t, patience, "an error", func() bool {
 		return l.log.Has("failed to reload TLS files; keeping the previous ones", "of=lbsync", "listen_tls.cert ", "listen_tls.key ")
 	})
 	if !bytes.Equal(l.lbsyncCert(t), last.Cert) {
@@ -181,13 +184,14 @@ func TestLbsyncTLSFilesChange(t *testing.T) {
 	plain, _, _ := strings.Cut(l.YAML, "listen_tls:")
 	l.Write(t, "lbsync.yaml", plain)
 	l.reload()
-	lbtest.Eventually(t, 10*time.Second, "a warning", func() bool { return l.log.Has("changing listen_tls requires a restart") })
+	lbtest.Eventually(t, patience, "a warning", func() bool { return l.log.Has("changing listen_tls requires a restart") })
 	stays.Want(t, l.url+"/livez", http.StatusOK, "ok\n")
 }
 
 // A node that speaks plain HTTP may run an lbsync whose port does not, and the other way round.
 func TestLbsyncInANodeOverTLS(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	ca, pems := tlstest.NewCA(t, "a"), tlstest.NewDir(t)
 	cert, key := pems.WritePair(t, "lb", ca.Issue(t, tlstest.Cert{}))
 	d := nodetest.NewLbsyncDir(t, "")

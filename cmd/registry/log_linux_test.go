@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"rollcall/internal/node/nodetest"
+	"rollcall/internal/testenv"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/lbtest/ports"
 )
@@ -27,6 +28,7 @@ type logPipe struct {
 
 func newLogPipe(t *testing.T) *logPipe {
 	t.Helper()
+	testenv.Long(t)
 	p := &logPipe{path: filepath.Join(t.TempDir(), "pipe")}
 	if err := syscall.Mkfifo(p.path, 0o600); err != nil {
 		t.Fatal(err)
@@ -73,7 +75,7 @@ func (p *logPipe) start(t *testing.T, args ...string) *nodetest.Process {
 // want reads until it has seen a line with each text, in order.
 func (p *logPipe) want(t *testing.T, texts ...string) {
 	t.Helper()
-	if err := p.reader.SetReadDeadline(time.Now().Add(10 * time.Second)); err != nil {
+	if err := p.reader.SetReadDeadline(time.Now().Add(patience)); err != nil {
 		t.Fatal(err)
 	}
 	for lines := bufio.NewScanner(p.reader); len(texts) > 0; {
@@ -89,7 +91,7 @@ func (p *logPipe) want(t *testing.T, texts ...string) {
 // awaitPage waits until a server listens and its page has a text.
 func awaitPage(t *testing.T, addr, path, text string) {
 	t.Helper()
-	lbtest.Eventually(t, 10*time.Second, path+" has "+text, func() bool {
+	lbtest.Eventually(t, patience, path+" has "+text, func() bool {
 		conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", addr)
 		if err != nil {
 			return false
@@ -106,7 +108,7 @@ func startDaemon(t *testing.T, pipe *logPipe, name string) (p *nodetest.Process,
 	if err != nil {
 		t.Fatal(err)
 	}
-	base := nodetest.StartProcess(t, nil, nodetest.AnyPort).Base
+	base := newFleet(t).url
 	switch name {
 	case "serve":
 		p = pipe.start(t, name, "--listen", addr)
@@ -157,7 +159,7 @@ func TestLogReaderStalls(t *testing.T) {
 
 func wantExit(t *testing.T, p *nodetest.Process, want ...int) {
 	t.Helper()
-	lbtest.Eventually(t, 15*time.Second, fmt.Sprint(p.Args, " exits"), p.HasEnded)
+	lbtest.Eventually(t, patience, fmt.Sprint(p.Args, " exits"), p.HasEnded)
 	if code := p.Wait(); !slices.Contains(want, code) {
 		t.Errorf("%v: exit code %d, want %d", p.Args, code, want)
 	}
@@ -171,7 +173,7 @@ func TestLogReaderLeavesAndReturns(t *testing.T) {
 			pipe := newLogPipe(t)
 			pipe.reader.Close()
 			p, addr := startDaemon(t, pipe, name)
-			lbtest.Eventually(t, 10*time.Second, "dropped lines are counted", func() bool {
+			lbtest.Eventually(t, patience, "dropped lines are counted", func() bool {
 				_, count, ok := strings.Cut(nodetest.Answer(t, http.MethodGet, "http://"+addr+"/metrics", ""), "\nrollcall_log_dropped_lines_total ")
 				return ok && count[0] != '0'
 			})
@@ -198,7 +200,7 @@ func TestLogIsFlushedAtExit(t *testing.T) {
 
 func TestLogLeavesSIGPIPEToService(t *testing.T) {
 	t.Parallel()
-	base := nodetest.StartProcess(t, nil, nodetest.AnyPort).Base
+	base := newFleet(t).url
 	p := newLogPipe(t).start(t, "register", "--endpoints", base, "--key=/web/a", "--value=127.0.0.2:80", "--", "sh", "-c", "kill -PIPE $$")
 	wantExit(t, p, 128+int(syscall.SIGPIPE))
 }
@@ -206,12 +208,12 @@ func TestLogLeavesSIGPIPEToService(t *testing.T) {
 // As in `registry watch --forever | head`.
 func TestLogReaderEndsOtherCommands(t *testing.T) {
 	t.Parallel()
-	base := nodetest.StartProcess(t, nil, nodetest.AnyPort).Base
+	base := newFleet(t).url
 	pipe := newLogPipe(t)
 	p := pipe.start(t, "watch", "--forever", "--endpoints", base, "/a")
 	pipe.want(t, "ROLLCALL_LOG_LEVL")
 	pipe.reader.Close()
-	lbtest.Eventually(t, 10*time.Second, "watch exits", func() bool {
+	lbtest.Eventually(t, patience, "watch exits", func() bool {
 		nodetest.SetOK(t, base+"/v2/keys/a", fmt.Sprint("value=", time.Now().UnixNano()))
 		return p.HasEnded()
 	})

@@ -11,6 +11,7 @@ import (
 	"rollcall/internal/cloud/cloudtest"
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
+	"rollcall/internal/testenv"
 	"rollcall/registry/client"
 )
 
@@ -31,7 +32,7 @@ func newGuardedFleet(t *testing.T, rules string) fleet {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := fleet{t, n.URL(), c}
+	f := fleet{t: t, url: n.URL(), Client: c}
 	f.report("lb1")
 	return f
 }
@@ -52,6 +53,7 @@ func (f fleet) frontends() string {
 // A machine in AWS proves who it is without a secret that somebody has given to it. When its group ends it, its services leave, and the
 // group may go on. If the machine may stay, they return.
 func TestRegisterInAWS(t *testing.T) {
+	testenv.Long(t)
 	aws := cloudtest.NewAWS(t)
 	f := newGuardedFleet(t, `
 issuers: {aws: {type: aws, url: "`+aws.URL+`", audience: rollcall, keys: `+aws.Keys+`}}
@@ -77,6 +79,7 @@ rules:
 }
 
 func TestRegisterInGCP(t *testing.T) {
+	testenv.Long(t)
 	gcp := cloudtest.NewGCP(t)
 	f := newGuardedFleet(t, `
 issuers: {gcp: {type: gcp, audience: shop, keys: `+gcp.Keys+`}}

@@ -17,6 +17,7 @@ import (
 
 	"rollcall/internal/agent"
 	"rollcall/internal/node/nodetest"
+	"rollcall/internal/testenv"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
 )
@@ -134,9 +135,7 @@ func TestRegisterAsFirstProcess(t *testing.T) {
 	nodetest.Eventually(t, `{"addr":"127.0.1.1:80","departure":"ID","state":"drain"}`, func() string {
 		return regexp.MustCompile(`"\w{10}"`).ReplaceAllString(value(), `"ID"`)
 	})
-	if slices.Contains(childrenOf(t, cmd.Process.Pid), "Z") {
-		t.Error("a zombie is left")
-	}
+	lbtest.Eventually(t, patience, "no zombie is left", func() bool { return !slices.Contains(childrenOf(t, cmd.Process.Pid), "Z") })
 	if got := log(); got != "usr1\n" {
 		t.Errorf("stopped while a balancer uses it: %q", got)
 	}
@@ -153,6 +152,7 @@ func TestRegisterAsFirstProcess(t *testing.T) {
 // A service that ends by itself takes its entry along at once. One whose agent is killed ends, too, and its entry expires.
 func TestRegisteredServiceEnds(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	f := newFleet(t)
 	f.report("lb1")
 	register := func(script string) *exec.Cmd {
@@ -177,30 +177,36 @@ func TestRegisteredServiceEnds(t *testing.T) {
 			t.Fatalf("%+v, %v, want %s", got, err, want)
 		}
 	}
-	cmd := register("sleep 0.5; exit 3")
+	dir := t.TempDir()
+	await := func(file string) {
+		t.Helper()
+		lbtest.Eventually(t, patience, "the service has "+file, func() bool { _, err := os.Stat(filepath.Join(dir, file)); return err == nil })
+	}
+	cmd := register("until [ -e " + dir + "/stop ]; do sleep 0.05; done; exit 3")
 	next(client.ActionSet)
+	if err := os.WriteFile(filepath.Join(dir, "stop"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
 	next(client.ActionCompareAndDelete)
 	if exit, ok := errors.AsType[*exec.ExitError](cmd.Wait()); !ok || exit.ExitCode() != 3 {
 		t.Error(exit)
 	}
 
-	ended := filepath.Join(t.TempDir(), "ended")
-	cmd = register("trap 'touch " + ended + "; exit' TERM; while :; do sleep 0.05; done")
+	cmd = register("cd " + dir + "; trap 'touch ended; exit' TERM; touch begun; while :; do sleep 0.05; done")
 	next(client.ActionSet)
-	time.Sleep(100 * time.Millisecond) // The shell has set its trap.
+	await("begun")
 	if err := cmd.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
 	_ = cmd.Wait() // Killed.
 	next(client.ActionExpire)
-	if _, err := os.Stat(ended); err != nil {
-		t.Errorf("the service has outlived its agent: %v", err)
-	}
+	await("ended")
 }
 
 // The agent ends as a shell does, and says what may surprise.
 func TestRegisterExitCodes(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	f := newFleet(t)
 	for command, want := range map[string]string{"/none": "127 .*no such file", "/dev/null": "126 .*permission denied", "true": "0 .*ROLLCALL_ENDPOINTS.*foreground"} {
 		cmd := exec.CommandContext(t.Context(), "registry", "register", "--endpoints", f.url, "--key", "/frontends/fe1", "--value", "127.0.1.1:80", "--", command)
@@ -215,6 +221,7 @@ func TestRegisterExitCodes(t *testing.T) {
 // Each stop signal reaches a service behind a shell when its entry is gone. The agent ends well, and after the service.
 func TestRegisterStopSignals(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	for name, flag := range map[string]string{"TERM": "TERM", "WINCH": "TERM", "USR1": "SIGUSR1"} {
 		f, dir := newFleet(t), t.TempDir()
 		f.report("lb1")
@@ -240,6 +247,7 @@ func TestRegisterStopSignals(t *testing.T) {
 // A master can wait for its worker, also after a stop signal that means nothing to them.
 func TestRegisterStopsMasterFirst(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	f, dir := newFleet(t), t.TempDir()
 	f.report("lb1")
 	const master = `until [ -e stop ]; do sleep 0.05; done & trap 'touch stop; wait $! || exit 9; exit 0' TERM; trap 'touch resized' WINCH

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net/http"
 	"os"
 	"slices"
 	"strings"
@@ -27,6 +28,7 @@ type environment struct {
 	environ        []string // all variables, to find misspelt ones
 	stdin          io.Reader
 	stdout, stderr io.Writer
+	transport      http.RoundTripper // to the nodes, for commands with keyFlags; nil means the network
 }
 
 // cli is what the subcommands share. They read it when they run, not when they are made.

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
@@ -115,33 +116,35 @@ func (w *routeWait) ends(code int, parts ...string) {
 
 func TestRouteSetRefuses(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t)
-	f.want("route set https://a.test blue", exitFailure, "without a scheme")
-	f.want("route set a.test blue=90 green=20", exitFailure, "add up to 100")
-	f.want("route set a.test", exitFailure, "name and service required")
-	f.want("route set a.test blue --wait -1s", exitFailure, "must be positive")
-	f.want("route set a.test blue", exitRefused, "no load balancer takes routes", "routes_map")
-	f.enrol(memberOf(router("lb1")))
-	f.want("route set a.test blue", exitRefused, "--forget lb1.00000001")
-	f.publish(limited("lb1", "a.test", "blue"))
-	f.want("route set b.test blue --wait 1h", exitRefused, "does not list the domain", "add a rule")
-	f.want("route set a.test green", exitRefused, "does not allow service green")
-	f.publish(router("lb1"))
-	f.want("route set a.test gren", exitRefused, "did you mean green?")
-	f.want("route set a.test blue=100 gren=0 --wait 200ms", exitRefused, "did you mean green?", "--force")
-	if keys := f.routeKeys(); keys != nil {
-		t.Errorf("refused commands wrote %v", keys)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f := newMemoryFleet(t)
+		f.want("route set https://a.test blue", exitFailure, "without a scheme")
+		f.want("route set a.test blue=90 green=20", exitFailure, "add up to 100")
+		f.want("route set a.test", exitFailure, "name and service required")
+		f.want("route set a.test blue --wait -1s", exitFailure, "must be positive")
+		f.want("route set a.test blue", exitRefused, "no load balancer takes routes", "routes_map")
+		f.enrol(memberOf(router("lb1")))
+		f.want("route set a.test blue", exitRefused, "--forget lb1.00000001")
+		f.publish(limited("lb1", "a.test", "blue"))
+		f.want("route set b.test blue --wait 1h", exitRefused, "does not list the domain", "add a rule")
+		f.want("route set a.test green", exitRefused, "does not allow service green")
+		f.publish(router("lb1"))
+		f.want("route set a.test gren", exitRefused, "did you mean green?")
+		f.want("route set a.test blue=100 gren=0 --wait 200ms", exitRefused, "did you mean green?", "--force")
+		if keys := f.routeKeys(); keys != nil {
+			t.Errorf("refused commands wrote %v", keys)
+		}
 
-	f.want("route set *.a.test blue", 0)
-	for _, name := range []string{"*.a.test", "x.a.test", "x.a.test/api"} {
-		f.want("route set "+name+" idle", exitRefused, "requests that blue serves now would get 503 on lb1 lb.cfg")
-	}
-	f.want("route set *.a.test green=0 idle=100", 0, "Warning:  lb1 lb.cfg: service idle has no healthy host") // The other side serves.
-	f.want("route set new.test idle", exitRefused, "service idle has no healthy host")                         // A default backend may have these requests.
-	f.want("route set x.a.test/.well-known/acme-challenge idle", 0)                                            // Its client listens later.
-	f.want("route set *.a.test gone --force", 0)
-	f.want("route set *.a.test gone", 0, "(unchanged)")
+		f.want("route set *.a.test blue", 0)
+		for _, name := range []string{"*.a.test", "x.a.test", "x.a.test/api"} {
+			f.want("route set "+name+" idle", exitRefused, "requests that blue serves now would get 503 on lb1 lb.cfg")
+		}
+		f.want("route set *.a.test green=0 idle=100", 0, "Warning:  lb1 lb.cfg: service idle has no healthy host") // The other side serves.
+		f.want("route set new.test idle", exitRefused, "service idle has no healthy host")                         // A default backend may have these requests.
+		f.want("route set x.a.test/.well-known/acme-challenge idle", 0)                                            // Its client listens later.
+		f.want("route set *.a.test gone --force", 0)
+		f.want("route set *.a.test gone", 0, "(unchanged)")
+	})
 }
 
 // withGreen returns the report of a load balancer at which green has not passed its check.
@@ -153,50 +156,54 @@ func withGreen(readiness route.Readiness) route.Report {
 
 func TestRouteSetNeedsAPassedCheck(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t)
-	f.publish(router("lb1"))
-	f.want("route set a.test blue", 0)
-	for _, readiness := range []route.Readiness{route.FailsOpen, route.Terminating} {
-		f.publish(withGreen(readiness))
-		f.want("route set a.test green", exitRefused, "service green has no healthy host")
-		f.want("route set a.test blue=90 green=10 --wait 100ms", exitRefused, "service green has no healthy host")
-	}
-	f.want("route set b.test green --force", 0)
-	f.want("why http://b.test", 0, "green gets 100% of the clients as a last resort")
+	synctest.Test(t, func(t *testing.T) {
+		f := newMemoryFleet(t)
+		f.publish(router("lb1"))
+		f.want("route set a.test blue", 0)
+		for _, readiness := range []route.Readiness{route.FailsOpen, route.Terminating} {
+			f.publish(withGreen(readiness))
+			f.want("route set a.test green", exitRefused, "service green has no healthy host")
+			f.want("route set a.test blue=90 green=10 --wait 100ms", exitRefused, "service green has no healthy host")
+		}
+		f.want("route set b.test green --force", 0)
+		f.want("why http://b.test", 0, "green gets 100% of the clients as a last resort")
 
-	f.publish(withGreen(route.Unchecked))
-	f.want("route set a.test green --wait 100ms", exitRefused, "no host of service green has passed a check yet")
-	w := f.startWait("route set a.test green")
-	f.want("get /_routes/a.test", 0, "blue")
-	f.publish(router("lb1"))
-	w.ends(0, "a.test: green")
+		f.publish(withGreen(route.Unchecked))
+		f.want("route set a.test green --wait 100ms", exitRefused, "no host of service green has passed a check yet")
+		w := f.startWait("route set a.test green")
+		f.want("get /_routes/a.test", 0, "blue")
+		f.publish(router("lb1"))
+		w.ends(0, "a.test: green")
+	})
 }
 
 // nginx only connects to hosts, so it cannot say whether they would pass the check of a HAProxy that is silent.
 func TestRouteSetWithASilentBalancer(t *testing.T) {
 	t.Parallel()
-	f, nginx := newFleet(t), router("lb2")
-	nginx.Kind, nginx.Config = "nginx", "/etc/pools.conf"
-	f.publish(nginx)
-	f.enrol(memberOf(router("lb1")))
-	isWritten := func(target string) {
-		t.Helper()
-		f.registry("route set a.test " + target + " --wait 100ms")
-		if got := f.want("get /_routes/a.test", 0); got != target+"\n" {
-			t.Errorf("the route leads to %q, want %s", got, target)
+	synctest.Test(t, func(t *testing.T) {
+		f, nginx := newMemoryFleet(t), router("lb2")
+		nginx.Kind, nginx.Config = "nginx", "/etc/pools.conf"
+		f.publish(nginx)
+		f.enrol(memberOf(router("lb1")))
+		isWritten := func(target string) {
+			t.Helper()
+			f.registry("route set a.test " + target + " --wait 100ms")
+			if got := f.want("get /_routes/a.test", 0); got != target+"\n" {
+				t.Errorf("the route leads to %q, want %s", got, target)
+			}
 		}
-	}
-	f.want("route set a.test blue=90 green=10", 0)
-	isWritten("blue") // The rollback of a canary.
-	f.want("route set a.test green --wait 100ms", exitRefused, "service green", "--forget lb1.00000001", "--force")
+		f.want("route set a.test blue=90 green=10", 0)
+		isWritten("blue") // The rollback of a canary.
+		f.want("route set a.test green --wait 100ms", exitRefused, "service green", "--forget lb1.00000001", "--force")
 
-	f.publish(router("lb3"))
-	isWritten("green") // Another HAProxy has checked it.
-	f.want("balancers --forget lb1.00000001", 0)
-	f.want("balancers --forget lb3.00000003", 0)
-	nginx.Name, nginx.Member = "lb4", "00000004"
-	f.enrol(memberOf(nginx))
-	isWritten("blue") // A second nginx knows no more than the first.
+		f.publish(router("lb3"))
+		isWritten("green") // Another HAProxy has checked it.
+		f.want("balancers --forget lb1.00000001", 0)
+		f.want("balancers --forget lb3.00000003", 0)
+		nginx.Name, nginx.Member = "lb4", "00000004"
+		f.enrol(memberOf(nginx))
+		isWritten("blue") // A second nginx knows no more than the first.
+	})
 }
 
 func TestRouteSetRefusesFailingRequests(t *testing.T) {
@@ -370,38 +377,42 @@ func TestRouteWait(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := newFleet(t)
-			f.publish(lb1, lb2)
-			f.enrol(reports.Member{ID: "00000009", Name: "lb9", Config: "/lb.cfg", Prefixes: []string{"/g"}})
-			f.put("lb9", 0, reports.Report{Version: 1, Name: "lb9", Config: "/lb.cfg", Member: "00000009", Service: "green", Prefix: "/g"})
-			f.want("route set a.test blue", 0)
-			w := f.startWait("route set a.test green --wait " + c.wait).asked()
-			c.act(w)
-			w.ends(c.code, c.parts...)
-			if keys := f.routeKeys(); len(keys) != 1 {
-				t.Errorf("the question stays: %v", keys)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				f := newMemoryFleet(t)
+				f.publish(lb1, lb2)
+				f.enrol(reports.Member{ID: "00000009", Name: "lb9", Config: "/lb.cfg", Prefixes: []string{"/g"}})
+				f.put("lb9", 0, reports.Report{Version: 1, Name: "lb9", Config: "/lb.cfg", Member: "00000009", Service: "green", Prefix: "/g"})
+				f.want("route set a.test blue", 0)
+				w := f.startWait("route set a.test green --wait " + c.wait).asked()
+				c.act(w)
+				w.ends(c.code, c.parts...)
+				if keys := f.routeKeys(); len(keys) != 1 {
+					t.Errorf("the question stays: %v", keys)
+				}
+			})
 		})
 	}
 }
 
 func TestRouteWaitWritesWhenAllAreReady(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t)
-	late, other := router("lb2"), limited("lb3", "b.test", "*")
-	late.Services, other.Services = []string{"blue"}, nil
-	f.publish(router("lb1"), late, other)
-	f.want("route set a.test green --wait 200ms", exitRefused, "not all load balancers are ready (lb2 lb.cfg: the load balancer has no HTTP service green)")
-	f.want("route set a.test idle --wait 200ms", exitRefused, "service idle has no healthy host")
-	f.want("route set c.test green", 0, "Warning:  lb2 lb.cfg: the load balancer has no HTTP service green")
-	f.want("get /_routes/a.test", exitRefused)
+	synctest.Test(t, func(t *testing.T) {
+		f := newMemoryFleet(t)
+		late, other := router("lb2"), limited("lb3", "b.test", "*")
+		late.Services, other.Services = []string{"blue"}, nil
+		f.publish(router("lb1"), late, other)
+		f.want("route set a.test green --wait 200ms", exitRefused, "not all load balancers are ready (lb2 lb.cfg: the load balancer has no HTTP service green)")
+		f.want("route set a.test idle --wait 200ms", exitRefused, "service idle has no healthy host")
+		f.want("route set c.test green", 0, "Warning:  lb2 lb.cfg: the load balancer has no HTTP service green")
+		f.want("get /_routes/a.test", exitRefused)
 
-	w := f.startWait("route set a.test green --wait 1h")
-	f.publish(router("lb2"))
-	w.asked().answer(router("lb1"), "green", route.Fault{})
-	w.answer(router("lb2"), "green", route.Fault{})
-	w.answer(other, "", route.Fault{Reason: route.OtherDomain})
-	w.ends(0, "serves green")
+		w := f.startWait("route set a.test green --wait 1h")
+		f.publish(router("lb2"))
+		w.asked().answer(router("lb1"), "green", route.Fault{})
+		w.answer(router("lb2"), "green", route.Fault{})
+		w.answer(other, "", route.Fault{Reason: route.OtherDomain})
+		w.ends(0, "serves green")
+	})
 }
 
 func TestRouteWaitSurvivesItsNode(t *testing.T) {
@@ -411,7 +422,7 @@ func TestRouteWaitSurvivesItsNode(t *testing.T) {
 	nodetest.WaitReady(t, first)
 	nodetest.WaitReady(t, second)
 	nodetest.WaitMembers(t, first, "n1", "n2")
-	f := fleet{t, first.URL() + "," + second.URL(), nodetest.NewClient(t, second.URL())}
+	f := fleet{t: t, url: first.URL() + "," + second.URL(), Client: nodetest.NewClient(t, second.URL())}
 	f.publish(router("lb1"))
 	w := f.startWait("route set a.test green --wait 30s").asked()
 	if err := stop(); err != nil {
@@ -436,7 +447,7 @@ func TestRouteNeedsOnlyItsOwnKeys(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f, token := fleet{t, n.URL(), admin}, " --token-file "+filepath.Join(dir, "token")
+	f, token := fleet{t: t, url: n.URL(), Client: admin}, " --token-file "+filepath.Join(dir, "token")
 	f.publish(router("lb1"))
 	f.want("route set b.test blue"+token, exitRefused, "needs a rule")
 	f.want("route set a.test/api blue"+token, 0)

@@ -12,6 +12,9 @@ import (
 	"rollcall/internal/settings"
 )
 
+// patience only ends a test that hangs.
+const patience = time.Minute
+
 // outcome is what one run of the command came to.
 type outcome struct {
 	code           int
@@ -79,8 +82,8 @@ func (p process) want(t *testing.T, want ...string) {
 			if got != w {
 				t.Errorf("line %q, want %q", got, w)
 			}
-		case <-time.After(10 * time.Second):
-			t.Fatalf("no line within ten seconds, want %q", w)
+		case <-time.After(patience):
+			t.Fatalf("no line, want %q", w)
 		}
 	}
 }
@@ -88,7 +91,7 @@ func (p process) want(t *testing.T, want ...string) {
 // wantOnceSeen is want for a line of a balancer. One that has just been reloaded may not be seen before.
 func (p process) wantOnceSeen(t *testing.T, want string) {
 	t.Helper()
-	late := time.After(10 * time.Second)
+	late := time.After(patience)
 	for {
 		select {
 		case got := <-p.lines:
@@ -100,7 +103,7 @@ func (p process) wantOnceSeen(t *testing.T, want string) {
 			}
 			return
 		case <-late:
-			t.Fatalf("no line within ten seconds, want %q", want)
+			t.Fatalf("no line, want %q", want)
 		}
 	}
 }
@@ -113,7 +116,7 @@ func (p process) wantCode(t *testing.T, want int) {
 		if got != want {
 			t.Errorf("exit code %d, want %d", got, want)
 		}
-	case <-time.After(10 * time.Second):
-		t.Fatal("does not end within ten seconds")
+	case <-time.After(patience):
+		t.Fatal("the command does not end")
 	}
 }

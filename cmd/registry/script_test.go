@@ -2,16 +2,19 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"rollcall/internal/settings"
+	"rollcall/internal/testenv"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/httpapi/difftest"
 )
@@ -36,12 +39,15 @@ func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir:           "testdata/script",
 		UpdateScripts: os.Getenv("UPDATE_SCRIPTS") != "",
-		Cmds:          map[string]func(*testscript.TestScript, bool, []string){"code": codeCommand},
+		Cmds:          map[string]func(*testscript.TestScript, bool, []string){"code": codeCommand, "call": callCommand},
 		Setup: func(env *testscript.Env) error {
 			tb := env.T().(testing.TB)
 			script, err := os.ReadFile("testdata/script/" + filepath.Base(tb.Name()) + ".txtar")
 			if err != nil {
 				return err
+			}
+			if startsProcess.Match(script) {
+				testenv.Long(tb)
 			}
 			if bytes.Contains(script, []byte("$ETCD")) {
 				env.Setenv("ETCD", difftest.StartEtcd(tb).URL)
@@ -52,6 +58,21 @@ func TestScripts(t *testing.T) {
 			return nil
 		},
 	})
+}
+
+var startsProcess = regexp.MustCompile(`(?m)^(exec|code) `)
+
+// callCommand is codeCommand without a process, for commands that need neither files nor input: call 0 registry --help.
+func callCommand(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) < 2 || args[1] != "registry" {
+		ts.Fatalf("usage: call CODE registry ARGUMENT...")
+	}
+	env := testEnv(args[2:])
+	env.lookup = func(name string) (string, bool) { return ts.Getenv(name), true }
+	env.stdout, env.stderr = ts.Stdout(), ts.Stderr()
+	if code := run(context.Background(), env); args[0] != strconv.Itoa(code) {
+		ts.Fatalf("exit code %d, want %s", code, args[0])
+	}
 }
 
 // codeCommand runs a command and checks its exit code: code 4 registry get /none.

@@ -13,6 +13,7 @@ import (
 
 	"rollcall/internal/node/nodetest"
 	"rollcall/internal/settings"
+	"rollcall/internal/testenv"
 	"rollcall/lbsync/lbtest"
 )
 
@@ -106,32 +107,33 @@ func settingsOf(t *testing.T) []setting {
 	}
 }
 
-// Every flag does what it says, and as well from the environment and from the file. For those that need more
-// than one node see cluster_test.go.
+// Every flag does what it says. They take turns to come from the command line, the environment and the file:
+// TestEveryFlagFromTheEnvironment and TestEveryFlagFromTheFile show that each source sets each flag.
 func TestServeFlags(t *testing.T) {
 	t.Parallel()
-	for _, from := range []string{settings.Flag, settings.Environment, settings.File} {
-		for _, s := range append(settingsOf(t), limitSettings()...) {
-			t.Run(s.flag+" by "+from, func(t *testing.T) {
-				t.Parallel()
-				var args, vars []string
-				if s.flag != "listen" {
-					args = append(args, nodetest.AnyPort)
-				}
-				if s.flag == "join" {
-					args = append(args, "--gossip-listen=127.0.0.1:0")
-				}
-				switch from {
-				case settings.Flag:
-					args = append(args, "--"+s.flag+"="+s.value)
-				case settings.Environment:
-					vars = append(vars, settings.EnvName(s.flag)+"="+s.value)
-				default:
-					args = append(args, "--config", writeConfig(t, settings.YAMLKey(s.flag)+": "+settings.Quoted(s.value)+"\n"))
-				}
-				s.check(t, nodetest.StartProcess(t, vars, args...).Base)
-			})
-		}
+	testenv.Long(t)
+	sources := []string{settings.Flag, settings.Environment, settings.File}
+	for i, s := range append(settingsOf(t), limitSettings()...) {
+		from := sources[i%len(sources)]
+		t.Run(s.flag+" by "+from, func(t *testing.T) {
+			t.Parallel()
+			var args, vars []string
+			if s.flag != "listen" {
+				args = append(args, nodetest.AnyPort)
+			}
+			if s.flag == "join" {
+				args = append(args, "--gossip-listen=127.0.0.1:0")
+			}
+			switch from {
+			case settings.Flag:
+				args = append(args, "--"+s.flag+"="+s.value)
+			case settings.Environment:
+				vars = append(vars, settings.EnvName(s.flag)+"="+s.value)
+			default:
+				args = append(args, "--config", writeConfig(t, settings.YAMLKey(s.flag)+": "+settings.Quoted(s.value)+"\n"))
+			}
+			s.check(t, nodetest.StartProcess(t, vars, args...).Base)
+		})
 	}
 }
 

@@ -113,7 +113,7 @@ func TestRoutesAreOrdinaryKeys(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	n, _ := nodetest.Run(t, node.Config{Name: "n1", AuditLog: filepath.Join(dir, "audit")})
-	f := fleet{t, n.URL(), nodetest.NewClient(t, n.URL())}
+	f := fleet{t: t, url: n.URL(), Client: nodetest.NewClient(t, n.URL())}
 	nodetest.Set(t, f.Client, "/frontends/fe1", "10.0.1.1:8080")
 	f.report("lb1", servedFe1)
 	read := func() (all string) {

@@ -191,6 +191,7 @@ func copyUnit(t *testing.T, path string) string {
 
 // systemd accepts the units without a warning.
 func TestUnitsAreValid(t *testing.T) {
+	t.Parallel()
 	analyze := lbtest.Program(t, "systemd-analyze")
 	for path := range units {
 		unit := copyUnit(t, path)
@@ -203,6 +204,7 @@ func TestUnitsAreValid(t *testing.T) {
 
 // The services are allowed little more than they need.
 func TestUnitsAreHardened(t *testing.T) {
+	t.Parallel()
 	analyze := lbtest.Program(t, "systemd-analyze")
 	for path, most := range units {
 		out, err := exec.CommandContext(t.Context(), analyze, "security", "--offline=yes", "--no-pager", "--threshold="+most, copyUnit(t, path)).CombinedOutput()
@@ -223,6 +225,7 @@ func TestLbsyncUnitHidesNoFiles(t *testing.T) {
 
 // lbsync outlasts load balancers that systemd is stopping, so that it sees their end, and waits for no others.
 func TestLbsyncUnitStopsLast(t *testing.T) {
+	t.Parallel()
 	if order := strings.Join(unitSettings(t, lbsyncUnit, "After"), " "); strings.Contains(order, "haproxy") || strings.Contains(order, "nginx") {
 		t.Errorf("systemd stops lbsync before the load balancers: After=%s", order)
 	}

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"rollcall/internal/node/nodetest"
+	"rollcall/internal/testenv"
 	"rollcall/internal/tlsfiles/tlstest"
 	"rollcall/lbsync/lbtest"
 )
@@ -96,7 +96,7 @@ func TestWatchOverTLS(t *testing.T) {
 	t.Parallel()
 	p := startMutual(t, tlstest.Cert{})
 	watch := start(t, testEnv([]string{"watch", "/d/w"}, p.clientVars...))
-	lbtest.Eventually(t, 10*time.Second, "the watch waits", func() bool {
+	lbtest.Eventually(t, patience, "the watch waits", func() bool {
 		_, body, err := p.unknown.Ask(t, http.MethodGet, p.url+"/metrics", "")
 		return err == nil && strings.Contains(body, "\nrollcall_watchers 1\n")
 	})
@@ -168,7 +168,7 @@ func TestTLSHangup(t *testing.T) {
 	p.Hangup(t)
 	conf := p.known.Conf.Clone()
 	conf.ServerName = "other.example"
-	lbtest.Eventually(t, 10*time.Second, "the other certificate is served", func() bool {
+	lbtest.Eventually(t, patience, "the other certificate is served", func() bool {
 		conn, err := (&tls.Dialer{Config: conf}).DialContext(t.Context(), "tcp", strings.TrimPrefix(p.Base, "http://"))
 		if err == nil {
 			conn.Close()
@@ -183,6 +183,7 @@ func TestTLSHangup(t *testing.T) {
 // lbsync in the node's own process needs no files, whatever name the certificate has; it goes on when that changes.
 func TestServeWithLbsyncAndTLS(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	d := nodetest.NewLbsyncDir(t, "")
 	d.Write(t, "lbsync.yaml", strings.Replace(d.YAML, "report: none", "report: /_lbsync", 1))
 	p := startMutual(t, tlstest.Cert{Name: "node.example"}, "--lbsync="+d.File("lbsync.yaml"))

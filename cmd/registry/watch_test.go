@@ -1,10 +1,12 @@
 package main
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 
 	"rollcall/internal/node/nodetest"
+	"rollcall/registry"
 	"rollcall/registry/httpapi/difftest"
 )
 
@@ -57,12 +59,13 @@ func TestWatchInterrupted(t *testing.T) {
 // TestWatchLosesItsPlace: what was missed cannot be shown, so even a watch for ever ends, as etcdctl's does.
 func TestWatchLosesItsPlace(t *testing.T) {
 	t.Parallel()
-	url := difftest.StartEtcd(t).URL
+	url := difftest.StartStore(t, difftest.Default, registry.New(registry.Options{History: 2})).URL
 	c := nodetest.NewClient(t, url)
-	for range 1010 {
-		nodetest.Set(t, c, "/a", "1")
+	first := strconv.FormatUint(nodetest.Set(t, c, "/a", "first").Node.ModifiedIndex, 10)
+	for i := range 20 {
+		nodetest.Set(t, c, "/a", strconv.Itoa(i))
 	}
-	got := runCommand(t.Context(), testEnv([]string{"watch", "--forever", "--after-index", "1", "/a", "--endpoints", url}))
+	got := runCommand(t.Context(), testEnv([]string{"watch", "--forever", "--after-index", first, "/a", "--endpoints", url}))
 	if got.code != exitRefused || !strings.Contains(got.stderr, "may have been missed: 401: ") {
 		t.Errorf("%+v", got)
 	}
