@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"rollcall/gossip/gossiptest"
+	"rollcall/internal/testenv"
 )
 
 // Two clusters with the same name do not become one when a node of one gets an address that the other
@@ -52,6 +53,7 @@ func TestClustersDoNotMerge(t *testing.T) {
 // However the nodes of a cluster start, cut off and started again in the meantime, they agree on one id.
 // A node that is alone for long is the only one that may be left without.
 func TestOneClusterID(t *testing.T) {
+	testenv.Long(t)
 	for seed := range uint64(12) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			inBubble(t, func(c *cluster) {

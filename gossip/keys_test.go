@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"rollcall/internal/testenv"
 )
 
 // key returns a line of a key file.
@@ -108,6 +110,7 @@ func TestKeyRotationLosesNothing(t *testing.T) {
 }
 
 func TestNodesWithoutTheKeyStayOut(t *testing.T) {
+	testenv.Long(t)
 	dir := t.TempDir()
 	write(t, filepath.Join(dir, "a"), key("a"))
 	write(t, filepath.Join(dir, "b"), key("b"))

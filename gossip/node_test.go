@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"rollcall/gossip/gossiptest"
+	"rollcall/internal/testenv"
 )
 
 func TestThreeNodesReplicate(t *testing.T) {
@@ -75,6 +76,9 @@ func TestAloneWithSeeds(t *testing.T) {
 func TestPartitionHeals(t *testing.T) {
 	for _, length := range []time.Duration{20 * time.Second, 45 * time.Second, 2 * time.Minute, 5 * time.Minute} {
 		t.Run(length.String(), func(t *testing.T) {
+			if length > time.Minute {
+				testenv.Long(t)
+			}
 			inBubble(t, func(c *cluster) {
 				nodes := c.startAll(5)
 				c.whole(5*time.Second, nodes)
@@ -206,6 +210,7 @@ func TestLeaving(t *testing.T) {
 
 // Gossip picks its receivers at random, so one of them can get the leave before the meta that says it is no death.
 func TestLeaveIsNoDeath(t *testing.T) {
+	testenv.Long(t)
 	for range 20 {
 		inBubble(t, func(c *cluster) {
 			nodes := c.startAll(5)

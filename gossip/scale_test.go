@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"flag"
 	"fmt"
 	"testing"
 	"time"
@@ -8,6 +9,8 @@ import (
 	"rollcall/gossip/gossiptest"
 	"rollcall/internal/testenv"
 )
+
+var manyNodes = flag.Int("gossip.nodes", 40, "size of the larger cluster in TestManyNodes")
 
 // lossy is the network of the tests with many nodes: a tenth of all is lost.
 var lossy = gossiptest.Faults{
@@ -54,6 +57,7 @@ func pushed(nodes []*member) (sum uint64) {
 
 func TestManyNodes(t *testing.T) {
 	testenv.Long(t)
+	few, many := max(*manyNodes/4, 20), *manyNodes
 	at, after := spread(t, few, 5), spread(t, many, 5)
 	if after > 2*at {
 		t.Errorf("%d nodes send %d bytes each, %d nodes %d", few, at, many, after)

@@ -47,6 +47,7 @@ func (noStreams) Shutdown() error                     { return nil }
 
 // Whoever floods a node closes its own streams: neither those of other strangers, nor those of members.
 func TestFloodOfStreams(t *testing.T) {
+	testenv.Long(t)
 	const member, joiner, snail = "10.0.0.1", "10.0.0.2", "2001:db8::1"
 	tr := newTransport(noStreams{}, func(ip netip.Addr) bool { return ip.String() == member })
 	t.Cleanup(func() { _ = tr.Shutdown() })

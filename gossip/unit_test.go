@@ -14,6 +14,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"rollcall/internal/testenv"
 )
 
 var discard = slog.New(slog.DiscardHandler)
@@ -102,6 +104,7 @@ func TestPortChecksAreNoStrangers(t *testing.T) {
 }
 
 func TestSeedNameWithManyAddresses(t *testing.T) {
+	testenv.Long(t)
 	inBubble(t, func(c *cluster) {
 		named := func(cfg *Config) {
 			cfg.Resolve = func(_ context.Context, host string) ([]string, error) {
