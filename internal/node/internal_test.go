@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/testenv"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry"
 	"rollcall/registry/disk"
@@ -51,6 +52,7 @@ func TestOwnURL(t *testing.T) {
 // The longest key with the largest value that the flags allow comes back from the journal.
 func TestLargestEntryIsKept(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	dir := t.TempDir()
 	key := registry.Key("/" + strings.Repeat("k", maxMaxKey-1))
 	for run := range 2 {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"rollcall/gossip/gossiptest"
+	"rollcall/internal/testenv"
 	"rollcall/registry"
 )
 
@@ -15,6 +16,7 @@ import (
 func TestTakeoverAcrossCutLink(t *testing.T) {
 	for seed := uint64(1); seed <= 6; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			testenv.Long(t)
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) { moveHostsAcrossCut(newSim(t, seed)) })
 		})

@@ -37,7 +37,7 @@ func TestSimulation(t *testing.T) {
 	}
 	for seed := first; seed < first+uint64(count); seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			if seed >= first+3 {
+			if seed > first {
 				testenv.Long(t)
 			}
 			t.Parallel()

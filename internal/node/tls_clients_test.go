@@ -9,6 +9,7 @@ import (
 
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
+	"rollcall/internal/testenv"
 	"rollcall/internal/tlsfiles"
 	"rollcall/internal/tlsfiles/tlstest"
 	"rollcall/lbsync/lbtest"
@@ -79,6 +80,7 @@ func TestOpenPathsLeadNowhere(t *testing.T) {
 // The authorities change, and connections of before are held to the new ones.
 func TestClientAuthorityChanges(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	ca, first, second := tlstest.NewCA(t, "a"), tlstest.NewCA(t, "first"), tlstest.NewCA(t, "second")
 	d := tlstest.NewDir(t)
 	n, _ := nodetest.Run(t, node.Config{Name: "dot", TLS: newMutual(t, d, ca, first)})

@@ -153,7 +153,7 @@ func (c *loadClient) run(t *testing.T, url string, stop <-chan struct{}) error {
 		select {
 		case <-stop:
 			return nil
-		default:
+		case <-time.After(5 * time.Millisecond):
 		}
 		r, err := http.NewRequestWithContext(httptrace.WithClientTrace(t.Context(), trace), http.MethodGet, url, http.NoBody)
 		if err != nil {
