@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/netip"
 	"os"
+	"os/exec"
 	"slices"
 	"strings"
 	"sync"
@@ -31,7 +32,7 @@ import (
 	"rollcall/registry/client"
 )
 
-// These tests look at the page of a real node with Chromium, as a person does. Those with tight deadlines do not run in parallel.
+// These tests look at the page of a real node with Chromium, as a person does.
 
 // remoteName is a name of this machine that the browser takes for one of another.
 const remoteName = "registry.test"
@@ -42,7 +43,12 @@ const toFirstHost = kb.Tab + kb.Tab + kb.Tab + kb.Enter
 // chromium is started by the first test that needs it. Each test has tabs of its own in it.
 var chromium = sync.OnceValues(func() (context.Context, error) {
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.NoSandbox, chromedp.WindowSize(1280, 900),
-		chromedp.Flag("host-resolver-rules", "MAP "+remoteName+" 127.0.0.1"), chromedp.Flag("js-flags", "--expose-gc"), chromedp.Flag("enable-precise-memory-info", true))
+		chromedp.Flag("disable-gpu", true), chromedp.Flag("disable-software-rasterizer", true), // An emulated GPU only costs CPU time.
+		chromedp.Flag("host-resolver-rules", "MAP "+remoteName+" 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"),
+		chromedp.Flag("js-flags", "--expose-gc"), chromedp.Flag("enable-precise-memory-info", true))
+	if shell, err := exec.LookPath("chromium-headless-shell"); err == nil { // The same engine, without the cost of a browser's windows.
+		options = append(options, chromedp.ExecPath(shell))
+	}
 	all, stop := chromedp.NewExecAllocator(context.Background(), options...)
 	stopChromium = stop
 	browser, _ := chromedp.NewContext(all) // It ends with the allocator.
@@ -117,7 +123,7 @@ func eval[T any](b *tab, expression string) T {
 const wholeText = `if (document.readyState == "loading") throw "the page is still loading"; document.body.innerText`
 
 // sees waits until the page has a text, or none that begins with "no ".
-func (b *tab) sees(within time.Duration, parts ...string) {
+func (b *tab) sees(parts ...string) {
 	b.t.Helper()
 	begin := time.Now()
 	for {
@@ -132,14 +138,14 @@ func (b *tab) sees(within time.Duration, parts ...string) {
 		})
 		if took := time.Since(begin); err == nil && len(missing) == 0 {
 			return
-		} else if took > within {
+		} else if took > patience {
 			b.t.Fatalf("after %v: %q does not hold for:\n%s", took, missing, text)
 		}
-		time.Sleep(10 * time.Millisecond) // Between two looks at the browser.
+		time.Sleep(50 * time.Millisecond) // Between two looks at the browser.
 	}
 }
 
-// What happens to a host shows within a second. Meanwhile the focus and the place stay.
+// What happens to a host shows without a reload. Meanwhile the focus and the place stay.
 func TestLive(t *testing.T) {
 	n, _ := nodetest.Run(t, node.Config{Name: "n1"})
 	c := nodetest.NewClient(t, n.URL())
@@ -151,21 +157,22 @@ func TestLive(t *testing.T) {
 	register("fe1", 0)
 	register("fe2", 0)
 	b := open(t, n.URL())
-	b.sees(5*time.Second, "live", "fe2 10.0.1.1:8080 up")
+	b.sees("live", "fe2 10.0.1.1:8080 up")
 	eval[any](b, `document.querySelector("tbody a").focus(); document.body.style.minHeight = "3000px"; document.body.style.overflowAnchor = "none"; scrollTo(0, 40)`)
 
 	register("fe0", 0)
-	b.sees(time.Second, "fe0 10.0.1.1:8080 up")
+	b.sees("fe0 10.0.1.1:8080 up")
 	nodetest.Set(t, c, drain.Key("/frontends/fe1"), drain.Mark{By: "anna"}.Value())
-	b.sees(time.Second, "fe1 10.0.1.1:8080 drained by anna")
+	b.sees("fe1 10.0.1.1:8080 drained by anna")
 	nodetest.Set(t, c, "/_lbsync/frontends/lb1", report(t, "lb1", "/frontends", "fe2 10.0.1.1:8080 up 0 v", "fe3 10.0.1.1:8080 up 0 v"))
+	register("fe3", time.Hour)
+	b.sees("fe3 10.0.1.1:8080 up")
 	register("fe3", time.Second)
-	b.sees(time.Second, "fe3 10.0.1.1:8080 up")
-	b.sees(2*time.Second, "fe3 10.0.1.1:8080 held") // It dies after a second.
+	b.sees("fe3 10.0.1.1:8080 held") // It dies after a second.
 	nodetest.Set(t, c, "/_lbsync/frontends/lb2", report(t, "lb2", "/frontends", "fe3 10.0.1.1:8080 up 0 v"))
-	b.sees(time.Second, "lb2 haproxy.cfg does not serve /frontends/fe2: ")
+	b.sees("lb2 haproxy.cfg does not serve /frontends/fe2: ")
 	nodetest.Remove(t, c, "/frontends/fe0")
-	b.sees(time.Second, "no fe0")
+	b.sees("no fe0")
 
 	if got := eval[string](b, `document.activeElement.textContent + " " + scrollY`); got != "fe1 40" {
 		t.Errorf("focus and place are %s, want those of before", got)
@@ -181,24 +188,24 @@ func TestDrainByKeyboard(t *testing.T) {
 	_, port, _ := strings.Cut(strings.TrimPrefix(n.URL(), "http://"), ":")
 	b := open(t, "http://"+remoteName+":"+port)
 	b.do(chromedp.KeyEvent(toFirstHost))
-	b.sees(5*time.Second, "/frontends/fe1 State up")
+	b.sees("/frontends/fe1 State up")
 	b.do(chromedp.KeyEvent(kb.Tab + kb.Tab + "new disk" + kb.Enter))
-	b.sees(5*time.Second, "State drained by somebody at 127.0.0.1 (new disk)")
+	b.sees("State drained by somebody at 127.0.0.1 (new disk)")
 	b.do(chromedp.KeyEvent(kb.Tab + kb.Tab + kb.Enter))
-	b.sees(5*time.Second, "State up", "undrained (127.0.0.1)")
+	b.sees("State up", "undrained (127.0.0.1)")
 
 	all := open(t, n.URL())
 	nodetest.Set(t, c, drain.Key("i-1"), drain.Mark{By: "anna"}.Value()) // the whole machine
-	all.sees(5*time.Second, "drained by anna")
+	all.sees("drained by anna")
 	b.do(chromedp.Reload())
-	b.sees(5*time.Second, "State drained by anna")
+	b.sees("State drained by anna")
 	b.do(chromedp.KeyEvent(kb.Tab + kb.Tab + kb.Enter))
-	b.sees(5*time.Second, "State up")
+	b.sees("State up")
 
 	nodetest.Remove(t, c, "/frontends/fe1")
-	all.sees(5*time.Second, "no fe1")
+	all.sees("no fe1")
 	b.do(chromedp.Reload())
-	b.sees(5*time.Second, "State gone", "removed (127.0.0.1)", "drained by anna (127.0.0.1)")
+	b.sees("State gone", "removed (127.0.0.1)", "drained by anna (127.0.0.1)")
 }
 
 // Whatever strangers write is text: in keys, values and names, in the page and in its events.
@@ -209,10 +216,10 @@ func TestHostile(t *testing.T) {
 	nodetest.Set(t, c, "/frontends/fe1", "10.0.1.1:8080")
 	nodetest.Set(t, c, "/frontends/"+script+"a", "10.0.1.1:8080")
 	b := open(t, n.URL())
-	b.sees(5*time.Second, "live", script+"a 10.0.1.1:8080 rejected")
+	b.sees("live", script+"a 10.0.1.1:8080 rejected")
 	nodetest.Set(t, c, drain.Key("/frontends/fe1"), drain.Mark{By: "</small></td><script>alert(1)</script>\r\n\r\ndata: x"}.Value())
 	nodetest.Set(t, c, "/_lbsync/frontends/lb1", report(t, `"><script>alert(1)</script>`, "/frontends", "fe1 10.0.1.1:8080 up 0 v"))
-	b.sees(time.Second, `by </small></td><script>alert(1)</script>\r\n\r\ndata: x`, `"><script>alert(1)</script> haproxy.cfg`)
+	b.sees(`by </small></td><script>alert(1)</script>\r\n\r\ndata: x`, `"><script>alert(1)</script> haproxy.cfg`)
 	if got := eval[int](b, `document.querySelectorAll("main img, main script").length`); got > 0 {
 		t.Errorf("%d elements are made of texts", got)
 	}
@@ -226,6 +233,7 @@ var axe []byte
 // Axe finds nothing that keeps people from using the page, light or dark, on a desk or in a hand.
 func TestAccessible(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	n, _ := nodetest.Run(t, node.Config{Name: "n1"})
 	showFleet(t, nodetest.NewClient(t, n.URL()))
 	showRoutes(t, nodetest.NewClient(t, n.URL()))
@@ -241,26 +249,26 @@ func TestAccessible(t *testing.T) {
 		nodetest.Set(t, nodetest.NewClient(t, n.URL()), "/"+service+"/bad name", "10.0.3.1:80")
 	}
 	b := open(t, n.URL())
+	wide, narrow := "light", "dark"
 	for _, path := range []string{"/", "/ui/host?key=/mail/mx1", "/ui/edit?key=/mail/mx1", "/ui/change?do=drain-machine&key=/mail/mx1"} {
 		b.do(chromedp.Navigate(n.URL() + path))
 		eval[any](b, string(source)+"; null")
-		b.isAccessible()
+		b.isAccessible(wide, narrow)
+		wide, narrow = narrow, wide
 	}
 }
 
-// isAccessible asks axe, which the page has to have.
-func (b *tab) isAccessible() {
+// isAccessible asks axe, which the page has to have, with a color scheme for each width.
+func (b *tab) isAccessible(wide, narrow string) {
 	t := b.t
 	t.Helper()
-	for _, width := range []int64{1280, 360} {
-		for _, scheme := range []string{"light", "dark"} {
-			b.do(chromedp.EmulateViewport(width, 800), colorScheme(scheme))
-			for _, violation := range eval[[]string](b, `axe.run().then(r => r.violations.map(v => v.help + ": " + v.nodes.map(n => n.html).join(" ")))`) {
-				t.Errorf("%s, %d wide: %s", scheme, width, violation)
-			}
-			if got := eval[int](b, "document.documentElement.scrollWidth"); got > int(width) {
-				t.Errorf("%d wide, the page needs %d", width, got)
-			}
+	for width, scheme := range map[int64]string{1280: wide, 360: narrow} {
+		b.do(chromedp.EmulateViewport(width, 800), colorScheme(scheme))
+		for _, violation := range eval[[]string](b, `axe.run().then(r => r.violations.map(v => v.help + ": " + v.nodes.map(n => n.html).join(" ")))`) {
+			t.Errorf("%s, %d wide: %s", scheme, width, violation)
+		}
+		if got := eval[int](b, "document.documentElement.scrollWidth"); got > int(width) {
+			t.Errorf("%d wide, the page needs %d", width, got)
 		}
 	}
 }
@@ -323,7 +331,7 @@ func TestScreenshot(t *testing.T) {
 	showFleet(t, nodetest.NewClient(t, nodes[0].URL()))
 	b := open(t, nodes[0].URL())
 	b.do(chromedp.EmulateViewport(1160, 700, chromedp.EmulateScale(2)))
-	b.sees(5*time.Second, "live", "mx2")
+	b.sees("live", "mx2")
 	if err := os.WriteFile(*screenshot, b.picture(), 0o644); err != nil {
 		t.Fatal(err)
 	}

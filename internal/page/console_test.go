@@ -22,7 +22,7 @@ func (b *tab) press(text string, then ...string) {
 	b.t.Helper()
 	eval[any](b, fmt.Sprintf(`[...document.querySelectorAll("a, button")].find(e => e.textContent.startsWith(%q)).focus(); null`, text))
 	b.do(chromedp.KeyEvent(kb.Enter))
-	b.sees(patience, then...)
+	b.sees(then...)
 }
 
 // fill types into a field.

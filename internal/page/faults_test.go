@@ -25,7 +25,7 @@ const patience = 30 * time.Second
 // says waits until the page's first line and its title begin with a text, in the colour of a class.
 func (b *tab) says(class, text string) {
 	b.t.Helper()
-	b.sees(patience, text)
+	b.sees(text)
 	lbtest.Eventually(b.t, patience, "first line and title say "+text, func() bool {
 		got := eval[[]string](b, `{ const p = document.querySelector("[role=status] p"); [p.className, p.textContent, document.title] }`)
 		return got[0] == class && strings.HasPrefix(got[1], text) && got[2] == got[1]+" - Rollcall"
@@ -83,7 +83,7 @@ func TestFaults(t *testing.T) {
 	nodetest.Set(t, c, "/web/portless", "127.0.0.9")
 	nodetest.SetOK(t, n.URL()+"/v2/keys/_lbsync/web/lb2", "ttl=5&value="+report(t, "lb2", "/web"))
 	servers[0].Close()
-	b.sees(patience, "/web/a b: entry rejected: a key may contain only letters", "/web/portless: entry rejected: write the port", "lb2 haproxy.cfg has not reported since",
+	b.sees("/web/a b: entry rejected: a key may contain only letters", "/web/portless: entry rejected: write the port", "lb2 haproxy.cfg has not reported since",
 		"/web/fe1: the load balancer's health check fails", "Connection refused")
 	visit("Requests succeed.")
 	b.says("warn", "Requests succeed. 4 problems.")
@@ -93,7 +93,7 @@ func TestFaults(t *testing.T) {
 	nodetest.Set(t, c, drain.Key("/web/fe3"), "")
 	b.says("warn outage", "Requests to /web fail: no host is in service")
 	nodetest.Remove(t, c, drain.Key("/web/fe2"))
-	b.sees(patience, "no Requests to /web fail")
+	b.sees("no Requests to /web fail")
 	visit("Requests succeed.")
 	b.says("warn", "Requests succeed.")
 	status.Store(http.StatusInternalServerError) // The host still passes its check.
@@ -114,11 +114,11 @@ func TestNodeHangs(t *testing.T) {
 		return nil
 	}})
 	b := open(t, "http://"+lbtest.Serve(t, "127.0.0.1:0", p.ServeHTTP))
-	b.sees(patience, "live")
+	b.sees("live")
 	func() {
 		hangs.Lock()
 		defer hangs.Unlock()
-		b.sees(patience, "This registry node is not responding", "no live")
+		b.sees("This registry node is not responding", "no live")
 	}()
-	b.sees(patience, "live", "no not responding")
+	b.sees("live", "no not responding")
 }

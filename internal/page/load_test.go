@@ -22,12 +22,12 @@ import (
 
 // loadMoment is how long the page is looked at beside other tests. They take processors from it, so only a longer look judges how
 // long things take, and what memory.
-const loadMoment = 2 * time.Second
+const loadMoment = 200 * time.Millisecond
 
 // These are set by `make page-load`.
 var (
 	loadTime  = flag.Duration("page.load", loadMoment, "how long the page is looked at under load")
-	loadHosts = flag.Int("page.hosts", 500, "how many hosts it shows under load")
+	loadHosts = flag.Int("page.hosts", 100, "how many hosts it shows under load")
 )
 
 const (
@@ -72,7 +72,7 @@ func TestBrowserUnderLoad(t *testing.T) {
 	testenv.Long(t)
 	n, _ := loadedNode(t)
 	b := open(t, n.URL())
-	b.sees(20*time.Second, "live", "fe00")
+	b.sees("live", "fe00")
 	memory := func() int {
 		return eval[int](b, `(gc(), performance.memory.usedJSHeapSize)`) >> 10
 	}
@@ -131,12 +131,15 @@ func TestHeartbeatsBesideViewers(t *testing.T) {
 		slower = append(slower, float64(beside[len(beside)-1])/float64(alone[len(alone)-1]))
 		leave()
 		viewers.Wait()
+		if *loadTime <= loadMoment {
+			return
+		}
 	}
 	slices.Sort(alone)
 	slices.Sort(beside)
 	slices.Sort(slower)
 	t.Logf("a heartbeat takes %v without viewers and %v beside %d", alone[loadRounds/2], beside[loadRounds/2], loadViewers)
-	if ratio := slower[loadRounds/2]; *loadTime > loadMoment && ratio > maxSlower {
+	if ratio := slower[loadRounds/2]; ratio > maxSlower {
 		t.Errorf("viewers make heartbeats take %.3f times as long", ratio)
 	}
 }

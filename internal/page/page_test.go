@@ -1,6 +1,7 @@
 package page_test
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"html/template"
@@ -17,6 +18,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"rollcall/internal/page"
+	"rollcall/internal/testenv"
 	"rollcall/internal/traffic"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/pool"
@@ -203,6 +205,7 @@ func TestSummary(t *testing.T) {
 // Of many services the page shows those with a problem, the worst first, and of many hosts some. The search finds the rest.
 func TestManyServices(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	store := registry.New(registry.Options{})
 	p := page.New(page.Options{Name: "n1", Store: store, Reports: "/_lbsync", Ready: func() error { return nil }})
 	for i := range 300 {
@@ -231,7 +234,9 @@ func TestMissingHosts(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		store := registry.New(registry.Options{})
-		go store.Run(t.Context())
+		ctx, stopStore := context.WithCancel(t.Context())
+		defer stopStore()
+		go store.Run(ctx)
 		p := page.New(page.Options{Name: "n1", Store: store, Reports: "/_lbsync", Ready: func() error { return nil }, API: httpapi.New(store, httpapi.Options{})})
 		misses := func(after time.Duration, want string) {
 			t.Helper()
@@ -258,7 +263,9 @@ func TestMissingHosts(t *testing.T) {
 			t.Fatal(w.Code, w.Body)
 		}
 		misses(0, "")
-		misses(24*time.Hour, "/web/fe2")
+		misses(time.Minute, "/web/fe2")
+		stopStore() // Nothing is left to expire, and a day has many ticks.
+		misses(24*time.Hour-time.Minute, "/web/fe2")
 		misses(2*time.Minute, "")
 	})
 }

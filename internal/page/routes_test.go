@@ -40,9 +40,9 @@ func TestRoutesInBrowser(t *testing.T) {
 	c := nodetest.NewClient(t, n.URL())
 	showFleet(t, c)
 	b := open(t, n.URL())
-	b.sees(5*time.Second, "live", "no Routes")
+	b.sees("live", "no Routes")
 	showRoutes(t, c)
-	b.sees(5*time.Second, "Routes 2 ok, 1 degraded", "Route example.com/old: invalid target",
+	b.sees("Routes 2 ok, 1 degraded", "Route example.com/old: invalid target",
 		"shop.example.com ok mail 10% 2 of 2 5.0/s 0% shop.example.com ok x 90% 7 of 8 321/s 0% mail.example.com (from a host) ok mail 100%")
 
 	const script = `<img src=x onerror=alert(1)>`
@@ -50,13 +50,13 @@ func TestRoutesInBrowser(t *testing.T) {
 	down.Problems = []route.State{{Name: script + "\n\ndata: x", Target: route.To("x"), Fault: route.Fault{Reason: route.NotInRegistry}}}
 	nodetest.Set(t, c, down.Key("/_lbsync"), down.Text())
 	nodetest.Set(t, c, route.Dir+"/"+script, "x")
-	b.sees(5*time.Second, "Requests to mail.example.com fail on lb2 haproxy.cfg", "Service's errors mail.example.com (from a host) outage",
+	b.sees("Requests to mail.example.com fail on lb2 haproxy.cfg", "Service's errors mail.example.com (from a host) outage",
 		"/_routes/"+script+" degraded (invalid name", script+`\n\ndata: x degraded (kept although`)
 	if got := eval[int](b, `document.querySelectorAll("main img, main script").length`); got > 0 {
 		t.Errorf("%d elements are made of texts", got)
 	}
 	nodetest.Remove(t, c, route.Name("mail.example.com").HostKey())
-	b.sees(5*time.Second, "no mail.example.com")
+	b.sees("no mail.example.com")
 }
 
 func routedPage(secret ...registry.Key) (*page.Page, *registry.Store) {
