@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"rollcall/internal/testenv"
 )
 
 // event returns a set of a key with an index.
@@ -178,6 +180,7 @@ func TestHistoryOfOne(t *testing.T) {
 }
 
 func TestDefaultHistoryKeeps64KiEvents(t *testing.T) {
+	testenv.Long(t)
 	s := New(Options{})
 	first := put(t, s, "/a/x", file("0"))
 	for range DefaultHistory - 1 {

@@ -8,11 +8,14 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"pgregory.net/rapid"
+
+	"rollcall/internal/testenv"
 )
 
 // memory is a journal without a disk, with faults on demand.
@@ -424,11 +427,14 @@ func TestDirectoryHeartbeatsAreNotKept(t *testing.T) {
 
 // A flood of writes does not keep a commit from its end: it takes more at once the longer it lasts.
 func TestCommitEndsDuringAFlood(t *testing.T) {
+	testenv.Long(t)
 	s := New(Options{})
 	if err := s.Attach(&memory{}); err != nil {
 		t.Fatal(err)
 	}
 	var writers sync.WaitGroup
+	var written atomic.Int64
+	begun := make(chan struct{})
 	ctx, stop := context.WithCancel(t.Context())
 	for w := range 4 * collectBatch { // They all wait for the mutex while a commit holds it, and write before it gets that again.
 		writers.Go(func() {
@@ -437,11 +443,16 @@ func TestCommitEndsDuringAFlood(t *testing.T) {
 					t.Error(err)
 					return
 				}
+				switch written.Add(1) {
+				case 16 * collectBatch:
+					close(begun)
+				case 2_000_000: // Then the commit ends in any case.
+					stop()
+				}
 			}
 		})
 	}
-	time.AfterFunc(5*time.Second, stop) // Then the commit ends in any case.
-	time.Sleep(100 * time.Millisecond)  // The flood begins.
+	<-begun
 	changes, _, _ := s.collect()
 	if ctx.Err() != nil {
 		t.Errorf("a commit of %d changes has ended only with the flood", len(changes))

@@ -3,6 +3,8 @@ package registry
 import (
 	"testing"
 	"time"
+
+	"rollcall/internal/testenv"
 )
 
 // These tests follow the table of situations in the design, one row each.
@@ -67,6 +69,7 @@ func TestLeaseExpiryAgainstTakeover(t *testing.T) {
 // A heartbeat at another node reaches the owner. The third in a row through one node makes that
 // node the owner. Hosts that change nodes each time never change the owner.
 func TestLeaseHeartbeatElsewhere(t *testing.T) {
+	testenv.Long(t)
 	inBubbleTrio(t, 3, Options{}, func(c *trio) {
 		begin := time.Now()
 		c.heartbeat(0, "/f/a")

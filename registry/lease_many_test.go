@@ -6,10 +6,13 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"rollcall/internal/testenv"
 )
 
 // TestManyLeases ends far more leases at once than a batch holds.
 func TestManyLeases(t *testing.T) {
+	testenv.Long(t)
 	inTwoWays(t, func(t storeTest) {
 		s := t.store
 		const n, groups = 10_000, 4

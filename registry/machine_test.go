@@ -6,11 +6,14 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"rollcall/internal/testenv"
 )
 
 // TestStoreFollowsModel runs random operations on a store and on the model, under
 // virtual time, and compares all that can be seen after each step.
 func TestStoreFollowsModel(t *testing.T) {
+	testenv.Long(t)
 	tests := []struct {
 		name  string
 		opts  Options

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"rollcall/internal/testenv"
 )
 
 // Changes, removals and directories reach the other nodes, and watches there get each event once.
@@ -79,6 +81,7 @@ func TestResetAfterLongAbsence(t *testing.T) {
 
 // A node that restarts many times leaves a bounded number of authors.
 func TestManyBoots(t *testing.T) {
+	testenv.Long(t)
 	inBubbleTrio(t, 2, Options{}, func(c *trio) {
 		const boots = 3 * maxGoneAuthors
 		for i := range boots {

@@ -11,6 +11,8 @@ import (
 
 	gocmp "github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
+
+	"rollcall/internal/testenv"
 )
 
 // restarted returns the next run of a store that has ended in good order.
@@ -118,6 +120,7 @@ func TestSavedHistoryOfAnotherState(t *testing.T) {
 
 // What does not fit is lost, and known to be: a busy name loses its own oldest events.
 func TestSavedHistoryIsBounded(t *testing.T) {
+	testenv.Long(t)
 	j := new(memory)
 	s, stop := attached(t, j, Options{HistoryBytes: 2 * maxSavedBytes})
 	quiet := put(t, s, "/quiet", file("1"))

@@ -14,6 +14,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"rollcall/internal/testenv"
 	"rollcall/registry"
 	"rollcall/registry/backup"
 )
@@ -317,6 +318,7 @@ func (c changes) Load(visit func(key, value []byte) error) error {
 }
 
 func TestLargeValuesAndStrangeKeys(t *testing.T) {
+	testenv.Long(t)
 	s := registry.New(registry.Options{})
 	keys := []registry.Key{"/käse/☕", "/日本/語", "/a b/%2F?#", "/\xff\xfe", "/_hidden/x", "/-"}
 	for _, key := range keys {

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/testenv"
 	"rollcall/registry"
 	"rollcall/registry/backup"
 )
@@ -35,6 +36,7 @@ func heap() int64 {
 
 // However large a backup is, neither who writes it nor who reads it holds more than some blocks.
 func TestBoundedMemory(t *testing.T) {
+	testenv.Long(t)
 	const n, limit = 100_000, 1 << 20
 	snap := hosts(t, n).Snapshot()
 	r, w := io.Pipe()

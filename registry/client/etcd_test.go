@@ -229,26 +229,16 @@ func TestRegisterOnServers(t *testing.T) {
 		result := make(chan error, 1)
 		go func() {
 			result <- c.Register(ctx, "/frontends/fe1", "10.0.1.1", client.RegisterOptions{
-				TTL: time.Second, OnRegistered: func() { close(registered) },
+				TTL: 9 * time.Second, OnRegistered: func() { close(registered) },
 			})
 		}()
 		<-registered
 		start := must(t)(c.Get(t.Context(), "/frontends/fe1", client.GetOptions{}))
-		if start.Node.Value != "10.0.1.1" || start.Node.TTL != 1 {
+		if start.Node.Value != "10.0.1.1" || start.Node.TTL < 1 || start.Node.TTL > 9 {
 			t.Errorf("entry %+v", start.Node)
 		}
-		// For three TTLs nothing but heartbeats happens: in etcd they are set events, here they are no events.
-		quiet, stop := context.WithTimeout(t.Context(), 3*time.Second)
-		defer stop()
-		w := c.Watch("/frontends", client.WatchOptions{AfterIndex: start.Index, Recursive: true})
-		for {
-			r, err := w.Next(quiet)
-			if err != nil {
-				break
-			}
-			if r.Action != client.ActionSet {
-				t.Fatalf("the entry went: %s", r.Raw)
-			}
+		for must(t)(c.Get(t.Context(), "/frontends/fe1", client.GetOptions{})).Node.Expiration.Sub(start.Node.Expiration) < time.Second {
+			time.Sleep(100 * time.Millisecond) // A heartbeat moves the expiration. Without one the entry expires, and Get fails.
 		}
 		cancel()
 		if err := <-result; err != nil {

@@ -106,6 +106,8 @@ func TestJournalComesBack(t *testing.T) {
 
 // Killed at any moment, a journal has every commit that was acknowledged, and each as a whole.
 func TestKilledWriterLosesNothing(t *testing.T) {
+	t.Parallel()
+	testenv.Long(t)
 	dir := t.TempDir()
 	for range 20 {
 		acknowledged := killedWriter(t, dir, 0, time.Duration(rand.IntN(150))*time.Millisecond)
@@ -231,10 +233,14 @@ func TestDamage(t *testing.T) {
 		"marker gone":                           {"marker.manifest.*", nil, false},
 		"format gone":                           {formatFile, nil, false},
 	}
+	original, acknowledged := filled(t)
+	s := registered(t, original)
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			dir, acknowledged := filled(t)
-			s := registered(t, dir)
+			dir := filepath.Join(t.TempDir(), "copy")
+			if err := os.CopyFS(dir, os.DirFS(original)); err != nil {
+				t.Fatal(err)
+			}
 			path := fileOf(t, dir, tt.pattern)
 			if tt.how == nil {
 				if err := os.Remove(path); err != nil {

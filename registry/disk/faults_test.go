@@ -249,8 +249,8 @@ func TestHangingDisk(t *testing.T) {
 	if err := db.Close(); err == nil {
 		t.Error("closed in good order")
 	}
-	if took := time.Since(began); took > 2*troubledCloseTimeout {
-		t.Errorf("closing took %v", took)
+	if took := time.Since(began); took >= closeTimeout {
+		t.Errorf("closing took %v, as for a disk without a fault", took)
 	}
 	<-db.Failed()
 	select {
@@ -267,9 +267,10 @@ func TestHangingDisk(t *testing.T) {
 func TestSlowDisk(t *testing.T) {
 	t.Parallel()
 	var took time.Duration
+	slow := make(chan struct{})
 	s := &sick{fault: func(op errorfs.Op) error {
 		if isSync(op) {
-			time.Sleep(slowAfter + 500*time.Millisecond) // the disk's own slowness
+			<-slow
 		}
 		return nil
 	}}
@@ -280,6 +281,7 @@ func TestSlowDisk(t *testing.T) {
 	s.on.Store(true)
 	done := commitLater(db, "1")
 	waitFor(t, "the disk is told to be slow", func() bool { return db.Err() != nil })
+	close(slow)
 	if err := <-done; err != nil {
 		t.Error(err)
 	}
@@ -310,7 +312,7 @@ func TestCommitWhileClosing(t *testing.T) {
 	waitFor(t, "the commit is under way", func() bool { return db.Err() != nil })
 	closed := make(chan error, 1)
 	go func() { closed <- db.Close() }()
-	time.Sleep(troubledCloseTimeout / 2)
+	<-db.closing
 	close(slow)
 	if err := <-first; err != nil {
 		t.Error(err)

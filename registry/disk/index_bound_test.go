@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"rollcall/internal/child/childtest"
+	"rollcall/internal/testenv"
 )
 
 func open(t *testing.T, dir string) *IndexBound {
@@ -53,6 +54,7 @@ func TestMarkIsExclusive(t *testing.T) {
 
 // A process that starts programs can close a directory and open it again immediately.
 func TestDirectoryIsUnlockedWhileForking(t *testing.T) {
+	testenv.Long(t)
 	dir := t.TempDir()
 	childtest.KeepForking(t)
 	for range 20_000 {

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"rollcall/registry"
@@ -102,21 +103,24 @@ func TestSlowRequestsAreCutOff(t *testing.T) {
 
 // The time-outs of ordinary requests do not end a watch.
 func TestWatchOutlivesTimeouts(t *testing.T) {
-	store := registry.New(registry.Options{})
-	const timeout = 50 * time.Millisecond
-	base := start(t, store, func(s *http.Server) {
-		s.ReadTimeout, s.WriteTimeout = timeout, timeout
-	})
-	resp := get(t, base+"/v2/keys/a?wait=true&stream=true")
-	lines := bufio.NewReader(resp.Body)
-	for i := range 3 {
-		<-time.After(3 * timeout) // the very thing under test: more than the time-outs passes
-		put(t, store, "/a", strconv.Itoa(i))
-		line, err := lines.ReadString('\n')
-		if err != nil || !strings.Contains(line, fmt.Sprintf(`"value":"%d"`, i)) {
-			t.Fatalf("event %d: %q, %v", i, line, err)
+	synctest.Test(t, func(t *testing.T) {
+		store := registry.New(registry.Options{})
+		const timeout = 50 * time.Millisecond
+		server := NewServer(New(store, Options{}), slog.New(slog.DiscardHandler))
+		server.ReadTimeout, server.WriteTimeout = timeout, timeout
+		l := &pipes{make(chan net.Conn), make(chan error), make(chan struct{})}
+		serveOn(t, server, l)
+		resp := l.dial(t).want("/v2/keys/a?wait=true&stream=true", http.StatusOK)
+		lines := bufio.NewReader(resp.Body)
+		for i := range 3 {
+			<-time.After(3 * timeout) // the very thing under test: more than the time-outs passes
+			put(t, store, "/a", strconv.Itoa(i))
+			line, err := lines.ReadString('\n')
+			if err != nil || !strings.Contains(line, fmt.Sprintf(`"value":"%d"`, i)) {
+				t.Fatalf("event %d: %q, %v", i, line, err)
+			}
 		}
-	}
+	})
 }
 
 func put(t *testing.T, store *registry.Store, key registry.Key, value string) {
@@ -233,7 +237,7 @@ func TestPipelinedWatchesEnd(t *testing.T) {
 
 func waitFor(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(10 * time.Second); !ok(); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); !ok(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("did not happen: %s", what)
 		}

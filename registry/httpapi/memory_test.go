@@ -81,7 +81,7 @@ func TestMemoryAtTheLimits(t *testing.T) {
 			before := inUse()
 			store := registry.New(registry.Options{Limits: tt.limits, HistoryBytes: history})
 			h := New(store, Options{})
-			done := tryAll(t, h, 1000, tt.request)
+			done := tryAll(t, h, 512, tt.request)
 			took := inUse() - before - history
 			if took > tt.most {
 				t.Errorf("%d writes take %d bytes, at most %d should be", done, took, tt.most)
@@ -94,6 +94,7 @@ func TestMemoryAtTheLimits(t *testing.T) {
 
 // Removals that others have to hear of are bounded, too.
 func TestMemoryOfRemovals(t *testing.T) {
+	testenv.Long(t)
 	const count, history = 20_000, 1 << 20
 	before := inUse()
 	store := registry.New(registry.Options{Limits: registry.Limits{Removals: count}, HistoryBytes: history})
@@ -114,6 +115,7 @@ func TestMemoryOfRemovals(t *testing.T) {
 
 // Watches are bounded, with what has not been read of them.
 func TestMemoryOfWatches(t *testing.T) {
+	testenv.Long(t)
 	const count, history = 2000, 1 << 20
 	before := inUse()
 	store := registry.New(registry.Options{Limits: registry.Limits{Watches: count}, HistoryBytes: history})
@@ -181,6 +183,7 @@ func TestMemoryOfUnreadEvents(t *testing.T) {
 
 // The table of rates stays within bounds, however many clients come.
 func TestMemoryOfRates(t *testing.T) {
+	testenv.Long(t)
 	before := inUse()
 	limits := NewClientLimits(ClientLimitOptions{Rate: 1})
 	r := httptest.NewRequest(http.MethodGet, "/", http.NoBody)

@@ -109,6 +109,7 @@ func TestWatchesEndWithTheirClients(t *testing.T) {
 // A client may send its next request while a watch waits. It gets both answers in order.
 func TestRequestAfterAWatch(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	inBothWays(t, func(t *testing.T, store *registry.Store, dial dialer) {
 		t.Helper()
 		r := beginWatch(t, dial(t), "", "GET /v2/keys/a HTTP/1.1\r\nHost: example.com\r\nConnection: close\r\n\r\n")

@@ -48,7 +48,7 @@ func tryEtcd(tb testing.TB, binary string) (*Target, error) {
 		"--heartbeat-interval", "10", "--election-timeout", "100",
 		"--listen-client-urls", url, "--advertise-client-urls", url,
 		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", "default="+peer)
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH")}
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "GOMAXPROCS=1"} // More threads cost more CPU time.
 	cmd.Stdout, cmd.Stderr = &log, &log
 	cmd.SysProcAttr = childAttributes()
 	if err := cmd.Start(); err != nil {
@@ -91,7 +91,7 @@ func waitHealthy(ctx context.Context, url string, exited <-chan struct{}) error 
 			return fmt.Errorf("etcd at %s ended before it was healthy", url)
 		case <-ctx.Done():
 			return fmt.Errorf("etcd at %s not healthy: %w", url, ctx.Err())
-		case <-time.After(5 * time.Millisecond):
+		case <-time.After(25 * time.Millisecond):
 		}
 	}
 }

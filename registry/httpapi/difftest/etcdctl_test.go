@@ -27,7 +27,7 @@ type etcdctl struct {
 // command is etcdctl with the arguments, at the script's server.
 func (c etcdctl) command(ctx context.Context, arguments ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, c.path, append([]string{"--endpoints", c.r.target.URL}, arguments...)...)
-	cmd.Env = []string{"ETCDCTL_API=2", "PATH=/usr/bin:/bin"}
+	cmd.Env = []string{"ETCDCTL_API=2", "GOMAXPROCS=1", "GOGC=off", "PATH=/usr/bin:/bin"}
 	return cmd
 }
 

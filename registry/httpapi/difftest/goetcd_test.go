@@ -54,8 +54,8 @@ func TestGoEtcdWatch(t *testing.T) {
 			case change := <-changes:
 				change.EtcdIndex = 0 // That of the watch's start, which for a repeated watch is a matter of timing.
 				r.note("watch", time.Now(), 0, goEtcdResult(change), nil)
-			case <-time.After(time.Second):
-				t.Errorf("%v: /creds=%s was not delivered at once", r.target.Kind, value)
+			case <-time.After(eventTimeout):
+				t.Errorf("%v: /creds=%s was not delivered", r.target.Kind, value)
 			}
 		}
 	})

@@ -16,21 +16,22 @@ import (
 func TestHarnessFails(t *testing.T) {
 	t.Parallel()
 	etcd, spoilt := StartEtcd(t), StartEtcd(t)
+	want := harnessScenario().Run(t.Context(), etcd)
 	for name, spoil := range spoilers() {
 		t.Run(name, func(t *testing.T) {
 			sc := harnessScenario()
-			want := sc.Run(t.Context(), etcd)
+			if name == "an event lost" { // Its line never comes.
+				sc.Patience = time.Second
+			}
 			got := sc.Run(t.Context(), spoilingProxy(t, spoilt, spoil))
 			if mismatches, _ := Compare(sc, want, got, Letter); len(mismatches) == 0 {
 				t.Error("the harness did not see it")
 			}
-			wipe(t, etcd, sc)
 			wipe(t, spoilt, sc)
 		})
 	}
 	t.Run("nothing", func(t *testing.T) {
 		sc := harnessScenario()
-		want := sc.Run(t.Context(), etcd)
 		got := sc.Run(t.Context(), spoilingProxy(t, spoilt, func(*http.Response, []byte) []byte { return nil }))
 		mismatches, _ := Compare(sc, want, got, Letter)
 		for _, m := range mismatches {
@@ -41,7 +42,7 @@ func TestHarnessFails(t *testing.T) {
 
 // harnessScenario has a little of everything that spoilers look for.
 func harnessScenario() Scenario {
-	return Scenario{Name: "harness", Patience: time.Second, Steps: []Step{
+	return Scenario{Name: "harness", Steps: []Step{
 		Put("/h/a", "value=1&ttl=100").As("a"),
 		Put("/h/a", "value=2&ttl=50"),
 		Post("/h/q", "value=x"),

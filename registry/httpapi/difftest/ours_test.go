@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/testenv"
 	"rollcall/registry"
 	"rollcall/registry/httpapi"
 )
@@ -152,7 +153,7 @@ func TestExpiryPrompt(t *testing.T) {
 	target := StartOurs(t, Default)
 	s := newSession(target)
 	defer s.close()
-	s.open(t.Context(), "w", parseTarget(http.MethodGet, "/b?wait=true", ""))
+	s.open(t.Context(), "w", parseTarget(http.MethodGet, "/b?wait=true&stream=true", ""))
 	for i := range 50 {
 		a := put(t, target, "/a"+strconv.Itoa(i), "value=1&ttl=0")
 		if late := get(t, target, "/a"+strconv.Itoa(i)); late.Status != http.StatusNotFound {
@@ -172,7 +173,6 @@ func TestExpiryPrompt(t *testing.T) {
 	}
 	put(t, target, "/b", "value=1&ttl=1")
 	s.next("w", eventTimeout)
-	s.open(t.Context(), "w", parseTarget(http.MethodGet, "/b?wait=true", ""))
 	if event := s.next("w", eventTimeout); event.document().Action != "expire" {
 		t.Errorf("the expiry is no event: %s %s", event.Body, event.Note)
 	}
@@ -181,6 +181,7 @@ func TestExpiryPrompt(t *testing.T) {
 // TestSlowStream checks that a stream whose reader takes nothing is told that it lost its place, and that others are not held up.
 func TestSlowStream(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	seen.note("slow-stream")
 	target := StartStore(t, Default, registry.New(registry.Options{WatchQueue: 16}))
 	connection, err := new(net.Dialer).DialContext(t.Context(), "tcp", strings.TrimPrefix(target.URL, "http://"))
@@ -197,7 +198,7 @@ func TestSlowStream(t *testing.T) {
 	_ = connection.SetReadDeadline(time.Now().Add(eventTimeout))
 	var all bytes.Buffer
 	buffer := make([]byte, 64<<10)
-	for !strings.HasSuffix(all.String(), "\r\n0\r\n\r\n") {
+	for !bytes.HasSuffix(all.Bytes(), []byte("\r\n0\r\n\r\n")) {
 		n, err := connection.Read(buffer)
 		all.Write(buffer[:n])
 		if err != nil {

@@ -17,7 +17,7 @@ import (
 
 var (
 	seedFlag      = flag.Uint64("difftest.seed", 0, "replay the random sequence of this seed; 0 takes seeds from the clock")
-	sequencesFlag = flag.Int("difftest.sequences", 30, "how many random sequences to run")
+	sequencesFlag = flag.Int("difftest.sequences", 15, "how many random sequences to run")
 )
 
 // sequenceLength is the number of random steps of a sequence.

@@ -38,7 +38,7 @@ func (sc Scenario) Run(ctx context.Context, target *Target) Transcript {
 // pollInterval is the pause between two tries of a step with a condition, pollTimeout its deadline: a TTL of a
 // few seconds and etcd's half second of lateness, on a busy machine.
 const (
-	pollInterval = 20 * time.Millisecond
+	pollInterval = 50 * time.Millisecond
 	pollTimeout  = 30 * time.Second
 )
 
