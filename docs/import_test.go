@@ -50,7 +50,7 @@ func TestImportFromGit(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	env := append(os.Environ(), "GOPROXY=off", "GOPRIVATE=git.example.com", "GOWORK=off", "GOMODCACHE="+filepath.Join(dir, "modules"),
+	env := append(os.Environ(), "GOPROXY=off", "GOPRIVATE=git.example.com", "GOWORK=off", "GOTOOLCHAIN=local", "GOMODCACHE="+filepath.Join(dir, "modules"),
 		"GOFLAGS="+os.Getenv("GOFLAGS")+" -modcacherw -trimpath", "CGO_ENABLED=0", // As in "make build": its standard library is in the cache.
 		"GIT_CONFIG_GLOBAL="+filepath.Join(dir, "gitconfig"), "GIT_CONFIG_NOSYSTEM=1")
 	run := func(in, script string) {
