@@ -297,7 +297,7 @@ func TestTheEntryFollowsTheCheck(t *testing.T) {
 			after time.Duration
 			want  string
 		}{
-			{true, time.Hour + time.Second, ""},
+			{true, 2*time.Minute + time.Second, ""},
 			{false, 2 * time.Second, ""},
 			{false, 2 * time.Second, "127.0.0.1:1"},
 			{true, 3 * time.Second, "127.0.0.1:1"},

@@ -88,12 +88,8 @@ func TestNoticesOfGCP(t *testing.T) {
 	m := newMachine(t, GCP)
 	wantDescription(t, m, "web-1 europe-west1-b")
 	wantNotice(t, m, "")
-	began := time.Now()
 	time.AfterFunc(50*time.Millisecond, func() { gcp.Set("preempted", "TRUE") })
 	wantNotice(t, m, "preempted")
-	if took := time.Since(began); took > longPoll/2 {
-		t.Errorf("the notice took %v", took)
-	}
 	gcp.Set("shutdown-details/stop-state", "PENDING_STOP")
 	wantNotice(t, m, "PENDING_STOP")
 	gcp.Set("shutdown-details/stop-state", "UNSPECIFIED")

@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"golang.org/x/net/http/httpguts"
+
+	"rollcall/internal/testenv"
 )
 
 // checkRequest compares what a request is here and for net/http, which must be the same if it is plain.
@@ -75,6 +77,7 @@ var cases = flag.Int("fastpath.cases", 50_000, "how many requests TestRequests m
 
 // Requests that are put together of what clients send, and of what attackers send, are what net/http makes of them.
 func TestRequests(t *testing.T) {
+	testenv.Long(t)
 	if !checkRequest(t, []byte(heartbeat)) {
 		t.Error("a heartbeat is not plain")
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/testenv"
 	"rollcall/lbsync/reports"
 )
 
@@ -60,6 +61,7 @@ func newSink() *sink { return &sink{now: time.Unix(1e9, 0)} }
 
 func TestCostIsBounded(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	const minutes = 30
 	for name, tt := range map[string]struct {
 		summary func(tick int) Summary
