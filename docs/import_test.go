@@ -51,7 +51,7 @@ func TestImportFromGit(t *testing.T) {
 		}
 	}
 	env := append(os.Environ(), "GOPROXY=off", "GOPRIVATE=git.example.com", "GOWORK=off", "GOTOOLCHAIN=local", "GOMODCACHE="+filepath.Join(dir, "modules"),
-		"GOFLAGS="+os.Getenv("GOFLAGS")+" -modcacherw -trimpath", "CGO_ENABLED=0", // As in "make build": its standard library is in the cache.
+		"GOFLAGS="+os.Getenv("GOFLAGS")+" -modcacherw", // With the flags of this test, the standard library is in the cache.
 		"GIT_CONFIG_GLOBAL="+filepath.Join(dir, "gitconfig"), "GIT_CONFIG_NOSYSTEM=1")
 	run := func(in, script string) {
 		t.Helper()
