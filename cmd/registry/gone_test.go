@@ -194,6 +194,9 @@ func (s *goneSite) wantNone(t *testing.T, when string) {
 // removed. Before that it is seen to be served, by explain as well.
 func TestNothingIsGoneWithARequestUnderWay(t *testing.T) {
 	t.Parallel()
+	if !lbtest.PrivateProcesses(t) { // lbsync reads all visible processes again and again, for each balancer.
+		return
+	}
 	s := newGoneSite(t)
 	s.wantAll(t, "serves it", "/frontends/fe1")
 	explained := runCommand(t.Context(), testEnv([]string{"lbsync", "explain", "/frontends/fe1", "--status", s.status})).stdout
