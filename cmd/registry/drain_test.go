@@ -67,19 +67,21 @@ func TestDrainCommands(t *testing.T) {
 // applied --gone takes a drained host for one that asks for no traffic, as soon as somebody drains it.
 func TestAppliedOfDrainedHost(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t)
-	nodetest.Set(t, f.Client, "/frontends/fe1", "10.0.1.1:8080")
-	f.report("lb1", "fe1 10.0.1.1:8080 drain 0 10.0.1.1:8080")
-	if got := f.notApplied("/frontends/fe1", "--gone"); !strings.Contains(got, "still registered with state up") {
-		t.Error(got)
-	}
-	nodetest.Set(t, f.Client, drain.Key("/frontends/fe1"), "")
-	if got := runCommand(t.Context(), testEnv([]string{"applied", "/frontends/fe1", "--gone", "--endpoints", f.url})); got.code != 0 {
-		t.Errorf("%d: %s", got.code, got.stderr)
-	}
-	if got := f.notApplied("/frontends/fe1"); !strings.Contains(got, "an operator has drained it") {
-		t.Error(got)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f := newMemoryFleet(t)
+		nodetest.Set(t, f.Client, "/frontends/fe1", "10.0.1.1:8080")
+		f.report("lb1", "fe1 10.0.1.1:8080 drain 0 10.0.1.1:8080")
+		if got := f.notApplied("/frontends/fe1", "--gone"); !strings.Contains(got, "still registered with state up") {
+			t.Error(got)
+		}
+		nodetest.Set(t, f.Client, drain.Key("/frontends/fe1"), "")
+		if got := runCommand(t.Context(), f.env([]string{"applied", "/frontends/fe1", "--gone"})); got.code != 0 {
+			t.Errorf("%d: %s", got.code, got.stderr)
+		}
+		if got := f.notApplied("/frontends/fe1"); !strings.Contains(got, "an operator has drained it") {
+			t.Error(got)
+		}
+	})
 }
 
 // Who takes the last host away is told so, and obeyed: balancers keep one that has gone by itself.

@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"rollcall/internal/testenv"
 )
 
 // eachCommand visits the commands that people see, with the words that call them. The root has none.
@@ -51,6 +53,7 @@ func visibleFlags(cmd *cobra.Command, visit func(*pflag.Flag)) {
 // same pages.
 func TestManual(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	dir, again := writeManual(t), writeManual(t)
 	pages := 0
 	eachCommand(func(words []string, cmd *cobra.Command) {
@@ -78,6 +81,7 @@ func TestManual(t *testing.T) {
 // The completions of the packages are those that the program makes, and these offer each flag and each subcommand.
 func TestCompletions(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	dir := writeManual(t)
 	for shell, name := range map[string]string{"bash": "registry.bash", "zsh": "_registry", "fish": "registry.fish"} {
 		got := runCommand(t.Context(), testEnv([]string{"completion", shell}))

@@ -14,6 +14,7 @@ import (
 	"rollcall/internal/overview"
 	"rollcall/internal/route"
 	"rollcall/internal/route/routetest"
+	"rollcall/internal/testenv"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/reports"
 )
@@ -78,6 +79,7 @@ func (f fleet) reportRoutes(name string) {
 
 func TestStatusOfManyRoutes(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	f := newFleet(t)
 	const routes = 30
 	for i := range routes {

@@ -19,6 +19,7 @@ import (
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
 	"rollcall/internal/overview"
+	"rollcall/internal/testenv"
 	"rollcall/internal/traffic"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
@@ -102,6 +103,7 @@ func TestStatusOfMissingHost(t *testing.T) {
 
 func TestStatusFitsOnOneScreen(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	f := newFleet(t)
 	const services = 50
 	for i := range services {
