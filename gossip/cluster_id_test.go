@@ -14,6 +14,7 @@ import (
 // Two clusters with the same name do not become one when a node of one gets an address that the other
 // remembers. A node without an id, and one that is to take everything from others, can join.
 func TestClustersDoNotMerge(t *testing.T) {
+	testenv.Long(t)
 	inBubble(t, func(c *cluster) {
 		dir := t.TempDir()
 		kept := func(name string) func(*Config) {

@@ -27,6 +27,7 @@ func TestThreeNodesReplicate(t *testing.T) {
 }
 
 func TestJoinInAnyOrder(t *testing.T) {
+	testenv.Long(t)
 	inBubble(t, func(c *cluster) {
 		seeds := append(addrs(0, 5), "10.9.9.9:7946", "10.9.9.8:7946")
 		var nodes []*member
@@ -147,6 +148,7 @@ func TestGapIsRepairedAtOnce(t *testing.T) {
 }
 
 func TestSlowPeerDelaysNobody(t *testing.T) {
+	testenv.Long(t)
 	for name, disturb := range map[string]func(*cluster, *member){
 		"paused":        func(c *cluster, m *member) { c.net.Pause(m.Addr()) },
 		"reads nothing": func(_ *cluster, m *member) { m.state.slow = func() { time.Sleep(5 * time.Minute) } },

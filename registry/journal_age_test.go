@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"rollcall/internal/testenv"
 )
 
 // An agingRun is one run of a node with a retention of an hour.
@@ -52,6 +54,7 @@ func (r agingRun) run(t *testing.T, j *memory) (kept string) {
 }
 
 func TestTombstonesAgeAcrossRestarts(t *testing.T) {
+	testenv.Long(t)
 	const year = 365 * 24 * time.Hour
 	for name, runs := range map[string][]agingRun{
 		"restarts": {

@@ -232,6 +232,7 @@ func TestMismatchIsRepaired(t *testing.T) {
 
 // A node that never had a peer keeps no tombstones and no lease messages.
 func TestAloneNothingGrows(t *testing.T) {
+	testenv.Long(t)
 	inBubbleTrio(t, 1, Options{}, func(c *trio) {
 		s := c.stores[0]
 		for i := range 20_000 {

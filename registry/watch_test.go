@@ -11,6 +11,8 @@ import (
 	"time"
 
 	gocmp "github.com/google/go-cmp/cmp"
+
+	"rollcall/internal/testenv"
 )
 
 // want fails unless a watch has exactly these events to tell, as "action key".
@@ -267,6 +269,7 @@ func TestHistoryIsAsItWas(t *testing.T) {
 // A node without a disk forgets its earlier run. A watch of that run does not resume among the
 // entries that the new run gets from its peers.
 func TestWatchOfAForgottenRun(t *testing.T) {
+	testenv.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(year(2026)))
 		c := newTrio(t, 2, Options{})

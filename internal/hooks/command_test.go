@@ -8,11 +8,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"rollcall/internal/testenv"
 )
 
 // A list is taken whole, or not at all.
 func TestCommand(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	for line, want := range map[string]string{
 		`printf '\357\273\277# web\r\na 10.0.0.1 z1\r\n\nb\t10.0.0.2:81 # new\n'`: "map[a:{10.0.0.1 80  z1 0  false 0 0} b:{10.0.0.2 81   0  false 0 0}]",
 		`echo '[2001:db8::1]:81'`: "map[2001-db8--1-81:{2001:db8::1 81   0  false 0 0}]",

@@ -187,6 +187,7 @@ func TestGroupStartsWithoutAWS(t *testing.T) {
 // A process that AWS no longer answers does not bring back a member that left without it.
 func TestGroupHasLeftElsewhere(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newGroupSite(t)
 		s.aws.SetMember("i-1", "InService")
@@ -262,6 +263,7 @@ func TestGroupReturnsWithoutRegistry(t *testing.T) {
 // A member that is back from a standby stays, also when the deadline of its departure comes with a request open.
 func TestGroupReturnEndsDrain(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newGroupSite(t)
 		s.aws.SetMember("i-1", "InService")
@@ -357,6 +359,7 @@ func TestGroupKeepsSettings(t *testing.T) {
 // A member has ended when EC2 says so, also after its entry has gone, and not while it shuts down. Its departure leaves that word in place.
 func TestMemberEnds(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		s, w := newGroupSite(t), &wire{}
 		ended := func(id string) bool { return strings.Contains(s.entry(id)(), `"ended":true`) }

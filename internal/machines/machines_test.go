@@ -12,6 +12,7 @@ import (
 
 	"rollcall/internal/machines"
 	"rollcall/internal/node/nodetest"
+	"rollcall/internal/testenv"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/lbtest"
@@ -67,6 +68,7 @@ func (s site) drain(timeout time.Duration) (users string, err error) {
 // All entries of a machine are removed once no balancer uses them, and no others. Heartbeats that still come do not bring it back.
 func TestDrain(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t)
 		own := []string{"/frontends/" + id, "/frontends/web", "/api/v2/" + id}
@@ -373,6 +375,7 @@ func TestHostWithoutEvidence(t *testing.T) {
 // machine is called gone before.
 func TestDrainOfAMachineInUse(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		const value = "10.0.0.1:80"
 		for still, letsGo := range map[reports.UnwantedTraffic]bool{reports.FromFailOpen: false, reports.FromStickyClients: true} {

@@ -17,6 +17,7 @@ import (
 
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
+	"rollcall/internal/testenv"
 	"rollcall/internal/tlsfiles/tlstest"
 )
 
@@ -176,6 +177,7 @@ func TestNodesWithDifferentRules(t *testing.T) {
 // A thousand bad logins beside them do not keep hosts from their heartbeats.
 func TestBadLogins(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	n, _ := nodetest.Run(t, node.Config{Name: "dot", Access: rulesFile(t, "")})
 	var group sync.WaitGroup
 	for worker := range 10 {

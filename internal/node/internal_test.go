@@ -25,6 +25,7 @@ func TestValueLimit(t *testing.T) {
 // All hosts of a large fleet may register through one proxy, whose address is the only one that the node sees.
 func TestFleetBehindOneAddress(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	c := DefaultConfig()
 	s := registry.New(registry.Options{Limits: c.Limits.ofStore(c.MaxBody)})
 	for i := range 20_000 {

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/testenv"
 	"rollcall/registry"
 )
 
@@ -81,6 +82,7 @@ func FuzzRead(f *testing.F) {
 
 // Fields that no program writes are refused, also with sound checksums.
 func TestMalformed(t *testing.T) {
+	testenv.Long(t)
 	header := Header{Node: "n", Cluster: "c", Index: 9, Time: time.Unix(0, 0)}.append(nil)
 	entry := func(all ...registry.Entry) (b []byte) {
 		for _, e := range all {
