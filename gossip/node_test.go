@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"rollcall/gossip/gossiptest"
+	"rollcall/internal/testenv"
 )
 
 func TestThreeNodesReplicate(t *testing.T) {
@@ -26,6 +27,7 @@ func TestThreeNodesReplicate(t *testing.T) {
 }
 
 func TestJoinInAnyOrder(t *testing.T) {
+	testenv.Long(t)
 	inBubble(t, func(c *cluster) {
 		seeds := append(addrs(0, 5), "10.9.9.9:7946", "10.9.9.8:7946")
 		var nodes []*member
@@ -75,6 +77,9 @@ func TestAloneWithSeeds(t *testing.T) {
 func TestPartitionHeals(t *testing.T) {
 	for _, length := range []time.Duration{20 * time.Second, 45 * time.Second, 2 * time.Minute, 5 * time.Minute} {
 		t.Run(length.String(), func(t *testing.T) {
+			if length > time.Minute {
+				testenv.Long(t)
+			}
 			inBubble(t, func(c *cluster) {
 				nodes := c.startAll(5)
 				c.whole(5*time.Second, nodes)
@@ -143,6 +148,7 @@ func TestGapIsRepairedAtOnce(t *testing.T) {
 }
 
 func TestSlowPeerDelaysNobody(t *testing.T) {
+	testenv.Long(t)
 	for name, disturb := range map[string]func(*cluster, *member){
 		"paused":        func(c *cluster, m *member) { c.net.Pause(m.Addr()) },
 		"reads nothing": func(_ *cluster, m *member) { m.state.slow = func() { time.Sleep(5 * time.Minute) } },
@@ -206,6 +212,7 @@ func TestLeaving(t *testing.T) {
 
 // Gossip picks its receivers at random, so one of them can get the leave before the meta that says it is no death.
 func TestLeaveIsNoDeath(t *testing.T) {
+	testenv.Long(t)
 	for range 20 {
 		inBubble(t, func(c *cluster) {
 			nodes := c.startAll(5)

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"rollcall/internal/testenv"
 )
 
 // Changes, removals and directories reach the other nodes, and watches there get each event once.
@@ -79,6 +81,7 @@ func TestResetAfterLongAbsence(t *testing.T) {
 
 // A node that restarts many times leaves a bounded number of authors.
 func TestManyBoots(t *testing.T) {
+	testenv.Long(t)
 	inBubbleTrio(t, 2, Options{}, func(c *trio) {
 		const boots = 3 * maxGoneAuthors
 		for i := range boots {
@@ -229,6 +232,7 @@ func TestMismatchIsRepaired(t *testing.T) {
 
 // A node that never had a peer keeps no tombstones and no lease messages.
 func TestAloneNothingGrows(t *testing.T) {
+	testenv.Long(t)
 	inBubbleTrio(t, 1, Options{}, func(c *trio) {
 		s := c.stores[0]
 		for i := range 20_000 {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/testenv"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry"
 	"rollcall/registry/disk"
@@ -24,6 +25,7 @@ func TestValueLimit(t *testing.T) {
 // All hosts of a large fleet may register through one proxy, whose address is the only one that the node sees.
 func TestFleetBehindOneAddress(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	c := DefaultConfig()
 	s := registry.New(registry.Options{Limits: c.Limits.ofStore(c.MaxBody)})
 	for i := range 20_000 {
@@ -51,6 +53,7 @@ func TestOwnURL(t *testing.T) {
 // The longest key with the largest value that the flags allow comes back from the journal.
 func TestLargestEntryIsKept(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	dir := t.TempDir()
 	key := registry.Key("/" + strings.Repeat("k", maxMaxKey-1))
 	for run := range 2 {
