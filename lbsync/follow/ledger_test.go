@@ -26,7 +26,6 @@ type twoNodes struct {
 	secondNode    *node.Node
 	stopFirst     func() error
 	cfg           *config.Config
-	options       follow.Options
 }
 
 func newTwoNodes(t *testing.T, isOutdated bool) *twoNodes {
@@ -65,7 +64,7 @@ func (n *twoNodes) set(key, value string, at ...*client.Client) {
 // follow runs a follower until stop is called. A previous one may be nil.
 func (n *twoNodes) follow(previous *follow.Follower) (_ *follow.Follower, stop func()) {
 	n.t.Helper()
-	f, err := follow.New(n.cfg, n.options)
+	f, err := follow.New(n.cfg, follow.Options{})
 	if err != nil {
 		n.t.Fatal(err)
 	}
@@ -118,7 +117,6 @@ func TestOutdatedNodeUndoesNothing(t *testing.T) {
 		t.Run(then, func(t *testing.T) {
 			t.Parallel()
 			n := newTwoNodes(t, true)
-			n.options.Timing.Relist = 5 * time.Second // A listing reads the history for a second, and leaves the rest to the next.
 			for key, value := range map[string]string{"_drain/web/h0": "x", "_drain/web/h1": "x", "_routes/a.test": "blue", "_routes/b.test": "blue", "_routes/c.test": "blue"} {
 				n.set(key, value, n.first, n.second)
 			}

@@ -97,7 +97,7 @@ func restore(dir string, o Options, fill func(db *pebble.DB, failed <-chan struc
 	db := &DB{dir: dir, faults: newFaults(o.Log), cache: pebble.NewCache(cacheBytes)}
 	defer db.cache.Unref()
 	options := db.options(o)
-	options.DisableWAL = true
+	options.DisableWAL, options.FS = true, untilFailure{options.FS, db.faults.failed}
 	options.EventListener.BackgroundError = db.faults.fail
 	made := make(chan error, 1)
 	go func() {
@@ -117,6 +117,21 @@ func restore(dir string, o Options, fill func(db *pebble.DB, failed <-chan struc
 		return fmt.Errorf("data directory: %w", errors.Unwrap(db.faults.now())) // without the advice to a node
 	}
 	return err
+}
+
+// untilFailure creates no files once the disk has failed. The database retries its writes, even while its directory is being removed.
+type untilFailure struct {
+	vfs.FS
+	failed <-chan struct{}
+}
+
+func (u untilFailure) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	select {
+	case <-u.failed:
+		return nil, errDiskFailed
+	default:
+		return u.FS.Create(name, category)
+	}
 }
 
 // fillJournal makes one numbered commit of all that fill puts. It gives up when the disk fails.

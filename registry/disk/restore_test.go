@@ -8,7 +8,14 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"rollcall/registry"
 )
@@ -172,5 +179,25 @@ func TestRestoreThatFails(t *testing.T) {
 		if err := Restore(dir, snap.Index, Options{}, filler(snap)); err != nil {
 			t.Errorf("%s: and then: %v", name, err)
 		}
+	}
+}
+
+// The database retries a failed flush without end. Each try would put a file into the directory that Restore is removing.
+func TestFailedRestoreCreatesNoMoreFiles(t *testing.T) {
+	var tables atomic.Int64
+	full := errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind != errorfs.OpCreate || filepath.Ext(op.Path) != ".sst" {
+			return nil
+		}
+		tables.Add(1)
+		return syscall.ENOSPC
+	})
+	err := restore(t.TempDir(), Options{fs: errorfs.Wrap(vfs.Default, full)}, func(db *pebble.DB, failed <-chan struct{}) error {
+		err := fillJournal(db, failed, filler(aSnapshot(t, 10)))
+		time.Sleep(50 * time.Millisecond) // A writer that has not noticed yet.
+		return err
+	})
+	if !errors.Is(err, syscall.ENOSPC) || tables.Load() != 1 {
+		t.Errorf("%d tables, error %v", tables.Load(), err)
 	}
 }
