@@ -69,9 +69,11 @@ func (r *Renewer) Start(ctx context.Context) (stop func()) {
 
 func (r *Renewer) run(ctx context.Context) {
 	failed := failureLog{log: r.log}
+	due := map[client.TLSFiles]time.Time{}
 	for {
 		select {
 		case <-r.wake:
+			clear(due)
 		default:
 		}
 		r.mu.Lock()
@@ -79,15 +81,19 @@ func (r *Renewer) run(ctx context.Context) {
 		r.mu.Unlock()
 		next := checkInInterval
 		for files, endpoints := range certs {
-			interval, err := r.checkIn(ctx, files, endpoints)
-			failed.note(ctx, files.Cert, err)
-			next = min(next, interval)
+			if !time.Now().Before(due[files]) {
+				interval, err := r.checkIn(ctx, files, endpoints)
+				failed.note(ctx, files.Cert, err)
+				due[files] = time.Now().Add(interval - rand.N(interval/5)) // Machines that started together spread out.
+			}
+			next = min(next, time.Until(due[files]))
 		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-r.wake:
-		case <-time.After(next - rand.N(next/5)): // Machines that started together spread out.
+			clear(due)
+		case <-time.After(next):
 		}
 	}
 }
