@@ -88,11 +88,16 @@ func (d *drains) run(ctx context.Context) {
 
 // watch applies changes, and returns nil when it is time to list again.
 func (d *drains) watch(ctx context.Context, index uint64) error {
-	ctx, cancel := context.WithTimeout(ctx, d.timing.NextListing())
+	pause := d.timing.NextListing()
+	l, isLedger := d.source.(*ledger)
+	if isLedger && l.hasUnreadHistory() {
+		pause = min(pause, historyPause)
+	}
+	ctx, cancel := context.WithTimeout(ctx, pause)
 	defer cancel()
 	for {
 		c, err := d.source.Next(ctx, drain.Dir, index)
-		switch l, isLedger := d.source.(*ledger); {
+		switch {
 		case ctx.Err() != nil:
 			return nil
 		case err != nil:

@@ -35,6 +35,8 @@ const (
 	removalMemory = 7 * 24 * time.Hour
 	// maxDrainLag is how long a drain may wait behind others, each of which takes a request.
 	maxDrainLag = 250 * time.Millisecond
+	// historyPause is the time between two listings while the history may have more undrains. Each listing reads a part of it.
+	historyPause = 5 * time.Second
 )
 
 // A record is what a ledger knows. It is also the content of its file.
@@ -117,6 +119,12 @@ func (l *ledger) needsListing() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return isSlow || l.warned
+}
+
+func (l *ledger) hasUnreadHistory() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.historyFrom != 0
 }
 
 // factsOf returns what a listing says. A node that starts gives its leases new indexes, which say nothing of their age.
