@@ -72,7 +72,8 @@ func (f *targetFile) start() (saved map[string]configfile.SavedPool, release fun
 // saved text would remove services that are in use.
 func (f *targetFile) acceptInherited(ctx context.Context) {
 	text := f.inherited
-	if f.inherited = nil; len(text) == 0 || !f.Has(text) {
+	if len(text) == 0 || !f.Has(text) || f.Has(f.LastGood()) {
+		f.inherited = nil
 		return
 	}
 	if plan, err := f.conf.Driver.Plan(ctx, text); err != nil || !plan.Running || plan.ReloadReason != "" {

@@ -243,8 +243,11 @@ type newestSender struct{ master commandSender }
 
 func (s newestSender) send(ctx context.Context, command string, more ...string) (string, error) {
 	now, err := readProcesses(ctx, s.master)
+	if err != nil && !errors.Is(err, errNotRunning) {
+		return "", fmt.Errorf("%w: %s", errNotRunning, err.Error())
+	}
 	worker, there := now.serving()
-	if err != nil || !there {
+	if !there {
 		return "", errNotRunning
 	}
 	return workerSender{master: s.master, pid: worker.pid}.send(ctx, command, more...)
