@@ -51,7 +51,7 @@ TRAEFIKS ?= 3.0 3
 RELEASED ?= bb3b3f8
 
 # The targets that `make test-long` runs, in this order.
-LONG ?= compat test-race test-random try-arm test-sqs test-traefik try-deb try-rpm try-docker try-kubernetes test-balancers mutants trouble flaky
+LONG ?= compat test-race test-random sim page-load try-arm test-sqs test-traefik try-deb try-rpm try-docker try-kubernetes test-balancers mutants trouble flaky
 
 # The haproxy.cfg and nginx.conf files for `make try-init`.
 FOLDER ?=
@@ -92,7 +92,7 @@ KUBE_SCHEMAS_SUM := h1:tGKuv0awYHn11Cb6KPsZKxUmHgavF46K3NvVH0Nse9U=
 CHARTFLAGS ?=
 
 # Programs that the tests start or that the race detector needs; .ci/install-tools knows the package of each.
-TEST_TOOLS  := haproxy nginx ngx_stream_module.so keepalived redis-server etcd etcdctl promtool ip nft mkfs.ext4 cc systemd-analyze systemd-nspawn curl openssl jq chromium ansible-playbook lego pebble
+TEST_TOOLS  := haproxy nginx ngx_stream_module.so keepalived redis-server etcd etcdctl promtool ip nft mkfs.ext4 cc systemd-analyze systemd-nspawn curl openssl jq chromium-headless-shell ansible-playbook lego pebble
 BENCH_TOOLS := etcd wrk ip
 LBSYNC_TOOLS := haproxy nginx
 
@@ -211,16 +211,17 @@ bin/bench: build
 	@$(GO) build -trimpath -o bin/bench ./internal/bench
 
 screenshots: ## Update the README's screenshot of the status page.
-	@.ci/install-tools chromium
+	@.ci/install-tools chromium-headless-shell
 	@$(GO) test -run '^TestScreenshot$$' -count=1 ./internal/page -page.screenshot=$(CURDIR)/docs/page.webp
 
 page-load: ## Load-test the status page with 5,000 changing hosts: make page-load PAGE_LOAD=10m.
-	@.ci/install-tools chromium
+	@.ci/install-tools chromium-headless-shell
 	@$(GO) test -run 'UnderLoad|BesideViewers' -count=1 -v -timeout=2h ./internal/page -page.load=$(PAGE_LOAD) -page.hosts=5000
 
 sim: ## Simulate clusters with packet loss and partitions: make sim SIM_SEEDS=5000 SIM_FIRST=1.
 	@$(RACE_GO) test -race -run '^TestSimulation$$' -count=1 -failfast -timeout=24h ./internal/node \
 		-sim.seeds=$(SIM_SEEDS) -sim.first=$(SIM_FIRST)
+	@$(TEST_GO) test -run '^TestManyNodes$$' -count=1 -timeout=1h ./gossip -gossip.nodes=200
 
 .PHONY: test-random
 test-random: ## Compare many random requests with etcd and with net/http; make test runs a few.
@@ -305,6 +306,7 @@ chart: chart-tools ## Check the Helm chart, its alerts and dashboards: make char
 	@$(TEST_GO) test -count=1 ./charts $(CHARTFLAGS)
 
 chart-tools: $(HELM_DIR)/bin/helm
+	@:
 
 # Debian has no helm. Without micromamba it is built, but not optimised, which would take longer than all its runs.
 $(HELM_DIR)/bin/helm:

@@ -25,9 +25,8 @@ func buildWithRace(program string, flags ...string) error {
 	return runBuild([]string{"CGO_ENABLED=1"}, slices.Concat(build, flags, []string{"../../cmd/registry"})...)
 }
 
-// runBuild gives way to the running tests.
 func runBuild(vars []string, argv ...string) error {
-	cmd := exec.Command("nice", argv...)
+	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Env = append(os.Environ(), vars...)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%v: %w\n%s", argv, err, out)

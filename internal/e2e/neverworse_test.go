@@ -80,7 +80,7 @@ func (s situation) length() time.Duration { return s.settledAfter(agentDetection
 func TestNeverWorse(t *testing.T) {
 	runsManySites(t)
 	seed := cmp.Or(*neverWorseSeed, rand.Uint64())
-	t.Logf("repeat with -neverworse.seed=%d -neverworse.for=%v", seed, *neverWorseFor)
+	t.Logf("repeat with -neverworse.seed=%d -neverworse.for=%v -neverworse.all=%t", seed, *neverWorseFor, *neverWorseAll)
 	var sites sync.WaitGroup // They mostly wait, so all run together.
 	run := func(name string, layout poolLayout, plan []situation) {
 		sites.Go(func() { t.Run(name, func(t *testing.T) { newComparedSite(t, layout).play(t, plan) }) })

@@ -20,8 +20,8 @@ var (
 // runsLong is for a test that takes half a minute or more, and mostly waits.
 func runsLong(t *testing.T) { t.Helper(); enqueue(t, longQueue, 1) }
 
-// runsManySites is for a long test with so many processes that they need a core.
-func runsManySites(t *testing.T) { t.Helper(); enqueue(t, longQueue, 3) }
+// runsManySites is for a long test with so many processes that they need half a core.
+func runsManySites(t *testing.T) { t.Helper(); enqueue(t, longQueue, 2) }
 
 // runsLight is for a test that takes seconds, and a fraction of a core.
 func runsLight(t *testing.T) { t.Helper(); enqueue(t, shortQueue, 1) }

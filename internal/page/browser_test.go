@@ -75,7 +75,7 @@ func open(t *testing.T, url string) *tab {
 	testenv.Long(t)
 	browser, err := chromium()
 	if err != nil {
-		t.Fatalf("%v (Debian's package chromium has the browser)", err)
+		t.Fatalf("%v (Debian's package chromium-headless-shell has the browser)", err)
 	}
 	ctx, closeTab := chromedp.NewContext(browser)
 	messages := chromedp.Console(ctx)

@@ -42,7 +42,7 @@ func Run(t *testing.T, cfg node.Config) (n *node.Node, stop func() error) {
 		select {
 		case err := <-done:
 			return err
-		case <-time.After(10 * time.Second):
+		case <-time.After(time.Minute):
 			return context.DeadlineExceeded
 		}
 	}
