@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"rollcall/internal/enroll"
@@ -17,11 +16,7 @@ import (
 // A joined host registers at /services/SERVICE/NAME.
 func TestJoinedHostNames(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, testJoinedHostNames)
-}
-
-func testJoinedHostNames(t *testing.T) {
-	f := newMemoryFleet(t)
+	f := newFleet(t)
 	nodetest.Set(t, f.Client, "/services/web/fe1", "10.0.1.1:8080")
 	nodetest.Set(t, f.Client, "/web/color", "blue")
 	f.want("hosts web", 0, "/services/web/fe1")
