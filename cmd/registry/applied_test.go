@@ -337,7 +337,7 @@ func (m mortalTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, errors.New("connection refused")
 	}
 	ctx, cancel := context.WithCancel(r.Context())
-	context.AfterFunc(m.up, cancel)
+	context.AfterFunc(m.up, cancel) //nolint:contextcheck // The request also ends with the node.
 	return m.RoundTripper.RoundTrip(r.WithContext(ctx))
 }
 
