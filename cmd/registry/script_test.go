@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"crypto/x509"
 	"errors"
 	"os"
 	"os/exec"
@@ -29,7 +28,6 @@ func TestMain(m *testing.M) {
 	}
 	if filepath.Base(os.Args[0]) != "registry" { // The command itself has the PATH that its test gives it.
 		lbtest.AddSbinToPath()
-		_, _ = x509.SystemCertPool() // Otherwise the first handshake loads them, within its timeout.
 	}
 	testscript.Main(m, map[string]func(){"registry": main})
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"crypto/tls"
-	"crypto/x509"
 	"net/http"
 	"os"
 	"os/exec"
@@ -66,9 +65,6 @@ func output(t *testing.T, vars []string, name string, args ...string) string {
 func TestCommandsOverTLS(t *testing.T) {
 	t.Parallel()
 	testenv.Long(t)
-	if _, err := x509.SystemCertPool(); err != nil { // Else the first handshake loads them, within its timeout.
-		t.Fatal(err)
-	}
 	p := startMutual(t, tlstest.Cert{})
 	for _, tt := range []struct {
 		args []string

@@ -81,6 +81,7 @@ func New(endpoints []string, opts Options) (*Client, error) {
 	}
 	transport := opts.Transport
 	if transport == nil {
+		loadSystemCAs(opts.TLS, nodes.urls())
 		transport = newTransport(opts.TLS, c.timeout)
 	}
 	c.http = &http.Client{Transport: transport, CheckRedirect: checkRedirect}

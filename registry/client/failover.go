@@ -8,7 +8,9 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
+	"sync/atomic"
 	"time"
 )
 
@@ -154,7 +156,8 @@ func (c *Client) attempt(ctx context.Context, place int, r request) (*Response, 
 // send returns a node's answer with the body unread, or a nodeError.
 func (c *Client) send(ctx context.Context, place int, r request) (*http.Response, error) {
 	e := c.nodes.all[place]
-	req, err := r.build(ctx, e)
+	traced, isConnecting := traceConnection(ctx)
+	req, err := r.build(traced, e)
 	if err != nil {
 		return nil, &nodeError{endpoint: e, err: err}
 	}
@@ -168,10 +171,18 @@ func (c *Client) send(ctx context.Context, place int, r request) (*http.Response
 	sentAt := time.Now()
 	answer, err := c.http.Do(req)
 	if err != nil {
-		return nil, &nodeError{endpoint: e, err: reason(ctx, err), sent: !neverSent(err)}
+		return nil, &nodeError{endpoint: e, err: reason(ctx, err), sent: !isConnecting() && !neverSent(err)}
 	}
 	c.nodes.noteResponse(place, sentAt, answer.Header)
 	return answer, nil
+}
+
+// traceConnection returns the context for a request, and a function that reports whether it still waits for its first connection. That is
+// never true with a transport that does not support tracing.
+func traceConnection(ctx context.Context) (_ context.Context, isConnecting func() bool) {
+	var wanted, got atomic.Bool
+	trace := &httptrace.ClientTrace{GetConn: func(string) { wanted.Store(true) }, GotConn: func(httptrace.GotConnInfo) { got.Store(true) }}
+	return httptrace.WithClientTrace(ctx, trace), func() bool { return wanted.Load() && !got.Load() }
 }
 
 // reason is why a request failed, without net/http's wrapping: that holds the key, and the node is named already.
@@ -220,5 +231,5 @@ func mayBeDone(status int, err error) bool {
 // neverSent tells whether a request failed before its first byte was sent.
 func neverSent(err error) bool {
 	op, ok := errors.AsType[*net.OpError](err)
-	return ok && op.Op == "dial" || isRefusedHandshake(err) || isHandshakeTimeout(err)
+	return ok && op.Op == "dial" || isRefusedHandshake(err)
 }

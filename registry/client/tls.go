@@ -8,9 +8,9 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"net/url"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 )
@@ -158,8 +158,9 @@ func isRefusedHandshake(err error) bool {
 	return false
 }
 
-// isHandshakeTimeout reports whether net/http gave up a TLS handshake. It does not export that error.
-func isHandshakeTimeout(err error) bool {
-	failed, ok := errors.AsType[*url.Error](err)
-	return ok && failed.Err.Error() == "net/http: TLS handshake timeout"
+// loadSystemCAs reads them now if a handshake will need them. On a busy machine, that can take longer than the handshake may.
+func loadSystemCAs(conf *tls.Config, urls []string) {
+	if (conf == nil || conf.RootCAs == nil) && slices.ContainsFunc(urls, func(u string) bool { return strings.HasPrefix(u, "https:") }) {
+		_, _ = x509.SystemCertPool() // The handshake reports an error.
+	}
 }

@@ -110,19 +110,22 @@ func TestRefusedHandshakeIsNoUnknownOutcome(t *testing.T) {
 	}
 }
 
-// A node that hangs in the handshake has not seen the write.
+// A node that hangs in the handshake has not seen the write, whichever timeout comes first.
 func TestHandshakeTimeoutIsNoUnknownOutcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		transport := &http.Transport{TLSHandshakeTimeout: time.Second, DialContext: func(context.Context, string, string) (net.Conn, error) {
 			conn, _ := net.Pipe()
 			return conn, nil
 		}}
-		c, err := New([]string{"https://127.0.0.1:1"}, Options{Rounds: 1, Transport: transport})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := c.Create(t.Context(), "/a", "1", CreateOptions{}); !IsUnavailable(err) || IsOutcomeUnknown(err) {
-			t.Error(err)
+		defer time.Sleep(time.Second) // A handshake outlives its request.
+		for _, timeout := range []time.Duration{time.Minute, time.Second / 2} {
+			c, err := New([]string{"https://127.0.0.1:1"}, Options{Rounds: 1, Timeout: timeout, Transport: transport})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if _, err := c.Create(t.Context(), "/a", "1", CreateOptions{}); !IsUnavailable(err) || IsOutcomeUnknown(err) {
+				t.Errorf("with a timeout of %v: %v", timeout, err)
+			}
 		}
 	})
 }
