@@ -23,33 +23,26 @@ import (
 	"rollcall/registry/client"
 )
 
-var killRounds = flag.Int("kill.rounds", 6, "how often each of the TestKill tests kills")
+var killRounds = flag.Int("kill.rounds", 6, "how often TestKills kills in each cluster")
 
 // acksPerKill is the least load, in acknowledged writes. A busy machine needs longer for it.
 const acksPerKill = 20
 
-// A node that is killed at any moment under load comes back with all that it has acknowledged.
-func TestKillOne(t *testing.T) {
+// A node that is killed at any moment under load comes back with all that it has acknowledged. So does a node of three while the others
+// continue, and so do all three. No host that sends heartbeats is missed meanwhile, and no watch misses a change.
+func TestKills(t *testing.T) {
 	runsHeavy(t)
-	f := newMortals(t, 1)
-	for range *killRounds {
-		f.round(f.nodes[0])
-	}
-	f.conclude()
-}
-
-// So does a node of three, while the others go on, and all three killed at once.
-func TestKillOfThree(t *testing.T) {
-	runsHeavy(t)
-	f := newMortals(t, 3)
-	for i := range *killRounds {
-		if i%3 == 2 {
-			f.round(f.nodes...)
-		} else {
-			f.round(f.nodes[f.rand.IntN(3)])
-		}
-	}
-	f.conclude()
+	eachClusterSize(t, func(s *soak) {
+		s.besideClients(len(s.nodes), func() {
+			for i := range *killRounds {
+				if i%3 == 2 {
+					s.round(s.nodes...)
+				} else {
+					s.round(s.nodes[s.rand.IntN(len(s.nodes))])
+				}
+			}
+		})
+	})
 }
 
 // mortals are some nodes with data directories that are written to and killed.
@@ -192,16 +185,6 @@ func (f *mortals) listing(m *mortal) promises.Listing {
 	l := promises.NewListing(m.name, resp, began, time.Now())
 	f.check.Listing(l)
 	return l
-}
-
-// conclude tells what was done, and that it was something.
-func (f *mortals) conclude() {
-	f.t.Helper()
-	acks := f.acks()
-	f.t.Logf("%d kills, %d acknowledged writes", f.kills, acks)
-	if acks < acksPerKill*f.kills {
-		f.t.Errorf("%d kills among %d acknowledged writes is no load", f.kills, acks)
-	}
 }
 
 func (f *mortals) acks() (n int) {

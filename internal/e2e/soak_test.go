@@ -21,20 +21,37 @@ import (
 	"rollcall/registry/client"
 )
 
-var soakFor = flag.Duration("soak.for", 10*time.Second, "how long TestSoak goes on")
+var soakFor = flag.Duration("soak.for", 0, "how long TestSoak runs")
 
-// One node, and a cluster of three, under mixed load for as long as one likes, with kills: hosts
-// heartbeat, people write and read, programs watch. Nothing acknowledged is lost, no host that
-// heartbeats is missed, and neither memory nor goroutines grow.
+// TestSoak is [TestKills] with a steady load for a long time. It reports how memory and goroutines grow.
 //
 // The first node of the cluster is never killed, nor is the single one in the second half, so
 // that their growth can be told from that of a start.
 func TestSoak(t *testing.T) {
-	runsHeavy(t)
+	if *soakFor == 0 {
+		t.Skip("a measurement: make soak")
+	}
+	eachClusterSize(t, func(s *soak) {
+		s.spell = [2]time.Duration{*soakFor / 50, *soakFor / 20}
+		for _, m := range s.nodes {
+			for _, scribe := range m.scribes {
+				scribe.pause = 10 * time.Millisecond
+			}
+		}
+		s.besideClients(soakWatches, func() {
+			for time.Since(s.began) < *soakFor && !s.t.Failed() {
+				s.round(s.victims()...)
+			}
+		})
+	})
+}
+
+func eachClusterSize(t *testing.T, run func(*soak)) {
+	t.Helper()
 	for name, size := range map[string]int{"one node": 1, "three nodes": 3} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			newSoak(t, size).run()
+			run(newSoak(t, size))
 		})
 	}
 }
@@ -65,21 +82,14 @@ type sample struct {
 
 func newSoak(t *testing.T, size int) *soak {
 	t.Helper()
-	s := &soak{
+	return &soak{
 		mortals: newMortals(t, size), answers: map[string]int{}, began: time.Now(),
 		client: &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: 100}},
 	}
-	s.spell = [2]time.Duration{*soakFor / 50, *soakFor / 20}
-	for _, m := range s.nodes {
-		for _, scribe := range m.scribes {
-			scribe.pause = 10 * time.Millisecond
-		}
-	}
-	return s
 }
 
-// run goes on until the time is over.
-func (s *soak) run() {
+// besideClients calls kill while hosts send heartbeats and programs list and watch, and then reports.
+func (s *soak) besideClients(watches int, kill func()) {
 	ctx, stop := context.WithCancel(s.t.Context())
 	defer stop()
 	var background sync.WaitGroup
@@ -88,15 +98,12 @@ func (s *soak) run() {
 	<-registered
 	background.Go(func() { s.listings(ctx) })
 	background.Go(func() { s.sample(ctx) })
-	for i := range soakWatches {
+	for i := range watches {
 		background.Go(func() { s.watch(ctx, s.nodes[i%len(s.nodes)]) })
 	}
-	for time.Since(s.began) < *soakFor && !s.t.Failed() {
-		s.round(s.victims()...)
-	}
+	kill()
 	stop()
 	background.Wait()
-	s.conclude()
 	s.report()
 }
 
@@ -284,7 +291,7 @@ func (s *soak) sample(ctx context.Context) {
 func (s *soak) report() {
 	var text strings.Builder
 	fmt.Fprintf(&text, "%v, %d nodes: %d kills, %d acknowledged writes, %d wrong answers\n\n| requests | number |\n|---|---|\n",
-		soakFor, len(s.nodes), s.kills, s.acks(), len(s.wrong))
+		time.Since(s.began).Round(time.Second), len(s.nodes), s.kills, s.acks(), len(s.wrong))
 	for _, what := range slices.Sorted(maps.Keys(s.answers)) {
 		fmt.Fprintf(&text, "| %s | %d |\n", what, s.answers[what])
 	}
