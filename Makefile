@@ -73,14 +73,15 @@ VULNCHECK := $(GO) run golang.org/x/vuln/cmd/govulncheck@v1.9.0
 TEST_TOOLCHAIN := go1.27.4
 
 # Tests, linters and all that they build share these flags, and so Go's cache. Nobody debugs these programs, so they have no DWARF and no
-# symbol table. The tag gives Pebble the zstd of a release also with cgo, in place of a C library that is slow to compile.
-TEST_GOFLAGS = $(shell $(GO) env GOFLAGS) -trimpath -gcflags=all=-dwarf=false -ldflags=-s -tags=pebblegozstd
+# symbol table. Outside the standard library, inlining costs the compiler more time than it saves the tests. The tag gives Pebble the zstd of
+# a release also with cgo, in place of a C library that is slow to compile.
+TEST_GOFLAGS = $(shell $(GO) env GOFLAGS) -trimpath "-gcflags=all=-dwarf=false -l" -gcflags=std=-dwarf=false -ldflags=-s -tags=pebblegozstd
 TEST_ENV = $(if $(shell GOTOOLCHAIN=$(TEST_TOOLCHAIN) $(GO) version 2>/dev/null),GOTOOLCHAIN=$(TEST_TOOLCHAIN)) CGO_ENABLED=0 GOFLAGS='$(TEST_GOFLAGS)'
 TEST_GO = $(TEST_ENV) $(GO)
 RACE_GO = $(TEST_ENV) CGO_ENABLED=1 $(GO)
 
-# Compiler and linker are a fifth faster when they collect garbage less often. This does not reach the tests or the keys of Go's cache.
-LESS_GC := -toolexec='env GOGC=400'
+# Compiler and linker are faster when they collect garbage less often. This does not reach the tests or the keys of Go's cache.
+LESS_GC := -toolexec='env GOGC=off GOMEMLIMIT=1GiB'
 
 INSTALL_TOOL = $(TEST_ENV) GOBIN=$(CURDIR)/$(@D) $(GO) install $(LESS_GC)
 
@@ -230,7 +231,7 @@ test-random: ## Compare many random requests with etcd and with net/http; make t
 	@$(GO) test -run '^TestRequests$$' -count=1 ./internal/fastpath -fastpath.cases=2000000
 
 kills: ## Kill nodes under load and check that no acknowledged write is lost: make kills KILLS=200.
-	@$(RACE_GO) test -race -run '^TestKill(One|OfThree)$$' -count=1 -v -timeout=2h ./internal/e2e -kill.rounds=$(KILLS)
+	@$(RACE_GO) test -race -run '^TestKills$$' -count=1 -v -timeout=2h ./internal/e2e -kill.rounds=$(KILLS)
 
 soak: ## Soak-test one and three nodes under mixed load, with kills: make soak SOAK=10m.
 	@$(GO) test -run '^TestSoak$$' -count=1 -v -timeout=48h ./internal/e2e -soak.for=$(SOAK)

@@ -133,7 +133,7 @@ func startAgent(t *testing.T, vars []string, args ...string) (p *nodetest.Proces
 
 // Each fault is caused for real. It must show in the status of its process and fire its alert, and both must end with it.
 func TestAlerts(t *testing.T) {
-	runsLong(t)
+	runsIdle(t)
 	var group sync.WaitGroup // They mostly wait, so all run together.
 	group.Go(func() { t.Run("DeletedDirectory", testAlertDeletedDirectory) })
 	group.Go(func() { t.Run("RefusedToken", testAlertRefusedToken) })

@@ -17,7 +17,7 @@ import (
 // A cluster that is set up by hand, without the package and without "registry init", works. The machines have a network and a systemd of
 // their own; the only thing that is not real is ssh.
 func TestSetUpByHand(t *testing.T) {
-	runsLong(t)
+	runsIdle(t)
 	q := &quickstart{document: openDocument(t, "internal/e2e/testdata/by_hand.md"), machines: newMachines(t, 4)}
 	vm1 := q.machines["vm1"]
 	q.build()

@@ -23,7 +23,7 @@ const (
 
 // A role check sends writes to the master of a real Redis alone, as with a static haproxy.cfg. Each write has its own connection.
 func TestNeverWorseRedis(t *testing.T) {
-	runsLong(t)
+	runsIdle(t)
 	first := startRedis(t, lbtest.FreePort(t), nil)
 	second, third, added := startRedis(t, lbtest.FreePort(t), first), startRedis(t, lbtest.FreePort(t), first), startRedis(t, lbtest.FreePort(t), first)
 	rollcall := newRollcallSide(t, testsite.Options{})

@@ -17,6 +17,9 @@ var (
 	longQueue, shortQueue = semaphore.NewWeighted(queueSlots), semaphore.NewWeighted(queueSlots)
 )
 
+// runsIdle is for a long test that needs almost no CPU. It starts immediately.
+func runsIdle(t *testing.T) { t.Helper(); testenv.Long(t); t.Parallel() }
+
 // runsLong is for a test that takes half a minute or more, and mostly waits.
 func runsLong(t *testing.T) { t.Helper(); enqueue(t, longQueue, 1) }
 

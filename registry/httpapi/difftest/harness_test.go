@@ -20,7 +20,7 @@ func TestHarnessFails(t *testing.T) {
 	for name, spoil := range spoilers() {
 		t.Run(name, func(t *testing.T) {
 			sc := harnessScenario()
-			if name == "an event lost" { // Its line never comes.
+			if name == "an event lost" || name == "newline" { // A line of the stream never comes.
 				sc.Patience = time.Second
 			}
 			got := sc.Run(t.Context(), spoilingProxy(t, spoilt, spoil))
