@@ -16,6 +16,8 @@ var hangMutants = []mutant{
 	{"hang: a restarted node's leases count as new", "lbsync/follow/ledger.go", "at = min(at, writtenAt(n.Value, found.index))", "_ = at"},
 	{"hang: an old tombstone removes a route", "lbsync/follow/ledger.go", "known.At > tombstone.At", "false"},
 	{"hang: an old deletion removes a route", "lbsync/follow/ledger.go", "momentOf(c.Index) < known.At {", "false {"},
+	{"hang: an undrain in a slow history waits a minute", "lbsync/follow/drains.go", "isLedger && l.hasUnreadHistory()", "false"},
+	{"hang: a write may have passed a hanging handshake", "registry/client/failover.go", "wanted.Load() && !got.Load()", "false"},
 	{"hang: a write overtakes an overdue one", "internal/stall/stall.go", "case earlier != nil:", "case false:"},
 	{"hang: a slow disk is never written", "internal/stall/stall.go", "2*slow[w]", "0*slow[w]"},
 	{"hang: a file is trusted while it may be replaced", "lbsync/configfile/file.go", "opReplace); err != nil {", "opReplace); false {"},

@@ -140,9 +140,18 @@ func (b *balancer) Reload(context.Context) (lbsync.Verify, error) {
 
 func (b *balancer) fault(step lbsync.Step) error {
 	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.broken[step]
+	err := b.broken[step]
+	b.mu.Unlock()
+	if hang, ok := errors.AsType[hangError](err); ok {
+		<-hang
+	}
+	return err
 }
+
+// A hangError blocks its step until it is closed.
+type hangError chan struct{}
+
+func (hangError) Error() string { return "hung by the test" }
 
 // breakAt makes a step fail from now on; nil repairs it.
 func (b *balancer) breakAt(step lbsync.Step, err error) {

@@ -13,11 +13,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"rollcall/internal/node/nodetest"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/timing"
+	"rollcall/registry/client"
 )
 
 // runService runs a Syncer of one service on the rig's balancer, from any source, until the test ends.
@@ -227,7 +229,7 @@ func TestBootWithCorruptState(t *testing.T) {
 	}
 }
 
-// One balancer fails, or its checker hangs. The other one still gets its changes.
+// One balancer hangs in a step, and then fails in it. The other one still gets its changes.
 func TestOneOfTwoBalancersIsBroken(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -243,25 +245,47 @@ func TestOneOfTwoBalancersIsBroken(t *testing.T) {
 			t.Fatal(err)
 		}
 		lbtest.Run(t, s)
-		for h, step := range []lbsync.Step{lbsync.StepRender, lbsync.StepCheck, lbsync.StepReload, lbsync.StepVerify} {
-			bad.breakAt(step, errBroken)
-			good.setHost(h + 1)
-			var hosts []int
-			for i := range h + 1 {
-				hosts = append(hosts, i+1)
+		var hosts []int
+		for _, step := range []lbsync.Step{lbsync.StepRender, lbsync.StepCheck, lbsync.StepReload, lbsync.StepVerify} {
+			hang := make(hangError)
+			bad.breakAt(step, hang)
+			for change := range 3 {
+				if change == 2 {
+					close(hang)
+				}
+				hosts = append(hosts, len(hosts)+10) // With two digits each, they stay sorted.
+				good.setHost(hosts[len(hosts)-1])
+				good.runs(t, poolText(hosts...))
 			}
-			good.runs(t, poolText(hosts...))
 			lbtest.Eventually(t, waitLimit, "the fault is reported", func() bool { return s.Stats().Targets[0].Failures[step] > 0 })
 			bad.breakAt(step, nil)
 			lbtest.Eventually(t, waitLimit, "the bad one has recovered", func() bool { return bad.now() == poolText(hosts...) })
 		}
-		bad.mu.Lock()
-		bad.slow = make(chan struct{})
-		bad.mu.Unlock()
-		defer close(bad.slow)
-		good.setHost(5)
-		good.runs(t, poolText(1, 2, 3, 4, 5))
-		good.setHost(6)
-		good.runs(t, poolText(1, 2, 3, 4, 5, 6))
+	})
+}
+
+// With the default delays, a host leaves the load balancer within a second of the end of its TTL.
+func TestExpiredHostLeavesInASecond(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const ttl = 10 * time.Second
+		c, transport := nodetest.InMemory(t)
+		source, err := follow.NewRegistrySource([]string{nodetest.MemoryURL}, client.Options{Transport: transport})
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := newRig(t, "a")
+		r.source, r.timing = source, timing.Delays{}
+		nodetest.Set(t, c, "/a/fe1", "10.0.1.1")
+		if _, err := c.Set(t.Context(), "/a/fe2", "10.0.1.2", client.SetOptions{TTL: ttl}); err != nil {
+			t.Fatal(err)
+		}
+		r.start(t)
+		time.Sleep(ttl - time.Second)
+		before := r.now()
+		time.Sleep(2 * time.Second)
+		if after := r.now(); !strings.Contains(before, "10.0.1.2") || after != "a: s_10.0.1.1_80\n" {
+			t.Errorf("a second before the expiry: %q, a second after it: %q", before, after)
+		}
 	})
 }

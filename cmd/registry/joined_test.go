@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"rollcall/internal/enroll"
@@ -24,7 +25,6 @@ func TestJoinedHostNames(t *testing.T) {
 	f.want("why web/fe1", 0, "registered as")
 	f.want("applied web/fe1", 0, "serves it")
 	f.want("drain web/fe1", 0, "/services/web/fe1: drained")
-	f.want("applied web/fe1 --gone --timeout 100ms", exitTimeout, "/services/web/fe1 is not gone")
 	nodetest.Remove(t, f.Client, "/services/web/fe1")
 	f.want("undrain web/fe1", 0, "/services/web/fe1: undrained")
 
@@ -33,6 +33,19 @@ func TestJoinedHostNames(t *testing.T) {
 	f.want("undrain web/fe1", 0, "nothing is registered at /web/fe1")
 	f.reportFor("/web", 0, "lb1")
 	f.want("drain web/fe1", 0, "nothing is registered at /web/fe1")
+}
+
+// Nothing is registered at /web/fe1, which must not count as gone.
+func TestJoinedHostIsNotGone(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := newMemoryFleet(t)
+		nodetest.Set(t, f.Client, "/services/web/fe1", "10.0.1.1:8080")
+		nodetest.Set(t, f.Client, "/web/color", "blue")
+		f.reportFor("/services/web", 0, "lb1", servedFe1, otherHost)
+		f.want("drain web/fe1", 0)
+		f.want("applied web/fe1 --gone --timeout 1s", exitTimeout, "/services/web/fe1 is not gone")
+	})
 }
 
 // addMachine writes the record of a joined machine, whose certificate is overdue for renewal after some time.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"crypto/rand"
 	"crypto/tls"
 	"encoding/pem"
 	"fmt"
@@ -157,7 +158,7 @@ func (l *tlsLbsync) lbsyncCert(t *testing.T) []byte {
 }
 
 // lbsync uses new files after the next read and after SIGHUP, also if lbsync.yaml is wrong then. It logs files that it cannot use, and
-// keeps the former ones.
+// keeps the previous ones.
 func TestLbsyncTLSFilesChange(t *testing.T) {
 	t.Parallel()
 	testenv.Long(t)
@@ -172,9 +173,9 @@ func TestLbsyncTLSFilesChange(t *testing.T) {
 	l.pems.WritePair(t, "lb", last)
 	l.reload()
 	lbtest.Eventually(t, patience, "the files are read although lbsync.yaml is invalid", func() bool { return bytes.Equal(l.lbsyncCert(t), last.Cert) })
-	l.pems.Write(t, "lb.key", nil)
-	l.reload()
-	lbtest.Eventually(t, patience, "an error", func() bool {
+	lbtest.Eventually(t, patience, "an error", func() bool { // Without a signal, a file that keeps changing is not logged.
+		l.pems.Write(t, "lb.key", []byte(rand.Text()))
+		l.reload()
 		return l.log.Has("failed to reload TLS files; keeping the previous ones", "of=lbsync", "listen_tls.cert ", "listen_tls.key ")
 	})
 	if !bytes.Equal(l.lbsyncCert(t), last.Cert) {

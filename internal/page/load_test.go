@@ -99,7 +99,7 @@ func TestBrowserUnderLoad(t *testing.T) {
 	}
 }
 
-// Viewers do not slow heartbeats down.
+// Many viewers see changes, and heartbeats succeed beside them. `make page-load` also checks that heartbeats are no slower.
 func TestHeartbeatsBesideViewers(t *testing.T) {
 	testenv.Long(t)
 	n, c := loadedNode(t)

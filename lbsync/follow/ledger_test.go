@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"rollcall/internal/node"
@@ -26,6 +28,7 @@ type twoNodes struct {
 	secondNode    *node.Node
 	stopFirst     func() error
 	cfg           *config.Config
+	source        follow.Source // nil means the two nodes
 }
 
 func newTwoNodes(t *testing.T, isOutdated bool) *twoNodes {
@@ -64,7 +67,7 @@ func (n *twoNodes) set(key, value string, at ...*client.Client) {
 // follow runs a follower until stop is called. A previous one may be nil.
 func (n *twoNodes) follow(previous *follow.Follower) (_ *follow.Follower, stop func()) {
 	n.t.Helper()
-	f, err := follow.New(n.cfg, follow.Options{})
+	f, err := follow.New(n.cfg, follow.Options{Source: n.source})
 	if err != nil {
 		n.t.Fatal(err)
 	}
@@ -149,6 +152,62 @@ func TestOutdatedNodeUndoesNothing(t *testing.T) {
 			n.want(f, "a.test=red c.test=red h3")
 		})
 	}
+}
+
+// A slowHistory is a node that is outdated since an index, and that answers no watch before some time.
+type slowHistory struct {
+	http.RoundTripper
+	start uint64
+	until time.Time
+}
+
+func (s slowHistory) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.URL.Query().Has("wait") {
+		select {
+		case <-time.After(time.Until(s.until)):
+		case <-r.Context().Done():
+			return nil, r.Context().Err()
+		}
+	}
+	resp, err := s.RoundTripper.RoundTrip(r)
+	if err == nil {
+		resp.Header.Set("X-Rollcall-Outdated", fmt.Sprint(s.start))
+	}
+	return resp, err
+}
+
+// An undrain that the first listing did not find in the history does not wait for the next regular listing.
+func TestUndrainInSlowHistory(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, transport := nodetest.InMemory(t)
+		n := &twoNodes{t: t, cfg: &config.Config{Services: map[string]config.Service{"web": {Prefix: "/web", Probe: config.ProbeNone}}}}
+		n.set("/web/h0", "192.0.2.1:80", c)
+		n.set("/web/h1", "192.0.2.2:80", c)
+		mark, err := c.Set(t.Context(), "/_drain/web/h0", "x", client.SetOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		use := func(node http.RoundTripper) {
+			if n.source, err = follow.NewRegistrySource([]string{nodetest.MemoryURL}, client.Options{Transport: node}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		use(transport)
+		f, stop := n.follow(nil)
+		n.wantHosts(f, "h0:draining h1:in")
+		stop()
+
+		n.set("/_drain/web/h0", "", c)
+		began := time.Now()
+		use(slowHistory{transport, mark.Index, began.Add(2 * time.Second)})
+		f, _ = n.follow(f)
+		n.wantHosts(f, "h0:draining h1:in")
+		n.wantHosts(f, "h0:in h1:in")
+		if took := time.Since(began); took > 10*time.Second {
+			t.Errorf("the undrain took %v", took)
+		}
+	})
 }
 
 // The second node has missed that a drain for a second was made permanent.
