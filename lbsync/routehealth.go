@@ -124,6 +124,12 @@ func (c *hostChecks) readiness(s *follow.Service) route.Readiness {
 	})
 }
 
+// isRemembered reports whether a service has hosts, and this run of lbsync has seen the entry of none of them.
+func isRemembered(s *follow.Service) bool {
+	refs := s.Snapshot().Refs
+	return len(refs) > 0 && !slices.ContainsFunc(refs, func(ref follow.Ref) bool { return ref.Hash != "" })
+}
+
 // isOverrated reports whether the load balancer may still split a route as if a service had better hosts than its entries allow.
 func (r *router) isOverrated(s *follow.Service) bool {
 	plan := cmp.Or(r.inEffect.Load(), r.plan.Load())

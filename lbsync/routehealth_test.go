@@ -123,6 +123,33 @@ func TestRestartKeepsSides(t *testing.T) {
 	})
 }
 
+// The last host of a side has deregistered and is about to stop. After a restart, lbsync finds it in its saved pool, and it passes its check.
+// It gets clients only if the other side is worse, or when it registers again.
+func TestRestartReturnsNoClientsToAStoppingSide(t *testing.T) {
+	t.Parallel()
+	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) { //nolint:thelper // It is the test.
+		blue, green := routetest.AddHost(t, s.client, "blue", "one"), routetest.AddHost(t, s.client, "green", "one")
+		_, stop := s.run(t)
+		s.shift(t, "blue=50 green=50")
+		nodetest.Remove(t, s.client, "/services/green/one")
+		s.awaitSides(t, "blue")
+		routetest.AddHost(t, s.client, "other", "one") // Now the pools are saved with an index after the removal.
+		routetest.Set(t, s.client, "b.test", "other")
+		s.awaitAnswer(t, "b.test", "other", "")
+		stop()
+
+		s.run(t)
+		routetest.Set(t, s.client, "b.test", "green")
+		s.awaitAnswer(t, "b.test", "green", "") // Green has passed its check.
+		s.awaitSides(t, "blue")
+		s.say(t, "blue", blue.Addr, "down")
+		s.awaitSides(t, "green")
+		s.say(t, "blue", blue.Addr, "up")
+		s.say(t, "green", green.Addr, "up")
+		s.awaitSides(t, "blue green")
+	})
+}
+
 // The reports on which "registry route set" relies never call a service healthy that has not passed a check.
 func TestUncheckedIsNotHealthy(t *testing.T) {
 	t.Parallel()

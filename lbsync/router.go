@@ -81,6 +81,7 @@ type routePlan struct {
 	// What it was made from. The lists of services are sorted.
 	from            *follow.RouteSnapshot
 	services, empty []string
+	remembered      []string                   // see [route.Balancer]
 	readiness       map[string]route.Readiness // of the services that have not passed
 	// expected are the services that the balancer is about to get; with unlisted, it may get any.
 	expected []string
@@ -91,7 +92,7 @@ type routePlan struct {
 
 func (p *routePlan) hasInputsOf(o *routePlan) bool {
 	return p.from == o.from && slices.Equal(p.services, o.services) && maps.Equal(p.readiness, o.readiness) && slices.Equal(p.empty, o.empty) &&
-		slices.Equal(p.expected, o.expected) && p.unlisted == o.unlisted
+		slices.Equal(p.remembered, o.remembered) && slices.Equal(p.expected, o.expected) && p.unlisted == o.unlisted
 }
 
 func (p *routePlan) expects(service string) bool {
@@ -301,7 +302,8 @@ func (r *router) decide(loaded map[string]bool, trusts bool) *routePlan {
 		return previous
 	}
 	balancer := route.Balancer{
-		Limits: r.snapshot().Limits, Has: route.Report{Services: next.services}.Has, Expects: next.expects, Readiness: next.readinessOf, Empty: next.empty,
+		Limits: r.snapshot().Limits, Has: route.Report{Services: next.services}.Has, Expects: next.expects, Readiness: next.readinessOf,
+		Empty: next.empty, Remembered: next.remembered,
 	}
 	next.table, next.problems = route.Resolve(next.from.Registry, previous.table, balancer)
 	if !next.from.Known {
@@ -343,6 +345,9 @@ func (r *router) collect(loaded map[string]bool, trusts bool) *routePlan {
 		add(s.Name, readiness)
 		if !r.checks.hasOwn && r.checks.probeOf(s.Name).result == guard.ResultFailed && !s.HasLiveHost() {
 			plan.empty = append(plan.empty, s.Name)
+		}
+		if isRemembered(s) {
+			plan.remembered = append(plan.remembered, s.Name)
 		}
 	}
 	for name := range r.inherited {
