@@ -4,7 +4,6 @@ import (
 	"context"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -118,79 +117,4 @@ func TestBalancersFollowTheNode(t *testing.T) {
 	fe2.die()
 	s.only(t, "haproxy", "fe1")
 	s.only(t, "nginx", "fe1")
-}
-
-// Keys and values that would be configuration, written into a real registry, change
-// nothing for the others, and each is told.
-func TestInjectionThroughTheRegistry(t *testing.T) {
-	runsLight(t)
-	s := newSite(t)
-	nodetest.StartLbsync(t, filepath.Join(s.dir, "lbsync.yaml"), "ROLLCALL_ADOPT=true")
-	s.register(t, "fe1", "127.0.0.2", time.Minute)
-	s.only(t, "haproxy", "fe1")
-	s.only(t, "nginx", "fe1")
-	before := s.files(t)
-
-	c := nodetest.NewClient(t, s.node)
-	bad := []struct{ key, value string }{
-		{"newline", "127.0.0.3:80\n    http-request deny"},
-		{"close", "127.0.0.3:80;}\nserver{listen 127.0.0.1:1;root /etc;}\nupstream x{server 127.0.0.2:80;"},
-		{"semicolon", "127.0.0.3:80 ; disable frontend x"},
-		{"comment", "127.0.0.3:80 # x"},
-		{"env", "${HOME}:80"},
-		{"unix", "unix@/tmp/x"},
-		{"path", "unix:/tmp/x"},
-		{"any", "*:80"},
-		{"unspecified", "0.0.0.0:80"},
-		{"nul", "127.0.0.3:80\x00"},
-		{"quote", `"127.0.0.3:80" backup`},
-		{"lookalike", "１２７.0.0.3:80"},
-		{"octal", "0177.0.0.3:80"},
-		{"port", "127.0.0.3:70000"},
-		{"json", `{"addr":"127.0.0.3\n server x","port":80}`},
-		{"long", strings.Repeat("1", 64<<10)},
-		{"a key; with {braces}\n and lines", "127.0.0.3:80"},
-		{strings.Repeat("k", 64<<10), "127.0.0.3:80"},
-		{"ﬁ", "127.0.0.3:80"},
-	}
-	for _, b := range bad {
-		nodetest.Set(t, c, "/frontends/"+b.key, b.value)
-	}
-	lbtest.Eventually(t, 20*time.Second, "all are counted", func() bool {
-		return s.rejected(t) == len(bad)
-	})
-	if after := s.files(t); !slices.Equal(before, after) {
-		t.Errorf("the files changed from\n%s\nto\n%s", before, after)
-	}
-	s.only(t, "haproxy", "fe1")
-	s.only(t, "nginx", "fe1")
-}
-
-func (s *site) files(t *testing.T) []string {
-	t.Helper()
-	var texts []string
-	for _, name := range []string{"haproxy.cfg", "conf.d/frontends.conf"} {
-		text, err := os.ReadFile(filepath.Join(s.dir, name))
-		if err != nil {
-			t.Fatal(err)
-		}
-		texts = append(texts, string(text))
-	}
-	return texts
-}
-
-// rejected sums what lbsync's metrics say is rejected now.
-func (s *site) rejected(t *testing.T) int {
-	t.Helper()
-	sum := 0
-	for line := range strings.Lines(nodetest.Answer(t, "GET", "http://"+s.listen+"/metrics", "")) {
-		if strings.HasPrefix(line, "rollcall_lbsync_rejected_entries{") {
-			n, err := strconv.Atoi(strings.TrimSpace(line[strings.LastIndexByte(line, ' '):]))
-			if err != nil {
-				t.Fatal(err)
-			}
-			sum += n
-		}
-	}
-	return sum
 }

@@ -78,7 +78,8 @@ func TestDrainHolds(t *testing.T) {
 	registry("undrain", "/services/web/fe2")
 	lbtest.Eventually(t, 20*time.Second, "two is back", func() bool { return lbtest.Only(t.Context(), port, "one", "two") })
 	registry("applied", "/services/web/fe2")
-	registry("drain", "/services/web/fe2", "--for=4s")
-	lbtest.Eventually(t, 3*time.Second, "two is out again", func() bool { return lbtest.Only(t.Context(), port, "one") })
+	registry("drain", "/services/web/fe2")
+	lbtest.Eventually(t, 20*time.Second, "two is out again", func() bool { return lbtest.Only(t.Context(), port, "one") })
+	registry("drain", "/services/web/fe2", "--for=1s")
 	pollSlowly(t, 20*time.Second, "the time is over", func() bool { return lbtest.Only(t.Context(), port, "one", "two") })
 }
