@@ -73,9 +73,10 @@ VULNCHECK := $(GO) run golang.org/x/vuln/cmd/govulncheck@v1.9.0
 TEST_TOOLCHAIN := go1.27.4
 
 # Tests, linters and all that they build share these flags, and so Go's cache. Nobody debugs these programs, so they have no DWARF and no
-# symbol table. Outside the standard library, inlining costs the compiler more time than it saves the tests. The tag gives Pebble the zstd of
+# symbol table. In most packages, inlining costs the compiler more time than it saves the tests. The tag gives Pebble the zstd of
 # a release also with cgo, in place of a C library that is slow to compile.
-TEST_GOFLAGS = $(shell $(GO) env GOFLAGS) -trimpath "-gcflags=all=-dwarf=false -l" -gcflags=std=-dwarf=false -ldflags=-s -tags=pebblegozstd
+NO_INLINING := $(foreach packages,rollcall/... github.com/...,"-gcflags=$(packages)=-dwarf=false -l")
+TEST_GOFLAGS = $(shell $(GO) env GOFLAGS) -trimpath -gcflags=all=-dwarf=false $(NO_INLINING) -ldflags=-s -tags=pebblegozstd
 TEST_ENV = $(if $(shell GOTOOLCHAIN=$(TEST_TOOLCHAIN) $(GO) version 2>/dev/null),GOTOOLCHAIN=$(TEST_TOOLCHAIN)) CGO_ENABLED=0 GOFLAGS='$(TEST_GOFLAGS)'
 TEST_GO = $(TEST_ENV) $(GO)
 RACE_GO = $(TEST_ENV) CGO_ENABLED=1 $(GO)
