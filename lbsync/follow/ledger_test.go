@@ -171,7 +171,7 @@ func (s slowHistory) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	resp, err := s.RoundTripper.RoundTrip(r)
 	if err == nil {
-		resp.Header.Set("X-Rollcall-Outdated", fmt.Sprint(s.start))
+		resp.Header.Set("X-Rollcall-Outdated", strconv.FormatUint(s.start, 10))
 	}
 	return resp, err
 }
