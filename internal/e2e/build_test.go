@@ -19,10 +19,10 @@ func testsHaveRace() bool {
 	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
 }
 
-// buildWithRace builds the command with the race detector, and so with cgo.
-func buildWithRace(program string, flags ...string) error {
-	build := []string{"go", "build", "-buildvcs=false", "-ldflags=-s", "-race", "-o", program}
-	return runBuild([]string{"CGO_ENABLED=1"}, slices.Concat(build, flags, []string{"../../cmd/registry"})...)
+// buildLikeTests builds the command, with the race detector if the tests have it.
+func buildLikeTests(program string, flags ...string) error {
+	build := []string{"go", "build", "-buildvcs=false", "-ldflags=-s", fmt.Sprint("-race=", testsHaveRace()), "-o", program}
+	return runBuild(nil, slices.Concat(build, flags, []string{"../../cmd/registry"})...)
 }
 
 func runBuild(vars []string, argv ...string) error {
@@ -56,5 +56,5 @@ var raceProgram = builtOnce("registry-race", func(path string) error {
 	if !testsHaveRace() {
 		return os.Symlink("registry", path)
 	}
-	return buildWithRace(path)
+	return buildLikeTests(path)
 })

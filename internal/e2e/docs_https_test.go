@@ -24,7 +24,7 @@ const legoFiles = "/var/lib/lego/certificates/shop.example.com"
 // docs/https.md gets a certificate from Pebble, which validates one name through each of two load balancers. A renewal reaches both
 // without a failed request, and a third one that was down.
 func TestHTTPS(t *testing.T) {
-	runsLong(t)
+	runsMachines(t)
 	for _, program := range []string{"lego", "pebble", "pebble-challtestsrv"} {
 		lbtest.Program(t, program)
 	}

@@ -21,7 +21,7 @@ const certLifetime = 30 * time.Second
 // The six commands of docs/quickstart.md set up a cluster from the Debian package, on booted machines. It survives the loss of its first
 // node: a host joins, and all certificates renew, without a failed request.
 func TestQuickstart(t *testing.T) {
-	runsLong(t)
+	runsMachines(t)
 	q := &quickstart{document: openDocument(t, "docs/quickstart.md"), machines: newMachines(t, 7)}
 	q.installPackage()
 	for _, name := range []string{"vm3", "vm4", "vm5", "vm7"} {

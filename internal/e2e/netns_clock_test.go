@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"testing"
@@ -20,15 +21,18 @@ import (
 const clockVariable = "TEST_CLOCK_OFFSET"
 
 // buildWithClock builds the command with a clock that is wrong by the seconds in a file, which clockVariable names, and
-// returns its path. The monotonic clock stays as it is. The wrong clock needs cgo.
+// returns its path. The monotonic clock stays as it is.
 func buildWithClock(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
-	source, err := filepath.Abs("testdata/clock/clock.go")
+	source, err := filepath.Abs("testdata/clock/clock")
 	if err != nil {
 		t.Fatal(err)
 	}
-	overlay, err := json.Marshal(map[string]any{"Replace": map[string]string{"../../cmd/registry/clock.go": source}})
+	overlay, err := json.Marshal(map[string]map[string]string{"Replace": {
+		"../../cmd/registry/clock.go": source + ".go",
+		"../../cmd/registry/clock.s":  source + "_" + runtime.GOARCH + ".s",
+	}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +40,7 @@ func buildWithClock(t *testing.T) string {
 		t.Fatal(err)
 	}
 	program := filepath.Join(dir, "registry")
-	if err := buildWithRace(program, "-overlay="+filepath.Join(dir, "overlay.json")); err != nil {
+	if err := buildLikeTests(program, "-overlay="+filepath.Join(dir, "overlay.json")); err != nil {
 		t.Fatal(err)
 	}
 	return program

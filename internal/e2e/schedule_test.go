@@ -11,10 +11,11 @@ import (
 )
 
 // Tests overlap, but only so far that timeouts and heartbeats keep their meaning. Each test that starts a program begins with one of the
-// functions below in place of t.Parallel, or with testenv.Long to run alone. There are two queues, so that a long test does not start last.
+// functions below in place of t.Parallel, or with testenv.Long to run alone. There are several queues, so that a long test does not start last.
 var (
 	queueSlots            = 2 * int64(max(2, runtime.GOMAXPROCS(0)))
 	longQueue, shortQueue = semaphore.NewWeighted(queueSlots), semaphore.NewWeighted(queueSlots)
+	machineQueue          = semaphore.NewWeighted(queueSlots / 4)
 )
 
 // runsIdle is for a long test that needs almost no CPU. It starts immediately.
@@ -22,6 +23,9 @@ func runsIdle(t *testing.T) { t.Helper(); testenv.Long(t); t.Parallel() }
 
 // runsLong is for a test that takes half a minute or more, and mostly waits.
 func runsLong(t *testing.T) { t.Helper(); enqueue(t, longQueue, 1) }
+
+// runsMachines is for a test that boots machines with systemd, and takes over a minute.
+func runsMachines(t *testing.T) { t.Helper(); enqueue(t, machineQueue, 1) }
 
 // runsManySites is for a long test with so many processes that they need half a core.
 func runsManySites(t *testing.T) { t.Helper(); enqueue(t, longQueue, 2) }

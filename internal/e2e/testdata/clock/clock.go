@@ -1,27 +1,17 @@
 package main
 
-/*
-#include <time.h>
-
-static long long clockOffset; // in seconds
-
-int wrongClock(clockid_t clock, struct timespec *now) {
-	int result = clock_gettime(clock, now);
-	if (clock == CLOCK_REALTIME)
-		now->tv_sec += __atomic_load_n(&clockOffset, __ATOMIC_RELAXED);
-	return result;
-}
-
-static void setClockOffset(long long seconds) { __atomic_store_n(&clockOffset, seconds, __ATOMIC_RELAXED); }
-*/
-import "C"
-
 import (
 	"os"
 	"strconv"
 	"sync/atomic"
 	"time"
-	"unsafe"
+	_ "unsafe" // for go:linkname
+)
+
+// The clock is in assembly, because cgo would compile most packages again.
+var (
+	wrongClock  uintptr      // the address of a replacement for clock_gettime
+	clockOffset atomic.Int64 // the seconds that it adds
 )
 
 // Go reads the clock with the function that this variable holds: the kernel's, until wrongClock takes its place.
@@ -34,11 +24,11 @@ func init() {
 	read := func() {
 		text, err := os.ReadFile(name)
 		if n, bad := strconv.ParseInt(string(text), 10, 64); err == nil && bad == nil {
-			C.setClockOffset(C.longlong(n))
+			clockOffset.Store(n)
 		}
 	}
 	read()
-	atomic.StoreUintptr(&vdsoClockgettimeSym, uintptr(unsafe.Pointer(C.wrongClock)))
+	atomic.StoreUintptr(&vdsoClockgettimeSym, wrongClock)
 	go func() {
 		for {
 			time.Sleep(10 * time.Millisecond)
