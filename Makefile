@@ -73,10 +73,11 @@ VULNCHECK := $(GO) run golang.org/x/vuln/cmd/govulncheck@v1.9.0
 TEST_TOOLCHAIN := go1.27.4
 
 # Tests, linters and all that they build share these flags, and so Go's cache. Nobody debugs these programs, so they have no DWARF and no
-# symbol table. In most packages, inlining costs the compiler more time than it saves the tests. The tag gives Pebble the zstd of
-# a release also with cgo, in place of a C library that is slow to compile.
+# symbol table. In most packages, inlining costs the compiler more time than it saves the tests; in large ones that hardly run, so does
+# all optimisation. The tag gives Pebble the zstd of a release also with cgo, in place of a C library that is slow to compile.
 NO_INLINING := $(foreach packages,rollcall/... github.com/...,"-gcflags=$(packages)=-dwarf=false -l")
-TEST_GOFLAGS = $(shell $(GO) env GOFLAGS) -trimpath -gcflags=all=-dwarf=false $(NO_INLINING) -ldflags=-s -tags=pebblegozstd
+UNOPTIMISED := $(foreach owner,aws chromedp getsentry gogo miekg,"-gcflags=github.com/$(owner)/...=-dwarf=false -l -N")
+TEST_GOFLAGS = $(shell $(GO) env GOFLAGS) -trimpath -gcflags=all=-dwarf=false $(NO_INLINING) $(UNOPTIMISED) -ldflags=-s -tags=pebblegozstd
 TEST_ENV = $(if $(shell GOTOOLCHAIN=$(TEST_TOOLCHAIN) $(GO) version 2>/dev/null),GOTOOLCHAIN=$(TEST_TOOLCHAIN)) CGO_ENABLED=0 GOFLAGS='$(TEST_GOFLAGS)'
 TEST_GO = $(TEST_ENV) $(GO)
 RACE_GO = $(TEST_ENV) CGO_ENABLED=1 $(GO)
@@ -131,16 +132,13 @@ test-race: test-setup ## Run the long tests with the race detector too: make tes
 flaky: test-setup ## Repeat the tests and count flaky ones: make flaky FLAKY=20 PACKAGES=./internal/hooks.
 	@$(RUN_TESTS) .ci/flaky $(FLAKY) $(if $(PACKAGES),plain $(PACKAGES),all)
 
-# The program compiles while the tools download. The race detector needs one of them, the C compiler.
-.PHONY: test-race test-race-build test-setup test-tools .cache/registry
+# The program compiles while the tools download.
+.PHONY: test-race test-setup test-tools .cache/registry
 test-setup:
-	@$(MAKE) --no-print-directory -j3 .cache/registry test-race-build chart-tools
+	@$(MAKE) --no-print-directory -j3 .cache/registry test-tools chart-tools
 
 .cache/registry:
 	@$(TEST_GO) build $(LESS_GC) -o $@ ./cmd/registry
-
-test-race-build: test-tools
-	@$(RACE_GO) list -race -export $(LESS_GC) ./cmd/registry >/dev/null
 
 test-tools:
 	@.ci/install-tools $(TEST_TOOLS)
