@@ -123,7 +123,7 @@ func TestFaultTemplate(t *testing.T) {
 	}
 }
 
-// HAProxy or one of its workers dies, and the master with it. It is started again with the file in place, and lbsync
+// HAProxy's master or its worker dies, and the other exits. It is started again with the file in place, and lbsync
 // repairs the differences.
 func TestFaultDeath(t *testing.T) {
 	t.Parallel()
@@ -138,8 +138,9 @@ func TestFaultDeath(t *testing.T) {
 		}
 		if who == "master" {
 			kill(t, r.pid)
+		} else {
+			kill(t, p.workers[0].pid)
 		}
-		kill(t, p.workers[0].pid)
 		lbtest.Eventually(t, waitLimit, "HAProxy is gone", func() bool {
 			_, trouble := lbtest.Get(t.Context(), r.port)
 			_, err := readProcesses(t.Context(), r.master())
