@@ -5,6 +5,8 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"rollcall/internal/node/nodetest"
 )
 
 func TestHealthcheckTellsByItsExitCode(t *testing.T) {
@@ -26,8 +28,6 @@ func TestHealthcheckTellsByItsExitCode(t *testing.T) {
 	t.Cleanup(func() { close(release) })
 	secure := httptest.NewTLSServer(mux)
 	t.Cleanup(secure.Close)
-	gone := httptest.NewServer(mux)
-	gone.Close()
 
 	for _, c := range []struct {
 		name   string
@@ -41,7 +41,7 @@ func TestHealthcheckTellsByItsExitCode(t *testing.T) {
 		{"a redirect is no answer", []string{"--url", server.URL + "/moved"}, 1, "", "302 Found"},
 		{"no such route", []string{"--url", server.URL + "/healthz"}, 1, "", "404 Not Found"},
 		{"hangs", []string{"--url", server.URL + "/hangs", "--timeout", "50ms"}, 1, "", "deadline exceeded"},
-		{"nobody there", []string{"--url", gone.URL + "/livez"}, 1, "", "connection refused"},
+		{"nobody there", []string{"--url", "http://" + nodetest.FreeAddress(t) + "/livez"}, 1, "", "connection refused"},
 		{"no URL", []string{"--url", "127.0.0.1:4001"}, 1, "", "must be a URL"},
 		{"no time", []string{"--timeout", "0s"}, 1, "", "must be positive"},
 		{"a certificate of nobody", []string{"--url", secure.URL + "/livez"}, 0, "ok\n", ""},

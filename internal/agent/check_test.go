@@ -3,13 +3,14 @@ package agent
 import (
 	"encoding/hex"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"rollcall/lbsync/lbtest"
 )
 
 // Each letter is a check, g for a good one. The state is written when it changes.
@@ -52,26 +53,22 @@ func TestProbes(t *testing.T) {
 	defer web.Close()
 	health := newHealthServer(t)
 	address := web.Listener.Addr().String()
-	closed, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	closed.Close()
+	closed := "127.0.0.1:" + lbtest.FreePort(t)
 	for target, want := range map[string]string{
-		web.URL:                           "",
-		web.URL + "/moved":                "",
-		web.URL + "/sick":                 "HTTP status 503 Service Unavailable",
-		web.URL + "/slow":                 "timed out after 200ms",
-		"http://" + address:               "HTTP status 400 Bad Request", // It speaks https.
-		"tcp://" + address:                "",
-		"tcp://" + closed.Addr().String(): "connection refused",
-		"grpc://" + health:                "",
-		"grpc://" + health + "/good":      "",
-		"grpc://" + health + "/sick":      "is not SERVING",
-		"grpc://" + health + "/unknown":   `gRPC status "5": unknown service`,
-		"true with http://arguments":      "",
-		"cat /none":                       "exit status 1: \"cat: /none: ",
-		"sleep 60":                        "timed out after 200ms",
+		web.URL:                         "",
+		web.URL + "/moved":              "",
+		web.URL + "/sick":               "HTTP status 503 Service Unavailable",
+		web.URL + "/slow":               "timed out after 200ms",
+		"http://" + address:             "HTTP status 400 Bad Request", // It speaks https.
+		"tcp://" + address:              "",
+		"tcp://" + closed:               "connection refused",
+		"grpc://" + health:              "",
+		"grpc://" + health + "/good":    "",
+		"grpc://" + health + "/sick":    "is not SERVING",
+		"grpc://" + health + "/unknown": `gRPC status "5": unknown service`,
+		"true with http://arguments":    "",
+		"cat /none":                     "exit status 1: \"cat: /none: ",
+		"sleep 60":                      "timed out after 200ms",
 	} {
 		c := Check{Target: target, Timeout: 200 * time.Millisecond}
 		if !strings.HasPrefix(want, "timed out") {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"rollcall/lbsync/internal/knock"
+	"rollcall/lbsync/lbtest/ports"
 )
 
 var (
@@ -155,7 +156,11 @@ func TestLookWaitsForASlotNoLongerThanItsContext(t *testing.T) {
 }
 
 func TestLookOnLoopback(t *testing.T) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	free, err := ports.FreeAddr(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	listener, err := net.Listen("tcp", free)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"rollcall/internal/bench/measure"
+	"rollcall/lbsync/lbtest"
 )
 
 func TestPlanKeepsEnoughHosts(t *testing.T) {
@@ -105,14 +106,7 @@ func TestReason(t *testing.T) {
 // A host that comes back keeps its address; one that stays away loses it.
 func TestHostGivesItsAddressAway(t *testing.T) {
 	ctx := t.Context()
-	probe, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	addr := probe.Addr().String()
-	if err := probe.Close(); err != nil {
-		t.Fatal(err)
-	}
+	addr := "127.0.0.1:" + lbtest.FreePort(t)
 	w := newWitness()
 	h, err := w.newHost(ctx, addr)
 	if err != nil {

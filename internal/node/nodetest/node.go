@@ -24,7 +24,7 @@ import (
 // returns what Run returned.
 func Run(t *testing.T, cfg node.Config) (n *node.Node, stop func() error) {
 	t.Helper()
-	cfg.Listen = "127.0.0.1:0"
+	cfg.Listen = FreeAddress(t) // Clients may outlive the node, and must not reach another test.
 	n, err := node.New(t.Context(), cfg, "test", slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)

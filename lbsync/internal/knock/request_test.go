@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"strings"
 	"testing"
 
 	"rollcall/lbsync/config"
@@ -21,10 +22,10 @@ func TestRequest(t *testing.T) {
 			http.NotFound(w, r)
 		}
 	})
-	plain, secure, dead := httptest.NewServer(handler), httptest.NewTLSServer(handler), httptest.NewServer(handler)
+	plain, secure := httptest.NewServer(handler), httptest.NewTLSServer(handler)
 	defer plain.Close()
 	defer secure.Close()
-	dead.Close()
+	dead := &httptest.Server{URL: "http://127.0.0.1:1"}
 	for _, tt := range []struct {
 		server *httptest.Server
 		b      config.Balancing
@@ -38,7 +39,8 @@ func TestRequest(t *testing.T) {
 		{secure, config.Balancing{TLS: &config.ServerTLS{}}, guard.AnswerGood},
 		{secure, config.Balancing{HTTPCheck: &config.HTTPCheck{Host: "fails"}, TLS: &config.ServerTLS{}}, guard.AnswerError},
 	} {
-		addr := netip.MustParseAddrPort(tt.server.Listener.Addr().String())
+		_, hostPort, _ := strings.Cut(tt.server.URL, "://")
+		addr := netip.MustParseAddrPort(hostPort)
 		if got := Request(t.Context(), NewDialer().DialContext, addr, tt.b); got != tt.want {
 			t.Errorf("%s with %+v: %d, want %d", tt.server.URL, tt.b, got, tt.want)
 		}

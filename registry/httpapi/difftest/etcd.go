@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -15,33 +14,21 @@ import (
 	"time"
 
 	"rollcall/internal/testenv"
+	"rollcall/lbsync/lbtest/ports"
 )
 
 // startTimeout bounds one start of etcd; it is ready in about 100 ms on an idle machine.
 const startTimeout = 20 * time.Second
 
-// startAttempts covers the moment between choosing a free port and etcd's binding it.
-const startAttempts = 5
-
 // StartEtcd runs a real etcd with an empty data directory until the test ends.
 func StartEtcd(tb testing.TB) *Target {
 	tb.Helper()
 	binary := testenv.Program(tb, "etcd")
-	var err error
-	for range startAttempts {
-		target, startErr := tryEtcd(tb, binary)
-		if startErr == nil {
-			return target
-		}
-		err = startErr
+	addr, err := ports.FreeAddr(tb.Context())
+	if err != nil {
+		tb.Fatal(err)
 	}
-	tb.Fatalf("start etcd: %v", err)
-	return nil
-}
-
-func tryEtcd(tb testing.TB, binary string) (*Target, error) {
-	tb.Helper()
-	url := "http://" + freeAddress(tb)
+	url := "http://" + addr
 	peer := "http://127.0.0.1:0" // Nobody dials it: the cluster has one member.
 	var log bytes.Buffer
 	cmd := exec.Command(binary, "--enable-v2", "--data-dir", memoryDir(tb), //nolint:noctx // Stopped by pid in Cleanup.
@@ -52,7 +39,7 @@ func tryEtcd(tb testing.TB, binary string) (*Target, error) {
 	cmd.Stdout, cmd.Stderr = &log, &log
 	cmd.SysProcAttr = childAttributes()
 	if err := cmd.Start(); err != nil {
-		return nil, fmt.Errorf("run %s: %w", binary, err)
+		tb.Fatalf("run %s: %v", binary, err)
 	}
 	exited := make(chan struct{})
 	go func() { _ = cmd.Wait(); close(exited) }()
@@ -60,11 +47,11 @@ func tryEtcd(tb testing.TB, binary string) (*Target, error) {
 
 	if err := waitHealthy(tb.Context(), url, exited); err != nil {
 		stop(cmd.Process, exited)
-		return nil, fmt.Errorf("%w; its log:\n%s", err, log.Bytes())
+		tb.Fatalf("%v; its log:\n%s", err, log.Bytes())
 	}
 	target := NewTarget(Etcd, url)
 	tb.Cleanup(target.Close)
-	return target, nil
+	return target
 }
 
 // stop ends the process and waits for it. It may be called twice.
@@ -119,17 +106,6 @@ func read(ctx context.Context, url string) string {
 		return ""
 	}
 	return string(body)
-}
-
-// freeAddress asks the kernel for a free port on loopback.
-func freeAddress(tb testing.TB) string {
-	tb.Helper()
-	listener, err := new(net.ListenConfig).Listen(tb.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		tb.Fatalf("find a free port: %v", err)
-	}
-	defer listener.Close()
-	return listener.Addr().String()
 }
 
 // memoryDir is a directory for data that need not survive: in memory where the system has that, since etcd syncs every write.
