@@ -29,7 +29,7 @@ var routeMutants = []mutant{
 	{"routes: a new one does not wait for a listing", "lbsync/router.go", "return found || p.unlisted", "return found"},
 	{"routes: a new one does not wait for its backend", "lbsync/router.go", "plan.expected = append(plan.expected, s.Name)", ""},
 	{"routes: a new load balancer lets them wait", "lbsync/syncer.go", "t.noteSaved(saved)", ""},
-	{"routes: a restart returns clients to a stopping side", "lbsync/router.go", "if isRemembered(s) {", "if false {"},
+	{"routes: a restart returns clients to a stopping side", "lbsync/router.go", "r.bypassed = bypassedSides(previous)", ""},
 	{"routes: their rules end failing open", "lbsync/haproxy/traits.go", "if haproxyrules.FollowsRoutes(l.Words) {", "if false {"},
 	{"routes: /api matches /apix in nginx", "lbsync/nginx/routes.go", `(?:[/?].*)?(?:$|`, `.*(?:$|`},
 	{"routes: a small hash bucket fails nginx", "lbsync/nginx/routes.go", "[]int{46, 14, 0}", "[]int{46}"},

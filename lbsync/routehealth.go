@@ -124,6 +124,19 @@ func (c *hostChecks) readiness(s *follow.Service) route.Readiness {
 	})
 }
 
+// bypassedSides returns the services that have a share of a route, and get none of its clients.
+func bypassedSides(table route.Table) map[string]bool {
+	sides := map[string]bool{}
+	for _, rule := range table {
+		for side := range rule.Target.Sides {
+			if rule.To.IsSplit() && side.Share > 0 && rule.To.ShareOf(side.Service) == 0 {
+				sides[side.Service] = true
+			}
+		}
+	}
+	return sides
+}
+
 // isRemembered reports whether a service has hosts, and this run of lbsync has seen the entry of none of them.
 func isRemembered(s *follow.Service) bool {
 	refs := s.Snapshot().Refs

@@ -14,11 +14,13 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
 	"rollcall/internal/route"
 	"rollcall/internal/route/routetest"
 	"rollcall/lbsync/applied"
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/lbtest"
 )
 
 // switchableHost registers a host whose health check and listener can fail.
@@ -133,21 +135,48 @@ func TestRestartReturnsNoClientsToAStoppingSide(t *testing.T) {
 		s.shift(t, "blue=50 green=50")
 		nodetest.Remove(t, s.client, "/services/green/one")
 		s.awaitSides(t, "blue")
-		routetest.AddHost(t, s.client, "other", "one") // Now the pools are saved with an index after the removal.
-		routetest.Set(t, s.client, "b.test", "other")
-		s.awaitAnswer(t, "b.test", "other", "")
-		stop()
-
-		s.run(t)
+		s.restartLater(t, stop)
 		routetest.Set(t, s.client, "b.test", "green")
-		s.awaitAnswer(t, "b.test", "green", "") // Green has passed its check.
+		s.awaitAnswer(t, "b.test", "green", route.NoHealthyHost)
+		lbtest.Eventually(t, time.Minute, "green has passed its check", func() bool { return s.report(t).ReadinessOf("green") == route.Terminating })
 		s.awaitSides(t, "blue")
 		s.say(t, "blue", blue.Addr, "down")
 		s.awaitSides(t, "green")
 		s.say(t, "blue", blue.Addr, "up")
+		s.awaitSides(t, "blue")
 		s.say(t, "green", green.Addr, "up")
 		s.awaitSides(t, "blue green")
 	})
+}
+
+// A side that served at the restart is judged by its checks, even if its entry is missing.
+func TestRememberedSideRecovers(t *testing.T) {
+	t.Parallel()
+	n, _ := nodetest.Run(t, node.Config{})
+	s := routedSite{routetest.Kinds["haproxy"](t, "lb1", n.URL(), routetest.AllowAll), nodetest.NewClient(t, n.URL())}
+	failCheck, _ := s.switchableHost(t, "blue")
+	routetest.AddHost(t, s.client, "green", "one")
+	_, stop := s.run(t)
+	s.shift(t, "blue=50 green=50")
+	nodetest.Remove(t, s.client, "/services/blue/one")
+	s.awaitSides(t, "green")
+	nodetest.Remove(t, s.client, "/services/green/one")
+	s.awaitSides(t, "blue green")
+	s.restartLater(t, stop)
+	failCheck.Store(true)
+	s.awaitSides(t, "green")
+	failCheck.Store(false)
+	s.awaitSides(t, "blue green")
+}
+
+// restartLater restarts lbsync after it has saved its pools with a later index, so that it does not read the previous removals again.
+func (s routedSite) restartLater(t *testing.T, stop func()) {
+	t.Helper()
+	routetest.AddHost(t, s.client, "other", "one")
+	routetest.Set(t, s.client, "b.test", "other")
+	s.awaitAnswer(t, "b.test", "other", "")
+	stop()
+	s.run(t)
 }
 
 // The reports on which "registry route set" relies never call a service healthy that has not passed a check.

@@ -39,6 +39,8 @@ type router struct {
 	// inherited are the services of an earlier run's map, until lbsync knows them and has seen the balancer's hosts. They may serve while the
 	// balancer has them: lbsync leaves it alone as long as it knows no host.
 	inherited map[string]bool
+	// bypassed are the sides whose clients an earlier run had moved away. Their hosts may be about to stop, which no check shows.
+	bypassed map[string]bool
 	// isNew is true until a balancer that has never served has loaded its services. Its routes do not wait for them: the requests would go
 	// to its default service, which has never had them.
 	isNew bool
@@ -81,7 +83,6 @@ type routePlan struct {
 	// What it was made from. The lists of services are sorted.
 	from            *follow.RouteSnapshot
 	services, empty []string
-	remembered      []string                   // see [route.Balancer]
 	readiness       map[string]route.Readiness // of the services that have not passed
 	// expected are the services that the balancer is about to get; with unlisted, it may get any.
 	expected []string
@@ -92,7 +93,7 @@ type routePlan struct {
 
 func (p *routePlan) hasInputsOf(o *routePlan) bool {
 	return p.from == o.from && slices.Equal(p.services, o.services) && maps.Equal(p.readiness, o.readiness) && slices.Equal(p.empty, o.empty) &&
-		slices.Equal(p.remembered, o.remembered) && slices.Equal(p.expected, o.expected) && p.unlisted == o.unlisted
+		slices.Equal(p.expected, o.expected) && p.unlisted == o.unlisted
 }
 
 func (p *routePlan) expects(service string) bool {
@@ -217,7 +218,9 @@ func (r *router) start() (release func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	r.plan.CompareAndSwap(nil, &routePlan{table: previous})
+	if r.plan.CompareAndSwap(nil, &routePlan{table: previous}) {
+		r.bypassed = bypassedSides(previous)
+	}
 	r.logged = cmp.Or(r.logged, r.plan.Load())
 	if _, isMap := r.outlet.(*mapOutlet); isMap {
 		r.inherited = r.plan.Load().table.Services()
@@ -236,7 +239,7 @@ func (r *router) succeed(previous *router) {
 		}
 	}
 	r.checks.succeed(previous.checks)
-	r.isNew = previous.isNew
+	r.isNew, r.bypassed = previous.isNew, previous.bypassed
 	report := previous.snapshot()
 	r.report.Member, r.report.Problems, r.report.Error = report.Member, report.Problems, report.Error // They are not logged again.
 	r.failingSince, r.logged, r.findings, r.reportKey = previous.failingSince, previous.logged, previous.findings, previous.reportKey
@@ -302,8 +305,7 @@ func (r *router) decide(loaded map[string]bool, trusts bool) *routePlan {
 		return previous
 	}
 	balancer := route.Balancer{
-		Limits: r.snapshot().Limits, Has: route.Report{Services: next.services}.Has, Expects: next.expects, Readiness: next.readinessOf,
-		Empty: next.empty, Remembered: next.remembered,
+		Limits: r.snapshot().Limits, Has: route.Report{Services: next.services}.Has, Expects: next.expects, Readiness: next.readinessOf, Empty: next.empty,
 	}
 	next.table, next.problems = route.Resolve(next.from.Registry, previous.table, balancer)
 	if !next.from.Known {
@@ -342,12 +344,12 @@ func (r *router) collect(loaded map[string]bool, trusts bool) *routePlan {
 		if r.inherited[s.Name] {
 			readiness = max(readiness, route.Unchecked)
 		}
+		if r.bypassed[s.Name] && isRemembered(s) {
+			readiness = min(readiness, route.Terminating)
+		}
 		add(s.Name, readiness)
 		if !r.checks.hasOwn && r.checks.probeOf(s.Name).result == guard.ResultFailed && !s.HasLiveHost() {
 			plan.empty = append(plan.empty, s.Name)
-		}
-		if isRemembered(s) {
-			plan.remembered = append(plan.remembered, s.Name)
 		}
 	}
 	for name := range r.inherited {

@@ -20,8 +20,6 @@ type Balancer struct {
 	Readiness func(service string) Readiness
 	// Empty are services whose servers are all dead and unregistered, where the load balancer would not answer 503 by itself.
 	Empty []string
-	// Remembered are services whose hosts are all from the saved state of an earlier run.
-	Remembered []string
 }
 
 // A State is what a load balancer does with a name.
@@ -108,8 +106,7 @@ func (b Balancer) choose(e Entry, had Route, from Registry) (Route, Fault) {
 }
 
 // effective returns where the requests for a target go. An unchecked side keeps the clients that it had: lbsync may just have started.
-// If nobody has served them here, it is a better guess than a side that is known to fail its checks. A remembered side that has lost
-// its clients may be about to stop, which no check shows.
+// If nobody has served them here, it is a better guess than a side that is known to fail its checks.
 func (b Balancer) effective(t Target, had Rule) Target {
 	usable := t.Among(func(service string) bool { return b.Has(service) && !slices.Contains(b.Empty, service) })
 	return usable.Favor(func(service string) Readiness {
@@ -118,8 +115,6 @@ func (b Balancer) effective(t Target, had Rule) Target {
 			return Passed
 		case r == Unchecked && had.To == Target{}:
 			return Terminating
-		case had.Target == t && had.To.IsSplit() && had.To.ShareOf(service) == 0 && slices.Contains(b.Remembered, service):
-			return min(r, Terminating)
 		default:
 			return r
 		}
