@@ -19,7 +19,7 @@ FUZZTIME ?= 10m
 SIM_SEEDS ?= 5000
 SIM_FIRST ?= 1
 
-# Rounds in each test of `make kills`.
+# Rounds in each cluster of `make kills`.
 KILLS ?= 200
 
 # Duration of `make soak`.

@@ -23,7 +23,7 @@ import (
 	"rollcall/registry/client"
 )
 
-var killRounds = flag.Int("kill.rounds", 6, "how often TestKills kills in each cluster")
+var killRounds = flag.Int("kill.rounds", 6, "how often TestKills kills in each cluster, at least")
 
 // acksPerKill is the least load, in acknowledged writes. A busy machine needs longer for it.
 const acksPerKill = 20
@@ -33,8 +33,8 @@ const acksPerKill = 20
 func TestKills(t *testing.T) {
 	runsHeavy(t)
 	eachClusterSize(t, func(s *soak) {
-		s.besideClients(len(s.nodes), func() {
-			for i := range *killRounds {
+		s.besideClients(2*len(s.nodes), func() {
+			for i := 0; i < *killRounds || time.Since(s.began) < soakTTL+time.Second; i++ { // A lost renewal shows only after the TTL.
 				if i%3 == 2 {
 					s.round(s.nodes...)
 				} else {
