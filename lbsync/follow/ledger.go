@@ -175,7 +175,7 @@ func (l *ledger) findUndrains(ctx context.Context, listed map[string]fact, index
 	}
 	changes, read := historyFromAny(ctx, l.registrySource, l.dir, missing, starts, index)
 	if len(changes) > 0 {
-		after = changes[len(changes)-1].Index
+		after, read = changes[len(changes)-1].Index, read && !l.endsWithOldRemoval(changes)
 	}
 	if !read {
 		l.mu.Lock()
@@ -183,6 +183,21 @@ func (l *ledger) findUndrains(ctx context.Context, listed map[string]fact, index
 		l.mu.Unlock()
 	}
 	return slices.DeleteFunc(changes, func(c Change) bool { return c.Kind != ChangeDeleted })
+}
+
+// endsWithOldRemoval reports whether the last removal of some drain in a part of the history is that of an earlier drain.
+func (l *ledger) endsWithOldRemoval(changes []Change) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	old := map[string]bool{}
+	for _, c := range changes {
+		if known := l.record.Facts[c.Key]; momentOf(c.Index) > known.At {
+			c.explains(old)
+		} else if known.drains() && (c.Kind == ChangeDeleted || c.Kind == ChangeExpired) {
+			old[c.Key] = true
+		}
+	}
+	return len(old) > 0
 }
 
 // drains reports whether the fact is a mark that has not ended.

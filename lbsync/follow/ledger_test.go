@@ -159,12 +159,13 @@ type slowHistory struct {
 	http.RoundTripper
 	start uint64
 	until time.Time
+	delay time.Duration // of every watch
 }
 
 func (s slowHistory) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.URL.Query().Has("wait") {
 		select {
-		case <-time.After(time.Until(s.until)):
+		case <-time.After(max(s.delay, time.Until(s.until))):
 		case <-r.Context().Done():
 			return nil, r.Context().Err()
 		}
@@ -200,7 +201,7 @@ func TestUndrainInSlowHistory(t *testing.T) {
 
 		n.set("/_drain/web/h0", "", c)
 		began := time.Now()
-		use(slowHistory{transport, mark.Index, began.Add(2 * time.Second)})
+		use(slowHistory{transport, mark.Index, began.Add(2 * time.Second), 0})
 		f, _ = n.follow(f)
 		n.wantHosts(f, "h0:draining h1:in")
 		n.wantHosts(f, "h0:in h1:in")
@@ -208,6 +209,35 @@ func TestUndrainInSlowHistory(t *testing.T) {
 			t.Errorf("the undrain took %v", took)
 		}
 	})
+}
+
+// An earlier undrain in the history of another node does not end the search for the latest.
+func TestUndrainAfterAnEarlierOne(t *testing.T) {
+	t.Parallel()
+	n := newTwoNodes(t, false)
+	use := func(c *client.Client, transport http.RoundTripper) {
+		var err error
+		if n.source, err = follow.NewRegistrySource(c.Endpoints(), client.Options{Transport: transport}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	start, err := n.second.Set(t.Context(), "/start", "x", client.SetOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, mark := range []string{"x", "", "x"} {
+		n.set("/_drain/web/h0", mark, n.first, n.second)
+	}
+	use(n.first, nil)
+	f, stop := n.follow(nil)
+	n.want(f, "h0")
+	stop()
+
+	n.set("/_drain/web/h0", "", n.second)
+	n.set("/_drain/web/h1", "x", n.second)
+	use(n.second, slowHistory{RoundTripper: &http.Transport{}, start: start.Index, delay: 80 * time.Millisecond})
+	f, _ = n.follow(f)
+	n.want(f, "h1")
 }
 
 // The second node has missed that a drain for a second was made permanent.
