@@ -28,6 +28,13 @@ func (m *meter) send(ctx context.Context, command string, more ...string) (strin
 	return reply, err
 }
 
+// A patientSender ignores deadlines such as [oldTimeout]. A round that misses one is rightly incomplete, and the next is not limited.
+type patientSender struct{ commandSender }
+
+func (s patientSender) send(ctx context.Context, command string, more ...string) (string, error) {
+	return s.commandSender.send(context.WithoutCancel(ctx), command, more...)
+}
+
 // newLargeRig runs services of five hosts, which are hardly ever checked. The frontend has the name of the first backend, if HAProxy
 // allows that, and leads to it. Its hosts are backups.
 func newLargeRig(t *testing.T, services int) (*liveRig, []pool.Pool) {
@@ -52,6 +59,7 @@ func newLargeRig(t *testing.T, services int) (*liveRig, []pool.Pool) {
 		"defaults\n mode http\n timeout connect 1s\n timeout client 5s\n timeout server 5s\n default-server inter 24h\n"+
 		"frontend "+frontend+"\n bind 127.0.0.1:"+r.port+"\n default_backend service0\n")
 	r.driver = r.newDriver(t)
+	r.driver.master = patientSender{r.driver.master}
 	file, err := r.driver.Render(pools)
 	if err != nil {
 		t.Fatal(err)
