@@ -13,6 +13,7 @@ var hangMutants = []mutant{
 	{"hang: an outdated node undoes drains", "lbsync/follow/ledger.go", "\tif found.outdated != 0 {\n", "\tif false {\n"},
 	{"hang: a restored registry is ignored", "lbsync/follow/ledger.go", "\tif found.outdated != 0 {\n", "\tif true {\n"},
 	{"hang: another node's history explains nothing", "lbsync/follow/history.go", "if isSameNode(after, upTo) ||", "if true ||"},
+	{"hang: an old removal ends the search in the history", "lbsync/follow/history.go", "case at > m[c.Key]:", "default:"},
 	{"hang: a restarted node's leases count as new", "lbsync/follow/ledger.go", "at = min(at, writtenAt(n.Value, found.index))", "_ = at"},
 	{"hang: an old tombstone removes a route", "lbsync/follow/ledger.go", "known.At > tombstone.At", "false"},
 	{"hang: an old deletion removes a route", "lbsync/follow/ledger.go", "momentOf(c.Index) < known.At {", "false {"},

@@ -3,6 +3,7 @@ package follow
 import (
 	"context"
 	"errors"
+	"maps"
 	"time"
 )
 
@@ -31,14 +32,32 @@ func (m moment) indexAt(other uint64) uint64 { return other - other%indexesPerNo
 
 func isSameNode(a, b uint64) bool { return a/indexesPerNode == b/indexesPerNode }
 
+// missingKeys has the keys that a listing lacks, each with a moment at which it existed.
+type missingKeys map[string]moment
+
+// explain drops the keys that a change has certainly removed. After an older removal, a key may have been set again.
+func (m missingKeys) explain(c Change) {
+	switch at := momentOf(c.Index); {
+	case c.Kind != ChangeDeleted && c.Kind != ChangeExpired:
+	case c.Dir:
+		maps.DeleteFunc(m, func(key string, existed moment) bool { return at > existed && (key == c.Key || isBelow(key, c.Key)) })
+	case at > m[c.Key]:
+		delete(m, c.Key)
+	}
+}
+
 // history reads the changes from one index to another to find out why keys are missing. read is false if a later try
 // may find more. It finds nothing if the history does not reach back far enough, or belongs to another registry.
-func history(ctx context.Context, source Source, prefix string, missing map[string]bool, after, upTo uint64) (changes []Change, read bool) {
+func history(ctx context.Context, source Source, prefix string, keys map[string]bool, after, upTo uint64) (changes []Change, read bool) {
+	missing := make(missingKeys, len(keys))
+	for key := range keys {
+		missing[key] = momentOf(after)
+	}
 	return historyFromAny(ctx, source, prefix, missing, historyStarts(after, upTo), upTo)
 }
 
 // historyFromAny is [history] from the first of some indexes that the node accepts. It refuses those of a time when it did not run.
-func historyFromAny(ctx context.Context, source Source, prefix string, missing map[string]bool, starts []uint64, upTo uint64) (_ []Change, read bool) {
+func historyFromAny(ctx context.Context, source Source, prefix string, missing missingKeys, starts []uint64, upTo uint64) (_ []Change, read bool) {
 	ctx, cancel := context.WithTimeout(ctx, explainTimeout)
 	defer cancel()
 	for _, start := range starts {
@@ -61,7 +80,7 @@ func historyStarts(after, upTo uint64) []uint64 {
 }
 
 // readHistory returns the changes from one index to another of the same node, as far as it gets.
-func readHistory(ctx context.Context, source Source, prefix string, missing map[string]bool, after, upTo uint64) (changes []Change, _ error) {
+func readHistory(ctx context.Context, source Source, prefix string, missing missingKeys, after, upTo uint64) (changes []Change, _ error) {
 	for after < upTo {
 		c, err := nextInHistory(ctx, source, prefix, len(missing) == 0, after)
 		if err != nil || c.Index > upTo || c.Index <= after {
@@ -69,7 +88,7 @@ func readHistory(ctx context.Context, source Source, prefix string, missing map[
 		}
 		changes = append(changes, c)
 		after = c.Index
-		c.explains(missing)
+		missing.explain(c)
 	}
 	return changes, nil
 }

@@ -157,11 +157,11 @@ func (r *record) follows(found fileListing) bool {
 // The expiry of a mark proves nothing: the node may have had an older one.
 func (l *ledger) findUndrains(ctx context.Context, listed map[string]fact, index, start uint64) []Change {
 	l.mu.Lock()
-	missing, after := map[string]bool{}, cmp.Or(l.historyFrom, l.record.Index)
+	missing, after := missingKeys{}, cmp.Or(l.historyFrom, l.record.Index)
 	if l.historyFrom = 0; start != 0 && l.dir == drain.Dir {
 		for key, f := range l.record.Facts {
 			if _, isListed := listed[key]; !isListed && f.drains() {
-				missing[key] = true
+				missing[key] = f.At
 			}
 		}
 	}
@@ -175,7 +175,7 @@ func (l *ledger) findUndrains(ctx context.Context, listed map[string]fact, index
 	}
 	changes, read := historyFromAny(ctx, l.registrySource, l.dir, missing, starts, index)
 	if len(changes) > 0 {
-		after, read = changes[len(changes)-1].Index, read && !l.endsWithOldRemoval(changes)
+		after = changes[len(changes)-1].Index
 	}
 	if !read {
 		l.mu.Lock()
@@ -183,21 +183,6 @@ func (l *ledger) findUndrains(ctx context.Context, listed map[string]fact, index
 		l.mu.Unlock()
 	}
 	return slices.DeleteFunc(changes, func(c Change) bool { return c.Kind != ChangeDeleted })
-}
-
-// endsWithOldRemoval reports whether the last removal of some drain in a part of the history is that of an earlier drain.
-func (l *ledger) endsWithOldRemoval(changes []Change) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	old := map[string]bool{}
-	for _, c := range changes {
-		if known := l.record.Facts[c.Key]; momentOf(c.Index) > known.At {
-			c.explains(old)
-		} else if known.drains() && (c.Kind == ChangeDeleted || c.Kind == ChangeExpired) {
-			old[c.Key] = true
-		}
-	}
-	return len(old) > 0
 }
 
 // drains reports whether the fact is a mark that has not ended.

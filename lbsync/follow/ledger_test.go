@@ -64,6 +64,15 @@ func (n *twoNodes) set(key, value string, at ...*client.Client) {
 	}
 }
 
+// use makes later followers read from one node. The transport may be nil.
+func (n *twoNodes) use(c *client.Client, transport http.RoundTripper) {
+	n.t.Helper()
+	var err error
+	if n.source, err = follow.NewRegistrySource(c.Endpoints(), client.Options{Transport: transport}); err != nil {
+		n.t.Fatal(err)
+	}
+}
+
 // follow runs a follower until stop is called. A previous one may be nil.
 func (n *twoNodes) follow(previous *follow.Follower) (_ *follow.Follower, stop func()) {
 	n.t.Helper()
@@ -215,12 +224,6 @@ func TestUndrainInSlowHistory(t *testing.T) {
 func TestUndrainAfterAnEarlierOne(t *testing.T) {
 	t.Parallel()
 	n := newTwoNodes(t, false)
-	use := func(c *client.Client, transport http.RoundTripper) {
-		var err error
-		if n.source, err = follow.NewRegistrySource(c.Endpoints(), client.Options{Transport: transport}); err != nil {
-			t.Fatal(err)
-		}
-	}
 	start, err := n.second.Set(t.Context(), "/start", "x", client.SetOptions{})
 	if err != nil {
 		t.Fatal(err)
@@ -228,14 +231,14 @@ func TestUndrainAfterAnEarlierOne(t *testing.T) {
 	for _, mark := range []string{"x", "", "x"} {
 		n.set("/_drain/web/h0", mark, n.first, n.second)
 	}
-	use(n.first, nil)
+	n.use(n.first, nil)
 	f, stop := n.follow(nil)
 	n.want(f, "h0")
 	stop()
 
 	n.set("/_drain/web/h0", "", n.second)
 	n.set("/_drain/web/h1", "x", n.second)
-	use(n.second, slowHistory{RoundTripper: &http.Transport{}, start: start.Index, delay: 80 * time.Millisecond})
+	n.use(n.second, slowHistory{RoundTripper: &http.Transport{}, start: start.Index, delay: 80 * time.Millisecond})
 	f, _ = n.follow(f)
 	n.want(f, "h1")
 }

@@ -118,17 +118,6 @@ func isBelow(key, dir string) bool {
 	return dir == "" || len(key) > len(dir) && key[len(dir)] == '/' && strings.HasPrefix(key, dir)
 }
 
-// explains removes the keys from missing whose absence this change explains.
-func (c Change) explains(missing map[string]bool) {
-	if c.Kind != ChangeDeleted && c.Kind != ChangeExpired {
-		return
-	}
-	delete(missing, c.Key)
-	if c.Dir {
-		maps.DeleteFunc(missing, func(key string, _ bool) bool { return isBelow(key, c.Key) })
-	}
-}
-
 // explain records why keys are missing that a change has removed.
 func (v *view) explain(c Change) {
 	why := guard.CauseDeleted
