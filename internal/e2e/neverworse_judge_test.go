@@ -22,10 +22,10 @@ func (s *comparedSite) play(t *testing.T, plan []situation) {
 		right := s.rightAnswers()
 		t.Logf("wrong answers of %d: static %d, HAProxy's checks %d, agents' checks %d", len(got[s.static]),
 			len(got[s.static].wrong(0, right...)), len(got[s.byHAProxy].wrong(0, right...)), len(got[s.byAgents].wrong(0, right...)))
-		if err := s.judge(got[s.byHAProxy], got[s.static], haproxyDetection); err != nil {
+		if err := s.judge(s.byHAProxy, got, haproxyDetection); err != nil {
 			t.Errorf("WORSE with HAProxy's checks: %v", err)
 		}
-		if err := s.judge(got[s.byAgents], got[s.static], agentDetection); err != nil && !next.lbsyncDead {
+		if err := s.judge(s.byAgents, got, agentDetection); err != nil && !next.lbsyncDead {
 			t.Errorf("WORSE with agents' checks: %v", err)
 		}
 	}
@@ -55,7 +55,8 @@ func (s *comparedSite) rightAnswers() []string {
 }
 
 // judge compares the answers of one of Rollcall's sides with those of the static side.
-func (s *comparedSite) judge(rollcall, static sideAnswers, d detectionTimes) error {
+func (s *comparedSite) judge(one *side, answers map[*side]sideAnswers, d detectionTimes) error {
+	rollcall, static := answers[one], answers[s.static]
 	right, settled := s.rightAnswers(), s.current.settledAfter(d)
 	if got, want := rollcall.wrong(settled, right...), static.wrong(settled, right...); len(got) > len(want) {
 		return fmt.Errorf("wrong answers after %v: %v, static %v", settled, got, want)
@@ -68,7 +69,7 @@ func (s *comparedSite) judge(rollcall, static sideAnswers, d detectionTimes) err
 	if got, want, tolerance := rollcall.wrong(0, right...), static.wrong(0, right...), int(allowed/pageGap); len(got) > len(want)+tolerance {
 		return fmt.Errorf("wrong answers in all: %v, static %v, tolerance %d", got, want, tolerance)
 	}
-	return cmp.Or(s.judgeShares(rollcall, static, settled), s.judgeFailingOpen(rollcall, settled))
+	return cmp.Or(s.judgeShares(rollcall, static, settled), s.judgeFailingOpen(rollcall, max(settled, one.lbsyncBack+checkInterval)))
 }
 
 // failsOverLate reports whether lbsync has died while failing open, a host has started to hang, and only backups have recovered.
@@ -114,10 +115,13 @@ func (s *comparedSite) keepsAllShares() string {
 	return nextService
 }
 
-// judgeFailingOpen demands more than the static side does when all checks fail and the pages work.
+// judgeFailingOpen demands more than the static side does when all checks fail and the pages work. That needs a running lbsync.
 func (s *comparedSite) judgeFailingOpen(rollcall sideAnswers, settled time.Duration) error {
 	if s.current.hosts != allHostsAre(hostFailsCheck) || s.current.lbsyncDead || s.layout.rule != "" {
 		return nil
+	}
+	if settled > rollcall[len(rollcall)-1].at {
+		return fmt.Errorf("lbsync restarted so slowly that no request after %v is left to judge", settled)
 	}
 	lost := rollcall.wrong(settled, s.rightAnswers()...)
 	if len(lost) == 0 && s.previous.hosts == allHostsAre(hostHealthy) && !s.previous.lbsyncDead && s.current.restart.signal == 0 {

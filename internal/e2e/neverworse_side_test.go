@@ -40,9 +40,10 @@ func staticBackend(name, check string, servers []string) string {
 // A side is one of several HAProxys in front of the same hosts.
 type side struct {
 	port string
-	// The static side has neither.
-	site     *testsite.Site
-	balancer *testsite.Balancer
+	// The static side has none of these.
+	site       *testsite.Site
+	balancer   *testsite.Balancer
+	lbsyncBack time.Duration // when in the current situation lbsync ran again after a restart
 }
 
 // startStaticSide starts HAProxy with the timeouts of a site's. The text continues its frontend, and has the backends.

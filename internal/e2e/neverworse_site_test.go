@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"sync"
@@ -108,7 +109,7 @@ func (s *comparedSite) live(t *testing.T, next situation) map[*side]sideAnswers 
 	var restarts sync.WaitGroup
 	defer restarts.Wait()
 	for _, one := range s.rollcallSides() {
-		restarts.Go(func() { next.restart.do(t, one.balancer.Lbsync) })
+		restarts.Go(func() { one.lbsyncBack = next.restart.do(t, one.balancer) })
 	}
 	ask := func(port string, visitor int) string { return askForPage(port, visitor, next.route) }
 	return askSides(next.length(), pageGap, ask, s.static, s.byHAProxy, s.byAgents)
@@ -120,16 +121,19 @@ type lbsyncRestart struct {
 	after  time.Duration
 }
 
-func (r lbsyncRestart) do(t *testing.T, lbsync *testsite.Service) {
+// do returns how far into the situation the new process listens, which it does before it has applied anything.
+func (r lbsyncRestart) do(t *testing.T, b *testsite.Balancer) time.Duration {
 	t.Helper()
 	if r.signal == 0 {
-		return
+		return 0
 	}
+	began := time.Now()
 	time.Sleep(r.after)
-	if code, err := lbsync.End(r.signal); err != nil || code > 0 {
+	if code, err := b.Lbsync.End(r.signal); err != nil || code > 0 {
 		t.Errorf("lbsync has ended with code %d: %v", code, err)
 	}
-	if err := lbsync.Start(); err != nil {
+	if err := cmp.Or(b.Lbsync.Start(), b.Lbsync.AwaitListening(t.Context(), b.Status)); err != nil {
 		t.Error(err)
 	}
+	return time.Since(began)
 }

@@ -3,7 +3,6 @@ package testsite
 import (
 	"context"
 	"errors"
-	"net"
 	"os"
 	"strings"
 
@@ -142,14 +141,7 @@ func (b *Balancer) Start(ctx context.Context) error {
 	if err := b.Proxy.Start(); err != nil {
 		return err
 	}
-	err := await(ctx, b.Proxy, func() error {
-		conn, err := new(net.Dialer).DialContext(ctx, "tcp", b.bind)
-		if err != nil {
-			return err
-		}
-		return conn.Close()
-	})
-	if err != nil {
+	if err := b.Proxy.AwaitListening(ctx, b.bind); err != nil {
 		return err
 	}
 	return b.Lbsync.Start()

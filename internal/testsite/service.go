@@ -1,8 +1,10 @@
 package testsite
 
 import (
+	"context"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"slices"
 	"syscall"
@@ -69,4 +71,15 @@ func (s *Service) Reload() {
 	if name, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", s.PID())); err == nil && string(name) != "nohup\n" {
 		_ = s.Signal(syscall.SIGHUP) // It may have ended.
 	}
+}
+
+// AwaitListening waits until the service accepts connections at an address.
+func (s *Service) AwaitListening(ctx context.Context, addr string) error {
+	return await(ctx, s, func() error {
+		conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+		if err != nil {
+			return err
+		}
+		return conn.Close()
+	})
 }
