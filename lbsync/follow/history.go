@@ -63,7 +63,7 @@ func historyFromAny(ctx context.Context, source Source, prefix string, missing m
 	for _, start := range starts {
 		changes, err := readHistory(ctx, source, prefix, missing, start, upTo)
 		if len(changes) > 0 || !errors.Is(err, ErrLostPlace) {
-			return changes, err == nil || errors.Is(err, ErrLostPlace) || len(missing) == 0
+			return changes, err == nil || len(missing) == 0
 		}
 	}
 	return nil, true

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"rollcall/lbsync/guard"
 	"rollcall/lbsync/pool"
 )
 
@@ -14,6 +15,7 @@ import (
 type slowSource struct {
 	Source
 	changes []Change
+	end     error // what follows the last change; nil means silence
 }
 
 func (s slowSource) Next(ctx context.Context, _ string, after uint64) (Change, error) {
@@ -21,6 +23,8 @@ func (s slowSource) Next(ctx context.Context, _ string, after uint64) (Change, e
 	next := slices.IndexFunc(s.changes, func(c Change) bool { return c.Index > after })
 	if next >= 0 {
 		found = time.After(2 * explainIdleTimeout)
+	} else if s.end != nil {
+		return Change{}, s.end
 	}
 	select {
 	case <-found:
@@ -30,24 +34,45 @@ func (s slowSource) Next(ctx context.Context, _ string, after uint64) (Change, e
 	}
 }
 
+// The same moment at two nodes.
+const atFirst, atSecond = indexesPerNode + 60_000, 2*indexesPerNode + 60_000
+
+// changeAt returns a change of the key a/h or of its directory.
+func changeAt(kind ChangeKind, key string, index uint64) Change {
+	return Change{Kind: kind, Entry: pool.Entry{Key: key}, Dir: key == "a", Index: index}
+}
+
 // The history of another node is read from before the key was last seen, so it can have removals that explain nothing.
 func TestHistoryHasTheLatestRemoval(t *testing.T) {
 	t.Parallel()
-	const seen, other = indexesPerNode + 60_000, 2*indexesPerNode + 60_000 // the same moment at two nodes
-	change := func(kind ChangeKind, key string, index uint64) Change {
-		return Change{Kind: kind, Entry: pool.Entry{Key: key}, Dir: key == "a", Index: index}
-	}
-	set := change(ChangeSet, "a/h", other-1)
+	set := changeAt(ChangeSet, "a/h", atSecond-1)
 	for name, want := range map[string][]Change{
-		"after an expiry":              {change(ChangeExpired, "a/h", other-2), set, change(ChangeDeleted, "a/h", other+1)},
-		"after a deletion":             {change(ChangeDeleted, "a/h", other-2), set, change(ChangeExpired, "a/h", other+1)},
-		"after that of its directory":  {change(ChangeDeleted, "a", other-2), set, change(ChangeExpired, "a/h", other+1)},
-		"the first node had missed it": {change(ChangeDeleted, "a/h", other-2)},
+		"after an expiry":              {changeAt(ChangeExpired, "a/h", atSecond-2), set, changeAt(ChangeDeleted, "a/h", atSecond+1)},
+		"after a deletion":             {changeAt(ChangeDeleted, "a/h", atSecond-2), set, changeAt(ChangeExpired, "a/h", atSecond+1)},
+		"after that of its directory":  {changeAt(ChangeDeleted, "a", atSecond-2), set, changeAt(ChangeExpired, "a/h", atSecond+1)},
+		"the first node had missed it": {changeAt(ChangeDeleted, "a/h", atSecond-2)},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			got, _ := history(t.Context(), slowSource{changes: want}, "/web", map[string]bool{"a/h": true}, seen, other+100)
+			got, _ := history(t.Context(), slowSource{changes: want}, "/web", map[string]bool{"a/h": true}, atFirst, atSecond+100)
 			if !slices.Equal(got, want) {
 				t.Errorf("%s: got %v, want %v", name, got, want)
+			}
+		})
+	}
+}
+
+// If the history breaks off after a key was set again, the removal before that is not why it is missing.
+func TestBrokenOffHistoryIsReadAgain(t *testing.T) {
+	t.Parallel()
+	part := []Change{changeAt(ChangeDeleted, "a/h", atSecond-2), changeAt(ChangeSet, "a/h", atSecond-1)}
+	for _, end := range []error{nil, ErrLostPlace} {
+		synctest.Test(t, func(t *testing.T) {
+			v := newView()
+			v.apply(part[1])
+			changes, read := history(t.Context(), slowSource{changes: part, end: end}, "/web", v.missing(nil), atFirst, atSecond+100)
+			v.replace(nil, changes)
+			if _, gone := v.take(); read || gone["a/h"] != guard.CauseUnknown || !v.missing(nil)["a/h"] {
+				t.Errorf("end %v: read %t, causes %v, still to explain %v", end, read, gone, v.missing(nil))
 			}
 		})
 	}

@@ -118,14 +118,19 @@ func isBelow(key, dir string) bool {
 	return dir == "" || len(key) > len(dir) && key[len(dir)] == '/' && strings.HasPrefix(key, dir)
 }
 
-// explain records why keys are missing that a change has removed.
+// explain records why keys are missing that a change has removed. A key that was set again needs a later removal.
 func (v *view) explain(c Change) {
 	why := guard.CauseDeleted
 	switch c.Kind {
 	case ChangeDeleted:
 	case ChangeExpired:
 		why = guard.CauseExpired
-	case ChangeSet, ChangeNone, ChangeOther:
+	case ChangeSet:
+		if v.unexplained[c.Key] {
+			v.removed[c.Key] = guard.CauseUnknown
+		}
+		return
+	case ChangeNone, ChangeOther:
 		return
 	}
 	if _, missing := v.removed[c.Key]; missing {
