@@ -8,7 +8,7 @@
 //	go run .ci/mutants*.go grace      # those with "grace" in their name
 //	go run .ci/mutants*.go -check     # only check that all still apply: make check
 //
-// The broken sources are laid over the real ones, which are not touched.
+// The broken sources are laid over the real ones, which are not touched. The output of the failed tests is in .cache/mutants.
 package main
 
 import (
@@ -152,10 +152,17 @@ func (m mutant) try(dir string, tests [][]string) int {
 	start, overlay := time.Now(), m.write(dir)
 	result, caught := "NOT CAUGHT", 0
 	for _, args := range tests {
-		if by, failed := killed(overlay, args); failed {
-			result, caught = "caught by "+by, 1
-			break
+		out, err := runTests(overlay, args)
+		if err == nil {
+			continue
 		}
+		m.keep(out)
+		if strings.Contains(out, "[build failed]") || strings.Contains(out, "[setup failed]") {
+			result = "DOES NOT COMPILE"
+		} else {
+			result, caught = "caught by "+failedTests(out), 1
+		}
+		break
 	}
 	fmt.Printf("%-70s %s (%v)\n", m.name, result, time.Since(start).Round(time.Second))
 	return caught
@@ -179,19 +186,26 @@ func (m mutant) write(dir string) string {
 // failedTest finds the tests and packages that failed.
 var failedTest = regexp.MustCompile(`(?m)^(?:--- FAIL: |FAIL\t)(\S+)`)
 
-// killed tells whether the tests fail, and which. A mutant that does not compile is a mistake here.
-func killed(overlay string, args []string) (by string, failed bool) {
-	cmd := exec.Command("go", append([]string{"test", "-timeout=5m", "-failfast", "-vet=off"}, args...)...)
-	cmd.Env = append(os.Environ(), "GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+overlay) // Also for the tests that build the command themselves.
-	out, err := cmd.CombinedOutput()
-	if strings.Contains(string(out), "[build failed]") || strings.Contains(string(out), "[setup failed]") {
-		check(fmt.Errorf("the mutant does not compile:\n%s", out))
-	}
+func failedTests(out string) string {
 	var names []string
-	for _, found := range failedTest.FindAllStringSubmatch(string(out), -1) {
+	for _, found := range failedTest.FindAllStringSubmatch(out, -1) {
 		names = append(names, found[1])
 	}
-	return strings.Join(names, " "), err != nil
+	return strings.Join(names, " ")
+}
+
+func runTests(overlay string, args []string) (string, error) {
+	cmd := exec.Command("go", append([]string{"test", "-timeout=5m", "-failfast", "-parallel=8", "-vet=off"}, args...)...)
+	cmd.Env = append(os.Environ(), "GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+overlay) // Also for the tests that build the command themselves.
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+// keep saves the output of the tests, which shows whether they have failed because of the mutant.
+func (m mutant) keep(out string) {
+	const dir = ".cache/mutants"
+	check(os.MkdirAll(dir, 0o755))
+	check(os.WriteFile(filepath.Join(dir, strings.ReplaceAll(m.name, "/", "_")+".log"), []byte(out), 0o644))
 }
 
 func check(err error) {

@@ -24,7 +24,7 @@ var commandMutants = []mutant{
 		"\t\t\tn.Alive(\"\")\n\t\t\tgo status()\n"},
 	{"lbsync's watchdog is fed beside its loop", "internal/lbsyncd/supervisor.go",
 		"\tbegan := time.Now()\n",
-		"\tbegan := time.Now()\n\tgo func() {\n\t\tfor range s.o.NotifyTicks {\n\t\t\ts.notify(began)\n\t\t}\n\t}()\n"},
+		"\tbegan := time.Now()\n\tgo func() {\n\t\tfor range s.options.NotifyTicks {\n\t\t\ts.notify(began)\n\t\t}\n\t}()\n"},
 	{"the watchdog is fed too late", "internal/systemd/notify.go",
 		"min(n.every, limit/2)",
 		"min(n.every, limit*2)"},
@@ -126,10 +126,10 @@ var commandMutants = []mutant{
 		"\tfor _, c := range root.Commands() {\n\t\tc.RemoveCommand(c.Commands()...)\n\t}\n\tif err := doc.GenManTree(root, header, pages); err != nil {"},
 }
 
-// commandTests are the tests that must fail, those that start no processes first.
+// commandTests are the tests that must fail, those that start no processes first. Go's cache skips the first two if a mutant is elsewhere.
 var commandTests = [][]string{
-	{"./internal/systemd", "-count=1", "-failfast"},
-	{"./internal/lbsyncd", "-count=1", "-failfast"},
+	{"./internal/systemd"},
+	{"./internal/lbsyncd"},
 	{"./cmd/registry", "-count=1", "-failfast", "-run", "TestUnits|TestSettings|TestPackaged|" +
 		"TestEvery|TestEnv|TestFile|TestConfig|TestSecrets|TestManual|TestCompletions|TestScripts/^(config|environment|lbsync|help|completion)$"},
 	{"./internal/e2e", "-count=1", "-failfast", "-run", "TestNotify|TestLbsyncProcess"},
