@@ -11,15 +11,18 @@ import (
 	"rollcall/lbsync/lbtest"
 )
 
-// ask sends a command to HAProxy. It returns nothing during a reload.
-func (s *edge) ask(t *testing.T, command string) string {
-	t.Helper()
-	conn, err := net.Dial("unix", s.File("admin.sock"))
+// ask sends a command to HAProxy's worker. It returns nothing during a reload.
+func (s *edge) ask(command string) string { return s.askAt("admin.sock", command) }
+
+func (s *edge) askAt(socket, command string) string {
+	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: s.File(socket)})
 	if err != nil {
 		return ""
 	}
 	defer conn.Close()
 	_, _ = io.WriteString(conn, command+"\n")
+	_ = conn.CloseWrite()
+	_ = conn.SetDeadline(time.Now().Add(10 * time.Second))
 	reply, _ := io.ReadAll(conn)
 	return string(reply)
 }
@@ -28,13 +31,22 @@ func (s *edge) ask(t *testing.T, command string) string {
 func (s *edge) reloadHAProxy(t *testing.T) {
 	t.Helper()
 	pid := func() string {
-		_, rest, _ := strings.Cut(s.ask(t, "show info"), "\nPid: ")
+		_, rest, _ := strings.Cut(s.ask("show info"), "\nPid: ")
 		line, _, _ := strings.Cut(rest, "\n")
 		return line
 	}
 	before := pid()
 	s.Daemon.ReloadHAProxy(t)
 	lbtest.Eventually(t, 30*time.Second, "HAProxy has reloaded", func() bool { now := pid(); return now != "" && now != before })
+	s.awaitOneWorker(t)
+}
+
+// awaitOneWorker waits for the end of a reload. An old worker can still accept clients and commands after the new one has answered.
+func (s *edge) awaitOneWorker(t *testing.T) {
+	t.Helper()
+	lbtest.Eventually(t, 30*time.Second, "HAProxy has one worker", func() bool {
+		return strings.Count(s.askAt("master.sock", "show proc"), " worker ") == 1
+	})
 }
 
 // lbsync's reloads keep the present states of the operator's servers, and no state file changes lbsync's servers.
@@ -62,17 +74,18 @@ func TestReloadKeepsServerStates(t *testing.T) {
 	s.reloadHAProxy(t)
 	s.start(t, s.url)
 	web := "web/s_" + strings.Replace(s.publish(t, "web").Addr, ":", "_", 1)
+	s.awaitOneWorker(t)
 	setState := func(state string, backends ...string) {
 		for _, name := range backends {
-			s.ask(t, "set server "+name+".own/s1 state "+state)
+			s.ask("set server "+name+".own/s1 state "+state)
 		}
 	}
 
 	s.stop()
 	setState("maint", "global", "local", "named")
-	s.ask(t, "set server "+web+" state maint")
+	s.ask("set server "+web+" state maint")
 	for _, file := range []string{"all", "local.own", "other"} {
-		s.Write(t, file, s.ask(t, "show servers state"))
+		s.Write(t, file, s.ask("show servers state"))
 	}
 	s.Write(t, "foreign.own", "notes\n")
 	s.reloadHAProxy(t)
@@ -85,6 +98,7 @@ func TestReloadKeepsServerStates(t *testing.T) {
 		names := []string{"global", "local", "named", "unsaved"}
 		setState(round.state, names...)
 		s.publish(t, round.service)
+		s.awaitOneWorker(t)
 		for _, name := range names {
 			if got := s.Get(t.Context(), name+".own/"); got != round.want {
 				t.Errorf("%s was %s before the reload, and answers %q", name, round.state, got)
