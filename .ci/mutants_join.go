@@ -25,5 +25,5 @@ var joinMutants = []mutant{
 
 var joinTests = [][]string{
 	{"./internal/bootstrap", "./internal/enroll", "./internal/tlsfiles"},
-	{"./internal/e2e", "-failfast", "-run", "^TestJoin|^TestRevocationReaches|^TestFirstNode"},
+	{"./internal/e2e", "-count=1", "-run", "^TestJoin|^TestRevocationReaches|^TestFirstNode"},
 }
