@@ -77,13 +77,13 @@ func TestReloadKeepsServerStates(t *testing.T) {
 	s.awaitOneWorker(t)
 	setState := func(state string, backends ...string) {
 		for _, name := range backends {
-			s.ask("set server "+name+".own/s1 state "+state)
+			s.ask("set server " + name + ".own/s1 state " + state)
 		}
 	}
 
 	s.stop()
 	setState("maint", "global", "local", "named")
-	s.ask("set server "+web+" state maint")
+	s.ask("set server " + web + " state maint")
 	for _, file := range []string{"all", "local.own", "other"} {
 		s.Write(t, file, s.ask("show servers state"))
 	}
