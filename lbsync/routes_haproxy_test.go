@@ -194,8 +194,11 @@ func TestRouteWaitsForItsBackend(t *testing.T) {
 	s.Write(t, "lbsync.yaml", strings.ReplaceAll(s.YAML, ".sock\n", ".gone\n"))
 	routetest.AddHost(t, s.client, "green", "one")
 	routetest.Set(t, s.client, "a.test", "green")
-	s.run(t)
+	log, _ := s.run(t)
 	lbtest.Eventually(t, waitLimit, "the report has an error", func() bool { return s.report(t).Error != "" })
+	lbtest.Eventually(t, waitLimit, "lbsync knows green", func() bool { return log.Has("new services", "green") })
+	routetest.Set(t, s.client, "later.test", "blue")
+	s.Has(t, "routes.map", "later.test/ blue\n")
 	s.Has(t, "routes.map", "a.test/ blue\n")
 }
 
