@@ -66,7 +66,7 @@ var commandMutants = []mutant{
 		"\tif wasSet && false {\n\t\tif err := restore()"},
 	{"the file wins over the environment", "internal/settings/settings.go",
 		"\tif err := FromEnvironment(cmd, lookup); err != nil {\n\t\treturn all, err\n\t}\n\tall.note(cmd.Flags(), Environment, EnvName)\n\tpath, ok := fileOf(cmd)\n",
-		"\tpath, ok := fileOf(cmd)\n\tif text, err := os.ReadFile(path); ok && err == nil {\n\t\t_, _ = FromFile(cmd, path, text)\n\t}\n\tif err := FromEnvironment(cmd, lookup); err != nil {\n\t\treturn all, err\n\t}\n\tall.note(cmd.Flags(), Environment, EnvName)\n\tpath, ok = fileOf(cmd)\n"},
+		"\tpath, ok := fileOf(cmd)\n\tif text, err := yamlfile.Read(path); ok && err == nil {\n\t\t_, _ = FromFile(cmd, path, text)\n\t}\n\tif err := FromEnvironment(cmd, lookup); err != nil {\n\t\treturn all, err\n\t}\n\tall.note(cmd.Flags(), Environment, EnvName)\n\tpath, ok = fileOf(cmd)\n"},
 	{"a value below a flag is not looked at", "internal/settings/file.go",
 		"\tbefore, wasSet := f.Value.String(), f.Changed\n",
 		"\tbefore, wasSet := f.Value.String(), f.Changed\n\tif wasSet {\n\t\treturn\n\t}\n"},

@@ -39,7 +39,8 @@ var routeMutants = []mutant{
 
 var routeTests = [][]string{
 	{"./internal/route"},
-	{"./lbsync/follow", "./lbsync", "-failfast", "-run", "Route|Side|TestShares|TestUnchecked"},
+	{"./lbsync/haproxy", "-run", "Rules|Review"},
+	{"./lbsync/follow", "./lbsync", "-failfast", "-run", "Route|Side|OldWorker|TestShares|TestUnchecked"},
 	{"./lbsync/feed"},
 	{"./lbsync/setup", "-failfast", "-run", "TestRoutesChangeNothingElse"},
 }
