@@ -102,6 +102,7 @@ func watchMachineDie(t *testing.T, d *nodetest.LbsyncDir, owner *client.Client, 
 		return strings.Contains(string(text), addrs[name])
 	}
 	only("one", "two", "dead", "closed")
+	lbtest.Eventually(t, 20*time.Second, "the file has followed HAProxy", func() bool { return inFile("dead") && inFile("closed") })
 	stops["dead"]()
 	servers["dead"].Close()
 	servers["closed"].Close()

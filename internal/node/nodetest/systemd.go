@@ -13,8 +13,9 @@ import (
 
 // Systemd is the receiving end of NOTIFY_SOCKET.
 type Systemd struct {
-	path string
-	conn *net.UnixConn
+	path   string
+	conn   *net.UnixConn
+	status string // the latest line with STATUS=
 }
 
 // NewSystemd listens until the test ends.
@@ -33,7 +34,7 @@ func NewSystemd(t *testing.T) *Systemd {
 		conn.Close()
 		os.RemoveAll(dir)
 	})
-	return &Systemd{path, conn}
+	return &Systemd{path: path, conn: conn}
 }
 
 // Env is the variable with which a process finds it.
@@ -46,18 +47,30 @@ func (s *Systemd) Lookup(name string) (string, bool) {
 }
 
 // Until returns all lines up to the given one.
+// The current status counts too: it is sent once, which can be before or after READY=1.
 func (s *Systemd) Until(t *testing.T, want string) (lines []string) {
 	t.Helper()
 	buffer := make([]byte, 4096)
 	if err := s.conn.SetReadDeadline(time.Now().Add(30 * time.Second)); err != nil {
 		t.Fatal(err)
 	}
-	for !slices.ContainsFunc(lines, func(l string) bool { return strings.HasPrefix(l, want) }) {
+	for !strings.HasPrefix(s.status, want) && !slices.ContainsFunc(lines, func(l string) bool { return strings.HasPrefix(l, want) }) {
 		n, err := s.conn.Read(buffer)
 		if err != nil {
 			t.Fatalf("no %s: %v; got %q", want, err, lines)
 		}
-		lines = append(lines, strings.Split(string(buffer[:n]), "\n")...)
+		lines = append(lines, s.receive(buffer[:n])...)
+	}
+	return lines
+}
+
+// receive returns the lines of a message, and notes its status.
+func (s *Systemd) receive(message []byte) []string {
+	lines := strings.Split(string(message), "\n")
+	for _, line := range lines {
+		if strings.HasPrefix(line, "STATUS=") {
+			s.status = line
+		}
 	}
 	return lines
 }
@@ -74,7 +87,7 @@ func (s *Systemd) Waiting(t *testing.T) (lines []string) {
 		if err != nil {
 			return lines
 		}
-		lines = append(lines, strings.Split(string(buffer[:n]), "\n")...)
+		lines = append(lines, s.receive(buffer[:n])...)
 	}
 }
 
