@@ -74,9 +74,12 @@ func (s *site) loses(t *testing.T, known int) {
 			t.Errorf("while the registry was sick lbsync said %q", command)
 		}
 	}
+	began := time.Now()
 	seen := lbtest.Answers(t.Context(), s.haproxyPort, 12)
-	if seen["one"] == 0 || seen["two"] == 0 {
-		t.Errorf("requests were answered by %v", seen)
+	for _, name := range []string{"one", "two"} {
+		if s.backends[name].LastRequest().Before(began) { // In the round robin, another client can take all of a host's turns.
+			t.Errorf("%s got no request; the answers were %v", name, seen)
+		}
 	}
 }
 
