@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -78,17 +79,20 @@ func (s *Systemd) receive(message []byte) []string {
 // Waiting returns the lines that have come already.
 func (s *Systemd) Waiting(t *testing.T) (lines []string) {
 	t.Helper()
-	buffer := make([]byte, 4096)
-	for {
-		if err := s.conn.SetReadDeadline(time.Now().Add(time.Millisecond)); err != nil {
-			t.Fatal(err)
-		}
-		n, err := s.conn.Read(buffer)
-		if err != nil {
-			return lines
-		}
-		lines = append(lines, s.receive(buffer[:n])...)
+	raw, err := s.conn.SyscallConn()
+	if err != nil {
+		t.Fatal(err)
 	}
+	buffer := make([]byte, 4096)
+	err = raw.Control(func(fd uintptr) { // The socket does not block. A short deadline could pass before the read begins.
+		for n, err := syscall.Read(int(fd), buffer); err == nil; n, err = syscall.Read(int(fd), buffer) {
+			lines = append(lines, s.receive(buffer[:n])...)
+		}
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return lines
 }
 
 // Follow reads all messages until the test ends. The function returns the latest status.
