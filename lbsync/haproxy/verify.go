@@ -22,6 +22,9 @@ var errNoWorker = errors.New("no new HAProxy worker started")
 // busy machine.
 const verifyTimeout = 10 * time.Second
 
+// handoverTimeout limits how long an old worker that hangs delays a reload.
+const handoverTimeout = time.Second
+
 // Reload has the master load the file if its socket is configured; otherwise it runs the reload command. The returned
 // function waits for a new worker with the file's generation, or for any new worker if the generation cannot be seen.
 func (d *Driver) Reload(ctx context.Context) (lbsync.Verify, error) {
@@ -61,7 +64,30 @@ func (d *Driver) reloadByMaster(ctx context.Context) (lbsync.Verify, error) {
 	if err := reloadByMaster(ctx, d.conf.MasterSocket); err != nil {
 		return nil, err
 	}
-	return verifyGeneration(newestSender{d.master}, generation, 0), nil // Somebody else's reload may replace the new worker.
+	verify := verifyGeneration(newestSender{d.master}, generation, 0) // Somebody else's reload may replace the new worker.
+	return func(ctx context.Context) error {
+		if err := verify(ctx); err != nil {
+			return err
+		}
+		d.awaitHandover(ctx)
+		return nil
+	}, nil
+}
+
+// awaitHandover waits until the previous worker is stopping. Until then it shares the stats socket with the new one, and its replies would
+// make the reload look failed.
+func (d *Driver) awaitHandover(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, handoverTimeout)
+	defer cancel()
+	for ; d.servingPID != 0 && ctx.Err() == nil; time.Sleep(masterInterval) {
+		now, err := readProcesses(ctx, d.master)
+		if err != nil {
+			return
+		}
+		if previous, runs := d.old.poll(ctx, now.old)[d.servingPID]; !runs || previous.stopping {
+			return
+		}
+	}
 }
 
 // verifyCommand records which worker runs before the reload command, and returns the check for a new one.
