@@ -35,7 +35,7 @@ type oldWorker struct {
 // during a reload. Without the master's socket it only counts the old workers.
 func (d *Driver) oldWorkers(ctx context.Context, pid int) (old []oldWorker, incomplete string) {
 	if d.master == nil {
-		n, visible := siblings(procs.Named(func(name string) bool { return launch.IsHAProxy(procs.Process{Name: name}) }), pid)
+		n, visible := visibleSiblings(pid)
 		switch {
 		case !visible:
 			incomplete = "cannot inspect old HAProxy workers: set master_socket in lbsync.yaml"
@@ -65,6 +65,14 @@ func (d *Driver) oldWorkers(ctx context.Context, pid int) (old []oldWorker, inco
 		}
 	}
 	return old, incomplete
+}
+
+// visibleSiblings is [siblings] for the processes of this machine.
+func visibleSiblings(pid int) (n int, visible bool) {
+	if procs.IsNested(pid) {
+		return 0, false
+	}
+	return siblings(procs.Named(func(name string) bool { return launch.IsHAProxy(procs.Process{Name: name}) }), pid)
 }
 
 // siblings counts the other HAProxy processes with the same parent as a worker. If the parent is not a HAProxy master,

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"rollcall/internal/route"
-	"rollcall/lbsync/internal/procs"
 	"rollcall/lbsync/pool"
 )
 
@@ -37,7 +36,7 @@ func (m *routeMap) syncOld(ctx context.Context, table route.Table) (isBehind fun
 func (m *routeMap) otherWorkers(ctx context.Context) (others map[int]oldWorker, areAll bool) {
 	if m.master == nil {
 		m.workers = map[int]*workerMap{m.pid: m.worker(m.pid)}
-		n, visible := siblings(procs.List(), m.pid)
+		n, visible := visibleSiblings(m.pid)
 		return nil, visible && n == 0
 	}
 	now, err := readProcesses(ctx, m.master)

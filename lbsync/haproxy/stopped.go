@@ -32,7 +32,9 @@ func (s *sighting) update(pid int, config string) {
 	}
 	worker, visible := procs.Find(pid)
 	parent, _ := procs.Find(worker.Parent)
-	s.pid, s.found = pid, visible && mayServe(worker, []procs.Process{parent}, config)
+	// The id of a worker in a container can be that of another process here, even of its master or of the command that started it.
+	isWorker := visible && worker.Handled&pauseSignal != 0 && !procs.IsNested(pid)
+	s.pid, s.found = pid, isWorker && mayServe(worker, []procs.Process{parent}, config)
 }
 
 func (s *sighting) isHidden() bool { return s.pid != 0 && !s.found }

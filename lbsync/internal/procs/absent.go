@@ -16,6 +16,14 @@ const firstPIDNamespace = "pid:[4026531836]"
 // Find returns the process with that id, if it is visible.
 func Find(pid int) (p Process, visible bool) { return read(filepath.Join("/proc", strconv.Itoa(pid))) }
 
+// IsNested reports whether a visible process knows itself by another id, as in a container.
+func IsNested(pid int) bool {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)) // Then it is not visible.
+	_, rest, found := strings.Cut(string(status), "\nNSpid:")
+	ids, _, _ := strings.Cut(rest, "\n")
+	return found && !strings.HasSuffix(ids, "\t"+strconv.Itoa(pid))
+}
+
 // AllVisible tells whether [List] has all processes of this machine. nearby is true if the balancer was visible while it ran: then it is
 // enough to see all processes of this PID namespace.
 func AllVisible(nearby bool) bool {
