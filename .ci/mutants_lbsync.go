@@ -127,12 +127,16 @@ var restartMutants = []mutant{
 	{"restart: a rollback goes behind the running file", "lbsync/targetinstall.go", "t.file.acceptInherited(ctx)", "_ = ctx"},
 	{"restart: a file that was never loaded counts as good", "lbsync/targetfile.go", ` || plan.ReloadReason != ""`, ""},
 	{"reload: a cut connection to the master fails it", "lbsync/haproxy/master.go", "errors.Is(err, fs.ErrPermission)", "err != fs.ErrClosed"},
+	{"worker: one that has exited blocks the master", "lbsync/haproxy/master.go", "append(commands[1:], cmdQuit)...", "commands[1:]..."},
+	{"worker: the previous one judges a reload", "lbsync/haproxy/verify.go", "!runs || previous.stopping", "!runs || previous.answered"},
+	{"worker: a container's master counts as one", "lbsync/haproxy/stopped.go", " && !procs.IsNested(pid)", ""},
+	{"worker: a container's starter counts as one", "lbsync/haproxy/stopped.go", " && worker.Handled&pauseSignal != 0", ""},
 	{"restart: a revoked host is held", "internal/enroll/revoked.go", "a.drainRevoked(ctx, entry), ", ""},
 	{"reload: a state file changes lbsync's servers", "lbsync/haproxy/statefiles.go", `inherited == "" ||`, `inherited != "" ||`},
 	{"restart: outdated pools replace the file", "lbsync/syncer.go", "= t.file.isAheadOf(saved)", "= false"},
 }
 
 var restartTests = [][]string{
-	{"./lbsync", "./lbsync/haproxy", "-run", "^TestRollback|^TestReloadWaits"},
+	{"./lbsync", "./lbsync/haproxy", "-run", "^TestRollback|^TestReloadWaits|ExitedWorker|^TestWorkerID"},
 	{"./internal/lbsyncd", "-count=1", "-failfast", "-run", "^TestRestart|^TestRevoked|ServerStates"},
 }

@@ -210,7 +210,7 @@ var commandForms = map[string]string{
 	"reload":    `reload`,
 }
 
-var workerPrefix = regexp.MustCompile(`^@![1-9][0-9]* `)
+var forWorker = regexp.MustCompile(`^@![1-9][0-9]* (.*); quit\n$`)
 
 // The lines of servers in both files.
 const (
@@ -245,7 +245,7 @@ func (s *site) fits(line, text, prefix string) bool {
 
 // formOf names the form of a command, empty for none. One by way of the master may be for a certain worker.
 func (s *site) formOf(command string) string {
-	command = workerPrefix.ReplaceAllString(command, "")
+	command = forWorker.ReplaceAllString(command, "$1\n")
 	for name, text := range commandForms {
 		if s.fits(command, text, "frontends/") {
 			return name

@@ -23,6 +23,7 @@ const (
 
 	cmdProcesses = "show proc"
 	cmdReload    = "reload"
+	cmdQuit      = "quit"
 )
 
 // processes are the master's processes as it reports them.
@@ -235,7 +236,8 @@ func (w workerSender) send(ctx context.Context, command string, more ...string) 
 	for i, one := range commands {
 		commands[i] = fmt.Sprintf("@!%d %s", w.pid, one)
 	}
-	return w.master.send(ctx, commands[0], commands[1:]...)
+	// Without cmdQuit, HAProxy 2.6 can leak the connection if the worker has just exited. After ten leaks, its master accepts no more.
+	return w.master.send(ctx, commands[0], append(commands[1:], cmdQuit)...)
 }
 
 // A newestSender sends commands through the master's socket to the worker that was started last.
