@@ -159,10 +159,13 @@ func limitSettings() []setting {
 		{"max-rate", "1", put("a", "value=1", http.StatusCreated, http.StatusTooManyRequests)},
 		{"max-answers", "1", func(t *testing.T, base string) {
 			t.Helper()
-			for i := range 12 { // more than sockets hold
-				nodetest.Answer(t, "PUT", fmt.Sprintf("%s/v2/keys/d/%d", base, i), "value="+strings.Repeat("x", 1_000_000))
+			// This is more than a socket holds, unless large responses have made the kernel grow its buffer.
+			for i := range 12 {
+				nodetest.Answer(t, "PUT", fmt.Sprintf("%s/v2/keys/d/%d?noValueOnSuccess=true", base, i), "value="+strings.Repeat("x", 1_000_000))
 			}
-			nodetest.Request(t, "GET", base+"/v2/keys/d?recursive=true", "") // nobody reads the body
+			if unread := nodetest.Request(t, "GET", base+"/v2/keys/d?recursive=true", ""); unread.StatusCode != http.StatusOK {
+				t.Fatalf("the first answer: %s", unread.Status)
+			}
 			if resp := nodetest.Request(t, "GET", base+"/v2/keys/d/1", ""); resp.StatusCode != http.StatusServiceUnavailable {
 				t.Errorf("a second answer: %s", resp.Status)
 			}
