@@ -52,7 +52,7 @@ func TestStatusOfHosts(t *testing.T) {
 	f.want("status", exitDegraded, "DEGRADED  /frontends/fe2", "registry drain /frontends/fe2")
 	f.want("services", 0, "degraded", "1 up, 1 down")
 
-	failing := reports.Report{Version: 1, Complete: true, Name: "lb1", Prefix: "/frontends", Checked: true}
+	failing := reports.Report{Version: 1, Complete: true, Name: "lb1", Config: "/etc/haproxy/haproxy.cfg", Prefix: "/frontends", Checked: true}
 	failing.Hosts, failing.Failing = []reports.Host{lbtest.HostReport(t, servedFe1)}, []netip.AddrPort{netip.MustParseAddrPort("10.0.1.1:8080")}
 	f.put("lb1", 0, failing)
 	f.want("status", exitOutage, "OUTAGE", "1 unhealthy")
