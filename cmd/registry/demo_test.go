@@ -7,8 +7,10 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -40,21 +42,39 @@ func runDemo(t *testing.T, args ...string) (p process, text, balance string) {
 	return p, lines.String(), balance
 }
 
-// ends stops the demo and checks that it leaves nothing.
-func ends(t *testing.T, p process, addresses ...string) {
+// ends stops the demo and checks that it leaves nothing. The first URL is that of its node.
+func ends(t *testing.T, p process, urls ...string) {
 	t.Helper()
+	if !listensHere(t, urls[0]) {
+		t.Errorf("the demo does not listen at %s", urls[0])
+	}
 	p.stop()
 	p.wantCode(t, 0)
 	left, err := os.ReadDir(os.Getenv("TMPDIR"))
 	if err != nil || len(left) > 0 {
 		t.Errorf("left over: %v, %v", left, err)
 	}
-	for _, a := range addresses {
-		if conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", strings.TrimPrefix(a, "http://")); err == nil {
-			_ = conn.Close()
-			t.Errorf("somebody still listens at %s", a)
+	for _, url := range urls {
+		if listensHere(t, url) {
+			t.Errorf("the demo still listens at %s", url)
 		}
 	}
+}
+
+// listensHere reports whether this process, which runs the demo, listens at a URL. Any other may get a port that the demo has released.
+func listensHere(t *testing.T, url string) bool {
+	t.Helper()
+	files, err := os.ReadDir("/dev/fd")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return slices.ContainsFunc(files, func(file os.DirEntry) bool {
+		fd, _ := strconv.Atoi(file.Name())
+		name, _ := syscall.Getsockname(fd)
+		addr, isIP := name.(*syscall.SockaddrInet4)
+		listens, _ := syscall.GetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_ACCEPTCONN)
+		return isIP && listens != 0 && strings.HasSuffix(url, ":"+strconv.Itoa(addr.Port))
+	})
 }
 
 // found is the first submatch of a pattern in the demo's text.
@@ -162,7 +182,11 @@ func TestDemo(t *testing.T) {
 			t.Errorf("line %q, want %q", line, event)
 		}
 	}
-	ends(t, p, balance, node, crash, leave)
+	ends(t, p, node, crash, leave)
+	if conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", balance); err == nil {
+		_ = conn.Close()
+		t.Errorf("HAProxy still listens at %s", balance)
+	}
 }
 
 // TestDemoWithoutHAProxy shows what would be written, says that nothing balances, and writes nothing.
