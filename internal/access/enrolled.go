@@ -62,8 +62,18 @@ func (r *rule) checkEnrolled() error {
 	return nil
 }
 
-// keysOf returns the key patterns that a pattern of a rule stands for: one for each service, if it has the variable for that.
+// keysOf returns the key patterns that a pattern of a rule stands for. A joined host also gets NAME:CONTAINER, which is no other
+// machine's entry, because the name of a machine has no colon.
 func (id *identity) keysOf(pattern, instance string) []string {
+	keys := id.expand(pattern, instance)
+	if id.enrolled != nil && id.enrolled.Role == pki.Host && strings.HasSuffix(pattern, instanceVariable) {
+		keys = append(keys, id.expand(pattern+":*", instance)...)
+	}
+	return keys
+}
+
+// expand replaces the variables in a pattern. It returns one result for each service, if the pattern has the variable for that.
+func (id *identity) expand(pattern, instance string) []string {
 	pattern = strings.ReplaceAll(pattern, instanceVariable, instance)
 	if id.enrolled == nil || !strings.Contains(pattern, serviceVariable) {
 		return []string{pattern}
