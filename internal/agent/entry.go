@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"rollcall/internal/cloud"
+	"rollcall/internal/enroll"
 	"rollcall/internal/ownaddr"
 	"rollcall/lbsync/pool"
 )
@@ -108,13 +109,14 @@ func (s *Settings) validateEntry() error {
 	return nil
 }
 
-// address returns the host's address. That is never a temporary, deprecated or tentative one.
+// address returns the host's address, for a joined one in the network by which it joined. That is never a temporary, deprecated or tentative one.
 func (s *Settings) address(ctx context.Context) (netip.Addr, error) {
 	if s.Interface != "" {
 		return addressOf(s.Interface)
 	}
 	var errs []error
-	for _, endpoint := range s.Endpoints {
+	network := enroll.NetworkOf(s.TLS.Cert)
+	for _, endpoint := range network.Sort(s.Endpoints) {
 		ip, err := sourceTo(ctx, endpoint)
 		if err == nil {
 			err = checkStable(ip)
@@ -129,6 +131,9 @@ func (s *Settings) address(ctx context.Context) (netip.Addr, error) {
 	}
 	// All nodes are on this machine. Balancers may be elsewhere.
 	ip, err := ownaddr.IP()
+	if network.IsKnown() {
+		ip, err = ownaddr.Towards("")
+	}
 	if err != nil {
 		return netip.Addr{}, err
 	}

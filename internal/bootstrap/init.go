@@ -94,7 +94,7 @@ func (m *machine) becomeFirstNode(ctx context.Context, lifetime time.Duration) e
 
 // createCluster writes the files of the first node.
 func (m *machine) createCluster(ctx context.Context, lifetime time.Duration) error {
-	if err := m.Node.complete(""); err != nil {
+	if err := m.Node.complete(ctx, ""); err != nil {
 		return err
 	}
 	if err := errors.Join(m.checkAbsent(m.tls().CACert), m.checkNode(ctx)); err != nil {

@@ -45,9 +45,10 @@ type role interface {
 // A joiner is a machine on its way into a cluster.
 type joiner struct {
 	*machine
-	opts  JoinOptions
-	nodes []string // URLs
-	peer  string   // the host of the first
+	opts    JoinOptions
+	nodes   []string // URLs
+	peer    string   // the host of the first
+	network enroll.Network
 }
 
 // Join sets this machine up in the role of the token. A machine that has joined already needs no valid token.
@@ -144,6 +145,10 @@ func (j *joiner) enrol(ctx context.Context, r role) error {
 	if err != nil {
 		return err // The key stays: a node may have admitted it.
 	}
+	answer.Prefer(j.network)
+	if err := j.network.Save(j.tls().Cert); err != nil {
+		return err
+	}
 	c = &change{machine: j.machine}
 	if err := c.install(r.files(answer), answer.Certificate, j.preferred(answer)); err != nil {
 		return c.rollBack(err)
@@ -158,7 +163,7 @@ func (j *joiner) request() enroll.Request {
 		r.Addresses = j.certAddresses()
 	}
 	if j.role == pki.Host {
-		r.Others = j.joinedServices()
+		r.Others, r.Addresses = j.joinedServices(), ownAddresses()
 	}
 	return r
 }
@@ -176,38 +181,46 @@ func (j *joiner) try(ctx context.Context) (*enroll.Answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	if view, err = j.request().Try(ctx, view.Endpoints()); errors.Is(err, enroll.ErrUnreachable) {
-		err = fmt.Errorf("the nodes advertise addresses that do not work from this machine (advertise in their registry.yaml): %w", err)
+	switch {
+	case j.role == pki.Node: // Nodes reach each other where they advertise.
+	case j.joined != nil && j.hasKey: // Another service does not move the present ones.
+		j.network = enroll.NetworkOf(j.tls().Cert)
+	default:
+		j.network = view.Network
+	}
+	view.Prefer(j.network)
+	if _, err = j.request().Try(ctx, view.Endpoints()); errors.Is(err, enroll.ErrUnreachable) {
+		err = fmt.Errorf(`the nodes advertise addresses that do not work from this machine (see "Networks" in docs/install.md): %w`, err)
 	}
 	return view, err
 }
 
 // preferred returns the URLs of the nodes in this machine's order of preference. That is random, which spreads the load; a node comes first
-// for itself, and missing ones last.
+// for itself. Missing nodes and further URLs come last.
 func (j *joiner) preferred(answer *enroll.Answer) []string {
 	nodes := slices.Clone(answer.Nodes)
 	rand.Shuffle(len(nodes), func(a, b int) { nodes[a], nodes[b] = nodes[b], nodes[a] })
-	var alive, missing []string
+	var first, rest []string
 	if j.role == pki.Node {
-		alive = []string{j.Node.url()}
+		first = []string{j.Node.url()}
 	}
 	for _, n := range nodes {
 		switch {
 		case j.role == pki.Node && n.Name == j.Name:
-		case n.Missing:
-			missing = append(missing, n.URLs...)
+		case n.Missing || len(n.URLs) == 0:
+			rest = append(rest, n.URLs...)
 		default:
-			alive = append(alive, n.URLs...)
+			first, rest = append(first, n.URLs[0]), append(rest, n.URLs[1:]...)
 		}
 	}
-	return append(alive, missing...)
+	return append(j.network.Sort(first), rest...)
 }
 
 // nodeRole joins another node.
 type nodeRole struct{ *joiner }
 
 func (n *nodeRole) check(ctx context.Context) error {
-	if err := errors.Join(n.checkNodeFlags(), n.Node.complete(n.peer)); err != nil {
+	if err := errors.Join(n.checkNodeFlags(), n.Node.complete(ctx, n.peer)); err != nil {
 		return err
 	}
 	return errors.Join(n.checkNode(ctx), n.checkNoData())

@@ -30,7 +30,8 @@ const startTimeout = 30 * time.Second
 
 // NodeOptions are the addresses of a node.
 type NodeOptions struct {
-	// Addresses are IP addresses or DNS names for the certificate. Other machines use the first. Default: that of Listen, or the machine's own.
+	// Addresses are IP addresses or DNS names for the certificate. Other machines use the first. Default: that of Listen, or the machine's own,
+	// if possible a private one.
 	Addresses []string
 	// Listen is the HOST:PORT for clients. Default: 0.0.0.0:4001.
 	Listen string
@@ -41,7 +42,7 @@ type NodeOptions struct {
 var dnsName = regexp.MustCompile(`^[a-zA-Z0-9_]([a-zA-Z0-9_.-]{0,251}[a-zA-Z0-9])?$`)
 
 // complete fills in the defaults. peer is the host of a node to join, or empty.
-func (o *NodeOptions) complete(peer string) error {
+func (o *NodeOptions) complete(ctx context.Context, peer string) error {
 	o.Listen = cmp.Or(o.Listen, "0.0.0.0:"+clientPort)
 	host, _, _ := net.SplitHostPort(o.Listen)
 	o.GossipListen = cmp.Or(o.GossipListen, net.JoinHostPort(cmp.Or(host, "0.0.0.0"), gossipPort))
@@ -49,25 +50,56 @@ func (o *NodeOptions) complete(peer string) error {
 		if port, err := strconv.ParseUint(portOf(address), 10, 16); err != nil || port == 0 {
 			return fmt.Errorf("invalid %s %q: must be HOST:PORT", flag, address)
 		}
+		if host, _, _ := net.SplitHostPort(address); isDebianAlias(ctx, host) {
+			return fmt.Errorf("%s %s: that is 127.0.1.1 on this machine, which no other one reaches; use the address of a network interface", flag, address)
+		}
 	}
 	for _, address := range o.Addresses {
 		if ip := net.ParseIP(address); ip.IsUnspecified() || ip == nil && !dnsName.MatchString(address) {
 			return fmt.Errorf("invalid --address %q: must be an IP address or a DNS name of this machine, without a port", address)
 		}
 	}
-	if len(o.Addresses) > 0 {
-		return nil
-	}
-	if host != "" && !net.ParseIP(host).IsUnspecified() {
+	return o.chooseAddress(ctx, peer)
+}
+
+// chooseAddress decides what the node advertises.
+func (o *NodeOptions) chooseAddress(ctx context.Context, peer string) error {
+	if host := o.boundHost(); len(o.Addresses) == 0 && host != "" {
 		o.Addresses = []string{host}
+	}
+	if len(o.Addresses) > 0 && !isDebianAlias(ctx, o.Addresses[0]) {
 		return nil
 	}
 	ip, err := ownaddr.Towards(peer)
 	if err != nil {
 		return fmt.Errorf("%w with --address", err)
 	}
-	o.Addresses = []string{ip.String()}
+	// Other machines may not know a name that is only in /etc/hosts, so it is just one for the certificate.
+	o.Addresses = slices.Insert(o.Addresses, 0, ip.String())
 	return nil
+}
+
+// isDebianAlias reports whether a host is 127.0.1.1 on this machine, as its own name and "hostname -i" are on Debian.
+func isDebianAlias(ctx context.Context, host string) bool {
+	ctx, cancel := context.WithTimeout(ctx, time.Second) // The answer is in /etc/hosts.
+	defer cancel()
+	ips, _ := net.DefaultResolver.LookupIP(ctx, "ip4", host)
+	return slices.ContainsFunc(ips, ownaddr.IsDebianAlias)
+}
+
+// boundHost returns the host in Listen, and nothing if the node listens on all addresses.
+func (o *NodeOptions) boundHost() string {
+	if host, _, _ := net.SplitHostPort(o.Listen); !net.ParseIP(host).IsUnspecified() {
+		return host
+	}
+	return ""
+}
+
+func ownAddresses() (all []string) {
+	for _, ip := range ownaddr.All() {
+		all = append(all, ip.String())
+	}
+	return all[:min(len(all), 16)] // A machine with hundreds must not exceed the size of a request.
 }
 
 func portOf(address string) string {
@@ -79,13 +111,21 @@ func (o *NodeOptions) url() string {
 	return "https://" + net.JoinHostPort(o.Addresses[0], portOf(o.Listen))
 }
 
-// certAddresses returns all that clients may call the node.
-func (m *machine) certAddresses() []string {
-	all := append(slices.Clone(m.Node.Addresses), "localhost", "127.0.0.1", "::1")
+// certAddresses returns all that clients may call the node, the preferred ones first.
+func (m *machine) certAddresses() (all []string) {
+	others := []string{"localhost", "127.0.0.1", "::1"}
 	if dnsName.MatchString(m.Name) {
-		all = append(all, m.Name)
+		others = append(others, m.Name)
 	}
-	return slices.Compact(slices.Sorted(slices.Values(all)))
+	if m.Node.boundHost() == "" {
+		others = append(others, ownAddresses()...)
+	}
+	for _, address := range slices.Concat(m.Node.Addresses, others) {
+		if !slices.Contains(all, address) {
+			all = append(all, address)
+		}
+	}
+	return all
 }
 
 func (m *machine) dataDir() string { return m.path("var/lib/rollcall/registry") }

@@ -13,10 +13,12 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
 
+	"rollcall/internal/ownaddr"
 	"rollcall/internal/pki"
 	"rollcall/registry/client"
 )
@@ -100,6 +102,7 @@ func CheckIn(ctx context.Context, files client.TLSFiles, endpoints []string) (*A
 			return nil, err
 		}
 	}
+	answer.Prefer(NetworkOf(files.Cert))
 	return answer, SaveEndpoints(files.Cert, answer.Endpoints())
 }
 
@@ -136,12 +139,21 @@ func post(ctx context.Context, conf *tls.Config, endpoints []string, path string
 func newHTTPClient(conf *tls.Config, connect time.Duration) *http.Client {
 	return &http.Client{
 		Transport: &http.Transport{
-			Proxy: http.ProxyFromEnvironment, TLSClientConfig: conf, DisableKeepAlives: true,
-			DialContext: (&net.Dialer{Timeout: connect}).DialContext, TLSHandshakeTimeout: connect,
+			Proxy: http.ProxyFromEnvironment, OnProxyConnectResponse: checkProxy, TLSClientConfig: conf, DisableKeepAlives: true,
+			DialContext: (&net.Dialer{Timeout: connect, Control: ownaddr.PreferStable}).DialContext, TLSHandshakeTimeout: connect,
 		},
 		Timeout:       requestTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
+}
+
+var errProxyRefused = errors.New("the proxy refuses the connection")
+
+func checkProxy(_ context.Context, _ *url.URL, _ *http.Request, resp *http.Response) error {
+	if resp.StatusCode == http.StatusForbidden || resp.StatusCode == http.StatusProxyAuthRequired {
+		return fmt.Errorf("%w: %s", errProxyRefused, resp.Status)
+	}
+	return nil
 }
 
 func postOne(ctx context.Context, c *http.Client, address string, body []byte) (*Answer, error) {
@@ -154,7 +166,11 @@ func postOne(ctx context.Context, c *http.Client, address string, body []byte) (
 	}
 	resp, err := c.Do(req)
 	if err != nil {
-		return nil, cmp.Or(errors.Unwrap(err), err) // without the URL
+		err = cmp.Or(errors.Unwrap(err), err) // without the URL
+		if proxy, _ := http.ProxyFromEnvironment(req); proxy != nil {
+			err = fmt.Errorf("%w (through the proxy %s; to bypass it, add %s to NO_PROXY)", err, proxy.Host, req.URL.Hostname())
+		}
+		return nil, err
 	}
 	defer resp.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(resp.Body, maxMessage))
@@ -165,6 +181,7 @@ func postOne(ctx context.Context, c *http.Client, address string, body []byte) (
 	var refusal RefusedError
 	switch {
 	case resp.StatusCode == http.StatusOK && json.Unmarshal(text, &answer) == nil && len(answer.Nodes) > 0:
+		answer.Network = Network{cmp.Or(ipOf(address), answer.From)}
 		return &answer, nil
 	case resp.StatusCode == http.StatusForbidden && json.Unmarshal(text, &refusal) == nil && refusal.Code != "":
 		return nil, &refusal

@@ -103,7 +103,7 @@ func Endpoints(cert string, configured []string) []string {
 	if _, joined := Joined(cert); !joined {
 		return configured
 	}
-	learned, retired := readURLs(endpointsFile(cert)), readURLs(retiredFile(cert))
+	learned, retired := NetworkOf(cert).Sort(readURLs(endpointsFile(cert))), readURLs(retiredFile(cert))
 	present := slices.DeleteFunc(slices.Clone(configured), func(url string) bool { return slices.Contains(retired, url) && !slices.Contains(learned, url) })
 	var all []string
 	for _, url := range slices.Concat(present, learned, configured) {

@@ -44,7 +44,7 @@ func (s *Service) Handler(refused func(*http.Request, error)) http.Handler {
 		case err != nil:
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		default:
-			answer.Time, answer.From, answer.Nodes = time.Now(), from, s.opts.Members()
+			answer.Time, answer.From, answer.Nodes = time.Now(), from, s.members()
 			_ = json.NewEncoder(w).Encode(answer)
 		}
 	})
@@ -84,7 +84,7 @@ func (s *Service) checkIn(cert *x509.Certificate, from netip.Addr, now time.Time
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	err := s.record(cert, used, from.String(), now)
+	err := s.record(cert, used, from, now)
 	if _, revoked := errors.AsType[*RefusedError](err); revoked {
 		return nil, err
 	}
@@ -154,7 +154,8 @@ func (s *Service) admit(req *joinRequest, from netip.Addr, now time.Time) (*admi
 	if err := cmp.Or(s.checkToken(a.token, id), s.checkEntry(id, known, from)); err != nil {
 		return nil, err
 	}
-	a.machine = Machine{Identity: id, Address: from.String(), Token: a.token.ID, Joined: now}
+	a.machine = Machine{Identity: id, Address: from.String(), Token: a.token.ID, Joined: now, Sources: known.Sources, Interfaces: globalIPs(req.Addresses)}
+	a.machine.noteSource(from)
 	if isKnown {
 		a.machine.Joined = known.Joined
 	}

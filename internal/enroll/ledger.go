@@ -49,6 +49,14 @@ func (l ledger) put(key registry.Key, value string, ttl time.Duration) error {
 	return err
 }
 
+// ensure writes a value without a TTL, unless the key has it.
+func (l ledger) ensure(key registry.Key, value string) error {
+	if present, exists := l.value(key); exists && present == value {
+		return nil
+	}
+	return l.put(key, value, 0)
+}
+
 // remove deletes a key if it exists.
 func (l ledger) remove(key registry.Key) error {
 	_, err := l.store.Delete(key, registry.DeleteOptions{})

@@ -30,7 +30,7 @@ type joinRequest struct {
 	Service string `json:"service,omitempty"`
 	// Others are further services of a host. It gets those that the token allows.
 	Others []string `json:"others,omitempty"`
-	// Addresses are those of a node, for its certificate.
+	// Addresses are those of the machine. A node's go into its certificate.
 	Addresses []string `json:"addresses,omitempty"`
 	// DryRun checks everything, changes nothing, and returns neither a certificate nor secrets.
 	DryRun bool `json:"dry_run,omitempty"`
@@ -50,6 +50,15 @@ type Answer struct {
 	Services []string `json:"services,omitempty"`
 	// Cluster is for nodes only.
 	Cluster *Cluster `json:"cluster,omitempty"`
+	// Network is the one by which the answer came.
+	Network Network `json:"-"`
+}
+
+// Prefer gives each node its URL in a network, if it advertises another one.
+func (a *Answer) Prefer(n Network) {
+	for i := range a.Nodes {
+		n.prefer(&a.Nodes[i])
+	}
 }
 
 // Endpoints returns the client URLs of all nodes.
@@ -77,6 +86,8 @@ type Member struct {
 	URLs    []string `json:"urls"`
 	Gossip  string   `json:"gossip,omitempty"` // HOST:PORT
 	Missing bool     `json:"missing,omitempty"`
+	// Addresses are all that its certificate is valid for.
+	Addresses []netip.Addr `json:"addresses,omitempty"`
 }
 
 // Cluster holds the secrets and the settings that all nodes share.
@@ -118,7 +129,7 @@ func (r *RefusedError) Error() string { return r.Message }
 type Request struct {
 	Token Secret
 	Name  string
-	// Service and Others are for a host, and Addresses are for a node.
+	// Service and Others are for a host.
 	Service   string
 	Others    []string
 	Addresses []string

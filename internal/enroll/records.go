@@ -7,6 +7,7 @@ package enroll
 
 import (
 	"fmt"
+	"net/netip"
 	"regexp"
 	"time"
 
@@ -19,12 +20,13 @@ import (
 const Dir registry.Key = "/_access"
 
 const (
-	pinKey      = Dir + "/ca"       // the pin of the CA
-	tokensDir   = Dir + "/tokens"   // a [Token] by its ID
-	usedDir     = Dir + "/used"     // by the ID of a single-use token: the name of the key of the machine that used it
-	machinesDir = Dir + "/machines" // a [Machine] by role, name and ID
-	onlineDir   = Dir + "/online"   // a lease by the ID of a machine
-	revokedDir  = Dir + "/revoked"  // a revocation by the ID of a machine
+	pinKey       = Dir + "/ca"        // the pin of the CA
+	tokensDir    = Dir + "/tokens"    // a [Token] by its ID
+	usedDir      = Dir + "/used"      // by the ID of a single-use token: the name of the key of the machine that used it
+	machinesDir  = Dir + "/machines"  // a [Machine] by role, name and ID
+	onlineDir    = Dir + "/online"    // a lease by the ID of a machine
+	revokedDir   = Dir + "/revoked"   // a revocation by the ID of a machine
+	addressesDir = Dir + "/addresses" // by the name of a node: those in its certificate
 )
 
 const (
@@ -43,6 +45,10 @@ type Machine struct {
 	Expires time.Time `json:"expires"` // of its latest certificate
 	// Overdue is when the certificate that it uses should long have been renewed; zero for unknown.
 	Overdue time.Time `json:"overdue,omitzero"`
+	// Sources are the addresses that nodes have seen a host at: the latest of each kind.
+	Sources []netip.Addr `json:"sources,omitempty"`
+	// Interfaces are the addresses that it had when it joined, by its own account. They give it no rights.
+	Interfaces []netip.Addr `json:"interfaces,omitempty"`
 }
 
 // machinePrefix begins the keys of all machines with one role and name.

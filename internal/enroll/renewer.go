@@ -109,7 +109,7 @@ func (r *Renewer) checkIn(ctx context.Context, files client.TLSFiles, used []str
 	}
 	order := slices.Clone(Endpoints(files.Cert, used))
 	rand.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
-	answer, err := CheckIn(ctx, files, order)
+	answer, err := CheckIn(ctx, files, NetworkOf(files.Cert).Sort(order))
 	if err != nil {
 		if pki.IsDue(cert, time.Now()) {
 			r.faults.Note(faults.Config, files.Cert, fmt.Errorf("failed to renew the certificate, which expires at %s: %w", stamp(cert.NotAfter), err))

@@ -1,14 +1,15 @@
 package enroll
 
 import (
-	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -150,14 +151,12 @@ func (s *Service) maintain(now time.Time) (time.Duration, error) {
 	interval := checkInInterval
 	if cert != nil {
 		interval = intervalOf(cert)
-		err = errors.Join(err, s.record(cert, cert, "", now))
+		err = errors.Join(err, s.record(cert, cert, netip.Addr{}, now),
+			s.ledger.ensure(addressesDir.Child(cert.Subject.CommonName), strings.Join(pki.Addresses(cert), " ")))
 	} else if err != nil {
 		interval = minInterval
 	}
-	if pin, _ := s.ledger.value(pinKey); pin != s.opts.CA.Pin() {
-		err = errors.Join(err, s.ledger.put(pinKey, s.opts.CA.Pin(), 0))
-	}
-	return interval, errors.Join(err, s.sweep(now))
+	return interval, errors.Join(err, s.ledger.ensure(pinKey, s.opts.CA.Pin()), s.sweep(now))
 }
 
 // renewOwn returns the node's certificate after renewing it if it is due, and nil if it is not from the cluster's CA. It needs no other
@@ -195,21 +194,24 @@ func overdueAt(cert *x509.Certificate) time.Time { return cert.NotAfter.Add(-pki
 
 // record notes that a machine is online and has a certificate. A record that was lost, as by a restore, comes back this way.
 // Used is the certificate that the machine has shown, and cert is that or its renewal.
-func (s *Service) record(cert, used *x509.Certificate, address string, now time.Time) error {
+func (s *Service) record(cert, used *x509.Certificate, from netip.Addr, now time.Time) error {
 	id, _ := pki.IdentityOf(cert)
 	if err := s.ledger.checkRevoked(id); err != nil {
 		return err
 	}
 	m, known := read[Machine](s.ledger, machineKey(id))
 	if !known {
-		m = Machine{Joined: now}
+		m = Machine{Identity: id, Joined: now}
 	}
 	overdue := overdueAt(cert)
 	if used.NotAfter.Before(m.Expires) { // The machine has failed to save the previous renewal.
 		overdue = overdueAt(used)
 	}
-	if !m.Expires.Equal(cert.NotAfter) || !m.Overdue.Equal(overdue) {
-		m.Identity, m.Expires, m.Overdue, m.Address = id, cert.NotAfter, overdue, cmp.Or(address, m.Address)
+	if m.noteSource(from) || !m.Expires.Equal(cert.NotAfter) || !m.Overdue.Equal(overdue) {
+		m.Identity, m.Expires, m.Overdue = id, cert.NotAfter, overdue
+		if from.IsValid() {
+			m.Address = from.String()
+		}
 		if err := write(s.ledger, machineKey(id), m); err != nil {
 			return err
 		}

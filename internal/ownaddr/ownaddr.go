@@ -12,21 +12,37 @@ import (
 // IP returns the address that this machine uses towards the rest of the world, IPv4 before IPv6. Without a default route it is the
 // address of an interface: a private one if there is one, again IPv4 before IPv6. It prefers addresses that pass [CheckStable].
 func IP() (net.IP, error) {
-	for _, far := range []string{"192.0.2.1", "2001:db8::1"} { // reserved for documentation, so only a default route leads there
-		if ip := sourceTo(far); ip != nil {
-			return ip, nil
-		}
+	if ip := ofDefaultRoute(); ip != nil {
+		return ip, nil
 	}
 	return ofInterface()
 }
 
-// Towards returns the address that this machine uses towards a host, and [IP] if that is not one for others.
+func ofDefaultRoute() net.IP {
+	for _, far := range []string{"192.0.2.1", "2001:db8::1"} { // reserved for documentation, so only a default route leads there
+		if ip := sourceTo(far); ip != nil {
+			return ip
+		}
+	}
+	return nil
+}
+
+var errNoAddress = errors.New("no address to advertise found on this machine; specify one")
+
+// Towards returns the address that this machine uses towards a host. If that is not one for others, or the host is empty, it returns the first
+// of [All].
 func Towards(host string) (net.IP, error) {
 	if ip := sourceTo(host); ip != nil {
 		return ip, nil
 	}
-	return IP()
+	if all := All(); len(all) > 0 {
+		return all[0].AsSlice(), nil
+	}
+	return nil, errNoAddress
 }
+
+// IsDebianAlias reports whether an address is the one that Debian's /etc/hosts gives the machine's own name. No other machine reaches it.
+func IsDebianAlias(ip net.IP) bool { return ip.Equal(net.IPv4(127, 0, 1, 1)) }
 
 // IsLocal reports whether an interface of this machine has an address.
 func IsLocal(ip netip.Addr) bool {
@@ -82,7 +98,7 @@ func ofInterface() (net.IP, error) {
 		}
 	}
 	if best == nil {
-		return nil, errors.New("no address to advertise found on this machine; specify one")
+		return nil, errNoAddress
 	}
 	return best, nil
 }

@@ -1,6 +1,8 @@
 package ownaddr
 
 import (
+	"bytes"
+	"encoding/binary"
 	"net/netip"
 	"syscall"
 
@@ -58,4 +60,20 @@ func localAddress(m *syscall.NetlinkMessage) (ip netip.Addr) {
 		}
 	}
 	return ip
+}
+
+// bridges returns the indexes of the interfaces that are bridges or their ports. It is empty if the kernel cannot be asked.
+func bridges() map[int]bool {
+	table, _ := syscall.NetlinkRIB(syscall.RTM_GETLINK, syscall.AF_UNSPEC)
+	messages, _ := syscall.ParseNetlinkMessage(table)
+	found := map[int]bool{}
+	for _, m := range messages {
+		attributes, _ := syscall.ParseNetlinkRouteAttr(&m)
+		for _, a := range attributes {
+			if a.Attr.Type&^unix.NLA_F_NESTED == unix.IFLA_LINKINFO && bytes.Contains(a.Value, []byte("bridge\x00")) {
+				found[int(binary.NativeEndian.Uint32(m.Data[4:]))] = true // struct ifinfomsg has the family, the type, and then the index.
+			}
+		}
+	}
+	return found
 }

@@ -12,3 +12,6 @@ func PreferStable(_, _ string, _ syscall.RawConn) error { return nil }
 
 // unstable is empty: only Linux is asked for the state of addresses.
 func unstable() map[netip.Addr]string { return nil }
+
+// bridges is empty: only Linux is asked for the kinds of interfaces.
+func bridges() map[int]bool { return nil }
