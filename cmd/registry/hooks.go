@@ -40,7 +40,7 @@ type hooksFlags struct {
 func newHooksCommand(app *cli) *cobra.Command {
 	var f hooksFlags
 	cmd := &cobra.Command{
-		Use:   "hooks {--queue URL | --kubernetes NAMESPACE | --balancers WHERE | {--group NAME | --command COMMAND} --service DIRECTORY --port PORT}",
+		Use:   "hooks {--queue URL | --kubernetes NAMESPACE | --balancers WHERE | {--group NAME | --command COMMAND} --service SERVICE --port PORT}",
 		Short: "Sync autoscaling groups and Kubernetes pods with the registry",
 		Long: `--queue handles AWS lifecycle hooks from SQS. A terminating instance is drained and
 deregistered before its hook completes. A launch completes when all load balancers serve the
@@ -74,7 +74,7 @@ Replicas can run in parallel. See docs/autoscaling.md and docs/kubernetes.md.`,
 	flags.StringVar(&f.namespace, "kubernetes", "", "namespace to watch, or * for all")
 	flags.StringVar(&f.metricsListen, "metrics-listen", "", "HOST:PORT for /metrics and /status")
 	flags.StringVar(&f.balancers, "balancers", "", "where the load balancers run: ec2 or deployment/NAME")
-	flags.StringVar(&f.service, "service", "", "directory to register the members in")
+	flags.StringVar(&f.service, "service", "", "service to register the members in: a name such as web, or a directory")
 	flags.Uint16Var(&f.port, "port", 0, "port of the service on the members")
 	flags.DurationVar(&f.drainTimeout, "drain-timeout", machines.DrainTimeout, "maximum time to wait for the load balancers on termination")
 	flags.DurationVar(&f.launchTimeout, "launch-timeout", machines.LaunchTimeout, "maximum time until a new instance is served; then its group replaces it")

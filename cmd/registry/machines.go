@@ -72,6 +72,9 @@ func newMachinesRevokeCommand(app *cli) *cobra.Command {
 			}
 			for _, m := range machines {
 				fmt.Fprintf(app.stdout, "Revoked %s %s. %s\n", m.Role, m.Name, afterRevocation[m.Role])
+				if m.ID == "" {
+					fmt.Fprintln(app.stderr, "Warning: the cluster has no record of this machine. Unless a restore has lost it, check the name.")
+				}
 			}
 			return nil
 		},

@@ -6,9 +6,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/netip"
 	"path"
 	"slices"
-	"strings"
 	"time"
 
 	"rollcall/internal/pki"
@@ -143,53 +143,16 @@ func (a Admin) Machines(ctx context.Context) ([]MachineState, error) {
 	return all, cmp.Or(err1, err2, err3)
 }
 
-// RevokeMachine revokes all machines with a name, or with ROLE/NAME, and returns them. It refuses a node that runs: that has the CA key
-// and the gossip key, so it would lose nothing but its own administrator's access.
-func (a Admin) RevokeMachine(ctx context.Context, name string) ([]MachineState, error) {
+// HostAt returns the name of the one online host that has an address on any of its interfaces, or nothing.
+func (a Admin) HostAt(ctx context.Context, ip netip.Addr) (string, error) {
 	all, err := a.Machines(ctx)
-	if err != nil {
-		return nil, err
+	all = slices.DeleteFunc(all, func(m MachineState) bool {
+		return m.Role != pki.Host || m.State != Online || !slices.Contains(m.Interfaces, ip)
+	})
+	if len(all) != 1 {
+		return "", err
 	}
-	found := slices.DeleteFunc(all, func(m MachineState) bool { return m.Name != name && string(m.Role)+"/"+m.Name != name })
-	if len(found) == 0 {
-		return nil, fmt.Errorf(`machine %q %w; "registry machines" shows all`, name, ErrNotFound)
-	}
-	if err := a.checkStopped(ctx, found); err != nil {
-		return nil, err
-	}
-	for i, m := range found {
-		if m.State == Revoked {
-			continue
-		}
-		found[i].State = Revoked
-		if err := set(ctx, a.Client, revokedDir.Child(m.ID), revocation{At: time.Now().UTC()}); err != nil {
-			return nil, err
-		}
-	}
-	return found, a.takeOutOfService(ctx, found)
-}
-
-// checkStopped returns an error if one of the machines is a node that runs.
-func (a Admin) checkStopped(ctx context.Context, machines []MachineState) error {
-	i := slices.IndexFunc(machines, func(m MachineState) bool { return m.Role == pki.Node && m.State != Revoked })
-	if i < 0 {
-		return nil
-	}
-	name := machines[i].Name
-	cluster, err := a.Client.Members(ctx)
-	if err != nil || !slices.ContainsFunc(cluster.Members, func(m client.Member) bool { return m.Name == name && m.MissingSince.IsZero() }) {
-		return err
-	}
-	var others []string
-	for _, m := range machines {
-		if m.Role != pki.Node {
-			others = append(others, string(m.Role)+"/"+m.Name)
-		}
-	}
-	if others != nil {
-		return fmt.Errorf("node %s is running; stop it first, or revoke only %s", name, strings.Join(others, " or "))
-	}
-	return fmt.Errorf("node %s is running; stop it first", name)
+	return all[0].Name, err
 }
 
 func (a Admin) pin(ctx context.Context) (string, error) {

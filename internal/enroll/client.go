@@ -35,6 +35,16 @@ const (
 // ErrUnreachable means that no node has answered. A join may have been done all the same, and can be repeated.
 var ErrUnreachable = errors.New("no node answered")
 
+// IsTemporary reports whether a join that has failed can succeed later by itself: when a node is back, the name is free, or NTP has set the clock.
+func IsTemporary(err error) bool {
+	if refusal, ok := errors.AsType[*RefusedError](err); ok {
+		return refusal.Code == CodeNameTaken
+	}
+	return errors.Is(err, errSkew) || errors.Is(err, ErrUnreachable) && !errors.Is(err, errProxyRefused)
+}
+
+var errSkew = errors.New("clock skew")
+
 // Try asks the nodes in turn whether they would admit a machine. It changes nothing, and fails if this machine's clock is wrong.
 func (r Request) Try(ctx context.Context, endpoints []string) (*Answer, error) {
 	answer, err := r.send(ctx, endpoints, true)
@@ -42,8 +52,8 @@ func (r Request) Try(ctx context.Context, endpoints []string) (*Answer, error) {
 		return nil, err
 	}
 	if skew := time.Since(answer.Time); skew.Abs() > maxSkew {
-		return nil, fmt.Errorf("clock skew: it is %s on this machine and, on node %s, %s; set the clock, for example with NTP",
-			stamp(time.Now()), answer.Nodes[0].Name, stamp(answer.Time))
+		return nil, fmt.Errorf("%w: it is %s on this machine and, on node %s, %s; set the clock, for example with NTP",
+			errSkew, stamp(time.Now()), answer.Nodes[0].Name, stamp(answer.Time))
 	}
 	return answer, nil
 }
@@ -62,7 +72,9 @@ func (r Request) send(ctx context.Context, endpoints []string, dryRun bool) (*An
 	if err != nil {
 		return nil, err
 	}
-	body, err := json.Marshal(joinRequest{Token: r.Token.Text(), CSR: csr, Name: r.Name, Service: r.Service, Others: r.Others, Addresses: r.Addresses, DryRun: dryRun})
+	body, err := json.Marshal(joinRequest{
+		Token: r.Token.Text(), CSR: csr, Name: r.Name, Service: r.Service, AllServices: r.Service == "", Others: r.Others, Addresses: r.Addresses, DryRun: dryRun,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -119,8 +131,11 @@ func post(ctx context.Context, conf *tls.Config, endpoints []string, path string
 		refused, isRefusal := errors.AsType[*RefusedError](err)
 		netErr, isNet := errors.AsType[net.Error](err)
 		switch {
-		case err == nil || ctx.Err() != nil:
-			return answer, cmp.Or(ctx.Err(), err)
+		case ctx.Err() != nil:
+			return nil, ctx.Err()
+		case err == nil:
+			answer.endpoint, answer.Network = endpoint, Network{cmp.Or(ipOf(endpoint), answer.From)}
+			return answer, nil
 		case isNet && netErr.Timeout() && limit == connectTimeout: // If it is only slow, it gets its time after the others.
 			queue = append(queue, endpoint)
 		case isRefusal && (refused.Code == CodeRevoked || refused.Code == CodeNeedsNewKey || refused.Code == CodeNameTaken || refused.Code == CodeUsed):
@@ -181,7 +196,6 @@ func postOne(ctx context.Context, c *http.Client, address string, body []byte) (
 	var refusal RefusedError
 	switch {
 	case resp.StatusCode == http.StatusOK && json.Unmarshal(text, &answer) == nil && len(answer.Nodes) > 0:
-		answer.Network = Network{cmp.Or(ipOf(address), answer.From)}
 		return &answer, nil
 	case resp.StatusCode == http.StatusForbidden && json.Unmarshal(text, &refusal) == nil && refusal.Code != "":
 		return nil, &refusal

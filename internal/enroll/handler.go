@@ -59,6 +59,9 @@ func (s *Service) serve(r *http.Request, from netip.Addr) (*Answer, error) {
 		if cert == nil {
 			return nil, refuse(CodeCertificate, `%v; run "registry join" with a new token`, err)
 		}
+		if id, ok := s.Machine(cert); ok && r.URL.RawQuery == checkOutQuery {
+			return &Answer{}, s.ledger.remove(onlineDir.Child(id.ID))
+		}
 		return s.checkIn(cert, from, time.Now())
 	}
 	var req joinRequest
@@ -75,6 +78,9 @@ func (s *Service) checkIn(cert *x509.Certificate, from netip.Addr, now time.Time
 		return nil, refuse(CodeCertificate, "the certificate is not from the cluster's CA")
 	}
 	answer, used := &Answer{}, cert
+	if id.Role == pki.Balancer {
+		s.ledger.suggestService(answer)
+	}
 	if s.isDue(cert, now) {
 		var err error
 		if cert, err = s.opts.CA.Issue(id, cert.PublicKey, pki.Addresses(cert), now, s.opts.Lifetime); err != nil {
@@ -96,6 +102,7 @@ type admission struct {
 	token    Token
 	machine  Machine
 	csr      *x509.CertificateRequest
+	service  string    // that of a load balancer
 	replaces []Machine // offline machines with the same name
 }
 
@@ -112,6 +119,10 @@ func (s *Service) join(req *joinRequest, from netip.Addr, now time.Time) (*Answe
 		if answer.Cluster, err = s.opts.Cluster(); err != nil {
 			return nil, err
 		}
+	}
+	if a.machine.Role == pki.Balancer {
+		s.ledger.suggestService(answer)
+		a.service = cmp.Or(req.Service, cmp.Or(answer.Services...))
 	}
 	if req.DryRun {
 		answer.Cluster = nil
@@ -148,7 +159,7 @@ func (s *Service) admit(req *joinRequest, from netip.Addr, now time.Time) (*admi
 	if err != nil {
 		return nil, refuse(CodeInvalid, "%v", err)
 	}
-	id := req.identity(a.token.Role)
+	id := req.identity(a.token)
 	id.ID = pki.Fingerprint(a.csr.RawSubjectPublicKeyInfo)
 	known, isKnown := read[Machine](s.ledger, machineKey(id))
 	if err := cmp.Or(s.checkToken(a.token, id), s.checkEntry(id, known, from)); err != nil {
@@ -188,18 +199,20 @@ func (s *Service) checkToken(t Token, id pki.Identity) error {
 	return nil
 }
 
-// checkEntry protects the entry of a host that has registered without joining. That host itself may join.
+// checkEntry protects the entries of a host that has registered without joining, or whose agent is restarting. That host itself may join.
 func (s *Service) checkEntry(id pki.Identity, known Machine, from netip.Addr) error {
-	if id.Role != pki.Host || slices.Contains(known.Services, id.Services[0]) {
-		return nil
+	for _, service := range id.Services {
+		if slices.Contains(known.Services, service) {
+			continue
+		}
+		for _, entry := range s.ledger.listOf(ServicesDir.Child(service), id.Name) {
+			const anyPort = 1
+			if server, err := pool.ParseValue(entry.Value, anyPort); err != nil || server.Addr.Addr() != from {
+				return refuse(CodeNameTaken, "%s is registered with another address than %s; choose another --name, or stop that host", entry.Key, from)
+			}
+		}
 	}
-	key := EntryKey(id.Services[0], id.Name)
-	value, exists := s.ledger.value(key)
-	const anyPort = 1
-	if server, err := pool.ParseValue(value, anyPort); !exists || err == nil && server.Addr.Addr() == from {
-		return nil
-	}
-	return refuse(CodeNameTaken, "%s is registered with another address; choose another --name, or stop that host", key)
+	return nil
 }
 
 // claimName returns the machines that lose their name to this one. They are offline, and the token covers all their services.
@@ -233,6 +246,9 @@ func (s *Service) commit(a *admission, now time.Time) error {
 		if err := s.ledger.put(usedDir.Child(a.token.ID), key.Name(), 0); err != nil {
 			return err
 		}
+	}
+	if err := s.ledger.noteService(a.service); err != nil {
+		return err
 	}
 	for _, old := range a.replaces {
 		if err := s.ledger.replace(old, now, s.opts.Lifetime); err != nil {

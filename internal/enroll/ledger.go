@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -28,6 +29,16 @@ func (l ledger) value(key registry.Key) (string, bool) {
 func (l ledger) list(dir registry.Key) []registry.Listing {
 	found, _ := l.store.Get(dir, registry.GetOptions{Uncounted: true}) // A missing directory is empty.
 	return found.Entries
+}
+
+// listOf returns the entries of a directory that are for a host or its containers.
+func (l ledger) listOf(dir registry.Key, host string) (own []registry.Listing) {
+	for _, entry := range l.list(dir) {
+		if MachineOf(string(entry.Key)) == host {
+			own = append(own, entry)
+		}
+	}
+	return own
 }
 
 // read returns the record under a key, and whether there is a valid one.
@@ -81,11 +92,23 @@ func (l ledger) token(s Secret, now time.Time) (Token, error) {
 	return t, nil
 }
 
+// tokens returns all records of tokens, the oldest first.
+func (l ledger) tokens() (all []Token) {
+	for _, entry := range l.list(tokensDir) {
+		var t Token
+		if json.Unmarshal([]byte(entry.Value), &t) == nil {
+			all = append(all, t)
+		}
+	}
+	slices.SortFunc(all, func(a, b Token) int { return a.Created.Compare(b.Created) })
+	return all
+}
+
 // checkRevoked returns an error if a machine is revoked.
 func (l ledger) checkRevoked(id pki.Identity) error {
 	value, revoked := l.value(revokedDir.Child(id.ID))
 	if !revoked {
-		return nil
+		return l.checkRevokedName(id)
 	}
 	var r revocation
 	_ = json.Unmarshal([]byte(value), &r) // The key revokes, whatever its value.
@@ -94,6 +117,19 @@ func (l ledger) checkRevoked(id pki.Identity) error {
 		why = "was replaced by another machine with its name"
 	}
 	return refuse(CodeRevoked, `%s %s %s at %s; run "registry join" with a token created since`, id.Role, id.Name, why, stamp(r.At))
+}
+
+// checkRevokedName returns an error for a certificate from before the revocation of its name. A machine with the record of a join is
+// revoked by its ID or not at all, so a wrong clock does not lock the next one with that name out.
+func (l ledger) checkRevokedName(id pki.Identity) error {
+	r, revoked := read[revocation](l, revokedNameKey(id.Role, id.Name))
+	if !revoked || id.Issued.IsZero() || id.Issued.After(r.At) {
+		return nil
+	}
+	if m, _ := read[Machine](l, machineKey(id)); m.Token != "" {
+		return nil
+	}
+	return refuse(CodeRevoked, `%s %s was revoked at %s; run "registry join" with a new token`, id.Role, id.Name, stamp(r.At))
 }
 
 func (l ledger) isOnline(id string) bool {

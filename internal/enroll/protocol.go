@@ -17,6 +17,9 @@ const (
 	CheckInPath = "/v1/check-in"
 )
 
+// checkOutQuery makes a check-in the last one of a machine that shuts down. That frees its name.
+const checkOutQuery = "stopping=true"
+
 // maxMessage is the size of the largest request or answer in bytes. An answer to a node holds the rules file.
 const maxMessage = 4 << 20
 
@@ -26,8 +29,9 @@ type joinRequest struct {
 	// CSR is a certificate request in DER. Only its public key and its signature are used.
 	CSR  []byte `json:"csr"`
 	Name string `json:"name"`
-	// Service is the one that a host wants to register in.
-	Service string `json:"service,omitempty"`
+	// Service is the one that a host wants to register in. With AllServices it wants all of the token.
+	Service     string `json:"service,omitempty"`
+	AllServices bool   `json:"all_services,omitempty"`
 	// Others are further services of a host. It gets those that the token allows.
 	Others []string `json:"others,omitempty"`
 	// Addresses are those of the machine. A node's go into its certificate.
@@ -46,12 +50,15 @@ type Answer struct {
 	Nodes []Member `json:"nodes"`
 	// Certificate is a new certificate followed by the CA's, in PEM. It is empty if the present one is not due.
 	Certificate string `json:"certificate,omitempty"`
-	// Services are those of the token.
-	Services []string `json:"services,omitempty"`
+	// Services are those of the token. A load balancer whose token has none gets the cluster's service, or the Candidates if that is unclear.
+	Services   []string `json:"services,omitempty"`
+	Candidates []string `json:"candidates,omitempty"`
 	// Cluster is for nodes only.
 	Cluster *Cluster `json:"cluster,omitempty"`
 	// Network is the one by which the answer came.
 	Network Network `json:"-"`
+
+	endpoint string // that has answered
 }
 
 // Prefer gives each node its URL in a network, if it advertises another one.
@@ -129,7 +136,7 @@ func (r *RefusedError) Error() string { return r.Message }
 type Request struct {
 	Token Secret
 	Name  string
-	// Service and Others are for a host.
+	// Service and Others are for a host. Without Service it joins for all services of the token.
 	Service   string
 	Others    []string
 	Addresses []string
@@ -138,10 +145,12 @@ type Request struct {
 }
 
 // identity returns who the request is for, without the ID.
-func (r *joinRequest) identity(role pki.Role) pki.Identity {
-	id := pki.Identity{Role: role, Name: r.Name}
-	if role == pki.Host {
-		id.Services = []string{r.Service}
+func (r *joinRequest) identity(t Token) pki.Identity {
+	id := pki.Identity{Role: t.Role, Name: r.Name}
+	if t.Role == pki.Host {
+		if id.Services = t.Services; !r.AllServices || len(t.Services) == 0 {
+			id.Services = []string{r.Service}
+		}
 	}
 	return id
 }

@@ -8,7 +8,9 @@ package enroll
 import (
 	"fmt"
 	"net/netip"
+	"path"
 	"regexp"
+	"strings"
 	"time"
 
 	"rollcall/internal/pki"
@@ -21,11 +23,12 @@ const Dir registry.Key = "/_access"
 
 const (
 	pinKey       = Dir + "/ca"        // the pin of the CA
+	serviceKey   = Dir + "/service"   // the service of the first load balancer
 	tokensDir    = Dir + "/tokens"    // a [Token] by its ID
 	usedDir      = Dir + "/used"      // by the ID of a single-use token: the name of the key of the machine that used it
 	machinesDir  = Dir + "/machines"  // a [Machine] by role, name and ID
 	onlineDir    = Dir + "/online"    // a lease by the ID of a machine
-	revokedDir   = Dir + "/revoked"   // a revocation by the ID of a machine
+	revokedDir   = Dir + "/revoked"   // a revocation by the ID of a machine, or by its role and name
 	addressesDir = Dir + "/addresses" // by the name of a node: those in its certificate
 )
 
@@ -58,6 +61,12 @@ func machineKey(id pki.Identity) registry.Key {
 	return machinesDir.Child(machinePrefix(id.Role, id.Name) + id.ID)
 }
 
+// revokedNameKey has the revocation of all certificates that were issued to a name before, and that the cluster has no record of. A restore loses
+// the records of the machines that joined after the backup.
+func revokedNameKey(role pki.Role, name string) registry.Key {
+	return revokedDir.Child(machinePrefix(role, name))
+}
+
 // A revocation locks a machine's key out.
 type revocation struct {
 	At time.Time `json:"at"`
@@ -88,5 +97,19 @@ const ServicesDir registry.Key = config.ServicesDir
 
 // EntryKey returns where a joined host registers.
 func EntryKey(service, name string) registry.Key { return ServicesDir.Child(service).Child(name) }
+
+// containerSeparator cannot be in the name of a machine, so the entries of two machines never have the same key.
+const containerSeparator = ":"
+
+// ContainerKey returns where a joined host registers one of its containers.
+func ContainerKey(service, machine, container string) registry.Key {
+	return EntryKey(service, machine+containerSeparator+container)
+}
+
+// MachineOf returns the name of the joined host that an entry is for: its own, or that of one of its containers.
+func MachineOf(key string) string {
+	name, _, _ := strings.Cut(path.Base(key), containerSeparator)
+	return name
+}
 
 func stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }

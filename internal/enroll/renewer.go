@@ -36,6 +36,8 @@ type Renewer struct {
 	faults   *faults.Set
 	newNodes chan struct{}
 	wake     chan struct{}
+	// answered has the node of the latest check-in, unless that has failed. Only run uses it.
+	answered map[client.TLSFiles]string
 
 	mu    sync.Mutex // guards certs
 	certs map[client.TLSFiles][]string
@@ -43,7 +45,7 @@ type Renewer struct {
 
 // NewRenewer returns a renewer without certificates. The set of faults may be nil.
 func NewRenewer(log *slog.Logger, set *faults.Set) *Renewer {
-	return &Renewer{log: log, faults: set, newNodes: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
+	return &Renewer{log: log, faults: set, newNodes: make(chan struct{}, 1), wake: make(chan struct{}, 1), answered: map[client.TLSFiles]string{}}
 }
 
 // Use sets the credentials to renew, each with the endpoints that its owner uses. Those that are not from a join are ignored.
@@ -59,11 +61,11 @@ func (r *Renewer) Use(certs map[client.TLSFiles][]string) {
 // NewNodes gets a value when the cluster has nodes that the owner does not use yet. [Endpoints] returns them.
 func (r *Renewer) NewNodes() <-chan struct{} { return r.newNodes }
 
-// Start checks in regularly, until ctx ends or stop is called.
+// Start checks in regularly, until ctx ends or stop is called. Then it frees the name for a machine that replaces this one.
 func (r *Renewer) Start(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
-	running.Go(func() { r.run(ctx) })
+	running.Go(func() { r.run(ctx); r.checkOut(context.WithoutCancel(ctx)) })
 	return func() { cancel(); running.Wait() }
 }
 
@@ -111,11 +113,15 @@ func (r *Renewer) checkIn(ctx context.Context, files client.TLSFiles, used []str
 	rand.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
 	answer, err := CheckIn(ctx, files, NetworkOf(files.Cert).Sort(order))
 	if err != nil {
+		if ctx.Err() == nil {
+			delete(r.answered, files)
+		}
 		if pki.IsDue(cert, time.Now()) {
 			r.faults.Note(faults.Config, files.Cert, fmt.Errorf("failed to renew the certificate, which expires at %s: %w", stamp(cert.NotAfter), err))
 		}
 		return min(retryInterval, intervalOf(cert)), err
 	}
+	r.answered[files] = answer.endpoint
 	r.faults.Note(faults.Config, files.Cert, nil)
 	if renewed, err := pki.ParseCerts([]byte(answer.Certificate)); err == nil {
 		cert = renewed[0]
@@ -125,6 +131,19 @@ func (r *Renewer) checkIn(ctx context.Context, files client.TLSFiles, used []str
 		follow.Wake(r.newNodes)
 	}
 	return intervalOf(cert), nil
+}
+
+// checkOutTimeout is how long a node that hangs can delay a shutdown.
+const checkOutTimeout = time.Second
+
+func (r *Renewer) checkOut(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, checkOutTimeout)
+	defer cancel()
+	for files, endpoint := range r.answered {
+		if conf, err := files.Config(); err == nil {
+			_, _ = post(ctx, conf, Endpoints(files.Cert, []string{endpoint}), CheckInPath+"?"+checkOutQuery, nil) // Otherwise the name is free after onlineTTL.
+		}
+	}
 }
 
 // failureRepeat is the least time between two log lines about failed check-ins with one certificate.

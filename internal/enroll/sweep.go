@@ -3,6 +3,7 @@ package enroll
 import (
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"rollcall/internal/pki"
@@ -26,7 +27,12 @@ func (s *Service) sweep(now time.Time) error {
 		}
 	}
 	for _, entry := range s.ledger.list(revokedDir) {
-		if r, ok := read[revocation](s.ledger, entry.Key); ok && !r.ReplacedUntil.IsZero() && now.After(r.ReplacedUntil) {
+		r, _ := read[revocation](s.ledger, entry.Key)
+		end := r.ReplacedUntil
+		if isOfName := strings.HasSuffix(entry.Key.Name(), ":"); isOfName { // Its certificates have long expired by then.
+			end = r.At.Add(2 * max(s.opts.Lifetime, DefaultLifetime))
+		}
+		if !end.IsZero() && now.After(end) {
 			errs = append(errs, s.ledger.remove(entry.Key))
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"unicode/utf8"
 
 	"rollcall/internal/catalog"
+	"rollcall/internal/enroll"
 	"rollcall/internal/hoststate"
 	"rollcall/internal/roster"
 	"rollcall/internal/text"
@@ -168,7 +169,10 @@ func prefixOf(ctx context.Context, c *client.Client, root, service string, at ti
 			return path.Clean("/" + r.Prefix), nil
 		}
 	}
-	return path.Clean("/" + service), err
+	if err != nil {
+		return "", err
+	}
+	return enroll.ServiceDir(ctx, roster.Registry{Client: c, Root: root, At: at}, service)
 }
 
 // A PoolTable prints the hosts of a service as a table, and later those that have changed.

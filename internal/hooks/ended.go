@@ -48,7 +48,7 @@ func (g *Group) endedLeavers(ctx context.Context, entries, members map[string]Me
 // markEnded tells the balancers that leavers have ended.
 func (g *Group) markEnded(ctx context.Context, names []string) error {
 	for _, name := range names {
-		if err := g.Machines.MarkEnded(ctx, path.Join(g.dir(), name), pool.Server{Addr: g.seen[name].addr, InstanceID: name}); err != nil {
+		if err := g.Machines.MarkEnded(ctx, path.Join(g.dir, name), pool.Server{Addr: g.seen[name].addr, InstanceID: name}); err != nil {
 			return err
 		}
 		delete(g.seen, name)

@@ -10,7 +10,9 @@ import (
 	"path"
 	"time"
 
+	"rollcall/internal/enroll"
 	"rollcall/internal/machines"
+	"rollcall/internal/roster"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
@@ -54,7 +56,7 @@ type entry struct {
 // A Group keeps the members of a source as entries of a directory. Any number of processes can do this for the same group.
 type Group struct {
 	Name string
-	// Service is the directory, such as frontends.
+	// Service is a name or a directory; see [enroll.ServiceDir].
 	Service string
 	Source  Source
 	// EndsMachines is true if a member that leaves takes all entries of its machine along. Otherwise the machine may go on in other services.
@@ -67,6 +69,7 @@ type Group struct {
 	Changed <-chan struct{}
 	Log     *slog.Logger
 
+	dir     string            // of Service, once the registry has answered
 	members map[string]Member // in service when the source answered last, without those that have left since
 	leaving departures
 	seen    map[string]sighting
@@ -96,6 +99,12 @@ func (g *Group) Run(ctx context.Context) {
 
 // look writes the members, and takes those out of service that have left the group.
 func (g *Group) look(ctx context.Context, asking *fault) error {
+	if g.dir == "" {
+		if _, err := g.Dir(ctx); err != nil {
+			return err
+		}
+		g.Log.InfoContext(ctx, "syncing the group", "group", g.Name, "directory", g.dir)
+	}
 	marks, err := g.Machines.Departures(ctx, g.id("")) // Before the source is asked, so that a member in service is back from them.
 	if err != nil {
 		return err
@@ -148,7 +157,11 @@ func (g *Group) takeBack(ctx context.Context, members map[string]Member, marks m
 // Entries returns the members that the registry has, by their ids.
 func (g *Group) Entries(ctx context.Context) (map[string]Member, error) {
 	found := map[string]Member{}
-	resp, err := g.Machines.Client.Get(ctx, g.dir(), client.GetOptions{})
+	dir, err := g.Dir(ctx)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := g.Machines.Client.Get(ctx, dir, client.GetOptions{})
 	if client.IsNotFound(err) {
 		return found, nil
 	}
@@ -184,7 +197,7 @@ func (g *Group) write(ctx context.Context, members map[string]Member) error {
 		if err != nil {
 			return err
 		}
-		values[path.Join(g.dir(), id)] = string(value)
+		values[path.Join(g.dir, id)] = string(value)
 	}
 	missing, err := g.Machines.Client.Renew(ctx, values, memberTTL)
 	if err != nil {
@@ -209,14 +222,24 @@ func (g *Group) write(ctx context.Context, members map[string]Member) error {
 	return nil
 }
 
-func (g *Group) dir() string { return path.Clean("/" + g.Service) }
+// Dir returns the directory of the entries. It stays the same once it is known.
+func (g *Group) Dir(ctx context.Context) (string, error) {
+	if g.dir == "" {
+		dir, err := enroll.ServiceDir(ctx, roster.Registry{Client: g.Machines.Client, Root: g.Machines.Reports}, g.Service)
+		if err != nil {
+			return "", err
+		}
+		g.dir = dir
+	}
+	return g.dir, nil
+}
 
 // id returns what leaves with a member: its machine, or its entry.
 func (g *Group) id(name string) string {
 	if g.EndsMachines {
 		return name
 	}
-	return path.Join(g.dir(), name)
+	return path.Join(g.dir, name)
 }
 
 // departure says how a member leaves. Its By tells it from the departure of a hook.

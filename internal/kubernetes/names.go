@@ -62,24 +62,28 @@ func (n naming) entries(ctx context.Context, g *hooks.Group) (own, unnamed map[s
 	if n.group == "" {
 		return nil, nil, nil
 	}
+	dir, err := g.Dir(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
 	own, errOwn := g.Entries(ctx)
-	unnamed, errUnnamed := (&hooks.Group{Name: n.unnamed, Service: g.Service, Machines: g.Machines}).Entries(ctx)
-	marks, err := g.Machines.Departures(ctx, "/"+g.Service)
+	unnamed, errUnnamed := (&hooks.Group{Name: n.unnamed, Service: dir, Machines: g.Machines}).Entries(ctx)
+	marks, err := g.Machines.Departures(ctx, dir)
 	for name := range marks {
 		delete(own, name)
 		delete(unnamed, name)
 	}
-	n.removeDuplicates(ctx, g, own, unnamed)
+	n.removeDuplicates(ctx, g.Machines.Client, dir, own, unnamed)
 	return own, unnamed, errors.Join(errOwn, errUnnamed, err)
 }
 
 // removeDuplicates deletes the unnamed entries of pods that have one in the named group too. While a process without the group is still
 // terminating, both register a new pod.
-func (n naming) removeDuplicates(ctx context.Context, g *hooks.Group, own, unnamed map[string]hooks.Member) {
+func (n naming) removeDuplicates(ctx context.Context, c *client.Client, dir string, own, unnamed map[string]hooks.Member) {
 	for name, m := range unnamed {
 		if own[n.key(name)].Addr == m.Addr {
 			delete(unnamed, name)
-			_, _ = g.Machines.Client.Delete(ctx, path.Join("/", g.Service, name), client.DeleteOptions{}) // The next round retries.
+			_, _ = c.Delete(ctx, path.Join(dir, name), client.DeleteOptions{}) // The next round retries.
 		}
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
-	"path"
 	"slices"
 	"strings"
 	"time"
@@ -73,7 +72,7 @@ func (r *routeSync) run(ctx context.Context) {
 			r.sync.Log.WarnContext(ctx, "failed to list Services from Kubernetes; their annotations create no routes", "error", err)
 		}
 		if r.failing = err != nil; err == nil {
-			r.update(r.wanted(ctx, services))
+			r.update(ctx, r.wanted(ctx, services))
 			r.try(ctx)
 		}
 	}
@@ -115,12 +114,16 @@ func (r *routeSync) wanted(ctx context.Context, services []labelledService) map[
 	return wanted
 }
 
-func (r *routeSync) update(wanted map[string][]route.Name) {
+func (r *routeSync) update(ctx context.Context, wanted map[string][]route.Name) {
 	maps.DeleteFunc(r.claims, func(service string, _ *routing.Claims) bool { return wanted[service] == nil })
 	registry := routing.Registry{Client: r.sync.Machines.Client, Reports: r.sync.Machines.Reports}
 	for service, names := range wanted {
 		if r.claims[service] == nil {
-			r.claims[service] = registry.NewClaims(path.Join("/", service), nil, r.sync.Log.With("service", service))
+			dir, err := r.sync.group(service).Dir(ctx)
+			if err != nil {
+				continue // The group logs failures.
+			}
+			r.claims[service] = registry.NewClaims(dir, nil, r.sync.Log.With("service", service))
 		}
 		r.claims[service].Want(names)
 	}

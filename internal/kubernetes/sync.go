@@ -20,6 +20,7 @@ import (
 	"rollcall/internal/hooks"
 	"rollcall/internal/machines"
 	"rollcall/internal/routing"
+	"rollcall/lbsync/config"
 	"rollcall/registry/client"
 )
 
@@ -69,7 +70,11 @@ func (s *Sync) follow(ctx context.Context, v *view, routes *routeSync) {
 // tell, such entries expire.
 func (s *Sync) registered(ctx context.Context) map[string]*service {
 	found := map[string]*service{}
-	if root, err := s.Machines.Client.Get(ctx, "/", client.GetOptions{}); err == nil {
+	for _, parent := range []string{"/", config.ServicesDir} {
+		root, err := s.Machines.Client.Get(ctx, parent, client.GetOptions{})
+		if err != nil {
+			continue
+		}
 		for _, dir := range root.Node.Nodes {
 			if entries, _ := s.group(dir.Key).Entries(ctx); len(entries) > 0 {
 				found[path.Base(dir.Key)] = &service{naming: s.naming()}

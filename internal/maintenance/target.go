@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"path"
 	"slices"
 
+	"rollcall/internal/enroll"
 	"rollcall/internal/hostname"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/pool"
@@ -44,6 +46,11 @@ func (o *Operator) targets(ctx context.Context, name string) ([]target, error) {
 	if len(found) == 0 { // A machine may have an address as its id, and serve at another.
 		if keys, err = o.entries(ctx, own); len(keys) > 0 {
 			found[own] = true
+		}
+	}
+	if ip, invalid := netip.ParseAddr(name); len(found) == 0 && invalid == nil { // Deploy tools know a machine by the address for SSH.
+		if host, _ := (enroll.Admin{Client: o.Client}).HostAt(ctx, ip); host != "" { // Without a CA there is none.
+			found[target("/"+host)] = true
 		}
 	}
 	return slices.Sorted(maps.Keys(found)), err

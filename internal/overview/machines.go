@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"path"
 	"slices"
 	"time"
 
@@ -11,6 +13,7 @@ import (
 	"rollcall/internal/pki"
 	"rollcall/internal/roster"
 	"rollcall/internal/text"
+	"rollcall/lbsync/fleet"
 	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
 )
@@ -76,7 +79,52 @@ func (s *Status) isServing(m enroll.Machine, snapshot *Snapshot) bool {
 		return slices.ContainsFunc(s.Balancers, func(b Balancer) bool { return b.Name == m.Name && !b.Silent })
 	}
 	return m.Role == pki.Host && slices.ContainsFunc(snapshot.services, func(one *service) bool {
-		_, isRegistered := one.Entries[m.Name]
-		return isRegistered && slices.ContainsFunc(m.Services, func(name string) bool { return one.prefix == string(enroll.ServicesDir.Child(name)) })
+		isOwn := func(name string) bool { return enroll.MachineOf(name) == m.Name }
+		return slices.ContainsFunc(m.Services, func(name string) bool { return one.prefix == string(enroll.ServicesDir.Child(name)) }) &&
+			slices.ContainsFunc(slices.Collect(maps.Keys(one.Entries)), isOwn)
 	})
+}
+
+// addTokens adds those that are about to expire.
+func (s *Status) addTokens(ctx context.Context, c *client.Client, now time.Time) error {
+	states, err := enroll.Admin{Client: c}.Tokens(ctx)
+	tokens := make([]enroll.Token, len(states))
+	for i, state := range states {
+		tokens[i] = state.Token
+	}
+	for _, t := range enroll.Expiring(tokens, now) {
+		verb := "expires"
+		if now.After(t.Expires) {
+			verb = "expired"
+		}
+		s.add(Problem{
+			Severity: Degraded, Text: fmt.Sprintf("The reusable %s token %s %s at %s", t.Role, t.ID, verb, t.Expires.UTC().Format(time.RFC3339)),
+			Action: fmt.Sprintf(`Replace it with one from "registry token create", then run "registry token revoke %s".`, t.ID),
+		})
+	}
+	if isDenied(err) {
+		return nil
+	}
+	return err
+}
+
+// addUnfollowed adds the services whose hosts send heartbeats and get no traffic. They may be there for another reader, such as Prometheus, so that
+// is a fault only if load balancers follow a service of the same name.
+func (s *Status) addUnfollowed(snapshot *Snapshot) {
+	followed := snapshot.filter(func(one *service) bool { return len(one.balancers) > 0 })
+	for _, one := range snapshot.services {
+		isCovered := slices.ContainsFunc(followed, func(other *service) bool { return isAtOrBelow(other.prefix, one.prefix) })
+		if len(s.Balancers) == 0 || isCovered || !slices.ContainsFunc(one.hosts, func(h fleet.Host) bool { return h.Left > 0 }) {
+			continue
+		}
+		p := Problem{NoBalancer, one.prefix, "No load balancer follows " + one.prefix + ", so its hosts get no traffic", "If they should, add the service to lbsync.yaml."}
+		meant := string(enroll.ServicesDir) + one.prefix
+		if path.Dir(one.prefix) == "/" {
+			p.Action = "If they should, register them in " + meant + "."
+		}
+		if slices.ContainsFunc(followed, func(other *service) bool { return other.prefix == meant }) {
+			p.Severity = Degraded
+		}
+		s.add(p)
+	}
 }

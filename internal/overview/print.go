@@ -188,7 +188,11 @@ func (s *Status) printProblems(w io.Writer, all bool) {
 		fmt.Fprintln(w)
 	}
 	for _, p := range shown {
-		fmt.Fprintf(w, "%-9s %s\n%9s %s\n", strings.ToUpper(string(p.Severity)), text.Printable(p.Text), "->", text.Printable(p.Action))
+		label := strings.ToUpper(string(p.Severity))
+		if p.Severity == NoBalancer {
+			label = "NOTICE"
+		}
+		fmt.Fprintf(w, "%-9s %s\n%9s %s\n", label, text.Printable(p.Text), "->", text.Printable(p.Action))
 	}
 	if more := len(s.Problems) - len(shown); more > 0 {
 		fmt.Fprintf(w, "... and %d more; run \"registry status --all\"\n", more)

@@ -65,9 +65,17 @@ func ReadStatus(ctx context.Context, r roster.Registry) (*Status, error) {
 	for _, m := range machines {
 		s.addMachine(m, snapshot)
 	}
+	if len(machines) > 0 {
+		s.addUnfollowed(snapshot)
+		if err := s.addTokens(ctx, r.Client, snapshot.at); err != nil {
+			return nil, err
+		}
+	}
 	s.addBlindSpots(snapshot)
 	slices.SortStableFunc(s.Problems, func(a, b Problem) int { return b.Severity.rank() - a.Severity.rank() })
-	s.Health = worst(s.Problems)
+	if s.Health = worst(s.Problems); s.Health == NoBalancer { // That is a verdict on one service.
+		s.Health = OK
+	}
 	return s, nil
 }
 

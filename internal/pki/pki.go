@@ -54,6 +54,8 @@ type Identity struct {
 	Name string `json:"name"`
 	// Services are those that a host may register in.
 	Services []string `json:"services,omitempty"`
+	// Issued is when the certificate was issued. Only [IdentityOf] sets it.
+	Issued time.Time `json:"-"`
 }
 
 // IdentityOf reads the identity in a certificate. It does not verify the certificate.
@@ -66,7 +68,9 @@ func IdentityOf(cert *x509.Certificate) (id Identity, ok bool) {
 		return id, false
 	}
 	services := slices.Sorted(slices.Values(cert.Subject.OrganizationalUnit))
-	return Identity{ID: Fingerprint(cert.RawSubjectPublicKeyInfo), Role: Role(role), Name: cert.Subject.CommonName, Services: services}, true
+	return Identity{
+		ID: Fingerprint(cert.RawSubjectPublicKeyInfo), Role: Role(role), Name: cert.Subject.CommonName, Services: services, Issued: cert.NotBefore.Add(backdate),
+	}, true
 }
 
 // Fingerprint returns the first 130 bits of the SHA-256 of a public key in DER, as 26 letters and digits.
