@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"rollcall/internal/bootstrap"
 	"rollcall/internal/enroll"
 	"rollcall/internal/explain"
 	"rollcall/internal/maintenance"
@@ -92,7 +93,7 @@ func exitCode(err error) int {
 		return own.code
 	case isTimeout && timeout.Unknown, isTurn && turn.Unknown, isOfRoute && ofRoute.Unknown, isUnsure:
 		return exitUnknown
-	case isTimeout, isTurn, isOfRoute:
+	case isTimeout, isTurn, isOfRoute, errors.Is(err, bootstrap.ErrNotUp):
 		return exitTimeout
 	case errors.Is(err, enroll.ErrUnreachable):
 		return exitUnavailable

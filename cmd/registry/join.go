@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -13,6 +14,14 @@ import (
 	"rollcall/internal/enroll"
 	"rollcall/internal/pki"
 	"rollcall/internal/settings"
+)
+
+// The waits of a join without --wait.
+const (
+	// joinWait outlasts the name of a machine that has crashed.
+	joinWait = 5 * time.Minute
+	// entryWait is short, because the next line of a boot script may be the one that starts the service.
+	entryWait = 30 * time.Second
 )
 
 func newJoinCommand(app *cli) *cobra.Command {
@@ -25,19 +34,29 @@ func newJoinCommand(app *cli) *cobra.Command {
 the service. The token decides the role. A host joins once for each service. An HAProxy
 without frontends gets one; for other load balancers, run "registry lbsync init" afterwards.
 
-It overwrites none of your files, and is safe to repeat. A refused join changes nothing.
-Exit codes: 2 if no node answers, 4 if it is refused.`,
+A host's join succeeds when its entry is up. If the service starts later, the agent still
+registers it. The command is safe to repeat, also with a corrected --port, --check or --route.
+It overwrites none of your files, and a refused join changes nothing.
+
+Exit codes: 2 if no node answers, 4 if it is refused, 5 if the host has joined but is not up.`,
 		Example: `  registry join 10.0.0.1 --token rc-node-...
-  registry join 10.0.0.1,10.0.0.2 --token rc-host-... --service web --port 8080 --check /health`,
+  registry join 10.0.0.1,10.0.0.2 --token rc-host-... --service web --port 8080 --check /health
+  registry join 10.0.0.1 --token rc-host-... --docker`,
 		Args: oneArg("the address of a node is required"),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if o.Token, err = joinToken(token, tokenFile); err == nil {
 				err = checkRoleFlags(app.origins, o.Token.Role)
 			}
+			if o.Wait < 0 {
+				err = fmt.Errorf("--wait %v: must not be negative", o.Wait)
+			}
 			if err != nil {
 				return &usageError{cmd: cmd, err: err}
 			}
 			o.Nodes, o.Out = strings.Split(args[0], ","), app.stdout
+			if o.EntryWait = o.Wait; !cmd.Flags().Changed("wait") {
+				o.Wait, o.EntryWait = joinWait, entryWait
+			}
 			return bootstrap.Join(cmd.Context(), o)
 		},
 	}
@@ -45,11 +64,13 @@ Exit codes: 2 if no node answers, 4 if it is refused.`,
 	registerBootstrap(flags, &o.Options)
 	flags.StringVar(&token, "token", "", "join token")
 	flags.StringVar(&tokenFile, "token-file", "", "file with the join token, which keeps it out of the process list")
-	flags.StringVar(&o.Service, "service", "", "host: service to register in; load balancer: service for a new frontend (default the token's)")
+	flags.StringVar(&o.Service, "service", "", "host: service to register in; load balancer: service for a new frontend (default the cluster's)")
 	flags.Uint16Var(&o.Port, "port", 0, "host: port of the service")
 	flags.StringVar(&o.Check, "check", "", "host: health check; an HTTP path, a URL or a command (default a TCP connection)")
 	flags.StringSliceVar(&o.RouteNames, "route", nil, "host: routes to create for the service if they are missing, such as shop.example.com/api")
 	flags.StringVar(&o.Bind, "bind", "", "load balancer: address of a new frontend (default :80)")
+	flags.BoolVar(&o.Docker, "docker", false, "host: register its containers with the label rollcall.service, for all services of the token")
+	flags.DurationVar(&o.Wait, "wait", 0, "maximum time to wait for a node or a free name, and then for the host's entry; 0 waits for neither (default 5m and 30s)")
 	return cmd
 }
 
@@ -76,6 +97,7 @@ var roleFlags = []struct {
 	{"listen", []pki.Role{pki.Node}},
 	{"gossip-listen", []pki.Role{pki.Node}},
 	{"port", []pki.Role{pki.Host}},
+	{"docker", []pki.Role{pki.Host}},
 	{"check", []pki.Role{pki.Host}},
 	{"service", []pki.Role{pki.Host, pki.Balancer}},
 	{"bind", []pki.Role{pki.Balancer}},

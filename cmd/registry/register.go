@@ -39,6 +39,9 @@ type registerFlags struct {
 
 	loaded map[string]agent.Settings // the services of dir that are in use, by their files
 	faults *faults.Set
+	// engine is the address of Docker in a file of dir, and engineBase the rest of that file. They count at the start only.
+	engine     string
+	engineBase agent.Settings
 
 	defaults *clientDefaults
 }
@@ -184,11 +187,17 @@ func (f *registerFlags) run(ctx context.Context, app *cli, host *agent.Host, com
 	if err := app.serveMetrics(patience, f.metricsListen, host.Checks, f.faults); err != nil {
 		return err
 	}
-	if f.docker {
+	if f.docker || f.engine != "" {
 		address, _ := app.lookup("DOCKER_HOST")
-		engine, err := docker.New(address, f.Settings, app.log)
+		if host.FindBase = f.Settings; f.engine != "" {
+			address, host.FindBase = f.engine, f.engineBase
+		}
+		engine, err := docker.New(address, host.FindBase, app.log)
 		if err != nil {
 			return err
+		}
+		if f.engine != "" {
+			engine.AsJoined()
 		}
 		host.Find, engine.Faults = engine.Follow, f.faults
 		if len(command) == 0 && f.dir == "" && f.Key == "" { // An exit interrupts no other service.

@@ -37,7 +37,11 @@ func (f *registerFlags) load(log *slog.Logger) ([]agent.Settings, error) {
 	loaded := map[string]agent.Settings{}
 	var errs []error
 	for _, path := range paths {
-		s, err := f.loadFile(path)
+		s, engine, err := f.loadFile(path)
+		if err == nil && engine != "" {
+			f.engine, f.engineBase = engine, s
+			continue
+		}
 		if err == nil && isTaken(s.Key) {
 			err = fmt.Errorf("%s: duplicate key %s: another service uses it", path, s.Key)
 		}
@@ -48,7 +52,7 @@ func (f *registerFlags) load(log *slog.Logger) ([]agent.Settings, error) {
 			all, loaded[path] = append(all, s), s
 		}
 	}
-	if len(all) == 0 && !f.docker && errs != nil {
+	if len(all) == 0 && !f.docker && f.engine == "" && errs != nil {
 		return nil, errors.Join(errs...)
 	}
 	for _, err := range errs {
@@ -82,24 +86,33 @@ func (f *registerFlags) files(log *slog.Logger) ([]string, error) {
 	return append(used, others...), err
 }
 
-func (f *registerFlags) loadFile(path string) (agent.Settings, error) {
+// loadFile returns the settings of a service, or those of all containers with the address of their engine.
+func (f *registerFlags) loadFile(path string) (_ agent.Settings, engine string, _ error) {
 	s := f.givenSettings()
 	s.Key, s.Value, s.Routes, s.Endpoints = "", "", nil, slices.Clone(s.Endpoints)
 	text, err := yamlfile.Read(path)
 	if err != nil {
-		return s, err
+		return s, "", err
 	}
 	cmd := &cobra.Command{Annotations: map[string]string{cobra.CommandDisplayNameAnnotation: "registry register"}}
 	registerService(cmd.Flags(), &s)
+	cmd.Flags().StringVar(&engine, "docker", "", "")
 	acceptSeconds(cmd.Flags())
 	if _, err := settings.FromFile(cmd, path, text); err != nil {
-		return s, err
+		return s, "", err
 	}
 	if err := f.defaults.apply(cmd.Flags()); err != nil {
-		return s, fmt.Errorf("%s: %w", path, err)
+		return s, "", fmt.Errorf("%s: %w", path, err)
 	}
-	if _, err := agent.New(s, nil); err != nil {
-		return s, fmt.Errorf("%s: %w", path, err)
+	example := s
+	if engine != "" {
+		example.Key, example.Value = "/service/container", "{ip}:80"
 	}
-	return s, nil
+	if engine != "" && (s.Key != "" || s.Value != "") {
+		return s, "", fmt.Errorf("%s: docker cannot be combined with key and value", path)
+	}
+	if _, err := agent.New(example, nil); err != nil {
+		return s, "", fmt.Errorf("%s: %w", path, err)
+	}
+	return s, engine, nil
 }

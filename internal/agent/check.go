@@ -75,14 +75,35 @@ func (c *Check) probe() (probe, error) {
 	return nil, fmt.Errorf("--check %s: must be http, https, tcp, grpc or a command", c.Target)
 }
 
-// probe returns that of the service's check.
+// probe returns that of the service's check. A service may listen only at the address of its entry, so a check of its port that the loopback
+// refuses is repeated there.
 func (s *Service) probe() (probe, error) {
-	check := s.Check
-	if u, err := url.Parse(check.Target); check.AtEntry && err == nil && u.Host != "" {
-		check.Host, u.Host = cmp.Or(check.Host, u.Host), addressIn(s.entry.value)
-		check.Target = u.String()
+	moved := s.Check
+	if u, err := url.Parse(moved.Target); err == nil && u.Host != "" {
+		moved.Host, u.Host = cmp.Or(moved.Host, u.Host), addressIn(s.entry.value)
+		moved.Target = u.String()
 	}
-	return check.probe()
+	if s.Check.AtEntry {
+		return moved.probe()
+	}
+	local, err := s.Check.probe()
+	if err != nil || !s.checksOwnPort() {
+		return local, err
+	}
+	moved.Host = s.Check.Host
+	atEntry, err := moved.probe()
+	return func(ctx context.Context) error {
+		if err := local(ctx); !errors.Is(err, syscall.ECONNREFUSED) {
+			return err
+		}
+		return atEntry(ctx)
+	}, err
+}
+
+// checksOwnPort reports whether the entry is {ip} with a port, and the check is for that port at 127.0.0.1, as "registry join" writes it.
+func (s *Service) checksOwnPort() bool {
+	u, err := url.Parse(s.Check.Target)
+	return err == nil && u.Hostname() == "127.0.0.1" && addressIn(s.entry.value) == net.JoinHostPort(s.entry.ip.String(), u.Port())
 }
 
 // follow sends the state of the service when its check changes it, until ctx ends. An empty state is that of a service that has not worked
@@ -125,7 +146,7 @@ func (s *Service) follow(ctx context.Context, state pool.State, states chan<- po
 			continue
 		}
 		next := t.note(err == nil)
-		if next == "" || next == state || next == pool.Down && state == "" && !s.listens(ctx) {
+		if next == "" || next == state || next == pool.Down && state == "" && !s.Listens(ctx) {
 			continue
 		}
 		if state = next; state == pool.Down {

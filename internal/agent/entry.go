@@ -18,6 +18,7 @@ import (
 	"rollcall/internal/cloud"
 	"rollcall/internal/enroll"
 	"rollcall/internal/ownaddr"
+	"rollcall/internal/roster"
 	"rollcall/lbsync/pool"
 )
 
@@ -31,6 +32,26 @@ const lookupTimeout = 5 * time.Second
 type entry struct {
 	key, value string
 	ip         netip.Addr // what {ip} was; the zero address if it is not used
+}
+
+// resolve returns the service's entry. What the name of a service stands for is asked once, so that all its containers agree.
+func (s *Service) resolve(ctx context.Context) (entry, error) {
+	settings := s.Settings
+	if s.KeyInServices != "" {
+		name := path.Base(path.Dir(s.KeyInServices))
+		dir, known := s.host.dirs.Load(name)
+		if !known {
+			found, err := enroll.ServiceDir(ctx, roster.Registry{Client: s.client, Root: s.Reports}, name)
+			if err != nil {
+				return entry{}, err
+			}
+			dir, _ = s.host.dirs.LoadOrStore(name, found)
+		}
+		if dir == path.Dir(s.KeyInServices) {
+			settings.Key = s.KeyInServices
+		}
+	}
+	return settings.expand(ctx, s.host.Machine)
 }
 
 // expand fills in the placeholders of the key and the value. The machine may be nil if they do not need it.

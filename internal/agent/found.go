@@ -109,7 +109,7 @@ func (s *Service) resume(ctx context.Context) bool {
 
 // markEnded marks the service's own entry.
 func (s *Service) markEnded(ctx context.Context) error {
-	e, err := s.expand(ctx, s.host.Machine)
+	e, err := s.resolve(ctx)
 	if err != nil {
 		return err
 	}
@@ -120,7 +120,7 @@ func (s *Service) markEnded(ctx context.Context) error {
 // markStale marks the entry at the service's key if it names a port of this machine that the container no longer has. An entry with another
 // IP address may be that of a machine with the same name.
 func (s *Service) markStale(ctx context.Context) error {
-	e, err := s.expand(ctx, s.host.Machine)
+	e, err := s.resolve(ctx)
 	if err != nil {
 		return err
 	}

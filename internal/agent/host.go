@@ -30,9 +30,11 @@ type Host struct {
 	// Reload has the settings loaded again for each value.
 	Reload <-chan os.Signal
 	// Find reports the services that there are beside those of Load, whenever they change. It returns soon after ctx has ended. It may be nil.
-	Find   func(ctx context.Context, found chan<- Found)
-	Notify *systemd.Notifier
-	Log    *slog.Logger
+	Find func(ctx context.Context, found chan<- Found)
+	// FindBase are the settings that Find starts from. Their certificate is renewed even while it finds nothing.
+	FindBase Settings
+	Notify   *systemd.Notifier
+	Log      *slog.Logger
 	// Machine says when all services have to leave. nil is never.
 	Machine cloud.Machine
 	// Left, if not nil, is called when they have left for that reason. Its context ends if they return.
@@ -52,6 +54,7 @@ type Host struct {
 	found     []Settings                // the last ones of Find
 	clients   map[string]*client.Client // of these services
 	services  map[string]*running       // by key
+	dirs      sync.Map                  // the directory for each name of a service
 	group     sync.WaitGroup
 	notice    string             // why the machine has to leave, empty if it stays
 	isWarming bool               // whether it has started only to wait in a warm pool
@@ -172,13 +175,16 @@ func (h *Host) load(ctx, patience context.Context) error {
 		h.Log.WarnContext(ctx, "no services to register")
 	}
 	h.clients = nil // Their files may have changed.
+	for _, r := range h.services {
+		r.client.Close() // An open connection has the rights of the previous certificate.
+	}
 	return h.apply(ctx, patience, all)
 }
 
 // apply starts, changes and ends services as the settings say. None runs while the machine has to leave.
 func (h *Host) apply(ctx, patience context.Context, all []Settings) error {
 	wanted := map[string]*Service{}
-	certs := map[client.TLSFiles][]string{}
+	certs := map[client.TLSFiles][]string{h.FindBase.TLS: enroll.Endpoints(h.FindBase.TLS.Cert, h.FindBase.Endpoints)}
 	for _, settings := range slices.Concat(all, h.found) {
 		settings.Endpoints = enroll.Endpoints(settings.TLS.Cert, settings.Endpoints)
 		certs[settings.TLS] = settings.Endpoints

@@ -41,9 +41,11 @@ type Settings struct {
 	Cloud     string // Name of the cloud that the machine is in. Empty is none.
 	// Key and Value are those of the entry. They may have placeholders, see [expand].
 	Key, Value string
-	Interface  string // The network interface with the address for {ip}. Empty is that of the route to the registry.
-	TTL        time.Duration
-	Check      Check
+	// KeyInServices, unless empty, replaces Key where the name of its directory stands for that directory below /services.
+	KeyInServices string
+	Interface     string // The network interface with the address for {ip}. Empty is that of the route to the registry.
+	TTL           time.Duration
+	Check         Check
 	// DrainTimeout is how long the end may wait for the balancers.
 	DrainTimeout time.Duration
 	Reports      string // Directory of the balancers' reports.
@@ -184,8 +186,8 @@ func (s *Service) Run(ctx, patience context.Context) {
 	defer s.client.Close()
 	defer s.clearFaults()
 	for again := true; again; {
-		again = s.eventually(ctx, retryPause, "find the host's address", func() error {
-			e, err := s.expand(ctx, s.host.Machine)
+		again = s.eventually(ctx, retryPause, "find the host's address and key", func() error {
+			e, err := s.resolve(ctx)
 			if err == nil {
 				s.entry = e
 				s.noteFault(faults.Register, nil) // Its check may never let it send a heartbeat.
@@ -258,13 +260,15 @@ func (s *Service) runEntry(ctx, patience context.Context) (again bool) {
 
 // begin waits until the service has a state, and no other machine has its key. It returns false if there will be nothing to register.
 func (s *Service) begin(ctx, patience context.Context, states <-chan pool.State) bool {
-	state := pool.Drain // if it ends first, and balancers have held it since an earlier run
-	select {
-	case state = <-states:
-	case <-ctx.Done():
+	state := s.awaitState(ctx, states)
+	if state == "" {
 		if errors.Is(context.Cause(ctx), ErrLeaveEntry) || !s.isUsed(patience) {
 			return false
 		}
+		if present := s.workingEntry(patience); present != nil && present.TTL == 0 { // It is the operator's.
+			return false
+		}
+		state = pool.Drain // Balancers have held it since an earlier run.
 	}
 	if !s.awaitKey(ctx, patience) {
 		return false
@@ -320,8 +324,8 @@ func (s *Service) checkCertificate(ctx context.Context) {
 	s.certChecked, s.hasBadCert = time.Now(), err != nil
 }
 
-// listens tells whether the service accepts connections at the address of its entry. Without a port there it is not known.
-func (s *Service) listens(ctx context.Context) bool {
+// Listens reports whether the service accepts connections at the address of its entry. Without a port there it is not known.
+func (s *Service) Listens(ctx context.Context) bool {
 	server, err := pool.ParseValue(s.entry.value, 0)
 	if err != nil {
 		return false

@@ -83,8 +83,8 @@ func (o *Options) lock(ctx context.Context) (_ io.Closer, err error) {
 	return dir, nil
 }
 
-// lockTimeout is longer than several joins take.
-const lockTimeout = 5 * time.Minute
+// lockTimeout is longer than several joins take, with their retries.
+const lockTimeout = 15 * time.Minute
 
 // open reads what earlier runs have left. It changes nothing.
 func open(o Options, role pki.Role) (_ *machine, err error) {

@@ -1,38 +1,34 @@
 package bootstrap
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"net/netip"
 	"os"
-	"slices"
+	"regexp"
 	"strconv"
 	"strings"
-	"time"
 
 	"rollcall/internal/agent"
 	"rollcall/internal/enroll"
-	"rollcall/internal/ownaddr"
+	"rollcall/lbsync/config"
+	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
 )
 
-// registerTimeout is how long a join waits for a host's entry. Its service may start later.
-const registerTimeout = 8 * time.Second
-
 // hostRole joins a host, for one service.
 type hostRole struct {
-	*joiner
+	agentRole
 	settings agent.Settings
-	seenAt   netip.Addr // by a node
+	// corrected is the service's file with the flags of this run, if an earlier run had others.
+	corrected string
 }
 
 func (h *hostRole) file() string { return h.etc("register.d/" + h.opts.Service + ".yaml") }
 
-func (h *hostRole) check(context.Context) error {
+func (h *hostRole) check(ctx context.Context) error {
 	if h.opts.Service == "" || h.opts.Port == 0 {
-		return errors.New("a host needs --service and --port, such as --service web --port 8080")
+		return errors.New("a host needs --service and --port, such as --service web --port 8080, or --docker")
 	}
 	if err := enroll.CheckService(h.opts.Service); err != nil {
 		return err
@@ -48,14 +44,48 @@ func (h *hostRole) check(context.Context) error {
 	}
 	s.Routes = h.opts.RouteNames
 	h.settings = s
-	if _, err := agent.New(s, nil); err != nil {
+	service, err := agent.New(s, nil)
+	if err == nil {
+		err = h.correctFile()
+	}
+	if err != nil || h.NoStart {
 		return err
 	}
-	old, err := os.ReadFile(h.file())
-	if err == nil && !strings.Contains(string(old), h.entrySettings()) {
-		return fmt.Errorf("refusing to overwrite %s, which has other settings; edit it, or remove it and repeat this command", h.file())
+	return h.checkService(ctx, service)
+}
+
+// checkService refuses flags that cannot work, or that would take a working entry out of service. The service itself may start later.
+func (h *hostRole) checkService(ctx context.Context, s *agent.Service) error {
+	err := s.Try(ctx)
+	switch {
+	case config.NotRun(err):
+		return fmt.Errorf("--check: %w; an HTTP path begins with a slash, such as /health", err)
+	case errors.Is(err, agent.ErrLoopbackOnly):
+		return fmt.Errorf("%w; make it listen there, and repeat this command", err)
+	case h.corrected == "":
+		return nil
+	case err == nil && !s.Listens(ctx):
+		err = fmt.Errorf("nothing listens on port %d", h.opts.Port)
+	}
+	if err != nil && h.isUp(ctx) {
+		return fmt.Errorf("%s is up, and keeps its settings: with these flags, %w", s.Key, err)
 	}
 	return nil
+}
+
+// isUp reports whether the registry has a working entry of this host's agent.
+func (h *hostRole) isUp(ctx context.Context) bool {
+	c, err := h.client(h.endpoints())
+	if err != nil {
+		return false
+	}
+	defer c.Close()
+	resp, err := c.Get(ctx, h.settings.Key, client.GetOptions{})
+	if err != nil {
+		return client.IsUnavailable(err) // Load balancers keep it meanwhile.
+	}
+	server, err := pool.ParseValue(resp.Node.Value, 1)
+	return err == nil && server.State == pool.Up
 }
 
 // isURLPath reports whether a check is a path such as /health, and not a command such as /usr/local/bin/healthy.
@@ -69,68 +99,39 @@ func (h *hostRole) entrySettings() string {
 	return setting("key", h.settings.Key) + setting("value", h.settings.Value) + setting("check", h.settings.Check.Target) + list("route", h.settings.Routes)
 }
 
-func (h *hostRole) prepare(_ context.Context, view *enroll.Answer) error {
-	h.seenAt = view.From
+// correctFile applies the flags to the file of an earlier run. It keeps what the operator has added, and fails if the entry is no longer one
+// that flags can express.
+func (h *hostRole) correctFile() error {
+	content, err := os.ReadFile(h.file())
+	old := string(content)
+	if err != nil || strings.Contains(old, h.entrySettings()) {
+		return nil //nolint:nilerr // A missing file is written.
+	}
+	lines := `(?m)^` + regexp.QuoteMeta(setting("key", h.settings.Key)) + `value: "\{ip\}:\d+"\ncheck: ".*"\n`
+	if len(h.settings.Routes) > 0 {
+		lines += `(route: \[.*\]\n)?`
+	}
+	h.corrected = regexp.MustCompile(lines).ReplaceAllLiteralString(old, h.entrySettings())
+	if h.corrected == old || strings.Count(h.corrected, "\nroute:") > 1 {
+		return fmt.Errorf("refusing to overwrite %s, which has other settings; edit it, or remove it and repeat this command", h.file())
+	}
 	return nil
-}
-
-// joinedServices returns those whose files use the host's certificate. A new certificate should cover them too.
-func (m *machine) joinedServices() (services []string) {
-	entries, _ := os.ReadDir(m.etc("register.d")) // Without the directory there are none.
-	for _, e := range entries {
-		service, isYAML := strings.CutSuffix(e.Name(), ".yaml")
-		if content, _ := os.ReadFile(m.etc("register.d/" + e.Name())); isYAML && strings.Contains(string(content), m.tls().Key) {
-			services = append(services, service)
-		}
-	}
-	return services
-}
-
-// warnOfLostServices names those that the certificate does not cover.
-func (h *hostRole) warnOfLostServices() {
-	id, _ := enroll.Joined(h.tls().Cert)
-	for _, service := range h.joinedServices() {
-		if !slices.Contains(id.Services, service) {
-			h.say("Warning: this host can no longer register in %s. Join again with a token for that service.", service)
-		}
-	}
 }
 
 func (h *hostRole) files(answer *enroll.Answer) []file {
-	tls := h.tls()
+	if h.corrected != "" {
+		return []file{{path: h.file(), mode: publicMode, content: h.corrected, replaces: true}}
+	}
 	return []file{{path: h.file(), mode: publicMode, content: "# A service of this host. After a change: systemctl reload rollcall-host. See docs/deploy.md.\n" +
-		h.entrySettings() + "\n" + list("endpoints", h.preferred(answer)) + setting("cacert", tls.CACert) + setting("cert", tls.Cert) + setting("cert_key", tls.Key)}}
+		h.entrySettings() + "\n" + h.clusterSettings(answer)}}
 }
 
 func (h *hostRole) start(ctx context.Context) error {
-	h.warnOfLostServices()
-	s := ownService("rollcall-host", reload, "register", "--dir="+h.etc("register.d"))
-	if h.isNew { // systemd gives the service access to the state directory when it starts it.
-		s.onChange = restart
+	if h.warnOfLostServices(); h.corrected != "" {
+		h.say("Updated %s.", h.file())
 	}
-	if err := h.machine.start(ctx, s); err != nil || h.NoStart {
+	if err := h.machine.start(ctx, h.service()); err != nil || h.NoStart {
 		return err
 	}
-	c, err := h.client(h.endpoints())
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	var entry *client.Response
-	err = await(ctx, registerTimeout, func() (err error) {
-		entry, err = c.Get(ctx, h.settings.Key, client.GetOptions{})
-		return cmp.Or(h.checkRunning(ctx, s), err)
-	})
-	switch {
-	case client.IsNotFound(err) && !h.seenAt.IsLoopback() && !ownaddr.IsLocal(h.seenAt):
-		h.say("Not registered yet. The nodes see this host as %s (NAT or a proxy), so own_address in their access.yaml refuses it. Read %s.",
-			h.seenAt, h.logOf(ctx, s))
-	case client.IsNotFound(err):
-		h.say("Not registered yet: that happens when the check %s passes. Read %s.", h.settings.Check.Target, h.logOf(ctx, s))
-	case err != nil:
-		return h.failed(ctx, s, err)
-	default:
-		h.say("Registered %s as %s.", h.settings.Key, entry.Node.Value)
-	}
-	return nil
+	return h.awaitEntry(ctx, h.withCluster(h.settings))
 }

@@ -11,6 +11,7 @@ import (
 
 	"rollcall/internal/enroll"
 	"rollcall/internal/pki"
+	"rollcall/internal/sleep"
 )
 
 // JoinOptions configure [Join].
@@ -28,6 +29,10 @@ type JoinOptions struct {
 	RouteNames []string
 	// Bind is where a fresh HAProxy listens. Default: port 80.
 	Bind string
+	// Docker makes a host register its labelled containers, for Service or for all services of the token.
+	Docker bool
+	// Wait is how long to retry while no node answers or the name is taken. EntryWait is how long a host then waits until its entries are up.
+	Wait, EntryWait time.Duration
 }
 
 // A role is what differs between the roles in a join.
@@ -49,6 +54,8 @@ type joiner struct {
 	nodes   []string // URLs
 	peer    string   // the host of the first
 	network enroll.Network
+	// isRevoked is set if the nodes refuse its present certificate.
+	isRevoked bool
 }
 
 // Join sets this machine up in the role of the token. A machine that has joined already needs no valid token.
@@ -65,19 +72,48 @@ func Join(ctx context.Context, o JoinOptions) error {
 	if err := errors.Join(j.checkCA(o.Token.Pin), r.check(ctx)); err != nil {
 		return err
 	}
-	if answer, ok := j.resume(ctx); ok {
-		if err := r.prepare(ctx, answer); err != nil {
-			return err
-		}
-		c := &change{machine: j.machine}
-		if err := c.install(r.files(answer), "", j.preferred(answer)); err != nil {
-			return c.rollBack(err)
-		}
-		j.say("This machine has already joined as %s %s.", j.role, j.Name)
-	} else if err := j.enrol(ctx, r); err != nil {
+	if err := j.retry(ctx, func() error { return j.attempt(ctx, r) }); err != nil {
 		return err
 	}
 	return r.start(ctx)
+}
+
+// maxRetryPause spreads the attempts of a whole autoscaling group.
+const maxRetryPause = 5 * time.Second
+
+// retry repeats an attempt that can succeed later, until the deadline. Nobody repeats a command in a machine's user data.
+func (j *joiner) retry(ctx context.Context, attempt func() error) error {
+	deadline := time.Now().Add(j.opts.Wait)
+	for pause := time.Duration(0); ; {
+		err := attempt()
+		if !enroll.IsTemporary(err) || !time.Now().Before(deadline) {
+			return err
+		}
+		if pause == 0 {
+			j.say("Not joined yet: %v\nRetrying for up to %v (--wait).", err, j.opts.Wait)
+		}
+		pause = min(pause+time.Second, maxRetryPause)
+		if !sleep.For(ctx, min(pause-rand.N(pause/2), time.Until(deadline))) {
+			return ctx.Err()
+		}
+	}
+}
+
+// attempt writes the machine's files, with a new certificate if it needs one.
+func (j *joiner) attempt(ctx context.Context, r role) error {
+	answer, ok := j.resume(ctx)
+	if !ok {
+		return j.enrol(ctx, r)
+	}
+	if err := r.prepare(ctx, answer); err != nil {
+		return err
+	}
+	c := &change{machine: j.machine}
+	if err := c.install(r.files(answer), "", j.preferred(answer)); err != nil {
+		return c.rollBack(err)
+	}
+	j.say("This machine has already joined as %s %s.", j.role, j.Name)
+	return nil
 }
 
 func newJoiner(o JoinOptions) (*joiner, role, error) {
@@ -102,7 +138,10 @@ func newJoiner(o JoinOptions) (*joiner, role, error) {
 	case pki.Node:
 		return j, &nodeRole{j}, nil
 	case pki.Host:
-		return j, &hostRole{joiner: j}, nil
+		if o.Docker {
+			return j, &dockerRole{agentRole: agentRole{joiner: j}}, nil
+		}
+		return j, &hostRole{agentRole: agentRole{joiner: j}}, nil
 	default:
 		return j, &balancerRole{joiner: j}, nil
 	}
@@ -110,14 +149,32 @@ func newJoiner(o JoinOptions) (*joiner, role, error) {
 
 // resume reports whether the machine's certificate is valid and covers what it wants to join.
 func (j *joiner) resume(ctx context.Context) (*enroll.Answer, bool) {
-	if j.joined == nil || j.role == pki.Host && !slices.Contains(j.joined.Services, j.opts.Service) {
+	if j.joined == nil {
 		return nil, false
 	}
 	answer, err := enroll.CheckIn(ctx, j.tls(), slices.Concat(j.nodes, j.endpoints()))
-	if err != nil && j.role == pki.Node && !isRefusal(err, enroll.CodeRevoked) { // A node renews its own certificate when it starts.
+	j.isRevoked = isRefusal(err, enroll.CodeRevoked)
+	if err != nil && j.role == pki.Node && !j.isRevoked { // A node renews its own certificate when it starts.
 		return &enroll.Answer{}, true
 	}
-	return answer, err == nil
+	return answer, err == nil && (j.role != pki.Host || !j.lacksService(ctx))
+}
+
+// lacksService reports whether a joined host wants a service that its certificate does not cover.
+func (j *joiner) lacksService(ctx context.Context) bool {
+	wanted := []string{j.opts.Service}
+	if j.opts.Service == "" { // It wants those of the token.
+		view, err := j.request().Try(ctx, j.nodes)
+		if enroll.IsTemporary(err) {
+			return true
+		}
+		if err != nil {
+			j.say("Warning: the token adds no service: %v", err)
+			return false
+		}
+		wanted = view.Services
+	}
+	return slices.ContainsFunc(wanted, func(service string) bool { return !slices.Contains(j.joined.Services, service) })
 }
 
 func isRefusal(err error, code enroll.Code) bool {
@@ -171,7 +228,7 @@ func (j *joiner) request() enroll.Request {
 // try asks whether the cluster would admit the machine, and makes sure that the addresses which the nodes advertise work from here.
 func (j *joiner) try(ctx context.Context) (*enroll.Answer, error) {
 	view, err := j.request().Try(ctx, j.nodes)
-	if isRefusal(err, enroll.CodeNeedsNewKey) {
+	if isRefusal(err, enroll.CodeNeedsNewKey) || err == nil && j.isRevoked && j.hasKey {
 		if j.key, err = pki.NewKey(); err != nil {
 			return nil, err
 		}

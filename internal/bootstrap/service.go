@@ -74,7 +74,7 @@ func (m *machine) start(ctx context.Context, s service) error {
 			return m.failed(ctx, s, err)
 		}
 	default:
-		return m.startInBackground(s)
+		return m.startInBackground(ctx, s)
 	}
 	return nil
 }
@@ -98,12 +98,17 @@ func (m *machine) logFile(s service) string { return m.path("var/log", s.unit+".
 func (m *machine) pidFile(s service) string { return m.path("run", s.unit+".pid") }
 
 // startInBackground starts a service in a session of its own, unless an earlier run has done that.
-func (m *machine) startInBackground(s service) error {
-	if pid := m.pidOf(s); pid != 0 {
-		if s.onChange == keep {
-			return nil
-		}
+func (m *machine) startInBackground(ctx context.Context, s service) error {
+	switch pid := m.pidOf(s); {
+	case pid == 0:
+	case s.onChange == keep:
+		return nil
+	case s.onChange == reload:
 		return syscall.Kill(pid, syscall.SIGHUP)
+	default:
+		if err := m.stop(ctx, s, pid); err != nil {
+			return err
+		}
 	}
 	if err := errors.Join(os.MkdirAll(filepath.Dir(m.logFile(s)), 0o755), os.MkdirAll(filepath.Dir(m.pidFile(s)), 0o755)); err != nil {
 		return err
@@ -131,6 +136,19 @@ func (m *machine) startInBackground(s service) error {
 	m.say("%s runs in the background without systemd (pid %d, log %s). It will not start at boot; its command is:\n  %s",
 		s.unit, cmd.Process.Pid, m.logFile(s), s.commandLine())
 	return atomicfile.WriteBytes(m.pidFile(s), []byte(strconv.Itoa(cmd.Process.Pid)+"\n"))
+}
+
+// stop ends a service that runs in the background.
+func (m *machine) stop(ctx context.Context, s service, pid int) error {
+	if err := syscall.Kill(pid, syscall.SIGTERM); err != nil {
+		return err
+	}
+	return await(ctx, 2*startTimeout, func() error { // An agent drains its entries first.
+		if m.pidOf(s) != 0 {
+			return fmt.Errorf("%s (pid %d) does not stop; kill it, and repeat this command", s.unit, pid)
+		}
+		return nil
+	})
 }
 
 var errExited = errors.New("it has exited")

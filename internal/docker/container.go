@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -88,19 +87,9 @@ func (c *container) address() string {
 	return at.outside
 }
 
-func (c *container) key(s agent.Settings) string {
-	return path.Join("/", c.label("service"), machineName(s)+"-"+c.name())
-}
-
-func machineName(s agent.Settings) string {
-	if s.Cloud != "" {
-		return "{instance_id}"
-	}
-	return "{hostname}"
-}
-
 // service returns the settings of the container's entry.
-func (c *container) service(s agent.Settings) (agent.Settings, error) {
+func (c *container) service(t template) (agent.Settings, error) {
+	s := t.keyed(c)
 	for _, label := range slices.Sorted(maps.Keys(c.Labels)) {
 		if name, ours := strings.CutPrefix(label, labelPrefix); ours && !slices.Contains(labelNames, name) {
 			return s, fmt.Errorf("unknown label %s; valid labels are %s", label, strings.Join(labelNames, ", "))
@@ -110,9 +99,8 @@ func (c *container) service(s agent.Settings) (agent.Settings, error) {
 	if err != nil {
 		return s, err
 	}
-	s.Key, s.OutlivesAgent = c.key(s), true
 	s.Routes, _ = c.routes() // The inventory reports the invalid ones.
-	if s.Value, err = c.value(at.outside, machineName(s)); err != nil {
+	if s.Value, err = c.value(at.outside, t.machine()); err != nil {
 		return s, err
 	}
 	s.Check.Rise = 1 // A container that gets another name is back immediately.

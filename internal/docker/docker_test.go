@@ -32,7 +32,7 @@ func TestServiceOfContainer(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.health = c.healthInStatus()
-		s, err := c.service(agent.Defaults())
+		s, err := c.service(newTemplate(agent.Defaults()))
 		if got := fmt.Sprintln(s.Key, s.Value, s.Check.Target, err); !strings.Contains(got, want) {
 			t.Errorf("%s: %s, want %s", change, got, want)
 		}

@@ -44,6 +44,9 @@ const (
 	shutdownTimeout = 9 * time.Second
 )
 
+// DefaultAddress is that of Docker's usual socket.
+const DefaultAddress = "unix:///var/run/docker.sock"
+
 // An Engine is the Docker of this machine.
 type Engine struct {
 	// Faults gets the failures of the engine, and the containers that cannot be registered. It may be nil.
@@ -63,7 +66,7 @@ type Engine struct {
 
 // New returns the engine at an address as in DOCKER_HOST; empty is the usual socket. The settings are for what labels do not say.
 func New(address string, base agent.Settings, log *slog.Logger) (*Engine, error) {
-	network, place, _ := strings.Cut(cmp.Or(address, "unix:///var/run/docker.sock"), "://")
+	network, place, _ := strings.Cut(cmp.Or(address, DefaultAddress), "://")
 	if network != "unix" && network != "tcp" {
 		return nil, fmt.Errorf("DOCKER_HOST=%s: must be unix://PATH or tcp://HOST:PORT", address)
 	}
@@ -72,12 +75,31 @@ func New(address string, base agent.Settings, log *slog.Logger) (*Engine, error)
 	}
 	// An engine that shuts down may still answer on an open connection. Only a new one shows that it stays.
 	client := &http.Client{Transport: &http.Transport{DialContext: dial, ResponseHeaderTimeout: requestTimeout, DisableKeepAlives: true}}
-	containers := inventory{base: base, log: log, running: map[string]instance{}, stopping: map[string]time.Time{}}
+	containers := inventory{base: newTemplate(base), log: log, running: map[string]instance{}, stopping: map[string]time.Time{}}
 	e := &Engine{client: client, log: log, containers: containers}
 	if network == "unix" {
 		e.socket = mountedSocket{path: place, proc: "/proc", delay: restartDelay}
 	}
 	return e, nil
+}
+
+// AsJoined treats containers like the other services of a joined host: they register below /services, and drain when the agent stops.
+func (e *Engine) AsJoined() { e.containers.base.asJoined = true }
+
+// List returns the services of the containers that run now, and why others have none. Do not call it beside [Engine.Follow].
+func (e *Engine) List(ctx context.Context) (services []agent.Settings, warning string, err error) {
+	a, stream, err := connect(ctx, e.client)
+	if err != nil {
+		return nil, "", err
+	}
+	defer stream.Close()
+	a.own = e.ownAddress(ctx)
+	l := a.list(ctx, false)
+	e.containers.update(ctx, l.containers)
+	if fault := e.containers.fault(); fault != nil {
+		warning = fault.Error()
+	}
+	return e.containers.report().Services, warning, l.err
 }
 
 // Follow reports the containers whenever they may have changed. While the engine is away, it sends nothing.

@@ -17,7 +17,7 @@ const maxStopping = 10 * time.Minute
 
 // An inventory is what events and listings have said of the containers. Its maps are by their ids.
 type inventory struct {
-	base agent.Settings
+	base template
 	log  *slog.Logger
 
 	running     map[string]instance  // those with a service, until they end
@@ -58,7 +58,7 @@ func (v *inventory) inherit(containers []container) {
 		v.inheritedAt = c.listed
 		s, err := c.service(v.base)
 		if !c.runs() {
-			s.Key, s.Value, err = c.key(v.base), "", nil
+			s.Value, err = "", nil
 		}
 		if err == nil {
 			v.news.Inherited = append(v.news.Inherited, s)

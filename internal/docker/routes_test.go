@@ -19,7 +19,7 @@ func TestRouteLabel(t *testing.T) {
 	}
 	c.health, c.Labels["rollcall.route"] = healthy, "Shop.test, a.test:80,shop.test/api/"
 	log, logger := lbtest.NewLog(t)
-	v := inventory{base: agent.Defaults(), log: logger, running: map[string]instance{}}
+	v := inventory{base: newTemplate(agent.Defaults()), log: logger, running: map[string]instance{}}
 	v.base.Routes = []string{"own.test"}
 	v.update(t.Context(), []container{c})
 	v.update(t.Context(), []container{c})
