@@ -15,21 +15,21 @@ import (
 
 	"rollcall/internal/child/childtest"
 	"rollcall/internal/node/nodetest"
+	"rollcall/internal/testsite"
 	"rollcall/lbsync/lbtest"
 )
 
 var deployRounds = flag.Int("deploy.rounds", 1, "how often TestRollingDeploy runs the script over two hosts that stop for 3.5 s")
 
-// fenced returns the blocks of a document in a language, for the service that [startHAProxy] follows.
+// fenced returns the blocks of a document in a language.
 func fenced(t *testing.T, document, language string) (blocks []string) {
 	t.Helper()
 	text, err := os.ReadFile("../../docs/" + document)
 	if err != nil {
 		t.Fatal(err)
 	}
-	service := strings.NewReplacer("/frontends/", "/services/web/", "service: frontends", "service: services/web")
 	for _, found := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(string(text), -1) {
-		blocks = append(blocks, service.Replace(found[1]))
+		blocks = append(blocks, found[1])
 	}
 	return blocks
 }
@@ -88,13 +88,14 @@ func (h *deployedHost) deploy(t *testing.T, downtime time.Duration) {
 // operator.
 func TestRollingDeploy(t *testing.T) {
 	runsLight(t)
-	f, d := startHAProxyFleet(t), &nodetest.LbsyncDir{Path: t.TempDir()}
+	site := startSite(t, testsite.Options{})
+	lb, d := startBalancerOf(t, site), &nodetest.LbsyncDir{Path: t.TempDir()}
 	hosts := map[string]*deployedHost{"fe1": {addr: "127.0.0.2:" + lbtest.FreePort(t)}, "fe2": {addr: "127.0.0.3:" + lbtest.FreePort(t)}}
 	for name, h := range hosts {
 		h.start(t)
 		t.Cleanup(func() { _ = h.server.Close() })
-		nodetest.Set(t, nodetest.NewClient(t, f.url), "/services/web/"+name, h.addr)
-		f.awaitApplied(t, name)
+		nodetest.Set(t, site.Client, "/services/web/"+name, h.addr)
+		runScript(t, d.Path, onNode(site)+"registry applied --healthy /services/web/"+name)
 	}
 	ssh := lbtest.Serve(t, "127.0.0.1:0", func(_ http.ResponseWriter, r *http.Request) {
 		downtime, _ := time.ParseDuration(r.FormValue("downtime"))
@@ -109,13 +110,13 @@ func TestRollingDeploy(t *testing.T) {
 	} {
 		childtest.WriteScript(t, d.File(name), text)
 	}
-	d.Write(t, "inventory.ini", "[frontends]\nfe1\nfe2\n")
+	d.Write(t, "inventory.ini", "[web]\nfe1\nfe2\n")
 	d.Write(t, "play.yml", strings.Replace(fenced(t, "rolling-deploy.md", "yaml")[0], "deploy-my-service", "ssh {{ inventory_hostname }}", 1))
-	load := lbtest.StartLoad(t, f.port, 100)
+	load := lbtest.StartLoad(t, lb.Port, 100)
 	fe1, fe2 := hosts["fe1"], hosts["fe2"]
 	run := func(script string, want1, want2 int64) {
 		t.Helper()
-		runScript(t, d.Path, "export PATH=$PWD:$PATH HOME=$PWD LC_ALL=C.UTF-8 ROLLCALL_ENDPOINTS="+f.url+"\n"+script)
+		runScript(t, d.Path, onNode(site)+"export PATH=$PWD:$PATH HOME=$PWD LC_ALL=C.UTF-8\n"+script)
 		if got1, got2, failures := fe1.deploys.Swap(0), fe2.deploys.Swap(0), load.Failures(); got1 != want1 || got2 != want2 || len(failures) > 0 {
 			t.Fatalf("%s\n%d and %d deploys; %d of %d requests have failed: %.2000v", script, got1, got2, len(failures), load.Done(), failures)
 		}
@@ -126,6 +127,7 @@ func TestRollingDeploy(t *testing.T) {
 	t.Logf("%d rounds: %d requests, %d at fe1, %d at fe2", *deployRounds, load.Done(), fe1.requests.Load(), fe2.requests.Load())
 	run("ansible-playbook -i inventory.ini -c local -e ansible_python_interpreter=/usr/bin/python3 play.yml", 1, 1)
 	run("KAMAL_HOSTS=fe1 ./pre; ssh fe1; KAMAL_HOSTS=fe1 ./post", 1, 0)
+	run("KAMAL_HOSTS=127.0.0.3 ./pre; ssh fe2; KAMAL_HOSTS=127.0.0.3 ./post", 0, 1)
 	run("./deploy-all fe1 fe2 & first=$!; ./deploy-all fe2 fe1; wait $first", 2, 2)
 
 	run(`KAMAL_HOSTS=fe1 ./pre; registry drain /services/web/fe1 --reason "bad disk"`, 0, 0)

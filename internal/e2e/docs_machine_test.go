@@ -26,6 +26,7 @@ type machine struct {
 	chassis int      // the process that holds what stays while it is off
 	power   *os.File // each line switches it on
 	term    *terminal
+	place   *labNode
 }
 
 // machineScript makes the files of a machine, which go to memory, and runs its systemd whenever it reads a line. Of what is
@@ -54,19 +55,26 @@ while read -r _; do
 		--network-namespace-path="/run/netns/$net" --bind="$home:/root" --link-journal=no --resolv-conf=off </dev/null >>"$home.console" 2>&1 || true
 done`
 
-// newMachines makes machines, named vm1 and so on, with the addresses 10.0.0.1 and so on, and switches them on.
-func newMachines(t *testing.T, count int) map[string]*machine {
+// newClosedLab makes the network 10.0.0.0/24, without a way in or out.
+func newClosedLab(t *testing.T) *lab {
 	t.Helper()
-	lbtest.Program(t, "systemd-nspawn")
 	removeAbandoned(t)
 	l := &lab{t: t, prefix: fmt.Sprintf("rollcall-%d-vm%d", os.Getpid(), labs.Add(1)), subnet: "10.0.0"}
 	l.addNamespace(l.prefix)
 	l.addBridge()
+	return l
+}
+
+// newMachines makes machines, named vm1 and so on, with the addresses 10.0.0.1 and so on, and switches them on.
+func newMachines(t *testing.T, count int) map[string]*machine {
+	t.Helper()
+	lbtest.Program(t, "systemd-nspawn")
+	l := newClosedLab(t)
 	homes := t.TempDir()
 	all := map[string]*machine{}
 	for number := 1; number <= count; number++ {
 		n := l.plug(number)
-		m := &machine{t: t, name: fmt.Sprintf("vm%d", number), home: filepath.Join(homes, n.addr)}
+		m := &machine{t: t, place: n, name: fmt.Sprintf("vm%d", number), home: filepath.Join(homes, n.addr)}
 		if err := os.Mkdir(m.home, 0o700); err != nil {
 			t.Fatal(err)
 		}

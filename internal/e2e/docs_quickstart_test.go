@@ -18,11 +18,14 @@ import (
 // certLifetime is so short that every certificate expires, and each connection outlives its own, while the test runs.
 const certLifetime = 30 * time.Second
 
-// The six commands of docs/quickstart.md set up a cluster from the Debian package, on booted machines. It survives the loss of its first
-// node: a host joins, and all certificates renew, without a failed request.
+// The six commands of docs/quickstart.md set up a cluster from the Debian package, on booted machines with two networks. It survives
+// the loss of its first node: a host joins, and all certificates renew, without a failed request.
 func TestQuickstart(t *testing.T) {
 	runsMachines(t)
 	q := &quickstart{document: openDocument(t, "docs/quickstart.md"), machines: newMachines(t, 7)}
+	for _, m := range q.machines {
+		m.place.rent()
+	}
 	q.installPackage()
 	for _, name := range []string{"vm3", "vm4", "vm5", "vm7"} {
 		q.do(name, webServer)
@@ -99,6 +102,7 @@ func (q *quickstart) losesFirstNode() {
 	for name, role := range survivors {
 		q.do(name, "cp /var/lib/rollcall/"+role+"/cert.pem old.pem")
 	}
+	q.deploys()
 	for name := range survivors {
 		q.eventually(name, "openssl x509 -checkend 0 -in old.pem || true", "will expire")
 	}
@@ -121,6 +125,26 @@ func (q *quickstart) losesFirstNode() {
 		if got := q.do(name, "curl -sk https://127.0.0.1:4001/metrics | grep ^rollcall_access_refused"); !strings.HasSuffix(got, " 0\n") {
 			q.t.Errorf("%s has refused requests: %s", name, got)
 		}
+	}
+}
+
+// deploys runs the blocks of docs/deploy.md.
+func (q *quickstart) deploys() {
+	q.t.Helper()
+	d := &quickstart{document: openDocument(q.t, "docs/deploy.md"), machines: q.machines}
+	restart := d.on("systemctl stop rollcall-host", "vm4")
+	q.do("vm4", strings.Replace(restart.text, "my-service", "nginx", 1))
+	if want, got := d.take("yaml", "key:").text, q.do("vm4", "cat /etc/rollcall/register.d/web.yaml"); !strings.Contains(got, want) {
+		q.t.Errorf("web.yaml is\n%s", got)
+	}
+	d.run("echo 'check_host")
+	d.take("ini", "[Unit]")
+	d.run("registry drain web/vm4")
+	q.do("vm4", "systemctl restart nginx")
+	d.run("registry undrain web/vm4")
+	q.do("vm2", "registry drain web/retired")
+	if got := d.run("registry pool /services"); !strings.Contains(got, "/services/web/retired") {
+		q.t.Errorf("old drains: %q", got)
 	}
 }
 
@@ -169,10 +193,15 @@ func (q *quickstart) repeats(joins map[string]string) {
 	q.eventually("vm4", "systemctl show -P StatusText rollcall-host", "2 of 2")
 }
 
-// revokes locks a host out: the other node refuses it, and the load balancer drops it.
+// revokes locks a host with a container out: the other node refuses it, and the load balancer drops both.
 func (q *quickstart) revokes() {
 	q.t.Helper()
+	serveDocker(q.t, fmt.Sprintf("/proc/%d/root/run/docker.sock", systemdBelow(q.machines["vm7"].chassis)), "api")
+	join, _, _ := strings.Cut(q.do("vm2", "registry token create --role host --service api"), " --service")
+	q.t.Log(q.do("vm7", "chgrp www-data /run/docker.sock; chmod 660 /run/docker.sock\n"+join+" --docker"))
+	q.eventually("vm2", "curl -s -H 'Host: api.example.com' 'http://10.0.0.6/?[1-4]'", "hello from vm7")
 	q.do("vm2", "registry machines revoke vm7")
+	q.do("vm2", "registry applied /services/api/vm7:api1 --gone --quiet")
 	q.eventually("vm7", "registry ls --endpoints https://10.0.0.3:4001 2>&1 || true", "host vm7 was revoked")
 	q.do("vm3", "registry applied /services/web/vm7 --gone --quiet")
 	q.t.Log(q.do("vm3", "registry machines; registry token list"))

@@ -31,6 +31,9 @@ type rootDir struct {
 	root    string
 	address string // of its node
 	gossip  string
+	// place is its network namespace, where its node has the usual ports; nil for none.
+	place *labNode
+	env   []string
 }
 
 func newRootDir(t *testing.T, name string) *rootDir {
@@ -68,13 +71,15 @@ func (s *rootDir) files() map[string]string {
 	return all
 }
 
-// kill ends its services.
-func (s *rootDir) kill() {
+// kill ends its services, as a crash does.
+func (s *rootDir) kill() { s.end(syscall.SIGKILL) }
+
+func (s *rootDir) end(signal syscall.Signal) {
 	files, _ := filepath.Glob(s.path("run/*.pid"))
 	for _, file := range files {
 		text, _ := os.ReadFile(file)
 		if pid, err := strconv.Atoi(strings.TrimSpace(string(text))); err == nil && os.Remove(file) == nil {
-			_ = syscall.Kill(-pid, syscall.SIGKILL)
+			_ = syscall.Kill(-pid, signal)
 			lbtest.Eventually(s.t, 10*time.Second, "the service has ended", func() bool {
 				threads, _ := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid)) // A zombie has one.
 				return len(threads) <= 1
@@ -89,11 +94,14 @@ func (s *rootDir) try(command string) (string, int) {
 	if args[0] == "init" || args[0] == "join" {
 		args = append([]string{args[0], "--root", s.root, "--name", s.name}, args[1:]...)
 	}
-	if args[0] == "init" || args[0] == "join" && strings.Contains(command, "rc-node-") {
+	if s.place == nil && (args[0] == "init" || args[0] == "join" && strings.Contains(command, "rc-node-")) {
 		args = append(args, "--listen", s.address, "--gossip-listen", s.gossip)
 	}
 	cmd := exec.Command("registry", args...)
-	cmd.Env = append(os.Environ(), "ROLLCALL_CLIENT_CONFIG="+s.path("etc/rollcall/client.yaml"))
+	if s.place != nil {
+		cmd = exec.Command("ip", append([]string{"netns", "exec", s.place.ns, "registry"}, args...)...)
+	}
+	cmd.Env = append(append(os.Environ(), s.env...), "ROLLCALL_CLIENT_CONFIG="+s.path("etc/rollcall/client.yaml"))
 	out, _ := cmd.CombinedOutput()
 	return string(out), cmd.ProcessState.ExitCode()
 }
@@ -122,16 +130,24 @@ func (s *rootDir) eventually(command, want string) {
 	})
 }
 
+// installHAProxy writes the files of a package.
+func (s *rootDir) installHAProxy() {
+	s.t.Helper()
+	lbtest.Program(s.t, "haproxy")
+	s.write("etc/haproxy/haproxy.cfg", lbtest.HAProxy{Socket: s.path("a.sock"), Defaults: []string{"mode tcp"}}.Text())
+	s.write("etc/default/haproxy", `EXTRAOPTS="-S `+s.path("m.sock")+"\"\n")
+}
+
 type invitation struct{ ID, Token, Command string }
 
-// invite creates a token. A host's service is the node's own port, with the default check.
+// invite creates a token. A host's check always passes.
 func (s *rootDir) invite(flags string) (i invitation) {
 	s.t.Helper()
 	if err := json.Unmarshal([]byte(s.run("token create --json "+flags)), &i); err != nil {
 		s.t.Fatal(err)
 	}
 	_, port, _ := strings.Cut(s.address, ":")
-	i.Command = strings.Replace(i.Command, "8080 --check /", port, 1)
+	i.Command = strings.Replace(i.Command, "8080 --check /", port+" --check true", 1)
 	return i
 }
 
@@ -153,12 +169,15 @@ func TestJoinLeavesNothingBehind(t *testing.T) {
 		{first.invite("--role balancer --ttl 1ns").Command, "", 4, "expired at"},
 		{revoked.Command, "", 4, "unknown or revoked"},
 		{"join " + other.address + " --token " + node.Token, "", 4, "the token is for another cluster"},
-		{"join " + nodetest.FreeAddress(t) + " --token " + node.Token, "", 2, "no node answered"},
+		{"join " + nodetest.FreeAddress(t) + " --wait 0 --token " + node.Token, "", 2, "no node answered"},
 		{"join " + first.address + " --token " + strings.Replace(host.Token, "host", "node", 1), "", 4, "is for the role host, not node"},
 		{node.Command + " --service web", "", 1, "the token is for a node"},
 		{host.Command + " --service db", "", 4, `not "db"`},
-		{host.Command + " --name taken", "", 4, "another host is named taken"},
+		{host.Command + " --name taken --wait 0", "", 4, "another host is named taken"},
 		{host.Command + " --check ftp://x:1", "", 1, "--check"},
+		{host.Command + " --check health", "", 1, "an HTTP path begins with a slash"},
+		{host.Command + " --check=", "", 1, "listens only on 127.0.0.1"},
+		{host.Command + " --docker", "", 1, "omit --port"},
 		{host.Command + " --route a.test:80", "", 1, "must not have a port"},
 		{node.Command[:len(node.Command)-1], "", 1, "invalid token"},
 		{host.Command, "etc/rollcall/register.d/web.yaml", 1, "refusing to overwrite"},
@@ -350,18 +369,16 @@ func TestJoinsAtTheSameTime(t *testing.T) {
 // A host and a load balancer that joined a single node use the nodes that come later, and outlive the first.
 func TestJoinedMachinesLearnNodes(t *testing.T) {
 	runsLight(t)
-	lbtest.Program(t, "haproxy")
 	first, second, host, balancer := newRootDir(t, "n1"), newRootDir(t, "n2"), newRootDir(t, "fe1"), newRootDir(t, "lb")
 	first.run("init --cert-lifetime 30s")
-	balancer.write("etc/haproxy/haproxy.cfg", lbtest.HAProxy{Socket: balancer.path("a.sock"), Defaults: []string{"mode tcp"}}.Text())
-	balancer.write("etc/default/haproxy", `EXTRAOPTS="-S `+balancer.path("m.sock")+"\"\n")
+	balancer.installHAProxy()
 	join := first.invite("--role balancer").Command + " --bind " + balancer.address
 	balancer.run(join + " --no-start")
 	balancer.write("etc/rollcall/lbsync.yaml", strings.Replace(balancer.read("etc/rollcall/lbsync.yaml"), "127.0.0.1:4002", "127.0.0.1:0", 1))
 	if got := balancer.run(join); !strings.Contains(got, "503 until the first host") || !strings.Contains(got, "registry route set ") {
 		t.Errorf("before any host: %s", got)
 	}
-	host.run(first.invite("--role host --service web").Command + " --check true")
+	host.run(first.invite("--role host --service web").Command)
 	second.run(first.invite("--role node").Command)
 	lbtest.Eventually(t, 30*time.Second, "both know the second node", func() bool {
 		return strings.Contains(host.read("var/lib/rollcall/host/endpoints"), second.address) &&

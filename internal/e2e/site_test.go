@@ -28,6 +28,20 @@ func startSite(t *testing.T, o testsite.Options) *testsite.Site {
 	return s
 }
 
+// startBalancerOf joins an HAProxy to a site, and starts it.
+func startBalancerOf(t *testing.T, s *testsite.Site) *testsite.Balancer {
+	t.Helper()
+	b, err := s.JoinBalancer(t.Context(), testsite.BalancerOptions{Name: "lb"})
+	must(t, err)
+	must(t, b.Start(t.Context()))
+	return b
+}
+
+// onNode returns the first line of a script that runs as on a site's first node.
+func onNode(s *testsite.Site) string {
+	return "export ROLLCALL_CLIENT_CONFIG=" + s.Nodes[0].Path("etc/rollcall/client.yaml") + "\n"
+}
+
 // must ends the test at the first of some errors.
 func must(t *testing.T, errs ...error) {
 	t.Helper()
