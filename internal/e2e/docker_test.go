@@ -30,7 +30,7 @@ done`
 
 // dockerFunctions are for scripts on machine $m. Debian 12 has Compose only as docker-compose.
 const dockerFunctions = `export COMPOSE_PROJECT_NAME=shop COMPOSE_FILE=docker-compose.yml:agent.yml
-inside() { env -u DOCKER_HOST -u ROLLCALL_CLIENT_CONFIG nsenter -t $(cat $m.pid) -nmup "$@"; }
+inside() { env -u DOCKER_HOST -u ROLLCALL_CLIENT_CONFIG nsenter -t $(cat $m.pid) -n -m -u -p "$@"; }
 token() { registry token create --role "$@" | grep -o 'rc-[^ ]*'; }
 hostname() { echo $m; }
 docker() { if [ "$1" = compose ]; then shift; docker-compose "$@"; else command docker "$@"; fi; }
