@@ -36,7 +36,7 @@ without frontends gets one; for other load balancers, run "registry lbsync init"
 
 A host's join succeeds when its entry is up. If the service starts later, the agent still
 registers it. The command is safe to repeat, also with a corrected --port, --check or --route.
-It overwrites none of your files, and a refused join changes nothing.
+It overwrites no other setting, and a refused join changes nothing.
 
 Exit codes: 2 if no node answers, 4 if it is refused, 5 if the host has joined but is not up.`,
 		Example: `  registry join 10.0.0.1 --token rc-node-...

@@ -137,7 +137,7 @@ func (s *Settings) address(ctx context.Context) (netip.Addr, error) {
 	}
 	var errs []error
 	network := enroll.NetworkOf(s.TLS.Cert)
-	for _, endpoint := range network.Sort(s.Endpoints) {
+	for _, endpoint := range network.NearestFirst(s.Endpoints) {
 		ip, err := sourceTo(ctx, endpoint)
 		if err == nil {
 			err = checkStable(ip)

@@ -265,7 +265,7 @@ func (s *Service) begin(ctx, patience context.Context, states <-chan pool.State)
 		if errors.Is(context.Cause(ctx), ErrLeaveEntry) || !s.isUsed(patience) {
 			return false
 		}
-		if present := s.workingEntry(patience); present != nil && present.TTL == 0 { // It is the operator's.
+		if present, err := s.workingEntry(patience); err != nil || present.Value != "" && present.TTL == 0 { // It may be the operator's.
 			return false
 		}
 		state = pool.Drain // Balancers have held it since an earlier run.

@@ -22,37 +22,44 @@ func (s *Service) awaitState(ctx context.Context, states <-chan pool.State) (sta
 		case <-ctx.Done():
 			return ""
 		}
-		if !s.wouldBreakEntry(ctx, state) {
+		err := s.checkTakeover(ctx, state)
+		if err == nil {
 			return state
 		}
-		if s.noteFault(faults.Register, errKeepsEntry); again == nil {
-			s.logger().WarnContext(ctx, "service not registered", "error", errKeepsEntry)
+		if s.noteFault(faults.Register, err); again == nil && ctx.Err() == nil {
+			s.logger().WarnContext(ctx, "service not registered", "error", err)
 		}
 	}
 }
 
-func (s *Service) wouldBreakEntry(ctx context.Context, state pool.State) bool {
-	if state == pool.Down {
-		return s.workingEntry(ctx) != nil
-	}
+// checkTakeover returns an error if a first state may replace a working entry with a failing one.
+func (s *Service) checkTakeover(ctx context.Context, state pool.State) error {
 	own, err := pool.ParseValue(s.entry.value, 0)
-	if err != nil || !s.entry.ip.IsValid() || own.Addr.Addr() != s.entry.ip || s.Listens(ctx) { // Only its own address is sure to be reachable from this machine.
-		return false
+	isLocal := err == nil && s.entry.ip.IsValid() && own.Addr.Addr() == s.entry.ip // This machine may not reach another address.
+	if state == pool.Up && (!isLocal || s.Listens(ctx)) {
+		return nil
 	}
-	present := s.workingEntry(ctx)
-	return present != nil && addressIn(present.Value) != addressIn(s.entry.value)
+	present, err := s.workingEntry(ctx)
+	if present.Value != "" && (state == pool.Down || addressIn(present.Value) != addressIn(s.entry.value)) {
+		return errKeepsEntry
+	}
+	return err
 }
 
-// workingEntry returns the entry at the service's key if that is up. Otherwise, or if no node answers, it returns nil.
-func (s *Service) workingEntry(ctx context.Context) *client.Node {
+// workingEntry returns the entry at the service's key if that is up, and otherwise the zero value.
+func (s *Service) workingEntry(ctx context.Context) (client.Node, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*dialTimeout) // The first node may be dead.
 	defer cancel()
 	resp, err := s.client.Get(ctx, s.entry.key, client.GetOptions{})
-	if err != nil || resp.Node == nil || resp.Node.TTL > 0 && s.isOfOtherMachine(resp.Node.Value) { // awaitKey waits for a rival.
-		return nil
+	if client.IsNotFound(err) {
+		return client.Node{}, nil
 	}
-	if server, err := pool.ParseValue(resp.Node.Value, 1); err != nil || server.State != pool.Up {
-		return nil
+	if err != nil || resp.Node == nil {
+		return client.Node{}, err
 	}
-	return resp.Node
+	server, _ := pool.ParseValue(resp.Node.Value, 1)                                                             // An invalid value has no state.
+	if isRival := resp.Node.TTL > 0 && s.isOfOtherMachine(resp.Node.Value); isRival || server.State != pool.Up { // awaitKey waits for a rival.
+		return client.Node{}, nil
+	}
+	return *resp.Node, nil
 }

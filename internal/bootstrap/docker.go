@@ -34,8 +34,8 @@ func (d *dockerRole) check(ctx context.Context) error {
 		return errors.New("--docker takes ports, checks and routes from the labels of the containers; omit --port, --check and --route")
 	}
 	d.address, d.wasSetUp = cmp.Or(os.Getenv("DOCKER_HOST"), docker.DefaultAddress), exists(d.file())
-	if d.NoStart {
-		return nil
+	if err := checkFlag(d.file(), "DOCKER_HOST", d.address); err != nil || d.NoStart {
+		return err
 	}
 	_, _, err := d.containers(ctx, agent.Defaults())
 	return err

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 
+	"go.yaml.in/yaml/v3"
+
 	"rollcall/internal/agent"
 	"rollcall/internal/enroll"
 	"rollcall/lbsync/config"
@@ -64,13 +66,35 @@ func (h *hostRole) checkService(ctx context.Context, s *agent.Service) error {
 		return fmt.Errorf("%w; make it listen there, and repeat this command", err)
 	case h.corrected == "":
 		return nil
-	case err == nil && !s.Listens(ctx):
-		err = fmt.Errorf("nothing listens on port %d", h.opts.Port)
 	}
-	if err != nil && h.isUp(ctx) {
+	if err := h.tryCorrected(ctx); err != nil && h.isUp(ctx) {
 		return fmt.Errorf("%s is up, and keeps its settings: with these flags, %w", s.Key, err)
 	}
 	return nil
+}
+
+// tryCorrected checks the service as the agent will: with the operator's settings, and under systemd without root.
+func (h *hostRole) tryCorrected(ctx context.Context) error {
+	var added struct {
+		Interface string `yaml:"interface"`
+		CheckHost string `yaml:"check_host"`
+	}
+	if err := yaml.Unmarshal([]byte(h.corrected), &added); err != nil {
+		return fmt.Errorf("%s: %w", h.file(), err)
+	}
+	settings := h.settings
+	settings.Interface, settings.Check.Host = added.Interface, added.CheckHost
+	if program, _, _ := strings.Cut(settings.Check.Target, " "); !strings.Contains(program, "://") && h.hasUnit(ctx, h.service()) {
+		settings.Check.Target = "setpriv --reuid=65534 --regid=65534 --clear-groups " + settings.Check.Target
+	}
+	s, err := agent.New(settings, nil)
+	if err == nil {
+		err = s.Try(ctx)
+	}
+	if err == nil && !s.Listens(ctx) {
+		err = fmt.Errorf("nothing listens on port %d", h.opts.Port)
+	}
+	return err
 }
 
 // isUp reports whether the registry has a working entry of this host's agent.

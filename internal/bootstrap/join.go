@@ -54,8 +54,6 @@ type joiner struct {
 	nodes   []string // URLs
 	peer    string   // the host of the first
 	network enroll.Network
-	// isRevoked is set if the nodes refuse its present certificate.
-	isRevoked bool
 }
 
 // Join sets this machine up in the role of the token. A machine that has joined already needs no valid token.
@@ -153,8 +151,7 @@ func (j *joiner) resume(ctx context.Context) (*enroll.Answer, bool) {
 		return nil, false
 	}
 	answer, err := enroll.CheckIn(ctx, j.tls(), slices.Concat(j.nodes, j.endpoints()))
-	j.isRevoked = isRefusal(err, enroll.CodeRevoked)
-	if err != nil && j.role == pki.Node && !j.isRevoked { // A node renews its own certificate when it starts.
+	if err != nil && j.role == pki.Node && !isRefusal(err, enroll.CodeRevoked) { // A node renews its own certificate when it starts.
 		return &enroll.Answer{}, true
 	}
 	return answer, err == nil && (j.role != pki.Host || !j.lacksService(ctx))
@@ -220,7 +217,7 @@ func (j *joiner) request() enroll.Request {
 		r.Addresses = j.certAddresses()
 	}
 	if j.role == pki.Host {
-		r.Others, r.Addresses = j.joinedServices(), ownAddresses()
+		r.Others = j.joinedServices()
 	}
 	return r
 }
@@ -228,7 +225,7 @@ func (j *joiner) request() enroll.Request {
 // try asks whether the cluster would admit the machine, and makes sure that the addresses which the nodes advertise work from here.
 func (j *joiner) try(ctx context.Context) (*enroll.Answer, error) {
 	view, err := j.request().Try(ctx, j.nodes)
-	if isRefusal(err, enroll.CodeNeedsNewKey) || err == nil && j.isRevoked && j.hasKey {
+	if isRefusal(err, enroll.CodeNeedsNewKey) {
 		if j.key, err = pki.NewKey(); err != nil {
 			return nil, err
 		}

@@ -95,13 +95,6 @@ func (o *NodeOptions) boundHost() string {
 	return ""
 }
 
-func ownAddresses() (all []string) {
-	for _, ip := range ownaddr.All() {
-		all = append(all, ip.String())
-	}
-	return all[:min(len(all), 16)] // A machine with hundreds must not exceed the size of a request.
-}
-
 func portOf(address string) string {
 	_, port, _ := net.SplitHostPort(address) // An invalid address has no port.
 	return port
@@ -118,7 +111,7 @@ func (m *machine) certAddresses() (all []string) {
 		others = append(others, m.Name)
 	}
 	if m.Node.boundHost() == "" {
-		others = append(others, ownAddresses()...)
+		others = append(others, enroll.OwnAddresses()...)
 	}
 	for _, address := range slices.Concat(m.Node.Addresses, others) {
 		if !slices.Contains(all, address) {

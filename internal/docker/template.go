@@ -27,9 +27,9 @@ func newTemplate(s agent.Settings) template {
 	return t
 }
 
-// machine returns the instance ID of the entries.
+// machine returns the instance ID of the entries. A drain by a joined host's name must find its containers.
 func (t template) machine() string {
-	if t.Cloud != "" {
+	if t.Cloud != "" && t.host == "" {
 		return "{instance_id}"
 	}
 	return cmp.Or(t.host, "{hostname}")

@@ -170,6 +170,9 @@ func (q *quickstart) repeats(joins map[string]string) {
 			q.t.Errorf("%s, repeated: %s", name, got)
 		}
 	}
+	if got := q.do("vm4", strings.TrimSpace(joins["host"])+" --check 'test -r /etc/shadow' 2>&1 || true"); !strings.Contains(got, "keeps its settings") {
+		q.t.Errorf("a check that only root passes: %s", got)
+	}
 	const haproxy = "systemctl show -P MainPID haproxy"
 	before := q.do("vm6", haproxy)
 	if q.do("vm6", "rm /var/lib/rollcall/balancer/cert.pem\n"+q.do("vm2", "registry token create --role balancer")); q.do("vm6", haproxy) != before {

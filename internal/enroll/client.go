@@ -101,11 +101,7 @@ func verifyPinned(chain []*x509.Certificate, pin string) error {
 
 // CheckIn tells a node that this machine is online. It saves a renewed certificate and the nodes' URLs.
 func CheckIn(ctx context.Context, files client.TLSFiles, endpoints []string) (*Answer, error) {
-	conf, err := files.Config()
-	if err != nil {
-		return nil, err
-	}
-	answer, err := post(ctx, conf, endpoints, CheckInPath, nil)
+	answer, err := checkInRequest{Addresses: OwnAddresses()}.send(ctx, files, endpoints)
 	if err != nil {
 		return nil, err
 	}
@@ -116,6 +112,15 @@ func CheckIn(ctx context.Context, files client.TLSFiles, endpoints []string) (*A
 	}
 	answer.Prefer(NetworkOf(files.Cert))
 	return answer, SaveEndpoints(files.Cert, answer.Endpoints())
+}
+
+func (r checkInRequest) send(ctx context.Context, files client.TLSFiles, endpoints []string) (*Answer, error) {
+	conf, err1 := files.Config()
+	body, err2 := json.Marshal(r)
+	if err := errors.Join(err1, err2); err != nil {
+		return nil, err
+	}
+	return post(ctx, conf, endpoints, CheckInPath, body)
 }
 
 // post returns the first answer. Nodes may differ in what they know, so a refusal is the result only if no node accepts.

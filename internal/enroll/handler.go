@@ -55,14 +55,7 @@ func (s *Service) serve(r *http.Request, from netip.Addr) (*Answer, error) {
 		return nil, err
 	}
 	if r.URL.Path == CheckInPath {
-		cert, err := tlsfiles.ClientCertificate(r)
-		if cert == nil {
-			return nil, refuse(CodeCertificate, `%v; run "registry join" with a new token`, err)
-		}
-		if id, ok := s.Machine(cert); ok && r.URL.RawQuery == checkOutQuery {
-			return &Answer{}, s.ledger.remove(onlineDir.Child(id.ID))
-		}
-		return s.checkIn(cert, from, time.Now())
+		return s.serveCheckIn(r, from)
 	}
 	var req joinRequest
 	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
@@ -71,11 +64,32 @@ func (s *Service) serve(r *http.Request, from netip.Addr) (*Answer, error) {
 	return s.join(&req, from, time.Now())
 }
 
+func (s *Service) serveCheckIn(r *http.Request, from netip.Addr) (*Answer, error) {
+	cert, err := tlsfiles.ClientCertificate(r)
+	if cert == nil {
+		return nil, refuse(CodeCertificate, `%v; run "registry join" with a new token`, err)
+	}
+	var req checkInRequest
+	_ = json.NewDecoder(r.Body).Decode(&req) // The body is optional.
+	id, isJoined := s.Machine(cert)
+	if isJoined && req.IsLast {
+		return &Answer{}, s.ledger.remove(onlineDir.Child(id.ID))
+	}
+	answer, err := s.checkIn(cert, from, time.Now())
+	if err == nil {
+		s.noteInterfaces(id, globalIPs(req.Addresses))
+	}
+	return answer, err
+}
+
 // checkIn notes that a machine is online, and renews its certificate if that is due.
 func (s *Service) checkIn(cert *x509.Certificate, from netip.Addr, now time.Time) (*Answer, error) {
 	id, ok := s.Machine(cert)
 	if !ok {
 		return nil, refuse(CodeCertificate, "the certificate is not from the cluster's CA")
+	}
+	if err := s.ledger.checkRevoked(id); err != nil {
+		return nil, errors.Join(err, s.ledger.revokeKey(id))
 	}
 	answer, used := &Answer{}, cert
 	if id.Role == pki.Balancer {
@@ -165,7 +179,7 @@ func (s *Service) admit(req *joinRequest, from netip.Addr, now time.Time) (*admi
 	if err := cmp.Or(s.checkToken(a.token, id), s.checkEntry(id, known, from)); err != nil {
 		return nil, err
 	}
-	a.machine = Machine{Identity: id, Address: from.String(), Token: a.token.ID, Joined: now, Sources: known.Sources, Interfaces: globalIPs(req.Addresses)}
+	a.machine = Machine{Identity: id, Address: from.String(), Token: a.token.ID, Joined: now, Sources: known.Sources, Interfaces: known.Interfaces}
 	a.machine.noteSource(from)
 	if isKnown {
 		a.machine.Joined = known.Joined

@@ -132,6 +132,15 @@ func (l ledger) checkRevokedName(id pki.Identity) error {
 	return refuse(CodeRevoked, `%s %s was revoked at %s; run "registry join" with a new token`, id.Role, id.Name, stamp(r.At))
 }
 
+// revokeKey extends the revocation of a name to the key of a machine that has shown up, as if the cluster had known it then.
+func (l ledger) revokeKey(id pki.Identity) error {
+	if _, done := l.value(revokedDir.Child(id.ID)); done {
+		return nil
+	}
+	value, _ := l.value(revokedNameKey(id.Role, id.Name))
+	return l.put(revokedDir.Child(id.ID), value, 0)
+}
+
 func (l ledger) isOnline(id string) bool {
 	_, online := l.value(onlineDir.Child(id))
 	return online

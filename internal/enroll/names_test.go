@@ -24,7 +24,7 @@ func TestServiceDir(t *testing.T) {
 		"joined, with settings of the name": {setting: "/web/database", want: "/services/web"},
 		"joined, but followed at the top":   {followed: []string{"/web", "/services/web"}, want: "/web"},
 		"joined, with another reader":       {host: "/web/a", want: "/web"},
-		"joined, with stray hosts":          {host: "/web/a", followed: []string{"/services/web"}, want: "/services/web"},
+		"joined, with hosts in both":        {host: "/web/a", followed: []string{"/services/web"}, want: "/web"},
 		"by hand":                           {byHand: true, want: "/web"},
 		"by hand, with both layouts":        {byHand: true, followed: []string{"/shop", "/services/api"}, want: "/web"},
 		"by hand, with a new HAProxy":       {byHand: true, followed: []string{"/services/api"}, want: "/services/web"},
@@ -80,7 +80,7 @@ func TestRevokeAfterRestore(t *testing.T) {
 			t.Errorf("revoke %s: %v", arg, err)
 		}
 		next := restored.joins(request(restored.token(pki.Host, false, "web"), name, "web"))
-		if _, err := restored.checkIn(cert, someAddress, time.Now()); codeOf(err) != CodeRevoked {
+		if _, err := restored.checkIn(cert, someAddress, time.Now().Add(DefaultLifetime/2)); codeOf(err) != CodeRevoked { // Its renewal is due.
 			t.Errorf("%s checks in: %v", name, err)
 		}
 		if err := restored.CheckRevoked(identity(next)); err != nil {

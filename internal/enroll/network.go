@@ -42,8 +42,13 @@ func (n Network) Save(cert string) error {
 	return WriteFile(networkFile(cert), []byte(n.address.String()+"\n"))
 }
 
-// Sort returns URLs with those in the network first.
+// Sort returns URLs with those of the network's kind first, such as all private ones. It keeps their order, which spreads the load.
 func (n Network) Sort(urls []string) []string {
+	return slices.SortedStableFunc(slices.Values(urls), func(a, b string) int { return min(n.closeness(b), 1) - min(n.closeness(a), 1) })
+}
+
+// NearestFirst also prefers the network's own subnet.
+func (n Network) NearestFirst(urls []string) []string {
 	return slices.SortedStableFunc(slices.Values(urls), func(a, b string) int { return n.closeness(b) - n.closeness(a) })
 }
 
@@ -60,7 +65,7 @@ func (n Network) prefer(m *Member) {
 	for _, ip := range m.Addresses {
 		all = append(all, u.Scheme+"://"+net.JoinHostPort(ip.String(), u.Port()))
 	}
-	if best := n.Sort(all)[0]; !slices.Contains(m.URLs, best) {
+	if best := n.NearestFirst(all)[0]; !slices.Contains(m.URLs, best) {
 		m.URLs = slices.Insert(m.URLs, 0, best)
 	}
 }
@@ -75,6 +80,14 @@ func ipOf(endpoint string) (ip netip.Addr) {
 
 // maxAddresses is how many addresses of one machine are recorded.
 const maxAddresses = 16
+
+// OwnAddresses returns those of this machine for a certificate or a record, the best first.
+func OwnAddresses() (all []string) {
+	for _, ip := range ownaddr.All() {
+		all = append(all, ip.String())
+	}
+	return all[:min(len(all), maxAddresses)]
+}
 
 // globalIPs returns those of some addresses and DNS names that are IP addresses for other machines.
 func globalIPs(addresses []string) (all []netip.Addr) {
@@ -94,6 +107,16 @@ func (m *Machine) noteSource(from netip.Addr) bool {
 	}
 	m.Sources = append(slices.DeleteFunc(m.Sources, func(old netip.Addr) bool { return ownaddr.SameKind(old, from) }), from)
 	return true
+}
+
+// noteInterfaces records the addresses of a host.
+func (s *Service) noteInterfaces(id pki.Identity, addresses []netip.Addr) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if m, _ := read[Machine](s.ledger, machineKey(id)); m.Role == pki.Host && !slices.Equal(m.Interfaces, addresses) {
+		m.Interfaces = addresses
+		_ = write(s.ledger, machineKey(id), m) // The next check-in retries.
+	}
 }
 
 // HasSource reports whether a host has joined or checked in from an address. A node that it reaches by another network sees another one.

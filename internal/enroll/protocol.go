@@ -13,12 +13,9 @@ import (
 const (
 	// JoinPath takes a joinRequest. The token in it is the only credential.
 	JoinPath = "/v1/join"
-	// CheckInPath takes no body. The machine's certificate is the credential.
+	// CheckInPath takes a checkInRequest. The machine's certificate is the credential.
 	CheckInPath = "/v1/check-in"
 )
-
-// checkOutQuery makes a check-in the last one of a machine that shuts down. That frees its name.
-const checkOutQuery = "stopping=true"
 
 // maxMessage is the size of the largest request or answer in bytes. An answer to a node holds the rules file.
 const maxMessage = 4 << 20
@@ -34,10 +31,18 @@ type joinRequest struct {
 	AllServices bool   `json:"all_services,omitempty"`
 	// Others are further services of a host. It gets those that the token allows.
 	Others []string `json:"others,omitempty"`
-	// Addresses are those of the machine. A node's go into its certificate.
+	// Addresses are those of a node, for its certificate.
 	Addresses []string `json:"addresses,omitempty"`
 	// DryRun checks everything, changes nothing, and returns neither a certificate nor secrets.
 	DryRun bool `json:"dry_run,omitempty"`
+}
+
+// A checkInRequest is what a machine says about itself.
+type checkInRequest struct {
+	// Addresses are those of its interfaces.
+	Addresses []string `json:"addresses,omitempty"`
+	// IsLast is set by a machine that shuts down. That frees its name.
+	IsLast bool `json:"last,omitempty"`
 }
 
 // An Answer is what a machine gets from a join or a check-in.
@@ -136,7 +141,7 @@ func (r *RefusedError) Error() string { return r.Message }
 type Request struct {
 	Token Secret
 	Name  string
-	// Service and Others are for a host. Without Service it joins for all services of the token.
+	// Service and Others are for a host. Without Service it joins for all services of the token. Addresses are for a node.
 	Service   string
 	Others    []string
 	Addresses []string

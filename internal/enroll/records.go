@@ -50,7 +50,7 @@ type Machine struct {
 	Overdue time.Time `json:"overdue,omitzero"`
 	// Sources are the addresses that nodes have seen a host at: the latest of each kind.
 	Sources []netip.Addr `json:"sources,omitempty"`
-	// Interfaces are the addresses that it had when it joined, by its own account. They give it no rights.
+	// Interfaces are the addresses of a host at its latest check-in, by its own account. They give it no rights.
 	Interfaces []netip.Addr `json:"interfaces,omitempty"`
 }
 

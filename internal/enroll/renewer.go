@@ -140,9 +140,7 @@ func (r *Renewer) checkOut(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, checkOutTimeout)
 	defer cancel()
 	for files, endpoint := range r.answered {
-		if conf, err := files.Config(); err == nil {
-			_, _ = post(ctx, conf, Endpoints(files.Cert, []string{endpoint}), CheckInPath+"?"+checkOutQuery, nil) // Otherwise the name is free after onlineTTL.
-		}
+		_, _ = checkInRequest{IsLast: true}.send(ctx, files, Endpoints(files.Cert, []string{endpoint})) // Otherwise the name is free after onlineTTL.
 	}
 }
 

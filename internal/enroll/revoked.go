@@ -55,7 +55,7 @@ func (a Admin) RevokeMachine(ctx context.Context, name string) ([]MachineState, 
 		}
 	}
 	if len(found) == 0 {
-		return nil, fmt.Errorf("%w. If a restore has lost its record, it is locked out now", unknown)
+		return nil, fmt.Errorf(`%w. If a restore has lost its record, it is locked out now; for a host, also revoke host/%s to end its traffic`, unknown, name)
 	}
 	return found, a.takeOutOfService(ctx, found)
 }

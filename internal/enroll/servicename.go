@@ -32,18 +32,14 @@ func ServiceDir(ctx context.Context, r roster.Registry, name string) (string, er
 	if err == nil && !isJoined && len(followed) == 0 {
 		followed, err = awaitFollowedDirs(ctx, r)
 	}
-	below := string(ServicesDir.Child(name))
 	isElsewhere := func(dir string) bool { return !registry.Key(dir).IsBelow(ServicesDir) }
-	switch {
-	case err != nil, slices.Contains(followed, top), !isJoined && (len(followed) == 0 || slices.ContainsFunc(followed, isElsewhere)):
+	if err != nil || slices.Contains(followed, top) || !isJoined && (len(followed) == 0 || slices.ContainsFunc(followed, isElsewhere)) {
 		return top, err
-	case isJoined && slices.Contains(followed, below):
-		return below, nil
 	}
 	if used, err := isServiceDir(ctx, r.Client, top); used || err != nil {
 		return top, err
 	}
-	return below, nil
+	return string(ServicesDir.Child(name)), nil
 }
 
 // followedDirs returns the directories of all load balancers, the silent ones too.
