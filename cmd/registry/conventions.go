@@ -11,11 +11,13 @@ import (
 	"github.com/spf13/pflag"
 
 	"rollcall/internal/settings"
+	"rollcall/internal/text"
 )
 
 // applyConventions gives a command, and all below it, the spellings that all commands share.
 func applyConventions(cmd *cobra.Command) {
 	acceptSeconds(cmd.Flags())
+	settings.DecimalIntegers(cmd.Flags())
 	if flags := cmd.Flags(); flags.Lookup("json") != nil && flags.Lookup("output") == nil {
 		flags.StringP("output", "o", outputText, "text or json")
 		flags.Lookup("output").Hidden = true
@@ -51,7 +53,7 @@ func acceptSeconds(flags *pflag.FlagSet) {
 type durationValue struct{ pflag.Value }
 
 func (d durationValue) Set(s string) error {
-	if seconds, err := strconv.ParseUint(s, 0, 64); err == nil {
+	if seconds, err := strconv.ParseUint(text.Decimal(s), 0, 64); err == nil {
 		if seconds > uint64(math.MaxInt64/time.Second) {
 			return errors.New("too large")
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"rollcall/internal/node/nodetest"
+	"rollcall/internal/settings"
 	"rollcall/registry/client"
 )
 
@@ -77,6 +78,39 @@ func TestEveryDurationAcceptsSeconds(t *testing.T) {
 			}
 		})
 	})
+}
+
+// A leading zero does not make a number octal.
+func TestEveryIntegerIsDecimal(t *testing.T) {
+	t.Parallel()
+	eachCommand(func(_ []string, c *cobra.Command) {
+		c.Flags().VisitAll(func(f *pflag.Flag) {
+			values := map[string]string{"0443": "443", "08080": "8080", "00": "0", "100": "100", "0x10": "16", "1_000": "1000"}
+			if f.Value.Type() == "duration" {
+				values = map[string]string{"010": "10s", "09": "9s", "0.5s": "500ms"}
+			} else if !strings.Contains(f.Value.Type(), "int") {
+				return
+			}
+			for value, want := range values {
+				if err := f.Value.Set(value); err != nil || f.Value.String() != want {
+					t.Errorf("%s --%s %s: %v, %v", c.CommandPath(), f.Name, value, f.Value, err)
+				}
+			}
+		})
+	})
+}
+
+func TestDecimalInVariablesAndFiles(t *testing.T) {
+	t.Parallel()
+	got := runCommand(t.Context(), testEnv([]string{"config"}, "ROLLCALL_MAX_KEY=0443", "ROLLCALL_NAME=007"))
+	if !strings.Contains(got.stdout, "max_key: 443 ") || !strings.Contains(got.stdout, "name: 007 ") {
+		t.Errorf("%+v", got)
+	}
+	cmd := &cobra.Command{}
+	rise := cmd.Flags().Int("rise", 0, "")
+	if _, err := settings.FromFile(cmd, "web.yaml", []byte("rise: 010\n")); err != nil || *rise != 10 {
+		t.Errorf("rise is %d, %v", *rise, err)
+	}
 }
 
 func TestTTL(t *testing.T) {

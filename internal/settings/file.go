@@ -58,6 +58,7 @@ func FromFile(cmd *cobra.Command, name string, text []byte) (places map[string]s
 	if err != nil {
 		return nil, err
 	}
+	DecimalIntegers(cmd.Flags())
 	r := &fileReader{name: name, cmd: cmd, places: map[string]string{}}
 	r.document(doc.Body)
 	return r.places, errors.Join(r.errs...)

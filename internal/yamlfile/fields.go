@@ -8,6 +8,8 @@ import (
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/token"
+
+	"rollcall/internal/text"
 )
 
 // An Unset is a key without a value.
@@ -39,6 +41,10 @@ func (w *walker) value(place *ast.Node, typ reflect.Type) {
 		return
 	}
 	switch n := node.(type) {
+	case *ast.IntegerNode:
+		if number := text.Decimal(n.Token.Value); number != n.Token.Value && typ.ConvertibleTo(reflect.TypeFor[int]()) {
+			*place = ast.Integer(token.New(number, number, n.Token.Position))
+		}
 	case *ast.MappingNode:
 		for _, entry := range n.Values {
 			w.entry(entry, typ)

@@ -116,3 +116,18 @@ func TestOwnUnmarshaler(t *testing.T) {
 		}
 	}
 }
+
+// A leading zero does not make a number octal.
+func TestIntegersAreDecimal(t *testing.T) {
+	for text, want := range map[string]uint16{
+		"port: 0443": 443, "port: 08080": 8080, "port: '0443'": 443, "port: 0x10": 16, "port: 0": 0,
+		"sub: {port: &p 0443}\nport: *p": 443, "name: &p 0443\nport: *p": 443,
+	} {
+		if got, err := decode(text); err != nil || got.Port != want {
+			t.Errorf("%q: %d, %v", text, got.Port, err)
+		}
+	}
+	if got, err := decode("port: 070000"); err == nil || !strings.HasPrefix(err.Error(), "f.yaml:1:7") {
+		t.Errorf("%d, %v", got.Port, err)
+	}
+}
