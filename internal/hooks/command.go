@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -60,25 +59,33 @@ func (c *Command) Members(ctx context.Context, registered map[string]Member) (ma
 func (c *Command) run(ctx context.Context) ([]byte, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, commandTimeout, fmt.Errorf("timed out after %v", commandTimeout))
 	defer cancel()
-	var list, complaints boundedBuffer
+	ctx, abort := context.WithCancelCause(ctx)
+	defer abort(nil)
+	list, complaints := boundedBuffer{overflow: func() { abort(errLongList) }}, boundedBuffer{overflow: func() {}}
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", c.Line)
 	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &list, &complaints, time.Second
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
-	if err := cmd.Run(); err != nil {
-		return nil, fmt.Errorf("command failed: %w: %.300q", cmp.Or(context.Cause(ctx), err), bytes.TrimSpace(complaints))
+	if err := cmd.Run(); err != nil || ctx.Err() != nil {
+		return nil, fmt.Errorf("command failed: %w: %.300q", cmp.Or(context.Cause(ctx), err), bytes.TrimSpace(complaints.content))
 	}
-	return text.UTF8(list), nil
+	return text.UTF8(list.content), nil
 }
 
-// A boundedBuffer takes up to maxList bytes.
-type boundedBuffer []byte
+var errLongList = fmt.Errorf("its output is larger than the limit of %d MiB", maxList>>20)
+
+// A boundedBuffer keeps the first maxList bytes, and calls overflow when it drops any.
+type boundedBuffer struct {
+	content  []byte
+	overflow func()
+}
 
 func (b *boundedBuffer) Write(p []byte) (int, error) {
-	if len(*b)+len(p) > maxList {
-		return 0, errors.New("output too large")
+	kept := min(len(p), maxList-len(b.content))
+	b.content = append(b.content, p[:kept]...)
+	if kept < len(p) {
+		b.overflow()
 	}
-	*b = append(*b, p...)
 	return len(p), nil
 }
 

@@ -29,7 +29,9 @@ func TestCommand(t *testing.T) {
 		`echo NAME IPV4; echo a 10.0.0.1`:  `"NAME IPV4": an IP address is required`,
 		`echo a 10.0.0.1; echo a 10.0.0.2`: "duplicate name",
 		`echo ../a 10.0.0.1`:               "a name may contain only",
-		`yes`:                              "command failed: ",
+		`yes`:                              "command failed: its output is larger than the limit of 16 MiB",
+		`yes; sleep 50`:                    "larger than the limit",
+		`head -c 17000000 /dev/zero >&2 && echo a 10.0.0.1`: "map[a:",
 	} {
 		members, err := (&Command{Line: line, Port: 80}).Members(t.Context(), nil)
 		if got := fmt.Sprint(members, err); !strings.Contains(got, want) || err != nil && members != nil {
