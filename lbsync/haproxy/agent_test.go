@@ -114,3 +114,24 @@ func TestAgentOfAHostThatLeaves(t *testing.T) {
 		}
 	}
 }
+
+// An agent sets the server's connection limit, and lbsync leaves that alone until the entry has another one.
+func TestAgentSetsTheLimit(t *testing.T) {
+	t.Parallel()
+	r := newAgentRig(t, "maxconn:7")
+	r.mustBring(t, r.one, r.two)
+	for _, when := range []string{"at first", "after a restart of lbsync"} {
+		r.awaitAgent(t, 0)
+		if again := r.mustBring(t, r.one, r.two); again.Commands != 0 {
+			t.Errorf("%s: %d commands against what the agents have set", when, again.Commands)
+		}
+		r.driver = r.newDriver(t)
+	}
+	limited := fmt.Sprintf(`{"addr":%q,"maxconn":3}`, r.two)
+	for _, want := range []int{1, 0} {
+		r.awaitAgent(t, 1)
+		if got := r.mustBring(t, r.one, limited); got.Commands != want {
+			t.Errorf("%d commands for the entry's limit, want %d", got.Commands, want)
+		}
+	}
+}

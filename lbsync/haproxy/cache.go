@@ -20,6 +20,8 @@ type workerCache struct {
 	refusals map[string]string
 	// weights are what the servers that take traffic were given: an agent may have changed them since.
 	weights map[ref]int
+	// limits are the connection limits that the servers were given. An agent may have changed these, too.
+	limits map[ref]int
 	// prechecked are the servers whose copies passed a check before they joined. HAProxy has no result of that for them.
 	prechecked map[ref]bool
 	// idleSince says since when servers in maintenance were seen without a session, and deleteAfter how long that must last before they
@@ -44,7 +46,7 @@ type completion struct {
 
 func newWorkerCache(deleteAfter time.Duration) *workerCache {
 	return &workerCache{
-		options: map[ref]string{}, weights: map[ref]int{}, prechecked: map[ref]bool{}, refusals: map[string]string{},
+		options: map[ref]string{}, weights: map[ref]int{}, limits: map[ref]int{}, prechecked: map[ref]bool{}, refusals: map[string]string{},
 		idleSince: map[ref]time.Time{}, completed: map[string]completion{}, deleteAfter: deleteAfter,
 	}
 }
@@ -112,6 +114,7 @@ func (c *workerCache) readOptions(file *parsedFile) {
 	for _, b := range file.backends {
 		for _, s := range c.complete(b) {
 			c.options[ref{b.name, s.name}] = s.options
+			c.limits[ref{b.name, s.name}] = s.maxConn
 			if s.takesTraffic() {
 				c.weights[ref{b.name, s.name}] = s.weight
 			}
@@ -156,13 +159,14 @@ func (c *workerCache) addRefusal(backend, words string) {
 func (c *workerCache) record(done change) {
 	switch done.kind {
 	case kindAdd, kindReplace:
-		c.options[done.ref], c.weights[done.ref] = done.options, done.weight
+		c.options[done.ref], c.weights[done.ref], c.limits[done.ref] = done.options, done.weight, done.maxConn
 	case kindRemove:
 		delete(c.weights, done.ref)
 	case kindDelete:
 		delete(c.options, done.ref)
+		delete(c.limits, done.ref)
 		delete(c.weights, done.ref)
 	case kindEnable, kindUpdate, kindDisable:
-		c.weights[done.ref] = done.weight
+		c.weights[done.ref], c.limits[done.ref] = done.weight, done.maxConn
 	}
 }

@@ -49,9 +49,9 @@ type change struct {
 	commands []command
 	// undo is sent if a command after the first is refused; empty for none.
 	undo string
-	// options are those that the server has afterwards, only for kindAdd and kindReplace; weight is what it has.
-	options string
-	weight  int
+	// options are those that the server has afterwards, only for kindAdd and kindReplace; weight and maxConn are what it is given.
+	options         string
+	weight, maxConn int
 	// joins is a server that begins to take traffic, and has to pass its check first; nil for other changes.
 	joins *serverLine
 	// result is what is known of the server's check.
@@ -175,7 +175,9 @@ func (p *planner) add(at ref, want *serverLine) {
 		p.reload = append(p.reload, reason)
 		return
 	}
-	p.changes = append(p.changes, change{ref: at, kind: kindAdd, commands: p.addCommands(at, want), options: want.options, weight: want.weight, joins: want.ifChecked()})
+	p.changes = append(p.changes, change{
+		ref: at, kind: kindAdd, commands: p.addCommands(at, want), options: want.options, weight: want.weight, maxConn: want.maxConn, joins: want.ifChecked(),
+	})
 }
 
 // idsOf returns the ids in use in the present backend.
@@ -293,7 +295,7 @@ func (p *planner) replace(want *serverLine, got *runningServer, what string) {
 	}
 	commands = append(commands, command{text: cmdSessions, absent: " srv=" + got.server + " "}, deletion(got.ref))
 	commands = append(commands, p.addCommands(got.ref, want)...)
-	c := change{ref: got.ref, kind: kindReplace, commands: commands, options: want.options, weight: want.weight, result: guard.ResultPassed}
+	c := change{ref: got.ref, kind: kindReplace, commands: commands, options: want.options, weight: want.weight, maxConn: want.maxConn, result: guard.ResultPassed}
 	if !got.takesTraffic() {
 		c.joins, c.result = want.ifChecked(), guard.ResultNone
 	}
@@ -331,7 +333,7 @@ func (s *runningServer) takesTraffic() bool {
 // update plans the changes that commands can make to a running server. A server drains by weight 0, as in the file,
 // which survives a restart. The state drain, set by hand, is undone.
 func (p *planner) update(want *serverLine, got *runningServer) {
-	c := change{ref: got.ref, kind: kindUpdate, weight: want.weight}
+	c := change{ref: got.ref, kind: kindUpdate, weight: want.weight, maxConn: want.maxConn}
 	if got.agentEnabled && !want.takesTraffic() {
 		c.addCommand("disable agent %s", got.ref) // Its word would undo what follows.
 	}
@@ -346,7 +348,7 @@ func (p *planner) update(want *serverLine, got *runningServer) {
 	if want.weight != got.weight && !byAgent {
 		c.addCommand("set server %s weight %d", got.ref, want.weight)
 	}
-	if want.maxConn != got.maxConn && want.maxConn != unknownMaxConn {
+	if p.needsLimit(want, got) {
 		c.addCommand("set maxconn server %s %d", got.ref, want.maxConn)
 	}
 	switch {
@@ -367,6 +369,15 @@ func (p *planner) update(want *serverLine, got *runningServer) {
 	if len(c.commands) > 0 {
 		p.changes = append(p.changes, c)
 	}
+}
+
+// needsLimit reports whether a server's connection limit has to be set. An agent's limit stays until the file has a new one.
+func (p *planner) needsLimit(want *serverLine, got *runningServer) bool {
+	current := got.maxConn
+	if given, known := p.cache.limits[got.ref]; known && got.agentEnabled {
+		current = given
+	}
+	return want.maxConn != current && want.maxConn != unknownMaxConn
 }
 
 func (c *change) addCommand(format string, args ...any) {
