@@ -150,7 +150,7 @@ linters:
         plumbing:
           files: ["${config-path}/internal/atomicfile/**", "${config-path}/internal/child/**", "${config-path}/internal/direct/**", "${config-path}/internal/logqueue/**", "${config-path}/internal/reread/**", "${config-path}/internal/sleep/**", "${config-path}/internal/stall/**", "${config-path}/internal/systemd/**", "${config-path}/internal/text/**", "${config-path}/internal/tlsfiles/**", "${config-path}/internal/yamlfile/**", "!$test"]
           list-mode: lax
-          allow: [rollcall/internal/reread, rollcall/internal/text]
+          allow: [rollcall/internal/reread, rollcall/internal/smallfile, rollcall/internal/text]
           deny:
             - {pkg: rollcall/, desc: shared plumbing knows none of the parts}
 

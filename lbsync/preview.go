@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 
 	"rollcall/internal/route"
+	"rollcall/internal/smallfile"
 	"rollcall/lbsync/lint"
 )
 
@@ -61,7 +61,7 @@ func (r *router) preview(file []byte) route.Table {
 // previewMap says what a round would do to the file of the routes. Changes of the running balancer follow from it.
 func previewMap(t *target) Preview {
 	routes := t.conf.RouteMap
-	before, _ := os.ReadFile(routes.Path()) // The check of its owner says why it cannot be read.
+	before, _ := smallfile.ReadBalancer(routes.Path()) // The check of its owner says why it cannot be read.
 	return Preview{
 		Config: routes.Path(), Kind: t.conf.Driver.Kind(), Before: before, After: routes.Render(t.router.preview(before)),
 		Refused: t.router.outlet.checkOwner(), Plan: Plan{Running: true}, IsRouteMap: true,

@@ -2,11 +2,17 @@ package main
 
 import (
 	"cmp"
+	"errors"
+	"io/fs"
+	"path/filepath"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"rollcall/internal/enroll"
+	"rollcall/internal/pki"
+	"rollcall/internal/settings"
+	"rollcall/internal/smallfile"
 	"rollcall/lbsync/setup"
 	"rollcall/registry/client"
 )
@@ -41,8 +47,8 @@ terminal, nothing is written unless you pass --yes.`,
 			if isTerminal(app.stdin) {
 				o.In = app.stdin
 			}
-			if id, joined := enroll.Joined(o.TLS.Cert); joined {
-				o.Name, o.Joined = cmp.Or(o.Name, id.Name), true
+			if err := adoptCredentials(&o, app.origins); err != nil {
+				return err
 			}
 			conf, err := o.TLS.Config()
 			if err != nil {
@@ -65,4 +71,25 @@ terminal, nothing is written unless you pass --yes.`,
 	flags.StringVar(&o.Bind, "bind", ":80", "for a new HAProxy: [IP]:PORT of the frontend")
 	registerCredentials(flags, &o.TLS, &o.TokenFile)
 	return cmd
+}
+
+// adoptCredentials derives from the credentials whether the cluster is a joined one, and the load balancer's name in it.
+func adoptCredentials(o *setup.Options, origins settings.Origins) error {
+	if id, joined := enroll.Joined(o.TLS.Cert); joined {
+		// The client settings of a machine with several roles have the certificate of only one.
+		dir := filepath.Join(o.TLS.Cert, "..", "..", string(pki.Balancer))
+		cert, key := filepath.Join(dir, filepath.Base(o.TLS.Cert)), filepath.Join(dir, filepath.Base(o.TLS.Key))
+		if balancer, found := enroll.Joined(cert); found && origins["cert"].Source == settings.File {
+			id, o.TLS.Cert, o.TLS.Key = balancer, cert, key
+		}
+		o.Name, o.Joined = cmp.Or(o.Name, id.Name), true
+	}
+	token, err := smallfile.Read(o.TokenFile)
+	if errors.Is(err, fs.ErrNotExist) { // There is none, or it is installed later.
+		return nil
+	}
+	if _, invalid := enroll.ParseSecret(string(token)); invalid == nil {
+		o.Joined = true
+	}
+	return err
 }

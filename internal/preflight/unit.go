@@ -13,6 +13,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"rollcall/internal/smallfile"
 )
 
 // A unit has the properties of a systemd service, with its drop-ins applied. A property can have several values.
@@ -76,7 +78,7 @@ func (u *unit) variables() map[string]string {
 	lines := assignment.FindAllString(u.get("Environment"), -1)
 	for _, file := range u.properties["EnvironmentFiles"] {
 		path, _, _ := strings.Cut(file, " (")
-		text, _ := os.ReadFile(path) // They are optional.
+		text, _ := smallfile.Read(path) // They are optional.
 		lines = append(lines, strings.Split(strings.ReplaceAll(string(text), "\\\n", ""), "\n")...)
 	}
 	variables := map[string]string{}

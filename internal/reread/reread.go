@@ -3,8 +3,9 @@
 package reread
 
 import (
-	"os"
 	"sync/atomic"
+
+	"rollcall/internal/smallfile"
 )
 
 // Files are some files that belong together. C is what they hold.
@@ -68,7 +69,7 @@ func (f *Files[C]) Unusable() bool { return f.unusable.Load() }
 // Text returns a function that reads a file.
 func Text(path string) func() (string, error) {
 	return func() (string, error) {
-		text, err := os.ReadFile(path)
+		text, err := smallfile.Read(path)
 		return string(text), err
 	}
 }

@@ -7,10 +7,11 @@ import (
 	"crypto/x509"
 	"net"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 	"time"
+
+	"rollcall/internal/smallfile"
 )
 
 // probeTimeout bounds the TLS handshakes that show whether endpoints belong to the cluster of the client settings.
@@ -38,7 +39,7 @@ func (c *clientFile) isOwnCluster(endpoints []string, probe bool) bool {
 		return true
 	}
 	roots := x509.NewCertPool()
-	if text, err := os.ReadFile(c.cacert); !probe || err != nil || !roots.AppendCertsFromPEM(text) {
+	if text, err := smallfile.Read(c.cacert); !probe || err != nil || !roots.AppendCertsFromPEM(text) {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"rollcall/internal/reread"
+	"rollcall/internal/smallfile"
 	"rollcall/internal/text"
 )
 
@@ -229,12 +230,12 @@ func (k *Keeper) Stats() Stats {
 type contents struct{ cert, key, clientCA string }
 
 func (c *Config) read() (contents, error) {
-	cert, err1 := os.ReadFile(c.Cert)
-	key, err2 := os.ReadFile(c.Key)
+	cert, err1 := smallfile.Read(c.Cert)
+	key, err2 := smallfile.Read(c.Key)
 	var ca []byte
 	var err3 error
 	if c.ClientCA != "" {
-		ca, err3 = os.ReadFile(c.ClientCA)
+		ca, err3 = smallfile.Read(c.ClientCA)
 	}
 	err := cmp.Or(about(c.setting("cert"), err1), about(c.setting("key"), err2), about(c.setting("client-ca"), err3))
 	return contents{string(text.UTF8(cert)), string(text.UTF8(key)), string(text.UTF8(ca))}, err

@@ -1,19 +1,20 @@
 package yamlfile
 
 import (
+	"errors"
 	"fmt"
-	"io"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/token"
+
+	"rollcall/internal/smallfile"
 )
 
 // The limits of a file, as in docs/limits.md. Each is checked before the step of the YAML library whose cost it bounds.
 const (
-	maxBytes = 4 << 20
+	maxBytes = smallfile.Limit
 	// maxMarks bounds the tokens, of which the lexer makes at most two for a mark.
 	maxMarks = 200_000
 	// The parser stores with each value the path to it, so depth and long keys multiply its memory.
@@ -31,23 +32,15 @@ const (
 
 // Read returns the content of a file. It reads no more than a file may have.
 func Read(path string) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	content, err := io.ReadAll(io.LimitReader(f, maxBytes+1))
-	if err != nil {
-		return nil, err
-	}
-	if len(content) > maxBytes {
+	content, err := smallfile.Read(path)
+	if errors.Is(err, smallfile.LimitError(maxBytes)) {
 		return nil, tooLarge(path)
 	}
-	return content, nil
+	return content, err
 }
 
 func tooLarge(name string) error {
-	return &Error{File: name, Message: fmt.Sprintf("the file is larger than the limit of %d MiB; is it the right file?", maxBytes>>20)}
+	return &Error{File: name, Message: smallfile.LimitError(maxBytes).Error()}
 }
 
 // checkMarks counts the characters at which a token may begin or end.

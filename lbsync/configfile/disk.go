@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"rollcall/internal/atomicfile"
+	"rollcall/internal/smallfile"
 	"rollcall/internal/stall"
 )
 
@@ -35,7 +36,7 @@ func openDisk(path string) diskFile {
 
 // read returns the content; nil when there is no file.
 func (f diskFile) read() ([]byte, error) {
-	text, err := os.ReadFile(f.path)
+	text, err := smallfile.ReadBalancer(f.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -114,7 +115,7 @@ func (f diskFile) backUp(text []byte) (path string, err error) {
 		if !errors.Is(err, fs.ErrExist) {
 			return "", fmt.Errorf("copy: %w", err)
 		}
-		if kept, err := os.ReadFile(path); err == nil && bytes.Equal(kept, text) {
+		if kept, err := smallfile.ReadBalancer(path); err == nil && bytes.Equal(kept, text) {
 			return path, nil
 		}
 	}

@@ -3,10 +3,10 @@ package haproxy
 import (
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"time"
 
+	"rollcall/internal/smallfile"
 	"rollcall/lbsync/guard"
 )
 
@@ -57,7 +57,7 @@ func newWorkerCache(deleteAfter time.Duration) *workerCache {
 func (c *workerCache) load(worker *runningWorker, want *parsedFile, l loading) {
 	*c = *newWorkerCache(c.deleteAfter)
 	c.pid, c.defaults = worker.pid, readDefaultServers(l.before())
-	text, _ := os.ReadFile(l.own) // Without it, the options stay unknown.
+	text, _ := smallfile.ReadBalancer(l.own) // Without it, the options stay unknown.
 	file := parseFile(text)
 	if file.generation == worker.generation {
 		c.readOptions(file)

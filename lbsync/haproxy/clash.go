@@ -2,10 +2,10 @@ package haproxy
 
 import (
 	"context"
-	"os"
 	"slices"
 	"sync"
 
+	"rollcall/internal/smallfile"
 	"rollcall/lbsync/internal/paths"
 	"rollcall/lbsync/pool"
 )
@@ -32,7 +32,7 @@ func namedSections(path string, text []byte) (found []namedSection) {
 // operatorSections returns those in the files that HAProxy loads and lbsync has not written. Written are paths of lbsync's files.
 func (d *Driver) operatorSections(written []string) (found []namedSection) {
 	for _, path := range d.loading().others() {
-		text, _ := os.ReadFile(path) // HAProxy itself says what is wrong with the file.
+		text, _ := smallfile.ReadBalancer(path) // HAProxy itself says what is wrong with the file.
 		if !paths.IsAmong(path, written) && !ownFile.Match(text) {
 			found = append(found, namedSections(path, text)...)
 		}

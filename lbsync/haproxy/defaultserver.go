@@ -1,9 +1,10 @@
 package haproxy
 
 import (
-	"os"
 	"slices"
 	"strings"
+
+	"rollcall/internal/smallfile"
 )
 
 // defaultServers are the options that the defaults sections of some files give to servers, by default-server lines. HAProxy
@@ -18,7 +19,7 @@ type defaultServers struct {
 func readDefaultServers(files []string) defaultServers {
 	p := parser{file: &parsedFile{}, cache: lineCache{}}
 	for _, path := range files {
-		text, err := os.ReadFile(path)
+		text, err := smallfile.ReadBalancer(path)
 		if err != nil {
 			continue
 		}

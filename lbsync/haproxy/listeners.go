@@ -1,8 +1,9 @@
 package haproxy
 
 import (
-	"os"
 	"strings"
+
+	"rollcall/internal/smallfile"
 )
 
 // listeners returns where HAProxy listens by the files that it loads: the operator's, as they are now, and lbsync's.
@@ -12,7 +13,7 @@ func (d *Driver) listeners() []string {
 	d.naming.Unlock()
 	found := append(Binds(source), d.bind)
 	for _, path := range d.loading().others() {
-		text, _ := os.ReadFile(path) // HAProxy itself says what is wrong with the file.
+		text, _ := smallfile.ReadBalancer(path) // HAProxy itself says what is wrong with the file.
 		found = append(found, Binds(string(text))...)
 	}
 	return found

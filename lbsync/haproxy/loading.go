@@ -1,11 +1,11 @@
 package haproxy
 
 import (
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"rollcall/internal/smallfile"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/haproxy/launch"
 )
@@ -112,7 +112,7 @@ func (l loading) command(candidate string) config.Command {
 func (l loading) variables(candidate string) (values []string, err error) {
 	var all strings.Builder
 	for _, path := range append(l.others(), candidate) {
-		text, _ := os.ReadFile(path) // HAProxy itself says what is wrong with the file.
+		text, _ := smallfile.ReadBalancer(path) // HAProxy itself says what is wrong with the file.
 		if launch.MayHaveVariables(text) {
 			all.Write(text)
 		}

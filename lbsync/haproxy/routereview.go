@@ -1,11 +1,11 @@
 package haproxy
 
 import (
-	"os"
 	"slices"
 
 	"rollcall/internal/route"
 	"rollcall/internal/route/haproxyrules"
+	"rollcall/internal/smallfile"
 )
 
 // Review returns what the operator's rules and listeners do wrong with the routes.
@@ -23,7 +23,7 @@ func (m *routeMap) rules() *haproxyrules.Config {
 func (l loading) proxies() (all []haproxyrules.Section) {
 	defaults := map[string][]haproxyrules.Line{} // by name; "" is the latest
 	for _, path := range unique(append(slices.Clone(l.files), l.own)) {
-		text, _ := os.ReadFile(path) // HAProxy itself says what is wrong with the file.
+		text, _ := smallfile.ReadBalancer(path) // HAProxy itself says what is wrong with the file.
 		for _, s := range locatedSections(path, text) {
 			from := after(s.Head.Words, "from")
 			switch s.Head.Words[0] {

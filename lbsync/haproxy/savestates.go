@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 
+	"rollcall/internal/smallfile"
 	"rollcall/internal/stall"
 	"rollcall/lbsync/internal/live"
 )
@@ -73,7 +74,7 @@ func (d *Driver) stateFiles() map[string][]string {
 }
 
 func mentionsStateFiles(path string) bool {
-	text, _ := os.ReadFile(path) // HAProxy itself says what is wrong with the file.
+	text, _ := smallfile.ReadBalancer(path) // HAProxy itself says what is wrong with the file.
 	return strings.Contains(string(text), loadState)
 }
 
@@ -117,7 +118,7 @@ func writeStates(path string, states []byte) (isNew bool, err error) {
 	if !filepath.IsAbs(path) || strings.Contains(path, "$") {
 		return false, errors.New("its directory is not known; use an absolute path or server-state-base")
 	}
-	before, err := os.ReadFile(path)
+	before, err := smallfile.ReadBalancer(path)
 	flags := os.O_WRONLY | os.O_TRUNC
 	switch text := strings.TrimSpace(string(before)); {
 	case errors.Is(err, fs.ErrNotExist):

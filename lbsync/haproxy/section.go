@@ -2,10 +2,10 @@ package haproxy
 
 import (
 	"cmp"
-	"os"
 	"slices"
 	"strings"
 
+	"rollcall/internal/smallfile"
 	"rollcall/lbsync/config"
 )
 
@@ -105,7 +105,7 @@ const (
 // readDefaultCheck returns the option that has servers checked by the last defaults section that has one, or "".
 func readDefaultCheck(files []string) (check string) {
 	for _, path := range files {
-		text, _ := os.ReadFile(path) // HAProxy itself says what is wrong with the file.
+		text, _ := smallfile.ReadBalancer(path) // HAProxy itself says what is wrong with the file.
 		for _, s := range Sections(string(text)) {
 			for _, l := range s.Lines {
 				if s.Kind() == "defaults" && len(l.Words) > 1 && l.Words[0] == "option" && (strings.HasSuffix(l.Words[1], "chk") || strings.HasSuffix(l.Words[1], "-check")) {

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"rollcall/internal/smallfile"
 )
 
 // loadState is the keyword by which a backend takes the states of its servers from a file when HAProxy starts or reloads.
@@ -24,7 +26,7 @@ type stateSettings struct {
 func readStateSettings(files []string) stateSettings {
 	s := stateSettings{defaults: map[string]string{}, backends: map[string]string{}}
 	for _, path := range files {
-		text, _ := os.ReadFile(path) // HAProxy itself says what is wrong with the file.
+		text, _ := smallfile.ReadBalancer(path) // HAProxy itself says what is wrong with the file.
 		for _, section := range Sections(string(text)) {
 			s.add(section)
 		}

@@ -7,7 +7,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -15,6 +14,7 @@ import (
 	"text/template"
 	"time"
 
+	"rollcall/internal/smallfile"
 	"rollcall/lbsync/pool"
 )
 
@@ -111,7 +111,7 @@ func (d *Driver) builtInText() string {
 // loadTemplate returns the template at a path, or else that of a text, and the text that it has used.
 func loadTemplate(path, text string) (*template.Template, string, error) {
 	if path != "" {
-		read, err := os.ReadFile(path)
+		read, err := smallfile.ReadBalancer(path)
 		if err != nil {
 			return nil, "", fmt.Errorf("haproxy template: %w", err)
 		}

@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"net/netip"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"rollcall/internal/smallfile"
 	"rollcall/internal/traffic"
 )
 
@@ -185,7 +185,7 @@ func (r *routes) lacks(backend string, load func() loading) bool {
 func readRoutes(files []string) map[string]bool {
 	names, hasFrontend := map[string]bool{}, false
 	for _, path := range files {
-		text, err := os.ReadFile(path)
+		text, err := smallfile.ReadBalancer(path)
 		if err != nil {
 			return nil
 		}

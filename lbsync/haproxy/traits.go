@@ -2,12 +2,12 @@ package haproxy
 
 import (
 	"cmp"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
 
 	"rollcall/internal/route/haproxyrules"
+	"rollcall/internal/smallfile"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/pool"
 )
@@ -79,7 +79,7 @@ func (l loading) readTraits(own []byte) map[string]traits {
 	for _, path := range unique(append(slices.Clone(l.files), l.own)) {
 		text := own
 		if path != l.own {
-			text, _ = os.ReadFile(path) // HAProxy itself says what is wrong with the file.
+			text, _ = smallfile.ReadBalancer(path) // HAProxy itself says what is wrong with the file.
 		}
 		all = append(all, Sections(string(text))...)
 	}

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"rollcall/internal/smallfile"
 )
 
 // Unbound returns the addresses that HAProxy has to bind at a reload. Those on which it listens do not count: the new process takes these
@@ -20,7 +22,7 @@ func (d *Driver) Unbound() []netip.AddrPort {
 	}
 	texts := []string{d.source, "bind " + d.bind}
 	for _, path := range d.loading().others() {
-		more, _ := os.ReadFile(path) // HAProxy itself says what is wrong with the file.
+		more, _ := smallfile.ReadBalancer(path) // HAProxy itself says what is wrong with the file.
 		texts = append(texts, string(more))
 	}
 	found := append(listening("/proc/net/tcp"), listening("/proc/net/tcp6")...)

@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strings"
 
+	"rollcall/internal/smallfile"
 	"rollcall/lbsync/haproxy/launch"
 )
 
@@ -15,8 +16,8 @@ func SetVariables(path string) {
 	if !ok {
 		return
 	}
-	text, _ := os.ReadFile(path)           // HAProxy itself says what is wrong with the file.
-	values, _ := l.Variables(string(text)) // HAProxy says what it does not like about a missing one.
+	text, _ := smallfile.ReadBalancer(path) // HAProxy itself says what is wrong with the file.
+	values, _ := l.Variables(string(text))  // HAProxy says what it does not like about a missing one.
 	for _, one := range values {
 		name, value, _ := strings.Cut(one, "=")
 		if _, isSet := os.LookupEnv(name); !isSet {

@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
 	"time"
 
+	"rollcall/internal/smallfile"
 	"rollcall/lbsync"
 	"rollcall/lbsync/internal/procs"
 )
@@ -102,7 +102,7 @@ func (d *Driver) verifyCommand(ctx context.Context) lbsync.Verify {
 
 // installedGeneration returns the generation of the file that a reload would load.
 func (d *Driver) installedGeneration() (string, error) {
-	text, err := os.ReadFile(d.conf.Config)
+	text, err := smallfile.ReadBalancer(d.conf.Config)
 	if err != nil {
 		return "", fmt.Errorf("reload: %w", err)
 	}

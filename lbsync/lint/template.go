@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/smallfile"
 	"rollcall/internal/stall"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/pool"
@@ -226,7 +227,7 @@ func writeSample(config string, text []byte) (path string, err error) {
 
 // Present has a balancer check its whole configuration with the file in place. It returns nil if there is no such file, or no balancer.
 func Present(ctx context.Context, b Balancer, path string) error {
-	text, err := os.ReadFile(path)
+	text, err := smallfile.ReadBalancer(path)
 	if err != nil || len(bytes.TrimSpace(text)) == 0 {
 		return nil //nolint:nilerr // lbsync makes the file, or says why it cannot.
 	}

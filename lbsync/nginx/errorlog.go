@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"rollcall/internal/smallfile"
 	"rollcall/lbsync/config"
 )
 
@@ -40,7 +41,7 @@ type errorLog struct {
 // openErrorLog finds the log through the main configuration file and starts at its present end. If the log is not
 // readable, the result has no lines.
 func openErrorLog(main, prefix string) errorLog {
-	text, err := os.ReadFile(main)
+	text, err := smallfile.ReadBalancer(main)
 	if err != nil {
 		return errorLog{}
 	}

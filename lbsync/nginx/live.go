@@ -8,6 +8,7 @@ import (
 	"os"
 	"syscall"
 
+	"rollcall/internal/smallfile"
 	"rollcall/lbsync"
 )
 
@@ -56,7 +57,7 @@ func (d *Driver) Plan(ctx context.Context, file []byte) (lbsync.Plan, error) {
 		return lbsync.Plan{Running: result.Running, ReloadReason: result.ReloadReason}, err
 	}
 	plan := lbsync.Plan{Running: len(findProcesses(d.main).workers) > 0}
-	inPlace, err := os.ReadFile(d.conf.Config)
+	inPlace, err := smallfile.ReadBalancer(d.conf.Config)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return plan, fmt.Errorf("read installed file: %w", err)
 	}

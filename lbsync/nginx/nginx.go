@@ -29,6 +29,7 @@ import (
 	"time"
 
 	"rollcall/internal/route"
+	"rollcall/internal/smallfile"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/internal/nginxconf"
@@ -174,7 +175,7 @@ var readOnlyPath = regexp.MustCompile(`\[emerg\] (?:\d+#\d+: )?(?:open|mkdir|cho
 // Reload runs the reload command. The returned function waits until all workers are new ones and, if Verify is set,
 // serve the generation of the file in place.
 func (d *Driver) Reload(ctx context.Context) (lbsync.Verify, error) {
-	file, err := os.ReadFile(d.conf.Config)
+	file, err := smallfile.ReadBalancer(d.conf.Config)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, fmt.Errorf("read installed file: %w", err)
 	}

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"sync"
 
+	"rollcall/internal/smallfile"
 	"rollcall/lbsync/internal/procs"
 	"rollcall/lbsync/serving"
 )
@@ -34,7 +35,7 @@ type workerTable struct {
 
 // noteFile remembers the file that is in place now.
 func (t *workerTable) noteFile() {
-	file, err := os.ReadFile(t.config)
+	file, err := smallfile.ReadBalancer(t.config)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		t.exact = false
 	}

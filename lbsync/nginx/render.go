@@ -7,9 +7,9 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"os"
 	"text/template"
 
+	"rollcall/internal/smallfile"
 	"rollcall/lbsync/pool"
 )
 
@@ -20,7 +20,7 @@ var builtIn string
 func loadTemplate(path string) (*template.Template, error) {
 	text := builtIn
 	if path != "" {
-		read, err := os.ReadFile(path)
+		read, err := smallfile.ReadBalancer(path)
 		if err != nil {
 			return nil, fmt.Errorf("nginx template: %w", err)
 		}

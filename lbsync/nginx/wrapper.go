@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"rollcall/internal/smallfile"
 	"rollcall/internal/stall"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/internal/nginxconf"
@@ -94,7 +95,7 @@ func (d *Driver) isOwn(path string) bool { return paths.IsAmong(path, []string{d
 func readConfiguration(main string) (texts [][]byte) {
 	paths := []string{main}
 	for i := 0; i < len(paths); i++ {
-		text, _ := os.ReadFile(paths[i]) // nginx itself says what is wrong with the file.
+		text, _ := smallfile.ReadBalancer(paths[i]) // nginx itself says what is wrong with the file.
 		texts = append(texts, text)
 		for _, found := range includeForm.FindAllSubmatch(text, -1) {
 			path := string(found[1])

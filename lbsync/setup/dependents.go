@@ -1,11 +1,11 @@
 package setup
 
 import (
-	"os"
 	"regexp"
 	"slices"
 	"strings"
 
+	"rollcall/internal/smallfile"
 	"rollcall/lbsync/haproxy"
 )
 
@@ -100,7 +100,7 @@ func (s *section) backends() (names []string) {
 
 // readScript returns nothing for a file that cannot be read, such as one that is only in HAProxy's chroot.
 func readScript(path string) []byte {
-	script, _ := os.ReadFile(path)
+	script, _ := smallfile.ReadBalancer(path)
 	return script
 }
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"rollcall/internal/atomicfile"
+	"rollcall/internal/smallfile"
 	"rollcall/lbsync/haproxy"
 )
 
@@ -23,7 +24,7 @@ type ownFile struct {
 
 func readOwn(path string) (*ownFile, error) {
 	haproxy.SetVariables(path)
-	text, err := os.ReadFile(path)
+	text, err := smallfile.ReadBalancer(path)
 	if err != nil {
 		return nil, err
 	}
@@ -88,7 +89,7 @@ func (f newFile) write() error {
 // mustBeNew returns an error if a file exists that a text would replace. An empty one has nothing to lose, and one with the same text
 // is from an earlier run.
 func mustBeNew(path, text string) error {
-	now, err := os.ReadFile(path)
+	now, err := smallfile.ReadBalancer(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist), err == nil && (len(now) == 0 || string(now) == text):
 		return nil

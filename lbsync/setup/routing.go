@@ -7,13 +7,13 @@ import (
 	"io/fs"
 	"net"
 	"net/netip"
-	"os"
 	"path"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"rollcall/internal/route"
+	"rollcall/internal/smallfile"
 	"rollcall/lbsync/haproxy"
 	"rollcall/lbsync/pool"
 )
@@ -30,7 +30,7 @@ const publishStep = "\nTo publish a service whose hosts register in " + services
 // routesMapPath returns the path of lbsync's map beside a file of the operator's, who may have a routes.map of their own.
 func routesMapPath(own string) string {
 	usual := filepath.Join(filepath.Dir(own), "routes.map")
-	if text, err := os.ReadFile(usual); errors.Is(err, fs.ErrNotExist) || strings.HasPrefix(string(text), haproxy.MapHeader) {
+	if text, err := smallfile.ReadBalancer(usual); errors.Is(err, fs.ErrNotExist) || strings.HasPrefix(string(text), haproxy.MapHeader) {
 		return usual
 	}
 	return filepath.Join(filepath.Dir(own), "rollcall-routes.map")

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/aymanbagabas/go-udiff"
 
+	"rollcall/internal/smallfile"
 	"rollcall/internal/text"
 	"rollcall/lbsync/balancers"
 	"rollcall/lbsync/config"
@@ -123,7 +123,7 @@ func (l *laterRouting) readNginx(o Options, cfg *config.Config) error {
 		if upstreams := site.upstreamNames(func(path string) bool { return sameFile(path, target.Config) }); upstreams != nil {
 			l.routing = missingServices(cfg)
 			l.Kind, l.File, l.NeedsKey = "nginx", target.Config, !target.Routes
-			if written, _ := os.ReadFile(target.Config); !strings.Contains(string(written), "$rollcall_route") {
+			if written, _ := smallfile.ReadBalancer(target.Config); !strings.Contains(string(written), "$rollcall_route") {
 				l.await = "until grep -q rollcall_route " + text.ShellWord(target.Config) + "; do sleep 1; done"
 			}
 			l.notes, err = site.addRoutes(upstreams)

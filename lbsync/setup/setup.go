@@ -18,6 +18,7 @@ import (
 	"slices"
 	"strings"
 
+	"rollcall/internal/smallfile"
 	"rollcall/lbsync/haproxy/launch"
 	"rollcall/registry/client"
 )
@@ -189,7 +190,7 @@ func looksLikeNginx(path string) (bool, error) {
 	if info, err := os.Stat(path); err != nil || info.IsDir() {
 		return false, err
 	}
-	text, err := os.ReadFile(path)
+	text, err := smallfile.ReadBalancer(path)
 	isNginx := nginxBlock.Match(text)
 	if isNginx && !mainBlock.Match(text) {
 		err = fmt.Errorf("%s is only part of the nginx configuration: pass the main file, such as %s", path, nginxFile)

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -56,7 +55,7 @@ func (f TLSFiles) Config() (*tls.Config, error) {
 const byteOrderMark = "\ufeff"
 
 func readRoots(path string) (*x509.CertPool, error) {
-	text, err := os.ReadFile(path)
+	text, err := readFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("client: CA certificates: %w", err)
 	}
@@ -89,7 +88,7 @@ func (p *clientPair) load() error {
 }
 
 func (f TLSFiles) readPair() (tls.Certificate, error) {
-	pair, err := tls.LoadX509KeyPair(f.Cert, f.Key)
+	pair, err := readKeyPair(f.Cert, f.Key)
 	if err != nil {
 		err = fmt.Errorf("client: certificate %s and key %s: %w", f.Cert, f.Key, err)
 	}

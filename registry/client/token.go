@@ -3,7 +3,6 @@ package client
 import (
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 )
 
@@ -17,7 +16,7 @@ func TokenFile(path string) TokenSource {
 		return nil
 	}
 	return func() (string, error) {
-		text, err := os.ReadFile(path)
+		text, err := readFile(path)
 		if err != nil {
 			return "", fmt.Errorf("client: token: %w", err)
 		}

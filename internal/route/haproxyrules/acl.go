@@ -1,10 +1,11 @@
 package haproxyrules
 
 import (
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
+
+	"rollcall/internal/smallfile"
 )
 
 // A test is one acl line, or what stands between braces.
@@ -56,7 +57,7 @@ func (t *test) readPatterns(words []string) bool {
 var variableUse = regexp.MustCompile(`\$[{\w]`)
 
 func (t *test) readFile(path string) bool {
-	text, err := os.ReadFile(path)
+	text, err := smallfile.ReadBalancer(path)
 	for row := range strings.Lines(string(text)) {
 		if row = strings.TrimSpace(row); row != "" && row[0] != '#' && !t.add(row) {
 			return false

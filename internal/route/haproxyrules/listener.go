@@ -4,11 +4,12 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+
+	"rollcall/internal/smallfile"
 )
 
 // An address is that of a bind or server line.
@@ -105,7 +106,7 @@ func (l listener) certificates() (all []*x509.Certificate) {
 		}
 		inside, _ := filepath.Glob(filepath.Join(path, "*")) // A file has none.
 		for _, file := range append(inside, path) {
-			text, _ := os.ReadFile(file) // Then nothing is proven.
+			text, _ := smallfile.ReadBalancer(file) // Then nothing is proven.
 			for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 				if c, err := x509.ParseCertificate(block.Bytes); err == nil {
 					all = append(all, c)

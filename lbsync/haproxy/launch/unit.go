@@ -10,6 +10,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"rollcall/internal/smallfile"
 )
 
 // unitDirs are where systemd looks for units. Of two files with the same name, the first counts.
@@ -52,7 +54,7 @@ func readUnit(dirs []string, name string) (u unit, ok bool) {
 		paths = append(paths, dropIns[name])
 	}
 	for _, path := range paths {
-		text, err := os.ReadFile(path)
+		text, err := smallfile.Read(path)
 		if err != nil {
 			u.unread = errors.Join(u.unread, err)
 		}
@@ -96,7 +98,7 @@ func (u *unit) readVariables() {
 	u.variables = maps.Clone(u.settings)
 	for _, path := range u.files {
 		path, optional := strings.CutPrefix(path, "-")
-		text, err := os.ReadFile(path)
+		text, err := smallfile.Read(path)
 		if err != nil && (!optional || !errors.Is(err, fs.ErrNotExist)) {
 			u.unread = errors.Join(u.unread, err)
 		}

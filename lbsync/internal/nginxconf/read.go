@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"rollcall/internal/smallfile"
 )
 
 // ErrEndless is wrapped by the errors for a configuration that cannot be read to its end.
@@ -88,7 +90,7 @@ type Config struct {
 // These limits end files that include each other many times over.
 const (
 	maxInclusions = 100_000
-	maxSize       = 256 << 20
+	maxSize       = smallfile.BalancerLimit
 )
 
 // Read reads the main file and all that it includes.
