@@ -25,18 +25,10 @@ func hashLine(s *section) string {
 
 // twinOf returns another backend that has the same hash and one of the same machines, or nil. Clients may rely on getting the same machine from both.
 func (m *mover) twinOf(old *section, servers []oldServer) *section {
-	machine := func(o oldServer) string { return strings.TrimRight(o.address, "0123456789") }
-	isShared := func(other oldServer) bool {
-		return slices.ContainsFunc(servers, func(o oldServer) bool { return machine(o) == machine(other) })
+	if len(servers) < 2 {
+		return nil
 	}
-	if hash := hashLine(old); hash != "" && len(servers) > 1 {
-		for _, s := range m.all {
-			if s != old && s.hasServers() && hashLine(s) == hash && slices.ContainsFunc(serversOf(s), isShared) {
-				return s
-			}
-		}
-	}
-	return nil
+	return m.ties.other(old, hashTies(old, servers)...)
 }
 
 // tableOf returns the name of the table that a stick rule of a section uses, or "" for another line.
@@ -66,10 +58,8 @@ func (m *mover) checkAffinity(old *section, servers []oldServer) (why string) {
 		if len(line.Words) > 2 && constantKey.MatchString(line.Words[2]) {
 			return quote(line) + " sends all clients to the first server, and the order of its servers would change"
 		}
-		for _, s := range m.all {
-			if s != old && slices.ContainsFunc(s.Lines, func(l haproxy.Line) bool { return tableOf(s, l) == table }) {
-				return fmt.Sprintf("it shares a stick table with %s %s, and their servers would get different names", s.Kind(), s.Name())
-			}
+		if s := m.ties.other(old, tie{table: table}); s != nil {
+			return fmt.Sprintf("it shares a stick table with %s %s, and their servers would get different names", s.Kind(), s.Name())
 		}
 	}
 	return ""

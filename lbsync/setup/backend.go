@@ -21,6 +21,8 @@ type mover struct {
 	all        []*section
 	routes     routes
 	dependents dependents
+	ties       ties
+	running    map[serverRef]runningServer
 	defaults   defaultsNamer
 	isOwn      func(netip.AddrPort) bool
 }
@@ -28,6 +30,9 @@ type mover struct {
 // move fills a service from a backend or listen section, and changes the operator's files. Or it returns why the section has to stay.
 func (m *mover) move(ctx context.Context, old *section, s *service) (why string) {
 	servers := serversOf(old)
+	for i, o := range servers {
+		servers[i].running = m.running[serverRef{old.Name(), o.label}]
+	}
 	why = cmp.Or(checkLines(old), m.checkVariables(old), m.routes.check(old), checkDefaults(old, m.all), m.dependents.checkNames(old),
 		m.checkCookie(old, servers), m.checkAffinity(old, servers))
 	if why != "" {

@@ -16,8 +16,8 @@ import (
 // checkTimeout bounds each check by the balancer.
 const checkTimeout = 10 * time.Second
 
-// A refusal is what a balancer finds wrong first. Place is the file and the line, if it tells them.
-type refusal struct{ place, fault string }
+// A refusal is what a balancer finds wrong first. Place is the file and the line, if it tells them. Output has all faults.
+type refusal struct{ place, fault, output string }
 
 func (r refusal) Error() string { return r.fault }
 
@@ -44,9 +44,9 @@ func firstFault(output string) refusal {
 	if found == nil {
 		return refusal{fault: strings.TrimSpace(output)}
 	}
-	r := refusal{fault: strings.TrimRight(found[1], ". \r")}
+	r := refusal{fault: strings.TrimRight(found[1], ". \r"), output: output}
 	if place := faultPlace.FindStringSubmatch(r.fault); place != nil {
-		r = refusal{place[1] + place[3] + ", line " + place[2] + place[4] + ": ", strings.Replace(r.fault, place[0], "", 1)}
+		r = refusal{place[1] + place[3] + ", line " + place[2] + place[4] + ": ", strings.Replace(r.fault, place[0], "", 1), output}
 	}
 	return r
 }

@@ -35,11 +35,8 @@ func (m *mover) checkCookie(old *section, servers []oldServer) (why string) {
 	if line := m.dependents.readerOf(cookie.Words[1], values); line != nil {
 		return quote(*line) + " may depend on the values of its cookie, which would change"
 	}
-	isShared := func(value string) bool { return slices.Contains(values, value) }
-	for _, s := range m.all {
-		if s != old && s.value("cookie") == cookie.Words[1] && slices.ContainsFunc(cookieValues(serversOf(s)), isShared) {
-			return fmt.Sprintf("%s %s has the same values for the cookie %s, which would change", s.Kind(), s.Name(), cookie.Words[1])
-		}
+	if s := m.ties.other(old, cookieTies(old, servers)...); s != nil {
+		return fmt.Sprintf("%s %s has the same values for the cookie %s, which would change", s.Kind(), s.Name(), cookie.Words[1])
 	}
 	return ""
 }

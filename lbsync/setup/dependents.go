@@ -15,9 +15,15 @@ type dependents struct {
 	// byName has a line that may depend on the name of a backend, or on those of its servers. That of anyBackend may do so for all.
 	byName map[string]haproxy.Line
 	// cookies are the rules that may read the values of cookies.
-	cookies []haproxy.Line
+	cookies []cookieRule
 	// setsVariables is true if the configuration changes its own environment.
 	setsVariables bool
+}
+
+// A cookieRule is a line with its words in lower case.
+type cookieRule struct {
+	line haproxy.Line
+	text string
 }
 
 const anyBackend = "*"
@@ -46,12 +52,12 @@ func dependentsOf(all []*section) dependents {
 	for _, s := range all {
 		for _, line := range s.effective() {
 			text := strings.Join(line.Words, " ")
-			for _, name := range namesUsed(s, line, text) {
+			for _, name := range append(namesUsed(s, line, text), trackedBackends(line)...) {
 				d.byName[name] = line
 			}
 			d.setsVariables = d.setsVariables || strings.HasSuffix(line.Words[0], "setenv")
 			if isRule(line) && strings.Contains(strings.ToLower(onlyPresence.ReplaceAllString(text, "")), "cook") {
-				d.cookies = append(d.cookies, line)
+				d.cookies = append(d.cookies, cookieRule{line, strings.ToLower(text)})
 			}
 		}
 	}
@@ -81,6 +87,17 @@ func namesUsed(s *section, line haproxy.Line, text string) (names []string) {
 		}
 	}
 	return names
+}
+
+// trackedBackends returns those whose servers a line tracks. HAProxy's fault about a missing server would not name its backend.
+func trackedBackends(line haproxy.Line) (names []string) {
+	if firstOption[line.Words[0]] == 0 {
+		return nil
+	}
+	if backend, _, found := strings.Cut(oldServer{options: optionsOf(line)}.value("track"), "/"); found {
+		return []string{backend}
+	}
+	return nil
 }
 
 // backends returns those that may get the requests of a section.
@@ -126,13 +143,30 @@ func (d dependents) checkNames(old *section) (why string) {
 func (d dependents) readerOf(name string, values []string) *haproxy.Line {
 	words := append([]string{name}, values...)
 	for i, word := range words {
-		words[i] = regexp.QuoteMeta(strings.ToValidUTF8(word, ""))
+		words[i] = strings.ToLower(word)
 	}
-	mentions := regexp.MustCompile(`(?i)(?:^|\W)(?:` + strings.Join(words, "|") + `)(?:\W|$)| -f |,map`)
-	for _, line := range d.cookies {
-		if mentions.MatchString(strings.Join(line.Words, " ")) {
-			return &line
+	for i, rule := range d.cookies {
+		isMentioned := func(word string) bool { return hasWord(rule.text, word) }
+		if slices.ContainsFunc(words, isMentioned) || strings.Contains(rule.text, " -f ") || strings.Contains(rule.text, ",map") {
+			return &d.cookies[i].line
 		}
 	}
 	return nil
+}
+
+// hasWord reports whether a text in lower case has a word that is not part of a longer one.
+func hasWord(text, word string) bool {
+	continues := func(at int) bool {
+		return at >= 0 && at < len(text) && strings.IndexByte("abcdefghijklmnopqrstuvwxyz0123456789_", text[at]) >= 0
+	}
+	for at := 0; at < len(text); at++ {
+		next := strings.Index(text[at:], word)
+		if next < 0 {
+			break
+		}
+		if at += next; !continues(at-1) && !continues(at+len(word)) {
+			return true
+		}
+	}
+	return false
 }

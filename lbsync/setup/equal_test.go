@@ -288,7 +288,7 @@ func TestWeightsOfEntries(t *testing.T) {
 		"weight 10|weight 1 backup":     {"127.0.0.11:80", `"weight":10,"backup":true}`},
 		"weight 3|weight 7":             {`"weight":42}`, `"weight":98}`},
 		"weight 1|weight 1|weight 200":  {`"weight":1}`, `"weight":1}`, `"weight":200}`},
-		"maxconn 9|maxconn 5 disabled ": {"127.0.0.11:80", `"state":"down","maxconn":5}`},
+		"maxconn 9|maxconn 5 disabled ": {"127.0.0.11:80", `"weight":100,"maxconn":5}`},
 	} {
 		dir, text := t.TempDir(), []byte(head+" default_backend web\nbackend web\n")
 		for i, options := range strings.Split(servers, "|") {
@@ -299,6 +299,9 @@ func TestWeightsOfEntries(t *testing.T) {
 		agents := regexp.MustCompile(`registry register --key (\S+) --value (\S+)`).FindAllStringSubmatch(said, -1)
 		if err != nil || len(agents) != len(want) {
 			t.Fatal(servers, err, said)
+		}
+		if strings.Contains(said, "registry drain /web/s1 --down") != strings.Contains(servers, "disabled") {
+			t.Errorf("%s: exactly the disabled server must be drained:\n%s", servers, said)
 		}
 		for i, agent := range agents {
 			if !strings.Contains(agent[2], want[i]) || !strings.Contains(said, "registry set "+agent[1]+" "+agent[2]+" ") {

@@ -29,6 +29,8 @@ type haproxySite struct {
 	// service is the file by which Debian's service gives HAProxy arguments, and extra are these. It is nil elsewhere.
 	service *ownFile
 	extra   []string
+	// loadsPools is true if HAProxy already loads lbsync's file, which then has to be valid beside the unchanged ones.
+	loadsPools bool
 }
 
 // proposeHAProxy proposes a service for each backend with servers that requests get to. Those in left stay, each for a reason.
@@ -47,7 +49,9 @@ func proposeHAProxy(ctx context.Context, o Options, left map[string]string) (*pr
 		return nil, p.nothing("no backend has servers")
 	}
 	p.Files = []*poolsFile{{Path: poolsPath(o.File), Services: p.Services}}
-	p.note("in logs and statistics, the new backends and their servers have new names")
+	p.note("in logs and statistics, servers are named by their addresses, and backends as in %s", p.Files[0].Path)
+	p.note("lbsync reverts states, weights and limits that are set for its servers on HAProxy's page (stats admin) or through the Runtime API. " +
+		"Use \"registry drain NAME\" for maintenance. What an agent check sets stays in force")
 	if !slices.ContainsFunc(site.files, func(f *ownFile) bool { return strings.Contains(f.text, "idle-close-on-response") }) {
 		p.note("without \"option idle-close-on-response\" in your defaults, an HAProxy reload can fail some requests on keep-alive connections")
 	}
@@ -87,9 +91,12 @@ func readHAProxy(o Options) (*haproxySite, error) {
 			site.configs = append(site.configs, valuesOf(site.extra, "-f")...)
 		}
 	}
-	if l, ok := launch.Of(o.File); ok && slices.Contains(l.Configs, o.File) {
+	l, ok := launch.Of(o.File)
+	if ok && slices.Contains(l.Configs, o.File) {
 		site.args, site.configs = l.Args, l.Configs // As HAProxy runs.
 	}
+	loaded := slices.Concat(l.Configs, site.extra)
+	site.loadsPools = slices.Contains(loaded, poolsPath(o.File)) || slices.Contains(loaded, filepath.Dir(o.File))
 	site.configs = slices.DeleteFunc(slices.Clone(site.configs), func(path string) bool { return path == poolsPath(o.File) }) // It is lbsync's.
 	for _, path := range launch.Expand(site.configs, "") {
 		file, err := readOwn(path)
@@ -238,13 +245,16 @@ func (s *haproxySite) propose(ctx context.Context, p *proposal, all []*section, 
 	}
 	m := mover{
 		all: all, routes: routesOf(all), dependents: dependentsOf(all), isOwn: follow.Listening(ctx, p.Endpoints, listeners),
-		defaults: defaultsNamer{all: all, taken: names, named: map[*section]string{}},
+		ties: tiesOf(all), running: s.runningServers(ctx), defaults: defaultsNamer{all: all, taken: names, named: map[*section]string{}},
 	}
 	for _, one := range all {
 		if !one.hasServers() {
 			continue
 		}
 		service, why := names.newService(one.Name(), "-hosts", p.joined), left[one.Name()]
+		if p.joined {
+			service.takePlainName(names, !one.listens() && !s.loadsPools)
+		}
 		if why == "" {
 			why = m.move(ctx, one, service)
 		}
@@ -252,9 +262,11 @@ func (s *haproxySite) propose(ctx context.Context, p *proposal, all []*section, 
 			p.note("%s %s is not migrated: %s", one.Kind(), one.Name(), why)
 			continue
 		}
-		p.Services, next[service.Old] = append(p.Services, service), service.Name
+		if p.Services = append(p.Services, service); service.Name != service.Old {
+			next[service.Old] = service.Name
+		}
 	}
-	p.needsChange = m.defaults.addsName
+	p.needsChange = m.defaults.addsName || len(next) < len(p.Services)
 	m.routes.translate(all, next)
 	widenScopes(all, next)
 	for _, service := range p.Services {

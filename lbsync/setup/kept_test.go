@@ -148,12 +148,16 @@ func TestPeculiarities(t *testing.T) {
 			" default_backend web\nbackend web\n server a ipv4@127.0.0.11:80 check resolvers dns\n", []string{"server s_127.0.0.11_80"}, nil,
 		},
 		"a server that DNS tells": {
-			" default_backend web\nbackend web\n server-template a 3 tasks.web:80 check resolvers dns init-addr none\n",
+			" default_backend web\nbackend web\n server-template a 3 tasks.web:80 check resolvers dns init-addr none\n server b 127.0.0.12:80 check\n",
 			[]string{"\n    server-template a 3 tasks.web:80 check resolvers dns init-addr none weight 100\n", "its name is resolved through DNS at runtime"},
 			nil,
 		},
 		"a server of the environment": {
-			" default_backend web\nbackend web\n server a \"127.0.0.11${NOTHING}:80\" check\n", []string{"\n    server a \"127.0.0.11${NOTHING}:80\" check weight 100\n"}, nil,
+			" default_backend web\nbackend web\n server a \"127.0.0.11${NOTHING}:80\" check\n server b 127.0.0.12:80 check\n",
+			[]string{"\n    server a \"127.0.0.11${NOTHING}:80\" check weight 100\n"}, nil,
+		},
+		"an address for the start": {
+			" default_backend web\nbackend web\n server a localhost:80 init-addr last,127.0.0.12,libc\n", []string{"server s_127.0.0.12_80 "}, nil,
 		},
 		"HAProxy's own port": {
 			" default_backend web\nbackend web\n server self 127.0.0.1:8080\n",
@@ -181,6 +185,9 @@ func TestReasonsToStay(t *testing.T) {
 		"shares a stick table with backend ws":         " stick-table type ip size 1k\n stick on src\n" + a + "\nbackend ws\n stick on src table web\n" + a + "81",
 		"sends all clients to the first server":        " stick-table type ip size 1\n stick on dst\n" + b + "\n" + a,
 		"no longer agree with that of backend ws":      " balance source\n hash-type consistent\n" + a + "\n" + b + "\nbackend ws\n balance source\n" + a + "81",
+		"resolved through DNS at runtime":              " server a localhost:80 resolvers dns\n" + b + " backup",
+		"its address is not HOST:PORT":                 " server a 127.0.0.11",
+		"all its servers are out of service":           a + " disabled",
 		"it has only backups":                          a + " backup",
 		"is not valid UTF-8":                           " http-request deny if { path /b\xfcro }\n" + a,
 		"only HAProxy knows":                           " server a \"127.0.0.11:${APP_PORT-99}\"\nglobal\n setenv APP_PORT 80",

@@ -16,6 +16,7 @@ import (
 
 	"rollcall/internal/node"
 	"rollcall/internal/node/nodetest"
+	"rollcall/lbsync/drain"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/setup"
 )
@@ -172,6 +173,9 @@ func moveToRegistry(t *testing.T, dir string) {
 	said, err := run(t, dir, "nginx.conf", func(o *setup.Options) { o.Yes, o.Endpoints = true, []string{n.URL()} })
 	if err != nil {
 		t.Fatal(err)
+	}
+	for _, key := range regexp.MustCompile(`registry drain (\S+) --down`).FindAllStringSubmatch(said, -1) {
+		nodetest.SetOK(t, n.URL()+"/v2/keys"+drain.Key(key[1]), "value="+drain.Mark{Down: true}.Value())
 	}
 	for _, set := range setCommand.FindAllStringSubmatch(said, -1) {
 		nodetest.SetOK(t, n.URL()+"/v2/keys"+set[1], "value="+set[2])

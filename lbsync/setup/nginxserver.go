@@ -47,6 +47,9 @@ func readNginxServer(ctx context.Context, line *nginxconf.Directive, isOwn func(
 	if !strings.Contains(s.address, ":") || strings.HasSuffix(s.address, "]") {
 		s.address += ":80"
 	}
+	if host, _, _ := net.SplitHostPort(s.address); net.ParseIP(host) == nil {
+		s.label = host
+	}
 	for _, word := range line.Words[2:] {
 		if why := s.readParameter(word); why != "" {
 			return nil, why

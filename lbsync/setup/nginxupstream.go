@@ -42,14 +42,7 @@ func (s *service) readUpstream(ctx context.Context, block *nginxconf.Directive, 
 	if why := u.carryOver(s); why != "" {
 		return why
 	}
-	var servers []oldServer
-	for _, one := range u.servers {
-		servers = append(servers, one.oldServer)
-		if !strings.Contains(one.written, one.addr.Addr().String()) {
-			s.note("%s is registered with its current IP address, %s", one.written, one.addr.Addr())
-		}
-	}
-	if why := s.readServers(ctx, servers, isOwn); why != "" {
+	if why := s.readServers(ctx, u.oldServers(s), isOwn); why != "" {
 		return why
 	}
 	s.Verbatim, s.NginxKeys = true, append(s.NginxKeys, failures.keys()...)
@@ -59,6 +52,24 @@ func (s *service) readUpstream(ctx context.Context, block *nginxconf.Directive, 
 		}
 	}
 	return u.compareHash(s)
+}
+
+// oldServers returns the servers that become entries of a service.
+func (u *upstream) oldServers(s *service) (servers []oldServer) {
+	uses := map[string]int{}
+	for _, one := range u.servers {
+		uses[one.label]++
+	}
+	for _, one := range u.servers {
+		if uses[one.label] > 1 { // A drain by that name would leave the others in service.
+			one.label = ""
+		}
+		servers = append(servers, one.oldServer)
+		if !strings.Contains(one.written, one.addr.Addr().String()) {
+			s.note("%s is registered with its current IP address, %s", one.written, one.addr.Addr())
+		}
+	}
+	return servers
 }
 
 // find returns the last directive with one of the names, or nil.

@@ -82,7 +82,7 @@ func serversOf(s *section) (servers []oldServer) {
 		}
 		one := oldServer{
 			text: line.Text, address: bareIPv6.ReplaceAllString(line.Words[min(firstOption[line.Words[0]], len(line.Words))-1], "[$1]$2"), oneAddress: true,
-			options: lastOfEach(slices.Concat(defaults, optionsOf(line))),
+			label: line.Words[min(1, len(line.Words)-1)], options: lastOfEach(slices.Concat(defaults, optionsOf(line))),
 			withWeight: func(weight int) string {
 				return appendWords(weightOption.ReplaceAllString(line.Text, ""), "weight "+strconv.Itoa(weight))
 			},

@@ -4,9 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net"
 	"net/netip"
-	"regexp"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -30,8 +29,8 @@ type service struct {
 	NginxKeys []string
 	// servers are those of the old backend, as entries of the registry have them, by address.
 	servers []pool.Server
-	// registered are the addresses that its directory has already.
-	registered []netip.AddrPort
+	// hosts are the same with their names, in the operator's order.
+	hosts []*host
 	// notes say what is different.
 	notes []string
 }
@@ -68,6 +67,14 @@ func (n names) newService(old, suffix string, joined bool) *service {
 	return s
 }
 
+// takePlainName names the service like its directory, as routes and the cluster's other load balancers do, unless that name is taken.
+// vacated is true if the old backend gives up its own.
+func (s *service) takePlainName(taken names, vacated bool) {
+	if plain := path.Base(s.Prefix); !taken[plain] || plain == s.Old && vacated {
+		s.Name, taken[plain] = plain, true
+	}
+}
+
 // maxName leaves room for a suffix and a number in the 63 characters of a service's name.
 const maxName = 50
 
@@ -85,6 +92,8 @@ func (n names) free(name string) string {
 type oldServer struct {
 	// text is its whole line or directive.
 	text string
+	// label is its name. In nginx that is its host name, or empty.
+	label string
 	// address is HOST:PORT, or another form that no entry can have.
 	address string
 	// inDNS tells that the balancer follows the host's name in DNS, and oneAddress that it uses only one address of it.
@@ -94,7 +103,8 @@ type oldServer struct {
 	// withWeight returns text with another weight.
 	withWeight func(weight int) string
 	// static is why it cannot be an entry, whatever its address; or empty.
-	static string
+	static  string
+	running runningServer
 }
 
 func (o oldServer) has(option string) bool { return slices.Contains(o.options, option) }
@@ -135,17 +145,16 @@ func (s *service) readServers(ctx context.Context, servers []oldServer, isOwn fu
 	if !ok {
 		return fmt.Sprintf("its weights do not fit the registry's range of 1 to %d", pool.MaxWeight)
 	}
-	isLocal := true
-	why = "it has no server"
+	why = "all its servers are out of service or backups"
 	for _, old := range servers {
 		weight := scale(old.weight())
 		entries, reason := old.entries(ctx, weight, isOwn)
-		if reason = cmp.Or(reason, s.add(entries)); reason == "" {
+		if reason = cmp.Or(reason, s.add(old.label, entries)); reason == "" {
 			s.noteAddresses(old, entries)
+			s.noteRunning(old)
 			continue
 		}
 		why = fmt.Sprintf("the registry cannot represent \"%s\": %s", old.text, reason)
-		isLocal = isLocal && (reason == whySocket || reason == whyOwn)
 		if weight == old.weight() {
 			s.keep(old.text)
 		} else {
@@ -153,19 +162,23 @@ func (s *service) readServers(ctx context.Context, servers []oldServer, isOwn fu
 		}
 		s.note("\"%s\" remains a static line under \"extra\" in lbsync.yaml: %s. Delete the line if the server ever registers", old.text, reason)
 	}
-	if len(s.servers) > 0 || !isLocal {
+	if slices.ContainsFunc(s.hosts, (*host).isActive) {
 		return ""
 	}
 	return why
 }
 
 // add adds the entries of one server. If one of the addresses is taken, it adds none and returns that as a reason.
-func (s *service) add(entries []pool.Server) (why string) {
-	all := slices.SortedFunc(slices.Values(slices.Concat(s.servers, entries)), pool.Server.Compare)
-	if n := len(all); len(slices.CompactFunc(all, func(a, b pool.Server) bool { return a.Addr == b.Addr })) < n {
-		return whyTwice
+func (s *service) add(label string, entries []pool.Server) (why string) {
+	for _, one := range entries {
+		if _, isTaken := slices.BinarySearchFunc(s.servers, one, pool.Server.Compare); isTaken {
+			return whyTwice
+		}
 	}
-	s.servers = all
+	for _, one := range entries {
+		at, _ := slices.BinarySearchFunc(s.servers, one, pool.Server.Compare)
+		s.servers, s.hosts = slices.Insert(s.servers, at, one), append(s.hosts, &host{Server: one, service: s, label: label})
+	}
 	return ""
 }
 
@@ -182,11 +195,8 @@ func (s *service) noteAddresses(old oldServer, entries []pool.Server) {
 func (o oldServer) entries(ctx context.Context, weight int, isOwn func(netip.AddrPort) bool) (entries []pool.Server, why string) {
 	addrs, why := o.addrs(ctx)
 	for _, addr := range addrs {
-		one := pool.Server{Addr: addr, Weight: weight, State: pool.Up, Backup: o.has("backup")}
+		one := pool.Server{Addr: addr, Weight: weight, State: o.state(), Backup: o.has("backup")}
 		one.MaxConn, _ = strconv.Atoi(o.value("maxconn")) // The balancer has checked the number.
-		if o.has("disabled") {
-			one.State = pool.Down
-		}
 		switch _, err := pool.ParseValue(one.Value(), 0); {
 		case isOwn(addr):
 			return nil, whyOwn
@@ -198,38 +208,4 @@ func (o oldServer) entries(ctx context.Context, weight int, isOwn func(netip.Add
 		entries = append(entries, one)
 	}
 	return entries, why
-}
-
-var (
-	// socketForm matches the addresses of Unix sockets, and of those that HAProxy has from the program that starts it.
-	socketForm = regexp.MustCompile(`^(?:/|unix[@:]|abnsz?@|fd@|sockpair@)`)
-	// family may stand before an IP address in HAProxy's file.
-	family = regexp.MustCompile(`^(?:ipv[46]|tcp[46]?)@`)
-)
-
-func (o oldServer) addrs(ctx context.Context) (addrs []netip.AddrPort, why string) {
-	host, portText, err := net.SplitHostPort(family.ReplaceAllString(o.address, ""))
-	port, portErr := pool.ParsePort(portText)
-	_, notIP := netip.ParseAddr(host)
-	switch {
-	case socketForm.MatchString(o.address):
-		return nil, whySocket
-	case o.inDNS && notIP != nil:
-		return nil, whyDNS
-	case cmp.Or(err, portErr) != nil || host == "":
-		return nil, whyText
-	}
-	ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
-	if err != nil {
-		return nil, whyName
-	}
-	for _, ip := range ips {
-		addrs = append(addrs, netip.AddrPortFrom(ip.Unmap(), port))
-	}
-	slices.SortFunc(addrs, netip.AddrPort.Compare) // IPv4 comes first.
-	addrs = slices.Compact(addrs)
-	if o.oneAddress {
-		addrs = addrs[:1]
-	}
-	return addrs, ""
 }

@@ -123,44 +123,21 @@ func propose(ctx context.Context, o Options) (offer, error) {
 		}
 	}
 	p, err := proposeMove(ctx, o, isNginx)
-	if err == nil && o.Registry != nil {
-		p.noteEntries(ctx, o.Registry)
+	if err == nil {
+		p.nameHosts(p.readEntries(ctx, o.Registry))
 	}
 	return p, err
 }
 
 // proposeMove makes a proposal for the backends that the operator has.
 func proposeMove(ctx context.Context, o Options, isNginx bool) (*proposal, error) {
-	// try leaves some backends as they are, each for a reason.
-	try := func(left map[string]string) (*proposal, error) {
+	return attempt(func(left map[string]string) (*proposal, error) {
 		if isNginx {
 			return proposeNginx(ctx, o, left)
 		}
 		return proposeHAProxy(ctx, o, left)
-	}
-	p, err := try(nil)
-	if p == nil || !isRefusal(err) {
-		return p, err
-	}
-	refused := map[string]string{}
-	for _, alone := range p.Services {
-		others := map[string]string{}
-		for _, s := range p.Services {
-			if s != alone {
-				others[s.Old] = "another one is tried"
-			}
-		}
-		if _, err := try(others); isRefusal(err) {
-			refused[alone.Old] = "the changed configuration would be invalid: " + copies.ReplaceAllString(err.Error(), "")
-		}
-	}
-	return try(refused)
+	}).withoutRefused()
 }
-
-// copies matches the directory of the files that a balancer checks.
-var copies = regexp.MustCompile(`[^\s'"\[]*/` + checkDir + `\d+/(?:\d+-)?`)
-
-func isRefusal(err error) bool { _, is := errors.AsType[refusal](err); return is }
 
 // findFile returns the absolute path of the operator's file: the first that the running HAProxy loads, or a usual one.
 func findFile(path string) (string, error) {

@@ -2,13 +2,12 @@ package setup
 
 import (
 	"fmt"
-	"path"
 	"slices"
 	"strings"
 
-	"rollcall/internal/text"
-
 	"github.com/aymanbagabas/go-udiff"
+
+	"rollcall/internal/text"
 )
 
 // text shows the files to write, and the lines that the operator is to change later.
@@ -74,42 +73,16 @@ func startCommand(config string) string {
 
 // nextSteps are numbered, with the commands.
 func (p *proposal) nextSteps() string {
-	var set, register []string
-	for _, s := range p.Services {
-		for i, server := range s.servers {
-			if slices.Contains(s.registered, server.Addr) { // A second entry without a TTL would outlive the host's own.
-				continue
-			}
-			key, value := fmt.Sprintf("%s/%s%d", s.Prefix, path.Base(s.Prefix), i+1), text.ShellWord(server.Value())
-			if p.joined { // This machine's certificate cannot write entries.
-				set = append(set, "registry set "+key+" "+value)
-				continue
-			}
-			endpoints := " --endpoints " + strings.Join(p.Endpoints, ",")
-			set = append(set, "registry set "+key+" "+value+endpoints+p.credentialFlags())
-			register = append(register, "registry register --key "+key+" --value "+value+endpoints)
-		}
-	}
-	where := ""
-	if p.joined {
-		where = ", on a node"
-	}
-	steps := "Next steps:\n\n" +
-		"  1. Register your servers" + where + ". These entries have no TTL.\n" + commands("", set) + "\n" +
+	steps := "Next steps:\n\n" + p.registerStep() + "\n" +
 		p.switchStep() + "\n" +
 		"  3. Start lbsync. Then \"registry lbsync status\" shows your servers.\n" + commands("", []string{startCommand(p.ConfigPath)})
 	if p.Routing != nil {
 		steps += publishStep
 	}
 	if p.joined {
-		return steps + "\nLater, run \"registry join\" on each server, with the last two parts of its key as --service and --name. It takes over the entry,\n" +
-			"with a weight of 100: for another weight or a backup, set the value in its file in /etc/rollcall/register.d.\n"
+		return steps + p.joinStep()
 	}
-	if len(register) == 0 {
-		return steps
-	}
-	return steps + "\nLater, run one of these on each server. It takes over the server's entry and sends heartbeats. Keep the full value:\n" +
-		"a host with a bare address is active and has a weight of 100. --endpoints must be reachable from the server.\n\n" + indent(strings.Join(register, "\n"))
+	return steps + p.agentStep()
 }
 
 // switchStep has the operator put the changed files in place, unless one has got another change since.
@@ -128,6 +101,9 @@ func (p *proposal) switchStep() string {
 	if p.needsChange {
 		wayBack = "     To roll back: stop lbsync, because its file depends on the changes. Then:\n"
 		back = append(back, "truncate -s 0 "+text.ShellWord(p.Files[0].Path))
+		if p.ConfigPath == usualConfig {
+			wayBack, back = "     To roll back:\n", slices.Insert(back, 0, "systemctl disable --now rollcall-lbsync")
+		}
 	}
 	text := "  2. Send requests to lbsync's servers: install the copies that contain the changes above. If you have edited a file since, cmp fails and\n" +
 		"     nothing is copied. In that case, apply the changes manually.\n"
@@ -141,7 +117,8 @@ func (p *proposal) switchStep() string {
 	}
 	if p.restarts {
 		load = "systemctl restart haproxy"
-		text += "     HAProxy must restart to load lbsync's file. Requests fail for about a second, so choose a time with little traffic.\n"
+		text += "     HAProxy must restart to load lbsync's file. Requests fail for about a second, so choose a time with little traffic.\n" +
+			"     The restart undoes what was set at run time, unless a note above says that it stays.\n"
 	}
 	return text + commands(" &&", append(over, load)) + wayBack + commands(" &&", append(back, reload))
 }
