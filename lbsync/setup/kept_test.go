@@ -154,7 +154,8 @@ func TestPeculiarities(t *testing.T) {
 		},
 		"a server of the environment": {
 			" default_backend web\nbackend web\n server a \"127.0.0.11${NOTHING}:80\" check\n server b 127.0.0.12:80 check\n",
-			[]string{"\n    server a \"127.0.0.11${NOTHING}:80\" check weight 100\n"}, nil,
+			[]string{"\n    server a \"127.0.0.11${NOTHING}:80\" check weight 100\n"},
+			nil,
 		},
 		"an address for the start": {
 			" default_backend web\nbackend web\n server a localhost:80 init-addr last,127.0.0.12,libc\n", []string{"server s_127.0.0.12_80 "}, nil,
