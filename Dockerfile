@@ -4,8 +4,8 @@
 #   docker build --target balancer -t rollcall-balancer .   HAProxy and the binary, for the chart's load balancer
 #
 # The base images are arguments, for mirrors and for pinned digests.
-ARG GO_IMAGE=golang:1.26-bookworm
-ARG HAPROXY_IMAGE=haproxy:3.2-bookworm
+ARG GO_IMAGE=golang:1.26-trixie
+ARG HAPROXY_IMAGE=haproxy:3.2-trixie
 
 # Go runs on the build platform and compiles for the target platform.
 FROM --platform=$BUILDPLATFORM ${GO_IMAGE} AS build
@@ -30,6 +30,8 @@ LABEL org.opencontainers.image.title="rollcall-balancer" \
       org.opencontainers.image.revision="${REVISION}"
 COPY --from=build /out/registry /usr/local/bin/registry
 USER 65532:65532
+# At this signal HAProxy finishes its requests, and lbsync exits. SIGTERM would make HAProxy drop its connections.
+STOPSIGNAL SIGUSR1
 ENTRYPOINT []
 CMD ["registry", "lbsync", "--help"]
 

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"os/signal"
+	"syscall"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
@@ -61,7 +63,10 @@ the registry only for prefixes such as /services/*.`,
 				check := func(log *slog.Logger) error { return lbsyncd.Check(f.config, log, f.overrides()...) }
 				return app.reportCheck(preflight.Needs{}, check)
 			}
-			return f.run(cmd.Context(), app)
+			// HAProxy's image, and so each one built on it, stops its containers with SIGUSR1.
+			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGUSR1)
+			defer stop()
+			return f.run(ctx, app)
 		},
 	}
 	flags := cmd.Flags()
