@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -35,6 +36,8 @@ func (b *balancerRole) check(context.Context) error {
 }
 
 func (b *balancerRole) frontend() string { return b.path("etc/haproxy/frontend.cfg") }
+
+func (b *balancerRole) isRedHat() bool { return exists(b.path("etc/redhat-release")) }
 
 // isLoaded reports whether a running HAProxy has loaded the frontend. Then it may have visitors, and needs no restart.
 func (b *balancerRole) isLoaded() bool {
@@ -91,6 +94,9 @@ func (b *balancerRole) start(ctx context.Context) error {
 		b.sayHowToConnect()
 		return nil
 	}
+	if b.isRedHat() {
+		b.say("With SELinux, let HAProxy reach the hosts: setsebool -P haproxy_connect_any on\nWith firewalld, open the frontend's port.")
+	}
 	haproxy := service{unit: "haproxy", command: append(b.plan.Command, "-db"), onChange: keep} // With -db it keeps its pid.
 	if !b.isLoaded() {                                                                          // A reload would not load more files.
 		haproxy.onChange = restart
@@ -125,12 +131,23 @@ func (b *balancerRole) sayHowToConnect() {
 	switch tls := b.tls(); {
 	case err != nil:
 		b.say("The load balancer's configuration is unchanged (%v).", b.notFresh)
+		if b.hasSample() {
+			b.say("If that is only the package's sample, delete \"frontend main\" and its backends from haproxy.cfg, and repeat this command.")
+		}
 		b.say("To connect it, run: registry lbsync init%s FILE\nFILE is your haproxy.cfg or nginx.conf.", b.credentialFlags())
 		b.say("Add --routes to publish new services with \"registry route set\".")
 	case !strings.Contains(string(settings), tls.Key):
 		b.say("%s is unchanged. To use this cluster, set these keys there, and restart lbsync:", b.etc("lbsync.yaml"))
 		b.say("%s%stls: {cacert: %q, cert: %q, key: %q}", setting("name", b.Name), list("endpoints", b.endpoints()), tls.CACert, tls.Cert, tls.Key)
 	}
+}
+
+// sampleFrontend is in the haproxy.cfg of Red Hat's package.
+var sampleFrontend = regexp.MustCompile(`(?m)^frontend\s+main\s+bind\s+\*:5000$`)
+
+func (b *balancerRole) hasSample() bool {
+	text, err := os.ReadFile(b.path("etc/haproxy/haproxy.cfg"))
+	return err == nil && sampleFrontend.Match(text)
 }
 
 // hasHosts reports whether a service has an entry, or may have one.

@@ -6,11 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 
 	"rollcall/internal/text"
 	"rollcall/lbsync/config"
@@ -24,7 +26,7 @@ import (
 type Fresh struct {
 	// File is haproxy.cfg. It is never changed: frontend.cfg, pools.cfg and routes.map are created beside it.
 	File string
-	// ServiceFile has the arguments of HAProxy's service.
+	// ServiceFile has the arguments of HAProxy's service. On Red Hat, sysconfig/haproxy takes the place of default/haproxy.
 	ServiceFile string
 	// Config is the path of lbsync.yaml.
 	Config string
@@ -33,7 +35,7 @@ type Fresh struct {
 	// Service receives the frontend's requests; empty is "web". Its hosts register in /services/SERVICE. Every other directory
 	// in /services gets a backend, too.
 	Service string
-	// Bind is the frontend's address; empty is ":80".
+	// Bind is the frontend's address; empty is ":80". Without an IP, it includes IPv6 if the machine has that.
 	Bind string
 	// Endpoints are the URLs of registry nodes. At least one.
 	Endpoints []string
@@ -95,6 +97,8 @@ type freshSite struct {
 	frontend, pools, config *ownFile
 	// routesMap is the path of the map; empty without routes.
 	routesMap string
+	// ipv6Bind is the frontend's second address; empty for none.
+	ipv6Bind string
 }
 
 // readFresh fills in the defaults and reads all files. It returns [ErrNotFresh] if there is something else to preserve.
@@ -173,13 +177,14 @@ func (s *freshSite) checkFresh() error {
 }
 
 func (s *freshSite) plan(ctx context.Context) (*FreshPlan, error) {
-	if _, err := haproxy.ParseBind(s.Bind); err != nil {
+	bind, err := haproxy.ParseBind(s.Bind)
+	if err != nil {
 		return nil, fmt.Errorf("invalid bind address %q: use [IP]:PORT, such as :80 or 10.0.0.1:80", s.Bind)
 	}
 	if !config.IsServiceName(s.Service) {
 		return nil, fmt.Errorf("invalid service name %q: use up to 63 of a-z, 0-9, _ and -, starting with a letter", s.Service)
 	}
-	s.routesMap = s.findRoutesMap(ctx)
+	s.routesMap, s.ipv6Bind = s.findRoutesMap(ctx), findIPv6Bind(ctx, bind)
 	service := s.service.loading(s.frontend.path, s.pools.path)
 	files, err := s.missingFiles(service)
 	if err != nil {
@@ -191,6 +196,21 @@ func (s *freshSite) plan(ctx context.Context) (*FreshPlan, error) {
 		}
 	}
 	return &FreshPlan{Files: files, Command: s.command(service), HasRoutes: s.routesMap != ""}, nil
+}
+
+// findIPv6Bind returns the IPv6 address for a bind without an IP, or "" if HAProxy could not listen there. The machine needs no IPv6
+// address yet. A socket of its own keeps IPv4 clients from appearing as ::ffff:a.b.c.d in headers and in the hash of a route's shares.
+func findIPv6Bind(ctx context.Context, bind string) string {
+	if !strings.HasPrefix(bind, ":") {
+		return ""
+	}
+	address := "[::]" + bind
+	if l, err := new(net.ListenConfig).Listen(ctx, "tcp6", address); err == nil {
+		l.Close()
+	} else if !errors.Is(err, syscall.EACCES) { // HAProxy starts as root.
+		return ""
+	}
+	return address
 }
 
 // findRoutesMap returns the path of the map, or "" for no routes. The files of an earlier run decide: a new one must fit them.

@@ -3,6 +3,7 @@ package setup
 import (
 	"cmp"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,28 +14,37 @@ import (
 // usualServiceFile has the variables of Debian's haproxy.service.
 const usualServiceFile = "/etc/default/haproxy"
 
-// An haproxyService is how Debian's service starts HAProxy.
+// The variables with HAProxy's further arguments.
+const (
+	debianOptions = "EXTRAOPTS"
+	redHatOptions = "OPTIONS"
+)
+
+// An haproxyService is how the service of Debian or Red Hat starts HAProxy.
 type haproxyService struct {
 	// file has the service's variables. It is nil if the service does not start this HAProxy.
 	file *ownFile
-	// options is the value of EXTRAOPTS. inFile is that value if the file sets it, and quote surrounds it there.
+	// variable is debianOptions or redHatOptions.
+	variable string
+	// options is its value. inFile is that value if the file sets it, and quote surrounds it there.
 	options, inFile, quote string
 	running                launch.Launch
 }
 
 // assignment matches a variable of the service. Later ones win.
-var assignment = regexp.MustCompile(`(?m)^[ \t]*(CONFIG|EXTRAOPTS)=(["']?)(.*)$`)
+var assignment = regexp.MustCompile(`(?m)^[ \t]*(CONFIG|EXTRAOPTS|OPTIONS)=(["']?)(.*)$`)
 
 // readService returns the service of the HAProxy that loads config. An empty path is Debian's.
 func readService(path, config string) (s haproxyService, err error) {
-	s = haproxyService{options: "-S " + masterSocket, quote: `"`} // As in the service's unit.
+	servicePath, variable := findServiceFile(cmp.Or(path, usualServiceFile))
+	s = haproxyService{variable: variable, options: "-S " + masterSocket, quote: `"`} // As in Debian's unit.
 	if l, ok := launch.Of(config); ok && slices.Contains(l.Configs, config) {
 		s.running = l
-		if values, _ := l.Variables("$EXTRAOPTS"); len(values) > 0 { // A drop-in may set it.
-			s.options = strings.TrimPrefix(values[0], "EXTRAOPTS=")
+		if values, _ := l.Variables("$" + variable); len(values) > 0 { // A drop-in may set it.
+			s.options = strings.TrimPrefix(values[0], variable+"=")
 		}
 	}
-	file, err := readOptional(cmp.Or(path, usualServiceFile))
+	file, err := readOptional(servicePath)
 	if err != nil {
 		return s, err
 	}
@@ -44,21 +54,32 @@ func readService(path, config string) (s haproxyService, err error) {
 	}
 	for _, found := range assignment.FindAllStringSubmatch(strings.ReplaceAll(file.text, "\\\n", ""), -1) {
 		value := strings.TrimSuffix(strings.TrimSpace(found[3]), found[2])
-		if found[1] == "CONFIG" {
+		switch found[1] {
+		case "CONFIG":
 			loaded = value
-		} else {
+		case variable:
 			fromFile.options, fromFile.inFile, fromFile.quote = value, value, cmp.Or(found[2], `"`)
 		}
 	}
-	if loaded != config || path == "" && file.text == "" && !isDebian() {
+	if loaded != config || path == "" && file.text == "" && !isDebian("/etc") {
 		return s, nil
 	}
 	fromFile.file = file
 	return fromFile, nil
 }
 
-func isDebian() bool {
-	_, err := os.Stat("/etc/debian_version")
+// findServiceFile returns the file and the variable that the service reads, given the path that Debian's file would have.
+func findServiceFile(debian string) (path, variable string) {
+	etc, isUsual := strings.CutSuffix(debian, "/default/haproxy")
+	redHat := filepath.Join(etc, "sysconfig/haproxy")
+	if _, err := os.Stat(redHat); isUsual && err == nil && !isDebian(etc) {
+		return redHat, redHatOptions
+	}
+	return debian, debianOptions
+}
+
+func isDebian(etc string) bool {
+	_, err := os.Stat(filepath.Join(etc, "debian_version"))
 	return err == nil
 }
 
@@ -68,6 +89,9 @@ func (s haproxyService) args() []string { return strings.Fields(s.options) }
 func (s haproxyService) loading(paths ...string) haproxyService {
 	if len(valuesOf(s.args(), "-S")) == 0 {
 		s.options = strings.TrimSpace(s.options + " -S " + masterSocket)
+	}
+	if s.variable == redHatOptions && !slices.Contains(s.args(), "-W") {
+		s.options += " -W" // The unit's check lacks it, and -S needs it.
 	}
 	for _, path := range paths {
 		if !slices.Contains(s.args(), path) {
@@ -86,7 +110,7 @@ func (s haproxyService) changedFile() []File {
 	if text != "" && !strings.HasSuffix(text, "\n") {
 		text += "\n"
 	}
-	text += "\n# Added by Rollcall: load the frontend and lbsync's backends. This overrides any EXTRAOPTS above.\n" +
-		"EXTRAOPTS=" + s.quote + s.options + s.quote + "\n"
+	text += "\n# Added by Rollcall: load the frontend and lbsync's backends. This overrides any " + s.variable + " above.\n" +
+		s.variable + "=" + s.quote + s.options + s.quote + "\n"
 	return []File{{s.file.path, []byte(text), s.file.mode}}
 }
