@@ -1,4 +1,5 @@
 {{- if .Values.metrics.serviceMonitor.enabled }}
+{{- /* honorLabels keeps our label "service", which the operator would replace with the name of the Kubernetes Service. */}}
 {{- $full := include "rollcall.fullname" . }}
 {{- $monitor := .Values.metrics.serviceMonitor }}
 apiVersion: monitoring.coreos.com/v1
@@ -13,6 +14,7 @@ spec:
   endpoints:
     - port: client
       path: /metrics
+      honorLabels: true
       interval: {{ $monitor.interval }}
       scrapeTimeout: {{ $monitor.scrapeTimeout }}
       scheme: {{ include "rollcall.scheme" . }}
@@ -49,6 +51,7 @@ spec:
   endpoints:
     - port: metrics
       path: /metrics
+      honorLabels: true
       interval: {{ $monitor.interval }}
       scrapeTimeout: {{ $monitor.scrapeTimeout }}
       scheme: http
@@ -69,6 +72,7 @@ spec:
   endpoints:
     - port: status
       path: /metrics
+      honorLabels: true
       interval: {{ $monitor.interval }}
       scrapeTimeout: {{ $monitor.scrapeTimeout }}
       scheme: http

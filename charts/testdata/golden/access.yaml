@@ -1320,6 +1320,7 @@ spec:
   endpoints:
     - port: client
       path: /metrics
+      honorLabels: true
       interval: 15s
       scrapeTimeout: 10s
       scheme: http
@@ -1351,6 +1352,7 @@ spec:
   endpoints:
     - port: metrics
       path: /metrics
+      honorLabels: true
       interval: 15s
       scrapeTimeout: 10s
       scheme: http
@@ -1381,6 +1383,7 @@ spec:
   endpoints:
     - port: status
       path: /metrics
+      honorLabels: true
       interval: 15s
       scrapeTimeout: 10s
       scheme: http

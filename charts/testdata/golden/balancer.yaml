@@ -1467,6 +1467,7 @@ spec:
   endpoints:
     - port: client
       path: /metrics
+      honorLabels: true
       interval: 15s
       scrapeTimeout: 10s
       scheme: http
@@ -1498,6 +1499,7 @@ spec:
   endpoints:
     - port: status
       path: /metrics
+      honorLabels: true
       interval: 15s
       scrapeTimeout: 10s
       scheme: http

@@ -928,6 +928,7 @@ spec:
   endpoints:
     - port: client
       path: /metrics
+      honorLabels: true
       interval: 30s
       scrapeTimeout: 10s
       scheme: https

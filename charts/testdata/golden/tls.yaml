@@ -1153,6 +1153,7 @@ spec:
   endpoints:
     - port: client
       path: /metrics
+      honorLabels: true
       interval: 15s
       scrapeTimeout: 10s
       scheme: https
@@ -1186,6 +1187,7 @@ spec:
   endpoints:
     - port: status
       path: /metrics
+      honorLabels: true
       interval: 15s
       scrapeTimeout: 10s
       scheme: http
