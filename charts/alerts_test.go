@@ -198,6 +198,8 @@ var healthy = map[string]string{
 	`rollcall_gossip_peer_round_trip_seconds{job="rollcall",instance="a",peer="b"}`:                                                "0.003x140",
 	`rollcall_gossip_peer_exchange_age_seconds{job="rollcall",instance="a",peer="b"}`:                                              "4x140",
 	`rollcall_renewals_pending{job="rollcall",instance="a"}`:                                                                       "0 2 0 3 0 0x175",
+	`rollcall_https_certificate_start_timestamp_seconds{name="a.test",job="rollcall-lbsync",instance="lb"}`:                        "0x140",
+	`rollcall_https_certificate_expiry_timestamp_seconds{name="a.test",job="rollcall-lbsync",instance="lb"}`:                       "7776000x140",
 	`rollcall_silent_balancers{job="rollcall",instance="a"}`:                                                                       "0x140",
 	`rollcall_leases_orphaned{job="rollcall",instance="a"}`:                                                                        "0x140",
 	`rollcall_clock_ahead_seconds{job="rollcall",instance="a"}`:                                                                    "0.02x140",
@@ -380,6 +382,10 @@ var scenarios = []scenario{
 	{"lbsync's certificate of a day has a third left", map[string]string{
 		`certificate_start_timestamp_seconds{job="rollcall-lbsync"`: "-57600x120", `certificate_expiry_timestamp_seconds{job="rollcall-lbsync"`: "28800x120",
 	}, 10, nil},
+	{"a site's certificate has 20 of 90 days left", map[string]string{
+		`https_certificate_start`: "-6048000x120", `https_certificate_expiry`: "1728000x120",
+	}, 10, []string{"RollcallLbsyncHTTPSCertificateExpires"}},
+	{"a site's certificate of six days is just due", map[string]string{`https_certificate_start`: "-345600x120", `https_certificate_expiry`: "172800x120"}, 10, nil},
 	{"lbsync's files cannot be used", map[string]string{`tls_last_reload_success{job="rollcall-lbsync"`: "0x120"}, 3, []string{"RollcallLbsyncTLSFilesUnusable"}},
 	{"changes are slow", map[string]string{`le="0.1"`: "240x120"}, 35, []string{"RollcallLbsyncSlow"}},
 }

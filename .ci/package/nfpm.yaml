@@ -14,6 +14,8 @@ description: |
   "registry serve" runs a node, and "registry lbsync" configures a load balancer.
 mtime: ${SOURCE_DATE}
 depends: [passwd]
+recommends: [openssl, ca-certificates] # for rollcall-https
+suggests: [lego]
 overrides:
   rpm:
     depends: [shadow-utils]
@@ -26,6 +28,8 @@ contents:
   - {src: ${DIST}/${ARCH}/rollcall-registry.service, dst: /usr/lib/systemd/system/rollcall-registry.service, file_info: {mode: 0644}}
   - {src: ${DIST}/${ARCH}/rollcall-lbsync.service, dst: /usr/lib/systemd/system/rollcall-lbsync.service, file_info: {mode: 0644}}
   - {src: ${DIST}/${ARCH}/rollcall-host.service, dst: /usr/lib/systemd/system/rollcall-host.service, file_info: {mode: 0644}}
+  - {src: "${DIST}/${ARCH}/rollcall-https", dst: /usr/bin/rollcall-https, file_info: {mode: 0755}}
+  - {src: "${DIST}/${ARCH}/rollcall-https-*", dst: /usr/lib/systemd/system/, file_info: {mode: 0644}}
   - {src: ${DIST}/${ARCH}/rollcall.sysusers, dst: /usr/lib/sysusers.d/rollcall.conf, file_info: {mode: 0644}}
   - {src: "${DIST}/${ARCH}/registry.yaml", dst: /etc/rollcall/registry.yaml, type: "config|noreplace", file_info: {mode: 0644}, packager: rpm}
   - {src: "${DIST}/${ARCH}/registry.yaml", dst: /usr/share/rollcall/registry.yaml, file_info: {mode: 0644}, packager: deb} # for postinst

@@ -70,6 +70,8 @@ installed() {
 	is_file "644 root:root" $settings
 	is_file "644 root:root" /usr/lib/systemd/system/$node
 	is_file "644 root:root" /usr/lib/systemd/system/$lbsync
+	is_file "755 root:root" /usr/bin/rollcall-https
+	[ "$(systemctl is-enabled rollcall-https-renew.timer rollcall-https-sync.timer | xargs)" = "disabled disabled" ]
 	getent passwd rollcall | grep -q ':/var/lib/rollcall:/usr/sbin/nologin$'
 	[ "$(systemctl is-active $node $lbsync | sort -u)" = inactive ]
 	[ "$(systemctl is-enabled $node $lbsync | sort -u)" = disabled ]

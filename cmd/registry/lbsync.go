@@ -16,6 +16,7 @@ import (
 	"rollcall/internal/explain"
 	"rollcall/internal/lbsyncd"
 	"rollcall/internal/preflight"
+	"rollcall/internal/sitecerts"
 	"rollcall/internal/systemd"
 	"rollcall/internal/text"
 	"rollcall/lbsync"
@@ -139,7 +140,7 @@ func (f *lbsyncFlags) follow(ctx context.Context, app *cli) error {
 	notify := systemd.New(app.lookup, app.log)
 	s, err := lbsyncd.New(ctx, lbsyncd.Options{
 		Path: f.config, Config: f.overrides(), Adopt: f.adopt, Version: app.build.Version, Log: app.log, Notify: notify, NotifyTicks: notify.C(),
-		Collectors: []prometheus.Collector{app.logCollector()},
+		Collectors: []prometheus.Collector{app.logCollector(), sitecerts.Collector(sitecerts.Loaded)},
 	})
 	if err != nil {
 		return err

@@ -422,6 +422,16 @@ groups:
           summary: "The certificate of lbsync {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           description: "This is the certificate in listen_tls. After it expires, feeds and possibly scrapes fail. The load balancers keep running."
           runbook_url: docs/alerts.md#rollcalllbsynccertificateexpires
+      - alert: RollcallLbsyncHTTPSCertificateExpires
+        expr: >-
+          (rollcall_https_certificate_expiry_timestamp_seconds{job="rollcall-lbsync"} - time())
+          < 0.25 * (rollcall_https_certificate_expiry_timestamp_seconds{job="rollcall-lbsync"} - rollcall_https_certificate_start_timestamp_seconds{job="rollcall-lbsync"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate for {{ $labels.name }} at {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          description: "Its renewal is overdue, or this load balancer has not installed the new one. After it expires, browsers refuse the site."
+          runbook_url: docs/alerts.md#rollcalllbsynchttpscertificateexpires
       - alert: RollcallLbsyncTLSFilesUnusable
         expr: rollcall_tls_last_reload_success{job="rollcall-lbsync"} == 0
         for: 1m

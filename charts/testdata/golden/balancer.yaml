@@ -1421,6 +1421,19 @@ spec:
           for: 5m
           labels:
             severity: warning
+        - alert: RollcallLbsyncHTTPSCertificateExpires
+          annotations:
+            description: Its renewal is overdue, or this load balancer has not installed the
+              new one. After it expires, browsers refuse the site.
+            runbook_url: docs/alerts.md#rollcalllbsynchttpscertificateexpires
+            summary: The certificate for {{ $labels.name }} at {{ $labels.instance }} expires
+              in {{ $value | humanizeDuration }}
+          expr: (rollcall_https_certificate_expiry_timestamp_seconds{namespace="ns",job="rc-rollcall-lbsync"}
+            - time()) < 0.25 * (rollcall_https_certificate_expiry_timestamp_seconds{namespace="ns",job="rc-rollcall-lbsync"}
+            - rollcall_https_certificate_start_timestamp_seconds{namespace="ns",job="rc-rollcall-lbsync"})
+          for: 5m
+          labels:
+            severity: warning
         - alert: RollcallLbsyncTLSFilesUnusable
           annotations:
             description: The previous certificates stay in use until they expire. A restart
