@@ -64,7 +64,10 @@ func TestGroup(t *testing.T) {
 	if err := yaml.Unmarshal([]byte(text), &file); err != nil {
 		t.Fatal(err)
 	}
-	for _, key := range []string{"/_hooks/east", "/_hooks/east:frontends", "/frontends/east.web-0.ns", "/_drain/frontends/east.web-0.ns"} {
+	for _, key := range []string{
+		"/_hooks/east", "/_hooks/east:frontends", "/frontends/east.web-0.ns", "/_drain/frontends/east.web-0.ns",
+		"/services/web/east.web-0.ns", "/_drain/services/web/east.web-0.ns",
+	} {
 		allowed := false
 		for _, rule := range file.Rules {
 			allowed = allowed || slices.ContainsFunc(rule.Keys, func(pattern string) bool { ok, _ := filepath.Match(pattern, key); return ok })

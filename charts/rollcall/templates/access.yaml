@@ -20,7 +20,7 @@
 {{- /* They hold for any group: nodes get new rules later than the pods get a new group. */}}
 {{- $hosts := print "/[^_]*/*." (default .Release.Namespace .Values.endpointSync.namespace) }}
 {{- $pod := dict "namespace" .Release.Namespace "serviceaccount" (dict "name" (print $full "-sync")) }}
-{{- $rule := dict "role" "host" "issuer" "kubernetes" "claims" (dict "kubernetes.io" $pod) "keys" (list $hosts (print "/_drain" $hosts) "/_hooks/*") }}
+{{- $rule := dict "role" "host" "issuer" "kubernetes" "claims" (dict "kubernetes.io" $pod) "keys" (list $hosts (print "/_drain" $hosts) (print "/services" $hosts) (print "/_drain/services" $hosts) "/_hooks/*") }}
 {{- range .Values.balancer.routes }}
 {{- if .from_hosts }}{{ $_ := set $rule "routes" true }}{{ end }}
 {{- end }}

@@ -282,6 +282,8 @@ data:
       keys:
       - /[^_]*/*.ns
       - /_drain/[^_]*/*.ns
+      - /services/[^_]*/*.ns
+      - /_drain/services/[^_]*/*.ns
       - /_hooks/*
       role: host
     - claims:
