@@ -22,9 +22,11 @@ type httpsSite struct {
 }
 
 const (
-	shopName  = "shop.example.com"
-	wwwName   = "www.example.com"
-	newName   = "new.example.com"
+	shopName = "shop.example.com"
+	wwwName  = "www.example.com"
+	newName  = "new.example.com"
+	// deadName is never validated: Pebble reuses one validation in a hundred, even if it is told to reuse none.
+	deadName  = "dead.example.com"
 	stopTimer = "\nsystemctl stop rollcall-https-sync.timer rollcall-https-sync.service"
 	// syncNow stands in for the timer's next minute.
 	syncNow = "systemctl start rollcall-https-sync"
@@ -116,7 +118,7 @@ printf '%s\n' '[Service]' Type=oneshot StandardOutput=file:/root/said '`+without
 systemctl start join; cat said`, "setsebool")
 }
 
-// startPebble starts the CA, with a DNS server that has one name for vm2 and one for vm3. Pebble reuses no validation.
+// startPebble starts the CA, with a DNS server that has one name for vm2 and one for vm3.
 // A proxy adds Retry-After to its responses, because lego would otherwise sleep for five seconds for each name.
 func (s *httpsSite) startPebble() {
 	s.t.Helper()
@@ -172,7 +174,8 @@ func (s *httpsSite) setsUp() {
 	s.runBlock(s.sh("rollcall-https add "+newName), "vm1")
 	s.prints("vm1", add.text, "already")
 	s.do("vm1", "systemctl start rollcall-https-renew")
-	s.wantValidations(3)
+	s.wantIssued(3)
+	s.prints("vm1", "grep -c 'set VALID by completed challenge' pebble.log", "3\n")
 	s.fails("vm2", lostReload, "has not loaded the change for "+shopName)
 	s.onBalancers(syncNow)
 	s.wantServed(shopName, wwwName, newName)
@@ -181,9 +184,9 @@ func (s *httpsSite) setsUp() {
 // lostReload is a sync whose reload has no effect. Without its pauses, it gives up at once.
 const lostReload = `bash -c 'systemctl() { :; }; sleep() { SECONDS=$((SECONDS + 60)); }; . /usr/bin/rollcall-https sync'`
 
-func (s *httpsSite) wantValidations(count int) {
+func (s *httpsSite) wantIssued(count int) {
 	s.t.Helper()
-	s.prints("vm1", "echo =$(grep -c 'set VALID by completed challenge' pebble.log)", fmt.Sprintf("=%d\n", count))
+	s.prints("vm1", "echo =$(grep -c 'Issued certificate serial' pebble.log)", fmt.Sprintf("=%d\n", count))
 }
 
 // httpsVisit is the command that asks a load balancer for the site. It verifies the certificate.
@@ -264,17 +267,17 @@ func (s *httpsSite) renews() {
 	vm4.loses(docBlock{where: "vm4", text: "systemctl poweroff --force --force"})
 	s.balancers = []string{"vm2", "vm3"}
 	logs := s.startLoad()
-	s.do("vm1", `curl -s -d '{"host": "`+newName+`", "addresses": ["10.0.0.1"]}' 127.0.0.1:8055/add-a`)
+	s.do("vm1", `curl -s -d '{"host": "`+deadName+`", "addresses": ["10.0.0.1"]}' 127.0.0.1:8055/add-a`)
 	old := tlstest.NewCA(s.t, "old").Issue(s.t, tlstest.Cert{End: time.Now().Add(10 * time.Minute)})
-	for _, name := range []string{newName, shopName} {
+	for _, name := range []string{deadName, shopName} {
 		s.do("vm1", saving("old", string(old.Cert))+"cat old key | registry set /_https/certs/"+name+" --endpoints https://10.0.0.3:4001")
 	}
-	s.fails("vm3", "ROLLCALL_ENDPOINTS=https://10.0.0.3:4001 rollcall-https renew", "renew failed for: "+newName+"\n")
-	s.wantValidations(4)
-	s.prints("vm1", "rollcall-https list | grep "+newName, "is due")
+	s.fails("vm3", "ROLLCALL_ENDPOINTS=https://10.0.0.3:4001 rollcall-https renew", "renew failed for: "+deadName+"\n")
+	s.wantIssued(4)
+	s.prints("vm1", "rollcall-https list | grep "+deadName, "is due")
 	s.fails("vm2", lostReload, "has not loaded the change for "+shopName)
 	for _, balancer := range s.balancers {
-		s.fails(balancer, "rollcall-https sync", "sync failed for: "+newName+"\n")
+		s.fails(balancer, "rollcall-https sync", "sync failed for: "+deadName+"\n")
 	}
 	s.wantServed(shopName, wwwName)
 	vm4.press()
@@ -301,9 +304,10 @@ func (s *httpsSite) startLoad() (logs []string) {
 	return logs
 }
 
-// removes takes the dead name away, with its redirect and its metrics.
+// removes takes the dead name away, and a live one with its redirect and its metrics.
 func (s *httpsSite) removes() {
 	s.t.Helper()
+	s.do("vm1", "rollcall-https remove "+deadName)
 	if got := s.runBlock(s.sh("rollcall-https remove"), "vm1"); strings.Count(got, " expires ") != 2 {
 		s.t.Errorf("want two names:\n%s", got)
 	}
@@ -319,7 +323,7 @@ func (s *httpsSite) replacesToken() {
 	s.join, s.balancers = s.initOn("vm1", s.sh("registry rm /_https/account")), []string{"vm2"}
 	s.onBalancers(s.join + stopTimer)
 	s.do("vm1", "systemctl start rollcall-https-renew")
-	s.wantValidations(5)
+	s.wantIssued(5)
 	s.onBalancers(syncNow)
 	s.wantServed(shopName)
 	s.fails("vm3", "rollcall-https sync", "cannot decrypt")
