@@ -269,6 +269,14 @@ groups:
           summary: "Node {{ $labels.instance }} failed to load its TLS files"
           description: "The previous certificates stay in use until they expire. A restart would fail."
           runbook_url: docs/alerts.md#rollcalltlsfilesunusable
+      - alert: RollcallTokenExpires
+        expr: max by (namespace, job) (rollcall_tokens_expiring{job="rollcall"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} tokens expire soon and have no successor"
+          description: "New machines cannot join with an expired join token, and clients with an expired API token are rejected. Run registry status to list them."
+          runbook_url: docs/alerts.md#rollcalltokenexpires
       - alert: RollcallIssuerKeysExpire
         expr: rollcall_access_issuer_keys_expiry_timestamp_seconds{job="rollcall"} - time() < 6 * 86400
         for: 5m

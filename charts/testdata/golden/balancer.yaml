@@ -1214,6 +1214,17 @@ spec:
           for: 1m
           labels:
             severity: warning
+        - alert: RollcallTokenExpires
+          annotations:
+            description: New machines cannot join with an expired join token, and clients
+              with an expired API token are rejected. Run registry status to list them.
+            runbook_url: docs/alerts.md#rollcalltokenexpires
+            summary: '{{ $value }} tokens expire soon and have no successor'
+          expr: max by (namespace, job) (rollcall_tokens_expiring{namespace="ns",job="rc-rollcall"})
+            > 0
+          for: 5m
+          labels:
+            severity: warning
         - alert: RollcallIssuerKeysExpire
           annotations:
             description: Cached public keys are valid for a week after the last fetch. After

@@ -842,6 +842,18 @@ spec:
           labels:
             severity: warning
             team: edge
+        - alert: RollcallTokenExpires
+          annotations:
+            description: New machines cannot join with an expired join token, and clients
+              with an expired API token are rejected. Run registry status to list them.
+            runbook_url: https://git.example.com/rollcall/blob/main/docs/alerts.md#rollcalltokenexpires
+            summary: '{{ $value }} tokens expire soon and have no successor'
+          expr: max by (namespace, job) (rollcall_tokens_expiring{namespace="ns",job="rc-rollcall"})
+            > 0
+          for: 5m
+          labels:
+            severity: warning
+            team: edge
         - alert: RollcallIssuerKeysExpire
           annotations:
             description: Cached public keys are valid for a week after the last fetch. After
