@@ -57,6 +57,8 @@ type Options struct {
 	Secret []registry.Key
 	// HostRoutes returns how many routes hosts have created. Default: their number has no limit.
 	HostRoutes func() int
+	// RecheckCertificate returns why the client certificate of a request in progress is no longer valid. It may be nil.
+	RecheckCertificate func(*http.Request) error
 	// Log gets warnings. It gets no token.
 	Log *slog.Logger
 }
@@ -211,6 +213,16 @@ func (c *Control) Identify(r *http.Request) (httpapi.Caller, error) {
 		return nil, err // The interface must be nil, too.
 	}
 	return caller, nil
+}
+
+// Reidentify is Identify for a request in progress, whose certificate was verified only when it arrived.
+func (c *Control) Reidentify(r *http.Request) (httpapi.Caller, error) {
+	if len(r.Header["Authorization"]) == 0 && c.opts.RecheckCertificate != nil {
+		if err := c.opts.RecheckCertificate(r); err != nil {
+			return nil, err
+		}
+	}
+	return c.Identify(r)
 }
 
 func (c *Control) identify(r *http.Request) (*caller, error) {

@@ -37,7 +37,7 @@ func (n *Node) openAccess() error {
 		return err
 	}
 	if n.cfg.Access != "" {
-		options := access.Options{Rules: n.cfg.Access, Secret: secret, Log: n.log}
+		options := access.Options{Rules: n.cfg.Access, Secret: secret, RecheckCertificate: n.tls.Recheck, Log: n.log}
 		options.HostRoutes = func() int { return access.CountHostRoutes(n.store) }
 		if n.cfg.DataDir != "" {
 			options.KeysDir = filepath.Join(n.cfg.DataDir, "issuers")

@@ -88,8 +88,22 @@ func (a *api) restrict(next http.Handler) http.Handler {
 			a.refuseCaller(w, r, err)
 			return
 		}
-		next.ServeHTTP(w, r)
+		if isOpen || r.URL.Path == heartbeatsPath {
+			next.ServeHTTP(w, r)
+			return
+		}
+		a.serveWhilePermitted(w, r, next)
 	})
+}
+
+// serveWhilePermitted ends a response when its caller loses access. A stream is also checked before each write.
+func (a *api) serveWhilePermitted(w http.ResponseWriter, r *http.Request, next http.Handler) {
+	g := newGrant(a.opts.Access, r, func(c Caller) error { return mayRequest(c, r) })
+	defer g.end()
+	if r.URL.Path == backupPath || isPagePath(r.URL.Path) && strings.HasSuffix(r.URL.Path, "/events") {
+		w = grantedWriter{w, g}
+	}
+	next.ServeHTTP(w, g.request)
 }
 
 // mayRequest returns why a caller may not make a request. What it sends to the page becomes a request of the keys API, which has its own

@@ -69,7 +69,7 @@ func (a *api) keys(w http.ResponseWriter, r *http.Request) {
 		a.writeEvent(w, r, e, err, false)
 	default:
 		if p.wait && !p.quorum { // etcd, too, does not wait when asked for a quorum
-			a.watch(w, r, key, p)
+			a.watch(w, r, caller, key, p)
 			return
 		}
 		a.get(w, r, caller, key, p)

@@ -12,7 +12,7 @@ import (
 // watch serves a long poll or a stream. The headers go out at once, so the status is
 // 200 whatever follows; the server sets no end. A stream whose reader lost its place
 // ends with the error as its last document.
-func (a *api) watch(w http.ResponseWriter, r *http.Request, key registry.Key, p params) {
+func (a *api) watch(w http.ResponseWriter, r *http.Request, caller Caller, key registry.Key, p params) {
 	// net/http notices that a client is gone only when its body has been read.
 	if _, err := io.Copy(io.Discard, http.MaxBytesReader(w, r.Body, a.opts.MaxBody)); err != nil {
 		a.writeError(w, err)
@@ -41,18 +41,39 @@ func (a *api) watch(w http.ResponseWriter, r *http.Request, key registry.Key, p 
 	// From here on the deadlines of ordinary requests do not hold: none while the watch
 	// waits, one for each write. Where they cannot be set there are none.
 	_ = conn.SetReadDeadline(time.Time{})
+	if caller == nil {
+		a.sendEvents(w, p.stream, func() (*registry.Notice, error) { return next(r, watch) })
+		return
+	}
+	g := newGrant(a.opts.Access, r, func(c Caller) error { return c.MayRead(key, p.recursive) })
+	defer g.end()
+	a.sendEvents(w, p.stream, func() (*registry.Notice, error) { return nextPermitted(g, watch) })
+}
+
+// nextPermitted checks the caller after an event has arrived, so that it gets none that is later than its revocation.
+func nextPermitted(g *grant, watch *registry.Watch) (*registry.Notice, error) {
+	n, err := next(g.request, watch)
+	if err == nil {
+		g.confirm()
+	}
+	return n, err
+}
+
+// sendEvents sends the first event, or all events of a stream.
+func (a *api) sendEvents(w http.ResponseWriter, stream bool, await func() (*registry.Notice, error)) {
+	conn := http.NewResponseController(w)
 	for {
-		n, err := next(r, watch)
+		n, err := await()
 		var lost *registry.Error
 		_ = conn.SetWriteDeadline(time.Now().Add(a.opts.watchWriteTimeout))
 		switch {
 		case errors.As(err, &lost):
 			w.Write(encodeError(lost)) //nolint:errcheck // it is the last word anyway
 			return
-		case err != nil: // the client went away, or the server stops
+		case err != nil: // the client went away or lost access, or the server stops
 			return
 		}
-		if !a.writeNotice(w, n) || !p.stream || conn.Flush() != nil {
+		if !a.writeNotice(w, n) || !stream || conn.Flush() != nil {
 			return
 		}
 	}

@@ -1,0 +1,90 @@
+//go:build linux
+
+package e2e
+
+import (
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"rollcall/internal/testsite"
+	"rollcall/registry/client"
+)
+
+// A credentialHolder sends requests with a machine's certificate or with an API token.
+type credentialHolder struct {
+	t     *testing.T
+	files client.TLSFiles
+	token invitation
+}
+
+func holderOf(t *testing.T, m *testsite.Machine, role string) credentialHolder {
+	t.Helper()
+	dir := m.Path("var/lib/rollcall/" + role)
+	return credentialHolder{t: t, files: client.TLSFiles{CACert: m.Path("etc/rollcall/ca.pem"), Cert: dir + "/cert.pem", Key: dir + "/key.pem"}}
+}
+
+func newReaderToken(t *testing.T, s *testsite.Site) credentialHolder {
+	t.Helper()
+	h := credentialHolder{t: t, files: client.TLSFiles{CACert: s.Nodes[0].Path("etc/rollcall/ca.pem")}}
+	must(t, json.Unmarshal([]byte(administer(t, s, "token create --json --role reader")), &h.token))
+	return h
+}
+
+// get returns when the headers have arrived.
+func (h credentialHolder) get(url string) (status int, body io.Reader) {
+	h.t.Helper()
+	conf, err1 := h.files.Config()
+	r, err2 := http.NewRequestWithContext(h.t.Context(), http.MethodGet, url, http.NoBody)
+	must(h.t, err1, err2)
+	if h.token.Token != "" {
+		r.SetBasicAuth("any", h.token.Token)
+	}
+	resp, err := (&http.Client{Transport: &http.Transport{TLSClientConfig: conf, DisableKeepAlives: true}, Timeout: 20 * time.Second}).Do(r)
+	must(h.t, err)
+	h.t.Cleanup(func() { resp.Body.Close() })
+	return resp.StatusCode, resp.Body
+}
+
+// administer runs a command as the administrator.
+func administer(t *testing.T, s *testsite.Site, command string) string {
+	t.Helper()
+	out, err := s.Run(t.Context(), strings.Fields(command)...)
+	must(t, err)
+	return out
+}
+
+// joinWebHost joins a host whose server is the port of the first node.
+func joinWebHost(t *testing.T, s *testsite.Site, name string) *testsite.Host {
+	t.Helper()
+	h, err := s.JoinHost(t.Context(), testsite.HostOptions{Name: name, Address: strings.TrimPrefix(s.Nodes[0].URL, "https://")})
+	must(t, err)
+	return h
+}
+
+func TestRevocationEndsOpenResponses(t *testing.T) {
+	runsLight(t)
+	s := startSite(t, testsite.Options{})
+	host, reader := holderOf(t, joinWebHost(t, s, "fe1").Machine, "host"), newReaderToken(t, s)
+	const key = "/services/web/listed"
+	administer(t, s, "set "+key+" 127.0.0.1:1")
+	open := map[string]io.Reader{}
+	for _, path := range []string{
+		"/v2/keys" + key + "?wait=true", "/v2/keys/?wait=true&recursive=true&stream=true", "/v2/keys/idle?wait=true", "/ui/events", "/ui/host/events?key=" + key,
+	} {
+		_, open["host "+path] = host.get(s.Nodes[0].URL + path)
+		_, open["reader "+path] = reader.get(s.Nodes[0].URL + path)
+	}
+	administer(t, s, "machines revoke fe1")
+	administer(t, s, "token revoke "+reader.token.ID)
+	administer(t, s, "set "+key+" 127.0.0.99:1")
+	for name, body := range open {
+		if got, err := io.ReadAll(body); !errors.Is(err, io.ErrUnexpectedEOF) || strings.Contains(string(got), "127.0.0.99") {
+			t.Errorf("%s: %v after %.200s", name, err, got)
+		}
+	}
+}
