@@ -125,7 +125,7 @@ func TestStatusFitsOnOneScreen(t *testing.T) {
 	}
 }
 
-// A reader may not list / if there are secrets. It sees all else, and nothing of them.
+// A reader sees nothing of the secrets, and all else.
 func TestStatusWithSecrets(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -70,7 +70,7 @@ func askAs(t *testing.T, token, method, url, form string) (status int, body stri
 func TestAccess(t *testing.T) {
 	t.Parallel()
 	audit := filepath.Join(t.TempDir(), "audit.log")
-	n, stop := nodetest.Run(t, node.Config{Name: "dot", Access: rulesFile(t, ""), AuditLog: audit, SecretPrefix: []string{"/creds", "/password"}})
+	n, stop := nodetest.Run(t, node.Config{Name: "dot", Access: rulesFile(t, ""), AuditLog: audit, SecretPrefix: []string{"/creds", "/password", "/app/key"}})
 	for _, c := range []struct {
 		token, method, path, form string
 		status                    int
@@ -81,15 +81,18 @@ func TestAccess(t *testing.T) {
 		{"ops", "PUT", "/v2/keys/creds/db", "value=10.9.9.9:80", 201, "", ""},
 		{"prom", "GET", "/v2/keys/", "", 200, "/creds", "10.9.9.9"},
 		{"ops", "PUT", "/v2/keys/password", "value=10.9.9.8:80", 201, "", ""},
-		{"prom", "GET", "/v2/keys/", "", 401, "secrets: true", "10.9.9.8"},
+		{"prom", "GET", "/v2/keys/", "", 200, "/frontends", "10.9.9.8"},
 		{"ops", "GET", "/v2/keys/", "", 200, "10.9.9.8", ""},
+		{"ops", "PUT", "/v2/keys/app/key", "value=10.9.9.7:80", 201, "", ""},
+		{"prom", "GET", "/v2/keys/app", "", 401, "secrets: true", "10.9.9.7"},
+		{"prom", "GET", "/v2/keys/?recursive=true", "", 200, "/app", "10.9.9."},
 		{"", "GET", "/metrics", "", 200, "rollcall_access_refused_requests_total", "/frontends"},
 		{"wrong", "GET", "/metrics", "", 200, "rollcall_access_refused_requests_total", "/frontends"},
 		{"prom", "GET", "/metrics", "", 200, `prefix="/frontends"`, "10.9.9.9"},
 		{"", "GET", "/v1/sd/prometheus?prefix=/frontends", "", 401, "", ""},
 		{"prom", "GET", "/v1/sd/prometheus?prefix=/frontends", "", 200, "10.0.0.1:80", ""},
 		{"prom", "GET", "/v1/sd/prometheus?prefix=/creds", "", 401, "", "10.9.9.9"},
-		{"prom", "GET", "/v1/sd/prometheus?prefix=/", "", 401, "", "10.9.9.9"},
+		{"prom", "GET", "/v1/sd/prometheus?prefix=/", "", 200, "10.0.0.1:80", "10.9.9."},
 		{"", "GET", "/readyz?verbose", "", 200, "ok", ""},
 	} {
 		status, body := askAs(t, c.token, c.method, n.URL()+c.path, c.form)
@@ -110,7 +113,8 @@ func TestAccess(t *testing.T) {
 		}
 		got = append(got, fmt.Sprint(l))
 	}
-	want := `{token "fe1" 127.0.0.1 set /frontends/fe1 10.0.0.1:80},{token "ops" 127.0.0.1 set /creds/db },{token "ops" 127.0.0.1 set /password }`
+	want := `{token "fe1" 127.0.0.1 set /frontends/fe1 10.0.0.1:80},{token "ops" 127.0.0.1 set /creds/db },{token "ops" 127.0.0.1 set /password }` +
+		`,{token "ops" 127.0.0.1 set /app/key }`
 	if strings.Join(got, ",") != want {
 		t.Errorf("the audit log has\n%s", text)
 	}
@@ -240,6 +244,8 @@ func TestWritingSecrets(t *testing.T) {
 		want(201, "fe2", "PUT", secret, "value=hunter2&ttl=600")
 		for _, r := range []struct{ method, path, form string }{
 			{"PUT", "/v1/heartbeats", "ttl=600&/frontends/fe1=x&/app/creds/db=hunter2"},
+			{"GET", "/v2/keys/app?recursive=true", ""},
+			{"GET", "/v2/keys/app?recursive=true&wait=true&waitIndex=1", ""},
 			{"PUT", secret, "value=x&prevValue=y"},
 			{"PUT", secret, "value=x&prevIndex=1"},
 			{"PUT", secret, "refresh=true&ttl=60"},

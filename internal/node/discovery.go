@@ -37,7 +37,7 @@ func discovery(store *registry.Store, ready func() error) http.HandlerFunc {
 			httpapi.Unauthorized(w, err, store.Index())
 			return
 		}
-		p, err := discover(store, r.URL.Query().Get("prefix"), r.URL.Query().Get("port"))
+		p, err := discover(store, httpapi.CallerOf(r), r.URL.Query().Get("prefix"), r.URL.Query().Get("port"))
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
@@ -50,13 +50,13 @@ func discovery(store *registry.Store, ready func() error) http.HandlerFunc {
 func mayDiscover(r *http.Request) error {
 	key, err := registry.ParseKey(r.URL.Query().Get("prefix"))
 	if caller := httpapi.CallerOf(r); caller != nil && err == nil {
-		return caller.MayRead(key, true)
+		return caller.MayRead(key, key != registry.Root) // As in the keys API, the root is read without its secrets.
 	}
 	return nil // discover refuses what is no prefix.
 }
 
 // discover returns what is registered below a prefix. A prefix that is not there has nothing below it.
-func discover(store *registry.Store, prefix, port string) (pool.Pool, error) {
+func discover(store *registry.Store, caller httpapi.Caller, prefix, port string) (pool.Pool, error) {
 	if prefix == "" {
 		return pool.Pool{}, errors.New("prefix required, such as ?prefix=/frontends")
 	}
@@ -74,6 +74,9 @@ func discover(store *registry.Store, prefix, port string) (pool.Pool, error) {
 	var entries []pool.Entry
 	if found, err := store.Get(key, registry.GetOptions{Recursive: true}); err == nil {
 		entries = entriesOf(key, found.Listing)
+	}
+	if caller != nil && key == registry.Root {
+		entries = slices.DeleteFunc(entries, func(e pool.Entry) bool { return caller.MayRead(registry.Key("/"+e.Key), false) != nil })
 	}
 	p, _ := pool.Read(strings.Trim(string(key), "/"), entries, uint16(number))
 	for _, e := range entries {

@@ -92,6 +92,7 @@ func (s *Snapshot) readTree(ctx context.Context, c *client.Client, dir string) (
 	case resp.Node == nil:
 		return nil, fmt.Errorf("%s: invalid response from the node", dir)
 	}
+	s.denied = append(s.denied, resp.Omitted...)
 	return resp.Node, nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"strconv"
 	"time"
 )
@@ -44,6 +45,9 @@ type Response struct {
 	// Outdated is 0 unless the node may lack changes, because a member of its cluster is missing. Then it is the node's
 	// index at its start (X-Rollcall-Outdated).
 	Outdated uint64 `json:"-"`
+	// Omitted are the secret keys that a listing of the root lacks in whole or in part, because the caller may not read them
+	// (X-Rollcall-Omitted).
+	Omitted []string `json:"-"`
 	// Raw is the answer as it came, JSON.
 	Raw []byte `json:"-"`
 }
@@ -99,8 +103,18 @@ func decode(header http.Header, status int, body []byte) (*Response, error) {
 	if r.Action == "" {
 		return nil, fmt.Errorf("%w: no action", errNoAnswer)
 	}
-	r.Index = headerIndex(header)
+	r.Index, r.Omitted = headerIndex(header), headerKeys(header, "X-Rollcall-Omitted")
 	return r, nil
+}
+
+// headerKeys returns the keys in the values of a header. They are escaped like the path of a URL.
+func headerKeys(header http.Header, name string) (keys []string) {
+	for _, value := range header[name] {
+		if key, err := url.PathUnescape(value); err == nil {
+			keys = append(keys, key)
+		}
+	}
+	return keys
 }
 
 func decodeError(status int, body []byte) error {

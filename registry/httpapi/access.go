@@ -145,7 +145,7 @@ func (a *api) permits(caller Caller, r *http.Request, key registry.Key, p params
 	case http.MethodDelete:
 		w.KeepsValue = true
 	default:
-		return caller.MayRead(key, p.recursive)
+		return caller.MayRead(key, p.recursive && key != registry.Root) // See isFiltered.
 	}
 	return caller.MayWrite(w)
 }

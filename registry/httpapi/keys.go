@@ -123,6 +123,9 @@ func (a *api) get(w http.ResponseWriter, req *http.Request, caller Caller, key r
 		a.writeError(w, err)
 		return
 	}
+	if isFiltered(caller, key) {
+		r = omitSecrets(w.Header(), caller, r, p.recursive)
+	}
 	if err := mayList(caller, r.Listing, p.recursive); err != nil {
 		a.refuseCaller(w, req, err)
 		return

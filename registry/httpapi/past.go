@@ -16,7 +16,9 @@ func (a *api) past(w http.ResponseWriter, r *http.Request) {
 		a.writeError(w, &registry.Error{Code: registry.CodeInvalidField, Cause: "at= must be a time such as 2026-01-02T03:04:05Z", Index: a.store.Index()})
 		return
 	}
-	if caller := CallerOf(r); caller != nil {
+	caller := CallerOf(r)
+	filtered := isFiltered(caller, key)
+	if caller != nil && !filtered {
 		if err := caller.MayRead(key, true); err != nil {
 			a.refuseCaller(w, r, err)
 			return
@@ -26,6 +28,9 @@ func (a *api) past(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		a.writeError(w, err)
 		return
+	}
+	if filtered {
+		found, _ = readable(caller, found, true) // This listing is flat, so the omitted keys are the names of the secrets.
 	}
 	a.writeRead(w, a.store.Index(), appendGet(nil, found, at))
 }

@@ -24,8 +24,9 @@ func (a *api) watch(w http.ResponseWriter, r *http.Request, caller Caller, key r
 		return
 	}
 	defer release()
+	filtered := p.recursive && isFiltered(caller, key)
 	watch, err := a.store.Watch(key, registry.WatchOptions{
-		Since: p.waitIndex, Recursive: p.recursive, Stream: p.stream,
+		Since: p.waitIndex, Recursive: p.recursive, Stream: p.stream || filtered,
 	})
 	if err != nil {
 		a.writeError(w, err)
@@ -45,18 +46,22 @@ func (a *api) watch(w http.ResponseWriter, r *http.Request, caller Caller, key r
 		a.sendEvents(w, p.stream, func() (*registry.Notice, error) { return next(r, watch) })
 		return
 	}
-	g := newGrant(a.opts.Access, r, func(c Caller) error { return c.MayRead(key, p.recursive) })
+	g := newGrant(a.opts.Access, r, func(c Caller) error { return c.MayRead(key, p.recursive && !filtered) })
 	defer g.end()
-	a.sendEvents(w, p.stream, func() (*registry.Notice, error) { return nextPermitted(g, watch) })
+	a.sendEvents(w, p.stream, func() (*registry.Notice, error) { return nextPermitted(g, watch, filtered) })
 }
 
 // nextPermitted checks the caller after an event has arrived, so that it gets none that is later than its revocation.
-func nextPermitted(g *grant, watch *registry.Watch) (*registry.Notice, error) {
-	n, err := next(g.request, watch)
-	if err == nil {
-		g.confirm()
+func nextPermitted(g *grant, watch *registry.Watch, filtered bool) (*registry.Notice, error) {
+	for {
+		n, err := next(g.request, watch)
+		if err != nil {
+			return nil, err
+		}
+		if caller := g.confirm(); !filtered || maySee(caller, n.Event) {
+			return n, nil
+		}
 	}
-	return n, err
 }
 
 // sendEvents sends the first event, or all events of a stream.

@@ -82,6 +82,11 @@ func (j *Job) readSource(ctx context.Context, from *client.Client, prefix string
 	if err != nil {
 		return err
 	}
+	if len(resp.Omitted) > 0 {
+		return &client.Error{
+			Code: client.CodeUnauthorized, Message: "The source has left out secrets", Cause: "reading " + resp.Omitted[0] + " needs a rule with secrets: true",
+		}
+	}
 	j.read, j.Index = time.Now(), resp.Index
 	eachNode(resp.Node, func(n *client.Node) {
 		key, invalid := registry.ParseKey(n.Key)
