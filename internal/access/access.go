@@ -53,7 +53,7 @@ type Options struct {
 	Rules string
 	// KeysDir is the directory that keeps the issuers' public keys over a restart. Default: they are in memory only.
 	KeysDir string
-	// Secret are the directories that only callers with "secrets: true" may read.
+	// Secret are the directories that only callers with "secrets: true" or "read_secrets" may read.
 	Secret []registry.Key
 	// HostRoutes returns how many routes hosts have created. Default: their number has no limit.
 	HostRoutes func() int
@@ -120,6 +120,7 @@ func (c *Control) use(rules *ruleset) {
 	c.current.Store(rules)
 	yamlfile.Warn(c.opts.Log, rules.file.unset)
 	for i, r := range rules.file.Rules {
+		c.warnOfPublicSecrets(r)
 		if r.Token != "" && !rules.file.hasToken(r.Token) {
 			c.opts.Log.Warn("rule matches no caller: unknown token name", "access", c.opts.Rules, "rule", fmt.Sprintf("rules[%d]", i),
 				"role", r.Role, "token", r.Token, "tokens", slices.Sorted(maps.Keys(rules.file.Tokens)))

@@ -35,6 +35,7 @@ type caller struct {
 	*identity
 	rules    *rulesFile
 	hidden   []registry.Key // what a caller without the right to secrets can neither read nor write
+	granted  []registry.Key // the parts of hidden that it can read
 	roles    []string
 	patterns []writeRule
 
@@ -61,6 +62,7 @@ func callerOf(id *identity, rules *rulesFile, secret []registry.Key) *caller {
 			continue
 		}
 		c.roles = append(c.roles, r.Role)
+		c.granted = append(c.granted, id.secretsOf(r)...)
 		if r.Secrets || r.Role == roleAdmin {
 			c.hidden = nil
 		}
@@ -81,6 +83,9 @@ func callerOf(id *identity, rules *rulesFile, secret []registry.Key) *caller {
 
 // matches tells whether a rule is for an identity, and by which name it is known in the rule's keys.
 func (r *rule) matches(id *identity, claims map[string]any) (instance string, ok bool) {
+	if r.Service != nil && (id.enrolled == nil || !slices.Contains(id.enrolled.Services, *r.Service)) {
+		return "", false
+	}
 	if id.enrolled != nil {
 		return id.name, r.Enrolled == id.enrolled.Role
 	}
@@ -121,7 +126,7 @@ func (c *caller) isAdmin() bool { return slices.Contains(c.roles, roleAdmin) }
 func (c *caller) refusal(what, rule string) error {
 	roles := "no role"
 	if len(c.roles) > 0 {
-		roles = "the role " + strings.Join(c.roles, ", ")
+		roles = "the role " + strings.Join(c.Roles(), ", ")
 	}
 	return fmt.Errorf("%s has %s; %s needs %s", c, roles, what, rule)
 }
@@ -130,6 +135,12 @@ func (c *caller) refusal(what, rule string) error {
 func (c *caller) MayRead(key registry.Key, recursive bool) error {
 	if len(c.roles) == 0 {
 		return c.refusal("reading", "a rule for this caller")
+	}
+	if isWithin(key, c.granted) {
+		return nil
+	}
+	if isWithin(key, c.hidden) {
+		return c.refusal("reading "+string(key), "a rule that has it in read_secrets, or with secrets: true")
 	}
 	return c.checkSecrets("reading", key, recursive)
 }

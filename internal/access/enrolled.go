@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"rollcall/internal/pki"
+	"rollcall/lbsync/config"
 )
 
 // serviceVariable stands for each of a joined host's services in the keys of a rule.
@@ -58,6 +59,19 @@ func (r *rule) checkEnrolled() error {
 	}
 	if r.Enrolled != pki.Host && strings.Contains(strings.Join(r.Keys, " "), serviceVariable) {
 		return errors.New(serviceVariable + " is only for enrolled: host")
+	}
+	return nil
+}
+
+// checkService validates the service that a rule is limited to.
+func (r *rule) checkService() error {
+	switch {
+	case r.Service == nil:
+		return nil
+	case r.Enrolled != pki.Host:
+		return errors.New("service is only for enrolled: host")
+	case !config.IsServiceName(*r.Service):
+		return fmt.Errorf("invalid service %q: must be the name of one service, such as web", *r.Service)
 	}
 	return nil
 }

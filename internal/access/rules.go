@@ -53,6 +53,8 @@ type rule struct {
 	Claims map[string]any `yaml:"claims"`
 	// Enrolled is the role of the token that a machine has joined with, or of an API token.
 	Enrolled pki.Role `yaml:"enrolled"`
+	// Service limits a rule for joined hosts to those of one service.
+	Service *string `yaml:"service"`
 	// Keys are patterns for the keys that a host or a balancer may write.
 	Keys []string `yaml:"keys"`
 	// OwnAddress demands that the value of an entry is an address of the caller's.
@@ -61,6 +63,8 @@ type rule struct {
 	Routes bool `yaml:"routes"`
 	// Secrets allows to read what is below --secret-prefix, and to write it where Keys match.
 	Secrets bool `yaml:"secrets"`
+	// ReadSecrets are keys and directories below --secret-prefix that callers may read.
+	ReadSecrets []string `yaml:"read_secrets"`
 }
 
 // parseRules reads a rules file; name stands for it in errors. Unknown keys are errors.
@@ -74,7 +78,7 @@ func parseRules(name string, text []byte) (*rulesFile, error) {
 		return nil, err
 	}
 	for _, u := range f.unset {
-		if u.Key == "own_address" { // Its default would turn a protection off.
+		if u.Key == "own_address" || u.Key == "service" { // Its default would turn a protection off.
 			return nil, u.Warning
 		}
 	}
@@ -114,7 +118,8 @@ func (f *rulesFile) validate() error {
 		faults = append(faults, errors.New("rules: at least one rule is required, or every request would be denied"))
 	}
 	for i := range f.Rules {
-		if err := f.Rules[i].complete(f.Issuers); err != nil {
+		r := &f.Rules[i]
+		if err := cmp.Or(r.complete(f.Issuers), r.checkService(), r.checkReadSecrets()); err != nil {
 			faults = append(faults, fmt.Errorf("rules[%d]: %w", i, err))
 		}
 	}
