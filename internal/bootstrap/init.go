@@ -18,6 +18,9 @@ import (
 //go:embed access.yaml
 var defaultRules string
 
+// secretsDir is secret in a new cluster. Nodes that join take the setting over.
+const secretsDir = "/creds"
+
 // InitOptions configure [Init].
 type InitOptions struct {
 	Options
@@ -116,6 +119,7 @@ func (m *machine) createCluster(ctx context.Context, lifetime time.Duration) err
 	rand.Read(gossipKey)
 	cluster := &enroll.Cluster{
 		Name: "rollcall", CAKey: string(caKey), GossipKeys: base64.StdEncoding.EncodeToString(gossipKey) + "\n", Rules: defaultRules, CertLifetime: lifetime,
+		SecretPrefix: []string{secretsDir},
 	}
 	created := "the CA, a certificate, the gossip key and the access rules"
 	if exists(m.tls().CACert) {

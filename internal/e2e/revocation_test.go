@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -58,10 +59,12 @@ func administer(t *testing.T, s *testsite.Site, command string) string {
 	return out
 }
 
-// joinWebHost joins a host whose server is the port of the first node.
+// joinWebHost joins a host with a web server. It does not start the agent.
 func joinWebHost(t *testing.T, s *testsite.Site, name string) *testsite.Host {
 	t.Helper()
-	h, err := s.JoinHost(t.Context(), testsite.HostOptions{Name: name, Address: strings.TrimPrefix(s.Nodes[0].URL, "https://")})
+	server := httptest.NewServer(http.NotFoundHandler())
+	t.Cleanup(server.Close)
+	h, err := s.JoinHost(t.Context(), testsite.HostOptions{Name: name, Address: server.Listener.Addr().String()})
 	must(t, err)
 	return h
 }
