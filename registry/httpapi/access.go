@@ -65,15 +65,15 @@ func CallerOf(r *http.Request) Caller {
 	return c
 }
 
-// restrict protects the routes beside the keys API. Probes and metrics are for everybody; the others are for callers with a role, and
-// what is no GET is for administrators.
+// restrict protects the routes beside the keys API. Probes, metrics and the nodes' URLs are for everybody; the others are for callers
+// with a role, and what is no GET is for administrators.
 func (a *api) restrict(next http.Handler) http.Handler {
 	if a.opts.Access == nil {
 		return next
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		isOpen := isProbe(r.URL.Path)
-		if isOpen && r.URL.Path != metricsPath {
+		if isOpen && r.URL.Path != metricsPath || isAnonymousSync(r) {
 			next.ServeHTTP(w, r) // A probe waits for no issuer.
 			return
 		}
@@ -94,6 +94,13 @@ func (a *api) restrict(next http.Handler) http.Handler {
 		}
 		a.serveWhilePermitted(w, r, next)
 	})
+}
+
+// isAnonymousSync reports whether a request asks for the nodes without any credential, as go-etcd's SyncCluster always does. It would take
+// the text of a refusal for the list of nodes.
+func isAnonymousSync(r *http.Request) bool {
+	return r.Method == http.MethodGet && (r.URL.Path == "/v2/members" || r.URL.Path == "/v2/machines") &&
+		len(r.Header["Authorization"]) == 0 && (r.TLS == nil || len(r.TLS.PeerCertificates) == 0)
 }
 
 // serveWhilePermitted ends a response when its caller loses access. A stream is also checked before each write.

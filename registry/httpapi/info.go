@@ -101,6 +101,11 @@ func (a *api) members(w http.ResponseWriter, r *http.Request) {
 		for _, m := range a.others() {
 			all = append(all, member{m.id(), m.Name, nonNil(m.PeerURLs), nonNil(m.ClientURLs), m.MissingSince})
 		}
+		if a.opts.Access != nil && CallerOf(r) == nil { // Clients have no use for the gossip addresses.
+			for i := range all {
+				all[i].PeerURLs = []string{}
+			}
+		}
 		writeJSON(w, map[string][]member{"members": all})
 	case "leader":
 		writeJSON(w, a.self())
