@@ -38,8 +38,9 @@ type rulesFile struct {
 	// Rules say who may do what. What no rule allows is refused.
 	Rules []rule `yaml:"rules"`
 
-	unset      []yamlfile.Unset
-	hostRoutes func() int // see [Options]
+	fingerprint string
+	unset       []yamlfile.Unset
+	hostRoutes  func() int // see [Options]
 }
 
 // rule gives a role to the callers that it matches: by certificate, token or issuer.
@@ -85,6 +86,7 @@ func parseRules(name string, text []byte) (*rulesFile, error) {
 	if err := f.validate(); err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
+	f.fingerprint = fingerprintOf(doc)
 	return &f, nil
 }
 

@@ -77,3 +77,25 @@ func leavesAsInCloud(t *testing.T, s *testsite.Site, host *testsite.Host) {
 	endService(t, host.Agent, syscall.SIGTERM)
 	must(t, (&machines.Machines{Client: c, Reports: config.DefaultReport}).AwaitLeft(t.Context(), []string{host.Name}, before))
 }
+
+func TestStatusComparesAccessOfNodes(t *testing.T) {
+	runsLight(t)
+	s := startSite(t, testsite.Options{Nodes: 2})
+	administer(t, s, "status")
+	n2 := s.Nodes[1]
+	endService(t, n2.Service, syscall.SIGTERM)
+	must(t, n2.Edit("etc/rollcall/registry.yaml", "\nsecret_prefix:", "\n#"), n2.Edit("etc/rollcall/access.yaml", "role: balancer", "role: admin"))
+	must(t, n2.Start(), n2.AwaitReady(t.Context()))
+	code, out := outcome(s.Command(t.Context(), "status", "--endpoints", n2.URL))
+	if code == 0 || !strings.Contains(out, "secret prefixes: /creds on n1; none on n2") || !strings.Contains(out, "differ in their access rules") {
+		t.Errorf("exit code %d: %s", code, out)
+	}
+	conf := s.TLS.Clone()
+	conf.GetClientCertificate = nil
+	anonymous, err := client.New(s.Endpoints(), client.Options{TLS: conf})
+	must(t, err)
+	defer anonymous.Close()
+	if found, err := anonymous.Readiness(t.Context(), s.Endpoints()); err != nil || found.Rules != "" || found.SecretPrefixes != nil {
+		t.Errorf("without a credential: %+v, %v", found, err)
+	}
+}

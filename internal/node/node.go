@@ -213,7 +213,7 @@ func (n *Node) newHandler(version string) (http.Handler, error) {
 	n.ready = options.Ready
 	var api http.Handler
 	options.Page = n.newPage(version, options.Members, func(w http.ResponseWriter, r *http.Request) { api.ServeHTTP(w, r) })
-	api = httpapi.New(n.store, options)
+	api = n.describeAccess(httpapi.New(n.store, options))
 	if n.cluster != nil {
 		api = n.cluster.contact.announce(api)
 	}

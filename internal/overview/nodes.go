@@ -1,6 +1,7 @@
 package overview
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -21,6 +22,8 @@ type Node struct {
 	MissingSince time.Time `json:"missing_since,omitzero"`
 
 	problems []Problem
+	// rules and secrets describe its access settings. They are empty if the node does not tell.
+	rules, secrets string
 }
 
 const nodeReady = "ready"
@@ -47,7 +50,38 @@ func readNodes(ctx context.Context, c *client.Client) ([]Node, error) {
 	}
 	group.Wait()
 	slices.SortFunc(nodes, func(a, b Node) int { return strings.Compare(a.Name, b.Name) })
+	compareAccess(nodes)
 	return nodes, ctx.Err()
+}
+
+// compareAccess gives the first node a problem for each access setting in which the nodes differ. A client that one node refuses asks the
+// next, so the laxest one decides.
+func compareAccess(nodes []Node) {
+	compare := func(what, action string, setting func(Node) string) {
+		if groups := groupNodes(nodes, setting); len(groups) > 1 {
+			nodes[0].problems = append(nodes[0].problems, Problem{
+				Severity: Degraded, Text: "Nodes differ in their " + what + ": " + strings.Join(groups, "; "), Action: action,
+			})
+		}
+	}
+	compare("secret prefixes", "Set the same secret_prefix in /etc/rollcall/registry.yaml on all nodes, and restart those that change.",
+		func(n Node) string { return n.secrets })
+	compare("access rules", "Copy the right /etc/rollcall/access.yaml to all nodes.", func(n Node) string { return n.rules })
+}
+
+// groupNodes returns each known value of a setting with the nodes that have it, such as "/creds on n1, n2".
+func groupNodes(nodes []Node, setting func(Node) string) (groups []string) {
+	names := map[string][]string{}
+	for _, n := range nodes {
+		if value := setting(n); value != "" {
+			names[value] = append(names[value], n.Name)
+		}
+	}
+	for value, holders := range names {
+		groups = append(groups, value+" on "+strings.Join(holders, ", "))
+	}
+	slices.Sort(groups)
+	return groups
 }
 
 func (n *Node) add(severity Health, what, action string) {
@@ -73,6 +107,9 @@ func (n *Node) probe(ctx context.Context, c *client.Client, urls []string) {
 	case len(found.Failures) > 0:
 		n.State = "not_ready"
 		n.add(Degraded, " is not ready: "+strings.Join(found.Failures, "; "), action)
+	}
+	if found.Rules != "" {
+		n.rules, n.secrets = found.Rules, cmp.Or(strings.Join(found.SecretPrefixes, ", "), "none")
 	}
 	for _, warning := range found.Warnings {
 		if !strings.HasPrefix(warning, "members:") { // A missing node is listed once.

@@ -55,17 +55,22 @@ func (c *Client) HostChanges(ctx context.Context) ([]HostChange, error) {
 type Readiness struct {
 	// Failures are the checks that fail; a ready node has none. Warnings are faults that leave it ready.
 	Failures, Warnings []string
+	// Rules is a fingerprint of the node's access rules, or "none". It is empty if the node does not tell, or not to this caller.
+	Rules string
+	// SecretPrefixes are sorted. They are known only if Rules is.
+	SecretPrefixes []string
 }
 
 // Readiness asks the node with these URLs whether it is ready.
 func (c *Client) Readiness(ctx context.Context, urls []string) (Readiness, error) {
 	var found Readiness
 	err := c.inquire(ctx, urls, request{
-		method: http.MethodGet, path: "/readyz", query: url.Values{"verbose": {"true"}}, repeatable: true,
-		decode: func(_ http.Header, status int, body []byte) (*Response, error) {
+		method: http.MethodGet, path: "/readyz", query: url.Values{"verbose": {"true"}, "access": {"true"}}, repeatable: true,
+		decode: func(header http.Header, status int, body []byte) (*Response, error) {
 			if found = parseReadiness(string(body)); status != http.StatusOK && len(found.Failures) == 0 {
 				return nil, fmt.Errorf("/readyz: HTTP status %d", status)
 			}
+			found.Rules, found.SecretPrefixes = header.Get("X-Rollcall-Rules"), headerKeys(header, "X-Rollcall-Secret-Prefix")
 			return new(Response), nil
 		},
 	})
