@@ -5,14 +5,17 @@ package e2e
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"rollcall/internal/testsite"
+	"rollcall/lbsync/feed"
 	"rollcall/registry/client"
 )
 
@@ -89,5 +92,32 @@ func TestRevocationEndsOpenResponses(t *testing.T) {
 		if got, err := io.ReadAll(body); !errors.Is(err, io.ErrUnexpectedEOF) || strings.Contains(string(got), "127.0.0.99") {
 			t.Errorf("%s: %v after %.200s", name, err, got)
 		}
+	}
+}
+
+// The port refuses a revoked machine and serves the others, also when lbsync restarts while no node runs.
+func TestLbsyncRefusesRevokedMachine(t *testing.T) {
+	runsLight(t)
+	s := startSite(t, testsite.Options{})
+	revoked, other := holderOf(t, joinWebHost(t, s, "fe1").Machine, "host"), holderOf(t, joinWebHost(t, s, "fe2").Machine, "host")
+	b, err := s.JoinBalancer(t.Context(), testsite.BalancerOptions{Name: "lb1"})
+	must(t, err)
+	own := holderOf(t, s.Nodes[0].Machine, "node").files
+	must(t, b.Configure(fmt.Sprintf("listen_tls: {cert: %q, key: %q, client_ca: %q}", own.Cert, own.Key, own.CACert)))
+	must(t, b.Lbsync.Start(), b.Lbsync.AwaitListening(t.Context(), b.Status))
+	statusOf := func(h credentialHolder, path string) int {
+		status, _ := h.get("https://" + b.Status + path)
+		return status
+	}
+	if got := statusOf(revoked, "/status"); got != http.StatusOK {
+		t.Fatalf("before the revocation: %d", got)
+	}
+	administer(t, s, "machines revoke fe1")
+	t.Log(pollSlowly(t, 10*time.Second, "fe1 is refused", func() bool { return statusOf(revoked, "/status") == http.StatusUnauthorized }))
+	endService(t, b.Lbsync, syscall.SIGTERM)
+	s.Nodes[0].Kill()
+	must(t, b.Lbsync.Start(), b.Lbsync.AwaitListening(t.Context(), b.Status))
+	if fe1, fe2 := statusOf(revoked, feed.PathTraefik), statusOf(other, "/status"); fe1 != http.StatusUnauthorized || fe2 != http.StatusOK {
+		t.Errorf("without a node, fe1 gets %d and fe2 gets %d", fe1, fe2)
 	}
 }

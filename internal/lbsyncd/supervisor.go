@@ -65,6 +65,7 @@ type Supervisor struct {
 	log       *slog.Logger
 	listener  net.Listener     // nil: none is wanted
 	tls       *tlsfiles.Keeper // of the listener; nil for plain HTTP
+	revoked   *revocations     // nil unless the listener asks for certificates
 	reloadTLS chan os.Signal   // has the Keeper read its files; one slot
 
 	renewer     *enroll.Renewer
@@ -81,7 +82,7 @@ type instance struct {
 	expand  func() expansion // makes the next one
 	syncer  *lbsync.Syncer
 	targets []lbsync.Target
-	// source is where directories become services that are below prefixes.
+	// source is where directories become services that are below prefixes, and where revocations come from.
 	source follow.Source
 }
 
@@ -114,6 +115,9 @@ func (s *Supervisor) listen(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	if files.ClientCA != "" {
+		s.revoked = newRevocations(ctx, cfg.StateDir, s.log)
+	}
 	var lc net.ListenConfig
 	if s.listener, err = lc.Listen(ctx, "tcp", cfg.Listen); err != nil {
 		return fmt.Errorf("listen: %w", err)
@@ -136,7 +140,8 @@ func (s *Supervisor) load(ctx context.Context, templates *templateCopies) (insta
 	expand := s.directories.expander(cfg)
 	expanded := expand()
 	cfg = expanded.cfg
-	if len(expanded.prefixes) > 0 && o.Source == nil {
+	needsSource := len(expanded.prefixes) > 0 || cfg.ListenTLS.ClientCA != "" || s.revoked != nil
+	if needsSource && o.Source == nil {
 		if o.Source, err = follow.ConfiguredSource(cfg, s.log); err != nil {
 			return instance{}, err
 		}
@@ -262,7 +267,7 @@ func (s *Supervisor) serve(ctx context.Context) error {
 		collectors = append(collectors, metrics.NewTLSCollector(s.tls.Stats))
 	}
 	handler := httpapi.KeepLocal(s.listener, nil, Handler(s, s.options.Version, collectors...))
-	server := httpapi.NewServer(s.tls.Protect(handler, refuseClient), s.log)
+	server := httpapi.NewServer(s.tls.Protect(s.revoked.protect(handler), refuseClient), s.log)
 	listener := httpapi.NewClientLimits(httpapi.ClientLimitOptions{Connections: s.options.Connections}).Bound(server, s.listener)
 	return httpapi.ServeWith(ctx, server, s.tls.Listen(server, listener), s.log)
 }
@@ -288,7 +293,12 @@ func (s *Supervisor) runInstances(ctx context.Context, reload <-chan os.Signal) 
 // then returns the next one, so that two never write the same files.
 func (s *Supervisor) runCurrent(ctx context.Context, reload <-chan os.Signal) (next instance, err error) {
 	running, stop := context.WithCancelCause(ctx)
+	var following sync.WaitGroup
+	defer following.Wait()
 	defer stop(nil)
+	if source := s.current.source; s.revoked != nil {
+		following.Go(func() { s.revoked.follow(running, source) })
+	}
 	ended := make(chan error, 1)
 	s.directories.ignored.use(s.current.cfg, s.current.targets)
 	go func() { ended <- s.Syncer().Run(running); stop(nil) }()

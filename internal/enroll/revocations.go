@@ -1,0 +1,22 @@
+package enroll
+
+import (
+	"crypto/x509"
+
+	"rollcall/internal/pki"
+)
+
+// RevocationsDir is the directory that [Revocations] are a copy of.
+const RevocationsDir = string(revokedDir)
+
+// Revocations are the values of the keys below [RevocationsDir], by their paths within it. They are for a server that is no node.
+type Revocations map[string]string
+
+// Check returns an error if a verified certificate is that of a revoked machine.
+func (r Revocations) Check(cert *x509.Certificate) error {
+	id, isMachine := pki.IdentityOf(cert)
+	if _, revoked := r[id.ID]; isMachine && revoked {
+		return refuse(CodeRevoked, `%s %s was revoked; run "registry join" with a token created since`, id.Role, id.Name)
+	}
+	return nil
+}
