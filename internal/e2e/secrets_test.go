@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -39,6 +40,7 @@ func TestCredsAreSecret(t *testing.T) {
 	must(t, err)
 	must(t, host.Agent.Start(), balancer.Start(t.Context()))
 	administer(t, s, "applied "+host.Key)
+	address := regexp.MustCompile(`127.0.0.1:\d+`).FindString(administer(t, s, "get "+host.Key))
 	for _, h := range []credentialHolder{holderOf(t, host.Machine, "host"), holderOf(t, balancer.Machine, "balancer"), newReaderToken(t, s)} {
 		for _, command := range []string{"get /creds/db", "ls /creds", "backup -"} {
 			if code, out := h.run(s, command); code == 0 || !strings.Contains(out, "secrets: true") {
@@ -55,7 +57,7 @@ func TestCredsAreSecret(t *testing.T) {
 		}
 		for _, url := range []string{s.Nodes[0].URL + "/ui", s.Nodes[0].URL + "/v1/sd/prometheus?prefix=/", "http://" + balancer.Status + feed.PathPrometheus} {
 			status, body := h.get(url)
-			if got, _ := io.ReadAll(body); status != http.StatusOK || !strings.Contains(string(got), "fe1") || strings.Contains(string(got), "127.9.9.9") {
+			if got, _ := io.ReadAll(body); status != http.StatusOK || !strings.Contains(string(got), address) || strings.Contains(string(got), "127.9.9.9") {
 				t.Errorf("%s: %d %.300s", url, status, got)
 			}
 		}

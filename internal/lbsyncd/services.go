@@ -44,6 +44,9 @@ func (d *directories) expander(loaded *config.Config) func() expansion {
 func (s *Supervisor) updateServices(ctx context.Context) error {
 	previous, next := s.current.cfg.Services, s.current.expand()
 	if maps.EqualFunc(previous, next.cfg.Services, func(a, b config.Service) bool { return a.Prefix == b.Prefix }) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.current.unlisted = next.unlisted // A wildcard's first directory may be that of a service in lbsync.yaml.
 		return nil
 	}
 	clashes, err := s.current.syncer.SetServices(ctx, next.cfg)
