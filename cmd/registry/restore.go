@@ -39,6 +39,9 @@ See docs/backup.md.`,
 				if err := disk.RestoreBackup(dir, args[0], sum, disk.Options{}); err != nil {
 					return err
 				}
+				if err := giveToNode(dir); err != nil {
+					app.log.Warn("failed to give the data directory to the node's user; change its owner with chown -R", "data_dir", dir, "error", err)
+				}
 				done = "restored into " + dir
 			}
 			_, err = fmt.Fprintf(app.stdout, "%s: %v; %s in %v\n", args[0], sum, done, since(began))
