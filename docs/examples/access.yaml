@@ -15,16 +15,29 @@ issuers:
     audience: rollcall              # the audience that a token must have
 
 rules:
+  # The rules from "registry init", for joined machines and API tokens.
+  - {enrolled: node, role: admin}
+  - {enrolled: host, role: host, keys: ["/services/{service}/{instance}"], own_address: true, routes: true}
+  - {enrolled: balancer, role: balancer}
+  - {enrolled: admin, role: admin}
+  - {enrolled: reader, role: reader}
+
+  - role: reader
+    enrolled: host
+    service: web                    # only the hosts of this service
+    read_secrets: [/creds/web]      # their part of the secrets
+
+  # Callers that have not joined.
   - role: host                      # reads; writes its own entry
     issuer: aws
     claims: {sub: "arn:aws:iam::123456789012:role/frontend"}
-    keys: ["/frontends/{instance}"]
+    keys: ["/services/web/{instance}"]
     own_address: true               # the value must be the machine's own address
 
   - role: host
-    certificate: "{instance}.frontends.example"
-    keys: ["/frontends/{instance}"]
-    routes: true                    # may create missing routes to frontends
+    certificate: "{instance}.web.example"
+    keys: ["/services/web/{instance}"]
+    routes: true                    # may create missing routes to web
 
   - role: balancer                  # reads; lbsync writes its own reports
     certificate: "lb*.example"
