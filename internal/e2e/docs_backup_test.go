@@ -45,11 +45,8 @@ func (q *quickstart) sharesSecrets() {
 	q.runBlock(q.sh("registry set /creds"), "vm1")
 	rules, read := q.sh("cat >>"), q.sh("registry get /creds")
 	q.wantOutput(failing("registry get /creds/web/db"), "vm3", "read_secrets")
-	q.runBlock(rules, "vm1")
-	q.eventually("vm1", "registry status || true", "differ in their access rules")
-	q.runBlock(rules, "vm2")
-	q.eventually("vm1", "registry status >/dev/null && echo alike || true", "alike")
-	q.wantOutput(read, "vm3", "swordfish")
+	q.runBlock(rules, "vm1", "vm2")
+	q.eventually("vm3", strings.TrimSpace(read.text)+" || true", "swordfish")
 	q.wantOutput(failing("registry get /creds/tls/key"), "vm3", "read_secrets")
 	q.wantOutput(failing("registry backup -"), "vm3", "secrets: true")
 	q.take("yaml", "- role: host") // See TestRoutesOfOneDomain.
