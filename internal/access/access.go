@@ -85,9 +85,9 @@ type ruleset struct {
 // digest is the SHA-256 of a token.
 type digest [sha256.Size]byte
 
-// Check says what is wrong with a rules file. The log gets what is only suspicious.
-func Check(path string, log *slog.Logger) error {
-	_, err := New(Options{Rules: path, Log: log})
+// Check says what is wrong with a rules file. The log gets what is only suspicious on a node with these secret prefixes.
+func Check(path string, log *slog.Logger, secret ...registry.Key) error {
+	_, err := New(Options{Rules: path, Secret: secret, Log: log})
 	return err
 }
 

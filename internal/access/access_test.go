@@ -318,7 +318,7 @@ func TestRulesChange(t *testing.T) {
 func TestExample(t *testing.T) {
 	t.Parallel()
 	var log strings.Builder
-	if err := Check("../../docs/examples/access.yaml", slog.New(slog.NewTextHandler(&log, nil))); err != nil || log.Len() > 0 {
+	if err := Check("../../docs/examples/access.yaml", slog.New(slog.NewTextHandler(&log, nil)), "/creds"); err != nil || log.Len() > 0 {
 		t.Error(err, log.String())
 	}
 }

@@ -39,7 +39,8 @@ func (c *Config) checkAccess(log *slog.Logger) error {
 	if c.Access == "" {
 		return nil
 	}
-	return access.Check(c.Access, log)
+	secret, _ := c.secretKeys() // Validate has refused others.
+	return access.Check(c.Access, log, secret...)
 }
 
 // named puts the flag in front of an error.

@@ -26,7 +26,7 @@ func (n *Node) describeAccess(next http.Handler) http.Handler {
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/readyz" && r.URL.Query().Has("access") {
-			if rules, mayRead := n.rulesFor(r); mayRead {
+			if rules, mayRead := n.rulesFor(r); mayRead { //nolint:contextcheck // The request has the context.
 				w.Header()[rulesHeader], w.Header()[secretPrefixHeader] = []string{rules}, prefixes
 			}
 		}
