@@ -105,8 +105,8 @@ func isAnonymousSync(r *http.Request) bool {
 
 // serveWhilePermitted ends a response when its caller loses access. A stream is also checked before each write.
 func (a *api) serveWhilePermitted(w http.ResponseWriter, r *http.Request, next http.Handler) {
-	g := newGrant(a.opts.Access, r, func(c Caller) error { return mayRequest(c, r) })
-	defer g.end()
+	g := a.grants.begin(r, func(c Caller) error { return mayRequest(c, r) })
+	defer a.grants.end(g)
 	if r.URL.Path == backupPath || isPagePath(r.URL.Path) && strings.HasSuffix(r.URL.Path, "/events") {
 		w = grantedWriter{w, g}
 	}

@@ -91,6 +91,7 @@ type Route struct {
 type api struct {
 	store     *registry.Store
 	opts      Options
+	grants    *grants
 	id        string    // the node's id: a hash of its name
 	clusterID []string  // as a header value
 	started   time.Time // when the handler was made
@@ -108,6 +109,7 @@ func New(store *registry.Store, o Options) http.Handler {
 	a := &api{
 		store:     store,
 		opts:      o,
+		grants:    &grants{access: o.Access, open: map[*grant]bool{}},
 		id:        hashID("node " + o.Name),
 		clusterID: []string{hashID("cluster " + o.Cluster)},
 		started:   time.Now(),

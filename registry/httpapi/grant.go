@@ -3,12 +3,15 @@ package httpapi
 import (
 	"context"
 	"errors"
+	"maps"
 	"net/http"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
-// recheckInterval is how soon an idle response ends after its caller has lost access.
+// recheckInterval is how often the callers of idle responses are checked.
 const recheckInterval = 2 * time.Second
 
 var errAccessLost = errors.New("the caller has lost access")
@@ -22,40 +25,19 @@ type reidentifier interface {
 type grant struct {
 	// request has a context that ends when the grant is lost.
 	request  *http.Request
-	cancel   context.CancelCauseFunc
+	cancel   context.CancelFunc
+	began    time.Time
+	isLost   atomic.Bool
 	identify func(*http.Request) (Caller, error)
 	permits  func(Caller) error
-
-	mu    sync.Mutex // guards timer
-	timer *time.Timer
-}
-
-// newGrant checks a request regularly until [grant.end] is called.
-func newGrant(access Access, r *http.Request, permits func(Caller) error) *grant {
-	ctx, cancel := context.WithCancelCause(r.Context())
-	g := &grant{request: r.WithContext(ctx), cancel: cancel, identify: access.Identify, permits: permits}
-	if again, ok := access.(reidentifier); ok {
-		g.identify = again.Reidentify
-	}
-	g.schedule()
-	return g
-}
-
-func (g *grant) schedule() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.timer = time.AfterFunc(recheckInterval, func() {
-		if _, holds := g.check(); holds && g.request.Context().Err() == nil {
-			g.schedule()
-		}
-	})
 }
 
 // check returns the caller with its current rights, and reports whether they permit the response.
 func (g *grant) check() (caller Caller, holds bool) {
 	caller, err := g.identify(g.request)
 	if err != nil || g.permits(caller) != nil {
-		g.cancel(errAccessLost)
+		g.isLost.Store(true)
+		g.cancel()
 		return nil, false
 	}
 	return caller, true
@@ -70,14 +52,55 @@ func (g *grant) confirm() Caller {
 	return caller
 }
 
+// grants are those of all responses in progress. One timer checks them together, because to wake up costs more than a check.
+type grants struct {
+	access Access
+
+	mu    sync.Mutex // guards what follows
+	open  map[*grant]bool
+	isDue bool // whether a sweep is scheduled or running
+}
+
+// begin has a request checked regularly until end is called.
+func (s *grants) begin(r *http.Request, permits func(Caller) error) *grant {
+	ctx, cancel := context.WithCancel(r.Context())
+	g := &grant{request: r.WithContext(ctx), cancel: cancel, began: time.Now(), identify: s.access.Identify, permits: permits}
+	if again, ok := s.access.(reidentifier); ok {
+		g.identify = again.Reidentify
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.open[g] = true; !s.isDue {
+		s.isDue = true
+		time.AfterFunc(recheckInterval, s.sweep)
+	}
+	return g
+}
+
+func (s *grants) sweep() {
+	s.mu.Lock()
+	all := slices.Collect(maps.Keys(s.open))
+	s.mu.Unlock()
+	for _, g := range all {
+		if time.Since(g.began) >= recheckInterval/2 { // A short request is answered even if its certificate has just expired.
+			g.check()
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.isDue = len(s.open) > 0; s.isDue {
+		time.AfterFunc(recheckInterval, s.sweep)
+	}
+}
+
 // end aborts the response if the grant is lost. A clean end would tell a watcher that it has missed nothing, and a renewed certificate
 // needs a new connection.
-func (g *grant) end() {
-	g.cancel(nil)
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.timer.Stop()
-	if errors.Is(context.Cause(g.request.Context()), errAccessLost) {
+func (s *grants) end(g *grant) {
+	isLost := g.isLost.Load()
+	g.cancel()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if delete(s.open, g); isLost {
 		panic(http.ErrAbortHandler)
 	}
 }

@@ -46,8 +46,8 @@ func (a *api) watch(w http.ResponseWriter, r *http.Request, caller Caller, key r
 		a.sendEvents(w, p.stream, func() (*registry.Notice, error) { return next(r, watch) })
 		return
 	}
-	g := newGrant(a.opts.Access, r, func(c Caller) error { return c.MayRead(key, p.recursive && !filtered) })
-	defer g.end()
+	g := a.grants.begin(r, func(c Caller) error { return c.MayRead(key, p.recursive && !filtered) })
+	defer a.grants.end(g)
 	a.sendEvents(w, p.stream, func() (*registry.Notice, error) { return nextPermitted(g, watch, filtered) })
 }
 
