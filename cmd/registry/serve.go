@@ -98,7 +98,7 @@ func registerAccess(flags *pflag.FlagSet, c *node.Config) {
 	flags.StringVar(&c.CAKey, "ca-key", "", "PEM file with the key of the CA in --tls-client-ca; enables joins and certificate renewal (default none)")
 	flags.DurationVar(&c.CertLifetime, "cert-lifetime", c.CertLifetime, "lifetime of the certificates that this node issues; they renew after a third of it")
 	flags.StringSliceVar(&c.SecretPrefix, "secret-prefix", nil,
-		"directories whose values are left out of the audit log and, with --access, require secrets: true (default none)")
+		"directories whose values are left out of the audit log and, with --access, require read_secrets or secrets: true (default none)")
 }
 
 func registerGossip(flags *pflag.FlagSet, c *node.GossipConfig) {

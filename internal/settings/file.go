@@ -54,7 +54,7 @@ func YAMLKey(flag string) string { return strings.ReplaceAll(flag, "-", "_") }
 // FromFile sets the flags that are not set yet from the text of a configuration file. It returns the place of each setting in the file. The
 // error has all faults, each with the name of the file, line and column.
 func FromFile(cmd *cobra.Command, name string, text []byte) (places map[string]string, err error) {
-	doc, err := yamlfile.Parse(name, text)
+	doc, err := yamlfile.Parse(name, text, "secret_prefix") // Scripts append it to the file of "registry init", which has it.
 	if err != nil {
 		return nil, err
 	}

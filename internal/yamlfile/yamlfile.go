@@ -3,6 +3,7 @@
 package yamlfile
 
 import (
+	"cmp"
 	"errors"
 	"reflect"
 	"slices"
@@ -28,7 +29,8 @@ type Document struct {
 }
 
 // Parse reads a file with one document, or none, in whatever encoding the editor has saved it; name stands for the file in errors.
-func Parse(name string, content []byte) (*Document, error) {
+// The top-level keys in additive may be repeated, and their lists add up.
+func Parse(name string, content []byte, additive ...string) (*Document, error) {
 	if len(content) > maxBytes {
 		return nil, tooLarge(name)
 	}
@@ -43,6 +45,7 @@ func Parse(name string, content []byte) (*Document, error) {
 	if err := checkCharacters(name, source, tokens); err != nil {
 		return nil, err
 	}
+	markRepeats(tokens, additive)
 	file, err := parser.Parse(tokens, 0)
 	if err != nil {
 		return nil, fault(name, err)
@@ -55,7 +58,7 @@ func Parse(name string, content []byte) (*Document, error) {
 		return &Document{name: name}, nil
 	case 1:
 		d := &Document{Body: docs[0].Body, name: name, anchors: anchorsOf(docs[0].Body)}
-		return d, checkAliases(name, d.Body, d.anchors)
+		return d, cmp.Or(d.mergeRepeats(), checkAliases(name, d.Body, d.anchors))
 	}
 	return nil, At(name, docs[1].Body.GetToken(), severalDocuments)
 }
