@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"rollcall/internal/enroll"
 	"rollcall/internal/pki"
 	"rollcall/internal/settings"
+	"rollcall/internal/smallfile"
 )
 
 // The waits of a join without --wait.
@@ -81,7 +81,7 @@ func joinToken(token, file string) (enroll.Secret, error) {
 	if file == "" {
 		return enroll.Secret{}, errors.New(`--token is required; "registry token create" on a node prints the whole command`)
 	}
-	text, err := os.ReadFile(file)
+	text, err := smallfile.Read(file)
 	if err != nil {
 		return enroll.Secret{}, fmt.Errorf("--token-file: %w", err)
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"rollcall/internal/atomicfile"
+	"rollcall/internal/smallfile"
 	"rollcall/internal/text"
 )
 
@@ -37,7 +38,7 @@ func newIssuer(name string, conf issuerConfig, dir string, log *slog.Logger) *is
 	}
 	i.file = fileOf("")
 	for _, file := range []string{fileOf(conf.Keys), i.file} { // Earlier releases write the first.
-		text, err := os.ReadFile(file)
+		text, err := smallfile.Read(file)
 		info, statErr := os.Stat(file)
 		if err != nil || statErr != nil {
 			continue
@@ -112,7 +113,7 @@ func (i *issuer) saveLocked(text []byte) {
 // load reads the keys from where the configuration, or the issuer, says that they are.
 func (i *issuer) load(ctx context.Context) (text []byte, keys *keySet, err error) {
 	if filepath.IsAbs(i.conf.Keys) {
-		text, err = os.ReadFile(i.conf.Keys)
+		text, err = smallfile.Read(i.conf.Keys)
 	} else {
 		text, err = i.download(ctx)
 	}
@@ -157,7 +158,7 @@ func (i *issuer) download(ctx context.Context) ([]byte, error) {
 func (i *issuer) client() (*http.Client, error) {
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment}
 	if i.conf.CA != "" {
-		pem, err := os.ReadFile(i.conf.CA)
+		pem, err := smallfile.Read(i.conf.CA)
 		if err != nil {
 			return nil, fmt.Errorf("ca: %w", err)
 		}
@@ -178,7 +179,7 @@ func (i *issuer) get(ctx context.Context, client *http.Client, from string) ([]b
 		return nil, err
 	}
 	if i.conf.TokenFile != "" {
-		token, err := os.ReadFile(i.conf.TokenFile)
+		token, err := smallfile.Read(i.conf.TokenFile)
 		if err != nil {
 			return nil, fmt.Errorf("token_file: %w", err)
 		}

@@ -14,6 +14,7 @@ import (
 	"rollcall/internal/agent"
 	"rollcall/internal/enroll"
 	"rollcall/internal/ownaddr"
+	"rollcall/internal/smallfile"
 	"rollcall/lbsync/drain"
 )
 
@@ -57,7 +58,7 @@ func (m *machine) joinedServices() (services []string) {
 	entries, _ := os.ReadDir(m.etc("register.d")) // Without the directory there are none.
 	for _, e := range entries {
 		service, isYAML := strings.CutSuffix(e.Name(), ".yaml")
-		content, _ := os.ReadFile(m.etc("register.d/" + e.Name()))
+		content, _ := smallfile.Read(m.etc("register.d/" + e.Name()))
 		if isYAML && enroll.CheckService(service) == nil && strings.Contains(string(content), m.tls().Key) {
 			services = append(services, service)
 		}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -14,6 +13,7 @@ import (
 
 	"rollcall/internal/enroll"
 	"rollcall/internal/roster"
+	"rollcall/internal/smallfile"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/haproxy/launch"
 	"rollcall/lbsync/setup"
@@ -127,7 +127,7 @@ func (b *balancerRole) start(ctx context.Context) error {
 }
 
 func (b *balancerRole) sayHowToConnect() {
-	settings, err := os.ReadFile(b.etc("lbsync.yaml"))
+	settings, err := smallfile.Read(b.etc("lbsync.yaml"))
 	switch tls := b.tls(); {
 	case err != nil:
 		b.say("The load balancer's configuration is unchanged (%v).", b.notFresh)
@@ -146,7 +146,7 @@ func (b *balancerRole) sayHowToConnect() {
 var sampleFrontend = regexp.MustCompile(`(?m)^frontend\s+main\s+bind\s+\*:5000$`)
 
 func (b *balancerRole) hasSample() bool {
-	text, err := os.ReadFile(b.path("etc/haproxy/haproxy.cfg"))
+	text, err := smallfile.Read(b.path("etc/haproxy/haproxy.cfg"))
 	return err == nil && sampleFrontend.Match(text)
 }
 

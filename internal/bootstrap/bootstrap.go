@@ -22,6 +22,7 @@ import (
 	"rollcall/internal/enroll"
 	"rollcall/internal/pki"
 	"rollcall/internal/sleep"
+	"rollcall/internal/smallfile"
 	"rollcall/registry/client"
 )
 
@@ -92,7 +93,7 @@ func open(o Options, role pki.Role) (_ *machine, err error) {
 	if private := m.path("var/lib/private/rollcall", string(role)); exists(private) && !exists(m.stateDir()) {
 		return nil, fmt.Errorf("%s was removed, but it was only systemd's link to %s; remove that too", m.stateDir(), private)
 	}
-	if m.key, err = os.ReadFile(m.tls().Key); errors.Is(err, fs.ErrNotExist) {
+	if m.key, err = smallfile.Read(m.tls().Key); errors.Is(err, fs.ErrNotExist) {
 		m.key, err = pki.NewKey()
 	} else {
 		m.hasKey = true
@@ -103,7 +104,8 @@ func open(o Options, role pki.Role) (_ *machine, err error) {
 	if _, err := pki.ParseKey(m.key); err != nil {
 		return nil, fmt.Errorf("%s: %w; remove the file to join with a new key", m.tls().Key, err)
 	}
-	if pair, err := tls.LoadX509KeyPair(m.tls().Cert, m.tls().Key); err == nil {
+	cert, _ := smallfile.Read(m.tls().Cert) // Without one, the machine has not joined.
+	if pair, err := tls.X509KeyPair(cert, m.key); err == nil {
 		if id, ok := pki.IdentityOf(pair.Leaf); ok {
 			m.joined = &id
 		}

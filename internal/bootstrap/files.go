@@ -16,6 +16,7 @@ import (
 	"rollcall/internal/atomicfile"
 	"rollcall/internal/enroll"
 	"rollcall/internal/pki"
+	"rollcall/internal/smallfile"
 	"rollcall/internal/text"
 )
 
@@ -63,7 +64,7 @@ func (m *machine) checkAbsent(paths ...string) error {
 
 // checkFlag returns an error if a file of an earlier run lacks the value of a flag. The file stays, so the flag would have no effect.
 func checkFlag(path, flag, value string) error {
-	if present, err := os.ReadFile(path); err != nil || strings.Contains(string(present), value) {
+	if present, err := smallfile.Read(path); err != nil || strings.Contains(string(present), value) {
 		return nil //nolint:nilerr // A missing file is written.
 	}
 	return fmt.Errorf("%s: refusing to overwrite %s, which does not have %q; edit it and restart the service, or omit the flag", flag, path, value)
@@ -71,7 +72,7 @@ func checkFlag(path, flag, value string) error {
 
 // checkCA returns an error if this machine trusts another CA than the one with a pin.
 func (m *machine) checkCA(pin string) error {
-	bundle, err := os.ReadFile(m.tls().CACert)
+	bundle, err := smallfile.Read(m.tls().CACert)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -143,7 +144,7 @@ func (c *change) saveKey() error {
 
 // remember has a rollback restore a file, or remove it if it does not exist now.
 func (c *change) remember(path string) error {
-	old, err := os.ReadFile(path)
+	old, err := smallfile.Read(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		c.undo = append(c.undo, func() error { return os.RemoveAll(path) })
@@ -217,7 +218,7 @@ func (m *machine) clientSettings(endpoints []string) file {
 // credentialFlags returns what a command needs to act in this role, and nothing if the client settings do that.
 func (m *machine) credentialFlags() string {
 	tls := m.tls()
-	if present, _ := os.ReadFile(m.etc("client.yaml")); strings.Contains(string(present), tls.Key) {
+	if present, _ := smallfile.Read(m.etc("client.yaml")); strings.Contains(string(present), tls.Key) {
 		return ""
 	}
 	return " --cert " + text.ShellWord(tls.Cert) + " --key " + text.ShellWord(tls.Key)

@@ -13,6 +13,7 @@ import (
 
 	"rollcall/internal/agent"
 	"rollcall/internal/enroll"
+	"rollcall/internal/smallfile"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
@@ -126,7 +127,7 @@ func (h *hostRole) entrySettings() string {
 // correctFile applies the flags to the file of an earlier run. It keeps what the operator has added, and fails if the entry is no longer one
 // that flags can express.
 func (h *hostRole) correctFile() error {
-	content, err := os.ReadFile(h.file())
+	content, err := smallfile.Read(h.file())
 	old := string(content)
 	if err != nil || strings.Contains(old, h.entrySettings()) {
 		return nil //nolint:nilerr // A missing file is written.

@@ -8,11 +8,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"time"
 
 	"rollcall/internal/enroll"
 	"rollcall/internal/pki"
+	"rollcall/internal/smallfile"
 )
 
 //go:embed access.yaml
@@ -138,7 +138,7 @@ func (m *machine) createCluster(ctx context.Context, lifetime time.Duration) err
 
 // ownCA returns a new CA and its key, or what an interrupted run has left of one.
 func (m *machine) ownCA() (*pki.CA, []byte, error) {
-	keyPEM, err := os.ReadFile(m.etc("ca.key"))
+	keyPEM, err := smallfile.Read(m.etc("ca.key"))
 	if errors.Is(err, fs.ErrNotExist) {
 		keyPEM, err = pki.NewKey()
 	}

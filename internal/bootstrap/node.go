@@ -16,6 +16,7 @@ import (
 
 	"rollcall/internal/enroll"
 	"rollcall/internal/ownaddr"
+	"rollcall/internal/smallfile"
 	"rollcall/registry/client"
 )
 
@@ -157,7 +158,7 @@ func (m *machine) checkNode(ctx context.Context) error {
 
 // packagedSettings reports whether registry.yaml exists and has only the settings that the package comes with, and returns its comments.
 func (m *machine) packagedSettings() (comments string, ok bool) {
-	text, err := os.ReadFile(m.etc("registry.yaml"))
+	text, err := smallfile.Read(m.etc("registry.yaml"))
 	for line := range strings.Lines(string(text)) {
 		switch trimmed := strings.TrimSpace(line); {
 		case strings.HasPrefix(trimmed, "#"):

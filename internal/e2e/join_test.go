@@ -171,6 +171,7 @@ func TestJoinLeavesNothingBehind(t *testing.T) {
 		{"join " + other.address + " --token " + node.Token, "", 4, "the token is for another cluster"},
 		{"join " + nodetest.FreeAddress(t) + " --wait 0 --token " + node.Token, "", 2, "no node answered"},
 		{"join " + first.address + " --token " + strings.Replace(host.Token, "host", "node", 1), "", 4, "is for the role host, not node"},
+		{"join " + first.address + " --token-file /dev/zero", "", 1, "larger than the limit"},
 		{node.Command + " --service web", "", 1, "the token is for a node"},
 		{host.Command + " --service db", "", 4, `not "db"`},
 		{host.Command + " --name taken --wait 0", "", 4, "another host is named taken"},

@@ -15,11 +15,12 @@ import (
 
 	"rollcall/internal/atomicfile"
 	"rollcall/internal/pki"
+	"rollcall/internal/smallfile"
 )
 
 // ReadCert returns the first certificate in a file.
 func ReadCert(path string) (*x509.Certificate, error) {
-	text, err := os.ReadFile(path)
+	text, err := smallfile.Read(path)
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +78,7 @@ func retiredFile(cert string) string { return filepath.Join(filepath.Dir(cert), 
 const maxRetired = 256
 
 func readURLs(path string) []string {
-	text, _ := os.ReadFile(path) // Without the file, the configured nodes are all.
+	text, _ := smallfile.Read(path) // Without the file, the configured nodes are all.
 	return slices.DeleteFunc(strings.Fields(string(text)), func(url string) bool { return !strings.HasPrefix(url, "https://") })
 }
 
@@ -121,7 +122,7 @@ func seedsFile(cert string) string { return filepath.Join(filepath.Dir(cert), "s
 
 // Seeds returns the gossip addresses of the nodes that a node has met, the latest first. cert is the path of its certificate.
 func Seeds(cert string) []string {
-	text, _ := os.ReadFile(seedsFile(cert)) // Without the file it has met none.
+	text, _ := smallfile.Read(seedsFile(cert)) // Without the file it has met none.
 	return slices.DeleteFunc(strings.Fields(string(text)), func(address string) bool {
 		_, _, err := net.SplitHostPort(address)
 		return err != nil

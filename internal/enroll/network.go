@@ -4,13 +4,13 @@ import (
 	"net"
 	"net/netip"
 	"net/url"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"rollcall/internal/ownaddr"
 	"rollcall/internal/pki"
+	"rollcall/internal/smallfile"
 )
 
 // A Network is the one by which a host or a load balancer has joined. The machine reaches all nodes there if it can, and a host registers
@@ -26,7 +26,7 @@ func NetworkOf(cert string) Network {
 	if cert == "" {
 		return Network{}
 	}
-	text, _ := os.ReadFile(networkFile(cert)) // Without the file there is none.
+	text, _ := smallfile.Read(networkFile(cert)) // Without the file there is none.
 	address, _ := netip.ParseAddr(strings.TrimSpace(string(text)))
 	return Network{address}
 }

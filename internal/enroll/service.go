@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"rollcall/internal/pki"
+	"rollcall/internal/smallfile"
 	"rollcall/registry"
 	"rollcall/registry/httpapi"
 )
@@ -57,8 +57,8 @@ type Service struct {
 
 // ReadCA reads the CA from a bundle of certificates and a key.
 func ReadCA(bundlePath, keyPath string) (*pki.CA, error) {
-	bundle, err1 := os.ReadFile(bundlePath)
-	key, err2 := os.ReadFile(keyPath)
+	bundle, err1 := smallfile.Read(bundlePath)
+	key, err2 := smallfile.Read(keyPath)
 	if err := errors.Join(err1, err2); err != nil {
 		return nil, err
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"rollcall/internal/route"
+	"rollcall/internal/smallfile"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/haproxy"
 	"rollcall/lbsync/haproxy/launch"
@@ -100,7 +101,7 @@ func valuesOf(flag string, command config.Command) (values []string) {
 // readOwn takes the default backend and the routes from a file of lbsync's. The registry may have lost these routes.
 func (m *mentions) readOwn(file string) error {
 	m.skipped[launch.RealPath(file)] = true
-	text, err := os.ReadFile(file)
+	text, err := smallfile.ReadBalancer(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -122,7 +123,7 @@ func (m *mentions) read(file, dir string) error {
 	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
 		return err
 	}
-	raw, err := os.ReadFile(file)
+	raw, err := smallfile.ReadBalancer(file)
 	text := commentLine.ReplaceAllString(string(raw), "")
 	m.add(text)
 	for _, match := range otherFile.FindAllStringSubmatch(text, -1) {

@@ -3,12 +3,12 @@ package lbsyncd
 import (
 	"bytes"
 	"maps"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"rollcall/internal/smallfile"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
 )
@@ -58,7 +58,7 @@ var builtInSection = regexp.MustCompile(`(?m)^(?:backend|upstream) (\S+)`)
 // earlierServices returns the names in a target's file. Where a custom template may have changed them, it returns those of the saved pools.
 func earlierServices(t config.Target, stateDir string) (names []string) {
 	file, template := t.Paths()
-	text, _ := os.ReadFile(file) // The syncer reports what it cannot read.
+	text, _ := smallfile.ReadBalancer(file) // The syncer reports what it cannot read.
 	if template != "" || !bytes.HasPrefix(text, []byte("# Written by registry lbsync.")) {
 		saved, _ := configfile.Open(configfile.Options{Path: file, StateDir: stateDir}).Pools().Load()
 		return slices.Collect(maps.Keys(saved))

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"rollcall/internal/atomicfile"
+	"rollcall/internal/smallfile"
 	"rollcall/internal/stall"
 	"rollcall/lbsync"
 )
@@ -60,7 +61,7 @@ func (k *templateCopies) path(config string) string {
 
 // keepTemplate copies a template.
 func keepTemplate(from, to string) error {
-	text, err := os.ReadFile(from)
+	text, err := smallfile.ReadBalancer(from)
 	if err != nil {
 		return err
 	}

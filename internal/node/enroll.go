@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 
 	"rollcall/internal/enroll"
+	"rollcall/internal/smallfile"
 	"rollcall/registry/httpapi"
 )
 
@@ -91,9 +91,9 @@ func (c *Config) sharedByNodes() (*enroll.Cluster, error) {
 	if c.Gossip.KeyFile == "" {
 		return nil, errors.New("this node has no --gossip-key-file, so no other node can join it")
 	}
-	caKey, err1 := os.ReadFile(c.CAKey)
-	gossipKeys, err2 := os.ReadFile(c.Gossip.KeyFile)
-	rules, err3 := os.ReadFile(c.Access)
+	caKey, err1 := smallfile.Read(c.CAKey)
+	gossipKeys, err2 := smallfile.Read(c.Gossip.KeyFile)
+	rules, err3 := smallfile.Read(c.Access)
 	return &enroll.Cluster{
 		Name: c.Gossip.Cluster, CAKey: string(caKey), GossipKeys: string(gossipKeys), Rules: string(rules), SecretPrefix: c.SecretPrefix, CertLifetime: c.CertLifetime,
 	}, cmp.Or(err1, err2, err3)
