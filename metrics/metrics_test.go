@@ -19,6 +19,8 @@ import (
 
 	"rollcall/gossip"
 	"rollcall/internal/access"
+	"rollcall/internal/enroll"
+	"rollcall/internal/sitecerts"
 	"rollcall/internal/testenv"
 	"rollcall/internal/tlsfiles"
 	"rollcall/internal/traffic"
@@ -55,6 +57,8 @@ func everything(t *testing.T) *prometheus.Registry {
 		NewLogCollector(func() uint64 { return 0 }),
 		NewAuditCollector(func() uint64 { return 0 }),
 		NewFaultsCollector(nil),
+		enroll.NewService(enroll.Options{Store: registry.New(registry.Options{})}).Collector(),
+		sitecerts.Collector(func() sitecerts.Certificates { return sitecerts.Certificates{"a.test": {}} }),
 		NewReadyCollector(func() bool { return true }),
 		etcd,
 		NewLbsyncCollector(lbsyncStats),

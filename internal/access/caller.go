@@ -25,7 +25,8 @@ type identity struct {
 	claims    []byte       // of a JWT, in JSON: as long as the token, and a third of what a map takes
 	addresses []netip.Addr // that the credential names; none: the one that the request comes from
 
-	enrolled *pki.Identity // nil unless the cluster has issued the credential
+	enrolled   *pki.Identity // nil unless the cluster has issued the credential
+	enrollment Enrollment    // nil unless that is a certificate
 }
 
 func (id *identity) String() string { return fmt.Sprintf("%s %q", id.kind, id.name) }
@@ -197,7 +198,8 @@ func (c *caller) owns(w httpapi.Write) bool {
 	if len(c.addresses) > 0 {
 		return slices.Contains(c.addresses, addr)
 	}
-	return addr == w.From || w.From.IsLoopback() && ownaddr.IsLocal(addr) // A caller on loopback is this machine.
+	return addr == w.From || w.From.IsLoopback() && ownaddr.IsLocal(addr) || // A caller on loopback is this machine.
+		c.enrollment != nil && c.enrollment.HasSource(*c.enrolled, addr)
 }
 
 // MayAdminister implements [httpapi.Caller].

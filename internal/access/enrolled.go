@@ -4,6 +4,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net/netip"
 	"strings"
 
 	"rollcall/internal/pki"
@@ -19,6 +20,8 @@ type Enrollment interface {
 	Machine(cert *x509.Certificate) (pki.Identity, bool)
 	// CheckRevoked returns an error if a machine is revoked.
 	CheckRevoked(id pki.Identity) error
+	// HasSource reports whether a host has joined or checked in from an address.
+	HasSource(id pki.Identity, ip netip.Addr) bool
 	// APIToken returns the identity of a valid API token. The error is [enroll.ErrForeignToken] for a token of another form.
 	APIToken(text string) (pki.Identity, error)
 }
@@ -41,7 +44,9 @@ func (c *Control) identifyCertificate(cert *x509.Certificate, rules *ruleset) (*
 	who, err := c.remember(string(cert.Raw), rules, func() (*credential, error) {
 		if c.enrollment != nil {
 			if id, ok := c.enrollment.Machine(cert); ok {
-				return &credential{identity: enrolledIdentity(id), until: cert.NotAfter}, nil
+				machine := enrolledIdentity(id)
+				machine.enrollment = c.enrollment
+				return &credential{identity: machine, until: cert.NotAfter}, nil
 			}
 		}
 		return &credential{identity: certificateIdentity(cert), until: cert.NotAfter}, nil

@@ -62,18 +62,18 @@ useradd --uid 4242 --user-group --no-create-home --no-log-init rollcall
 dpkg -i rollcall.deb
 install -d -o rollcall -g rollcall /var/lib/rollcall/registry`
 
-// restores replaces vm1 by a new machine, and takes vm2 back to the backup. The host vm5 is only a certificate on vm3.
+// restores replaces vm1 by a new machine, and takes vm2 back to the backup. The host vm5 joins after it, and is only a certificate on vm3.
 func (q *quickstart) restores() {
 	q.t.Helper()
 	var token invitation
 	must(q.t, json.Unmarshal([]byte(q.do("vm1", "registry token create --role reader --json")), &token))
 	must(q.t, os.Mkdir(filepath.Join(q.machines["vm3"].home, "vm5"), 0o700))
-	q.do("vm3", strings.TrimSpace(q.do("vm1", "registry token create --role host --service web"))+" --name vm5 --root /root/vm5 --no-start")
 	q.runBlock(q.sh("registry backup"), "vm1")
 	q.runBlock(q.sh("(umask 077; tar"), "vm1", "vm2")
 	q.do("vm1", "mv /var/backups/rollcall-*.tar.gz .; mv /var/backups/rollcall-*.backup rollcall-20260102T030405Z.backup")
 	q.wantOutput(q.sh("registry restore --dry-run"), "vm1", "is valid")
-	q.do("vm2", "registry set /creds/web/db later; registry machines revoke vm5")
+	q.do("vm3", strings.TrimSpace(q.do("vm1", "registry token create --role host --service web"))+" --name vm5 --root /root/vm5 --no-start")
+	q.do("vm1", "registry set /creds/web/db later; registry machines revoke vm5")
 
 	q.runBlock(q.sh("systemctl stop"), "vm2")
 	q.do("vm1", newMachineInPlace)

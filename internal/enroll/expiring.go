@@ -3,6 +3,8 @@ package enroll
 import (
 	"slices"
 	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
 )
 
 // InitDescription marks the tokens of "registry init". They are meant to expire.
@@ -36,5 +38,8 @@ func (t Token) isSucceededBy(next Token) bool {
 		next.Expires.After(t.Expires) && next.Created.Sub(t.Created) > t.Expires.Sub(next.Created)
 }
 
-// CountExpiring returns the number of tokens that are [Expiring].
-func (s *Service) CountExpiring() int { return len(Expiring(s.ledger.tokens(), time.Now())) }
+// Collector returns the metric with the number of tokens that are [Expiring].
+func (s *Service) Collector() prometheus.Collector {
+	opts := prometheus.GaugeOpts{Name: "rollcall_tokens_expiring", Help: "Reusable tokens that expire soon and have no successor."}
+	return prometheus.NewGaugeFunc(opts, func() float64 { return float64(len(Expiring(s.ledger.tokens(), time.Now()))) })
+}

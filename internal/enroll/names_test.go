@@ -1,6 +1,7 @@
 package enroll
 
 import (
+	"encoding/json"
 	"errors"
 	"slices"
 	"testing"
@@ -95,5 +96,17 @@ func TestContainersHoldName(t *testing.T) {
 	must("", n.ledger.put(ContainerKey("web", "a", "web1"), "10.0.0.9:80", time.Minute))
 	if _, err := n.join(request(n.token(pki.Host, false, "web"), "a", "web"), someAddress, time.Now()); codeOf(err) != CodeNameTaken {
 		t.Errorf("got %v", err)
+	}
+}
+
+// lbsync's port has no records. It refuses the certificates from before the revocation of their name.
+func TestRevocationsByName(t *testing.T) {
+	n := newTestNode(t, newCA())
+	cert := n.joins(request(n.token(pki.Host, false, "web"), "a", "web"))
+	for later, want := range map[time.Duration]bool{time.Minute: true, time.Second / 2: false} {
+		value := must(json.Marshal(revocation{At: identity(cert).Issued.Add(later)}))
+		if err := (Revocations{"host:a:": string(value)}).Check(cert); (err != nil) != want {
+			t.Errorf("revoked %v after the join: %v", later, err)
+		}
 	}
 }

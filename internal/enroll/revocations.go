@@ -2,6 +2,8 @@ package enroll
 
 import (
 	"crypto/x509"
+	"encoding/json"
+	"time"
 
 	"rollcall/internal/pki"
 )
@@ -15,7 +17,10 @@ type Revocations map[string]string
 // Check returns an error if a verified certificate is that of a revoked machine.
 func (r Revocations) Check(cert *x509.Certificate) error {
 	id, isMachine := pki.IdentityOf(cert)
-	if _, revoked := r[id.ID]; isMachine && revoked {
+	var ofName revocation
+	_ = json.Unmarshal([]byte(r[revokedNameKey(id.Role, id.Name).Name()]), &ofName) // Without one, the time is zero.
+	// A certificate has whole seconds, and one from the second of the revocation may be the successor's.
+	if _, revoked := r[id.ID]; isMachine && (revoked || ofName.At.Sub(id.Issued) > time.Second) {
 		return refuse(CodeRevoked, `%s %s was revoked; run "registry join" with a token created since`, id.Role, id.Name)
 	}
 	return nil

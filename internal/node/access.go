@@ -105,12 +105,15 @@ func (n *Node) byCaller(with, without http.Handler) http.Handler {
 	})
 }
 
-// accessCollectors are the metrics of the rules and of the audit log.
+// accessCollectors are the metrics of the rules, the tokens and the audit log.
 func (n *Node) accessCollectors() (all []prometheus.Collector) {
 	if n.access != nil {
 		all = append(all, metrics.NewAccessCollector(n.access.Stats))
 	} else if n.cfg.TLS.ClientCA != "" {
 		all = append(all, metrics.NewRefusedCollector(n.refused.Load))
+	}
+	if n.enroll != nil {
+		all = append(all, n.enroll.Collector())
 	}
 	if n.audit != nil {
 		all = append(all, metrics.NewAuditCollector(n.audit.Lost))
