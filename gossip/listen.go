@@ -128,6 +128,11 @@ func (n *Node) advertised(listen net.IP) (host string, port int, err error) {
 			return "", 0, err
 		}
 		ip, err := n.ipOf(name)
+		if ownaddr.IsDebianAlias(ip) { // The name is this machine's own.
+			if ip = listen; listen.IsUnspecified() {
+				ip, err = ownaddr.IP()
+			}
+		}
 		if err != nil {
 			return "", 0, err
 		}

@@ -22,7 +22,8 @@ func newClusterInitCommand(app *cli) *cobra.Command {
 		Long: `Create a CA, this node's certificate, the gossip key, the access rules and the administrator's
 credentials. Start the node, and print the commands that join other machines.
 
-It overwrites none of your files. On a node, it only prints commands with new tokens.`,
+It overwrites none of your files. On a node, it only prints commands with new tokens. Until
+another node has joined, --address also corrects the address that it advertises.`,
 		Example: `  registry init
   registry init --service web,api --address 10.0.0.1`,
 		Args: keyArgs(0, 0),
@@ -56,7 +57,7 @@ func registerBootstrap(flags *pflag.FlagSet, o *bootstrap.Options) {
 	flags.StringVar(&o.Name, "name", "", "name of this machine (default its host name)")
 	flags.StringVar(&o.Root, "root", "", "directory to put etc and var in; needs no root and uses no systemd (default /)")
 	flags.BoolVar(&o.NoStart, "no-start", false, "only write the files")
-	flags.StringSliceVar(&o.Node.Addresses, "address", nil, "node: IP addresses or DNS names for its certificate; other machines use the first (default its own IP address)")
+	flags.StringSliceVar(&o.Node.Addresses, "address", nil, "node: IP addresses or DNS names for its certificate; other machines use the first (default its own, if possible a private one)")
 	flags.StringVar(&o.Node.Listen, "listen", "", "node: HOST:PORT for clients (default 0.0.0.0:4001)")
 	flags.StringVar(&o.Node.GossipListen, "gossip-listen", "", "node: HOST:PORT for other nodes (default port 7946)")
 }

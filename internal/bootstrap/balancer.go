@@ -24,7 +24,8 @@ import (
 type balancerRole struct {
 	*joiner
 	plan     *setup.FreshPlan
-	notFresh error // why there is no plan
+	notFresh error  // why there is no plan
+	service  string // that of the frontend, if this run writes it
 }
 
 func (b *balancerRole) check(context.Context) error {
@@ -60,6 +61,10 @@ func (b *balancerRole) prepare(ctx context.Context, view *enroll.Answer) (err er
 	if err != nil || exists(b.frontend()) {
 		return err
 	}
+	if fresh.Service == "" && len(view.Candidates) > 0 {
+		return fmt.Errorf("--service is required: name the one for requests without a route (%.200s)", strings.Join(view.Candidates, ", "))
+	}
+	b.service = cmp.Or(fresh.Service, "web")
 	if err = checkBind(ctx, cmp.Or(b.opts.Bind, ":80")); err != nil && b.opts.Bind == "" { // Its load balancer may be nginx.
 		b.plan, b.notFresh, err = nil, errors.New("port 80 is in use; for a new HAProxy frontend on another port, repeat with --bind"), nil
 	}
@@ -120,6 +125,9 @@ func (b *balancerRole) start(ctx context.Context) error {
 		return b.failed(ctx, lbsync, err)
 	}
 	b.say("%s The frontend is yours to edit: %s", outcome, b.frontend())
+	if b.service != "" {
+		b.say("It sends requests to the service %s.", b.service)
+	}
 	if b.plan.HasRoutes {
 		b.say("To publish another service, run on a node: %s", setup.RouteExample)
 	}

@@ -51,6 +51,8 @@ type machine struct {
 	joined *pki.Identity
 	// isNew is set if this run has created the state directory.
 	isNew bool
+	// hasMoved is set if this run has changed the address of a node.
+	hasMoved bool
 	// exited has a flag for each service that this run has started in the background, by its unit's name.
 	exited map[string]*atomic.Bool
 }

@@ -64,13 +64,14 @@ func Init(ctx context.Context, o InitOptions) ([]Invitation, error) {
 	}
 	defer c.Close()
 	m.say("Node %s is running at %s.", m.Name, view.Nodes[0].URLs[0])
+	m.sayAddresses(view.Nodes[0])
 	var all []Invitation
 	for _, t := range tokens {
 		ttl := otherTokenTTL
 		if t.Role == pki.Node {
 			ttl = nodeTokenTTL
 		}
-		t.Reusable, t.Description = true, "registry init"
+		t.Reusable, t.Description = true, enroll.InitDescription
 		invitation, err := Invite(ctx, c, t, ttl)
 		if err != nil {
 			return nil, err
@@ -85,14 +86,20 @@ func (m *machine) becomeFirstNode(ctx context.Context, lifetime time.Duration) e
 	if m.joined == nil {
 		return m.createCluster(ctx, lifetime)
 	}
-	err := m.checkNodeFlags()
+	moved, err := m.movedSettings(ctx)
+	err = errors.Join(err, m.checkNodeFlags(moved != ""))
 	if lifetime != enroll.DefaultLifetime {
 		err = errors.Join(err, checkFlag(m.etc("registry.yaml"), "--cert-lifetime", lifetime.String()))
 	}
-	if err == nil {
-		m.say("This machine is already node %s; its files stay as they are.", m.Name)
+	if err != nil {
+		return err
 	}
-	return err
+	if m.hasMoved = moved != ""; m.hasMoved {
+		m.say("Changed the address in %s.", m.etc("registry.yaml"))
+		return (&change{machine: m}).write(file{path: m.etc("registry.yaml"), content: moved, mode: publicMode, replaces: true})
+	}
+	m.say("This machine is already node %s; its files stay as they are.", m.Name)
+	return nil
 }
 
 // createCluster writes the files of the first node.

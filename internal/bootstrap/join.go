@@ -274,7 +274,7 @@ func (j *joiner) preferred(answer *enroll.Answer) []string {
 type nodeRole struct{ *joiner }
 
 func (n *nodeRole) check(ctx context.Context) error {
-	if err := errors.Join(n.checkNodeFlags(), n.Node.complete(ctx, n.peer)); err != nil {
+	if err := errors.Join(n.checkNodeFlags(false), n.Node.complete(ctx, n.peer)); err != nil {
 		return err
 	}
 	return errors.Join(n.checkNode(ctx), n.checkNoData())

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"rollcall/internal/enroll"
-	"rollcall/internal/ownaddr"
 	"rollcall/internal/smallfile"
 	"rollcall/registry/client"
 )
@@ -63,39 +62,6 @@ func (o *NodeOptions) complete(ctx context.Context, peer string) error {
 	return o.chooseAddress(ctx, peer)
 }
 
-// chooseAddress decides what the node advertises.
-func (o *NodeOptions) chooseAddress(ctx context.Context, peer string) error {
-	if host := o.boundHost(); len(o.Addresses) == 0 && host != "" {
-		o.Addresses = []string{host}
-	}
-	if len(o.Addresses) > 0 && !isDebianAlias(ctx, o.Addresses[0]) {
-		return nil
-	}
-	ip, err := ownaddr.Towards(peer)
-	if err != nil {
-		return fmt.Errorf("%w with --address", err)
-	}
-	// Other machines may not know a name that is only in /etc/hosts, so it is just one for the certificate.
-	o.Addresses = slices.Insert(o.Addresses, 0, ip.String())
-	return nil
-}
-
-// isDebianAlias reports whether a host is 127.0.1.1 on this machine, as its own name and "hostname -i" are on Debian.
-func isDebianAlias(ctx context.Context, host string) bool {
-	ctx, cancel := context.WithTimeout(ctx, time.Second) // The answer is in /etc/hosts.
-	defer cancel()
-	ips, _ := net.DefaultResolver.LookupIP(ctx, "ip4", host)
-	return slices.ContainsFunc(ips, ownaddr.IsDebianAlias)
-}
-
-// boundHost returns the host in Listen, and nothing if the node listens on all addresses.
-func (o *NodeOptions) boundHost() string {
-	if host, _, _ := net.SplitHostPort(o.Listen); !net.ParseIP(host).IsUnspecified() {
-		return host
-	}
-	return ""
-}
-
 func portOf(address string) string {
 	_, port, _ := net.SplitHostPort(address) // An invalid address has no port.
 	return port
@@ -125,12 +91,12 @@ func (m *machine) certAddresses() (all []string) {
 func (m *machine) dataDir() string { return m.path("var/lib/rollcall/registry") }
 
 // checkNodeFlags returns an error for addresses that a node has not joined with. Call it before [NodeOptions.complete].
-func (m *machine) checkNodeFlags() error {
+func (m *machine) checkNodeFlags(mayMove bool) error {
 	if m.joined == nil {
 		return nil
 	}
 	path, advertised := m.etc("registry.yaml"), ""
-	if len(m.Node.Addresses) > 0 {
+	if len(m.Node.Addresses) > 0 && !mayMove {
 		advertised = "https://" + net.JoinHostPort(m.Node.Addresses[0], "")
 	}
 	return errors.Join(checkFlag(path, "--address", advertised), checkFlag(path, "--listen", m.Node.Listen), checkFlag(path, "--gossip-listen", m.Node.GossipListen))
@@ -206,6 +172,9 @@ func (m *machine) nodeFiles(cluster *enroll.Cluster, seeds []string) []file {
 // of it, or nil with NoStart.
 func (m *machine) startNode(ctx context.Context, others int) (view *enroll.Answer, c *client.Client, err error) {
 	s := ownService("rollcall-registry", keep, "serve", "--config="+m.etc("registry.yaml"))
+	if m.hasMoved {
+		s.onChange = restart
+	}
 	if err := m.start(ctx, s); err != nil || m.NoStart {
 		return nil, nil, err
 	}
@@ -219,7 +188,9 @@ func (m *machine) startNode(ctx context.Context, others int) (view *enroll.Answe
 		if c, err = m.client(view.Nodes[0].URLs); err != nil {
 			return err
 		}
-		_, err = enroll.Admin{Client: c}.Tokens(ctx)
+		if _, err = (enroll.Admin{Client: c}).Tokens(ctx); err == nil {
+			view, err = m.askSelf(ctx) // It has recorded its addresses by now.
+		}
 		return err
 	})
 	if err != nil {

@@ -81,7 +81,9 @@ func TestTwoNetworks(t *testing.T) {
 	first, public, private, outside, lb := l.newRented(1), l.newRented(2), l.newRented(4), l.newRented(5), l.newRented(6)
 	l.ip("-n", outside.place.ns, "link", "del", "eth0")
 	first.refuses("init --listen 127.0.1.1:4001", 1, "which no other one reaches")
-	first.says("init --service shop --address 127.0.1.1", "registry join 10.0.0.1 --token")
+	first.says("init --service shop", "If other nodes cannot reach 10.0.0.1, repeat this command with --address 203.0.113.1.")
+	first.says("init --address 203.0.113.1", "registry join 203.0.113.1 --token")
+	first.says("init --address 127.0.1.1", "registry join 10.0.0.1 --token")
 	public.run(first.invite("--role node").Command + " --listen 203.0.113.2:4001")
 
 	flags := " --service shop --port 8080 --token " + first.invite("--role host --service shop --reusable").Token
@@ -102,6 +104,7 @@ func TestTwoNetworks(t *testing.T) {
 	}
 	first.run("undrain 203.0.113.4 --wait 1m")
 
+	first.refuses("init --address 203.0.113.1", 1, "--address: refusing to overwrite")
 	first.kill()
 	public.run("rm -r /services/shop")
 	public.eventually("get /services/shop/vm4", "10.0.0.4:8080")

@@ -312,17 +312,15 @@ func TestFirstNodeLosesItsData(t *testing.T) {
 	}
 }
 
-// A repeated command does not ignore other flags, the edit that it asks for works, and a node that cannot start says why.
+// A repeated command does not ignore other flags, corrects the address of a single node, and a node that cannot start says why.
 func TestNodeIsCorrected(t *testing.T) {
 	runsLight(t)
 	node := newRootDir(t, "n1")
 	node.address = strings.Replace(node.address, "127.0.0.1", "127.0.0.3", 1)
 	node.run("init --address 127.0.0.2 --no-start")
-	node.refuses("init --address 127.0.0.3", 1, "--address: refusing to overwrite")
 	node.refuses("init --cert-lifetime 5h", 1, "--cert-lifetime: refusing to overwrite")
-	node.write("etc/rollcall/registry.yaml", strings.Replace(node.read("etc/rollcall/registry.yaml"), "https://127.0.0.2", "https://127.0.0.3", 1))
 	if got := node.run("init --address 127.0.0.3"); !strings.Contains(got, "running at https://127.0.0.3:") {
-		t.Errorf("after the edit: %s", got)
+		t.Errorf("corrected: %s", got)
 	}
 	node.kill()
 	node.write("etc/rollcall/ca.key", "lost")
