@@ -29,7 +29,7 @@ type agentRole struct {
 	upBy time.Time
 }
 
-func (a *agentRole) prepare(_ context.Context, view *enroll.Answer) error {
+func (a *agentRole) prepare(_ context.Context, view *enroll.Answer) error { //nolint:unparam // It implements role.
 	a.seenAt = view.From
 	return nil
 }

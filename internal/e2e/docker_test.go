@@ -148,7 +148,10 @@ func TestDocker(t *testing.T) {
 		name string
 		run  func(*dockerSite)
 	}{
-		{"replace", (*dockerSite).replace}, {"update", (*dockerSite).update}, {"live-restore", (*dockerSite).liveRestore}, {"balancer", (*dockerSite).balancer},
+		{"replace", (*dockerSite).replace},
+		{"update", (*dockerSite).update},
+		{"live-restore", (*dockerSite).liveRestore},
+		{"balancer", (*dockerSite).balancer},
 		{"joined", (*dockerSite).joined},
 	} {
 		t.Run(part.name, func(t *testing.T) {

@@ -66,7 +66,7 @@ func TestJoinSaysWhatHappened(t *testing.T) {
 }
 
 // The one line of a launch template outlasts a node's restart, and a predecessor with the same name that has yet to shut down.
-func TestLaunchTemplate(t *testing.T) {
+func TestJoinFromLaunchTemplate(t *testing.T) {
 	runsLight(t)
 	l, node, lb := newRentedCluster(t, "")
 	old, next := l.newRented(4), l.newRented(5)
