@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -27,6 +28,9 @@ func newLsCommand(app *cli) *cobra.Command {
 			resp, err := c.Get(cmd.Context(), append(args, "/")[0], opts)
 			if err != nil {
 				return err
+			}
+			if len(resp.Omitted) > 0 && opts.Recursive {
+				fmt.Fprintln(app.stderr, "Warning: not listed, because access is denied:", text.Printable(strings.Join(resp.Omitted, ", ")))
 			}
 			return flags.print(app.stdout, resp, func(w io.Writer, resp *client.Response) error {
 				return printListing(w, resp.Node, slash)

@@ -51,6 +51,8 @@ func TestHTTPS(t *testing.T) {
 	s.replacesToken()
 	s.servesWithNginx()
 	s.servesOwnCertificate()
+	s.do("vm1", "rollcall-https remove "+shopName)
+	s.eventually("vm5", "rollcall-https sync 2>&1 || nginx -t", "site.conf first")
 	s.prints("vm3", "dpkg -P rollcall >&2; systemctl restart haproxy; find /etc/systemd /etc/rollcall -name 'rollcall-*' -o -name token | wc -l", "0\n")
 }
 
@@ -349,5 +351,7 @@ func (s *httpsSite) servesOwnCertificate() {
 	s.do("vm2", saving("lines", s.take("haproxy", "    bind :443").text)+"cp certs/"+shopName+`.pem /etc/ssl/private/site.pem
 sed -i -e /^nonsense/d -e '/bind :80/r lines' frontend.cfg; cp frontend.cfg /etc/haproxy/; systemctl restart haproxy`)
 	s.prints("vm1", httpsVisit("vm2", shopName, "/")+" -H 'X-Forwarded-Proto: forged'", "hello by https\n")
-	s.prints("vm2", s.join+"\ncmp frontend.cfg /etc/haproxy/frontend.cfg", "Add these lines")
+	if got := s.do("vm2", s.join+"\ncmp frontend.cfg /etc/haproxy/frontend.cfg"); !strings.Contains(got, "to your bind line") || strings.Contains(got, " ssl crt ") {
+		s.t.Errorf("a second listener on port 443 would get half of the visitors:\n%s", got)
+	}
 }

@@ -14,7 +14,7 @@ import (
 // The commands of docs/lbsync.md, and the steps that "lbsync init" prints, take a serving HAProxy into a joined cluster and out again.
 // To need only three machines, the node is also the spare server, and the load balancer is also web1.
 func TestConnectExistingHAProxy(t *testing.T) {
-	runsMachines(t)
+	runsLong(t)
 	q := &quickstart{document: openLbsyncSection(t, "Connect an existing load balancer"), machines: newMachines(t, 3)}
 	const node, web2, balancer = "vm1", "vm2", "vm3"
 	q.installPackage()

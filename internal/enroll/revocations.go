@@ -25,3 +25,15 @@ func (r Revocations) Check(cert *x509.Certificate) error {
 	}
 	return nil
 }
+
+// Recent returns those that may still be about a valid certificate. A node that has lost its data, or was restored, lacks them.
+func (r Revocations) Recent(now time.Time) Revocations {
+	recent := Revocations{}
+	for name, value := range r {
+		var one revocation
+		if json.Unmarshal([]byte(value), &one) == nil && now.Sub(one.At) < DefaultLifetime {
+			recent[name] = value
+		}
+	}
+	return recent
+}

@@ -91,9 +91,9 @@ func (v *revocations) follow(ctx context.Context, source follow.Source) {
 	}
 }
 
-// use puts a listing in force, and saves it.
+// use adds a listing to the recent revocations, and saves them.
 func (v *revocations) use(listing follow.Listing) {
-	latest := enroll.Revocations{}
+	latest := v.known.Load().Recent(time.Now())
 	for _, e := range listing.Entries {
 		latest[e.Key] = e.Value
 	}

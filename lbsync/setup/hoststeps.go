@@ -89,7 +89,7 @@ func (p *proposal) joinCommand(h *host) string {
 	if h.value() == h.Addr.String() {
 		return join
 	}
-	return join + " --no-start &&\n" +
+	return join + " --check " + text.ShellWord("tcp://"+h.Addr.String()) + " --no-start &&\n" +
 		"  sed -i " + strconv.Quote("/^value:/c value: '"+h.value()+"'") + " /etc/rollcall/register.d/" + service + ".yaml &&\n" +
 		"  systemctl enable rollcall-host && systemctl reload-or-restart rollcall-host"
 }
