@@ -42,7 +42,7 @@ requests and has no open sessions. Use the key for a host that is not registered
 
 Exit code 5 is a timeout; the error names the load balancers and the reasons. Exit code 7
 means that a load balancer may still use the host: do not stop it.`,
-		Example: `  registry applied /web/fe1 --healthy
+		Example: `  registry applied /services/web/fe1 --healthy
   registry applied fe1 --gone --timeout 5m`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := opts.validate(); err != nil {

@@ -17,7 +17,7 @@ func newGetCommand(app *cli) *cobra.Command {
 		Use:        "get KEY",
 		SuggestFor: []string{"kv", "cat", "read"},
 		Short:      "Print the value of a key",
-		Example:    "  registry get /web/fe1",
+		Example:    "  registry get /services/web/fe1",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := flags.client(app)
 			if err != nil {

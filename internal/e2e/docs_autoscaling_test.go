@@ -79,6 +79,7 @@ func TestAutoscaling(t *testing.T) {
 	load := lbtest.StartLoad(t, lb.Port, 150)
 	s.awaitTraffic(ofGroup, listed, queued, hooked)
 
+	runScript(t, s.dir, strings.TrimSpace(strings.Replace(s.script("/drain"), "i-0abc", "127.0.0.7", 1))+" | grep 'is the address of'")
 	s.queue.Send(s.aws.Begin("end", "i-1", "TERMINATING", "EC2"))
 	runScript(t, s.dir, strings.TrimSpace(s.script("/drain"))+" | grep gone")
 	lbtest.Eventually(t, time.Minute, "the group continues", func() bool { return !s.aws.Waits("end") })

@@ -135,6 +135,8 @@ func TestJoinDocker(t *testing.T) {
 	host.says(join("web"), "Join again with a token for api")
 	lb.awaitHosts(host)
 	host.says(join("api"), "Registered /services/api/vm4:api1 as 10.0.0.4:8080")
+	node.refuses("drain web/vm4", 1, "its containers are")
+	node.refuses("applied web/vm4 --gone", 1, "its containers are")
 
 	host.kill()
 	node.run("rm /services/web/vm4:web1")

@@ -223,12 +223,12 @@ func TestJoinedRoles(t *testing.T) {
 	}
 	host.run("set /services/web/ops 127.0.0.1:81")
 	host.run("mk /_routes/from_hosts/a.test web")
-	balancer.write("haproxy.cfg", "defaults\n mode http\nfrontend f\n bind :80\n default_backend web\nbackend web\n server a 127.0.0.9:81\n server b 127.0.0.1:81\n")
+	balancer.write("haproxy.cfg", "defaults\n mode http\nfrontend f\n bind :80\n default_backend web\nbackend web\n server a 127.0.0.9:81\n server b 127.0.0.1:81 maxconn 7\n")
 	proposal := balancer.run("lbsync init --yes --config " + balancer.path("lbsync.yaml") + " " + balancer.path("haproxy.cfg"))
 	if !strings.Contains(proposal, "prefix: /services/web") || !regexp.MustCompile(`name: "?lb`).MatchString(proposal) {
 		t.Errorf("lbsync init must use what the machine has joined as:\n%s", proposal)
 	}
-	if strings.Count(proposal, "registry set /services/web/") != 1 {
+	if strings.Count(proposal, "registry set /services/web/") != 1 || !strings.Contains(proposal, "is registered with another weight") {
 		t.Errorf("only the server that has not joined is to be registered:\n%s", proposal)
 	}
 	for _, command := range []string{

@@ -36,10 +36,11 @@ func ServiceDir(ctx context.Context, r roster.Registry, name string) (string, er
 	if err != nil || slices.Contains(followed, top) || !isJoined && (len(followed) == 0 || slices.ContainsFunc(followed, isElsewhere)) {
 		return top, err
 	}
-	if used, err := isServiceDir(ctx, r.Client, top); used || err != nil {
+	below := string(ServicesDir.Child(name))
+	if used, err := isServiceDir(ctx, r.Client, top, !slices.Contains(followed, below)); used || err != nil {
 		return top, err
 	}
-	return string(ServicesDir.Child(name)), nil
+	return below, nil
 }
 
 // followedDirs returns the directories of all load balancers, the silent ones too.
@@ -64,8 +65,8 @@ func awaitFollowedDirs(ctx context.Context, r roster.Registry) ([]string, error)
 	return followedDirs(ctx, r)
 }
 
-// isServiceDir reports whether a directory has hosts, or is what they have left behind. Settings have no TTL.
-func isServiceDir(ctx context.Context, c *client.Client, dir string) (bool, error) {
+// isServiceDir reports whether a directory has hosts. They leave an empty one behind, and settings have no TTL.
+func isServiceDir(ctx context.Context, c *client.Client, dir string, orEmpty bool) (bool, error) {
 	resp, err := c.Get(ctx, dir, client.GetOptions{})
 	if refusal, ok := errors.AsType[*client.Error](err); ok && (client.IsNotFound(err) || refusal.Code == client.CodeUnauthorized) {
 		return false, nil
@@ -74,5 +75,5 @@ func isServiceDir(ctx context.Context, c *client.Client, dir string) (bool, erro
 		return false, err
 	}
 	entries := resp.Node.Nodes
-	return resp.Node.Dir && (len(entries) == 0 || slices.ContainsFunc(entries, func(n *client.Node) bool { return n.TTL > 0 })), nil
+	return resp.Node.Dir && (orEmpty && len(entries) == 0 || slices.ContainsFunc(entries, func(n *client.Node) bool { return n.TTL > 0 })), nil
 }

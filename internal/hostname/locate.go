@@ -2,6 +2,7 @@ package hostname
 
 import (
 	"context"
+	"fmt"
 	"path"
 	"strings"
 
@@ -32,6 +33,28 @@ func (n Name) Locate(ctx context.Context, r roster.Registry) Name {
 		return n
 	}
 	return Name(joined)
+}
+
+// CheckNotMachine returns an error for SERVICE/MACHINE if the machine has only containers in that service. No load balancer has that key,
+// so it would count as safe to stop. Call it on the result of [Name.Locate].
+func (n Name) CheckNotMachine(ctx context.Context, c *client.Client) error {
+	key, _ := n.Key()
+	if path.Dir(path.Dir(key)) != string(enroll.ServicesDir) {
+		return nil
+	}
+	if _, err := c.Get(ctx, key, client.GetOptions{}); !client.IsNotFound(err) {
+		return nil
+	}
+	service, err := c.Get(ctx, path.Dir(key), client.GetOptions{Sorted: true})
+	if err != nil {
+		return nil //nolint:nilerr // A failure comes again with the caller's next request.
+	}
+	for _, entry := range service.Node.Nodes {
+		if machine := path.Base(key); entry.Key != key && enroll.MachineOf(entry.Key) == machine {
+			return fmt.Errorf("%s is not registered, but its containers are; name one, such as %q, or the whole machine: %s", key, entry.Key, machine)
+		}
+	}
+	return nil
 }
 
 // isKnown reports whether a key is drained, a load balancer follows its directory, or another key, its sign, exists.

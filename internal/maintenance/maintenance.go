@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"rollcall/internal/explain"
+	"rollcall/internal/hostname"
 	"rollcall/internal/machines"
 	"rollcall/internal/roster"
 	"rollcall/internal/text"
@@ -82,6 +83,9 @@ func (o *Operator) warnf(format string, args ...any) {
 // Drain takes the hosts with a key, a machine's id or an address out of service.
 func (o *Operator) Drain(ctx context.Context, name string, opts DrainOptions) error {
 	name = o.locate(ctx, name)
+	if err := hostname.Name(name).CheckNotMachine(ctx, o.Client); err != nil {
+		return err
+	}
 	targets, err := o.targets(ctx, name)
 	if err != nil {
 		return err

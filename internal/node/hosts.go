@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
+	"rollcall/internal/hostname"
 	"rollcall/internal/machines"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/drain"
@@ -108,6 +109,10 @@ func (h *hosts) drain(w http.ResponseWriter, r *http.Request, id string) {
 	timeout, err := time.ParseDuration(cmp.Or(r.FormValue("timeout"), machines.DrainTimeout.String()))
 	if err != nil || timeout < 0 || timeout > maxDrainTimeout {
 		http.Error(w, fmt.Sprintf("timeout must be a duration such as 5m, at most %v", maxDrainTimeout), http.StatusBadRequest)
+		return
+	}
+	if key := h.keyAt(r.Context(), id); key != "" {
+		http.Error(w, fmt.Sprintf("%s is the address of %s; use its machine's name or instance ID", id, key), http.StatusBadRequest)
 		return
 	}
 	by := h.record(r, id)
@@ -217,4 +222,16 @@ func (h *hosts) answer(w http.ResponseWriter, r *http.Request, id string) {
 func unavailable(w http.ResponseWriter, err error) {
 	w.Header().Set("Retry-After", "1")
 	http.Error(w, err.Error(), http.StatusServiceUnavailable)
+}
+
+// keyAt returns the key of a host whose address was mistaken for its id, or nothing. A machine without entries would count as gone.
+func (h *hosts) keyAt(ctx context.Context, id string) string {
+	if !hostname.Name(id).IsAddress() {
+		return ""
+	}
+	if own, err := h.machines.Keys(ctx, id); err != nil || len(own) > 0 {
+		return ""
+	}
+	keys, _ := h.machines.KeysAt(ctx, hostname.Name(id).MatchesAddress) // The drain reports a failure.
+	return cmp.Or(keys...)
 }

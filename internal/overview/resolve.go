@@ -28,7 +28,7 @@ func (e *UnsureError) Error() string { return e.message }
 // removed count only if no other host matches.
 func Resolve(ctx context.Context, r roster.Registry, name hostname.Name) (string, error) {
 	if key, isKey := name.Locate(ctx, r).Key(); isKey {
-		return key, nil
+		return key, hostname.Name(key).CheckNotMachine(ctx, r.Client)
 	}
 	s, err := readServices(ctx, r)
 	if err != nil {
@@ -40,7 +40,7 @@ func Resolve(ctx context.Context, r roster.Registry, name hostname.Name) (string
 	}
 	switch len(keys) {
 	case 0:
-		return "", fmt.Errorf(`%w %q; run "registry hosts" for a list, or use a key such as /web/fe1 for a host that is not registered`, ErrNoHost, string(name))
+		return "", fmt.Errorf(`%w %q; run "registry hosts" for a list, or use a key such as /services/web/fe1 for a host that is not registered`, ErrNoHost, string(name))
 	case 1:
 		return keys[0], nil
 	}

@@ -3,7 +3,6 @@ package setup
 import (
 	"cmp"
 	"context"
-	"net/netip"
 	"path"
 	"slices"
 	"strings"
@@ -14,8 +13,8 @@ import (
 
 // An entry is a key that the registry has already. Its address is zero if its value has none.
 type entry struct {
-	key  string
-	addr netip.AddrPort
+	key    string
+	server pool.Server
 }
 
 // readEntries returns the entries of the proposed services, and matches them with their hosts. In a joined cluster it returns those of all
@@ -54,7 +53,7 @@ func (p *proposal) directories() (dirs []string) {
 func entriesOf(node *client.Node) (all []entry) {
 	if !node.Dir {
 		server, _ := pool.ParseValue(node.Value, 0) // An invalid value has no address.
-		return []entry{{node.Key, server.Addr}}
+		return []entry{{node.Key, server}}
 	}
 	for _, child := range node.Nodes {
 		all = append(all, entriesOf(child)...)
@@ -69,12 +68,15 @@ func (s *service) match(entries []entry) {
 		if e.key != s.Prefix && !strings.HasPrefix(e.key, dir) {
 			continue
 		}
-		at := slices.IndexFunc(s.hosts, func(h *host) bool { return h.Addr == e.addr })
+		at := slices.IndexFunc(s.hosts, func(h *host) bool { return h.Addr == e.server.Addr })
 		if at < 0 || path.Dir(e.key) != s.Prefix {
 			foreign = cmp.Or(foreign, e.key)
 			continue
 		}
 		h := s.hosts[at]
+		if own, _ := pool.ParseValue(h.value(), 0); own.Weight != e.server.Weight || own.Backup != e.server.Backup || own.MaxConn != e.server.MaxConn {
+			s.note("%q is registered with another weight, limit or backup role, which applies after step 3. To keep yours, have it register %s", e.key, h.value())
+		}
 		if h.name, h.isRegistered = path.Base(e.key), true; h.State != pool.Up {
 			s.note("%s is out of service here, but registered. It gets requests after step 3, unless you drain %q on all load balancers", h.Addr, e.key)
 		}

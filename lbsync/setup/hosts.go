@@ -58,7 +58,7 @@ type hostNamer struct {
 func (p *proposal) nameHosts(present []entry) {
 	n := hostNamer{owners: map[string]map[netip.Addr]bool{}, machines: map[netip.Addr]string{}, keys: names{}}
 	for _, e := range present {
-		n.take(e.key, e.addr.Addr())
+		n.take(e.key, e.server.Addr.Addr())
 	}
 	hosts, crowded := p.hosts(), p.crowdedMachines()
 	for _, h := range hosts {

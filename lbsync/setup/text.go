@@ -101,9 +101,10 @@ func (p *proposal) switchStep() string {
 	if p.needsChange {
 		wayBack = "     To roll back: stop lbsync, because its file depends on the changes. Then:\n"
 		back = append(back, "truncate -s 0 "+text.ShellWord(p.Files[0].Path))
-		if p.ConfigPath == usualConfig {
-			wayBack, back = "     To roll back:\n", slices.Insert(back, 0, "systemctl disable --now rollcall-lbsync")
-		}
+	}
+	// lbsync cannot see nginx's own upstreams, so it would confirm drains that have no effect.
+	if p.ConfigPath == usualConfig && (p.needsChange || p.Kind == "nginx") {
+		wayBack, back = "     To roll back:\n", slices.Insert(back, 0, "systemctl disable --now rollcall-lbsync")
 	}
 	text := "  2. Send requests to lbsync's servers: install the copies that contain the changes above. If you have edited a file since, cmp fails and\n" +
 		"     nothing is copied. In that case, apply the changes manually.\n"
