@@ -15,7 +15,7 @@ import (
 // The methods in this file let another process than the agent judge a service that it has set up. They write nothing.
 
 // ErrLoopbackOnly means that a service passes its check, and that no load balancer on another machine can reach it.
-var ErrLoopbackOnly = errors.New("the service listens only on 127.0.0.1")
+var ErrLoopbackOnly = errors.New("the service listens on 127.0.0.1, but not where load balancers connect")
 
 // Try runs the service's check once. The settings must have no placeholder of a cloud.
 func (s *Service) Try(ctx context.Context) (err error) {
@@ -30,7 +30,7 @@ func (s *Service) Try(ctx context.Context) (err error) {
 		return fmt.Errorf("the check %s fails: %w", s.Check.Target, err)
 	}
 	if s.checksOwnPort() && !s.Listens(ctx) {
-		return fmt.Errorf("%w, so load balancers cannot reach it at %s", ErrLoopbackOnly, addressIn(s.entry.value))
+		return fmt.Errorf("%w: %s", ErrLoopbackOnly, addressIn(s.entry.value))
 	}
 	return nil
 }

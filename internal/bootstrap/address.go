@@ -51,14 +51,17 @@ func (o *NodeOptions) boundHost() string {
 // sayAddresses tells the operator of a node with several addresses what else is possible.
 func (m *machine) sayAddresses(node enroll.Member) {
 	u, err := parseAddress(node.URLs[0])
-	if err != nil || len(node.Addresses) < 2 {
+	if err != nil {
 		return
 	}
 	var others []string
 	for _, ip := range node.Addresses {
-		if ip.String() != u.Hostname() {
+		if ip.String() != u.Hostname() && (ownaddr.IsLocal(ip) || slices.Contains(m.Node.Addresses, ip.String())) { // A corrected one stays in the certificate.
 			others = append(others, ip.String())
 		}
+	}
+	if len(others) == 0 {
+		return
 	}
 	kind := "address"
 	if ip, _ := netip.ParseAddr(u.Hostname()); ownaddr.IsPrivate(ip) {
@@ -90,6 +93,9 @@ func (m *machine) movedSettings(ctx context.Context) (string, error) {
 	moved := advertised.ReplaceAllString(string(present), "${1}"+net.JoinHostPort(node.Addresses[0], "")+"${2}")
 	if moved == string(present) {
 		return "", err
+	}
+	if _, err := net.DefaultResolver.LookupHost(ctx, node.Addresses[0]); err != nil { // The node would not start again.
+		return "", fmt.Errorf("--address: %w", err)
 	}
 	return moved, nil
 }

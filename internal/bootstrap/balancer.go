@@ -65,17 +65,20 @@ func (b *balancerRole) prepare(ctx context.Context, view *enroll.Answer) (err er
 		return fmt.Errorf("--service is required: name the one for requests without a route (%.200s)", strings.Join(view.Candidates, ", "))
 	}
 	b.service = cmp.Or(fresh.Service, "web")
-	if err = checkBind(ctx, cmp.Or(b.opts.Bind, ":80")); err != nil && b.opts.Bind == "" { // Its load balancer may be nginx.
+	if err = b.checkBind(ctx, cmp.Or(b.opts.Bind, ":80")); err != nil && b.opts.Bind == "" { // Its load balancer may be nginx.
 		b.plan, b.notFresh, err = nil, errors.New("port 80 is in use; for a new HAProxy frontend on another port, repeat with --bind"), nil
 	}
 	return err
 }
 
-// checkBind returns an error if another program has the frontend's port, as a web server on this machine may.
-func checkBind(ctx context.Context, address string) error {
+// checkBind returns an error if another program has the frontend's port, as a web server on this machine may, or if the address is wrong.
+func (b *balancerRole) checkBind(ctx context.Context, address string) error {
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return fmt.Errorf("%w; stop what uses the port, or choose another address with --bind", err)
+	}
+	if errors.Is(err, syscall.EADDRNOTAVAIL) && !b.NoStart {
+		return fmt.Errorf("--bind %s: this machine does not have that address; for a floating one, set the sysctl ip_nonlocal_bind", address)
 	}
 	if err == nil {
 		l.Close()
@@ -123,6 +126,9 @@ func (b *balancerRole) start(ctx context.Context) error {
 		outcome = "HAProxy answers 503 until the first host has joined."
 	} else if err := await(ctx, startTimeout, func() error { return cmp.Or(b.checkRunning(ctx, lbsync), b.checkReports(ctx, c)) }); err != nil {
 		return b.failed(ctx, lbsync, err)
+	}
+	if err := b.checkRunning(ctx, haproxy); err != nil {
+		return b.failed(ctx, haproxy, err)
 	}
 	b.say("%s The frontend is yours to edit: %s", outcome, b.frontend())
 	if b.service != "" {

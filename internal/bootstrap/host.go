@@ -158,5 +158,8 @@ func (h *hostRole) start(ctx context.Context) error {
 	if err := h.machine.start(ctx, h.service()); err != nil || h.NoStart {
 		return err
 	}
+	if len(h.settings.Routes) > 0 {
+		h.say(`The agent creates missing routes if lbsync.yaml allows them with from_hosts (docs/routes.md). Check with "registry route ls".`)
+	}
 	return h.awaitEntry(ctx, h.withCluster(h.settings))
 }

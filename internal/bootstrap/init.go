@@ -1,6 +1,7 @@
 package bootstrap
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	_ "embed" // for the rules
@@ -87,7 +88,7 @@ func (m *machine) becomeFirstNode(ctx context.Context, lifetime time.Duration) e
 		return m.createCluster(ctx, lifetime)
 	}
 	moved, err := m.movedSettings(ctx)
-	err = errors.Join(err, m.checkNodeFlags(moved != ""))
+	err = cmp.Or(err, m.checkNodeFlags(moved != ""))
 	if lifetime != enroll.DefaultLifetime {
 		err = errors.Join(err, checkFlag(m.etc("registry.yaml"), "--cert-lifetime", lifetime.String()))
 	}

@@ -111,6 +111,9 @@ func (j *joiner) attempt(ctx context.Context, r role) error {
 		return c.rollBack(err)
 	}
 	j.say("This machine has already joined as %s %s.", j.role, j.Name)
+	if enroll.NetworkOf(j.tls().Cert).Differs(answer.Network) {
+		j.say(`Warning: it stays in the network by which it first joined. To move it, run "registry machines revoke %s/%s" on a node, and join with a new token.`, j.role, j.Name)
+	}
 	return nil
 }
 
@@ -318,5 +321,8 @@ func (n *nodeRole) start(ctx context.Context) error {
 	}
 	c.Close()
 	n.say("Node %s is running at %s. Nodes in the cluster: %d.", n.Name, view.Nodes[0].URLs[0], len(view.Nodes))
+	if n.joined == nil {
+		n.say("Hosts and load balancers that have already joined learn of it within a minute.")
+	}
 	return nil
 }

@@ -94,9 +94,12 @@ func TestTwoNetworks(t *testing.T) {
 	if got := outside.read("etc/rollcall/client.yaml"); !strings.Contains(got, "203.0.113.1:") {
 		t.Errorf("a host outside the private network cannot reach the first node:\n%s", got)
 	}
+	private.says("join 203.0.113.1"+flags, "stays in the network by which it first joined")
 	lb.installHAProxy()
+	lb.refuses(first.invite("--role balancer").Command+" --bind 10.9.9.9:80", 1, "does not have that address")
 	lb.run(first.invite("--role balancer").Command) // Its token names no service.
 	lb.awaitHosts(private, outside)
+	outside.eventually("status --endpoints https://203.0.113.2:4001", "2 ready")
 
 	first.run("drain 203.0.113.4 --min-healthy 1 --wait 1m")
 	if got := lb.visit(); got != strings.Repeat("10.0.0.5\n", 6) {

@@ -177,7 +177,7 @@ func TestJoinLeavesNothingBehind(t *testing.T) {
 		{host.Command + " --name taken --wait 0", "", 4, "another host is named taken"},
 		{host.Command + " --check ftp://x:1", "", 1, "--check"},
 		{host.Command + " --check health", "", 1, "an HTTP path begins with a slash"},
-		{host.Command + " --check=", "", 1, "listens only on 127.0.0.1"},
+		{host.Command + " --check=", "", 1, "but not where load balancers connect"},
 		{host.Command + " --docker", "", 1, "omit --port"},
 		{host.Command + " --route a.test:80", "", 1, "must not have a port"},
 		{node.Command[:len(node.Command)-1], "", 1, "invalid token"},

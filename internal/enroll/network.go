@@ -1,6 +1,7 @@
 package enroll
 
 import (
+	"context"
 	"net"
 	"net/netip"
 	"net/url"
@@ -11,6 +12,8 @@ import (
 	"rollcall/internal/ownaddr"
 	"rollcall/internal/pki"
 	"rollcall/internal/smallfile"
+	"rollcall/lbsync/pool"
+	"rollcall/registry/client"
 )
 
 // A Network is the one by which a host or a load balancer has joined. The machine reaches all nodes there if it can, and a host registers
@@ -33,6 +36,11 @@ func NetworkOf(cert string) Network {
 
 // IsKnown reports whether it is not the zero value.
 func (n Network) IsKnown() bool { return n.address.IsValid() }
+
+// Differs reports whether both are known, and are of different kinds.
+func (n Network) Differs(other Network) bool {
+	return n.address.IsGlobalUnicast() && other.address.IsGlobalUnicast() && !ownaddr.SameKind(n.address, other.address)
+}
 
 // Save saves a known network beside a certificate.
 func (n Network) Save(cert string) error {
@@ -99,22 +107,36 @@ func globalIPs(addresses []string) (all []netip.Addr) {
 	return all
 }
 
-// noteSource records where a request of a host came from, and reports whether that is new. It replaces an address of the same kind, which may be
-// another machine's by now.
+// noteSource records where a request of a host came from, and reports whether that is new. It replaces an address of the same kind that the host no
+// longer has, which may be another machine's by now.
 func (m *Machine) noteSource(from netip.Addr) bool {
 	if m.Role != pki.Host || !from.IsGlobalUnicast() || slices.Contains(m.Sources, from) {
 		return false
 	}
-	m.Sources = append(slices.DeleteFunc(m.Sources, func(old netip.Addr) bool { return ownaddr.SameKind(old, from) }), from)
+	isGone := func(old netip.Addr) bool { return ownaddr.SameKind(old, from) && !slices.Contains(m.Interfaces, old) }
+	m.Sources = append(slices.DeleteFunc(m.Sources, isGone), from)
 	return true
 }
 
-// noteInterfaces records the addresses of a host.
+// noteInterfaces records the addresses of a host. One that a node has accepted in its entry is a source too: its check-ins may all go by
+// another network.
 func (s *Service) noteInterfaces(id pki.Identity, addresses []netip.Addr) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if m, _ := read[Machine](s.ledger, machineKey(id)); m.Role == pki.Host && !slices.Equal(m.Interfaces, addresses) {
-		m.Interfaces = addresses
+	m, _ := read[Machine](s.ledger, machineKey(id))
+	if m.Role != pki.Host {
+		return
+	}
+	hasChanged := !slices.Equal(m.Interfaces, addresses)
+	m.Sources = slices.DeleteFunc(m.Sources, func(ip netip.Addr) bool { return slices.Contains(m.Interfaces, ip) && !slices.Contains(addresses, ip) })
+	m.Interfaces = addresses
+	for _, service := range m.Services {
+		value, _ := s.ledger.value(EntryKey(service, m.Name))
+		if server, err := pool.ParseValue(value, 1); err == nil && slices.Contains(addresses, server.Addr.Addr()) {
+			hasChanged = m.noteSource(server.Addr.Addr()) || hasChanged
+		}
+	}
+	if hasChanged {
 		_ = write(s.ledger, machineKey(id), m) // The next check-in retries.
 	}
 }
@@ -133,4 +155,14 @@ func (s *Service) members() []Member {
 		all[i].Addresses = globalIPs(strings.Fields(value))
 	}
 	return all
+}
+
+// NodeURLs returns where to ask a node, for a caller that reaches another one at an endpoint.
+func (a Admin) NodeURLs(ctx context.Context, node client.Member, endpoint string) []string {
+	m := Member{URLs: slices.Clone(node.ClientURLs)}
+	if resp, err := a.Client.Get(ctx, string(addressesDir)+"/"+node.Name, client.GetOptions{}); err == nil && resp.Node != nil { // Only joined nodes have them.
+		m.Addresses = globalIPs(strings.Fields(resp.Node.Value))
+	}
+	Network{ipOf(endpoint)}.prefer(&m)
+	return m.URLs
 }

@@ -47,3 +47,17 @@ func TestSources(t *testing.T) {
 		t.Error(m.Sources)
 	}
 }
+
+// A host without a saved network may register by one network and check in by another. Its word alone gives it no address.
+func TestEntryIsSource(t *testing.T) {
+	n := newTestNode(t, newCA())
+	id := identity(n.joins(request(n.token(pki.Host, false, "web"), "a", "web")))
+	own := globalIPs([]string{"203.0.113.4", "203.0.113.9", "10.0.0.4"})
+	must("", n.ledger.put(EntryKey("web", "a"), "203.0.113.4:80", 0))
+	if n.noteInterfaces(id, own); !n.HasSource(id, own[0]) || n.HasSource(id, own[1]) {
+		t.Errorf("%+v", n.ledger.machines(""))
+	}
+	if n.noteInterfaces(id, own[1:]); n.HasSource(id, own[0]) {
+		t.Error("it keeps the right to an address that it has lost")
+	}
+}

@@ -48,7 +48,7 @@ type Machine struct {
 	Expires time.Time `json:"expires"` // of its latest certificate
 	// Overdue is when the certificate that it uses should long have been renewed; zero for unknown.
 	Overdue time.Time `json:"overdue,omitzero"`
-	// Sources are the addresses that nodes have seen a host at: the latest of each kind.
+	// Sources are the addresses that nodes have seen a host at, while it has them.
 	Sources []netip.Addr `json:"sources,omitempty"`
 	// Interfaces are the addresses of a host at its latest check-in, by its own account. They give it no rights.
 	Interfaces []netip.Addr `json:"interfaces,omitempty"`

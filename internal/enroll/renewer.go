@@ -110,7 +110,9 @@ func (r *Renewer) checkIn(ctx context.Context, files client.TLSFiles, used []str
 		return minInterval, nil //nolint:nilerr // The owner reports files that it cannot read.
 	}
 	order := slices.Clone(Endpoints(files.Cert, used))
-	rand.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
+	if r.answered[files] != "" { // The first one goes where the heartbeats do, so that the nodes learn the address that those come from.
+		rand.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
+	}
 	answer, err := CheckIn(ctx, files, NetworkOf(files.Cert).Sort(order))
 	if err != nil {
 		if ctx.Err() == nil {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"rollcall/internal/enroll"
 	"rollcall/internal/text"
 	"rollcall/lbsync/reports"
 	"rollcall/registry/client"
@@ -41,6 +42,8 @@ func readNodes(ctx context.Context, c *client.Client) ([]Node, error) {
 		*n = Node{Name: m.Name, URLs: append([]string{}, urls...), MissingSince: m.MissingSince}
 		if i == 0 { // It has answered there, possibly through a tunnel.
 			urls = []string{known.Endpoint}
+		} else {
+			urls = enroll.Admin{Client: c}.NodeURLs(ctx, m, known.Endpoint)
 		}
 		if m.MissingSince.IsZero() {
 			group.Go(func() { n.probe(ctx, c, urls) })
