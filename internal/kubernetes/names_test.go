@@ -118,3 +118,16 @@ func TestKeys(t *testing.T) {
 		t.Error("a key without a group has changed")
 	}
 }
+
+// A pod that starts after the group was added gets the group's key, even if the terminating process without the group registers it first.
+func TestLaterPodHasGroupsKey(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, api := newRegistry(t), newCluster(sliceOf("web=80", "web-1=127.0.0.4"))
+		runSync(t, c, api.serve, inGroup("east"))
+		awaitHosts(t, c, "east.web-1.shop=127.0.0.4:80")
+		nodetest.Set(t, c, "/frontends/web-0.shop", entryOf("kubernetes.shop", "127.0.0.2"))
+		api.put(sliceOf("web=80", "web-0=127.0.0.2 web-1=127.0.0.4"))
+		awaitHosts(t, c, "east.web-0.shop=127.0.0.2:80", "east.web-1.shop=127.0.0.4:80")
+	})
+}

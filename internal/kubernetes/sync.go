@@ -125,6 +125,8 @@ type service struct {
 	group     *hooks.Group
 	noteFault func(error)
 	told      string // the problem that the log has
+	// inherited are the entries without a group at the first look. Later ones are from a process that is terminating, and pods do not keep them.
+	inherited map[string]hooks.Member
 
 	mu    sync.Mutex
 	ended map[string]time.Time // guarded by mu; since when, by the names of pods
@@ -202,7 +204,12 @@ func (s *service) Members(ctx context.Context, registered map[string]hooks.Membe
 	if err != nil {
 		return nil, err
 	}
-	return s.naming.keyed(s.pods(ctx, *all, registered, unnamed), registered, own, unnamed), nil
+	pods := s.pods(ctx, *all, registered, unnamed)
+	if s.inherited == nil {
+		s.inherited = maps.Clone(unnamed)
+	}
+	maps.DeleteFunc(unnamed, func(name string, m hooks.Member) bool { return s.inherited[name].Addr != m.Addr })
+	return s.naming.keyed(pods, registered, own, unnamed), nil
 }
 
 // pods returns those of some slices, and saves their ports. A group that has just got its name continues with the ports that it used without.
