@@ -32,13 +32,20 @@ type Launch struct {
 // Find returns how each HAProxy on this machine was started. If none runs, it returns how the service would start it, if there is one.
 func Find() (found []Launch) {
 	all := procs.Named(isHAProxy)
-	for _, p := range all {
-		isWorker := slices.ContainsFunc(all, func(m procs.Process) bool { return m.PID == p.Parent })
-		if OnlyChecks(p) || isWorker || !p.IsTrusted() {
+	for _, master := range all {
+		if isWorker := slices.ContainsFunc(all, func(m procs.Process) bool { return m.PID == master.Parent }); isWorker {
 			continue
 		}
-		if l, ok := ofProcess(p); ok {
-			found = append(found, l)
+		// A master executes itself again after each start and reload, and shows no arguments meanwhile. Its workers have the same.
+		workers := slices.DeleteFunc(slices.Clone(all), func(p procs.Process) bool { return p.Parent != master.PID })
+		for _, p := range append([]procs.Process{master}, workers...) {
+			if OnlyChecks(p) || !p.IsTrusted() {
+				continue
+			}
+			if l, ok := ofProcess(p); ok {
+				found = append(found, l)
+				break
+			}
 		}
 	}
 	if len(found) > 0 {
