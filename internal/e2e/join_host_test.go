@@ -81,7 +81,9 @@ func TestJoinFromLaunchTemplate(t *testing.T) {
 	defer joins.Wait()
 	node.kill()
 	var restarting net.Listener
-	node.place.inside(func() { restarting, _ = new(net.ListenConfig).Listen(t.Context(), "tcp", ":4001") })
+	var err error
+	node.place.inside(func() { restarting, err = new(net.ListenConfig).Listen(t.Context(), "tcp", ":4001") })
+	must(t, err)
 	joins.Go(func() { old.says(line, "no node answered") })
 	conn, err := restarting.Accept()
 	must(t, err)

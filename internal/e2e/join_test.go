@@ -81,8 +81,8 @@ func (s *rootDir) end(signal syscall.Signal) {
 		if pid, err := strconv.Atoi(strings.TrimSpace(string(text))); err == nil && os.Remove(file) == nil {
 			_ = syscall.Kill(-pid, signal)
 			lbtest.Eventually(s.t, 10*time.Second, "the service has ended", func() bool {
-				threads, _ := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid)) // A zombie has one.
-				return len(threads) <= 1
+				status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)) // Its last thread has the ports until it is a zombie.
+				return err != nil || strings.Contains(string(status), "(zombie)") && strings.Contains(string(status), "\nThreads:\t1\n")
 			})
 		}
 	}
