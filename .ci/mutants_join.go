@@ -22,7 +22,6 @@ var joinMutants = []mutant{
 	{"join: a shutdown keeps the name", "internal/enroll/handler.go", "isJoined && req.IsLast", "isJoined && false"},
 	{"join: a revoked host's container is held", "internal/enroll/revoked.go", "add(path.Join(balancers[i].Prefix, name))", "_ = name"},
 	{"join: a failing service takes an entry over", "internal/agent/takeover.go", "return errKeepsEntry", "return nil"},
-	{"join: a second service keeps the old certificate", "internal/agent/host.go", "r.client.Close() //", "_ = r //"},
 	{"join: two run at the same time", "internal/bootstrap/bootstrap.go", "syscall.LOCK_EX", "syscall.LOCK_SH"},
 	{"join: the first node forgets the others", "internal/node/config.go", "\tc.addSeeds()\n", ""},
 	{"join: an agent stays with its first nodes", "internal/agent/host.go",

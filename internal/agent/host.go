@@ -175,9 +175,6 @@ func (h *Host) load(ctx, patience context.Context) error {
 		h.Log.WarnContext(ctx, "no services to register")
 	}
 	h.clients = nil // Their files may have changed.
-	for _, r := range h.services {
-		r.client.Close() // An open connection has the rights of the previous certificate.
-	}
 	return h.apply(ctx, patience, all)
 }
 

@@ -99,13 +99,13 @@ func TestJoinFromLaunchTemplate(t *testing.T) {
 	lb.awaitHosts(next)
 }
 
-// serveDocker is an engine at a socket. It has a container for each service, such as web1 for web, which publishes port 8080.
+// serveDocker is an engine at a socket. It has a container for each service, such as web1 for web. They publish the ports from 8080 on.
 func serveDocker(t *testing.T, socket string, services ...string) {
 	t.Helper()
 	var containers []string
-	for _, service := range services {
+	for i, service := range services {
 		containers = append(containers, fmt.Sprintf(`{"Id": %q, "Names": ["/%[1]s1"], "State": "running", "Labels": {"rollcall.service": %[1]q},
-			"Ports": [{"IP": "0.0.0.0", "PrivatePort": 80, "PublicPort": 8080, "Type": "tcp"}]}`, service))
+			"Ports": [{"IP": "0.0.0.0", "PrivatePort": 80, "PublicPort": %d, "Type": "tcp"}]}`, service, 8080+i))
 	}
 	listener, err := new(net.ListenConfig).Listen(t.Context(), "unix", socket)
 	must(t, err)
@@ -133,15 +133,18 @@ func TestJoinDocker(t *testing.T) {
 	}
 	host.refuses(join("web"), 1, "start Docker")
 	host.serve(":8080")
+	host.serve(":8081")
 	serveDocker(t, host.path("d.sock"), "web", "api")
 	host.says(join("web"), "Join again with a token for api")
 	lb.awaitHosts(host)
-	host.says(join("api"), "Registered /services/api/vm4:api1 as 10.0.0.4:8080")
+	host.says(join("api"), "Registered /services/api/vm4:api1 as 10.0.0.4:8081")
 	node.refuses("drain web/vm4", 1, "its containers are")
 	node.refuses("applied web/vm4 --gone", 1, "its containers are")
 
 	host.kill()
-	node.run("rm /services/web/vm4:web1")
+	node.run("set --ttl 1 /services/web/vm4:web1 10.0.0.4:8080")
+	node.eventually("hosts web", "held")
+	lb.awaitHosts(host)
 	node.run("machines revoke vm4")
 	node.refuses("get /services/api/vm4:api1", 4, "Key not found")
 	lb.awaitHosts()
