@@ -37,7 +37,7 @@ func wantAborted(t *testing.T, body io.Reader) string {
 			t.Error("the response has a clean end")
 		}
 	case <-time.After(2*time.Second + time.Millisecond):
-		t.Fatal("the response goes on")
+		t.Fatal("the response continues")
 	}
 	return got.String()
 }

@@ -58,7 +58,7 @@ func (s *Service) workingEntry(ctx context.Context) (client.Node, error) {
 		return client.Node{}, err
 	}
 	server, _ := pool.ParseValue(resp.Node.Value, 1)                                                             // An invalid value has no state.
-	if isRival := resp.Node.TTL > 0 && s.isOfOtherMachine(resp.Node.Value); isRival || server.State != pool.Up { // awaitKey waits for a rival.
+	if isRival := resp.Node.TTL > 0 && s.isOfOtherMachine(resp.Node.Value); isRival || server.State != pool.Up { // awaitKey waits for the other machine.
 		return client.Node{}, nil
 	}
 	return *resp.Node, nil

@@ -183,7 +183,7 @@ func (s *httpsSite) setsUp() {
 	s.wantServed(shopName, wwwName, newName)
 }
 
-// lostReload is a sync whose reload has no effect. Without its pauses, it gives up at once.
+// lostReload is a sync whose reload has no effect. Without its pauses, it gives up immediately.
 const lostReload = `bash -c 'systemctl() { :; }; sleep() { SECONDS=$((SECONDS + 60)); }; . /usr/bin/rollcall-https sync'`
 
 func (s *httpsSite) wantIssued(count int) {
