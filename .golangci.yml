@@ -118,39 +118,39 @@ linters:
             - {pkg: rollcall/cmd, desc: imports go downwards}
         # The benchmark may import everything below cmd, and nobody imports it.
         bench:
-          files: ["${config-path}/internal/bench/**"]
+          files: ["${config-path}/internal/test/bench/**"]
           deny:
             - {pkg: rollcall/cmd, desc: imports go downwards}
         not-bench:
-          files: ["!${config-path}/internal/bench/**"]
+          files: ["!${config-path}/internal/test/bench/**"]
           deny:
-            - {pkg: rollcall/internal/bench, desc: the benchmark is a program of its own}
-        # What the command is put together from: cmd -> internal/demo -> internal/node -> internal/lbsyncd -> the parts.
+            - {pkg: rollcall/internal/test/bench, desc: the benchmark is a program of its own}
+        # What the command is put together from: cmd -> internal/cli/demo -> internal/server/node -> internal/lbsyncd -> the parts.
         parts:
           files: ["!${config-path}/cmd/**", "!${config-path}/internal/**", "!$test"]
           deny:
-            - {pkg: rollcall/internal/demo, desc: the parts do not know what they are put together to}
-            - {pkg: rollcall/internal/node, desc: the parts do not know what they are put together to}
+            - {pkg: rollcall/internal/cli/demo, desc: the parts do not know what they are put together to}
+            - {pkg: rollcall/internal/server/node, desc: the parts do not know what they are put together to}
             - {pkg: rollcall/internal/lbsyncd, desc: the parts do not know what they are put together to}
-            - {pkg: rollcall/internal/explain, desc: only the command prints}
-            - {pkg: rollcall/internal/page, desc: only the node serves the page}
-            - {pkg: rollcall/internal/settings, desc: only the command reads flags}
-            - {pkg: rollcall/internal/cloud, desc: only the command talks to clouds}
+            - {pkg: rollcall/internal/cli/explain, desc: only the command prints}
+            - {pkg: rollcall/internal/server/page, desc: only the node serves the page}
+            - {pkg: rollcall/internal/cli/settings, desc: only the command reads flags}
+            - {pkg: rollcall/internal/register/cloud, desc: only the command talks to clouds}
             - {pkg: github.com/aws, desc: only the command talks to clouds}
         node:
-          files: ["${config-path}/internal/node/**", "${config-path}/internal/lbsyncd/**", "!$test"]
+          files: ["${config-path}/internal/server/node/**", "${config-path}/internal/lbsyncd/**", "!$test"]
           deny:
             - {pkg: rollcall/cmd, desc: imports go downwards}
-            - {pkg: rollcall/internal/demo, desc: imports go downwards}
+            - {pkg: rollcall/internal/cli/demo, desc: imports go downwards}
         lbsyncd:
           files: ["${config-path}/internal/lbsyncd/**", "!$test"]
           deny:
             - {pkg: rollcall/gossip, desc: lbsync runs without a node}
-            - {pkg: rollcall/internal/node, desc: lbsync runs without a node}
+            - {pkg: rollcall/internal/server/node, desc: lbsync runs without a node}
         plumbing:
-          files: ["${config-path}/internal/atomicfile/**", "${config-path}/internal/child/**", "${config-path}/internal/direct/**", "${config-path}/internal/logqueue/**", "${config-path}/internal/reread/**", "${config-path}/internal/sleep/**", "${config-path}/internal/stall/**", "${config-path}/internal/systemd/**", "${config-path}/internal/text/**", "${config-path}/internal/tlsfiles/**", "${config-path}/internal/yamlfile/**", "!$test"]
+          files: ["${config-path}/internal/base/atomicfile/**", "${config-path}/internal/base/child/**", "${config-path}/internal/server/direct/**", "${config-path}/internal/base/logqueue/**", "${config-path}/internal/base/reread/**", "${config-path}/internal/base/sleep/**", "${config-path}/internal/base/stall/**", "${config-path}/internal/base/systemd/**", "${config-path}/internal/base/text/**", "${config-path}/internal/security/tlsfiles/**", "${config-path}/internal/base/yamlfile/**", "!$test"]
           list-mode: lax
-          allow: [rollcall/internal/reread, rollcall/internal/smallfile, rollcall/internal/text]
+          allow: [rollcall/internal/base/reread, rollcall/internal/base/smallfile, rollcall/internal/base/text]
           deny:
             - {pkg: rollcall/, desc: shared plumbing knows none of the parts}
 
@@ -159,7 +159,7 @@ linters:
     presets: [std-error-handling]
     rules:
       # A helper closes what a test opens; a request in memory needs no context.
-      - path: (_test\.go|internal/node/nodetest/.*)$
+      - path: (_test\.go|internal/server/node/nodetest/.*)$
         linters: [bodyclose, noctx]
       # There one comment is for many names.
       - path: /deprecated\.go$

@@ -129,7 +129,7 @@ test-race: test-setup ## Run the long tests with the race detector too: make tes
 	@echo "==> go test -race"
 	@$(RUN_TESTS) .ci/test race $(or $(PACKAGES),./...)
 
-flaky: test-setup ## Repeat the tests and count flaky ones: make flaky FLAKY=20 PACKAGES=./internal/hooks.
+flaky: test-setup ## Repeat the tests and count flaky ones: make flaky FLAKY=20 PACKAGES=./internal/register/hooks.
 	@$(RUN_TESTS) .ci/flaky $(FLAKY) $(if $(PACKAGES),plain $(PACKAGES),all)
 
 # The program compiles while the tools download.
@@ -208,18 +208,18 @@ dashboards: bin/bench ## Check against Prometheus that every panel has data.
 .PHONY: bin/bench
 bin/bench: build
 	@mkdir -p .cache
-	@$(GO) build -trimpath -o bin/bench ./internal/bench
+	@$(GO) build -trimpath -o bin/bench ./internal/test/bench
 
 screenshots: ## Update the README's screenshot of the status page.
 	@.ci/install-tools chromium-headless-shell
-	@$(GO) test -run '^TestScreenshot$$' -count=1 ./internal/page -page.screenshot=$(CURDIR)/docs/page.webp
+	@$(GO) test -run '^TestScreenshot$$' -count=1 ./internal/server/page -page.screenshot=$(CURDIR)/docs/page.webp
 
 page-load: ## Load-test the status page with 5,000 changing hosts: make page-load PAGE_LOAD=10m.
 	@.ci/install-tools chromium-headless-shell
-	@$(GO) test -run 'UnderLoad|BesideViewers' -count=1 -v -timeout=2h ./internal/page -page.load=$(PAGE_LOAD) -page.hosts=5000
+	@$(GO) test -run 'UnderLoad|BesideViewers' -count=1 -v -timeout=2h ./internal/server/page -page.load=$(PAGE_LOAD) -page.hosts=5000
 
 sim: ## Simulate clusters with packet loss and partitions: make sim SIM_SEEDS=5000 SIM_FIRST=1.
-	@$(RACE_GO) test -race -run '^TestSimulation$$' -count=1 -failfast -timeout=24h ./internal/node \
+	@$(RACE_GO) test -race -run '^TestSimulation$$' -count=1 -failfast -timeout=24h ./internal/server/node \
 		-sim.seeds=$(SIM_SEEDS) -sim.first=$(SIM_FIRST)
 	@$(TEST_GO) test -run '^TestManyNodes$$' -count=1 -timeout=1h ./gossip -gossip.nodes=200
 
@@ -227,45 +227,45 @@ sim: ## Simulate clusters with packet loss and partitions: make sim SIM_SEEDS=50
 test-random: ## Compare many random requests with etcd and with net/http; make test runs a few.
 	@.ci/install-tools etcd
 	@$(GO) test -run '^TestRandom$$' -count=1 -timeout=1h ./registry/httpapi/difftest -difftest.sequences=1000
-	@$(GO) test -run '^TestRequests$$' -count=1 ./internal/fastpath -fastpath.cases=2000000
+	@$(GO) test -run '^TestRequests$$' -count=1 ./internal/server/fastpath -fastpath.cases=2000000
 
 kills: ## Kill nodes under load and check that no acknowledged write is lost: make kills KILLS=200.
-	@$(RACE_GO) test -race -run '^TestKills$$' -count=1 -v -timeout=2h ./internal/e2e -kill.rounds=$(KILLS)
+	@$(RACE_GO) test -race -run '^TestKills$$' -count=1 -v -timeout=2h ./internal/test/e2e -kill.rounds=$(KILLS)
 
 soak: ## Soak-test one and three nodes under mixed load, with kills: make soak SOAK=10m.
-	@$(GO) test -run '^TestSoak$$' -count=1 -v -timeout=48h ./internal/e2e -soak.for=$(SOAK)
+	@$(GO) test -run '^TestSoak$$' -count=1 -v -timeout=48h ./internal/test/e2e -soak.for=$(SOAK)
 
 trouble: ## Inject random failures under load, then compare with a static HAProxy: make trouble TROUBLE=20m.
 	@.ci/install-tools haproxy nginx redis-server ip nft mkfs.ext4
-	@$(GO) test -run '^TestTrouble$$/^at_random$$' -count=1 -v -timeout=48h ./internal/e2e -trouble.for=$(TROUBLE) -trouble.seed=0
-	@$(GO) test -run '^TestTrouble$$/^at_random$$' -count=1 -v -timeout=48h ./internal/e2e -trouble.for=$(TROUBLE_BY_HAND) -trouble.seed=0 -trouble.byhand
-	@$(GO) test -run '^TestAnswersAtRandom$$' -count=1 -v -timeout=48h ./internal/e2e -answers.for=$(TROUBLE)
-	@$(GO) test -run '^TestAnswersAtRandom$$' -count=1 -v -timeout=48h ./internal/e2e -answers.for=$(TROUBLE_BY_HAND) -answers.byhand
-	@$(GO) test -run '^TestHangsAtRandom$$' -count=1 -v -timeout=48h ./internal/e2e -hangs.for=$(TROUBLE)
-	@$(GO) test -run '^TestNeverWorse' -count=1 -v -timeout=48h ./internal/e2e -neverworse.all -neverworse.for=$(TROUBLE)
-	@$(GO) test -run '^TestRoutesUnderLoad$$' -count=1 -v ./internal/e2e -routes.rollouts=5
+	@$(GO) test -run '^TestTrouble$$/^at_random$$' -count=1 -v -timeout=48h ./internal/test/e2e -trouble.for=$(TROUBLE) -trouble.seed=0
+	@$(GO) test -run '^TestTrouble$$/^at_random$$' -count=1 -v -timeout=48h ./internal/test/e2e -trouble.for=$(TROUBLE_BY_HAND) -trouble.seed=0 -trouble.byhand
+	@$(GO) test -run '^TestAnswersAtRandom$$' -count=1 -v -timeout=48h ./internal/test/e2e -answers.for=$(TROUBLE)
+	@$(GO) test -run '^TestAnswersAtRandom$$' -count=1 -v -timeout=48h ./internal/test/e2e -answers.for=$(TROUBLE_BY_HAND) -answers.byhand
+	@$(GO) test -run '^TestHangsAtRandom$$' -count=1 -v -timeout=48h ./internal/test/e2e -hangs.for=$(TROUBLE)
+	@$(GO) test -run '^TestNeverWorse' -count=1 -v -timeout=48h ./internal/test/e2e -neverworse.all -neverworse.for=$(TROUBLE)
+	@$(GO) test -run '^TestRoutesUnderLoad$$' -count=1 -v ./internal/test/e2e -routes.rollouts=5
 
 fleet: ## Replace hosts under load; only POSTs during nginx reloads may fail: make fleet FLEET=500.
 	@.ci/install-tools $(LBSYNC_TOOLS)
-	@$(GO) test -run '^TestFleet$$' -count=1 -v -timeout=2h ./internal/e2e -fleet.hosts=$(FLEET)
+	@$(GO) test -run '^TestFleet$$' -count=1 -v -timeout=2h ./internal/test/e2e -fleet.hosts=$(FLEET)
 
 compat: ## Test interface and data compatibility with a release: make compat RELEASED=COMMIT.
-	@$(GO) test -run '^TestReleased$$' -count=1 ./internal/e2e -released=$(RELEASED)
+	@$(GO) test -run '^TestReleased$$' -count=1 ./internal/test/e2e -released=$(RELEASED)
 
 record-release: ## Record the interfaces and the Go API of a new release, which must then stay: make record-release RELEASED=COMMIT.
-	@$(GO) test -run '^TestReleased$$/^offer$$' -count=1 ./internal/e2e -released=$(RELEASED) -released.record
+	@$(GO) test -run '^TestReleased$$/^offer$$' -count=1 ./internal/test/e2e -released=$(RELEASED) -released.record
 	@tree=$$(mktemp -d) && trap 'rm -rf "$$tree"' EXIT && git archive $(RELEASED) | tar -x -C "$$tree" && \
 		$(GO) run -C .ci/api . "$$tree" >"$$tree/api.txt" && mv "$$tree/api.txt" .ci/api/released/$(RELEASED).txt
 	@echo "==> remove the names of this release from .ci/api/added.txt; make check lists them"
 
 try-arm: ## Test the ARM binaries in an emulator, together with the native one.
 	@.ci/install-tools qemu-arm qemu-aarch64
-	@$(GO) test -run '^TestReleased$$' -count=1 ./internal/e2e -released.for=arm
-	@$(GO) test -run '^TestReleased$$' -count=1 ./internal/e2e -released.for=arm64
+	@$(GO) test -run '^TestReleased$$' -count=1 ./internal/test/e2e -released.for=arm
+	@$(GO) test -run '^TestReleased$$' -count=1 ./internal/test/e2e -released.for=arm64
 
 try-docker: build ## Run the examples of docs/docker.md on two engines under load; needs root.
 	@.ci/install-tools haproxy ip iptables dockerd docker-compose
-	@$(GO) test -tags docker -exec 'unshare --net' -run '^TestDocker$$' -count=1 -timeout 20m -v ./internal/e2e
+	@$(GO) test -tags docker -exec 'unshare --net' -run '^TestDocker$$' -count=1 -timeout 20m -v ./internal/test/e2e
 
 try-kubernetes: build chart-tools ## Upgrade the released chart in a real cluster and inject failures; needs root and micromamba.
 	@.ci/install-tools haproxy
@@ -280,7 +280,7 @@ try-init: ## Check lbsync init against a directory of configurations, without st
 	@cd lbsync/setup && unshare --net sh -c 'ip link set lo up && exec ../../.cache/setup.test -test.run "^TestFolder$$" -test.v -setup.folder "$(abspath $(FOLDER))"'
 
 test-sqs: ## Test `registry hooks` against a second SQS implementation; the first build takes minutes.
-	@cd internal/hooks/sqstest && $(GO) mod tidy -diff && $(RACE_GO) test -race -count=1 ./...
+	@cd internal/register/hooks/sqstest && $(GO) mod tidy -diff && $(RACE_GO) test -race -count=1 ./...
 
 mutants: test-tools ## Run mutation tests: inject one bug at a time and check that a test fails.
 	@$(TEST_GO) run .ci/mutants*.go

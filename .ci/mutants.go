@@ -101,7 +101,7 @@ var mutants = []mutant{
 var replicationTests = [][]string{
 	{"./gossip", "-run", "Replay|Cluster|Clock", "-count=1"},
 	{"./registry", "-run", "TestClock|TestChange|TestJoin|TestLease|TestReset|TestMerge", "-count=1", "-rapid.checks=3000", "-rapid.nofailfile"},
-	{"./internal/node", "-run", "TestSimulation", "-count=1", "-failfast", "-sim.seeds=300"},
+	{"./internal/server/node", "-run", "TestSimulation", "-count=1", "-failfast", "-sim.seeds=300"},
 }
 
 // groups has the mutants, with the tests of which one must fail.

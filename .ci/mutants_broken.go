@@ -4,13 +4,13 @@ package main
 
 // fastCheckMutants break the protections of the agent's fast check.
 var fastCheckMutants = []mutant{
-	{"broken host: a flapping one leaves quickly", "internal/agent/schedule.go", " && !s.flapping &&", " &&"},
-	{"broken host: one stuck request is a hang", "internal/agent/schedule.go", "err = try.within(ctx, timeout/2)", "err = timeoutError(timeout)"},
-	{"broken host: a hang takes three timeouts", "internal/agent/check.go", "errors.As(err, new(hangError))", "false"},
-	{"broken host: join leaves fast checks off", "internal/bootstrap/host.go", "fast_check: true", "fast_check: false"},
+	{"broken host: a flapping one leaves quickly", "internal/register/agent/schedule.go", " && !s.flapping &&", " &&"},
+	{"broken host: one stuck request is a hang", "internal/register/agent/schedule.go", "err = try.within(ctx, timeout/2)", "err = timeoutError(timeout)"},
+	{"broken host: a hang takes three timeouts", "internal/register/agent/check.go", "errors.As(err, new(hangError))", "false"},
+	{"broken host: join leaves fast checks off", "internal/cli/bootstrap/host.go", "fast_check: true", "fast_check: false"},
 }
 
-var fastCheckTests = [][]string{{"./internal/agent", "-run", "TestFastCheck"}, {"./internal/e2e", "-count=1", "-run", "TestReactionTimes/checks"}}
+var fastCheckTests = [][]string{{"./internal/register/agent", "-run", "TestFastCheck"}, {"./internal/test/e2e", "-count=1", "-run", "TestReactionTimes/checks"}}
 
 // retryMutants break the limits of HAProxy's retries.
 var retryMutants = []mutant{
@@ -20,4 +20,4 @@ var retryMutants = []mutant{
 	{"broken host: the budget never returns", "lbsync/haproxy/retry.go", "sub(1)", "sub(0)"},
 }
 
-var retryTests = [][]string{{"./internal/e2e", "-count=1", "-run", "^TestRetries$|TestReactionTimes/overload"}}
+var retryTests = [][]string{{"./internal/test/e2e", "-count=1", "-run", "^TestRetries$|TestReactionTimes/overload"}}

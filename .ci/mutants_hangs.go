@@ -19,9 +19,9 @@ var hangMutants = []mutant{
 	{"hang: an old deletion removes a route", "lbsync/follow/ledger.go", "momentOf(c.Index) < known.At {", "false {"},
 	{"hang: an undrain in a slow history waits a minute", "lbsync/follow/drains.go", "isLedger && l.hasUnreadHistory()", "false"},
 	{"hang: a write may have passed a hanging handshake", "registry/client/failover.go", "wanted.Load() && !got.Load()", "false"},
-	{"hang: a write overtakes an overdue one", "internal/stall/stall.go", "case earlier != nil:", "case false:"},
-	{"hang: a slow disk is never written", "internal/stall/stall.go", "2*slow[w]", "0*slow[w]"},
+	{"hang: a write overtakes an overdue one", "internal/base/stall/stall.go", "case earlier != nil:", "case false:"},
+	{"hang: a slow disk is never written", "internal/base/stall/stall.go", "2*slow[w]", "0*slow[w]"},
 	{"hang: a file is trusted while it may be replaced", "lbsync/configfile/file.go", "opReplace); err != nil {", "opReplace); false {"},
 }
 
-var hangTests = [][]string{{"./internal/stall", "./lbsync/configfile", "./registry/client", "./registry/httpapi", "./lbsync/follow"}}
+var hangTests = [][]string{{"./internal/base/stall", "./lbsync/configfile", "./registry/client", "./registry/httpapi", "./lbsync/follow"}}

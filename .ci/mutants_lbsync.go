@@ -55,13 +55,13 @@ var planTests = [][]string{{"./lbsync/haproxy", "-count=1", "-failfast", "-run",
 
 // waitMutants break what is said of a host.
 var waitMutants = []mutant{
-	{"waits: silent members are overlooked", "internal/hoststate/roster.go",
+	{"waits: silent members are overlooked", "internal/fleet/hoststate/roster.go",
 		"if e.serves[",
 		"if false && e.serves["},
-	{"waits: the report of an earlier drain counts", "internal/hoststate/goal.go",
+	{"waits: the report of an earlier drain counts", "internal/fleet/hoststate/goal.go",
 		`(h.Mark == "" || b.confirmed[h.Mark]`,
 		`(true || b.confirmed[h.Mark]`},
-	{"waits: open requests do not count", "internal/hoststate/balancer.go",
+	{"waits: open requests do not count", "internal/fleet/hoststate/balancer.go",
 		"if line.Sessions == 0 {",
 		"if true {"},
 	{"waits: no question is asked", "lbsync/applied/evidence.go",
@@ -70,7 +70,7 @@ var waitMutants = []mutant{
 	{"waits: another key frees the address of a drained host", "lbsync/applied/read.go",
 		" || w.willStop {",
 		" {"},
-	{"waits: the last machine is called gone", "internal/machines/machines.go",
+	{"waits: the last machine is called gone", "internal/fleet/machines/machines.go",
 		"err = waiter.Wait(ctx, max(time.Until(deadline)-",
 		"err = waiter.WaitOrLast(ctx, max(time.Until(deadline)-"},
 	{"waits: a question is answered from the previous listing", "lbsync/follow/reconcile.go",
@@ -85,8 +85,8 @@ var waitMutants = []mutant{
 }
 
 var waitTests = [][]string{
-	{"./internal/hoststate", "./lbsync/applied", "./lbsync/internal/live", "-count=1", "-failfast"},
-	{"./internal/machines", "-count=1", "-failfast"},
+	{"./internal/fleet/hoststate", "./lbsync/applied", "./lbsync/internal/live", "-count=1", "-failfast"},
+	{"./internal/fleet/machines", "-count=1", "-failfast"},
 	{"./lbsync", "-count=1", "-failfast", "-run", "Confirm"},
 }
 
@@ -134,7 +134,7 @@ var restartMutants = []mutant{
 	{"worker: the previous one judges a reload", "lbsync/haproxy/verify.go", "!runs || previous.stopping", "!runs || previous.answered"},
 	{"worker: a container's master counts as one", "lbsync/haproxy/stopped.go", " && !procs.IsNested(pid)", ""},
 	{"worker: a container's starter counts as one", "lbsync/haproxy/stopped.go", " && worker.Handled&pauseSignal != 0", ""},
-	{"restart: a revoked host is held", "internal/enroll/revoked.go", "a.drainRevoked(ctx, entry), ", ""},
+	{"restart: a revoked host is held", "internal/security/enroll/revoked.go", "a.drainRevoked(ctx, entry), ", ""},
 	{"reload: a state file changes lbsync's servers", "lbsync/haproxy/statefiles.go", `inherited == "" ||`, `inherited != "" ||`},
 	{"restart: outdated pools replace the file", "lbsync/syncer.go", "= t.file.isAheadOf(saved)", "= false"},
 }

@@ -4,25 +4,25 @@ package main
 
 // routeMutants break the limits of routes, their way to the load balancers, and the evidence of waits.
 var routeMutants = []mutant{
-	{"routes: a general rule gives a host a reserved name", "internal/route/limits.go", "best, hostMay = rank, false", "best = rank"},
-	{"routes: a host gets a path of any site", "internal/route/limits.go", " && isClaimable(domain, r.Name)", ""},
-	{"routes: an empty registry removes them", "internal/route/resolve.go", "if from.Removed[r.Name] ||", "if true ||"},
-	{"routes: a host replaces a lost route", "internal/route/resolve.go", `case e.FromHost && before.Name != "":`, "case false:"},
-	{"routes: sides keep the operator's order", "internal/route/target.go", "case first.Service > second.Service:", "case false:"},
+	{"routes: a general rule gives a host a reserved name", "internal/fleet/route/limits.go", "best, hostMay = rank, false", "best = rank"},
+	{"routes: a host gets a path of any site", "internal/fleet/route/limits.go", " && isClaimable(domain, r.Name)", ""},
+	{"routes: an empty registry removes them", "internal/fleet/route/resolve.go", "if from.Removed[r.Name] ||", "if true ||"},
+	{"routes: a host replaces a lost route", "internal/fleet/route/resolve.go", `case e.FromHost && before.Name != "":`, "case false:"},
+	{"routes: sides keep the operator's order", "internal/fleet/route/target.go", "case first.Service > second.Service:", "case false:"},
 	{"routes: a missed deletion is a loss", "lbsync/follow/routes.go", "len(missing) > 0 {", "len(missing) < 0 {"},
 	{"routes: a side that fails open keeps its share", "lbsync/routehealth.go", "failure != 0 && (", "false && ("},
 	{"routes: a terminating side keeps its share", "lbsync/guard/readiness.go", "return route.Terminating", "return route.Passed"},
 	{"routes: a side whose agents say down keeps its share", "lbsync/guard/readiness.go", "case h.saidDown:", "case false:"},
 	{"routes: unchecked is healthy", "lbsync/guard/readiness.go", "return route.Unchecked", "return route.Passed"},
-	{"routes: a restart moves clients", "internal/route/resolve.go", "r == Unchecked && had.Target == t", "false && had.Target == t"},
-	{"routes: a host's route comes before its backend", "internal/route/resolve.go", "case e.FromHost && had != e.Route &&", "case false &&"},
+	{"routes: a restart moves clients", "internal/fleet/route/resolve.go", "r == Unchecked && had.Target == t", "false && had.Target == t"},
+	{"routes: a host's route comes before its backend", "internal/fleet/route/resolve.go", "case e.FromHost && had != e.Route &&", "case false &&"},
 	{"routes: a route moves before its backend is seen", "lbsync/mapoutlet.go", "return o.assumed", "return nil"},
 	{"routes: the map file is not written", "lbsync/mapoutlet.go", "writeErr := o.write(o.text)", "var writeErr error"},
 	{"routes: old workers keep theirs", "lbsync/haproxy/routesync.go", "isBehind = m.syncOld(ctx, table)", ""},
 	{"routes: an old worker gets a backend that it lacks", "lbsync/haproxy/routesync.go", "canServe != nil && !canServe(c.to)", "false"},
 	{"routes: an old worker answers 503 after a download", "lbsync/haproxy/routeold.go", "if m.rules().HasRetry(Unavailable) ||", "if true ||"},
-	{"routes: a final dot passes an access rule", "internal/route/haproxyrules/lines.go", "[^a-z0-9._-]|[.]$", "[^a-z0-9._-]"},
-	{"routes: a redirect to HTTPS takes a route", "internal/route/haproxyrules/shadow.go", "f.taker != nil && !f.toHTTPS", "f.taker != nil"},
+	{"routes: a final dot passes an access rule", "internal/fleet/route/haproxyrules/lines.go", "[^a-z0-9._-]|[.]$", "[^a-z0-9._-]"},
+	{"routes: a redirect to HTTPS takes a route", "internal/fleet/route/haproxyrules/shadow.go", "f.taker != nil && !f.toHTTPS", "f.taker != nil"},
 	{"routes: a feed confirms them to Envoy", "lbsync/syncer.go", "s.feeds.noteReader()", ""},
 	{"routes: two splits of a host name share a cookie", "lbsync/feed/routers.go", "splits.cookieSuffix(r)", "splits.cookieSuffix(r)[:0]"},
 	{"routes: a placeholder claims the hosts of other backends", "lbsync/follow/claims.go", " || by.isPlaceholder", ""},
@@ -38,7 +38,7 @@ var routeMutants = []mutant{
 }
 
 var routeTests = [][]string{
-	{"./internal/route"},
+	{"./internal/fleet/route"},
 	{"./lbsync/haproxy", "-run", "Rules|Review"},
 	{"./lbsync/follow", "./lbsync", "-failfast", "-run", "Route|Side|OldWorker|TestShares|TestUnchecked"},
 	{"./lbsync/feed"},

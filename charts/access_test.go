@@ -11,7 +11,7 @@ import (
 
 	"github.com/goccy/go-yaml"
 
-	"rollcall/internal/access"
+	"rollcall/internal/security/access"
 )
 
 // The rules that the chart makes are good for a node.

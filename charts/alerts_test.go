@@ -14,7 +14,7 @@ import (
 
 	"github.com/goccy/go-yaml"
 
-	"rollcall/internal/testenv"
+	"rollcall/internal/test/testenv"
 )
 
 const alertsFile = "rollcall/files/alerts.yaml"

@@ -21,7 +21,7 @@ import (
 	"github.com/goccy/go-yaml"
 	"github.com/google/go-cmp/cmp"
 
-	"rollcall/internal/testenv"
+	"rollcall/internal/test/testenv"
 )
 
 var update = flag.Bool("update", false, "write the golden files and the chart's README anew")

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/route/haproxyrules"
-	"rollcall/internal/route/routetest"
+	"rollcall/internal/fleet/route/haproxyrules"
+	"rollcall/internal/fleet/route/routetest"
 	"rollcall/lbsync/haproxy"
 	"rollcall/lbsync/lbtest"
 )

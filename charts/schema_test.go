@@ -14,7 +14,7 @@ import (
 	"github.com/goccy/go-yaml"
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
-	"rollcall/internal/testenv"
+	"rollcall/internal/test/testenv"
 )
 
 // kubeSchemas finds the schema of a kind: those of Kubernetes are in a module that embeds them, those of the operators in

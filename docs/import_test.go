@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"testing"
 
-	"rollcall/internal/testenv"
+	"rollcall/internal/test/testenv"
 )
 
 // importer is a program outside of this module.

@@ -5,7 +5,7 @@ import (
 	"regexp"
 	"testing"
 
-	"rollcall/internal/testenv"
+	"rollcall/internal/test/testenv"
 )
 
 // The certificates of tls.md pass OpenSSL's strict verification, which Python 3.13 and later use.

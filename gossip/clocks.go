@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"rollcall/internal/sleep"
+	"rollcall/internal/base/sleep"
 )
 
 // clockTolerance is how far the clocks of two nodes may be apart. Within it a node with a wrong clock

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"rollcall/gossip/gossiptest"
-	"rollcall/internal/testenv"
+	"rollcall/internal/test/testenv"
 )
 
 // Two clusters with the same name do not become one when a node of one gets an address that the other

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/sleep"
+	"rollcall/internal/base/sleep"
 )
 
 // gatherTime is how long callbacks are collected before they are handled. When many nodes start

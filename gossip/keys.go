@@ -13,9 +13,9 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"rollcall/internal/reread"
-	"rollcall/internal/sleep"
-	"rollcall/internal/text"
+	"rollcall/internal/base/reread"
+	"rollcall/internal/base/sleep"
+	"rollcall/internal/base/text"
 )
 
 // keys keeps memberlist's key ring equal to the key file. To replace a key without losing a

@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"rollcall/internal/ownaddr"
+	"rollcall/internal/base/ownaddr"
 )
 
 // maxPayload keeps packets within 1,280 bytes, the least MTU of IPv6. Tunnels and overlay networks often drop larger ones without an

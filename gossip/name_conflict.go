@@ -9,7 +9,7 @@ import (
 	"net/netip"
 	"time"
 
-	"rollcall/internal/sleep"
+	"rollcall/internal/base/sleep"
 )
 
 // ErrNameTaken is returned by [Node.Run] when a node with this node's name was there

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"rollcall/gossip/gossiptest"
-	"rollcall/internal/testenv"
+	"rollcall/internal/test/testenv"
 )
 
 func TestThreeNodesReplicate(t *testing.T) {

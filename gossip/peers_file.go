@@ -15,7 +15,7 @@ import (
 	"sync"
 	"time"
 
-	"rollcall/internal/atomicfile"
+	"rollcall/internal/base/atomicfile"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"rollcall/internal/sleep"
+	"rollcall/internal/base/sleep"
 )
 
 // chunkSize is about the size of one delta. Above it memberlist's reliable send gets no

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/sleep"
+	"rollcall/internal/base/sleep"
 )
 
 // relayInterval is how long a push may wait before a third node is asked to relay it, and how often

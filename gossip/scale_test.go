@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"rollcall/gossip/gossiptest"
-	"rollcall/internal/testenv"
+	"rollcall/internal/test/testenv"
 )
 
 var manyNodes = flag.Int("gossip.nodes", 40, "size of the larger cluster in TestManyNodes")

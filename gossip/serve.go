@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"rollcall/internal/sleep"
+	"rollcall/internal/base/sleep"
 )
 
 const (

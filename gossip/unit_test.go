@@ -15,7 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rollcall/internal/testenv"
+	"rollcall/internal/test/testenv"
 )
 
 var discard = slog.New(slog.DiscardHandler)

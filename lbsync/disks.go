@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/stall"
+	"rollcall/internal/base/stall"
 	"rollcall/lbsync/timing"
 )
 

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/fleet/route/routetest"
 	"rollcall/internal/lbsyncd"
-	"rollcall/internal/node/nodetest"
-	"rollcall/internal/route/routetest"
-	"rollcall/internal/testenv"
+	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/testenv"
 	"rollcall/lbsync/lbtest"
 )
 

@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"regexp"
 
-	"rollcall/internal/route"
+	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/lint"

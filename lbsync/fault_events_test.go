@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rollcall/internal/node/nodetest"
+	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"

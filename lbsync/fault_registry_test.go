@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rollcall/internal/testenv"
+	"rollcall/internal/test/testenv"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/timing"

@@ -12,9 +12,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"rollcall/internal/atomicfile"
-	"rollcall/internal/route"
-	"rollcall/internal/stall"
+	"rollcall/internal/base/atomicfile"
+	"rollcall/internal/base/stall"
+	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/config"
 )
 

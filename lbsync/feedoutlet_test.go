@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rollcall/internal/route"
-	"rollcall/internal/route/routetest"
+	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/route/routetest"
 	"rollcall/lbsync"
 	"rollcall/lbsync/balancers"
 	"rollcall/lbsync/feed"

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"rollcall/internal/stall"
+	"rollcall/internal/base/stall"
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/timing"

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"rollcall/internal/route"
+	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/follow"

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"rollcall/internal/route"
+	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/internal/live"
 )

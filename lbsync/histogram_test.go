@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/traffic"
+	"rollcall/internal/fleet/traffic"
 	"rollcall/lbsync/follow"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/route"
+	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/configfile"
 )
 

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"rollcall/internal/route"
-	"rollcall/internal/smallfile"
+	"rollcall/internal/base/smallfile"
+	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/lint"
 )
 

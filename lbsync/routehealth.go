@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"rollcall/internal/route"
+	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/pool"

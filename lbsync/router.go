@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"rollcall/internal/route"
+	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/follow"

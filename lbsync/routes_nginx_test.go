@@ -6,10 +6,10 @@ import (
 	"net/http"
 	"testing"
 
-	"rollcall/internal/node"
-	"rollcall/internal/node/nodetest"
-	"rollcall/internal/route"
-	"rollcall/internal/route/routetest"
+	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/route/routetest"
+	"rollcall/internal/server/node"
+	"rollcall/internal/server/node/nodetest"
 )
 
 // A browser connects before it has a request. nginx's old worker keeps that connection, with its routes.

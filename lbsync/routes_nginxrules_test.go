@@ -10,10 +10,10 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/node"
-	"rollcall/internal/node/nodetest"
-	"rollcall/internal/route"
-	"rollcall/internal/route/routetest"
+	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/route/routetest"
+	"rollcall/internal/server/node"
+	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/lbtest"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/traffic"
+	"rollcall/internal/fleet/traffic"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/pool"
 )

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/hoststate"
+	"rollcall/internal/fleet/hoststate"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/refused"

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/stall"
+	"rollcall/internal/base/stall"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/internal/live"
 	"rollcall/lbsync/lint"

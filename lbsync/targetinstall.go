@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"rollcall/internal/stall"
+	"rollcall/internal/base/stall"
 	"rollcall/lbsync/internal/live"
 )
 

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"rollcall/internal/traffic"
+	"rollcall/internal/fleet/traffic"
 	"rollcall/lbsync/timing"
 )
 

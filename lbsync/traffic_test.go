@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/traffic"
+	"rollcall/internal/fleet/traffic"
 )
 
 // Counters of many servers are read less often, but always before the summary expires.

@@ -3,7 +3,7 @@ package metrics
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"rollcall/internal/access"
+	"rollcall/internal/security/access"
 )
 
 const (

@@ -3,7 +3,7 @@ package metrics
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"rollcall/internal/faults"
+	"rollcall/internal/base/faults"
 )
 
 // NewFaultsCollector returns the gauge of a process's current faults, by kind.

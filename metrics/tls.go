@@ -3,7 +3,7 @@ package metrics
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"rollcall/internal/tlsfiles"
+	"rollcall/internal/security/tlsfiles"
 )
 
 // TLSStats are the figures of a node's TLS.

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/tlsfiles"
+	"rollcall/internal/security/tlsfiles"
 )
 
 func TestTLSFigures(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"rollcall/internal/testenv"
+	"rollcall/internal/test/testenv"
 )
 
 // memory is a journal without a disk, with faults on demand.

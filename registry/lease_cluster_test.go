@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/testenv"
+	"rollcall/internal/test/testenv"
 )
 
 // These tests follow the table of situations in the design, one row each.

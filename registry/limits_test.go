@@ -13,7 +13,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"rollcall/internal/testenv"
+	"rollcall/internal/test/testenv"
 )
 
 // checkCountsLocked recounts what the limits count.

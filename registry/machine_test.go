@@ -7,7 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"rollcall/internal/testenv"
+	"rollcall/internal/test/testenv"
 )
 
 // TestStoreFollowsModel runs random operations on a store and on the model, under

@@ -11,7 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"rollcall/internal/testenv"
+	"rollcall/internal/test/testenv"
 )
 
 // Changes, removals and directories reach the other nodes, and watches there get each event once.

@@ -12,7 +12,7 @@ import (
 	gocmp "github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
-	"rollcall/internal/testenv"
+	"rollcall/internal/test/testenv"
 )
 
 // restarted returns the next run of a store that has ended in good order.

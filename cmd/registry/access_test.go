@@ -13,9 +13,9 @@ import (
 	goetcd "github.com/coreos/go-etcd/etcd"
 	clientv2 "go.etcd.io/etcd/client/v2"
 
-	"rollcall/internal/node"
-	"rollcall/internal/node/nodetest"
-	"rollcall/internal/testenv"
+	"rollcall/internal/server/node"
+	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/testenv"
 	"rollcall/lbsync/lbtest"
 )
 

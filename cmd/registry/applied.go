@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"rollcall/internal/hostname"
-	"rollcall/internal/overview"
-	"rollcall/internal/roster"
+	"rollcall/internal/cli/overview"
+	"rollcall/internal/fleet/hostname"
+	"rollcall/internal/fleet/roster"
 	"rollcall/lbsync/applied"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/explain"
-	"rollcall/internal/node/nodetest"
+	"rollcall/internal/cli/explain"
+	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/lbtest"
 )

@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rollcall/internal/node"
-	"rollcall/internal/node/nodetest"
+	"rollcall/internal/server/node"
+	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/reports"

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/node"
-	"rollcall/internal/node/nodetest"
-	"rollcall/internal/testenv"
+	"rollcall/internal/server/node"
+	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/testenv"
 )
 
 // All nodes are lost, and there is a backup: one node is restored, the others join it empty,

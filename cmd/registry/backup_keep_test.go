@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/node"
-	"rollcall/internal/node/nodetest"
+	"rollcall/internal/server/node"
+	"rollcall/internal/server/node/nodetest"
 	"rollcall/registry/backup"
 )
 

@@ -18,8 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/node"
-	"rollcall/internal/node/nodetest"
+	"rollcall/internal/server/node"
+	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry"
 	"rollcall/registry/backup"

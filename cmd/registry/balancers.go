@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"rollcall/internal/roster"
-	"rollcall/internal/text"
+	"rollcall/internal/base/text"
+	"rollcall/internal/fleet/roster"
 )
 
 func newBalancersCommand(app *cli) *cobra.Command {

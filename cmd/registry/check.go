@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"rollcall/internal/preflight"
-	"rollcall/internal/settings"
+	"rollcall/internal/cli/preflight"
+	"rollcall/internal/cli/settings"
 )
 
 // checkedServices are those whose configuration a command checks or prints, by the command's path.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/preflight"
+	"rollcall/internal/cli/preflight"
 )
 
 // Without any setting, a check reads the packaged file and says so. A node does not.

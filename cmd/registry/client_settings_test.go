@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"rollcall/internal/agent"
-	"rollcall/internal/settings"
-	"rollcall/internal/tlsfiles/tlstest"
+	"rollcall/internal/cli/settings"
+	"rollcall/internal/register/agent"
+	"rollcall/internal/security/tlsfiles/tlstest"
 	"rollcall/registry/client"
 )
 

@@ -8,9 +8,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"rollcall/internal/bootstrap"
-	"rollcall/internal/enroll"
-	"rollcall/internal/pki"
+	"rollcall/internal/cli/bootstrap"
+	"rollcall/internal/security/enroll"
+	"rollcall/internal/security/pki"
 )
 
 func newClusterInitCommand(app *cli) *cobra.Command {

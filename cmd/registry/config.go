@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"rollcall/internal/settings"
+	"rollcall/internal/cli/settings"
 )
 
 func newConfigCommand(app *cli) *cobra.Command {

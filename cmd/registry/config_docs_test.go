@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"rollcall/internal/settings"
+	"rollcall/internal/cli/settings"
 )
 
 // configReference is the document whose tables are made from the flags.

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"rollcall/internal/settings"
+	"rollcall/internal/cli/settings"
 )
 
 // writeConfig returns the path of a configuration file.

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"rollcall/internal/testenv"
+	"rollcall/internal/test/testenv"
 	"rollcall/lbsync/lbtest"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"rollcall/internal/settings"
-	"rollcall/internal/text"
+	"rollcall/internal/base/text"
+	"rollcall/internal/cli/settings"
 )
 
 // applyConventions gives a command, and all below it, the spellings that all commands share.

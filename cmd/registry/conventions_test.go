@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"rollcall/internal/node/nodetest"
-	"rollcall/internal/settings"
+	"rollcall/internal/cli/settings"
+	"rollcall/internal/server/node/nodetest"
 	"rollcall/registry/client"
 )
 

@@ -5,9 +5,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"rollcall/internal/demo"
-	"rollcall/internal/logqueue"
-	"rollcall/internal/text"
+	"rollcall/internal/base/logqueue"
+	"rollcall/internal/base/text"
+	"rollcall/internal/cli/demo"
 )
 
 func newDemoCommand(app *cli) *cobra.Command {

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/node/nodetest"
+	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
 )

@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"rollcall/internal/maintenance"
-	"rollcall/internal/text"
+	"rollcall/internal/base/text"
+	"rollcall/internal/fleet/maintenance"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/drain"
 	"rollcall/registry/client"

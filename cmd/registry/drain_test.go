@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rollcall/internal/node/nodetest"
+	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/drain"
 	"rollcall/registry/client"
 )

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"rollcall/internal/settings"
+	"rollcall/internal/cli/settings"
 )
 
 // valuesOf are values that flags of a type accept.

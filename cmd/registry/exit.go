@@ -8,12 +8,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"rollcall/internal/bootstrap"
-	"rollcall/internal/enroll"
-	"rollcall/internal/explain"
-	"rollcall/internal/maintenance"
-	"rollcall/internal/overview"
-	"rollcall/internal/routing"
+	"rollcall/internal/cli/bootstrap"
+	"rollcall/internal/cli/explain"
+	"rollcall/internal/cli/overview"
+	"rollcall/internal/fleet/maintenance"
+	"rollcall/internal/fleet/routing"
+	"rollcall/internal/security/enroll"
 	"rollcall/lbsync"
 	"rollcall/lbsync/applied"
 	"rollcall/registry/backup"

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"rollcall/internal/explain"
+	"rollcall/internal/cli/explain"
 )
 
 func newExplainCommand(app *cli) *cobra.Command {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/explain"
+	"rollcall/internal/cli/explain"
 	"rollcall/internal/lbsyncd"
 	"rollcall/lbsync"
 	"rollcall/lbsync/follow"

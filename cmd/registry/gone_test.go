@@ -15,7 +15,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"rollcall/internal/node/nodetest"
+	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
 )

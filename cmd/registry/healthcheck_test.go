@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/node/nodetest"
+	"rollcall/internal/server/node/nodetest"
 )
 
 func TestHealthcheckTellsByItsExitCode(t *testing.T) {

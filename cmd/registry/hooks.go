@@ -12,14 +12,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"rollcall/internal/cloud"
-	"rollcall/internal/faults"
-	"rollcall/internal/hooks"
-	"rollcall/internal/kubernetes"
-	"rollcall/internal/machines"
-	"rollcall/internal/node"
-	"rollcall/internal/roster"
-	"rollcall/internal/whereami"
+	"rollcall/internal/base/faults"
+	"rollcall/internal/base/whereami"
+	"rollcall/internal/fleet/machines"
+	"rollcall/internal/fleet/roster"
+	"rollcall/internal/register/cloud"
+	"rollcall/internal/register/hooks"
+	"rollcall/internal/register/kubernetes"
+	"rollcall/internal/server/node"
 	"rollcall/lbsync/pool"
 	"rollcall/metrics"
 )

@@ -8,8 +8,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/aws/smithy-go/middleware"
 
-	"rollcall/internal/faults"
-	"rollcall/internal/hooks"
+	"rollcall/internal/base/faults"
+	"rollcall/internal/register/hooks"
 )
 
 // registryFaultTime is how long a failed request to the registry counts as a fault. It is longer than the pauses between retries. A

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/cloud/cloudtest"
-	"rollcall/internal/hooks/hookstest"
+	"rollcall/internal/register/cloud/cloudtest"
+	"rollcall/internal/register/hooks/hookstest"
 	"rollcall/lbsync/lbtest"
 )
 

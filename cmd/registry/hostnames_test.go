@@ -5,8 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"rollcall/internal/node/nodetest"
-	"rollcall/internal/testenv"
+	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/testenv"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/reports"
 )

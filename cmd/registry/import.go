@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"rollcall/internal/text"
+	"rollcall/internal/base/text"
 	"rollcall/registry/client"
 	"rollcall/registry/importer"
 )

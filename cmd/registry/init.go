@@ -9,10 +9,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"rollcall/internal/enroll"
-	"rollcall/internal/pki"
-	"rollcall/internal/settings"
-	"rollcall/internal/smallfile"
+	"rollcall/internal/base/smallfile"
+	"rollcall/internal/cli/settings"
+	"rollcall/internal/security/enroll"
+	"rollcall/internal/security/pki"
 	"rollcall/lbsync/setup"
 	"rollcall/registry/client"
 )

@@ -9,11 +9,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"rollcall/internal/bootstrap"
-	"rollcall/internal/enroll"
-	"rollcall/internal/pki"
-	"rollcall/internal/settings"
-	"rollcall/internal/smallfile"
+	"rollcall/internal/base/smallfile"
+	"rollcall/internal/cli/bootstrap"
+	"rollcall/internal/cli/settings"
+	"rollcall/internal/security/enroll"
+	"rollcall/internal/security/pki"
 )
 
 // The waits of a join without --wait.

@@ -7,9 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rollcall/internal/enroll"
-	"rollcall/internal/node/nodetest"
-	"rollcall/internal/pki"
+	"rollcall/internal/security/enroll"
+	"rollcall/internal/security/pki"
+	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/reports"
 )

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"rollcall/internal/node"
-	"rollcall/internal/text"
+	"rollcall/internal/base/text"
+	"rollcall/internal/server/node"
 	"rollcall/lbsync/config"
 	"rollcall/registry/client"
 )

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"rollcall/internal/explain"
+	"rollcall/internal/cli/explain"
 	"rollcall/lbsync"
 	"rollcall/registry/client"
 )

@@ -13,10 +13,10 @@ import (
 	"testing"
 
 	"rollcall/internal/lbsyncd"
-	"rollcall/internal/node"
-	"rollcall/internal/node/nodetest"
-	"rollcall/internal/testenv"
-	"rollcall/internal/tlsfiles/tlstest"
+	"rollcall/internal/security/tlsfiles/tlstest"
+	"rollcall/internal/server/node"
+	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/testenv"
 	"rollcall/lbsync/lbtest"
 )
 

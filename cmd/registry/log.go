@@ -12,8 +12,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
 
-	"rollcall/internal/logqueue"
-	"rollcall/internal/text"
+	"rollcall/internal/base/logqueue"
+	"rollcall/internal/base/text"
 	"rollcall/metrics"
 )
 

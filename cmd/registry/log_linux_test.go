@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/node/nodetest"
-	"rollcall/internal/testenv"
+	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/testenv"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/lbtest/ports"
 )

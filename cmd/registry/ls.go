@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"rollcall/internal/text"
+	"rollcall/internal/base/text"
 	"rollcall/registry/client"
 )
 

@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"rollcall/internal/enroll"
-	"rollcall/internal/pki"
-	"rollcall/internal/text"
+	"rollcall/internal/base/text"
+	"rollcall/internal/security/enroll"
+	"rollcall/internal/security/pki"
 )
 
 func newMachinesCommand(app *cli) *cobra.Command {

@@ -10,7 +10,7 @@ import (
 	"os/signal"
 	"syscall"
 
-	"rollcall/internal/child"
+	"rollcall/internal/base/child"
 )
 
 func main() {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/node/nodetest"
+	"rollcall/internal/server/node/nodetest"
 )
 
 // The command lists them as the asked node does.

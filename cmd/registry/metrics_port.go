@@ -10,7 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"rollcall/internal/faults"
+	"rollcall/internal/base/faults"
 	"rollcall/metrics"
 	"rollcall/registry/httpapi"
 )

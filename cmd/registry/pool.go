@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"rollcall/internal/explain"
-	"rollcall/internal/overview"
-	"rollcall/internal/sleep"
+	"rollcall/internal/base/sleep"
+	"rollcall/internal/cli/explain"
+	"rollcall/internal/cli/overview"
 	lbfleet "rollcall/lbsync/fleet"
 	"rollcall/registry/client"
 )

@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"rollcall/internal/node/nodetest"
+	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/reports"

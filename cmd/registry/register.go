@@ -16,13 +16,13 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"rollcall/internal/agent"
-	"rollcall/internal/cloud"
-	"rollcall/internal/docker"
-	"rollcall/internal/faults"
-	"rollcall/internal/settings"
-	"rollcall/internal/systemd"
-	"rollcall/internal/text"
+	"rollcall/internal/base/faults"
+	"rollcall/internal/base/systemd"
+	"rollcall/internal/base/text"
+	"rollcall/internal/cli/settings"
+	"rollcall/internal/register/agent"
+	"rollcall/internal/register/cloud"
+	"rollcall/internal/register/docker"
 	"rollcall/metrics"
 )
 

@@ -4,8 +4,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"rollcall/internal/agent"
-	"rollcall/internal/settings"
+	"rollcall/internal/cli/settings"
+	"rollcall/internal/register/agent"
 )
 
 // clientDefaults applies the client settings to each service separately, because a file of --dir can name another cluster.

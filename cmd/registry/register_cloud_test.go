@@ -8,10 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/cloud/cloudtest"
-	"rollcall/internal/node"
-	"rollcall/internal/node/nodetest"
-	"rollcall/internal/testenv"
+	"rollcall/internal/register/cloud/cloudtest"
+	"rollcall/internal/server/node"
+	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/testenv"
 	"rollcall/registry/client"
 )
 

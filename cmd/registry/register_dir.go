@@ -11,10 +11,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"rollcall/internal/agent"
-	"rollcall/internal/faults"
-	"rollcall/internal/settings"
-	"rollcall/internal/yamlfile"
+	"rollcall/internal/base/faults"
+	"rollcall/internal/base/yamlfile"
+	"rollcall/internal/cli/settings"
+	"rollcall/internal/register/agent"
 )
 
 // load returns the settings of all services: that of the command line, if it names one, and those of the directory. A faulty file is

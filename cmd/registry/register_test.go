@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/agent"
-	"rollcall/internal/node/nodetest"
-	"rollcall/internal/testenv"
+	"rollcall/internal/register/agent"
+	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/testenv"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
 )

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"rollcall/internal/text"
+	"rollcall/internal/base/text"
 )
 
 func newReleaseCommand(app *cli) *cobra.Command {

@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"rollcall/internal/explain"
-	"rollcall/internal/maintenance"
-	"rollcall/internal/text"
+	"rollcall/internal/base/text"
+	"rollcall/internal/cli/explain"
+	"rollcall/internal/fleet/maintenance"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/drain"
 	"rollcall/registry/client"

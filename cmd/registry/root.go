@@ -15,10 +15,10 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/term"
 
-	"rollcall/internal/logqueue"
-	"rollcall/internal/preflight"
-	"rollcall/internal/settings"
-	"rollcall/internal/text"
+	"rollcall/internal/base/logqueue"
+	"rollcall/internal/base/text"
+	"rollcall/internal/cli/preflight"
+	"rollcall/internal/cli/settings"
 )
 
 // environment is what a run of the command gets from outside; tests make their own.

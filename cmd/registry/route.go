@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"rollcall/internal/route"
-	"rollcall/internal/routing"
-	"rollcall/internal/settings"
+	"rollcall/internal/cli/settings"
+	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/routing"
 )
 
 func newRouteCommand(app *cli) *cobra.Command {

@@ -8,9 +8,9 @@ import (
 	"syscall"
 	"testing"
 
-	"rollcall/internal/node/nodetest"
-	"rollcall/internal/route/routetest"
-	"rollcall/internal/routing"
+	"rollcall/internal/fleet/route/routetest"
+	"rollcall/internal/fleet/routing"
+	"rollcall/internal/server/node/nodetest"
 )
 
 // A routedFleet is a node, HAProxy as lb1 and nginx as lb2. Their lbsyncs are processes.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/settings"
+	"rollcall/internal/cli/settings"
 )
 
 // patience only ends a test that hangs.

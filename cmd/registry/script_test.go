@@ -13,8 +13,8 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"rollcall/internal/settings"
-	"rollcall/internal/testenv"
+	"rollcall/internal/cli/settings"
+	"rollcall/internal/test/testenv"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/httpapi/difftest"
 )

@@ -8,10 +8,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"rollcall/internal/node"
-	"rollcall/internal/settings"
-	"rollcall/internal/systemd"
-	"rollcall/internal/tlsfiles"
+	"rollcall/internal/base/systemd"
+	"rollcall/internal/cli/settings"
+	"rollcall/internal/security/tlsfiles"
+	"rollcall/internal/server/node"
 )
 
 func newServeCommand(app *cli) *cobra.Command {

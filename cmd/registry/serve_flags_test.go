@@ -11,9 +11,9 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/node/nodetest"
-	"rollcall/internal/settings"
-	"rollcall/internal/testenv"
+	"rollcall/internal/cli/settings"
+	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/testenv"
 	"rollcall/lbsync/lbtest"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/node/nodetest"
+	"rollcall/internal/server/node/nodetest"
 	"rollcall/registry"
 )
 

@@ -8,9 +8,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"rollcall/internal/overview"
-	"rollcall/internal/roster"
-	"rollcall/internal/text"
+	"rollcall/internal/base/text"
+	"rollcall/internal/cli/overview"
+	"rollcall/internal/fleet/roster"
 )
 
 func newServicesCommand(app *cli) *cobra.Command {

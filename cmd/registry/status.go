@@ -3,7 +3,7 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"rollcall/internal/overview"
+	"rollcall/internal/cli/overview"
 )
 
 func newStatusCommand(app *cli) *cobra.Command {

@@ -9,12 +9,12 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/node"
-	"rollcall/internal/node/nodetest"
-	"rollcall/internal/overview"
-	"rollcall/internal/route"
-	"rollcall/internal/route/routetest"
-	"rollcall/internal/testenv"
+	"rollcall/internal/cli/overview"
+	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/route/routetest"
+	"rollcall/internal/server/node"
+	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/testenv"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/reports"
 )

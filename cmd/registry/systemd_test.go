@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/child/childtest"
-	"rollcall/internal/node/nodetest"
+	"rollcall/internal/base/child/childtest"
+	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/lbtest"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/text"
+	"rollcall/internal/base/text"
 )
 
 // What others have written sends no command to a terminal, by any way of printing. Scripts get it as it is.

@@ -9,9 +9,9 @@ import (
 	"syscall"
 	"testing"
 
-	"rollcall/internal/node/nodetest"
-	"rollcall/internal/testenv"
-	"rollcall/internal/tlsfiles/tlstest"
+	"rollcall/internal/security/tlsfiles/tlstest"
+	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/testenv"
 	"rollcall/lbsync/lbtest"
 )
 

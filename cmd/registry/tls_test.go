@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/node"
-	"rollcall/internal/node/nodetest"
-	"rollcall/internal/tlsfiles/tlstest"
+	"rollcall/internal/security/tlsfiles/tlstest"
+	"rollcall/internal/server/node"
+	"rollcall/internal/server/node/nodetest"
 )
 
 // A request in plain HTTP to a port with TLS gets the answer of net/http.

@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"rollcall/internal/bootstrap"
-	"rollcall/internal/enroll"
-	"rollcall/internal/text"
+	"rollcall/internal/base/text"
+	"rollcall/internal/cli/bootstrap"
+	"rollcall/internal/security/enroll"
 )
 
 // The default lifetimes of tokens.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/node/nodetest"
+	"rollcall/internal/server/node/nodetest"
 	"rollcall/registry"
 	"rollcall/registry/httpapi/difftest"
 )

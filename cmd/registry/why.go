@@ -8,12 +8,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"rollcall/internal/explain"
-	"rollcall/internal/hostname"
-	"rollcall/internal/overview"
-	"rollcall/internal/roster"
-	"rollcall/internal/routing"
-	"rollcall/internal/text"
+	"rollcall/internal/base/text"
+	"rollcall/internal/cli/explain"
+	"rollcall/internal/cli/overview"
+	"rollcall/internal/fleet/hostname"
+	"rollcall/internal/fleet/roster"
+	"rollcall/internal/fleet/routing"
 	"rollcall/registry/client"
 )
 

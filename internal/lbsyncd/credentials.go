@@ -3,7 +3,7 @@ package lbsyncd
 import (
 	"log/slog"
 
-	"rollcall/internal/tlsfiles"
+	"rollcall/internal/security/tlsfiles"
 	"rollcall/lbsync/config"
 	"rollcall/registry/client"
 )

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/explain"
-	"rollcall/internal/node"
-	"rollcall/internal/node/nodetest"
+	"rollcall/internal/cli/explain"
+	"rollcall/internal/server/node"
+	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/lbtest"
 )
 

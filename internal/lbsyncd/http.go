@@ -9,8 +9,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"rollcall/internal/route"
-	"rollcall/internal/tlsfiles"
+	"rollcall/internal/fleet/route"
+	"rollcall/internal/security/tlsfiles"
 	"rollcall/lbsync"
 	"rollcall/lbsync/feed"
 	"rollcall/lbsync/pool"

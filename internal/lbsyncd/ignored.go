@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"rollcall/internal/text"
+	"rollcall/internal/base/text"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"

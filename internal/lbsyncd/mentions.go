@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/route"
-	"rollcall/internal/smallfile"
+	"rollcall/internal/base/smallfile"
+	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/haproxy"
 	"rollcall/lbsync/haproxy/launch"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/text"
+	"rollcall/internal/base/text"
 	"rollcall/lbsync"
 )
 

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/base/systemd"
 	"rollcall/internal/lbsyncd"
-	"rollcall/internal/node/nodetest"
-	"rollcall/internal/systemd"
+	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/lbtest"

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/smallfile"
+	"rollcall/internal/base/smallfile"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
 )

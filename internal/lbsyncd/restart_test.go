@@ -12,11 +12,11 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/route/routetest"
 	"rollcall/internal/lbsyncd"
-	"rollcall/internal/node"
-	"rollcall/internal/node/nodetest"
-	"rollcall/internal/route"
-	"rollcall/internal/route/routetest"
+	"rollcall/internal/server/node"
+	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
 )

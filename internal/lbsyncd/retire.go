@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/route"
+	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/guard"
 )

@@ -14,11 +14,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"rollcall/internal/atomicfile"
-	"rollcall/internal/enroll"
-	"rollcall/internal/sleep"
-	"rollcall/internal/stall"
-	"rollcall/internal/tlsfiles"
+	"rollcall/internal/base/atomicfile"
+	"rollcall/internal/base/sleep"
+	"rollcall/internal/base/stall"
+	"rollcall/internal/security/enroll"
+	"rollcall/internal/security/tlsfiles"
 	"rollcall/lbsync/follow"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/enroll"
+	"rollcall/internal/security/enroll"
 	"rollcall/lbsync/follow"
 )
 

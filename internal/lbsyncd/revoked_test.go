@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/enroll"
-	"rollcall/internal/node/nodetest"
-	"rollcall/internal/pki"
-	"rollcall/internal/route/routetest"
+	"rollcall/internal/fleet/route/routetest"
+	"rollcall/internal/security/enroll"
+	"rollcall/internal/security/pki"
+	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
 )

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"rollcall/internal/lbsyncd"
-	"rollcall/internal/node"
-	"rollcall/internal/node/nodetest"
+	"rollcall/internal/server/node"
+	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/lbtest"
 )
 

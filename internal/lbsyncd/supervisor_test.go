@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"rollcall/internal/lbsyncd"
-	"rollcall/internal/node/nodetest"
-	"rollcall/internal/tlsfiles/tlstest"
+	"rollcall/internal/security/tlsfiles/tlstest"
+	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/lbtest"
 )
 

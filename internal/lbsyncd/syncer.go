@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/whereami"
-	"rollcall/internal/yamlfile"
+	"rollcall/internal/base/whereami"
+	"rollcall/internal/base/yamlfile"
 	"rollcall/lbsync"
 	"rollcall/lbsync/balancers"
 	"rollcall/lbsync/config"

@@ -8,9 +8,9 @@ import (
 	"os"
 	"path/filepath"
 
-	"rollcall/internal/atomicfile"
-	"rollcall/internal/smallfile"
-	"rollcall/internal/stall"
+	"rollcall/internal/base/atomicfile"
+	"rollcall/internal/base/smallfile"
+	"rollcall/internal/base/stall"
 	"rollcall/lbsync"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/hoststate"
-	"rollcall/internal/roster"
+	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/fleet/roster"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/reports"

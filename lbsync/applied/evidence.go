@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/hoststate"
+	"rollcall/internal/fleet/hoststate"
 	"rollcall/lbsync/drain"
 	"rollcall/registry/client"
 )

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/roster"
+	"rollcall/internal/fleet/roster"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/reports"

@@ -15,9 +15,9 @@ import (
 	"sync"
 	"time"
 
-	"rollcall/internal/hoststate"
-	"rollcall/internal/roster"
-	"rollcall/internal/text"
+	"rollcall/internal/base/text"
+	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/fleet/roster"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/reports"
 	"rollcall/registry/client"

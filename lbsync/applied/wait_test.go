@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rollcall/internal/direct"
-	"rollcall/internal/roster"
+	"rollcall/internal/fleet/roster"
+	"rollcall/internal/server/direct"
 	"rollcall/lbsync/applied"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/lbtest"

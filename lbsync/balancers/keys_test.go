@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"rollcall/internal/yamlfile"
+	"rollcall/internal/base/yamlfile"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/haproxy"

@@ -7,8 +7,8 @@ import (
 	"cmp"
 	"fmt"
 
-	"rollcall/internal/route"
-	"rollcall/internal/yamlfile"
+	"rollcall/internal/base/yamlfile"
+	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/guard"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"rollcall/internal/route"
+	"rollcall/internal/fleet/route"
 )
 
 // checkRoutes checks the limits of routes.

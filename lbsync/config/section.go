@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"reflect"
 
-	"rollcall/internal/yamlfile"
+	"rollcall/internal/base/yamlfile"
 )
 
 // A Target is what a balancer's section says about one file that lbsync writes.

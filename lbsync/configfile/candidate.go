@@ -4,7 +4,7 @@ import (
 	"context"
 	"os"
 
-	"rollcall/internal/stall"
+	"rollcall/internal/base/stall"
 	"rollcall/lbsync/config"
 )
 

@@ -11,9 +11,9 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"rollcall/internal/atomicfile"
-	"rollcall/internal/smallfile"
-	"rollcall/internal/stall"
+	"rollcall/internal/base/atomicfile"
+	"rollcall/internal/base/smallfile"
+	"rollcall/internal/base/stall"
 )
 
 // newFileMode is the mode of new files. Replaced files keep their mode. The files hold no secrets.

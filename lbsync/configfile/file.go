@@ -11,7 +11,7 @@ import (
 	"regexp"
 	"slices"
 
-	"rollcall/internal/stall"
+	"rollcall/internal/base/stall"
 	"rollcall/lbsync/pool"
 )
 

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"rollcall/internal/stall"
+	"rollcall/internal/base/stall"
 )
 
 // An Identity keeps the name and id under which the balancer of a file is a member of a registry.

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"rollcall/internal/child/childtest"
+	"rollcall/internal/base/child/childtest"
 )
 
 func TestLock(t *testing.T) {

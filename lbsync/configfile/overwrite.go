@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rollcall/internal/atomicfile"
+	"rollcall/internal/base/atomicfile"
 )
 
 // In a container the file is often mounted by itself, or its directory is read-only. Then no other file can take its place, and the

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"rollcall/internal/stall"
+	"rollcall/internal/base/stall"
 )
 
 // ErrForeign is returned for a file that lbsync did not write. lbsync leaves the file and its balancer as they are.

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rollcall/internal/stall"
+	"rollcall/internal/base/stall"
 )
 
 // While a stalled disk may still replace the file, nobody may rely on the text in place.

@@ -9,7 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"rollcall/internal/stall"
+	"rollcall/internal/base/stall"
 	"rollcall/lbsync/pool"
 )
 

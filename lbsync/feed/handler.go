@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/route"
+	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/pool"
 )
 

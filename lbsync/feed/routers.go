@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/route"
+	"rollcall/internal/fleet/route"
 )
 
 // The parts of Traefik's dynamic configuration that routes need. The rules mean the same in the syntaxes v2 and v3. A router names no entry points and

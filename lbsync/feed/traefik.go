@@ -3,7 +3,7 @@ package feed
 import (
 	"slices"
 
-	"rollcall/internal/route"
+	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/pool"
 )
 

@@ -14,8 +14,8 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/hoststate"
-	"rollcall/internal/traffic"
+	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/fleet/traffic"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/reports"

@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"rollcall/internal/traffic"
+	"rollcall/internal/fleet/traffic"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/reports"
 )

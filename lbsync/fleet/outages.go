@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"rollcall/internal/traffic"
+	"rollcall/internal/fleet/traffic"
 )
 
 // outages says which balancers answer no visitor of the service, or fail some, and why.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/text"
-	"rollcall/internal/traffic"
+	"rollcall/internal/base/text"
+	"rollcall/internal/fleet/traffic"
 	"rollcall/lbsync/pool"
 )
 

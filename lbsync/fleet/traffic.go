@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strconv"
 
-	"rollcall/internal/traffic"
+	"rollcall/internal/fleet/traffic"
 )
 
 // Traffic is what the balancers that count requests have counted in the last minute, together.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/tidwall/btree"
 
-	"rollcall/internal/hoststate"
+	"rollcall/internal/fleet/hoststate"
 	"rollcall/lbsync/drain"
 )
 

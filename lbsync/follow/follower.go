@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"rollcall/internal/route"
+	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/pool"

@@ -12,8 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rollcall/internal/node"
-	"rollcall/internal/node/nodetest"
+	"rollcall/internal/server/node"
+	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/follow"

@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"rollcall/internal/atomicfile"
-	"rollcall/internal/stall"
+	"rollcall/internal/base/atomicfile"
+	"rollcall/internal/base/stall"
 	"rollcall/lbsync/timing"
 )
 

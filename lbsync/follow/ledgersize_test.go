@@ -5,7 +5,7 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"rollcall/internal/route"
+	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/drain"
 	"rollcall/registry"
 	"rollcall/registry/client"

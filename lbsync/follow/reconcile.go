@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"rollcall/internal/text"
+	"rollcall/internal/base/text"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/internal/knock"

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"rollcall/internal/route"
+	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/lbtest"

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/node"
-	"rollcall/internal/node/nodetest"
+	"rollcall/internal/server/node"
+	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/follow"
 	"rollcall/registry/client"
 )

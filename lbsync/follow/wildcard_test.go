@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/node"
-	"rollcall/internal/node/nodetest"
+	"rollcall/internal/server/node"
+	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/drain"

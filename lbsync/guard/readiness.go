@@ -3,7 +3,7 @@ package guard
 import (
 	"net/netip"
 
-	"rollcall/internal/route"
+	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/pool"
 )
 

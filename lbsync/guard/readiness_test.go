@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"testing"
 
-	"rollcall/internal/route"
+	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/pool"
 )
 

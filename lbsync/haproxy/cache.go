@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/smallfile"
+	"rollcall/internal/base/smallfile"
 	"rollcall/lbsync/guard"
 )
 

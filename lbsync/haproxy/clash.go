@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"rollcall/internal/smallfile"
+	"rollcall/internal/base/smallfile"
 	"rollcall/lbsync/internal/paths"
 	"rollcall/lbsync/pool"
 )

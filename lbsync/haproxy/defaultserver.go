@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/smallfile"
+	"rollcall/internal/base/smallfile"
 )
 
 // defaultServers are the options that the defaults sections of some files give to servers, by default-server lines. HAProxy

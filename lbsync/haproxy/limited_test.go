@@ -15,7 +15,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"rollcall/internal/testenv"
+	"rollcall/internal/test/testenv"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/pool"

@@ -3,7 +3,7 @@ package haproxy
 import (
 	"strings"
 
-	"rollcall/internal/smallfile"
+	"rollcall/internal/base/smallfile"
 )
 
 // listeners returns where HAProxy listens by the files that it loads: the operator's, as they are now, and lbsync's.

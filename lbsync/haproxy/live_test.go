@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/testenv"
+	"rollcall/internal/test/testenv"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"

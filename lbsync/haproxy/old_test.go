@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rollcall/internal/route"
+	"rollcall/internal/fleet/route"
 )
 
 // newestPID serves. No real process has such an id.

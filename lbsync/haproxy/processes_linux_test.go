@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rollcall/internal/testenv"
+	"rollcall/internal/test/testenv"
 	"rollcall/lbsync/internal/procs"
 	"rollcall/lbsync/lbtest"
 )

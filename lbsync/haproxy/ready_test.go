@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/child/childtest"
+	"rollcall/internal/base/child/childtest"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
 )

@@ -4,8 +4,8 @@ import (
 	"strconv"
 	"strings"
 
-	"rollcall/internal/route"
-	"rollcall/internal/route/haproxyrules"
+	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/route/haproxyrules"
 )
 
 // The map has a line for each route. Its key ends in a slash, so that /api does not match /apix. Its value is a backend, or two with the

@@ -3,9 +3,9 @@ package haproxy
 import (
 	"slices"
 
-	"rollcall/internal/route"
-	"rollcall/internal/route/haproxyrules"
-	"rollcall/internal/smallfile"
+	"rollcall/internal/base/smallfile"
+	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/route/haproxyrules"
 )
 
 // Review returns what the operator's rules and listeners do wrong with the routes.

@@ -13,9 +13,9 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/route"
-	"rollcall/internal/route/haproxyrules"
-	"rollcall/internal/tlsfiles/tlstest"
+	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/route/haproxyrules"
+	"rollcall/internal/security/tlsfiles/tlstest"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
 )

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/route"
-	"rollcall/internal/route/haproxyrules"
+	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/route/haproxyrules"
 	"rollcall/lbsync"
 )
 

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"syscall"
 
-	"rollcall/internal/smallfile"
-	"rollcall/internal/stall"
+	"rollcall/internal/base/smallfile"
+	"rollcall/internal/base/stall"
 	"rollcall/lbsync/internal/live"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/smallfile"
+	"rollcall/internal/base/smallfile"
 )
 
 // loadState is the keyword by which a backend takes the states of its servers from a file when HAProxy starts or reloads.

@@ -14,7 +14,7 @@ import (
 	"text/template"
 	"time"
 
-	"rollcall/internal/smallfile"
+	"rollcall/internal/base/smallfile"
 	"rollcall/lbsync/pool"
 )
 

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/smallfile"
-	"rollcall/internal/traffic"
+	"rollcall/internal/base/smallfile"
+	"rollcall/internal/fleet/traffic"
 )
 
 // cmdTraffic asks for the statistics of frontends, backends and servers.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/traffic"
+	"rollcall/internal/fleet/traffic"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
 )

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/route/haproxyrules"
-	"rollcall/internal/smallfile"
+	"rollcall/internal/base/smallfile"
+	"rollcall/internal/fleet/route/haproxyrules"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/pool"
 )

@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"rollcall/internal/smallfile"
+	"rollcall/internal/base/smallfile"
 )
 
 // Unbound returns the addresses that HAProxy has to bind at a reload. Those on which it listens do not count: the new process takes these

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"rollcall/internal/smallfile"
+	"rollcall/internal/base/smallfile"
 	"rollcall/lbsync"
 	"rollcall/lbsync/internal/procs"
 )

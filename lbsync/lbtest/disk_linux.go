@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"rollcall/internal/testenv"
+	"rollcall/internal/test/testenv"
 )
 
 // privateVariable tells a test that it runs in a namespace of its own.

@@ -16,8 +16,8 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/smallfile"
-	"rollcall/internal/stall"
+	"rollcall/internal/base/smallfile"
+	"rollcall/internal/base/stall"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/pool"
 )

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/testenv"
+	"rollcall/internal/test/testenv"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"rollcall/internal/smallfile"
+	"rollcall/internal/base/smallfile"
 	"rollcall/lbsync/config"
 )
 

@@ -15,7 +15,7 @@ import (
 	"text/template"
 	"time"
 
-	"rollcall/internal/sleep"
+	"rollcall/internal/base/sleep"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"os"
 	"syscall"
 
-	"rollcall/internal/smallfile"
+	"rollcall/internal/base/smallfile"
 	"rollcall/lbsync"
 )
 

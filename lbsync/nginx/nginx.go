@@ -28,8 +28,8 @@ import (
 	"text/template"
 	"time"
 
-	"rollcall/internal/route"
-	"rollcall/internal/smallfile"
+	"rollcall/internal/base/smallfile"
+	"rollcall/internal/fleet/route"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/internal/nginxconf"

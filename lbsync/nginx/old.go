@@ -11,7 +11,7 @@ import (
 	"slices"
 	"sync"
 
-	"rollcall/internal/smallfile"
+	"rollcall/internal/base/smallfile"
 	"rollcall/lbsync/internal/procs"
 	"rollcall/lbsync/serving"
 )

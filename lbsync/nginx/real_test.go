@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/testenv"
+	"rollcall/internal/test/testenv"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"

@@ -9,7 +9,7 @@ import (
 	"fmt"
 	"text/template"
 
-	"rollcall/internal/smallfile"
+	"rollcall/internal/base/smallfile"
 	"rollcall/lbsync/pool"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"rollcall/internal/testenv"
+	"rollcall/internal/test/testenv"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/pool"

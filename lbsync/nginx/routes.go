@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"rollcall/internal/route"
+	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/internal/nginxconf"
 	"rollcall/lbsync/internal/nginxroutes"
 )

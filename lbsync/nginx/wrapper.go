@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/smallfile"
-	"rollcall/internal/stall"
+	"rollcall/internal/base/smallfile"
+	"rollcall/internal/base/stall"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/internal/nginxconf"
 	"rollcall/lbsync/internal/paths"

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/stall"
-	"rollcall/internal/text"
+	"rollcall/internal/base/stall"
+	"rollcall/internal/base/text"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/follow"

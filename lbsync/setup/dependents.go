@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/smallfile"
+	"rollcall/internal/base/smallfile"
 	"rollcall/lbsync/haproxy"
 )
 

@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"rollcall/internal/lbsyncd"
-	"rollcall/internal/node"
-	"rollcall/internal/node/nodetest"
+	"rollcall/internal/server/node"
+	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/setup"

@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"rollcall/internal/atomicfile"
-	"rollcall/internal/smallfile"
+	"rollcall/internal/base/atomicfile"
+	"rollcall/internal/base/smallfile"
 	"rollcall/lbsync/haproxy"
 )
 

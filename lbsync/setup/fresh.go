@@ -14,7 +14,7 @@ import (
 	"strings"
 	"syscall"
 
-	"rollcall/internal/text"
+	"rollcall/internal/base/text"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/haproxy"
 	"rollcall/lbsync/haproxy/launch"

@@ -11,8 +11,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"rollcall/internal/lbsyncd"
-	"rollcall/internal/node"
-	"rollcall/internal/node/nodetest"
+	"rollcall/internal/server/node"
+	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/setup"
 	"rollcall/registry/client"

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"text/template"
 
-	"rollcall/internal/route/haproxyrules"
+	"rollcall/internal/fleet/route/haproxyrules"
 	"rollcall/lbsync"
 	"rollcall/lbsync/balancers"
 	"rollcall/lbsync/haproxy"

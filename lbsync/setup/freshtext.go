@@ -8,7 +8,7 @@ import (
 
 	"github.com/aymanbagabas/go-udiff"
 
-	"rollcall/internal/text"
+	"rollcall/internal/base/text"
 	"rollcall/lbsync/haproxy"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/route"
+	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/setup"
 )

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/node"
-	"rollcall/internal/node/nodetest"
+	"rollcall/internal/server/node"
+	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/setup"
 )

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"rollcall/internal/text"
+	"rollcall/internal/base/text"
 	"rollcall/lbsync/pool"
 )
 

@@ -19,10 +19,10 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/route/routetest"
 	"rollcall/internal/lbsyncd"
-	"rollcall/internal/node/nodetest"
-	"rollcall/internal/route"
-	"rollcall/internal/route/routetest"
+	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"

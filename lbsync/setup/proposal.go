@@ -13,7 +13,7 @@ import (
 	"strings"
 	"text/template"
 
-	"rollcall/internal/text"
+	"rollcall/internal/base/text"
 	"rollcall/lbsync"
 	"rollcall/lbsync/balancers"
 	"rollcall/lbsync/config"

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"rollcall/internal/lbsyncd"
-	"rollcall/internal/node"
-	"rollcall/internal/node/nodetest"
+	"rollcall/internal/server/node"
+	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync"
 	"rollcall/lbsync/balancers"
 	"rollcall/lbsync/config"

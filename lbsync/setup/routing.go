@@ -12,8 +12,8 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/route"
-	"rollcall/internal/smallfile"
+	"rollcall/internal/base/smallfile"
+	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/haproxy"
 	"rollcall/lbsync/pool"
 )

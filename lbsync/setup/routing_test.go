@@ -12,10 +12,10 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"rollcall/internal/node"
-	"rollcall/internal/node/nodetest"
-	"rollcall/internal/route/haproxyrules"
-	"rollcall/internal/route/routetest"
+	"rollcall/internal/fleet/route/haproxyrules"
+	"rollcall/internal/fleet/route/routetest"
+	"rollcall/internal/server/node"
+	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/haproxy"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/setup"

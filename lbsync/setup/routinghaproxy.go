@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/route/haproxyrules"
+	"rollcall/internal/fleet/route/haproxyrules"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/haproxy"
 )

@@ -9,8 +9,8 @@ import (
 
 	"github.com/aymanbagabas/go-udiff"
 
-	"rollcall/internal/smallfile"
-	"rollcall/internal/text"
+	"rollcall/internal/base/smallfile"
+	"rollcall/internal/base/text"
 	"rollcall/lbsync/balancers"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/haproxy"

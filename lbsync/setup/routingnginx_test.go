@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/node/nodetest"
-	"rollcall/internal/route/routetest"
+	"rollcall/internal/fleet/route/routetest"
+	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/nginx"
 )

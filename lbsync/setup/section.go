@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/route/haproxyrules"
+	"rollcall/internal/fleet/route/haproxyrules"
 	"rollcall/lbsync/haproxy"
 )
 

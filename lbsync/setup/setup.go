@@ -18,7 +18,7 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/smallfile"
+	"rollcall/internal/base/smallfile"
 	"rollcall/lbsync/haproxy/launch"
 	"rollcall/registry/client"
 )

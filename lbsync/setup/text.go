@@ -7,7 +7,7 @@ import (
 
 	"github.com/aymanbagabas/go-udiff"
 
-	"rollcall/internal/text"
+	"rollcall/internal/base/text"
 )
 
 // text shows the files to write, and the lines that the operator is to change later.

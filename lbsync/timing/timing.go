@@ -7,7 +7,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"rollcall/internal/sleep"
+	"rollcall/internal/base/sleep"
 	"rollcall/lbsync/config"
 )
 

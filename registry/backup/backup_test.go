@@ -14,7 +14,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"rollcall/internal/testenv"
+	"rollcall/internal/test/testenv"
 	"rollcall/registry"
 	"rollcall/registry/backup"
 )

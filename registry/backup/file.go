@@ -6,7 +6,7 @@ import (
 	"io"
 	"os"
 
-	"rollcall/internal/atomicfile"
+	"rollcall/internal/base/atomicfile"
 )
 
 // A SourceError says that what was read is not a complete and undamaged backup.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/atomicfile"
+	"rollcall/internal/base/atomicfile"
 )
 
 // Names of the backups that --keep makes, in UTC: they sort by time.

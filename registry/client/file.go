@@ -11,7 +11,7 @@ import (
 // maxFile is the size in bytes of the largest token, certificate or key file.
 const maxFile = 4 << 20
 
-// readFile reads such a file. It stands in for internal/smallfile, because this package imports no other of the module.
+// readFile reads such a file. It stands in for internal/base/smallfile, because this package imports no other of the module.
 func readFile(path string) ([]byte, error) {
 	file, err := os.Open(path)
 	if err != nil {

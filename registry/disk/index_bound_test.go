@@ -15,8 +15,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"rollcall/internal/child/childtest"
-	"rollcall/internal/testenv"
+	"rollcall/internal/base/child/childtest"
+	"rollcall/internal/test/testenv"
 )
 
 func open(t *testing.T, dir string) *IndexBound {

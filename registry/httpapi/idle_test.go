@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/testenv"
+	"rollcall/internal/test/testenv"
 	"rollcall/registry"
 )
 

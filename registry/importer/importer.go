@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"rollcall/internal/sleep"
+	"rollcall/internal/base/sleep"
 	"rollcall/registry"
 	"rollcall/registry/client"
 )

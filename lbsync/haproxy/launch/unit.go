@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/smallfile"
+	"rollcall/internal/base/smallfile"
 )
 
 // unitDirs are where systemd looks for units. Of two files with the same name, the first counts.

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/child/childtest"
-	"rollcall/internal/testenv"
+	"rollcall/internal/base/child/childtest"
+	"rollcall/internal/test/testenv"
 	"rollcall/lbsync/haproxy/launch"
 	"rollcall/lbsync/lbtest"
 )

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/smallfile"
+	"rollcall/internal/base/smallfile"
 )
 
 // ErrEndless is wrapped by the errors for a configuration that cannot be read to its end.

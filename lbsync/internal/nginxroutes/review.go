@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/route"
+	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/internal/nginxconf"
 )
 

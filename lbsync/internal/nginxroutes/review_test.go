@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/route"
-	"rollcall/internal/route/routetest"
+	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/route/routetest"
 	"rollcall/lbsync/internal/nginxconf"
 	"rollcall/lbsync/internal/nginxroutes"
 	"rollcall/lbsync/lbtest"

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/child/childtest"
+	"rollcall/internal/base/child/childtest"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/lbtest/ports"
 )

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/testenv"
+	"rollcall/internal/test/testenv"
 	"rollcall/lbsync/lbtest/ports"
 )
 

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"rollcall/internal/testenv"
+	"rollcall/internal/test/testenv"
 )
 
 func TestMain(m *testing.M) {

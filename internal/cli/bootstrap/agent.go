@@ -1,0 +1,124 @@
+package bootstrap
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"rollcall/internal/base/ownaddr"
+	"rollcall/internal/base/smallfile"
+	"rollcall/internal/register/agent"
+	"rollcall/internal/security/enroll"
+	"rollcall/lbsync/drain"
+)
+
+// ErrNotUp means that a host has joined, and that one of its entries was not up in time.
+var ErrNotUp = errors.New("is not up")
+
+// agentRole is what hosts with and without Docker have in common: the agent, and the wait for its entries.
+type agentRole struct {
+	*joiner
+	seenAt netip.Addr // by a node
+	// upBy is when the wait for the entries ends; zero before it begins.
+	upBy time.Time
+}
+
+func (a *agentRole) prepare(_ context.Context, view *enroll.Answer) error { //nolint:unparam // It implements role.
+	a.seenAt = view.From
+	return nil
+}
+
+func (a *agentRole) service() service {
+	s := ownService("rollcall-host", reload, "register", "--dir="+a.etc("register.d"))
+	if a.isNew { // systemd gives the service access to the state directory when it starts it.
+		s.onChange = restart
+	}
+	return s
+}
+
+// clusterSettings returns the lines of a file in register.d that lead to the cluster.
+func (a *agentRole) clusterSettings(answer *enroll.Answer) string {
+	tls := a.tls()
+	return list("endpoints", a.preferred(answer)) + setting("cacert", tls.CACert) + setting("cert", tls.Cert) + setting("cert_key", tls.Key)
+}
+
+func (a *agentRole) withCluster(s agent.Settings) agent.Settings {
+	s.Endpoints, s.TLS = a.endpoints(), a.tls()
+	return s
+}
+
+// joinedServices returns those whose files use the host's certificate. A new certificate should cover them too.
+func (m *machine) joinedServices() (services []string) {
+	entries, _ := os.ReadDir(m.etc("register.d")) // Without the directory there are none.
+	for _, e := range entries {
+		service, isYAML := strings.CutSuffix(e.Name(), ".yaml")
+		content, _ := smallfile.Read(m.etc("register.d/" + e.Name()))
+		if isYAML && enroll.CheckService(service) == nil && strings.Contains(string(content), m.tls().Key) {
+			services = append(services, service)
+		}
+	}
+	return services
+}
+
+// warnOfLostServices names those that the certificate does not cover.
+func (a *agentRole) warnOfLostServices() {
+	id, _ := enroll.Joined(a.tls().Cert)
+	for _, service := range a.joinedServices() {
+		if !slices.Contains(id.Services, service) {
+			a.say("Warning: this host can no longer register in %s. Join again with a token for that service.", service)
+		}
+	}
+}
+
+// awaitEntry waits until the registry has a service's own entry, and that is up.
+func (a *agentRole) awaitEntry(ctx context.Context, settings agent.Settings) error {
+	if a.opts.EntryWait == 0 {
+		a.say("The agent registers %s when its check passes.", settings.Key)
+		return nil
+	}
+	s, err := agent.New(settings, nil)
+	if err != nil {
+		return err
+	}
+	a.upBy = cmp.Or(a.upBy, time.Now().Add(a.opts.EntryWait))
+	var address netip.AddrPort
+	isTold := false
+	err = await(ctx, time.Until(a.upBy), func() (err error) {
+		if address, err = s.Verify(ctx); err != nil && !errors.Is(err, agent.ErrNoEntry) && !isTold {
+			isTold = true
+			a.say("Waiting up to %v for %s: %v", time.Until(a.upBy).Round(time.Second), s.Key, err)
+		}
+		return cmp.Or(a.checkRunning(ctx, a.service()), err)
+	})
+	switch {
+	case err == nil:
+		a.say("Registered %s as %s.", s.Key, address)
+		a.warnOfDrain(ctx, s.Key)
+		return nil
+	case errors.Is(err, errExited) || ctx.Err() != nil:
+		return a.failed(ctx, a.service(), err)
+	case errors.Is(err, agent.ErrNoEntry) && !a.seenAt.IsLoopback() && !ownaddr.IsLocal(a.seenAt):
+		err = fmt.Errorf("the nodes see this host as %s (NAT or a proxy), so own_address in their access.yaml refuses it", a.seenAt)
+	}
+	return fmt.Errorf("%s %w: %w\nThe agent keeps trying; read %s. To correct a flag, repeat this command", s.Key, ErrNotUp, err, a.logOf(ctx, a.service()))
+}
+
+// warnOfDrain says that an entry gets no traffic although it is up.
+func (a *agentRole) warnOfDrain(ctx context.Context, key string) {
+	c, err := a.client(a.endpoints())
+	if err != nil {
+		return
+	}
+	defer c.Close()
+	for _, name := range []string{key, a.Name} {
+		if mark, drained, _ := drain.Get(ctx, c, name); drained {
+			a.say(`Warning: it is %s. To give it traffic, run "registry undrain %s" on a node.`, mark, name)
+		}
+	}
+}

@@ -1,0 +1,183 @@
+package bootstrap
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+
+	"rollcall/internal/base/smallfile"
+	"rollcall/internal/fleet/roster"
+	"rollcall/internal/security/enroll"
+	"rollcall/lbsync/config"
+	"rollcall/lbsync/haproxy/launch"
+	"rollcall/lbsync/setup"
+	"rollcall/registry/client"
+)
+
+// balancerRole joins a load balancer. Only a fresh HAProxy is configured: any other has visitors, and its operator decides what changes.
+type balancerRole struct {
+	*joiner
+	plan     *setup.FreshPlan
+	notFresh error  // why there is no plan
+	service  string // that of the frontend, if this run writes it
+}
+
+func (b *balancerRole) check(context.Context) error {
+	err := errors.Join(checkFlag(b.frontend(), "--bind", b.opts.Bind), checkFlag(b.frontend(), "--service", b.opts.Service))
+	if b.opts.Service != "" {
+		err = cmp.Or(enroll.CheckService(b.opts.Service), err)
+	}
+	return err
+}
+
+func (b *balancerRole) frontend() string { return b.path("etc/haproxy/frontend.cfg") }
+
+func (b *balancerRole) isRedHat() bool { return exists(b.path("etc/redhat-release")) }
+
+// isLoaded reports whether a running HAProxy has loaded the frontend. Then it may have visitors, and needs no restart.
+func (b *balancerRole) isLoaded() bool {
+	running, ok := launch.Of(b.frontend())
+	return ok && slices.Contains(launch.Expand(running.Configs, ""), launch.RealPath(b.frontend()))
+}
+
+func (b *balancerRole) prepare(ctx context.Context, view *enroll.Answer) (err error) {
+	fresh := setup.Fresh{
+		File: b.path("etc/haproxy/haproxy.cfg"), ServiceFile: b.path("etc/default/haproxy"), Config: b.etc("lbsync.yaml"),
+		StateDir: b.path("var/lib/rollcall/lbsync"), Name: b.Name, Service: b.opts.Service, Bind: b.opts.Bind, Endpoints: b.preferred(view), TLS: b.tls(),
+	}
+	if len(view.Services) > 0 {
+		fresh.Service = cmp.Or(fresh.Service, view.Services[0])
+	}
+	if b.plan, err = fresh.Plan(ctx); errors.Is(err, setup.ErrNotFresh) {
+		b.notFresh = err
+		return nil
+	}
+	if err != nil || exists(b.frontend()) {
+		return err
+	}
+	if fresh.Service == "" && len(view.Candidates) > 0 {
+		return fmt.Errorf("--service is required: name the one for requests without a route (%.200s)", strings.Join(view.Candidates, ", "))
+	}
+	b.service = cmp.Or(fresh.Service, "web")
+	if err = b.checkBind(ctx, cmp.Or(b.opts.Bind, ":80")); err != nil && b.opts.Bind == "" { // Its load balancer may be nginx.
+		b.plan, b.notFresh, err = nil, errors.New("port 80 is in use; for a new HAProxy frontend on another port, repeat with --bind"), nil
+	}
+	return err
+}
+
+// checkBind returns an error if another program has the frontend's port, as a web server on this machine may, or if the address is wrong.
+func (b *balancerRole) checkBind(ctx context.Context, address string) error {
+	l, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
+	if errors.Is(err, syscall.EADDRINUSE) {
+		return fmt.Errorf("%w; stop what uses the port, or choose another address with --bind", err)
+	}
+	if errors.Is(err, syscall.EADDRNOTAVAIL) && !b.NoStart {
+		return fmt.Errorf("--bind %s: this machine does not have that address; for a floating one, set the sysctl ip_nonlocal_bind", address)
+	}
+	if err == nil {
+		l.Close()
+	}
+	return nil // HAProxy may be able to bind what this process cannot.
+}
+
+func (b *balancerRole) files(*enroll.Answer) []file {
+	if b.plan == nil {
+		return nil
+	}
+	var files []file
+	for _, f := range b.plan.Files {
+		files = append(files, file{path: f.Path, content: string(f.Content), mode: f.Mode, replaces: true})
+	}
+	return files
+}
+
+func (b *balancerRole) start(ctx context.Context) error {
+	if b.plan == nil {
+		b.sayHowToConnect()
+		return nil
+	}
+	if b.isRedHat() {
+		b.say("With SELinux, let HAProxy reach the hosts: setsebool -P haproxy_connect_any on\nWith firewalld, open the frontend's port.")
+	}
+	haproxy := service{unit: "haproxy", command: append(b.plan.Command, "-db"), onChange: keep} // With -db it keeps its pid.
+	if !b.isLoaded() {                                                                          // A reload would not load more files.
+		haproxy.onChange = restart
+	}
+	lbsync := ownService("rollcall-lbsync", reload, "lbsync", "--config="+b.etc("lbsync.yaml"))
+	if err := b.machine.start(ctx, haproxy); err != nil {
+		return err
+	}
+	if err := b.machine.start(ctx, lbsync); err != nil || b.NoStart {
+		return err
+	}
+	c, err := b.client(b.endpoints())
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	outcome := "HAProxy is running, and lbsync keeps its backends up to date."
+	if !hasHosts(ctx, c) { // lbsync reports from the first host on.
+		outcome = "HAProxy answers 503 until the first host has joined."
+	} else if err := await(ctx, startTimeout, func() error { return cmp.Or(b.checkRunning(ctx, lbsync), b.checkReports(ctx, c)) }); err != nil {
+		return b.failed(ctx, lbsync, err)
+	}
+	if err := b.checkRunning(ctx, haproxy); err != nil {
+		return b.failed(ctx, haproxy, err)
+	}
+	b.say("%s The frontend is yours to edit: %s", outcome, b.frontend())
+	if b.service != "" {
+		b.say("It sends requests to the service %s.", b.service)
+	}
+	if b.plan.HasRoutes {
+		b.say("To publish another service, run on a node: %s", setup.RouteExample)
+	}
+	return nil
+}
+
+func (b *balancerRole) sayHowToConnect() {
+	settings, err := smallfile.Read(b.etc("lbsync.yaml"))
+	switch tls := b.tls(); {
+	case err != nil:
+		b.say("The load balancer's configuration is unchanged (%v).", b.notFresh)
+		if b.hasSample() {
+			b.say("If that is only the package's sample, delete \"frontend main\" and its backends from haproxy.cfg, and repeat this command.")
+		}
+		b.say("To connect it, run: registry lbsync init%s FILE\nFILE is your haproxy.cfg or nginx.conf.", b.credentialFlags())
+		b.say("Add --routes to publish new services with \"registry route set\".")
+	case !strings.Contains(string(settings), tls.Key):
+		b.say("%s is unchanged. To use this cluster, set these keys there, and restart lbsync:", b.etc("lbsync.yaml"))
+		b.say("%s%stls: {cacert: %q, cert: %q, key: %q}", setting("name", b.Name), list("endpoints", b.endpoints()), tls.CACert, tls.Cert, tls.Key)
+	}
+}
+
+// sampleFrontend is in the haproxy.cfg of Red Hat's package.
+var sampleFrontend = regexp.MustCompile(`(?m)^frontend\s+main\s+bind\s+\*:5000$`)
+
+func (b *balancerRole) hasSample() bool {
+	text, err := smallfile.Read(b.path("etc/haproxy/haproxy.cfg"))
+	return err == nil && sampleFrontend.Match(text)
+}
+
+// hasHosts reports whether a service has an entry, or may have one.
+func hasHosts(ctx context.Context, c *client.Client) bool {
+	all, err := c.Get(ctx, string(enroll.ServicesDir), client.GetOptions{Recursive: true})
+	if err != nil {
+		return !client.IsNotFound(err)
+	}
+	return slices.ContainsFunc(all.Node.Nodes, func(service *client.Node) bool { return len(service.Nodes) > 0 })
+}
+
+// checkReports returns an error until this machine's lbsync reports to the registry.
+func (b *balancerRole) checkReports(ctx context.Context, c *client.Client) error {
+	all, err := roster.Registry{Client: c, Root: config.DefaultReport}.List(ctx)
+	if err == nil && !slices.ContainsFunc(all, func(e roster.Entry) bool { return e.Name == b.Name && !e.Silent }) {
+		err = errors.New("lbsync does not report to the registry")
+	}
+	return err
+}

@@ -1,0 +1,168 @@
+package bootstrap
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"rollcall/internal/base/smallfile"
+	"rollcall/internal/register/agent"
+	"rollcall/internal/security/enroll"
+	"rollcall/lbsync/config"
+	"rollcall/lbsync/pool"
+	"rollcall/registry/client"
+)
+
+// fastCheck is in every new file of an agent.
+const fastCheck = "fast_check: true\n"
+
+// hostRole joins a host, for one service.
+type hostRole struct {
+	agentRole
+	settings agent.Settings
+	// corrected is the service's file with the flags of this run, if an earlier run had others.
+	corrected string
+}
+
+func (h *hostRole) file() string { return h.etc("register.d/" + h.opts.Service + ".yaml") }
+
+func (h *hostRole) check(ctx context.Context) error {
+	if h.opts.Service == "" || h.opts.Port == 0 {
+		return errors.New("a host needs --service and --port, such as --service web --port 8080, or --docker")
+	}
+	if err := enroll.CheckService(h.opts.Service); err != nil {
+		return err
+	}
+	port := strconv.Itoa(int(h.opts.Port))
+	s := agent.Defaults()
+	s.Endpoints, s.Key, s.Value, s.Check.Target = h.nodes, string(enroll.EntryKey(h.opts.Service, h.Name)), "{ip}:"+port, h.opts.Check
+	switch {
+	case s.Check.Target == "":
+		s.Check.Target = "tcp://127.0.0.1:" + port
+	case isURLPath(s.Check.Target):
+		s.Check.Target = "http://127.0.0.1:" + port + s.Check.Target
+	}
+	s.Routes = h.opts.RouteNames
+	h.settings = s
+	service, err := agent.New(s, nil)
+	if err == nil {
+		err = h.correctFile()
+	}
+	if err != nil || h.NoStart {
+		return err
+	}
+	return h.checkService(ctx, service)
+}
+
+// checkService refuses flags that cannot work, or that would take a working entry out of service. The service itself may start later.
+func (h *hostRole) checkService(ctx context.Context, s *agent.Service) error {
+	err := s.Try(ctx)
+	switch {
+	case config.NotRun(err):
+		return fmt.Errorf("--check: %w; an HTTP path begins with a slash, such as /health", err)
+	case errors.Is(err, agent.ErrLoopbackOnly):
+		return fmt.Errorf("%w; make it listen there, and repeat this command", err)
+	case h.corrected == "":
+		return nil
+	}
+	if err := h.tryCorrected(ctx); err != nil && h.isUp(ctx) {
+		return fmt.Errorf("%s is up, and keeps its settings: with these flags, %w", s.Key, err)
+	}
+	return nil
+}
+
+// tryCorrected checks the service as the agent will: with the operator's settings, and under systemd without root.
+func (h *hostRole) tryCorrected(ctx context.Context) error {
+	var added struct {
+		Interface string `yaml:"interface"`
+		CheckHost string `yaml:"check_host"`
+	}
+	if err := yaml.Unmarshal([]byte(h.corrected), &added); err != nil {
+		return fmt.Errorf("%s: %w", h.file(), err)
+	}
+	settings := h.settings
+	settings.Interface, settings.Check.Host = added.Interface, added.CheckHost
+	if program, _, _ := strings.Cut(settings.Check.Target, " "); !strings.Contains(program, "://") && h.hasUnit(ctx, h.service()) {
+		settings.Check.Target = "setpriv --reuid=65534 --regid=65534 --clear-groups " + settings.Check.Target
+	}
+	s, err := agent.New(settings, nil)
+	if err == nil {
+		err = s.Try(ctx)
+	}
+	if err == nil && !s.Listens(ctx) {
+		err = fmt.Errorf("nothing listens on port %d", h.opts.Port)
+	}
+	return err
+}
+
+// isUp reports whether the registry has a working entry of this host's agent.
+func (h *hostRole) isUp(ctx context.Context) bool {
+	c, err := h.client(h.endpoints())
+	if err != nil {
+		return false
+	}
+	defer c.Close()
+	resp, err := c.Get(ctx, h.settings.Key, client.GetOptions{})
+	if err != nil {
+		return client.IsUnavailable(err) // Load balancers keep it meanwhile.
+	}
+	server, err := pool.ParseValue(resp.Node.Value, 1)
+	return err == nil && server.State == pool.Up
+}
+
+// isURLPath reports whether a check is a path such as /health, and not a command such as /usr/local/bin/healthy.
+func isURLPath(check string) bool {
+	program, _, hasArgs := strings.Cut(check, " ")
+	info, err := os.Stat(program)
+	return strings.HasPrefix(check, "/") && !hasArgs && (err != nil || info.IsDir() || info.Mode()&0o111 == 0)
+}
+
+func (h *hostRole) entrySettings() string {
+	return setting("key", h.settings.Key) + setting("value", h.settings.Value) + setting("check", h.settings.Check.Target) + list("route", h.settings.Routes)
+}
+
+// correctFile applies the flags to the file of an earlier run. It keeps what the operator has added, and fails if the entry is no longer one
+// that flags can express.
+func (h *hostRole) correctFile() error {
+	content, err := smallfile.Read(h.file())
+	old := string(content)
+	if err != nil || strings.Contains(old, h.entrySettings()) {
+		return nil //nolint:nilerr // A missing file is written.
+	}
+	lines := `(?m)^` + regexp.QuoteMeta(setting("key", h.settings.Key)) + `value: "\{ip\}:\d+"\ncheck: ".*"\n`
+	if len(h.settings.Routes) > 0 {
+		lines += `(route: \[.*\]\n)?`
+	}
+	h.corrected = regexp.MustCompile(lines).ReplaceAllLiteralString(old, h.entrySettings())
+	if h.corrected == old || strings.Count(h.corrected, "\nroute:") > 1 {
+		return fmt.Errorf("refusing to overwrite %s, which has other settings; edit it, or remove it and repeat this command", h.file())
+	}
+	return nil
+}
+
+func (h *hostRole) files(answer *enroll.Answer) []file {
+	if h.corrected != "" {
+		return []file{{path: h.file(), mode: publicMode, content: h.corrected, replaces: true}}
+	}
+	return []file{{path: h.file(), mode: publicMode, content: "# A service of this host. After a change: systemctl reload rollcall-host. See docs/deploy.md.\n" +
+		h.entrySettings() + fastCheck + "\n" + h.clusterSettings(answer)}}
+}
+
+func (h *hostRole) start(ctx context.Context) error {
+	if h.warnOfLostServices(); h.corrected != "" {
+		h.say("Updated %s.", h.file())
+	}
+	if err := h.machine.start(ctx, h.service()); err != nil || h.NoStart {
+		return err
+	}
+	if len(h.settings.Routes) > 0 {
+		h.say(`The agent creates missing routes if lbsync.yaml allows them with from_hosts (docs/routes.md). Check with "registry route ls".`)
+	}
+	return h.awaitEntry(ctx, h.withCluster(h.settings))
+}

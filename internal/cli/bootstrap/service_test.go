@@ -1,0 +1,45 @@
+package bootstrap
+
+import (
+	"errors"
+	"io"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+
+	"rollcall/internal/base/text"
+	"rollcall/internal/security/pki"
+)
+
+// While the kernel loads a program, /proc does not show its command line. Here it never does, because the shell replaces itself.
+func TestStartedServiceRunsUntilItExits(t *testing.T) {
+	m, err := open(Options{Root: t.TempDir(), Name: "web1", Out: io.Discard}, pki.Host)
+	if err != nil {
+		t.Fatal(err)
+	}
+	pipe := m.path("pipe")
+	if err := syscall.Mkfifo(pipe, 0o666); err != nil {
+		t.Fatal(err)
+	}
+	s := service{unit: "cat", command: []string{"sh", "-c", "exec cat " + text.ShellWord(pipe)}, onChange: keep}
+	if err := m.start(t.Context(), s); err != nil {
+		t.Fatal(err)
+	}
+	input, err := os.OpenFile(pipe, os.O_WRONLY, 0) // It returns when cat has opened the other end.
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := m.checkRunning(t.Context(), s); err != nil {
+		t.Errorf("while the service runs: %v", err)
+	}
+
+	_, err = input.WriteString("starting\nthe port is in use\n")
+	if err := errors.Join(err, input.Close()); err != nil {
+		t.Fatal(err)
+	}
+	err = await(t.Context(), startTimeout, func() error { return errors.Join(m.checkRunning(t.Context(), s), errors.New("no answer")) })
+	if want := "it has exited: the port is in use"; !strings.Contains(err.Error(), want) {
+		t.Errorf("after the service has exited: %q, want %q", err, want)
+	}
+}

@@ -1,0 +1,412 @@
+package maintenance
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"rollcall/internal/base/sleep"
+	"rollcall/internal/base/text"
+	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/fleet/roster"
+	"rollcall/lbsync/drain"
+	"rollcall/lbsync/reports"
+	"rollcall/registry/client"
+)
+
+// Two drains may ask different nodes at the same moment, so the registry cannot order them. The balancers can: each reads one node.
+//
+// A drain first writes a claim. That is a [drain.Question], so it takes no host out of service. A balancer's report names all questions that
+// it has seen, so of two claims that overlap at least one finds the other in the report that confirms it. Who finds another claim withdraws,
+// and retries after a random time. Who finds none counts the healthy hosts in these same reports, writes its mark, and keeps the claim until
+// all balancers have confirmed that too. Nobody holds a claim while waiting for hosts, and that of a killed process expires.
+
+const (
+	claimPrefix = "turn-"
+	// claimTTL is how long the claim of a killed process holds up others. It is also the least time that one attempt gets.
+	claimTTL    = 10 * time.Second
+	renewPeriod = 2 * time.Second
+	// retryPeriod is the mean time between two attempts, and confirmPeriod the time between two polls for a confirmation.
+	retryPeriod   = 500 * time.Millisecond
+	confirmPeriod = 50 * time.Millisecond
+)
+
+// A TurnError says why it is not a drain's turn.
+type TurnError struct {
+	// Unknown is true if a balancer does not tell.
+	Unknown bool
+	reason  string
+}
+
+func (e *TurnError) Error() string { return e.reason }
+
+func notYetf(format string, args ...any) *TurnError {
+	return &TurnError{reason: text.Printable(fmt.Sprintf(format, args...))}
+}
+
+// A turn is one drain that leaves enough healthy hosts.
+type turn struct {
+	*Operator
+	targets []target
+	opts    DrainOptions
+
+	keys []string // of the targets' entries
+	// seen are the ids of all marks and questions that the node has shown.
+	seen map[string]bool
+	// claims are the keys of those that are written, with the time of that.
+	claims map[string]time.Time
+	// taken has an element for each target that may have this turn's drain.
+	taken map[target]*taking
+}
+
+type taking struct {
+	replaced []drain.Mark // a failed deploy's drain, or none
+	resp     *client.Response
+}
+
+// run waits for the turn, drains the targets, and waits until they are gone. If that fails, they are as they were before.
+func (t *turn) run(ctx context.Context) error {
+	t.seen, t.claims, t.taken = map[string]bool{}, map[string]time.Time{}, map[target]*taking{}
+	t.opts.Mark.Run = drain.NewID()
+	err := t.wait(ctx)
+	if err == nil {
+		err = t.awaitGone(ctx, t.targets, t.opts.Wait)
+	}
+	if err == nil {
+		err = t.extend(ctx)
+	}
+	if err != nil {
+		wasDrained := len(t.taken) > 0
+		if failure := t.takeBack(ctx); failure != nil {
+			t.warnf("%v", failure)
+		} else if wasDrained {
+			t.warnf("the drain was rolled back")
+		}
+		return err
+	}
+	for _, one := range t.targets {
+		if err := t.done(one, t.taken[one].resp, t.opts.Mark.Reason); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// wait makes attempts until one succeeds. The last one begins when the time is over.
+func (t *turn) wait(ctx context.Context) (err error) {
+	if t.keys, err = t.allEntries(ctx, t.targets); err != nil {
+		return err
+	}
+	deadline, said := time.Now().Add(t.opts.Wait), map[string]bool{}
+	for {
+		isLast := !time.Now().Before(deadline)
+		err := t.attempt(ctx, time.Now().Add(max(time.Until(deadline), claimTTL)))
+		_, notYet := errors.AsType[*TurnError](err)
+		switch {
+		case err == nil || ctx.Err() != nil:
+			return cmp.Or(ctx.Err(), err)
+		case !notYet && !client.IsUnavailable(err) && !client.IsOutcomeUnknown(err):
+			return err
+		case isLast || time.Since(deadline) > claimTTL/2:
+			return fmt.Errorf("%s was not drained within %v: %w", strings.Join(t.keys, ", "), t.opts.Wait, err)
+		case !said[err.Error()]:
+			said[err.Error()] = true
+			fmt.Fprintf(t.Progress, "waiting: %v\n", err)
+		}
+		if err := t.takeBack(ctx); err != nil && !client.IsUnavailable(err) {
+			return err
+		}
+		sleep.For(ctx, min(retryPeriod/2+rand.N(retryPeriod), time.Until(deadline))) //nolint:gosec // It only separates two deploys.
+	}
+}
+
+// attempt drains the targets if it is their turn. Otherwise it returns a [*TurnError], or an error of the registry.
+func (t *turn) attempt(ctx context.Context, deadline time.Time) error {
+	balancers, err := t.balancers(ctx)
+	if err == nil {
+		err = t.check(ctx, balancers, "")
+	}
+	if err != nil {
+		return err
+	}
+	defer t.release(ctx)
+	claim := claimPrefix + drain.NewID()
+	if balancers, err = t.confirm(ctx, balancers, claim, deadline); err != nil {
+		return err
+	}
+	if err := t.check(ctx, balancers, claim); err != nil {
+		return err
+	}
+	if err := t.renew(ctx, 0); err != nil {
+		return err
+	}
+	if err := t.take(ctx); err != nil {
+		return err
+	}
+	if _, err = t.confirm(ctx, balancers, claimPrefix+drain.NewID(), deadline); err != nil {
+		return err
+	}
+	return t.renew(ctx, 0)
+}
+
+// balancers returns those that follow a directory above one of the keys. It fails unless all of them report.
+func (t *turn) balancers(ctx context.Context) ([]hoststate.Balancer, error) {
+	dirs := map[string]bool{}
+	for _, key := range t.keys {
+		for _, dir := range roster.Above(key) {
+			dirs[dir] = true
+		}
+	}
+	prefixes := slices.Sorted(maps.Keys(dirs))
+	all, _, err := t.registry().Balancers(ctx, prefixes...)
+	if err != nil {
+		return nil, err
+	}
+	if len(all) == 0 {
+		return nil, notYetf("no load balancer reports on %s", strings.Join(prefixes, " or "))
+	}
+	for i := range all {
+		if b := &all[i]; !b.Reports() {
+			return nil, unknown(b, b.Of(hoststate.Host{}))
+		}
+	}
+	return all, nil
+}
+
+func unknown(b *hoststate.Balancer, v hoststate.Verdict) *TurnError {
+	return &TurnError{Unknown: true, reason: text.Printable(b.Balancer()) + ": " + v.String()}
+}
+
+// check returns why it is not the targets' turn. claim is the own one, which the balancers have confirmed, or empty before there is one.
+func (t *turn) check(ctx context.Context, balancers []hoststate.Balancer, claim string) error {
+	marks, err := t.list(ctx, drain.Dir)
+	if err != nil {
+		return err
+	}
+	for key, value := range marks {
+		if _, id, isQuestion := drain.ParseQuestion(key); isQuestion {
+			t.seen[id] = true
+		} else {
+			t.seen[drain.Parse(value).ID] = true
+		}
+	}
+	for _, one := range t.targets {
+		if value, is := marks[drain.Key(string(one))]; is {
+			if err := t.occupied(one, parseState(value, time.Now())); err != nil {
+				return err
+			}
+		}
+	}
+	entries := map[string]map[string]string{} // by prefix
+	for i := range balancers {
+		b := &balancers[i]
+		if entries[b.Prefix] == nil {
+			if entries[b.Prefix], err = t.list(ctx, b.Prefix); err != nil {
+				return err
+			}
+		}
+		leaving, others := t.hosts(b.Prefix, entries[b.Prefix], marks)
+		left, loses := b.HealthyWithout(leaving, others)
+		if loses && left < t.opts.MinHealthy {
+			return notYetf("%s would keep %s of %s, and --min-healthy is %d", b.Balancer(), text.Count(left, "healthy host"), b.Prefix, t.opts.MinHealthy)
+		}
+		if hasOtherClaim(b, marks, claim) {
+			return notYetf("another drain of %s is in progress", b.Prefix)
+		}
+		if claim != "" && !loses && slices.ContainsFunc(leaving, b.Lists) && t.mayLag(b, marks) {
+			return notYetf("%s reports a drain that has not replicated to this node yet", b.Balancer())
+		}
+	}
+	return nil
+}
+
+// mayLag reports whether a balancer knows a mark that the node has not shown, and that may be a target's. A write would replace it.
+func (t *turn) mayLag(b *hoststate.Balancer, marks map[string]string) bool {
+	return slices.ContainsFunc(b.Confirmed, func(id string) bool { return !t.seen[id] }) &&
+		slices.ContainsFunc(t.targets, func(one target) bool { return marks[drain.Key(string(one))] == "" })
+}
+
+// occupied returns why a target is not free for this drain.
+func (t *turn) occupied(one target, s state) error {
+	if s.departure != nil {
+		return notYetf("%s is leaving: %s", one, s.departure)
+	}
+	for _, d := range s.drains {
+		if d.Reason == t.opts.Mark.Reason && time.Now().Before(d.Turn) && !t.isOwn(d) {
+			return notYetf("%s is %s; if that deploy has failed, wait until %s, or run: registry drain %[1]s --reason %[4]q",
+				one, d, d.Turn.Format(time.RFC3339), d.Reason)
+		}
+	}
+	return nil
+}
+
+func (t *turn) isOwn(d drain.Mark) bool {
+	return d.Run == t.opts.Mark.Run
+}
+
+// hosts returns the hosts of a service that are to leave, and the others that the registry has and nobody has drained.
+func (t *turn) hosts(prefix string, entries, marks map[string]string) (leaving, others []hoststate.Host) {
+	for _, key := range t.keys {
+		if name, ok := strings.CutPrefix(key, prefix+"/"); ok {
+			leaving = append(leaving, hoststate.Host{Key: name})
+		}
+	}
+	isDrained := func(one target) bool {
+		value, is := marks[drain.Key(string(one))]
+		return is && !drain.Parse(value).Over(time.Now())
+	}
+	for key, value := range entries {
+		if !slices.Contains(t.keys, key) && !isDrained(target(key)) && !isDrained(machineOf(key, value)) {
+			others = append(others, hoststate.Host{Key: strings.TrimPrefix(key, prefix+"/"), Hash: reports.ValueHash(value)})
+		}
+	}
+	return leaving, others
+}
+
+// hasOtherClaim reports whether the node or the balancer knows another claim for the balancer's service. A report counts only if it has confirmed
+// the own claim: an earlier one may name claims that are gone.
+func hasOtherClaim(b *hoststate.Balancer, marks map[string]string, claim string) bool {
+	var ids []string
+	if claim != "" {
+		ids = slices.Clone(b.Confirmed)
+	}
+	for key := range marks {
+		if prefix, id, ok := drain.ParseQuestion(strings.TrimPrefix(key, drain.Dir)); ok && "/"+prefix == b.Prefix {
+			ids = append(ids, id)
+		}
+	}
+	return slices.ContainsFunc(ids, func(id string) bool { return id != claim && strings.HasPrefix(id, claimPrefix) })
+}
+
+// confirm writes a claim for the services of some balancers, and returns the balancers once all have named it. An older lbsync names nothing.
+func (t *turn) confirm(ctx context.Context, balancers []hoststate.Balancer, claim string, deadline time.Time) ([]hoststate.Balancer, error) {
+	for {
+		if err := t.claim(ctx, balancers, claim); err != nil {
+			return nil, err
+		}
+		var err error
+		if balancers, err = t.balancers(ctx); err != nil {
+			return nil, err
+		}
+		late := slices.IndexFunc(balancers, func(b hoststate.Balancer) bool { return b.Member != "" && !b.Proves(hoststate.Host{Question: claim}) })
+		if late < 0 {
+			return balancers, nil
+		}
+		if time.Now().After(deadline) {
+			return nil, unknown(&balancers[late], hoststate.Verdict{Reason: hoststate.Unanswered})
+		}
+		sleep.For(ctx, confirmPeriod)
+	}
+}
+
+// claim writes a claim for each service that does not have it yet, and keeps all claims alive.
+func (t *turn) claim(ctx context.Context, balancers []hoststate.Balancer, id string) error {
+	for i := range balancers {
+		if key, value := drain.Question(balancers[i].Prefix, id); t.claims[key].IsZero() {
+			t.claims[key] = time.Now()
+			if _, err := t.Client.Set(ctx, key, value, client.SetOptions{TTL: claimTTL}); err != nil {
+				return err
+			}
+		}
+	}
+	return t.renew(ctx, renewPeriod)
+}
+
+// renew renews the claims of at least an age. It fails if one has expired, as after a pause of this process: others may have had their turn.
+func (t *turn) renew(ctx context.Context, age time.Duration) error {
+	for key, at := range t.claims {
+		if time.Since(at) < age {
+			continue
+		}
+		t.claims[key] = time.Now()
+		_, value := drain.Question("", "")
+		if _, err := t.Client.Update(ctx, key, value, client.UpdateOptions{TTL: claimTTL}); client.IsNotFound(err) {
+			return notYetf("this drain's turn has expired")
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// release deletes the claims, also after an interrupt.
+func (t *turn) release(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), claimTTL)
+	defer cancel()
+	for key := range t.claims {
+		_, _ = t.Client.Delete(ctx, key, client.DeleteOptions{}) // It also expires.
+	}
+	clear(t.claims)
+}
+
+// take writes the marks.
+func (t *turn) take(ctx context.Context) error {
+	if err := t.takeBack(ctx); err != nil { // Of an attempt that lost the registry.
+		return err
+	}
+	t.opts.Mark.Turn = time.Now().UTC().Add(t.opts.Wait)
+	for _, one := range t.targets {
+		var occupied error
+		taken := &taking{}
+		t.taken[one] = taken
+		resp, err := add(ctx, t.Client, string(one), t.opts.Mark, t.opts.For, func(s *state) bool {
+			if i := slices.IndexFunc(s.drains, hasReason(t.opts.Mark.Reason)); i >= 0 && !t.isOwn(s.drains[i]) {
+				taken.replaced = []drain.Mark{s.drains[i]}
+			}
+			occupied = t.occupied(one, *s)
+			return occupied == nil
+		})
+		if err = cmp.Or(err, occupied); err != nil {
+			return err
+		}
+		taken.resp = resp
+	}
+	return nil
+}
+
+// extend gives the deploy its whole time after the hosts are gone. It fails if somebody has ended or replaced the drain meanwhile.
+func (t *turn) extend(ctx context.Context) error {
+	until := time.Now().UTC().Add(t.opts.Wait)
+	for _, one := range t.targets {
+		s, _, err := update(ctx, t.Client, string(one), func(s *state) bool {
+			i := slices.IndexFunc(s.drains, t.isOwn)
+			if i >= 0 {
+				s.drains[i].Turn = until
+			}
+			return i >= 0
+		})
+		if err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(s.drains, t.isOwn) {
+			return fmt.Errorf("%s: the drain has ended or was replaced during the wait; do not stop the host", one)
+		}
+	}
+	return nil
+}
+
+// takeBack ends this turn's drains, also after an interrupt, and restores those that they have replaced.
+func (t *turn) takeBack(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), claimTTL)
+	defer cancel()
+	for one, taken := range t.taken {
+		_, _, err := update(ctx, t.Client, string(one), func(s *state) bool {
+			removed := s.remove(t.isOwn)
+			if removed {
+				s.drains = append(s.drains, taken.replaced...)
+			}
+			return removed
+		})
+		if err != nil {
+			return fmt.Errorf("%s may still be drained: %w", one, err)
+		}
+		delete(t.taken, one)
+	}
+	return nil
+}

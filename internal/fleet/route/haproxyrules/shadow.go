@@ -1,0 +1,96 @@
+package haproxyrules
+
+import (
+	"crypto/x509"
+	"slices"
+	"strings"
+
+	"rollcall/internal/fleet/route"
+)
+
+// A fate is what a listener does with all requests of a route. In the zero value, some may reach the route's target.
+type fate struct {
+	listener
+	taker *rule
+	// toHTTPS is true if the taker only sends the clients to a listener with TLS.
+	toHTTPS bool
+}
+
+func (f fate) mayServe() bool { return f.taker == nil }
+
+func (f fate) isTaken() bool { return f.taker != nil && !f.toHTTPS }
+
+func (f fate) detail() string {
+	switch {
+	case !f.frontend.hasRoutes:
+		return f.taker.place() + " takes its HTTPS requests; add the route rules to " + f.frontend.Head.Words[0] + " " + f.frontend.name()
+	case f.taker.action == allow:
+		return f.taker.place() + " skips the lookup of the route; move it below the lookups"
+	}
+	return f.taker.place() + "; remove or narrow that rule, and reload HAProxy"
+}
+
+// shadow names the rule that takes all of a route's requests, or all that come by HTTPS. It returns "" if none is proven to.
+func (c *Config) shadow(r route.Route) string {
+	routed, unrouted := c.fates(c.routed, r), c.fates(c.unrouted, r)
+	all := slices.Concat(routed, unrouted)
+	i := slices.IndexFunc(routed, fate.isTaken)
+	switch {
+	case routed == nil, slices.ContainsFunc(routed, func(f fate) bool { return f.mayServe() && f.hasTLS() }):
+		return ""
+	case slices.ContainsFunc(routed, fate.mayServe):
+		i = slices.IndexFunc(all, func(f fate) bool { return c.divertsHTTPS(f, r.Name) })
+	case i < 0 && !slices.ContainsFunc(unrouted, fate.mayServe): // All redirect to HTTPS.
+		i = slices.IndexFunc(all, fate.isTaken)
+	}
+	if i < 0 {
+		return ""
+	}
+	return all[i].detail()
+}
+
+// divertsHTTPS reports whether a listener is where visitors go for a name by HTTPS, and sends them to another backend. That backend may
+// be a cache that returns them to a local listener with routes.
+func (c *Config) divertsHTTPS(f fate, name route.Name) bool {
+	mayReturn := !f.isLocal() && slices.ContainsFunc(c.routed, listener.isLocal)
+	if !f.isTaken() || !f.hasTLS() || f.port != "443" || f.taker.action != useBackend || mayReturn {
+		return false
+	}
+	covers := func(c *x509.Certificate) bool {
+		return c.VerifyHostname(strings.Replace(name.Host(), "*", "any", 1)) == nil
+	}
+	return f.taker.condition.readsName() || slices.ContainsFunc(c.certificates[f.bind.place()], covers)
+}
+
+func (c *Config) fates(listeners []listener, r route.Route) (all []fate) {
+	for _, l := range listeners {
+		below := c.fate(l, r, r.Name.Path()+"/"+anything)
+		if path := r.Name.Path(); path != "" && !below.mayServe() && c.fate(l, r, path).mayServe() {
+			below.taker = nil
+		}
+		all = append(all, below)
+	}
+	return all
+}
+
+func (c *Config) fate(l listener, r route.Route, path string) fate {
+	sample := l.sample(r.Name, path)
+	taker := sample.pass(l.frontend)
+	switch {
+	case taker == nil, taker.action == followRoute:
+		return fate{listener: l}
+	case taker.action == redirect:
+		return fate{l, taker, !sample.tls && taker.leadsToHTTPS(sample.name)}
+	case taker.action != useBackend:
+		return fate{listener: l, taker: taker}
+	case c.relays[word(taker.Words, 1)], isOnlySide(word(taker.Words, 1), r.Target):
+		return fate{listener: l}
+	case sample.skippedBy != nil && l.frontend.hasRoutes:
+		return fate{listener: l, taker: sample.skippedBy}
+	}
+	return fate{listener: l, taker: taker}
+}
+
+func isOnlySide(backend string, t route.Target) bool {
+	return backend == t.First && t.Share == 100 || backend == t.Second && t.Share == 0
+}

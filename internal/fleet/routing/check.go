@@ -1,0 +1,175 @@
+package routing
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"rollcall/internal/cli/settings"
+	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/traffic"
+	"rollcall/registry/client"
+)
+
+// The checks before a route is written.
+
+const (
+	docTurnOn = "docs/routes.md#turn-routes-on"
+	docLimits = "docs/routes.md#limits"
+
+	howToTurnOn = `in lbsync.yaml, add "routes", and "routes_map" for HAProxy or "routes: true" for nginx (` + docTurnOn + ")"
+)
+
+// An objection is a cause with its fix. The zero value means no objection.
+type objection struct {
+	text string
+	// lasts is true if waiting does not help.
+	lasts bool
+	// passes is true if a first check ends it, so that even a command without a wait waits for that.
+	passes bool
+}
+
+// object returns why a route should not be written now. With all, each load balancer for its domain must be ready for it.
+func (r Registry) object(ctx context.Context, v View, wanted route.Route, all bool) (objection, error) {
+	allowing := slices.DeleteFunc(slices.Clone(v.Reports), func(b route.Report) bool { return b.Limits.Check(wanted) != route.Fault{} })
+	if len(allowing) == 0 {
+		return v.nobodyAllows(wanted), nil
+	}
+	for side := range wanted.Target.Sides {
+		if !slices.ContainsFunc(allowing, func(b route.Report) bool { return b.Has(side.Service) }) {
+			return objection{text: unknownService(allowing, wanted.Name, side.Service)}, nil
+		}
+	}
+	if wanted.Name.IsChallenge() {
+		return notReady(allowing, wanted, all), nil
+	}
+	if outage, err := r.outage(ctx, allowing, wanted); err != nil || outage != "" {
+		return objection{text: outage}, err
+	}
+	if o := notReady(allowing, wanted, all); o.text != "" {
+		return o, nil
+	}
+	current, _ := v.Entries.Find(wanted.Name)
+	if cause := v.unchecked(allowing, current.Target, wanted.Target); all && cause != "" {
+		return objection{text: cause}, nil
+	}
+	failing, err := r.failingSide(ctx, allowing, current.Target, wanted.Target)
+	return objection{text: failing}, err
+}
+
+func (v View) nobodyAllows(wanted route.Route) objection {
+	var causes []string
+	for _, b := range v.Reports {
+		causes = append(causes, b.Balancer()+": "+b.Limits.Check(wanted).String())
+	}
+	for _, m := range v.Silent {
+		causes = append(causes, balancerOf(m)+": "+silence(m))
+	}
+	switch list := strings.Join(causes, "; "); {
+	case len(causes) == 0:
+		return objection{text: "no load balancer takes routes; " + howToTurnOn}
+	case len(v.Reports) == 0:
+		return objection{text: "no load balancer that takes routes is reporting (" + list + ")"}
+	default:
+		return objection{text: "no load balancer allows it (" + list + "); add a rule to routes in lbsync.yaml (" + docLimits + ")", lasts: len(v.Silent) == 0}
+	}
+}
+
+func unknownService(balancers []route.Report, name route.Name, service string) string {
+	var known []string
+	for _, b := range balancers {
+		known = append(known, b.Services...)
+	}
+	slices.Sort(known)
+	cause := fmt.Sprintf("no load balancer for %s has an HTTP service %s", name.Host(), service)
+	if near := settings.Nearest(slices.Compact(known), service); near != "" {
+		cause += " (did you mean " + near + "?)"
+	}
+	return cause + `; register a host of it, or check "registry services" and services in lbsync.yaml`
+}
+
+// outage says where requests that are served now would get 503. They may match a shorter path or a wildcard so far.
+func (r Registry) outage(ctx context.Context, balancers []route.Report, wanted route.Route) (string, error) {
+	failing := slices.DeleteFunc(slices.Clone(balancers), func(b route.Report) bool { return b.Stopped || b.CanServe(wanted.Target) })
+	if len(failing) == 0 {
+		return "", nil
+	}
+	host, path := wanted.Name.Host(), wanted.Name.Path()
+	v, err := r.readMatching(ctx, host, path)
+	if err != nil {
+		return "", err
+	}
+	for _, b := range failing {
+		now, _ := b.Table(v.Entries).Match(host, path)
+		fault := b.Check(wanted)
+		if stays := fault.Reason == route.UnknownService && now.Name == wanted.Name; b.CanServe(now.To) && !stays {
+			return fmt.Sprintf(`requests that %s serves now would get 503 on %s: %s; check "registry hosts %s"`, now.To, b.Balancer(), fault, fault.Detail), nil
+		}
+	}
+	return "", nil
+}
+
+// notReady names the load balancers that would send requests to hosts that have not passed a check. With all, it names each one that could
+// not confirm the route.
+func notReady(balancers []route.Report, wanted route.Route, all bool) objection {
+	var causes []string
+	o := objection{passes: true}
+	for _, b := range balancers {
+		used := route.Route{Name: wanted.Name, Target: wanted.Target.Among(b.Has).Favor(b.ReadinessOf)}
+		fault := used.HealthFault(b.ReadinessOf)
+		if all {
+			fault = b.Check(wanted)
+		}
+		if blocks(b, fault) {
+			causes, o.passes = append(causes, b.Balancer()+": "+fault.String()), o.passes && fault.Reason == route.NotChecked
+		}
+	}
+	if len(causes) > 0 {
+		o.text = "not all load balancers are ready (" + strings.Join(causes, "; ") + `); check "registry hosts" and services in lbsync.yaml`
+	}
+	return o
+}
+
+// unchecked names a service that would get its first clients, although only a silent load balancer may have a health check for it. A
+// HAProxy speaks for a silent one, and so does one with the same file, so that one dead machine of several blocks no rollback.
+func (v View) unchecked(balancers []route.Report, current, wanted route.Target) string {
+	for _, m := range v.Silent {
+		if slices.ContainsFunc(balancers, func(b route.Report) bool { return !b.Stopped && (b.Kind == "haproxy" || b.Config == m.Config) }) {
+			continue
+		}
+		for side := range wanted.Sides {
+			if side.Share > 0 && current.ShareOf(side.Service) == 0 {
+				return fmt.Sprintf("the health of service %s is unknown on %s: %s", side.Service, balancerOf(m), silence(m))
+			}
+		}
+	}
+	return ""
+}
+
+// failingSide names a service that would get more clients although most of its requests fail now. Only HAProxy counts requests.
+func (r Registry) failingSide(ctx context.Context, balancers []route.Report, current, wanted route.Target) (string, error) {
+	values, err := r.list(ctx, traffic.Dir(r.Reports))
+	if refusal, is := errors.AsType[*client.Error](err); is && refusal.Code == client.CodeUnauthorized {
+		return "", nil // An access rule for routes need not cover the counters.
+	}
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		counted, _ := traffic.Parse(values[key]) // Without services if it is invalid.
+		i := slices.IndexFunc(balancers, func(b route.Report) bool {
+			return !b.Stopped && b.Name == counted.Name && b.Config == counted.Config && b.Member == counted.Member
+		})
+		for side := range wanted.Sides {
+			if i >= 0 && side.Share > current.ShareOf(side.Service) && counted.Services[side.Service].FailsNow() {
+				return fmt.Sprintf(`most requests to service %s fail or hang on %s; check "registry status"`, side.Service, balancers[i].Balancer()), nil
+			}
+		}
+	}
+	return "", err
+}
+
+// blocks reports whether a fault keeps a wait from ending. A stopped load balancer knows nothing of health.
+func blocks(b route.Report, fault route.Fault) bool {
+	return fault.Reason != "" && (!b.Stopped || fault.Reason != route.NoHealthyHost)
+}

@@ -1,0 +1,164 @@
+package routing
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"rollcall/internal/base/text"
+	"rollcall/internal/fleet/roster"
+	"rollcall/internal/fleet/route"
+	"rollcall/lbsync/reports"
+	"rollcall/registry/client"
+)
+
+// An Operator changes routes.
+type Operator struct {
+	Registry
+	// Wait is the maximum time for the checks and for all load balancers to confirm a change; zero is no wait.
+	Wait time.Duration
+	// Flags are appended to the command that undoes a change, so that it reaches the same cluster.
+	Flags []string
+	// Done is called when the registry has a change, before the wait. Progress gets warnings, and a line for each load balancer.
+	Done     func(Change) error
+	Progress io.Writer
+}
+
+// A Change is what an [Operator] has written.
+type Change struct {
+	Name route.Name `json:"name"`
+	// Target is zero for a removal, and Previous if there was no usable route.
+	Target   route.Target `json:"target"`
+	Previous route.Target `json:"previous"`
+	// PreviousFromHost is true if a host had created the previous route.
+	PreviousFromHost bool `json:"previous_from_host,omitempty"`
+	// Undo is the command that sends requests where they went before; empty if nothing has changed for them.
+	Undo string `json:"undo,omitempty"`
+}
+
+// String returns the lines that people read.
+func (c Change) String() string {
+	line := fmt.Sprintf("%s: %s", c.Name, cmp.Or(c.Target.String(), "removed"))
+	switch {
+	case c.PreviousFromHost:
+		line += fmt.Sprintf(" (was %s, created by a host)", c.Previous)
+	case c.Previous == route.Target{}:
+	case c.Previous == c.Target:
+		line += " (unchanged)"
+	default:
+		line += fmt.Sprintf(" (was %s)", c.Previous)
+	}
+	if c.Undo != "" {
+		line += "\nTo undo: " + c.Undo
+	}
+	return line
+}
+
+// A RefusedError says why nothing was written.
+type RefusedError struct{ message string }
+
+func (e *RefusedError) Error() string { return e.message }
+
+func refuse(format string, args ...any) error {
+	return &RefusedError{text.Printable(fmt.Sprintf(format, args...))}
+}
+
+// Set writes the operator's route. Unless force is true, it first checks that the load balancers can serve it.
+func (o Operator) Set(ctx context.Context, name route.Name, target route.Target, force bool) error {
+	w := o.newWaiter(ctx, name, target)
+	defer w.close()
+	v, err := w.awaitReady(ctx, force)
+	if err != nil {
+		return err
+	}
+	if _, err := o.Client.Set(ctx, name.Key(), target.String(), client.SetOptions{}); client.IsNotFile(err) {
+		return refuse(`failed to set route %s: %s is a directory; remove it with "registry rm --recursive %[2]s"`, name, text.ShellWord(name.Key()))
+	} else if err != nil {
+		return fmt.Errorf("failed to set route %s: %w", name, err)
+	}
+	change := o.newChange(v, name, target)
+	if err := o.Done(change); err != nil {
+		return err
+	}
+	if o.Wait == 0 {
+		o.warn(v, route.Route{Name: name, Target: target})
+	}
+	err = w.awaitApplied(ctx, change)
+	o.mentionUnrouted(ctx, v, target)
+	return err
+}
+
+// newChange describes a change. The view is from before it.
+func (o Operator) newChange(v View, name route.Name, target route.Target) Change {
+	e, _ := v.Entries.Find(name)
+	c := Change{Name: name, Target: target, Previous: cmp.Or(v.kept(name), e.Target)}
+	c.PreviousFromHost = e.FromHost && c.Previous == e.Target && c.Previous != route.Target{}
+	switch c.Previous {
+	case target:
+	case route.Target{}:
+		c.Undo = o.command("route", "rm", string(name))
+	default: // Also for a host's route: "route rm" would remove that, too.
+		c.Undo = o.command(append([]string{"route", "set", string(name)}, strings.Fields(c.Previous.String())...)...)
+	}
+	return c
+}
+
+// kept returns the target that some load balancer has for a name although the registry has no usable route, or only a host's.
+func (v View) kept(name route.Name) route.Target {
+	for _, r := range v.Reports {
+		for _, p := range r.Problems {
+			if p.Name == name && (p.Reason == route.NotInRegistry || p.Reason == route.InvalidTarget) && p.Target != (route.Target{}) {
+				return p.Target
+			}
+		}
+	}
+	return route.Target{}
+}
+
+// command returns a command line to copy.
+func (o Operator) command(args ...string) string {
+	words := []string{"registry"}
+	for _, word := range slices.Concat(args, o.Flags) {
+		words = append(words, text.ShellWord(word))
+	}
+	return strings.Join(words, " ")
+}
+
+func (o Operator) printf(format string, args ...any) {
+	fmt.Fprintln(o.Progress, text.Printable(fmt.Sprintf(format, args...)))
+}
+
+// warn names the load balancers that will not serve a route as it is written.
+func (o Operator) warn(v View, wanted route.Route) {
+	for _, r := range v.Reports {
+		if fault := r.Check(wanted); fault.Reason != "" && fault.Reason != route.OtherDomain {
+			o.printf("Warning:  %s: %s", r.Balancer(), fault)
+		}
+	}
+	for _, m := range v.Silent {
+		o.printf("Warning:  %s: %s", balancerOf(m), silence(m))
+	}
+}
+
+// mentionUnrouted names the load balancers that have a service of a target and take no routes.
+func (o Operator) mentionUnrouted(ctx context.Context, v View, target route.Target) {
+	unrouted := slices.DeleteFunc(slices.Clone(v.members), func(m reports.Member) bool { return m.Routes || m.Ended })
+	if len(unrouted) == 0 {
+		return
+	}
+	all, _ := roster.Registry{Client: o.Client, Root: o.Reports}.All(ctx) // The change does not fail for want of a note.
+	var names []string
+	for _, b := range all {
+		isSide := b.Service != "" && (b.Service == target.First || b.Service == target.Second)
+		if isSide && slices.ContainsFunc(unrouted, func(m reports.Member) bool { return m.Wrote(b.Report) }) {
+			names = append(names, b.Balancer())
+		}
+	}
+	if slices.Sort(names); len(names) > 0 {
+		o.printf("Note:  routes are off on %s, which will not follow this route; see %s", strings.Join(slices.Compact(names), ", "), docTurnOn)
+	}
+}

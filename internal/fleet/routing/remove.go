@@ -1,0 +1,134 @@
+package routing
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"rollcall/internal/base/text"
+	"rollcall/internal/fleet/route"
+	"rollcall/registry/client"
+)
+
+// Remove removes a route, whoever has created it, and also one that only load balancers still have. It can be repeated.
+func (o Operator) Remove(ctx context.Context, name route.Name) error {
+	w := o.newWaiter(ctx, name, route.Target{})
+	defer w.close()
+	v, err := w.read(ctx)
+	if err != nil {
+		return err
+	}
+	if err := o.checkExists(ctx, v, name); err != nil {
+		return err
+	}
+	if err := o.remove(ctx, v, name); err != nil {
+		return fmt.Errorf("failed to remove route %s: %w", name, err)
+	}
+	change := o.newChange(v, name, route.Target{})
+	if err := o.Done(change); err != nil {
+		return err
+	}
+	return w.awaitApplied(ctx, change)
+}
+
+func (o Operator) checkExists(ctx context.Context, v View, name route.Name) error {
+	mayKeepMore := func(r route.Report) bool { // A report first lists the routes that it keeps.
+		return r.MoreProblems > 0 && len(r.Problems) > 0 && r.Problems[len(r.Problems)-1].Target != route.Target{}
+	}
+	if len(v.Entries) > 0 || v.kept(name) != (route.Target{}) || slices.ContainsFunc(v.Reports, mayKeepMore) {
+		return nil
+	}
+	if _, wasRemoved, err := o.get(ctx, name.TombstoneKey()); err != nil || wasRemoved {
+		return err
+	}
+	return noSuchRoute(string(name))
+}
+
+func noSuchRoute(name string) error {
+	return refuse(`route %s not found; run "registry route ls" for a list`, name)
+}
+
+// remove deletes the host's key before the operator's, which hides it: no request goes there in between.
+func (o Operator) remove(ctx context.Context, v View, name route.Name) error {
+	if _, err := o.Client.Set(ctx, name.TombstoneKey(), "", client.SetOptions{TTL: route.TombstoneTTL}); err != nil {
+		return err
+	}
+	if kept := v.kept(name); len(v.Entries) == 0 && kept != (route.Target{}) {
+		// A node that is down may still have the route, and only a deletion beats that. The load balancers serve this target already.
+		if _, err := o.Client.Set(ctx, name.Key(), kept.String(), client.SetOptions{}); err != nil {
+			return err
+		}
+		return o.delete(ctx, name.Key())
+	}
+	for _, e := range slices.Backward(v.Entries) {
+		key := name.Key()
+		if e.FromHost {
+			key = name.HostKey()
+		}
+		if err := o.delete(ctx, key); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r Registry) delete(ctx context.Context, key string) error {
+	if _, err := r.Client.Delete(ctx, key, client.DeleteOptions{}); !client.IsNotFound(err) {
+		return err
+	}
+	return nil
+}
+
+// IsKey reports whether an argument is a key below [route.Dir], which is how a list names an invalid route.
+func IsKey(arg string) bool { return strings.HasPrefix(arg, route.Dir+"/") }
+
+// RemoveKey removes the route that a list names by its key. No load balancer has one with an invalid name, so nothing waits for that.
+func (o Operator) RemoveKey(ctx context.Context, listed string) error {
+	if e := route.ParseEntry(strings.TrimPrefix(listed, route.Dir+"/"), ""); e.Fault.Reason != route.InvalidName {
+		return o.Remove(ctx, e.Name)
+	}
+	key, value, err := o.findInvalid(ctx, listed)
+	if err != nil {
+		return err
+	}
+	if err := o.delete(ctx, key); err != nil {
+		return fmt.Errorf("failed to remove %s: %w", text.Printable(listed), err)
+	}
+	for dir := path.Dir(key); dir != route.Dir && dir != route.HostsDir; dir = path.Dir(dir) {
+		_, _ = o.Client.Delete(ctx, dir, client.DeleteOptions{Dir: true}) // An empty directory would block the route with its name.
+	}
+	change := Change{Name: route.Name(text.Printable(listed))}
+	if text.Printable(key+value) == key+value {
+		change.Undo = Operator{Flags: withoutRouteFlags(o.Flags)}.command("set", key, value)
+	}
+	return o.Done(change)
+}
+
+// withoutRouteFlags returns the flags that the commands on keys have, too.
+func withoutRouteFlags(flags []string) []string {
+	return slices.DeleteFunc(slices.Clone(flags), func(f string) bool { return strings.HasPrefix(f, "--wait=") || strings.HasPrefix(f, "--report=") })
+}
+
+// findInvalid returns the key that a list shows as a text. Only for a text that may be shortened or escaped does it read all routes.
+func (r Registry) findInvalid(ctx context.Context, listed string) (key, value string, err error) {
+	if _, _, isMark := route.ParseMark(strings.TrimPrefix(listed, route.Dir+"/")); !isMark && path.Clean(listed) == listed {
+		if value, found, err := r.get(ctx, listed); err != nil || found {
+			return listed, value, err
+		}
+	}
+	if strings.Contains(listed, `\`) || strings.HasSuffix(listed, "...") {
+		all, err := r.list(ctx, route.Dir)
+		if err != nil {
+			return "", "", err
+		}
+		for key, value := range all {
+			below := strings.TrimPrefix(key, route.Dir+"/")
+			if _, _, isMark := route.ParseMark(below); !isMark && string(route.ParseEntry(below, value).Name) == listed {
+				return key, value, nil
+			}
+		}
+	}
+	return "", "", noSuchRoute(listed)
+}

@@ -1,0 +1,286 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+	"syscall"
+	"time"
+
+	"rollcall/internal/base/faults"
+	"rollcall/internal/base/sleep"
+	"rollcall/lbsync/config"
+	"rollcall/lbsync/pool"
+)
+
+// A Check says whether a service works.
+type Check struct {
+	// Target is an http or https URL, tcp://HOST:PORT, grpc://HOST:PORT[/SERVICE], or a command with its arguments, without quotes.
+	// Without one the service counts as working.
+	Target string
+	// Host is the header Host of an HTTP check. Empty is that of the URL.
+	Host string
+	// AtEntry has an http, https or tcp check connect to the address of the entry, and not to that of the target.
+	AtEntry bool
+	// Rise is how many good checks in a row bring the service up, Fall how many bad ones take it down.
+	Rise, Fall int
+	// Interval is the time between two checks, Timeout the limit of each.
+	Interval, Timeout time.Duration
+	// Fast shortens the default times, see [schedule].
+	Fast bool
+}
+
+// A probe checks once.
+type probe func(ctx context.Context) error
+
+func (c *Check) validate() error {
+	switch {
+	case c.Rise < 1 || c.Fall < 1:
+		return errors.New("--rise and --fall must be at least 1")
+	case c.Interval <= 0 || c.Timeout <= 0:
+		return errors.New("--check-interval and --check-timeout must be positive")
+	}
+	_, err := c.probe()
+	return err
+}
+
+// isURL reports whether the target is a URL, and not a command.
+func (c *Check) isURL() bool {
+	scheme, _, found := strings.Cut(c.Target, "://")
+	return found && !strings.ContainsAny(scheme, " /")
+}
+
+// probe returns what the target asks for, nil for none.
+func (c *Check) probe() (probe, error) {
+	scheme, _, _ := strings.Cut(c.Target, "://")
+	if words := strings.Fields(c.Target); !c.isURL() {
+		if len(words) == 0 {
+			return nil, nil
+		}
+		return func(ctx context.Context) error { return config.Command(words).Run(ctx, c.Timeout) }, nil
+	}
+	u, err := url.Parse(c.Target)
+	if err != nil {
+		return nil, fmt.Errorf("--check: %w", err)
+	}
+	if (scheme == "tcp" || scheme == "grpc") && u.Port() == "" || u.Hostname() == "" {
+		return nil, fmt.Errorf("--check %s: needs a host and a port", c.Target)
+	}
+	switch scheme {
+	case "http", "https":
+		return httpProbe(c.Target, c.Host), nil
+	case "tcp":
+		return tcpProbe(u.Host), nil
+	case "grpc":
+		return grpcProbe(u.Host, strings.Trim(u.Path, "/")), nil
+	}
+	return nil, fmt.Errorf("--check %s: must be http, https, tcp, grpc or a command", c.Target)
+}
+
+// probe returns that of the service's check. A service may listen only at the address of its entry, so a check of its port that the loopback
+// refuses is repeated there.
+func (s *Service) probe() (probe, error) {
+	moved := s.Check
+	if u, err := url.Parse(moved.Target); err == nil && u.Host != "" {
+		moved.Host, u.Host = cmp.Or(moved.Host, u.Host), addressIn(s.entry.value)
+		moved.Target = u.String()
+	}
+	if s.Check.AtEntry {
+		return moved.probe()
+	}
+	local, err := s.Check.probe()
+	if err != nil || !s.checksOwnPort() {
+		return local, err
+	}
+	moved.Host = s.Check.Host
+	atEntry, err := moved.probe()
+	return func(ctx context.Context) error {
+		if err := local(ctx); !errors.Is(err, syscall.ECONNREFUSED) {
+			return err
+		}
+		return atEntry(ctx)
+	}, err
+}
+
+// checksOwnPort reports whether the entry is {ip} with a port, and the check is for that port at 127.0.0.1, as "registry join" writes it.
+func (s *Service) checksOwnPort() bool {
+	u, err := url.Parse(s.Check.Target)
+	return err == nil && u.Hostname() == "127.0.0.1" && addressIn(s.entry.value) == net.JoinHostPort(s.entry.ip.String(), u.Port())
+}
+
+// follow sends the state of the service when its check changes it, until ctx ends. An empty state is that of a service that has not worked
+// yet. If its check goes on failing, and the service accepts connections, it is down: perhaps only the check is wrong, and balancers that
+// have no other host try it. A check that could not be made changes nothing.
+func (s *Service) follow(ctx context.Context, state pool.State, states chan<- pool.State) {
+	send := func(state pool.State) {
+		select {
+		case states <- state:
+		case <-ctx.Done():
+		}
+	}
+	try, err := s.probe()
+	if try == nil || err != nil { // Validate has found the error.
+		send(pool.Up)
+		return
+	}
+	s.repeat(ctx, try, state, send)
+}
+
+// repeat does the work of follow with a probe.
+func (s *Service) repeat(ctx context.Context, try probe, state pool.State, send func(pool.State)) {
+	t, checks := tally{rise: s.Check.Rise, fall: s.Check.Fall}, newSchedule(&s.Check)
+	for told := ""; ; sleep.For(ctx, checks.pause(told, state)) {
+		err := checks.run(ctx, &s.Check, try, state)
+		if ctx.Err() != nil {
+			return
+		}
+		result := resultOf(err)
+		s.host.countCheck(s.entry.key, result)
+		if result == resultUnknown {
+			s.noteFault(faults.Check, err)
+		} else {
+			s.noteFault(faults.Check, nil)
+		}
+		switch {
+		case result == told:
+		case result == resultUnknown:
+			s.logger().WarnContext(ctx, "failed to run the health check; service state unchanged", "error", err)
+		case result == resultBad && state == "":
+			s.logger().WarnContext(ctx, "health check failed; service not registered yet", "error", err)
+		}
+		told = result
+		if result == resultUnknown && state != "" {
+			continue
+		}
+		next := t.note(err == nil)
+		if checks.isFast() && errors.As(err, new(hangError)) {
+			next = pool.Down
+		}
+		if next == "" || next == state || next == pool.Down && state == "" && !s.Listens(ctx) {
+			continue
+		}
+		if state = next; state == pool.Down {
+			s.logger().WarnContext(ctx, "health check failed; service is down", "error", err)
+		} else {
+			s.logger().InfoContext(ctx, "health check passed; service is up")
+		}
+		send(state)
+	}
+}
+
+// The results of a check.
+const (
+	resultGood    = "good"
+	resultBad     = "bad"
+	resultUnknown = "unknown"
+)
+
+// resultOf tells a check that fails from one that could not be made, which says nothing about the service: its program cannot be started,
+// or this machine has no memory, no files or no name server left for it.
+func resultOf(err error) string {
+	if err == nil {
+		return resultGood
+	}
+	for _, local := range []syscall.Errno{syscall.ENOMEM, syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.EADDRNOTAVAIL} {
+		if errors.Is(err, local) {
+			return resultUnknown
+		}
+	}
+	if _, ok := errors.AsType[*net.DNSError](err); ok || config.NotRun(err) || errors.Is(err, errTooFast) {
+		return resultUnknown
+	}
+	return resultBad
+}
+
+// A tally counts the results of checks.
+type tally struct {
+	rise, fall int
+	good, bad  int // in a row
+}
+
+// note counts a result. It returns the state that the latest ones show, empty if they are too few.
+func (t *tally) note(good bool) pool.State {
+	if good {
+		t.good, t.bad = t.good+1, 0
+	} else {
+		t.good, t.bad = 0, t.bad+1
+	}
+	switch {
+	case t.good >= t.rise:
+		return pool.Up
+	case t.bad >= t.fall:
+		return pool.Down
+	}
+	return ""
+}
+
+// A timeoutError is the time that a check has exceeded.
+type timeoutError time.Duration
+
+func (e timeoutError) Error() string { return "timed out after " + time.Duration(e).String() }
+
+// A rateLimitError is the status 429. Without the header Retry-After it may also mean a standby, as it does for Vault.
+type rateLimitError struct{ hasRetryAfter bool }
+
+func (rateLimitError) Error() string { return "HTTP status 429 Too Many Requests" }
+
+// within checks with a time limit.
+func (try probe) within(ctx context.Context, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, timeoutError(timeout))
+	defer cancel()
+	err := try(ctx)
+	if deadline, _ := ctx.Deadline(); err != nil && (ctx.Err() != nil || time.Now().After(deadline)) {
+		<-ctx.Done() // A connection can notice the deadline before the context does.
+		return context.Cause(ctx)
+	}
+	return err
+}
+
+func tcpProbe(address string) probe {
+	return func(ctx context.Context) error {
+		conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+		if err != nil {
+			return err
+		}
+		return conn.Close()
+	}
+}
+
+// httpProbe wants a status from 200 to 399. It opens a new connection each time, as a new client would, and takes any certificate: those
+// of a service are rarely for localhost.
+func httpProbe(target, host string) probe {
+	name := (&url.URL{Host: host}).Hostname()
+	client := &http.Client{
+		Transport:     &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{ServerName: name, InsecureSkipVerify: true}}, //nolint:gosec // See above.
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+	return func(ctx context.Context) error {
+		req, err := http.NewRequestWithContext(ctx, http.MethodGet, target, http.NoBody)
+		if err != nil {
+			return err
+		}
+		req.Host = host
+		req.Header.Set("User-Agent", "rollcall-check")
+		resp, err := client.Do(req)
+		if err != nil {
+			return err
+		}
+		defer resp.Body.Close()
+		if host == "" && (resp.StatusCode == http.StatusBadRequest || resp.StatusCode == http.StatusForbidden) { // as Django and Rails answer
+			return fmt.Errorf("HTTP status %s (if the service expects a specific Host header, set it with --check-host)", resp.Status)
+		}
+		if resp.StatusCode == http.StatusTooManyRequests {
+			return rateLimitError{hasRetryAfter: resp.Header.Get("Retry-After") != ""}
+		}
+		if resp.StatusCode >= 400 {
+			return fmt.Errorf("HTTP status %s", resp.Status)
+		}
+		return nil
+	}
+}

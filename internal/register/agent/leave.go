@@ -1,0 +1,126 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/fleet/roster"
+	"rollcall/lbsync/applied"
+	"rollcall/lbsync/drain"
+	"rollcall/lbsync/pool"
+	"rollcall/registry/client"
+)
+
+// lingerShare is the part of DrainTimeout in which a service goes on without an entry, if clients have not left it by themselves. A
+// balancer may send them to it again and again, because of a cookie.
+const lingerShare = 4
+
+// leave removes the entry when no balancer needs the service. It returns when the program may stop. stop ends the heartbeats.
+func (s *Service) leave(patience context.Context, r *client.Registration, stop func()) {
+	waiter, err := applied.New(s.client, applied.Options{Key: s.entry.key, Gone: true, ValueIsUnique: true, Min: 1, Reports: s.Reports, Progress: io.Discard})
+	if err != nil || !s.isRegistered() && !s.isUsed(patience) { // No balancer has the service.
+		s.remove(patience, r, stop)
+		return
+	}
+	limit := applied.LingerTime
+	isBalanced, err := s.drain(patience, r, waiter)
+	if err != nil {
+		limit = s.DrainTimeout / lingerShare
+	}
+	s.remove(patience, r, stop)
+	switch last := s.linger(patience, waiter, limit); {
+	case last == nil:
+		s.logger().InfoContext(patience, "service drained; no load balancer uses it")
+	case (isBalanced || err != nil) && patience.Err() == nil:
+		if _, saysWhy := errors.AsType[*applied.TimeoutError](last); saysWhy || err == nil {
+			err = last
+		}
+		s.logger().WarnContext(patience, "load balancers may still use the service", "error", err)
+	}
+}
+
+// draining returns the time for balancers to let go of the entry. All steps of one departure share it.
+func (s *Service) draining(shutdownCtx context.Context) (context.Context, context.CancelFunc) {
+	s.drainEnds = cmp.Or(s.drainEnds, time.Now().Add(s.DrainTimeout-s.DrainTimeout/lingerShare))
+	return context.WithDeadline(shutdownCtx, s.drainEnds)
+}
+
+func (s *Service) remove(ctx context.Context, r *client.Registration, stop func()) {
+	stop()
+	if err := r.Remove(context.WithoutCancel(ctx)); err != nil {
+		s.logger().WarnContext(ctx, "failed to deregister; the entry remains until its TTL expires", "error", err)
+	}
+}
+
+// drain waits until no balancer uses the service, or only those that have no other host, for the most of DrainTimeout. Where none follows
+// it, there is nothing to wait for. The value gets a random id, so that no report of an earlier departure is taken for an answer.
+func (s *Service) drain(patience context.Context, r *client.Registration, waiter *applied.Waiter) (isBalanced bool, err error) {
+	ctx, cancel := s.draining(patience)
+	defer cancel()
+	deadline, _ := ctx.Deadline()
+	balancers := 0
+	err = s.eventually(ctx, retryPause, "list the load balancers that use the service", func() (err error) {
+		balancers, err = waiter.Balancers(ctx)
+		return err
+	})
+	if err == nil && balancers == 0 {
+		return false, nil
+	}
+	state := pool.Drain
+	if s.state == pool.Down {
+		state = pool.Down
+	}
+	r.SetValue(withField(s.entry.in(state), "departure", cmp.Or(s.host.departureID, drain.NewID())))
+	if err != nil {
+		return false, err
+	}
+	return true, s.eventually(ctx, retryPause, "check whether load balancers use the service", func() error {
+		return waiter.WaitOrLast(patience, time.Until(deadline))
+	})
+}
+
+// linger waits until no balancer uses a service whose entry has gone, and fails if that is not so in time. Some have sent it
+// requests until now, because they had no other host.
+func (s *Service) linger(patience context.Context, waiter *applied.Waiter, limit time.Duration) error {
+	ctx, cancel := context.WithTimeout(patience, limit)
+	defer cancel()
+	deadline, _ := ctx.Deadline()
+	return s.eventually(ctx, retryPause, "check whether load balancers use the service", func() error { return waiter.Wait(patience, time.Until(deadline)) })
+}
+
+var errNoBalancers = errors.New("no load balancer has reported yet")
+
+// isUsed reports whether a balancer may send requests to the service, or have some under way there, as from an earlier run. A registry that
+// has just started without its data gets some time to learn of the first balancer.
+func (s *Service) isUsed(patience context.Context) (used bool) {
+	ctx, cancel := s.draining(patience)
+	defer cancel()
+	var firstAnswer time.Time
+	err := s.eventually(ctx, retryPause, "check whether load balancers use the service", func() error {
+		found, _, err := roster.Registry{Client: s.client, Root: s.Reports}.Balancers(ctx, roster.Above(s.entry.key)...)
+		if _, isRefused := errors.AsType[*client.Error](err); isRefused && !client.IsUnavailable(err) {
+			return nil // Waiting does not help.
+		}
+		if err != nil {
+			return err
+		}
+		if firstAnswer = cmp.Or(firstAnswer, time.Now()); len(found) == 0 && time.Since(firstAnswer) < applied.LingerTime {
+			return errNoBalancers
+		}
+		used = slices.ContainsFunc(found, func(b hoststate.Balancer) bool {
+			host := hoststate.Host{Key: strings.TrimPrefix(s.entry.key, b.Prefix+"/")}
+			return !b.Reports() || b.Lists(host) && !b.Of(host).SafeToStop()
+		})
+		return nil
+	})
+	if err != nil && !errors.Is(err, errNoBalancers) && !errors.Is(err, context.Canceled) {
+		s.logger().WarnContext(ctx, "load balancers may still use the service", "error", err)
+	}
+	return used
+}

@@ -1,0 +1,72 @@
+package agent
+
+import (
+	"context"
+	"path"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"rollcall/internal/fleet/routing"
+	"rollcall/lbsync/pool"
+)
+
+// A claimer creates the missing routes of a service, beside its heartbeats.
+type claimer struct {
+	isUp      atomic.Bool   // what the entry says
+	beat      chan struct{} // one slot; a heartbeat has succeeded
+	recreated atomic.Bool   // the entry was missing, so the routes may be too
+}
+
+func newClaimer() *claimer { return &claimer{beat: make(chan struct{}, 1)} }
+
+// noteValue takes the value that the next heartbeat writes.
+func (c *claimer) noteValue(value string) {
+	server, err := pool.ParseValue(value, 1)
+	c.isUp.Store(err == nil && server.State == pool.Up)
+}
+
+func (c *claimer) noteHeartbeat(err error) {
+	if err == nil && c.isUp.Load() {
+		select {
+		case c.beat <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// run sends no request while all claims are settled.
+func (c *claimer) run(ctx context.Context, claims *routing.Claims) {
+	var retry <-chan time.Time
+	for {
+		select {
+		case <-c.beat:
+		case <-retry:
+		case <-ctx.Done():
+			return
+		}
+		if retry = nil; !c.isUp.Load() {
+			continue
+		}
+		if c.recreated.Swap(false) {
+			claims.Reopen()
+		}
+		claims.Try(ctx)
+		if due, isOpen := claims.Next(); isOpen {
+			retry = time.After(time.Until(due))
+		}
+	}
+}
+
+// claimRoutes creates the service's routes until stop is called or ctx ends.
+func (s *Service) claimRoutes(ctx context.Context, c *claimer) (stop func()) {
+	names, _ := routing.ParseClaims(s.Routes) // Validate has checked them.
+	if len(names) == 0 {
+		return func() {}
+	}
+	claims := routing.Registry{Client: s.client, Reports: s.Reports}.NewClaims(path.Dir(s.entry.key), names, s.logger())
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { c.run(ctx, claims) })
+	return func() { cancel(); running.Wait() }
+}

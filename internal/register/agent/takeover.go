@@ -1,0 +1,65 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"rollcall/internal/base/faults"
+	"rollcall/lbsync/pool"
+	"rollcall/registry/client"
+)
+
+var errKeepsEntry = errors.New("the key has an entry that is up, and this service has not worked yet; check its port and its health check")
+
+// awaitState returns the first state to register, and nothing if ctx ends before. A service that has never worked does not replace an entry
+// that is up, such as one from "lbsync init": its check or its port may be wrong. An entry of the agent's previous run expires meanwhile.
+func (s *Service) awaitState(ctx context.Context, states <-chan pool.State) (state pool.State) {
+	for again := (<-chan time.Time)(nil); ; again = time.After(s.Check.Interval) {
+		select {
+		case state = <-states:
+		case <-again:
+		case <-ctx.Done():
+			return ""
+		}
+		err := s.checkTakeover(ctx, state)
+		if err == nil {
+			return state
+		}
+		if s.noteFault(faults.Register, err); again == nil && ctx.Err() == nil {
+			s.logger().WarnContext(ctx, "service not registered", "error", err)
+		}
+	}
+}
+
+// checkTakeover returns an error if a first state may replace a working entry with a failing one.
+func (s *Service) checkTakeover(ctx context.Context, state pool.State) error {
+	own, err := pool.ParseValue(s.entry.value, 0)
+	isLocal := err == nil && s.entry.ip.IsValid() && own.Addr.Addr() == s.entry.ip // This machine may not reach another address.
+	if state == pool.Up && (!isLocal || s.Listens(ctx)) {
+		return nil
+	}
+	present, err := s.workingEntry(ctx)
+	if present.Value != "" && (state == pool.Down || addressIn(present.Value) != addressIn(s.entry.value)) {
+		return errKeepsEntry
+	}
+	return err
+}
+
+// workingEntry returns the entry at the service's key if that is up, and otherwise the zero value.
+func (s *Service) workingEntry(ctx context.Context) (client.Node, error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*dialTimeout) // The first node may be dead.
+	defer cancel()
+	resp, err := s.client.Get(ctx, s.entry.key, client.GetOptions{})
+	if client.IsNotFound(err) {
+		return client.Node{}, nil
+	}
+	if err != nil || resp.Node == nil {
+		return client.Node{}, err
+	}
+	server, _ := pool.ParseValue(resp.Node.Value, 1)                                                             // An invalid value has no state.
+	if isRival := resp.Node.TTL > 0 && s.isOfOtherMachine(resp.Node.Value); isRival || server.State != pool.Up { // awaitKey waits for the other machine.
+		return client.Node{}, nil
+	}
+	return *resp.Node, nil
+}

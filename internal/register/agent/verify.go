@@ -1,0 +1,70 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"path/filepath"
+
+	"rollcall/internal/base/ownaddr"
+	"rollcall/lbsync/pool"
+	"rollcall/registry/client"
+)
+
+// The methods in this file let another process than the agent judge a service that it has set up. They write nothing.
+
+// ErrLoopbackOnly means that a service passes its check, and that no load balancer on another machine can reach it.
+var ErrLoopbackOnly = errors.New("the service listens on 127.0.0.1, but not where load balancers connect")
+
+// Try runs the service's check once. The settings must have no placeholder of a cloud.
+func (s *Service) Try(ctx context.Context) (err error) {
+	if s.entry, err = s.resolve(ctx); err != nil {
+		return err
+	}
+	try, err := s.probe()
+	if try == nil {
+		return err
+	}
+	if err := try.within(ctx, s.Check.Timeout); err != nil {
+		return fmt.Errorf("the check %s fails: %w", s.Check.Target, err)
+	}
+	if s.checksOwnPort() && !s.Listens(ctx) {
+		return fmt.Errorf("%w: %s", ErrLoopbackOnly, addressIn(s.entry.value))
+	}
+	return nil
+}
+
+// ErrNoEntry means that the registry lacks a service's entry, or has one that the agent has yet to replace.
+var ErrNoEntry = errors.New("the agent has not registered it as up")
+
+// Verify returns the service's address if the registry has its own entry, and that is up. Otherwise the error says why not. The agent's check
+// decides, since its file may have more settings.
+func (s *Service) Verify(ctx context.Context) (netip.AddrPort, error) {
+	failure := s.Try(ctx)
+	address, err := s.readOwn(ctx)
+	if errors.Is(failure, ErrLoopbackOnly) || failure != nil && errors.Is(err, ErrNoEntry) {
+		err = failure
+	}
+	return address, err
+}
+
+func (s *Service) readOwn(ctx context.Context) (netip.AddrPort, error) {
+	resp, err := s.client.Get(ctx, s.entry.key, client.GetOptions{})
+	if client.IsNotFound(err) {
+		err = ErrNoEntry
+	}
+	if err != nil {
+		return netip.AddrPort{}, err
+	}
+	own, _ := pool.ParseValue(s.entry.value, 1)
+	found, _ := pool.ParseValue(resp.Node.Value, 1)
+	switch {
+	case s.isOfOtherMachine(resp.Node.Value) && !ownaddr.IsLocal(found.Addr.Addr()):
+		err = fmt.Errorf("the machine at %s has that key; on a clone, delete the files in %s and %s, and join with another --name",
+			addressIn(resp.Node.Value), filepath.Dir(s.TLS.Key), filepath.Join(filepath.Dir(s.TLS.CACert), "register.d"))
+	case found.Addr.Port() != own.Addr.Port() || found.State != pool.Up || resp.Node.TTL == 0:
+		err = ErrNoEntry
+	}
+	return found.Addr, err
+}

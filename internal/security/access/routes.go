@@ -1,0 +1,65 @@
+package access
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"rollcall/internal/fleet/route"
+	"rollcall/lbsync/config"
+	"rollcall/lbsync/pool"
+	"rollcall/registry"
+	"rollcall/registry/httpapi"
+)
+
+// maxHostRoutes bounds the routes that hosts create. They have no TTL, and each load balancer reads them all.
+const maxHostRoutes = 10000
+
+// reaches reports whether a pattern counts for a key. One for routes must name their directory: /*/{instance} is meant for entries.
+func (p writeRule) reaches(key registry.Key) bool {
+	return key != route.Dir && !key.IsBelow(route.Dir) || strings.HasPrefix(p.pattern, route.Dir+"/")
+}
+
+// servicePattern returns the name of the service whose entries a key pattern matches. Below /services, its entries may have subdirectories.
+func servicePattern(pattern string) string {
+	if rest, isBelow := strings.CutPrefix(path.Dir(pattern), config.ServicesDir+"/"); isBelow {
+		service, _, _ := strings.Cut(rest, "/")
+		return service
+	}
+	return path.Base(path.Dir(pattern))
+}
+
+// mayClaim decides on a write below [route.HostsDir] that no key pattern allows.
+func (c *caller) mayClaim(w httpapi.Write) error {
+	e := route.ParseEntry(strings.TrimPrefix(string(w.Key), route.Dir+"/"), w.Value)
+	_, isWildcard := e.Name.Parent()
+	isOwn := func(pattern string) bool {
+		matches, err := path.Match(pattern, w.Value)
+		return matches && err == nil
+	}
+	switch {
+	case len(c.routeServices) == 0:
+		return c.refusal("creating a route", "a rule with routes: true")
+	case !w.CreatesOnly:
+		return c.refusal("writing a route other than by PUT with prevExist=false and no TTL", "the role "+roleAdmin)
+	case e.Fault.Reason == route.InvalidName:
+		return fmt.Errorf("%s cannot create the route: %s", c, e.Fault)
+	case isWildcard:
+		return c.refusal("creating a wildcard route", "the role "+roleAdmin)
+	case !pool.IsServiceName(w.Value) || !slices.ContainsFunc(c.routeServices, isOwn):
+		return c.refusal(fmt.Sprintf("creating a route to %.80q", w.Value), "a rule with routes: true whose keys are in a directory of that name")
+	case c.rules.hostRoutes != nil && c.rules.hostRoutes() >= maxHostRoutes:
+		return fmt.Errorf(`hosts have reached their limit of %d routes; remove some with "registry route rm", or use "registry route set"`, maxHostRoutes)
+	}
+	return c.checkSecrets("writing", w.Key, true)
+}
+
+// CountHostRoutes returns how many routes hosts have created in a store, for [Options].HostRoutes.
+func CountHostRoutes(store *registry.Store) int {
+	found, err := store.Get(route.HostsDir, registry.GetOptions{})
+	if err != nil {
+		return 0
+	}
+	return len(found.Entries)
+}

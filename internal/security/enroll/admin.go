@@ -1,0 +1,218 @@
+package enroll
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/netip"
+	"path"
+	"slices"
+	"time"
+
+	"rollcall/internal/security/pki"
+	"rollcall/registry"
+	"rollcall/registry/client"
+)
+
+// keepExpired is how long an expired token stays listed, so that a join with it gets the real reason.
+const keepExpired = 7 * 24 * time.Hour
+
+// ErrNoCA means that the nodes have no CA key, so that they neither issue nor accept tokens.
+var ErrNoCA = errors.New(`this cluster has no CA: it was not set up with "registry init"; see docs/access.md`)
+
+// Admin lists and changes tokens and machines through the keys API.
+type Admin struct{ Client *client.Client }
+
+// Validate returns what is wrong with a token that is to be created.
+func (t *Token) Validate() error {
+	switch {
+	case !t.Role.IsValid():
+		return fmt.Errorf("invalid --role %q: must be node, host, balancer, reader or admin", t.Role)
+	case t.Role == pki.Host && len(t.Services) == 0:
+		return errors.New("a host token needs --service, such as --service web")
+	case t.Role != pki.Host && t.Role != pki.Balancer && len(t.Services) > 0:
+		return errors.New("--service is only for the roles host and balancer")
+	}
+	var errs []error
+	for _, service := range t.Services {
+		errs = append(errs, CheckService(service))
+	}
+	return errors.Join(errs...)
+}
+
+// CreateToken stores a token with the role, services and description of t, and returns its record and its secret.
+func (a Admin) CreateToken(ctx context.Context, t Token, ttl time.Duration) (Token, Secret, error) {
+	pin, err := a.pin(ctx)
+	if err = cmp.Or(t.Validate(), err); err != nil {
+		return t, Secret{}, err
+	}
+	secret := newSecret(t.Role, pin)
+	t.ID, t.Hash, t.Created, t.Reusable = secret.ID, secret.hash(), time.Now().UTC(), t.Reusable || !t.Role.IsMachine()
+	t.Expires = t.Created.Add(ttl)
+	if err := set(ctx, a.Client, tokensDir.Child(t.ID), t); err != nil {
+		return t, Secret{}, err
+	}
+	all, _ := a.Tokens(ctx) // The next call removes what this one cannot.
+	for _, old := range all {
+		if time.Since(old.Expires) > keepExpired {
+			_, _ = a.RevokeToken(ctx, old.ID)
+		}
+	}
+	t.Hash = ""
+	return t, secret, nil
+}
+
+// A TokenState is a token in a list.
+type TokenState struct {
+	Token
+	// State is "valid", "used" or "expired".
+	State string `json:"state"`
+}
+
+// Tokens returns all tokens, the oldest first.
+func (a Admin) Tokens(ctx context.Context) ([]TokenState, error) {
+	tokens, err1 := list[Token](ctx, a, tokensDir)
+	used, err2 := a.names(ctx, usedDir)
+	all := []TokenState{}
+	for _, t := range tokens {
+		state := TokenState{t, "valid"}
+		state.Hash = ""
+		if used[t.ID] {
+			state.State = "used"
+		} else if !time.Now().Before(t.Expires) {
+			state.State = "expired"
+		}
+		all = append(all, state)
+	}
+	slices.SortFunc(all, func(a, b TokenState) int { return a.Created.Compare(b.Created) })
+	return all, cmp.Or(err1, err2)
+}
+
+// RevokeToken removes a token, given by its ID or in full, and returns its ID. Machines that have joined with it stay.
+func (a Admin) RevokeToken(ctx context.Context, id string) (string, error) {
+	if secret, err := ParseSecret(id); err == nil {
+		id = secret.ID
+	}
+	if err := CheckName("token ID", id); err != nil {
+		return "", errors.New(`invalid token ID; "registry token list" shows all`)
+	}
+	_, err := a.Client.Delete(ctx, string(tokensDir.Child(id)), client.DeleteOptions{})
+	if client.IsNotFound(err) {
+		return id, fmt.Errorf(`token %s %w; "registry token list" shows all`, id, ErrNotFound)
+	}
+	if err != nil {
+		return id, err
+	}
+	return id, a.remove(ctx, usedDir.Child(id))
+}
+
+// ErrNotFound means that there is no such token or machine, or no longer.
+var ErrNotFound = errors.New("is unknown or already revoked")
+
+// A MachineState is a machine in a list.
+type MachineState struct {
+	Machine
+	// State is "online", "offline" or "revoked".
+	State string `json:"state"`
+}
+
+// The states of a machine.
+const (
+	Online  = "online"
+	Offline = "offline"
+	Revoked = "revoked"
+)
+
+// Machines returns all machines, by role and name.
+func (a Admin) Machines(ctx context.Context) ([]MachineState, error) {
+	machines, err1 := list[Machine](ctx, a, machinesDir)
+	online, err2 := a.names(ctx, onlineDir)
+	revoked, err3 := a.names(ctx, revokedDir)
+	all := []MachineState{}
+	for _, m := range machines {
+		state := MachineState{m, Offline}
+		if revoked[m.ID] {
+			state.State = Revoked
+		} else if online[m.ID] {
+			state.State = Online
+		}
+		all = append(all, state)
+	}
+	return all, cmp.Or(err1, err2, err3)
+}
+
+// HostAt returns the name of the one online host that has an address on any of its interfaces, or nothing.
+func (a Admin) HostAt(ctx context.Context, ip netip.Addr) (string, error) {
+	all, err := a.Machines(ctx)
+	all = slices.DeleteFunc(all, func(m MachineState) bool {
+		return m.Role != pki.Host || m.State != Online || !slices.Contains(m.Interfaces, ip)
+	})
+	if len(all) != 1 {
+		return "", err
+	}
+	return all[0].Name, err
+}
+
+func (a Admin) pin(ctx context.Context) (string, error) {
+	resp, err := a.Client.Get(ctx, string(pinKey), client.GetOptions{})
+	if client.IsNotFound(err) {
+		return "", ErrNoCA
+	}
+	if err != nil {
+		return "", err
+	}
+	return resp.Node.Value, nil
+}
+
+// entries returns those of a directory that may be missing.
+func (a Admin) entries(ctx context.Context, dir registry.Key) ([]*client.Node, error) {
+	resp, err := a.Client.Get(ctx, string(dir), client.GetOptions{Sorted: true})
+	if client.IsNotFound(err) {
+		_, err = a.pin(ctx)
+		return nil, err
+	}
+	if err != nil {
+		return nil, err
+	}
+	return resp.Node.Nodes, nil
+}
+
+// names returns the names of the entries of a directory.
+func (a Admin) names(ctx context.Context, dir registry.Key) (map[string]bool, error) {
+	entries, err := a.entries(ctx, dir)
+	names := map[string]bool{}
+	for _, e := range entries {
+		names[path.Base(e.Key)] = true
+	}
+	return names, err
+}
+
+// list returns the valid records of a directory.
+func list[T Token | Machine](ctx context.Context, a Admin, dir registry.Key) ([]T, error) {
+	entries, err := a.entries(ctx, dir)
+	var all []T
+	for _, e := range entries {
+		var record T
+		if json.Unmarshal([]byte(e.Value), &record) == nil {
+			all = append(all, record)
+		}
+	}
+	return all, err
+}
+
+func set[T Token | revocation](ctx context.Context, c *client.Client, key registry.Key, record T) error {
+	value, err := json.Marshal(record)
+	if err == nil {
+		_, err = c.Set(ctx, string(key), string(value), client.SetOptions{})
+	}
+	return err
+}
+
+func (a Admin) remove(ctx context.Context, key registry.Key) error {
+	if _, err := a.Client.Delete(ctx, string(key), client.DeleteOptions{}); !client.IsNotFound(err) {
+		return err
+	}
+	return nil
+}

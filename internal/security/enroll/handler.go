@@ -1,0 +1,277 @@
+package enroll
+
+import (
+	"cmp"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"rollcall/internal/security/pki"
+	"rollcall/internal/security/tlsfiles"
+	"rollcall/lbsync/pool"
+	"rollcall/registry/httpapi"
+)
+
+// maxRequest is the size of the largest join request in bytes.
+const maxRequest = 16 << 10
+
+// Handler serves [JoinPath] and [CheckInPath]. It reports each refusal to refused.
+func (s *Service) Handler(refused func(*http.Request, error)) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodPost {
+			w.Header().Set("Allow", http.MethodPost)
+			http.Error(w, "Method Not Allowed", http.StatusMethodNotAllowed)
+			return
+		}
+		r.Body = http.MaxBytesReader(w, r.Body, maxRequest)
+		remote, _ := netip.ParseAddrPort(r.RemoteAddr) // Without an address, no entry is the caller's.
+		from := remote.Addr().Unmap().WithZone("")
+		answer, err := s.serve(r, from)
+		refusal, isRefusal := errors.AsType[*RefusedError](err)
+		w.Header().Set("Content-Type", "application/json")
+		w.Header().Set("Cache-Control", "no-store")
+		switch {
+		case isRefusal:
+			refused(r, err)
+			w.WriteHeader(http.StatusForbidden)
+			_ = json.NewEncoder(w).Encode(refusal) // The client is gone if this fails.
+		case err != nil:
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		default:
+			answer.Time, answer.From, answer.Nodes = time.Now(), from, s.members()
+			_ = json.NewEncoder(w).Encode(answer)
+		}
+	})
+}
+
+func (s *Service) serve(r *http.Request, from netip.Addr) (*Answer, error) {
+	if err := s.opts.Ready(); err != nil {
+		return nil, err
+	}
+	if r.URL.Path == CheckInPath {
+		return s.serveCheckIn(r, from)
+	}
+	var req joinRequest
+	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
+		return nil, refuse(CodeInvalid, "invalid join request: %v", err)
+	}
+	return s.join(&req, from, time.Now())
+}
+
+func (s *Service) serveCheckIn(r *http.Request, from netip.Addr) (*Answer, error) {
+	cert, err := tlsfiles.ClientCertificate(r)
+	if cert == nil {
+		return nil, refuse(CodeCertificate, `%v; run "registry join" with a new token`, err)
+	}
+	var req checkInRequest
+	_ = json.NewDecoder(r.Body).Decode(&req) // The body is optional.
+	id, isJoined := s.Machine(cert)
+	if isJoined && req.IsLast {
+		return &Answer{}, s.ledger.remove(onlineDir.Child(id.ID))
+	}
+	answer, err := s.checkIn(cert, from, time.Now())
+	if err == nil {
+		s.noteInterfaces(id, globalIPs(req.Addresses))
+	}
+	return answer, err
+}
+
+// checkIn notes that a machine is online, and renews its certificate if that is due.
+func (s *Service) checkIn(cert *x509.Certificate, from netip.Addr, now time.Time) (*Answer, error) {
+	id, ok := s.Machine(cert)
+	if !ok {
+		return nil, refuse(CodeCertificate, "the certificate is not from the cluster's CA")
+	}
+	if err := s.ledger.checkRevoked(id); err != nil {
+		return nil, errors.Join(err, s.ledger.revokeKey(id))
+	}
+	answer, used := &Answer{}, cert
+	if id.Role == pki.Balancer {
+		s.ledger.suggestService(answer)
+	}
+	if s.isDue(cert, now) {
+		var err error
+		if cert, err = s.opts.CA.Issue(id, cert.PublicKey, pki.Addresses(cert), now, s.opts.Lifetime); err != nil {
+			return nil, err
+		}
+		answer.Certificate = string(pki.EncodeCerts(cert, s.opts.CA.Cert))
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	err := s.record(cert, used, from, now)
+	if _, revoked := errors.AsType[*RefusedError](err); revoked {
+		return nil, err
+	}
+	return answer, nil // Certificates must not expire because the disk or the registry is full. The next check-in writes the record.
+}
+
+// An admission is a join that has passed all checks.
+type admission struct {
+	token    Token
+	machine  Machine
+	csr      *x509.CertificateRequest
+	service  string    // that of a load balancer
+	replaces []Machine // offline machines with the same name
+}
+
+// join admits a machine. Repeating it with the same key has the same result.
+func (s *Service) join(req *joinRequest, from netip.Addr, now time.Time) (*Answer, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a, err := s.admit(req, from, now)
+	if err != nil {
+		return nil, err
+	}
+	answer := &Answer{Services: a.token.Services}
+	if a.machine.Role == pki.Node {
+		if answer.Cluster, err = s.opts.Cluster(); err != nil {
+			return nil, err
+		}
+	}
+	if a.machine.Role == pki.Balancer {
+		s.ledger.suggestService(answer)
+		a.service = cmp.Or(req.Service, cmp.Or(answer.Services...))
+	}
+	if req.DryRun {
+		answer.Cluster = nil
+		return answer, nil
+	}
+	cert, err := s.opts.CA.Issue(a.machine.Identity, a.csr.PublicKey, req.Addresses, now, s.opts.Lifetime)
+	if err != nil {
+		return nil, refuse(CodeInvalid, "%v", err)
+	}
+	a.machine.Expires, a.machine.Overdue = cert.NotAfter, overdueAt(cert)
+	if err := s.commit(a, now); err != nil {
+		return nil, err
+	}
+	m := a.machine
+	s.opts.Log.Info("machine joined", "role", m.Role, "name", m.Name, "services", m.Services, "from", m.Address, "token", m.Token)
+	s.opts.Audit(httpapi.Change{Caller: fmt.Sprintf("token %q", m.Token), From: m.Address, Action: "join", Key: string(machineKey(m.Identity))})
+	answer.Certificate = string(pki.EncodeCerts(cert, s.opts.CA.Cert))
+	return answer, nil
+}
+
+// admit returns what a join would do, or why it is refused.
+func (s *Service) admit(req *joinRequest, from netip.Addr, now time.Time) (*admission, error) {
+	secret, err := ParseSecret(req.Token)
+	if err != nil || !secret.Role.IsMachine() {
+		return nil, refuse(CodeInvalid, "invalid join token")
+	}
+	a := &admission{}
+	if a.token, err = s.ledger.token(secret, now); err != nil {
+		return nil, err
+	}
+	if a.csr, err = x509.ParseCertificateRequest(req.CSR); err == nil {
+		err = cmp.Or(a.csr.CheckSignature(), CheckName("name", req.Name))
+	}
+	if err != nil {
+		return nil, refuse(CodeInvalid, "%v", err)
+	}
+	id := req.identity(a.token)
+	id.ID = pki.Fingerprint(a.csr.RawSubjectPublicKeyInfo)
+	known, isKnown := read[Machine](s.ledger, machineKey(id))
+	if err := cmp.Or(s.checkToken(a.token, id), s.checkEntry(id, known, from)); err != nil {
+		return nil, err
+	}
+	a.machine = Machine{Identity: id, Address: from.String(), Token: a.token.ID, Joined: now, Sources: known.Sources, Interfaces: known.Interfaces}
+	a.machine.noteSource(from)
+	if isKnown {
+		a.machine.Joined = known.Joined
+	}
+	services := slices.Concat(known.Services, id.Services)
+	for _, other := range req.Others {
+		one := pki.Identity{Role: id.Role, Name: id.Name, Services: []string{other}}
+		if id.Role == pki.Host && slices.Contains(a.token.Services, other) && s.checkEntry(one, known, from) == nil {
+			services = append(services, other)
+		}
+	}
+	a.machine.Services = slices.Compact(slices.Sorted(slices.Values(services)))
+	a.replaces, err = s.claimName(a.token, id, isKnown)
+	return a, err
+}
+
+// checkToken returns why a valid token does not admit this machine.
+func (s *Service) checkToken(t Token, id pki.Identity) error {
+	if id.Role == pki.Host && !slices.Contains(t.Services, id.Services[0]) {
+		return refuse(CodeService, "token %s is for the services %s, not %.80q", t.ID, strings.Join(t.Services, ", "), id.Services[0])
+	}
+	if err := s.ledger.checkRevoked(id); err != nil {
+		if r, ok := read[revocation](s.ledger, revokedDir.Child(id.ID)); ok && t.Created.After(r.At) {
+			return refuse(CodeNeedsNewKey, "the machine's key is revoked; it needs a new one")
+		}
+		return err
+	}
+	if user, used := s.ledger.value(usedDir.Child(t.ID)); used && user != machineKey(id).Name() {
+		return refuse(CodeUsed, `token %s is for one machine and was used; create another with "registry token create"`, t.ID)
+	}
+	return nil
+}
+
+// checkEntry protects the entries of a host that has registered without joining, or whose agent is restarting. That host itself may join.
+func (s *Service) checkEntry(id pki.Identity, known Machine, from netip.Addr) error {
+	for _, service := range id.Services {
+		if slices.Contains(known.Services, service) {
+			continue
+		}
+		for _, entry := range s.ledger.listOf(ServicesDir.Child(service), id.Name) {
+			const anyPort = 1
+			if server, err := pool.ParseValue(entry.Value, anyPort); err != nil || server.Addr.Addr() != from {
+				return refuse(CodeNameTaken, "%s is registered with another address than %s; choose another --name, or stop that host. "+
+					"If it is this one, join at a node's address in the entry's network", entry.Key, from)
+			}
+		}
+	}
+	return nil
+}
+
+// claimName returns the machines that lose their name to this one. They are offline, and the token covers all their services.
+func (s *Service) claimName(t Token, id pki.Identity, isKnown bool) ([]Machine, error) {
+	if id.Role == pki.Node && !isKnown && slices.ContainsFunc(s.opts.Members(), func(m Member) bool { return m.Name == id.Name && !m.Missing }) {
+		return nil, refuse(CodeNameTaken, "a running node is named %s; stop it, or choose another --name", id.Name)
+	}
+	others := slices.DeleteFunc(s.ledger.machines(machinePrefix(id.Role, id.Name)), func(m Machine) bool {
+		return m.ID == id.ID || s.ledger.checkRevoked(m.Identity) != nil
+	})
+	for _, m := range others {
+		why := ""
+		switch {
+		case s.ledger.isOnline(m.ID):
+			why = fmt.Sprintf("was online in the last %v", onlineTTL)
+		case slices.ContainsFunc(m.Services, func(service string) bool { return !slices.Contains(t.Services, service) }):
+			why = "is in services that the token is not for"
+		default:
+			continue
+		}
+		return nil, refuse(CodeNameTaken, `another %s is named %s and %s; choose another --name, or run "registry machines revoke %[2]s" on a node`,
+			id.Role, id.Name, why)
+	}
+	return others, nil
+}
+
+// commit writes the records of an admission. After a failure the same machine can repeat the join.
+func (s *Service) commit(a *admission, now time.Time) error {
+	key := machineKey(a.machine.Identity)
+	if !a.token.Reusable {
+		if err := s.ledger.put(usedDir.Child(a.token.ID), key.Name(), 0); err != nil {
+			return err
+		}
+	}
+	if err := s.ledger.noteService(a.service); err != nil {
+		return err
+	}
+	for _, old := range a.replaces {
+		if err := s.ledger.replace(old, now, s.opts.Lifetime); err != nil {
+			return err
+		}
+	}
+	if err := write(s.ledger, key, a.machine); err != nil {
+		return err
+	}
+	return errors.Join(s.ledger.undrainSuccessor(a.machine), s.ledger.setOnline(a.machine.ID))
+}

@@ -1,0 +1,178 @@
+package enroll
+
+import (
+	"crypto/subtle"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"rollcall/internal/security/pki"
+	"rollcall/registry"
+)
+
+// A ledger reads and writes the records in a node's store.
+type ledger struct{ store *registry.Store }
+
+// value returns the value of a key, and whether it exists.
+func (l ledger) value(key registry.Key) (string, bool) {
+	found, err := l.store.Get(key, registry.GetOptions{Uncounted: true})
+	if err != nil {
+		return "", false
+	}
+	return found.Value, true
+}
+
+// list returns the entries of a directory.
+func (l ledger) list(dir registry.Key) []registry.Listing {
+	found, _ := l.store.Get(dir, registry.GetOptions{Uncounted: true}) // A missing directory is empty.
+	return found.Entries
+}
+
+// listOf returns the entries of a directory that are for a host or its containers.
+func (l ledger) listOf(dir registry.Key, host string) (own []registry.Listing) {
+	for _, entry := range l.list(dir) {
+		if MachineOf(string(entry.Key)) == host {
+			own = append(own, entry)
+		}
+	}
+	return own
+}
+
+// read returns the record under a key, and whether there is a valid one.
+func read[T Token | Machine | revocation](l ledger, key registry.Key) (record T, ok bool) {
+	value, ok := l.value(key)
+	return record, ok && json.Unmarshal([]byte(value), &record) == nil
+}
+
+func write[T Machine | revocation](l ledger, key registry.Key, record T) error {
+	value, err := json.Marshal(record)
+	if err != nil {
+		return err
+	}
+	return l.put(key, string(value), 0)
+}
+
+func (l ledger) put(key registry.Key, value string, ttl time.Duration) error {
+	_, err := l.store.Put(key, registry.PutOptions{Value: value, TTL: ttl})
+	return err
+}
+
+// ensure writes a value without a TTL, unless the key has it.
+func (l ledger) ensure(key registry.Key, value string) error {
+	if present, exists := l.value(key); exists && present == value {
+		return nil
+	}
+	return l.put(key, value, 0)
+}
+
+// remove deletes a key if it exists.
+func (l ledger) remove(key registry.Key) error {
+	_, err := l.store.Delete(key, registry.DeleteOptions{})
+	if refused, ok := errors.AsType[*registry.Error](err); ok && refused.Code == registry.CodeKeyNotFound {
+		return nil
+	}
+	return err
+}
+
+// token returns the record of a token that is valid now.
+func (l ledger) token(s Secret, now time.Time) (Token, error) {
+	t, ok := read[Token](l, tokensDir.Child(s.ID))
+	switch {
+	case !ok || subtle.ConstantTimeCompare([]byte(t.Hash), []byte(s.hash())) != 1:
+		return t, refuse(CodeUnknownToken, `token %s is unknown or revoked; create one with "registry token create"`, s.ID)
+	case t.Role != s.Role:
+		return t, refuse(CodeRole, "token %s is for the role %s, not %s", s.ID, t.Role, s.Role)
+	case !now.Before(t.Expires):
+		return t, refuse(CodeExpired, `token %s expired at %s (node time: %s); create another with "registry token create"`,
+			s.ID, stamp(t.Expires), stamp(now))
+	}
+	return t, nil
+}
+
+// tokens returns all records of tokens, the oldest first.
+func (l ledger) tokens() (all []Token) {
+	for _, entry := range l.list(tokensDir) {
+		var t Token
+		if json.Unmarshal([]byte(entry.Value), &t) == nil {
+			all = append(all, t)
+		}
+	}
+	slices.SortFunc(all, func(a, b Token) int { return a.Created.Compare(b.Created) })
+	return all
+}
+
+// checkRevoked returns an error if a machine is revoked.
+func (l ledger) checkRevoked(id pki.Identity) error {
+	value, revoked := l.value(revokedDir.Child(id.ID))
+	if !revoked {
+		return l.checkRevokedName(id)
+	}
+	var r revocation
+	_ = json.Unmarshal([]byte(value), &r) // The key revokes, whatever its value.
+	why := "was revoked"
+	if !r.ReplacedUntil.IsZero() {
+		why = "was replaced by another machine with its name"
+	}
+	return refuse(CodeRevoked, `%s %s %s at %s; run "registry join" with a token created since`, id.Role, id.Name, why, stamp(r.At))
+}
+
+// checkRevokedName returns an error for a certificate from before the revocation of its name. A machine with the record of a join is
+// revoked by its ID or not at all, so a wrong clock does not lock the next one with that name out.
+func (l ledger) checkRevokedName(id pki.Identity) error {
+	r, revoked := read[revocation](l, revokedNameKey(id.Role, id.Name))
+	if !revoked || id.Issued.IsZero() || id.Issued.After(r.At) {
+		return nil
+	}
+	if m, _ := read[Machine](l, machineKey(id)); m.Token != "" {
+		return nil
+	}
+	return refuse(CodeRevoked, `%s %s was revoked at %s; run "registry join" with a new token`, id.Role, id.Name, stamp(r.At))
+}
+
+// revokeKey extends the revocation of a name to the key of a machine that has shown up, as if the cluster had known it then.
+func (l ledger) revokeKey(id pki.Identity) error {
+	if _, done := l.value(revokedDir.Child(id.ID)); done {
+		return nil
+	}
+	value, _ := l.value(revokedNameKey(id.Role, id.Name))
+	return l.put(revokedDir.Child(id.ID), value, 0)
+}
+
+func (l ledger) isOnline(id string) bool {
+	_, online := l.value(onlineDir.Child(id))
+	return online
+}
+
+func (l ledger) setOnline(id string) error { return l.put(onlineDir.Child(id), "", onlineTTL) }
+
+// machines returns those whose key's name begins with a prefix.
+func (l ledger) machines(prefix string) []Machine {
+	var all []Machine
+	for _, entry := range l.list(machinesDir) {
+		var m Machine
+		if strings.HasPrefix(entry.Key.Name(), prefix) && json.Unmarshal([]byte(entry.Value), &m) == nil {
+			all = append(all, m)
+		}
+	}
+	return all
+}
+
+// replace revokes a machine whose name goes to another one.
+func (l ledger) replace(old Machine, now time.Time, lifetime time.Duration) error {
+	until := now
+	if old.Expires.After(now) {
+		until = old.Expires
+	}
+	// A node that does not know of the revocation yet may renew the certificate once more.
+	if err := write(l, revokedDir.Child(old.ID), revocation{At: now, ReplacedUntil: until.Add(lifetime)}); err != nil {
+		return err
+	}
+	return l.remove(machineKey(old.Identity))
+}
+
+func refuse(code Code, format string, args ...any) error {
+	return &RefusedError{Code: code, Message: fmt.Sprintf(format, args...)}
+}

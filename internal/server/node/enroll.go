@@ -1,0 +1,119 @@
+package node
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"rollcall/internal/base/smallfile"
+	"rollcall/internal/security/enroll"
+	"rollcall/registry/httpapi"
+)
+
+// validateEnroll refuses a CA key without what its certificates need.
+func (c *Config) validateEnroll() error {
+	switch {
+	case c.CAKey == "":
+		return nil
+	case c.TLS.ClientCA == "" || c.Access == "":
+		return errors.New("--ca-key: needs --tls-client-ca with the CA's certificate, and --access")
+	case c.CertLifetime < enroll.MinLifetime:
+		return fmt.Errorf("--cert-lifetime %v: must be at least %v", c.CertLifetime, enroll.MinLifetime)
+	}
+	return nil
+}
+
+// addSeeds adds the nodes that a joined node has met to those that it is told to join.
+func (c *Config) addSeeds() {
+	if c.CAKey == "" || !c.Gossip.isOn() {
+		return
+	}
+	for _, seed := range enroll.Seeds(c.TLS.Cert) {
+		if !slices.Contains(c.Gossip.Join, seed) {
+			c.Gossip.Join = append(c.Gossip.Join, seed)
+		}
+	}
+}
+
+func (c *Config) checkCA() error {
+	if c.CAKey == "" {
+		return nil
+	}
+	_, err := enroll.ReadCA(c.TLS.ClientCA, c.CAKey)
+	return err
+}
+
+// openEnroll lets machines join, if the node has the CA key.
+func (n *Node) openEnroll() error {
+	if n.cfg.CAKey == "" {
+		return nil
+	}
+	ca, err := enroll.ReadCA(n.cfg.TLS.ClientCA, n.cfg.CAKey)
+	if err != nil {
+		return named("--ca-key", err)
+	}
+	o := enroll.Options{
+		CA: ca, Lifetime: n.cfg.CertLifetime, Cert: n.cfg.TLS.Cert, Hosts: hostsOf(n.cfg.Advertise), Store: n.store, Log: n.log,
+		Ready: n.readyToEnroll, Members: n.enrollMembers, Cluster: n.cfg.sharedByNodes, Audit: func(httpapi.Change) {},
+	}
+	if n.audit != nil {
+		o.Audit = n.audit.Add
+	}
+	n.enroll = enroll.NewService(o)
+	n.access.Trust(n.enroll)
+	return nil
+}
+
+// readyToEnroll returns why this node must not judge tokens or issue certificates now.
+func (n *Node) readyToEnroll() error {
+	if err := n.synced(); err != nil || n.cluster == nil {
+		return err
+	}
+	return n.cluster.clock()
+}
+
+func (n *Node) enrollMembers() []enroll.Member {
+	all := []enroll.Member{{Name: n.cfg.Name, URLs: n.cfg.Advertise, Gossip: n.GossipAddr()}}
+	if n.cluster == nil {
+		return all
+	}
+	for _, m := range n.cluster.others() {
+		all = append(all, enroll.Member{Name: m.Name, URLs: m.ClientURLs, Gossip: strings.TrimPrefix(m.PeerURLs[0], "http://"), Missing: !m.MissingSince.IsZero()})
+	}
+	return all
+}
+
+// sharedByNodes returns what a new node gets from this one.
+func (c *Config) sharedByNodes() (*enroll.Cluster, error) {
+	if c.Gossip.KeyFile == "" {
+		return nil, errors.New("this node has no --gossip-key-file, so no other node can join it")
+	}
+	caKey, err1 := smallfile.Read(c.CAKey)
+	gossipKeys, err2 := smallfile.Read(c.Gossip.KeyFile)
+	rules, err3 := smallfile.Read(c.Access)
+	return &enroll.Cluster{
+		Name: c.Gossip.Cluster, CAKey: string(caKey), GossipKeys: string(gossipKeys), Rules: string(rules), SecretPrefix: c.SecretPrefix, CertLifetime: c.CertLifetime,
+	}, cmp.Or(err1, err2, err3)
+}
+
+// withEnroll serves joins and check-ins ahead of the API. They have credentials of their own, which no rule is about.
+func (n *Node) withEnroll(api http.Handler, instrument func(route string, next http.Handler) http.Handler) http.Handler {
+	if n.enroll == nil {
+		return api
+	}
+	h := n.enroll.Handler(n.access.Refused)
+	join, checkIn := instrument(enroll.JoinPath, h), instrument(enroll.CheckInPath, h)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case enroll.JoinPath:
+			join.ServeHTTP(w, r)
+		case enroll.CheckInPath:
+			checkIn.ServeHTTP(w, r)
+		default:
+			api.ServeHTTP(w, r)
+		}
+	})
+}

@@ -1,0 +1,165 @@
+package page
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"html/template"
+	"net"
+	"net/http"
+	"net/url"
+	"slices"
+	"time"
+
+	"rollcall/internal/base/text"
+	"rollcall/internal/fleet/maintenance"
+	"rollcall/lbsync/drain"
+	"rollcall/lbsync/fleet"
+	"rollcall/registry"
+	"rollcall/registry/client"
+	"rollcall/registry/httpapi"
+)
+
+// A hostView is what a viewer sees of one host.
+type hostView struct {
+	hostRow
+	// MayDrain is true if the rules let the viewer drain and undrain the host.
+	MayDrain bool
+	// MayDrainMachine is true if they let the viewer drain and undrain all hosts of its machine.
+	MayDrainMachine bool
+	// MayEdit is true if its entry has no TTL, and the rules let the viewer change it.
+	MayEdit bool
+	// Renewer is who keeps an entry with a TTL alive.
+	Renewer string
+	// IsLast is true if no other host of the service works.
+	IsLast bool
+	// IsFree is true if it is drained, and no load balancer uses it any more.
+	IsFree bool
+	// IsWholeMachine is true if it is drained together with its machine.
+	IsWholeMachine bool
+	// Notes say what has happened to the host.
+	Notes []note
+}
+
+// elements returns the parts of the page that follow the registry. The form is one of its own, so that nothing is lost that the viewer types
+// while the others change.
+func (v hostView) elements() []element {
+	return []element{newElement("host-state", "state", v), newElement("host-form", "form", v), newElement("host-notes", "notes", v)}
+}
+
+// A note is one thing that has happened.
+type note struct{ Time, Text, From string }
+
+// notes returns what this node remembers of a host, the latest first, if the viewer may know it.
+func (p *Page) notes(r *http.Request, path string) []note {
+	key, err := registry.ParseKey(path)
+	if caller := httpapi.CallerOf(r); err != nil || p.reader.isSecret(key) || caller != nil && caller.MayRead(key, false) != nil {
+		return nil
+	}
+	var all []note
+	now := time.Now()
+	for _, n := range slices.Backward(p.opts.Notes(key)) {
+		all = append(all, note{text.Clock(n.Time, now), n.Text, n.From})
+	}
+	return all
+}
+
+// showHost shows one host, and how to drain it.
+func (p *Page) showHost(w http.ResponseWriter, r *http.Request) {
+	p.answerHost(w, r, http.StatusOK, "")
+}
+
+// answerHost answers with the page of a host. The problem says why the viewer's last action failed.
+func (p *Page) answerHost(w http.ResponseWriter, r *http.Request, code int, problem string) {
+	view, there := p.viewHost(r)
+	if !there {
+		http.Error(w, "Host not found.", http.StatusNotFound)
+		return
+	}
+	parts := []template.HTML{}
+	for _, e := range view.elements() {
+		parts = append(parts, template.HTML(e.html)) //nolint:gosec // A template has made it.
+	}
+	answer(w, code, execute("host-page", map[string]any{
+		"Path": view.Path, "Events": "host/events?key=" + url.QueryEscape(view.Path), "Problem": problem, "Parts": parts, "Session": p.session(r),
+	}))
+}
+
+// viewHost returns what the sender of a request may see of the host that it names.
+func (p *Page) viewHost(r *http.Request) (view hostView, there bool) {
+	l, key := p.look(), r.FormValue("key")
+	view.Notes, view.MayDrain = p.notes(r, key), mayWrite(r, drain.Key(key))
+	s, h := l.host(registry.Key(key))
+	if s == nil {
+		view.Path, view.State = key, fleet.StateGone
+		return view, len(view.Notes) > 0
+	}
+	_, hasEntry := s.Entries[h.Key]
+	_, hasMark := s.Drained[h.Key]
+	view.hostRow = rowOf(s, h, l.at)
+	view.IsLast = s.isLeftEmpty(func(other fleet.Host) bool { return other.Key == h.Key })
+	view.IsFree, view.IsWholeMachine = h.IsDrained && s.IsFree(h), h.IsDrained && !hasMark
+	view.MayDrainMachine = h.Machine != "" && mayWrite(r, drain.Key(h.Machine))
+	if view.IsWholeMachine {
+		view.MayDrain = view.MayDrainMachine
+	}
+	view.MayEdit = hasEntry && view.Lease == "" && mayWrite(r, key)
+	if view.Lease != "" {
+		view.Renewer = p.renewer(registry.Key(key))
+	}
+	return view, true
+}
+
+// renewer names who keeps an entry with a TTL alive.
+func (p *Page) renewer(key registry.Key) string {
+	return cmp.Or(p.opts.Writer(key), `its host ("registry why" names the client)`)
+}
+
+// streamHost sends what changes on the page of a host.
+func (p *Page) streamHost(w http.ResponseWriter, r *http.Request) {
+	var shown []element
+	stream(w, r, func() (string, []string, time.Time) {
+		view, _ := p.viewHost(r)
+		now, events := view.elements(), []string(nil)
+		for i, e := range now {
+			if shown == nil || shown[i] != e {
+				events = append(events, partial(e.id, "outerMorph", e.html))
+			}
+		}
+		shown = now
+		return "", events, time.Now().Add(interval)
+	})
+}
+
+// changeHost drains a host, or ends that.
+func (p *Page) changeHost(w http.ResponseWriter, r *http.Request) {
+	key := r.PostFormValue("key")
+	err := p.change(r, func(ctx context.Context, c *client.Client) (err error) {
+		switch r.PostFormValue("do") {
+		case "drain":
+			_, err = maintenance.Add(ctx, c, key, drain.Mark{By: sender(r), Reason: r.PostFormValue("reason")}, 0)
+		case "undrain":
+			_, err = c.Delete(ctx, drain.Key(cmp.Or(r.PostFormValue("machine"), key)), client.DeleteOptions{})
+			if client.IsNotFound(err) {
+				err = nil // Somebody else was faster.
+			}
+		default:
+			err = errors.New("invalid action: expected drain or undrain")
+		}
+		return err
+	})
+	if err != nil {
+		p.answerHost(w, r, http.StatusForbidden, err.Error())
+		return
+	}
+	redirect(w, "host?key="+url.QueryEscape(key))
+}
+
+// sender names who sends a request.
+func sender(r *http.Request) string {
+	if caller := httpapi.CallerOf(r); caller != nil {
+		return caller.String()
+	}
+	host, _, _ := net.SplitHostPort(r.RemoteAddr)
+	return "somebody at " + host
+}

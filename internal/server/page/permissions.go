@@ -1,0 +1,77 @@
+package page
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"rollcall/internal/fleet/catalog"
+	"rollcall/registry"
+	"rollcall/registry/httpapi"
+)
+
+// mayWrite reports whether the access rules let the sender of a request change a key.
+func mayWrite(r *http.Request, key string) bool {
+	caller := httpapi.CallerOf(r)
+	return caller == nil || caller.MayWrite(httpapi.Write{Key: registry.Key(key), KeepsValue: true}) == nil
+}
+
+// deny answers a request for a form or a change that the access rules do not allow.
+func (p *Page) deny(w http.ResponseWriter, r *http.Request, key string) {
+	p.refuse(w, r, http.StatusForbidden, fmt.Errorf("permission denied: %s may not write %s; log in with an admin token", sender(r), key))
+}
+
+// anyHostKey stands for a host of a service whose name is not known yet. Only a rule with a wildcard matches it.
+func anyHostKey(prefix string) string { return prefix + "/*" }
+
+// forgetKey returns the key that the Forget button of a problem writes.
+func (o Options) forgetKey(absence registry.Key) registry.Key {
+	if o.isRosterKey(absence) {
+		return absence
+	}
+	return registry.Key(catalog.DismissalKey(string(o.Reports), string(absence)))
+}
+
+func (o Options) isRosterKey(key registry.Key) bool {
+	return slices.ContainsFunc(o.rosterDirs(), key.IsBelow)
+}
+
+// permissions are the changes that the fleet page offers to one viewer. Viewers with equal permissions share a view.
+type permissions struct {
+	id string
+	// add has the prefixes of services, forget the absences of problems.
+	add, forget map[string]bool
+}
+
+// permissions returns which of a look's changes the sender of a request may make.
+func (p *Page) permissions(r *http.Request, l *look) permissions {
+	may := permissions{add: map[string]bool{}, forget: map[string]bool{}}
+	var keys []string
+	offer := func(offers map[string]bool, name, key string) {
+		if mayWrite(r, key) {
+			offers[name], keys = true, append(keys, key)
+		}
+	}
+	for _, s := range l.services {
+		offer(may.add, string(s.prefix), anyHostKey(string(s.prefix)))
+	}
+	for _, problem := range l.summary.Problems {
+		if problem.Absence != "" {
+			offer(may.forget, problem.Absence, string(p.opts.forgetKey(registry.Key(problem.Absence))))
+		}
+	}
+	may.id = idOf(strings.Join(keys, "\x00"))
+	return may
+}
+
+// restrict returns a copy of a summary without the Forget buttons that the viewer may not use.
+func (may permissions) restrict(s summary) *summary {
+	s.Problems = slices.Clone(s.Problems)
+	for i, problem := range s.Problems {
+		if !may.forget[problem.Absence] {
+			s.Problems[i].Absence = ""
+		}
+	}
+	return &s
+}

@@ -1,0 +1,129 @@
+package page_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"rollcall/internal/fleet/route"
+	"rollcall/internal/server/node"
+	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/server/page"
+	"rollcall/registry"
+	"rollcall/registry/client"
+)
+
+// routeReport is that of a load balancer with the services mail and x.
+func routeReport(name string, unhealthy ...string) route.Report {
+	limits := route.Limits{{Domains: []string{"*"}, Services: []string{"*"}}, {Domains: []string{"*.example.com"}, Services: []string{"*"}, FromHosts: true}}
+	return route.Report{Name: name, Config: "/etc/haproxy.cfg", Limits: limits, Services: []string{"mail", "x"}, Unhealthy: unhealthy}
+}
+
+// showRoutes adds routes to [showFleet].
+func showRoutes(t *testing.T, c *client.Client) {
+	t.Helper()
+	for _, name := range []string{"lb1", "lb2", "lb3"} {
+		r := routeReport(name)
+		nodetest.Set(t, c, r.Key("/_lbsync"), r.Text())
+	}
+	nodetest.Set(t, c, route.Name("shop.example.com").Key(), "x=90 mail=10")
+	nodetest.Set(t, c, route.Name("mail.example.com").HostKey(), "mail")
+	nodetest.Set(t, c, route.Name("example.com/old").Key(), "x=1 mail=1")
+}
+
+// Routes appear, move and go in an open page. What strangers write is text.
+func TestRoutesInBrowser(t *testing.T) {
+	t.Parallel()
+	n, _ := nodetest.Run(t, node.Config{Name: "n1"})
+	c := nodetest.NewClient(t, n.URL())
+	showFleet(t, c)
+	b := open(t, n.URL())
+	b.sees("live", "no Routes")
+	showRoutes(t, c)
+	b.sees("Routes 2 ok, 1 degraded", "Route example.com/old: invalid target",
+		"shop.example.com ok mail 10% 2 of 2 5.0/s 0% shop.example.com ok x 90% 7 of 8 321/s 0% mail.example.com (from a host) ok mail 100%")
+
+	const script = `<img src=x onerror=alert(1)>`
+	down := routeReport("lb2", "mail")
+	down.Problems = []route.State{{Name: script + "\n\ndata: x", Target: route.To("x"), Fault: route.Fault{Reason: route.NotInRegistry}}}
+	nodetest.Set(t, c, down.Key("/_lbsync"), down.Text())
+	nodetest.Set(t, c, route.Dir+"/"+script, "x")
+	b.sees("Requests to mail.example.com fail on lb2 haproxy.cfg", "Service's errors mail.example.com (from a host) outage",
+		"/_routes/"+script+" degraded (invalid name", script+`\n\ndata: x degraded (kept although`)
+	if got := eval[int](b, `document.querySelectorAll("main img, main script").length`); got > 0 {
+		t.Errorf("%d elements are made of texts", got)
+	}
+	nodetest.Remove(t, c, route.Name("mail.example.com").HostKey())
+	b.sees("no mail.example.com")
+}
+
+func routedPage(secret ...registry.Key) (*page.Page, *registry.Store) {
+	store := registry.New(registry.Options{})
+	return page.New(page.Options{Name: "n1", Store: store, Reports: "/_lbsync", Secret: secret, Ready: func() error { return nil }}), store
+}
+
+// Of many routes the page shows problems and splits. It does not judge them again for a heartbeat of a report.
+func TestManyRoutes(t *testing.T) { //nolint:paralleltest // It counts allocations.
+	synctest.Test(t, func(t *testing.T) {
+		const routes = 10_000
+		p, store := routedPage()
+		for i := range routes - 2 {
+			set(t, store, fmt.Sprintf("/_routes/r%04d.test", i), "x", 0)
+		}
+		set(t, store, "/_routes/split.test", "mail=1 x=99", 0)
+		set(t, store, "/_routes/typo.test", "y", 0)
+		r := routeReport("lb1")
+		show := func(query string) string {
+			set(t, store, r.Key("/_lbsync"), r.Text(), 0)
+			time.Sleep(time.Second) // The previous look is too old.
+			return get(t, p, "/ui?q="+query).Body.String()
+		}
+		for query, want := range map[string]string{
+			"":       "|typo.test|outage (the load balancer has no HTTP service y)|y|100%|||\n|split.test|ok|mail|1%|||\n|split.test|ok|x|99%|||\n|r0000.test|",
+			" ":      "9999 ok, 1 outage; 9980 are not shown: use the search",
+			"R9997":  "errors\n|r9997.test|ok|x|100%|||\nNodes",
+			"mail":   "errors\n|split.test|",
+			"outage": "|y|100%|||\nNodes",
+			"xyz":    "nothing found",
+		} {
+			if got := textOf(show(strings.TrimSpace(query))); !strings.Contains(got, want) {
+				t.Errorf("search for %q:\n%.1500s", query, got)
+			}
+		}
+		if n := testing.AllocsPerRun(3, func() { show("") }); n > routes {
+			t.Errorf("%.0f allocations for a page of unchanged routes", n)
+		}
+	})
+}
+
+// Reports about routes reveal no secret route, and nothing about a secret service.
+func TestSecretRoutes(t *testing.T) {
+	t.Parallel()
+	for secret, hidden := range map[registry.Key][]string{
+		route.Dir:            {"Routes", ".test"},
+		route.HostsDir:       {"host.test", "lost.test"},
+		"/_routes/lost.test": {"lost.test"},
+		"/creds":             {"healthy host", "0 of 1"},
+	} {
+		page := func(secret ...registry.Key) string {
+			p, store := routedPage(secret...)
+			r := routeReport("lb1", "x")
+			r.Problems = []route.State{{Name: "lost.test", Target: route.To("mail"), Fault: route.Fault{Reason: route.NotInRegistry}}}
+			for key, value := range map[string]string{
+				r.Key("/_lbsync"): r.Text(), "/_routes/a.test": "x", "/_routes/from_hosts/host.test": "mail",
+				"/creds/db": "10.0.9.9:80", "/_lbsync/creds/lb1": report(t, "lb1", "/creds"),
+			} {
+				set(t, store, key, value, 0)
+			}
+			return textOf(get(t, p, "/ui").Body.String())
+		}
+		without, with := page(), page(secret)
+		for _, part := range hidden {
+			if !strings.Contains(without, part) || strings.Contains(with, part) {
+				t.Errorf("%q must show only while %s is not secret:\n%s\n\n%s", part, secret, without, with)
+			}
+		}
+	}
+}

@@ -1,0 +1,305 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/testsite"
+	"rollcall/lbsync/drain"
+	"rollcall/lbsync/lbtest"
+)
+
+// answersTimeout is more than a balancer needs to notice a change and report it.
+const answersTimeout = 30 * time.Second
+
+// An answersSite has one balancer, the host that all questions are about, and one more.
+type answersSite struct {
+	keptBalancer
+	site        *testsite.Site
+	t           *testing.T // of the present case
+	host, other *countingHost
+}
+
+// A hostCase says what has to be true of the host, and what each command and the page have to say then.
+type hostCase struct {
+	name string
+	at   []string // balancers
+	make func(*answersSite)
+
+	getsRequests, hasRequest bool
+	// traffic is what explain and status say; word is what pool and the page say; why is the balancer's last line there.
+	traffic, word, why string
+	// The exit codes of applied, without a flag, with --healthy and with --gone.
+	applied, healthy, gone int
+}
+
+var (
+	withChecks = []string{"haproxy"}
+	anyKind    = []string{"haproxy", "nginx"}
+	anySetUp   = []string{"haproxy", "nginx", "by hand"}
+)
+
+var hostCases = []hostCase{
+	{
+		name: "registered", at: anySetUp, make: func(*answersSite) {},
+		getsRequests: true, traffic: "active", word: "up", why: "sends it requests", gone: 5,
+	},
+	{
+		name: "drained", at: anySetUp, make: (*answersSite).drain,
+		traffic: "none", word: "drain", why: "sends it no new requests", applied: 5, healthy: 5,
+	},
+	{
+		name: "drained with a request", at: anyKind, make: func(s *answersSite) { s.hold(); s.drain() },
+		hasRequest: true, traffic: "draining", word: "drain", why: "sends it no new requests", applied: 5, healthy: 5, gone: 5,
+	},
+	{
+		name: "fails the check", at: withChecks, make: func(s *answersSite) { s.host.failsCheck.Store(true) },
+		traffic: "unhealthy", word: "unhealthy", why: "fails the health check", healthy: 5, gone: 5,
+	},
+	{
+		name: "a replica", at: []string{"database"}, make: func(s *answersSite) { s.host.failsCheck.Store(true) },
+		traffic: "standby", word: "standby", why: "as a replica", healthy: 5, gone: 5,
+	},
+	{
+		name: "a backup", at: anyKind, make: func(s *answersSite) { s.set(`"backup":true`) },
+		traffic: "standby", word: "standby", why: "as a backup", gone: 5,
+	},
+	{
+		name: "a backup that is needed", at: withChecks, make: func(s *answersSite) { s.set(`"backup":true`); s.other.failsCheck.Store(true) },
+		getsRequests: true, traffic: "active", word: "up", why: "sends it requests", gone: 5,
+	},
+	{
+		name: "says down", at: anyKind, make: func(s *answersSite) { s.set(`"state":"down"`) },
+		traffic: "none", word: "down", why: "sends it no new requests", applied: 5, healthy: 5,
+	},
+	{
+		name: "says down, and is the last", at: anyKind, make: func(s *answersSite) {
+			nodetest.Set(s.t, s.site.Client, drain.Key(s.other.key), "")
+			s.set(`"state":"down"`)
+		}, getsRequests: true, traffic: "active", word: "held", why: "sends it requests", healthy: 5, gone: 5,
+	},
+	{
+		name: "drained while lbsync is dead", at: anyKind, make: func(s *answersSite) {
+			endService(s.t, s.Lbsync, syscall.SIGKILL)
+			s.drain()
+		}, getsRequests: true, word: "drain", why: "stopped reporting", applied: 5, healthy: 5, gone: 7,
+	},
+}
+
+// In each situation, what every command and the page say of a host agrees with the requests that it counts.
+func TestOneAnswer(t *testing.T) {
+	runsManySites(t)
+	var group sync.WaitGroup // They wait far more than they compute.
+	for kind, check := range map[string]string{"haproxy": "/ready", "database": "/primary", "nginx": "", "by hand": "/ready"} {
+		group.Go(func() { t.Run(kind, func(t *testing.T) { testOneAnswer(t, kind, check) }) })
+		if slices.Contains(anyKind, kind) {
+			group.Go(func() { t.Run("route at "+kind, func(t *testing.T) { testRouteAnswers(t, kind, check) }) })
+		}
+	}
+	group.Wait()
+}
+
+// newAnswersSite has not started its load balancer. The host is one of the last service, and the other one of the first.
+func newAnswersSite(t *testing.T, o testsite.Options, check string) *answersSite {
+	t.Helper()
+	site := startSite(t, o)
+	return &answersSite{
+		site: site, keptBalancer: joinKeptBalancer(t, site, "lb1", check),
+		host:  newCountingHost(t, site.Prefix(site.Services[len(site.Services)-1]), 1),
+		other: newCountingHost(t, site.Prefix(site.Services[0]), 0),
+	}
+}
+
+func testOneAnswer(t *testing.T, kind, check string) {
+	t.Helper()
+	s := newAnswersSite(t, testsite.Options{ByHand: kind == "by hand"}, check)
+	if check == "" { // "lbsync init" keeps what an operator's upstream did, and that never failed open.
+		must(t, s.Configure("services: {web: {fail_open: true}}"))
+	}
+	must(t, s.Start(t.Context()))
+	for _, want := range hostCases {
+		if slices.Contains(want.at, kind) && !t.Failed() {
+			t.Run(want.name, func(t *testing.T) {
+				s.reset(t)
+				s.t = t
+				want.make(s)
+				s.verify(t, want)
+			})
+		}
+	}
+}
+
+// reset puts both hosts into service. They get requests as soon as undrain says so.
+func (s *answersSite) reset(t *testing.T) {
+	t.Helper()
+	for _, h := range []*countingHost{s.other, s.host} {
+		s.restore(t, h)
+		if !s.reaches(t.Context(), h) {
+			t.Fatalf("%s is called healthy, and gets no request", h.name)
+		}
+	}
+}
+
+// restore makes a host healthy again, and waits until the load balancers say so.
+func (s *answersSite) restore(t *testing.T, h *countingHost) {
+	t.Helper()
+	h.failsCheck.Store(false)
+	nodetest.Set(t, s.site.Client, h.key, h.addr)
+	s.succeeds(t, "undrain", h.key)
+	s.succeeds(t, "applied", h.key, "--healthy")
+}
+
+func (s *answersSite) ask(ctx context.Context, args ...string) (code int, output string) {
+	return outcome(s.site.Command(ctx, args...))
+}
+
+func (s *answersSite) succeeds(t *testing.T, args ...string) {
+	t.Helper()
+	_, err := s.site.Run(t.Context(), args...)
+	must(t, err)
+}
+
+// page returns a page of the node, as an administrator sees it.
+func (s *answersSite) page(t *testing.T, path string) string {
+	t.Helper()
+	c := http.Client{Transport: &http.Transport{TLSClientConfig: s.site.TLS.Clone(), DisableKeepAlives: true}}
+	resp, err := c.Get(s.site.Nodes[0].URL + path)
+	must(t, err)
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	must(t, err)
+	return string(text)
+}
+
+func (s *answersSite) set(field string) {
+	nodetest.Set(s.t, s.site.Client, s.host.key, fmt.Sprintf(`{"addr":%q,%s}`, s.host.addr, field))
+}
+
+func (s *answersSite) drain() { s.succeeds(s.t, "drain", s.host.key) }
+
+// hold has the host work on a request until the test ends.
+func (s *answersSite) hold() {
+	t := s.t
+	var visitors sync.WaitGroup
+	t.Cleanup(func() {
+		s.host.hurries.Store(true)
+		visitors.Wait()
+		s.host.hurries.Store(false)
+	})
+	s.other.hurries.Store(true)
+	answered := make(chan struct{}, 1)
+	answered <- struct{}{}
+	lbtest.Eventually(t, answersTimeout, "the host has a request", func() bool {
+		select {
+		case <-answered: // by the other host
+			visitors.Go(func() { s.visit(context.WithoutCancel(t.Context()), time.Hour); answered <- struct{}{} })
+		default:
+		}
+		return s.host.open.Load() > 0
+	})
+}
+
+func (s *answersSite) verify(t *testing.T, want hostCase) {
+	t.Helper()
+	var wrong []string
+	defer func() {
+		if t.Failed() {
+			t.Log(strings.Join(wrong, "\n"))
+		}
+	}()
+	pollSlowly(t, answersTimeout, "all agree", func() bool {
+		wrong = s.disagreements(t, want)
+		return wrong == nil
+	})
+	var waits sync.WaitGroup
+	for flag, code := range map[string]int{"--min=1": want.applied, "--healthy": want.healthy, "--gone": want.gone} {
+		limit := 3 * time.Second // Long enough for an answer.
+		if code == 0 {
+			limit = answersTimeout
+		}
+		waits.Go(func() {
+			if got, out := s.ask(t.Context(), "applied", s.host.key, flag, "--timeout", limit.String()); got != code {
+				t.Errorf("applied %s: exit code %d, want %d: %s", flag, got, code, out)
+			}
+		})
+	}
+	waits.Wait()
+	if want.name == "a replica" {
+		if code, out := s.ask(t.Context(), "undrain", s.host.key, "--wait", answersTimeout.String()); code != 0 {
+			t.Errorf("undrain --wait: %d: %s", code, out)
+		}
+	}
+	before, has := s.host.visits.Load(), s.host.open.Load() > 0
+	s.reaches(t.Context(), s.host)
+	if gets := s.host.visits.Load() > before; gets != want.getsRequests || has != want.hasRequest {
+		t.Errorf("the host gets requests: %v, has one: %v", gets, has)
+	}
+}
+
+// disagreements returns what those that do not wait say otherwise than the situation.
+func (s *answersSite) disagreements(t *testing.T, want hostCase) (wrong []string) {
+	t.Helper()
+	expect := func(who, text, pattern string, is bool) {
+		if regexp.MustCompile(pattern).MatchString(text) != is {
+			wrong = append(wrong, fmt.Sprintf("%s: %q is to match: %v\n%s", who, pattern, is, text))
+		}
+	}
+	page := s.page(t, "/ui/host?key="+s.host.key)
+	expect("the page", page, `<dt>State<dd[^>]*>`+want.word, true)
+	expect("the page", page, `You can stop it now`, want.word == "drain" && want.gone == 0)
+	if wrong != nil { // Each further answer costs a process.
+		return wrong
+	}
+	isSilent := want.traffic == ""
+	_, pool := s.ask(t.Context(), "pool", s.site.Prefix(s.site.Services[0]))
+	expect("pool", pool, `(?m)^fe1 +\S+ +`+want.word+` `, true)
+	expect("pool", pool, `(?m)^fe1( +\S+){4} +lb1 \S+(  |$)`, want.getsRequests && !isSilent) // without a remark
+	expect("pool", pool, `(?m)^fe1 .* lb1 \S+ \(unknown\)`, isSilent)
+	if wrong != nil {
+		return wrong
+	}
+	_, why := s.ask(t.Context(), "why", s.host.key)
+	expect("why", why, `lb1 .*`+want.why+`.*\n(?:[^l\n]*(?:l[^b][^l\n]*)*\n)*$`, true)
+	if isSilent {
+		return wrong
+	}
+	_, explained := s.ask(t.Context(), "lbsync", "explain", s.host.key, "--status", "http://"+s.Status)
+	expect("explain", explained, `: `+want.traffic+`: `, true)
+	_, status := s.ask(t.Context(), "lbsync", "status", "--output", "json", "--status", "http://"+s.Status)
+	expect("status", status, `"addr":"`+s.host.addr+`"[^}]*"traffic":"`+want.traffic+`"`, true)
+	working := strings.Count(status, `"traffic":"active"`) + strings.Count(status, `"traffic_reason":"backup"`)
+	metrics := nodetest.Answer(t, http.MethodGet, "http://"+s.Status+"/metrics", "")
+	expect("metrics", regexp.MustCompile(`(?m)^rollcall_lbsync_target_working_servers.*`).FindString(metrics), fmt.Sprintf(` %d$`, working), true)
+	return wrong
+}
+
+// After a reload HAProxy has every server up until its first check. That is not healthy.
+func TestUncheckedIsNotHealthy(t *testing.T) {
+	runsLight(t)
+	s := newAnswersSite(t, testsite.Options{}, "/ready")
+	works, hangs := s.other.key, s.host.key
+	nodetest.Set(t, s.site.Client, works, s.other.addr)
+	nodetest.Set(t, s.site.Client, hangs, lbtest.Serve(t, "127.0.3.9:"+lbtest.FreePort(t), func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
+	must(t, s.Start(t.Context()))
+	s.succeeds(t, "applied", works, "--healthy")
+	reloadBehindLbsync(t, s.Balancer)
+	if code, out := s.ask(t.Context(), "applied", hangs, "--healthy", "--timeout=5s"); code == 0 {
+		t.Error(out)
+	}
+	s.succeeds(t, "rm", works)
+	s.succeeds(t, "applied", works, "--gone")
+	reloadBehindLbsync(t, s.Balancer) // lbsync marks the last server up before its first check, to be able to fail open.
+	if code, out := s.ask(t.Context(), "applied", hangs, "--healthy", "--timeout=5s"); code == 0 {
+		t.Error("the last host:", out)
+	}
+}

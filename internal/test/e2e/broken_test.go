@@ -1,0 +1,229 @@
+package e2e
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"rollcall/internal/test/testenv"
+	"rollcall/internal/test/testsite"
+	"rollcall/lbsync/lbtest"
+)
+
+// A faultyHost is a web server whose pages and check can break separately.
+type faultyHost struct {
+	addr        string
+	page, check atomic.Value // http.HandlerFunc
+	requests    atomic.Int64 // of visitors
+	latest      atomic.Int64 // the time of the last one, in Unix nanoseconds
+}
+
+type faultyHosts []*faultyHost
+
+func newFaultyHosts(t *testing.T) (hosts faultyHosts) {
+	t.Helper()
+	for range sharedHosts {
+		h := &faultyHost{}
+		faultyHosts{h}.set(works, works)
+		h.addr = lbtest.Serve(t, "127.0.0.1:"+lbtest.FreePort(t), func(w http.ResponseWriter, r *http.Request) {
+			handler := &h.page
+			if r.URL.Path == "/healthz" {
+				handler = &h.check
+			} else if r.UserAgent() != "rollcall-lbsync" {
+				h.requests.Add(1)
+				h.latest.Store(time.Now().UnixNano())
+			}
+			handler.Load().(http.HandlerFunc)(w, r)
+		})
+		hosts = append(hosts, h)
+	}
+	return hosts
+}
+
+func (all faultyHosts) set(page, check http.HandlerFunc) {
+	for _, h := range all {
+		h.page.Store(page)
+		h.check.Store(check)
+	}
+}
+
+func works(w http.ResponseWriter, r *http.Request) { answersWith(http.StatusOK)(w, r) }
+func closes(http.ResponseWriter, *http.Request)    { panic(http.ErrAbortHandler) }
+
+func answersWith(status int) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(status)
+		_, _ = io.WriteString(w, "own page") // The client may have gone.
+	}
+}
+
+func answersAfter(d time.Duration) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		select {
+		case <-time.After(d):
+		case <-r.Context().Done():
+		}
+		works(w, r)
+	}
+}
+
+const goodPage = "200 own page"
+
+// sendRequest returns the status and the body of the response, or what went wrong.
+func sendRequest(port, method string) string {
+	req, err := http.NewRequest(method, "http://127.0.0.1:"+port+"/", http.NoBody)
+	if err != nil {
+		return err.Error()
+	}
+	resp, err := newClient(1).Do(req)
+	if err != nil {
+		return "no answer"
+	}
+	defer resp.Body.Close()
+	body, _ := io.ReadAll(resp.Body) // The caller sees what is missing.
+	return fmt.Sprint(resp.StatusCode, " ", string(body))
+}
+
+func sendPost(port string, _ int) string { return sendRequest(port, http.MethodPost) }
+
+// send makes n requests in a row. It returns how many got an answer with a prefix, and how many arrived at the hosts.
+func (all faultyHosts) send(port, method string, n int, prefix string) (matches, arrived int) {
+	for _, h := range all {
+		h.requests.Store(0)
+	}
+	for range n {
+		if strings.HasPrefix(sendRequest(port, method), prefix) {
+			matches++
+		}
+	}
+	for _, h := range all {
+		arrived += int(h.requests.Load())
+	}
+	return matches, arrived
+}
+
+func (all faultyHosts) awaitServed(t *testing.T, port string) {
+	t.Helper()
+	pollSlowly(t, time.Minute, "all hosts get requests", func() bool {
+		all.send(port, http.MethodPost, 2*len(all), "")
+		return !slices.ContainsFunc(all, func(h *faultyHost) bool { return h.requests.Load() == 0 })
+	})
+}
+
+// join puts the hosts behind a side, with no setting but the path of their check.
+func (all faultyHosts) join(t *testing.T, s *side) *side {
+	t.Helper()
+	for i, h := range all {
+		machine, err := s.site.JoinHost(t.Context(), testsite.HostOptions{Name: fmt.Sprint("h", i), Address: h.addr, Check: "/healthz"})
+		must(t, err)
+		must(t, machine.Agent.Start())
+	}
+	must(t, s.balancer.Start(t.Context()))
+	all.awaitServed(t, s.port)
+	return s
+}
+
+// checkRetries breaks the pages of the hosts, but not their checks. The load balancer waits less than five seconds for a response.
+func (all faultyHosts) checkRetries(t *testing.T, port string) {
+	t.Helper()
+	const n = 8
+	for name, fault := range map[string]http.HandlerFunc{"close": closes, "502": answersWith(502), "503": answersWith(503), "504": answersWith(504)} {
+		all[:2].set(fault, works)
+		for _, method := range []string{"GET", "HEAD", "OPTIONS"} {
+			if good, _ := all.send(port, method, n, "200"); good != n {
+				t.Errorf("%s: %d of %d %ss were lost", name, n-good, n, method)
+			}
+		}
+		for _, method := range []string{"POST", "PUT", "PATCH", "DELETE", "MOVE"} {
+			if good, arrived := all.send(port, method, n, "200"); arrived != n || good == n {
+				t.Errorf("%s: %d %ss arrived %d times, and %d succeeded; want no retry, and no host removed", name, n, method, arrived, good)
+			}
+		}
+	}
+	for status, fault := range map[string]http.HandlerFunc{"500": answersWith(500), "504": answersAfter(time.Minute)} {
+		all.set(fault, works)
+		if got, arrived := all.send(port, "GET", 1, status); got != 1 || arrived != 1 {
+			t.Errorf("%d GETs ended in %s and arrived %d times, want one", got, status, arrived)
+		}
+	}
+}
+
+// checkOutage has all hosts answer 503. Visitors get that page, and at most so many of 400 requests arrive.
+func (all faultyHosts) checkOutage(t *testing.T, port string, most int) {
+	t.Helper()
+	all.set(answersWith(503), works)
+	if own, arrived := all.send(port, "GET", 400, "503 own page"); own != 400 || arrived > most {
+		t.Errorf("of 400 GETs, %d got the application's page; they arrived %d times, want at most %d", own, arrived, most)
+	}
+}
+
+func TestRetries(t *testing.T) {
+	runsLight(t)
+	hosts, s := newFaultyHosts(t), newRollcallSide(t, testsite.Options{})
+	must(t, s.balancer.Configure(`services: {web: {extra: {haproxy: "timeout server 2s\nhttp-request allow"}}}`))
+	hosts.join(t, s)
+	hosts.checkRetries(t, s.port)
+	hosts.checkOutage(t, s.port, 400*1.15+11*3)
+	hosts.set(closes, works)
+	if _, arrived := hosts.send(s.port, "GET", 400, ""); arrived > 400*1.15+3 {
+		t.Errorf("400 GETs arrived %d times at hosts that close them", arrived)
+	}
+
+	hosts.set(works, works)
+	hosts.send(s.port, "GET", 20, "")
+	hosts.set(answersAfter(time.Minute), works) // Timeouts cost no budget.
+	askSides(pageGap, pageGap/20, func(port string, _ int) string { return sendRequest(port, "GET") }, s)
+	hosts.set(works, works)
+	hosts[:3].set(answersWith(503), works)
+	if good, _ := hosts.send(s.port, "GET", 400, goodPage); good != 400 {
+		t.Errorf("after the outage, %d of 400 GETs were lost although a host works", 400-good)
+	}
+}
+
+// These measure seconds, so they run alone. On a saturated machine all hosts are slow, and the agent then checks at the ordinary interval.
+func TestReactionTimes(t *testing.T) {
+	testenv.Long(t)
+	t.Run("checks", testFastChecks)
+	t.Run("overload", testOverloadEnds)
+}
+
+// Hosts leave quickly when they break, and a fault that all of them share costs no request.
+func testFastChecks(t *testing.T) {
+	t.Parallel()
+	hosts := newFaultyHosts(t)
+	s := hosts.join(t, newRollcallSide(t, testsite.Options{}))
+	visit := func(d time.Duration) sideAnswers { return askSides(d, pageGap/2, sendPost, s)[s] }
+	recovers := func() {
+		hosts.set(works, works)
+		if lost := visit(6*time.Second).wrong(0, goodPage); len(lost) > 0 { // Hosts that fail again sooner are flapping.
+			t.Errorf("lost during the recovery: %v", lost)
+		}
+	}
+	for limit, fault := range map[time.Duration]http.HandlerFunc{1500 * time.Millisecond: answersWith(500), 3500 * time.Millisecond: answersAfter(3 * time.Second)} {
+		hosts[:3].set(fault, fault)
+		began := time.Now()
+		visit(limit + time.Second)
+		var times []time.Duration
+		for _, h := range hosts[:3] {
+			times = append(times, time.Unix(0, h.latest.Load()).Sub(began))
+		}
+		if slices.Sort(times); times[1] > limit {
+			t.Errorf("broken hosts got their last requests after %v, want a median of at most %v", times, limit)
+		}
+		recovers()
+	}
+	hosts.set(works, answersWith(500))
+	if lost := visit(3*time.Second).wrong(0, goodPage); len(lost) > 0 {
+		t.Errorf("lost while all checks fail: %v", lost)
+	}
+	recovers()
+	hosts.set(answersAfter(1500*time.Millisecond), answersAfter(1500*time.Millisecond))
+	if lost := visit(3*time.Second).wrong(0, goodPage); len(lost) > 0 {
+		t.Errorf("lost while all hosts are slow: %v", lost)
+	}
+}

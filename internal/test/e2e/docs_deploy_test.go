@@ -1,0 +1,146 @@
+package e2e
+
+import (
+	"flag"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"rollcall/internal/base/child/childtest"
+	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/testsite"
+	"rollcall/lbsync/lbtest"
+)
+
+var deployRounds = flag.Int("deploy.rounds", 1, "how often TestRollingDeploy runs the script over two hosts that stop for 3.5 s")
+
+// fenced returns the blocks of a document in a language.
+func fenced(t *testing.T, document, language string) (blocks []string) {
+	t.Helper()
+	text, err := os.ReadFile("../../../docs/" + document)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, found := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(string(text), -1) {
+		blocks = append(blocks, found[1])
+	}
+	return blocks
+}
+
+// runScript runs a shell script in a directory.
+func runScript(t *testing.T, dir, script string) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "sh", "-ec", script)
+	cmd.Dir = dir
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s\n%v\n%s", script, err, out)
+	}
+}
+
+// A deployedHost is a web server that a deploy stops and starts.
+type deployedHost struct {
+	addr     string
+	requests atomic.Int64
+	deploys  atomic.Int64
+
+	mu     sync.Mutex // guards server, and is held during a deploy
+	server *http.Server
+}
+
+func (h *deployedHost) start(t *testing.T) {
+	t.Helper()
+	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", h.addr)
+	if err != nil {
+		t.Error(err)
+		return
+	}
+	server := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		h.requests.Add(1)
+		time.Sleep(50 * time.Millisecond)
+	})}
+	h.server = server
+	go func() { _ = server.Serve(listener) }() // It ends with Close.
+}
+
+// deploy cuts all connections, and refuses new ones for a time.
+func (h *deployedHost) deploy(t *testing.T, downtime time.Duration) {
+	t.Helper()
+	if !h.mu.TryLock() {
+		t.Errorf("two deploys are at %s at the same time", h.addr)
+		return
+	}
+	defer h.mu.Unlock()
+	_ = h.server.Close()
+	time.Sleep(downtime)
+	h.start(t)
+	h.deploys.Add(1)
+}
+
+// With each piece of rolling-deploy.md two hosts are stopped and started, and no request fails: alone, beside another deploy, and beside an
+// operator.
+func TestRollingDeploy(t *testing.T) {
+	runsLight(t)
+	site := startSite(t, testsite.Options{})
+	lb, d := startBalancerOf(t, site), &nodetest.LbsyncDir{Path: t.TempDir()}
+	hosts := map[string]*deployedHost{"fe1": {addr: "127.0.0.2:" + lbtest.FreePort(t)}, "fe2": {addr: "127.0.0.3:" + lbtest.FreePort(t)}}
+	for name, h := range hosts {
+		h.start(t)
+		t.Cleanup(func() { _ = h.server.Close() })
+		nodetest.Set(t, site.Client, "/services/web/"+name, h.addr)
+		runScript(t, d.Path, onNode(site)+"registry applied --healthy /services/web/"+name)
+	}
+	ssh := lbtest.Serve(t, "127.0.0.1:0", func(_ http.ResponseWriter, r *http.Request) {
+		downtime, _ := time.ParseDuration(r.FormValue("downtime"))
+		if h := hosts[r.FormValue("host")]; h != nil {
+			h.deploy(t, downtime) //nolint:contextcheck // The host outlasts this request.
+		}
+	})
+	scripts := fenced(t, "rolling-deploy.md", "sh")
+	for name, text := range map[string]string{
+		"deploy-all": scripts[0], "pre": scripts[1], "post": scripts[2],
+		"ssh": "#!/bin/sh\ncurl -fsS --noproxy '*' \"http://" + ssh + "/?host=$1&downtime=${DOWNTIME:-200ms}\"",
+	} {
+		childtest.WriteScript(t, d.File(name), text)
+	}
+	d.Write(t, "inventory.ini", "[web]\nfe1\nfe2\n")
+	d.Write(t, "play.yml", strings.Replace(fenced(t, "rolling-deploy.md", "yaml")[0], "deploy-my-service", "ssh {{ inventory_hostname }}", 1))
+	load := lbtest.StartLoad(t, lb.Port, 100)
+	fe1, fe2 := hosts["fe1"], hosts["fe2"]
+	run := func(script string, want1, want2 int64) {
+		t.Helper()
+		runScript(t, d.Path, onNode(site)+"export PATH=$PWD:$PATH HOME=$PWD LC_ALL=C.UTF-8\n"+script)
+		if got1, got2, failures := fe1.deploys.Swap(0), fe2.deploys.Swap(0), load.Failures(); got1 != want1 || got2 != want2 || len(failures) > 0 {
+			t.Fatalf("%s\n%d and %d deploys; %d of %d requests have failed: %.2000v", script, got1, got2, len(failures), load.Done(), failures)
+		}
+	}
+	for range *deployRounds {
+		run("DOWNTIME=3.5s ./deploy-all fe1 fe2", 1, 1) // HAProxy marks the host DOWN in that time.
+	}
+	t.Logf("%d rounds: %d requests, %d at fe1, %d at fe2", *deployRounds, load.Done(), fe1.requests.Load(), fe2.requests.Load())
+	run("ansible-playbook -i inventory.ini -c local -e ansible_python_interpreter=/usr/bin/python3 play.yml", 1, 1)
+	run("KAMAL_HOSTS=fe1 ./pre; ssh fe1; KAMAL_HOSTS=fe1 ./post", 1, 0)
+	run("KAMAL_HOSTS=127.0.0.3 ./pre; ssh fe2; KAMAL_HOSTS=127.0.0.3 ./post", 0, 1)
+	run("./deploy-all fe1 fe2 & first=$!; ./deploy-all fe2 fe1; wait $first", 2, 2)
+
+	run(`KAMAL_HOSTS=fe1 ./pre; registry drain /services/web/fe1 --reason "bad disk"`, 0, 0)
+	bad, good := fe1.requests.Load(), fe2.requests.Load()
+	run("ssh fe1; KAMAL_HOSTS=fe1 ./post; ./deploy-all fe1", 2, 0)
+	run("code=0; registry drain 127.0.0.3 --reason deploy --min-healthy 1 --wait 1s || code=$?; test $code = 5", 0, 0)
+	lbtest.Eventually(t, time.Minute, "the last host gets requests", func() bool { return fe2.requests.Load() > good+50 })
+	if n := fe1.requests.Load() - bad; n > 0 {
+		t.Errorf("the host with the bad disk got %d requests", n)
+	}
+	run("registry undrain 127.0.0.2 --wait 1m", 0, 0)
+	lbtest.Eventually(t, time.Minute, "the repaired host gets requests", func() bool { return fe1.requests.Load() > bad })
+	if failures := load.Stop(); len(failures) > 0 {
+		t.Errorf("%.2000q", failures)
+	}
+}

@@ -1,0 +1,47 @@
+package e2e
+
+import (
+	"net/http"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/testsite"
+	"rollcall/lbsync/lbtest"
+)
+
+// A host passes its check and answers 503. Visitors lose nothing, and yet status, page and metric show it until it is drained.
+func TestRetriesHideNoHost(t *testing.T) {
+	runsLight(t)
+	s := &answersSite{site: startSite(t, testsite.Options{})}
+	b, prefix := startBalancerOf(t, s.site), s.site.Prefix("web")
+	for name, code := range map[string]int{"/good": http.StatusOK, "/bad": http.StatusServiceUnavailable} {
+		nodetest.Set(t, s.site.Client, prefix+name, lbtest.Serve(t, "127.0.0.1:0", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(code) }))
+	}
+	metricIs := func(name, value string) bool {
+		line := regexp.MustCompile(`(?m)^rollcall_lbsync_target_` + name + `\{.*\} ` + value + `$`)
+		return line.MatchString(nodetest.Answer(t, http.MethodGet, "http://"+b.Status+"/metrics", ""))
+	}
+	must(t, b.Lbsync.AwaitListening(t.Context(), b.Status))
+	lbtest.Eventually(t, time.Minute, "both hosts are in service", func() bool { return metricIs("working_servers", "2") })
+	lbtest.Eventually(t, time.Minute, "the metric counts the host", func() bool {
+		time.Sleep(100 * time.Millisecond)
+		nodetest.Answer(t, http.MethodGet, "http://127.0.0.1:"+b.Port, "")
+		return metricIs("failing_hosts", "1")
+	})
+	if !metricIs("failed_requests_total", "0") {
+		t.Error("visitors have lost requests")
+	}
+	problem := prefix + "/bad: " + traffic.HostFault
+	lbtest.Eventually(t, time.Minute, "the page names the host", func() bool { return strings.Contains(s.page(t, "/ui"), problem) })
+	if code, out := s.ask(t.Context(), "status"); code != 3 || !strings.Contains(out, problem) || !strings.Contains(out, "registry drain "+prefix+"/bad") {
+		t.Errorf("status exits with %d:\n%s", code, out)
+	}
+
+	s.succeeds(t, "drain", prefix+"/bad", "--wait", "30s")
+	s.succeeds(t, "status")
+	lbtest.Eventually(t, 30*time.Second, "the metric omits the drained host", func() bool { return metricIs("failing_hosts", "0") })
+}

@@ -1,0 +1,291 @@
+package e2e
+
+import (
+	"flag"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"rollcall/internal/register/cloud/cloudtest"
+	"rollcall/internal/register/hooks/hookstest"
+	"rollcall/internal/server/node/nodetest"
+	"rollcall/lbsync/lbtest"
+	"rollcall/lbsync/lbtest/ports"
+)
+
+var fleetHosts = flag.Int("fleet.hosts", 10, "how many hosts end in each test of TestFleet")
+
+// fleetAtOnce is how many hosts are there at each moment, beside the one that stays.
+const fleetAtOnce = 10
+
+// lostByReload matches what a client says of a POST on a kept connection that nginx closes at a reload. A GET is sent again.
+var lostByReload = regexp.MustCompile(`^Post .*(EOF|reset by peer|broken pipe|closed idle connection)$`)
+
+// Hosts come and go under load, and no request fails. None reaches a host whose check has not passed. HAProxy is not reloaded.
+func TestFleet(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		start    func(t *testing.T) *fleet
+		register func(f *fleet, t *testing.T) registerFunc
+	}{
+		"haproxy":  {startHAProxyFleet, (*fleet).byAgent},
+		"nginx":    {startNginxFleet, (*fleet).byAgent},
+		"messages": {startHAProxyFleet, (*fleet).byMessages},
+		"bad day":  {startHAProxyFleet, (*fleet).byMessagesOnBadDay},
+		"metadata": {startHAProxyFleet, (*fleet).byMetadata},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runsHeavy(t)
+			f := test.start(t)
+			stays := newWebHost(t)
+			t.Cleanup(f.byAgent(t)(t, "stays", stays))
+			stays.awaitVisit(t, f)
+			f.awaitApplied(t, "stays")
+			f.register = test.register(f, t)
+			before, load := f.reloads(t), lbtest.StartLoad(t, f.port, 400)
+			f.turnOver(t)
+			failures := load.Stop()
+			if name == "nginx" {
+				all := len(failures)
+				failures = slices.DeleteFunc(failures, lostByReload.MatchString)
+				t.Logf("%d POST requests were on kept connections that a reload has closed", all-len(failures))
+			}
+			if len(failures) > 0 {
+				t.Errorf("%d of %d requests have failed: %.2000q", len(failures), load.Done(), failures)
+			}
+			after := f.reloads(t)
+			if name != "nginx" && after != before {
+				t.Errorf("%s, before %s", after, before)
+			}
+			if f.log.Has("may still use") {
+				t.Error("hosts have ended before the balancer had let go")
+			}
+			slices.Sort(f.took)
+			t.Logf("%d hosts ended within %v, half of them within %v; %d requests\n%s", len(f.took), f.took[len(f.took)-1], f.took[len(f.took)/2], load.Done(), after)
+		})
+	}
+}
+
+// A registerFunc registers a host. When end returns, the host may be switched off.
+type registerFunc func(t *testing.T, name string, h *webHost) (end func())
+
+// A fleet is a node with lbsync, a real balancer, and the hosts that register.
+type fleet struct {
+	url  string // of the node
+	port string // of the balancer
+	log  *lbtest.Log
+
+	register registerFunc
+
+	mu   sync.Mutex
+	took []time.Duration // guarded by mu: what each end of a host took
+}
+
+func newFleet(t *testing.T, d *nodetest.LbsyncDir, port string) *fleet {
+	t.Helper()
+	address := nodetest.FreeAddress(t) // No host gets this port, which lbsync would refuse.
+	f := &fleet{url: "http://" + address, port: port}
+	f.log, _ = lbtest.NewLog(t)
+	nodetest.StartProgram(t, raceProgram(t), []string{"PATH=" + os.Getenv("PATH")}, "--listen="+address, "--lbsync="+d.File("lbsync.yaml"))
+	return f
+}
+
+func startHAProxyFleet(t *testing.T) *fleet {
+	t.Helper()
+	d, port := startHAProxy(t)
+	return newFleet(t, d, port)
+}
+
+const nginxYAML = `services:
+  frontends: {prefix: /services/web}
+nginx:
+  - config: DIR/conf.d/frontends.conf
+    services: [frontends]
+    check: [NGINX, -t, -c, DIR/nginx.conf]
+    reload: [NGINX, -s, reload, -c, DIR/nginx.conf]
+`
+
+func startNginxFleet(t *testing.T) *fleet {
+	t.Helper()
+	d, port := &nodetest.LbsyncDir{Path: t.TempDir()}, lbtest.FreePort(t)
+	d.Write(t, "lbsync.yaml", strings.NewReplacer("DIR", d.Path, "NGINX", lbtest.Program(t, "nginx")).Replace(nginxYAML))
+	lbtest.StartNginx(t, d.Path, "frontends.conf", port)
+	d.Write(t, "conf.d/frontends.conf", "") // It is lbsync's now.
+	return newFleet(t, d, port)
+}
+
+// awaitApplied waits until the balancer serves a host, and nothing of the configuration before.
+func (f *fleet) awaitApplied(t *testing.T, name string) {
+	t.Helper()
+	if err := nodetest.Command(t, "applied", "/services/web/"+name, "--endpoints", f.url); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// reloads is what the metrics say of them.
+func (f *fleet) reloads(t *testing.T) string {
+	t.Helper()
+	found := regexp.MustCompile(`(?m)^rollcall_lbsync_target_reloads_total.*`).FindAllString(nodetest.Answer(t, "GET", f.url+"/metrics", ""), -1)
+	return strings.Join(found, "\n")
+}
+
+// turnOver has all hosts come, get requests and go.
+func (f *fleet) turnOver(t *testing.T) {
+	t.Helper()
+	var next atomic.Int64
+	var group sync.WaitGroup
+	for range fleetAtOnce {
+		group.Go(func() {
+			for i := int(next.Add(1)); i <= *fleetHosts && !t.Failed(); i = int(next.Add(1)) {
+				f.live(t, i)
+			}
+		})
+	}
+	group.Wait()
+}
+
+// live is the life of one host.
+func (f *fleet) live(t *testing.T, number int) {
+	t.Helper()
+	h := newWebHost(t)
+	end := f.register(t, fmt.Sprintf("fe%d", number), h)
+	h.awaitVisit(t, f)
+	began := time.Now()
+	end()
+	_ = h.server.Close() // Requests under way fail.
+	f.mu.Lock()
+	f.took = append(f.took, time.Since(began))
+	f.mu.Unlock()
+	if n := h.early.Load(); n > 0 {
+		t.Errorf("%d requests before the check has passed", n)
+	}
+}
+
+// A webHost is a web server that needs some time before it works.
+type webHost struct {
+	server  *http.Server
+	environ []string // of its agent, beside the test's
+	works   time.Time
+	checks  atomic.Int32 // good ones
+	early   atomic.Int32 // requests before there were enough of them
+	visited chan struct{}
+	visit   sync.Once
+}
+
+const (
+	fleetRise   = 2
+	warmingTime = 300 * time.Millisecond
+)
+
+func newWebHost(t *testing.T) *webHost {
+	t.Helper()
+	h := &webHost{works: time.Now().Add(warmingTime), visited: make(chan struct{})}
+	var err error
+	if h.server, err = ports.Serve(t.Context(), "127.0.0.2:0", h); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = h.server.Close() }) // Nobody asks it any more.
+	return h
+}
+
+// ServeHTTP answers checks and clients.
+func (h *webHost) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.URL.Path == "/healthz" {
+		if time.Now().Before(h.works) {
+			w.WriteHeader(http.StatusServiceUnavailable)
+			return
+		}
+		h.checks.Add(1)
+		return
+	}
+	if h.checks.Load() < fleetRise {
+		h.early.Add(1)
+	}
+	_, _ = io.Copy(io.Discard, r.Body) // The client tells when something is wrong.
+	time.Sleep(5 * time.Millisecond)   // Some requests are under way at each moment.
+	h.visit.Do(func() { close(h.visited) })
+}
+
+// awaitVisit waits until a client's request has come.
+func (h *webHost) awaitVisit(t *testing.T, f *fleet) {
+	t.Helper()
+	for limit := time.Now().Add(30 * time.Second); time.Now().Before(limit); {
+		select {
+		case <-h.visited:
+			return
+		case <-time.After(100 * time.Millisecond):
+			_, _ = lbtest.Get(t.Context(), f.port) // There may be no load yet.
+		}
+	}
+	t.Error("a host gets no requests")
+}
+
+// byAgent has hosts end by a signal to their agent, as at a shutdown.
+func (f *fleet) byAgent(*testing.T) registerFunc {
+	return func(t *testing.T, name string, h *webHost) (end func()) {
+		t.Helper()
+		return f.startAgent(t, name, h)
+	}
+}
+
+// startAgent starts the agent of a host.
+func (f *fleet) startAgent(t *testing.T, name string, h *webHost, args ...string) (stop func()) {
+	t.Helper()
+	agent := nodetest.NewProcess(t, f.log, append(os.Environ(), h.environ...), append([]string{
+		raceProgram(t), "register", "--endpoints", f.url, "--key", "/services/web/" + name, "--value", h.server.Addr,
+		"--check", "http://" + h.server.Addr + "/healthz", "--check-interval=100ms", fmt.Sprint("--rise=", fleetRise),
+	}, args...)...)
+	agent.Patience = time.Minute // The balancer has to let go of the host first.
+	agent.Run(t)
+	return func() { agent.Stop(t, syscall.SIGTERM) }
+}
+
+// byMetadata has the cloud tell a host that its machine ends. Its group waits until the agent lets it go on.
+func (f *fleet) byMetadata(*testing.T) registerFunc {
+	return func(t *testing.T, name string, h *webHost) (end func()) {
+		t.Helper()
+		aws := cloudtest.StartAWS(t)
+		h.environ = aws.Environ()
+		stop := f.startAgent(t, name, h, "--cloud=aws", "--lifecycle-hook=drain")
+		return func() {
+			aws.SetStates("", "Terminating:Wait")
+			aws.Set("autoscaling/target-lifecycle-state", "Terminated")
+			lbtest.Eventually(t, time.Minute, name+" may end", func() bool { return aws.Completed() != "" })
+			_ = h.server.Close() // Before the agent: it runs until the machine is off.
+			stop()
+		}
+	}
+}
+
+// byMessages has an autoscaling group tell of its machines by a queue. They only have an entry, which they write when they work.
+func (f *fleet) byMessages(t *testing.T) registerFunc {
+	t.Helper()
+	queue := new(hookstest.SQS)
+	aws := hookstest.New(t, queue)
+	hooks := nodetest.NewProcess(t, f.log, append(os.Environ(), aws.Environ()...), raceProgram(t), "hooks", "--queue=http://127.0.0.1/queue", "--endpoints", f.url)
+	hooks.Run(t)
+	t.Cleanup(func() { hooks.Stop(t, syscall.SIGTERM) })
+	c := nodetest.NewClient(t, f.url)
+	transit := func(t *testing.T, id, transition string) {
+		t.Helper()
+		queue.Send(aws.Begin(id+transition, id, transition, ""))
+		lbtest.Eventually(t, time.Minute, id+" "+transition, func() bool { return !aws.Waits(id + transition) })
+	}
+	return func(t *testing.T, name string, h *webHost) (end func()) {
+		t.Helper()
+		time.Sleep(time.Until(h.works))
+		h.checks.Store(fleetRise)
+		nodetest.Set(t, c, "/services/web/"+name, h.server.Addr)
+		transit(t, name, "LAUNCHING")
+		return func() { transit(t, name, "TERMINATING") }
+	}
+}

@@ -1,0 +1,61 @@
+package e2e
+
+import (
+	"runtime"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"rollcall/internal/test/testenv"
+)
+
+// Tests overlap, but only so far that timeouts and heartbeats keep their meaning. Each test that starts a program begins with one of the
+// functions below in place of t.Parallel, or with testenv.Long to run alone. There are several queues, so that a long test does not start last.
+var (
+	queueSlots            = 2 * int64(max(2, runtime.GOMAXPROCS(0)))
+	longQueue, shortQueue = semaphore.NewWeighted(queueSlots), semaphore.NewWeighted(queueSlots)
+	machineQueue          = semaphore.NewWeighted(queueSlots / 4)
+)
+
+// runsIdle is for a long test that needs almost no CPU. It starts immediately.
+func runsIdle(t *testing.T) { t.Helper(); testenv.Long(t); t.Parallel() }
+
+// runsLong is for a test that takes half a minute or more, and mostly waits.
+func runsLong(t *testing.T) { t.Helper(); enqueue(t, longQueue, 1) }
+
+// runsMachines is for a test that boots machines with systemd, and takes over a minute.
+func runsMachines(t *testing.T) { t.Helper(); enqueue(t, machineQueue, 1) }
+
+// runsManySites is for a long test with so many processes that they need half a core.
+func runsManySites(t *testing.T) { t.Helper(); enqueue(t, longQueue, 2) }
+
+// runsLight is for a test that takes seconds, and a fraction of a core.
+func runsLight(t *testing.T) { t.Helper(); enqueue(t, shortQueue, 1) }
+
+// runsHeavy is for a test that keeps a core busy.
+func runsHeavy(t *testing.T) { t.Helper(); enqueue(t, shortQueue, 2) }
+
+// enqueue waits for slots, and holds them until the test has cleaned up. Its subtests must not take any.
+func enqueue(t *testing.T, queue *semaphore.Weighted, slots int64) {
+	t.Helper()
+	testenv.Long(t)
+	t.Parallel()
+	if err := queue.Acquire(t.Context(), slots); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { queue.Release(slots) })
+}
+
+// pollSlowly waits for a condition that is expensive to check, and returns how long that took. The pauses grow to half a second.
+func pollSlowly(t *testing.T, limit time.Duration, what string, ok func() bool) time.Duration {
+	t.Helper()
+	began := time.Now()
+	for pause := 50 * time.Millisecond; !ok(); pause = min(2*pause, time.Second/2) {
+		if time.Since(began) > limit {
+			t.Fatalf("not within %v: %s", limit, what)
+		}
+		time.Sleep(pause)
+	}
+	return time.Since(began).Round(100 * time.Millisecond)
+}

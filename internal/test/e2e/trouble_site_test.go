@@ -1,0 +1,208 @@
+package e2e
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"rollcall/internal/test/testsite"
+	"rollcall/lbsync/applied"
+	"rollcall/lbsync/config"
+	"rollcall/lbsync/lbtest"
+)
+
+const (
+	troubleTTL  = 2 * time.Second
+	troubleHold = 2 * time.Second // max_hold
+	// troubleExtra has HAProxy find the one server that lives among many that have just died: each retry goes to another one, and who
+	// refuses a connection is out until a check is good.
+	troubleExtra = `retries 10\noption redispatch 1\ndefault-server observe layer4 error-limit 1 on-error mark-down`
+	// readyCheck is HAProxy's. It asks for another path than the agents' checks.
+	readyCheck = "http_check: {path: /ready}"
+)
+
+var troubleAgent = fmt.Sprintf("{ttl: %v, check_interval: 200ms, check_timeout: 5s, drain_timeout: 20s, rise: 2, fall: 2}", troubleTTL)
+
+// troubleOptions say what a troubleSite has.
+type troubleOptions struct {
+	hosts      int
+	byProgram  func(host int) bool // whether the check of a host is a program
+	balance    string
+	cookie     bool
+	share      bool // max_unavailable
+	byHand     bool
+	noStateDir bool
+	lane       *rand.Rand // nil for no route
+}
+
+// A troubleSite is HAProxy under load, with lbsync, a node and hosts. Each is a process of its own, so that each can fail by itself.
+type troubleSite struct {
+	*testsite.Site
+	log      *lbtest.Log
+	node     *testsite.Service
+	balancer *testsite.Balancer
+	hosts    []*troubleHost // of the service that gets the requests without a route
+	load     *lbtest.Load
+	lane     *routeLane // may be nil
+	began    time.Time
+	since    time.Time   // when the random troubles began
+	worker   string      // of HAProxy, at the start
+	reloaded atomic.Bool // HAProxy had a reason for a reload.
+
+	taking    sync.Mutex // held while hosts are chosen for a trouble
+	following sync.Mutex // held by the trouble that kills lbsync or the node, or needs them
+	ownCheck  sync.Mutex // held by the trouble that reloads HAProxy, or has its own check fail
+
+	mu       sync.Mutex     // guards what follows
+	kills    [][2]time.Time // of hosts: before and after
+	troubles []*troublePeriod
+}
+
+func newTroubleSite(t *testing.T, o troubleOptions) *troubleSite {
+	t.Helper()
+	s := &troubleSite{began: time.Now()}
+	s.log, _ = lbtest.NewLog(t)
+	fmt.Fprintf(s.log, "%v the site begins\n", s.began.Format(time.StampMilli))
+	options := testsite.Options{ByHand: o.byHand, Log: s.log}
+	if o.lane != nil {
+		options.Services = laneServices
+	}
+	s.Site = startSite(t, options)
+	s.node = s.Nodes[0].Service
+	s.startBalancer(t, o)
+	for i := range o.hosts {
+		h, err := joinTroubleHost(t, s.Site, troubleHostOptions{name: fmt.Sprint("fe", i), service: s.Services[0], byProgram: o.byProgram(i), agent: troubleAgent})
+		must(t, err)
+		h.boot(t)
+		s.hosts = append(s.hosts, h)
+	}
+	if o.lane != nil {
+		s.lane = &routeLane{
+			site: s.Site, balancers: []*testsite.Balancer{s.balancer}, host: troubleHostOptions{agent: troubleAgent}, patience: troublePatience, rand: o.lane,
+			command: func(args ...string) (int, string) { return outcome(s.Command(t.Context(), args...)) },
+		}
+		s.lane.start(t, 100)
+	}
+	s.awaitReport(t, "up", s.hosts...)
+	s.worker = workerOf(s.balancer)
+	s.load = lbtest.StartLoad(t, s.balancer.Port, 200, fromAnywhere)
+	s.awaitVisits(t, s.hosts...)
+	return s
+}
+
+func (s *troubleSite) startBalancer(t *testing.T, o troubleOptions) {
+	t.Helper()
+	b, err := s.JoinBalancer(t.Context(), testsite.BalancerOptions{Name: "lb1"})
+	must(t, err)
+	s.balancer = b
+	b.Proxy.Args = append(b.Proxy.Args, "-dM") // HAProxy overwrites memory that it has freed, so that it does not use it unseen.
+	keys := fmt.Sprintf(`balance: %s, %s, max_hold: %v, extra: {haproxy: "%s"}`, cmp.Or(o.balance, "leastconn"), readyCheck, troubleHold, troubleExtra)
+	if o.cookie {
+		keys += ", cookie: SRV"
+	}
+	if o.share {
+		keys += ", max_unavailable: 40%"
+	}
+	must(t, b.Configure(fmt.Sprintf("services: {%s: {%s}}", s.Services[0], keys)))
+	if o.lane != nil {
+		must(t, b.Configure(laneLimits), b.Configure("services: {others: {"+readyCheck+"}}"))
+	}
+	if o.noStateDir {
+		must(t, b.Configure("state_dir: null"))
+	}
+	must(t, b.Start(t.Context()))
+}
+
+// registry runs a command of an administrator.
+func (s *troubleSite) registry(t *testing.T, args ...string) error {
+	t.Helper()
+	_, err := s.Run(t.Context(), args...)
+	return err
+}
+
+// kill ends all of a host, as a loss of power does.
+func (s *troubleSite) kill(t *testing.T, h *troubleHost) {
+	t.Helper()
+	began := time.Now()
+	h.stopWeb()
+	s.noteKill(began)
+	endService(t, h.Agent, syscall.SIGKILL)
+}
+
+// setUnready has HAProxy's own check fail at all hosts, or be good again.
+func (s *troubleSite) setUnready(unready bool) {
+	for _, h := range s.hosts {
+		h.unready.Store(unready)
+	}
+}
+
+// reload reloads HAProxy as its service does.
+func (s *troubleSite) reload(t *testing.T) {
+	t.Helper()
+	s.reloaded.Store(true)
+	reloadBehindLbsync(t, s.balancer)
+}
+
+// happen lets a situation happen to the route.
+func (s *troubleSite) happen(t *testing.T, situation routeSituation) {
+	t.Helper()
+	defer s.begin("route: %s", situation.name)()
+	if situation.reloads {
+		s.reloaded.Store(true)
+	}
+	situation.run(s.lane, t)
+}
+
+// awaitReport waits until lbsync reports each of the hosts in a state.
+func (s *troubleSite) awaitReport(t *testing.T, state string, hosts ...*troubleHost) {
+	t.Helper()
+	for _, h := range hosts {
+		pollSlowly(t, troublePatience, h.Name+" is reported as "+state, func() bool { return s.reported(t, h) == state })
+	}
+}
+
+// reported returns the state of a host as lbsync reports it; empty is none.
+func (s *troubleSite) reported(t *testing.T, h *troubleHost) (state string) {
+	t.Helper()
+	reports, _ := applied.Reports(t.Context(), s.Client, config.DefaultReport, s.Prefix(s.Services[0]), time.Time{}) // The node may be away.
+	for _, r := range reports {
+		for _, one := range r.Hosts {
+			if one.Key == h.Name {
+				state = one.State // The last line tells of unwanted traffic.
+			}
+		}
+	}
+	return state
+}
+
+// awaitVisitsOf waits until clients come to a number of hosts.
+func (s *troubleSite) awaitVisitsOf(t *testing.T, number int) {
+	t.Helper()
+	var before []int64
+	for _, h := range s.hosts {
+		before = append(before, h.visits.Load())
+	}
+	lbtest.Eventually(t, troublePatience, fmt.Sprintf("clients come to %d hosts", number), func() bool {
+		visited := 0
+		for i, h := range s.hosts {
+			if h.visits.Load() > before[i] {
+				visited++
+			}
+		}
+		return visited >= number
+	})
+}
+
+// awaitVisits waits until clients come to each of the hosts.
+func (s *troubleSite) awaitVisits(t *testing.T, hosts ...*troubleHost) {
+	t.Helper()
+	for _, h := range hosts {
+		before := h.visits.Load()
+		lbtest.Eventually(t, troublePatience, "clients come to "+h.Name, func() bool { return h.visits.Load() > before })
+	}
+}
