@@ -31,6 +31,10 @@ type Report struct {
 	Unhealthy []string `json:"unhealthy,omitempty"`
 	// Readiness is that of the unhealthy services. One that it lacks is [Unready].
 	Readiness map[string]Readiness `json:"readiness,omitempty"`
+	// RoutesOnly is true if the operator's own rules provably lead to none of Services but Direct, which is sorted. The others then get
+	// requests only by routes. Old programs set neither.
+	RoutesOnly bool     `json:"routes_only,omitempty"`
+	Direct     []string `json:"direct,omitempty"`
 	// Error says why its routes could not be applied or read back; empty if they were, or are about to be.
 	Error string `json:"error,omitempty"`
 	// Stopped is true if it provably does not run. It has the routes when it starts.
