@@ -165,3 +165,26 @@ func TestAlive(t *testing.T) {
 	r.wantSize("kept, because no other is left", 2)
 	alive("kept", 0)
 }
+
+// A host may give another cause for being down. What its probes have shown still holds.
+func TestOtherValueOfTheSameServerKeepsProbes(t *testing.T) {
+	r := newRun(t, nil)
+	r.list(1, 2)
+	r.say(pool.Down, 1, 2)
+	r.pass(time.Minute)
+	r.g.Answered(r.now, hostAddr(1), AnswerError)
+	r.g.Answered(r.now, hostAddr(2), AnswerTimeout)
+	r.pass(requestSoon)
+	r.g.Answered(r.now, hostAddr(1), AnswerError)
+	r.g.Answered(r.now, hostAddr(2), AnswerError)
+	r.serve("both answer with errors", 1, 2)
+	changed := r.view[2]
+	changed.Value = `{"addr":"10.0.0.2:80","check":"HTTP status 500","state":"down"}`
+	r.view[2] = changed
+	r.observe()
+	r.wantProbes("after another cause")
+	r.serve("after another cause", 1, 2)
+	if got := r.status(2).Value; got != changed.Value {
+		t.Errorf("the value is %q", got)
+	}
+}
