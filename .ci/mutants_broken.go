@@ -7,10 +7,16 @@ var fastCheckMutants = []mutant{
 	{"broken host: a flapping one leaves quickly", "internal/register/agent/schedule.go", " && !s.flapping &&", " &&"},
 	{"broken host: one stuck request is a hang", "internal/register/agent/schedule.go", "err = try.within(ctx, timeout/2)", "err = timeoutError(timeout)"},
 	{"broken host: a hang takes three timeouts", "internal/register/agent/check.go", "errors.As(err, new(hangError))", "false"},
+	{"down cause: each other one is written", "internal/register/agent/check.go", "time.Since(causeSeen) >= causeMemory", "time.Since(causeSeen) >= 0"},
+	{"down cause: it quotes the error", "internal/register/agent/cause.go", `return "invalid response"`, "return err.Error()"},
+	{"down cause: another one restarts the probes", "lbsync/guard/observe.go", " && c.Server.State != pool.Down", ""},
 	{"broken host: join leaves fast checks off", "internal/cli/bootstrap/host.go", "fast_check: true", "fast_check: false"},
 }
 
-var fastCheckTests = [][]string{{"./internal/register/agent", "-run", "TestFastCheck"}, {"./internal/test/e2e", "-count=1", "-run", "TestReactionTimes/checks"}}
+var fastCheckTests = [][]string{
+	{"./internal/register/agent", "./lbsync/guard", "-run", "TestFastCheck|TestCause|TestOtherValue"},
+	{"./internal/test/e2e", "-count=1", "-run", "TestReactionTimes/checks"},
+}
 
 // retryMutants break the limits of HAProxy's retries.
 var retryMutants = []mutant{

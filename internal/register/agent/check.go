@@ -114,49 +114,42 @@ func (s *Service) checksOwnPort() bool {
 	return err == nil && u.Hostname() == "127.0.0.1" && addressIn(s.entry.value) == net.JoinHostPort(s.entry.ip.String(), u.Port())
 }
 
-// follow sends the state of the service when its check changes it, until ctx ends. An empty state is that of a service that has not worked
+// follow sends the status of the service when its check changes it, until ctx ends. An empty state is that of a service that has not worked
 // yet. If its check goes on failing, and the service accepts connections, it is down: perhaps only the check is wrong, and balancers that
 // have no other host try it. A check that could not be made changes nothing.
-func (s *Service) follow(ctx context.Context, state pool.State, states chan<- pool.State) {
-	send := func(state pool.State) {
+func (s *Service) follow(ctx context.Context, first status, states chan<- status) {
+	send := func(next status) {
 		select {
-		case states <- state:
+		case states <- next:
 		case <-ctx.Done():
 		}
 	}
 	try, err := s.probe()
 	if try == nil || err != nil { // Validate has found the error.
-		send(pool.Up)
+		send(status{state: pool.Up})
 		return
 	}
-	s.repeat(ctx, try, state, send)
+	s.repeat(ctx, try, first, send)
 }
 
 // repeat does the work of follow with a probe.
-func (s *Service) repeat(ctx context.Context, try probe, state pool.State, send func(pool.State)) {
+func (s *Service) repeat(ctx context.Context, try probe, first status, send func(status)) {
 	t, checks := tally{rise: s.Check.Rise, fall: s.Check.Fall}, newSchedule(&s.Check)
+	state, cause, causeSeen := first.state, first.cause, time.Now()
 	for told := ""; ; sleep.For(ctx, checks.pause(told, state)) {
 		err := checks.run(ctx, &s.Check, try, state)
 		if ctx.Err() != nil {
 			return
 		}
-		result := resultOf(err)
-		s.host.countCheck(s.entry.key, result)
-		if result == resultUnknown {
-			s.noteFault(faults.Check, err)
-		} else {
-			s.noteFault(faults.Check, nil)
-		}
-		switch {
-		case result == told:
-		case result == resultUnknown:
-			s.logger().WarnContext(ctx, "failed to run the health check; service state unchanged", "error", err)
-		case result == resultBad && state == "":
-			s.logger().WarnContext(ctx, "health check failed; service not registered yet", "error", err)
-		}
-		told = result
-		if result == resultUnknown && state != "" {
+		told = s.noteResult(ctx, err, told, state)
+		if told == resultUnknown && state != "" {
 			continue
+		}
+		if err != nil && state == pool.Down && (causeOf(err) == cause || time.Since(causeSeen) >= causeMemory) {
+			if causeSeen = time.Now(); causeOf(err) != cause {
+				cause = causeOf(err)
+				send(status{state, cause})
+			}
 		}
 		next := t.note(err == nil)
 		if checks.isFast() && errors.As(err, new(hangError)) {
@@ -165,13 +158,33 @@ func (s *Service) repeat(ctx context.Context, try probe, state pool.State, send 
 		if next == "" || next == state || next == pool.Down && state == "" && !s.Listens(ctx) {
 			continue
 		}
-		if state = next; state == pool.Down {
+		if state, cause = next, ""; state == pool.Down {
+			cause, causeSeen = causeOf(err), time.Now()
 			s.logger().WarnContext(ctx, "health check failed; service is down", "error", err)
 		} else {
 			s.logger().InfoContext(ctx, "health check passed; service is up")
 		}
-		send(state)
+		send(status{state, cause})
 	}
+}
+
+// noteResult counts and returns the result of a check. It logs one that differs from the previous result and changes no state.
+func (s *Service) noteResult(ctx context.Context, err error, previous string, state pool.State) string {
+	result := resultOf(err)
+	s.host.countCheck(s.entry.key, result)
+	if result == resultUnknown {
+		s.noteFault(faults.Check, err)
+	} else {
+		s.noteFault(faults.Check, nil)
+	}
+	switch {
+	case result == previous:
+	case result == resultUnknown:
+		s.logger().WarnContext(ctx, "failed to run the health check; service state unchanged", "error", err)
+	case result == resultBad && state == "":
+		s.logger().WarnContext(ctx, "health check failed; service not registered yet", "error", err)
+	}
+	return result
 }
 
 // The results of a check.
@@ -272,14 +285,15 @@ func httpProbe(target, host string) probe {
 			return err
 		}
 		defer resp.Body.Close()
+		answer := answerError(strings.TrimSpace(fmt.Sprintf("HTTP status %d %s", resp.StatusCode, http.StatusText(resp.StatusCode))))
 		if host == "" && (resp.StatusCode == http.StatusBadRequest || resp.StatusCode == http.StatusForbidden) { // as Django and Rails answer
-			return fmt.Errorf("HTTP status %s (if the service expects a specific Host header, set it with --check-host)", resp.Status)
+			return answer + " (if the service expects a specific Host header, set it with --check-host)"
 		}
 		if resp.StatusCode == http.StatusTooManyRequests {
 			return rateLimitError{hasRetryAfter: resp.Header.Get("Retry-After") != ""}
 		}
 		if resp.StatusCode >= 400 {
-			return fmt.Errorf("HTTP status %s", resp.Status)
+			return answer
 		}
 		return nil
 	}

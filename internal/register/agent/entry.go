@@ -228,6 +228,19 @@ func (e entry) in(state pool.State) string {
 	return withField(e.value, "state", string(state))
 }
 
+// with returns the value with a status. A cause that would make it too long for load balancers is left out.
+func (e entry) with(s status) string {
+	value := e.in(s.state)
+	if s.cause == "" || value == e.value {
+		return value
+	}
+	explained := withField(value, "check", s.cause)
+	if _, err := pool.ParseValue(explained, 1); err != nil {
+		return value
+	}
+	return explained
+}
+
 // withField returns a value that can be used with one more field.
 func withField(value, name, content string) string {
 	fields := map[string]any{"addr": value}

@@ -85,7 +85,7 @@ func (h *Host) startMarking(ctx context.Context, settings Settings, mark func(*S
 // resume takes the state of the service from its entry; see [Settings.ResumesSince]. Without an entry to continue, it waits until ctx ends
 // and returns false.
 func (s *Service) resume(ctx context.Context) bool {
-	s.state = ""
+	s.status = status{}
 	var resp *client.Response
 	err := s.eventually(ctx, retryPause, "read the entry", func() (err error) {
 		attempt, cancel := context.WithTimeout(ctx, 2*dialTimeout) // The first node may be dead.

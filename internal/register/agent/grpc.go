@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"strconv"
 )
 
 // A call of gRPC is a POST over HTTP/2 without TLS. Its bodies have a byte for compression, the length in four bytes, and a message.
@@ -55,11 +55,13 @@ func checkHealth(resp *http.Response) error {
 	if status == "" { // An answer without a body has them in its header.
 		status, reason = resp.Header.Get("Grpc-Status"), resp.Header.Get("Grpc-Message")
 	}
-	switch {
-	case status != "0":
-		return fmt.Errorf("HTTP status %d, gRPC status %q: %s", resp.StatusCode, status, reason)
+	switch code, err := strconv.ParseUint(status, 10, 8); {
+	case err != nil:
+		return answerError(fmt.Sprintf("HTTP status %d without a gRPC status", resp.StatusCode))
+	case code != 0:
+		return fmt.Errorf("%w: %s", answerError(fmt.Sprintf(`gRPC status "%d"`, code)), reason)
 	case len(answer) < grpcHeader || !bytes.Equal(answer[grpcHeader:], serving):
-		return errors.New("the gRPC health status is not SERVING")
+		return answerError("the gRPC health status is not SERVING")
 	}
 	return nil
 }

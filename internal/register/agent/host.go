@@ -221,7 +221,7 @@ func (h *Host) apply(ctx, patience context.Context, all []Settings) error {
 			<-old.done
 		}
 		if old != nil && !old.ended && !old.isWarming { // Another value or check does not interrupt the service.
-			s.state = old.state
+			s.status = old.status
 		}
 		h.services[key] = h.start(ctx, patience, s)
 	}

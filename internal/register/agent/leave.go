@@ -72,11 +72,11 @@ func (s *Service) drain(patience context.Context, r *client.Registration, waiter
 	if err == nil && balancers == 0 {
 		return false, nil
 	}
-	state := pool.Drain
+	last := status{state: pool.Drain}
 	if s.state == pool.Down {
-		state = pool.Down
+		last = s.status
 	}
-	r.SetValue(withField(s.entry.in(state), "departure", cmp.Or(s.host.departureID, drain.NewID())))
+	r.SetValue(withField(s.entry.with(last), "departure", cmp.Or(s.host.departureID, drain.NewID())))
 	if err != nil {
 		return false, err
 	}

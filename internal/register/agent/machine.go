@@ -107,10 +107,10 @@ func (h *Host) reportLeft(ctx context.Context, services []*running) {
 
 // sayReady is all that a service does on a machine that starts for a warm pool. When it works, it has an entry that asks for no requests,
 // until the reader of the group's queue has seen that and drained the machine.
-func (s *Service) sayReady(ctx context.Context, states <-chan pool.State) {
-	for state := pool.Down; state != pool.Up; {
+func (s *Service) sayReady(ctx context.Context, states <-chan status) {
+	for latest := (status{}); latest.state != pool.Up; {
 		select {
-		case state = <-states:
+		case latest = <-states:
 		case <-ctx.Done():
 			return
 		}

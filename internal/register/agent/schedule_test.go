@@ -14,7 +14,6 @@ import (
 
 	"rollcall/internal/base/faults"
 	"rollcall/internal/base/sleep"
-	"rollcall/lbsync/pool"
 )
 
 // A period is a time, in seconds from the start, in which checks take some seconds and end with an error or nil.
@@ -42,7 +41,7 @@ func playChecks(ctx context.Context, c Check, periods []period) (changes string,
 		return nil
 	}
 	s := Service{Settings: Settings{Check: c}, host: &Host{Log: slog.New(slog.DiscardHandler), Faults: &faults.Set{}}}
-	s.repeat(ctx, try, "", func(state pool.State) { changes += fmt.Sprint(state, " ", time.Since(began), ", ") })
+	s.repeat(ctx, try, status{}, func(next status) { changes += fmt.Sprint(next.state, " ", time.Since(began), ", ") })
 	return strings.TrimSuffix(changes, ", "), count.Load()
 }
 

@@ -96,8 +96,8 @@ type Service struct {
 	client *client.Client
 	host   *Host
 	entry  entry
-	// state is what the entry says at first. Empty is none: the check decides whether the service is registered.
-	state       pool.State
+	// status is what the entry says at first. An empty state is none: the check decides whether the service is registered.
+	status
 	registered  chan struct{}
 	isWarming   bool   // see [Service.sayReady]
 	rival       string // the address of the machine with the same key that the log has named last
@@ -208,7 +208,7 @@ func (s *Service) runEntry(ctx, patience context.Context) (again bool) {
 	defer checks.Wait()
 	checking, stopChecks := context.WithCancel(ctx)
 	defer stopChecks()
-	states, first := make(chan pool.State), s.state
+	states, first := make(chan status), s.status
 	checks.Go(func() { s.follow(checking, first, states) })
 	if s.isWarming {
 		s.sayReady(ctx, states)
@@ -231,13 +231,13 @@ func (s *Service) runEntry(ctx, patience context.Context) (again bool) {
 	defer tick.Stop()
 	for ctx.Err() == nil {
 		select {
-		case s.state = <-states:
-			routes.noteValue(s.entry.in(s.state))
-			r.SetValue(s.entry.in(s.state))
+		case s.status = <-states:
+			routes.noteValue(s.entry.with(s.status))
+			r.SetValue(s.entry.with(s.status))
 		case value := <-replaced:
 			if s.yieldsTo(ctx, value) {
 				stop()
-				s.state = ""
+				s.status = status{}
 				sleep.For(ctx, s.TTL/2) // for the other's next heartbeat
 				return true
 			}
@@ -259,28 +259,28 @@ func (s *Service) runEntry(ctx, patience context.Context) (again bool) {
 }
 
 // begin waits until the service has a state, and no other machine has its key. It returns false if there will be nothing to register.
-func (s *Service) begin(ctx, patience context.Context, states <-chan pool.State) bool {
-	state := s.awaitState(ctx, states)
-	if state == "" {
+func (s *Service) begin(ctx, patience context.Context, states <-chan status) bool {
+	first := s.awaitState(ctx, states)
+	if first.state == "" {
 		if errors.Is(context.Cause(ctx), ErrLeaveEntry) || !s.isUsed(patience) {
 			return false
 		}
 		if present, err := s.workingEntry(patience); err != nil || present.Value != "" && present.TTL == 0 { // It may be the operator's.
 			return false
 		}
-		state = pool.Drain // Balancers have held it since an earlier run.
+		first.state = pool.Drain // Balancers have held it since an earlier run.
 	}
 	if !s.awaitKey(ctx, patience) {
 		return false
 	}
-	s.state = state
+	s.status = first
 	return true
 }
 
 // newRegistration returns that of the entry. The channel gets values of others that its heartbeats replace.
 func (s *Service) newRegistration(replaced chan<- string, routes *claimer) (*client.Registration, error) {
-	routes.noteValue(s.entry.in(s.state))
-	return s.client.NewRegistration(s.entry.key, s.entry.in(s.state), client.RegisterOptions{
+	routes.noteValue(s.entry.with(s.status))
+	return s.client.NewRegistration(s.entry.key, s.entry.with(s.status), client.RegisterOptions{
 		TTL:         s.TTL,
 		OnHeartbeat: func(err error) { s.noteFault(faults.Register, err); routes.noteHeartbeat(err) },
 		OnRecreated: func() { routes.recreated.Store(true) },

@@ -301,7 +301,7 @@ func TestTheEntryFollowsTheCheck(t *testing.T) {
 			{false, 2 * time.Second, ""},
 			{false, 2 * time.Second, "127.0.0.1:1"},
 			{true, 3 * time.Second, "127.0.0.1:1"},
-			{true, time.Minute, `{"addr":"127.0.0.1:1","state":"down"}`},
+			{true, time.Minute, `{"addr":"127.0.0.1:1","check":"HTTP status 503 Service Unavailable","state":"down"}`},
 			{false, 5 * time.Second, "127.0.0.1:1"},
 		} {
 			sick.Store(step.sick)
@@ -322,7 +322,7 @@ func TestTheEntryFollowsTheCheck(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		f.wantEntry(t, "after two bad checks", "")
 		time.Sleep(3 * time.Second)
-		f.wantEntry(t, "after three bad checks", `{"addr":"`+settings.Value+`","state":"down"}`)
+		f.wantEntry(t, "after three bad checks", `{"addr":"`+settings.Value+`","check":"HTTP status 503 Service Unavailable","state":"down"}`)
 		stop()
 		ended()
 	})
@@ -377,7 +377,7 @@ func TestACheckThatIsLost(t *testing.T) {
 		}{
 			{"#!/bin/sh\n", 0o755, "10.0.1.1:8080"},
 			{"", 0o644, "10.0.1.1:8080"},
-			{"#!/bin/sh\nexit 1\n", 0o755, `{"addr":"10.0.1.1:8080","state":"down"}`},
+			{"#!/bin/sh\nexit 1\n", 0o755, `{"addr":"10.0.1.1:8080","check":"command failed: exit status 1","state":"down"}`},
 		} {
 			childtest.WriteScript(t, program+".new", step.text)
 			if err := cmp.Or(os.Chmod(program+".new", step.mode), os.Rename(program+".new", program)); err != nil {

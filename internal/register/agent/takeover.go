@@ -12,19 +12,19 @@ import (
 
 var errKeepsEntry = errors.New("the key has an entry that is up, and this service has not worked yet; check its port and its health check")
 
-// awaitState returns the first state to register, and nothing if ctx ends before. A service that has never worked does not replace an entry
+// awaitState returns the first status to register, and nothing if ctx ends before. A service that has never worked does not replace an entry
 // that is up, such as one from "lbsync init": its check or its port may be wrong. An entry of the agent's previous run expires meanwhile.
-func (s *Service) awaitState(ctx context.Context, states <-chan pool.State) (state pool.State) {
+func (s *Service) awaitState(ctx context.Context, states <-chan status) (first status) {
 	for again := (<-chan time.Time)(nil); ; again = time.After(s.Check.Interval) {
 		select {
-		case state = <-states:
+		case first = <-states:
 		case <-again:
 		case <-ctx.Done():
-			return ""
+			return status{}
 		}
-		err := s.checkTakeover(ctx, state)
+		err := s.checkTakeover(ctx, first.state)
 		if err == nil {
-			return state
+			return first
 		}
 		if s.noteFault(faults.Register, err); again == nil && ctx.Err() == nil {
 			s.logger().WarnContext(ctx, "service not registered", "error", err)

@@ -25,12 +25,12 @@ func TestFailingServiceTakesNoEntryOver(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			states := make(chan pool.State, 1)
-			states <- pool.Down
+			states := make(chan status, 1)
+			states <- status{state: pool.Down}
 			defer time.AfterFunc(time.Minute, func() { f.setAway(true) }).Stop()
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 			defer cancel()
-			if got := s.awaitState(ctx, states); got != want {
+			if got := s.awaitState(ctx, states).state; got != want {
 				t.Errorf("with the TTL %v, it registers as %q", ttl, got)
 			}
 		})

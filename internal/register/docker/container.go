@@ -139,8 +139,11 @@ func (c *container) value(address, machine string) (string, error) {
 	if zone := c.label("zone"); zone != "" {
 		fields["zone"] = zone
 	}
-	if c.State == "paused" || c.health == unhealthy {
-		fields["state"] = pool.Down
+	switch {
+	case c.State == "paused":
+		fields["state"], fields["check"] = pool.Down, "the container is paused"
+	case c.health == unhealthy:
+		fields["state"], fields["check"] = pool.Down, "the container's health check fails"
 	}
 	value, err := json.Marshal(fields)
 	return string(value), err
