@@ -10,6 +10,11 @@ var trafficMutants = []mutant{
 	{"failing hosts: a burst that has passed names a host", "internal/fleet/traffic/server.go",
 		"failed > answered && exceeds(",
 		"exceeds("},
+	{"traffic: an outage outlasts a rollback", "internal/fleet/traffic/judge.go", "hadFailures && isSilent || ", ""},
+	{"traffic: errors outlast a repair", "internal/fleet/traffic/judge.go", "s.settledAt = latest.from", "_ = latest"},
+	{"traffic: each pause ends an outage", "internal/fleet/traffic/judge.go", "quietPauses = 4", "quietPauses = 0"},
+	{"traffic: chance ends steady errors", "internal/fleet/traffic/judge.go", "min(degradedShare, recoveredShare*share)", "min(degradedShare, 1)"},
+	{"traffic: the end of an outage waits for credit", "internal/fleet/traffic/publisher.go", "limit += costOf(p.text) - minCost", "limit += 0"},
 }
 
 var trafficTests = [][]string{{"./internal/fleet/traffic", "-count=1", "-failfast"}}

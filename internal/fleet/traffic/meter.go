@@ -4,7 +4,6 @@ package traffic
 
 import (
 	"maps"
-	"math"
 	"net/netip"
 	"time"
 )
@@ -14,20 +13,6 @@ const (
 	window = time.Minute
 	// maxGap is the longest time between two readings that are compared. What was counted in a longer one may be old news.
 	maxGap = 30 * time.Second
-
-	// An outage is judged by the shortest latest period that lasts recent and has minFailures outcomes, within the window. Fewer failures
-	// are never a problem.
-	recent      = 10 * time.Second
-	minFailures = 5
-	// outageShare lies between one host of two and two of three, so that these common faults do not make the verdict flap.
-	outageShare   = 0.6
-	degradedShare = 0.05
-
-	// A service hangs if minWaiting requests have been unanswered for hangTime, or for twice its usual response time, while no other request
-	// was answered. That holds until the next answer, or until none has waited for hangMemory: a reload hides those that wait.
-	minWaiting = 3
-	hangTime   = 10 * time.Second
-	hangMemory = 30 * time.Second
 )
 
 // A Reading is what a balancer has counted, by the names of services. Counters may restart from zero at any time.
@@ -108,11 +93,16 @@ type serviceMeter struct {
 	responseTime         time.Duration
 	answeredAt, failedAt time.Time // of the latest samples with an answer, and with a failure
 
-	waiting   int64     // requests without the beginning of a response
-	abandoned int64     // requests that were given up while waiting, since the latest answer
-	stuck     time.Time // since when minWaiting are unanswered; zero if they are not
-	waitedAt  time.Time // when a request was last seen to wait
-	hangs     bool
+	verdict   Verdict
+	settledAt time.Time // Earlier failures are those of a problem that has ended.
+	rhythm    rhythm
+	streak    streak
+
+	waiting    int64     // requests without the beginning of a response
+	abandoned  int64     // requests that were given up while waiting, since the latest answer
+	stuck      time.Time // since when minWaiting are unanswered; zero if they are not
+	waitsUntil time.Time // when a request last waited, as far as is known
+	hangs      bool
 }
 
 // A sample is what was counted between two readings.
@@ -163,21 +153,19 @@ func newServiceMeter(b Backend, total Counts) *serviceMeter {
 		*server = serverMeter{waiting: server.waiting}
 	}
 	s.latest, s.responseTime = b, b.ResponseTime
+	s.verdict = s.judge(time.Time{})
 	return s
 }
 
 func (s *serviceMeter) add(one sample, b Backend) {
+	if b.Requests < s.latest.Requests && s.waiting > 0 {
+		s.waitsUntil = one.to.Add(hiddenWait)
+	}
 	grown := b.since(s.latest)
 	one.Counts, one.answered = Counts{grown.Requests, grown.Failed}, grown.Cached
 	s.addServers(&one, b)
 	if b.TCP {
 		one.answered = one.Requests - one.Failed // A connection that fails later is taken back then.
-	}
-	if one.answered > 0 {
-		s.answeredAt = one.to
-	}
-	if one.Failed > 0 {
-		s.failedAt = one.to
 	}
 	if b.ResponseTime > 0 {
 		s.responseTime = b.ResponseTime
@@ -190,12 +178,7 @@ func (s *serviceMeter) add(one sample, b Backend) {
 		s.samples[0] = sample{}
 		s.samples = s.samples[1:]
 	}
-	s.followHang(one)
-	if verdict, _ := s.judge(); verdict.IsOutage() { // That is one problem, not one for each host.
-		for _, server := range s.servers {
-			server.suspicion = suspicion{}
-		}
-	}
+	s.follow(one)
 }
 
 // addServers adds the servers' part to a sample, and finds out how many requests wait. Open ones do not tell: WebSockets and downloads have
@@ -231,62 +214,6 @@ func (s *serviceMeter) addServers(to *sample, b Backend) {
 	}
 }
 
-func (s *serviceMeter) followHang(one sample) {
-	if s.abandoned += one.abandoned; s.waiting+one.abandoned > 0 {
-		s.waitedAt = one.to
-	}
-	if one.answered > 0 || one.to.Sub(s.waitedAt) > hangMemory {
-		s.abandoned, s.stuck, s.hangs = 0, time.Time{}, false
-	}
-	switch {
-	case s.waiting+s.abandoned < minWaiting:
-		s.stuck = time.Time{}
-	case s.stuck.IsZero():
-		s.stuck = one.to
-	case one.to.Sub(s.stuck) >= max(hangTime, 2*s.responseTime):
-		s.hangs = true
-	}
-}
-
-// sum adds up the latest samples until they have some number of outcomes and cover some time.
-func (s *serviceMeter) sum(outcomes int64, period time.Duration) (sum sample) {
-	for i := len(s.samples) - 1; i >= 0 && (sum.answered+sum.Failed < outcomes || sum.to.Sub(sum.from) < period); i-- {
-		one := &s.samples[i]
-		sum.from, sum.to = one.from, s.samples[len(s.samples)-1].to
-		sum.Counts, sum.answered, sum.unrouted = sum.Plus(one.Counts), sum.answered+one.answered, sum.unrouted+one.unrouted
-	}
-	return sum
-}
-
-// exceeds reports whether there are enough failures to judge, and more than a share of all outcomes.
-func exceeds(failed, answered int64, share float64) bool {
-	return failed >= minFailures && float64(failed) > share*float64(failed+answered)
-}
-
-// judge returns the verdict and the sum of the window.
-func (s *serviceMeter) judge() (Verdict, sample) {
-	all, latest := s.sum(math.MaxInt64, window), s.sum(minFailures, recent)
-	switch {
-	case exceeds(latest.Failed, latest.answered, outageShare):
-		return Failing, all
-	case s.hangs:
-		return Hanging, all
-	case s.latest.NoRoute && all.Requests == 0 && all.unrouted >= minFailures:
-		return Unrouted, all
-	case exceeds(all.Failed, all.answered, degradedShare):
-		return Degraded, all
-	case all.Counts == Counts{} && s.waiting == 0 && all.answered <= 0:
-		return Idle, all
-	case all.to.Sub(s.answeredAt) >= recent && (s.waiting+s.abandoned > 0 || s.failedAt.After(s.answeredAt)):
-		return Unclear, all // Earlier answers do not speak for the latest requests.
-	case latest.answered > latest.Failed && s.latest.TCP:
-		return Connecting, all
-	case latest.answered > latest.Failed:
-		return Answering, all
-	}
-	return Unclear, all
-}
-
 // Stats are the figures of a service for metrics.
 type Stats struct {
 	// Counts only grow, whatever happens to the balancer's counters.
@@ -313,8 +240,7 @@ func (m *Meter) Stats(now time.Time) map[string]Stats {
 	}
 	all := make(map[string]Stats, len(m.services))
 	for name, s := range m.services {
-		verdict, _ := s.judge()
-		all[name] = Stats{s.total, s.waiting, verdict.IsOutage(), s.failingHosts()}
+		all[name] = Stats{s.total, s.waiting, s.verdict.IsOutage(), s.failingHosts()}
 	}
 	return all
 }
@@ -326,9 +252,8 @@ func (m *Meter) Services(now time.Time) map[string]Service {
 	}
 	all := make(map[string]Service, len(m.services))
 	for name, s := range m.services {
-		verdict, sum := s.judge()
-		one := Service{Verdict: verdict, Counts: sum.Counts, Hosts: s.hosts()}
-		one.Past = verdict.IsOutage() && min(m.at.Sub(s.failedAt), m.at.Sub(s.waitedAt)) >= recent
+		sum := s.minute()
+		one := Service{Verdict: s.verdict, Counts: sum.Counts, Hosts: s.hosts()}
 		if one.Counts != (Counts{}) { // The text of an idle service never changes.
 			one.Seconds = max(1, int(sum.to.Sub(sum.from).Round(time.Second)/time.Second))
 		}

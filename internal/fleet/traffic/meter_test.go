@@ -1,6 +1,8 @@
 package traffic
 
 import (
+	"fmt"
+	"math/rand/v2"
 	"net/netip"
 	"testing"
 	"time"
@@ -66,8 +68,9 @@ func TestVerdicts(t *testing.T) {
 		"four errors and no more":    {func(b *balancer) { b.fail(4); b.run(20, nil) }, Unclear},
 		"the latest few have failed": {func(b *balancer) { works(b); b.fail(4); b.run(12, nil) }, Unclear},
 		"the latest one waits":       {func(b *balancer) { works(b); b.begin(1); b.run(12, nil) }, Unclear},
+		"the last ones time out":     {func(b *balancer) { hangs(b); b.run(40, nil); b.end(3); b.fail(9); b.run(12, nil) }, Unclear},
 		"a burst has passed":         {func(b *balancer) { b.fail(50); b.run(64, nil) }, Idle},
-		"it works again":             {func(b *balancer) { b.run(60, func() { b.fail(9) }); b.run(10, func() { b.answer(9) }) }, Degraded},
+		"it works again":             {func(b *balancer) { b.run(60, func() { b.fail(9) }); b.run(10, func() { b.answer(9) }) }, Answering},
 		"the cache answers most":     {func(b *balancer) { b.run(20, func() { b.Requests += 99; b.Cached += 99; b.fail(1) }) }, Answering},
 
 		"all hang before any timeout": {func(b *balancer) { works(b); hangs(b) }, Hanging},
@@ -141,13 +144,107 @@ func TestOldCounts(t *testing.T) {
 	}
 }
 
-// A service that has lost its traffic after a rollback keeps its verdict for a minute, but may have been repaired.
-func TestOutagePasses(t *testing.T) {
-	b := newBalancer()
-	if b.run(12, func() { b.fail(3) }); !b.service().FailsNow() {
-		t.Errorf("while requests fail: %+v", b.service())
+// is fails unless the summary, FailsNow and the gauge all have a verdict.
+func (b *balancer) is(t *testing.T, when string, want Verdict) {
+	t.Helper()
+	got, isOutage := b.service(), want.IsOutage()
+	if got.Verdict != want || got.FailsNow() != isOutage || b.meter.Stats(b.now)["web"].Outage != isOutage {
+		t.Fatalf("%s: %+v, want %s", when, got, want)
 	}
-	if b.run(12, func() {}); b.service().FailsNow() || b.service().Verdict != Failing {
-		t.Errorf("without requests: %+v", b.service())
+}
+
+// A problem of a busy service ends within 12 seconds, whether requests then succeed or go elsewhere. The figures of the minute stay.
+func TestProblemsEnd(t *testing.T) {
+	t.Parallel()
+	problems := map[Verdict]func(*balancer){
+		Failing:  func(b *balancer) { b.fail(20) },
+		Degraded: func(b *balancer) { b.answer(80); b.fail(20) },
+		Hanging:  func(b *balancer) { b.begin(20); b.abort(20) },
+	}
+	for name, after := range map[string]func(*balancer){
+		"rollback":          func(*balancer) {},
+		"repair":            func(b *balancer) { b.answer(100) },
+		"background errors": func(b *balancer) { b.answer(100); b.fail(1) },
+	} {
+		for verdict, step := range problems {
+			t.Run(name+"/"+string(verdict), func(t *testing.T) {
+				b := newBalancer()
+				for range 4 { // Before the deploy, only a monitor asks.
+					b.answer(1)
+					b.run(30, nil)
+				}
+				b.run(30, func() { step(b) })
+				b.is(t, "while it lasts", verdict)
+				b.run(10, func() { after(b) })
+				for i := range 40 {
+					b.run(2, func() { after(b) })
+					got := b.service()
+					if got.Verdict.IsOutage() || got.Verdict == Degraded || got.Hosts[addr].Failing || i == 0 && got.Requests < 300 {
+						t.Fatalf("after %d s: %+v", 12+2*i, got)
+					}
+				}
+				b.run(30, func() { step(b) })
+				b.is(t, "when it returns", verdict)
+			})
+		}
+	}
+}
+
+// An outage does not end between the requests of a quiet service.
+func TestOutageOfAQuietService(t *testing.T) {
+	t.Parallel()
+	for _, gap := range []int{5, 15, 30, 60} {
+		for _, burst := range []int64{1, 20} {
+			for want, lose := range map[Verdict]func(*balancer){
+				Failing: func(b *balancer) { b.fail(burst) },
+				Hanging: func(b *balancer) { b.begin(burst); b.abort(burst) },
+			} {
+				b := newBalancer()
+				for second := range 30 * gap {
+					if second%gap == 0 {
+						lose(b)
+					}
+					if second%2 == 0 {
+						continue
+					}
+					if b.run(2, nil); second > 5*gap {
+						b.is(t, fmt.Sprintf("%d requests every %d s, at %d s", burst, gap, second), want)
+					}
+				}
+				b.run(160, nil)
+				b.is(t, "without requests", Idle)
+			}
+		}
+	}
+}
+
+// Chance ends no problem: neither a pause between requests, nor some seconds without an error.
+func TestSteadyErrors(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		perSecond, share float64
+		want             Verdict
+	}{{100, 0.06, Degraded}, {20, 0.08, Degraded}, {10, 0.1, Degraded}, {1, 1, Failing}, {0.2, 1, Failing}, {0.07, 1, Failing}} {
+		b, random, next := newBalancer(), rand.New(rand.NewPCG(1, 2)), 0.0
+		for second := 0; second < 900; second += 2 {
+			for ; next < float64(second); next += random.ExpFloat64() / tt.perSecond {
+				if random.Float64() < tt.share {
+					b.fail(1)
+				} else {
+					b.answer(1)
+				}
+			}
+			if b.run(2, nil); second > 180 {
+				b.is(t, fmt.Sprintf("%+v, at %d s", tt, second), tt.want)
+			}
+		}
+	}
+}
+
+func TestPastOfAnOlderLbsync(t *testing.T) {
+	t.Parallel()
+	s, err := Parse(`{"traffic":1,"services":{"blue":{"is":"failing","past":true},"green":{"is":"failing"}}}`)
+	if err != nil || s.Services["blue"].FailsNow() || !s.Services["green"].FailsNow() {
+		t.Errorf("%+v, %v", s, err)
 	}
 }

@@ -58,8 +58,12 @@ func (p *Publisher) Publish(ctx context.Context, now time.Time, put Put, root st
 	}
 	text, problems, failing, owed := p.text, s.problems(), s.failingHosts(), p.paidUntil.Sub(now)
 	isUrgent := text == "" || !maps.Equal(problems, p.problems)
+	limit := urgentCredit
+	if len(problems) < len(p.problems) { // The size of a summary must not prolong a problem.
+		limit += costOf(p.text) - minCost
+	}
 	switch {
-	case isUrgent && owed <= urgentCredit, !maps.Equal(failing, p.failing) && owed <= hostCredit, owed <= credit && now.Sub(p.changedAt) >= minGap:
+	case isUrgent && owed <= limit, !maps.Equal(failing, p.failing) && owed <= hostCredit, owed <= credit && now.Sub(p.changedAt) >= minGap:
 		text = s.Text()
 	case isUrgent && len(p.problems) == 0:
 		p.text = "" // It says that all is well, which is not true any more. Let it expire.
@@ -77,10 +81,14 @@ func (p *Publisher) Publish(ctx context.Context, now time.Time, put Put, root st
 	}
 	if text != p.text {
 		p.text, p.problems, p.failing, p.changedAt = text, problems, failing, now
-		p.paidUntil = now.Add(max(owed, 0) + max(minCost, time.Duration(len(text))*time.Minute/bytesPerMinute))
+		p.paidUntil = now.Add(max(owed, 0) + costOf(text))
 	}
 	p.next, p.retry = now.Add(renewAfter), 0
 	return nil
+}
+
+func costOf(text string) time.Duration {
+	return max(minCost, time.Duration(len(text))*time.Minute/bytesPerMinute)
 }
 
 // Failing reports whether the latest write has failed.

@@ -98,6 +98,18 @@ func TestOutageIsPublishedImmediately(t *testing.T) {
 	}
 }
 
+// An outage has used up most of the budget of a large summary when it ends.
+func TestEndOfAnOutageIsPublishedImmediately(t *testing.T) {
+	t.Parallel()
+	s := newSink()
+	s.run(time.Minute+10*time.Second, func(i int) Summary { return fleetOf(1, 600, int64(1000+i), Answering) })
+	for _, v := range []Verdict{Degraded, Failing, Degraded, Answering} {
+		if s.run(2*time.Second, func(int) Summary { return fleetOf(1, 600, 1, v) }); !s.says(v) {
+			t.Errorf("%s is not published", v)
+		}
+	}
+}
+
 // When flapping has used up the budget, the registry does not keep saying that all is well.
 func TestNoGoodNewsWithoutBudget(t *testing.T) {
 	t.Parallel()

@@ -40,7 +40,7 @@ func TestFailingHost(t *testing.T) {
 		"a burst, and silence":    {func(b *balancer) { b.retry(99); b.run(20, nil) }, false},
 		"a retry after a burst":   {func(b *balancer) { b.retry(99); mix(b, 20, 1, 0); mix(b, 2, 0, 1) }, false},
 		"it recovers":             {func(b *balancer) { mix(b, 600, 0, 99); mix(b, 20, 1, 0) }, false},
-		"it gets no more":         {func(b *balancer) { breaks(b); b.run(60, nil) }, false},
+		"it gets no more":         {func(b *balancer) { breaks(b); b.run(12, nil) }, false},
 		"it is out of service":    {func(b *balancer) { b.server.Out = true; breaks(b) }, false},
 		"it is back in service":   {func(b *balancer) { breaks(b); b.server.Out = true; b.run(2, nil); b.server.Out = false; b.run(2, nil) }, false},
 		"the service fails":       {func(b *balancer) { b.run(30, func() { b.fail(9) }) }, false},

@@ -56,12 +56,12 @@ type Summary struct {
 	Services map[string]Service `json:"services"`
 }
 
-// A Service has the figures of the last Seconds, about a minute.
+// A Service has the present verdict, and the figures of the last Seconds, about a minute.
 type Service struct {
 	Verdict Verdict `json:"is"`
 	Counts
 	Seconds int `json:"seconds,omitempty"`
-	// Past is true for an outage in which no request has failed or waited for some seconds. The service may no longer get any.
+	// Past is true for an outage that has ended. Only an older lbsync sets it: its verdict lasts for a minute.
 	Past bool `json:"past,omitempty"`
 	// Hosts are those with requests or a failed check. Partial is true if some of them are left out.
 	Hosts   map[netip.AddrPort]Host `json:"hosts,omitempty"`
