@@ -14,7 +14,10 @@ var trafficMutants = []mutant{
 	{"traffic: errors outlast a repair", "internal/fleet/traffic/judge.go", "s.settledAt = latest.from", "_ = latest"},
 	{"traffic: each pause ends an outage", "internal/fleet/traffic/judge.go", "quietPauses = 4", "quietPauses = 0"},
 	{"traffic: chance ends steady errors", "internal/fleet/traffic/judge.go", "min(degradedShare, recoveredShare*share)", "min(degradedShare, 1)"},
+	{"traffic: an interim response stays an answer", "internal/fleet/traffic/server.go", "withoutOutcome, most)", "max(0, withoutOutcome), most)"},
+	{"traffic: an interim response hides a hang", "internal/fleet/traffic/meter.go", "s.upgrades || !s.interim", "true"},
+	{"traffic: WebSockets beside interim responses hang", "internal/fleet/traffic/meter.go", "s.upgrades || !s.interim", "!s.interim"},
 	{"traffic: the end of an outage waits for credit", "internal/fleet/traffic/publisher.go", "limit += costOf(p.text) - minCost", "limit += 0"},
 }
 
-var trafficTests = [][]string{{"./internal/fleet/traffic", "-count=1", "-failfast"}}
+var trafficTests = [][]string{{"./internal/fleet/traffic", "-count=1", "-failfast"}, {"./lbsync/haproxy", "-count=1", "-run", "TestTrafficWithInterim"}}

@@ -127,11 +127,12 @@ func parseTraffic(reply string, services []string) (traffic.Reading, error) {
 	return r, nil
 }
 
-// backend reads the row of a backend. Its 5xx include HAProxy's own: 502, 503 without a server, and 504 at a timeout.
+// backend reads the row of a backend. Its 5xx include HAProxy's own: 502, 503 without a server, and 504 at a timeout. It counts only final
+// responses, when their requests end.
 func (r *statRow) backend(servers map[string]traffic.Server) traffic.Backend {
 	b := traffic.Backend{
 		TCP: r.text(colMode) == "tcp", Requests: r.sum(colTotal), Failed: r.sum(col5xx), Cached: r.sum(colCached), Queued: r.sum(colQueued),
-		ResponseTime: time.Duration(r.sum(colResponseTime)) * time.Millisecond, Servers: servers,
+		ResponseTime: time.Duration(r.sum(colResponseTime)) * time.Millisecond, Upgraded: r.sum(col1xx), Servers: servers,
 	}
 	if b.TCP {
 		b.Failed = r.sum(colConnectErrors)
@@ -146,9 +147,9 @@ func (r *statRow) backend(servers map[string]traffic.Server) traffic.Backend {
 // HAProxy 3 has an empty response there twice if it is not retried.
 func (r *statRow) server() traffic.Server {
 	s := traffic.Server{
-		Requests: r.sum(colTotal), Retries: r.sum(colRetries, colRedispatches), Answered: r.sum(col1xx, col2xx, col3xx, col4xx, colOtherStatus),
+		Requests: r.sum(colTotal), Retries: r.sum(colRetries, colRedispatches), Answered: r.sum(col2xx, col3xx, col4xx, colOtherStatus),
 		Failed: r.sum(col5xx, colConnectErrors, colResponseErrors), Aborted: r.sum(colAborted), Open: r.sum(colOpen), Check: r.failedCheck(),
-		Invalid: r.sum(colResponseErrors), Truncated: r.sum(colTruncated),
+		Invalid: r.sum(colResponseErrors), Truncated: r.sum(colTruncated), Informational: r.sum(col1xx),
 	}
 	s.Out = r.text(colWeight) == "0" || !strings.HasPrefix(r.text(colStatus), "UP") && r.text(colStatus) != "no check"
 	s.Addr, _ = netip.ParseAddrPort(r.text(colAddr)) // Invalid for a Unix socket.

@@ -30,6 +30,8 @@ type Backend struct {
 	// Requests have begun. Failed have ended with a 5xx of a host or of the balancer, or without a connection to a host. Cached were
 	// answered from the balancer's cache.
 	Requests, Failed, Cached int64
+	// Upgraded were answered with 101, as WebSockets are, and have ended.
+	Upgraded int64
 	// Queued wait for a free host now.
 	Queued int64
 	// ResponseTime is the average until a response begins; 0 for unknown.
@@ -41,9 +43,11 @@ type Backend struct {
 // A Server is what a balancer has counted for a host.
 type Server struct {
 	Addr netip.AddrPort
-	// Requests were sent to it, and each retry counts as one. Answered have got the beginning of a response other than a 5xx. Failed have
-	// got a 5xx, a timeout, no connection or no valid response. Aborted were given up by their clients, before or after an answer.
+	// Requests were sent to it, and each retry counts as one. Answered have got the beginning of a response other than a 1xx or 5xx.
+	// Failed have got a 5xx, a timeout, no connection or no valid response. Aborted were given up by their clients, before or after an answer.
 	Requests, Answered, Failed, Aborted int64
+	// Informational counts responses with a 1xx. 101 is an answer, and the others, such as 103 Early Hints, precede one.
+	Informational int64
 	// Retries grows for each attempt that failed here and was repeated: by 1 for TCP, and by 1 or 2 for HTTP, where Failed may have the
 	// attempt too.
 	Retries int64
@@ -61,19 +65,20 @@ type Server struct {
 // since returns what was counted after an earlier reading.
 func (s Server) since(before Server) Server {
 	if s.Answered < before.Answered || s.Failed < before.Failed || s.Aborted < before.Aborted || s.Requests < before.Requests ||
-		s.Retries < before.Retries || s.Invalid < before.Invalid {
+		s.Retries < before.Retries || s.Invalid < before.Invalid || s.Informational < before.Informational {
 		return s // The counters have restarted.
 	}
 	s.Requests, s.Answered, s.Failed, s.Aborted = s.Requests-before.Requests, s.Answered-before.Answered, s.Failed-before.Failed, s.Aborted-before.Aborted
-	s.Retries, s.Invalid = s.Retries-before.Retries, s.Invalid-before.Invalid
+	s.Retries, s.Invalid, s.Informational = s.Retries-before.Retries, s.Invalid-before.Invalid, s.Informational-before.Informational
 	s.Truncated = min(max(0, s.Truncated-before.Truncated), s.Invalid)
 	return s
 }
 
 // since returns what was counted after an earlier reading, but for the servers.
 func (b Backend) since(before Backend) Backend {
-	if b.Requests >= before.Requests && b.Failed >= before.Failed && b.Cached >= before.Cached {
+	if b.Requests >= before.Requests && b.Failed >= before.Failed && b.Cached >= before.Cached && b.Upgraded >= before.Upgraded {
 		b.Requests, b.Failed, b.Cached = b.Requests-before.Requests, b.Failed-before.Failed, b.Cached-before.Cached
+		b.Upgraded -= before.Upgraded
 	}
 	return b
 }
@@ -97,6 +102,8 @@ type serviceMeter struct {
 	settledAt time.Time // Earlier failures are those of a problem that has ended.
 	rhythm    rhythm
 	streak    streak
+
+	upgrades, interim bool // whether a request was ever upgraded, and whether most have an interim response
 
 	waiting    int64     // requests without the beginning of a response
 	abandoned  int64     // requests that were given up while waiting, since the latest answer
@@ -185,6 +192,7 @@ func (s *serviceMeter) add(one sample, b Backend) {
 // had their answers.
 func (s *serviceMeter) addServers(to *sample, b Backend) {
 	s.servers = keepKeys(s.servers, b.Servers)
+	s.followInformational(b)
 	if s.waiting = b.Queued; b.TCP { // Connections may queue behind long ones that work.
 		s.waiting = 0
 	}
@@ -199,10 +207,14 @@ func (s *serviceMeter) addServers(to *sample, b Backend) {
 			grown.Failed += grown.Retries
 			grown.Answered = max(0, grown.Requests-grown.Failed)
 		} else {
-			var abandoned int64
+			var abandoned, upgrades int64
+			if s.mayUpgrade() {
+				upgrades = server.Open + b.since(s.latest).Upgraded
+			}
+			grown.Answered += one.upgraded(grown, upgrades)
 			grown.Failed, abandoned = one.settle(grown, before.Open)
 			s.waiting, to.abandoned, to.answered = s.waiting+one.waiting, to.abandoned+abandoned, to.answered+grown.Answered
-			grown.Answered = max(0, grown.Answered-grown.Truncated) // They do not speak for the host.
+			grown.Answered -= min(grown.Truncated, max(0, grown.Answered)) // They do not speak for the host.
 		}
 		if one.suspicion.add(to.to, grown.Answered, grown.Failed); server.Out || server.Addr != before.Addr {
 			one.suspicion = suspicion{}
@@ -210,6 +222,27 @@ func (s *serviceMeter) addServers(to *sample, b Backend) {
 		if grown.Requests != 0 || grown.Failed != 0 {
 			one.requests, one.failed = one.requests+grown.Requests, one.failed+grown.Failed
 			to.servers = append(to.servers, serverSample{one, grown.Requests, grown.Failed})
+		}
+	}
+}
+
+// mayUpgrade reports whether an open request with a 1xx counts as answered. The counters do not tell a WebSocket from a request that hangs
+// after an interim response, so the service's earlier requests decide.
+func (s *serviceMeter) mayUpgrade() bool { return s.upgrades || !s.interim }
+
+// followInformational learns what a 1xx of the service means.
+func (s *serviceMeter) followInformational(b Backend) {
+	ended, informational := b.Requests, int64(0)
+	for _, server := range b.Servers {
+		ended, informational = ended-server.Open, informational+max(0, server.Informational-server.Open)
+	}
+	before := s.mayUpgrade()
+	if s.upgrades = s.upgrades || b.Upgraded > 0; ended >= minFailures {
+		s.interim = 2*informational > ended
+	}
+	if s.mayUpgrade() && !before {
+		for _, server := range s.servers {
+			server.waiting = 0 // They may be WebSockets.
 		}
 	}
 }

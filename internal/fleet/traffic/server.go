@@ -8,8 +8,23 @@ const HostFault = "in service, but most requests sent there fail"
 // A serverMeter follows the counters of one host.
 type serverMeter struct {
 	waiting          int64
+	presumed         int64 // open requests whose 1xx was taken for an upgrade
 	requests, failed int64 // in the window
 	suspicion        suspicion
+}
+
+// upgraded returns how many requests have been answered with 101, up to most. Each request has one outcome, so a 1xx counts only for one without another.
+// The result is negative if the final responses to earlier ones have shown that their 1xx was interim.
+func (m *serverMeter) upgraded(grown Server, most int64) int64 {
+	withoutOutcome := m.waiting + grown.Requests - grown.Answered - grown.leastFailed() + grown.Truncated
+	n := max(min(grown.Informational, withoutOutcome, most), -m.presumed)
+	m.presumed = min(m.presumed+n, grown.Open)
+	return n
+}
+
+// leastFailed is how many attempts have failed at least.
+func (s Server) leastFailed() int64 {
+	return s.Failed - s.Invalid + max(s.Invalid+s.Truncated+1, s.Retries)/2
 }
 
 // settle takes what an HTTP server has counted since a reading at which some requests were open. It updates how many wait, and returns how
@@ -17,7 +32,7 @@ type serverMeter struct {
 func (m *serverMeter) settle(grown Server, wereOpen int64) (failed, abandoned int64) {
 	// The counters only give bounds. Within them, an attempt has failed unless it was answered or is sure to wait. An error in the other
 	// direction would take a WebSocket for a request that hangs.
-	least, most := grown.Failed-grown.Invalid+max(grown.Invalid+grown.Truncated+1, grown.Retries)/2, grown.Failed+grown.Retries
+	least, most := grown.leastFailed(), grown.Failed+grown.Retries
 	unanswered := max(0, m.waiting+grown.Requests-grown.Answered)
 	surelyWaiting := max(0, m.waiting+grown.Open-wereOpen-grown.Answered-grown.Failed)
 	failed = min(max(unanswered-surelyWaiting, least), most)
