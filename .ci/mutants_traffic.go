@@ -17,7 +17,11 @@ var trafficMutants = []mutant{
 	{"traffic: an interim response stays an answer", "internal/fleet/traffic/server.go", "withoutOutcome, most)", "max(0, withoutOutcome), most)"},
 	{"traffic: an interim response hides a hang", "internal/fleet/traffic/meter.go", "s.upgrades || !s.interim", "true"},
 	{"traffic: WebSockets beside interim responses hang", "internal/fleet/traffic/meter.go", "s.upgrades || !s.interim", "!s.interim"},
+	{"traffic: a leader's lease passes for departures", "internal/register/kubernetes/lead.go", "len(others) == 0 {", "len(others) < 0 {"},
 	{"traffic: the end of an outage waits for credit", "internal/fleet/traffic/publisher.go", "limit += costOf(p.text) - minCost", "limit += 0"},
 }
 
-var trafficTests = [][]string{{"./internal/fleet/traffic", "-count=1", "-failfast"}, {"./lbsync/haproxy", "-count=1", "-run", "TestTrafficWithInterim"}}
+var trafficTests = [][]string{
+	{"./internal/fleet/traffic", "-count=1", "-failfast"},
+	{"./lbsync/haproxy", "./internal/register/kubernetes", "-count=1", "-run", "TestTrafficWithInterim|TestLeaseIsKept"},
+}

@@ -183,6 +183,7 @@ var healthy = map[string]string{
 	`rollcall_entries{job="rollcall",instance="a"}`:                                                                                "100x140",
 	`rollcall_entries{job="rollcall",instance="b"}`:                                                                                "100x140",
 	`rollcall_expirations_total{job="rollcall",instance="a"}`:                                                                      "3x140",
+	`rollcall_operations_total{job="rollcall",instance="a",action="compareAndDelete",result="success"}`:                            "5x140",
 	`rollcall_gossip_members{job="rollcall",instance="a",status="alive"}`:                                                          "3x140",
 	`rollcall_gossip_members{job="rollcall",instance="a",status="suspect"}`:                                                        "0x140",
 	`rollcall_gossip_members{job="rollcall",instance="a",status="dead"}`:                                                           "0x140",
@@ -328,6 +329,10 @@ var scenarios = []scenario{
 	}, 3, []string{"RollcallEntriesDropped"}},
 	{"hosts leave in good order", map[string]string{
 		`rollcall_entries{job="rollcall",instance="a"}`: "50x120", `rollcall_entries{job="rollcall",instance="b"}`: "50x120",
+	}, 3, nil},
+	{"agents stop, and their questions expire", map[string]string{
+		`rollcall_entries{job="rollcall",instance="a"}`: "50x120", `rollcall_entries{job="rollcall",instance="b"}`: "50x120", `expirations`: "3 53x120",
+		`compareAndDelete`: "55x120",
 	}, 3, nil},
 	{"entries go slowly", map[string]string{
 		`rollcall_entries{job="rollcall",instance="a"}`: "100-1x60", `rollcall_entries{job="rollcall",instance="b"}`: "100-1x60",

@@ -116,17 +116,25 @@ groups:
           summary: "Clock skew: another node is {{ $value | humanizeDuration }} ahead of {{ $labels.instance }}"
           description: "Writes on the node whose clock is ahead override newer writes. Synchronize the clocks with NTP."
           runbook_url: docs/alerts.md#rollcallclockahead
+      # Orderly departures also end in leases that expire. Most follow a conditional write each, so those are subtracted. The marks of
+      # machines expire much later, when no heartbeats stop. The last part is for a node that has restarted without its data.
       - alert: RollcallEntriesDropped
         expr: >-
           rollcall_entries{job="rollcall"} < 0.7 * max_over_time(rollcall_entries{job="rollcall"}[10m])
           and max_over_time(rollcall_entries{job="rollcall"}[10m]) >= 10
-          and on (namespace, job) sum by (namespace, job) (increase(rollcall_expirations_total{job="rollcall"}[10m]))
+          and on (namespace, job) (
+          (sum by (namespace, job) (increase(rollcall_expirations_total{job="rollcall"}[10m]))
+          - sum by (namespace, job) (increase(rollcall_operations_total{job="rollcall",action=~"create|compareAnd.*",result="success"}[15m]))
           > 0.3 * max by (namespace, job) (max_over_time(rollcall_entries{job="rollcall"}[10m]))
+          unless sum by (namespace, job) (rate(rollcall_renewals_total{job="rollcall"}[2m]))
+          > 0.9 * max_over_time(sum by (namespace, job) (rate(rollcall_renewals_total{job="rollcall"}[2m]))[13m:30s]))
+          or (max by (namespace, job) (changes(process_start_time_seconds{job="rollcall"}[10m])) > 0
+          unless sum by (namespace, job) (increase(rollcall_operations_total{job="rollcall",action=~"delete|compareAnd.*",result="success"}[15m])) > 0))
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: "Node {{ $labels.instance }} lost more than 30% of its entries in 10 minutes"
-          description: "{{ $value }} entries are left; the others expired. Hosts are down or cannot reach the registry. lbsync keeps the hosts that still respond."
+          description: "{{ $value }} entries are left. Hosts are down or cannot reach the registry, or it has restarted without its data. lbsync keeps the hosts that still respond."
           runbook_url: docs/alerts.md#rollcallentriesdropped
       - alert: RollcallBalancerSilent
         expr: max by (namespace, job) (rollcall_silent_balancers{job="rollcall"}) > 0

@@ -639,14 +639,21 @@ spec:
             team: edge
         - alert: RollcallEntriesDropped
           annotations:
-            description: '{{ $value }} entries are left; the others expired. Hosts are down
-              or cannot reach the registry. lbsync keeps the hosts that still respond.'
+            description: '{{ $value }} entries are left. Hosts are down or cannot reach the
+              registry, or it has restarted without its data. lbsync keeps the hosts that
+              still respond.'
             runbook_url: https://git.example.com/rollcall/blob/main/docs/alerts.md#rollcallentriesdropped
             summary: Node {{ $labels.instance }} lost more than 30% of its entries in 10 minutes
           expr: rollcall_entries{namespace="ns",job="rc-rollcall"} < 0.7 * max_over_time(rollcall_entries{namespace="ns",job="rc-rollcall"}[10m])
             and max_over_time(rollcall_entries{namespace="ns",job="rc-rollcall"}[10m]) >=
-            10 and on (namespace, job) sum by (namespace, job) (increase(rollcall_expirations_total{namespace="ns",job="rc-rollcall"}[10m]))
+            10 and on (namespace, job) ( (sum by (namespace, job) (increase(rollcall_expirations_total{namespace="ns",job="rc-rollcall"}[10m]))
+            - sum by (namespace, job) (increase(rollcall_operations_total{namespace="ns",job="rc-rollcall",action=~"create|compareAnd.*",result="success"}[15m]))
             > 0.3 * max by (namespace, job) (max_over_time(rollcall_entries{namespace="ns",job="rc-rollcall"}[10m]))
+            unless sum by (namespace, job) (rate(rollcall_renewals_total{namespace="ns",job="rc-rollcall"}[2m]))
+            > 0.9 * max_over_time(sum by (namespace, job) (rate(rollcall_renewals_total{namespace="ns",job="rc-rollcall"}[2m]))[13m:30s]))
+            or (max by (namespace, job) (changes(process_start_time_seconds{namespace="ns",job="rc-rollcall"}[10m]))
+            > 0 unless sum by (namespace, job) (increase(rollcall_operations_total{namespace="ns",job="rc-rollcall",action=~"delete|compareAnd.*",result="success"}[15m]))
+            > 0))
           for: 30s
           labels:
             severity: critical

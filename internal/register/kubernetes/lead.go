@@ -86,6 +86,10 @@ func (l *lease) claim(ctx context.Context) (has bool, err error) {
 	case err != nil:
 		return false, err
 	case strings.HasPrefix(resp.Node.Value, l.me), strings.HasSuffix(resp.Node.Value, offered) && l.view.isCurrent():
+		// A heartbeat comes first, because RollcallEntriesDropped takes conditional writes for departures.
+		if others, err := l.client.Renew(ctx, map[string]string{l.key: l.value()}, leaseTTL); len(others) == 0 {
+			return err == nil, err
+		}
 		options.PrevValue = resp.Node.Value
 	default:
 		return false, nil

@@ -1,12 +1,17 @@
 package kubernetes
 
 import (
+	"bytes"
+	"io"
+	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"rollcall/internal/base/faults"
+	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
 )
@@ -68,4 +73,42 @@ func TestAllWithoutAPI(t *testing.T) {
 		awaitRenewal()
 		awaitHosts(t, c, "a.shop=127.0.0.2:80")
 	})
+}
+
+// The alert on lost entries takes conditional writes for departures, so a lease that is kept must cause none.
+func TestLeaseIsKeptByHeartbeats(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		_, transport := nodetest.InMemory(t)
+		var swaps atomic.Int64
+		c, err := client.New([]string{nodetest.MemoryURL}, client.Options{Transport: swapCounter{transport, &swaps}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		runSync(t, c, newCluster(sliceOf("web=80", "a=127.0.0.2")).serve)
+		time.Sleep(time.Minute)
+		if holder := nodetest.Get(t, c, "/_hooks/kubernetes.shop"); holder == "" || swaps.Load() > 0 {
+			t.Errorf("%q has the lease, after %d conditional writes", holder, swaps.Load())
+		}
+	})
+}
+
+// A swapCounter counts the writes that replace a given value.
+type swapCounter struct {
+	http.RoundTripper
+	swaps *atomic.Int64
+}
+
+func (c swapCounter) RoundTrip(r *http.Request) (*http.Response, error) {
+	resp, err := c.RoundTripper.RoundTrip(r)
+	if err != nil || r.Method != http.MethodPut {
+		return resp, err
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	if resp.Body = io.NopCloser(bytes.NewReader(body)); bytes.Contains(body, []byte("compareAndSwap")) {
+		c.swaps.Add(1)
+	}
+	return resp, err
 }
