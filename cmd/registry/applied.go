@@ -3,16 +3,13 @@ package main
 import (
 	"errors"
 	"fmt"
-	"io"
-	"path"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"rollcall/internal/cli/overview"
-	"rollcall/internal/fleet/hostname"
-	"rollcall/internal/fleet/roster"
-	"rollcall/lbsync/applied"
+	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/fleet/wait"
 )
 
 const (
@@ -25,9 +22,10 @@ const (
 // appliedOptions are the flags of `registry applied`.
 type appliedOptions struct {
 	keyFlags
-	applied.Options
-	limit time.Duration
-	quiet bool
+	reports              string
+	min                  int
+	limit                time.Duration
+	gone, healthy, quiet bool
 }
 
 func newAppliedCommand(app *cli) *cobra.Command {
@@ -48,16 +46,16 @@ means that a load balancer may still use the host: do not stop it.`,
 			if err := opts.validate(); err != nil {
 				return &usageError{cmd: cmd, err: err}
 			}
-			return opts.run(cmd, app, hostname.Name(args[0]))
+			return opts.run(cmd, app, snapshot.Name(args[0]))
 		},
 	}
 	flags := cmd.Flags()
-	flags.BoolVar(&opts.Gone, "gone", false, "wait until the host is safe to stop")
-	flags.BoolVar(&opts.Healthy, "healthy", false, "also wait for the load balancers' health checks to pass")
+	flags.BoolVar(&opts.gone, "gone", false, "wait until the host is safe to stop")
+	flags.BoolVar(&opts.healthy, "healthy", false, "also wait for the load balancers' health checks to pass")
 	cmd.MarkFlagsMutuallyExclusive("gone", "healthy")
-	flags.IntVar(&opts.Min, "min", 1, "minimum number of load balancers that must report")
+	flags.IntVar(&opts.min, "min", 1, "minimum number of load balancers that must report")
 	flags.BoolVar(&opts.quiet, "quiet", false, "do not print progress")
-	registerReports(flags, &opts.Reports)
+	registerReports(flags, &opts.reports)
 	registerEndpoints(flags, &opts.endpoints)
 	flags.DurationVar(&opts.limit, "timeout", appliedTimeout, "maximum time to wait")
 	registerCredentials(flags, &opts.tls, &opts.tokenFile)
@@ -71,30 +69,42 @@ func (o *appliedOptions) validate() error {
 	switch {
 	case o.limit <= 0:
 		return fmt.Errorf("--timeout %v: must be positive", o.limit)
-	case o.Min < 1:
+	case o.min < 1:
 		return errors.New("--min must be 1 or more")
 	}
 	return nil
 }
 
-func (o *appliedOptions) run(cmd *cobra.Command, app *cli, name hostname.Name) error {
+func (o *appliedOptions) run(cmd *cobra.Command, app *cli, name snapshot.Name) error {
 	c, err := o.client(app)
 	if err != nil {
 		return &usageError{cmd: cmd, err: err}
 	}
-	registry := roster.Registry{Client: c, Root: path.Clean("/" + o.Reports)}
-	if o.Key, err = overview.Resolve(cmd.Context(), registry, name); err != nil {
+	src := snapshot.Source{Client: c, Reports: o.reports}
+	key, err := src.Resolve(cmd.Context(), name)
+	if err != nil {
 		return err
 	}
-	if o.Progress = app.stdout; o.quiet {
-		o.Progress = io.Discard
-	}
-	w, err := applied.New(c, o.Options)
+	w, err := wait.ForHost(src, o.options(key, app))
 	if err != nil {
 		return &usageError{cmd: cmd, err: err}
 	}
-	if err := w.Wait(cmd.Context(), o.limit); err != nil || !o.Gone {
+	if err := w.Wait(cmd.Context(), o.limit); err != nil || !o.gone {
 		return err
 	}
-	return overview.ConfirmGone(cmd.Context(), registry, name, o.Key)
+	return wait.ConfirmGone(cmd.Context(), src, name, key)
+}
+
+func (o *appliedOptions) options(key string, app *cli) wait.Options {
+	options := wait.Options{Key: key, Min: o.min}
+	switch {
+	case o.gone:
+		options.Goal = hoststate.Gone
+	case o.healthy:
+		options.Goal = hoststate.Healthy
+	}
+	if !o.quiet {
+		options.Progress = app.stdout
+	}
+	return options
 }

@@ -399,7 +399,7 @@ func TestGoneIsNotSilence(t *testing.T) {
 		p := f.applied("/frontends/fe1", "--gone", "--timeout", "3s")
 		p.want(t, "lb1 haproxy.cfg: does not have it") // The first look is over.
 		nodetest.Remove(t, f.Client, "/_lbsync/frontends/lb2.0a1b2c3d")
-		p.want(t, "lb2 haproxy.cfg: its lbsync stopped reporting before it released the host")
+		p.want(t, "lb2 haproxy.cfg: its lbsync stopped reporting during the wait")
 		p.wantCode(t, exitUnknown)
 	})
 }

@@ -12,7 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/roster"
+	"rollcall/internal/fleet/maintenance"
+	"rollcall/internal/fleet/snapshot"
+	"rollcall/registry/client"
 )
 
 func newBalancersCommand(app *cli) *cobra.Command {
@@ -33,15 +35,14 @@ host, so waits exit with code 7. Start its lbsync, or forget it if it is retired
 			if err != nil {
 				return err
 			}
-			registry := roster.Registry{Client: c, Root: root}
-			all, err := registry.List(cmd.Context())
+			all, err := snapshot.Source{Client: c, Reports: root}.Balancers(cmd.Context())
 			switch {
 			case err != nil:
 				return err
 			case cmd.Flags().Changed("forget"):
-				return forgetBalancers(cmd.Context(), app.stdout, registry, all, forget)
+				return forgetBalancers(cmd.Context(), app.stdout, c, all, forget)
 			case flags.json:
-				return printJSON(app.stdout, append([]roster.Entry{}, all...))
+				return printJSON(app.stdout, append([]snapshot.Balancer{}, all...))
 			}
 			return printBalancers(app.stdout, all)
 		},
@@ -53,19 +54,19 @@ host, so waits exit with code 7. Start its lbsync, or forget it if it is retired
 }
 
 // forgetBalancers takes one that still reports only by its id: clones share a name.
-func forgetBalancers(ctx context.Context, w io.Writer, registry roster.Registry, all []roster.Entry, which string) error {
-	named := slices.DeleteFunc(all, func(e roster.Entry) bool {
+func forgetBalancers(ctx context.Context, w io.Writer, c *client.Client, all []snapshot.Balancer, which string) error {
+	named := slices.DeleteFunc(all, func(e snapshot.Balancer) bool {
 		return which == "" || e.ID != which && e.Name != which && e.InstanceID != which
 	})
 	if len(named) == 0 {
 		return fmt.Errorf(`load balancer %q not found; run "registry balancers" for a list`, which)
 	}
-	named = slices.DeleteFunc(named, func(e roster.Entry) bool { return !e.Silent && e.ID != which })
+	named = slices.DeleteFunc(named, func(e snapshot.Balancer) bool { return !e.Silent && e.ID != which })
 	if len(named) == 0 {
 		return fmt.Errorf("%s is still reporting; stop it first, or forget it by its ID", text.Printable(which))
 	}
 	for _, e := range named {
-		if err := registry.Forget(ctx, e); err != nil {
+		if err := maintenance.Forget(ctx, c, e.Keys...); err != nil {
 			return err
 		}
 		fmt.Fprintf(w, "%s: forgotten\n", text.Printable(e.ID))
@@ -73,7 +74,7 @@ func forgetBalancers(ctx context.Context, w io.Writer, registry roster.Registry,
 	return nil
 }
 
-func printBalancers(w io.Writer, all []roster.Entry) error {
+func printBalancers(w io.Writer, all []snapshot.Balancer) error {
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "ID\tFILE\tSTATE\tSERVICES")
 	for _, e := range all {

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/roster"
+	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/register/hooks/hookstest"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
@@ -48,7 +48,7 @@ func TestBalancersCommand(t *testing.T) {
 	nodetest.Set(t, nodetest.NewClient(t, n.URL()), "/_lbsync/web/lb.0a1b2c3d", report.Text())
 
 	balancers(0, "lb.00000001 /lb.cfg reports /web lb.00000002 /lb.cfg silent /web spot.00000003")
-	var all []roster.Entry
+	var all []snapshot.Balancer
 	if err := json.Unmarshal([]byte(balancers(0, `"instance_id"`, "--json")), &all); err != nil || len(all) != 4 || all[0].Silent || !all[2].Silent {
 		t.Errorf("%+v, %v", all, err)
 	}

@@ -14,13 +14,13 @@ import (
 
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/maintenance"
-	"rollcall/lbsync/config"
+	"rollcall/internal/fleet/snapshot"
 	"rollcall/lbsync/drain"
 	"rollcall/registry/client"
 )
 
 func newDrainCommand(app *cli) *cobra.Command {
-	var flags keyFlags
+	var flags overviewFlags
 	var opts maintenance.DrainOptions
 	var cutAfter time.Duration
 	cmd := &cobra.Command{
@@ -69,7 +69,8 @@ CAP_SYS_PTRACE; otherwise only worker_shutdown_timeout closes them.`,
 	cmd.Flags().IntVar(&opts.MinHealthy, "min-healthy", 0, "healthy hosts that each load balancer must keep; requires --wait")
 	cmd.Flags().StringVar(&opts.Mark.Reason, "reason", "", "reason, shown with the host and matched by undrain --reason")
 	cmd.Flags().BoolVar(&opts.Mark.Down, "down", false, "also move sticky sessions to other hosts")
-	return newHostCommand(app, cmd, &flags)
+	registerReports(cmd.Flags(), &flags.reports)
+	return newHostCommand(app, cmd, &flags.keyFlags)
 }
 
 func drainedUntil(r maintenance.Result) string {
@@ -80,7 +81,7 @@ func drainedUntil(r maintenance.Result) string {
 }
 
 func newUndrainCommand(app *cli) *cobra.Command {
-	var flags keyFlags
+	var flags overviewFlags
 	var opts maintenance.UndrainOptions
 	cmd := &cobra.Command{
 		Use:        "undrain HOST",
@@ -88,7 +89,10 @@ func newUndrainCommand(app *cli) *cobra.Command {
 		Short:      "Put a drained host back into service",
 		Long: `Put a drained host back into service. A single drain ends, whoever made it. Of several, only
 your own without --min-healthy end, and the command fails and lists the rest. With --reason,
-only that drain ends; if others remain, the command succeeds without waiting.`,
+only that drain ends; if others remain, the command succeeds without waiting.
+
+A machine's name also ends the drains of its hosts' keys, unless the machine has a drain of
+its own. With --all it ends both.`,
 		Example: "  registry undrain fe1 --wait 1m",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
@@ -108,11 +112,12 @@ only that drain ends; if others remain, the command succeeds without waiting.`,
 		"maximum time to wait until the host passes the load balancers' health checks, or is a replica (default no wait)")
 	cmd.Flags().StringVar(&opts.Reason, "reason", "", "end only the drain with this reason")
 	cmd.Flags().BoolVar(&opts.All, "all", false, "end all drains, including other users'")
-	return newHostCommand(app, cmd, &flags)
+	registerReports(cmd.Flags(), &flags.reports)
+	return newHostCommand(app, cmd, &flags.keyFlags)
 }
 
 // newOperator returns the user of the command, who is shown each result in words or as JSON.
-func (app *cli) newOperator(flags *keyFlags, words func(maintenance.Result) string) (*maintenance.Operator, error) {
+func (app *cli) newOperator(flags *overviewFlags, words func(maintenance.Result) string) (*maintenance.Operator, error) {
 	c, err := flags.client(app)
 	done := func(r maintenance.Result) error {
 		show := func(w io.Writer, _ *client.Response) error {
@@ -124,7 +129,7 @@ func (app *cli) newOperator(flags *keyFlags, words func(maintenance.Result) stri
 		}
 		return flags.print(app.stdout, r.Response, show)
 	}
-	return &maintenance.Operator{Client: c, Name: operator(), Reports: config.DefaultReport, Progress: app.stderr, Done: done}, err
+	return &maintenance.Operator{Source: snapshot.Source{Client: c, Reports: flags.reports}, Name: operator(), Progress: app.stderr, Done: done}, err
 }
 
 // operator names who runs the command, as in anna@admin1.

@@ -10,12 +10,10 @@ import (
 
 	"rollcall/internal/cli/bootstrap"
 	"rollcall/internal/cli/explain"
-	"rollcall/internal/cli/overview"
-	"rollcall/internal/fleet/maintenance"
 	"rollcall/internal/fleet/routing"
+	"rollcall/internal/fleet/wait"
 	"rollcall/internal/security/enroll"
 	"rollcall/lbsync"
-	"rollcall/lbsync/applied"
 	"rollcall/registry/backup"
 	"rollcall/registry/client"
 )
@@ -79,21 +77,18 @@ func report(stderr io.Writer, err error) int {
 
 func exitCode(err error) int {
 	own, hasCode := errors.AsType[*codeError](err)
-	timeout, isTimeout := errors.AsType[*applied.TimeoutError](err)
-	turn, isTurn := errors.AsType[*maintenance.TurnError](err)
-	ofRoute, isOfRoute := errors.AsType[*routing.WaitError](err)
+	timeout, isTimeout := errors.AsType[*wait.Error](err)
 	_, isRouteRefused := errors.AsType[*routing.RefusedError](err)
 	ofLbsync, isOfLbsync := errors.AsType[*explain.Error](err)
 	_, isIncomplete := errors.AsType[*backup.SourceError](err)
-	_, isUnsure := errors.AsType[*overview.UnsureError](err)
 	_, isRefused := errors.AsType[*client.Error](err)
 	_, isNotAdmitted := errors.AsType[*enroll.RefusedError](err)
 	switch {
 	case hasCode:
 		return own.code
-	case isTimeout && timeout.Unknown, isTurn && turn.Unknown, isOfRoute && ofRoute.Unknown, isUnsure:
+	case isTimeout && timeout.Unknown:
 		return exitUnknown
-	case isTimeout, isTurn, isOfRoute, errors.Is(err, bootstrap.ErrNotUp):
+	case isTimeout, errors.Is(err, bootstrap.ErrNotUp):
 		return exitTimeout
 	case errors.Is(err, enroll.ErrUnreachable):
 		return exitUnavailable

@@ -91,7 +91,7 @@ func TestExplainByAnyName(t *testing.T) {
 func TestExplainText(t *testing.T) {
 	t.Parallel()
 	url := startLbsync(t, fakeState{status: oneHost()})
-	for command, want := range map[string]string{"explain 10.0.1.2": "10.0.1.2:8080 in frontends: draining\n", "status": "SERVICE "} {
+	for command, want := range map[string]string{"explain 10.0.1.2": "10.0.1.2:8080 in frontends: drain\n", "status": "SERVICE "} {
 		got := runCommand(t.Context(), testEnv(append([]string{"lbsync"}, strings.Fields(command+" --status "+url)...)))
 		if got.code != 0 || !strings.HasPrefix(got.stdout, want) {
 			t.Errorf("%s: %+v", command, got)

@@ -200,7 +200,7 @@ func TestNothingIsGoneWithARequestUnderWay(t *testing.T) {
 	s := newGoneSite(t)
 	s.wantAll(t, "serves it", "/frontends/fe1")
 	explained := runCommand(t.Context(), testEnv([]string{"lbsync", "explain", "/frontends/fe1", "--status", s.status})).stdout
-	if n := strings.Count(explained, ": active: serves it; up, "); n != len(s.names) {
+	if n := strings.Count(explained, ": serves it; up, "); n != len(s.names) {
 		t.Errorf("explain has it up at %d of %d balancers:\n%s", n, len(s.names), explained)
 	}
 	resp, err := s.Get(t.Context(), "/frontends/fe1", client.GetOptions{})

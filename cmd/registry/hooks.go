@@ -15,7 +15,6 @@ import (
 	"rollcall/internal/base/faults"
 	"rollcall/internal/base/whereami"
 	"rollcall/internal/fleet/machines"
-	"rollcall/internal/fleet/roster"
 	"rollcall/internal/register/cloud"
 	"rollcall/internal/register/hooks"
 	"rollcall/internal/register/kubernetes"
@@ -194,7 +193,7 @@ func (f *hooksFlags) forgetPods(ctx context.Context, app *cli, all *machines.Mac
 
 // forgetEnded forgets silent balancers that have ended, until ctx ends.
 func forgetEnded(ctx context.Context, app *cli, all *machines.Machines, set *faults.Set, source hooks.EndSource) {
-	registry := roster.Registry{Client: all.Client, Root: all.Reports}
+	registry := all.Source()
 	(&hooks.Balancers{Registry: registry, Source: source, Period: hooks.SyncPeriod, Faults: set, Log: app.log}).Run(ctx)
 }
 

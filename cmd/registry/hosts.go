@@ -17,13 +17,13 @@ func newHostsCommand(app *cli) *cobra.Command {
 		Example:    "  registry hosts web",
 		Args:       keyArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			snapshot, err := flags.read(cmd.Context(), app)
+			snap, err := flags.read(cmd.Context(), app)
 			if err != nil {
 				return err
 			}
-			hosts, err := snapshot.Hosts(append(args, "")[0])
+			hosts, err := overview.Hosts(snap, append(args, "")[0])
 			if err != nil && isListWord(args) { // No service has this name.
-				hosts, err = snapshot.Hosts("")
+				hosts, err = overview.Hosts(snap, "")
 			}
 			switch {
 			case err != nil:

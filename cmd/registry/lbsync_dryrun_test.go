@@ -41,13 +41,13 @@ func TestLbsyncDryRun(t *testing.T) {
 	defer node.Close()
 	d := nodetest.NewLbsyncDir(t, nodetest.Endpoints(node.URL))
 	d.Write(t, "haproxy.cfg", "# one\n# 10.0.1.1:8080\n")
-	before := snapshot(t, d.Path)
+	before := filesOf(t, d.Path)
 	args := []string{"lbsync", "--dry-run", "--adopt", "--config", d.File("lbsync.yaml")}
 	got := runCommand(t.Context(), testEnv(args))
 	if got.code != 0 || !strings.Contains(got.stdout, "@@ -1,2 +1,3 @@\n # one\n # 10.0.1.1:8080\n+# 10.0.1.2:81\n") {
 		t.Errorf("exit code %d: %s\n%s", got.code, got.stdout, got.stderr)
 	}
-	if d := cmp.Diff(before, snapshot(t, d.Path)); d != "" {
+	if d := cmp.Diff(before, filesOf(t, d.Path)); d != "" {
 		t.Errorf("the directory has changed: %s", d)
 	}
 	d.Write(t, "haproxy.cfg", "# one\n# 10.0.1.1:8080\n# 10.0.1.2:81\n")
@@ -57,7 +57,7 @@ func TestLbsyncDryRun(t *testing.T) {
 }
 
 // snapshot is every file of a directory with content and time.
-func snapshot(t *testing.T, dir string) map[string]string {
+func filesOf(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
 	if err != nil {

@@ -90,7 +90,7 @@ func TestLbsyncPortOverTLS(t *testing.T) {
 		want outcome
 	}{
 		{[]string{"status", "--status", l.url, "--cacert", l.cacert}, outcome{0, "frontends  /frontends  2 ", ""}},
-		{[]string{"explain", "10.0.1.1", "--status", l.url, "--cacert", l.cacert}, outcome{0, "10.0.1.1:8080 in frontends: in\n", ""}},
+		{[]string{"explain", "10.0.1.1", "--status", l.url, "--cacert", l.cacert}, outcome{0, "10.0.1.1:8080 in frontends: up\n", ""}},
 		{[]string{"release", "frontends", "--status", l.url, "--cacert", l.cacert}, outcome{0, "frontends: 0 hosts released\n", ""}},
 		{[]string{"status", "--status", l.url}, outcome{exitUnavailable, "", "lbsync at " + l.url + ": tls: failed to verify certificate: x509: certificate signed by unknown authority\n"}},
 		{[]string{"status", "--status", plain}, outcome{exitUnavailable, "", "lbsync at " + plain + " expects TLS; use https://\n"}},

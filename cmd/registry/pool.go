@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -11,9 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"rollcall/internal/base/sleep"
-	"rollcall/internal/cli/explain"
 	"rollcall/internal/cli/overview"
-	lbfleet "rollcall/lbsync/fleet"
+	"rollcall/internal/fleet/snapshot"
 	"rollcall/registry/client"
 )
 
@@ -40,14 +38,14 @@ use them. SERVICE is a directory or a service name in lbsync.yaml.`,
 			if err != nil {
 				return err
 			}
-			table := explain.NewPoolTable(app.stdout)
-			list := poolJSON{w: app.stdout, dir: func(ctx context.Context) (string, error) { return explain.PoolDir(ctx, c, reports, args[0], at) }}
+			table := overview.NewPoolTable(app.stdout)
+			src, list := snapshot.Source{Client: c, Reports: reports, At: at}, poolJSON{w: app.stdout}
 			for first := true; ; first = false {
-				members, err := explain.Pool(cmd.Context(), c, reports, args[0], at)
+				dir, members, err := src.ReadPool(cmd.Context(), args[0])
 				switch {
 				case err != nil:
 				case opts.json:
-					err = list.print(cmd.Context(), members)
+					err = list.print(overview.NewHosts(dir, members))
 				default:
 					err = table.Print(members)
 					table.PrintHelp(app.stderr, members)
@@ -83,16 +81,10 @@ use them. SERVICE is a directory or a service name in lbsync.yaml.`,
 // poolJSON prints a list of all hosts, one line each time that it has changed.
 type poolJSON struct {
 	w     io.Writer
-	dir   func(context.Context) (string, error)
 	shown []overview.Host // without their TTLs; nil before the first line
 }
 
-func (p *poolJSON) print(ctx context.Context, members []lbfleet.Host) error {
-	dir, err := p.dir(ctx)
-	if err != nil {
-		return err
-	}
-	hosts := overview.NewHosts(dir, members)
+func (p *poolJSON) print(hosts []overview.Host) error {
 	steady := slices.Clone(hosts)
 	for i := range steady {
 		steady[i].TTL = 0

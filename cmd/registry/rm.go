@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/cli/explain"
 	"rollcall/internal/fleet/maintenance"
+	"rollcall/internal/fleet/snapshot"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/drain"
 	"rollcall/registry/client"
@@ -35,21 +35,19 @@ func newRmCommand(app *cli) *cobra.Command {
 				return err
 			}
 			key := path.Clean("/" + args[0])
-			service, last, _ := explain.Last(cmd.Context(), c, config.DefaultReport, key) // An error comes again.
-			held := explain.Held(cmd.Context(), c, config.DefaultReport, service, key)
+			impact, _ := maintenance.ImpactOf(cmd.Context(), snapshot.Source{Client: c, Reports: config.DefaultReport}, key) // An error comes again.
 			resp, err := c.Delete(cmd.Context(), args[0], opts)
-			if client.IsNotFound(err) && len(held) > 0 && opts.PrevValue == "" && opts.PrevIndex == 0 {
-				fmt.Fprintf(app.stderr, "%s has no entry; releasing %s that load balancers hold\n", key, text.Count(len(held), "host"))
-				return orderOut(cmd.Context(), c, held)
+			if client.IsNotFound(err) && len(impact.Held) > 0 && opts.PrevValue == "" && opts.PrevIndex == 0 {
+				fmt.Fprintf(app.stderr, "%s has no entry; releasing %s that load balancers hold\n", key, text.Count(len(impact.Held), "host"))
+				return orderOut(cmd.Context(), c, impact.Held)
 			}
 			if err != nil {
 				return err
 			}
-			if len(last) > 0 { // They include the held ones.
-				fmt.Fprintf(app.stderr, "Warning:  %s has no other host: requests to it will now fail\n", text.Printable(service))
-				held = last
+			for _, prefix := range impact.Emptied {
+				fmt.Fprintf(app.stderr, "Warning:  %s\n", text.Printable(maintenance.Warning(prefix)))
 			}
-			if err := orderOut(cmd.Context(), c, held); err != nil {
+			if err := orderOut(cmd.Context(), c, impact.Kept); err != nil {
 				fmt.Fprintf(app.stderr, "Warning:  failed to drain the host, so load balancers still send it requests: %v\n", err)
 			}
 			return flags.print(app.stdout, resp, printRemoved)

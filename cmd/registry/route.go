@@ -3,15 +3,16 @@ package main
 import (
 	"errors"
 	"fmt"
-	"path"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"rollcall/internal/cli/overview"
 	"rollcall/internal/cli/settings"
 	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/routing"
+	"rollcall/internal/fleet/status"
 )
 
 func newRouteCommand(app *cli) *cobra.Command {
@@ -31,14 +32,12 @@ two services with shares, on every load balancer that takes routes. See docs/rou
 
 // routeFlags are those of the commands on routes.
 type routeFlags struct {
-	keyFlags
-	reports string
-	wait    time.Duration
+	overviewFlags
+	wait time.Duration
 }
 
 func (f *routeFlags) addTo(cmd *cobra.Command) *cobra.Command {
 	f.register(cmd.Flags())
-	registerReports(cmd.Flags(), &f.reports)
 	cmd.ValidArgsFunction = cobra.NoFileCompletions
 	return cmd
 }
@@ -47,17 +46,12 @@ func (f *routeFlags) registerWait(cmd *cobra.Command) {
 	cmd.Flags().DurationVar(&f.wait, "wait", 0, "maximum time to wait until all load balancers have the change (default no wait)")
 }
 
-func (f *routeFlags) registry(app *cli) (routing.Registry, error) {
-	c, err := f.client(app)
-	return routing.Registry{Client: c, Reports: path.Clean("/" + f.reports)}, err
-}
-
 func (f *routeFlags) operator(app *cli, cmd *cobra.Command) (routing.Operator, error) {
 	if f.wait < 0 {
 		return routing.Operator{}, &usageError{cmd: cmd, err: fmt.Errorf("--wait %v: must be positive", f.wait)}
 	}
-	registry, err := f.registry(app)
-	o := routing.Operator{Registry: registry, Wait: f.wait, Progress: app.stderr}
+	src, err := f.source(app)
+	o := routing.Operator{Source: src, Wait: f.wait, Progress: app.stderr}
 	o.Done = func(c routing.Change) error {
 		if f.json {
 			return printJSON(app.stdout, c)
@@ -168,19 +162,19 @@ func newRouteLsCommand(app *cli) *cobra.Command {
 		Example: "  registry route ls",
 		Args:    keyArgs(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			registry, err := flags.registry(app)
+			src, err := flags.source(app)
 			if err != nil {
 				return err
 			}
-			view, err := registry.Read(cmd.Context())
+			routes, err := src.ReadRoutes(cmd.Context())
 			if err != nil {
 				return err
 			}
-			view.PrintWarnings(app.stderr)
+			overview.PrintRouteWarnings(app.stderr, routes)
 			if flags.json {
-				return printJSON(app.stdout, append([]routing.Status{}, view.Routes()...))
+				return printJSON(app.stdout, append([]status.RouteState{}, status.RouteStates(routes)...))
 			}
-			return routing.PrintRoutes(app.stdout, view.Routes())
+			return overview.PrintRoutes(app.stdout, status.RouteStates(routes))
 		},
 	})
 }

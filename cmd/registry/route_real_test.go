@@ -10,6 +10,7 @@ import (
 
 	"rollcall/internal/fleet/route/routetest"
 	"rollcall/internal/fleet/routing"
+	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/server/node/nodetest"
 )
 
@@ -31,7 +32,7 @@ func newRoutedFleet(t *testing.T, services ...string) routedFleet {
 		f.lbsyncs = append(f.lbsyncs, nodetest.StartLbsync(t, b.File("lbsync.yaml")))
 	}
 	nodetest.Eventually(t, "2", func() string {
-		v, _ := routing.Registry{Client: f.Client, Reports: reportRoot}.Read(t.Context())
+		v, _ := snapshot.Source{Client: f.Client, Reports: reportRoot}.ReadRoutes(t.Context())
 		enrolled := 0
 		for _, r := range v.Reports {
 			if r.Member != "" {

@@ -3,14 +3,15 @@ package main
 import (
 	"context"
 	"fmt"
-	"strings"
+	"path"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"rollcall/internal/base/text"
 	"rollcall/internal/cli/overview"
-	"rollcall/internal/fleet/roster"
+	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/fleet/status"
 )
 
 func newServicesCommand(app *cli) *cobra.Command {
@@ -25,14 +26,15 @@ load balancer follows, or that contains IP addresses.`,
 		Example: "  registry services",
 		Args:    listArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			snapshot, err := flags.read(cmd.Context(), app)
+			snap, err := flags.read(cmd.Context(), app)
 			if err != nil {
 				return err
 			}
+			services := new(status.Judge).Status(snap, status.Cluster{}).Services
 			if flags.json {
-				return printJSON(app.stdout, snapshot.Services())
+				return printJSON(app.stdout, services)
 			}
-			return overview.PrintServices(app.stdout, snapshot.Services())
+			return overview.PrintServices(app.stdout, services)
 		},
 	}
 	flags.register(cmd.Flags())
@@ -50,23 +52,23 @@ func (f *overviewFlags) register(flags *pflag.FlagSet) {
 	registerReports(flags, &f.reports)
 }
 
-func (f *overviewFlags) registry(app *cli) (roster.Registry, error) {
+func (f *overviewFlags) source(app *cli) (snapshot.Source, error) {
 	c, err := f.client(app)
-	return roster.Registry{Client: c, Root: "/" + strings.Trim(f.reports, "/")}, err
+	return snapshot.Source{Client: c, Reports: path.Clean("/" + f.reports)}, err
 }
 
 // read returns all services, and warns of what could not be read.
-func (f *overviewFlags) read(ctx context.Context, app *cli) (*overview.Snapshot, error) {
-	registry, err := f.registry(app)
+func (f *overviewFlags) read(ctx context.Context, app *cli) (*snapshot.Snapshot, error) {
+	src, err := f.source(app)
 	if err != nil {
 		return nil, err
 	}
-	snapshot, err := overview.Read(ctx, registry)
+	snap, err := src.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
-	for _, warning := range snapshot.Warnings() {
+	for _, warning := range overview.Warnings(snap) {
 		fmt.Fprintf(app.stderr, "Warning:  %s\n", text.Printable(warning))
 	}
-	return snapshot, nil
+	return snap, nil
 }

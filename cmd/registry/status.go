@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"rollcall/internal/cli/overview"
+	"rollcall/internal/fleet/status"
 )
 
 func newStatusCommand(app *cli) *cobra.Command {
@@ -21,22 +22,22 @@ be checked; 8 outage of a service or route; 2 no node is available.`,
   registry status --json | jq .problems`,
 		Args: keyArgs(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			registry, err := flags.registry(app)
+			src, err := flags.source(app)
 			if err != nil {
 				return err
 			}
-			status, err := overview.ReadStatus(cmd.Context(), registry)
+			verdict, err := overview.ReadStatus(cmd.Context(), src)
 			switch {
 			case err != nil:
 			case flags.json:
-				err = printJSON(app.stdout, status)
+				err = printJSON(app.stdout, verdict)
 			default:
-				err = status.Print(app.stdout, all)
+				err = overview.PrintStatus(app.stdout, verdict, all)
 			}
 			if err != nil {
 				return err
 			}
-			return healthError(status.Health)
+			return healthError(verdict.Health)
 		},
 	}
 	flags.register(cmd.Flags())
@@ -45,8 +46,8 @@ be checked; 8 outage of a service or route; 2 no node is available.`,
 }
 
 // healthError sets the exit code without a message: the output has the problems.
-func healthError(health overview.Health) error {
-	codes := map[overview.Health]programError{overview.Degraded: exitDegraded, overview.Unknown: exitUnknown, overview.Outage: exitOutage}
+func healthError(health status.Health) error {
+	codes := map[status.Health]programError{status.Degraded: exitDegraded, status.Unknown: exitUnknown, status.Outage: exitOutage}
 	if code, fails := codes[health]; fails {
 		return code
 	}

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/cli/overview"
 	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/route/routetest"
+	"rollcall/internal/fleet/status"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/internal/test/testenv"
@@ -45,7 +45,7 @@ func TestStatusOfRoutes(t *testing.T) {
 			routetest.AddHost(t, f.Client, "blue", "one")
 			routetest.AddHost(t, f.Client, "green", "one")
 			lbsync, _, _ := nodetest.RunLbsync(t, b.LbsyncDir)
-			f.awaitStatus(0, "1 reporting", "2 ok")
+			f.awaitStatus(0, "1 reporting", "2 unused")
 			if got := f.want("status", 0) + f.want("status --json", 0); strings.Contains(strings.ToLower(got), "route") {
 				t.Errorf("without routes:\n%s", got)
 			}
@@ -104,9 +104,9 @@ func TestStatusOfManyRoutes(t *testing.T) {
 	}
 	f.want("status --all", exitOutage, "r29.test  degraded  x")
 	text := f.want("status --json", exitOutage, `{"service":"x","share":50,"hosts":{"healthy":1,"all":1}}`)
-	var status overview.Status
-	if err := json.Unmarshal([]byte(text), &status); err != nil || len(status.Routes) != routes+1 {
-		t.Errorf("%+v, %v", status, err)
+	var got status.Status
+	if err := json.Unmarshal([]byte(text), &got); err != nil || len(got.Routes) != routes+1 {
+		t.Errorf("%+v, %v", got, err)
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/cli/overview"
+	"rollcall/internal/fleet/status"
 	"rollcall/internal/fleet/traffic"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
@@ -118,10 +118,10 @@ func TestStatusFitsOnOneScreen(t *testing.T) {
 		t.Errorf("%d lines:\n%s", n, screen)
 	}
 	f.want("status --all", exitOutage, "/services/s48  degraded", "/services/s48/a")
-	var status overview.Status
-	err := json.Unmarshal([]byte(f.want("status --json", exitOutage)), &status)
-	if err != nil || len(status.Services) != services || len(status.Problems) != services+1 {
-		t.Errorf("%+v, %v", status, err)
+	var got status.Status
+	err := json.Unmarshal([]byte(f.want("status --json", exitOutage)), &got)
+	if err != nil || len(got.Services) != services || len(got.Problems) != services+1 {
+		t.Errorf("%+v, %v", got, err)
 	}
 }
 

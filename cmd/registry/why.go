@@ -9,16 +9,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/cli/explain"
 	"rollcall/internal/cli/overview"
-	"rollcall/internal/fleet/hostname"
-	"rollcall/internal/fleet/roster"
 	"rollcall/internal/fleet/routing"
+	"rollcall/internal/fleet/snapshot"
 	"rollcall/registry/client"
 )
 
 func newWhyCommand(app *cli) *cobra.Command {
-	var flags routeFlags
+	var flags overviewFlags
 	cmd := &cobra.Command{
 		Use:        "why {HOST | URL}",
 		SuggestFor: []string{"describe", "inspect", "history", "events", "logs", "explain"},
@@ -32,14 +30,14 @@ services and hosts get the request, or why it gets 503. No request is sent.`,
 		Example: `  registry why fe1
   registry why https://shop.example.com/api/x`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			registry, err := flags.registry(app)
+			src, err := flags.source(app)
 			if err != nil {
 				return err
 			}
 			if routing.IsURL(args[0]) {
-				return app.explainRequest(cmd, registry, args[0], flags.json)
+				return app.explainRequest(cmd, src, args[0], flags.json)
 			}
-			notes, err := app.history(cmd.Context(), roster.Registry{Client: registry.Client, Root: registry.Reports}, hostname.Name(args[0]))
+			notes, err := app.history(cmd.Context(), src, snapshot.Name(args[0]))
 			if len(notes) == 0 {
 				if err == nil {
 					err = fmt.Errorf(`no history found for %s; run "registry hosts" for a list`, text.Printable(args[0]))
@@ -52,19 +50,19 @@ services and hosts get the request, or why it gets 503. No request is sent.`,
 			if flags.json {
 				return json.NewEncoder(app.stdout).Encode(client.History{Notes: notes})
 			}
-			return explain.PrintNotes(app.stdout, notes)
+			return overview.PrintNotes(app.stdout, notes)
 		},
 	}
 	registerReports(cmd.Flags(), &flags.reports)
 	return newHostCommand(app, cmd, &flags.keyFlags)
 }
 
-func (app *cli) explainRequest(cmd *cobra.Command, registry routing.Registry, url string, asJSON bool) error {
+func (app *cli) explainRequest(cmd *cobra.Command, src snapshot.Source, url string, asJSON bool) error {
 	request, err := routing.ParseRequest(url)
 	if err != nil {
 		return &usageError{cmd: cmd, err: err}
 	}
-	explanation, err := registry.Explain(cmd.Context(), request)
+	explanation, err := routing.Explain(cmd.Context(), src, request)
 	if err != nil {
 		return err
 	}
@@ -76,14 +74,14 @@ func (app *cli) explainRequest(cmd *cobra.Command, registry routing.Registry, ur
 }
 
 // history returns that of the host with a name. Unless exactly one host has it, the name is a top-level key or a drained machine.
-func (app *cli) history(ctx context.Context, registry roster.Registry, name hostname.Name) ([]client.Note, error) {
-	key, unresolved := overview.Resolve(ctx, registry, name)
+func (app *cli) history(ctx context.Context, src snapshot.Source, name snapshot.Name) ([]client.Note, error) {
+	key, unresolved := src.Resolve(ctx, name)
 	if unresolved != nil {
 		key, _ = name.Key()
 	}
-	notes, err := registry.Client.Why(ctx, key)
+	notes, err := src.Client.Why(ctx, key)
 	switch {
-	case unresolved == nil, errors.Is(unresolved, overview.ErrNoHost):
+	case unresolved == nil, errors.Is(unresolved, snapshot.ErrNoHost):
 	case len(notes) == 0:
 		return nil, unresolved
 	default:

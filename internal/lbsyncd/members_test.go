@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/roster"
+	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/lbsyncd"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
@@ -29,7 +29,7 @@ import (
 // A site is a node with one host, and the directory of an lbsync that reports to it.
 type site struct {
 	*nodetest.LbsyncDir
-	registry   roster.Registry
+	registry   snapshot.Source
 	supervisor *lbsyncd.Supervisor // the latest
 	// afterPut is called after each write of lbsync.
 	afterPut atomic.Pointer[func()]
@@ -37,7 +37,7 @@ type site struct {
 
 func newSite(t *testing.T, n *node.Node, endpoints, host string) *site {
 	t.Helper()
-	s := &site{LbsyncDir: nodetest.NewLbsyncDir(t, endpoints), registry: roster.Registry{Client: nodetest.NewClient(t, n.URL()), Root: config.DefaultReport}}
+	s := &site{LbsyncDir: nodetest.NewLbsyncDir(t, endpoints), registry: snapshot.Source{Client: nodetest.NewClient(t, n.URL()), Reports: config.DefaultReport}}
 	nodetest.Set(t, s.registry.Client, "/frontends/fe1", host)
 	s.YAML = strings.Replace(s.YAML, "report: none", "name: lb", 1) + "    reloads: {min_gap: 10ms}\n"
 	s.Write(t, "lbsync.yaml", s.YAML)
@@ -52,7 +52,7 @@ func startSite(t *testing.T, host string) *site {
 
 // members returns their names, each with a question mark if it is silent.
 func (s *site) members() string {
-	all, err := s.registry.List(context.Background())
+	all, err := s.registry.Balancers(context.Background())
 	var names []string
 	for _, e := range all {
 		names = append(names, e.Name+map[bool]string{true: "?"}[e.Silent])
@@ -158,7 +158,7 @@ func TestReloadEndsMembers(t *testing.T) {
 	s.await(t, "renamed")
 	reload(s.YAML + "report: /_other\n")
 	s.await(t, "")
-	s.registry.Root = "/_other"
+	s.registry.Reports = "/_other"
 	s.await(t, "lb")
 	reload(s.YAML + "report: none\n")
 	s.await(t, "")
@@ -293,7 +293,7 @@ func TestContainerThatHasEnded(t *testing.T) {
 	lbtest.Eventually(t, time.Minute, "the reload has ended", func() bool { return s.supervisor.Stats().Targets[0].InSync })
 	c.stop(t)
 	lbtest.Eventually(t, time.Minute, "it is reported as stopped", func() bool {
-		all, _, _ := s.registry.Balancers(t.Context(), "/frontends")
+		all, _ := s.registry.BalancersOf(t.Context(), "/frontends")
 		return len(all) == 1 && all[0].Stopped
 	})
 }

@@ -102,7 +102,7 @@ func TestOutages(t *testing.T) {
 				s.Reports = append(s.Reports, NewReport(b.report))
 			}
 			var got []string
-			for _, p := range s.outages("/web") {
+			for _, p := range s.Problems("/web", nil, time.Now()) {
 				got = append(got, p.Text)
 				if p.IsOutage != strings.HasPrefix(p.Text, "Requests to ") {
 					t.Errorf("%+v", p)

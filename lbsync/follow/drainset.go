@@ -116,14 +116,10 @@ func (s *drainSet) idsBelow(prefix string, now time.Time) (ids []string) {
 	return ids
 }
 
-// of returns the mark for a key below a prefix, or else that of its machine. The first does not soften the second.
+// of is [hoststate.DrainOf] for a key below a prefix.
 func (s *drainSet) of(prefix, key, instanceID string) (m drain.Mark, drained bool) {
 	if s == nil || s.marks.Len() == 0 {
 		return m, false
 	}
-	machine, leaves := s.get(drain.Machine(key, instanceID))
-	if m, drained = s.get(strings.Trim(prefix, "/") + "/" + key); drained {
-		return m.With(machine), true
-	}
-	return machine, leaves
+	return hoststate.DrainOf(strings.Trim(prefix, "/")+"/"+key, drain.Machine(key, instanceID), s.get)
 }

@@ -21,6 +21,8 @@ type HostChange struct {
 	// Ended is when the key expired or was removed; zero if it exists.
 	Ended   time.Time `json:"ended,omitzero"`
 	Expired bool      `json:"expired,omitempty"`
+	// Replaced is true for an expired key whose place a new one in its directory has taken.
+	Replaced bool `json:"replaced,omitempty"`
 	// Conflict is the address of another machine that has lately tried to register under the key.
 	Conflict string `json:"conflict,omitempty"`
 }

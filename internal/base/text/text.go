@@ -2,7 +2,10 @@
 package text
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 )
@@ -60,4 +63,17 @@ func Clock(t, now time.Time) string {
 		return t.Format("Jan 2 15:04")
 	}
 	return t.Format("Jan 2 2006")
+}
+
+// Counts returns how many things are in each state, such as "3 up, 1 not ready". The normal state comes first.
+func Counts(byState map[string]int, normal string) string {
+	var parts []string
+	for _, state := range slices.Sorted(maps.Keys(byState)) {
+		if part := fmt.Sprintf("%d %s", byState[state], strings.ReplaceAll(state, "_", " ")); state == normal {
+			parts = slices.Insert(parts, 0, part)
+		} else {
+			parts = append(parts, part)
+		}
+	}
+	return cmp.Or(strings.Join(parts, ", "), "none")
 }

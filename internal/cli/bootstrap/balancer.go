@@ -12,7 +12,7 @@ import (
 	"syscall"
 
 	"rollcall/internal/base/smallfile"
-	"rollcall/internal/fleet/roster"
+	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/security/enroll"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/haproxy/launch"
@@ -175,8 +175,8 @@ func hasHosts(ctx context.Context, c *client.Client) bool {
 
 // checkReports returns an error until this machine's lbsync reports to the registry.
 func (b *balancerRole) checkReports(ctx context.Context, c *client.Client) error {
-	all, err := roster.Registry{Client: c, Root: config.DefaultReport}.List(ctx)
-	if err == nil && !slices.ContainsFunc(all, func(e roster.Entry) bool { return e.Name == b.Name && !e.Silent }) {
+	all, err := snapshot.Source{Client: c, Reports: config.DefaultReport}.Balancers(ctx)
+	if err == nil && !slices.ContainsFunc(all, func(e snapshot.Balancer) bool { return e.Name == b.Name && !e.Silent }) {
 		err = errors.New("lbsync does not report to the registry")
 	}
 	return err

@@ -12,6 +12,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"rollcall/internal/base/smallfile"
+	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/register/agent"
 	"rollcall/internal/security/enroll"
 	"rollcall/lbsync/config"
@@ -112,7 +113,7 @@ func (h *hostRole) isUp(ctx context.Context) bool {
 	if err != nil {
 		return client.IsUnavailable(err) // Load balancers keep it meanwhile.
 	}
-	server, err := pool.ParseValue(resp.Node.Value, 1)
+	server, err := hoststate.Parse(resp.Node.Value)
 	return err == nil && server.State == pool.Up
 }
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/fleet/hostname"
+	"rollcall/internal/fleet/snapshot"
 	"rollcall/lbsync"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/guard"
@@ -49,7 +49,7 @@ type Balancer struct {
 	State  string `json:"state"`
 }
 
-// Host returns what the status says about a host, by service and address. The host is a [hostname.Name].
+// Host returns what the status says about a host, by service and address. The host is a [snapshot.Name].
 func Host(status lbsync.Status, host string) []Explanation {
 	var found []Explanation
 	for _, s := range status.Services {
@@ -69,7 +69,7 @@ func Host(status lbsync.Status, host string) []Explanation {
 			}
 		}
 		for _, addr := range servedOnly(status, s.Name, known) {
-			if hostname.Name(host).MatchesAddress(addr) {
+			if snapshot.Name(host).MatchesAddress(addr) {
 				found = append(found, explainHost(status, s, guard.HostStatus{
 					Addr: addr, Reason: "not in the service's pool, but a load balancer still has it",
 				}))
@@ -93,9 +93,9 @@ func servedOnly(status lbsync.Status, service string, known map[netip.AddrPort]b
 	return slices.Compact(out)
 }
 
-// isHost reports whether a host has that name: its key below the prefix, or any that package hostname knows.
+// isHost reports whether a host has that name: its key below the prefix, or any [snapshot.Name].
 func isHost(s follow.ServiceStatus, h guard.HostStatus, name string) bool {
-	return h.Key != "" && name == h.Key || hostname.Name(name).Matches(absoluteKey(s.Prefix, h.Key), h.InstanceID, h.Addr)
+	return h.Key != "" && name == h.Key || snapshot.Name(name).Matches(absoluteKey(s.Prefix, h.Key), h.InstanceID, h.Addr)
 }
 
 func absoluteKey(prefix, key string) string {

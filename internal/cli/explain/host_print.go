@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"rollcall/internal/base/text"
+	"rollcall/internal/fleet/hoststate"
 	"rollcall/lbsync/reports"
 )
 
@@ -39,7 +40,7 @@ func (b Balancer) serverWords() string {
 	}
 	words := fmt.Sprintf("%s, %s, health %s", state, text.Count(b.Server.Sessions, "session"), cmp.Or(b.Server.Health, "unknown"))
 	if b.Server.Traffic != "" {
-		words = text.Printable(b.Server.Traffic+": "+b.Server.TrafficText) + "; " + words
+		words = text.Printable(b.Server.TrafficText) + "; " + words
 	}
 	if b.Server.HealthReason != "" {
 		words += " (" + text.Printable(b.Server.HealthReason) + ")"
@@ -70,7 +71,7 @@ func printExplanation(w io.Writer, now time.Time, e Explanation) {
 	if e.Addr.IsValid() {
 		name = e.Addr.String()
 	}
-	fmt.Fprintf(w, "%s in %s: %s\n", text.Printable(name), e.Service, cmp.Or(string(e.Verdict), "unknown"))
+	fmt.Fprintf(w, "%s in %s: %s\n", text.Printable(name), e.Service, cmp.Or(hoststate.WordOf(e.Verdict), "unknown"))
 	row := func(label, content string) { fmt.Fprintf(w, "  %s\t%s\n", label, text.Printable(content)) }
 	row("key", dash(e.Key))
 	row("why", dash(e.Reason))

@@ -76,7 +76,7 @@ func TestPrintHosts(t *testing.T) {
   haproxy  /etc/haproxy.cfg: up, 3 sessions, health up; in sync for 60s
   nginx    /etc/nginx.conf: unknown: not observed yet; not in sync for 30s: reload: exit status 1
 `
-	api := `10.0.1.1:81 in api: in
+	api := `10.0.1.1:81 in api: up
   key      /api/fe1
   why      as the registry says
   since    3d ago (2025-12-30T03:04:05Z)
@@ -114,9 +114,9 @@ func TestPrintStatus(t *testing.T) {
 	if err := PrintStatus(&got, someStatus()); err != nil {
 		t.Fatal(err)
 	}
-	want := `SERVICE    PREFIX      IN  HELD  DRAINING  DOWN  DAMPED  REJECTED  OUT  FALLBACK  REGISTRY            NOTE
-api        /api        1   0     0         0     0       0         0    0         unreachable for 5m  -
-frontends  /frontends  0   1     1         0     0       1         0    0         ok                  4 of 5 hosts expired within 10s
+	want := `SERVICE    PREFIX      UP  HELD  DRAIN  DOWN  DAMPED  REJECTED  GONE  FALLBACK  REGISTRY            NOTE
+api        /api        1   0     0      0     0       0         0     0         unreachable for 5m  -
+frontends  /frontends  0   1     1      0     0       1         0     0         ok                  4 of 5 hosts expired within 10s
 
 KIND     CONFIG            SERVICES       SERVERS  RUNS              STATE
 haproxy  /etc/haproxy.cfg  api,frontends  3        00000000000000aa  in sync for 60s
@@ -124,7 +124,7 @@ nginx    /etc/nginx.conf   frontends      -        -                 not in sync
 
 HOST        ADDRESS        SERVICE    IS        FOR  WHY
 fe1         10.0.1.1:8080  frontends  held      12s  expired together with 3 others
-zone-b/fe2  10.0.1.2:8080  frontends  draining  5m   its entry has state drain
+zone-b/fe2  10.0.1.2:8080  frontends  drain     5m   its entry has state drain
 fe\x1b[2J   -              frontends  rejected  3h   bad_key
 `
 	if diff := cmp.Diff(want, got.String()); diff != "" {
@@ -175,8 +175,8 @@ func TestSecondSiteIsExplained(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		"\nfrontends (remote)  /far        1   0     0         0     0       0         0    0         unreachable for 60s  backup\n",
-		"\nfe7         10.8.1.7:80    frontends (remote)  in        60s  as the registry says\n",
+		"\nfrontends (remote)  /far        1   0     0      0     0       0         0     0         unreachable for 60s  backup\n",
+		"\nfe7         10.8.1.7:80    frontends (remote)  up        60s  as the registry says\n",
 	} {
 		if !strings.Contains(got.String(), want) {
 			t.Errorf("no %q in\n%s", want, &got)

@@ -28,7 +28,7 @@ func PrintStatus(w io.Writer, status lbsync.Status) error {
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprint(table, "SERVICE\tPREFIX")
 	for _, v := range shownVerdicts {
-		fmt.Fprint(table, "\t", strings.ToUpper(string(v)))
+		fmt.Fprint(table, "\t", strings.ToUpper(hoststate.WordOf(v)))
 	}
 	fmt.Fprintln(table, "\tREGISTRY\tNOTE")
 	for _, s := range status.Services {
@@ -136,7 +136,7 @@ func printLatest(w io.Writer, status lbsync.Status) error {
 		if h.Addr.IsValid() {
 			addr = h.Addr.String()
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\n", text.Printable(dash(h.Key)), addr, h.service, h.Verdict, age(status.Time, h.Since), text.Printable(dash(h.Reason)))
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\n", text.Printable(dash(h.Key)), addr, h.service, hoststate.WordOf(h.Verdict), age(status.Time, h.Since), text.Printable(dash(h.Reason)))
 	}
 	if more := len(hosts) - shownHosts; more > 0 {
 		fmt.Fprintf(table, "and %d more\n", more)

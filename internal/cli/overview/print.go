@@ -1,15 +1,15 @@
 package overview
 
 import (
-	"cmp"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
 	"rollcall/internal/base/text"
+	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/fleet/status"
 )
 
 // These limits keep the status within the 24 lines of a terminal.
@@ -21,42 +21,29 @@ const (
 	maxProblemsWithRoutes = 3
 )
 
-// PrintHosts prints a table of hosts.
-func PrintHosts(w io.Writer, hosts []Host) error {
-	rows := [][]string{{"HOST", "ADDRESS", "STATE", "SERVED BY", "NOTE"}}
-	for _, h := range hosts {
-		rows = append(rows, []string{h.Key, h.Address, h.State, h.ServedBy, h.Note})
-	}
-	return text.PrintTable(w, rows)
-}
-
 // PrintServices prints a table of services.
-func PrintServices(w io.Writer, services []Service) error {
+func PrintServices(w io.Writer, services []*status.Service) error {
 	rows := [][]string{{"SERVICE", "HEALTH", "BALANCERS", "REQUESTS", "ERRORS", "HOSTS"}}
 	for _, s := range services {
 		balancers := strconv.Itoa(s.Balancers)
 		if s.Reporting < s.Balancers {
 			balancers = fmt.Sprintf("%d of %d", s.Reporting, s.Balancers)
 		}
-		rows = append(rows, []string{s.Prefix, words(string(s.Health)), balancers, s.Requests, s.Errors, counts(s.Hosts, "up")})
+		rows = append(rows, []string{s.Prefix, words(healthOf(s)), balancers, s.Requests, s.Errors, text.Counts(s.Hosts, hoststate.WordUp)})
 	}
 	return text.PrintTable(w, rows)
 }
 
+// healthOf says of a service without problems that nothing leads to it.
+func healthOf(s *status.Service) string {
+	if s.IsUnused && s.Health == status.OK {
+		return "unused"
+	}
+	return string(s.Health)
+}
+
 // words turns a code such as not_ready into text.
 func words(code string) string { return strings.ReplaceAll(code, "_", " ") }
-
-// counts returns a text such as "3 up, 1 down". The normal state comes first.
-func counts(byState map[string]int, normal string) string {
-	var parts []string
-	for _, state := range slices.Sorted(maps.Keys(byState)) {
-		part := fmt.Sprintf("%d %s", byState[state], words(state))
-		if parts = append(parts, part); state == normal {
-			parts = append([]string{part}, parts[:len(parts)-1]...)
-		}
-	}
-	return cmp.Or(strings.Join(parts, ", "), "none")
-}
 
 // A tally counts things by their states, and keeps their names.
 type tally struct {
@@ -84,11 +71,15 @@ func (t *tally) String() string {
 	if len(names) > maxNames {
 		names = append(names[:maxNames-1], "...")
 	}
-	return counts(t.states, t.normal) + " (" + strings.Join(names, ", ") + ")"
+	return text.Counts(t.states, t.normal) + " (" + strings.Join(names, ", ") + ")"
 }
 
-// Print prints the status on one screen: totals, the worst routes and services, and the worst problems. With all it leaves nothing out.
-func (s *Status) Print(w io.Writer, all bool) error {
+// A screen prints a status.
+type screen struct{ *status.Status }
+
+// PrintStatus prints the status on one screen: totals, the worst routes and services, and the worst problems. With all it leaves nothing out.
+func PrintStatus(w io.Writer, verdict *status.Status, all bool) error {
+	s := screen{verdict}
 	var head, routes, services, problems strings.Builder
 	if err := text.PrintTable(&head, s.totals()); err != nil {
 		return err
@@ -113,8 +104,8 @@ func (s *Status) Print(w io.Writer, all bool) error {
 	return err
 }
 
-func (s *Status) totals() [][]string {
-	nodes, balancers, services, hosts := newTally(nodeReady), newTally(balancerReporting), map[string]int{}, map[string]int{}
+func (s screen) totals() [][]string {
+	nodes, balancers, services, hosts := newTally(status.NodeReady), newTally(status.BalancerReporting), map[string]int{}, map[string]int{}
 	for _, n := range s.Nodes {
 		nodes.add(n.Name, n.State)
 	}
@@ -122,7 +113,7 @@ func (s *Status) totals() [][]string {
 		balancers.add(b.Name, b.State)
 	}
 	for _, one := range s.Services {
-		services[string(one.Health)]++
+		services[healthOf(one)]++
 		for state, n := range one.Hosts {
 			hosts[state] += n
 		}
@@ -131,20 +122,20 @@ func (s *Status) totals() [][]string {
 		{"Status:", s.headline()},
 		{"Nodes:", nodes.String()},
 		{"Load balancers:", balancers.String()},
-		{"Services:", counts(services, string(OK))},
-		{"Hosts:", counts(hosts, "up")},
+		{"Services:", text.Counts(services, string(status.OK))},
+		{"Hosts:", text.Counts(hosts, hoststate.WordUp)},
 	}
 	routes := map[string]int{}
 	for _, r := range s.Routes {
 		routes[string(r.Health)]++
 	}
 	if len(routes) > 0 {
-		rows = append(rows, []string{"Routes:", counts(routes, string(OK))})
+		rows = append(rows, []string{"Routes:", text.Counts(routes, string(status.OK))})
 	}
 	return rows
 }
 
-func (s *Status) headline() string {
+func (s screen) headline() string {
 	line := string(s.Health)
 	switch {
 	case len(s.Problems) > 0:
@@ -160,12 +151,20 @@ func (s *Status) headline() string {
 	return line
 }
 
-func (s *Status) printServices(w io.Writer, room int) error {
+// rank orders services; a greater one comes first. Unused ones come last.
+func rank(s *status.Service) int {
+	if s.IsUnused && s.Health == status.OK {
+		return -1
+	}
+	return s.Health.Rank()
+}
+
+func (s screen) printServices(w io.Writer, room int) error {
 	if len(s.Services) == 0 {
 		return nil
 	}
 	sorted := slices.Clone(s.Services)
-	slices.SortStableFunc(sorted, func(a, b Service) int { return b.Health.rank() - a.Health.rank() })
+	slices.SortStableFunc(sorted, func(a, b *status.Service) int { return rank(b) - rank(a) })
 	shown := sorted[:min(room, len(sorted))]
 	fmt.Fprintln(w)
 	err := PrintServices(w, shown)
@@ -175,7 +174,7 @@ func (s *Status) printServices(w io.Writer, room int) error {
 	return err
 }
 
-func (s *Status) printProblems(w io.Writer, all bool) {
+func (s screen) printProblems(w io.Writer, all bool) {
 	shown := s.Problems
 	if !all {
 		most := maxProblems
@@ -189,7 +188,7 @@ func (s *Status) printProblems(w io.Writer, all bool) {
 	}
 	for _, p := range shown {
 		label := strings.ToUpper(string(p.Severity))
-		if p.Severity == NoBalancer {
+		if p.Severity == status.NoBalancer {
 			label = "NOTICE"
 		}
 		fmt.Fprintf(w, "%-9s %s\n%9s %s\n", label, text.Printable(p.Text), "->", text.Printable(p.Action))

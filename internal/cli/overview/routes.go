@@ -1,73 +1,20 @@
 package overview
 
 import (
-	"context"
 	"fmt"
 	"io"
-	"maps"
-	"slices"
 	"strconv"
+	"strings"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/roster"
 	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/routehealth"
 	"rollcall/internal/fleet/routing"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/fleet/status"
 )
 
-// A Route is a route with the hosts and the traffic of its services.
-type Route struct {
-	routehealth.Route
-	Sides []routehealth.Side `json:"sides"`
-}
-
-func (s *Snapshot) readRoutes(ctx context.Context, r roster.Registry) error {
-	var values [3]map[string]string
-	for i, name := range []string{route.Dir, route.ReportDir(r.Root), reports.MemberDir(r.Root)} {
-		dir, err := s.readTree(ctx, r.Client, name)
-		if err != nil {
-			return err
-		}
-		values[i] = valuesOf(dir)
-	}
-	s.routes = routehealth.NewList(routing.NewView(values[0], byKey(values[1]), byKey(values[2])))
-	return nil
-}
-
-// byKey returns values in the order of their keys.
-func byKey(values map[string]string) (sorted []string) {
-	for _, key := range slices.Sorted(maps.Keys(values)) {
-		sorted = append(sorted, values[key])
-	}
-	return sorted
-}
-
-// addRoutes adds the routes and their problems. Load balancers are added before.
-func (s *Status) addRoutes(snapshot *Snapshot) {
-	services := routehealth.Services{}
-	for _, one := range snapshot.services {
-		services.Add(one.prefix, one.Service, one.hosts)
-	}
-	for _, r := range snapshot.routes.Routes {
-		s.Routes = append(s.Routes, Route{r, snapshot.routes.Sides(r, services)})
-	}
-	isMissed := func(m reports.Member) bool {
-		return slices.ContainsFunc(s.Balancers, func(b Balancer) bool { return b.Silent && b.ID == m.Label() })
-	}
-	for _, found := range snapshot.routes.Problems(len(s.Balancers) > 0, isMissed) {
-		p := Problem{Severity: Degraded, Text: found.Text, Action: found.Action}
-		if found.IsOutage {
-			p.Severity = Outage
-		} else if found.IsUnknown {
-			p.Severity = Unknown
-		}
-		s.Problems = append(s.Problems, p) // Each has its own text, and there may be thousands.
-	}
-}
-
 // routeRows returns a row for each side of a route, and one if it has none.
-func routeRows(r Route) (rows [][]string) {
+func routeRows(r status.Route) (rows [][]string) {
 	note := ""
 	if r.FromHost {
 		note = "from a host"
@@ -83,7 +30,7 @@ func routeRows(r Route) (rows [][]string) {
 }
 
 // printRoutes prints the first routes that fit into so many rows.
-func (s *Status) printRoutes(w io.Writer, room int) error {
+func (s screen) printRoutes(w io.Writer, room int) error {
 	var rows [][]string
 	shown := 0
 	for ; shown < len(s.Routes); shown++ {
@@ -103,4 +50,62 @@ func (s *Status) printRoutes(w io.Writer, room int) error {
 		fmt.Fprintf(w, "... and %d more; run \"registry status --all\"\n", more)
 	}
 	return err
+}
+
+// PrintRoutes prints a table.
+func PrintRoutes(w io.Writer, all []status.RouteState) error {
+	rows := [][]string{{"NAME", "TARGET", "ORIGIN", "LOAD BALANCERS", "PROBLEMS"}}
+	for _, s := range all {
+		rows = append(rows, []string{string(s.Name), s.Target.String(), originOf(s), strings.Join(s.Balancers, ", "), foldProblems(s.Problems)})
+	}
+	return text.PrintTable(w, rows)
+}
+
+// originOf is empty for a route without a usable key.
+func originOf(s status.RouteState) string {
+	switch {
+	case s.FromHost:
+		return "host"
+	case s.Target == route.Target{}:
+		return ""
+	}
+	return "operator"
+}
+
+// foldProblems names each problem once, after the load balancers that have it.
+func foldProblems(problems []status.RouteFault) string {
+	var sentences []string
+	balancers := map[string][]string{}
+	for _, p := range problems {
+		sentence := p.String()
+		if p.Serves != (route.Target{}) {
+			sentence += fmt.Sprintf(" (serves %s)", p.Serves)
+		}
+		if balancers[sentence] == nil {
+			sentences = append(sentences, sentence)
+		}
+		balancers[sentence] = append(balancers[sentence], p.Balancer)
+	}
+	for i, sentence := range sentences {
+		if names := strings.Join(balancers[sentence], ", "); names != "" {
+			sentences[i] = names + ": " + sentence
+		}
+	}
+	return strings.Join(sentences, "; ")
+}
+
+// PrintRouteWarnings says what a list of routes may lack.
+func PrintRouteWarnings(w io.Writer, v *snapshot.Routes) {
+	warn := func(line string) { fmt.Fprintln(w, "Warning:  "+text.Printable(line)) }
+	if len(v.Entries) > 0 && len(v.Reports)+len(v.Silent) == 0 {
+		warn("no load balancer takes routes; see " + routing.DocTurnOn)
+	}
+	for _, m := range v.Silent {
+		warn(routing.Silent(m).String())
+	}
+	for _, r := range v.Reports {
+		if r.MoreProblems > 0 {
+			warn(fmt.Sprintf("%s: its report leaves out %s", r.Balancer(), text.Count(r.MoreProblems, "more problem")))
+		}
+	}
 }

@@ -1,129 +1,123 @@
+// Package overview prints the cluster for the command line: its status, services, hosts and routes. It also asks for what the keys do not
+// have: whether the nodes are ready, and which machines have joined. Package status judges.
 package overview
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"slices"
+	"strings"
+	"sync"
+	"time"
 
-	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/roster"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/fleet/status"
+	"rollcall/internal/security/enroll"
+	"rollcall/internal/security/pki"
+	"rollcall/registry/client"
 )
 
-// Status is the answer of `registry status`.
-type Status struct {
-	Health    Health     `json:"health"`
-	Nodes     []Node     `json:"nodes"`
-	Balancers []Balancer `json:"balancers"`
-	Services  []Service  `json:"services"`
-	// Routes are sorted: those with problems first, then splits.
-	Routes []Route `json:"routes,omitempty"`
-	// Problems are sorted by severity, the worst first.
-	Problems []Problem `json:"problems"`
-	// Denied are the directories that the caller may not read. The status does not cover them.
-	Denied []string `json:"denied,omitempty"`
-}
-
-// A Balancer is an entry of `registry balancers` with its state.
-type Balancer struct {
-	roster.Entry
-	// State is reporting, silent, stopped if lbsync reports that HAProxy or nginx is not running, or waiting if it has joined and has
-	// had no host yet.
-	State string `json:"state"`
-}
-
-const balancerReporting = "reporting"
+// maxRollbacks is for how many failing routes the previous target is looked up.
+const maxRollbacks = 5
 
 // ReadStatus checks the whole cluster. It fails if no node serves keys.
-func ReadStatus(ctx context.Context, r roster.Registry) (*Status, error) {
-	snapshot, err := Read(ctx, r)
+func ReadStatus(ctx context.Context, src snapshot.Source) (*status.Status, error) {
+	snap, err := src.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
-	entries, err := r.List(ctx)
-	if err != nil {
+	c := status.Cluster{Previous: map[route.Name]route.Target{}}
+	if c.Nodes, err = readNodes(ctx, src.Client); err != nil {
 		return nil, err
 	}
-	s := &Status{Services: snapshot.Services(), Balancers: []Balancer{}, Problems: []Problem{}, Denied: snapshot.denied}
-	if s.Nodes, err = readNodes(ctx, r.Client); err != nil {
+	if err := readJoined(ctx, enroll.Admin{Client: src.Client}, snap, &c); err != nil {
 		return nil, err
 	}
-	for _, n := range s.Nodes {
-		s.add(n.problems...)
-	}
-	for _, e := range entries {
-		s.addBalancer(e, snapshot)
-	}
-	for _, one := range s.Services {
-		s.add(one.problems...)
-	}
-	s.addRoutes(snapshot)
-	machines, err := s.readMachines(ctx, r.Client)
-	if err != nil {
-		return nil, err
-	}
-	for _, m := range machines {
-		s.addMachine(m, snapshot)
-	}
-	if len(machines) > 0 {
-		s.addUnfollowed(snapshot)
-		if err := s.addTokens(ctx, r.Client, snapshot.at); err != nil {
-			return nil, err
+	var judge status.Judge
+	s := judge.Status(snap, c)
+	for _, r := range s.Routes[:min(len(s.Routes), maxRollbacks)] {
+		if r.Health == status.Outage || r.Health == status.Degraded && len(r.Problems) == 0 {
+			c.Previous[r.Name] = src.PreviousTarget(ctx, r.Name)
 		}
 	}
-	s.addBlindSpots(snapshot)
-	slices.SortStableFunc(s.Problems, func(a, b Problem) int { return b.Severity.rank() - a.Severity.rank() })
-	if s.Health = worst(s.Problems); s.Health == NoBalancer { // That is a verdict on one service.
-		s.Health = OK
+	if len(c.Previous) > 0 {
+		s = judge.Status(snap, c)
+	}
+	for i := range s.Routes {
+		s.Routes[i].Sides = s.SidesOf(&s.Routes[i])
 	}
 	return s, nil
 }
 
-// addBlindSpots adds what the snapshot lacks, if that may hide a problem.
-func (s *Status) addBlindSpots(snapshot *Snapshot) {
-	if err := snapshot.noHistory; err != nil {
-		s.add(Problem{Severity: Unknown, Text: "Failed to check for hosts without heartbeats: " + err.Error(), Action: "Check the version and the log of the node."})
+// readNodes asks all nodes in parallel whether they are ready. They are sorted by name.
+func readNodes(ctx context.Context, c *client.Client) ([]status.Node, error) {
+	known, err := c.Members(ctx)
+	if err != nil {
+		return nil, err
 	}
-	if prefix := snapshot.hidden; prefix != "" {
-		s.add(Problem{Unknown, prefix, "Failed to check the service " + prefix + ": access denied", "Use a credential whose rule has secrets: true."})
-	}
-}
-
-// add lists each problem once. One that several services have belongs to none of them.
-func (s *Status) add(problems ...Problem) {
-	for _, p := range problems {
-		if i := slices.IndexFunc(s.Problems, func(o Problem) bool { return o.Text == p.Text }); i < 0 {
-			s.Problems = append(s.Problems, p)
-		} else if s.Problems[i].Service != p.Service {
-			s.Problems[i].Service = ""
+	nodes := make([]status.Node, len(known.Members))
+	var group sync.WaitGroup
+	for i, m := range known.Members {
+		n, urls := &nodes[i], []string{known.Endpoint} // The first has answered there, possibly through a tunnel.
+		if *n = (status.Node{Name: m.Name, URLs: append([]string{}, m.ClientURLs...), MissingSince: m.MissingSince}); i > 0 {
+			urls = enroll.Admin{Client: c}.NodeURLs(ctx, m, known.Endpoint)
+		}
+		if m.MissingSince.IsZero() {
+			group.Go(func() { n.Readiness, n.Err = c.Readiness(ctx, urls) })
 		}
 	}
+	group.Wait()
+	slices.SortFunc(nodes, func(a, b status.Node) int { return strings.Compare(a.Name, b.Name) })
+	return nodes, ctx.Err()
 }
 
-func (s *Status) addBalancer(e roster.Entry, snapshot *Snapshot) {
-	b := Balancer{e, balancerReporting}
+// readJoined adds the machines and the tokens of a cluster with a CA.
+func readJoined(ctx context.Context, admin enroll.Admin, snap *snapshot.Snapshot, c *status.Cluster) error {
+	machines, err := admin.Machines(ctx)
 	switch {
-	case e.Silent:
-		b.State = "silent"
-		s.add(Problem{
-			Severity: Unknown, Text: "Load balancer " + b.label() + " does not report, so it is unknown which hosts it serves",
-			Action: `Start its lbsync. If it is retired, run "registry balancers --forget ` + text.ShellWord(cmp.Or(e.ID, e.Name)) + `".`,
-		})
-	case snapshot.isStopped(e):
-		b.State = "stopped"
+	case errors.Is(err, enroll.ErrNoCA):
+		return nil
+	case snapshot.IsDenied(err):
+		snap.Denied = append(snap.Denied, string(enroll.Dir))
+		return nil
+	case err != nil:
+		return err
 	}
-	s.Balancers = append(s.Balancers, b)
+	if c.Machines = current(machines); len(c.Machines) == 0 {
+		return nil
+	}
+	states, err := admin.Tokens(ctx)
+	tokens := make([]enroll.Token, len(states))
+	for i, state := range states {
+		tokens[i] = state.Token
+	}
+	for _, t := range enroll.Expiring(tokens, snap.At) {
+		c.Tokens = append(c.Tokens, status.Token{Role: t.Role, ID: t.ID, Expires: t.Expires})
+	}
+	if snapshot.IsDenied(err) {
+		return nil
+	}
+	return err
 }
 
-func (b Balancer) label() string { return reports.Report{Name: b.Name, Config: b.Config}.Balancer() }
-
-func (s *Snapshot) isStopped(e roster.Entry) bool {
-	for _, one := range s.services {
-		for i := range one.balancers {
-			if b := &one.balancers[i]; b.Stopped && b.Name == e.Name && b.Config == e.Config && (b.Label == "" || b.Label == e.ID) {
-				return true
-			}
+// current returns the machines that are neither revoked nor replaced.
+func current(all []enroll.MachineState) (machines []status.Machine) {
+	type name struct {
+		role pki.Role
+		name string
+	}
+	all = slices.DeleteFunc(all, func(m enroll.MachineState) bool { return m.State == enroll.Revoked })
+	latest := map[name]time.Time{}
+	for _, m := range all {
+		if n := (name{m.Role, m.Name}); m.Expires.After(latest[n]) {
+			latest[n] = m.Expires
 		}
 	}
-	return false
+	for _, m := range all {
+		if isOnline := m.State == enroll.Online; isOnline || !m.Expires.Before(latest[name{m.Role, m.Name}]) {
+			machines = append(machines, status.Machine{Role: m.Role, Name: m.Name, Services: m.Services, IsOnline: isOnline, Overdue: m.Overdue})
+		}
+	}
+	return machines
 }

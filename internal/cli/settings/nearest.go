@@ -6,30 +6,15 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"rollcall/internal/base/spelling"
 )
 
 // nearest returns the name of the flag that a word is probably a misspelling of; empty for none.
 func nearest(flags *pflag.FlagSet, word string) string {
 	var names []string
 	flags.VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
-	return Nearest(names, strings.ToLower(strings.ReplaceAll(word, "_", "-")))
-}
-
-// Nearest returns the name that a word is probably a misspelling of; empty for none.
-func Nearest(known []string, word string) string {
-	var names cobra.Command // It knows which words are near.
-	for _, name := range known {
-		names.AddCommand(&cobra.Command{Use: name, Run: func(*cobra.Command, []string) {}})
-	}
-	for edits := 1; edits <= min(2, len(word)/3); edits++ {
-		names.SuggestionsMinimumDistance = edits
-		for _, name := range names.SuggestionsFor(word) {
-			if len(name) <= len(word)+edits { // Others only begin with the word.
-				return name
-			}
-		}
-	}
-	return ""
+	return spelling.Nearest(names, strings.ToLower(strings.ReplaceAll(word, "_", "-")))
 }
 
 // Misspelt returns the variables of an environment that no command knows, and that are near to one of this command, each with that one.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"rollcall/internal/base/text"
+	"rollcall/internal/fleet/traffic"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/reports"
 )
@@ -30,6 +31,10 @@ type Balancer struct {
 	reports.Report
 	// Label is that of a member, silent or not; empty for any other balancer.
 	Label string
+	// Key is that of its report; empty if it is silent.
+	Key string
+	// Traffic is what it has counted for the service. It has no verdict if that is not known.
+	Traffic traffic.Service
 
 	blind     Verdict // for all hosts, if there is no usable report
 	byKey     map[string][]reports.Host
@@ -80,6 +85,9 @@ func UnreadableBalancer(name string) Balancer {
 // Reports reports whether there is a usable report.
 func (b *Balancer) Reports() bool { return b.blind == Verdict{} }
 
+// Runs reports whether there is a usable report, and it does not say that the balancer is stopped.
+func (b *Balancer) Runs() bool { return b.Reports() && !b.Stopped }
+
 // Addresses returns the address of each host of the report by its key. Hosts without a known key, and those of a second site, are left out.
 func (b *Balancer) Addresses(yield func(key string, addr netip.AddrPort) bool) {
 	for key, lines := range b.byKey {
@@ -87,6 +95,19 @@ func (b *Balancer) Addresses(yield func(key string, addr netip.AddrPort) bool) {
 			return
 		}
 	}
+}
+
+// AppendAddresses appends those that the report has for a key, and that the list lacks.
+func (b *Balancer) AppendAddresses(addrs []netip.AddrPort, key string) []netip.AddrPort {
+	if addr, is := b.Duplicates[key]; is && !slices.Contains(addrs, addr) {
+		addrs = append(addrs, addr)
+	}
+	for _, line := range b.byKey[key] {
+		if !slices.Contains(addrs, line.Addr) {
+			addrs = append(addrs, line.Addr)
+		}
+	}
+	return addrs
 }
 
 // Lists reports whether the report has a line with the key or an address of a host.
@@ -134,16 +155,8 @@ func (b *Balancer) At(addr netip.AddrPort) Verdict {
 
 // linesOf returns the lines with the host's key, and then the others with one of its addresses.
 func (b *Balancer) linesOf(h Host) []reports.Host {
-	lines, addrs := slices.Clip(b.byKey[h.Key]), slices.Clip(h.Addrs)
-	if addr, is := b.Duplicates[h.Key]; is && !slices.Contains(addrs, addr) {
-		addrs = append(addrs, addr)
-	}
-	for _, line := range lines {
-		if !slices.Contains(addrs, line.Addr) {
-			addrs = append(addrs, line.Addr)
-		}
-	}
-	for _, addr := range addrs {
+	lines := slices.Clip(b.byKey[h.Key])
+	for _, addr := range b.AppendAddresses(slices.Clip(h.Addrs), h.Key) {
 		for _, line := range b.byAddr[addr] {
 			if line.Key != h.Key {
 				lines = append(lines, line)

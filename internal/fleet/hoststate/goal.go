@@ -1,9 +1,6 @@
 package hoststate
 
-import (
-	"net/netip"
-	"time"
-)
+import "time"
 
 // A Goal is what somebody waits for.
 type Goal int
@@ -57,27 +54,3 @@ func IsOldMark(at, now time.Time) bool { return !at.IsZero() && now.Sub(at) > 24
 
 // Proves reports whether the report is known to be younger than the host's latest change.
 func (b *Balancer) Proves(h Host) bool { return b.confirmed[h.Question] || b.confirmed[h.Mark] }
-
-// HealthyWithout returns how many of the other hosts are healthy at the balancer, and whether it loses anything with those that leave. It
-// loses nothing with a replica, or with a host that is unhealthy or drained already. Hosts count by their addresses: a second key for one
-// address is no second host.
-func (b *Balancer) HealthyWithout(leaving, others []Host) (healthy int, loses bool) {
-	counted := map[netip.AddrPort]bool{}
-	for _, h := range leaving {
-		v := b.Of(h)
-		loses = loses || v.Healthy() || v.State() == Unknown || v.State() == Active && v.Reason != StickyClients
-		for _, line := range b.byKey[h.Key] {
-			counted[line.Addr] = true
-		}
-	}
-	for _, h := range others {
-		for _, line := range b.byKey[h.Key] {
-			if !counted[line.Addr] && b.ofLine(h, line).Healthy() {
-				counted[line.Addr] = true
-				healthy++
-				break
-			}
-		}
-	}
-	return healthy, loses && !b.Stopped
-}

@@ -1,7 +1,7 @@
 // Package hoststate says whether a load balancer sends requests to a host, why, and whether the host is safe to stop.
 //
-// It is the only judge of that: waits, commands, the page and metrics fetch reports and print its verdicts. It has no clock, no memory and
-// no network.
+// A [Verdict] is about one load balancer. A [Summary] adds the host's entry and drain, and has the state that people see. Waits, commands,
+// the page and metrics only print them. The package has no clock, no memory and no network.
 package hoststate
 
 import (

@@ -4,14 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"rollcall/internal/base/sleep"
-	"rollcall/lbsync/applied"
+	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/fleet/wait"
 	"rollcall/registry/client"
 )
 
@@ -75,7 +75,7 @@ func (m *Machines) serve(ctx context.Context, entries []*client.Node, deadline t
 	group, ctx := errgroup.WithContext(ctx)
 	for i, entry := range entries {
 		group.Go(func() error {
-			waiter, err := applied.New(m.Client, applied.Options{Key: entry.Key, Min: 1, Reports: m.Reports, Progress: io.Discard})
+			waiter, err := wait.ForHost(m.Source(), wait.Options{Key: entry.Key, Goal: hoststate.Applied})
 			if err != nil {
 				return nil //nolint:nilerr // Balancers follow directories, and it is in none.
 			}
@@ -83,7 +83,7 @@ func (m *Machines) serve(ctx context.Context, entries []*client.Node, deadline t
 				return err
 			}
 			err = waiter.Wait(ctx, max(time.Until(deadline), lookTime))
-			if late, ok := errors.AsType[*applied.TimeoutError](err); ok {
+			if late, ok := errors.AsType[*wait.Error](err); ok {
 				if !late.Unknown {
 					problems[i] = late.Error()
 				} else if m.Log != nil {
@@ -118,7 +118,7 @@ func (m *Machines) AwaitLeft(ctx context.Context, ids []string, since time.Time)
 			return fmt.Errorf("machine %s not found in the registry", id)
 		}
 		for _, entry := range entries {
-			waiter, err := applied.New(m.Client, applied.Options{Key: entry.Key, Gone: true, Min: 1, Reports: m.Reports, Progress: io.Discard})
+			waiter, err := wait.ForHost(m.Source(), wait.Options{Key: entry.Key, Goal: hoststate.Gone})
 			if err == nil {
 				err = waiter.Wait(ctx, DrainTimeout)
 			}

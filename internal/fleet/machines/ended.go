@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"rollcall/internal/fleet/hoststate"
 	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
 )
@@ -22,7 +23,7 @@ func (m *Machines) MarkEnded(ctx context.Context, key string, host pool.Server) 
 	case err != nil:
 		return err
 	default:
-		present, _ := pool.ParseValue(resp.Node.Value, 1) // A value that cannot be used has no address.
+		present, _ := hoststate.Parse(resp.Node.Value) // A value that cannot be used has no address.
 		if present.Ended || present.Addr != host.Addr || present.InstanceID != host.InstanceID {
 			return nil
 		}
@@ -35,6 +36,6 @@ func (m *Machines) MarkEnded(ctx context.Context, key string, host pool.Server) 
 }
 
 func hasEnded(n *client.Node) bool {
-	server, _ := pool.ParseValue(n.Value, 1) // A value that cannot be used has not.
+	server, _ := hoststate.Parse(n.Value) // A value that cannot be used has not.
 	return server.Ended
 }

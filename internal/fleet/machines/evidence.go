@@ -8,7 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/fleet/roster"
+	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/fleet/snapshot"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/reports"
 	"rollcall/registry"
@@ -36,7 +37,7 @@ func (m *Machines) classify(ctx context.Context, n *client.Node) (verdict, error
 	if n.Dir || path.Dir(n.Key) == "/" {
 		return notHost, nil
 	}
-	server, err := pool.ParseValue(n.Value, 1)
+	server, err := hoststate.Parse(n.Value)
 	_, noPort := pool.ParseValue(n.Value, 0)
 	address, secret := err == nil, slices.ContainsFunc(m.Secret, registry.Key(n.Key).IsBelow)
 	bareName := server.Host != "" && noPort != nil // Tokens and file names parse as host names.
@@ -62,25 +63,29 @@ func (m *Machines) classify(ctx context.Context, n *client.Node) (verdict, error
 // serviceOf returns the nearest directory above a key on which a balancer has ever reported, or "".
 func (m *Machines) serviceOf(ctx context.Context, key string) (string, error) {
 	dirs, err := m.reportDirs(ctx)
-	for _, dir := range roster.Above(key) {
-		want := path.Clean("/" + reports.Dir(m.Reports, dir))
-		if slices.ContainsFunc(dirs, func(n *client.Node) bool { return n.Key == want }) {
+	for _, dir := range snapshot.Above(key) {
+		if slices.Contains(dirs, path.Base(reports.Dir("", dir))) {
 			return dir, nil
 		}
 	}
 	return "", err
 }
 
-// reportDirs returns the directories of the reports, one for each service. They outlast the reports, and so an outage of lbsync.
-func (m *Machines) reportDirs(ctx context.Context) ([]*client.Node, error) {
-	resp, err := m.Client.Get(ctx, m.Reports, client.GetOptions{})
-	if client.IsNotFound(err) {
-		return nil, nil
+// reportDirs returns the names of the directories of the reports, one for each service. They outlast the reports, and so an outage of lbsync.
+func (m *Machines) reportDirs(ctx context.Context) (names []string, err error) {
+	for _, root := range m.Source().Roots() {
+		resp, err := m.Client.Get(ctx, root, client.GetOptions{})
+		if client.IsNotFound(err) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		for _, n := range resp.Node.Nodes {
+			names = append(names, path.Base(n.Key))
+		}
 	}
-	if err != nil {
-		return nil, err
-	}
-	return resp.Node.Nodes, nil
+	return names, nil
 }
 
 // atLeast returns the keys whose verdict is the given one or higher.
@@ -114,7 +119,7 @@ func (m *Machines) CheckRegistration(ctx context.Context, key, value string) err
 }
 
 func sameAddress(a, b string) bool {
-	first, errA := pool.ParseValue(a, 1)
-	second, errB := pool.ParseValue(b, 1)
+	first, errA := hoststate.Parse(a)
+	second, errB := hoststate.Parse(b)
 	return errA == nil && errB == nil && first.Host == second.Host && first.Addr == second.Addr
 }

@@ -12,7 +12,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net/netip"
 	"path"
@@ -24,7 +23,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"rollcall/internal/base/sleep"
-	"rollcall/lbsync/applied"
+	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/fleet/wait"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/pool"
 	"rollcall/registry"
@@ -52,6 +53,8 @@ type Machines struct {
 	Client *client.Client
 	// Reports is the directory of the balancers' reports.
 	Reports string
+	// Elsewhere, which may be nil, returns further such directories. Only a node can find them.
+	Elsewhere func() []string
 	// Secret are the directories of --secret-prefix. Only a node knows them.
 	Secret []registry.Key
 	// Log, which may be nil, is told of keys that a departure leaves behind, and of launches that are unconfirmed.
@@ -60,6 +63,15 @@ type Machines struct {
 	mu     sync.Mutex // guards what follows, also during a listing, which all who wait for it share
 	listed time.Time  // when the latest listing began
 	root   weak.Pointer[client.Node]
+}
+
+// Source returns the registry of the machines, for reading.
+func (m *Machines) Source() snapshot.Source {
+	src := snapshot.Source{Client: m.Client, Reports: m.Reports}
+	if m.Elsewhere != nil {
+		src.Elsewhere = m.Elsewhere()
+	}
+	return src
 }
 
 // CheckID returns why a text cannot be the id of a machine.
@@ -177,7 +189,7 @@ func (m *Machines) Departures(ctx context.Context, dir string) (map[string]drain
 // release waits until no balancer uses an entry, or until the deadline, and removes it.
 func (m *Machines) release(ctx context.Context, id, key string, mark drain.Mark) (users string, err error) {
 	deadline := mark.Deadline
-	waiter, err := applied.New(m.Client, applied.Options{Key: key, Gone: true, Min: 1, Reports: m.Reports, Progress: io.Discard})
+	waiter, err := wait.ForHost(m.Source(), wait.Options{Key: key, Goal: hoststate.Gone})
 	if err != nil {
 		return "", m.remove(ctx, id, key, deadline) // Balancers follow directories, and it is in none.
 	}
@@ -189,18 +201,18 @@ func (m *Machines) release(ctx context.Context, id, key string, mark drain.Mark)
 		if err := m.remove(ctx, id, key, deadline); err != nil {
 			return "", err
 		}
-		if !sleep.For(ctx, min(applied.LingerTime, time.Until(deadline))) {
+		if !sleep.For(ctx, min(wait.LingerTime, time.Until(deadline))) {
 			return "", ctx.Err()
 		}
 		return "", nil
 	}
 	err = waiter.Wait(ctx, max(time.Until(deadline)-deadline.Sub(mark.At)/downShare, lookTime))
-	if _, isLate := errors.AsType[*applied.TimeoutError](err); isLate && time.Now().Before(deadline) {
+	if _, isLate := errors.AsType[*wait.Error](err); isLate && time.Now().Before(deadline) {
 		if err = m.markDown(ctx, id, deadline); err == nil {
 			err = waiter.Wait(ctx, max(time.Until(deadline), lookTime))
 		}
 	}
-	if late, ok := errors.AsType[*applied.TimeoutError](err); ok {
+	if late, ok := errors.AsType[*wait.Error](err); ok {
 		return late.Error(), m.remove(ctx, id, key, deadline)
 	}
 	if err != nil {
@@ -325,11 +337,9 @@ func (m *Machines) KeysAt(ctx context.Context, matches func(netip.AddrPort) bool
 		return nil, err
 	}
 	entries, err := m.atLeast(ctx, isHost, search(root, func(n *client.Node) bool {
-		server, err := pool.ParseValue(n.Value, 1)
-		if _, noPort := pool.ParseValue(n.Value, 0); noPort != nil {
-			server.Addr = netip.AddrPortFrom(server.Addr.Addr(), 0)
-		}
-		return err == nil && server.Host == "" && matches(server.Addr)
+		_, addr, err := hoststate.ParseAddress(n.Value)
+		at, isIP := snapshot.Name(addr).Address()
+		return err == nil && isIP && matches(at)
 	}))
 	for _, e := range entries {
 		keys = append(keys, e.Key)
@@ -358,12 +368,11 @@ func isOf(id string, n *client.Node) bool {
 	if n.Dir || !strings.Contains(n.Key, id) && !strings.Contains(n.Value, id) {
 		return false
 	}
-	server, _ := pool.ParseValue(n.Value, 1) // A value that cannot be used has no instance id.
-	return n.Key == id || drain.Machine(n.Key, server.InstanceID) == id
+	return n.Key == id || hoststate.MachineOf(n.Key, n.Value) == id
 }
 
 func isDown(n *client.Node) bool {
-	server, _ := pool.ParseValue(n.Value, 1) // One that cannot be used is not down.
+	server, _ := hoststate.Parse(n.Value) // One that cannot be used is not down.
 	return server.State == pool.Down || server.Ended
 }
 

@@ -17,9 +17,10 @@ import (
 
 	"rollcall/internal/fleet/machines"
 	"rollcall/internal/fleet/maintenance"
+	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/fleet/wait"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
-	"rollcall/lbsync/applied"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/lbtest"
@@ -86,7 +87,7 @@ func startBalancer(t *testing.T, adjust func(*reports.Report), nodes ...*client.
 }
 
 func operator(c *client.Client, name string) *maintenance.Operator {
-	return &maintenance.Operator{Client: c, Name: name, Reports: config.DefaultReport, Progress: io.Discard, Done: func(maintenance.Result) error { return nil }}
+	return &maintenance.Operator{Source: snapshot.Source{Client: c, Reports: config.DefaultReport}, Name: name, Progress: io.Discard, Done: func(maintenance.Result) error { return nil }}
 }
 
 func because(reason string) maintenance.DrainOptions {
@@ -119,7 +120,7 @@ func wantMark(t *testing.T, c *client.Client, key, reason string) drain.Mark {
 // wantNoTurn checks why a drain did not get its turn, and returns whether a balancer did not tell.
 func wantNoTurn(t *testing.T, err error, words string) (unknown bool) {
 	t.Helper()
-	turn, ok := errors.AsType[*maintenance.TurnError](err)
+	turn, ok := errors.AsType[*wait.Error](err)
 	if !ok || !strings.Contains(err.Error(), words) {
 		t.Fatalf("want %q, got %v", words, err)
 	}
@@ -388,8 +389,8 @@ func TestFailedDrainLeavesHostAsItWas(t *testing.T) {
 				must(t, ci.Drain(t.Context(), fe1, because(before)))
 			}
 			err := ci.Drain(t.Context(), fe1, deploy(time.Second))
-			_, isLate := errors.AsType[*applied.TimeoutError](err)
-			if _, hadNoTurn := errors.AsType[*maintenance.TurnError](err); !isLate && !hadNoTurn {
+			_, isLate := errors.AsType[*wait.Error](err)
+			if _, hadNoTurn := errors.AsType[*wait.Error](err); !isLate && !hadNoTurn {
 				t.Errorf("timed out: %v", err)
 			}
 			if m := wantMark(t, c, fe1, before); m.Run != "" {

@@ -6,17 +6,10 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"time"
 
-	"rollcall/internal/fleet/hostname"
-	"rollcall/internal/fleet/roster"
+	"rollcall/internal/fleet/snapshot"
 	"rollcall/lbsync/drain"
 )
-
-// locate returns the key of a joined host for SERVICE/NAME, and any other name as it is.
-func (o *Operator) locate(ctx context.Context, name string) string {
-	return string(hostname.Name(name).Locate(ctx, roster.Registry{Client: o.Client, Root: o.Reports}))
-}
 
 // named returns what a name without a directory stands for. That is the machine with this id. If it has no entries, it is the host whose
 // key ends in the name, which has another instance id then. Drains that were made by the name count too: their hosts may have no entry now.
@@ -34,7 +27,7 @@ func (o *Operator) named(ctx context.Context, own target) ([]target, error) {
 	case err != nil:
 		return nil, err
 	case len(keys) > 1 && len(found) == 0:
-		return nil, hostname.Name(own[1:]).Ambiguous(keys)
+		return nil, snapshot.Name(own[1:]).Ambiguous(keys)
 	case len(keys) == 1:
 		found[target(keys[0])] = true
 	case len(found) == 0:
@@ -45,10 +38,9 @@ func (o *Operator) named(ctx context.Context, own target) ([]target, error) {
 
 // drainedBy returns the targets of the drains that were made by a name.
 func (o *Operator) drainedBy(ctx context.Context, own target) (map[target]bool, error) {
-	marks, err := o.list(ctx, drain.Dir)
+	marks, err := o.marks(ctx)
 	found := map[target]bool{}
-	for key, value := range marks {
-		t, s := target(strings.TrimPrefix(key, drain.Dir)), parseState(value, time.Now())
+	for t, s := range marks {
 		if t == own || slices.ContainsFunc(s.drains, func(d drain.Mark) bool { return d.Address == string(own[1:]) }) {
 			found[t] = true
 		}
@@ -58,13 +50,13 @@ func (o *Operator) drainedBy(ctx context.Context, own target) (map[target]bool, 
 
 // keysEndingIn returns the sorted keys that end in a name and have another instance id. There are none if the name is a service.
 func (o *Operator) keysEndingIn(ctx context.Context, own target) (keys []string, err error) {
-	values, err := o.list(ctx, "/")
-	for key, value := range values {
-		if strings.HasPrefix(key, string(own)+"/") {
+	files, err := o.List(ctx, "/")
+	for _, f := range files {
+		if strings.HasPrefix(f.Key, string(own)+"/") {
 			return nil, nil
 		}
-		if path.Base(key) == string(own[1:]) && machineOf(key, value) != own {
-			keys = append(keys, key)
+		if path.Base(f.Key) == string(own[1:]) && machineOf(f.Key, f.Value) != own {
+			keys = append(keys, f.Key)
 		}
 	}
 	slices.Sort(keys)

@@ -8,12 +8,14 @@ import (
 	"net/netip"
 	"path"
 	"slices"
+	"strings"
+	"time"
 
-	"rollcall/internal/fleet/hostname"
+	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/security/enroll"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/pool"
-	"rollcall/registry/client"
 )
 
 // A target is what one mark drains: the key of an entry, or a machine's id after a slash.
@@ -25,7 +27,7 @@ func (t target) isMachine() bool { return path.Dir(string(t)) == "/" }
 // drains that were made by it: a host that is stopped may have no entry.
 func (o *Operator) targets(ctx context.Context, name string) ([]target, error) {
 	own := target(path.Clean("/" + name))
-	addr := hostname.Name(own[1:])
+	addr := snapshot.Name(own[1:])
 	switch {
 	case !own.isMachine() || own == "/":
 		return []target{own}, nil
@@ -57,16 +59,12 @@ func (o *Operator) targets(ctx context.Context, name string) ([]target, error) {
 }
 
 // keysAt returns the keys of the hosts with an address. Balancers also know it where an entry has a name or no port, or is gone.
-func (o *Operator) keysAt(ctx context.Context, addr hostname.Name) ([]string, error) {
+func (o *Operator) keysAt(ctx context.Context, addr snapshot.Name) ([]string, error) {
 	keys, err := o.machines().KeysAt(ctx, addr.MatchesAddress)
 	if err != nil {
 		return nil, err
 	}
-	prefixes, err := o.registry().Prefixes(ctx)
-	if err != nil {
-		return nil, err
-	}
-	balancers, _, err := o.registry().Balancers(ctx, prefixes...)
+	balancers, err := o.AllBalancers(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -98,40 +96,22 @@ func (o *Operator) entries(ctx context.Context, t target) ([]string, error) {
 
 // readEntry returns the value of a host's entry. It fails for a directory: each host has a decision of its own.
 func (o *Operator) readEntry(ctx context.Context, key string) (value string, found bool, err error) {
-	resp, err := o.Client.Get(ctx, key, client.GetOptions{})
-	switch {
-	case client.IsNotFound(err):
-		return "", false, nil
-	case err != nil:
-		return "", false, err
-	case resp.Node == nil:
-		return "", false, errors.New("the node's response does not include the key")
-	case resp.Node.Dir:
-		return "", false, fmt.Errorf("%s: is a directory; name one host", key)
+	f, found, err := o.Get(ctx, key)
+	if errors.Is(err, snapshot.ErrIsDir) {
+		err = fmt.Errorf("%w; name one host", err)
 	}
-	return resp.Node.Value, true, nil
+	return f.Value, found, err
 }
 
-// list returns the values below a directory by their keys.
-func (o *Operator) list(ctx context.Context, dir string) (map[string]string, error) {
-	values := map[string]string{}
-	resp, err := o.Client.Get(ctx, dir, client.GetOptions{Recursive: true})
-	if client.IsNotFound(err) {
-		return values, nil
+// marks returns the states of all targets that have a mark.
+func (o *Operator) marks(ctx context.Context) (map[target]state, error) {
+	files, err := o.List(ctx, drain.Dir)
+	all := make(map[target]state, len(files))
+	for _, f := range files {
+		all[target(strings.TrimPrefix(f.Key, drain.Dir))] = parseState(f.Value, time.Now())
 	}
-	if err != nil || resp.Node == nil {
-		return nil, err
-	}
-	for nodes := slices.Clone(resp.Node.Nodes); len(nodes) > 0; nodes = append(nodes[1:], nodes[0].Nodes...) {
-		if !nodes[0].Dir {
-			values[nodes[0].Key] = nodes[0].Value
-		}
-	}
-	return values, nil
+	return all, err
 }
 
 // machineOf returns the machine that an entry is for.
-func machineOf(key, value string) target {
-	server, _ := pool.ParseValue(value, 1) // A value that cannot be used has no instance id.
-	return target("/" + drain.Machine(key, server.InstanceID))
-}
+func machineOf(key, value string) target { return target("/" + hoststate.MachineOf(key, value)) }

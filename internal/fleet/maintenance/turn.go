@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -14,9 +13,9 @@ import (
 	"rollcall/internal/base/sleep"
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/hoststate"
-	"rollcall/internal/fleet/roster"
+	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/fleet/wait"
 	"rollcall/lbsync/drain"
-	"rollcall/lbsync/reports"
 	"rollcall/registry/client"
 )
 
@@ -30,25 +29,14 @@ import (
 const (
 	claimPrefix = "turn-"
 	// claimTTL is how long the claim of a killed process holds up others. It is also the least time that one attempt gets.
-	claimTTL    = 10 * time.Second
-	renewPeriod = 2 * time.Second
-	// retryPeriod is the mean time between two attempts, and confirmPeriod the time between two polls for a confirmation.
-	retryPeriod   = 500 * time.Millisecond
-	confirmPeriod = 50 * time.Millisecond
+	claimTTL = wait.QuestionTTL
+	// retryPeriod is the mean time between two attempts, and rereadPeriod how often a confirmation is looked for without an event.
+	retryPeriod  = 500 * time.Millisecond
+	rereadPeriod = time.Second
 )
 
-// A TurnError says why it is not a drain's turn.
-type TurnError struct {
-	// Unknown is true if a balancer does not tell.
-	Unknown bool
-	reason  string
-}
-
-func (e *TurnError) Error() string { return e.reason }
-
-func notYetf(format string, args ...any) *TurnError {
-	return &TurnError{reason: text.Printable(fmt.Sprintf(format, args...))}
-}
+// notYetf says why it is not a drain's turn.
+func notYetf(format string, args ...any) error { return wait.Errorf(false, format, args...) }
 
 // A turn is one drain that leaves enough healthy hosts.
 type turn struct {
@@ -58,9 +46,8 @@ type turn struct {
 
 	keys []string // of the targets' entries
 	// seen are the ids of all marks and questions that the node has shown.
-	seen map[string]bool
-	// claims are the keys of those that are written, with the time of that.
-	claims map[string]time.Time
+	seen   map[string]bool
+	claims wait.Questions
 	// taken has an element for each target that may have this turn's drain.
 	taken map[target]*taking
 }
@@ -72,9 +59,9 @@ type taking struct {
 
 // run waits for the turn, drains the targets, and waits until they are gone. If that fails, they are as they were before.
 func (t *turn) run(ctx context.Context) error {
-	t.seen, t.claims, t.taken = map[string]bool{}, map[string]time.Time{}, map[target]*taking{}
+	t.seen, t.claims, t.taken = map[string]bool{}, wait.AboutHosts(t.Client), map[target]*taking{}
 	t.opts.Mark.Run = drain.NewID()
-	err := t.wait(ctx)
+	err := t.awaitTurn(ctx)
 	if err == nil {
 		err = t.awaitGone(ctx, t.targets, t.opts.Wait)
 	}
@@ -98,8 +85,8 @@ func (t *turn) run(ctx context.Context) error {
 	return nil
 }
 
-// wait makes attempts until one succeeds. The last one begins when the time is over.
-func (t *turn) wait(ctx context.Context) (err error) {
+// awaitTurn makes attempts until one succeeds. The last one begins when the time is over.
+func (t *turn) awaitTurn(ctx context.Context) (err error) {
 	if t.keys, err = t.allEntries(ctx, t.targets); err != nil {
 		return err
 	}
@@ -107,11 +94,11 @@ func (t *turn) wait(ctx context.Context) (err error) {
 	for {
 		isLast := !time.Now().Before(deadline)
 		err := t.attempt(ctx, time.Now().Add(max(time.Until(deadline), claimTTL)))
-		_, notYet := errors.AsType[*TurnError](err)
+		_, notYet := errors.AsType[*wait.Error](err)
 		switch {
 		case err == nil || ctx.Err() != nil:
 			return cmp.Or(ctx.Err(), err)
-		case !notYet && !client.IsUnavailable(err) && !client.IsOutcomeUnknown(err):
+		case !notYet && !wait.IsTransient(err):
 			return err
 		case isLast || time.Since(deadline) > claimTTL/2:
 			return fmt.Errorf("%s was not drained within %v: %w", strings.Join(t.keys, ", "), t.opts.Wait, err)
@@ -126,7 +113,7 @@ func (t *turn) wait(ctx context.Context) (err error) {
 	}
 }
 
-// attempt drains the targets if it is their turn. Otherwise it returns a [*TurnError], or an error of the registry.
+// attempt drains the targets if it is their turn. Otherwise it returns a [*wait.Error], or an error of the registry.
 func (t *turn) attempt(ctx context.Context, deadline time.Time) error {
 	balancers, err := t.balancers(ctx)
 	if err == nil {
@@ -135,7 +122,7 @@ func (t *turn) attempt(ctx context.Context, deadline time.Time) error {
 	if err != nil {
 		return err
 	}
-	defer t.release(ctx)
+	defer t.claims.Withdraw(ctx, claimTTL)
 	claim := claimPrefix + drain.NewID()
 	if balancers, err = t.confirm(ctx, balancers, claim, deadline); err != nil {
 		return err
@@ -157,14 +144,8 @@ func (t *turn) attempt(ctx context.Context, deadline time.Time) error {
 
 // balancers returns those that follow a directory above one of the keys. It fails unless all of them report.
 func (t *turn) balancers(ctx context.Context) ([]hoststate.Balancer, error) {
-	dirs := map[string]bool{}
-	for _, key := range t.keys {
-		for _, dir := range roster.Above(key) {
-			dirs[dir] = true
-		}
-	}
-	prefixes := slices.Sorted(maps.Keys(dirs))
-	all, _, err := t.registry().Balancers(ctx, prefixes...)
+	prefixes := snapshot.Above(t.keys...)
+	all, err := t.BalancersOf(ctx, prefixes...)
 	if err != nil {
 		return nil, err
 	}
@@ -179,17 +160,17 @@ func (t *turn) balancers(ctx context.Context) ([]hoststate.Balancer, error) {
 	return all, nil
 }
 
-func unknown(b *hoststate.Balancer, v hoststate.Verdict) *TurnError {
-	return &TurnError{Unknown: true, reason: text.Printable(b.Balancer()) + ": " + v.String()}
+func unknown(b *hoststate.Balancer, v hoststate.Verdict) error {
+	return wait.Errorf(true, "%s: %v", b.Balancer(), v)
 }
 
 // check returns why it is not the targets' turn. claim is the own one, which the balancers have confirmed, or empty before there is one.
 func (t *turn) check(ctx context.Context, balancers []hoststate.Balancer, claim string) error {
-	marks, err := t.list(ctx, drain.Dir)
+	snap, err := t.ReadServices(ctx, balancers)
 	if err != nil {
 		return err
 	}
-	for key, value := range marks {
+	for key, value := range snap.Marks {
 		if _, id, isQuestion := drain.ParseQuestion(key); isQuestion {
 			t.seen[id] = true
 		} else {
@@ -197,29 +178,36 @@ func (t *turn) check(ctx context.Context, balancers []hoststate.Balancer, claim 
 		}
 	}
 	for _, one := range t.targets {
-		if value, is := marks[drain.Key(string(one))]; is {
-			if err := t.occupied(one, parseState(value, time.Now())); err != nil {
+		if value, is := snap.Marks[string(one)]; is {
+			if err := t.occupied(one, parseState(value, snap.At)); err != nil {
 				return err
 			}
 		}
 	}
-	entries := map[string]map[string]string{} // by prefix
-	for i := range balancers {
-		b := &balancers[i]
-		if entries[b.Prefix] == nil {
-			if entries[b.Prefix], err = t.list(ctx, b.Prefix); err != nil {
-				return err
-			}
+	for _, s := range snap.Services {
+		if err := t.checkService(s, claim, snap.At); err != nil {
+			return err
 		}
-		leaving, others := t.hosts(b.Prefix, entries[b.Prefix], marks)
-		left, loses := b.HealthyWithout(leaving, others)
-		if loses && left < t.opts.MinHealthy {
+	}
+	return nil
+}
+
+func (t *turn) checkService(s *snapshot.Service, claim string, now time.Time) error {
+	var leaving []string
+	for _, key := range t.keys {
+		if name, isBelow := s.Name(key); isBelow {
+			leaving = append(leaving, name)
+		}
+	}
+	for b := range s.Reporting {
+		left, loses := s.HealthyWithout(b, leaving, now), b.Loses(leaving)
+		isListed := slices.ContainsFunc(leaving, func(name string) bool { return b.Lists(hoststate.Host{Key: name}) })
+		switch {
+		case loses && left < t.opts.MinHealthy:
 			return notYetf("%s would keep %s of %s, and --min-healthy is %d", b.Balancer(), text.Count(left, "healthy host"), b.Prefix, t.opts.MinHealthy)
-		}
-		if hasOtherClaim(b, marks, claim) {
+		case hasOtherClaim(b, s.Marks, claim):
 			return notYetf("another drain of %s is in progress", b.Prefix)
-		}
-		if claim != "" && !loses && slices.ContainsFunc(leaving, b.Lists) && t.mayLag(b, marks) {
+		case claim != "" && !loses && isListed && t.mayLag(b, s.Marks):
 			return notYetf("%s reports a drain that has not replicated to this node yet", b.Balancer())
 		}
 	}
@@ -227,9 +215,9 @@ func (t *turn) check(ctx context.Context, balancers []hoststate.Balancer, claim 
 }
 
 // mayLag reports whether a balancer knows a mark that the node has not shown, and that may be a target's. A write would replace it.
-func (t *turn) mayLag(b *hoststate.Balancer, marks map[string]string) bool {
+func (t *turn) mayLag(b *hoststate.Balancer, marks hoststate.Marks) bool {
 	return slices.ContainsFunc(b.Confirmed, func(id string) bool { return !t.seen[id] }) &&
-		slices.ContainsFunc(t.targets, func(one target) bool { return marks[drain.Key(string(one))] == "" })
+		slices.ContainsFunc(t.targets, func(one target) bool { return marks[string(one)] == "" })
 }
 
 // occupied returns why a target is not free for this drain.
@@ -250,34 +238,15 @@ func (t *turn) isOwn(d drain.Mark) bool {
 	return d.Run == t.opts.Mark.Run
 }
 
-// hosts returns the hosts of a service that are to leave, and the others that the registry has and nobody has drained.
-func (t *turn) hosts(prefix string, entries, marks map[string]string) (leaving, others []hoststate.Host) {
-	for _, key := range t.keys {
-		if name, ok := strings.CutPrefix(key, prefix+"/"); ok {
-			leaving = append(leaving, hoststate.Host{Key: name})
-		}
-	}
-	isDrained := func(one target) bool {
-		value, is := marks[drain.Key(string(one))]
-		return is && !drain.Parse(value).Over(time.Now())
-	}
-	for key, value := range entries {
-		if !slices.Contains(t.keys, key) && !isDrained(target(key)) && !isDrained(machineOf(key, value)) {
-			others = append(others, hoststate.Host{Key: strings.TrimPrefix(key, prefix+"/"), Hash: reports.ValueHash(value)})
-		}
-	}
-	return leaving, others
-}
-
 // hasOtherClaim reports whether the node or the balancer knows another claim for the balancer's service. A report counts only if it has confirmed
 // the own claim: an earlier one may name claims that are gone.
-func hasOtherClaim(b *hoststate.Balancer, marks map[string]string, claim string) bool {
+func hasOtherClaim(b *hoststate.Balancer, marks hoststate.Marks, claim string) bool {
 	var ids []string
 	if claim != "" {
 		ids = slices.Clone(b.Confirmed)
 	}
 	for key := range marks {
-		if prefix, id, ok := drain.ParseQuestion(strings.TrimPrefix(key, drain.Dir)); ok && "/"+prefix == b.Prefix {
+		if prefix, id, ok := drain.ParseQuestion(key); ok && "/"+prefix == b.Prefix {
 			ids = append(ids, id)
 		}
 	}
@@ -286,63 +255,48 @@ func hasOtherClaim(b *hoststate.Balancer, marks map[string]string, claim string)
 
 // confirm writes a claim for the services of some balancers, and returns the balancers once all have named it. An older lbsync names nothing.
 func (t *turn) confirm(ctx context.Context, balancers []hoststate.Balancer, claim string, deadline time.Time) ([]hoststate.Balancer, error) {
-	for {
+	index, _ := t.Index(ctx, drain.Key(t.keys[0])) // The claim fails in the same way.
+	watcher := wait.Watch(ctx, t.Client, rereadPeriod, index, wait.ReportDirs(t.Source, snapshot.Above(t.keys...))...)
+	defer watcher.Close()
+	watcher.Wake()
+	late := &balancers[0]
+	isConfirmed, err := watcher.Until(ctx, deadline, func(ctx context.Context) (bool, error) {
 		if err := t.claim(ctx, balancers, claim); err != nil {
-			return nil, err
+			return false, err
 		}
-		var err error
-		if balancers, err = t.balancers(ctx); err != nil {
-			return nil, err
+		latest, err := t.balancers(ctx)
+		if err != nil {
+			return false, err
 		}
-		late := slices.IndexFunc(balancers, func(b hoststate.Balancer) bool { return b.Member != "" && !b.Proves(hoststate.Host{Question: claim}) })
-		if late < 0 {
-			return balancers, nil
-		}
-		if time.Now().After(deadline) {
-			return nil, unknown(&balancers[late], hoststate.Verdict{Reason: hoststate.Unanswered})
-		}
-		sleep.For(ctx, confirmPeriod)
+		i := slices.IndexFunc(latest, func(b hoststate.Balancer) bool { return b.Member != "" && !b.Proves(hoststate.Host{Question: claim}) })
+		balancers, late = latest, &latest[max(i, 0)]
+		return i < 0, nil
+	})
+	if !isConfirmed && err == nil {
+		err = unknown(late, hoststate.Verdict{Reason: hoststate.Unanswered})
 	}
+	return balancers, err
 }
 
 // claim writes a claim for each service that does not have it yet, and keeps all claims alive.
 func (t *turn) claim(ctx context.Context, balancers []hoststate.Balancer, id string) error {
 	for i := range balancers {
-		if key, value := drain.Question(balancers[i].Prefix, id); t.claims[key].IsZero() {
-			t.claims[key] = time.Now()
-			if _, err := t.Client.Set(ctx, key, value, client.SetOptions{TTL: claimTTL}); err != nil {
+		if key, _ := drain.Question(balancers[i].Prefix, id); !t.claims.Has(key) {
+			if err := t.claims.Ask(ctx, key); err != nil {
 				return err
 			}
 		}
 	}
-	return t.renew(ctx, renewPeriod)
+	return t.renew(ctx, wait.RenewPeriod)
 }
 
-// renew renews the claims of at least an age. It fails if one has expired, as after a pause of this process: others may have had their turn.
+// renew renews the claims of at least an age. It fails if one has expired: others may have had their turn.
 func (t *turn) renew(ctx context.Context, age time.Duration) error {
-	for key, at := range t.claims {
-		if time.Since(at) < age {
-			continue
-		}
-		t.claims[key] = time.Now()
-		_, value := drain.Question("", "")
-		if _, err := t.Client.Update(ctx, key, value, client.UpdateOptions{TTL: claimTTL}); client.IsNotFound(err) {
-			return notYetf("this drain's turn has expired")
-		} else if err != nil {
-			return err
-		}
+	err := t.claims.Hold(ctx, age)
+	if errors.Is(err, wait.ErrExpired) {
+		return notYetf("this drain's turn has expired")
 	}
-	return nil
-}
-
-// release deletes the claims, also after an interrupt.
-func (t *turn) release(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), claimTTL)
-	defer cancel()
-	for key := range t.claims {
-		_, _ = t.Client.Delete(ctx, key, client.DeleteOptions{}) // It also expires.
-	}
-	clear(t.claims)
+	return err
 }
 
 // take writes the marks.

@@ -2,25 +2,23 @@ package routing
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
-	"rollcall/internal/cli/settings"
+	"rollcall/internal/base/spelling"
 	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/traffic"
-	"rollcall/registry/client"
+	"rollcall/internal/fleet/snapshot"
 )
 
 // The checks before a route is written.
 
 const (
-	docTurnOn = "docs/routes.md#turn-routes-on"
+	// DocTurnOn is where the manual says how to turn routes on.
+	DocTurnOn = "docs/routes.md#turn-routes-on"
 	docLimits = "docs/routes.md#limits"
 
-	howToTurnOn = `in lbsync.yaml, add "routes", and "routes_map" for HAProxy or "routes: true" for nginx (` + docTurnOn + ")"
+	howToTurnOn = `in lbsync.yaml, add "routes", and "routes_map" for HAProxy or "routes: true" for nginx (` + DocTurnOn + ")"
 )
 
 // An objection is a cause with its fix. The zero value means no objection.
@@ -33,10 +31,10 @@ type objection struct {
 }
 
 // object returns why a route should not be written now. With all, each load balancer for its domain must be ready for it.
-func (r Registry) object(ctx context.Context, v View, wanted route.Route, all bool) (objection, error) {
+func (o Operator) object(ctx context.Context, v *snapshot.Routes, wanted route.Route, all bool) (objection, error) {
 	allowing := slices.DeleteFunc(slices.Clone(v.Reports), func(b route.Report) bool { return b.Limits.Check(wanted) != route.Fault{} })
 	if len(allowing) == 0 {
-		return v.nobodyAllows(wanted), nil
+		return nobodyAllows(v, wanted), nil
 	}
 	for side := range wanted.Target.Sides {
 		if !slices.ContainsFunc(allowing, func(b route.Report) bool { return b.Has(side.Service) }) {
@@ -46,27 +44,27 @@ func (r Registry) object(ctx context.Context, v View, wanted route.Route, all bo
 	if wanted.Name.IsChallenge() {
 		return notReady(allowing, wanted, all), nil
 	}
-	if outage, err := r.outage(ctx, allowing, wanted); err != nil || outage != "" {
+	if outage, err := o.outage(ctx, allowing, wanted); err != nil || outage != "" {
 		return objection{text: outage}, err
 	}
-	if o := notReady(allowing, wanted, all); o.text != "" {
-		return o, nil
+	if found := notReady(allowing, wanted, all); found.text != "" {
+		return found, nil
 	}
 	current, _ := v.Entries.Find(wanted.Name)
-	if cause := v.unchecked(allowing, current.Target, wanted.Target); all && cause != "" {
+	if cause := unchecked(v, allowing, current.Target, wanted.Target); all && cause != "" {
 		return objection{text: cause}, nil
 	}
-	failing, err := r.failingSide(ctx, allowing, current.Target, wanted.Target)
+	failing, err := o.failingSide(ctx, allowing, current.Target, wanted.Target)
 	return objection{text: failing}, err
 }
 
-func (v View) nobodyAllows(wanted route.Route) objection {
+func nobodyAllows(v *snapshot.Routes, wanted route.Route) objection {
 	var causes []string
 	for _, b := range v.Reports {
 		causes = append(causes, b.Balancer()+": "+b.Limits.Check(wanted).String())
 	}
 	for _, m := range v.Silent {
-		causes = append(causes, balancerOf(m)+": "+silence(m))
+		causes = append(causes, Silent(m).String())
 	}
 	switch list := strings.Join(causes, "; "); {
 	case len(causes) == 0:
@@ -85,20 +83,20 @@ func unknownService(balancers []route.Report, name route.Name, service string) s
 	}
 	slices.Sort(known)
 	cause := fmt.Sprintf("no load balancer for %s has an HTTP service %s", name.Host(), service)
-	if near := settings.Nearest(slices.Compact(known), service); near != "" {
+	if near := spelling.Nearest(slices.Compact(known), service); near != "" {
 		cause += " (did you mean " + near + "?)"
 	}
 	return cause + `; register a host of it, or check "registry services" and services in lbsync.yaml`
 }
 
 // outage says where requests that are served now would get 503. They may match a shorter path or a wildcard so far.
-func (r Registry) outage(ctx context.Context, balancers []route.Report, wanted route.Route) (string, error) {
+func (o Operator) outage(ctx context.Context, balancers []route.Report, wanted route.Route) (string, error) {
 	failing := slices.DeleteFunc(slices.Clone(balancers), func(b route.Report) bool { return b.Stopped || b.CanServe(wanted.Target) })
 	if len(failing) == 0 {
 		return "", nil
 	}
 	host, path := wanted.Name.Host(), wanted.Name.Path()
-	v, err := r.readMatching(ctx, host, path)
+	v, err := o.ReadMatchingRoutes(ctx, host, path)
 	if err != nil {
 		return "", err
 	}
@@ -135,14 +133,14 @@ func notReady(balancers []route.Report, wanted route.Route, all bool) objection 
 
 // unchecked names a service that would get its first clients, although only a silent load balancer may have a health check for it. A
 // HAProxy speaks for a silent one, and so does one with the same file, so that one dead machine of several blocks no rollback.
-func (v View) unchecked(balancers []route.Report, current, wanted route.Target) string {
+func unchecked(v *snapshot.Routes, balancers []route.Report, current, wanted route.Target) string {
 	for _, m := range v.Silent {
 		if slices.ContainsFunc(balancers, func(b route.Report) bool { return !b.Stopped && (b.Kind == "haproxy" || b.Config == m.Config) }) {
 			continue
 		}
 		for side := range wanted.Sides {
 			if side.Share > 0 && current.ShareOf(side.Service) == 0 {
-				return fmt.Sprintf("the health of service %s is unknown on %s: %s", side.Service, balancerOf(m), silence(m))
+				return fmt.Sprintf("the health of service %s is unknown on %s", side.Service, Silent(m))
 			}
 		}
 	}
@@ -150,19 +148,12 @@ func (v View) unchecked(balancers []route.Report, current, wanted route.Target) 
 }
 
 // failingSide names a service that would get more clients although most of its requests fail now. Only HAProxy counts requests.
-func (r Registry) failingSide(ctx context.Context, balancers []route.Report, current, wanted route.Target) (string, error) {
-	values, err := r.list(ctx, traffic.Dir(r.Reports))
-	if refusal, is := errors.AsType[*client.Error](err); is && refusal.Code == client.CodeUnauthorized {
-		return "", nil // An access rule for routes need not cover the counters.
-	}
-	for _, key := range slices.Sorted(maps.Keys(values)) {
-		counted, _ := traffic.Parse(values[key]) // Without services if it is invalid.
-		i := slices.IndexFunc(balancers, func(b route.Report) bool {
-			return !b.Stopped && b.Name == counted.Name && b.Config == counted.Config && b.Member == counted.Member
-		})
+func (o Operator) failingSide(ctx context.Context, balancers []route.Report, current, wanted route.Target) (string, error) {
+	counted, err := o.ReadTraffic(ctx)
+	for _, b := range balancers {
 		for side := range wanted.Sides {
-			if i >= 0 && side.Share > current.ShareOf(side.Service) && counted.Services[side.Service].FailsNow() {
-				return fmt.Sprintf(`most requests to service %s fail or hang on %s; check "registry status"`, side.Service, balancers[i].Balancer()), nil
+			if !b.Stopped && side.Share > current.ShareOf(side.Service) && counted.At(b.Name, b.Config, b.Member)[side.Service].FailsNow() {
+				return fmt.Sprintf(`most requests to service %s fail or hang on %s; check "registry status"`, side.Service, b.Balancer()), nil
 			}
 		}
 	}

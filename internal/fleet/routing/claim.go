@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/snapshot"
 	"rollcall/lbsync/reports"
 	"rollcall/lbsync/timing"
 	"rollcall/registry/client"
@@ -47,10 +48,10 @@ func ParseClaims(texts []string) (names []route.Name, err error) {
 
 // Claims creates the missing routes of a service for its hosts. It never changes or deletes a key. It is not safe for concurrent use.
 type Claims struct {
-	registry Registry
-	dir      string
-	log      *slog.Logger
-	all      map[route.Name]*claim
+	src snapshot.Source
+	dir string
+	log *slog.Logger
+	all map[route.Name]*claim
 }
 
 // A claim is the state of one name.
@@ -64,8 +65,8 @@ type claim struct {
 }
 
 // NewClaims returns the claims of the hosts whose entries are in a directory.
-func (r Registry) NewClaims(dir string, names []route.Name, log *slog.Logger) *Claims {
-	c := &Claims{registry: r, dir: dir, log: log}
+func NewClaims(src snapshot.Source, dir string, names []route.Name, log *slog.Logger) *Claims {
+	c := &Claims{src: src, dir: dir, log: log}
 	c.Want(names)
 	return c
 }
@@ -143,7 +144,7 @@ func (c *Claims) noteFailure(ctx context.Context, name route.Name, one *claim, e
 // settle creates a route unless it exists. The operator's route counts too: a key below it would appear when that is deleted.
 func (c *Claims) settle(ctx context.Context, name route.Name, one *claim) error {
 	for _, key := range []string{name.Key(), name.HostKey()} {
-		switch resp, err := c.registry.Client.Get(ctx, key, client.GetOptions{}); {
+		switch resp, err := c.src.Client.Get(ctx, key, client.GetOptions{}); {
 		case err == nil:
 			return c.compare(ctx, name, one, resp.Node.Value)
 		case !client.IsNotFound(err):
@@ -158,7 +159,7 @@ func (c *Claims) settle(ctx context.Context, name route.Name, one *claim) error 
 	if err != nil {
 		return err
 	}
-	_, err = c.registry.Client.Set(ctx, name.HostKey(), service, client.SetOptions{PrevExist: client.PrevAbsent})
+	_, err = c.src.Client.Set(ctx, name.HostKey(), service, client.SetOptions{PrevExist: client.PrevAbsent})
 	if client.IsExists(err) {
 		return earlyClaimError{err} // The next attempt compares the targets.
 	}
@@ -194,13 +195,13 @@ type claimBalancer struct {
 
 // readBalancers returns the load balancers, each as often as it has names for the service.
 func (c *Claims) readBalancers(ctx context.Context) (balancers []claimBalancer, err error) {
-	routeReports, err := c.registry.list(ctx, route.ReportDir(c.registry.Reports))
+	routeReports, err := c.src.List(ctx, route.ReportDir(c.src.Reports))
 	if err != nil || len(routeReports) == 0 {
 		return nil, err
 	}
 	hostReports, err := c.readHostReports(ctx)
-	for _, key := range slices.Sorted(maps.Keys(routeReports)) {
-		r, invalid := route.ParseReport(routeReports[key])
+	for _, f := range routeReports {
+		r, invalid := route.ParseReport(f.Value)
 		if invalid != nil {
 			continue
 		}
@@ -224,12 +225,12 @@ func (c *Claims) readBalancers(ctx context.Context) (balancers []claimBalancer, 
 // readHostReports returns those about the directory, or else about the nearest one above it: entries may be in subdirectories of a prefix.
 func (c *Claims) readHostReports(ctx context.Context) (found []reports.Report, err error) {
 	for prefix := c.dir; prefix != "/" && len(found) == 0; prefix = path.Dir(prefix) {
-		values, err := c.registry.list(ctx, reports.Dir(c.registry.Reports, prefix))
+		files, err := c.src.List(ctx, reports.Dir(c.src.Reports, prefix))
 		if err != nil {
 			return nil, err
 		}
-		for _, key := range slices.Sorted(maps.Keys(values)) {
-			if r, err := reports.Parse(values[key]); err == nil {
+		for _, f := range files {
+			if r, err := reports.Parse(f.Value); err == nil {
 				found = append(found, r)
 			}
 		}

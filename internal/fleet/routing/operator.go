@@ -1,3 +1,5 @@
+// Package routing is the operator's side of routes: it checks and changes them, waits until all load balancers have a change, and says
+// where a request goes.
 package routing
 
 import (
@@ -10,15 +12,15 @@ import (
 	"time"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/roster"
 	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/snapshot"
 	"rollcall/lbsync/reports"
 	"rollcall/registry/client"
 )
 
 // An Operator changes routes.
 type Operator struct {
-	Registry
+	snapshot.Source
 	// Wait is the maximum time for the checks and for all load balancers to confirm a change; zero is no wait.
 	Wait time.Duration
 	// Flags are appended to the command that undoes a change, so that it reaches the same cluster.
@@ -70,7 +72,7 @@ func refuse(format string, args ...any) error {
 // Set writes the operator's route. Unless force is true, it first checks that the load balancers can serve it.
 func (o Operator) Set(ctx context.Context, name route.Name, target route.Target, force bool) error {
 	w := o.newWaiter(ctx, name, target)
-	defer w.close()
+	defer w.watcher.Close()
 	v, err := w.awaitReady(ctx, force)
 	if err != nil {
 		return err
@@ -93,9 +95,9 @@ func (o Operator) Set(ctx context.Context, name route.Name, target route.Target,
 }
 
 // newChange describes a change. The view is from before it.
-func (o Operator) newChange(v View, name route.Name, target route.Target) Change {
+func (o Operator) newChange(v *snapshot.Routes, name route.Name, target route.Target) Change {
 	e, _ := v.Entries.Find(name)
-	c := Change{Name: name, Target: target, Previous: cmp.Or(v.kept(name), e.Target)}
+	c := Change{Name: name, Target: target, Previous: cmp.Or(kept(v, name), e.Target)}
 	c.PreviousFromHost = e.FromHost && c.Previous == e.Target && c.Previous != route.Target{}
 	switch c.Previous {
 	case target:
@@ -108,7 +110,7 @@ func (o Operator) newChange(v View, name route.Name, target route.Target) Change
 }
 
 // kept returns the target that some load balancer has for a name although the registry has no usable route, or only a host's.
-func (v View) kept(name route.Name) route.Target {
+func kept(v *snapshot.Routes, name route.Name) route.Target {
 	for _, r := range v.Reports {
 		for _, p := range r.Problems {
 			if p.Name == name && (p.Reason == route.NotInRegistry || p.Reason == route.InvalidTarget) && p.Target != (route.Target{}) {
@@ -133,24 +135,24 @@ func (o Operator) printf(format string, args ...any) {
 }
 
 // warn names the load balancers that will not serve a route as it is written.
-func (o Operator) warn(v View, wanted route.Route) {
+func (o Operator) warn(v *snapshot.Routes, wanted route.Route) {
 	for _, r := range v.Reports {
 		if fault := r.Check(wanted); fault.Reason != "" && fault.Reason != route.OtherDomain {
 			o.printf("Warning:  %s: %s", r.Balancer(), fault)
 		}
 	}
 	for _, m := range v.Silent {
-		o.printf("Warning:  %s: %s", balancerOf(m), silence(m))
+		o.printf("Warning:  %s", Silent(m))
 	}
 }
 
 // mentionUnrouted names the load balancers that have a service of a target and take no routes.
-func (o Operator) mentionUnrouted(ctx context.Context, v View, target route.Target) {
-	unrouted := slices.DeleteFunc(slices.Clone(v.members), func(m reports.Member) bool { return m.Routes || m.Ended })
+func (o Operator) mentionUnrouted(ctx context.Context, v *snapshot.Routes, target route.Target) {
+	unrouted := slices.DeleteFunc(slices.Clone(v.Members), func(m reports.Member) bool { return m.Routes || m.Ended })
 	if len(unrouted) == 0 {
 		return
 	}
-	all, _ := roster.Registry{Client: o.Client, Root: o.Reports}.All(ctx) // The change does not fail for want of a note.
+	all, _ := o.AllBalancers(ctx) // The change does not fail for want of a note.
 	var names []string
 	for _, b := range all {
 		isSide := b.Service != "" && (b.Service == target.First || b.Service == target.Second)
@@ -159,6 +161,6 @@ func (o Operator) mentionUnrouted(ctx context.Context, v View, target route.Targ
 		}
 	}
 	if slices.Sort(names); len(names) > 0 {
-		o.printf("Note:  routes are off on %s, which will not follow this route; see %s", strings.Join(slices.Compact(names), ", "), docTurnOn)
+		o.printf("Note:  routes are off on %s, which will not follow this route; see %s", strings.Join(slices.Compact(names), ", "), DocTurnOn)
 	}
 }

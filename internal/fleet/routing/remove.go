@@ -2,6 +2,7 @@ package routing
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -9,13 +10,14 @@ import (
 
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/snapshot"
 	"rollcall/registry/client"
 )
 
 // Remove removes a route, whoever has created it, and also one that only load balancers still have. It can be repeated.
 func (o Operator) Remove(ctx context.Context, name route.Name) error {
 	w := o.newWaiter(ctx, name, route.Target{})
-	defer w.close()
+	defer w.watcher.Close()
 	v, err := w.read(ctx)
 	if err != nil {
 		return err
@@ -33,14 +35,14 @@ func (o Operator) Remove(ctx context.Context, name route.Name) error {
 	return w.awaitApplied(ctx, change)
 }
 
-func (o Operator) checkExists(ctx context.Context, v View, name route.Name) error {
+func (o Operator) checkExists(ctx context.Context, v *snapshot.Routes, name route.Name) error {
 	mayKeepMore := func(r route.Report) bool { // A report first lists the routes that it keeps.
 		return r.MoreProblems > 0 && len(r.Problems) > 0 && r.Problems[len(r.Problems)-1].Target != route.Target{}
 	}
-	if len(v.Entries) > 0 || v.kept(name) != (route.Target{}) || slices.ContainsFunc(v.Reports, mayKeepMore) {
+	if len(v.Entries) > 0 || kept(v, name) != (route.Target{}) || slices.ContainsFunc(v.Reports, mayKeepMore) {
 		return nil
 	}
-	if _, wasRemoved, err := o.get(ctx, name.TombstoneKey()); err != nil || wasRemoved {
+	if _, wasRemoved, err := o.Get(ctx, name.TombstoneKey()); wasRemoved || err != nil && !errors.Is(err, snapshot.ErrIsDir) {
 		return err
 	}
 	return noSuchRoute(string(name))
@@ -51,13 +53,13 @@ func noSuchRoute(name string) error {
 }
 
 // remove deletes the host's key before the operator's, which hides it: no request goes there in between.
-func (o Operator) remove(ctx context.Context, v View, name route.Name) error {
+func (o Operator) remove(ctx context.Context, v *snapshot.Routes, name route.Name) error {
 	if _, err := o.Client.Set(ctx, name.TombstoneKey(), "", client.SetOptions{TTL: route.TombstoneTTL}); err != nil {
 		return err
 	}
-	if kept := v.kept(name); len(v.Entries) == 0 && kept != (route.Target{}) {
+	if target := kept(v, name); len(v.Entries) == 0 && target != (route.Target{}) {
 		// A node that is down may still have the route, and only a deletion beats that. The load balancers serve this target already.
-		if _, err := o.Client.Set(ctx, name.Key(), kept.String(), client.SetOptions{}); err != nil {
+		if _, err := o.Client.Set(ctx, name.Key(), target.String(), client.SetOptions{}); err != nil {
 			return err
 		}
 		return o.delete(ctx, name.Key())
@@ -74,8 +76,8 @@ func (o Operator) remove(ctx context.Context, v View, name route.Name) error {
 	return nil
 }
 
-func (r Registry) delete(ctx context.Context, key string) error {
-	if _, err := r.Client.Delete(ctx, key, client.DeleteOptions{}); !client.IsNotFound(err) {
+func (o Operator) delete(ctx context.Context, key string) error {
+	if _, err := o.Client.Delete(ctx, key, client.DeleteOptions{}); !client.IsNotFound(err) {
 		return err
 	}
 	return nil
@@ -112,21 +114,21 @@ func withoutRouteFlags(flags []string) []string {
 }
 
 // findInvalid returns the key that a list shows as a text. Only for a text that may be shortened or escaped does it read all routes.
-func (r Registry) findInvalid(ctx context.Context, listed string) (key, value string, err error) {
+func (o Operator) findInvalid(ctx context.Context, listed string) (key, value string, err error) {
 	if _, _, isMark := route.ParseMark(strings.TrimPrefix(listed, route.Dir+"/")); !isMark && path.Clean(listed) == listed {
-		if value, found, err := r.get(ctx, listed); err != nil || found {
-			return listed, value, err
+		if f, found, err := o.Get(ctx, listed); found || err != nil && !errors.Is(err, snapshot.ErrIsDir) {
+			return listed, f.Value, err
 		}
 	}
 	if strings.Contains(listed, `\`) || strings.HasSuffix(listed, "...") {
-		all, err := r.list(ctx, route.Dir)
+		all, err := o.List(ctx, route.Dir)
 		if err != nil {
 			return "", "", err
 		}
-		for key, value := range all {
-			below := strings.TrimPrefix(key, route.Dir+"/")
-			if _, _, isMark := route.ParseMark(below); !isMark && string(route.ParseEntry(below, value).Name) == listed {
-				return key, value, nil
+		for _, f := range all {
+			below := strings.TrimPrefix(f.Key, route.Dir+"/")
+			if _, _, isMark := route.ParseMark(below); !isMark && string(route.ParseEntry(below, f.Value).Name) == listed {
+				return f.Key, f.Value, nil
 			}
 		}
 	}

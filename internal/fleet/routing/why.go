@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"rollcall/internal/fleet/hoststate"
-	"rollcall/internal/fleet/roster"
 	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/snapshot"
 )
 
 // A Request is what routes are matched against: the Host header, and the path as a client sends it.
@@ -93,12 +93,12 @@ type Host struct {
 }
 
 // Explain returns where a request goes.
-func (r Registry) Explain(ctx context.Context, req Request) (Explanation, error) {
-	v, err := r.readMatching(ctx, req.Host, req.Path)
+func Explain(ctx context.Context, src snapshot.Source, req Request) (Explanation, error) {
+	v, err := src.ReadMatchingRoutes(ctx, req.Host, req.Path)
 	if err != nil {
 		return Explanation{}, err
 	}
-	pools, err := roster.Registry{Client: r.Client, Root: r.Reports}.All(ctx)
+	pools, err := src.AllBalancers(ctx)
 	if err != nil {
 		return Explanation{}, err
 	}
@@ -107,7 +107,7 @@ func (r Registry) Explain(ctx context.Context, req Request) (Explanation, error)
 		e.add(b.Balancer(), decide(b, v.Entries, req, pools))
 	}
 	for _, m := range v.Silent {
-		e.Silent = append(e.Silent, Silence{balancerOf(m), m.Label()})
+		e.Silent = append(e.Silent, Silence{Silent(m).Name, m.Label()})
 	}
 	return e, nil
 }

@@ -24,7 +24,7 @@ func (e Explanation) String() string {
 	}
 	switch {
 	case len(lines) == 0:
-		lines = append(lines, "No load balancer takes routes, so their own configuration decides. See "+docTurnOn+".")
+		lines = append(lines, "No load balancer takes routes, so their own configuration decides. See "+DocTurnOn+".")
 	case matches:
 		lines = append(lines, "Your own rules in a load balancer's configuration win over routes, and are not shown.")
 	}
@@ -91,7 +91,7 @@ func (to Destination) lines() []string {
 		if i == maxHostsShown {
 			return append(lines, fmt.Sprintf(`    and %d more; run "registry hosts %s"`, len(to.Hosts)-i, to.Service))
 		}
-		line := fmt.Sprintf("    %s %s %s", h.Name, h.Address, h.State)
+		line := fmt.Sprintf("    %s %s %s", h.Name, h.Address, hoststate.Verdict{Reason: h.Reason}.Word())
 		if h.Reason != hoststate.Serves {
 			line += ": " + h.Text
 		}

@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"rollcall/internal/base/ownaddr"
-	"rollcall/internal/fleet/roster"
 	"rollcall/internal/register/cloud"
 	"rollcall/internal/security/enroll"
 	"rollcall/lbsync/pool"
@@ -41,7 +40,7 @@ func (s *Service) resolve(ctx context.Context) (entry, error) {
 		name := path.Base(path.Dir(s.KeyInServices))
 		dir, known := s.host.dirs.Load(name)
 		if !known {
-			found, err := enroll.ServiceDir(ctx, roster.Registry{Client: s.client, Root: s.Reports}, name)
+			found, err := enroll.ServiceDir(ctx, s.source(), name)
 			if err != nil {
 				return entry{}, err
 			}

@@ -4,14 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io"
 	"slices"
 	"strings"
 	"time"
 
 	"rollcall/internal/fleet/hoststate"
-	"rollcall/internal/fleet/roster"
-	"rollcall/lbsync/applied"
+	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/fleet/wait"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
@@ -23,12 +22,12 @@ const lingerShare = 4
 
 // leave removes the entry when no balancer needs the service. It returns when the program may stop. stop ends the heartbeats.
 func (s *Service) leave(patience context.Context, r *client.Registration, stop func()) {
-	waiter, err := applied.New(s.client, applied.Options{Key: s.entry.key, Gone: true, ValueIsUnique: true, Min: 1, Reports: s.Reports, Progress: io.Discard})
+	waiter, err := wait.ForHost(s.source(), wait.Options{Key: s.entry.key, Goal: hoststate.Gone, ValueIsUnique: true})
 	if err != nil || !s.isRegistered() && !s.isUsed(patience) { // No balancer has the service.
 		s.remove(patience, r, stop)
 		return
 	}
-	limit := applied.LingerTime
+	limit := wait.LingerTime
 	isBalanced, err := s.drain(patience, r, waiter)
 	if err != nil {
 		limit = s.DrainTimeout / lingerShare
@@ -38,11 +37,15 @@ func (s *Service) leave(patience context.Context, r *client.Registration, stop f
 	case last == nil:
 		s.logger().InfoContext(patience, "service drained; no load balancer uses it")
 	case (isBalanced || err != nil) && patience.Err() == nil:
-		if _, saysWhy := errors.AsType[*applied.TimeoutError](last); saysWhy || err == nil {
+		if _, saysWhy := errors.AsType[*wait.Error](last); saysWhy || err == nil {
 			err = last
 		}
 		s.logger().WarnContext(patience, "load balancers may still use the service", "error", err)
 	}
+}
+
+func (s *Service) source() snapshot.Source {
+	return snapshot.Source{Client: s.client, Reports: s.Reports}
 }
 
 // draining returns the time for balancers to let go of the entry. All steps of one departure share it.
@@ -60,7 +63,7 @@ func (s *Service) remove(ctx context.Context, r *client.Registration, stop func(
 
 // drain waits until no balancer uses the service, or only those that have no other host, for the most of DrainTimeout. Where none follows
 // it, there is nothing to wait for. The value gets a random id, so that no report of an earlier departure is taken for an answer.
-func (s *Service) drain(patience context.Context, r *client.Registration, waiter *applied.Waiter) (isBalanced bool, err error) {
+func (s *Service) drain(patience context.Context, r *client.Registration, waiter *wait.Host) (isBalanced bool, err error) {
 	ctx, cancel := s.draining(patience)
 	defer cancel()
 	deadline, _ := ctx.Deadline()
@@ -87,7 +90,7 @@ func (s *Service) drain(patience context.Context, r *client.Registration, waiter
 
 // linger waits until no balancer uses a service whose entry has gone, and fails if that is not so in time. Some have sent it
 // requests until now, because they had no other host.
-func (s *Service) linger(patience context.Context, waiter *applied.Waiter, limit time.Duration) error {
+func (s *Service) linger(patience context.Context, waiter *wait.Host, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(patience, limit)
 	defer cancel()
 	deadline, _ := ctx.Deadline()
@@ -103,14 +106,14 @@ func (s *Service) isUsed(patience context.Context) (used bool) {
 	defer cancel()
 	var firstAnswer time.Time
 	err := s.eventually(ctx, retryPause, "check whether load balancers use the service", func() error {
-		found, _, err := roster.Registry{Client: s.client, Root: s.Reports}.Balancers(ctx, roster.Above(s.entry.key)...)
+		found, err := s.source().BalancersOf(ctx, snapshot.Above(s.entry.key)...)
 		if _, isRefused := errors.AsType[*client.Error](err); isRefused && !client.IsUnavailable(err) {
 			return nil // Waiting does not help.
 		}
 		if err != nil {
 			return err
 		}
-		if firstAnswer = cmp.Or(firstAnswer, time.Now()); len(found) == 0 && time.Since(firstAnswer) < applied.LingerTime {
+		if firstAnswer = cmp.Or(firstAnswer, time.Now()); len(found) == 0 && time.Since(firstAnswer) < wait.LingerTime {
 			return errNoBalancers
 		}
 		used = slices.ContainsFunc(found, func(b hoststate.Balancer) bool {

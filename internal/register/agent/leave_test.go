@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rollcall/lbsync/applied"
+	"rollcall/internal/fleet/wait"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/reports"
 	"rollcall/registry/client"
@@ -18,7 +18,7 @@ func TestTheEndOfAHostThatIsNeeded(t *testing.T) {
 	for name, tt := range map[string]struct {
 		lets bool // The balancer lets go after two seconds.
 		want time.Duration
-	}{"another host comes": {true, 2 * time.Second}, "it was the last": {false, applied.LingerTime}} {
+	}{"another host comes": {true, 2 * time.Second}, "it was the last": {false, wait.LingerTime}} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeSite(t)
 			f.report(t, "up 0", 0)

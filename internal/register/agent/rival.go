@@ -8,8 +8,8 @@ import (
 
 	"rollcall/internal/base/faults"
 	"rollcall/internal/base/sleep"
+	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/machines"
-	"rollcall/lbsync/fleet"
 	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
 )
@@ -29,7 +29,7 @@ func (s *Service) awaitKey(ctx, patience context.Context) bool {
 		case err != nil && pause > 0 && !client.IsNotFound(err): // The other one may still be there.
 		case err != nil || resp.Node == nil || resp.Node.TTL == 0 || !s.isOfOtherMachine(resp.Node.Value):
 			return true
-		case time.Since(told) >= fleet.RivalInterval && fleet.RivalIn(resp.Node.Value) == "" && ctx.Err() == nil:
+		case time.Since(told) >= hoststate.RivalInterval && hoststate.RivalIn(resp.Node.Value) == "" && ctx.Err() == nil:
 			if err := s.checkKey(ctx); errors.Is(err, machines.ErrNotHost) {
 				return true // No machine has the key; awaitWritable waits for it.
 			} else if err != nil {
@@ -81,7 +81,7 @@ func (s *Service) checkKey(ctx context.Context) error {
 
 // yieldsTo tells whether the service leaves its key to who has written a value. Of two that have begun together, the lower address stays.
 func (s *Service) yieldsTo(ctx context.Context, value string) bool {
-	rival, yields := fleet.RivalIn(value), false
+	rival, yields := hoststate.RivalIn(value), false
 	if s.isOfOtherMachine(value) {
 		rival = addressIn(value)
 		yields = rival < addressIn(s.entry.value)
@@ -108,6 +108,6 @@ func (s *Service) isOfOtherMachine(value string) bool {
 }
 
 func addressIn(value string) string {
-	_, address, _ := fleet.ParseValue(value) // The callers know that it can be used.
+	_, address, _ := hoststate.ParseAddress(value) // The callers know that it can be used.
 	return address
 }

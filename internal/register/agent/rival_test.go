@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/test/testenv"
-	"rollcall/lbsync/fleet"
 	"rollcall/registry/client"
 )
 
@@ -34,7 +34,7 @@ func TestTwoMachinesOneKey(t *testing.T) {
 			for range 3000 {
 				time.Sleep(100 * time.Millisecond)
 				value := f.value(t)
-				if told = told || fleet.RivalIn(value) == second.Value; addressIn(value) != first.Value {
+				if told = told || hoststate.RivalIn(value) == second.Value; addressIn(value) != first.Value {
 					t.Fatalf("the entry is %q", value)
 				}
 			}

@@ -64,7 +64,7 @@ func (s *Service) claimRoutes(ctx context.Context, c *claimer) (stop func()) {
 	if len(names) == 0 {
 		return func() {}
 	}
-	claims := routing.Registry{Client: s.client, Reports: s.Reports}.NewClaims(path.Dir(s.entry.key), names, s.logger())
+	claims := routing.NewClaims(s.source(), path.Dir(s.entry.key), names, s.logger())
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() { c.run(ctx, claims) })

@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"rollcall/internal/base/child/childtest"
+	"rollcall/internal/fleet/wait"
 	"rollcall/internal/server/direct"
-	"rollcall/lbsync/applied"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/reports"
@@ -222,7 +222,7 @@ func TestTheEndWithoutBalancers(t *testing.T) {
 		if got := f.value(t); got != "" {
 			t.Errorf("the entry is %q", got)
 		}
-		if took := ended().Round(time.Second); took != applied.LingerTime {
+		if took := ended().Round(time.Second); took != wait.LingerTime {
 			t.Errorf("the end took %v", took)
 		}
 	})

@@ -15,12 +15,13 @@ import (
 	"rollcall/internal/base/faults"
 	"rollcall/internal/base/sleep"
 	"rollcall/internal/base/whereami"
-	"rollcall/internal/fleet/roster"
+	"rollcall/internal/fleet/maintenance"
+	"rollcall/internal/fleet/snapshot"
 )
 
 // Balancers forgets the silent load balancers whose machines or pods have ended. Any number of processes can do this.
 type Balancers struct {
-	Registry roster.Registry
+	Registry snapshot.Source
 	// Source is asked by instance ids, and only while a balancer is silent.
 	Source EndSource
 	// Period is the time between two polls.
@@ -40,11 +41,11 @@ func (b *Balancers) Run(ctx context.Context) {
 
 // Poll forgets those that have ended by now. One that reports is alive, whatever the source says.
 func (b *Balancers) Poll(ctx context.Context) error {
-	all, err := b.Registry.List(ctx)
+	all, err := b.Registry.Balancers(ctx)
 	if err != nil {
 		return err
 	}
-	silent := map[string][]roster.Entry{}
+	silent := map[string][]snapshot.Balancer{}
 	for _, e := range all {
 		if e.Silent {
 			host, _, _ := strings.Cut(e.Name, ".") // EC2 can name a machine i-0abc.ec2.internal.
@@ -56,7 +57,7 @@ func (b *Balancers) Poll(ctx context.Context) error {
 	b.Faults.Note(faults.Source, "terminated load balancers", err)
 	for _, id := range ended {
 		for _, e := range silent[id] {
-			failure := b.Registry.Forget(ctx, e)
+			failure := maintenance.Forget(ctx, b.Registry.Client, e.Keys...)
 			if err = errors.Join(err, failure); failure == nil {
 				b.Log.InfoContext(ctx, "load balancer forgotten: its machine or pod was terminated", "balancer", e.ID, "instance_id", id)
 			}

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"rollcall/internal/base/faults"
-	"rollcall/internal/fleet/roster"
+	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/register/hooks"
 	"rollcall/internal/register/hooks/hookstest"
 	"rollcall/internal/server/node"
@@ -30,14 +30,14 @@ func TestBalancersOfEndedMachines(t *testing.T) {
 	for id, state := range map[string]string{"i-1": "Terminated", "i-2": "Terminated", "i-3": "Terminating", "4711": "Terminated"} {
 		cloud.SetMember(id, state)
 	}
-	b := hooks.Balancers{Registry: roster.Registry{Client: c, Root: config.DefaultReport}, Source: hooks.EC2{AWS: cloud.Config}, Log: slog.New(slog.DiscardHandler)}
+	b := hooks.Balancers{Registry: snapshot.Source{Client: c, Reports: config.DefaultReport}, Source: hooks.EC2{AWS: cloud.Config}, Log: slog.New(slog.DiscardHandler)}
 	b.Faults = &faults.Set{}
 	poll := func(fails bool, want string) {
 		t.Helper()
 		if err := b.Poll(t.Context()); (err != nil) != fails || (len(b.Faults.Lines(faults.Source)) > 0) != fails {
 			t.Errorf("got error %v", err)
 		}
-		all, err := b.Registry.List(t.Context())
+		all, err := b.Registry.Balancers(t.Context())
 		var names []string
 		for _, e := range all {
 			names = append(names, e.Name)

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"rollcall/internal/fleet/machines"
-	"rollcall/internal/fleet/roster"
 	"rollcall/internal/security/enroll"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/pool"
@@ -225,7 +224,7 @@ func (g *Group) write(ctx context.Context, members map[string]Member) error {
 // Dir returns the directory of the entries. It stays the same once it is known.
 func (g *Group) Dir(ctx context.Context) (string, error) {
 	if g.dir == "" {
-		dir, err := enroll.ServiceDir(ctx, roster.Registry{Client: g.Machines.Client, Root: g.Machines.Reports}, g.Service)
+		dir, err := enroll.ServiceDir(ctx, g.Machines.Source(), g.Service)
 		if err != nil {
 			return "", err
 		}

@@ -116,14 +116,13 @@ func (r *routeSync) wanted(ctx context.Context, services []labelledService) map[
 
 func (r *routeSync) update(ctx context.Context, wanted map[string][]route.Name) {
 	maps.DeleteFunc(r.claims, func(service string, _ *routing.Claims) bool { return wanted[service] == nil })
-	registry := routing.Registry{Client: r.sync.Machines.Client, Reports: r.sync.Machines.Reports}
 	for service, names := range wanted {
 		if r.claims[service] == nil {
 			dir, err := r.sync.group(service).Dir(ctx)
 			if err != nil {
 				continue // The group logs failures.
 			}
-			r.claims[service] = registry.NewClaims(dir, nil, r.sync.Log.With("service", service))
+			r.claims[service] = routing.NewClaims(r.sync.Machines.Source(), dir, nil, r.sync.Log.With("service", service))
 		}
 		r.claims[service].Want(names)
 	}

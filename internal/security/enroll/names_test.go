@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/roster"
+	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/security/pki"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/reports"
@@ -42,7 +42,7 @@ func TestServiceDir(t *testing.T) {
 		}
 		lb := reports.Member{Name: "lb", ID: "0a1b2c3d", Config: "pools.cfg", Prefixes: c.followed}
 		must("", n.ledger.put(registry.Key(reports.MemberDir(config.DefaultReport)).Child(lb.Label()), lb.Text(), 0))
-		r := roster.Registry{Client: n.admin.Client, Root: config.DefaultReport}
+		r := snapshot.Source{Client: n.admin.Client, Reports: config.DefaultReport}
 		if got, dir := must(ServiceDir(t.Context(), r, "web")), must(ServiceDir(t.Context(), r, "/web")); got != c.want || dir != "/web" {
 			t.Errorf("%s: web is %s, want %s; /web is %s", name, got, c.want, dir)
 		}

@@ -11,8 +11,8 @@ import (
 
 	"rollcall/internal/base/ownaddr"
 	"rollcall/internal/base/smallfile"
+	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/security/pki"
-	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
 )
 
@@ -132,7 +132,7 @@ func (s *Service) noteInterfaces(id pki.Identity, addresses []netip.Addr) {
 	m.Interfaces = addresses
 	for _, service := range m.Services {
 		value, _ := s.ledger.value(EntryKey(service, m.Name))
-		if server, err := pool.ParseValue(value, 1); err == nil && slices.Contains(addresses, server.Addr.Addr()) {
+		if server, err := hoststate.Parse(value); err == nil && slices.Contains(addresses, server.Addr.Addr()) {
 			hasChanged = m.noteSource(server.Addr.Addr()) || hasChanged
 		}
 	}

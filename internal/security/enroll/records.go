@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/security/pki"
 	"rollcall/lbsync/config"
 	"rollcall/registry"
@@ -98,17 +99,14 @@ const ServicesDir registry.Key = config.ServicesDir
 // EntryKey returns where a joined host registers.
 func EntryKey(service, name string) registry.Key { return ServicesDir.Child(service).Child(name) }
 
-// containerSeparator cannot be in the name of a machine, so the entries of two machines never have the same key.
-const containerSeparator = ":"
-
 // ContainerKey returns where a joined host registers one of its containers.
 func ContainerKey(service, machine, container string) registry.Key {
-	return EntryKey(service, machine+containerSeparator+container)
+	return EntryKey(service, machine+hoststate.ContainerSeparator+container)
 }
 
 // MachineOf returns the name of the joined host that an entry is for: its own, or that of one of its containers.
 func MachineOf(key string) string {
-	name, _, _ := strings.Cut(path.Base(key), containerSeparator)
+	name, _, _ := strings.Cut(path.Base(key), hoststate.ContainerSeparator)
 	return name
 }
 

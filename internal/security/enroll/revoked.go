@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/fleet/roster"
+	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/security/pki"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/drain"
@@ -117,7 +117,7 @@ func (a Admin) entriesOf(ctx context.Context, m Machine) (keys []registry.Key, e
 			keys = append(keys, registry.Key(key))
 		}
 	}
-	balancers, err := roster.Registry{Client: a.Client, Root: config.DefaultReport}.All(ctx)
+	balancers, err := snapshot.Source{Client: a.Client, Reports: config.DefaultReport}.AllBalancers(ctx)
 	for i := range balancers {
 		for name := range balancers[i].Addresses {
 			add(path.Join(balancers[i].Prefix, name))

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"rollcall/internal/base/sleep"
-	"rollcall/internal/fleet/roster"
+	"rollcall/internal/fleet/snapshot"
 	"rollcall/lbsync/config"
 	"rollcall/registry"
 	"rollcall/registry/client"
@@ -18,7 +18,7 @@ import (
 //
 // A plain name is /services/NAME in a cluster that machines join, and wherever load balancers follow nothing but /services. It is /NAME
 // elsewhere, and where that directory is a service already.
-func ServiceDir(ctx context.Context, r roster.Registry, name string) (string, error) {
+func ServiceDir(ctx context.Context, r snapshot.Source, name string) (string, error) {
 	top := path.Clean("/" + name)
 	if !config.IsServiceName(name) {
 		return top, nil
@@ -44,8 +44,8 @@ func ServiceDir(ctx context.Context, r roster.Registry, name string) (string, er
 }
 
 // followedDirs returns the directories of all load balancers, the silent ones too.
-func followedDirs(ctx context.Context, r roster.Registry) (dirs []string, err error) {
-	balancers, err := r.List(ctx)
+func followedDirs(ctx context.Context, r snapshot.Source) (dirs []string, err error) {
+	balancers, err := r.Balancers(ctx)
 	for _, b := range balancers {
 		for _, prefix := range b.Prefixes {
 			dirs = append(dirs, path.Clean("/"+prefix))
@@ -58,7 +58,7 @@ func followedDirs(ctx context.Context, r roster.Registry) (dirs []string, err er
 const firstReportTime = 2 * time.Second
 
 // awaitFollowedDirs gives load balancers time for their first reports, if /services is in use.
-func awaitFollowedDirs(ctx context.Context, r roster.Registry) ([]string, error) {
+func awaitFollowedDirs(ctx context.Context, r snapshot.Source) ([]string, error) {
 	if _, err := r.Client.Get(ctx, config.ServicesDir, client.GetOptions{}); err == nil {
 		sleep.For(ctx, firstReportTime)
 	}

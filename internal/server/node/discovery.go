@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/fleet/hoststate"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/feed"
 	"rollcall/lbsync/pool"
@@ -85,7 +86,7 @@ func discover(store *registry.Store, caller httpapi.Caller, prefix, port string)
 			continue
 		}
 		if mark, drained := drainOf(store, string(key)+"/"+e.Key, host.InstanceID); drained {
-			if i := slices.IndexFunc(p.Servers, func(s pool.Server) bool { return s.Addr == host.Addr && s.State == pool.Up }); i >= 0 {
+			if i := slices.IndexFunc(p.Servers, func(s pool.Server) bool { return s.Addr == host.Addr && s.State != pool.Down }); i >= 0 {
 				p.Servers[i].State = mark.State()
 			}
 		}
@@ -95,14 +96,14 @@ func discover(store *registry.Store, caller httpapi.Caller, prefix, port string)
 
 // drainOf returns by what an operator has drained a host or its machine.
 func drainOf(store *registry.Store, key, instance string) (mark drain.Mark, drained bool) {
-	for _, at := range []string{drain.Key(key), drain.Key(drain.Machine(key, instance))} {
-		if found, err := store.Get(registry.Key(at), registry.GetOptions{}); err == nil && !found.IsDir() {
-			if mark = drain.Parse(found.Value); !mark.Over(time.Now()) {
-				return mark, true
-			}
+	return hoststate.DrainOf(key, drain.Machine(key, instance), func(name string) (drain.Mark, bool) {
+		found, err := store.Get(registry.Key(drain.Key(name)), registry.GetOptions{})
+		if err != nil || found.IsDir() {
+			return drain.Mark{}, false
 		}
-	}
-	return drain.Mark{}, false
+		mark := drain.Parse(found.Value)
+		return mark, !mark.Over(time.Now())
+	})
 }
 
 // entriesOf returns the files of a directory.

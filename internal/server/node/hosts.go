@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
-	"rollcall/internal/fleet/hostname"
 	"rollcall/internal/fleet/machines"
+	"rollcall/internal/fleet/snapshot"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/drain"
 	"rollcall/registry/httpapi"
@@ -63,7 +63,7 @@ func (n *Node) openHosts() {
 // Machines returns the machines that are registered at this node.
 func (n *Node) Machines() *machines.Machines {
 	secret, _ := n.cfg.secretKeys() // openAccess has refused others.
-	return &machines.Machines{Client: n.Client(), Reports: config.DefaultReport, Secret: secret, Log: n.log}
+	return &machines.Machines{Client: n.Client(), Reports: config.DefaultReport, Elsewhere: n.reportsElsewhere, Secret: secret, Log: n.log}
 }
 
 // run does what clients ask for until ctx ends. What is not done then, another call at another node finishes.
@@ -226,12 +226,12 @@ func unavailable(w http.ResponseWriter, err error) {
 
 // keyAt returns the key of a host whose address was mistaken for its id, or nothing. A machine without entries would count as gone.
 func (h *hosts) keyAt(ctx context.Context, id string) string {
-	if !hostname.Name(id).IsAddress() {
+	if !snapshot.Name(id).IsAddress() {
 		return ""
 	}
 	if own, err := h.machines.Keys(ctx, id); err != nil || len(own) > 0 {
 		return ""
 	}
-	keys, _ := h.machines.KeysAt(ctx, hostname.Name(id).MatchesAddress) // The drain reports a failure.
+	keys, _ := h.machines.KeysAt(ctx, snapshot.Name(id).MatchesAddress) // The drain reports a failure.
 	return cmp.Or(keys...)
 }

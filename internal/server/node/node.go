@@ -41,10 +41,11 @@ type Node struct {
 	store        *registry.Store
 	data         *data // nil without a data directory
 	listener     net.Listener
-	tls          *tlsfiles.Keeper                     // nil for plain HTTP
-	access       *access.Control                      // nil without rules
-	enroll       *enroll.Service                      // nil without the CA key
-	audit        *audit.Log                           // nil without an audit log
+	tls          *tlsfiles.Keeper // nil for plain HTTP
+	access       *access.Control  // nil without rules
+	enroll       *enroll.Service  // nil without the CA key
+	audit        *audit.Log       // nil without an audit log
+	elsewhere    elsewhere
 	clients      why.Clients                          // who has made the latest changes here
 	debug        net.Listener                         // nil without pprof
 	cluster      *cluster                             // nil for a node alone
@@ -199,7 +200,7 @@ func (n *Node) newHandler(version string) (http.Handler, error) {
 			{Pattern: "/metrics", Handler: n.metrics(version, collectors)},
 			{Pattern: discoveryPath, Handler: discovery(n.store, n.synced)},
 			{Pattern: drainPath, Handler: n.hosts},
-			{Pattern: client.WhyPath + "/*", Handler: why.Handler(n.store, &n.clients)},
+			{Pattern: client.WhyPath + "/*", Handler: why.Handler(n.store, &n.clients, n.reportsElsewhere)},
 		},
 		Warn:         n.warnOf,
 		Origins:      origins,
@@ -222,11 +223,12 @@ func (n *Node) newHandler(version string) (http.Handler, error) {
 
 func (n *Node) newPage(version string, members func() []httpapi.Member, api http.HandlerFunc) http.Handler {
 	secret, _ := n.cfg.secretKeys() // openAccess has refused others.
+	elsewhere := func() []string { return n.elsewhere.get(n.store, pageSearchPeriod) }
 	return page.New(page.Options{
 		Name: n.cfg.Name, URLs: n.cfg.Advertise, Members: members, Store: n.store, API: api, Reports: config.DefaultReport, Secret: secret, Ready: n.synced,
-		Version: version,
-		Notes:   func(key registry.Key) []client.Note { return why.Notes(n.store, &n.clients, key) },
-		Writer:  func(key registry.Key) string { return n.clients.Writer(n.store, key) },
+		Version: version, Elsewhere: elsewhere,
+		Notes:  func(key registry.Key) []client.Note { return why.Notes(n.store, &n.clients, elsewhere(), key) },
+		Writer: func(key registry.Key) string { return n.clients.Writer(n.store, key) },
 	})
 }
 

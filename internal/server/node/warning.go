@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"rollcall/internal/fleet/hoststate"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/reports"
@@ -26,7 +27,7 @@ func (n *Node) warnOf(entry *registry.Node, from netip.Addr) string {
 	if entry.Key.Parent() == registry.Root || strings.Contains(string(entry.Key), "/_") {
 		return ""
 	}
-	server, err := pool.ParseValue(entry.Value, 1)
+	server, err := hoststate.Parse(entry.Value)
 	if rejected, is := errors.AsType[*pool.RejectError](err); is {
 		if entry.HasLease() && attempt.MatchString(entry.Value) || n.isService(entry.Key.Parent()) {
 			return fmt.Sprintf("load balancers cannot use this value (%s): %s", rejected.Reason, rejected.Reason.Help())

@@ -163,7 +163,7 @@ func TestLive(t *testing.T) {
 	register("fe0", 0)
 	b.sees("fe0 10.0.1.1:8080 up")
 	nodetest.Set(t, c, drain.Key("/frontends/fe1"), drain.Mark{By: "anna"}.Value())
-	b.sees("fe1 10.0.1.1:8080 drained by anna")
+	b.sees("fe1 10.0.1.1:8080 drain by anna")
 	nodetest.Set(t, c, "/_lbsync/frontends/lb1", report(t, "lb1", "/frontends", "fe2 10.0.1.1:8080 up 0 v", "fe3 10.0.1.1:8080 up 0 v"))
 	register("fe3", time.Hour)
 	b.sees("fe3 10.0.1.1:8080 up")
@@ -190,15 +190,15 @@ func TestDrainByKeyboard(t *testing.T) {
 	b.do(chromedp.KeyEvent(toFirstHost))
 	b.sees("/frontends/fe1 State up")
 	b.do(chromedp.KeyEvent(kb.Tab + kb.Tab + "new disk" + kb.Enter))
-	b.sees("State drained by somebody at 127.0.0.1 (new disk)")
+	b.sees("State drain by somebody at 127.0.0.1 (new disk)")
 	b.do(chromedp.KeyEvent(kb.Tab + kb.Tab + kb.Enter))
 	b.sees("State up", "undrained (127.0.0.1)")
 
 	all := open(t, n.URL())
 	nodetest.Set(t, c, drain.Key("i-1"), drain.Mark{By: "anna"}.Value()) // the whole machine
-	all.sees("drained by anna")
+	all.sees("drain by anna")
 	b.do(chromedp.Reload())
-	b.sees("State drained by anna")
+	b.sees("State drain by anna")
 	b.do(chromedp.KeyEvent(kb.Tab + kb.Tab + kb.Enter))
 	b.sees("State up")
 

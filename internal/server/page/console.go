@@ -10,9 +10,10 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/maintenance"
+	"rollcall/internal/fleet/snapshot"
 	"rollcall/lbsync/drain"
-	"rollcall/lbsync/fleet"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/reports"
 	"rollcall/registry"
@@ -91,8 +92,8 @@ func (p *Page) planAdd(f hostForm) (*plan, error) {
 	if err != nil || !pool.IsWord(f.Name) || strings.HasPrefix(f.Name, "_") || string(key.Parent()) != f.Service {
 		return nil, errors.New("invalid name: use only letters, digits and ._-, and do not start with _")
 	}
-	s := p.look().serviceOf(key)
-	if s == nil || p.reader.isSecret(key) {
+	s, name := p.look().snap.ServiceOf(string(key))
+	if s == nil || p.isSecret(key) {
 		return nil, errors.New("no such service")
 	}
 	if _, err := p.opts.Store.Get(key, registry.GetOptions{}); err == nil {
@@ -100,8 +101,8 @@ func (p *Page) planAdd(f hostForm) (*plan, error) {
 	}
 	value, err := f.value("")
 	return &plan{
-		Title: "Add " + string(key), key: string(key), host: key, Warnings: s.obstacles(key, value),
-		Says: []string{"Value: " + value, s.prospect(f), "The entry has no TTL and stays until it is removed."},
+		Title: "Add " + string(key), key: string(key), host: key, Warnings: obstacles(s, name, value),
+		Says: []string{"Value: " + value, prospect(s, f), "The entry has no TTL and stays until it is removed."},
 		apply: func(ctx context.Context, c *client.Client) error {
 			_, err := c.Create(ctx, string(key), value, client.CreateOptions{})
 			return err
@@ -110,7 +111,7 @@ func (p *Page) planAdd(f hostForm) (*plan, error) {
 }
 
 func (p *Page) planEdit(f hostForm) (*plan, error) {
-	s, entry, err := p.editable(registry.Key(f.Key))
+	s, h, entry, err := p.editable(registry.Key(f.Key))
 	if err != nil {
 		return nil, err
 	}
@@ -119,8 +120,8 @@ func (p *Page) planEdit(f hostForm) (*plan, error) {
 	}
 	value, err := f.value(entry.Value)
 	return &plan{
-		Title: "Change " + f.Key, key: f.Key, host: entry.Key, Warnings: s.obstacles(entry.Key, value),
-		Says: []string{"Current value: " + entry.Value, "New value: " + value, s.prospect(f)},
+		Title: "Change " + f.Key, key: f.Key, host: entry.Key, Warnings: obstacles(s, h.Name, value),
+		Says: []string{"Current value: " + entry.Value, "New value: " + value, prospect(s, f)},
 		apply: func(ctx context.Context, c *client.Client) error {
 			_, err := c.Set(ctx, f.Key, value, client.SetOptions{PrevIndex: entry.ModifiedIndex})
 			return err
@@ -129,14 +130,14 @@ func (p *Page) planEdit(f hostForm) (*plan, error) {
 }
 
 func (p *Page) planRemove(key registry.Key) (*plan, error) {
-	s, entry, err := p.editable(key)
+	s, h, entry, err := p.editable(key)
 	if err != nil {
 		return nil, err
 	}
 	return &plan{
 		Title: "Remove " + string(key), key: string(key), host: key,
 		Says:     []string{"Current value: " + entry.Value, "Load balancers send it no new requests. Requests in flight can finish."},
-		Warnings: s.warnIfLeftEmpty(func(h fleet.Host) bool { return h.Key == s.name(key) }),
+		Warnings: warnIfLast(s, h.Name),
 		apply: func(ctx context.Context, c *client.Client) error {
 			_, err := c.Delete(ctx, string(key), client.DeleteOptions{PrevIndex: entry.ModifiedIndex})
 			return err
@@ -147,7 +148,7 @@ func (p *Page) planRemove(key registry.Key) (*plan, error) {
 // planDrainMachine drains all entries of the machine that the host of a key is on.
 func (p *Page) planDrainMachine(key registry.Key, mark drain.Mark) (*plan, error) {
 	l := p.look()
-	s, host := l.host(key)
+	s, host := l.host(string(key))
 	if s == nil {
 		return nil, errNoHost
 	}
@@ -158,14 +159,14 @@ func (p *Page) planDrainMachine(key registry.Key, mark drain.Mark) (*plan, error
 			return err
 		},
 	}
-	goes := func(h fleet.Host) bool { return h.Machine == host.Machine }
-	for _, s := range l.services {
-		for _, h := range s.hosts {
-			if goes(h) {
-				change.Says = append(change.Says, string(s.prefix)+"/"+h.Key+" gets no new requests.")
+	for _, s := range l.snap.Services {
+		var leaving []string
+		for _, h := range s.Hosts {
+			if h.Machine == host.Machine {
+				leaving, change.Says = append(leaving, h.Name), append(change.Says, s.Key(h.Name)+" gets no new requests.")
 			}
 		}
-		change.Warnings = append(change.Warnings, s.warnIfLeftEmpty(goes)...)
+		change.Warnings = append(change.Warnings, warnIfLast(s, leaving...)...)
 	}
 	change.Says = append(change.Says, "This applies until the machine is undrained, including to hosts that it registers later.")
 	return change, nil
@@ -173,44 +174,44 @@ func (p *Page) planDrainMachine(key registry.Key, mark drain.Mark) (*plan, error
 
 var errNoHost = errors.New("no such host")
 
-// editable returns the entry of a host that the page shows and nobody renews, and its service.
-func (p *Page) editable(key registry.Key) (*service, *registry.Node, error) {
-	s, _ := p.look().host(key)
-	if s == nil || p.reader.isSecret(key) {
-		return nil, nil, errNoHost
+// editable returns a host that the page shows and nobody renews, with its service and its entry.
+func (p *Page) editable(key registry.Key) (*snapshot.Service, *hoststate.Summary, *registry.Node, error) {
+	s, h := p.look().host(string(key))
+	if s == nil || p.isSecret(key) {
+		return nil, nil, nil, errNoHost
 	}
 	found, err := p.opts.Store.Get(key, registry.GetOptions{})
 	switch {
 	case err != nil || found.IsDir():
-		return nil, nil, errNoHost
+		return nil, nil, nil, errNoHost
 	case found.HasLease():
-		return nil, nil, fmt.Errorf("%s is renewed by %s, whose next heartbeat would undo the change", key, p.renewer(key))
+		return nil, nil, nil, fmt.Errorf("%s is renewed by %s, whose next heartbeat would undo the change", key, p.renewer(key))
 	}
-	return s, found.Node, nil
+	return s, h, found.Node, nil
 }
 
-func (s *service) warnIfLeftEmpty(goes func(fleet.Host) bool) []string {
-	if !s.isLeftEmpty(goes) {
+func warnIfLast(s *snapshot.Service, leaving ...string) []string {
+	if len(leaving) == 0 || !s.AreLast(leaving, time.Now()) {
 		return nil
 	}
-	return []string{string(s.prefix) + " has no other healthy host. This change causes an outage."}
+	return []string{s.Prefix + " has no other healthy host. This change causes an outage."}
 }
 
 // prospect says when the host of a form gets requests. Only lbsync can tell whether it accepts the value.
-func (s *service) prospect(f hostForm) string {
+func prospect(s *snapshot.Service, f hostForm) string {
 	const conditions = "if they accept the value and the host passes their health check."
 	switch {
-	case len(s.Reports) == 0:
-		return "No load balancer reports on " + string(s.prefix) + ", so it is unknown whether the host will get requests."
+	case s.Count((*hoststate.Balancer).Reports) == 0:
+		return "No load balancer reports on " + s.Prefix + ", so it is unknown whether the host will get requests."
 	case f.Backup:
 		return "Load balancers send it requests when all other hosts are unavailable, " + conditions
 	}
 	return "Load balancers send it requests " + conditions
 }
 
-// obstacles warns of what may keep requests from a key that gets a value.
-func (s *service) obstacles(key registry.Key, value string) (warnings []string) {
-	server, addr, err := fleet.ParseValue(value)
+// obstacles warns of what may keep requests from a host that gets a value.
+func obstacles(s *snapshot.Service, name, value string) (warnings []string) {
+	server, addr, err := hoststate.ParseAddress(value)
 	if err != nil {
 		return nil // The form is refused.
 	}
@@ -223,16 +224,12 @@ func (s *service) obstacles(key registry.Key, value string) (warnings []string) 
 	if server.State != pool.Up {
 		warnings = append(warnings, "The state is "+string(server.State)+", so the host gets no new requests.")
 	}
-	isDrained := func(marks map[string]string, name string) bool {
-		mark, there := marks[name]
-		return there && !drain.Parse(mark).Over(time.Now())
-	}
-	if isDrained(s.Drained, s.name(key)) || isDrained(s.Machines, drain.Machine(s.name(key), server.InstanceID)) {
+	if _, isDrained := s.Marks.Of(s.Key(name), drain.Machine(name, server.InstanceID), time.Now()); isDrained {
 		warnings = append(warnings, "This host or its machine is drained. It gets no requests until it is undrained.")
 	}
-	for _, h := range s.hosts {
-		if _, hasEntry := s.Entries[h.Key]; hasEntry && h.Addr == addr && h.Key != s.name(key) {
-			warnings = append(warnings, h.Key+" has the same address. Load balancers use only one of the two entries.")
+	for _, h := range s.Hosts {
+		if _, hasEntry := s.Entries[h.Name]; hasEntry && h.Addr == addr && h.Name != name {
+			warnings = append(warnings, h.Name+" has the same address. Load balancers use only one of the two entries.")
 		}
 	}
 	return warnings

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"rollcall/lbsync/fleet"
+	"rollcall/internal/fleet/hoststate"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/reports"
 	"rollcall/registry"
@@ -39,7 +39,7 @@ func (p *Page) showForm(w http.ResponseWriter, r *http.Request) {
 	f := readForm(r)
 	f.Weight = strconv.Itoa(pool.DefaultWeight)
 	if f.Key != "" {
-		_, entry, err := p.editable(registry.Key(f.Key))
+		_, _, entry, err := p.editable(registry.Key(f.Key))
 		if err != nil {
 			p.refuse(w, r, http.StatusConflict, err)
 			return
@@ -65,7 +65,7 @@ func (p *Page) answerForm(w http.ResponseWriter, r *http.Request, code int, f ho
 // fill takes over the value of an entry. Of one that cannot be used it takes nothing.
 func (f *hostForm) fill(value string) {
 	f.Was = reports.ValueHash(value)
-	if s, addr, err := fleet.ParseValue(value); err == nil {
+	if s, addr, err := hoststate.ParseAddress(value); err == nil {
 		f.Addr, f.Weight, f.Zone, f.Backup = addr, strconv.Itoa(s.Weight), s.Zone, s.Backup
 	}
 }
@@ -98,7 +98,7 @@ func (f *hostForm) value(former string) (string, error) {
 	}
 	value, err := json.Marshal(fields)
 	if err == nil {
-		_, err = pool.ParseValue(string(value), 1)
+		_, err = hoststate.Parse(string(value))
 	}
 	if rejected, ok := errors.AsType[*pool.RejectError](err); ok {
 		return "", errors.New("invalid host entry: " + rejected.Reason.Help())

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"rollcall/internal/base/text"
+	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/maintenance"
 	"rollcall/lbsync/drain"
-	"rollcall/lbsync/fleet"
 	"rollcall/registry"
 	"rollcall/registry/client"
 	"rollcall/registry/httpapi"
@@ -53,7 +53,7 @@ type note struct{ Time, Text, From string }
 // notes returns what this node remembers of a host, the latest first, if the viewer may know it.
 func (p *Page) notes(r *http.Request, path string) []note {
 	key, err := registry.ParseKey(path)
-	if caller := httpapi.CallerOf(r); err != nil || p.reader.isSecret(key) || caller != nil && caller.MayRead(key, false) != nil {
+	if caller := httpapi.CallerOf(r); err != nil || p.isSecret(key) || caller != nil && caller.MayRead(key, false) != nil {
 		return nil
 	}
 	var all []note
@@ -89,16 +89,16 @@ func (p *Page) answerHost(w http.ResponseWriter, r *http.Request, code int, prob
 func (p *Page) viewHost(r *http.Request) (view hostView, there bool) {
 	l, key := p.look(), r.FormValue("key")
 	view.Notes, view.MayDrain = p.notes(r, key), mayWrite(r, drain.Key(key))
-	s, h := l.host(registry.Key(key))
+	s, h := l.host(key)
 	if s == nil {
-		view.Path, view.State = key, fleet.StateGone
+		view.Path, view.State = key, hoststate.WordGone
 		return view, len(view.Notes) > 0
 	}
-	_, hasEntry := s.Entries[h.Key]
-	_, hasMark := s.Drained[h.Key]
+	_, hasEntry := s.Entries[h.Name]
+	_, hasMark := s.Marks.Find(key, l.at)
 	view.hostRow = rowOf(s, h, l.at)
-	view.IsLast = s.isLeftEmpty(func(other fleet.Host) bool { return other.Key == h.Key })
-	view.IsFree, view.IsWholeMachine = h.IsDrained && s.IsFree(h), h.IsDrained && !hasMark
+	view.IsLast = s.AreLast([]string{h.Name}, l.at)
+	view.IsFree, view.IsWholeMachine = h.IsDrained && l.snap.IsSafeToStop(key), h.IsDrained && !hasMark
 	view.MayDrainMachine = h.Machine != "" && mayWrite(r, drain.Key(h.Machine))
 	if view.IsWholeMachine {
 		view.MayDrain = view.MayDrainMachine

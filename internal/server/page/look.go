@@ -1,15 +1,16 @@
 package page
 
 import (
+	"context"
 	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"rollcall/internal/fleet/routehealth"
-	"rollcall/lbsync/fleet"
-	"rollcall/registry"
+	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/fleet/status"
 )
 
 const (
@@ -24,12 +25,12 @@ type look struct {
 	id       string
 	at       time.Time
 	next     time.Time // when it is too old
+	snap     *snapshot.Snapshot
+	status   *status.Status
 	summary  summary
-	services []*service // those with a problem first
-	absences []absence
-	nodes    table
-	routes   routehealth.List
-	routed   routehealth.Services // empty without routes
+	services []*status.Service // those with a problem first, unused ones last
+	// balancers has no rows if there are none.
+	balancers, nodes table
 }
 
 // look returns what the registry has now.
@@ -50,54 +51,57 @@ func (p *Page) look() *look {
 	return l
 }
 
+//nolint:contextcheck,nolintlint // A store never blocks, and all viewers share the result.
 func (p *Page) newLook(now time.Time) *look {
-	l := &look{id: strconv.FormatUint(rand.Uint64(), 36), at: now, routed: routehealth.Services{}}
-	var sum summary
-	if err := p.opts.Ready(); err != nil {
-		sum.add(problem{Problem: fleet.Problem{Text: "This node is not ready: " + err.Error()}, Link: "#nodes"})
-		sum.isBlind = true
-	} else {
-		l.services, l.absences = p.reader.services(now), p.reader.absences()
-		p.reader.readTraffic(l.services)
-		l.routes = p.reader.readRoutes()
+	l := &look{id: strconv.FormatUint(rand.Uint64(), 36), at: now, snap: &snapshot.Snapshot{At: now, Routes: &snapshot.Routes{}}}
+	notReady := p.opts.Ready()
+	if notReady == nil {
+		l.snap, _ = p.source().Read(context.Background()) // A store never fails.
 	}
-	for _, a := range l.absences {
-		sum.add(a.problem(now))
-	}
-	l.nodes = p.nodes(&sum, now)
-	for _, s := range l.services {
-		s.hosts = s.Hosts(now)
-		s.urgency = sum.addService(s, l.routes, now)
-		sum.isBlind = sum.isBlind || len(l.absences) > 0 && len(s.Reports) == 0
-		if len(l.routes.Routes) > 0 {
-			l.routed.Add(string(s.prefix), s.Service, s.hosts)
-		}
-	}
-	sum.addRoutes(l, p.opts.Reports)
-	slices.SortStableFunc(l.services, func(a, b *service) int { return int(b.urgency - a.urgency) })
-	sum.sort()
-	l.summary = sum
+	l.status = p.judge.Status(l.snap, status.Cluster{Nodes: p.nodes(notReady)})
+	l.summary = newSummary(l.status, notReady != nil)
+	l.services = slices.SortedStableFunc(slices.Values(l.status.Services), func(a, b *status.Service) int { return urgencyOf(b) - urgencyOf(a) })
+	l.balancers, l.nodes = p.balancerTable(l), p.nodeTable(l)
 	return l
 }
 
-// serviceOf returns the service that a key is below, the nearest of several; nil if there is none.
-func (l *look) serviceOf(key registry.Key) (found *service) {
-	for _, s := range l.services {
-		if key.IsBelow(s.prefix) && (found == nil || s.prefix.IsBelow(found.prefix)) {
-			found = s
+func (p *Page) source() snapshot.Source {
+	src := snapshot.Source{Store: p.store, Reports: string(p.opts.Reports)}
+	if p.opts.Elsewhere != nil {
+		src.Elsewhere = p.opts.Elsewhere()
+	}
+	return src
+}
+
+// nodes returns this one and those that it knows, sorted by name.
+func (p *Page) nodes(notReady error) []status.Node {
+	all := []status.Node{{Name: p.opts.Name, URLs: p.opts.URLs}}
+	if notReady != nil {
+		all[0].Readiness.Failures = []string{notReady.Error()}
+	}
+	if p.opts.Members != nil {
+		for _, m := range p.opts.Members() {
+			all = append(all, status.Node{Name: m.Name, URLs: m.ClientURLs, MissingSince: m.MissingSince})
 		}
 	}
-	return found
+	slices.SortFunc(all, func(a, b status.Node) int { return strings.Compare(a.Name, b.Name) })
+	return all
+}
+
+// urgencyOf orders services; a greater one comes first. It is positive for one with a problem.
+func urgencyOf(s *status.Service) int {
+	if s.IsUnused && s.Worst == status.OK {
+		return -1
+	}
+	return s.Worst.Rank()
 }
 
 // host returns the host of a key and its service; nil if there is no such host.
-func (l *look) host(key registry.Key) (*service, fleet.Host) {
-	if s := l.serviceOf(key); s != nil {
-		if i, there := slices.BinarySearchFunc(s.hosts, s.name(key), func(h fleet.Host, name string) int { return strings.Compare(h.Key, name) }); there {
-			return s, s.hosts[i]
-		}
+func (l *look) host(key string) (*snapshot.Service, *hoststate.Summary) {
+	if s, name := l.snap.ServiceOf(key); s != nil && s.Host(name) != nil {
+		return s, s.Host(name)
 	}
-	return nil, fleet.Host{}
+	return nil, nil
 }
 
 // lookAgain has the next look show what a viewer has just changed.
@@ -111,5 +115,5 @@ func (p *Page) lookAgain() {
 func (p *Page) forgetAll() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.latest, p.views, p.reader = nil, nil, reader{opts: p.opts}
+	p.latest, p.views, p.store, p.judge = nil, nil, snapshot.NewStore(p.opts.Store, p.opts.Secret), status.Judge{}
 }

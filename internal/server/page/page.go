@@ -12,6 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/fleet/status"
 	"rollcall/internal/server/direct"
 	"rollcall/registry"
 	"rollcall/registry/client"
@@ -37,6 +39,8 @@ type Options struct {
 	Writer func(key registry.Key) string
 	// Reports is the directory in which load balancers report.
 	Reports registry.Key
+	// Elsewhere returns further such directories. It may be nil.
+	Elsewhere func() []string
 	// Secret are directories of which the page shows nothing, whoever looks.
 	Secret []registry.Key
 	// Ready returns why the store does not have the state of the other nodes yet, nil if it has.
@@ -49,7 +53,8 @@ type Page struct {
 	opts Options
 
 	mu     sync.Mutex // guards the fields below
-	reader reader
+	store  *snapshot.Store
+	judge  status.Judge
 	latest *look       // nil if there is none, or a viewer has changed something since
 	views  []*view     // the latest is the last
 	forget *time.Timer // runs when nobody looks any more
@@ -60,7 +65,7 @@ var assets embed.FS
 
 // New returns the page of a node.
 func New(o Options) *Page {
-	p := &Page{opts: o, reader: reader{opts: o}}
+	p := &Page{opts: o, store: snapshot.NewStore(o.Store, o.Secret)}
 	p.forget = time.AfterFunc(keepFor, p.forgetAll)
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", p.show)
@@ -73,8 +78,8 @@ func New(o Options) *Page {
 	mux.HandleFunc("GET /ui/edit", p.showForm)
 	mux.HandleFunc("GET /ui/change", p.previewChange)
 	mux.HandleFunc("POST /ui/change", p.applyChange)
-	mux.HandleFunc("GET /ui/balancer", p.showAbsence)
-	mux.HandleFunc("POST /ui/forget", p.forgetAbsence)
+	mux.HandleFunc("GET /ui/balancer", p.showSilence)
+	mux.HandleFunc("POST /ui/forget", p.forgetProblem)
 	mux.Handle("GET /ui/assets/", http.StripPrefix("/ui/", http.FileServerFS(assets)))
 	origin := http.NewCrossOriginProtection() // whatever pages may use the API
 	origin.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -98,20 +98,25 @@ func TestPage(t *testing.T) {
 	set(t, store, "/_lbsync/frontends/lb2.1", report(t, "lb2", "/frontends", hosts...), 0)
 	got := get(t, p, "/ui")
 	want := `Requests are not counted. 2 problems.
-Registry node n1 is missing since TIME
+Node n1 is missing since TIME UTC
 /frontends/fe3: entry rejected: FORMS
 /frontends
- 2 drained, 1 held, 1 rejected, 1 up; load balancers: lb1 haproxy.cfg, lb2 haproxy.cfg Add a host
+ 1 up, 2 drain, 1 held, 1 rejected; load balancers: lb1 haproxy.cfg, lb2 haproxy.cfg Add a host
 |Host|Address|State|Since, UTC|Weight|Zone|Lease|Served by|Requests|Errors
 |fe1|10.0.1.1:8080|up|TIME|100||30s|both||
-|fe2|10.0.1.2|drained by anna@admin1||50|b||none||
+|fe2|10.0.1.2|drain by anna@admin1||50|b||none||
 |fe3||rejected (FORMS)|TIME|||60m|none||
-|fe4|10.0.1.4|drained by the group web||100|||none||
+|fe4|10.0.1.4|drain by the group web||100|||none||
 |fe9|10.0.1.9:8080|held (no longer registered)|||||both||
 /services/mail
  1 up Add a host
 |Host|Address|State|Since, UTC|Weight|Zone|Lease|Served by|Requests|Errors
 |m1|10.0.2.1:25|up|TIME|100||60s|||
+Load balancers
+ 2 reporting
+|Load balancer|State|Kind|Services
+|lb1 haproxy.cfg|reporting||/frontends
+|lb2 haproxy.cfg|reporting||/frontends
 Nodes
  2 up, 1 missing
 |Node|Health|Address
@@ -162,11 +167,13 @@ func TestSummary(t *testing.T) {
 		},
 		"a load balancer is missing": {
 			reports: map[string]string{"lb1": checked("lb1")}, missing: []reports.Absence{absent("lb1"), absent("lb2")},
-			want: "Requests succeed. 1 problem.\nLoad balancer lb2 haproxy.cfg has not reported since TIME\nForget",
+			want: "Requests succeed. 1 problem.\nLoad balancer lb2 haproxy.cfg does not report, so it is unknown which hosts it serves\nForget",
+			has:  "silent since ",
 		},
 		"the only load balancer is missing": {
 			missing: []reports.Absence{absent("lb1")},
-			want:    "Traffic status is unknown. 1 problem.\nLoad balancer lb1 haproxy.cfg has not reported since TIME\nForget",
+			want:    "Traffic status is unknown. 1 problem.\nLoad balancer lb1 haproxy.cfg does not report, so it is unknown which hosts it serves\nForget",
+			has:     "silent since ",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -218,9 +225,9 @@ func TestManyServices(t *testing.T) {
 	set(t, store, "/_lbsync/s:250/lb1", report(t, "lb1", "/s/250"), 0)
 	for query, want := range map[string]string{
 		"":        `^Requests to /s/250 fail.*\n/s/250\n.*\n/s/200\n[^\n]*503 are not shown.*\|z\|\|rejected.*\n\|/s/000\|1 up\n\|/s/001\|`,
-		"H1499":   `Served by.Requests.Errors\n\|h1499\|[^\n]*\nNodes`,
-		":1007":   `\n/s/007\n.*Served by.Requests.Errors\n\|fe\|10.0.1.1:1007[^\n]*\nNodes`,
-		"/s/008/": `\n/s/008\n.*Served by.Requests.Errors\n\|fe\|10.0.1.1:1008[^\n]*\nNodes`,
+		"H1499":   `Served by.Requests.Errors\n\|h1499\|[^\n]*\nLoad balancers`,
+		":1007":   `\n/s/007\n.*Served by.Requests.Errors\n\|fe\|10.0.1.1:1007[^\n]*\nLoad balancers`,
+		"/s/008/": `\n/s/008\n.*Served by.Requests.Errors\n\|fe\|10.0.1.1:1008[^\n]*\nLoad balancers`,
 		"xyz":     `nothing found`,
 	} {
 		if got := textOf(get(t, p, "/ui?q="+query).Body.String()); !regexp.MustCompile("(?s)" + want).MatchString(got) {
@@ -229,7 +236,7 @@ func TestManyServices(t *testing.T) {
 	}
 }
 
-// A host whose heartbeats stop is missed until it is back, somebody says that it is gone for good, or a day later. One that has left is not.
+// A host whose heartbeats stop is missed until the service can spare it, somebody says that it is gone for good, or a day later. One that has left is not.
 func TestMissingHosts(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -255,7 +262,8 @@ func TestMissingHosts(t *testing.T) {
 		set(t, store, "/_drain/machine", "", 0)
 		misses(time.Minute, "/web/fe1, /web/fe2")
 		set(t, store, "/web/fe2", "10.0.1.2:80", time.Minute)
-		misses(time.Second, "/web/fe1")
+		misses(time.Second, "") // Two healthy hosts can spare one.
+		misses(time.Minute, "/web/fe1, /web/fe2")
 		r := httptest.NewRequest(http.MethodPost, "/ui/forget", strings.NewReader("key=/web"))
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 		w := httptest.NewRecorder()
@@ -263,6 +271,7 @@ func TestMissingHosts(t *testing.T) {
 			t.Fatal(w.Code, w.Body)
 		}
 		misses(0, "")
+		set(t, store, "/web/fe2", "10.0.1.2:80", time.Minute-time.Second)
 		misses(time.Minute, "/web/fe2")
 		stopStore() // Nothing is left to expire, and a day has many ticks.
 		misses(24*time.Hour-time.Minute, "/web/fe2")

@@ -6,10 +6,14 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/fleet/catalog"
 	"rollcall/registry"
 	"rollcall/registry/httpapi"
 )
+
+// isSecret reports whether the page shows nothing of a key.
+func (p *Page) isSecret(key registry.Key) bool {
+	return slices.ContainsFunc(p.opts.Secret, func(secret registry.Key) bool { return key == secret || key.IsBelow(secret) })
+}
 
 // mayWrite reports whether the access rules let the sender of a request change a key.
 func mayWrite(r *http.Request, key string) bool {
@@ -24,18 +28,6 @@ func (p *Page) deny(w http.ResponseWriter, r *http.Request, key string) {
 
 // anyHostKey stands for a host of a service whose name is not known yet. Only a rule with a wildcard matches it.
 func anyHostKey(prefix string) string { return prefix + "/*" }
-
-// forgetKey returns the key that the Forget button of a problem writes.
-func (o Options) forgetKey(absence registry.Key) registry.Key {
-	if o.isRosterKey(absence) {
-		return absence
-	}
-	return registry.Key(catalog.DismissalKey(string(o.Reports), string(absence)))
-}
-
-func (o Options) isRosterKey(key registry.Key) bool {
-	return slices.ContainsFunc(o.rosterDirs(), key.IsBelow)
-}
 
 // permissions are the changes that the fleet page offers to one viewer. Viewers with equal permissions share a view.
 type permissions struct {
@@ -54,11 +46,11 @@ func (p *Page) permissions(r *http.Request, l *look) permissions {
 		}
 	}
 	for _, s := range l.services {
-		offer(may.add, string(s.prefix), anyHostKey(string(s.prefix)))
+		offer(may.add, s.Prefix, anyHostKey(s.Prefix))
 	}
 	for _, problem := range l.summary.Problems {
 		if problem.Absence != "" {
-			offer(may.forget, problem.Absence, string(p.opts.forgetKey(registry.Key(problem.Absence))))
+			offer(may.forget, problem.Absence, p.forgetKey(problem.Absence))
 		}
 	}
 	may.id = idOf(strings.Join(keys, "\x00"))

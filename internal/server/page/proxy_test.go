@@ -53,5 +53,5 @@ func TestBehindNginx(t *testing.T) {
 	b.do(chromedp.KeyEvent(toFirstHost))
 	b.sees("live", "/frontends/fe1 State up")
 	b.do(chromedp.KeyEvent(kb.Tab + kb.Tab + kb.Tab + kb.Enter))
-	b.sees("State drained by")
+	b.sees("State drain by")
 }

@@ -1,23 +1,18 @@
 package page
 
 import (
-	"cmp"
 	"embed"
-	"fmt"
 	"hash/fnv"
 	"html/template"
 	"io"
-	"maps"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"rollcall/internal/base/text"
-	"rollcall/lbsync/fleet"
-	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
-	"rollcall/registry/httpapi"
+	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/fleet/status"
 )
 
 //go:embed *.html
@@ -79,37 +74,27 @@ type renderedRow struct {
 }
 
 // about says in a line how the hosts of a service are.
-func (s *service) about() string {
-	states := map[string]int{}
-	for _, h := range s.hosts {
-		states[stateOf(h)]++
+func about(s *status.Service) string {
+	line := "no hosts"
+	if len(s.Hosts) > 0 {
+		line = text.Counts(s.Hosts, hoststate.WordUp)
 	}
-	var counts []string
-	for _, state := range slices.Sorted(maps.Keys(states)) {
-		counts = append(counts, fmt.Sprintf("%d %s", states[state], state))
-	}
-	about := cmp.Or(strings.Join(counts, ", "), "no hosts")
-	if counted := s.Traffic(); counted.ErrorShare() != "" {
-		about += "; requests: " + counted.Rate() + ", errors: " + counted.ErrorShare()
-	} else if counted.IsCounted {
-		about += "; no requests"
+	switch {
+	case s.IsUnused:
+		line += "; unused: no route or rule leads to it"
+	case s.Errors != "":
+		line += "; requests: " + s.Requests + ", errors: " + s.Errors
+	case s.Requests != "":
+		line += "; no requests"
 	}
 	var balancers []string
-	for _, r := range s.Reports {
-		balancers = append(balancers, r.Balancer())
+	for b := range s.Of.Reporting {
+		balancers = append(balancers, b.Balancer())
 	}
 	if len(balancers) > 0 {
-		about += "; load balancers: " + strings.Join(balancers, ", ")
+		line += "; load balancers: " + strings.Join(balancers, ", ")
 	}
-	return about
-}
-
-// stateOf returns the page's word for the state of a host.
-func stateOf(h fleet.Host) string {
-	if h.State == string(pool.Drain) {
-		return "drained"
-	}
-	return h.Word()
+	return line
 }
 
 // idOf returns the id of the element for a key.
@@ -119,34 +104,43 @@ func idOf(key string) string {
 	return "k" + strconv.FormatUint(h.Sum64(), 36)
 }
 
-func rowOf(s *service, h fleet.Host, now time.Time) hostRow {
+func rowOf(s *snapshot.Service, h *hoststate.Summary, now time.Time) hostRow {
+	counted := s.TrafficOf(h)
 	row := hostRow{
-		Path: string(s.prefix) + "/" + h.Key, Key: h.Key, Machine: h.Machine, Addr: h.Addr, State: stateOf(h), Since: text.Clock(h.Since, now), Zone: h.Zone,
-		Lease: s.leases[h.Key], Balancers: h.Balancers, IsUp: h.State == string(pool.Up) && !h.Fails, IsFollowed: s.IsFollowed(h, now),
-		IsDrained: h.IsDrained,
+		Path: s.Key(h.Name), Key: h.Name, Machine: h.Machine, Addr: h.Addr, State: h.Word(), Since: text.Clock(h.Since, now), Zone: h.Zone,
+		Lease: lease(s.Entries[h.Name]), Balancers: h.ServedBy, Rate: counted.Rate(), Errors: counted.ErrorShare(), Check: h.Check,
+		IsUp: h.State == hoststate.WordUp && !h.Fails, IsFollowed: status.IsFollowed(s, h, now), IsDrained: h.IsDrained,
 	}
-	switch {
-	case h.State == string(pool.Drain):
-		row.Note = strings.TrimPrefix(h.Note, "drained ")
-	case h.State == fleet.StateRejected && !h.IsDrained:
-		row.Note = "(" + cmp.Or(pool.Reason(h.Note).Help(), h.Note) + ")"
+	switch rest, isOfDrain := strings.CutPrefix(h.Note, "drained "); {
+	case isOfDrain && row.State == hoststate.WordDrain:
+		row.Note = rest // "drain by anna"
 	case h.Note != "":
 		row.Note = "(" + h.Note + ")"
-	case h.State == fleet.StateHeld:
+	case h.State == hoststate.WordHeld:
 		row.Note = "(no longer registered)"
 	}
-	counted := s.TrafficOf(h)
-	row.Rate, row.Errors, row.Check = counted.Rate(), counted.ErrorShare(), counted.Check
 	if h.Weight > 0 {
 		row.Weight = strconv.Itoa(h.Weight)
 	}
-	switch n := s.Serving(h); {
-	case n == 2 && n == len(s.Reports):
+	switch reporting := s.Count((*hoststate.Balancer).Reports); {
+	case reporting == 2 && len(s.Balancers) == 2 && s.Serving(h.Name) == 2:
 		row.Balancers = "both"
-	case h.Balancers == "" && len(s.Reports) > 0:
+	case h.ServedBy == "" && reporting > 0:
 		row.Balancers = "none"
 	}
 	return row
+}
+
+// lease says how long an entry lasts without a heartbeat, such as 30s. Heartbeats renew it all the time, so the time left is told only
+// when most of it has passed: 9s left of 30s. It is empty for an entry that never expires.
+func lease(e hoststate.Entry) string {
+	switch {
+	case e.TTL == 0:
+		return ""
+	case e.Left > e.TTL/3:
+		return text.Span(e.TTL)
+	}
+	return text.Span(e.Left) + " left of " + text.Span(e.TTL)
 }
 
 // A nodeRow is what the page shows of a node.
@@ -155,33 +149,21 @@ type nodeRow struct {
 	IsUp              bool
 }
 
-// nodes renders the table of the nodes, sorted by name, and adds the missing ones to a summary.
-func (p *Page) nodes(sum *summary, now time.Time) table {
-	members := []httpapi.Member{{Name: p.opts.Name, ClientURLs: p.opts.URLs}}
-	if p.opts.Members != nil {
-		members = append(members, p.opts.Members()...)
-	}
-	slices.SortFunc(members, func(a, b httpapi.Member) int { return strings.Compare(a.Name, b.Name) })
-	t := table{id: "nodes", kind: "nodes"}
-	missing := 0
-	for _, m := range members {
-		row := nodeRow{Name: m.Name, URL: strings.Join(m.ClientURLs, ", "), Health: "up", IsUp: m.MissingSince.IsZero()}
-		switch {
-		case !row.IsUp:
-			missing++
-			row.Health = "missing since " + text.Clock(m.MissingSince, now)
-			if now.Sub(m.MissingSince) < reports.AbsenceTTL {
-				sum.add(problem{Problem: fleet.Problem{Text: "Registry node " + m.Name + " is " + row.Health}, Link: "#nodes"})
-			}
-		case m.Name == p.opts.Name:
-			row.Health = "up (this node)"
+func (p *Page) nodeTable(l *look) table {
+	t, states := table{id: "nodes", kind: "nodes"}, map[string]int{}
+	for _, n := range l.status.Nodes {
+		row := nodeRow{Name: n.Name, URL: strings.Join(n.URLs, ", "), Health: "up", IsUp: n.MissingSince.IsZero()}
+		if !row.IsUp {
+			row.Health = "missing"
 		}
-		t.rows = append(t.rows, newElement("node", idOf("node "+m.Name), row))
+		switch states[row.Health]++; {
+		case !row.IsUp:
+			row.Health += " since " + text.Clock(n.MissingSince, l.at)
+		case n.Name == p.opts.Name:
+			row.Health += " (this node)"
+		}
+		t.rows = append(t.rows, newElement("node", idOf("node "+n.Name), row))
 	}
-	counts := fmt.Sprintf("%d up", len(members)-missing)
-	if missing > 0 {
-		counts += fmt.Sprintf(", %d missing", missing)
-	}
-	t.caption = newElement("caption", "nodesc", caption{Name: "Nodes", About: counts})
+	t.caption = newElement("caption", "nodesc", caption{Name: "Nodes", About: text.Counts(states, "up")})
 	return t
 }

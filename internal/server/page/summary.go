@@ -3,12 +3,9 @@ package page
 import (
 	"fmt"
 	"net/url"
-	"slices"
-	"time"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/routehealth"
-	"rollcall/lbsync/fleet"
+	"rollcall/internal/fleet/status"
 )
 
 // maxProblems is how many problems the page names. One fault often makes many.
@@ -19,84 +16,63 @@ type summary struct {
 	Problems []problem
 	More     int // problems that are not named
 
-	balancers     map[string]bool
-	known, served int // hosts
+	balancers     int  // that report
+	known, served int  // hosts
+	isDivided     bool // whether some load balancer lacks a service of another
 	evidence      evidence
-	isBlind       bool            // whether nothing is known of some service, since a balancer is missing or the node is not ready
-	texts         map[string]bool // of the problems
+	isBlind       bool // whether nothing is known of some service, since its load balancers do not tell or the node is not ready
 }
 
-// An urgency says how a service is.
-type urgency int
-
-const (
-	healthy urgency = iota
-	degraded
-	unavailable
-)
-
-// A problem is what is not as it should be, with the address of the place where one sees more.
+// A problem is one with the address of the place where one sees more.
 type problem struct {
-	fleet.Problem
-	Link string
+	Text, Link string
+	IsOutage   bool
 	// Absence is the key that says that a balancer is missing, or the prefix of missing hosts; empty for other problems.
 	Absence string
 }
 
-func (s *summary) add(p problem) {
-	if s.texts == nil {
-		s.texts = map[string]bool{}
+func newSummary(verdict *status.Status, isBlind bool) summary {
+	s := summary{isBlind: isBlind, More: max(len(verdict.Problems)-maxProblems, 0)}
+	for _, p := range verdict.Problems[:len(verdict.Problems)-s.More] {
+		s.Problems = append(s.Problems, newProblem(p))
 	}
-	if !s.texts[p.Text] {
-		s.Problems, s.texts[p.Text] = append(s.Problems, p), true
+	for _, b := range verdict.Balancers {
+		if !b.Silent {
+			s.balancers++
+		}
 	}
+	for _, one := range verdict.Services {
+		s.known += len(one.Of.Entries)
+		s.isDivided = s.isDivided || one.Reporting > 0 && one.Reporting < s.balancers
+		s.isBlind = s.isBlind || one.Reporting == 0 && (one.Balancers > 0 || s.balancers < len(verdict.Balancers))
+		for i := range one.Of.Hosts {
+			s.served += min(one.Of.Serving(one.Of.Hosts[i].Name), 1)
+		}
+		if !one.IsUnused {
+			s.evidence.add(one.Of)
+		}
+	}
+	return s
 }
 
-func (s *summary) addService(of *service, routes routehealth.List, now time.Time) (u urgency) {
-	if s.balancers == nil {
-		s.balancers = map[string]bool{}
+func newProblem(of status.Problem) problem {
+	p, subject := problem{Text: of.Text, IsOutage: of.Severity == status.Outage, Link: "#nodes"}, url.QueryEscape(of.Subject)
+	switch of.Kind {
+	case status.OfSilentBalancer:
+		p.Link, p.Absence = "ui/balancer?key="+subject, of.Subject
+	case status.OfBalancer:
+		p.Link = "#balancersc"
+	case status.OfService:
+		p.Link = "ui?q=" + subject + "%2F#" + idOf(of.Subject) + "c"
+	case status.OfHost:
+		p.Link = "ui/host?key=" + subject
+	case status.OfMissingHost:
+		p.Link, p.Absence = "ui/host?key="+subject, of.Service
+	case status.OfRoute:
+		p.Link = "ui?q=" + subject + "#routesc"
+	default:
 	}
-	for _, r := range of.Reports {
-		s.balancers[r.Name+"\x00"+r.Config+"\x00"+r.Member] = true
-	}
-	s.evidence.add(of)
-	for _, h := range of.hosts {
-		if of.Serving(h) > 0 {
-			s.served++
-		}
-	}
-	s.known += len(of.Entries)
-	prefix := string(of.prefix)
-	for _, found := range routes.Soften(prefix, of.Service, of.Problems(prefix, of.hosts, now)) {
-		p := problem{Problem: found, Link: "ui?q=" + url.QueryEscape(prefix+"/") + "#" + idOf(prefix) + "c"}
-		if p.Host != "" {
-			p.Link = "ui/host?key=" + url.QueryEscape(prefix+"/"+p.Host)
-		}
-		if p.IsAbsence {
-			p.Absence = prefix
-		}
-		if u = max(u, degraded); p.IsOutage {
-			u = unavailable
-		}
-		s.add(p)
-	}
-	return u
-}
-
-// sort puts what visitors notice first, and leaves out what is too much.
-func (s *summary) sort() {
-	slices.SortStableFunc(s.Problems, func(a, b problem) int {
-		switch {
-		case a.IsOutage == b.IsOutage:
-			return 0
-		case a.IsOutage:
-			return -1
-		}
-		return 1
-	})
-	if s.More = len(s.Problems) - maxProblems; s.More > 0 {
-		s.Problems = s.Problems[:maxProblems]
-	}
+	return p
 }
 
 // IsOutage tells whether visitors of some service get no answers. Then the first problem is the page's first line.
@@ -116,19 +92,21 @@ func (s *summary) Sentence() string {
 	switch {
 	case s.isBlind:
 		first = "Traffic status is unknown. "
-	case len(s.balancers) == 0 && s.known == 0:
+	case s.balancers == 0 && s.known == 0:
 		first = "No hosts are registered. "
-	case len(s.balancers) == 0:
+	case s.balancers == 0:
 		first = text.Count(s.known, "host") + " registered. "
 	}
 	hosts := text.Count(s.served, "host")
-	switch n := len(s.balancers); {
+	switch n := s.balancers; {
 	case len(s.Problems) > 0:
-		return first + text.Count(len(s.texts), "problem") + "."
+		return first + text.Count(len(s.Problems)+s.More, "problem") + "."
 	case n == 0:
 		return first + "No load balancer is reporting."
 	case n == 1:
 		return first + "The only load balancer serves " + hosts + "."
+	case s.isDivided:
+		return first + fmt.Sprintf("%d load balancers serve %s.", n, hosts)
 	case n == 2:
 		return first + "Both load balancers serve the same " + hosts + "."
 	default:

@@ -1,28 +1,11 @@
 package page
 
 import (
-	"fmt"
-	"strings"
-
+	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/fleet/status"
 	"rollcall/internal/fleet/traffic"
-	"rollcall/registry"
 )
-
-// readTraffic adds to the services' reports what their balancers have counted.
-func (r *reader) readTraffic(services []*service) {
-	type balancer struct{ name, config, member string }
-	summaries := map[balancer]traffic.Summary{}
-	for file := range r.files(r.list(registry.Key(traffic.Dir(string(r.opts.Reports))))) {
-		if s, err := traffic.Parse(file.Value); err == nil {
-			summaries[balancer{s.Name, s.Config, s.Member}] = s
-		}
-	}
-	for _, s := range services {
-		for i, report := range s.Reports {
-			s.Reports[i].Traffic = summaries[balancer{report.Name, report.Config, report.Member}].Services[report.Service]
-		}
-	}
-}
 
 // evidence is what the balancers' counters prove about the visitors of all services.
 type evidence struct {
@@ -33,20 +16,15 @@ type evidence struct {
 	counted, uncounted, busy, connecting, degraded bool
 }
 
-func (e *evidence) add(s *service) {
-	running, uncounted := 0, s.CountVerdicts("")
-	for _, r := range s.Reports {
-		if !r.Stopped {
-			running++
-		}
-	}
+func (e *evidence) add(s *snapshot.Service) {
+	running, uncounted := s.Count((*hoststate.Balancer).Runs), s.CountVerdicts("")
 	if running == 0 {
 		return
 	}
 	e.services++
 	idle, answering := s.CountVerdicts(traffic.Idle), s.CountVerdicts(traffic.Answering)
 	if answering > 0 && answering+idle == running {
-		e.answering = append(e.answering, string(s.prefix))
+		e.answering = append(e.answering, s.Prefix)
 	}
 	e.counted, e.uncounted, e.busy = e.counted || uncounted < running, e.uncounted || uncounted > 0, e.busy || idle+uncounted < running
 	e.connecting, e.degraded = e.connecting || s.CountVerdicts(traffic.Connecting) > 0, e.degraded || s.CountVerdicts(traffic.Degraded) > 0
@@ -54,16 +32,13 @@ func (e *evidence) add(s *service) {
 
 // sentence says as much as is known, when no outage is.
 func (e *evidence) sentence() string {
-	const most = 3
 	switch n := len(e.answering); {
 	case e.degraded:
 		return "Some requests have failed."
 	case n > 0 && n == e.services:
 		return "Requests succeed."
-	case n > most:
-		return fmt.Sprintf("Requests to %s and %d more succeed.", strings.Join(e.answering[:most-1], ", "), n-most+1)
 	case n > 0:
-		return "Requests to " + strings.Join(e.answering, ", ") + " succeed."
+		return "Requests to " + status.Some(e.answering) + " succeed."
 	case !e.counted:
 		return "Requests are not counted."
 	case e.uncounted:

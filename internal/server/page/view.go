@@ -6,13 +6,15 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/lbsync/fleet"
+	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/fleet/status"
 )
 
 const (
 	// maxRows is how many hosts a view has. The search finds the others.
 	maxRows = 1000
-	// maxGone is how many hosts a service's table has of which only a drain is left.
+	// maxGone is how many hosts a service's table has that are replaced, or of which only a drain is left.
 	maxGone = 20
 	// maxOpen is up to how many services all have a table. Of more, those without a problem fold into a line each.
 	maxOpen = 3
@@ -68,32 +70,35 @@ func newView(l *look, query string, may permissions, last *view) *view {
 	}
 	folded := table{id: "services", kind: "services"}
 	for _, s := range l.services {
-		hosts, isFound := s.search(query)
+		hosts, isFound := search(s.Of, query)
 		if !isFound {
 			continue
 		}
-		about := caption{Name: string(s.prefix), About: s.about(), MayAdd: may.add[string(s.prefix)], HasProblem: s.urgency > healthy}
-		if len(v.rows) >= maxRows || query == "" && !about.HasProblem && len(l.services) > maxOpen {
-			folded.rows = append(folded.rows, newElement("service", idOf(fmt.Sprint(s.prefix, " ", s.urgency)), about)) // A row never moves.
+		head := caption{Name: s.Prefix, About: about(s), MayAdd: may.add[s.Prefix], HasProblem: urgencyOf(s) > 0}
+		if len(v.rows) >= maxRows || query == "" && !head.HasProblem && len(l.services) > maxOpen {
+			folded.rows = append(folded.rows, newElement("service", idOf(fmt.Sprint(s.Prefix, " ", urgencyOf(s))), head)) // A row never moves.
 			continue
 		}
-		shown := s.mostUrgent(hosts, maxRows-len(v.rows), l.at)
+		shown := mostUrgent(s.Of, hosts, maxRows-len(v.rows), l.at)
 		if len(shown) < len(hosts) {
-			about.About += fmt.Sprintf("; %d are not shown: use the search", len(hosts)-len(shown))
+			head.About += fmt.Sprintf("; %d are not shown: use the search", len(hosts)-len(shown))
 		}
-		t := table{id: idOf(about.Name), kind: "hosts", caption: newElement("caption", idOf(about.Name)+"c", about)}
-		for _, h := range shown {
-			t.rows = append(t.rows, v.row(rowOf(s, h, l.at), last))
+		t := table{id: idOf(s.Prefix), kind: "hosts", caption: newElement("caption", idOf(s.Prefix)+"c", head)}
+		for i := range shown {
+			t.rows = append(t.rows, v.row(rowOf(s.Of, &shown[i], l.at), last))
 		}
 		v.tables = append(v.tables, t)
 	}
 	if len(folded.rows) > 0 || query != "" && len(v.tables) == 0 {
-		about := caption{Name: "Services", About: "nothing found"}
+		head := caption{Name: "Services", About: "nothing found"}
 		if len(folded.rows) > 0 {
-			about.About = "open one to see its hosts"
+			head.About = "open one to see its hosts"
 		}
-		folded.caption = newElement("caption", "servicesc", about)
+		folded.caption = newElement("caption", "servicesc", head)
 		v.tables = append(v.tables, folded)
+	}
+	if len(l.balancers.rows) > 0 {
+		v.tables = append(v.tables, l.balancers)
 	}
 	v.tables = append(v.tables, l.nodes)
 	return v
@@ -110,47 +115,47 @@ func (v *view) row(row hostRow, last *view) element {
 }
 
 // search returns the hosts whose key, address, state, zone or machine has a text, and whether the service or some host is found.
-func (s *service) search(query string) (hosts []fleet.Host, isFound bool) {
+func search(s *snapshot.Service, query string) (hosts []hoststate.Summary, isFound bool) {
 	query = strings.ToLower(query)
 	has := func(text string) bool { return strings.Contains(strings.ToLower(text), query) }
-	dir := string(s.prefix) + "/"
+	dir := s.Prefix + "/"
 	if has(dir) {
-		return s.hosts, true
+		return s.Hosts, true
 	}
-	for _, h := range s.hosts {
-		if has(dir+h.Key) || has(h.Addr) || has(stateOf(h)) || has(h.Zone) || has(h.Machine) {
+	for _, h := range s.Hosts {
+		if has(dir+h.Name) || has(h.Addr) || has(h.Word()) || has(h.Zone) || has(h.Machine) {
 			hosts = append(hosts, h)
 		}
 	}
 	return hosts, len(hosts) > 0
 }
 
-// mostUrgent returns at most so many of the hosts, in their order. Those with a fault are left out last, and those of which only a drain
-// is left first, beginning with the oldest.
-func (s *service) mostUrgent(hosts []fleet.Host, most int, now time.Time) []fleet.Host {
+// mostUrgent returns at most so many of the hosts, in their order. Those with a fault are left out last, and those of [maxGone]
+// first, beginning with the oldest.
+func mostUrgent(s *snapshot.Service, hosts []hoststate.Summary, most int, now time.Time) []hoststate.Summary {
 	if len(hosts) <= min(most, maxGone) {
 		return hosts
 	}
-	var faulty, others []fleet.Host
-	var gone []*fleet.Host
+	var faulty, others []hoststate.Summary
+	var gone []*hoststate.Summary
 	for i, h := range hosts {
 		to := &others
-		if s.Fault(h, now) != "" {
+		if status.Fault(s, &hosts[i], now) != "" {
 			to = &faulty
 		}
-		if h.State == fleet.StateGone && h.IsDrained && h.Addr == "" {
+		if h.State == hoststate.WordGone && h.IsDrained && h.Addr == "" || h.State == hoststate.WordMissing && s.Missing[h.Name].IsReplaced {
 			gone = append(gone, &hosts[i])
 		} else if len(*to) < most {
 			*to = append(*to, h)
 		}
 	}
-	slices.SortStableFunc(gone, func(a, b *fleet.Host) int { return b.Since.Compare(a.Since) })
+	slices.SortStableFunc(gone, func(a, b *hoststate.Summary) int { return b.Since.Compare(a.Since) })
 	hosts = slices.Concat(faulty, others)
 	for _, h := range gone[:min(len(gone), maxGone)] {
 		hosts = append(hosts, *h)
 	}
 	hosts = hosts[:min(len(hosts), most)]
-	slices.SortFunc(hosts, func(a, b fleet.Host) int { return strings.Compare(a.Key, b.Key) })
+	slices.SortFunc(hosts, func(a, b hoststate.Summary) int { return strings.Compare(a.Name, b.Name) })
 	return hosts
 }
 

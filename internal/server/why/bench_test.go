@@ -24,6 +24,6 @@ func BenchmarkNotes(b *testing.B) {
 		}
 	}
 	for b.Loop() {
-		Notes(store, new(Clients), "/web/fe10")
+		Notes(store, new(Clients), nil, "/web/fe10")
 	}
 }

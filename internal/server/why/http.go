@@ -6,13 +6,15 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/fleet/snapshot"
 	"rollcall/registry"
 	"rollcall/registry/client"
 	"rollcall/registry/httpapi"
 )
 
-// Handler serves [Notes] below [client.WhyPath], and [client.HostChanges] at its root with the parameter hosts.
-func Handler(store *registry.Store, clients *Clients) http.HandlerFunc {
+// Handler serves [Notes] below [client.WhyPath], and [client.HostChanges] at its root with the parameter hosts. elsewhere returns
+// the other directories of reports.
+func Handler(store *registry.Store, clients *Clients, elsewhere func() []string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet {
 			w.Header().Set("Allow", http.MethodGet)
@@ -34,9 +36,9 @@ func Handler(store *registry.Store, clients *Clients) http.HandlerFunc {
 		w.Header().Set("Content-Type", "application/json")
 		if key == registry.Root && r.URL.Query().Has("hosts") {
 			mayRead := func(key registry.Key) bool { return caller == nil || caller.MayRead(key, false) == nil }
-			_ = json.NewEncoder(w).Encode(client.HostChanges{Hosts: HostChanges(store, mayRead, time.Now())})
+			_ = json.NewEncoder(w).Encode(client.HostChanges{Hosts: snapshot.HostChanges(store, mayRead, time.Now())})
 			return
 		}
-		_ = json.NewEncoder(w).Encode(client.History{Notes: Notes(store, clients, key)}) // The client is gone if this fails.
+		_ = json.NewEncoder(w).Encode(client.History{Notes: Notes(store, clients, elsewhere(), key)}) // The client is gone if this fails.
 	}
 }

@@ -3,11 +3,13 @@
 package why
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"time"
 
 	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/fleet/snapshot"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/pool"
@@ -16,19 +18,19 @@ import (
 	"rollcall/registry/client"
 )
 
-// Notes returns what has happened to the host of an entry, the oldest first, as far as a node remembers it.
-func Notes(store *registry.Store, clients *Clients, key registry.Key) []client.Note {
+// Notes returns what has happened to the host of an entry, the oldest first, as far as a node remembers it. Elsewhere are the
+// directories of reports besides the default.
+func Notes(store *registry.Store, clients *Clients, elsewhere []string, key registry.Key) []client.Note {
 	events := store.Events(key)
 	notes := notesOf(events, clients, entryTexts(key))
 	for _, drained := range slices.Compact([]string{string(key), "/" + machineOf(store, key, events)}) {
 		notes = append(notes, notesOf(store.Events(registry.Key(drain.Key(drained))), clients, drainText)...)
 	}
-	for dir := key.Parent(); ; dir = dir.Parent() {
-		reportDir := registry.Key(strings.TrimSuffix(reports.Dir(config.DefaultReport, string(dir)), "/"))
-		notes = append(notes, notesOf(store.Events(reportDir), new(Clients), reportTexts(dir, key))...) // It is the balancer that acts, not lbsync.
-		notes = append(notes, held(store, reportDir, dir, key)...)
-		if dir == registry.Root {
-			break
+	for _, root := range append([]string{config.DefaultReport}, elsewhere...) {
+		for _, above := range append(snapshot.Above(string(key)), "/") {
+			dir := registry.Key(above)
+			notes = append(notes, notesOf(store.Events(reportDir(root, dir)), new(Clients), reportTexts(dir, key))...) // It is the balancer that acts, not lbsync.
+			notes = append(notes, present(store, root, dir, key)...)
 		}
 	}
 	slices.SortStableFunc(notes, func(a, b client.Note) int { return a.Time.Compare(b.Time) })
@@ -43,26 +45,49 @@ func machineOf(store *registry.Store, key registry.Key, events []*registry.Event
 	} else if n := len(events); n > 0 && events[n-1].Prev != nil {
 		value = events[n-1].Prev.Value
 	}
-	server, _ := pool.ParseValue(value, 1) // A value that cannot be used has no instance id.
-	return drain.Machine(string(key), server.InstanceID)
+	return hoststate.MachineOf(string(key), value)
 }
 
-// held returns a note of each balancer that sends requests to a host without an entry.
-func held(store *registry.Store, reportDir, dir, key registry.Key) (notes []client.Note) {
-	if _, err := store.Get(key, registry.GetOptions{}); err == nil {
-		return nil
-	}
-	found, err := store.Get(reportDir, registry.GetOptions{})
+func reportDir(root string, dir registry.Key) registry.Key {
+	return registry.Key(strings.TrimSuffix(reports.Dir(root, string(dir)), "/"))
+}
+
+// present returns what no event tells: which balancers send requests to a host without an entry, and why the checks of others fail.
+func present(store *registry.Store, root string, dir, key registry.Key) (notes []client.Note) {
+	found, err := store.Get(reportDir(root, dir), registry.GetOptions{})
 	if err != nil {
 		return nil // No balancer reports.
 	}
+	_, err = store.Get(key, registry.GetOptions{})
+	host, hasEntry := hoststate.Host{Key: hostOf(dir, key)}, err == nil
 	for _, n := range found.Entries {
-		host := hoststate.Host{Key: hostOf(dir, key)}
-		if b := balancerIn(n.Value, dir, host.Key); b.Of(host).State() == hoststate.Active {
-			notes = append(notes, client.Note{Time: time.Now().UTC(), Text: b.Balancer() + " still sends it requests"})
+		b := balancerIn(n.Value, dir, host.Key)
+		add := func(text string) {
+			notes = append(notes, client.Note{Time: time.Now().UTC(), Text: b.Balancer() + text})
+		}
+		switch state := b.Of(host).State(); {
+		case state == hoststate.Active && !hasEntry:
+			add(" still sends it requests")
+		case state == hoststate.Active, state == hoststate.Unhealthy:
+			if check := failedCheck(store, root, &b, host.Key); check != "" {
+				add(": failed check: " + check)
+			}
 		}
 	}
 	return notes
+}
+
+// failedCheck returns why a balancer's check of a host fails; empty if it passes, or if that is unknown.
+//
+//nolint:contextcheck,nolintlint // A store never blocks.
+func failedCheck(store *registry.Store, root string, b *hoststate.Balancer, host string) (check string) {
+	for _, addr := range b.AppendAddresses(nil, host) {
+		if slices.Contains(b.Failing, addr) || slices.Contains(b.CheckFailed, addr) {
+			counted, _ := snapshot.Source{Store: snapshot.NewStore(store, nil), Reports: root}.ReadTraffic(context.Background()) // A store never fails.
+			check = max(check, counted.At(b.Name, b.Config, b.Member)[b.Service].Hosts[addr].Check)
+		}
+	}
+	return check
 }
 
 // hostOf returns how reports about a directory name the host of a key.
@@ -86,10 +111,10 @@ func entryTexts(key registry.Key) func(*registry.Event) string {
 	isThere := true // or it is not known
 	return func(e *registry.Event) string {
 		if e.Node.Key == key {
-			isThere = !isRemoval(e)
+			isThere = !snapshot.IsRemoval(e)
 			return entryText(e)
 		}
-		if isThere && isRemoval(e) && key.IsBelow(e.Node.Key) {
+		if isThere && snapshot.IsRemoval(e) && key.IsBelow(e.Node.Key) {
 			isThere = false
 			return "removed with " + string(e.Node.Key)
 		}
@@ -102,7 +127,7 @@ func entryText(e *registry.Event) string {
 	switch {
 	case e.Action == registry.Expire:
 		return "expired: no heartbeat for " + e.Prev.TTL().String()
-	case isRemoval(e):
+	case snapshot.IsRemoval(e):
 		return "removed"
 	case e.Node.IsDir():
 		return ""
@@ -119,18 +144,21 @@ func entryText(e *registry.Event) string {
 	return "" // a heartbeat
 }
 
-// stateOf returns what an entry asks for: up, drain or down. It is empty for one that cannot be used.
+// stateOf returns what an entry asks for: up, drain, or down with its cause. It is empty for one that cannot be used.
 func stateOf(n *registry.Node) string {
-	s, err := pool.ParseValue(n.Value, 1)
+	s, err := hoststate.Parse(n.Value)
 	if err != nil {
 		return ""
+	}
+	if check := hoststate.FailedCheck(n.Value); s.State == pool.Down && check != "" {
+		return string(s.State) + "; failed check: " + check
 	}
 	return string(s.State)
 }
 
 // rejectionOf says why no load balancer can use an entry. It is empty for a server.
 func rejectionOf(n *registry.Node) string {
-	if _, err := pool.ParseValue(n.Value, 1); err != nil {
+	if _, err := hoststate.Parse(n.Value); err != nil {
 		return "; " + pool.Explain(err).Error()
 	}
 	return ""
@@ -148,16 +176,12 @@ func drainText(e *registry.Event) string {
 	switch {
 	case e.Action == registry.Expire:
 		return "its drain has ended"
-	case isRemoval(e):
+	case snapshot.IsRemoval(e):
 		return "undrained"
 	case e.Prev != nil && drain.Parse(e.Prev.Value).String() == drain.Parse(e.Node.Value).String():
 		return "" // Something else about a machine that leaves.
 	}
 	return drain.Parse(e.Node.Value).String()
-}
-
-func isRemoval(e *registry.Event) bool {
-	return e.Action == registry.Delete || e.Action == registry.CompareAndDelete || e.Action == registry.Expire
 }
 
 // reportTexts returns a function that says what a balancer does with a host since an event of its report about a directory. It is empty
@@ -177,7 +201,7 @@ func reportText(e *registry.Event, dir registry.Key, host string) string {
 	}
 	now, h := balancerIn(e.Node.Value, dir, host), hoststate.Host{Key: host}
 	switch {
-	case isRemoval(e) && before.Lists(h):
+	case snapshot.IsRemoval(e) && before.Lists(h):
 		return before.Balancer() + " stopped reporting"
 	case now.Name == "" || !now.Lists(h) && !before.Lists(h) || phase(&now, h) == phase(&before, h):
 		return ""

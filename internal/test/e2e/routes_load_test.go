@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"rollcall/internal/fleet/route/routetest"
-	"rollcall/internal/fleet/routing"
+	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/config"
 	"rollcall/registry/client"
@@ -89,7 +89,7 @@ func startRolloutSite(t *testing.T) *rolloutSite {
 func (s *rolloutSite) awaitEnrolled(t *testing.T) {
 	t.Helper()
 	nodetest.Eventually(t, strconv.Itoa(len(s.balancers)), func() string {
-		view, err := routing.Registry{Client: s.client, Reports: config.DefaultReport}.Read(t.Context())
+		view, err := snapshot.Source{Client: s.client, Reports: config.DefaultReport}.ReadRoutes(t.Context())
 		if err != nil {
 			return err.Error()
 		}

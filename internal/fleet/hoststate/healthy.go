@@ -1,0 +1,117 @@
+package hoststate
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"rollcall/lbsync/reports"
+)
+
+// Every answer to "is another host healthy?" comes from [Service.count]. The questions differ in how much evidence they need.
+
+// count returns how many hosts of a load balancer count, besides those that are drained or leave. Two keys with one address are one host.
+func (s *Service) count(b *Balancer, leaving []string, now time.Time, counts func(name string) bool) (n int) {
+	counted := map[netip.AddrPort]bool{}
+	for _, name := range leaving {
+		for _, addr := range b.AppendAddresses(nil, name) {
+			counted[addr] = true
+		}
+	}
+	for name, addr := range b.Addresses {
+		if _, isDrained := s.drainOf(name, now); !isDrained && !counted[addr] && counts(name) {
+			counted[addr] = true
+			n++
+		}
+	}
+	return n
+}
+
+// works reports whether a host is in service and not known to fail. After each reload, all are unchecked for a moment.
+func works(v Verdict) bool {
+	return v.InService() && v.Reason != FailsChecks && v.Reason != Replica
+}
+
+// takesRequests reports whether a host gets requests, or will when others fail.
+func takesRequests(v Verdict) bool {
+	return v.Healthy() || v.State() == Active && v.Reason != StickyClients
+}
+
+// Loses reports whether a load balancer may lose anything with some hosts. It loses nothing with a replica, or with a host that is unhealthy or
+// drained already.
+func (b *Balancer) Loses(leaving []string) bool {
+	return !b.Stopped && slices.ContainsFunc(leaving, func(name string) bool {
+		v := b.Of(Host{Key: name})
+		return takesRequests(v) || v.State() == Unknown
+	})
+}
+
+// HealthyWithout returns how many other hosts are proven healthy at a load balancer: they are registered, and pass its checks with their
+// present values.
+func (s *Service) HealthyWithout(b *Balancer, leaving []string, now time.Time) int {
+	return s.count(b, leaving, now, func(name string) bool {
+		entry, there := s.Entries[name]
+		return there && b.Of(Host{Key: name, Hash: reports.ValueHash(entry.Value)}).Healthy()
+	})
+}
+
+// AreLast reports whether some load balancer sends requests to some hosts, and would have no other for them.
+func (s *Service) AreLast(leaving []string, now time.Time) bool {
+	return s.EmptyWithout(leaving, now) > s.EmptyWithout(nil, now)
+}
+
+// EmptyWithout returns how many running load balancers have no other host for requests, and are about to get none. If none runs, the entries
+// stand for one.
+func (s *Service) EmptyWithout(leaving []string, now time.Time) int {
+	wanting := s.wanting(leaving, now)
+	if s.Count((*Balancer).Runs) == 0 && len(wanting) == 0 {
+		return 1
+	}
+	return s.Count(func(b *Balancer) bool {
+		return b.Runs() && !slices.ContainsFunc(wanting, b.mayAdd) &&
+			s.count(b, leaving, now, func(name string) bool { return takesRequests(b.Of(Host{Key: name})) }) == 0
+	})
+}
+
+// mayAdd reports whether a load balancer has not had the time for an entry, or leaves it out only while another has its address.
+func (b *Balancer) mayAdd(name string) bool {
+	_, isDuplicate := b.Duplicates[name]
+	return b.byKey[name] == nil && (isDuplicate || b.Rejected[name] == "") && !slices.Contains(b.Dead, name)
+}
+
+// Healthy returns how many hosts work at the running load balancer that has the fewest.
+func (s *Service) Healthy(now time.Time) int {
+	if s.IsStopped() {
+		return 0
+	}
+	return s.fewest(now, works)
+}
+
+// Redundancy is like [Service.Healthy], and includes the replicas: each can become the primary.
+func (s *Service) Redundancy(now time.Time) int {
+	return s.fewest(now, func(v Verdict) bool { return works(v) || v == Verdict{Reason: Replica} })
+}
+
+// fewest counts at each running load balancer. If there is none, only the entries are known.
+func (s *Service) fewest(now time.Time, counts func(Verdict) bool) int {
+	var each []int
+	for b := range s.Reporting {
+		if b.Runs() {
+			each = append(each, s.count(b, nil, now, func(name string) bool { return counts(b.Of(Host{Key: name})) }))
+		}
+	}
+	if each == nil {
+		return len(s.wanting(nil, now))
+	}
+	return slices.Min(each)
+}
+
+// wanting returns the entries that ask for requests, besides those that are drained or leave.
+func (s *Service) wanting(leaving []string, now time.Time) (names []string) {
+	for name, entry := range s.Entries {
+		if _, isDrained := s.drainOf(name, now); !isDrained && WantsTraffic(entry.Value) && !slices.Contains(leaving, name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}

@@ -1,0 +1,160 @@
+package snapshot
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"rollcall/internal/fleet/route"
+	"rollcall/lbsync/reports"
+	"rollcall/registry/client"
+)
+
+// Routes are what a registry has about routes. A [Store] returns the same value until they change.
+type Routes struct {
+	Entries route.Entries
+	Reports []route.Report
+	// Members are all load balancers, also those that have ended or take no routes. Silent are those that take routes and do not report.
+	Members, Silent []reports.Member
+}
+
+// NewRoutes takes the files of [route.Dir], of [route.ReportDir], and of [reports.MemberDir].
+func NewRoutes(routes, routeReports, members []File) *Routes {
+	v := &Routes{}
+	for _, f := range routes {
+		key := strings.TrimPrefix(f.Key, route.Dir+"/")
+		if _, _, isMark := route.ParseMark(key); !isMark {
+			v.Entries = append(v.Entries, route.ParseEntry(key, f.Value))
+		}
+	}
+	v.Entries.Sort()
+	for _, f := range routeReports {
+		if r, err := route.ParseReport(f.Value); err == nil {
+			v.Reports = append(v.Reports, r)
+		}
+	}
+	for _, f := range members {
+		m, err := reports.ParseMember(f.Value)
+		if err != nil {
+			continue
+		}
+		wrote := func(r route.Report) bool {
+			return m.Wrote(reports.Report{Name: r.Name, Config: r.Config, Member: r.Member})
+		}
+		switch v.Members = append(v.Members, m); {
+		case m.Ended || !m.Routes: // Its last report lasts until its TTL is over.
+			v.Reports = slices.DeleteFunc(v.Reports, func(r route.Report) bool { return r.Member != "" && wrote(r) })
+		case !slices.ContainsFunc(v.Reports, wrote):
+			v.Silent = append(v.Silent, m)
+		}
+	}
+	return v
+}
+
+// ReadRoutes returns all of them.
+func (s Source) ReadRoutes(ctx context.Context) (*Routes, error) {
+	l, err := s.read(ctx, route.Dir, true)
+	if err != nil {
+		return nil, err
+	}
+	return s.withRouteReports(ctx, l.files)
+}
+
+// ReadNamedRoutes returns those with some names. Its cost does not depend on the number of routes.
+func (s Source) ReadNamedRoutes(ctx context.Context, names ...route.Name) (*Routes, error) {
+	var files []File
+	for _, name := range names {
+		for _, key := range []string{name.Key(), name.HostKey()} {
+			switch f, exists, err := s.Get(ctx, key); {
+			case exists:
+				files = append(files, f)
+			case err != nil && !errors.Is(err, ErrIsDir):
+				return nil, err
+			}
+		}
+	}
+	return s.withRouteReports(ctx, files)
+}
+
+// ReadMatchingRoutes returns those that match a request.
+func (s Source) ReadMatchingRoutes(ctx context.Context, host, path string) (*Routes, error) {
+	var names []route.Name
+	for name := range route.Candidates(host, path) {
+		if parsed, err := route.ParseName(string(name)); err == nil && parsed == name {
+			names = append(names, name)
+		}
+	}
+	return s.ReadNamedRoutes(ctx, names...)
+}
+
+func (s Source) withRouteReports(ctx context.Context, routes []File) (*Routes, error) {
+	r := newReported()
+	if err := s.readOthers(ctx, r, route.ReportDir, reports.MemberDir); err != nil {
+		return nil, err
+	}
+	return NewRoutes(routes, r.in(route.ReportDir), r.in(reports.MemberDir)), nil
+}
+
+func (s Source) addRoutes(ctx context.Context, snap *Snapshot, r *reported) error {
+	l, err := s.treeIfAllowed(ctx, route.Dir)
+	if snap.Denied = append(snap.Denied, l.denied...); s.Store != nil {
+		snap.Routes = s.Store.routesOf(l.files, r)
+	} else {
+		snap.Routes = NewRoutes(l.files, r.in(route.ReportDir), r.in(reports.MemberDir))
+	}
+	return err
+}
+
+// routesOf leaves out what the reports say about secret routes, and about the health of secret services.
+func (s *Store) routesOf(routes []File, r *reported) *Routes {
+	if s.hides(route.Dir) {
+		return &Routes{}
+	}
+	var secret []string
+	for prefix, balancers := range r.byPrefix {
+		for i := 0; s.hides(prefix) && i < len(balancers); i++ {
+			secret = append(secret, balancers[i].Service)
+		}
+	}
+	slices.Sort(secret)
+	files := slices.Concat(routes, r.in(route.ReportDir), r.in(reports.MemberDir))
+	isSame := func(a, b File) bool { return a.Key == b.Key && a.Value == b.Value }
+	if s.routes != nil && slices.EqualFunc(files, s.routeFiles, isSame) && slices.Equal(secret, s.secretServices) {
+		return s.routes
+	}
+	v := NewRoutes(routes, r.in(route.ReportDir), r.in(reports.MemberDir))
+	for i := range v.Reports {
+		report := &v.Reports[i]
+		report.Unhealthy = slices.DeleteFunc(report.Unhealthy, func(name string) bool { return slices.Contains(secret, name) })
+		report.Problems = slices.DeleteFunc(report.Problems, func(p route.State) bool {
+			_, isVisible := v.Entries.Find(p.Name)
+			return s.hides(p.Name.Key()) || !isVisible && s.hides(p.Name.HostKey())
+		})
+	}
+	s.routes, s.routeFiles, s.secretServices = v, files, secret
+	return v
+}
+
+// pastTimeout limits a look into the history. A node that has the change answers immediately.
+const pastTimeout = time.Second
+
+// PreviousTarget returns what the operator's route had before its present value; zero if the node does not remember one.
+func (s Source) PreviousTarget(ctx context.Context, name route.Name) route.Target {
+	ctx, cancel := context.WithTimeout(ctx, pastTimeout)
+	defer cancel()
+	f, exists, _ := s.Get(ctx, name.Key()) // Without an answer, nobody knows.
+	for index := f.Index; exists && index > 1; {
+		change, err := s.Client.Watch(f.Key, client.WatchOptions{AfterIndex: index - 1}).Next(ctx)
+		switch {
+		case err != nil || change.PrevNode == nil || change.PrevNode.ModifiedIndex >= index:
+			return route.Target{}
+		case change.PrevNode.Value != f.Value:
+			previous, _ := route.ParseTarget(change.PrevNode.Value) // An invalid one is none.
+			return previous
+		}
+		index = change.PrevNode.ModifiedIndex
+	}
+	return route.Target{}
+}

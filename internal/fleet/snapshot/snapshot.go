@@ -1,0 +1,204 @@
+// Package snapshot reads what is in a cluster: services with their hosts, drains, load balancers and routes. It is the only reader for
+// commands, waits and the page, and it finds hosts by the names that users type.
+//
+// It reads the reports before the entries. If an entry changes in between, the reports are too old for it, so no host is taken to be
+// served, or safe to stop, too early.
+package snapshot
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"rollcall/internal/fleet/hoststate"
+	"rollcall/lbsync/drain"
+	"rollcall/registry/client"
+)
+
+// A Snapshot is what a registry has about all services, or some, at one time.
+type Snapshot struct {
+	At       time.Time
+	Services []*Service // sorted by prefix
+	// Balancers and Routes are only in a snapshot of all services.
+	Balancers []Balancer
+	Routes    *Routes
+	// Marks are all drain marks and questions.
+	Marks hoststate.Marks
+	// NoHistory is why missing hosts are unknown; nil if they are known.
+	NoHistory error
+	// Denied are the directories that the caller may not read. Hidden is the prefix of some service in one of them; empty for none.
+	Denied []string
+	Hidden string
+
+	ended []client.HostChange // the hosts that have expired or were removed, as far as the node remembers
+}
+
+// A Service is one with its hosts, which are sorted by name.
+type Service struct {
+	hoststate.Service
+	Hosts []hoststate.Summary
+}
+
+// Host returns the one with a name; nil if there is none.
+func (s *Service) Host(name string) *hoststate.Summary {
+	if i, there := slices.BinarySearchFunc(s.Hosts, name, func(h hoststate.Summary, name string) int { return strings.Compare(h.Name, name) }); there {
+		return &s.Hosts[i]
+	}
+	return nil
+}
+
+// Read returns everything.
+func (s Source) Read(ctx context.Context) (*Snapshot, error) {
+	snap, r, err := s.readAllServices(ctx)
+	if err != nil {
+		return nil, err
+	}
+	snap.Balancers = r.balancers()
+	for i, b := range snap.Balancers {
+		snap.Balancers[i].Prefixes = slices.DeleteFunc(slices.Clone(b.Prefixes), func(prefix string) bool { return s.Store.hides(path.Clean("/" + prefix)) })
+	}
+	return snap, s.addRoutes(ctx, snap, r)
+}
+
+func (s Source) readAllServices(ctx context.Context) (*Snapshot, *reported, error) {
+	r, err := s.readAllReports(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	root, err := s.tree(ctx, "/")
+	if err != nil {
+		return nil, nil, err
+	}
+	snap := &Snapshot{Denied: root.denied}
+	followed := slices.DeleteFunc(r.prefixes(), func(prefix string) bool {
+		isDenied := isInAny(prefix, snap.Denied)
+		if isDenied {
+			snap.Hidden = prefix
+		}
+		return isDenied || s.Store.hides(prefix)
+	})
+	prefixes := servicePrefixes(followed, root.files)
+	return snap, r, s.assemble(ctx, snap, prefixes, r.of(prefixes...), root.files, r)
+}
+
+// servicePrefixes returns those of all services, sorted: the directories that load balancers follow, and outside of those the topmost ones
+// in which some value is an IP address. A DNS name cannot be told from a setting.
+func servicePrefixes(followed []string, files []File) []string {
+	isFollowed := map[string]bool{} // of each directory that is found
+	for _, prefix := range followed {
+		isFollowed[prefix] = true
+	}
+	isFound := func(dir string) bool { _, is := isFollowed[dir]; return is }
+	for _, f := range files {
+		if dir := path.Dir(f.Key); dir != "/" && !isFound(dir) {
+			if server, err := hoststate.Parse(f.Value); err == nil && server.Host == "" {
+				isFollowed[dir] = false
+			}
+		}
+	}
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(isFollowed)), func(dir string) bool {
+		return !isFollowed[dir] && slices.ContainsFunc(Above(dir), isFound)
+	})
+}
+
+// ReadServices returns the services of some load balancers, without traffic and history.
+func (s Source) ReadServices(ctx context.Context, balancers []hoststate.Balancer) (*Snapshot, error) {
+	var prefixes []string
+	var files []File
+	for i := range balancers {
+		if prefix := balancers[i].Prefix; !slices.Contains(prefixes, prefix) {
+			l, err := s.read(ctx, prefix, true)
+			if err != nil {
+				return nil, err
+			}
+			prefixes, files = append(prefixes, prefix), append(files, l.files...)
+		}
+	}
+	slices.Sort(prefixes)
+	snap := &Snapshot{}
+	return snap, s.assemble(ctx, snap, prefixes, balancers, files, nil)
+}
+
+// assemble gives a snapshot the services with some prefixes. It reads their drains, and with all reports also their traffic and history.
+func (s Source) assemble(ctx context.Context, snap *Snapshot, prefixes []string, balancers []hoststate.Balancer, files []File, r *reported) error {
+	all := make(services, len(prefixes))
+	for _, prefix := range prefixes {
+		all[prefix] = &Service{Service: hoststate.Service{Prefix: prefix, Entries: map[string]hoststate.Entry{}, Missing: map[string]hoststate.Missing{}}}
+		snap.Services = append(snap.Services, all[prefix])
+	}
+	for _, b := range balancers {
+		all[b.Prefix].Balancers = append(all[b.Prefix].Balancers, b)
+	}
+	for _, f := range files {
+		all.above(f.Key, func(one *Service, name string) { one.Entries[name] = f.Entry })
+	}
+	err := s.addMarks(ctx, snap, all, r != nil)
+	if err == nil && r != nil {
+		err = s.addTraffic(ctx, snap)
+	}
+	if err == nil && r != nil && s.At.IsZero() {
+		err = s.addHistory(ctx, snap, all, r)
+	}
+	snap.At = cmp.Or(s.At, time.Now())
+	for _, one := range snap.Services {
+		one.Hosts = one.Summarize(snap.At)
+	}
+	return err
+}
+
+// services are by their prefixes.
+type services map[string]*Service
+
+// above visits those that have a key below them, with its name there.
+func (all services) above(key string, visit func(one *Service, name string)) {
+	for i := range len(key) {
+		if key[i] == '/' && all[key[:max(i, 1)]] != nil {
+			visit(all[key[:max(i, 1)]], key[i+1:])
+		}
+	}
+}
+
+// addMarks fails for a caller who may not read them, unless the snapshot is only shown.
+func (s Source) addMarks(ctx context.Context, snap *Snapshot, all services, isShown bool) error {
+	read := s.tree
+	if isShown {
+		read = s.treeIfAllowed
+	}
+	l, err := read(ctx, drain.Dir)
+	snap.Marks, snap.Denied = make(hoststate.Marks, len(l.files)), append(snap.Denied, l.denied...)
+	for _, one := range all {
+		one.Marks = snap.Marks
+	}
+	for _, f := range l.files {
+		key := strings.TrimPrefix(f.Key, drain.Dir)
+		snap.Marks[key] = f.Value
+		all.above(key, func(one *Service, name string) { one.Drained = append(one.Drained, name) })
+	}
+	return err
+}
+
+// ServiceOf returns the service that a key is below, the nearest of several, and the key's name there. It is nil if there is none.
+func (s *Snapshot) ServiceOf(key string) (*Service, string) {
+	for _, one := range slices.Backward(s.Services) {
+		if name, isBelow := one.Name(key); isBelow {
+			return one, name
+		}
+	}
+	return nil, ""
+}
+
+// IsSafeToStop reports whether the host of a key has load balancers, and each has confirmed that it does not use the host.
+func (s *Snapshot) IsSafeToStop(key string) (isSafe bool) {
+	for _, one := range s.Services {
+		if name, isBelow := one.Name(key); isBelow && len(one.Balancers) > 0 {
+			if isSafe = one.IsReleased(name, s.At); !isSafe {
+				return false
+			}
+		}
+	}
+	return isSafe
+}

@@ -1,0 +1,49 @@
+package snapshot
+
+import (
+	"context"
+
+	"rollcall/internal/fleet/traffic"
+)
+
+func (s Source) addTraffic(ctx context.Context, snap *Snapshot) error {
+	counted, denied, err := s.readTraffic(ctx)
+	snap.Denied = append(snap.Denied, denied...)
+	for _, one := range snap.Services {
+		for b := range one.Reporting {
+			b.Traffic = counted.At(b.Name, b.Config, b.Member)[b.Service]
+		}
+	}
+	return err
+}
+
+// Traffic is what the load balancers have counted.
+type Traffic map[[3]string]traffic.Summary
+
+// At returns the services of one load balancer, by their names in lbsync.yaml.
+func (t Traffic) At(name, config, member string) map[string]traffic.Service {
+	return t[[3]string{name, config, member}].Services
+}
+
+// ReadTraffic returns nothing for a caller whose access rule does not cover the counters.
+func (s Source) ReadTraffic(ctx context.Context) (Traffic, error) {
+	counted, _, err := s.readTraffic(ctx)
+	return counted, err
+}
+
+func (s Source) readTraffic(ctx context.Context) (counted Traffic, denied []string, err error) {
+	counted = Traffic{}
+	for _, root := range s.Roots() {
+		l, err := s.treeIfAllowed(ctx, traffic.Dir(root))
+		if err != nil {
+			return nil, nil, err
+		}
+		for _, f := range l.files {
+			if summary, err := traffic.Parse(f.Value); err == nil {
+				counted[[3]string{summary.Name, summary.Config, summary.Member}] = summary
+			}
+		}
+		denied = append(denied, l.denied...)
+	}
+	return counted, denied, nil
+}

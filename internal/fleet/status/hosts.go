@@ -1,0 +1,156 @@
+package status
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"rollcall/internal/base/text"
+	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/fleet/traffic"
+)
+
+// followTime is how long after a change load balancers may differ: one is always the first.
+const followTime = 2 * time.Second
+
+// IsFollowed reports whether all load balancers do with a host what the registry asks, or have not had the time yet.
+func IsFollowed(s *snapshot.Service, h *hoststate.Summary, now time.Time) bool {
+	wanted := 0
+	if h.State == hoststate.WordUp {
+		wanted = s.Count((*hoststate.Balancer).Runs)
+	}
+	return s.Serving(h.Name) == wanted || now.Sub(h.Since) < followTime
+}
+
+// Fault says what is wrong with a host. It is empty for one that works, or is out of service on purpose.
+func Fault(s *snapshot.Service, h *hoststate.Summary, now time.Time) string {
+	switch {
+	case h.IsDrained:
+	case h.IsSilent:
+		return "no heartbeat"
+	case h.State == hoststate.WordRejected:
+		return "entry rejected: " + h.Note
+	case h.Fails:
+		return "the load balancer's health check fails"
+	case h.State == hoststate.WordDown:
+		return "down according to its own health check"
+	case h.State == hoststate.WordHeld && now.Sub(h.Since) >= followTime:
+		return h.Note
+	case h.State != hoststate.WordUp:
+	case h.Note != "":
+		return h.Note
+	case s.Serving(h.Name) == 0 && !IsFollowed(s, h, now):
+		running := slices.IndexFunc(s.Balancers, func(b hoststate.Balancer) bool { return b.Runs() })
+		return "no load balancer reports that it sends requests there: " + whyDiffers(&s.Balancers[running])
+	case failsRequests(s, h):
+		return traffic.HostFault
+	}
+	return ""
+}
+
+// failsRequests reports whether a load balancer that serves a host has found it failing, while none says that of the whole service.
+func failsRequests(s *snapshot.Service, h *hoststate.Summary) bool {
+	addr, err := netip.ParseAddrPort(h.Addr)
+	found := func(b *hoststate.Balancer) bool {
+		return b.IsCounted() && b.Traffic.Hosts[addr].Failing && b.Has(h.Name)
+	}
+	return err == nil && s.Count(found) > 0 && s.CountVerdicts(traffic.Failing, traffic.Hanging) == 0
+}
+
+// hostProblems names the hosts that do not work, those with the same fault together. In a service that nothing leads to, only an entry that
+// cannot be used is one.
+func (j serviceJudge) hostProblems(isUnused bool) (all []Problem) {
+	var faulty groups[string, *hoststate.Summary]
+	isShort := j.isShort()
+	for i := range j.Hosts {
+		h := &j.Hosts[i]
+		isOver := h.State == hoststate.WordMissing && (!isShort || j.Missing[h.Name].IsReplaced)
+		if fault := Fault(j.Service, h, j.now); fault != "" && !isOver && (!isUnused || h.State == hoststate.WordRejected) {
+			faulty.add(fault, h)
+		}
+	}
+	for fault, hosts := range faulty.all {
+		p := j.ofHosts(hosts, hostAction(hosts[0], fault, text.ShellWord(j.Key(hosts[0].Name))))
+		switch p.Text += ": " + fault; {
+		case hosts[0].IsSilent:
+			latest := slices.MaxFunc(hosts, func(a, b *hoststate.Summary) int { return a.Since.Compare(b.Since) })
+			p.Text, p.Kind = p.Text+" since "+text.Clock(latest.Since, j.now), OfMissingHost
+		case hosts[0].Check != "" && !slices.ContainsFunc(hosts, func(h *hoststate.Summary) bool { return h.Check != hosts[0].Check }):
+			p.Text += " (" + hosts[0].Check + ")"
+		}
+		all = append(all, p)
+	}
+	return all
+}
+
+// isShort reports whether the missing hosts that nothing has replaced have cost the service its redundancy, or half of its hosts.
+func (j serviceJudge) isShort() bool {
+	lost := 0
+	for name, last := range j.Missing {
+		if h := j.Host(name); !last.IsReplaced && h != nil && h.IsSilent {
+			lost++
+		}
+	}
+	return lost > 0 && j.Redundancy(j.now) <= lost
+}
+
+// ofHosts returns a problem whose text names some hosts.
+func (j serviceJudge) ofHosts(hosts []*hoststate.Summary, action string) Problem {
+	keys := make([]string, len(hosts))
+	for i, h := range hosts {
+		keys[i] = j.Key(h.Name)
+	}
+	return Problem{Severity: Degraded, Service: j.Prefix, Text: Some(keys), Action: action, Kind: OfHost, Subject: keys[0]}
+}
+
+func hostAction(h *hoststate.Summary, fault, key string) string {
+	switch {
+	case h.IsSilent:
+		return fmt.Sprintf(`Check the host with "registry why %s", or add another. If it is retired, dismiss it on the web page.`, key)
+	case h.State == hoststate.WordRejected:
+		return fmt.Sprintf(`Correct the registration, or run "registry rm %s".`, key)
+	case h.Fails, h.State == hoststate.WordDown, fault == traffic.HostFault:
+		return fmt.Sprintf(`Check the application on %s, or run "registry drain %s".`, h.Addr, key)
+	}
+	return fmt.Sprintf(`Run "registry why %s", and "registry lbsync explain %[1]s" on the load balancer.`, key)
+}
+
+// Differences says which load balancers do not do what the registry asks, and why, if others do.
+func Differences(s *snapshot.Service, now time.Time) (all []Problem) {
+	var disputed []*hoststate.Summary
+	running := s.Count((*hoststate.Balancer).Runs)
+	for i := range s.Hosts {
+		if n := s.Serving(s.Hosts[i].Name); n != 0 && n != running && !IsFollowed(s, &s.Hosts[i], now) {
+			disputed = append(disputed, &s.Hosts[i])
+		}
+	}
+	for b := range s.Reporting {
+		for _, verb := range []struct {
+			words    string
+			isWanted bool
+		}{{" does not serve ", true}, {" still serves ", false}} {
+			hosts := slices.DeleteFunc(slices.Clone(disputed), func(h *hoststate.Summary) bool {
+				return b.Stopped || (h.State == hoststate.WordUp) != verb.isWanted || b.Has(h.Name) == verb.isWanted
+			})
+			if len(hosts) > 0 {
+				p := serviceJudge{Service: s}.ofHosts(hosts, hostAction(hosts[0], Fault(s, hosts[0], now), text.ShellWord(s.Key(hosts[0].Name))))
+				p.Text = b.Balancer() + verb.words + p.Text + ": " + whyDiffers(b)
+				all = append(all, p)
+			}
+		}
+	}
+	return all
+}
+
+// whyDiffers says why a load balancer does not do what the registry asks.
+func whyDiffers(b *hoststate.Balancer) string {
+	switch {
+	case b.IncompleteReason != "":
+		return b.IncompleteReason
+	case !b.InSync:
+		return `it is not running its latest configuration; run "registry lbsync status" there for details`
+	}
+	return `run "registry lbsync explain" there for details`
+}

@@ -1,0 +1,109 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Health is the verdict on a service, a route or the whole cluster, and the severity of a problem.
+type Health string
+
+// The verdicts.
+const (
+	OK Health = "ok"
+	// NoBalancer is that of a service or route that no load balancer follows. As a severity, it is a notice.
+	NoBalancer Health = "no_balancer"
+	Degraded   Health = "degraded"
+	// Unknown means that something could not be checked, so an outage is possible.
+	Unknown Health = "unknown"
+	// Outage means that clients get no response.
+	Outage Health = "outage"
+)
+
+// Rank orders verdicts; a greater one is worse.
+func (h Health) Rank() int {
+	return slices.Index([]Health{OK, NoBalancer, Degraded, Unknown, Outage}, h)
+}
+
+func (h Health) orWorse(other Health) Health {
+	if other.Rank() > h.Rank() {
+		return other
+	}
+	return h
+}
+
+// A Problem is something that hurts visitors or needs an operator now. It ends when that ends.
+type Problem struct {
+	Severity Health `json:"severity"`
+	// Service is the prefix of the one that it is about, if any.
+	Service string `json:"service,omitempty"`
+	Text    string `json:"text"`
+	// Action is what to do.
+	Action string `json:"action"`
+
+	// Kind says what it is about, and Subject which one; empty for several.
+	Kind    Kind   `json:"-"`
+	Subject string `json:"-"`
+}
+
+// A Kind is what a problem is about.
+type Kind int
+
+// The kinds, with their subjects.
+const (
+	OfCluster        Kind = iota
+	OfNode                // its name
+	OfSilentBalancer      // the key that says that it exists
+	OfBalancer            // none
+	OfService             // its prefix
+	OfHost                // the key of the first one
+	OfMissingHost         // the key of the first one
+	OfRoute               // its name
+)
+
+const actionLbsync = `Run "registry lbsync status" on the load balancer.`
+
+func worst(problems []Problem) Health {
+	health := OK
+	for _, p := range problems {
+		health = health.orWorse(p.Severity)
+	}
+	return health
+}
+
+// Some lists the first few names.
+func Some[T ~string](names []T) string {
+	const most = 3
+	if len(names) > most {
+		return fmt.Sprintf("%s and %d more", Some(names[:most-1]), len(names)-most+1)
+	}
+	words := make([]string, len(names))
+	for i, name := range names {
+		words[i] = string(name)
+	}
+	return strings.Join(words, ", ")
+}
+
+// groups collects values by a key, and keeps the order of the keys.
+type groups[K comparable, V any] struct {
+	keys []K
+	of   map[K][]V
+}
+
+func (g *groups[K, V]) add(key K, value V) {
+	if g.of == nil {
+		g.of = map[K][]V{}
+	}
+	if g.of[key] = append(g.of[key], value); len(g.of[key]) == 1 {
+		g.keys = append(g.keys, key)
+	}
+}
+
+func (g *groups[K, V]) all(yield func(K, []V) bool) {
+	for _, key := range g.keys {
+		if !yield(key, g.of[key]) {
+			return
+		}
+	}
+}

@@ -1,0 +1,195 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"rollcall/internal/base/text"
+	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/fleet/traffic"
+)
+
+// A Service is the verdict on one.
+type Service struct {
+	Prefix string `json:"prefix"`
+	// Names are those in lbsync.yaml.
+	Names  []string `json:"names,omitempty"`
+	Health Health   `json:"health"`
+	// IsUnused is true if no load balancer has a route or a rule that leads to it. Then it needs no hosts.
+	IsUnused bool `json:"unused,omitempty"`
+	// Hosts counts them by their [hoststate.Summary.Word].
+	Hosts map[string]int `json:"hosts"`
+	// Balancers is how many load balancers follow the service, and Reporting how many of them have a usable report.
+	Balancers int `json:"balancers"`
+	Reporting int `json:"reporting"`
+	// Requests and Errors are of the last minute, such as 12/s and 3%; empty for unknown.
+	Requests string `json:"requests,omitempty"`
+	Errors   string `json:"errors,omitempty"`
+
+	// Worst is the severity of its own worst problem. Of is what was judged.
+	Worst Health            `json:"-"`
+	Of    *snapshot.Service `json:"-"`
+}
+
+func (s *Status) addService(one *snapshot.Service) {
+	counted := one.Traffic()
+	v := &Service{
+		Prefix: one.Prefix, Names: one.Names(), Hosts: map[string]int{}, Balancers: len(one.Balancers), Reporting: one.Count((*hoststate.Balancer).Reports),
+		Requests: counted.Rate(), Errors: counted.ErrorShare(), Of: one,
+	}
+	for i := range one.Hosts {
+		v.Hosts[one.Hosts[i].Word()]++
+	}
+	j := serviceJudge{Service: one, now: s.snap.At, status: s}
+	v.IsUnused = j.isUnused()
+	problems := append(j.problems(), j.balancerProblems()...)
+	v.Worst = worst(problems)
+	switch v.Health = v.Worst; {
+	case v.Balancers == 0 && v.Health == OK:
+		v.Health = NoBalancer
+	case v.Reporting < v.Balancers: // A silent load balancer is listed only once.
+		v.Health = v.Health.orWorse(Unknown)
+	}
+	s.Services = append(s.Services, v)
+	s.add(problems...)
+}
+
+// Problems returns those of a service's visitors and hosts, where nothing is known about routes.
+func Problems(one *snapshot.Service, now time.Time) []Problem {
+	return serviceJudge{Service: one, now: now, status: &Status{routes: &routeList{}}}.problems()
+}
+
+type serviceJudge struct {
+	*snapshot.Service
+	now    time.Time
+	status *Status
+}
+
+func ofService(one *snapshot.Service, severity Health, what, action string) Problem {
+	return Problem{Severity: severity, Service: one.Prefix, Text: what, Action: action, Kind: OfService, Subject: one.Prefix}
+}
+
+func (j serviceJudge) useAt(b *hoststate.Balancer) use { return j.status.routes.useOf(j.Service, b) }
+
+func (j serviceJudge) isUnused() bool {
+	return len(j.Balancers) > 0 && j.Count(func(b *hoststate.Balancer) bool { return j.useAt(b) == unused }) == len(j.Balancers)
+}
+
+const actionStart = "Start HAProxy or nginx on the load balancer, and check its log."
+
+func (j serviceJudge) problems() (all []Problem) {
+	for b := range j.Reporting {
+		if b.Stopped {
+			all = append(all, Problem{Severity: Degraded, Service: j.Prefix, Text: b.Balancer() + " is not running", Action: actionStart, Kind: OfBalancer})
+		}
+	}
+	isUnused := j.isUnused()
+	if !isUnused {
+		all = append(all, j.outages()...)
+	}
+	return slices.Concat(all, j.hostProblems(isUnused), Differences(j.Service, j.now))
+}
+
+// outages says at which load balancers the visitors get no answers, or some of them, and why.
+func (j serviceJudge) outages() (all []Problem) {
+	if j.IsStopped() {
+		return []Problem{ofService(j.Service, Outage, "Requests to "+j.Prefix+" fail: no load balancer is running", actionStart)}
+	}
+	var failing groups[string, string] // the load balancers, by the reason
+	isAvoided := false
+	for b := range j.Reporting {
+		if reason := outageAt(b, len(j.Entries)); reason != "" && j.useAt(b) == needed {
+			failing.add(reason, b.Balancer())
+		} else if reason != "" && j.useAt(b) == spare {
+			isAvoided = true
+		}
+	}
+	for reason, names := range failing.all {
+		at := ""
+		if len(names) < j.Count((*hoststate.Balancer).Runs) {
+			at = " on " + strings.Join(names, ", ")
+		}
+		all = append(all, ofService(j.Service, Outage, "Requests to "+j.Prefix+" fail"+at+": "+reason, j.action()))
+	}
+	switch {
+	case all != nil:
+	case isAvoided:
+		all = append(all, ofService(j.Service, Degraded, j.Prefix+" has no healthy host; its routes use their other service", j.action()))
+	case j.CountVerdicts(traffic.Degraded) > 0:
+		all = append(all, ofService(j.Service, Degraded, j.Prefix+": "+j.Traffic().ErrorShare()+" of requests failed in the last minute", j.action()))
+	}
+	return all
+}
+
+// outageAt says why a load balancer that runs answers no visitor; empty if it answers, or if nobody knows. The state of the hosts comes first:
+// it names the cause, and is known without requests.
+func outageAt(b *hoststate.Balancer, registered int) string {
+	serving, working := b.Serving()
+	switch {
+	case b.Stopped:
+		return ""
+	case working > 0 || serving == 0 && !b.Complete:
+		return countedOutage(b)
+	case serving == 1:
+		return "the only host fails the load balancer's health check"
+	case serving > 1:
+		return fmt.Sprintf("all %d hosts fail the load balancer's health check", serving)
+	case registered == 0:
+		return "no host is registered"
+	}
+	return "no host is in service"
+}
+
+// countedOutage says why the counters of a load balancer show an outage now; empty if they do not.
+func countedOutage(b *hoststate.Balancer) string {
+	switch t := b.Traffic; {
+	case !b.Runs():
+	case t.Verdict == traffic.Unrouted:
+		return "no frontend routes to its backend; add use_backend or default_backend to HAProxy's configuration"
+	case t.FailsNow() && t.Verdict == traffic.Hanging:
+		return "requests hang and no host responds"
+	case t.FailsNow():
+		return "most requests end in a 5xx, a timeout or a failed connection"
+	}
+	return ""
+}
+
+// action returns what to do when requests to the service fail.
+func (j serviceJudge) action() string {
+	action := `Run "registry hosts %s", then fix or undrain the hosts. See docs/troubleshooting.md.`
+	switch {
+	case len(j.Entries) == 0:
+		return j.status.rollbackFrom(j.Names()) + `Start the hosts, and check the log of their "registry register".`
+	case j.Healthy(j.now) > 0 && j.CountVerdicts(traffic.Failing, traffic.Hanging, traffic.Degraded) > 0:
+		action = `Check the application's log on the hosts in "registry hosts %s".`
+	}
+	return j.status.rollbackFrom(j.Names()) + fmt.Sprintf(action, text.ShellWord(j.Prefix))
+}
+
+// syncGrace is how long a load balancer may be out of sync before that is a problem, as it is while it starts.
+const syncGrace = 3 * time.Second
+
+// balancerProblems says why it is unknown what some load balancers do with the hosts, or that they have been out of sync for long. A silent
+// one is a problem of the whole cluster.
+func (j serviceJudge) balancerProblems() (all []Problem) {
+	isUnknown := func(h hoststate.Summary) bool { return h.Traffic == hoststate.Unknown }
+	for i := range j.Balancers {
+		b := &j.Balancers[i]
+		add := func(severity Health, what, action string) {
+			all = append(all, Problem{Severity: severity, Service: j.Prefix, Text: "Load balancer " + b.Balancer() + what, Action: action, Kind: OfBalancer})
+		}
+		switch v := b.Of(hoststate.Host{}); {
+		case v.Reason == hoststate.Silent:
+		case v.Reason == hoststate.Unreadable:
+			add(Unknown, ": "+v.String(), "Use the same Rollcall version here as on the load balancer.")
+		case v.State() == hoststate.Unknown && slices.ContainsFunc(j.Hosts, isUnknown):
+			add(Unknown, ": "+v.String(), actionLbsync)
+		case !b.InSync && !b.Stopped && !b.Report.At.IsZero() && j.now.Sub(b.Report.At) > syncGrace:
+			add(Degraded, " does not run its latest configuration", actionLbsync)
+		}
+	}
+	return all
+}

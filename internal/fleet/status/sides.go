@@ -1,0 +1,152 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"slices"
+
+	"rollcall/internal/base/text"
+	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/fleet/traffic"
+	"rollcall/lbsync/config"
+)
+
+// A Side is one service of a route.
+type Side struct {
+	Service string `json:"service"`
+	// Share is its percentage of the clients, as the route says.
+	Share int `json:"share"`
+	// Hosts is nil, and Prefix empty, for an unknown service.
+	Hosts  *HostCount `json:"hosts,omitempty"`
+	Prefix string     `json:"-"`
+	// Requests and Errors are those of the whole service in the last minute, by all its routes; empty for unknown.
+	Requests string `json:"service_requests,omitempty"`
+	Errors   string `json:"service_errors,omitempty"`
+}
+
+// A HostCount says how many of a service's hosts get requests and pass their checks.
+type HostCount struct {
+	Healthy int `json:"healthy"`
+	All     int `json:"all"`
+}
+
+// String returns a text such as "2 of 3"; empty for nil.
+func (c *HostCount) String() string {
+	if c == nil {
+		return ""
+	}
+	return fmt.Sprintf("%d of %d", c.Healthy, c.All)
+}
+
+// A side is what is known of a service by the name that routes use. Load balancers may have one name for several prefixes.
+type side struct {
+	services []*snapshot.Service
+	hosts    *HostCount // nil until it is needed
+	traffic  hoststate.Traffic
+	// health and note are what the load balancers with routes have counted.
+	health Health
+	note   string
+}
+
+// addSides finds the services by their names. Without reports, one in /services has the name of its directory.
+func (s *Status) addSides() {
+	s.sides = map[string]*side{}
+	for i := 0; len(s.routes.routes) > 0 && i < len(s.snap.Services); i++ {
+		one := s.snap.Services[i]
+		names := one.Names()
+		if len(names) == 0 && path.Dir(one.Prefix) == config.ServicesDir {
+			names = []string{path.Base(one.Prefix)}
+		}
+		for _, name := range names {
+			s.sides[name] = cmp.Or(s.sides[name], &side{health: OK})
+			s.sides[name].services = append(s.sides[name].services, one)
+		}
+		for b := range one.Reporting {
+			s.sides[b.Service].add(b, s.routes.reportOf(b) != nil)
+		}
+	}
+}
+
+func (one *side) add(b *hoststate.Balancer, takesRoutes bool) {
+	switch one.traffic.Add(b); {
+	case !takesRoutes || !b.Runs():
+	case b.Traffic.FailsNow():
+		one.health, one.note = Outage, "most requests to service "+b.Service+" fail or hang"
+	case b.Traffic.Verdict == traffic.Degraded && one.health == OK:
+		one.health, one.note = Degraded, "some requests to service "+b.Service+" fail"
+	}
+}
+
+// countedHealth returns the worst that was counted for a service with clients of a route.
+func (s *Status) countedHealth(r *Route) (health Health, note string) {
+	health, target := OK, r.Shown()
+	for _, name := range [...]string{target.First, target.Second} {
+		if one := s.sides[name]; one != nil && one.health.Rank() > health.Rank() && s.routes.getsClients(target, name) {
+			health, note = one.health, one.note
+		}
+	}
+	return health, note
+}
+
+// hostsOf counts the hosts of a known service.
+func (s *Status) hostsOf(name string) *HostCount {
+	one := s.sides[name]
+	if one.hosts != nil {
+		return one.hosts
+	}
+	one.hosts = &HostCount{}
+	for _, service := range one.services {
+		one.hosts.Healthy += service.Healthy(s.snap.At)
+		for i := range service.Hosts {
+			if h := &service.Hosts[i]; h.State != hoststate.WordGone && !service.Missing[h.Name].IsReplaced {
+				one.hosts.All++
+			}
+		}
+	}
+	all := s.routes.reports // nginx reports no failed hosts, but lbsync probes the sides of splits.
+	if slices.ContainsFunc(all, func(r route.Report) bool { return r.Has(name) }) && !slices.ContainsFunc(all, func(r route.Report) bool { return r.IsHealthy(name) }) {
+		one.hosts.Healthy = 0
+	}
+	return one.hosts
+}
+
+// SidesOf returns those of a route's [Route.Shown] target.
+func (s *Status) SidesOf(r *Route) []Side {
+	all := []Side{}
+	for each := range r.Shown().Sides {
+		found := Side{Service: each.Service, Share: each.Share}
+		if one := s.sides[each.Service]; one != nil {
+			found.Hosts, found.Prefix, found.Requests, found.Errors = s.hostsOf(each.Service), one.services[0].Prefix, one.traffic.Rate(), one.traffic.ErrorShare()
+		}
+		all = append(all, found)
+	}
+	return all
+}
+
+// rollback returns the advice that takes a route's clients away from a service that fails, and a space; empty if no service that works
+// has a share in it, or had one before.
+func (s *Status) rollback(r *Route) string {
+	works := func(name string) bool {
+		return s.sides[name] != nil && s.sides[name].health == OK && s.hostsOf(name).Healthy > 0
+	}
+	to := cmp.Or(r.Target.Among(works), s.previous[r.Name].Among(works))
+	if to.First == "" || to == r.Target {
+		return ""
+	}
+	return fmt.Sprintf(`Roll back with "registry route set %s %s". `, text.ShellWord(string(r.Name)), to)
+}
+
+// rollbackFrom returns that of the first route that has one, and sends clients to a service with one of some names.
+func (s *Status) rollbackFrom(names []string) string {
+	for _, name := range names {
+		for i := 0; s.routes.leads[name].hasShare && i < len(s.routes.routes); i++ {
+			if r := &s.routes.routes[i]; r.Target.ShareOf(name) > 0 && s.routes.getsClients(r.Target, name) && s.rollback(r) != "" {
+				return s.rollback(r)
+			}
+		}
+	}
+	return ""
+}

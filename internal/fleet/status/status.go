@@ -1,0 +1,97 @@
+// Package status says whether services, routes and the cluster are well. It is the only judge of that, for the commands and the page, and
+// it is pure.
+package status
+
+import (
+	"slices"
+
+	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/snapshot"
+)
+
+// Status is the verdict on a snapshot.
+type Status struct {
+	Health    Health     `json:"health"`
+	Nodes     []Node     `json:"nodes"`
+	Balancers []Balancer `json:"balancers"`
+	// Services are sorted by prefix.
+	Services []*Service `json:"services"`
+	// Routes are sorted: those with problems first, then splits.
+	Routes []Route `json:"routes,omitempty"`
+	// Problems are sorted by severity, the worst first.
+	Problems []Problem `json:"problems"`
+	// Denied are the directories that the caller may not read. The status does not cover them.
+	Denied []string `json:"denied,omitempty"`
+
+	snap     *snapshot.Snapshot
+	routes   *routeList
+	sides    map[string]*side // by the names of services in lbsync.yaml
+	previous map[route.Name]route.Target
+	listed   map[string]int // the places of the problems, by their texts
+}
+
+// A Cluster is what a caller knows besides the keys. Each part may be empty.
+type Cluster struct {
+	Nodes []Node
+	// Machines are those that have joined, and Tokens the reusable ones that are about to expire.
+	Machines []Machine
+	Tokens   []Token
+	// Previous has the targets that some routes had before their present ones.
+	Previous map[route.Name]route.Target
+}
+
+// A Judge gives verdicts. It keeps those on routes, which may be many, for as long as they do not change. The zero value is ready for use.
+type Judge struct {
+	of     *snapshot.Routes
+	routes *routeList
+}
+
+// Status judges a snapshot of all services.
+func (j *Judge) Status(snap *snapshot.Snapshot, c Cluster) *Status {
+	if j.of != snap.Routes {
+		j.of, j.routes = snap.Routes, newRouteList(snap.Routes)
+	}
+	s := &Status{
+		Nodes: c.Nodes, Balancers: []Balancer{}, Services: []*Service{}, Problems: []Problem{}, Denied: snap.Denied,
+		snap: snap, routes: j.routes, previous: c.Previous, listed: map[string]int{},
+	}
+	s.addNodes()
+	for _, b := range snap.Balancers {
+		s.addBalancer(b)
+	}
+	s.addSides()
+	for _, one := range snap.Services {
+		s.addService(one)
+	}
+	s.addRoutes()
+	s.addJoined(c.Machines, c.Tokens)
+	s.addBlindSpots()
+	slices.SortStableFunc(s.Problems, func(a, b Problem) int { return b.Severity.Rank() - a.Severity.Rank() })
+	if s.Health = worst(s.Problems); s.Health == NoBalancer { // That is only a notice.
+		s.Health = OK
+	}
+	return s
+}
+
+// add lists each problem once. One that several services have belongs to none of them.
+func (s *Status) add(problems ...Problem) {
+	for _, p := range problems {
+		if i, is := s.listed[p.Text]; !is {
+			s.listed[p.Text], s.Problems = len(s.Problems), append(s.Problems, p)
+		} else if s.Problems[i].Service != p.Service {
+			s.Problems[i].Service = ""
+		}
+	}
+}
+
+// addBlindSpots adds what the snapshot lacks, if that may hide a problem.
+func (s *Status) addBlindSpots() {
+	if err := s.snap.NoHistory; err != nil {
+		s.add(Problem{Severity: Unknown, Text: "Failed to check for hosts without heartbeats: " + err.Error(), Action: "Check the version and the log of the node."})
+	}
+	if prefix := s.snap.Hidden; prefix != "" {
+		s.add(Problem{
+			Severity: Unknown, Service: prefix, Text: "Failed to check the service " + prefix + ": access denied", Action: "Use a credential whose rule has secrets: true.",
+		})
+	}
+}

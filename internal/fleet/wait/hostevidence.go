@@ -1,0 +1,109 @@
+package wait
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/fleet/snapshot"
+	"rollcall/lbsync/drain"
+	"rollcall/registry/client"
+)
+
+// A report counts only if it is younger than the change. It proves that by naming the id of the host's drain mark, by the hash of a value
+// that was never there before, or by naming the id of a question, see [drain.Question].
+
+// reportLag is how old a report is taken to be at most where nothing proves its age: with an older lbsync, or without the right to ask.
+const reportLag = rereadPeriod
+
+// AboutHosts returns questions to the balancers of services. Their keys are those of [drain.Question].
+func AboutHosts(c *client.Client) Questions {
+	_, value := drain.Question("", "")
+	return Questions{Client: c, Value: value}
+}
+
+// A question is the latest one of a [Host].
+type question struct {
+	id      string // empty: none
+	about   snapshot.Registration
+	keys    Questions
+	refused bool
+}
+
+// ask makes sure that there is a question about the entry as it is now, if one is needed and allowed. It returns its id.
+func (w *Host) ask(ctx context.Context, s observation) (id string, err error) {
+	q := &w.question
+	if q.id != "" && q.about != s.Registration {
+		q.id = ""
+	}
+	if q.id == "" && (q.refused || !w.needsQuestion(s)) {
+		return "", nil
+	}
+	if q.id == "" {
+		*q = question{id: drain.NewID(), about: s.Registration, keys: AboutHosts(w.src.Client)}
+	}
+	for _, b := range s.Balancers {
+		if b.Member == "" {
+			continue
+		}
+		key, _ := drain.Question(b.Prefix, q.id)
+		switch err := q.keys.Ask(ctx, key); {
+		case err == nil, client.IsOutcomeUnknown(err) && ctx.Err() == nil:
+		case client.IsUnavailable(err) || ctx.Err() != nil:
+			return "", err
+		case snapshot.IsDenied(err):
+			*q = question{refused: true}
+			return "", nil
+		default:
+			return "", fmt.Errorf("query the load balancers of %s: %w", b.Prefix, err)
+		}
+	}
+	return q.id, nil
+}
+
+func (w *Host) needsQuestion(s observation) bool {
+	if w.condition.missing(s) != "" {
+		return false
+	}
+	return slices.ContainsFunc(s.Balancers, func(b hoststate.Balancer) bool {
+		hasID := s.Mark.ID != "" || w.valueIsUnique && (s.Exists || w.answers[idOf(&b)].IsMet)
+		return b.Member != "" && (!w.condition.goal.IsDeparture() || !hasID || w.mayBeOlder(s, &b))
+	})
+}
+
+// mayBeOlder reports whether a balancer's report may be from before the host registered.
+func (w *Host) mayBeOlder(s observation, b *hoststate.Balancer) bool {
+	h := w.condition.host(s, b)
+	return !w.listed[idOf(b)] && !b.Lists(hoststate.Host{Key: h.Key}) && !b.Proves(h)
+}
+
+// judge returns the answer of each balancer, and of each that has vanished before it met the condition.
+func (w *Host) judge(ctx context.Context, s observation) (answers []Answer) {
+	if w.began.IsZero() {
+		w.began = time.Now()
+	}
+	present, gone := map[Identity]bool{}, w.condition.goal.IsDeparture()
+	for i := range s.Balancers {
+		b := &s.Balancers[i]
+		a, reason := w.condition.check(s, b)
+		switch {
+		case !a.IsMet:
+		case gone && w.mayBeOlder(s, b) && time.Since(w.began) < reportLag:
+			a.IsMet, a.Text = false, "its report may predate the host's registration"
+		case time.Since(w.back) < reportLag: // The registry may have started again with earlier reports, or without some members.
+			a.IsMet, a.Text = false, "its report may predate the registry outage"
+		}
+		w.listed[idOf(b)] = w.listed[idOf(b)] || b.Lists(hoststate.Host{Key: w.condition.name(b)})
+		present[a.Identity] = present[a.Identity] || !a.IsMet && !b.Ended && (b.Label != "" || b.Reports() && gone)
+		if answers = append(answers, a); reason != hoststate.Unanswered { // That passes in a moment.
+			w.note(idOf(b), a)
+		}
+	}
+	for _, a := range w.census.Update(ctx, w.src, present) {
+		answers = append(answers, a)
+		w.note(fmt.Sprint(a.Identity), a)
+	}
+	return answers
+}

@@ -1,0 +1,115 @@
+// Package wait waits until all load balancers have confirmed something. It follows the registry, asks the load balancers for new reports,
+// and remembers those that vanish. A caller supplies the condition; that for a host is [Host].
+//
+// A wait ends on evidence from every load balancer, never on silence or elapsed time.
+package wait
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"rollcall/internal/base/text"
+	"rollcall/registry/client"
+)
+
+// An Error says why a wait has ended without its condition.
+type Error struct {
+	// Unknown is true if the condition may be met, but some load balancers do not tell.
+	Unknown bool
+	message string
+}
+
+func (e *Error) Error() string { return e.message }
+
+// Errorf returns an error without control characters.
+func Errorf(unknown bool, format string, args ...any) *Error {
+	return &Error{unknown, text.Printable(fmt.Sprintf(format, args...))}
+}
+
+// Timeout returns the error for a subject that has not reached a goal, such as "served everywhere", within a limit.
+func Timeout(unknown bool, subject, goal string, limit time.Duration, reasons string) *Error {
+	if unknown {
+		return Errorf(true, "cannot confirm that %s is %s after %v: %s", subject, goal, limit, reasons)
+	}
+	return Errorf(false, "%s is not %s within %v: %s", subject, goal, limit, reasons)
+}
+
+// A Watcher follows some keys, and all below them.
+type Watcher struct {
+	period  time.Duration
+	changed chan struct{} // one slot
+	cancel  func()
+	group   sync.WaitGroup
+}
+
+// Watch begins after an index. A watch may miss a change, so the registry is also read after each period without one.
+func Watch(ctx context.Context, c *client.Client, period time.Duration, after uint64, keys ...string) *Watcher {
+	w := &Watcher{period: period, changed: make(chan struct{}, 1)}
+	ctx, w.cancel = context.WithCancel(ctx)
+	for _, key := range keys {
+		w.group.Go(func() { w.watch(ctx, c, key, after) })
+	}
+	return w
+}
+
+func (w *Watcher) watch(ctx context.Context, c *client.Client, key string, after uint64) {
+	watcher := c.Watch(key, client.WatchOptions{AfterIndex: after, Recursive: true})
+	for ctx.Err() == nil {
+		_, err := watcher.Next(ctx)
+		switch {
+		case client.IsLostPlace(err):
+			watcher = c.Watch(key, client.WatchOptions{Recursive: true})
+		case err != nil && !client.IsUnavailable(err):
+			return
+		}
+		w.Wake()
+	}
+}
+
+// Close ends the watches.
+func (w *Watcher) Close() {
+	w.cancel()
+	w.group.Wait()
+}
+
+// A Condition reads the registry, and reports whether the wait is over.
+type Condition func(context.Context) (isOver bool, err error)
+
+// Until checks a condition after each change, until it is over. It goes on while no node answers. When the time is up, it
+// returns the error of the last complete check, which may be nil.
+func (w *Watcher) Until(ctx context.Context, deadline time.Time, check Condition) (isOver bool, err error) {
+	waiting, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	var last error
+	for {
+		select {
+		case <-waiting.Done():
+			return false, cmp.Or(ctx.Err(), last)
+		case <-w.changed:
+		case <-time.After(w.period):
+		}
+		switch isOver, err := check(waiting); {
+		case isOver:
+			return true, nil
+		case waiting.Err() != nil:
+		case err != nil && !IsTransient(err):
+			return false, err
+		default:
+			last = err
+		}
+	}
+}
+
+// Wake has the next check come immediately.
+func (w *Watcher) Wake() {
+	select {
+	case w.changed <- struct{}{}:
+	default:
+	}
+}
+
+// IsTransient reports whether a request has failed only because no node answered.
+func IsTransient(err error) bool { return client.IsUnavailable(err) || client.IsOutcomeUnknown(err) }
