@@ -5,10 +5,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"net/http/httptest"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -74,8 +76,8 @@ func (n *scrapedNode) run(minutes int) {
 			time.Sleep(10 * time.Second)
 		}
 		answer := httptest.NewRecorder()
-		handler.ServeHTTP(answer, httptest.NewRequest("GET", "/metrics", nil))
-		start := []string{"", "process_start_time_seconds", "", fmt.Sprint(n.started.Unix())}
+		handler.ServeHTTP(answer, httptest.NewRequest(http.MethodGet, "/metrics", nil))
+		start := []string{"", "process_start_time_seconds", "", strconv.FormatInt(n.started.Unix(), 10)}
 		for _, found := range append(scrapedSeries.FindAllStringSubmatch(answer.Body.String(), -1), start) {
 			name := fmt.Sprintf(`%s{job="rollcall",instance="a",%s}`, found[1], found[2])
 			n.series[name] = append(n.series[name], found[3])
