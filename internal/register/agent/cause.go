@@ -37,7 +37,7 @@ func causeOf(err error) string {
 		return timeout.Error()
 	}
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		return "command failed: " + exit.ProcessState.String()
+		return "command failed: " + exit.String()
 	}
 	if errno, ok := errors.AsType[syscall.Errno](err); ok {
 		return errno.Error()
