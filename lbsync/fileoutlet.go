@@ -33,6 +33,8 @@ type routeRenderer interface {
 	ForRouteRules(file []byte) []byte
 	// Avoid reports whether the next rendering avoids the reason for which the balancer has refused a file.
 	Avoid(refusal error) bool
+	// DirectServices returns those that the operator's own rules lead to, or nil if they may lead to any.
+	DirectServices() map[string]bool
 }
 
 // loadedRoutes are a plan that a balancer has loaded, with the outcome.
@@ -131,7 +133,11 @@ func (o *fileOutlet) confirm(seen live.Observation) {
 	if isOfRoutes {
 		err = nil
 	}
-	o.loaded.Store(&loadedRoutes{o.taken, outcome{done: err == nil, isBehind: o.settle(seen), findings: o.refused.addTo(findings), err: err}})
+	result := outcome{done: err == nil, isBehind: o.settle(seen), findings: o.refused.addTo(findings), err: err}
+	if renderer, ok := optional[routeRenderer](o.target.conf); ok {
+		result.direct = renderer.DirectServices()
+	}
+	o.loaded.Store(&loadedRoutes{o.taken, result})
 	o.target.router.wake()
 }
 

@@ -32,6 +32,8 @@ type RouteMap interface {
 // A routeReviewer is a [RouteMap] that can read the operator's own configuration.
 type routeReviewer interface {
 	Review(table route.Table) route.Findings
+	// DirectServices returns those that the operator's own rules lead to, or nil if they may lead to any.
+	DirectServices() map[string]bool
 }
 
 // ownRoutes matches the files of routes that lbsync has written.
@@ -108,7 +110,7 @@ func (o *mapOutlet) apply(ctx context.Context, plan *routePlan) outcome {
 	}
 	o.plan, o.isNew, o.result = plan, false, outcome{done: err == nil, isBehind: isBehind, err: err}
 	if reviewer, ok := o.routes.(routeReviewer); ok {
-		o.result.findings = reviewer.Review(plan.table)
+		o.result.findings, o.result.direct = reviewer.Review(plan.table), reviewer.DirectServices()
 	}
 	return o.result
 }

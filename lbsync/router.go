@@ -57,10 +57,11 @@ type router struct {
 	// tookEffect gets a signal for each such plan. It has one slot, or is nil.
 	tookEffect chan<- struct{}
 
-	failingSince time.Time      // zero: the latest round has worked
-	logged       *routePlan     // the latest one that the balancer has run
-	findings     route.Findings // about that one
-	reportKey    string         // where the registry has the report; only [reportRoutes] uses it
+	failingSince time.Time       // zero: the latest round has worked
+	logged       *routePlan      // the latest one that the balancer has run
+	findings     route.Findings  // about that one
+	direct       map[string]bool // of the latest outcome that was done
+	reportKey    string          // where the registry has the report; only [reportRoutes] uses it
 
 	mu     sync.Mutex // guards report
 	report route.Report
@@ -140,7 +141,9 @@ type outcome struct {
 	// isBehind reports whether an old worker may still use another route for a name. It may be nil.
 	isBehind func(route.Name) bool
 	findings route.Findings
-	err      error
+	// direct has the services that the operator's own rules lead to, and perhaps other names. It is nil if they may lead to any.
+	direct map[string]bool
+	err    error
 }
 
 const (
@@ -242,7 +245,7 @@ func (r *router) succeed(previous *router) {
 		}
 	}
 	r.checks.succeed(previous.checks)
-	r.isNew, r.bypassed = previous.isNew, previous.bypassed
+	r.isNew, r.bypassed, r.direct = previous.isNew, previous.bypassed, previous.direct
 	report := previous.snapshot()
 	r.report.Member, r.report.Problems, r.report.Error = report.Member, report.Problems, report.Error // They are not logged again.
 	r.failingSince, r.logged, r.findings, r.reportKey = previous.failingSince, previous.logged, previous.findings, previous.reportKey
@@ -279,7 +282,7 @@ func (r *router) round(ctx context.Context, isOnly bool) error {
 	}
 	result := r.outlet.apply(ctx, plan)
 	if stopped && errors.Is(result.err, errRoutesNotRun) {
-		result = outcome{done: true}
+		result = outcome{done: true, direct: result.direct}
 	}
 	r.publish(plan, result, stopped)
 	return result.err

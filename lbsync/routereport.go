@@ -21,7 +21,10 @@ func (r *router) publish(plan *routePlan, result outcome, stopped bool) {
 	next.Stopped, next.Error = stopped, r.lastingError(result.err)
 	next.Problems, next.MoreProblems, next.Answers = nil, 0, nil
 	if result.done { // Else the latest findings stay, so that they do not come and go with each change.
-		r.findings = result.findings
+		r.findings, r.direct = result.findings, result.direct
+	}
+	if next.RoutesOnly, next.Direct = r.direct != nil && next.Error == "", nil; next.RoutesOnly {
+		next.Direct = slices.DeleteFunc(slices.Clone(plan.services), func(name string) bool { return !r.direct[name] })
 	}
 	problems := slices.Concat(plan.problems, plan.statesOf(r.findings))
 	for _, isServed := range []bool{true, false} {

@@ -174,7 +174,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 	if conf.RoutesMap != "" && d.runtime != nil {
 		target.RouteMap = &routeMap{
 			path: conf.RoutesMap, runtime: d.runtime, master: d.master, old: d.old, workers: map[int]*workerMap{},
-			operators: d.operatorSections, loading: d.loading,
+			operators: d.operatorSections, loading: d.loading, hasTemplate: conf.Template != "",
 		}
 	}
 	return target, nil

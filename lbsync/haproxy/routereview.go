@@ -11,10 +11,19 @@ import (
 // Review returns what the operator's rules and listeners do wrong with the routes.
 func (m *routeMap) Review(table route.Table) route.Findings { return m.rules().Review(table) }
 
+// DirectServices returns the backends that the operator's own rules lead to, or nil if they may lead to any.
+func (m *routeMap) DirectServices() map[string]bool {
+	if m.rules(); m.hasTemplate { // It may put the hosts of a service into any backend.
+		return nil
+	}
+	return m.direct
+}
+
 // rules reads the files once for each worker: a later edit does not apply until the next reload.
 func (m *routeMap) rules() *haproxyrules.Config {
 	if m.config == nil {
-		m.config = haproxyrules.NewConfig(m.loading().proxies(), m.path)
+		l := m.loading()
+		m.config, m.direct = haproxyrules.NewConfig(l.proxies(), m.path), readRoutes(unique(append(slices.Clone(l.files), l.own)), m.path)
 	}
 	return m.config
 }

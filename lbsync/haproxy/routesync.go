@@ -28,11 +28,13 @@ type routeMap struct {
 	old             *oldWatch
 	operators       func(written []string) []namedSection // see [Driver.operatorSections]
 	loading         func() loading
+	hasTemplate     bool // whether the operator has one
 
 	pid      int    // of the serving worker; 0 for none
 	listing  string // its reply to cmdBackendNames
 	backends map[string]bool
 	config   *haproxyrules.Config // of the serving worker; nil: not read yet
+	direct   map[string]bool      // read together with config
 	workers  map[int]*workerMap
 	// rereadBackends is true if the next call of Backends has to ask, whatever the process id.
 	rereadBackends bool
@@ -92,7 +94,7 @@ func (m *routeMap) Backends(ctx context.Context) (names map[string]bool, isNew b
 // Succeed implements [lbsync.RouteMap]. A backend that the operator has removed from their file stays theirs until HAProxy reloads.
 func (m *routeMap) Succeed(previous lbsync.RouteMap) {
 	if p, ok := previous.(*routeMap); ok && p.path == m.path {
-		m.pid, m.listing, m.backends, m.config = p.pid, p.listing, p.backends, p.config
+		m.pid, m.listing, m.backends, m.config, m.direct = p.pid, p.listing, p.backends, p.config, p.direct
 	}
 }
 

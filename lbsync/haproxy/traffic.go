@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -186,12 +187,19 @@ type routes struct {
 // lacks reports whether it is known that no frontend leads to a backend.
 func (r *routes) lacks(backend string, load func() loading) bool {
 	if time.Since(r.readAt) >= routesInterval {
-		r.readAt, r.names = time.Now(), readRoutes(load().files)
+		r.readAt, r.names = time.Now(), readRoutes(load().files, "")
 	}
 	return r.names != nil && !r.names[backend]
 }
 
-func readRoutes(files []string) map[string]bool {
+var (
+	// choice matches the backend in the rules that follow routes, and setsRoute an action that gives them their input.
+	choice    = regexp.MustCompile(`^%\[var\(txn\.rc_route\),field\([13],:\)\]$`)
+	setsRoute = regexp.MustCompile(`^[^#]*\sset-var(?:-fmt)?\(txn\.rc_route[,)]`)
+)
+
+// readRoutes returns the backends that the files send requests to, apart from the routes in a map, or nil if any may get requests.
+func readRoutes(files []string, routesMap string) map[string]bool {
 	names, hasFrontend := map[string]bool{}, false
 	for _, path := range files {
 		text, err := smallfile.ReadBalancer(path)
@@ -204,7 +212,10 @@ func readRoutes(files []string) map[string]bool {
 				names[s.Name()] = true
 			}
 			for _, l := range s.Lines {
-				if len(l.Words) < 2 || l.Words[0] != "use_backend" && l.Words[0] != "default_backend" {
+				if routesMap != "" && setsRoute.MatchString(l.Text) && !strings.Contains(l.Text, "map_beg("+routesMap+")") {
+					return nil
+				}
+				if len(l.Words) < 2 || l.Words[0] != "use_backend" && l.Words[0] != "default_backend" || routesMap != "" && choice.MatchString(l.Words[1]) {
 					continue
 				}
 				if strings.ContainsAny(strings.Fields(l.Text)[1], "%$") {

@@ -36,10 +36,7 @@ func (d *Driver) findClashes(_ context.Context, written []string) map[string]str
 // are paths of lbsync's files.
 func (d *Driver) operatorUpstreams(written []string) map[string]string {
 	found := map[string]string{}
-	c, err := nginxconf.ReadSome(d.main, func(path string) bool { return !paths.IsAmong(path, written) })
-	if err != nil { // nginx itself says what is wrong with the files.
-		return found
-	}
+	c := nginxconf.ReadSome(d.main, func(path string) bool { return !paths.IsAmong(path, written) })
 	leadsToOwn := func(one *nginxconf.Directive) bool {
 		return c.Includes(one, d.conf.Config) || one.Name() == "" && paths.IsAmong(one.File.Path, []string{d.conf.Config})
 	}

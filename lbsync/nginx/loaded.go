@@ -26,6 +26,8 @@ type loadedConfig struct {
 	keepsClients bool
 	// files are those of lbsync that the worker may run.
 	files [][]byte
+	// targets are those of [nginxroutes.Targets].
+	targets map[string]bool
 }
 
 var (

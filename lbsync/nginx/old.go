@@ -12,6 +12,9 @@ import (
 	"sync"
 
 	"rollcall/internal/base/smallfile"
+	"rollcall/lbsync/internal/nginxconf"
+	"rollcall/lbsync/internal/nginxroutes"
+	"rollcall/lbsync/internal/paths"
 	"rollcall/lbsync/internal/procs"
 	"rollcall/lbsync/serving"
 )
@@ -31,6 +34,15 @@ type workerTable struct {
 	// files are those that were in place since the latest verified reload. A new worker runs one of them if exact is true.
 	files [][]byte
 	exact bool
+	// latest is the configuration of the newest worker; nil if none is visible.
+	latest *loadedConfig
+}
+
+// load reads the configuration of new workers, which run one of these files of lbsync.
+func (t *workerTable) load(files [][]byte, exact bool) *loadedConfig {
+	t.latest = newLoadedConfig(files, exact, readConfiguration(t.main))
+	t.latest.targets = nginxroutes.Targets(nginxconf.ReadSome(t.main, func(path string) bool { return !paths.IsAmong(path, []string{t.config}) }))
+	return t.latest
 }
 
 // noteFile remembers the file that is in place now.
@@ -52,17 +64,20 @@ func (t *workerTable) update(found processes) {
 	t.noteFile()
 	before := t.byPID
 	t.byPID = map[int]*worker{}
-	config := sync.OnceValue(func() *loadedConfig { return newLoadedConfig(t.files, t.exact, readConfiguration(t.main)) })
+	config := sync.OnceValue(func() *loadedConfig { return t.load(t.files, t.exact) })
 	for _, pid := range slices.Concat(found.serving(), found.leaving) {
 		if t.byPID[pid] = before[pid]; t.byPID[pid] == nil {
 			t.byPID[pid] = &worker{config: config(), unknown: before == nil && slices.Contains(found.leaving, pid)}
 		}
 	}
+	if len(t.byPID) == 0 {
+		t.latest = nil
+	}
 }
 
 // reloaded records that the workers which have replaced the previous ones run this file.
 func (t *workerTable) reloaded(file []byte, found processes) {
-	config := newLoadedConfig([][]byte{file}, true, readConfiguration(t.main))
+	config := t.load([][]byte{file}, true)
 	for _, pid := range found.serving() {
 		if t.byPID[pid] == nil {
 			t.byPID[pid] = &worker{config: config}

@@ -69,9 +69,9 @@ func (d *Driver) review() route.Findings {
 	if len(d.routes) == 0 {
 		return nil
 	}
-	c, err := nginxconf.ReadSome(d.main, func(path string) bool { return d.conf.Template != "" || !d.isOwn(path) }) // A template may have servers.
-	if err != nil {
-		return nil //nolint:nilerr // Nothing is proved.
+	c := nginxconf.ReadSome(d.main, func(path string) bool { return d.conf.Template != "" || !d.isOwn(path) }) // A template may have servers.
+	if c.Unread {
+		return nil
 	}
 	return nginxroutes.Review(c.Main, d.routes, d.upstreamNames())
 }
@@ -94,6 +94,30 @@ func (routedDriver) ForRouteRules(file []byte) []byte {
 		return file
 	}
 	return slices.Concat(file, []byte("\n"+WithoutRoutes))
+}
+
+// DirectServices returns those that the operator's own directives lead to, or nil if they may lead to any. The files count as they were
+// when the workers started, if these are visible.
+func (d routedDriver) DirectServices() map[string]bool {
+	if d.conf.Template != "" { // It may put the hosts of a service into any upstream.
+		return nil
+	}
+	var targets map[string]bool
+	if loaded := d.workers.latest; loaded != nil {
+		targets = loaded.targets
+	} else {
+		targets = nginxroutes.Targets(nginxconf.ReadSome(d.main, func(path string) bool { return !d.isOwn(path) }))
+	}
+	if targets == nil {
+		return nil
+	}
+	direct := map[string]bool{}
+	for service, upstream := range d.upstreamNames() {
+		if targets[strings.ToLower(upstream)] {
+			direct[service] = true
+		}
+	}
+	return direct
 }
 
 // Avoid reports whether the next rendering avoids the reason for which nginx has refused a file.

@@ -74,10 +74,7 @@ var hashSize = regexp.MustCompile(`^(?:map|variables)_hash_(?:bucket|max)_size$`
 
 // hashSizes returns the operator's directives that limit the maps and variables of lbsync's file.
 func (d *Driver) hashSizes() (lines string) {
-	c, err := nginxconf.ReadSome(d.main, func(path string) bool { return !d.isOwn(path) })
-	if err != nil { // nginx itself says what is wrong with the files.
-		return ""
-	}
+	c := nginxconf.ReadSome(d.main, func(path string) bool { return !d.isOwn(path) })
 	seen := map[string]bool{} // A duplicate is not the candidate's fault.
 	for _, block := range c.Main.Find(d.marker.block()) {
 		for _, one := range block.Inside() {

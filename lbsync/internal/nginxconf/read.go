@@ -78,6 +78,10 @@ type Config struct {
 	Main *Directive
 	// Files has each file once.
 	Files []*File
+	// Unread is true if nginx may read more than this: a file or a directory could not be read, or the configuration has no end.
+	Unread bool
+	// LacksDirectory is true if that of an include pattern does not exist. An nginx in a container may have it.
+	LacksDirectory bool
 
 	byPath    map[string]*File
 	byPattern map[string][]string
@@ -94,13 +98,32 @@ const (
 )
 
 // Read reads the main file and all that it includes.
-func Read(path string) (c *Config, err error) { return ReadSome(path, nil) }
+func Read(path string) (c *Config, err error) { return read(path, nil) }
 
-// ReadSome is [Read], but files are empty if they are not wanted or cannot be read. With nil it is the same as Read.
-func ReadSome(path string, wanted func(path string) bool) (c *Config, err error) {
+// ReadSome is [Read], but files are empty if they are not wanted or cannot be read.
+func ReadSome(path string, wanted func(path string) bool) *Config {
+	c, _ := read(path, wanted) // Unread stands for the errors.
+	return c
+}
+
+func read(path string, wanted func(path string) bool) (c *Config, err error) {
 	c = &Config{byPath: map[string]*File{}, byPattern: map[string][]string{}, dir: filepath.Dir(path), wanted: wanted}
-	c.Main, err = c.read(path, nil)
+	c.Main, err = c.readOrSkip(path, nil)
 	return c, err
+}
+
+// readOrSkip reads a file. For [ReadSome], it returns an empty one instead of an error.
+func (c *Config) readOrSkip(path string, above []string) (*Directive, error) {
+	if c.wanted == nil {
+		return c.read(path, above)
+	}
+	if c.wanted(path) {
+		if whole, err := c.read(path, above); err == nil {
+			return whole, nil
+		}
+		c.Unread = true
+	}
+	return parse(&File{Path: path})
 }
 
 // read reads a file. Above are the files that lead to it.
@@ -109,16 +132,12 @@ func (c *Config) read(path string, above []string) (*Directive, error) {
 		return nil, fmt.Errorf("%w: include loop: %s includes %s. Remove one of these include lines, or narrow its pattern",
 			ErrEndless, path, strings.Join(slices.Concat(above[i+1:], []string{path}), ", which includes "))
 	}
-	file := &File{Path: path}
-	if c.wanted == nil || c.wanted(path) {
-		if found, err := c.file(path); err == nil {
-			file = found
-		} else if c.wanted == nil {
-			return nil, err
-		}
+	file, err := c.file(path)
+	if err != nil {
+		return nil, err
 	}
 	c.inclusions, c.size = c.inclusions+1, c.size+len(file.Text)
-	if c.inclusions > maxInclusions || c.size > maxSize {
+	if c.isTooLarge() {
 		return nil, fmt.Errorf("%w: at %s, it has included more than %d files or %d MiB", ErrEndless, path, maxInclusions, maxSize>>20)
 	}
 	whole, err := parse(file)
@@ -134,6 +153,8 @@ func (c *Config) read(path string, above []string) (*Directive, error) {
 	}
 	return whole, nil
 }
+
+func (c *Config) isTooLarge() bool { return c.inclusions > maxInclusions || c.size > maxSize }
 
 func (c *Config) file(path string) (*File, error) {
 	if file := c.byPath[path]; file != nil {
@@ -166,15 +187,35 @@ func (c *Config) include(d *Directive, above []string) (files []*Directive, err 
 		paths, _ = filepath.Glob(c.pattern(d)) // nginx says what is wrong with the pattern.
 		paths = slices.DeleteFunc(paths, func(path string) bool { return !c.Includes(d, path) })
 		c.byPattern[d.Words[1]] = paths
+		if pattern := c.pattern(d); hasWildcard(pattern) {
+			c.checkDirectories(filepath.Dir(pattern))
+		} else if len(paths) == 0 && c.wanted != nil && c.wanted(pattern) {
+			c.Unread = true
+		}
 	}
 	for _, path := range paths {
-		file, err := c.read(path, above)
-		if err != nil {
+		file, err := c.readOrSkip(path, above)
+		if err != nil || c.isTooLarge() {
 			return nil, err
 		}
 		files = append(files, file)
 	}
 	return files, nil
+}
+
+func hasWildcard(pattern string) bool { return strings.ContainsAny(pattern, "*?[") }
+
+// checkDirectories records whether those of a pattern can be listed. [filepath.Glob] ignores the errors.
+func (c *Config) checkDirectories(pattern string) {
+	dirs := []string{pattern}
+	if hasWildcard(pattern) {
+		c.checkDirectories(filepath.Dir(pattern))
+		dirs, _ = filepath.Glob(pattern) // nginx says what is wrong with the pattern.
+	}
+	for _, dir := range dirs {
+		_, err := os.ReadDir(dir)
+		c.Unread, c.LacksDirectory = c.Unread || errors.Is(err, fs.ErrPermission), c.LacksDirectory || errors.Is(err, fs.ErrNotExist)
+	}
 }
 
 func (c *Config) pattern(include *Directive) string {
