@@ -4,12 +4,14 @@ import (
 	"context"
 	"net"
 	"net/http"
+	"strings"
 	"testing"
 
 	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/route/routetest"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
+	"rollcall/lbsync/nginx"
 )
 
 // A browser connects before it has a request. nginx's old worker keeps that connection, with its routes.
@@ -37,4 +39,14 @@ func TestRouteWaitsForOldNginxWorkers(t *testing.T) {
 		t.Errorf("the old worker answers %q", got)
 	}
 	s.awaitAnswer(t, "a.test", "green", "")
+}
+
+func TestRouteRulesInAnIncludeWithinALine(t *testing.T) {
+	t.Parallel()
+	rules := strings.Join(nginx.RouteRules, "\n")
+	s := editedNginx(t, "\n"+rules, " include rules.inc;")
+	s.Write(t, "rules.inc", rules)
+	s.run(t)
+	s.shift(t, "web")
+	s.Await(t, "a.test/", "web")
 }

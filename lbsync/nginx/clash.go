@@ -36,7 +36,7 @@ func (d *Driver) findClashes(_ context.Context, written []string) map[string]str
 // are paths of lbsync's files.
 func (d *Driver) operatorUpstreams(written []string) map[string]string {
 	found := map[string]string{}
-	c := nginxconf.ReadSome(d.main, func(path string) bool { return !paths.IsAmong(path, written) })
+	c := readWithout(d.main, written...)
 	leadsToOwn := func(one *nginxconf.Directive) bool {
 		return c.Includes(one, d.conf.Config) || one.Name() == "" && paths.IsAmong(one.File.Path, []string{d.conf.Config})
 	}

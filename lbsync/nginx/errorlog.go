@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"strings"
 
-	"rollcall/internal/base/smallfile"
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/internal/nginxconf"
 )
 
 const (
@@ -24,13 +24,8 @@ const (
 	quoteLimit = 5
 )
 
-var (
-	// errorLogForm matches the directive error_log of the main block. Inside http and stream it has another meaning.
-	errorLogForm = regexp.MustCompile(`(?m)^[ \t]*error_log[ \t]+(?:"([^"\n]+)"|'([^'\n]+)'|([^\s;"']+))`)
-	blockForm    = regexp.MustCompile(`(?m)^[ \t]*(?:http|stream)\s*\{`)
-	// logLineForm is "2026/11/25 10:43:21 [emerg] 123#123: text".
-	logLineForm = regexp.MustCompile(`^\S+ \S+ (\[(?:emerg|alert|crit|error)\]) (\d+)#\d+: (.*)$`)
-)
+// logLineForm is "2026/11/25 10:43:21 [emerg] 123#123: text".
+var logLineForm = regexp.MustCompile(`^\S+ \S+ (\[(?:emerg|alert|crit|error)\]) (\d+)#\d+: (.*)$`)
 
 // An errorLog has the lines that nginx writes into its error log after openErrorLog. The zero value has no lines.
 type errorLog struct {
@@ -41,11 +36,11 @@ type errorLog struct {
 // openErrorLog finds the log through the main configuration file and starts at its present end. If the log is not
 // readable, the result has no lines.
 func openErrorLog(main, prefix string) errorLog {
-	text, err := smallfile.ReadBalancer(main)
-	if err != nil {
+	c := nginxconf.ReadSome(main, func(path string) bool { return path == main })
+	if len(c.Files) == 0 {
 		return errorLog{}
 	}
-	path := errorLogPath(string(text))
+	path := errorLogPath(c)
 	if !filepath.IsAbs(path) && prefix != "" {
 		path = filepath.Join(prefix, path)
 	}
@@ -56,16 +51,13 @@ func openErrorLog(main, prefix string) errorLog {
 	return errorLog{path: path, from: info.Size()}
 }
 
-// errorLogPath returns the path in the main block of a configuration, or the default one.
-func errorLogPath(text string) string {
-	if at := blockForm.FindStringIndex(text); at != nil {
-		text = text[:at[0]]
+// errorLogPath returns the path in the main block of a configuration, or the default one. Inside http and stream, error_log has another
+// meaning.
+func errorLogPath(c *nginxconf.Config) string {
+	if found := c.Main.Find("error_log"); len(found) > 0 && len(found[0].Words) > 1 {
+		return found[0].Words[1]
 	}
-	found := errorLogForm.FindStringSubmatch(text)
-	if found == nil {
-		return defaultErrorLog
-	}
-	return found[1] + found[2] + found[3]
+	return defaultErrorLog
 }
 
 // newErrors returns the level and text of the new errors without duplicates. It returns only those of the given

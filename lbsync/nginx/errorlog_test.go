@@ -19,9 +19,10 @@ func TestErrorLogPath(t *testing.T) {
 		"error_log 'logs/c.log';":                 "logs/c.log",
 		"# error_log /a;\nerror_log stderr;":      "stderr",
 		"http {\n error_log /of/http;\n}\n":       defaultErrorLog,
+		"events {} http {} error_log /a;":         "/a",
 		"error_log /a;\nhttp {\n error_log /b;\n": "/a",
 	} {
-		if got := errorLogPath(text); got != want {
+		if got := errorLogPath(configOf(t, text)); got != want {
 			t.Errorf("%q: got %q, want %q", text, got, want)
 		}
 	}

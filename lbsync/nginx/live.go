@@ -29,6 +29,9 @@ func (d *Driver) Sync(ctx context.Context, file []byte) (lbsync.SyncResult, erro
 		result.IncompleteReason = "no nginx process is visible, so old workers may still have requests"
 	}
 	if d.conf.Verify == "" {
+		if loaded := d.workers.latest; visible && loaded != nil && loaded.lacksOwn {
+			result.IncompleteReason = "nginx does not include " + d.conf.Config + ": " + d.marker.includeHint() + ", and reload nginx"
+		}
 		result.FileUnknown = true
 		return result, nil
 	}

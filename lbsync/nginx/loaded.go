@@ -6,6 +6,9 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"rollcall/lbsync/internal/nginxconf"
+	"rollcall/lbsync/internal/nginxroutes"
 )
 
 // A loadedConfig is what matters of the configuration that a worker runs, to tell where it may send requests.
@@ -28,6 +31,8 @@ type loadedConfig struct {
 	files [][]byte
 	// targets are those of [nginxroutes.Targets].
 	targets map[string]bool
+	// lacksOwn is true if it provably does not include lbsync's file.
+	lacksOwn bool
 }
 
 var (
@@ -37,18 +42,21 @@ var (
 		`\w+_by_lua\w*|js_\w+|perl\w*)[\s;{]`)
 	// harmlessCaches end like proxy_cache, and have nothing to do with upstreams.
 	harmlessCaches = regexp.MustCompile(`\b(?:ssl_session|ssl_ocsp|ssl_certificate|open_file|open_log_file)_cache\b`)
-	includeWord    = regexp.MustCompile(`(?:^|[\s;{}])include\s`)
+	comment        = regexp.MustCompile(`#.*`)
 )
 
-// newLoadedConfig reads the files that lbsync has put in place, and all texts of nginx's configuration. A text that could not be read is nil.
-func newLoadedConfig(files [][]byte, exact bool, texts [][]byte) *loadedConfig {
-	c := &loadedConfig{files: files, exact: exact, foreign: map[netip.AddrPort]bool{}}
+// newLoadedConfig reads the files that lbsync has put in place, and all of nginx's configuration.
+func newLoadedConfig(files [][]byte, exact bool, all *nginxconf.Config) *loadedConfig {
+	c := &loadedConfig{
+		files: files, exact: exact, foreign: map[netip.AddrPort]bool{},
+		multiplexes: all.Unread, keepsClients: all.Unread, targets: nginxroutes.Targets(all),
+	}
 	for _, file := range files {
 		c.upstreams = append(c.upstreams, upstreamsOf(file)...)
 	}
-	for _, whole := range texts {
-		isOwn := slices.ContainsFunc(files, func(file []byte) bool { return bytes.Equal(file, whole) })
-		if isOwn && whole != nil {
+	for _, one := range all.Files {
+		whole := []byte(one.Text)
+		if slices.ContainsFunc(files, func(file []byte) bool { return bytes.Equal(file, whole) }) {
 			whole = serverLine.ReplaceAll(whole, nil) // There may be thousands.
 		} else {
 			for _, addr := range slices.Concat(upstreamsOf(whole)...) {
@@ -56,9 +64,8 @@ func newLoadedConfig(files [][]byte, exact bool, texts [][]byte) *loadedConfig {
 			}
 		}
 		text := harmlessCaches.ReplaceAll(comment.ReplaceAll(whole, nil), nil)
-		unread := whole == nil || len(includeWord.FindAll(text, -1)) > len(includeForm.FindAll(text, -1))
-		c.multiplexes = c.multiplexes || unread || multiplexWords.Match(text)
-		c.keepsClients = c.keepsClients || unread || bytes.Contains(text, []byte("keepalive_min_timeout"))
+		c.multiplexes = c.multiplexes || multiplexWords.Match(text)
+		c.keepsClients = c.keepsClients || bytes.Contains(text, []byte("keepalive_min_timeout"))
 		c.redirects = c.redirects || redirectWords.Match(text)
 	}
 	return c

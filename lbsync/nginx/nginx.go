@@ -90,7 +90,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		marker: newMarker(conf.Config, conf.Verify, isStream(conf.Services, o.Services)),
 		main:   cmp.Or(flagValue("-c", conf.Check, conf.Reload), defaultMain),
 	}
-	d.workers = workerTable{main: d.main, config: conf.Config}
+	d.workers = workerTable{main: d.main, config: conf.Config, variable: d.marker.Variable}
 	var err error
 	if d.template, err = loadTemplate(conf.Template); err != nil {
 		return lbsync.Target{}, err

@@ -12,9 +12,6 @@ import (
 	"sync"
 
 	"rollcall/internal/base/smallfile"
-	"rollcall/lbsync/internal/nginxconf"
-	"rollcall/lbsync/internal/nginxroutes"
-	"rollcall/lbsync/internal/paths"
 	"rollcall/lbsync/internal/procs"
 	"rollcall/lbsync/serving"
 )
@@ -30,6 +27,7 @@ const (
 // A workerTable follows nginx's workers from their start to their end.
 type workerTable struct {
 	main, config string // the paths of nginx's main file and of lbsync's
+	variable     string // that of the marker, which only lbsync's file has
 	byPID        map[int]*worker
 	// files are those that were in place since the latest verified reload. A new worker runs one of them if exact is true.
 	files [][]byte
@@ -39,9 +37,11 @@ type workerTable struct {
 }
 
 // load reads the configuration of new workers, which run one of these files of lbsync.
-func (t *workerTable) load(files [][]byte, exact bool) *loadedConfig {
-	t.latest = newLoadedConfig(files, exact, readConfiguration(t.main))
-	t.latest.targets = nginxroutes.Targets(nginxconf.ReadSome(t.main, func(path string) bool { return !paths.IsAmong(path, []string{t.config}) }))
+func (t *workerTable) load(files [][]byte, exact bool, found processes) *loadedConfig {
+	own, _ := smallfile.ReadBalancer(t.config) // Without it, nothing is proved.
+	all := readWithout(t.main)
+	t.latest = newLoadedConfig(files, exact, all)
+	t.latest.lacksOwn = bytes.Contains(own, []byte(t.variable)) && lacksText(all, t.variable, found.masters())
 	return t.latest
 }
 
@@ -64,7 +64,7 @@ func (t *workerTable) update(found processes) {
 	t.noteFile()
 	before := t.byPID
 	t.byPID = map[int]*worker{}
-	config := sync.OnceValue(func() *loadedConfig { return t.load(t.files, t.exact) })
+	config := sync.OnceValue(func() *loadedConfig { return t.load(t.files, t.exact, found) })
 	for _, pid := range slices.Concat(found.serving(), found.leaving) {
 		if t.byPID[pid] = before[pid]; t.byPID[pid] == nil {
 			t.byPID[pid] = &worker{config: config(), unknown: before == nil && slices.Contains(found.leaving, pid)}
@@ -77,7 +77,7 @@ func (t *workerTable) update(found processes) {
 
 // reloaded records that the workers which have replaced the previous ones run this file.
 func (t *workerTable) reloaded(file []byte, found processes) {
-	config := t.load([][]byte{file}, true)
+	config := t.load([][]byte{file}, true, found)
 	for _, pid := range found.serving() {
 		if t.byPID[pid] == nil {
 			t.byPID[pid] = &worker{config: config}

@@ -61,7 +61,7 @@ func TestReachOfAnOldWorker(t *testing.T) {
 		for i, c := range tt.conns {
 			sockets[procs.Inode(i)], network.Conns[procs.Inode(i)] = i, c
 		}
-		w := worker{config: newLoadedConfig([][]byte{[]byte(twoUpstreams)}, true, nil)}
+		w := worker{config: newLoadedConfig([][]byte{[]byte(twoUpstreams)}, true, configOf(t, ""))}
 		read := func() (procs.Network, error) { return network, nil }
 		w.poll(nil, read)
 		if got := sorted(w.reach); !slices.Equal(got, all) {
@@ -89,7 +89,7 @@ func TestWhichStreamsHoldUpARoute(t *testing.T) {
 	} {
 		d := &Driver{conf: Settings{Services: []string{"chat", "web"}}, routes: route.ReadComments([]byte(tt.routes))}
 		for _, addr := range []netip.AddrPort{web1, chat, unrouted} {
-			w := &worker{config: newLoadedConfig([][]byte{[]byte(twoUpstreams + routes)}, true, [][]byte{[]byte("keepalive_min_timeout 5s;")})}
+			w := &worker{config: newLoadedConfig([][]byte{[]byte(twoUpstreams + routes)}, true, configOf(t, "keepalive_min_timeout 5s;"))}
 			w.conns = map[procs.Inode]conn{1: {answered: true}, 2: {Conn: procs.Conn{Remote: addr, Outgoing: true}, answered: true}}
 			if w.narrow(); d.takesRequests(w) != slices.Contains(tt.holds, addr) {
 				t.Errorf("%s, a stream from %s: got %v", name, addr, d.takesRequests(w))
@@ -104,7 +104,7 @@ func TestWhichStreamsHoldUpARoute(t *testing.T) {
 
 // A worker that has just become old may still have an idle connection, which looks like that of the request that it is reading.
 func TestFirstPollRulesNothingOut(t *testing.T) {
-	w := worker{config: newLoadedConfig([][]byte{[]byte(twoUpstreams)}, true, nil)}
+	w := worker{config: newLoadedConfig([][]byte{[]byte(twoUpstreams)}, true, configOf(t, ""))}
 	w.poll(map[procs.Inode]int{1: 1, 2: 2}, func() (procs.Network, error) {
 		return procs.Network{Conns: map[procs.Inode]procs.Conn{
 			1: {Established: true, Sent: 9}, 2: {Remote: chat, Outgoing: true, Established: true, Received: 9, SentSegments: 1},
@@ -118,7 +118,7 @@ func TestFirstPollRulesNothingOut(t *testing.T) {
 func TestWhatAConfigurationAllows(t *testing.T) {
 	for text, want := range map[string]struct{ redirects, multiplexes bool }{
 		"listen 443 ssl; ssl_session_cache shared:a:1m; proxy_pass http://web; # http2 on;": {},
-		"  include other.conf;":                 {},
+		"  include /dev/null;":                  {},
 		"auth_request /auth;":                   {redirects: true},
 		"location /files { internal; }":         {redirects: true},
 		"listen 443 ssl http2;":                 {multiplexes: true},
@@ -129,11 +129,11 @@ func TestWhatAConfigurationAllows(t *testing.T) {
 		"access_by_lua_block{":                  {multiplexes: true},
 		"server { include not-followed.conf; }": {multiplexes: true},
 	} {
-		if c := newLoadedConfig(nil, true, [][]byte{[]byte(text)}); c.redirects != want.redirects || c.multiplexes != want.multiplexes {
+		if c := newLoadedConfig(nil, true, configOf(t, text)); c.redirects != want.redirects || c.multiplexes != want.multiplexes {
 			t.Errorf("%s: %+v", text, c)
 		}
 	}
-	if !newLoadedConfig(nil, true, readConfiguration(filepath.Join(t.TempDir(), "missing"))).multiplexes {
+	if !newLoadedConfig(nil, true, readWithout(filepath.Join(t.TempDir(), "missing"))).multiplexes {
 		t.Error("a file that cannot be read counts as harmless")
 	}
 }
@@ -167,7 +167,7 @@ func TestWhichFileAWorkerRuns(t *testing.T) {
 
 // A connection does not tell for which upstream it is.
 func TestNoCutOfAnAddressOfOthers(t *testing.T) {
-	w := worker{config: newLoadedConfig(nil, true, [][]byte{[]byte("location / { proxy_pass http://10.0.1.1:80/x; }")})}
+	w := worker{config: newLoadedConfig(nil, true, configOf(t, "location / { proxy_pass http://10.0.1.1:80/x; }"))}
 	if _, err := w.cut(os.Getpid(), web1); err == nil {
 		t.Error("no error")
 	}

@@ -24,20 +24,17 @@ var RouteRules = []string{
 // WithoutRoutes defines the variable of [RouteRules] for an nginx that starts before lbsync has written its file.
 const WithoutRoutes = "map \"\" $rollcall_route { default \"\"; }\n"
 
-// routeUse matches $rollcall_route, except where a map defines it.
-var routeUse = regexp.MustCompile(`\$\{?rollcall_route\b\s*[^\s{]`)
-
 // checkRouteRules returns an error if no file of nginx uses the routes, or else the [route.Findings] about single ones. If a file cannot be
 // read, nothing is proved.
 func (d *Driver) checkRouteRules() error {
-	texts := readConfiguration(d.main)
-	if slices.ContainsFunc(texts, func(text []byte) bool { return text == nil }) {
+	c := d.readServers()
+	if c.Unread {
 		return nil
 	}
-	if !slices.ContainsFunc(texts, func(text []byte) bool { return routeUse.Match(comment.ReplaceAll(text, nil)) }) {
+	if !nginxroutes.UsesRoutes(c.Main) {
 		return errors.New("nginx does not use $rollcall_route: add the route rules to a location and reload it, see docs/routes.md")
 	}
-	if findings := d.withUnloaded(d.review()); len(findings) > 0 {
+	if findings := d.withUnloaded(d.review(c)); len(findings) > 0 {
 		return findings
 	}
 	return nil
@@ -65,12 +62,8 @@ func (d *Driver) withUnloaded(found route.Findings) route.Findings {
 	return all
 }
 
-func (d *Driver) review() route.Findings {
+func (d *Driver) review(c *nginxconf.Config) route.Findings {
 	if len(d.routes) == 0 {
-		return nil
-	}
-	c := nginxconf.ReadSome(d.main, func(path string) bool { return d.conf.Template != "" || !d.isOwn(path) }) // A template may have servers.
-	if c.Unread {
 		return nil
 	}
 	return nginxroutes.Review(c.Main, d.routes, d.upstreamNames())
@@ -106,7 +99,7 @@ func (d routedDriver) DirectServices() map[string]bool {
 	if loaded := d.workers.latest; loaded != nil {
 		targets = loaded.targets
 	} else {
-		targets = nginxroutes.Targets(nginxconf.ReadSome(d.main, func(path string) bool { return !d.isOwn(path) }))
+		targets = nginxroutes.Targets(d.readServers())
 	}
 	if targets == nil {
 		return nil

@@ -160,11 +160,11 @@ func TestNamesOfTheOperator(t *testing.T) {
 // The candidate is checked with the operator's modules for its block.
 func TestModules(t *testing.T) {
 	dir := t.TempDir()
-	writeFile(t, dir+"/nginx.conf", "include *.load;\nhttp {}\n")
+	writeFile(t, dir+"/nginx.conf", "user www; include *.load;\nhttp {}\n")
 	writeFile(t, dir+"/a.load", "load_module modules/ngx_http_fair_module.so;\n# load_module modules/ngx_http_old_module.so;\n")
 	writeFile(t, dir+"/b.load", "load_module modules/ngx_stream_module.so;\n")
 	for stream, want := range map[bool]string{false: "load_module modules/ngx_http_fair_module.so;", true: "load_module modules/ngx_stream_module.so;"} {
-		if got := loadModules(dir+"/nginx.conf", stream); got != want {
+		if got := loadModules(readWithout(dir+"/nginx.conf"), stream); got != want {
 			t.Errorf("stream %v: %q", stream, got)
 		}
 	}

@@ -1,7 +1,6 @@
 package nginx
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -11,11 +10,9 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/base/smallfile"
 	"rollcall/internal/base/stall"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/internal/nginxconf"
-	"rollcall/lbsync/internal/paths"
 )
 
 // wrapper is a whole configuration around one candidate. nginx creates files even if it only tests; all of them are in
@@ -50,33 +47,25 @@ stream {
 )
 
 var (
-	includeForm = regexp.MustCompile(`(?m)^[ \t]*include[ \t]+["']?([^;"'\n]+)`)
-	moduleForm  = regexp.MustCompile(`(?m)^[ \t]*(load_module[ \t][^;\n]*;)`)
 	// unknownVariable matches nginx's error, which may be quoted.
 	unknownVariable = regexp.MustCompile(`unknown \\?"(\w+)\\?" variable`)
+	hashSize        = regexp.MustCompile(`^(?:map|variables)_hash_(?:bucket|max)_size$`)
 )
 
-// loadModules returns the directives with which the operator's main configuration file, or a file that it includes, loads modules: those
-// for the stream block or the others.
-func loadModules(main string, stream bool) string {
-	var modules []string
-	for _, text := range readConfiguration(main) {
-		for _, found := range moduleForm.FindAllSubmatch(text, -1) {
-			if bytes.Contains(found[1], []byte("stream")) == stream {
-				modules = append(modules, string(found[1]))
-			}
+// loadModules returns the directives with which the operator loads modules: those for the stream block or the others.
+func loadModules(c *nginxconf.Config, stream bool) (lines string) {
+	for _, one := range c.Main.Find("load_module") {
+		if strings.Contains(one.Line(), "stream") == stream {
+			lines += one.Line()
 		}
 	}
-	return strings.Join(modules, "\n")
+	return lines
 }
 
-var hashSize = regexp.MustCompile(`^(?:map|variables)_hash_(?:bucket|max)_size$`)
-
-// hashSizes returns the operator's directives that limit the maps and variables of lbsync's file.
-func (d *Driver) hashSizes() (lines string) {
-	c := nginxconf.ReadSome(d.main, func(path string) bool { return !d.isOwn(path) })
+// hashSizes returns the operator's directives that limit the maps and variables in a block.
+func hashSizes(c *nginxconf.Config, name string) (lines string) {
 	seen := map[string]bool{} // A duplicate is not the candidate's fault.
-	for _, block := range c.Main.Find(d.marker.block()) {
+	for _, block := range c.Main.Find(name) {
 		for _, one := range block.Inside() {
 			if hashSize.MatchString(one.Name()) && !seen[one.Name()] {
 				seen[one.Name()], lines = true, lines+one.Line()
@@ -84,43 +73,6 @@ func (d *Driver) hashSizes() (lines string) {
 		}
 	}
 	return lines
-}
-
-func (d *Driver) isOwn(path string) bool { return paths.IsAmong(path, []string{d.conf.Config}) }
-
-// readConfiguration returns the texts of the operator's main configuration file and of all files that it includes, in their order.
-func readConfiguration(main string) (texts [][]byte) {
-	paths := []string{main}
-	for i := 0; i < len(paths); i++ {
-		text, _ := smallfile.ReadBalancer(paths[i]) // nginx itself says what is wrong with the file.
-		texts = append(texts, text)
-		for _, found := range includeForm.FindAllSubmatch(text, -1) {
-			path := string(found[1])
-			if !filepath.IsAbs(path) {
-				path = filepath.Join(filepath.Dir(main), path)
-			}
-			included, _ := filepath.Glob(path) // As above.
-			paths = append(paths, slices.DeleteFunc(included, func(p string) bool { return slices.Contains(paths, p) })...)
-		}
-	}
-	return texts
-}
-
-var (
-	comment = regexp.MustCompile(`#.*`)
-	// listenForm matches the directives that have nginx listen.
-	listenForm = regexp.MustCompile(`(?:^|[\s;{}])listen\s+["']?([^\s;"']+)`)
-)
-
-// listeners returns where nginx listens by its files as they are now.
-func (d *Driver) listeners() []string {
-	addrs := []string{d.conf.Verify}
-	for _, text := range readConfiguration(d.main) {
-		for _, found := range listenForm.FindAllSubmatch(comment.ReplaceAll(text, nil), -1) {
-			addrs = append(addrs, string(found[1]))
-		}
-	}
-	return addrs
 }
 
 // checkWrapped runs nginx -t on the candidate alone. It uses the nginx of the check command, and the words before it,
@@ -148,7 +100,8 @@ func (d *Driver) checkWrapped(ctx context.Context, path string) (err error) {
 	if d.marker.Stream {
 		text = streamWrapper
 	}
-	text = strings.NewReplacer("MODULES", loadModules(d.main, d.marker.Stream), "SIZES", d.hashSizes(), "DIR", dir, "FILE", candidate).Replace(text)
+	c := readWithout(d.main, d.conf.Config)
+	text = strings.NewReplacer("MODULES", loadModules(c, d.marker.Stream), "SIZES", hashSizes(c, d.marker.block()), "DIR", dir, "FILE", candidate).Replace(text)
 	conf := filepath.Join(dir, "nginx.conf")
 	command := slices.Concat(d.conf.Check[:at+1], config.Command{"-t", "-q", "-c", conf})
 	if prefix := flagValue("-p", d.conf.Check, d.conf.Reload); prefix != "" { // The paths of modules may begin there.

@@ -78,9 +78,11 @@ type Config struct {
 	Main *Directive
 	// Files has each file once.
 	Files []*File
+	// Directories are those that include patterns search.
+	Directories []string
 	// Unread is true if nginx may read more than this: a file or a directory could not be read, or the configuration has no end.
 	Unread bool
-	// LacksDirectory is true if that of an include pattern does not exist. An nginx in a container may have it.
+	// LacksDirectory is true if one of Directories does not exist. An nginx in a container may have it.
 	LacksDirectory bool
 
 	byPath    map[string]*File
@@ -212,6 +214,7 @@ func (c *Config) checkDirectories(pattern string) {
 		c.checkDirectories(filepath.Dir(pattern))
 		dirs, _ = filepath.Glob(pattern) // nginx says what is wrong with the pattern.
 	}
+	c.Directories = append(c.Directories, dirs...)
 	for _, dir := range dirs {
 		_, err := os.ReadDir(dir)
 		c.Unread, c.LacksDirectory = c.Unread || errors.Is(err, fs.ErrPermission), c.LacksDirectory || errors.Is(err, fs.ErrNotExist)

@@ -37,7 +37,7 @@ func UnsafeRules(location, server, http *nginxconf.Directive) (advice []string) 
 func hostRulesOf(server *nginxconf.Directive, maps map[string]headerMap) []hostRule {
 	all := server.Inside()
 	for _, d := range server.All() {
-		if d.Name() == "location" && usesRoutes(d) {
+		if d.Name() == "location" && UsesRoutes(d) {
 			all = append(all, d.Inside()...)
 		}
 	}

@@ -86,11 +86,12 @@ func mentionsRoutes(d *nginxconf.Directive) bool {
 	return slices.ContainsFunc(words, func(word string) bool { return strings.Contains(word, variable[1:]) })
 }
 
-func usesRoutes(d *nginxconf.Directive) bool { return slices.ContainsFunc(d.All(), mentionsRoutes) }
+// UsesRoutes reports whether a directive, or one below it, reads the variable of the routes.
+func UsesRoutes(d *nginxconf.Directive) bool { return slices.ContainsFunc(d.All(), mentionsRoutes) }
 
 func usesRoutesOutsideServers(http *nginxconf.Directive) bool {
 	return slices.ContainsFunc(http.Inside(), func(d *nginxconf.Directive) bool {
-		return d.Name() != "server" && d.Name() != "log_format" && usesRoutes(d)
+		return d.Name() != "server" && d.Name() != "log_format" && UsesRoutes(d)
 	})
 }
 

@@ -35,7 +35,7 @@ type location struct {
 }
 
 func newServer(block, http *nginxconf.Directive, maps map[string]headerMap, upstreams map[string]string) *server {
-	s := &server{block: block, usesRoutes: usesRoutes(block), returns: map[string]*nginxconf.Directive{}}
+	s := &server{block: block, usesRoutes: UsesRoutes(block), returns: map[string]*nginxconf.Directive{}}
 	for _, d := range block.Find("server_name") {
 		for _, name := range d.Words[1:] {
 			if !strings.HasPrefix(name, "~") {
@@ -71,14 +71,14 @@ func (s *server) add(d *nginxconf.Directive) {
 			s.returns[c.operand] = d
 		}
 	}
-	s.isOpaque = s.isOpaque || usesRoutes(d) || slices.ContainsFunc(d.All(), jumps)
+	s.isOpaque = s.isOpaque || UsesRoutes(d) || slices.ContainsFunc(d.All(), jumps)
 }
 
 var locationForm = regexp.MustCompile(`(?s)^(=|\^~|~|@|)\*?(.*)`)
 
 func newLocation(d *nginxconf.Directive) location {
 	found := locationForm.FindStringSubmatch(strings.Join(d.Words[1:], ""))
-	return location{d, found[1], found[2], usesRoutes(d) || slices.ContainsFunc(d.All(), jumps)}
+	return location{d, found[1], found[2], UsesRoutes(d) || slices.ContainsFunc(d.All(), jumps)}
 }
 
 // jumps reports whether a directive may have another location serve a request.

@@ -5,7 +5,17 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"rollcall/lbsync/internal/nginxconf"
 )
+
+// configOf returns the configuration whose main file has a text.
+func configOf(t *testing.T, text string) *nginxconf.Config {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "nginx.conf")
+	writeFile(t, path, text)
+	return readWithout(path)
+}
 
 // The listen directives of all included files count.
 func TestListenersOfFiles(t *testing.T) {
@@ -23,7 +33,7 @@ func TestListenersOfFiles(t *testing.T) {
 		}
 	}
 	d := &Driver{main: filepath.Join(dir, "nginx.conf"), conf: Settings{Verify: "127.0.0.1:8999"}}
-	if got, want := d.listeners(), []string{"127.0.0.1:8999", "80", "[::]:80", "10.0.0.1:81"}; !slices.Equal(got, want) {
+	if got, want := d.listeners(), []string{"127.0.0.1:8999", "10.0.0.1:81", "80", "[::]:80"}; !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }

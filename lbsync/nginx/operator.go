@@ -1,0 +1,71 @@
+package nginx
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"rollcall/lbsync/internal/nginxconf"
+	"rollcall/lbsync/internal/paths"
+)
+
+// readWithout reads nginx's configuration as it is now, without some files. nginx itself says what is wrong with the others.
+func readWithout(main string, files ...string) *nginxconf.Config {
+	return nginxconf.ReadSome(main, func(path string) bool { return !paths.IsAmong(path, files) })
+}
+
+// readServers reads the files that may have server blocks of the operator's. That of lbsync may be large, and has them only by a template.
+func (d *Driver) readServers() *nginxconf.Config {
+	if d.conf.Template != "" {
+		return readWithout(d.main)
+	}
+	return readWithout(d.main, d.conf.Config)
+}
+
+// listeners returns where nginx listens by its files as they are now.
+func (d *Driver) listeners() []string {
+	addrs := []string{d.conf.Verify}
+	for _, one := range d.readServers().Main.All() {
+		if one.Name() == "listen" && len(one.Words) > 1 {
+			addrs = append(addrs, one.Words[1])
+		}
+	}
+	return addrs
+}
+
+// lacksText reports whether provably no file of these master processes has a text. A search by content also finds links and copies.
+func lacksText(c *nginxconf.Config, text string, masters []int) bool {
+	return !c.Unread && !slices.ContainsFunc(c.Files, func(f *nginxconf.File) bool { return strings.Contains(f.Text, text) }) &&
+		!slices.ContainsFunc(masters, func(pid int) bool { return !isConfigOf(pid, c) })
+}
+
+// packagedProgram is the nginx that is known to have defaultMain compiled in.
+const packagedProgram = "/usr/sbin/nginx"
+
+// isConfigOf reports whether a master process provably reads the same files. In a container, it may have others at the same paths.
+func isConfigOf(master int, c *nginxconf.Config) bool {
+	proc := "/proc/" + strconv.Itoa(master)
+	title, err := os.ReadFile(proc + "/cmdline")
+	if err != nil || strings.Contains(string(title), "include ") { // The flag -g takes directives.
+		return false
+	}
+	if program, _ := os.Readlink(proc + "/exe"); c.Main.File.Path == defaultMain && program != packagedProgram {
+		return false
+	}
+	read := slices.Clone(c.Directories)
+	for _, f := range c.Files {
+		read = append(read, f.Path)
+	}
+	return !slices.ContainsFunc(read, func(path string) bool { return !filepath.IsAbs(path) || !isSameOrMissing(path, proc+"/root"+path) })
+}
+
+// isSameOrMissing reports whether two paths lead to the same file, or both to none.
+func isSameOrMissing(a, b string) bool {
+	infoA, errA := os.Stat(a)
+	infoB, errB := os.Stat(b)
+	return os.SameFile(infoA, infoB) || errors.Is(errA, fs.ErrNotExist) && errors.Is(errB, fs.ErrNotExist)
+}
