@@ -22,7 +22,7 @@ var routeMutants = []mutant{
 	{"routes: an old worker gets a backend that it lacks", "lbsync/haproxy/routesync.go", "canServe != nil && !canServe(c.to)", "false"},
 	{"routes: an old worker answers 503 after a download", "lbsync/haproxy/routeold.go", "if m.rules().HasRetry(Unavailable) ||", "if true ||"},
 	{"routes: a final dot passes an access rule", "internal/fleet/route/haproxyrules/lines.go", "[^a-z0-9._-]|[.]$", "[^a-z0-9._-]"},
-	{"routes: a redirect to HTTPS takes a route", "internal/fleet/route/haproxyrules/shadow.go", "f.taker != nil && !f.toHTTPS", "f.taker != nil"},
+	{"routes: a redirect to HTTPS takes a route", "lbsync/internal/haproxyroutes/shadow.go", "f.taker != nil && !f.toHTTPS", "f.taker != nil"},
 	{"routes: a feed confirms them to Envoy", "lbsync/syncer.go", "s.feeds.noteReader()", ""},
 	{"routes: two splits of a host name share a cookie", "lbsync/feed/routers.go", "splits.cookieSuffix(r)", "splits.cookieSuffix(r)[:0]"},
 	{"routes: a placeholder claims the hosts of other backends", "lbsync/follow/claims.go", " || by.isPlaceholder", ""},
@@ -30,7 +30,11 @@ var routeMutants = []mutant{
 	{"routes: a new one does not wait for its backend", "lbsync/router.go", "plan.expected = append(plan.expected, s.Name)", ""},
 	{"routes: a new load balancer lets them wait", "lbsync/syncer.go", "t.noteSaved(saved)", ""},
 	{"routes: a restart returns clients to a stopping side", "lbsync/router.go", "r.bypassed = bypassedSides(previous)", ""},
-	{"routes: their rules end failing open", "lbsync/haproxy/traits.go", "if haproxyrules.FollowsRoutes(l.Words) {", "if false {"},
+	{"routes: their rules end failing open", "lbsync/haproxy/traits.go", "if haproxyroutes.FollowsRoutes(l.Words) {", "if false {"},
+	{"routes: the report omits the operator's targets", "lbsync/routereport.go", "return !r.direct[name]", "return true"},
+	{"routes: a computed backend counts as a name", "lbsync/internal/haproxyroutes/targets.go", `1), "%$")`, `1), "")`},
+	{"routes: an unreadable file of nginx has no targets", "lbsync/internal/nginxroutes/targets.go", "c.Unread || ", ""},
+	{"routes: their rules count only in nginx's main file", "lbsync/nginx/operator.go", "!paths.IsAmong(path, files)", "path == main && !paths.IsAmong(path, files)"},
 	{"routes: /api matches /apix in nginx", "lbsync/nginx/routes.go", `(?:[/?].*)?(?:$|`, `.*(?:$|`},
 	{"routes: a small hash bucket fails nginx", "lbsync/nginx/routes.go", "[]int{46, 14, 0}", "[]int{46}"},
 	{"routes: dots pass a location of nginx", "lbsync/nginx/routes.go", `|/\.\.?(?:[/?]|$)|`, "|"},
@@ -38,9 +42,9 @@ var routeMutants = []mutant{
 }
 
 var routeTests = [][]string{
-	{"./internal/fleet/route"},
+	{"./internal/fleet/route", "./lbsync/internal/haproxyroutes", "./lbsync/internal/nginxroutes"},
 	{"./lbsync/haproxy", "-run", "Rules|Review"},
-	{"./lbsync/follow", "./lbsync", "-failfast", "-run", "Route|Side|OldWorker|TestShares|TestUnchecked"},
+	{"./lbsync/follow", "./lbsync", "-failfast", "-run", "Route|Direct|Side|OldWorker|TestShares|TestUnchecked"},
 	{"./lbsync/feed"},
 	{"./lbsync/setup", "-failfast", "-run", "TestRoutesChangeNothingElse"},
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"rollcall/internal/base/smallfile"
+	"rollcall/lbsync/internal/haproxyconf"
 	"rollcall/lbsync/internal/paths"
 	"rollcall/lbsync/pool"
 )
@@ -20,10 +20,10 @@ type namedSection struct {
 func (s namedSection) isBackend() bool { return s.kind == "backend" || s.kind == "listen" }
 
 // namedSections returns those of a file.
-func namedSections(path string, text []byte) (found []namedSection) {
-	for _, s := range locatedSections(path, text) {
-		if kind := s.Head.Words[0]; slices.Contains([]string{"backend", "listen", "frontend", "defaults", "log-forward"}, kind) {
-			found = append(found, namedSection{kind, after(s.Head.Words, kind), path, s.Head.Conditional})
+func namedSections(file *haproxyconf.File) (found []namedSection) {
+	for _, s := range haproxyconf.Parse(file).Sections {
+		if s.IsProxy() || s.Kind() == "defaults" || s.Kind() == "log-forward" {
+			found = append(found, namedSection{s.Kind(), s.Name(), file.Path, s.Head.Conditional})
 		}
 	}
 	return found
@@ -31,10 +31,9 @@ func namedSections(path string, text []byte) (found []namedSection) {
 
 // operatorSections returns those in the files that HAProxy loads and lbsync has not written. Written are paths of lbsync's files.
 func (d *Driver) operatorSections(written []string) (found []namedSection) {
-	for _, path := range d.loading().others() {
-		text, _ := smallfile.ReadBalancer(path) // HAProxy itself says what is wrong with the file.
-		if !paths.IsAmong(path, written) && !ownFile.Match(text) {
-			found = append(found, namedSections(path, text)...)
+	for _, file := range haproxyconf.ReadFiles(d.loading().others()) {
+		if !paths.IsAmong(file.Path, written) && !ownFile.MatchString(file.Text) {
+			found = append(found, namedSections(file)...)
 		}
 	}
 	return found
@@ -48,7 +47,7 @@ func (d *Driver) findClashes(ctx context.Context, written []string) map[string]s
 	}
 	text, _ := d.Render(pools) // A template that needs a server is left to HAProxy's check.
 	clashes, backends, others := map[string]string{}, map[string]bool{}, d.operatorSections(written)
-	for _, s := range namedSections(d.conf.Config, text) {
+	for _, s := range namedSections(&haproxyconf.File{Path: d.conf.Config, Text: string(text)}) {
 		if s.isBackend() && !s.conditional && !backends[s.name] {
 			backends[s.name] = true
 		} else {

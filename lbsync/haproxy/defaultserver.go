@@ -2,9 +2,8 @@ package haproxy
 
 import (
 	"slices"
-	"strings"
 
-	"rollcall/internal/base/smallfile"
+	"rollcall/lbsync/internal/haproxyconf"
 )
 
 // defaultServers are the options that the defaults sections of some files give to servers, by default-server lines. HAProxy
@@ -16,18 +15,25 @@ type defaultServers struct {
 }
 
 // readDefaultServers reads them from files that HAProxy loads before lbsync's. What cannot be read has none.
-func readDefaultServers(files []string) defaultServers {
-	p := parser{file: &parsedFile{}, cache: lineCache{}}
-	for _, path := range files {
-		text, err := smallfile.ReadBalancer(path)
-		if err != nil {
+func readDefaultServers(files []string) (d defaultServers) {
+	for _, s := range haproxyconf.Read(files).Sections {
+		if s.Kind() != "defaults" {
 			continue
 		}
-		for row := range strings.Lines(string(text)) {
-			p.line(row)
+		var options []string
+		for _, l := range s.Effective() {
+			switch {
+			case l.Words[0] != "default-server":
+			case l.Conditional:
+				options = append(options, unknownOption)
+			default: // HAProxy may have other variables than this process.
+				options = append(options, haproxyconf.UnquotedWords(l.Text)[1:]...)
+			}
 		}
+		d.any = true
+		d.set(s.Name(), options)
 	}
-	return p.defaults
+	return d
 }
 
 // of returns the options for a backend that names a defaults section, or that has the latest one.
@@ -43,7 +49,7 @@ func (d *defaultServers) begin(words []string) (name string) {
 	if len(words) > 1 && words[1] != "from" {
 		name = words[1]
 	}
-	d.any, d.latest = true, slices.Clone(d.named[after(words, "from")])
+	d.any, d.latest = true, slices.Clone(d.named[haproxyconf.After(words, "from")])
 	d.set(name, d.latest)
 	return name
 }
@@ -56,12 +62,4 @@ func (d *defaultServers) set(name string, options []string) {
 		}
 		d.named[name] = options
 	}
-}
-
-// after returns the word that follows a keyword, or "".
-func after(words []string, keyword string) string {
-	if i := slices.Index(words, keyword); i >= 0 && i+1 < len(words) {
-		return words[i+1]
-	}
-	return ""
 }

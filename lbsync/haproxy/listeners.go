@@ -3,7 +3,7 @@ package haproxy
 import (
 	"strings"
 
-	"rollcall/internal/base/smallfile"
+	"rollcall/lbsync/internal/haproxyconf"
 )
 
 // listeners returns where HAProxy listens by the files that it loads: the operator's, as they are now, and lbsync's.
@@ -12,17 +12,16 @@ func (d *Driver) listeners() []string {
 	source := d.source
 	d.naming.Unlock()
 	found := append(Binds(source), d.bind)
-	for _, path := range d.loading().others() {
-		text, _ := smallfile.ReadBalancer(path) // HAProxy itself says what is wrong with the file.
-		found = append(found, Binds(string(text))...)
+	for _, file := range haproxyconf.ReadFiles(d.loading().others()) {
+		found = append(found, Binds(file.Text)...)
 	}
 	return found
 }
 
 // Binds returns the addresses of the lines by which HAProxy listens: "bind ADDRESS", "stats socket ADDRESS", "peer NAME ADDRESS".
 func Binds(text string) (addrs []string) {
-	for row := range strings.Lines(text) {
-		switch words := words(strings.ReplaceAll(withVariables(row), `"`, "")); {
+	for l := range (&haproxyconf.File{Text: strings.ReplaceAll(text, `"`, "")}).Lines() {
+		switch words := l.Words; {
 		case len(words) > 1 && words[0] == "bind":
 			addrs = append(addrs, strings.Split(words[1], ",")...)
 		case len(words) > 2 && (words[0] == "peer" || words[0] == "stats" && words[1] == "socket"):

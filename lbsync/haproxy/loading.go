@@ -71,6 +71,9 @@ func unique(paths []string) (found []string) {
 	return found
 }
 
+// all returns the files with lbsync's.
+func (l loading) all() []string { return unique(append(slices.Clone(l.files), l.own)) }
+
 // others returns the operator's files.
 func (l loading) others() []string {
 	return slices.DeleteFunc(slices.Clone(l.files), func(path string) bool { return path == l.own })

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"rollcall/lbsync/internal/haproxyconf"
 )
 
 const (
@@ -93,12 +95,6 @@ const unknownMaxConn = -1
 // takesTraffic tells whether the server is neither in maintenance nor draining.
 func (s *serverLine) takesTraffic() bool { return !s.disabled && s.weight > 0 }
 
-// sections are the words that start a section other than backend and listen (HAProxy 3.4).
-var sections = []string{
-	"global", "defaults", "frontend", "peers", "resolvers", "userlist", "mailers", "cache", "program", "http-errors",
-	"ring", "log-forward", "fcgi-app", "crt-store", "traces", "log-profile", "acme", "ot-scope", "ot-group",
-}
-
 // Options that add server refuses although a server of an IP address can do without them.
 var (
 	// resolving says how the address of a host name is found. A value follows.
@@ -182,12 +178,9 @@ func (p *parser) fromCache(row []byte) bool {
 
 // line reads a line, and tells whether it is a server that commands can add.
 func (p *parser) line(row string) bool {
-	words := words(row)
+	words := haproxyconf.UnquotedWords(row)
 	if len(words) == 0 {
 		return false
-	}
-	for i, word := range words {
-		words[i] = unquote(word)
 	}
 	switch {
 	case words[0] == ".if":
@@ -196,7 +189,7 @@ func (p *parser) line(row string) bool {
 		p.conditions--
 	case words[0] == "backend" || words[0] == "listen":
 		p.beginBackend(words)
-	case slices.Contains(sections, words[0]):
+	case haproxyconf.BeginsSection(words[0]):
 		p.section, p.inDefaults = nil, nil
 		if words[0] == "defaults" {
 			p.beginDefaults(words)
@@ -216,7 +209,7 @@ func (p *parser) line(row string) bool {
 }
 
 func (p *parser) beginBackend(words []string) {
-	p.section, p.inDefaults = &backend{static: map[string]bool{}, from: after(words, "from")}, nil
+	p.section, p.inDefaults = &backend{static: map[string]bool{}, from: haproxyconf.After(words, "from")}, nil
 	if len(words) > 1 {
 		p.section.name = words[1]
 	}
@@ -228,7 +221,7 @@ func (p *parser) beginBackend(words []string) {
 }
 
 func (p *parser) beginDefaults(words []string) {
-	if from := after(words, "from"); from != "" {
+	if from := haproxyconf.After(words, "from"); from != "" {
 		_, known := p.defaults.named[from]
 		p.allStatic = p.allStatic || !known // It is in another file.
 	}
@@ -262,28 +255,6 @@ func (p *parser) server(row string, words []string) bool {
 	p.section.servers = append(p.section.servers, s)
 	p.cache[row] = s
 	return true
-}
-
-// wordForm matches a word, in which quotes and backslashes protect spaces, or a comment.
-var wordForm = regexp.MustCompile(`#.*|(?:\\.|"(?:\\.|[^"\\])*"|'[^']*'|[^\s#"'\\])+`)
-
-// words cuts a line into words as they are written, without its comment.
-func words(row string) []string {
-	if !strings.ContainsAny(row, `"'\`) { // Most lines are like this, and there may be thousands.
-		row, _, _ = strings.Cut(row, "#")
-		return strings.Fields(row)
-	}
-	return slices.DeleteFunc(wordForm.FindAllString(row, -1), func(word string) bool { return word[0] == '#' })
-}
-
-// unquote takes the quotes off a word. If more than plain characters are left, it returns the word as it is.
-func unquote(word string) string {
-	for _, quote := range []string{`"`, `'`} {
-		if inner := strings.ReplaceAll(word, quote, ""); inner != word && !strings.ContainsFunc(inner, notPlain) {
-			return inner
-		}
-	}
-	return word
 }
 
 var errNotPlain = errors.New("server cannot be added through the Runtime API")
@@ -344,7 +315,7 @@ func checkTransport(options []string, plaintext bool) (implied string) {
 	return implied
 }
 
-func notPlain(r rune) bool { return !isPlain(r) }
+func notPlain(r rune) bool { return !haproxyconf.IsPlain(r) }
 
 // option reads an option that add server does not take, or that is kept apart from the others, and returns how many words it
 // has. It returns 0 for any other, and notes those that matter.
@@ -365,9 +336,9 @@ func (s *serverLine) option(words []string) (int, error) {
 	case "check", "no-check":
 		s.check = words[0] == "check"
 	case "rise":
-		s.rise, _ = strconv.Atoi(after(words, "rise")) // HAProxy refuses what is no number.
+		s.rise, _ = strconv.Atoi(haproxyconf.After(words, "rise")) // HAProxy refuses what is no number.
 	case "fall":
-		s.fall, _ = strconv.Atoi(after(words, "fall"))
+		s.fall, _ = strconv.Atoi(haproxyconf.After(words, "fall"))
 	case "agent-check", "no-agent-check":
 		s.agent = words[0] == "agent-check"
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/internal/haproxyconf"
 )
 
 // Retries help while some host works. When none does, they multiply the load, and can keep an overloaded service from recovering. So each
@@ -53,6 +54,6 @@ func retryRules(service string) []string {
 
 // barsRetry reports whether a line of the operator's defaults rules out retries. It is a retry policy of their own, or a rule that skips
 // those of the backend, so that a POST would be repeated.
-func barsRetry(l Line) bool {
-	return l.Words[0] == "retry-on" || l.Words[0] == "http-request" && after(l.Words, l.Words[0]) == "allow"
+func barsRetry(l haproxyconf.Line) bool {
+	return l.Words[0] == "retry-on" || l.Words[0] == "http-request" && l.Argument() == "allow"
 }

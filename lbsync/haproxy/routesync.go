@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/route/haproxyrules"
 	"rollcall/lbsync"
+	"rollcall/lbsync/internal/haproxyroutes"
 )
 
 const (
@@ -33,8 +33,8 @@ type routeMap struct {
 	pid      int    // of the serving worker; 0 for none
 	listing  string // its reply to cmdBackendNames
 	backends map[string]bool
-	config   *haproxyrules.Config // of the serving worker; nil: not read yet
-	direct   map[string]bool      // read together with config
+	config   *haproxyroutes.Config // of the serving worker; nil: not read yet
+	direct   map[string]bool       // read together with config
 	workers  map[int]*workerMap
 	// rereadBackends is true if the next call of Backends has to ask, whatever the process id.
 	rereadBackends bool

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/base/smallfile"
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/internal/haproxyconf"
 )
 
 // backendLines returns what a service's backend says besides its servers. Defaults are the operator's, from default-server lines, and
@@ -85,7 +85,7 @@ func serverOptions(b config.Balancing, defaults []string) string {
 // withExtra adds the options of a service's own default-server lines to the operator's.
 func withExtra(defaults []string, b config.Balancing) []string {
 	for _, line := range b.ExtraLines(extraKey) {
-		if words := words(line); len(words) > 0 && words[0] == "default-server" {
+		if words := haproxyconf.Words(line); len(words) > 0 && words[0] == "default-server" {
 			defaults = slices.Concat(defaults, words)
 		}
 	}
@@ -105,20 +105,17 @@ const (
 )
 
 // readDefaults returns the lines of all defaults sections.
-func readDefaults(files []string) (lines []Line) {
-	for _, path := range files {
-		text, _ := smallfile.ReadBalancer(path) // HAProxy itself says what is wrong with the file.
-		for _, s := range Sections(string(text)) {
-			if s.Kind() == "defaults" {
-				lines = append(lines, s.Lines...)
-			}
+func readDefaults(files []string) (lines []haproxyconf.Line) {
+	for _, s := range haproxyconf.Read(files).Sections {
+		if s.Kind() == "defaults" {
+			lines = append(lines, s.Lines...)
 		}
 	}
 	return lines
 }
 
 // lastCheck returns the last option that has servers checked, or "".
-func lastCheck(lines []Line) (check string) {
+func lastCheck(lines []haproxyconf.Line) (check string) {
 	for _, l := range lines {
 		if len(l.Words) > 1 && l.Words[0] == "option" && (strings.HasSuffix(l.Words[1], "chk") || strings.HasSuffix(l.Words[1], "-check")) {
 			check = l.Words[1]
@@ -141,8 +138,8 @@ func (t *Settings) checkBalancing(v *config.Validator) {
 			v.Fault(path+".from", "from needs your own defaults section: keep your haproxy.cfg and omit bind")
 		}
 		for _, line := range b.ExtraLines(extraKey) {
-			words := words(line)
-			if len(words) > 0 && beginsSection(words[0]) {
+			words := haproxyconf.Words(line)
+			if len(words) > 0 && haproxyconf.BeginsSection(words[0]) {
 				v.Fault(path+".extra."+extraKey, "extra: %q would start a new section", words[0])
 			}
 		}

@@ -154,14 +154,9 @@ func checkCommand(command string) error {
 		return fmt.Errorf("invalid HAProxy command length: %d bytes", len(command))
 	}
 	for _, r := range command {
-		if !isPlain(r) && r != ' ' {
+		if notPlain(r) && r != ' ' {
 			return fmt.Errorf("HAProxy command %q contains an invalid character", command)
 		}
 	}
 	return nil
-}
-
-// isPlain tells whether a character has no special meaning in HAProxy's configuration and on its CLI.
-func isPlain(r rune) bool {
-	return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("_.:/[]=,+-()%*?&~@!", r)
 }

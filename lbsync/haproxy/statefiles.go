@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/base/smallfile"
+	"rollcall/lbsync/internal/haproxyconf"
 )
 
 // loadState is the keyword by which a backend takes the states of its servers from a file when HAProxy starts or reloads.
@@ -25,48 +25,38 @@ type stateSettings struct {
 // readStateSettings reads the files in HAProxy's order.
 func readStateSettings(files []string) stateSettings {
 	s := stateSettings{defaults: map[string]string{}, backends: map[string]string{}}
-	for _, path := range files {
-		text, _ := smallfile.ReadBalancer(path) // HAProxy itself says what is wrong with the file.
-		for _, section := range Sections(string(text)) {
-			s.add(section)
-		}
+	for _, section := range haproxyconf.Read(files).Sections {
+		s.add(section)
 	}
 	return s
 }
 
-func (s *stateSettings) add(section Section) {
-	from, own := after(section.Head.Words, "from"), lastArgument(section, loadState)
-	switch section.Kind() {
-	case "global":
-		s.base = cmp.Or(lastArgument(section, "server-state-base"), s.base)
-		s.global = cmp.Or(s.global, lastArgument(section, "server-state-file"))
-	case "defaults":
-		if own == "" && from != "" {
-			own = s.defaults[from]
-		}
-		s.defaults[""], s.defaults[section.Name()] = own, own
-	case "backend", "listen":
-		switch cmp.Or(own, s.defaults[from]) {
-		case "global":
-			s.backends[section.Name()] = ""
-		case "local":
-			s.backends[section.Name()] = localStateFile(section)
-		}
+func (s *stateSettings) add(section *haproxyconf.Section) {
+	switch load := lastArgument(section.Effective(), loadState); {
+	case section.Kind() == "global":
+		s.base = cmp.Or(lastArgument(section.Lines, "server-state-base"), s.base)
+		s.global = cmp.Or(s.global, lastArgument(section.Lines, "server-state-file"))
+	case section.Kind() == "defaults":
+		s.defaults[""], s.defaults[section.Name()] = load, load
+	case section.IsBackend() && load == "global":
+		s.backends[section.Name()] = ""
+	case section.IsBackend() && load == "local":
+		s.backends[section.Name()] = localStateFile(section)
 	}
 }
 
-func localStateFile(backend Section) string {
-	if name := lastArgument(backend, "server-state-file-name"); name != "" && name != "use-backend-name" {
+func localStateFile(backend *haproxyconf.Section) string {
+	if name := lastArgument(backend.Lines, "server-state-file-name"); name != "" && name != "use-backend-name" {
 		return name
 	}
 	return backend.Name()
 }
 
 // lastArgument returns the first argument of the last line with a keyword, or "".
-func lastArgument(section Section, keyword string) (argument string) {
-	for _, l := range section.Lines {
+func lastArgument(lines []haproxyconf.Line, keyword string) (argument string) {
+	for _, l := range lines {
 		if l.Words[0] == keyword {
-			argument = strings.Trim(after(l.Words, keyword), `"'`)
+			argument = strings.Trim(l.Argument(), `"'`)
 		}
 	}
 	return argument
@@ -100,12 +90,12 @@ func (s *stateSettings) files(variables []string) map[string][]string {
 // the argument of loadState in its defaults. A backend with servers of the operator's needs the file for these.
 func withoutSavedStates(lines []string, inherited string) []string {
 	for _, line := range lines {
-		switch words := words(line); {
+		switch words := haproxyconf.Words(line); {
 		case len(words) == 0:
 		case words[0] == "server", words[0] == "server-template":
 			return lines
 		case words[0] == loadState:
-			inherited = after(words, loadState)
+			inherited = haproxyconf.After(words, loadState)
 		}
 	}
 	if inherited == "" || inherited == "none" {

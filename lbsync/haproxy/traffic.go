@@ -4,14 +4,14 @@ import (
 	"context"
 	"errors"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"rollcall/internal/base/smallfile"
 	"rollcall/internal/fleet/traffic"
+	"rollcall/lbsync/internal/haproxyconf"
+	"rollcall/lbsync/internal/haproxyroutes"
 )
 
 // cmdTraffic asks for the statistics of frontends, backends and servers.
@@ -187,46 +187,7 @@ type routes struct {
 // lacks reports whether it is known that no frontend leads to a backend.
 func (r *routes) lacks(backend string, load func() loading) bool {
 	if time.Since(r.readAt) >= routesInterval {
-		r.readAt, r.names = time.Now(), readRoutes(load().files, "")
+		r.readAt, r.names = time.Now(), haproxyroutes.Targets(haproxyconf.Read(load().files), "")
 	}
 	return r.names != nil && !r.names[backend]
-}
-
-var (
-	// choice matches the backend in the rules that follow routes, and setsRoute an action that gives them their input.
-	choice    = regexp.MustCompile(`^%\[var\(txn\.rc_route\),field\([13],:\)\]$`)
-	setsRoute = regexp.MustCompile(`^[^#]*\sset-var(?:-fmt)?\(txn\.rc_route[,)]`)
-)
-
-// readRoutes returns the backends that the files send requests to, apart from the routes in a map, or nil if any may get requests.
-func readRoutes(files []string, routesMap string) map[string]bool {
-	names, hasFrontend := map[string]bool{}, false
-	for _, path := range files {
-		text, err := smallfile.ReadBalancer(path)
-		if err != nil {
-			return nil
-		}
-		for _, s := range Sections(string(text)) {
-			hasFrontend = hasFrontend || s.Kind() == "frontend" || s.Kind() == "listen"
-			if s.Kind() == "listen" {
-				names[s.Name()] = true
-			}
-			for _, l := range s.Lines {
-				if routesMap != "" && setsRoute.MatchString(l.Text) && !strings.Contains(l.Text, "map_beg("+routesMap+")") {
-					return nil
-				}
-				if len(l.Words) < 2 || l.Words[0] != "use_backend" && l.Words[0] != "default_backend" || routesMap != "" && choice.MatchString(l.Words[1]) {
-					continue
-				}
-				if strings.ContainsAny(strings.Fields(l.Text)[1], "%$") {
-					return nil
-				}
-				names[l.Words[1]] = true
-			}
-		}
-	}
-	if !hasFrontend { // It stands in a file that lbsync does not know.
-		return nil
-	}
-	return names
 }

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/base/smallfile"
-	"rollcall/internal/fleet/route/haproxyrules"
 	"rollcall/lbsync/guard"
+	"rollcall/lbsync/internal/haproxyconf"
+	"rollcall/lbsync/internal/haproxyroutes"
 	"rollcall/lbsync/pool"
 )
 
@@ -24,7 +24,7 @@ type traits struct {
 // Keywords and options of backends and defaults that are known to be safe with servers that come and go by command, up to HAProxy 3.4.
 // "option external-check" is not: it crashes HAProxy.
 var (
-	safeKeywords = strings.Fields(`.if .elif .else .endif .diag .notice .warning no default
+	safeKeywords = strings.Fields(`no default
 		acl backlog balance bind capture clitcpka-cnt clitcpka-idle clitcpka-intvl compression cookie declare default-server default_backend
 		description disabled dynamic-cookie-key email-alert enabled error-log-format errorfile errorfiles errorloc errorloc302 errorloc303
 		external-check filter force-persist fullconn guid hash-balance-factor hash-preserve-affinity hash-type http-after-response http-check
@@ -75,36 +75,23 @@ func (c roleCheck) isReplica(s *runningServer) bool {
 
 // readTraits returns the traits of the backends, by name. own is the text of lbsync's file.
 func (l loading) readTraits(own []byte) map[string]traits {
-	var all []Section
-	for _, path := range unique(append(slices.Clone(l.files), l.own)) {
-		text := own
-		if path != l.own {
-			text, _ = smallfile.ReadBalancer(path) // HAProxy itself says what is wrong with the file.
-		}
-		all = append(all, Sections(string(text))...)
-	}
-	return traitsOf(all)
+	paths := l.all()
+	at := slices.Index(paths, l.own)
+	files := slices.Insert(haproxyconf.ReadFiles(slices.Delete(paths, at, at+1)), at, &haproxyconf.File{Path: l.own, Text: string(own)})
+	return traitsOf(haproxyconf.Parse(files...).Sections)
 }
 
-func traitsOf(all []Section) map[string]traits {
+func traitsOf(all []*haproxyconf.Section) map[string]traits {
 	found, watched := map[string]traits{}, watchedByRules(all)
-	defaults := map[string][]Line{} // by name; "" is the latest
 	sharesPage := map[string]bool{} // backends with a sorry page from their defaults or a frontend
 	for _, s := range all {
-		from := after(s.Head.Words, "from")
-		if s.Kind() == "defaults" {
-			defaults[""] = nil
-			defaults[""] = slices.Concat(defaults[from], s.Lines)
-			defaults[s.Name()] = defaults[""]
-			continue
-		}
-		lines := slices.Concat(defaults[from], s.Lines)
+		lines := s.Effective()
 		if slices.ContainsFunc(lines, isCustomSorryPage) {
 			for _, name := range backendsOf(s, lines) {
 				sharesPage[name] = true
 			}
 		}
-		if s.Kind() == "backend" || s.Kind() == "listen" {
+		if s.IsBackend() {
 			t := traitsOfLines(lines)
 			t.Fallback = watched[s.Name()] || watched[anyBackend] || slices.ContainsFunc(s.Lines, isSorryPage)
 			found[s.Name()] = t
@@ -117,25 +104,25 @@ func traitsOf(all []Section) map[string]traits {
 	return found
 }
 
-func isSorryPage(l Line) bool { return sorryPage.MatchString(strings.Join(l.Words, " ")) }
+func isSorryPage(l haproxyconf.Line) bool { return sorryPage.MatchString(l.Joined()) }
 
-func isCustomSorryPage(l Line) bool {
-	return isSorryPage(l) && !stockPage.MatchString(strings.Join(l.Words, " "))
+func isCustomSorryPage(l haproxyconf.Line) bool {
+	return isSorryPage(l) && !stockPage.MatchString(l.Joined())
 }
 
 // backendsOf returns the backends that may get the requests of a section with these lines.
-func backendsOf(s Section, lines []Line) (names []string) {
-	if s.Kind() == "backend" || s.Kind() == "listen" {
+func backendsOf(s *haproxyconf.Section, lines []haproxyconf.Line) (names []string) {
+	if s.IsBackend() {
 		names = append(names, s.Name())
 	}
-	if s.Kind() != "frontend" && s.Kind() != "listen" {
+	if !s.IsFrontend() {
 		return names
 	}
 	for _, l := range lines {
-		if l.Words[0] != "default_backend" && l.Words[0] != "use_backend" || haproxyrules.FollowsRoutes(l.Words) {
+		if l.Words[0] != "default_backend" && l.Words[0] != "use_backend" || haproxyroutes.FollowsRoutes(l.Words) {
 			continue
 		}
-		name := after(l.Words, l.Words[0])
+		name := l.Argument()
 		if strings.ContainsAny(name, "%$") {
 			name = anyBackend
 		}
@@ -144,11 +131,11 @@ func backendsOf(s Section, lines []Line) (names []string) {
 	return names
 }
 
-func traitsOfLines(lines []Line) (t traits) {
+func traitsOfLines(lines []haproxyconf.Line) (t traits) {
 	mode := "tcp"
 	for _, l := range lines {
-		keyword, argument := l.Words[0], after(l.Words, l.Words[0])
-		if text := strings.Join(l.Words, " "); roleByText.MatchString(text) {
+		keyword, argument := l.Words[0], l.Argument()
+		if text := l.Joined(); roleByText.MatchString(text) {
 			t.checksRole = byText
 		} else if roleByAnswer.MatchString(text) {
 			t.checksRole = max(t.checksRole, byAnswer)
@@ -170,14 +157,14 @@ func traitsOfLines(lines []Line) (t traits) {
 const anyBackend = "*"
 
 // watchedByRules returns the backends on whose health a rule depends.
-func watchedByRules(all []Section) map[string]bool {
+func watchedByRules(all []*haproxyconf.Section) map[string]bool {
 	watched := map[string]bool{}
 	for _, s := range all {
 		for _, l := range s.Lines {
-			if haproxyrules.FollowsRoutes(l.Words) {
+			if haproxyroutes.FollowsRoutes(l.Words) {
 				continue
 			}
-			for _, use := range healthUse.FindAllStringSubmatch(strings.Join(l.Words, " "), -1) {
+			for _, use := range healthUse.FindAllStringSubmatch(l.Joined(), -1) {
 				name := cmp.Or(use[2], s.Name())
 				if use[2] == "" && (use[1] != "" || s.Kind() == "defaults") || strings.Contains(name, "$") {
 					name = anyBackend

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"rollcall/lbsync/guard"
+	"rollcall/lbsync/internal/haproxyconf"
 )
 
 func TestTraits(t *testing.T) {
@@ -39,7 +40,7 @@ func TestTraits(t *testing.T) {
 		"backend web\n external-check command /opt/check-master.sh":                          {checksRole: byAnswer},
 		"backend web\n future-keyword":                                                       {unsafe: "future-keyword"},
 	} {
-		if got := traitsOf(Sections("defaults a\n mode http\n" + text))["web"]; got != want {
+		if got := traitsOf(haproxyconf.Parse(&haproxyconf.File{Text: "defaults a\n mode http\n" + text}).Sections)["web"]; got != want {
 			t.Errorf("%q: %+v, want %+v", text, got, want)
 		}
 	}
@@ -50,7 +51,7 @@ func TestRouteRulesChangeNoTraits(t *testing.T) {
 	rules := strings.Join(append(lookups, choices...), "\n")
 	for _, own := range []string{"", "errorfile 503 /sorry.http", "monitor fail if { nbsrv(web) eq 0 }", "use_backend x if { var(txn.rc_route),nbsrv eq 0 }"} {
 		with := func(rules string) map[string]traits {
-			return traitsOf(Sections("defaults\n mode http\nfrontend f\n" + own + "\n" + rules + "\n default_backend web\nbackend web\nbackend api"))
+			return traitsOf(haproxyconf.Parse(&haproxyconf.File{Text: "defaults\n mode http\nfrontend f\n" + own + "\n" + rules + "\n default_backend web\nbackend web\nbackend api"}).Sections)
 		}
 		if on, off := with(rules), with(""); !maps.Equal(on, off) {
 			t.Errorf("%q: %+v with routes, %+v without", own, on, off)

@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"rollcall/internal/base/smallfile"
+	"rollcall/lbsync/internal/haproxyconf"
 )
 
 // Unbound returns the addresses that HAProxy has to bind at a reload. Those on which it listens do not count: the new process takes these
@@ -21,9 +21,8 @@ func (d *Driver) Unbound() []netip.AddrPort {
 		return nil
 	}
 	texts := []string{d.source, "bind " + d.bind}
-	for _, path := range d.loading().others() {
-		more, _ := smallfile.ReadBalancer(path) // HAProxy itself says what is wrong with the file.
-		texts = append(texts, string(more))
+	for _, file := range haproxyconf.ReadFiles(d.loading().others()) {
+		texts = append(texts, file.Text)
 	}
 	found := append(listening("/proc/net/tcp"), listening("/proc/net/tcp6")...)
 	return slices.DeleteFunc(toBind(strings.Join(texts, "\n")), func(a netip.AddrPort) bool { return slices.Contains(found, a) })
@@ -43,7 +42,7 @@ func sharesNetwork(pid int) bool {
 // this machine.
 func toBind(text string) (addrs []netip.AddrPort) {
 	for row := range strings.Lines(text) {
-		words := words(strings.ReplaceAll(row, `"`, ""))
+		words := haproxyconf.Words(strings.ReplaceAll(row, `"`, ""))
 		if len(words) < 2 || words[0] != "bind" || slices.Contains(words, "transparent") || slices.Contains(words, "namespace") {
 			continue
 		}

@@ -2,7 +2,6 @@ package haproxy
 
 import (
 	"os"
-	"regexp"
 	"strings"
 
 	"rollcall/internal/base/smallfile"
@@ -10,7 +9,7 @@ import (
 )
 
 // SetVariables gives this process the variables that a file of the operator's uses, with the values that the HAProxy has which loads the
-// file. Then a check by HAProxy and [Sections] read the file as that one does. What is set here already stays.
+// file. Then a check by HAProxy and lbsync read the file as that one does. What is set here already stays.
 func SetVariables(path string) {
 	l, ok := launch.Of(path)
 	if !ok {
@@ -24,24 +23,4 @@ func SetVariables(path string) {
 			_ = os.Setenv(name, value) // HAProxy has it, so it is good.
 		}
 	}
-}
-
-// variable matches a use of a variable, with its default if it has one.
-var variable = regexp.MustCompile(`\$(?:\{([A-Za-z_]\w*)(?:-([^}]*))?\}|([A-Za-z_]\w*))`)
-
-// withVariables puts the values of variables into a line. One without a value and without a default stays.
-func withVariables(row string) string {
-	if !strings.Contains(row, "$") {
-		return row
-	}
-	return variable.ReplaceAllStringFunc(row, func(use string) string {
-		parts := variable.FindStringSubmatch(use)
-		if value, isSet := os.LookupEnv(parts[1] + parts[3]); isSet {
-			return value
-		}
-		if parts[2] != "" {
-			return parts[2]
-		}
-		return use
-	})
 }

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"rollcall/lbsync/internal/haproxyconf"
 	"rollcall/lbsync/lbtest"
 )
 
@@ -23,7 +24,7 @@ func TestWordsHaveTheValuesOfVariables(t *testing.T) {
 		SetVariables(path)
 		return os.Getenv("ROLLCALL_TEST_WEB") == "127.0.1.1"
 	})
-	sections := Sections(text)
+	sections := haproxyconf.Parse(&haproxyconf.File{Text: text}).Sections
 	line := sections[len(sections)-1].Lines[1]
 	if line.Words[2] != `"127.0.1.1:8080"` && line.Words[2] != "127.0.1.1:8080" || line.Words[4] != "7" {
 		t.Errorf("the words are %q", line.Words)

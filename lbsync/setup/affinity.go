@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/haproxy"
+	"rollcall/lbsync/internal/haproxyconf"
 )
 
 // Hashes and stick tables choose a server by its place, id or name. These come from the address afterwards, which includes the port.
@@ -20,7 +20,7 @@ func hashLine(s *section) string {
 	if algorithm, _, _ := strings.Cut(s.value("balance"), "("); slices.Contains(even, algorithm) {
 		return ""
 	}
-	return strings.Join(about(s.effective(), "balance").Words, " ")
+	return strings.Join(about(s.Effective(), "balance").Words, " ")
 }
 
 // twinOf returns another backend that has the same hash and one of the same machines, or nil. Clients may rely on getting the same machine from both.
@@ -32,7 +32,7 @@ func (m *mover) twinOf(old *section, servers []oldServer) *section {
 }
 
 // tableOf returns the name of the table that a stick rule of a section uses, or "" for another line.
-func tableOf(s *section, line haproxy.Line) string {
+func tableOf(s *section, line haproxyconf.Line) string {
 	switch {
 	case line.Words[0] != "stick":
 		return ""

@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/haproxy"
+	"rollcall/lbsync/internal/haproxyconf"
 )
 
 // A backend moves to lbsync.yaml line by line, and lbsync adds nothing to it. What changes are its name and the names and the order of its
@@ -79,7 +79,7 @@ func checkLines(old *section) (why string) {
 	if old.conditional {
 		return `a part of it or of its defaults depends on ".if"`
 	}
-	lines := old.effective()
+	lines := old.Effective()
 	for i, line := range lines {
 		subject := subjectOf(line)
 		isUndone := line.Words[0] == "no" || about(lines[i+1:], subject) != nil || subject == "disabled" && about(lines[i+1:], "enabled") != nil
@@ -102,7 +102,7 @@ func checkLines(old *section) (why string) {
 
 // checkVariables returns a line about servers whose variables may have other values in HAProxy than here, or "".
 func (m *mover) checkVariables(old *section) (why string) {
-	for _, line := range old.effective() {
+	for _, line := range old.Effective() {
 		if firstOption[line.Words[0]] > 0 && strings.Contains(withoutComment(line.Text), "$") &&
 			(m.dependents.setsVariables || strings.Contains(strings.Join(optionsOf(line), " "), "$")) {
 			return quote(line) + " has a variable whose value only HAProxy knows"
@@ -115,7 +115,7 @@ func (m *mover) checkVariables(old *section) (why string) {
 var authRule = regexp.MustCompile(`^http-request\s+auth\b`)
 
 // readLines keeps the lines of a backend. Its servers and its cookie follow later.
-func (s *service) readLines(old *section, lines []haproxy.Line) {
+func (s *service) readLines(old *section, lines []haproxyconf.Line) {
 	s.Verbatim = true
 	if old.value("mode") == config.ModeTCP {
 		s.Mode = config.ModeTCP

@@ -19,7 +19,7 @@ func cookieValues(servers []oldServer) (values []string) {
 
 // checkCookie returns why the servers of a backend cannot get new cookie values, or "".
 func (m *mover) checkCookie(old *section, servers []oldServer) (why string) {
-	cookie, values := about(old.effective(), "cookie"), cookieValues(servers)
+	cookie, values := about(old.Effective(), "cookie"), cookieValues(servers)
 	if cookie == nil || len(values) == 0 {
 		return ""
 	}
@@ -43,7 +43,7 @@ func (m *mover) checkCookie(old *section, servers []oldServer) (why string) {
 
 // readCookie keeps the cookie line of a backend. If its servers have values, HAProxy is to make them.
 func (s *service) readCookie(old *section, servers []oldServer) {
-	cookie := about(old.effective(), "cookie")
+	cookie := about(old.Effective(), "cookie")
 	if cookie == nil || len(cookieValues(servers)) == 0 {
 		if own := about(old.Lines, "cookie"); own != nil {
 			s.keep(own.Text)
@@ -56,7 +56,7 @@ func (s *service) readCookie(old *section, servers []oldServer) {
 	} else {
 		s.keep(appendWords(cookie.Text, "dynamic"))
 	}
-	if about(old.effective(), "dynamic-cookie-key") == nil {
+	if about(old.Effective(), "dynamic-cookie-key") == nil {
 		s.keep("dynamic-cookie-key " + s.Name)
 	}
 }

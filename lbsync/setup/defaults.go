@@ -21,15 +21,15 @@ func lastDefaults(all []*section) *section {
 // checkDefaults returns why a new backend cannot inherit what the old one does, or "".
 func checkDefaults(old *section, all []*section) (why string) {
 	isNamesake := func(s *section) bool {
-		return s != old.defaults && s.Kind() == "defaults" && s.name() != "" && s.name() == old.defaults.name()
+		return s != old.defaults && s.Kind() == "defaults" && s.Name() != "" && s.Name() == old.defaults.Name()
 	}
 	switch last := lastDefaults(all); {
-	case old.defaults == last && old.from() == "":
+	case old.defaults == last && old.From() == "":
 		return ""
 	case old.defaults == nil:
 		return "it comes before the first defaults section, and would inherit from the last one"
 	case slices.ContainsFunc(all, isNamesake):
-		return "two defaults sections have the name " + old.defaults.name()
+		return "two defaults sections have the name " + old.defaults.Name()
 	}
 	return ""
 }
@@ -47,19 +47,19 @@ type defaultsNamer struct {
 // from returns the name that the new backend has to give, or "". It changes the operator's files for that.
 func (n *defaultsNamer) from(old *section) string {
 	d := old.defaults
-	if d == lastDefaults(n.all) && old.from() == "" {
+	if d == lastDefaults(n.all) && old.From() == "" {
 		return ""
 	}
 	if n.named[d] != "" {
 		return n.named[d]
 	}
-	name := d.name()
+	name := d.Name()
 	if name == "" {
 		name, n.addsName = n.taken.free("defaults-"+old.Name()), true
 		*d.row(d.Head) = strings.Replace(*d.row(d.Head), "defaults", "defaults "+name, 1)
 	}
 	for _, s := range n.all { // HAProxy warns if some name a section, and others do not.
-		if row := s.row(s.Head); s.defaults == d && s.from() == "" && *row != "" {
+		if row := s.row(s.Head); s.defaults == d && s.From() == "" && *row != "" {
 			*row = appendWords(*row, "from "+name)
 		}
 	}

@@ -6,14 +6,14 @@ import (
 	"strings"
 
 	"rollcall/internal/base/smallfile"
-	"rollcall/lbsync/haproxy"
+	"rollcall/lbsync/internal/haproxyconf"
 )
 
 // dependents are the lines that may depend on what a move changes, and that cannot be changed with it. HAProxy itself refuses other lines with
 // names that no longer exist.
 type dependents struct {
 	// byName has a line that may depend on the name of a backend, or on those of its servers. That of anyBackend may do so for all.
-	byName map[string]haproxy.Line
+	byName map[string]haproxyconf.Line
 	// cookies are the rules that may read the values of cookies.
 	cookies []cookieRule
 	// setsVariables is true if the configuration changes its own environment.
@@ -22,7 +22,7 @@ type dependents struct {
 
 // A cookieRule is a line with its words in lower case.
 type cookieRule struct {
-	line haproxy.Line
+	line haproxyconf.Line
 	text string
 }
 
@@ -48,9 +48,9 @@ var (
 )
 
 func dependentsOf(all []*section) dependents {
-	d := dependents{byName: map[string]haproxy.Line{}}
+	d := dependents{byName: map[string]haproxyconf.Line{}}
 	for _, s := range all {
-		for _, line := range s.effective() {
+		for _, line := range s.Effective() {
 			text := strings.Join(line.Words, " ")
 			for _, name := range append(namesUsed(s, line, text), trackedBackends(line)...) {
 				d.byName[name] = line
@@ -65,7 +65,7 @@ func dependentsOf(all []*section) dependents {
 }
 
 // namesUsed returns the backends on whose names, or those of their servers, a line of a section may depend.
-func namesUsed(s *section, line haproxy.Line, text string) (names []string) {
+func namesUsed(s *section, line haproxyconf.Line, text string) (names []string) {
 	if file := formatFile.FindStringSubmatch(text); file != nil {
 		text += " " + string(readScript(file[1]))
 	}
@@ -90,7 +90,7 @@ func namesUsed(s *section, line haproxy.Line, text string) (names []string) {
 }
 
 // trackedBackends returns those whose servers a line tracks. HAProxy's fault about a missing server would not name its backend.
-func trackedBackends(line haproxy.Line) (names []string) {
+func trackedBackends(line haproxyconf.Line) (names []string) {
 	if firstOption[line.Words[0]] == 0 {
 		return nil
 	}
@@ -105,7 +105,7 @@ func (s *section) backends() (names []string) {
 	if s.Kind() == "backend" || s.Kind() == "listen" {
 		names = append(names, s.Name())
 	}
-	for _, line := range s.effective() {
+	for _, line := range s.Effective() {
 		if target := targetOf(line); isComputed(target) {
 			names = append(names, anyBackend)
 		} else if target != "" {
@@ -125,7 +125,7 @@ func readScript(path string) []byte {
 var ruleKeywords = []string{"acl", "use_backend", "stick", "tcp-response", "unique-id-format", "http-error"}
 
 // isRule reports whether a line can have an effect on requests or responses, and may contain samples.
-func isRule(line haproxy.Line) bool {
+func isRule(line haproxyconf.Line) bool {
 	return sideOf(line) == ruleSide || slices.Contains(ruleKeywords, line.Words[0]) || slices.ContainsFunc(line.Words, isCondition)
 }
 
@@ -140,7 +140,7 @@ func (d dependents) checkNames(old *section) (why string) {
 }
 
 // readerOf returns a rule about cookies that has a cookie's name or one of its values, or that takes patterns from a file; or nil.
-func (d dependents) readerOf(name string, values []string) *haproxy.Line {
+func (d dependents) readerOf(name string, values []string) *haproxyconf.Line {
 	words := append([]string{name}, values...)
 	for i, word := range words {
 		words[i] = strings.ToLower(word)

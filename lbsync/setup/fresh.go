@@ -166,7 +166,7 @@ func (s *freshSite) checkFresh() error {
 		files = append(slices.Clone(files), s.frontend) // No earlier run has written it.
 	}
 	for _, one := range sectionsOf(files) {
-		if one.isProxy() {
+		if one.IsProxy() {
 			return fmt.Errorf("%w: %s already has %s %s", ErrNotFresh, one.file.path, one.Kind(), one.Name())
 		}
 	}

@@ -80,7 +80,7 @@ func (s *freshSite) hasHardStop() bool {
 // hasTunnelTimeout reports whether lbsync's backends inherit one. A frontend cannot set it.
 func (s *freshSite) hasTunnelTimeout() bool {
 	defaults := lastDefaults(sectionsOf(s.own))
-	return defaults != nil && about(defaults.effective(), "timeout tunnel") != nil
+	return defaults != nil && about(defaults.Effective(), "timeout tunnel") != nil
 }
 
 // renderPools returns the file that lbsync would write with this lbsync.yaml while no host is registered.

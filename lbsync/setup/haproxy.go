@@ -127,8 +127,8 @@ const addedSocket = "/run/haproxy-admin.sock"
 // findSocket returns the path of HAProxy's runtime socket, or "".
 func findSocket(files []*ownFile) string {
 	for _, file := range files {
-		for i, skippable := range conditionalRows(file) {
-			if found := adminSocket.FindStringSubmatch(withoutComment(file.rows[i])); found != nil && !skippable {
+		for l := range file.forHAProxy().Lines() {
+			if found := adminSocket.FindStringSubmatch(withoutComment(l.Text)); found != nil && !l.Conditional {
 				return found[1]
 			}
 		}
@@ -143,9 +143,9 @@ func (s *haproxySite) openSocket() string {
 	}
 	const line = "    stats socket " + addedSocket + " mode 600 level admin\n"
 	for _, file := range s.files {
-		for i, skippable := range conditionalRows(file) {
-			if strings.TrimSpace(withoutComment(file.rows[i])) == "global" && !skippable {
-				file.rows[i] += line
+		for l := range file.forHAProxy().Lines() {
+			if l.Joined() == "global" && !l.Conditional {
+				file.rows[l.Number-1] += line
 				return addedSocket
 			}
 		}

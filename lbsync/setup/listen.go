@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/lbsync/haproxy"
+	"rollcall/lbsync/internal/haproxyconf"
 )
 
 // A listen section is a frontend and a backend in one. It becomes a frontend, and its backend's lines move to lbsync.yaml.
@@ -62,11 +62,11 @@ func bySubject(lists map[side]string) map[string]side {
 	return found
 }
 
-func sideOf(line haproxy.Line) side { return sides[subjectOf(line)] }
+func sideOf(line haproxyconf.Line) side { return sides[subjectOf(line)] }
 
 // checkListen returns why a listen section cannot be split, or "". isTarget is true if other sections may send requests to it.
 func checkListen(s *section, isTarget bool) (why string) {
-	if line := about(s.effective(), "default_backend"); line != nil {
+	if line := about(s.Effective(), "default_backend"); line != nil {
 		return quote(*line) + " sends its requests to another backend"
 	}
 	for _, line := range s.Lines {
@@ -84,10 +84,10 @@ func checkListen(s *section, isTarget bool) (why string) {
 var stickRule = regexp.MustCompile(`^stick\s+\S+\s+\S+`)
 
 // backendLines returns the lines of a listen section that its new backend needs, with the ACLs that these use.
-func backendLines(s *section) (lines []haproxy.Line) {
-	moves := func(line haproxy.Line) bool {
+func backendLines(s *section) (lines []haproxyconf.Line) {
+	moves := func(line haproxyconf.Line) bool {
 		side := sideOf(line)
-		return side == backSide || side == bothSides || side == bothIfInherited && about(s.inherited(), subjectOf(line)) != nil
+		return side == backSide || side == bothSides || side == bothIfInherited && about(s.Inherited(), subjectOf(line)) != nil
 	}
 	used := map[string]bool{}
 	for _, line := range s.Lines {
@@ -115,9 +115,9 @@ var ownBackend = regexp.MustCompile(`(^\s*acl\s+\S+\s+|\{\s+|%(?:\{[^}]*\})?\[|s
 
 // tarpitLine returns the row that keeps the delay of tarpit rules, or "". Its default is "timeout connect", which no frontend has.
 func (s *section) tarpitLine(indent string) string {
-	connect := about(s.effective(), "timeout connect")
-	hasRule := slices.ContainsFunc(s.Lines, func(l haproxy.Line) bool { return len(l.Words) > 1 && l.Words[1] == "tarpit" })
-	if !hasRule || connect == nil || about(s.effective(), "timeout tarpit") != nil {
+	connect := about(s.Effective(), "timeout connect")
+	hasRule := slices.ContainsFunc(s.Lines, func(l haproxyconf.Line) bool { return len(l.Words) > 1 && l.Words[1] == "tarpit" })
+	if !hasRule || connect == nil || about(s.Effective(), "timeout tarpit") != nil {
 		return ""
 	}
 	return indent + "timeout tarpit " + connect.Words[len(connect.Words)-1] + "\n"

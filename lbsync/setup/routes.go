@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/haproxy"
+	"rollcall/lbsync/internal/haproxyconf"
 )
 
 // routes are HAProxy's lines that choose backends.
@@ -19,12 +19,12 @@ type routes struct {
 }
 
 type computedRoute struct {
-	haproxy.Line
+	haproxyconf.Line
 	in *section
 }
 
 // targetOf returns the backend that a line chooses, or "".
-func targetOf(line haproxy.Line) string {
+func targetOf(line haproxyconf.Line) string {
 	if len(line.Words) < 2 || line.Words[0] != "use_backend" && line.Words[0] != "default_backend" {
 		return ""
 	}

@@ -13,6 +13,8 @@ import (
 	"rollcall/internal/fleet/route/haproxyrules"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/haproxy"
+	"rollcall/lbsync/internal/haproxyconf"
+	"rollcall/lbsync/internal/haproxyroutes"
 )
 
 // routeLookup matches the first of [haproxy.RouteRules] that names the map.
@@ -49,7 +51,7 @@ func (s *haproxySite) addRoutes(ctx context.Context, all []*section, r *routing)
 	}
 	var entrances []entrance
 	for _, one := range all {
-		if one.isProxy() && one.listens() {
+		if one.IsProxy() && one.listens() {
 			entrances = append(entrances, entrance{one.Kind() + " " + one.Name(), one.reach(), one.checkRoutes(), func() { one.addRules(r.Map) }})
 		}
 	}
@@ -89,7 +91,7 @@ func (s *section) reach() reach {
 var finalActions = []string{"redirect", "return", "deny", "reject", "tarpit", "silent-drop", "use-service"}
 
 // actionOf returns the action of an http-request rule, or "".
-func actionOf(line haproxy.Line) string {
+func actionOf(line haproxyconf.Line) string {
 	if line.Words[0] != "http-request" || len(line.Words) < 2 {
 		return ""
 	}
@@ -97,7 +99,7 @@ func actionOf(line haproxy.Line) string {
 }
 
 // isAllow reports whether a line can end the evaluation of the http-request rules, and let the request pass.
-func isAllow(line haproxy.Line) bool { return actionOf(line) == "allow" }
+func isAllow(line haproxyconf.Line) bool { return actionOf(line) == "allow" }
 
 // checkRoutes returns why a frontend or listen section cannot have routes, or "".
 func (s *section) checkRoutes() (why string) {
@@ -106,13 +108,13 @@ func (s *section) checkRoutes() (why string) {
 		return "its mode is not http"
 	case s.conditional:
 		return `a part of it or of its defaults depends on ".if"`
-	case slices.ContainsFunc(s.inherited(), isAllow):
+	case slices.ContainsFunc(s.Inherited(), isAllow):
 		return `"http-request allow" in its defaults would skip the rules`
-	case !s.hasServers() && !slices.ContainsFunc(s.effective(), func(l haproxy.Line) bool { return targetOf(l) != "" }):
+	case !s.hasServers() && !slices.ContainsFunc(s.Effective(), func(l haproxyconf.Line) bool { return targetOf(l) != "" }):
 		return "it sends no requests to a backend"
 	}
 	mayPass := false
-	for _, line := range s.effective() {
+	for _, line := range s.Effective() {
 		mayPass = mayPass || isAllow(line)
 		isFinal := line.Words[0] == "redirect" || line.Words[0] == "use_backend" || !mayPass && slices.Contains(finalActions, actionOf(line))
 		if isFinal && !slices.ContainsFunc(line.Words, isCondition) {
@@ -124,7 +126,7 @@ func (s *section) checkRoutes() (why string) {
 
 // addRules adds those of the rules for routes that the section lacks.
 func (s *section) addRules(routesMap string) {
-	if first := slices.IndexFunc(s.Lines, func(l haproxy.Line) bool { return routeLookup.MatchString(l.Text) }); first >= 0 {
+	if first := slices.IndexFunc(s.Lines, func(l haproxyconf.Line) bool { return routeLookup.MatchString(l.Text) }); first >= 0 {
 		s.addPlainName(routesMap, first)
 		return
 	}
@@ -143,9 +145,9 @@ const plainNameComment = "# Rollcall: show your rules the plain name of a routed
 
 // addPlainName completes a section that has the lookups, if rules of the operator's precede them. The line at lookup names the map.
 func (s *section) addPlainName(routesMap string, lookup int) {
-	end := slices.IndexFunc(s.Lines[:lookup+1], func(l haproxy.Line) bool { return strings.Contains(l.Text, "txn.rc_") })
+	end := slices.IndexFunc(s.Lines[:lookup+1], func(l haproxyconf.Line) bool { return strings.Contains(l.Text, "txn.rc_") })
 	place := s.plainNamePlace(end)
-	isComplete := slices.ContainsFunc(s.Lines, func(l haproxy.Line) bool { return strings.Contains(l.Text, "txn.rc_host") })
+	isComplete := slices.ContainsFunc(s.Lines, func(l haproxyconf.Line) bool { return strings.Contains(l.Text, "txn.rc_host") })
 	if place < end && !isComplete && !slices.ContainsFunc(s.Lines[:end], isAllow) {
 		s.insert(place, plainNameComment, haproxyrules.Open(routesMap))
 		s.insert(end, "# Rollcall: restore the Host header.", []string{haproxyrules.Close})
@@ -156,8 +158,8 @@ func (s *section) addPlainName(routesMap string, lookup int) {
 var hostCount = regexp.MustCompile(`(?i)hdr_cnt\(host\)`)
 
 // countsHosts reports whether a rule tests the number of Host headers, itself or by a named ACL.
-func (s *section) countsHosts(rule haproxy.Line) bool {
-	return hostCount.MatchString(rule.Text) || slices.ContainsFunc(s.Lines, func(l haproxy.Line) bool {
+func (s *section) countsHosts(rule haproxyconf.Line) bool {
+	return hostCount.MatchString(rule.Text) || slices.ContainsFunc(s.Lines, func(l haproxyconf.Line) bool {
 		return l.Words[0] == "acl" && hostCount.MatchString(l.Text) && (slices.Contains(rule.Words, l.Words[1]) || slices.Contains(rule.Words, "!"+l.Words[1]))
 	})
 }
@@ -169,10 +171,10 @@ func (s *section) plainNamePlace(end int) int {
 	for i, line := range s.Lines[:end] {
 		switch action := actionOf(line); {
 		case action == "":
-		case s.countsHosts(line), !decides && haproxyrules.Rewrites(line.Words):
+		case s.countsHosts(line), !decides && haproxyroutes.Rewrites(line.Words):
 			place, decides = end, false
 		default:
-			place, decides = min(place, i), decides || haproxyrules.Denies(line.Words)
+			place, decides = min(place, i), decides || haproxyroutes.Denies(line.Words)
 		}
 	}
 	return place

@@ -8,10 +8,10 @@ import (
 	"strconv"
 	"strings"
 
-	"rollcall/lbsync/haproxy"
+	"rollcall/lbsync/internal/haproxyconf"
 )
 
-func isServer(line haproxy.Line) bool {
+func isServer(line haproxyconf.Line) bool {
 	return line.Words[0] == "server" || line.Words[0] == "server-template"
 }
 
@@ -24,7 +24,7 @@ var flags = strings.Fields(`agent-check allow-0rtt backup check check-reuse-pool
 	strict-maxconn tfo tls-tickets`)
 
 // optionsOf returns the options in a line about servers, each with its value.
-func optionsOf(line haproxy.Line) (options []string) {
+func optionsOf(line haproxyconf.Line) (options []string) {
 	for words := line.Words[min(firstOption[line.Words[0]], len(line.Words)):]; len(words) > 0; {
 		n := min(2, len(words))
 		if slices.Contains(flags, words[0]) || strings.HasPrefix(words[0], "no-") || strings.HasPrefix(words[0], "force-") {
@@ -59,7 +59,7 @@ func lastOfEach(options []string) (kept []string) {
 
 // defaultOptions returns the options that default-server lines give to the servers of a section.
 func defaultOptions(s *section) (options []string) {
-	for _, line := range s.effective() {
+	for _, line := range s.Effective() {
 		if line.Words[0] == "default-server" {
 			options = append(options, optionsOf(line)...)
 		}

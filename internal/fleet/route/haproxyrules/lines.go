@@ -1,8 +1,4 @@
-// Package haproxyrules is about the operator's own rules in an HAProxy with routes. It has the lines that show these rules the name
-// that a route matches, and it finds the rules that defeat a route.
-//
-// A review follows sample requests through the rules. It understands tests of the host name and the path, and reports only what holds
-// whatever the other tests say.
+// Package haproxyrules has the lines that show the operator's own rules in an HAProxy the name that a route matches.
 package haproxyrules
 
 import "strings"
@@ -18,11 +14,14 @@ const (
 acl rc_routed var(txn.rc_key),regsub(^[^./]+,*),map_beg(MAP) -m found
 http-request set-var-fmt(txn.rc_key) %[` + HostName + `]%[path]/
 http-request set-var(txn.rc_host) req.fhdr(host) if { req.fhdr(host) -m reg [^a-z0-9._-]|[.]$ } rc_routed
-http-request deny deny_status 400 if { var(txn.rc_host) -m reg ` + malformedHost + ` }
+http-request deny deny_status 400 if { var(txn.rc_host) -m reg ` + MalformedHost + ` }
 http-request set-header Host %[var(txn.rc_key),field(1,/)] if { var(txn.rc_host) -m found }
-` + addSentHost
-	malformedHost = `[^A-Za-z0-9._:-]|:.*[^0-9]`
-	addSentHost   = "http-request add-header Host %[var(txn.rc_host)] if { var(txn.rc_host) -m found }"
+` + AddSentHost
+
+	// MalformedHost matches the Host headers that [Open] refuses for a routed request.
+	MalformedHost = `[^A-Za-z0-9._:-]|:.*[^0-9]`
+	// AddSentHost is the last line of [Open].
+	AddSentHost = "http-request add-header Host %[var(txn.rc_host)] if { var(txn.rc_host) -m found }"
 
 	// Close follows the operator's http-request rules, and leaves only the client's Host. It does nothing without [Open].
 	Close = "http-request set-header Host %[req.fhdr(host)] if { var(txn.rc_host) -m found }"

@@ -1,4 +1,4 @@
-package haproxyrules
+package haproxyroutes
 
 import (
 	"fmt"
@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/route/haproxyrules"
 )
 
 // maxPatterns is how many of a rule's patterns become sample requests.
@@ -109,12 +110,12 @@ func (p probe) try(usual request) string {
 	for _, host := range p.spellings(usual.name) {
 		other.hosts = []string{host}
 		if _, isServed := p.send(other); isServed {
-			return fmt.Sprintf("%q passes %s; test the name there with { %s -m str %s }", "Host: "+host, denier.place(), HostName, usual.name)
+			return fmt.Sprintf("%q passes %s; test the name there with { %s -m str %s }", "Host: "+host, denier.Place(), haproxyrules.HostName, usual.name)
 		}
 	}
 	other.hosts, other.absolute = usual.hosts, true
 	if _, isServed := p.send(other); isServed {
-		return fmt.Sprintf("a request with a whole URL passes %s; test path there instead of url", denier.place())
+		return fmt.Sprintf("a request with a whole URL passes %s; test path there instead of url", denier.Place())
 	}
 	return ""
 }

@@ -1,4 +1,4 @@
-package haproxyrules
+package haproxyroutes
 
 import (
 	"crypto/x509"
@@ -23,11 +23,11 @@ func (f fate) isTaken() bool { return f.taker != nil && !f.toHTTPS }
 func (f fate) detail() string {
 	switch {
 	case !f.frontend.hasRoutes:
-		return f.taker.place() + " takes its HTTPS requests; add the route rules to " + f.frontend.Head.Words[0] + " " + f.frontend.name()
+		return f.taker.Place() + " takes its HTTPS requests; add the route rules to " + f.frontend.Head.Words[0] + " " + f.frontend.Name()
 	case f.taker.action == allow:
-		return f.taker.place() + " skips the lookup of the route; move it below the lookups"
+		return f.taker.Place() + " skips the lookup of the route; move it below the lookups"
 	}
-	return f.taker.place() + "; remove or narrow that rule, and reload HAProxy"
+	return f.taker.Place() + "; remove or narrow that rule, and reload HAProxy"
 }
 
 // shadow names the rule that takes all of a route's requests, or all that come by HTTPS. It returns "" if none is proven to.
@@ -59,7 +59,7 @@ func (c *Config) divertsHTTPS(f fate, name route.Name) bool {
 	covers := func(c *x509.Certificate) bool {
 		return c.VerifyHostname(strings.Replace(name.Host(), "*", "any", 1)) == nil
 	}
-	return f.taker.condition.readsName() || slices.ContainsFunc(c.certificates[f.bind.place()], covers)
+	return f.taker.condition.readsName() || slices.ContainsFunc(c.certificates[f.bind.Place()], covers)
 }
 
 func (c *Config) fates(listeners []listener, r route.Route) (all []fate) {

@@ -1,4 +1,4 @@
-package haproxyrules
+package haproxyroutes
 
 import (
 	"slices"

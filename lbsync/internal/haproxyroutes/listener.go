@@ -1,4 +1,4 @@
-package haproxyrules
+package haproxyroutes
 
 import (
 	"crypto/x509"
@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"rollcall/internal/base/smallfile"
+	"rollcall/lbsync/internal/haproxyconf"
 )
 
 // An address is that of a bind or server line.
@@ -46,7 +47,7 @@ func (a address) isLocal() bool {
 // A listener is one address of a bind line.
 type listener struct {
 	address
-	bind     Line
+	bind     haproxyconf.Line
 	frontend *proxy
 }
 
@@ -62,15 +63,17 @@ func listenersOf(p *proxy) (all []listener) {
 func (l listener) hasTLS() bool { return slices.Contains(l.bind.Words, "ssl") }
 
 // accepts reports whether a server line leads to the listener.
-func (l listener) accepts(server Line) bool {
+func (l listener) accepts(server haproxyconf.Line) bool {
 	to := parseAddress(word(server.Words, 2))
 	isAny := slices.Contains([]string{"", "*", "0.0.0.0", "::"}, l.host)
 	return to == l.address || isAny && to.port == l.port && to.isLocal()
 }
 
 // hidesClients reports whether the lines for routes get no address of a client, or the same for all. servers are those of this HAProxy.
-func (l listener) hidesClients(servers []Line) bool {
-	isRelay := func(server Line) bool { return l.accepts(server) && !slices.Contains(server.Words, "usesrc") }
+func (l listener) hidesClients(servers []haproxyconf.Line) bool {
+	isRelay := func(server haproxyconf.Line) bool {
+		return l.accepts(server) && !slices.Contains(server.Words, "usesrc")
+	}
 	if l.bind.Conditional || slices.Contains(l.bind.Words, "accept-proxy") || slices.Contains(l.bind.Words, "accept-netscaler-cip") {
 		return false
 	}
@@ -80,7 +83,7 @@ func (l listener) hidesClients(servers []Line) bool {
 // hashesPeer reports whether the side of a split depends on the address of the connection's other end.
 func (p *proxy) hashesPeer() (does bool) {
 	isRestored := false
-	for _, l := range p.Lines {
+	for _, l := range p.all {
 		switch restores := slices.ContainsFunc(l.Words, restoresClient); {
 		case restores && l.Words[0] == "tcp-request":
 			return false

@@ -1,10 +1,11 @@
-package haproxyrules
+package haproxyroutes
 
 import (
 	"regexp"
 	"strings"
 
 	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/route/haproxyrules"
 )
 
 // A request is a sample that matches a route, on its way through the rules.
@@ -33,7 +34,7 @@ func (l listener) sample(of route.Name, path string) *request {
 	return &request{name: name, hosts: []string{l.frontend.usualHost(name)}, path: path, tls: l.hasTLS()}
 }
 
-var isMalformed = regexp.MustCompile(malformedHost).MatchString
+var isMalformed = regexp.MustCompile(haproxyrules.MalformedHost).MatchString
 
 // pass takes a request through the rules of a proxy. It returns the first that takes it for certain, or nil. A rule that follows the
 // route takes it also if the lookup was only possible.

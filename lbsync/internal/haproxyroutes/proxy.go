@@ -1,24 +1,22 @@
-package haproxyrules
+package haproxyroutes
 
 import (
 	"slices"
 	"strings"
-)
 
-// A Section is one of HAProxy's configuration.
-type Section struct {
-	Head Line
-	// Lines begin with those that it inherits from its defaults.
-	Lines []Line
-}
+	"rollcall/internal/fleet/route/haproxyrules"
+	"rollcall/lbsync/internal/haproxyconf"
+)
 
 // A proxy is a frontend, backend or listen section.
 type proxy struct {
-	Section
+	*haproxyconf.Section
+	// all are its lines, after those that it inherits.
+	all    []haproxyconf.Line
 	phases [phaseCount][]*rule
 	// hasRoutes is true if it looks routes up, and follows them.
 	hasRoutes bool
-	// hasUsualKey is true if it looks routes up by [HostName].
+	// hasUsualKey is true if it looks routes up by [haproxyrules.HostName].
 	hasUsualKey bool
 	// byName are the rules that depend on the name, and may decide whether a request is denied.
 	byName []*rule
@@ -26,11 +24,9 @@ type proxy struct {
 	ported []string
 }
 
-func (p *proxy) name() string { return word(p.Head.Words, 1) }
-
 // lines returns those with a keyword.
-func (p *proxy) lines(keyword string) (found []Line) {
-	for _, l := range p.Lines {
+func (p *proxy) lines(keyword string) (found []haproxyconf.Line) {
+	for _, l := range p.all {
 		if l.Words[0] == keyword {
 			found = append(found, l)
 		}
@@ -47,14 +43,14 @@ func (p *proxy) last(keyword string) []string {
 }
 
 func (p *proxy) mentions(text string) bool {
-	return slices.ContainsFunc(p.Lines, func(l Line) bool { return strings.Contains(l.text(), text) })
+	return slices.ContainsFunc(p.all, func(l haproxyconf.Line) bool { return strings.Contains(l.Joined(), text) })
 }
 
-func newProxy(s Section, routesMap string) *proxy {
-	p := &proxy{Section: s}
+func newProxy(s *haproxyconf.Section, routesMap string) *proxy {
+	p := &proxy{Section: s, all: s.Effective()}
 	acls, has := p.acls(), map[action]bool{}
 	var fallback []*rule
-	for _, l := range s.Lines {
+	for _, l := range p.all {
 		a, phase := classify(l, routesMap)
 		if has[a] = true; a == nothing {
 			continue
@@ -67,16 +63,16 @@ func newProxy(s Section, routesMap string) *proxy {
 		switch {
 		case l.Words[0] != "default_backend":
 			p.phases[phase] = append(p.phases[phase], r)
-		case s.Head.Words[0] != "backend": // A backend has it only from its defaults.
+		case s.Kind() != "backend": // A backend has it only from its defaults.
 			fallback = []*rule{r}
 		}
 	}
-	if fallback == nil && s.Head.Words[0] == "listen" && p.lines("server") != nil {
+	if fallback == nil && s.Kind() == "listen" && p.lines("server") != nil {
 		fallback = []*rule{{Line: s.Head, action: useBackend}}
 	}
 	p.phases[backendPhase] = append(p.phases[backendPhase], fallback...)
 	p.hasRoutes = has[lookUp] && has[followRoute]
-	p.hasUsualKey = p.hasRoutes && p.mentions("set-var-fmt(txn.rc_key) %["+HostName+"]")
+	p.hasUsualKey = p.hasRoutes && p.mentions("set-var-fmt(txn.rc_key) %["+haproxyrules.HostName+"]")
 	return p
 }
 

@@ -1,10 +1,16 @@
-package haproxyrules
+// Package haproxyroutes finds out what the operator's configuration of HAProxy does to routes.
+//
+// A review follows sample requests through the rules. It understands tests of the host name and the path, and reports only what holds
+// whatever the other tests say.
+package haproxyroutes
 
 import (
 	"crypto/x509"
 	"slices"
 
 	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/route/haproxyrules"
+	"rollcall/lbsync/internal/haproxyconf"
 )
 
 // A Config is the configuration of one HAProxy. One goroutine at a time uses it.
@@ -29,13 +35,16 @@ type review struct {
 }
 
 // NewConfig reads the sections of an HAProxy whose routes are in a map file, and the files that they name.
-func NewConfig(sections []Section, routesMap string) *Config {
+func NewConfig(sections []*haproxyconf.Section, routesMap string) *Config {
 	c := &Config{backends: map[string]*proxy{}, relays: map[string]bool{}, certificates: map[string][]*x509.Certificate{}}
 	var listeners []listener
 	for _, s := range sections {
+		if !s.IsProxy() {
+			continue
+		}
 		p := newProxy(s, routesMap)
-		if kind := s.Head.Words[0]; kind == "backend" || kind == "listen" {
-			c.backends[p.name()] = p
+		if s.IsBackend() {
+			c.backends[s.Name()] = p
 		}
 		if p.last("disabled") == nil {
 			listeners = append(listeners, listenersOf(p)...)
@@ -49,7 +58,7 @@ func NewConfig(sections []Section, routesMap string) *Config {
 }
 
 // findRelays returns their servers.
-func (c *Config) findRelays(listeners []listener) (servers []Line) {
+func (c *Config) findRelays(listeners []listener) (servers []haproxyconf.Line) {
 	for name, p := range c.backends {
 		for _, server := range p.lines("server") {
 			if slices.ContainsFunc(listeners, func(l listener) bool { return l.accepts(server) }) {
@@ -60,25 +69,25 @@ func (c *Config) findRelays(listeners []listener) (servers []Line) {
 	return servers
 }
 
-func (c *Config) addListener(l listener, relayServers []Line) {
+func (c *Config) addListener(l listener, relayServers []haproxyconf.Line) {
 	switch {
 	case l.frontend.hasRoutes:
 		c.routed = append(c.routed, l)
 		if l.hidesClients(relayServers) {
-			c.sharesFault = route.Fault{Reason: route.SharesIgnored, Detail: "the listener at " + l.bind.place() +
+			c.sharesFault = route.Fault{Reason: route.SharesIgnored, Detail: "the listener at " + l.bind.Place() +
 				" does not know the clients' addresses; restore them with accept-proxy or http-request set-src"}
 		}
 	case l.hasTLS() && !l.bind.Conditional && word(l.frontend.last("mode"), 1) == "http" && !l.frontend.mentions("txn.rc_route"):
 		c.unrouted = append(c.unrouted, l)
 	}
 	if l.hasTLS() && l.port == "443" {
-		c.certificates[l.bind.place()] = l.certificates()
+		c.certificates[l.bind.Place()] = l.certificates()
 	}
 }
 
-// HasRetry reports whether a backend has the line [Retry].
+// HasRetry reports whether a backend has the line [haproxyrules.Retry].
 func (c *Config) HasRetry(backend string) bool {
-	return c.backends[backend] != nil && c.backends[backend].mentions(Retry)
+	return c.backends[backend] != nil && c.backends[backend].mentions(haproxyrules.Retry)
 }
 
 // Review returns what the configuration does wrong with the routes. It remembers the work for each of them.

@@ -1,25 +1,12 @@
-package haproxyrules
+package haproxyroutes
 
 import (
-	"fmt"
-	"slices"
 	"strconv"
 	"strings"
+
+	"rollcall/internal/fleet/route/haproxyrules"
+	"rollcall/lbsync/internal/haproxyconf"
 )
-
-// A Line is one line of HAProxy's configuration.
-type Line struct {
-	File   string
-	Number int
-	// Words has at least one.
-	Words []string
-	// Conditional is true between ".if" and ".endif", where HAProxy may skip the line.
-	Conditional bool
-}
-
-func (l Line) place() string { return fmt.Sprintf("%s:%d", l.File, l.Number) }
-
-func (l Line) text() string { return strings.Join(l.Words, " ") }
 
 // word returns "" beyond the end.
 func word(words []string, i int) string {
@@ -27,14 +14,6 @@ func word(words []string, i int) string {
 		return ""
 	}
 	return words[i]
-}
-
-// wordAfter returns "" without the keyword.
-func wordAfter(words []string, keyword string) string {
-	if i := slices.Index(words, keyword); i >= 0 {
-		return word(words, i+1)
-	}
-	return ""
 }
 
 // An action is what a rule does to a request.
@@ -60,7 +39,7 @@ const (
 
 // A rule is a line that acts on requests.
 type rule struct {
-	Line
+	haproxyconf.Line
 	action    action
 	condition condition
 }
@@ -99,7 +78,7 @@ func requestAction(words []string) action {
 	case "redirect":
 		return redirect
 	case "return", "use-service":
-		if status, _ := strconv.Atoi(wordAfter(words, "status")); status >= 400 && status < 500 { // Without one it is 200.
+		if status, _ := strconv.Atoi(haproxyconf.After(words, "status")); status >= 400 && status < 500 { // Without one it is 200.
 			return deny
 		}
 		return answer
@@ -117,8 +96,8 @@ const (
 )
 
 // classify returns what a line does, and when.
-func classify(l Line, routesMap string) (a action, phase int) {
-	text := l.text()
+func classify(l haproxyconf.Line, routesMap string) (a action, phase int) {
+	text := l.Joined()
 	switch l.Words[0] {
 	case "tcp-request":
 		if word(l.Words, 1) == "content" {
@@ -126,9 +105,9 @@ func classify(l Line, routesMap string) (a action, phase int) {
 		}
 	case "http-request":
 		switch {
-		case text == addSentHost:
+		case text == haproxyrules.AddSentHost:
 			return openName, requestPhase
-		case text == Close:
+		case text == haproxyrules.Close:
 			return closeName, requestPhase
 		case strings.Contains(text, "(txn.rc_host)"): // openName stands for all of them.
 		case strings.HasPrefix(text, "http-request set-var(txn.rc_route) ") && strings.Contains(text, "map_beg("+routesMap+")"):
@@ -151,6 +130,6 @@ func classify(l Line, routesMap string) (a action, phase int) {
 
 // leadsToHTTPS reports whether a redirect sends the client to the same host name with TLS.
 func (r *rule) leadsToHTTPS(host string) bool {
-	to := strings.TrimLeft(wordAfter(r.Words, "location")+wordAfter(r.Words, "prefix"), `"'`)
-	return wordAfter(r.Words, "scheme") == "https" || strings.HasPrefix(to, "https://%") || strings.HasPrefix(to, "https://"+host)
+	to := strings.TrimLeft(haproxyconf.After(r.Words, "location")+haproxyconf.After(r.Words, "prefix"), `"'`)
+	return haproxyconf.After(r.Words, "scheme") == "https" || strings.HasPrefix(to, "https://%") || strings.HasPrefix(to, "https://"+host)
 }
