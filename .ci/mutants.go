@@ -116,6 +116,7 @@ var groups = []struct {
 	{waitMutants, waitTests},
 	{initMutants, initTests},
 	{churnMutants, churnTests},
+	{includeMutants, includeTests},
 	{restartMutants, restartTests},
 	{joinMutants, joinTests},
 	{hangMutants, hangTests},

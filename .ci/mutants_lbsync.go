@@ -124,6 +124,14 @@ var churnMutants = []mutant{
 
 var churnTests = [][]string{{"./lbsync", "-count=1", "-failfast", "-run", "Churn|SingleChanges|PendingReload"}}
 
+// includeMutants break the proof that nginx does not include lbsync's file.
+var includeMutants = []mutant{
+	{"include: an nginx without it confirms a drain", "lbsync/nginx/live.go", "&& loaded.lacksOwn", "&& false"},
+	{"include: one in a container is missed", "lbsync/nginx/operator.go", `proc+"/root"+path`, "path"},
+}
+
+var includeTests = [][]string{{"./lbsync/nginx", "-run", "IsIncluded"}}
+
 // restartMutants break what outlasts a restart of lbsync, or a reload of HAProxy.
 var restartMutants = []mutant{
 	{"restart: backends without a record vanish", "internal/lbsyncd/presumed.go", "if at < 0 {", "if at < 99 {"},
