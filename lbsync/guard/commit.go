@@ -42,22 +42,6 @@ func (g *Guard) tick(now time.Time) {
 	}
 }
 
-// endHold removes a host that was held for MaxHold, unless it answers probes or the pool is too small.
-func (g *Guard) endHold(now time.Time, h *host) {
-	if h.answer == AnswerGood {
-		h.until = now.Add(g.policy.MaxHold)
-		return
-	}
-	if g.serving() > g.policy.MinServers {
-		g.leave(h, exit{kind: exitOverdue, reason: g.texts.overdue})
-		return
-	}
-	if h.reason != g.texts.tooFew {
-		g.dirty = true
-		h.setVerdict(now, VerdictHeld, g.texts.tooFew)
-	}
-}
-
 // commit ends an input: it keeps the last hosts when the policy wants no empty pool, and records the departures of the others.
 func (g *Guard) commit(now time.Time) {
 	g.failOpen(now)

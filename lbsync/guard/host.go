@@ -229,30 +229,3 @@ func (g *Guard) leaveIdle(h *host) bool {
 	g.leave(h, exit{kind: kind, reason: reasonAnnounced})
 	return true
 }
-
-// hold begins a hold of a host in the pool.
-func (g *Guard) hold(now time.Time, h *host, s hostState, reason string) {
-	g.move(h, s)
-	h.nextProbe = now
-	if s == stateUnknown {
-		h.nextProbe = now.Add(g.policy.LossWindow)
-	}
-	if g.policy.MaxHold > 0 {
-		h.until = now.Add(g.policy.MaxHold)
-	}
-	h.setVerdict(now, VerdictHeld, reason)
-}
-
-// expire removes a host whose lease has run out, or holds it when too many have expired. It also holds the last one that serves when all
-// others drain.
-func (g *Guard) expire(now time.Time, h *host, reason string) {
-	if g.leaveIdle(h) {
-		return
-	}
-	expired, lastServing := g.loss.expired(now)+g.expiring, g.serving() == 1 && g.idle > 0
-	if expired < g.loss.budget(now) && g.serving() > g.policy.MinServers && !lastServing {
-		g.leave(h, exit{kind: exitExpired, reason: reason})
-		return
-	}
-	g.hold(now, h, stateExpired, reason+g.texts.overLimit)
-}

@@ -111,23 +111,6 @@ func (g *Guard) reason(h *host, why func(key, instanceID string) Cause) Cause {
 	return why(h.key, h.server.InstanceID)
 }
 
-// holdOrExpire holds the hosts that are missing for an unknown cause, and the expired ones beyond the limit.
-func (g *Guard) holdOrExpire(now time.Time, unknown, expired []*host) {
-	for _, h := range unknown {
-		if g.leaveIdle(h) {
-			continue
-		}
-		reason := g.texts.unknown
-		if h.remembered() {
-			reason = g.texts.rememberedUnlisted
-		}
-		g.hold(now, h, stateUnknown, reason)
-	}
-	for _, h := range expired {
-		g.expire(now, h, reasonExpired)
-	}
-}
-
 // remove takes out a host that was removed on purpose, or forgets a damped one, which was not in the pool.
 func (g *Guard) remove(now time.Time, h *host, reason string) {
 	if h.state != stateDamped {

@@ -3,7 +3,6 @@ package route
 import (
 	"errors"
 	"fmt"
-	"iter"
 	"strings"
 
 	"rollcall/lbsync/pool"
@@ -84,22 +83,3 @@ func (n Name) IsChallenge() bool { return n.Path() == "/.well-known/acme-challen
 
 // Parent returns the domain below which a wildcard matches.
 func (n Name) Parent() (domain string, isWildcard bool) { return strings.CutPrefix(n.Host(), wildcard) }
-
-// Candidates returns the names that match a request, the best first: those of the host before those of its wildcard, and longer paths before
-// shorter ones. A wildcard stands for one label. Host is the header's value, and path is as the client has sent it, without the query.
-func Candidates(host, path string) iter.Seq[Name] {
-	host, _, _ = strings.Cut(strings.ToLower(host), ":")
-	hosts := []string{strings.TrimSuffix(host, ".")}
-	if label, parent, found := strings.Cut(hosts[0], "."); found && label != "" {
-		hosts = append(hosts, wildcard+parent)
-	}
-	return func(yield func(Name) bool) {
-		for _, host := range hosts {
-			for end := len(path); end >= 0; end = strings.LastIndexByte(path[:end], '/') {
-				if !yield(Name(host + path[:end])) {
-					return
-				}
-			}
-		}
-	}
-}

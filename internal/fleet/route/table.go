@@ -27,16 +27,6 @@ func (t Table) Find(name Name) (Rule, bool) {
 	return t[i], true
 }
 
-// Match returns the rule for a request, see [Candidates].
-func (t Table) Match(host, path string) (Rule, bool) {
-	for name := range Candidates(host, path) {
-		if rule, found := t.Find(name); found {
-			return rule, true
-		}
-	}
-	return Rule{}, false
-}
-
 // Services returns those that get requests.
 func (t Table) Services() map[string]bool {
 	all := map[string]bool{}

@@ -5,6 +5,66 @@ import (
 	"time"
 )
 
+// holdOrExpire holds the hosts that are missing for an unknown cause, and the expired ones beyond the limit.
+func (g *Guard) holdOrExpire(now time.Time, unknown, expired []*host) {
+	for _, h := range unknown {
+		if g.leaveIdle(h) {
+			continue
+		}
+		reason := g.texts.unknown
+		if h.remembered() {
+			reason = g.texts.rememberedUnlisted
+		}
+		g.hold(now, h, stateUnknown, reason)
+	}
+	for _, h := range expired {
+		g.expire(now, h, reasonExpired)
+	}
+}
+
+// expire removes a host whose lease has run out, or holds it when too many have expired. It also holds the last one that serves when all
+// others drain.
+func (g *Guard) expire(now time.Time, h *host, reason string) {
+	if g.leaveIdle(h) {
+		return
+	}
+	expired, lastServing := g.loss.expired(now)+g.expiring, g.serving() == 1 && g.idle > 0
+	if expired < g.loss.budget(now) && g.serving() > g.policy.MinServers && !lastServing {
+		g.leave(h, exit{kind: exitExpired, reason: reason})
+		return
+	}
+	g.hold(now, h, stateExpired, reason+g.texts.overLimit)
+}
+
+// hold begins a hold of a host in the pool.
+func (g *Guard) hold(now time.Time, h *host, s hostState, reason string) {
+	g.move(h, s)
+	h.nextProbe = now
+	if s == stateUnknown {
+		h.nextProbe = now.Add(g.policy.LossWindow)
+	}
+	if g.policy.MaxHold > 0 {
+		h.until = now.Add(g.policy.MaxHold)
+	}
+	h.setVerdict(now, VerdictHeld, reason)
+}
+
+// endHold removes a host that was held for MaxHold, unless it answers probes or the pool is too small.
+func (g *Guard) endHold(now time.Time, h *host) {
+	if h.answer == AnswerGood {
+		h.until = now.Add(g.policy.MaxHold)
+		return
+	}
+	if g.serving() > g.policy.MinServers {
+		g.leave(h, exit{kind: exitOverdue, reason: g.texts.overdue})
+		return
+	}
+	if h.reason != g.texts.tooFew {
+		g.dirty = true
+		h.setVerdict(now, VerdictHeld, g.texts.tooFew)
+	}
+}
+
 // lossGauge measures how many hosts of a pool have left by expiry within a window, against how large the pool was in it.
 // A window reaches from now back to, and without, the moment one length ago.
 type lossGauge struct {
