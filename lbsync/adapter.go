@@ -3,23 +3,67 @@ package lbsync
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net/netip"
 
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/internal/live"
 )
 
-// optional returns what implements an optional interface for a target: its driver, or else the driver that this one wraps.
-func optional[T any](conf Target) (T, bool) {
-	if d, can := conf.Driver.(T); can {
-		return d, true
-	}
-	d, can := conf.Base.(T)
-	return d, can
+// An adapter is the [live.Driver] of a target. It has all optional interfaces, so that no caller asks which ones a driver implements.
+type adapter struct {
+	conf *Target
+	RestartDetector
+	Binder
+	HealthKeeper
+	Cutter
+	HiddenWatcher
+	routeRenderer
+	counter TrafficCounter // nil if the balancer counts nothing
 }
 
-// An adapter makes a [live.Driver] of a target's driver, its optional interfaces and its hooks.
-type adapter struct{ conf *Target }
+// A routeRenderer is a [Driver] that renders routes into its file.
+type routeRenderer interface {
+	// ForRouteRules returns an earlier file with all that the operator's route rules need.
+	ForRouteRules(file []byte) []byte
+	// Avoid reports whether the next rendering avoids the reason for which the balancer has refused a file.
+	Avoid(refusal error) bool
+	// DirectServices returns those that the operator's own rules lead to, or nil if they may lead to any.
+	DirectServices() map[string]bool
+}
+
+func newAdapter(conf *Target) adapter {
+	return adapter{
+		conf: conf, RestartDetector: optional[RestartDetector](conf, noop{}), Binder: optional[Binder](conf, noop{}),
+		HealthKeeper: optional[HealthKeeper](conf, noop{}), Cutter: optional[Cutter](conf, noop{}), HiddenWatcher: optional[HiddenWatcher](conf, noop{}),
+		routeRenderer: optional[routeRenderer](conf, noop{}), counter: optional[TrafficCounter](conf, nil),
+	}
+}
+
+// optional returns what implements an optional interface for a target: its driver, else the driver that this one wraps, else the fallback.
+func optional[T any](conf *Target, fallback T) T {
+	for _, d := range []Driver{conf.Driver, conf.Base} {
+		if found, can := d.(T); can {
+			return found
+		}
+	}
+	return fallback
+}
+
+// noop stands in for the optional interfaces that a driver lacks.
+type noop struct{}
+
+func (noop) Restarted(context.Context) bool                    { return false }
+func (noop) Alone(context.Context) bool                        { return false }
+func (noop) Unbound() []netip.AddrPort                         { return nil }
+func (noop) KeepServing(context.Context, *slog.Logger)         {}
+func (noop) IgnoredChecks() map[string]string                  { return nil }
+func (noop) HealthChanged() bool                               { return false }
+func (noop) Cut(context.Context, netip.AddrPort) (int, error)  { return 0, nil }
+func (noop) HiddenMaster(context.Context) (watched, runs bool) { return false, false }
+func (noop) ForRouteRules(file []byte) []byte                  { return file }
+func (noop) DirectServices() map[string]bool                   { return nil }
+func (noop) Avoid(error) bool                                  { return false }
 
 func (a adapter) Sync(ctx context.Context, goal live.Goal, only []string) live.Observation {
 	if a.conf.SetStandings != nil {
@@ -63,40 +107,4 @@ func (a adapter) Reload(ctx context.Context) (func(context.Context) error, error
 func (a adapter) MayServe(ctx context.Context, goal live.Goal) bool {
 	plan, err := a.conf.Driver.Plan(ctx, goal.Text)
 	return err != nil || plan.Running
-}
-
-func (a adapter) Restarted(ctx context.Context) bool {
-	d, can := optional[RestartDetector](*a.conf)
-	return can && d.Restarted(ctx)
-}
-
-func (a adapter) Alone(ctx context.Context) bool {
-	d, can := optional[RestartDetector](*a.conf)
-	return can && d.Alone(ctx)
-}
-
-func (a adapter) HealthChanged() bool {
-	d, can := optional[HealthKeeper](*a.conf)
-	return can && d.HealthChanged()
-}
-
-func (a adapter) Unbound() []netip.AddrPort {
-	if d, can := optional[Binder](*a.conf); can {
-		return d.Unbound()
-	}
-	return nil
-}
-
-func (a adapter) Cut(ctx context.Context, addr netip.AddrPort) (int, error) {
-	if d, can := optional[Cutter](*a.conf); can {
-		return d.Cut(ctx, addr)
-	}
-	return 0, nil
-}
-
-func (a adapter) HiddenMaster(ctx context.Context) (watched, runs bool) {
-	if d, can := optional[HiddenWatcher](*a.conf); can {
-		return d.HiddenMaster(ctx)
-	}
-	return false, false
 }

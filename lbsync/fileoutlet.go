@@ -27,16 +27,6 @@ type fileOutlet struct {
 	wasSeen   bool // whether there was a confirmation
 }
 
-// A routeRenderer is a [Driver] that renders routes into its file.
-type routeRenderer interface {
-	// ForRouteRules returns an earlier file with all that the operator's route rules need.
-	ForRouteRules(file []byte) []byte
-	// Avoid reports whether the next rendering avoids the reason for which the balancer has refused a file.
-	Avoid(refusal error) bool
-	// DirectServices returns those that the operator's own rules lead to, or nil if they may lead to any.
-	DirectServices() map[string]bool
-}
-
 // loadedRoutes are a plan that a balancer has loaded, with the outcome.
 type loadedRoutes struct {
 	plan *routePlan
@@ -133,10 +123,7 @@ func (o *fileOutlet) confirm(seen live.Observation) {
 	if isOfRoutes {
 		err = nil
 	}
-	result := outcome{done: err == nil, isBehind: o.settle(seen), findings: o.refused.addTo(findings), err: err}
-	if renderer, ok := optional[routeRenderer](o.target.conf); ok {
-		result.direct = renderer.DirectServices()
-	}
+	result := outcome{done: err == nil, isBehind: o.settle(seen), findings: o.refused.addTo(findings), direct: o.target.driver.DirectServices(), err: err}
 	o.loaded.Store(&loadedRoutes{o.taken, result})
 	o.target.router.wake()
 }

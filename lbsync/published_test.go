@@ -17,7 +17,7 @@ func TestIncompleteReport(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	target := &target{}
+	target := &target{driver: newAdapter(&Target{})}
 	target.published.setServices(f.Services, serving.View{})
 	if got := target.reports("lb"); got != nil {
 		t.Errorf("before the first poll: %+v", got)

@@ -194,8 +194,7 @@ func changesOf(table, previous route.Table) (rules []route.Rule) {
 
 // avoid reports whether the driver renders the next file in a way that the balancer may accept. Then the goal is void.
 func (t *target) avoid(refusal error) bool {
-	renderer, hasRoutes := optional[routeRenderer](t.conf)
-	if !hasRoutes || !renderer.Avoid(refusal) {
+	if !t.driver.Avoid(refusal) {
 		return false
 	}
 	t.goal.Text = nil

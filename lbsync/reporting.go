@@ -170,7 +170,7 @@ func (t *target) reportsInto(out []reports.Report, name string) []reports.Report
 			r.Version = 2
 		}
 		r.Name, r.Kind, r.Config, r.Service, r.Prefix = name, status.Kind, status.Config, svc.Name, svc.Prefix()
-		r.Generation, r.InSync, r.Stopped, r.IgnoredChecks = status.Applied, status.InSync, status.Stopped, t.ignoredChecks(svc.Name)
+		r.Generation, r.InSync, r.Stopped, r.IgnoredChecks = status.Applied, status.InSync, status.Stopped, t.driver.IgnoredChecks()[svc.Name]
 		svc.ReportRejected(r)
 		if t.router != nil && slices.ContainsFunc(r.Hosts, reports.Host.FailsOpen) && t.router.isOverrated(svc) {
 			reportAsOlder(r.Hosts)

@@ -130,17 +130,9 @@ func (t *target) status() TargetStatus {
 func (s *Syncer) ignoredChecks(service string) string {
 	var reasons []string
 	for _, t := range s.targets {
-		if reason := t.ignoredChecks(service); reason != "" && !slices.Contains(reasons, reason) {
+		if reason := t.driver.IgnoredChecks()[service]; reason != "" && !slices.Contains(reasons, reason) {
 			reasons = append(reasons, reason)
 		}
 	}
 	return strings.Join(reasons, "; ")
-}
-
-// ignoredChecks says that a balancer sends requests also to servers of a service that fail its checks, and why; empty if it does not.
-func (t *target) ignoredChecks(service string) string {
-	if k, is := optional[HealthKeeper](t.conf); is {
-		return k.IgnoredChecks()[service]
-	}
-	return ""
 }

@@ -206,9 +206,7 @@ func (s *Syncer) Run(ctx context.Context) error {
 		group.Go(func() { t.run(ctx) })
 		group.Go(func() { s.countTraffic(ctx, t) })
 		keepers.Go(func() { t.watchDisks(keeping, s.stateDir) })
-		if k, is := optional[HealthKeeper](t.conf); is {
-			keepers.Go(func() { k.KeepServing(keeping, t.log) })
-		}
+		keepers.Go(func() { t.driver.KeepServing(keeping, t.log) })
 	}
 	for _, r := range s.routers {
 		group.Go(func() { r.run(ctx) })

@@ -37,6 +37,7 @@ type phase func(context.Context) phase
 // what runs.
 type target struct {
 	conf           Target // Its Services are those of the start, see [Syncer.SetServices].
+	driver         adapter
 	log            *slog.Logger
 	poolChanged    chan struct{}       // one slot: some pool has changed
 	serviceChanges chan *serviceChange // one slot
@@ -69,8 +70,9 @@ func newTarget(conf Target, services []*follow.Service, o Options) *target {
 		schedule: schedule{Delays: o.Timing},
 		traffic:  &targetTraffic{},
 	}
-	t.file = openTargetFile(&t.conf, o, t.log)
-	t.balancer = live.New(live.Options{Driver: adapter{&t.conf}, Disk: t.file.onDisk, Pace: conf.Pace, Delays: o.Timing, Log: t.log}, services)
+	t.driver = newAdapter(&t.conf)
+	t.file = openTargetFile(&t.conf, t.driver, o, t.log)
+	t.balancer = live.New(live.Options{Driver: t.driver, Disk: t.file.onDisk, Pace: conf.Pace, Delays: o.Timing, Log: t.log}, services)
 	t.wanted.refused = refused.New(refused.Options{
 		File: t.file.File, Render: conf.Driver.Render, Services: services, Retry: o.Timing.Retry, Publish: t.published.setRefused, Log: t.log,
 	})

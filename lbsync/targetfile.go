@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"regexp"
+	"slices"
 
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/internal/live"
@@ -16,6 +18,7 @@ import (
 type targetFile struct {
 	*configfile.File
 	conf      *Target
+	routes    routeRenderer
 	candidate configfile.Candidate
 	stagedFor string // the generation of the goal for which the candidate was made
 	// isInterrupted is true from a stalled write to the next one that works. The text in place may lack its last check and its saved state.
@@ -24,8 +27,8 @@ type targetFile struct {
 	inherited []byte
 }
 
-func openTargetFile(conf *Target, o Options, log *slog.Logger) *targetFile {
-	f := &targetFile{conf: conf}
+func openTargetFile(conf *Target, routes routeRenderer, o Options, log *slog.Logger) *targetFile {
+	f := &targetFile{conf: conf, routes: routes}
 	f.File = configfile.Open(configfile.Options{
 		Path: conf.Config, StateDir: o.StateDir, Adopt: o.Adopt, Signature: conf.Signature,
 		Check: conf.Driver.CheckCandidate, Render: f.renderSaved, Log: log,
@@ -123,12 +126,8 @@ func (f *targetFile) install(ctx context.Context, text []byte) (Step, error) {
 // rules need: the operator may have added them as soon as lbsync's file had the routes.
 func (f *targetFile) takeBack(restore func() error) error {
 	good := f.LastGood()
-	renderer, hasRoutes := optional[routeRenderer](*f.conf)
-	if !hasRoutes || good == nil {
-		return restore()
-	}
-	text := renderer.ForRouteRules(good)
-	if bytes.Equal(text, good) {
+	text := f.routes.ForRouteRules(good)
+	if good == nil || bytes.Equal(text, good) {
 		return restore()
 	}
 	c, err := f.Stage(text)
@@ -158,4 +157,30 @@ func (f *targetFile) onDisk() (disk live.Disk) {
 		disk.Next = new(version(f.candidate.Text))
 	}
 	return disk
+}
+
+// serverAddress matches an address in the line of a server, for both load balancers and in most templates.
+var serverAddress = regexp.MustCompile(`(?m)^\s*server\s+(?:\S+\s+)?((?:[\d.]+|\[[\da-f:.]+\]):\d+)`)
+
+// isAheadOf reports whether the file in place has a server that the saved state lacks, because that was lost or is outdated.
+func (f *targetFile) isAheadOf(saved map[string]configfile.SavedPool) bool {
+	known := map[string]bool{"127.0.0.1:1": true} // It fills an empty upstream.
+	for _, p := range saved {
+		for _, h := range p.Hosts {
+			known[h.Server.Addr.String()] = true
+		}
+	}
+	isUnknown := func(match [][]byte) bool { return !known[string(match[1])] }
+	servers := serverAddress.FindAllSubmatch(f.Text(), -1)
+	if !slices.ContainsFunc(servers, isUnknown) {
+		return false
+	}
+	earlier := f.LastGood()
+	if f.Has(earlier) { // No other file was saved.
+		earlier = f.renderSaved(saved)
+	}
+	for _, match := range serverAddress.FindAllSubmatch(earlier, -1) { // The operator's own servers.
+		known[string(match[1])] = true
+	}
+	return slices.ContainsFunc(servers, isUnknown)
 }

@@ -52,10 +52,9 @@ func (t *targetTraffic) services() map[string]traffic.Service {
 
 // countTraffic reads a balancer's counters and publishes what they say, until ctx ends.
 func (s *Syncer) countTraffic(ctx context.Context, t *target) {
-	counter, counts := optional[TrafficCounter](t.conf)
-	for counts && ctx.Err() == nil {
+	for t.driver.counter != nil && ctx.Err() == nil {
 		began := time.Now()
-		reading, err := counter.ReadTraffic(ctx)
+		reading, err := t.driver.counter.ReadTraffic(ctx)
 		pause := trafficPause(reading, time.Since(began))
 		if err == nil { // Else the summary expires. The target's status says what is wrong with the balancer.
 			t.traffic.add(reading)
