@@ -2,38 +2,9 @@ package haproxy
 
 import (
 	"context"
-	"slices"
 
 	"rollcall/lbsync/guard"
 )
-
-// apply carries out a plan that leads from a worker to a file, see [plan.apply]. Before the last server leaves a backend, those that follow
-// get their traffic: by their first check, or because the backend fails open.
-func (d *Driver) apply(ctx context.Context, want *parsedFile, worker *runningWorker, p plan) (made int, reload []string, err error) {
-	copies, err := d.runFirstChecks(ctx, p)
-	if err != nil {
-		return 0, nil, err
-	}
-	defer d.deleteCopies(ctx, copies)
-	d.health.joined(p.changes)
-	d.cache.joined(p.changes)
-	next := slices.IndexFunc(p.changes, p.empties)
-	if next < 0 {
-		return p.apply(ctx, d.runtime, d.cache)
-	}
-	first := p
-	first.changes, p.changes = p.changes[:next], p.changes[next:]
-	made, reload, err = first.apply(ctx, d.runtime, d.cache)
-	if err != nil || len(reload)+len(p.reload) > 0 || !d.isDynamic(want, worker) {
-		return made, reload, err // Those that should follow are not there yet.
-	}
-	d.health.update(want, worker, d.cache)
-	if outdated := d.health.awaitSuccessors(ctx, p); outdated {
-		return made, nil, nil
-	}
-	more, refused, err := p.apply(ctx, d.runtime, d.cache)
-	return made + more, refused, err
-}
 
 // apply sends the commands of a plan. It returns how many have worked, without deletions of disabled servers, and why a
 // reload is needed for the rest. An error means that HAProxy does not answer properly. An outdated plan ends before it takes a server

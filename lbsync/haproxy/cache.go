@@ -170,3 +170,13 @@ func (c *workerCache) record(done change) {
 		c.weights[done.ref], c.limits[done.ref] = done.weight, done.maxConn
 	}
 }
+
+// isDynamic tells whether the worker takes new servers without a reload.
+func (c *workerCache) isDynamic(want *parsedFile, worker *runningWorker) bool {
+	for _, b := range want.backends {
+		if c.refusals[b.name] != "" {
+			return false
+		}
+	}
+	return want.generation == worker.generation
+}

@@ -11,7 +11,7 @@
 //   - If it has another one, or if HAProxy refuses a command or gives an unexpected answer, HAProxy has to load the file.
 //     In master-worker mode reloads lose no connection.
 //
-// With the built-in template, a change of a few pools renders (splice.go) and reads (limited.go) only their backends.
+// With the built-in template, a change of a few pools renders (template.go) and reads (limited.go) only their backends.
 //
 // A server that drains has weight 0, both in the file and by command, so that it still drains after a restart.
 //
@@ -31,8 +31,12 @@
 package haproxy
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"log/slog"
+	"maps"
 	"os"
 	"os/user"
 	"path/filepath"
@@ -40,13 +44,13 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"text/template"
 	"time"
 
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/lint"
+	"rollcall/lbsync/pool"
 	"rollcall/lbsync/timing"
 )
 
@@ -89,26 +93,13 @@ func DefaultRunAs() string {
 
 // Driver is HAProxy as an lbsync.Driver.
 type Driver struct {
-	naming   sync.Mutex // guards changes of conf.Services and source, see serviceNames
+	naming   sync.Mutex // guards changes of conf.Services and renderer.source, see serviceNames
 	conf     Settings
 	options  Options
-	template *template.Template
-	// defaults are the default-server options in the operator's files, and defaultCheck is the option that has servers checked, as they
-	// were when lbsync read its configuration.
-	defaults     []string
-	defaultCheck string
-	// defaultsBarRetry is true if [barsRetry] held for one of their lines then.
-	defaultsBarRetry bool
-	// defaultStates are [stateSettings].defaults of the same time.
-	defaultStates map[string]string
-	// source is the template's text.
-	source string
-	bind   string
+	renderer renderer
 	// runtime leads to the worker that serves, and master to the master; nil if not configured.
 	runtime, master commandSender
 	cache           *workerCache
-	latest          rendering
-	lines           lineCache
 	// bare is the file for pools without servers.
 	bare *parsedFile
 	// lastSeen is the running worker after the latest Sync.
@@ -123,9 +114,8 @@ type Driver struct {
 	sighting   sighting
 	// reloadFailed is true after a reload command that failed.
 	reloadFailed bool
-	old          *oldWatch
-	oldByPID     map[int]oldWorker // its latest result
-	busy         []*runningServer  // those of the serving worker that are out of service and have sessions
+	old          oldWorkers
+	busy         []*runningServer // those of the serving worker that are out of service and have sessions
 	health       *healthKeeper
 	routes       routes // only ReadTraffic uses them
 	// extraCheckTime prolongs the wait for first checks. Tests set it, so that a busy machine does not change their results.
@@ -135,22 +125,14 @@ type Driver struct {
 // NewTarget makes a target for the syncer. It reads the template and renders samples with it, and returns an error if
 // the template cannot work.
 func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
-	if o.CheckTimeout == 0 {
-		o.CheckTimeout = checkTimeout
-	}
-	if o.ReloadTimeout == 0 {
-		o.ReloadTimeout = reloadTimeout
-	}
-	if o.DeleteAfter == 0 {
-		o.DeleteAfter = deleteAfter
-	}
-	d := &Driver{conf: conf, options: o, cache: newWorkerCache(o.DeleteAfter), lines: lineCache{}}
+	o.CheckTimeout, o.ReloadTimeout = cmp.Or(o.CheckTimeout, checkTimeout), cmp.Or(o.ReloadTimeout, reloadTimeout)
+	d := &Driver{conf: conf, options: o, cache: newWorkerCache(cmp.Or(o.DeleteAfter, deleteAfter))}
 	if conf.Bind == "" {
 		files := d.loading().before()
 		defaults := readDefaults(files)
-		d.defaults, d.defaultCheck = readDefaultServers(files).latest, lastCheck(defaults)
-		d.defaultsBarRetry = slices.ContainsFunc(defaults, barsRetry)
-		d.defaultStates = readStateSettings(files).defaults
+		d.renderer.defaults, d.renderer.defaultCheck = readDefaultServers(files).latest, lastCheck(defaults)
+		d.renderer.defaultsBarRetry = slices.ContainsFunc(defaults, barsRetry)
+		d.renderer.defaultStates = readStateSettings(files).defaults
 	}
 	if err := d.open(); err != nil {
 		return lbsync.Target{}, err
@@ -173,7 +155,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 	}
 	if conf.RoutesMap != "" && d.runtime != nil {
 		target.RouteMap = &routeMap{
-			path: conf.RoutesMap, runtime: d.runtime, master: d.master, old: d.old, workers: map[int]*workerMap{},
+			path: conf.RoutesMap, runtime: d.runtime, master: d.master, old: d.old.watch, workers: map[int]*workerMap{},
 			operators: d.operatorSections, loading: d.loading, hasTemplate: conf.Template != "",
 		}
 	}
@@ -182,9 +164,11 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 
 // open reads and checks the files and addresses of the configuration.
 func (d *Driver) open() error {
+	f := &d.renderer
+	f.conf, f.options, f.cache, f.lines = &d.conf, &d.options, d.cache, lineCache{}
 	var err error
 	if d.conf.Bind != "" {
-		if d.bind, err = ParseBind(d.conf.Bind); err != nil {
+		if f.bind, err = ParseBind(d.conf.Bind); err != nil {
 			return fmt.Errorf("bind %q: %w", d.conf.Bind, err)
 		}
 	}
@@ -194,11 +178,11 @@ func (d *Driver) open() error {
 	if d.master, err = openSocket(d.conf.MasterSocket); err != nil {
 		return fmt.Errorf("master_socket: %w", err)
 	}
-	d.old = newOldWatch(socket{path: d.conf.MasterSocket, timeout: oldReplyTimeout})
+	d.old = oldWorkers{master: d.master, watch: newOldWatch(socket{path: d.conf.MasterSocket, timeout: oldReplyTimeout})}
 	if d.runtime != nil && d.master != nil {
 		d.runtime = servingSender{stats: d.runtime, master: d.master}
 	}
-	if d.template, d.source, err = loadTemplate(d.conf.Template, d.builtInText()); err != nil {
+	if f.template, f.source, err = loadTemplate(d.conf.Template, f.builtInText()); err != nil {
 		return err
 	}
 	d.health = newHealthKeeper(d.runtime, d.options.Services)
@@ -220,6 +204,20 @@ func openSocket(path string) (commandSender, error) {
 // Kind is "haproxy".
 func (d *Driver) Kind() string { return "haproxy" }
 
+// Render renders the file. Running servers keep their ids, as seen by the latest Sync.
+func (d *Driver) Render(pools []pool.Pool) ([]byte, error) { return d.renderer.render(pools) }
+
+// KeepServing polls HAProxy's checks until ctx ends.
+func (d *Driver) KeepServing(ctx context.Context, log *slog.Logger) {
+	d.health.run(ctx, log, d.serviceNames)
+}
+
+// IgnoredChecks returns the services whose checks are ignored now, and why.
+func (d *Driver) IgnoredChecks() map[string]string { return d.health.ignoredChecks() }
+
+// HealthChanged implements [lbsync.HealthKeeper].
+func (d *Driver) HealthChanged() bool { return d.health.takeChanged() }
+
 // loading returns what HAProxy loads now.
 func (d *Driver) loading() loading { return findLoading(d.conf.Config, d.conf.Check) }
 
@@ -236,3 +234,52 @@ func (d *Driver) CheckCandidate(ctx context.Context, path string) error {
 
 // CheckInstalled returns nil: CheckCandidate has checked the whole configuration.
 func (d *Driver) CheckInstalled(context.Context) error { return nil }
+
+// checkGeneration returns an error if a file has no generation although lbsync could ask HAProxy for it.
+func (d *Driver) checkGeneration(file []byte) error {
+	if d.runtime == nil || parseFile(file).generation != "" {
+		return nil
+	}
+	return errors.New("the file does not set its generation, so every change needs a reload and lbsync cannot inspect HAProxy's servers; " +
+		"add the line \"set-var proc.rollcall_gen str({{.Generation}})\" to the global section")
+}
+
+// setServices implements [lbsync.Target].SetServices. What is known of the running worker and of its checks stays.
+func (d *Driver) setServices(names []string, options map[string]config.Service) error {
+	previousNames, previousOptions := d.conf.Services, d.options.Services
+	if err := d.renderFor(names, options); err != nil {
+		_ = d.renderFor(previousNames, previousOptions) // They have worked before.
+		return err
+	}
+	d.health.services.Store(&options)
+	running := d.cache.traits
+	d.readOwnBackends()
+	maps.Copy(d.cache.traits, running)
+	d.baseline, d.ownBackends = baseline{}, nil
+	return nil
+}
+
+// renderFor sets the services of the next renderings, and tries the template with them.
+func (d *Driver) renderFor(names []string, options map[string]config.Service) error {
+	d.naming.Lock()
+	d.conf.Services = names
+	d.naming.Unlock()
+	d.options.Services, d.renderer.latest = options, rendering{}
+	if d.conf.Template == "" { // Its text depends on the services.
+		template, source, err := loadTemplate("", d.renderer.builtInText())
+		if err != nil {
+			return err
+		}
+		d.naming.Lock()
+		d.renderer.template, d.renderer.source = template, source
+		d.naming.Unlock()
+	}
+	return lint.Try(d, names)
+}
+
+// serviceNames returns those of the file, for the goroutines that run beside the commands.
+func (d *Driver) serviceNames() []string {
+	d.naming.Lock()
+	defer d.naming.Unlock()
+	return d.conf.Services
+}

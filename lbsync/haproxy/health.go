@@ -47,7 +47,7 @@ type healthKeeper struct {
 	backends  map[string]*watchedBackend
 	standings map[string]guard.Standing
 	ignored   map[string]string // why a backend fails open
-	changed   bool              // for HealthChanged
+	changed   bool              // for takeChanged
 }
 
 func newHealthKeeper(runtime commandSender, services map[string]config.Service) *healthKeeper {
@@ -56,18 +56,18 @@ func newHealthKeeper(runtime commandSender, services map[string]config.Service) 
 	return k
 }
 
-// KeepServing polls HAProxy's checks until ctx ends.
-func (d *Driver) KeepServing(ctx context.Context, log *slog.Logger) {
+// run polls until ctx ends. The pause grows with the number of services in the file.
+func (k *healthKeeper) run(ctx context.Context, log *slog.Logger, services func() []string) {
 	var probes sync.WaitGroup
 	defer probes.Wait()
 	var ignored map[string]string
-	for d.runtime != nil && ctx.Err() == nil {
+	for k.runtime != nil && ctx.Err() == nil {
 		began := time.Now()
-		rows := d.health.poll(ctx)
-		d.health.startProbes(ctx, &probes)
-		ignored = logIgnored(log, ignored, d.IgnoredChecks())
-		pause := pollPause(time.Since(began), len(ignored) > 0, d.health.atRisk())
-		timing.Sleep(ctx, max(pause, time.Duration(min(rows, fewServers))*rowGap, time.Duration(len(d.serviceNames()))*rowGap))
+		rows := k.poll(ctx)
+		k.startProbes(ctx, &probes)
+		ignored = logIgnored(log, ignored, k.ignoredChecks())
+		pause := pollPause(time.Since(began), len(ignored) > 0, k.atRisk())
+		timing.Sleep(ctx, max(pause, time.Duration(min(rows, fewServers))*rowGap, time.Duration(len(services()))*rowGap))
 	}
 }
 
@@ -97,19 +97,17 @@ func logIgnored(log *slog.Logger, before, now map[string]string) map[string]stri
 	return now
 }
 
-// IgnoredChecks returns the services whose checks are ignored now, and why.
-func (d *Driver) IgnoredChecks() map[string]string {
-	d.health.mu.Lock()
-	defer d.health.mu.Unlock()
-	return maps.Clone(d.health.ignored)
+func (k *healthKeeper) ignoredChecks() map[string]string {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return maps.Clone(k.ignored)
 }
 
-// HealthChanged implements [lbsync.HealthKeeper].
-func (d *Driver) HealthChanged() bool {
-	d.health.mu.Lock()
-	defer d.health.mu.Unlock()
-	changed := d.health.changed
-	d.health.changed = false
+func (k *healthKeeper) takeChanged() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	changed := k.changed
+	k.changed = false
 	return changed
 }
 

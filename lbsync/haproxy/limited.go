@@ -134,18 +134,21 @@ func cutBackend(list []serving.Server, name string) (before, own, rest []serving
 	return list[:from], list[from:to], list[to:]
 }
 
-// readPart reads the backends of a partial file from the worker of the latest Sync.
-func (d *Driver) readPart(ctx context.Context, want *parsedFile) (*runningWorker, error) {
-	pid, generation, err := identify(ctx, d.runtime)
+// readFor reads as much of a worker as a file is compared with. For a partial file, it must be the worker of the latest Sync.
+func readFor(ctx context.Context, a commandSender, want *parsedFile, latestPID int) (*runningWorker, error) {
+	if want.scope == nil {
+		return readWorker(ctx, a)
+	}
+	pid, generation, err := identify(ctx, a)
 	if err != nil {
 		return nil, err
 	}
-	if pid != d.cache.pid || generation != want.generation {
+	if pid != latestPID || generation != want.generation {
 		return nil, errNeedsFullSync
 	}
 	worker := &runningWorker{pid: pid, generation: generation, backends: map[string]runningServers{}}
 	for _, name := range want.scope {
-		if err := worker.readBackend(ctx, d.runtime, name); err != nil {
+		if err := worker.readBackend(ctx, a, name); err != nil {
 			return nil, err
 		}
 	}

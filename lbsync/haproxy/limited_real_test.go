@@ -59,7 +59,7 @@ func newLargeRig(t *testing.T, services int) (*liveRig, []pool.Pool) {
 		"defaults\n mode http\n timeout connect 1s\n timeout client 5s\n timeout server 5s\n default-server inter 24h\n"+
 		"frontend "+frontend+"\n bind 127.0.0.1:"+r.port+"\n default_backend service0\n")
 	r.driver = r.newDriver(t)
-	r.driver.master = patientSender{r.driver.master}
+	r.driver.old.master = patientSender{r.driver.master}
 	file, err := r.driver.Render(pools)
 	if err != nil {
 		t.Fatal(err)

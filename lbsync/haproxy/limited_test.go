@@ -118,11 +118,11 @@ func newTwin(t fataler, dir string, limited bool, pools []pool.Pool) *twin {
 		conf.Services = append(conf.Services, p.Name)
 	}
 	// NewTarget and the first Sync would spend most of the test's time on the process table.
-	w := &twin{limited: limited, driver: &Driver{conf: conf, cache: newWorkerCache(time.Hour), lines: lineCache{}}, worker: &simulatedWorker{pid: 1 << 23}}
+	w := &twin{limited: limited, driver: &Driver{conf: conf, cache: newWorkerCache(time.Hour)}, worker: &simulatedWorker{pid: 1 << 23}}
 	if err := w.driver.open(); err != nil {
 		t.Fatal(err)
 	}
-	w.driver.runtime, w.driver.master, w.driver.health.runtime = w.worker, w.worker, w.worker
+	w.driver.runtime, w.driver.master, w.driver.old.master, w.driver.health.runtime = w.worker, w.worker, w.worker, w.worker
 	w.render(t, pools)
 	w.driver.bare = parseFile(w.file)
 	w.worker.start(w.file)
@@ -133,7 +133,7 @@ func newTwin(t fataler, dir string, limited bool, pools []pool.Pool) *twin {
 }
 
 func (w *twin) render(t fataler, pools []pool.Pool) {
-	render := w.driver.renderAll
+	render := w.driver.renderer.renderAll
 	if w.limited {
 		render = w.driver.Render
 	}
@@ -204,7 +204,7 @@ func TestLimitedAndFullSyncAgree(t *testing.T) {
 }
 
 func compareTwins(t *rapid.T, full, limited *twin) {
-	result, parsed, fresh := limited.result, *limited.driver.parse(limited.file), *parseFile(limited.file)
+	result, parsed, fresh := limited.result, *limited.driver.renderer.parse(limited.file), *parseFile(limited.file)
 	result.Partial, parsed.rows, fresh.rows = false, nil, nil
 	if full.result.ReloadReason != "" && result.ReloadReason != "" { // After a restart, only one of them names refusals of outdated commands.
 		result.ReloadReason = full.result.ReloadReason
@@ -282,7 +282,7 @@ func TestWhenASyncIsNotLimited(t *testing.T) {
 		"custom template":         func(_ *testing.T, w *twin) { w.driver.conf.Template = "own.tmpl" },
 		"other process":           func(_ *testing.T, w *twin) { w.worker.pid++ },
 		"other generation":        func(_ *testing.T, w *twin) { w.worker.generation = noGeneration },
-		"old workers are unknown": func(_ *testing.T, w *twin) { w.driver.master = &simulatedWorker{pid: 2} },
+		"old workers are unknown": func(_ *testing.T, w *twin) { w.driver.old.master = &simulatedWorker{pid: 2} },
 		"limited Syncs do not renew the observation": func(t *testing.T, w *twin) {
 			t.Helper()
 			w.driver.lastSeen.at = time.Now().Add(-maxObservationAge / 2)
@@ -314,7 +314,7 @@ func TestSplicedFileEqualsTheFullRendering(t *testing.T) {
 		for i := range 6 {
 			pools[i%2].Servers = twoPools()[i%2].Servers[:i%3]
 			got, err := d.Render(pools)
-			want, wantErr := d.renderAll(pools)
+			want, wantErr := d.renderer.renderAll(pools)
 			if err != nil || wantErr != nil || string(got) != string(want) {
 				t.Fatalf("%v, %v:\n%s\nwant\n%s", err, wantErr, got, want)
 			}

@@ -9,9 +9,9 @@ import (
 // listeners returns where HAProxy listens by the files that it loads: the operator's, as they are now, and lbsync's.
 func (d *Driver) listeners() []string {
 	d.naming.Lock()
-	source := d.source
+	source := d.renderer.source
 	d.naming.Unlock()
-	found := append(Binds(source), d.bind)
+	found := append(Binds(source), d.renderer.bind)
 	for _, file := range haproxyconf.ReadFiles(d.loading().others()) {
 		found = append(found, Binds(file.Text)...)
 	}

@@ -27,7 +27,7 @@ func (d *Driver) Sync(ctx context.Context, file []byte) (lbsync.SyncResult, erro
 	}
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
-	want := d.parse(file)
+	want := d.renderer.parse(file)
 	if want.generation == "" {
 		return d.observe(ctx, want), nil
 	}
@@ -82,7 +82,7 @@ func (d *Driver) change(ctx context.Context, want *parsedFile) (lbsync.SyncResul
 	}
 	d.lastSeen = observation{worker, time.Now()}
 	d.health.update(want, worker, d.cache)
-	result.Running, result.Dynamic, result.ReloadReason = true, d.isDynamic(want, worker), reasons(append(reload, p.reload...))
+	result.Running, result.Dynamic, result.ReloadReason = true, d.cache.isDynamic(want, worker), reasons(append(reload, p.reload...))
 	d.readServers(ctx, &result, want, worker)
 	return result, nil
 }
@@ -118,7 +118,7 @@ func (o observation) isRecent() bool { return o.worker != nil && time.Since(o.at
 // changeServers sends commands based on the last observation, if that is recent, and returns which were refused. With
 // thousands of servers, reading takes longer than changing, and one read afterwards shows everything.
 func (d *Driver) changeServers(ctx context.Context, want *parsedFile) (made int, refused []string, err error) {
-	if !d.lastSeen.isRecent() || !d.isDynamic(want, d.lastSeen.worker) {
+	if !d.lastSeen.isRecent() || !d.cache.isDynamic(want, d.lastSeen.worker) {
 		return 0, nil, nil
 	}
 	p := newPlan(want, d.lastSeen.worker, d.cache, d.conf.Services)
@@ -134,13 +134,64 @@ func (d *Driver) changeServers(ctx context.Context, want *parsedFile) (made int,
 		return 0, nil, nil
 	}
 	made, refused, err = d.apply(ctx, want, d.lastSeen.worker, plan{changes: p.changes[:rest]})
-	if err != nil || len(refused) > 0 || !d.isDynamic(want, d.lastSeen.worker) {
+	if err != nil || len(refused) > 0 || !d.cache.isDynamic(want, d.lastSeen.worker) {
 		return made, refused, err
 	}
 	p.changes = p.changes[rest:]
 	// A refusal may only mean that the server has gone. If it matters, the next comparison finds it.
 	more, _, err := d.apply(ctx, want, d.lastSeen.worker, p)
 	return made + more, refused, err
+}
+
+// apply carries out a plan that leads from a worker to a file, see [plan.apply]. Before the last server leaves a backend, those that follow
+// get their traffic: by their first check, or because the backend fails open.
+func (d *Driver) apply(ctx context.Context, want *parsedFile, worker *runningWorker, p plan) (made int, reload []string, err error) {
+	copies, err := p.runFirstChecks(ctx, d.runtime, d.cache, d.extraCheckTime)
+	if err != nil {
+		return 0, nil, err
+	}
+	defer deleteCopies(ctx, d.runtime, copies)
+	d.health.joined(p.changes)
+	d.cache.joined(p.changes)
+	next := slices.IndexFunc(p.changes, p.empties)
+	if next < 0 {
+		return p.apply(ctx, d.runtime, d.cache)
+	}
+	first := p
+	first.changes, p.changes = p.changes[:next], p.changes[next:]
+	made, reload, err = first.apply(ctx, d.runtime, d.cache)
+	if err != nil || len(reload)+len(p.reload) > 0 || !d.cache.isDynamic(want, worker) {
+		return made, reload, err // Those that should follow are not there yet.
+	}
+	d.health.update(want, worker, d.cache)
+	if outdated := d.health.awaitSuccessors(ctx, p); outdated {
+		return made, nil, nil
+	}
+	more, refused, err := p.apply(ctx, d.runtime, d.cache)
+	return made + more, refused, err
+}
+
+// readServers adds the servers of all workers to the result, also those that lbsync did not write.
+func (d *Driver) readServers(ctx context.Context, result *lbsync.SyncResult, want *parsedFile, worker *runningWorker) {
+	d.servingPID, d.busy = worker.pid, worker.finishing()
+	d.sighting.update(worker.pid, d.conf.Config)
+	for name, servers := range worker.backends {
+		check := d.cache.traits[name].checksRole
+		for _, s := range servers {
+			s.notPrimary, s.prechecked = check.isReplica(s), d.cache.pid == worker.pid && s.checkStatus <= statusChecked && d.cache.prechecked[s.ref]
+		}
+	}
+	sticky, err := worker.sticky(ctx, d.runtime, want)
+	old, incomplete := d.old.list(ctx, worker.pid)
+	result.OldWorkers, result.Servers = len(old), listServers(want, worker, old, sticky)
+	switch at := worker.serverWithoutAddr(); {
+	case incomplete != "":
+		result.IncompleteReason = incomplete
+	case err != nil:
+		result.IncompleteReason = err.Error()
+	case at != "":
+		result.IncompleteReason = "HAProxy does not report where server " + at + " sends requests: give it an address and a port"
+	}
 }
 
 // needsPass tells whether to carry out the plan: in the first pass if it has any changes, later only if it has required
@@ -154,7 +205,7 @@ func (p plan) needsPass(pass int, refused []string) bool {
 
 // compare reads the worker and makes a plan.
 func (d *Driver) compare(ctx context.Context, want *parsedFile) (*runningWorker, plan, error) {
-	worker, err := d.read(ctx, want)
+	worker, err := readFor(ctx, d.runtime, want, d.cache.pid)
 	if err != nil {
 		return nil, plan{}, err
 	}
@@ -168,31 +219,13 @@ func (d *Driver) compare(ctx context.Context, want *parsedFile) (*runningWorker,
 	return worker, newPlan(want, worker, d.cache, d.conf.Services), nil
 }
 
-// read reads as much of the worker as a file is compared with.
-func (d *Driver) read(ctx context.Context, want *parsedFile) (*runningWorker, error) {
-	if want.scope != nil {
-		return d.readPart(ctx, want)
-	}
-	return readWorker(ctx, d.runtime)
-}
-
-// isDynamic tells whether the worker takes new servers without a reload.
-func (d *Driver) isDynamic(want *parsedFile, worker *runningWorker) bool {
-	for _, b := range want.backends {
-		if d.cache.refusals[b.name] != "" {
-			return false
-		}
-	}
-	return want.generation == worker.generation
-}
-
 // Plan returns what Sync would do.
 func (d *Driver) Plan(ctx context.Context, file []byte) (lbsync.Plan, error) {
 	if d.runtime == nil {
 		return lbsync.Plan{ReloadReason: "required for every change because runtime_socket is not set in lbsync.yaml"}, nil
 	}
 	d.baseline = baseline{} // The cache may be that of another worker afterwards.
-	want := d.parse(file)
+	want := d.renderer.parse(file)
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
 	_, p, err := d.compare(ctx, want)

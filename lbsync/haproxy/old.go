@@ -2,7 +2,10 @@ package haproxy
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -12,8 +15,14 @@ import (
 	"rollcall/lbsync/pool"
 )
 
-// oldTimeout is how long a round waits for the master, and for the first answers of old workers.
-const oldTimeout = 200 * time.Millisecond
+const (
+	// oldTimeout is how long a round waits for the master, and for the first answers of old workers.
+	oldTimeout = 200 * time.Millisecond
+	// handoverTimeout limits how long an old worker that hangs delays a reload.
+	handoverTimeout = time.Second
+	// cutBatch is how many streams one line of commands ends.
+	cutBatch = 50
+)
 
 // An oldWorker finishes connections with an earlier configuration.
 type oldWorker struct {
@@ -30,11 +39,18 @@ type oldWorker struct {
 	sealed bool
 }
 
-// oldWorkers returns all workers except the one with the given process id, and says why they may be incomplete. It asks
+// oldWorkers are those of one HAProxy, as the driver has seen them last.
+type oldWorkers struct {
+	master commandSender // nil if not configured
+	watch  *oldWatch
+	byPID  map[int]oldWorker
+}
+
+// list returns all workers except the one with the given process id, and says why they may be incomplete. It asks
 // the master for them. If the master or an old worker does not answer, the earlier answers are used: this is normal
 // during a reload. Without the master's socket it only counts the old workers.
-func (d *Driver) oldWorkers(ctx context.Context, pid int) (old []oldWorker, incomplete string) {
-	if d.master == nil {
+func (o *oldWorkers) list(ctx context.Context, pid int) (old []oldWorker, incomplete string) {
+	if o.master == nil {
 		n, visible := visibleSiblings(pid)
 		switch {
 		case !visible:
@@ -46,7 +62,7 @@ func (d *Driver) oldWorkers(ctx context.Context, pid int) (old []oldWorker, inco
 	}
 	brief, cancel := context.WithTimeout(ctx, oldTimeout)
 	defer cancel()
-	now, err := readProcesses(brief, d.master)
+	now, err := readProcesses(brief, o.master)
 	all := slices.Concat(now.workers, now.old)
 	others := slices.DeleteFunc(slices.Clone(all), func(p process) bool { return p.pid == pid })
 	switch {
@@ -56,15 +72,43 @@ func (d *Driver) oldWorkers(ctx context.Context, pid int) (old []oldWorker, inco
 		incomplete = "the HAProxy at runtime_socket is not a worker of the master at master_socket"
 	}
 	if err == nil {
-		d.oldByPID = d.old.poll(ctx, others)
+		o.byPID = o.watch.poll(ctx, others)
 	}
-	for _, w := range d.oldByPID {
+	for _, w := range o.byPID {
 		old = append(old, w)
 		if !w.answered {
 			incomplete = "an old HAProxy worker does not report its requests"
 		}
 	}
 	return old, incomplete
+}
+
+// awaitHandover waits until the previous worker, which has this id, is stopping. Until then it shares the stats socket with the new one, and
+// its replies would make the reload look failed.
+func (o *oldWorkers) awaitHandover(ctx context.Context, pid int) {
+	ctx, cancel := context.WithTimeout(ctx, handoverTimeout)
+	defer cancel()
+	for ; pid != 0 && ctx.Err() == nil; time.Sleep(masterInterval) {
+		now, err := readProcesses(ctx, o.master)
+		if err != nil {
+			return
+		}
+		if previous, runs := o.watch.poll(ctx, now.old)[pid]; !runs || previous.stopping {
+			return
+		}
+	}
+}
+
+// cut ends their sessions at an address, and returns how many these were.
+func (o *oldWorkers) cut(ctx context.Context, addr netip.AddrPort) (n int, err error) {
+	for _, w := range o.byPID {
+		at := slices.DeleteFunc(slices.Clone(w.servers), func(s *runningServer) bool { return s.addr != addr || s.sessions == 0 })
+		if w.answered && len(at) > 0 {
+			cut, cutErr := cutStreams(ctx, w.to, at)
+			n, err = n+cut, errors.Join(err, cutErr)
+		}
+	}
+	return n, err
 }
 
 // visibleSiblings is [siblings] for the processes of this machine.
@@ -142,4 +186,38 @@ func serversOf(ctx context.Context, a commandSender) ([]*runningServer, error) {
 		}
 	}
 	return busy, nil
+}
+
+var streamLine = regexp.MustCompile(`(?m)^(0x[0-9a-f]+): .* be=(\S+) srv=(\S+) `)
+
+// cutStreams ends the streams of some servers one by one: an old worker refuses all commands for servers.
+func cutStreams(ctx context.Context, worker commandSender, servers []*runningServer) (n int, err error) {
+	list, err := worker.send(ctx, cmdSessions)
+	if err != nil {
+		return 0, err
+	}
+	var commands []string
+	for _, stream := range streamLine.FindAllStringSubmatch(list, -1) {
+		if slices.ContainsFunc(servers, func(s *runningServer) bool { return s.ref == ref{stream[2], stream[3]} }) {
+			commands = append(commands, "shutdown session "+stream[1])
+		}
+	}
+	for batch := range slices.Chunk(commands, cutBatch) {
+		if err := sendSilent(ctx, worker, batch...); err != nil {
+			return n, err
+		}
+		n += len(batch)
+	}
+	return n, nil
+}
+
+// sendSilent sends commands that have no reply if they work. A stream that has ended meanwhile is no error.
+func sendSilent(ctx context.Context, to commandSender, commands ...string) error {
+	reply, err := to.send(ctx, commands[0], commands[1:]...)
+	for line := range strings.Lines(reply) {
+		if strings.TrimSpace(line) != "" && !strings.HasPrefix(line, "No such session") {
+			return &replyError{command: commands[0], reply: line}
+		}
+	}
+	return err
 }

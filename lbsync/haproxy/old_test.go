@@ -81,14 +81,14 @@ func (m *crowdedMaster) with(f func()) {
 func crowdedRounds(t *testing.T, m *crowdedMaster) func() (held string, took time.Duration) {
 	t.Helper()
 	m.started, m.end = time.Now(), t.Context().Done()
-	d := &Driver{master: m, old: newOldWatch(m)}
-	routes := &routeMap{path: "m", pid: newestPID, master: m, old: d.old, workers: map[int]*workerMap{}}
+	workers := &oldWorkers{master: m, watch: newOldWatch(m)}
+	routes := &routeMap{path: "m", pid: newestPID, master: m, old: workers.watch, workers: map[int]*workerMap{}}
 	return func() (_ string, took time.Duration) {
 		var held []string
 		for range 20 {
 			time.Sleep(500 * time.Millisecond)
 			began := time.Now()
-			old, incomplete := d.oldWorkers(t.Context(), newestPID)
+			old, incomplete := workers.list(t.Context(), newestPID)
 			held = nil
 			for _, s := range listServers(&parsedFile{}, &runningWorker{}, old, nil) {
 				held = append(held, s.Addr.Addr().String())

@@ -1,7 +1,6 @@
 package haproxy
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"slices"
@@ -51,14 +50,14 @@ func (c *serverCopy) add(ctx context.Context, a commandSender) (added bool, err 
 
 // runFirstChecks has HAProxy check the servers that begin to take traffic, and sets the results of their changes. It returns the copies to
 // delete.
-func (d *Driver) runFirstChecks(ctx context.Context, p plan) (copies []*serverCopy, err error) {
-	times := fmt.Sprintf(copyTimes, (copyTimeout + d.extraCheckTime/2).Milliseconds())
+func (p plan) runFirstChecks(ctx context.Context, a commandSender, cache *workerCache, extraTime time.Duration) (copies []*serverCopy, err error) {
+	times := fmt.Sprintf(copyTimes, (copyTimeout + extraTime/2).Milliseconds())
 	for i, c := range p.changes {
-		if c.joins == nil || !d.cache.takesServers(c.backend) {
+		if c.joins == nil || !cache.takesServers(c.backend) {
 			continue
 		}
 		one := &serverCopy{ref: ref{c.backend, c.server + copySuffix}, id: maxID + 1 + i, of: &p.changes[i], times: times}
-		added, err := one.add(ctx, d.runtime)
+		added, err := one.add(ctx, a)
 		if err != nil {
 			return nil, err
 		}
@@ -66,11 +65,11 @@ func (d *Driver) runFirstChecks(ctx context.Context, p plan) (copies []*serverCo
 			one.overdueAt, copies = time.Now().Add(copyOverdue), append(copies, one)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, slowPoll+d.extraCheckTime)
+	ctx, cancel := context.WithTimeout(ctx, slowPoll+extraTime)
 	defer cancel()
-	for began, pending := time.Now(), slices.Clone(copies); len(pending) > 0 && time.Since(began) < firstCheckTimeout+d.extraCheckTime; {
+	for began, pending := time.Now(), slices.Clone(copies); len(pending) > 0 && time.Since(began) < firstCheckTimeout+extraTime; {
 		timing.Sleep(ctx, max(firstCheckPoll, time.Since(began)/8))
-		pending = slices.DeleteFunc(pending, func(one *serverCopy) bool { return one.readResult(ctx, d.runtime) })
+		pending = slices.DeleteFunc(pending, func(one *serverCopy) bool { return one.readResult(ctx, a) })
 	}
 	return copies, nil
 }
@@ -103,33 +102,10 @@ func (c *serverCopy) readResult(ctx context.Context, a commandSender) (over bool
 }
 
 // deleteCopies leaves to a later plan what it cannot delete.
-func (d *Driver) deleteCopies(ctx context.Context, copies []*serverCopy) {
+func deleteCopies(ctx context.Context, a commandSender, copies []*serverCopy) {
 	for _, one := range copies {
-		if _, err := d.runtime.send(ctx, deletion(one.ref).text); err != nil {
+		if _, err := a.send(ctx, deletion(one.ref).text); err != nil {
 			return
 		}
 	}
-}
-
-// forReload returns a file in which the servers are disabled that are down or new: after a reload HAProxy would take them for healthy. The
-// next Sync enables them by their checks. New servers are left as they are if they are a backend's first, or replace all that serve.
-func (d *Driver) forReload(file []byte) []byte {
-	if d.lastSeen.worker == nil {
-		return file
-	}
-	rows, parsed, first := slices.Collect(bytes.Lines(file)), parseFile(file), 0
-	for _, b := range parsed.backends {
-		running := d.lastSeen.worker.backends[b.name]
-		canWait := b.continues(running) || len(running) > 0 && !running.anyTakesTraffic()
-		for i, s := range d.cache.complete(b) {
-			got := running[s.name]
-			if s.check && s.takesTraffic() && (got == nil && canWait || got != nil && got.health == "down") {
-				at := parsed.rows[first+i]
-				line, _, _ := bytes.Cut(rows[at], []byte("#"))
-				rows[at] = fmt.Appendf(nil, "%s disabled\n", bytes.TrimRight(line, space))
-			}
-		}
-		first += len(b.servers)
-	}
-	return bytes.Join(rows, nil)
 }

@@ -77,7 +77,7 @@ func TestReloadWaitsForThePreviousWorker(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
 			m := slowHandover{began.Add(delay)}
-			(&Driver{master: m, old: newOldWatch(m), servingPID: newestPID + 1}).awaitHandover(t.Context())
+			(&oldWorkers{master: m, watch: newOldWatch(m)}).awaitHandover(t.Context(), newestPID+1)
 			if took := time.Since(began); took < want || took > want+masterInterval {
 				t.Errorf("the worker stops after %v: waited %v, want %v", delay, took, want)
 			}

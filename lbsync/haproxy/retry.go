@@ -21,8 +21,8 @@ const (
 
 // withRetries adds to the lines of a service's backend, so that it repeats GET, HEAD and OPTIONS at another host. A timeout is not retried,
 // because the host may still work on the request, and neither is a 500, which another host would return too.
-func (d *Driver) withRetries(lines []string, name string, b config.Balancing) []string {
-	if !d.conf.Retry || d.defaultsBarRetry || b.Verbatim || b.Mode == config.ModeTCP {
+func (f *renderer) withRetries(lines []string, name string, b config.Balancing) []string {
+	if !f.conf.Retry || f.defaultsBarRetry || b.Verbatim || b.Mode == config.ModeTCP {
 		return lines
 	}
 	at := slices.Index(lines, redispatch) // The operator's settings follow, and win.

@@ -1,6 +1,8 @@
 package haproxy
 
 import (
+	"context"
+	"os/exec"
 	"strconv"
 	"strings"
 
@@ -45,6 +47,11 @@ func RouteRules(routesMap string) (lookups, choices []string) {
 		}
 	}
 	return lookups, choices
+}
+
+// SupportsRoutes reports whether a program is an HAProxy that accepts [RouteRules]: version 2.6 or later.
+func SupportsRoutes(ctx context.Context, program string) bool {
+	return exec.CommandContext(ctx, program, "-cc", "version_atleast(2.6)").Run() == nil // Before 2.5, the option itself is an error.
 }
 
 // withRoutes extends the frontend of the built-in template, which has no rules of the operator's.

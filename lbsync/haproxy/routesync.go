@@ -61,7 +61,7 @@ func (m *routeMap) Path() string { return m.path }
 
 // Backends implements [lbsync.RouteMap].
 func (m *routeMap) Backends(ctx context.Context) (names map[string]bool, isNew bool) {
-	pid, err := m.servingPID(ctx)
+	pid, err := readPID(ctx, m.runtime)
 	if err != nil { // In a container, the next process may have the same id.
 		m.rereadBackends, m.wasAway = true, true
 		clear(m.workers)
@@ -98,14 +98,6 @@ func (m *routeMap) Succeed(previous lbsync.RouteMap) {
 	}
 }
 
-func (m *routeMap) servingPID(ctx context.Context) (int, error) {
-	info, err := m.runtime.send(ctx, cmdInfo)
-	if err != nil {
-		return 0, err
-	}
-	return parsePID(info)
-}
-
 // Sync implements [lbsync.RouteMap].
 func (m *routeMap) Sync(ctx context.Context, table route.Table, asked []route.Name, reread bool) (isBehind func(route.Name) bool, err error) {
 	serving := m.worker(m.pid)
@@ -121,7 +113,7 @@ func (m *routeMap) Sync(ctx context.Context, table route.Table, asked []route.Na
 		return nil, err
 	}
 	isBehind = m.syncOld(ctx, table)
-	if pid, err := m.servingPID(ctx); err != nil || pid != m.pid { // Some commands may have reached the next worker.
+	if pid, err := readPID(ctx, m.runtime); err != nil || pid != m.pid { // Some commands may have reached the next worker.
 		clear(m.workers)
 		return everyName, err
 	}

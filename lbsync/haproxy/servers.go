@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/lbsync"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/reports"
@@ -20,29 +19,6 @@ const (
 	reasonNoSocket = "cannot query HAProxy: set runtime_socket in lbsync.yaml"
 	reasonNoAnswer = "HAProxy is not responding on runtime_socket"
 )
-
-// readServers adds the servers of all workers to the result, also those that lbsync did not write.
-func (d *Driver) readServers(ctx context.Context, result *lbsync.SyncResult, want *parsedFile, worker *runningWorker) {
-	d.servingPID, d.busy = worker.pid, worker.finishing()
-	d.sighting.update(worker.pid, d.conf.Config)
-	for name, servers := range worker.backends {
-		check := d.cache.traits[name].checksRole
-		for _, s := range servers {
-			s.notPrimary, s.prechecked = check.isReplica(s), d.cache.pid == worker.pid && s.checkStatus <= statusChecked && d.cache.prechecked[s.ref]
-		}
-	}
-	sticky, err := d.sticky(ctx, want, worker)
-	old, incomplete := d.oldWorkers(ctx, worker.pid)
-	result.OldWorkers, result.Servers = len(old), listServers(want, worker, old, sticky)
-	switch at := worker.serverWithoutAddr(); {
-	case incomplete != "":
-		result.IncompleteReason = incomplete
-	case err != nil:
-		result.IncompleteReason = err.Error()
-	case at != "":
-		result.IncompleteReason = "HAProxy does not report where server " + at + " sends requests: give it an address and a port"
-	}
-}
 
 // serverWithoutAddr returns the name of a server without a fixed address, whose requests may go anywhere; empty if
 // there is none.
@@ -169,7 +145,7 @@ const cmdBackends = "show stat -1 2 -1"
 
 // sticky returns the backends that keep clients at servers that drain: HAProxy reports their cookies, and the file
 // shows other ways. It asks HAProxy only if a server drains.
-func (d *Driver) sticky(ctx context.Context, want *parsedFile, worker *runningWorker) (map[string]bool, error) {
+func (worker *runningWorker) sticky(ctx context.Context, a commandSender, want *parsedFile) (map[string]bool, error) {
 	if !worker.drains() {
 		return nil, nil
 	}
@@ -180,10 +156,10 @@ func (d *Driver) sticky(ctx context.Context, want *parsedFile, worker *runningWo
 		}
 	}
 	if !worker.isPartial() {
-		return found, readCookies(ctx, d.runtime, cmdBackends, found)
+		return found, readCookies(ctx, a, cmdBackends, found)
 	}
 	for _, proxy := range worker.proxies {
-		if err := readCookies(ctx, d.runtime, cmdStat+" "+proxy+" 2 -1", found); err != nil {
+		if err := readCookies(ctx, a, cmdStat+" "+proxy+" 2 -1", found); err != nil {
 			return found, err
 		}
 	}
@@ -212,4 +188,16 @@ func (worker *runningWorker) drains() bool {
 		}
 	}
 	return false
+}
+
+// finishing returns the servers that are out of service and have sessions.
+func (worker *runningWorker) finishing() (found []*runningServer) {
+	for _, servers := range worker.backends {
+		for _, s := range servers {
+			if s.sessions > 0 && s.state != pool.Up {
+				found = append(found, s)
+			}
+		}
+	}
+	return found
 }

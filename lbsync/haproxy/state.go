@@ -153,11 +153,7 @@ func (worker *runningWorker) readServers(ctx context.Context, a commandSender) e
 
 // identify reads the process id and the generation of a worker.
 func identify(ctx context.Context, a commandSender) (pid int, generation string, err error) {
-	info, err := a.send(ctx, cmdInfo)
-	if err != nil {
-		return 0, "", err
-	}
-	if pid, err = parsePID(info); err != nil {
+	if pid, err = readPID(ctx, a); err != nil {
 		return 0, "", err
 	}
 	reply, err := a.send(ctx, cmdGeneration)
@@ -166,6 +162,15 @@ func identify(ctx context.Context, a commandSender) (pid int, generation string,
 	}
 	generation, err = parseGeneration(reply)
 	return pid, generation, err
+}
+
+// readPID asks a worker for its process id.
+func readPID(ctx context.Context, a commandSender) (int, error) {
+	info, err := a.send(ctx, cmdInfo)
+	if err != nil {
+		return 0, err
+	}
+	return parsePID(info)
 }
 
 // parsePID finds the line "Pid: 4711" of show info.

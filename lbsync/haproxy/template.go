@@ -5,14 +5,11 @@ import (
 	"crypto/sha256"
 	_ "embed"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"text/template"
-	"time"
 
 	"rollcall/internal/base/smallfile"
 	"rollcall/lbsync/pool"
@@ -21,75 +18,26 @@ import (
 //go:embed haproxy.cfg.tmpl
 var builtIn string
 
-// View is the data for a template. Its texts need no quotes: they are addresses, numbers, or words of a few safe
-// characters.
-type View struct {
-	// Generation names the structure of the file, which is everything except the lines of servers. It has 16
-	// hexadecimal digits and changes with the structure and the template. A file with
-	//
-	//	set-var proc.rollcall_gen str({{.Generation}})
-	//
-	// in its global section lets lbsync see what HAProxy has loaded. Without this line, every change needs a reload.
-	Generation string
-	// File is the name of the file, without its directory.
-	File string
-	// Bind is where to listen, such as ":80"; empty when the configuration has none.
-	Bind string
-	// RunAs is the user and group to change to, or empty.
-	RunAs string
-	// RuntimeSocket is the path of the stats socket to declare, or empty.
-	RuntimeSocket string
-	// Pools are in the order of the target's services, never none. A pool may have no servers yet.
-	Pools []Pool
-}
-
-// Pool is one service.
-type Pool struct {
-	Name string
-	// From is the name of the backend's defaults section, or empty.
-	From string
-	// Lines are the backend's lines for the options that lbsync.yaml gives the service.
-	Lines []string
-	// Options are what the lines of servers end with: checks, and TLS if lbsync.yaml asks for it.
-	Options string
-	Servers []*Server
-}
-
-// Server is one server.
-type Server struct {
-	// Line is the server's line as in the built-in template, without the word server and the health check. This takes a tenth
-	// of the time that a template needs.
-	Line    string
-	Name    string // s_10.0.1.1_8080
-	ID      int    // 1 to 32767, unique in the pool; the lines of servers need it
-	Address string // 10.0.1.1:8080 or [2001:db8::1]:8080
-	IP      string
-	Port    int
-	Weight  int    // 0 to 256; 0 drains
-	State   string // up, drain or down
-	Down    bool   // State is down
-	Backup  bool
-	Zone    string
-	// MaxConn is how many connections the server takes at a time; 0 is no limit.
-	MaxConn int
-	// SlowStart is how long a server that comes up gets fewer requests, in seconds; 0 is off. HAProxy does that only
-	// for servers with checks.
-	SlowStart int
-	// Key is the last part of the entry's key, such as fe1; empty if it has unusual characters, and for fallback servers.
-	Key string
-	// Tags are those of the entry's value. A tag that is missing is empty.
-	Tags map[string]string
-
-	source pool.Server // what all of it is made of, but for the id
-}
-
-// Service returns the pool with a name.
-func (v View) Service(name string) (Pool, error) {
-	i := slices.IndexFunc(v.Pools, func(p Pool) bool { return p.Name == name })
-	if i < 0 {
-		return Pool{}, fmt.Errorf("%q is not among the services of this file", name)
-	}
-	return v.Pools[i], nil
+// A renderer makes the file from pools.
+type renderer struct {
+	// conf and options are the driver's, whose services change. The cache has the ids of the running servers.
+	conf     *Settings
+	options  *Options
+	cache    *workerCache
+	template *template.Template
+	// defaults are the default-server options in the operator's files, and defaultCheck is the option that has servers checked, as they
+	// were when lbsync read its configuration.
+	defaults     []string
+	defaultCheck string
+	// defaultsBarRetry is true if [barsRetry] held for one of their lines then.
+	defaultsBarRetry bool
+	// defaultStates are [stateSettings].defaults of the same time.
+	defaultStates map[string]string
+	// source is the template's text.
+	source string
+	bind   string
+	latest rendering
+	lines  lineCache
 }
 
 // withVerbatim extends the built-in template for verbatim backends.
@@ -97,13 +45,13 @@ var withVerbatim = strings.NewReplacer("\nbackend {{.Name}}", "\nbackend {{.Name
 
 // builtInText returns the built-in template. Its text is part of the generation: extending it for all files would cost each of them a
 // reload when lbsync is upgraded.
-func (d *Driver) builtInText() string {
+func (f *renderer) builtInText() string {
 	text := builtIn
-	if slices.ContainsFunc(d.conf.Services, func(name string) bool { return d.options.Services[name].Verbatim }) {
+	if slices.ContainsFunc(f.conf.Services, func(name string) bool { return f.options.Services[name].Verbatim }) {
 		text = withVerbatim.Replace(text)
 	}
-	if d.conf.RoutesMap != "" && d.conf.Bind != "" {
-		text = withRoutes(text, d.conf.RoutesMap)
+	if f.conf.RoutesMap != "" && f.conf.Bind != "" {
+		text = withRoutes(text, f.conf.RoutesMap)
 	}
 	return text
 }
@@ -135,160 +83,141 @@ type rendering struct {
 	parsed     *parsedFile
 }
 
-// Render renders the file. Running servers keep their ids, as seen by the latest Sync.
-func (d *Driver) Render(pools []pool.Pool) ([]byte, error) {
-	if spliced, ok := d.splice(pools); ok {
-		d.latest = spliced
+func (f *renderer) render(pools []pool.Pool) ([]byte, error) {
+	if spliced, ok := f.splice(pools); ok {
+		f.latest = spliced
 		return spliced.text, nil
 	}
-	return d.renderAll(pools)
+	return f.renderAll(pools)
 }
 
 // renderAll executes the template for all pools.
 //
 // The generation is the hash of a draft without it. Most changes keep the structure, so renderAll tries the latest
 // generation first: if the structure is the same as before, the generation is right.
-func (d *Driver) renderAll(pools []pool.Pool) ([]byte, error) {
-	view := View{Generation: noGeneration, File: filepath.Base(d.conf.Config), Bind: d.bind, RunAs: d.options.RunAs, RuntimeSocket: d.conf.RuntimeSocket}
+func (f *renderer) renderAll(pools []pool.Pool) ([]byte, error) {
+	view := View{Generation: noGeneration, File: filepath.Base(f.conf.Config), Bind: f.bind, RunAs: f.options.RunAs, RuntimeSocket: f.conf.RuntimeSocket}
 	formers := make(map[string][]*Server, len(pools))
-	for _, p := range d.latest.view.Pools {
+	for _, p := range f.latest.view.Pools {
 		formers[p.Name] = p.Servers
 	}
 	for _, p := range pools {
-		one, balancing := newPool(p, formers[p.Name], d.cache.backends[p.Name]), d.options.Services[p.Name].Balancing
-		one.Lines = d.withRetries(backendLines(p.Name, balancing, d.defaults, d.defaultCheck), p.Name, balancing)
-		one.Options = serverOptions(balancing, d.defaults)
-		one.From, one.Lines = balancing.From, withoutSavedStates(one.Lines, d.defaultStates[balancing.From])
+		one, balancing := newPool(p, formers[p.Name], f.cache.backends[p.Name]), f.options.Services[p.Name].Balancing
+		one.Lines = f.withRetries(backendLines(p.Name, balancing, f.defaults, f.defaultCheck), p.Name, balancing)
+		one.Options = serverOptions(balancing, f.defaults)
+		one.From, one.Lines = balancing.From, withoutSavedStates(one.Lines, f.defaultStates[balancing.From])
 		view.Pools = append(view.Pools, one)
 	}
-	if d.latest.parsed != nil {
-		again, err := d.renderAs(d.latest.generation, view)
-		if err == nil && bytes.Equal(again.parsed.structure, d.latest.parsed.structure) {
-			d.latest = again
+	if f.latest.parsed != nil {
+		again, err := f.renderAs(f.latest.generation, view)
+		if err == nil && bytes.Equal(again.parsed.structure, f.latest.parsed.structure) {
+			f.latest = again
 			return again.text, nil
 		}
 	}
-	draft, err := d.renderAs(noGeneration, view)
+	draft, err := f.renderAs(noGeneration, view)
 	if err != nil {
 		return nil, err
 	}
-	d.latest, err = d.renderAs(d.hashStructure(draft.parsed), view)
-	return d.latest.text, err
+	f.latest, err = f.renderAs(f.hashStructure(draft.parsed), view)
+	return f.latest.text, err
 }
 
-func (d *Driver) renderAs(generation string, view View) (rendering, error) {
+func (f *renderer) renderAs(generation string, view View) (rendering, error) {
 	view.Generation = generation
-	text, err := d.execute(view)
+	text, err := f.execute(view)
 	if err != nil {
 		return rendering{}, err
 	}
-	return rendering{generation: generation, view: view, text: text, parsed: d.lines.parseFile(text)}, nil
+	return rendering{generation: generation, view: view, text: text, parsed: f.lines.parseFile(text)}, nil
 }
 
 // parse splits a rendered file into its parts. It reuses those of the latest rendering.
-func (d *Driver) parse(file []byte) *parsedFile {
-	if d.latest.parsed != nil && bytes.Equal(file, d.latest.text) {
-		return d.latest.parsed
+func (f *renderer) parse(file []byte) *parsedFile {
+	if f.latest.parsed != nil && bytes.Equal(file, f.latest.text) {
+		return f.latest.parsed
 	}
 	return parseFile(file)
 }
 
 // hashStructure returns the generation of a draft. The template is part of it: if only the options of its servers
 // change, the structure is the same, but HAProxy has to load the file.
-func (d *Driver) hashStructure(draft *parsedFile) string {
+func (f *renderer) hashStructure(draft *parsedFile) string {
 	hash := sha256.New()
-	_, _ = hash.Write([]byte(d.source)) // A hash never fails.
+	_, _ = hash.Write([]byte(f.source)) // A hash never fails.
 	_, _ = hash.Write([]byte{0})
 	_, _ = hash.Write(draft.structure)
 	return hex.EncodeToString(hash.Sum(nil)[:8])
 }
 
-// checkGeneration returns an error if a file has no generation although lbsync could ask HAProxy for it.
-func (d *Driver) checkGeneration(file []byte) error {
-	if d.runtime == nil || parseFile(file).generation != "" {
-		return nil
-	}
-	return errors.New("the file does not set its generation, so every change needs a reload and lbsync cannot inspect HAProxy's servers; " +
-		"add the line \"set-var proc.rollcall_gen str({{.Generation}})\" to the global section")
-}
-
-func (d *Driver) execute(view View) ([]byte, error) {
+func (f *renderer) execute(view View) ([]byte, error) {
 	var out bytes.Buffer
-	out.Grow(len(d.latest.text) + 1024)
-	if err := d.template.Execute(&out, view); err != nil {
+	out.Grow(len(f.latest.text) + 1024)
+	if err := f.template.Execute(&out, view); err != nil {
 		return nil, fmt.Errorf("template: %w", err)
 	}
 	return out.Bytes(), nil
 }
 
-// newPool returns the view of a pool. Former are the servers of its latest one; those that are still the same are used again.
-func newPool(p pool.Pool, former []*Server, running runningServers) Pool {
-	out := Pool{Name: p.Name, Servers: make([]*Server, len(p.Servers))}
-	ids := idAssigner{running: running}
-	for i, s := range p.Servers {
-		for len(former) > 0 && former[0].source.Compare(s) < 0 {
-			former = former[1:]
+// maxSpliced is how many backends are replaced in the latest rendering. Each costs a copy of the text.
+const maxSpliced = 16
+
+// splice returns the latest rendering with the backends of changed pools replaced. It returns false if the whole file must be rendered.
+// Only in the built-in template is it known that a pool's servers change nothing but their own lines.
+func (f *renderer) splice(pools []pool.Pool) (rendering, bool) {
+	r := f.latest
+	if f.conf.Template != "" || r.parsed == nil || r.parsed.allStatic || len(pools) != len(r.view.Pools) {
+		return r, false
+	}
+	var changed []int
+	for i, p := range pools {
+		if !r.view.Pools[i].isViewOf(p, f.cache.backends[p.Name]) {
+			changed = append(changed, i)
 		}
-		var one *Server
-		if len(former) > 0 && former[0].source == s {
-			one = former[0]
-		} else {
-			one = newServer(s)
+		if p.Name != r.view.Pools[i].Name || len(changed) > maxSpliced {
+			return r, false
 		}
-		if id := ids.assign(one.Name, s.Addr); one.ID != id {
-			one = one.withID(id)
+	}
+	for _, i := range changed {
+		next, ok := r.view.Pools[i], false
+		next.Servers = newPool(pools[i], next.Servers, f.cache.backends[next.Name]).Servers
+		if r, ok = f.withPool(r, i, next); !ok {
+			return r, false
 		}
-		out.Servers[i] = one
 	}
-	return out
+	return r, true
 }
 
-// newServer returns the view of a server, without its id.
-func newServer(s pool.Server) *Server {
-	return &Server{
-		Name: s.Name(), Address: s.Addr.String(), IP: s.Addr.Addr().String(), Port: int(s.Addr.Port()),
-		Weight: weight(s), State: string(s.State), Down: s.State == pool.Down, Backup: s.Backup, Zone: s.Zone,
-		MaxConn: s.MaxConn, SlowStart: int(s.SlowStart / time.Second), Key: s.Key, Tags: s.Tags.Map(),
-		source: s,
+// withPool returns a copy of a rendering in which the pool at an index has other servers. It returns false if that changes the structure.
+func (f *renderer) withPool(r rendering, i int, p Pool) (rendering, bool) {
+	before, parsedBefore := f.renderSection(r.view, r.view.Pools[i])
+	after, parsedAfter := f.renderSection(r.view, p)
+	if before == nil || after == nil || !bytes.Equal(parsedBefore.structure, parsedAfter.structure) {
+		return r, false
 	}
+	at := slices.IndexFunc(r.parsed.backends, func(b *backend) bool { return b.name == p.Name })
+	head, tail, found := bytes.Cut(r.text, before)
+	if at < 0 || !found {
+		return r, false
+	}
+	parsed := *r.parsed
+	parsed.backends, parsed.rows = slices.Clone(parsed.backends), nil
+	parsed.backends[at] = parsedAfter.backends[len(parsedAfter.backends)-1]
+	r.text, r.parsed, r.view.Pools = bytes.Join([][]byte{head, after, tail}, nil), &parsed, slices.Clone(r.view.Pools)
+	r.view.Pools[i] = p
+	return r, true
 }
 
-func (s Server) withID(id int) *Server {
-	s.ID = id
-	s.Line = s.line()
-	return &s
-}
-
-// line returns Line.
-func (s *Server) line() string {
-	b := make([]byte, 0, 128)
-	b = append(b, s.Name...)
-	b = append(b, ' ')
-	b = append(b, s.Address...)
-	b = appendOption(b, " id ", s.ID)
-	b = appendOption(b, " weight ", s.Weight)
-	if s.MaxConn > 0 {
-		b = appendOption(b, " maxconn ", s.MaxConn)
+// renderSection renders a file with one pool. It returns the pool's backend, from the line feed before it through the empty line after it,
+// and the whole file parsed. Both are nil after an error, which the full rendering reports.
+func (f *renderer) renderSection(view View, p Pool) ([]byte, *parsedFile) {
+	view.Pools = []Pool{p}
+	var out bytes.Buffer
+	err := f.template.Execute(&out, view)
+	text := out.Bytes()
+	from, to := bytes.LastIndex(text, []byte("\nbackend "+p.Name)), bytes.LastIndex(text, []byte("# End of the file."))
+	if err != nil || from < 0 || to < from {
+		return nil, nil
 	}
-	if s.Backup {
-		b = append(b, " backup"...)
-	}
-	if s.Down {
-		b = append(b, " disabled"...)
-	}
-	if s.SlowStart > 0 {
-		b = append(appendOption(b, " slowstart ", s.SlowStart), 's')
-	}
-	return string(b)
-}
-
-func appendOption(to []byte, name string, value int) []byte {
-	return strconv.AppendInt(append(to, name...), int64(value), 10)
-}
-
-func weight(s pool.Server) int {
-	if s.State == pool.Drain {
-		return 0
-	}
-	return s.Weight
+	return text[from:to], parseFile(text)
 }

@@ -173,7 +173,7 @@ func startRetrying(t *testing.T, servers string) (d *Driver, url string) {
 	d = &Driver{conf: Settings{Config: dir + "/haproxy.cfg", Services: []string{"web"}, Retry: true}, runtime: socket{path: dir + "/s", timeout: commandTimeout}}
 	base := lbtest.HAProxy{Socket: dir + "/s", Global: []string{"maxconn 200"}, Defaults: []string{"balance roundrobin"}}
 	writeFile(t, d.conf.Config, fmt.Sprintf("%sfrontend f\n bind %s\n default_backend web\nbackend web\n %s\n%s",
-		base.Text(), bind, strings.Join(d.withRetries([]string{redispatch}, "web", config.Balancing{}), "\n "), servers))
+		base.Text(), bind, strings.Join((&renderer{conf: &d.conf}).withRetries([]string{redispatch}, "web", config.Balancing{}), "\n "), servers))
 	lbtest.Start(t, lbtest.Program(t, "haproxy"), "-f", d.conf.Config)
 	return d, "http://" + bind
 }

@@ -183,7 +183,7 @@ func (d *Driver) readOwnBackends() {
 		pools[i].Name = name
 	}
 	text, _ := d.Render(pools) // A template that needs a server is judged once HAProxy runs it.
-	d.cache.traits, d.bare = d.loading().readTraits(text), d.parse(text)
+	d.cache.traits, d.bare = d.loading().readTraits(text), d.renderer.parse(text)
 }
 
 // backends implements [lbsync.Target].Backends. A static server is a fallback unless HAProxy reports it as down.

@@ -20,7 +20,7 @@ func (d *Driver) Unbound() []netip.AddrPort {
 	if !d.sighting.found || !sharesNetwork(d.sighting.pid) {
 		return nil
 	}
-	texts := []string{d.source, "bind " + d.bind}
+	texts := []string{d.renderer.source, "bind " + d.renderer.bind}
 	for _, file := range haproxyconf.ReadFiles(d.loading().others()) {
 		texts = append(texts, file.Text)
 	}

@@ -76,12 +76,7 @@ type Driver struct {
 
 // NewTarget makes a target for the syncer. It reads the template and returns an error if it cannot work.
 func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
-	if o.CheckTimeout == 0 {
-		o.CheckTimeout = checkTimeout
-	}
-	if o.ReloadTimeout == 0 {
-		o.ReloadTimeout = reloadTimeout
-	}
+	o.CheckTimeout, o.ReloadTimeout = cmp.Or(o.CheckTimeout, checkTimeout), cmp.Or(o.ReloadTimeout, reloadTimeout)
 	if _, err := netip.ParseAddrPort(conf.Verify); conf.Verify != "" && err != nil {
 		return lbsync.Target{}, fmt.Errorf("verify: %w", err)
 	}

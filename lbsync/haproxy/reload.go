@@ -22,87 +22,59 @@ var errNoWorker = errors.New("no new HAProxy worker started")
 // busy machine.
 const verifyTimeout = 10 * time.Second
 
-// handoverTimeout limits how long an old worker that hangs delays a reload.
-const handoverTimeout = time.Second
-
-// Reload has the master load the file if its socket is configured; otherwise it runs the reload command. The returned
-// function waits for a new worker with the file's generation, or for any new worker if the generation cannot be seen.
-func (d *Driver) Reload(ctx context.Context) (lbsync.Verify, error) {
-	d.lastSeen = observation{}
-	cleanUp := d.saveStates(ctx)
-	verify, err := d.reload(ctx)
-	if err != nil || d.master != nil { // The master has read all files.
-		cleanUp()
-		return verify, err
-	}
-	stop := time.AfterFunc(verifyTimeout, cleanUp).Stop // The caller may not verify.
-	return func(ctx context.Context) error {
-		stop()
-		defer cleanUp()
-		return verify(ctx)
-	}, nil
+// A reload is one attempt to have HAProxy load the file in place.
+type reload struct {
+	conf            *Settings
+	timeout         time.Duration // of the reload command
+	runtime, master commandSender
+	loading         func() loading
+	old             *oldWorkers
+	servingPID      int // of the worker to replace; 0 for none
 }
 
-func (d *Driver) reload(ctx context.Context) (lbsync.Verify, error) {
-	if d.master != nil {
-		return d.reloadByMaster(ctx)
+func (r reload) run(ctx context.Context) (lbsync.Verify, error) {
+	if r.master != nil {
+		return r.byMaster(ctx)
 	}
-	verify := d.verifyCommand(ctx)
-	variables, _ := d.loading().variables(d.conf.Config) // The check has named those that are not known.
-	err := d.conf.Reload.WithFile(d.conf.Config).Run(ctx, d.options.ReloadTimeout, variables...)
-	if d.reloadFailed = err != nil; d.reloadFailed {
+	verify := r.verifyCommand(ctx)
+	variables, _ := r.loading().variables(r.conf.Config) // The check has named those that are not known.
+	if err := r.conf.Reload.WithFile(r.conf.Config).Run(ctx, r.timeout, variables...); err != nil {
 		return nil, err
 	}
 	return verify, nil
 }
 
-func (d *Driver) reloadByMaster(ctx context.Context) (lbsync.Verify, error) {
-	generation, err := d.installedGeneration()
+func (r reload) byMaster(ctx context.Context) (lbsync.Verify, error) {
+	generation, err := r.installedGeneration()
 	if err != nil {
 		return nil, err
 	}
-	if err := reloadByMaster(ctx, d.conf.MasterSocket); err != nil {
+	if err := reloadByMaster(ctx, r.conf.MasterSocket); err != nil {
 		return nil, err
 	}
-	verify := verifyGeneration(newestSender{d.master}, generation, 0) // Somebody else's reload may replace the new worker.
+	verify := verifyGeneration(newestSender{r.master}, generation, 0) // Somebody else's reload may replace the new worker.
 	return func(ctx context.Context) error {
 		if err := verify(ctx); err != nil {
 			return err
 		}
-		d.awaitHandover(ctx)
+		r.old.awaitHandover(ctx, r.servingPID)
 		return nil
 	}, nil
 }
 
-// awaitHandover waits until the previous worker is stopping. Until then it shares the stats socket with the new one, and its replies would
-// make the reload look failed.
-func (d *Driver) awaitHandover(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, handoverTimeout)
-	defer cancel()
-	for ; d.servingPID != 0 && ctx.Err() == nil; time.Sleep(masterInterval) {
-		now, err := readProcesses(ctx, d.master)
-		if err != nil {
-			return
-		}
-		if previous, runs := d.old.poll(ctx, now.old)[d.servingPID]; !runs || previous.stopping {
-			return
-		}
-	}
-}
-
 // verifyCommand records which worker runs before the reload command, and returns the check for a new one.
-func (d *Driver) verifyCommand(ctx context.Context) lbsync.Verify {
-	generation, err := d.installedGeneration()
-	if d.runtime == nil || err != nil || generation == "" {
-		return verifyNewWorker(d.conf.Config)
+func (r reload) verifyCommand(ctx context.Context) lbsync.Verify {
+	generation, err := r.installedGeneration()
+	if r.runtime == nil || err != nil || generation == "" {
+		return verifyNewWorker(r.conf.Config)
 	}
-	before, _, _ := identify(ctx, d.runtime) // 0 if no worker answers: then any worker is new.
-	return verifyGeneration(d.runtime, generation, before)
+	before, _, _ := identify(ctx, r.runtime) // 0 if no worker answers: then any worker is new.
+	return verifyGeneration(r.runtime, generation, before)
 }
 
 // installedGeneration returns the generation of the file that a reload would load.
-func (d *Driver) installedGeneration() (string, error) {
-	text, err := smallfile.ReadBalancer(d.conf.Config)
+func (r reload) installedGeneration() (string, error) {
+	text, err := smallfile.ReadBalancer(r.conf.Config)
 	if err != nil {
 		return "", fmt.Errorf("reload: %w", err)
 	}

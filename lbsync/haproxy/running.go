@@ -1,0 +1,165 @@
+package haproxy
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"slices"
+	"time"
+
+	"rollcall/lbsync"
+	"rollcall/lbsync/haproxy/launch"
+	"rollcall/lbsync/internal/procs"
+)
+
+// restartTimeout bounds the question for the process id, which takes 0.1 ms. A HAProxy that hangs must not keep changes back.
+const restartTimeout = 100 * time.Millisecond
+
+// Restarted tells whether another worker answers at the runtime socket than at the last look, or none any more. The new one has
+// loaded the file in place, which may be behind the commands that the former one got.
+func (d *Driver) Restarted(ctx context.Context) bool {
+	if d.runtime == nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, restartTimeout)
+	defer cancel()
+	pid, err := readPID(ctx, d.runtime)
+	if err != nil && !errors.Is(err, errNotRunning) {
+		return false
+	}
+	before := d.servingPID
+	d.servingPID = pid
+	return pid != before
+}
+
+// Alone tells whether the worker at the runtime socket is the only one. While HAProxy reloads, its master does not answer at first, and
+// has two workers then.
+func (d *Driver) Alone(ctx context.Context) bool {
+	others, incomplete := d.old.list(ctx, d.servingPID)
+	return len(others) == 0 && incomplete == ""
+}
+
+// HiddenMaster implements [lbsync.HiddenWatcher]. The master answers until its last worker has ended, and leaves its socket behind. A
+// socket that is missing says nothing: somebody may have deleted it.
+func (d *Driver) HiddenMaster(ctx context.Context) (watched, runs bool) {
+	if d.master == nil {
+		return false, false
+	}
+	_, err := d.master.send(ctx, cmdProcesses)
+	_, missing := os.Stat(d.conf.MasterSocket)
+	return d.sighting.isHidden() && missing == nil, !errors.Is(err, errNotRunning)
+}
+
+// silent returns the state of a HAProxy that does not answer at the stats socket. One that was never seen may be started by the reload
+// command, until that fails.
+func (d *Driver) silent(ctx context.Context) lbsync.SyncResult {
+	mayStart := d.master == nil && d.sighting.pid == 0 && !d.reloadFailed
+	if !mayStart && d.isStopped(ctx) {
+		return lbsync.SyncResult{Stopped: true}
+	}
+	return lbsync.SyncResult{IncompleteReason: reasonNoAnswer}
+}
+
+// A sighting says whether the worker that answered last was found among the processes. If not, nobody can tell when it has ended.
+type sighting struct {
+	pid   int // 0: none has answered
+	found bool
+}
+
+func (s *sighting) update(pid int, config string) {
+	if pid == s.pid {
+		return
+	}
+	worker, visible := procs.Find(pid)
+	parent, _ := procs.Find(worker.Parent)
+	// The id of a worker in a container can be that of another process here, even of its master or of the command that started it.
+	isWorker := visible && worker.Handled&pauseSignal != 0 && !procs.IsNested(pid)
+	s.pid, s.found = pid, isWorker && mayServe(worker, []procs.Process{parent}, config)
+}
+
+func (s *sighting) isHidden() bool { return s.pid != 0 && !s.found }
+
+// isStopped tells whether HAProxy provably does not run: its master does not answer either, all processes are visible, and none of them
+// may be HAProxy's. For one in another container, the socket that its master has left behind is the proof.
+func (d *Driver) isStopped(ctx context.Context) bool {
+	if watched, runs := d.HiddenMaster(ctx); watched {
+		return !runs
+	}
+	if d.master != nil {
+		if _, err := d.master.send(ctx, cmdProcesses); !errors.Is(err, errNotRunning) {
+			return false
+		}
+	}
+	if d.sighting.isHidden() || !procs.AllVisible(d.sighting.found) {
+		return false
+	}
+	all := procs.List()
+	return !slices.ContainsFunc(all, func(p procs.Process) bool { return mayServe(p, all, d.conf.Config) })
+}
+
+// mayServe tells whether a process may be a HAProxy that has loaded the file.
+func mayServe(p procs.Process, all []procs.Process, config string) bool {
+	return !launch.OnlyChecks(p) && (launch.IsHAProxy(p) || usesConfig(p.Title, config)) && !procs.Use{Flag: "-f", File: config}.IsExcluded(p, all)
+}
+
+// Reload has the master load the file if its socket is configured; otherwise it runs the reload command. The returned
+// function waits for a new worker with the file's generation, or for any new worker if the generation cannot be seen.
+func (d *Driver) Reload(ctx context.Context) (lbsync.Verify, error) {
+	d.lastSeen = observation{}
+	r := reload{conf: &d.conf, timeout: d.options.ReloadTimeout, runtime: d.runtime, master: d.master, loading: d.loading, old: &d.old, servingPID: d.servingPID}
+	cleanUp := r.saveStates(ctx)
+	verify, err := r.run(ctx)
+	if d.reloadFailed = err != nil && d.master == nil; err != nil || d.master != nil { // The master has read all files.
+		cleanUp()
+		return verify, err
+	}
+	stop := time.AfterFunc(verifyTimeout, cleanUp).Stop // The caller may not verify.
+	return func(ctx context.Context) error {
+		stop()
+		defer cleanUp()
+		return verify(ctx)
+	}, nil
+}
+
+// Cut ends the sessions at an address in the backends that the latest Sync has read: in the worker that serves and, with the master's
+// socket, in old ones. It leaves a server alone that is up in the worker that serves.
+func (d *Driver) Cut(ctx context.Context, addr netip.AddrPort) (n int, err error) {
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+	for _, s := range d.busy {
+		if s.addr == addr {
+			cutErr := sendSilent(ctx, d.runtime, "shutdown sessions server "+s.String())
+			if err = errors.Join(err, cutErr); cutErr == nil {
+				n += s.sessions
+			}
+		}
+	}
+	old, oldErr := d.old.cut(ctx, addr)
+	return n + old, errors.Join(err, oldErr)
+}
+
+// forReload returns a file in which the servers are disabled that are down or new: after a reload HAProxy would take them for healthy. The
+// next Sync enables them by their checks. New servers are left as they are if they are a backend's first, or replace all that serve.
+func (d *Driver) forReload(file []byte) []byte {
+	if d.lastSeen.worker == nil {
+		return file
+	}
+	rows, parsed, first := slices.Collect(bytes.Lines(file)), parseFile(file), 0
+	for _, b := range parsed.backends {
+		running := d.lastSeen.worker.backends[b.name]
+		canWait := b.continues(running) || len(running) > 0 && !running.anyTakesTraffic()
+		for i, s := range d.cache.complete(b) {
+			got := running[s.name]
+			if s.check && s.takesTraffic() && (got == nil && canWait || got != nil && got.health == "down") {
+				at := parsed.rows[first+i]
+				line, _, _ := bytes.Cut(rows[at], []byte("#"))
+				rows[at] = fmt.Appendf(nil, "%s disabled\n", bytes.TrimRight(line, space))
+			}
+		}
+		first += len(b.servers)
+	}
+	return bytes.Join(rows, nil)
+}
