@@ -59,12 +59,5 @@ func (t *target) watchDisks(ctx context.Context, stateDir string) {
 
 // directories returns those of a target's files.
 func (t *target) directories() []string {
-	dirs := []string{filepath.Dir(t.file.Path())}
-	if t.router == nil {
-		return dirs
-	}
-	if routes, isMap := t.router.outlet.(*mapOutlet); isMap {
-		dirs = append(dirs, filepath.Dir(routes.file.Path()))
-	}
-	return dirs
+	return append([]string{filepath.Dir(t.file.Path())}, t.router.Directories()...)
 }

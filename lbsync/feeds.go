@@ -6,25 +6,24 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
-	"time"
 
 	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/follow"
+	"rollcall/lbsync/internal/router"
 	"rollcall/lbsync/reports"
 )
 
 // feeds is what the feeds need besides the pools: the routes for Traefik, and a memory of the pools that no target saves. The zero value
 // does nothing.
 type feeds struct {
-	router *router // nil without routes
-	outlet *feedOutlet
+	router *router.Router // nil without routes
+	outlet *router.FeedOutlet
 	// reports is true if no target takes routes. Otherwise the targets speak for this lbsync.
 	reports bool
-	// isRead has one slot: Traefik's feed has a reader. Beside a target the router waits for that, so that it costs nothing and confirms
-	// no wait where nobody uses it.
-	isRead chan struct{}
+	// isLazy is true beside a target. Then the router waits for Traefik, so that it costs nothing and confirms no wait where nobody uses it.
+	isLazy bool
 	saver  *poolSaver // nil if there is nothing to save
 }
 
@@ -40,20 +39,19 @@ func (s *Syncer) newFeeds(cfg *config.Config, o Options) (f feeds) {
 	if s.follower.Routes == nil {
 		return f
 	}
-	f.outlet, f.reports = &feedOutlet{log: log}, len(s.routers) == 0
-	f.outlet.setServices(cfg.Services)
-	if f.isRead = make(chan struct{}, 1); len(s.targets) == 0 {
-		follow.Wake(f.isRead)
+	options := router.Options{
+		Routes: s.follower.Routes, Expected: &s.expected, Report: route.Report{Name: s.name, Kind: route.KindFeed, Limits: cfg.Routes}, Delays: o.Timing, Log: log,
 	}
+	if f.reports, f.isLazy = len(s.routers) == 0, len(s.targets) > 0; !f.reports {
+		options.Log = slog.New(slog.DiscardHandler) // Each line about a route would come twice.
+	}
+	path := ""
 	if o.StateDir != "" {
-		f.outlet.path = filepath.Join(dir, "routes")
+		path = filepath.Join(dir, "routes")
 	}
-	if !f.reports {
-		log = slog.New(slog.DiscardHandler) // Each line about a route would come twice.
-	}
-	f.router = s.newRouter(route.Report{Name: s.name, Kind: route.KindFeed, Limits: cfg.Routes}, o.Timing, log)
-	f.router.setServices(s.follower.All(), nil)
-	f.router.outlet = f.outlet
+	f.outlet = router.ForFeeds(options, path, log)
+	f.outlet.SetServices(cfg.Services, s.follower.All())
+	f.router = f.outlet.Router
 	return f
 }
 
@@ -70,8 +68,7 @@ func (s *Syncer) servicesWithoutTarget() []*follow.Service {
 
 // setServices may be called while the feeds run.
 func (f feeds) setServices(cfg *config.Config, all, withoutTarget []*follow.Service) {
-	f.outlet.setServices(cfg.Services)
-	f.router.setServices(all, nil)
+	f.outlet.SetServices(cfg.Services, all)
 	if f.saver != nil {
 		f.saver.setServices(withoutTarget)
 	}
@@ -83,7 +80,7 @@ func (f feeds) start() {
 		f.saver.load()
 	}
 	if f.router != nil {
-		_, _ = f.router.start() // Its outlet locks nothing, and never fails.
+		_, _ = f.router.Start() // Its outlet locks nothing, and never fails.
 	}
 }
 
@@ -94,60 +91,17 @@ func (f feeds) run(ctx context.Context, reporter *reports.Reporter) {
 	if f.saver != nil {
 		group.Go(func() { f.saver.run(ctx) })
 	}
-	if f.router == nil {
-		return
+	if !f.reports {
+		reporter = nil
 	}
-	if !f.outlet.known.Load() { // Else it had a reader before.
-		select {
-		case <-f.isRead:
-		case <-ctx.Done():
-			return
-		}
-	}
-	group.Go(func() { f.router.run(ctx) })
-	if f.reports && reporter != nil {
-		group.Go(func() { reportRoutes(ctx, f.router, reporter) })
-	}
-}
-
-func (f feeds) succeed(previous feeds) {
-	if f.router != nil && previous.router != nil {
-		f.router.succeed(previous.router)
-		f.outlet.known.Store(previous.outlet.known.Load())
-		f.outlet.readers.first.Store(previous.outlet.readers.first.Load())
-		f.outlet.readers.traefik.Store(previous.outlet.readers.traefik.Load())
+	if f.router != nil && (!f.isLazy || f.outlet.AwaitReader(ctx)) {
+		f.router.Run(ctx, reporter)
 	}
 }
 
 // Routes returns those for the feeds; none without routes or listen in the configuration. known is false until they have come from the
 // registry or from an earlier run.
-func (s *Syncer) Routes() (routes route.Table, known bool) {
-	if s.feeds.outlet != nil {
-		s.feeds.outlet.readers.traefik.Store(true)
-	}
-	return s.feedRoutes()
-}
-
-// noteReader records a request for some feed.
-func (f feeds) noteReader() {
-	if f.outlet != nil {
-		f.outlet.readers.first.CompareAndSwap(nil, new(time.Now()))
-	}
-}
-
-func (s *Syncer) feedRoutes() (routes route.Table, known bool) {
-	if s.feeds.router == nil {
-		return nil, true
-	}
-	if known = s.feeds.outlet.known.Load(); !known {
-		follow.Wake(s.feeds.isRead)
-		return nil, false
-	}
-	if plan := s.feeds.router.plan.Load(); plan != nil {
-		return plan.table, true
-	}
-	return nil, false
-}
+func (s *Syncer) Routes() (routes route.Table, known bool) { return s.feeds.outlet.Routes(true) }
 
 // feedsAreLoading reports whether lbsync has only its feeds to offer, and these do not answer yet.
 func (s *Syncer) feedsAreLoading() bool {
@@ -155,6 +109,6 @@ func (s *Syncer) feedsAreLoading() bool {
 		return false
 	}
 	_, hasPools := s.pools()
-	_, hasRoutes := s.feedRoutes()
+	_, hasRoutes := s.feeds.outlet.Routes(false)
 	return !hasPools || !hasRoutes
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"rollcall/internal/base/smallfile"
-	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/lint"
 )
 
@@ -52,19 +51,13 @@ func (s *Syncer) DryRun(ctx context.Context) ([]Preview, error) {
 // errNoPools is returned for a target if the registry has answered for none of its services.
 var errNoPools = errors.New("no data from the registry for its services; nothing would be written")
 
-// preview returns the routes that would follow those of a file, once the balancer has the backends of all services.
-func (r *router) preview(file []byte) route.Table {
-	r.plan.Store(&routePlan{table: route.ReadComments(file)})
-	return r.decide(nil, true).table
-}
-
 // previewMap says what a round would do to the file of the routes. Changes of the running balancer follow from it.
 func previewMap(t *target) Preview {
 	routes := t.conf.RouteMap
 	before, _ := smallfile.ReadBalancer(routes.Path()) // The check of its owner says why it cannot be read.
 	return Preview{
-		Config: routes.Path(), Kind: t.conf.Driver.Kind(), Before: before, After: routes.Render(t.router.preview(before)),
-		Refused: t.router.outlet.checkOwner(), Plan: Plan{Running: true}, IsRouteMap: true,
+		Config: routes.Path(), Kind: t.conf.Driver.Kind(), Before: before, After: routes.Render(t.router.Preview(before)),
+		Refused: t.router.CheckOwner(), Plan: Plan{Running: true}, IsRouteMap: true,
 	}
 }
 
@@ -79,7 +72,7 @@ func previewFile(ctx context.Context, t *target) (Preview, error) {
 		return Preview{}, ErrNoServers
 	}
 	if t.inFile != nil {
-		t.conf.SetRoutes(t.router.preview(t.file.Text()))
+		t.conf.SetRoutes(t.router.Preview(t.file.Text()))
 	}
 	after, err := t.conf.Driver.Render(pools)
 	if err == nil {

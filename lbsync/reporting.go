@@ -14,12 +14,13 @@ import (
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/internal/live"
+	"rollcall/lbsync/internal/router"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/reports"
 )
 
 // ErrSucceeded is the cause with which to end the context of [Syncer.Run] if another Syncer continues. Then no balancer leaves.
-var ErrSucceeded = errors.New("replaced by a new configuration")
+var ErrSucceeded = router.ErrSucceeded
 
 // reporting tells registries what the balancers serve: the own one, and those of second sites, whose hosts get requests from here, too.
 type reporting struct {
@@ -172,7 +173,7 @@ func (t *target) reportsInto(out []reports.Report, name string) []reports.Report
 		r.Name, r.Kind, r.Config, r.Service, r.Prefix = name, status.Kind, status.Config, svc.Name, svc.Prefix()
 		r.Generation, r.InSync, r.Stopped, r.IgnoredChecks = status.Applied, status.InSync, status.Stopped, t.driver.IgnoredChecks()[svc.Name]
 		svc.ReportRejected(r)
-		if t.router != nil && slices.ContainsFunc(r.Hosts, reports.Host.FailsOpen) && t.router.isOverrated(svc) {
+		if t.router != nil && slices.ContainsFunc(r.Hosts, reports.Host.FailsOpen) && t.router.IsOverrated(svc) {
 			reportAsOlder(r.Hosts)
 		}
 		for _, e := range status.Refused {

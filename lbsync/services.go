@@ -50,7 +50,7 @@ func (s *Syncer) SetServices(ctx context.Context, cfg *config.Config) (clashes m
 		}
 	}
 	s.feeds.setServices(cfg, s.follower.All(), s.servicesWithoutTarget())
-	s.expected.settle(cfg.Services)
+	s.expected.Settle(cfg.Services)
 	return clashes, err
 }
 
@@ -100,11 +100,8 @@ func (t *target) changeServices(ctx context.Context, c *serviceChange) error {
 	}
 	t.wanted.inform(t.conf)
 	t.published.setServices(services, t.balancer.View())
-	t.router.setServices(services, c.clashes)
-	if t.inFile != nil { // The next file is rendered immediately, and its routes must match its services.
-		t.router.decide(nil, t.router.look())
-		t.router.wake()
-	}
+	t.router.SetServices(services, c.clashes)
+	t.inFile.Replan()
 	return nil
 }
 

@@ -145,7 +145,7 @@ func (s *Syncer) Stats() Stats {
 		maps.DeleteFunc(target.Working, func(service string, _ int) bool { return retired[service] })
 		target.Traffic = t.traffic.stats()
 		maps.DeleteFunc(target.Traffic, func(service string, _ traffic.Stats) bool { return retired[service] })
-		if routes := t.router.status(); routes != nil {
+		if routes := t.router.Status(); routes != nil {
 			target.Routes = &RouteStats{routes.Count, len(routes.Problems) + routes.MoreProblems, routes.Error == ""}
 		}
 		stats.Targets = append(stats.Targets, target)

@@ -96,7 +96,7 @@ type ServedStatus struct {
 // Status returns what is known and decided now. It may be called at any time, from any goroutine.
 func (s *Syncer) Status() Status {
 	out := Status{Name: s.name, Time: time.Now(), ReportError: s.reporting.failure()}
-	out.FeedsLoading, out.FeedRoutes = s.feedsAreLoading(), s.feeds.router.status()
+	out.FeedsLoading, out.FeedRoutes = s.feedsAreLoading(), s.feeds.router.Status()
 	for _, svc := range s.follower.All() {
 		one := svc.Status()
 		if ignored := s.ignoredChecks(svc.Name); ignored != "" {
@@ -113,7 +113,7 @@ func (s *Syncer) Status() Status {
 // status returns that of the target, with a verdict on each server.
 func (t *target) status() TargetStatus {
 	status, balancers := t.published.snapshotStatus(), map[string]*hoststate.Balancer{}
-	status.Routes = t.router.status()
+	status.Routes = t.router.Status()
 	for _, r := range t.reports("") {
 		balancers[r.Service] = new(hoststate.NewBalancer(r))
 	}

@@ -15,6 +15,7 @@ import (
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/follow"
+	"rollcall/lbsync/internal/router"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/timing"
 )
@@ -61,8 +62,8 @@ type Syncer struct {
 	stateDir  string
 	follower  *follow.Follower
 	targets   []*target
-	routers   []*router
-	expected  expectedServices
+	routers   []*router.Router
+	expected  router.Expected
 	feeds     feeds
 	reporting reporting
 }
@@ -74,10 +75,10 @@ func New(cfg *config.Config, o Options) (*Syncer, error) {
 		return nil, err
 	}
 	s := &Syncer{name: instanceName(cfg), stateDir: o.StateDir}
-	s.expected = expectedServices{changed: s.wakeRouters, configured: cfg.Services}
+	s.expected = router.Expected{Changed: s.wakeRouters}
 	followed := follow.Options{
 		Source: o.Source, Resolver: o.Resolver, Timing: o.Timing, IndexTime: o.IndexTime, Closed: o.Closed, Logger: o.Logger,
-		Discovery: s.expected.observe(o.Discovery),
+		Discovery: s.expected.Observe(o.Discovery, cfg.Services),
 	}
 	for _, conf := range o.Targets {
 		if conf.Listeners != nil {
@@ -155,8 +156,8 @@ func (s *Syncer) start() (release func(), err error) {
 		}
 		releases = append(releases, r)
 	}
-	for _, router := range s.routers {
-		r, err := router.start()
+	for _, one := range s.routers {
+		r, err := one.Start()
 		if err != nil {
 			release()
 			return nil, err
@@ -182,7 +183,7 @@ func (s *Syncer) CheckFiles() error {
 		errs = append(errs, t.file.checkOwner())
 	}
 	for _, r := range s.routers {
-		errs = append(errs, r.outlet.checkOwner())
+		errs = append(errs, r.CheckOwner())
 	}
 	return errors.Join(errs...)
 }
@@ -209,10 +210,7 @@ func (s *Syncer) Run(ctx context.Context) error {
 		keepers.Go(func() { t.driver.KeepServing(keeping, t.log) })
 	}
 	for _, r := range s.routers {
-		group.Go(func() { r.run(ctx) })
-		if reporter := s.reporting.bySite[""]; reporter != nil {
-			group.Go(func() { reportRoutes(ctx, r, reporter) })
-		}
+		group.Go(func() { r.Run(ctx, s.reporting.bySite[""]) })
 	}
 	group.Go(func() { s.feeds.run(ctx, s.reporting.bySite[""]) })
 	group.Go(func() { s.follower.Run(ctx) })
@@ -252,7 +250,7 @@ func (s *Syncer) Release(service string) (int, error) {
 // Pools returns the present pools, sorted by name. known is true if all of them come from the registry or, while the
 // registry does not answer, from an earlier run.
 func (s *Syncer) Pools() (pools []pool.Pool, known bool) {
-	s.feeds.noteReader()
+	s.feeds.outlet.NoteReader()
 	return s.pools()
 }
 
@@ -278,6 +276,6 @@ func (s *Syncer) Succeed(previous *Syncer) {
 		}
 		follow.Wake(t.poolChanged) // The pools may be known already.
 	}
-	s.feeds.succeed(previous.feeds)
+	s.feeds.router.Succeed(previous.feeds.router)
 	s.reporting.succeed(previous.reporting)
 }

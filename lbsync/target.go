@@ -14,6 +14,7 @@ import (
 	"rollcall/internal/base/stall"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/internal/live"
+	"rollcall/lbsync/internal/router"
 	"rollcall/lbsync/lint"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/refused"
@@ -43,8 +44,8 @@ type target struct {
 	serviceChanges chan *serviceChange // one slot
 	published      published
 	traffic        *targetTraffic
-	router         *router     // nil without routes
-	inFile         *fileOutlet // its outlet, if the routes are in the target's file
+	router         *router.Router     // nil without routes
+	inFile         *router.FileOutlet // its outlet, if the routes are in the target's file
 
 	// Only the goroutine that runs the phases uses what follows.
 	wanted     wanted
@@ -89,12 +90,7 @@ func (t *target) succeed(previous *target) {
 		t.file.Succeed(previous.file.File)
 	}
 	t.traffic, t.schedule.changedAt = previous.traffic, previous.schedule.changedAt
-	if t.router != nil && previous.router != nil {
-		t.router.succeed(previous.router)
-	}
-	if t.inFile != nil && previous.inFile != nil {
-		t.inFile.succeed(previous.inFile)
-	}
+	t.router.Succeed(previous.router)
 	t.wanted.succeed(&previous.wanted)
 	t.balancer.Succeed(previous.balancer)
 	t.published.succeed(&previous.published, t.balancer.View(), t.conf.Services)
@@ -129,11 +125,11 @@ func runPhases(ctx context.Context, next phase) {
 func (t *target) once(ctx context.Context) error {
 	t.wanted.started = true
 	if t.inFile != nil {
-		t.router.decide(nil, true)
+		t.router.Plan()
 	}
 	runPhases(ctx, t.build)
 	if t.router != nil && t.inFile == nil { // After the backends.
-		return errors.Join(t.lastErr, t.router.round(ctx, true))
+		return errors.Join(t.lastErr, t.router.Round(ctx, true))
 	}
 	return t.lastErr
 }
@@ -145,7 +141,7 @@ func (t *target) wait(ctx context.Context) phase {
 	if t.wanted.waitsForOthers() || t.lacksFileForRoutes() {
 		pause = min(pause, t.schedule.StartWait)
 	}
-	if t.inFile.awaitsOldWorkers() {
+	if t.inFile.AwaitsOldWorkers() {
 		pause = min(pause, max(t.schedule.LeavingCheck, t.balancer.PollGap()))
 	}
 	round := time.After(t.schedule.next(now, pause).Sub(now))
@@ -190,7 +186,7 @@ func (t *target) watchBalancer(ctx context.Context) bool {
 	if roundIsDue || t.file.candidate.IsChecked() {
 		return roundIsDue
 	}
-	if t.retryRefusedRoutes(ctx) {
+	if t.schedule.failures == 0 && t.inFile.RetryRefused(ctx, t.wanted.pools) {
 		return true
 	}
 	t.wanted.refused.Try(ctx, t.wanted.pools)
@@ -254,7 +250,7 @@ func (t *target) lacksFileForRoutes() bool {
 
 // takeRoutes gives the driver the routes for the next rendering. If they have changed, the goal is void.
 func (t *target) takeRoutes() {
-	if t.inFile.take() {
+	if t.inFile.Take() {
 		t.goal = live.Goal{}
 	}
 }
@@ -266,7 +262,7 @@ func (t *target) writeFirst(ctx context.Context, pools []pool.Pool) phase {
 		return t.fail(StepRender, err)
 	}
 	if step, err := t.file.install(ctx, text); err != nil {
-		if step == StepCheck && (t.avoid(err) || t.findRefusedRoutes(ctx, pools, asCandidate)) {
+		if step == StepCheck && (t.avoid(err) || t.inFile.FindRefused(ctx, pools, router.AsCandidate)) {
 			return t.build
 		}
 		return t.fail(step, err)
@@ -334,7 +330,7 @@ func (t *target) record(o live.Outcome) {
 		t.log.Info("change applied", "servers", pool.CountServers(t.goal.Pools), "generation", t.goal.Generation)
 	}
 	t.published.setBalancer(t.balancer, o, delays)
-	t.router.wake()
+	t.router.Wake()
 }
 
 var errStopped = errors.New("the load balancer is not running")
@@ -345,7 +341,7 @@ func (t *target) prepareStart(context.Context) phase {
 		return t.check
 	}
 	t.wanted.markApplied(time.Now())
-	t.inFile.confirm(t.balancer.Latest())
+	t.inFile.Confirm(t.balancer.Latest())
 	return t.waitFor(StepRuntime, errStopped)
 }
 
@@ -376,7 +372,7 @@ func (t *target) delayReload(ctx context.Context) phase {
 	case t.afterRound == nil:
 		timing.Sleep(ctx, at.Sub(now))
 		return t.check
-	case !now.Before(at) && !t.inFile.isAwaited():
+	case !now.Before(at) && !t.inFile.IsAwaited():
 		at = t.balancer.BatchUntil(ctx, now, t.schedule.BatchUntil(t.schedule.firstChange, t.schedule.lastChange))
 	}
 	if !now.Before(at) {
@@ -392,7 +388,7 @@ func (t *target) inSync() phase {
 		t.log.Info("in sync again", "failures", t.schedule.failures)
 	}
 	t.file.Remember(t.goal.Text, t.goal.Pools)
-	t.inFile.confirm(t.balancer.Latest())
+	t.inFile.Confirm(t.balancer.Latest())
 	t.end("", nil)
 	return t.afterRound
 }

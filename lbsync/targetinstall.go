@@ -3,10 +3,12 @@ package lbsync
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"rollcall/internal/base/stall"
 	"rollcall/lbsync/internal/live"
+	"rollcall/lbsync/internal/router"
 )
 
 // The phases that check a target's file, put it in place and have the balancer load it, see [phase].
@@ -38,7 +40,7 @@ func (t *target) checked(ctx context.Context, err error) phase {
 		return t.replace
 	}
 	t.file.candidate.Remove()
-	isFound := ctx.Err() == nil && (t.avoid(err) || t.findRefusedRoutes(ctx, t.wanted.pools, asCandidate) || t.findRefusedEntries(ctx, err))
+	isFound := ctx.Err() == nil && (t.avoid(err) || t.inFile.FindRefused(ctx, t.wanted.pools, router.AsCandidate) || t.findRefusedEntries(ctx, err))
 	switch {
 	case ctx.Err() != nil:
 		return nil
@@ -50,11 +52,7 @@ func (t *target) checked(ctx context.Context, err error) phase {
 
 // findRefusedEntries reports whether the file can be written without some entries. The routes are left out of the search: they may be refused, too.
 func (t *target) findRefusedEntries(ctx context.Context, cause error) bool {
-	if t.inFile != nil {
-		t.conf.SetRoutes(nil)
-		defer t.conf.SetRoutes(t.inFile.table)
-	}
-	return t.wanted.refused.Find(ctx, cause, t.wanted.snapshots, t.wanted.pools)
+	return t.inFile.Without(func() bool { return t.wanted.refused.Find(ctx, cause, t.wanted.snapshots, t.wanted.pools) })
 }
 
 // replace puts the candidate in place. From here to the end of the round, the end of ctx is ignored: stopped halfway,
@@ -67,7 +65,7 @@ func (t *target) replace(ctx context.Context) phase {
 	t.balancer.FileReplaced()
 	if err := t.conf.Driver.CheckInstalled(context.WithoutCancel(ctx)); err != nil {
 		undoErr := t.file.takeBack(t.file.Undo)
-		if undoErr == nil && t.findRefusedRoutes(ctx, t.goal.Pools, inPlace) {
+		if undoErr == nil && t.inFile.FindRefused(ctx, t.goal.Pools, router.InPlace) {
 			return t.build // Without them.
 		}
 		return t.fail(StepCheck, errors.Join(err, undoErr))
@@ -115,7 +113,9 @@ func (t *target) reload(ctx context.Context) phase {
 	if r.Accepted {
 		step = StepVerify
 	}
-	t.holdUnloadedRoutes(ctx, r.Err)
+	if t.inFile != nil && !t.avoid(r.Err) && strings.Contains(r.Err.Error(), " in "+t.conf.Config+":") {
+		t.inFile.HoldUnloaded(ctx, r.Err)
+	}
 	restore := func() error { return t.file.takeBack(t.file.Restore) }
 	return t.fail(step, errors.Join(r.Err, t.balancer.RollBack(ctx, r, restore)))
 }

@@ -1,4 +1,4 @@
-package lbsync
+package router
 
 import (
 	"context"
@@ -16,6 +16,7 @@ import (
 	"rollcall/internal/base/stall"
 	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/follow"
 )
 
 const (
@@ -40,13 +41,16 @@ func (r *feedReaders) withoutTraefik() time.Duration {
 	return 0
 }
 
-// A feedOutlet saves the routes for restarts, and knows which of them no reader can serve. Readers of the feed get the router's plan when they ask.
-type feedOutlet struct {
-	path string // empty: they are not saved
-	log  *slog.Logger
+// A FeedOutlet saves the routes for restarts, and knows which of them no reader can serve. Readers of the feed get the router's plan when they ask.
+type FeedOutlet struct {
+	Router *Router
+	path   string // empty: they are not saved
+	log    *slog.Logger
 	// known is true once the plan comes from the registry or from the file. An empty one before that would take all routers from Traefik.
 	known   atomic.Bool
 	readers feedReaders
+	// isRead has one slot: Traefik's feed has a reader.
+	isRead chan struct{}
 	// needTLS are the services whose hosts expect TLS.
 	needTLS atomic.Pointer[map[string]bool]
 
@@ -54,11 +58,60 @@ type feedOutlet struct {
 	failing bool
 }
 
-func (o *feedOutlet) checkOwner() error { return nil }
+// ForFeeds returns their outlet, with its router. It saves the routes at a path unless that is empty, and logs if that fails.
+func ForFeeds(o Options, path string, log *slog.Logger) *FeedOutlet {
+	f := &FeedOutlet{path: path, log: log, isRead: make(chan struct{}, 1)}
+	f.Router = newRouter(o, f)
+	return f
+}
 
-func (o *feedOutlet) backends(context.Context) map[string]bool { return nil }
+// AwaitReader reports whether Traefik has asked for the routes, now or in an earlier run, before ctx ends.
+func (o *FeedOutlet) AwaitReader(ctx context.Context) bool {
+	if o.known.Load() {
+		return true
+	}
+	select {
+	case <-o.isRead:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
 
-func (o *feedOutlet) start() (route.Table, func(), error) {
+// NoteReader records a request for some feed. The outlet may be nil.
+func (o *FeedOutlet) NoteReader() {
+	if o != nil {
+		o.readers.first.CompareAndSwap(nil, new(time.Now()))
+	}
+}
+
+// Routes returns those of the plan, and records if Traefik has asked. A nil outlet knows that it has none.
+func (o *FeedOutlet) Routes(forTraefik bool) (routes route.Table, known bool) {
+	if o == nil {
+		return nil, true
+	}
+	if forTraefik {
+		o.readers.traefik.Store(true)
+	}
+	if !o.known.Load() {
+		follow.Wake(o.isRead)
+	} else if plan := o.Router.plan.Load(); plan != nil {
+		return plan.table, true
+	}
+	return nil, false
+}
+
+func (o *FeedOutlet) succeed(previous outlet) {
+	if from, isFeed := previous.(*FeedOutlet); isFeed {
+		o.known.Store(from.known.Load())
+		o.readers.first.Store(from.readers.first.Load())
+		o.readers.traefik.Store(from.readers.traefik.Load())
+	}
+}
+
+func (o *FeedOutlet) backends(context.Context) map[string]bool { return nil }
+
+func (o *FeedOutlet) start() (route.Table, func(), error) {
 	text, err := os.ReadFile(o.path)
 	if err == nil {
 		o.known.Store(true)
@@ -68,7 +121,7 @@ func (o *feedOutlet) start() (route.Table, func(), error) {
 	return route.ReadComments(text), func() {}, nil
 }
 
-func (o *feedOutlet) apply(_ context.Context, plan *routePlan) outcome {
+func (o *FeedOutlet) apply(_ context.Context, plan *routePlan) outcome {
 	o.known.Store(true)
 	if o.path != "" && (o.saved == nil || plan != o.saved && !slices.Equal(plan.table, o.saved.table)) {
 		if err := o.save(plan.table); err != nil {
@@ -84,7 +137,7 @@ func (o *feedOutlet) apply(_ context.Context, plan *routePlan) outcome {
 }
 
 // review confirms the routes that a reader can serve. Before there is any, that are all: Traefik may be started later.
-func (o *feedOutlet) review(table route.Table) outcome {
+func (o *FeedOutlet) review(table route.Table) outcome {
 	withoutTraefik := o.readers.withoutTraefik()
 	if withoutTraefik > 0 && withoutTraefik < traefikGrace {
 		return outcome{}
@@ -102,8 +155,8 @@ func (o *feedOutlet) review(table route.Table) outcome {
 	return outcome{done: true, findings: findings}
 }
 
-// setServices may be called at any time. The outlet may be nil.
-func (o *feedOutlet) setServices(services map[string]config.Service) {
+// SetServices may be called at any time. The outlet may be nil.
+func (o *FeedOutlet) SetServices(services map[string]config.Service, all []*follow.Service) {
 	if o == nil {
 		return
 	}
@@ -112,9 +165,10 @@ func (o *feedOutlet) setServices(services map[string]config.Service) {
 		needTLS[name] = s.TLS != nil
 	}
 	o.needTLS.Store(&needTLS)
+	o.Router.SetServices(all, nil)
 }
 
-func (o *feedOutlet) save(table route.Table) error {
+func (o *FeedOutlet) save(table route.Table) error {
 	return stall.Do(o.path, "save", func() error {
 		if err := os.MkdirAll(filepath.Dir(o.path), 0o755); err != nil {
 			return err

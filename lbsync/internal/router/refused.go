@@ -1,8 +1,7 @@
-package lbsync
+package router
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"maps"
 	"regexp"
@@ -12,7 +11,6 @@ import (
 
 	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/pool"
 	"rollcall/lbsync/timing"
 )
 
@@ -36,19 +34,20 @@ type heldRoute struct {
 
 func (h heldRoute) isProved() bool { return h.fault.Reason == route.Refused }
 
-// A stage is where a balancer refuses a file. Each includes those before it.
-type stage int
+// A Stage is where a balancer refuses a file. Each includes those before it.
+type Stage int
 
+// The stages.
 const (
-	asCandidate stage = iota
-	inPlace
+	AsCandidate Stage = iota
+	InPlace
 	atReload
 )
 
 // refusedRoutes are those that one balancer's file lacks, until they change or the balancer accepts them.
 type refusedRoutes struct {
 	held   map[route.Name]heldRoute
-	stage  stage // the latest one at which one of them was refused
+	stage  Stage // the latest one at which one of them was refused
 	trials int
 	tryAt  time.Time
 	// failedReloads counts those that each route has been part of.
@@ -59,7 +58,7 @@ type refusedRoutes struct {
 func (r *refusedRoutes) without(wanted route.Table) route.Table {
 	maps.DeleteFunc(r.held, func(name route.Name, h heldRoute) bool { now, _ := wanted.Find(name); return now != h.wanted })
 	if len(r.held) == 0 {
-		r.stage, r.failedReloads = asCandidate, nil
+		r.stage, r.failedReloads = AsCandidate, nil
 		return wanted
 	}
 	table := make(route.Table, 0, len(wanted))
@@ -131,7 +130,7 @@ func (r *refusedRoutes) record(s *routeSearch, changes []route.Rule, delays timi
 // A routeSearch finds the routes for which a balancer refuses a file.
 type routeSearch struct {
 	accepts func(route.Table) error
-	stage   stage
+	stage   Stage
 	table   route.Table // accepted
 	began   time.Time
 	checks  int
@@ -190,97 +189,4 @@ func changesOf(table, previous route.Table) (rules []route.Rule) {
 		}
 	}
 	return rules
-}
-
-// avoid reports whether the driver renders the next file in a way that the balancer may accept. Then the goal is void.
-func (t *target) avoid(refusal error) bool {
-	if !t.driver.Avoid(refusal) {
-		return false
-	}
-	t.goal.Text = nil
-	return true
-}
-
-// goodRoutes returns those of the last good file that are not removed.
-func (t *target) goodRoutes() route.Table {
-	return slices.DeleteFunc(route.ReadComments(t.file.LastGood()), func(r route.Rule) bool {
-		_, stays := t.inFile.table.Find(r.Name)
-		return !stays
-	})
-}
-
-// findRefusedRoutes reports whether a file that has failed its check can go on without some routes. Only a candidate is tried without the
-// routes of the last good file: the operator can load the file in place at any moment.
-func (t *target) findRefusedRoutes(ctx context.Context, pools []pool.Pool, at stage) bool {
-	o := t.inFile
-	if o == nil {
-		return false
-	}
-	starts := []route.Table{t.goodRoutes()}
-	if at == asCandidate && len(starts[0]) > 0 {
-		starts = append(starts, nil)
-	}
-	for _, start := range starts {
-		s := t.newRouteSearch(ctx, start, pools, at)
-		if changes := changesOf(o.table, start); len(changes) > 0 && s.accepts(start) == nil {
-			s.add(changes)
-			o.refused.trials = 0
-			o.refused.record(s, changes, t.schedule.Delays)
-			return ctx.Err() == nil && len(s.held) > 0
-		}
-	}
-	return false
-}
-
-// holdUnloadedRoutes leaves the changed routes out of the next file if a reload has failed at a line of lbsync's file.
-func (t *target) holdUnloadedRoutes(ctx context.Context, cause error) {
-	if t.inFile == nil || t.avoid(cause) || !strings.Contains(cause.Error(), " in "+t.conf.Config+":") {
-		return
-	}
-	s := t.newRouteSearch(ctx, t.goodRoutes(), nil, atReload)
-	changes := changesOf(t.inFile.table, s.table)
-	s.hold(changes, route.NotApplied, cause)
-	t.inFile.refused.record(s, changes, t.schedule.Delays)
-	for _, rule := range changes {
-		t.inFile.refused.failedReloads[rule.Name]++
-	}
-}
-
-// retryRefusedRoutes tries them again when that is due, and reports whether it has.
-func (t *target) retryRefusedRoutes(ctx context.Context) bool {
-	o := t.inFile
-	if o == nil || len(o.refused.held) == 0 || t.schedule.failures > 0 || time.Now().Before(o.refused.tryAt) {
-		return false
-	}
-	s, changes := t.newRouteSearch(ctx, o.table, t.wanted.pools, o.refused.stage), o.refused.due()
-	s.add(changes)
-	o.refused.record(s, changes, t.schedule.Delays)
-	return true
-}
-
-func (t *target) newRouteSearch(ctx context.Context, start route.Table, pools []pool.Pool, at stage) *routeSearch {
-	t.wanted.refused.DropTrial()
-	accepts := func(table route.Table) error {
-		t.conf.SetRoutes(table)
-		defer t.conf.SetRoutes(t.inFile.table)
-		text, err := t.conf.Driver.Render(pools)
-		switch {
-		case err != nil:
-			return err
-		case at == asCandidate:
-			return t.file.Try(ctx, text)
-		}
-		return t.tryInPlace(ctx, text, pools)
-	}
-	return &routeSearch{accepts: accepts, stage: at, table: start, began: time.Now(), held: map[route.Name]heldRoute{}}
-}
-
-// tryInPlace has the balancer check its whole configuration with a text, and puts the last good file back.
-func (t *target) tryInPlace(ctx context.Context, text []byte, pools []pool.Pool) error {
-	t.file.Remember(text, pools)
-	if _, err := t.file.install(ctx, text); err != nil {
-		return err
-	}
-	t.balancer.FileReplaced()
-	return errors.Join(t.conf.Driver.CheckInstalled(ctx), t.file.takeBack(t.file.Undo))
 }

@@ -1,19 +1,62 @@
-package lbsync
+package router
 
 import (
 	"cmp"
+	"context"
+	"errors"
+	"log/slog"
 	"maps"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/follow"
+	"rollcall/lbsync/reports"
+	"rollcall/lbsync/timing"
 )
 
-// What a router reports and logs of its rounds.
+const (
+	// errorDelay keeps the errors during a reload out of the log and the report.
+	errorDelay = 2 * time.Second
+	// maxLoggedRoutes is how many changes and new problems of one round have a line of the log each.
+	maxLoggedRoutes = 20
+	// routeReportGap is the pause between two reports about routes.
+	routeReportGap = 20 * time.Millisecond
+	// routeReportTimeout limits the time for one of them, and withdrawTimeout that for the last one.
+	routeReportTimeout, withdrawTimeout = 5 * time.Second, time.Second
+)
+
+// ErrSucceeded is the cause with which to end the context of [Router.Run] if another router continues.
+var ErrSucceeded = errors.New("replaced by a new configuration")
+
+// A reporter reports and logs the rounds of a router.
+type reporter struct {
+	log        *slog.Logger
+	tookEffect chan<- struct{}
+	changed    chan struct{} // one slot: the report has changed
+	// inEffect is the latest plan that the load balancer was seen to run, with the readiness that it was made from. Anybody may read it.
+	inEffect atomic.Pointer[routePlan]
+
+	failingSince time.Time       // zero: the latest round has worked
+	logged       *routePlan      // the latest one that the balancer has run
+	findings     route.Findings  // about that one
+	direct       map[string]bool // of the latest outcome that was done
+	key          string          // where the registry has the report; only run uses it
+
+	mu     sync.Mutex // guards report
+	report route.Report
+}
+
+func (r *reporter) succeed(previous *reporter) {
+	report := previous.snapshot()
+	r.report.Member, r.report.Problems, r.report.Error = report.Member, report.Problems, report.Error // They are not logged again.
+	r.failingSince, r.logged, r.findings, r.direct, r.key = previous.failingSince, previous.logged, previous.findings, previous.direct, previous.key
+}
 
 // publish makes the report for a round.
-func (r *router) publish(plan *routePlan, result outcome, stopped bool) {
+func (r *reporter) publish(plan *routePlan, result outcome, stopped bool) {
 	previous := r.snapshot()
 	next := previous
 	next.Services, next.Unhealthy, next.Readiness = plan.services, slices.Sorted(maps.Keys(plan.readiness)), maps.Clone(plan.readiness)
@@ -51,7 +94,7 @@ func (r *router) publish(plan *routePlan, result outcome, stopped bool) {
 		next.Member = r.report.Member
 		r.report = next
 		r.mu.Unlock()
-		follow.Wake(r.reported)
+		follow.Wake(r.changed)
 	}
 }
 
@@ -94,7 +137,7 @@ func answers(plan *routePlan, result outcome) map[string]route.State {
 }
 
 // lastingError returns the text of an error once rounds have failed for a while.
-func (r *router) lastingError(err error) string {
+func (r *reporter) lastingError(err error) string {
 	switch {
 	case err == nil:
 		r.failingSince = time.Time{}
@@ -106,7 +149,7 @@ func (r *router) lastingError(err error) string {
 	return ""
 }
 
-func (r *router) logProblems(previous, next route.Report) {
+func (r *reporter) logProblems(previous, next route.Report) {
 	if next.Error != "" && previous.Error == "" {
 		r.log.Error("failed to apply routes", "error", next.Error)
 	}
@@ -120,7 +163,7 @@ func (r *router) logProblems(previous, next route.Report) {
 }
 
 // logChanges names the routes in which a plan that the balancer runs differs from the one before.
-func (r *router) logChanges(plan *routePlan) {
+func (r *reporter) logChanges(plan *routePlan) {
 	previous := r.logged
 	if r.logged = plan; previous == plan {
 		return
@@ -140,34 +183,56 @@ func (r *router) logChanges(plan *routePlan) {
 }
 
 // snapshot returns the report. Its Services are nil before the first round.
-func (r *router) snapshot() route.Report {
+func (r *reporter) snapshot() route.Report {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.report
 }
 
 // setMember records the id of the balancer, once it has one.
-func (r *router) setMember(id string) {
+func (r *reporter) setMember(id string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.report.Member = cmp.Or(id, r.report.Member)
 }
 
-// RouteStatus is what a balancer does with the routes.
-type RouteStatus struct {
-	// Count is how many it has.
-	Count int `json:"count"`
-	// Error, Problems and MoreProblems are those of [route.Report].
-	Error        string        `json:"error,omitempty"`
-	Problems     []route.State `json:"problems,omitempty"`
-	MoreProblems int           `json:"more_problems,omitempty"`
-}
-
-// status returns nil for a nil router.
-func (r *router) status() *RouteStatus {
-	if r == nil || r.plan.Load() == nil {
-		return nil
+// run keeps the report in the registry until ctx ends. Then it withdraws it: whether anybody has to wait for the balancer
+// is for its member to say.
+func (r *reporter) run(ctx context.Context, to *reports.Reporter, interval time.Duration) {
+	put := func(ctx context.Context, key, text string, ttl, timeout time.Duration) error {
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		return to.Put(ctx, key, text, ttl)
 	}
-	report := r.snapshot()
-	return &RouteStatus{len(r.plan.Load().table), report.Error, report.Problems, report.MoreProblems}
+	withdraw := func() {
+		if r.key != "" {
+			_ = put(context.WithoutCancel(ctx), r.key, "", time.Second, withdrawTimeout) // Else it expires.
+		}
+	}
+	tick := time.NewTicker(interval)
+	defer tick.Stop()
+	var sent string
+	for renewAt := (time.Time{}); ctx.Err() == nil; {
+		r.setMember(to.MemberID(r.snapshot().Config))
+		report := r.snapshot()
+		if text := report.Text(); report.Services != nil && (text != sent || time.Now().After(renewAt)) {
+			if key := report.Key(to.Root); key != r.key {
+				withdraw()
+				r.key = key
+			}
+			sent, renewAt = text, time.Now().Add(reports.TTL/3)
+			if put(ctx, r.key, text, reports.TTL, routeReportTimeout) != nil { // The reports about hosts fail, too, and are logged.
+				renewAt = time.Now().Add(time.Second)
+			}
+			timing.Sleep(ctx, routeReportGap)
+		}
+		select {
+		case <-r.changed:
+		case <-tick.C:
+		case <-ctx.Done():
+		}
+	}
+	if !errors.Is(context.Cause(ctx), ErrSucceeded) {
+		withdraw()
+	}
 }

@@ -1,4 +1,4 @@
-package lbsync
+package router
 
 import (
 	"context"
@@ -12,20 +12,20 @@ import (
 	"rollcall/lbsync/pool"
 )
 
-// expectedServices are the directories of wildcards that the registry has, and that a Syncer has not been given yet. A new route to one
+// Expected are the directories of wildcards that the registry has, and that a Syncer has not been given yet. A new route to one
 // of them waits, where it would otherwise answer 503. It is safe for concurrent use.
-type expectedServices struct {
-	// changed is called when a route may have no more reason to wait.
-	changed func()
+type Expected struct {
+	// Changed is called when a route may have no more reason to wait.
+	Changed func()
 
 	mu         sync.Mutex // guards what follows
 	configured map[string]config.Service
 	byPrefix   map[string]map[string]bool // nil for a prefix that the registry has not listed yet
 }
 
-// observe returns a discovery that also shows the directories to e.
-func (e *expectedServices) observe(d follow.Discovery) follow.Discovery {
-	e.byPrefix = map[string]map[string]bool{}
+// Observe returns a discovery that also shows e the directories that are not configured.
+func (e *Expected) Observe(d follow.Discovery, configured map[string]config.Service) follow.Discovery {
+	e.configured, e.byPrefix = configured, map[string]map[string]bool{}
 	for _, prefix := range d.Prefixes {
 		e.byPrefix[prefix] = nil
 	}
@@ -33,7 +33,7 @@ func (e *expectedServices) observe(d follow.Discovery) follow.Discovery {
 		Prefixes: d.Prefixes,
 		Listed: func(prefix string, entries []pool.Entry) {
 			e.add(prefix, entries, true)
-			e.changed()
+			e.Changed()
 			d.Listed(prefix, entries)
 		},
 		Changed: func(ctx context.Context, prefix string, c follow.Change) bool {
@@ -45,7 +45,7 @@ func (e *expectedServices) observe(d follow.Discovery) follow.Discovery {
 	}
 }
 
-func (e *expectedServices) add(prefix string, entries []pool.Entry, isListing bool) {
+func (e *Expected) add(prefix string, entries []pool.Entry, isListing bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if isListing {
@@ -59,19 +59,19 @@ func (e *expectedServices) add(prefix string, entries []pool.Entry, isListing bo
 	}
 }
 
-// settle records the services that all routers have been given.
-func (e *expectedServices) settle(configured map[string]config.Service) {
+// Settle records the services that all routers have been given.
+func (e *Expected) Settle(configured map[string]config.Service) {
 	e.mu.Lock()
 	e.configured = configured
 	for _, names := range e.byPrefix {
 		maps.DeleteFunc(names, func(name string, _ bool) bool { _, isConfigured := configured[name]; return isConfigured })
 	}
 	e.mu.Unlock()
-	e.changed()
+	e.Changed()
 }
 
 // names returns the services. If unlisted, the registry has not listed some prefix yet, which may have any name.
-func (e *expectedServices) names() (names []string, unlisted bool) {
+func (e *Expected) names() (names []string, unlisted bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, below := range e.byPrefix {

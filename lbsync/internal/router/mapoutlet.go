@@ -1,4 +1,4 @@
-package lbsync
+package router
 
 import (
 	"context"
@@ -12,9 +12,8 @@ import (
 	"rollcall/lbsync/configfile"
 )
 
-// A RouteMap is a file of routes whose entries a running balancer takes without a reload. One goroutine uses it, at the same time as the
-// [Driver].
-type RouteMap interface {
+// A Map is a file of routes whose entries a running balancer takes without a reload. One goroutine uses it, at the same time as the driver.
+type Map interface {
 	// Path is that of the file.
 	Path() string
 	// Render returns the file. It begins with "# Written by registry lbsync." and has the comments of [route.Table.AppendComments].
@@ -23,13 +22,13 @@ type RouteMap interface {
 	// another process than before.
 	Backends(ctx context.Context) (names map[string]bool, isNew bool)
 	// Succeed takes over what the map of the previous configuration has seen of the balancer.
-	Succeed(previous RouteMap)
+	Succeed(previous Map)
 	// Sync changes the running balancer's map and reads it back: all of it with reread, else what has changed or is asked for. isBehind
 	// reports whether some process may still use another route for a name.
 	Sync(ctx context.Context, table route.Table, asked []route.Name, reread bool) (isBehind func(route.Name) bool, err error)
 }
 
-// A routeReviewer is a [RouteMap] that can read the operator's own configuration.
+// A routeReviewer is a [Map] that can read the operator's own configuration.
 type routeReviewer interface {
 	Review(table route.Table) route.Findings
 	// DirectServices returns those that the operator's own rules lead to, or nil if they may lead to any.
@@ -44,7 +43,7 @@ var errRoutesNotRun = errors.New("failed to update the running load balancer")
 
 // A mapOutlet writes the file first, so that a reload by somebody else never brings back an earlier route.
 type mapOutlet struct {
-	routes RouteMap
+	routes Map
 	file   *configfile.File
 	drift  time.Duration
 
@@ -57,11 +56,16 @@ type mapOutlet struct {
 	checkedAt time.Time
 }
 
-func (o *mapOutlet) checkOwner() error {
-	if err := o.file.CheckOwner(); err != nil {
-		return fmt.Errorf("%s: %w; set another path for the routes in lbsync.yaml, or use --adopt, which keeps a backup copy", o.routes.Path(), err)
+// ForMap returns the router of a balancer with a map, whose file is opened with these options.
+func ForMap(o Options, routes Map, file configfile.Options) *Router {
+	file.Path, file.Signature = routes.Path(), ownRoutes
+	return newRouter(o, &mapOutlet{routes: routes, file: configfile.Open(file), drift: o.Delays.Drift})
+}
+
+func (o *mapOutlet) succeed(previous outlet) {
+	if from, isMap := previous.(*mapOutlet); isMap {
+		o.routes.Succeed(from.routes)
 	}
-	return nil
 }
 
 func (o *mapOutlet) start() (route.Table, func(), error) {

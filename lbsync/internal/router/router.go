@@ -1,11 +1,18 @@
-package lbsync
+// Package router keeps the routes of a load balancer up to date. Package route decides them; an outlet brings them into a map, into the
+// target's own file, or into the feeds.
+//
+//	registry + services + health -> plan -> outlet -> outcome -> report
+package router
 
 import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"maps"
+	"net/netip"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -13,28 +20,37 @@ import (
 	"time"
 
 	"rollcall/internal/fleet/route"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/guard"
+	"rollcall/lbsync/reports"
 	"rollcall/lbsync/serving"
 	"rollcall/lbsync/timing"
 )
 
-// A router keeps the routes of one balancer. It has its own goroutine, so that a route waits for no reload and no check of a new host.
-//
-//	registry + services + health -> plan -> outlet -> outcome -> report
-type router struct {
-	routes   *follow.Routes
-	services atomic.Pointer[routedServices]
-	expected *expectedServices
+// Options are what a [Router] needs.
+type Options struct {
+	Routes   *follow.Routes
+	Expected *Expected
+	// Report has the balancer's name and limits.
+	Report route.Report
+	Delays timing.Delays
+	Log    *slog.Logger
+	// Observe returns what is known of the balancer's hosts, and whether it is stopped. It is nil for the feeds.
+	Observe func() (view serving.View, stopped bool)
+	// Failing returns the hosts of each service that fail the balancer's checks. It is nil if it has none.
+	Failing func() map[string]guard.Failing
+	// TookEffect gets a signal when the balancer is seen to run another plan. It has one slot, or is nil.
+	TookEffect chan<- struct{}
+}
+
+// A Router keeps the routes of one balancer. It has its own goroutine, so that a route waits for no reload and no check of a new host.
+type Router struct {
+	o        Options
 	outlet   outlet
-	delays   timing.Delays
-	log      *slog.Logger
-	// observe returns what is known of the balancer's hosts, and whether it is stopped. It is nil for the feeds.
-	observe func() (view serving.View, stopped bool)
-	// failing is [Target].Failing.
-	failing func() map[string]guard.Failing
+	reporter reporter
+	services atomic.Pointer[routedServices]
+	plan     atomic.Pointer[routePlan]
+	changed  chan struct{} // one slot: it is time for a round
 
 	// deciding guards the fields up to isNew, because a target with the routes in its file calls look and decide too.
 	deciding sync.Mutex
@@ -47,30 +63,21 @@ type router struct {
 	// isNew is true until a balancer that has never served has loaded its services. Its routes do not wait for them: the requests would go
 	// to its default service, which has never had them.
 	isNew bool
+}
 
-	changed  chan struct{} // one slot: it is time for a round
-	reported chan struct{} // one slot: the report has changed
-	plan     atomic.Pointer[routePlan]
-
-	// inEffect is the latest plan that the load balancer was seen to run, with the readiness that it was made from. Anybody may read it.
-	inEffect atomic.Pointer[routePlan]
-	// tookEffect gets a signal for each such plan. It has one slot, or is nil.
-	tookEffect chan<- struct{}
-
-	failingSince time.Time       // zero: the latest round has worked
-	logged       *routePlan      // the latest one that the balancer has run
-	findings     route.Findings  // about that one
-	direct       map[string]bool // of the latest outcome that was done
-	reportKey    string          // where the registry has the report; only [reportRoutes] uses it
-
-	mu     sync.Mutex // guards report
-	report route.Report
+func newRouter(o Options, to outlet) *Router {
+	r := &Router{
+		o: o, outlet: to, changed: make(chan struct{}, 1), checks: &hostChecks{hasOwn: o.Failing != nil, probes: map[string]probe{}},
+		reporter: reporter{log: o.Log, tookEffect: o.TookEffect, report: o.Report, changed: make(chan struct{}, 1)},
+	}
+	o.Routes.Watch(r.changed)
+	return r
 }
 
 // routedServices are those that routes can lead to. Nobody changes them.
 type routedServices struct {
 	all []*follow.Service // sorted by name
-	// clashes are [Target].Clashes: the balancer's backend with such a name is the operator's.
+	// clashes are those of the target: the balancer's backend with such a name is the operator's.
 	clashes map[string]string
 }
 
@@ -124,8 +131,8 @@ func (p *routePlan) askedSince(previous *routePlan) (names []route.Name) {
 
 // An outlet brings plans to one kind of balancer. One goroutine at a time calls it.
 type outlet interface {
-	// checkOwner returns an error if it has a file of its own that it may not replace.
-	checkOwner() error
+	// succeed takes over what an outlet of the same kind knows.
+	succeed(previous outlet)
 	// start returns the routes that an earlier run has left.
 	start() (previous route.Table, release func(), err error)
 	// backends returns those that the running balancer has; nil if it gets them together with the routes.
@@ -146,68 +153,15 @@ type outcome struct {
 	err    error
 }
 
-const (
-	// errorDelay keeps the errors during a reload out of the log and the report.
-	errorDelay = 2 * time.Second
-	// maxLoggedRoutes is how many changes and new problems of one round have a line of the log each.
-	maxLoggedRoutes = 20
-)
-
-// addRouter gives a target that takes routes its router.
-func (s *Syncer) addRouter(t *target, cfg *config.Config, o Options) {
-	if s.follower.Routes == nil || t.conf.RouteMap == nil && t.conf.SetRoutes == nil {
-		return
-	}
-	report := route.Report{Name: s.name, Kind: t.conf.Driver.Kind(), Config: t.conf.Config, Limits: cfg.Routes}
-	r := s.newRouter(report, o.Timing, t.log)
-	r.setServices(t.wanted.services, t.conf.Clashes)
-	r.tookEffect = o.servedChanged
-	r.observe, r.failing, r.checks.hasOwn = t.published.seen, t.conf.Failing, t.conf.Failing != nil
-	if routes := t.conf.RouteMap; routes != nil {
-		file := configfile.Open(configfile.Options{Path: routes.Path(), StateDir: o.StateDir, Adopt: o.Adopt, Signature: ownRoutes, Log: t.log})
-		r.outlet = &mapOutlet{routes: routes, file: file, drift: o.Timing.Drift}
-	} else {
-		t.inFile = &fileOutlet{target: t, changed: map[route.Name]bool{}}
-		r.outlet = t.inFile
-	}
-	t.router, s.routers = r, append(s.routers, r)
-}
-
-// noteSaved tells the router whether its balancer is new: no earlier run has saved a host, and requests without a route may go to one of
-// lbsync's services. That is possible if lbsync.yaml names one, or if lbsync's file is the whole configuration.
-func (t *target) noteSaved(saved map[string]configfile.SavedPool) {
-	if t.router == nil || t.router.plan.Load() != nil { // A successor has taken it over.
-		return
-	}
-	hasServed := slices.ContainsFunc(slices.Collect(maps.Values(saved)), func(p configfile.SavedPool) bool { return len(p.Hosts) > 0 })
-	t.router.isNew = !hasServed && (len(t.wanted.services) > 0 || !t.conf.NeededAtStart)
-}
-
-// wake has a router see what is new about its balancer. It may be nil.
-func (r *router) wake() {
+// Wake has a router see what is new about its balancer. It may be nil.
+func (r *Router) Wake() {
 	if r != nil {
 		follow.Wake(r.changed)
 	}
 }
 
-func (s *Syncer) wakeRouters() {
-	for _, r := range s.routers {
-		r.wake()
-	}
-	s.feeds.router.wake()
-}
-
-func (s *Syncer) newRouter(report route.Report, delays timing.Delays, log *slog.Logger) *router {
-	r := &router{
-		routes: s.follower.Routes, expected: &s.expected, delays: delays, log: log, report: report, checks: &hostChecks{probes: map[string]probe{}},
-		changed: make(chan struct{}, 1), reported: make(chan struct{}, 1),
-	}
-	r.routes.Watch(r.changed)
-	return r
-}
-
-// setServices may be called at any time. The router may be nil.
-func (r *router) setServices(services []*follow.Service, clashes map[string]string) {
+// SetServices may be called at any time. The router may be nil.
+func (r *Router) SetServices(services []*follow.Service, clashes map[string]string) {
 	if r == nil {
 		return
 	}
@@ -215,11 +169,11 @@ func (r *router) setServices(services []*follow.Service, clashes map[string]stri
 	slices.SortFunc(services, func(a, b *follow.Service) int { return strings.Compare(a.Name, b.Name) })
 	r.services.Store(&routedServices{services, clashes})
 	r.checks.keep(r.services.Load())
-	r.wake()
+	r.Wake()
 }
 
-// start takes the routes of an earlier run, unless the router has succeeded another one.
-func (r *router) start() (release func(), err error) {
+// Start takes the routes of an earlier run, unless the router has succeeded another one.
+func (r *Router) Start() (release func(), err error) {
 	previous, release, err := r.outlet.start()
 	if err != nil {
 		return nil, err
@@ -227,39 +181,49 @@ func (r *router) start() (release func(), err error) {
 	if r.plan.CompareAndSwap(nil, &routePlan{table: previous}) {
 		r.bypassed = bypassedSides(previous)
 	}
-	r.logged = cmp.Or(r.logged, r.plan.Load())
+	r.reporter.logged = cmp.Or(r.reporter.logged, r.plan.Load())
 	if _, isMap := r.outlet.(*mapOutlet); isMap {
 		r.inherited = r.plan.Load().table.Services()
 	}
 	return release, nil
 }
 
-// succeed takes over the routes, and what is reported of them.
-func (r *router) succeed(previous *router) {
+// Succeed takes over the routes, and what is reported of them. Both routers may be nil.
+func (r *Router) Succeed(previous *Router) {
+	if r == nil || previous == nil {
+		return
+	}
 	if plan := previous.plan.Load(); plan != nil {
 		r.plan.Store(&routePlan{table: plan.table})
 	}
-	if from, ok := previous.outlet.(*mapOutlet); ok {
-		if to, ok := r.outlet.(*mapOutlet); ok {
-			to.routes.Succeed(from.routes)
-		}
-	}
+	r.outlet.succeed(previous.outlet)
 	r.checks.succeed(previous.checks)
-	r.isNew, r.bypassed, r.direct = previous.isNew, previous.bypassed, previous.direct
-	report := previous.snapshot()
-	r.report.Member, r.report.Problems, r.report.Error = report.Member, report.Problems, report.Error // They are not logged again.
-	r.failingSince, r.logged, r.findings, r.reportKey = previous.failingSince, previous.logged, previous.findings, previous.reportKey
+	r.isNew, r.bypassed = previous.isNew, previous.bypassed
+	r.reporter.succeed(&previous.reporter)
 }
 
-// run keeps the balancer's routes up to date until ctx ends.
-func (r *router) run(ctx context.Context) {
+// SetNew says whether the balancer has never served, unless the router has succeeded another one. Call it before Start. The router may be nil.
+func (r *Router) SetNew(isNew bool) {
+	if r != nil && r.plan.Load() == nil {
+		r.isNew = isNew
+	}
+}
+
+// Run keeps the balancer's routes up to date until ctx ends. It reports them unless to is nil.
+func (r *Router) Run(ctx context.Context, to *reports.Reporter) {
 	var group sync.WaitGroup
 	defer group.Wait()
-	tick := time.NewTicker(r.delays.RestartCheck)
+	if to != nil {
+		group.Go(func() { r.reporter.run(ctx, to, r.o.Delays.RestartCheck) })
+	}
+	tick := time.NewTicker(r.o.Delays.RestartCheck)
 	defer tick.Stop()
 	for ctx.Err() == nil {
-		_ = r.round(context.WithoutCancel(ctx), false) // It has logged and reported the error.
-		r.startProbes(ctx, &group, r.plan.Load())
+		_ = r.Round(context.WithoutCancel(ctx), false) // It has logged and reported the error.
+		plan := r.plan.Load()
+		r.deciding.Lock()
+		r.checks.startProbes(ctx, &group, r.services.Load().all, plan, r.changed)
+		r.deciding.Unlock()
 		select {
 		case <-r.changed:
 		case <-tick.C:
@@ -268,8 +232,8 @@ func (r *router) run(ctx context.Context) {
 	}
 }
 
-// round brings the balancer to the present plan, and reports the outcome. The only round of a run cannot wait for checks.
-func (r *router) round(ctx context.Context, isOnly bool) error {
+// Round brings the balancer to the present plan, and reports the outcome. The only round of a run cannot wait for checks.
+func (r *Router) Round(ctx context.Context, isOnly bool) error {
 	stopped := r.look()
 	loaded := r.outlet.backends(ctx)
 	if stopped {
@@ -277,37 +241,37 @@ func (r *router) round(ctx context.Context, isOnly bool) error {
 	}
 	plan := r.decide(loaded, isOnly || stopped)
 	if !plan.from.Known { // The balancer keeps what it has.
-		r.publish(plan, outcome{err: plan.from.Err}, stopped)
+		r.reporter.publish(plan, outcome{err: plan.from.Err}, stopped)
 		return plan.from.Err
 	}
 	result := r.outlet.apply(ctx, plan)
 	if stopped && errors.Is(result.err, errRoutesNotRun) {
 		result = outcome{done: true, direct: result.direct}
 	}
-	r.publish(plan, result, stopped)
+	r.reporter.publish(plan, result, stopped)
 	return result.err
 }
 
 // look takes the latest results of the balancer's checks, and reports whether it is stopped.
-func (r *router) look() (stopped bool) {
-	if r.observe == nil {
+func (r *Router) look() (stopped bool) {
+	if r.o.Observe == nil {
 		return false
 	}
 	r.deciding.Lock()
 	defer r.deciding.Unlock()
-	view, stopped := r.observe()
+	view, stopped := r.o.Observe()
 	if view.Hosts != nil || stopped {
 		maps.DeleteFunc(r.inherited, func(name string, _ bool) bool { return r.services.Load().has(name) })
 	}
-	if r.failing != nil && !stopped {
-		r.checks.look(view, r.failing())
+	if r.o.Failing != nil && !stopped {
+		r.checks.look(view, r.o.Failing())
 	}
 	return stopped
 }
 
 // decide returns the plan, which is the previous one unless something has changed that it was made from. Loaded are the backends of the
 // balancer; nil for all. If no check will follow, unchecked services are trusted.
-func (r *router) decide(loaded map[string]bool, trusts bool) *routePlan {
+func (r *Router) decide(loaded map[string]bool, trusts bool) *routePlan {
 	r.deciding.Lock()
 	defer r.deciding.Unlock()
 	previous, next := r.plan.Load(), r.collect(loaded, trusts)
@@ -315,7 +279,7 @@ func (r *router) decide(loaded map[string]bool, trusts bool) *routePlan {
 		return previous
 	}
 	balancer := route.Balancer{
-		Limits: r.snapshot().Limits, Has: route.Report{Services: next.services}.Has, Expects: next.expects, Readiness: next.readinessOf, Empty: next.empty,
+		Limits: r.o.Report.Limits, Has: route.Report{Services: next.services}.Has, Expects: next.expects, Readiness: next.readinessOf, Empty: next.empty,
 	}
 	next.table, next.problems = route.Resolve(next.from.Registry, previous.table, balancer)
 	if !next.from.Known {
@@ -332,9 +296,9 @@ func (r *router) decide(loaded map[string]bool, trusts bool) *routePlan {
 }
 
 // collect returns a plan that has only what it is made from.
-func (r *router) collect(loaded map[string]bool, trusts bool) *routePlan {
-	plan := &routePlan{from: r.routes.Snapshot(), services: []string{}, readiness: map[string]route.Readiness{}}
-	plan.expected, plan.unlisted = r.expected.names() // First: a service is known before it is no longer expected.
+func (r *Router) collect(loaded map[string]bool, trusts bool) *routePlan {
+	plan := &routePlan{from: r.o.Routes.Snapshot(), services: []string{}, readiness: map[string]route.Readiness{}}
+	plan.expected, plan.unlisted = r.o.Expected.names() // First: a service is known before it is no longer expected.
 	known := r.services.Load()
 	add := func(name string, readiness route.Readiness) {
 		plan.services = append(plan.services, name)
@@ -373,4 +337,67 @@ func (r *router) collect(loaded map[string]bool, trusts bool) *routePlan {
 		plan.expected, plan.unlisted = nil, false
 	}
 	return plan
+}
+
+// Plan decides the routes for the only round of a run, before the balancer has the backends.
+func (r *Router) Plan() route.Table { return r.decide(nil, true).table }
+
+// Preview returns the routes that would follow those of a file, once the balancer has the backends of all services.
+func (r *Router) Preview(file []byte) route.Table {
+	r.plan.Store(&routePlan{table: route.ReadComments(file)})
+	return r.Plan()
+}
+
+// IsOverrated reports whether the load balancer may still split a route as if a service had better hosts than its entries allow.
+func (r *Router) IsOverrated(s *follow.Service) bool {
+	plan := cmp.Or(r.reporter.inEffect.Load(), r.plan.Load())
+	if plan == nil {
+		return false
+	}
+	isSide := slices.ContainsFunc(plan.table, func(rule route.Rule) bool {
+		return rule.Target.IsSplit() && (rule.Target.First == s.Name || rule.Target.Second == s.Name)
+	})
+	best := s.Snapshot().Standing.Candidates.Readiness(func(netip.AddrPort) guard.Checked { return guard.Checked{Result: guard.ResultPassed, Up: true} })
+	return isSide && (plan != r.reporter.inEffect.Load() || plan.readinessOf(s.Name) > best)
+}
+
+// Status is what a balancer does with the routes.
+type Status struct {
+	// Count is how many it has.
+	Count int `json:"count"`
+	// Error, Problems and MoreProblems are those of [route.Report].
+	Error        string        `json:"error,omitempty"`
+	Problems     []route.State `json:"problems,omitempty"`
+	MoreProblems int           `json:"more_problems,omitempty"`
+}
+
+// Status returns nil for a nil router.
+func (r *Router) Status() *Status {
+	if r == nil || r.plan.Load() == nil {
+		return nil
+	}
+	report := r.reporter.snapshot()
+	return &Status{len(r.plan.Load().table), report.Error, report.Problems, report.MoreProblems}
+}
+
+// CheckOwner returns an error if the router has a file of its own that it may not replace.
+func (r *Router) CheckOwner() error {
+	o, isMap := r.outlet.(*mapOutlet)
+	if !isMap {
+		return nil
+	}
+	if err := o.file.CheckOwner(); err != nil {
+		return fmt.Errorf("%s: %w; set another path for the routes in lbsync.yaml, or use --adopt, which keeps a backup copy", o.routes.Path(), err)
+	}
+	return nil
+}
+
+// Directories returns that of the router's own file, if it has one. The router may be nil.
+func (r *Router) Directories() []string {
+	if r != nil {
+		if o, isMap := r.outlet.(*mapOutlet); isMap {
+			return []string{filepath.Dir(o.file.Path())}
+		}
+	}
+	return nil
 }

@@ -1,7 +1,6 @@
-package lbsync
+package router
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"net/netip"
@@ -143,19 +142,6 @@ func isRemembered(s *follow.Service) bool {
 	return len(refs) > 0 && !slices.ContainsFunc(refs, func(ref follow.Ref) bool { return ref.Hash != "" })
 }
 
-// isOverrated reports whether the load balancer may still split a route as if a service had better hosts than its entries allow.
-func (r *router) isOverrated(s *follow.Service) bool {
-	plan := cmp.Or(r.inEffect.Load(), r.plan.Load())
-	if plan == nil {
-		return false
-	}
-	isSide := slices.ContainsFunc(plan.table, func(rule route.Rule) bool {
-		return rule.Target.IsSplit() && (rule.Target.First == s.Name || rule.Target.Second == s.Name)
-	})
-	best := s.Snapshot().Standing.Candidates.Readiness(func(netip.AddrPort) guard.Checked { return guard.Checked{Result: guard.ResultPassed, Up: true} })
-	return isSide && (plan != r.inEffect.Load() || plan.readinessOf(s.Name) > best)
-}
-
 func (c *hostChecks) probeOf(service string) probe {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -170,10 +156,7 @@ func (p probe) of(addr netip.AddrPort) guard.Result {
 }
 
 // startProbes begins those that are due for the services of a plan. Each wakes the router when it ends.
-func (r *router) startProbes(ctx context.Context, group *sync.WaitGroup, plan *routePlan) {
-	r.deciding.Lock()
-	defer r.deciding.Unlock()
-	c, services := r.checks, r.services.Load().all
+func (c *hostChecks) startProbes(ctx context.Context, group *sync.WaitGroup, services []*follow.Service, plan *routePlan, changed chan<- struct{}) {
 	usual := max(probeInterval, time.Duration(len(services))*probeGap)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -196,7 +179,7 @@ func (r *router) startProbes(ctx context.Context, group *sync.WaitGroup, plan *r
 		}
 		p.runs = true
 		c.probes[s.Name] = p
-		group.Go(func() { c.probe(ctx, s, hosts, r.changed) })
+		group.Go(func() { c.probe(ctx, s, hosts, changed) })
 	}
 }
 

@@ -1,0 +1,85 @@
+package lbsync
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"rollcall/internal/fleet/route"
+	"rollcall/lbsync/config"
+	"rollcall/lbsync/configfile"
+	"rollcall/lbsync/internal/router"
+	"rollcall/lbsync/pool"
+)
+
+// A RouteMap is a file of routes whose entries a running balancer takes without a reload.
+type RouteMap = router.Map
+
+// RouteStatus is what a balancer does with the routes.
+type RouteStatus = router.Status
+
+// addRouter gives a target that takes routes its router.
+func (s *Syncer) addRouter(t *target, cfg *config.Config, o Options) {
+	if s.follower.Routes == nil || t.conf.RouteMap == nil && t.conf.SetRoutes == nil {
+		return
+	}
+	options := router.Options{
+		Routes: s.follower.Routes, Expected: &s.expected, Delays: o.Timing, Log: t.log, Observe: t.published.seen, Failing: t.conf.Failing,
+		Report: route.Report{Name: s.name, Kind: t.conf.Driver.Kind(), Config: t.conf.Config, Limits: cfg.Routes}, TookEffect: o.servedChanged,
+	}
+	if t.conf.RouteMap != nil {
+		t.router = router.ForMap(options, t.conf.RouteMap, configfile.Options{StateDir: o.StateDir, Adopt: o.Adopt, Log: t.log})
+	} else {
+		t.inFile = router.ForFile(options, router.Target{
+			File: t.file.File, Changed: t.poolChanged, Failure: func() string { return t.published.latestStatus().Error },
+			SetRoutes: t.conf.SetRoutes, CheckRules: t.conf.CheckRouteRules, DirectServices: t.driver.DirectServices, NewTrial: t.newRouteTrial,
+		})
+		t.router = t.inFile.Router
+	}
+	t.router.SetServices(t.wanted.services, t.conf.Clashes)
+	s.routers = append(s.routers, t.router)
+}
+
+func (s *Syncer) wakeRouters() {
+	for _, r := range s.routers {
+		r.Wake()
+	}
+	s.feeds.router.Wake()
+}
+
+// noteSaved tells the router whether its balancer is new: no earlier run has saved a host, and requests without a route may go to one of
+// lbsync's services. That is possible if lbsync.yaml names one, or if lbsync's file is the whole configuration.
+func (t *target) noteSaved(saved map[string]configfile.SavedPool) {
+	hasServed := slices.ContainsFunc(slices.Collect(maps.Values(saved)), func(p configfile.SavedPool) bool { return len(p.Hosts) > 0 })
+	t.router.SetNew(!hasServed && (len(t.wanted.services) > 0 || !t.conf.NeededAtStart))
+}
+
+// avoid reports whether the driver renders the next file in a way that the balancer may accept. Then the goal is void.
+func (t *target) avoid(refusal error) bool {
+	if !t.driver.Avoid(refusal) {
+		return false
+	}
+	t.goal.Text = nil
+	return true
+}
+
+// newRouteTrial implements [router.Target].NewTrial. After a check in place, it puts the last good file back.
+func (t *target) newRouteTrial(ctx context.Context, pools []pool.Pool, at router.Stage) func() error {
+	t.wanted.refused.DropTrial()
+	return func() error {
+		text, err := t.conf.Driver.Render(pools)
+		switch {
+		case err != nil:
+			return err
+		case at == router.AsCandidate:
+			return t.file.Try(ctx, text)
+		}
+		t.file.Remember(text, pools)
+		if _, err := t.file.install(ctx, text); err != nil {
+			return err
+		}
+		t.balancer.FileReplaced()
+		return errors.Join(t.conf.Driver.CheckInstalled(ctx), t.file.takeBack(t.file.Undo))
+	}
+}
