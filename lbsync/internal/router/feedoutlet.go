@@ -27,28 +27,16 @@ const (
 	lacksTLS         = "service %s has tls in lbsync.yaml, which Traefik's feed ignores"
 )
 
-// feedReaders records who has asked for feeds. It is safe for concurrent use.
-type feedReaders struct {
-	first   atomic.Pointer[time.Time] // nil before the first request for any feed
-	traefik atomic.Bool
-}
-
-// withoutTraefik returns for how long feeds have been read, but never Traefik's.
-func (r *feedReaders) withoutTraefik() time.Duration {
-	if first := r.first.Load(); first != nil && !r.traefik.Load() {
-		return max(time.Since(*first), 1)
-	}
-	return 0
-}
-
 // A FeedOutlet saves the routes for restarts, and knows which of them no reader can serve. Readers of the feed get the router's plan when they ask.
 type FeedOutlet struct {
 	Router *Router
 	path   string // empty: they are not saved
 	log    *slog.Logger
 	// known is true once the plan comes from the registry or from the file. An empty one before that would take all routers from Traefik.
-	known   atomic.Bool
-	readers feedReaders
+	known atomic.Bool
+	// firstRead is the time of the first request for any feed; nil before it.
+	firstRead  atomic.Pointer[time.Time]
+	hasTraefik atomic.Bool
 	// isRead has one slot: Traefik's feed has a reader.
 	isRead chan struct{}
 	// needTLS are the services whose hosts expect TLS.
@@ -81,7 +69,7 @@ func (o *FeedOutlet) AwaitReader(ctx context.Context) bool {
 // NoteReader records a request for some feed. The outlet may be nil.
 func (o *FeedOutlet) NoteReader() {
 	if o != nil {
-		o.readers.first.CompareAndSwap(nil, new(time.Now()))
+		o.firstRead.CompareAndSwap(nil, new(time.Now()))
 	}
 }
 
@@ -91,7 +79,7 @@ func (o *FeedOutlet) Routes(forTraefik bool) (routes route.Table, known bool) {
 		return nil, true
 	}
 	if forTraefik {
-		o.readers.traefik.Store(true)
+		o.hasTraefik.Store(true)
 	}
 	if !o.known.Load() {
 		follow.Wake(o.isRead)
@@ -104,8 +92,8 @@ func (o *FeedOutlet) Routes(forTraefik bool) (routes route.Table, known bool) {
 func (o *FeedOutlet) succeed(previous outlet) {
 	if from, isFeed := previous.(*FeedOutlet); isFeed {
 		o.known.Store(from.known.Load())
-		o.readers.first.Store(from.readers.first.Load())
-		o.readers.traefik.Store(from.readers.traefik.Load())
+		o.firstRead.Store(from.firstRead.Load())
+		o.hasTraefik.Store(from.hasTraefik.Load())
 	}
 }
 
@@ -138,14 +126,15 @@ func (o *FeedOutlet) apply(_ context.Context, plan *routePlan) outcome {
 
 // review confirms the routes that a reader can serve. Before there is any, that are all: Traefik may be started later.
 func (o *FeedOutlet) review(table route.Table) outcome {
-	withoutTraefik := o.readers.withoutTraefik()
-	if withoutTraefik > 0 && withoutTraefik < traefikGrace {
+	first := o.firstRead.Load()
+	withoutTraefik := first != nil && !o.hasTraefik.Load()
+	if withoutTraefik && time.Since(*first) < traefikGrace {
 		return outcome{}
 	}
 	findings, needTLS := route.Findings{}, *o.needTLS.Load()
 	for _, r := range table {
 		for side := range r.Target.Sides {
-			if withoutTraefik > 0 {
+			if withoutTraefik {
 				findings[r.Name] = route.Fault{Reason: route.Refused, Detail: onlyOtherReaders}
 			} else if side.Share > 0 && needTLS[side.Service] {
 				findings[r.Name] = route.Fault{Reason: route.Refused, Detail: fmt.Sprintf(lacksTLS, side.Service)}
