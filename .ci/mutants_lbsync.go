@@ -43,7 +43,7 @@ var planMutants = []mutant{
 	{"plan: a server with requests is replaced", "lbsync/haproxy/plan.go",
 		"if got.sessions > 0 || got.takesTraffic() && !p.hasAlternative(got)",
 		"if got.takesTraffic() && !p.hasAlternative(got)"},
-	{"plan: servers are taken out of another worker", "lbsync/haproxy/apply.go",
+	{"plan: servers are taken out of another worker", "lbsync/haproxy/plan.go",
 		"return pid != p.pid, nil",
 		"return pid < 0, nil"},
 	{"plan: a new server is not checked", "lbsync/haproxy/plan.go",

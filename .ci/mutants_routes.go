@@ -20,7 +20,7 @@ var routeMutants = []mutant{
 	{"routes: the map file is not written", "lbsync/internal/router/mapoutlet.go", "writeErr := o.write(o.text)", "var writeErr error"},
 	{"routes: old workers keep theirs", "lbsync/haproxy/routesync.go", "isBehind = m.syncOld(ctx, table)", ""},
 	{"routes: an old worker gets a backend that it lacks", "lbsync/haproxy/routesync.go", "canServe != nil && !canServe(c.to)", "false"},
-	{"routes: an old worker answers 503 after a download", "lbsync/haproxy/routeold.go", "if m.rules().HasRetry(Unavailable) ||", "if true ||"},
+	{"routes: an old worker answers 503 after a download", "lbsync/haproxy/routesync.go", "if m.rules().HasRetry(Unavailable) ||", "if true ||"},
 	{"routes: a final dot passes an access rule", "internal/fleet/route/haproxyrules/lines.go", "[^a-z0-9._-]|[.]$", "[^a-z0-9._-]"},
 	{"routes: a redirect to HTTPS takes a route", "lbsync/internal/haproxyroutes/shadow.go", "f.taker != nil && !f.toHTTPS", "f.taker != nil"},
 	{"routes: a feed confirms them to Envoy", "lbsync/syncer.go", "s.feeds.outlet.NoteReader()", ""},

@@ -58,8 +58,7 @@ func (s *Syncer) newFeeds(cfg *config.Config, o Options) (f feeds) {
 func (s *Syncer) servicesWithoutTarget() []*follow.Service {
 	taken := map[string]bool{}
 	for _, t := range s.targets {
-		status := t.published.latestStatus()
-		for _, name := range status.Services {
+		for _, name := range t.published.latestStatus().Services {
 			taken[name] = true
 		}
 	}

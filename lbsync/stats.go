@@ -162,8 +162,7 @@ func (s *Syncer) Stats() Stats {
 func (s *Syncer) countRefused(service string) int {
 	refused := map[netip.AddrPort]bool{}
 	for _, t := range s.targets {
-		status := t.published.latestStatus()
-		for _, r := range status.Refused {
+		for _, r := range t.published.latestStatus().Refused {
 			if r.Service == service {
 				refused[r.Addr] = true
 			}

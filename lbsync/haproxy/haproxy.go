@@ -6,8 +6,8 @@
 // and the template. The file sets it as the variable proc.rollcall_gen, so that a running worker tells which generation
 // it has loaded:
 //
-//   - If the worker has the file's generation, its servers are added, changed and deleted by commands at the stats socket (plan.go
-//     makes them, apply.go sends them), and then read back and compared. No reload is needed. This also undoes changes that somebody made by hand.
+//   - If the worker has the file's generation, its servers are added, changed and deleted by commands at the stats socket (plan.go),
+//     and then read back and compared. No reload is needed. This also undoes changes that somebody made by hand.
 //   - If it has another one, or if HAProxy refuses a command or gives an unexpected answer, HAProxy has to load the file.
 //     In master-worker mode reloads lose no connection.
 //

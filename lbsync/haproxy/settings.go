@@ -1,7 +1,10 @@
 package haproxy
 
 import (
+	"errors"
+	"net/netip"
 	"path/filepath"
+	"strings"
 
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
@@ -109,4 +112,27 @@ func (t *Settings) Open(template string, services map[string]config.Service) (lb
 	conf := *t
 	conf.Template = template
 	return NewTarget(conf, Options{RunAs: DefaultRunAs(), Services: services})
+}
+
+var errBind = errors.New("expected [IP]:PORT")
+
+// ParseBind reads an address to listen on and returns it in the form in which balancers write it. Without an IP, or with
+// *, it means all IPv4 addresses.
+func ParseBind(s string) (string, error) {
+	all, isAll := strings.CutPrefix(strings.TrimPrefix(s, "*"), ":")
+	if isAll {
+		if _, err := pool.ParsePort(all); err != nil {
+			return "", errBind
+		}
+		return ":" + all, nil
+	}
+	host, port, err := pool.SplitPort(s)
+	if err != nil || port == 0 {
+		return "", errBind
+	}
+	ip, err := netip.ParseAddr(host)
+	if err != nil || ip.Zone() != "" || ip.IsMulticast() {
+		return "", errBind
+	}
+	return netip.AddrPortFrom(ip, port).String(), nil
 }

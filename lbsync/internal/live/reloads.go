@@ -1,6 +1,8 @@
 package live
 
 import (
+	"context"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -44,4 +46,14 @@ func (r *reloads) ended(one Reload) {
 	if r.failed++; one.Err == nil {
 		r.failed = 0
 	}
+}
+
+type logKey struct{}
+
+// Log returns the target's log for the context of a driver's Reload. For any other context it discards.
+func Log(ctx context.Context) *slog.Logger {
+	if log, ok := ctx.Value(logKey{}).(*slog.Logger); ok {
+		return log
+	}
+	return slog.New(slog.DiscardHandler)
 }
