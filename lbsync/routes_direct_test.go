@@ -15,6 +15,7 @@ import (
 func TestReportNamesDirectServices(t *testing.T) {
 	t.Parallel()
 	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) {
+		t.Helper()
 		file, place, static, dynamic := "haproxy.cfg", "    use_backend own.app",
 			"use_backend blue if { path /direct }\n", "use_backend %[urlp(to)] if { path /direct }\n"
 		if s.Kind == "nginx" {

@@ -10,33 +10,10 @@ import (
 	"rollcall/lbsync/pool"
 )
 
-// A namedSection is a section whose name can clash with that of a service's backend.
-type namedSection struct {
-	kind, name, path string
-	// conditional is true inside .if, where HAProxy may skip it.
-	conditional bool
-}
-
-func (s namedSection) isBackend() bool { return s.kind == "backend" || s.kind == "listen" }
-
-// namedSections returns those of a file.
-func namedSections(file *haproxyconf.File) (found []namedSection) {
-	for _, s := range haproxyconf.Parse(file).Sections {
-		if s.IsProxy() || s.Kind() == "defaults" || s.Kind() == "log-forward" {
-			found = append(found, namedSection{s.Kind(), s.Name(), file.Path, s.Head.Conditional})
-		}
-	}
-	return found
-}
-
 // operatorSections returns those in the files that HAProxy loads and lbsync has not written. Written are paths of lbsync's files.
-func (d *Driver) operatorSections(written []string) (found []namedSection) {
-	for _, file := range haproxyconf.ReadFiles(d.loading().others()) {
-		if !paths.IsAmong(file.Path, written) && !ownFile.MatchString(file.Text) {
-			found = append(found, namedSections(file)...)
-		}
-	}
-	return found
+func (d *Driver) operatorSections(written []string) []*haproxyconf.Section {
+	isWritten := func(f *haproxyconf.File) bool { return paths.IsAmong(f.Path, written) || ownFile.MatchString(f.Text) }
+	return haproxyconf.Parse(slices.DeleteFunc(haproxyconf.ReadFiles(d.loading().others()), isWritten)...).Sections
 }
 
 // findClashes implements [lbsync.Target].FindClashes. It renders the file, since a template may name backends otherwise, or add its own.
@@ -47,17 +24,20 @@ func (d *Driver) findClashes(ctx context.Context, written []string) map[string]s
 	}
 	text, _ := d.Render(pools) // A template that needs a server is left to HAProxy's check.
 	clashes, backends, others := map[string]string{}, map[string]bool{}, d.operatorSections(written)
-	for _, s := range namedSections(&haproxyconf.File{Path: d.conf.Config, Text: string(text)}) {
-		if s.isBackend() && !s.conditional && !backends[s.name] {
-			backends[s.name] = true
+	for _, s := range haproxyconf.Parse(&haproxyconf.File{Path: d.conf.Config, Text: string(text)}).Sections {
+		if s.IsBackend() && !s.Head.Conditional && !backends[s.Name()] {
+			backends[s.Name()] = true
 		} else {
 			others = append(others, s)
 		}
 	}
 	isStrict := sync.OnceValue(func() bool { return d.needsUniqueNames(ctx) })
 	for _, s := range others {
-		if backends[s.name] && !s.conditional && (s.isBackend() || s.kind == "log-forward" || isStrict()) {
-			clashes[s.name] = s.kind + " " + s.name + " in " + s.path
+		if !backends[s.Name()] || s.Head.Conditional {
+			continue
+		}
+		if s.IsBackend() || s.Kind() == "log-forward" || (s.IsFrontend() || s.Kind() == "defaults") && isStrict() {
+			clashes[s.Name()] = s.Kind() + " " + s.Name() + " in " + s.Head.File.Path
 		}
 	}
 	return clashes

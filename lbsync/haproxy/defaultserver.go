@@ -14,6 +14,9 @@ type defaultServers struct {
 	named  map[string][]string // by the section's name
 }
 
+// unknownOption stands for a line that HAProxy may skip. No option is called so.
+const unknownOption = "$"
+
 // readDefaultServers reads them from files that HAProxy loads before lbsync's. What cannot be read has none.
 func readDefaultServers(files []string) (d defaultServers) {
 	for _, s := range haproxyconf.Read(files).Sections {

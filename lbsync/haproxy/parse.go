@@ -160,8 +160,6 @@ type parser struct {
 	// defaults are those of the defaults sections so far, and inDefaults is the name of the one at hand, nil outside of them.
 	defaults   defaultServers
 	inDefaults *string
-	// conditions counts the .if blocks around the line at hand.
-	conditions int
 }
 
 // fromCache adds the server of a line that was parsed before. It returns false if the line is not in the cache.
@@ -183,10 +181,6 @@ func (p *parser) line(row string) bool {
 		return false
 	}
 	switch {
-	case words[0] == ".if":
-		p.conditions++
-	case words[0] == ".endif":
-		p.conditions--
 	case words[0] == "backend" || words[0] == "listen":
 		p.beginBackend(words)
 	case haproxyconf.BeginsSection(words[0]):
@@ -228,14 +222,8 @@ func (p *parser) beginDefaults(words []string) {
 	p.inDefaults = new(p.defaults.begin(words))
 }
 
-// unknownOption stands for a line that HAProxy may skip. No option is called so.
-const unknownOption = "$"
-
 // defaultServer reads the options of a default-server line, which hold for the servers after it.
 func (p *parser) defaultServer(options []string) {
-	if p.conditions > 0 {
-		options = []string{unknownOption}
-	}
 	switch {
 	case p.inDefaults != nil:
 		p.defaults.set(*p.inDefaults, slices.Concat(p.defaults.latest, options))

@@ -12,6 +12,7 @@ import (
 
 	"rollcall/internal/fleet/route"
 	"rollcall/lbsync"
+	"rollcall/lbsync/internal/haproxyconf"
 	"rollcall/lbsync/internal/haproxyroutes"
 )
 
@@ -28,7 +29,7 @@ type routeMap struct {
 	path            string
 	runtime, master commandSender
 	old             *oldWatch
-	operators       func(written []string) []namedSection // see [Driver.operatorSections]
+	operators       func(written []string) []*haproxyconf.Section // see [Driver.operatorSections]
 	loading         func() loading
 	hasTemplate     bool // whether the operator has one
 
@@ -86,8 +87,8 @@ func (m *routeMap) Backends(ctx context.Context) (names map[string]bool, isNew b
 		m.backends[name] = true
 	}
 	for _, s := range m.operators(nil) {
-		if s.isBackend() {
-			delete(m.backends, s.name)
+		if s.IsBackend() {
+			delete(m.backends, s.Name())
 		}
 	}
 	return m.backends, true

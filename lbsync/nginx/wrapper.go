@@ -53,13 +53,14 @@ var (
 )
 
 // loadModules returns the directives with which the operator loads modules: those for the stream block or the others.
-func loadModules(c *nginxconf.Config, stream bool) (lines string) {
+func loadModules(c *nginxconf.Config, stream bool) string {
+	var lines []string
 	for _, one := range c.Main.Find("load_module") {
 		if strings.Contains(one.Line(), "stream") == stream {
-			lines += one.Line()
+			lines = append(lines, one.Line())
 		}
 	}
-	return lines
+	return strings.Join(lines, "\n")
 }
 
 // hashSizes returns the operator's directives that limit the maps and variables in a block.
