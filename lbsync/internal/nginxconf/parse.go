@@ -40,13 +40,25 @@ func (p *parser) next(form *regexp.Regexp) string {
 	return p.file.Text[start:p.at]
 }
 
+// nextToken is next(token). It finds plain words without the regular expression, since lbsync's file may have 100,000 of them.
+func (p *parser) nextToken() string {
+	rest := strings.TrimLeft(p.file.Text[p.at:], " \t\r\n")
+	end := strings.IndexAny(rest, " \t\r\n;{}#$\\\"'")
+	if end < 0 || !strings.ContainsRune(" \t\r\n;{", rune(rest[end])) {
+		return p.next(token)
+	}
+	end = max(end, 1) // ';' and '{' are tokens themselves.
+	p.at = len(p.file.Text) - len(rest) + end
+	return rest[:end]
+}
+
 // block reads directives up to the end of the block or the file.
 func (p *parser) block(depth int) (found []*Directive, err error) {
 	if depth > maxDepth {
 		return nil, fmt.Errorf("%s has blocks nested more than %d deep", p.file.Path, maxDepth)
 	}
 	for d := (&Directive{File: p.file}); ; {
-		switch word := p.next(token); {
+		switch word := p.nextToken(); {
 		case word == "" || word == "}":
 			return found, nil
 		case word[0] == '#':

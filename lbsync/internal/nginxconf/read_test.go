@@ -77,6 +77,11 @@ func FuzzParse(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
+		for fast, slow := (parser{file: &File{Text: text}}), (parser{file: &File{Text: text}}); slow.at < len(text); {
+			if got, want := fast.nextToken(), slow.next(token); got != want || fast.at != slow.at {
+				t.Fatalf("token %q up to byte %d, want %q up to %d", got, fast.at, want, slow.at)
+			}
+		}
 		whole, err := parse(&File{Text: text})
 		if err != nil {
 			return
