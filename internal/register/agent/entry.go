@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"rollcall/internal/base/ownaddr"
+	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/register/cloud"
 	"rollcall/internal/security/enroll"
 	"rollcall/lbsync/pool"
@@ -123,7 +124,7 @@ func (s *Settings) validateEntry() error {
 	if path.Dir(e.key) == "/" {
 		return fmt.Errorf("--key %s: must be in a directory, such as /frontends/{hostname}", s.Key)
 	}
-	if _, err := pool.ParseValue(e.value, 1); err != nil {
+	if _, err := hoststate.Parse(e.value); err != nil {
 		return fmt.Errorf("--value %q: %w", s.Value, pool.Explain(err))
 	}
 	return nil
@@ -220,7 +221,7 @@ func addressOf(name string) (netip.Addr, error) {
 
 // in returns the value with a state. The value itself has the state up, or one that gives less traffic, which stays.
 func (e entry) in(state pool.State) string {
-	server, err := pool.ParseValue(e.value, 1)
+	server, err := hoststate.Parse(e.value)
 	if err != nil || state == pool.Up || server.State == pool.Down || server.State == state {
 		return e.value
 	}
@@ -234,7 +235,7 @@ func (e entry) with(s status) string {
 		return value
 	}
 	explained := withField(value, "check", s.cause)
-	if _, err := pool.ParseValue(explained, 1); err != nil {
+	if _, err := hoststate.Parse(explained); err != nil {
 		return value
 	}
 	return explained
@@ -259,7 +260,7 @@ func withField(value, name, content string) string {
 
 // warnOfRejection logs why load balancers will reject the entry. It is registered all the same: other programs may read it.
 func (s *Service) warnOfRejection() {
-	_, err := pool.ParseValue(s.entry.value, 1)
+	_, err := hoststate.Parse(s.entry.value)
 	if err = cmp.Or(pool.CheckKey(s.entry.key), err); err != nil {
 		s.logger().Warn("load balancers cannot use this entry", "value", s.entry.value, "error", pool.Explain(err))
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"rollcall/internal/base/faults"
+	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/machines"
 	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
@@ -113,7 +114,7 @@ func (s *Service) markEnded(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	own, _ := pool.ParseValue(e.value, 1) // Validate has checked it.
+	own, _ := hoststate.Parse(e.value) // Validate has checked it.
 	return (&machines.Machines{Client: s.client}).MarkEnded(ctx, e.key, own)
 }
 
@@ -131,8 +132,8 @@ func (s *Service) markStale(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	own, _ := pool.ParseValue(e.value, 1)           // No address if the container does not run.
-	stale, _ := pool.ParseValue(resp.Node.Value, 1) // No instance id if it is not an agent's.
+	own, _ := hoststate.Parse(e.value)           // No address if the container does not run.
+	stale, _ := hoststate.Parse(resp.Node.Value) // No instance id if it is not an agent's.
 	if stale.InstanceID == "" || resp.Node.TTL == 0 || stale.Addr == own.Addr {
 		return nil
 	}

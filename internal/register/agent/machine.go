@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"rollcall/internal/base/sleep"
+	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/machines"
 	"rollcall/internal/register/cloud"
 	"rollcall/lbsync/drain"
@@ -118,7 +119,7 @@ func (s *Service) sayReady(ctx context.Context, states <-chan status) {
 	s.logger().InfoContext(ctx, "service is ready for the warm pool; it receives no traffic")
 	ctx, cancel := context.WithTimeout(ctx, machines.LaunchTimeout) // There may be no queue.
 	defer cancel()
-	server, _ := pool.ParseValue(s.entry.value, 1) // Validate has checked it.
+	server, _ := hoststate.Parse(s.entry.value) // Validate has checked it.
 	for ; ctx.Err() == nil; sleep.For(ctx, s.TTL/3) {
 		if _, drained, _ := drain.Get(ctx, s.client, drain.Machine(s.entry.key, server.InstanceID)); drained {
 			return

@@ -10,7 +10,6 @@ import (
 	"rollcall/internal/base/sleep"
 	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/machines"
-	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
 )
 
@@ -102,8 +101,8 @@ func (s *Service) warnOfRival(ctx context.Context, address, outcome string) {
 // isOfOtherMachine tells whether a value has another IP address or host name than the service's, whatever its port is. A host that has
 // ended claims no key.
 func (s *Service) isOfOtherMachine(value string) bool {
-	own, _ := pool.ParseValue(s.entry.value, 1) // Validate has checked it.
-	other, err := pool.ParseValue(value, 1)
+	own, _ := hoststate.Parse(s.entry.value) // Validate has checked it.
+	other, err := hoststate.Parse(value)
 	return err == nil && !other.Ended && (other.Host != own.Host || other.Addr.Addr() != own.Addr.Addr())
 }
 

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/routing"
 	"rollcall/lbsync/pool"
 )
@@ -22,7 +23,7 @@ func newClaimer() *claimer { return &claimer{beat: make(chan struct{}, 1)} }
 
 // noteValue takes the value that the next heartbeat writes.
 func (c *claimer) noteValue(value string) {
-	server, err := pool.ParseValue(value, 1)
+	server, err := hoststate.Parse(value)
 	c.isUp.Store(err == nil && server.State == pool.Up)
 }
 

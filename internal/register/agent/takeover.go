@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"rollcall/internal/base/faults"
+	"rollcall/internal/fleet/hoststate"
 	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
 )
@@ -57,7 +58,7 @@ func (s *Service) workingEntry(ctx context.Context) (client.Node, error) {
 	if err != nil || resp.Node == nil {
 		return client.Node{}, err
 	}
-	server, _ := pool.ParseValue(resp.Node.Value, 1)                                                             // An invalid value has no state.
+	server, _ := hoststate.Parse(resp.Node.Value)                                                                // An invalid value has no state.
 	if isRival := resp.Node.TTL > 0 && s.isOfOtherMachine(resp.Node.Value); isRival || server.State != pool.Up { // awaitKey waits for the other machine.
 		return client.Node{}, nil
 	}

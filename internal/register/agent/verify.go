@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"rollcall/internal/base/ownaddr"
+	"rollcall/internal/fleet/hoststate"
 	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
 )
@@ -57,8 +58,8 @@ func (s *Service) readOwn(ctx context.Context) (netip.AddrPort, error) {
 	if err != nil {
 		return netip.AddrPort{}, err
 	}
-	own, _ := pool.ParseValue(s.entry.value, 1)
-	found, _ := pool.ParseValue(resp.Node.Value, 1)
+	own, _ := hoststate.Parse(s.entry.value)
+	found, _ := hoststate.Parse(resp.Node.Value)
 	switch {
 	case s.isOfOtherMachine(resp.Node.Value) && !ownaddr.IsLocal(found.Addr.Addr()):
 		err = fmt.Errorf("the machine at %s has that key; on a clone, delete the files in %s and %s, and join with another --name",

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/machines"
 	"rollcall/lbsync/pool"
 )
@@ -112,7 +113,7 @@ func (l *list) parseLines(text string) (all []listed, err error) {
 func (l *list) parseColumns(columns []string) (listed, error) {
 	addrs := map[netip.Addr]bool{}
 	for _, column := range columns {
-		if server, err := pool.ParseValue(strings.Trim(column, ",;"), 1); err == nil && server.Host == "" {
+		if server, err := hoststate.Parse(strings.Trim(column, ",;")); err == nil && server.Host == "" {
 			addrs[server.Addr.Addr()] = true
 		}
 	}
@@ -234,7 +235,7 @@ func (l listed) text(field string) string {
 
 // server reads the fields as those of an entry's value. It adds one after the other, so that an error can name the field.
 func (l listed) server(port uint16) (server pool.Server, err error) {
-	if server, err = pool.ParseValue(l.text("addr"), 1); err != nil || server.Host != "" || strings.HasPrefix(l.text("addr"), "{") {
+	if server, err = hoststate.Parse(l.text("addr")); err != nil || server.Host != "" || strings.HasPrefix(l.text("addr"), "{") {
 		return server, fmt.Errorf("an IP address is required%s", help(err))
 	}
 	addr := server.Addr.Addr().String()
@@ -248,7 +249,7 @@ func (l listed) server(port uint16) (server pool.Server, err error) {
 			continue
 		}
 		fields = append(fields, `"`+field+`":`+l.literal(field))
-		if _, err := pool.ParseValue(value(), 1); err != nil {
+		if _, err := hoststate.Parse(value()); err != nil {
 			return server, fmt.Errorf("invalid %s %.100s%s", field, l[field], help(err))
 		}
 	}
