@@ -124,6 +124,7 @@ var groups = []struct {
 	{fastCheckMutants, fastCheckTests},
 	{retryMutants, retryTests},
 	{trafficMutants, trafficTests},
+	{fleetMutants, fleetTests},
 }
 
 func main() {

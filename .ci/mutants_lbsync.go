@@ -64,10 +64,10 @@ var waitMutants = []mutant{
 	{"waits: open requests do not count", "internal/fleet/hoststate/balancer.go",
 		"if line.Sessions == 0 {",
 		"if true {"},
-	{"waits: no question is asked", "lbsync/applied/evidence.go",
+	{"waits: no question is asked", "internal/fleet/wait/hostevidence.go",
 		"(q.refused || !w.needsQuestion(s))",
 		"(true || !w.needsQuestion(s))"},
-	{"waits: another key frees the address of a drained host", "lbsync/applied/read.go",
+	{"waits: another key frees the address of a drained host", "internal/fleet/wait/host.go",
 		" || w.willStop {",
 		" {"},
 	{"waits: the last machine is called gone", "internal/fleet/machines/machines.go",
@@ -85,7 +85,7 @@ var waitMutants = []mutant{
 }
 
 var waitTests = [][]string{
-	{"./internal/fleet/hoststate", "./lbsync/applied", "./lbsync/internal/live", "-count=1", "-failfast"},
+	{"./internal/fleet/hoststate", "./internal/fleet/wait", "./lbsync/internal/live", "-count=1", "-failfast"},
 	{"./internal/fleet/machines", "-count=1", "-failfast"},
 	{"./lbsync", "-count=1", "-failfast", "-run", "Confirm"},
 }

@@ -1,0 +1,26 @@
+//go:build ignore
+
+package main
+
+// fleetMutants break the reader and the judge behind the commands and the page.
+var fleetMutants = []mutant{
+	{"fleet: a host's own drain hides its machine's", "internal/fleet/hoststate/entry.go", "return mark.With(ofMachine), true", "return mark, true"},
+	{"fleet: a replica is a healthy host", "internal/fleet/hoststate/healthy.go", " && v.Reason != Replica\n", "\n"},
+	{"fleet: a replica takes the primary's requests", "internal/fleet/hoststate/healthy.go", "return v.Healthy() || v.State() == Active", "return v.InService() || v.State() == Active"},
+	{"fleet: an unreadable report is skipped", "internal/fleet/snapshot/balancers.go", `if err != nil && dir == "" {`, "if err != nil {"},
+	{"fleet: a node reads only the default reports", "internal/server/node/elsewhere.go", "	return e.dirs\n", "	return nil\n"},
+	{"fleet: a new host replaces no missing one", "internal/fleet/snapshot/history.go", "c.Replaced}", "false}"},
+	{"fleet: a missing host that can be spared is a problem", "internal/fleet/status/hosts.go", " && j.Redundancy(j.now) <= lost", ""},
+	{"fleet: lost redundancy is no problem", "internal/fleet/status/hosts.go", "j.Redundancy(j.now) <= lost", "j.Redundancy(j.now) < lost"},
+	{"fleet: a retired side is an outage", "internal/fleet/status/routes.go", "		return unused\n", "		return needed\n"},
+	{"fleet: the operator's own rule needs no host", "internal/fleet/status/routes.go", "case isDirect || lead.isEssential:", "case isDirect && false || lead.isEssential:"},
+	{"fleet: a route is well while its requests fail", "internal/fleet/status/sides.go", "case b.Traffic.FailsNow():", "case false:"},
+	{"fleet: a route is well without a load balancer", "internal/fleet/status/routes.go", "		if isStopped {", "		if isStopped && false {"},
+	{"fleet: a rollback leads to a failing service", "internal/fleet/status/sides.go", " && s.sides[name].health == OK", ""},
+	{"fleet: undrain by name leaves a key's drain", "internal/fleet/maintenance/undrain.go", "		if isOwn {", "		if isOwn && false {"},
+}
+
+var fleetTests = [][]string{
+	{"./internal/fleet/hoststate", "./internal/fleet/snapshot", "./internal/fleet/status", "-count=1"},
+	{"./cmd/registry", "-count=1", "-run", "TestGolden|TestUnreadableReport|TestReplicaIs|TestMachineIsDown|TestUndrainBy|TestReportsElsewhere"},
+}
