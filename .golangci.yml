@@ -125,34 +125,69 @@ linters:
           files: ["!${config-path}/internal/test/bench/**"]
           deny:
             - {pkg: rollcall/internal/test/bench, desc: the benchmark is a program of its own}
-        # What the command is put together from: cmd -> internal/cli/demo -> internal/server/node -> internal/lbsyncd -> the parts.
+        # The groups of internal: cmd -> cli -> server -> lbsyncd; cli -> register; all of those -> security, fleet -> base.
         parts:
           files: ["!${config-path}/cmd/**", "!${config-path}/internal/**", "!$test"]
           deny:
-            - {pkg: rollcall/internal/cli/demo, desc: the parts do not know what they are put together to}
-            - {pkg: rollcall/internal/server/node, desc: the parts do not know what they are put together to}
+            - {pkg: rollcall/internal/server, desc: the parts do not know what they are put together to}
             - {pkg: rollcall/internal/lbsyncd, desc: the parts do not know what they are put together to}
-            - {pkg: rollcall/internal/cli/explain, desc: only the command prints}
-            - {pkg: rollcall/internal/server/page, desc: only the node serves the page}
-            - {pkg: rollcall/internal/cli/settings, desc: only the command reads flags}
-            - {pkg: rollcall/internal/register/cloud, desc: only the command talks to clouds}
-            - {pkg: github.com/aws, desc: only the command talks to clouds}
-        node:
-          files: ["${config-path}/internal/server/node/**", "${config-path}/internal/lbsyncd/**", "!$test"]
+            - {pkg: rollcall/internal/register, desc: the parts do not know what they are put together to}
+            - {pkg: github.com/aws, desc: only internal/register talks to clouds}
+        not-cli:
+          files: ["!${config-path}/cmd/**", "!${config-path}/internal/{cli,test}/**", "!$test"]
           deny:
-            - {pkg: rollcall/cmd, desc: imports go downwards}
-            - {pkg: rollcall/internal/cli/demo, desc: imports go downwards}
+            - {pkg: rollcall/internal/cli, desc: only the command uses it}
+        not-test: # Packages whose names end in "test" help tests.
+          files: ["!${config-path}/internal/test/**", "!**/*test/*.go", "!$test"]
+          deny:
+            - {pkg: rollcall/internal/test, desc: only tests and benchmarks use it}
+        server:
+          files: ["${config-path}/internal/server/**", "!$test"]
+          deny:
+            - {pkg: rollcall/internal/register, desc: a node registers no hosts}
         lbsyncd:
-          files: ["${config-path}/internal/lbsyncd/**", "!$test"]
+          files: ["${config-path}/internal/{lbsyncd,register}/**", "!**/*test/*.go", "!$test"]
           deny:
-            - {pkg: rollcall/gossip, desc: lbsync runs without a node}
-            - {pkg: rollcall/internal/server/node, desc: lbsync runs without a node}
-        plumbing:
-          files: ["${config-path}/internal/base/atomicfile/**", "${config-path}/internal/base/child/**", "${config-path}/internal/server/direct/**", "${config-path}/internal/base/logqueue/**", "${config-path}/internal/base/reread/**", "${config-path}/internal/base/sleep/**", "${config-path}/internal/base/stall/**", "${config-path}/internal/base/systemd/**", "${config-path}/internal/base/text/**", "${config-path}/internal/security/tlsfiles/**", "${config-path}/internal/base/yamlfile/**", "!$test"]
+            - {pkg: rollcall/gossip, desc: lbsync and the agents run without a node}
+            - {pkg: rollcall/internal/server, desc: lbsync and the agents run without a node}
+        register:
+          files: ["${config-path}/internal/{register,security,fleet}/**", "!**/*test/*.go", "!$test"]
+          deny:
+            - {pkg: rollcall/internal/lbsyncd, desc: imports go downwards}
+        fleet:
+          files: ["${config-path}/internal/{security,fleet}/**", "!**/*test/*.go", "!$test"]
+          deny:
+            - {pkg: rollcall/internal/server, desc: imports go downwards}
+            - {pkg: rollcall/internal/register, desc: imports go downwards}
+        # Inside fleet: maintenance, machines, routing -> wait -> status -> snapshot -> hoststate, route, traffic.
+        fleet-reading:
+          files: ["${config-path}/internal/{security,fleet/snapshot,fleet/status,fleet/wait}/**", "!$test"]
+          deny:
+            - {pkg: rollcall/internal/fleet/maintenance, desc: what reads the fleet does not change it}
+            - {pkg: rollcall/internal/fleet/machines, desc: what reads the fleet does not change it}
+            - {pkg: rollcall/internal/fleet/routing, desc: what reads the fleet does not change it}
+        fleet-snapshot:
+          files: ["${config-path}/internal/fleet/snapshot/**", "!$test"]
+          deny:
+            - {pkg: rollcall/internal/fleet/status, desc: the reader does not judge}
+            - {pkg: rollcall/internal/fleet/wait, desc: the reader does not wait}
+        fleet-status:
+          files: ["${config-path}/internal/fleet/status/**", "!$test"]
+          deny:
+            - {pkg: context, desc: the judge is pure}
+            - {pkg: rollcall/internal/fleet/wait, desc: the judge is pure}
+        fleet-pure:
+          files: ["${config-path}/internal/fleet/{hoststate,route,traffic}/*.go", "!$test"]
+          list-mode: strict
+          allow: [$gostd, golang.org/x/net/idna, rollcall/internal/base/text, rollcall/internal/fleet/traffic, rollcall/lbsync/drain, rollcall/lbsync/guard, rollcall/lbsync/pool, rollcall/lbsync/reports]
+          deny:
+            - {pkg: net/http, desc: these packages are pure}
+        base:
+          files: ["${config-path}/internal/base/**", "!$test"]
           list-mode: lax
-          allow: [rollcall/internal/base/reread, rollcall/internal/base/smallfile, rollcall/internal/base/text]
+          allow: [rollcall/internal/base, rollcall/lbsync/pool]
           deny:
-            - {pkg: rollcall/, desc: shared plumbing knows none of the parts}
+            - {pkg: rollcall/, desc: base knows none of the parts}
 
   exclusions:
     warn-unused: true
