@@ -14,6 +14,7 @@ var fleetMutants = []mutant{
 	{"fleet: lost redundancy is no problem", "internal/fleet/status/hosts.go", "j.Redundancy(j.now) <= lost", "j.Redundancy(j.now) < lost"},
 	{"fleet: a retired side is an outage", "internal/fleet/status/routes.go", "		return unused\n", "		return needed\n"},
 	{"fleet: the operator's own rule needs no host", "internal/fleet/status/routes.go", "case isDirect || lead.isEssential:", "case isDirect && false || lead.isEssential:"},
+	{"fleet: a hidden route needs no host", "internal/fleet/status/routes.go", " || l.isPartial", ""},
 	{"fleet: a route is well while its requests fail", "internal/fleet/status/sides.go", "case b.Traffic.FailsNow():", "case false:"},
 	{"fleet: a route is well without a load balancer", "internal/fleet/status/routes.go", "		if isStopped {", "		if isStopped && false {"},
 	{"fleet: a rollback leads to a failing service", "internal/fleet/status/sides.go", " && s.sides[name].health == OK", ""},

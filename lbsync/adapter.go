@@ -28,7 +28,8 @@ type routeRenderer interface {
 	ForRouteRules(file []byte) []byte
 	// Avoid reports whether the next rendering avoids the reason for which the balancer has refused a file.
 	Avoid(refusal error) bool
-	// DirectServices returns those that the operator's own rules lead to, or nil if they may lead to any.
+	// DirectServices returns those that the operator's own rules lead to, with [route.AnyService] if there may be others. It is nil
+	// if nothing is known.
 	DirectServices() map[string]bool
 }
 

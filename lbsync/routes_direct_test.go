@@ -42,7 +42,9 @@ func TestReportNamesDirectServices(t *testing.T) {
 		s.shift(t, "blue")
 		await("true []")
 		load(dynamic, "green")
-		await("false []")
+		await("false [*]")
+		load(static+strings.Replace(dynamic, "/direct", "/other", 1), "blue")
+		await("false [* blue]")
 		load(static, "blue")
 		await("true [blue]")
 

@@ -9,7 +9,7 @@ import (
 // Review returns what the operator's rules and listeners do wrong with the routes.
 func (m *routeMap) Review(table route.Table) route.Findings { return m.rules().Review(table) }
 
-// DirectServices returns the backends that the operator's own rules lead to, or nil if they may lead to any.
+// DirectServices returns the backends that the operator's own rules lead to, with [route.AnyService] if there may be others.
 func (m *routeMap) DirectServices() map[string]bool {
 	if m.rules(); m.hasTemplate { // It may put the hosts of a service into any backend.
 		return nil

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/traffic"
 	"rollcall/lbsync/internal/haproxyconf"
 	"rollcall/lbsync/internal/haproxyroutes"
@@ -180,8 +181,7 @@ const routesInterval = time.Minute
 // routes are the backends that HAProxy's files send requests to.
 type routes struct {
 	readAt time.Time
-	// names is nil if any backend may get requests: a rule computes the name, or not all files are known.
-	names map[string]bool
+	names  map[string]bool // those of [haproxyroutes.Targets]
 }
 
 // lacks reports whether it is known that no frontend leads to a backend.
@@ -189,5 +189,5 @@ func (r *routes) lacks(backend string, load func() loading) bool {
 	if time.Since(r.readAt) >= routesInterval {
 		r.readAt, r.names = time.Now(), haproxyroutes.Targets(haproxyconf.Read(load().files), "")
 	}
-	return r.names != nil && !r.names[backend]
+	return !r.names[route.AnyService] && !r.names[backend]
 }

@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"rollcall/internal/base/smallfile"
+	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/internal/procs"
 	"rollcall/lbsync/serving"
 )
@@ -42,6 +43,9 @@ func (t *workerTable) load(files [][]byte, exact bool, found processes) *loadedC
 	all := readWithout(t.main)
 	t.latest = newLoadedConfig(files, exact, all)
 	t.latest.lacksOwn = bytes.Contains(own, []byte(t.variable)) && lacksText(all, t.variable, found.masters())
+	if slices.ContainsFunc(found.masters(), func(pid int) bool { return !isConfigOf(pid, all) }) {
+		t.latest.targets[route.AnyService] = true
+	}
 	return t.latest
 }
 

@@ -89,8 +89,8 @@ func (routedDriver) ForRouteRules(file []byte) []byte {
 	return slices.Concat(file, []byte("\n"+WithoutRoutes))
 }
 
-// DirectServices returns those that the operator's own directives lead to, or nil if they may lead to any. The files count as they were
-// when the workers started, if these are visible.
+// DirectServices returns those that the operator's own directives lead to, with [route.AnyService] if there may be others. The files
+// count as they were when the workers started, if these are visible.
 func (d routedDriver) DirectServices() map[string]bool {
 	if d.conf.Template != "" { // It may put the hosts of a service into any upstream.
 		return nil
@@ -101,10 +101,7 @@ func (d routedDriver) DirectServices() map[string]bool {
 	} else {
 		targets = nginxroutes.Targets(d.readServers())
 	}
-	if targets == nil {
-		return nil
-	}
-	direct := map[string]bool{}
+	direct := map[string]bool{route.AnyService: targets[route.AnyService]}
 	for service, upstream := range d.upstreamNames() {
 		if targets[strings.ToLower(upstream)] {
 			direct[service] = true

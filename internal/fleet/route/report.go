@@ -16,6 +16,9 @@ const KindFeed = "feed"
 // MaxProblems is how many problems a report names.
 const MaxProblems = 100
 
+// AnyService stands for the target of a rule that is computed, or cannot be read.
+const AnyService = "*"
+
 // A Report says what one load balancer does with the routes. Its lbsync writes it below [ReportDir] with a TTL. It lists only exceptions, so
 // its size does not depend on the number of routes. It has no field "v": readers of host reports skip it.
 type Report struct {
@@ -31,8 +34,8 @@ type Report struct {
 	Unhealthy []string `json:"unhealthy,omitempty"`
 	// Readiness is that of the unhealthy services. One that it lacks is [Unready].
 	Readiness map[string]Readiness `json:"readiness,omitempty"`
-	// RoutesOnly is true if the operator's own rules provably lead to none of Services but Direct, which is sorted. The others then get
-	// requests only by routes. Old programs set neither.
+	// Direct are those of Services that the operator's own rules lead to, sorted. It begins with [AnyService] if a rule may lead to others
+	// too. RoutesOnly is true if none does: the others then get requests only by routes. Old programs set neither.
 	RoutesOnly bool     `json:"routes_only,omitempty"`
 	Direct     []string `json:"direct,omitempty"`
 	// Error says why its routes could not be applied or read back; empty if they were, or are about to be.

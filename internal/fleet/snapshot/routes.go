@@ -18,6 +18,8 @@ type Routes struct {
 	Reports []route.Report
 	// Members are all load balancers, also those that have ended or take no routes. Silent are those that take routes and do not report.
 	Members, Silent []reports.Member
+	// IsPartial is true if some routes may be hidden from the reader.
+	IsPartial bool
 }
 
 // NewRoutes takes the files of [route.Dir], of [route.ReportDir], and of [reports.MemberDir].
@@ -103,6 +105,7 @@ func (s Source) addRoutes(ctx context.Context, snap *Snapshot, r *reported) erro
 		snap.Routes = s.Store.routesOf(l.files, r)
 	} else {
 		snap.Routes = NewRoutes(l.files, r.in(route.ReportDir), r.in(reports.MemberDir))
+		snap.Routes.IsPartial = len(l.denied) > 0
 	}
 	return err
 }
@@ -125,6 +128,7 @@ func (s *Store) routesOf(routes []File, r *reported) *Routes {
 		return s.routes
 	}
 	v := NewRoutes(routes, r.in(route.ReportDir), r.in(reports.MemberDir))
+	v.IsPartial = slices.ContainsFunc(s.secret, func(dir string) bool { return IsAtOrBelow(dir, route.Dir) })
 	for i := range v.Reports {
 		report := &v.Reports[i]
 		report.Unhealthy = slices.DeleteFunc(report.Unhealthy, func(name string) bool { return slices.Contains(secret, name) })

@@ -41,11 +41,12 @@ func sortRoutes(all []Route) {
 
 // A routeList has what follows from the routes and the reports about them. It depends on no host and no counter.
 type routeList struct {
-	routes   []Route // sorted
-	reports  []route.Report
-	silent   []reports.Member
-	problems []Problem
-	leads    map[string]lead // by the names of the routes' services
+	routes    []Route // sorted
+	reports   []route.Report
+	silent    []reports.Member
+	problems  []Problem
+	leads     map[string]lead // by the names of the routes' services
+	isPartial bool
 }
 
 // A lead is how the routes lead to a service.
@@ -62,7 +63,7 @@ func newRouteList(v *snapshot.Routes) *routeList {
 			running.Reports[i].Unhealthy = nil
 		}
 	}
-	l := &routeList{reports: running.Reports, silent: v.Silent, leads: map[string]lead{}}
+	l := &routeList{reports: running.Reports, silent: v.Silent, leads: map[string]lead{}, isPartial: v.IsPartial}
 	found := findings{reports: l.reports}
 	for _, state := range RouteStates(&running) {
 		r := Route{RouteState: state, Health: found.add(state)}
@@ -111,12 +112,13 @@ const (
 // useOf returns the use of a service at a load balancer. In doubt it is needed.
 func (l *routeList) useOf(one *snapshot.Service, b *hoststate.Balancer) use {
 	r := l.reportOf(b)
-	if r == nil || r.Error != "" || r.MoreProblems > 0 || !r.Has(b.Service) || countedOutage(b) != "" {
+	if r == nil || l.isPartial || r.Error != "" || r.MoreProblems > 0 || !r.Has(b.Service) || countedOutage(b) != "" {
 		return needed
 	}
 	lead, isSide := l.leads[b.Service]
 	_, isDirect := slices.BinarySearch(r.Direct, b.Service)
-	isAbandoned := b.Traffic.Verdict == traffic.Idle && len(one.Entries)+len(one.Missing) == 0 // That speaks for rules that are unknown.
+	_, isComputed := slices.BinarySearch(r.Direct, route.AnyService)
+	isAbandoned := isComputed && b.Traffic.Verdict == traffic.Idle && len(one.Entries)+len(one.Missing) == 0 // That speaks for such a rule.
 	_, working := b.Serving()
 	switch {
 	case isDirect || lead.isEssential:

@@ -137,6 +137,8 @@ func TestEmptyService(t *testing.T) {
 	known.RoutesOnly, failing.Error = true, "disk full"
 	direct, crowded, unapplied, bothDown := known, known, known, known
 	direct.Direct, crowded.MoreProblems, unapplied.Error, bothDown.Unhealthy = []string{"green"}, 1, "disk full", []string{"blue", "green"}
+	computed, both, partial := down, down, view("a.test blue", known)
+	computed.Direct, both.Direct, partial.IsPartial = []string{route.AnyService}, []string{route.AnyService, "green"}, true
 	for name, tt := range map[string]struct {
 		view    *snapshot.Routes
 		verdict traffic.Verdict
@@ -146,8 +148,11 @@ func TestEmptyService(t *testing.T) {
 		"a side without a share":            {view("a.test blue=100 green=0", known), "", ok},
 		"the same beside unknown rules":     {view("a.test blue=100 green=0", down), "", degraded},
 		"a retired side":                    {view("a.test blue", known), "", ok},
-		"unknown rules, and no requests":    {view("a.test blue", down), traffic.Idle, ok},
-		"unknown rules, and no counters":    {view("a.test blue", down), "", outage},
+		"unknown rules, and no requests":    {view("a.test blue", computed), traffic.Idle, ok},
+		"the same from an older lbsync":     {view("a.test blue", down), traffic.Idle, outage},
+		"the same beside a plain rule":      {view("a.test blue", both), traffic.Idle, outage},
+		"a hidden route may need it":        {partial, "", outage},
+		"unknown rules, and no counters":    {view("a.test blue", computed), "", outage},
 		"only certificates need it":         {view("a.test:.well-known:acme-challenge green", known), "", ok},
 		"a route needs it":                  {view("a.test green", known), traffic.Idle, outage},
 		"another route needs it":            {view(split+";b.test green", known), "", outage},

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/haproxy"
 	"rollcall/lbsync/internal/haproxyconf"
 	"rollcall/lbsync/internal/haproxyroutes"
@@ -13,7 +14,7 @@ import (
 
 func TestTargetsBesideRoutes(t *testing.T) {
 	t.Parallel()
-	const unknown = "any"
+	const unknown = route.AnyService
 	lookups, choices := haproxy.RouteRules("/routes.map")
 	routed := &haproxyconf.File{Text: "frontend routed\n" + strings.Join(append(lookups, choices...), "\n")}
 	for text, want := range map[string]string{
@@ -24,13 +25,15 @@ func TestTargetsBesideRoutes(t *testing.T) {
 		"frontend f\n use_backend %[var(txn.rc_route)]_admin":         unknown,
 		"frontend f\n http-request set-var(txn.rc_route) str(blue)":   unknown,
 		"frontend f\n" + strings.Replace(lookups[1], "/r", "/own", 1): unknown,
+
+		"frontend f\n use_backend %[path]\n default_backend web":      unknown + " web",
+		"frontend f\n" + lookups[1] + ",regsub(blue,green)":           unknown,
+		"frontend f\n acl a str(blue),set-var(txn.rc_route) -m found": unknown,
+		"global\n lua-load /a.lua":                                    unknown,
 	} {
-		got := unknown
-		if targets := haproxyroutes.Targets(haproxyconf.Parse(&haproxyconf.File{Text: text}, routed), "/routes.map"); targets != nil {
-			delete(targets, haproxy.Unavailable)
-			got = strings.Join(slices.Sorted(maps.Keys(targets)), " ")
-		}
-		if got != want {
+		targets := haproxyroutes.Targets(haproxyconf.Parse(&haproxyconf.File{Text: text}, routed), "/routes.map")
+		delete(targets, haproxy.Unavailable)
+		if got := strings.Join(slices.Sorted(maps.Keys(targets)), " "); got != want {
 			t.Errorf("%q: got %q, want %q", text, got, want)
 		}
 	}

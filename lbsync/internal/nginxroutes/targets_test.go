@@ -8,13 +8,14 @@ import (
 	"strings"
 	"testing"
 
+	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/internal/nginxconf"
 	"rollcall/lbsync/internal/nginxroutes"
 )
 
 func TestTargets(t *testing.T) {
 	t.Parallel()
-	const unknown = "any"
+	const unknown = route.AnyService
 	for text, want := range map[string]string{
 		"if ($rollcall_route) { proxy_pass http://$rollcall_route; } proxy_pass_header blue; # proxy_pass http://blue;": "",
 
@@ -32,16 +33,16 @@ func TestTargets(t *testing.T) {
 		"include missing.conf;":                                      unknown,
 		"include missing/*.conf;":                                    unknown,
 		"include nginx.conf; include nginx.conf;":                    unknown,
+		"proxy_pass http://$to; proxy_pass http://web;":              unknown + " web",
+		"auth_request_set $rollcall_route $upstream_http_to;":        unknown,
+		"rewrite_by_lua_file a.lua;":                                 unknown,
 	} {
 		path := filepath.Join(t.TempDir(), "nginx.conf")
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		got := unknown
-		if targets := nginxroutes.Targets(nginxconf.ReadSome(path, func(string) bool { return true })); targets != nil {
-			got = strings.Join(slices.Sorted(maps.Keys(targets)), " ")
-		}
-		if got != want {
+		targets := nginxroutes.Targets(nginxconf.ReadSome(path, func(string) bool { return true }))
+		if got := strings.Join(slices.Sorted(maps.Keys(targets)), " "); got != want {
 			t.Errorf("%s: got %q, want %q", text, got, want)
 		}
 	}

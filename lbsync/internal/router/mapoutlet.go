@@ -31,7 +31,8 @@ type Map interface {
 // A routeReviewer is a [Map] that can read the operator's own configuration.
 type routeReviewer interface {
 	Review(table route.Table) route.Findings
-	// DirectServices returns those that the operator's own rules lead to, or nil if they may lead to any.
+	// DirectServices returns those that the operator's own rules lead to, with [route.AnyService] if there may be others. It is nil
+	// if nothing is known.
 	DirectServices() map[string]bool
 }
 

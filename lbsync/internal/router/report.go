@@ -66,9 +66,8 @@ func (r *reporter) publish(plan *routePlan, result outcome, stopped bool) {
 	if result.done { // Else the latest findings stay, so that they do not come and go with each change.
 		r.findings, r.direct = result.findings, result.direct
 	}
-	if next.RoutesOnly, next.Direct = r.direct != nil && next.Error == "", nil; next.RoutesOnly {
-		next.Direct = slices.DeleteFunc(slices.Clone(plan.services), func(name string) bool { return !r.direct[name] })
-	}
+	next.RoutesOnly = r.direct != nil && !r.direct[route.AnyService] && next.Error == ""
+	next.Direct = slices.DeleteFunc(append([]string{route.AnyService}, plan.services...), func(name string) bool { return !r.direct[name] })
 	problems := slices.Concat(plan.problems, plan.statesOf(r.findings))
 	for _, isServed := range []bool{true, false} {
 		for _, p := range problems {
