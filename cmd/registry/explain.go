@@ -13,8 +13,8 @@ func newExplainCommand(app *cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "explain HOST",
 		Short: "Explain why a host is in or out of a pool",
-		Long: `Show for each service why the host is in, held, draining, down, damped, rejected or out,
-since when, and what each load balancer does with it.`,
+		Long: `Show for each service the state of the host, why and since when it has that, and what each
+load balancer does with it.`,
 		Example: "  registry lbsync explain fe1",
 		Args:    hostArg,
 		RunE: func(cmd *cobra.Command, args []string) error {

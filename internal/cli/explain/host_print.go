@@ -42,6 +42,9 @@ func (b Balancer) serverWords() string {
 	if b.Server.Traffic != "" {
 		words = text.Printable(b.Server.TrafficText) + "; " + words
 	}
+	if traffic := hoststate.State(b.Server.Traffic); traffic.IsWord() {
+		words = string(traffic) + ": " + words
+	}
 	if b.Server.HealthReason != "" {
 		words += " (" + text.Printable(b.Server.HealthReason) + ")"
 	}

@@ -5,8 +5,8 @@ import (
 	"rollcall/lbsync/pool"
 )
 
-// People meet one word for each state of a host: in the commands, on the page and in lbsync's status. [Standby], [Unhealthy] and [Unknown]
-// are words too. docs/status.md explains them.
+// People meet one word for each state of a host: in the commands, on the page and in lbsync's status.
+// docs/status.md explains them.
 const (
 	// WordUp is for a host in service.
 	WordUp = string(pool.Up)
@@ -24,6 +24,9 @@ const (
 	WordMissing = "missing"
 )
 
+// IsWord reports whether people see a state in place of [WordUp].
+func (s State) IsWord() bool { return s == Standby || s == Unhealthy || s == Unknown }
+
 // WordOf returns the state for people where only lbsync's decision is known. Two words are its own: damped and fallback.
 func WordOf(v guard.Verdict) string {
 	switch v {
@@ -40,7 +43,7 @@ func WordOf(v guard.Verdict) string {
 
 // Word returns the state for people: that which the registry asks for, unless that is up and no load balancer is known to send it requests.
 func (h *Summary) Word() string {
-	if h.State == WordUp && (h.Traffic == Standby || h.Traffic == Unhealthy || h.Traffic == Unknown) {
+	if h.State == WordUp && h.Traffic.IsWord() {
 		return string(h.Traffic)
 	}
 	return h.State

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -95,6 +96,9 @@ var hostCases = []hostCase{
 		}, getsRequests: true, word: "drain", why: "stopped reporting", applied: 5, healthy: 5, gone: 7,
 	},
 }
+
+// sentences are what explain says in place of the traffic, where that is no word for people.
+var sentences = map[string]string{"active": `: (still )?serves it`, "draining": `: (still 1 session|an old worker)`, "none": `: has no session with it`}
 
 // In each situation, what every command and the page say of a host agrees with the requests that it counts.
 func TestOneAnswer(t *testing.T) {
@@ -274,7 +278,7 @@ func (s *answersSite) disagreements(t *testing.T, want hostCase) (wrong []string
 		return wrong
 	}
 	_, explained := s.ask(t.Context(), "lbsync", "explain", s.host.key, "--status", "http://"+s.Status)
-	expect("explain", explained, `: `+want.traffic+`: `, true)
+	expect("explain", explained, cmp.Or(sentences[want.traffic], want.traffic+`: `), true)
 	_, status := s.ask(t.Context(), "lbsync", "status", "--output", "json", "--status", "http://"+s.Status)
 	expect("status", status, `"addr":"`+s.host.addr+`"[^}]*"traffic":"`+want.traffic+`"`, true)
 	working := strings.Count(status, `"traffic":"active"`) + strings.Count(status, `"traffic_reason":"backup"`)
