@@ -7,7 +7,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -18,8 +17,8 @@ import (
 )
 
 func newBalancersCommand(app *cli) *cobra.Command {
-	var flags keyFlags
-	var root, forget string
+	var flags overviewFlags
+	var forget string
 	cmd := &cobra.Command{
 		Use:        "balancers",
 		Aliases:    []string{"balancer", "lbs"},
@@ -31,25 +30,22 @@ host, so waits exit with code 7. Start its lbsync, or forget it if it is retired
   registry balancers --forget lb1`,
 		Args: listArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := flags.client(app)
+			src, err := flags.source(app)
 			if err != nil {
 				return err
 			}
-			all, err := snapshot.Source{Client: c, Reports: root}.Balancers(cmd.Context())
+			all, err := src.Balancers(cmd.Context())
 			switch {
 			case err != nil:
 				return err
 			case cmd.Flags().Changed("forget"):
-				return forgetBalancers(cmd.Context(), app.stdout, c, all, forget)
-			case flags.json:
-				return printJSON(app.stdout, append([]snapshot.Balancer{}, all...))
+				return forgetBalancers(cmd.Context(), app.stdout, src.Client, all, forget)
 			}
-			return printBalancers(app.stdout, all)
+			return printResult(app.stdout, flags.json, all, printBalancers)
 		},
 	}
 	flags.register(cmd.Flags())
 	cmd.Flags().StringVar(&forget, "forget", "", "forget the load balancer with this ID, or the silent ones with this name or instance ID")
-	registerReports(cmd.Flags(), &root)
 	return cmd
 }
 
@@ -75,14 +71,13 @@ func forgetBalancers(ctx context.Context, w io.Writer, c *client.Client, all []s
 }
 
 func printBalancers(w io.Writer, all []snapshot.Balancer) error {
-	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "ID\tFILE\tSTATE\tSERVICES")
+	rows := [][]string{{"ID", "FILE", "STATE", "SERVICES"}}
 	for _, e := range all {
 		state := "reports"
 		if e.Silent {
 			state = "silent"
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", text.Printable(cmp.Or(e.ID, e.Name)), text.Printable(e.Config), state, text.Printable(strings.Join(e.Prefixes, ",")))
+		rows = append(rows, []string{cmp.Or(e.ID, e.Name), e.Config, state, strings.Join(e.Prefixes, ",")})
 	}
-	return table.Flush()
+	return text.PrintTable(w, rows)
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -18,17 +19,13 @@ func newGetCommand(app *cli) *cobra.Command {
 		SuggestFor: []string{"kv", "cat", "read"},
 		Short:      "Print the value of a key",
 		Example:    "  registry get /services/web/fe1",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := flags.client(app)
-			if err != nil {
-				return err
-			}
-			resp, err := c.Get(cmd.Context(), args[0], opts)
+		RunE: flags.withClient(app, func(ctx context.Context, c *client.Client, args []string) error {
+			resp, err := c.Get(ctx, args[0], opts)
 			if err != nil {
 				return err
 			}
 			return flags.print(app.stdout, resp, printFile)
-		},
+		}),
 	}
 	cmd.Flags().BoolVar(&opts.Sorted, "sort", false, "sort the result")
 	cmd.Flags().BoolVarP(&opts.Quorum, "quorum", "q", false, "quorum read; only etcd servers use it")

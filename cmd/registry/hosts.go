@@ -25,13 +25,10 @@ func newHostsCommand(app *cli) *cobra.Command {
 			if err != nil && isListWord(args) { // No service has this name.
 				hosts, err = overview.Hosts(snap, "")
 			}
-			switch {
-			case err != nil:
+			if err != nil {
 				return err
-			case flags.json:
-				return printJSON(app.stdout, hosts)
 			}
-			return overview.PrintHosts(app.stdout, hosts)
+			return printResult(app.stdout, flags.json, hosts, overview.PrintHosts)
 		},
 	}
 	flags.register(cmd.Flags())

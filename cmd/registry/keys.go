@@ -79,6 +79,25 @@ func (f *keyFlags) client(app *cli) (*client.Client, error) {
 	})
 }
 
+// withClient returns the action of a command that asks the nodes.
+func (f *keyFlags) withClient(app *cli, run func(ctx context.Context, c *client.Client, args []string) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		c, err := f.client(app)
+		if err != nil {
+			return err
+		}
+		return run(cmd.Context(), c, args)
+	}
+}
+
+// printResult writes a result as JSON, or else by show.
+func printResult[T any](w io.Writer, asJSON bool, result T, show func(io.Writer, T) error) error {
+	if asJSON {
+		return printJSON(w, result)
+	}
+	return show(w, result)
+}
+
 // newKeyCommand gives a command the flags, the completion and the argument check of a command on keys.
 func newKeyCommand(app *cli, cmd *cobra.Command, flags *keyFlags, maxArgs int) *cobra.Command {
 	flags.register(cmd.Flags())
@@ -108,6 +127,11 @@ func (f *keyFlags) print(w io.Writer, resp *client.Response, show func(io.Writer
 // printValue shows what etcdctl shows of a file: its value.
 func printValue(w io.Writer, resp *client.Response) error {
 	_, err := fmt.Fprintln(w, resp.Node.Value)
+	return err
+}
+
+func printLine[T fmt.Stringer](w io.Writer, result T) error {
+	_, err := fmt.Fprintln(w, result)
 	return err
 }
 

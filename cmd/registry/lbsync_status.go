@@ -26,10 +26,7 @@ func newLbsyncStatusCommand(app *cli) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if flags.isJSON() {
-				return printJSON(app.stdout, status)
-			}
-			return explain.PrintStatus(app.stdout, status)
+			return printResult(app.stdout, flags.isJSON(), status, explain.PrintStatus)
 		},
 	}
 	flags.register(cmd.Flags())

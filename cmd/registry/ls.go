@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"strings"
@@ -20,12 +21,8 @@ func newLsCommand(app *cli) *cobra.Command {
 		SuggestFor: []string{"list", "keys"},
 		Short:      "List a directory",
 		Example:    "  registry ls -r /web",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := flags.client(app)
-			if err != nil {
-				return err
-			}
-			resp, err := c.Get(cmd.Context(), append(args, "/")[0], opts)
+		RunE: flags.withClient(app, func(ctx context.Context, c *client.Client, args []string) error {
+			resp, err := c.Get(ctx, append(args, "/")[0], opts)
 			if err != nil {
 				return err
 			}
@@ -35,7 +32,7 @@ func newLsCommand(app *cli) *cobra.Command {
 			return flags.print(app.stdout, resp, func(w io.Writer, resp *client.Response) error {
 				return printListing(w, resp.Node, slash)
 			})
-		},
+		}),
 	}
 	cmd.Flags().BoolVar(&opts.Sorted, "sort", false, "sort the result")
 	cmd.Flags().BoolVarP(&opts.Recursive, "recursive", "r", false, "include subdirectories")

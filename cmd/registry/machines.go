@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"rollcall/internal/base/text"
 	"rollcall/internal/security/enroll"
 	"rollcall/internal/security/pki"
+	"rollcall/registry/client"
 )
 
 func newMachinesCommand(app *cli) *cobra.Command {
@@ -19,12 +21,8 @@ func newMachinesCommand(app *cli) *cobra.Command {
 		Short:   "List the machines that have joined, or revoke one",
 		Example: "  registry machines",
 		Args:    listArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := flags.client(app)
-			if err != nil {
-				return err
-			}
-			machines, err := enroll.Admin{Client: c}.Machines(cmd.Context())
+		RunE: flags.withClient(app, func(ctx context.Context, c *client.Client, _ []string) error {
+			machines, err := enroll.Admin{Client: c}.Machines(ctx)
 			if err != nil {
 				return err
 			}
@@ -36,7 +34,7 @@ func newMachinesCommand(app *cli) *cobra.Command {
 				rows = append(rows, []string{m.Name, string(m.Role), strings.Join(m.Services, ","), m.Address, m.State, m.Token, m.Expires.Format(time.RFC3339)})
 			}
 			return text.PrintTable(app.stdout, rows)
-		},
+		}),
 	}
 	flags.register(cmd.Flags())
 	cmd.AddCommand(newMachinesRevokeCommand(app))
@@ -58,12 +56,8 @@ func newMachinesRevokeCommand(app *cli) *cobra.Command {
 		Example: `  registry machines revoke fe1
   registry machines revoke host/vm2`,
 		Args: oneArg(`a machine's name is required; "registry machines" lists them`),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := flags.client(app)
-			if err != nil {
-				return err
-			}
-			machines, err := enroll.Admin{Client: c}.RevokeMachine(cmd.Context(), args[0])
+		RunE: flags.withClient(app, func(ctx context.Context, c *client.Client, args []string) error {
+			machines, err := enroll.Admin{Client: c}.RevokeMachine(ctx, args[0])
 			if err != nil {
 				return err
 			}
@@ -77,7 +71,7 @@ func newMachinesRevokeCommand(app *cli) *cobra.Command {
 				}
 			}
 			return nil
-		},
+		}),
 	}
 	flags.register(cmd.Flags())
 	return cmd

@@ -3,11 +3,11 @@ package main
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -29,15 +29,11 @@ node is listed as missing until it returns, is forgotten, or a week has passed.`
 		Example: `  registry members
   registry members --forget n3`,
 		Args: listArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := flags.client(app)
-			if err != nil {
-				return err
-			}
+		RunE: flags.withClient(app, func(ctx context.Context, c *client.Client, _ []string) error {
 			if forget != "" {
-				return c.ForgetMember(cmd.Context(), forget)
+				return c.ForgetMember(ctx, forget)
 			}
-			m, err := c.Members(cmd.Context())
+			m, err := c.Members(ctx)
 			if err != nil {
 				return err
 			}
@@ -46,7 +42,7 @@ node is listed as missing until it returns, is forgotten, or a week has passed.`
 				return err
 			}
 			return printMembers(app.stdout, m.Members)
-		},
+		}),
 	}
 	flags.register(cmd.Flags())
 	cmd.Flags().StringVar(&forget, "forget", "", "remove the missing node with this name from all member lists")
@@ -55,27 +51,21 @@ node is listed as missing until it returns, is forgotten, or a week has passed.`
 
 // printMembers prints a table, with a dash for what is not known. The column for times is there when a member is missing.
 func printMembers(w io.Writer, members []client.Member) error {
-	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	missing := slices.ContainsFunc(members, func(m client.Member) bool { return !m.MissingSince.IsZero() })
-	header := "NAME\tCLIENTS\tGOSSIP"
-	if missing {
-		header += "\tMISSING SINCE"
+	rows := [][]string{{"NAME", "CLIENTS", "GOSSIP"}}
+	hasMissing := slices.ContainsFunc(members, func(m client.Member) bool { return !m.MissingSince.IsZero() })
+	if hasMissing {
+		rows[0] = append(rows[0], "MISSING SINCE")
 	}
-	fmt.Fprintln(table, header)
 	for _, m := range members {
-		fmt.Fprintf(table, "%s\t%s\t%s", text.Printable(cmp.Or(m.Name, "-")), joined(m.ClientURLs), joined(addresses(m.PeerURLs)))
-		switch {
-		case !m.MissingSince.IsZero():
-			fmt.Fprintf(table, "\t%s", m.MissingSince.UTC().Format(time.RFC3339))
-		case missing:
-			fmt.Fprint(table, "\t-")
+		since := "-"
+		if !m.MissingSince.IsZero() {
+			since = m.MissingSince.UTC().Format(time.RFC3339)
 		}
-		fmt.Fprintln(table)
+		row := []string{m.Name, strings.Join(m.ClientURLs, ","), cmp.Or(strings.Join(addresses(m.PeerURLs), ","), "-"), since}
+		rows = append(rows, row[:len(rows[0])])
 	}
-	return table.Flush()
+	return text.PrintTable(w, rows)
 }
-
-func joined(texts []string) string { return cmp.Or(text.Printable(strings.Join(texts, ",")), "-") }
 
 // addresses returns URLs without their scheme: gossip is no HTTP.
 func addresses(urls []string) []string {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,16 +18,12 @@ func newMkdirCommand(app *cli) *cobra.Command {
 	}
 	var ttl time.Duration
 	ttlFlag(cmd.Flags(), &ttl)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		c, err := flags.client(app)
-		if err != nil {
-			return err
-		}
-		resp, err := c.Create(cmd.Context(), args[0], "", client.CreateOptions{TTL: ttl, Dir: true})
+	cmd.RunE = flags.withClient(app, func(ctx context.Context, c *client.Client, args []string) error {
+		resp, err := c.Create(ctx, args[0], "", client.CreateOptions{TTL: ttl, Dir: true})
 		if err != nil {
 			return err
 		}
 		return flags.print(app.stdout, resp, printNothing)
-	}
+	})
 	return newKeyCommand(app, cmd, &flags, 1)
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -68,12 +67,7 @@ use them. SERVICE is a directory or a service name in lbsync.yaml.`,
 	flags.DurationVar(&opts.timeout, "timeout", attemptTimeout, usageTimeout)
 	flags.BoolVar(&opts.json, "json", false, usageJSON)
 	registerCredentials(flags, &opts.tls, &opts.tokenFile)
-	cmd.Args = func(cmd *cobra.Command, args []string) error {
-		if len(args) == 0 {
-			return &usageError{cmd: cmd, err: errors.New("service required, such as web")}
-		}
-		return keyArgs(1, 1)(cmd, args)
-	}
+	cmd.Args = oneArg("service required, such as web")
 	cmd.ValidArgsFunction = completeKeys(app, &opts)
 	return cmd
 }

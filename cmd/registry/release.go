@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -16,12 +15,7 @@ func newReleaseCommand(app *cli) *cobra.Command {
 		Short:   "Remove the held hosts of a service",
 		Long:    "Remove the hosts that lbsync holds in the pool although they are no longer registered.",
 		Example: "  registry lbsync release web",
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return &usageError{cmd: cmd, err: errors.New("service required")}
-			}
-			return keyArgs(1, 1)(cmd, args)
-		},
+		Args:    oneArg("service required"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := flags.client()
 			if err != nil {

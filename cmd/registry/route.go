@@ -52,13 +52,7 @@ func (f *routeFlags) operator(app *cli, cmd *cobra.Command) (routing.Operator, e
 	}
 	src, err := f.source(app)
 	o := routing.Operator{Source: src, Wait: f.wait, Progress: app.stderr}
-	o.Done = func(c routing.Change) error {
-		if f.json {
-			return printJSON(app.stdout, c)
-		}
-		_, err := fmt.Fprintln(app.stdout, c)
-		return err
-	}
+	o.Done = func(c routing.Change) error { return printResult(app.stdout, f.json, c, printLine) }
 	for _, name := range []string{"wait", "endpoints", "cacert", "cert", "key", "token-file", "report"} {
 		value := cmd.Flag(name).Value.String()
 		if name == "endpoints" {
@@ -171,10 +165,7 @@ func newRouteLsCommand(app *cli) *cobra.Command {
 				return err
 			}
 			overview.PrintRouteWarnings(app.stderr, routes)
-			if flags.json {
-				return printJSON(app.stdout, append([]status.RouteState{}, status.RouteStates(routes)...))
-			}
-			return overview.PrintRoutes(app.stdout, status.RouteStates(routes))
+			return printResult(app.stdout, flags.json, append([]status.RouteState{}, status.RouteStates(routes)...), overview.PrintRoutes)
 		},
 	})
 }

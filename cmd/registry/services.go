@@ -30,11 +30,7 @@ load balancer follows, or that contains IP addresses.`,
 			if err != nil {
 				return err
 			}
-			services := new(status.Judge).Status(snap, status.Cluster{}).Services
-			if flags.json {
-				return printJSON(app.stdout, services)
-			}
-			return overview.PrintServices(app.stdout, services)
+			return printResult(app.stdout, flags.json, new(status.Judge).Status(snap, status.Cluster{}).Services, overview.PrintServices)
 		},
 	}
 	flags.register(cmd.Flags())

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"rollcall/internal/base/text"
 	"rollcall/internal/cli/bootstrap"
 	"rollcall/internal/security/enroll"
+	"rollcall/registry/client"
 )
 
 // The default lifetimes of tokens.
@@ -94,12 +96,8 @@ func newTokenListCommand(app *cli) *cobra.Command {
 		Short:   "List tokens, without their secrets",
 		Example: "  registry token list",
 		Args:    keyArgs(0, 0),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := flags.client(app)
-			if err != nil {
-				return err
-			}
-			tokens, err := enroll.Admin{Client: c}.Tokens(cmd.Context())
+		RunE: flags.withClient(app, func(ctx context.Context, c *client.Client, _ []string) error {
+			tokens, err := enroll.Admin{Client: c}.Tokens(ctx)
 			if err != nil {
 				return err
 			}
@@ -111,7 +109,7 @@ func newTokenListCommand(app *cli) *cobra.Command {
 				rows = append(rows, []string{t.ID, string(t.Role), strings.Join(t.Services, ","), uses(t.Token), t.State, t.Expires.Format(time.RFC3339), t.Description})
 			}
 			return text.PrintTable(app.stdout, rows)
-		},
+		}),
 	}
 	flags.register(cmd.Flags())
 	return cmd
@@ -124,12 +122,8 @@ func newTokenRevokeCommand(app *cli) *cobra.Command {
 		Short:   "Revoke a token on all nodes; machines that joined with it stay",
 		Example: "  registry token revoke k3v7qa2m",
 		Args:    oneArg(`a token's ID is required; "registry token list" shows them`),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := flags.client(app)
-			if err != nil {
-				return err
-			}
-			id, err := enroll.Admin{Client: c}.RevokeToken(cmd.Context(), args[0])
+		RunE: flags.withClient(app, func(ctx context.Context, c *client.Client, args []string) error {
+			id, err := enroll.Admin{Client: c}.RevokeToken(ctx, args[0])
 			if err != nil {
 				return err
 			}
@@ -138,7 +132,7 @@ func newTokenRevokeCommand(app *cli) *cobra.Command {
 			}
 			_, err = fmt.Fprintf(app.stdout, "Revoked token %s.\n", id)
 			return err
-		},
+		}),
 	}
 	flags.register(cmd.Flags())
 	return cmd

@@ -20,21 +20,17 @@ func newWatchCommand(app *cli) *cobra.Command {
 		Use:     "watch KEY",
 		Short:   "Wait for a key to change and print it",
 		Example: "  registry watch -r -f /web",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := flags.client(app)
-			if err != nil {
-				return err
-			}
+		RunE: flags.withClient(app, func(ctx context.Context, c *client.Client, args []string) error {
 			show := printValue
 			if opts.Recursive {
 				show = printChange
 			}
 			w := &changes{app: app, flags: &flags, watcher: c.Watch(args[0], opts), show: show}
 			if forever {
-				return w.forever(cmd.Context())
+				return w.forever(ctx)
 			}
-			return w.next(cmd.Context())
-		},
+			return w.next(ctx)
+		}),
 	}
 	cmd.Flags().BoolVarP(&forever, "forever", "f", false, "keep watching until interrupted, even while no node responds")
 	cmd.Flags().Uint64Var(&opts.AfterIndex, "after-index", 0, "watch from after this index; 0 means now")

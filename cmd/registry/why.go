@@ -66,11 +66,7 @@ func (app *cli) explainRequest(cmd *cobra.Command, src snapshot.Source, url stri
 	if err != nil {
 		return err
 	}
-	if asJSON {
-		return printJSON(app.stdout, explanation)
-	}
-	_, err = fmt.Fprintln(app.stdout, explanation)
-	return err
+	return printResult(app.stdout, asJSON, explanation, printLine)
 }
 
 // history returns that of the host with a name. Unless exactly one host has it, the name is a top-level key or a drained machine.

@@ -1,8 +1,7 @@
 package explain
 
 import (
-	"fmt"
-	"io"
+	"strings"
 
 	"rollcall/internal/base/text"
 	"rollcall/lbsync"
@@ -27,7 +26,7 @@ func routeWords(routes *lbsync.RouteStatus) string {
 }
 
 // printRouteProblems prints the routes that load balancers do not run as the registry has them.
-func printRouteProblems(w io.Writer, targets []lbsync.TargetStatus) error {
+func printRouteProblems(out *strings.Builder, targets []lbsync.TargetStatus) {
 	for _, t := range targets {
 		if t.Routes == nil || len(t.Routes.Problems) == 0 {
 			continue
@@ -37,13 +36,6 @@ func printRouteProblems(w io.Writer, targets []lbsync.TargetStatus) error {
 		for _, p := range shown {
 			rows = append(rows, []string{string(p.Name), t.Config, p.Target.String(), p.String()})
 		}
-		fmt.Fprintln(w)
-		if err := text.PrintTable(w, rows); err != nil {
-			return err
-		}
-		if more := len(t.Routes.Problems) + t.Routes.MoreProblems - len(shown); more > 0 {
-			fmt.Fprintf(w, "and %d more\n", more)
-		}
+		printTable(out, rows, len(t.Routes.Problems)+t.Routes.MoreProblems-len(shown))
 	}
-	return nil
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"rollcall/internal/base/text"
@@ -25,65 +24,76 @@ var shownVerdicts = []guard.Verdict{
 
 // PrintStatus prints tables of the services, the balancers, ignored directories and the latest changes.
 func PrintStatus(w io.Writer, status lbsync.Status) error {
-	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprint(table, "SERVICE\tPREFIX")
-	for _, v := range shownVerdicts {
-		fmt.Fprint(table, "\t", strings.ToUpper(hoststate.WordOf(v)))
-	}
-	fmt.Fprintln(table, "\tREGISTRY\tNOTE")
-	for _, s := range status.Services {
-		printService(table, status, s, s.Name, s.Preserving)
-		if r := s.Remote; r != nil {
-			printService(table, status, r.ServiceStatus, s.Name+" (remote)", partWords(r))
-		}
-	}
-	fmt.Fprintln(table)
-	if err := table.Flush(); err != nil {
-		return err
-	}
-	fmt.Fprintln(table, "KIND\tCONFIG\tSERVICES\tSERVERS\tRUNS\tSTATE")
-	for _, t := range status.Targets {
-		servers := "-"
-		if !t.ServersUnknown {
-			servers = strconv.Itoa(len(t.Servers))
-		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\n",
-			t.Kind, text.Printable(t.Config), dash(strings.Join(t.Services, ",")), servers, dash(t.Applied), stateWords(status, t))
-	}
-	if status.FeedsLoading {
-		fmt.Fprintln(table, "feed\t-\t-\t-\t-\tnot loaded yet")
-	} else if len(status.Targets) == 0 {
-		fmt.Fprintln(table, "feed\t-\t-\t-\t-\tserving")
-	}
+	var out strings.Builder
+	printTable(&out, serviceRows(status), 0)
+	printTable(&out, targetRows(status), 0)
 	if len(status.Ignored) > 0 {
-		fmt.Fprintln(table, "\nIGNORED\tWHY")
+		rows := [][]string{{"IGNORED", "WHY"}}
+		for _, dir := range status.Ignored {
+			rows = append(rows, []string{dir.Path, dir.Reason})
+		}
+		printTable(&out, rows, 0)
 	}
-	for _, dir := range status.Ignored {
-		fmt.Fprintf(table, "%s\t%s\n", text.Printable(dir.Path), text.Printable(dir.Reason))
-	}
-	if err := table.Flush(); err != nil {
-		return err
-	}
-	if err := printRouteProblems(w, status.Targets); err != nil {
-		return err
-	}
+	printRouteProblems(&out, status.Targets)
 	if status.ReportError != "" {
-		fmt.Fprintf(w, "\nFailed to publish reports, so waits get no confirmation from this lbsync: %s\n", text.Printable(status.ReportError))
+		fmt.Fprintf(&out, "\nFailed to publish reports, so waits get no confirmation from this lbsync: %s\n", text.Printable(status.ReportError))
 	}
-	return printLatest(w, status)
+	printLatest(&out, status)
+	_, err := io.WriteString(w, strings.TrimPrefix(out.String(), "\n"))
+	return err
 }
 
-// printService prints the row of a service, or of its second site.
-func printService(w io.Writer, status lbsync.Status, s follow.ServiceStatus, name, note string) {
-	fmt.Fprintf(w, "%s\t%s", name, text.Printable(s.Prefix))
-	counts := map[guard.Verdict]int{}
+// printTable prints an empty line, a table, and how many rows it leaves out.
+func printTable(out *strings.Builder, rows [][]string, more int) {
+	out.WriteString("\n")
+	_ = text.PrintTable(out, rows) // A builder never fails.
+	if more > 0 {
+		fmt.Fprintf(out, "and %d more\n", more)
+	}
+}
+
+func serviceRows(status lbsync.Status) [][]string {
+	header := []string{"SERVICE", "PREFIX"}
+	for _, v := range shownVerdicts {
+		header = append(header, strings.ToUpper(hoststate.WordOf(v)))
+	}
+	rows := [][]string{append(header, "REGISTRY", "NOTE")}
+	for _, s := range status.Services {
+		rows = append(rows, serviceRow(status, s, s.Name, s.Preserving))
+		if r := s.Remote; r != nil {
+			rows = append(rows, serviceRow(status, r.ServiceStatus, s.Name+" (remote)", partWords(r)))
+		}
+	}
+	return rows
+}
+
+// serviceRow returns that of a service, or of its second site.
+func serviceRow(status lbsync.Status, s follow.ServiceStatus, name, note string) []string {
+	row, counts := []string{name, s.Prefix}, map[guard.Verdict]int{}
 	for _, h := range s.Hosts {
 		counts[h.Verdict]++
 	}
 	for _, v := range shownVerdicts {
-		fmt.Fprintf(w, "\t%d", counts[v])
+		row = append(row, strconv.Itoa(counts[v]))
 	}
-	fmt.Fprintf(w, "\t%s\t%s\n", registryWords(status, s), dash(note))
+	return append(row, registryWords(status, s), dash(note))
+}
+
+func targetRows(status lbsync.Status) [][]string {
+	rows := [][]string{{"KIND", "CONFIG", "SERVICES", "SERVERS", "RUNS", "STATE"}}
+	for _, t := range status.Targets {
+		servers := ""
+		if !t.ServersUnknown {
+			servers = strconv.Itoa(len(t.Servers))
+		}
+		rows = append(rows, []string{t.Kind, t.Config, strings.Join(t.Services, ","), servers, t.Applied, stateWords(status, t)})
+	}
+	if status.FeedsLoading {
+		rows = append(rows, []string{"feed", "", "", "", "", "not loaded yet"})
+	} else if len(status.Targets) == 0 {
+		rows = append(rows, []string{"feed", "", "", "", "", "serving"})
+	}
+	return rows
 }
 
 // failingAt returns the balancer whose checks of a host fail, or "".
@@ -103,7 +113,7 @@ func failingAt(status lbsync.Status, service string, addr netip.AddrPort) string
 const shownHosts = 20
 
 // printLatest prints the hosts that changed last, and why. The others are in the pool as their entries say.
-func printLatest(w io.Writer, status lbsync.Status) error {
+func printLatest(out *strings.Builder, status lbsync.Status) {
 	type host struct {
 		service string
 		guard.HostStatus
@@ -126,22 +136,15 @@ func printLatest(w io.Writer, status lbsync.Status) error {
 		}
 	}
 	if len(hosts) == 0 {
-		return nil
+		return
 	}
 	slices.SortStableFunc(hosts, func(a, b host) int { return b.Since.Compare(a.Since) })
-	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "\nHOST\tADDRESS\tSERVICE\tIS\tFOR\tWHY")
+	rows := [][]string{{"HOST", "ADDRESS", "SERVICE", "IS", "FOR", "WHY"}}
 	for _, h := range hosts[:min(len(hosts), shownHosts)] {
-		addr := "-"
-		if h.Addr.IsValid() {
-			addr = h.Addr.String()
-		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\n", text.Printable(dash(h.Key)), addr, h.service, hoststate.WordOf(h.Verdict), age(status.Time, h.Since), text.Printable(dash(h.Reason)))
+		addr, _ := h.Addr.MarshalText() // An invalid one is empty.
+		rows = append(rows, []string{h.Key, string(addr), h.service, hoststate.WordOf(h.Verdict), age(status.Time, h.Since), dash(h.Reason)})
 	}
-	if more := len(hosts) - shownHosts; more > 0 {
-		fmt.Fprintf(table, "and %d more\n", more)
-	}
-	return table.Flush()
+	printTable(out, rows, len(hosts)-shownHosts)
 }
 
 // stateWords says whether a balancer runs what it should, and what lbsync cannot see of it.
