@@ -69,7 +69,7 @@ func TestIPIsStable(t *testing.T) {
 				awaitTemporary(t)
 			}
 			for _, s := range []Settings{{Interface: "eth0"}, {Endpoints: []string{"[2001:db8:1::1]:4001"}}, {Endpoints: []string{"127.0.0.1:4001"}}} {
-				ip, err := s.address(t.Context())
+				ip, err := s.Address(t.Context())
 				if tt.want == "" && err != nil && (s.Interface == "" || strings.Contains(err.Error(), strings.TrimPrefix(name, "only "))) {
 					continue
 				}

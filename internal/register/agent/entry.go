@@ -62,7 +62,7 @@ func (s *Settings) expand(ctx context.Context, machine cloud.Machine) (entry, er
 		case "{hostname}":
 			return os.Hostname()
 		case "{ip}":
-			ip, err = s.address(ctx)
+			ip, err = s.Address(ctx)
 			return ip.String(), err
 		case "{instance_id}":
 			value, _, err = machine.Describe(ctx)
@@ -130,8 +130,9 @@ func (s *Settings) validateEntry() error {
 	return nil
 }
 
-// address returns the host's address, for a joined one in the network by which it joined. That is never a temporary, deprecated or tentative one.
-func (s *Settings) address(ctx context.Context) (netip.Addr, error) {
+// Address returns what {ip} stands for: the host's address, for a joined one in the network by which it joined. That is never a temporary,
+// deprecated or tentative one.
+func (s *Settings) Address(ctx context.Context) (netip.Addr, error) {
 	if s.Interface != "" {
 		return addressOf(s.Interface)
 	}

@@ -83,7 +83,7 @@ func TestValuesAsTyped(t *testing.T) {
 func TestAddressTowardsTheRegistry(t *testing.T) {
 	t.Parallel()
 	s := Settings{Endpoints: []string{"http://127.0.0.1:4001", "localhost:4001"}}
-	ip, err := s.address(t.Context())
+	ip, err := s.Address(t.Context())
 	if err == nil && !net.IP(ip.AsSlice()).IsGlobalUnicast() {
 		t.Errorf("%v", ip)
 	}

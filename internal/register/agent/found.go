@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"net/netip"
 	"time"
 
 	"rollcall/internal/base/faults"
@@ -24,9 +23,6 @@ type Found struct {
 	// Inherited are those whose keys may hold an entry of the agent's previous run. The value is empty if the container does not run.
 	Inherited []Settings
 }
-
-// Address returns what {ip} stands for.
-func (s *Settings) Address(ctx context.Context) (netip.Addr, error) { return s.address(ctx) }
 
 // find runs Find. The channel is closed when that has returned, and nil without it.
 func (h *Host) find(ctx context.Context) <-chan Found {
@@ -87,18 +83,16 @@ func (h *Host) startMarking(ctx context.Context, settings Settings, mark func(*S
 // and returns false.
 func (s *Service) resume(ctx context.Context) bool {
 	s.status = status{}
-	var resp *client.Response
+	var present client.Node
 	err := s.eventually(ctx, retryPause, "read the entry", func() (err error) {
 		attempt, cancel := context.WithTimeout(ctx, 2*dialTimeout) // The first node may be dead.
 		defer cancel()
-		if resp, err = s.client.Get(attempt, s.entry.key, client.GetOptions{}); client.IsNotFound(err) {
-			resp, err = nil, nil
-		}
+		present, err = s.read(attempt, s.entry.key)
 		return err
 	})
 	s.noteFault(faults.Register, nil)
-	if err == nil && resp != nil && resp.Node != nil && resp.Node.TTL > 0 && resp.Node.Value == s.entry.value {
-		age := s.TTL - time.Duration(resp.Node.TTL-1)*time.Second // at most, since the TTL is rounded up
+	if err == nil && present.TTL > 0 && present.Value == s.entry.value {
+		age := s.TTL - time.Duration(present.TTL-1)*time.Second // at most, since the TTL is rounded up
 		if time.Since(s.ResumesSince) > age {
 			s.state = pool.Up
 			return true
@@ -125,20 +119,17 @@ func (s *Service) markStale(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	resp, err := s.client.Get(ctx, e.key, client.GetOptions{})
-	if client.IsNotFound(err) {
-		return nil
-	}
+	present, err := s.read(ctx, e.key)
 	if err != nil {
 		return err
 	}
-	own, _ := hoststate.Parse(e.value)           // No address if the container does not run.
-	stale, _ := hoststate.Parse(resp.Node.Value) // No instance id if it is not an agent's.
-	if stale.InstanceID == "" || resp.Node.TTL == 0 || stale.Addr == own.Addr {
+	own, _ := hoststate.Parse(e.value)         // No address if the container does not run.
+	stale, _ := hoststate.Parse(present.Value) // No instance id if there is no entry, or it is not an agent's.
+	if stale.InstanceID == "" || present.TTL == 0 || stale.Addr == own.Addr {
 		return nil
 	}
 	if stale.Addr.Addr() != own.Addr.Addr() {
-		if ip, err := s.address(ctx); err != nil || ip != stale.Addr.Addr() {
+		if ip, err := s.Address(ctx); err != nil || ip != stale.Addr.Addr() {
 			return err
 		}
 	}

@@ -22,25 +22,25 @@ func (s *Service) awaitKey(ctx, patience context.Context) bool {
 	var told time.Time
 	for pause := time.Duration(0); ; sleep.For(ctx, pause) {
 		asking, cancel := context.WithTimeout(patience, dialTimeout)
-		resp, err := s.client.Get(asking, s.entry.key, client.GetOptions{})
+		present, err := s.read(asking, s.entry.key)
 		cancel()
 		switch {
-		case err != nil && pause > 0 && !client.IsNotFound(err): // The other one may still be there.
-		case err != nil || resp.Node == nil || resp.Node.TTL == 0 || !s.isOfOtherMachine(resp.Node.Value):
+		case err != nil && pause > 0: // The other one may still be there.
+		case err != nil || present.TTL == 0 || !s.isOfOtherMachine(present.Value):
 			return true
-		case time.Since(told) >= hoststate.RivalInterval && hoststate.RivalIn(resp.Node.Value) == "" && ctx.Err() == nil:
+		case time.Since(told) >= hoststate.RivalInterval && hoststate.RivalIn(present.Value) == "" && ctx.Err() == nil:
 			if err := s.checkKey(ctx); errors.Is(err, machines.ErrNotHost) {
 				return true // No machine has the key; awaitWritable waits for it.
 			} else if err != nil {
 				break
 			}
 			told = time.Now()
-			s.warnOfRival(ctx, addressIn(resp.Node.Value), "this machine waits until the other entry is gone")
-			_, _ = s.client.Set(ctx, s.entry.key, withField(resp.Node.Value, "rival", addressIn(s.entry.value)), // own_address refuses it.
-				client.SetOptions{PrevValue: resp.Node.Value, TTL: time.Duration(resp.Node.TTL) * time.Second})
+			s.warnOfRival(ctx, addressIn(present.Value), "this machine waits until the other entry is gone")
+			_, _ = s.client.Set(ctx, s.entry.key, withField(present.Value, "rival", addressIn(s.entry.value)), // own_address refuses it.
+				client.SetOptions{PrevValue: present.Value, TTL: time.Duration(present.TTL) * time.Second})
 		}
 		if err == nil {
-			err = fmt.Errorf("conflicting registration: the machine at %s has this key; give each machine a unique name", addressIn(resp.Node.Value))
+			err = fmt.Errorf("conflicting registration: the machine at %s has this key; give each machine a unique name", addressIn(present.Value))
 		}
 		s.noteFault(faults.Register, err)
 		if pause = retryPause; ctx.Err() != nil {

@@ -3,12 +3,12 @@ package agent
 import (
 	"context"
 	"path"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/routing"
+	"rollcall/lbsync/follow"
 	"rollcall/lbsync/pool"
 )
 
@@ -29,10 +29,7 @@ func (c *claimer) noteValue(value string) {
 
 func (c *claimer) noteHeartbeat(err error) {
 	if err == nil && c.isUp.Load() {
-		select {
-		case c.beat <- struct{}{}:
-		default:
-		}
+		follow.Wake(c.beat)
 	}
 }
 
@@ -66,8 +63,5 @@ func (s *Service) claimRoutes(ctx context.Context, c *claimer) (stop func()) {
 		return func() {}
 	}
 	claims := routing.NewClaims(s.source(), path.Dir(s.entry.key), names, s.logger())
-	ctx, cancel := context.WithCancel(ctx)
-	var running sync.WaitGroup
-	running.Go(func() { c.run(ctx, claims) })
-	return func() { cancel(); running.Wait() }
+	return background(ctx, func(ctx context.Context) { c.run(ctx, claims) })
 }

@@ -204,12 +204,8 @@ func (s *Service) runEntry(ctx, patience context.Context) (again bool) {
 	if !s.ResumesSince.IsZero() && !s.resume(ctx) {
 		return false
 	}
-	var checks sync.WaitGroup
-	defer checks.Wait()
-	checking, stopChecks := context.WithCancel(ctx)
-	defer stopChecks()
 	states, first := make(chan status), s.status
-	checks.Go(func() { s.follow(checking, first, states) })
+	defer background(ctx, func(ctx context.Context) { s.follow(ctx, first, states) })()
 	if s.isWarming {
 		s.sayReady(ctx, states)
 		return false
@@ -303,7 +299,7 @@ func (s *Service) hasMoved(ctx context.Context) bool {
 	if !s.entry.ip.IsValid() {
 		return false
 	}
-	ip, err := s.address(ctx)
+	ip, err := s.Address(ctx)
 	if err != nil || ip == s.entry.ip {
 		return false
 	}
@@ -339,16 +335,31 @@ func (s *Service) Listens(ctx context.Context) bool {
 // keepAlive sends heartbeats until stop is called, which waits for the last one. A refusal is tried again, too: somebody may put right
 // its cause, and the program works meanwhile.
 func (s *Service) keepAlive(ctx context.Context, r *client.Registration) (stop func()) {
-	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		if !s.awaitWritable(ctx) {
-			return
+	return background(context.WithoutCancel(ctx), func(ctx context.Context) {
+		if s.awaitWritable(ctx) {
+			_ = s.eventually(ctx, s.TTL/3, "register", func() error { return r.KeepAlive(ctx) }) // Failures are logged.
 		}
-		_ = s.eventually(ctx, s.TTL/3, "register", func() error { return r.KeepAlive(ctx) }) // Failures are logged.
-	}()
-	return func() { cancel(); <-ended }
+	})
+}
+
+// background runs f until ctx ends or stop is called, which waits for it.
+func background(ctx context.Context, f func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { f(ctx) })
+	return func() { cancel(); running.Wait() }
+}
+
+// read returns what the registry has at a key, and the zero value if it has nothing.
+func (s *Service) read(ctx context.Context, key string) (client.Node, error) {
+	switch resp, err := s.client.Get(ctx, key, client.GetOptions{}); {
+	case client.IsNotFound(err):
+		return client.Node{}, nil
+	case err != nil || resp.Node == nil:
+		return client.Node{}, err
+	default:
+		return *resp.Node, nil
+	}
 }
 
 // eventually calls f until it succeeds or ctx ends, with a pause after each failure, and returns its last error. It logs the first one.

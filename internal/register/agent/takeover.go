@@ -51,16 +51,13 @@ func (s *Service) checkTakeover(ctx context.Context, state pool.State) error {
 func (s *Service) workingEntry(ctx context.Context) (client.Node, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*dialTimeout) // The first node may be dead.
 	defer cancel()
-	resp, err := s.client.Get(ctx, s.entry.key, client.GetOptions{})
-	if client.IsNotFound(err) {
-		return client.Node{}, nil
-	}
-	if err != nil || resp.Node == nil {
+	present, err := s.read(ctx, s.entry.key)
+	if err != nil {
 		return client.Node{}, err
 	}
-	server, _ := hoststate.Parse(resp.Node.Value)                                                                // An invalid value has no state.
-	if isRival := resp.Node.TTL > 0 && s.isOfOtherMachine(resp.Node.Value); isRival || server.State != pool.Up { // awaitKey waits for the other machine.
+	server, _ := hoststate.Parse(present.Value)                                                              // An invalid value has no state.
+	if isRival := present.TTL > 0 && s.isOfOtherMachine(present.Value); isRival || server.State != pool.Up { // awaitKey waits for the other machine.
 		return client.Node{}, nil
 	}
-	return *resp.Node, nil
+	return present, nil
 }

@@ -10,7 +10,6 @@ import (
 	"rollcall/internal/base/ownaddr"
 	"rollcall/internal/fleet/hoststate"
 	"rollcall/lbsync/pool"
-	"rollcall/registry/client"
 )
 
 // The methods in this file let another process than the agent judge a service that it has set up. They write nothing.
@@ -51,20 +50,17 @@ func (s *Service) Verify(ctx context.Context) (netip.AddrPort, error) {
 }
 
 func (s *Service) readOwn(ctx context.Context) (netip.AddrPort, error) {
-	resp, err := s.client.Get(ctx, s.entry.key, client.GetOptions{})
-	if client.IsNotFound(err) {
-		err = ErrNoEntry
-	}
+	present, err := s.read(ctx, s.entry.key)
 	if err != nil {
 		return netip.AddrPort{}, err
 	}
 	own, _ := hoststate.Parse(s.entry.value)
-	found, _ := hoststate.Parse(resp.Node.Value)
+	found, _ := hoststate.Parse(present.Value)
 	switch {
-	case s.isOfOtherMachine(resp.Node.Value) && !ownaddr.IsLocal(found.Addr.Addr()):
+	case s.isOfOtherMachine(present.Value) && !ownaddr.IsLocal(found.Addr.Addr()):
 		err = fmt.Errorf("the machine at %s has that key; on a clone, delete the files in %s and %s, and join with another --name",
-			addressIn(resp.Node.Value), filepath.Dir(s.TLS.Key), filepath.Join(filepath.Dir(s.TLS.CACert), "register.d"))
-	case found.Addr.Port() != own.Addr.Port() || found.State != pool.Up || resp.Node.TTL == 0:
+			addressIn(present.Value), filepath.Dir(s.TLS.Key), filepath.Join(filepath.Dir(s.TLS.CACert), "register.d"))
+	case found.Addr.Port() != own.Addr.Port() || found.State != pool.Up || present.TTL == 0:
 		err = ErrNoEntry
 	}
 	return found.Addr, err
