@@ -96,10 +96,7 @@ type filters struct {
 
 func (a *api) containers(ctx context.Context, all bool, wanted filters) (found []container, err error) {
 	wanted.Label = []string{serviceLabel}
-	text, err := json.Marshal(wanted)
-	if err != nil {
-		return nil, err
-	}
+	text, _ := json.Marshal(wanted) // Strings always have a JSON form.
 	err = a.get(ctx, fmt.Sprintf("/containers/json?all=%t&filters=%s", all, url.QueryEscape(string(text))), &found)
 	return found, err
 }

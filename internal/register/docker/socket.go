@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -39,8 +40,6 @@ func (m *mountedSocket) learn(ctx context.Context, a *api) {
 	if id == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
 	own, _ := a.inspect(ctx, string(id[1]))
 	for _, mount := range own.Mounts {
 		if isSameSocket(mount.Destination, m.path) && slices.Contains([]string{"always", "unless-stopped"}, own.HostConfig.RestartPolicy.Name) {
@@ -66,9 +65,7 @@ func (m *mountedSocket) needsRestart() bool {
 	sockets, _ := os.ReadFile(m.proc + "/net/unix")
 	for line := range strings.Lines(string(sockets)) {
 		if fields := strings.Fields(line); len(fields) == 8 && fields[3] == listening && m.source != "" && isSameSocket(fields[7], m.source) {
-			if m.replacedSince.IsZero() {
-				m.replacedSince = time.Now()
-			}
+			m.replacedSince = cmp.Or(m.replacedSince, time.Now())
 			return time.Since(m.replacedSince) >= m.delay
 		}
 	}

@@ -258,7 +258,7 @@ func (q *Queue) warm(ctx context.Context, e event) (problem string, err error) {
 
 // hold keeps the lock of a message until ctx ends.
 func (q *Queue) hold(ctx context.Context, m types.Message) {
-	for sleep.For(ctx, q.Lock/3); ctx.Err() == nil; sleep.For(ctx, q.Lock/3) {
+	for sleep.For(ctx, q.Lock/3) {
 		q.lock(ctx, m, q.Lock)
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"rollcall/internal/fleet/routing"
 	"rollcall/internal/register/hooks"
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/follow"
 	"rollcall/registry/client"
 )
 
@@ -153,10 +154,7 @@ func (s *service) set(all []endpointSlice) {
 		s.noteEnded(*previous, all)
 	}
 	s.changedAt = time.Now()
-	select {
-	case s.changed <- struct{}{}:
-	default: // The group looks soon.
-	}
+	follow.Wake(s.changed)
 }
 
 // noteEnded records the terminating pods that have left their slices. Other pods leave while they run: when a selector or a label changes,

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"rollcall/internal/base/faults"
-	"rollcall/lbsync/timing"
+	"rollcall/internal/base/sleep"
 )
 
 // lostAfter is how long a process may be without a listing before it has lost the API.
@@ -43,7 +43,7 @@ func (v *view) run(ctx context.Context, api *API, namespace string) {
 			v.mu.Unlock()
 		}
 		v.expectListing(ctx)
-		timing.Sleep(watching, time.Second-time.Since(began))
+		sleep.For(watching, time.Second-time.Since(began))
 		stop()
 	}
 }
