@@ -23,6 +23,7 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 
 	"rollcall/internal/base/reread"
+	"rollcall/internal/base/sleep"
 	"rollcall/internal/base/yamlfile"
 	"rollcall/internal/security/enroll"
 	"rollcall/internal/security/tlsfiles"
@@ -168,8 +169,6 @@ func (c *Control) Run(ctx context.Context) {
 	var group sync.WaitGroup
 	defer group.Wait()
 	running := map[*issuer]context.CancelFunc{}
-	tick := time.NewTicker(readInterval)
-	defer tick.Stop()
 	for ; ; c.file.Reread(false) {
 		issuers := slices.Collect(maps.Values(c.current.Load().issuers))
 		for i, stop := range running {
@@ -185,13 +184,8 @@ func (c *Control) Run(ctx context.Context) {
 				group.Go(func() { i.run(own) })
 			}
 		}
-		select {
-		case <-ctx.Done():
-			for _, stop := range running {
-				stop()
-			}
+		if !sleep.For(ctx, readInterval) {
 			return
-		case <-tick.C:
 		}
 	}
 }

@@ -9,10 +9,10 @@ import (
 	"strings"
 
 	"rollcall/internal/base/ownaddr"
+	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/route"
 	"rollcall/internal/security/enroll"
 	"rollcall/internal/security/pki"
-	"rollcall/lbsync/pool"
 	"rollcall/registry"
 	"rollcall/registry/httpapi"
 )
@@ -189,8 +189,7 @@ func (c *caller) MayWrite(w httpapi.Write) error {
 
 // owns tells whether the value of a write is an address of the caller's.
 func (c *caller) owns(w httpapi.Write) bool {
-	const anyPort = 1
-	server, err := pool.ParseValue(w.Value, anyPort)
+	server, err := hoststate.Parse(w.Value)
 	if err != nil || server.Host != "" {
 		return false
 	}

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -70,9 +71,7 @@ func (c *issuerConfig) complete() error {
 		instance, address = []string{awsClaims, "ec2_source_instance_arn"}, []string{awsClaims, "ec2_instance_source_private_ipv4"}
 	case "gcp":
 		instance = []string{"google", "compute_engine", "instance_name"}
-		if c.URL == "" {
-			c.URL = "https://accounts.google.com"
-		}
+		c.URL = cmp.Or(c.URL, "https://accounts.google.com")
 	case "kubernetes":
 		instance = []string{"kubernetes.io", "pod", "name"}
 	case "oidc":

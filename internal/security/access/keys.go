@@ -24,6 +24,7 @@ import (
 	"rollcall/internal/base/atomicfile"
 	"rollcall/internal/base/smallfile"
 	"rollcall/internal/base/text"
+	"rollcall/lbsync/follow"
 )
 
 // newIssuer returns an issuer with the keys that were kept in a directory.
@@ -242,15 +243,10 @@ func (i *issuer) has(key string, now time.Time) bool {
 func (i *issuer) keysFor(ctx context.Context, id string) ([]jose.JSONWebKey, error) {
 	keys, next := i.known(id)
 	if len(keys) == 0 && next != nil {
-		select {
-		case i.ask <- struct{}{}:
-		default: // Another request has asked.
-		}
-		wait := time.NewTimer(keysWait)
-		defer wait.Stop()
+		follow.Wake(i.ask)
 		select {
 		case <-next:
-		case <-wait.C:
+		case <-time.After(keysWait):
 		case <-ctx.Done():
 		}
 		keys, _ = i.known(id)

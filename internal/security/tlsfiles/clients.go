@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -148,16 +149,14 @@ func (i *identity) verify(state *tls.ConnectionState, now time.Time) (time.Time,
 	if err != nil {
 		return time.Time{}, fmt.Errorf("client certificate: %w", err)
 	}
-	return endOf(chains[0]), nil
+	firstToExpire := slices.MinFunc(chains[0], func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
+	return firstToExpire.NotAfter, nil
 }
 
-// endOf is when the first certificate of a chain expires.
-func endOf(chain []*x509.Certificate) time.Time {
-	end := chain[0].NotAfter
-	for _, cert := range chain[1:] {
-		if cert.NotAfter.Before(end) {
-			end = cert.NotAfter
-		}
+// Recheck returns an error if the client certificate of a request in progress has expired, or its CA has been removed.
+func (k *Keeper) Recheck(r *http.Request) error {
+	if k == nil || k.cfg.ClientCA == "" {
+		return nil
 	}
-	return end
+	return k.admit(r, time.Now())
 }
