@@ -72,16 +72,13 @@ func (r Request) send(ctx context.Context, endpoints []string, dryRun bool) (*An
 	if err != nil {
 		return nil, err
 	}
-	body, err := json.Marshal(joinRequest{
+	req := joinRequest{
 		Token: r.Token.Text(), CSR: csr, Name: r.Name, Service: r.Service, AllServices: r.Service == "", Others: r.Others, Addresses: r.Addresses, DryRun: dryRun,
-	})
-	if err != nil {
-		return nil, err
 	}
 	conf := &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true, VerifyConnection: func(state tls.ConnectionState) error {
 		return verifyPinned(state.PeerCertificates, r.Token.Pin)
 	}}
-	return post(ctx, conf, endpoints, JoinPath, body)
+	return post(ctx, conf, endpoints, JoinPath, req)
 }
 
 // ErrWrongCA means that a server is not a node of the cluster that a token is for.
@@ -115,16 +112,16 @@ func CheckIn(ctx context.Context, files client.TLSFiles, endpoints []string) (*A
 }
 
 func (r checkInRequest) send(ctx context.Context, files client.TLSFiles, endpoints []string) (*Answer, error) {
-	conf, err1 := files.Config()
-	body, err2 := json.Marshal(r)
-	if err := errors.Join(err1, err2); err != nil {
+	conf, err := files.Config()
+	if err != nil {
 		return nil, err
 	}
-	return post(ctx, conf, endpoints, CheckInPath, body)
+	return post(ctx, conf, endpoints, CheckInPath, r)
 }
 
 // post returns the first answer. Nodes may differ in what they know, so a refusal is the result only if no node accepts.
-func post(ctx context.Context, conf *tls.Config, endpoints []string, path string, body []byte) (*Answer, error) {
+func post(ctx context.Context, conf *tls.Config, endpoints []string, path string, request any) (*Answer, error) {
+	body, _ := json.Marshal(request) // Strings and truth values always have a JSON form.
 	var refusal error
 	var failures []error
 	for i, queue := 0, slices.Clone(endpoints); i < len(queue); i++ {

@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/security/pki"
 	"rollcall/internal/security/tlsfiles"
-	"rollcall/lbsync/pool"
 	"rollcall/registry/httpapi"
 )
 
@@ -220,8 +220,7 @@ func (s *Service) checkEntry(id pki.Identity, known Machine, from netip.Addr) er
 			continue
 		}
 		for _, entry := range s.ledger.listOf(ServicesDir.Child(service), id.Name) {
-			const anyPort = 1
-			if server, err := pool.ParseValue(entry.Value, anyPort); err != nil || server.Addr.Addr() != from {
+			if server, err := hoststate.Parse(entry.Value); err != nil || server.Addr.Addr() != from {
 				return refuse(CodeNameTaken, "%s is registered with another address than %s; choose another --name, or stop that host. "+
 					"If it is this one, join at a node's address in the entry's network", entry.Key, from)
 			}

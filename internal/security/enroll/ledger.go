@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"rollcall/internal/security/pki"
+	"rollcall/lbsync/config"
 	"rollcall/registry"
 )
 
@@ -45,6 +46,17 @@ func (l ledger) listOf(dir registry.Key, host string) (own []registry.Listing) {
 func read[T Token | Machine | revocation](l ledger, key registry.Key) (record T, ok bool) {
 	value, ok := l.value(key)
 	return record, ok && json.Unmarshal([]byte(value), &record) == nil
+}
+
+// readAll returns the valid records of a directory whose keys' names begin with a prefix.
+func readAll[T Token | Machine](l ledger, dir registry.Key, prefix string) (all []T) {
+	for _, entry := range l.list(dir) {
+		var record T
+		if strings.HasPrefix(entry.Key.Name(), prefix) && json.Unmarshal([]byte(entry.Value), &record) == nil {
+			all = append(all, record)
+		}
+	}
+	return all
 }
 
 func write[T Machine | revocation](l ledger, key registry.Key, record T) error {
@@ -93,13 +105,8 @@ func (l ledger) token(s Secret, now time.Time) (Token, error) {
 }
 
 // tokens returns all records of tokens, the oldest first.
-func (l ledger) tokens() (all []Token) {
-	for _, entry := range l.list(tokensDir) {
-		var t Token
-		if json.Unmarshal([]byte(entry.Value), &t) == nil {
-			all = append(all, t)
-		}
-	}
+func (l ledger) tokens() []Token {
+	all := readAll[Token](l, tokensDir, "")
 	slices.SortFunc(all, func(a, b Token) int { return a.Created.Compare(b.Created) })
 	return all
 }
@@ -149,16 +156,7 @@ func (l ledger) isOnline(id string) bool {
 func (l ledger) setOnline(id string) error { return l.put(onlineDir.Child(id), "", onlineTTL) }
 
 // machines returns those whose key's name begins with a prefix.
-func (l ledger) machines(prefix string) []Machine {
-	var all []Machine
-	for _, entry := range l.list(machinesDir) {
-		var m Machine
-		if strings.HasPrefix(entry.Key.Name(), prefix) && json.Unmarshal([]byte(entry.Value), &m) == nil {
-			all = append(all, m)
-		}
-	}
-	return all
-}
+func (l ledger) machines(prefix string) []Machine { return readAll[Machine](l, machinesDir, prefix) }
 
 // replace revokes a machine whose name goes to another one.
 func (l ledger) replace(old Machine, now time.Time, lifetime time.Duration) error {
@@ -175,4 +173,46 @@ func (l ledger) replace(old Machine, now time.Time, lifetime time.Duration) erro
 
 func refuse(code Code, format string, args ...any) error {
 	return &RefusedError{Code: code, Message: fmt.Sprintf(format, args...)}
+}
+
+// defaultServices returns the service to which a new load balancer sends requests without a route: that of the first load balancer, or else
+// that of "registry init". If the cluster has no record of either, it returns all services that could be meant.
+func (l ledger) defaultServices() (names []string) {
+	if name, exists := l.value(serviceKey); exists {
+		return []string{name}
+	}
+	for _, t := range l.tokens() {
+		if t.Description == InitDescription && len(t.Services) > 0 {
+			return t.Services[:1]
+		}
+	}
+	for _, dir := range l.list(ServicesDir) {
+		if config.IsServiceName(dir.Key.Name()) {
+			names = append(names, dir.Key.Name())
+		}
+	}
+	if slices.Sort(names); slices.Contains(names, "web") {
+		return []string{"web"}
+	}
+	return names
+}
+
+// suggestService tells a load balancer the cluster's service, unless its token has one.
+func (l ledger) suggestService(a *Answer) {
+	if len(a.Services) > 0 {
+		return
+	}
+	if names := l.defaultServices(); len(names) == 1 {
+		a.Services = names
+	} else {
+		a.Candidates = names
+	}
+}
+
+// noteService records the service of the first load balancer.
+func (l ledger) noteService(name string) error {
+	if _, exists := l.value(serviceKey); exists || !config.IsServiceName(name) || len(l.machines(string(pki.Balancer)+":")) > 0 {
+		return nil
+	}
+	return l.put(serviceKey, name, 0)
 }

@@ -68,7 +68,7 @@ func awaitFollowedDirs(ctx context.Context, r snapshot.Source) ([]string, error)
 // isServiceDir reports whether a directory has hosts. They leave an empty one behind, and settings have no TTL.
 func isServiceDir(ctx context.Context, c *client.Client, dir string, orEmpty bool) (bool, error) {
 	resp, err := c.Get(ctx, dir, client.GetOptions{})
-	if refusal, ok := errors.AsType[*client.Error](err); ok && (client.IsNotFound(err) || refusal.Code == client.CodeUnauthorized) {
+	if client.IsNotFound(err) || snapshot.IsDenied(err) {
 		return false, nil
 	}
 	if err != nil {

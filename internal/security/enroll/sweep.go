@@ -1,6 +1,7 @@
 package enroll
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strings"
@@ -47,9 +48,7 @@ func (s *Service) settle(holders map[string][]Machine, now time.Time) (err error
 		if len(machines) == 1 {
 			continue
 		}
-		if s.conflicts[name] = since[name]; since[name].IsZero() {
-			s.conflicts[name] = now
-		}
+		s.conflicts[name] = cmp.Or(since[name], now)
 		if now.Sub(s.conflicts[name]) < conflictGrace {
 			continue
 		}
