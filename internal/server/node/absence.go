@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/base/sleep"
 	"rollcall/internal/fleet/hoststate"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/reports"
@@ -27,31 +28,24 @@ type reporter struct {
 // noteAbsences writes into the registry which load balancers that are no members stop to report, until ctx ends, so that waits and the page
 // do not overlook them.
 func (n *Node) noteAbsences(ctx context.Context) {
-	tick := time.NewTicker(absenceInterval)
-	defer tick.Stop()
 	var before map[registry.Key]reporter
 	var decoded map[string]*reporter
-	for {
-		select {
-		case <-tick.C:
-			decoded = n.decodeReports(decoded)
-			n.decoded.Store(new(decoded))
-			now := reportersOf(decoded, before)
-			for key, r := range before {
-				if _, there := now[key]; !there && n.isMissed(r) {
-					r.Prefixes = strings.Join(r.prefixes, "\n")
-					n.noteAbsence(key, r.Absence)
-				}
+	for sleep.For(ctx, absenceInterval) {
+		decoded = n.decodeReports(decoded)
+		n.decoded.Store(new(decoded))
+		now := reportersOf(decoded, before)
+		for key, r := range before {
+			if _, there := now[key]; !there && n.isMissed(r) {
+				r.Prefixes = strings.Join(r.prefixes, "\n")
+				n.noteAbsence(key, r.Absence)
 			}
-			for _, file := range n.list(registry.Key(reports.AbsenceDir(config.DefaultReport))) {
-				if _, isBack := now[file.Key]; isBack {
-					_, _ = n.store.Delete(file.Key, registry.DeleteOptions{}) // Another node may have been faster.
-				}
-			}
-			before = now
-		case <-ctx.Done():
-			return
 		}
+		for _, file := range n.list(registry.Key(reports.AbsenceDir(config.DefaultReport))) {
+			if _, isBack := now[file.Key]; isBack {
+				_, _ = n.store.Delete(file.Key, registry.DeleteOptions{}) // Another node may have been faster.
+			}
+		}
+		before = now
 	}
 }
 

@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/url"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -31,13 +33,12 @@ func (c *Config) secretKeys() ([]registry.Key, error) {
 }
 
 // openAccess reads the rules and opens the audit log, where there are any.
-func (n *Node) openAccess() error {
-	secret, err := n.cfg.secretKeys()
-	if err != nil {
+func (n *Node) openAccess() (err error) {
+	if n.secret, err = n.cfg.secretKeys(); err != nil {
 		return err
 	}
 	if n.cfg.Access != "" {
-		options := access.Options{Rules: n.cfg.Access, Secret: secret, RecheckCertificate: n.tls.Recheck, Log: n.log}
+		options := access.Options{Rules: n.cfg.Access, Secret: n.secret, RecheckCertificate: n.tls.Recheck, Log: n.log}
 		options.HostRoutes = func() int { return access.CountHostRoutes(n.store) }
 		if n.cfg.DataDir != "" {
 			options.KeysDir = filepath.Join(n.cfg.DataDir, "issuers")
@@ -47,7 +48,7 @@ func (n *Node) openAccess() error {
 		}
 	}
 	if n.cfg.AuditLog != "" {
-		if n.audit, err = audit.Open(n.cfg.AuditLog, secret, n.log); err != nil {
+		if n.audit, err = audit.Open(n.cfg.AuditLog, n.secret, n.log); err != nil {
 			return fmt.Errorf("--audit-log: %w", err)
 		}
 	}
@@ -71,12 +72,16 @@ func (n *Node) restrict(o *httpapi.Options) {
 	if n.access != nil {
 		o.Access = n.access
 	}
-	o.Audit = n.clients.Add
+	o.Audit = func(c httpapi.Change) {
+		n.clients.Add(c)
+		n.addToAudit(c)
+	}
+}
+
+// addToAudit writes a change into the audit log, if there is one.
+func (n *Node) addToAudit(c httpapi.Change) {
 	if n.audit != nil {
-		o.Audit = func(c httpapi.Change) {
-			n.clients.Add(c)
-			n.audit.Add(c)
-		}
+		n.audit.Add(c)
 	}
 }
 
@@ -87,7 +92,7 @@ func (n *Node) protect(h http.Handler) http.Handler {
 	}
 	return n.tls.Protect(h, func(w http.ResponseWriter, err error) {
 		n.refused.Add(1)
-		refuseClient(w, err)
+		httpapi.Unauthorized(w, err, 0)
 	})
 }
 
@@ -119,4 +124,38 @@ func (n *Node) accessCollectors() (all []prometheus.Collector) {
 		all = append(all, metrics.NewAuditCollector(n.audit.Lost))
 	}
 	return all
+}
+
+// The response headers of /readyz?access=true, by which "registry status" compares the nodes. Package client reads them.
+const (
+	// rulesHeader has the fingerprint of the rules, or "none".
+	rulesHeader = "X-Rollcall-Rules"
+	// secretPrefixHeader has one value for each secret prefix.
+	secretPrefixHeader = "X-Rollcall-Secret-Prefix" //nolint:gosec // It is the name of a header.
+)
+
+// describeAccess adds those headers for callers that may read.
+func (n *Node) describeAccess(next http.Handler) http.Handler {
+	var prefixes []string
+	for _, key := range slices.Compact(slices.Sorted(slices.Values(n.secret))) {
+		prefixes = append(prefixes, (&url.URL{Path: string(key)}).EscapedPath())
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/readyz" && r.URL.Query().Has("access") {
+			if rules, mayRead := n.rulesFor(r); mayRead { //nolint:contextcheck // The request has the context.
+				w.Header()[rulesHeader], w.Header()[secretPrefixHeader] = []string{rules}, prefixes
+			}
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// rulesFor returns the value of rulesHeader, and reports whether the sender of a request may see it.
+func (n *Node) rulesFor(r *http.Request) (rules string, mayRead bool) {
+	if n.access == nil {
+		_, err := tlsfiles.ClientCertificate(r)
+		return "none", err == nil
+	}
+	caller, err := n.access.Identify(r)
+	return n.access.Fingerprint(), err == nil && caller.MayRead(registry.Root, false) == nil
 }

@@ -151,13 +151,14 @@ func (c *GossipConfig) isOn() bool { return len(c.Join) > 0 || c.Listen != "" }
 
 // validate refuses addresses that cannot be, and flags without effect.
 func (c *GossipConfig) validate() error {
-	if c.Cluster == "" {
-		c.Cluster = DefaultCluster
-	}
-	if !c.isOn() {
-		if flag := cmp.Or(given("--gossip-key-file", c.KeyFile), given("--gossip-advertise", c.Advertise)); flag != "" {
-			return fmt.Errorf("%s: has no effect without --join or --gossip-listen", flag)
-		}
+	c.Cluster = cmp.Or(c.Cluster, DefaultCluster)
+	switch {
+	case c.isOn():
+	case c.KeyFile != "":
+		return errors.New("--gossip-key-file: has no effect without --join or --gossip-listen")
+	case c.Advertise != "":
+		return errors.New("--gossip-advertise: has no effect without --join or --gossip-listen")
+	default:
 		return nil
 	}
 	c.Listen = cmp.Or(c.Listen, DefaultGossipListen)
@@ -175,20 +176,11 @@ func (c *GossipConfig) validate() error {
 	return nil
 }
 
-func given(flag, value string) string {
-	if value == "" {
-		return ""
-	}
-	return flag
-}
-
 // checkHostPort refuses what is no HOST:PORT; an empty address is none.
 func checkHostPort(flag, addr string) error {
 	if addr == "" {
 		return nil
 	}
-	if _, _, err := net.SplitHostPort(addr); err != nil {
-		return fmt.Errorf("%s: %w", flag, err)
-	}
-	return nil
+	_, _, err := net.SplitHostPort(addr)
+	return named(flag, err)
 }

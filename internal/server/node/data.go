@@ -61,7 +61,7 @@ func openData(cfg *Config, log *slog.Logger) (_ *data, err error) {
 // openJournal opens the journal, an empty one if all is to come from other nodes.
 func (d *data) openJournal(cfg *Config) (err error) {
 	if cfg.Resync || d.isResyncing() {
-		if !cfg.Gossip.isOn() || len(cfg.Gossip.Join) == 0 {
+		if len(cfg.Gossip.Join) == 0 {
 			return fmt.Errorf("data directory %s: an unfinished resync needs other nodes; start with --join, or restore a backup into an empty directory",
 				d.dir)
 		}

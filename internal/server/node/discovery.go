@@ -30,8 +30,7 @@ func discovery(store *registry.Store, ready func() error) http.HandlerFunc {
 			return
 		}
 		if err := ready(); err != nil {
-			w.Header().Set("Retry-After", "1")
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			unavailable(w, err)
 			return
 		}
 		if err := mayDiscover(r); err != nil {

@@ -10,7 +10,6 @@ import (
 
 	"rollcall/internal/base/smallfile"
 	"rollcall/internal/security/enroll"
-	"rollcall/registry/httpapi"
 )
 
 // validateEnroll refuses a CA key without what its certificates need.
@@ -57,10 +56,7 @@ func (n *Node) openEnroll() error {
 	}
 	o := enroll.Options{
 		CA: ca, Lifetime: n.cfg.CertLifetime, Cert: n.cfg.TLS.Cert, Hosts: hostsOf(n.cfg.Advertise), Store: n.store, Log: n.log,
-		Ready: n.readyToEnroll, Members: n.enrollMembers, Cluster: n.cfg.sharedByNodes, Audit: func(httpapi.Change) {},
-	}
-	if n.audit != nil {
-		o.Audit = n.audit.Add
+		Ready: n.readyToEnroll, Members: n.enrollMembers, Cluster: n.cfg.sharedByNodes, Audit: n.addToAudit,
 	}
 	n.enroll = enroll.NewService(o)
 	n.access.Trust(n.enroll)

@@ -46,24 +46,19 @@ type hosts struct {
 
 // openHosts makes what the parts of this process ask. What they change is in the audit log, too.
 func (n *Node) openHosts() {
-	audit := func(httpapi.Change) {}
-	if n.audit != nil {
-		audit = n.audit.Add
-	}
 	n.inside = httpapi.New(n.store, httpapi.Options{Name: n.cfg.Name, Refuse: n.synced, Audit: func(c httpapi.Change) {
 		c.Caller = "this node"
-		audit(c)
+		n.addToAudit(c)
 	}})
 	n.hosts = &hosts{
-		machines: n.Machines(), ready: n.synced, audit: audit, patience: patience,
+		machines: n.Machines(), ready: n.synced, audit: n.addToAudit, patience: patience,
 		tasks: make(chan func(context.Context)), stopped: make(chan struct{}),
 	}
 }
 
 // Machines returns the machines that are registered at this node.
 func (n *Node) Machines() *machines.Machines {
-	secret, _ := n.cfg.secretKeys() // openAccess has refused others.
-	return &machines.Machines{Client: n.Client(), Reports: config.DefaultReport, Elsewhere: n.reportsElsewhere, Secret: secret, Log: n.log}
+	return &machines.Machines{Client: n.Client(), Reports: config.DefaultReport, Elsewhere: n.reportsElsewhere, Secret: n.secret, Log: n.log}
 }
 
 // run does what clients ask for until ctx ends. What is not done then, another call at another node finishes.

@@ -87,17 +87,13 @@ func (c *Config) fitConnections(log *slog.Logger) {
 // ofClients returns the limits of the client port.
 func (c *Limits) ofClients() httpapi.ClientLimitOptions {
 	clients := c.Clients
-	if clients.Answers == 0 {
-		clients.Answers = min(maxAnswers, debug.SetMemoryLimit(-1)/4)
-	}
+	clients.Answers = cmp.Or(clients.Answers, min(maxAnswers, debug.SetMemoryLimit(-1)/4))
 	return clients
 }
 
 // ofStore returns the limits of the node's store.
 func (c *Limits) ofStore(maxBody int64) registry.Limits {
 	l := c.Store
-	if l.Value == 0 {
-		l.Value = int(min(maxBody, math.MaxInt))
-	}
+	l.Value = cmp.Or(l.Value, int(min(maxBody, math.MaxInt)))
 	return l
 }

@@ -5,6 +5,8 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
+
+	"rollcall/internal/base/sleep"
 )
 
 const (
@@ -19,17 +21,10 @@ const (
 // giveMemoryBack gives free memory back to the system whenever the node has worked and is idle. Go itself would do so minutes later, and
 // only in part.
 func giveMemoryBack(ctx context.Context) {
-	ticker := time.NewTicker(memoryInterval)
-	defer ticker.Stop()
 	var use memoryUse
-	for {
-		select {
-		case <-ticker.C:
-			if use.isWorthFreeing(allocated()) {
-				debug.FreeOSMemory()
-			}
-		case <-ctx.Done():
-			return
+	for sleep.For(ctx, memoryInterval) {
+		if use.isWorthFreeing(allocated()) {
+			debug.FreeOSMemory()
 		}
 	}
 }

@@ -45,6 +45,7 @@ type Node struct {
 	access       *access.Control  // nil without rules
 	enroll       *enroll.Service  // nil without the CA key
 	audit        *audit.Log       // nil without an audit log
+	secret       []registry.Key   // the directories of SecretPrefix
 	elsewhere    elsewhere
 	clients      why.Clients                          // who has made the latest changes here
 	debug        net.Listener                         // nil without pprof
@@ -222,10 +223,9 @@ func (n *Node) newHandler(version string) (http.Handler, error) {
 }
 
 func (n *Node) newPage(version string, members func() []httpapi.Member, api http.HandlerFunc) http.Handler {
-	secret, _ := n.cfg.secretKeys() // openAccess has refused others.
 	elsewhere := func() []string { return n.elsewhere.get(n.store, pageSearchPeriod) }
 	return page.New(page.Options{
-		Name: n.cfg.Name, URLs: n.cfg.Advertise, Members: members, Store: n.store, API: api, Reports: config.DefaultReport, Secret: secret, Ready: n.synced,
+		Name: n.cfg.Name, URLs: n.cfg.Advertise, Members: members, Store: n.store, API: api, Reports: config.DefaultReport, Secret: n.secret, Ready: n.synced,
 		Version: version, Elsewhere: elsewhere,
 		Notes:  func(key registry.Key) []client.Note { return why.Notes(n.store, &n.clients, elsewhere(), key) },
 		Writer: func(key registry.Key) string { return n.clients.Writer(n.store, key) },

@@ -9,7 +9,6 @@ import (
 	"strconv"
 
 	"rollcall/internal/base/ownaddr"
-	"rollcall/registry/httpapi"
 )
 
 func debugHandler() http.Handler {
@@ -43,6 +42,3 @@ func warnOfPlainURLs(urls []string, log *slog.Logger) {
 		}
 	}
 }
-
-// refuseClient answers a client without a valid certificate.
-func refuseClient(w http.ResponseWriter, err error) { httpapi.Unauthorized(w, err, 0) }
