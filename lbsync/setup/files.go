@@ -3,7 +3,6 @@ package setup
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -69,21 +68,20 @@ func (f *ownFile) beside(word string) string {
 	return filepath.Join(filepath.Dir(f.path), fmt.Sprintf(".%s.%s-lbsync", filepath.Base(f.path), word))
 }
 
-// A newFile is one to write.
-type newFile struct {
-	path, text string
-	mode       fs.FileMode
-}
-
-func (f newFile) write() error {
-	if err := os.MkdirAll(filepath.Dir(f.path), 0o755); err != nil {
-		return err
+// writeFiles writes them in their order, with their directories.
+func writeFiles(files []File) error {
+	for _, f := range files {
+		if err := os.MkdirAll(filepath.Dir(f.Path), 0o755); err != nil {
+			return err
+		}
+		if err := atomicfile.WriteBytes(f.Path, f.Content); err != nil {
+			return err
+		}
+		if err := os.Chmod(f.Path, f.Mode); err != nil {
+			return err
+		}
 	}
-	err := atomicfile.Write(f.path, func(w io.Writer) error { _, err := io.WriteString(w, f.text); return err })
-	if err != nil {
-		return err
-	}
-	return os.Chmod(f.path, f.mode)
+	return nil
 }
 
 // mustBeNew returns an error if a file exists that a text would replace. An empty one has nothing to lose, and one with the same text

@@ -46,9 +46,7 @@ func (s *freshSite) missingFiles(service haproxyService) (files []File, err erro
 			files = append(files, File{f.path, []byte(texts[f]), f.mode})
 		}
 	}
-	for _, f := range firstMap(s.routesMap) {
-		files = append(files, File{f.path, []byte(f.text), f.mode})
-	}
+	files = firstMap(s.routesMap)
 	add(s.frontend)
 	add(s.pools)
 	files = append(files, service.changedFile()...)

@@ -101,16 +101,12 @@ func (s haproxyService) loading(paths ...string) haproxyService {
 	return s
 }
 
-// changedFile returns the service's file with the options appended, or nothing if it has them.
+// changedFile appends the options to the service's file, and returns that. It returns nothing if the file has them.
 func (s haproxyService) changedFile() []File {
 	if s.file == nil || s.options == s.inFile {
 		return nil
 	}
-	text := s.file.text
-	if text != "" && !strings.HasSuffix(text, "\n") {
-		text += "\n"
-	}
-	text += "\n# Added by Rollcall: load the frontend and lbsync's backends. This overrides any " + s.variable + " above.\n" +
-		s.variable + "=" + s.quote + s.options + s.quote + "\n"
-	return []File{{s.file.path, []byte(text), s.file.mode}}
+	s.file.appendText("\n# Added by Rollcall: load the frontend and lbsync's backends. This overrides any " + s.variable + " above.\n" +
+		s.variable + "=" + s.quote + s.options + s.quote + "\n")
+	return []File{{s.file.path, []byte(s.file.changed()), s.file.mode}}
 }

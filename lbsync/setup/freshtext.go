@@ -49,14 +49,7 @@ func (p *freshProposal) text() string {
 	return b.String() + "\n"
 }
 
-func (p *freshProposal) write() error {
-	for _, f := range p.Files {
-		if err := (newFile{f.Path, string(f.Content), f.Mode}).write(); err != nil {
-			return err
-		}
-	}
-	return nil
-}
+func (p *freshProposal) write() error { return writeFiles(p.Files) }
 
 func (p *freshProposal) nextSteps() string {
 	words := slices.Clone(p.Command)

@@ -138,7 +138,7 @@ func (p *proposal) complete(ctx context.Context) error {
 		f.text = string(text)
 	}
 	for _, f := range p.newFiles() {
-		if err := mustBeNew(f.path, f.text); err != nil {
+		if err := mustBeNew(f.Path, string(f.Content)); err != nil {
 			return err
 		}
 	}
@@ -172,18 +172,18 @@ func (p *proposal) check(ctx context.Context) (err error) {
 }
 
 // newFiles are those to write. lbsync.yaml is the last, so that a run that could not write it may be repeated.
-func (p *proposal) newFiles() (files []newFile) {
+func (p *proposal) newFiles() (files []File) {
 	mode := fs.FileMode(0o644) // Nobody may read the operator's lines here who may not read them there.
 	for _, f := range p.sources {
 		mode &= f.mode | 0o600
 	}
 	for _, f := range p.changedFiles() {
-		files = append(files, newFile{f.before(), f.text, f.mode}, newFile{f.after(), f.changed(), f.mode})
+		files = append(files, File{f.before(), []byte(f.text), f.mode}, File{f.after(), []byte(f.changed()), f.mode})
 	}
 	for _, f := range p.Files {
-		files = append(files, newFile{f.Path, f.text, mode})
+		files = append(files, File{f.Path, []byte(f.text), mode})
 	}
-	return append(append(files, firstMap(p.routesMap())...), newFile{p.ConfigPath, p.config, mode})
+	return append(append(files, firstMap(p.routesMap())...), File{p.ConfigPath, []byte(p.config), mode})
 }
 
 // routesMap returns the path of HAProxy's map, or "".
@@ -205,10 +205,8 @@ func (p *proposal) changedFiles() (changed []*ownFile) {
 }
 
 func (p *proposal) write() error {
-	for _, f := range p.newFiles() {
-		if err := f.write(); err != nil {
-			return err
-		}
+	if err := writeFiles(p.newFiles()); err != nil {
+		return err
 	}
 	for _, f := range p.Files {
 		if err := configfile.SavePools("", f.Path, f.pools()); err != nil {

@@ -229,9 +229,9 @@ func withEmptyMap(text, routesMap, dir string) (string, error) {
 }
 
 // firstMap returns the map without routes, unless there is a map or no need for one.
-func firstMap(path string) []newFile {
+func firstMap(path string) []File {
 	if _, err := os.Stat(path); path == "" || err == nil {
 		return nil
 	}
-	return []newFile{{path, haproxy.MapHeader, 0o644}}
+	return []File{{path, []byte(haproxy.MapHeader), 0o644}}
 }

@@ -22,7 +22,7 @@ func (p *proposal) text() string {
 		fmt.Fprintf(&b, "\nNew file %s, with the current servers:\n\n%s", f.Path, indent(f.text))
 	}
 	for _, f := range firstMap(p.routesMap()) {
-		fmt.Fprintf(&b, "\nNew file %s:\n\n%s", f.path, indent(f.text))
+		fmt.Fprintf(&b, "\nNew file %s:\n\n%s", f.Path, indent(string(f.Content)))
 	}
 	b.WriteString("\nChanges to apply later, after your servers are registered:\n\n")
 	for _, f := range p.changedFiles() {
