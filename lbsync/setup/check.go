@@ -16,6 +16,18 @@ import (
 // checkTimeout bounds each check by the balancer.
 const checkTimeout = 10 * time.Second
 
+// checkDir begins the name of the directory for a check.
+const checkDir = "rollcall-init-"
+
+// inCheckDir gives a check a directory of its own, and removes that afterwards.
+func inCheckDir(check func(dir string) error) error {
+	dir, err := os.MkdirTemp("", checkDir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(check(dir), os.RemoveAll(dir))
+}
+
 // A refusal is what a balancer finds wrong first. Place is the file and the line, if it tells them. Output has all faults.
 type refusal struct{ place, fault, output string }
 

@@ -17,7 +17,6 @@ import (
 	"rollcall/internal/base/text"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/haproxy"
-	"rollcall/lbsync/haproxy/launch"
 	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
 )
@@ -150,14 +149,8 @@ func (s *freshSite) readConfigs() (err error) {
 			s.configs = append(s.configs, path)
 		}
 	}
-	for _, path := range launch.Expand(s.configs, "") {
-		file, err := readOwn(path)
-		if err != nil {
-			return err
-		}
-		s.own = append(s.own, file)
-	}
-	return nil
+	s.own, err = readLoaded(s.configs)
+	return err
 }
 
 func (s *freshSite) checkFresh() error {
@@ -191,7 +184,7 @@ func (s *freshSite) plan(ctx context.Context) (*FreshPlan, error) {
 		return nil, err
 	}
 	if len(files) > 0 {
-		if err := s.check(ctx, files); err != nil {
+		if err := inCheckDir(func(dir string) error { return s.check(ctx, dir, files) }); err != nil {
 			return nil, err
 		}
 	}
@@ -225,20 +218,8 @@ func (s *freshSite) findRoutesMap(ctx context.Context) string {
 	return path
 }
 
-// checkCommand returns the command that checks the operator's files, and others after them.
-func (s *freshSite) checkCommand(others ...string) config.Command {
-	check := (&haproxySite{configs: s.configs}).check(others...)
-	check[0] = s.program
-	return check
-}
-
-// check has HAProxy check its configuration as it will be, with temporary copies of the new files.
-func (s *freshSite) check(ctx context.Context, files []File) (err error) {
-	dir, err := os.MkdirTemp("", checkDir)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+// check has HAProxy check its configuration as it will be, with temporary copies of the new files in dir.
+func (s *freshSite) check(ctx context.Context, dir string, files []File) error {
 	paths := []string{s.frontend.path, s.pools.path}
 	texts := map[string]string{s.frontend.path: s.frontend.text}
 	for _, f := range files {
@@ -254,7 +235,7 @@ func (s *freshSite) check(ctx context.Context, files []File) (err error) {
 			return err
 		}
 	}
-	err = run(ctx, append(s.checkCommand(paths...), loud))
+	err := run(ctx, append(checkCommand(s.program, s.configs, paths...), loud))
 	if r, is := errors.AsType[refusal](err); is {
 		return fmt.Errorf("HAProxy rejects the resulting configuration: %s", copies.ReplaceAllString(r.place+r.fault, ""))
 	}

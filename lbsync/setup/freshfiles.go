@@ -61,7 +61,7 @@ func (s *freshSite) render(name string, service haproxyService) (string, error) 
 		"Endpoints": s.Endpoints, "Name": s.Name, "TLS": s.TLS, "TokenFile": s.tokenFile, "StateDir": s.StateDir,
 		"Header": frontendHeader, "Bind": s.Bind, "IPv6Bind": s.ipv6Bind,
 		"Service": s.Service, "Others": names{s.Service: true}.free("others"), "Dir": servicesDir,
-		"Frontend": s.frontend.path, "Pools": s.pools.path, "Check": s.checkCommand(s.frontend.path, "{file}"),
+		"Frontend": s.frontend.path, "Pools": s.pools.path, "Check": checkCommand(s.program, s.configs, s.frontend.path, "{file}"),
 		"RuntimeSocket": s.runtimeSocket(), "AddsSocket": findSocket(s.own) == "", "MasterSocket": masterSocketOf(service.args()),
 		"AddsHardStop": !s.hasHardStop(), "AddsTunnel": !s.hasTunnelTimeout(),
 		"Map": s.routesMap, "Lookups": lookups, "Choices": choices, "Unavailable": haproxy.Unavailable,

@@ -39,10 +39,11 @@ func proposeHAProxy(ctx context.Context, o Options, left map[string]string) (*pr
 	if err != nil {
 		return nil, err
 	}
-	if err := checkOwn(ctx, o.File, append(site.check(), loud)); err != nil {
+	if err := checkOwn(ctx, o.File, append(checkCommand("haproxy", site.configs), loud)); err != nil {
 		return nil, err
 	}
-	p := &proposal{Kind: "haproxy", Source: o.File, ConfigPath: o.Config, connection: o.connection(), sources: site.files, Check: site.check("{file}")}
+	p := &proposal{Kind: "haproxy", Source: o.File, ConfigPath: o.Config, connection: o.connection(), sources: site.files}
+	p.Check = checkCommand("haproxy", site.configs, "{file}")
 	all := sectionsOf(site.files)
 	site.propose(ctx, p, all, left)
 	if len(p.Services) == 0 {
@@ -98,14 +99,20 @@ func readHAProxy(o Options) (*haproxySite, error) {
 	loaded := slices.Concat(l.Configs, site.extra)
 	site.loadsPools = slices.Contains(loaded, poolsPath(o.File)) || slices.Contains(loaded, filepath.Dir(o.File))
 	site.configs = slices.DeleteFunc(slices.Clone(site.configs), func(path string) bool { return path == poolsPath(o.File) }) // It is lbsync's.
-	for _, path := range launch.Expand(site.configs, "") {
+	site.files, err = readLoaded(site.configs)
+	return site, err
+}
+
+// readLoaded reads the files that HAProxy loads from some paths, which may be directories.
+func readLoaded(configs []string) (files []*ownFile, err error) {
+	for _, path := range launch.Expand(configs, "") {
 		file, err := readOwn(path)
 		if err != nil {
 			return nil, err
 		}
-		site.files = append(site.files, file)
+		files = append(files, file)
 	}
-	return site, nil
+	return files, nil
 }
 
 // valuesOf returns what follows an argument such as -f, each time.
@@ -187,10 +194,10 @@ func (s *haproxySite) loadPools(p *proposal) {
 	p.serviceFile, p.sources = s.service, append(p.sources, s.service)
 }
 
-// check returns the command that checks the operator's files, and others after them.
-func (s *haproxySite) check(others ...string) config.Command {
-	check := config.Command{"haproxy", "-c"}
-	for _, path := range slices.Concat(s.configs, others) {
+// checkCommand returns the command that checks the operator's files, and others after them.
+func checkCommand(program string, configs []string, others ...string) config.Command {
+	check := config.Command{program, "-c"}
+	for _, path := range slices.Concat(configs, others) {
 		check = append(check, "-f", path)
 	}
 	return check

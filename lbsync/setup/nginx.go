@@ -171,18 +171,17 @@ func (n *nginxSite) protectReloads(ctx context.Context, p *proposal) error {
 
 // nginxKnows reports whether nginx has a directive of the http block. The check ends at an unknown directive, before nginx opens any file.
 func nginxKnows(ctx context.Context, directive string) (known bool, err error) {
-	dir, err := os.MkdirTemp("", "rollcall-init-")
-	if err != nil {
-		return false, err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	const end = "end_of_check"
-	path := filepath.Join(dir, "nginx.conf")
-	if err := os.WriteFile(path, []byte("http { "+directive+" "+end+"; }\n"), 0o600); err != nil {
-		return false, err
-	}
-	if err := run(ctx, config.Command{"nginx", "-t", "-c", path}); isRefusal(err) {
-		return strings.Contains(err.Error(), end), nil
-	}
-	return false, ctx.Err()
+	err = inCheckDir(func(dir string) error {
+		path := filepath.Join(dir, "nginx.conf")
+		if err := os.WriteFile(path, []byte("http { "+directive+" "+end+"; }\n"), 0o600); err != nil {
+			return err
+		}
+		if r, isRefusal := errors.AsType[refusal](run(ctx, config.Command{"nginx", "-t", "-c", path})); isRefusal {
+			known = strings.Contains(r.fault, end)
+			return nil
+		}
+		return ctx.Err()
+	})
+	return known, err
 }

@@ -2,9 +2,9 @@ package setup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	_ "embed"
-	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -82,11 +82,7 @@ func (p *proposal) note(format string, args ...any) {
 
 // nothing is the error for a configuration for which lbsync can do nothing, with the reasons.
 func (p *proposal) nothing(usual string) error {
-	why := usual
-	if len(p.notes) > 0 {
-		why = strings.Join(p.notes, "; ")
-	}
-	return fmt.Errorf("%s has nothing that lbsync can manage: %s", p.Source, why)
+	return fmt.Errorf("%s has nothing that lbsync can manage: %s", p.Source, cmp.Or(strings.Join(p.notes, "; "), usual))
 }
 
 // A poolsFile is a file that lbsync is to keep, with the servers of today.
@@ -142,19 +138,11 @@ func (p *proposal) complete(ctx context.Context) error {
 			return err
 		}
 	}
-	return p.check(ctx)
+	return inCheckDir(func(dir string) error { return p.check(ctx, dir) })
 }
 
-// checkDir begins the name of the directory for a check.
-const checkDir = "rollcall-init-"
-
 // check has the balancer check lbsync's files in a directory of their own: with the operator's files as they are, and as they will be.
-func (p *proposal) check(ctx context.Context) (err error) {
-	dir, err := os.MkdirTemp("", checkDir)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+func (p *proposal) check(ctx context.Context, dir string) error {
 	for _, f := range p.Files {
 		if err := os.WriteFile(f.in(dir), []byte(f.text), 0o600); err != nil {
 			return err

@@ -76,5 +76,3 @@ var copies = regexp.MustCompile(`[^\s'"\[]*/` + checkDir + `\d+/(?:\d+-)?`)
 func (r refusal) reason() string {
 	return "the changed configuration would be invalid: " + strings.TrimRight(copies.ReplaceAllString(r.fault, ""), ".")
 }
-
-func isRefusal(err error) bool { _, is := errors.AsType[refusal](err); return is }
