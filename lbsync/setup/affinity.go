@@ -20,7 +20,7 @@ func hashLine(s *section) string {
 	if algorithm, _, _ := strings.Cut(s.value("balance"), "("); slices.Contains(even, algorithm) {
 		return ""
 	}
-	return strings.Join(about(s.Effective(), "balance").Words, " ")
+	return about(s.Effective(), "balance").Joined()
 }
 
 // twinOf returns another backend that has the same hash and one of the same machines, or nil. Clients may rely on getting the same machine from both.

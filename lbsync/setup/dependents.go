@@ -51,7 +51,7 @@ func dependentsOf(all []*section) dependents {
 	d := dependents{byName: map[string]haproxyconf.Line{}}
 	for _, s := range all {
 		for _, line := range s.Effective() {
-			text := strings.Join(line.Words, " ")
+			text := line.Joined()
 			for _, name := range append(namesUsed(s, line, text), trackedBackends(line)...) {
 				d.byName[name] = line
 			}
@@ -102,7 +102,7 @@ func trackedBackends(line haproxyconf.Line) (names []string) {
 
 // backends returns those that may get the requests of a section.
 func (s *section) backends() (names []string) {
-	if s.Kind() == "backend" || s.Kind() == "listen" {
+	if s.IsBackend() {
 		names = append(names, s.Name())
 	}
 	for _, line := range s.Effective() {

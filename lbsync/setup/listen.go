@@ -116,7 +116,7 @@ var ownBackend = regexp.MustCompile(`(^\s*acl\s+\S+\s+|\{\s+|%(?:\{[^}]*\})?\[|s
 // tarpitLine returns the row that keeps the delay of tarpit rules, or "". Its default is "timeout connect", which no frontend has.
 func (s *section) tarpitLine(indent string) string {
 	connect := about(s.Effective(), "timeout connect")
-	hasRule := slices.ContainsFunc(s.Lines, func(l haproxyconf.Line) bool { return len(l.Words) > 1 && l.Words[1] == "tarpit" })
+	hasRule := slices.ContainsFunc(s.Lines, func(l haproxyconf.Line) bool { return l.Argument() == "tarpit" })
 	if !hasRule || connect == nil || about(s.Effective(), "timeout tarpit") != nil {
 		return ""
 	}

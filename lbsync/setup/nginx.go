@@ -105,17 +105,19 @@ func servesUDP(stream *nginxconf.Directive, upstream string) bool {
 	})
 }
 
+// upstreams returns those of http or of stream.
+func (n *nginxSite) upstreams(kind string) (found []*nginxconf.Directive) {
+	for _, block := range n.Main.Find(kind) {
+		found = append(found, block.Find("upstream")...)
+	}
+	return found
+}
+
 // sharedUpstreams returns the upstreams whose text counts in both http and stream, by whatever path. One edit would change both.
 func (n *nginxSite) sharedUpstreams() map[*nginxconf.Directive]bool {
 	shared := map[*nginxconf.Directive]bool{}
-	upstreams := func(name string) (found []*nginxconf.Directive) {
-		for _, block := range n.Main.Find(name) {
-			found = append(found, block.Find("upstream")...)
-		}
-		return found
-	}
-	inHTTP := upstreams("http")
-	for _, a := range upstreams("stream") {
+	inHTTP := n.upstreams("http")
+	for _, a := range n.upstreams("stream") {
 		for _, b := range inHTTP {
 			if a.Start == b.Start && sameFile(a.File.Path, b.File.Path) {
 				shared[a], shared[b] = true, true

@@ -25,10 +25,10 @@ type computedRoute struct {
 
 // targetOf returns the backend that a line chooses, or "".
 func targetOf(line haproxyconf.Line) string {
-	if len(line.Words) < 2 || line.Words[0] != "use_backend" && line.Words[0] != "default_backend" {
+	if line.Words[0] != "use_backend" && line.Words[0] != "default_backend" {
 		return ""
 	}
-	return line.Words[1]
+	return line.Argument()
 }
 
 func isComputed(target string) bool { return strings.Contains(target, "%") }

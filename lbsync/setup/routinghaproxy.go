@@ -92,10 +92,10 @@ var finalActions = []string{"redirect", "return", "deny", "reject", "tarpit", "s
 
 // actionOf returns the action of an http-request rule, or "".
 func actionOf(line haproxyconf.Line) string {
-	if line.Words[0] != "http-request" || len(line.Words) < 2 {
+	if line.Words[0] != "http-request" {
 		return ""
 	}
-	return line.Words[1]
+	return line.Argument()
 }
 
 // isAllow reports whether a line can end the evaluation of the http-request rules, and let the request pass.

@@ -30,11 +30,9 @@ func (n *nginxSite) proposeRoutes(p *proposal) error {
 
 // upstreamNames returns those of the HTTP upstreams in some files, in lower case: nginx ignores it.
 func (n *nginxSite) upstreamNames(isIn func(path string) bool) (names []string) {
-	for _, http := range n.Main.Find("http") {
-		for _, upstream := range http.Find("upstream") {
-			if isIn(upstream.File.Path) {
-				names = append(names, strings.ToLower(upstream.Words[1]))
-			}
+	for _, upstream := range n.upstreams("http") {
+		if isIn(upstream.File.Path) {
+			names = append(names, strings.ToLower(upstream.Words[1]))
 		}
 	}
 	return names
@@ -142,13 +140,8 @@ func isRouteRule(d *nginxconf.Directive) bool {
 
 // checkCache returns why a cache could give one service's response for another, or "". The innermost block comes first.
 func checkCache(blocks ...*nginxconf.Directive) (why string) {
-	for _, block := range blocks {
-		if keys := block.Find("proxy_cache_key"); len(keys) > 0 {
-			if strings.Contains(keys[0].Words[1], "host") {
-				return ""
-			}
-			return "its proxy_cache_key has no host name, so services would share cached responses"
-		}
+	if keys, _ := nginxroutes.InForce("proxy_cache_key", blocks); keys != nil && !strings.Contains(keys[0].Words[1], "host") {
+		return "its proxy_cache_key has no host name, so services would share cached responses"
 	}
 	return ""
 }

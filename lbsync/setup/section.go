@@ -49,8 +49,8 @@ func (s *section) listens() bool { return about(s.Lines, "bind") != nil }
 
 // value returns the first argument of the last line about a subject, or "".
 func (s *section) value(subject string) string {
-	if line := about(s.Effective(), subject); line != nil && len(line.Words) > 1 {
-		return line.Words[1]
+	if line := about(s.Effective(), subject); line != nil {
+		return line.Argument()
 	}
 	return ""
 }

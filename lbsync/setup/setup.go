@@ -122,21 +122,15 @@ func propose(ctx context.Context, o Options) (offer, error) {
 			return p, err
 		}
 	}
-	p, err := proposeMove(ctx, o, isNginx)
+	proposeMove := proposeHAProxy
+	if isNginx {
+		proposeMove = proposeNginx
+	}
+	p, err := attempt(func(left map[string]string) (*proposal, error) { return proposeMove(ctx, o, left) }).withoutRefused()
 	if err == nil {
 		p.nameHosts(p.readEntries(ctx, o.Registry))
 	}
 	return p, err
-}
-
-// proposeMove makes a proposal for the backends that the operator has.
-func proposeMove(ctx context.Context, o Options, isNginx bool) (*proposal, error) {
-	return attempt(func(left map[string]string) (*proposal, error) {
-		if isNginx {
-			return proposeNginx(ctx, o, left)
-		}
-		return proposeHAProxy(ctx, o, left)
-	}).withoutRefused()
 }
 
 // findFile returns the absolute path of the operator's file: the first that the running HAProxy loads, or a usual one.

@@ -49,7 +49,7 @@ func (r *request) pass(p *proxy) *rule {
 
 // passBackend is pass for a backend, which may be nil.
 func (r *request) passBackend(p *proxy) *rule {
-	if p == nil || p.Head.Words[0] != "backend" {
+	if p == nil || p.Kind() != "backend" {
 		return nil
 	}
 	return r.pass(p)

@@ -23,7 +23,7 @@ func (f fate) isTaken() bool { return f.taker != nil && !f.toHTTPS }
 func (f fate) detail() string {
 	switch {
 	case !f.frontend.hasRoutes:
-		return f.taker.Place() + " takes its HTTPS requests; add the route rules to " + f.frontend.Head.Words[0] + " " + f.frontend.Name()
+		return f.taker.Place() + " takes its HTTPS requests; add the route rules to " + f.frontend.Kind() + " " + f.frontend.Name()
 	case f.taker.action == allow:
 		return f.taker.Place() + " skips the lookup of the route; move it below the lookups"
 	}

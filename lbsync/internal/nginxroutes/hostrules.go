@@ -1,6 +1,7 @@
 package nginxroutes
 
 import (
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -169,13 +170,9 @@ func (m headerMap) valueOf(host string) (value string, isKnown bool) {
 
 // rule returns the one that restricts the names with certain values. A variable as a value, such as one of geo, stands for "1".
 func (m headerMap) rule(restricts func(value string) bool) hostRule {
-	r := hostRule{directive: m.block, variable: arg(m.block, 1), restricts: func(host string) bool {
+	restrictsHost := func(host string) bool {
 		value, isKnown := m.valueOf(host)
 		return isKnown && restricts(variableForm.ReplaceAllString(value, "1"))
-	}}
-	for name := range m.values {
-		r.names = append(r.names, name)
 	}
-	slices.Sort(r.names)
-	return r
+	return hostRule{m.block, arg(m.block, 1), restrictsHost, slices.Sorted(maps.Keys(m.values))}
 }

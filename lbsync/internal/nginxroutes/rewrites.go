@@ -14,7 +14,7 @@ import (
 // SendsUpstreamName reports whether a location sends the upstream's name as Host. Blocks are the location and those around it, the
 // innermost first.
 func SendsUpstreamName(blocks ...*nginxconf.Directive) bool {
-	headers, _ := inForce("proxy_set_header", blocks)
+	headers, _ := InForce("proxy_set_header", blocks)
 	return !slices.ContainsFunc(headers, func(d *nginxconf.Directive) bool {
 		return strings.EqualFold(arg(d, 1), "host") && arg(d, 2) != "$proxy_host"
 	})
@@ -41,8 +41,8 @@ func upstreamOf(location *nginxconf.Directive) string {
 	return ""
 }
 
-// inForce returns the directives with a name that apply in the first block, and whether it inherits them.
-func inForce(name string, blocks []*nginxconf.Directive) (found []*nginxconf.Directive, areInherited bool) {
+// InForce returns the directives with a name that apply in the first block, and whether it inherits them.
+func InForce(name string, blocks []*nginxconf.Directive) (found []*nginxconf.Directive, areInherited bool) {
 	for i, block := range blocks {
 		if found := block.Find(name); len(found) > 0 {
 			return found, i > 0
@@ -54,7 +54,7 @@ func inForce(name string, blocks []*nginxconf.Directive) (found []*nginxconf.Dir
 // twins returns a line for any upstream in addition to each directive that has the name of one. A location with such a line inherits none,
 // so the inherited ones come first.
 func twins(directive string, name *regexp.Regexp, blocks []*nginxconf.Directive) []string {
-	present, areInherited := inForce(directive, blocks)
+	present, areInherited := InForce(directive, blocks)
 	if present == nil && directive == "proxy_redirect" {
 		words := []string{directive, "default"}
 		present = []*nginxconf.Directive{{Words: words, Written: words}}
