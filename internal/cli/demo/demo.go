@@ -108,11 +108,11 @@ func (d *Demo) startFrontends(ctx context.Context, parts *parts, registry string
 func (d *Demo) startBalancer(ctx context.Context, parts *parts, dir string, show *instructions) error {
 	program, err := findHAProxy(d.HAProxy)
 	if err != nil {
-		p := newPreview()
+		p := &preview{first: make(chan struct{})}
 		if err := p.follow(ctx, parts, dir, d, show.node); err != nil {
 			return err
 		}
-		show.preview = p.latest()
+		show.preview = p.text
 		return nil
 	}
 	if err := d.balancerPortFree(ctx); err != nil {

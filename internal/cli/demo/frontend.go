@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -16,8 +15,8 @@ import (
 
 // frontend is a web server that registers itself, as "registry register" does for a real one.
 type frontend struct {
-	name     string
-	key      string
+	// Key is that of its entry.
+	Key      string
 	listener net.Listener
 	service  *agent.Service
 	crash    chan struct{} // POST /crash: gone without a word.
@@ -25,7 +24,7 @@ type frontend struct {
 }
 
 func newFrontend(ctx context.Context, key, registry string, log *slog.Logger) (*frontend, error) {
-	f := &frontend{name: path.Base(key), key: key, crash: make(chan struct{}, 1), leave: make(chan struct{}, 1)}
+	f := &frontend{Key: key, crash: make(chan struct{}, 1), leave: make(chan struct{}, 1)}
 	var err error
 	if f.listener, err = new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0"); err != nil {
 		return nil, err
@@ -37,9 +36,6 @@ func newFrontend(ctx context.Context, key, registry string, log *slog.Logger) (*
 	f.service, err = agent.New(settings, log)
 	return f, err
 }
-
-// Key is that of its entry.
-func (f *frontend) Key() string { return f.key }
 
 // URL is where the frontend answers by itself.
 func (f *frontend) URL() string { return "http://" + f.listener.Addr().String() }
@@ -91,7 +87,7 @@ func shutDown(ctx context.Context, server *http.Server) error {
 func (f *frontend) handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /", func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprintf(w, "Hello from %s at %s\n", f.name, f.listener.Addr())
+		fmt.Fprintf(w, "Hello from %s at %s\n", path.Base(f.Key), f.listener.Addr())
 	})
 	mux.HandleFunc("POST /crash", f.end(f.crash, "%s has crashed: its entry expires within %v.\n"))
 	mux.HandleFunc("POST /leave", f.end(f.leave, "%s is draining: its entry is removed as soon as the load balancer stops using it, not after %v.\n"))
@@ -102,7 +98,7 @@ func (f *frontend) handler() http.Handler {
 func (f *frontend) end(signal chan<- struct{}, format string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Connection", "close")
-		_, _ = io.WriteString(w, fmt.Sprintf(format, f.name, ttl))
+		fmt.Fprintf(w, format, path.Base(f.Key), ttl)
 		select {
 		case signal <- struct{}{}:
 		default: // It is ending already.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"rollcall/internal/base/child"
+	"rollcall/internal/base/sleep"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/haproxy"
@@ -125,14 +126,12 @@ func (b *balancer) start() error {
 func (b *balancer) answers(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	for tick := time.NewTicker(20 * time.Millisecond); ; {
+	for {
 		if conn, err := new(net.Dialer).DialContext(ctx, "tcp", b.bind); err == nil {
 			close(b.ready)
 			return conn.Close()
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		if !sleep.For(ctx, 20*time.Millisecond) {
 			return ctx.Err()
 		}
 	}

@@ -38,19 +38,15 @@ func startSyncer(ctx context.Context, parts *parts, target lbsync.Target, regist
 }
 
 // preview stands in for a balancer that is not installed: a driver that renders, accepts nothing, and so never has a
-// file written. It keeps what it was shown.
+// file written. It keeps the first file that it was shown.
 type preview struct {
 	lbsync.Driver
-	mu    sync.Mutex
+	once  sync.Once
 	text  string
 	first chan struct{} // closed when there is a text
 }
 
 var errNoBalancer = errors.New("no HAProxy to check the file")
-
-func newPreview() *preview {
-	return &preview{first: make(chan struct{})}
-}
 
 // follow starts lbsync and returns when it has rendered its first configuration.
 func (p *preview) follow(ctx context.Context, parts *parts, dir string, d *Demo, registry string) error {
@@ -77,17 +73,9 @@ func (p *preview) CheckCandidate(_ context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.text == "" {
+	p.once.Do(func() {
+		p.text = string(text)
 		close(p.first)
-	}
-	p.text = string(text)
+	})
 	return errNoBalancer
-}
-
-func (p *preview) latest() string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.text
 }
