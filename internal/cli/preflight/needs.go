@@ -31,18 +31,13 @@ type Needs struct {
 	Listens []Setting
 }
 
-func (s Setting) fail(err error) error {
-	if err == nil {
-		return nil
-	}
-	return fmt.Errorf("%s: %w", s.Flag, err)
-}
-
 // each joins the errors of a test of each setting.
 func each(settings []Setting, test func(value string) error) error {
 	var errs []error
 	for _, s := range settings {
-		errs = append(errs, s.fail(test(s.Value)))
+		if err := test(s.Value); err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", s.Flag, err))
+		}
 	}
 	return errors.Join(errs...)
 }
@@ -71,25 +66,23 @@ func existing(path string) string {
 	}
 }
 
-// checkWrites tests the directories and logs. It skips those that a unit, which may be nil, gives to its user at the start.
-func (n Needs) checkWrites(u *unit) error {
-	unless := func(check func(string) error) func(string) error {
-		return func(path string) error {
-			if u.prepares(path) {
-				return nil
-			}
-			return check(path)
-		}
-	}
-	return errors.Join(each(n.Dirs, unless(checkDir)), each(n.Logs, unless(checkLog)))
+// checkWrites tests the directories and logs.
+func (n Needs) checkWrites() error {
+	return errors.Join(each(n.Dirs, checkDir), each(n.Logs, checkLog))
+}
+
+// except returns the needs without some directories and logs.
+func (n Needs) except(skips func(path string) bool) Needs {
+	isSkipped := func(s Setting) bool { return skips(s.Value) }
+	n.Dirs, n.Logs = slices.DeleteFunc(slices.Clone(n.Dirs), isSkipped), slices.DeleteFunc(slices.Clone(n.Logs), isSkipped)
+	return n
 }
 
 // checkOwn tests the directories and logs for the present user. Those that are missing may be another machine's, and get only a warning.
 func (n Needs) checkOwn(log *slog.Logger) error {
-	err := n.checkWrites(nil)
-	isMissing := func(s Setting) bool { return existing(s.Value) != s.Value }
-	present := Needs{Dirs: slices.DeleteFunc(slices.Clone(n.Dirs), isMissing), Logs: slices.DeleteFunc(slices.Clone(n.Logs), isMissing)}
-	if certain := present.checkWrites(nil); certain != nil || err == nil {
+	err := n.checkWrites()
+	isMissing := func(path string) bool { return existing(path) != path }
+	if certain := n.except(isMissing).checkWrites(); certain != nil || err == nil {
 		return certain
 	}
 	log.Warn("this configuration would fail on this machine as this user", "error", err)

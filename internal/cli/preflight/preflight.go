@@ -94,7 +94,7 @@ func (t Target) Check(needs Needs, log *slog.Logger, check func(*slog.Logger) er
 	if t.user == nil {
 		return needs.checkOwn(log)
 	}
-	err := as(t.user, "", func() error { return errors.Join(check(slog.New(slog.DiscardHandler)), needs.checkWrites(nil)) })
+	err := as(t.user, "", func() error { return errors.Join(check(slog.New(slog.DiscardHandler)), needs.checkWrites()) })
 	if err != nil && !errors.Is(err, errCannotSwitch) {
 		log.Warn("this configuration would fail as the user of the systemd service", "user", t.user.name, "error", err)
 	}
@@ -104,7 +104,7 @@ func (t Target) Check(needs Needs, log *slog.Logger, check func(*slog.Logger) er
 func (t Target) checkAsUnit(needs Needs, log *slog.Logger, check func(*slog.Logger) error) error {
 	sandbox := t.unit.checkSandbox(needs)
 	err := as(t.user, t.unit.workingDir(), func() error {
-		return errors.Join(cmp.Or(needs.checkReads(), check(log)), needs.checkWrites(t.unit), needs.checkPorts())
+		return errors.Join(cmp.Or(needs.checkReads(), check(log)), needs.except(t.unit.prepares).checkWrites(), needs.checkPorts())
 	})
 	if errors.Is(err, errCannotSwitch) {
 		log.Warn("file permissions of the service were not checked; run this command as root", "unit", t.Unit())

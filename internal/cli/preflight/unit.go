@@ -110,7 +110,7 @@ func (u *unit) ownDirs() (dirs []string) {
 
 // prepares reports whether a path is in a directory that systemd will create, or hand over to the present user with all its content.
 func (u *unit) prepares(path string) bool {
-	return u != nil && slices.ContainsFunc(u.ownDirs(), func(dir string) bool {
+	return slices.ContainsFunc(u.ownDirs(), func(dir string) bool {
 		info, err := os.Stat(dir)
 		return isIn(path, dir) && (err != nil || int(info.Sys().(*syscall.Stat_t).Uid) != os.Geteuid())
 	})
