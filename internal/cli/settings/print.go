@@ -63,9 +63,6 @@ func Quoted(value string) string {
 	if plain.MatchString(value) && !strings.EqualFold(value, "null") {
 		return value
 	}
-	text, err := json.Marshal(value)
-	if err != nil {
-		return `""` // Strings are always marshalled.
-	}
+	text, _ := json.Marshal(value) // Strings are always marshalled.
 	return string(text)
 }
