@@ -94,7 +94,6 @@ func (c *change) rollBack(cause error) error {
 	for _, undo := range slices.Backward(c.undo) {
 		cause = errors.Join(cause, undo())
 	}
-	c.undo = nil
 	return cause
 }
 

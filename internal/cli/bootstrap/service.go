@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -188,11 +189,7 @@ func (m *machine) pidOf(s service) int {
 
 // withoutSettings removes the variables that were meant for this command: they would override the service's files, and one may hold a token.
 func withoutSettings(environ []string) []string {
-	var kept []string
-	for _, variable := range environ {
-		if !strings.HasPrefix(variable, "ROLLCALL_") && !strings.HasPrefix(variable, "NOTIFY_SOCKET=") {
-			kept = append(kept, variable)
-		}
-	}
-	return kept
+	return slices.DeleteFunc(environ, func(variable string) bool {
+		return strings.HasPrefix(variable, "ROLLCALL_") || strings.HasPrefix(variable, "NOTIFY_SOCKET=")
+	})
 }
