@@ -22,59 +22,62 @@ var errNoWorker = errors.New("no new HAProxy worker started")
 // busy machine.
 const verifyTimeout = 10 * time.Second
 
-// A reload is one attempt to have HAProxy load the file in place.
-type reload struct {
-	conf            *Settings
-	timeout         time.Duration // of the reload command
-	runtime, master commandSender
-	loading         func() loading
-	old             *oldWorkers
-	servingPID      int // of the worker to replace; 0 for none
-}
-
-func (r reload) run(ctx context.Context) (lbsync.Verify, error) {
-	if r.master != nil {
-		return r.byMaster(ctx)
+// Reload has the master load the file if its socket is configured; otherwise it runs the reload command. The returned
+// function waits for a new worker with the file's generation, or for any new worker if the generation cannot be seen.
+func (d *Driver) Reload(ctx context.Context) (lbsync.Verify, error) {
+	d.lastSeen = observation{}
+	cleanUp := d.saveStates(ctx)
+	if d.master != nil {
+		defer cleanUp() // The master has read all files.
+		return d.byMaster(ctx)
 	}
-	verify := r.verifyCommand(ctx)
-	variables, _ := r.loading().variables(r.conf.Config) // The check has named those that are not known.
-	if err := r.conf.Reload.WithFile(r.conf.Config).Run(ctx, r.timeout, variables...); err != nil {
+	verify := d.verifyCommand(ctx)
+	variables, _ := d.loading().variables(d.conf.Config) // The check has named those that are not known.
+	err := d.conf.Reload.WithFile(d.conf.Config).Run(ctx, d.options.ReloadTimeout, variables...)
+	if d.reloadFailed = err != nil; d.reloadFailed {
+		cleanUp()
 		return nil, err
 	}
-	return verify, nil
+	stop := time.AfterFunc(verifyTimeout, cleanUp).Stop // The caller may not verify.
+	return func(ctx context.Context) error {
+		stop()
+		defer cleanUp()
+		return verify(ctx)
+	}, nil
 }
 
-func (r reload) byMaster(ctx context.Context) (lbsync.Verify, error) {
-	generation, err := r.installedGeneration()
+func (d *Driver) byMaster(ctx context.Context) (lbsync.Verify, error) {
+	generation, err := d.installedGeneration()
 	if err != nil {
 		return nil, err
 	}
-	if err := reloadByMaster(ctx, r.conf.MasterSocket); err != nil {
+	if err := reloadByMaster(ctx, d.conf.MasterSocket); err != nil {
 		return nil, err
 	}
-	verify := verifyGeneration(newestSender{r.master}, generation, 0) // Somebody else's reload may replace the new worker.
+	previous := d.servingPID
+	verify := verifyGeneration(newestSender{d.master}, generation, 0) // Somebody else's reload may replace the new worker.
 	return func(ctx context.Context) error {
 		if err := verify(ctx); err != nil {
 			return err
 		}
-		r.old.awaitHandover(ctx, r.servingPID)
+		d.old.awaitHandover(ctx, previous)
 		return nil
 	}, nil
 }
 
 // verifyCommand records which worker runs before the reload command, and returns the check for a new one.
-func (r reload) verifyCommand(ctx context.Context) lbsync.Verify {
-	generation, err := r.installedGeneration()
-	if r.runtime == nil || err != nil || generation == "" {
-		return verifyNewWorker(r.conf.Config)
+func (d *Driver) verifyCommand(ctx context.Context) lbsync.Verify {
+	generation, err := d.installedGeneration()
+	if d.runtime == nil || err != nil || generation == "" {
+		return verifyNewWorker(d.conf.Config)
 	}
-	before, _, _ := identify(ctx, r.runtime) // 0 if no worker answers: then any worker is new.
-	return verifyGeneration(r.runtime, generation, before)
+	before, _, _ := identify(ctx, d.runtime) // 0 if no worker answers: then any worker is new.
+	return verifyGeneration(d.runtime, generation, before)
 }
 
 // installedGeneration returns the generation of the file that a reload would load.
-func (r reload) installedGeneration() (string, error) {
-	text, err := smallfile.ReadBalancer(r.conf.Config)
+func (d *Driver) installedGeneration() (string, error) {
+	text, err := smallfile.ReadBalancer(d.conf.Config)
 	if err != nil {
 		return "", fmt.Errorf("reload: %w", err)
 	}
@@ -153,7 +156,11 @@ func verifyNewWorker(config string) lbsync.Verify {
 		if !before.serves() {
 			return nil
 		}
-		replaced := func() bool { return findProcesses(config).without(before).serves() }
+		replaced := func() bool {
+			now := findProcesses(config)
+			maps.DeleteFunc(now, func(pid int, _ bool) bool { _, isOld := before[pid]; return isOld })
+			return now.serves()
+		}
 		if !procs.Await(ctx, replaced) {
 			return errNoWorker
 		}
@@ -163,9 +170,3 @@ func verifyNewWorker(config string) lbsync.Verify {
 
 // serves tells whether a process has bound its addresses.
 func (s pidSet) serves() bool { return slices.Contains(slices.Collect(maps.Values(s)), true) }
-
-func (s pidSet) without(o pidSet) pidSet {
-	s = maps.Clone(s)
-	maps.DeleteFunc(s, func(pid int, _ bool) bool { _, there := o[pid]; return there })
-	return s
-}

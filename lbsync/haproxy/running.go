@@ -85,13 +85,8 @@ func (s *sighting) isHidden() bool { return s.pid != 0 && !s.found }
 // isStopped tells whether HAProxy provably does not run: its master does not answer either, all processes are visible, and none of them
 // may be HAProxy's. For one in another container, the socket that its master has left behind is the proof.
 func (d *Driver) isStopped(ctx context.Context) bool {
-	if watched, runs := d.HiddenMaster(ctx); watched {
+	if watched, runs := d.HiddenMaster(ctx); watched || runs {
 		return !runs
-	}
-	if d.master != nil {
-		if _, err := d.master.send(ctx, cmdProcesses); !errors.Is(err, errNotRunning) {
-			return false
-		}
 	}
 	if d.sighting.isHidden() || !procs.AllVisible(d.sighting.found) {
 		return false
@@ -103,25 +98,6 @@ func (d *Driver) isStopped(ctx context.Context) bool {
 // mayServe tells whether a process may be a HAProxy that has loaded the file.
 func mayServe(p procs.Process, all []procs.Process, config string) bool {
 	return !launch.OnlyChecks(p) && (launch.IsHAProxy(p) || usesConfig(p.Title, config)) && !procs.Use{Flag: "-f", File: config}.IsExcluded(p, all)
-}
-
-// Reload has the master load the file if its socket is configured; otherwise it runs the reload command. The returned
-// function waits for a new worker with the file's generation, or for any new worker if the generation cannot be seen.
-func (d *Driver) Reload(ctx context.Context) (lbsync.Verify, error) {
-	d.lastSeen = observation{}
-	r := reload{conf: &d.conf, timeout: d.options.ReloadTimeout, runtime: d.runtime, master: d.master, loading: d.loading, old: &d.old, servingPID: d.servingPID}
-	cleanUp := r.saveStates(ctx)
-	verify, err := r.run(ctx)
-	if d.reloadFailed = err != nil && d.master == nil; err != nil || d.master != nil { // The master has read all files.
-		cleanUp()
-		return verify, err
-	}
-	stop := time.AfterFunc(verifyTimeout, cleanUp).Stop // The caller may not verify.
-	return func(ctx context.Context) error {
-		stop()
-		defer cleanUp()
-		return verify(ctx)
-	}, nil
 }
 
 // Cut ends the sessions at an address in the backends that the latest Sync has read: in the worker that serves and, with the master's

@@ -22,7 +22,7 @@ const stateVersion = "1\n"
 
 // saveStates writes the running servers' states to the files that HAProxy loads at a reload, as the operator's own reload does. It leaves
 // out lbsync's servers. A failure does not stop the reload. Call cleanUp after that: a file that nobody else writes would become stale.
-func (r reload) saveStates(ctx context.Context) (cleanUp func()) {
+func (d *Driver) saveStates(ctx context.Context) (cleanUp func()) {
 	created := map[string]*bool{} // known when the write has ended
 	cleanUp = func() {
 		for path, isNew := range created {
@@ -34,11 +34,11 @@ func (r reload) saveStates(ctx context.Context) (cleanUp func()) {
 			})
 		}
 	}
-	files := r.stateFiles()
+	files := d.stateFiles()
 	if len(files) == 0 {
 		return cleanUp
 	}
-	states, readErr := r.readStates(ctx)
+	states, readErr := d.readStates(ctx)
 	if errors.Is(readErr, errNotRunning) {
 		return cleanUp
 	}
@@ -60,16 +60,16 @@ func (r reload) saveStates(ctx context.Context) (cleanUp func()) {
 }
 
 // stateFiles returns the backends by the state files that they load. It returns none if the service manager runs the operator's own reload.
-func (r reload) stateFiles() map[string][]string {
-	if r.master == nil && (r.conf.Reload.Program("systemctl") >= 0 || r.conf.Reload.Program("service") >= 0) {
+func (d *Driver) stateFiles() map[string][]string {
+	if d.master == nil && (d.conf.Reload.Program("systemctl") >= 0 || d.conf.Reload.Program("service") >= 0) {
 		return nil
 	}
-	l := r.loading()
+	l := d.loading()
 	if !slices.ContainsFunc(l.files, mentionsStateFiles) { // Parsing thousands of servers would delay each reload.
 		return nil
 	}
 	settings := readStateSettings(l.files)
-	variables, _ := l.variables(r.conf.Config) // A path with an unknown one is not written.
+	variables, _ := l.variables(d.conf.Config) // A path with an unknown one is not written.
 	return settings.files(variables)
 }
 
@@ -79,18 +79,18 @@ func mentionsStateFiles(path string) bool {
 }
 
 // readStates returns the serving worker's answer to show servers state.
-func (r reload) readStates(ctx context.Context) (string, error) {
-	worker := r.runtime
-	if worker == nil && r.master == nil {
+func (d *Driver) readStates(ctx context.Context) (string, error) {
+	worker := d.runtime
+	if worker == nil && d.master == nil {
 		return "", errors.New("set runtime_socket in lbsync.yaml")
 	}
 	if worker == nil {
-		now, err := awaitMaster(ctx, r.master)
+		now, err := awaitMaster(ctx, d.master)
 		serving, there := now.serving()
 		if !there {
 			return "", errors.Join(errNotRunning, err)
 		}
-		worker = workerSender{master: r.master, pid: serving.pid}
+		worker = workerSender{master: d.master, pid: serving.pid}
 	}
 	reply, err := worker.send(ctx, cmdState)
 	if err == nil && (!strings.HasPrefix(reply, stateVersion) || !strings.HasSuffix(reply, "\n\n")) {
