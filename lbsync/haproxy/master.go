@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"rollcall/internal/base/sleep"
 )
 
 const (
@@ -170,17 +172,13 @@ func reloadByMaster(ctx context.Context, path string) error {
 func awaitMaster(ctx context.Context, master commandSender) (processes, error) {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	tick := time.NewTicker(masterInterval)
-	defer tick.Stop()
 	var first error // The last one may be that of the deadline.
 	for {
 		now, err := readProcesses(ctx, master)
 		if first = cmp.Or(first, err); err == nil || errors.Is(err, fs.ErrPermission) {
 			return now, err
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		if !sleep.For(ctx, masterInterval) {
 			return processes{}, first
 		}
 	}
@@ -205,8 +203,6 @@ func parseReload(reply string) error {
 
 // awaitReload waits until the master counts one more reload. The master may be unreachable for a moment meanwhile.
 func awaitReload(ctx context.Context, master commandSender, before int) error {
-	tick := time.NewTicker(masterInterval)
-	defer tick.Stop()
 	for {
 		now, err := readProcesses(ctx, master)
 		if err == nil && now.reloads != before {
@@ -217,9 +213,7 @@ func awaitReload(ctx context.Context, master commandSender, before int) error {
 				return nil
 			}
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		if !sleep.For(ctx, masterInterval) {
 			return errors.Join(context.Cause(ctx), err)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"rollcall/internal/base/sleep"
 	"rollcall/internal/base/smallfile"
 	"rollcall/lbsync"
 	"rollcall/lbsync/internal/procs"
@@ -90,16 +91,12 @@ func verifyGeneration(a commandSender, want string, before int) lbsync.Verify {
 	return func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
 		defer cancel()
-		tick := time.NewTicker(masterInterval)
-		defer tick.Stop()
 		for {
 			pid, generation, err := identify(ctx, a)
 			if err == nil && pid != before && (want == "" || generation == want) {
 				return nil
 			}
-			select {
-			case <-tick.C:
-			case <-ctx.Done():
+			if !sleep.For(ctx, masterInterval) {
 				return errors.Join(errNoWorker, notVerified(err, generation, want))
 			}
 		}

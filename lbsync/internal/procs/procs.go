@@ -5,11 +5,15 @@
 package procs
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
+
+	"rollcall/internal/base/sleep"
 )
 
 // A Process is one running process.
@@ -110,4 +114,25 @@ func cutLast(s, sep string) (before, after string, found bool) {
 		return s, "", false
 	}
 	return s[:i], s[i+len(sep):], true
+}
+
+const (
+	// awaitTimeout is longer than HAProxy and nginx try to bind a port that is taken; nginx tries five times every 500
+	// ms.
+	awaitTimeout = 4 * time.Second
+	// awaitInterval is the pause between two calls.
+	awaitInterval = 20 * time.Millisecond
+)
+
+// Await calls seen repeatedly until it returns true. It returns false if ctx ends first, or after the time that a
+// balancer needs to replace its processes.
+func Await(ctx context.Context, seen func() bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, awaitTimeout)
+	defer cancel()
+	for !seen() {
+		if !sleep.For(ctx, awaitInterval) {
+			return false
+		}
+	}
+	return true
 }
