@@ -61,11 +61,11 @@ func configsOf(check config.Command, own string) (paths []string) {
 	return paths
 }
 
-// unique leaves the first of equal paths.
-func unique(paths []string) (found []string) {
-	for _, path := range paths {
-		if !slices.Contains(found, path) {
-			found = append(found, path)
+// unique leaves the first of equal texts.
+func unique(all []string) (found []string) {
+	for _, one := range all {
+		if !slices.Contains(found, one) {
+			found = append(found, one)
 		}
 	}
 	return found

@@ -350,18 +350,13 @@ func (s *serverLine) option(words []string) (int, error) {
 
 // isOurs tells whether lbsync has given the name, like s_10.0.1.1_8080.
 func isOurs(name string) bool {
-	_, err := addrOfName(name)
-	return err == nil
-}
-
-// addrOfName returns the address in a name that lbsync has given.
-func addrOfName(name string) (netip.AddrPort, error) {
 	rest, ok := strings.CutPrefix(name, "s_")
 	ip, port, found := strings.Cut(rest, "_")
 	if !ok || !found {
-		return netip.AddrPort{}, errNotPlain
+		return false
 	}
-	return joinAddr(ip, port)
+	_, err := joinAddr(ip, port)
+	return err == nil
 }
 
 // parseAddr reads an address as HAProxy does: the port follows the last colon, and brackets are optional.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -292,7 +291,8 @@ func (p *planner) replace(want *serverLine, got *runningServer, what string) {
 	if !p.sameStructure {
 		return
 	}
-	if got.sessions > 0 || got.takesTraffic() && !p.hasAlternative(got) || !p.cache.takesServers(got.backend) || mayBeRefused(want, what) {
+	hasAlternative := p.worker.backends[got.backend].anyTakesTraffic(got)
+	if got.sessions > 0 || got.takesTraffic() && !hasAlternative || !p.cache.takesServers(got.backend) || mayBeRefused(want, what) {
 		p.reload = append(p.reload, fmt.Sprintf("server %s: %s changed", got.ref, what))
 		return
 	}
@@ -320,18 +320,14 @@ func mayBeRefused(s *serverLine, changed string) bool {
 	return slices.Contains(options, "cookie") || slices.Contains(options, "redir") || changed == "options" && slices.Contains(options, "ca-file")
 }
 
-// hasAlternative tells whether another server of the backend takes traffic.
-func (p *planner) hasAlternative(s *runningServer) bool {
-	for name, other := range p.worker.backends[s.backend] {
-		if name != s.server && other.takesTraffic() {
+// anyTakesTraffic tells whether one of the servers does, apart from the given one, which may be nil.
+func (servers runningServers) anyTakesTraffic(except *runningServer) bool {
+	for _, s := range servers {
+		if s != except && s.takesTraffic() {
 			return true
 		}
 	}
 	return false
-}
-
-func (servers runningServers) anyTakesTraffic() bool {
-	return slices.ContainsFunc(slices.Collect(maps.Values(servers)), (*runningServer).takesTraffic)
 }
 
 func (s *runningServer) takesTraffic() bool {
@@ -419,12 +415,7 @@ func deletion(at ref) command { return command{text: "del server " + at.String()
 // reasons joins the reasons for a reload without duplicates, and shortens long lists for the log.
 func reasons(all []string) string {
 	const limit = 3
-	var kept []string
-	for _, r := range all {
-		if !slices.Contains(kept, r) {
-			kept = append(kept, r)
-		}
-	}
+	kept := unique(all)
 	if more := len(kept) - limit; more > 0 {
 		kept = append(kept[:limit], fmt.Sprintf("and %d more", more))
 	}

@@ -45,7 +45,7 @@ func (c *serverCopy) add(ctx context.Context, a commandSender) (added bool, err 
 	s := c.of.joins
 	reply, err := a.send(ctx, fmt.Sprintf("add server %s %s id %d %s weight 0 %s", c.ref, s.addr, c.id, s.options+s.implied, c.times),
 		"enable health "+c.String(), setHealth(c.ref, "up"))
-	return strings.HasPrefix(reply, textRegistered), err
+	return strings.HasPrefix(reply, string(replyRegistered)), err
 }
 
 // runFirstChecks has HAProxy check the servers that begin to take traffic, and sets the results of their changes. It returns the copies to

@@ -4,45 +4,29 @@ import "strings"
 
 // An expectation is the reply that means that a command has worked. Any other reply is a failure. The texts are the
 // same from HAProxy 2.4 to 3.4; TestReplies says where they come from.
-type expectation int
+type expectation string
 
 const (
 	// replyEmpty is an empty line, the reply to commands for state, weight, maxconn and health.
-	replyEmpty expectation = iota
+	replyEmpty expectation = ""
 	// replyRegistered is the reply to add server.
-	replyRegistered
+	replyRegistered expectation = "New server registered."
 	// replyDeleted is the reply to del server.
-	replyDeleted
+	replyDeleted expectation = "Server deleted."
 )
 
-const (
-	textRegistered = "New server registered."
-	textDeleted    = "Server deleted."
-	// textHasConnections is the reply to del server while a connection to the server is open.
-	textHasConnections = "Server still has connections attached to it, cannot remove it."
-)
+// textHasConnections is the reply to del server while a connection to the server is open.
+const textHasConnections = "Server still has connections attached to it, cannot remove it."
 
 // matches tells whether the whole reply is the expected one. No reply at all never matches: even an empty one ends with
 // a line feed.
 func (e expectation) matches(reply string) bool {
 	text, ok := line(reply)
-	switch e {
-	case replyEmpty:
-		return ok && text == ""
-	case replyRegistered:
-		return ok && text == textRegistered
-	case replyDeleted:
-		return ok && text == textDeleted
-	default:
-		return false
-	}
+	return ok && text == string(e)
 }
 
 // hasConnections tells whether del server was refused because the server still has connections.
-func hasConnections(reply string) bool {
-	text, ok := line(reply)
-	return ok && text == textHasConnections
-}
+func hasConnections(reply string) bool { return expectation(textHasConnections).matches(reply) }
 
 // cannotAdd tells whether add server was refused for a reason that holds for all servers of the backend until HAProxy
 // loads another configuration.

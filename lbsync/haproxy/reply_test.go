@@ -93,7 +93,7 @@ func FuzzReply(f *testing.F) {
 	f.Add(procs26)
 	f.Fuzz(func(t *testing.T, reply string) {
 		text := strings.TrimRight(reply, "\n")
-		for want, known := range map[expectation]string{replyEmpty: "", replyRegistered: textRegistered, replyDeleted: textDeleted} {
+		for want, known := range map[expectation]string{replyEmpty: "", replyRegistered: "New server registered.", replyDeleted: "Server deleted."} {
 			if want.matches(reply) && text != known {
 				t.Errorf("%q is taken for a success", reply)
 			}

@@ -126,7 +126,7 @@ func (d *Driver) forReload(file []byte) []byte {
 	rows, parsed, first := slices.Collect(bytes.Lines(file)), parseFile(file), 0
 	for _, b := range parsed.backends {
 		running := d.lastSeen.worker.backends[b.name]
-		canWait := b.continues(running) || len(running) > 0 && !running.anyTakesTraffic()
+		canWait := b.continues(running) || len(running) > 0 && !running.anyTakesTraffic(nil)
 		for i, s := range d.cache.complete(b) {
 			got := running[s.name]
 			if s.check && s.takesTraffic() && (got == nil && canWait || got != nil && got.health == "down") {
