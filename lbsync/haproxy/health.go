@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -63,7 +62,7 @@ func (k *healthKeeper) run(ctx context.Context, log *slog.Logger, services func(
 	var ignored map[string]string
 	for k.runtime != nil && ctx.Err() == nil {
 		began := time.Now()
-		rows := k.poll(ctx)
+		rows := k.examine(ctx, k.due(ctx))
 		k.startProbes(ctx, &probes)
 		ignored = logIgnored(log, ignored, k.ignoredChecks())
 		pause := pollPause(time.Since(began), len(ignored) > 0, k.atRisk())
@@ -195,9 +194,6 @@ func (k *healthKeeper) joined(changes []change) {
 	}
 }
 
-// poll examines the backends that need it, and returns how many servers it has read.
-func (k *healthKeeper) poll(ctx context.Context) (rows int) { return k.examine(ctx, k.due(ctx)) }
-
 // due returns the backends to examine.
 func (k *healthKeeper) due(ctx context.Context) (names []string) {
 	total := 0
@@ -227,7 +223,7 @@ func (k *healthKeeper) due(ctx context.Context) (names []string) {
 	return names
 }
 
-// examine reads the checks of some backends, and sends the commands that follow from them.
+// examine reads the checks of some backends, and sends the commands that follow from them. It returns how many servers it has read.
 func (k *healthKeeper) examine(ctx context.Context, names []string) (rows int) {
 	k.polling.Lock()
 	defer k.polling.Unlock()
@@ -277,19 +273,15 @@ func (k *healthKeeper) startProbes(ctx context.Context, probes *sync.WaitGroup) 
 	defer k.mu.Unlock()
 	for name, w := range k.backends {
 		for _, addr := range w.probes {
-			k.startProbe(ctx, probes, name, w, addr)
+			probes.Go(func() {
+				answer := knock.Request(ctx, knock.NewDialer().DialContext, addr, (*k.services.Load())[name].Balancing)
+				k.mu.Lock()
+				defer k.mu.Unlock()
+				w.checks.Answered(addr, answer)
+			})
 		}
 		w.probes = nil
 	}
-}
-
-func (k *healthKeeper) startProbe(ctx context.Context, probes *sync.WaitGroup, name string, w *watchedBackend, addr netip.AddrPort) {
-	probes.Go(func() {
-		answer := knock.Request(ctx, knock.NewDialer().DialContext, addr, (*k.services.Load())[name].Balancing)
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		w.checks.Answered(addr, answer)
-	})
 }
 
 // awaitSuccessors returns when backends whose last servers are about to leave have others, or will not have any soon, or when the plan is

@@ -173,7 +173,7 @@ func (d *Driver) apply(ctx context.Context, want *parsedFile, worker *runningWor
 
 // readServers adds the servers of all workers to the result, also those that lbsync did not write.
 func (d *Driver) readServers(ctx context.Context, result *lbsync.SyncResult, want *parsedFile, worker *runningWorker) {
-	d.servingPID, d.busy = worker.pid, worker.finishing()
+	d.servingPID, d.busy = worker.pid, worker.where((*runningServer).isFinishing)
 	d.sighting.update(worker.pid, d.conf.Config)
 	for name, servers := range worker.backends {
 		check := d.cache.traits[name].checksRole
@@ -184,13 +184,13 @@ func (d *Driver) readServers(ctx context.Context, result *lbsync.SyncResult, wan
 	sticky, err := worker.sticky(ctx, d.runtime, want)
 	old, incomplete := d.old.list(ctx, worker.pid)
 	result.OldWorkers, result.Servers = len(old), listServers(want, worker, old, sticky)
-	switch at := worker.serverWithoutAddr(); {
+	switch withoutAddr := worker.where(func(s *runningServer) bool { return s.withoutAddr }); {
 	case incomplete != "":
 		result.IncompleteReason = incomplete
 	case err != nil:
 		result.IncompleteReason = err.Error()
-	case at != "":
-		result.IncompleteReason = "HAProxy does not report where server " + at + " sends requests: give it an address and a port"
+	case len(withoutAddr) > 0:
+		result.IncompleteReason = "HAProxy does not report where server " + withoutAddr[0].String() + " sends requests: give it an address and a port"
 	}
 }
 

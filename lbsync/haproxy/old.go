@@ -166,7 +166,7 @@ func (w oldWorker) reread(ctx context.Context) (oldWorker, error) {
 	}
 	if w.sealed {
 		w.servers = slices.DeleteFunc(w.servers, func(s *runningServer) bool { return s.sessions == 0 })
-	} else if w.cookies == nil && slices.ContainsFunc(w.servers, func(s *runningServer) bool { return s.state == pool.Drain }) {
+	} else if w.cookies == nil && slices.ContainsFunc(w.servers, (*runningServer).drains) {
 		w.cookies = map[string]bool{}
 		err = readCookies(ctx, w.to, cmdBackends, w.cookies)
 	}
@@ -179,15 +179,7 @@ func serversOf(ctx context.Context, a commandSender) ([]*runningServer, error) {
 	if err := worker.readServers(ctx, a); err != nil {
 		return nil, fmt.Errorf("old worker: %w", err)
 	}
-	var busy []*runningServer
-	for _, servers := range worker.backends {
-		for _, s := range servers {
-			if s.sessions > 0 || s.state != pool.Down {
-				busy = append(busy, s)
-			}
-		}
-	}
-	return busy, nil
+	return worker.where(func(s *runningServer) bool { return s.sessions > 0 || s.state != pool.Down }), nil
 }
 
 var streamLine = regexp.MustCompile(`(?m)^(0x[0-9a-f]+): .* be=(\S+) srv=(\S+) `)

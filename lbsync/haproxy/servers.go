@@ -20,18 +20,22 @@ const (
 	reasonNoAnswer = "HAProxy is not responding on runtime_socket"
 )
 
-// serverWithoutAddr returns the name of a server without a fixed address, whose requests may go anywhere; empty if
-// there is none.
-func (worker *runningWorker) serverWithoutAddr() string {
+// where returns the worker's servers that match, in no particular order.
+func (worker *runningWorker) where(match func(*runningServer) bool) (found []*runningServer) {
 	for _, servers := range worker.backends {
 		for _, s := range servers {
-			if s.withoutAddr {
-				return s.String()
+			if match(s) {
+				found = append(found, s)
 			}
 		}
 	}
-	return ""
+	return found
 }
+
+func (s *runningServer) drains() bool { return s.state == pool.Drain }
+
+// isFinishing reports whether the server is out of service and has sessions.
+func (s *runningServer) isFinishing() bool { return s.sessions > 0 && s.state != pool.Up }
 
 // A backendAddr is an address in a backend.
 type backendAddr struct {
@@ -77,11 +81,9 @@ func listServers(want *parsedFile, worker *runningWorker, old []oldWorker, stick
 			add(s, !b.static[name] && !b.hasTemplate)
 		}
 	}
-	m := oldWorkerMerger{list: list, written: sections}
-	for _, w := range old {
-		m.merge(w)
+	if len(old) > 0 {
+		list = withOldWorkers(list, old, sections)
 	}
-	list = m.list
 	order := func(a, b serving.Server) int {
 		return cmp.Or(cmp.Compare(a.Backend, b.Backend), a.Addr.Compare(b.Addr))
 	}
@@ -99,44 +101,36 @@ func (s *runningServer) role() serving.Role {
 	}
 }
 
-// An oldWorkerMerger adds the servers of old workers to a list: those with open requests, and those that may still get
-// new ones. HAProxy does not let anybody change the servers of an old worker.
-type oldWorkerMerger struct {
-	list    []serving.Server
-	written map[string]*backend // the file's backends
-	at      map[backendAddr]int // in list
-}
-
-func (m *oldWorkerMerger) merge(w oldWorker) {
-	if m.at == nil {
-		m.at = make(map[backendAddr]int, len(m.list))
-		for i, s := range m.list {
-			m.at[backendAddr{s.Backend, s.Addr}] = i
+// withOldWorkers adds the servers of old workers to a list: those with open requests, and those that may still get
+// new ones. HAProxy does not let anybody change the servers of an old worker. Written are the file's backends.
+func withOldWorkers(list []serving.Server, old []oldWorker, written map[string]*backend) []serving.Server {
+	at := make(map[backendAddr]int, len(list))
+	for i, s := range list {
+		at[backendAddr{s.Backend, s.Addr}] = i
+	}
+	for _, w := range old {
+		for _, s := range w.servers {
+			b := written[s.backend]
+			isSticky := w.cookies[s.backend] || b != nil && b.sticky
+			sends := !w.sealed && (s.state == pool.Up || s.drains() && isSticky)
+			if !s.addr.IsValid() || !sends && s.sessions == 0 {
+				continue
+			}
+			i, there := at[backendAddr{s.backend, s.addr}]
+			if !there {
+				i = len(list)
+				at[backendAddr{s.backend, s.addr}] = i
+				list = append(list, serving.Server{
+					Backend: s.backend, Addr: s.addr, State: pool.Down, Leaving: b != nil || isOurs(s.server), Health: "unknown",
+				})
+			}
+			list[i].Sessions += s.sessions
+			if sends && list[i].State != pool.Up {
+				list[i].UnwantedTraffic = reports.FromOldWorker
+			}
 		}
 	}
-	for _, s := range w.servers {
-		sends := !w.sealed && (s.state == pool.Up || s.state == pool.Drain && m.isSticky(w, s.backend))
-		if !s.addr.IsValid() || !sends && s.sessions == 0 {
-			continue
-		}
-		i, there := m.at[backendAddr{s.backend, s.addr}]
-		if !there {
-			i = len(m.list)
-			m.at[backendAddr{s.backend, s.addr}] = i
-			m.list = append(m.list, serving.Server{
-				Backend: s.backend, Addr: s.addr, State: pool.Down, Leaving: m.written[s.backend] != nil || isOurs(s.server), Health: "unknown",
-			})
-		}
-		one := &m.list[i]
-		one.Sessions += s.sessions
-		if sends && one.State != pool.Up {
-			one.UnwantedTraffic = reports.FromOldWorker
-		}
-	}
-}
-
-func (m *oldWorkerMerger) isSticky(w oldWorker, name string) bool {
-	return w.cookies[name] || m.written[name] != nil && m.written[name].sticky
+	return list
 }
 
 // cmdBackends asks for the statistics of the backends alone. The column cookie follows texts of checks, which may
@@ -146,7 +140,7 @@ const cmdBackends = "show stat -1 2 -1"
 // sticky returns the backends that keep clients at servers that drain: HAProxy reports their cookies, and the file
 // shows other ways. It asks HAProxy only if a server drains.
 func (worker *runningWorker) sticky(ctx context.Context, a commandSender, want *parsedFile) (map[string]bool, error) {
-	if !worker.drains() {
+	if len(worker.where((*runningServer).drains)) == 0 {
 		return nil, nil
 	}
 	found := map[string]bool{}
@@ -177,27 +171,4 @@ func readCookies(ctx context.Context, a commandSender, command string, found map
 			found[strings.Clone(r.text("pxname"))] = true
 		}
 	})
-}
-
-func (worker *runningWorker) drains() bool {
-	for _, servers := range worker.backends {
-		for _, s := range servers {
-			if s.state == pool.Drain {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// finishing returns the servers that are out of service and have sessions.
-func (worker *runningWorker) finishing() (found []*runningServer) {
-	for _, servers := range worker.backends {
-		for _, s := range servers {
-			if s.sessions > 0 && s.state != pool.Up {
-				found = append(found, s)
-			}
-		}
-	}
-	return found
 }

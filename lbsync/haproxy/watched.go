@@ -51,11 +51,7 @@ func (w *watchedBackend) update(b *backend, lines []*serverLine, running running
 	if allUp || len(w.leaving) > 0 { // A new server is no news for the next poll, and one that leaves is no successor.
 		w.up = up
 	}
-	for name := range w.starting {
-		if w.wanted[name] == nil {
-			delete(w.starting, name)
-		}
-	}
+	maps.DeleteFunc(w.starting, func(name string, _ guard.Result) bool { return w.wanted[name] == nil })
 }
 
 func (w *watchedBackend) setWanted(lines []*serverLine) {
