@@ -7,7 +7,6 @@ import (
 
 	"rollcall/lbsync/internal/haproxyconf"
 	"rollcall/lbsync/internal/paths"
-	"rollcall/lbsync/pool"
 )
 
 // operatorSections returns those in the files that HAProxy loads and lbsync has not written. Written are paths of lbsync's files.
@@ -18,11 +17,7 @@ func (d *Driver) operatorSections(written []string) []*haproxyconf.Section {
 
 // findClashes implements [lbsync.Target].FindClashes. It renders the file, since a template may name backends otherwise, or add its own.
 func (d *Driver) findClashes(ctx context.Context, written []string) map[string]string {
-	pools := make([]pool.Pool, len(d.conf.Services))
-	for i, name := range d.conf.Services {
-		pools[i].Name = name
-	}
-	text, _ := d.Render(pools) // A template that needs a server is left to HAProxy's check.
+	text, _ := d.renderer.renderBare() // A template that needs a server is left to HAProxy's check.
 	clashes, backends, others := map[string]string{}, map[string]bool{}, d.operatorSections(written)
 	for _, s := range haproxyconf.Parse(&haproxyconf.File{Path: d.conf.Config, Text: string(text)}).Sections {
 		if s.IsBackend() && !s.Head.Conditional && !backends[s.Name()] {

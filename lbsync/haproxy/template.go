@@ -75,12 +75,11 @@ func loadTemplate(path, text string) (*template.Template, string, error) {
 // noGeneration is the placeholder while the generation is not known.
 const noGeneration = "0000000000000000"
 
-// A rendering is a rendered file with its generation, what it was made of, and its parts.
+// A rendering is a rendered file with what it was made of, and its parts.
 type rendering struct {
-	generation string
-	view       View
-	text       []byte
-	parsed     *parsedFile
+	view   View
+	text   []byte
+	parsed *parsedFile
 }
 
 func (f *renderer) render(pools []pool.Pool) ([]byte, error) {
@@ -89,6 +88,15 @@ func (f *renderer) render(pools []pool.Pool) ([]byte, error) {
 		return spliced.text, nil
 	}
 	return f.renderAll(pools)
+}
+
+// renderBare renders the file for pools without servers.
+func (f *renderer) renderBare() ([]byte, error) {
+	pools := make([]pool.Pool, len(f.conf.Services))
+	for i, name := range f.conf.Services {
+		pools[i].Name = name
+	}
+	return f.render(pools)
 }
 
 // renderAll executes the template for all pools.
@@ -109,7 +117,7 @@ func (f *renderer) renderAll(pools []pool.Pool) ([]byte, error) {
 		view.Pools = append(view.Pools, one)
 	}
 	if f.latest.parsed != nil {
-		again, err := f.renderAs(f.latest.generation, view)
+		again, err := f.renderAs(f.latest.view.Generation, view)
 		if err == nil && bytes.Equal(again.parsed.structure, f.latest.parsed.structure) {
 			f.latest = again
 			return again.text, nil
@@ -125,11 +133,12 @@ func (f *renderer) renderAll(pools []pool.Pool) ([]byte, error) {
 
 func (f *renderer) renderAs(generation string, view View) (rendering, error) {
 	view.Generation = generation
-	text, err := f.execute(view)
-	if err != nil {
-		return rendering{}, err
+	var out bytes.Buffer
+	out.Grow(len(f.latest.text) + 1024)
+	if err := f.template.Execute(&out, view); err != nil {
+		return rendering{}, fmt.Errorf("template: %w", err)
 	}
-	return rendering{generation: generation, view: view, text: text, parsed: f.lines.parseFile(text)}, nil
+	return rendering{view: view, text: out.Bytes(), parsed: f.lines.parseFile(out.Bytes())}, nil
 }
 
 // parse splits a rendered file into its parts. It reuses those of the latest rendering.
@@ -143,20 +152,8 @@ func (f *renderer) parse(file []byte) *parsedFile {
 // hashStructure returns the generation of a draft. The template is part of it: if only the options of its servers
 // change, the structure is the same, but HAProxy has to load the file.
 func (f *renderer) hashStructure(draft *parsedFile) string {
-	hash := sha256.New()
-	_, _ = hash.Write([]byte(f.source)) // A hash never fails.
-	_, _ = hash.Write([]byte{0})
-	_, _ = hash.Write(draft.structure)
-	return hex.EncodeToString(hash.Sum(nil)[:8])
-}
-
-func (f *renderer) execute(view View) ([]byte, error) {
-	var out bytes.Buffer
-	out.Grow(len(f.latest.text) + 1024)
-	if err := f.template.Execute(&out, view); err != nil {
-		return nil, fmt.Errorf("template: %w", err)
-	}
-	return out.Bytes(), nil
+	sum := sha256.Sum256(append([]byte(f.source+"\x00"), draft.structure...))
+	return hex.EncodeToString(sum[:8])
 }
 
 // maxSpliced is how many backends are replaced in the latest rendering. Each costs a copy of the text.

@@ -9,7 +9,6 @@ import (
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/internal/haproxyconf"
 	"rollcall/lbsync/internal/haproxyroutes"
-	"rollcall/lbsync/pool"
 )
 
 // traits are what HAProxy's whole configuration says about one backend of lbsync's file.
@@ -178,11 +177,7 @@ func watchedByRules(all []*haproxyconf.Section) map[string]bool {
 
 // readOwnBackends finds out what the template and the operator's files have for the services, apart from registered hosts.
 func (d *Driver) readOwnBackends() {
-	pools := make([]pool.Pool, len(d.conf.Services))
-	for i, name := range d.conf.Services {
-		pools[i].Name = name
-	}
-	text, _ := d.Render(pools) // A template that needs a server is judged once HAProxy runs it.
+	text, _ := d.renderer.renderBare() // A template that needs a server is judged once HAProxy runs it.
 	d.cache.traits, d.bare = d.loading().readTraits(text), d.renderer.parse(text)
 }
 

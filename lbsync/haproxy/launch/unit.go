@@ -22,11 +22,9 @@ type unit struct {
 	path      string
 	command   string
 	variables map[string]string
+	files     []string // EnvironmentFile=
 	// unread says which file with variables cannot be read.
 	unread error
-
-	settings map[string]string // Environment=
-	files    []string          // EnvironmentFile=
 }
 
 // readUnit reads a unit with its drop-ins.
@@ -48,7 +46,7 @@ func readUnit(dirs []string, name string) (u unit, ok bool) {
 	if u.path == "" {
 		return u, false
 	}
-	u.settings = map[string]string{}
+	u.variables = map[string]string{}
 	paths := []string{u.path}
 	for _, name := range slices.Sorted(maps.Keys(dropIns)) {
 		paths = append(paths, dropIns[name])
@@ -79,11 +77,11 @@ func (u *unit) read(text string) {
 			u.command = value
 		case "Environment":
 			if value == "" {
-				clear(u.settings)
+				clear(u.variables)
 			}
 			for _, word := range split(value) {
 				name, value, _ := strings.Cut(word, "=")
-				u.settings[name] = value
+				u.variables[name] = value
 			}
 		case "EnvironmentFile":
 			if u.files = append(u.files, value); value == "" {
@@ -95,7 +93,6 @@ func (u *unit) read(text string) {
 
 // readVariables reads the files with variables, which win over the unit's own.
 func (u *unit) readVariables() {
-	u.variables = maps.Clone(u.settings)
 	for _, path := range u.files {
 		path, optional := strings.CutPrefix(path, "-")
 		text, err := smallfile.Read(path)
