@@ -67,6 +67,7 @@ type Driver struct {
 	template *template.Template
 	marker   marker
 	main     string // main configuration file, as the commands name it by -c or the usual one
+	prefix   string // what the commands name by -p, or empty
 	nearby   bool   // whether its processes were visible once
 	workers  workerTable
 	routes   route.Table // for the next rendering
@@ -84,6 +85,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		conf: conf, options: o,
 		marker: newMarker(conf.Config, conf.Verify, isStream(conf.Services, o.Services)),
 		main:   cmp.Or(flagValue("-c", conf.Check, conf.Reload), defaultMain),
+		prefix: flagValue("-p", conf.Check, conf.Reload),
 	}
 	d.workers = workerTable{main: d.main, config: conf.Config, variable: d.marker.Variable}
 	var err error
@@ -174,7 +176,7 @@ func (d *Driver) Reload(ctx context.Context) (lbsync.Verify, error) {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, fmt.Errorf("read installed file: %w", err)
 	}
-	r := &reload{main: d.main, before: findProcesses(d.main), marker: d.marker, log: d.openErrorLog()}
+	r := &reload{main: d.main, before: findProcesses(d.main), marker: d.marker, log: openErrorLog(d.main, d.prefix)}
 	d.workers.update(r.before)
 	if d.conf.Verify != "" {
 		r.wanted = d.marker.generationOf(file)
@@ -189,8 +191,4 @@ func (d *Driver) Reload(ctx context.Context) (lbsync.Verify, error) {
 		}
 		return err
 	}, nil
-}
-
-func (d *Driver) openErrorLog() errorLog {
-	return openErrorLog(d.main, flagValue("-p", d.conf.Check, d.conf.Reload))
 }

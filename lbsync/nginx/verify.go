@@ -95,46 +95,33 @@ type reload struct {
 	wanted string // generation; "" when nginx does not tell
 	log    errorLog
 
-	lastErr error     // why the reload does not count as done yet
-	first   time.Time // when the wanted generation was served first; zero: not yet
+	first time.Time // when the wanted generation was served first; zero: not yet
 }
 
 // wait waits until the reload has happened or has failed.
 func (r *reload) wait(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
 	defer cancel()
-	r.lastErr = errSameWorkers
-	procs.Await(ctx, func() bool { return r.happened(ctx) || r.refused() })
-	if r.lastErr == nil {
+	var err error
+	procs.Await(ctx, func() bool {
+		err = r.pending(ctx)
+		return err == nil || r.refused()
+	})
+	if err == nil {
 		return nil
 	}
 	if words := r.log.newErrors(r.before.masters()); len(words) > 0 {
-		return fmt.Errorf("%w; nginx error log: %q", r.lastErr, words)
+		return fmt.Errorf("%w; nginx error log: %q", err, words)
 	}
-	return r.lastErr
+	return err
 }
 
-// happened tells whether the reload has worked. If not, it sets lastErr.
-func (r *reload) happened(ctx context.Context) bool {
+// pending returns why the reload does not count as done yet; nil if it has worked.
+func (r *reload) pending(ctx context.Context) error {
 	hidden := len(r.before.workers) == 0
 	if !hidden && !r.before.replacedBy(findProcesses(r.main)) {
-		r.lastErr = errSameWorkers
-		return false
+		return errSameWorkers
 	}
-	if r.lastErr = r.serves(ctx); r.lastErr != nil {
-		return false
-	}
-	if r.first.IsZero() {
-		r.first = time.Now()
-	}
-	if hidden && r.wanted != "" && time.Since(r.first) < workerExchangeTime {
-		r.lastErr = errSameWorkers
-	}
-	return r.lastErr == nil
-}
-
-// serves returns an error if nginx does not serve the wanted generation. It returns nil if nginx reports none.
-func (r *reload) serves(ctx context.Context) error {
 	if r.wanted == "" {
 		return nil
 	}
@@ -144,6 +131,12 @@ func (r *reload) serves(ctx context.Context) error {
 	}
 	if trouble := generationMismatch(served, r.wanted); trouble != "" {
 		return fmt.Errorf("nginx %s; is the file included in its %s block?", trouble, r.marker.block())
+	}
+	if r.first.IsZero() {
+		r.first = time.Now()
+	}
+	if hidden && time.Since(r.first) < workerExchangeTime {
+		return errSameWorkers
 	}
 	return nil
 }

@@ -105,8 +105,8 @@ func (d *Driver) checkWrapped(ctx context.Context, path string) (err error) {
 	text = strings.NewReplacer("MODULES", loadModules(c, d.marker.Stream), "SIZES", hashSizes(c, d.marker.block()), "DIR", dir, "FILE", candidate).Replace(text)
 	conf := filepath.Join(dir, "nginx.conf")
 	command := slices.Concat(d.conf.Check[:at+1], config.Command{"-t", "-q", "-c", conf})
-	if prefix := flagValue("-p", d.conf.Check, d.conf.Reload); prefix != "" { // The paths of modules may begin there.
-		command = append(command, "-p", prefix)
+	if d.prefix != "" { // The paths of modules may begin there.
+		command = append(command, "-p", d.prefix)
 	}
 	return d.runWrapped(ctx, command, conf, text)
 }
