@@ -253,7 +253,7 @@ func (b *Balancer) Watch(ctx context.Context) (syncIsDue, viewChanged bool) {
 		return true, false
 	}
 	syncIsDue, viewChanged = b.hosts.forgetPreviousFile(ctx, b.o, b.goal, b.PollGap())
-	syncIsDue = syncIsDue || b.reloads.addresses.End() || time.Since(b.readAllAt) >= b.PollGap() && b.o.Driver.HealthChanged()
+	syncIsDue = syncIsDue || b.reloads.addresses.end() || time.Since(b.readAllAt) >= b.PollGap() && b.o.Driver.HealthChanged()
 	b.isSuspect = b.isSuspect || syncIsDue
 	return syncIsDue, viewChanged
 }
@@ -272,8 +272,8 @@ func (b *Balancer) FileIsAwaited() bool { return b.hosts.fileIsAwaited(b.goal) }
 // changes without a reload: HAProxy pauses its listeners during each attempt. The error says that it cannot bind an address now.
 func (b *Balancer) ReloadAt(now time.Time) (time.Time, error) {
 	r := &b.reloads
-	if r.addresses.Look(b.o.Driver.Unbound(), now); r.addresses.Err != nil {
-		return time.Time{}, r.addresses.Err
+	if r.addresses.look(b.o.Driver.Unbound(), now); r.addresses.err != nil {
+		return time.Time{}, r.addresses.err
 	}
 	if r.at.IsZero() {
 		r.at = r.pace.Next(now, r.ends)
@@ -285,7 +285,7 @@ func (b *Balancer) ReloadAt(now time.Time) (time.Time, error) {
 }
 
 // CannotBind returns the error of the latest call of ReloadAt, while it holds.
-func (b *Balancer) CannotBind() error { return b.reloads.addresses.Err }
+func (b *Balancer) CannotBind() error { return b.reloads.addresses.err }
 
 // BatchUntil returns when to decide again on a reload that waits for more changes, at the latest until some time. It returns zero if the
 // reload does not wait.

@@ -101,3 +101,7 @@ func goalOf(a, b []pool.Server) Goal {
 }
 
 func fileOf(g Goal) File { return File{Text: g.Text, Pools: g.Pools, Known: true} }
+
+func (s State) String() string {
+	return [...]string{"unreachable", "stopped", "unverified", "needs reload", "current"}[s]
+}

@@ -27,10 +27,6 @@ const (
 	Current
 )
 
-func (s State) String() string {
-	return [...]string{"unreachable", "stopped", "unverified", "needs reload", "current"}[s]
-}
-
 // A Goal is what a load balancer should run. The zero value has no file.
 type Goal struct {
 	Text []byte

@@ -2,11 +2,15 @@ package live
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
+	"net"
+	"net/netip"
 	"slices"
+	"syscall"
 	"time"
 
-	"rollcall/lbsync/internal/bindable"
 	"rollcall/lbsync/timing"
 )
 
@@ -23,18 +27,18 @@ type Reload struct {
 // reloads are those of one load balancer.
 type reloads struct {
 	pace      timing.Pace
-	at        time.Time     // when the pending one may begin; zero: none is pending
-	addresses bindable.Wait // of the pending one
-	probedAt  time.Time     // when hosts were last found to work while one was batched
-	ends      []time.Time   // of the latest
-	failed    int           // in a row
+	at        time.Time   // when the pending one may begin; zero: none is pending
+	addresses addressWait // of the pending one
+	probedAt  time.Time   // when hosts were last found to work while one was batched
+	ends      []time.Time // of the latest
+	failed    int         // in a row
 }
 
 // maxReloads is how many reloads are remembered, more than any pace needs.
 const maxReloads = 1024
 
 // cancel forgets the pending reload.
-func (r *reloads) cancel() { r.at, r.addresses = time.Time{}, bindable.Wait{} }
+func (r *reloads) cancel() { r.at, r.addresses = time.Time{}, addressWait{} }
 
 // ended records the end of a reload.
 func (r *reloads) ended(one Reload) {
@@ -56,4 +60,48 @@ func Log(ctx context.Context) *slog.Logger {
 		return log
 	}
 	return slog.New(slog.DiscardHandler)
+}
+
+// maxAddressWait is how long a reload waits for an address. Then it is tried all the same: the balancer may not need the address.
+const maxAddressWait = 30 * time.Minute
+
+// An addressWait is the wait of a reload for addresses that are not on this machine now. keepalived moves an address from one balancer to the
+// other. While it is away, HAProxy cannot load a file that has it, and each attempt pauses its other listeners, too. So a reload waits until
+// the address is back. The zero value waits for none.
+type addressWait struct {
+	// err says what is missing; nil if the reload may begin.
+	err     error
+	missing []netip.AddrPort
+	since   time.Time
+}
+
+// look finds out which of the addresses that the balancer still has to bind are missing.
+func (w *addressWait) look(unbound []netip.AddrPort, now time.Time) {
+	missing := slices.DeleteFunc(slices.Clone(unbound), func(a netip.AddrPort) bool { return isLocal(a.Addr()) })
+	if w.since.IsZero() {
+		w.since = now
+	}
+	if len(missing) == 0 || now.Sub(w.since) >= maxAddressWait {
+		*w = addressWait{}
+		return
+	}
+	w.missing, w.err = missing, fmt.Errorf("the load balancer cannot bind %s: the address is not assigned to this machine", missing[0])
+}
+
+// end ends the wait if all addresses are back, and tells whether it has.
+func (w *addressWait) end() bool {
+	if len(w.missing) == 0 || slices.ContainsFunc(w.missing, func(a netip.AddrPort) bool { return !isLocal(a.Addr()) }) {
+		return false
+	}
+	*w = addressWait{}
+	return true
+}
+
+// isLocal asks the kernel whether a program can bind an address.
+func isLocal(ip netip.Addr) bool {
+	conn, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(ip, 0)))
+	if err == nil {
+		_ = conn.Close() // Nothing was sent.
+	}
+	return !errors.Is(err, syscall.EADDRNOTAVAIL)
 }
