@@ -17,44 +17,23 @@ func NewRefusedCollector(refused func() uint64) prometheus.Collector {
 }
 
 // Access collects the figures of the rules who may do what.
-type Access struct {
-	stats   func() access.Stats
-	rows    []row[access.Stats]
-	keysEnd *prometheus.Desc
-}
+type Access struct{ table[access.Stats] }
 
 // NewAccessCollector returns a collector that calls stats for each scrape.
 func NewAccessCollector(stats func() access.Stats) *Access {
-	return &Access{
-		stats: stats,
-		rows: []row[access.Stats]{
-			newRow(prometheus.CounterValue, refusedName, refusedHelp,
-				func(s access.Stats) float64 { return float64(s.Refused) }),
-			newRow(prometheus.GaugeValue, "rollcall_access_last_reload_success", "1 if the latest reload of the access rules succeeded.",
-				func(s access.Stats) float64 { return boolean(!s.Unusable) }),
-		},
-		keysEnd: prometheus.NewDesc("rollcall_access_issuer_keys_expiry_timestamp_seconds",
-			"Time at which the cached public keys of an issuer expire, 0 without keys.", []string{"issuer"}, nil),
-	}
-}
-
-// Describe implements [prometheus.Collector].
-func (c *Access) Describe(ch chan<- *prometheus.Desc) {
-	for _, r := range c.rows {
-		ch <- r.desc
-	}
-	ch <- c.keysEnd
-}
-
-// Collect implements [prometheus.Collector].
-func (c *Access) Collect(ch chan<- prometheus.Metric) {
-	stats := c.stats()
-	for _, r := range c.rows {
-		ch <- prometheus.MustNewConstMetric(r.desc, r.kind, r.value(stats))
-	}
-	for issuer, end := range stats.KeysEnd {
-		ch <- prometheus.MustNewConstMetric(c.keysEnd, prometheus.GaugeValue, timestamp(end), issuer)
-	}
+	return &Access{table[access.Stats]{stats: stats, rows: []row[access.Stats]{
+		counter(refusedName, refusedHelp,
+			func(s access.Stats) uint64 { return s.Refused }),
+		gauge("rollcall_access_last_reload_success", "1 if the latest reload of the access rules succeeded.",
+			func(s access.Stats) float64 { return boolean(!s.Unusable) }),
+		vector(prometheus.GaugeValue, "rollcall_access_issuer_keys_expiry_timestamp_seconds",
+			"Time at which the cached public keys of an issuer expire, 0 without keys.", []string{"issuer"},
+			func(s access.Stats, emit emitter) {
+				for issuer, end := range s.KeysEnd {
+					emit(timestamp(end), issuer)
+				}
+			}),
+	}}}
 }
 
 // NewAuditCollector returns the metric of the audit log.

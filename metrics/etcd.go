@@ -13,19 +13,15 @@ import (
 // Etcd counts under the names that etcd 3.4 has for its v2 store, so that dashboards made for etcd keep working. Its Wrap
 // fits httpapi.Options.Instrument.
 type Etcd struct {
-	stats func() registry.Stats
+	table[registry.Stats]
 
 	reads, received, failed *prometheus.CounterVec
 	successful              *prometheus.HistogramVec
-
-	writes *prometheus.Desc
-	rows   []row[registry.Stats]
 }
 
 // NewEtcd returns an Etcd that calls stats for each scrape and has yet to be registered.
 func NewEtcd(stats func() registry.Stats) *Etcd {
 	e := &Etcd{
-		stats: stats,
 		reads: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "etcd_debugging_store_reads_total",
 			Help: "Total number of reads action by (get/getRecursive), local to this member.",
@@ -43,17 +39,17 @@ func NewEtcd(stats func() registry.Stats) *Etcd {
 			Help:    "Bucketed histogram of processing time (s) of successfully handled requests (non-watches), by method (GET/PUT etc.).",
 			Buckets: prometheus.ExponentialBuckets(0.0005, 2, 13),
 		}, []string{"method"}),
-		writes: prometheus.NewDesc("etcd_debugging_store_writes_total",
-			"Total number of writes (e.g. set/compareAndDelete) seen by this member.", []string{"action"}, nil),
-		rows: []row[registry.Stats]{
-			newRow(prometheus.CounterValue, "etcd_debugging_store_expires_total", "Total number of expired keys.",
-				func(s registry.Stats) float64 { return float64(s.Expirations) }),
-			newRow(prometheus.CounterValue, "etcd_debugging_store_watch_requests_total", "Total number of incoming watch requests (new or reestablished).",
-				func(s registry.Stats) float64 { return float64(s.Watches) }),
-			newRow(prometheus.GaugeValue, "etcd_debugging_store_watchers", "Count of currently active watchers.",
-				func(s registry.Stats) float64 { return float64(s.Watchers) }),
-		},
 	}
+	e.table = table[registry.Stats]{stats: stats, live: []prometheus.Collector{e.reads, e.received, e.failed, e.successful}, rows: []row[registry.Stats]{
+		vector(prometheus.CounterValue, "etcd_debugging_store_writes_total",
+			"Total number of writes (e.g. set/compareAndDelete) seen by this member.", []string{"action"}, etcdWrites),
+		counter("etcd_debugging_store_expires_total", "Total number of expired keys.",
+			func(s registry.Stats) uint64 { return s.Expirations }),
+		counter("etcd_debugging_store_watch_requests_total", "Total number of incoming watch requests (new or reestablished).",
+			func(s registry.Stats) uint64 { return s.Watches }),
+		gauge("etcd_debugging_store_watchers", "Count of currently active watchers.",
+			func(s registry.Stats) float64 { return float64(s.Watchers) }),
+	}}
 	for _, action := range []string{"get", "getRecursive"} {
 		e.reads.WithLabelValues(action)
 	}
@@ -64,35 +60,12 @@ func NewEtcd(stats func() registry.Stats) *Etcd {
 	return e
 }
 
-// vectors are the series that are counted here.
-func (e *Etcd) vectors() []prometheus.Collector {
-	return []prometheus.Collector{e.reads, e.received, e.failed, e.successful}
-}
-
-// Describe implements [prometheus.Collector].
-func (e *Etcd) Describe(ch chan<- *prometheus.Desc) {
-	for _, v := range e.vectors() {
-		v.Describe(ch)
-	}
-	ch <- e.writes
-	for _, r := range e.rows {
-		ch <- r.desc
-	}
-}
-
-// Collect implements [prometheus.Collector]. As in etcd a write counts whether it succeeds or not.
-func (e *Etcd) Collect(ch chan<- prometheus.Metric) {
-	for _, v := range e.vectors() {
-		v.Collect(ch)
-	}
-	s := e.stats()
+// etcdWrites counts a write whether it succeeds or not, as etcd does.
+func etcdWrites(s registry.Stats, emit emitter) {
 	for action, n := range s.Operations {
 		if a := registry.Action(action); a != registry.Get && a != registry.Expire {
-			ch <- prometheus.MustNewConstMetric(e.writes, prometheus.CounterValue, float64(n.Success+n.Fail), a.String())
+			emit(float64(n.Success+n.Fail), a.String())
 		}
-	}
-	for _, r := range e.rows {
-		ch <- prometheus.MustNewConstMetric(r.desc, r.kind, r.value(s))
 	}
 }
 
