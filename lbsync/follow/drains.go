@@ -212,12 +212,12 @@ func (d *drains) update(edits markEdits, open questions) {
 	}
 	d.questions = open
 	d.mu.Unlock()
-	changes := edits.changes()
+	dirs := edits.dirs()
 	for _, s := range services {
 		if slices.ContainsFunc(open.about(s.conf.Prefix), func(id string) bool { return !slices.Contains(wereOpen.about(s.conf.Prefix), id) }) {
 			s.ask()
 		}
-		if before == nil || changes.concern(s) {
+		if before == nil || edits.concern(s, dirs) {
 			Wake(s.dirty)
 		}
 	}
@@ -256,29 +256,23 @@ func (d *drains) succeed(former *drains) {
 	}
 }
 
-// markChanges say where two sets differ.
-type markChanges struct {
-	keys map[string]bool // of the marks that are new, changed or gone
-	dirs map[string]bool // all above these keys
-}
-
-func (e markEdits) changes() markChanges {
-	c := markChanges{keys: map[string]bool{}, dirs: map[string]bool{}}
+// dirs returns all directories above the keys.
+func (e markEdits) dirs() map[string]bool {
+	dirs := map[string]bool{}
 	for key := range e {
-		c.keys[key] = true
 		for dir := path.Dir(key); dir != path.Dir(dir); dir = path.Dir(dir) {
-			c.dirs[dir] = true
+			dirs[dir] = true
 		}
 	}
-	return c
+	return dirs
 }
 
-// concern reports whether a mark has changed for a key of the service, or for one of its machines.
-func (c markChanges) concern(s *Service) bool {
-	if len(c.keys) == 0 {
+// concern reports whether a mark has changed for a key of the service, or for one of its machines. Dirs are those of the edits.
+func (e markEdits) concern(s *Service, dirs map[string]bool) bool {
+	if len(e) == 0 {
 		return false
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return c.dirs[strings.Trim(s.conf.Prefix, "/")] || slices.ContainsFunc(s.machines, func(id string) bool { return c.keys[id] })
+	return dirs[strings.Trim(s.conf.Prefix, "/")] || slices.ContainsFunc(s.machines, func(id string) bool { _, isEdited := e[id]; return isEdited })
 }

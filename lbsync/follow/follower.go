@@ -173,17 +173,24 @@ func (f *Follower) List(ctx context.Context) []error {
 	f.listRemotes(ctx)
 	var errs []error
 	for _, svc := range f.All() {
-		if err := svc.list(ctx); err != nil {
-			svc.noteFailure(err)
+		if err := svc.once(ctx); err != nil {
 			errs = append(errs, err)
-			continue
 		}
-		svc.decide(ctx, nil)
 	}
 	if f.Routes != nil {
 		errs = append(errs, f.Routes.list(ctx))
 	}
 	return errs
+}
+
+// once lists the prefix and decides the pool.
+func (s *Service) once(ctx context.Context) error {
+	if err := s.list(ctx); err != nil {
+		s.noteFailure(err)
+		return err
+	}
+	s.decide(ctx, nil)
+	return nil
 }
 
 // remotes returns the second sites of services.
@@ -203,13 +210,7 @@ func (f *Follower) listRemotes(ctx context.Context) {
 	defer cancel()
 	var group sync.WaitGroup
 	for _, remote := range remotes(f.All()) {
-		group.Go(func() {
-			if err := remote.list(ctx); err != nil {
-				remote.noteFailure(err)
-				return
-			}
-			remote.decide(ctx, nil)
-		})
+		group.Go(func() { _ = remote.once(ctx) }) // Its status shows a failure.
 	}
 	group.Wait()
 }

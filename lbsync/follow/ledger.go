@@ -228,22 +228,12 @@ func (l *ledger) Next(ctx context.Context, dir string, index uint64) (Change, er
 
 // apply records a change. A removal counts only for the facts that it concerns.
 func (r *record) apply(c Change, concerns func(fact) bool) {
-	remove := func(key string) {
+	if c.Kind == ChangeSet {
+		r.Facts[c.Key] = fact{At: momentOf(c.Index), Value: c.Value}
+	}
+	for _, key := range c.removes(maps.Keys(r.Facts)) {
 		if concerns(r.Facts[key]) {
 			r.Facts[key] = fact{At: momentOf(c.Index), Removed: true}
-		}
-	}
-	switch {
-	case c.Kind == ChangeSet:
-		r.Facts[c.Key] = fact{At: momentOf(c.Index), Value: c.Value}
-	case c.Kind != ChangeDeleted && c.Kind != ChangeExpired:
-	case !c.Dir:
-		remove(c.Key)
-	default:
-		for key := range r.Facts {
-			if isBelow(key, c.Key) {
-				remove(key)
-			}
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package follow
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"net/netip"
@@ -206,10 +207,7 @@ func endpointListener(endpoint string) (name string, at listener) {
 	if err != nil {
 		return "", listener{}
 	}
-	port := u.Port()
-	if port == "" {
-		port = map[string]string{"http": "80", "https": "443"}[u.Scheme]
-	}
+	port := cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme])
 	at = parseListener(":" + port)
 	if ip, err := netip.ParseAddr(u.Hostname()); err == nil {
 		return "", at.of(ip)

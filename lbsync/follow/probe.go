@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
 
+	"rollcall/internal/base/sleep"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/internal/knock"
@@ -51,14 +52,7 @@ func newProber(dial knock.DialFunc) *prober {
 // alive returns false if two of three tries, one second apart, show that the host is dead. It returns true as soon as one is answered, or
 // when ctx ends.
 func (p *prober) alive(ctx context.Context, addr netip.AddrPort) bool {
-	pause := time.NewTimer(0)
-	defer pause.Stop()
 	for tries, failures := 1, 0; ; tries++ {
-		select {
-		case <-pause.C:
-		case <-ctx.Done():
-			return true
-		}
 		begun, answered, dead := p.try(ctx, addr, p.slots)
 		if dead {
 			failures++
@@ -66,7 +60,9 @@ func (p *prober) alive(ctx context.Context, addr netip.AddrPort) bool {
 		if answered || failures == probeFailures || tries == probeTries {
 			return failures < probeFailures
 		}
-		pause.Reset(time.Until(begun.Add(probePause)))
+		if !sleep.For(ctx, time.Until(begun.Add(probePause))) {
+			return true
+		}
 	}
 }
 

@@ -27,13 +27,11 @@ func (s *Service) reconcile(ctx context.Context) {
 		began := time.Now()
 		next := s.decide(ctx, &probes)
 		timing.Sleep(ctx, time.Since(began)) // With thousands of hosts, a decision keeps follow waiting. It gets half of the time.
-		timer := time.NewTimer(time.Until(next))
 		select {
 		case <-s.dirty:
-		case <-timer.C:
+		case <-time.After(time.Until(next)):
 		case <-ctx.Done():
 		}
-		timer.Stop()
 	}
 }
 
@@ -58,12 +56,7 @@ func (s *Service) decide(ctx context.Context, probes *sync.WaitGroup) (next time
 	if s.names.Incomplete() {
 		next = time.Now().Add(pool.LookupRetry)
 	}
-	for _, at := range []time.Time{d.Next, s.marksEnd} {
-		if !at.IsZero() && at.Before(next) {
-			next = at
-		}
-	}
-	return next
+	return earlier(next, earlier(d.Next, s.marksEnd))
 }
 
 // observe parses the view and passes it to the guard.
@@ -220,46 +213,34 @@ func (s *Service) logPoolChange(next pool.Pool, hosts []guard.HostStatus) {
 	if len(come)+len(gone) == 0 {
 		return
 	}
-	known := func(server pool.Server) (h guard.HostStatus) {
-		i, found := slices.BinarySearchFunc(hosts, server.Addr, func(h guard.HostStatus, addr netip.AddrPort) int { return h.Addr.Compare(addr) })
-		if found {
-			h = hosts[i]
-		}
-		return h
-	}
 	name := func(server pool.Server) string {
-		return strings.TrimSpace(known(server).Key + " " + server.Addr.String())
+		return strings.TrimSpace(hostAt(hosts, server.Addr).Key + " " + server.Addr.String())
 	}
-	var joined, left names
+	var joined, left []string
 	for _, server := range come {
-		joined.add(strings.TrimSpace(name(server) + " " + pool.PortHint(server.Addr)))
+		joined = append(joined, strings.TrimSpace(name(server)+" "+pool.PortHint(server.Addr)))
 	}
 	for _, server := range gone {
-		left.add(name(server) + ": " + cmp.Or(known(server).Reason, "its entry was removed"))
+		left = append(left, name(server)+": "+cmp.Or(hostAt(hosts, server.Addr).Reason, "its entry was removed"))
 	}
-	s.log.Info("hosts changed", "joined", joined.String(), "left", left.String(), "servers", len(next.Servers))
+	s.log.Info("hosts changed", "joined", someOf(joined), "left", someOf(left), "servers", len(next.Servers))
 }
 
-// names are some names of many, as a log line can hold them.
-type names struct {
-	first []string
-	more  int
+// hostAt returns the host of a decision that has an address, or the zero value.
+func hostAt(hosts []guard.HostStatus, addr netip.AddrPort) guard.HostStatus {
+	if i, found := slices.BinarySearchFunc(hosts, addr, func(h guard.HostStatus, addr netip.AddrPort) int { return h.Addr.Compare(addr) }); found {
+		return hosts[i]
+	}
+	return guard.HostStatus{}
 }
 
-func (n *names) add(name string) {
-	if len(n.first) < 10 {
-		n.first = append(n.first, name)
-	} else {
-		n.more++
+// someOf returns as many names as a log line can hold, and counts the others.
+func someOf(names []string) string {
+	const most = 10
+	if len(names) <= most {
+		return strings.Join(names, ", ")
 	}
-}
-
-func (n *names) String() string {
-	text := strings.Join(n.first, ", ")
-	if n.more > 0 {
-		text += fmt.Sprintf(" and %d more", n.more)
-	}
-	return text
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
 }
 
 func (s *Service) probe(ctx context.Context, addr netip.AddrPort) {
@@ -306,7 +287,7 @@ func (s *Service) noteRejectionsLocked(rejected []pool.Rejection) {
 		before[r.Rejection] = r.since
 	}
 	s.rejected = s.rejected[:0:0]
-	logged, more := 0, names{}
+	logged, more := 0, []string{}
 	for _, r := range rejected {
 		since, known := before[r]
 		if !known {
@@ -315,13 +296,13 @@ func (s *Service) noteRejectionsLocked(rejected []pool.Rejection) {
 			if logged++; logged <= maxLoggedRejections {
 				s.log.Warn("entry rejected", "key", text.Shorten(r.Key), "reason", string(r.Reason), "help", r.Reason.Help())
 			} else {
-				more.add(text.Shorten(r.Key) + ": " + string(r.Reason))
+				more = append(more, text.Shorten(r.Key)+": "+string(r.Reason))
 			}
 		}
 		s.rejected = append(s.rejected, rejection{Rejection: r, since: since})
 	}
 	if logged > maxLoggedRejections {
-		s.log.Warn("more entries rejected", "entries", more.String())
+		s.log.Warn("more entries rejected", "entries", someOf(more))
 	}
 }
 

@@ -86,9 +86,7 @@ func (s *Service) decideWithRemoteLocked(now time.Time, balancers balancer) (d g
 	// The second site does not fail open while the first one works.
 	s.remote.SetBalancer("", balancers.backend.Join(guard.Backend{Fallback: d.Passes}), balancers.failing)
 	shareChanged = s.share.update(now, d.Alive, s.conf.Remote.Below)
-	if next := s.share.next(); !next.IsZero() && (d.Next.IsZero() || next.Before(d.Next)) {
-		d.Next = next
-	}
+	d.Next = earlier(d.Next, s.share.next())
 	return d, shareChanged
 }
 

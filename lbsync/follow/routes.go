@@ -181,21 +181,14 @@ func (r *Routes) change(change func()) {
 }
 
 func (r *Routes) applyLocked(c Change) {
-	switch {
-	case c.Kind == ChangeSet:
+	if c.Kind == ChangeSet {
 		r.values[c.Key] = c.Value
 		if e, isRoute := r.parseOneLocked(c.Entry); isRoute {
 			r.entries = r.entries.Set(e)
 		}
-	case c.Kind != ChangeDeleted && c.Kind != ChangeExpired:
-	case !c.Dir:
-		r.deleteLocked(c.Key)
-	default:
-		for key := range r.values {
-			if isBelow(key, c.Key) {
-				r.deleteLocked(key)
-			}
-		}
+	}
+	for _, key := range c.removes(maps.Keys(r.values)) {
+		r.deleteLocked(key)
 	}
 }
 

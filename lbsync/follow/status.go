@@ -2,8 +2,10 @@ package follow
 
 import (
 	"slices"
+	"strings"
 	"time"
 
+	"rollcall/lbsync/drain"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/reports"
 )
@@ -70,4 +72,14 @@ func (s *Service) ReportRejected(to *reports.Report) {
 	for _, r := range s.rejected {
 		to.Reject(r.Key, r.Reason)
 	}
+}
+
+// MarkOf returns the mark that drains the host of an entry, or its machine.
+func (s *Service) MarkOf(ref Ref) (m drain.Mark, drained bool) {
+	if key, isRemote := strings.CutPrefix(ref.Key, reports.RemoteKey); isRemote && s.remote != nil {
+		return s.remote.MarkOf(Ref{Addr: ref.Addr, Key: key})
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.drains.current(time.Now()).of(s.conf.Prefix, ref.Key, hostAt(s.decided.Hosts, ref.Addr).InstanceID)
 }

@@ -1,7 +1,9 @@
 package follow
 
 import (
+	"iter"
 	"maps"
+	"slices"
 	"strings"
 
 	"github.com/tidwall/btree"
@@ -91,26 +93,29 @@ func (v *view) apply(c Change) (changed, valid bool) {
 }
 
 // remove removes a key, or a directory with all keys below it.
-func (v *view) remove(c Change, why guard.Cause) bool {
-	removed := false
-	take := func(key string) {
-		v.entries.Delete(key)
-		v.removed[key], v.lastCause = why, why
-		removed = true
-	}
-	if !c.Dir {
-		if _, there := v.entries.Get(c.Key); there {
-			take(c.Key)
-		}
-	} else {
-		for _, key := range v.entries.Keys() {
-			if isBelow(key, c.Key) {
-				take(key)
-			}
+func (v *view) remove(c Change, why guard.Cause) (removed bool) {
+	for _, key := range c.removes(v.keys) {
+		if _, there := v.entries.Delete(key); there {
+			v.removed[key], v.lastCause, v.dirty = why, why, true
+			removed = true
 		}
 	}
-	v.dirty = v.dirty || removed
 	return removed
+}
+
+func (v *view) keys(yield func(string) bool) {
+	v.entries.Scan(func(key, _ string) bool { return yield(key) })
+}
+
+// removes returns the key of a deletion or an expiry. For a directory it returns the known keys below it.
+func (c Change) removes(known iter.Seq[string]) []string {
+	switch {
+	case c.Kind != ChangeDeleted && c.Kind != ChangeExpired:
+		return nil
+	case !c.Dir:
+		return []string{c.Key}
+	}
+	return slices.DeleteFunc(slices.Collect(known), func(key string) bool { return !isBelow(key, c.Key) })
 }
 
 // isBelow tells whether a key is below a directory. Every key is below the empty one.
