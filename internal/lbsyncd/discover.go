@@ -231,7 +231,7 @@ func (d *directories) discovery(source follow.Source, prefixes []string) follow.
 		Changed: func(ctx context.Context, prefix string, c follow.Change) (needsListing bool) {
 			d.noteCause(prefix, c)
 			if c.Kind == follow.ChangeDeleted || c.Kind == follow.ChangeExpired {
-				d.ignored.see(prefix, d.ignored.removed(ctx, source, prefix, c.Key), false, d.has(prefix))
+				d.ignored.see(prefix, lastEntries(ctx, source, d.ignored.forget(prefix, c.Key)...), false, d.has(prefix))
 			}
 			return c.Kind == follow.ChangeSet && !d.note(prefix, []pool.Entry{c.Entry}, false) // A listing shows which are gone.
 		},
@@ -246,10 +246,7 @@ func (d *directories) note(prefix string, entries []pool.Entry, whole bool) (had
 	}
 	d.ignored.see(prefix, entries, whole, d.has(prefix))
 	if whole && d.isReviewDue(prefix, len(entries) == 0, time.Now()) || fresh {
-		select {
-		case d.appeared <- struct{}{}:
-		default: // The other end has not taken the last one yet.
-		}
+		follow.Wake(d.appeared)
 	}
 	return hadRoom
 }

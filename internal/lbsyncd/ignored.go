@@ -132,11 +132,6 @@ func (g *ignored) logLocked(dir, reason string) {
 	g.log.Warn("directory ignored", "path", text.Shorten(dir), "reason", reason)
 }
 
-// removed forgets the directories that a removal may have emptied, and returns the entries that they still have.
-func (g *ignored) removed(ctx context.Context, source follow.Source, prefix, key string) []pool.Entry {
-	return lastEntries(ctx, source, g.forget(prefix, key)...)
-}
-
 // lastEntries returns one entry of each directory that has any, with the directory's name in its key.
 func lastEntries(ctx context.Context, source follow.Source, dirs ...string) (left []pool.Entry) {
 	for _, dir := range dirs {
@@ -148,7 +143,7 @@ func lastEntries(ctx context.Context, source follow.Source, dirs ...string) (lef
 	return left
 }
 
-// forget drops and returns the directories whose known entry is a key or lies below it.
+// forget drops and returns the directories that the removal of a key may have emptied: their known entry is that key or lies below it.
 func (g *ignored) forget(prefix, key string) (dirs []string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -21,9 +21,12 @@ type reviews struct {
 	due  map[string]bool
 }
 
-// listed records a listing, and reports whether a review is due. After the start and after an empty listing, hosts get time to register:
+// isReviewDue records a listing, and reports whether a review is due. After the start and after an empty listing, hosts get time to register:
 // there may have been a power failure, or the registry may have lost its data.
-func (r *reviews) listed(prefix string, isEmpty bool, now time.Time) bool {
+func (d *directories) isReviewDue(prefix string, isEmpty bool, now time.Time) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	r := &d.reviews
 	if r.next == nil {
 		r.next, r.due = map[string]time.Time{}, map[string]bool{}
 	}
@@ -31,13 +34,6 @@ func (r *reviews) listed(prefix string, isEmpty bool, now time.Time) bool {
 		r.next[prefix], r.due[prefix] = now.Add(r.gap), known && !isEmpty
 	}
 	return r.due[prefix]
-}
-
-// isReviewDue is [reviews.listed].
-func (d *directories) isReviewDue(prefix string, isEmpty bool, now time.Time) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.reviews.listed(prefix, isEmpty, now)
 }
 
 // takeDue returns the empty directories of the prefixes whose review is due.

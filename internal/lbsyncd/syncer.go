@@ -9,14 +9,18 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"rollcall/internal/base/whereami"
 	"rollcall/internal/base/yamlfile"
+	"rollcall/internal/security/tlsfiles"
 	"rollcall/lbsync"
 	"rollcall/lbsync/balancers"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lint"
 	"rollcall/lbsync/pool"
+	"rollcall/registry"
+	"rollcall/registry/client"
 )
 
 // Check reads lbsync.yaml, the templates and the files for TLS, and has the balancers check what the templates make of sample servers.
@@ -131,4 +135,49 @@ func openTargets(ctx context.Context, cfg *config.Config, templates *templateCop
 		}
 	}
 	return targets, faults, nil
+}
+
+// openTarget makes a target without the directories whose names its load balancer has already.
+func openTarget(ctx context.Context, cfg *config.Config, conf config.Target, template string) (lbsync.Target, error) {
+	opener := conf.(lbsync.Opener)
+	t, err := opener.Open(template, cfg.Services)
+	if err != nil {
+		return t, err
+	}
+	kept, clashes := t.WithoutClashes(ctx, cfg)
+	if len(kept) < len(t.Services) {
+		*conf.ServiceNames() = kept
+		t, err = opener.Open(template, cfg.Services)
+	}
+	t.Clashes = clashes
+	return t, err
+}
+
+// checkCredentials reads the files of lbsync's own port, and its token. lbsync starts without the token, which may arrive later.
+func checkCredentials(cfg *config.Config, log *slog.Logger) error {
+	if token := client.TokenFile(cfg.TokenFile); token != nil {
+		if _, err := token(); err != nil {
+			log.Warn("failed to read token_file; requests to the registry would fail", "error", err)
+		}
+	}
+	if cfg.Listen == "" {
+		return nil
+	}
+	files := cfg.ListenTLS
+	_, err := tlsfiles.New(tlsfiles.Config{Cert: files.Cert, Key: files.Key, ClientCA: files.ClientCA, YAMLKey: "listen_tls"}, log)
+	return err
+}
+
+// maxChangeAge is the highest age of a change that has just arrived. An index with a higher age is from a registry whose indexes are not
+// times, such as etcd.
+const maxChangeAge = time.Minute
+
+// changeTime returns the time of a change from its index. If the index is not a time, it returns the current time.
+func changeTime(index uint64) time.Time {
+	now := time.Now()
+	ahead, tag := registry.IndexAhead(index, now)
+	if tag > registry.MaxTag || ahead > 0 || ahead < -maxChangeAge {
+		return now
+	}
+	return now.Add(ahead)
 }
