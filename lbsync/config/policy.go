@@ -25,7 +25,7 @@ func (s Service) Policy() guard.Policy {
 	p := guard.Policy{
 		MaxLoss: defaultMaxLoss, LossWindow: defaultLossWindow, MaxHold: defaultMaxHold, BadGrace: defaultBadGrace,
 		MaxUnavailable: 1, FailOpen: s.failOpen(), TCP: s.Mode == ModeTCP,
-		MinServers: s.MinServers, OnEmpty: s.OnEmpty, Damping: s.Damping == nil || *s.Damping, Probe: s.Probe != "none",
+		MinServers: s.MinServers, OnEmpty: cmp.Or(s.OnEmpty, guard.OnEmptyKeep), Damping: s.Damping == nil || *s.Damping, Probe: s.Probe != "none",
 	}
 	if s.MaxLoss != nil {
 		p.MaxLoss = float64(*s.MaxLoss)
@@ -41,9 +41,6 @@ func (s Service) Policy() guard.Policy {
 	}
 	if s.BadGrace != nil {
 		p.BadGrace = time.Duration(*s.BadGrace)
-	}
-	if p.OnEmpty == "" {
-		p.OnEmpty = guard.OnEmptyKeep
 	}
 	for _, value := range s.Fallback {
 		// The configuration's check has seen to it that each is a server.

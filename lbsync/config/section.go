@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"reflect"
+	"slices"
 
 	"rollcall/internal/base/yamlfile"
 )
@@ -35,10 +36,7 @@ func NewSection[T any, P interface {
 // can be used anywhere in the file and a key that is in none of them is an error.
 func (c *Config) decode(doc *yamlfile.Document, sections []Section) error {
 	common := reflect.ValueOf(c).Elem()
-	var fields []reflect.StructField
-	for field := range common.Type().Fields() {
-		fields = append(fields, field)
-	}
+	fields := slices.Collect(common.Type().Fields())
 	for i, s := range sections {
 		fields = append(fields, reflect.StructField{
 			Name: fmt.Sprintf("Section%d", i), Type: reflect.SliceOf(s.item), Tag: reflect.StructTag(fmt.Sprintf("yaml:%q", s.key)),

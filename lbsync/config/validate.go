@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -134,10 +135,7 @@ func (v *Validator) report(c *Config) {
 	if c.Report == ReportOff {
 		return
 	}
-	root := c.Report
-	if root == "" {
-		root = DefaultReport
-	}
+	root := cmp.Or(c.Report, DefaultReport)
 	if !isPrefix(root) {
 		v.Fault("$.report", "report must be an absolute registry path, like %s, or %q", DefaultReport, ReportOff)
 		return

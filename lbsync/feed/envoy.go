@@ -2,6 +2,7 @@ package feed
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"rollcall/lbsync/pool"
@@ -86,24 +87,15 @@ func localities(servers []pool.Server) []localityEndpoints {
 		groups[at] = append(groups[at], envoyEndpoint(s))
 	}
 	out := make([]localityEndpoints, 0, len(groups))
-	for at, endpoints := range groups {
-		group := localityEndpoints{Endpoints: endpoints, Priority: at.priority}
+	byPlace := func(a, b place) int { return cmp.Or(cmp.Compare(a.priority, b.priority), cmp.Compare(a.zone, b.zone)) }
+	for _, at := range slices.SortedFunc(maps.Keys(groups), byPlace) {
+		group := localityEndpoints{Endpoints: groups[at], Priority: at.priority}
 		if at.zone != "" {
 			group.Locality = &locality{Zone: at.zone}
 		}
 		out = append(out, group)
 	}
-	slices.SortFunc(out, func(a, b localityEndpoints) int {
-		return cmp.Or(cmp.Compare(a.Priority, b.Priority), cmp.Compare(a.zone(), b.zone()))
-	})
 	return out
-}
-
-func (l localityEndpoints) zone() string {
-	if l.Locality == nil {
-		return ""
-	}
-	return l.Locality.Zone
 }
 
 func envoyEndpoint(s pool.Server) lbEndpoint {

@@ -61,24 +61,19 @@ func (s *search) run(good []pool.Pool) {
 		s.pools = empty
 		s.err = s.try(s.pools)
 	}
-	var changes []change
+	var changes, backups []change
 	for i, p := range want {
 		for _, server := range p.Servers {
-			if !slices.Contains(s.pools[i].Servers, server) {
+			switch {
+			case slices.Contains(s.pools[i].Servers, server):
+			case server.Backup:
+				backups = append(backups, change{i, server})
+			default:
 				changes = append(changes, change{i, server})
 			}
 		}
 	}
-	slices.SortStableFunc(changes, func(a, b change) int {
-		switch {
-		case a.server.Backup == b.server.Backup:
-			return 0
-		case b.server.Backup:
-			return -1
-		}
-		return 1
-	})
-	s.add(changes, nil)
+	s.add(append(changes, backups...), nil)
 }
 
 // remaining returns the accepted servers whose addresses are still wanted. Backups that had no other server beside them are left out:
