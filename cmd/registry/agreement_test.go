@@ -159,6 +159,14 @@ func TestUndrainByAnotherName(t *testing.T) {
 			t.Errorf("%+v", tt)
 		}
 	}
+	nodetest.Set(t, f.Client, "/canary/green1:api", `{"addr":"10.0.1.1:8081","instance_id":"green1"}`)
+	nodetest.Set(t, f.Client, drain.Key("/canary/green1:api"), drain.Mark{By: "anna", Reason: "corrupt data"}.Value())
+	f.want("drain "+key, 0)
+	if f.want("undrain green1", exitFailure, "drained by anna (corrupt data)"); f.isDrained(key) || !f.isDrained("/canary/green1:api") {
+		t.Error("of the drains of several keys, only the operator's own one is to end")
+	}
+	f.want("undrain green1 --all", 0)
+	nodetest.Remove(t, f.Client, "/canary/green1:api")
 	nodetest.Set(t, f.Client, drain.Key(key), drain.Mark{Reason: "deploy", Turn: time.Now().Add(time.Hour)}.Value())
 	f.want("undrain green1", exitFailure, "stays out of service")
 	nodetest.Set(t, f.Client, drain.Key(key), "")

@@ -91,8 +91,8 @@ func newUndrainCommand(app *cli) *cobra.Command {
 your own without --min-healthy end, and the command fails and lists the rest. With --reason,
 only that drain ends; if others remain, the command succeeds without waiting.
 
-A machine's name also ends the drains of its hosts' keys, unless the machine has a drain of
-its own. With --all it ends both.`,
+A machine's name also stands for the drains of its hosts' keys, unless the machine has a drain
+of its own. With --all it ends both.`,
 		Example: "  registry undrain fe1 --wait 1m",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {

@@ -71,7 +71,11 @@ func (o *Operator) withHosts(ctx context.Context, targets []target, opts Undrain
 		if own := marks[t]; t.isMachine() && (opts.All || len(own.all()) == 0) {
 			hosts = o.drainedHosts(ctx, t, marks, opts.All)
 		}
-		if _, isDrained := marks[t]; isDrained || hosts == nil {
+		found := len(hosts)
+		if len(hosts) > 1 && !opts.All { // As with several drains of one key.
+			hosts = slices.DeleteFunc(hosts, func(host target) bool { return !slices.ContainsFunc(marks[host].drains, o.isOwn) })
+		}
+		if _, isDrained := marks[t]; isDrained || found == 0 || len(hosts) < found {
 			hosts = append(hosts, t)
 		}
 		all = append(all, hosts...)
@@ -99,6 +103,9 @@ func (o *Operator) drainedHosts(ctx context.Context, machine target, marks map[t
 	return hosts
 }
 
+// isOwn reports whether the operator has made a drain, and not as a part of a deploy.
+func (o *Operator) isOwn(d drain.Mark) bool { return d.By == o.Name && d.Turn.IsZero() }
+
 // undrain returns the drains that remain.
 func (o *Operator) undrain(ctx context.Context, t target, opts UndrainOptions) ([]drain.Mark, error) {
 	if !t.isMachine() {
@@ -118,7 +125,7 @@ func (o *Operator) undrain(ctx context.Context, t target, opts UndrainOptions) (
 		case opts.Reason != "":
 			return s.remove(hasReason(opts.Reason))
 		case opts.All:
-		case s.remove(func(d drain.Mark) bool { return d.By == o.Name && d.Turn.IsZero() }):
+		case s.remove(o.isOwn):
 			hadOwn = true
 			return true
 		case hadOwn || len(s.all()) > 1:
