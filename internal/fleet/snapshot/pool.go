@@ -1,7 +1,6 @@
 package snapshot
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"path"
@@ -59,6 +58,8 @@ func joinedDir(name string) string {
 	return config.ServicesDir + "/" + name
 }
 
+func isJoined(prefix string) bool { return path.Dir(prefix) == config.ServicesDir }
+
 // ReadPool returns the hosts below a directory, with names that are relative to it. The deepest service speaks for each. The directory is
 // named as for [Snapshot.FindServices].
 func (s Source) ReadPool(ctx context.Context, name string) (dir string, hosts []hoststate.Summary, err error) {
@@ -68,7 +69,7 @@ func (s Source) ReadPool(ctx context.Context, name string) (dir string, hosts []
 	}
 	l, err := s.read(ctx, dir, true)
 	if joined := joinedDir(name); err == nil && !l.exists && len(prefixes) == 0 && joined != "" {
-		if l, err = s.read(ctx, joined, true); l.exists {
+		if l, err = s.read(ctx, joined, true); l.exists || slices.ContainsFunc(r.prefixes(), isJoined) {
 			dir = joined
 		}
 	}
@@ -85,7 +86,7 @@ func (s Source) ReadPool(ctx context.Context, name string) (dir string, hosts []
 		return "", nil, err
 	}
 	if hosts = snap.hostsBelow(dir); !l.exists && len(balancers)+len(hosts) == 0 {
-		return "", nil, fmt.Errorf("directory %s not found, and no lbsync reports on a service named %s", cmp.Or(joinedDir(name), dir), name)
+		return "", nil, fmt.Errorf("directory %s not found, and no lbsync reports on a service named %s", dir, name)
 	}
 	return dir, hosts, nil
 }
