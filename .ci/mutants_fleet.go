@@ -18,6 +18,9 @@ var fleetMutants = []mutant{
 	{"fleet: a route is well while its requests fail", "internal/fleet/status/sides.go", "case b.Traffic.FailsNow():", "case false:"},
 	{"fleet: a route is well without a load balancer", "internal/fleet/status/routes.go", "		if isStopped {", "		if isStopped && false {"},
 	{"fleet: a rollback leads to a failing service", "internal/fleet/status/sides.go", " && s.sides[name].health == OK", ""},
+	{"fleet: a rollback leads to a release that has just failed", "internal/fleet/status/sides.go", " && !s.sides[name].hasFailed", ""},
+	{"fleet: a hang outlasts its rollback", "internal/fleet/status/routes.go", " && !b.Traffic.LeftOver", ""},
+	{"fleet: undrain by name ends the drains of others", "internal/fleet/maintenance/undrain.go", "len(hosts) > 1 && !opts.All", "false"},
 	{"fleet: undrain by name leaves a key's drain", "internal/fleet/maintenance/undrain.go", "		if isOwn {", "		if isOwn && false {"},
 }
 

@@ -45,8 +45,8 @@ func TestStatusOfRoutes(t *testing.T) {
 			routetest.AddHost(t, f.Client, "blue", "one")
 			routetest.AddHost(t, f.Client, "green", "one")
 			lbsync, _, _ := nodetest.RunLbsync(t, b.LbsyncDir)
-			f.awaitStatus(0, "1 reporting", "2 unused")
-			if got := f.want("status", 0) + f.want("status --json", 0); strings.Contains(strings.ToLower(got), "route") {
+			f.awaitStatus(0, "1 reporting", "2 unused", "but no route or rule leads to any service")
+			if got := f.want("status", 0) + f.want("status --json", 0); strings.Contains(strings.ToLower(got), "routes:") || strings.Contains(got, `"routes"`) {
 				t.Errorf("without routes:\n%s", got)
 			}
 

@@ -144,6 +144,8 @@ func (s screen) headline() string {
 		line += ", but no host is registered yet; see docs/quickstart.md"
 	case len(s.Balancers) == 0:
 		line += ", but no load balancer reports, so it is unknown whether hosts get traffic"
+	case s.ServesNothing():
+		line += ", but no route or rule leads to any service; see docs/routes.md"
 	}
 	if len(s.Denied) > 0 {
 		line += "; no access to " + strings.Join(s.Denied, ", ")

@@ -8,13 +8,11 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/status"
 	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
 	"rollcall/registry/client"
 )
 
@@ -37,7 +35,7 @@ func ReadStatus(ctx context.Context, src snapshot.Source) (*status.Status, error
 	var judge status.Judge
 	s := judge.Status(snap, c)
 	for _, r := range s.Routes[:min(len(s.Routes), maxRollbacks)] {
-		if r.Health == status.Outage || r.Health == status.Degraded && len(r.Problems) == 0 {
+		if r.Health == status.Outage {
 			c.Previous[r.Name] = src.PreviousTarget(ctx, r.Name)
 		}
 	}
@@ -84,40 +82,13 @@ func readJoined(ctx context.Context, admin enroll.Admin, snap *snapshot.Snapshot
 	case err != nil:
 		return err
 	}
-	if c.Machines = current(machines); len(c.Machines) == 0 {
-		return nil
-	}
-	states, err := admin.Tokens(ctx)
-	tokens := make([]enroll.Token, len(states))
-	for i, state := range states {
-		tokens[i] = state.Token
-	}
-	for _, t := range enroll.Expiring(tokens, snap.At) {
-		c.Tokens = append(c.Tokens, status.Token{Role: t.Role, ID: t.ID, Expires: t.Expires})
+	c.Machines = machines
+	tokens, err := admin.Tokens(ctx)
+	for _, t := range tokens {
+		c.Tokens = append(c.Tokens, t.Token)
 	}
 	if snapshot.IsDenied(err) {
 		return nil
 	}
 	return err
-}
-
-// current returns the machines that are neither revoked nor replaced.
-func current(all []enroll.MachineState) (machines []status.Machine) {
-	type name struct {
-		role pki.Role
-		name string
-	}
-	all = slices.DeleteFunc(all, func(m enroll.MachineState) bool { return m.State == enroll.Revoked })
-	latest := map[name]time.Time{}
-	for _, m := range all {
-		if n := (name{m.Role, m.Name}); m.Expires.After(latest[n]) {
-			latest[n] = m.Expires
-		}
-	}
-	for _, m := range all {
-		if isOnline := m.State == enroll.Online; isOnline || !m.Expires.Before(latest[name{m.Role, m.Name}]) {
-			machines = append(machines, status.Machine{Role: m.Role, Name: m.Name, Services: m.Services, IsOnline: isOnline, Overdue: m.Overdue})
-		}
-	}
-	return machines
 }

@@ -11,6 +11,7 @@ import (
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/security/enroll"
 	"rollcall/internal/security/pki"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/reports"
@@ -111,32 +112,25 @@ func (s *Status) addBalancer(b snapshot.Balancer) {
 	s.Balancers = append(s.Balancers, Balancer{b, state})
 }
 
-// A Machine is one that has joined, and is neither revoked nor replaced.
-type Machine struct {
-	Role     pki.Role
-	Name     string
-	Services []string
-	IsOnline bool
-	// Overdue is when it should have renewed its certificate; zero for unknown.
-	Overdue time.Time
-}
-
-// A Token lets machines join.
-type Token struct {
-	Role    pki.Role
-	ID      string
-	Expires time.Time
-}
-
 // addJoined adds what only a cluster with joined machines has.
-func (s *Status) addJoined(machines []Machine, tokens []Token) {
+func (s *Status) addJoined(machines []enroll.MachineState, tokens []enroll.Token) {
+	machines = slices.DeleteFunc(slices.Clone(machines), func(m enroll.MachineState) bool { return m.State == enroll.Revoked })
+	if len(machines) == 0 {
+		return
+	}
+	latest := map[string]time.Time{} // An earlier certificate of a name was replaced.
 	for _, m := range machines {
-		s.addMachine(m)
+		if name := path.Join(string(m.Role), m.Name); m.Expires.After(latest[name]) {
+			latest[name] = m.Expires
+		}
 	}
-	if len(machines) > 0 {
-		s.addUnfollowed()
+	for _, m := range machines {
+		if isOnline := m.State == enroll.Online; isOnline || m.Expires.Equal(latest[path.Join(string(m.Role), m.Name)]) {
+			s.addMachine(m.Machine, isOnline)
+		}
 	}
-	for _, t := range tokens {
+	s.addUnfollowed()
+	for _, t := range enroll.Expiring(tokens, s.snap.At) {
 		verb := "expires"
 		if s.snap.At.After(t.Expires) {
 			verb = "expired"
@@ -151,11 +145,11 @@ func (s *Status) addJoined(machines []Machine, tokens []Token) {
 // renewers are the units that renew certificates.
 var renewers = map[pki.Role]string{pki.Node: "rollcall-registry", pki.Host: "rollcall-host", pki.Balancer: "rollcall-lbsync"}
 
-func (s *Status) addMachine(m Machine) {
-	if m.Role == pki.Balancer && m.IsOnline && !slices.ContainsFunc(s.Balancers, func(b Balancer) bool { return b.Name == m.Name }) {
+func (s *Status) addMachine(m enroll.Machine, isOnline bool) {
+	if m.Role == pki.Balancer && isOnline && !slices.ContainsFunc(s.Balancers, func(b Balancer) bool { return b.Name == m.Name }) {
 		s.addWaiting(m.Name)
 	}
-	if !m.Overdue.IsZero() && s.snap.At.After(m.Overdue) && (m.IsOnline || s.isServing(m)) {
+	if !m.Overdue.IsZero() && s.snap.At.After(m.Overdue) && (isOnline || s.isServing(m)) {
 		s.add(Problem{
 			Severity: Degraded, Text: fmt.Sprintf("The certificate of %s %s is overdue for renewal and expires soon", m.Role, m.Name),
 			Action: fmt.Sprintf(`Run "journalctl -u %s" there. If it no longer uses it, run "registry machines revoke %s".`,
@@ -176,7 +170,7 @@ func (s *Status) addWaiting(name string) {
 }
 
 // isServing reports whether a host is registered, or a load balancer reports. A node that runs is online.
-func (s *Status) isServing(m Machine) bool {
+func (s *Status) isServing(m enroll.Machine) bool {
 	if m.Role == pki.Balancer {
 		return slices.ContainsFunc(s.Balancers, func(b Balancer) bool { return b.Name == m.Name && !b.Silent })
 	}

@@ -60,14 +60,14 @@ func failsRequests(s *snapshot.Service, h *hoststate.Summary) bool {
 }
 
 // hostProblems names the hosts that do not work, those with the same fault together. In a service that nothing leads to, only an entry that
-// cannot be used is one.
+// cannot be used is one, or a host that gets requests all the same and fails them.
 func (j serviceJudge) hostProblems(isUnused bool) (all []Problem) {
 	var faulty groups[string, *hoststate.Summary]
 	isShort := j.isShort()
 	for i := range j.Hosts {
 		h := &j.Hosts[i]
 		isOver := h.State == hoststate.WordMissing && (!isShort || j.Missing[h.Name].IsReplaced)
-		if fault := Fault(j.Service, h, j.now); fault != "" && !isOver && (!isUnused || h.State == hoststate.WordRejected) {
+		if fault := Fault(j.Service, h, j.now); fault != "" && !isOver && (!isUnused || h.State == hoststate.WordRejected || fault == traffic.HostFault) {
 			faulty.add(fault, h)
 		}
 	}

@@ -112,20 +112,22 @@ const (
 // useOf returns the use of a service at a load balancer. In doubt it is needed.
 func (l *routeList) useOf(one *snapshot.Service, b *hoststate.Balancer) use {
 	r := l.reportOf(b)
-	if r == nil || l.isPartial || r.Error != "" || r.MoreProblems > 0 || !r.Has(b.Service) || countedOutage(b) != "" {
+	if r == nil || l.isPartial || r.Error != "" || r.MoreProblems > 0 || !r.Has(b.Service) {
 		return needed
 	}
 	lead, isSide := l.leads[b.Service]
 	_, isDirect := slices.BinarySearch(r.Direct, b.Service)
 	_, isComputed := slices.BinarySearch(r.Direct, route.AnyService)
 	isAbandoned := isComputed && b.Traffic.Verdict == traffic.Idle && len(one.Entries)+len(one.Missing) == 0 // That speaks for such a rule.
+	// The counters overrule the files, which the load balancer may not run.
+	hurts := (countedOutage(b) != "" || b.Traffic.Verdict == traffic.Degraded) && !b.Traffic.LeftOver
 	_, working := b.Serving()
 	switch {
 	case isDirect || lead.isEssential:
 		return needed
-	case !lead.hasShare && (r.RoutesOnly || isAbandoned):
+	case !lead.hasShare && !hurts && (r.RoutesOnly || isAbandoned):
 		return unused
-	case isSide && !r.Stopped && (working > 0 || !r.IsHealthy(b.Service)):
+	case isSide && !r.Stopped && countedOutage(b) == "" && (working > 0 || !r.IsHealthy(b.Service)):
 		return spare
 	}
 	return needed

@@ -2,6 +2,7 @@ package status_test
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -186,7 +187,8 @@ func TestFailingSide(t *testing.T) {
 		{"green", "blue", traffic.Idle, traffic.Failing, status.Outage, back},
 		{"green", "blue=50 green=50", traffic.Idle, traffic.Hanging, status.Outage, back},
 		{"blue=90 green=10", "", traffic.Answering, traffic.Failing, status.Outage, back},
-		{"green", "blue", traffic.Idle, traffic.Degraded, status.Degraded, back},
+		{"blue=90 green=10", "", traffic.Answering, traffic.Degraded, status.Degraded, back},
+		{"green", "blue", traffic.Idle, traffic.Degraded, status.Degraded, "Check the application's log"},
 		{"green", "", traffic.Idle, traffic.Failing, status.Outage, "Check the application's log"},
 		{"green", "blue", traffic.Failing, traffic.Failing, status.Outage, "Check the application's log"},
 		{"blue=100 green=0", "", traffic.Answering, traffic.Failing, status.OK, "Check the application's log"},
@@ -197,6 +199,35 @@ func TestFailingSide(t *testing.T) {
 		if s.Routes[0].Health != tt.want || !strings.HasPrefix(s.Problems[len(s.Problems)-1].Action, tt.action) {
 			t.Errorf("%+v: %s, %+v", tt, s.Routes[0].Health, s.Problems)
 		}
+	}
+}
+
+// What was counted overrules the files, unless it is left over from before a rollback. No advice leads back to a release that has just failed.
+func TestRetiredSideWithRequests(t *testing.T) {
+	t.Parallel()
+	known := balancer("lb1")
+	known.RoutesOnly = true
+	of := func(blue traffic.Verdict, counted traffic.Service) *status.Status {
+		green := service(t, "green", "", 1)
+		green.Balancers[0].Traffic = counted
+		return judge(view("a.test blue", known), status.Cluster{Previous: map[route.Name]route.Target{"a.test": route.To("green")}}, service(t, "blue", blue, 1), green)
+	}
+	for want, counted := range map[status.Health]traffic.Service{
+		status.OK:       {Verdict: traffic.Hanging, LeftOver: true},
+		status.Outage:   {Verdict: traffic.Hanging},
+		status.Degraded: {Verdict: traffic.Degraded},
+	} {
+		if s := of(traffic.Answering, counted); s.Health != want {
+			t.Errorf("%+v: %+v", counted, s.Problems)
+		}
+	}
+	failing := map[netip.AddrPort]traffic.Host{netip.MustParseAddrPort("10.0.1.1:80"): {Failing: true}}
+	if s := of(traffic.Answering, traffic.Service{Verdict: traffic.Answering, Hosts: failing}); s.Health != status.Degraded {
+		t.Errorf("a host that fails its requests: %+v", s.Problems)
+	}
+	s := of(traffic.Failing, traffic.Service{Verdict: traffic.Unclear, Counts: traffic.Counts{Requests: 60, Failed: 60}})
+	if strings.Contains(s.Problems[0].Action, "Roll back") {
+		t.Error(s.Problems[0].Action)
 	}
 }
 

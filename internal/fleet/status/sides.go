@@ -49,6 +49,8 @@ type side struct {
 	// health and note are what the load balancers with routes have counted.
 	health Health
 	note   string
+	// hasFailed is true if many requests of the last minute have failed, even if no more come.
+	hasFailed bool
 }
 
 // addSides finds the services by their names. Without reports, one in /services has the name of its directory.
@@ -71,6 +73,7 @@ func (s *Status) addSides() {
 }
 
 func (one *side) add(b *hoststate.Balancer, takesRoutes bool) {
+	one.hasFailed = one.hasFailed || b.Traffic.HasFailed()
 	switch one.traffic.Add(b); {
 	case !takesRoutes || !b.Runs():
 	case b.Traffic.FailsNow():
@@ -127,12 +130,15 @@ func (s *Status) SidesOf(r *Route) []Side {
 }
 
 // rollback returns the advice that takes a route's clients away from a service that fails, and a space; empty if no service that works
-// has a share in it, or had one before.
+// has a share in it. The previous target is untried now, and may be a release that was rolled back, so only an outage is worth the risk.
 func (s *Status) rollback(r *Route) string {
 	works := func(name string) bool {
-		return s.sides[name] != nil && s.sides[name].health == OK && s.hostsOf(name).Healthy > 0
+		return s.sides[name] != nil && s.sides[name].health == OK && !s.sides[name].hasFailed && s.hostsOf(name).Healthy > 0
 	}
-	to := cmp.Or(r.Target.Among(works), s.previous[r.Name].Among(works))
+	to := r.Target.Among(works)
+	if health, _ := s.countedHealth(r); health == Outage || r.Health == Outage {
+		to = cmp.Or(to, s.previous[r.Name].Among(works))
+	}
 	if to.First == "" || to == r.Target {
 		return ""
 	}

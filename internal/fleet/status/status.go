@@ -7,6 +7,7 @@ import (
 
 	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/security/enroll"
 )
 
 // Status is the verdict on a snapshot.
@@ -33,9 +34,9 @@ type Status struct {
 // A Cluster is what a caller knows besides the keys. Each part may be empty.
 type Cluster struct {
 	Nodes []Node
-	// Machines are those that have joined, and Tokens the reusable ones that are about to expire.
-	Machines []Machine
-	Tokens   []Token
+	// Machines and Tokens are those of a cluster with a CA.
+	Machines []enroll.MachineState
+	Tokens   []enroll.Token
 	// Previous has the targets that some routes had before their present ones.
 	Previous map[route.Name]route.Target
 }
@@ -71,6 +72,12 @@ func (j *Judge) Status(snap *snapshot.Snapshot, c Cluster) *Status {
 		s.Health = OK
 	}
 	return s
+}
+
+// ServesNothing reports whether load balancers follow some services, and no route or rule leads to any.
+func (s *Status) ServesNothing() bool {
+	return slices.ContainsFunc(s.Services, func(one *Service) bool { return one.IsUnused }) &&
+		!slices.ContainsFunc(s.Services, func(one *Service) bool { return one.Balancers > 0 && !one.IsUnused })
 }
 
 // add lists each problem once. One that several services have belongs to none of them.

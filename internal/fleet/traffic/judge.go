@@ -37,10 +37,14 @@ const (
 // A rhythm tells a service that has lost its traffic from one that gets few requests.
 type rhythm struct {
 	activeAt time.Time     // the end of the latest sample in which a request began, waited or ended
+	begunAt  time.Time     // the same for a request that began
 	pause    time.Duration // the longest of the latest pauses between such samples
 }
 
 func (r *rhythm) add(one sample, waiting int64) {
+	if one.Requests > 0 {
+		r.begunAt = one.to
+	}
 	events := max(one.Requests, one.answered+one.Failed+one.abandoned)
 	if events <= 0 && waiting == 0 {
 		return
@@ -54,6 +58,9 @@ func (r *rhythm) add(one sample, waiting int64) {
 
 // quiet is how long a silence has to last to be no ordinary pause.
 func (r *rhythm) quiet() time.Duration { return min(recent+quietPauses*r.pause, maxQuiet) }
+
+// isLeftOver reports whether requests still wait or fail, long after the last one began.
+func (r *rhythm) isLeftOver() bool { return r.activeAt.Sub(r.begunAt) >= r.quiet() }
 
 // A streak is the failures since the latest answer.
 type streak struct {

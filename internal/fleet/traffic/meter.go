@@ -286,7 +286,7 @@ func (m *Meter) Services(now time.Time) map[string]Service {
 	all := make(map[string]Service, len(m.services))
 	for name, s := range m.services {
 		sum := s.minute()
-		one := Service{Verdict: s.verdict, Counts: sum.Counts, Hosts: s.hosts()}
+		one := Service{Verdict: s.verdict, LeftOver: s.rhythm.isLeftOver(), Counts: sum.Counts, Hosts: s.hosts()}
 		if one.Counts != (Counts{}) { // The text of an idle service never changes.
 			one.Seconds = max(1, int(sum.to.Sub(sum.from).Round(time.Second)/time.Second))
 		}

@@ -190,6 +190,26 @@ func TestProblemsEnd(t *testing.T) {
 	}
 }
 
+// Requests that hang from before a rollback are told from new ones, also when they time out.
+func TestLeftOverRequests(t *testing.T) {
+	t.Parallel()
+	b := newBalancer()
+	is := func(when string, want bool) {
+		t.Helper()
+		if got := b.service(); got.LeftOver != want || !got.FailsNow() {
+			t.Errorf("%s: %+v", when, got)
+		}
+	}
+	b.run(20, func() { b.begin(20) })
+	is("while new ones hang", false)
+	b.run(20, nil)
+	is("after the rollback", true)
+	b.run(10, func() { b.Failed += 20; b.end(20) })
+	is("while they time out", true)
+	b.run(2, func() { b.begin(20) })
+	is("when new ones come", false)
+}
+
 // An outage does not end between the requests of a quiet service.
 func TestOutageOfAQuietService(t *testing.T) {
 	t.Parallel()

@@ -34,7 +34,7 @@ type Put func(ctx context.Context, key, value string, ttl time.Duration) error
 type Publisher struct {
 	key      string
 	text     string             // that the registry has accepted last; empty for none
-	problems map[string]Verdict // of that text, by service
+	problems map[string]problem // of that text, by service
 	failing  map[string]bool    // the failing hosts of that text
 
 	changedAt, paidUntil time.Time
@@ -94,11 +94,17 @@ func costOf(text string) time.Duration {
 // Failing reports whether the latest write has failed.
 func (p *Publisher) Failing() bool { return p.retry > 0 }
 
-func (s Summary) problems() map[string]Verdict {
-	found := map[string]Verdict{}
+// A problem is what readers need to know of a service immediately.
+type problem struct {
+	verdict    Verdict
+	isLeftOver bool
+}
+
+func (s Summary) problems() map[string]problem {
+	found := map[string]problem{}
 	for name, one := range s.Services {
 		if one.Verdict.IsOutage() || one.Verdict == Degraded {
-			found[name] = one.Verdict
+			found[name] = problem{one.Verdict, one.LeftOver}
 		}
 	}
 	return found

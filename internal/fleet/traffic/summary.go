@@ -61,6 +61,8 @@ type Service struct {
 	Verdict Verdict `json:"is"`
 	Counts
 	Seconds int `json:"seconds,omitempty"`
+	// LeftOver is true if the verdict is about old requests, and no new ones come: they go elsewhere, or all clients wait.
+	LeftOver bool `json:"left_over,omitempty"`
 	// Past is true for an outage that has ended. Only an older lbsync sets it: its verdict lasts for a minute.
 	Past bool `json:"past,omitempty"`
 	// Hosts are those with requests or a failed check. Partial is true if some of them are left out.
@@ -70,6 +72,9 @@ type Service struct {
 
 // FailsNow reports whether most requests fail or hang at present.
 func (s Service) FailsNow() bool { return (s.Verdict == Failing || s.Verdict == Hanging) && !s.Past }
+
+// HasFailed reports whether many requests of the last minute have failed, whatever the verdict is now.
+func (s Service) HasFailed() bool { return exceeds(s.Failed, s.Requests-s.Failed, degradedShare) }
 
 // A Host has the figures of one host of a service. They count attempts, so they include failures that a retry has hidden from the visitor.
 type Host struct {

@@ -20,6 +20,7 @@ type summary struct {
 	known, served int  // hosts
 	isDivided     bool // whether some load balancer lacks a service of another
 	evidence      evidence
+	servesNothing bool
 	isBlind       bool // whether nothing is known of some service, since its load balancers do not tell or the node is not ready
 }
 
@@ -32,7 +33,7 @@ type problem struct {
 }
 
 func newSummary(verdict *status.Status, isBlind bool) summary {
-	s := summary{isBlind: isBlind, More: max(len(verdict.Problems)-maxProblems, 0)}
+	s := summary{isBlind: isBlind, servesNothing: verdict.ServesNothing(), More: max(len(verdict.Problems)-maxProblems, 0)}
 	for _, p := range verdict.Problems[:len(verdict.Problems)-s.More] {
 		s.Problems = append(s.Problems, newProblem(p))
 	}
@@ -92,6 +93,8 @@ func (s *summary) Sentence() string {
 	switch {
 	case s.isBlind:
 		first = "Traffic status is unknown. "
+	case s.servesNothing:
+		first = "No route or rule leads to any service. "
 	case s.balancers == 0 && s.known == 0:
 		first = "No hosts are registered. "
 	case s.balancers == 0:
