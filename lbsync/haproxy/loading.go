@@ -9,6 +9,7 @@ import (
 	"rollcall/internal/base/smallfile"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/haproxy/launch"
+	"rollcall/lbsync/internal/procs"
 )
 
 // A loading is what HAProxy loads as a whole, as the running one does it: the operator's files in their order, with lbsync's among them.
@@ -27,7 +28,7 @@ func findLoading(own string, check config.Command) loading {
 		own = abs
 	}
 	l := loading{check: check, own: launch.RealPath(own)}
-	named := launch.Expand(configsOf(check, own), own)
+	named := launch.Expand(procs.FlagValues(check.WithFile(own), "-f"), own)
 	l.files = unique(named)
 	others := l.others()
 	for _, one := range launch.Find() {
@@ -50,16 +51,6 @@ func findLoading(own string, check config.Command) loading {
 	}
 	l.asChecked = slices.Equal(l.files, named)
 	return l
-}
-
-// configsOf returns the paths that a check command has HAProxy load, with own for the candidate.
-func configsOf(check config.Command, own string) (paths []string) {
-	for i, arg := range check {
-		if i > 0 && check[i-1] == "-f" {
-			paths = append(paths, config.Command{arg}.WithFile(own)[0])
-		}
-	}
-	return paths
 }
 
 // unique leaves the first of equal texts.

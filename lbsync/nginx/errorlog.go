@@ -12,6 +12,7 @@ import (
 
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/internal/nginxconf"
+	"rollcall/lbsync/internal/procs"
 )
 
 const (
@@ -110,8 +111,8 @@ func (l errorLog) read() (text string, err error) {
 // flagValue returns what follows a flag in the first command that has it, or "".
 func flagValue(flag string, commands ...config.Command) string {
 	for _, c := range commands {
-		if at := slices.Index(c, flag); at >= 0 && at+1 < len(c) && !c.HasFile() {
-			return c[at+1]
+		if values := procs.FlagValues(c, flag); len(values) > 0 && !c.HasFile() {
+			return values[0]
 		}
 	}
 	return ""

@@ -17,6 +17,7 @@ import (
 	"rollcall/internal/base/text"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/haproxy"
+	"rollcall/lbsync/internal/procs"
 	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
 )
@@ -144,7 +145,7 @@ func (s *freshSite) readConfigs() (err error) {
 	if s.service, err = readService(s.ServiceFile, s.File); err != nil {
 		return err
 	}
-	for _, path := range slices.Concat([]string{s.File}, valuesOf(s.service.args(), "-f"), s.service.running.Configs) {
+	for _, path := range slices.Concat([]string{s.File}, procs.FlagValues(s.service.args(), "-f"), s.service.running.Configs) {
 		if path != s.frontend.path && path != s.pools.path && !slices.Contains(s.configs, path) {
 			s.configs = append(s.configs, path)
 		}

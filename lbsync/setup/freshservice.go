@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"rollcall/lbsync/haproxy/launch"
+	"rollcall/lbsync/internal/procs"
 )
 
 // usualServiceFile has the variables of Debian's haproxy.service.
@@ -87,7 +88,7 @@ func (s haproxyService) args() []string { return strings.Fields(s.options) }
 
 // loading returns the service with a master socket and with further configuration files.
 func (s haproxyService) loading(paths ...string) haproxyService {
-	if len(valuesOf(s.args(), "-S")) == 0 {
+	if len(procs.FlagValues(s.args(), "-S")) == 0 {
 		s.options = strings.TrimSpace(s.options + " -S " + masterSocket)
 	}
 	if s.variable == redHatOptions && !slices.Contains(s.args(), "-W") {

@@ -16,6 +16,7 @@ import (
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/haproxy"
 	"rollcall/lbsync/haproxy/launch"
+	"rollcall/lbsync/internal/procs"
 )
 
 // masterSocket is where Debian's HAProxy has the socket of its master.
@@ -89,7 +90,7 @@ func readHAProxy(o Options) (*haproxySite, error) {
 		}
 		if settings["CONFIG"] == o.File {
 			site.service, site.extra = service, strings.Fields(settings["EXTRAOPTS"])
-			site.configs = append(site.configs, valuesOf(site.extra, "-f")...)
+			site.configs = append(site.configs, procs.FlagValues(site.extra, "-f")...)
 		}
 	}
 	l, ok := launch.Of(o.File)
@@ -113,16 +114,6 @@ func readLoaded(configs []string) (files []*ownFile, err error) {
 		files = append(files, file)
 	}
 	return files, nil
-}
-
-// valuesOf returns what follows an argument such as -f, each time.
-func valuesOf(args []string, name string) (values []string) {
-	for i, arg := range args[:max(0, len(args)-1)] {
-		if arg == name {
-			values = append(values, args[i+1])
-		}
-	}
-	return values
 }
 
 // adminSocket matches the stats socket with level admin.
@@ -163,7 +154,7 @@ func (s *haproxySite) openSocket() string {
 
 // masterSocketOf returns the path of the master socket among HAProxy's arguments, or the usual one.
 func masterSocketOf(args []string) string {
-	path, _, _ := strings.Cut(append(valuesOf(args, "-S"), masterSocket)[0], ",")
+	path, _, _ := strings.Cut(append(procs.FlagValues(args, "-S"), masterSocket)[0], ",")
 	return strings.TrimPrefix(path, "unix@")
 }
 
@@ -176,7 +167,7 @@ func (s *haproxySite) loadPools(p *proposal) {
 	}
 	p.MasterSocket = masterSocketOf(args)
 	var missing []string
-	if len(valuesOf(args, "-S")) == 0 {
+	if len(procs.FlagValues(args, "-S")) == 0 {
 		missing = []string{"-S", masterSocket}
 	}
 	if !slices.Contains(args, pools) {

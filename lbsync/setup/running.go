@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/lbsync/internal/procs"
 	"rollcall/lbsync/pool"
 )
 
@@ -36,7 +37,7 @@ func (s *haproxySite) runningServers(ctx context.Context) map[serverRef]runningS
 	switch socket := findSocket(s.files); {
 	case s.args != nil && socket != "":
 		return askServers(ctx, socket, command)
-	case len(valuesOf(s.args, "-S")) > 0:
+	case len(procs.FlagValues(s.args, "-S")) > 0:
 		return askServers(ctx, masterSocketOf(s.args), "@1 "+command+"quit\n")
 	}
 	return nil

@@ -115,16 +115,11 @@ func ofProcess(p procs.Process) (l Launch, ok bool) {
 }
 
 // configs returns the paths among HAProxy's arguments that have the configuration.
-func configs(args []string) (paths []string) {
-	for i, arg := range args {
-		switch {
-		case arg == "--":
-			return append(paths, args[i+1:]...)
-		case i > 0 && args[i-1] == "-f":
-			paths = append(paths, arg)
-		}
+func configs(args []string) []string {
+	if i := slices.Index(args, "--"); i >= 0 {
+		return append(procs.FlagValues(args[:i], "-f"), args[i+1:]...)
 	}
-	return paths
+	return procs.FlagValues(args, "-f")
 }
 
 // Expand returns the files that HAProxy loads for some paths: of a directory, those that end in .cfg, sorted. The file also counts as one

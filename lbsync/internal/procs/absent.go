@@ -48,17 +48,10 @@ func (u Use) IsExcluded(p Process, all []Process) bool {
 	if err != nil || slices.Contains(args, "--") { // More files follow.
 		return false
 	}
-	files := 0
-	for i, arg := range args {
-		if arg != u.Flag || i+1 == len(args) {
-			continue
-		}
-		if !filepath.IsAbs(args[i+1]) || mayHave(fmt.Sprintf("/proc/%d/root/%s", p.PID, args[i+1]), own) {
-			return false
-		}
-		files++
-	}
-	return files > 0
+	files := FlagValues(args, u.Flag)
+	return len(files) > 0 && !slices.ContainsFunc(files, func(path string) bool {
+		return !filepath.IsAbs(path) || mayHave(p.path("root")+"/"+path, own)
+	})
 }
 
 // mayHave tells whether a path may lead to a file, or to a directory that has it.

@@ -15,6 +15,16 @@ func (p Process) Arguments() []string {
 	return args
 }
 
+// FlagValues returns what follows a flag such as -f in a command line, each time.
+func FlagValues(args []string, flag string) (values []string) {
+	for i, arg := range args {
+		if i > 0 && args[i-1] == flag {
+			values = append(values, arg)
+		}
+	}
+	return values
+}
+
 // Environment returns the variables with which a process was started, as NAME=VALUE. It takes root's rights, or those of the same user.
 func (p Process) Environment() ([]string, error) {
 	return p.list("environ")
