@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"rollcall/lbsync/internal/haproxyconf"
+	"rollcall/lbsync/internal/paths"
 )
 
 // listeners returns where HAProxy listens by the files that it loads: the operator's, as they are now, and lbsync's.
@@ -55,12 +56,7 @@ func (d *Driver) Unbound() []netip.AddrPort {
 
 // sharesNetwork tells whether a process is in this one's network namespace.
 func sharesNetwork(pid int) bool {
-	own, err := os.Stat("/proc/self/net/tcp")
-	if err != nil {
-		return false
-	}
-	other, err := os.Stat(fmt.Sprintf("/proc/%d/net/tcp", pid))
-	return err == nil && os.SameFile(own, other)
+	return paths.AreSame("/proc/self/net/tcp", fmt.Sprintf("/proc/%d/net/tcp", pid))
 }
 
 // toBind returns the addresses with an IP in the lines of a configuration that begin with bind. It leaves out those that need not be on

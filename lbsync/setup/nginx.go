@@ -12,6 +12,7 @@ import (
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/internal/nginxconf"
+	"rollcall/lbsync/internal/paths"
 )
 
 // proposeNginx proposes a service in place of each upstream that can behave as before. lbsync's file has upstreams of the same names, and
@@ -119,18 +120,12 @@ func (n *nginxSite) sharedUpstreams() map[*nginxconf.Directive]bool {
 	inHTTP := n.upstreams("http")
 	for _, a := range n.upstreams("stream") {
 		for _, b := range inHTTP {
-			if a.Start == b.Start && sameFile(a.File.Path, b.File.Path) {
+			if a.Start == b.Start && paths.AreSame(a.File.Path, b.File.Path) {
 				shared[a], shared[b] = true, true
 			}
 		}
 	}
 	return shared
-}
-
-func sameFile(a, b string) bool {
-	first, errA := os.Stat(a)
-	second, errB := os.Stat(b)
-	return errA == nil && errB == nil && os.SameFile(first, second)
 }
 
 // poolsPath returns the path of lbsync's file for a block: beside the main file, and such that no pattern of the operator's includes it.

@@ -15,6 +15,7 @@ import (
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/haproxy"
 	"rollcall/lbsync/internal/nginxconf"
+	"rollcall/lbsync/internal/paths"
 	"rollcall/lbsync/nginx"
 )
 
@@ -86,7 +87,7 @@ func (l *laterRouting) readHAProxy(ctx context.Context, o Options, cfg *config.C
 		if !ok {
 			continue
 		}
-		isOwn := func(f *ownFile) bool { return sameFile(f.path, one.Config) }
+		isOwn := func(f *ownFile) bool { return paths.AreSame(f.path, one.Config) }
 		if target == nil && (one.Config == poolsPath(o.File) || slices.ContainsFunc(site.files, isOwn)) {
 			target = one
 		}
@@ -120,7 +121,7 @@ func (l *laterRouting) readNginx(o Options, cfg *config.Config) error {
 		if !ok {
 			continue
 		}
-		if upstreams := site.upstreamNames(func(path string) bool { return sameFile(path, target.Config) }); upstreams != nil {
+		if upstreams := site.upstreamNames(func(path string) bool { return paths.AreSame(path, target.Config) }); upstreams != nil {
 			l.routing = missingServices(cfg)
 			l.Kind, l.File, l.NeedsKey = "nginx", target.Config, !target.Routes
 			if written, _ := smallfile.ReadBalancer(target.Config); !strings.Contains(string(written), "$rollcall_route") {

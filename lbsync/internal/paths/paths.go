@@ -2,9 +2,17 @@
 package paths
 
 import (
+	"os"
 	"path/filepath"
 	"slices"
 )
+
+// AreSame reports whether two paths lead to one file that exists.
+func AreSame(a, b string) bool {
+	first, errA := os.Stat(a)
+	second, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(first, second)
+}
 
 // IsAmong reports whether a path leads to the same file as one of the others.
 func IsAmong(path string, others []string) bool {

@@ -1,12 +1,13 @@
 package procs
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
+
+	"rollcall/lbsync/internal/paths"
 )
 
 // Arguments returns the command line of a process, the program first.
@@ -69,9 +70,7 @@ func (p Process) SeesFile(path string) (same, known bool) {
 	if _, err := os.Stat(p.path("root/")); err != nil {
 		return false, false
 	}
-	own, err1 := os.Stat(path)
-	other, err2 := os.Stat(fmt.Sprintf("%s/%s", p.path("root"), path))
-	return err1 == nil && err2 == nil && os.SameFile(own, other), true
+	return paths.AreSame(path, p.path("root")+"/"+path), true
 }
 
 // Unit returns the name of the systemd unit that a process belongs to, such as haproxy.service; empty for none.
