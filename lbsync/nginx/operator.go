@@ -28,13 +28,7 @@ func (d *Driver) readServers() *nginxconf.Config {
 
 // listeners returns where nginx listens by its files as they are now.
 func (d *Driver) listeners() []string {
-	addrs := []string{d.conf.Verify}
-	for _, one := range d.readServers().Main.All() {
-		if one.Name() == "listen" && len(one.Words) > 1 {
-			addrs = append(addrs, one.Words[1])
-		}
-	}
-	return addrs
+	return append([]string{d.conf.Verify}, d.readServers().Listeners()...)
 }
 
 // lacksText reports whether provably no file of these master processes has a text. A search by content also finds links and copies.

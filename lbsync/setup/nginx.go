@@ -57,13 +57,7 @@ func proposeNginx(ctx context.Context, o Options, left map[string]string) (*prop
 
 // propose adds the services for the upstreams of http and of stream, with a file for each of the two, and changes the operator's files.
 func (n *nginxSite) propose(ctx context.Context, p *proposal, left map[string]string) {
-	var listeners []string
-	for _, d := range n.Main.All() {
-		if d.Name() == "listen" && len(d.Words) > 1 {
-			listeners = append(listeners, d.Words[1])
-		}
-	}
-	isOwn, names, shared := follow.Listening(ctx, p.Endpoints, listeners), names{}, n.sharedUpstreams()
+	isOwn, names, shared := follow.Listening(ctx, p.Endpoints, n.Listeners()), names{}, n.sharedUpstreams()
 	for _, block := range slices.Concat(n.Main.Find("http"), n.Main.Find("stream")) {
 		file := &poolsFile{Path: n.poolsPath(block)}
 		for _, upstream := range block.Find("upstream") {

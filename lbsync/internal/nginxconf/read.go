@@ -93,6 +93,16 @@ type Config struct {
 	inclusions, size int
 }
 
+// Listeners returns the addresses of all listen directives.
+func (c *Config) Listeners() (addrs []string) {
+	for _, d := range c.Main.All() {
+		if d.Name() == "listen" && len(d.Words) > 1 {
+			addrs = append(addrs, d.Words[1])
+		}
+	}
+	return addrs
+}
+
 // These limits end files that include each other many times over.
 const (
 	maxInclusions = 100_000
