@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"rollcall/internal/base/sleep"
 	"rollcall/internal/fleet/machines"
 	"rollcall/internal/security/enroll"
 	"rollcall/lbsync/drain"
@@ -89,11 +90,7 @@ func (g *Group) Run(ctx context.Context) {
 		if writing.failures > 0 {                          // A change may be waiting.
 			next = min(next, backoff(g.Period/20, writing.failures))
 		}
-		select {
-		case <-time.After(next):
-		case <-g.Changed:
-		case <-ctx.Done():
-		}
+		sleep.Unless(ctx, g.Changed, next)
 	}
 }
 

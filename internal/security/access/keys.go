@@ -22,6 +22,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"rollcall/internal/base/atomicfile"
+	"rollcall/internal/base/sleep"
 	"rollcall/internal/base/smallfile"
 	"rollcall/internal/base/text"
 	"rollcall/lbsync/follow"
@@ -58,11 +59,7 @@ func (i *issuer) run(ctx context.Context) {
 		if !i.fetch(ctx) {
 			wait = keysGap
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(wait):
-		case <-i.ask:
-		}
+		sleep.Unless(ctx, i.ask, wait)
 	}
 }
 
