@@ -15,9 +15,9 @@ import (
 	"rollcall/internal/base/sleep"
 	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/routing"
+	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/register/hooks"
 	"rollcall/lbsync/pool"
-	"rollcall/registry/client"
 )
 
 // routeAnnotation has the names of a Service's routes, separated by commas. EndpointSlices have only the labels of their Service.
@@ -86,11 +86,8 @@ func (r *routeSync) reopen() {
 
 // areRoutesUsed reports whether a load balancer takes routes.
 func (r *routeSync) areRoutesUsed(ctx context.Context) bool {
-	resp, err := r.sync.Machines.Client.Get(ctx, route.ReportDir(r.sync.Machines.Reports), client.GetOptions{})
-	return err == nil && slices.ContainsFunc(resp.Node.Nodes, func(n *client.Node) bool {
-		_, err := route.ParseReport(n.Value)
-		return err == nil
-	})
+	reports, err := r.sync.Machines.Source().List(ctx, route.ReportDir(r.sync.Machines.Reports))
+	return err == nil && len(snapshot.NewRoutes(nil, reports, nil).Reports) > 0
 }
 
 // wanted returns the valid names by the value of the label. The others are a fault, which is logged when it changes.
