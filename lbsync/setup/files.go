@@ -43,6 +43,9 @@ func readOptional(path string) (*ownFile, error) {
 	return file, err
 }
 
+// exists is false for the empty file that [readOptional] makes up.
+func (f *ownFile) exists() bool { return f.rows != nil }
+
 // makeAbsolute changes the paths that are not empty. Services run in another directory.
 func makeAbsolute(paths ...*string) (err error) {
 	for _, path := range paths {

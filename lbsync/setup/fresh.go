@@ -142,7 +142,11 @@ func (s *freshSite) readEarlierRun() error {
 
 // readConfigs reads the files that HAProxy loads now, or will load at its next start.
 func (s *freshSite) readConfigs() (err error) {
-	if s.service, err = readService(s.ServiceFile, s.File); err != nil {
+	usual := haproxyFile
+	if s.ServiceFile != "" { // The caller has named this HAProxy's service.
+		usual = s.File
+	}
+	if s.service, err = readService(s.ServiceFile, s.File, usual); err != nil {
 		return err
 	}
 	for _, path := range slices.Concat([]string{s.File}, procs.FlagValues(s.service.args(), "-f"), s.service.running.Configs) {

@@ -35,8 +35,9 @@ type haproxyService struct {
 // assignment matches a variable of the service. Later ones win.
 var assignment = regexp.MustCompile(`(?m)^[ \t]*(CONFIG|EXTRAOPTS|OPTIONS)=(["']?)(.*)$`)
 
-// readService returns the service of the HAProxy that loads config. An empty path is Debian's.
-func readService(path, config string) (s haproxyService, err error) {
+// readService returns the service of the HAProxy that loads config. An empty path is Debian's. The service loads usual unless its file
+// sets CONFIG.
+func readService(path, config, usual string) (s haproxyService, err error) {
 	servicePath, variable := findServiceFile(cmp.Or(path, usualServiceFile))
 	s = haproxyService{variable: variable, options: "-S " + masterSocket, quote: `"`} // As in Debian's unit.
 	if l, ok := launch.Of(config); ok && slices.Contains(l.Configs, config) {
@@ -49,12 +50,12 @@ func readService(path, config string) (s haproxyService, err error) {
 	if err != nil {
 		return s, err
 	}
-	loaded, fromFile := config, s
-	if path == "" {
-		loaded = haproxyFile
-	}
+	loaded, fromFile := usual, s
 	for _, found := range assignment.FindAllStringSubmatch(strings.ReplaceAll(file.text, "\\\n", ""), -1) {
-		value := strings.TrimSuffix(strings.TrimSpace(found[3]), found[2])
+		value := strings.TrimSpace(found[3])
+		if end := strings.LastIndex(value, found[2]); end >= 0 { // A comment may follow the closing quote.
+			value = value[:end]
+		}
 		switch found[1] {
 		case "CONFIG":
 			loaded = value
@@ -86,18 +87,26 @@ func isDebian(etc string) bool {
 
 func (s haproxyService) args() []string { return strings.Fields(s.options) }
 
-// loading returns the service with a master socket and with further configuration files.
-func (s haproxyService) loading(paths ...string) haproxyService {
-	if len(procs.FlagValues(s.args(), "-S")) == 0 {
-		s.options = strings.TrimSpace(s.options + " -S " + masterSocket)
+// missing returns what HAProxy's arguments lack for a master socket and for further configuration files.
+func (s haproxyService) missing(args []string, paths ...string) (more []string) {
+	if len(procs.FlagValues(args, "-S")) == 0 {
+		more = append(more, "-S", masterSocket)
 	}
-	if s.variable == redHatOptions && !slices.Contains(s.args(), "-W") {
-		s.options += " -W" // The unit's check lacks it, and -S needs it.
+	if s.variable == redHatOptions && !slices.Contains(args, "-W") {
+		more = append(more, "-W") // The unit's check lacks it, and -S needs it.
 	}
 	for _, path := range paths {
-		if !slices.Contains(s.args(), path) {
-			s.options += " -f " + path
+		if !slices.Contains(args, path) {
+			more = append(more, "-f", path)
 		}
+	}
+	return more
+}
+
+// loading returns the service with a master socket and with further configuration files.
+func (s haproxyService) loading(paths ...string) haproxyService {
+	if more := s.missing(s.args(), paths...); more != nil {
+		s.options = strings.TrimSpace(s.options + " " + strings.Join(more, " "))
 	}
 	return s
 }

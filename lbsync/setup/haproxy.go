@@ -1,11 +1,8 @@
 package setup
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -27,9 +24,8 @@ type haproxySite struct {
 	files []*ownFile
 	// args are the arguments with which HAProxy runs, and configs the paths among them that have the configuration.
 	args, configs []string
-	// service is the file by which Debian's service gives HAProxy arguments, and extra are these. It is nil elsewhere.
-	service *ownFile
-	extra   []string
+	// service is zero unless it has a file by which it gives HAProxy arguments.
+	service haproxyService
 	// loadsPools is true if HAProxy already loads lbsync's file, which then has to be valid beside the unchanged ones.
 	loadsPools bool
 }
@@ -73,31 +69,21 @@ func proposeHAProxy(ctx context.Context, o Options, left map[string]string) (*pr
 // poolsPath is the path of lbsync's file beside the operator's.
 func poolsPath(own string) string { return filepath.Join(filepath.Dir(own), "pools.cfg") }
 
-// setting matches the settings of Debian's service.
-var setting = regexp.MustCompile(`(?m)^[ \t]*(CONFIG|EXTRAOPTS)=["']?([^"'\n]*)`)
-
 // readHAProxy reads all files that HAProxy loads.
 func readHAProxy(o Options) (*haproxySite, error) {
 	site := &haproxySite{configs: []string{o.File}}
-	service, err := readOwn(cmp.Or(o.ServiceFile, usualServiceFile))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	service, err := readService(o.ServiceFile, o.File, haproxyFile)
+	if err != nil {
 		return nil, err
 	}
-	if service != nil {
-		settings := map[string]string{"CONFIG": haproxyFile, "EXTRAOPTS": "-S " + masterSocket} // As the service's unit has them.
-		for _, found := range setting.FindAllStringSubmatch(service.text, -1) {
-			settings[found[1]] = found[2]
-		}
-		if settings["CONFIG"] == o.File {
-			site.service, site.extra = service, strings.Fields(settings["EXTRAOPTS"])
-			site.configs = append(site.configs, procs.FlagValues(site.extra, "-f")...)
-		}
+	if service.file != nil && service.file.exists() {
+		site.service, site.configs = service, append(site.configs, procs.FlagValues(service.args(), "-f")...)
 	}
 	l, ok := launch.Of(o.File)
 	if ok && slices.Contains(l.Configs, o.File) {
 		site.args, site.configs = l.Args, l.Configs // As HAProxy runs.
 	}
-	loaded := slices.Concat(l.Configs, site.extra)
+	loaded := slices.Concat(l.Configs, site.service.args())
 	site.loadsPools = slices.Contains(loaded, poolsPath(o.File)) || slices.Contains(loaded, filepath.Dir(o.File))
 	site.configs = slices.DeleteFunc(slices.Clone(site.configs), func(path string) bool { return path == poolsPath(o.File) }) // It is lbsync's.
 	site.files, err = readLoaded(site.configs)
@@ -162,27 +148,19 @@ func masterSocketOf(args []string) string {
 func (s *haproxySite) loadPools(p *proposal) {
 	pools, args := p.Files[0].Path, s.args
 	p.restarts = !slices.Contains(args, pools)
-	if s.service != nil {
-		args = s.extra
+	file := s.service.file
+	if file != nil {
+		args = s.service.args()
 	}
 	p.MasterSocket = masterSocketOf(args)
-	var missing []string
-	if len(procs.FlagValues(args, "-S")) == 0 {
-		missing = []string{"-S", masterSocket}
-	}
-	if !slices.Contains(args, pools) {
-		missing = append(missing, "-f", pools)
-	}
-	if s.service == nil || len(missing) == 0 {
+	missing := s.service.missing(args, pools)
+	if file == nil || len(missing) == 0 {
 		p.arguments = strings.Join(missing, " ")
 		return
 	}
-	others := regexp.MustCompile(`(?m)^[ \t]*EXTRAOPTS=.*\n?`).ReplaceAllString(s.service.text, "")
-	if others != "" && !strings.HasSuffix(others, "\n") {
-		others += "\n"
-	}
-	s.service.rows = []string{others, `EXTRAOPTS="` + strings.Join(append(args, missing...), " ") + "\"\n"}
-	p.serviceFile, p.sources = s.service, append(p.sources, s.service)
+	file.rows = []string{regexp.MustCompile(`(?m)^[ \t]*`+s.service.variable+`=(?:.*\\\n)*.*\n?`).ReplaceAllString(file.text, "")}
+	file.appendText(s.service.variable + `="` + strings.Join(append(args, missing...), " ") + "\"\n")
+	p.serviceFile, p.sources = file, append(p.sources, file)
 }
 
 // checkCommand returns the command that checks the operator's files, and others after them.

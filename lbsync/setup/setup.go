@@ -39,7 +39,7 @@ type Options struct {
 	Out io.Writer
 	// Registry is asked whether the directories of the services are in use; nil asks nobody.
 	Registry *client.Client
-	// ServiceFile has the arguments of Debian's HAProxy service; empty is /etc/default/haproxy.
+	// ServiceFile has the arguments of Debian's HAProxy service; empty is /etc/default/haproxy. On Red Hat, sysconfig/haproxy takes its place.
 	ServiceFile string
 	// Name, TLS and TokenFile are the keys name, tls and token_file of lbsync.yaml. Empty ones are left out.
 	Name      string

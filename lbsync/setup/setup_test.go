@@ -144,6 +144,15 @@ func TestServiceFile(t *testing.T) {
 			"EXTRAOPTS='-de -f DIR/more.cfg'\nCONFIG=\"DIR/haproxy.cfg\"",
 			"CONFIG=\"DIR/haproxy.cfg\"\nEXTRAOPTS=\"-de -f DIR/more.cfg -S /run/haproxy-master.sock -f DIR/pools.cfg\"\n",
 		},
+		"with a continued line": {
+			"EXTRAOPTS=\"-de \\\n-S /run/m.sock\"\nCONFIG=DIR/haproxy.cfg\n",
+			"CONFIG=DIR/haproxy.cfg\nEXTRAOPTS=\"-de -S /run/m.sock -f DIR/pools.cfg\"\n",
+		},
+		"with comments": {
+			"CONFIG='DIR/haproxy.cfg' # main\nEXTRAOPTS=\"-de\" # no epoll\n",
+			"CONFIG='DIR/haproxy.cfg' # main\nEXTRAOPTS=\"-de -S /run/haproxy-master.sock -f DIR/pools.cfg\"\n",
+		},
+		"without CONFIG":     {"EXTRAOPTS=-de\n", ""},
 		"prepared":           {"CONFIG=DIR/haproxy.cfg\nEXTRAOPTS=\"-S /run/m.sock,mode,600 -f DIR/pools.cfg\"\n", ""},
 		"of another HAProxy": {"CONFIG=/other.cfg\n", ""},
 	} {
@@ -161,6 +170,23 @@ func TestServiceFile(t *testing.T) {
 				t.Error(d)
 			}
 		})
+	}
+}
+
+// Red Hat's service has its arguments in OPTIONS, and its check needs -W beside -S.
+func TestServiceFileOnRedHat(t *testing.T) {
+	t.Parallel()
+	withBalancers(t)
+	dir := t.TempDir()
+	config := "CONFIG=" + dir + "/haproxy.cfg\n"
+	write(t, dir+"/haproxy.cfg", small)
+	write(t, dir+"/sysconfig/haproxy", config+"OPTIONS=\"-de\"\n")
+	if said, err := run(t, dir, "haproxy.cfg", func(o *setup.Options) { o.Yes, o.ServiceFile = true, dir+"/default/haproxy" }); err != nil {
+		t.Fatal(err, said)
+	}
+	want := config + `OPTIONS="-de -S /run/haproxy-master.sock -W -f ` + dir + "/pools.cfg\"\n"
+	if d := cmp.Diff(want, tree(t, dir)["/sysconfig/.haproxy.with-lbsync"]); d != "" {
+		t.Error(d)
 	}
 }
 
