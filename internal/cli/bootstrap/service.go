@@ -188,8 +188,9 @@ func (m *machine) pidOf(s service) int {
 }
 
 // withoutSettings removes the variables that were meant for this command: they would override the service's files, and one may hold a token.
+// The result is never nil, which would give the service all variables.
 func withoutSettings(environ []string) []string {
-	return slices.DeleteFunc(environ, func(variable string) bool {
+	return slices.DeleteFunc(append([]string{}, environ...), func(variable string) bool {
 		return strings.HasPrefix(variable, "ROLLCALL_") || strings.HasPrefix(variable, "NOTIFY_SOCKET=")
 	})
 }

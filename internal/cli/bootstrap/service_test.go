@@ -43,3 +43,12 @@ func TestStartedServiceRunsUntilItExits(t *testing.T) {
 		t.Errorf("after the service has exited: %q, want %q", err, want)
 	}
 }
+
+// A command with a nil environment inherits that of this process, with its token.
+func TestWithoutSettingsIsNeverNil(t *testing.T) {
+	for _, environ := range [][]string{nil, {}, {"ROLLCALL_TOKEN=secret", "NOTIFY_SOCKET=/run/notify"}} {
+		if got := withoutSettings(environ); got == nil || len(got) > 0 {
+			t.Errorf("%q became %#v, want an empty list", environ, got)
+		}
+	}
+}
