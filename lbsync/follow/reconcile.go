@@ -3,7 +3,6 @@ package follow
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -18,6 +17,9 @@ import (
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/timing"
 )
+
+// maxLoggedNames is how many names a log line has.
+const maxLoggedNames = 10
 
 // reconcile updates the pool whenever the view has changed or a deadline has passed, until ctx ends.
 func (s *Service) reconcile(ctx context.Context) {
@@ -223,7 +225,7 @@ func (s *Service) logPoolChange(next pool.Pool, hosts []guard.HostStatus) {
 	for _, server := range gone {
 		left = append(left, name(server)+": "+cmp.Or(hostAt(hosts, server.Addr).Reason, "its entry was removed"))
 	}
-	s.log.Info("hosts changed", "joined", someOf(joined), "left", someOf(left), "servers", len(next.Servers))
+	s.log.Info("hosts changed", "joined", text.List(joined, maxLoggedNames), "left", text.List(left, maxLoggedNames), "servers", len(next.Servers))
 }
 
 // hostAt returns the host of a decision that has an address, or the zero value.
@@ -232,15 +234,6 @@ func hostAt(hosts []guard.HostStatus, addr netip.AddrPort) guard.HostStatus {
 		return hosts[i]
 	}
 	return guard.HostStatus{}
-}
-
-// someOf returns as many names as a log line can hold, and counts the others.
-func someOf(names []string) string {
-	const most = 10
-	if len(names) <= most {
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
 }
 
 func (s *Service) probe(ctx context.Context, addr netip.AddrPort) {
@@ -302,7 +295,7 @@ func (s *Service) noteRejectionsLocked(rejected []pool.Rejection) {
 		s.rejected = append(s.rejected, rejection{Rejection: r, since: since})
 	}
 	if logged > maxLoggedRejections {
-		s.log.Warn("more entries rejected", "entries", someOf(more))
+		s.log.Warn("more entries rejected", "entries", text.List(more, maxLoggedNames))
 	}
 }
 

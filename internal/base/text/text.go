@@ -18,6 +18,14 @@ func Count(n int, thing string) string {
 	return fmt.Sprintf("%d %s", n, thing)
 }
 
+// List joins at most so many names, and counts the others.
+func List(names []string, most int) string {
+	if len(names) > most {
+		return fmt.Sprintf("%s and %d more", List(names[:most], most), len(names)-most)
+	}
+	return strings.Join(names, ", ")
+}
+
 // Span returns a duration with one unit: 12s, 5m, 3h, 4d.
 func Span(d time.Duration) string {
 	switch d = max(d, 0); {

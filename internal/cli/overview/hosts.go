@@ -10,6 +10,7 @@ import (
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/registry/client"
 )
 
 // A Host is one line of `registry hosts`.
@@ -81,6 +82,20 @@ func PrintHosts(w io.Writer, hosts []Host) error {
 		rows = append(rows, []string{h.Key, h.Address, h.State, h.ServedBy, withCheck(h.Note, h.Check)})
 	}
 	return text.PrintTable(w, rows)
+}
+
+// PrintNotes prints a line for each note in the history of a host.
+func PrintNotes(w io.Writer, notes []client.Note) error {
+	for _, n := range notes {
+		from := ""
+		if n.From != "" {
+			from = " (" + text.Printable(n.From) + ")"
+		}
+		if _, err := fmt.Fprintf(w, "%s  %s%s\n", n.Time.UTC().Format(time.RFC3339), text.Printable(n.Text), from); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Warnings returns what a snapshot lacks.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/base/text"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/pool"
 )
@@ -37,6 +38,23 @@ func RivalIn(value string) string {
 		_ = json.Unmarshal([]byte(value), &fields) // What is no JSON has no field.
 	}
 	return fields.Rival
+}
+
+// maxCheck is the longest cause of a failed check in bytes.
+const maxCheck = 120
+
+// FailedCheck returns why a host is down: the field "check" of its value, as one short line of printable text. It is empty if there is none.
+func FailedCheck(value string) string {
+	if !strings.Contains(value, `"check"`) {
+		return ""
+	}
+	var fields map[string]json.RawMessage
+	var cause string
+	if json.Unmarshal([]byte(value), &fields) != nil || json.Unmarshal(fields["check"], &cause) != nil {
+		return ""
+	}
+	cause = text.Printable(cause)
+	return strings.ToValidUTF8(cause[:min(len(cause), maxCheck)], "")
 }
 
 // Parse parses the value of an entry for a reader that does not know lbsync.yaml. If the value has no port, that of the result means nothing.

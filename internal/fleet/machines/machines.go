@@ -15,6 +15,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -376,12 +377,7 @@ func isDown(n *client.Node) bool {
 	return server.State == pool.Down || server.Ended
 }
 
+// join returns the texts that are not empty as one.
 func join(texts []string) string {
-	var all []string
-	for _, text := range texts {
-		if text != "" {
-			all = append(all, text)
-		}
-	}
-	return strings.Join(all, "; ")
+	return strings.Join(slices.DeleteFunc(slices.Clone(texts), func(text string) bool { return text == "" }), "; ")
 }

@@ -61,10 +61,5 @@ func (n Name) Matches(key, instanceID string, at netip.AddrPort) bool {
 
 // Ambiguous returns the error for a name that matches several keys where one host is needed.
 func (n Name) Ambiguous(keys []string) error {
-	const most = 10
-	list := strings.Join(keys[:min(len(keys), most)], ", ")
-	if len(keys) > most {
-		list += fmt.Sprintf(" and %d more", len(keys)-most)
-	}
-	return fmt.Errorf("host name %q is ambiguous; use one of these keys: %s", string(n), text.Printable(list))
+	return fmt.Errorf("host name %q is ambiguous; use one of these keys: %s", string(n), text.Printable(text.List(keys, 10)))
 }
