@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"errors"
 	"time"
+
+	"rollcall/internal/base/text"
 )
 
 // An Absence says that a balancer that is no [Member] has stopped to report. Nodes write it into the registry. It counts until the balancer reports again,
@@ -29,13 +31,7 @@ func (a Absence) Key(root string) string {
 }
 
 // Text returns the absence as it is written into the registry.
-func (a Absence) Text() string {
-	text, err := json.Marshal(a)
-	if err != nil {
-		panic("failed to encode absence record: " + err.Error())
-	}
-	return string(text)
-}
+func (a Absence) Text() string { return text.MustJSON("absence record", a) }
 
 // ParseAbsence reads an absence from the registry.
 func ParseAbsence(text string) (a Absence, err error) {

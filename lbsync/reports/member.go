@@ -6,6 +6,8 @@ import (
 	"path"
 	"strings"
 	"time"
+
+	"rollcall/internal/base/text"
 )
 
 // A Member is a balancer that every wait needs an answer from. Its lbsync writes it below [MemberDir] without a TTL, so that it outlasts
@@ -39,13 +41,7 @@ func (m Member) Label() string { return m.Name + "." + m.ID }
 func (m Member) Key(root string) string { return path.Join(MemberDir(root), m.Label()) }
 
 // Text returns the member as it is written into the registry.
-func (m Member) Text() string {
-	text, err := json.Marshal(m)
-	if err != nil {
-		panic("failed to encode member record: " + err.Error())
-	}
-	return string(text)
-}
+func (m Member) Text() string { return text.MustJSON("member record", m) }
 
 // ParseMember reads a member from the registry.
 func ParseMember(text string) (m Member, err error) {

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/base/text"
 	"rollcall/lbsync/pool"
 )
 
@@ -109,20 +110,17 @@ const maxReportLen = 800 << 10
 
 // Text returns the report as it is written into the registry. One that is too long has no hosts and says so.
 func (r Report) Text() string {
-	text, err := json.Marshal(r)
-	if err != nil {
-		panic("failed to encode report: " + err.Error())
-	}
-	if len(text) > maxReportLen && (r.Standby != nil || r.Unchecked != nil) { // They matter less than the hosts.
+	encoded := text.MustJSON("report", r)
+	if len(encoded) > maxReportLen && (r.Standby != nil || r.Unchecked != nil) { // They matter less than the hosts.
 		r.Standby, r.Unchecked = nil, nil
 		return r.Text()
 	}
-	if len(text) > maxReportLen && r.Hosts != nil {
+	if len(encoded) > maxReportLen && r.Hosts != nil {
 		r.IncompleteReason = fmt.Sprintf("too many hosts for a report (%d)", len(r.Hosts))
 		r.Version, r.Complete, r.Checked, r.Hosts, r.Failing, r.Replicas, r.CheckFailed, r.Duplicates = 2, false, false, nil, nil, nil, nil, nil
 		return r.Text()
 	}
-	return string(text)
+	return encoded
 }
 
 // maxReportVersion is the latest version of reports that this program understands.

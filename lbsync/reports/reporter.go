@@ -3,8 +3,6 @@ package reports
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"log/slog"
 	"maps"
 	"path/filepath"
@@ -270,6 +268,5 @@ func reportHash(config, service string) string {
 	if abs, err := filepath.Abs(config); err == nil {
 		config = abs
 	}
-	sum := sha256.Sum256([]byte(config + "\x00" + service))
-	return hex.EncodeToString(sum[:4])
+	return ValueHash(config + "\x00" + service)
 }

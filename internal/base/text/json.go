@@ -2,6 +2,7 @@ package text
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"io"
 	"strconv"
@@ -39,4 +40,13 @@ func (s JSONStream) Write(p []byte) (int, error) {
 		return 0, err
 	}
 	return len(p), nil
+}
+
+// MustJSON encodes a value whose type has a JSON form. What names it in the panic.
+func MustJSON(what string, v any) string {
+	text, err := json.Marshal(v)
+	if err != nil {
+		panic("failed to encode " + what + ": " + err.Error())
+	}
+	return string(text)
 }

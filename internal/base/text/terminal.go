@@ -1,9 +1,12 @@
 package text
 
 import (
+	"cmp"
+	"fmt"
 	"io"
 	"strconv"
 	"strings"
+	"text/tabwriter"
 	"unicode/utf8"
 )
 
@@ -58,4 +61,23 @@ func Escape(s, keep string) string {
 		}
 	}
 	return out.String()
+}
+
+// PrintTable aligns rows, with a dash for each empty cell but the last.
+func PrintTable(w io.Writer, rows [][]string) error {
+	var aligned strings.Builder
+	table := tabwriter.NewWriter(&aligned, 0, 0, 2, ' ', 0)
+	for _, row := range rows {
+		for _, cell := range row[:len(row)-1] {
+			fmt.Fprint(table, Printable(cmp.Or(cell, "-")), "\t")
+		}
+		fmt.Fprintln(table, Printable(row[len(row)-1]))
+	}
+	err := table.Flush()
+	for line := range strings.Lines(aligned.String()) {
+		if err == nil {
+			_, err = fmt.Fprintln(w, strings.TrimRight(line, " \n"))
+		}
+	}
+	return err
 }

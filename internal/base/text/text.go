@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -85,3 +86,8 @@ func Counts(byState map[string]int, normal string) string {
 	}
 	return cmp.Or(strings.Join(parts, ", "), "none")
 }
+
+var leadingZeros = regexp.MustCompile(`^([+-]?)0[0_]*(\d[\d_]*)$`)
+
+// Decimal returns an integer without the leading zeros that make it octal in Go and YAML. It returns any other text unchanged.
+func Decimal(number string) string { return leadingZeros.ReplaceAllString(number, "$1$2") }

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"rollcall/internal/base/text"
 )
 
 // KindFeed is [Report].Kind of an lbsync whose routes are in its feeds alone. It cannot see what their readers do.
@@ -60,13 +62,7 @@ func (r Report) Key(root string) string {
 }
 
 // Text returns the report as it is written into the registry.
-func (r Report) Text() string {
-	text, err := json.Marshal(r)
-	if err != nil {
-		panic("failed to encode route report: " + err.Error())
-	}
-	return string(text)
-}
+func (r Report) Text() string { return text.MustJSON("route report", r) }
 
 // ParseReport reads a report from the registry.
 func ParseReport(text string) (r Report, err error) {

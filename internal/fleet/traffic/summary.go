@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"rollcall/internal/base/text"
 )
 
 // TTL is the time to live of a [Summary] in the registry.
@@ -181,10 +183,4 @@ func (s Service) failingHosts() (found []netip.AddrPort) {
 	return found
 }
 
-func toJSON(v any) string {
-	text, err := json.Marshal(v)
-	if err != nil {
-		panic("failed to encode traffic summary: " + err.Error())
-	}
-	return string(text)
-}
+func toJSON(v any) string { return text.MustJSON("traffic summary", v) }
