@@ -13,10 +13,8 @@ func For(ctx context.Context, d time.Duration) bool {
 
 // Unless waits for d. It reports false if ctx ends or stop is closed first.
 func Unless(ctx context.Context, stop <-chan struct{}, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(d):
 		return true
 	case <-ctx.Done():
 	case <-stop:

@@ -2,6 +2,7 @@ package yamlfile
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -58,12 +59,9 @@ func describe(r rune) string {
 // find moves a fault from the start of a token to a character in it.
 func (e *Error) find(lines []string, r rune) {
 	for i := max(e.Line, 1) - 1; i < len(lines); i++ {
-		line := []rune(lines[i])
-		for column, at := range line {
-			if at == r {
-				e.Line, e.Column = i+1, column+1
-				return
-			}
+		if column := slices.Index([]rune(lines[i]), r); column >= 0 {
+			e.Line, e.Column = i+1, column+1
+			return
 		}
 	}
 }
