@@ -1,6 +1,7 @@
 package guard
 
 import (
+	"maps"
 	"net/netip"
 	"time"
 )
@@ -76,9 +77,5 @@ func (m flapMemory) wait(now time.Time, addr netip.AddrPort) time.Duration {
 
 // prune drops the calm ones.
 func (m flapMemory) prune(now time.Time) {
-	for addr, f := range m {
-		if f.calm(now) {
-			delete(m, addr)
-		}
-	}
+	maps.DeleteFunc(m, func(_ netip.AddrPort, f *flap) bool { return f.calm(now) })
 }

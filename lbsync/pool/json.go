@@ -16,11 +16,11 @@ func parseJSON(value string, defaultPort uint16) (Server, error) {
 	if err != nil {
 		return Server{}, reject(ReasonJSON)
 	}
-	a, err := fields.address(defaultPort)
+	a, err := fields.address()
 	if err != nil {
 		return Server{}, err
 	}
-	s, err := a.server()
+	s, err := a.server(defaultPort)
 	if err != nil {
 		return Server{}, err
 	}
@@ -72,7 +72,7 @@ func splitObject(value string) (object, error) {
 	return fields, nil
 }
 
-func (o object) address(defaultPort uint16) (address, error) {
+func (o object) address() (address, error) {
 	text, ok := o.text("addr")
 	if !ok {
 		return address{}, reject(ReasonField)
@@ -83,9 +83,6 @@ func (o object) address(defaultPort uint16) (address, error) {
 	}
 	raw, given := o["port"]
 	if !given {
-		if a.port == 0 {
-			a.port = defaultPort
-		}
 		return a, nil
 	}
 	port, err := ParsePort(string(raw))

@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -51,10 +52,7 @@ func parseCanonical(value string, defaultPort uint16) (Server, error) {
 	if err != nil {
 		return Server{}, err
 	}
-	if a.port == 0 {
-		a.port = defaultPort
-	}
-	return a.server()
+	return a.server(defaultPort)
 }
 
 // An address is what stands in front of a port, and the port; 0 is none.
@@ -64,11 +62,12 @@ type address struct {
 	port uint16
 }
 
-func (a address) server() (Server, error) {
-	if a.port == 0 {
+func (a address) server(defaultPort uint16) (Server, error) {
+	port := cmp.Or(a.port, defaultPort)
+	if port == 0 {
 		return Server{}, reject(ReasonNoPort)
 	}
-	return Server{Addr: netip.AddrPortFrom(a.ip, a.port), Host: a.host, Weight: DefaultWeight, State: Up}, nil
+	return Server{Addr: netip.AddrPortFrom(a.ip, port), Host: a.host, Weight: DefaultWeight, State: Up}, nil
 }
 
 func parseAddress(s string) (address, error) {

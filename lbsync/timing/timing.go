@@ -150,15 +150,9 @@ func (p Pace) InChurn(now time.Time, earlier []time.Time) bool {
 
 // WithDefaults fills in what is zero.
 func (p Pace) WithDefaults() Pace {
-	if p.MinGap == 0 {
-		p.MinGap = time.Second
-	}
-	if p.PerMinute == 0 {
-		p.PerMinute = 60
-	}
-	if p.Jitter == 0 {
-		p.Jitter = 100 * time.Millisecond
-	}
+	p.MinGap = cmp.Or(p.MinGap, time.Second)
+	p.PerMinute = cmp.Or(p.PerMinute, 60)
+	p.Jitter = cmp.Or(p.Jitter, 100*time.Millisecond)
 	return p
 }
 
