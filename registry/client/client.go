@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -68,16 +69,12 @@ func New(endpoints []string, opts Options) (*Client, error) {
 	if opts.Timeout < 0 || opts.Rounds < 0 {
 		return nil, errors.New("client: the timeout and the number of rounds must not be negative")
 	}
-	c := &Client{nodes: nodes, token: opts.Token, timeout: opts.Timeout, rounds: opts.Rounds, log: opts.Logger, registrations: &registrations{all: map[*Registration]bool{}}}
-	c.onFailure = opts.OnFailure
-	if c.timeout == 0 {
-		c.timeout = defaultTimeout
-	}
-	if c.rounds == 0 {
-		c.rounds = defaultRounds
-	}
-	if c.log == nil {
-		c.log = slog.New(slog.DiscardHandler)
+	c := &Client{
+		nodes: nodes, token: opts.Token, onFailure: opts.OnFailure,
+		timeout:       cmp.Or(opts.Timeout, defaultTimeout),
+		rounds:        cmp.Or(opts.Rounds, defaultRounds),
+		log:           cmp.Or(opts.Logger, slog.New(slog.DiscardHandler)),
+		registrations: &registrations{all: map[*Registration]bool{}},
 	}
 	transport := opts.Transport
 	if transport == nil {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptrace"
@@ -232,4 +233,13 @@ func mayBeDone(status int, err error) bool {
 func neverSent(err error) bool {
 	op, ok := errors.AsType[*net.OpError](err)
 	return ok && op.Op == "dial" || isRefusedHandshake(err)
+}
+
+// logFailure notes a node's failure at level debug: it is overcome here, or comes back to the caller as an error.
+func (c *Client) logFailure(ctx context.Context, failure error) {
+	c.log.LogAttrs(ctx, slog.LevelDebug, "node failed", errAttr(failure))
+}
+
+func errAttr(err error) slog.Attr {
+	return slog.String("error", err.Error())
 }

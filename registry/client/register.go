@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -81,15 +82,9 @@ type Registration struct {
 
 // NewRegistration returns the registration of an entry. It sends nothing. The value must not be empty.
 func (c *Client) NewRegistration(key, value string, opts RegisterOptions) (*Registration, error) {
-	if opts.Interval == 0 {
-		opts.Interval = opts.TTL / 3
-	}
-	if opts.DeregisterTimeout == 0 {
-		opts.DeregisterTimeout = defaultDeregisterTimeout
-	}
-	if opts.Logger == nil {
-		opts.Logger = c.log
-	}
+	opts.Interval = cmp.Or(opts.Interval, opts.TTL/3)
+	opts.DeregisterTimeout = cmp.Or(opts.DeregisterTimeout, defaultDeregisterTimeout)
+	opts.Logger = cmp.Or(opts.Logger, c.log)
 	if opts.OnHeartbeat == nil {
 		opts.OnHeartbeat = func(error) {}
 	}

@@ -2,12 +2,15 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -87,12 +90,15 @@ func (p *clientPair) load() error {
 	return nil
 }
 
+// readPair is [tls.LoadX509KeyPair] with the size limit.
 func (f TLSFiles) readPair() (tls.Certificate, error) {
-	pair, err := readKeyPair(f.Cert, f.Key)
-	if err != nil {
-		err = fmt.Errorf("client: certificate %s and key %s: %w", f.Cert, f.Key, err)
+	cert, certErr := readFile(f.Cert)
+	key, keyErr := readFile(f.Key)
+	pair, err := tls.X509KeyPair(cert, key)
+	if err = cmp.Or(certErr, keyErr, err); err != nil {
+		return tls.Certificate{}, fmt.Errorf("client: certificate %s and key %s: %w", f.Cert, f.Key, err)
 	}
-	return pair, err
+	return pair, nil
 }
 
 // CheckCert returns why Cert and Key, as they are now, cannot be used; nil without them.
@@ -149,12 +155,8 @@ func isRefusedHandshake(err error) bool {
 	if !ok || op.Op != "remote error" {
 		return false
 	}
-	for _, alert := range handshakeAlerts { // crypto/tls does not show the alert but in words.
-		if op.Err.Error() == alert.Error() {
-			return true
-		}
-	}
-	return false
+	// crypto/tls does not show the alert but in words.
+	return slices.ContainsFunc(handshakeAlerts, func(alert tls.AlertError) bool { return op.Err.Error() == alert.Error() })
 }
 
 // loadSystemCAs reads them now if a handshake will need them. On a busy machine, that can take longer than the handshake may.
@@ -162,4 +164,21 @@ func loadSystemCAs(conf *tls.Config, urls []string) {
 	if (conf == nil || conf.RootCAs == nil) && slices.ContainsFunc(urls, func(u string) bool { return strings.HasPrefix(u, "https:") }) {
 		_, _ = x509.SystemCertPool() // The handshake reports an error.
 	}
+}
+
+// maxFile is the size in bytes of the largest token, certificate or key file.
+const maxFile = 4 << 20
+
+// readFile reads such a file. It stands in for internal/base/smallfile, because this package imports no other of the module.
+func readFile(path string) ([]byte, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	content, err := io.ReadAll(io.LimitReader(file, maxFile+1))
+	if len(content) > maxFile {
+		return nil, fmt.Errorf("%s: the file is larger than the limit of %d MiB; is it the right file?", path, maxFile>>20)
+	}
+	return content, err
 }

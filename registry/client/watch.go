@@ -54,9 +54,10 @@ func (w *Watcher) Next(ctx context.Context) (*Response, error) {
 	var refusal error
 	refusals := 0
 	for nodes := len(w.client.nodes.all); len(failures) < w.client.rounds*nodes; {
-		if err := w.rest(ctx); err != nil {
+		if err := sleep(ctx, w.wait); err != nil {
 			return nil, err
 		}
+		w.wait = 0
 		resp, err := w.poll(ctx)
 		failure, isFailure := errors.AsType[*nodeError](err)
 		switch {
@@ -84,15 +85,6 @@ func (w *Watcher) Next(ctx context.Context) (*Response, error) {
 		return nil, refusal
 	}
 	return nil, &UnavailableError{Failures: failures[len(failures)-len(w.client.nodes.all):]}
-}
-
-// rest waits before a poll, when the last one gave reason to.
-func (w *Watcher) rest(ctx context.Context) error {
-	if err := sleep(ctx, w.wait); err != nil {
-		return err
-	}
-	w.wait = 0
-	return nil
 }
 
 // moveOn goes to the next node, and before a new round lets some time pass.
