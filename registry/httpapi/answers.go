@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"fmt"
-	"net/http"
 	"sync"
 )
 
@@ -99,9 +98,7 @@ func (cl *ClientLimits) encode(size int, encode func() []byte) []byte {
 
 // noRoom is the refusal of an answer for which there is no room.
 func (cl *ClientLimits) noRoom() *refusal {
-	err := cl.refuse(LimitAnswers, fmt.Sprintf("responses in progress use %d bytes; the limit is %d (max-answers)", cl.answers.inUse(), cl.answers.limit))
-	err.status = http.StatusServiceUnavailable
-	return err
+	return cl.refuse(LimitAnswers, fmt.Sprintf("responses in progress use %d bytes; the limit is %d (max-answers)", cl.answers.inUse(), cl.answers.limit))
 }
 
 // beginBackup takes a backup into account until release is called.
@@ -113,9 +110,7 @@ func (cl *ClientLimits) beginBackup() (release func(), refused *refusal) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.backups == maxBackups {
-		err := cl.refuse(LimitAnswers, fmt.Sprintf("%d backups are already in progress", maxBackups))
-		err.status = http.StatusServiceUnavailable
-		return nil, err
+		return nil, cl.refuse(LimitAnswers, fmt.Sprintf("%d backups are already in progress", maxBackups))
 	}
 	s.backups++
 	return func() {

@@ -103,9 +103,7 @@ func New(store *registry.Store, o Options) http.Handler {
 	if o.MaxBody <= 0 {
 		o.MaxBody = DefaultMaxBody
 	}
-	if o.watchWriteTimeout == 0 {
-		o.watchWriteTimeout = watchWriteTimeout
-	}
+	o.watchWriteTimeout = cmp.Or(o.watchWriteTimeout, watchWriteTimeout)
 	a := &api{
 		store:     store,
 		opts:      o,

@@ -7,6 +7,7 @@ import (
 	"math"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -174,7 +175,7 @@ func (l *boundListener) Accept() (net.Conn, error) {
 
 // take makes room for a connection and returns it, nil when there is none.
 func (s *connections) take(c net.Conn) *conn {
-	if s.isFull() {
+	if s.count() >= s.limit {
 		s.evict()
 	}
 	s.mu.Lock()
@@ -189,12 +190,6 @@ func (s *connections) take(c net.Conn) *conn {
 	s.open++
 	s.restLocked(own)
 	return own
-}
-
-func (s *connections) isFull() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.open >= s.limit
 }
 
 // evict closes the connection that has been idle for longest, if that is long enough.
@@ -300,19 +295,12 @@ func (a *api) probesFirst(next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 			return
 		}
-		err := cl.refuse(LimitConnections, "too many connections are open (max-connections)")
-		err.status = http.StatusServiceUnavailable
-		a.writeRefusal(w, err)
+		a.writeRefusal(w, cl.refuse(LimitConnections, "too many connections are open (max-connections)"))
 	})
 }
 
 // isProbe tells whether a path is for those who look after the node.
 func isProbe(path string) bool {
 	first, _, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
-	switch first {
-	case "livez", "readyz", "health", "metrics":
-		return true
-	default:
-		return false
-	}
+	return slices.Contains([]string{"livez", "readyz", "health", "metrics"}, first)
 }

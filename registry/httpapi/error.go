@@ -19,7 +19,10 @@ func status(err *registry.Error) int {
 	case registry.CodeTestFailed, registry.CodeNodeExist:
 		return http.StatusPreconditionFailed
 	case registry.CodeLimit:
-		return statusOfLimit(err.Limit)
+		if err.Limit == registry.LimitWatches {
+			return http.StatusServiceUnavailable // another node may have room
+		}
+		return http.StatusForbidden // as other refusals that no retry gets around
 	case registry.CodeNotPersisted, registry.CodeNotReady: // go-etcd goes on to the next node at 500 alone
 		return http.StatusInternalServerError
 	default:
@@ -78,12 +81,4 @@ func (a *api) writeErrorAs(w http.ResponseWriter, code int, err *registry.Error)
 	}
 	w.WriteHeader(code)
 	w.Write(body) //nolint:errcheck // the client is gone then
-}
-
-// statusOfLimit returns the status of a refusal by one of the store's limits.
-func statusOfLimit(l registry.Limit) int {
-	if l == registry.LimitWatches {
-		return http.StatusServiceUnavailable // another node may have room
-	}
-	return http.StatusForbidden // as other refusals that no retry gets around
 }

@@ -129,9 +129,13 @@ func (cl *ClientLimits) refuseRate(r *http.Request) *refusal {
 // refuse counts a refusal and returns its error.
 func (cl *ClientLimits) refuse(l ClientLimit, cause string) *refusal {
 	cl.refusals[l].Add(1)
+	code := http.StatusTooManyRequests
+	if l == LimitConnections || l == LimitAnswers { // These limit the node, not one client.
+		code = http.StatusServiceUnavailable
+	}
 	return &refusal{
 		v2:     &registry.Error{Code: registry.CodeLimit, Cause: cause},
-		status: http.StatusTooManyRequests,
+		status: code,
 		after:  retryAfter,
 	}
 }
@@ -151,17 +155,9 @@ const ipv6Network = 64
 
 // clientOf returns the client of a request, or the zero address if it is unknown.
 func clientOf(r *http.Request) netip.Addr {
-	from, err := netip.ParseAddrPort(r.RemoteAddr)
-	if err != nil {
-		return netip.Addr{}
+	addr := addressOf(r)
+	if addr.Is6() {
+		return netip.PrefixFrom(addr, ipv6Network).Masked().Addr()
 	}
-	addr := from.Addr().Unmap().WithZone("")
-	if addr.Is4() {
-		return addr
-	}
-	network, err := addr.Prefix(ipv6Network)
-	if err != nil {
-		return addr
-	}
-	return network.Addr()
+	return addr
 }
