@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -32,7 +31,11 @@ secrets. If FILE is -, it goes to standard output; check the exit code.`,
 			if err := flags.validate(args[0]); err != nil {
 				return &usageError{cmd: cmd, err: err}
 			}
-			b, err := flags.open(cmd.Context(), app)
+			c, err := flags.client(app)
+			if err != nil {
+				return err
+			}
+			b, err := c.Backup(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -72,24 +75,8 @@ func (f *backupFlags) register(flags *pflag.FlagSet) {
 	registerCredentials(flags, &f.tls, &f.tokenFile)
 }
 
-func (f *backupFlags) open(ctx context.Context, app *cli) (*client.Backup, error) {
-	c, err := f.client(app)
-	if err != nil {
-		return nil, err
-	}
-	return c.Backup(ctx)
-}
-
 // fileArg wants one argument.
-func fileArg(cmd *cobra.Command, args []string) error {
-	switch {
-	case len(args) == 0:
-		return &usageError{cmd: cmd, err: errors.New("file required")}
-	case len(args) > 1:
-		return &usageError{cmd: cmd, err: fmt.Errorf("unexpected argument %q", args[1])}
-	}
-	return nil
-}
+var fileArg = countArgs(1, 1, "file required")
 
 // oneFile completes the first argument as a file.
 func oneFile(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {

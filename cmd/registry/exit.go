@@ -118,11 +118,14 @@ func oneArg(missing string) cobra.PositionalArgs {
 }
 
 // keyArgs accepts between low and high arguments.
-func keyArgs(low, high int) cobra.PositionalArgs {
+func keyArgs(low, high int) cobra.PositionalArgs { return countArgs(low, high, "key required") }
+
+// countArgs is [keyArgs] with another message for too few arguments.
+func countArgs(low, high int, missing string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		switch {
 		case len(args) < low:
-			return &usageError{cmd: cmd, err: errors.New("key required")}
+			return &usageError{cmd: cmd, err: errors.New(missing)}
 		case len(args) > high:
 			return &usageError{cmd: cmd, err: fmt.Errorf("unexpected argument %q", args[high])}
 		}

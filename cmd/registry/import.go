@@ -77,14 +77,15 @@ func (f *importFlags) run(ctx context.Context, app *cli) error {
 		return err
 	}
 	err = job.Run(ctx)
-	if printed := printImport(app.stdout, job); err != nil || printed != nil {
-		return errors.Join(err, printed)
+	refused, printed := printImport(app.stdout, job)
+	if err = errors.Join(err, printed); err != nil || refused == 0 {
+		return err
 	}
-	return refusedImport(job)
+	return &codeError{code: exitRefused, err: fmt.Errorf("failed to copy %d of %d entries", refused, len(job.Items))}
 }
 
 // printImport writes a line for each entry that stays different, in their order, and the sums.
-func printImport(w io.Writer, j *importer.Job) error {
+func printImport(w io.Writer, j *importer.Job) (refused int, _ error) {
 	count := map[importer.Outcome]int{}
 	dirs := 0
 	for _, item := range j.Items {
@@ -94,7 +95,7 @@ func printImport(w io.Writer, j *importer.Job) error {
 		}
 		if why := item.Why; why != "" {
 			if _, err := fmt.Fprintf(w, "%s: %s: %s\n", item.Outcome, text.Line(w, item.Key), text.Line(w, why)); err != nil {
-				return err
+				return 0, err
 			}
 		}
 	}
@@ -106,19 +107,5 @@ func printImport(w io.Writer, j *importer.Job) error {
 		"%smade: %d, %sreplaced: %d, same: %d, differ: %d, refused: %d, expired: %d, open: %d\n",
 		len(j.Items), dirs, j.Index, would, count[importer.Made], would, count[importer.Replaced],
 		count[importer.Same], count[importer.Different], count[importer.Refused], count[importer.Expired], count[importer.Open])
-	return err
-}
-
-// refusedImport is the error for entries that could not be copied.
-func refusedImport(j *importer.Job) error {
-	refused := 0
-	for _, item := range j.Items {
-		if item.Outcome == importer.Refused {
-			refused++
-		}
-	}
-	if refused == 0 {
-		return nil
-	}
-	return &codeError{code: exitRefused, err: fmt.Errorf("failed to copy %d of %d entries", refused, len(j.Items))}
+	return count[importer.Refused], err
 }

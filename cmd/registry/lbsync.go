@@ -109,19 +109,8 @@ func (f *lbsyncFlags) run(ctx context.Context, app *cli) error {
 	case f.printSchema:
 		_, err := io.WriteString(app.stdout, docs.LbsyncSchema)
 		return err
-	case f.once:
-		s, err := f.loadSyncer(ctx, app.log)
-		if err != nil {
-			return err
-		}
-		return s.Once(ctx)
-	case f.dryRun:
-		s, err := f.loadSyncer(ctx, app.log)
-		if err != nil {
-			return err
-		}
-		previews, err := s.DryRun(ctx)
-		return errors.Join(err, explain.PrintPreviews(text.Raw(app.stdout), previews, f.colored(app)))
+	case f.once, f.dryRun:
+		return f.runRound(ctx, app)
 	default:
 		return f.follow(ctx, app)
 	}
@@ -155,11 +144,19 @@ func (f *lbsyncFlags) overrides() []config.Option {
 	return []config.Option{config.OverrideTLS(config.TLS(f.tls)), config.OverrideTokenFile(f.tokenFile)}
 }
 
-// loadSyncer returns a Syncer for one round.
-func (f *lbsyncFlags) loadSyncer(ctx context.Context, log *slog.Logger) (*lbsync.Syncer, error) {
+// runRound updates the targets once, or prints what that would do.
+func (f *lbsyncFlags) runRound(ctx context.Context, app *cli) error {
 	cfg, err := balancers.Load(f.config, f.overrides()...)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return lbsyncd.NewSyncer(ctx, cfg, lbsync.Options{Adopt: f.adopt, Logger: log})
+	s, err := lbsyncd.NewSyncer(ctx, cfg, lbsync.Options{Adopt: f.adopt, Logger: app.log})
+	if err != nil {
+		return err
+	}
+	if f.once {
+		return s.Once(ctx)
+	}
+	previews, err := s.DryRun(ctx)
+	return errors.Join(err, explain.PrintPreviews(text.Raw(app.stdout), previews, f.colored(app)))
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -20,13 +19,8 @@ func newManCommand(app *cli) *cobra.Command {
 DIR/completions. The packages include them.`,
 		Example: "  registry man build",
 		Hidden:  true, // It is for those who make packages.
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return &usageError{cmd: cmd, err: errors.New("directory required")}
-			}
-			return keyArgs(1, 1)(cmd, args)
-		},
-		RunE: func(_ *cobra.Command, args []string) error { return app.writeManual(args[0]) },
+		Args:    countArgs(1, 1, "directory required"),
+		RunE:    func(_ *cobra.Command, args []string) error { return app.writeManual(args[0]) },
 	}
 }
 

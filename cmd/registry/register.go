@@ -43,7 +43,10 @@ type registerFlags struct {
 	engine     string
 	engineBase agent.Settings
 
-	defaults *clientDefaults
+	// The client settings apply to each service separately, because a file of dir can name another cluster. So the files start from
+	// given, the settings of the command line and the environment alone.
+	given  agent.Settings
+	client settings.Client // without its flags
 }
 
 func newRegisterCommand(app *cli) *cobra.Command {

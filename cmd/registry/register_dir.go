@@ -88,7 +88,7 @@ func (f *registerFlags) files(log *slog.Logger) ([]string, error) {
 
 // loadFile returns the settings of a service, or those of all containers with the address of their engine.
 func (f *registerFlags) loadFile(path string) (_ agent.Settings, engine string, _ error) {
-	s := f.givenSettings()
+	s := f.given
 	s.Key, s.Value, s.Routes, s.Endpoints = "", "", nil, slices.Clone(s.Endpoints)
 	text, err := yamlfile.Read(path)
 	if err != nil {
@@ -101,7 +101,7 @@ func (f *registerFlags) loadFile(path string) (_ agent.Settings, engine string, 
 	if _, err := settings.FromFile(cmd, path, text); err != nil {
 		return s, "", err
 	}
-	if err := f.defaults.apply(cmd.Flags()); err != nil {
+	if err := f.applyClient(cmd); err != nil {
 		return s, "", fmt.Errorf("%s: %w", path, err)
 	}
 	example := s
@@ -115,4 +115,21 @@ func (f *registerFlags) loadFile(path string) (_ agent.Settings, engine string, 
 		return s, "", fmt.Errorf("%s: %w", path, err)
 	}
 	return s, engine, nil
+}
+
+// useClientSettings completes the service of the command line and those of containers, if there are any.
+func (f *registerFlags) useClientSettings(app *cli, cmd *cobra.Command) error {
+	f.given, f.client = f.Settings, settings.Client{Inherited: app.origins, Lookup: app.lookup}
+	if f.Key == "" && !f.docker {
+		return nil
+	}
+	return f.applyClient(cmd)
+}
+
+// applyClient does not probe: an agent's credentials must not depend on which nodes are up when it starts.
+func (f *registerFlags) applyClient(cmd *cobra.Command) error {
+	c := f.client
+	c.Flags = cmd.Flags()
+	_, err := c.Apply()
+	return err
 }

@@ -15,6 +15,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spf13/cobra"
+
+	"rollcall/internal/cli/settings"
 	"rollcall/internal/register/agent"
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/internal/test/testenv"
@@ -36,6 +39,9 @@ func TestRegisterSettings(t *testing.T) {
 	f.dir, f.Endpoints, f.Check.Rise, f.identity = dir, []string{"http://10.0.0.1:4001"}, 5, "file:/run/token"
 	host, err := f.newHost(slog.New(slog.DiscardHandler))
 	if err != nil {
+		t.Fatal(err)
+	}
+	if err := f.useClientSettings(&cli{environment: testEnv(nil, settings.ClientVariable+"=")}, &cobra.Command{}); err != nil {
 		t.Fatal(err)
 	}
 	got, err := host.Load()

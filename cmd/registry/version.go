@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"runtime"
@@ -28,9 +29,7 @@ func readBuild() build {
 	if !ok {
 		info = &debug.BuildInfo{}
 	}
-	if b.Version == "" {
-		b.Version = info.Main.Version
-	}
+	b.Version = cmp.Or(b.Version, info.Main.Version)
 	if b.Version == "" || b.Version == "(devel)" {
 		b.Version = "devel"
 	}
@@ -46,10 +45,7 @@ func readBuild() build {
 }
 
 func (b build) String() string {
-	revision := b.Revision
-	if revision == "" {
-		revision = "unknown"
-	}
+	revision := cmp.Or(b.Revision, "unknown")
 	if b.Modified {
 		revision += " with changes"
 	}
