@@ -14,7 +14,11 @@ const (
 // pause is the wait after the n-th failure in a row, counted from 1: doubled each time up to maxPause, with the last
 // half of it random, so that a thousand clients do not come back to a restarted node in the same moment.
 func pause(n int) time.Duration {
-	return jitter(min(minPause<<min(n-1, 16), maxPause), 0.5)
+	d := minPause
+	for i := 1; i < n && d < maxPause; i++ {
+		d *= 2
+	}
+	return jitter(min(d, maxPause), 0.5)
 }
 
 // jitter takes a random part of d away, at most the given share of it.
@@ -24,8 +28,10 @@ func jitter(d time.Duration, share float64) time.Duration {
 
 // sleep waits for d, or less when ctx ends; it returns the error of that end.
 func sleep(ctx context.Context, d time.Duration) error {
+	t := time.NewTimer(d)
+	defer t.Stop()
 	select {
-	case <-time.After(d):
+	case <-t.C:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()

@@ -83,11 +83,11 @@ func (f *form) addPair(pair string) error {
 		return errSemicolon
 	}
 	name, value, _ := strings.Cut(pair, "=")
-	name, err := url.QueryUnescape(name)
+	name, err := unescape(name)
 	if err != nil {
 		return err
 	}
-	if value, err = url.QueryUnescape(value); err != nil {
+	if value, err = unescape(value); err != nil {
 		return err
 	}
 	id, known := fieldByName[name]
@@ -98,6 +98,13 @@ func (f *form) addPair(pair string) error {
 		f.other(name, value)
 	}
 	return nil
+}
+
+func unescape(s string) (string, error) {
+	if strings.IndexByte(s, '%') < 0 && strings.IndexByte(s, '+') < 0 {
+		return s, nil
+	}
+	return url.QueryUnescape(s)
 }
 
 // bodies is a pool of buffers for request bodies of ordinary size.
