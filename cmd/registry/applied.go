@@ -21,8 +21,7 @@ const (
 
 // appliedOptions are the flags of `registry applied`.
 type appliedOptions struct {
-	keyFlags
-	reports              string
+	overviewFlags
 	min                  int
 	limit                time.Duration
 	gone, healthy, quiet bool
@@ -76,11 +75,10 @@ func (o *appliedOptions) validate() error {
 }
 
 func (o *appliedOptions) run(cmd *cobra.Command, app *cli, name snapshot.Name) error {
-	c, err := o.client(app)
+	src, err := o.source(app)
 	if err != nil {
 		return &usageError{cmd: cmd, err: err}
 	}
-	src := snapshot.Source{Client: c, Reports: o.reports}
 	key, err := src.Resolve(cmd.Context(), name)
 	if err != nil {
 		return err

@@ -29,11 +29,7 @@ host, so waits exit with code 7. Start its lbsync, or forget it if it is retired
 		Example: `  registry balancers
   registry balancers --forget lb1`,
 		Args: listArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			src, err := flags.source(app)
-			if err != nil {
-				return err
-			}
+		RunE: flags.withSource(app, func(cmd *cobra.Command, src snapshot.Source, _ []string) error {
 			all, err := src.Balancers(cmd.Context())
 			switch {
 			case err != nil:
@@ -42,7 +38,7 @@ host, so waits exit with code 7. Start its lbsync, or forget it if it is retired
 				return forgetBalancers(cmd.Context(), app.stdout, src.Client, all, forget)
 			}
 			return printResult(app.stdout, flags.json, all, printBalancers)
-		},
+		}),
 	}
 	flags.register(cmd.Flags())
 	cmd.Flags().StringVar(&forget, "forget", "", "forget the load balancer with this ID, or the silent ones with this name or instance ID")

@@ -14,7 +14,6 @@ import (
 
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/maintenance"
-	"rollcall/internal/fleet/snapshot"
 	"rollcall/lbsync/drain"
 	"rollcall/registry/client"
 )
@@ -118,7 +117,7 @@ of its own. With --all it ends both.`,
 
 // newOperator returns the user of the command, who is shown each result in words or as JSON.
 func (app *cli) newOperator(flags *overviewFlags, words func(maintenance.Result) string) (*maintenance.Operator, error) {
-	c, err := flags.client(app)
+	src, err := flags.source(app)
 	done := func(r maintenance.Result) error {
 		show := func(w io.Writer, _ *client.Response) error {
 			_, err := fmt.Fprintln(w, text.Printable(r.Key+": "+words(r)))
@@ -129,7 +128,7 @@ func (app *cli) newOperator(flags *overviewFlags, words func(maintenance.Result)
 		}
 		return flags.print(app.stdout, r.Response, show)
 	}
-	return &maintenance.Operator{Source: snapshot.Source{Client: c, Reports: flags.reports}, Name: operator(), Progress: app.stderr, Done: done}, err
+	return &maintenance.Operator{Source: src, Name: operator(), Progress: app.stderr, Done: done}, err
 }
 
 // operator names who runs the command, as in anna@admin1.

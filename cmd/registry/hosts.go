@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"rollcall/internal/cli/overview"
+	"rollcall/internal/fleet/snapshot"
 )
 
 func newHostsCommand(app *cli) *cobra.Command {
@@ -16,8 +17,8 @@ func newHostsCommand(app *cli) *cobra.Command {
 		Long:       "List the hosts of one or all services, including those whose heartbeats have stopped.",
 		Example:    "  registry hosts web",
 		Args:       keyArgs(0, 1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			snap, err := flags.read(cmd.Context(), app)
+		RunE: flags.withSource(app, func(cmd *cobra.Command, src snapshot.Source, args []string) error {
+			snap, err := app.readServices(cmd.Context(), src)
 			if err != nil {
 				return err
 			}
@@ -29,7 +30,7 @@ func newHostsCommand(app *cli) *cobra.Command {
 				return err
 			}
 			return printResult(app.stdout, flags.json, hosts, overview.PrintHosts)
-		},
+		}),
 	}
 	flags.register(cmd.Flags())
 	cmd.ValidArgsFunction = completeKeys(app, &flags.keyFlags)

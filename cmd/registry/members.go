@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -49,6 +50,9 @@ node is listed as missing until it returns, is forgotten, or a week has passed.`
 	return cmd
 }
 
+// scheme is left out of a node's address for gossip, which is no HTTP.
+var scheme = regexp.MustCompile(`\w+://`)
+
 // printMembers prints a table, with a dash for what is not known. The column for times is there when a member is missing.
 func printMembers(w io.Writer, members []client.Member) error {
 	rows := [][]string{{"NAME", "CLIENTS", "GOSSIP"}}
@@ -61,18 +65,9 @@ func printMembers(w io.Writer, members []client.Member) error {
 		if !m.MissingSince.IsZero() {
 			since = m.MissingSince.UTC().Format(time.RFC3339)
 		}
-		row := []string{m.Name, strings.Join(m.ClientURLs, ","), cmp.Or(strings.Join(addresses(m.PeerURLs), ","), "-"), since}
+		gossip := scheme.ReplaceAllString(strings.Join(m.PeerURLs, ","), "")
+		row := []string{m.Name, strings.Join(m.ClientURLs, ","), cmp.Or(gossip, "-"), since}
 		rows = append(rows, row[:len(rows[0])])
 	}
 	return text.PrintTable(w, rows)
-}
-
-// addresses returns URLs without their scheme: gossip is no HTTP.
-func addresses(urls []string) []string {
-	out := make([]string, len(urls))
-	for i, u := range urls {
-		_, out[i], _ = strings.Cut(u, "://")
-		out[i] = cmp.Or(out[i], u)
-	}
-	return out
 }

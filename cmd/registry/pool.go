@@ -10,7 +10,6 @@ import (
 
 	"rollcall/internal/base/sleep"
 	"rollcall/internal/cli/overview"
-	"rollcall/internal/fleet/snapshot"
 	"rollcall/registry/client"
 )
 
@@ -18,8 +17,8 @@ import (
 const poolPeriod = time.Second
 
 func newPoolCommand(app *cli) *cobra.Command {
-	var opts keyFlags
-	var reports, then string
+	var opts overviewFlags
+	var then string
 	var watch bool
 	cmd := &cobra.Command{
 		Use:   "pool SERVICE",
@@ -33,12 +32,12 @@ use them. SERVICE is a directory or a service name in lbsync.yaml.`,
 			if err != nil {
 				return &usageError{cmd: cmd, err: fmt.Errorf("--at: %w", err)}
 			}
-			c, err := opts.client(app)
+			src, err := opts.source(app)
 			if err != nil {
 				return err
 			}
-			table := overview.NewPoolTable(app.stdout)
-			src, list := snapshot.Source{Client: c, Reports: reports, At: at}, poolJSON{w: app.stdout}
+			src.At = at
+			table, list := overview.NewPoolTable(app.stdout), poolJSON{w: app.stdout}
 			for first := true; ; first = false {
 				dir, members, err := src.ReadPool(cmd.Context(), args[0])
 				switch {
@@ -62,13 +61,13 @@ use them. SERVICE is a directory or a service name in lbsync.yaml.`,
 	flags.BoolVarP(&watch, "watch", "w", false, "keep running and print changes")
 	flags.StringVar(&then, "at", "", "show the pool at this UTC time: 14:02:10 or 2026-01-02T14:02:10Z")
 	cmd.MarkFlagsMutuallyExclusive("watch", "at")
-	registerReports(flags, &reports)
+	registerReports(flags, &opts.reports)
 	registerEndpoints(flags, &opts.endpoints)
 	flags.DurationVar(&opts.timeout, "timeout", attemptTimeout, usageTimeout)
 	flags.BoolVar(&opts.json, "json", false, usageJSON)
 	registerCredentials(flags, &opts.tls, &opts.tokenFile)
 	cmd.Args = oneArg("service required, such as web")
-	cmd.ValidArgsFunction = completeKeys(app, &opts)
+	cmd.ValidArgsFunction = completeKeys(app, &opts.keyFlags)
 	return cmd
 }
 

@@ -12,6 +12,7 @@ import (
 	"rollcall/internal/cli/settings"
 	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/routing"
+	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/status"
 )
 
@@ -155,17 +156,13 @@ func newRouteLsCommand(app *cli) *cobra.Command {
 		Short:   "List routes, with their load balancers and problems",
 		Example: "  registry route ls",
 		Args:    keyArgs(0, 0),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			src, err := flags.source(app)
-			if err != nil {
-				return err
-			}
+		RunE: flags.withSource(app, func(cmd *cobra.Command, src snapshot.Source, _ []string) error {
 			routes, err := src.ReadRoutes(cmd.Context())
 			if err != nil {
 				return err
 			}
 			overview.PrintRouteWarnings(app.stderr, routes)
 			return printResult(app.stdout, flags.json, append([]status.RouteState{}, status.RouteStates(routes)...), overview.PrintRoutes)
-		},
+		}),
 	})
 }

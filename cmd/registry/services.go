@@ -25,13 +25,13 @@ func newServicesCommand(app *cli) *cobra.Command {
 load balancer follows, or that contains IP addresses.`,
 		Example: "  registry services",
 		Args:    listArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			snap, err := flags.read(cmd.Context(), app)
+		RunE: flags.withSource(app, func(cmd *cobra.Command, src snapshot.Source, _ []string) error {
+			snap, err := app.readServices(cmd.Context(), src)
 			if err != nil {
 				return err
 			}
 			return printResult(app.stdout, flags.json, new(status.Judge).Status(snap, status.Cluster{}).Services, overview.PrintServices)
-		},
+		}),
 	}
 	flags.register(cmd.Flags())
 	return cmd
@@ -53,12 +53,19 @@ func (f *overviewFlags) source(app *cli) (snapshot.Source, error) {
 	return snapshot.Source{Client: c, Reports: path.Clean("/" + f.reports)}, err
 }
 
-// read returns all services, and warns of what could not be read.
-func (f *overviewFlags) read(ctx context.Context, app *cli) (*snapshot.Snapshot, error) {
-	src, err := f.source(app)
-	if err != nil {
-		return nil, err
+// withSource returns the action of a command that reads the cluster.
+func (f *overviewFlags) withSource(app *cli, run func(*cobra.Command, snapshot.Source, []string) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		src, err := f.source(app)
+		if err != nil {
+			return err
+		}
+		return run(cmd, src, args)
 	}
+}
+
+// readServices returns all services, and warns of what could not be read.
+func (app *cli) readServices(ctx context.Context, src snapshot.Source) (*snapshot.Snapshot, error) {
 	snap, err := src.Read(ctx)
 	if err != nil {
 		return nil, err

@@ -1,9 +1,12 @@
 package main
 
 import (
+	"io"
+
 	"github.com/spf13/cobra"
 
 	"rollcall/internal/cli/overview"
+	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/status"
 )
 
@@ -21,24 +24,16 @@ be checked; 8 outage of a service or route; 2 no node is available.`,
 		Example: `  registry status
   registry status --json | jq .problems`,
 		Args: keyArgs(0, 0),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			src, err := flags.source(app)
-			if err != nil {
-				return err
-			}
+		RunE: flags.withSource(app, func(cmd *cobra.Command, src snapshot.Source, _ []string) error {
 			verdict, err := overview.ReadStatus(cmd.Context(), src)
-			switch {
-			case err != nil:
-			case flags.json:
-				err = printJSON(app.stdout, verdict)
-			default:
-				err = overview.PrintStatus(app.stdout, verdict, all)
+			if err == nil {
+				err = printResult(app.stdout, flags.json, verdict, func(w io.Writer, s *status.Status) error { return overview.PrintStatus(w, s, all) })
 			}
 			if err != nil {
 				return err
 			}
 			return healthError(verdict.Health)
-		},
+		}),
 	}
 	flags.register(cmd.Flags())
 	cmd.Flags().BoolVar(&all, "all", false, "show all routes, services and problems")

@@ -29,11 +29,7 @@ With an http:// or https:// URL, show which route matches on each load balancer,
 services and hosts get the request, or why it gets 503. No request is sent.`,
 		Example: `  registry why fe1
   registry why https://shop.example.com/api/x`,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			src, err := flags.source(app)
-			if err != nil {
-				return err
-			}
+		RunE: flags.withSource(app, func(cmd *cobra.Command, src snapshot.Source, args []string) error {
 			if routing.IsURL(args[0]) {
 				return app.explainRequest(cmd, src, args[0], flags.json)
 			}
@@ -51,7 +47,7 @@ services and hosts get the request, or why it gets 503. No request is sent.`,
 				return json.NewEncoder(app.stdout).Encode(client.History{Notes: notes})
 			}
 			return overview.PrintNotes(app.stdout, notes)
-		},
+		}),
 	}
 	registerReports(cmd.Flags(), &flags.reports)
 	return newHostCommand(app, cmd, &flags.keyFlags)
