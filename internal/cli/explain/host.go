@@ -120,7 +120,7 @@ func explainHost(status lbsync.Status, s follow.ServiceStatus, h guard.HostStatu
 		e.Notes = append(e.Notes, "hosts are held: "+s.Preserving)
 	}
 	for _, t := range status.Targets {
-		if serves(t, s.Name) {
+		if slices.Contains(t.Services, s.Name) {
 			e.Balancers = append(e.Balancers, explainTarget(status, t, s.Name, h.Addr))
 		}
 	}
@@ -160,6 +160,3 @@ func explainTarget(status lbsync.Status, t lbsync.TargetStatus, service string, 
 	}
 	return b
 }
-
-// serves reports whether a target has a service.
-func serves(t lbsync.TargetStatus, service string) bool { return slices.Contains(t.Services, service) }

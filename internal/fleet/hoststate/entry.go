@@ -32,12 +32,15 @@ const ContainerSeparator = ":"
 const RivalInterval = time.Minute
 
 // RivalIn returns the field "rival" of a value; empty if it has none.
-func RivalIn(value string) string {
-	var fields struct{ Rival string }
-	if strings.Contains(value, `"rival"`) {
-		_ = json.Unmarshal([]byte(value), &fields) // What is no JSON has no field.
+func RivalIn(value string) string { return fieldOf(value, "rival") }
+
+// fieldOf returns a text field of a value; empty if it has none.
+func fieldOf(value, name string) (field string) {
+	var fields map[string]json.RawMessage
+	if strings.Contains(value, name) && json.Unmarshal([]byte(value), &fields) == nil {
+		_ = json.Unmarshal(fields[name], &field) // Anything else is no text.
 	}
-	return fields.Rival
+	return field
 }
 
 // maxCheck is the longest cause of a failed check in bytes.
@@ -45,15 +48,7 @@ const maxCheck = 120
 
 // FailedCheck returns why a host is down: the field "check" of its value, as one short line of printable text. It is empty if there is none.
 func FailedCheck(value string) string {
-	if !strings.Contains(value, `"check"`) {
-		return ""
-	}
-	var fields map[string]json.RawMessage
-	var cause string
-	if json.Unmarshal([]byte(value), &fields) != nil || json.Unmarshal(fields["check"], &cause) != nil {
-		return ""
-	}
-	cause = text.Printable(cause)
+	cause := text.Printable(fieldOf(value, "check"))
 	return strings.ToValidUTF8(cause[:min(len(cause), maxCheck)], "")
 }
 

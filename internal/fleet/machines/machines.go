@@ -224,15 +224,13 @@ func (m *Machines) release(ctx context.Context, id, key string, mark drain.Mark)
 
 // markDown takes a machine that still leaves from the clients that stick to it.
 func (m *Machines) markDown(ctx context.Context, id string, deadline time.Time) error {
-	resp, err := m.Client.Get(ctx, drain.Key(id), client.GetOptions{})
-	if err == nil {
-		mark := drain.Parse(resp.Node.Value)
-		if mark.Down || mark.Removed || mark.IsOrder() || mark.Deadline.After(deadline) {
-			return nil
-		}
-		mark.ID, mark.Down = drain.NewID(), true
-		_, err = m.Client.Set(ctx, drain.Key(id), mark.Value(), client.SetOptions{TTL: mark.Life(), PrevValue: resp.Node.Value})
+	f, exists, err := m.Source().Get(ctx, drain.Key(id))
+	mark := drain.Parse(f.Value)
+	if !exists || mark.Down || mark.Removed || mark.IsOrder() || mark.Deadline.After(deadline) {
+		return err
 	}
+	mark.ID, mark.Down = drain.NewID(), true
+	_, err = m.Client.Set(ctx, f.Key, mark.Value(), client.SetOptions{TTL: mark.Life(), PrevValue: f.Value})
 	if client.IsNotFound(err) || client.IsTestFailed(err) { // The machine is back, or the wait for another entry was faster.
 		return nil
 	}

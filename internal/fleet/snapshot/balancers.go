@@ -84,14 +84,14 @@ func (r *reported) prefixes() []string {
 	return slices.Compact(all)
 }
 
-// readAllReports needs one request for any number of services.
+// readAllReports needs one request for any number of services. After an error, the result is empty.
 func (s Source) readAllReports(ctx context.Context) (*reported, error) {
 	r := newReported()
 	s.Store.beginReports()
 	for _, root := range s.Roots() {
 		l, err := s.read(ctx, root, true)
 		if err != nil {
-			return nil, err
+			return newReported(), err
 		}
 		r.add(s.Store, root, "", l)
 	}
@@ -114,13 +114,15 @@ func (s Source) readReports(ctx context.Context, prefixes ...string) (*reported,
 		for _, prefix := range prefixes {
 			l, err := s.read(ctx, path.Clean(reports.Dir(root, prefix)), false)
 			if err != nil {
-				return nil, err
+				return newReported(), err
 			}
 			r.add(s.Store, root, prefix, l)
 		}
 	}
-	err := s.readOthers(ctx, r, reports.MemberDir, reports.AbsenceDir)
-	return r.enroll(), err
+	if err := s.readOthers(ctx, r, reports.MemberDir, reports.AbsenceDir); err != nil {
+		return newReported(), err
+	}
+	return r.enroll(), nil
 }
 
 // readOthers adds some directories that are about no service.
@@ -140,19 +142,13 @@ func (s Source) readOthers(ctx context.Context, r *reported, dirs ...func(root s
 // BalancersOf returns the load balancers of the services with some prefixes, the silent ones too.
 func (s Source) BalancersOf(ctx context.Context, prefixes ...string) ([]hoststate.Balancer, error) {
 	r, err := s.readReports(ctx, prefixes...)
-	if err != nil {
-		return nil, err
-	}
-	return r.of(prefixes...), nil
+	return r.of(prefixes...), err
 }
 
 // AllBalancers is [Source.BalancersOf] for all services, sorted by prefix.
 func (s Source) AllBalancers(ctx context.Context) ([]hoststate.Balancer, error) {
 	r, err := s.readAllReports(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return r.of(r.prefixes()...), nil
+	return r.of(r.prefixes()...), err
 }
 
 // HasEnded reports whether the member with a label has lately ended, or was forgotten.
@@ -189,10 +185,7 @@ func (b Balancer) String() string { return reports.Report{Name: b.Name, Config: 
 // Balancers returns all that have not ended, sorted by name and file.
 func (s Source) Balancers(ctx context.Context) ([]Balancer, error) {
 	r, err := s.readAllReports(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return r.balancers(), nil
+	return r.balancers(), err
 }
 
 func (r *reported) balancers() []Balancer {

@@ -124,10 +124,8 @@ func (n Name) matchesValue(key, value string) bool {
 
 // addressOf parses IP:PORT or IP. The result is zero for a DNS name.
 func addressOf(addr string) netip.AddrPort {
-	if at, is := Name(addr).Address(); is {
-		return at
-	}
-	return netip.AddrPort{}
+	at, _ := Name(addr).Address()
+	return at
 }
 
 // Namesakes looks for other hosts that a short name may stand for besides a key. It fails if there are some, and else returns where one may

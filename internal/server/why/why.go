@@ -29,7 +29,9 @@ func Notes(store *registry.Store, clients *Clients, elsewhere []string, key regi
 	for _, root := range append([]string{config.DefaultReport}, elsewhere...) {
 		for _, above := range append(snapshot.Above(string(key)), "/") {
 			dir := registry.Key(above)
-			notes = append(notes, notesOf(store.Events(reportDir(root, dir)), new(Clients), reportTexts(dir, key))...) // It is the balancer that acts, not lbsync.
+			host := hostOf(dir, key)
+			textOf := func(e *registry.Event) string { return reportText(e, dir, host) }
+			notes = append(notes, notesOf(store.Events(reportDir(root, dir)), new(Clients), textOf)...) // It is the balancer that acts, not lbsync.
 			notes = append(notes, present(store, root, dir, key)...)
 		}
 	}
@@ -184,13 +186,7 @@ func drainText(e *registry.Event) string {
 	return drain.Parse(e.Node.Value).String()
 }
 
-// reportTexts returns a function that says what a balancer does with a host since an event of its report about a directory. It is empty
-// if that is the same as before.
-func reportTexts(dir, key registry.Key) func(*registry.Event) string {
-	host := hostOf(dir, key)
-	return func(e *registry.Event) string { return reportText(e, dir, host) }
-}
-
+// reportText says what a balancer does with a host since an event of its report about a directory. It is empty if that is the same as before.
 func reportText(e *registry.Event, dir registry.Key, host string) string {
 	var before hoststate.Balancer
 	if e.Prev != nil {
