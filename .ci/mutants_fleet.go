@@ -26,5 +26,5 @@ var fleetMutants = []mutant{
 
 var fleetTests = [][]string{
 	{"./internal/fleet/hoststate", "./internal/fleet/snapshot", "./internal/fleet/status", "-count=1"},
-	{"./cmd/registry", "-count=1", "-run", "TestGolden|TestUnreadableReport|TestReplicaIs|TestMachineIsDown|TestUndrainBy|TestReportsElsewhere"},
+	{"./cmd/registry", "-count=1", "-run", "TestGolden|TestUnreadableReport|TestReplicaIs|TestMachineIsDown|TestUndrainBy|TestReportsElsewhere|TestPoolHas"},
 }

@@ -33,7 +33,11 @@ func TestReportNamesDirectServices(t *testing.T) {
 		load := func(rule, answer string) {
 			t.Helper()
 			s.Write(t, file, strings.Replace(string(original), place, rule+place, 1))
-			s.Daemon.Signal(t, map[string]syscall.Signal{"haproxy": syscall.SIGUSR2, "nginx": syscall.SIGHUP}[s.Kind])
+			if s.Kind == "nginx" {
+				s.Daemon.Signal(t, syscall.SIGHUP)
+			} else {
+				s.Daemon.ReloadHAProxy(t)
+			}
 			s.Await(t, "other.test/direct?to=green", answer)
 		}
 		routetest.AddHost(t, s.client, "blue", "one")

@@ -108,14 +108,20 @@ func TestPoolHasMissingHosts(t *testing.T) {
 	nodetest.Set(t, f.Client, "/web/stray", "10.0.9.9:80")
 	nodetest.Set(t, f.Client, "/services/web/fe1", "10.0.1.1:8080")
 	f.reportFor("/services/web", 0, "lb1", servedFe1)
-	if _, err := f.Set(t.Context(), "/services/web/fe2", "10.0.1.2:8080", client.SetOptions{TTL: time.Second}); err != nil {
-		t.Fatal(err)
+	for _, n := range []string{"2", "3"} {
+		if _, err := f.Set(t.Context(), "/services/web/fe"+n, "10.0.1."+n+":8080", client.SetOptions{TTL: time.Second}); err != nil {
+			t.Fatal(err)
+		}
 	}
-	nodetest.Eventually(t, "true", func() string { return strconv.FormatBool(strings.Contains(f.registry("hosts").stdout, "missing")) })
+	nodetest.Eventually(t, "2", func() string { return strconv.Itoa(strings.Count(f.registry("hosts").stdout, "missing")) })
 	for _, line := range []string{"hosts web", "pool web", "pool /services/web", "pool /"} {
 		f.want(line, 0, "10.0.1.2:8080  missing")
 	}
 	f.want("pool /web", 0, "stray")
+	f.want("status", exitDegraded, "/services/web/fe2, /services/web/fe3: no heartbeat")
+	nodetest.Set(t, f.Client, "/services/web/fe4", "10.0.1.4:8080")
+	f.reportFor("/services/web", 0, "lb1", servedFe1, "fe4 10.0.1.4:8080 up 0 10.0.1.4:8080")
+	f.want("status", 0, "2 up, 2 missing") // One is replaced, and two hosts can spare the other.
 }
 
 func TestCauseOfAFailedCheck(t *testing.T) {
