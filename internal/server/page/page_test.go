@@ -47,7 +47,7 @@ func set(t *testing.T, s *registry.Store, key, value string, ttl time.Duration) 
 // report is that of a balancer on a prefix.
 func report(t *testing.T, name, prefix string, hosts ...string) string {
 	t.Helper()
-	r := reports.Report{Version: 1, Complete: true, Checked: true, InSync: true, Name: name, Config: "/etc/haproxy.cfg", Service: "x", Prefix: prefix}
+	r := reports.Report{Version: 1, Complete: true, Checked: true, InSync: true, Name: name, Kind: "haproxy", Config: "/etc/haproxy.cfg", Service: "x", Prefix: prefix}
 	for _, h := range hosts {
 		r.Hosts = append(r.Hosts, lbtest.HostReport(t, h))
 	}
@@ -115,8 +115,8 @@ Node n1 is missing since TIME UTC
 Load balancers
  2 reporting
 |Load balancer|State|Kind|Services
-|lb1 haproxy.cfg|reporting||/frontends
-|lb2 haproxy.cfg|reporting||/frontends
+|lb1 haproxy.cfg|reporting|haproxy|/frontends
+|lb2 haproxy.cfg|reporting|haproxy|/frontends
 Nodes
  2 up, 1 missing
 |Node|Health|Address
