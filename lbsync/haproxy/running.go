@@ -97,7 +97,7 @@ func (d *Driver) isStopped(ctx context.Context) bool {
 
 // mayServe tells whether a process may be a HAProxy that has loaded the file.
 func mayServe(p procs.Process, all []procs.Process, config string) bool {
-	return !launch.OnlyChecks(p) && (launch.IsHAProxy(p) || usesConfig(p.Title, config)) && !procs.Use{Flag: "-f", File: config}.IsExcluded(p, all)
+	return !launch.OnlyChecks(p) && (launch.IsHAProxy(p) || usesConfig(p.Title, config)) && !procs.Use{Flag: "-f", File: config, UsesCwd: true}.IsExcluded(p, all)
 }
 
 // Cut ends the sessions at an address in the backends that the latest Sync has read: in the worker that serves and, with the master's

@@ -58,6 +58,12 @@ func TestStoppedHAProxy(t *testing.T) {
 	r.start(t)
 	lbtest.Eventually(t, waitLimit, "both get traffic", func() bool { return r.only(t, "one", "two") })
 	lbtest.Eventually(t, waitLimit, "lbsync has seen the new worker", func() bool { return r.report(t).InSync })
+	otherDir, otherPort := t.TempDir(), lbtest.FreePort(t) // Another HAProxy does not count, even with a relative path.
+	if err := os.WriteFile(filepath.Join(otherDir, "other.cfg"), []byte("listen other\n mode http\n bind 127.0.0.1:"+otherPort+"\n http-request return status 200 content-type text/plain string other\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	lbtest.Start(t, "env", "-C", otherDir, lbtest.Program(t, "haproxy"), "-f", "other.cfg")
+	lbtest.Eventually(t, waitLimit, "the other one runs", func() bool { body, _ := lbtest.Get(t.Context(), otherPort); return body == "other" })
 
 	if err := syscall.Kill(r.pid, syscall.SIGTERM); err != nil {
 		t.Fatal(err)

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
 )
 
@@ -80,9 +79,6 @@ var rollbackCommand = regexp.MustCompile(`"registry (route set ` + regexp.QuoteM
 // A route is as well as its requests are.
 func testBadRelease(t *testing.T) {
 	t.Helper()
-	if !lbtest.PrivateProcesses(t) { // Its HAProxy dies.
-		return
-	}
 	s := startShop(t, "haproxy", "blue", "green")
 	s.join(t, "web", "web1")
 	blue, green := s.join(t, "blue", "blue1")[0], s.join(t, "green", "green1")[0]

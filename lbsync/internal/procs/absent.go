@@ -35,7 +35,11 @@ func AllVisible(nearby bool) bool {
 }
 
 // A Use is how a balancer's processes are started: with Flag before the path of each configuration file, of which File is one.
-type Use struct{ Flag, File string }
+type Use struct {
+	Flag, File string
+	// UsesCwd is true if paths are relative to the working directory, as for HAProxy. Those of nginx are relative to its prefix.
+	UsesCwd bool
+}
 
 // IsExcluded tells whether a process provably has other configuration files. It takes root's rights to find out. Workers have the files
 // of their master, and often another root directory.
@@ -50,7 +54,10 @@ func (u Use) IsExcluded(p Process, all []Process) bool {
 	}
 	files := FlagValues(args, u.Flag)
 	return len(files) > 0 && !slices.ContainsFunc(files, func(path string) bool {
-		return !filepath.IsAbs(path) || mayHave(p.path("root")+"/"+path, own)
+		if filepath.IsAbs(path) {
+			return mayHave(p.path("root")+"/"+path, own)
+		}
+		return !u.UsesCwd || mayHave(p.path("cwd")+"/"+path, own)
 	})
 }
 

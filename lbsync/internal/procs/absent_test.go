@@ -41,4 +41,14 @@ func TestIsExcluded(t *testing.T) {
 			}
 		}
 	}
+	t.Chdir(dir)
+	for path, want := range map[string]bool{"other.cfg": true, "sub": true, "own.cfg": false, "sub/../own.cfg": false, "link.cfg": false, ".": false, "missing": false} {
+		p := Process{PID: os.Getpid(), Name: "x", Title: "x -f " + path}
+		if got := (Use{Flag: "-f", File: own, UsesCwd: true}).IsExcluded(p, nil); got != want {
+			t.Errorf("relative path %s: %v", path, got)
+		}
+		if (Use{Flag: "-f", File: own}).IsExcluded(p, nil) {
+			t.Errorf("%s is excluded, although it may be relative to another directory", path)
+		}
+	}
 }
