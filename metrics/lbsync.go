@@ -170,7 +170,7 @@ func emitCounts[K ~string, N int | uint64](emit emitter, counts map[K]N, withZer
 type LbsyncReloads struct {
 	// Success counts the reloads after which a new configuration is in use, Failure those that changed nothing.
 	Success, Failure uint64
-	// LastOK tells whether the latest one was a success; without any, whether all was right at the start.
+	// LastOK reports whether the latest one was a success; without any, whether all was right at the start.
 	LastOK bool
 }
 

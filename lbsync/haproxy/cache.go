@@ -171,7 +171,7 @@ func (c *workerCache) record(done change) {
 	}
 }
 
-// isDynamic tells whether the worker takes new servers without a reload.
+// isDynamic reports whether the worker takes new servers without a reload.
 func (c *workerCache) isDynamic(want *parsedFile, worker *runningWorker) bool {
 	for _, b := range want.backends {
 		if c.refusals[b.name] != "" {

@@ -320,7 +320,7 @@ func mayBeRefused(s *serverLine, changed string) bool {
 	return slices.Contains(options, "cookie") || slices.Contains(options, "redir") || changed == "options" && slices.Contains(options, "ca-file")
 }
 
-// anyTakesTraffic tells whether one of the servers does, apart from the given one, which may be nil.
+// anyTakesTraffic reports whether one of the servers does, apart from the given one, which may be nil.
 func (servers runningServers) anyTakesTraffic(except *runningServer) bool {
 	for _, s := range servers {
 		if s != except && s.takesTraffic() {

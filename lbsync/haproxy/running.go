@@ -18,8 +18,8 @@ import (
 // restartTimeout bounds the question for the process id, which takes 0.1 ms. A HAProxy that hangs must not keep changes back.
 const restartTimeout = 100 * time.Millisecond
 
-// Restarted tells whether another worker answers at the runtime socket than at the last look, or none any more. The new one has
-// loaded the file in place, which may be behind the commands that the former one got.
+// Restarted reports whether another worker answers at the runtime socket than at the last look, or none any more. The new one has
+// loaded the file in place, which may be behind the commands that the previous one got.
 func (d *Driver) Restarted(ctx context.Context) bool {
 	if d.runtime == nil {
 		return false
@@ -35,7 +35,7 @@ func (d *Driver) Restarted(ctx context.Context) bool {
 	return pid != before
 }
 
-// Alone tells whether the worker at the runtime socket is the only one. While HAProxy reloads, its master does not answer at first, and
+// Alone reports whether the worker at the runtime socket is the only one. While HAProxy reloads, its master does not answer at first, and
 // has two workers then.
 func (d *Driver) Alone(ctx context.Context) bool {
 	others, incomplete := d.old.list(ctx, d.servingPID)
@@ -82,7 +82,7 @@ func (s *sighting) update(pid int, config string) {
 
 func (s *sighting) isHidden() bool { return s.pid != 0 && !s.found }
 
-// isStopped tells whether HAProxy provably does not run: its master does not answer either, all processes are visible, and none of them
+// isStopped reports whether HAProxy provably does not run: its master does not answer either, all processes are visible, and none of them
 // may be HAProxy's. For one in another container, the socket that its master has left behind is the proof.
 func (d *Driver) isStopped(ctx context.Context) bool {
 	if watched, runs := d.HiddenMaster(ctx); watched || runs {
@@ -95,7 +95,7 @@ func (d *Driver) isStopped(ctx context.Context) bool {
 	return !slices.ContainsFunc(all, func(p procs.Process) bool { return mayServe(p, all, d.conf.Config) })
 }
 
-// mayServe tells whether a process may be a HAProxy that has loaded the file.
+// mayServe reports whether a process may be a HAProxy that has loaded the file.
 func mayServe(p procs.Process, all []procs.Process, config string) bool {
 	return !launch.OnlyChecks(p) && (launch.IsHAProxy(p) || usesConfig(p.Title, config)) && !procs.Use{Flag: "-f", File: config, UsesCwd: true}.IsExcluded(p, all)
 }

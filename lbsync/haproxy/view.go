@@ -82,17 +82,17 @@ func (v View) Service(name string) (Pool, error) {
 	return v.Pools[i], nil
 }
 
-// newPool returns the view of a pool. Former are the servers of its latest one; those that are still the same are used again.
-func newPool(p pool.Pool, former []*Server, running runningServers) Pool {
+// newPool returns the view of a pool. Previous are the servers of its latest one; those that are still the same are used again.
+func newPool(p pool.Pool, previous []*Server, running runningServers) Pool {
 	out := Pool{Name: p.Name, Servers: make([]*Server, len(p.Servers))}
 	ids := idAssigner{running: running}
 	for i, s := range p.Servers {
-		for len(former) > 0 && former[0].source.Compare(s) < 0 {
-			former = former[1:]
+		for len(previous) > 0 && previous[0].source.Compare(s) < 0 {
+			previous = previous[1:]
 		}
 		var one *Server
-		if len(former) > 0 && former[0].source == s {
-			one = former[0]
+		if len(previous) > 0 && previous[0].source == s {
+			one = previous[0]
 		} else {
 			one = newServer(s)
 		}

@@ -73,7 +73,7 @@ func (d *Driver) Plan(ctx context.Context, file []byte) (lbsync.Plan, error) {
 	return plan, nil
 }
 
-// isStopped tells whether nginx provably does not run: it was visible while it ran, no process may be nginx's now, and nobody answers at
+// isStopped reports whether nginx provably does not run: it was visible while it ran, no process may be nginx's now, and nobody answers at
 // Verify.
 func (d *Driver) isStopped(ctx context.Context) bool {
 	if !d.nearby || !procs.AllVisible(d.nearby) {
@@ -90,7 +90,7 @@ func (d *Driver) isStopped(ctx context.Context) bool {
 	return errors.Is(err, syscall.ECONNREFUSED)
 }
 
-// isNginx tells whether a process is one of an nginx that serves, not one that only checks a configuration.
+// isNginx reports whether a process is one of an nginx that serves, not one that only checks a configuration.
 func isNginx(p procs.Process) bool {
 	return (p.Name == "nginx" || strings.HasPrefix(p.Title, "nginx:")) && !slices.Contains(strings.Fields(p.Title), "-t")
 }

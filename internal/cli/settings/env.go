@@ -60,7 +60,7 @@ func Misspelt(cmd *cobra.Command, environ []string) map[string]string {
 	return found
 }
 
-// knows tells whether a command, or one below it, reads a variable.
+// knows reports whether a command, or one below it, reads a variable.
 func knows(cmd *cobra.Command, variable string) (known bool) {
 	cmd.Flags().VisitAll(func(f *pflag.Flag) { known = known || EnvName(f.Name) == variable })
 	return known || slices.ContainsFunc(cmd.Commands(), func(c *cobra.Command) bool { return knows(c, variable) })

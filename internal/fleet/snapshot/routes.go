@@ -155,7 +155,7 @@ func (s Source) PreviousTarget(ctx context.Context, name route.Name) route.Targe
 		case err != nil || change.PrevNode == nil || change.PrevNode.ModifiedIndex >= index:
 			return route.Target{}
 		case change.PrevNode.Value != f.Value:
-			previous, _ := route.ParseTarget(change.PrevNode.Value) // An invalid one is none.
+			previous, _ := route.ParseTarget(change.PrevNode.Value) // An invalid one is zero.
 			return previous
 		}
 		index = change.PrevNode.ModifiedIndex

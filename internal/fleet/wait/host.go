@@ -78,7 +78,7 @@ func ForHost(src snapshot.Source, o Options) (*Host, error) {
 }
 
 // Wait returns nil when the condition is met, and an [*Error] if that takes longer than limit. It fails if the registry does
-// not answer at the start. Later it goes on while the registry does not answer.
+// not answer at the start. Later it continues while the registry does not answer.
 func (w *Host) Wait(ctx context.Context, limit time.Duration) error {
 	deadline := time.Now().Add(limit)
 	first, cancel := context.WithDeadline(ctx, deadline)

@@ -78,7 +78,7 @@ func (w *Watcher) Close() {
 // A Condition reads the registry, and reports whether the wait is over.
 type Condition func(context.Context) (isOver bool, err error)
 
-// Until checks a condition after each change, until it is over. It goes on while no node answers. When the time is up, it
+// Until checks a condition after each change, until it is over. It continues while no node answers. When the time is up, it
 // returns the error of the last complete check, which may be nil.
 func (w *Watcher) Until(ctx context.Context, deadline time.Time, check Condition) (isOver bool, err error) {
 	waiting, cancel := context.WithDeadline(ctx, deadline)

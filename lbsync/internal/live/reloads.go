@@ -88,7 +88,7 @@ func (w *addressWait) look(unbound []netip.AddrPort, now time.Time) {
 	w.missing, w.err = missing, fmt.Errorf("the load balancer cannot bind %s: the address is not assigned to this machine", missing[0])
 }
 
-// end ends the wait if all addresses are back, and tells whether it has.
+// end ends the wait if all addresses are back, and reports whether it has.
 func (w *addressWait) end() bool {
 	if len(w.missing) == 0 || slices.ContainsFunc(w.missing, func(a netip.AddrPort) bool { return !isLocal(a.Addr()) }) {
 		return false
