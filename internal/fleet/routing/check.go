@@ -149,7 +149,7 @@ func unchecked(v *snapshot.Routes, balancers []route.Report, current, wanted rou
 
 // failingSide names a service that would get more clients although most of its requests fail now. Only HAProxy counts requests.
 func (o Operator) failingSide(ctx context.Context, balancers []route.Report, current, wanted route.Target) (string, error) {
-	counted, err := o.ReadTraffic(ctx)
+	counted, _, err := o.ReadTraffic(ctx)
 	for _, b := range balancers {
 		for side := range wanted.Sides {
 			if !b.Stopped && side.Share > current.ShareOf(side.Service) && counted.At(b.Name, b.Config, b.Member)[side.Service].FailsNow() {

@@ -7,7 +7,7 @@ import (
 )
 
 func (s Source) addTraffic(ctx context.Context, snap *Snapshot) error {
-	counted, denied, err := s.readTraffic(ctx)
+	counted, denied, err := s.ReadTraffic(ctx)
 	snap.Denied = append(snap.Denied, denied...)
 	for _, one := range snap.Services {
 		for b := range one.Reporting {
@@ -25,13 +25,8 @@ func (t Traffic) At(name, config, member string) map[string]traffic.Service {
 	return t[[3]string{name, config, member}].Services
 }
 
-// ReadTraffic returns nothing for a caller whose access rule does not cover the counters.
-func (s Source) ReadTraffic(ctx context.Context) (Traffic, error) {
-	counted, _, err := s.readTraffic(ctx)
-	return counted, err
-}
-
-func (s Source) readTraffic(ctx context.Context) (counted Traffic, denied []string, err error) {
+// ReadTraffic returns the counters, and the directories of those that the caller's access rule does not cover.
+func (s Source) ReadTraffic(ctx context.Context) (counted Traffic, denied []string, err error) {
 	counted = Traffic{}
 	for _, root := range s.Roots() {
 		l, err := s.treeIfAllowed(ctx, traffic.Dir(root))

@@ -85,7 +85,7 @@ func present(store *registry.Store, root string, dir, key registry.Key) (notes [
 func failedCheck(store *registry.Store, root string, b *hoststate.Balancer, host string) (check string) {
 	for _, addr := range b.AppendAddresses(nil, host) {
 		if slices.Contains(b.Failing, addr) || slices.Contains(b.CheckFailed, addr) {
-			counted, _ := snapshot.Source{Store: snapshot.NewStore(store, nil), Reports: root}.ReadTraffic(context.Background()) // A store never fails.
+			counted, _, _ := snapshot.Source{Store: snapshot.NewStore(store, nil), Reports: root}.ReadTraffic(context.Background()) // A store never fails.
 			check = max(check, counted.At(b.Name, b.Config, b.Member)[b.Service].Hosts[addr].Check)
 		}
 	}
