@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"rollcall/internal/base/text"
+	"rollcall/lbsync/follow"
 	"rollcall/registry/client"
 )
 
@@ -104,12 +105,7 @@ func (w *Watcher) Until(ctx context.Context, deadline time.Time, check Condition
 }
 
 // Wake has the next check come immediately.
-func (w *Watcher) Wake() {
-	select {
-	case w.changed <- struct{}{}:
-	default:
-	}
-}
+func (w *Watcher) Wake() { follow.Wake(w.changed) }
 
 // IsTransient reports whether a request has failed only because no node answered.
 func IsTransient(err error) bool { return client.IsUnavailable(err) || client.IsOutcomeUnknown(err) }
