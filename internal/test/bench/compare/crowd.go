@@ -16,8 +16,11 @@ import (
 	"rollcall/lbsync/lbtest/ports"
 )
 
-// crowdSize is how many hosts send heartbeats. They are in two more services of the load balancer: HAProxy balances 4,095 by turns.
-const crowdSize = 5000
+// maxCrowd is how many hosts send heartbeats, unless a day chooses fewer.
+const maxCrowd = 5000
+
+// crowdServices are two, because HAProxy's round robin takes 4,095 hosts.
+var crowdServices = []string{"a", "b"}
 
 // crowdPort is where all of them listen.
 const crowdPort = 8081
@@ -40,8 +43,8 @@ func (s *site) withCrowd(ctx context.Context, work func() error) error {
 			registered := sync.OnceFunc(registering.Done)
 			defer registered()
 			for round := 0; err == nil && beating.Err() == nil; round++ {
-				for i, began := worker, time.Now(); i < crowdSize && err == nil && measure.Pause(beating, time.Until(began.Add(time.Duration(i+workers-worker)*ttl/3/crowdSize))) == nil; i += workers {
-					err = s.system.beat(ctx, i, []string{"a", "b"}[i%2], fmt.Sprintf("%s.%d.%d", s.net, 100+i/250, 1+i%250), round == 0 && !s.hasCrowd)
+				for i, began := worker, time.Now(); i < s.crowdSize && err == nil && measure.Pause(beating, time.Until(began.Add(time.Duration(i+workers-worker)*ttl/3/time.Duration(s.crowdSize)))) == nil; i += workers {
+					err = s.system.beat(ctx, i, crowdServices[i%2], fmt.Sprintf("%s.%d.%d", s.net, 100+i/250, 1+i%250), round == 0 && !s.hasCrowd)
 				}
 				registered()
 			}
@@ -49,7 +52,7 @@ func (s *site) withCrowd(ctx context.Context, work func() error) error {
 		})
 	}
 	registering.Wait()
-	warmUp := 2 * ttl
+	warmUp := checkInPeriod
 	if s.hasCrowd {
 		warmUp = 0 // It continues from the previous day.
 	}
@@ -60,6 +63,16 @@ func (s *site) withCrowd(ctx context.Context, work func() error) error {
 	return err
 }
 
+// withServingCrowd is withCrowd with hosts that pass a load balancer's checks.
+func (s *site) withServingCrowd(ctx context.Context, work func() error) error {
+	server, err := ports.Serve(ctx, fmt.Sprint(":", crowdPort), http.NotFoundHandler())
+	if err != nil {
+		return err
+	}
+	defer server.Close()
+	return s.withCrowd(ctx, work)
+}
+
 // heartbeats counts the bytes on the loopback, so it runs before there is a load balancer.
 func (s *site) heartbeats(ctx context.Context) (found string, err error) {
 	err = s.withCrowd(ctx, func() error {
@@ -67,11 +80,7 @@ func (s *site) heartbeats(ctx context.Context) (found string, err error) {
 		if err != nil {
 			return err
 		}
-		memory := 0.0
-		for _, p := range s.nodes {
-			now, _, unread := p.Memory()
-			memory, err = memory+now, errors.Join(err, unread)
-		}
+		memory, err := memoryOf(s.nodes...)
 		found = fmt.Sprintf("%.1f s of CPU; %.0f MB; %.0f MB sent", used[0], memory/1e6, used[2]/1e6)
 		if len(s.processes) > len(s.nodes) {
 			found += fmt.Sprintf("; agents %.1f s", used[1]-used[0])
@@ -83,12 +92,7 @@ func (s *site) heartbeats(ctx context.Context) (found string, err error) {
 
 // oneMore says how long a new host waits, and what its coming and another's going cost the load balancer and the program beside it.
 func (s *site) oneMore(ctx context.Context) (found string, err error) {
-	server, err := ports.Serve(ctx, fmt.Sprint(":", crowdPort), http.NotFoundHandler())
-	if err != nil {
-		return "", err
-	}
-	defer server.Close()
-	err = s.withCrowd(ctx, func() (err error) {
+	err = s.withServingCrowd(ctx, func() (err error) {
 		found, err = underLoad((*site).timeReplacements)(s, ctx)
 		return err
 	})
@@ -124,7 +128,7 @@ func (s *site) timeReplacements(ctx context.Context) (string, error) {
 func (s *site) awaitCrowd(ctx context.Context) error {
 	err := measure.Until(ctx, time.Second, patience, "the crowd", func() error {
 		pools, err := s.system.pools(ctx)
-		if n := strings.Count(pools, fmt.Sprint(":", crowdPort)); n < crowdSize {
+		if n := strings.Count(pools, fmt.Sprint(":", crowdPort)); n < s.crowdSize {
 			return errors.Join(err, fmt.Errorf("the load balancer has %d", n))
 		}
 		return nil
@@ -147,6 +151,15 @@ func cpuOf(programs ...*measure.Process) func() (float64, error) {
 		}
 		return seconds, err
 	}
+}
+
+// memoryOf returns the sum of the programs' RSS in bytes.
+func memoryOf(programs ...*measure.Process) (sum float64, err error) {
+	for _, p := range programs {
+		now, _, unread := p.Memory()
+		sum, err = sum+now, errors.Join(err, unread)
+	}
+	return sum, err
 }
 
 func loopbackBytes() (float64, error) {

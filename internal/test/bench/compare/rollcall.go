@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"syscall"
 
+	"rollcall/internal/security/enroll"
 	"rollcall/internal/test/bench/measure"
 	"rollcall/internal/test/testsite"
 	"rollcall/registry/client"
@@ -19,6 +21,9 @@ type rollcall struct {
 	*site
 	clients [3]*client.Client // of an administrator
 	joined  []*testsite.Host  // by the host's number
+
+	crowd      [maxCrowd]*client.Client // by the host's number in the crowd
+	crowdToken func() (enroll.Secret, error)
 }
 
 func (r *rollcall) start(ctx context.Context) (err error) {
@@ -28,6 +33,7 @@ func (r *rollcall) start(ctx context.Context) (err error) {
 	for _, n := range r.cluster.Nodes {
 		r.nodes = append(r.nodes, r.adopt(n.Name, n.Service))
 	}
+	r.crowdToken = sync.OnceValues(func() (enroll.Secret, error) { return r.createCrowdToken(ctx) })
 	r.clients, err = connect(r.cluster.Endpoints(), r.cluster.TLS)
 	return err
 }
@@ -76,10 +82,4 @@ func (r *rollcall) join(ctx context.Context, h *host) error {
 		return p.Signal(syscall.SIGTERM)
 	}
 	return p.Restart(ctx)
-}
-
-func (r *rollcall) beat(ctx context.Context, i int, service, ip string, _ bool) error {
-	key, value := crowdEntry(i, r.cluster.Prefix(service), ip)
-	_, err := r.clients[i%3].Set(ctx, key, value, client.SetOptions{TTL: ttl})
-	return err
 }

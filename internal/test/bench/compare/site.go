@@ -77,7 +77,8 @@ type site struct {
 	made                  atomic.Int32        // hosts so far
 	failsChecks           atomic.Bool         // All checks fail, and the pages work.
 	primary               atomic.Pointer[int] // If it is set, the hosts of all other machines answer checks and visitors with 503.
-	hasCrowd              bool                // whether it has registered
+	crowdSize             int
+	hasCrowd              bool // whether it has registered
 
 	mu        sync.Mutex
 	processes []*measure.Process // guarded by mu

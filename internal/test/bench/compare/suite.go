@@ -49,6 +49,7 @@ func Suite(b *measure.Bench) measure.Suite {
 				return runDays(ctx, b, r, systems, chosen(), len(kinds))
 			}},
 			{Name: "crowd", Run: func(ctx context.Context, r *measure.Report) error { return runDays(ctx, b, r, systems, crowded, 1) }},
+			{Name: "resources", Run: func(ctx context.Context, r *measure.Report) error { return runResources(ctx, b, r) }},
 			{Name: "routes", Run: routes.changes(haproxyRoutes, traefikKV, traefikKVTuned)},
 			{Name: "routes-more", Run: routes.changes(nginxRoutes, traefikKVUnthrottled, traefikTagsTuned)},
 			{Name: "routes-idle", Run: routes.idle},
@@ -73,6 +74,16 @@ func facts(ctx context.Context) (all []string) {
 	return all
 }
 
+// runResources gives each size a new cluster, because memory does not shrink with the crowd.
+func runResources(ctx context.Context, b *measure.Bench, report *measure.Report) error {
+	for _, hosts := range []int{100, 1000, maxCrowd} {
+		if err := runDays(ctx, b, report, regexp.MustCompile("^Rollcall"), []day{resourceDay(hosts)}, 1); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // runDays gives each selected system a site and all days, so many systems at a time.
 func runDays(ctx context.Context, b *measure.Bench, report *measure.Report, systems *regexp.Regexp, days []day, atOnce int) error {
 	rows := make([][]string, len(days))
@@ -87,7 +98,7 @@ func runDays(ctx context.Context, b *measure.Bench, report *measure.Report, syst
 		}
 		group.Go(func() error {
 			ctx, cancel := context.WithCancel(ctx)
-			s := &site{net: "127." + strconv.Itoa(10+column), program: b.Registry}
+			s := &site{net: "127." + strconv.Itoa(10+column), program: b.Registry, crowdSize: maxCrowd}
 			defer s.stop()
 			defer cancel()
 			if err := s.start(ctx, b.Dir, k); err != nil {

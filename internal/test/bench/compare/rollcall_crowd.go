@@ -1,0 +1,118 @@
+package compare
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"rollcall/internal/security/enroll"
+	"rollcall/internal/security/pki"
+	"rollcall/internal/test/bench/measure"
+	"rollcall/registry/client"
+)
+
+// checkInPeriod is the longest time between two check-ins of a joined machine.
+const checkInPeriod = time.Minute
+
+// beat costs the nodes what an agent does: each host has its own certificate and its own connection, and checks in.
+func (r *rollcall) beat(ctx context.Context, i int, service, ip string, isFirst bool) (err error) {
+	key, value := crowdEntry(i, r.cluster.Prefix(service), ip)
+	if isFirst {
+		all := r.cluster.Endpoints()
+		endpoints := slices.Concat(all[i%len(all):], all[:i%len(all)])
+		files, err := r.enrollHost(ctx, filepath.Base(key), service, endpoints)
+		if err != nil {
+			return err
+		}
+		if r.crowd[i], err = connectFrom(ip, files, endpoints); err != nil {
+			return err
+		}
+		go checkIn(ctx, files, endpoints)
+	}
+	_, err = r.crowd[i].Set(ctx, key, value, client.SetOptions{TTL: ttl})
+	return err
+}
+
+// enrollHost gets a certificate as "registry join" does, without a process for each host.
+func (r *rollcall) enrollHost(ctx context.Context, name, service string, endpoints []string) (client.TLSFiles, error) {
+	dir := filepath.Join(r.dir, name)
+	files := client.TLSFiles{CACert: r.cluster.Nodes[0].Path("etc/rollcall/ca.pem"), Cert: dir + "/cert.pem", Key: dir + "/key.pem"}
+	token, err := r.crowdToken()
+	if err != nil {
+		return files, err
+	}
+	key, err := pki.NewKey()
+	if err != nil {
+		return files, err
+	}
+	answer, err := enroll.Request{Token: token, Name: name, Service: service, Key: key}.Join(ctx, endpoints)
+	if err != nil {
+		return files, err
+	}
+	return files, errors.Join(os.Mkdir(dir, 0o700), os.WriteFile(files.Key, key, 0o600), os.WriteFile(files.Cert, []byte(answer.Certificate), 0o600))
+}
+
+func (r *rollcall) createCrowdToken(ctx context.Context) (enroll.Secret, error) {
+	out, err := r.cluster.Run(ctx, "token", "create", "--role=host", "--reusable", "--service="+strings.Join(crowdServices, ","))
+	if err != nil {
+		return enroll.Secret{}, err
+	}
+	_, token, _ := strings.Cut(out, "--token ")
+	token, _, _ = strings.Cut(token, " ")
+	return enroll.ParseSecret(token)
+}
+
+// connectFrom returns a client that calls from a host's address, which is the only one that the access rules let it register.
+func connectFrom(ip string, files client.TLSFiles, endpoints []string) (*client.Client, error) {
+	conf, err := files.Config()
+	if err != nil {
+		return nil, err
+	}
+	dialer := &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(ip)}}
+	return client.New(endpoints, client.Options{Transport: &http.Transport{DialContext: dialer.DialContext, TLSClientConfig: conf}})
+}
+
+// checkIn starts a host's check-ins at a random time, as in a fleet that has run for a while. They end with ctx.
+func checkIn(ctx context.Context, files client.TLSFiles, endpoints []string) {
+	if measure.Pause(ctx, rand.N(checkInPeriod)) == nil {
+		renewer := enroll.NewRenewer(slog.Default(), nil)
+		renewer.Use(map[client.TLSFiles][]string{files: endpoints})
+		renewer.Start(ctx)
+	}
+}
+
+// resourceDay measures what Rollcall's processes use with a crowd of a size, without visitors.
+func resourceDay(hosts int) day {
+	return day{fmt.Sprint(hosts, " joined hosts: % of a core, RSS"), func(s *site, ctx context.Context) (found string, err error) {
+		s.crowdSize = hosts
+		err = s.withServingCrowd(ctx, func() error {
+			if err := errors.Join(s.settle(ctx), s.awaitCrowd(ctx)); err != nil {
+				return err
+			}
+			found, err = s.resources(ctx)
+			return err
+		})
+		return found, err
+	}}
+}
+
+func (s *site) resources(ctx context.Context) (string, error) {
+	used, err := measure.During(func() error { return measure.Pause(ctx, checkInPeriod) }, cpuOf(s.nodes...), cpuOf(s.beside), cpuOf(s.balancer))
+	nodes, nodesErr := memoryOf(s.nodes...)
+	lbsync, lbsyncErr := memoryOf(s.beside)
+	if err := errors.Join(err, nodesErr, lbsyncErr); err != nil {
+		return "", err
+	}
+	percent, n := 100/checkInPeriod.Seconds(), float64(len(s.nodes))
+	return fmt.Sprintf("each node %.1f %%, %.0f MB; lbsync %.1f %%, %.0f MB; HAProxy %.1f %%",
+		used[0]*percent/n, nodes/1e6/n, used[1]*percent, lbsync/1e6, used[2]*percent), nil
+}
