@@ -8,7 +8,8 @@ import (
 	"rollcall/internal/base/text"
 )
 
-// What others have written sends no command to a terminal, by any way of printing. Scripts get it as it is.
+// What others have written sends no command to a terminal, by any way of printing. Scripts get values as they are, and one
+// line for each key.
 func TestTerminalGetsNoCommands(t *testing.T) {
 	t.Parallel()
 	base, _ := importTarget(t, nil)
@@ -38,7 +39,8 @@ func TestTerminalGetsNoCommands(t *testing.T) {
 	if got := runCommand(t.Context(), testEnv([]string{"get", key, "--endpoints", base})); got.stdout != hostile+"\n" {
 		t.Errorf("a script gets %q", got.stdout)
 	}
-	if got := runCommand(t.Context(), testEnv([]string{"ls", "/d", "--endpoints", base})); got.stdout != key+"\n" {
+	put(t, base, "/d/b%09%e2%80%8c%5c value=1")
+	if got := runCommand(t.Context(), testEnv([]string{"ls", "/d", "--endpoints", base})); got.stdout != `/d/a\x1b[2J\u009bm\nb`+"\n/d/b\t\u200c\\\n" {
 		t.Errorf("a script gets %q", got.stdout)
 	}
 }

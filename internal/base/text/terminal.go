@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"regexp"
 	"strconv"
 	"strings"
 	"text/tabwriter"
@@ -37,13 +38,15 @@ func Raw(w io.Writer) io.Writer {
 	return w
 }
 
-// Line returns a text that has a line of its own, such as a key: on a Terminal without line feeds, so that it cannot look like two, and
-// elsewhere as it is.
+var control = regexp.MustCompile(`[^\P{Cc}\t]`)
+
+// Line returns a text that has a line of its own, such as a key, so that it cannot look like two. A pipe often ends at a terminal too, but
+// scripts pass keys on, so there it escapes only control characters other than the tab.
 func Line(w io.Writer, s string) string {
 	if _, is := w.(Terminal); is {
 		return Printable(s)
 	}
-	return s
+	return control.ReplaceAllStringFunc(s, Printable)
 }
 
 // Escape is [Printable] that leaves the characters of keep as they are.
