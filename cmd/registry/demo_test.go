@@ -159,6 +159,9 @@ func TestDemo(t *testing.T) {
 	ask := func() string { return served(t, balance) }
 	nodetest.Eventually(t, "fe1 fe2 fe3", ask)
 	followRouteHints(t, text)
+	if got := runCommand(t.Context(), testEnv(strings.Fields(found(t, text, ` (lbsync status .*)`)))); got.code != 0 || !strings.Contains(got.stdout, "/frontends") {
+		t.Errorf("lbsync status: %+v", got)
+	}
 
 	if got := fetch(t, http.MethodPost, leave+"/leave"); !strings.Contains(got, "fe2 is draining") {
 		t.Errorf("leave: %s", got)
@@ -177,12 +180,13 @@ func TestDemo(t *testing.T) {
 		return "there"
 	}
 	nodetest.Eventually(t, "gone", gone)
-	for _, event := range []string{`","state":"drain"}`, "[compareAndDelete] /frontends/fe2", "[expire] /frontends/fe1"} {
+	put(t, node, "/frontends/a%0ab value=%1b%5b2J")
+	for _, event := range []string{`","state":"drain"}`, "[compareAndDelete] /frontends/fe2", "[expire] /frontends/fe1", `[set] /frontends/a\nb \x1b[2J`} {
 		if line := <-p.lines; !strings.HasSuffix(line, event) {
 			t.Errorf("line %q, want %q", line, event)
 		}
 	}
-	ends(t, p, node, crash, leave)
+	ends(t, p, node, crash, leave, found(t, text, `--status (\S+)`))
 	if conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", balance); err == nil {
 		_ = conn.Close()
 		t.Errorf("HAProxy still listens at %s", balance)

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/base/text"
 	"rollcall/internal/server/node"
 	"rollcall/lbsync/haproxy"
 	"rollcall/registry/client"
@@ -109,7 +110,7 @@ func (d *Demo) startBalancer(ctx context.Context, parts *parts, dir string, show
 	program, err := findHAProxy(d.HAProxy)
 	if err != nil {
 		p := &preview{first: make(chan struct{})}
-		if err := p.follow(ctx, parts, dir, d, show.node); err != nil {
+		if err := p.follow(ctx, parts, dir, d, show); err != nil {
 			return err
 		}
 		show.preview = p.text
@@ -124,7 +125,7 @@ func (d *Demo) startBalancer(ctx context.Context, parts *parts, dir string, show
 	}
 	parts.start(ctx, b.run)
 	show.config, show.hasRoutes = b.config, b.routesMap != ""
-	return b.follow(ctx, parts, d, show.node)
+	return b.follow(ctx, parts, d, show)
 }
 
 // balancerPortFree checks the port before HAProxy does, because its own error is long.
@@ -148,7 +149,7 @@ func (d *Demo) printChanges(ctx context.Context, registry string) error {
 		switch {
 		case err == nil:
 			line := fmt.Sprintf("%s  [%s] %s %s", time.Now().Format(time.TimeOnly), change.Action, change.Node.Key, change.Node.Value)
-			fmt.Fprintln(d.Out, strings.TrimSpace(line))
+			fmt.Fprintln(d.Out, text.Printable(strings.TrimSpace(line)))
 		case ctx.Err() == nil:
 			return fmt.Errorf("watch %s: %w", prefix, err)
 		}

@@ -64,7 +64,7 @@ func newBalancer(program, dir, bind string) *balancer {
 }
 
 // follow starts lbsync and returns when HAProxy answers.
-func (b *balancer) follow(ctx context.Context, parts *parts, d *Demo, registry string) error {
+func (b *balancer) follow(ctx context.Context, parts *parts, d *Demo, show *instructions) error {
 	target, err := haproxy.NewTarget(haproxy.Settings{
 		Config: b.config, Bind: b.bind, Services: []string{serviceName, canaryName}, RoutesMap: b.routesMap, Retry: true,
 		Check:         config.Command{b.program, "-c", "-f", "{file}"},
@@ -74,7 +74,7 @@ func (b *balancer) follow(ctx context.Context, parts *parts, d *Demo, registry s
 		return err
 	}
 	b.Driver, target.Driver = target.Driver, b
-	if err := startSyncer(ctx, parts, target, registry, lbsync.Options{Logger: d.Log}); err != nil {
+	if err := d.startSyncer(ctx, parts, target, show, lbsync.Options{Logger: d.Log}); err != nil {
 		return err
 	}
 	if err := parts.waitFor(ctx, b.ready); err != nil {

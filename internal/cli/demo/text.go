@@ -9,6 +9,7 @@ import (
 // instructions are what the demo prints once everything is up.
 type instructions struct {
 	node      string // URL
+	lbsync    string // URL
 	balance   string // IP:PORT
 	config    string // the file that HAProxy runs; "" without HAProxy
 	preview   string // the configuration that HAProxy would run; "" with HAProxy
@@ -21,7 +22,7 @@ func (t *instructions) print(w io.Writer) error {
 	return instructionsTemplate.Execute(w, map[string]any{
 		"Node": t.node, "Balance": "http://" + t.balance, "Config": t.config, "Preview": t.preview,
 		"Frontends": t.frontends, "TTL": ttl, "Prefix": prefix, "Program": t.program, "HasRoutes": t.hasRoutes,
-		"First": t.frontends[0].URL(), "Second": t.frontends[1].URL(),
+		"Lbsync": t.lbsync, "First": t.frontends[0].URL(), "Second": t.frontends[1].URL(),
 	})
 }
 
@@ -35,7 +36,7 @@ Rollcall is up. Open {{.Node}} in a browser to see its status page.
   load balancer   none: HAProxy is not installed
 {{- end}}
 {{- range .Frontends}}
-  frontend        {{.URL}}   registered as {{.Key}} with a TTL of {{$.TTL}}, renewed by heartbeats
+  host            {{.URL}}   registered as {{.Key}} with a TTL of {{$.TTL}}, renewed by heartbeats
 {{- end}}
 {{if .Preview}}
 No load balancer is running. To get one, install HAProxy and restart the demo. On Debian or Ubuntu:
@@ -52,6 +53,9 @@ Try, in another terminal:
 {{- if .Config}}
   Send requests through the load balancer (round robin)
     for i in 1 2 3 4 5 6; do curl -s {{.Balance}}/; done
+  See the state of the cluster, and that of lbsync
+    {{.Program}} status --endpoints {{.Node}}
+    {{.Program}} lbsync status --status {{.Lbsync}}
 {{- end}}
 {{- if .HasRoutes}}
   Route a host name to the second service
@@ -61,9 +65,9 @@ Try, in another terminal:
     {{.Program}} route set shop.test frontends=50 canary=50 --wait 10s --endpoints {{.Node}}
     for i in 1 2 3 4 5 6; do curl -s --interface 127.0.0.$i -H 'Host: shop.test' {{.Balance}}/; done
 {{- end}}
-  Crash a frontend: its entry expires within {{.TTL}}{{if .Config}}, and the load balancer continues without it{{end}}
+  Crash a host: its entry expires within {{.TTL}}{{if .Config}}, and the load balancer continues without it{{end}}
     curl -X POST {{.First}}/crash
-  Stop a frontend gracefully: it drains, and its entry is removed{{if .Config}} when the load balancer stops using it{{end}}
+  Stop a host gracefully: it drains, and its entry is removed{{if .Config}} when the load balancer stops using it{{end}}
     curl -X POST {{.Second}}/leave
   Register a host of your own
     curl {{.Node}}/v2/keys{{.Prefix}}/mine -XPUT -d value=127.0.0.1:9000 -d ttl=60
