@@ -43,7 +43,7 @@ func TestDifferences(t *testing.T) {
 		s.Reports = append(s.Reports, NewReport(b.report))
 	}
 	want := []Problem{
-		{Text: "standby haproxy.cfg is not running"},
+		{Text: "Load balancer standby haproxy.cfg: HAProxy or nginx is not running"},
 		{Text: "Requests to /web fail on lb2 haproxy.cfg: no host is in service", IsOutage: true},
 		{Text: `lb2 haproxy.cfg does not serve /web/fe1, /web/fe2 and 2 more: it is not running its latest configuration; run "registry lbsync status" there for details`, Host: "fe1"},
 		{Text: `lb3 haproxy.cfg does not serve /web/fe4: run "registry lbsync explain" there for details`, Host: "fe4"},
@@ -89,8 +89,8 @@ func TestOutages(t *testing.T) {
 		"sick at one balancer": {[]balancer{sick, all}, []string{"Requests to /web fail on lb0 haproxy.cfg: all 2 hosts fail the load balancer's health check"}},
 		"all are drained":      {[]balancer{none}, []string{"Requests to /web fail: no host is in service"}},
 		"nobody knows":         {[]balancer{{nil, reports.Report{IncompleteReason: "no socket"}}}, nil},
-		"one does not run":     {[]balancer{all, stopped}, []string{"lb1 haproxy.cfg is not running"}},
-		"none runs":            {[]balancer{stopped}, []string{"lb0 haproxy.cfg is not running", "Requests to /web fail: no load balancer is running"}},
+		"one does not run":     {[]balancer{all, stopped}, []string{"Load balancer lb1 haproxy.cfg: HAProxy or nginx is not running"}},
+		"none runs":            {[]balancer{stopped}, []string{"Load balancer lb0 haproxy.cfg: HAProxy or nginx is not running", "Requests to /web fail: no load balancer is running"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := Service{Entries: map[string]Entry{"fe1": {Value: "10.0.1.1:80"}, "fe2": {Value: "10.0.1.2:80"}}}

@@ -28,7 +28,7 @@ func (b Balancer) serverWords() string {
 	unseen := text.Printable(b.Unseen)
 	switch {
 	case b.Stopped:
-		return "is not running"
+		return "the load balancer is not running"
 	case b.Server == nil && (b.Silent || b.Unseen != ""):
 		return "unknown: " + cmp.Or(unseen, "not observed yet")
 	case b.Server == nil:

@@ -1,6 +1,7 @@
 package hoststate
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"strings"
@@ -88,6 +89,14 @@ func (b *Balancer) Reports() bool { return b.blind == Verdict{} }
 // Runs reports whether there is a usable report, and it does not say that the balancer is stopped.
 func (b *Balancer) Runs() bool { return b.Reports() && !b.Stopped }
 
+// Program returns the name of the load balancer's software, for a sentence.
+func (b *Balancer) Program() string {
+	if b.Kind == "haproxy" {
+		return "HAProxy"
+	}
+	return cmp.Or(b.Kind, "HAProxy or nginx")
+}
+
 // Addresses returns the address of each host of the report by its key. Hosts without a known key, and those of a second site, are left out.
 func (b *Balancer) Addresses(yield func(key string, addr netip.AddrPort) bool) {
 	for key, lines := range b.byKey {
@@ -137,9 +146,9 @@ func (b *Balancer) Of(h Host) Verdict {
 	}
 	switch {
 	case b.Stopped && v.Reason == InFile:
-		v.Reason = AwaitsStart
+		v.Reason, v.Detail = AwaitsStart, b.Program()
 	case b.Stopped && v.SafeToStop():
-		v = Verdict{Reason: Stopped}
+		v = Verdict{Reason: Stopped, Detail: b.Program()}
 	case (v.Reason == Absent || v.Reason == Idle) && slices.Contains(b.Dead, h.Key):
 		v.Reason = Dead
 	}

@@ -40,7 +40,7 @@ func TestVerdicts(t *testing.T) {
 	const up = "fe1 10.0.1.1:80 up 0 v"
 	type lines = []string
 	all := reports.Report{Complete: true}
-	unseen, stopped := reports.Report{IncompleteReason: "why"}, reports.Report{Complete: true, Stopped: true}
+	unseen, stopped := reports.Report{IncompleteReason: "why"}, reports.Report{Kind: "nginx", Complete: true, Stopped: true}
 	for name, tt := range map[string]struct {
 		report reports.Report
 		lines  lines
@@ -90,8 +90,8 @@ func TestVerdicts(t *testing.T) {
 		"absent":        {all, lines{"fe2 10.0.1.2:80 up 0 v", "- 10.0.1.9:80 drain 2 -"}, None, "does not have it", "GL"},
 		"second site's": {all, lines{"(remote)/fe1 10.0.2.1:80 up 0 v"}, None, "does not have it", "GL"},
 
-		"stopped":           {stopped, lines{"fe1 10.0.1.1:80 drain 0 v"}, None, "is not running", "ARHGL"},
-		"stopped, has it":   {stopped, lines{"fe1 10.0.1.1:80 file 0 -"}, Standby, "is not running, but has it in its configuration file", "ARH"},
+		"stopped":           {stopped, lines{"fe1 10.0.1.1:80 drain 0 v"}, None, "sends it no requests, because nginx is not running", "ARHGL"},
+		"stopped, has it":   {stopped, lines{"fe1 10.0.1.1:80 file 0 -"}, Standby, "has it in its configuration file, but nginx is not running", "ARH"},
 		"unseen":            {unseen, nil, Unknown, "incomplete view: why", ""},
 		"unseen, idle":      {unseen, lines{"fe1 10.0.1.1:80 leaving 0 v"}, Unknown, "incomplete view: why", ""},
 		"unseen, a session": {unseen, lines{"fe1 10.0.1.1:80 leaving 1 v"}, Draining, "still 1 session", ""},

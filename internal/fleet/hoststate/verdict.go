@@ -93,7 +93,7 @@ var reasons = map[Reason]struct {
 
 	Backup:      {Standby, "has it as a backup"},
 	Replica:     {Standby, "has it as a replica, which fails the check for the primary"},
-	AwaitsStart: {Standby, "is not running, but has it in its configuration file"},
+	AwaitsStart: {Standby, "has it in its configuration file, but {} is not running"},
 
 	FailsChecks: {Unhealthy, "sends it no requests, because it fails the health check"},
 	Dead:        {Unhealthy, "has removed it as dead: it missed a heartbeat and the health check cannot connect"},
@@ -106,7 +106,7 @@ var reasons = map[Reason]struct {
 	Idle:      {None, "has no session with it"},
 	Absent:    {None, "does not have it"},
 	Succeeded: {None, "serves its address for {}"},
-	Stopped:   {None, "is not running"},
+	Stopped:   {None, "sends it no requests, because {} is not running"},
 
 	Silent:      {Unknown, `its lbsync is not reporting; if the load balancer was removed permanently, run "registry balancers --forget {}"`},
 	Unanswered:  {Unknown, "its lbsync has not confirmed this change"},

@@ -83,7 +83,8 @@ const actionStart = "Start HAProxy or nginx on the load balancer, and check its 
 func (j serviceJudge) problems() (all []Problem) {
 	for b := range j.Reporting {
 		if b.Stopped {
-			all = append(all, Problem{Severity: Degraded, Service: j.Prefix, Text: b.Balancer() + " is not running", Action: actionStart, Kind: OfBalancer})
+			what := "Load balancer " + b.Balancer() + ": " + b.Program() + " is not running"
+			all = append(all, Problem{Severity: Degraded, Service: j.Prefix, Text: what, Action: actionStart, Kind: OfBalancer})
 		}
 	}
 	isUnused := j.isUnused()
