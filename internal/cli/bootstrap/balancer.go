@@ -46,7 +46,16 @@ func (b *balancerRole) isLoaded() bool {
 	return ok && slices.Contains(launch.Expand(running.Configs, ""), launch.RealPath(b.frontend()))
 }
 
+// hasOtherSettings reports whether there is an lbsync.yaml without the certificate of this join, as from an open cluster.
+func (b *balancerRole) hasOtherSettings() bool {
+	settings, err := smallfile.Read(b.etc("lbsync.yaml"))
+	return err == nil && len(settings) > 0 && !strings.Contains(string(settings), b.tls().Key)
+}
+
 func (b *balancerRole) prepare(ctx context.Context, view *enroll.Answer) (err error) {
+	if b.hasOtherSettings() {
+		return nil
+	}
 	fresh := setup.Fresh{
 		File: b.path("etc/haproxy/haproxy.cfg"), ServiceFile: b.path("etc/default/haproxy"), Config: b.etc("lbsync.yaml"),
 		StateDir: b.path("var/lib/rollcall/lbsync"), Name: b.Name, Service: b.opts.Service, Bind: b.opts.Bind, Endpoints: b.preferred(view), TLS: b.tls(),
@@ -143,14 +152,14 @@ func (b *balancerRole) start(ctx context.Context) error {
 func (b *balancerRole) sayHowToConnect() {
 	settings, err := smallfile.Read(b.etc("lbsync.yaml"))
 	switch tls := b.tls(); {
-	case err != nil:
+	case err != nil || len(settings) == 0:
 		b.say("The load balancer's configuration is unchanged (%v).", b.notFresh)
 		if b.hasSample() {
 			b.say("If that is only the package's sample, delete \"frontend main\" and its backends from haproxy.cfg, and repeat this command.")
 		}
 		b.say("To connect it, run: registry lbsync init%s FILE\nFILE is your haproxy.cfg or nginx.conf.", b.credentialFlags())
 		b.say("Add --routes to publish new services with \"registry route set\".")
-	case !strings.Contains(string(settings), tls.Key):
+	case b.hasOtherSettings():
 		b.say("%s is unchanged. To use this cluster, set these keys there, and restart lbsync:", b.etc("lbsync.yaml"))
 		b.say("%s%stls: {cacert: %q, cert: %q, key: %q}", setting("name", b.Name), list("endpoints", b.endpoints()), tls.CACert, tls.Cert, tls.Key)
 	}
