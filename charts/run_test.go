@@ -330,10 +330,10 @@ func write(t *testing.T, path string, content []byte) {
 	}
 }
 
-// The pod in docs/kubernetes.md is valid, and its second container registers it.
+// The pod in docs/kubernetes-pods.md is valid, and its second container registers it.
 func TestPodRegisters(t *testing.T) {
 	t.Parallel()
-	_, text, _ := strings.Cut(string(readFile(t, "../docs/kubernetes.md")), "```yaml\napiVersion: v1\nkind: Pod\n")
+	_, text, _ := strings.Cut(string(readFile(t, "../docs/kubernetes-pods.md")), "```yaml\napiVersion: v1\nkind: Pod\n")
 	text, _, _ = strings.Cut(text, "```")
 	pod := objects(t, "apiVersion: v1\nkind: Pod\n"+text)[0]
 	if err := newKubeSchemas(t).validate(pod); err != nil {

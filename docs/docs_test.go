@@ -39,6 +39,7 @@ func read(t *testing.T, path string) string {
 var (
 	fence   = regexp.MustCompile("(?ms)^```.*?^```$")
 	heading = regexp.MustCompile(`(?m)^#+ +(.+)$`)
+	idTag   = regexp.MustCompile(`<a id="([^"]+)">`)
 	link    = regexp.MustCompile(`\]\(([^()\s]+)\)`)
 )
 
@@ -66,6 +67,9 @@ func anchors(text string) map[string]bool {
 			found[a] = true
 		}
 		count[a]++
+	}
+	for _, id := range idTag.FindAllStringSubmatch(text, -1) {
+		found[id[1]] = true
 	}
 	return found
 }
@@ -119,6 +123,33 @@ func TestLinks(t *testing.T) {
 	}
 	if links < 100 {
 		t.Errorf("only %d links found", links)
+	}
+}
+
+// releasedLinks are in the help, errors and generated files of the release bb3b3f8, whose users read this manual.
+const releasedLinks = `docs/access.md docs/alerts.md docs/api.md docs/autoscaling.md docs/backup.md docs/cluster.md docs/configuration.md docs/deploy.md
+	docs/docker.md docs/install.md docs/kubernetes.md docs/lbsync-yaml.md#values docs/limits.md docs/metrics.md docs/quickstart.md docs/recipes.md
+	docs/replication.md docs/routes.md#limits docs/routes.md#turn-routes-on docs/status.md docs/troubleshooting.md`
+
+// Each page and heading that a program names exists.
+func TestLinksOfPrograms(t *testing.T) {
+	t.Parallel()
+	said := strings.Join(append(literals(t), releasedLinks), "\n")
+	for _, l := range regexp.MustCompile(`docs/([a-z-]+\.md)(?:#([a-z0-9-]+))?`).FindAllStringSubmatch(said, -1) {
+		if text := read(t, l[1]); l[2] != "" && !anchors(text)[l[2]] {
+			t.Errorf("%s has no heading of that name", l[0])
+		}
+	}
+}
+
+// Every page is one link from the README.
+func TestReadmeListsAllPages(t *testing.T) {
+	t.Parallel()
+	readme := read(t, "../README.md")
+	for _, path := range documents(t) {
+		if filepath.Dir(path) == "." && !strings.Contains(readme, "(docs/"+path+")") {
+			t.Errorf("the README has no link to %s", path)
+		}
 	}
 }
 

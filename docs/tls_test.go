@@ -8,11 +8,11 @@ import (
 	"rollcall/internal/test/testenv"
 )
 
-// The certificates of tls.md pass OpenSSL's strict verification, which Python 3.13 and later use.
+// The certificates of by-hand.md pass OpenSSL's strict verification, which Python 3.13 and later use.
 func TestCertificatesPassStrictVerification(t *testing.T) {
 	t.Parallel()
 	testenv.Program(t, "openssl")
-	commands := regexp.MustCompile("new=\"openssl req[^`]*").FindString(read(t, "tls.md"))
+	commands := regexp.MustCompile("new=\"openssl req[^`]*").FindString(read(t, "by-hand.md"))
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", commands+"openssl verify -x509_strict -CAfile ca.pem node.pem client.pem")
 	cmd.Dir = t.TempDir()
 	if out, err := cmd.CombinedOutput(); err != nil {

@@ -97,7 +97,7 @@ gossip:
   # -- Key of the key file in that Secret
   secretKey: gossip.keys
 
-# Access control; see docs/access.md. The chart's own pods get the permissions that they need.
+# Access control; see docs/access-yaml.md. The chart's own pods get the permissions that they need.
 access:
   # -- Issuer of the cluster's service account tokens, from "kubectl get --raw /.well-known/openid-configuration". Enables access control; empty gives everyone full access
   issuer: ""

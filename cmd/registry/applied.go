@@ -39,8 +39,8 @@ requests and has no open sessions. Use the key for a host that is not registered
 
 Exit code 5 is a timeout; the error names the load balancers and the reasons. Exit code 7
 means that a load balancer may still use the host: do not stop it.`,
-		Example: `  registry applied /services/web/fe1 --healthy
-  registry applied fe1 --gone --timeout 5m`,
+		Example: `  registry applied /services/web/vm4 --healthy
+  registry applied vm4 --gone --timeout 5m`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := opts.validate(); err != nil {
 				return &usageError{cmd: cmd, err: err}

@@ -27,7 +27,7 @@ func newBalancersCommand(app *cli) *cobra.Command {
 		Long: `List load balancers and their services. A silent one does not report and may still use any
 host, so waits exit with code 7. Start its lbsync, or forget it if it is retired.`,
 		Example: `  registry balancers
-  registry balancers --forget lb1`,
+  registry balancers --forget vm6`,
 		Args: listArgs,
 		RunE: flags.withSource(app, func(cmd *cobra.Command, src snapshot.Source, _ []string) error {
 			all, err := src.Balancers(cmd.Context())

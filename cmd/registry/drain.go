@@ -37,8 +37,8 @@ or interrupt then leaves the host unchanged.
 
 --cut-after closes long-lived connections such as WebSockets. For nginx, lbsync needs
 CAP_SYS_PTRACE; otherwise only worker_shutdown_timeout closes them.`,
-		Example: `  registry drain fe1 --for 2h --reason "disk swap"
-  registry drain web/fe1 --reason deploy --min-healthy 2 --wait 5m`,
+		Example: `  registry drain vm4 --for 2h --reason "disk swap"
+  registry drain web/vm4 --reason deploy --min-healthy 2 --wait 5m`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch key := path.Clean("/" + args[0]); {
 			case opts.For < 0:
@@ -92,7 +92,7 @@ only that drain ends; if others remain, the command succeeds without waiting.
 
 A machine's name also stands for the drains of its hosts' keys, unless the machine has a drain
 of its own. With --all it ends both.`,
-		Example: "  registry undrain fe1 --wait 1m",
+		Example: "  registry undrain vm4 --wait 1m",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case opts.Reason == "" && cmd.Flags().Changed("reason"): // An unset variable must not end an operator's drain.

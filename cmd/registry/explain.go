@@ -15,7 +15,7 @@ func newExplainCommand(app *cli) *cobra.Command {
 		Short: "Explain why a host is in or out of a pool",
 		Long: `Show for each service the state of the host, why and since when it has that, and what each
 load balancer does with it.`,
-		Example: "  registry lbsync explain fe1",
+		Example: "  registry lbsync explain vm4",
 		Args:    hostArg,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			status, err := flags.status(cmd.Context(), cmd)

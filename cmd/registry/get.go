@@ -18,7 +18,7 @@ func newGetCommand(app *cli) *cobra.Command {
 		Use:        "get KEY",
 		SuggestFor: []string{"kv", "cat", "read"},
 		Short:      "Print the value of a key",
-		Example:    "  registry get /services/web/fe1",
+		Example:    "  registry get /services/web/vm4",
 		RunE: flags.withClient(app, func(ctx context.Context, c *client.Client, args []string) error {
 			resp, err := c.Get(ctx, args[0], opts)
 			if err != nil {

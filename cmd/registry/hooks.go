@@ -45,10 +45,10 @@ func newHooksCommand(app *cli) *cobra.Command {
 deregistered before its hook completes. A launch completes when all load balancers serve the
 instance. Instances are matched by instance_id or by the last part of the key.
 
---group registers the members of an Auto Scaling group without an agent, and drains and
-removes those that leave. --command takes the members from a shell command: one
+--group registers the machines of an Auto Scaling group without an agent, and drains and
+removes those that leave. --command takes the machines from a shell command: one
 "NAME ADDRESS" per line, or JSON. A failure or empty list changes nothing, and the loss of
-half the members is applied with a delay.
+half the machines is applied with a delay.
 
 --kubernetes runs in a pod and registers the pods of Services labelled rollcall.service.
 
@@ -56,7 +56,7 @@ half the members is applied with a delay.
 stopped instances (implied by --queue and --group), or "deployment/NAME" for deleted pods
 in the same namespace.
 
-Replicas can run in parallel. See docs/autoscaling.md and docs/kubernetes.md.`,
+Replicas can run in parallel. See docs/cloud-hooks.md and docs/kubernetes-pods.md.`,
 		Example: "  registry hooks --group web-asg --service web --port 8080",
 		Args:    keyArgs(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -69,12 +69,12 @@ Replicas can run in parallel. See docs/autoscaling.md and docs/kubernetes.md.`,
 	flags := cmd.Flags()
 	flags.StringVar(&f.queue, "queue", "", "URL of the SQS queue")
 	flags.StringVar(&f.group, "group", "", "Auto Scaling group; with --command any name; with --kubernetes a cluster name that prefixes the keys")
-	flags.StringVar(&f.command, "command", "", "shell command that lists the members, run every 10 seconds")
+	flags.StringVar(&f.command, "command", "", "shell command that lists the machines, run every 10 seconds")
 	flags.StringVar(&f.namespace, "kubernetes", "", "namespace to watch, or * for all")
 	flags.StringVar(&f.metricsListen, "metrics-listen", "", "HOST:PORT for /metrics and /status")
 	flags.StringVar(&f.balancers, "balancers", "", "where the load balancers run: ec2 or deployment/NAME")
-	flags.StringVar(&f.service, "service", "", "service to register the members in: a name such as web, or a directory")
-	flags.Uint16Var(&f.port, "port", 0, "port of the service on the members")
+	flags.StringVar(&f.service, "service", "", "service to register the machines in: a name such as web, or a directory")
+	flags.Uint16Var(&f.port, "port", 0, "port of the service on the machines")
 	flags.DurationVar(&f.drainTimeout, "drain-timeout", machines.DrainTimeout, "maximum time to wait for the load balancers on termination")
 	flags.DurationVar(&f.launchTimeout, "launch-timeout", machines.LaunchTimeout, "maximum time until a new instance is served; then its group replaces it")
 	registerReports(flags, &f.reports)

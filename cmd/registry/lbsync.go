@@ -45,8 +45,8 @@ func newLbsyncCommand(app *cli) *cobra.Command {
 		SuggestFor: []string{"sync", "haproxy", "nginx", "template"},
 		Short:      "Keep HAProxy and nginx in sync with the registry",
 		Long: `Watch services in the registry and update the configuration of HAProxy and nginx. The load
-balancer validates each file first, and lbsync rolls back if the reload fails. Nothing
-changes while the registry is unreachable or lists no host.
+balancer validates each file first, and lbsync rolls back if the reload fails. It removes no
+host while the registry is unreachable, and keeps the last ones while they accept connections.
 
 lbsync refuses to overwrite a file that it did not write, unless you pass --adopt. SIGHUP
 reloads lbsync.yaml and the templates; if they are invalid, the previous ones stay in use.

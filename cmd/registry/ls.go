@@ -20,7 +20,8 @@ func newLsCommand(app *cli) *cobra.Command {
 		Use:        "ls [KEY]",
 		SuggestFor: []string{"list", "keys"},
 		Short:      "List a directory",
-		Example:    "  registry ls -r /web",
+		Long:       "List a directory, one key per line. Control characters are escaped; --json has the exact keys.",
+		Example:    "  registry ls -r /services/web",
 		RunE: flags.withClient(app, func(ctx context.Context, c *client.Client, args []string) error {
 			resp, err := c.Get(ctx, append(args, "/")[0], opts)
 			if err != nil {

@@ -53,8 +53,8 @@ func newMachinesRevokeCommand(app *cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "revoke [ROLE/]NAME", Aliases: []string{"delete", "rm"},
 		Short: "Revoke a machine's certificate on all nodes, and free its name",
-		Example: `  registry machines revoke fe1
-  registry machines revoke host/vm2`,
+		Example: `  registry machines revoke vm4
+  registry machines revoke host/vm5`,
 		Args: oneArg(`a machine's name is required; "registry machines" lists them`),
 		RunE: flags.withClient(app, func(ctx context.Context, c *client.Client, args []string) error {
 			machines, err := enroll.Admin{Client: c}.RevokeMachine(ctx, args[0])

@@ -28,7 +28,7 @@ func newMembersCommand(app *cli) *cobra.Command {
 		Long: `List the nodes with their client URLs and gossip addresses, the queried node first. A failed
 node is listed as missing until it returns, is forgotten, or a week has passed.`,
 		Example: `  registry members
-  registry members --forget n3`,
+  registry members --forget vm3`,
 		Args: listArgs,
 		RunE: flags.withClient(app, func(ctx context.Context, c *client.Client, _ []string) error {
 			if forget != "" {

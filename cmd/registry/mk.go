@@ -15,7 +15,7 @@ func newMkCommand(app *cli) *cobra.Command {
 		Use:        "mk KEY [VALUE]",
 		SuggestFor: []string{"create"},
 		Short:      "Create a new key with VALUE or standard input",
-		Example:    "  registry mk /locks/deploy anna --ttl 10m",
+		Example:    "  registry mk /config/db db1",
 	}
 	var ttl time.Duration
 	ttlFlag(cmd.Flags(), &ttl)

@@ -14,7 +14,7 @@ func newMkdirCommand(app *cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "mkdir KEY",
 		Short:   "Create a directory",
-		Example: "  registry mkdir /web",
+		Example: "  registry mkdir /services/web",
 	}
 	var ttl time.Duration
 	ttlFlag(cmd.Flags(), &ttl)

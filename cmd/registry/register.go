@@ -65,7 +65,7 @@ AWS, the name in GCP and Azure) and, in GCP, {numeric_id}.
 --check is an http(s) URL, tcp://HOST:PORT, grpc://HOST:PORT[/SERVICE], or a command without
 quotes. The host registers after --rise passed checks. It is marked "state":"down" after
 --fall failures, or if it accepts connections but has never passed. Down hosts get traffic
-only if all are down and the service has fail_open. A check that cannot run changes nothing.
+only while their service fails open. A check that cannot run changes nothing.
 
 SIGTERM drains the host, waits until no load balancer uses it, deregisters it and exits. If
 no load balancer reports, or one has no other host, it deregisters and waits 5 seconds.
@@ -81,7 +81,7 @@ found, 126 if it is not executable.
 
 --dir has one YAML file per service, with these flags as keys ("drain_timeout: 1m") and the
 command line as defaults. SIGHUP reloads the files; an invalid one changes nothing.`,
-		Example: "  registry register --key '/web/{hostname}' --value '{ip}:8080' --check http://127.0.0.1:8080/health",
+		Example: "  registry register --key '/services/web/{hostname}' --value '{ip}:8080' --check http://127.0.0.1:8080/health",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if dash := cmd.ArgsLenAtDash(); len(args) > 0 && dash != 0 {
 				return &usageError{cmd: cmd, err: fmt.Errorf("unexpected argument %q; put the command after --", args[0])}
@@ -150,7 +150,7 @@ func (f *registerFlags) newHost(log *slog.Logger) (*agent.Host, error) {
 // registerService adds the flags of one service. They fill its settings, whose values are the defaults.
 func registerService(flags *pflag.FlagSet, s *agent.Settings) {
 	flags.StringSliceVar(&s.Endpoints, "endpoints", s.Endpoints, usageEndpoints)
-	flags.StringVar(&s.Key, "key", s.Key, "key of the host, such as /web/{hostname}")
+	flags.StringVar(&s.Key, "key", s.Key, "key of the host, such as /services/web/{hostname}")
 	flags.StringVar(&s.Value, "value", s.Value, "an address such as {ip}:8080, or JSON")
 	flags.StringSliceVar(&s.Routes, "route", s.Routes, "routes to create for this service if they are missing, such as shop.example.com/api")
 	flags.StringVar(&s.Interface, "interface", s.Interface, "network interface for {ip} (default that of the route to the registry)")

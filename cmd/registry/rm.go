@@ -25,7 +25,7 @@ func newRmCommand(app *cli) *cobra.Command {
 		Aliases:    []string{"del", "delete", "remove"},
 		SuggestFor: []string{"deregister", "unregister", "rmdir"},
 		Short:      "Remove a key or a directory",
-		Example:    "  registry rm /services/web/fe1",
+		Example:    "  registry rm /services/web/vm4",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkCompared(cmd, "with-value", "with-index"); err != nil {
 				return err

@@ -94,14 +94,14 @@ func newRootCommand(app *cli) *cobra.Command {
 		Long: `Rollcall is a service registry: hosts register and send heartbeats, and HAProxy and nginx
 follow. Start with "registry status", or try "registry demo".
 
-A HOST is a name (fe1), a key (web/fe1 or /services/web/fe1), an address (10.0.1.1[:8080])
+A HOST is a name (vm4), a key (web/vm4 or /services/web/vm4), an address (10.0.0.4[:8080])
 or an instance ID. A duration is 15s, 5m, 2h or a number of seconds. Each flag can also be
 set in the environment, such as --data-dir by ROLLCALL_DATA_DIR; the command line wins.
 
 The docs/ pages that the help names are in /usr/share/doc/rollcall/docs/.`,
 		Example: `  registry status
   registry hosts web
-  registry drain fe1 --wait 1m`,
+  registry drain vm4 --wait 1m`,
 		Version:           app.build.String(),
 		SilenceErrors:     true,
 		SilenceUsage:      true,

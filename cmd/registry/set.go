@@ -16,7 +16,7 @@ func newSetCommand(app *cli) *cobra.Command {
 		Aliases:    []string{"put"},
 		SuggestFor: []string{"kv", "add", "write"},
 		Short:      "Set a key to VALUE or to standard input",
-		Example:    "  registry set /services/web/fe1 10.0.1.1:8080 --ttl 15s",
+		Example:    "  registry set /services/web/vm4 10.0.0.4:8080 --ttl 15s",
 	}
 	ttlFlag(cmd.Flags(), &opts.TTL)
 	cmd.Flags().StringVar(&opts.PrevValue, "swap-with-value", "", "set only if the key has this value")

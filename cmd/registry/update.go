@@ -13,7 +13,7 @@ func newUpdateCommand(app *cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "update KEY [VALUE]",
 		Short:   "Set an existing key to VALUE or to standard input",
-		Example: "  registry update /services/web/fe1 10.0.1.1:8081",
+		Example: "  registry update /services/web/vm4 10.0.0.4:8081",
 	}
 	var ttl time.Duration
 	ttlFlag(cmd.Flags(), &ttl)

@@ -19,7 +19,7 @@ func newWatchCommand(app *cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "watch KEY",
 		Short:   "Wait for a key to change and print it",
-		Example: "  registry watch -r -f /web",
+		Example: "  registry watch -r -f /services/web",
 		RunE: flags.withClient(app, func(ctx context.Context, c *client.Client, args []string) error {
 			show := printValue
 			if opts.Recursive {

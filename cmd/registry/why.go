@@ -27,7 +27,7 @@ queried. Their recent history survives a clean restart.
 
 With an http:// or https:// URL, show which route matches on each load balancer, and which
 services and hosts get the request, or why it gets 503. No request is sent.`,
-		Example: `  registry why fe1
+		Example: `  registry why vm4
   registry why https://shop.example.com/api/x`,
 		RunE: flags.withSource(app, func(cmd *cobra.Command, src snapshot.Source, args []string) error {
 			if routing.IsURL(args[0]) {

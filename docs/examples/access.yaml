@@ -1,4 +1,4 @@
-# Access rules for "registry serve --access access.yaml"; see docs/access.md. What no rule allows is refused.
+# Access rules for "registry serve --access access.yaml"; see docs/access-yaml.md. What no rule allows is refused.
 # The node reloads the file when it changes. "registry serve --check-config" validates it.
 
 # Tokens by the name of their holder. Give the SHA-256 of a token, never the token itself:

@@ -1,6 +1,9 @@
 // Package guard decides who may leave a pool, and when. It protects a pool against mass expiry, against checks that fail everywhere, against
 // entries that vanish without a reason, and against hosts that come and go.
 //
+// A service fails open to a new host only after that has failed a check, and to an address that may have been reused only after it has passed
+// one. The last host waits briefly for its successor's first check.
+//
 // A [Guard] is a state machine without clock, lock or goroutine: the time comes in as now.
 package guard
 

@@ -15,7 +15,12 @@
 //
 // A server that drains has weight 0, both in the file and by command, so that it still drains after a restart.
 //
-// A server that joins has to pass HAProxy's check first (ready.go). When no server passes, the backend may fail open (health.go).
+// A server that joins has to pass HAProxy's check first, which runs immediately on a temporary copy, NAME.check (ready.go). When no server
+// passes, the backend may fail open: the checks stay enabled and the driver overrides each failure, so HAProxy obeys them again if lbsync
+// dies (health.go).
+//
+// An old worker can reach all its servers until each of its clients is a tunnel. It is asked in the background, and if it hangs, its last
+// answer counts. All drains wait for one that has never answered.
 //
 // To find out whether a reload has worked, the driver asks the master's socket; without it, the worker at the stats
 // socket for its generation; without both, it looks for a new worker in the process table. If it cannot see HAProxy's

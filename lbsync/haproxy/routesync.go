@@ -260,7 +260,7 @@ func (m *routeMap) read(ctx context.Context, to commandSender) (map[string]strin
 	case err != nil:
 		return nil, err
 	case strings.HasPrefix(reply, "Unknown map identifier"):
-		return nil, fmt.Errorf("HAProxy does not use %s: add the route rules to its frontend and reload it, see docs/routes.md", m.path)
+		return nil, fmt.Errorf("HAProxy does not use %s: add the route rules to its frontend and reload it, see docs/route-rules.md", m.path)
 	case reply != "\n" && (!strings.HasPrefix(reply, "0x") || !strings.HasSuffix(reply, "\n\n")):
 		return nil, &replyError{command, reply}
 	}

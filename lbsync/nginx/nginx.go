@@ -13,6 +13,10 @@
 // If neither nginx's processes nor its generation can be seen, only the exit code of the reload command counts. An
 // nginx with hidden processes that does not report a generation yet is treated as not running.
 //
+// A drain waits for the old workers that can still reach its host. A worker with an idle client can reach all hosts of its file, one with an
+// unanswered request those of that upstream, and one with only started responses and WebSockets none. Directives that can start further
+// requests, such as http2, auth_request or mirror, widen that. Modules other than Lua, njs and Perl are not recognized.
+//
 // The open source nginx has no slow start and no drain. Slow start is ignored. A server that drains is marked as down,
 // which lets its open requests end.
 package nginx

@@ -1,4 +1,4 @@
-# Who may do what. What no rule allows is refused. Each node has its own copy, and reloads it when it changes. See docs/access.md.
+# Who may do what. What no rule allows is refused. Each node has its own copy, and reloads it when it changes. See docs/access-yaml.md.
 # "enrolled" matches the machines that joined with a token of that role, and the API tokens of that role.
 # Only administrators can read /creds. To give the hosts of a service a part of it, add such a rule on every node:
 #   - {enrolled: host, service: web, role: reader, read_secrets: [/creds/web]}

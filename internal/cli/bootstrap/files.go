@@ -59,7 +59,7 @@ func (m *machine) checkAbsent(paths ...string) error {
 	if paths = slices.DeleteFunc(paths, func(path string) bool { return !exists(path) }); m.hasKey || len(paths) == 0 {
 		return nil
 	}
-	return fmt.Errorf("refusing to overwrite %s; move that away, or continue the set-up by hand (docs/cluster.md)", strings.Join(paths, ", "))
+	return fmt.Errorf("refusing to overwrite %s; move that away, or continue the set-up by hand (docs/by-hand.md)", strings.Join(paths, ", "))
 }
 
 // checkFlag returns an error if a file of an earlier run lacks the value of a flag. The file stays, so the flag would have no effect.
@@ -210,7 +210,7 @@ func (c *change) install(files []file, cert string, endpoints []string) error {
 
 func (m *machine) clientSettings(endpoints []string) file {
 	tls := m.tls()
-	return file{path: m.etc("client.yaml"), mode: publicMode, content: "# Defaults of the registry commands on this machine. See docs/access.md.\n" +
+	return file{path: m.etc("client.yaml"), mode: publicMode, content: "# Defaults of the registry commands on this machine. See docs/configuration.md.\n" +
 		list("endpoints", endpoints) + setting("cacert", tls.CACert) + setting("cert", tls.Cert) + setting("key", tls.Key)}
 }
 

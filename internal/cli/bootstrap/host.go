@@ -151,7 +151,7 @@ func (h *hostRole) files(answer *enroll.Answer) []file {
 	if h.corrected != "" {
 		return []file{{path: h.file(), mode: publicMode, content: h.corrected, replaces: true}}
 	}
-	return []file{{path: h.file(), mode: publicMode, content: "# A service of this host. After a change: systemctl reload rollcall-host. See docs/deploy.md.\n" +
+	return []file{{path: h.file(), mode: publicMode, content: "# A service of this host. After a change: systemctl reload rollcall-host. See docs/hosts.md.\n" +
 		h.entrySettings() + fastCheck + "\n" + h.clusterSettings(answer)}}
 }
 

@@ -153,7 +153,7 @@ func (c cause) action() string {
 	case route.OtherDomain, route.ServiceDenied, route.HostDenied:
 		return `Change routes in lbsync.yaml, or remove the route with "registry route rm".`
 	case route.Shadowed, route.SharesIgnored, route.UnsafeRule, route.NameLeaks:
-		return "Correct the load balancer's configuration, and reload it. See docs/routes.md."
+		return "Correct the load balancer's configuration, and reload it. See docs/route-rules.md."
 	default:
 		return actionList
 	}

@@ -1,5 +1,9 @@
 // Package traffic turns a load balancer's counters into an answer to one question: do visitors get answers? A [Meter] takes readings and
 // gives a verdict on each service, which both the page and the alert use. A [Publisher] writes the result into the registry.
+//
+// A service's figures count what visitors got, and a host's count every attempt. Old workers are not counted, and a pending or aborted request
+// is an error only once it times out. HAProxy counts 100 Continue and 103 Early Hints like a WebSocket's 101, so a request that hangs after one
+// counts as pending only if most of the service's requests get one and no WebSocket has closed there.
 package traffic
 
 import (

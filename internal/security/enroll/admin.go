@@ -20,7 +20,7 @@ import (
 const keepExpired = 7 * 24 * time.Hour
 
 // ErrNoCA means that the nodes have no CA key, so that they neither issue nor accept tokens.
-var ErrNoCA = errors.New(`this cluster has no CA: it was not set up with "registry init"; see docs/access.md`)
+var ErrNoCA = errors.New(`this cluster has no CA: it was not set up with "registry init"; see docs/by-hand.md`)
 
 // Admin lists and changes tokens and machines through the keys API.
 type Admin struct{ Client *client.Client }

@@ -37,7 +37,7 @@ func TestBehindNginx(t *testing.T) {
 	dir, port := t.TempDir(), lbtest.FreePort(t)
 	conf := fmt.Sprintf("daemon off;\npid %[1]s/pid;\nerror_log %[1]s/log;\nevents {}\nhttp {\naccess_log off;\nclient_body_temp_path %[1]s/a;\nproxy_temp_path %[1]s/b;\n"+
 		"fastcgi_temp_path %[1]s/c;\nuwsgi_temp_path %[1]s/d;\nscgi_temp_path %[1]s/e;\nserver {\nlisten 127.0.0.1:%[2]s;\n%[3]s}\n}\n",
-		dir, port, strings.ReplaceAll(string(found[1]), "http://10.0.0.1:4001", n.URL()))
+		dir, port, strings.ReplaceAll(string(found[1]), "https://10.0.0.1:4001", n.URL()))
 	if err := os.WriteFile(filepath.Join(dir, "nginx.conf"), []byte(conf), 0o600); err != nil {
 		t.Fatal(err)
 	}

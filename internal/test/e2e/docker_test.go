@@ -72,7 +72,7 @@ func newDockerSite(t *testing.T) *dockerSite {
 	}
 	d.Write(t, "docker-compose.yml", fenced(t, "docker.md", "yaml")[0])
 	s.onBoth(`engine; image LINGER=1s; tar c registry | docker import -c 'ENTRYPOINT ["/registry"]' - rollcall`)
-	d.Write(t, "agent.yml", fenced(t, "docker.md", "yaml")[1])
+	d.Write(t, "agent.yml", fenced(t, "containers.md", "yaml")[0])
 	s.onBoth(s.join("web") + " --no-start")
 	return s
 }
@@ -139,7 +139,7 @@ func (s *dockerSite) has(want int, expression string) {
 	})
 }
 
-// The examples of docs/docker.md work on two engines under load, and no request fails. "make try-docker" runs it, in a network namespace
+// The examples of docker.md and containers.md work on two engines under load, and no request fails. "make try-docker" runs it, in a network namespace
 // without interfaces.
 func TestDocker(t *testing.T) {
 	testenv.Root(t)
@@ -181,7 +181,7 @@ func (s *dockerSite) update() {
 // liveRestore restarts the engines. The first agent has mounted the socket, the second one its directory. They take turns, since
 // Docker closes its published ports while it starts.
 func (s *dockerSite) liveRestore() {
-	(&nodetest.LbsyncDir{Path: s.dir}).Write(s.t, "directory.yml", fenced(s.t, "docker.md", "yaml")[2])
+	(&nodetest.LbsyncDir{Path: s.dir}).Write(s.t, "directory.yml", fenced(s.t, "containers.md", "yaml")[1])
 	s.onBoth(`[ $m = m1 ] || export COMPOSE_FILE=$COMPOSE_FILE:directory.yml; up 2`)
 	const restart = `touch restart$m; while [ -e restart$m ]; do sleep 0.1; done; engine; run later
 		for key in $(registry ls /services/web); do registry applied $key --healthy; done
@@ -194,26 +194,26 @@ func (s *dockerSite) liveRestore() {
 
 // balancer runs HAProxy and lbsync in containers on the first machine. The image has this machine's HAProxy.
 func (s *dockerSite) balancer() {
-	d, blocks := &nodetest.LbsyncDir{Path: s.dir}, fenced(s.t, "docker.md", "yaml")
+	d, blocks := &nodetest.LbsyncDir{Path: s.dir}, fenced(s.t, "containers.md", "yaml")
 	runScript(s.t, s.dir, `mkdir -p lb/etc/rollcall root/usr/bin root/tmp; cp registry $(command -v haproxy) root/usr/bin
 		cp -L --parents $(ldd root/usr/bin/haproxy | grep -o '/[^ ]*') root`)
-	d.Write(s.t, "lb/docker-compose.yml", blocks[3])
-	d.Write(s.t, "lb/etc/rollcall/lbsync.yaml", blocks[4])
+	d.Write(s.t, "lb/docker-compose.yml", blocks[2])
+	d.Write(s.t, "lb/etc/rollcall/lbsync.yaml", blocks[3])
 	const inProject = "cd lb; export COMPOSE_PROJECT_NAME=lb COMPOSE_FILE=docker-compose.yml\n"
-	s.onBoth(onFirst(inProject + strings.Replace(fenced(s.t, "docker.md", "sh")[3], "rc-balancer-...", "$(token balancer)", 1)))
+	s.onBoth(onFirst(inProject + strings.Replace(fenced(s.t, "containers.md", "sh")[0], "rc-balancer-...", "$(token balancer)", 1)))
 	s.onBoth("up 2\n" + onFirst(`tar cC root . | docker import -c 'USER 65532:65532' - rollcall-balancer; chmod -R a+rX lb/etc
 		`+inProject+`docker compose up -d
 		for key in $(registry ls /services/web); do registry applied $key --min 2 --healthy || { docker compose logs; exit 1; }; done`))
 	s.underLoad([]dockerStep{
 		{"containers are updated", fenced(s.t, "docker.md", "sh")[1], 4, `web/m`},
-		{"lbsync is recreated", onFirst(inProject + `id=$(registry balancers | grep -o '^lb1[^ ]*'); docker compose up -d --no-deps --force-recreate lbsync
-			run later; registry balancers | grep "^$id .* reports"; test $(registry balancers | grep -c ^lb1) = 1`), 5, `web/m`},
+		{"lbsync is recreated", onFirst(inProject + `id=$(registry balancers | grep -o '^vm6[^ ]*'); docker compose up -d --no-deps --force-recreate lbsync
+			run later; registry balancers | grep "^$id .* reports"; test $(registry balancers | grep -c ^vm6) = 1`), 5, `web/m`},
 	}, func(c *http.Client) {
 		c.Transport.(*http.Transport).DialContext = func(ctx context.Context, network, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, network, "10.0.0.11:80")
 		}
 	})
-	s.onBoth(onFirst(inProject + `docker compose stop; docker compose logs; docker compose down; registry balancers; test $(registry balancers | grep -c ^lb1) = 0`))
+	s.onBoth(onFirst(inProject + `docker compose stop; docker compose logs; docker compose down; registry balancers; test $(registry balancers | grep -c ^vm6) = 0`))
 }
 
 // replace replaces 20 containers, one after the other and all together.
@@ -228,7 +228,7 @@ func (s *dockerSite) replace() {
 		{"drained first", "run web1 -e LINGER=0\n" + fenced(s.t, "docker.md", "sh")[2], 20, `web/m`},
 		{"a successor of that name", `docker rm web1; run web1; docker stop web1`, 20, `web/m`},
 		{"the agent inside", onFirst(`mkdir bin; ln registry bin; ln web bin/my-service; more=bin; image LINGER=0; docker rm web1
-			` + strings.Replace(fenced(s.t, "docker.md", "sh")[4], "10.0.0.4", "10.0.0.11", 1) + `registry applied web/$m:web1 --healthy; docker stop web1`), 20, `web/m`},
+			` + strings.Replace(fenced(s.t, "containers.md", "sh")[1], "10.0.0.4", "10.0.0.11", 1) + `registry applied web/$m:web1 --healthy; docker stop web1`), 20, `web/m`},
 		{"unhealthy", `printf 'FROM my-service\nHEALTHCHECK --interval=1s --retries=1 CMD ["/web", "/sick"]' | DOCKER_BUILDKIT=0 docker build -t my-service -
 			run d1; docker cp up1 d1:/sick`, 2, `down`},
 	})

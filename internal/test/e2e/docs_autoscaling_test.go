@@ -15,7 +15,7 @@ import (
 	"rollcall/lbsync/lbtest"
 )
 
-// An autoscalingSite runs the blocks of autoscaling.md on a node of a joined cluster, with a mock of AWS.
+// An autoscalingSite runs the blocks of autoscaling.md and cloud-hooks.md on a node of a joined cluster, with a mock of AWS.
 type autoscalingSite struct {
 	*testsite.Site
 	t         *testing.T
@@ -26,7 +26,7 @@ type autoscalingSite struct {
 
 // script returns the block that has some words.
 func (s *autoscalingSite) script(words string) string {
-	blocks := fenced(s.t, "autoscaling.md", "sh")
+	blocks := append(fenced(s.t, "autoscaling.md", "sh"), fenced(s.t, "cloud-hooks.md", "sh")...)
 	block := blocks[slices.IndexFunc(blocks, func(b string) bool { return strings.Contains(b, words) })]
 	return onNode(s.Site) + "cd " + s.dir + "; export PATH=$PWD:$PATH no_proxy=127.0.0.1 " + strings.Join(s.aws.Environ(), " ") + "\n" + strings.NewReplacer(
 		"registry hooks", "exec registry hooks", "8080", s.port, "https://10.0.0.1:4001", s.Nodes[0].URL, "/etc/rollcall", s.Nodes[0].Path("etc/rollcall"),

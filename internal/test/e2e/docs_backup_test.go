@@ -39,9 +39,9 @@ func failing(command string) docBlock {
 
 func (q *quickstart) sharesSecrets() {
 	q.t.Helper()
-	for !strings.HasPrefix(q.blocks[0].text, "registry set /creds") { // The tests of join have the commands for tokens and machines.
-		q.blocks = q.blocks[1:]
-	}
+	q.wantOutput(q.sh("registry token create"), "vm1", "rc-host-")
+	q.wantOutput(q.sh("(umask 077; registry token create"), "vm1", "/services/web/vm3")
+	q.sh("registry machines\n") // The restore revokes a machine and a token.
 	q.runBlock(q.sh("registry set /creds"), "vm1")
 	rules, read := q.sh("cat >>"), q.sh("registry get /creds")
 	q.wantOutput(failing("registry get /creds/web/db"), "vm3", "read_secrets")
@@ -49,9 +49,6 @@ func (q *quickstart) sharesSecrets() {
 	q.eventually("vm3", strings.TrimSpace(read.text)+" || true", "swordfish")
 	q.wantOutput(failing("registry get /creds/tls/key"), "vm3", "read_secrets")
 	q.wantOutput(failing("registry backup -"), "vm3", "secrets: true")
-	q.take("yaml", "- role: host") // See TestRoutesOfOneDomain.
-	q.wantOutput(q.sh("(umask 077; registry token create"), "vm1", "/services/web/vm3")
-	q.take("ini", "[Service]")
 }
 
 // newMachineInPlace leaves nothing of a node but the copies in root's home. The package's user gets another ID. The empty data directory

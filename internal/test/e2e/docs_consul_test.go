@@ -23,7 +23,7 @@ func TestDocumentedConsulBridge(t *testing.T) {
 	runsLight(t)
 	d := openDocument(t, "docs/migrate-consul.md")
 	bridge := d.sh("while sleep 10")
-	d.sh("registry register ")
+	d.sh("registry join ")
 	d.sh("consul kv export ")
 
 	dir := t.TempDir()
@@ -48,7 +48,7 @@ func TestDocumentedConsulBridge(t *testing.T) {
 		}
 		got = append(got, key+" "+server.Addr.String()+" "+server.Zone)
 	}
-	if want := "/web/fe1 10.0.2.1:8080 ,/web/fe2 10.0.3.2:8081 a,/web/fe3 10.0.2.3:8082 "; strings.Join(got, ",") != want {
+	if want := "/services/web/fe1 10.0.2.1:8080 ,/services/web/fe2 10.0.3.2:8081 a,/services/web/fe3 10.0.2.3:8082 "; strings.Join(got, ",") != want {
 		t.Errorf("got %q, want %s; output:\n%s", got, want, out)
 	}
 }

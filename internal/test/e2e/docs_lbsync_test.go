@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -11,14 +10,14 @@ import (
 	"rollcall/lbsync/lbtest"
 )
 
-// The commands of docs/lbsync.md, and the steps that "lbsync init" prints, take a serving HAProxy into a joined cluster and out again.
-// To need only three machines, the node is also the spare server, and the load balancer is also web1.
+// The commands of existing-load-balancer.md, and the steps that "lbsync init" prints, take a serving HAProxy into a joined cluster and out again.
+// To need only three machines, the node is also the spare server, and the load balancer is also the server vm5.
 func TestConnectExistingHAProxy(t *testing.T) {
 	runsLong(t)
-	q := &quickstart{document: openLbsyncSection(t, "Connect an existing load balancer"), machines: newMachines(t, 3)}
-	const node, web2, balancer = "vm1", "vm2", "vm3"
+	q := &quickstart{document: openDocument(t, "docs/existing-load-balancer.md"), machines: newMachines(t, 3)}
+	const node, server, balancer = "vm1", "vm2", "vm3"
 	q.installPackage()
-	q.runBlock(docBlock{where: "servers", text: webServer}, node, web2, balancer)
+	q.runBlock(docBlock{where: "servers", text: webServer}, node, server, balancer)
 	addresses := strings.NewReplacer("10.0.0.4", "10.0.0.2", "10.0.0.5", "10.0.0.3", "10.0.0.7", "10.0.0.1")
 	q.do(balancer, "cat >>/etc/haproxy/haproxy.cfg <<EOF\n"+addresses.Replace(q.take("haproxy", "frontend").text)+"EOF\nsystemctl enable --now haproxy")
 	q.do(node, "registry init")
@@ -34,12 +33,12 @@ func TestConnectExistingHAProxy(t *testing.T) {
 	q.wantPrinted(start, q.sh("systemctl enable").text)
 	q.do(node, register)
 	q.do(balancer, strings.TrimSpace(install)+" || exit\n"+start)
-	q.do(node, "registry applied /services/web/web1 --quiet")
+	q.do(node, "registry applied /services/web/vm5 --quiet")
 	q.wantServed("after the steps", 0, 20, 10)
 
-	q.runBlock(q.sh("registry status\nregistry drain web1"), node)
-	q.wantServed("without web1", 0, 30, 0)
-	q.runBlock(q.sh("registry undrain web1"), node)
+	q.runBlock(q.sh("registry status\nregistry drain vm5"), node)
+	q.wantServed("without vm5", 0, 30, 0)
+	q.runBlock(q.sh("registry undrain vm5"), node)
 
 	create := q.sh("registry token create --role host")
 	q.wantPrinted(printed, create.text+q.sh("registry join").text)
@@ -47,15 +46,15 @@ func TestConnectExistingHAProxy(t *testing.T) {
 	for _, join := range regexp.MustCompile(`# On 10.0.0.(\d):\n((?:.*&&\n)*.*)`).FindAllStringSubmatch(printed, -1) {
 		q.do("vm"+join[1], "TOKEN="+token+"\n"+join[2]+" || exit")
 	}
-	for _, name := range []string{"web1", "web2", "web3"} {
+	for _, name := range []string{"vm5", "vm4", "vm7"} {
 		q.eventually(node, "registry get --json /services/web/"+name, `"ttl"`)
 	}
 	q.runBlock(q.sh("registry route set www.example.com web"), node)
-	q.do(node, "registry applied /services/web/web2 --quiet\nregistry status")
+	q.do(node, "registry applied /services/web/vm4 --quiet\nregistry status")
 	q.wantServed("with heartbeats and a route", 0, 20, 10)
 
-	q.do(node, "registry undrain web/web3 --wait 1m\nregistry drain web2 --wait 1m")
-	q.wantServed("with the spare in place of web2", 15, 0, 15)
+	q.do(node, "registry undrain web/vm7 --wait 1m\nregistry drain vm4 --wait 1m")
+	q.wantServed("with the spare in place of vm4", 15, 0, 15)
 
 	q.do(balancer, strings.TrimSpace(rollBack)+" || exit\nsystemctl restart haproxy")
 	q.wantServed("after the rollback", 0, 20, 10)
@@ -65,21 +64,6 @@ func TestConnectExistingHAProxy(t *testing.T) {
 const importLocalhost = `printf '127.0.0.1 localhost\n::1 localhost\n' >/etc/hosts
 printf 'listen local\n bind :81\n server a localhost:82\n' >local.cfg
 registry lbsync init local.cfg`
-
-// openLbsyncSection reads one section of docs/lbsync.md. When the test ends, all its blocks must have been taken.
-func openLbsyncSection(t *testing.T, heading string) *document {
-	t.Helper()
-	d := openDocument(t, "docs/lbsync.md")
-	text, err := os.ReadFile("../../../" + d.path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	before, section, _ := strings.Cut(string(text), "## "+heading)
-	section, _, _ = strings.Cut(section, "\n## ")
-	d.blocks = nil
-	d.parse(strings.Repeat("\n", strings.Count(before, "\n")) + section) // The lines keep their numbers.
-	return d
-}
 
 // wantPrinted checks that a command has printed each of some lines.
 func (q *quickstart) wantPrinted(printed, shown string) {

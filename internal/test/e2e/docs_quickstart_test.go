@@ -46,6 +46,7 @@ func TestQuickstart(t *testing.T) {
 	t.Log(q.run("registry status\n"))
 
 	q.losesFirstNode()
+	q.replacesFirstNode()
 	q.repeats(joins)
 	q.revokes()
 	q.purges()
@@ -96,13 +97,16 @@ curl -s --rate 10/s -o /dev/null -w '%{stderr}%{http_code}\n' --cacert /etc/roll
 func (q *quickstart) losesFirstNode() {
 	q.t.Helper()
 	q.do("vm5", load)
+	q.do("vm1", "systemctl disable rollcall-registry") // The machine returns as a new one.
 	q.machines["vm1"].loses(docBlock{where: "vm1", text: "systemctl poweroff --force --force"})
 	q.t.Log(q.do("vm7", q.run("registry token create --role host --service web\n")))
 	survivors := map[string]string{"vm2": "node", "vm3": "node", "vm4": "host", "vm5": "host", "vm6": "balancer", "vm7": "host"}
 	for name, role := range survivors {
 		q.do(name, "cp /var/lib/rollcall/"+role+"/cert.pem old.pem")
 	}
+	q.changesHost()
 	q.deploys()
+	q.releasesCanary()
 	for name := range survivors {
 		q.eventually(name, "openssl x509 -checkend 0 -in old.pem || true", "will expire")
 	}
@@ -125,26 +129,6 @@ func (q *quickstart) losesFirstNode() {
 		if got := q.do(name, "curl -sk https://127.0.0.1:4001/metrics | grep ^rollcall_access_refused"); !strings.HasSuffix(got, " 0\n") {
 			q.t.Errorf("%s has refused requests: %s", name, got)
 		}
-	}
-}
-
-// deploys runs the blocks of docs/deploy.md.
-func (q *quickstart) deploys() {
-	q.t.Helper()
-	d := &quickstart{document: openDocument(q.t, "docs/deploy.md"), machines: q.machines}
-	restart := d.on("systemctl stop rollcall-host", "vm4")
-	q.do("vm4", strings.Replace(restart.text, "my-service", "nginx", 1))
-	if want, got := d.take("yaml", "key:").text, q.do("vm4", "cat /etc/rollcall/register.d/web.yaml"); !strings.Contains(got, want) {
-		q.t.Errorf("web.yaml is\n%s", got)
-	}
-	d.run("echo 'check_host")
-	d.take("ini", "[Unit]")
-	d.run("registry drain web/vm4")
-	q.do("vm4", "systemctl restart nginx")
-	d.run("registry undrain web/vm4")
-	q.do("vm2", "registry drain web/retired")
-	if got := d.run("registry pool /services"); !strings.Contains(got, "/services/web/retired") {
-		q.t.Errorf("old drains: %q", got)
 	}
 }
 

@@ -7,8 +7,6 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
-
-	"rollcall/lbsync/balancers"
 )
 
 // The commands of the README, in their order, do what it says. They run in a copy of the checkout with a network of
@@ -43,33 +41,6 @@ func TestReadme(t *testing.T) {
 		t.Errorf("the stream has not just the two changes, without the heartbeat between them: %s", got)
 	}
 	one.interrupt(alone)
-	example := d.take("yaml", "endpoints:") // It is run at the end, when the ports are free.
-
-	if got := two.run(d.sh("mkdir -p dot\n")); members(got) != "a b c" {
-		t.Logf("later than the README says: %s", got) // Not so on a machine that does only that.
-	}
-	ready := docBlock{where: "three nodes", text: `for port in 4001 4003 4005; do
-	until curl -sS http://127.0.0.1:$port/readyz | grep -qx ok && [ $(bin/registry members | wc -l) = 4 ]; do sleep 0.2; done
-done
-bin/registry members`}
-	if got := two.run(ready); members(got) != "a b c" {
-		t.Errorf("members: %s", got)
-	}
-	if got := frontends(t, two.run(d.sh("curl "))); got != "fe1=10.0.1.1 fe2=10.0.1.2" {
-		t.Errorf("without the node that took it: %s", got)
-	}
-
-	// The balancers of the example are those of a whole machine: what would be done to them is only printed.
-	if _, err := balancers.Parse(example.where, []byte(example.text)); err != nil {
-		t.Error(err)
-	}
-	got := place.open().run(docBlock{where: example.where, text: "bin/registry serve 2>/dev/null &\ncat >lbsync.yaml <<'END'\n" + example.text + "END\n" +
-		"until " + curlPut("fe1", "10.0.1.1") + "do sleep 0.1; done\nbin/registry lbsync --config lbsync.yaml --dry-run\nkill %%\n"})
-	for _, want := range []string{"/etc/haproxy/pools.cfg", "/etc/nginx/conf.d/frontends.conf", "10.0.1.1:8080"} {
-		if !strings.Contains(got, want) {
-			t.Errorf("%s: no %s in what lbsync would do:\n%s", example.where, want, got)
-		}
-	}
 }
 
 func curlPut(name, value string) string {

@@ -11,7 +11,7 @@ import (
 const (
 	// schedulingSlack is for a busy machine. Two identical HAProxys already differ by a check interval, as their checks are out of phase.
 	schedulingSlack = time.Second
-	// lateFailover is the limit in docs/lbsync.md: how much longer a failover to a backup takes if lbsync dies while failing open.
+	// lateFailover is the limit in docs/lbsync-decisions.md: how much longer a failover to a backup takes if lbsync dies while failing open.
 	lateFailover = 3500 * time.Millisecond
 )
 
@@ -100,7 +100,7 @@ func (s *comparedSite) judgeShares(rollcall, static sideAnswers, settled time.Du
 	return nil
 }
 
-// keepsAllShares returns the service that had all visitors when lbsync died, if it is dead. That is a limit in docs/lbsync.md.
+// keepsAllShares returns the service that had all visitors when lbsync died, if it is dead. That is a limit in docs/lbsync-decisions.md.
 func (s *comparedSite) keepsAllShares() string {
 	healthy := map[string]bool{}
 	for i, c := range s.lastLive.hosts {

@@ -253,7 +253,7 @@ func (r *recipe) all(t *testing.T, who ...string) {
 func testFrontends(t *testing.T, r *recipe) {
 	t.Helper()
 	for i, name := range []string{"web", "api", "admin"} {
-		r.register(t, "/"+name, name, i+2)
+		r.register(t, "/services/"+name, name, i+2)
 	}
 	r.start(t)
 	r.answers(t, "web", "80", "/")
@@ -264,7 +264,7 @@ func testFrontends(t *testing.T, r *recipe) {
 
 func testTCP(t *testing.T, r *recipe) {
 	t.Helper()
-	r.register(t, "/postgres", "one", 2)
+	r.register(t, "/services/postgres", "one", 2)
 	r.start(t)
 	r.answers(t, "one", "5432", "/")
 }
@@ -284,15 +284,15 @@ func testTLS(t *testing.T, r *recipe) {
 	server.TLS = &tls.Config{Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS12}
 	server.StartTLS()
 	t.Cleanup(server.Close)
-	r.registry.Set("/web", "one", server.Listener.Addr().String())
+	r.registry.Set("/services/web", "one", server.Listener.Addr().String())
 	r.start(t)
 	r.answers(t, "shop.example", "80", "/")
 }
 
 func testCookie(t *testing.T, r *recipe) {
 	t.Helper()
-	r.register(t, "/web", "one", 2)
-	r.register(t, "/web", "two", 3)
+	r.register(t, "/services/web", "one", 2)
+	r.register(t, "/services/web", "two", 3)
 	r.start(t)
 	r.all(t, "one", "two")
 	seen := map[string]bool{}
@@ -314,8 +314,8 @@ func testCookie(t *testing.T, r *recipe) {
 
 func testSource(t *testing.T, r *recipe) {
 	t.Helper()
-	r.register(t, "/web", "one", 2)
-	r.register(t, "/web", "two", 3)
+	r.register(t, "/services/web", "one", 2)
+	r.register(t, "/services/web", "two", 3)
 	r.start(t)
 	seen := map[string]bool{}
 	lbtest.Eventually(t, 20*time.Second, "the balancer answers", func() bool {
@@ -336,8 +336,8 @@ func testSource(t *testing.T, r *recipe) {
 
 func testAgent(t *testing.T, r *recipe) {
 	t.Helper()
-	r.register(t, "/web", "one", 2)
-	r.register(t, "/web", "two", 3)
+	r.register(t, "/services/web", "one", 2)
+	r.register(t, "/services/web", "two", 3)
 	port := lbtest.FreePort(t)
 	for ip, says := range map[string]string{"127.0.0.2": "ready up 100%\n", "127.0.0.3": "drain\n"} {
 		serveConns(t, net.JoinHostPort(ip, port), func(conn net.Conn) { _, _ = io.WriteString(conn, says) })
@@ -374,7 +374,7 @@ func testTwoPorts(t *testing.T, r *recipe) {
 		_, port, _ := net.SplitHostPort(lbtest.NewBackend(t, name, "127.0.0.2").Addr)
 		ports = append(ports, port)
 	}
-	r.registry.Set("/hosts", "one", "127.0.0.2")
+	r.registry.Set("/services/web", "one", "127.0.0.2")
 	r.start(t, "port: 8080", "port: "+ports[0], "port: 9100", "port: "+ports[1])
 	r.answers(t, "web", "80", "/")
 	r.answers(t, "metrics", "80", "/metrics")
@@ -441,7 +441,7 @@ func (r *recipe) checkWebSocket(t *testing.T) {
 func testWebSocket(t *testing.T, r *recipe) {
 	t.Helper()
 	addr, _ := newEcho(t)
-	r.registry.Set("/web", "echo", addr)
+	r.registry.Set("/services/web", "echo", addr)
 	r.start(t)
 	r.answers(t, "echo", "80", "/")
 	r.checkWebSocket(t)
@@ -449,21 +449,21 @@ func testWebSocket(t *testing.T, r *recipe) {
 
 func testTemplate(t *testing.T, r *recipe) {
 	t.Helper()
-	r.register(t, "/web", "one", 2)
+	r.register(t, "/services/web", "one", 2)
 	canary := lbtest.NewBackend(t, "new", "127.0.0.3")
-	r.registry.Set("/web", "new", strings.Replace(r.block("json"), "10.0.1.9:8080", canary.Addr, 1))
+	r.registry.Set("/services/web", "new", strings.Replace(r.block("json"), "10.0.1.9:8080", canary.Addr, 1))
 	r.write(t, "pools.tmpl", r.blocks[1].text)
 	r.start(t)
 	r.all(t, "one")
 	r.answers(t, "new", "80", "/", "X-Canary", "1")
-	r.register(t, "/web", "two", 4)
+	r.register(t, "/services/web", "two", 4)
 	r.all(t, "one", "two")
 }
 
 func testNginx(t *testing.T, r *recipe) {
 	t.Helper()
 	addr, connections := newEcho(t)
-	r.registry.Set("/web", "echo", addr)
+	r.registry.Set("/services/web", "echo", addr)
 	r.start(t)
 	r.answers(t, "echo", "80", "/")
 	before := connections()
@@ -480,7 +480,7 @@ func testNginxRetries(t *testing.T, r *recipe) {
 	t.Helper()
 	hosts := newFaultyHosts(t)
 	for i, h := range hosts {
-		r.registry.Set("/web", fmt.Sprint("h", i), h.addr)
+		r.registry.Set("/services/web", fmt.Sprint("h", i), h.addr)
 	}
 	r.start(t, "60s", "3500ms")
 	hosts.awaitServed(t, r.ports["80"])
@@ -492,7 +492,7 @@ func testNginxRetries(t *testing.T, r *recipe) {
 func testNginxInFront(t *testing.T, r *recipe) {
 	t.Helper()
 	echo, _ := newEcho(t)
-	r.registry.Set("/web", "echo", echo)
+	r.registry.Set("/services/web", "echo", echo)
 	r.start(t, "prefix: /web", "prefix: /web, balance: source")
 	own := strings.Replace(r.local(t, r.block("nginx")), "127.0.0.1:8080", "127.0.0.1:"+r.ports["8080"], 1)
 	r.write(t, "nginx.conf", nginxMain(r.dir, own))
@@ -508,13 +508,13 @@ func testNginxInFront(t *testing.T, r *recipe) {
 	var posts atomic.Int64
 	for i, previous := 0, "echo"; i < 10; i++ {
 		name, before := fmt.Sprint("host", i), posts.Load()
-		r.registry.Set("/web", name, lbtest.Serve(t, "127.0.0.3:"+lbtest.FreePort(t), func(w http.ResponseWriter, req *http.Request) {
+		r.registry.Set("/services/web", name, lbtest.Serve(t, "127.0.0.3:"+lbtest.FreePort(t), func(w http.ResponseWriter, req *http.Request) {
 			if req.Method == http.MethodPost {
 				posts.Add(1)
 			}
 			_, _ = io.WriteString(w, name) // The test sees what is missing.
 		}))
-		r.registry.Delete("/web", previous)
+		r.registry.Delete("/services/web", previous)
 		r.answers(t, name, "80", "/")
 		lbtest.Eventually(t, 20*time.Second, "POSTs reach the hosts", func() bool { return posts.Load() >= before+20 })
 		previous = name
@@ -523,7 +523,7 @@ func testNginxInFront(t *testing.T, r *recipe) {
 		t.Errorf("%d of %d requests failed: %q", len(failures), load.Done(), failures)
 	}
 
-	r.register(t, "/web", "other", 4)
+	r.register(t, "/services/web", "other", 4)
 	last := 0
 	for _, want := range []string{"other", "host9"} {
 		lbtest.Eventually(t, 20*time.Second, "some client gets to "+want, func() bool {

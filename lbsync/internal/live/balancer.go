@@ -384,7 +384,7 @@ func awaitEnd(ctx context.Context, o Options, poll func() (serves, stopped bool)
 			wait = finishWait
 		}
 		if time.Since(began) >= wait {
-			o.Log.Info("load balancer still running; keeping its membership")
+			o.Log.Info("load balancer still running; drains keep waiting for it")
 			return false
 		}
 	}

@@ -1,0 +1,126 @@
+//go:build linux
+
+package e2e
+
+import (
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// page opens another page of the manual for the same machines.
+func (q *quickstart) page(name string) *quickstart {
+	q.t.Helper()
+	return &quickstart{document: openDocument(q.t, "docs/"+name), machines: q.machines}
+}
+
+var tokenPlace = regexp.MustCompile(`(rc-[a-z]+-)\.\.\.`)
+
+// runWithToken runs a block with a token that an earlier one has printed. vm1 may be down, so it also takes the printed addresses.
+func (q *quickstart) runWithToken(words, printed string) string {
+	q.t.Helper()
+	b := q.sh(words)
+	join := regexp.MustCompile(`registry join \S+ --token ` + tokenPlace.FindStringSubmatch(b.text)[1] + `\S+`)
+	b.text = join.ReplaceAllLiteralString(b.text, join.FindString(printed))
+	return q.runBlock(b, q.where(b)...)
+}
+
+// changesHost runs the blocks of hosts.md.
+func (q *quickstart) changesHost() {
+	q.t.Helper()
+	d := q.page("hosts.md")
+	d.runWithToken("registry join", d.run("registry token create"))
+	q.wantPrinted(q.do("vm4", "cat /etc/rollcall/register.d/web.yaml"), d.take("yaml", "key:").text)
+	d.run("echo 'check_host")
+	d.take("ini", "[Unit]")
+}
+
+// deploys runs the blocks of deploy.md.
+func (q *quickstart) deploys() {
+	q.t.Helper()
+	d := q.page("deploy.md")
+	d.run("registry drain web/vm4")
+	q.do("vm4", "systemctl restart nginx")
+	d.run("registry undrain web/vm4")
+	q.do("vm4", strings.Replace(d.on("systemctl stop rollcall-host", "vm4").text, "my-service", "nginx", 1))
+	q.do("vm2", "registry drain web/retired")
+	q.wantPrinted(d.run("registry pool /services"), "/services/web/retired")
+}
+
+// releasesCanary runs the blocks of canary.md, and counts which of 200 client addresses get the new version.
+func (q *quickstart) releasesCanary() {
+	q.t.Helper()
+	d := q.page("canary.md")
+	q.do("vm5", `echo 'events {} pid /run/canary.pid; http { server { listen 8081; return 200 "new version\n"; } }' >canary.conf; nginx -c $PWD/canary.conf`)
+	var visits []string
+	for i := range 200 {
+		visits = append(visits, "-fsS -H Host:shop.example.com --interface 127.0.1."+strconv.Itoa(i+1)+" http://127.0.0.1/")
+	}
+	wantNew := func(least, most int) {
+		q.t.Helper()
+		if n := strings.Count(q.do("vm6", "curl --fail-early "+strings.Join(visits, " --next \\\n")), "new version"); n < least || n > most {
+			q.t.Errorf("%d clients get the new version, want %d to %d", n, least, most)
+		}
+	}
+	d.runWithToken("registry join", d.run("registry token create"))
+	q.wantPrinted(d.run("registry route set canary.example.com"), "new version")
+	wantNew(0, 0)
+	shift := d.on("registry route set shop.example.com web=90", "vm2")
+	q.wantPrinted(q.do("vm2", strings.TrimSpace(shift.text)+" || true"), "Routes:          2 ok") // The exit code is about vm1, which is down.
+	wantNew(10, 30)
+	d.run("registry route set shop.example.com web=0")
+	wantNew(200, 200)
+	d.run("registry route set shop.example.com web")
+	wantNew(0, 0)
+	d.run("rm ")
+	q.eventually("vm2", "echo left: $(registry ls /services/canary).", "left: .")
+}
+
+// replacesFirstNode runs the blocks of cluster.md. The last one fails unless the cluster is well again.
+func (q *quickstart) replacesFirstNode() {
+	q.t.Helper()
+	d := q.page("cluster.md")
+	q.machines["vm1"].press()
+	q.machines["vm1"].waitBooted()
+	q.do("vm1", newMachineInPlace)
+	d.runWithToken("registry join", d.run("registry machines revoke"))
+	if got := d.run("registry members"); !strings.HasPrefix(members(got), "vm2 vm1 vm3") {
+		q.t.Errorf("after the replacement:\n%s", got)
+	}
+}
+
+// The commands of by-hand.md set up an open cluster, and secure it without a failed request or a lost key.
+func TestSecureOpenCluster(t *testing.T) {
+	runsMachines(t)
+	q := &quickstart{document: openDocument(t, "docs/by-hand.md"), machines: newMachines(t, 6)}
+	q.blocks = q.blocks[:len(q.blocks)-ownCertificateBlocks]
+	q.installPackage()
+	q.runBlock(docBlock{where: "hosts", text: webServer}, "vm4", "vm5")
+	key := strings.TrimSpace(q.do("vm1", "head -c 32 /dev/urandom | base64"))
+	for _, name := range []string{"vm1", "vm2", "vm3"} {
+		q.do(name, "echo "+key+" >gossip.keys; ADDRESS=10.0.0."+name[2:])
+	}
+	q.run("install ")
+	q.run("cat >")
+	q.run("registry lbsync init")
+	q.do("vm1", "registry applied /services/web/vm4 --healthy; registry applied /services/web/vm5 --healthy; registry set /config/db db1")
+
+	visitors, _, _ := strings.Cut(load, "\n")
+	q.do("vm5", visitors)
+	q.run("systemctl stop rollcall-lbsync")
+	q.run("systemctl stop rollcall-registry")
+	tokens := q.run("registry init")
+	q.runWithToken("mv ", tokens)
+	q.runWithToken("systemctl stop rollcall-host", tokens)
+	_, keys, _ := strings.Cut(q.runWithToken("registry join", tokens), "restart lbsync:\n")
+	q.do("vm6", "sed -i '/^endpoints:/,/^$/d' /etc/rollcall/lbsync.yaml\ncat >>/etc/rollcall/lbsync.yaml <<'END'\n"+keys+"END")
+	t.Log(q.run("systemctl start rollcall-lbsync"))
+	q.do("vm2", "registry drain vm4 --min-healthy 1 --wait 1m")
+	if got := q.do("vm2", "curl -s 'http://10.0.0.6/?[1-4]'; registry get /config/db"); got != strings.Repeat("hello from vm5\n", 4)+"db1\n" {
+		t.Errorf("with vm4 drained: %q", got)
+	}
+	q.wantPrinted(q.do("vm2", "curl -sk https://10.0.0.1:4001/v2/keys/config/db"), `"errorCode":110`)
+	q.do("vm5", "kill $(cat load.pid)")
+	t.Log(q.wantAllOK("visits.log"), "visits")
+}
