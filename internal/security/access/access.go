@@ -316,6 +316,9 @@ func (c *Control) Stats() Stats {
 
 // Refused implements [httpapi.Access]. It counts the request, and logs one now and then.
 func (c *Control) Refused(r *http.Request, err error) {
+	if errors.As(err, new(expectedError)) {
+		return
+	}
 	total := c.refused.Add(1)
 	now, last := time.Now().UnixNano(), c.told.Load()
 	if now-last >= int64(refusalPause) && c.told.CompareAndSwap(last, now) {

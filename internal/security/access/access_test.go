@@ -204,6 +204,20 @@ func TestRoles(t *testing.T) {
 	}
 }
 
+// A host that waits for the load balancers raises no alert, although its question is refused. Other attempts do.
+func TestRefusedQuestionIsNoFault(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, routeRules)
+	for refused, c := range []struct{ token, key string }{
+		{"fe1", "/_drain/services/web/~abc"}, {"wrong", "/_drain/services/web/~abc"}, {"fe1", "/_drain/services/web/fe2"}, {"fe1", "/services/web/~abc"},
+	} {
+		s.want(401, "", c.token, "PUT /v2/keys"+c.key, "value=1")
+		if got := s.control.Stats().Refused; got != uint64(refused) {
+			t.Errorf("%v: %d refusals, want %d", c, got, refused)
+		}
+	}
+}
+
 // No way of writing a request gets a host at another one's entry, nor at what holds it.
 func TestHostChangesOnlyItself(t *testing.T) {
 	t.Parallel()

@@ -13,6 +13,7 @@ import (
 	"rollcall/internal/fleet/route"
 	"rollcall/internal/security/enroll"
 	"rollcall/internal/security/pki"
+	"rollcall/lbsync/drain"
 	"rollcall/registry"
 	"rollcall/registry/httpapi"
 )
@@ -184,8 +185,15 @@ func (c *caller) MayWrite(w httpapi.Write) error {
 	if w.Key.IsBelow(route.HostsDir) {
 		return c.mayClaim(w)
 	}
-	return c.refusal("writing "+string(w.Key), "a rule whose keys match it, or the role "+roleAdmin)
+	why = c.refusal("writing "+string(w.Key), "a rule whose keys match it, or the role "+roleAdmin)
+	if _, _, ok := drain.ParseQuestion(string(w.Key)); ok && w.Key.IsBelow(drain.Dir) && len(c.roles) > 0 {
+		return expectedError{why}
+	}
+	return why
 }
+
+// An expectedError is a refusal that shows no fault: whoever may read may also wait, and a wait continues without its question.
+type expectedError struct{ error }
 
 // owns tells whether the value of a write is an address of the caller's.
 func (c *caller) owns(w httpapi.Write) bool {
