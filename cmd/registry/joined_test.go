@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"rollcall/internal/fleet/route"
 	"rollcall/internal/security/enroll"
 	"rollcall/internal/security/pki"
 	"rollcall/internal/server/node/nodetest"
@@ -85,6 +86,17 @@ func TestStatusOfCertificates(t *testing.T) {
 	f.addMachine("h", pki.Node, "n1", enroll.Online, -time.Hour)
 	f.reportFor("/services/api", 0, "lb1")
 	f.want("status --all", exitOutage, "certificate of node n1", "certificate of balancer lb1")
+}
+
+// An lbsync with only feeds reports its routes, but never hosts.
+func TestStatusOfJoinedFeed(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	f.addMachine("a", pki.Balancer, "traefik", enroll.Online, time.Hour)
+	nodetest.Set(t, f.Client, "/services/web/fe1", "10.0.1.1:8080")
+	feed := route.Report{Name: "traefik", Kind: route.KindFeed, Services: []string{"web"}}
+	nodetest.Set(t, f.Client, feed.Key(config.DefaultReport), feed.Text())
+	f.want("status", 0, "1 reporting (traefik)")
 }
 
 func TestStatusOfJoinedBalancer(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/security/enroll"
 	"rollcall/internal/security/pki"
@@ -147,7 +148,7 @@ var renewers = map[pki.Role]string{pki.Node: "rollcall-registry", pki.Host: "rol
 
 func (s *Status) addMachine(m enroll.Machine, isOnline bool) {
 	if m.Role == pki.Balancer && isOnline && !slices.ContainsFunc(s.Balancers, func(b Balancer) bool { return b.Name == m.Name }) {
-		s.addWaiting(m.Name)
+		s.addUnlisted(m.Name)
 	}
 	if !m.Overdue.IsZero() && s.snap.At.After(m.Overdue) && (isOnline || s.isServing(m)) {
 		s.add(Problem{
@@ -158,8 +159,13 @@ func (s *Status) addMachine(m enroll.Machine, isOnline bool) {
 	}
 }
 
-// addWaiting adds a load balancer that is online and has never reported. That is normal until there is a host to serve.
-func (s *Status) addWaiting(name string) {
+// addUnlisted adds a load balancer that is online and has never reported on hosts. That is normal for an lbsync with only feeds, and for any
+// other until there is a host to serve.
+func (s *Status) addUnlisted(name string) {
+	if slices.ContainsFunc(s.routes.reports, func(r route.Report) bool { return r.Name == name && r.Kind == route.KindFeed }) {
+		s.addBalancer(snapshot.Balancer{Name: name, Kind: route.KindFeed, Prefixes: []string{}})
+		return
+	}
 	s.Balancers = append(s.Balancers, Balancer{snapshot.Balancer{Name: name, Prefixes: []string{}, Silent: true}, "waiting"})
 	if slices.ContainsFunc(s.Services, func(one *Service) bool { return one.Hosts[hoststate.WordUp] > 0 }) {
 		s.add(Problem{
