@@ -106,13 +106,15 @@ func resourceDay(hosts int) day {
 }
 
 func (s *site) resources(ctx context.Context) (string, error) {
-	used, err := measure.During(func() error { return measure.Pause(ctx, checkInPeriod) }, cpuOf(s.nodes...), cpuOf(s.beside), cpuOf(s.balancer))
+	last := s.processes[len(s.processes)-1] // an agent of web
+	used, err := measure.During(func() error { return measure.Pause(ctx, checkInPeriod) }, cpuOf(s.nodes...), cpuOf(s.beside), cpuOf(last), cpuOf(s.balancer))
 	nodes, nodesErr := memoryOf(s.nodes...)
 	lbsync, lbsyncErr := memoryOf(s.beside)
-	if err := errors.Join(err, nodesErr, lbsyncErr); err != nil {
+	agent, agentErr := memoryOf(last)
+	if err := errors.Join(err, nodesErr, lbsyncErr, agentErr); err != nil {
 		return "", err
 	}
 	percent, n := 100/checkInPeriod.Seconds(), float64(len(s.nodes))
-	return fmt.Sprintf("each node %.1f %%, %.0f MB; lbsync %.1f %%, %.0f MB; HAProxy %.1f %%",
-		used[0]*percent/n, nodes/1e6/n, used[1]*percent, lbsync/1e6, used[2]*percent), nil
+	return fmt.Sprintf("each node %.1f %%, %.0f MB; lbsync %.1f %%, %.0f MB; an agent %.1f %%, %.0f MB; HAProxy %.1f %%",
+		used[0]*percent/n, nodes/1e6/n, used[1]*percent, lbsync/1e6, used[2]*percent, agent/1e6, used[3]*percent), nil
 }
