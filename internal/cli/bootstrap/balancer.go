@@ -158,7 +158,7 @@ func (b *balancerRole) sayHowToConnect() {
 			b.say("If that is only the package's sample, delete \"frontend main\" and its backends from haproxy.cfg, and repeat this command.")
 		}
 		b.say("To connect it, run: registry lbsync init%s FILE\nFILE is your haproxy.cfg or nginx.conf.", b.credentialFlags())
-		b.say("Add --routes to publish new services with \"registry route set\".")
+		b.say("Add --routes to publish new services with \"registry route set\". For Traefik or Envoy, see docs/feeds.md.")
 	case b.hasOtherSettings():
 		b.say("%s is unchanged. To use this cluster, set these keys there, and restart lbsync:", b.etc("lbsync.yaml"))
 		b.say("%s%stls: {cacert: %q, cert: %q, key: %q}", setting("name", b.Name), list("endpoints", b.endpoints()), tls.CACert, tls.Cert, tls.Key)

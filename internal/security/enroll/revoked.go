@@ -80,7 +80,7 @@ func (a Admin) checkStopped(ctx context.Context, machines []MachineState) error 
 	if others != nil {
 		return fmt.Errorf("node %s is running; stop it first, or revoke only %s", name, strings.Join(others, " or "))
 	}
-	return fmt.Errorf("node %s is running; stop it first", name)
+	return fmt.Errorf("node %s is running; stop it first, or if it has just died, try again in 10 seconds", name)
 }
 
 // Load balancers hold the last host of a service when its entry goes, and others after an outage. Only a manual drain ends that, also for
