@@ -91,7 +91,8 @@ func (s *Service) resume(ctx context.Context) bool {
 		return err
 	})
 	s.noteFault(faults.Register, nil)
-	if err == nil && present.TTL > 0 && present.Value == s.entry.value {
+	isSame := withField(present.Value, "weight", "") == withField(s.entry.value, "weight", "") // A restart of the engine changes the weight.
+	if err == nil && present.TTL > 0 && isSame {
 		age := s.TTL - time.Duration(present.TTL-1)*time.Second // at most, since the TTL is rounded up
 		if time.Since(s.ResumesSince) > age {
 			s.state = pool.Up

@@ -107,6 +107,7 @@ func TestResume(t *testing.T) {
 		want    string
 	}{
 		"it was up":             {own, time.Hour, own},
+		"its engine restarted":  {withField(own, "weight", "1"), time.Hour, own},
 		"it was down":           {withField(own, "state", "down"), time.Hour, ""},
 		"it had no entry":       {"", time.Hour, ""},
 		"it had another port":   {containerAt("10.0.1.1:8081")[0].Value, time.Hour, ""},

@@ -93,6 +93,8 @@ func linkOf(source, ip netip.Addr) string {
 type addresses struct {
 	outside string // for load balancers
 	inside  string // for this machine's check; empty if it reaches none
+
+	isPublished bool // outside is a port that the engine forwards
 }
 
 func join(host string, port uint16) string { return net.JoinHostPort(host, strconv.Itoa(int(port))) }
@@ -110,15 +112,15 @@ func (c *container) addresses() (at addresses, err error) {
 		return at, err
 	}
 	if c.sharesNetwork() {
-		return addresses{join("{ip}", number), join("127.0.0.1", number)}, nil
+		return addresses{join("{ip}", number), join("127.0.0.1", number), false}, nil
 	}
 	at = c.inNetworks(number)
 	p, isPublished := c.binding(number)
 	switch {
 	case isPublished && c.label("network") == "" && p.ip().IsUnspecified():
-		return addresses{join("{ip}", p.PublicPort), cmp.Or(at.inside, join("127.0.0.1", p.PublicPort))}, nil
+		return addresses{join("{ip}", p.PublicPort), cmp.Or(at.inside, join("127.0.0.1", p.PublicPort)), true}, nil
 	case isPublished && c.label("network") == "":
-		return addresses{join(p.IP, p.PublicPort), cmp.Or(at.inside, join(p.IP, p.PublicPort))}, nil
+		return addresses{join(p.IP, p.PublicPort), cmp.Or(at.inside, join(p.IP, p.PublicPort)), true}, nil
 	case at.outside == "":
 		return at, errors.New("it has no published port, and no address in a network (rollcall.network)")
 	}

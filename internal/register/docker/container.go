@@ -100,7 +100,7 @@ func (c *container) service(t template) (agent.Settings, error) {
 		return s, err
 	}
 	s.Routes, _ = c.routes() // The inventory reports the invalid ones.
-	if s.Value, err = c.value(at.outside, t.machine()); err != nil {
+	if s.Value, err = c.value(at.outside, t.machine(), c.label("weight")); err != nil {
 		return s, err
 	}
 	s.Check.Rise = 1 // A container that gets another name is back immediately.
@@ -127,10 +127,21 @@ func (c *container) routes() (valid []string, err error) {
 	return valid, err
 }
 
-func (c *container) value(address, machine string) (string, error) {
+// restartValue returns the value for [inventory.bridgeRestart]. The container must have a service, which rules the errors out.
+func (c *container) restartValue(t template) string {
+	at, _ := c.addresses()
+	weight := c.label("weight")
+	if at.isPublished {
+		weight = "1"
+	}
+	value, _ := c.value(at.outside, t.machine(), weight)
+	return value
+}
+
+func (c *container) value(address, machine, weightText string) (string, error) {
 	fields := map[string]any{"addr": address, "instance_id": machine}
-	if text := c.label("weight"); text != "" {
-		weight, err := strconv.Atoi(text)
+	if weightText != "" {
+		weight, err := strconv.Atoi(weightText)
 		if err != nil || weight < 1 || weight > pool.MaxWeight {
 			return "", fmt.Errorf("rollcall.weight: must be a number from 1 to %d", pool.MaxWeight)
 		}

@@ -106,6 +106,44 @@ func TestEngineReturns(t *testing.T) {
 	})
 }
 
+// A published port has the lowest weight while its engine restarts, but not for a mere reconnection, and not for good.
+func TestWeightWhileEngineIsAway(t *testing.T) {
+	t.Parallel()
+	unpublished := strings.Replace(listed, `"shop"`, `"shop","rollcall.network":"bridge"`, 1)
+	for name, c := range map[string]struct {
+		listed      string
+		away, light time.Duration
+	}{
+		"reconnection":    {listed, retryPause / 2, 0},
+		"restart":         {listed, 8*retryPause - time.Millisecond, 8*retryPause - reconnectTime},
+		"stays away":      {listed, time.Hour, maxRestart},
+		"its own address": {unpublished, time.Hour, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFakeEngine(t, c.listed)
+			f.await(1, 0)
+			f.container.Store(&mockContainer{isAway: true})
+			defer time.AfterFunc(c.away, func() { f.setList(c.listed) }).Stop()
+			f.events <- ""
+			var light time.Duration
+			for isLight, end := false, time.Now().Add(time.Minute); time.Now().Before(end); {
+				began, wasLight := time.Now(), isLight
+				select {
+				case got := <-f.found:
+					isLight = strings.Contains(got.Services[0].Value, `"weight":1}`)
+				case <-time.After(time.Until(end)):
+				}
+				if wasLight {
+					light += time.Since(began)
+				}
+			}
+			if light != c.light {
+				t.Errorf("%s: weight 1 for %v, want %v", name, light, c.light)
+			}
+		})
+	}
+}
+
 func TestStoppedBeforeAgentStarts(t *testing.T) {
 	t.Parallel()
 	got := newFakeEngine(t, strings.Replace(listed, "running", "exited", 1)).await(0, 0).Inherited

@@ -61,7 +61,8 @@ type Engine struct {
 	containers inventory
 	own        netip.Addr
 	hasListed  bool
-	failure    error // of the latest request
+	failure    error  // of the latest request
+	endBridge  func() // ends the latest [inventory.bridgeRestart]
 }
 
 // New returns the engine at an address as in DOCKER_HOST; empty is the usual socket. The settings are for what labels do not say.
@@ -76,7 +77,7 @@ func New(address string, base agent.Settings, log *slog.Logger) (*Engine, error)
 	// An engine that shuts down may still answer on an open connection. Only a new one shows that it stays.
 	client := &http.Client{Transport: &http.Transport{DialContext: dial, ResponseHeaderTimeout: requestTimeout, DisableKeepAlives: true}}
 	containers := inventory{base: newTemplate(base), log: log, running: map[string]instance{}, stopping: map[string]time.Time{}}
-	e := &Engine{client: client, log: log, containers: containers}
+	e := &Engine{client: client, log: log, containers: containers, endBridge: func() {}}
 	if network == "unix" {
 		e.socket = mountedSocket{path: place, proc: "/proc", delay: restartDelay}
 	}
@@ -102,13 +103,14 @@ func (e *Engine) List(ctx context.Context) (services []agent.Settings, warning s
 	return e.containers.report().Services, warning, l.err
 }
 
-// Follow reports the containers whenever they may have changed. While the engine is away, it sends nothing.
+// Follow reports the containers whenever they may have changed. While the engine is away, only their weights change.
 //
 // An engine that shuts down stops the agent together with the other containers, and reassigns their ports when it starts. So after ctx has
 // ended, Follow continues until the containers that stop have ended, for shutdownTimeout at most.
 func (e *Engine) Follow(ctx context.Context, found chan<- agent.Found) {
 	shutdownCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
+	defer func() { e.endBridge() }()
 	context.AfterFunc(ctx, func() { time.AfterFunc(shutdownTimeout, cancel) })
 	for ; ctx.Err() == nil; sleep.For(ctx, retryPause) {
 		err := e.follow(shutdownCtx, ctx.Done(), found)
@@ -142,8 +144,8 @@ type event struct {
 }
 
 // follow reports the containers until the stream of events ends, or the agent may exit after stop was closed.
-func (e *Engine) follow(ctx context.Context, stop <-chan struct{}, found chan<- agent.Found) error {
-	ctx, cancel := context.WithCancel(ctx)
+func (e *Engine) follow(parent context.Context, stop <-chan struct{}, found chan<- agent.Found) error {
+	ctx, cancel := context.WithCancel(parent)
 	defer cancel()
 	a, stream, err := connect(ctx, e.client)
 	if err != nil {
@@ -156,6 +158,7 @@ func (e *Engine) follow(ctx context.Context, stop <-chan struct{}, found chan<- 
 	if first.err != nil {
 		return first.err
 	}
+	e.endBridge()
 	if !e.hasListed {
 		e.containers.inherit(first.containers)
 	}
@@ -166,7 +169,9 @@ func (e *Engine) follow(ctx context.Context, stop <-chan struct{}, found chan<- 
 	e.containers.update(ctx, first.containers)
 	events := make(chan event, 256)
 	go readEvents(ctx, stream, events)
-	return e.watch(ctx, a, stop, events, found)
+	err = e.watch(ctx, a, stop, events, found)
+	e.endBridge = e.containers.bridgeRestart(parent, found)
+	return err
 }
 
 // ownAddress returns what {ip} is, or the zero address.

@@ -36,6 +36,8 @@ type instance struct {
 	health   string    // the latest result of its own health check; empty for none
 	healthAt time.Time // when that was listed
 	isListed bool      // by the latest listing, and not as stopping
+
+	restartValue string // of its entry while the engine restarts
 }
 
 // end records that a container has ended.
@@ -127,7 +129,7 @@ func (v *inventory) add(c container) error {
 		s.ResumesSince, isReady = c.started, true
 	}
 	if isReady {
-		one.service, one.address = s, c.address()
+		one.service, one.address, one.restartValue = s, c.address(), c.restartValue(v.base)
 		v.ready = append(v.ready, c.ID)
 	}
 	if one.isListed = true; isReady || known {
@@ -154,10 +156,18 @@ func (v *inventory) anyStopping() bool {
 // report returns the services, and the news since the previous call.
 func (v *inventory) report() (f agent.Found) {
 	f, v.news = v.news, agent.Found{}
-	for _, id := range v.ready {
-		if one, runs := v.running[id]; runs && !v.isStopping(id) {
-			f.Services = append(f.Services, one.service)
-		}
+	for _, one := range v.serving() {
+		f.Services = append(f.Services, one.service)
 	}
 	return f
+}
+
+// serving returns the containers that are to be registered.
+func (v *inventory) serving() (all []instance) {
+	for _, id := range v.ready {
+		if one, runs := v.running[id]; runs && !v.isStopping(id) {
+			all = append(all, one)
+		}
+	}
+	return all
 }

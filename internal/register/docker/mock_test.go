@@ -43,6 +43,7 @@ type mockContainer struct {
 	health  string
 	started time.Time
 	mode    string // of its network
+	isAway  bool   // all requests fail
 
 	mount, restart string // where it has the socket, and its restart policy
 }
@@ -112,6 +113,8 @@ func (f *fakeEngine) serve(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "Forbidden", http.StatusForbidden)
 	case version != "" && (version < f.oldest || version > f.newest):
 		http.Error(w, `{"message":"client version `+version+` is not supported"}`, http.StatusBadRequest)
+	case c.isAway:
+		http.Error(w, "Bad Gateway", http.StatusBadGateway)
 	case c.listed == "":
 		<-r.Context().Done()
 	case path == "/events":
