@@ -51,7 +51,7 @@ TRAEFIKS ?= 3.0 3
 RELEASED ?= bb3b3f8
 
 # The targets that `make test-long` runs, in this order.
-LONG ?= compat test-race test-random sim page-load try-arm test-sqs test-traefik try-deb try-rpm try-docker try-kubernetes test-balancers mutants trouble flaky
+LONG ?= compat test-race test-random sim soak page-load try-arm test-sqs test-traefik try-deb try-rpm try-docker try-kubernetes test-balancers mutants trouble flaky
 
 # The haproxy.cfg and nginx.conf files for `make try-init`.
 FOLDER ?=
