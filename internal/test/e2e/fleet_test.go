@@ -27,9 +27,6 @@ var fleetHosts = flag.Int("fleet.hosts", 10, "how many hosts end in each test of
 // fleetAtOnce is how many hosts are there at each moment, beside the one that stays.
 const fleetAtOnce = 10
 
-// lostByReload matches what a client says of a POST on a kept connection that nginx closes at a reload. A GET is sent again.
-var lostByReload = regexp.MustCompile(`^Post .*(EOF|reset by peer|broken pipe|closed idle connection)$`)
-
 // Hosts come and go under load, and no request fails. None reaches a host whose check has not passed. HAProxy is not reloaded.
 func TestFleet(t *testing.T) {
 	t.Parallel()
@@ -51,13 +48,13 @@ func TestFleet(t *testing.T) {
 			stays.awaitVisit(t, f)
 			f.awaitApplied(t, "stays")
 			f.register = test.register(f, t)
-			before, load := f.reloads(t), lbtest.StartLoad(t, f.port, 400)
+			before, load := f.reloads(t), lbtest.StartLoad(t, f.port, 400, traceKept)
 			f.turnOver(t)
 			failures := load.Stop()
 			if name == "nginx" {
-				all := len(failures)
-				failures = slices.DeleteFunc(failures, lostByReload.MatchString)
-				t.Logf("%d POST requests were on kept connections that a reload has closed", all-len(failures))
+				var lost int
+				failures, lost = withoutReloadLosses(failures)
+				t.Logf("%d POST requests were on kept connections that a reload has closed", lost)
 			}
 			if len(failures) > 0 {
 				t.Errorf("%d of %d requests have failed: %.2000q", len(failures), load.Done(), failures)

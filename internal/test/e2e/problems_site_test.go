@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -43,9 +44,9 @@ func startShop(t *testing.T, kind string, services ...string) shop {
 // A shopHost is an agent, and an application that counts the requests of visitors.
 type shopHost struct {
 	*testsite.Host
-	application             *http.Server
-	visits, failedChecks    atomic.Int64
-	failsVisits, failsCheck atomic.Bool
+	application                 *http.Server
+	visits, posts, failedChecks atomic.Int64
+	failsVisits, failsCheck     atomic.Bool
 }
 
 func (h *shopHost) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -54,6 +55,9 @@ func (h *shopHost) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			http.Error(w, fmt.Sprint("no database at attempt ", h.failedChecks.Add(1)), http.StatusServiceUnavailable)
 		}
 		return
+	}
+	if r.Method == http.MethodPost {
+		h.posts.Add(1)
 	}
 	if h.visits.Add(1); h.failsVisits.Load() {
 		w.WriteHeader(http.StatusInternalServerError)
@@ -100,19 +104,56 @@ func (s shop) route(t *testing.T, service string) {
 	s.succeeds(t, "route", "set", shopRoute, service, "--wait", shopPatience.String())
 }
 
+// shopVisitors are the only clients that send POSTs.
+type shopVisitors struct {
+	*lbtest.Load
+	answeredPosts atomic.Int64
+}
+
 // toShop sends all requests to the route's name.
-type toShop struct{ http.RoundTripper }
+type toShop struct {
+	http.RoundTripper
+	visitors *shopVisitors
+}
 
 func (to toShop) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
 	r.Host = shopRoute
-	return to.RoundTripper.RoundTrip(r)
+	resp, err := to.RoundTripper.RoundTrip(r)
+	if err == nil && r.Method == http.MethodPost {
+		to.visitors.answeredPosts.Add(1)
+	}
+	return resp, err
 }
 
 // startVisitors sends requests to the route until the end of the test.
-func (s shop) startVisitors(t *testing.T) *lbtest.Load {
+func (s shop) startVisitors(t *testing.T) *shopVisitors {
 	t.Helper()
-	return lbtest.StartLoad(t, s.Port, 15, func(c *http.Client) { c.Transport = toShop{c.Transport} })
+	v := &shopVisitors{}
+	v.Load = lbtest.StartLoad(t, s.Port, 15, traceKept, func(c *http.Client) { c.Transport = toShop{c.Transport, v} })
+	return v
+}
+
+// wantAllAnswered stops the visitors. No request may fail, except that an nginx without keepalive_min_timeout may close a connection
+// under a POST that it has not passed to a host.
+func (s shop) wantAllAnswered(t *testing.T, v *shopVisitors, hosts ...*shopHost) {
+	t.Helper()
+	failed := v.Stop()
+	if conf, err := os.ReadFile(s.Path(testsite.NginxFile)); err == nil && !strings.Contains(string(conf), "keepalive_min_timeout") {
+		var lost int
+		failed, lost = withoutReloadLosses(failed)
+		t.Logf("%d POST requests were on kept connections that a reload has closed", lost)
+	}
+	if len(failed) > 0 || v.Done() == 0 {
+		t.Errorf("%d of %d requests have failed: %v", len(failed), v.Done(), failed)
+	}
+	var arrived int64
+	for _, h := range hosts {
+		arrived += h.posts.Load()
+	}
+	if answered := v.answeredPosts.Load(); arrived != answered || answered == 0 {
+		t.Errorf("the hosts have counted %d POSTs, and the visitors have %d answers", arrived, answered)
+	}
 }
 
 // shopVisits is how many requests [shop.sample] sends.

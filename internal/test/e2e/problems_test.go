@@ -51,9 +51,7 @@ func testBlueGreen(t *testing.T, kind string) {
 		}
 		s.wantNoProblem(t)
 		s.wantServed(t, shopRoute, green)
-		if failed := visitors.Stop(); len(failed) > 0 || visitors.Done() == 0 {
-			t.Errorf("%d of %d requests have failed: %v", len(failed), visitors.Done(), failed)
-		}
+		s.wantAllAnswered(t, visitors, append(blues, green)...)
 	})
 
 	t.Run("the service of the operator's rule stops", func(t *testing.T) {
