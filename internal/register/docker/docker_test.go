@@ -114,16 +114,21 @@ func TestWeightWhileEngineIsAway(t *testing.T) {
 		listed      string
 		away, light time.Duration
 	}{
-		"reconnection":    {listed, retryPause / 2, 0},
-		"restart":         {listed, 8*retryPause - time.Millisecond, 8*retryPause - reconnectTime},
+		"reconnection":    {listed, 0, 0},
+		"restart":         {listed, 8*retryPause - time.Millisecond, 8*retryPause - 50*time.Millisecond},
 		"stays away":      {listed, time.Hour, maxRestart},
 		"its own address": {unpublished, time.Hour, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeEngine(t, c.listed)
 			f.await(1, 0)
-			f.container.Store(&mockContainer{isAway: true})
-			defer time.AfterFunc(c.away, func() { f.setList(c.listed) }).Stop()
+			for began := time.Now(); time.Since(began) < retryPause; { // The stream is not new.
+				f.await(1, 0)
+			}
+			if c.away > 0 {
+				f.container.Store(&mockContainer{isAway: true})
+				defer time.AfterFunc(c.away, func() { f.setList(c.listed) }).Stop()
+			}
 			f.events <- ""
 			var light time.Duration
 			for isLight, end := false, time.Now().Add(time.Minute); time.Now().Before(end); {

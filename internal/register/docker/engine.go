@@ -38,7 +38,7 @@ const (
 	requestTimeout = 10 * time.Second
 	// inspectTimeout bounds a request for which events wait.
 	inspectTimeout = time.Second
-	// retryPause is the time between two attempts to reach the engine.
+	// retryPause is the least time between the starts of two attempts to reach the engine.
 	retryPause = 250 * time.Millisecond
 	// shutdownTimeout is how long an agent that stops waits for containers that stop with it. Docker kills it after 10 seconds.
 	shutdownTimeout = 9 * time.Second
@@ -112,7 +112,8 @@ func (e *Engine) Follow(ctx context.Context, found chan<- agent.Found) {
 	defer cancel()
 	defer func() { e.endBridge() }()
 	context.AfterFunc(ctx, func() { time.AfterFunc(shutdownTimeout, cancel) })
-	for ; ctx.Err() == nil; sleep.For(ctx, retryPause) {
+	for ctx.Err() == nil {
+		began := time.Now()
 		err := e.follow(shutdownCtx, ctx.Done(), found)
 		if err != nil && e.socket.isStale() {
 			err = errStaleSocket
@@ -121,6 +122,7 @@ func (e *Engine) Follow(ctx context.Context, found chan<- agent.Found) {
 			}
 		}
 		e.noteAnswer(ctx, err)
+		sleep.For(ctx, retryPause-time.Since(began))
 	}
 }
 

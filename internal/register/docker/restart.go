@@ -14,7 +14,8 @@ import (
 // that changes nothing for sticky cookies, for routes, or for a service without other hosts.
 const (
 	// reconnectTime covers the first attempt to reach the engine again. A proxy may only have closed an idle stream.
-	reconnectTime = retryPause + 100*time.Millisecond
+	// It must be well below the 250 ms after which a restarted engine closes the ports.
+	reconnectTime = 50 * time.Millisecond
 	// maxRestart is when the containers get their weights back. An engine that stays away must not overload the other machines.
 	maxRestart = 30 * time.Second
 )
