@@ -19,22 +19,23 @@ const maxHosts = 260
 // rollcall is set up by "registry init" and "registry join". Each host has an agent, which ends when no load balancer uses the host.
 type rollcall struct {
 	*site
-	clients [3]*client.Client // of an administrator
-	joined  []*testsite.Host  // by the host's number
+	admin  *client.Client   // at another node than the load balancer
+	joined []*testsite.Host // by the host's number
 
 	crowd      [maxCrowd]*client.Client // by the host's number in the crowd
 	crowdToken func() (enroll.Secret, error)
 }
 
 func (r *rollcall) start(ctx context.Context) (err error) {
-	if r.cluster, err = testsite.Start(ctx, testsite.Options{Program: r.program, Dir: r.dir, Nodes: len(r.clients)}); err != nil {
+	if r.cluster, err = testsite.Start(ctx, testsite.Options{Program: r.program, Dir: r.dir, Nodes: 3}); err != nil {
 		return err
 	}
 	for _, n := range r.cluster.Nodes {
 		r.nodes = append(r.nodes, r.adopt(n.Name, n.Service))
 	}
 	r.crowdToken = sync.OnceValues(func() (enroll.Secret, error) { return r.createCrowdToken(ctx) })
-	r.clients, err = connect(r.cluster.Endpoints(), r.cluster.TLS)
+	clients, err := connect(r.cluster.Endpoints(), r.cluster.TLS)
+	r.admin = clients[1]
 	return err
 }
 

@@ -47,6 +47,6 @@ func (r *routeKeys) set(ctx context.Context, i int, service string) error {
 }
 
 func (r *routeKeys) write(ctx context.Context, key, value string) error {
-	_, err := r.nodes.clients[1].Set(ctx, key, value, client.SetOptions{})
+	_, err := r.nodes.admin.Set(ctx, key, value, client.SetOptions{})
 	return err
 }
