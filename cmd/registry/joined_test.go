@@ -115,3 +115,26 @@ func TestStatusOfJoinedBalancer(t *testing.T) {
 	nodetest.Set(t, f.Client, silent.Key(config.DefaultReport), silent.Text())
 	f.want("status", exitUnknown, "1 problem", "1 reporting, 1 silent")
 }
+
+func TestRevokedBalancerIsNamed(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	f.addMachine("a", pki.Balancer, "lb1", enroll.Online, time.Hour)
+	f.want("machines revoke lb1", 0, `"registry balancers --forget lb1"`)
+}
+
+// A host that has just been started is not ready yet. Advice is for a wait that has failed.
+func TestWaitsDoNotWarnEarly(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := newMemoryFleet(t)
+		nodetest.Set(t, f.Client, "/services/web/fe1", `{"addr":"10.0.1.1:8080","state":"down"}`)
+		f.reportFor("/services/web", 0, "lb1", otherHost)
+		if got := f.registry("undrain web/fe1 --wait 1s"); got.code != exitTimeout || !strings.Contains(got.stderr, "down") || strings.Contains(got.stderr, "Warning") {
+			t.Error(got)
+		}
+		report := route.Report{Name: "lb1", Services: []string{"web"}, Limits: route.Limits{{Domains: []string{"*"}, Services: []string{"*"}}}}
+		nodetest.Set(t, f.Client, report.Key(config.DefaultReport), report.Text())
+		f.want("route set shop.test green --wait 1s", exitRefused, "has an HTTP service green\nError:", "register a host of it")
+	})
+}

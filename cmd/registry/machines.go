@@ -45,7 +45,7 @@ func newMachinesCommand(app *cli) *cobra.Command {
 var afterRevocation = map[pki.Role]string{
 	pki.Host:     "Its entries are deleted, and load balancers stop sending it requests.",
 	pki.Balancer: `It keeps its last hosts. Stop it, then run "registry balancers --forget NAME".`,
-	pki.Node:     "It still has the CA key and the gossip key: wipe its disk. If it was stolen, see docs/access.md.",
+	pki.Node:     "It still has the CA key and the gossip key: wipe its disk. If it was stolen, see docs/backup.md.",
 }
 
 func newMachinesRevokeCommand(app *cli) *cobra.Command {
@@ -65,7 +65,7 @@ func newMachinesRevokeCommand(app *cli) *cobra.Command {
 				return printJSON(app.stdout, machines)
 			}
 			for _, m := range machines {
-				fmt.Fprintf(app.stdout, "Revoked %s %s. %s\n", m.Role, m.Name, afterRevocation[m.Role])
+				fmt.Fprintf(app.stdout, "Revoked %s %s. %s\n", m.Role, m.Name, strings.ReplaceAll(afterRevocation[m.Role], "NAME", m.Name))
 				if m.ID == "" {
 					fmt.Fprintln(app.stderr, "Warning: the cluster has no record of this machine. Unless a restore has lost it, check the name.")
 				}

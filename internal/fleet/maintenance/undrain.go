@@ -115,7 +115,7 @@ func (o *Operator) undrain(ctx context.Context, t target, opts UndrainOptions) (
 		}
 		if !found {
 			o.warnf("nothing is registered at %s now", t)
-		} else if server, err := hoststate.Parse(value); err == nil && server.State != pool.Up {
+		} else if server, err := hoststate.Parse(value); err == nil && server.State != pool.Up && opts.Wait == 0 { // A wait reports it if it lasts.
 			o.warnf("its own entry still has state %s", server.State)
 		}
 	}

@@ -24,6 +24,8 @@ const (
 // An objection is a cause with its fix. The zero value means no objection.
 type objection struct {
 	text string
+	// fix is left out while the command waits, since the cause usually ends by itself.
+	fix string
 	// lasts is true if waiting does not help.
 	lasts bool
 	// passes is true if a first check ends it, so that even a command without a wait waits for that.
@@ -38,7 +40,7 @@ func (o Operator) object(ctx context.Context, v *snapshot.Routes, wanted route.R
 	}
 	for side := range wanted.Target.Sides {
 		if !slices.ContainsFunc(allowing, func(b route.Report) bool { return b.Has(side.Service) }) {
-			return objection{text: unknownService(allowing, wanted.Name, side.Service)}, nil
+			return unknownService(allowing, wanted.Name, side.Service), nil
 		}
 	}
 	if wanted.Name.IsChallenge() {
@@ -76,7 +78,7 @@ func nobodyAllows(v *snapshot.Routes, wanted route.Route) objection {
 	}
 }
 
-func unknownService(balancers []route.Report, name route.Name, service string) string {
+func unknownService(balancers []route.Report, name route.Name, service string) objection {
 	var known []string
 	for _, b := range balancers {
 		known = append(known, b.Services...)
@@ -86,7 +88,7 @@ func unknownService(balancers []route.Report, name route.Name, service string) s
 	if near := spelling.Nearest(slices.Compact(known), service); near != "" {
 		cause += " (did you mean " + near + "?)"
 	}
-	return cause + `; register a host of it, or check "registry services" and services in lbsync.yaml`
+	return objection{text: cause, fix: `; register a host of it, or check "registry services" and services in lbsync.yaml`}
 }
 
 // outage says where requests that are served now would get 503. They may match a shorter path or a wildcard so far.
@@ -126,7 +128,8 @@ func notReady(balancers []route.Report, wanted route.Route, all bool) objection 
 		}
 	}
 	if len(causes) > 0 {
-		o.text = "not all load balancers are ready (" + strings.Join(causes, "; ") + `); check "registry hosts" and services in lbsync.yaml`
+		o.text = "not all load balancers are ready (" + strings.Join(causes, "; ") + ")"
+		o.fix = `; check "registry hosts" and services in lbsync.yaml`
 	}
 	return o
 }

@@ -83,7 +83,7 @@ func (w *waiter) awaitReady(ctx context.Context, force bool) (v *snapshot.Routes
 		_, err = w.watcher.Until(ctx, w.deadline, check)
 	}
 	if err == nil && o.text != "" {
-		err = refuse("route %s not set: %s. Use --force to set it anyway", w.wanted.Name, o.text)
+		err = refuse("route %s not set: %s. Use --force to set it anyway", w.wanted.Name, o.text+o.fix)
 	}
 	return v, err
 }
