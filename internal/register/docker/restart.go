@@ -14,7 +14,7 @@ import (
 // that changes nothing for sticky cookies, for routes, or for a service without other hosts.
 const (
 	// reconnectTime covers the first attempt to reach the engine again. A proxy may only have closed an idle stream.
-	// It must be well below the 250 ms after which a restarted engine closes the ports.
+	// It is short because a restarted engine can close the ports within 300 ms.
 	reconnectTime = 50 * time.Millisecond
 	// maxRestart is when the containers get their weights back. An engine that stays away must not overload the other machines.
 	maxRestart = 30 * time.Second
