@@ -6,7 +6,6 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -48,26 +47,22 @@ func TestFleet(t *testing.T) {
 			stays.awaitVisit(t, f)
 			f.awaitApplied(t, "stays")
 			f.register = test.register(f, t)
-			before, load := f.reloads(t), lbtest.StartLoad(t, f.port, 400, traceKept)
+			before, load := reloadsOf(t, f.url), lbtest.StartLoad(t, f.port, 400, traceKept)
 			f.turnOver(t)
-			failures := load.Stop()
+			failures, reloads := load.Stop(), reloadsOf(t, f.url)-before
 			if name == "nginx" {
-				var lost int
-				failures, lost = withoutReloadLosses(failures)
-				t.Logf("%d POST requests were on kept connections that a reload has closed", lost)
+				failures = withoutReloadLosses(t, failures, reloads)
+			} else if reloads != 0 {
+				t.Errorf("HAProxy was reloaded %d times", reloads)
 			}
 			if len(failures) > 0 {
 				t.Errorf("%d of %d requests have failed: %.2000q", len(failures), load.Done(), failures)
-			}
-			after := f.reloads(t)
-			if name != "nginx" && after != before {
-				t.Errorf("%s, before %s", after, before)
 			}
 			if f.log.Has("may still use") {
 				t.Error("hosts have ended before the balancer had let go")
 			}
 			slices.Sort(f.took)
-			t.Logf("%d hosts ended within %v, half of them within %v; %d requests\n%s", len(f.took), f.took[len(f.took)-1], f.took[len(f.took)/2], load.Done(), after)
+			t.Logf("%d hosts ended within %v, half of them within %v; %d requests", len(f.took), f.took[len(f.took)-1], f.took[len(f.took)/2], load.Done())
 		})
 	}
 }
@@ -126,13 +121,6 @@ func (f *fleet) awaitApplied(t *testing.T, name string) {
 	if err := nodetest.Command(t, "applied", "/services/web/"+name, "--endpoints", f.url); err != nil {
 		t.Fatal(err)
 	}
-}
-
-// reloads is what the metrics say of them.
-func (f *fleet) reloads(t *testing.T) string {
-	t.Helper()
-	found := regexp.MustCompile(`(?m)^rollcall_lbsync_target_reloads_total.*`).FindAllString(nodetest.Answer(t, "GET", f.url+"/metrics", ""), -1)
-	return strings.Join(found, "\n")
 }
 
 // turnOver has all hosts come, get requests and go.

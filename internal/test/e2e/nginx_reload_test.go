@@ -6,7 +6,11 @@ import (
 	"net/http/httptrace"
 	"regexp"
 	"slices"
+	"strconv"
 	"sync/atomic"
+	"testing"
+
+	"rollcall/internal/server/node/nodetest"
 )
 
 // Without keepalive_min_timeout, nginx closes idle connections at each reload, whoever causes it. A client repeats a GET that crosses the
@@ -16,10 +20,36 @@ const unansweredOnKept = "no answer on a kept connection"
 
 var lostByReload = regexp.MustCompile(`^Post .*` + unansweredOnKept + `: .*(EOF|reset by peer|broken pipe|closed idle connection)$`)
 
-// withoutReloadLosses returns the other failures of clients with [traceKept], and how many it has left out.
-func withoutReloadLosses(failures []string) (others []string, lost int) {
-	others = slices.DeleteFunc(slices.Clone(failures), lostByReload.MatchString)
-	return others, len(failures) - len(others)
+// postsAtOnce is how many POSTs of an lbtest.Load can cross one reload.
+const postsAtOnce = 4
+
+// withoutReloadLosses returns the other failures of clients with [traceKept]. It returns all if the reloads cannot explain so many.
+func withoutReloadLosses(t *testing.T, failures []string, reloads int) []string {
+	t.Helper()
+	others := slices.DeleteFunc(slices.Clone(failures), lostByReload.MatchString)
+	lost := len(failures) - len(others)
+	t.Logf("%d POST requests were lost on kept connections, during %d reloads", lost, reloads)
+	if lost > reloads*postsAtOnce {
+		return failures
+	}
+	return others
+}
+
+var reloadCounter = regexp.MustCompile(`(?m)^rollcall_lbsync_target_reloads_total.* (\d+)$`)
+
+// reloadsOf returns how many reloads the lbsync at a URL has attempted.
+func reloadsOf(t *testing.T, url string) (sum int) {
+	t.Helper()
+	counters := reloadCounter.FindAllStringSubmatch(nodetest.Answer(t, "GET", url+"/metrics", ""), -1)
+	if len(counters) == 0 {
+		t.Fatalf("%s has no counter of reloads", url)
+	}
+	for _, found := range counters {
+		n, err := strconv.Atoi(found[1])
+		must(t, err)
+		sum += n
+	}
+	return sum
 }
 
 // traceKept makes a client's errors say if the connection was reused, and ended before the first byte of an answer.

@@ -108,6 +108,7 @@ func (s shop) route(t *testing.T, service string) {
 type shopVisitors struct {
 	*lbtest.Load
 	answeredPosts atomic.Int64
+	reloadsBefore int
 }
 
 // toShop sends all requests to the route's name.
@@ -129,7 +130,7 @@ func (to toShop) RoundTrip(r *http.Request) (*http.Response, error) {
 // startVisitors sends requests to the route until the end of the test.
 func (s shop) startVisitors(t *testing.T) *shopVisitors {
 	t.Helper()
-	v := &shopVisitors{}
+	v := &shopVisitors{reloadsBefore: reloadsOf(t, "http://"+s.Status)}
 	v.Load = lbtest.StartLoad(t, s.Port, 15, traceKept, func(c *http.Client) { c.Transport = toShop{c.Transport, v} })
 	return v
 }
@@ -140,9 +141,7 @@ func (s shop) wantAllAnswered(t *testing.T, v *shopVisitors, hosts ...*shopHost)
 	t.Helper()
 	failed := v.Stop()
 	if conf, err := os.ReadFile(s.Path(testsite.NginxFile)); err == nil && !strings.Contains(string(conf), "keepalive_min_timeout") {
-		var lost int
-		failed, lost = withoutReloadLosses(failed)
-		t.Logf("%d POST requests were on kept connections that a reload has closed", lost)
+		failed = withoutReloadLosses(t, failed, reloadsOf(t, "http://"+s.Status)-v.reloadsBefore)
 	}
 	if len(failed) > 0 || v.Done() == 0 {
 		t.Errorf("%d of %d requests have failed: %v", len(failed), v.Done(), failed)
