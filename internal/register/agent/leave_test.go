@@ -1,13 +1,18 @@
 package agent
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"rollcall/internal/base/sleep"
 	"rollcall/internal/fleet/wait"
+	"rollcall/internal/register/cloud"
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/lbtest"
+	"rollcall/lbsync/pool"
 	"rollcall/lbsync/reports"
 	"rollcall/registry/client"
 )
@@ -162,6 +167,60 @@ func TestTheEndWithoutAnAnswer(t *testing.T) {
 			}
 			if !isAway && !strings.Contains(warnings[0], "registry balancers --forget lb1.0a1b2c3d") {
 				t.Error(warnings[0])
+			}
+		})
+	}
+}
+
+// slowMachine takes some time to describe itself.
+type slowMachine struct {
+	fakeMachine
+	delay time.Duration
+}
+
+func (m *slowMachine) Describe(ctx context.Context) (id, zone string, err error) {
+	sleep.For(ctx, m.delay)
+	return "fe1", "z1", ctx.Err()
+}
+
+// A stop just after a start or a reload interrupts the search for the host's address and key. Balancers may use the host all the same.
+func TestTheEndBeforeTheEntryIsKnown(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		delay time.Duration
+		state pool.State
+		cause error
+		entry string
+		took  time.Duration
+	}{
+		"after a start":    {delay: time.Second, entry: drained, took: 10 * time.Second},
+		"after a reload":   {delay: time.Second, state: pool.Up, entry: drained, took: 10 * time.Second},
+		"the search hangs": {delay: time.Hour, took: lookupTimeout},
+		"the entry stays":  {delay: time.Second, cause: ErrLeaveEntry},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f, settings := newFakeSite(t), newSettings()
+			f.report(t, "up 0", 0)
+			settings.Cloud, settings.Key = cloud.AWS, "/frontends/{instance_id}"
+			_, logger := lbtest.NewLog(t)
+			service, err := newService(settings, &Host{Log: logger, Machine: &slowMachine{delay: tt.delay}, transport: f, departureID: "x"})
+			if err != nil {
+				t.Fatal(err)
+			}
+			service.state = tt.state
+			ctx, stop := context.WithCancelCause(t.Context())
+			began, ended := time.Now(), make(chan time.Duration, 1)
+			go func() {
+				service.Run(ctx, t.Context())
+				ended <- time.Since(began)
+			}()
+			synctest.Wait()
+			stop(tt.cause)
+			time.Sleep(10 * time.Second)
+			f.wantEntry(t, name, tt.entry)
+			f.report(t, "drain 0", 0)
+			if took := (<-ended).Round(time.Second); took != tt.took {
+				t.Errorf("%s: the end took %v, want %v", name, took, tt.took)
 			}
 		})
 	}

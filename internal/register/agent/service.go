@@ -186,16 +186,30 @@ func (s *Service) Run(ctx, patience context.Context) {
 	defer s.client.Close()
 	defer s.clearFaults()
 	for again := true; again; {
-		again = s.eventually(ctx, retryPause, "find the host's address and key", func() error {
-			e, err := s.resolve(ctx)
-			if err == nil {
-				s.entry = e
-				s.noteFault(faults.Register, nil) // Its check may never let it send a heartbeat.
-				s.warnOfRejection()
-			}
-			return err
-		}) == nil && s.runEntry(ctx, patience)
+		again = s.awaitEntry(ctx, patience) && s.runEntry(ctx, patience)
 	}
+}
+
+// awaitEntry finds the service's entry, and reports whether it has. A service that has to leave meanwhile gets one more attempt: balancers
+// may use it since an earlier run, and it needs its key to drain.
+func (s *Service) awaitEntry(ctx, patience context.Context) bool {
+	var e entry
+	err := s.eventually(ctx, retryPause, "find the host's address and key", func() (err error) {
+		e, err = s.resolve(ctx)
+		return err
+	})
+	if err != nil && !errors.Is(context.Cause(ctx), ErrLeaveEntry) {
+		last, cancel := context.WithTimeout(patience, min(lookupTimeout, s.DrainTimeout))
+		defer cancel()
+		e, err = s.resolve(last)
+	}
+	if err != nil {
+		return false
+	}
+	s.entry = e
+	s.noteFault(faults.Register, nil) // Its check may never let it send a heartbeat.
+	s.warnOfRejection()
+	return true
 }
 
 // runEntry does the work of Run for one entry. It returns true if the service has to begin again: its address has changed, or it has left its

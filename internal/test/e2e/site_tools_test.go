@@ -29,6 +29,8 @@ func endService(t *testing.T, s *testsite.Service, signal syscall.Signal) {
 	t.Helper()
 	if code, err := s.End(signal); code > 0 || err != nil {
 		t.Errorf("%v ended with code %d, %v", s.Args, code, err)
+	} else if code < 0 && signal == syscall.SIGTERM {
+		t.Logf("%s %v died without handling SIGTERM", time.Now().Format(time.StampMilli), s.Args)
 	}
 }
 
