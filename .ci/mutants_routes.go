@@ -30,6 +30,8 @@ var routeMutants = []mutant{
 	{"routes: a new one does not wait for its backend", "lbsync/internal/router/router.go", "plan.expected = append(plan.expected, s.Name)", ""},
 	{"routes: a new load balancer lets them wait", "lbsync/syncer.go", "t.noteSaved(saved)", ""},
 	{"routes: a restart returns clients to a stopping side", "lbsync/internal/router/router.go", "r.bypassed = bypassedSides(previous)", ""},
+	{"routes: a failed side is revived with its share", "lbsync/haproxy/sides.go", "w.up > w.open", "false"},
+	{"routes: shares move only with a registry", "lbsync/internal/router/router.go", "plan.from.Err != nil && !isOnly", "false"},
 	{"routes: their rules end failing open", "lbsync/haproxy/traits.go", "if haproxyroutes.FollowsRoutes(l.Words) {", "if false {"},
 	{"routes: the report omits the operator's targets", "lbsync/internal/router/report.go", "return !r.direct[name]", "return true"},
 	{"routes: a computed backend counts as a name", "lbsync/internal/haproxyroutes/targets.go", `1), "%$")`, `1), "")`},

@@ -125,6 +125,53 @@ func TestRestartKeepsSides(t *testing.T) {
 	})
 }
 
+// HAProxy has taken a canary out while lbsync was away. Failing open brings it back for its own route, but never for the split.
+func TestFailingOpenReturnsNoClientsToAFailedSide(t *testing.T) {
+	t.Parallel()
+	for _, registry := range []string{"answers", "is down", "hangs"} {
+		t.Run("the registry "+registry, func(t *testing.T) {
+			t.Parallel()
+			s := newRoutedHAProxy(t)
+			blueFails, _ := s.switchableHost(t, "blue")
+			greenFails, _ := s.switchableHost(t, "green")
+			routetest.Set(t, s.client, "b.test", "green")
+			_, stop := s.run(t)
+			s.shift(t, "blue=1 green=99")
+			if stop(); registry != "answers" {
+				silent := httptest.NewUnstartedServer(nil)
+				t.Cleanup(silent.Close)
+				addr := map[string]string{"is down": nodetest.FreeAddress(t), "hangs": silent.Listener.Addr().String()}[registry]
+				s.Write(t, "lbsync.yaml", nodetest.Endpoints("http://"+addr)+"\n"+strings.SplitN(s.YAML, "\n", 2)[1])
+			}
+			greenFails.Store(true)
+			s.Await(t, "b.test/", "503")
+
+			_, stop = s.run(t)
+			for open, end := 0, time.Now().Add(time.Minute); open < 100; time.Sleep(5 * time.Millisecond) {
+				if got := s.Get(t.Context(), "a.test/"); got != "blue" || time.Now().After(end) {
+					t.Fatalf("the split's client got %q, and green has answered %d requests of its own route", got, open)
+				}
+				if s.Get(t.Context(), "b.test/") == "green" {
+					open++
+				}
+			}
+			greenFails.Store(false)
+			s.Await(t, "a.test/", "green")
+			greenFails.Store(true)
+			s.Await(t, "a.test/", "blue")
+			greenFails.Store(false)
+			s.Await(t, "a.test/", "green")
+
+			stop() // If both sides are out, neither waits for the other.
+			blueFails.Store(true)
+			greenFails.Store(true)
+			s.Await(t, "a.test/", "503")
+			s.run(t)
+			s.Await(t, "a.test/", "green")
+		})
+	}
+}
+
 // The last host of a side has deregistered and is about to stop. After a restart, lbsync finds it in its saved pool, and it passes its check.
 // It gets clients only if the other side is worse, or when it registers again.
 func TestRestartReturnsNoClientsToAStoppingSide(t *testing.T) {

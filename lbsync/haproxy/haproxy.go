@@ -190,7 +190,7 @@ func (d *Driver) open() error {
 	if f.template, f.source, err = loadTemplate(d.conf.Template, f.builtInText()); err != nil {
 		return err
 	}
-	d.health = newHealthKeeper(d.runtime, d.options.Services)
+	d.health = newHealthKeeper(d.runtime, d.conf.RoutesMap, d.options.Services)
 	return lint.Try(d, d.conf.Services)
 }
 

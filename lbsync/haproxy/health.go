@@ -37,8 +37,9 @@ const (
 // A healthKeeper polls HAProxy's checks and carries out what [guard.Checks] decides. It overrides a check only by "set server health",
 // and never switches one off. So without lbsync, HAProxy is back to its own results after "fall" checks.
 type healthKeeper struct {
-	runtime  commandSender
-	services atomic.Pointer[map[string]config.Service]
+	runtime   commandSender
+	routesMap string // empty without routes
+	services  atomic.Pointer[map[string]config.Service]
 
 	polling sync.Mutex // held during a poll
 
@@ -49,8 +50,8 @@ type healthKeeper struct {
 	changed   bool              // for takeChanged
 }
 
-func newHealthKeeper(runtime commandSender, services map[string]config.Service) *healthKeeper {
-	k := &healthKeeper{runtime: runtime, backends: map[string]*watchedBackend{}, ignored: map[string]string{}}
+func newHealthKeeper(runtime commandSender, routesMap string, services map[string]config.Service) *healthKeeper {
+	k := &healthKeeper{runtime: runtime, routesMap: routesMap, backends: map[string]*watchedBackend{}, ignored: map[string]string{}}
 	k.services.Store(&services)
 	return k
 }
@@ -228,10 +229,9 @@ func (k *healthKeeper) examine(ctx context.Context, names []string) (rows int) {
 	k.polling.Lock()
 	defer k.polling.Unlock()
 	backends := readBackends(ctx, k.runtime, names, len(*k.services.Load()))
-	commands, changed := k.decide(names, backends)
-	for batch := range slices.Chunk(commands, healthBatch) {
-		_, _ = k.runtime.send(ctx, batch[0], batch[1:]...) // The next poll shows whether they have worked.
-	}
+	commands, revivals, changed := k.decide(names, backends)
+	k.send(ctx, commands)
+	k.send(ctx, k.dueRevivals(ctx, revivals))
 	k.publish(names, changed)
 	for _, servers := range backends {
 		rows += len(servers)
@@ -239,7 +239,13 @@ func (k *healthKeeper) examine(ctx context.Context, names []string) (rows int) {
 	return rows
 }
 
-func (k *healthKeeper) decide(names []string, backends map[string][]checkedServer) (commands []string, changed bool) {
+func (k *healthKeeper) send(ctx context.Context, commands []string) {
+	for batch := range slices.Chunk(commands, healthBatch) {
+		_, _ = k.runtime.send(ctx, batch[0], batch[1:]...) // The next poll shows whether they have worked.
+	}
+}
+
+func (k *healthKeeper) decide(names []string, backends map[string][]checkedServer) (commands []string, revivals []revival, changed bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, name := range names {
@@ -249,10 +255,14 @@ func (k *healthKeeper) decide(names []string, backends map[string][]checkedServe
 		}
 		up, open, failing := w.up, w.open, w.failing
 		w.checks.Standing = k.standings[name]
-		commands = append(commands, w.decide(time.Now(), servers)...)
+		if own := w.decide(time.Now(), servers); open == 0 && w.open > 0 && w.up+len(w.leaving) == 0 {
+			revivals = append(revivals, revival{name, own})
+		} else {
+			commands = append(commands, own...)
+		}
 		changed = changed || w.up != up || w.open != open || !maps.Equal(w.failing, failing)
 	}
-	return commands, changed
+	return commands, revivals, changed
 }
 
 // publish makes decisions known. HAProxy must have them by then: a round that reads it earlier would report the previous state.

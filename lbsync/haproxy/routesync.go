@@ -135,7 +135,7 @@ func (m *routeMap) syncWorker(
 	ctx context.Context, to commandSender, w *workerMap, table route.Table, canServe func(route.Target) bool,
 ) (skipped []mapChange, err error) {
 	if w.values == nil {
-		if w.values, err = m.read(ctx, to); err != nil {
+		if w.values, err = readMap(ctx, to, m.path); err != nil {
 			return nil, err
 		}
 	}
@@ -215,7 +215,7 @@ func (m *routeMap) send(ctx context.Context, to commandSender, changes []mapChan
 // readBack updates what is known of a worker's map, and fails unless it has the changes.
 func (m *routeMap) readBack(ctx context.Context, to commandSender, w *workerMap, changes []mapChange) (err error) {
 	if len(changes) > maxLookups {
-		if w.values, err = m.read(ctx, to); err != nil {
+		if w.values, err = readMap(ctx, to, m.path); err != nil {
 			return err
 		}
 	}
@@ -252,15 +252,15 @@ func (m *routeMap) lookUp(ctx context.Context, to commandSender, key string, val
 	return nil
 }
 
-// read returns a worker's whole map. It leaves out keys that no command can name; only a person can have added them.
-func (m *routeMap) read(ctx context.Context, to commandSender) (map[string]string, error) {
-	command := "show map " + m.path
+// readMap returns a worker's whole map. It leaves out keys that no command can name; only a person can have added them.
+func readMap(ctx context.Context, to commandSender, path string) (map[string]string, error) {
+	command := "show map " + path
 	reply, err := to.send(ctx, command)
 	switch {
 	case err != nil:
 		return nil, err
 	case strings.HasPrefix(reply, "Unknown map identifier"):
-		return nil, fmt.Errorf("HAProxy does not use %s: add the route rules to its frontend and reload it, see docs/route-rules.md", m.path)
+		return nil, fmt.Errorf("HAProxy does not use %s: add the route rules to its frontend and reload it, see docs/route-rules.md", path)
 	case reply != "\n" && (!strings.HasPrefix(reply, "0x") || !strings.HasSuffix(reply, "\n\n")):
 		return nil, &replyError{command, reply}
 	}

@@ -51,6 +51,8 @@ type Router struct {
 	services atomic.Pointer[routedServices]
 	plan     atomic.Pointer[routePlan]
 	changed  chan struct{} // one slot: it is time for a round
+	// hasMovedShares is true once a round has changed a split before the registry's first answer. Only rounds use it.
+	hasMovedShares bool
 
 	// deciding guards the fields up to isNew, because a target with the routes in its file calls look and decide too.
 	deciding sync.Mutex
@@ -117,6 +119,16 @@ func (p *routePlan) readinessOf(service string) route.Readiness {
 		return r
 	}
 	return route.Passed
+}
+
+// movesSharesOf reports whether a split of a previous plan now divides its clients differently.
+func (p *routePlan) movesSharesOf(previous *routePlan) bool {
+	for _, rule := range p.table.Changes(previous.table) {
+		if rule.To.IsSplit() {
+			return true
+		}
+	}
+	return false
 }
 
 // askedSince returns the names of the questions that a previous plan, which may be nil, did not have.
@@ -198,7 +210,7 @@ func (r *Router) Succeed(previous *Router) {
 	}
 	r.outlet.succeed(previous.outlet)
 	r.checks.succeed(previous.checks)
-	r.isNew, r.bypassed = previous.isNew, previous.bypassed
+	r.isNew, r.bypassed, r.hasMovedShares = previous.isNew, previous.bypassed, previous.hasMovedShares
 	r.reporter.succeed(&previous.reporter)
 }
 
@@ -240,7 +252,10 @@ func (r *Router) Round(ctx context.Context, isOnly bool) error {
 		loaded = nil
 	}
 	plan := r.decide(loaded, isOnly || stopped)
-	if !plan.from.Known { // The balancer keeps what it has.
+	if !plan.from.Known { // The balancer keeps its routes, but a side that fails open must still lose its share.
+		if r.hasMovedShares = r.hasMovedShares || plan.from.Err != nil && !isOnly && plan.movesSharesOf(r.reporter.logged); r.hasMovedShares {
+			r.outlet.apply(ctx, plan) // The next round repeats what has failed.
+		}
 		r.reporter.publish(plan, outcome{err: plan.from.Err}, stopped)
 		return plan.from.Err
 	}
