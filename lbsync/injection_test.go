@@ -251,6 +251,9 @@ func (s *site) formOf(command string) string {
 			return name
 		}
 	}
+	if first, rest, isBatch := strings.Cut(command, "; "); isBatch && s.formOf(first+"\n") == "works" && s.formOf(rest) == "works" {
+		return "works" // One poll of the health checks sends its commands together.
+	}
 	return ""
 }
 

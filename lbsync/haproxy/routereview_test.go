@@ -121,7 +121,7 @@ func (s *ruledSite) passing(t *testing.T) string {
 	return ""
 }
 
-// The review reports an access rule exactly if HAProxy lets some spelling pass it.
+// The review reports an access rule exactly if some version of HAProxy lets some spelling pass it.
 func TestSpellingsAndAccessRules(t *testing.T) {
 	t.Parallel()
 	const outside = " !{ src 10.0.0.0/8 }"
@@ -160,7 +160,9 @@ func TestSpellingsAndAccessRules(t *testing.T) {
 				s.copied = copied
 				s.write(t)
 				s.start(t)
-				if passing := s.passing(t); (passing != "") != want || name == "with a port" && s.send(t, "/admin", "admin.test:8443") != "403" {
+				// Only a list of names passes this rule, and HAProxy 3 rejects lists. The review holds for all versions.
+				isClosed := name == "allowed names" && s.send(t, "/admin", "admin.test:,shop.test") == "400"
+				if passing := s.passing(t); (passing != "") != (want && !isClosed) || name == "with a port" && s.send(t, "/admin", "admin.test:8443") != "403" {
 					t.Errorf("this passes: %q", passing)
 				}
 				if fault := s.review(t); (fault.Reason == route.UnsafeRule) != want || !want && fault.Reason != "" {
