@@ -3,6 +3,7 @@ package haproxy
 import (
 	"context"
 	"net/netip"
+	"strings"
 	"testing"
 
 	"rollcall/lbsync/config"
@@ -31,12 +32,13 @@ func TestSideFailsOpenAfterItsShareHasMoved(t *testing.T) {
 			"show map routes.map": tt.routes, cmdState + " blue": columns + "blue" + tt.blue, cmdState + " green": columns + "green" + isOut,
 		}
 		isRevived := false
-		k := newHealthKeeper(senderFunc(func(_ context.Context, first string, more ...string) (reply string, _ error) {
+		k := newHealthKeeper(senderFunc(func(_ context.Context, first string, more ...string) (string, error) {
+			var reply strings.Builder
 			for _, command := range append([]string{first}, more...) {
-				reply += replies[command]
+				reply.WriteString(replies[command])
 				isRevived = isRevived || command == "set server green/s health up"
 			}
-			return reply, nil
+			return reply.String(), nil
 		}), "routes.map", map[string]config.Service{"blue": {}, "green": {}})
 		names := []string{"blue", "green"}
 		for _, backend := range names {
