@@ -129,6 +129,8 @@ func TestForeignFileAtReload(t *testing.T) {
 	lbtest.Eventually(t, 30*time.Second, "the refusal is logged", func() bool {
 		return log.Has("failed to reload configuration", "did not write this file")
 	})
+	reload() // The log comes before the decision, but the next reload comes after it.
+	nodetest.WantMetrics(t, "http://"+s.Addr(), `rollcall_lbsync_config_reloads_total{result="failure"} 2`)
 	text, err := os.ReadFile(d.File("mine.cfg"))
 	stays := err == nil && string(text) == "mine\n"
 	if s.Syncer() != before || s.Reloads().LastOK || !stays {
