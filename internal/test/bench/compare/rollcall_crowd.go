@@ -26,6 +26,10 @@ const checkInPeriod = time.Minute
 // beat costs the nodes what an agent does: each host has its own certificate and its own connection, and checks in.
 func (r *rollcall) beat(ctx context.Context, i int, service, ip string, isFirst bool) (err error) {
 	key, value := crowdEntry(i, r.cluster.Prefix(service), ip)
+	if net.ParseIP(ip) == nil { // A host can only register its own address, so an invalid one takes an administrator.
+		_, err = r.admin.Set(ctx, key, value, client.SetOptions{TTL: ttl})
+		return err
+	}
 	if isFirst {
 		all := r.cluster.Endpoints()
 		endpoints := slices.Concat(all[i%len(all):], all[:i%len(all)])
