@@ -30,6 +30,7 @@ func TestConnectExistingHAProxy(t *testing.T) {
 	steps := regexp.MustCompile(`(?m)(?:^       \S.*\n)+`).FindAllString(printed, -1)
 	register, install, rollBack, start := steps[0], steps[1], steps[2], steps[3]
 	q.wantPrinted(register, addresses.Replace(q.sh("registry drain").text))
+	q.wantPrinted(install, q.sh("cmp ").text)
 	q.wantPrinted(start, q.sh("systemctl enable").text)
 	q.do(node, register)
 	q.do(balancer, strings.TrimSpace(install)+" || exit\n"+start)
@@ -56,6 +57,7 @@ func TestConnectExistingHAProxy(t *testing.T) {
 	q.do(node, "registry undrain web/vm7 --wait 1m\nregistry drain vm4 --wait 1m")
 	q.wantServed("with the spare in place of vm4", 15, 0, 15)
 
+	q.wantPrinted(rollBack, q.sh("systemctl disable").text)
 	q.do(balancer, strings.TrimSpace(rollBack)+" || exit\nsystemctl restart haproxy")
 	q.wantServed("after the rollback", 0, 20, 10)
 }
