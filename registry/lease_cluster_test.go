@@ -296,3 +296,93 @@ func TestLeaseTakeoverKeepsNewerValue(t *testing.T) {
 		}
 	})
 }
+
+// A heartbeat that a node has answered counts for exactly one TTL, whatever happens while it waits for the owner's reply.
+// Node 0 is the owner. The host's last two heartbeats come two seconds apart, the second at node 2.
+func TestLeaseKeepsForwardedHeartbeat(t *testing.T) {
+	for name, tt := range map[string]struct {
+		first     int // the node of the first heartbeat
+		meanwhile func(*trio)
+		connected []int // afterwards
+	}{
+		"another node takes over": {1, func(*trio) {}, []int{1, 2}},
+		"the new owner is silent too": {1, func(c *trio) {
+			time.Sleep(time.Second)
+			c.send(1, 2)
+		}, []int{2}},
+		"the reply comes before the new owner's record": {1, func(c *trio) {
+			time.Sleep(time.Second)
+			c.send(1, 0)
+			c.deliverMessages(2, 0)
+			c.deliverMessages(0, 2)
+		}, []int{0, 1, 2}},
+		"the reply is for the previous heartbeat": {2, func(*trio) {}, []int{0, 1, 2}},
+		"the node pauses": {1, func(c *trio) {
+			s := c.stores[2]
+			s.update(func(now time.Time) { s.lastTick = now.Add(-2 * time.Second) })
+			s.upkeep()
+		}, []int{1, 2}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubbleTrio(t, 3, Options{}, func(c *trio) {
+				c.heartbeat(0, "/f/a")
+				c.exchange(0, 1, 2)
+				c.heartbeat(tt.first, "/f/a")
+				c.deliverMessages(tt.first, 0)
+				time.Sleep(2 * time.Second)
+				c.heartbeat(2, "/f/a")
+				end := time.Now().Add(testTTL)
+				tt.meanwhile(c)
+				c.pass(time.Until(end)-200*time.Millisecond, tt.connected...)
+				c.wantEverywhere(true, "/f/a", tt.connected...)
+				c.pass(400*time.Millisecond, tt.connected...)
+				c.wantEverywhere(false, "/f/a", tt.connected...)
+			})
+		})
+	}
+}
+
+// A forwarded heartbeat does not undo a removal or another value, even if the owner's reply comes long before its record.
+func TestLeaseChangeBeatsForwardedHeartbeat(t *testing.T) {
+	inBubbleTrio(t, 2, Options{}, func(c *trio) {
+		c.heartbeat(0, "/f/removed")
+		c.heartbeat(0, "/f/changed")
+		c.exchange(0, 1)
+		_, errDelete := c.stores[0].Delete("/f/removed", DeleteOptions{})
+		_, errPut := c.stores[0].Put("/f/changed", PutOptions{Value: "new", TTL: testTTL})
+		if errDelete != nil || errPut != nil {
+			t.Fatal(errDelete, errPut)
+		}
+		time.Sleep(time.Second) // A takeover would now be newer than both changes.
+		for range 2 {
+			c.heartbeat(1, "/f/removed")
+			c.heartbeat(1, "/f/changed")
+			c.deliverMessages(1, 0)
+			c.deliverMessages(0, 1)
+			time.Sleep(testTTL / 3)
+		}
+		c.exchange(0, 1)
+		c.wantEverywhere(false, "/f/removed", 0, 1)
+		c.wantValue("new", "/f/changed", 0, 1)
+		c.pass(testTTL/2, 0, 1)
+		c.wantEverywhere(false, "/f/changed", 0, 1)
+		if n := c.stores[1].Stats().Replication.Pending; n != 0 {
+			t.Errorf("%d heartbeats are still pending, which may fire an alert", n)
+		}
+	})
+}
+
+// A node does not blame the owner for the time in which it was paused itself.
+func TestLeasePauseDelaysTakeover(t *testing.T) {
+	inBubbleTrio(t, 2, Options{}, func(c *trio) {
+		c.heartbeat(0, "/f/a")
+		c.exchange(0, 1)
+		c.heartbeat(1, "/f/a")
+		s := c.stores[1]
+		s.update(func(now time.Time) { s.lastTick = now.Add(-testTTL / 2) })
+		time.Sleep(testTTL / 2)
+		if owner := c.owner(1); owner != 1 {
+			t.Errorf("the owner is %d", owner)
+		}
+	})
+}

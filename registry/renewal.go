@@ -43,14 +43,16 @@ func (s *Store) Renew(heartbeats []Heartbeat, ttl time.Duration, client ClientID
 	return others
 }
 
-// pendingHeartbeat is a heartbeat that was forwarded and has no reply yet.
+// pendingHeartbeat is a heartbeat that was forwarded and that no owner has confirmed yet.
 type pendingHeartbeat struct {
-	rec        *record // the entry's record when the heartbeat came
-	value      string
-	ttl        time.Duration
-	since      time.Time
-	until      time.Time // when the lease ends according to this heartbeat
-	toNewOwner bool      // the heartbeat came here before another node took the lease over
+	rec      *record // the entry's record, whose author gets the heartbeat
+	value    string
+	ttl      time.Duration
+	since    time.Time
+	until    time.Time // when the lease ends according to this heartbeat
+	replyBy  time.Time // when this node takes the lease over if it has no reply
+	extended bool      // a later heartbeat has moved until since the message was sent
+	passive  bool      // the entry has been written elsewhere since, so a missing reply is no reason for a takeover
 }
 
 // outgoingLeases are the lease messages that wait for one other node. The number of entries
@@ -110,29 +112,38 @@ func (s *state) keepRecord(now time.Time, n *Node) *record {
 // forward forwards a heartbeat to the lease's owner. By the heartbeat the lease ends at the
 // given time.
 func (s *state) forward(now time.Time, n *Node, until time.Time) {
-	if p := s.pending[n.Key]; p != nil && p.rec == n.rec {
-		p.until, p.toNewOwner = until, false
+	if p := s.pending[n.Key]; p != nil && p.rec == n.rec && !p.passive {
+		p.until, p.extended = until, true
 		return
 	}
-	p := &pendingHeartbeat{rec: n.rec, value: n.Value, ttl: n.TTL(), since: now, until: until}
-	s.pending[n.Key] = p
-	to := &n.rec.author.outgoing
-	to.heartbeats = append(to.heartbeats, p)
+	s.queueHeartbeat(now, pendingHeartbeat{rec: n.rec, value: n.Value, ttl: n.TTL(), since: now, until: until})
+}
+
+// queueHeartbeat makes a heartbeat the pending one of its entry, and gives the owner a quarter of the TTL to reply.
+func (s *state) queueHeartbeat(now time.Time, p pendingHeartbeat) {
+	p.replyBy = now.Add(p.ttl / 4)
+	s.pending[p.rec.key] = &p
+	to := &p.rec.author.outgoing
+	to.heartbeats = append(to.heartbeats, &p)
 	s.stats.forwarded.Add(1)
 	s.notifyPeers()
 }
 
-// tellNewOwner tells the node that has taken over a lease of this node how long the lease
-// lasts by the heartbeats that came here. The host may send its first heartbeat to the new owner
-// only later.
+// tellNewOwner tells the node that has taken a lease over how long it lasts by the heartbeats that came here, whether this
+// node was the owner or has forwarded one. The host may send its next heartbeat only later.
 func (s *state) tellNewOwner(now time.Time, n, prev *Node) {
-	l := prev.lease()
-	if l == nil || prev.rec.author != s.self || n.rec.author == s.self || !prev.isRepeatedBy(PutOptions{Value: n.Value, TTL: n.TTL(), Dir: n.IsDir()}) {
+	if prev == nil || n.rec.author == s.self || !prev.isRepeatedBy(PutOptions{Value: n.Value, TTL: n.TTL(), Dir: n.IsDir()}) {
 		return
 	}
-	if until := s.leases.time(l.deadline); until.After(now) {
-		s.forward(now, n, until)
-		s.pending[n.Key].toNewOwner = true
+	var last pendingHeartbeat
+	if l := prev.lease(); l != nil && prev.rec.author == s.self {
+		last = pendingHeartbeat{value: n.Value, ttl: n.TTL(), since: now, until: s.leases.time(l.deadline), passive: true}
+	} else if p := s.pending[n.Key]; p != nil && p.rec == prev.rec {
+		last = *p
+	}
+	if last.until.After(now) {
+		last.rec = n.rec
+		s.queueHeartbeat(now, last)
 	}
 }
 
@@ -148,9 +159,9 @@ func (s *state) takeOverOverdue(now time.Time) {
 			return // the next upkeep takes the rest
 		}
 		switch {
-		case p.rec.author.alive && now.Sub(p.since) < p.ttl/4:
-		case p.toNewOwner: // the owner has had a heartbeat of its own; this one is sent while it still extends the lease
-			if !p.until.After(now) {
+		case p.rec.author.alive && now.Before(p.replyBy):
+		case p.passive:
+			if s.isObsolete(now, p) {
 				delete(s.pending, key)
 			}
 		default:
@@ -165,14 +176,18 @@ func (s *state) takeOverOverdue(now time.Time) {
 // promised that it stays.
 func (s *state) takeOver(now time.Time, key Key, p *pendingHeartbeat) {
 	delete(s.pending, key)
-	held := s.currentRecord(key)
-	if !p.until.After(now) || held != p.rec && !s.hasExpired(key, p.rec) {
+	if s.isObsolete(now, p) {
 		return
 	}
 	// The value is as old as the heartbeat: a newer one must win.
 	if s.rewrite(now, p.rec, max(p.rec.time+1, s.clock.wall(p.since)), p) {
 		s.stats.takeovers.Add(1)
 	}
+}
+
+// isObsolete reports whether a heartbeat's TTL has passed, or a write or a removal has replaced its entry.
+func (s *state) isObsolete(now time.Time, p *pendingHeartbeat) bool {
+	return !p.until.After(now) || s.currentRecord(p.rec.key) != p.rec && !s.hasExpired(p.rec.key, p.rec)
 }
 
 // rewrite writes a leased entry again, under a version with the given time.
@@ -229,9 +244,13 @@ func (s *state) handleLeaseReply(now time.Time, v leaseMessage) {
 	if p == nil || p.rec.time != v.time || p.rec.node != v.node {
 		return
 	}
-	switch v.kind {
-	case replyTakeOver, replyExpired:
+	switch {
+	case v.kind == replyTakeOver, v.kind == replyExpired:
 		s.takeOver(now, v.key, p)
+	case v.kind == replyChanged: // The record may show that only the owner has changed.
+		p.passive = true
+	case p.extended:
+		s.queueHeartbeat(now, *p)
 	default:
 		delete(s.pending, v.key)
 	}
@@ -259,6 +278,7 @@ func (s *Store) LeaseMessages(to uint64, most int) []byte {
 	for len(b) < most && len(a.outgoing.heartbeats) > 0 {
 		p := a.outgoing.heartbeats[0]
 		a.outgoing.heartbeats = a.outgoing.heartbeats[1:]
+		p.extended = false
 		b = appendLeaseMessage(b, leaseMessage{key: p.rec.key, time: p.rec.time, node: p.rec.node, left: max(p.until.Sub(now), 0)})
 	}
 	return b

@@ -41,7 +41,9 @@ func (s *state) compensate(now time.Time) {
 	}
 	if late := now.Sub(s.lastTick) - upkeepInterval; late > pauseLimit {
 		s.leases.epoch = s.leases.epoch.Add(late)
-		clear(s.pending)
+		for _, p := range s.pending {
+			p.replyBy = p.replyBy.Add(late)
+		}
 		s.stats.pauses.Add(1)
 		s.log.Warn("process was paused; extending all leases by the length of the pause", "pause", late.String())
 	}
