@@ -386,3 +386,32 @@ func TestLeasePauseDelaysTakeover(t *testing.T) {
 		}
 	})
 }
+
+// Two owners of an entry are gone. One node has the first one's expiry, and the other has ended the second one's lease by itself.
+// Both agree that the entry is gone, so they have nothing more to send each other.
+func TestLeaseDifferentExpiriesNeedNoRepair(t *testing.T) {
+	inBubbleTrio(t, 4, Options{}, func(c *trio) {
+		c.heartbeat(2, "/a")
+		c.exchange(0, 1, 2, 3)
+		c.alive(0, 2)
+		c.alive(1, 3)
+		c.heartbeat(3, "/a")
+		c.exchange(1, 3)
+		c.alive(1)
+		c.pass(testTTL+time.Second, 0, 2)
+		c.alive(0, 1)
+		c.exchange(0, 1)
+		wantNoRepair := func(when string) {
+			for from := range 2 {
+				if delta, _, err := c.stores[from].Delta(c.stores[1-from].Digest(), 1<<10); delta != nil || err != nil {
+					t.Errorf("%s, node %d still sends %d bytes (%v)", when, from, len(delta), err)
+				}
+			}
+		}
+		c.wantEverywhere(false, "/a", 0, 1)
+		wantNoRepair("after the partition")
+		c.heartbeat(0, "/a")
+		c.exchange(0, 1)
+		wantNoRepair("after the host's return")
+	})
+}

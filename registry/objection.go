@@ -69,15 +69,20 @@ func (s *state) takeOverPending(now time.Time, end *record) {
 
 // replicateDerived sends the derived expiries that have removed an entry of a living node.
 // That node cannot know of them: its clock may be behind, and it may never have heard of the
-// earlier entry. It objects once it has them.
+// earlier entry. It objects once it has them. An expiry that has only beaten a tombstone is
+// just noted, because sending it could remove a living host beyond a partition.
 func (s *state) replicateDerived(lost *record) {
-	if !lost.kind.isEntry() || s.tombstones.byKey.Len() == 0 {
+	if s.tombstones.byKey.Len() == 0 {
 		return
 	}
 	for key := range lost.key.path() {
 		at := s.tombstones.at(key)
 		for _, r := range []*record{at.entry, at.subtree} {
-			if r != nil && r.is(derived) && lost.version().isBelow(r.version()) {
+			switch {
+			case r == nil || !r.is(derived) || !lost.version().isBelow(r.version()):
+			case !lost.kind.isEntry():
+				lost.author.hiddenBy = r
+			default:
 				s.tombstones.add(s.replicate(&record{
 					key: r.key, time: r.time, node: r.node, kind: r.kind, action: r.action,
 				}), r.until)

@@ -154,6 +154,8 @@ type author struct {
 	// forgotten is the highest number of a tombstone that this node no longer holds. A node that
 	// has not received that number may still hold what the tombstone removed.
 	forgotten uint64
+	// hiddenBy is a derived expiry that has beaten a tombstone of the author. Peers never get it, so they keep that tombstone.
+	hiddenBy *record
 	// sums are checksums of the entries in records: without a lease, and with one.
 	sums [2]uint64
 	// incomplete: this node may lack entries that expired while the author was away.
@@ -217,9 +219,9 @@ func (r *record) retire() {
 	r.author.records.Delete(r.seq)
 }
 
-// isObsolete tells whether an author is gone and has nothing left that a peer may lack.
+// isObsolete tells whether an author is gone and has nothing left that a peer may lack, or would send here again.
 func (a *author) isObsolete() bool {
-	return !a.alive && a.records.Len() == a.derived && a.forgotten == 0
+	return !a.alive && a.records.Len() == a.derived && a.forgotten == 0 && (a.hiddenBy == nil || a.hiddenBy.is(retired))
 }
 
 // receive notes that all records in a span have been received.
