@@ -50,9 +50,11 @@ type pendingHeartbeat struct {
 	ttl      time.Duration
 	since    time.Time
 	until    time.Time // when the lease ends according to this heartbeat
-	replyBy  time.Time // when this node takes the lease over if it has no reply
 	extended bool      // a later heartbeat has moved until since the message was sent
-	passive  bool      // the entry has been written elsewhere since, so a missing reply is no reason for a takeover
+
+	// passive marks a heartbeat that may be outdated, because the entry was written elsewhere or this node was paused. It still
+	// extends the lease and prevents an early expiry, but takes no running lease over.
+	passive bool
 }
 
 // outgoingLeases are the lease messages that wait for one other node. The number of entries
@@ -112,16 +114,16 @@ func (s *state) keepRecord(now time.Time, n *Node) *record {
 // forward forwards a heartbeat to the lease's owner. By the heartbeat the lease ends at the
 // given time.
 func (s *state) forward(now time.Time, n *Node, until time.Time) {
+	s.compensate(now) // The pending one may be from before a pause.
 	if p := s.pending[n.Key]; p != nil && p.rec == n.rec && !p.passive {
 		p.until, p.extended = until, true
 		return
 	}
-	s.queueHeartbeat(now, pendingHeartbeat{rec: n.rec, value: n.Value, ttl: n.TTL(), since: now, until: until})
+	s.queueHeartbeat(pendingHeartbeat{rec: n.rec, value: n.Value, ttl: n.TTL(), since: now, until: until})
 }
 
-// queueHeartbeat makes a heartbeat the pending one of its entry, and gives the owner a quarter of the TTL to reply.
-func (s *state) queueHeartbeat(now time.Time, p pendingHeartbeat) {
-	p.replyBy = now.Add(p.ttl / 4)
+// queueHeartbeat makes a heartbeat the pending one of its entry, and queues it for the owner.
+func (s *state) queueHeartbeat(p pendingHeartbeat) {
 	s.pending[p.rec.key] = &p
 	to := &p.rec.author.outgoing
 	to.heartbeats = append(to.heartbeats, &p)
@@ -137,13 +139,13 @@ func (s *state) tellNewOwner(now time.Time, n, prev *Node) {
 	}
 	var last pendingHeartbeat
 	if l := prev.lease(); l != nil && prev.rec.author == s.self {
-		last = pendingHeartbeat{value: n.Value, ttl: n.TTL(), since: now, until: s.leases.time(l.deadline), passive: true}
+		last = pendingHeartbeat{value: n.Value, ttl: n.TTL(), since: now, until: s.leases.time(l.deadline)}
 	} else if p := s.pending[n.Key]; p != nil && p.rec == prev.rec {
 		last = *p
 	}
 	if last.until.After(now) {
-		last.rec = n.rec
-		s.queueHeartbeat(now, last)
+		last.rec, last.passive = n.rec, true
+		s.queueHeartbeat(last)
 	}
 }
 
@@ -159,12 +161,11 @@ func (s *state) takeOverOverdue(now time.Time) {
 			return // the next upkeep takes the rest
 		}
 		switch {
-		case p.rec.author.alive && now.Before(p.replyBy):
 		case p.passive:
 			if s.isObsolete(now, p) {
 				delete(s.pending, key)
 			}
-		default:
+		case !p.rec.author.alive || now.Sub(p.since) >= p.ttl/4:
 			s.takeOver(now, key, p)
 			taken++
 		}
@@ -245,12 +246,13 @@ func (s *state) handleLeaseReply(now time.Time, v leaseMessage) {
 		return
 	}
 	switch {
-	case v.kind == replyTakeOver, v.kind == replyExpired:
+	case v.kind == replyTakeOver && !p.passive, v.kind == replyExpired:
 		s.takeOver(now, v.key, p)
 	case v.kind == replyChanged: // The record may show that only the owner has changed.
 		p.passive = true
 	case p.extended:
-		s.queueHeartbeat(now, *p)
+		p.since = p.until.Add(-p.ttl)
+		s.queueHeartbeat(*p)
 	default:
 		delete(s.pending, v.key)
 	}
@@ -299,6 +301,7 @@ func (s *Store) HandleLeaseMessages(from uint64, encoded []byte) error {
 }
 
 func (s *state) handleLeaseMessages(now time.Time, from uint64, messages []leaseMessage) {
+	s.compensate(now) // The replies may have waited through a pause.
 	a := s.author(from)
 	for _, v := range messages {
 		switch v.kind {

@@ -42,7 +42,7 @@ func (s *state) compensate(now time.Time) {
 	if late := now.Sub(s.lastTick) - upkeepInterval; late > pauseLimit {
 		s.leases.epoch = s.leases.epoch.Add(late)
 		for _, p := range s.pending {
-			p.replyBy = p.replyBy.Add(late)
+			p.passive = true
 		}
 		s.stats.pauses.Add(1)
 		s.log.Warn("process was paused; extending all leases by the length of the pause", "pause", late.String())
