@@ -200,7 +200,7 @@ func change(t *testing.T, path string, how func(b []byte) []byte) {
 	}
 }
 
-// used is the length of a log without the zeros that it was made with.
+// used is the length of a log without the zeros that it was made with. That is one byte short if the last commit's number ends with a zero.
 func used(b []byte) int { return len(strings.TrimRight(string(b), "\x00")) }
 
 // Whatever happens to the files, a journal is refused or holds all that was acknowledged.
@@ -223,7 +223,7 @@ func TestDamage(t *testing.T) {
 		"log cut off in the middle":             {"*.log", func(b []byte) []byte { return b[:used(b)/2] }, false},
 		"log empty":                             {"*.log", func([]byte) []byte { return nil }, false},
 		"log gone":                              {"*.log", nil, false},
-		"garbage behind the log":                {"*.log", func(b []byte) []byte { return append(b[:used(b)], "garbage"...) }, true},
+		"garbage behind the log":                {"*.log", func(b []byte) []byte { return append(b[:used(b)], "\x00garbage"...) }, true},
 		"table gone":                            {"*.sst", nil, false},
 		"flipped in a table":                    {"*.sst", flip(func(b []byte) int { return len(b) / 4 }), false},
 		"table cut off":                         {"*.sst", func(b []byte) []byte { return b[:len(b)/2] }, false},
