@@ -193,13 +193,13 @@ func TestReloadsInChurn(t *testing.T) {
 // hang has a listener ignore new connections, as a machine that is switched off does.
 func hang(t *testing.T, listener net.Listener) {
 	t.Helper()
-	_ = listener.Close() // The next line fails if it is still open.
-	listener = listenOn(t, listener.Addr().String())
-	raw, err := listener.(*net.TCPListener).SyscallConn()
-	if err == nil {
-		err = raw.Control(func(fd uintptr) { _ = syscall.Listen(int(fd), 0) }) // The test sees if it still accepts.
-	}
+	socket, err := listener.(*net.TCPListener).File() // It keeps the port, which might not be free to bind again.
 	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = socket.Close() })
+	_ = listener.Close() // This ends the server.
+	if err := syscall.Listen(int(socket.Fd()), 0); err != nil {
 		t.Fatal(err)
 	}
 	if conn, err := (&net.Dialer{Timeout: 100 * time.Millisecond}).DialContext(t.Context(), "tcp", listener.Addr().String()); err == nil {
