@@ -165,11 +165,14 @@ func TestRouteThatNginxRefuses(t *testing.T) {
 			routetest.Set(t, s.client, "a.test", "api=99 web=1")
 			routetest.Set(t, s.client, "b.test", "new")
 			routetest.AddHost(t, s.client, "new", "one")
-			s.run(t)
+			log, _ := s.run(t)
 			s.Await(t, "b.test/", "new")
 			s.awaitAnswer(t, "a.test", "api=99 web=1", tt.reason)
 			if got, fault := s.Get(t.Context(), "a.test/"), s.report(t).FaultOf("a.test"); got != "web" || fault.Detail != `unknown directive "split_clients"` {
 				t.Errorf("the refused route leads to %s: %s", got, fault)
+			}
+			if log.Has("route applied", `serves="api=99 web=1"`) {
+				t.Error("the log says that the refused route is applied")
 			}
 			s.Write(t, "mended", "")
 			s.Await(t, "a.test/", "api")

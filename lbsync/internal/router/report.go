@@ -175,7 +175,7 @@ func (r *reporter) logChanges(plan *routePlan) {
 		}
 		if rule.Name == "" {
 			r.log.Info("route removed", "route", string(name))
-		} else {
+		} else if reason := r.findings[name].Reason; reason == "" || reason.IsWarning() {
 			r.log.Info("route applied", "route", string(name), "target", rule.Target.String(), "serves", cmp.Or(rule.To.String(), "503"))
 		}
 	}
