@@ -70,6 +70,7 @@ func (r *repair) finishLocked(id uint64, x *exchange) {
 		return
 	}
 	now := time.Now()
+	r.overdue = now.Add(r.interval())
 	if p := r.node.peers.get(x.author); p != nil {
 		p.exchanged(x.asked, now)
 		p.ready.Store(x.end.ready)

@@ -140,6 +140,16 @@ func (s *joiner) logReached(reached, tried int) {
 	}
 }
 
+// rejoin joins a member that is dead here, but has sent a request: this node has missed its refutation, and lets its leases expire.
+// It does not wait for the regular attempt, which an address that hangs can delay beyond a TTL.
+func (s *joiner) rejoin(author uint64) {
+	for _, m := range s.node.table.list() {
+		if m.Author == author && m.Status == Dead {
+			s.node.tasks.run(func(ctx context.Context) { s.join(ctx, m.Addr) })
+		}
+	}
+}
+
 // join joins one address.
 func (s *joiner) join(ctx context.Context, addr string) bool {
 	if ctx.Err() != nil {

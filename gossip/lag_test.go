@@ -114,3 +114,58 @@ func TestRarelyAskedPeerIsNotStalled(t *testing.T) {
 		p.wasBusy()
 	}
 }
+
+// A lost answer does not postpone repair by a whole interval.
+func TestOverdueRepairAsksAnotherPeer(t *testing.T) {
+	inBubble(t, func(c *cluster) {
+		nodes := c.startAll(3)
+		c.whole(time.Minute, nodes)
+		c.net.SetLink(addr(1), addr(0), gossiptest.Faults{StreamLoss: 1})
+		for range 1200 {
+			time.Sleep(100 * time.Millisecond)
+			peers := peerStats(nodes[0])
+			if age := min(peers["node001"].Age, peers["node002"].Age); age > 3200*time.Millisecond {
+				t.Fatalf("no repair for %v", age)
+			}
+		}
+	})
+}
+
+// Slow answers cause no further requests, and missing ones cause a bounded number.
+func TestRepairRequestRate(t *testing.T) {
+	for name, tt := range map[string]struct {
+		faults    gossiptest.Faults
+		perMinute uint64
+	}{
+		"slow": {gossiptest.Faults{MinDelay: 400 * time.Millisecond, MaxDelay: 400 * time.Millisecond}, 50},
+		"lost": {gossiptest.Faults{StreamLoss: 1}, 240},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(c *cluster) {
+				nodes := c.startAll(2)
+				c.whole(time.Minute, nodes)
+				c.net.SetLink(addr(1), addr(0), tt.faults)
+				before := nodes[0].Stats().Sent.Messages["ask"]
+				time.Sleep(time.Minute)
+				if got := nodes[0].Stats().Sent.Messages["ask"] - before; got > tt.perMinute {
+					t.Errorf("%d requests in a minute, want at most %d", got, tt.perMinute)
+				}
+			})
+		})
+	}
+}
+
+// A node may miss that a member has refuted its death. The member's requests show that it lives.
+func TestRequestOfDeadMemberCausesJoin(t *testing.T) {
+	inBubble(t, func(c *cluster) {
+		nodes := c.startAll(2, func(cfg *Config) { cfg.RejoinInterval, cfg.ClusterID = time.Hour, "one" })
+		c.whole(time.Minute, nodes)
+		time.Sleep(time.Minute)
+		first := nodes[1].peers.list()[0]
+		c.net.Partition(addrs(0, 1), addrs(1, 2))
+		time.Sleep(2 * time.Minute)
+		c.net.HealAll()
+		nodes[1].repair.ask(first, frameAsk)
+		c.whole(2*time.Second, nodes)
+	})
+}

@@ -21,6 +21,8 @@ const (
 	busyPause = 300 * time.Millisecond
 	// syncTick is how often a node that is not ready checks what it waits for.
 	syncTick = 100 * time.Millisecond
+	// overdueAsks is how many further requests are sent in each interval while no peer answers.
+	overdueAsks = 4
 	// forgetAsk is how long a request without an answer is kept.
 	forgetAsk = time.Minute
 )
@@ -44,6 +46,7 @@ type repair struct {
 	partial map[uint64]bool      // authors that answered in full and were not ready themselves
 	synced  bool                 // a ready peer has answered in full
 	last    uint64               // the last random peer; the next one is another
+	overdue time.Time            // when to ask another peer, unless one has answered in full by then
 }
 
 func newRepair(n *Node) *repair {
@@ -76,7 +79,7 @@ func (r *repair) note(in map[uint64]time.Time, author uint64, at time.Time) {
 func (r *repair) run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	regular := time.Now().Add(r.interval())
+	regular := time.Now().Add(jitter(r.interval()))
 	for {
 		select {
 		case <-ctx.Done():
@@ -92,9 +95,9 @@ func (r *repair) run(ctx context.Context) {
 					r.wantAt(p.author, now)
 				}
 			}
-			regular = now.Add(r.interval())
+			regular = now.Add(jitter(r.interval()))
 		}
-		wait := regular.Sub(now)
+		wait := min(regular.Sub(now), r.retryOverdue(now))
 		if r.node.Ready() != nil {
 			r.firstSync(now)
 			wait = min(wait, syncTick)
@@ -103,14 +106,25 @@ func (r *repair) run(ctx context.Context) {
 	}
 }
 
-// interval returns a random time up to the digest interval for the current number of members:
+// retryOverdue wants another peer if none has answered for a whole interval, and returns the time until its next check. A node
+// that has missed a takeover lets the lease expire, and lacks a living host until a repair succeeds.
+func (r *repair) retryOverdue(now time.Time) time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !now.Before(r.overdue) {
+		r.wanted[anyPeer], r.overdue = now, now.Add(r.interval()/overdueAsks)
+	}
+	return r.overdue.Sub(now)
+}
+
+// interval returns the digest interval for the current number of members:
 // twice the configured one for 33 to 64, three times for up to 128.
 func (r *repair) interval() time.Duration {
 	scale := 1.0
 	if n := len(r.node.peers.list()) + 1; n > 32 {
 		scale += math.Ceil(math.Log2(float64(n) / 32))
 	}
-	return jitter(time.Duration(scale * float64(r.node.cfg.DigestInterval)))
+	return time.Duration(scale * float64(r.node.cfg.DigestInterval))
 }
 
 // askWanted asks the peers whose time has come, and returns the time until the next. It waits
