@@ -203,9 +203,9 @@ func (r *reporter) run(ctx context.Context, to *reports.Reporter, interval time.
 		defer cancel()
 		return to.Put(ctx, key, text, ttl)
 	}
-	withdraw := func() {
-		if r.key != "" {
-			_ = put(context.WithoutCancel(ctx), r.key, "", time.Second, withdrawTimeout) // Else it expires.
+	withdraw := func(key string) {
+		if key != "" {
+			_ = put(context.WithoutCancel(ctx), key, "", time.Second, withdrawTimeout) // Else it expires.
 		}
 	}
 	tick := time.NewTicker(interval)
@@ -215,13 +215,13 @@ func (r *reporter) run(ctx context.Context, to *reports.Reporter, interval time.
 		r.setMember(to.MemberID(r.snapshot().Config))
 		report := r.snapshot()
 		if text := report.Text(); report.Services != nil && (text != sent || time.Now().After(renewAt)) {
-			if key := report.Key(to.Root); key != r.key {
-				withdraw()
-				r.key = key
-			}
-			sent, renewAt = text, time.Now().Add(reports.TTL/3)
+			previous := r.key
+			r.key, sent, renewAt = report.Key(to.Root), text, time.Now().Add(reports.TTL/3)
 			if put(ctx, r.key, text, reports.TTL, routeReportTimeout) != nil { // The reports about hosts fail, too, and are logged.
 				renewAt = time.Now().Add(time.Second)
+			}
+			if previous != r.key { // Only now, so that readers always find a report.
+				withdraw(previous)
 			}
 			timing.Sleep(ctx, routeReportGap)
 		}
@@ -232,6 +232,6 @@ func (r *reporter) run(ctx context.Context, to *reports.Reporter, interval time.
 		}
 	}
 	if !errors.Is(context.Cause(ctx), ErrSucceeded) {
-		withdraw()
+		withdraw(r.key)
 	}
 }
