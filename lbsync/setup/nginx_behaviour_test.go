@@ -113,6 +113,8 @@ const (
 )
 
 // upstreams are those of TestNginxBehavesAsBefore. DEAD refuses connections.
+//
+// A has little weight in the consistent hash: after 20 failed points of the ring nginx uses round robin, so no host is the right one.
 var upstreams = map[string]struct {
 	site, upstream string
 	phases         []string
@@ -132,7 +134,7 @@ var upstreams = map[string]struct {
 	"only keepalive_timeout": {httpSite, "server @A; server @B; keepalive_timeout 30s;", phases},
 	"ip_hash":                {httpSite, "ip_hash; server @A; server @B down; server @C weight=2; server @D;", phases},
 	"hash":                   {httpSite, "server @A; server @B; server @C; hash '$uri  x';", phases},
-	"consistent hash":        {httpSite, "hash $uri consistent; server @C; server @A weight=3; server @B;", phases},
+	"consistent hash":        {httpSite, "hash $uri consistent; server @C weight=3; server @A; server @B;", phases},
 	"a backup before hash":   {httpSite, "server @A; server @B; server @C backup; ip_hash;", phases},
 	"a stream":               {streamSite, "server @A weight=2; server @B; server @DEAD; server @C backup;", phases[:2]},
 }
