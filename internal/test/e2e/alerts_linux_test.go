@@ -52,6 +52,11 @@ func startMonitor(t *testing.T, jobs map[string][]string) *monitor {
 	nodetest.NewProcess(t, &lbtest.Log{}, []string{}, lbtest.Program(t, "prometheus"), "--web.listen-address="+address,
 		"--config.file="+putFile(t, filepath.Join(dir, "prometheus.yml"), string(config)), "--storage.tsdb.path="+dir).Run(t)
 	m := &monitor{t, "http://" + address}
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log("alerts:", textAt(m.base+"/api/v1/query?query=ALERTS"))
+		}
+	})
 	m.await(fmt.Sprintf("sum(up) == %d", count))
 	return m
 }

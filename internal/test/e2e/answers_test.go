@@ -273,6 +273,9 @@ func (s *answersSite) disagreements(t *testing.T, want hostCase) (wrong []string
 		return wrong
 	}
 	_, why := s.ask(t.Context(), "why", s.host.key)
+	if s.host.failsCheck.Load() { // The cause follows with the next traffic report.
+		why = regexp.MustCompile(`.*: failed check: .*503.*\n$`).ReplaceAllString(why, "")
+	}
 	expect("why", why, `lb1 .*`+want.why+`.*\n(?:[^l\n]*(?:l[^b][^l\n]*)*\n)*$`, true)
 	if isSilent {
 		return wrong
