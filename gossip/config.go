@@ -64,6 +64,7 @@ type Config struct {
 
 	// DigestInterval is how often a random peer is asked for what is missing here, 0
 	// means [DefaultDigestInterval]. Above 32 members it grows with their logarithm.
+	// While no peer answers, a node asks more often.
 	DigestInterval time.Duration
 	// RejoinInterval is the longest time between two attempts to join seeds and former
 	// peers that are no members, 0 means [DefaultRejoinInterval].

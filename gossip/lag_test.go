@@ -165,6 +165,12 @@ func TestRequestOfDeadMemberCausesJoin(t *testing.T) {
 		c.net.Partition(addrs(0, 1), addrs(1, 2))
 		time.Sleep(2 * time.Minute)
 		c.net.HealAll()
+		recorded := frame{kind: frameAsk, author: nodes[1].author, body: withID(1, nodes[1].state.Digest())}
+		nodes[0].receive(recorded.encode())
+		time.Sleep(2 * time.Second)
+		if isWhole(nodes) {
+			t.Error("a plain request has caused a join")
+		}
 		nodes[1].repair.ask(first, frameAsk)
 		c.whole(2*time.Second, nodes)
 	})

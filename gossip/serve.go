@@ -67,7 +67,9 @@ func (s *server) answer(ctx context.Context, f frame) {
 	p := s.find(ctx, f.author)
 	if p == nil {
 		s.node.counters.dropped.Add(1)
-		s.node.joiner.rejoin(f.author)
+		if f.to != 0 { // A plain request may be a replay.
+			s.node.joiner.rejoin(f.author)
+		}
 		return
 	}
 	id, digest := f.id()

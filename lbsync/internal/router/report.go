@@ -220,7 +220,7 @@ func (r *reporter) run(ctx context.Context, to *reports.Reporter, interval time.
 			if put(ctx, r.key, text, reports.TTL, routeReportTimeout) != nil { // The reports about hosts fail, too, and are logged.
 				renewAt = time.Now().Add(time.Second)
 			}
-			if previous != r.key { // Only now, so that readers always find a report.
+			if previous != r.key { // After the write, so that readers see no gap.
 				withdraw(previous)
 			}
 			timing.Sleep(ctx, routeReportGap)
