@@ -136,11 +136,12 @@ func TestResume(t *testing.T) {
 func TestCheckAtEntry(t *testing.T) {
 	t.Parallel()
 	for listens, want := range map[string]bool{"127.0.0.2": true, "127.0.0.1": false} {
-		_, port, _ := net.SplitHostPort(lbtest.Serve(t, listens+":0", func(w http.ResponseWriter, r *http.Request) {
+		port := lbtest.FreePort(t) // It is free at the other address too.
+		lbtest.Serve(t, net.JoinHostPort(listens, port), func(w http.ResponseWriter, r *http.Request) {
 			if !strings.HasPrefix(r.Host, "127.0.0.1:") || r.URL.RequestURI() != "/up?all" {
 				http.NotFound(w, r)
 			}
-		}))
+		})
 		for _, target := range []string{"tcp://127.0.0.1:" + port, "http://127.0.0.1:" + port + "/up?all"} {
 			s := Service{Settings: Settings{Check: Check{Target: target, AtEntry: true}}, entry: entry{value: "127.0.0.2:" + port}}
 			try, err := s.probe()
