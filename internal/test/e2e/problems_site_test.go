@@ -167,6 +167,7 @@ func (s shop) sample(t *testing.T, name string, hosts ...*shopHost) (failed int,
 	}
 	for range shopVisits {
 		if _, trouble := lbtest.Get(t.Context(), s.Port, name); trouble != "" {
+			t.Logf("a request for %q failed: %s", name, trouble)
 			failed++
 		}
 	}
