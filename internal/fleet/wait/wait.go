@@ -33,6 +33,7 @@ func Errorf(unknown bool, format string, args ...any) *Error {
 
 // Timeout returns the error for a subject that has not reached a goal, such as "served everywhere", within a limit.
 func Timeout(unknown bool, subject, goal string, limit time.Duration, reasons string) *Error {
+	limit = max(limit, 0).Round(time.Millisecond) // It may be the time until a deadline.
 	if unknown {
 		return Errorf(true, "cannot confirm that %s is %s after %v: %s", subject, goal, limit, reasons)
 	}

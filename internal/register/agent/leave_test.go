@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"log/slog"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -223,5 +224,28 @@ func TestTheEndBeforeTheEntryIsKnown(t *testing.T) {
 				t.Errorf("%s: the end took %v, want %v", name, took, tt.took)
 			}
 		})
+	}
+}
+
+// lateContext has passed its deadline, but its timer has not fired yet.
+type lateContext struct{ context.Context } //nolint:containedctx,nolintlint // It is one.
+
+func (lateContext) Deadline() (time.Time, bool) { return time.Now(), true }
+
+// A wait that ends at the deadline is not retried, whichever of the two timers fires first.
+func TestNoRetryAfterTheDeadline(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	s, calls := &Service{host: &Host{}}, 0
+	s.host.Log = slog.New(slog.DiscardHandler)
+	err := s.eventually(lateContext{ctx}, 0, "wait", func() error {
+		if calls++; calls > 1 {
+			cancel()
+		}
+		return context.DeadlineExceeded
+	})
+	if err == nil || calls != 1 {
+		t.Errorf("%d calls, error %v", calls, err)
 	}
 }

@@ -381,7 +381,8 @@ func (s *Service) read(ctx context.Context, key string) (client.Node, error) {
 func (s *Service) eventually(ctx context.Context, pause time.Duration, action string, f func() error) error {
 	for told := false; ; sleep.For(ctx, pause) {
 		err := f()
-		if err == nil || ctx.Err() != nil {
+		deadline, hasDeadline := ctx.Deadline() // A timer of f's may fire before that of ctx.
+		if err == nil || ctx.Err() != nil || hasDeadline && time.Until(deadline) <= 0 {
 			return err
 		}
 		s.noteFault(faults.Register, fmt.Errorf("failed to %s: %w", action, err))
