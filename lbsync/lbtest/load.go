@@ -48,9 +48,14 @@ func StartLoad(t *testing.T, port string, perSecond int, adjust ...func(*http.Cl
 			change(client)
 		}
 		tick := time.NewTicker(time.Second * time.Duration(len(kinds)) / time.Duration(perSecond))
+		var workers sync.WaitGroup
 		for range 4 {
-			l.wg.Go(func() { l.run(ctx, client, k.method, port, tick.C) })
+			workers.Go(func() { l.run(ctx, client, k.method, port, tick.C) })
 		}
+		l.wg.Go(func() {
+			workers.Wait() // A connection counts as idle just before an answer without a body is delivered.
+			client.CloseIdleConnections()
+		})
 		t.Cleanup(tick.Stop)
 	}
 	t.Cleanup(func() { l.Stop() })
@@ -58,7 +63,6 @@ func StartLoad(t *testing.T, port string, perSecond int, adjust ...func(*http.Cl
 }
 
 func (l *Load) run(ctx context.Context, client *http.Client, method, port string, tick <-chan time.Time) {
-	defer client.CloseIdleConnections()
 	for {
 		select {
 		case <-tick:
