@@ -120,6 +120,9 @@ func (m *Machines) Drain(ctx context.Context, id string, d Departure) (users str
 		life = 0
 	}
 	mark = drain.Mark{By: d.By, Reason: d.Reason, Down: mark.Down, Order: mark.Order, Deadline: deadline.UTC().Truncate(time.Second)}
+	if life > 0 { // Set corrects this with a second write. Another call may continue from the first.
+		mark.Until = time.Now().UTC().Add(life).Truncate(time.Second)
+	}
 	resp, err := drain.Set(ctx, m.Client, id, mark, life)
 	if err != nil {
 		return "", err

@@ -404,3 +404,31 @@ func TestDrainOfAMachineInUse(t *testing.T) {
 		}
 	})
 }
+
+// The handler of a duplicate message may continue from any version of the mark. None of them shortens the drain.
+func TestResumeKeepsTheEndOfTheDrain(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const stay = 48 * time.Hour
+		s := newSite(t)
+		before, err := s.Client.Set(t.Context(), "/other", "", client.SetOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := s.Drain(t.Context(), id, machines.Departure{Timeout: patient, Stay: stay}); err != nil {
+			t.Fatal(err)
+		}
+		versions := s.Client.Watch(drain.Key(id), client.WatchOptions{AfterIndex: before.Index})
+		for mark := (drain.Mark{}); !mark.Removed; {
+			event, err := versions.Next(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			mark = drain.Parse(event.Node.Value)
+			s.set(drain.Key(id), event.Node.Value)
+			if _, err := s.Resume(t.Context(), id, mark); err != nil || s.mark().Life() < stay {
+				t.Errorf("after %s: %s, %v", event.Node.Value, s.mark(), err)
+			}
+		}
+	})
+}
