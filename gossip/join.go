@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"net"
@@ -16,7 +17,7 @@ const (
 	// firstRejoin is the pause after the first attempt to join; it doubles up to the
 	// rejoin interval while no peer is known.
 	firstRejoin = 200 * time.Millisecond
-	// lostAfter is how long all attempts must fail before that is logged: nodes that start
+	// lostAfter is how long an address must fail before that is logged: nodes that start
 	// together do not answer at once.
 	lostAfter = 5 * time.Second
 	// unknownRejoin is the longest pause while there are peers and none has answered in full.
@@ -39,10 +40,10 @@ type joiner struct {
 	gone      chan struct{} // one slot: join at once, as the name of a dead member is free
 
 	// Only the goroutine of run has what follows.
-	unresolved  map[string]bool // seeds that could not be resolved
-	since       time.Time       // since when no attempt has reached a node; zero if the last one did
-	unreachable bool            // that has been logged
-	seeds       []string        // their addresses, as of the last attempt
+	unresolved  map[string]bool      // seeds that could not be resolved
+	missed      map[string]time.Time // since when each address has failed; empty if the last attempt reached a node
+	unreachable bool                 // that has been logged
+	seeds       []string             // their addresses, as of the last attempt
 }
 
 func newJoiner(n *Node, known *peersFile) *joiner {
@@ -112,32 +113,41 @@ func (s *joiner) attempt(ctx context.Context, which joinScope) {
 		})
 	}
 	_ = group.Wait()
-	if ctx.Err() == nil && (reached.Load() > 0 || slices.ContainsFunc(targets, s.isMissed)) {
-		s.logReached(int(reached.Load()), len(targets))
-	} else {
-		s.since = time.Time{}
+	if ctx.Err() == nil {
+		s.logReached(int(reached.Load()), targets)
 	}
 }
 
 // isMissed tells whether a node should be at an address. Other addresses are those of nodes that have left, or have a new one, as pods do.
+// A seed's DNS name can still list a node that has left.
 func (s *joiner) isMissed(addr string) bool {
-	return slices.Contains(s.seeds, addr) || slices.ContainsFunc(s.node.table.list(), func(m Member) bool { return m.Addr == addr && m.Status != Left })
+	members := slices.DeleteFunc(s.node.table.list(), func(m Member) bool { return m.Addr != addr })
+	if len(members) == 0 {
+		return slices.Contains(s.seeds, addr)
+	}
+	return slices.ContainsFunc(members, func(m Member) bool { return m.Status != Left })
 }
 
 // logReached logs when no address can be reached any more, and when one can again.
-func (s *joiner) logReached(reached, tried int) {
-	switch now := time.Now(); {
-	case reached > 0:
+func (s *joiner) logReached(reached int, tried []string) {
+	if reached > 0 {
 		if s.unreachable {
-			s.node.log.Info("joined", "reached", reached, "tried", tried)
+			s.node.log.Info("joined", "reached", reached, "tried", len(tried))
 		}
-		s.unreachable, s.since = false, time.Time{}
-	case s.since.IsZero():
-		s.since = now
-	case !s.unreachable && now.Sub(s.since) >= lostAfter:
-		s.unreachable = true
-		s.node.log.Warn("failed to join any seed or previous peer that is not already a member", "tried", tried)
+		s.unreachable, s.missed = false, nil
+		return
 	}
+	missed := make(map[string]time.Time)
+	for _, addr := range tried {
+		if s.unreachable || !s.isMissed(addr) {
+			continue
+		}
+		if missed[addr] = cmp.Or(s.missed[addr], time.Now()); time.Since(missed[addr]) >= lostAfter {
+			s.unreachable = true
+			s.node.log.Warn("failed to join any seed or previous peer that is not already a member", "tried", len(tried))
+		}
+	}
+	s.missed = missed
 }
 
 // rejoin joins a member that is dead here, but has sent a request: this node has missed its refutation, and lets its leases expire.
