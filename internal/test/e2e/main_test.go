@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 
 	"rollcall/internal/cli/settings"
@@ -21,6 +22,9 @@ import (
 const buildsVariable = "TEST_BUILDS"
 
 func TestMain(m *testing.M) {
+	// This process runs the clients and applications of all tests, and the kernel shares a busy CPU by threads. With one thread for each core,
+	// requests time out in its own run queue.
+	runtime.GOMAXPROCS(4 * runtime.GOMAXPROCS(0))
 	lbtest.AddSbinToPath()
 	flag.Parse()
 	if testing.Short() || os.Getenv(buildsVariable) != "" {
