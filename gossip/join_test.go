@@ -10,7 +10,7 @@ import (
 
 const joinWarning = "failed to join any seed"
 
-// DNS goes on listing a pod that has left, until the pod has ended and the caches have expired.
+// DNS still lists a pod that has left, until the pod has ended and the caches have expired.
 func TestSeedThatHasLeftIsNotMissed(t *testing.T) {
 	inBubble(t, func(c *cluster) {
 		nodes := c.startAll(3)
