@@ -60,6 +60,8 @@ type Host struct {
 	// began is the time of the first check. away is true while the registry does not answer, and back is when it did again.
 	began, back time.Time
 	away        bool
+	// recheckAt is when the result of the latest check changes without an event, or zero if it does not.
+	recheckAt time.Time
 	// reasons say why the condition was not met at the latest check; unknown is that of an [Error].
 	reasons string
 	unknown bool
@@ -90,8 +92,12 @@ func (w *Host) Wait(ctx context.Context, limit time.Duration) error {
 	}
 	watcher := Watch(ctx, w.src.Client, rereadPeriod, index, w.keys()...)
 	defer watcher.Close()
+	watcher.wakeAt(w.recheckAt)
 	isMet, err = watcher.Until(ctx, deadline, func(ctx context.Context) (bool, error) {
 		_, isMet, err := w.check(ctx)
+		if err == nil {
+			watcher.wakeAt(w.recheckAt)
+		}
 		return isMet, err
 	})
 	if isMet || err != nil {

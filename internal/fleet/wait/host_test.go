@@ -35,6 +35,7 @@ type site struct {
 	*client.Client
 	t        *testing.T
 	readOnly atomic.Bool // refuses questions
+	down     atomic.Bool // refuses all but watches
 }
 
 func inSite(t *testing.T, test func(*site)) {
@@ -42,6 +43,10 @@ func inSite(t *testing.T, test func(*site)) {
 	synctest.Test(t, func(t *testing.T) {
 		s, api := &site{t: t}, httpapi.New(registry.New(registry.Options{}), httpapi.Options{})
 		handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if s.down.Load() && !r.URL.Query().Has("wait") {
+				w.WriteHeader(http.StatusServiceUnavailable)
+				return
+			}
 			if s.readOnly.Load() && strings.Contains(r.URL.Path, "~") {
 				httpapi.Unauthorized(w, errors.New("no rule"), 0)
 				return
@@ -218,6 +223,34 @@ func TestWaitWithoutTheRightToAsk(t *testing.T) {
 		s.report(idle)
 		s.want(result(), "met", "")
 	})
+}
+
+// A report of unknown age counts after two seconds. An event during that time does not postpone the check.
+func TestEventDoesNotProlongTheWait(t *testing.T) {
+	t.Parallel()
+	for _, outage := range []bool{false, true} {
+		inSite(t, func(s *site) {
+			old := reports.Report{Version: 1, Complete: true, Name: "lb2", Config: "/a.cfg", Prefix: "/web"}
+			s.remove(member.Key("/r"))
+			s.set("/r/web/lb2.1", old.Text())
+			s.drain()
+			result := s.wait(applied.Options{Gone: true})
+			synctest.Wait()
+			if outage {
+				s.down.Store(true)
+				time.Sleep(19 * time.Second)
+				s.down.Store(false)
+				s.drain()
+			}
+			began := time.Now()
+			time.Sleep(1900 * time.Millisecond)
+			s.drain()
+			s.want(result(), "met", "")
+			if took := time.Since(began); took < 2*time.Second || took > 3*time.Second {
+				s.t.Errorf("with outage %v, the wait took %v, want about 2s", outage, took)
+			}
+		})
+	}
 }
 
 // Another key with the address is a successor only of a host that has ended, or whose entry is gone.

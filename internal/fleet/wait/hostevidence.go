@@ -84,6 +84,7 @@ func (w *Host) judge(ctx context.Context, s observation) (answers []Answer) {
 	if w.began.IsZero() {
 		w.began = time.Now()
 	}
+	w.recheckAt = time.Time{}
 	present, gone := map[Identity]bool{}, w.condition.goal.IsDeparture()
 	for i := range s.Balancers {
 		b := &s.Balancers[i]
@@ -92,8 +93,10 @@ func (w *Host) judge(ctx context.Context, s observation) (answers []Answer) {
 		case !a.IsMet:
 		case gone && w.mayBeOlder(s, b) && time.Since(w.began) < reportLag:
 			a.IsMet, a.Text = false, "its report may predate the host's registration"
+			w.recheckAt = w.began.Add(reportLag)
 		case time.Since(w.back) < reportLag: // The registry may have started again with earlier reports, or without some members.
 			a.IsMet, a.Text = false, "its report may predate the registry outage"
+			w.recheckAt = w.back.Add(reportLag)
 		}
 		w.listed[idOf(b)] = w.listed[idOf(b)] || b.Lists(hoststate.Host{Key: w.condition.name(b)})
 		present[a.Identity] = present[a.Identity] || !a.IsMet && !b.Ended && (b.Label != "" || b.Reports() && gone)

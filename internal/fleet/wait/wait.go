@@ -43,7 +43,8 @@ func Timeout(unknown bool, subject, goal string, limit time.Duration, reasons st
 // A Watcher follows some keys, and all below them.
 type Watcher struct {
 	period  time.Duration
-	changed chan struct{} // one slot
+	changed chan struct{}    // one slot
+	alarm   <-chan time.Time // see wakeAt
 	cancel  func()
 	group   sync.WaitGroup
 }
@@ -92,6 +93,7 @@ func (w *Watcher) Until(ctx context.Context, deadline time.Time, check Condition
 		case <-waiting.Done():
 			return false, cmp.Or(ctx.Err(), last)
 		case <-w.changed:
+		case <-w.alarm:
 		case <-time.After(w.period):
 		}
 		switch isOver, err := check(waiting); {
@@ -108,6 +110,13 @@ func (w *Watcher) Until(ctx context.Context, deadline time.Time, check Condition
 
 // Wake has the next check come immediately.
 func (w *Watcher) Wake() { follow.Wake(w.changed) }
+
+// wakeAt schedules a check, unless the time is zero. Only the goroutine that calls [Watcher.Until] may call it.
+func (w *Watcher) wakeAt(t time.Time) {
+	if !t.IsZero() {
+		w.alarm = time.After(time.Until(t))
+	}
+}
 
 // IsTransient reports whether a request has failed only because no node answered.
 func IsTransient(err error) bool { return client.IsUnavailable(err) || client.IsOutcomeUnknown(err) }
