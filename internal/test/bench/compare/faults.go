@@ -96,10 +96,12 @@ func (s *site) sickness(ctx context.Context) (string, error) {
 
 // switchovers has the check select one primary among standbys, as Patroni's does. Requests count from the first switchover on.
 func (s *site) switchovers(ctx context.Context) (string, error) {
+	// The loss depends on the time until the next check, so the three switchovers are spread evenly over the checks' period.
+	const termLength = 12*time.Second + checkPeriod/3
 	defer s.primary.Store(nil)
 	term := func(primary int) error {
 		s.primary.Store(&primary)
-		return measure.Pause(ctx, 12*time.Second)
+		return measure.Pause(ctx, termLength)
 	}
 	if err := errors.Join(s.settle(ctx), term(0)); err != nil {
 		return "", err
