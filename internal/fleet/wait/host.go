@@ -95,7 +95,7 @@ func (w *Host) Wait(ctx context.Context, limit time.Duration) error {
 	watcher.wakeAt(w.recheckAt)
 	isMet, err = watcher.Until(ctx, deadline, func(ctx context.Context) (bool, error) {
 		_, isMet, err := w.check(ctx)
-		if err == nil {
+		if err == nil { // A failed check leaves recheckAt unchanged, and a time in the past would cause a busy loop.
 			watcher.wakeAt(w.recheckAt)
 		}
 		return isMet, err
