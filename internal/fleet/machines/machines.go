@@ -299,7 +299,7 @@ func (m *Machines) list(ctx context.Context, maxAge time.Duration) (*client.Node
 	oldest := time.Now().Add(-maxAge)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if root := m.root.Value(); root != nil && !m.listed.Before(oldest) {
+	if root := m.root.Value(); root != nil && m.listed.After(oldest) { // An equal time may be an earlier moment.
 		return root, nil
 	}
 	began := time.Now()

@@ -432,3 +432,17 @@ func TestResumeKeepsTheEndOfTheDrain(t *testing.T) {
 		}
 	})
 }
+
+// A listing that began before a change is not shared with a later call, even if the clock has not advanced since.
+func TestKeysFollowChange(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t)
+		for i := range 3 {
+			s.set(fmt.Sprint("/frontends/web", i), fmt.Sprintf(`{"addr":"10.0.0.1:%d","instance_id":%q}`, 80+i, id))
+			if keys, err := s.Keys(t.Context(), id); err != nil || len(keys) != i+1 {
+				t.Errorf("with %d entries: %q, %v", i+1, keys, err)
+			}
+		}
+	})
+}
