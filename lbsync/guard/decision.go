@@ -59,7 +59,7 @@ func (g *Guard) standing(now time.Time) Standing {
 }
 
 func (g *Guard) registration(now time.Time, h *host) Registration {
-	overdue := h.answer != AnswerUnknown && now.Sub(h.since) >= g.policy.LossWindow // Its heartbeats have had time to come back.
+	overdue := h.answer != AnswerUnknown && !now.Before(h.awaitedUntil) // Its heartbeats have had time to come back.
 	switch {
 	case !h.inPool():
 		return 0

@@ -140,7 +140,7 @@ func (n *census) addSurvivor(h *host) {
 		return
 	}
 	n.addPassing(h.server.Backup)
-	if h.answer == AnswerUnknown && h.state != stateUnknown && h.state != stateGrace {
+	if h.answer == AnswerUnknown {
 		n.unproven++
 	}
 }

@@ -322,3 +322,41 @@ func TestDrainedHostDoesNotComeBackWithoutFailOpen(t *testing.T) {
 	r.say(pool.Down, 2)
 	r.serve("its check fails")
 }
+
+// A host that is held for an unknown cause may have ended long ago, like an imported server. No host gives way to it before it has
+// answered. Its early probes do not shorten the time that it has to register again.
+func TestHeldHostMustAnswerFirst(t *testing.T) {
+	for _, state := range []pool.State{pool.Down, pool.Drain} {
+		r := newRun(t, nil)
+		r.g.Remember(r.now, []pool.Member{{Server: hostServer(2)}})
+		r.list(1)
+		r.wantProbes("nothing depends on the held host")
+		c := r.view[1]
+		c.Server.State = state
+		r.view[1] = c
+		r.observe()
+		r.wantProbes("only the held host is left", 2)
+		r.serve("it has not answered", 1, 2)
+		r.answer(false, 2)
+		r.serve("it refuses connections", 1, 2)
+		r.wantHost(1, VerdictHeld, "fail-open")
+
+		probeAfter := func(d time.Duration, alive bool) {
+			r.now = r.now.Add(d)
+			r.decide()
+			r.answer(alive, 2)
+		}
+		probeAfter(time.Second, true)
+		r.serve("it answers", 2)
+		r.g.Contact(r.now, false)
+		r.now = r.now.Add(time.Hour)
+		r.observe()
+		probeAfter(28*time.Second, false)
+		r.serve("a registry outage does not count", 1, 2)
+		if got := r.decide().Standing.Registrations[hostAddr(2)]; got != Unconfirmed {
+			t.Errorf("its registration is %v, want %v", got, Unconfirmed)
+		}
+		probeAfter(time.Second, false)
+		r.serve("its time is over", 1)
+	}
+}

@@ -52,6 +52,8 @@ type host struct {
 	// epoch numbers its latest change of state; 0 for a remembered host before the first observation.
 	epoch     uint64
 	nextProbe time.Time
+	// awaitedUntil is how long a host in stateUnknown has to register again. Until then, a failed probe does not remove it.
+	awaitedUntil time.Time
 	// answer is that of the latest probe in this state.
 	answer Answer
 	// deadSince is since when it is presumed dead, see dead.go; zero if it is not. nextRead is when to read its lease again.
@@ -125,13 +127,12 @@ func (h *host) setVerdict(now time.Time, v Verdict, reason string) {
 	h.reason = reason
 }
 
-// postpone moves the end of the state and the next probe.
+// postpone moves the deadlines of the state and the next probe.
 func (h *host) postpone(by time.Duration) {
-	if !h.until.IsZero() {
-		h.until = h.until.Add(by)
-	}
-	if !h.nextProbe.IsZero() {
-		h.nextProbe = h.nextProbe.Add(by)
+	for _, t := range []*time.Time{&h.until, &h.awaitedUntil, &h.nextProbe} {
+		if !t.IsZero() {
+			*t = t.Add(by)
+		}
 	}
 }
 
@@ -196,7 +197,7 @@ func (g *Guard) move(h *host, s hostState) {
 	g.counts[s]++
 	g.epochs++
 	h.state, h.epoch, h.until, h.nextProbe, h.answer = s, g.epochs, time.Time{}, time.Time{}, AnswerUnknown
-	h.deadSince, h.nextRead = time.Time{}, time.Time{}
+	h.awaitedUntil, h.deadSince, h.nextRead = time.Time{}, time.Time{}, time.Time{}
 	if s != stateListed && s != stateGrace { // Who is held gets requests.
 		h.open = false
 		if s == stateExpired || s == stateLast || s == stateUnknown && g.view > 0 {

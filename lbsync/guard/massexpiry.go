@@ -41,7 +41,8 @@ func (g *Guard) hold(now time.Time, h *host, s hostState, reason string) {
 	g.move(h, s)
 	h.nextProbe = now
 	if s == stateUnknown {
-		h.nextProbe = now.Add(g.policy.LossWindow)
+		h.awaitedUntil = now.Add(g.policy.LossWindow)
+		h.nextProbe = h.awaitedUntil
 	}
 	if g.policy.MaxHold > 0 {
 		h.until = now.Add(g.policy.MaxHold)

@@ -53,7 +53,7 @@ func (g *Guard) Answered(now time.Time, addr netip.AddrPort, answer Answer) {
 		return
 	}
 	h.answer, h.nextProbe = answer, now.Add(g.probePause(h))
-	if answer == AnswerDead && h.unlisted() {
+	if answer == AnswerDead && h.unlisted() && !now.Before(h.awaitedUntil) {
 		g.leave(h, exit{kind: exitProbed, reason: reasonProbe, final: true})
 		g.commit(now)
 	}
@@ -74,11 +74,16 @@ func (g *Guard) needsProbe(h *host) bool {
 	return g.policy.Probe && !g.frozen() && (h.unlisted() || g.watched[h])
 }
 
-// watch has these hosts probed besides the held ones.
+// watch has these hosts probed besides the held ones. A first probe that was put off is due now.
 func (g *Guard) watch(hosts []*host) {
 	before := g.watched
 	g.watched = setOf(hosts)
 	g.dirty = g.dirty || len(before) != len(g.watched)
+	for _, h := range hosts {
+		if h.answer == AnswerUnknown && !h.nextProbe.IsZero() {
+			h.nextProbe, g.dirty = time.Time{}, true
+		}
+	}
 	for h := range before {
 		if !g.watched[h] && !h.unlisted() {
 			h.nextProbe, h.answer, g.dirty = time.Time{}, AnswerUnknown, true
