@@ -215,6 +215,17 @@ func TestOrdersAreObeyed(t *testing.T) {
 	r.observe()
 	r.want("an order that comes late")
 	r.wantHost(1, VerdictOut, "drained by an operator")
+
+	r = newRun(t, func(p *Policy) { p.FailOpen = FailOpenOff })
+	r.list(1)
+	r.view[1] = pool.Member{Key: hostKey(1), Server: hostServer(2)}
+	r.say(pool.Down, 1)
+	r.serve("it has moved, and its new address is down", 1)
+	r.order(1)
+	r.serve("only the machine at the new address is drained", 1)
+	r.cause[hostKey(1)] = CauseOrdered
+	r.observe()
+	r.serve("an order for the key covers its previous address")
 }
 
 // A held host stays for as long as it answers.

@@ -173,7 +173,7 @@ func (g *Guard) Remember(now time.Time, earlier []pool.Member) {
 }
 
 // Observe takes all entries that the registry lists now. why gives the cause for a key that is not among them. It is asked
-// when the key disappears, and again with each call while the host is held.
+// when the key disappears or names another address, and again with each call while the host is held.
 func (g *Guard) Observe(now time.Time, present []pool.Member, why func(key, instanceID string) Cause) {
 	g.Contact(now, true)
 	g.view++

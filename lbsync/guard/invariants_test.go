@@ -197,12 +197,13 @@ func (m *model) checkUnlisted(t *rapid.T, step string, in map[netip.AddrPort]poo
 	}
 }
 
-// checkDeleted: what was deleted gets no requests, unless nothing else does. Then what served before continues, unless it was unhealthy.
+// checkDeleted: what was deleted gets no requests, unless nothing else does. Then what served before continues, unless it is unhealthy or
+// an operator has drained it.
 func (m *model) checkDeleted(t *rapid.T, p map[netip.AddrPort]pool.Server) {
 	now, before := servers(p), servers(m.pool)
 	maps.DeleteFunc(before, func(addr netip.AddrPort, _ pool.Server) bool {
 		_, stays := now[addr]
-		return !stays && m.g.hosts[addr].saidDown
+		return !stays && (m.g.hosts[addr].saidDown || m.g.hosts[addr].ordered)
 	})
 	for addr := range m.deleted {
 		if _, in := p[addr]; in && !maps.Equal(now, before) && !m.causedBy(CauseOrdered) {

@@ -72,15 +72,13 @@ func (g *Guard) handleMissing(now time.Time, gone []*host, present []pool.Member
 	}
 	var by [CauseEmptied + 1][]*host
 	for _, h := range gone {
-		if addr, moved := at[h.key]; moved && h.key != "" {
-			g.remove(now, h, reasonMoved+addr.String())
-			continue
-		}
 		c := g.reason(h, why)
-		switch {
+		switch addr, moved := at[h.key]; {
 		case c == CauseOrdered:
 			h.ordered = true
 			g.remove(now, h, causeReason(c))
+		case moved && h.key != "":
+			g.remove(now, h, reasonMoved+addr.String())
 		case h.state == stateDamped:
 			g.remove(now, h, causeReason(c))
 		case h.state == stateListed || h.state == stateGrace || h.remembered():

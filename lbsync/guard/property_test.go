@@ -232,11 +232,15 @@ func (m *model) answer(t *rapid.T) {
 	addr := rapid.SampledFrom(m.asked).Draw(t, "host")
 	m.asked = slices.DeleteFunc(m.asked, func(a netip.AddrPort) bool { return a == addr })
 	alive := rapid.IntRange(0, 3).Draw(t, "alive") == 0
-	before := len(m.pool)
+	before := m.pool
 	m.g.Probed(m.now, addr, alive)
 	m.check(t, "answer")
-	if (alive || m.lost) && len(m.pool) < before {
-		t.Fatalf("an answer removed %v: alive %v, lost %v, %d entries", addr, alive, m.lost, len(m.entries))
+	for a := range before {
+		_, stays := m.pool[a]
+		givesWay := a != addr && m.g.hosts[a].saidDown // A held host that said down leaves once checks are obeyed again.
+		if !stays && (m.lost || alive && !givesWay) {
+			t.Fatalf("the answer of %v removed %v: alive %v, lost %v, %d entries", addr, a, alive, m.lost, len(m.entries))
+		}
 	}
 }
 
