@@ -100,6 +100,32 @@ func TestDrainedMachine(t *testing.T) {
 	})
 }
 
+// A host that is held with its last valid value can be drained, by an operator or by a hook.
+func TestDrainOfInvalidEntry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var registry lbtest.Registry
+		run, host := drained(t, &registry)
+		defer run()()
+		registry.Set("/a", "y", "10.0.0.2")
+		for _, mark := range []drain.Mark{{}, {By: "a hook", Deadline: time.Now().Add(time.Hour)}} {
+			for _, value := range []string{"", "{"} {
+				want := func(step string, v guard.Verdict) {
+					if h := host(); h.Verdict != v {
+						t.Errorf("%q, %s, %s: %+v, want %s", value, mark.Value(), step, h, v)
+					}
+				}
+				registry.Set("/a", "x", "10.0.0.1")
+				want("valid", guard.VerdictIn)
+				registry.Set("/a", "x", value)
+				want("invalid", guard.VerdictHeld)
+				registry.Set(drain.Dir, "a/x", mark.Value())
+				want("drained", guard.VerdictOut)
+				registry.Delete(drain.Dir, "a/x")
+			}
+		}
+	})
+}
+
 // A drain with an end is over in time, also if nobody removes its key: the registry gives it more time after a restart.
 func TestOperatorsDrainEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

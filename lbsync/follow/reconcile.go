@@ -123,13 +123,13 @@ func (s *Service) observe(ctx context.Context) {
 	s.duplicates = duplicates
 	s.noteRejectionsLocked(rejected)
 	s.guard.Observe(time.Now(), usable, func(key, instanceID string) guard.Cause {
-		if c, is := bad[key]; is {
-			return c
-		}
 		if m, is := markOf(key, instanceID); is && m.IsOrder() {
 			return guard.CauseOrdered
 		} else if is {
 			return guard.CauseDeleted // The machine's end was announced.
+		}
+		if c, is := bad[key]; is {
+			return c
 		}
 		return gone[key]
 	})
