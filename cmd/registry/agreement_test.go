@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"rollcall/internal/fleet/route"
@@ -33,6 +34,16 @@ func (f fleet) serves(path string, parts ...string) {
 	}
 }
 
+// wantAtDeadline is [fleet.want] for a wait that times out. Its clock stands still during requests, which a busy machine delays.
+func (f fleet) wantAtDeadline(line string, code int, parts ...string) {
+	f.t.Helper()
+	now := time.Now()
+	synctest.Test(f.t, func(t *testing.T) {
+		time.Sleep(time.Until(now))
+		fleet{t: t, url: f.url, transport: silentWatches{&http.Transport{DisableKeepAlives: true}}}.want(line, code, parts...)
+	})
+}
+
 func (f fleet) isDrained(name string) bool {
 	_, is, err := drain.Get(f.t.Context(), f.Client, name)
 	return is && err == nil
@@ -47,7 +58,7 @@ func TestUnreadableReportReleasesNoHost(t *testing.T) {
 	f.report("lb1", otherHost)
 	f.serves(page, safe)
 	f.put("lb2", 0, reports.Report{Version: 99, Prefix: "/frontends"})
-	f.want("applied /frontends/fe1 --gone --timeout 3s", exitUnknown, "its report cannot be read")
+	f.wantAtDeadline("applied /frontends/fe1 --gone --timeout 3s", exitUnknown, "its report cannot be read")
 	f.serves(page, "Do not stop it yet")
 	f.serves("/ui", "its report cannot be read")
 }
@@ -59,7 +70,7 @@ func TestOuterServiceKeepsAHost(t *testing.T) {
 	nodetest.Set(t, f.Client, drain.Key("/frontends/a/fe1"), "")
 	f.reportFor("/frontends/a", 0, "lb1")
 	f.report("lb2", "a/fe1 10.0.1.1:8080 drain 1 10.0.1.1:8080")
-	f.want("applied /frontends/a/fe1 --gone --timeout 1s", exitTimeout, "still 1 session")
+	f.wantAtDeadline("applied /frontends/a/fe1 --gone --timeout 1s", exitTimeout, "still 1 session")
 	f.serves("/ui/host?key=/frontends/a/fe1", "Do not stop it yet")
 }
 
@@ -196,7 +207,7 @@ func TestReportsElsewhere(t *testing.T) {
 	nodetest.Set(t, f.Client, member.Key(root), member.Text())
 	nodetest.Set(t, f.Client, reports.Dir(root, "/frontends")+"/lb9.1", report.Text())
 	f.serves("/ui", "lb9 haproxy.cfg")
-	f.want("drain fe1 --wait 1s --report "+root, exitTimeout, "lb9 haproxy.cfg: still 1 session")
+	f.wantAtDeadline("drain fe1 --wait 1s --report "+root, exitTimeout, "lb9 haproxy.cfg: still 1 session")
 	f.want("undrain fe1", 0)
 	if got := nodetest.Answer(t, http.MethodPost, f.url+"/v1/hosts/fe1/drain", "timeout=1s"); !strings.Contains(got, `"state":"timeout"`) || !strings.Contains(got, "lb9") {
 		t.Error(got)

@@ -148,19 +148,27 @@ func (g *golden) answer() {
 	}
 }
 
-// RoundTrip carries and counts the requests of a command. The load balancers have answered a change before the command learns that it is
-// made. A watch never fires, so that the number of requests does not depend on timing.
-func (g *golden) RoundTrip(r *http.Request) (*http.Response, error) {
+// silentWatches lets a command in a synctest bubble use a real node. A watch never fires: on the network, it would stop the bubble's clock,
+// and the number of requests would depend on timing.
+type silentWatches struct{ next http.RoundTripper }
+
+func (s silentWatches) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.URL.Query().Get("wait") == "true" {
 		<-r.Context().Done()
 		return nil, r.Context().Err()
 	}
+	return s.next.RoundTrip(r)
+}
+
+// RoundTrip carries and counts the requests of a command. The load balancers have answered a change before the command learns that it is
+// made.
+func (g *golden) RoundTrip(r *http.Request) (*http.Response, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.requests++
 	resp, err := g.network.RoundTrip(r)
 	if r.Method != http.MethodGet {
-		g.answer() //nolint:contextcheck // The load balancers do not depend on the command.
+		g.answer()
 	}
 	return resp, err
 }

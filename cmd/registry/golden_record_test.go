@@ -121,7 +121,7 @@ func (g *golden) run(lines ...string) {
 		if g.tokenFile != "" {
 			env.args = append(env.args, "--token-file", g.tokenFile)
 		}
-		env.transport, g.requests = g, 0
+		env.transport, g.requests = silentWatches{g}, 0
 		var got outcome
 		now := time.Now()
 		synctest.Test(g.t, func(t *testing.T) {
