@@ -151,7 +151,7 @@ func (o *Operator) awaitGone(ctx context.Context, targets []target, limit time.D
 	if err != nil {
 		return err
 	}
-	return o.await(ctx, keys, hoststate.Gone, deadline)
+	return o.await(ctx, keys, hoststate.Gone, deadline, limit)
 }
 
 // allEntries returns the keys that some targets drain. It fails for a machine without any.
@@ -170,11 +170,11 @@ func (o *Operator) allEntries(ctx context.Context, targets []target) (all []stri
 	return slices.Compact(all), nil
 }
 
-// await waits until the hosts of some keys meet a goal at all balancers.
-func (o *Operator) await(ctx context.Context, keys []string, goal hoststate.Goal, deadline time.Time) error {
+// await waits until the hosts of some keys meet a goal at all balancers. total is the whole time that ends at the deadline.
+func (o *Operator) await(ctx context.Context, keys []string, goal hoststate.Goal, deadline time.Time, total time.Duration) error {
 	var waiters []*wait.Host
 	for i, key := range keys {
-		w, err := wait.ForHost(o.Source, wait.Options{Key: key, Goal: goal, Progress: o.Progress})
+		w, err := wait.ForHost(o.Source, wait.Options{Key: key, Goal: goal, Total: total, Progress: o.Progress})
 		if err != nil {
 			return err
 		}

@@ -207,6 +207,18 @@ func TestDeployBesideMachine(t *testing.T) {
 	})
 }
 
+// A machine's wait has several parts, and its error names the time of all.
+func TestTimeoutNamesTheWholeWait(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, ctx := newNode(t), t.Context()
+		nodetest.Set(t, c, fe1, `{"addr":"`+addr1+`","state":"down"}`)
+		startBalancer(t, nil, c)
+		err := operator(c, "anna").Undrain(ctx, "fe1", maintenance.UndrainOptions{Wait: 20 * time.Second})
+		wantNoTurn(t, err, "within 20s")
+	})
+}
+
 func TestAddresses(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -173,7 +173,7 @@ func (o *Operator) awaitBack(ctx context.Context, targets []target, opts Undrain
 	if err != nil {
 		return err
 	}
-	return o.await(ctx, keys, hoststate.Ready, deadline)
+	return o.await(ctx, keys, hoststate.Ready, deadline, opts.Wait)
 }
 
 // keptOut says which drain keeps the host of a key out of service; empty for none.

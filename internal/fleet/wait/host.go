@@ -37,6 +37,8 @@ type Options struct {
 	ValueIsUnique bool
 	// Min is how many balancers have to report; there is always at least one.
 	Min int
+	// Total is the time that a timeout's error names, if this wait gets only a part of it.
+	Total time.Duration
 	// Progress gets a line for each balancer that meets the condition, and for each of which that is unknown. It may be nil.
 	Progress io.Writer
 }
@@ -48,6 +50,7 @@ type Host struct {
 	src           snapshot.Source
 	progress      io.Writer
 	valueIsUnique bool
+	total         time.Duration
 
 	// addrs are the addresses that the entry has had since the first read. willStop is true once the host was drained while it ran.
 	addrs    []netip.AddrPort
@@ -71,7 +74,7 @@ type Host struct {
 func ForHost(src snapshot.Source, o Options) (*Host, error) {
 	w := &Host{
 		condition: condition{key: path.Clean("/" + o.Key), goal: o.Goal, min: o.Min}, src: src, progress: cmp.Or(o.Progress, io.Discard),
-		valueIsUnique: o.ValueIsUnique, census: Census{}, answers: map[string]Answer{}, listed: map[string]bool{},
+		valueIsUnique: o.ValueIsUnique, total: o.Total, census: Census{}, answers: map[string]Answer{}, listed: map[string]bool{},
 	}
 	if len(snapshot.Above(w.condition.key)) == 0 {
 		return nil, fmt.Errorf("%s: not a key in a directory", o.Key)
@@ -103,7 +106,7 @@ func (w *Host) Wait(ctx context.Context, limit time.Duration) error {
 	if isMet || err != nil {
 		return err
 	}
-	return Timeout(w.unknown, w.condition.key, w.condition.wanted(), limit, cmp.Or(w.reasons, "no response from the registry"))
+	return Timeout(w.unknown, w.condition.key, w.condition.wanted(), cmp.Or(w.total, limit), cmp.Or(w.reasons, "no response from the registry"))
 }
 
 // WaitOrLast is [Host.Wait] that does not wait for balancers that have no other host. They go on sending it requests until it ends.
