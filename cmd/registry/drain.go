@@ -86,9 +86,11 @@ func newUndrainCommand(app *cli) *cobra.Command {
 		Use:        "undrain HOST",
 		SuggestFor: []string{"uncordon", "enable", "resume"},
 		Short:      "Put a drained host back into service",
-		Long: `Put a drained host back into service. A single drain ends, whoever made it. Of several, only
-your own without --min-healthy end, and the command fails and lists the rest. With --reason,
-only that drain ends; if others remain, the command succeeds without waiting.
+		Long: `Put a drained host back into service. If the host has one drain, that drain ends, whoever made it.
+
+If it has several, the command ends those that you have made without --min-healthy. If any
+remain, it lists them and fails. With --reason, it ends only the drain with that reason, and
+succeeds without waiting if others remain.
 
 A machine's name also stands for the drains of its hosts' keys, unless the machine has a drain
 of its own. With --all it ends both.`,

@@ -45,7 +45,8 @@ func newMachinesCommand(app *cli) *cobra.Command {
 var afterRevocation = map[pki.Role]string{
 	pki.Host:     "Its entries are deleted, and load balancers stop sending it requests.",
 	pki.Balancer: `It keeps its last hosts. Stop it, then run "registry balancers --forget NAME".`,
-	pki.Node:     "It still has the CA key and the gossip key: wipe its disk. If it was stolen, see docs/backup.md.",
+	pki.Node: `It still has the CA key and the gossip key: wipe its disk. If it was stolen, see docs/backup.md. ` +
+		`Unless a new node takes its name, run "registry members --forget NAME".`,
 }
 
 func newMachinesRevokeCommand(app *cli) *cobra.Command {
