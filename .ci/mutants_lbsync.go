@@ -4,6 +4,7 @@ package main
 
 // guardMutants break the rule for health checks.
 var guardMutants = []mutant{
+	{"guard: the only working host expires", "lbsync/guard/massexpiry.go", "return g.works(h) && ", "return false && "},
 	{"guard: TCP fails open by default", "lbsync/guard/rule.go",
 		"p.FailOpen == FailOpenDefault && !p.TCP && !b.Strict",
 		"p.FailOpen == FailOpenDefault && !b.Strict"},

@@ -118,6 +118,50 @@ func TestPresumedDeadHostReturns(t *testing.T) {
 	}
 }
 
+// A host whose agent has died keeps its requests if the others are known to be of no use, although they still have entries.
+func TestOnlyWorkingHostIsHeld(t *testing.T) {
+	for name, othersFail := range map[string]func(*run){
+		"they fail their checks": func(r *run) { r.failChecks(FailsNow, 2, 3) },
+		"they have never passed": func(r *run) { r.failChecks(FailsSinceStart, 2, 3) },
+		"one drains, and one is presumed dead": func(r *run) {
+			r.say(pool.Drain, 2)
+			r.failChecks(FailsToConnect, 3)
+			r.readLeases(6*time.Second, agentTTL)
+			r.failChecks(0)
+			r.wantHost(3, VerdictOut, "presumed dead")
+		},
+		"one drains, and one fails a probe": func(r *run) {
+			r.say(pool.Drain, 2)
+			r.pass(probeSoon)
+			r.decide()
+			r.answer(true, 1)
+			r.answer(false, 3)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRun(t, nil)
+			r.list(1, 2, 3)
+			othersFail(r)
+			r.lose(CauseExpired, 1)
+			r.wantHost(1, VerdictHeld, "no other host")
+			r.answer(false, 1)
+			r.wantHost(1, VerdictOut, reasonProbe)
+		})
+	}
+}
+
+func TestExpiredHostLeavesBesideFailingOnes(t *testing.T) {
+	for name, failing := range map[string][]int{"another one works": {2}, "it fails too": {1, 2, 3}} {
+		t.Run(name, func(t *testing.T) {
+			r := newRun(t, nil)
+			r.list(1, 2, 3)
+			r.failChecks(FailsToConnect, failing...)
+			r.lose(CauseExpired, 1)
+			r.wantHost(1, VerdictOut, "lease expired")
+		})
+	}
+}
+
 // A host whose heartbeats are 10 seconds apart is late each time. That is no flapping.
 func TestLateHeartbeatsAreNotDamped(t *testing.T) {
 	r := newRun(t, nil)

@@ -2,6 +2,7 @@ package guard
 
 import (
 	"math"
+	"slices"
 	"time"
 )
 
@@ -22,18 +23,33 @@ func (g *Guard) holdOrExpire(now time.Time, unknown, expired []*host) {
 	}
 }
 
-// expire removes a host whose lease has run out, or holds it when too many have expired. It also holds the last one that serves when all
-// others drain.
+// expire removes a host whose lease has run out, or holds it when too many have expired. It also holds one that the pool cannot do without.
 func (g *Guard) expire(now time.Time, h *host, reason string) {
 	if g.leaveIdle(h) {
 		return
 	}
-	expired, lastServing := g.loss.expired(now)+g.expiring, g.serving() == 1 && g.idle > 0
-	if expired < g.loss.budget(now) && g.serving() > g.policy.MinServers && !lastServing {
+	switch {
+	case g.loss.expired(now)+g.expiring >= g.loss.budget(now) || g.serving() <= g.policy.MinServers:
+		g.hold(now, h, stateExpired, reason+g.texts.overLimit)
+	case g.isNeeded(h):
+		g.hold(now, h, stateExpired, reason+g.texts.needed)
+	default:
 		g.leave(h, exit{kind: exitExpired, reason: reason})
-		return
 	}
-	g.hold(now, h, stateExpired, reason+g.texts.overLimit)
+}
+
+// isNeeded reports whether the pool has other hosts, and they all drain, are down, or fail while this one works. A pool without others is
+// left to [Policy].OnEmpty.
+func (g *Guard) isNeeded(h *host) bool {
+	if g.serving() == 1 {
+		return g.idle > 0
+	}
+	return g.works(h) && !slices.ContainsFunc(g.order, func(other *host) bool { return other != h && g.works(other) })
+}
+
+// works reports whether a host wants requests, and neither a check nor a probe has failed.
+func (g *Guard) works(h *host) bool {
+	return h.passing() && g.failure(h) == 0 && h.answer != AnswerDead
 }
 
 // hold begins a hold of a host in the pool.

@@ -47,11 +47,11 @@ func causeReason(c Cause) string {
 
 // texts are the sentences that depend on the policy alone.
 type texts struct {
-	remembered, rememberedUnlisted, unknown, overLimit string
-	grace, graceOver                                   string
-	overdue, tooFew                                    string
-	limit                                              string
-	openings                                           map[opening]string
+	remembered, rememberedUnlisted, unknown, overLimit, needed string
+	grace, graceOver                                           string
+	overdue, tooFew                                            string
+	limit                                                      string
+	openings                                                   map[opening]string
 }
 
 func newTexts(p Policy) texts {
@@ -74,6 +74,7 @@ func newTexts(p Policy) texts {
 		remembered:         "restored from the previous run; kept until the registry responds",
 		rememberedUnlisted: "restored from the previous run and not listed" + ends,
 		overLimit:          ", but the loss limit is reached (" + limit + ")" + ends,
+		needed:             ", but no other host works" + ends,
 		unknown:            "no longer listed, cause unknown" + ends,
 		grace:              reasonRejected + "; the last valid one is used for " + p.BadGrace.String(),
 		graceOver:          reasonRejected + " for " + p.BadGrace.String(),

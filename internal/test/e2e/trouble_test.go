@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/lbsync/applied"
+	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/reports"
 	"rollcall/registry/client"
@@ -42,6 +44,7 @@ var troubleCases = []troubleCase{
 	{name: "wrong_check", run: wrongCheck, route: "both_sides_fail"},
 	{name: "agents_restarted", run: agentsRestarted, route: "host_brings_route"},
 	{name: "agents_killed", run: agentsKilled, route: "target_fails_haproxys_check"},
+	{name: "agent_of_only_working_host_killed", run: agentOfOnlyWorkingHostKilled},
 	{name: "host_killed", run: hostKilled, route: "canary_fails"},
 	{name: "hosts_killed", run: hostsKilled, route: "canary_fails_haproxys_check"},
 	{name: "hosts_deployed", run: hostsDeployed, route: "canary_stops"},
@@ -174,6 +177,25 @@ func agentsKilled(t *testing.T, s *troubleSite) {
 	for _, h := range s.hosts {
 		noError(t, h.Agent.Start())
 	}
+}
+
+// The only host that passes HAProxy's check keeps its requests without an entry, although the others still have theirs.
+func agentOfOnlyWorkingHostKilled(t *testing.T, s *troubleSite) {
+	t.Helper()
+	working, failing := s.hosts[0], s.hosts[1:]
+	for _, h := range failing {
+		h.unready.Store(true)
+	}
+	pollSlowly(t, troublePatience, "the others are reported as failing", func() bool {
+		all, _ := applied.Reports(t.Context(), s.Client, config.DefaultReport, s.Prefix(s.Services[0]), time.Time{}) // The next poll tries again.
+		return len(all) == 1 && len(all[0].Failing) == len(failing)
+	})
+	s.endAgents(t, syscall.SIGKILL, working)
+	s.awaitEntry(t, working, "")
+	time.Sleep(troubleHold + time.Second) // This is the trouble.
+	s.awaitVisits(t, working)
+	s.setUnready(false)
+	noError(t, working.Agent.Start())
 }
 
 // A host that dies comes back, at the same port or another one.
