@@ -49,7 +49,7 @@ func TestQuickstart(t *testing.T) {
 	q.replacesFirstNode()
 	q.repeats(joins)
 	q.revokes()
-	q.purges()
+	q.uninstalls()
 }
 
 const webServer = `rm -f /etc/nginx/sites-enabled/default
@@ -194,11 +194,23 @@ func (q *quickstart) revokes() {
 	q.t.Log(q.do("vm3", "registry machines; registry token list"))
 }
 
-// purges removes the package from a machine with two roles. No key is left.
-func (q *quickstart) purges() {
+// uninstalls purges the package in the order of install.md. No key is left on a machine with two roles, and HAProxy restarts with its hosts and routes.
+func (q *quickstart) uninstalls() {
 	q.t.Helper()
-	if got := q.do("vm3", "dpkg -P rollcall >&2; find /etc/rollcall /var/lib/rollcall /var/lib/private -type f 2>/dev/null || true"); got != "" {
+	purge := docBlock{where: "uninstall", text: "dpkg -P rollcall"}
+	q.runBlock(purge, "vm6")
+	q.do("vm2", "registry balancers --forget $(registry balancers --json | jq -r '.[].id')")
+	q.runBlock(purge, "vm3", "vm4", "vm5")
+	q.runBlock(purge, "vm1", "vm2")
+	if got := q.do("vm3", "find /etc/rollcall /var/lib/rollcall /var/lib/private -type f 2>/dev/null || true"); got != "" {
 		q.t.Errorf("left after a purge:\n%s", got)
+	}
+	q.do("vm6", "systemctl restart haproxy")
+	if got := q.do("vm2", "curl -s 'http://10.0.0.6/?[1-6]' | sort -u"); got != "hello from vm3\nhello from vm4\nhello from vm5\n" {
+		q.t.Errorf("without Rollcall, visitors get %q", got)
+	}
+	if got := q.do("vm2", "curl -s -H 'Host: api.example.com' 'http://10.0.0.6/?[1-6]' | sort -u"); got != "hello from vm4\n" {
+		q.t.Errorf("without Rollcall, visitors of the route get %q", got)
 	}
 }
 
