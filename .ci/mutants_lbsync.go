@@ -65,6 +65,7 @@ var waitMutants = []mutant{
 	{"waits: open requests do not count", "internal/fleet/hoststate/balancer.go",
 		"if line.Sessions == 0 {",
 		"if true {"},
+	{"waits: any mark proves a report's age", "internal/fleet/wait/hostevidence.go", "slices.Contains(w.ownMarks, s.Mark.ID)", "true"},
 	{"waits: no question is asked", "internal/fleet/wait/hostevidence.go",
 		"(q.refused || !w.needsQuestion(s))",
 		"(true || !w.needsQuestion(s))"},

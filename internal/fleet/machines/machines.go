@@ -127,12 +127,18 @@ func (m *Machines) Drain(ctx context.Context, id string, d Departure) (users str
 	if err != nil {
 		return "", err
 	}
-	return m.Resume(ctx, id, drain.Parse(resp.Node.Value))
+	mark = drain.Parse(resp.Node.Value)
+	return m.depart(ctx, id, mark, []string{mark.ID})
 }
 
 // Resume does what is left of the departure that a mark describes, whoever has begun it, as [Machines.Drain] does. A machine that is back
 // meanwhile stays.
 func (m *Machines) Resume(ctx context.Context, id string, mark drain.Mark) (users string, err error) {
+	return m.depart(ctx, id, mark, nil)
+}
+
+// depart releases all entries of a machine. For ownMarks, see [wait.Options].
+func (m *Machines) depart(ctx context.Context, id string, mark drain.Mark, ownMarks []string) (users string, err error) {
 	entries, err := m.entries(ctx, id, maybeHost, 0)
 	if err != nil {
 		return "", err
@@ -141,7 +147,7 @@ func (m *Machines) Resume(ctx context.Context, id string, mark drain.Mark) (user
 	group, running := errgroup.WithContext(ctx)
 	for i, entry := range entries {
 		group.Go(func() (err error) {
-			left[i], err = m.release(running, id, entry.Key, mark)
+			left[i], err = m.release(running, id, entry.Key, mark, ownMarks)
 			return err
 		})
 	}
@@ -191,9 +197,9 @@ func (m *Machines) Departures(ctx context.Context, dir string) (map[string]drain
 }
 
 // release waits until no balancer uses an entry, or until the deadline, and removes it.
-func (m *Machines) release(ctx context.Context, id, key string, mark drain.Mark) (users string, err error) {
+func (m *Machines) release(ctx context.Context, id, key string, mark drain.Mark, ownMarks []string) (users string, err error) {
 	deadline := mark.Deadline
-	waiter, err := wait.ForHost(m.Source(), wait.Options{Key: key, Goal: hoststate.Gone})
+	waiter, err := wait.ForHost(m.Source(), wait.Options{Key: key, Goal: hoststate.Gone, OwnMarks: ownMarks})
 	if err != nil {
 		return "", m.remove(ctx, id, key, deadline) // Balancers follow directories, and it is in none.
 	}

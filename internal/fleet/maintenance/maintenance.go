@@ -87,6 +87,7 @@ func (o *Operator) Drain(ctx context.Context, name string, opts DrainOptions) er
 		return (&turn{Operator: o, targets: targets, opts: opts}).run(ctx)
 	}
 	o.warnIfLast(ctx, targets)
+	var written []*client.Response
 	for _, t := range targets {
 		resp, err := Add(ctx, o.Client, string(t), opts.Mark, opts.For)
 		if err == nil {
@@ -95,8 +96,9 @@ func (o *Operator) Drain(ctx context.Context, name string, opts DrainOptions) er
 		if err != nil {
 			return err
 		}
+		written = append(written, resp)
 	}
-	return o.awaitGone(ctx, targets, opts.Wait)
+	return o.awaitGone(ctx, targets, written, opts.Wait)
 }
 
 // warnIfLast warns of the services that need the hosts of some targets. Not all who may drain may list, and any other error comes again.
@@ -142,7 +144,8 @@ func (o *Operator) checkRegistered(ctx context.Context, t target, waits bool) er
 	return nil
 }
 
-func (o *Operator) awaitGone(ctx context.Context, targets []target, limit time.Duration) error {
+// awaitGone waits until no balancer uses the hosts of some targets. written are the answers to the writes of their marks.
+func (o *Operator) awaitGone(ctx context.Context, targets []target, written []*client.Response, limit time.Duration) error {
 	if limit <= 0 {
 		return nil
 	}
@@ -151,7 +154,13 @@ func (o *Operator) awaitGone(ctx context.Context, targets []target, limit time.D
 	if err != nil {
 		return err
 	}
-	return o.await(ctx, keys, hoststate.Gone, deadline, limit)
+	opts := wait.Options{Goal: hoststate.Gone, Total: limit}
+	for _, resp := range written {
+		if resp.Node != nil {
+			opts.OwnMarks = append(opts.OwnMarks, drain.Parse(resp.Node.Value).ID)
+		}
+	}
+	return o.await(ctx, keys, opts, deadline)
 }
 
 // allEntries returns the keys that some targets drain. It fails for a machine without any.
@@ -170,11 +179,12 @@ func (o *Operator) allEntries(ctx context.Context, targets []target) (all []stri
 	return slices.Compact(all), nil
 }
 
-// await waits until the hosts of some keys meet a goal at all balancers. total is the whole time that ends at the deadline.
-func (o *Operator) await(ctx context.Context, keys []string, goal hoststate.Goal, deadline time.Time, total time.Duration) error {
+// await waits until the hosts of some keys meet a goal at all balancers.
+func (o *Operator) await(ctx context.Context, keys []string, opts wait.Options, deadline time.Time) error {
 	var waiters []*wait.Host
 	for i, key := range keys {
-		w, err := wait.ForHost(o.Source, wait.Options{Key: key, Goal: goal, Total: total, Progress: o.Progress})
+		opts.Key, opts.Progress = key, o.Progress
+		w, err := wait.ForHost(o.Source, opts)
 		if err != nil {
 			return err
 		}

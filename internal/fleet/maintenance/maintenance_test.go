@@ -207,6 +207,19 @@ func TestDeployBesideMachine(t *testing.T) {
 	})
 }
 
+// The report of a balancer that is cut off confirms an earlier drain of the key. It says nothing of a new drain of the machine.
+func TestMachinesDrainNeedsItsOwnConfirmation(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, ctx := newNode(t), t.Context()
+		anna := operator(c, "anna")
+		must(t, anna.Drain(ctx, fe1, because("earlier")))
+		earlier := wantMark(t, c, fe1, "earlier")
+		startBalancer(t, func(r *reports.Report) { r.Confirmed = []string{earlier.ID} }, c)
+		wantNoTurn(t, anna.Drain(ctx, "fe1", maintenance.DrainOptions{Wait: 5 * time.Second}), "has not confirmed")
+	})
+}
+
 // A machine's wait has several parts, and its error names the time of all.
 func TestTimeoutNamesTheWholeWait(t *testing.T) {
 	t.Parallel()

@@ -63,7 +63,11 @@ func (t *turn) run(ctx context.Context) error {
 	t.opts.Mark.Run = drain.NewID()
 	err := t.awaitTurn(ctx)
 	if err == nil {
-		err = t.awaitGone(ctx, t.targets, t.opts.Wait)
+		var written []*client.Response
+		for _, taken := range t.taken {
+			written = append(written, taken.resp)
+		}
+		err = t.awaitGone(ctx, t.targets, written, t.opts.Wait)
 	}
 	if err == nil {
 		err = t.extend(ctx)

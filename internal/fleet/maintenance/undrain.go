@@ -11,6 +11,7 @@ import (
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/fleet/wait"
 	"rollcall/internal/security/enroll"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/pool"
@@ -173,7 +174,7 @@ func (o *Operator) awaitBack(ctx context.Context, targets []target, opts Undrain
 	if err != nil {
 		return err
 	}
-	return o.await(ctx, keys, hoststate.Ready, deadline, opts.Wait)
+	return o.await(ctx, keys, wait.Options{Goal: hoststate.Ready, Total: opts.Wait}, deadline)
 }
 
 // keptOut says which drain keeps the host of a key out of service; empty for none.

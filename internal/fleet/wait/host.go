@@ -35,6 +35,8 @@ type Options struct {
 	// ValueIsUnique says that the entry gets a value that it never had before, and is removed after that at the earliest. Then the wait
 	// seldom has to write to the registry.
 	ValueIsUnique bool
+	// OwnMarks are the ids of the drain marks that the caller has just written. A report that confirms one needs no question.
+	OwnMarks []string
 	// Min is how many balancers have to report; there is always at least one.
 	Min int
 	// Total is the time that a timeout's error names, if this wait gets only a part of it.
@@ -50,6 +52,7 @@ type Host struct {
 	src           snapshot.Source
 	progress      io.Writer
 	valueIsUnique bool
+	ownMarks      []string
 	total         time.Duration
 
 	// addrs are the addresses that the entry has had since the first read. willStop is true once the host was drained while it ran.
@@ -74,7 +77,8 @@ type Host struct {
 func ForHost(src snapshot.Source, o Options) (*Host, error) {
 	w := &Host{
 		condition: condition{key: path.Clean("/" + o.Key), goal: o.Goal, min: o.Min}, src: src, progress: cmp.Or(o.Progress, io.Discard),
-		valueIsUnique: o.ValueIsUnique, total: o.Total, census: Census{}, answers: map[string]Answer{}, listed: map[string]bool{},
+		valueIsUnique: o.ValueIsUnique, ownMarks: o.OwnMarks, total: o.Total,
+		census: Census{}, answers: map[string]Answer{}, listed: map[string]bool{},
 	}
 	if len(snapshot.Above(w.condition.key)) == 0 {
 		return nil, fmt.Errorf("%s: not a key in a directory", o.Key)

@@ -151,7 +151,7 @@ func TestEarlierReportIsNoAnswer(t *testing.T) {
 		lines     []string
 		questions int
 	}{
-		"drained again": {(*site).drain, applied.Options{Gone: true}, []string{idle}, 0},
+		"drained again": {(*site).drain, applied.Options{Gone: true}, []string{idle}, 1},
 		"undrained":     {func(s *site) { s.remove(drain.Key(key)) }, applied.Options{Healthy: true}, []string{up}, 1},
 		"removed":       {func(s *site) { s.remove(key) }, applied.Options{Gone: true}, nil, 1},
 	} {
@@ -169,6 +169,18 @@ func TestEarlierReportIsNoAnswer(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A node that is cut off from the load balancer still has a drain and its confirmation, although the drain may have ended elsewhere.
+func TestConfirmationOfAnEarlierDrainIsNoAnswer(t *testing.T) {
+	t.Parallel()
+	inSite(t, func(s *site) {
+		s.drain()
+		s.report(idle)
+		result := s.wait(applied.Options{Gone: true})
+		s.want(result(), "", "")
+		s.want(result(), "unknown", "has not confirmed")
+	})
 }
 
 func TestSilentMember(t *testing.T) {
@@ -262,6 +274,7 @@ func TestAddressUnderAnotherKey(t *testing.T) {
 			s.set(key, entry)
 			s.set("/web/old", value)
 			s.drain()
+			s.report(up)
 			result := s.wait(applied.Options{Gone: true})
 			synctest.Wait()
 			s.report("old 10.0.1.1:80 up 0 " + value)

@@ -12,8 +12,9 @@ import (
 	"rollcall/registry/client"
 )
 
-// A report counts only if it is younger than the change. It proves that by naming the id of the host's drain mark, by the hash of a value
-// that was never there before, or by naming the id of a question, see [drain.Question].
+// A report counts only if it is younger than the change. It proves that by naming the id of a drain mark that the caller has written, by
+// the hash of a value that was never there before, or by naming the id of a question, see [drain.Question]. Any other mark proves nothing: a
+// node that is cut off keeps it, and its confirmations, after the drain has ended elsewhere.
 
 // reportLag is how old a report is taken to be at most where nothing proves its age: with an older lbsync, or without the right to ask.
 const reportLag = rereadPeriod
@@ -67,8 +68,9 @@ func (w *Host) needsQuestion(s observation) bool {
 	if w.condition.missing(s) != "" {
 		return false
 	}
+	markWillDo := s.Mark.ID != "" && (w.valueIsUnique || slices.Contains(w.ownMarks, s.Mark.ID))
 	return slices.ContainsFunc(s.Balancers, func(b hoststate.Balancer) bool {
-		hasID := s.Mark.ID != "" || w.valueIsUnique && (s.Exists || w.answers[idOf(&b)].IsMet)
+		hasID := markWillDo || w.valueIsUnique && (s.Exists || w.answers[idOf(&b)].IsMet)
 		return b.Member != "" && (!w.condition.goal.IsDeparture() || !hasID || w.mayBeOlder(s, &b))
 	})
 }
