@@ -35,6 +35,7 @@ type site struct {
 	*client.Client
 	t        *testing.T
 	readOnly atomic.Bool // refuses questions
+	full     atomic.Bool // has no room for questions
 	down     atomic.Bool // refuses all but watches
 }
 
@@ -49,6 +50,10 @@ func inSite(t *testing.T, test func(*site)) {
 			}
 			if s.readOnly.Load() && strings.Contains(r.URL.Path, "~") {
 				httpapi.Unauthorized(w, errors.New("no rule"), 0)
+				return
+			}
+			if s.full.Load() && strings.Contains(r.URL.Path, "~") {
+				http.Error(w, `{"errorCode":120,"message":"Limit reached"}`, http.StatusForbidden)
 				return
 			}
 			api.ServeHTTP(w, r)
@@ -234,6 +239,16 @@ func TestWaitWithoutTheRightToAsk(t *testing.T) {
 		s.want(result(), "", "")
 		s.report(idle)
 		s.want(result(), "met", "")
+	})
+}
+
+func TestDrainedHostIsGoneInAFullStore(t *testing.T) {
+	t.Parallel()
+	inSite(t, func(s *site) {
+		s.drain()
+		s.report(idle)
+		s.full.Store(true)
+		s.want(s.wait(applied.Options{Gone: true})(), "met", "")
 	})
 }
 

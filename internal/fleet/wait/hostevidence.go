@@ -54,7 +54,7 @@ func (w *Host) ask(ctx context.Context, s observation) (id string, err error) {
 		case err == nil, client.IsOutcomeUnknown(err) && ctx.Err() == nil:
 		case client.IsUnavailable(err) || ctx.Err() != nil:
 			return "", err
-		case snapshot.IsDenied(err):
+		case snapshot.IsDenied(err), s.Mark.ID != "": // With a mark, a full store must not fail the wait.
 			*q = question{refused: true}
 			return "", nil
 		default:
@@ -68,7 +68,7 @@ func (w *Host) needsQuestion(s observation) bool {
 	if w.condition.missing(s) != "" {
 		return false
 	}
-	markWillDo := s.Mark.ID != "" && (w.valueIsUnique || slices.Contains(w.ownMarks, s.Mark.ID))
+	markWillDo := s.Mark.ID != "" && (w.valueIsUnique || slices.Contains(w.ownMarks, s.Mark.ID)) // A unique value has its own proof.
 	return slices.ContainsFunc(s.Balancers, func(b hoststate.Balancer) bool {
 		hasID := markWillDo || w.valueIsUnique && (s.Exists || w.answers[idOf(&b)].IsMet)
 		return b.Member != "" && (!w.condition.goal.IsDeparture() || !hasID || w.mayBeOlder(s, &b))

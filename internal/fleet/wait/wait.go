@@ -2,7 +2,8 @@
 // and remembers those that vanish. A caller supplies the condition; that for a host is [Host].
 //
 // A wait ends on evidence from every load balancer, never on silence or elapsed time. Drains and agents' departures carry an id, which
-// lbsync repeats in its report once it has applied them. Other waits for a host write a short-lived key with an id, /_drain/SERVICE/~ID.
+// lbsync repeats in its report once it has applied them. The command that has made one waits for that id. Other waits for a host write
+// a short-lived key with an id, /_drain/SERVICE/~ID.
 package wait
 
 import (
