@@ -4,6 +4,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -144,6 +145,9 @@ func TestOnlyWorkingHostIsHeld(t *testing.T) {
 			othersFail(r)
 			r.lose(CauseExpired, 1)
 			r.wantHost(1, VerdictHeld, "no other host")
+			if got := r.decide().Preserving; !strings.HasPrefix(got, "1 of 3: leases expired while no other host worked") {
+				t.Errorf("preserving %q", got)
+			}
 			r.answer(false, 1)
 			r.wantHost(1, VerdictOut, reasonProbe)
 		})

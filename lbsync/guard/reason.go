@@ -45,6 +45,9 @@ func causeReason(c Cause) string {
 	}
 }
 
+// reasonNeeded continues the reason of a host that is held although the loss limit would let it go.
+const reasonNeeded = ", and no other host worked then"
+
 // texts are the sentences that depend on the policy alone.
 type texts struct {
 	remembered, rememberedUnlisted, unknown, overLimit, needed string
@@ -74,7 +77,7 @@ func newTexts(p Policy) texts {
 		remembered:         "restored from the previous run; kept until the registry responds",
 		rememberedUnlisted: "restored from the previous run and not listed" + ends,
 		overLimit:          ", but the loss limit is reached (" + limit + ")" + ends,
-		needed:             ", but no other host works" + ends,
+		needed:             reasonNeeded + ends,
 		unknown:            "no longer listed, cause unknown" + ends,
 		grace:              reasonRejected + "; the last valid one is used for " + p.BadGrace.String(),
 		graceOver:          reasonRejected + " for " + p.BadGrace.String(),
@@ -113,12 +116,19 @@ func (g *Guard) preserving() string {
 	if g.view == 0 {
 		unknown = "restored from the previous run"
 	}
+	needed := 0
+	for _, h := range g.order {
+		if h.state == stateExpired && strings.Contains(h.reason, reasonNeeded) {
+			needed++
+		}
+	}
 	var parts []string
 	for _, p := range []struct {
 		n    int
 		text string
 	}{
-		{n[stateExpired], "leases expired beyond the loss limit (" + g.texts.limit + ")"},
+		{n[stateExpired] - needed, "leases expired beyond the loss limit (" + g.texts.limit + ")"},
+		{needed, "leases expired while no other host worked"},
 		{n[stateUnknown], unknown},
 		{n[stateGrace], "invalid values"},
 		{n[stateLast], "last remaining hosts, no others are listed"},
