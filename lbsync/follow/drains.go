@@ -90,7 +90,7 @@ func (d *drains) run(ctx context.Context) {
 func (d *drains) watch(ctx context.Context, index uint64) error {
 	pause := d.timing.NextListing()
 	l, isLedger := d.source.(*ledger)
-	if isLedger && l.hasUnreadHistory() {
+	if isLedger && l.isUnsettled() {
 		pause = min(pause, historyPause)
 	}
 	ctx, cancel := context.WithTimeout(ctx, pause)

@@ -28,6 +28,9 @@ type ledger struct {
 	record      record
 	historyFrom uint64 // the index from which the history is still to be read; 0 for none
 	warned      bool   // whether the log says that a node is outdated
+	// The node counts as outdated until doubtEnds, see [ledger.doubts]. isInDoubt is true if it did at the latest listing.
+	doubtEnds time.Time
+	isInDoubt bool
 }
 
 const (
@@ -72,6 +75,9 @@ func (l *ledger) List(ctx context.Context, dir string) (Listing, error) {
 	if err != nil {
 		return Listing{}, err
 	}
+	if l.doubts(found.index) && found.outdated == 0 {
+		found.outdated = 1 // It has run since before any change.
+	}
 	listed, index := l.factsOf(found), found.index
 	listing := Listing{Index: index, Entries: make([]pool.Entry, 0, len(listed))}
 	for key, f := range listed {
@@ -103,6 +109,23 @@ func (l *ledger) List(ctx context.Context, dir string) (Listing, error) {
 	return listing, nil
 }
 
+// doubts reports whether the node of an index counts as outdated although it does not say so. One that is cut off notices that only after
+// some seconds, so it may lack what the previous node has said in that time.
+func (l *ledger) doubts(index uint64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.dir == drain.Dir && !isSameNode(l.record.Index, index) {
+		var latest moment
+		for _, f := range l.record.Facts {
+			latest = max(latest, f.At)
+		}
+		age := time.Duration(momentOf(index)-min(latest, momentOf(index))) * time.Millisecond
+		l.doubtEnds = time.Now().Add(unnoticedLag - age)
+	}
+	l.isInDoubt = time.Now().Before(l.doubtEnds)
+	return l.isInDoubt
+}
+
 // isQuestion reports whether a key is that of a wait. It has no fact: it lasts for seconds, and an old one undoes nothing.
 func (l *ledger) isQuestion(key string) bool {
 	if l.dir == drain.Dir {
@@ -121,10 +144,11 @@ func (l *ledger) needsListing() bool {
 	return isSlow || l.warned
 }
 
-func (l *ledger) hasUnreadHistory() bool {
+// isUnsettled reports whether a later listing may say more without any event: the history is not read to its end, or a doubt ends.
+func (l *ledger) isUnsettled() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.historyFrom != 0
+	return l.historyFrom != 0 || l.warned && l.isInDoubt
 }
 
 // factsOf returns what a listing says. A node that starts gives its leases new indexes, which say nothing of their age.

@@ -163,6 +163,35 @@ func TestOutdatedNodeUndoesNothing(t *testing.T) {
 	}
 }
 
+// The second node was cut off a moment ago. It has missed a drain and an undrain, and does not know yet that it is outdated.
+func TestNodeThatWasJustCutOffUndoesNoDrain(t *testing.T) {
+	t.Parallel()
+	for _, then := range []string{"continues", "restarts"} {
+		t.Run(then, func(t *testing.T) {
+			t.Parallel()
+			n := newTwoNodes(t, false)
+			n.set("_drain/web/h0", "x", n.first, n.second)
+			n.set("_drain/web/h1", "x", n.first, n.second)
+			f, stop := n.follow(nil)
+			n.want(f, "h0 h1")
+			n.set("_drain/web/h1", "", n.first)
+			n.set("_drain/web/h2", "x", n.first)
+			n.want(f, "h0 h2")
+
+			if then == "restarts" {
+				stop()
+			}
+			n.set("_drain/web/h0", "", n.second) // These are real changes.
+			n.set("_drain/web/h3", "x", n.second)
+			nodetest.WantSoon(t, n.stopFirst)
+			if then == "restarts" {
+				f, _ = n.follow(nil)
+			}
+			n.want(f, "h2 h3")
+		})
+	}
+}
+
 // A slowHistory is a node that is outdated since an index, and that answers no watch before some time.
 type slowHistory struct {
 	http.RoundTripper
