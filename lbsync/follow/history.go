@@ -70,13 +70,16 @@ func historyFromAny(ctx context.Context, source Source, prefix string, missing m
 }
 
 // historyStarts returns the indexes from which to read the history of the node that upTo is from, the best first. If after is from
-// another node, its time counts.
-func historyStarts(after, upTo uint64) []uint64 {
+// another node, its time counts, and that node may have lagged. A node that has just started accepts only the later indexes.
+func historyStarts(after, upTo uint64) (starts []uint64) {
 	if isSameNode(after, upTo) || min(after, upTo) < indexesPerNode {
 		return []uint64{after}
 	}
 	known := min(momentOf(after), momentOf(upTo))
-	return []uint64{known.before(unnoticedLag).indexAt(upTo), known.indexAt(upTo)}
+	for lag := unnoticedLag; lag >= time.Second/2; lag /= 2 {
+		starts = append(starts, known.before(lag).indexAt(upTo))
+	}
+	return append(starts, known.indexAt(upTo))
 }
 
 // readHistory returns the changes from one index to another of the same node, as far as it gets.

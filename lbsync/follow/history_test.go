@@ -15,10 +15,14 @@ import (
 type slowSource struct {
 	Source
 	changes []Change
-	end     error // what follows the last change; nil means silence
+	end     error  // what follows the last change; nil means silence
+	start   uint64 // where the history begins
 }
 
 func (s slowSource) Next(ctx context.Context, _ string, after uint64) (Change, error) {
+	if after < s.start {
+		return Change{}, ErrLostPlace
+	}
 	var found <-chan time.Time
 	next := slices.IndexFunc(s.changes, func(c Change) bool { return c.Index > after })
 	if next >= 0 {
@@ -56,6 +60,20 @@ func TestHistoryHasTheLatestRemoval(t *testing.T) {
 			got, _ := history(t.Context(), slowSource{changes: want}, "/web", map[string]bool{"a/h": true}, atFirst, atSecond+100)
 			if !slices.Equal(got, want) {
 				t.Errorf("%s: got %v, want %v", name, got, want)
+			}
+		})
+	}
+}
+
+// The second node started less than unnoticedLag ago. It still knows the deletion that the first one has missed.
+func TestHistoryOfAYoungNode(t *testing.T) {
+	t.Parallel()
+	for _, age := range []uint64{19_000, 3000, 1000} {
+		synctest.Test(t, func(t *testing.T) {
+			want := []Change{changeAt(ChangeDeleted, "a/h", atSecond-age/2)}
+			got, _ := history(t.Context(), slowSource{changes: want, start: atSecond - age}, "/web", map[string]bool{"a/h": true}, atFirst, atSecond+100)
+			if !slices.Equal(got, want) {
+				t.Errorf("%d ms after its start: got %v, want %v", age, got, want)
 			}
 		})
 	}
