@@ -320,6 +320,7 @@ func (n *nodeRole) start(ctx context.Context) error {
 		return err
 	}
 	c.Close()
+	n.awaitOthers(ctx, view.Nodes[1:])
 	n.say("Node %s is running at %s. Nodes in the cluster: %d.", n.Name, view.Nodes[0].URLs[0], len(view.Nodes))
 	if n.joined == nil {
 		n.say("Hosts and load balancers that have already joined learn of it within a minute.")

@@ -12,8 +12,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
+	"rollcall/internal/base/sleep"
 	"rollcall/internal/base/smallfile"
 	"rollcall/internal/security/enroll"
 	"rollcall/registry/client"
@@ -200,6 +202,37 @@ func (m *machine) startNode(ctx context.Context, others int) (view *enroll.Answe
 		m.say("%s has other credentials. For the administrator's, add to commands:%s", m.etc("client.yaml"), flags)
 	}
 	return view, c, nil
+}
+
+// gossipTime is how long the other nodes get to hear of one that has started.
+const gossipTime = 3 * time.Second
+
+// awaitOthers waits until other nodes list this one as alive, so that a script's next command there does not find it missing. A node that
+// does not answer is no fault of this one.
+func (m *machine) awaitOthers(ctx context.Context, others []enroll.Member) {
+	var group sync.WaitGroup
+	defer group.Wait()
+	for _, other := range others {
+		group.Go(func() {
+			if c, err := m.client(other.URLs); err == nil {
+				defer c.Close()
+				awaitListed(ctx, c, m.Name)
+			}
+		})
+	}
+}
+
+// awaitListed returns when a node lists another one as alive, when it fails to answer, or after gossipTime.
+func awaitListed(ctx context.Context, c *client.Client, name string) {
+	ctx, cancel := context.WithTimeout(ctx, gossipTime)
+	defer cancel()
+	isAlive := func(m client.Member) bool { return m.Name == name && m.MissingSince.IsZero() }
+	for {
+		cluster, err := c.Members(ctx)
+		if err != nil || slices.ContainsFunc(cluster.Members, isAlive) || !sleep.For(ctx, 50*time.Millisecond) {
+			return
+		}
+	}
 }
 
 // askSelf checks in at this node, whose URLs the cluster knows.
