@@ -15,7 +15,6 @@ import (
 	"sync"
 	"time"
 
-	"rollcall/internal/base/sleep"
 	"rollcall/internal/base/smallfile"
 	"rollcall/internal/security/enroll"
 	"rollcall/registry/client"
@@ -227,12 +226,12 @@ func awaitListed(ctx context.Context, c *client.Client, name string) {
 	ctx, cancel := context.WithTimeout(ctx, gossipTime)
 	defer cancel()
 	isAlive := func(m client.Member) bool { return m.Name == name && m.MissingSince.IsZero() }
-	for {
-		cluster, err := c.Members(ctx)
-		if err != nil || slices.ContainsFunc(cluster.Members, isAlive) || !sleep.For(ctx, 50*time.Millisecond) {
-			return
+	_ = await(ctx, gossipTime, func() error { // The join has succeeded either way.
+		if cluster, err := c.Members(ctx); err == nil && !slices.ContainsFunc(cluster.Members, isAlive) {
+			return errors.New("not listed yet")
 		}
-	}
+		return nil
+	})
 }
 
 // askSelf checks in at this node, whose URLs the cluster knows.

@@ -13,8 +13,9 @@ import (
 )
 
 // A report counts only if it is younger than the change. It proves that by naming the id of a drain mark that the caller has written, by
-// the hash of a value that was never there before, or by naming the id of a question, see [drain.Question]. Any other mark proves nothing: a
-// node that is cut off keeps it, and its confirmations, after the drain has ended elsewhere.
+// the hash of a value that was never there before, or by naming the id of a question, see [drain.Question]. Any other mark proves little: a
+// node that is cut off keeps it, and its confirmations, after the drain has ended elsewhere. It has to do for an agent, and if the registry
+// refuses the question.
 
 // reportLag is how old a report is taken to be at most where nothing proves its age: with an older lbsync, or without the right to ask.
 const reportLag = rereadPeriod
