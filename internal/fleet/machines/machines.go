@@ -96,8 +96,8 @@ type Departure struct {
 }
 
 // Drain takes a machine out of service: balancers send it no new requests, and when none uses it any more, or when the time is over, its
-// entries are removed. The result says which balancers may still use it. A machine without entries leaves at once. Each call does what is
-// left to do, also beside others. After an error the machine stays drained, and the next call goes on, until the same deadline.
+// entries are removed. The result says which balancers may still use it. Each call does what is left to do, also beside others. After an
+// error the machine stays drained, and the next call goes on, until the same deadline.
 func (m *Machines) Drain(ctx context.Context, id string, d Departure) (users string, err error) {
 	deadline := time.Now().Add(d.Timeout)
 	mark, drained, err := drain.Get(ctx, m.Client, id)
@@ -139,26 +139,23 @@ func (m *Machines) Resume(ctx context.Context, id string, mark drain.Mark) (user
 
 // depart releases all entries of a machine. For ownMarks, see [wait.Options].
 func (m *Machines) depart(ctx context.Context, id string, mark drain.Mark, ownMarks []string) (users string, err error) {
+	var unconfirmed string
 	entries, err := m.entries(ctx, id, maybeHost, 0)
+	if err == nil && len(entries) == 0 {
+		entries, unconfirmed, err = m.findUnregistered(ctx, id, mark)
+	}
 	if err != nil {
 		return "", err
 	}
-	left := make([]string, len(entries))
-	group, running := errgroup.WithContext(ctx)
-	for i, entry := range entries {
-		group.Go(func() (err error) {
-			left[i], err = m.release(running, id, entry.Key, mark, ownMarks)
-			return err
-		})
-	}
-	if err := group.Wait(); err != nil {
+	if users, err = m.releaseAll(ctx, id, entries, mark, ownMarks); err != nil {
 		return "", err
 	}
+	users = cmp.Or(users, unconfirmed)
 	mark, goesOn, err := m.departure(ctx, id, mark.Deadline)
 	if !goesOn || mark.Removed {
-		return join(left), err
+		return users, err
 	}
-	mark.Removed, mark.Users = true, join(left)
+	mark.Removed, mark.Users = true, users
 	life := mark.Life()
 	if life == 0 && mark.Order == "" {
 		life = Stay
@@ -194,6 +191,20 @@ func (m *Machines) Departures(ctx context.Context, dir string) (map[string]drain
 		}
 	}
 	return marks, nil
+}
+
+// releaseAll releases some entries side by side, and returns who may still use them.
+func (m *Machines) releaseAll(ctx context.Context, id string, entries []*client.Node, mark drain.Mark, ownMarks []string) (users string, err error) {
+	left := make([]string, len(entries))
+	group, ctx := errgroup.WithContext(ctx)
+	for i, entry := range entries {
+		group.Go(func() (err error) {
+			left[i], err = m.release(ctx, id, entry.Key, mark, ownMarks)
+			return err
+		})
+	}
+	err = group.Wait()
+	return join(left), err
 }
 
 // release waits until no balancer uses an entry, or until the deadline, and removes it.

@@ -144,6 +144,19 @@ func TestDeadline(t *testing.T) {
 	})
 }
 
+// A machine without entries does not wait for another one's host, which only has its name.
+func TestNamesakeHoldsUpNoDeparture(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t)
+		s.set("/frontends/"+id, `{"addr":"10.0.0.2:80","instance_id":"i-1"}`)
+		s.balancer.AwaitServing(t, id)
+		if users, err := s.drain(patient); users != "" || err != nil || !s.has("/frontends/"+id) {
+			t.Errorf("%q, %v", users, err)
+		}
+	})
+}
+
 // A process that ends in the middle leaves the machine drained. The next one goes on, also if an entry is another machine's by now.
 func TestDrainGoesOn(t *testing.T) {
 	t.Parallel()

@@ -50,6 +50,9 @@ func (n *Node) openHosts() {
 		c.Caller = "this node"
 		n.addToAudit(c)
 	}})
+	if n.cluster != nil {
+		n.inside = n.cluster.contact.announce(n.inside)
+	}
 	n.hosts = &hosts{
 		machines: n.Machines(), ready: n.synced, audit: n.addToAudit, patience: patience,
 		tasks: make(chan func(context.Context)), stopped: make(chan struct{}),
