@@ -40,6 +40,9 @@ func TestReleased(t *testing.T) {
 		t.Setenv("PATH", other)
 		checkRecorded(t, facts(t, tree))
 		t.Setenv("PATH", now)
+		current, err := exec.LookPath("registry")
+		must(t, err)
+		t.Run("rolling", func(t *testing.T) { rollBothWays(t, filepath.Join(tree, "bin/registry"), current) })
 	case *releasedFor != "":
 		other = buildEmulated(t, *releasedFor) + string(os.PathListSeparator) + now
 	}
