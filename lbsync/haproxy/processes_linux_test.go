@@ -86,7 +86,7 @@ func TestCommandsToAnExitedWorker(t *testing.T) {
 	if err := unix.Waitid(unix.P_PID, pid, new(unix.Siginfo), unix.WEXITED|unix.WNOWAIT|unix.WALL, nil); err != nil {
 		t.Fatal(err)
 	}
-	for i := range 60 {
+	for i := range 600 { // Only some commands leak a connection, and fewer on a busy machine.
 		more := []string{cmdInfo}[:i%2]
 		if _, err := (workerSender{lateCloser{t, r}, pid}).send(t.Context(), cmdInfo, more...); err != nil {
 			t.Fatalf("command %d: %v", i, err)
