@@ -121,7 +121,7 @@ func visitSteadily(t *testing.T, url string) (stop func()) {
 	visitor.Go(func() {
 		requests := 0
 		for ; ctx.Err() == nil; requests++ {
-			if err := postTo(t.Context(), url); err != nil {
+			if err := postTo(context.WithoutCancel(ctx), url); err != nil {
 				t.Errorf("%s: %v", time.Now().Format(time.StampMilli), err)
 			}
 			time.Sleep(5 * time.Millisecond)
