@@ -97,7 +97,7 @@ type Departure struct {
 
 // Drain takes a machine out of service: balancers send it no new requests, and when none uses it any more, or when the time is over, its
 // entries are removed. The result says which balancers may still use it. Each call does what is left to do, also beside others. After an
-// error the machine stays drained, and the next call goes on, until the same deadline.
+// error the machine stays drained, and the next call continues, until the same deadline.
 func (m *Machines) Drain(ctx context.Context, id string, d Departure) (users string, err error) {
 	deadline := time.Now().Add(d.Timeout)
 	mark, drained, err := drain.Get(ctx, m.Client, id)

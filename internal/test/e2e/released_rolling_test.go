@@ -2,15 +2,12 @@ package e2e
 
 import (
 	"bytes"
-	"context"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -25,8 +22,8 @@ import (
 // fails, and drains work after each step.
 func rollBothWays(t *testing.T, released, current string) {
 	t.Helper()
-	if exec.CommandContext(t.Context(), released, "init", "--help").Run() != nil {
-		t.Skip("this release cannot set up the quick start's cluster")
+	if exec.CommandContext(t.Context(), released, "init", "--no-start", "--help").Run() != nil { // --help alone succeeds for any command.
+		t.Skip("this release has no init, so only its data and its gossip are tested, without load")
 	}
 	lbtest.Program(t, "haproxy")
 	installed := filepath.Join(t.TempDir(), "registry")
@@ -67,7 +64,7 @@ func rollBothWays(t *testing.T, released, current string) {
 		keys, steps = append(keys, h.Key), append(steps, step{h.Agent, await})
 	}
 
-	defer visitSteadily(t, "http://127.0.0.1:"+b.Port)()
+	load := lbtest.StartLoad(t, b.Port, 150)
 	for _, program := range []string{current, released} {
 		installProgram(t, program, installed)
 		for _, one := range steps {
@@ -84,6 +81,11 @@ func rollBothWays(t *testing.T, released, current string) {
 			run("undrain", keys[0], "--wait=1m")
 		}
 		slices.Reverse(steps)
+	}
+	failures := load.Stop()
+	t.Logf("%d of %d requests have failed", len(failures), load.Done())
+	if len(failures) > 0 {
+		t.Errorf("%.1000q", failures)
 	}
 }
 
@@ -111,39 +113,4 @@ func checkProgram(s *testsite.Service, path string) error {
 		return fmt.Errorf("it runs %s", running)
 	}
 	return err
-}
-
-// visitSteadily sends requests until stop is called, and fails the test for each that is not served.
-func visitSteadily(t *testing.T, url string) (stop func()) {
-	t.Helper()
-	ctx, cancel := context.WithCancel(t.Context())
-	var visitor sync.WaitGroup
-	visitor.Go(func() {
-		requests := 0
-		for ; ctx.Err() == nil; requests++ {
-			if err := postTo(context.WithoutCancel(ctx), url); err != nil {
-				t.Errorf("%s: %v", time.Now().Format(time.StampMilli), err)
-			}
-			time.Sleep(5 * time.Millisecond)
-		}
-		t.Logf("%d requests", requests)
-	})
-	return func() { cancel(); visitor.Wait() }
-}
-
-// postTo sends a request that no load balancer retries.
-func postTo(ctx context.Context, url string) error {
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, url, http.NoBody)
-	if err != nil {
-		return err
-	}
-	resp, err := http.DefaultClient.Do(r)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	if _, err := io.Copy(io.Discard, resp.Body); err != nil || resp.StatusCode == http.StatusOK {
-		return err
-	}
-	return fmt.Errorf("status %s", resp.Status)
 }
