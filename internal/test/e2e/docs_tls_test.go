@@ -27,7 +27,7 @@ func TestDocumentedTLS(t *testing.T) {
 	term.run(serve)
 	file := func(name string) string { return "=" + filepath.Join(dir, name) }
 	p := nodetest.StartProcess(t, nil, nodetest.AnyPort, "--tls-cert"+file("node.pem"), "--tls-key"+file("node.key"), "--tls-client-ca"+file("ca.pem"))
-	clients.text = strings.ReplaceAll(clients.text, "127.0.0.1:4001", strings.TrimPrefix(p.Base, "http://"))
+	clients.text = strings.ReplaceAll(clients.text, "10.0.0.1:4001", strings.TrimPrefix(p.Base, "http://"))
 	got := term.run(clients)
 	if !strings.Contains(got, `"value":"10.0.0.4:8080"`) || !strings.HasSuffix(got, "/services/web/vm4\n/services/web/vm4\nok\n") {
 		t.Errorf("got %s", got)
