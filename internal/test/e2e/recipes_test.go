@@ -273,7 +273,7 @@ func testTLS(t *testing.T, r *recipe) {
 	t.Helper()
 	ca := tlstest.NewCA(t, "shop")
 	r.write(t, "shop-ca.pem", string(ca.PEM))
-	pair := ca.Issue(t, tlstest.Cert{Name: "shop.example"})
+	pair := ca.Issue(t, tlstest.Cert{Name: "shop.example.com"})
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		_, _ = io.WriteString(w, req.TLS.ServerName) // The test sees what is missing.
 	}))
@@ -286,7 +286,7 @@ func testTLS(t *testing.T, r *recipe) {
 	t.Cleanup(server.Close)
 	r.registry.Set("/services/web", "one", server.Listener.Addr().String())
 	r.start(t)
-	r.answers(t, "shop.example", "80", "/")
+	r.answers(t, "shop.example.com", "80", "/")
 }
 
 func testCookie(t *testing.T, r *recipe) {
@@ -451,7 +451,7 @@ func testTemplate(t *testing.T, r *recipe) {
 	t.Helper()
 	r.register(t, "/services/web", "one", 2)
 	canary := lbtest.NewBackend(t, "new", "127.0.0.3")
-	r.registry.Set("/services/web", "new", strings.Replace(r.block("json"), "10.0.1.9:8080", canary.Addr, 1))
+	r.registry.Set("/services/web", "new", strings.Replace(r.block("json"), "10.0.0.5:8081", canary.Addr, 1))
 	r.write(t, "pools.tmpl", r.blocks[1].text)
 	r.start(t)
 	r.all(t, "one")
