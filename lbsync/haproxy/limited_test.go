@@ -206,6 +206,9 @@ func TestLimitedAndFullSyncAgree(t *testing.T) {
 func compareTwins(t *rapid.T, full, limited *twin) {
 	result, parsed, fresh := limited.result, *limited.driver.renderer.parse(limited.file), *parseFile(limited.file)
 	result.Partial, parsed.rows, fresh.rows = false, nil, nil
+	if strings.HasSuffix(full.result.ReloadReason, "after Runtime API commands") { // Changes that do need a reload are named last.
+		t.Fatalf("a reload, although commands can make all changes: %s", full.result.ReloadReason)
+	}
 	if full.result.ReloadReason != "" && result.ReloadReason != "" { // After a restart, only one of them names refusals of outdated commands.
 		result.ReloadReason = full.result.ReloadReason
 	}
@@ -220,6 +223,23 @@ func compareTwins(t *rapid.T, full, limited *twin) {
 	} {
 		if !reflect.DeepEqual(both[0], both[1]) {
 			t.Fatalf("%s:\nfull    %+v\nlimited %+v", what, both[0], both[1])
+		}
+	}
+}
+
+// Three changes can each wait for the one before: a host comes, the only other one stops being a backup, and in another service a host
+// goes down and becomes a backup.
+func TestChainedChangesNeedNoReload(t *testing.T) {
+	t.Parallel()
+	for _, limited := range []bool{false, true} {
+		pools := []pool.Pool{{Name: "web", Servers: []pool.Server{hostAt(1)}}, {Name: "api", Servers: []pool.Server{hostAt(3)}}}
+		pools[0].Servers[0].Backup = true
+		w := newTwin(t, t.TempDir(), limited, pools)
+		pools[0].Servers = []pool.Server{hostAt(1), hostAt(2)}
+		pools[1].Servers = []pool.Server{hostAt(3)}
+		pools[1].Servers[0].State, pools[1].Servers[0].Backup = pool.Down, true
+		if w.sync(t, pools, "web", "api"); w.result.ReloadReason != "" {
+			t.Errorf("limited %t: %s", limited, w.result.ReloadReason)
 		}
 	}
 }

@@ -45,8 +45,8 @@ func (d *Driver) Sync(ctx context.Context, file []byte) (lbsync.SyncResult, erro
 }
 
 // maxPasses is how often one Sync changes a worker at most. The second pass replaces a server that could not be deleted
-// and added again while it was the only one.
-const maxPasses = 2
+// and added again while it was the only one, and takes out the last servers that had to wait for that. The third replaces those.
+const maxPasses = 3
 
 // change reads the worker, changes its servers, and reads it again. If the worker was read a moment ago, change skips
 // the first read. After an error, only Commands is set.
