@@ -22,9 +22,6 @@ import (
 // fails, and drains work after each step.
 func rollBothWays(t *testing.T, released, current string) {
 	t.Helper()
-	if exec.CommandContext(t.Context(), released, "init", "--no-start", "--help").Run() != nil { // --help alone succeeds for any command.
-		t.Skip("this release has no init, so only its data and its gossip are tested, without load")
-	}
 	lbtest.Program(t, "haproxy")
 	installed := filepath.Join(t.TempDir(), "registry")
 	installProgram(t, released, installed)
@@ -82,6 +79,17 @@ func rollBothWays(t *testing.T, released, current string) {
 		}
 		slices.Reverse(steps)
 	}
+	wantNoFailures(t, load)
+}
+
+// hasInit reports whether a release can set up the quick start's cluster.
+func hasInit(t *testing.T, program string) bool {
+	t.Helper()
+	return exec.CommandContext(t.Context(), program, "init", "--no-start", "--help").Run() == nil // --help alone succeeds for any command.
+}
+
+func wantNoFailures(t *testing.T, load *lbtest.Load) {
+	t.Helper()
 	failures := load.Stop()
 	t.Logf("%d of %d requests have failed", len(failures), load.Done())
 	if len(failures) > 0 {

@@ -42,7 +42,11 @@ func TestReleased(t *testing.T) {
 		t.Setenv("PATH", now)
 		current, err := exec.LookPath("registry")
 		must(t, err)
-		t.Run("rolling", func(t *testing.T) { rollBothWays(t, filepath.Join(tree, "bin/registry"), current) })
+		released := filepath.Join(tree, "bin/registry")
+		t.Run("rolling_open", func(t *testing.T) { rollOpenCluster(t, released, current) })
+		if hasInit(t, released) {
+			t.Run("rolling", func(t *testing.T) { rollBothWays(t, released, current) })
+		}
 	case *releasedFor != "":
 		other = buildEmulated(t, *releasedFor) + string(os.PathListSeparator) + now
 	}
