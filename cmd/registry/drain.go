@@ -32,7 +32,7 @@ instance ID or address drains all hosts of that machine, a key only one. A drain
 one with the same --reason; others stay.
 
 With --min-healthy, the drain first waits, for up to another --wait, until each load balancer
-has enough other healthy hosts and no deploy with the same reason holds the host. A timeout
+has enough other healthy hosts and no deploy with the same reason has drained it. A timeout
 or interrupt then leaves the host unchanged.
 
 --cut-after closes long-lived connections such as WebSockets. For nginx, lbsync needs
@@ -88,12 +88,16 @@ func newUndrainCommand(app *cli) *cobra.Command {
 		Short:      "Put a drained host back into service",
 		Long: `Put a drained host back into service. If the host has one drain, that drain ends, whoever made it.
 
-If it has several, the command ends those that you have made without --min-healthy. If any
-remain, it lists them and fails. With --reason, it ends only the drain with that reason, and
-succeeds without waiting if others remain.
+A host can have several drains, such as yours and that of a rolling deploy. The command then
+ends only your own, and not those made with --min-healthy. If any remain, it lists them and
+fails. Use --all to end them too.
 
-A machine's name also stands for the drains of its hosts' keys, unless the machine has a drain
-of its own. With --all it ends both.`,
+In a script, pass the same HOST and --reason as to "registry drain". Only that drain ends. If
+others remain, the command succeeds without waiting for the host.
+
+A drain names either a machine, such as vm4, or a key, such as /services/web/vm4. "undrain vm4"
+ends the drain of the machine. If there is none, it ends those of the machine's keys, and with
+--all it ends both.`,
 		Example: "  registry undrain vm4 --wait 1m",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
