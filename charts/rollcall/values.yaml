@@ -57,8 +57,8 @@ node:
   # -- Extra volume mounts
   extraVolumeMounts: []
 
-# See docs/limits.md. The defaults are those of the node, and apply to all nodes. A node with 512Mi runs out of memory
-# long before it reaches them: allow 400 bytes per entry, plus its key and value.
+# The defaults are those of the node, and apply to all nodes. A node with 512Mi runs out of memory
+# long before it reaches them: see docs/limits.md.
 limits:
   # -- Maximum value size in bytes; 0 allows up to node.maxBody
   value: 0

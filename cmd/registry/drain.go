@@ -32,8 +32,8 @@ instance ID or address drains all hosts of that machine, a key only one. A drain
 one with the same --reason; others stay.
 
 With --min-healthy, the drain first waits, for up to another --wait, until each load balancer
-has enough other healthy hosts and no deploy with the same reason has drained it. A timeout
-or interrupt then leaves the host unchanged.
+has enough other healthy hosts and no deploy with the same reason is still working on the
+host. A timeout or interrupt then leaves the host unchanged.
 
 --cut-after closes long-lived connections such as WebSockets. For nginx, lbsync needs
 CAP_SYS_PTRACE; otherwise only worker_shutdown_timeout closes them.`,
@@ -96,8 +96,8 @@ In a script, pass the same HOST and --reason as to "registry drain". Only that d
 others remain, the command succeeds without waiting for the host.
 
 A drain names either a machine, such as vm4, or a key, such as /services/web/vm4. "undrain vm4"
-ends the drain of the machine. If there is none, it ends those of the machine's keys, and with
---all it ends both.`,
+ends the drain of the machine. If there is none, it ends those of the machine's keys, except
+a running deploy's. With --all it ends all of them.`,
 		Example: "  registry undrain vm4 --wait 1m",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {

@@ -89,7 +89,7 @@ func TestRegisterSettings(t *testing.T) {
 		"":                                   "--key is required",
 		"--key=/a/{zone} --value=10.0.1.1":   "{zone} is only available in AWS, GCP and Azure, with --cloud",
 		"--route=a.test":                     "--route requires --key",
-		"--key=/a/b --value=::1 --route=a:1": `invalid route "a:1": the host name must not have a port`,
+		"--key=/a/b --value=::1 --route=a:1": `invalid route "a:1": the domain name must not have a port`,
 		"--cloud=ibm":                        "--cloud ibm: must be aws, gcp, azure or auto",
 		"--lifecycle-hook=drain":             "--lifecycle-hook requires --cloud",
 		"--identity=azure":                   "--identity must be file:PATH, aws or gcp, or auto on a machine in AWS or GCP",

@@ -20,8 +20,8 @@ func newRouteCommand(app *cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "route", Aliases: []string{"routes"},
 		SuggestFor: []string{"ingress", "canary", "publish", "expose"},
-		Short:      "Send a host name or path to a service, and shift traffic",
-		Long: `A route sends the requests for a host name, a wildcard or a path prefix to a service, or to
+		Short:      "Send a domain name or path to a service, and shift traffic",
+		Long: `A route sends the requests for a domain name, a wildcard or a path prefix to a service, or to
 two services with shares, on every load balancer that takes routes. See docs/routes.md.`,
 		Example: "  registry route set shop.example.com web --wait 30s",
 		Args:    unknownCommand,
@@ -80,7 +80,7 @@ func newRouteSetCommand(app *cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "set NAME {SERVICE | A=SHARE B=SHARE}", Aliases: []string{"add", "create"},
 		Short: "Create or change a route",
-		Long: `Create or change a route, and print the command that undoes the change. NAME is a host name
+		Long: `Create or change a route, and print the command that undoes the change. NAME is a domain name
 or a wildcard, with an optional path prefix. Shares are percentages of the clients.
 
 Exit code 4 means that nothing was written: no load balancer allows the route or has the

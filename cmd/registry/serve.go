@@ -81,7 +81,7 @@ func registerServe(flags *pflag.FlagSet, c *node.Config) {
 	flags.StringSliceVar(&c.Advertise, "advertise", c.Advertise, "URL[,URL] at which clients reach the node (default from --listen; set it if that is 0.0.0.0)")
 	flags.StringSliceVar(&c.CORS, "cors", c.CORS, "origins allowed to read and write (CORS), such as https://ui.example, or * for all (default none)")
 	flags.BoolVar(&c.RenewalEvents, "renewal-events", c.RenewalEvents, "emit an event for each heartbeat, exactly as etcd does; each one wakes all watches")
-	flags.BoolVar(&c.NoFastPath, "no-fast-path", c.NoFastPath, "serve all requests with Go's net/http, as with TLS; a heartbeat then uses 1.5 times the CPU time")
+	flags.BoolVar(&c.NoFastPath, "no-fast-path", c.NoFastPath, "serve all requests with Go's net/http, as with TLS; a heartbeat then uses more CPU time")
 	flags.Int64Var(&c.MaxBody, "max-body", c.MaxBody, "maximum request body size in bytes")
 	flags.BoolVar(&c.EtcdMetrics, "etcd-metrics", c.EtcdMetrics, "also export etcd's metric names, for etcd dashboards")
 	flags.StringVar(&c.DebugListen, "debug-listen", c.DebugListen, "HOST:PORT for profiles under /debug/pprof/ (default none)")

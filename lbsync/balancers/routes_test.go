@@ -15,7 +15,7 @@ var routed = strings.NewReplacer("    bind:", "    routes_map: /etc/haproxy/rout
 
 var routeFaults = []configFault{
 	{routed, "", `"*.a.example/api"`, "https://a.example", `f.yaml:55:21: invalid domain "https://a.example": write the name without a scheme`},
-	{routed, "", `"*.a.example/api"`, "A.example", `f.yaml:55:21: invalid domain "A.example": write the host name in lower case`},
+	{routed, "", `"*.a.example/api"`, "A.example", `f.yaml:55:21: invalid domain "A.example": write the domain name in lower case`},
 	{routed, "", `["*.a.example/api"]`, "[]", "f.yaml:55:20: domains needs at least one name"},
 	{routed, "", `["web-*"]`, "[]", "f.yaml:55:51: services needs at least one name"},
 	{routed, "", `"web-*"`, "/web", `f.yaml:55:52: invalid service "/web"`},

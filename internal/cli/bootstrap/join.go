@@ -247,7 +247,7 @@ func (j *joiner) try(ctx context.Context) (*enroll.Answer, error) {
 	}
 	view.Prefer(j.network)
 	if _, err = j.request().Try(ctx, view.Endpoints()); errors.Is(err, enroll.ErrUnreachable) {
-		err = fmt.Errorf(`the nodes advertise addresses that do not work from this machine (see "Networks" in docs/install.md): %w`, err)
+		err = fmt.Errorf(`the nodes advertise addresses that do not work from this machine (see docs/network.md#several-networks): %w`, err)
 	}
 	return view, err
 }

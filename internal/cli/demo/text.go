@@ -58,7 +58,7 @@ Try, in another terminal:
     {{.Program}} lbsync status --status {{.Lbsync}}
 {{- end}}
 {{- if .HasRoutes}}
-  Route a host name to the second service
+  Route a domain name to the second service
     {{.Program}} route set shop.test canary --wait 10s --endpoints {{.Node}}
     curl -H 'Host: shop.test' {{.Balance}}/
   Split its clients between both services. Each client address stays on one side

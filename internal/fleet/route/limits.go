@@ -38,7 +38,7 @@ func CheckDomain(domain string) error {
 	sample := strings.ReplaceAll(domain, serviceVariable, "web")
 	name, err := ParseName(sample)
 	if err == nil && string(name) != sample {
-		return errors.New("write the host name in lower case, without a final dot or slash")
+		return errors.New("write the domain name in lower case, without a final dot or slash")
 	}
 	return err
 }

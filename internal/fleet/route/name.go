@@ -42,15 +42,15 @@ func ParseName(text string) (Name, error) {
 func checkHost(host string) error {
 	switch {
 	case strings.Contains(host, ":"):
-		return errors.New("the host name must not have a port")
+		return errors.New("the domain name must not have a port")
 	case strings.Contains(host, "*"):
 		return errors.New(`a wildcard must be the whole first label, like "*.example.com"`)
 	case len(host) > maxHostLen:
-		return fmt.Errorf("the host name is longer than %d characters", maxHostLen)
+		return fmt.Errorf("the domain name is longer than %d characters", maxHostLen)
 	}
 	for label := range strings.SplitSeq(host, ".") {
 		if label == "" || len(label) > maxLabelLen || !pool.ConsistsOf(label, "-") || label[0] == '-' {
-			return fmt.Errorf("each label of the host name must have 1 to %d letters, digits or '-'; write international names in Punycode", maxLabelLen)
+			return fmt.Errorf("each label of the domain name must have 1 to %d letters, digits or '-'; write international names in Punycode", maxLabelLen)
 		}
 	}
 	return nil

@@ -47,12 +47,12 @@ func Differences() []Difference {
 			"Live and resumed watches see the same.",
 		},
 		{
-			"removal-wakes-below", "The removal of a directory wakes live watches below it only on nodes that existed.",
+			"removal-wakes-below", "The removal of a directory wakes live watches below it only for keys that existed.",
 			"It wakes every watch below the directory.",
 			"Live and resumed watches see the same.",
 		},
 		{
-			"removal-once", "A stream gets the removal of the watched node twice.",
+			"removal-once", "A stream gets the removal of the watched key twice.",
 			"It gets it once.",
 			"Each event is delivered once.",
 		},
@@ -99,7 +99,7 @@ func Differences() []Difference {
 		{
 			"closed-to-pages", "Web pages of all origins may read and write.",
 			"Only those of the origins in --cors.",
-			"Any page that a user opens could change the pool.",
+			"Any page that a user opens could change the registry.",
 		},
 		{
 			"members-read-only", "Members are added and removed through /v2/members.",
