@@ -96,8 +96,8 @@ In a script, pass the same HOST and --reason as to "registry drain". Only that d
 others remain, the command succeeds without waiting for the host.
 
 A drain names either a machine, such as vm4, or a key, such as /services/web/vm4. "undrain vm4"
-ends the drain of the machine. If there is none, it ends those of the machine's keys, except
-a running deploy's. With --all it ends all of them.`,
+ends the drain of the machine. If the machine itself is not drained, it ends the drains of its
+keys, except those of a running deploy. With --all it ends all of them.`,
 		Example: "  registry undrain vm4 --wait 1m",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
