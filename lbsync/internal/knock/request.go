@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"time"
 
+	"rollcall/internal/base/httpprobe"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/guard"
 )
@@ -36,14 +37,13 @@ func Request(ctx context.Context, dial DialFunc, addr netip.AddrPort, b config.B
 	if err != nil {
 		return guard.AnswerDead
 	}
-	defer conn.Close()
 	if b.Mode == config.ModeTCP {
+		conn.Close()
 		return guard.AnswerGood
 	}
 	status := get(ctx, conn, addr, b)
 	if b.TLS == nil && (status == 0 || status == http.StatusBadRequest) { // The operator's own lines may ask for TLS.
 		if again, err := dial(ctx, "tcp", addr.String()); err == nil {
-			defer again.Close()
 			b.TLS = &config.ServerTLS{}
 			status = cmp.Or(get(ctx, again, addr, b), status)
 		}
@@ -57,27 +57,30 @@ func Request(ctx context.Context, dial DialFunc, addr netip.AddrPort, b config.B
 	return guard.AnswerError // Also for a host that wants the PROXY protocol, HTTP/2 or a client certificate.
 }
 
-// get returns the status of the response, or 0 for none.
+// get returns the status of the response, or 0 for none. It closes the connection, at the latest after the body.
 func get(ctx context.Context, conn net.Conn, addr netip.AddrPort, b config.Balancing) int {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr.String()+"/", http.NoBody)
 	if err != nil {
+		conn.Close()
 		return 0
 	}
 	req.Header.Set("User-Agent", "rollcall-lbsync")
 	if b.HTTPCheck != nil {
 		req.Host = b.HTTPCheck.Host
 	}
+	stream := conn
 	if b.TLS != nil { // The balancer verifies the certificate.
-		conn = tls.Client(conn, &tls.Config{InsecureSkipVerify: true, ServerName: b.TLS.Name})
+		stream = tls.Client(conn, &tls.Config{InsecureSkipVerify: true, ServerName: b.TLS.Name})
 	}
 	transport := http.Transport{
 		DisableKeepAlives: true, MaxResponseHeaderBytes: 64 << 10,
-		DialContext: func(context.Context, string, string) (net.Conn, error) { return conn, nil },
+		DialContext: func(context.Context, string, string) (net.Conn, error) { return stream, nil },
 	}
-	resp, err := transport.RoundTrip(req)
+	prober := httpprobe.Client{Send: transport.RoundTrip}
+	resp, err := prober.Do(req)
 	if err != nil {
+		conn.Close()
 		return 0
 	}
-	_ = resp.Body.Close() // Only the status matters.
-	return resp.StatusCode
+	return resp.Status
 }
