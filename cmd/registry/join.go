@@ -26,7 +26,7 @@ const (
 
 func newJoinCommand(app *cli) *cobra.Command {
 	var o bootstrap.JoinOptions
-	var token, tokenFile string
+	var token, tokenFile, checkHost string
 	cmd := &cobra.Command{
 		Use:   "join ADDRESS[,ADDRESS] --token TOKEN",
 		Short: "Join a cluster as a node, host or load balancer",
@@ -35,8 +35,9 @@ the service. The token decides the role. A host joins once for each service. An 
 without frontends gets one; for other load balancers, run "registry lbsync init" afterwards.
 
 A host's join succeeds when its entry is up. If the service starts later, the agent still
-registers it. The command is safe to repeat, also with a corrected --port, --check or --route.
-It overwrites no other setting, and a refused join changes nothing.
+registers it. The command is safe to repeat, also with a corrected --port, --route, --check,
+--check-host or --check-header. It overwrites no other setting, and a refused join changes
+nothing. It warns if the check only gets a redirect, or if it gets a cookie.
 
 Exit codes: 2 if no node answers, 4 if it is refused, 5 if the host has joined but is not up.`,
 		Example: `  registry join 10.0.0.1 --token rc-node-...
@@ -57,6 +58,9 @@ Exit codes: 2 if no node answers, 4 if it is refused, 5 if the host has joined b
 			if o.EntryWait = o.Wait; !cmd.Flags().Changed("wait") {
 				o.Wait, o.EntryWait = joinWait, entryWait
 			}
+			if cmd.Flags().Changed("check-host") {
+				o.CheckHost = &checkHost
+			}
 			return bootstrap.Join(cmd.Context(), o)
 		},
 	}
@@ -67,6 +71,8 @@ Exit codes: 2 if no node answers, 4 if it is refused, 5 if the host has joined b
 	flags.StringVar(&o.Service, "service", "", "host: service to register in; load balancer: service for a new frontend (default the cluster's)")
 	flags.Uint16Var(&o.Port, "port", 0, "host: port of the service")
 	flags.StringVar(&o.Check, "check", "", "host: health check; an HTTP path, a URL or a command (default a TCP connection)")
+	flags.StringVar(&checkHost, "check-host", "", "host: Host header of an HTTP check, such as shop.example.com (default from the URL)")
+	flags.StringArrayVar(&o.CheckHeaders, "check-header", nil, `host: "Name: value" adds a header to an HTTP check, and "Name:" removes one; a new check has "X-Forwarded-Proto: https"`)
 	flags.StringSliceVar(&o.RouteNames, "route", nil, "host: routes to create for the service if they are missing, such as shop.example.com/api")
 	flags.StringVar(&o.Bind, "bind", "", "load balancer: address of a new frontend (default :80)")
 	flags.BoolVar(&o.Docker, "docker", false, "host: register its containers with the label rollcall.service, for all services of the token")
@@ -99,6 +105,8 @@ var roleFlags = []struct {
 	{"port", []pki.Role{pki.Host}},
 	{"docker", []pki.Role{pki.Host}},
 	{"check", []pki.Role{pki.Host}},
+	{"check-host", []pki.Role{pki.Host}},
+	{"check-header", []pki.Role{pki.Host}},
 	{"service", []pki.Role{pki.Host, pki.Balancer}},
 	{"bind", []pki.Role{pki.Balancer}},
 }

@@ -157,6 +157,7 @@ func registerService(flags *pflag.FlagSet, s *agent.Settings) {
 	flags.DurationVar(&s.TTL, "ttl", s.TTL, "time until a dead host expires; three heartbeats are sent per TTL")
 	flags.StringVar(&s.Check.Target, "check", s.Check.Target, "health check")
 	flags.StringVar(&s.Check.Host, "check-host", s.Check.Host, "Host header of an HTTP check (default from the URL)")
+	flags.StringArrayVar(&s.Check.Headers, "check-header", s.Check.Headers, `header of an HTTP check, such as "X-Forwarded-Proto: https"; repeat it for more`)
 	flags.IntVar(&s.Check.Rise, "rise", s.Check.Rise, "consecutive passed checks that mark the host up")
 	flags.IntVar(&s.Check.Fall, "fall", s.Check.Fall, "consecutive failed checks that mark it down")
 	flags.DurationVar(&s.Check.Interval, "check-interval", s.Check.Interval, "time between checks")

@@ -90,6 +90,7 @@ func (f *registerFlags) files(log *slog.Logger) ([]string, error) {
 func (f *registerFlags) loadFile(path string) (_ agent.Settings, engine string, _ error) {
 	s := f.given
 	s.Key, s.Value, s.Routes, s.Endpoints = "", "", nil, slices.Clone(s.Endpoints)
+	s.Check.HostSetting = "check_host in register.d"
 	text, err := yamlfile.Read(path)
 	if err != nil {
 		return s, "", err

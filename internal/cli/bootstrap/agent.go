@@ -76,10 +76,11 @@ func (a *agentRole) warnOfLostServices() {
 	}
 }
 
-// awaitEntry waits until the registry has a service's own entry, and that is up.
-func (a *agentRole) awaitEntry(ctx context.Context, settings agent.Settings) error {
+// awaitEntry waits until the registry has a service's own entry, and that is up. The adviser must observe the service's check.
+func (a *agentRole) awaitEntry(ctx context.Context, settings agent.Settings, advice *adviser) error {
 	if a.opts.EntryWait == 0 {
-		a.say("The agent registers %s when its check passes.", settings.Key)
+		a.say("The agent registers %s when its check passes.%s", settings.Key, advice.forFailure())
+		a.warnOfCheck(settings.Key, advice)
 		return nil
 	}
 	s, err := agent.New(settings, nil)
@@ -90,9 +91,10 @@ func (a *agentRole) awaitEntry(ctx context.Context, settings agent.Settings) err
 	var address netip.AddrPort
 	isTold := false
 	err = await(ctx, time.Until(a.upBy), func() (err error) {
+		advice.forget()
 		if address, err = s.Verify(ctx); err != nil && !errors.Is(err, agent.ErrNoEntry) && !isTold {
 			isTold = true
-			a.say("Waiting up to %v for %s: %v", time.Until(a.upBy).Round(time.Second), s.Key, err)
+			a.say("Waiting up to %v for %s: %v%s", time.Until(a.upBy).Round(time.Second), s.Key, err, advice.forFailure())
 		}
 		return cmp.Or(a.checkRunning(ctx, a.service()), err)
 	})
@@ -100,13 +102,21 @@ func (a *agentRole) awaitEntry(ctx context.Context, settings agent.Settings) err
 	case err == nil:
 		a.say("Registered %s as %s.", s.Key, address)
 		a.warnOfDrain(ctx, s.Key)
+		a.warnOfCheck(s.Key, advice)
 		return nil
 	case errors.Is(err, errExited) || ctx.Err() != nil:
 		return a.failed(ctx, a.service(), err)
 	case errors.Is(err, agent.ErrNoEntry) && !a.seenAt.IsLoopback() && !ownaddr.IsLocal(a.seenAt):
 		err = fmt.Errorf("the nodes see this host as %s (NAT or a proxy), so own_address in their access.yaml refuses it", a.seenAt)
 	}
-	return fmt.Errorf("%s %w: %w\nThe agent keeps trying; read %s. To correct a flag, repeat this command", s.Key, ErrNotUp, err, a.logOf(ctx, a.service()))
+	return fmt.Errorf("%s %w: %w%s\nThe agent keeps trying; read %s. To correct a flag, repeat this command",
+		s.Key, ErrNotUp, err, advice.forFailure(), a.logOf(ctx, a.service()))
+}
+
+func (a *agentRole) warnOfCheck(key string, advice *adviser) {
+	for _, warning := range advice.warnings(key) {
+		a.say("Warning: %s", warning)
+	}
 }
 
 // warnOfDrain says that an entry gets no traffic although it is up.

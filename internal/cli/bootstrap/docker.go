@@ -13,6 +13,7 @@ import (
 	"strings"
 	"syscall"
 
+	"rollcall/internal/base/smallfile"
 	"rollcall/internal/register/agent"
 	"rollcall/internal/register/docker"
 	"rollcall/internal/security/enroll"
@@ -32,6 +33,9 @@ func (d *dockerRole) file() string { return d.etc("register.d/_docker.yaml") }
 func (d *dockerRole) check(ctx context.Context) error {
 	if d.opts.Port != 0 || d.opts.Check != "" || len(d.opts.RouteNames) > 0 {
 		return errors.New("--docker takes ports, checks and routes from the labels of the containers; omit --port, --check and --route")
+	}
+	if d.opts.changesRequest() {
+		return fmt.Errorf("--docker takes the Host header from the label rollcall.check_host, and others from check_header in %s; omit --check-host and --check-header", d.file())
 	}
 	d.address, d.wasSetUp = cmp.Or(os.Getenv("DOCKER_HOST"), docker.DefaultAddress), exists(d.file())
 	if err := checkFlag(d.file(), "DOCKER_HOST", d.address); err != nil || d.NoStart {
@@ -56,7 +60,7 @@ func (d *dockerRole) containers(ctx context.Context, base agent.Settings) (servi
 
 func (d *dockerRole) files(answer *enroll.Answer) []file {
 	files := []file{{path: d.file(), mode: publicMode, content: "# The containers of this host. After a change: systemctl restart rollcall-host. See docs/docker.md.\n" +
-		setting("docker", d.address) + fastCheck + "\n" + d.clusterSettings(answer)}}
+		setting("docker", d.address) + fastCheck + list("check_header", []string{forwardedHTTPS}) + "\n" + d.clusterSettings(answer)}}
 	if d.Root == "" && exists("/etc/systemd/system") {
 		files = append(files, file{path: "/etc/systemd/system/rollcall-host.service.d/rollcall-docker.conf", mode: publicMode, content: fmt.Sprintf(dockerDropIn, d.socketGroup())})
 	}
@@ -83,6 +87,17 @@ func (d *dockerRole) socketGroup() string {
 	return "docker"
 }
 
+// fileSettings returns the settings that the agent gives to every container.
+func (d *dockerRole) fileSettings() agent.Settings {
+	content, _ := smallfile.Read(d.file()) // The agent reports a file that it cannot use.
+	f, _ := parseServiceFile(string(content))
+	s := agent.Defaults()
+	s.Interface = f.Interface
+	s.Check.Host = f.CheckHost
+	s.Check.Headers = f.CheckHeaders
+	return s
+}
+
 func (d *dockerRole) start(ctx context.Context) error {
 	s := d.service()
 	if !d.wasSetUp {
@@ -98,7 +113,7 @@ func (d *dockerRole) start(ctx context.Context) error {
 	}
 	id, _ := enroll.Joined(d.tls().Cert)
 	d.say("Containers with the label rollcall.service=%s are registered while they run.", strings.Join(id.Services, " or "))
-	containers, warning, err := d.containers(ctx, d.withCluster(agent.Defaults()))
+	containers, warning, err := d.containers(ctx, d.withCluster(d.fileSettings()))
 	if warning != "" {
 		d.say("Warning: %s", warning)
 	}
@@ -106,7 +121,8 @@ func (d *dockerRole) start(ctx context.Context) error {
 		if service := path.Base(path.Dir(c.Key)); !slices.Contains(id.Services, service) {
 			d.say("Warning: %s is not registered. Join again with a token for %s.", c.Key, service)
 		} else {
-			err = errors.Join(err, d.awaitEntry(ctx, c))
+			advice := labelRemedies(d.file()).observe(&c.Check)
+			err = errors.Join(err, d.awaitEntry(ctx, c, advice))
 		}
 	}
 	return err

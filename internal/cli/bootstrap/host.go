@@ -9,8 +9,6 @@ import (
 	"strconv"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
-
 	"rollcall/internal/base/smallfile"
 	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/register/agent"
@@ -29,6 +27,7 @@ type hostRole struct {
 	settings agent.Settings
 	// corrected is the service's file with the flags of this run, if an earlier run had others.
 	corrected string
+	adviser   *adviser
 }
 
 func (h *hostRole) file() string { return h.etc("register.d/" + h.opts.Service + ".yaml") }
@@ -50,6 +49,11 @@ func (h *hostRole) check(ctx context.Context) error {
 		s.Check.Target = "http://127.0.0.1:" + port + s.Check.Target
 	}
 	s.Routes = h.opts.RouteNames
+	if err := h.completeRequest(&s.Check); err != nil {
+		return err
+	}
+	h.adviser = flagRemedies.observe(&s.Check)
+	h.adviser.takesURL = s.Check.Target == h.opts.Check
 	h.settings = s
 	service, err := agent.New(s, nil)
 	if err == nil {
@@ -59,6 +63,30 @@ func (h *hostRole) check(ctx context.Context) error {
 		return err
 	}
 	return h.checkService(ctx, service)
+}
+
+// completeRequest gives a check the headers of the service's file, changed by the flags. Only a new HTTP check gets [forwardedHTTPS]:
+// an existing one may pass only because of its redirect, and the header would take a serving host out.
+func (h *hostRole) completeRequest(check *agent.Check) (err error) {
+	if h.opts.changesRequest() && !check.IsHTTP() {
+		return errors.New("--check-host and --check-header need an HTTP check, such as --check /health")
+	}
+	content, _ := smallfile.Read(h.file()) // A missing file is written.
+	old, parseErr := parseServiceFile(string(content))
+	check.Host = old.CheckHost
+	if h.opts.CheckHost != nil {
+		check.Host = *h.opts.CheckHost
+		if err := agent.ValidateHost(check.Host); err != nil {
+			return fmt.Errorf("--check-host %q: %w", check.Host, err)
+		}
+	}
+	oldCheck := agent.Check{Target: old.Check}
+	isNew := parseErr == nil && check.IsHTTP() && !oldCheck.IsHTTP()
+	if isNew && old.CheckHeaders == nil {
+		old.CheckHeaders = stringList{forwardedHTTPS}
+	}
+	check.Headers, err = mergeHeaders(old.CheckHeaders, h.opts.CheckHeaders)
+	return err
 }
 
 // checkService refuses flags that cannot work, or that would take a working entry out of service. The service itself may start later.
@@ -73,22 +101,19 @@ func (h *hostRole) checkService(ctx context.Context, s *agent.Service) error {
 		return nil
 	}
 	if err := h.tryCorrected(ctx); err != nil && h.isUp(ctx) {
-		return fmt.Errorf("%s is up, and keeps its settings: with these flags, %w", s.Key, err)
+		return fmt.Errorf("%s is up, and keeps its settings: with these flags, %w%s", s.Key, err, h.adviser.forFailure())
 	}
 	return nil
 }
 
 // tryCorrected checks the service as the agent will: with the operator's settings, and under systemd without root.
 func (h *hostRole) tryCorrected(ctx context.Context) error {
-	var added struct {
-		Interface string `yaml:"interface"`
-		CheckHost string `yaml:"check_host"`
-	}
-	if err := yaml.Unmarshal([]byte(h.corrected), &added); err != nil {
+	added, err := parseServiceFile(h.corrected)
+	if err != nil {
 		return fmt.Errorf("%s: %w", h.file(), err)
 	}
 	settings := h.settings
-	settings.Interface, settings.Check.Host = added.Interface, added.CheckHost
+	settings.Interface = added.Interface
 	if program, _, _ := strings.Cut(settings.Check.Target, " "); !strings.Contains(program, "://") && h.hasUnit(ctx, h.service()) {
 		settings.Check.Target = "setpriv --reuid=65534 --regid=65534 --clear-groups " + settings.Check.Target
 	}
@@ -132,19 +157,33 @@ func (h *hostRole) entrySettings() string {
 // that flags can express.
 func (h *hostRole) correctFile() error {
 	content, err := smallfile.Read(h.file())
-	old := string(content)
-	if err != nil || strings.Contains(old, h.entrySettings()) {
+	if err != nil {
 		return nil //nolint:nilerr // A missing file is written.
+	}
+	corrected, ok := h.withEntrySettings(string(content))
+	if ok {
+		corrected, ok = withRequestSettings(corrected, h.settings.Check)
+	}
+	if !ok {
+		return fmt.Errorf("refusing to overwrite %s, which has other settings; edit it, or remove it and repeat this command", h.file())
+	}
+	if corrected != string(content) {
+		h.corrected = corrected
+	}
+	return nil
+}
+
+// withEntrySettings returns the content of a file with the port, the check and the routes of the flags, or false if it cannot.
+func (h *hostRole) withEntrySettings(old string) (string, bool) {
+	if strings.Contains(old, h.entrySettings()) {
+		return old, true
 	}
 	lines := `(?m)^` + regexp.QuoteMeta(setting("key", h.settings.Key)) + `value: "\{ip\}:\d+"\ncheck: ".*"\n`
 	if len(h.settings.Routes) > 0 {
 		lines += `(route: \[.*\]\n)?`
 	}
-	h.corrected = regexp.MustCompile(lines).ReplaceAllLiteralString(old, h.entrySettings())
-	if h.corrected == old || strings.Count(h.corrected, "\nroute:") > 1 {
-		return fmt.Errorf("refusing to overwrite %s, which has other settings; edit it, or remove it and repeat this command", h.file())
-	}
-	return nil
+	corrected := regexp.MustCompile(lines).ReplaceAllLiteralString(old, h.entrySettings())
+	return corrected, corrected != old && strings.Count(corrected, "\nroute:") <= 1
 }
 
 func (h *hostRole) files(answer *enroll.Answer) []file {
@@ -152,7 +191,7 @@ func (h *hostRole) files(answer *enroll.Answer) []file {
 		return []file{{path: h.file(), mode: publicMode, content: h.corrected, replaces: true}}
 	}
 	return []file{{path: h.file(), mode: publicMode, content: "# A service of this host. After a change: systemctl reload rollcall-host. See docs/hosts.md.\n" +
-		h.entrySettings() + fastCheck + "\n" + h.clusterSettings(answer)}}
+		h.entrySettings() + fastCheck + list("check_header", h.settings.Check.Headers) + hostSetting(h.settings.Check.Host) + "\n" + h.clusterSettings(answer)}}
 }
 
 func (h *hostRole) start(ctx context.Context) error {
@@ -165,5 +204,5 @@ func (h *hostRole) start(ctx context.Context) error {
 	if len(h.settings.Routes) > 0 {
 		h.say(`The agent creates missing routes if lbsync.yaml allows them with from_hosts (docs/routes.md). Check with "registry route ls".`)
 	}
-	return h.awaitEntry(ctx, h.withCluster(h.settings))
+	return h.awaitEntry(ctx, h.withCluster(h.settings), h.adviser)
 }

@@ -40,7 +40,7 @@ func Invite(ctx context.Context, c *client.Client, t enroll.Token, ttl time.Dura
 	}
 	i.Command = fmt.Sprintf("registry join %s --token %s", strings.Join(addresses, ","), i.Secret)
 	if t.Role == pki.Host {
-		i.Command += " --service " + t.Services[0] + " --port 8080 --check /"
+		i.Command += " --service " + t.Services[0] + " --port 8080 --check /health"
 	}
 	return i, nil
 }

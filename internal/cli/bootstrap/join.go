@@ -25,6 +25,10 @@ type JoinOptions struct {
 	// Port and Check are for a host. Check is a path, or what "registry register --check" takes. Default: a TCP connection to the port.
 	Port  uint16
 	Check string
+	// CheckHost, unless nil, replaces the Host header of an HTTP check.
+	CheckHost *string
+	// CheckHeaders, as "Name: value", replace its headers of the same names. An empty value removes one.
+	CheckHeaders []string
 	// RouteNames are the routes that a host creates if they are missing.
 	RouteNames []string
 	// Bind is where a fresh HAProxy listens. Default: port 80.
@@ -34,6 +38,9 @@ type JoinOptions struct {
 	// Wait is how long to retry while no node answers or the name is taken. EntryWait is how long a host then waits until its entries are up.
 	Wait, EntryWait time.Duration
 }
+
+// changesRequest reports whether the options set a header of an HTTP check.
+func (o *JoinOptions) changesRequest() bool { return o.CheckHost != nil || len(o.CheckHeaders) > 0 }
 
 // A role is what differs between the roles in a join.
 type role interface {

@@ -197,6 +197,8 @@ func wanted(f *pflag.Flag) string {
 		return "a duration such as 10s"
 	case "stringSlice":
 		return "a list"
+	case "stringArray":
+		return "a list of quoted strings"
 	}
 	return "one value"
 }

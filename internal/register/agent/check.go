@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"rollcall/internal/base/faults"
+	"rollcall/internal/base/httpprobe"
 	"rollcall/internal/base/sleep"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/pool"
@@ -24,6 +24,12 @@ type Check struct {
 	Target string
 	// Host is the header Host of an HTTP check. Empty is that of the URL.
 	Host string
+	// HostSetting tells the user where to set Host. Empty is the flag.
+	HostSetting string
+	// Headers are further headers of an HTTP check, each as "Name: value".
+	Headers []string
+	// OnResponse, unless nil, gets each response to an HTTP check.
+	OnResponse func(httpprobe.Response)
 	// AtEntry has an http, https or tcp check connect to the address of the entry, and not to that of the target.
 	AtEntry bool
 	// Rise is how many good checks in a row bring the service up, Fall how many bad ones take it down.
@@ -32,6 +38,9 @@ type Check struct {
 	Interval, Timeout time.Duration
 	// Fast shortens the default times, see [schedule].
 	Fast bool
+
+	// defaultHost is the header Host if Host is empty and the target has been moved to the address of the entry.
+	defaultHost string
 }
 
 // A probe checks once.
@@ -43,6 +52,9 @@ func (c *Check) validate() error {
 		return errors.New("--rise and --fall must be at least 1")
 	case c.Interval <= 0 || c.Timeout <= 0:
 		return errors.New("--check-interval and --check-timeout must be positive")
+	}
+	if _, err := c.header(); err != nil {
+		return err
 	}
 	_, err := c.probe()
 	return err
@@ -72,7 +84,7 @@ func (c *Check) probe() (probe, error) {
 	}
 	switch scheme {
 	case "http", "https":
-		return httpProbe(c.Target, c.Host), nil
+		return httpProbe(c), nil
 	case "tcp":
 		return tcpProbe(u.Host), nil
 	case "grpc":
@@ -86,7 +98,8 @@ func (c *Check) probe() (probe, error) {
 func (s *Service) probe() (probe, error) {
 	moved := s.Check
 	if u, err := url.Parse(moved.Target); err == nil && u.Host != "" {
-		moved.Host, u.Host = cmp.Or(moved.Host, u.Host), addressIn(s.entry.value)
+		moved.defaultHost = u.Host
+		u.Host = addressIn(s.entry.value)
 		moved.Target = u.String()
 	}
 	if s.Check.AtEntry {
@@ -96,7 +109,7 @@ func (s *Service) probe() (probe, error) {
 	if err != nil || !s.checksOwnPort() {
 		return local, err
 	}
-	moved.Host = s.Check.Host
+	moved.defaultHost = ""
 	atEntry, err := moved.probe()
 	return func(ctx context.Context) error {
 		if err := local(ctx); !errors.Is(err, syscall.ECONNREFUSED) {

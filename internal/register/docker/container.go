@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -22,7 +23,7 @@ const (
 	serviceLabel = labelPrefix + "service"
 )
 
-var labelNames = []string{"service", "port", "weight", "zone", "check", "network", "route"}
+var labelNames = []string{"service", "port", "weight", "zone", "check", "check_host", "network", "route"}
 
 // The states of a container's own health check. One without a check counts as healthy.
 const (
@@ -105,6 +106,11 @@ func (c *container) service(t template) (agent.Settings, error) {
 	}
 	s.Check.Rise = 1 // A container that gets another name is back immediately.
 	s.Check.AtEntry = c.sharesNetwork()
+	if err := agent.ValidateHost(c.label("check_host")); err != nil {
+		return s, fmt.Errorf("rollcall.check_host: %w", err)
+	}
+	s.Check.Host = cmp.Or(c.label("check_host"), s.Check.Host)
+	s.Check.HostSetting = "the label rollcall.check_host"
 	switch check := c.label("check"); { // Labels come with images, so none is a command.
 	case check != "" && check != "none" && check[0] != '/':
 		return s, errors.New("rollcall.check: must be a path such as /healthz, or none")

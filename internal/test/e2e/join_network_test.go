@@ -42,7 +42,7 @@ func (l *lab) newRented(number int) *rootDir {
 func (s *rootDir) serve(address string) {
 	s.place.inside(func() {
 		lbtest.Serve(s.t, address, func(w http.ResponseWriter, r *http.Request) {
-			if r.URL.Path != "/" {
+			if r.URL.Path != "/" && r.URL.Path != "/health" {
 				w.WriteHeader(http.StatusNotFound)
 			}
 			_, _ = io.WriteString(w, s.place.addr+"\n")
