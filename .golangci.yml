@@ -177,9 +177,9 @@ linters:
             - {pkg: context, desc: the judge is pure}
             - {pkg: rollcall/internal/fleet/wait, desc: the judge is pure}
         fleet-pure:
-          files: ["${config-path}/internal/fleet/{hoststate,route,traffic}/*.go", "!$test"]
+          files: ["${config-path}/internal/fleet/{healthcheck,hoststate,route,traffic}/*.go", "!$test"]
           list-mode: strict
-          allow: [$gostd, golang.org/x/net/idna, rollcall/internal/base/text, rollcall/internal/fleet/traffic, rollcall/lbsync/drain, rollcall/lbsync/guard, rollcall/lbsync/pool, rollcall/lbsync/reports]
+          allow: [$gostd, golang.org/x/net/idna, rollcall/internal/base/text, rollcall/internal/fleet/healthcheck, rollcall/internal/fleet/traffic, rollcall/lbsync/drain, rollcall/lbsync/guard, rollcall/lbsync/pool, rollcall/lbsync/reports]
           deny:
             - {pkg: net/http, desc: these packages are pure}
         base:

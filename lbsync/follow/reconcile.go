@@ -178,7 +178,8 @@ func (s *Service) decideLocked(now time.Time) guard.Decision {
 	s.guard.DropReassigned(now, func(addr netip.AddrPort) time.Time { return s.claims.against(now, s, addr) })
 	d, shareChanged := s.decideWithRemoteLocked(now, balancers)
 	s.claims.add(now, s, d.Arrived)
-	standingChanged := d.Passes != s.decided.Passes || !maps.Equal(d.Standing.Registrations, s.decided.Standing.Registrations)
+	standingChanged := d.Passes != s.decided.Passes || !maps.Equal(d.Standing.Registrations, s.decided.Standing.Registrations) ||
+		!slices.Equal(d.Standing.Candidates, s.decided.Standing.Candidates)
 	pool := pool.Pool{Name: s.Name, Servers: d.Servers}
 	s.decided, s.hadServers = d, s.hadServers || len(d.Servers) > 0
 	s.warnOfHeldHostsLocked()

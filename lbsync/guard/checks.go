@@ -2,6 +2,7 @@ package guard
 
 import (
 	"net/netip"
+	"slices"
 	"time"
 )
 
@@ -37,6 +38,9 @@ type Standing struct {
 	Registrations map[netip.AddrPort]Registration
 	// Candidates are the hosts that get requests. With a load balancer's checks they say how ready the service is for a route.
 	Candidates candidates
+
+	// busy are the hosts that keep their requests although their agents find them busy, sorted. The balancer's check waits in the same queue.
+	busy []netip.AddrPort
 }
 
 // A Registration says how sure it is that an address is still that of a service's host.
@@ -131,6 +135,9 @@ func (c *Checks) Decide(now time.Time, servers []Checked) (o Overrides) {
 	}
 	open := setOf(bestAnswering(candidates))
 	for addr, s := range c.suspects {
+		if s.failed && c.isOnlyBusy(s) {
+			open[s] = true
+		}
 		switch {
 		case open[s] && (!s.Up || s.Left < s.Fall):
 			o.Up = append(o.Up, addr)
@@ -146,6 +153,12 @@ func (c *Checks) Decide(now time.Time, servers []Checked) (o Overrides) {
 func (c *Checks) isOwn(s *suspect) bool {
 	r := c.Standing.Registrations[s.Addr]
 	return !s.seenDead && r != Reassigned && (r != Unregistered || c.Policy.hasShare())
+}
+
+// isOnlyBusy reports whether load explains the server's failed check, and the operator allows overruling that.
+func (c *Checks) isOnlyBusy(s *suspect) bool {
+	_, isBusy := slices.BinarySearchFunc(c.Standing.busy, s.Addr, netip.AddrPort.Compare)
+	return isBusy && !s.Unreachable && c.Standing.Registrations[s.Addr] == 0 && c.Policy.FailsOpen(c.Backend) && !c.Backend.Fallback
 }
 
 // awaitsFirstCheck reports whether a server has joined and may yet pass.

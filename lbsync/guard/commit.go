@@ -44,15 +44,18 @@ func (g *Guard) tick(now time.Time) {
 
 // commit ends an input: it keeps the last hosts when the policy wants no empty pool, and records the departures of the others.
 func (g *Guard) commit(now time.Time) {
+	g.keepStandIns(now)
 	g.failOpen(now)
-	if g.serving()+g.open == g.counts[stateLast] {
+	needsStandIn := g.hasStandIn() && !g.replaceable && !g.hasSuccessor()
+	if needsStandIn || g.serving()+g.open == g.counts[stateLast] {
 		g.letDampedIn(now)
 	}
 	switch {
-	case g.serving()+g.open > g.counts[stateLast], g.replaceable && !g.frozen():
+	case needsStandIn:
+	case g.serving()+g.open > g.counts[stateLast], g.hasStandIn() && !g.frozen(), g.replaceable && !g.frozen():
 		g.releaseLast(now)
-	case g.serving()+g.open == 0 && !g.replaceable && g.policy.OnEmpty != OnEmptyFallback && g.policy.OnEmpty != OnEmptyEmpty:
-		g.restore(now)
+	case g.serving()+g.open == 0 && !g.replaceable && g.keepsLastHosts():
+		g.restore(now, func(h *host) bool { return h.exit.served })
 	}
 	g.recordDepartures(now)
 	g.prune(now)
@@ -94,10 +97,14 @@ func (g *Guard) letDampedIn(now time.Time) {
 	}
 }
 
-// restore puts back all that has just left and got requests until then.
-func (g *Guard) restore(now time.Time) {
+func (g *Guard) keepsLastHosts() bool {
+	return g.policy.OnEmpty != OnEmptyFallback && g.policy.OnEmpty != OnEmptyEmpty
+}
+
+// restore puts back those of the hosts that have just left which the pool needs.
+func (g *Guard) restore(now time.Time, isNeeded func(*host) bool) {
 	g.left = slices.DeleteFunc(g.left, func(h *host) bool {
-		if !h.exit.served || h.exit.final || h.ordered {
+		if !isNeeded(h) || h.exit.final || h.ordered {
 			return false
 		}
 		g.move(h, stateLast)

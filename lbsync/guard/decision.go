@@ -50,6 +50,9 @@ func (g *Guard) standing(now time.Time) Standing {
 		if r := g.registration(now, h); r != 0 {
 			s.Registrations[h.server.Addr] = r
 		}
+		if h.isExcused() && h.fault.isBusy {
+			s.busy = append(s.busy, h.server.Addr)
+		}
 		if h.unhealthy() && h.worked && !h.open || h.presumedDead() {
 			s.Out++
 		}
@@ -98,6 +101,7 @@ func (g *Guard) next(now time.Time) time.Time {
 	for _, h := range g.order {
 		if h.state == stateDamped || !g.frozen() {
 			at(h.until)
+			at(h.fault.until)
 		}
 		if _, asked := g.probing[h.server.Addr]; !asked && g.needsProbe(h) {
 			at(h.nextProbe)

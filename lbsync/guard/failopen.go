@@ -36,19 +36,37 @@ const (
 )
 
 // failsOpen reports whether the host gets requests against its own word, and not only until others have answered a probe.
-func (g *Guard) failsOpen(h *host) bool { return h.open && g.opening != openUnproven }
+func (g *Guard) failsOpen(h *host) bool { return h.isExcused() || h.open && g.opening != openUnproven }
 
 // failOpen decides which of the hosts that want no requests get some anyway. While the registry does not answer, nothing changes.
 func (g *Guard) failOpen(now time.Time) {
 	if g.frozen() {
 		return
 	}
-	var open, watched []*host
+	var watched []*host
 	if g.idle > 0 {
-		g.opening, open, watched = g.choose(g.count())
-		g.setOpen(now, open)
+		watched = g.openIdle(now)
+	} else {
+		g.isOverloaded = false
+	}
+	if g.hasStandIn() {
+		watched = append(watched, g.successors()...)
 	}
 	g.watch(watched)
+}
+
+// openIdle does that for a pool that has such hosts. It returns the hosts whose probes can change the result.
+func (g *Guard) openIdle(now time.Time) (watched []*host) {
+	var open []*host
+	n := g.count()
+	excused := g.compare(now, n)
+	if len(excused) > 0 {
+		g.opening, open, watched = g.chooseBeside(excused, n)
+	} else {
+		g.opening, open, watched = g.choose(n)
+	}
+	g.setOpen(now, open)
+	return watched
 }
 
 // choose returns the hosts that get requests against their own word, and the hosts whose probes can change that.
@@ -110,10 +128,14 @@ type census struct {
 	terminating []*host
 	unhealthy   []*host // have been up before
 	starting    []*host // have never been up
+	busy        int     // of the last two groups, may only have too much load
 }
 
 func (g *Guard) count() (n census) {
 	for _, h := range g.order {
+		if h.unhealthy() && h.fault.isBusy && !h.reassigned {
+			n.busy++
+		}
 		switch {
 		case h.reassigned:
 			n.out++
@@ -202,6 +224,8 @@ func (g *Guard) setListedVerdict(now time.Time, h *host) {
 	case pool.Up:
 	}
 	switch {
+	case h.isExcused():
+		v, reason = VerdictHeld, reason+", but it still gets requests: "+excuseTexts[h.fault.excuse]
 	case g.failsOpen(h):
 		v, reason = VerdictHeld, reason+", but it still gets requests (fail-open): "+g.texts.openings[g.opening]
 	case h.open:

@@ -283,7 +283,7 @@ func TestOnlyHostsThatAnswerStandIn(t *testing.T) {
 	respond(AnswerError, AnswerError, AnswerTimeout, AnswerDead)
 	r.serve("other pages may work", 1, 2)
 	respond(AnswerTimeout, AnswerTimeout, AnswerTimeout, AnswerDead)
-	r.serve("an immediate error is better than a timeout")
+	r.serve("they may only be busy", 1, 2, 3)
 }
 
 func TestTerminatingGoesBeforeStarting(t *testing.T) {

@@ -1,5 +1,5 @@
-// Package guard decides who may leave a pool, and when. It protects a pool against mass expiry, against checks that fail everywhere, against
-// entries that vanish without a reason, and against hosts that come and go.
+// Package guard decides who may leave a pool, and when. It protects a pool against mass expiry, against overload, against checks that fail
+// everywhere, against entries that vanish without a reason, and against hosts that come and go.
 //
 // A service fails open to a new host only after that has failed a check, and to an address that may have been reused only after it has passed
 // one. The last host waits briefly for its successor's first check.
@@ -94,6 +94,11 @@ type Guard struct {
 	// open is how many of them get some anyway, and opening says why.
 	open    int
 	opening opening
+	// isOverloaded is true while most hosts are busy, and overloadEnded is when that was last so.
+	isOverloaded  bool
+	overloadEnded time.Time
+	// takeover is the time up to which new faults are not shared, see [Guard.noteTakeover].
+	takeover time.Time
 	// watched are the hosts whose probes can change that.
 	watched map[*host]bool
 	// arrived are for the next decision.

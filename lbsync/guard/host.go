@@ -46,6 +46,8 @@ type host struct {
 	reassigned bool
 	// open tells that it gets requests against its own word, see [Guard.failOpen].
 	open bool
+	// fault is why it says down, see siblings.go.
+	fault fault
 
 	// until is when the state ends by itself; zero is never.
 	until time.Time
@@ -77,6 +79,8 @@ type exit struct {
 	served bool
 	// final is true if it does not stay as the last one.
 	final bool
+	// stoodIn is true if it was terminating, and got requests because no other host worked.
+	stoodIn bool
 }
 
 type exitKind int
@@ -200,6 +204,7 @@ func (g *Guard) move(h *host, s hostState) {
 	h.awaitedUntil, h.deadSince, h.nextRead = time.Time{}, time.Time{}, time.Time{}
 	if s != stateListed && s != stateGrace { // Who is held gets requests.
 		h.open = false
+		h.fault = fault{}
 		if s == stateExpired || s == stateLast || s == stateUnknown && g.view > 0 {
 			h.server.State = pool.Up
 		}
@@ -213,6 +218,7 @@ func (g *Guard) leave(h *host, why exit) {
 		g.expiring++
 	}
 	why.served = !h.idle() || h.open
+	why.stoodIn = why.kind == exitOnPurpose && h.terminating() && g.failsOpen(h)
 	g.move(h, stateOut)
 	h.exit = why
 	g.left = append(g.left, h)

@@ -9,6 +9,9 @@ import (
 
 // handleListed takes a host that the registry lists.
 func (g *Guard) handleListed(now time.Time, h *host, c pool.Member) {
+	before := h.fault
+	g.noteFault(now, h, c)
+	g.dirty = g.dirty || h.fault != before
 	isNews := h.value != c.Value && c.Server.State != pool.Down // Another cause of being down says nothing that probes have not shown.
 	if !isNews && h.key == c.Key && h.server == c.Server && h.ordered == c.Ordered && (h.state == stateListed || h.state == stateDamped) {
 		g.dirty, h.value = g.dirty || h.value != c.Value, c.Value

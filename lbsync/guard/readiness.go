@@ -3,6 +3,7 @@ package guard
 import (
 	"net/netip"
 
+	"rollcall/internal/fleet/healthcheck"
 	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/pool"
 )
@@ -32,6 +33,8 @@ func (all candidates) Readiness(check func(netip.AddrPort) Checked) (best route.
 
 func (c candidate) readiness(check Checked) route.Readiness {
 	switch {
+	case check.Result == ResultFailed && check.Up && c.atBest == route.Busy:
+		return route.Busy
 	case check.Result == ResultFailed && check.Up:
 		return route.FailsOpen
 	case check.Result == ResultFailed:
@@ -50,7 +53,7 @@ func (g *Guard) candidates() candidates {
 		}
 	}
 	for _, h := range g.sorted() {
-		if r := h.readiness(); r != route.Unready {
+		if r := h.readiness(g.backend); r != route.Unready {
 			all = append(all, candidate{h.server.Addr, r})
 		}
 	}
@@ -59,10 +62,14 @@ func (g *Guard) candidates() candidates {
 
 // readiness is what the host's entry and the guard's probes allow. A host that is held because its heartbeats are missing loses nothing: a
 // fault of its agent or of the registry must not move clients to another version.
-func (h *host) readiness() route.Readiness {
+func (h *host) readiness(b Backend) route.Readiness {
 	switch {
 	case !h.inPool(), h.server.State != pool.Up && !h.open, h.answer == AnswerDead, h.presumedDead():
 		return route.Unready
+	case h.fault.isBusy, h.fault.kind == healthcheck.Declined:
+		return route.Busy
+	case h.isExcused() && b.Sticky:
+		return route.Passed
 	case h.saidDown:
 		return route.FailsOpen
 	case h.open, h.state == stateLast && !h.exit.isDeath():

@@ -108,18 +108,20 @@ func (w texts) last(why string) string {
 
 // preserving sums up why hosts are held.
 func (g *Guard) preserving() string {
-	n, open := g.counts, g.open
-	if g.opening == openUnproven {
-		open = 0
-	}
+	n := g.counts
 	unknown := "not listed, cause unknown"
 	if g.view == 0 {
 		unknown = "restored from the previous run"
 	}
-	needed := 0
+	var needed, busy, open int
 	for _, h := range g.order {
-		if h.state == stateExpired && strings.Contains(h.reason, reasonNeeded) {
+		switch {
+		case h.state == stateExpired && strings.Contains(h.reason, reasonNeeded):
 			needed++
+		case h.isExcused() && h.fault.excuse == excuseOverload:
+			busy++
+		case h.idle() && g.failsOpen(h) && !h.isExcused(): // The other excuses last only seconds.
+			open++
 		}
 	}
 	var parts []string
@@ -132,6 +134,7 @@ func (g *Guard) preserving() string {
 		{n[stateUnknown], unknown},
 		{n[stateGrace], "invalid values"},
 		{n[stateLast], "last remaining hosts, no others are listed"},
+		{busy, "too busy for their checks, but still get requests: " + excuseTexts[excuseOverload]},
 		{open, "down or draining, but still get requests (fail-open): " + g.texts.openings[g.opening]},
 	} {
 		if p.n > 0 {

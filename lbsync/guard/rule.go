@@ -28,11 +28,13 @@ type Backend struct {
 	Strict bool
 	// Fallback is true if something else takes over when no host passes: a rule with nbsrv, a sorry page, a static server.
 	Fallback bool
+	// Sticky is true if even a brief removal of a host disturbs clients: they lose their sessions, or the balancer reloads.
+	Sticky bool
 }
 
 // Join returns what holds for a pool that both backends get.
 func (b Backend) Join(o Backend) Backend {
-	return Backend{Strict: b.Strict || o.Strict, Fallback: b.Fallback || o.Fallback}
+	return Backend{Strict: b.Strict || o.Strict, Fallback: b.Fallback || o.Fallback, Sticky: b.Sticky || o.Sticky}
 }
 
 // FailsOpen reports whether the service may use hosts that fail their checks.
@@ -97,8 +99,9 @@ func (a Answer) presumed(serving bool) Answer {
 }
 
 // bestAnswering returns the hosts with the best answer. If all return errors, these serve: other pages than the probed one may work.
+// If all time out, they may only be busy.
 func bestAnswering[H interface{ rank() Answer }](hosts []H) []H {
-	best := AnswerError
+	best := AnswerTimeout
 	for _, h := range hosts {
 		best = max(best, h.rank())
 	}

@@ -44,6 +44,8 @@ var (
 var (
 	// healthUse matches what depends on the health of a backend's servers. A comma before it marks the converter, which takes any backend.
 	healthUse = regexp.MustCompile(`(,?)\b(?:nbsrv|connslots|srv_is_up|be_conn_free)\b(?:\(["']?([^/)"']*))?`)
+	// affinity matches the lines that bind a client to one server.
+	affinity = regexp.MustCompile(`^(?:cookie |stick |persist |balance (?:source|uri|url_param|hdr|hash|rdp-cookie)\b)`)
 	// sorryPage matches a response for the time without servers. stockPage matches the one that HAProxy's packages come with.
 	sorryPage = regexp.MustCompile(`^(?:(?:errorfile|errorloc\d*|http-error status) 503\b|errorfiles \S+(?:$|.* 503\b))`)
 	stockPage = regexp.MustCompile(`^errorfile 503 \S*/error(?:file)?s/503\.http$`)
@@ -132,6 +134,7 @@ func backendsOf(s *haproxyconf.Section, lines []haproxyconf.Line) (names []strin
 
 func traitsOfLines(lines []haproxyconf.Line) (t traits) {
 	mode := "tcp"
+	t.Sticky = slices.ContainsFunc(lines, func(l haproxyconf.Line) bool { return affinity.MatchString(l.Joined()) })
 	for _, l := range lines {
 		keyword, argument := l.Words[0], l.Argument()
 		if text := l.Joined(); roleByText.MatchString(text) {

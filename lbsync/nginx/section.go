@@ -44,14 +44,14 @@ func hasDirective(lines []string, names ...string) bool {
 
 func directive(line string) string { return strings.TrimSuffix(strings.Fields(line)[0], ";") }
 
-// backends implements [lbsync.Target].Backends: a server line of the operator's is a fallback.
+// backends implements [lbsync.Target].Backends: a server line of the operator's is a fallback, and any removal costs a reload.
 func (d *Driver) backends() map[string]guard.Backend {
 	serves := func(line string) bool {
 		return directive(line) == "server" && !slices.Contains(strings.Fields(strings.ReplaceAll(line, ";", " ")), "down")
 	}
 	found := map[string]guard.Backend{}
 	for name, s := range d.options.Services {
-		found[name] = guard.Backend{Fallback: slices.ContainsFunc(upstreamLines(s.Balancing), serves)}
+		found[name] = guard.Backend{Fallback: slices.ContainsFunc(upstreamLines(s.Balancing), serves), Sticky: true}
 	}
 	return found
 }

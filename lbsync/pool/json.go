@@ -198,3 +198,13 @@ func (o object) text(name string) (string, bool) {
 	err := json.Unmarshal(raw, &s)
 	return s, err == nil
 }
+
+// failedCheck returns the field "check" of a value, unless the host's agent is stopping.
+func failedCheck(value string) string {
+	fields, err := splitObject(value)
+	if err != nil || fields["departure"] != nil {
+		return ""
+	}
+	cause, _ := fields.text("check")
+	return cause
+}

@@ -63,19 +63,19 @@ func (r Parser) Parse(entries []Entry) ([]Member, []Rejection) {
 	var rejected []Rejection
 	taken := make(map[netip.AddrPort]int, len(entries)) // the place in usable
 	for _, e := range entries {
-		s, ordered, err := r.parse(e)
+		s, err := r.parse(e)
 		if no, ok := errors.AsType[*RejectError](err); ok {
 			rejected = append(rejected, Rejection{Key: e.Key, Reason: no.Reason})
 			continue
 		}
-		member := Member{Key: e.Key, Server: s, Value: e.Value, Ordered: ordered}
+		member := r.member(e, s)
 		at, twice := taken[s.Addr]
 		if !twice {
 			taken[s.Addr] = len(usable)
 			usable = append(usable, member)
 			continue
 		}
-		if first := usable[at].Server; s.State == Up && first.State != Up || first.Ended && !s.Ended {
+		if first := usable[at].Server; member.Server.State == Up && first.State != Up || first.Ended && !s.Ended {
 			usable[at], member = member, usable[at]
 		}
 		rejected = append(rejected, Rejection{Key: member.Key, Reason: ReasonDuplicate})
@@ -83,34 +83,44 @@ func (r Parser) Parse(entries []Entry) ([]Member, []Rejection) {
 	return usable, rejected
 }
 
-func (r Parser) parse(e Entry) (s Server, ordered bool, err error) {
+func (r Parser) parse(e Entry) (s Server, err error) {
 	if err := CheckKey(e.Key); err != nil {
-		return Server{}, false, err
+		return Server{}, err
 	}
 	if s, err = ParseValue(e.Value, r.Port); err != nil {
-		return Server{}, false, err
+		return Server{}, err
 	}
 	s.Key = KeyName(e.Key)
 	if s.Host != "" {
 		if !r.HostNames {
-			return Server{}, false, reject(ReasonHostName)
+			return Server{}, reject(ReasonHostName)
 		}
 		ip, ok := r.Resolve(s.Host)
 		if !ok || !allowed(ip) {
-			return Server{}, false, reject(ReasonHost)
+			return Server{}, reject(ReasonHost)
 		}
 		s.Addr = netip.AddrPortFrom(ip, s.Addr.Port())
 	}
 	if r.Own != nil && r.Own(s.Addr) {
-		return Server{}, false, reject(ReasonOwn)
+		return Server{}, reject(ReasonOwn)
 	}
+	return s, nil
+}
+
+// member applies the host's drain, if it has one.
+func (r Parser) member(e Entry, s Server) Member {
+	m := Member{Key: e.Key, Server: s, Value: e.Value}
+	var drained State
 	if r.Drained != nil {
-		var state State
-		if state, ordered = r.Drained(e.Key, s.InstanceID); state != "" && s.State != Down {
-			s.State = state
-		}
+		drained, m.Ordered = r.Drained(e.Key, s.InstanceID)
 	}
-	return s, ordered, nil
+	switch {
+	case drained != "" && s.State != Down:
+		m.Server.State = drained
+	case drained == "" && s.State == Down:
+		m.Check = failedCheck(e.Value)
+	}
+	return m
 }
 
 // Limit keeps at most so many members. Those that are in the pool already stay, however many they are; of the others the first are
@@ -228,4 +238,6 @@ type Member struct {
 	Value string
 	// Ordered is true if an operator has decided on the server's state. Otherwise it is the host's own word.
 	Ordered bool
+	// Check is why the host's health check fails. It is empty unless that is the only reason for the state down. It is never rendered.
+	Check string
 }

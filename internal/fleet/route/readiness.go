@@ -15,11 +15,13 @@ const (
 	FailsOpen
 	// Terminating has hosts that work, and are about to stop.
 	Terminating
+	// Busy has hosts whose checks time out or get 429, as under overload.
+	Busy
 	// Passed has a host that has passed its check, or accepts connections where there is no check.
 	Passed
 )
 
-var readinessWords = []string{"unready", "unchecked", "fails_open", "terminating", "passed"}
+var readinessWords = []string{"unready", "unchecked", "fails_open", "terminating", "busy", "passed"}
 
 // MarshalText implements [encoding.TextMarshaler].
 func (r Readiness) MarshalText() ([]byte, error) { return []byte(readinessWords[r]), nil }
@@ -31,12 +33,14 @@ func (r *Readiness) UnmarshalText(text []byte) error {
 }
 
 // Favor returns the target with all clients at the side that is more ready. The other side stays with a share of 0: HAProxy turns to it by
-// itself if the first loses its last server.
+// itself if the first loses its last server. A busy side keeps its clients if the other one has a smaller share, and so cannot be expected
+// to carry them.
 func (t Target) Favor(readiness func(service string) Readiness) Target {
 	if !t.IsSplit() {
 		return t
 	}
 	switch first, second := readiness(t.First), readiness(t.Second); {
+	case first == Busy && second == Passed && t.Share > 50, first == Passed && second == Busy && t.Share < 50:
 	case first > second:
 		t.Share = 100
 	case first < second:

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -36,6 +37,8 @@ type Report struct {
 	Unhealthy []string `json:"unhealthy,omitempty"`
 	// Readiness is that of the unhealthy services. One that it lacks is [Unready].
 	Readiness map[string]Readiness `json:"readiness,omitempty"`
+	// Busy are the services that are [Busy], sorted. Readiness has them as [FailsOpen], which older programs understand.
+	Busy []string `json:"busy,omitempty"`
 	// Direct are those of Services that the operator's own rules lead to, sorted. It begins with [AnyService] if a rule may lead to others
 	// too. RoutesOnly is true if none does: the others then get requests only by routes. Old programs set neither.
 	RoutesOnly bool     `json:"routes_only,omitempty"`
@@ -97,7 +100,27 @@ func (r Report) ReadinessOf(service string) Readiness {
 	if _, unhealthy := slices.BinarySearch(r.Unhealthy, service); r.Has(service) && !unhealthy {
 		return Passed
 	}
+	if slices.Contains(r.Busy, service) {
+		return Busy
+	}
 	return r.Readiness[service]
+}
+
+// SetReadiness takes the readiness of the services that have not passed.
+func (r *Report) SetReadiness(unhealthy map[string]Readiness) {
+	r.Unhealthy = slices.Sorted(maps.Keys(unhealthy))
+	r.Readiness = maps.Clone(unhealthy)
+	r.Busy = nil
+	for _, service := range r.Unhealthy {
+		switch unhealthy[service] {
+		case Unready:
+			delete(r.Readiness, service)
+		case Busy:
+			r.Readiness[service] = FailsOpen
+			r.Busy = append(r.Busy, service)
+		default:
+		}
+	}
 }
 
 // IsHealthy reports whether it has a service, and a host of it has passed its check.

@@ -59,8 +59,8 @@ func (r *reporter) succeed(previous *reporter) {
 func (r *reporter) publish(plan *routePlan, result outcome, stopped bool) {
 	previous := r.snapshot()
 	next := previous
-	next.Services, next.Unhealthy, next.Readiness = plan.services, slices.Sorted(maps.Keys(plan.readiness)), maps.Clone(plan.readiness)
-	maps.DeleteFunc(next.Readiness, func(_ string, r route.Readiness) bool { return r == route.Unready })
+	next.Services = plan.services
+	next.SetReadiness(plan.readiness)
 	next.Stopped, next.Error = stopped, r.lastingError(result.err)
 	next.Problems, next.MoreProblems, next.Answers = nil, 0, nil
 	if result.done { // Else the latest findings stay, so that they do not come and go with each change.

@@ -1,0 +1,54 @@
+// Package healthcheck defines what an agent tells others about its health check: why the check fails, and that it has passed since a wait
+// asked. The package has no clock and no network.
+package healthcheck
+
+import "strings"
+
+// An entry that is down has the cause in its field "check". People read it, and lbsync tells a busy host from a broken one by these parts.
+// Released agents write TimedOut and TooManyRequests, so the texts cannot change.
+const (
+	// TimedOut is followed by a duration, and by AnswersLate if the service has passed the check after that time.
+	TimedOut    = "timed out after "
+	AnswersLate = ", but answers later"
+	// TooManyRequests is followed by WithRetryAfter if the response had that header.
+	TooManyRequests = "HTTP status 429 Too Many Requests"
+	WithRetryAfter  = " with Retry-After"
+)
+
+// A Failure is a class of causes.
+type Failure int
+
+// The failures.
+const (
+	// None is an entry without a cause. If it is down, somebody has switched it off.
+	None Failure = iota
+	// Broken is an error, or a service that has not responded for longer than visitors wait.
+	Broken
+	// Declined is a bare 429. That is a rate limit, or a standby such as Vault's.
+	Declined
+	// Stalled is a time-out. The host hangs, or all its workers are busy.
+	Stalled
+	// Slow is a host that works, and answers late or asks to retry later.
+	Slow
+)
+
+// Classify returns the class of a cause.
+func Classify(cause string) Failure {
+	switch {
+	case cause == "":
+		return None
+	case cause == TooManyRequests:
+		return Declined
+	case cause == TooManyRequests+WithRetryAfter, strings.HasSuffix(cause, AnswersLate):
+		return Slow
+	case strings.HasPrefix(cause, TimedOut):
+		return Stalled
+	}
+	return Broken
+}
+
+// IsBusy reports whether load is a likely explanation for the failure.
+func (f Failure) IsBusy() bool { return f == Stalled || f == Slow }
+
+// MayBeBusy is like [Failure.IsBusy] for a service in which no host passes, so that none can have the active role.
+func (f Failure) MayBeBusy() bool { return f.IsBusy() || f == Declined }

@@ -1,0 +1,182 @@
+package guard
+
+import (
+	"slices"
+	"time"
+
+	"rollcall/internal/fleet/healthcheck"
+	"rollcall/lbsync/pool"
+)
+
+// What most hosts do together is the state of the service, and removing hosts does not cure it. So a host that fails its agent's check is
+// first compared with its siblings. While it does not differ from them it has an excuse, and keeps its requests. The rule of rule.go
+// applies to the others.
+//
+// Agents notice a shared fault at different times. The first host waits for the others only where its removal would do harm.
+
+const (
+	// errorSpread is how far apart fast checks report an error that all hosts share. It also covers one that only some of them notice.
+	errorSpread = 1500 * time.Millisecond
+	// stallSpread is how far apart they time out when all hosts stall together: one interval.
+	stallSpread = 550 * time.Millisecond
+	// slowSpread is how far apart agents report queues that grow gradually: three time-outs at the ordinary interval, and some slack.
+	slowSpread = 15 * time.Second
+	// shortFault is how long errors that all hosts share are ignored, and how long the last hosts have to recover from an overload.
+	shortFault = 5 * time.Second
+)
+
+// An excuse is why a host keeps its requests although its check fails.
+type excuse int
+
+const (
+	noExcuse excuse = iota
+	// excuseUndecided lasts until the siblings have had the time to report the same.
+	excuseUndecided
+	excuseShortFault
+	excuseOverload
+)
+
+var excuseTexts = map[excuse]string{
+	excuseUndecided:  "the other hosts may have the same fault",
+	excuseShortFault: "all hosts have just failed their checks together",
+	excuseOverload:   "the service is overloaded",
+}
+
+// A fault is what a host's entry says about its failed check. The zero value is a host without one.
+type fault struct {
+	kind healthcheck.Failure
+	// began is when the host stopped passing. It is zero if the host got no requests then.
+	began time.Time
+	// isBusy is true if load may be the cause. A host that stalls without having had requests is not busy.
+	isBusy bool
+	// isShared is true if the last host that passed has failed at about the same time.
+	isShared bool
+
+	excuse excuse
+	// until is when the excuse ends by itself; zero is never.
+	until time.Time
+}
+
+// noteFault takes the latest entry of a host, before the host gets its new state.
+func (g *Guard) noteFault(now time.Time, h *host, c pool.Member) {
+	switch kind := healthcheck.Classify(c.Check); {
+	case kind == healthcheck.None:
+		if c.Server.State == pool.Up {
+			g.noteTakeover(now, h)
+		}
+		h.fault = fault{}
+	case h.passing():
+		h.fault = fault{kind: kind, began: now, isBusy: kind.IsBusy()}
+	default:
+		mayHaveLoad := h.fault.isBusy || h.open || g.view == 1 // Other load balancers may serve it.
+		h.fault.kind = kind
+		h.fault.isBusy = kind == healthcheck.Slow || kind.IsBusy() && mayHaveLoad
+	}
+}
+
+// noteTakeover records that a host passes which had no part in the present fault. That is how a role moves, so the hosts that fail differ
+// from it. The previous holder of the role may report its failure a moment later.
+func (g *Guard) noteTakeover(now time.Time, h *host) {
+	switch {
+	case h.unhealthy() && h.fault.excuse == noExcuse && !h.fault.isBusy:
+		g.takeover = now.Add(errorSpread)
+	case !h.inPool() && now.After(g.takeover):
+		g.takeover = now
+	}
+}
+
+// compare gives the hosts that are down their excuses, and returns those that have one.
+func (g *Guard) compare(now time.Time, n census) (excused []*host) {
+	down := slices.Concat(n.unhealthy, n.starting)
+	isOverloaded := n.mostAreBusy()
+	if g.isOverloaded && !isOverloaded {
+		g.overloadEnded = now
+	}
+	g.isOverloaded = isOverloaded
+	if n.nonePasses() && len(n.terminating) == 0 && !g.backend.Fallback && !g.replaceable {
+		markShared(now, down)
+	}
+	for _, h := range down {
+		why, until := g.excuseOf(now, h, n)
+		g.dirty = g.dirty || why != h.fault.excuse
+		h.fault.excuse = why
+		h.fault.until = until
+		if why != noExcuse {
+			excused = append(excused, h)
+		}
+	}
+	return excused
+}
+
+// mostAreBusy reports whether more hosts are busy than could take over their requests.
+func (n *census) mostAreBusy() bool {
+	return n.busy > n.passing+n.backups+len(stillOpen(n.terminating))
+}
+
+// markShared marks the hosts that have just failed together. One that fails alone beside standbys has lost its role.
+func markShared(now time.Time, down []*host) {
+	together := slices.DeleteFunc(slices.Clone(down), func(h *host) bool { return now.Sub(h.fault.began) >= errorSpread })
+	if len(together) == 1 && len(down) > 1 {
+		return
+	}
+	for _, h := range together {
+		h.fault.isShared = true
+	}
+}
+
+// excuseOf returns why a host that is down keeps its requests, and until when.
+func (g *Guard) excuseOf(now time.Time, h *host, n census) (why excuse, until time.Time) {
+	f := h.fault
+	switch {
+	case f.isBusy && g.isOverloaded:
+		return excuseOverload, time.Time{}
+	case f.isBusy && f.excuse == excuseOverload && !g.takeover.After(g.overloadEnded):
+		why = excuseOverload
+		until = g.overloadEnded.Add(shortFault)
+	case !f.began.After(g.takeover):
+	case f.isShared && (g.backend.Sticky || !g.policy.FailsOpen(g.backend)): // Otherwise failing open does better: it probes the hosts.
+		why = excuseShortFault
+		until = f.began.Add(shortFault)
+	case h.open && n.passing > 0:
+		why = excuseUndecided
+		until = f.began.Add(g.spread(f.kind))
+	}
+	if !now.Before(until) {
+		return noExcuse, time.Time{}
+	}
+	return why, until
+}
+
+// spread returns how long the first host with a failure waits for its siblings. A slow host loses no requests, while its removal would double
+// the queue of another one. Any other host loses requests, so it waits only if its removal would move clients or cost a reload.
+func (g *Guard) spread(kind healthcheck.Failure) time.Duration {
+	switch {
+	case kind == healthcheck.Slow:
+		return slowSpread
+	case !g.backend.Sticky:
+		return 0
+	case kind == healthcheck.Stalled:
+		return stallSpread
+	}
+	return errorSpread
+}
+
+// isExcused reports whether the host keeps its requests because it does not differ from its siblings.
+func (h *host) isExcused() bool { return h.open && h.unhealthy() && h.fault.excuse != noExcuse }
+
+// chooseBeside is [Guard.choose] for the hosts without an excuse, while others have one. Those count as passing, unless they are stalled and
+// may hang. Then hosts that are known to answer visitors can help out.
+func (g *Guard) chooseBeside(excused []*host, n census) (why opening, open, watched []*host) {
+	hasExcuse := func(h *host) bool { return h.fault.excuse != noExcuse }
+	n.unhealthy = slices.DeleteFunc(n.unhealthy, hasExcuse)
+	n.starting = slices.DeleteFunc(n.starting, hasExcuse)
+	n.terminating = nil
+	for _, h := range excused {
+		if h.fault.kind != healthcheck.Stalled {
+			n.addPassing(h.server.Backup)
+		}
+	}
+	why, open, watched = g.choose(n)
+	open = slices.DeleteFunc(open, func(h *host) bool { return h.rank() != AnswerGood })
+	return why, append(open, excused...), watched
+}
