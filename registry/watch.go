@@ -18,6 +18,8 @@ type WatchOptions struct {
 	Recursive bool
 	// Stream keeps the watch going after its first event.
 	Stream bool
+	// Passive is for a reader that can do without the watch. It leaves half of [Limits.Watches] to the others.
+	Passive bool
 }
 
 // Watch follows the events of a key, in order, each once, with no gap. Its reader
@@ -133,7 +135,7 @@ func (w *Watch) join() error {
 	if len(w.queue) > 0 && !w.opts.Stream {
 		return nil
 	}
-	if n := s.hub.n + 1; exceeds(n, s.limits.Watches) {
+	if n := s.hub.n + 1; exceeds(n, s.limits.Watches) || w.opts.Passive && exceeds(2*n, s.limits.Watches) {
 		return s.refuse(LimitWatches, int64(n), int64(s.limits.Watches))
 	}
 	s.hub.add(w)

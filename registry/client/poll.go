@@ -32,7 +32,7 @@ func (w *Watcher) poll(ctx context.Context) (*Response, error) {
 	if w.client.leaveIsolated(ctx, w.visit) {
 		return nil, &nodeError{endpoint: e, err: errAbandoned}
 	}
-	supervised, stop := w.client.supervise(ctx, w.visit, patience{silence: watchSilence, grace: probeGrace})
+	supervised, stop := w.supervise(ctx)
 	defer stop()
 	answer, err := w.open(supervised, e, cancel)
 	if err != nil {
@@ -72,6 +72,7 @@ func (w *Watcher) open(ctx context.Context, e endpoint, cancel context.CancelFun
 	}
 	setFlag(r.query, "wait", true)
 	setFlag(r.query, "recursive", w.recursive)
+	setFlag(r.query, "passive", w.passive)
 	if w.after > 0 {
 		setIndex(r.query, "waitIndex", w.after+1)
 	}

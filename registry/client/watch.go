@@ -13,11 +13,15 @@ type WatchOptions struct {
 	AfterIndex uint64
 	// Recursive watches all below a directory as well. Without it a directory's children do not count.
 	Recursive bool
+	// Passive is for a watch that the caller can do without, beside regular requests such as heartbeats. It sends no probes and has no say
+	// in the choice of a node: Next returns an [UnavailableError] when its node fails or the client leaves it. A node refuses such a watch
+	// once half of its watches or connections are in use.
+	Passive bool
 }
 
 // Watch returns a Watcher of a key or directory. Nothing is sent before the first Next.
 func (c *Client) Watch(key string, opts WatchOptions) *Watcher {
-	return &Watcher{client: c, key: key, recursive: opts.Recursive, after: opts.AfterIndex, visit: c.nodes.visit(c.nodes.first())}
+	return &Watcher{client: c, key: key, recursive: opts.Recursive, passive: opts.Passive, after: opts.AfterIndex, visit: c.nodes.visit(c.nodes.first())}
 }
 
 // Watcher gives the changes of a key or directory one by one, each once and in order. It holds no connection and no
@@ -26,6 +30,7 @@ type Watcher struct {
 	client    *Client
 	key       string
 	recursive bool
+	passive   bool
 
 	after  uint64        // All changes up to this index are known; 0 before the first contact.
 	visit                // Of the node whose index that is. The watcher stays there when only another request fails.
@@ -66,6 +71,10 @@ func (w *Watcher) Next(ctx context.Context) (*Response, error) {
 			return resp, nil
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
+		case isFailure && w.passive:
+			w.visit = w.client.nodes.visit(w.client.nodes.first())
+			w.wait = passiveInterval
+			return nil, &UnavailableError{Failures: []error{failure}}
 		case isFailure && w.client.nodes.isAbandoned(w.visit):
 			w.client.logFailure(ctx, failure)
 			w.visit = w.client.nodes.visit(w.client.nodes.first())

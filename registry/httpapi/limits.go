@@ -95,15 +95,18 @@ func (cl *ClientLimits) exceedsRate(r *http.Request) bool {
 	return cl != nil && cl.rates != nil && !cl.rates.allow(clientOf(r), time.Now())
 }
 
-// beginWatch counts a watch until release is called.
-func (cl *ClientLimits) beginWatch(r *http.Request) (release func(), refused *refusal) {
+// beginWatch counts a watch until release is called. Each agent has a passive one, and these leave half of each limit to heartbeats and lbsync.
+func (cl *ClientLimits) beginWatch(r *http.Request, isPassive bool) (release func(), refused *refusal) {
+	if cl != nil && isPassive && cl.conns.count() > cl.conns.limit/2 {
+		return nil, cl.refuse(LimitConnections, fmt.Sprintf("a passive watch needs half of the %d connections to be free (max-connections)", cl.conns.limit))
+	}
 	if cl == nil || cl.opts.WatchesPerClient <= 0 {
 		return func() {}, nil
 	}
 	client := clientOf(r)
 	cl.mu.Lock()
 	defer cl.mu.Unlock()
-	if n := cl.watches[client] + 1; n > cl.opts.WatchesPerClient {
+	if n := cl.watches[client] + 1; n > cl.opts.WatchesPerClient || isPassive && 2*n > cl.opts.WatchesPerClient {
 		return nil, cl.refuse(LimitWatchesPerClient, fmt.Sprintf(
 			"%d watches from %s including this one; the limit is %d (max-watches-per-client)", n, client, cl.opts.WatchesPerClient))
 	}

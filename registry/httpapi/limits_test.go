@@ -235,7 +235,7 @@ func TestWatchCountsAreForgotten(t *testing.T) {
 	for i := range 100 {
 		r := httptest.NewRequest(http.MethodGet, "/", http.NoBody)
 		r.RemoteAddr = fmt.Sprintf("10.0.0.%d:1", i)
-		release, refused := limits.beginWatch(r)
+		release, refused := limits.beginWatch(r, false)
 		if refused != nil {
 			t.Fatal(refused.v2)
 		}

@@ -18,7 +18,8 @@ func (a *api) watch(w http.ResponseWriter, r *http.Request, caller Caller, key r
 		a.writeError(w, err)
 		return
 	}
-	release, refused := a.opts.ClientLimits.beginWatch(r)
+	isPassive := r.URL.Query().Get("passive") == "true"
+	release, refused := a.opts.ClientLimits.beginWatch(r, isPassive)
 	if refused != nil {
 		a.writeRefusal(w, refused)
 		return
@@ -26,7 +27,7 @@ func (a *api) watch(w http.ResponseWriter, r *http.Request, caller Caller, key r
 	defer release()
 	filtered := p.recursive && isFiltered(caller, key)
 	watch, err := a.store.Watch(key, registry.WatchOptions{
-		Since: p.waitIndex, Recursive: p.recursive, Stream: p.stream || filtered,
+		Since: p.waitIndex, Recursive: p.recursive, Stream: p.stream || filtered, Passive: isPassive,
 	})
 	if err != nil {
 		a.writeError(w, err)

@@ -1,0 +1,29 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// passiveInterval is how often a passive watch looks whether the client has moved to another node.
+const passiveInterval = time.Second
+
+var errMoved = errors.New("the client has moved to another node")
+
+// supervise returns the context of one poll. It ends when the watch has to leave its node, and its cause says why.
+func (w *Watcher) supervise(ctx context.Context) (_ context.Context, stop func()) {
+	if !w.passive {
+		return w.client.supervise(ctx, w.visit, patience{silence: watchSilence, grace: probeGrace})
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	place := w.place
+	go func() {
+		for sleep(ctx, passiveInterval) == nil {
+			if w.client.nodes.first() != place {
+				cancel(errMoved)
+			}
+		}
+	}()
+	return ctx, func() { cancel(nil) }
+}
