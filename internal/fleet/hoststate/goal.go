@@ -22,6 +22,9 @@ const (
 // IsDeparture reports whether the goal is to get a host out of service.
 func (g Goal) IsDeparture() bool { return g == Gone || g == GoneOrLast }
 
+// NeedsHealth reports whether the host must pass its health checks.
+func (g Goal) NeedsHealth() bool { return g == Ready || g == Healthy }
+
 // Meets reports whether the balancer meets a goal by an observation that it made after the host's latest change, and says why.
 func (b *Balancer) Meets(h Host, g Goal) (v Verdict, met bool) {
 	v = b.Of(h)

@@ -8,10 +8,10 @@ import (
 	"rollcall/lbsync/reports"
 )
 
-// Every answer to "is another host healthy?" comes from [Service.count]. The questions differ in how much evidence they need.
+// Every answer to "is another host healthy?" comes from [Service.others]. The questions differ in how much evidence they need.
 
-// count returns how many hosts of a load balancer count, besides those that are drained or leave. Two keys with one address are one host.
-func (s *Service) count(b *Balancer, leaving []string, now time.Time, counts func(name string) bool) (n int) {
+// others returns the hosts of a load balancer that count, besides those that are drained or leave. Two keys with one address are one host.
+func (s *Service) others(b *Balancer, leaving []string, now time.Time, counts func(name string) bool) (names []string) {
 	counted := map[netip.AddrPort]bool{}
 	for _, name := range leaving {
 		for _, addr := range b.AppendAddresses(nil, name) {
@@ -21,10 +21,10 @@ func (s *Service) count(b *Balancer, leaving []string, now time.Time, counts fun
 	for name, addr := range b.Addresses {
 		if _, isDrained := s.drainOf(name, now); !isDrained && !counted[addr] && counts(name) {
 			counted[addr] = true
-			n++
+			names = append(names, name)
 		}
 	}
-	return n
+	return names
 }
 
 // works reports whether a host is in service and not known to fail. After each reload, all are unchecked for a moment.
@@ -46,12 +46,12 @@ func (b *Balancer) Loses(leaving []string) bool {
 	})
 }
 
-// HealthyWithout returns how many other hosts are proven healthy at a load balancer: they are registered, and pass its checks with their
-// present values.
-func (s *Service) HealthyWithout(b *Balancer, leaving []string, now time.Time) int {
-	return s.count(b, leaving, now, func(name string) bool {
+// HealthyWithout returns the other hosts that are proven healthy at a load balancer: their entries are up, and they pass its checks
+// with their present values.
+func (s *Service) HealthyWithout(b *Balancer, leaving []string, now time.Time) []string {
+	return s.others(b, leaving, now, func(name string) bool {
 		entry, there := s.Entries[name]
-		return there && b.Of(Host{Key: name, Hash: reports.ValueHash(entry.Value)}).Healthy()
+		return there && WantsTraffic(entry.Value) && b.Of(Host{Key: name, Hash: reports.ValueHash(entry.Value)}).Healthy()
 	})
 }
 
@@ -63,13 +63,13 @@ func (s *Service) AreLast(leaving []string, now time.Time) bool {
 // EmptyWithout returns how many running load balancers have no other host for requests, and are about to get none. If none runs, the entries
 // stand for one.
 func (s *Service) EmptyWithout(leaving []string, now time.Time) int {
-	wanting := s.wanting(leaving, now)
+	wanting := s.Wanting(leaving, now)
 	if s.Count((*Balancer).Runs) == 0 && len(wanting) == 0 {
 		return 1
 	}
 	return s.Count(func(b *Balancer) bool {
 		return b.Runs() && !slices.ContainsFunc(wanting, b.mayAdd) &&
-			s.count(b, leaving, now, func(name string) bool { return takesRequests(b.Of(Host{Key: name})) }) == 0
+			s.others(b, leaving, now, func(name string) bool { return takesRequests(b.Of(Host{Key: name})) }) == nil
 	})
 }
 
@@ -97,17 +97,17 @@ func (s *Service) fewest(now time.Time, counts func(Verdict) bool) int {
 	var each []int
 	for b := range s.Reporting {
 		if b.Runs() {
-			each = append(each, s.count(b, nil, now, func(name string) bool { return counts(b.Of(Host{Key: name})) }))
+			each = append(each, len(s.others(b, nil, now, func(name string) bool { return counts(b.Of(Host{Key: name})) })))
 		}
 	}
 	if each == nil {
-		return len(s.wanting(nil, now))
+		return len(s.Wanting(nil, now))
 	}
 	return slices.Min(each)
 }
 
-// wanting returns the entries that ask for requests, besides those that are drained or leave.
-func (s *Service) wanting(leaving []string, now time.Time) (names []string) {
+// Wanting returns the entries that ask for requests, besides those that are drained or leave.
+func (s *Service) Wanting(leaving []string, now time.Time) (names []string) {
 	for name, entry := range s.Entries {
 		if _, isDrained := s.drainOf(name, now); !isDrained && WantsTraffic(entry.Value) && !slices.Contains(leaving, name) {
 			names = append(names, name)

@@ -88,6 +88,12 @@ func (s *Service) drainOf(name string, now time.Time) (mark drain.Mark, isDraine
 	return s.Marks.Find(s.Key(name), now)
 }
 
+// IsDrained reports whether a mark holds for a host.
+func (s *Service) IsDrained(name string, now time.Time) bool {
+	_, isDrained := s.drainOf(name, now)
+	return isDrained
+}
+
 // IsReleased reports whether each load balancer of the service has confirmed that a host is safe to stop.
 func (s *Service) IsReleased(name string, now time.Time) bool {
 	mark, _ := s.drainOf(name, now)

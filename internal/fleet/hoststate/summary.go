@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/fleet/healthcheck"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/pool"
 )
@@ -42,6 +43,8 @@ type Summary struct {
 	Check string
 	// Fails is true if some load balancer sends it no requests, because it fails the check there.
 	Fails bool
+	// IsBusy is true if its check times out or gets 429, and a load balancer takes that for overload.
+	IsBusy bool
 	// IsSilent is true if its heartbeats have stopped, and nobody has announced that.
 	IsSilent bool
 	// IsDrained is true if an operator has drained it, or its machine leaves.
@@ -150,6 +153,10 @@ func (h *Summary) addBalancers(all []Balancer) {
 		h.State = WordHeld
 	case h.State == WordUp && !isServed && rejection != "":
 		h.reject(rejection)
+	case failsOpen && h.State == WordDown && healthcheck.Classify(h.Check).MayBeBusy():
+		h.State = WordHeld
+		h.Note = "too busy for its health check, but it keeps its requests"
+		h.IsBusy = true
 	case failsOpen && (h.State == WordDown || h.State == WordDrain):
 		h.State, h.Note = WordHeld, "its entry has state "+h.State+", but too few other hosts are healthy"
 	}

@@ -12,6 +12,7 @@ import (
 
 	"rollcall/internal/base/sleep"
 	"rollcall/internal/base/text"
+	"rollcall/internal/fleet/healthcheck"
 	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/wait"
@@ -48,6 +49,8 @@ type turn struct {
 	// seen are the ids of all marks and questions that the node has shown.
 	seen   map[string]bool
 	claims wait.Questions
+	// checks are those of the hosts that take over. Each attempt has new ones, because another deploy may have restarted these hosts.
+	checks *wait.Checks
 	// taken has an element for each target that may have this turn's drain.
 	taken map[target]*taking
 }
@@ -119,10 +122,7 @@ func (t *turn) awaitTurn(ctx context.Context) (err error) {
 
 // attempt drains the targets if it is their turn. Otherwise it returns a [*wait.Error], or an error of the registry.
 func (t *turn) attempt(ctx context.Context, deadline time.Time) error {
-	balancers, err := t.balancers(ctx)
-	if err == nil {
-		err = t.check(ctx, balancers, "")
-	}
+	balancers, err := t.awaitChecks(ctx, deadline)
 	if err != nil {
 		return err
 	}
@@ -144,6 +144,35 @@ func (t *turn) attempt(ctx context.Context, deadline time.Time) error {
 		return err
 	}
 	return t.renew(ctx, 0)
+}
+
+// An uncheckedError says that it would be the targets' turn, if enough other hosts had passed a new health check.
+type uncheckedError struct{ error }
+
+func (e uncheckedError) Unwrap() error { return e.error }
+
+// awaitChecks returns the balancers if it is the targets' turn. It waits only for the health checks of the other hosts.
+func (t *turn) awaitChecks(ctx context.Context, deadline time.Time) (balancers []hoststate.Balancer, err error) {
+	t.checks = wait.NewChecks(t.Source, t.opts.Wait)
+	index, err := t.Index(ctx, healthcheck.Dir)
+	if err != nil {
+		return nil, err
+	}
+	watcher := wait.Watch(ctx, t.Client, retryPeriod, index, healthcheck.Dir)
+	defer watcher.Close()
+	watcher.Wake()
+	objection := notYetf("no response from the registry")
+	_, err = watcher.Until(ctx, deadline, func(ctx context.Context) (_ bool, err error) {
+		balancers, err = t.balancers(ctx)
+		if err == nil {
+			err = t.check(ctx, balancers, "")
+		}
+		if ctx.Err() == nil {
+			objection = err
+		}
+		return !errors.As(err, new(uncheckedError)), nil
+	})
+	return balancers, cmp.Or(err, objection)
 }
 
 // balancers returns those that follow a directory above one of the keys. It fails unless all of them report.
@@ -193,18 +222,45 @@ func (t *turn) check(ctx context.Context, balancers []hoststate.Balancer, claim 
 			return err
 		}
 	}
-	return nil
+	return t.checkSuccessors(ctx, snap)
+}
+
+// checkSuccessors returns an [uncheckedError] unless each load balancer keeps enough hosts that have passed a new check.
+func (t *turn) checkSuccessors(ctx context.Context, snap *snapshot.Snapshot) error {
+	var unchecked error
+	for _, s := range snap.Services {
+		t.checks.ForgetDrained(&s.Service, snap.At)
+		leaving := t.leaving(s)
+		for b := range s.Reporting {
+			if !b.Loses(leaving) {
+				continue
+			}
+			lack, err := t.checks.LackAmong(ctx, &s.Service, s.HealthyWithout(b, leaving, snap.At), t.opts.MinHealthy)
+			if err != nil {
+				return err
+			}
+			if lack != "" {
+				unchecked = uncheckedError{notYetf("--min-healthy %d needs %s", t.opts.MinHealthy, lack)}
+			}
+		}
+	}
+	return unchecked
+}
+
+// leaving returns the names of the targets' hosts in a service.
+func (t *turn) leaving(s *snapshot.Service) (names []string) {
+	for _, key := range t.keys {
+		if name, isBelow := s.Name(key); isBelow {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 func (t *turn) checkService(s *snapshot.Service, claim string, now time.Time) error {
-	var leaving []string
-	for _, key := range t.keys {
-		if name, isBelow := s.Name(key); isBelow {
-			leaving = append(leaving, name)
-		}
-	}
+	leaving := t.leaving(s)
 	for b := range s.Reporting {
-		left, loses := s.HealthyWithout(b, leaving, now), b.Loses(leaving)
+		left, loses := len(s.HealthyWithout(b, leaving, now)), b.Loses(leaving)
 		isListed := slices.ContainsFunc(leaving, func(name string) bool { return b.Lists(hoststate.Host{Key: name}) })
 		switch {
 		case loses && left < t.opts.MinHealthy:

@@ -41,6 +41,8 @@ func (o *Operator) Undrain(ctx context.Context, name string, opts UndrainOptions
 		o.warnf("no host has the address %s", name)
 		return o.Done(Result{Key: name})
 	}
+	deadline := time.Now().Add(opts.Wait)
+	checks := o.checkFirst(ctx, targets, opts.Wait)
 	var back []target
 	var kept []string
 	for _, t := range o.withHosts(ctx, targets, opts) {
@@ -57,7 +59,18 @@ func (o *Operator) Undrain(ctx context.Context, name string, opts UndrainOptions
 	if len(kept) > 0 {
 		return fmt.Errorf("%s; end one drain with --reason, or all with --all", strings.Join(kept, "; "))
 	}
-	return o.awaitBack(ctx, back, opts)
+	return o.awaitBack(ctx, back, opts, checks, deadline)
+}
+
+// checkFirst has the agents check their hosts while these are still drained, so that a broken release gets no visitor before its entry says
+// down. It takes at most half of a wait.
+func (o *Operator) checkFirst(ctx context.Context, targets []target, limit time.Duration) *wait.Checks {
+	checks := wait.NewChecks(o.Source, limit)
+	if limit > 0 {
+		keys, _ := o.allEntries(ctx, targets) // An error comes again in the wait.
+		checks.AwaitVerdicts(ctx, keys, time.Now().Add(limit/2))
+	}
+	return checks
 }
 
 // withHosts adds to the machines among some targets those of their hosts that are drained by their keys. Unless all drains end, a machine with
@@ -146,8 +159,7 @@ func (o *Operator) undrain(ctx context.Context, t target, opts UndrainOptions) (
 
 // awaitBack waits until the hosts of some targets are healthy. It fails for those that another mark keeps out: their machine's or their own.
 // A deploy is only warned of them.
-func (o *Operator) awaitBack(ctx context.Context, targets []target, opts UndrainOptions) error {
-	deadline := time.Now().Add(opts.Wait)
+func (o *Operator) awaitBack(ctx context.Context, targets []target, opts UndrainOptions, checks *wait.Checks, deadline time.Time) error {
 	for _, t := range targets {
 		if t.isMachine() && opts.Wait > 0 {
 			_, _ = o.machines().AwaitRegistered(ctx, string(t[1:]), time.Until(deadline)) // It may still boot. A problem comes again.
@@ -174,7 +186,7 @@ func (o *Operator) awaitBack(ctx context.Context, targets []target, opts Undrain
 	if err != nil {
 		return err
 	}
-	return o.await(ctx, keys, wait.Options{Goal: hoststate.Ready, Total: opts.Wait}, deadline)
+	return o.await(ctx, keys, wait.Options{Goal: hoststate.Ready, Total: opts.Wait, Checks: checks}, deadline)
 }
 
 // keptOut says which drain keeps the host of a key out of service; empty for none.

@@ -30,6 +30,8 @@ type objection struct {
 	lasts bool
 	// passes is true if a first check ends it, so that even a command without a wait waits for that.
 	passes bool
+	// isRoutine is true if every wait begins with it, so that it is not worth a line.
+	isRoutine bool
 }
 
 // object returns why a route should not be written now. With all, each load balancer for its domain must be ready for it.

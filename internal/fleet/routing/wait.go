@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/fleet/healthcheck"
+	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/wait"
@@ -36,6 +38,11 @@ type waiter struct {
 	census   wait.Census
 	vanished []wait.Answer
 	printed  map[string]bool
+
+	checks *wait.Checks
+	// serving are the load balancers of the services with a share. wasUp has the prefixes of those that have had a host up during the wait.
+	serving []hoststate.Balancer
+	wasUp   map[string]bool
 }
 
 func (o Operator) newWaiter(ctx context.Context, name route.Name, target route.Target) *waiter {
@@ -43,11 +50,12 @@ func (o Operator) newWaiter(ctx context.Context, name route.Name, target route.T
 	var keys []string
 	if o.Wait > 0 {
 		after, _ = o.Index(ctx, name.Key()) // The first read fails in the same way.
-		keys = []string{route.ReportDir(o.Reports), reports.MemberDir(o.Reports), name.Key()}
+		keys = []string{route.ReportDir(o.Reports), reports.MemberDir(o.Reports), name.Key(), healthcheck.Dir}
 	}
 	return &waiter{
 		Operator: o, wanted: route.Route{Name: name, Target: target}, deadline: time.Now().Add(cmp.Or(o.Wait, firstCheckWait)),
 		watcher: wait.Watch(ctx, o.Client, rereadPeriod, after, keys...), census: wait.Census{}, printed: map[string]bool{},
+		checks: wait.NewChecks(o.Source, o.Wait), wasUp: map[string]bool{},
 	}
 }
 
@@ -70,7 +78,7 @@ func (w *waiter) awaitReady(ctx context.Context, force bool) (v *snapshot.Routes
 		}
 		var found objection
 		if e, _ := next.Entries.Find(w.wanted.Name); !force && e.Route != w.wanted {
-			if found, err = w.object(ctx, next, w.wanted, w.Wait > 0); err != nil {
+			if found, err = w.objection(ctx, next); err != nil {
 				return false, err
 			}
 		}
@@ -79,13 +87,25 @@ func (w *waiter) awaitReady(ctx context.Context, force bool) (v *snapshot.Routes
 	}
 	done, err := check(ctx)
 	if err == nil && !done {
-		w.printf("Waiting to set the route: %s", o.text)
+		if !o.isRoutine {
+			w.printf("Waiting to set the route: %s", o.text)
+		}
 		_, err = w.watcher.Until(ctx, w.deadline, check)
 	}
 	if err == nil && o.text != "" {
 		err = refuse("route %s not set: %s. Use --force to set it anyway", w.wanted.Name, o.text+o.fix)
 	}
 	return v, err
+}
+
+// objection returns why the route should not be written now. The hosts are asked only once the load balancers are ready.
+func (w *waiter) objection(ctx context.Context, v *snapshot.Routes) (objection, error) {
+	found, err := w.object(ctx, v, w.wanted, w.Wait > 0)
+	if err != nil || found.text != "" {
+		return found, err
+	}
+	lack, err := w.lacksCheck(ctx)
+	return objection{text: lack, isRoutine: true}, err
 }
 
 // awaitApplied returns when all load balancers have confirmed a change.
@@ -105,7 +125,16 @@ func (w *waiter) awaitApplied(ctx context.Context, change Change) error {
 		if err != nil {
 			return false, err
 		}
-		if s = w.assess(v, id, change); !s.hopeless {
+		next := w.assess(v, id, change)
+		if next.reasons == "" {
+			next.unknown = false
+			next.reasons, err = w.lacksCheck(ctx)
+		}
+		if err != nil {
+			return false, err
+		}
+		s = next
+		if !s.hopeless {
 			hopeAt = time.Now()
 		}
 		return s.reasons == "" || time.Since(hopeAt) >= replicationLag, nil

@@ -21,8 +21,14 @@ type Host struct {
 type Registration struct {
 	Exists    bool
 	Value     string
+	HasTTL    bool
 	IsDrained bool
 	Mark      drain.Mark
+}
+
+// RegistrationOf returns what an entry asks for, without its drain.
+func RegistrationOf(e hoststate.Entry) Registration {
+	return Registration{Exists: true, Value: e.Value, HasTTL: e.Left > 0}
 }
 
 // ReadHost returns the host of a key. Its cost does not depend on the number of services.
@@ -42,7 +48,7 @@ func (s Source) ReadRegistration(ctx context.Context, key string) (r Registratio
 	if !exists {
 		return r, err
 	}
-	r.Exists, r.Value = true, f.Value
+	r = RegistrationOf(f.Entry)
 	r.Mark, r.IsDrained = hoststate.DrainOf(key, hoststate.MachineOf(key, f.Value), func(name string) (drain.Mark, bool) {
 		mark, isDrained, failure := drain.Get(ctx, s.Client, name)
 		err = cmp.Or(err, failure)

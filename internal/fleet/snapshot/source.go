@@ -61,6 +61,15 @@ func (s Source) Get(ctx context.Context, key string) (f File, exists bool, err e
 	return l.files[0], true, nil
 }
 
+// Value returns that of a key, which is empty if there is none, and an index from which a watch sees all later changes.
+func (s Source) Value(ctx context.Context, key string) (value string, index uint64, err error) {
+	l, err := s.read(ctx, key, false)
+	if l.exists && !l.isDir {
+		value = l.files[0].Value
+	}
+	return value, l.index, err
+}
+
 // List returns the files below a directory at all levels, sorted, as far as the caller may read them.
 func (s Source) List(ctx context.Context, dir string) ([]File, error) {
 	l, err := s.tree(ctx, dir)

@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"rollcall/internal/base/text"
+	"rollcall/internal/fleet/healthcheck"
 	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/traffic"
@@ -66,6 +68,9 @@ func (j serviceJudge) hostProblems(isUnused bool) (all []Problem) {
 	isShort := j.isShort()
 	for i := range j.Hosts {
 		h := &j.Hosts[i]
+		if h.IsBusy { // That is a problem of the service.
+			continue
+		}
 		isOver := h.State == hoststate.WordMissing && (!isShort || j.Missing[h.Name].IsReplaced)
 		if fault := Fault(j.Service, h, j.now); fault != "" && !isOver && (!isUnused || h.State == hoststate.WordRejected || fault == traffic.HostFault) {
 			faulty.add(fault, h)
@@ -83,6 +88,21 @@ func (j serviceJudge) hostProblems(isUnused bool) (all []Problem) {
 		all = append(all, p)
 	}
 	return all
+}
+
+// overload says that hosts keep their requests although they are too busy for their checks.
+func (j serviceJudge) overload() []Problem {
+	busy := slices.DeleteFunc(slices.Clone(j.Hosts), func(h hoststate.Summary) bool { return !h.IsBusy })
+	if len(busy) == 0 {
+		return nil
+	}
+	what := fmt.Sprintf("%s is overloaded: the health check fails on %d of %s (%s), but requests continue",
+		j.Prefix, len(busy), text.Count(len(j.Entries), "host"), busy[0].Check)
+	action := "Add hosts or workers, or find what slows the application down, such as its database."
+	if strings.HasPrefix(busy[0].Check, healthcheck.TooManyRequests) {
+		action = "Add hosts, or exempt the check's path from the application's rate limit."
+	}
+	return []Problem{ofService(j.Service, Degraded, what, action)}
 }
 
 // isShort reports whether the missing hosts that nothing has replaced have cost the service its redundancy, or half of its hosts.

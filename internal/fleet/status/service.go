@@ -89,7 +89,7 @@ func (j serviceJudge) problems() (all []Problem) {
 	}
 	isUnused := j.isUnused()
 	if !isUnused {
-		all = append(all, j.outages()...)
+		all = slices.Concat(all, j.outages(), j.overload())
 	}
 	return slices.Concat(all, j.hostProblems(isUnused), Differences(j.Service, j.now))
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"rollcall/internal/base/text"
+	"rollcall/internal/fleet/healthcheck"
 	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/lbsync/drain"
@@ -37,6 +38,8 @@ type Options struct {
 	ValueIsUnique bool
 	// OwnMarks are the ids of the drain marks that the caller has just written. A report that confirms one needs no question.
 	OwnMarks []string
+	// Checks are those that the caller has begun for this wait. It may be nil.
+	Checks *Checks
 	// Min is how many balancers have to report; there is always at least one.
 	Min int
 	// Total is the time that a timeout's error names, if this wait gets only a part of it.
@@ -59,6 +62,7 @@ type Host struct {
 	addrs    []netip.AddrPort
 	willStop bool
 	question question
+	checks   *Checks // nil between two waits
 	census   Census
 	// By the ids of balancers: their latest answers that were worth a line, and whether they have had the host.
 	answers map[string]Answer
@@ -77,7 +81,7 @@ type Host struct {
 func ForHost(src snapshot.Source, o Options) (*Host, error) {
 	w := &Host{
 		condition: condition{key: path.Clean("/" + o.Key), goal: o.Goal, min: o.Min}, src: src, progress: cmp.Or(o.Progress, io.Discard),
-		valueIsUnique: o.ValueIsUnique, ownMarks: o.OwnMarks, total: o.Total,
+		valueIsUnique: o.ValueIsUnique, ownMarks: o.OwnMarks, total: o.Total, checks: o.Checks,
 		census: Census{}, answers: map[string]Answer{}, listed: map[string]bool{},
 	}
 	if len(snapshot.Above(w.condition.key)) == 0 {
@@ -93,17 +97,19 @@ func (w *Host) Wait(ctx context.Context, limit time.Duration) error {
 	first, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	w.question.id = "" // An answer from an earlier wait says nothing of now.
+	w.checks = cmp.Or(w.checks, NewChecks(w.src, limit))
+	defer func() { w.checks = nil }()
 	index, isMet, err := w.check(first)
 	if isMet || err != nil && first.Err() == nil {
 		return err
 	}
 	watcher := Watch(ctx, w.src.Client, rereadPeriod, index, w.keys()...)
 	defer watcher.Close()
-	watcher.wakeAt(w.recheckAt)
+	watcher.WakeAt(w.recheckAt)
 	isMet, err = watcher.Until(ctx, deadline, func(ctx context.Context) (bool, error) {
 		_, isMet, err := w.check(ctx)
 		if err == nil { // A failed check leaves recheckAt unchanged, and a time in the past would cause a busy loop.
-			watcher.wakeAt(w.recheckAt)
+			watcher.WakeAt(w.recheckAt)
 		}
 		return isMet, err
 	})
@@ -130,7 +136,11 @@ func (w *Host) Balancers(ctx context.Context) (int, error) {
 
 // keys returns those whose changes matter.
 func (w *Host) keys() []string {
-	return append(ReportDirs(w.src, snapshot.Above(w.condition.key)), w.condition.key, drain.Key(w.condition.key))
+	keys := append(ReportDirs(w.src, snapshot.Above(w.condition.key)), w.condition.key, drain.Key(w.condition.key))
+	if w.condition.goal.NeedsHealth() {
+		keys = append(keys, healthcheck.Key(w.condition.key))
+	}
+	return keys
 }
 
 // ReportDirs returns the directories of the reports about some prefixes.
@@ -152,11 +162,31 @@ func (w *Host) check(ctx context.Context) (index uint64, isMet bool, err error) 
 	if err != nil {
 		return 0, false, err
 	}
+	unchecked, err := w.lacksCheck(ctx, s)
+	if err != nil {
+		return 0, false, err
+	}
 	unmet, areUnknown := Unmet(w.judge(ctx, s))
+	w.recheckAt = cmp.Or(w.recheckAt, w.checks.Due())
 	missing, hint := w.condition.missing(s), w.condition.hint(s)
+	if missing == "" {
+		hint = cmp.Or(hint, unchecked)
+	}
 	w.unknown = areUnknown && missing == "" && hint == ""
 	w.reasons = strings.Join(slices.DeleteFunc(append([]string{missing, hint}, unmet...), func(reason string) bool { return reason == "" }), "; ")
-	return s.Index, missing == "" && unmet == nil, nil
+	return s.Index, missing == "" && unchecked == "" && unmet == nil, nil
+}
+
+// lacksCheck says why the host's own health check does not meet the goal yet; empty if it does.
+func (w *Host) lacksCheck(ctx context.Context, s observation) (reason string, err error) {
+	switch {
+	case !w.condition.goal.NeedsHealth():
+		return "", nil
+	case s.IsDrained: // It may be getting another release.
+		delete(w.checks.hosts, w.condition.key)
+		return "it is drained", nil
+	}
+	return w.checks.Lacks(ctx, w.condition.key, s.Registration)
 }
 
 // note prints an answer that is met or unknown now, and was not before.

@@ -97,6 +97,8 @@ func (c condition) hint(s observation) string {
 	switch {
 	case err != nil:
 		return "invalid entry: " + strings.TrimPrefix(err.Error(), "entry rejected: ")
+	case server.State == pool.Down && hoststate.FailedCheck(s.Value) != "":
+		return "the entry has state down (" + hoststate.FailedCheck(s.Value) + ")"
 	case server.State != pool.Up:
 		return "the entry has state " + string(server.State)
 	case s.IsDrained:

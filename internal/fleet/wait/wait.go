@@ -45,7 +45,7 @@ func Timeout(unknown bool, subject, goal string, limit time.Duration, reasons st
 type Watcher struct {
 	period  time.Duration
 	changed chan struct{}    // one slot
-	alarm   <-chan time.Time // see wakeAt
+	alarm   <-chan time.Time // see WakeAt
 	cancel  func()
 	group   sync.WaitGroup
 }
@@ -112,8 +112,8 @@ func (w *Watcher) Until(ctx context.Context, deadline time.Time, check Condition
 // Wake has the next check come immediately.
 func (w *Watcher) Wake() { follow.Wake(w.changed) }
 
-// wakeAt schedules a check, unless the time is zero. Only the goroutine that calls [Watcher.Until] may call it.
-func (w *Watcher) wakeAt(t time.Time) {
+// WakeAt schedules a check, unless the time is zero. Only the goroutine that calls [Watcher.Until] may call it.
+func (w *Watcher) WakeAt(t time.Time) {
 	if !t.IsZero() {
 		w.alarm = time.After(time.Until(t))
 	}

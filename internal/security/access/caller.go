@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"rollcall/internal/base/ownaddr"
+	"rollcall/internal/fleet/healthcheck"
 	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/route"
 	"rollcall/internal/security/enroll"
@@ -167,7 +168,7 @@ func (c *caller) MayWrite(w httpapi.Write) error {
 	}
 	var why error
 	for _, p := range c.patterns {
-		if ok, err := path.Match(p.pattern, string(w.Key)); !ok || err != nil || !p.reaches(w.Key) {
+		if !p.matches(w.Key) {
 			continue
 		}
 		if w.OfDirectory {
@@ -185,11 +186,28 @@ func (c *caller) MayWrite(w httpapi.Write) error {
 	if w.Key.IsBelow(route.HostsDir) {
 		return c.mayClaim(w)
 	}
+	isAboutCheck := w.Key.IsBelow(healthcheck.Dir) && !w.OfDirectory
+	if isAboutCheck && c.controls(strings.TrimPrefix(string(w.Key), healthcheck.Dir)) {
+		return c.checkSecrets("writing", w.Key, true)
+	}
 	why = c.refusal("writing "+string(w.Key), "a rule whose keys match it, or the role "+roleAdmin)
-	if _, _, ok := drain.ParseQuestion(string(w.Key)); ok && w.Key.IsBelow(drain.Dir) && len(c.roles) > 0 {
+	_, _, isQuestion := drain.ParseQuestion(string(w.Key))
+	if (isAboutCheck || isQuestion && w.Key.IsBelow(drain.Dir)) && len(c.roles) > 0 {
 		return expectedError{why}
 	}
 	return why
+}
+
+// controls reports whether a rule lets the caller write an entry or drain it. Then it may also ask and answer for the entry's health check.
+func (c *caller) controls(entry string) bool {
+	return slices.ContainsFunc(c.patterns, func(p writeRule) bool {
+		return p.matches(registry.Key(entry)) || p.matches(registry.Key(drain.Key(entry)))
+	})
+}
+
+func (p writeRule) matches(key registry.Key) bool {
+	ok, err := path.Match(p.pattern, string(key))
+	return ok && err == nil && p.reaches(key)
 }
 
 // An expectedError is a refusal that shows no fault: whoever may read may also wait, and a wait continues without its question.
