@@ -8,13 +8,9 @@ import (
 	"net/http"
 	"os/exec"
 	"syscall"
-	"time"
 
 	"rollcall/lbsync/pool"
 )
-
-// causeMemory is how long an entry keeps a cause that has stopped occurring. Causes that alternate therefore wake no watcher.
-const causeMemory = time.Minute
 
 // A status is what the checks say about a service.
 type status struct {
@@ -46,6 +42,8 @@ func causeOf(err error) string {
 	switch {
 	case errors.As(err, new(hangError)), errors.As(err, new(rateLimitError)):
 		return err.Error()
+	case errors.Is(err, errTooFast):
+		return rateLimitError{hasRetryAfter: true}.Error()
 	case resultOf(err) == resultUnknown:
 		return "the check could not run"
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):

@@ -87,7 +87,7 @@ func TestCauseChangesSeldom(t *testing.T) {
 			began := time.Now()
 			try := func(context.Context) error { return failure(int(time.Since(began) / s.Check.Interval)) }
 			var changes []string
-			s.repeat(ctx, try, status{state: pool.Up}, func(next status) {
+			s.repeat(ctx, try, status{state: pool.Up}, newQuestions(freshPasses), func(next status) {
 				changes = append(changes, fmt.Sprintf("%v %s %s", time.Since(began), next.state, next.cause))
 			})
 			if got := strings.Join(changes, ", "); got != want {

@@ -13,6 +13,7 @@ import (
 	"rollcall/internal/base/faults"
 	"rollcall/internal/base/httpprobe"
 	"rollcall/internal/base/sleep"
+	"rollcall/internal/fleet/healthcheck"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/pool"
 )
@@ -138,45 +139,61 @@ func (s *Service) follow(ctx context.Context, first status, states chan<- status
 	try, err := s.probe()
 	if try == nil || err != nil { // Validate has found the error.
 		send(status{state: pool.Up})
+		s.answerQuestions(ctx, newQuestions(0))
 		return
 	}
-	s.repeat(ctx, try, first, send)
+	q := newQuestions(min(s.Check.Rise, freshPasses))
+	defer background(ctx, func(ctx context.Context) { s.answerQuestions(ctx, q) })()
+	s.repeat(ctx, try, first, q, send)
 }
 
 // repeat does the work of follow with a probe.
-func (s *Service) repeat(ctx context.Context, try probe, first status, send func(status)) {
-	t, checks := tally{rise: s.Check.Rise, fall: s.Check.Fall}, newSchedule(&s.Check)
-	state, cause, causeSeen := first.state, first.cause, time.Now()
-	for told := ""; ; sleep.For(ctx, checks.pause(told, state)) {
-		err := checks.run(ctx, &s.Check, try, state)
+func (s *Service) repeat(ctx context.Context, try probe, first status, q *questions, send func(status)) {
+	late := &lateProbe{try: try, limit: max(hangTime, 2*s.Check.Timeout)}
+	if s.Check.isURL() { // A command may not be safe to run concurrently.
+		try = late.until(ctx)
+	}
+	checks := newSchedule(&s.Check)
+	t := tally{rise: s.Check.Rise, fall: s.Check.Fall, status: first, causeSeen: time.Now()}
+	result := ""
+	for {
+		pending := q.pending()
+		err := checks.run(ctx, &s.Check, try, t.state)
 		if ctx.Err() != nil {
 			return
 		}
-		told = s.noteResult(ctx, err, told, state)
-		if told == resultUnknown && state != "" {
-			continue
-		}
-		if err != nil && state == pool.Down && (causeOf(err) == cause || time.Since(causeSeen) >= causeMemory) {
-			if causeSeen = time.Now(); causeOf(err) != cause {
-				cause = causeOf(err)
-				send(status{state, cause})
+		result = s.noteResult(ctx, err, result, t.state)
+		cause := late.explain(err)
+		if result != resultUnknown || t.state == "" {
+			next := t.note(cause, checks.provesHang(err))
+			if s.accepts(ctx, t.status, next, err) {
+				t.set(next)
+				send(next)
 			}
 		}
-		next := t.note(err == nil)
-		if checks.isFast() && errors.As(err, new(hangError)) {
-			next = pool.Down
-		}
-		if next == "" || next == state || next == pool.Down && state == "" && !s.Listens(ctx) {
-			continue
-		}
-		if state, cause = next, ""; state == pool.Down {
-			cause, causeSeen = causeOf(err), time.Now()
-			s.logger().WarnContext(ctx, "health check failed; service is down", "error", err)
+		pause := checks.pause(result, t.state)
+		needsMore := q.note(pending, cause)
+		if t.state != pool.Up { // A wait does not shorten the time that the operator has set for rising.
+			sleep.For(ctx, pause)
 		} else {
-			s.logger().InfoContext(ctx, "health check passed; service is up")
+			q.sleep(ctx, pause, needsMore)
 		}
-		send(status{state, cause})
 	}
+}
+
+// accepts reports whether the entry changes to a status, and logs a new state.
+func (s *Service) accepts(ctx context.Context, present, next status, err error) bool {
+	switch {
+	case next.state == present.state:
+		return next.cause != present.cause
+	case next.state == pool.Up:
+		s.logger().InfoContext(ctx, "health check passed; service is up")
+	case present.state == "" && !s.Listens(ctx):
+		return false
+	default:
+		s.logger().WarnContext(ctx, "health check failed; service is down", "error", err)
+	}
+	return true
 }
 
 // noteResult counts and returns the result of a check. It logs one that differs from the previous result and changes no state.
@@ -222,37 +239,28 @@ func resultOf(err error) string {
 	return resultBad
 }
 
-// A tally counts the results of checks.
-type tally struct {
-	rise, fall int
-	good, bad  int // in a row
-}
-
-// note counts a result. It returns the state that the latest ones show, empty if they are too few.
-func (t *tally) note(good bool) pool.State {
-	if good {
-		t.good, t.bad = t.good+1, 0
-	} else {
-		t.good, t.bad = 0, t.bad+1
-	}
-	switch {
-	case t.good >= t.rise:
-		return pool.Up
-	case t.bad >= t.fall:
-		return pool.Down
-	}
-	return ""
-}
-
 // A timeoutError is the time that a check has exceeded.
 type timeoutError time.Duration
 
-func (e timeoutError) Error() string { return "timed out after " + time.Duration(e).String() }
+func (e timeoutError) Error() string { return healthcheck.TimedOut + time.Duration(e).String() }
 
 // A rateLimitError is the status 429. Without the header Retry-After it may also mean a standby, as it does for Vault.
-type rateLimitError struct{ hasRetryAfter bool }
+type rateLimitError struct {
+	hasRetryAfter bool
+	retryAfter    time.Duration // 0 if the header is no number of seconds
+}
 
-func (rateLimitError) Error() string { return "HTTP status 429 Too Many Requests" }
+func newRateLimitError(retryAfter string) rateLimitError {
+	wait, _ := time.ParseDuration(retryAfter + "s")
+	return rateLimitError{hasRetryAfter: retryAfter != "", retryAfter: wait}
+}
+
+func (e rateLimitError) Error() string {
+	if e.hasRetryAfter {
+		return healthcheck.TooManyRequests + healthcheck.WithRetryAfter
+	}
+	return healthcheck.TooManyRequests
+}
 
 // within checks with a time limit.
 func (try probe) within(ctx context.Context, timeout time.Duration) error {

@@ -106,7 +106,7 @@ func (c *Check) judge(resp httpprobe.Response) error {
 		return answer + answerError(" (if the service expects a specific Host header, set it with "+c.hostSetting()+")")
 	}
 	if resp.Status == http.StatusTooManyRequests {
-		return rateLimitError{hasRetryAfter: resp.Header.Get("Retry-After") != ""}
+		return newRateLimitError(resp.Header.Get("Retry-After"))
 	}
 	if resp.Status >= 400 {
 		return answer

@@ -29,8 +29,11 @@ const (
 	slowChecks = 5
 	// A service that fails again within flapWindow is flapping.
 	flapWindow = 5 * time.Second
-	// limitWindow is the period of common rate limits.
-	limitWindow = time.Minute
+	// limitWindow is the period of common rate limits, and maxLimitWindow the longest that a Retry-After can claim.
+	limitWindow    = time.Minute
+	maxLimitWindow = time.Hour
+	// A check that takes more than one part in queueShare of its time-out has waited in a queue.
+	queueShare = 4
 )
 
 // A schedule decides when the next check runs. A fast check is for a service that was well and breaks. One that is slow or flapping gets
@@ -45,6 +48,8 @@ type schedule struct {
 	failing   bool
 	flapping  bool
 	limitedAt time.Time // when the service first answered 429, perhaps because of the checks
+	limitEnds time.Time // when the present series of 429 should end, by its first Retry-After; zero outside of one
+	hasQueue  bool      // whether the latest check that passed had to wait
 }
 
 // newSchedule keeps the ordinary times if the operator has chosen them, and for a command, which may not be safe to run concurrently.
@@ -69,11 +74,18 @@ func (s *schedule) run(ctx context.Context, c *Check, try probe, state pool.Stat
 		s.flapping = s.flapping && failedRecently
 		s.durations = append(s.durations[max(0, len(s.durations)+1-slowChecks):], time.Since(began))
 		s.cost = slices.Min(s.durations)
+		s.hasQueue = time.Since(began) > c.Timeout/queueShare
+		s.limitEnds = time.Time{}
 	case state != "": // A service that is starting may fail.
 		s.failedAt, s.flapping = began, s.flapping || !s.failing && failedRecently
 	}
 	s.failing = err != nil
 	return s.noteRateLimit(err)
+}
+
+// provesHang reports whether one result is enough to take the service out. A queue that has grown beyond the time-out is no hang.
+func (s *schedule) provesHang(err error) bool {
+	return s.isFast() && !s.hasQueue && errors.As(err, new(hangError))
 }
 
 var errTooFast = errors.New("the service limits the rate of checks (HTTP status 429); checking less often")
@@ -84,7 +96,10 @@ func (s *schedule) noteRateLimit(err error) error {
 	if !isLimit || !s.enabled {
 		return err
 	}
-	if s.limitedAt = cmp.Or(s.limitedAt, time.Now()); limit.hasRetryAfter && time.Since(s.limitedAt) < limitWindow {
+	now := time.Now()
+	s.limitedAt = cmp.Or(s.limitedAt, now)
+	s.limitEnds = cmp.Or(s.limitEnds, now.Add(min(limit.retryAfter, maxLimitWindow)+s.interval))
+	if limit.hasRetryAfter && (now.Sub(s.limitedAt) < limitWindow || now.Before(s.limitEnds)) {
 		return errTooFast
 	}
 	return err

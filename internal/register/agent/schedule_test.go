@@ -41,7 +41,7 @@ func playChecks(ctx context.Context, c Check, periods []period) (changes string,
 		return nil
 	}
 	s := Service{Settings: Settings{Check: c}, host: &Host{Log: slog.New(slog.DiscardHandler), Faults: &faults.Set{}}}
-	s.repeat(ctx, try, status{}, func(next status) { changes += fmt.Sprint(next.state, " ", time.Since(began), ", ") })
+	s.repeat(ctx, try, status{}, newQuestions(freshPasses), func(next status) { changes += fmt.Sprint(next.state, " ", time.Since(began), ", ") })
 	return strings.TrimSuffix(changes, ", "), count.Load()
 }
 
@@ -70,7 +70,7 @@ func TestFastCheck(t *testing.T) {
 		"flapping":            {periods: []period{{10, 11, 0, bad}, {13, 14, 0, bad}, {17, 22, 0, bad}}, want: "up 500ms, down 10.1s, up 11.6s, down 21.1s, up 25.1s"},
 		"calm again":          {periods: []period{{10, 11, 0, bad}, {13, 14, 0, bad}, {20, 60, 0, bad}}, want: "up 500ms, down 10.1s, up 11.6s, down 20.2s"},
 		"starts slowly":       {periods: []period{{0, 7, 0, bad}, breaks}, want: "up 8.5s, down 10.1s, up 20.6s"},
-		"rate limit":          {periods: []period{{30, 60, 0, rateLimitError{true}}}, want: "up 500ms", checks: 75},
+		"rate limit":          {periods: []period{{30, 60, 0, newRateLimitError("1")}}, want: "up 500ms", checks: 75},
 		"429 of a standby":    {periods: []period{{10, 11, 0, rateLimitError{}}}, want: "up 500ms, down 10.1s, up 14.1s", checks: 47},
 		"check cannot run":    {periods: []period{{10, 60, 0, syscall.EMFILE}}, want: "up 500ms", checks: 45},
 		"off":                 {func(c *Check) { c.Fast = false }, []period{breaks}, "up 2s, down 14s, up 22s", 30},

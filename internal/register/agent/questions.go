@@ -1,0 +1,168 @@
+package agent
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"rollcall/internal/base/sleep"
+	"rollcall/internal/fleet/healthcheck"
+	"rollcall/lbsync/follow"
+	"rollcall/registry/client"
+)
+
+const (
+	// freshPasses is how many checks in a row answer a question. After a graceful reload, an old worker may still get the first one.
+	freshPasses = 2
+	// A wait repeats its question whenever the answer has expired. The agent forgets one after questionMemory, and keeps maxQuestions.
+	questionMemory = 3 * healthcheck.TTL
+	maxQuestions   = 100
+	// rereadPause is the time between two reads of the questions while the node refuses the watch. It is shorter than a wait gives an agent
+	// to answer.
+	rereadPause = 5 * time.Second
+)
+
+// questions are the requests of waits for a new check; see [healthcheck.Message]. The methods may be called concurrently.
+type questions struct {
+	// needed is how many checks must pass after a question. It is 0 for a service without a check.
+	needed int
+	// asked signals a new question, and changed that the answer has to be written. Each has one slot.
+	asked, changed chan struct{}
+
+	mu     sync.Mutex // guards what follows
+	recent []*question
+	cause  string // of the latest check that concerned a question
+}
+
+type question struct {
+	id      string
+	askedAt time.Time // most recently
+	passes  int       // in a row
+}
+
+func newQuestions(needed int) *questions {
+	return &questions{needed: needed, asked: make(chan struct{}, 1), changed: make(chan struct{}, 1)}
+}
+
+// add takes a question. One that is repeated gets its answer again.
+func (q *questions) add(id string) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	follow.Wake(q.changed)
+	if i := slices.IndexFunc(q.recent, func(one *question) bool { return one.id == id }); i >= 0 {
+		q.recent[i].askedAt = time.Now()
+		return
+	}
+	if len(q.recent) == maxQuestions {
+		q.recent = q.recent[1:]
+	}
+	q.recent = append(q.recent, &question{id: id, askedAt: time.Now()})
+	q.cause = ""
+	follow.Wake(q.asked)
+}
+
+// pending returns the questions for which a check that begins now counts.
+func (q *questions) pending() []*question {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	select {
+	case <-q.asked:
+	default:
+	}
+	q.recent = slices.DeleteFunc(q.recent, func(one *question) bool { return time.Since(one.askedAt) > questionMemory })
+	return slices.DeleteFunc(slices.Clone(q.recent), q.isPassed)
+}
+
+func (q *questions) isPassed(one *question) bool { return one.passes >= q.needed }
+
+// note takes the result of a check that began after some questions. The cause is empty if it has passed. It reports whether one of them
+// lacks only a further passed check.
+func (q *questions) note(pending []*question, cause string) (needsMore bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, one := range pending {
+		one.passes++
+		if cause != "" {
+			one.passes = 0
+		}
+		if q.isPassed(one) || cause != q.cause {
+			follow.Wake(q.changed)
+		}
+		q.cause = cause
+		needsMore = needsMore || cause == "" && !q.isPassed(one)
+	}
+	return needsMore
+}
+
+// sleep waits for the time between two checks. A new question ends it, and one that needs a further check shortens it.
+func (q *questions) sleep(ctx context.Context, pause time.Duration, needsMore bool) {
+	if needsMore {
+		sleep.For(ctx, min(pause, fastInterval))
+		return
+	}
+	select {
+	case <-time.After(pause):
+	case <-q.asked:
+	case <-ctx.Done():
+	}
+}
+
+func (q *questions) answer() healthcheck.Message {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	m := healthcheck.Message{Cause: q.cause}
+	for _, one := range q.recent {
+		if q.isPassed(one) {
+			m.Passed = append(m.Passed, one.id)
+		} else {
+			m.Pending = append(m.Pending, one.id)
+		}
+	}
+	return m
+}
+
+// answerQuestions reads the questions about the service's entry and writes the answers, until ctx ends. Failures are no faults of the service:
+// an older node refuses the answers, and a wait then does without.
+func (s *Service) answerQuestions(ctx context.Context, q *questions) {
+	key := healthcheck.Key(s.entry.key)
+	defer background(ctx, func(ctx context.Context) { s.readQuestions(ctx, key, q) })()
+	for {
+		select {
+		case <-q.changed:
+		case <-ctx.Done():
+			return
+		}
+		if _, err := s.client.Set(ctx, key, q.answer().Value(), client.SetOptions{TTL: healthcheck.TTL}); err != nil {
+			s.logger().DebugContext(ctx, "failed to answer a wait for the health check", "error", err)
+		}
+	}
+}
+
+func (s *Service) readQuestions(ctx context.Context, key string, q *questions) {
+	for ctx.Err() == nil {
+		began := time.Now()
+		err := s.watchQuestions(ctx, key, q)
+		s.logger().DebugContext(ctx, "the watch for waits has ended", "error", err)
+		sleep.For(ctx, rereadPause-time.Since(began))
+	}
+}
+
+// watchQuestions returns at the first error.
+func (s *Service) watchQuestions(ctx context.Context, key string, q *questions) error {
+	value, index, err := s.source().Value(ctx, key)
+	if err != nil {
+		return err
+	}
+	watcher := s.client.Watch(key, client.WatchOptions{AfterIndex: index, Passive: true})
+	for {
+		if id := healthcheck.Parse(value).Question; id != "" {
+			q.add(id)
+		}
+		resp, err := watcher.Next(ctx)
+		if err != nil {
+			return err
+		}
+		value = resp.Node.Value
+	}
+}
