@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"rollcall/internal/base/atomicfile"
 	"rollcall/internal/base/smallfile"
@@ -27,6 +28,8 @@ type file struct {
 	mode    fs.FileMode
 	// replaces is set if the content includes all that matters of the present file. Otherwise a present file stays as it is.
 	replaces bool
+	// keepsAccess gives it the owner and mode of the present file, which the operator may have restricted.
+	keepsAccess bool
 }
 
 // The modes of files. Those with secretMode belong to the group of the node's user.
@@ -166,7 +169,7 @@ func (c *change) write(f file) error {
 		return err
 	}
 	return atomicfile.Write(f.path, func(w io.Writer) error {
-		if err := c.setAccess(w.(*os.File), f.mode); err != nil {
+		if err := c.setAccess(w.(*os.File), f); err != nil {
 			return err
 		}
 		_, err := io.WriteString(w, f.content)
@@ -174,7 +177,11 @@ func (c *change) write(f file) error {
 	})
 }
 
-func (c *change) setAccess(f *os.File, mode fs.FileMode) error {
+func (c *change) setAccess(f *os.File, wanted file) error {
+	if wanted.keepsAccess {
+		return copyAccess(f, wanted.path)
+	}
+	mode := wanted.mode
 	if mode != secretMode {
 		return f.Chmod(mode)
 	}
@@ -182,6 +189,16 @@ func (c *change) setAccess(f *os.File, mode fs.FileMode) error {
 		return errors.Join(f.Chown(0, u.gid), f.Chmod(mode))
 	}
 	return nil // Only its owner can read it.
+}
+
+// copyAccess gives a file the owner and the mode of the one at a path.
+func copyAccess(f *os.File, path string) error {
+	info, err := os.Stat(path)
+	if err != nil {
+		return err
+	}
+	stat := info.Sys().(*syscall.Stat_t)
+	return errors.Join(f.Chown(int(stat.Uid), int(stat.Gid)), f.Chmod(info.Mode().Perm()))
 }
 
 // install writes the files of a role, the client settings, and last the certificate, which is empty if the present one stays.

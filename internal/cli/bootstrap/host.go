@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -49,7 +50,7 @@ func (h *hostRole) check(ctx context.Context) error {
 		s.Check.Target = "http://127.0.0.1:" + port + s.Check.Target
 	}
 	s.Routes = h.opts.RouteNames
-	if err := h.completeRequest(&s.Check); err != nil {
+	if err := h.completeRequest(ctx, &s.Check); err != nil {
 		return err
 	}
 	h.adviser = flagRemedies.observe(&s.Check)
@@ -67,7 +68,7 @@ func (h *hostRole) check(ctx context.Context) error {
 
 // completeRequest gives a check the headers of the service's file, changed by the flags. Only a new HTTP check gets [forwardedHTTPS]:
 // an existing one may pass only because of its redirect, and the header would take a serving host out.
-func (h *hostRole) completeRequest(check *agent.Check) (err error) {
+func (h *hostRole) completeRequest(ctx context.Context, check *agent.Check) (err error) {
 	if h.opts.changesRequest() && !check.IsHTTP() {
 		return errors.New("--check-host and --check-header need an HTTP check, such as --check /health")
 	}
@@ -82,11 +83,25 @@ func (h *hostRole) completeRequest(check *agent.Check) (err error) {
 	}
 	oldCheck := agent.Check{Target: old.Check}
 	isNew := parseErr == nil && check.IsHTTP() && !oldCheck.IsHTTP()
-	if isNew && old.CheckHeaders == nil {
-		old.CheckHeaders = stringList{forwardedHTTPS}
-	}
-	check.Headers, err = mergeHeaders(old.CheckHeaders, h.opts.CheckHeaders)
+	check.Headers, err = h.checkHeaders(ctx, old.CheckHeaders, isNew)
 	return err
+}
+
+// checkHeaders applies the flags to the present headers. It adds none while the agent is too old for them, which would ignore the file.
+func (h *hostRole) checkHeaders(ctx context.Context, present []string, isNew bool) ([]string, error) {
+	base := present
+	if isNew && present == nil {
+		base = []string{forwardedHTTPS}
+	}
+	headers, err := mergeHeaders(base, h.opts.CheckHeaders)
+	if err != nil || len(headers) == 0 || slices.Equal(headers, present) || h.NoStart || !h.runsWithoutFlag(ctx, h.service(), "check-header") {
+		return headers, err
+	}
+	if len(h.opts.CheckHeaders) > 0 {
+		return nil, errors.New("--check-header: the running agent is of an older release; restart rollcall-host, and repeat this command")
+	}
+	h.say("Warning: the running agent is of an older release, so the check gets no header. Restart rollcall-host, and %s.", flagRemedies.addHTTPS)
+	return present, nil
 }
 
 // checkService refuses flags that cannot work, or that would take a working entry out of service. The service itself may start later.
@@ -188,7 +203,7 @@ func (h *hostRole) withEntrySettings(old string) (string, bool) {
 
 func (h *hostRole) files(answer *enroll.Answer) []file {
 	if h.corrected != "" {
-		return []file{{path: h.file(), mode: publicMode, content: h.corrected, replaces: true}}
+		return []file{{path: h.file(), content: h.corrected, replaces: true, keepsAccess: true}}
 	}
 	return []file{{path: h.file(), mode: publicMode, content: "# A service of this host. After a change: systemctl reload rollcall-host. See docs/hosts.md.\n" +
 		h.entrySettings() + fastCheck + list("check_header", h.settings.Check.Headers) + hostSetting(h.settings.Check.Host) + "\n" + h.clusterSettings(answer)}}

@@ -187,6 +187,25 @@ func (m *machine) pidOf(s service) int {
 	return pid
 }
 
+// runsWithoutFlag reports whether a service still runs a program that lacks a flag, as an agent does between an upgrade and its restart.
+// It searches the program and does not run it, because the service has fewer privileges than this process.
+func (m *machine) runsWithoutFlag(ctx context.Context, s service, flag string) bool {
+	pid := strconv.Itoa(m.pidOf(s))
+	if m.hasUnit(ctx, s) {
+		out, _ := exec.CommandContext(ctx, "systemctl", "show", "--property=MainPID", "--value", s.unit).Output() // Without a pid there is no program.
+		pid = string(bytes.TrimSpace(out))
+	}
+	path := "/proc/" + pid + "/exe"
+	running, err := os.Stat(path)
+	own, _ := os.Stat("/proc/self/exe")
+	if err != nil || os.SameFile(running, own) {
+		return false
+	}
+	program, _ := os.ReadFile(path)
+	isOurs := bytes.Contains(program, []byte("ROLLCALL_")) // A unit may start with a shell.
+	return isOurs && !bytes.Contains(program, []byte(flag))
+}
+
 // withoutSettings removes the variables that were meant for this command: they would override the service's files, and one may hold a token.
 // The result is never nil, which would give the service all variables.
 func withoutSettings(environ []string) []string {
