@@ -165,7 +165,7 @@ func (s *Settings) Address(ctx context.Context) (netip.Addr, error) {
 
 func checkStable(ip netip.Addr) error {
 	if err := ownaddr.CheckStable(ip); err != nil {
-		return fmt.Errorf("%w; give the machine a stable address, choose another --interface, or write the address in place of {ip}", err)
+		return fmt.Errorf("%w; give the machine a stable address, choose another interface (a key in register.d, or a flag of the agent), or write the address in place of {ip}", err)
 	}
 	return nil
 }

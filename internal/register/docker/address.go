@@ -166,7 +166,7 @@ func (c *container) caveat() string {
 	}
 	if address, err := netip.ParseAddrPort(at.outside); err == nil && address.Addr().IsLoopback() && !c.own.IsLoopback() {
 		return "its port is published on loopback only, so a load balancer on another machine would connect to itself; " +
-			"publish it on another address, or run the agent with --interface lo if all load balancers are on this machine"
+			"publish it on another address, or run the agent with --interface lo (after a join, interface: lo in register.d/_docker.yaml) if all load balancers are on this machine"
 	}
 	return ""
 }
