@@ -32,7 +32,7 @@ func (q *quickstart) changesHost() {
 	d := q.page("hosts.md")
 	d.runWithToken("registry join", d.run("registry token create"))
 	q.wantPrinted(q.do("vm4", "cat /etc/rollcall/register.d/web.yaml"), d.take("yaml", "key:").text)
-	d.run("echo 'check_host")
+	d.run("echo 'check_timeout")
 	d.take("ini", "[Unit]")
 }
 
