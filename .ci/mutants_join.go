@@ -22,6 +22,8 @@ var joinMutants = []mutant{
 	{"join: a shutdown keeps the name", "internal/security/enroll/handler.go", "isJoined && req.IsLast", "isJoined && false"},
 	{"join: a revoked host's container is held", "internal/security/enroll/revoked.go", "add(path.Join(balancers[i].Prefix, name))", "_ = name"},
 	{"join: a failing service takes an entry over", "internal/register/agent/takeover.go", "return errKeepsEntry", "return nil"},
+	{"join: a new check gets only the redirect", "internal/cli/bootstrap/host.go", "isNew && present == nil", "false"},
+	{"join: a repeated one changes the check", "internal/cli/bootstrap/host.go", "isNew && present == nil", "present == nil"},
 	{"join: two run at the same time", "internal/cli/bootstrap/bootstrap.go", "syscall.LOCK_EX", "syscall.LOCK_SH"},
 	{"join: the first node forgets the others", "internal/server/node/config.go", "\tc.addSeeds()\n", ""},
 	{"join: an agent stays with its first nodes", "internal/register/agent/host.go",

@@ -40,6 +40,29 @@ func TestServiceOfContainer(t *testing.T) {
 	}
 }
 
+// A label overrides the agent's Host header, and the agent's other headers stay.
+func TestCheckHostOfContainer(t *testing.T) {
+	t.Parallel()
+	base := agent.Defaults()
+	base.Check.Host = "all.example"
+	base.Check.Headers = []string{"A: b"}
+	for label, want := range map[string]string{
+		"":                     "all.example [A: b] the label rollcall.check_host <nil>",
+		"shop.example":         "shop.example [A: b] the label rollcall.check_host <nil>",
+		"https://shop.example": "rollcall.check_host: must be a host name",
+	} {
+		var c container
+		if err := json.Unmarshal([]byte(listed), &c); err != nil {
+			t.Fatal(err)
+		}
+		c.Labels["rollcall.check_host"] = label
+		s, err := c.service(newTemplate(base))
+		if got := fmt.Sprintln(s.Check.Host, s.Check.Headers, s.Check.HostSetting, err); !strings.Contains(got, want) {
+			t.Errorf("%q: %s, want %s", label, got, want)
+		}
+	}
+}
+
 // A container leaves with its stop signal, while listings still have it, and not with another signal. It has ended only when it dies.
 func TestFollow(t *testing.T) {
 	t.Parallel()

@@ -142,6 +142,9 @@ func TestJoinDocker(t *testing.T) {
 	host.says(join("web"), "Join again with a token for api")
 	lb.awaitHosts(host)
 	host.says(join("api"), "Registered /services/api/vm4:api1 as 10.0.0.4:8081")
+	if file := host.read("etc/rollcall/register.d/_docker.yaml"); !strings.Contains(file, forwardedLine) {
+		t.Errorf("the checks of containers lack the header:\n%s", file)
+	}
 	node.refuses("drain web/vm4", 1, "its containers are")
 	node.refuses("applied web/vm4 --gone", 1, "its containers are")
 

@@ -1,11 +1,17 @@
 package knock
 
 import (
+	"bufio"
+	"context"
+	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/guard"
@@ -44,5 +50,29 @@ func TestRequest(t *testing.T) {
 		if got := Request(t.Context(), NewDialer().DialContext, addr, tt.b); got != tt.want {
 			t.Errorf("%s with %+v: %d, want %d", tt.server.URL, tt.b, got, tt.want)
 		}
+	}
+}
+
+// A host can finish its page after the answer is known, and every connection is closed.
+func TestRequestReadsBody(t *testing.T) {
+	for pause, isRead := range map[time.Duration]bool{100 * time.Millisecond: true, time.Second: false} {
+		synctest.Test(t, func(t *testing.T) {
+			client, host := net.Pipe()
+			go func() {
+				_, _ = http.ReadRequest(bufio.NewReader(host))
+				_, _ = io.WriteString(host, "HTTP/1.1 200 OK\r\nContent-Length: 90000\r\n\r\n")
+			}()
+			dial := func(context.Context, string, string) (net.Conn, error) { return client, nil }
+			began := time.Now()
+			got := Request(t.Context(), dial, netip.MustParseAddrPort("127.0.0.1:80"), config.Balancing{})
+			if got != guard.AnswerGood || time.Since(began) > 0 {
+				t.Errorf("answer %d after %v", got, time.Since(began))
+			}
+			time.Sleep(pause)
+			if _, err := host.Write(make([]byte, 90000)); (err == nil) != isRead {
+				t.Errorf("a body after %v: %v", pause, err)
+			}
+			_, _ = io.ReadAll(host) // It deadlocks if the connection stays open.
+		})
 	}
 }
