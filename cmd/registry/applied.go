@@ -50,7 +50,7 @@ means that a load balancer may still use the host: do not stop it.`,
 	}
 	flags := cmd.Flags()
 	flags.BoolVar(&opts.gone, "gone", false, "wait until the host is safe to stop")
-	flags.BoolVar(&opts.healthy, "healthy", false, "also wait for the load balancers' health checks to pass")
+	flags.BoolVar(&opts.healthy, "healthy", false, "also wait until it passes a new health check of its agent, and those of the load balancers")
 	cmd.MarkFlagsMutuallyExclusive("gone", "healthy")
 	flags.IntVar(&opts.min, "min", 1, "minimum number of load balancers that must report")
 	flags.BoolVar(&opts.quiet, "quiet", false, "do not print progress")
