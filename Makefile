@@ -48,7 +48,7 @@ SUITES ?=
 TRAEFIKS ?= 3.0 3
 
 # The released commit that `make compat` and `make try-kubernetes` test against, and that `make record-release` records.
-RELEASED ?= bb3b3f8
+RELEASED ?= e629514d
 
 # The targets that `make test-long` runs, in this order.
 LONG ?= compat test-race test-random sim soak page-load try-arm test-sqs test-traefik try-deb try-rpm try-docker try-kubernetes test-balancers mutants trouble flaky

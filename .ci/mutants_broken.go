@@ -6,15 +6,20 @@ package main
 var fastCheckMutants = []mutant{
 	{"broken host: a flapping one leaves quickly", "internal/register/agent/schedule.go", " && !s.flapping &&", " &&"},
 	{"broken host: one stuck request is a hang", "internal/register/agent/schedule.go", "err = try.within(ctx, timeout/2)", "err = timeoutError(timeout)"},
-	{"broken host: a hang takes three timeouts", "internal/register/agent/check.go", "errors.As(err, new(hangError))", "false"},
-	{"down cause: each other one is written", "internal/register/agent/check.go", "time.Since(causeSeen) >= causeMemory", "time.Since(causeSeen) >= 0"},
+	{"broken host: a hang takes three timeouts", "internal/register/agent/schedule.go", "errors.As(err, new(hangError))", "false"},
+	{"down cause: each other one is written", "internal/register/agent/tally.go", "time.Since(t.causeSeen) >= causeMemory", "time.Since(t.causeSeen) >= 0"},
+	{"busy host: a grown queue is a hang", "internal/register/agent/schedule.go", " && !s.hasQueue", ""},
+	{"busy host: half of a service is most", "lbsync/guard/siblings.go", "n.busy > n.passing", "n.busy >= n.passing"},
+	{"busy host: a lost role is a shared fault", "lbsync/guard/siblings.go", "len(together) == 1 && len(down) > 1", "false"},
+	{"busy host: a new primary changes nothing", "lbsync/guard/siblings.go", "!f.began.After(g.takeover)", "false"},
+	{"busy host: an old worker answers a wait", "internal/register/agent/questions.go", "freshPasses = 2", "freshPasses = 1"},
 	{"down cause: it quotes the error", "internal/register/agent/cause.go", `return "invalid response"`, "return err.Error()"},
 	{"down cause: another one restarts the probes", "lbsync/guard/observe.go", " && c.Server.State != pool.Down", ""},
 	{"broken host: join leaves fast checks off", "internal/cli/bootstrap/host.go", "fast_check: true", "fast_check: false"},
 }
 
 var fastCheckTests = [][]string{
-	{"./internal/register/agent", "./lbsync/guard", "-run", "TestFastCheck|TestCause|TestOtherValue"},
+	{"./internal/register/agent", "./lbsync/guard", "-run", "TestFastCheck|TestCause|TestOtherValue|TestComparisonWithSiblings|TestWaitsGetNewChecks"},
 	{"./internal/test/e2e", "-count=1", "-run", "TestReactionTimes/checks"},
 }
 

@@ -17,7 +17,7 @@ var guardMutants = []mutant{
 	{"guard: one host more than the share may be out", "lbsync/guard/rule.go",
 		"(t.out > budget ||",
 		"(t.out > budget+1 ||"},
-	{"guard: hosts that hang get requests when failing open", "lbsync/guard/rule.go",
+	{"guard: busy hosts get no requests when failing open", "lbsync/guard/rule.go", "best := AnswerTimeout", "best := AnswerError"},
 		"best := AnswerError",
 		"best := AnswerDead"},
 	{"guard: hosts are presumed dead beyond the loss limit", "lbsync/guard/dead.go",

@@ -150,3 +150,22 @@ func TestWithRemote(t *testing.T) {
 		t.Errorf("the pool itself has changed: %+v", own)
 	}
 }
+
+// A busy host that is drained or stopping must not keep its requests as the other busy ones do.
+func TestCheckOfMember(t *testing.T) {
+	const busy = `{"addr":"10.0.0.1:80","state":"down","check":"timed out after 2s"`
+	for _, tt := range []struct {
+		value   string
+		drained State
+		want    string
+	}{
+		{busy + "}", "", "timed out after 2s"},
+		{busy + "}", Drain, ""},
+		{busy + `,"departure":"x"}`, "", ""},
+	} {
+		r := Parser{Drained: func(string, string) (State, bool) { return tt.drained, false }}
+		if members, _ := r.Parse([]Entry{{Key: "a", Value: tt.value}}); members[0].Check != tt.want {
+			t.Errorf("%+v: %q", tt, members[0].Check)
+		}
+	}
+}

@@ -229,6 +229,24 @@ func TestWatchLimits(t *testing.T) {
 	})
 }
 
+// However many agents there are, lbsync can still watch.
+func TestPassiveWatchesLeaveRoom(t *testing.T) {
+	for _, tt := range []struct{ all, perClient int }{{all: 4}, {perClient: 4}} {
+		synctest.Test(t, func(t *testing.T) {
+			store := registry.New(registry.Options{Limits: registry.Limits{Watches: tt.all}})
+			h := New(store, Options{ClientLimits: NewClientLimits(ClientLimitOptions{WatchesPerClient: tt.perClient})})
+			for i, want := range []int{1, 2, 2, 2, 3, 4} {
+				target := fmt.Sprint("/v2/keys/a?wait=true&passive=", i < 4)
+				go h.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodGet, target, http.NoBody))
+				synctest.Wait()
+				if got := store.Stats().Watchers; got != want {
+					t.Errorf("%+v: %d watches after request %d, want %d", tt, got, i, want)
+				}
+			}
+		})
+	}
+}
+
 // No client is remembered that has no watch.
 func TestWatchCountsAreForgotten(t *testing.T) {
 	limits := NewClientLimits(ClientLimitOptions{WatchesPerClient: 1})

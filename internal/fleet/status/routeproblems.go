@@ -67,7 +67,10 @@ func (f *findings) causesOf(s RouteState, p RouteFault) (all []cause) {
 	}
 	isOfSide := p.Reason == route.NoHealthyHost || p.Reason == route.UnknownService
 	isSaid := p.Reason == route.NotApplied || isOfSide && fault.Reason != "" && target == s.Target // The first is one problem of the load balancer.
-	if !isSaid {
+	isOverload := p.Reason == route.NoHealthyHost && slices.ContainsFunc(f.named(p.Balancer), func(r route.Report) bool {
+		return r.ReadinessOf(p.Detail) == route.Busy && target.Favor(r.ReadinessOf) == target // That is a problem of the service.
+	})
+	if !isSaid && !isOverload {
 		isLastResort := p.Reason == route.NoHealthyHost && slices.ContainsFunc(f.named(p.Balancer), func(r route.Report) bool {
 			return target.Among(r.Has).Favor(r.ReadinessOf).ShareOf(p.Detail) > 0
 		})

@@ -5,7 +5,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -28,8 +27,9 @@ func TestRiseAndFall(t *testing.T) {
 		tally := tally{rise: 2, fall: 3}
 		var got []string
 		for _, c := range checks {
-			if state := string(tally.note(c == 'g')); state != "" && !slices.Equal(got[max(0, len(got)-1):], []string{state}) {
-				got = append(got, state)
+			if next := tally.note(strings.Trim(string(c), "g"), false); next != tally.status {
+				tally.set(next)
+				got = append(got, string(next.state))
 			}
 		}
 		if strings.Join(got, " ") != want {

@@ -22,16 +22,10 @@ type period struct {
 	err             error
 }
 
-// playChecks checks a service for almost a minute. It returns when its state has changed, and the number of checks.
-func playChecks(ctx context.Context, c Check, periods []period) (changes string, checks int64) {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute-time.Millisecond)
-	defer cancel()
+// probeWith returns a probe that passes immediately, except in some periods from now on.
+func probeWith(periods []period) probe {
 	began := time.Now()
-	var count atomic.Int64
-	try := func(ctx context.Context) error {
-		if ctx.Err() == nil {
-			count.Add(1)
-		}
+	return func(ctx context.Context) error {
 		for _, p := range periods {
 			if at := time.Since(began).Seconds(); p.from <= at && at < p.to {
 				sleep.For(ctx, time.Duration(p.takes*float64(time.Second)))
@@ -39,6 +33,21 @@ func playChecks(ctx context.Context, c Check, periods []period) (changes string,
 			}
 		}
 		return nil
+	}
+}
+
+// playChecks checks a service for almost a minute. It returns when its state has changed, and the number of checks.
+func playChecks(ctx context.Context, c Check, periods []period) (changes string, checks int64) {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute-time.Millisecond)
+	defer cancel()
+	began := time.Now()
+	played := probeWith(periods)
+	var count atomic.Int64
+	try := func(ctx context.Context) error {
+		if ctx.Err() == nil {
+			count.Add(1)
+		}
+		return played(ctx)
 	}
 	s := Service{Settings: Settings{Check: c}, host: &Host{Log: slog.New(slog.DiscardHandler), Faults: &faults.Set{}}}
 	s.repeat(ctx, try, status{}, newQuestions(freshPasses), func(next status) { changes += fmt.Sprint(next.state, " ", time.Since(began), ", ") })

@@ -218,6 +218,20 @@ func TestRefusedQuestionIsNoFault(t *testing.T) {
 	}
 }
 
+// Nobody but a host and its operators can say that it has passed a check.
+func TestWhoAnswersForACheck(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, tokenRules)
+	s.want(201, "", "t-fe1", "PUT /v2/keys/_checks/frontends/fe1", "value={}&ttl=10")
+	s.want(401, "", "t-fe1", "PUT /v2/keys/_checks/frontends/fe2", "value={}&ttl=10")
+	s.want(401, "", "t-prom", "PUT /v2/keys/_checks/frontends/fe1", "value={}&ttl=10")
+	s.want(401, "", "t-lb1", "PUT /v2/keys/_checks/frontends/fe1", "value={}&ttl=10")
+	if got := s.control.Stats().Refused; got != 0 {
+		t.Errorf("%d refusals count as faults, although any reader may wait", got)
+	}
+	s.want(401, "", "t-frontends", "DELETE /v2/keys/_checks/frontends?recursive=true", "")
+}
+
 // No way of writing a request gets a host at another one's entry, nor at what holds it.
 func TestHostChangesOnlyItself(t *testing.T) {
 	t.Parallel()

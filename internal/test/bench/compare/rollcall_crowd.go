@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/fleet/healthcheck"
 	"rollcall/internal/security/enroll"
 	"rollcall/internal/security/pki"
 	"rollcall/internal/test/bench/measure"
@@ -23,7 +24,7 @@ import (
 // checkInPeriod is the longest time between two check-ins of a joined machine.
 const checkInPeriod = time.Minute
 
-// beat costs the nodes what an agent does: each host has its own certificate and its own connection, and checks in.
+// beat costs the nodes what an agent does: each host has its own certificate and its own connection, watches for waits, and checks in.
 func (r *rollcall) beat(ctx context.Context, i int, service, ip string, isFirst bool) (err error) {
 	key, value := crowdEntry(i, r.cluster.Prefix(service), ip)
 	if net.ParseIP(ip) == nil { // A host can only register its own address, so an invalid one takes an administrator.
@@ -41,6 +42,7 @@ func (r *rollcall) beat(ctx context.Context, i int, service, ip string, isFirst 
 			return err
 		}
 		go checkIn(ctx, files, endpoints)
+		go watchForWaits(ctx, r.crowd[i], key)
 	}
 	_, err = r.crowd[i].Set(ctx, key, value, client.SetOptions{TTL: ttl})
 	return err
@@ -83,6 +85,13 @@ func connectFrom(ip string, files client.TLSFiles, endpoints []string) (*client.
 	}
 	dialer := &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(ip)}}
 	return client.New(endpoints, client.Options{Transport: &http.Transport{DialContext: dialer.DialContext, TLSClientConfig: conf}})
+}
+
+// watchForWaits keeps the watch of an agent open until ctx ends.
+func watchForWaits(ctx context.Context, c *client.Client, key string) {
+	for measure.Pause(ctx, ttl/3) == nil {
+		_, _ = c.Watch(healthcheck.Key(key), client.WatchOptions{Passive: true}).Next(ctx) // Nobody asks about the crowd.
+	}
 }
 
 // checkIn starts a host's check-ins at a random time, as in a fleet that has run for a while. They end with ctx.
