@@ -18,8 +18,6 @@ var guardMutants = []mutant{
 		"(t.out > budget ||",
 		"(t.out > budget+1 ||"},
 	{"guard: busy hosts get no requests when failing open", "lbsync/guard/rule.go", "best := AnswerTimeout", "best := AnswerError"},
-		"best := AnswerError",
-		"best := AnswerDead"},
 	{"guard: hosts are presumed dead beyond the loss limit", "lbsync/guard/dead.go",
 		"n+g.unlisted()+g.loss.expired(now) <= g.loss.budget(now)",
 		"n <= g.loss.budget(now)"},

@@ -128,14 +128,10 @@ type census struct {
 	terminating []*host
 	unhealthy   []*host // have been up before
 	starting    []*host // have never been up
-	busy        int     // of the last two groups, may only have too much load
 }
 
 func (g *Guard) count() (n census) {
 	for _, h := range g.order {
-		if h.unhealthy() && h.fault.isBusy && !h.reassigned {
-			n.busy++
-		}
 		switch {
 		case h.reassigned:
 			n.out++

@@ -204,6 +204,7 @@ func (g *Guard) move(h *host, s hostState) {
 	h.awaitedUntil, h.deadSince, h.nextRead = time.Time{}, time.Time{}, time.Time{}
 	if s != stateListed && s != stateGrace { // Who is held gets requests.
 		h.open = false
+		h.saidDown = h.saidDown && h.fault.excuse != excuseOverload // A busy host is held like one that passed.
 		h.fault = fault{}
 		if s == stateExpired || s == stateLast || s == stateUnknown && g.view > 0 {
 			h.server.State = pool.Up

@@ -3,7 +3,6 @@ package guard
 import (
 	"net/netip"
 
-	"rollcall/internal/fleet/healthcheck"
 	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/pool"
 )
@@ -66,7 +65,7 @@ func (h *host) readiness(b Backend) route.Readiness {
 	switch {
 	case !h.inPool(), h.server.State != pool.Up && !h.open, h.answer == AnswerDead, h.presumedDead():
 		return route.Unready
-	case h.fault.isBusy, h.fault.kind == healthcheck.Declined:
+	case h.fault.kind.MayBeBusy():
 		return route.Busy
 	case h.isExcused() && b.Sticky:
 		return route.Passed

@@ -1,6 +1,7 @@
 package guard
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -17,7 +18,9 @@ import (
 const (
 	// errorSpread is how far apart fast checks report an error that all hosts share. It also covers one that only some of them notice.
 	errorSpread = 1500 * time.Millisecond
-	// stallSpread is how far apart they time out when all hosts stall together: one interval.
+	// ordinarySpread is that for checks at the ordinary interval. No host waits for so long, but it returns if all others follow.
+	ordinarySpread = 2500 * time.Millisecond
+	// stallSpread is how far apart fast checks time out when all hosts stall together: one interval.
 	stallSpread = 550 * time.Millisecond
 	// slowSpread is how far apart agents report queues that grow gradually: three time-outs at the ordinary interval, and some slack.
 	slowSpread = 15 * time.Second
@@ -38,7 +41,7 @@ const (
 
 var excuseTexts = map[excuse]string{
 	excuseUndecided:  "the other hosts may have the same fault",
-	excuseShortFault: "all hosts have just failed their checks together",
+	excuseShortFault: "most hosts have just failed their checks together",
 	excuseOverload:   "the service is overloaded",
 }
 
@@ -49,12 +52,14 @@ type fault struct {
 	began time.Time
 	// isBusy is true if load may be the cause. A host that stalls without having had requests is not busy.
 	isBusy bool
-	// isShared is true if the last host that passed has failed at about the same time.
+	// isShared is true if its siblings have failed at about the same time.
 	isShared bool
 
 	excuse excuse
 	// until is when the excuse ends by itself; zero is never.
 	until time.Time
+	// outSince is since when the host has no excuse; zero while it has one.
+	outSince time.Time
 }
 
 // noteFault takes the latest entry of a host, before the host gets its new state.
@@ -68,9 +73,9 @@ func (g *Guard) noteFault(now time.Time, h *host, c pool.Member) {
 	case h.passing():
 		h.fault = fault{kind: kind, began: now, isBusy: kind.IsBusy()}
 	default:
-		mayHaveLoad := h.fault.isBusy || h.open || g.view == 1 // Other load balancers may serve it.
+		hasLoad := h.fault.isBusy || h.open
 		h.fault.kind = kind
-		h.fault.isBusy = kind == healthcheck.Slow || kind.IsBusy() && mayHaveLoad
+		h.fault.isBusy = kind == healthcheck.Slow || kind.IsBusy() && hasLoad
 	}
 }
 
@@ -88,35 +93,74 @@ func (g *Guard) noteTakeover(now time.Time, h *host) {
 // compare gives the hosts that are down their excuses, and returns those that have one.
 func (g *Guard) compare(now time.Time, n census) (excused []*host) {
 	down := slices.Concat(n.unhealthy, n.starting)
-	isOverloaded := n.mostAreBusy()
+	g.markShared(now, down, n)
+	g.markDeclined(down, n)
+	couldTakeOver := n.passing + n.backups + len(stillOpen(n.terminating))
+	isOverloaded := g.countBusy(now, down) > couldTakeOver
 	if g.isOverloaded && !isOverloaded {
 		g.overloadEnded = now
 	}
 	g.isOverloaded = isOverloaded
-	if n.nonePasses() && len(n.terminating) == 0 && !g.backend.Fallback && !g.replaceable {
-		markShared(now, down)
-	}
 	for _, h := range down {
 		why, until := g.excuseOf(now, h, n)
 		g.dirty = g.dirty || why != h.fault.excuse
 		h.fault.excuse = why
 		h.fault.until = until
-		if why != noExcuse {
-			excused = append(excused, h)
+		if why == noExcuse {
+			h.fault.outSince = cmp.Or(h.fault.outSince, now)
+			continue
 		}
+		h.fault.outSince = time.Time{}
+		excused = append(excused, h)
 	}
 	return excused
 }
 
-// mostAreBusy reports whether more hosts are busy than could take over their requests.
-func (n *census) mostAreBusy() bool {
-	return n.busy > n.passing+n.backups+len(stillOpen(n.terminating))
+// countBusy returns how many hosts may only have too much load. One that has left stops being busy if it remains stalled without requests,
+// or if another has taken over.
+func (g *Guard) countBusy(now time.Time, down []*host) (busy int) {
+	for _, h := range down {
+		f := &h.fault
+		hasLeft := !f.outSince.IsZero() && !h.open
+		hangs := f.kind == healthcheck.Stalled && now.Sub(f.outSince) >= slowSpread
+		isReplaced := f.kind != healthcheck.Slow && !f.began.After(g.takeover)
+		if hasLeft && (hangs || isReplaced) {
+			f.isBusy = false
+		}
+		if f.isBusy {
+			busy++
+		}
+	}
+	return busy
 }
 
-// markShared marks the hosts that have just failed together. One that fails alone beside standbys has lost its role.
-func markShared(now time.Time, down []*host) {
-	together := slices.DeleteFunc(slices.Clone(down), func(h *host) bool { return now.Sub(h.fault.began) >= errorSpread })
-	if len(together) == 1 && len(down) > 1 {
+// leavesNothing reports whether all requests would fail if the checks were obeyed.
+func (g *Guard) leavesNothing(n census) bool {
+	return n.nonePasses() && len(n.terminating) == 0 && !g.backend.Fallback && !g.replaceable
+}
+
+// markDeclined takes a bare 429 for a rate limit if it would leave nothing, and comes from several hosts that have served side by side.
+// Standbys have not. A service that fails open uses such hosts anyway.
+func (g *Guard) markDeclined(down []*host, n census) {
+	declines := func(h *host) bool { return h.fault.kind == healthcheck.Declined }
+	hasServed := func(h *host) bool { return declines(h) && h.fault.began.After(g.takeover) }
+	isLimit := g.leavesNothing(n) && !g.policy.FailsOpen(g.backend) && len(filter(down, hasServed)) > 1
+	for _, h := range filter(down, declines) {
+		h.fault.isBusy = isLimit && hasServed(h)
+	}
+}
+
+func filter(hosts []*host, keep func(*host) bool) []*host {
+	return slices.DeleteFunc(slices.Clone(hosts), func(h *host) bool { return !keep(h) })
+}
+
+// markShared marks the hosts that have just failed together. One that fails alone beside standbys has lost its role. Where a removal disturbs
+// clients, most hosts are enough: the others may have slower checks, or none.
+func (g *Guard) markShared(now time.Time, down []*host, n census) {
+	together := filter(down, func(h *host) bool { return now.Sub(h.fault.began) < ordinarySpread })
+	isAlone := len(together) == 1 && len(down) > 1
+	areMost := g.backend.Sticky && n.passing > 0 && len(together) > n.passing+n.backups
+	if isAlone || !areMost && !g.leavesNothing(n) {
 		return
 	}
 	for _, h := range together {
@@ -151,7 +195,7 @@ func (g *Guard) excuseOf(now time.Time, h *host, n census) (why excuse, until ti
 // the queue of another one. Any other host loses requests, so it waits only if its removal would move clients or cost a reload.
 func (g *Guard) spread(kind healthcheck.Failure) time.Duration {
 	switch {
-	case kind == healthcheck.Slow:
+	case kind == healthcheck.Slow, kind == healthcheck.Limited:
 		return slowSpread
 	case !g.backend.Sticky:
 		return 0
@@ -170,7 +214,6 @@ func (g *Guard) chooseBeside(excused []*host, n census) (why opening, open, watc
 	hasExcuse := func(h *host) bool { return h.fault.excuse != noExcuse }
 	n.unhealthy = slices.DeleteFunc(n.unhealthy, hasExcuse)
 	n.starting = slices.DeleteFunc(n.starting, hasExcuse)
-	n.terminating = nil
 	for _, h := range excused {
 		if h.fault.kind != healthcheck.Stalled {
 			n.addPassing(h.server.Backup)

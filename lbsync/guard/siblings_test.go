@@ -95,6 +95,13 @@ func TestComparisonWithSiblings(t *testing.T) {
 		"the new primary registers":    {nginx, 1, []reporting{{0, "1", errs, "1"}, {400, "2", passes, "2"}}},
 		"the primary hangs":            {nginx, 1, []reporting{{0, "23", errs, "1"}, {9000, "1", stalls, "1"}, {9000, "2", passes, "2"}}},
 		"standbys that stall":          {strict, 1, []reporting{{0, "23", errs, "1"}, {9000, "23", stalls, "1"}}},
+		"both primaries hang":          {strict, 1, []reporting{{0, "2", errs, "1"}, {9000, "1", stalls, "1"}, {3000, "2", passes, "2"}, {3000, "2", stalls, "2"}}},
+		"standbys with Retry-After":    {strict, 1, []reporting{{0, "23", limits, "1"}}},
+		"one hangs after the other":    {plain, 4, []reporting{{0, "12", stalls, "34"}, {20_000, "3", stalls, "4"}}},
+		"ordinary checks":              {strict, 2, []reporting{{0, "1", errs, "2"}, {2000, "2", errs, "12"}}},
+		"one has no check":             {nginx, 3, []reporting{{0, "12", errs, "123"}, {after: 4900, serve: "123"}, {after: 100, serve: "3"}}},
+		"a bare 429 everywhere":        {strict, 2, []reporting{{0, "1", declines, "2"}, {9000, "2", declines, "12"}, {60_000, "1", passes, "1"}}},
+		"a second election":            {strict, 1, []reporting{{0, "2", declines, "1"}, {9000, "1", declines, ""}, {500, "2", passes, "2"}, {9000, "2", declines, ""}}},
 		"most are standbys":            {plain, 3, []reporting{{0, "23", declines, "1"}}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -139,6 +146,23 @@ func TestDrainsUnderOverload(t *testing.T) {
 	r.say(pool.Drain, 4)
 	r.order(3)
 	r.serve("busy hosts take over", 1, 2)
+}
+
+func TestStalledHostsAreNoSuccessors(t *testing.T) {
+	r := newRun(t, nil)
+	r.list(1, 2, 3)
+	r.report(stalls, 1, 2)
+	r.say(pool.Drain, 3)
+	r.serve("the only host that answers is stopping", 1, 2, 3)
+}
+
+func TestBusyHostsAreHeld(t *testing.T) {
+	r := newRun(t, nil)
+	r.g.SetBackend(Backend{Strict: true})
+	r.list(1, 2)
+	r.report(lags, 1, 2)
+	r.lose(CauseUnknown, 1, 2)
+	r.serve("the registry has lost its data", 1, 2)
 }
 
 // HAProxy's own HTTP check waits in the same queue as the agent's.

@@ -29,9 +29,9 @@ func (g *Guard) hasStandIn() bool {
 // successors returns the hosts that would get the requests of the stand-ins.
 func (g *Guard) successors() []*host {
 	failsOpen := g.policy.FailsOpen(g.backend) && !g.backend.Fallback
-	return slices.DeleteFunc(slices.Clone(g.order), func(h *host) bool {
+	return filter(g.order, func(h *host) bool {
 		canServe := h.passing() || h.terminating() && h.open || h.unhealthy() && failsOpen
-		return !canServe || h.state == stateLast || h.reassigned
+		return canServe && h.state != stateLast && !h.reassigned
 	})
 }
 
@@ -40,6 +40,6 @@ func (g *Guard) hasSuccessor() bool {
 	standIn := slices.IndexFunc(g.order, (*host).isStandIn)
 	return slices.ContainsFunc(g.successors(), func(h *host) bool {
 		isNew := standIn >= 0 && h.epoch > g.order[standIn].epoch && h.state == stateListed && h.passing()
-		return h.answer.presumed(isNew) == AnswerGood && g.failure(h) != FailsToConnect
+		return h.answer.presumed(isNew) == AnswerGood && g.failure(h) == 0
 	})
 }

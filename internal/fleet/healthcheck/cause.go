@@ -28,8 +28,10 @@ const (
 	Declined
 	// Stalled is a time-out. The host hangs, or all its workers are busy.
 	Stalled
-	// Slow is a host that works, and answers late or asks to retry later.
+	// Slow is a host that passes its check, but too late.
 	Slow
+	// Limited is a host that asks to retry later.
+	Limited
 )
 
 // Classify returns the class of a cause.
@@ -39,7 +41,9 @@ func Classify(cause string) Failure {
 		return None
 	case cause == TooManyRequests:
 		return Declined
-	case cause == TooManyRequests+WithRetryAfter, strings.HasSuffix(cause, AnswersLate):
+	case cause == TooManyRequests+WithRetryAfter:
+		return Limited
+	case strings.HasSuffix(cause, AnswersLate):
 		return Slow
 	case strings.HasPrefix(cause, TimedOut):
 		return Stalled
@@ -48,7 +52,7 @@ func Classify(cause string) Failure {
 }
 
 // IsBusy reports whether load is a likely explanation for the failure.
-func (f Failure) IsBusy() bool { return f == Stalled || f == Slow }
+func (f Failure) IsBusy() bool { return f == Stalled || f == Slow || f == Limited }
 
 // MayBeBusy is like [Failure.IsBusy] for a service in which no host passes, so that none can have the active role.
 func (f Failure) MayBeBusy() bool { return f.IsBusy() || f == Declined }

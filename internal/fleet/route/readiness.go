@@ -13,15 +13,15 @@ const (
 	Unchecked
 	// FailsOpen has hosts that get requests although they fail their checks, or fallback servers.
 	FailsOpen
+	// Busy has hosts that get requests although their checks time out or get 429, as under overload.
+	Busy
 	// Terminating has hosts that work, and are about to stop.
 	Terminating
-	// Busy has hosts whose checks time out or get 429, as under overload.
-	Busy
 	// Passed has a host that has passed its check, or accepts connections where there is no check.
 	Passed
 )
 
-var readinessWords = []string{"unready", "unchecked", "fails_open", "terminating", "busy", "passed"}
+var readinessWords = []string{"unready", "unchecked", "fails_open", "busy", "terminating", "passed"}
 
 // MarshalText implements [encoding.TextMarshaler].
 func (r Readiness) MarshalText() ([]byte, error) { return []byte(readinessWords[r]), nil }
@@ -33,20 +33,36 @@ func (r *Readiness) UnmarshalText(text []byte) error {
 }
 
 // Favor returns the target with all clients at the side that is more ready. The other side stays with a share of 0: HAProxy turns to it by
-// itself if the first loses its last server. A busy side keeps its clients if the other one has a smaller share, and so cannot be expected
-// to carry them.
+// itself if the first loses its last server.
 func (t Target) Favor(readiness func(service string) Readiness) Target {
 	if !t.IsSplit() {
 		return t
 	}
-	switch first, second := readiness(t.First), readiness(t.Second); {
-	case first == Busy && second == Passed && t.Share > 50, first == Passed && second == Busy && t.Share < 50:
+	first, second := readiness(t.First), readiness(t.Second)
+	if first == second {
+		return t
+	}
+	first = first.withShare(t.Share)
+	second = second.withShare(100 - t.Share)
+	switch {
 	case first > second:
 		t.Share = 100
 	case first < second:
 		t.Share = 0
 	}
 	return t
+}
+
+// withShare returns what a readiness counts as in a split. A busy side with most of the clients keeps them, because the other one cannot be
+// expected to carry them.
+func (r Readiness) withShare(share int) Readiness {
+	switch {
+	case r != Busy:
+		return r
+	case share > 50:
+		return Passed
+	}
+	return FailsOpen
 }
 
 // HealthFault names a service that has a share and no host that has passed its check.

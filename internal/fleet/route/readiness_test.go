@@ -12,8 +12,10 @@ func TestBusySideKeepsTheLargerShare(t *testing.T) {
 		{Passed, Busy, 0, 0},
 		{Passed, Busy, 90, 100},
 		{Busy, Passed, 50, 0},
-		{Busy, Busy, 50, 50},
-		{Busy, FailsOpen, 10, 100},
+		{Busy, Busy, 90, 90},
+		{Busy, FailsOpen, 90, 100},
+		{FailsOpen, Busy, 100, 100},
+		{Terminating, Busy, 100, 100},
 		{FailsOpen, Passed, 100, 0},
 	} {
 		readiness := map[string]Readiness{"a": tt.first, "b": tt.second}
