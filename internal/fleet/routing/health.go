@@ -7,6 +7,7 @@ import (
 
 	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/lbsync/reports"
 )
 
 // lacksCheck says which service with a share has no host that has passed a health check since the wait began; empty if each has one. A load
@@ -31,10 +32,9 @@ func (w *waiter) lacksCheck(ctx context.Context) (reason string, err error) {
 	}
 	for _, s := range snap.Services {
 		up := s.Wanting(nil, snap.At)
-		if len(up) == 0 && !w.wasUp[s.Prefix] { // Its hosts are held, or at a second site. Only the load balancers know them.
+		if len(up) == 0 && (len(s.Entries) == 0 || hasUnlistedHosts(s)) { // Only the load balancers know its health.
 			continue
 		}
-		w.wasUp[s.Prefix] = true
 		w.checks.ForgetDrained(&s.Service, snap.At)
 		lack, err := w.checks.LackAmong(ctx, &s.Service, up, 1)
 		if err != nil {
@@ -44,4 +44,13 @@ func (w *waiter) lacksCheck(ctx context.Context) (reason string, err error) {
 	}
 	w.watcher.WakeAt(w.checks.Due())
 	return reason, nil
+}
+
+// hasUnlistedHosts reports whether a load balancer serves hosts without an entry here: held ones, or those of a second site.
+func hasUnlistedHosts(s *snapshot.Service) bool {
+	isUnlisted := func(h reports.Host) bool {
+		_, isListed := s.Entries[h.Key]
+		return h.Serves() && !isListed
+	}
+	return s.Count(func(b *hoststate.Balancer) bool { return slices.ContainsFunc(b.Hosts, isUnlisted) }) > 0
 }

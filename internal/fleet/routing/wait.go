@@ -40,9 +40,8 @@ type waiter struct {
 	printed  map[string]bool
 
 	checks *wait.Checks
-	// serving are the load balancers of the services with a share. wasUp has the prefixes of those that have had a host up during the wait.
+	// serving are the load balancers of the services with a share.
 	serving []hoststate.Balancer
-	wasUp   map[string]bool
 }
 
 func (o Operator) newWaiter(ctx context.Context, name route.Name, target route.Target) *waiter {
@@ -55,7 +54,7 @@ func (o Operator) newWaiter(ctx context.Context, name route.Name, target route.T
 	return &waiter{
 		Operator: o, wanted: route.Route{Name: name, Target: target}, deadline: time.Now().Add(cmp.Or(o.Wait, firstCheckWait)),
 		watcher: wait.Watch(ctx, o.Client, rereadPeriod, after, keys...), census: wait.Census{}, printed: map[string]bool{},
-		checks: wait.NewChecks(o.Source, o.Wait), wasUp: map[string]bool{},
+		checks: wait.NewChecks(o.Source, o.Wait),
 	}
 }
 

@@ -17,8 +17,8 @@ import (
 
 // An entry that is up may describe the release that ran a moment ago. So a wait for health asks the host's agent for a new check.
 //
-// An older agent does not answer, and its entry looks like one that curl keeps alive. Such an entry counts once it has come up during the
-// wait, or has stayed up for as long as an agent needs to notice a failure. An entry without a TTL has no agent.
+// An older agent does not answer, and its entry looks like one that curl keeps alive. Such an entry counts once it has stayed up for as
+// long as an agent needs to notice a failure, or sooner if it has just come up. An entry without a TTL has no agent.
 
 const (
 	// noticeTime covers three failed checks at the ordinary interval, and the time-out of a fast check.
@@ -29,14 +29,15 @@ const (
 
 // Checks finds out whether hosts have passed a health check that began during one wait.
 type Checks struct {
-	src        snapshot.Source
-	noticeTime time.Duration
-	hosts      map[string]*hostCheck // by key
+	src      snapshot.Source
+	limit    time.Duration
+	deadline time.Time
+	hosts    map[string]*hostCheck // by key
 }
 
-// NewChecks returns those of a wait with a time limit. An entry without an answer gets half of that at most, so that a short wait can succeed.
+// NewChecks returns those of a wait with a time limit.
 func NewChecks(src snapshot.Source, limit time.Duration) *Checks {
-	return &Checks{src: src, noticeTime: min(noticeTime, limit/2), hosts: map[string]*hostCheck{}}
+	return &Checks{src: src, limit: limit, deadline: time.Now().Add(limit), hosts: map[string]*hostCheck{}}
 }
 
 // A hostCheck is what a wait knows about the check of one host.
@@ -61,19 +62,29 @@ func (c *Checks) Lacks(ctx context.Context, key string, r snapshot.Registration)
 		h.wasDown = true
 		return "its entry is not up", nil
 	}
-	if !r.HasTTL || h.hasPassed || h.wasDown && !h.hasAgent {
+	if !r.HasTTL || h.hasPassed {
 		return "", nil
 	}
 	if err := c.exchange(ctx, healthcheck.Key(key), h); err != nil {
 		return "", err
 	}
 	switch {
-	case h.hasPassed, !h.hasAgent && time.Since(h.askedAt) >= c.noticeTime:
+	case h.hasPassed, !h.hasAgent && !time.Now().Before(c.trustedAt(h)):
 		return "", nil
 	case h.cause != "":
 		return "its health check fails (" + text.Printable(h.cause) + ")", nil
 	}
 	return "it has not passed a health check since the wait began", nil
+}
+
+// trustedAt returns from when on an entry counts without an answer. That leaves half of the remaining time, so that a short wait can succeed.
+func (c *Checks) trustedAt(h *hostCheck) time.Time {
+	least := min(answerTime, c.limit/2)
+	if h.wasDown {
+		return h.askedAt.Add(least)
+	}
+	left := c.deadline.Sub(h.askedAt)
+	return h.askedAt.Add(max(least, min(noticeTime, left/2)))
 }
 
 // exchange reads the agent's answer. It writes the question at first, and again if the key has neither an answer to it nor another question.
@@ -144,7 +155,7 @@ func (c *Checks) ForgetDrained(s *hoststate.Service, now time.Time) {
 // Due returns when a result changes without an event, or the zero time.
 func (c *Checks) Due() (due time.Time) {
 	for _, h := range c.hosts {
-		at := h.askedAt.Add(c.noticeTime)
+		at := c.trustedAt(h)
 		if !h.hasAgent && at.After(time.Now()) && (due.IsZero() || at.Before(due)) {
 			due = at
 		}

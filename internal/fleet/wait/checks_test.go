@@ -20,7 +20,7 @@ func TestChecksWithoutAnswer(t *testing.T) {
 	}{
 		"it stays up":  {time.Minute, 0, true, 7 * time.Second},
 		"a short wait": {4 * time.Second, 0, true, 2 * time.Second},
-		"it comes up":  {time.Minute, time.Second, true, time.Second},
+		"it comes up":  {time.Minute, time.Second, true, 2 * time.Second},
 		"no agent":     {time.Minute, 0, false, 0},
 	} {
 		inSite(t, func(s *site) {

@@ -12,7 +12,6 @@ import (
 
 	"rollcall/internal/base/faults"
 	"rollcall/internal/base/httpprobe"
-	"rollcall/internal/base/sleep"
 	"rollcall/internal/fleet/healthcheck"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/pool"
@@ -156,6 +155,7 @@ func (s *Service) repeat(ctx context.Context, try probe, first status, q *questi
 	checks := newSchedule(&s.Check)
 	t := tally{rise: s.Check.Rise, fall: s.Check.Fall, status: first, causeSeen: time.Now()}
 	result := ""
+	var due time.Time // of the next regular check
 	for {
 		pending := q.pending()
 		err := checks.run(ctx, &s.Check, try, t.state)
@@ -164,20 +164,19 @@ func (s *Service) repeat(ctx context.Context, try probe, first status, q *questi
 		}
 		result = s.noteResult(ctx, err, result, t.state)
 		cause := late.explain(err)
-		if result != resultUnknown || t.state == "" {
+		isRegular := !time.Now().Before(due) // The extra checks for a wait do not hasten rise and fall.
+		if isRegular && (result != resultUnknown || t.state == "") {
 			next := t.note(cause, checks.provesHang(err))
 			if s.accepts(ctx, t.status, next, err) {
 				t.set(next)
 				send(next)
 			}
 		}
-		pause := checks.pause(result, t.state)
-		needsMore := q.note(pending, cause)
-		if t.state != pool.Up { // A wait does not shorten the time that the operator has set for rising.
-			sleep.For(ctx, pause)
-		} else {
-			q.sleep(ctx, pause, needsMore)
+		if isRegular {
+			due = time.Now().Add(checks.pause(result, t.state))
 		}
+		again := q.note(pending, cause)
+		q.sleep(ctx, time.Until(due), again)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"rollcall/internal/base/sleep"
 	"rollcall/internal/fleet/healthcheck"
+	"rollcall/internal/fleet/wait"
 	"rollcall/lbsync/follow"
 	"rollcall/registry/client"
 )
@@ -18,8 +19,7 @@ const (
 	// A wait repeats its question whenever the answer has expired. The agent forgets one after questionMemory, and keeps maxQuestions.
 	questionMemory = 3 * healthcheck.TTL
 	maxQuestions   = 100
-	// rereadPause is the time between two reads of the questions while the node refuses the watch. It is shorter than a wait gives an agent
-	// to answer.
+	// rereadPause is the time between two reads of the questions while the node refuses the watch.
 	rereadPause = 5 * time.Second
 )
 
@@ -36,9 +36,21 @@ type questions struct {
 }
 
 type question struct {
-	id      string
-	askedAt time.Time // most recently
-	passes  int       // in a row
+	id       string
+	askedAt  time.Time // most recently
+	passes   int       // in a row
+	passedAt time.Time // of the latest of these
+}
+
+// count takes a result. A regular check that passes right after an extra one shows nothing new.
+func (q *question) count(hasPassed bool) {
+	switch {
+	case !hasPassed:
+		q.passes = 0
+	case q.passes == 0 || time.Since(q.passedAt) >= fastInterval:
+		q.passes++
+		q.passedAt = time.Now()
+	}
 }
 
 func newQuestions(needed int) *questions {
@@ -76,29 +88,31 @@ func (q *questions) pending() []*question {
 
 func (q *questions) isPassed(one *question) bool { return one.passes >= q.needed }
 
-// note takes the result of a check that began after some questions. The cause is empty if it has passed. It reports whether one of them
-// lacks only a further passed check.
-func (q *questions) note(pending []*question, cause string) (needsMore bool) {
+// note takes the result of a check that began after some questions. The cause is empty if it has passed. It returns how soon they
+// need the next one, or 0 if they need none.
+func (q *questions) note(pending []*question, cause string) (again time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, one := range pending {
-		one.passes++
-		if cause != "" {
-			one.passes = 0
-		}
+		one.count(cause == "")
 		if q.isPassed(one) || cause != q.cause {
 			follow.Wake(q.changed)
 		}
 		q.cause = cause
-		needsMore = needsMore || cause == "" && !q.isPassed(one)
+		switch {
+		case cause != "":
+			again = defaultInterval
+		case !q.isPassed(one):
+			again = fastInterval
+		}
 	}
-	return needsMore
+	return again
 }
 
 // sleep waits for the time between two checks. A new question ends it, and one that needs a further check shortens it.
-func (q *questions) sleep(ctx context.Context, pause time.Duration, needsMore bool) {
-	if needsMore {
-		sleep.For(ctx, min(pause, fastInterval))
+func (q *questions) sleep(ctx context.Context, pause, again time.Duration) {
+	if again > 0 {
+		sleep.For(ctx, min(pause, again))
 		return
 	}
 	select {
@@ -133,8 +147,13 @@ func (s *Service) answerQuestions(ctx context.Context, q *questions) {
 		case <-ctx.Done():
 			return
 		}
-		if _, err := s.client.Set(ctx, key, q.answer().Value(), client.SetOptions{TTL: healthcheck.TTL}); err != nil {
+		_, err := s.client.Set(ctx, key, q.answer().Value(), client.SetOptions{TTL: healthcheck.TTL})
+		if err != nil {
 			s.logger().DebugContext(ctx, "failed to answer a wait for the health check", "error", err)
+		}
+		if wait.IsTransient(err) {
+			sleep.For(ctx, retryPause)
+			follow.Wake(q.changed)
 		}
 	}
 }

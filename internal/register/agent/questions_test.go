@@ -45,8 +45,9 @@ func TestWaitsGetNewChecks(t *testing.T) {
 		"a good release":              {time.Hour, nil, "passed after (600ms|1.2s)"}, // The first check begins before the other two ask.
 		"a broken release":            {time.Hour, []period{{10.1, 99, 0, bad}}, "fails.*invalid response"},
 		"a release that hangs":        {defaultInterval, []period{{10.1, 99, 99, nil}}, "fails.*timed out after 2s"},
-		"a release that starts late":  {defaultInterval, []period{{10.1, 12, 0, bad}}, "passed after 2.7s"},
+		"a release that starts late":  {time.Hour, []period{{10.1, 12, 0, bad}}, "passed after 2.7s"},
 		"an old worker answers first": {defaultInterval, []period{{10.6, 99, 0, bad}}, "fails"},
+		"a regular check follows":     {10300 * time.Millisecond, []period{{10.6, 99, 0, bad}}, "fails"},
 		"a check is under way":        {defaultInterval, []period{{10, 10.1, 0.5, nil}, {10.9, 99, 0, bad}}, "fails"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
