@@ -91,7 +91,8 @@ haproxy:
     runtime_socket: /run/haproxy/admin.sock   # apply host changes without a reload
     master_socket: /run/haproxy-master.sock   # used for reloads; makes "reload" optional
     # routes_map: /etc/haproxy/routes.map # map file for routes
-    # retry: true                         # repeat a failed GET at another host
+    # retry_on: unavailable               # repeat a refused request at another host
+    # retry: false                        # instead, repeat also a GET that may have harmed its host
     # zone: eu-1a                         # hosts of other zones become backups
     # reloads: {min_gap: 1s, per_minute: 60, jitter: 100ms}
     check: [haproxy, -c, -f, /etc/haproxy/haproxy.cfg, -f, "{file}"]

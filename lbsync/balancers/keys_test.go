@@ -121,6 +121,7 @@ func TestFullConfig(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	cfg.Targets[0].(*haproxy.Settings).RetryOn = "excludes retry"
 	web := cfg.Services["web-1"]
 	api := cfg.Services["api"]
 	web.Balancing, web.Remote, web.MaxServers, web.RegistryNodes = api.Balancing, api.Remote, api.MaxServers, api.RegistryNodes
@@ -312,5 +313,14 @@ func TestUpstreamsOfOneName(t *testing.T) {
 f.yaml:29:40: upstream applies to a single service, but each directory of /services is a service`
 	if err == nil || err.Error() != want {
 		t.Errorf("got  %v\nwant %s", err, want)
+	}
+}
+
+func TestInvalidRetryOn(t *testing.T) {
+	for keys, want := range map[string]string{"retry_on: always": "must be connect or unavailable", "retry_on: connect\n    retry: true": "remove one"} {
+		_, err := Parse("f.yaml", []byte(strings.Replace(routed, "    bind:", "    "+keys+"\n    bind:", 1)))
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", keys, err, want)
+		}
 	}
 }

@@ -137,6 +137,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		defaults := readDefaults(files)
 		d.renderer.defaults, d.renderer.defaultCheck = readDefaultServers(files).latest, lastCheck(defaults)
 		d.renderer.defaultsBarRetry = slices.ContainsFunc(defaults, barsRetry)
+		d.renderer.quickConnect = quickConnectLines(defaults)
 		d.renderer.defaultStates = readStateSettings(files).defaults
 	}
 	if err := d.open(); err != nil {

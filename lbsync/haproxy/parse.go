@@ -141,10 +141,11 @@ func (c lineCache) parseFile(text []byte) *parsedFile {
 // space are the characters between words.
 const space = " \t\r\n\v\f"
 
-// hasConditions tells whether the file has lines that HAProxy may skip.
+// hasConditions tells whether the file has lines of the operator's that HAProxy may skip.
 func hasConditions(text []byte) bool {
 	for row := range bytes.Lines(text) {
-		if bytes.HasPrefix(bytes.TrimLeft(row, space), []byte(".if")) {
+		row = bytes.TrimLeft(row, space)
+		if bytes.HasPrefix(row, []byte(".if")) && !bytes.HasPrefix(row, []byte(ifHintsHarm)) {
 			return true
 		}
 	}

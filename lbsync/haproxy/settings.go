@@ -39,6 +39,10 @@ type Settings struct {
 	// Retry has HAProxy repeat GET, HEAD and OPTIONS at another host if one closes the connection or answers 502 to 504. It does not apply
 	// to verbatim services, or if the operator's defaults have retry-on.
 	Retry bool `yaml:"retry"`
+	// RetryOn is the alternative to Retry that repeats no request which may have harmed a host. With "connect", HAProxy tries another host
+	// only if it cannot connect, and with "unavailable" also if hosts refuse GET, HEAD and OPTIONS with 503. Both shorten the connect
+	// timeout of Debian's haproxy.cfg.
+	RetryOn string `yaml:"retry_on"`
 	// Zone is the balancer's availability zone: servers of other zones become backups. Empty is none.
 	Zone string `yaml:"zone"`
 	// Pace bounds the reloads.
@@ -66,6 +70,7 @@ func (t *Settings) Validate(v *config.Validator, at string) {
 	checkSocket(v, at+".runtime_socket", t.RuntimeSocket)
 	checkSocket(v, at+".master_socket", t.MasterSocket)
 	t.checkRoutes(v, at+".routes_map")
+	t.checkRetryOn(v, at+".retry_on")
 	v.Zone(at+".zone", t.Zone)
 	v.Pace(at+".reloads", t.Pace)
 	v.Command(at+".check", t.Check)
@@ -74,6 +79,16 @@ func (t *Settings) Validate(v *config.Validator, at string) {
 	}
 	if t.MasterSocket == "" || v.Given(at+".reload") {
 		v.Command(at+".reload", t.Reload)
+	}
+}
+
+func (t *Settings) checkRetryOn(v *config.Validator, at string) {
+	switch {
+	case t.RetryOn == "":
+	case t.RetryOn != retryOnConnect && t.RetryOn != retryOnUnavailable:
+		v.Fault(at, "retry_on must be %s or %s", retryOnConnect, retryOnUnavailable)
+	case t.Retry:
+		v.Fault(at, "retry_on and retry: true exclude each other; remove one")
 	}
 }
 

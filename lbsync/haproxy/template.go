@@ -31,6 +31,8 @@ type renderer struct {
 	defaultCheck string
 	// defaultsBarRetry is true if [barsRetry] held for one of their lines then.
 	defaultsBarRetry bool
+	// quickConnect are the [quickConnectLines] for those defaults.
+	quickConnect []string
 	// defaultStates are [stateSettings].defaults of the same time.
 	defaultStates map[string]string
 	// source is the template's text.
@@ -52,6 +54,9 @@ func (f *renderer) builtInText() string {
 	}
 	if f.conf.RoutesMap != "" && f.conf.Bind != "" {
 		text = withRoutes(text, f.conf.RoutesMap)
+	}
+	if f.conf.RetryOn == retryOnUnavailable {
+		text = strings.Replace(text, "    log global\n", "    log global\n    "+countEarly+"\n", 1)
 	}
 	return text
 }

@@ -66,7 +66,7 @@ func newBalancer(program, dir, bind string) *balancer {
 // follow starts lbsync and returns when HAProxy answers.
 func (b *balancer) follow(ctx context.Context, parts *parts, d *Demo, show *instructions) error {
 	target, err := haproxy.NewTarget(haproxy.Settings{
-		Config: b.config, Bind: b.bind, Services: []string{serviceName, canaryName}, RoutesMap: b.routesMap, Retry: true,
+		Config: b.config, Bind: b.bind, Services: []string{serviceName, canaryName}, RoutesMap: b.routesMap, RetryOn: "unavailable",
 		Check:         config.Command{b.program, "-c", "-f", "{file}"},
 		RuntimeSocket: filepath.Join(filepath.Dir(b.config), "admin.sock"), MasterSocket: b.master,
 	}, haproxy.Options{RunAs: haproxy.DefaultRunAs()})

@@ -74,7 +74,7 @@ var errNoBalancer = errors.New("no HAProxy to check the file")
 // follow starts lbsync and returns when it has rendered its first configuration.
 func (p *preview) follow(ctx context.Context, parts *parts, dir string, d *Demo, show *instructions) error {
 	target, err := haproxy.NewTarget(haproxy.Settings{
-		Config: filepath.Join(dir, "haproxy.cfg"), Bind: d.Balance, Services: []string{serviceName, canaryName}, Retry: true,
+		Config: filepath.Join(dir, "haproxy.cfg"), Bind: d.Balance, Services: []string{serviceName, canaryName}, RetryOn: "unavailable",
 	}, haproxy.Options{RunAs: haproxy.DefaultRunAs()})
 	if err != nil {
 		return err

@@ -166,6 +166,7 @@ func TestRetries(t *testing.T) {
 	runsLight(t)
 	hosts, s := newFaultyHosts(t), newRollcallSide(t, testsite.Options{})
 	must(t, s.balancer.Configure(`services: {web: {extra: {haproxy: "timeout server 2s\nhttp-request allow"}}}`))
+	must(t, s.balancer.Configure("haproxy: [{retry: true, retry_on: null}]"))
 	hosts.join(t, s)
 	hosts.checkRetries(t, s.port)
 	hosts.checkOutage(t, s.port, 400*1.15+11*3)

@@ -13,7 +13,7 @@ import (
 	"rollcall/lbsync/lbtest"
 )
 
-// A host passes its check and answers 503. Visitors lose nothing, and yet status, page and metric show it until it is drained.
+// A host passes its check and answers 503. Visitors lose one request, and yet status, page and metric show it until it is drained.
 func TestRetriesHideNoHost(t *testing.T) {
 	runsLight(t)
 	s := &answersSite{site: startSite(t, testsite.Options{})}
@@ -32,8 +32,8 @@ func TestRetriesHideNoHost(t *testing.T) {
 		nodetest.Answer(t, http.MethodGet, "http://127.0.0.1:"+b.Port, "")
 		return metricIs("failing_hosts", "1")
 	})
-	if !metricIs("failed_requests_total", "0") {
-		t.Error("visitors have lost requests")
+	if !metricIs("failed_requests_total", "[01]") {
+		t.Error("visitors have lost more than the request that turns retries on")
 	}
 	problem := prefix + "/bad: " + traffic.HostFault
 	lbtest.Eventually(t, time.Minute, "the page names the host", func() bool { return strings.Contains(s.page(t, "/ui"), problem) })

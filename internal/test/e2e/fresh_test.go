@@ -1,0 +1,243 @@
+package e2e
+
+import (
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"rollcall/internal/test/testsite"
+)
+
+// A joined load balancer repeats a request only if its host has refused it.
+func TestFreshRetries(t *testing.T) {
+	runsLight(t)
+	hosts := newFaultyHosts(t)
+	s := hosts.join(t, newRollcallSide(t, testsite.Options{}))
+	runsOnce := func(name string, fault http.HandlerFunc) {
+		hosts.set(fault, works)
+		if _, arrived := hosts.send(s.port, "GET", 2, ""); arrived != 2 {
+			t.Errorf("%s: 2 GETs arrived %d times", name, arrived)
+		}
+		hosts.set(works, works)
+	}
+	runsOnce("503 at the application's time limit", func(w http.ResponseWriter, r *http.Request) {
+		time.Sleep(500 * time.Millisecond)
+		answersWith(503)(w, r)
+	})
+
+	const n = 40
+	hosts[:3].set(answersWith(503), works)
+	if good, _ := hosts.send(s.port, "GET", n, goodPage); good < n-1 {
+		t.Errorf("%d of %d refused GETs were lost, want only the first", n-good, n)
+	}
+	if _, arrived := hosts.send(s.port, "POST", n, ""); arrived != n {
+		t.Errorf("%d refused POSTs arrived %d times", n, arrived)
+	}
+	runsOnce("crash", closes)
+	runsOnce("502", answersWith(502))
+	runsOnce("504", answersWith(504))
+	hosts[:3].set(answersWith(503), works)
+	if good, _ := hosts.send(s.port, "GET", n, goodPage); good != n {
+		t.Errorf("%d refused GETs were lost after errors that were not retried", n-good)
+	}
+	hosts.checkOutage(t, s.port, 400*1.15+3*15)
+}
+
+// One host sends 103 Early Hints and then 503. No request hangs, and no more fail than without retries.
+func TestEarlyHints(t *testing.T) {
+	runsLight(t)
+	const hints, refusal = "HTTP/1.1 103 Early Hints\r\n\r\n", "HTTP/1.1 503 No\r\nConnection: close\r\nContent-Length: 0\r\n\r\n"
+	for name, packets := range map[string][]string{"together": {hints + refusal}, "apart": {hints, refusal}} {
+		t.Run(name, func(t *testing.T) {
+			hosts := newFaultyHosts(t)
+			s := hosts.join(t, newRollcallSide(t, testsite.Options{}))
+			hosts[:1].set(func(w http.ResponseWriter, _ *http.Request) {
+				conn, _, err := http.NewResponseController(w).Hijack()
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				defer conn.Close()
+				for _, packet := range packets {
+					_, _ = conn.Write([]byte(packet)) // The visitor sees what is missing.
+					time.Sleep(50 * time.Millisecond)
+				}
+			}, works)
+			const rounds = 4
+			got := map[string]int{}
+			for range rounds * len(hosts) {
+				got[sendRequest(s.port, "GET")]++
+			}
+			if refused := got["503 "]; refused > rounds || refused+got[goodPage] != rounds*len(hosts) {
+				t.Errorf("visitors got %v", got)
+			}
+		})
+	}
+}
+
+func TestVisitorsAddress(t *testing.T) {
+	runsLight(t)
+	hosts := newFaultyHosts(t)
+	s := newRollcallSide(t, testsite.Options{})
+	must(t, s.balancer.AddRule("http-request allow"))
+	hosts.join(t, s)
+	seen := make(chan http.Header, 1)
+	hosts.set(func(_ http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/address" {
+			seen <- r.Header
+		}
+	}, works)
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://127.0.0.1:"+s.port+"/address", http.NoBody)
+	must(t, err)
+	for name := range strings.FieldsSeq(`X-Forwarded-For X_Forwarded_For Forwarded Forwarded-For X-Forwarded X-Original-Forwarded-For X-Real-IP
+		Client-IP X-Client-IP True-Client-IP X-Cluster-Client-IP Fastly-Client-IP CF-Connecting-IP`) {
+		req.Header[name] = []string{"claim", "claim"}
+	}
+	req.Header.Set("X-Client-Id", "kept")
+	resp, err := newClient(7).Do(req)
+	must(t, err)
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK || resp.Header.Get("Rollcall-Sent") != "" {
+		t.Fatalf("the visitor got %s with %v", resp.Status, resp.Header)
+	}
+	got := <-seen
+	if strings.Contains(fmt.Sprint(got), "claim") || !slices.Equal(got["X-Forwarded-For"], []string{"127.0.1.7"}) || got.Get("X-Client-Id") == "" {
+		t.Errorf("the host got %v", got)
+	}
+}
+
+// A shortQueueHost has a short accept queue. While that is full, the kernel ignores new connections, as a dead machine does.
+type shortQueueHost struct {
+	*net.TCPListener
+	// Until busyUntil, in Unix nanoseconds, the host accepts one connection in each pause.
+	busyUntil atomic.Int64
+	pause     time.Duration
+}
+
+func (h *shortQueueHost) Accept() (net.Conn, error) {
+	conn, err := h.TCPListener.Accept()
+	time.Sleep(min(h.pause, time.Until(time.Unix(0, h.busyUntil.Load()))))
+	if time.Now().UnixNano() >= h.busyUntil.Load() {
+		h.setQueue(1024)
+	}
+	return conn, err
+}
+
+func (h *shortQueueHost) setQueue(length int) {
+	if raw, err := h.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { _ = syscall.Listen(int(fd), length) }) // Both fail only once the listener is closed.
+	}
+}
+
+// beBusy fills the queue.
+func (h *shortQueueHost) beBusy(d time.Duration) {
+	h.busyUntil.Store(time.Now().Add(d).UnixNano())
+	h.setQueue(1)
+	for range 4 {
+		if conn, err := net.DialTimeout("tcp", h.Addr().String(), 50*time.Millisecond); err == nil {
+			conn.Close()
+		}
+	}
+}
+
+func newShortQueueHost(t *testing.T, pause time.Duration) *shortQueueHost {
+	t.Helper()
+	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	must(t, err)
+	h := &shortQueueHost{TCPListener: l, pause: pause}
+	server := &http.Server{Handler: http.HandlerFunc(works), ReadHeaderTimeout: time.Minute}
+	server.SetKeepAlivesEnabled(false)
+	go func() { _ = server.Serve(h) }() // It ends with the test.
+	t.Cleanup(func() { _ = server.Close() })
+	return h
+}
+
+// A queueCase has some of the hosts busy for a time.
+type queueCase struct {
+	hosts, busy   int
+	length, pause time.Duration
+}
+
+// The short connect timeout leaves a silent host quickly, and loses no more at full accept queues than a static HAProxy with Debian's.
+func TestFullAcceptQueues(t *testing.T) {
+	runsHeavy(t)
+	var cases sync.WaitGroup
+	for name, c := range map[string]queueCase{
+		"one of three is silent": {3, 1, 12 * time.Second, time.Hour},
+		"the only host stands":   {1, 1, 14 * time.Second, time.Hour},
+		"all stand":              {3, 3, 14 * time.Second, time.Hour},
+		"all stand briefly":      {2, 2, 7500 * time.Millisecond, time.Hour},
+		"the only host crawls":   {1, 1, 14 * time.Second, 200 * time.Millisecond},
+		"all crawl":              {3, 3, 14 * time.Second, 600 * time.Millisecond},
+	} {
+		cases.Go(func() { t.Run(name, c.run) })
+	}
+	cases.Wait()
+}
+
+// start returns both sides, each with its own hosts, and those hosts that are to be busy.
+func (c queueCase) start(t *testing.T) (rollcall, static *side, busy []*shortQueueHost) {
+	t.Helper()
+	rollcall = newRollcallSide(t, testsite.Options{})
+	var servers []string
+	for i := range c.hosts {
+		host := newShortQueueHost(t, c.pause)
+		twin := newShortQueueHost(t, c.pause)
+		machine, err := rollcall.site.JoinHost(t.Context(), testsite.HostOptions{Name: fmt.Sprint("h", i), Address: host.Addr().String()})
+		must(t, err)
+		must(t, machine.Agent.Start())
+		servers = append(servers, twin.Addr().String())
+		if i < c.busy {
+			busy = append(busy, host, twin)
+		}
+	}
+	static = startStaticSide(t, "http", defaultService, staticBackend(defaultService, "", servers))
+	must(t, rollcall.balancer.Start(t.Context()))
+	for i := range c.hosts {
+		rollcall.registry(t, "applied", fmt.Sprint(rollcall.site.Prefix(defaultService), "/h", i), "--healthy")
+	}
+	return rollcall, static, busy
+}
+
+func (c queueCase) run(t *testing.T) {
+	rollcall, static, busy := c.start(t)
+	var filling sync.WaitGroup
+	for _, h := range busy {
+		filling.Go(func() { h.beBusy(c.length) })
+	}
+	filling.Wait()
+	client := newClient(1)
+	client.Timeout = 30 * time.Second
+	got := askSides(c.length+3*time.Second, 100*time.Millisecond, func(port string, _ int) string {
+		began := time.Now()
+		resp, err := client.Post("http://127.0.0.1:"+port, "", http.NoBody)
+		if err != nil {
+			return "no answer"
+		}
+		defer resp.Body.Close()
+		switch {
+		case resp.StatusCode != http.StatusOK:
+			return resp.Status
+		case time.Since(began) > 4*time.Second:
+			return "slow"
+		}
+		return "quick"
+	}, rollcall, static)
+	t.Logf("Rollcall: %v; static: %v", got[rollcall], got[static])
+	if len(got[static].wrong(0, "quick")) == 0 {
+		t.Fatal("no queue was full")
+	}
+	if lost := got[rollcall].wrong(0, "quick", "slow"); len(lost) > len(got[static].wrong(0, "quick", "slow")) {
+		t.Errorf("Rollcall lost more: %v", lost)
+	}
+	if late := got[rollcall].wrong(0, "quick"); c.busy < c.hosts && len(late) > 0 {
+		t.Errorf("requests waited for the silent host: %v", late)
+	}
+}
