@@ -367,10 +367,12 @@ func TestBalancerRuns(t *testing.T) {
 // An image of an earlier version refuses the key, so false must omit it.
 func TestBalancerRetry(t *testing.T) {
 	t.Parallel()
-	for values, want := range map[string]bool{"balancer: {}": true, "balancer: {retry: false}": false} {
+	for values, want := range map[string]string{
+		"balancer: {}": "retry: true", "balancer: {retry: false}": "", "balancer: {retryOn: unavailable}": "retry_on: unavailable",
+	} {
 		pod := newBalancerPod(t, renderWith(t, "balancer", values), nodeService, nodeService)
 		got := string(readFile(t, filepath.Join(pod.dir, "config", "lbsync.yaml")))
-		if strings.Contains(got, "retry: true") != want || strings.Contains(got, "retry:") != want {
+		if !strings.Contains(got, want) || strings.Count(got, " retry") != strings.Count(want, "retry") {
 			t.Errorf("%s:\n%s", values, got)
 		}
 	}

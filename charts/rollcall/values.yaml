@@ -294,6 +294,8 @@ balancer:
   defaultService: frontends
   # -- Repeat GET, HEAD and OPTIONS at another host if one closes the connection or answers 502 to 504
   retry: true
+  # -- Replaces retry, and repeats no request that may have harmed a host: unavailable (recommended) or connect, as retry_on in lbsync.yaml
+  retryOn: ""
   # -- Which domains and services routes may publish, as in lbsync.yaml. A rule with from_hosts lets annotated Services create routes. Empty turns routes off
   routes:
     - {domains: ["*"], services: ["*"]}

@@ -21,7 +21,9 @@
     "runtime_socket" "/run/rollcall/admin.sock"
     "master_socket" "/run/rollcall/master.sock"
     "check" (list "haproxy" "-c" "-f" "/config/haproxy.cfg" "-f" "{file}"))) }}
-{{- if $balancer.retry }}
+{{- if $balancer.retryOn }}
+{{- $_ := set (first $config.haproxy) "retry_on" $balancer.retryOn }}
+{{- else if $balancer.retry }}
 {{- $_ := set (first $config.haproxy) "retry" true }}
 {{- end }}
 {{- $routed := include "rollcall.routed" . }}
@@ -64,6 +66,9 @@ data:
         log global
         option idle-close-on-response
         option http-ignore-probes
+        {{- if $balancer.retryOn }}
+        option contstats
+        {{- end }}
         timeout connect 1s
         timeout client 30s
         timeout server 30s
