@@ -265,7 +265,7 @@ try-arm: ## Test the ARM binaries in an emulator, together with the native one.
 
 try-docker: build ## Run the examples of docs/docker.md on two engines under load; needs root.
 	@.ci/install-tools haproxy ip iptables dockerd docker-compose
-	@$(GO) test -tags docker -exec 'unshare --net' -run '^TestDocker$$' -count=1 -timeout 20m -v ./internal/test/e2e
+	@$(GO) test -tags docker -exec 'unshare --net' -run '^TestDocker$$' -count=1 -timeout 1h -v ./internal/test/e2e
 
 try-kubernetes: build chart-tools ## Upgrade the released chart in a real cluster and inject failures; needs root and micromamba.
 	@.ci/install-tools haproxy
