@@ -28,6 +28,7 @@ contents:
   - {src: ${DIST}/${ARCH}/rollcall-registry.service, dst: /usr/lib/systemd/system/rollcall-registry.service, file_info: {mode: 0644}}
   - {src: ${DIST}/${ARCH}/rollcall-lbsync.service, dst: /usr/lib/systemd/system/rollcall-lbsync.service, file_info: {mode: 0644}}
   - {src: ${DIST}/${ARCH}/rollcall-host.service, dst: /usr/lib/systemd/system/rollcall-host.service, file_info: {mode: 0644}}
+  - {src: ${DIST}/${ARCH}/rollcall-host-shutdown.service, dst: /usr/lib/systemd/system/rollcall-host-shutdown.service, file_info: {mode: 0644}}
   - {src: "${DIST}/${ARCH}/rollcall-https", dst: /usr/bin/rollcall-https, file_info: {mode: 0755}}
   - {src: "${DIST}/${ARCH}/rollcall-https-*", dst: /usr/lib/systemd/system/, file_info: {mode: 0644}}
   - {src: ${DIST}/${ARCH}/rollcall.sysusers, dst: /usr/lib/sysusers.d/rollcall.conf, file_info: {mode: 0644}}

@@ -24,6 +24,8 @@ type service struct {
 	command []string
 	// onChange is how a service that is already running takes up its files.
 	onChange action
+	// followsApplications is true if operators order their own units before this one.
+	followsApplications bool
 }
 
 type action string
@@ -63,6 +65,21 @@ func systemctl(ctx context.Context, args ...string) error {
 	return nil
 }
 
+// startArgs returns the arguments of systemctl. At boot, an application that precedes the unit may itself wait for the script that runs this
+// command, so the order is ignored.
+func (s service) startArgs(ctx context.Context) []string {
+	args := []string{string(s.onChange), s.unit}
+	if s.followsApplications && isBooting(ctx) {
+		args = append(args, "--job-mode=ignore-dependencies")
+	}
+	return args
+}
+
+func isBooting(ctx context.Context) bool {
+	state, _ := exec.CommandContext(ctx, "systemctl", "is-system-running").Output() // It fails in each state but "running".
+	return slices.Contains([]string{"initializing", "starting"}, strings.TrimSpace(string(state)))
+}
+
 // start starts a service, or has the running one take up its files. With NoStart it says how.
 func (m *machine) start(ctx context.Context, s service) error {
 	switch hasUnit := m.hasUnit(ctx, s); {
@@ -71,7 +88,7 @@ func (m *machine) start(ctx context.Context, s service) error {
 	case m.NoStart:
 		m.say("To start it: %s", s.commandLine())
 	case hasUnit:
-		if err := errors.Join(systemctl(ctx, "enable", s.unit), systemctl(ctx, string(s.onChange), s.unit)); err != nil {
+		if err := errors.Join(systemctl(ctx, "enable", s.unit), systemctl(ctx, s.startArgs(ctx)...)); err != nil {
 			return m.failed(ctx, s, err)
 		}
 	default:

@@ -131,9 +131,16 @@ func (m *machine) press() {
 // waitBooted waits until systemd has started all that is enabled, and opens a terminal.
 func (m *machine) waitBooted() {
 	m.t.Helper()
+	m.waitSystemd()
+	m.term.run(docBlock{where: m.name, text: "systemctl is-system-running --wait || true"})
+}
+
+// waitSystemd opens a terminal as soon as systemd answers.
+func (m *machine) waitSystemd() {
+	m.t.Helper()
 	lbtest.Eventually(m.t, 30*time.Second, m.name+" has a systemd", func() bool { return systemdBelow(m.chassis) != 0 })
 	m.term = openTerminal(m.t, nil, m.enter()...)
-	m.term.run(docBlock{where: m.name, text: "until [ -S /run/systemd/private ]; do sleep 0.1; done\nsystemctl is-system-running --wait || true"})
+	m.term.run(docBlock{where: m.name, text: "until [ -S /run/systemd/private ]; do sleep 0.1; done"})
 }
 
 // enter is a command that runs the command behind it on the machine, as root at home.
