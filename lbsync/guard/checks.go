@@ -23,6 +23,8 @@ type Checked struct {
 	Result Result
 	// Unreachable is true if the latest check could not connect.
 	Unreachable bool
+	// TimedOut is true if the latest check got no answer in time, to its connection or to its request.
+	TimedOut bool
 	// Up is true if the balancer sends it requests. Then Left more failed checks take it out, and Fall of them after a passed one.
 	Up         bool
 	Left, Fall int
@@ -133,7 +135,7 @@ func (c *Checks) Decide(now time.Time, servers []Checked) (o Overrides) {
 			s.forgiven, o.Up = s.forgiven+s.Fall-s.Left, append(o.Up, addr)
 		}
 	}
-	open := setOf(bestAnswering(candidates))
+	open := setOf(c.choose(candidates, present))
 	for addr, s := range c.suspects {
 		if s.failed && c.isOnlyBusy(s) {
 			open[s] = true
@@ -159,6 +161,18 @@ func (c *Checks) isOwn(s *suspect) bool {
 func (c *Checks) isOnlyBusy(s *suspect) bool {
 	_, isBusy := slices.BinarySearchFunc(c.Standing.busy, s.Addr, netip.AddrPort.Compare)
 	return isBusy && !s.Unreachable && c.Standing.Registrations[s.Addr] == 0 && c.Policy.FailsOpen(c.Backend) && !c.Backend.Fallback
+}
+
+// choose returns the candidates that get requests. A host whose accept queue is full ignores connections as a dead machine does, but stays
+// registered. It is better than no server, because a balancer without one also drops the requests that are waiting for a connection.
+func (c *Checks) choose(candidates []*suspect, present tally) []*suspect {
+	best := bestAnswering(candidates)
+	if len(best) > 0 || !present.nonePasses() {
+		return best
+	}
+	return slices.DeleteFunc(slices.Clone(candidates), func(s *suspect) bool {
+		return !s.TimedOut || s.Starting || c.Standing.Registrations[s.Addr] != 0
+	})
 }
 
 // awaitsFirstCheck reports whether a server has joined and may yet pass.

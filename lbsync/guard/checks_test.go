@@ -12,8 +12,8 @@ type balancer struct {
 	servers []Checked
 }
 
-// check has each server pass a check (+), fail it (-), refuse the connection (x) or wait for its first one (?). It returns who is up (#) before
-// lbsync sees that, and afterwards.
+// check has each server pass a check (+), fail it (-), refuse the connection (x), ignore it (t) or wait for its first one (?). It returns who
+// is up (#) before lbsync sees that, and afterwards.
 func (b *balancer) check(results string) (before, after string) {
 	b.checkUnseen(results)
 	before = b.up()
@@ -24,7 +24,8 @@ func (b *balancer) check(results string) (before, after string) {
 func (b *balancer) checkUnseen(results string) {
 	for i, result := range results {
 		s := &b.servers[i]
-		s.Result, s.Left, s.Unreachable = ResultFailed, s.Left-1, result == 'x'
+		s.Result, s.Left, s.Unreachable = ResultFailed, s.Left-1, result == 'x' || result == 't'
+		s.TimedOut = result == 't'
 		switch result {
 		case '+':
 			s.Result, s.Left, s.Starting = ResultPassed, s.Fall, false
@@ -78,6 +79,8 @@ func TestChecks(t *testing.T) {
 		"share":                        {func(b *balancer) { withShare(&b.Policy) }, []step{{"+++-", "####"}, {"++--", "###."}, {"++--", "####"}}},
 		"share is used up":             {func(b *balancer) { b.Policy.MaxUnavailable, b.Standing.Out = 0.4, 2 }, []step{{"+++-", "####"}, {"+++-", "####"}}},
 		"backup":                       {func(b *balancer) { b.Policy.MaxUnavailable, b.servers[3].Backup = 0.4, true }, []step{{"---+", "####"}, {"---+", "...#"}}},
+		"full accept queues":           {firstIs(Unconfirmed), []step{{"tttx", "####"}, {"tttx", ".##."}, {"tt+x", "..#."}}},
+		"dead beside one that passes":  {func(b *balancer) { withShare(&b.Policy) }, []step{{"+ttt", "####"}, {"+ttt", "#..."}}},
 		"no entry":                     {firstIs(Unregistered), []step{{"----", "####"}, {"----", ".###"}}},
 		"reassigned":                   {firstIs(Reassigned), []step{{"----", "####"}, {"----", ".###"}}},
 		"registry is away":             {firstIs(Unconfirmed), []step{{"----", "####"}, {"----", "####"}}},

@@ -143,6 +143,7 @@ func (w *watchedBackend) translate(s checkedServer) (c guard.Checked, counts boo
 		c.Starting, c.Result = true, first
 	}
 	c.Unreachable = s.status == statusL4Timeout || s.status == statusL4Refused
+	c.TimedOut = s.status == statusL4Timeout || s.status == statusL7Timeout
 	return c, s.up || s.health < line.rise
 }
 
