@@ -29,6 +29,9 @@ var retryMutants = []mutant{
 	{"broken host: a timeout is retried", "lbsync/haproxy/retry.go", "junk-response", "response-timeout"},
 	{"broken host: retries have no budget", "lbsync/haproxy/retry.go", "retryCost = 20", "retryCost = 0"},
 	{"broken host: the budget never returns", "lbsync/haproxy/retry.go", "sub(1)", "sub(0)"},
+	{"broken host: a crash is repeated in a new set-up", "lbsync/haproxy/retry.go", "conn-failure 503", "conn-failure empty-response 503"},
+	{"broken host: a slow 503 is repeated", "lbsync/haproxy/retry.go", "250 * time.Millisecond", "time.Hour"},
+	{"broken host: a request is repeated after hints", "lbsync/haproxy/retry.go", " !rollcall_hinting", ""},
 }
 
-var retryTests = [][]string{{"./internal/test/e2e", "-count=1", "-run", "^TestRetries$|TestReactionTimes/overload"}}
+var retryTests = [][]string{{"./internal/test/e2e", "-count=1", "-run", "^Test(Retries|FreshRetries|EarlyHints)$|TestReactionTimes/overload"}}

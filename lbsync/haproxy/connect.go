@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/guard"
 	"rollcall/lbsync/internal/haproxyconf"
 )
 
@@ -33,10 +34,13 @@ func quickConnectLines(defaults []haproxyconf.Line) []string {
 }
 
 // connectsQuickly reports whether a service gets [quickConnectLines]. A sticky client would lose its session to a short wait, and a
-// template may have defaults of its own.
-func (f *renderer) connectsQuickly(b config.Balancing, extra []haproxyconf.Line) bool {
-	isSticky := b.Cookie != "" || b.Balance == config.Source || hasSetting(extra, "cookie") || hasSetting(extra, "stick")
-	return f.quickConnect != nil && f.conf.Template == "" && !isSticky && !tunesConnections(extra)
+// template may have defaults of its own. Without failing open, waiting requests would end sooner once all checks time out.
+func (f *renderer) connectsQuickly(service config.Service, extra []haproxyconf.Line) bool {
+	if f.quickConnect == nil || f.conf.Template != "" || !service.Policy().FailsOpen(guard.Backend{}) {
+		return false
+	}
+	isSticky := service.Cookie != "" || service.Balance == config.Source || hasSetting(extra, "cookie") || hasSetting(extra, "stick")
+	return !isSticky && !tunesConnections(extra)
 }
 
 // tunesConnections reports whether lines choose the connect timeout, or depend on it. With "timeout check", it also limits health checks.

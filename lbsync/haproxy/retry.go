@@ -64,7 +64,7 @@ func (f *renderer) retryPolicy(service string, b config.Balancing) retryPolicy {
 	}
 	var policy retryPolicy
 	retries := usualRetries
-	if f.connectsQuickly(b, extra) {
+	if f.connectsQuickly(f.options.Services[service], extra) {
 		policy.settings = f.quickConnect
 		retries = quickRetries
 	}

@@ -51,6 +51,7 @@ func TestRetryOn(t *testing.T) {
 	for name, tt := range map[string]struct {
 		retryOn, defaults string
 		balancing         config.Balancing
+		failOpen          *bool
 		has, lacks        string
 	}{
 		"Debian's defaults":   {defaults: debian, has: quickTimeout, lacks: "empty-response"},
@@ -63,6 +64,7 @@ func TestRetryOn(t *testing.T) {
 		"own check timeout":   {defaults: debian + "timeout check 5s", lacks: "timeout"},
 		"timeout in extra":    {defaults: debian, balancing: withExtraLines("timeout connect 9s"), lacks: "retries"},
 		"retry-on in extra":   {defaults: debian, balancing: withExtraLines("retry-on 502"), has: "disable-l7-retry", lacks: "retries"},
+		"no failing open":     {defaults: debian, failOpen: new(false), lacks: "timeout"},
 		"sticky":              {defaults: debian, balancing: config.Balancing{Cookie: "s"}, lacks: "timeout"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -73,7 +75,7 @@ func TestRetryOn(t *testing.T) {
 				Config: pools, Services: []string{"a-b"}, RetryOn: cmp.Or(tt.retryOn, retryOnUnavailable),
 				Check: config.Command{"haproxy", "-c", "-f", own, "-f", "{file}"},
 			}
-			d := newDriver(t, conf, Options{Services: map[string]config.Service{"a-b": {Balancing: tt.balancing}}})
+			d := newDriver(t, conf, Options{Services: map[string]config.Service{"a-b": {Balancing: tt.balancing, FailOpen: tt.failOpen}}})
 			text, err := d.Render([]pool.Pool{poolOf(t, "a-b", "127.0.0.2:80")})
 			_, backend, _ := strings.Cut(string(text), "backend a-b")
 			if err != nil || !strings.Contains(backend, tt.has) || strings.Contains(backend, tt.lacks) {
