@@ -40,7 +40,8 @@ func (f *renderer) connectsQuickly(service config.Service, extra []haproxyconf.L
 		return false
 	}
 	isSticky := service.Cookie != "" || service.Balance == config.Source || hasSetting(extra, "cookie") || hasSetting(extra, "stick")
-	return !isSticky && !tunesConnections(extra)
+	staysAtHost := hasSetting(extra, "no "+redispatch) // So many attempts at one server would outlast deleteAfter.
+	return !isSticky && !staysAtHost && !tunesConnections(extra)
 }
 
 // tunesConnections reports whether lines choose the connect timeout, or depend on it. With "timeout check", it also limits health checks.
@@ -49,7 +50,7 @@ func tunesConnections(lines []haproxyconf.Line) bool {
 }
 
 func hasSetting(lines []haproxyconf.Line, setting string) bool {
-	return slices.ContainsFunc(lines, func(l haproxyconf.Line) bool { return strings.HasPrefix(l.Joined(), setting+" ") })
+	return slices.ContainsFunc(lines, func(l haproxyconf.Line) bool { return strings.HasPrefix(l.Joined()+" ", setting+" ") })
 }
 
 func extraLines(b config.Balancing) (lines []haproxyconf.Line) {

@@ -65,6 +65,7 @@ func TestRetryOn(t *testing.T) {
 		"timeout in extra":    {defaults: debian, balancing: withExtraLines("timeout connect 9s"), lacks: "retries"},
 		"retry-on in extra":   {defaults: debian, balancing: withExtraLines("retry-on 502"), has: "disable-l7-retry", lacks: "retries"},
 		"no failing open":     {defaults: debian, failOpen: new(false), lacks: "timeout"},
+		"no redispatch":       {defaults: debian, balancing: withExtraLines("no option redispatch"), lacks: "retries"},
 		"sticky":              {defaults: debian, balancing: config.Balancing{Cookie: "s"}, lacks: "timeout"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -194,19 +194,21 @@ func newShortQueueHost(t *testing.T, pause time.Duration) *shortQueueHost {
 type queueCase struct {
 	hosts, busy   int
 	length, pause time.Duration
+	check         string // the agent's path; empty for a TCP check
 }
 
-// The short connect timeout leaves a silent host quickly, and loses no more at full accept queues than a static HAProxy with Debian's.
+// The short connect timeout leaves a silent host quickly, and loses nothing at full accept queues. A static HAProxy with Debian's timeout
+// shows that they were full.
 func TestFullAcceptQueues(t *testing.T) {
 	runsHeavy(t)
 	var cases sync.WaitGroup
 	for name, c := range map[string]queueCase{
-		"one of three is silent": {3, 1, 12 * time.Second, time.Hour},
-		"the only host stands":   {1, 1, 14 * time.Second, time.Hour},
-		"all stand":              {3, 3, 14 * time.Second, time.Hour},
-		"all stand briefly":      {2, 2, 7500 * time.Millisecond, time.Hour},
-		"the only host crawls":   {1, 1, 14 * time.Second, 200 * time.Millisecond},
-		"all crawl":              {3, 3, 14 * time.Second, 600 * time.Millisecond},
+		"one of three is silent": {3, 1, 12 * time.Second, time.Hour, "/healthz"},
+		"the only host stands":   {1, 1, 14 * time.Second, time.Hour, "/healthz"},
+		"all stand":              {3, 3, 14 * time.Second, time.Hour, "/healthz"},
+		"all stand briefly":      {2, 2, 7500 * time.Millisecond, time.Hour, ""},
+		"the only host crawls":   {1, 1, 14 * time.Second, 200 * time.Millisecond, ""},
+		"all crawl":              {3, 3, 14 * time.Second, 600 * time.Millisecond, "/healthz"},
 	} {
 		cases.Go(func() { t.Run(name, c.run) })
 	}
@@ -221,7 +223,7 @@ func (c queueCase) start(t *testing.T) (rollcall, static *side, busy []*shortQue
 	for i := range c.hosts {
 		host := newShortQueueHost(t, c.pause)
 		twin := newShortQueueHost(t, c.pause)
-		machine, err := rollcall.site.JoinHost(t.Context(), testsite.HostOptions{Name: fmt.Sprint("h", i), Address: host.Addr().String()})
+		machine, err := rollcall.site.JoinHost(t.Context(), testsite.HostOptions{Name: fmt.Sprint("h", i), Address: host.Addr().String(), Check: c.check})
 		must(t, err)
 		must(t, machine.Agent.Start())
 		servers = append(servers, twin.Addr().String())
@@ -265,8 +267,8 @@ func (c queueCase) run(t *testing.T) {
 	if len(got[static].wrong(0, "quick")) == 0 {
 		t.Fatal("no queue was full")
 	}
-	if lost := got[rollcall].wrong(0, "quick", "slow"); len(lost) > len(got[static].wrong(0, "quick", "slow")) {
-		t.Errorf("Rollcall lost more: %v", lost)
+	if lost := got[rollcall].wrong(0, "quick", "slow"); len(lost) > 0 {
+		t.Errorf("Rollcall lost %v", lost)
 	}
 	if late := got[rollcall].wrong(0, "quick"); c.busy < c.hosts && len(late) > 0 {
 		t.Errorf("requests waited for the silent host: %v", late)
