@@ -165,9 +165,10 @@ func (all faultyHosts) checkOutage(t *testing.T, port string, most int) {
 func TestRetries(t *testing.T) {
 	runsLight(t)
 	hosts, s := newFaultyHosts(t), newRollcallSide(t, testsite.Options{})
-	must(t, s.balancer.Configure(`services: {web: {extra: {haproxy: "timeout server 2s\nhttp-request allow"}}}`))
+	must(t, s.balancer.Configure(`services: {web: {extra: {haproxy: "timeout server 2s\nhttp-request return status 204 if METH_TRACE\nhttp-request allow"}}}`))
 	must(t, s.balancer.Configure("haproxy: [{retry: true, retry_on: null}]"))
 	hosts.join(t, s)
+	pollSlowly(t, time.Minute, "these settings replace those of the join", func() bool { return sendRequest(s.port, "TRACE") == "204 " })
 	hosts.checkRetries(t, s.port)
 	hosts.checkOutage(t, s.port, 400*1.15+11*3)
 	hosts.set(closes, works)
