@@ -1,9 +1,12 @@
 package guard
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"time"
+
+	"rollcall/internal/fleet/healthcheck"
 )
 
 // A Result is that of a balancer's latest check of a server.
@@ -66,6 +69,7 @@ const (
 	FailsNow        Failure = iota + 1
 	FailsSinceStart         // does not count against the share
 	FailsToConnect          // is FailsNow where the latest check could not connect
+	FailsToAnswer           // is FailsNow where the check's requests time out, and not yet for so long that the server must be hanging
 )
 
 // Failing are the servers that a balancer's checks have taken out, or would have without overrides.
@@ -102,6 +106,9 @@ type suspect struct {
 	failed bool
 	// seenDead is true if it was unreachable while its registration was not current.
 	seenDead bool
+	// stalledSince is since when its check connects and then times out; zero if it does not. mayBeBusy is true while that is recent.
+	stalledSince time.Time
+	mayBeBusy    bool
 
 	answer    Answer
 	probing   bool
@@ -109,6 +116,14 @@ type suspect struct {
 }
 
 func (s *suspect) rank() Answer { return s.answer.presumed(s.Up) }
+
+func (s *suspect) noteStall(now time.Time) {
+	s.stalledSince = cmp.Or(s.stalledSince, now)
+	if !s.TimedOut || s.Unreachable {
+		s.stalledSince = time.Time{}
+	}
+	s.mayBeBusy = now.Sub(s.stalledSince) < healthcheck.HangTime
+}
 
 // hasHadFirstCheck reports whether a starting server has failed one. While that of another is awaited, it only keeps requests that it has.
 func (s *suspect) hasHadFirstCheck(awaited bool) bool {
@@ -125,6 +140,7 @@ func (c *Checks) Decide(now time.Time, servers []Checked) (o Overrides) {
 	var candidates []*suspect
 	awaited := c.awaitsFirstCheck()
 	for addr, s := range c.suspects {
+		s.noteStall(now)
 		eligible := c.isOwn(s) && (!s.Starting || present.nonePasses() && s.hasHadFirstCheck(awaited))
 		if eligible && s.failed && c.Policy.overrules(c.Backend, present) {
 			candidates = append(candidates, s)
@@ -246,6 +262,8 @@ func (c *Checks) Failing() Failing {
 			failing[addr] = FailsSinceStart
 		case s.failed && s.Unreachable:
 			failing[addr] = FailsToConnect
+		case s.failed && s.mayBeBusy:
+			failing[addr] = FailsToAnswer
 		case s.failed:
 			failing[addr] = FailsNow
 		}

@@ -32,8 +32,8 @@ func (all candidates) Readiness(check func(netip.AddrPort) Checked) (best route.
 
 func (c candidate) readiness(check Checked) route.Readiness {
 	switch {
-	case check.Result == ResultFailed && check.Up && c.atBest == route.Busy:
-		return route.Busy
+	case check.Result == ResultFailed && check.Up && (check.TimedOut || c.atBest == route.Busy):
+		return min(c.atBest, route.Busy)
 	case check.Result == ResultFailed && check.Up:
 		return route.FailsOpen
 	case check.Result == ResultFailed:

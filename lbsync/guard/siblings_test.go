@@ -183,6 +183,25 @@ func TestBalancersCheckOfBusyHosts(t *testing.T) {
 	}
 }
 
+// HAProxy's check may time out before any agent reports. That alone must not send the visitors to a canary.
+func TestBalancersTimeOutsAreBusyForAMinute(t *testing.T) {
+	r := newRun(t, nil)
+	r.list(1)
+	server := Checked{Addr: hostAddr(1), Result: ResultFailed, TimedOut: true}
+	c := Checks{Policy: testPolicy(nil)}
+	for _, want := range []Failure{FailsToAnswer, FailsToAnswer, FailsNow} {
+		c.Decide(r.now, []Checked{server})
+		if got := c.Failing()[server.Addr]; got != want {
+			t.Errorf("at %v the failure is %d, want %d", r.now, got, want)
+		}
+		r.now = r.now.Add(30 * time.Second)
+	}
+	server.Up = true
+	if got := r.decide().Standing.Candidates.Readiness(func(netip.AddrPort) Checked { return server }); got != route.Busy {
+		t.Errorf("the readiness is %d", got)
+	}
+}
+
 // The agent of the only working host restarts: it drains, removes its entry, and registers again.
 func TestStandInOutlastsItsEntry(t *testing.T) {
 	for _, tt := range []struct {

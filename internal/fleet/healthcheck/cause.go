@@ -2,7 +2,14 @@
 // asked. The package has no clock and no network.
 package healthcheck
 
-import "strings"
+import (
+	"strings"
+	"time"
+)
+
+// HangTime is how long a service may leave a check unanswered and still count as busy. By then, load balancers with their usual time-outs
+// have given up on its visitors.
+const HangTime = time.Minute
 
 // An entry that is down has the cause in its field "check". People read it, and lbsync tells a busy host from a broken one by these parts.
 // Released agents write TimedOut and TooManyRequests, so the texts cannot change.

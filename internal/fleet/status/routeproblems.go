@@ -67,16 +67,20 @@ func (f *findings) causesOf(s RouteState, p RouteFault) (all []cause) {
 	}
 	isOfSide := p.Reason == route.NoHealthyHost || p.Reason == route.UnknownService
 	isSaid := p.Reason == route.NotApplied || isOfSide && fault.Reason != "" && target == s.Target // The first is one problem of the load balancer.
-	isOverload := p.Reason == route.NoHealthyHost && slices.ContainsFunc(f.named(p.Balancer), func(r route.Report) bool {
-		return r.ReadinessOf(p.Detail) == route.Busy && target.Favor(r.ReadinessOf) == target // That is a problem of the service.
-	})
-	if !isSaid && !isOverload {
+	if !isSaid && !f.isOverload(p, target) {
 		isLastResort := p.Reason == route.NoHealthyHost && slices.ContainsFunc(f.named(p.Balancer), func(r route.Report) bool {
 			return target.Among(r.Has).Favor(r.ReadinessOf).ShareOf(p.Detail) > 0
 		})
 		all = append(all, cause{Fault: p.Fault, isLastResort: isLastResort})
 	}
 	return all
+}
+
+// isOverload reports whether a fault says only that a service is busy, while the route keeps its shares. That is a problem of the service.
+func (f *findings) isOverload(p RouteFault, target route.Target) bool {
+	return p.Reason == route.NoHealthyHost && slices.ContainsFunc(f.named(p.Balancer), func(r route.Report) bool {
+		return r.ReadinessOf(p.Detail) == route.Busy && target.Favor(r.ReadinessOf) == target
+	})
 }
 
 // outage returns why a load balancer has no host for a target; zero if it has one, or is stopped.

@@ -148,7 +148,7 @@ func (s *Service) follow(ctx context.Context, first status, states chan<- status
 
 // repeat does the work of follow with a probe.
 func (s *Service) repeat(ctx context.Context, try probe, first status, q *questions, send func(status)) {
-	late := &lateProbe{try: try, limit: max(hangTime, 2*s.Check.Timeout)}
+	late := &lateProbe{try: try, limit: max(healthcheck.HangTime, 2*s.Check.Timeout)}
 	if s.Check.isURL() { // A command may not be safe to run concurrently.
 		try = late.until(ctx)
 	}

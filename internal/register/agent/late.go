@@ -9,10 +9,6 @@ import (
 	"rollcall/internal/fleet/healthcheck"
 )
 
-// hangTime is how long a service may leave a check unanswered and still count as busy. By then, load balancers with their usual time-outs
-// have given up on its visitors.
-const hangTime = time.Minute
-
 // A lateProbe tells a busy service from one that hangs. A check waits in the service's queue, so its time-out says nothing of that. The probe
 // lets one check at a time run on after its time-out, and remembers how that has ended.
 type lateProbe struct {

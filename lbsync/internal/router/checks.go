@@ -117,7 +117,7 @@ func (c *hostChecks) readiness(s *follow.Service) route.Readiness {
 			return guard.Checked{Result: probed.of(addr)}
 		}
 		if failure := c.failing[s.Name][addr]; failure != 0 && (failure != guard.FailsSinceStart || c.own[at].isUp) {
-			return guard.Checked{Result: guard.ResultFailed, Up: c.own[at].isUp}
+			return guard.Checked{Result: guard.ResultFailed, Up: c.own[at].isUp, TimedOut: failure == guard.FailsToAnswer}
 		}
 		return guard.Checked{Result: c.own[at].result, Up: c.own[at].isUp}
 	})
