@@ -51,7 +51,7 @@ TRAEFIKS ?= 3.0 3
 RELEASED ?= e629514d
 
 # The targets that `make test-long` runs, in this order.
-LONG ?= compat test-race test-random sim soak page-load try-arm test-sqs test-traefik try-deb try-rpm try-docker try-kubernetes test-balancers mutants trouble flaky
+LONG ?= compat test-race test-random sim soak page-load try-apps try-arm test-sqs test-traefik try-deb try-rpm try-docker try-kubernetes test-balancers mutants trouble flaky
 
 # The haproxy.cfg and nginx.conf files for `make try-init`.
 FOLDER ?=
@@ -95,9 +95,12 @@ KUBE_SCHEMAS_SUM := h1:tGKuv0awYHn11Cb6KPsZKxUmHgavF46K3NvVH0Nse9U=
 CHARTFLAGS ?=
 
 # Programs that the tests start or that the race detector needs; .ci/install-tools knows the package of each.
-TEST_TOOLS  := haproxy nginx ngx_stream_module.so keepalived redis-server etcd etcdctl promtool ip nft mkfs.ext4 cc systemd-analyze systemd-nspawn curl openssl jq chromium-headless-shell ansible-playbook lego pebble
+DJANGO_TOOLS := /usr/bin/django-admin /usr/bin/gunicorn
+TEST_TOOLS  := haproxy nginx ngx_stream_module.so keepalived redis-server etcd etcdctl promtool ip nft mkfs.ext4 cc systemd-analyze systemd-nspawn curl openssl jq chromium-headless-shell ansible-playbook lego pebble $(DJANGO_TOOLS)
 BENCH_TOOLS := etcd wrk ip
 LBSYNC_TOOLS := haproxy nginx
+APP_TOOLS := haproxy nginx ip $(DJANGO_TOOLS) /usr/bin/rails /usr/bin/puma /usr/share/nodejs/express /usr/share/doc/php-fpm \
+	javac /usr/share/java/tomcat10-embed-core.jar /usr/share/java/tomcat10-annotations-api.jar
 
 # Debian keeps haproxy, nginx, ip and nft where only root looks.
 export PATH := $(PATH):/usr/local/sbin:/usr/sbin:/sbin
@@ -106,7 +109,7 @@ export PATH := $(PATH):/usr/local/sbin:/usr/sbin:/sbin
 export ROLLCALL_CLIENT_CONFIG :=
 
 .DEFAULT_GOAL := help
-.PHONY: help run build test flaky check audit bench bench-cluster bench-lbsync compare dashboards screenshots page-load sim kills soak trouble fleet compat try-arm try-docker try-kubernetes test-balancers test-traefik try-init test-sqs mutants fuzz release try-deb try-rpm install-tools clean
+.PHONY: help run build test flaky check audit bench bench-cluster bench-lbsync compare dashboards screenshots page-load sim kills soak trouble fleet compat try-apps try-arm try-docker try-kubernetes test-balancers test-traefik try-init test-sqs mutants fuzz release try-deb try-rpm install-tools clean
 
 help: ## Show this list.
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' Makefile
@@ -257,6 +260,10 @@ record-release: ## Record the interfaces and the Go API of a new release, which 
 	@tree=$$(mktemp -d) && trap 'rm -rf "$$tree"' EXIT && git archive $(RELEASED) | tar -x -C "$$tree" && \
 		$(GO) run -C .ci/api . "$$tree" >"$$tree/api.txt" && mv "$$tree/api.txt" .ci/api/released/$(RELEASED).txt
 	@echo "==> remove the names of this release from .ci/api/added.txt; make check lists them"
+
+try-apps: ## Compare with a static HAProxy in front of Django, Rails, Express, PHP and Tomcat; needs root.
+	@.ci/install-tools $(APP_TOOLS)
+	@$(GO) test -run '^TestApps$$' -count=1 -v -timeout=30m ./internal/test/e2e -apps.all
 
 try-arm: ## Test the ARM binaries in an emulator, together with the native one.
 	@.ci/install-tools qemu-arm qemu-aarch64

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -109,6 +110,27 @@ func (j *joined) join(ctx context.Context, m *Machine, role string, flags ...str
 		return nil, err
 	}
 	return setUp(ctx, m, append([]string{"join", strings.Join(j.site.Endpoints(), ","), "--token", token}, flags...))
+}
+
+// RunJoin runs a host's join with the caller's arguments, and returns its output. This join also tries the check, starts the agent and
+// waits for the entry. The agent outlives the site, so the caller needs a PID namespace. The machine is returned even if the join fails.
+func (s *Site) RunJoin(ctx context.Context, name, service string, args ...string) (*Machine, string, error) {
+	j, ok := s.setup.(*joined)
+	if !ok {
+		return nil, "", errors.New("a site that is set up by hand has no join")
+	}
+	token, err := j.token(ctx, "host --service "+service)
+	if err != nil {
+		return nil, "", err
+	}
+	m := &Machine{Name: name, root: filepath.Join(s.dir, name), site: s}
+	if err := os.MkdirAll(m.Path("run"), 0o755); err != nil { // The join may be repeated.
+		return nil, "", err
+	}
+	cmd := m.Command(ctx, slices.Concat([]string{"join"}, args, []string{"--token", token, "--service", service, "--root", m.root, "--name", name})...)
+	cmd.Env = append(cmd.Env, "ROLLCALL_CLIENT_CONFIG=") // The file does not exist yet.
+	out, err := output(cmd)
+	return m, out, err
 }
 
 // token returns the reusable token of a role. That of a host is followed by the flag with its services.

@@ -19,6 +19,7 @@ type Node struct {
 }
 
 // A Place is a network namespace of "ip netns" for one node, with an IP that the caller and the other nodes reach.
+// An empty Namespace is the caller's own.
 type Place struct{ Namespace, IP string }
 
 func (s *Site) addNode(ctx context.Context) error {
@@ -32,7 +33,11 @@ func (s *Site) addNode(ctx context.Context) error {
 	}
 	if len(s.options.Places) > 0 {
 		place := s.options.Places[len(s.Nodes)]
-		n.listen, n.gossip, n.enter = place.IP+":4001", place.IP+":7946", []string{"ip", "netns", "exec", place.Namespace}
+		n.listen = place.IP + ":4001"
+		n.gossip = place.IP + ":7946"
+		if place.Namespace != "" {
+			n.enter = []string{"ip", "netns", "exec", place.Namespace}
+		}
 	}
 	if err := s.setup.node(ctx, n); err != nil {
 		return err

@@ -1,0 +1,25 @@
+<?php
+require 'shop.php';
+
+switch (parse_url($_SERVER['REQUEST_URI'], PHP_URL_PATH)) {
+    case '/':
+        session_start();
+        echo 'welcome';
+        break;
+    case '/account':
+        header('Location: /login');
+        break;
+    case '/page':
+        if (!ready()) {
+            http_response_code(500);
+            break;
+        }
+        usleep(1000 * (int) $_GET['ms']);
+        echo RELEASE, ' ', explode(',', $_SERVER['HTTP_X_FORWARDED_FOR'] ?? '')[0];
+        break;
+    case '/crash':
+        posix_kill(getmypid(), 9);
+        break;
+    default:
+        http_response_code(404);
+}
