@@ -79,6 +79,7 @@ func TestApps(t *testing.T) {
 }
 
 func (s *appSite) runScenarios(t *testing.T) {
+	t.Helper()
 	for _, scenario := range []struct {
 		name string
 		run  func(*testing.T)
@@ -105,6 +106,7 @@ func (s *appSite) runScenarios(t *testing.T) {
 
 // The page's check reaches the application's code, and starts no session.
 func (s *appSite) healthPath(t *testing.T) {
+	t.Helper()
 	for _, h := range s.ours.hosts {
 		checks := h.count(t, s.framework.healthPath())
 		if checks == 0 || h.sessions(t) > 0 {
@@ -115,6 +117,7 @@ func (s *appSite) healthPath(t *testing.T) {
 
 // A join warns of a path that only redirects or starts a session. Checks of a long page raise no exception.
 func (s *appSite) poorPaths(t *testing.T) {
+	t.Helper()
 	m, said := s.join(t, s.static.hosts[0], "trial", "--check", "/account")
 	defer stopJoinedAgent(t, m)
 	if !strings.Contains(said, "redirect") {
@@ -136,6 +139,7 @@ func (s *appSite) poorPaths(t *testing.T) {
 }
 
 func (s *appSite) visitorAddress(t *testing.T) {
+	t.Helper()
 	for _, port := range s.ours.ports {
 		v := visitApp(t.Context(), port, appPage(0))
 		if !strings.HasSuffix(v.body, " "+v.from) {
@@ -145,6 +149,7 @@ func (s *appSite) visitorAddress(t *testing.T) {
 }
 
 func (s *appSite) goodDeploy(t *testing.T) {
+	t.Helper()
 	var finished time.Time
 	ours, _ := s.visitDuring(t, lightAppLoad, func() {
 		for _, h := range s.ours.hosts {
@@ -174,6 +179,7 @@ func (s *appSite) deploy(t *testing.T, h *appHost) {
 }
 
 func (s *appSite) brokenRestart(t *testing.T) {
+	t.Helper()
 	s.brokenDeploy(t, func(h *appHost) {
 		h.restart(t)
 		h.awaitStatus(t, http.StatusInternalServerError) // Otherwise a slow start alone would stop the deploy.
@@ -181,11 +187,13 @@ func (s *appSite) brokenRestart(t *testing.T) {
 }
 
 func (s *appSite) brokenReload(t *testing.T) {
+	t.Helper()
 	s.brokenDeploy(t, func(h *appHost) { h.reload(t) })
 }
 
 // brokenDeploy expects the first host's undrain to time out, and that host to stay out. Then it goes back as deploy.md says.
 func (s *appSite) brokenDeploy(t *testing.T, activate func(*appHost)) {
+	t.Helper()
 	const exitTimeout = 5
 	h := s.ours.hosts[0]
 	defer s.deploy(t, h)
@@ -212,6 +220,7 @@ var drainAdvice = regexp.MustCompile(`(?i)registry drain|\bdrain (it|them|the)\b
 
 // Long reports occupy all workers of all hosts.
 func (s *appSite) busyWorkers(t *testing.T) {
+	t.Helper()
 	const length = 12 * time.Second
 	var status string
 	var reports sync.WaitGroup
@@ -239,6 +248,7 @@ func (s *appSite) busyWorkers(t *testing.T) {
 
 // A canary that wrongly gets the visitors would hide their loss.
 func (s *appSite) busyWithoutCanary(t *testing.T) {
+	t.Helper()
 	s.setRoute(t, "web")
 	defer s.setRoute(t, idleCanaryShares)
 	s.busyWorkers(t)
@@ -246,6 +256,7 @@ func (s *appSite) busyWithoutCanary(t *testing.T) {
 
 // Visitors ask for 120 % of what the hosts can do, until they wait three times as long as a check does.
 func (s *appSite) overload(t *testing.T) {
+	t.Helper()
 	const capacity = 5 // pages per second and host
 	load := appLoad{perSecond: len(s.ours.hosts) * capacity * 120 / 100, work: time.Duration(s.framework.workers) * time.Second / capacity}
 	ours, static := s.visitDuring(t, load, func() { time.Sleep(30 * time.Second) })
@@ -261,6 +272,7 @@ func (s *appSite) overload(t *testing.T) {
 
 // One application freezes, while the kernel still accepts its connections.
 func (s *appSite) hang(t *testing.T) {
+	t.Helper()
 	h := s.ours.hosts[1]
 	twin := s.static.hosts[1]
 	h.signal(syscall.SIGSTOP)
@@ -285,6 +297,7 @@ func (s *appSite) hang(t *testing.T) {
 
 // One GET kills its process or worker. Nothing restarts a process, so this scenario is the last.
 func (s *appSite) crash(t *testing.T) {
+	t.Helper()
 	var crashed time.Time
 	ours, static := s.visitDuring(t, lightAppLoad, func() {
 		visitApp(t.Context(), s.ours.ports[0], "/crash")

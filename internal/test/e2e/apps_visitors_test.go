@@ -120,11 +120,12 @@ var lightAppLoad = appLoad{perSecond: 10, work: 50 * time.Millisecond}
 // visitDuring sends the same visitors to both sides while a function runs, and waits for their answers.
 func (s *appSite) visitDuring(t *testing.T, load appLoad, during func()) (ours, static appVisits) {
 	t.Helper()
-	ctx, stop := context.WithCancel(t.Context())
+	done := make(chan struct{})
+	stop := sync.OnceFunc(func() { close(done) })
 	defer stop()
 	var sides sync.WaitGroup
-	sides.Go(func() { ours = load.send(t.Context(), s.ours.ports, ctx.Done()) })
-	sides.Go(func() { static = load.send(t.Context(), s.static.ports, ctx.Done()) })
+	sides.Go(func() { ours = load.send(t.Context(), s.ours.ports, done) })
+	sides.Go(func() { static = load.send(t.Context(), s.static.ports, done) })
 	during()
 	stop()
 	sides.Wait()
