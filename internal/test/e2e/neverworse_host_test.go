@@ -22,8 +22,12 @@ const (
 	hostBroken     hostCondition = "broken"      // It answers 500.
 	hostStandby    hostCondition = "standby"     // It answers 429: another host has the active role.
 	hostHanging    hostCondition = "hanging"
-	hostDead       hostCondition = "dead" // It refuses connections. Its agent runs.
+	hostDead       hostCondition = "dead"       // It refuses connections. Its agent runs.
+	hostOverloaded hostCondition = "overloaded" // Pages and checks work, after overloadWait in its queue.
 )
+
+// overloadWait is longer than any check or probe waits.
+const overloadWait = 4 * time.Second
 
 var hostFaults = []hostCondition{hostFailsCheck, hostBroken, hostStandby, hostHanging, hostDead}
 
@@ -32,11 +36,16 @@ type sharedHost struct {
 	name, addr string
 	condition  atomic.Pointer[hostCondition]
 	server     *http.Server // nil while it is dead
+
+	workers      workerPool
+	endOverload  func()       // nil unless it is overloaded
+	pageTime     atomic.Int64 // how long a page occupies a worker
+	passedChecks atomic.Int64
 }
 
 func newSharedHost(t *testing.T, number int) *sharedHost {
 	t.Helper()
-	h := &sharedHost{name: fmt.Sprint("h", number), addr: "127.0.0.1:" + lbtest.FreePort(t)}
+	h := &sharedHost{name: fmt.Sprint("h", number), addr: "127.0.0.1:" + lbtest.FreePort(t), workers: newWorkerPool()}
 	h.set(t, hostHealthy)
 	t.Cleanup(func() { h.set(t, hostDead) })
 	return h
@@ -45,6 +54,13 @@ func newSharedHost(t *testing.T, number int) *sharedHost {
 func (h *sharedHost) set(t *testing.T, c hostCondition) {
 	t.Helper()
 	h.condition.Store(&c)
+	if h.endOverload != nil {
+		h.endOverload()
+		h.endOverload = nil
+	}
+	if c == hostOverloaded {
+		h.endOverload = h.workers.overload(overloadWait)
+	}
 	var err error
 	switch {
 	case c == hostDead && h.server != nil:
@@ -60,11 +76,19 @@ func (h *sharedHost) set(t *testing.T, c hostCondition) {
 
 // ServeHTTP answers checks and clients.
 func (h *sharedHost) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	defer h.workers.take()()
 	for *h.condition.Load() == hostHanging && r.Context().Err() == nil {
 		time.Sleep(100 * time.Millisecond)
 	}
+	isCheck := r.URL.Path == "/healthz"
+	if !isCheck {
+		time.Sleep(time.Duration(h.pageTime.Load()))
+	}
 	switch c := *h.condition.Load(); {
-	case c == hostHealthy, c == hostFailsCheck && r.URL.Path != "/healthz":
+	case c == hostHealthy, c == hostOverloaded, c == hostFailsCheck && !isCheck:
+		if isCheck {
+			h.passedChecks.Add(1)
+		}
 		w.WriteHeader(http.StatusOK)
 	case c == hostStandby:
 		w.WriteHeader(http.StatusTooManyRequests)
@@ -74,10 +98,25 @@ func (h *sharedHost) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.WriteString(w, h.name) // The client may have gone.
 }
 
-// askForPage returns the page that a visitor gets, or else what went wrong. Each has its own address. The route is for the static side.
+// askForPage returns the page that a visitor gets, or else what went wrong. The route is for the static side.
 func askForPage(port string, visitor int, route splitRoute) string {
+	return getPage(visitorClient(visitor), port, route)
+}
+
+// waitForPage is askForPage for a visitor who outwaits any queue.
+func waitForPage(port string, visitor int, route splitRoute) string {
+	c := visitorClient(visitor)
+	c.Timeout = time.Minute
+	return getPage(c, port, route)
+}
+
+// visitorClient returns a client with the visitor's own address.
+func visitorClient(visitor int) *http.Client {
 	from := &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 1, byte(visitor/250), byte(1+visitor%250))}}
-	c := &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, DialContext: from.DialContext}}
+	return &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, DialContext: from.DialContext}}
+}
+
+func getPage(c *http.Client, port string, route splitRoute) string {
 	req, err := http.NewRequest(http.MethodGet, "http://127.0.0.1:"+port+"/", http.NoBody)
 	if err != nil {
 		return err.Error()

@@ -48,10 +48,11 @@ func (s *comparedSite) rightAnswers() []string {
 			return names
 		}
 	}
+	overloaded := s.pages(s.current, hostOverloaded, true)
 	if s.layout.rule != "" {
-		return []string{sorryPage}
+		return append(overloaded, sorryPage)
 	}
-	return s.pages(s.current, hostFailsCheck, true)
+	return append(overloaded, s.pages(s.current, hostFailsCheck, true)...)
 }
 
 // judge compares the answers of one of Rollcall's sides with those of the static side.
@@ -68,6 +69,9 @@ func (s *comparedSite) judge(one *side, answers map[*side]sideAnswers, d detecti
 	allowed := settled - s.current.settledAfter(haproxyDetection) + delay + schedulingSlack
 	if got, want, tolerance := rollcall.wrong(0, right...), static.wrong(0, right...), int(allowed/pageGap); len(got) > len(want)+tolerance {
 		return fmt.Errorf("wrong answers in all: %v, static %v, tolerance %d", got, want, tolerance)
+	}
+	if s.current.isOverload() {
+		return s.judgeOverload(one, answers, settled)
 	}
 	return cmp.Or(s.judgeShares(rollcall, static, settled), s.judgeFailingOpen(rollcall, max(settled, one.lbsyncBack+checkInterval)))
 }
@@ -115,6 +119,11 @@ func (s *comparedSite) keepsAllShares() string {
 	return nextService
 }
 
+// followsCalm reports whether all hosts were healthy in the previous situation, and lbsync has run since.
+func (s *comparedSite) followsCalm() bool {
+	return s.previous.hosts == allHostsAre(hostHealthy) && !s.previous.lbsyncDead && s.current.restart.signal == 0
+}
+
 // judgeFailingOpen demands more than the static side does when all checks fail and the pages work. That needs a running lbsync.
 func (s *comparedSite) judgeFailingOpen(rollcall sideAnswers, settled time.Duration) error {
 	if s.current.hosts != allHostsAre(hostFailsCheck) || s.current.lbsyncDead || s.layout.rule != "" {
@@ -124,7 +133,7 @@ func (s *comparedSite) judgeFailingOpen(rollcall sideAnswers, settled time.Durat
 		return fmt.Errorf("lbsync restarted so slowly that no request after %v is left to judge", settled)
 	}
 	lost := rollcall.wrong(settled, s.rightAnswers()...)
-	if len(lost) == 0 && s.previous.hosts == allHostsAre(hostHealthy) && !s.previous.lbsyncDead && s.current.restart.signal == 0 {
+	if len(lost) == 0 && s.followsCalm() {
 		// No page has failed at any time. The first visitors may get the previous route.
 		lost = rollcall.wrong(0, slices.Concat(s.rightAnswers(), s.pages(s.previous, hostHealthy, true))...)
 	}

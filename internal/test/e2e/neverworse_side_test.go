@@ -121,6 +121,9 @@ func (all sideAnswers) wrong(from time.Duration, right ...string) (wrong sideAns
 	return wrong
 }
 
+// count returns how many answers have a text.
+func (all sideAnswers) count(text string) int { return len(all) - len(all.wrong(0, text)) }
+
 // String counts the answers by their text.
 func (all sideAnswers) String() string {
 	if len(all) == 0 {

@@ -13,11 +13,12 @@ import (
 	"rollcall/internal/test/testsite"
 )
 
-// A comparedSite is the same hosts behind three sides.
+// A comparedSite is the same hosts behind four sides.
 type comparedSite struct {
 	layout                      poolLayout
 	hosts                       []*sharedHost
 	static, byHAProxy, byAgents *side
+	staticTCP                   *side // has a TCP check, and is only asked during an overload
 	previous, current           situation
 	lastLive                    situation // the latest with lbsync
 }
@@ -32,9 +33,12 @@ func newComparedSite(t *testing.T, layout poolLayout) *comparedSite {
 	for i := range sharedHosts {
 		servers[layout.service(i)] = append(servers[layout.service(i)], s.addHost(t, i))
 	}
-	const check = "option httpchk GET /healthz"
-	s.static = startStaticSide(t, "http", defaultService, layout.rule+"\n"+staticSplit+
-		staticBackend(defaultService, check, servers[defaultService])+staticBackend(nextService, check, servers[nextService]))
+	startStatic := func(check string) *side {
+		return startStaticSide(t, "http", defaultService, layout.rule+"\n"+staticSplit+
+			staticBackend(defaultService, check, servers[defaultService])+staticBackend(nextService, check, servers[nextService]))
+	}
+	s.static = startStatic("option httpchk GET /healthz")
+	s.staticTCP = startStatic("")
 	must(t, s.byHAProxy.balancer.Configure("services: {web: {http_check: {path: /healthz}}}"))
 	if !layout.byHand {
 		must(t, s.byHAProxy.balancer.Configure("services: {others: {http_check: {path: /healthz}}}"))
@@ -68,7 +72,7 @@ func (s *comparedSite) addHost(t *testing.T, number int) (server string) {
 func (s *comparedSite) awaitHosts(t *testing.T) {
 	t.Helper()
 	right := s.rightAnswers()
-	for _, one := range append(s.rollcallSides(), s.static) {
+	for _, one := range append(s.rollcallSides(), s.static, s.staticTCP) {
 		pollSlowly(t, time.Minute, "the preferred hosts answer at port "+one.port, func() bool {
 			var got []string
 			for visitor := range 10 {
@@ -110,6 +114,10 @@ func (s *comparedSite) live(t *testing.T, next situation) map[*side]sideAnswers 
 	defer restarts.Wait()
 	for _, one := range s.rollcallSides() {
 		restarts.Go(func() { one.lbsyncBack = next.restart.do(t, one.balancer) })
+	}
+	if next.isOverload() {
+		ask := func(port string, visitor int) string { return waitForPage(port, visitor, next.route) }
+		return askSides(next.length(), pageGap, ask, s.static, s.staticTCP, s.byHAProxy, s.byAgents)
 	}
 	ask := func(port string, visitor int) string { return askForPage(port, visitor, next.route) }
 	return askSides(next.length(), pageGap, ask, s.static, s.byHAProxy, s.byAgents)

@@ -62,9 +62,11 @@ type situation struct {
 	restart    lbsyncRestart
 }
 
+func (s situation) isOverload() bool { return s.hosts == allHostsAre(hostOverloaded) }
+
 // settledAfter returns from when on checks must be obeyed: one check interval after they have noticed the situation.
 func (s situation) settledAfter(d detectionTimes) time.Duration {
-	if slices.Contains(s.hosts[:], hostHanging) {
+	if slices.Contains(s.hosts[:], hostHanging) || s.isOverload() {
 		return d.hanging + checkInterval
 	}
 	return d.answering + checkInterval
@@ -97,6 +99,11 @@ func TestNeverWorse(t *testing.T) {
 		{route: split(50), hosts: allHostsAre(hostHealthy), restart: lbsyncRestart{signal: syscall.SIGTERM}},
 		{route: split(50), hosts: hostConditions{hostBroken, hostDead, hostHealthy, hostHealthy}, lbsyncDead: true},
 	})
+	run("fixed overload", poolLayout{routed: true}, []situation{
+		{route: split(0), hosts: allHostsAre(hostOverloaded)},
+		{route: split(0), hosts: allHostsAre(hostHealthy)},
+	})
+	sites.Go(func() { t.Run("rush", testRush) })
 	byHand := poolLayouts[seed%uint64(len(poolLayouts)-1)] // It has no routes.
 	byHand.name, byHand.byHand = byHand.name+" by hand", true
 	layouts := append(slices.Clone(poolLayouts), byHand)
@@ -132,7 +139,7 @@ func randomSituations(r *rand.Rand, layout poolLayout, length time.Duration) (pl
 			next.restart = lbsyncRestart{signals[r.IntN(len(signals))], time.Duration(r.Int64N(int64(haproxyDetection.answering)))}
 		}
 		if previous.hosts == allHostsAre(hostHealthy) && r.IntN(2) == 0 {
-			next.hosts = allHostsAre(hostFailsCheck)
+			next.hosts = allHostsAre([]hostCondition{hostFailsCheck, hostOverloaded}[r.IntN(2)])
 		}
 		plan, previous = append(plan, next), next
 	}
@@ -143,7 +150,7 @@ func randomSituations(r *rand.Rand, layout poolLayout, length time.Duration) (pl
 func randomConditions(r *rand.Rand, layout poolLayout) hostConditions {
 	fault := func() hostCondition { return hostFaults[r.IntN(len(hostFaults))] }
 	hosts := allHostsAre(hostHealthy)
-	switch r.IntN(8) {
+	switch r.IntN(9) {
 	case 0, 1: // One has the active role.
 		hosts = allHostsAre(hostStandby)
 		hosts[r.IntN(sharedHosts)] = hostHealthy
@@ -158,6 +165,8 @@ func randomConditions(r *rand.Rand, layout poolLayout) hostConditions {
 		for _, i := range r.Perm(sharedHosts)[:1+r.IntN(sharedHosts)] {
 			hosts[i] = fault()
 		}
+	case 7:
+		hosts = allHostsAre(hostOverloaded)
 	}
 	return hosts
 }

@@ -35,6 +35,7 @@ type troubleHost struct {
 	*testsite.Host
 
 	options troubleHostOptions
+	workers workerPool
 
 	mu    sync.Mutex // guards what follows
 	addr  string
@@ -52,7 +53,7 @@ type troubleHost struct {
 func joinTroubleHost(t *testing.T, s *testsite.Site, o troubleHostOptions) (_ *troubleHost, err error) {
 	t.Helper()
 	o.ip = cmp.Or(o.ip, "127.0.0.1")
-	h := &troubleHost{options: o, addr: net.JoinHostPort(o.ip, lbtest.FreePort(t))}
+	h := &troubleHost{options: o, workers: newWorkerPool(), addr: net.JoinHostPort(o.ip, lbtest.FreePort(t))}
 	if h.Host, err = s.JoinHost(t.Context(), testsite.HostOptions{Name: o.name, Service: o.service, Address: h.addr, Check: "/healthz"}); err != nil {
 		return nil, err
 	}
@@ -141,6 +142,8 @@ func (h *troubleHost) shutDown(t *testing.T) {
 
 // ServeHTTP answers the agent, HAProxy's check and clients.
 func (h *troubleHost) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	isLate := h.released.Load()
+	defer h.workers.take()()
 	switch r.URL.Path {
 	case "/healthz":
 		if h.sick.Load() {
@@ -157,7 +160,7 @@ func (h *troubleHost) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		h.visits.Add(1)
-		if h.released.Load() {
+		if isLate {
 			h.late.Add(1)
 		}
 		w.Header().Set(answererHeader, h.options.name)

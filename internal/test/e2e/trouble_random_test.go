@@ -89,7 +89,7 @@ func (m *troubleMaker) run(t *testing.T) {
 	t.Helper()
 	kinds := []func(*testing.T){
 		m.failChecks, m.failChecks, m.failHAProxysCheck, m.forbidChecks, m.changeChecks, m.restartAgents, m.killAgents, m.killHosts, m.killHosts,
-		m.deployHosts, m.deployHosts, m.drainHost, m.removeHost, m.killFollowers, m.killFollowers, m.reloadHAProxy,
+		m.deployHosts, m.deployHosts, m.drainHost, m.removeHost, m.killFollowers, m.killFollowers, m.reloadHAProxy, m.overloadHosts,
 	}
 	for m.goesOn(t) {
 		kinds[m.rand.IntN(len(kinds))](t)
@@ -172,6 +172,22 @@ func (m *troubleMaker) failHAProxysCheck(*testing.T) {
 	m.setUnready(true)
 	m.pause(0, 10*time.Second)
 	m.setUnready(false)
+}
+
+// overloadHosts makes HAProxy's own check time out, so it waits until lbsync runs and nobody reloads HAProxy.
+func (m *troubleMaker) overloadHosts(t *testing.T) {
+	t.Helper()
+	m.following.Lock()
+	defer m.following.Unlock()
+	m.ownCheck.Lock()
+	defer m.ownCheck.Unlock()
+	if !m.goesOn(t) {
+		return
+	}
+	wait := troubleQueue - time.Duration(m.rand.IntN(4))*time.Second
+	defer m.begin("requests wait %v for a worker everywhere", wait)()
+	defer m.overload(wait)()
+	m.pause(wait, troubleOverload)
 }
 
 func (m *troubleMaker) forbidChecks(t *testing.T) {

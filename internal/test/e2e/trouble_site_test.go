@@ -19,6 +19,9 @@ import (
 const (
 	troubleTTL  = 2 * time.Second
 	troubleHold = 2 * time.Second // max_hold
+	// troubleQueue is a wait for a worker that outlasts check_timeout. Within troubleOverload, all checks and probes time out.
+	troubleQueue    = 6 * time.Second
+	troubleOverload = 15 * time.Second
 	// troubleExtra has HAProxy find the one server that lives among many that have just died: each retry goes to another one, and who
 	// refuses a connection is out until a check is good.
 	troubleExtra = `retries 10\noption redispatch 1\ndefault-server observe layer4 error-limit 1 on-error mark-down`
@@ -138,6 +141,19 @@ func (s *troubleSite) kill(t *testing.T, h *troubleHost) {
 func (s *troubleSite) setUnready(unready bool) {
 	for _, h := range s.hosts {
 		h.unready.Store(unready)
+	}
+}
+
+// overload has pages and checks wait in the queues of all hosts.
+func (s *troubleSite) overload(wait time.Duration) (stop func()) {
+	var stops []func()
+	for _, h := range s.hosts {
+		stops = append(stops, h.workers.overload(wait))
+	}
+	return func() {
+		for _, stop := range stops {
+			stop()
+		}
 	}
 }
 

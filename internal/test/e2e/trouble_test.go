@@ -40,6 +40,7 @@ var troubleCases = []troubleCase{
 	{name: "all_checks_fail_by_hand", run: allChecksFail, options: troubleOptions{byHand: true}},
 	{name: "some_checks_fail", run: someChecksFail},
 	{name: "haproxys_checks_fail", run: haproxysChecksFail},
+	{name: "hosts_overloaded", run: hostsOverloaded},
 	{name: "check_cannot_start", run: checkCannotStart},
 	{name: "wrong_check", run: wrongCheck, route: "both_sides_fail"},
 	{name: "agents_restarted", run: agentsRestarted, route: "host_brings_route"},
@@ -124,6 +125,12 @@ func haproxysChecksFail(t *testing.T, s *troubleSite) {
 	lbtest.Eventually(t, troublePatience, "lbsync sees it", func() bool { return s.log.Has("ignoring HAProxy health checks") })
 	s.awaitVisits(t, s.hosts...)
 	s.setUnready(false)
+}
+
+// Hosts keep their requests when all are so busy that their checks time out.
+func hostsOverloaded(_ *testing.T, s *troubleSite) {
+	defer s.overload(troubleQueue)()
+	time.Sleep(troubleOverload) // This is the trouble.
 }
 
 // A check that cannot be made changes nothing.

@@ -1,0 +1,38 @@
+package e2e
+
+import (
+	"context"
+	"time"
+
+	"rollcall/internal/base/sleep"
+)
+
+const workersPerHost = 4
+
+// A workerPool is the workers of an application server. Pages and health checks wait for one in the order of their arrival, and keep their
+// place when the client gives up.
+type workerPool chan struct{}
+
+func newWorkerPool() workerPool { return make(workerPool, workersPerHost) }
+
+// take waits for a free worker.
+func (p workerPool) take() (release func()) {
+	p <- struct{}{}
+	return func() { <-p }
+}
+
+// overload keeps so many slow jobs in the queue that each request waits for about the given time.
+func (p workerPool) overload(wait time.Duration) (stop func()) {
+	const job = 250 * time.Millisecond
+	ctx, cancel := context.WithCancel(context.Background())
+	for range cap(p) * int(wait/job) {
+		go func() {
+			for ctx.Err() == nil {
+				release := p.take()
+				sleep.For(ctx, job)
+				release()
+			}
+		}()
+	}
+	return cancel
+}
