@@ -143,7 +143,9 @@ func (j *joined) token(ctx context.Context, role string) (string, error) {
 	args := []string{"token", "create", "--json", "--reusable", "--ttl=24h", "--role"}
 	args = append(args, strings.Fields(role)...)
 	var out string
-	err := await(ctx, j.site.Nodes[0].Service, func() (err error) { // A new node serves before it has announced its CA. "init" waits too.
+	// A new node serves before it has announced its CA, for which "init" waits too. And a test may be restarting the node.
+	isHopeless := func() bool { return false }
+	err := repeat(ctx, isHopeless, func() (err error) {
 		out, err = j.site.Run(ctx, args...)
 		return err
 	})

@@ -159,6 +159,14 @@ func (s *Site) Logs() string {
 
 // await repeats a check while a service runs, until it passes.
 func await(ctx context.Context, service *Service, check func() error) error {
+	if err := repeat(ctx, service.HasEnded, check); err != nil {
+		return fmt.Errorf("%v is not ready: %w", service.Args, err)
+	}
+	return nil
+}
+
+// repeat runs a check until it passes, for at most a minute.
+func repeat(ctx context.Context, isHopeless func() bool, check func() error) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	for {
@@ -166,8 +174,8 @@ func await(ctx context.Context, service *Service, check func() error) error {
 		if err == nil {
 			return nil
 		}
-		if service.HasEnded() || !sleep.For(ctx, 20*time.Millisecond) {
-			return fmt.Errorf("%v is not ready: %w", service.Args, err)
+		if isHopeless() || !sleep.For(ctx, 20*time.Millisecond) {
+			return err
 		}
 	}
 }
