@@ -58,8 +58,10 @@ func (s *comparedSite) rightAnswers() []string {
 // judge compares the answers of one of Rollcall's sides with those of the static side.
 func (s *comparedSite) judge(one *side, answers map[*side]sideAnswers, d detectionTimes) error {
 	rollcall, static := answers[one], answers[s.static]
-	right, settled := s.rightAnswers(), s.current.settledAfter(d)
-	if got, want := rollcall.wrong(settled, right...), static.wrong(settled, right...); len(got) > len(want) {
+	right := s.rightAnswers()
+	accepted := slices.Concat(right, s.takenForOverload(one))
+	settled := s.current.settledAfter(d)
+	if got, want := rollcall.wrong(settled, accepted...), static.wrong(settled, right...); len(got) > len(want) {
 		return fmt.Errorf("wrong answers after %v: %v, static %v", settled, got, want)
 	}
 	delay := checkInterval
@@ -67,13 +69,13 @@ func (s *comparedSite) judge(one *side, answers map[*side]sideAnswers, d detecti
 		delay = lateFailover
 	}
 	allowed := settled - s.current.settledAfter(haproxyDetection) + delay + schedulingSlack
-	if got, want, tolerance := rollcall.wrong(0, right...), static.wrong(0, right...), int(allowed/pageGap); len(got) > len(want)+tolerance {
+	if got, want, tolerance := rollcall.wrong(0, accepted...), static.wrong(0, right...), int(allowed/pageGap); len(got) > len(want)+tolerance {
 		return fmt.Errorf("wrong answers in all: %v, static %v, tolerance %d", got, want, tolerance)
 	}
 	if s.current.isOverload() {
 		return s.judgeOverload(one, answers, settled)
 	}
-	return cmp.Or(s.judgeShares(rollcall, static, settled), s.judgeFailingOpen(rollcall, max(settled, one.lbsyncBack+checkInterval)))
+	return cmp.Or(s.judgeShares(one, rollcall, static, settled), s.judgeFailingOpen(rollcall, max(settled, one.lbsyncBack+checkInterval)))
 }
 
 // failsOverLate reports whether lbsync has died while failing open, a host has started to hang, and only backups have recovered.
@@ -87,14 +89,15 @@ func (s *comparedSite) failsOverLate() bool {
 }
 
 // judgeShares demands that each visitor gets the service that the static side gives it.
-func (s *comparedSite) judgeShares(rollcall, static sideAnswers, settled time.Duration) error {
+func (s *comparedSite) judgeShares(one *side, rollcall, static sideAnswers, settled time.Duration) error {
 	services := map[string]string{}
 	for i, h := range s.hosts {
 		services[h.name] = s.layout.service(i)
 	}
+	mayGain := []string{s.keepsAllShares(), s.keepsLargerShare(one)}
 	var moved sideAnswers
 	for i, a := range rollcall {
-		if got, want := services[a.text], services[static[i].text]; a.at >= settled && got != "" && want != "" && got != want && got != s.keepsAllShares() {
+		if got, want := services[a.text], services[static[i].text]; a.at >= settled && got != "" && want != "" && got != want && !slices.Contains(mayGain, got) {
 			moved = append(moved, a)
 		}
 	}

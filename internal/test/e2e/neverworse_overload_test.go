@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -87,5 +88,44 @@ func (s *comparedSite) judgeOverload(one *side, answers map[*side]sideAnswers, s
 	if !s.followsCalm() { // A service that was broken has not passed a check since.
 		return nil
 	}
-	return s.judgeShares(rollcall, static, checkInterval)
+	return s.judgeShares(one, rollcall, static, checkInterval)
+}
+
+// takenForOverload returns the wrong answers that a side may give because hosts look overloaded. A static HAProxy with a TCP check gives them
+// too. These are limits in docs/lbsync-decisions.md.
+func (s *comparedSite) takenForOverload(one *side) (answers []string) {
+	for _, service := range []string{defaultService, nextService} {
+		hosts := s.hostsOf(service)
+		mostHang := len(hosts[hostHanging]) > len(hosts[hostHealthy])
+		keepsShare := service == s.keepsLargerShare(one)
+		if mostHang && s.current.route.leadsTo(service) && (one == s.byAgents || keepsShare) {
+			answers = append(answers, "no answer")
+		}
+		if keepsShare {
+			answers = slices.Concat(answers, hosts[hostFailsCheck], []string{"429 Too Many Requests"})
+		}
+	}
+	return answers
+}
+
+// keepsLargerShare returns the service that may keep the larger share of the route without a healthy host, because one looks overloaded.
+func (s *comparedSite) keepsLargerShare(one *side) string {
+	service := s.current.route.largerSide()
+	hosts := s.hostsOf(service)
+	looksBusy := len(hosts[hostHanging]) > 0 || one == s.byAgents && len(hosts[hostStandby]) > 0
+	if !looksBusy || len(hosts[hostHealthy]) > 0 {
+		return ""
+	}
+	return service
+}
+
+// hostsOf returns the names of a service's hosts by their present condition.
+func (s *comparedSite) hostsOf(service string) map[hostCondition][]string {
+	hosts := map[hostCondition][]string{}
+	for i, c := range s.current.hosts {
+		if s.layout.service(i) == service {
+			hosts[c] = append(hosts[c], s.hosts[i].name)
+		}
+	}
+	return hosts
 }

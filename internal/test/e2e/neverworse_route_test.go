@@ -33,6 +33,17 @@ func (r splitRoute) leadsTo(service string) bool {
 	return r.toDefault || !r.toNext
 }
 
+// largerSide returns the service with more than half of a split, if there is one.
+func (r splitRoute) largerSide() string {
+	switch {
+	case !r.toDefault, !r.toNext, r.nextShare == 50:
+		return ""
+	case r.nextShare > 50:
+		return nextService
+	}
+	return defaultService
+}
+
 // command returns the one that sets it, whatever the hosts' health.
 func (r splitRoute) command() []string {
 	set := []string{"route", "set", "--force", routedName}
