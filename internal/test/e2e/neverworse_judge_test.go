@@ -13,6 +13,8 @@ const (
 	schedulingSlack = time.Second
 	// lateFailover is the limit in docs/lbsync-decisions.md: how much longer a failover to a backup takes if lbsync dies while failing open.
 	lateFailover = 3500 * time.Millisecond
+	// lbsyncProbeTime is how long lbsync waits for the answer of a host that fails its check.
+	lbsyncProbeTime = 3 * time.Second
 )
 
 func (s *comparedSite) play(t *testing.T, plan []situation) {
@@ -61,6 +63,9 @@ func (s *comparedSite) judge(one *side, answers map[*side]sideAnswers, d detecti
 	right := s.rightAnswers()
 	accepted := slices.Concat(right, s.takenForOverload(one))
 	settled := s.current.settledAfter(d)
+	if one == s.byHAProxy && s.keepsLargerShare(one) != "" {
+		settled += lbsyncProbeTime // Until then, a host that hangs keeps the share for its broken siblings too.
+	}
 	if got, want := rollcall.wrong(settled, accepted...), static.wrong(settled, right...); len(got) > len(want) {
 		return fmt.Errorf("wrong answers after %v: %v, static %v", settled, got, want)
 	}
