@@ -71,6 +71,9 @@ func (g *Guard) openIdle(now time.Time) (watched []*host) {
 
 // choose returns the hosts that get requests against their own word, and the hosts whose probes can change that.
 func (g *Guard) choose(n census) (why opening, open, watched []*host) {
+	if n.stalled > len(n.terminating) && g.policy.overrules(g.backend, n.tally) { // The balancer uses those, and these can finish their queues.
+		n.terminating = nil
+	}
 	standIns := slices.Concat(n.terminating, n.unhealthy)
 	if !g.policy.FailsOpen(g.backend) || g.backend.Fallback { // The last host may finish, but none comes back.
 		n.terminating = stillOpen(n.terminating)
@@ -128,6 +131,7 @@ type census struct {
 	terminating []*host
 	unhealthy   []*host // have been up before
 	starting    []*host // have never been up
+	stalled     int     // say up, while the balancer's check times out
 }
 
 func (g *Guard) count() (n census) {
@@ -143,6 +147,9 @@ func (g *Guard) count() (n census) {
 			n.terminating = append(n.terminating, h)
 		case h.passing() && g.failure(h) == 0:
 			n.addSurvivor(h)
+		case h.passing() && g.failure(h) == FailsToAnswer:
+			n.stalled++
+			n.out++
 		case h.passing() && g.failure(h) != FailsSinceStart:
 			n.out++
 		}

@@ -70,6 +70,8 @@ func (g *Guard) noteFault(now time.Time, h *host, c pool.Member) {
 			g.noteTakeover(now, h)
 		}
 		h.fault = fault{}
+	case h.passing() && h.remembered() && kind == healthcheck.Slow: // It has had some of its time in the previous run.
+		h.fault = fault{kind: kind, began: now.Add(shortFault - slowSpread), isBusy: true}
 	case h.passing():
 		h.fault = fault{kind: kind, began: now, isBusy: kind.IsBusy()}
 	default:
@@ -176,7 +178,10 @@ func (g *Guard) excuseOf(now time.Time, h *host, n census) (why excuse, until ti
 		return excuseOverload, time.Time{}
 	case f.isBusy && f.excuse == excuseOverload && !g.takeover.After(g.overloadEnded):
 		why = excuseOverload
-		until = g.overloadEnded.Add(shortFault)
+		until = g.overloadEnded
+		if g.spread(f.kind) > 0 { // Its removal would do harm.
+			until = until.Add(shortFault)
+		}
 	case !f.began.After(g.takeover):
 	case f.isShared && (g.backend.Sticky || !g.policy.FailsOpen(g.backend)): // Otherwise failing open does better: it probes the hosts.
 		why = excuseShortFault
@@ -214,6 +219,7 @@ func (g *Guard) chooseBeside(excused []*host, n census) (why opening, open, watc
 	hasExcuse := func(h *host) bool { return h.fault.excuse != noExcuse }
 	n.unhealthy = slices.DeleteFunc(n.unhealthy, hasExcuse)
 	n.starting = slices.DeleteFunc(n.starting, hasExcuse)
+	n.terminating = nil // They have a queue to finish too.
 	for _, h := range excused {
 		if h.fault.kind != healthcheck.Stalled {
 			n.addPassing(h.server.Backup)

@@ -75,6 +75,7 @@ func TestComparisonWithSiblings(t *testing.T) {
 		"queues grow and shrink": {plain, 2, []reporting{
 			{0, "1", lags, "12"}, {12_000, "2", lags, "12"}, {30_000, "2", passes, "12"}, {after: 4900, serve: "12"}, {after: 100, serve: "2"},
 		}},
+		"one hangs after a pause":    {plain, 2, []reporting{{0, "12", stalls, "12"}, {9000, "2", passes, "2"}}},
 		"one is slow":                {plain, 3, []reporting{{0, "1", lags, "123"}, {after: 15_000, serve: "23"}}},
 		"most limit the rate":        {plain, 3, []reporting{{0, "12", limits, "123"}, {after: 60_000, serve: "123"}}},
 		"a new host under overload":  {plain, 2, []reporting{{0, "12", lags, "12"}, {30_000, "3", passes, "123"}}},
@@ -148,12 +149,29 @@ func TestDrainsUnderOverload(t *testing.T) {
 	r.serve("busy hosts take over", 1, 2)
 }
 
-func TestStalledHostsAreNoSuccessors(t *testing.T) {
+// A host that kept getting requests would stop with a full queue.
+func TestBusyHostsRelieveATerminatingOne(t *testing.T) {
+	for who, notice := range map[string]func(*run){
+		"the agents": func(r *run) { r.report(stalls, 1, 2) },
+		"HAProxy":    func(r *run) { r.g.SetFailing(Failing{hostAddr(1): FailsToAnswer, hostAddr(2): FailsToAnswer}) },
+	} {
+		r := newRun(t, nil)
+		r.list(1, 2, 3)
+		notice(r)
+		r.say(pool.Drain, 3)
+		r.serve("time-outs of "+who, 1, 2)
+	}
+}
+
+func TestRestartDoesNotProlongAnExcuse(t *testing.T) {
 	r := newRun(t, nil)
-	r.list(1, 2, 3)
-	r.report(stalls, 1, 2)
-	r.say(pool.Drain, 3)
-	r.serve("the only host that answers is stopping", 1, 2, 3)
+	r.g.Remember(r.now, []pool.Member{{Key: hostKey(1), Server: hostServer(1)}, {Key: hostKey(2), Server: hostServer(2)}})
+	r.view[2] = pool.Member{Key: hostKey(2), Server: hostServer(2)}
+	r.report(lags, 1)
+	r.serve("its sibling may be next", 1, 2)
+	r.now = r.now.Add(shortFault)
+	r.respond()
+	r.serve("it differs", 2)
 }
 
 func TestBusyHostsAreHeld(t *testing.T) {
