@@ -206,12 +206,20 @@ func testFastChecks(t *testing.T) {
 			t.Errorf("lost during the recovery: %v", lost)
 		}
 	}
-	for limit, fault := range map[time.Duration]http.HandlerFunc{1500 * time.Millisecond: answersWith(500), 3500 * time.Millisecond: answersAfter(3 * time.Second)} {
-		hosts[:3].set(fault, fault)
+	for _, tt := range []struct {
+		broken int
+		fault  http.HandlerFunc
+		limit  time.Duration
+	}{
+		{3, answersWith(500), 1500 * time.Millisecond},
+		{2, answersAfter(3 * time.Second), 3500 * time.Millisecond}, // If more than half time out, that is overload.
+	} {
+		limit := tt.limit
+		hosts[:tt.broken].set(tt.fault, tt.fault)
 		began := time.Now()
 		visit(limit + time.Second)
 		var times []time.Duration
-		for _, h := range hosts[:3] {
+		for _, h := range hosts[:tt.broken] {
 			times = append(times, time.Unix(0, h.latest.Load()).Sub(began))
 		}
 		if slices.Sort(times); times[1] > limit {

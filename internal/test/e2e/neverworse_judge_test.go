@@ -13,6 +13,8 @@ const (
 	schedulingSlack = time.Second
 	// lateFailover is the limit in docs/lbsync-decisions.md: how much longer a failover to a backup takes if lbsync dies while failing open.
 	lateFailover = 3500 * time.Millisecond
+	// overloadRecovery is another limit there: how long the last slow hosts of an overload have to recover.
+	overloadRecovery = 5 * time.Second
 	// lbsyncProbeTime is how long lbsync waits for the answer of a host that fails its check.
 	lbsyncProbeTime = 3 * time.Second
 )
@@ -72,6 +74,9 @@ func (s *comparedSite) judge(one *side, answers map[*side]sideAnswers, d detecti
 	delay := checkInterval
 	if s.failsOverLate() {
 		delay = lateFailover
+	}
+	if one == s.byAgents && s.previous.isOverload() {
+		delay += overloadRecovery
 	}
 	allowed := settled - s.current.settledAfter(haproxyDetection) + delay + schedulingSlack
 	if got, want, tolerance := rollcall.wrong(0, accepted...), static.wrong(0, right...), int(allowed/pageGap); len(got) > len(want)+tolerance {
