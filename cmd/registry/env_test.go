@@ -12,7 +12,8 @@ import (
 
 // valuesOf are values that flags of a type accept.
 var valuesOf = map[string]string{
-	"bool": "true", "string": "x", "stringSlice": "x,y", "duration": "7s", "uint16": "7", "uint64": "7", "int64": "7", "int": "7", "float64": "7.5",
+	"bool": "true", "string": "x", "stringSlice": "x,y", "stringArray": "x",
+	"duration": "7s", "uint16": "7", "uint64": "7", "int64": "7", "int": "7", "float64": "7.5",
 }
 
 // TestEveryFlagFromTheEnvironment goes through all flags of all subcommands, also of those to come.
