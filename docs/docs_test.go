@@ -126,10 +126,12 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-// releasedLinks are in the help, errors and generated files of the release bb3b3f8, whose users read this manual.
-const releasedLinks = `docs/access.md docs/alerts.md docs/api.md docs/autoscaling.md docs/backup.md docs/cluster.md docs/configuration.md docs/deploy.md
-	docs/docker.md docs/install.md docs/kubernetes.md docs/lbsync-yaml.md#values docs/limits.md docs/metrics.md docs/quickstart.md docs/recipes.md
-	docs/replication.md docs/routes.md#limits docs/routes.md#turn-routes-on docs/status.md docs/troubleshooting.md`
+// releasedLinks are in the help, errors and generated files of the releases bb3b3f8 and e629514d, whose users read this manual.
+const releasedLinks = `docs/access.md docs/alerts.md docs/api.md docs/autoscaling.md docs/backup.md docs/by-hand.md docs/cloud-hooks.md docs/cluster.md
+	docs/configuration.md docs/deploy.md docs/docker.md docs/feeds.md docs/hosts.md docs/install.md docs/kubernetes-pods.md
+	docs/kubernetes.md docs/lbsync-yaml.md#values docs/limits.md docs/metrics.md docs/network.md#several-networks docs/quickstart.md
+	docs/recipes.md docs/replication.md docs/route-rules.md docs/routes.md docs/routes.md#limits docs/routes.md#turn-routes-on
+	docs/status.md docs/troubleshooting.md`
 
 // Each page and heading that a program names exists.
 func TestLinksOfPrograms(t *testing.T) {
