@@ -253,3 +253,16 @@ func TestStandInOutlastsItsEntry(t *testing.T) {
 		r.want("it has stopped for good", 2)
 	}
 }
+
+func TestStandInYieldsToFailingOpen(t *testing.T) {
+	for backend, want := range map[Backend]string{{}: "2", {Strict: true}: "12"} {
+		r := newRun(t, nil)
+		r.g.SetBackend(backend)
+		r.list(1, 2)
+		r.g.SetFailing(Failing{hostAddr(2): FailsNow})
+		r.say(pool.Drain, 1)
+		r.lose(CauseDeleted, 1)
+		r.prove()
+		r.serve("the other host fails only the balancer's check", digits(want)...)
+	}
+}

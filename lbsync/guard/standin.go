@@ -35,11 +35,13 @@ func (g *Guard) successors() []*host {
 	})
 }
 
-// hasSuccessor reports whether one of those is known to work: it answers probes, or has said up after a stand-in's entry went.
+// hasSuccessor reports whether one of those is known to work: it answers probes, or has said up after a stand-in's entry went. Where the
+// balancer fails open, it need not pass the check there: often only that is wrong, and a stand-in has just seconds left for its requests.
 func (g *Guard) hasSuccessor() bool {
 	standIn := slices.IndexFunc(g.order, (*host).isStandIn)
 	return slices.ContainsFunc(g.successors(), func(h *host) bool {
 		isNew := standIn >= 0 && h.epoch > g.order[standIn].epoch && h.state == stateListed && h.passing()
-		return h.answer.presumed(isNew) == AnswerGood && g.failure(h) == 0
+		isUsable := g.failure(h) == 0 || g.failure(h) != FailsToConnect && g.policy.FailsOpen(g.backend)
+		return isUsable && h.answer.presumed(isNew) == AnswerGood
 	})
 }
