@@ -141,7 +141,7 @@ func (c lineCache) parseFile(text []byte) *parsedFile {
 // space are the characters between words.
 const space = " \t\r\n\v\f"
 
-// hasConditions tells whether the file has lines of the operator's that HAProxy may skip.
+// hasConditions reports whether the file has lines of the operator's that HAProxy may skip.
 func hasConditions(text []byte) bool {
 	for row := range bytes.Lines(text) {
 		row = bytes.TrimLeft(row, space)

@@ -49,7 +49,7 @@ type turn struct {
 	// seen are the ids of all marks and questions that the node has shown.
 	seen   map[string]bool
 	claims wait.Questions
-	// checks are those of the hosts that take over. Each attempt has new ones, because another deploy may have restarted these hosts.
+	// checks asks the hosts that take over for a health check. Each attempt asks again, because another deploy may have restarted these hosts.
 	checks *wait.Checks
 	// taken has an element for each target that may have this turn's drain.
 	taken map[target]*taking

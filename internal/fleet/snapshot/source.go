@@ -61,7 +61,7 @@ func (s Source) Get(ctx context.Context, key string) (f File, exists bool, err e
 	return l.files[0], true, nil
 }
 
-// Value returns that of a key, which is empty if there is none, and an index from which a watch sees all later changes.
+// Value returns the value of a key, or the empty string if it is missing, and an index from which a watch sees all later changes.
 func (s Source) Value(ctx context.Context, key string) (value string, index uint64, err error) {
 	l, err := s.read(ctx, key, false)
 	if l.exists && !l.isDir {

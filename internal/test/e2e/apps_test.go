@@ -27,7 +27,7 @@ type framework struct {
 	name string
 	// language is that of the page's code, and healthFile the application's file with that code.
 	language, healthFile string
-	// workers is how many requests a host serves at once.
+	// workers is how many requests a host serves concurrently.
 	workers  int
 	joinArgs []string
 }
