@@ -13,7 +13,6 @@ import (
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/maintenance"
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/registry/client"
 )
 
 func newBalancersCommand(app *cli) *cobra.Command {
@@ -35,7 +34,7 @@ host, so waits exit with code 7. Start its lbsync, or forget it if it is retired
 			case err != nil:
 				return err
 			case cmd.Flags().Changed("forget"):
-				return forgetBalancers(cmd.Context(), app.stdout, src.Client, all, forget)
+				return forgetBalancers(cmd.Context(), app.stdout, src, all, forget)
 			}
 			return printResult(app.stdout, flags.json, all, printBalancers)
 		}),
@@ -46,24 +45,37 @@ host, so waits exit with code 7. Start its lbsync, or forget it if it is retired
 }
 
 // forgetBalancers takes one that still reports only by its id: clones share a name.
-func forgetBalancers(ctx context.Context, w io.Writer, c *client.Client, all []snapshot.Balancer, which string) error {
+func forgetBalancers(ctx context.Context, w io.Writer, src snapshot.Source, all []snapshot.Balancer, which string) error {
 	named := slices.DeleteFunc(all, func(e snapshot.Balancer) bool {
 		return which == "" || e.ID != which && e.Name != which && e.InstanceID != which
 	})
 	if len(named) == 0 {
-		return fmt.Errorf(`load balancer %q not found; run "registry balancers" for a list`, which)
+		return forgetOffBalancer(ctx, w, src, which)
 	}
 	named = slices.DeleteFunc(named, func(e snapshot.Balancer) bool { return !e.Silent && e.ID != which })
 	if len(named) == 0 {
 		return fmt.Errorf("%s is still reporting; stop it first, or forget it by its ID", text.Printable(which))
 	}
 	for _, e := range named {
-		if err := maintenance.Forget(ctx, c, e.Keys...); err != nil {
+		if err := maintenance.Forget(ctx, src.Client, e.Keys...); err != nil {
 			return err
 		}
 		fmt.Fprintf(w, "%s: forgotten\n", text.Printable(e.ID))
 	}
 	return nil
+}
+
+func forgetOffBalancer(ctx context.Context, w io.Writer, src snapshot.Source, name string) error {
+	all, err := src.OffBalancers(ctx)
+	i := slices.IndexFunc(all, func(b snapshot.OffBalancer) bool { return b.Name == name })
+	if i < 0 {
+		return cmp.Or(err, fmt.Errorf(`load balancer %q not found; run "registry balancers" for a list`, name))
+	}
+	if err := maintenance.Forget(ctx, src.Client, all[i].Keys...); err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(w, "%s: forgotten\n", text.Printable(name))
+	return err
 }
 
 func printBalancers(w io.Writer, all []snapshot.Balancer) error {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"rollcall/internal/security/enroll"
 	"rollcall/registry/backup"
 	"rollcall/registry/disk"
 )
@@ -41,6 +42,9 @@ See docs/backup.md.`,
 			done := "is valid"
 			if !dryRun {
 				if err := disk.RestoreBackup(dir, args[0], sum, disk.Options{}); err != nil {
+					return err
+				}
+				if err := enroll.MarkRestored(dir); err != nil {
 					return err
 				}
 				if err := giveToNode(dir); err != nil {

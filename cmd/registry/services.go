@@ -11,7 +11,6 @@ import (
 	"rollcall/internal/base/text"
 	"rollcall/internal/cli/overview"
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/internal/fleet/status"
 )
 
 func newServicesCommand(app *cli) *cobra.Command {
@@ -30,7 +29,11 @@ load balancer follows, or that contains IP addresses.`,
 			if err != nil {
 				return err
 			}
-			return printResult(app.stdout, flags.json, new(status.Judge).Status(snap, status.Cluster{}).Services, overview.PrintServices)
+			services, err := overview.JudgeServices(cmd.Context(), src, snap)
+			if err != nil {
+				return err
+			}
+			return printResult(app.stdout, flags.json, services, overview.PrintServices)
 		}),
 	}
 	flags.register(cmd.Flags())

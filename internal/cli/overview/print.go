@@ -10,6 +10,7 @@ import (
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/status"
+	"rollcall/internal/security/pki"
 )
 
 // These limits keep the status within the 24 lines of a terminal.
@@ -111,6 +112,12 @@ func (s screen) totals() [][]string {
 	}
 	for _, b := range s.Balancers {
 		balancers.add(b.Name, b.State)
+	}
+	for _, name := range s.OffNames(pki.Node) {
+		nodes.add(name, status.StateOff)
+	}
+	for _, name := range s.OffNames(pki.Balancer) {
+		balancers.add(name, status.StateOff)
 	}
 	for _, one := range s.Services {
 		services[healthOf(one)]++

@@ -48,6 +48,15 @@ func ReadStatus(ctx context.Context, src snapshot.Source) (*status.Status, error
 	return s, nil
 }
 
+// JudgeServices returns the verdict on the services of a snapshot, as [ReadStatus] does.
+func JudgeServices(ctx context.Context, src snapshot.Source, snap *snapshot.Snapshot) ([]*status.Service, error) {
+	var c status.Cluster
+	if err := readJoined(ctx, enroll.Admin{Client: src.Client}, snap, &c); err != nil {
+		return nil, err
+	}
+	return new(status.Judge).Status(snap, c).Services, nil
+}
+
 // readNodes asks all nodes in parallel whether they are ready. They are sorted by name.
 func readNodes(ctx context.Context, c *client.Client) ([]status.Node, error) {
 	known, err := c.Members(ctx)
@@ -72,23 +81,14 @@ func readNodes(ctx context.Context, c *client.Client) ([]status.Node, error) {
 
 // readJoined adds the machines and the tokens of a cluster with a CA.
 func readJoined(ctx context.Context, admin enroll.Admin, snap *snapshot.Snapshot, c *status.Cluster) error {
-	machines, err := admin.Machines(ctx)
+	joined, err := admin.Inventory(ctx)
 	switch {
 	case errors.Is(err, enroll.ErrNoCA):
 		return nil
 	case snapshot.IsDenied(err):
 		snap.Denied = append(snap.Denied, string(enroll.Dir))
 		return nil
-	case err != nil:
-		return err
 	}
-	c.Machines = machines
-	tokens, err := admin.Tokens(ctx)
-	for _, t := range tokens {
-		c.Tokens = append(c.Tokens, t.Token)
-	}
-	if snapshot.IsDenied(err) {
-		return nil
-	}
+	c.Inventory = joined
 	return err
 }

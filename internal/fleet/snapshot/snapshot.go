@@ -23,13 +23,16 @@ import (
 type Snapshot struct {
 	At       time.Time
 	Services []*Service // sorted by prefix
-	// Balancers and Routes are only in a snapshot of all services.
+	// Balancers, Off and Routes are only in a snapshot of all services.
 	Balancers []Balancer
+	Off       []OffBalancer
 	Routes    *Routes
 	// Marks are all drain marks and questions.
 	Marks hoststate.Marks
 	// NoHistory is why missing hosts are unknown; nil if they are known.
 	NoHistory error
+	// HasSecrets is true if a [Store] has left out a service that load balancers follow.
+	HasSecrets bool
 	// Denied are the directories that the caller may not read. Hidden is the prefix of some service in one of them; empty for none.
 	Denied []string
 	Hidden string
@@ -58,6 +61,7 @@ func (s Source) Read(ctx context.Context) (*Snapshot, error) {
 		return nil, err
 	}
 	snap.Balancers = r.balancers()
+	snap.Off = r.off(snap.Balancers)
 	for i, b := range snap.Balancers {
 		snap.Balancers[i].Prefixes = slices.DeleteFunc(slices.Clone(b.Prefixes), func(prefix string) bool { return s.Store.hides(path.Clean("/" + prefix)) })
 	}
@@ -79,6 +83,7 @@ func (s Source) readAllServices(ctx context.Context) (*Snapshot, *reported, erro
 		if isDenied {
 			snap.Hidden = prefix
 		}
+		snap.HasSecrets = snap.HasSecrets || s.Store.hides(prefix)
 		return isDenied || s.Store.hides(prefix)
 	})
 	prefixes := servicePrefixes(followed, root.files)

@@ -2,19 +2,13 @@ package status
 
 import (
 	"cmp"
-	"fmt"
-	"path"
 	"slices"
 	"strings"
 	"time"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/internal/security/enroll"
 	"rollcall/internal/security/pki"
-	"rollcall/lbsync/config"
 	"rollcall/lbsync/reports"
 	"rollcall/registry/client"
 )
@@ -32,10 +26,13 @@ type Node struct {
 	Err       error            `json:"-"`
 }
 
-// The normal states of a node and of a load balancer.
+// The normal state of a node, and the states of a load balancer.
 const (
 	NodeReady         = "ready"
 	BalancerReporting = "reporting"
+	BalancerSilent    = "silent"
+	BalancerStopped   = "stopped"
+	BalancerWaiting   = "waiting"
 )
 
 func (s *Status) addNodes() {
@@ -54,7 +51,8 @@ func (s *Status) addNode(n *Node) {
 	}
 	switch n.State = NodeReady; {
 	case !n.MissingSince.IsZero():
-		if n.State = "missing"; s.snap.At.Sub(n.MissingSince) < reports.AbsenceTTL {
+		n.State = "missing"
+		if s.snap.At.Sub(n.MissingSince) < reports.AbsenceTTL && !s.isRevoked(pki.Node, n.Name) {
 			add(Degraded, " is missing since "+text.Clock(n.MissingSince, s.snap.At)+" UTC",
 				`Start it. If it is retired, run "registry members --forget `+text.ShellWord(n.Name)+`".`)
 		}
@@ -101,120 +99,14 @@ func (s *Status) addBalancer(b snapshot.Balancer) {
 	state := BalancerReporting
 	switch {
 	case b.Silent:
-		state = "silent"
+		state = BalancerSilent
 		s.add(Problem{
 			Severity: Unknown, Text: "Load balancer " + b.String() + " does not report, so it is unknown which hosts it serves",
 			Action: `Start its lbsync. If it is retired, run "registry balancers --forget ` + text.ShellWord(cmp.Or(b.ID, b.Name)) + `".`,
 			Kind:   OfSilentBalancer, Subject: b.Keys[0],
 		})
 	case b.Stopped:
-		state = "stopped"
+		state = BalancerStopped
 	}
 	s.Balancers = append(s.Balancers, Balancer{b, state})
-}
-
-// addJoined adds what only a cluster with joined machines has.
-func (s *Status) addJoined(machines []enroll.MachineState, tokens []enroll.Token) {
-	machines = slices.DeleteFunc(slices.Clone(machines), func(m enroll.MachineState) bool { return m.State == enroll.Revoked })
-	if len(machines) == 0 {
-		return
-	}
-	latest := map[string]time.Time{} // An earlier certificate of a name was replaced.
-	for _, m := range machines {
-		if name := path.Join(string(m.Role), m.Name); m.Expires.After(latest[name]) {
-			latest[name] = m.Expires
-		}
-	}
-	for _, m := range machines {
-		if isOnline := m.State == enroll.Online; isOnline || m.Expires.Equal(latest[path.Join(string(m.Role), m.Name)]) {
-			s.addMachine(m.Machine, isOnline)
-		}
-	}
-	s.addUnfollowed()
-	for _, t := range enroll.Expiring(tokens, s.snap.At) {
-		verb := "expires"
-		if s.snap.At.After(t.Expires) {
-			verb = "expired"
-		}
-		s.add(Problem{
-			Severity: Degraded, Text: fmt.Sprintf("The reusable %s token %s %s at %s", t.Role, t.ID, verb, t.Expires.UTC().Format(time.RFC3339)),
-			Action: fmt.Sprintf(`Replace it with one from "registry token create", then run "registry token revoke %s".`, t.ID),
-		})
-	}
-}
-
-// renewers are the units that renew certificates.
-var renewers = map[pki.Role]string{pki.Node: "rollcall-registry", pki.Host: "rollcall-host", pki.Balancer: "rollcall-lbsync"}
-
-func (s *Status) addMachine(m enroll.Machine, isOnline bool) {
-	if m.Role == pki.Balancer && isOnline && !slices.ContainsFunc(s.Balancers, func(b Balancer) bool { return b.Name == m.Name }) {
-		s.addUnlisted(m.Name)
-	}
-	if !m.Overdue.IsZero() && s.snap.At.After(m.Overdue) && (isOnline || s.isServing(m)) {
-		s.add(Problem{
-			Severity: Degraded, Text: fmt.Sprintf("The certificate of %s %s is overdue for renewal and expires soon", m.Role, m.Name),
-			Action: fmt.Sprintf(`Run "journalctl -u %s" there. If it no longer uses it, run "registry machines revoke %s".`,
-				renewers[m.Role], text.ShellWord(string(m.Role)+"/"+m.Name)),
-		})
-	}
-}
-
-// addUnlisted adds a load balancer that is online and has never reported on hosts. That is normal for an lbsync with only feeds, and for any
-// other until there is a host to serve.
-func (s *Status) addUnlisted(name string) {
-	if slices.ContainsFunc(s.routes.reports, func(r route.Report) bool { return r.Name == name && r.Kind == route.KindFeed }) {
-		s.addBalancer(snapshot.Balancer{Name: name, Kind: route.KindFeed, Prefixes: []string{}})
-		return
-	}
-	s.Balancers = append(s.Balancers, Balancer{snapshot.Balancer{Name: name, Prefixes: []string{}, Silent: true}, "waiting"})
-	if slices.ContainsFunc(s.Services, func(one *Service) bool { return one.Hosts[hoststate.WordUp] > 0 }) {
-		s.add(Problem{
-			Severity: Unknown, Text: "Load balancer " + name + " has joined but does not report, so it is unknown which hosts it serves",
-			Action: `Run "registry lbsync status" there, or "registry lbsync init" if it has no lbsync.yaml.`, Kind: OfBalancer,
-		})
-	}
-}
-
-// isServing reports whether a host is registered, or a load balancer reports. A node that runs is online.
-func (s *Status) isServing(m enroll.Machine) bool {
-	if m.Role == pki.Balancer {
-		return slices.ContainsFunc(s.Balancers, func(b Balancer) bool { return b.Name == m.Name && !b.Silent })
-	}
-	for _, one := range s.snap.Services {
-		if m.Role != pki.Host || path.Dir(one.Prefix) != config.ServicesDir || !slices.Contains(m.Services, path.Base(one.Prefix)) {
-			continue
-		}
-		for name := range one.Entries {
-			if machine, _, _ := strings.Cut(name, hoststate.ContainerSeparator); machine == m.Name {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// addUnfollowed adds the services whose hosts send heartbeats and get no traffic. They may be there for another reader, such as Prometheus, so that
-// is a fault only if load balancers follow a service of the same name.
-func (s *Status) addUnfollowed() {
-	var followed []string
-	for _, one := range s.snap.Services {
-		if len(one.Balancers) > 0 {
-			followed = append(followed, one.Prefix)
-		}
-	}
-	for _, one := range s.snap.Services {
-		if len(s.Balancers) == 0 || len(one.Balancers) > 0 || !slices.ContainsFunc(one.Hosts, func(h hoststate.Summary) bool { return h.Left > 0 }) ||
-			slices.ContainsFunc(followed, func(prefix string) bool { return snapshot.IsAtOrBelow(prefix, one.Prefix) }) {
-			continue
-		}
-		p := ofService(one, NoBalancer, "No load balancer follows "+one.Prefix+", so its hosts get no traffic", "If they should, add the service to lbsync.yaml.")
-		meant := config.ServicesDir + one.Prefix
-		if path.Dir(one.Prefix) == "/" {
-			p.Action = "If they should, register them in " + meant + "."
-		}
-		if slices.Contains(followed, meant) {
-			p.Severity = Degraded
-		}
-		s.add(p)
-	}
 }

@@ -81,7 +81,7 @@ func (j serviceJudge) hostProblems(isUnused bool) (all []Problem) {
 		switch p.Text += ": " + fault; {
 		case hosts[0].IsSilent:
 			latest := slices.MaxFunc(hosts, func(a, b *hoststate.Summary) int { return a.Since.Compare(b.Since) })
-			p.Text, p.Kind = p.Text+" since "+text.Clock(latest.Since, j.now), OfMissingHost
+			p.Text, p.Kind = p.Text+" since "+text.Clock(latest.Since, j.now), j.kindOfLoss(hosts)
 		case hosts[0].Check != "" && !slices.ContainsFunc(hosts, func(h *hoststate.Summary) bool { return h.Check != hosts[0].Check }):
 			p.Text += " (" + hosts[0].Check + ")"
 		}
@@ -114,6 +114,24 @@ func (j serviceJudge) isShort() bool {
 		}
 	}
 	return lost > 0 && j.Redundancy(j.now) <= lost
+}
+
+// minMassLoss is the fewest hosts whose loss is worth waking somebody while visitors are still served.
+const minMassLoss = 3
+
+// kindOfLoss says whether some hosts without heartbeats were most of their service. Load balancers must confirm that: a node that is cut
+// off also misses the heartbeats of hosts that work.
+func (j serviceJudge) kindOfLoss(silent []*hoststate.Summary) Kind {
+	lost := 0
+	for _, h := range silent {
+		if h.State == hoststate.WordMissing || h.Fails {
+			lost++
+		}
+	}
+	if lost >= minMassLoss && j.Count((*hoststate.Balancer).Runs) > 0 && lost > j.Redundancy(j.now) {
+		return OfLostHosts
+	}
+	return OfMissingHost
 }
 
 // ofHosts returns a problem whose text names some hosts.

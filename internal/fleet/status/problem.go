@@ -2,6 +2,7 @@ package status
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -60,7 +61,24 @@ const (
 	OfHost                // the key of the first one
 	OfMissingHost         // the key of the first one
 	OfRoute               // its name
+	OfLostHosts           // the key of the first one; they were most of their service
+	OfLostBalancers       // none; no load balancer is left that could be silent
+	OfCertificate         // none
+	OfToken               // none
 )
+
+// kindLabels are the names of the kinds in metrics.
+var kindLabels = map[Kind]string{
+	OfCluster: "cluster", OfNode: "node", OfService: "service", OfRoute: "route", OfCertificate: "certificate", OfToken: "token",
+	OfBalancer: "balancer", OfSilentBalancer: "silent_balancer", OfLostBalancers: "silent_balancer",
+	OfHost: "host", OfMissingHost: "host", OfLostHosts: "lost_hosts",
+}
+
+// Kinds returns all of them.
+func Kinds() []Kind { return slices.Sorted(maps.Keys(kindLabels)) }
+
+// String returns the kind's name in metrics. Some kinds share one.
+func (k Kind) String() string { return kindLabels[k] }
 
 const actionLbsync = `Run "registry lbsync status" on the load balancer.`
 

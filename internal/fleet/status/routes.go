@@ -110,7 +110,7 @@ const (
 )
 
 // useOf returns the use of a service at a load balancer. In doubt it is needed.
-func (l *routeList) useOf(one *snapshot.Service, b *hoststate.Balancer) use {
+func (l *routeList) useOf(one *snapshot.Service, b *hoststate.Balancer, isVacantDefault bool) use {
 	r := l.reportOf(b)
 	if r == nil || l.isPartial || r.Error != "" || r.MoreProblems > 0 || !r.Has(b.Service) {
 		return needed
@@ -123,6 +123,8 @@ func (l *routeList) useOf(one *snapshot.Service, b *hoststate.Balancer) use {
 	hurts := (countedOutage(b) != "" || b.Traffic.Verdict == traffic.Degraded) && !b.Traffic.LeftOver
 	_, working := b.Serving()
 	switch {
+	case isVacantDefault && !isSide && len(l.leads) > 0: // The site uses only routes.
+		return unused
 	case isDirect || lead.isEssential:
 		return needed
 	case !lead.hasShare && !hurts && (r.RoutesOnly || isAbandoned):
@@ -153,7 +155,7 @@ func (s *Status) addRoutes() {
 		r := &s.Routes[i]
 		health, note := s.countedHealth(r)
 		if isStopped {
-			health, note = Outage, "no load balancer is running"
+			health, note = Outage, noBalancerRuns
 		}
 		if health.Rank() > r.Health.Rank() {
 			r.Health, r.Note, isChanged = health, note, true

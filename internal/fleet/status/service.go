@@ -43,7 +43,7 @@ func (s *Status) addService(one *snapshot.Service) {
 	for i := range one.Hosts {
 		v.Hosts[one.Hosts[i].Word()]++
 	}
-	j := serviceJudge{Service: one, now: s.snap.At, status: s}
+	j := serviceJudge{Service: one, now: s.snap.At, status: s, isVacantDefault: s.isVacantDefault(one)}
 	v.IsUnused = j.isUnused()
 	problems := append(j.problems(), j.balancerProblems()...)
 	v.Worst = worst(problems)
@@ -66,19 +66,26 @@ type serviceJudge struct {
 	*snapshot.Service
 	now    time.Time
 	status *Status
+	// isVacantDefault is the result of [Status.isVacantDefault].
+	isVacantDefault bool
 }
 
 func ofService(one *snapshot.Service, severity Health, what, action string) Problem {
 	return Problem{Severity: severity, Service: one.Prefix, Text: what, Action: action, Kind: OfService, Subject: one.Prefix}
 }
 
-func (j serviceJudge) useAt(b *hoststate.Balancer) use { return j.status.routes.useOf(j.Service, b) }
+func (j serviceJudge) useAt(b *hoststate.Balancer) use {
+	return j.status.routes.useOf(j.Service, b, j.isVacantDefault)
+}
 
 func (j serviceJudge) isUnused() bool {
 	return len(j.Balancers) > 0 && j.Count(func(b *hoststate.Balancer) bool { return j.useAt(b) == unused }) == len(j.Balancers)
 }
 
-const actionStart = "Start HAProxy or nginx on the load balancer, and check its log."
+const (
+	noBalancerRuns = "no load balancer is running"
+	actionStart    = "Start HAProxy or nginx on the load balancer, and check its log."
+)
 
 func (j serviceJudge) problems() (all []Problem) {
 	for b := range j.Reporting {
@@ -88,8 +95,10 @@ func (j serviceJudge) problems() (all []Problem) {
 		}
 	}
 	isUnused := j.isUnused()
-	if !isUnused {
-		all = slices.Concat(all, j.outages(), j.overload())
+	if isUnused {
+		all = append(all, j.unmatched()...)
+	} else {
+		all = slices.Concat(all, j.outages(), j.overload(), j.stalledDeploys())
 	}
 	return slices.Concat(all, j.hostProblems(isUnused), Differences(j.Service, j.now))
 }
@@ -97,7 +106,8 @@ func (j serviceJudge) problems() (all []Problem) {
 // outages says at which load balancers the visitors get no answers, or some of them, and why.
 func (j serviceJudge) outages() (all []Problem) {
 	if j.IsStopped() {
-		return []Problem{ofService(j.Service, Outage, "Requests to "+j.Prefix+" fail: no load balancer is running", actionStart)}
+		what := "Requests to " + j.Prefix + " fail: " + noBalancerRuns
+		return []Problem{{Severity: Outage, Service: j.Prefix, Text: what, Action: actionStart, Kind: OfBalancer}}
 	}
 	var failing groups[string, string] // the load balancers, by the reason
 	isAvoided := false
@@ -162,6 +172,8 @@ func countedOutage(b *hoststate.Balancer) string {
 func (j serviceJudge) action() string {
 	action := `Run "registry hosts %s", then fix or undrain the hosts. See docs/troubleshooting.md.`
 	switch {
+	case j.isVacantDefault && len(j.status.routes.leads) == 0 && len(j.status.snap.Services) > 1:
+		return actionRoute + " Or start hosts of " + j.Prefix + ", which gets the requests without a route."
 	case len(j.Entries) == 0:
 		return j.status.rollbackFrom(j.Names()) + `Start the hosts, and check the log of their "registry register".`
 	case j.Healthy(j.now) > 0 && j.CountVerdicts(traffic.Failing, traffic.Hanging, traffic.Degraded) > 0:

@@ -1,5 +1,5 @@
-// Package status says whether services, routes and the cluster are well. It is the only judge of that, for the commands and the page, and
-// it is pure.
+// Package status says whether services, routes and the cluster are well. It is the only judge of that, for the commands, the page and
+// the alerts, and it is pure.
 package status
 
 import (
@@ -15,6 +15,8 @@ type Status struct {
 	Health    Health     `json:"health"`
 	Nodes     []Node     `json:"nodes"`
 	Balancers []Balancer `json:"balancers"`
+	// Off are in neither of those lists.
+	Off []OffMachine `json:"off,omitempty"`
 	// Services are sorted by prefix.
 	Services []*Service `json:"services"`
 	// Routes are sorted: those with problems first, then splits.
@@ -25,6 +27,7 @@ type Status struct {
 	Denied []string `json:"denied,omitempty"`
 
 	snap     *snapshot.Snapshot
+	joined   enroll.Inventory
 	routes   *routeList
 	sides    map[string]*side // by the names of services in lbsync.yaml
 	previous map[route.Name]route.Target
@@ -33,10 +36,8 @@ type Status struct {
 
 // A Cluster is what a caller knows besides the keys. Each part may be empty.
 type Cluster struct {
+	enroll.Inventory
 	Nodes []Node
-	// Machines and Tokens are those of a cluster with a CA.
-	Machines []enroll.MachineState
-	Tokens   []enroll.Token
 	// Previous has the targets that some routes had before their present ones.
 	Previous map[route.Name]route.Target
 }
@@ -54,7 +55,7 @@ func (j *Judge) Status(snap *snapshot.Snapshot, c Cluster) *Status {
 	}
 	s := &Status{
 		Nodes: c.Nodes, Balancers: []Balancer{}, Services: []*Service{}, Problems: []Problem{}, Denied: snap.Denied,
-		snap: snap, routes: j.routes, previous: c.Previous, listed: map[string]int{},
+		snap: snap, joined: c.Inventory, routes: j.routes, previous: c.Previous, listed: map[string]int{},
 	}
 	s.addNodes()
 	for _, b := range snap.Balancers {
@@ -66,6 +67,10 @@ func (j *Judge) Status(snap *snapshot.Snapshot, c Cluster) *Status {
 	}
 	s.addRoutes()
 	s.addJoined(c.Machines, c.Tokens)
+	s.addOffNodes()
+	s.addOffBalancers()
+	s.addUnfollowed()
+	s.addDeadEnd()
 	s.addBlindSpots()
 	slices.SortStableFunc(s.Problems, func(a, b Problem) int { return b.Severity.Rank() - a.Severity.Rank() })
 	if s.Health = worst(s.Problems); s.Health == NoBalancer { // That is only a notice.

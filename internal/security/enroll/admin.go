@@ -116,6 +116,8 @@ type MachineState struct {
 	Machine
 	// State is "online", "offline" or "revoked".
 	State string `json:"state"`
+	// IsLockedOut is true for an offline machine that runs, and is refused because its certificate has expired.
+	IsLockedOut bool `json:"locked_out,omitempty"`
 }
 
 // The states of a machine.
@@ -127,20 +129,14 @@ const (
 
 // Machines returns all machines, by role and name.
 func (a Admin) Machines(ctx context.Context) ([]MachineState, error) {
-	machines, err1 := list[Machine](ctx, a, machinesDir)
-	online, err2 := a.names(ctx, onlineDir)
-	revoked, err3 := a.names(ctx, revokedDir)
-	all := []MachineState{}
-	for _, m := range machines {
-		state := MachineState{m, Offline}
-		if revoked[m.ID] {
-			state.State = Revoked
-		} else if online[m.ID] {
-			state.State = Online
-		}
-		all = append(all, state)
+	machines, err := list[Machine](ctx, a, machinesDir)
+	if err != nil {
+		return nil, err
 	}
-	return all, cmp.Or(err1, err2, err3)
+	online, err1 := a.names(ctx, onlineDir)
+	revoked, err2 := a.names(ctx, revokedDir)
+	expired, err3 := a.names(ctx, expiredDir)
+	return machineMarks{online, revoked, expired}.states(machines), cmp.Or(err1, err2, err3)
 }
 
 // HostAt returns the name of the one online host that has an address on any of its interfaces, or nothing.

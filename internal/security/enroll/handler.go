@@ -67,6 +67,9 @@ func (s *Service) serve(r *http.Request, from netip.Addr) (*Answer, error) {
 func (s *Service) serveCheckIn(r *http.Request, from netip.Addr) (*Answer, error) {
 	cert, err := tlsfiles.ClientCertificate(r)
 	if cert == nil {
+		if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
+			_ = s.noteLockout(r.TLS.PeerCertificates[0], from, time.Now()) // The machine retries within seconds.
+		}
 		return nil, refuse(CodeCertificate, `%v; run "registry join" with a new token`, err)
 	}
 	var req checkInRequest

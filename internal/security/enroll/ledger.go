@@ -82,6 +82,9 @@ func (l ledger) ensure(key registry.Key, value string) error {
 
 // remove deletes a key if it exists.
 func (l ledger) remove(key registry.Key) error {
+	if _, exists := l.value(key); !exists { // A failed operation would show in the metrics.
+		return nil
+	}
 	_, err := l.store.Delete(key, registry.DeleteOptions{})
 	if refused, ok := errors.AsType[*registry.Error](err); ok && refused.Code == registry.CodeKeyNotFound {
 		return nil
@@ -153,7 +156,9 @@ func (l ledger) isOnline(id string) bool {
 	return online
 }
 
-func (l ledger) setOnline(id string) error { return l.put(onlineDir.Child(id), "", onlineTTL) }
+func (l ledger) setOnline(id string) error {
+	return errors.Join(l.put(onlineDir.Child(id), "", onlineTTL), l.remove(expiredDir.Child(id)))
+}
 
 // machines returns those whose key's name begins with a prefix.
 func (l ledger) machines(prefix string) []Machine { return readAll[Machine](l, machinesDir, prefix) }

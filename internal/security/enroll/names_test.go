@@ -74,6 +74,8 @@ func TestDefaultService(t *testing.T) {
 func TestRevokeAfterRestore(t *testing.T) {
 	lost := newTestNode(t, newCA())
 	restored := newTestNode(t, lost.opts.CA)
+	restored.opts.DataDir = t.TempDir()
+	must("", errors.Join(MarkRestored(restored.opts.DataDir), restored.publishRestore()))
 	restored.joins(request(restored.token(pki.Host, false, "web"), "replaced", "web"))
 	for name, arg := range map[string]string{"a": "host/a", "b": "b", "replaced": "replaced"} {
 		cert := lost.joins(request(lost.token(pki.Host, false, "web"), name, "web"))
@@ -86,6 +88,18 @@ func TestRevokeAfterRestore(t *testing.T) {
 		}
 		if err := restored.CheckRevoked(identity(next)); err != nil {
 			t.Errorf("the next machine with that name: %v", err)
+		}
+	}
+}
+
+// Without a restore, an unknown name is a typo, unless it has entries.
+func TestRevokeUnknownName(t *testing.T) {
+	n := newTestNode(t, newCA())
+	must("", n.ledger.put(EntryKey("web", "a"), "10.0.0.9:80", time.Minute))
+	must("", n.ledger.put(restoredKey, stamp(time.Now().Add(-time.Hour)), 0))
+	for name, isUnknown := range map[string]bool{"host/typo": true, "node/a": true, "balancer/a": true, "host/a": false} {
+		if _, err := n.admin.RevokeMachine(t.Context(), name); errors.Is(err, ErrNotFound) != isUnknown {
+			t.Errorf("revoke %s: %v", name, err)
 		}
 	}
 }

@@ -29,6 +29,8 @@ const (
 	usedDir      = Dir + "/used"      // by the ID of a single-use token: the name of the key of the machine that used it
 	machinesDir  = Dir + "/machines"  // a [Machine] by role, name and ID
 	onlineDir    = Dir + "/online"    // a lease by the ID of a machine
+	expiredDir   = Dir + "/expired"   // a lease by the ID of a machine that shows an expired certificate
+	restoredKey  = Dir + "/restored"  // until when a restore may have lost records
 	revokedDir   = Dir + "/revoked"   // a revocation by the ID of a machine, or by its role and name
 	addressesDir = Dir + "/addresses" // by the name of a node: those in its certificate
 )
@@ -49,6 +51,8 @@ type Machine struct {
 	Expires time.Time `json:"expires"` // of its latest certificate
 	// Overdue is when the certificate that it uses should long have been renewed; zero for unknown.
 	Overdue time.Time `json:"overdue,omitzero"`
+	// IsForgotten is true for a node that an operator has removed from the members.
+	IsForgotten bool `json:"forgotten,omitempty"`
 	// Sources are the addresses that nodes have seen a host at, while it has them.
 	Sources []netip.Addr `json:"sources,omitempty"`
 	// Interfaces are the addresses of a host at its latest check-in, by its own account. They give it no rights.

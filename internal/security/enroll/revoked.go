@@ -21,8 +21,8 @@ import (
 // RevokeMachine revokes all machines with a name, or with ROLE/NAME, and returns them. It refuses a node that runs: that has the CA key
 // and the gossip key, so it would lose nothing but its own administrator's access.
 //
-// It also revokes those that the cluster has no record of. If there is no other, the result for ROLE/NAME has no ID. A plain name is an error
-// then, since it is more often misspelled than lost.
+// It also revokes those that the cluster has no record of. If there is no other, that is an error, since a name is more often misspelled
+// than lost. Only for ROLE/NAME, and with a sign that the record is lost, is the result a machine without an ID.
 func (a Admin) RevokeMachine(ctx context.Context, name string) ([]MachineState, error) {
 	roles := []pki.Role{pki.Node, pki.Host, pki.Balancer}
 	if role, rest, ok := strings.Cut(name, "/"); ok && pki.Role(role).IsMachine() {
@@ -57,7 +57,23 @@ func (a Admin) RevokeMachine(ctx context.Context, name string) ([]MachineState, 
 	if len(found) == 0 {
 		return nil, fmt.Errorf(`%w. If a restore has lost its record, it is locked out now; for a host, also revoke host/%s to end its traffic`, unknown, name)
 	}
+	if exists, err := a.mayExist(ctx, found[0].Machine); !exists {
+		return nil, cmp.Or(err, unknown)
+	}
 	return found, a.takeOutOfService(ctx, found)
+}
+
+// mayExist reports whether a machine has a record or entries, or a restore may have lost both.
+func (a Admin) mayExist(ctx context.Context, m Machine) (bool, error) {
+	if m.ID != "" {
+		return true, nil
+	}
+	if m.Role == pki.Host {
+		if entries, err := a.entriesOf(ctx, m); len(entries) > 0 || err != nil {
+			return len(entries) > 0, err
+		}
+	}
+	return a.mayLackRecords(ctx)
 }
 
 // checkStopped returns an error if one of the machines is a node that runs.

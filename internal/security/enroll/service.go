@@ -43,7 +43,11 @@ type Options struct {
 	Cluster func() (*Cluster, error)
 	// Audit gets each join.
 	Audit func(httpapi.Change)
-	Log   *slog.Logger
+	// BalancerLockedOut is called each time a load balancer shows an expired certificate. It may be nil.
+	BalancerLockedOut func(name string) error
+	// DataDir is the node's data directory; empty for none.
+	DataDir string
+	Log     *slog.Logger
 }
 
 // A Service is a node's part: it issues certificates, and knows which credentials are valid. A nil one can only run.
@@ -143,6 +147,7 @@ const notReadyInterval = 200 * time.Millisecond
 // maintain is the check-in of the node itself. It returns the time until the next one.
 func (s *Service) maintain(now time.Time) (time.Duration, error) {
 	cert, err := s.renewOwn(now)
+	err = errors.Join(err, s.publishRestore())
 	if s.opts.Ready() != nil {
 		return notReadyInterval, err
 	}
@@ -207,7 +212,8 @@ func (s *Service) record(cert, used *x509.Certificate, from netip.Addr, now time
 	if used.NotAfter.Before(m.Expires) { // The machine has failed to save the previous renewal.
 		overdue = overdueAt(used)
 	}
-	if m.noteSource(from) || !m.Expires.Equal(cert.NotAfter) || !m.Overdue.Equal(overdue) {
+	if m.noteSource(from) || !m.Expires.Equal(cert.NotAfter) || !m.Overdue.Equal(overdue) || m.IsForgotten {
+		m.IsForgotten = false
 		m.Identity, m.Expires, m.Overdue = id, cert.NotAfter, overdue
 		if from.IsValid() {
 			m.Address = from.String()

@@ -20,7 +20,7 @@ func (s *Service) sweep(now time.Time) error {
 	holders := map[string][]Machine{}
 	for _, m := range s.ledger.machines("") {
 		switch name := machinePrefix(m.Role, m.Name); {
-		case now.After(m.Expires):
+		case now.After(m.Expires) && !s.ledger.isLockedOut(m.ID):
 			errs = append(errs, s.ledger.remove(machineKey(m.Identity)))
 		case m.Role != pki.Node && s.ledger.isOnline(m.ID) && s.ledger.checkRevoked(m.Identity) == nil: // Gossip settles the names of nodes.
 			holders[name] = append(holders[name], m)

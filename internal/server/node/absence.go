@@ -23,6 +23,7 @@ type reporter struct {
 	member   string       // its id
 	prefixes []string
 	ended    bool
+	stopped  bool
 }
 
 // noteAbsences writes into the registry which load balancers that are no members stop to report, until ctx ends, so that waits and the page
@@ -46,6 +47,9 @@ func (n *Node) noteAbsences(ctx context.Context) {
 			}
 		}
 		before = now
+		if n.synced() == nil {
+			n.noteShutdowns(decoded, time.Now())
+		}
 	}
 }
 
@@ -70,7 +74,7 @@ func reporterOf(text string) *reporter {
 		return nil
 	}
 	a := reports.Absence{Name: report.Name, Config: report.Config}
-	return &reporter{a, registry.Key(a.Key(config.DefaultReport)), report.Member, []string{report.Prefix}, report.Ended}
+	return &reporter{a, registry.Key(a.Key(config.DefaultReport)), report.Member, []string{report.Prefix}, report.Ended, report.Stopped}
 }
 
 // isMissed reports whether nothing else would tell of a load balancer without reports. A member does, unless its enrolment was refused.

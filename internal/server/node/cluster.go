@@ -60,7 +60,6 @@ func (c *cluster) run(ctx context.Context, stop func()) error {
 func (c *cluster) serve(o *httpapi.Options) {
 	o.PeerURLs = []string{"http://" + c.gossip.Addr()}
 	o.Members = c.others
-	o.Forget = c.gossip.Forget
 	o.Refuse = c.gossip.Ready
 	o.Ready = append(o.Ready, httpapi.Check{Name: "sync", Fail: c.gossip.Ready}, httpapi.Check{Name: "clock", Fail: c.clock})
 }

@@ -57,6 +57,7 @@ func (n *Node) openEnroll() error {
 	o := enroll.Options{
 		CA: ca, Lifetime: n.cfg.CertLifetime, Cert: n.cfg.TLS.Cert, Hosts: hostsOf(n.cfg.Advertise), Store: n.store, Log: n.log,
 		Ready: n.readyToEnroll, Members: n.enrollMembers, Cluster: n.cfg.sharedByNodes, Audit: n.addToAudit,
+		BalancerLockedOut: n.enrollLockedOut, DataDir: n.cfg.DataDir,
 	}
 	n.enroll = enroll.NewService(o)
 	n.access.Trust(n.enroll)
@@ -112,4 +113,15 @@ func (n *Node) withEnroll(api http.Handler, instrument func(route string, next h
 			api.ServeHTTP(w, r)
 		}
 	})
+}
+
+// forgetNode removes a missing node from the members, and from those that the status expects.
+func (n *Node) forgetNode(name string) bool {
+	isForgotten := n.cluster.gossip.Forget(name)
+	if isForgotten && n.enroll != nil {
+		if err := n.enroll.ForgetNode(name); err != nil {
+			n.log.Warn("failed to record that a node is forgotten; the status lists it as off", "name", name, "error", err)
+		}
+	}
+	return isForgotten
 }

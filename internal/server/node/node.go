@@ -26,6 +26,7 @@ import (
 	"rollcall/internal/server/audit"
 	"rollcall/internal/server/fastpath"
 	"rollcall/internal/server/page"
+	"rollcall/internal/server/problems"
 	"rollcall/internal/server/why"
 	"rollcall/lbsync/config"
 	"rollcall/metrics"
@@ -58,6 +59,7 @@ type Node struct {
 	ready        []httpapi.Check // of /readyz
 	refused      atomic.Uint64   // requests without a valid certificate, where there are no rules
 	hosts        *hosts
+	view         *view
 	clientLimits *httpapi.ClientLimits
 }
 
@@ -184,6 +186,7 @@ func (n *Node) newHandler(version string) (http.Handler, error) {
 		}
 	}
 	n.openHosts()
+	n.view = newView(n)
 	alive := httpapi.Check{Name: "store", Fail: func() error {
 		n.store.Index() // hangs, and so fails the probe, if the mutex is stuck
 		return nil
@@ -211,10 +214,11 @@ func (n *Node) newHandler(version string) (http.Handler, error) {
 	n.restrict(&options)
 	if n.cluster != nil {
 		n.cluster.serve(&options)
+		options.Forget = n.forgetNode
 	}
 	n.ready = options.Ready
 	var api http.Handler
-	options.Page = n.newPage(version, options.Members, func(w http.ResponseWriter, r *http.Request) { api.ServeHTTP(w, r) })
+	options.Page = n.newPage(version, func(w http.ResponseWriter, r *http.Request) { api.ServeHTTP(w, r) })
 	api = n.describeAccess(httpapi.New(n.store, options))
 	if n.cluster != nil {
 		api = n.cluster.contact.announce(api)
@@ -222,11 +226,11 @@ func (n *Node) newHandler(version string) (http.Handler, error) {
 	return n.protect(httpapi.KeepLocal(n.listener, hostsOf(n.cfg.Advertise), n.withEnroll(api, instrument))), nil
 }
 
-func (n *Node) newPage(version string, members func() []httpapi.Member, api http.HandlerFunc) http.Handler {
+func (n *Node) newPage(version string, api http.HandlerFunc) http.Handler {
 	elsewhere := func() []string { return n.elsewhere.get(n.store, pageSearchPeriod) }
 	return page.New(page.Options{
-		Name: n.cfg.Name, URLs: n.cfg.Advertise, Members: members, Store: n.store, API: api, Reports: config.DefaultReport, Secret: n.secret, Ready: n.synced,
-		Version: version, Elsewhere: elsewhere,
+		Name: n.cfg.Name, Store: n.store, API: api, Reports: config.DefaultReport, Secret: n.secret, Ready: n.synced,
+		Version: version, Elsewhere: elsewhere, Cluster: n.view.cluster,
 		Notes:  func(key registry.Key) []client.Note { return why.Notes(n.store, &n.clients, elsewhere(), key) },
 		Writer: func(key registry.Key) string { return n.clients.Writer(n.store, key) },
 	})
@@ -234,8 +238,12 @@ func (n *Node) newPage(version string, members func() []httpapi.Member, api http
 
 // metrics serves the figures of the collectors and those that have names of keys. Clients without a credential do not see the names.
 func (n *Node) metrics(version string, collectors []prometheus.Collector) http.Handler {
+	verdict := problems.New(problems.Options{
+		Store: n.store, Cluster: n.view.cluster, Secret: n.secret, Ready: n.synced, Log: n.log,
+		Elsewhere: func() []string { return n.elsewhere.get(n.store, pageSearchPeriod) },
+	})
 	of := func(keys bool, stats func() registry.Stats) http.Handler {
-		all := append(slices.Clone(collectors), metrics.NewRegistryCollector(stats))
+		all := append(slices.Clone(collectors), metrics.NewRegistryCollector(stats), verdict.Collector(keys))
 		switch {
 		case n.lbsync != nil:
 			all = append(all, n.lbsync.Collectors(keys)...)

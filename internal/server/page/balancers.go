@@ -12,6 +12,7 @@ import (
 	"rollcall/internal/fleet/maintenance"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/status"
+	"rollcall/internal/security/pki"
 	"rollcall/lbsync/reports"
 	"rollcall/registry"
 	"rollcall/registry/client"
@@ -34,6 +35,10 @@ func (p *Page) balancerTable(l *look) table {
 		}
 		t.rows = append(t.rows, newElement("balancer", idOf("balancer "+b.Name+" "+b.Config+" "+b.ID), row))
 	}
+	for _, name := range l.status.OffNames(pki.Balancer) {
+		states[status.StateOff]++
+		t.rows = append(t.rows, newElement("balancer", idOf("balancer off "+name), balancerRow{Name: name, State: status.StateOff}))
+	}
 	t.caption = newElement("caption", "balancersc", caption{Name: "Load balancers", About: text.Counts(states, status.BalancerReporting)})
 	return t
 }
@@ -41,7 +46,7 @@ func (p *Page) balancerTable(l *look) table {
 // silentSince returns when a silent load balancer has reported last; zero if it reports, or if the node does not remember.
 func (p *Page) silentSince(b snapshot.Balancer) time.Time {
 	switch {
-	case !b.Silent:
+	case !b.Silent || len(b.Keys) == 0:
 		return time.Time{}
 	case !b.Since.IsZero():
 		return b.Since
@@ -61,7 +66,7 @@ func (p *Page) silentSince(b snapshot.Balancer) time.Time {
 // showSilence says what is known of a load balancer that does not report.
 func (p *Page) showSilence(w http.ResponseWriter, r *http.Request) {
 	for _, b := range p.look().status.Balancers {
-		if b.Silent && b.Keys[0] == r.FormValue("key") {
+		if b.State == status.BalancerSilent && b.Keys[0] == r.FormValue("key") {
 			p.answerPlain(w, r, http.StatusOK, "Load balancer "+b.String()+" does not report", execute("balancer-page", b))
 			return
 		}

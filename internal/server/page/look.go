@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"rollcall/internal/fleet/hoststate"
@@ -58,7 +57,7 @@ func (p *Page) newLook(now time.Time) *look {
 	if notReady == nil {
 		l.snap, _ = p.source().Read(context.Background()) // A store never fails.
 	}
-	l.status = p.judge.Status(l.snap, status.Cluster{Nodes: p.nodes(notReady)})
+	l.status = p.judge.Status(l.snap, p.cluster(notReady))
 	l.summary = newSummary(l.status, notReady != nil)
 	l.services = slices.SortedStableFunc(slices.Values(l.status.Services), func(a, b *status.Service) int { return urgencyOf(b) - urgencyOf(a) })
 	l.balancers, l.nodes = p.balancerTable(l), p.nodeTable(l)
@@ -73,19 +72,15 @@ func (p *Page) source() snapshot.Source {
 	return src
 }
 
-// nodes returns this one and those that it knows, sorted by name.
-func (p *Page) nodes(notReady error) []status.Node {
-	all := []status.Node{{Name: p.opts.Name, URLs: p.opts.URLs}}
+func (p *Page) cluster(notReady error) status.Cluster {
+	if p.opts.Cluster != nil {
+		return p.opts.Cluster()
+	}
+	own := status.Node{Name: p.opts.Name}
 	if notReady != nil {
-		all[0].Readiness.Failures = []string{notReady.Error()}
+		own.Readiness.Failures = []string{notReady.Error()}
 	}
-	if p.opts.Members != nil {
-		for _, m := range p.opts.Members() {
-			all = append(all, status.Node{Name: m.Name, URLs: m.ClientURLs, MissingSince: m.MissingSince})
-		}
-	}
-	slices.SortFunc(all, func(a, b status.Node) int { return strings.Compare(a.Name, b.Name) })
-	return all
+	return status.Cluster{Nodes: []status.Node{own}}
 }
 
 // urgencyOf orders services; a greater one comes first. It is positive for one with a problem.

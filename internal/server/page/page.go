@@ -17,18 +17,16 @@ import (
 	"rollcall/internal/server/direct"
 	"rollcall/registry"
 	"rollcall/registry/client"
-	"rollcall/registry/httpapi"
 )
 
 // Options configure a [Page].
 type Options struct {
-	// Name is that of the node, URLs are where clients reach it.
+	// Name is the name of the node.
 	Name string
-	URLs []string
 	// Version is the program's version.
 	Version string
-	// Members returns the other nodes. Nil if there are none.
-	Members func() []httpapi.Member
+	// Cluster returns the nodes and the machines that have joined. Without it, the page knows only its own node.
+	Cluster func() status.Cluster
 	// Store has what the page shows.
 	Store *registry.Store
 	// API is the node's keys API. Through it viewers change hosts.

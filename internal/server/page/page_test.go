@@ -17,6 +17,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"rollcall/internal/fleet/status"
 	"rollcall/internal/fleet/traffic"
 	"rollcall/internal/server/page"
 	"rollcall/internal/test/testenv"
@@ -79,9 +80,13 @@ func TestPage(t *testing.T) {
 	t.Parallel()
 	store := registry.New(registry.Options{})
 	p := page.New(page.Options{
-		Name: "n2", URLs: []string{"http://10.0.0.2:4001"}, Store: store, Reports: "/_lbsync", Secret: []registry.Key{"/creds"}, Ready: func() error { return nil },
-		Members: func() []httpapi.Member {
-			return []httpapi.Member{{Name: "n3", ClientURLs: []string{"http://10.0.0.3:4001"}}, {Name: "n1", MissingSince: time.Now()}}
+		Name: "n2", Store: store, Reports: "/_lbsync", Secret: []registry.Key{"/creds"}, Ready: func() error { return nil },
+		Cluster: func() status.Cluster {
+			return status.Cluster{Nodes: []status.Node{
+				{Name: "n1", MissingSince: time.Now()},
+				{Name: "n2", URLs: []string{"http://10.0.0.2:4001"}},
+				{Name: "n3", URLs: []string{"http://10.0.0.3:4001"}},
+			}}
 		},
 	})
 	set(t, store, "/frontends/fe1", "10.0.1.1:8080", 30*time.Second)
@@ -296,7 +301,7 @@ func TestNestedService(t *testing.T) {
 	t.Parallel()
 	store := registry.New(registry.Options{})
 	p := page.New(page.Options{
-		Name: "n1", Store: store, Reports: "/_lbsync", Ready: func() error { return nil }, Members: func() []httpapi.Member { return nil },
+		Name: "n1", Store: store, Reports: "/_lbsync", Ready: func() error { return nil },
 	})
 	set(t, store, "/services/gateway", "10.0.0.1", 0)
 	set(t, store, "/services/web/fe1", "10.0.1.1:8080", 0)
@@ -310,7 +315,7 @@ func TestNestedService(t *testing.T) {
 func TestOldDrainsHideNoHost(t *testing.T) {
 	t.Parallel()
 	store := registry.New(registry.Options{})
-	p := page.New(page.Options{Store: store, Reports: "/_lbsync", Ready: func() error { return nil }, Members: func() []httpapi.Member { return nil }})
+	p := page.New(page.Options{Store: store, Reports: "/_lbsync", Ready: func() error { return nil }})
 	for i := range 1100 {
 		set(t, store, fmt.Sprintf("/_drain/api/i-%04d", i), `{"at":"2020-01-01T00:00:00Z"}`, 0)
 	}

@@ -13,6 +13,7 @@ import (
 	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/status"
+	"rollcall/internal/security/pki"
 )
 
 //go:embed *.html
@@ -163,6 +164,10 @@ func (p *Page) nodeTable(l *look) table {
 			row.Health += " (this node)"
 		}
 		t.rows = append(t.rows, newElement("node", idOf("node "+n.Name), row))
+	}
+	for _, name := range l.status.OffNames(pki.Node) {
+		states[status.StateOff]++
+		t.rows = append(t.rows, newElement("node", idOf("node "+name), nodeRow{Name: name, Health: status.StateOff}))
 	}
 	t.caption = newElement("caption", "nodesc", caption{Name: "Nodes", About: text.Counts(states, "up")})
 	return t

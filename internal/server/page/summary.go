@@ -61,13 +61,13 @@ func newProblem(of status.Problem) problem {
 	switch of.Kind {
 	case status.OfSilentBalancer:
 		p.Link, p.Absence = "ui/balancer?key="+subject, of.Subject
-	case status.OfBalancer:
+	case status.OfBalancer, status.OfLostBalancers:
 		p.Link = "#balancersc"
 	case status.OfService:
 		p.Link = "ui?q=" + subject + "%2F#" + idOf(of.Subject) + "c"
 	case status.OfHost:
 		p.Link = "ui/host?key=" + subject
-	case status.OfMissingHost:
+	case status.OfMissingHost, status.OfLostHosts:
 		p.Link, p.Absence = "ui/host?key="+subject, of.Service
 	case status.OfRoute:
 		p.Link = "ui?q=" + subject + "#routesc"

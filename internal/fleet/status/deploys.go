@@ -1,0 +1,43 @@
+package status
+
+import (
+	"fmt"
+	"time"
+
+	"rollcall/internal/base/text"
+	"rollcall/internal/fleet/hoststate"
+	"rollcall/lbsync/drain"
+)
+
+// stalledDeploys names the registered hosts that a deploy has drained, and has not put back in time.
+func (j serviceJudge) stalledDeploys() (all []Problem) {
+	var stalled groups[string, *hoststate.Summary] // by the drain's reason
+	for i := range j.Hosts {
+		h := &j.Hosts[i]
+		if _, isRegistered := j.Entries[h.Name]; !isRegistered || !h.IsDrained {
+			continue
+		}
+		if mark, _ := j.Marks.Of(j.Key(h.Name), h.Machine, j.now); isOverdue(mark, j.now) {
+			stalled.add(mark.Reason, h)
+		}
+	}
+	for reason, hosts := range stalled.all {
+		args := text.ShellWord(j.Key(hosts[0].Name))
+		if _, isOwn := j.Marks.Find(j.Key(hosts[0].Name), j.now); !isOwn {
+			args = text.ShellWord(hosts[0].Machine)
+		}
+		if reason != "" {
+			args += " --reason " + text.ShellWord(reason)
+		}
+		p := j.ofHosts(hosts, fmt.Sprintf(`Finish the deploy and run "registry undrain %s". To keep it out, run "registry drain %[1]s".`, args))
+		p.Text += ": still drained by a deploy that has outlasted its --wait"
+		all = append(all, p)
+	}
+	return all
+}
+
+// isOverdue reports whether the time that a deploy has claimed with --min-healthy and --wait is over. A drain that ends by itself needs
+// nobody.
+func isOverdue(m drain.Mark, now time.Time) bool {
+	return m.IsOrder() && m.Until.IsZero() && !m.Turn.IsZero() && now.After(m.Turn)
+}

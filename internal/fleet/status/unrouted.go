@@ -1,0 +1,46 @@
+package status
+
+import (
+	"path"
+	"slices"
+
+	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/security/enroll"
+	"rollcall/internal/security/pki"
+	"rollcall/lbsync/config"
+)
+
+const actionRoute = `Add a route with "registry route set NAME SERVICE".`
+
+// isVacantDefault reports whether a service is only where a joined load balancer sends the requests that match no route, and has never
+// had a host.
+func (s *Status) isVacantDefault(one *snapshot.Service) bool {
+	name := s.joined.DefaultService
+	if name == "" || one.Prefix != path.Join(config.ServicesDir, name) || len(one.Hosts) > 0 || s.snap.HadHosts(one.Prefix) {
+		return false
+	}
+	return !slices.ContainsFunc(s.joined.Machines, func(m enroll.MachineState) bool {
+		return m.Role == pki.Host && slices.Contains(m.Services, name)
+	})
+}
+
+// unmatched says that requests for other names than the routes' fail. That is no outage: every public address gets some from scanners.
+func (j serviceJudge) unmatched() []Problem {
+	if !j.isVacantDefault || j.CountVerdicts(traffic.Failing) == 0 {
+		return nil
+	}
+	what := "Requests that match no route fail: they go to " + j.Prefix + ", which has never had a host"
+	return []Problem{ofService(j.Service, Degraded, what, actionRoute+" If they are unwanted, remove default_backend from frontend.cfg.")}
+}
+
+// addDeadEnd adds that hosts are ready, and no request can reach any, as after the last route was removed. What the readers of a feed do
+// is not known.
+func (s *Status) addDeadEnd() {
+	hasFeed := slices.ContainsFunc(s.routes.reports, func(r route.Report) bool { return r.Kind == route.KindFeed })
+	isPartial := s.snap.Hidden != "" || s.snap.HasSecrets
+	if s.ServesNothing() && s.hasHosts() && !hasFeed && !isPartial && worst(s.Problems) != Outage {
+		s.add(Problem{Severity: Outage, Kind: OfRoute, Text: "All requests fail: no route or rule leads to any service", Action: actionRoute})
+	}
+}

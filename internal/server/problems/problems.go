@@ -1,0 +1,154 @@
+// Package problems exports the verdict of package status as metrics, so that alerts need no judgment of their own.
+package problems
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"rollcall/internal/base/memo"
+	"rollcall/internal/base/text"
+	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/fleet/status"
+	"rollcall/internal/security/pki"
+	"rollcall/lbsync/config"
+	"rollcall/registry"
+)
+
+const (
+	// maxNamed is how many series name a service. The worst problems get them.
+	maxNamed = 20
+	// maxWait is how long a scrape waits for a new verdict before it takes the previous one.
+	maxWait = time.Second
+)
+
+var (
+	problemsDesc = prometheus.NewDesc("rollcall_problems", `Problems that "registry status" lists.`,
+		[]string{"severity", "kind", "service"}, nil)
+	balancersDesc = prometheus.NewDesc("rollcall_balancers", `Load balancers that "registry status" lists.`, []string{"state"}, nil)
+
+	severities = []status.Health{status.Outage, status.Unknown, status.Degraded}
+	states     = []string{status.BalancerReporting, status.BalancerSilent, status.BalancerStopped, status.BalancerWaiting, status.StateOff}
+)
+
+// Options configure an [Exporter].
+type Options struct {
+	Store *registry.Store
+	// Elsewhere returns the directories of reports besides the default.
+	Elsewhere func() []string
+	// Cluster returns what the node knows besides the keys.
+	Cluster func() status.Cluster
+	// Secret are directories whose services are judged, and never named.
+	Secret []registry.Key
+	// Ready returns why the store does not have the state of the other nodes. Until it has, there is no verdict.
+	Ready func() error
+	Log   *slog.Logger
+}
+
+// An Exporter judges a node's store when the node is scraped.
+type Exporter struct {
+	opts   Options
+	store  *snapshot.Store
+	judge  status.Judge
+	latest *memo.Value[*tally]
+}
+
+// New returns an exporter.
+func New(o Options) *Exporter {
+	e := &Exporter{opts: o, store: snapshot.NewStore(o.Store, nil)}
+	e.latest = memo.New(e.count, maxWait)
+	return e
+}
+
+// A tally is what the metrics need of a verdict.
+type tally struct {
+	problems  map[series]int
+	balancers map[string]int
+}
+
+type series struct {
+	severity status.Health
+	kind     status.Kind
+	service  string
+}
+
+// count returns nil if the judge panics. All nodes have the same keys, so a scrape would otherwise end them all.
+func (e *Exporter) count() *tally {
+	defer func() {
+		if cause := recover(); cause != nil {
+			e.opts.Log.Error("failed to compute the status for the metrics", "panic", cause)
+		}
+	}()
+	src := snapshot.Source{Store: e.store, Reports: config.DefaultReport, Elsewhere: e.opts.Elsewhere()}
+	snap, _ := src.Read(context.Background()) // A store never fails.
+	verdict := e.judge.Status(snap, e.opts.Cluster())
+
+	t := &tally{problems: map[series]int{}, balancers: map[string]int{status.StateOff: len(verdict.OffNames(pki.Balancer))}}
+	for _, b := range verdict.Balancers {
+		t.balancers[b.State]++
+	}
+	for _, p := range verdict.Problems {
+		s := series{p.Severity, p.Kind, e.serviceOf(p)}
+		if t.problems[s] == 0 && len(t.problems) >= maxNamed {
+			s.service = ""
+		}
+		if slices.Contains(severities, p.Severity) {
+			t.problems[s]++
+		}
+	}
+	return t
+}
+
+// serviceOf returns the label of a problem. The fault of a load balancer has none, however many services it hits.
+func (e *Exporter) serviceOf(p status.Problem) string {
+	isSecret := slices.ContainsFunc(e.opts.Secret, func(dir registry.Key) bool { return snapshot.IsAtOrBelow(p.Service, string(dir)) })
+	if isSecret || p.Kind == status.OfBalancer {
+		return ""
+	}
+	return text.Printable(p.Service)
+}
+
+// Collector returns the metrics, with or without the names of services.
+func (e *Exporter) Collector(withNames bool) prometheus.Collector { return collector{e, withNames} }
+
+type collector struct {
+	*Exporter
+	withNames bool
+}
+
+func (collector) Describe(to chan<- *prometheus.Desc) {
+	to <- problemsDesc
+	to <- balancersDesc
+}
+
+// Collect has a series for every severity and kind, so that a rule can tell whether all nodes agree.
+func (c collector) Collect(to chan<- prometheus.Metric) {
+	if c.opts.Ready() != nil {
+		return
+	}
+	t := c.latest.Get()
+	if t == nil {
+		return
+	}
+	counts := map[[3]string]int{}
+	for _, severity := range severities {
+		for _, kind := range status.Kinds() {
+			counts[[3]string{string(severity), kind.String()}] = 0
+		}
+	}
+	for s, n := range t.problems {
+		if !c.withNames {
+			s.service = ""
+		}
+		counts[[3]string{string(s.severity), s.kind.String(), s.service}] += n
+	}
+	for labels, n := range counts {
+		to <- prometheus.MustNewConstMetric(problemsDesc, prometheus.GaugeValue, float64(n), labels[:]...)
+	}
+	for _, state := range states {
+		to <- prometheus.MustNewConstMetric(balancersDesc, prometheus.GaugeValue, float64(t.balancers[state]), state)
+	}
+}
