@@ -201,6 +201,10 @@ var healthy = map[string]string{
 	`rollcall_renewals_pending{job="rollcall",instance="a"}`:                                                                       "0 2 0 3 0 0x175",
 	`rollcall_https_certificate_start_timestamp_seconds{name="a.test",job="rollcall-lbsync",instance="lb"}`:                        "0x140",
 	`rollcall_https_certificate_expiry_timestamp_seconds{name="a.test",job="rollcall-lbsync",instance="lb"}`:                       "7776000x140",
+	`rollcall_problems{job="rollcall",instance="a",severity="outage",kind="service"}`:                                              "0x140",
+	`rollcall_problems{job="rollcall",instance="a",severity="unknown",kind="silent_balancer"}`:                                     "0x140",
+	`rollcall_problems{job="rollcall",instance="a",severity="degraded",kind="lost_hosts"}`:                                         "0x140",
+	`rollcall_problems{job="rollcall",instance="a",severity="degraded",kind="certificate"}`:                                        "0x140",
 	`rollcall_tokens_expiring{job="rollcall",instance="a"}`:                                                                        "0x140",
 	`rollcall_silent_balancers{job="rollcall",instance="a"}`:                                                                       "0x140",
 	`rollcall_leases_orphaned{job="rollcall",instance="a"}`:                                                                        "0x140",
@@ -271,6 +275,11 @@ type scenario struct {
 
 var scenarios = []scenario{
 	{"all is well", nil, 50, nil},
+	{"visitors fail", map[string]string{`severity="outage"`: "1x120"}, 2, []string{"RollcallOutage"}},
+	{"visitors fail for a moment", map[string]string{`severity="outage"`: "1 1 0x120"}, 1, nil},
+	{"a balancer stops reporting", map[string]string{`severity="unknown"`: "1x120"}, 3, []string{"RollcallBalancerDown"}},
+	{"most hosts are lost", map[string]string{`lost_hosts`: "1x120"}, 2, []string{"RollcallHostsLost"}},
+	{"a problem lasts", map[string]string{`kind="certificate"`: "1x120"}, 16, []string{"RollcallProblem"}},
 	{"a node is down", map[string]string{`up{job="rollcall",instance="b"}`: "0x120"}, 5, []string{"RollcallNodeDown"}},
 	{"one scrape is lost", map[string]string{`up{job="rollcall",instance="b"}`: "0 1x120"}, 5, nil},
 	{"all nodes are down", map[string]string{
@@ -555,7 +564,7 @@ func TestPrometheusRule(t *testing.T) {
 	}
 	down := find(t, objects(t, mustRender(t, "monitoring")), "PrometheusRule", release+"-rollcall")
 	first := list(list(down, "spec", "groups")[0], "rules")[0]
-	if got, want := at[string](first, "annotations", "runbook_url"), "https://git.example.com/rollcall/blob/main/docs/alerts.md#rollcallnodedown"; got != want {
+	if got, want := at[string](first, "annotations", "runbook_url"), "https://git.example.com/rollcall/blob/main/docs/alerts.md#rollcalloutage"; got != want {
 		t.Errorf("runbook_url %q, want %q", got, want)
 	}
 	if got := at[string](first, "labels", "team"); got != "edge" {

@@ -2,7 +2,55 @@
 # "rollcall-agent" for `registry register` and `registry hooks`; the chart replaces these with the release's names.
 # RollcallMembersMissing assumes three nodes: change the number if you use this file without the chart.
 # The runbook is docs/alerts.md.
+#
+# The first group has the verdict of `registry status`, and needs only the nodes. Five later alerts can show the same outage. Each of those
+# has two rules, so that it is critical only if the first group does not cover it, and otherwise a warning.
 groups:
+  - name: rollcall-status
+    rules:
+      - alert: RollcallOutage
+        # A route fails with its service, so it gets no second alert.
+        expr: >-
+          max by (namespace, job, service) (rollcall_problems{job="rollcall",severity="outage",kind!="route"}) > 0
+          or on (namespace, job) max by (namespace, job) (rollcall_problems{job="rollcall",severity="outage"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Visitors get errors{{ with $labels.service }} from {{ . }}{{ end }}"
+          description: "A service or route has no working host, most of its requests fail, or no load balancer runs. Run registry status."
+          runbook_url: docs/alerts.md#rollcalloutage
+      - alert: RollcallBalancerDown
+        # All nodes must agree, because one that is cut off hears no load balancer.
+        expr: >-
+          min by (namespace, job) (rollcall_problems{job="rollcall",severity="unknown",kind="silent_balancer"}) > 0
+          unless on () rollcall_problems{job="rollcall",severity="outage"} > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "A load balancer has stopped reporting"
+          description: "It is down and its visitors fail, or it runs and no longer follows changes. Run registry status."
+          runbook_url: docs/alerts.md#rollcallbalancerdown
+      - alert: RollcallHostsLost
+        expr: >-
+          max by (namespace, job, service) (rollcall_problems{job="rollcall",kind="lost_hosts"}) > 0
+          unless on (service) rollcall_problems{job="rollcall",severity="outage"} > 0
+          unless on () min(rollcall_problems{job="rollcall",severity="unknown",kind="silent_balancer"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Most hosts of {{ or $labels.service `a service` }} are lost"
+          description: "They stopped their heartbeats without notice, and the remaining hosts get all requests. Run registry status."
+          runbook_url: docs/alerts.md#rollcallhostslost
+      - alert: RollcallProblem
+        expr: >-
+          max by (namespace, job, kind, service)
+          (rollcall_problems{job="rollcall",severity!="outage",kind!~"silent_balancer|lost_hosts|token"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The status lists a {{ $labels.kind }} problem{{ with $labels.service }} in {{ . }}{{ end }}"
+          description: "It has lasted for 15 minutes. Run registry status, which says what to do."
+          runbook_url: docs/alerts.md#rollcallproblem
   - name: rollcall
     rules:
       - alert: RollcallNodeDown
@@ -130,12 +178,31 @@ groups:
           > 0.9 * max_over_time(sum by (namespace, job) (rate(rollcall_renewals_total{job="rollcall"}[2m]))[13m:30s]))
           or (max by (namespace, job) (changes(process_start_time_seconds{job="rollcall"}[10m])) > 0
           unless sum by (namespace, job) (increase(rollcall_operations_total{job="rollcall",action=~"delete|compareAnd.*",result="success"}[15m])) > 0))
+          unless on () (rollcall_problems{job="rollcall",severity="outage"} > 0
+          or rollcall_problems{job="rollcall",kind="lost_hosts"} > 0)
         for: 30s
         labels: {severity: critical}
-        annotations:
+        annotations: &EntriesDropped
           summary: "Node {{ $labels.instance }} lost more than 30% of its entries in 10 minutes"
           description: "{{ $value }} entries are left. Hosts are down or cannot reach the registry, or it has restarted without its data. lbsync keeps the hosts that still respond."
           runbook_url: docs/alerts.md#rollcallentriesdropped
+      - alert: RollcallEntriesDropped
+        expr: >-
+          rollcall_entries{job="rollcall"} < 0.7 * max_over_time(rollcall_entries{job="rollcall"}[10m])
+          and max_over_time(rollcall_entries{job="rollcall"}[10m]) >= 10
+          and on (namespace, job) (
+          (sum by (namespace, job) (increase(rollcall_expirations_total{job="rollcall"}[10m]))
+          - sum by (namespace, job) (increase(rollcall_operations_total{job="rollcall",action=~"create|compareAnd.*",result="success"}[15m]))
+          > 0.3 * max by (namespace, job) (max_over_time(rollcall_entries{job="rollcall"}[10m]))
+          unless sum by (namespace, job) (rate(rollcall_renewals_total{job="rollcall"}[2m]))
+          > 0.9 * max_over_time(sum by (namespace, job) (rate(rollcall_renewals_total{job="rollcall"}[2m]))[13m:30s]))
+          or (max by (namespace, job) (changes(process_start_time_seconds{job="rollcall"}[10m])) > 0
+          unless sum by (namespace, job) (increase(rollcall_operations_total{job="rollcall",action=~"delete|compareAnd.*",result="success"}[15m])) > 0))
+          and on () (rollcall_problems{job="rollcall",severity="outage"} > 0
+          or rollcall_problems{job="rollcall",kind="lost_hosts"} > 0)
+        for: 30s
+        labels: {severity: warning}
+        annotations: *EntriesDropped
       - alert: RollcallBalancerSilent
         expr: max by (namespace, job) (rollcall_silent_balancers{job="rollcall"}) > 0
         for: 5m
@@ -330,21 +397,42 @@ groups:
   - name: rollcall-lbsync
     rules:
       - alert: RollcallLbsyncDown
-        expr: up{job="rollcall-lbsync"} == 0 or absent(up{job="rollcall-lbsync"})
+        expr: >-
+          (up{job="rollcall-lbsync"} == 0
+          or absent(up{job="rollcall-lbsync"}) unless on () max_over_time(rollcall_balancers{job="rollcall"}[1d]) > 0)
+          unless on () (rollcall_problems{job="rollcall",severity="outage"} > 0
+          or min(rollcall_problems{job="rollcall",severity="unknown",kind="silent_balancer"}) > 0)
         for: 2m
         labels: {severity: critical}
-        annotations:
+        annotations: &LbsyncDown
           summary: "lbsync {{ $labels.instance }} is down"
           description: "Prometheus cannot scrape it. If it is not running, its load balancers keep their current hosts and get no updates."
           runbook_url: docs/alerts.md#rollcalllbsyncdown
+      - alert: RollcallLbsyncDown
+        expr: >-
+          up{job="rollcall-lbsync"} == 0
+          and on () (rollcall_problems{job="rollcall",severity="outage"} > 0
+          or min(rollcall_problems{job="rollcall",severity="unknown",kind="silent_balancer"}) > 0)
+        for: 2m
+        labels: {severity: warning}
+        annotations: *LbsyncDown
       - alert: RollcallLbsyncOutOfDate
-        expr: rollcall_lbsync_target_in_sync{job="rollcall-lbsync"} == 0
+        expr: >-
+          rollcall_lbsync_target_in_sync{job="rollcall-lbsync"} == 0
+          unless on () rollcall_problems{job="rollcall",severity="outage"} > 0
         for: 2m
         labels: {severity: critical}
-        annotations:
+        annotations: &LbsyncOutOfDate
           summary: "{{ $labels.kind }} at {{ $labels.instance }} is out of sync with the registry"
           description: "lbsync has failed to update {{ $labels.config }} for 2 minutes. The load balancer runs the last good configuration."
           runbook_url: docs/alerts.md#rollcalllbsyncoutofdate
+      - alert: RollcallLbsyncOutOfDate
+        expr: >-
+          rollcall_lbsync_target_in_sync{job="rollcall-lbsync"} == 0
+          and on () rollcall_problems{job="rollcall",severity="outage"} > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations: *LbsyncOutOfDate
       - alert: RollcallLbsyncNoRegistry
         expr: rollcall_lbsync_registry_up{job="rollcall-lbsync"} == 0
         for: 2m
@@ -382,20 +470,43 @@ groups:
           (sum by (namespace, job, instance, service) (rollcall_lbsync_pool_servers{job="rollcall-lbsync",state="up"}) == 0
           or min by (namespace, job, instance, service) (rollcall_lbsync_target_working_servers{job="rollcall-lbsync"}) == 0)
           and sum by (namespace, job, instance, service) (rollcall_lbsync_pool_servers{job="rollcall-lbsync"}) > 0
+          unless on () (rollcall_problems{job="rollcall",severity="outage"} > 0
+          or max(rollcall_balancers{job="rollcall",state="reporting"}) >= sum(up{job="rollcall-lbsync"}))
         for: 2m
         labels: {severity: critical}
-        annotations:
+        annotations: &LbsyncPoolEmpty
           summary: "Service {{ $labels.service }} has no healthy host at {{ $labels.instance }}"
           description: "All of its hosts are drained, down, or fail the load balancer's health check. Requests fail with 502 or 503."
           runbook_url: docs/alerts.md#rollcalllbsyncpoolempty
+      - alert: RollcallLbsyncPoolEmpty
+        expr: >-
+          (sum by (namespace, job, instance, service) (rollcall_lbsync_pool_servers{job="rollcall-lbsync",state="up"}) == 0
+          or min by (namespace, job, instance, service) (rollcall_lbsync_target_working_servers{job="rollcall-lbsync"}) == 0)
+          and sum by (namespace, job, instance, service) (rollcall_lbsync_pool_servers{job="rollcall-lbsync"}) > 0
+          and on () (rollcall_problems{job="rollcall",severity="outage"} > 0
+          or max(rollcall_balancers{job="rollcall",state="reporting"}) >= sum(up{job="rollcall-lbsync"}))
+        for: 2m
+        labels: {severity: warning}
+        annotations: *LbsyncPoolEmpty
       - alert: RollcallLbsyncRequestsFail
-        expr: rollcall_lbsync_target_outage{job="rollcall-lbsync"} == 1
+        expr: >-
+          rollcall_lbsync_target_outage{job="rollcall-lbsync"} == 1
+          unless on () (rollcall_problems{job="rollcall",severity="outage"} > 0
+          or max(rollcall_balancers{job="rollcall",state="reporting"}) >= sum(up{job="rollcall-lbsync"}))
         for: 2m
         labels: {severity: critical}
-        annotations:
+        annotations: &LbsyncRequestsFail
           summary: "Most requests for {{ $labels.service }} fail or hang at {{ $labels.instance }}"
           description: "HAProxy counts 5xx responses, timeouts or unanswered requests, or no frontend routes to the backend. The status page shows the cause."
           runbook_url: docs/alerts.md#rollcalllbsyncrequestsfail
+      - alert: RollcallLbsyncRequestsFail
+        expr: >-
+          rollcall_lbsync_target_outage{job="rollcall-lbsync"} == 1
+          and on () (rollcall_problems{job="rollcall",severity="outage"} > 0
+          or max(rollcall_balancers{job="rollcall",state="reporting"}) >= sum(up{job="rollcall-lbsync"}))
+        for: 2m
+        labels: {severity: warning}
+        annotations: *LbsyncRequestsFail
       - alert: RollcallLbsyncHostsFail
         expr: max by (namespace, job, service) (rollcall_lbsync_target_failing_hosts{job="rollcall-lbsync"}) > 0
         for: 5m

@@ -865,6 +865,57 @@ metadata:
     helm.sh/chart: rollcall-0.1.0
 spec:
   groups:
+    - name: rollcall-status
+      rules:
+        - alert: RollcallOutage
+          annotations:
+            description: A service or route has no working host, most of its requests fail,
+              or no load balancer runs. Run registry status.
+            runbook_url: docs/alerts.md#rollcalloutage
+            summary: Visitors get errors{{ with $labels.service }} from {{ . }}{{ end }}
+          expr: max by (namespace, job, service) (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage",kind!="route"})
+            > 0 or on (namespace, job) max by (namespace, job) (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"})
+            > 0
+          for: 1m
+          labels:
+            severity: critical
+        - alert: RollcallBalancerDown
+          annotations:
+            description: It is down and its visitors fail, or it runs and no longer follows
+              changes. Run registry status.
+            runbook_url: docs/alerts.md#rollcallbalancerdown
+            summary: A load balancer has stopped reporting
+          expr: min by (namespace, job) (rollcall_problems{namespace="ns",job="rc-rollcall",severity="unknown",kind="silent_balancer"})
+            > 0 unless on () rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
+            > 0
+          for: 2m
+          labels:
+            severity: critical
+        - alert: RollcallHostsLost
+          annotations:
+            description: They stopped their heartbeats without notice, and the remaining hosts
+              get all requests. Run registry status.
+            runbook_url: docs/alerts.md#rollcallhostslost
+            summary: Most hosts of {{ or $labels.service `a service` }} are lost
+          expr: max by (namespace, job, service) (rollcall_problems{namespace="ns",job="rc-rollcall",kind="lost_hosts"})
+            > 0 unless on (service) rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
+            > 0 unless on () min(rollcall_problems{namespace="ns",job="rc-rollcall",severity="unknown",kind="silent_balancer"})
+            > 0
+          for: 1m
+          labels:
+            severity: critical
+        - alert: RollcallProblem
+          annotations:
+            description: It has lasted for 15 minutes. Run registry status, which says what
+              to do.
+            runbook_url: docs/alerts.md#rollcallproblem
+            summary: The status lists a {{ $labels.kind }} problem{{ with $labels.service
+              }} in {{ . }}{{ end }}
+          expr: max by (namespace, job, kind, service) (rollcall_problems{namespace="ns",job="rc-rollcall",severity!="outage",kind!~"silent_balancer|lost_hosts|token"})
+            > 0
+          for: 15m
+          labels:
+            severity: warning
     - name: rollcall
       rules:
         - alert: RollcallNodeDown
@@ -1032,10 +1083,34 @@ spec:
             > 0.9 * max_over_time(sum by (namespace, job) (rate(rollcall_renewals_total{namespace="ns",job="rc-rollcall"}[2m]))[13m:30s]))
             or (max by (namespace, job) (changes(process_start_time_seconds{namespace="ns",job="rc-rollcall"}[10m]))
             > 0 unless sum by (namespace, job) (increase(rollcall_operations_total{namespace="ns",job="rc-rollcall",action=~"delete|compareAnd.*",result="success"}[15m]))
-            > 0))
+            > 0)) unless on () (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
+            > 0 or rollcall_problems{namespace="ns",job="rc-rollcall",kind="lost_hosts"} >
+            0)
           for: 30s
           labels:
             severity: critical
+        - alert: RollcallEntriesDropped
+          annotations:
+            description: '{{ $value }} entries are left. Hosts are down or cannot reach the
+              registry, or it has restarted without its data. lbsync keeps the hosts that
+              still respond.'
+            runbook_url: docs/alerts.md#rollcallentriesdropped
+            summary: Node {{ $labels.instance }} lost more than 30% of its entries in 10 minutes
+          expr: rollcall_entries{namespace="ns",job="rc-rollcall"} < 0.7 * max_over_time(rollcall_entries{namespace="ns",job="rc-rollcall"}[10m])
+            and max_over_time(rollcall_entries{namespace="ns",job="rc-rollcall"}[10m]) >=
+            10 and on (namespace, job) ( (sum by (namespace, job) (increase(rollcall_expirations_total{namespace="ns",job="rc-rollcall"}[10m]))
+            - sum by (namespace, job) (increase(rollcall_operations_total{namespace="ns",job="rc-rollcall",action=~"create|compareAnd.*",result="success"}[15m]))
+            > 0.3 * max by (namespace, job) (max_over_time(rollcall_entries{namespace="ns",job="rc-rollcall"}[10m]))
+            unless sum by (namespace, job) (rate(rollcall_renewals_total{namespace="ns",job="rc-rollcall"}[2m]))
+            > 0.9 * max_over_time(sum by (namespace, job) (rate(rollcall_renewals_total{namespace="ns",job="rc-rollcall"}[2m]))[13m:30s]))
+            or (max by (namespace, job) (changes(process_start_time_seconds{namespace="ns",job="rc-rollcall"}[10m]))
+            > 0 unless sum by (namespace, job) (increase(rollcall_operations_total{namespace="ns",job="rc-rollcall",action=~"delete|compareAnd.*",result="success"}[15m]))
+            > 0)) and on () (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
+            > 0 or rollcall_problems{namespace="ns",job="rc-rollcall",kind="lost_hosts"} >
+            0)
+          for: 30s
+          labels:
+            severity: warning
         - alert: RollcallBalancerSilent
           annotations:
             description: They may be sending requests to any host, so drains and deploys exit
@@ -1296,7 +1371,36 @@ spec:
               keep their current hosts and get no updates.
             runbook_url: docs/alerts.md#rollcalllbsyncdown
             summary: lbsync {{ $labels.instance }} is down
-          expr: up{namespace="ns",job="rc-rollcall-lbsync"} == 0 or absent(up{namespace="ns",job="rc-rollcall-lbsync"})
+          expr: (up{namespace="ns",job="rc-rollcall-lbsync"} == 0 or absent(up{namespace="ns",job="rc-rollcall-lbsync"})
+            unless on () max_over_time(rollcall_balancers{namespace="ns",job="rc-rollcall"}[1d])
+            > 0) unless on () (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
+            > 0 or min(rollcall_problems{namespace="ns",job="rc-rollcall",severity="unknown",kind="silent_balancer"})
+            > 0)
+          for: 2m
+          labels:
+            severity: critical
+        - alert: RollcallLbsyncDown
+          annotations:
+            description: Prometheus cannot scrape it. If it is not running, its load balancers
+              keep their current hosts and get no updates.
+            runbook_url: docs/alerts.md#rollcalllbsyncdown
+            summary: lbsync {{ $labels.instance }} is down
+          expr: up{namespace="ns",job="rc-rollcall-lbsync"} == 0 and on () (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
+            > 0 or min(rollcall_problems{namespace="ns",job="rc-rollcall",severity="unknown",kind="silent_balancer"})
+            > 0)
+          for: 2m
+          labels:
+            severity: warning
+        - alert: RollcallLbsyncOutOfDate
+          annotations:
+            description: lbsync has failed to update {{ $labels.config }} for 2 minutes. The
+              load balancer runs the last good configuration.
+            runbook_url: docs/alerts.md#rollcalllbsyncoutofdate
+            summary: '{{ $labels.kind }} at {{ $labels.instance }} is out of sync with the
+              registry'
+          expr: rollcall_lbsync_target_in_sync{namespace="ns",job="rc-rollcall-lbsync"} ==
+            0 unless on () rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
+            > 0
           for: 2m
           labels:
             severity: critical
@@ -1308,10 +1412,11 @@ spec:
             summary: '{{ $labels.kind }} at {{ $labels.instance }} is out of sync with the
               registry'
           expr: rollcall_lbsync_target_in_sync{namespace="ns",job="rc-rollcall-lbsync"} ==
-            0
+            0 and on () rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
+            > 0
           for: 2m
           labels:
-            severity: critical
+            severity: warning
         - alert: RollcallLbsyncNoRegistry
           annotations:
             description: Pools stay unchanged until it reconnects.
@@ -1365,7 +1470,39 @@ spec:
           expr: (sum by (namespace, job, instance, service) (rollcall_lbsync_pool_servers{namespace="ns",job="rc-rollcall-lbsync",state="up"})
             == 0 or min by (namespace, job, instance, service) (rollcall_lbsync_target_working_servers{namespace="ns",job="rc-rollcall-lbsync"})
             == 0) and sum by (namespace, job, instance, service) (rollcall_lbsync_pool_servers{namespace="ns",job="rc-rollcall-lbsync"})
-            > 0
+            > 0 unless on () (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
+            > 0 or max(rollcall_balancers{namespace="ns",job="rc-rollcall",state="reporting"})
+            >= sum(up{namespace="ns",job="rc-rollcall-lbsync"}))
+          for: 2m
+          labels:
+            severity: critical
+        - alert: RollcallLbsyncPoolEmpty
+          annotations:
+            description: All of its hosts are drained, down, or fail the load balancer's health
+              check. Requests fail with 502 or 503.
+            runbook_url: docs/alerts.md#rollcalllbsyncpoolempty
+            summary: Service {{ $labels.service }} has no healthy host at {{ $labels.instance
+              }}
+          expr: (sum by (namespace, job, instance, service) (rollcall_lbsync_pool_servers{namespace="ns",job="rc-rollcall-lbsync",state="up"})
+            == 0 or min by (namespace, job, instance, service) (rollcall_lbsync_target_working_servers{namespace="ns",job="rc-rollcall-lbsync"})
+            == 0) and sum by (namespace, job, instance, service) (rollcall_lbsync_pool_servers{namespace="ns",job="rc-rollcall-lbsync"})
+            > 0 and on () (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
+            > 0 or max(rollcall_balancers{namespace="ns",job="rc-rollcall",state="reporting"})
+            >= sum(up{namespace="ns",job="rc-rollcall-lbsync"}))
+          for: 2m
+          labels:
+            severity: warning
+        - alert: RollcallLbsyncRequestsFail
+          annotations:
+            description: HAProxy counts 5xx responses, timeouts or unanswered requests, or
+              no frontend routes to the backend. The status page shows the cause.
+            runbook_url: docs/alerts.md#rollcalllbsyncrequestsfail
+            summary: Most requests for {{ $labels.service }} fail or hang at {{ $labels.instance
+              }}
+          expr: rollcall_lbsync_target_outage{namespace="ns",job="rc-rollcall-lbsync"} ==
+            1 unless on () (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
+            > 0 or max(rollcall_balancers{namespace="ns",job="rc-rollcall",state="reporting"})
+            >= sum(up{namespace="ns",job="rc-rollcall-lbsync"}))
           for: 2m
           labels:
             severity: critical
@@ -1377,10 +1514,12 @@ spec:
             summary: Most requests for {{ $labels.service }} fail or hang at {{ $labels.instance
               }}
           expr: rollcall_lbsync_target_outage{namespace="ns",job="rc-rollcall-lbsync"} ==
-            1
+            1 and on () (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
+            > 0 or max(rollcall_balancers{namespace="ns",job="rc-rollcall",state="reporting"})
+            >= sum(up{namespace="ns",job="rc-rollcall-lbsync"}))
           for: 2m
           labels:
-            severity: critical
+            severity: warning
         - alert: RollcallLbsyncHostsFail
           annotations:
             description: Retries may hide this from visitors, but not for requests such as

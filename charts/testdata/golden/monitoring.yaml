@@ -473,6 +473,61 @@ metadata:
     release: monitoring
 spec:
   groups:
+    - name: rollcall-status
+      rules:
+        - alert: RollcallOutage
+          annotations:
+            description: A service or route has no working host, most of its requests fail,
+              or no load balancer runs. Run registry status.
+            runbook_url: https://git.example.com/rollcall/blob/main/docs/alerts.md#rollcalloutage
+            summary: Visitors get errors{{ with $labels.service }} from {{ . }}{{ end }}
+          expr: max by (namespace, job, service) (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage",kind!="route"})
+            > 0 or on (namespace, job) max by (namespace, job) (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"})
+            > 0
+          for: 1m
+          labels:
+            severity: critical
+            team: edge
+        - alert: RollcallBalancerDown
+          annotations:
+            description: It is down and its visitors fail, or it runs and no longer follows
+              changes. Run registry status.
+            runbook_url: https://git.example.com/rollcall/blob/main/docs/alerts.md#rollcallbalancerdown
+            summary: A load balancer has stopped reporting
+          expr: min by (namespace, job) (rollcall_problems{namespace="ns",job="rc-rollcall",severity="unknown",kind="silent_balancer"})
+            > 0 unless on () rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
+            > 0
+          for: 2m
+          labels:
+            severity: critical
+            team: edge
+        - alert: RollcallHostsLost
+          annotations:
+            description: They stopped their heartbeats without notice, and the remaining hosts
+              get all requests. Run registry status.
+            runbook_url: https://git.example.com/rollcall/blob/main/docs/alerts.md#rollcallhostslost
+            summary: Most hosts of {{ or $labels.service `a service` }} are lost
+          expr: max by (namespace, job, service) (rollcall_problems{namespace="ns",job="rc-rollcall",kind="lost_hosts"})
+            > 0 unless on (service) rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
+            > 0 unless on () min(rollcall_problems{namespace="ns",job="rc-rollcall",severity="unknown",kind="silent_balancer"})
+            > 0
+          for: 1m
+          labels:
+            severity: critical
+            team: edge
+        - alert: RollcallProblem
+          annotations:
+            description: It has lasted for 15 minutes. Run registry status, which says what
+              to do.
+            runbook_url: https://git.example.com/rollcall/blob/main/docs/alerts.md#rollcallproblem
+            summary: The status lists a {{ $labels.kind }} problem{{ with $labels.service
+              }} in {{ . }}{{ end }}
+          expr: max by (namespace, job, kind, service) (rollcall_problems{namespace="ns",job="rc-rollcall",severity!="outage",kind!~"silent_balancer|lost_hosts|token"})
+            > 0
+          for: 15m
+          labels:
+            severity: warning
+            team: edge
     - name: rollcall
       rules:
         - alert: RollcallNodeDown
@@ -653,10 +708,35 @@ spec:
             > 0.9 * max_over_time(sum by (namespace, job) (rate(rollcall_renewals_total{namespace="ns",job="rc-rollcall"}[2m]))[13m:30s]))
             or (max by (namespace, job) (changes(process_start_time_seconds{namespace="ns",job="rc-rollcall"}[10m]))
             > 0 unless sum by (namespace, job) (increase(rollcall_operations_total{namespace="ns",job="rc-rollcall",action=~"delete|compareAnd.*",result="success"}[15m]))
-            > 0))
+            > 0)) unless on () (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
+            > 0 or rollcall_problems{namespace="ns",job="rc-rollcall",kind="lost_hosts"} >
+            0)
           for: 30s
           labels:
             severity: critical
+            team: edge
+        - alert: RollcallEntriesDropped
+          annotations:
+            description: '{{ $value }} entries are left. Hosts are down or cannot reach the
+              registry, or it has restarted without its data. lbsync keeps the hosts that
+              still respond.'
+            runbook_url: https://git.example.com/rollcall/blob/main/docs/alerts.md#rollcallentriesdropped
+            summary: Node {{ $labels.instance }} lost more than 30% of its entries in 10 minutes
+          expr: rollcall_entries{namespace="ns",job="rc-rollcall"} < 0.7 * max_over_time(rollcall_entries{namespace="ns",job="rc-rollcall"}[10m])
+            and max_over_time(rollcall_entries{namespace="ns",job="rc-rollcall"}[10m]) >=
+            10 and on (namespace, job) ( (sum by (namespace, job) (increase(rollcall_expirations_total{namespace="ns",job="rc-rollcall"}[10m]))
+            - sum by (namespace, job) (increase(rollcall_operations_total{namespace="ns",job="rc-rollcall",action=~"create|compareAnd.*",result="success"}[15m]))
+            > 0.3 * max by (namespace, job) (max_over_time(rollcall_entries{namespace="ns",job="rc-rollcall"}[10m]))
+            unless sum by (namespace, job) (rate(rollcall_renewals_total{namespace="ns",job="rc-rollcall"}[2m]))
+            > 0.9 * max_over_time(sum by (namespace, job) (rate(rollcall_renewals_total{namespace="ns",job="rc-rollcall"}[2m]))[13m:30s]))
+            or (max by (namespace, job) (changes(process_start_time_seconds{namespace="ns",job="rc-rollcall"}[10m]))
+            > 0 unless sum by (namespace, job) (increase(rollcall_operations_total{namespace="ns",job="rc-rollcall",action=~"delete|compareAnd.*",result="success"}[15m]))
+            > 0)) and on () (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
+            > 0 or rollcall_problems{namespace="ns",job="rc-rollcall",kind="lost_hosts"} >
+            0)
+          for: 30s
+          labels:
+            severity: warning
             team: edge
         - alert: RollcallBalancerSilent
           annotations:
