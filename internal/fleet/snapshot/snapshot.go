@@ -73,7 +73,7 @@ func (s Source) readAllServices(ctx context.Context) (*Snapshot, *reported, erro
 	if err != nil {
 		return nil, nil, err
 	}
-	root, err := s.tree(ctx, "/")
+	root, err := s.readEntries(ctx, r)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -88,6 +88,26 @@ func (s Source) readAllServices(ctx context.Context) (*Snapshot, *reported, erro
 	})
 	prefixes := servicePrefixes(followed, root.files)
 	return snap, r, s.assemble(ctx, snap, prefixes, r.of(prefixes...), root.files, r)
+}
+
+// readEntries returns all files that may be hosts.
+func (s Source) readEntries(ctx context.Context, r *reported) (all listing, err error) {
+	if !s.OnlyFollowed {
+		return s.tree(ctx, "/")
+	}
+	prefixes := r.prefixes()
+	for _, b := range r.off(nil) {
+		prefixes = append(prefixes, b.Prefixes...)
+	}
+	slices.Sort(prefixes)
+	for _, prefix := range slices.Compact(prefixes) {
+		l, err := s.tree(ctx, prefix)
+		if err != nil {
+			return all, err
+		}
+		all.files = append(all.files, l.files...)
+	}
+	return all, nil
 }
 
 // servicePrefixes returns those of all services, sorted: the directories that load balancers follow, and outside of those the topmost ones

@@ -23,6 +23,8 @@ type Source struct {
 	Elsewhere []string
 	// At is the time to read the state of; zero is now.
 	At time.Time
+	// OnlyFollowed has [Source.Read] leave out the services without a load balancer, so that its cost does not depend on other keys.
+	OnlyFollowed bool
 }
 
 // Roots returns all directories of reports.

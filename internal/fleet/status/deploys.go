@@ -22,18 +22,26 @@ func (j serviceJudge) stalledDeploys() (all []Problem) {
 		}
 	}
 	for reason, hosts := range stalled.all {
-		args := text.ShellWord(j.Key(hosts[0].Name))
-		if _, isOwn := j.Marks.Find(j.Key(hosts[0].Name), j.now); !isOwn {
-			args = text.ShellWord(hosts[0].Machine)
-		}
-		if reason != "" {
-			args += " --reason " + text.ShellWord(reason)
-		}
-		p := j.ofHosts(hosts, fmt.Sprintf(`Finish the deploy and run "registry undrain %s". To keep it out, run "registry drain %[1]s".`, args))
+		p := j.ofHosts(hosts, j.deployAction(hosts[0], reason))
 		p.Text += ": still drained by a deploy that has outlasted its --wait"
 		all = append(all, p)
 	}
 	return all
+}
+
+// deployAction has the commands that end a deploy's drain, and that replace it with an operator's.
+func (j serviceJudge) deployAction(h *hoststate.Summary, reason string) string {
+	target := j.Key(h.Name)
+	if _, isOwn := j.Marks.Find(target, j.now); !isOwn {
+		target = h.Machine
+	}
+	keep := text.ShellWord(target)
+	end := keep + " --all"
+	if reason != "" {
+		keep += " --reason " + text.ShellWord(reason)
+		end = keep
+	}
+	return fmt.Sprintf(`Finish the deploy, and run "registry undrain %s". To keep the host out, run "registry drain %s".`, end, keep)
 }
 
 // isOverdue reports whether the time that a deploy has claimed with --min-healthy and --wait is over. A drain that ends by itself needs

@@ -21,6 +21,8 @@ import (
 const (
 	// maxNamed is how many series name a service. The worst problems get them.
 	maxNamed = 20
+	// maxKeys is the size of a store beyond which only the services of load balancers are judged.
+	maxKeys = 50_000
 	// maxWait is how long a scrape waits for a new verdict before it takes the previous one.
 	maxWait = time.Second
 )
@@ -83,6 +85,7 @@ func (e *Exporter) count() *tally {
 		}
 	}()
 	src := snapshot.Source{Store: e.store, Reports: config.DefaultReport, Elsewhere: e.opts.Elsewhere()}
+	src.OnlyFollowed = e.opts.Store.Stats().Files > maxKeys
 	snap, _ := src.Read(context.Background()) // A store never fails.
 	verdict := e.judge.Status(snap, e.opts.Cluster())
 

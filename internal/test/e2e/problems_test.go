@@ -22,6 +22,8 @@ func TestProblems(t *testing.T) {
 		"blue-green at nginx":   func(t *testing.T) { t.Helper(); testBlueGreen(t, "nginx") },
 		"bad release":           testBadRelease,
 		"hosts":                 testHostProblems,
+		"nodes":                 testNodeProblems,
+		"expired certificates":  testReturnWithExpiredCertificate,
 	} {
 		sites.Go(func() { t.Run(name, test) })
 	}

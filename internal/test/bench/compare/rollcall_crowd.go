@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"math/rand/v2"
 	"net"
@@ -111,8 +112,10 @@ func resourceDay(hosts int) day {
 			if err := errors.Join(s.settle(ctx), s.awaitCrowd(ctx)); err != nil {
 				return err
 			}
-			found, err = s.resources(ctx)
-			return err
+			idle, err1 := s.resources(ctx)
+			scraped, err2 := s.resourcesWhenScraped(ctx)
+			found = idle + "; " + scraped
+			return errors.Join(err1, err2)
 		})
 		return found, err
 	}}
@@ -130,4 +133,44 @@ func (s *site) resources(ctx context.Context) (string, error) {
 	percent, n := 100/checkInPeriod.Seconds(), float64(len(s.nodes))
 	return fmt.Sprintf("each node %.1f %%, %.0f MB; lbsync %.1f %%, %.0f MB; an agent %.1f %%, %.0f MB; HAProxy %.1f %%",
 		used[0]*percent/n, nodes/1e6/n, used[1]*percent, lbsync/1e6, used[2]*percent, agent/1e6, used[3]*percent), nil
+}
+
+const scrapeInterval = 15 * time.Second
+
+// resourcesWhenScraped measures the nodes for another minute, in which each scrape makes them judge the cluster.
+func (s *site) resourcesWhenScraped(ctx context.Context) (string, error) {
+	var times []time.Duration
+	used, err := measure.During(func() (err error) {
+		for range checkInPeriod / scrapeInterval {
+			next := time.Now().Add(scrapeInterval)
+			for _, url := range s.cluster.Endpoints() {
+				began := time.Now()
+				err = errors.Join(err, s.scrape(ctx, url))
+				times = append(times, time.Since(began))
+			}
+			err = errors.Join(err, measure.Pause(ctx, time.Until(next)))
+		}
+		return err
+	}, cpuOf(s.nodes...))
+	if err != nil {
+		return "", err
+	}
+	memory, err := memoryOf(s.nodes...)
+	n := float64(len(s.nodes))
+	percent := used[0] * 100 / checkInPeriod.Seconds() / n
+	return fmt.Sprintf("a scraped node %.1f %%, %.0f MB; a scrape %.0f ms", percent, memory/1e6/n, measure.Percentile(times, 50)), err
+}
+
+func (s *site) scrape(ctx context.Context, node string) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, node+"/metrics", http.NoBody)
+	if err != nil {
+		return err
+	}
+	resp, err := (&http.Transport{TLSClientConfig: s.cluster.TLS, DisableKeepAlives: true}).RoundTrip(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	_, err = io.Copy(io.Discard, resp.Body)
+	return err
 }

@@ -1,0 +1,94 @@
+package status_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/fleet/status"
+	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/security/pki"
+	"rollcall/lbsync/drain"
+)
+
+// The service blue has a host, and web has none.
+func TestSiteWithOnlyRoutes(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		routes, direct, byDefault, joinedTo string
+		atWeb                               traffic.Verdict
+		want                                status.Health
+	}{
+		"web never had a host":       {"a.test blue", "web", "web", "blue", traffic.Idle, status.OK},
+		"scanners come":              {"a.test blue", "web", "web", "blue", traffic.Failing, status.Degraded},
+		"web had a host":             {"a.test blue", "web", "web", "web", traffic.Idle, status.Outage},
+		"a route needs web":          {"a.test blue;b.test web", "web", "web", "blue", traffic.Idle, status.Outage},
+		"the operator's rule does":   {"a.test blue", "web", "blue", "blue", traffic.Idle, status.Outage},
+		"the last route is removed":  {"", "web", "web", "blue", traffic.Idle, status.Outage},
+		"the same without a default": {"", "", "web", "blue", traffic.Idle, status.Outage},
+		"a rule leads to blue":       {"", "blue", "web", "blue", traffic.Idle, status.OK},
+	} {
+		lb := balancer("lb1", "web")
+		lb.RoutesOnly = true
+		lb.Direct = strings.Fields(tt.direct)
+		web := service(t, "web", tt.atWeb, 0)
+		web.Prefix = "/services/web"
+		var c status.Cluster
+		c.DefaultService = tt.byDefault
+		c.Machines = append(c.Machines, machineOf(pki.Host, "h", "revoked"))
+		c.Machines[0].Services = []string{tt.joinedTo}
+		if s := judge(view(tt.routes, lb), c, service(t, "blue", traffic.Idle, 1), web); s.Health != tt.want {
+			t.Errorf("%s: %s, %+v", name, s.Health, s.Problems)
+		}
+	}
+}
+
+func TestStalledDeploy(t *testing.T) {
+	t.Parallel()
+	past := time.Now().Add(-time.Minute)
+	future := time.Now().Add(time.Hour)
+	for name, tt := range map[string]struct {
+		key     string
+		mark    drain.Mark
+		command string
+	}{
+		"a deploy has died":       {"/web/h0", drain.Mark{Reason: "deploy", Turn: past}, `"registry undrain /web/h0 --reason deploy"`},
+		"it has named a machine":  {"/h0", drain.Mark{Reason: "deploy", Turn: past}, `"registry undrain h0 --reason deploy"`},
+		"it has given no reason":  {"/web/h0", drain.Mark{Turn: past}, `"registry undrain /web/h0 --all"`},
+		"a deploy runs":           {"/web/h0", drain.Mark{Turn: future}, ""},
+		"an operator has drained": {"/web/h0", drain.Mark{At: past}, ""},
+		"the drain ends in time":  {"/web/h0", drain.Mark{Turn: past, Until: future}, ""},
+		"the host is retired":     {"/web/old", drain.Mark{Turn: past}, ""},
+	} {
+		web := service(t, "web", traffic.Answering, 2)
+		web.Marks = hoststate.Marks{tt.key: tt.mark.Value()}
+		web.Drained = []string{"old"}
+		got := judge(view(""), status.Cluster{}, web).Problems
+		if (len(got) > 0) != (tt.command != "") || !strings.Contains(fmt.Sprint(got), tt.command) {
+			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}
+
+func TestMassLoss(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		healthy, lost int
+		isCutOff      bool
+		want          string
+	}{{2, 8, false, "lost_hosts"}, {2, 3, false, "lost_hosts"}, {3, 3, false, "host"}, {1, 2, false, "host"}, {2, 8, true, "host"}} {
+		s := service(t, "web", traffic.Answering, tt.healthy)
+		s.Missing = map[string]hoststate.Missing{}
+		for i := range tt.lost {
+			s.Missing[fmt.Sprint("m", i)] = hoststate.Missing{Value: "10.0.2.1:80"}
+		}
+		if tt.isCutOff {
+			s.Balancers = nil
+		}
+		if got := judge(view(""), status.Cluster{}, s).Problems; len(got) != 1 || got[0].Kind.String() != tt.want {
+			t.Errorf("%+v: %+v", tt, got)
+		}
+	}
+}

@@ -1,0 +1,72 @@
+package enroll
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"rollcall/internal/security/pki"
+)
+
+func (n *testNode) lockedOut() (names []string) {
+	for _, m := range must(n.admin.Machines(n.t.Context())) {
+		if m.IsLockedOut {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
+
+// A machine with an expired certificate is listed although its record has ended, until it is revoked or joins again. No other refused
+// certificate leaves a trace, or holds up waits.
+func TestLockout(t *testing.T) {
+	n := newTestNode(t, newCA())
+	var held []string
+	n.opts.BalancerLockedOut = func(name string) error {
+		held = append(held, name)
+		return nil
+	}
+	other := newTestNode(t, newCA())
+	foreign := other.joins(request(other.token(pki.Balancer, false), "foreign", ""))
+	token := n.token(pki.Balancer, true)
+	req := request(token, "lb", "")
+	lb := n.joins(req)
+	valid := n.joins(request(token, "valid", ""))
+	host := n.joins(request(n.token(pki.Host, false, "web"), "h", "web"))
+	later := time.Now().Add(DefaultLifetime + time.Hour)
+
+	must("", n.sweep(later))
+	must("", n.noteLockout(foreign, someAddress, later))
+	must("", n.noteLockout(valid, someAddress, time.Now()))
+	must("", n.noteLockout(lb, someAddress, later))
+	must("", n.noteLockout(host, someAddress, later))
+	must("", n.sweep(later))
+	if got := n.lockedOut(); !slices.Equal(got, []string{"lb", "h"}) || !slices.Equal(held, []string{"lb"}) {
+		t.Errorf("locked out: %v; holding up waits: %v", got, held)
+	}
+
+	must(n.admin.RevokeMachine(t.Context(), "h"))
+	n.goOffline(n.joins(req))
+	if got := n.lockedOut(); got != nil {
+		t.Errorf("after a revocation and a join: %v", got)
+	}
+	must(n.admin.RevokeMachine(t.Context(), "lb"))
+	must("", n.noteLockout(lb, someAddress, later))
+	if len(held) > 1 {
+		t.Error("a revoked load balancer holds up waits")
+	}
+}
+
+func TestStaticBalancers(t *testing.T) {
+	n := newTestNode(t, newCA())
+	_, ofInit, err := n.admin.CreateToken(t.Context(), Token{Role: pki.Balancer, Reusable: true, Description: InitDescription}, time.Hour)
+	must("", err)
+	n.joins(request(ofInit, "first", ""))
+	n.joins(request(n.token(pki.Balancer, false), "single", ""))
+	n.joins(request(n.token(pki.Balancer, true), "scaled", ""))
+	for name, want := range map[string]bool{"first": true, "single": true, "scaled": false, "pod": false} {
+		if got := n.IsStaticBalancer(name); got != want {
+			t.Errorf("%s: %v", name, got)
+		}
+	}
+}
