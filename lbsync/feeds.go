@@ -32,8 +32,8 @@ func (s *Syncer) newFeeds(cfg *config.Config, o Options) (f feeds) {
 	if cfg.Listen == "" || len(s.targets) > 0 && s.follower.Routes == nil {
 		return f
 	}
-	log, dir := o.Logger.With("balancer", route.KindFeed), filepath.Join(o.StateDir, "feeds")
-	if services := s.servicesWithoutTarget(); o.StateDir != "" && len(services)+len(o.Discovery.Prefixes) > 0 {
+	log, dir := o.Logger.With("balancer", route.KindFeed), filepath.Join(s.stateDir, "feeds")
+	if services := s.servicesWithoutTarget(); s.stateDir != "" && len(services)+len(o.Discovery.Prefixes) > 0 {
 		f.saver = newPoolSaver(configfile.PoolsFile(filepath.Join(dir, "pools.json")), services, log)
 	}
 	if s.follower.Routes == nil {
@@ -46,7 +46,7 @@ func (s *Syncer) newFeeds(cfg *config.Config, o Options) (f feeds) {
 		options.Log = slog.New(slog.DiscardHandler) // Each line about a route would come twice.
 	}
 	path := ""
-	if o.StateDir != "" {
+	if s.stateDir != "" {
 		path = filepath.Join(dir, "routes")
 	}
 	f.outlet = router.ForFeeds(options, path, log)

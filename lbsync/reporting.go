@@ -26,7 +26,7 @@ var ErrSucceeded = router.ErrSucceeded
 type reporting struct {
 	bySite      map[string]*reports.Reporter // see [follow.Service.RemoteSite]; "" is the own registry
 	dropped     []*reports.Reporter          // of the previous configuration, for registries that get no reports any more
-	changed     <-chan struct{}
+	changed     chan struct{}
 	signals     []chan struct{} // of the reporters
 	endsForGood bool
 }

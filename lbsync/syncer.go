@@ -74,7 +74,7 @@ func New(cfg *config.Config, o Options) (*Syncer, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Syncer{name: instanceName(cfg), stateDir: o.StateDir}
+	s := &Syncer{name: instanceName(cfg), stateDir: cmp.Or(o.StateDir, cfg.SharedStateDir())}
 	s.expected = router.Expected{Changed: s.wakeRouters}
 	followed := follow.Options{
 		Source: o.Source, Resolver: o.Resolver, Timing: o.Timing, IndexTime: o.IndexTime, Closed: o.Closed, Logger: o.Logger,
@@ -234,6 +234,13 @@ func (s *Syncer) Once(ctx context.Context) error {
 		errs = append(errs, t.once(ctx))
 	}
 	return errors.Join(append(errs, ctx.Err())...)
+}
+
+// SetSettingsFault tells the registry what is wrong with the settings on the disk; empty for nothing. Any goroutine may call it.
+func (s *Syncer) SetSettingsFault(fault string) {
+	if own := s.reporting.bySite[""]; own != nil && own.SetSettingsFault(fault) {
+		follow.Wake(s.reporting.changed)
+	}
 }
 
 // ErrUnknownService is returned by Release for a name that is not in the configuration.

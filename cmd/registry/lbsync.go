@@ -146,7 +146,7 @@ func (f *lbsyncFlags) overrides() []config.Option {
 
 // runRound updates the targets once, or prints what that would do.
 func (f *lbsyncFlags) runRound(ctx context.Context, app *cli) error {
-	cfg, err := balancers.Load(f.config, f.overrides()...)
+	cfg, err := balancers.Load(f.config, append(f.overrides(), lbsyncd.SavedState(f.config))...)
 	if err != nil {
 		return err
 	}

@@ -37,9 +37,9 @@ type recordFiles struct {
 }
 
 func recordFilesOf(cfg *config.Config) recordFiles {
-	f := recordFiles{stateDir: cfg.StateDir}
-	if cfg.StateDir != "" {
-		f.paths = append(f.paths, filepath.Join(cfg.StateDir, "services.json"))
+	f := recordFiles{stateDir: cfg.SharedStateDir()}
+	if f.stateDir != "" {
+		f.paths = append(f.paths, filepath.Join(f.stateDir, "services.json"))
 	}
 	for _, t := range cfg.Targets {
 		file, _ := t.Paths()

@@ -3,6 +3,7 @@
 package lbsyncd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,7 +24,6 @@ import (
 	"rollcall/internal/security/enroll"
 	"rollcall/internal/security/tlsfiles"
 	"rollcall/lbsync"
-	"rollcall/lbsync/balancers"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/pool"
@@ -67,6 +67,13 @@ type Supervisor struct {
 	tls       *tlsfiles.Keeper // of the listener; nil for plain HTTP
 	revoked   *revocations     // nil unless the listener asks for certificates
 	reloadTLS chan os.Signal   // has the Keeper read its files; one slot
+	listening chan struct{}    // closed when listener, tls and revoked are set
+
+	settings  settings
+	fault     error // why the files on the disk cannot be used
+	portFault error // why the port is not open yet
+	// isProvisional is true from a start in spite of faults until they have ended. Meanwhile, changed files need no reload.
+	isProvisional bool
 
 	renewer     *enroll.Renewer
 	directories directories // the services of prefixes such as /services/*
@@ -84,55 +91,107 @@ type instance struct {
 	targets []lbsync.Target
 	// source is where directories become services that are below prefixes, and where revocations come from.
 	source follow.Source
+	text   []byte // of lbsync.yaml
 }
 
 // New loads the configuration and binds its port. Run or Close releases the port.
 func New(ctx context.Context, o Options) (*Supervisor, error) {
 	s := &Supervisor{options: o, log: o.Log, reloads: metrics.LbsyncReloads{LastOK: true}, reloadTLS: make(chan os.Signal, 1)}
+	s.listening = make(chan struct{})
 	s.renewer = enroll.NewRenewer(o.Log, nil)
 	s.directories = directories{log: o.Log, appeared: make(chan struct{}, 1), ignored: ignored{log: o.Log}, patience: presumedAge}
 	s.directories.reviews.gap = reviewGap
-	var err error
-	templates := &templateCopies{log: o.Log, allowCopies: true}
-	if s.current, err = s.load(ctx, templates); err != nil {
+	s.settings = settings{path: o.Path, options: o.Config, home: makeHome(o.Path, o.Log)}
+	if err := s.start(ctx); err != nil {
 		return nil, err
 	}
 	yamlfile.Warn(s.log, s.current.cfg.Unset)
-	s.reloads.LastOK = !templates.copyUsed
-	return s, s.listen(ctx)
+	s.reloads.LastOK = s.fault == nil
+	s.isProvisional = s.fault != nil || s.portFault != nil
+	s.saveLastGood()
+	return s, nil
 }
 
-// listen binds the port for probes and metrics, if the configuration has one.
-func (s *Supervisor) listen(ctx context.Context) (err error) {
+// start makes the first instance and binds its port. An lbsync that has run before starts in spite of faults, because its load balancer
+// serves with or without it.
+func (s *Supervisor) start(ctx context.Context) (err error) {
+	lastGood, noLastGood := s.settings.home.lastGood()
+	templates := &templateCopies{log: s.log, allowCopies: true}
+	s.current, err = s.load(ctx, templates)
+	s.fault = cmp.Or(err, templates.fault)
+	if err != nil {
+		if noLastGood != nil {
+			return err
+		}
+		s.directories.names = nil // They were read for the other settings.
+		s.current, err = s.loadEarlier(ctx, lastGood)
+		if err != nil {
+			s.log.WarnContext(ctx, "failed to load the last good configuration", "error", err)
+			return s.fault
+		}
+		s.log.ErrorContext(ctx, "invalid configuration; using the last good one", "copy", s.settings.home.settingsFile(), "error", s.fault)
+	}
+	s.portFault = s.listen(ctx)
+	if s.portFault == nil || noLastGood != nil || len(s.current.cfg.Targets) == 0 {
+		return s.portFault
+	}
+	s.log.ErrorContext(ctx, "failed to open lbsync's port; running without it and retrying", "error", s.portFault)
+	return nil
+}
+
+func (s *Supervisor) saveLastGood() {
+	if err := s.settings.home.saveLastGood(s.current.text); err != nil {
+		s.log.Warn("failed to save a copy of the configuration", "error", err)
+	}
+}
+
+// listen binds the port for probes and metrics, if the configuration has one. If it fails, it changes nothing.
+func (s *Supervisor) listen(ctx context.Context) error {
 	cfg := s.current.cfg
 	if cfg.Listen == "" {
 		return nil
 	}
 	files := cfg.ListenTLS
-	s.tls, err = tlsfiles.New(tlsfiles.Config{
+	keeper, err := tlsfiles.New(tlsfiles.Config{
 		Cert: files.Cert, Key: files.Key, ClientCA: files.ClientCA, YAMLKey: "listen_tls", Reload: s.reloadTLS,
 	}, s.log.With("of", "lbsync"))
 	if err != nil {
 		return err
 	}
-	if files.ClientCA != "" {
-		s.revoked = newRevocations(ctx, cfg.StateDir, s.log)
-	}
-	var lc net.ListenConfig
-	if s.listener, err = lc.Listen(ctx, "tcp", cfg.Listen); err != nil {
+	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", cfg.Listen)
+	if err != nil {
 		return fmt.Errorf("listen: %w", err)
 	}
+	if files.ClientCA != "" {
+		s.revoked = newRevocations(ctx, cfg.SharedStateDir(), s.log)
+	}
+	s.tls = keeper
+	s.listener = listener
+	close(s.listening)
 	return nil
 }
 
 // load makes an instance from the present files, and saves copies of the templates.
 func (s *Supervisor) load(ctx context.Context, templates *templateCopies) (instance, error) {
-	cfg, err := balancers.Load(s.options.Path, s.options.Config...)
+	text, err := s.settings.read()
+	if err != nil {
+		return instance{}, err
+	}
+	return s.loadText(ctx, text, templates, s.options.Adopt)
+}
+
+// loadEarlier makes an instance from settings that have worked. --adopt was not meant for their files.
+func (s *Supervisor) loadEarlier(ctx context.Context, text []byte) (instance, error) {
+	return s.loadText(ctx, text, &templateCopies{log: s.log, allowCopies: true}, false)
+}
+
+func (s *Supervisor) loadText(ctx context.Context, text []byte, templates *templateCopies, adopt bool) (instance, error) {
+	cfg, err := s.settings.parse(text)
 	if err != nil {
 		return instance{}, err
 	}
 	cfg.Endpoints = enroll.Endpoints(cfg.TLS.Cert, cfg.Endpoints)
-	o := lbsync.Options{Adopt: s.options.Adopt, Closed: s.options.Closed, Logger: s.log}
+	o := lbsync.Options{Adopt: adopt, Closed: s.options.Closed, Logger: s.log}
 	if s.options.Source != nil {
 		o.Source = s.options.Source(cfg)
 	}
@@ -146,21 +205,67 @@ func (s *Supervisor) load(ctx context.Context, templates *templateCopies) (insta
 			return instance{}, err
 		}
 	}
-	o.Discovery, templates.dir = s.directories.discovery(o.Source, expanded.prefixes), cfg.StateDir
+	o.Discovery, templates.dir = s.directories.discovery(o.Source, expanded.prefixes), cfg.SharedStateDir()
 	syncer, err := newSyncer(ctx, cfg, templates, &o)
 	if err != nil {
 		return instance{}, err
 	}
-	return instance{expanded, expand, syncer, o.Targets, o.Source}, syncer.CheckFiles()
+	return instance{expanded, expand, syncer, o.Targets, o.Source, text}, syncer.CheckFiles()
 }
 
 // loadAgain makes the next instance. A template must be good now; no copy stands in for it.
 func (s *Supervisor) loadAgain(ctx context.Context) (instance, error) {
 	next, err := s.load(ctx, &templateCopies{log: s.log})
 	if err == nil && len(next.cfg.Targets) == 0 && len(s.current.cfg.Targets) > 0 {
-		return instance{}, errLastTarget
+		err = errLastTarget
 	}
-	return next, err
+	s.fault = err
+	if err != nil {
+		return instance{}, err
+	}
+	s.isProvisional = s.portFault != nil
+	return next, nil
+}
+
+// loadSuccessor makes the instance that new nodes or services need. Invalid files do not hold those up.
+func (s *Supervisor) loadSuccessor(ctx context.Context) (instance, error) {
+	next, err := s.loadAgain(ctx)
+	if err == nil {
+		return next, nil
+	}
+	s.log.ErrorContext(ctx, "invalid configuration; keeping the previous one", "config", s.options.Path, "error", err)
+	return s.loadEarlier(ctx, s.current.text)
+}
+
+// reviewSettings looks for faults in changed files. After a start in spite of faults, it returns an instance for the corrected ones.
+func (s *Supervisor) reviewSettings(ctx context.Context) instance {
+	if !s.settings.haveChanged() {
+		return instance{}
+	}
+	if s.isProvisional {
+		next, err := s.loadAgain(ctx)
+		s.recordReload(next, err)
+		return next
+	}
+	s.fault = s.settings.check(s.directories.of, len(s.current.cfg.Targets) > 0)
+	if s.fault != nil {
+		s.log.ErrorContext(ctx, "invalid configuration; keeping the previous one", "config", s.options.Path, "error", s.fault)
+	}
+	return instance{}
+}
+
+// retryPort binds a port that could not be bound so far, and reports whether that fault has just ended.
+func (s *Supervisor) retryPort(ctx context.Context) bool {
+	if s.portFault == nil {
+		return false
+	}
+	s.portFault = s.listen(ctx)
+	if s.portFault != nil {
+		return false
+	}
+	s.isProvisional = s.fault != nil
+	s.log.InfoContext(ctx, "lbsync's port is open", "listen", s.Addr())
+	return true
 }
 
 // errLastTarget keeps a truncated lbsync.yaml from ending the updates of all balancers.
@@ -175,10 +280,12 @@ func (s *Supervisor) Close() {
 
 // Addr returns the address for probes and metrics; empty if there is none.
 func (s *Supervisor) Addr() string {
-	if s.listener == nil {
+	select {
+	case <-s.listening:
+		return s.listener.Addr().String()
+	default:
 		return ""
 	}
-	return s.listener.Addr().String()
 }
 
 // Syncer returns the running syncer. Each reload replaces it.
@@ -249,10 +356,16 @@ func (s *Supervisor) Collectors(keys bool) []prometheus.Collector {
 func (s *Supervisor) Run(ctx context.Context, reload <-chan os.Signal) error {
 	defer s.renewer.Start(ctx)()
 	group, ctx := errgroup.WithContext(ctx)
-	if s.listener != nil {
-		group.Go(func() error { return s.serve(ctx) })
-		group.Go(func() error { s.tls.Run(ctx); return nil })
-	}
+	defer s.Close()
+	group.Go(func() error {
+		select {
+		case <-s.listening:
+			group.Go(func() error { s.tls.Run(ctx); return nil })
+			return s.serve(ctx)
+		case <-ctx.Done():
+			return nil
+		}
+	})
 	s.log.InfoContext(ctx, "lbsync is up", "endpoints", s.current.cfg.Endpoints, "listen", s.Addr())
 	group.Go(func() error { return s.runInstances(ctx, reload) })
 	err := group.Wait()
@@ -274,6 +387,9 @@ func (s *Supervisor) serve(ctx context.Context) error {
 
 // runInstances runs one instance after the other.
 func (s *Supervisor) runInstances(ctx context.Context, reload <-chan os.Signal) error {
+	if s.settings.home != "" {
+		s.settings.ticks = time.Tick(settingsInterval)
+	}
 	for ctx.Err() == nil {
 		next, err := s.runCurrent(ctx, reload)
 		if err != nil {
@@ -284,6 +400,7 @@ func (s *Supervisor) runInstances(ctx context.Context, reload <-chan os.Signal) 
 			s.mu.Lock()
 			s.current = next
 			s.mu.Unlock()
+			s.saveLastGood()
 		}
 	}
 	return nil
@@ -296,50 +413,73 @@ func (s *Supervisor) runCurrent(ctx context.Context, reload <-chan os.Signal) (n
 	var following sync.WaitGroup
 	defer following.Wait()
 	defer stop(nil)
-	if source := s.current.source; s.revoked != nil {
-		following.Go(func() { s.revoked.follow(running, source) })
-	}
+	s.followRevocations(running, &following)
+	s.publishFault()
 	ended := make(chan error, 1)
 	s.directories.ignored.use(s.current.cfg, s.current.targets)
 	go func() { ended <- s.Syncer().Run(running); stop(nil) }()
 	s.renewer.Use(map[client.TLSFiles][]string{client.TLSFiles(s.current.cfg.TLS): s.current.cfg.Endpoints})
 	began := time.Now()
 	for {
+		s.publishFault()
 		select {
+		case <-s.settings.ticks:
+			if s.retryPort(ctx) {
+				s.followRevocations(running, &following)
+			}
+			next = s.reviewSettings(ctx)
 		case err := <-ended:
 			return instance{}, err
 		case <-s.options.NotifyTicks:
 			s.notify(began)
 		case <-s.directories.appeared:
 			s.retireServices(running)
-			if next = s.addServices(running); next.syncer != nil {
-				stop(lbsync.ErrSucceeded)
-				return next, <-ended
-			}
+			next = s.addServices(running)
 		case <-s.renewer.NewNodes():
-			if next, err = s.loadAgain(ctx); err != nil {
-				s.log.Error("failed to load the configuration; new registry nodes are not used", "error", err)
-				continue
-			}
-			s.log.Info("new registry nodes", "endpoints", next.cfg.Endpoints)
-			stop(lbsync.ErrSucceeded)
-			return next, <-ended
+			next = s.addNodes(ctx)
 		case sig := <-reload:
-			select {
-			case s.reloadTLS <- sig:
-			default: // A reload is waiting already.
-			}
-			s.options.Notify.Reload(func() {
-				next, err = s.loadAgain(ctx)
-				s.recordReload(next, err)
-			})
-			if err != nil {
-				continue
-			}
+			next = s.reload(ctx, sig)
+		}
+		if next.syncer != nil {
 			stop(lbsync.ErrSucceeded)
 			return next, <-ended
 		}
 	}
+}
+
+func (s *Supervisor) followRevocations(ctx context.Context, group *sync.WaitGroup) {
+	if source := s.current.source; s.revoked != nil {
+		group.Go(func() { s.revoked.follow(ctx, source) })
+	}
+}
+
+func (s *Supervisor) publishFault() {
+	s.current.syncer.SetSettingsFault(s.settings.describe(cmp.Or(s.fault, s.portFault)))
+}
+
+// reload returns an instance only if the files can be used.
+func (s *Supervisor) reload(ctx context.Context, sig os.Signal) (next instance) {
+	select {
+	case s.reloadTLS <- sig:
+	default: // A reload is waiting already.
+	}
+	s.options.Notify.Reload(func() {
+		var err error
+		next, err = s.loadAgain(ctx)
+		s.recordReload(next, err)
+	})
+	return next
+}
+
+// addNodes returns an instance that uses the new nodes of the registry; none if that fails.
+func (s *Supervisor) addNodes(ctx context.Context) instance {
+	next, err := s.loadSuccessor(ctx)
+	if err != nil {
+		s.log.Error("failed to load the configuration; new registry nodes are not used", "error", err)
+		return instance{}
+	}
+	s.log.Info("new registry nodes", "endpoints", next.cfg.Endpoints)
+	return next
 }
 
 // addServices serves new directories. It returns an instance only if the running one cannot do that.
@@ -347,7 +487,8 @@ func (s *Supervisor) addServices(ctx context.Context) instance {
 	err := s.updateServices(ctx)
 	if errors.Is(err, lbsync.ErrNeedsSuccessor) {
 		var next instance
-		if next, err = s.loadAgain(ctx); err == nil {
+		next, err = s.loadSuccessor(ctx)
+		if err == nil {
 			s.log.InfoContext(ctx, "new services", "services", slices.Sorted(maps.Keys(next.cfg.Services)))
 			return next
 		}
@@ -375,6 +516,9 @@ func (s *Supervisor) recordReload(next instance, err error) {
 	}
 	s.log.Info("configuration reloaded", "config", s.options.Path, "endpoints", next.cfg.Endpoints)
 	yamlfile.Warn(s.log, next.cfg.Unset)
+	if s.portFault != nil { // The next attempt uses the new settings.
+		return
+	}
 	if next.cfg.Listen != former.Listen {
 		s.log.Warn("changing listen requires a restart", "listen", next.cfg.Listen, "still", s.Addr())
 	}

@@ -106,7 +106,7 @@ func newSyncer(ctx context.Context, cfg *config.Config, templates *templateCopie
 	for _, fault := range faults {
 		o.Logger.Warn("template check failed", "error", fault)
 	}
-	o.Targets, o.IndexTime, o.EndsForGood = targets, changeTime, os.Getenv("KUBERNETES_SERVICE_HOST") != ""
+	o.Targets, o.IndexTime, o.EndsForGood = targets, changeTime, isPod()
 	hostname, _ := os.Hostname() // Without one, a pod has no id.
 	o.InstanceID = whereami.ID(os.DirFS("/"), hostname)
 	return lbsync.New(cfg, *o)

@@ -22,13 +22,31 @@ type templateCopies struct {
 	log *slog.Logger
 	// allowCopies permits the use of copies.
 	allowCopies bool
-	// copyUsed is true if a copy is used.
-	copyUsed bool
+	// fault is why a copy is used; nil if none is.
+	fault error
+}
+
+// A templateError is a fault of the operator's template.
+type templateError struct {
+	path string
+	err  error
+}
+
+func (e *templateError) Error() string { return e.err.Error() }
+func (e *templateError) Unwrap() error { return e.err }
+
+// inTemplate attributes an error to a template, unless that is the built-in one.
+func inTemplate(path string, err error) error {
+	if path == "" || err == nil {
+		return err
+	}
+	return &templateError{path, err}
 }
 
 // target makes the target of a file from its template.
 func (k *templateCopies) target(config, template string, make func(template string) (lbsync.Target, error)) (lbsync.Target, error) {
 	t, err := make(template)
+	err = inTemplate(template, err)
 	if k == nil || k.dir == "" || template == "" {
 		return t, err
 	}
@@ -46,7 +64,7 @@ func (k *templateCopies) target(config, template string, make func(template stri
 	if keptErr != nil {
 		return t, err
 	}
-	k.copyUsed = true
+	k.fault = err
 	k.log.Error("invalid template; using the last good one", "template", template, "error", err)
 	return t, nil
 }

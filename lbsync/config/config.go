@@ -29,6 +29,9 @@ type Config struct {
 	// StateDir is the directory in which the last good pools and files are kept; empty keeps the pools beside each
 	// balancer's file.
 	StateDir string `yaml:"state_dir"`
+	// DefaultStateDir replaces an empty StateDir for the state that has no place beside a balancer's file. Pools and member IDs stay
+	// there, where every release looks for them.
+	DefaultStateDir string `yaml:"-"`
 	// Report is the directory of the registry under which the instance reports what is served, with a TTL; empty is
 	// /_lbsync, "none" is off.
 	Report string `yaml:"report"`
@@ -44,6 +47,9 @@ type Config struct {
 	// Unset are the keys that the file has without a value. They have their defaults.
 	Unset []yamlfile.Unset `yaml:"-"`
 }
+
+// SharedStateDir returns the directory for the state that belongs to no single balancer, such as routes and drains; empty for none.
+func (c *Config) SharedStateDir() string { return cmp.Or(c.StateDir, c.DefaultStateDir) }
 
 // TLS are the paths of PEM files for https endpoints.
 type TLS struct {

@@ -12,20 +12,26 @@ import (
 )
 
 // An Identity keeps the name and id under which the balancer of a file is a member of a registry.
-type Identity struct{ file diskFile }
+type Identity struct {
+	file   diskFile
+	beside diskFile // where it is without a state directory, which may be new in lbsync.yaml
+}
 
 // Identity returns that for a site. The empty one is the own registry.
 func (f *File) Identity(site string) Identity {
-	path := f.state.member
+	suffix := ""
 	if site != "" {
-		path += fmt.Sprintf(".%08x", crc32.ChecksumIEEE([]byte(site)))
+		suffix = fmt.Sprintf(".%08x", crc32.ChecksumIEEE([]byte(site)))
 	}
-	return Identity{diskFile{path: path}}
+	return Identity{file: diskFile{path: f.state.member + suffix}, beside: diskFile{path: openState("", f.disk).member + suffix}}
 }
 
 // Label returns what was saved; empty for nothing.
 func (i Identity) Label() string {
 	text, _ := i.file.read() // An unreadable one is replaced.
+	if text == nil {
+		text, _ = i.beside.read()
+	}
 	return strings.TrimSpace(string(text))
 }
 

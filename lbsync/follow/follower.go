@@ -64,7 +64,7 @@ func (o Options) withDefaults(cfg *config.Config) (Options, error) {
 	}
 	o.Timing = o.Timing.WithDefaults()
 	o.prober, o.listeners, o.drains = newProber(nil), newListeners(cfg, o), newDrains(o)
-	o.drains.source = o.newLedger(drain.Dir, ledgerPath(cfg.StateDir, "registry-drains.json"))
+	o.drains.source = o.newLedger(drain.Dir, ledgerPath(cfg.SharedStateDir(), "registry-drains.json"))
 	o.claims, o.back = newClaims(), make(chan struct{}, 1)
 	o.wildcards, o.sites = map[string]*wildcard{}, map[string]*Options{}
 	return o, nil
@@ -105,7 +105,7 @@ func New(cfg *config.Config, o Options) (*Follower, error) {
 	}
 	if len(cfg.Routes) > 0 {
 		f.Routes = newRoutes(cfg.Routes, o)
-		f.Routes.source = o.newLedger(route.Dir, ledgerPath(cfg.StateDir, "registry-routes.json"))
+		f.Routes.source = o.newLedger(route.Dir, ledgerPath(cfg.SharedStateDir(), "registry-routes.json"))
 	}
 	return f, nil
 }

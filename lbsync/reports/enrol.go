@@ -35,7 +35,7 @@ func (r *Reporter) enrol(ctx context.Context, reports []Report, what scope) (cha
 	for config, served := range prefixes {
 		slices.Sort(served)
 		served = slices.Compact(served)
-		if m := r.members[config]; what == changedOnly && m != nil && slices.Equal(m.Prefixes, served) && m.Routes == r.Routed[config] {
+		if m := r.members[config]; what == changedOnly && m != nil && r.isCurrent(m, served) {
 			continue
 		}
 		if enrolled == nil {
@@ -48,6 +48,24 @@ func (r *Reporter) enrol(ctx context.Context, reports []Report, what scope) (cha
 		}
 	}
 	return changed, nil
+}
+
+func (r *Reporter) isCurrent(m *Member, prefixes []string) bool {
+	return slices.Equal(m.Prefixes, prefixes) && m.Routes == r.Routed[m.Config] && m.SettingsFault == r.settingsFault()
+}
+
+// SetSettingsFault sets that field of all members, and reports whether it has changed. It may be called from any goroutine.
+func (r *Reporter) SetSettingsFault(fault string) bool {
+	previous := r.settingsFault()
+	r.fault.Store(&fault)
+	return fault != previous
+}
+
+func (r *Reporter) settingsFault() string {
+	if fault := r.fault.Load(); fault != nil {
+		return *fault
+	}
+	return ""
 }
 
 // readMembers returns the members that have not ended, by their labels.
@@ -76,6 +94,7 @@ func (r *Reporter) enrolOne(ctx context.Context, config string, prefixes []strin
 	r.ids.Store(config, m.ID)
 	known, isEnrolled := enrolled[m.Label()]
 	m.Prefixes, m.Routes = prefixes, r.Routed[config]
+	m.SettingsFault = r.settingsFault()
 	for _, other := range enrolled {
 		sharesKeys := other.Name == m.Name && other.Config == m.Config && other.ID != m.ID && !other.Clone
 		m.Clone = m.Clone || known.Clone || sharesKeys && (!isEnrolled || other.ID < m.ID)

@@ -27,6 +27,8 @@ type Member struct {
 	Started time.Time `json:"started"`
 	// Clone is true if another member had the same name and file. Then the keys of its reports depend on its id.
 	Clone bool `json:"clone,omitempty"`
+	// SettingsFault says which of its settings lbsync cannot use, such as a line of lbsync.yaml. Old programs do not set it.
+	SettingsFault string `json:"settings_fault,omitempty"`
 	// Ended is true if the balancer has ended in good order. Such a value expires.
 	Ended bool `json:"ended,omitempty"`
 }

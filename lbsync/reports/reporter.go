@@ -55,8 +55,9 @@ type Reporter struct {
 	keys         map[[5]string]string   // by name, file, service, prefix and the id of a clone
 	enrolErr     error                  // of the latest attempt
 	failure      atomic.Pointer[string]
-	failingSince time.Time // zero: the latest reports were published
-	warned       bool      // whether the log says that they are not
+	fault        atomic.Pointer[string] // of the settings
+	failingSince time.Time              // zero: the latest reports were published
+	warned       bool                   // whether the log says that they are not
 }
 
 // Succeed takes over what a previous Reporter has written. Balancers that only that one had leave.

@@ -175,6 +175,8 @@ type Balancer struct {
 	Kind    string    `json:"-"`
 	Stopped bool      `json:"-"`
 	Since   time.Time `json:"-"`
+	// SettingsFault says which of its settings lbsync cannot use.
+	SettingsFault string `json:"-"`
 	// Keys say that it exists. Its reports come last.
 	Keys []string `json:"-"`
 }
@@ -193,6 +195,7 @@ func (r *reported) balancers() []Balancer {
 	for i, e := range r.roster {
 		all[i] = Balancer{
 			ID: path.Base(e.Key), Name: e.Name, Config: e.Config, InstanceID: e.InstanceID, Prefixes: e.Prefixes, Silent: true, Since: e.Since, Keys: []string{e.Key},
+			SettingsFault: e.SettingsFault,
 		}
 	}
 	for _, prefix := range slices.Sorted(maps.Keys(r.byPrefix)) {

@@ -60,6 +60,7 @@ func (j *Judge) Status(snap *snapshot.Snapshot, c Cluster) *Status {
 	s.addNodes()
 	for _, b := range snap.Balancers {
 		s.addBalancer(b)
+		s.addSettingsFault(b)
 	}
 	s.addSides()
 	for _, one := range snap.Services {

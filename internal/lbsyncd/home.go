@@ -1,0 +1,118 @@
+package lbsyncd
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"rollcall/internal/base/atomicfile"
+	"rollcall/internal/base/stall"
+	"rollcall/lbsync/config"
+	"rollcall/lbsync/reports"
+)
+
+// The directories of the package. "registry join --root" has them below another directory.
+const (
+	packageSettings = "/etc/rollcall/"
+	packageState    = "/var/lib/rollcall/lbsync"
+)
+
+// A home is the directory in which a packaged lbsync keeps its last good settings and, without a state_dir, its state. It follows from the
+// path of lbsync.yaml alone, because that file may be invalid. It is empty for an lbsync that has none.
+type home string
+
+// homeOf returns the home for an lbsync.yaml. A pod has none: invalid settings must stop its rollout.
+func homeOf(path string) home {
+	path, err := filepath.Abs(path)
+	if err != nil || isPod() {
+		return ""
+	}
+	name := filepath.Base(path) + "." + reports.ValueHash(path)
+	if root, _, found := strings.Cut(path, packageSettings); found {
+		if _, err := os.Stat(filepath.Dir(root + packageState)); err == nil {
+			return home(filepath.Join(root+packageState, name))
+		}
+	}
+	for _, dir := range filepath.SplitList(os.Getenv("STATE_DIRECTORY")) { // A drop-in may give the unit another file.
+		if strings.HasSuffix(dir, packageState) {
+			return home(filepath.Join(dir, name))
+		}
+	}
+	return ""
+}
+
+func isPod() bool { return os.Getenv("KUBERNETES_SERVICE_HOST") != "" }
+
+// makeHome creates the home for an lbsync.yaml. It returns none if this user cannot use it.
+func makeHome(path string, log *slog.Logger) home {
+	h := homeOf(path)
+	if h == "" {
+		return ""
+	}
+	err := os.MkdirAll(string(h), 0o750)
+	if err == nil {
+		err = h.checkAccess()
+	}
+	if err != nil {
+		log.Info("running without a directory for the last good settings", "directory", string(h), "error", err)
+		return ""
+	}
+	return h
+}
+
+func (h home) checkAccess() error { return unix.Access(string(h), unix.R_OK|unix.W_OK|unix.X_OK) }
+
+// SavedState lets a single round use the state that a packaged lbsync has saved for an lbsync.yaml. It creates nothing.
+func SavedState(path string) config.Option {
+	return func(c *config.Config) {
+		if h := homeOf(path); h.checkAccess() == nil {
+			c.DefaultStateDir = string(h)
+		}
+	}
+}
+
+func (h home) settingsFile() string { return filepath.Join(string(h), "last-good.yaml") }
+
+// lastGood returns the latest lbsync.yaml that was in use. It names commands to run, so it must belong to this user.
+func (h home) lastGood() ([]byte, error) {
+	if h == "" {
+		return nil, fs.ErrNotExist
+	}
+	f, err := os.Open(h.settingsFile())
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = f.Close() }() // It was only read.
+	info, err := f.Stat()
+	if err != nil {
+		return nil, err
+	}
+	if stat, ok := info.Sys().(*syscall.Stat_t); !ok || int(stat.Uid) != os.Geteuid() {
+		return nil, fmt.Errorf("%s belongs to another user", f.Name())
+	}
+	return io.ReadAll(f)
+}
+
+// saveLastGood keeps a copy of lbsync.yaml that only this user can read. If that fails, it removes the previous copy, which would undo
+// settings that are in use.
+func (h home) saveLastGood(text []byte) error {
+	saved, _ := h.lastGood() // An unreadable copy is replaced.
+	if h == "" || bytes.Equal(saved, text) {
+		return nil
+	}
+	return stall.Save(h.settingsFile(), func() error {
+		if err := atomicfile.WriteBytes(h.settingsFile(), text); err != nil {
+			return errors.Join(err, os.RemoveAll(h.settingsFile()))
+		}
+		return nil
+	})
+}
