@@ -61,7 +61,7 @@ lbsync_starts() {
 	serve fe2
 }
 
-# A good file is taken; a wrong one is refused by reload and by restart, and the balancers go on.
+# A good file is taken; a wrong one is refused by reload, a restart uses the last good one, and the balancers go on.
 lbsync_reloads() {
 	before=$(pid $lbsync)
 	sed -i 's/^# name: lb-1 .*/name: lb-one/' /etc/rollcall/lbsync.yaml
@@ -74,10 +74,11 @@ lbsync_reloads() {
 	[ "$(pid $lbsync)" = "$before" ]
 	register fe1 127.0.0.1:9001
 	serve "fe1 fe2"
-	refused systemctl restart $lbsync
+	systemctl restart $lbsync
+	eventually 10 has http://127.0.0.1:4002/status '"lb-one"'
 	serve "fe1 fe2"
 	sed -i /^nonsense/d /etc/rollcall/lbsync.yaml
-	eventually 30 systemctl is-active $lbsync
+	eventually 30 says $lbsync '2 of 2 files in sync$'
 	systemctl restart $lbsync
 	registry rm /frontends/fe1
 	registry applied --timeout 30s --gone /frontends/fe1

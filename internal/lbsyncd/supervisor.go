@@ -103,11 +103,14 @@ func New(ctx context.Context, o Options) (*Supervisor, error) {
 	s.directories.reviews.gap = reviewGap
 	s.settings = settings{path: o.Path, options: o.Config, home: makeHome(o.Path, o.Log)}
 	if err := s.start(ctx); err != nil {
+		if failure := s.announce(ctx, err); failure != nil {
+			s.log.WarnContext(ctx, "failed to tell the registry that the load balancer runs without lbsync", "error", failure)
+		}
 		return nil, err
 	}
 	yamlfile.Warn(s.log, s.current.cfg.Unset)
 	s.reloads.LastOK = s.fault == nil
-	s.isProvisional = s.fault != nil || s.portFault != nil
+	s.isProvisional = cmp.Or(s.fault, s.portFault) != nil
 	s.saveLastGood()
 	return s, nil
 }

@@ -1,0 +1,84 @@
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"rollcall/internal/test/testsite"
+	"rollcall/lbsync/lbtest"
+)
+
+// A load balancer reboots with a typo in lbsync.yaml: first with last good settings, then without, as after an upgrade.
+func TestRebootWithATypo(t *testing.T) {
+	runsLight(t)
+	if !lbtest.PrivateProcesses(t) {
+		return
+	}
+	s := startSite(t, testsite.Options{})
+	registry := func(wantCode int, want string, args ...string) string {
+		t.Helper()
+		code, out := outcome(s.Command(t.Context(), args...))
+		if code != wantCode || !strings.Contains(out, want) {
+			t.Fatalf("%v: exit code %d, want %d and %q:\n%s", args, code, wantCode, want, out)
+		}
+		return out
+	}
+	awaitStatus := func(wantCode int, want string) {
+		t.Helper()
+		lbtest.Eventually(t, 30*time.Second, "status says "+want, func() bool {
+			code, out := outcome(s.Command(t.Context(), "status"))
+			return code == wantCode && strings.Contains(out, want)
+		})
+	}
+	for name, ip := range map[string]string{"a": "127.0.0.2", "b": "127.0.0.3"} {
+		registry(0, "", "set", "/services/web/"+name, lbtest.NewBackend(t, name, ip).Addr)
+	}
+	b, err := s.JoinBalancer(t.Context(), testsite.BalancerOptions{Name: "lb"})
+	must(t, err)
+	must(t, b.Edit(testsite.LbsyncFile, "state_dir:", "# state_dir:"), b.Start(t.Context())) // as from "lbsync init"
+	registry(0, "", "applied", "/services/web/a", "--healthy")
+	members := registry(0, "lb.", "balancers")
+	shutDown := func() {
+		endService(t, b.Proxy, syscall.SIGUSR1)
+		endService(t, b.Lbsync, syscall.SIGTERM)
+	}
+
+	must(t, b.Edit(testsite.LbsyncFile, "# Created", "retyr: true\n# Created"))
+	shutDown()
+	must(t, b.Start(t.Context()))
+	awaitStatus(3, "Load balancer lb: "+b.Path(testsite.LbsyncFile)+":1 is invalid")
+	registry(0, "", "drain", "web/a", "--wait=20s")
+	if !lbtest.Only(t.Context(), b.Port, "b") {
+		t.Error("the drained host gets requests")
+	}
+	registry(0, "", "undrain", "web/a", "--wait=20s")
+
+	shutDown()
+	if saved, _ := filepath.Glob(b.Path("var/lib/rollcall/lbsync/*/registry-drains.json")); len(saved) != 1 {
+		t.Errorf("the drains are saved in %v, want one file", saved)
+	}
+	copies, err := filepath.Glob(b.Path("var/lib/rollcall/lbsync/*/last-good.yaml"))
+	must(t, err, os.Remove(strings.Join(copies, "")))
+	failToStart := func() {
+		t.Helper()
+		if code, out := outcome(b.Command(t.Context(), "lbsync", "--config", b.Path(testsite.LbsyncFile))); code != 1 {
+			t.Fatalf("exit code %d, want 1:\n%s", code, out)
+		}
+	}
+	failToStart()
+	if out := registry(0, "", "balancers"); strings.Contains(out, "lb.") {
+		t.Errorf("a load balancer that does not run is a member:\n%s", out)
+	}
+	must(t, b.Proxy.Start(), b.Proxy.AwaitListening(t.Context(), "127.0.0.1:"+b.Port))
+	failToStart()
+	registry(7, "lbsync.yaml:1 is invalid", "status")
+	registry(7, "--forget lb.", "drain", "web/a", "--wait=1s")
+
+	must(t, b.Edit(testsite.LbsyncFile, "retyr: true\n", ""), b.Lbsync.Start())
+	awaitStatus(0, "1 reporting")
+	registry(0, members, "balancers")
+}
