@@ -60,6 +60,9 @@ func TestPaging(t *testing.T) {
 			[]gauges{nodes, bothLbsyncs("up", "", 0), problem("unknown", "silent_balancer", "")},
 			gauges{"BalancerDown": 1}, gauges{"LbsyncDown": 2},
 		},
+		"an outage of one service hides no dead load balancer": {
+			[]gauges{nodes, web, problem("unknown", "silent_balancer", "")}, gauges{"Outage": 1, "BalancerDown": 1}, nil,
+		},
 		"the nodes are older":         {[]gauges{scraped, failing}, gauges{"LbsyncRequestsFail": 2}, nil},
 		"an lbsync reports elsewhere": {[]gauges{nodes, {reporting: 1}, scraped, empty}, gauges{"LbsyncPoolEmpty": 2}, nil},
 	} {

@@ -24,7 +24,8 @@ func newBalancersCommand(app *cli) *cobra.Command {
 		SuggestFor: []string{"lb", "loadbalancers", "load-balancers", "proxies"},
 		Short:      "List load balancers, or forget one",
 		Long: `List load balancers and their services. A silent one does not report and may still use any
-host, so waits exit with code 7. Start its lbsync, or forget it if it is retired.`,
+host, so waits exit with code 7. Start its lbsync, or forget it if it is retired. You can
+also forget one that "registry status" lists as off.`,
 		Example: `  registry balancers
   registry balancers --forget vm6`,
 		Args: listArgs,

@@ -23,7 +23,7 @@ groups:
         # All nodes must agree, because one that is cut off hears no load balancer.
         expr: >-
           min by (namespace, job) (rollcall_problems{job="rollcall",severity="unknown",kind="silent_balancer"}) > 0
-          unless on () rollcall_problems{job="rollcall",severity="outage"} > 0
+          unless on () rollcall_problems{job="rollcall",severity="outage",kind="balancer"} > 0
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -178,8 +178,8 @@ groups:
           > 0.9 * max_over_time(sum by (namespace, job) (rate(rollcall_renewals_total{job="rollcall"}[2m]))[13m:30s]))
           or (max by (namespace, job) (changes(process_start_time_seconds{job="rollcall"}[10m])) > 0
           unless sum by (namespace, job) (increase(rollcall_operations_total{job="rollcall",action=~"delete|compareAnd.*",result="success"}[15m])) > 0))
-          unless on () (rollcall_problems{job="rollcall",severity="outage"} > 0
-          or rollcall_problems{job="rollcall",kind="lost_hosts"} > 0)
+          unless on () (max_over_time(rollcall_problems{job="rollcall",severity="outage"}[10m]) > 0
+          or max_over_time(rollcall_problems{job="rollcall",kind="lost_hosts"}[10m]) > 0)
         for: 30s
         labels: {severity: critical}
         annotations: &EntriesDropped
@@ -198,8 +198,8 @@ groups:
           > 0.9 * max_over_time(sum by (namespace, job) (rate(rollcall_renewals_total{job="rollcall"}[2m]))[13m:30s]))
           or (max by (namespace, job) (changes(process_start_time_seconds{job="rollcall"}[10m])) > 0
           unless sum by (namespace, job) (increase(rollcall_operations_total{job="rollcall",action=~"delete|compareAnd.*",result="success"}[15m])) > 0))
-          and on () (rollcall_problems{job="rollcall",severity="outage"} > 0
-          or rollcall_problems{job="rollcall",kind="lost_hosts"} > 0)
+          and on () (max_over_time(rollcall_problems{job="rollcall",severity="outage"}[10m]) > 0
+          or max_over_time(rollcall_problems{job="rollcall",kind="lost_hosts"}[10m]) > 0)
         for: 30s
         labels: {severity: warning}
         annotations: *EntriesDropped
@@ -400,7 +400,7 @@ groups:
         expr: >-
           (up{job="rollcall-lbsync"} == 0
           or absent(up{job="rollcall-lbsync"}) unless on () max_over_time(rollcall_balancers{job="rollcall"}[1d]) > 0)
-          unless on () (rollcall_problems{job="rollcall",severity="outage"} > 0
+          unless on () (rollcall_problems{job="rollcall",severity="outage",kind="balancer"} > 0
           or min(rollcall_problems{job="rollcall",severity="unknown",kind="silent_balancer"}) > 0)
         for: 2m
         labels: {severity: critical}
@@ -411,7 +411,7 @@ groups:
       - alert: RollcallLbsyncDown
         expr: >-
           up{job="rollcall-lbsync"} == 0
-          and on () (rollcall_problems{job="rollcall",severity="outage"} > 0
+          and on () (rollcall_problems{job="rollcall",severity="outage",kind="balancer"} > 0
           or min(rollcall_problems{job="rollcall",severity="unknown",kind="silent_balancer"}) > 0)
         for: 2m
         labels: {severity: warning}
@@ -419,7 +419,7 @@ groups:
       - alert: RollcallLbsyncOutOfDate
         expr: >-
           rollcall_lbsync_target_in_sync{job="rollcall-lbsync"} == 0
-          unless on () rollcall_problems{job="rollcall",severity="outage"} > 0
+          unless on () rollcall_problems{job="rollcall",severity="outage",kind="balancer"} > 0
         for: 2m
         labels: {severity: critical}
         annotations: &LbsyncOutOfDate
@@ -429,7 +429,7 @@ groups:
       - alert: RollcallLbsyncOutOfDate
         expr: >-
           rollcall_lbsync_target_in_sync{job="rollcall-lbsync"} == 0
-          and on () rollcall_problems{job="rollcall",severity="outage"} > 0
+          and on () rollcall_problems{job="rollcall",severity="outage",kind="balancer"} > 0
         for: 2m
         labels: {severity: warning}
         annotations: *LbsyncOutOfDate
@@ -471,7 +471,7 @@ groups:
           or min by (namespace, job, instance, service) (rollcall_lbsync_target_working_servers{job="rollcall-lbsync"}) == 0)
           and sum by (namespace, job, instance, service) (rollcall_lbsync_pool_servers{job="rollcall-lbsync"}) > 0
           unless on () (rollcall_problems{job="rollcall",severity="outage"} > 0
-          or max(rollcall_balancers{job="rollcall",state="reporting"}) >= sum(up{job="rollcall-lbsync"}))
+          or max(rollcall_balancers{job="rollcall",state="reporting"}) == sum(up{job="rollcall-lbsync"}))
         for: 2m
         labels: {severity: critical}
         annotations: &LbsyncPoolEmpty
@@ -484,7 +484,7 @@ groups:
           or min by (namespace, job, instance, service) (rollcall_lbsync_target_working_servers{job="rollcall-lbsync"}) == 0)
           and sum by (namespace, job, instance, service) (rollcall_lbsync_pool_servers{job="rollcall-lbsync"}) > 0
           and on () (rollcall_problems{job="rollcall",severity="outage"} > 0
-          or max(rollcall_balancers{job="rollcall",state="reporting"}) >= sum(up{job="rollcall-lbsync"}))
+          or max(rollcall_balancers{job="rollcall",state="reporting"}) == sum(up{job="rollcall-lbsync"}))
         for: 2m
         labels: {severity: warning}
         annotations: *LbsyncPoolEmpty
@@ -492,7 +492,7 @@ groups:
         expr: >-
           rollcall_lbsync_target_outage{job="rollcall-lbsync"} == 1
           unless on () (rollcall_problems{job="rollcall",severity="outage"} > 0
-          or max(rollcall_balancers{job="rollcall",state="reporting"}) >= sum(up{job="rollcall-lbsync"}))
+          or max(rollcall_balancers{job="rollcall",state="reporting"}) == sum(up{job="rollcall-lbsync"}))
         for: 2m
         labels: {severity: critical}
         annotations: &LbsyncRequestsFail
@@ -503,7 +503,7 @@ groups:
         expr: >-
           rollcall_lbsync_target_outage{job="rollcall-lbsync"} == 1
           and on () (rollcall_problems{job="rollcall",severity="outage"} > 0
-          or max(rollcall_balancers{job="rollcall",state="reporting"}) >= sum(up{job="rollcall-lbsync"}))
+          or max(rollcall_balancers{job="rollcall",state="reporting"}) == sum(up{job="rollcall-lbsync"}))
         for: 2m
         labels: {severity: warning}
         annotations: *LbsyncRequestsFail

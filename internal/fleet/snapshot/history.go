@@ -50,11 +50,6 @@ func (s Source) addHistory(ctx context.Context, snap *Snapshot, all services, r 
 	return ctx.Err()
 }
 
-// HadHosts reports whether the node remembers a host below a prefix that is gone.
-func (s *Snapshot) HadHosts(prefix string) bool {
-	return slices.ContainsFunc(s.ended, func(c client.HostChange) bool { return IsAtOrBelow(c.Key, prefix) })
-}
-
 func gaveNotice(c client.HostChange, marks hoststate.Marks) bool {
 	server, _ := hoststate.Parse(c.Value) // Changes have only valid values.
 	_, leaves := marks["/"+drain.Machine(c.Key, server.InstanceID)]

@@ -2,7 +2,9 @@ package snapshot
 
 import (
 	"context"
+	"maps"
 	"slices"
+	"strings"
 
 	"rollcall/internal/fleet/hoststate"
 )
@@ -20,24 +22,34 @@ func (s Source) OffBalancers(ctx context.Context) ([]OffBalancer, error) {
 	return r.off(r.balancers()), err
 }
 
-func (r *reported) off(present []Balancer) (all []OffBalancer) {
+// off also has those that no node has recorded yet.
+func (r *reported) off(present []Balancer) []OffBalancer {
+	byName := r.lastReports()
 	for _, f := range r.in(hoststate.ShutdownDir) {
-		record, err := hoststate.ParseShutdown(f.Value)
-		if err != nil || slices.ContainsFunc(present, func(b Balancer) bool { return b.Name == record.Name }) {
-			continue
+		if record, err := hoststate.ParseShutdown(f.Value); err == nil {
+			byName[record.Name] = OffBalancer{record, append(byName[record.Name].Keys, f.Key)}
 		}
-		all = append(all, OffBalancer{record, append(r.lastReports(record), f.Key)})
 	}
-	return all
+	for _, b := range present {
+		delete(byName, b.Name)
+	}
+	return slices.SortedFunc(maps.Values(byName), func(a, b OffBalancer) int { return strings.Compare(a.Name, b.Name) })
 }
 
-func (r *reported) lastReports(of hoststate.Shutdown) (keys []string) {
-	for _, prefix := range of.Prefixes {
+// lastReports returns the load balancers whose reports say that they have shut down, by their names.
+func (r *reported) lastReports() map[string]OffBalancer {
+	byName := map[string]OffBalancer{}
+	for _, prefix := range slices.Sorted(maps.Keys(r.byPrefix)) {
 		for i := range r.byPrefix[prefix] {
-			if b := &r.byPrefix[prefix][i]; b.Name == of.Name {
-				keys = append(keys, b.Key)
+			if report := &r.byPrefix[prefix][i]; report.Ended && report.Stopped {
+				b := byName[report.Name]
+				b.Name = report.Name
+				b.Since = report.Report.At
+				b.Prefixes = append(b.Prefixes, prefix)
+				b.Keys = append(b.Keys, report.Key)
+				byName[b.Name] = b
 			}
 		}
 	}
-	return keys
+	return byName
 }

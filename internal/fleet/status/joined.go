@@ -56,11 +56,14 @@ func (s *Status) addLockedOut(machines []enroll.MachineState) {
 		}
 	}
 	for role, names := range byRole.all {
+		retire := `"registry machines revoke ` + text.ShellWord(string(role)+"/"+names[0]) + `"`
+		if role == pki.Balancer {
+			retire += ` and "registry balancers --forget ` + text.ShellWord(names[0]) + `"`
+		}
 		s.add(Problem{
 			Severity: Degraded, Kind: OfCertificate,
-			Text: fmt.Sprintf("The certificate of %s %s has expired, so the nodes refuse it", role, Some(names)),
-			Action: fmt.Sprintf(`Repeat "registry join" there with a new token. If it is retired, stop it and run "registry machines revoke %s".`,
-				text.ShellWord(string(role)+"/"+names[0])),
+			Text:   fmt.Sprintf("The certificate of %s %s has expired, so the nodes refuse it", role, Some(names)),
+			Action: `Repeat "registry join" there with a new token. If it is retired, stop it and run ` + retire + ".",
 		})
 	}
 }

@@ -7,7 +7,6 @@ import (
 
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/hoststate"
-	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/security/enroll"
 	"rollcall/internal/security/pki"
 	"rollcall/lbsync/reports"
@@ -24,9 +23,6 @@ type OffMachine struct {
 // StateOff is the state that people see for an [OffMachine].
 const StateOff = "off"
 
-// scaleInNotice is how long an autoscaled load balancer is listed as off, unless visitors miss it.
-const scaleInNotice = time.Hour
-
 // OffNames returns the machines with a role that are off.
 func (s *Status) OffNames(role pki.Role) (names []string) {
 	for _, m := range s.Off {
@@ -37,10 +33,10 @@ func (s *Status) OffNames(role pki.Role) (names []string) {
 	return names
 }
 
-// expected returns the machines with a role that have joined and are neither revoked nor forgotten, sorted.
-func (s *Status) expected(role pki.Role) (names []string) {
+// expectedNodes returns those that have joined and are neither revoked nor forgotten, sorted.
+func (s *Status) expectedNodes() (names []string) {
 	for i := range s.joined.Machines {
-		if m := &s.joined.Machines[i]; m.Role == role && m.State != enroll.Revoked && !m.IsForgotten {
+		if m := &s.joined.Machines[i]; m.Role == pki.Node && m.State != enroll.Revoked && !m.IsForgotten {
 			names = append(names, m.Name)
 		}
 	}
@@ -68,7 +64,7 @@ func actionRevoke(role pki.Role, name string) string {
 
 // addOffNodes adds the joined nodes that have left. They are a problem if only one node runs, as are those that went missing long ago.
 func (s *Status) addOffNodes() {
-	expected := s.expected(pki.Node)
+	expected := s.expectedNodes()
 	var running, absent []string
 	for _, n := range s.Nodes {
 		switch {
@@ -100,41 +96,61 @@ func areOff(names []string) string {
 	return Some(names) + " are off"
 }
 
-// addOffBalancers adds the load balancers that have shut down, and what their services have lost by that.
-func (s *Status) addOffBalancers() {
-	expected := s.expected(pki.Balancer)
-	off := slices.DeleteFunc(slices.Clone(s.snap.Off), func(b snapshot.OffBalancer) bool {
-		return !slices.Contains(expected, b.Name) && (b.IsStatic || s.isRevoked(pki.Balancer, b.Name))
-	})
-	slices.SortStableFunc(off, func(a, b snapshot.OffBalancer) int { return b.Since.Compare(a.Since) })
-	isDark := !slices.ContainsFunc(s.Balancers, func(b Balancer) bool { return b.State != BalancerWaiting })
-	for _, b := range off {
-		if b.IsStatic || isDark || s.snap.At.Sub(b.Since) < scaleInNotice {
-			s.Off = append(s.Off, OffMachine{Role: pki.Balancer, Name: b.Name, Since: b.Since})
+// An offBalancer has shut down, and still belongs to the cluster.
+type offBalancer struct {
+	hoststate.Shutdown
+	hasJoined bool
+}
+
+func (b offBalancer) action() string {
+	if b.hasJoined {
+		return actionRevoke(pki.Balancer, b.Name)
+	}
+	return fmt.Sprintf(`Start %s. If it is retired, run "registry balancers --forget %s".`, b.Name, text.ShellWord(b.Name))
+}
+
+// onlineLag is how long a machine can look online after it has shut down.
+const onlineLag = 5 * time.Minute
+
+// offBalancers returns them with the latest first.
+func (s *Status) offBalancers() (all []offBalancer) {
+	for _, b := range s.snap.Off {
+		i := slices.IndexFunc(s.joined.Machines, func(m enroll.MachineState) bool {
+			return m.Role == pki.Balancer && m.Name == b.Name && m.State != enroll.Revoked
+		})
+		switch {
+		case i < 0 && (b.IsStatic || s.isRevoked(pki.Balancer, b.Name)): // It is retired.
+		case i < 0:
+			all = append(all, offBalancer{Shutdown: b.Shutdown})
+		case s.joined.Machines[i].State == enroll.Online && s.snap.At.Sub(b.Since) > onlineLag: // It is back, and does not report.
+		default:
+			b.IsStatic = !s.joined.Machines[i].IsAutoscaled
+			all = append(all, offBalancer{Shutdown: b.Shutdown, hasJoined: true})
 		}
 	}
-	switch {
-	case isDark && len(off) > 0:
-		s.addBlackout(off, slices.Contains(expected, off[0].Name))
-	case len(s.Balancers) == 0 && len(expected) > 0 && s.hasHosts(): // Nobody has seen how it ended.
-		what := "No load balancer reports, so it is unknown whether visitors are served: " + Some(expected) + " had joined"
-		s.add(Problem{Severity: Unknown, Kind: OfLostBalancers, Text: what, Action: actionRevoke(pki.Balancer, expected[0])})
-	default:
+	slices.SortStableFunc(all, func(a, b offBalancer) int { return b.Since.Compare(a.Since) })
+	return all
+}
+
+// addOffBalancers adds the load balancers that have shut down, and what their services have lost by that.
+func (s *Status) addOffBalancers() {
+	off := s.offBalancers()
+	for _, b := range off {
+		s.Off = append(s.Off, OffMachine{Role: pki.Balancer, Name: b.Name, Since: b.Since})
+	}
+	if len(off) > 0 && len(s.snap.Balancers) == 0 {
+		s.addBlackout(off)
+	} else {
 		s.addLosses(off)
 	}
 }
 
-// addBlackout adds that all load balancers are off. The latest comes first.
-func (s *Status) addBlackout(off []snapshot.OffBalancer, hasJoined bool) {
-	name := off[0].Name
-	action := actionRevoke(pki.Balancer, name)
-	if !hasJoined {
-		action = fmt.Sprintf(`Start %s. If it is retired, run "registry balancers --forget %s".`, name, text.ShellWord(name))
-	}
+// addBlackout adds that all load balancers are off.
+func (s *Status) addBlackout(off []offBalancer) {
 	what := "All requests fail, because no load balancer is running: " + areOff(s.OffNames(pki.Balancer))
-	s.add(Problem{Severity: Outage, Kind: OfBalancer, Text: what, Action: action})
+	s.add(Problem{Severity: Outage, Kind: OfBalancer, Text: what, Action: off[0].action()})
 	for _, one := range s.Services {
-		if slices.ContainsFunc(off, func(b snapshot.OffBalancer) bool { return slices.Contains(b.Prefixes, one.Prefix) }) {
+		if slices.ContainsFunc(off, func(b offBalancer) bool { return slices.Contains(b.Prefixes, one.Prefix) }) {
 			one.Health = Outage
 		}
 	}
@@ -144,16 +160,15 @@ func (s *Status) addBlackout(off []snapshot.OffBalancer, hasJoined bool) {
 	}
 }
 
-// addLosses adds the services that are left with one load balancer or none. Only static machines count: an autoscaler decides how many
-// of its own it needs, and their successors may follow other services.
-func (s *Status) addLosses(off []snapshot.OffBalancer) {
+// addLosses adds the services that are left with one load balancer or none.
+func (s *Status) addLosses(off []offBalancer) {
 	type loss struct {
 		left         int
 		first, cause string
 	}
 	var losers groups[loss, string]
 	for _, one := range s.Services {
-		names := staticFollowers(off, one.Prefix)
+		names := missedBy(one, off)
 		if len(names) == 0 || one.IsUnused || one.Balancers > 1 {
 			continue
 		}
@@ -173,9 +188,12 @@ func (s *Status) addLosses(off []snapshot.OffBalancer) {
 	}
 }
 
-func staticFollowers(off []snapshot.OffBalancer, prefix string) (names []string) {
+// missedBy returns the load balancers whose absence may be a loss for a service. An autoscaler decides how many of its own it needs, as long
+// as there is one. Pods do not count: they are replaced in order to stop following a service.
+func missedBy(one *Service, off []offBalancer) (names []string) {
 	for _, b := range off {
-		if _, follows := slices.BinarySearch(b.Prefixes, prefix); follows && b.IsStatic {
+		_, followed := slices.BinarySearch(b.Prefixes, one.Prefix)
+		if followed && (b.IsStatic || b.hasJoined && one.Balancers == 0) {
 			names = append(names, b.Name)
 		}
 	}

@@ -17,6 +17,10 @@ import (
 func machineOf(role pki.Role, name, traits string) enroll.MachineState {
 	m := enroll.MachineState{Machine: enroll.Machine{Identity: pki.Identity{Role: role, Name: name}}, State: enroll.Offline}
 	m.IsForgotten = strings.Contains(traits, "forgotten")
+	m.IsAutoscaled = !strings.Contains(traits, "static")
+	if strings.Contains(traits, "online") {
+		m.State = enroll.Online
+	}
 	if strings.Contains(traits, "revoked") {
 		m.State = enroll.Revoked
 	}
@@ -79,14 +83,14 @@ func TestOffBalancers(t *testing.T) {
 		"off pod":                 {status.Outage, "a"},
 		"off revoked":             {status.OK, ""},
 		"off static revoked":      {status.OK, ""},
-		"unrecorded":              {status.Unknown, ""},
-		"up,unrecorded":           {status.OK, ""},
+		"forgotten":               {status.OK, ""},
+		"off long online":         {status.Unknown, ""},
 		"up,off static":           {status.Degraded, "b"},
 		"up,off static long":      {status.Degraded, "b"},
 		"up,off static revoked":   {status.OK, ""},
 		"up,up,off static":        {status.OK, "c"},
 		"up,off":                  {status.OK, "b"},
-		"up,off long":             {status.OK, ""},
+		"up elsewhere,off":        {status.Outage, "b"},
 		"up elsewhere,off static": {status.Outage, "b"},
 		"up elsewhere,off pod":    {status.OK, "b"},
 	} {

@@ -62,7 +62,6 @@ const (
 	OfMissingHost         // the key of the first one
 	OfRoute               // its name
 	OfLostHosts           // the key of the first one; they were most of their service
-	OfLostBalancers       // none; no load balancer is left that could be silent
 	OfCertificate         // none
 	OfToken               // none
 )
@@ -70,7 +69,7 @@ const (
 // kindLabels are the names of the kinds in metrics.
 var kindLabels = map[Kind]string{
 	OfCluster: "cluster", OfNode: "node", OfService: "service", OfRoute: "route", OfCertificate: "certificate", OfToken: "token",
-	OfBalancer: "balancer", OfSilentBalancer: "silent_balancer", OfLostBalancers: "silent_balancer",
+	OfBalancer: "balancer", OfSilentBalancer: "silent_balancer",
 	OfHost: "host", OfMissingHost: "host", OfLostHosts: "lost_hosts",
 }
 

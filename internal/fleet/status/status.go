@@ -70,7 +70,7 @@ func (j *Judge) Status(snap *snapshot.Snapshot, c Cluster) *Status {
 	s.addJoined(c.Machines, c.Tokens)
 	s.addOffNodes()
 	s.addOffBalancers()
-	s.addUnfollowed()
+	s.addUnfollowed() // This and the next step leave out what is already an outage.
 	s.addDeadEnd()
 	s.addBlindSpots()
 	slices.SortStableFunc(s.Problems, func(a, b Problem) int { return b.Severity.Rank() - a.Severity.Rank() })

@@ -18,7 +18,7 @@ const actionRoute = `Add a route with "registry route set NAME SERVICE".`
 // had a host.
 func (s *Status) isVacantDefault(one *snapshot.Service) bool {
 	name := s.joined.DefaultService
-	if name == "" || one.Prefix != path.Join(config.ServicesDir, name) || len(one.Hosts) > 0 || s.snap.HadHosts(one.Prefix) {
+	if name == "" || one.Prefix != path.Join(config.ServicesDir, name) || len(one.Hosts) > 0 || s.joined.DefaultHadHosts {
 		return false
 	}
 	return !slices.ContainsFunc(s.joined.Machines, func(m enroll.MachineState) bool {

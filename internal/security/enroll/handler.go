@@ -183,6 +183,7 @@ func (s *Service) admit(req *joinRequest, from netip.Addr, now time.Time) (*admi
 		return nil, err
 	}
 	a.machine = Machine{Identity: id, Address: from.String(), Token: a.token.ID, Joined: now, Sources: known.Sources, Interfaces: known.Interfaces}
+	a.machine.IsAutoscaled = a.token.scalesBalancers()
 	a.machine.noteSource(from)
 	if isKnown {
 		a.machine.Joined = known.Joined

@@ -16,6 +16,8 @@ type Inventory struct {
 	Tokens   []Token
 	// DefaultService gets the requests that match no route; empty for unknown.
 	DefaultService string
+	// DefaultHadHosts is true if a node has ever seen an entry there.
+	DefaultHadHosts bool
 }
 
 // Inventory reads it through the keys API. It leaves the tokens out if the caller may not read them.
@@ -31,7 +33,13 @@ func (a Admin) Inventory(ctx context.Context) (all Inventory, err error) {
 	for _, t := range tokens {
 		all.Tokens = append(all.Tokens, t.Token)
 	}
-	all.DefaultService, _, err = snapshot.Source{Client: a.Client}.Value(ctx, string(serviceKey))
+	entries, err := a.entries(ctx, Dir)
+	for _, e := range entries {
+		all.DefaultHadHosts = all.DefaultHadHosts || e.Key == string(hadHostsKey)
+		if e.Key == string(serviceKey) {
+			all.DefaultService = e.Value
+		}
+	}
 	return all, err
 }
 
@@ -39,8 +47,17 @@ func (a Admin) Inventory(ctx context.Context) (all Inventory, err error) {
 func (s *Service) Inventory() Inventory {
 	l := s.ledger
 	service, _ := l.value(serviceKey)
+	_, hadHosts := l.value(hadHostsKey)
 	marks := machineMarks{online: l.names(onlineDir), revoked: l.names(revokedDir), expired: l.names(expiredDir)}
-	return Inventory{Machines: marks.states(l.machines("")), Tokens: l.tokens(), DefaultService: service}
+	return Inventory{Machines: marks.states(l.machines("")), Tokens: l.tokens(), DefaultService: service, DefaultHadHosts: hadHosts}
+}
+
+// noteFirstHost records that the default service has had a host. From then on, it is an outage if it has none.
+func (l ledger) noteFirstHost() {
+	service, isKnown := l.value(serviceKey)
+	if _, isNoted := l.value(hadHostsKey); isKnown && !isNoted && len(l.list(ServicesDir.Child(service))) > 0 {
+		_ = l.put(hadHostsKey, service, 0) // The next call tries again.
+	}
 }
 
 func (l ledger) names(dir registry.Key) map[string]bool {
@@ -69,11 +86,24 @@ func (marks machineMarks) states(machines []Machine) []MachineState {
 	return all
 }
 
-// IsStaticBalancer reports whether a load balancer has joined, and not with a token for a launch template.
+// scalesBalancers reports whether a token is for a launch template of load balancers.
+func (t Token) scalesBalancers() bool {
+	return t.Role == pki.Balancer && t.Reusable && t.Description != InitDescription
+}
+
+// isAutoscaled also looks at the token, because an older node does not write that into the machine's record.
+func (l ledger) isAutoscaled(m Machine) bool {
+	if m.IsAutoscaled || m.Role != pki.Balancer || m.Token == "" {
+		return m.IsAutoscaled
+	}
+	t, _ := read[Token](l, tokensDir.Child(m.Token))
+	return t.scalesBalancers()
+}
+
+// IsStaticBalancer reports whether a load balancer has joined, and is neither autoscaled nor revoked.
 func (s *Service) IsStaticBalancer(name string) bool {
 	return slices.ContainsFunc(s.ledger.machines(machinePrefix(pki.Balancer, name)), func(m Machine) bool {
-		t, _ := read[Token](s.ledger, tokensDir.Child(m.Token)) // Tokens for single machines are long gone.
-		return s.ledger.checkRevoked(m.Identity) == nil && (!t.Reusable || t.Description == InitDescription)
+		return s.ledger.checkRevoked(m.Identity) == nil && !s.ledger.isAutoscaled(m)
 	})
 }
 

@@ -63,10 +63,28 @@ func TestStaticBalancers(t *testing.T) {
 	must("", err)
 	n.joins(request(ofInit, "first", ""))
 	n.joins(request(n.token(pki.Balancer, false), "single", ""))
-	n.joins(request(n.token(pki.Balancer, true), "scaled", ""))
+	template := n.token(pki.Balancer, true)
+	n.joins(request(template, "scaled", ""))
+	must(n.admin.RevokeToken(t.Context(), template.ID))
 	for name, want := range map[string]bool{"first": true, "single": true, "scaled": false, "pod": false} {
 		if got := n.IsStaticBalancer(name); got != want {
 			t.Errorf("%s: %v", name, got)
+		}
+	}
+}
+
+// Hosts that never joined count too, also when they are gone.
+func TestDefaultServiceRemembersHosts(t *testing.T) {
+	n := newTestNode(t, newCA())
+	n.joins(request(n.token(pki.Balancer, false), "lb", "web"))
+	for _, service := range []string{"api", "web"} {
+		must("", n.ledger.put(EntryKey(service, "pod"), "10.0.0.9:80", 0))
+		n.ledger.noteFirstHost()
+		must("", n.ledger.remove(EntryKey(service, "pod")))
+		for _, got := range []Inventory{n.Inventory(), must(n.admin.Inventory(t.Context()))} {
+			if got.DefaultService != "web" || got.DefaultHadHosts != (service == "web") {
+				t.Errorf("after a host of %s: %+v", service, got)
+			}
 		}
 	}
 }

@@ -25,6 +25,7 @@ const Dir registry.Key = "/_access"
 const (
 	pinKey       = Dir + "/ca"        // the pin of the CA
 	serviceKey   = Dir + "/service"   // the service of the first load balancer
+	hadHostsKey  = Dir + "/had-hosts" // the same, once it has had a host
 	tokensDir    = Dir + "/tokens"    // a [Token] by its ID
 	usedDir      = Dir + "/used"      // by the ID of a single-use token: the name of the key of the machine that used it
 	machinesDir  = Dir + "/machines"  // a [Machine] by role, name and ID
@@ -51,6 +52,8 @@ type Machine struct {
 	Expires time.Time `json:"expires"` // of its latest certificate
 	// Overdue is when the certificate that it uses should long have been renewed; zero for unknown.
 	Overdue time.Time `json:"overdue,omitzero"`
+	// IsAutoscaled is true for a load balancer that has joined with a token for a launch template.
+	IsAutoscaled bool `json:"autoscaled,omitempty"`
 	// IsForgotten is true for a node that an operator has removed from the members.
 	IsForgotten bool `json:"forgotten,omitempty"`
 	// Sources are the addresses that nodes have seen a host at, while it has them.

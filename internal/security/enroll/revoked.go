@@ -58,7 +58,7 @@ func (a Admin) RevokeMachine(ctx context.Context, name string) ([]MachineState, 
 		return nil, fmt.Errorf(`%w. If a restore has lost its record, it is locked out now; for a host, also revoke host/%s to end its traffic`, unknown, name)
 	}
 	if exists, err := a.mayExist(ctx, found[0].Machine); !exists {
-		return nil, cmp.Or(err, unknown)
+		return nil, cmp.Or(err, fmt.Errorf("%w. If only its record is lost, it is locked out now", unknown))
 	}
 	return found, a.takeOutOfService(ctx, found)
 }

@@ -116,6 +116,7 @@ func (s *Service) Run(ctx context.Context) {
 			return
 		case <-members.C:
 			_ = s.saveMembers() // A failure that lasts is logged below.
+			s.ledger.noteFirstHost()
 		case <-due.C:
 			interval, err := s.maintain(time.Now())
 			failed.note(ctx, s.opts.Cert, errors.Join(err, s.saveMembers()))
@@ -212,8 +213,11 @@ func (s *Service) record(cert, used *x509.Certificate, from netip.Addr, now time
 	if used.NotAfter.Before(m.Expires) { // The machine has failed to save the previous renewal.
 		overdue = overdueAt(used)
 	}
-	if m.noteSource(from) || !m.Expires.Equal(cert.NotAfter) || !m.Overdue.Equal(overdue) || m.IsForgotten {
+	hasNewSource := m.noteSource(from)
+	isAutoscaled := s.ledger.isAutoscaled(m)
+	if hasNewSource || !m.Expires.Equal(cert.NotAfter) || !m.Overdue.Equal(overdue) || m.IsForgotten || m.IsAutoscaled != isAutoscaled {
 		m.IsForgotten = false
+		m.IsAutoscaled = isAutoscaled
 		m.Identity, m.Expires, m.Overdue = id, cert.NotAfter, overdue
 		if from.IsValid() {
 			m.Address = from.String()

@@ -20,7 +20,7 @@ func (s *Service) sweep(now time.Time) error {
 	holders := map[string][]Machine{}
 	for _, m := range s.ledger.machines("") {
 		switch name := machinePrefix(m.Role, m.Name); {
-		case now.After(m.Expires) && !s.ledger.isLockedOut(m.ID):
+		case s.ledger.isObsolete(m, now):
 			errs = append(errs, s.ledger.remove(machineKey(m.Identity)))
 		case m.Role != pki.Node && s.ledger.isOnline(m.ID) && s.ledger.checkRevoked(m.Identity) == nil: // Gossip settles the names of nodes.
 			holders[name] = append(holders[name], m)
@@ -38,6 +38,16 @@ func (s *Service) sweep(now time.Time) error {
 		}
 	}
 	return errors.Join(append(errs, s.settle(holders, now))...)
+}
+
+// isObsolete reports whether a machine's record can go. The status misses a node or a static load balancer for longer than a short
+// certificate lasts.
+func (l ledger) isObsolete(m Machine, now time.Time) bool {
+	if !now.After(m.Expires) || l.isLockedOut(m.ID) {
+		return false
+	}
+	isExpected := m.Role != pki.Host && !m.IsAutoscaled && !m.IsForgotten && l.checkRevoked(m.Identity) == nil
+	return !isExpected || now.Sub(m.Expires) > DefaultLifetime
 }
 
 // settle leaves a name to the machine that joined first. Two nodes can give it to two machines in a network partition.

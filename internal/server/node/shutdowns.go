@@ -23,12 +23,14 @@ var (
 // noteShutdowns keeps a record of each load balancer that has shut down in good order, since its last reports expire.
 func (n *Node) noteShutdowns(decoded map[string]*reporter, now time.Time) {
 	isOn := map[string]bool{}
+	isFollowed := map[string]bool{}
 	prefixes := map[string][]string{}
 	for _, r := range decoded {
 		switch {
 		case r == nil:
 		case !r.ended:
 			isOn[r.Name] = true
+			isFollowed[path.Clean("/"+r.prefixes[0])] = true
 		case r.stopped:
 			prefixes[r.Name] = append(prefixes[r.Name], path.Clean("/"+r.prefixes[0]))
 		}
@@ -40,7 +42,7 @@ func (n *Node) noteShutdowns(decoded map[string]*reporter, now time.Time) {
 	}
 	for _, file := range n.list(shutdownDir) {
 		record, err := hoststate.ParseShutdown(file.Value)
-		if err == nil && (isOn[record.Name] || now.Sub(record.Since) > n.retentionOf(record)) {
+		if err == nil && (isOn[record.Name] || now.Sub(record.Since) > retentionOf(record, isFollowed)) {
 			_, _ = n.store.Delete(file.Key, registry.DeleteOptions{})
 		}
 	}
@@ -58,12 +60,15 @@ func (n *Node) writeShutdown(name string, prefixes []string, now time.Time) {
 	_, _ = n.store.Put(key, registry.PutOptions{Value: record.Text()})
 }
 
-// retentionOf returns how long a record is kept. A static machine's record outlasts its certificate.
-func (n *Node) retentionOf(record hoststate.Shutdown) time.Duration {
-	if record.IsStatic {
-		return 2 * max(n.cfg.CertLifetime, enroll.DefaultLifetime)
+// retentionOf returns how long a record is kept, given the prefixes that load balancers follow now.
+func retentionOf(record hoststate.Shutdown, isFollowed map[string]bool) time.Duration {
+	switch {
+	case record.IsStatic || len(isFollowed) == 0:
+		return enroll.DefaultLifetime
+	case slices.ContainsFunc(record.Prefixes, func(prefix string) bool { return !isFollowed[prefix] }):
+		return reports.AbsenceTTL
 	}
-	return reports.AbsenceTTL
+	return time.Hour // It was a scale-in.
 }
 
 func (n *Node) shutdownOf(name string) (hoststate.Shutdown, bool) {

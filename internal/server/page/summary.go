@@ -61,7 +61,7 @@ func newProblem(of status.Problem) problem {
 	switch of.Kind {
 	case status.OfSilentBalancer:
 		p.Link, p.Absence = "ui/balancer?key="+subject, of.Subject
-	case status.OfBalancer, status.OfLostBalancers:
+	case status.OfBalancer:
 		p.Link = "#balancersc"
 	case status.OfService:
 		p.Link = "ui?q=" + subject + "%2F#" + idOf(of.Subject) + "c"

@@ -90,8 +90,12 @@ func (e *Exporter) count() *tally {
 	verdict := e.judge.Status(snap, e.opts.Cluster())
 
 	t := &tally{problems: map[series]int{}, balancers: map[string]int{status.StateOff: len(verdict.OffNames(pki.Balancer))}}
+	byName := map[string]string{} // A machine counts once, as it does among the targets of Prometheus.
 	for _, b := range verdict.Balancers {
-		t.balancers[b.State]++
+		byName[b.Name] = max(byName[b.Name], b.State) // Any other state sorts after "reporting".
+	}
+	for _, state := range byName {
+		t.balancers[state]++
 	}
 	for _, p := range verdict.Problems {
 		s := series{p.Severity, p.Kind, e.serviceOf(p)}
