@@ -175,6 +175,13 @@ func (p *published) workingLocked() map[string]int {
 	return p.view.Working(p.status.Services)
 }
 
+// wasInSync reports whether any round has succeeded.
+func (p *published) wasInSync() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return !p.stats.LastSuccess.IsZero()
+}
+
 // latestStatus returns that of the latest round, without the servers.
 func (p *published) latestStatus() TargetStatus {
 	p.mu.Lock()

@@ -43,6 +43,7 @@ type target struct {
 	poolChanged    chan struct{}       // one slot: some pool has changed
 	serviceChanges chan *serviceChange // one slot
 	published      published
+	readiness      *readiness
 	traffic        *targetTraffic
 	router         *router.Router     // nil without routes
 	inFile         *router.FileOutlet // its outlet, if the routes are in the target's file
@@ -69,7 +70,7 @@ func newTarget(conf Target, services []*follow.Service, o Options) *target {
 		},
 		wanted:   wanted{services: services, zone: conf.Zone, applied: make([]uint64, len(services)), since: time.Now()},
 		schedule: schedule{Delays: o.Timing},
-		traffic:  &targetTraffic{},
+		traffic:  &targetTraffic{}, readiness: &readiness{},
 	}
 	t.driver = newAdapter(&t.conf)
 	t.file = openTargetFile(&t.conf, t.driver, o, t.log)
@@ -90,6 +91,7 @@ func (t *target) succeed(previous *target) {
 		t.file.Succeed(previous.file.File)
 	}
 	t.traffic, t.schedule.changedAt = previous.traffic, previous.schedule.changedAt
+	t.readiness = previous.readiness
 	t.router.Succeed(previous.router)
 	t.wanted.succeed(&previous.wanted)
 	t.balancer.Succeed(previous.balancer)

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"regexp"
 	"slices"
+	"sync/atomic"
 
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/internal/live"
@@ -25,6 +26,8 @@ type targetFile struct {
 	isInterrupted bool
 	// inherited is the text of an earlier run, if that has not saved it as the last good one.
 	inherited []byte
+	// first is the text at the start. Any goroutine may read it.
+	first atomic.Pointer[[]byte]
 }
 
 func openTargetFile(conf *Target, routes routeRenderer, o Options, log *slog.Logger) *targetFile {
@@ -68,6 +71,7 @@ func (f *targetFile) start() (saved map[string]configfile.SavedPool, release fun
 	if saved, release, err = f.Start(); !f.Has(f.LastGood()) {
 		f.inherited = f.Text()
 	}
+	f.first.Store(new(f.Text()))
 	return saved, release, err
 }
 
@@ -159,12 +163,15 @@ func (f *targetFile) onDisk() (disk live.Disk) {
 	return disk
 }
 
+// placeholderServer fills an empty upstream.
+const placeholderServer = "127.0.0.1:1"
+
 // serverAddress matches an address in the line of a server, for both load balancers and in most templates.
 var serverAddress = regexp.MustCompile(`(?m)^\s*server\s+(?:\S+\s+)?((?:[\d.]+|\[[\da-f:.]+\]):\d+)`)
 
 // isAheadOf reports whether the file in place has a server that the saved state lacks, because that was lost or is outdated.
 func (f *targetFile) isAheadOf(saved map[string]configfile.SavedPool) bool {
-	known := map[string]bool{"127.0.0.1:1": true} // It fills an empty upstream.
+	known := map[string]bool{placeholderServer: true}
 	for _, p := range saved {
 		for _, h := range p.Hosts {
 			known[h.Server.Addr.String()] = true

@@ -131,7 +131,7 @@ func (f *hooksFlags) run(ctx context.Context, app *cli) error {
 		return err
 	}
 	requests := metrics.NewAWSRequests()
-	if err := app.serveMetrics(ctx, f.metricsListen, requests, &f.faults); err != nil {
+	if _, err := app.serveMetrics(ctx, f.metricsListen, requests, &f.faults); err != nil {
 		return err
 	}
 	q := newQueue(app, f.queue, &machines.Machines{Client: c, Reports: f.reports, Log: app.log})

@@ -4,28 +4,34 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net"
 	"net/http"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"rollcall/internal/base/faults"
+	"rollcall/internal/register/agent"
+	"rollcall/internal/security/monitoring"
+	"rollcall/internal/security/pki"
 	"rollcall/metrics"
 	"rollcall/registry/httpapi"
 )
 
 // serveMetrics answers requests for /metrics and /status at the address of --metrics-listen until ctx ends. Without an address it does nothing.
-func (app *cli) serveMetrics(ctx context.Context, address string, collector prometheus.Collector, current *faults.Set) error {
+func (app *cli) serveMetrics(ctx context.Context, address string, collector prometheus.Collector, current *faults.Set) (net.Addr, error) {
 	if address == "" {
-		return nil
+		return nil, nil //nolint:nilnil // No port is wanted.
 	}
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
 	if err != nil {
-		return fmt.Errorf("--metrics-listen: %w", err)
+		return nil, fmt.Errorf("--metrics-listen: %w", err)
 	}
 	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", metrics.Handler(metrics.NewRegistry(app.build.Version, collector, app.logCollector(), metrics.NewFaultsCollector(current))))
+	mux.Handle("GET /metrics", app.metricsHandler(collector, current))
 	mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 		fmt.Fprintln(w, cmp.Or(strings.Join(current.Lines(faults.Kinds()...), "\n"), "ok"))
@@ -35,5 +41,32 @@ func (app *cli) serveMetrics(ctx context.Context, address string, collector prom
 			app.log.ErrorContext(ctx, "metrics server failed", "error", err)
 		}
 	}()
+	return l.Addr(), nil
+}
+
+func (app *cli) metricsHandler(collector prometheus.Collector, current *faults.Set) http.Handler {
+	return metrics.Handler(metrics.NewRegistry(app.build.Version, collector, app.logCollector(), metrics.NewFaultsCollector(current)))
+}
+
+// portPattern matches a port in an address, a URL or JSON.
+var portPattern = regexp.MustCompile(`:\s*(\d+)`)
+
+// openMetrics opens the port of --metrics-listen, or else the monitoring port of the joined host whose services are in --dir.
+func (f *registerFlags) openMetrics(ctx context.Context, app *cli, host *agent.Host) (err error) {
+	if f.metricsListen != "" {
+		host.MetricsAddr, err = app.serveMetrics(ctx, f.metricsListen, host.Checks, f.faults)
+		return err
+	}
+	port := monitoring.Port{Role: pki.Host, TLS: f.engineBase.TLS, Metrics: app.metricsHandler(host.Checks, f.faults), Log: app.log}
+	for _, path := range slices.Sorted(maps.Keys(f.loaded)) {
+		service := f.loaded[path]
+		if !monitoring.Applies(port.TLS) {
+			port.TLS = service.TLS
+		}
+		for _, match := range portPattern.FindAllStringSubmatch(service.Value+" "+service.Check.Target, -1) {
+			port.Reserved = append(port.Reserved, match[1])
+		}
+	}
+	host.MetricsAddr = port.Open(ctx)
 	return nil
 }

@@ -189,7 +189,7 @@ func (f *registerFlags) run(ctx context.Context, app *cli, host *agent.Host, com
 	})
 	host.Reload, host.Notify = reload, systemd.New(app.lookup, app.log)
 	host.Checks = metrics.NewHostChecks()
-	if err := app.serveMetrics(patience, f.metricsListen, host.Checks, f.faults); err != nil {
+	if err := f.openMetrics(patience, app, host); err != nil {
 		return err
 	}
 	if f.docker || f.engine != "" {

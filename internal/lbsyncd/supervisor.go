@@ -357,8 +357,9 @@ func (s *Supervisor) Collectors(keys bool) []prometheus.Collector {
 // Run keeps the targets up to date until ctx ends. It also serves probes and metrics if the configuration has an address for them. Each
 // value from reload makes it load the configuration again.
 func (s *Supervisor) Run(ctx context.Context, reload <-chan os.Signal) error {
-	defer s.renewer.Start(ctx)()
 	group, ctx := errgroup.WithContext(ctx)
+	s.openMonitoring(ctx)
+	defer s.renewer.Start(ctx)()
 	defer s.Close()
 	group.Go(func() error {
 		select {

@@ -82,6 +82,7 @@ func Run(ctx context.Context, o Options) (err error) {
 	if err != nil {
 		return err
 	}
+	p = withMonitoring(p, o.TLS)
 	if err := say(o.Out, p.text()); err != nil {
 		return err
 	}

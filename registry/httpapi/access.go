@@ -73,7 +73,7 @@ func (a *api) restrict(next http.Handler) http.Handler {
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		isOpen := isProbe(r.URL.Path)
-		if isOpen && r.URL.Path != metricsPath || isAnonymousSync(r) {
+		if isOpen && r.URL.Path != metricsPath || isAnonymousSync(r) || isNodeDiscovery(r) {
 			next.ServeHTTP(w, r) // A probe waits for no issuer.
 			return
 		}
@@ -101,6 +101,11 @@ func (a *api) restrict(next http.Handler) http.Handler {
 func isAnonymousSync(r *http.Request) bool {
 	return r.Method == http.MethodGet && (r.URL.Path == "/v2/members" || r.URL.Path == "/v2/machines") &&
 		len(r.Header["Authorization"]) == 0 && (r.TLS == nil || len(r.TLS.PeerCertificates) == 0)
+}
+
+// isNodeDiscovery reports whether Prometheus asks for the nodes, and for nothing else. Alerts must not depend on a token that expires.
+func isNodeDiscovery(r *http.Request) bool {
+	return r.Method == http.MethodGet && r.URL.Path == "/v1/sd/prometheus" && r.URL.RawQuery == "role=node"
 }
 
 // serveWhilePermitted ends a response when its caller loses access. A stream is also checked before each write.

@@ -14,6 +14,9 @@ var sharedSpace = netip.MustParsePrefix("100.64.0.0/10")
 // IsPrivate reports whether an address is one that the internet does not reach.
 func IsPrivate(ip netip.Addr) bool { return ip.IsPrivate() || sharedSpace.Contains(ip) }
 
+// IsPublic reports whether an address is one of the internet.
+func IsPublic(ip netip.Addr) bool { return ip.IsGlobalUnicast() && !IsPrivate(ip) }
+
 // SameKind reports whether two addresses have the same IP version, and are both private or both public.
 func SameKind(a, b netip.Addr) bool {
 	return a.IsGlobalUnicast() && b.IsGlobalUnicast() && a.Is4() == b.Is4() && IsPrivate(a) == IsPrivate(b)

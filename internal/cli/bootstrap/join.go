@@ -214,7 +214,7 @@ func (j *joiner) enrol(ctx context.Context, r role) error {
 		return err
 	}
 	c = &change{machine: j.machine}
-	if err := c.install(r.files(answer), answer.Certificate, j.preferred(answer)); err != nil {
+	if err := c.install(append(r.files(answer), j.monitoringFiles()...), answer.Certificate, j.preferred(answer)); err != nil {
 		return c.rollBack(err)
 	}
 	j.say("Joined as %s %s.", j.role, j.Name)

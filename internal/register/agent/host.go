@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"os"
 	"reflect"
@@ -17,6 +18,7 @@ import (
 	"rollcall/internal/base/systemd"
 	"rollcall/internal/register/cloud"
 	"rollcall/internal/security/enroll"
+	"rollcall/internal/security/pki"
 	"rollcall/registry/client"
 )
 
@@ -45,6 +47,8 @@ type Host struct {
 	Checks *prometheus.CounterVec
 	// Faults gets what the agent fails to do. nil is a set of its own.
 	Faults *faults.Set
+	// MetricsAddr is the open port that the nodes list for Prometheus. nil is none.
+	MetricsAddr net.Addr
 
 	transport   http.RoundTripper // for tests; nil is the network
 	departureID string            // for tests; empty is a random one each time
@@ -83,6 +87,7 @@ func (h *Host) Run(ctx, patience context.Context) error {
 		go h.Token.Run(fresh)
 	}
 	h.renewer = enroll.NewRenewer(h.Log, h.Faults)
+	h.renewer.Announce(pki.Host, h.MetricsAddr)
 	defer h.renewer.Start(patience)()
 	notices := h.followMachine(ctx)
 	if err := h.load(ctx, patience); err != nil {

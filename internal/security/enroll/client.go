@@ -98,7 +98,11 @@ func verifyPinned(chain []*x509.Certificate, pin string) error {
 
 // CheckIn tells a node that this machine is online. It saves a renewed certificate and the nodes' URLs.
 func CheckIn(ctx context.Context, files client.TLSFiles, endpoints []string) (*Answer, error) {
-	answer, err := checkInRequest{Addresses: OwnAddresses()}.send(ctx, files, endpoints)
+	return checkInWith(ctx, files, endpoints, nil)
+}
+
+func checkInWith(ctx context.Context, files client.TLSFiles, endpoints []string, port *metricsPort) (*Answer, error) {
+	answer, err := checkInRequest{Addresses: OwnAddresses(), Metrics: port}.send(ctx, files, endpoints)
 	if err != nil {
 		return nil, err
 	}

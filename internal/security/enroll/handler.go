@@ -76,11 +76,13 @@ func (s *Service) serveCheckIn(r *http.Request, from netip.Addr) (*Answer, error
 	_ = json.NewDecoder(r.Body).Decode(&req) // The body is optional.
 	id, isJoined := s.Machine(cert)
 	if isJoined && req.IsLast {
+		s.noteTarget(id, req, from)
 		return &Answer{}, s.ledger.remove(onlineDir.Child(id.ID))
 	}
 	answer, err := s.checkIn(cert, from, time.Now())
 	if err == nil {
 		s.noteInterfaces(id, globalIPs(req.Addresses))
+		s.noteTarget(id, req, from)
 	}
 	return answer, err
 }

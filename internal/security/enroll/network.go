@@ -37,6 +37,9 @@ func NetworkOf(cert string) Network {
 // IsKnown reports whether it is not the zero value.
 func (n Network) IsKnown() bool { return n.address.IsValid() }
 
+// IsPublic reports whether it has addresses that the internet reaches.
+func (n Network) IsPublic() bool { return ownaddr.IsPublic(n.address) }
+
 // Differs reports whether both are known, and are of different kinds.
 func (n Network) Differs(other Network) bool {
 	return n.address.IsGlobalUnicast() && other.address.IsGlobalUnicast() && !ownaddr.SameKind(n.address, other.address)

@@ -43,6 +43,8 @@ type checkInRequest struct {
 	Addresses []string `json:"addresses,omitempty"`
 	// IsLast is set by a machine that shuts down. That frees its name.
 	IsLast bool `json:"last,omitempty"`
+	// Metrics is nil for a program without a metrics port.
+	Metrics *metricsPort `json:"metrics,omitempty"`
 }
 
 // An Answer is what a machine gets from a join or a check-in.

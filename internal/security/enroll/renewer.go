@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"maps"
 	"math/rand/v2"
+	"net"
 	"slices"
 	"sync"
 	"time"
@@ -38,6 +39,9 @@ type Renewer struct {
 	wake     chan struct{}
 	// answered has the node of the latest check-in, unless that has failed. Only run uses it.
 	answered map[client.TLSFiles]string
+	// role and listener are set by [Renewer.Announce].
+	role     pki.Role
+	listener *net.TCPAddr
 
 	mu    sync.Mutex // guards certs
 	certs map[client.TLSFiles][]string
@@ -113,7 +117,7 @@ func (r *Renewer) checkIn(ctx context.Context, files client.TLSFiles, used []str
 	if r.answered[files] != "" { // The first one goes where the heartbeats do, so that the nodes learn the address that those come from.
 		rand.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
 	}
-	answer, err := CheckIn(ctx, files, NetworkOf(files.Cert).Sort(order))
+	answer, err := checkInWith(ctx, files, NetworkOf(files.Cert).Sort(order), r.metricsPort())
 	if err != nil {
 		if ctx.Err() == nil {
 			delete(r.answered, files)
@@ -141,8 +145,9 @@ const checkOutTimeout = time.Second
 func (r *Renewer) checkOut(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, checkOutTimeout)
 	defer cancel()
+	last := checkInRequest{IsLast: true, Metrics: r.metricsPort()}
 	for files, endpoint := range r.answered {
-		_, _ = checkInRequest{IsLast: true}.send(ctx, files, Endpoints(files.Cert, []string{endpoint})) // Otherwise the name is free after onlineTTL.
+		_, _ = last.send(ctx, files, Endpoints(files.Cert, []string{endpoint})) // Otherwise the name is free after onlineTTL.
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/security/enroll"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/feed"
 	"rollcall/lbsync/pool"
@@ -22,7 +23,8 @@ const discoveryPath = "/v1/sd/prometheus"
 
 // discovery serves the entries below ?prefix= as Prometheus' http_sd_configs reads them, with ?port= for values that have
 // none. While the node is not ready it is 503, on which Prometheus keeps what it has: half a list would end targets.
-func discovery(store *registry.Store, ready func() error) http.HandlerFunc {
+// With ?role= it serves the joined machines instead.
+func discovery(store *registry.Store, machines *enroll.Service, ready func() error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet && r.Method != http.MethodHead {
 			w.Header().Set("Allow", "GET, HEAD")
@@ -31,6 +33,10 @@ func discovery(store *registry.Store, ready func() error) http.HandlerFunc {
 		}
 		if err := ready(); err != nil {
 			unavailable(w, err)
+			return
+		}
+		if query := r.URL.Query(); query.Has("role") && !query.Has("prefix") {
+			serveTargets(w, r, machines)
 			return
 		}
 		if err := mayDiscover(r); err != nil {

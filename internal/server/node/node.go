@@ -202,7 +202,7 @@ func (n *Node) newHandler(version string) (http.Handler, error) {
 		Warnings:   n.warnings,
 		Extra: []httpapi.Route{
 			{Pattern: "/metrics", Handler: n.metrics(version, collectors)},
-			{Pattern: discoveryPath, Handler: discovery(n.store, n.synced)},
+			{Pattern: discoveryPath, Handler: discovery(n.store, n.enroll, n.synced)},
 			{Pattern: drainPath, Handler: n.hosts},
 			{Pattern: client.WhyPath + "/*", Handler: why.Handler(n.store, &n.clients, n.reportsElsewhere)},
 		},

@@ -16,6 +16,9 @@ import (
 	"rollcall/registry/client"
 )
 
+// MonitoringFile has the monitoring ports of a joined host or load balancer.
+const MonitoringFile = "etc/rollcall/monitoring.yaml"
+
 // joined is the set-up of the quick start.
 type joined struct {
 	site *Site
@@ -108,6 +111,11 @@ func (j *joined) join(ctx context.Context, m *Machine, role string, flags ...str
 	token, err := j.token(ctx, role)
 	if err != nil {
 		return nil, err
+	}
+	if role != "node" { // The machines share one network, so each takes a free port. The join keeps this file.
+		if err := m.Write(MonitoringFile, "agent: 127.0.0.1:0\nlbsync: 127.0.0.1:0\n"); err != nil {
+			return nil, err
+		}
 	}
 	return setUp(ctx, m, append([]string{"join", strings.Join(j.site.Endpoints(), ","), "--token", token}, flags...))
 }

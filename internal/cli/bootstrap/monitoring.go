@@ -1,0 +1,25 @@
+package bootstrap
+
+import (
+	"strings"
+
+	"rollcall/internal/security/monitoring"
+	"rollcall/internal/security/pki"
+)
+
+// monitoringFiles returns the file that opens the ports of a new host or load balancer. It has both, because the machine may take the
+// other role later. A role that has joined before gets no new port.
+func (j *joiner) monitoringFiles() []file {
+	if j.role == pki.Node || j.joined != nil {
+		return nil
+	}
+	hasJoined := func(role pki.Role) bool { return exists(j.path("var/lib/rollcall", string(role), "cert.pem")) }
+	var s monitoring.Settings
+	if !hasJoined(pki.Host) {
+		s.Agent = monitoring.AgentAddress
+	}
+	if !hasJoined(pki.Balancer) && !strings.HasSuffix(j.opts.Bind, monitoring.LbsyncAddress) {
+		s.Lbsync = monitoring.LbsyncAddress
+	}
+	return []file{{path: monitoring.Path(j.tls()), mode: publicMode, content: s.Text()}}
+}

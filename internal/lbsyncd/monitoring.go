@@ -1,0 +1,49 @@
+package lbsyncd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+
+	"rollcall/internal/security/monitoring"
+	"rollcall/internal/security/pki"
+	"rollcall/metrics"
+	"rollcall/registry/client"
+)
+
+// openMonitoring serves the read-only port of a joined machine until ctx ends, and has the nodes list it. Without one, they list
+// the port of listen if that serves plain HTTP to other machines.
+func (s *Supervisor) openMonitoring(ctx context.Context) {
+	collectors := slices.Concat(s.Collectors(true), s.options.Collectors)
+	if s.tls != nil {
+		collectors = append(collectors, metrics.NewTLSCollector(s.tls.Stats))
+	}
+	port := monitoring.Port{
+		Role: pki.Balancer, TLS: client.TLSFiles(s.current.cfg.TLS), Log: s.log,
+		Metrics: metrics.Handler(metrics.NewRegistry(s.options.Version, collectors...)), Ready: http.HandlerFunc(s.serveProbe),
+	}
+	address := port.Open(ctx)
+	if address == nil && s.listener != nil && s.tls == nil && !s.listener.Addr().(*net.TCPAddr).IP.IsLoopback() {
+		address = s.listener.Addr()
+	}
+	s.renewer.Announce(pki.Balancer, address)
+}
+
+// serveProbe tells whatever is in front of the load balancer whether to send it visitors.
+func (s *Supervisor) serveProbe(w http.ResponseWriter, r *http.Request) {
+	s.mu.Lock()
+	current := s.current
+	s.mu.Unlock()
+	err := current.syncer.CheckServing(r.Context())
+	if len(current.cfg.Targets) == 0 && s.Stats().FeedsLoading {
+		err = errors.New("the feeds are not loaded from the registry yet")
+	}
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		return
+	}
+	fmt.Fprintln(w, "ok")
+}

@@ -1,0 +1,64 @@
+package monitoring
+
+import (
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"rollcall/internal/security/pki"
+)
+
+func TestPublicClientsGetOnlyTheProbe(t *testing.T) {
+	ok := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
+	for _, c := range []struct {
+		from, path   string
+		admitsPublic bool
+		want         int
+	}{
+		{"10.0.0.9:1", "/metrics", false, 200},
+		{"[::1]:1", "/metrics", false, 200},
+		{"203.0.113.9:1", "/metrics", false, 403},
+		{"[2001:db8::9]:1", "/metrics", false, 403},
+		{"203.0.113.9:1", "/metrics", true, 200},
+		{"203.0.113.9:1", "/readyz", false, 200},
+	} {
+		r := httptest.NewRequest(http.MethodGet, c.path, nil)
+		r.RemoteAddr = c.from
+		w := httptest.NewRecorder()
+		Port{Metrics: ok, Ready: ok}.handler(c.admitsPublic).ServeHTTP(w, r)
+		if w.Code != c.want {
+			t.Errorf("%+v: got %d", c, w.Code)
+		}
+	}
+}
+
+func TestReadAddress(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "monitoring.yaml")
+	if got, err := readAddress(path, pki.Host); got != "" || err != nil {
+		t.Errorf("without the file: %q, %v", got, err)
+	}
+	for content, want := range map[string]string{
+		"": "", Settings{Lbsync: LbsyncAddress}.Text(): "", `{agent: ":4003", lbsync: ":4004"}`: ":4003", "agnet: :1": "error",
+	} {
+		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		got, err := readAddress(path, pki.Host)
+		if err != nil {
+			got = "error"
+		}
+		if got != want {
+			t.Errorf("%q: %q, %v", content, got, err)
+		}
+	}
+}
+
+func TestApplicationKeepsItsPort(t *testing.T) {
+	p := Port{Reserved: []string{"0"}, Log: slog.New(slog.DiscardHandler)}
+	if address, err := p.serve(t.Context(), "127.0.0.1:0"); err == nil {
+		t.Errorf("opened %s", address)
+	}
+}

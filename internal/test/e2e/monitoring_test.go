@@ -1,0 +1,148 @@
+//go:build linux
+
+package e2e
+
+import (
+	"context"
+	"crypto/tls"
+	"io"
+	"net/http"
+	"os"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"rollcall/internal/test/testsite"
+	"rollcall/lbsync/lbtest"
+	"rollcall/lbsync/lbtest/ports"
+)
+
+// askPort returns the status and the body of a response, or 0 without one.
+func askPort(ctx context.Context, conf *tls.Config, method, url string) (status int, body string) {
+	req, err := http.NewRequestWithContext(ctx, method, url, http.NoBody)
+	if err != nil {
+		return 0, err.Error()
+	}
+	c := http.Client{Transport: &http.Transport{TLSClientConfig: conf, DisableKeepAlives: true}, Timeout: 10 * time.Second}
+	resp, err := c.Do(req)
+	if err != nil {
+		return 0, err.Error()
+	}
+	defer resp.Body.Close()
+	text, _ := io.ReadAll(resp.Body)
+	return resp.StatusCode, string(text)
+}
+
+var loopbackAddress = regexp.MustCompile(`127\.0\.0\.1:\d+`)
+
+// awaitListed waits until the first node lists so many metrics ports of a role, and returns them.
+func awaitListed(t *testing.T, s *testsite.Site, role string, want int) (addresses []string) {
+	t.Helper()
+	pollSlowly(t, 20*time.Second, "the list of the role "+role, func() bool {
+		status, body := askPort(t.Context(), s.TLS, http.MethodGet, s.Nodes[0].URL+"/v1/sd/prometheus?role="+role)
+		addresses = loopbackAddress.FindAllString(body, -1)
+		return status == http.StatusOK && len(addresses) == want
+	})
+	return addresses
+}
+
+// The probe for whatever is in front of a load balancer passes exactly while a visitor reaches a host.
+func TestProbeFollowsVisitors(t *testing.T) {
+	runsLight(t)
+	for _, kind := range []string{"haproxy", "nginx"} {
+		t.Run(kind, func(t *testing.T) { probeFollowsVisitors(t, kind) })
+	}
+}
+
+func probeFollowsVisitors(t *testing.T, kind string) {
+	t.Helper()
+	lbtest.Program(t, kind)
+	s := startSite(t, testsite.Options{})
+	node := s.Nodes[0]
+	b, err := s.JoinBalancer(t.Context(), testsite.BalancerOptions{Name: "lb", Nginx: kind == "nginx"})
+	must(t, err)
+	address, err := ports.FreeAddr(t.Context())
+	must(t, err, b.Write(testsite.MonitoringFile, "lbsync: "+address))
+	awaitProbe := func(when string, want int) {
+		t.Helper()
+		lbtest.Eventually(t, 30*time.Second, when, func() bool {
+			status, _ := askPort(t.Context(), nil, http.MethodGet, "http://"+address+"/readyz")
+			return status == want
+		})
+		status, body := askPort(t.Context(), nil, http.MethodGet, "http://127.0.0.1:"+b.Port)
+		reachesHost := body == "404 page not found\n"
+		if reachesHost != (want == http.StatusOK) {
+			t.Errorf("%s: the probe says %d, and a visitor gets %d %s", when, want, status, body)
+		}
+	}
+	host := joinWebHost(t, s, "fe1")
+	second := joinWebHost(t, s, "fe2")
+	node.Kill()
+	must(t, b.Start(t.Context()))
+	awaitProbe("a new one without the registry", http.StatusServiceUnavailable)
+	time.Sleep(time.Second) // lbsync has applied what its file had.
+	awaitProbe("a second later", http.StatusServiceUnavailable)
+	must(t, node.Start(), node.AwaitReady(t.Context()), host.Agent.Start())
+	awaitProbe("with its first host", http.StatusOK)
+
+	own, err := os.ReadFile(b.Frontend)
+	must(t, err, b.Write(b.Frontend, string(own)+"\ntypo\n"), second.Agent.Start())
+	pollSlowly(t, 30*time.Second, "lbsync is out of sync", func() bool {
+		status, _ := askPort(t.Context(), nil, http.MethodGet, "http://"+b.Status+"/readyz")
+		return status == http.StatusServiceUnavailable
+	})
+	awaitProbe("while changes are refused", http.StatusOK)
+	node.Kill()
+	b.Lbsync.Kill()
+	must(t, b.Lbsync.Start())
+	awaitProbe("after a restart of lbsync without the registry", http.StatusOK)
+
+	_, err = b.Proxy.End(syscall.SIGTERM)
+	must(t, err)
+	awaitProbe("after the load balancer has stopped", http.StatusServiceUnavailable)
+	must(t, b.Write(b.Frontend, string(own)), b.Proxy.Start())
+	awaitProbe("after its start", http.StatusOK)
+}
+
+func TestMonitoringPorts(t *testing.T) {
+	runsLight(t)
+	s := startSite(t, testsite.Options{})
+	b := startBalancerOf(t, s)
+	host := joinWebHost(t, s, "fe1")
+	blocked := joinWebHost(t, s, "blocked")
+	must(t, blocked.Write(testsite.MonitoringFile, "agent: 127.0.0.1:"+b.Port), host.Agent.Start(), blocked.Agent.Start())
+	administer(t, s, "applied "+host.Key)
+	administer(t, s, "applied "+blocked.Key)
+
+	for _, role := range []string{"host", "balancer"} {
+		base := "http://" + awaitListed(t, s, role, 1)[0]
+		status, body := askPort(t.Context(), nil, http.MethodGet, base+"/metrics")
+		if status != http.StatusOK || loopbackAddress.MatchString(body) {
+			t.Errorf("metrics of the %s: %d, with the address %q", role, status, loopbackAddress.FindString(body))
+		}
+		for _, request := range []string{"GET /status", "GET /feeds/prometheus", "POST /v3/discovery:endpoints", "POST /v1/services/web/release"} {
+			method, path, _ := strings.Cut(request, " ")
+			if status, _ := askPort(t.Context(), nil, method, base+path); status != http.StatusNotFound {
+				t.Errorf("%s at the %s: %d", request, role, status)
+			}
+		}
+	}
+	stranger := s.TLS.Clone()
+	stranger.Certificates = nil
+	stranger.GetClientCertificate = nil
+	stranger.ClientSessionCache = nil
+	for query, want := range map[string]int{"node": 200, "host": 401, "balancer": 401, "node&prefix=/services": 401, "host&role=node": 401} {
+		if status, body := askPort(t.Context(), stranger, http.MethodGet, s.Nodes[0].URL+"/v1/sd/prometheus?role="+query); status != want {
+			t.Errorf("role=%s without a credential: %d %s", query, status, body)
+		}
+	}
+
+	administer(t, s, "machines revoke fe1")
+	awaitListed(t, s, "host", 0)
+	_, err := b.Lbsync.End(syscall.SIGTERM)
+	must(t, err, b.Write(testsite.MonitoringFile, "lbsync: 127.0.0.1:"+b.Port), b.Lbsync.Start())
+	administer(t, s, "applied "+blocked.Key)
+	awaitListed(t, s, "balancer", 0)
+}
