@@ -12,7 +12,6 @@ import (
 
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/internal/procs"
-	"rollcall/lbsync/pool"
 )
 
 const (
@@ -21,12 +20,14 @@ const (
 	// sampleSize and sampleTimeout bound the connections that test whether a load balancer has a live host.
 	sampleSize    = 16
 	sampleTimeout = 500 * time.Millisecond
-	// settleTime is how long after reaching the registry a load balancer has what the others have, even if no host is alive.
-	settleTime = 5 * time.Second
+	// settleTime is how long a new load balancer waits after its first hosts: other services and their routes follow with a reload.
+	settleTime = 3 * time.Second
+	// routesTime is how long it waits for routes with a problem, which the other load balancers may have too.
+	routesTime = 15 * time.Second
 )
 
 var (
-	errNoHostsYet   = errors.New("the load balancer has no live host or no routes yet")
+	errNoHostsYet   = errors.New("the load balancer has not loaded its hosts and routes yet")
 	errNotListening = errors.New("the load balancer is not listening")
 )
 
@@ -87,24 +88,17 @@ func (r *readiness) judge(ctx context.Context, t *target, hasRegistry bool) erro
 // hasHosts reports whether the load balancer has got its hosts. Those in the file at the start count only if one is alive: they may be
 // from a moment ago, or from an old image.
 func (r *readiness) hasHosts(ctx context.Context, t *target, hasRegistry bool) bool {
-	if !t.published.wasInSync() || !t.hasRoutes() {
-		first := t.file.first.Load()
-		return first != nil && anyAccepts(ctx, serversOf(*first))
-	}
-	if hasRegistry && r.syncedAt.IsZero() {
-		r.syncedAt = time.Now()
-	}
-	if hasRegistry && time.Since(r.syncedAt) >= settleTime {
+	if first := t.file.first.Load(); first != nil && anyAccepts(ctx, serversOf(*first)) {
 		return true
 	}
-	view, _ := t.published.seen()
-	var running []netip.AddrPort
-	for _, host := range view.Hosts {
-		if host.State == pool.Up {
-			running = append(running, host.Addr)
-		}
+	if r.syncedAt.IsZero() && hasRegistry && t.published.latestStatus().InSync {
+		r.syncedAt = time.Now()
 	}
-	return anyAccepts(ctx, running)
+	delay := settleTime
+	if !t.hasRoutes() {
+		delay = routesTime
+	}
+	return !r.syncedAt.IsZero() && time.Since(r.syncedAt) >= delay
 }
 
 // serversOf returns the hosts in a file of lbsync.
@@ -160,8 +154,8 @@ func (r *readiness) listens(ctx context.Context, configured func() []string) boo
 	return len(open) > 0
 }
 
-// hasRoutes reports whether the load balancer has got its routes, or takes none.
+// hasRoutes reports whether the load balancer runs all routes, or takes none.
 func (t *target) hasRoutes() bool {
 	routes := t.router.Status()
-	return t.router == nil || routes != nil && routes.Error == ""
+	return t.router == nil || routes != nil && routes.Error == "" && len(routes.Problems) == 0
 }

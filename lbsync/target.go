@@ -92,6 +92,7 @@ func (t *target) succeed(previous *target) {
 	}
 	t.traffic, t.schedule.changedAt = previous.traffic, previous.schedule.changedAt
 	t.readiness = previous.readiness
+	t.file.first.Store(previous.file.first.Load())
 	t.router.Succeed(previous.router)
 	t.wanted.succeed(&previous.wanted)
 	t.balancer.Succeed(previous.balancer)

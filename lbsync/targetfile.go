@@ -26,7 +26,7 @@ type targetFile struct {
 	isInterrupted bool
 	// inherited is the text of an earlier run, if that has not saved it as the last good one.
 	inherited []byte
-	// first is the text at the start. Any goroutine may read it.
+	// first is the text at the start of the process. Any goroutine may read it.
 	first atomic.Pointer[[]byte]
 }
 
@@ -71,7 +71,7 @@ func (f *targetFile) start() (saved map[string]configfile.SavedPool, release fun
 	if saved, release, err = f.Start(); !f.Has(f.LastGood()) {
 		f.inherited = f.Text()
 	}
-	f.first.Store(new(f.Text()))
+	f.first.CompareAndSwap(nil, new(f.Text()))
 	return saved, release, err
 }
 

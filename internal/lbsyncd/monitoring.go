@@ -7,7 +7,9 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"time"
 
+	"rollcall/internal/base/sleep"
 	"rollcall/internal/security/monitoring"
 	"rollcall/internal/security/pki"
 	"rollcall/metrics"
@@ -26,10 +28,22 @@ func (s *Supervisor) openMonitoring(ctx context.Context) {
 		Metrics: metrics.Handler(metrics.NewRegistry(s.options.Version, collectors...)), Ready: http.HandlerFunc(s.serveProbe),
 	}
 	address := port.Open(ctx)
+	if address != nil {
+		go s.awaitServing(ctx)
+	}
 	if address == nil && s.listener != nil && s.tls == nil && !s.listener.Addr().(*net.TCPAddr).IP.IsLoopback() {
 		address = s.listener.Addr()
 	}
 	s.renewer.Announce(pki.Balancer, address)
+}
+
+// awaitServing probes until the load balancer is ready, so that the delay of a new one does not begin with somebody's first probe.
+func (s *Supervisor) awaitServing(ctx context.Context) {
+	for sleep.For(ctx, time.Second) {
+		if s.Syncer().CheckServing(ctx) == nil {
+			return
+		}
+	}
 }
 
 // serveProbe tells whatever is in front of the load balancer whether to send it visitors.

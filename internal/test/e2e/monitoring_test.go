@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"regexp"
 	"strings"
@@ -48,7 +49,7 @@ func awaitListed(t *testing.T, s *testsite.Site, role string, want int) (address
 	return addresses
 }
 
-// The probe for whatever is in front of a load balancer passes exactly while a visitor reaches a host.
+// The probe for whatever is in front of a load balancer passes exactly while a visitor reaches the host of its route.
 func TestProbeFollowsVisitors(t *testing.T) {
 	runsLight(t)
 	for _, kind := range []string{"haproxy", "nginx"} {
@@ -71,14 +72,18 @@ func probeFollowsVisitors(t *testing.T, kind string) {
 			status, _ := askPort(t.Context(), nil, http.MethodGet, "http://"+address+"/readyz")
 			return status == want
 		})
-		status, body := askPort(t.Context(), nil, http.MethodGet, "http://127.0.0.1:"+b.Port)
-		reachesHost := body == "404 page not found\n"
+		status, body := askPort(t.Context(), nil, http.MethodGet, "http://localhost:"+b.Port)
+		reachesHost := body == "api"
 		if reachesHost != (want == http.StatusOK) {
 			t.Errorf("%s: the probe says %d, and a visitor gets %d %s", when, want, status, body)
 		}
 	}
+	routed := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "api") }))
+	t.Cleanup(routed.Close)
 	host := joinWebHost(t, s, "fe1")
 	second := joinWebHost(t, s, "fe2")
+	administer(t, s, "set /services/api/a "+loopbackAddress.FindString(routed.URL))
+	administer(t, s, "route set localhost api --force")
 	node.Kill()
 	must(t, b.Start(t.Context()))
 	awaitProbe("a new one without the registry", http.StatusServiceUnavailable)
@@ -122,7 +127,9 @@ func TestMonitoringPorts(t *testing.T) {
 		if status != http.StatusOK || loopbackAddress.MatchString(body) {
 			t.Errorf("metrics of the %s: %d, with the address %q", role, status, loopbackAddress.FindString(body))
 		}
-		for _, request := range []string{"GET /status", "GET /feeds/prometheus", "POST /v3/discovery:endpoints", "POST /v1/services/web/release"} {
+		for _, request := range []string{
+			"GET /status", "GET /feeds/prometheus", "POST /v3/discovery:endpoints", "POST /v1/services/web/release",
+		} {
 			method, path, _ := strings.Cut(request, " ")
 			if status, _ := askPort(t.Context(), nil, method, base+path); status != http.StatusNotFound {
 				t.Errorf("%s at the %s: %d", request, role, status)
@@ -145,4 +152,26 @@ func TestMonitoringPorts(t *testing.T) {
 	must(t, err, b.Write(testsite.MonitoringFile, "lbsync: 127.0.0.1:"+b.Port), b.Lbsync.Start())
 	administer(t, s, "applied "+blocked.Key)
 	awaitListed(t, s, "balancer", 0)
+}
+
+// A machine from an older release gets a port only for what is new on it.
+func TestOnlyNewRolesOpenPorts(t *testing.T) {
+	runsLight(t)
+	lbtest.Program(t, "haproxy")
+	m := newRootDir(t, "n1")
+	m.run("init")
+	joinAsHost := m.invite("--role host --service web").Command + " --no-start"
+	m.run(joinAsHost)
+	must(t, os.Remove(m.path(testsite.MonitoringFile)))
+	m.run(joinAsHost)
+	m.write("haproxy.cfg", "defaults\n mode http\nfrontend f\n bind :80\n default_backend web\nbackend web\n server a 127.0.0.9:81\n")
+	for _, command := range []string{
+		m.invite("--role balancer").Command, "lbsync init --yes --config " + m.path("lbsync.yaml") + " " + m.path("haproxy.cfg"),
+	} {
+		m.run(command)
+		if got := m.read(testsite.MonitoringFile); !strings.HasSuffix(got, "agent: \"\"\nlbsync: \":4004\"\n") {
+			t.Errorf("after %s:\n%s", command, got)
+		}
+		must(t, os.Remove(m.path(testsite.MonitoringFile)))
+	}
 }
