@@ -63,6 +63,9 @@ func TestPaging(t *testing.T) {
 		"an outage of one service hides no dead load balancer": {
 			[]gauges{nodes, web, problem("unknown", "silent_balancer", "")}, gauges{"Outage": 1, "BalancerDown": 1}, nil,
 		},
+		"an outdated list has load balancers that have left": {
+			series: []gauges{nodes, bothLbsyncs("up", `,discovered="true"`, 0)},
+		},
 		"the nodes are older":         {[]gauges{scraped, failing}, gauges{"LbsyncRequestsFail": 2}, nil},
 		"an lbsync reports elsewhere": {[]gauges{nodes, {reporting: 1}, scraped, empty}, gauges{"LbsyncPoolEmpty": 2}, nil},
 	} {

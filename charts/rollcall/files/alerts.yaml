@@ -398,7 +398,7 @@ groups:
     rules:
       - alert: RollcallLbsyncDown
         expr: >-
-          (up{job="rollcall-lbsync"} == 0
+          (up{job="rollcall-lbsync",discovered=""} == 0
           or absent(up{job="rollcall-lbsync"}) unless on () max_over_time(rollcall_balancers{job="rollcall"}[1d]) > 0)
           unless on () (rollcall_problems{job="rollcall",severity="outage",kind="balancer"} > 0
           or min(rollcall_problems{job="rollcall",severity="unknown",kind="silent_balancer"}) > 0)
