@@ -69,7 +69,7 @@ var invited = map[pki.Role]string{
 
 func printInvitations(w io.Writer, invitations []bootstrap.Invitation) error {
 	for _, i := range invitations {
-		fmt.Fprintf(w, "\n%s (until %s):\n  %s\n", invited[i.Role], i.Expires.Format(time.RFC3339), i.Command)
+		fmt.Fprintf(w, "\n%s (until %s):\n  %s\n", invited[i.Role], i.Expires.Format(time.RFC3339), i.Advised())
 	}
 	_, err := fmt.Fprintln(w, "\nKeep these tokens secret. Check the cluster with \"registry status\".")
 	return err

@@ -69,7 +69,7 @@ admin, print an API token for the page, Prometheus or a script. A token is shown
 				return printJSON(app.stdout, i)
 			}
 			fmt.Fprintf(app.stderr, "Token %s (%s) expires at %s.\n", i.ID, uses(i.Token), i.Expires.Format(time.RFC3339))
-			_, err = fmt.Fprintln(app.stdout, cmp.Or(i.Command, i.Secret))
+			_, err = fmt.Fprintln(app.stdout, cmp.Or(i.Advised(), i.Secret))
 			return err
 		},
 	}

@@ -21,6 +21,15 @@ type Invitation struct {
 	Command string `json:"command,omitempty"`
 }
 
+// Advised returns the command for people to edit. It suggests a path that is made for checks. Programs run Command unedited, so that has
+// a path which every application serves.
+func (i Invitation) Advised() string {
+	if i.Role == pki.Host {
+		return i.Command + "health"
+	}
+	return i.Command
+}
+
 // Invite creates a token. Its command names all nodes that are alive.
 func Invite(ctx context.Context, c *client.Client, t enroll.Token, ttl time.Duration) (Invitation, error) {
 	cluster, err := c.Members(ctx)
@@ -40,7 +49,7 @@ func Invite(ctx context.Context, c *client.Client, t enroll.Token, ttl time.Dura
 	}
 	i.Command = fmt.Sprintf("registry join %s --token %s", strings.Join(addresses, ","), i.Secret)
 	if t.Role == pki.Host {
-		i.Command += " --service " + t.Services[0] + " --port 8080 --check /health"
+		i.Command += " --service " + t.Services[0] + " --port 8080 --check /"
 	}
 	return i, nil
 }

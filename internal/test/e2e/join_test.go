@@ -147,7 +147,7 @@ func (s *rootDir) invite(flags string) (i invitation) {
 		s.t.Fatal(err)
 	}
 	_, port, _ := strings.Cut(s.address, ":")
-	i.Command = strings.Replace(i.Command, "8080 --check /health", port+" --check true", 1)
+	i.Command = strings.Replace(i.Command, "8080 --check /", port+" --check true", 1)
 	return i
 }
 
