@@ -66,6 +66,9 @@ func TestPaging(t *testing.T) {
 		"an outdated list has load balancers that have left": {
 			series: []gauges{nodes, bothLbsyncs("up", `,discovered="true"`, 0)},
 		},
+		"an empty pool explains the errors": {
+			[]gauges{scraped, failing, empty}, gauges{"LbsyncPoolEmpty": 2}, gauges{"LbsyncRequestsFail": 2},
+		},
 		"the nodes are older":         {[]gauges{scraped, failing}, gauges{"LbsyncRequestsFail": 2}, nil},
 		"an lbsync reports elsewhere": {[]gauges{nodes, {reporting: 1}, scraped, empty}, gauges{"LbsyncPoolEmpty": 2}, nil},
 	} {

@@ -101,7 +101,7 @@ func (d routedDriver) DirectServices() map[string]bool {
 	} else {
 		targets = nginxroutes.Targets(d.readServers())
 	}
-	direct := map[string]bool{route.AnyService: targets[route.AnyService]}
+	direct := map[string]bool{route.AnyService: targets[route.AnyService], route.SomeBackend: len(targets) > 0}
 	for service, upstream := range d.upstreamNames() {
 		if targets[strings.ToLower(upstream)] {
 			direct[service] = true

@@ -493,6 +493,7 @@ groups:
           rollcall_lbsync_target_outage{job="rollcall-lbsync"} == 1
           unless on () (rollcall_problems{job="rollcall",severity="outage"} > 0
           or max(rollcall_balancers{job="rollcall",state="reporting"}) == sum(up{job="rollcall-lbsync"}))
+          unless on (instance, service) ALERTS{job="rollcall-lbsync",alertname="RollcallLbsyncPoolEmpty"}
         for: 2m
         labels: {severity: critical}
         annotations: &LbsyncRequestsFail
@@ -504,6 +505,8 @@ groups:
           rollcall_lbsync_target_outage{job="rollcall-lbsync"} == 1
           and on () (rollcall_problems{job="rollcall",severity="outage"} > 0
           or max(rollcall_balancers{job="rollcall",state="reporting"}) == sum(up{job="rollcall-lbsync"}))
+          or rollcall_lbsync_target_outage{job="rollcall-lbsync"} == 1
+          and on (instance, service) ALERTS{job="rollcall-lbsync",alertname="RollcallLbsyncPoolEmpty"}
         for: 2m
         labels: {severity: warning}
         annotations: *LbsyncRequestsFail

@@ -886,7 +886,7 @@ spec:
             runbook_url: docs/alerts.md#rollcallbalancerdown
             summary: A load balancer has stopped reporting
           expr: min by (namespace, job) (rollcall_problems{namespace="ns",job="rc-rollcall",severity="unknown",kind="silent_balancer"})
-            > 0 unless on () rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
+            > 0 unless on () rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage",kind="balancer"}
             > 0
           for: 2m
           labels:
@@ -1083,9 +1083,9 @@ spec:
             > 0.9 * max_over_time(sum by (namespace, job) (rate(rollcall_renewals_total{namespace="ns",job="rc-rollcall"}[2m]))[13m:30s]))
             or (max by (namespace, job) (changes(process_start_time_seconds{namespace="ns",job="rc-rollcall"}[10m]))
             > 0 unless sum by (namespace, job) (increase(rollcall_operations_total{namespace="ns",job="rc-rollcall",action=~"delete|compareAnd.*",result="success"}[15m]))
-            > 0)) unless on () (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
-            > 0 or rollcall_problems{namespace="ns",job="rc-rollcall",kind="lost_hosts"} >
-            0)
+            > 0)) unless on () (max_over_time(rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}[10m])
+            > 0 or max_over_time(rollcall_problems{namespace="ns",job="rc-rollcall",kind="lost_hosts"}[10m])
+            > 0)
           for: 30s
           labels:
             severity: critical
@@ -1105,9 +1105,9 @@ spec:
             > 0.9 * max_over_time(sum by (namespace, job) (rate(rollcall_renewals_total{namespace="ns",job="rc-rollcall"}[2m]))[13m:30s]))
             or (max by (namespace, job) (changes(process_start_time_seconds{namespace="ns",job="rc-rollcall"}[10m]))
             > 0 unless sum by (namespace, job) (increase(rollcall_operations_total{namespace="ns",job="rc-rollcall",action=~"delete|compareAnd.*",result="success"}[15m]))
-            > 0)) and on () (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
-            > 0 or rollcall_problems{namespace="ns",job="rc-rollcall",kind="lost_hosts"} >
-            0)
+            > 0)) and on () (max_over_time(rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}[10m])
+            > 0 or max_over_time(rollcall_problems{namespace="ns",job="rc-rollcall",kind="lost_hosts"}[10m])
+            > 0)
           for: 30s
           labels:
             severity: warning
@@ -1371,9 +1371,9 @@ spec:
               keep their current hosts and get no updates.
             runbook_url: docs/alerts.md#rollcalllbsyncdown
             summary: lbsync {{ $labels.instance }} is down
-          expr: (up{namespace="ns",job="rc-rollcall-lbsync"} == 0 or absent(up{namespace="ns",job="rc-rollcall-lbsync"})
+          expr: (up{namespace="ns",job="rc-rollcall-lbsync",discovered=""} == 0 or absent(up{namespace="ns",job="rc-rollcall-lbsync"})
             unless on () max_over_time(rollcall_balancers{namespace="ns",job="rc-rollcall"}[1d])
-            > 0) unless on () (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
+            > 0) unless on () (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage",kind="balancer"}
             > 0 or min(rollcall_problems{namespace="ns",job="rc-rollcall",severity="unknown",kind="silent_balancer"})
             > 0)
           for: 2m
@@ -1385,7 +1385,7 @@ spec:
               keep their current hosts and get no updates.
             runbook_url: docs/alerts.md#rollcalllbsyncdown
             summary: lbsync {{ $labels.instance }} is down
-          expr: up{namespace="ns",job="rc-rollcall-lbsync"} == 0 and on () (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
+          expr: up{namespace="ns",job="rc-rollcall-lbsync"} == 0 and on () (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage",kind="balancer"}
             > 0 or min(rollcall_problems{namespace="ns",job="rc-rollcall",severity="unknown",kind="silent_balancer"})
             > 0)
           for: 2m
@@ -1399,7 +1399,7 @@ spec:
             summary: '{{ $labels.kind }} at {{ $labels.instance }} is out of sync with the
               registry'
           expr: rollcall_lbsync_target_in_sync{namespace="ns",job="rc-rollcall-lbsync"} ==
-            0 unless on () rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
+            0 unless on () rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage",kind="balancer"}
             > 0
           for: 2m
           labels:
@@ -1412,7 +1412,7 @@ spec:
             summary: '{{ $labels.kind }} at {{ $labels.instance }} is out of sync with the
               registry'
           expr: rollcall_lbsync_target_in_sync{namespace="ns",job="rc-rollcall-lbsync"} ==
-            0 and on () rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
+            0 and on () rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage",kind="balancer"}
             > 0
           for: 2m
           labels:
@@ -1472,7 +1472,7 @@ spec:
             == 0) and sum by (namespace, job, instance, service) (rollcall_lbsync_pool_servers{namespace="ns",job="rc-rollcall-lbsync"})
             > 0 unless on () (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
             > 0 or max(rollcall_balancers{namespace="ns",job="rc-rollcall",state="reporting"})
-            >= sum(up{namespace="ns",job="rc-rollcall-lbsync"}))
+            == sum(up{namespace="ns",job="rc-rollcall-lbsync"}))
           for: 2m
           labels:
             severity: critical
@@ -1488,7 +1488,7 @@ spec:
             == 0) and sum by (namespace, job, instance, service) (rollcall_lbsync_pool_servers{namespace="ns",job="rc-rollcall-lbsync"})
             > 0 and on () (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
             > 0 or max(rollcall_balancers{namespace="ns",job="rc-rollcall",state="reporting"})
-            >= sum(up{namespace="ns",job="rc-rollcall-lbsync"}))
+            == sum(up{namespace="ns",job="rc-rollcall-lbsync"}))
           for: 2m
           labels:
             severity: warning
@@ -1502,7 +1502,8 @@ spec:
           expr: rollcall_lbsync_target_outage{namespace="ns",job="rc-rollcall-lbsync"} ==
             1 unless on () (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
             > 0 or max(rollcall_balancers{namespace="ns",job="rc-rollcall",state="reporting"})
-            >= sum(up{namespace="ns",job="rc-rollcall-lbsync"}))
+            == sum(up{namespace="ns",job="rc-rollcall-lbsync"})) unless on (instance, service)
+            ALERTS{namespace="ns",job="rc-rollcall-lbsync",alertname="RollcallLbsyncPoolEmpty"}
           for: 2m
           labels:
             severity: critical
@@ -1516,7 +1517,8 @@ spec:
           expr: rollcall_lbsync_target_outage{namespace="ns",job="rc-rollcall-lbsync"} ==
             1 and on () (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
             > 0 or max(rollcall_balancers{namespace="ns",job="rc-rollcall",state="reporting"})
-            >= sum(up{namespace="ns",job="rc-rollcall-lbsync"}))
+            == sum(up{namespace="ns",job="rc-rollcall-lbsync"})) or rollcall_lbsync_target_outage{namespace="ns",job="rc-rollcall-lbsync"}
+            == 1 and on (instance, service) ALERTS{namespace="ns",job="rc-rollcall-lbsync",alertname="RollcallLbsyncPoolEmpty"}
           for: 2m
           labels:
             severity: warning

@@ -495,7 +495,7 @@ spec:
             runbook_url: https://git.example.com/rollcall/blob/main/docs/alerts.md#rollcallbalancerdown
             summary: A load balancer has stopped reporting
           expr: min by (namespace, job) (rollcall_problems{namespace="ns",job="rc-rollcall",severity="unknown",kind="silent_balancer"})
-            > 0 unless on () rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
+            > 0 unless on () rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage",kind="balancer"}
             > 0
           for: 2m
           labels:
@@ -708,9 +708,9 @@ spec:
             > 0.9 * max_over_time(sum by (namespace, job) (rate(rollcall_renewals_total{namespace="ns",job="rc-rollcall"}[2m]))[13m:30s]))
             or (max by (namespace, job) (changes(process_start_time_seconds{namespace="ns",job="rc-rollcall"}[10m]))
             > 0 unless sum by (namespace, job) (increase(rollcall_operations_total{namespace="ns",job="rc-rollcall",action=~"delete|compareAnd.*",result="success"}[15m]))
-            > 0)) unless on () (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
-            > 0 or rollcall_problems{namespace="ns",job="rc-rollcall",kind="lost_hosts"} >
-            0)
+            > 0)) unless on () (max_over_time(rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}[10m])
+            > 0 or max_over_time(rollcall_problems{namespace="ns",job="rc-rollcall",kind="lost_hosts"}[10m])
+            > 0)
           for: 30s
           labels:
             severity: critical
@@ -731,9 +731,9 @@ spec:
             > 0.9 * max_over_time(sum by (namespace, job) (rate(rollcall_renewals_total{namespace="ns",job="rc-rollcall"}[2m]))[13m:30s]))
             or (max by (namespace, job) (changes(process_start_time_seconds{namespace="ns",job="rc-rollcall"}[10m]))
             > 0 unless sum by (namespace, job) (increase(rollcall_operations_total{namespace="ns",job="rc-rollcall",action=~"delete|compareAnd.*",result="success"}[15m]))
-            > 0)) and on () (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
-            > 0 or rollcall_problems{namespace="ns",job="rc-rollcall",kind="lost_hosts"} >
-            0)
+            > 0)) and on () (max_over_time(rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}[10m])
+            > 0 or max_over_time(rollcall_problems{namespace="ns",job="rc-rollcall",kind="lost_hosts"}[10m])
+            > 0)
           for: 30s
           labels:
             severity: warning

@@ -22,6 +22,9 @@ const MaxProblems = 100
 // AnyService stands for the target of a rule that is computed, or cannot be read.
 const AnyService = "*"
 
+// SomeBackend stands for the targets of rules in general, whether they are services or not.
+const SomeBackend = "-"
+
 // A Report says what one load balancer does with the routes. Its lbsync writes it below [ReportDir] with a TTL. It lists only exceptions, so
 // its size does not depend on the number of routes. It has no field "v": readers of host reports skip it.
 type Report struct {
@@ -43,6 +46,8 @@ type Report struct {
 	// too. RoutesOnly is true if none does: the others then get requests only by routes. Old programs set neither.
 	RoutesOnly bool     `json:"routes_only,omitempty"`
 	Direct     []string `json:"direct,omitempty"`
+	// DeadEnd is true if a request without a route reaches no backend, not even one of the operator's. Old programs do not set it.
+	DeadEnd bool `json:"dead_end,omitempty"`
 	// Error says why its routes could not be applied or read back; empty if they were, or are about to be.
 	Error string `json:"error,omitempty"`
 	// Stopped is true if it provably does not run. It has the routes when it starts.

@@ -18,6 +18,8 @@ type Routes struct {
 	Reports []route.Report
 	// Members are all load balancers, also those that have ended or take no routes. Silent are those that take routes and do not report.
 	Members, Silent []reports.Member
+	// HasRemovals is true if an operator has removed a route within [route.TombstoneTTL].
+	HasRemovals bool
 	// IsPartial is true if some routes may be hidden from the reader.
 	IsPartial bool
 }
@@ -27,8 +29,11 @@ func NewRoutes(routes, routeReports, members []File) *Routes {
 	v := &Routes{}
 	for _, f := range routes {
 		key := strings.TrimPrefix(f.Key, route.Dir+"/")
-		if _, _, isMark := route.ParseMark(key); !isMark {
+		switch _, question, isMark := route.ParseMark(key); {
+		case !isMark:
 			v.Entries = append(v.Entries, route.ParseEntry(key, f.Value))
+		case question == "":
+			v.HasRemovals = true
 		}
 	}
 	v.Entries.Sort()

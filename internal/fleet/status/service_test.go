@@ -28,11 +28,14 @@ func TestSiteWithOnlyRoutes(t *testing.T) {
 		"the operator's rule does":   {"a.test blue", "web", "blue", "blue", traffic.Idle, status.Outage},
 		"the last route is removed":  {"", "web", "web", "blue", traffic.Idle, status.Outage},
 		"the same without a default": {"", "", "web", "blue", traffic.Idle, status.Outage},
+		"an own backend serves":      {"", "own", "web", "blue", traffic.Idle, status.OK},
+		"it does after a removal":    {"a.test@removed ", "own", "web", "blue", traffic.Idle, status.Degraded},
 		"a rule leads to blue":       {"", "blue", "web", "blue", traffic.Idle, status.OK},
 	} {
 		lb := balancer("lb1", "web")
 		lb.RoutesOnly = true
 		lb.Direct = strings.Fields(tt.direct)
+		lb.DeadEnd = tt.direct == ""
 		web := service(t, "web", tt.atWeb, 0)
 		web.Prefix = "/services/web"
 		var c status.Cluster

@@ -40,7 +40,14 @@ func (j serviceJudge) unmatched() []Problem {
 func (s *Status) addDeadEnd() {
 	hasFeed := slices.ContainsFunc(s.routes.reports, func(r route.Report) bool { return r.Kind == route.KindFeed })
 	isPartial := s.snap.Hidden != "" || s.snap.HasSecrets
-	if s.ServesNothing() && s.hasHosts() && !hasFeed && !isPartial && worst(s.Problems) != Outage {
+	if !s.ServesNothing() || !s.hasHosts() || hasFeed || isPartial || worst(s.Problems) == Outage {
+		return
+	}
+	switch {
+	case !slices.ContainsFunc(s.routes.reports, func(r route.Report) bool { return !r.DeadEnd }):
 		s.add(Problem{Severity: Outage, Kind: OfRoute, Text: "All requests fail: no route or rule leads to any service", Action: actionRoute})
+	case s.snap.Routes.HasRemovals: // The operator's own backend may serve the visitors, or only an error page.
+		what := "No request reaches a registered host, because the last route was removed"
+		s.add(Problem{Severity: Degraded, Kind: OfRoute, Text: what, Action: actionRoute + " If the hosts are retired, stop them."})
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -67,6 +68,7 @@ func (r *reporter) publish(plan *routePlan, result outcome, stopped bool) {
 		r.findings, r.direct = result.findings, result.direct
 	}
 	next.RoutesOnly = r.direct != nil && !r.direct[route.AnyService] && next.Error == ""
+	next.DeadEnd = next.RoutesOnly && !hasBackend(r.direct)
 	next.Direct = slices.DeleteFunc(append([]string{route.AnyService}, plan.services...), func(name string) bool { return !r.direct[name] })
 	problems := slices.Concat(plan.problems, plan.statesOf(r.findings))
 	for _, isServed := range []bool{true, false} {
@@ -95,6 +97,16 @@ func (r *reporter) publish(plan *routePlan, result outcome, stopped bool) {
 		r.mu.Unlock()
 		follow.Wake(r.changed)
 	}
+}
+
+// hasBackend reports whether some rule leads to a backend other than ours for errors.
+func hasBackend(direct map[string]bool) bool {
+	for name, isTarget := range direct {
+		if isTarget && !strings.HasPrefix(name, "rollcall.") {
+			return true
+		}
+	}
+	return false
 }
 
 // statesOf returns the findings about those routes of the plan that have no other problem.
