@@ -87,6 +87,7 @@ func observationOf(r SyncResult, err error) live.Observation {
 	}
 	seen := live.Observation{State: live.Current, Dynamic: r.Dynamic, Commands: r.Commands, Evidence: live.Evidence{
 		Servers: r.Servers, Partial: r.Partial, RunsFile: r.RunsFile, OldWorkers: r.OldWorkers, OldTraffic: r.OldTraffic, IncompleteReason: r.IncompleteReason,
+		LacksFile: r.LacksFile,
 	}}
 	switch {
 	case r.Stopped:

@@ -112,6 +112,9 @@ type SyncResult struct {
 	// IncompleteReason says why the balancer may send requests to hosts that the other fields do not show, and what
 	// helps. Empty if they show all.
 	IncompleteReason string
+	// LacksFile is true if the balancer provably runs a configuration without lbsync's file. Then it confirms nothing, and IncompleteReason
+	// says why.
+	LacksFile bool
 	// Partial is true if the driver has read only some backends, see [Target].LimitSync. The other servers are as it saw them before.
 	Partial bool
 }

@@ -185,6 +185,9 @@ func (d *Driver) readServers(ctx context.Context, result *lbsync.SyncResult, wan
 	old, incomplete := d.old.list(ctx, worker.pid)
 	result.OldWorkers, result.Servers = len(old), listServers(want, worker, old, sticky)
 	switch withoutAddr := worker.where(func(s *runningServer) bool { return s.withoutAddr }); {
+	case want.generation != "" && worker.generation == "":
+		result.LacksFile = true
+		result.IncompleteReason = "HAProxy has not loaded " + d.conf.Config + ": start it with -f for that file"
 	case incomplete != "":
 		result.IncompleteReason = incomplete
 	case err != nil:

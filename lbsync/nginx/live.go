@@ -32,9 +32,7 @@ func (d *Driver) Sync(ctx context.Context, file []byte) (lbsync.SyncResult, erro
 		result.IncompleteReason = "no nginx process is visible, so old workers may still have requests"
 	}
 	if d.conf.Verify == "" {
-		if loaded := d.workers.latest; visible && loaded != nil && loaded.lacksOwn {
-			result.IncompleteReason = "nginx does not include " + d.conf.Config + ": " + d.marker.includeHint() + ", and reload nginx"
-		}
+		d.noteMissingInclude(&result, visible)
 		result.FileUnknown = true
 		return result, nil
 	}
@@ -44,6 +42,7 @@ func (d *Driver) Sync(ctx context.Context, file []byte) (lbsync.SyncResult, erro
 	}
 	served, err := d.marker.servedGeneration(ctx, wanted)
 	if errors.Is(err, syscall.ECONNREFUSED) {
+		d.noteMissingInclude(&result, visible)
 		if result.Running = len(found.workers) > 0; result.Running {
 			result.ReloadReason = generationMismatch("", wanted)
 		}
@@ -54,6 +53,14 @@ func (d *Driver) Sync(ctx context.Context, file []byte) (lbsync.SyncResult, erro
 	}
 	result.Running, result.RunsFile, result.ReloadReason = true, true, generationMismatch(served, wanted)
 	return result, nil
+}
+
+// noteMissingInclude says in a result that the workers run without lbsync's file, if that is proved.
+func (d *Driver) noteMissingInclude(result *lbsync.SyncResult, visible bool) {
+	if loaded := d.workers.latest; visible && loaded != nil && loaded.lacksOwn {
+		result.LacksFile = true
+		result.IncompleteReason = "nginx does not include " + d.conf.Config + ": " + d.marker.includeHint() + ", and reload nginx"
+	}
 }
 
 // Plan returns what Sync finds. If Verify is not set, it compares the files and looks for nginx in the process table.

@@ -1,9 +1,11 @@
 package nginx
 
 import (
+	"bytes"
 	"errors"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -11,6 +13,7 @@ import (
 
 	"rollcall/lbsync/internal/nginxconf"
 	"rollcall/lbsync/internal/paths"
+	"rollcall/lbsync/internal/procs"
 )
 
 // readWithout reads nginx's configuration as it is now, without some files. nginx itself says what is wrong with the others.
@@ -34,7 +37,35 @@ func (d *Driver) listeners() []string {
 // lacksText reports whether provably no file of these master processes has a text. A search by content also finds links and copies.
 func lacksText(c *nginxconf.Config, text string, masters []int) bool {
 	return !c.Unread && !slices.ContainsFunc(c.Files, func(f *nginxconf.File) bool { return strings.Contains(f.Text, text) }) &&
-		!slices.ContainsFunc(masters, func(pid int) bool { return !isConfigOf(pid, c) })
+		!slices.ContainsFunc(masters, func(pid int) bool { return !isConfigOf(pid, c) && !isConfigByMounts(pid, c) })
+}
+
+// isConfigByMounts is [isConfigOf] for an lbsync without CAP_SYS_PTRACE, as in the packaged unit. It sees neither the program nor the root
+// directory of the master, only its title and its mounts.
+func isConfigByMounts(master int, c *nginxconf.Config) bool {
+	proc := "/proc/" + strconv.Itoa(master)
+	if _, err := os.Readlink(proc + "/root"); !errors.Is(err, fs.ErrPermission) {
+		return false
+	}
+	title, _ := os.ReadFile(proc + "/cmdline") // Without it, there is no command.
+	command := strings.Fields(strings.TrimPrefix(strings.TrimRight(string(title), "\x00"), masterTitle))
+	if len(command) == 0 || bytes.Contains(title, []byte("include ")) {
+		return false
+	}
+	program, _ := exec.LookPath(command[0]) // One that is not found is not the packaged one.
+	if c.Main.File.Path == defaultMain && (program == "" || !isSameOrMissing(program, packagedProgram)) {
+		return false
+	}
+	return procs.SharesFiles(master, pathsOf(c))
+}
+
+// pathsOf returns the directories and files that a configuration was read from.
+func pathsOf(c *nginxconf.Config) []string {
+	read := slices.Clone(c.Directories)
+	for _, f := range c.Files {
+		read = append(read, f.Path)
+	}
+	return read
 }
 
 // packagedProgram is the nginx that is known to have defaultMain compiled in.
@@ -50,10 +81,7 @@ func isConfigOf(master int, c *nginxconf.Config) bool {
 	if program, _ := os.Readlink(proc + "/exe"); c.Main.File.Path == defaultMain && program != packagedProgram {
 		return false
 	}
-	read := slices.Clone(c.Directories)
-	for _, f := range c.Files {
-		read = append(read, f.Path)
-	}
+	read := pathsOf(c)
 	return !slices.ContainsFunc(read, func(path string) bool { return !filepath.IsAbs(path) || !isSameOrMissing(path, proc+"/root"+path) })
 }
 

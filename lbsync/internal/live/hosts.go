@@ -37,6 +37,8 @@ func (h *hosts) update(seen Observation, goal, applied Goal, disk Disk) {
 	switch {
 	case seen.State == Stopped:
 		h.stop(goal, disk)
+	case seen.LacksFile:
+		h.Stale = true
 	case seen.Servers != nil:
 		h.Look(seen.Servers, goal.Pools)
 		h.addFile(&disk.Installed, goal)

@@ -64,6 +64,8 @@ type Evidence struct {
 	OldTraffic *serving.OldTraffic
 	// IncompleteReason says why it may send requests to hosts that the other fields do not show.
 	IncompleteReason string
+	// LacksFile is true if it runs a configuration without lbsync's file. Even a change by command then lasts only until its next reload.
+	LacksFile bool
 }
 
 // A Driver talks to a load balancer. No method is optional.

@@ -1,0 +1,80 @@
+package e2e
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"rollcall/internal/test/testenv"
+	"rollcall/internal/test/testsite"
+)
+
+// expectExit runs an administrator's command, which must end with a code and say something.
+func (s *joinedSite) expectExit(t *testing.T, want int, says string, args ...string) {
+	t.Helper()
+	code, out := outcome(s.Command(t.Context(), args...))
+	if code != want || !strings.Contains(out, says) {
+		t.Errorf("%v exits with %d, want %d and %q:\n%s", args, code, want, says, out)
+	}
+}
+
+// awaitExit repeats a command until it ends with a code and says something.
+func (s *joinedSite) awaitExit(t *testing.T, want int, says string, args ...string) {
+	t.Helper()
+	pollSlowly(t, time.Minute, strings.Join(args, " ")+" says "+says, func() bool {
+		code, out := outcome(s.Command(t.Context(), args...))
+		return code == want && strings.Contains(out, says)
+	})
+}
+
+// Configuration management brings back the operator's own list of hosts during a deploy. lbsync has only the capabilities of its unit.
+func TestNoWaitSucceedsWithoutOurFile(t *testing.T) {
+	t.Parallel()
+	testenv.Root(t)
+	for says, balancer := range map[string]testsite.BalancerOptions{"HAProxy has not loaded": withHAProxy, "nginx does not include": withNginx} {
+		t.Run(balancer.Name, func(t *testing.T) {
+			runsLight(t)
+			s := newJoinedSite(t)
+			drained := s.addHost(t, defaultService, "")
+			listed := s.addHost(t, defaultService, "")
+			b := s.addBalancer(t, balancer, "").balancer
+			b.Lbsync.Kill()
+			b.Lbsync.Args = slices.Insert(b.Lbsync.Args, 0, testenv.Program(t, "setpriv"), "--bounding-set=-sys_ptrace")
+			must(t, b.Lbsync.Start())
+			s.awaitPages(t, drained, listed)
+			s.awaitExit(t, 0, "", "drain", drained.Key, "--wait=1m")
+
+			restore := runWithoutPools(t, b, balancer.Nginx, listed.addr)
+			s.awaitExit(t, 7, says, "status")
+			s.expectExit(t, 7, says, "undrain", drained.Key, "--wait=2s")
+			s.expectExit(t, 7, says, "applied", drained.Key, "--timeout=1s")
+			s.expectExit(t, 7, says, "drain", listed.Key, "--wait=1s")
+
+			restore()
+			s.mustRun(t, "undrain", listed.Key, "--wait=1m")
+			s.awaitPages(t, drained, listed)
+		})
+	}
+}
+
+// runWithoutPools restarts a load balancer with one fixed host in place of lbsync's file.
+func runWithoutPools(t *testing.T, b *testsite.Balancer, isNginx bool, host string) (restore func()) {
+	t.Helper()
+	args := slices.Clone(b.Proxy.Args)
+	frontend := readFile(t, b.Frontend)
+	b.Proxy.Kill()
+	if isNginx {
+		own := `map "" $rollcall_route { default ""; } upstream ` + defaultService + " { server " + host + "; }"
+		must(t, b.Edit(b.Frontend, "include "+b.Pools+";", own))
+	} else {
+		must(t, b.Write("own.cfg", "backend "+defaultService+"\n    server own "+host+"\n"))
+		b.Proxy.Args[slices.Index(args, b.Pools)] = b.Path("own.cfg")
+	}
+	must(t, b.Proxy.Start())
+	return func() {
+		b.Proxy.Kill()
+		b.Proxy.Args = args
+		must(t, b.Write(b.Frontend, frontend), b.Proxy.Start())
+	}
+}
