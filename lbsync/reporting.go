@@ -142,6 +142,7 @@ func (s *Syncer) reportsFor(site string) func() []reports.Report {
 			for _, r := range byTarget[n] {
 				if site == "" {
 					r.Confirmed = idsOf(r.Confirmed, false)
+					r.Inherited = inheritedAt(r.Inherited, false)
 					all = append(all, r)
 				} else if prefix, isThere := s.prefixAt(site, r.Service); isThere {
 					all = append(all, forSecondSite(r, prefix))
@@ -173,6 +174,7 @@ func (t *target) reportsInto(out []reports.Report, name string) []reports.Report
 		r.Name, r.Kind, r.Config, r.Service, r.Prefix = name, status.Kind, status.Config, svc.Name, svc.Prefix()
 		r.Generation, r.InSync, r.Stopped, r.IgnoredChecks = status.Applied, status.InSync, status.Stopped, t.driver.IgnoredChecks()[svc.Name]
 		svc.ReportRejected(r)
+		r.Inherited = inheritedHosts(r, svc.Snapshot().Refs, view.Refs[i])
 		if t.router != nil && slices.ContainsFunc(r.Hosts, reports.Host.FailsOpen) && t.router.IsOverrated(svc) {
 			reportAsOlder(r.Hosts)
 		}
@@ -210,6 +212,7 @@ func forSecondSite(r reports.Report, prefix string) reports.Report {
 	all, kept := r.Hosts, map[netip.AddrPort]bool{}
 	r.Prefix, r.Rejected, r.Duplicates, r.Dead, r.Hosts = prefix, nil, nil, nil, []reports.Host{}
 	r.Confirmed = idsOf(r.Confirmed, true)
+	r.Inherited = inheritedAt(r.Inherited, true)
 	for _, h := range all {
 		if key, isRemote := strings.CutPrefix(h.Key, reports.RemoteKey); isRemote || key == reports.Unknown {
 			h.Key, kept[h.Addr] = key, true

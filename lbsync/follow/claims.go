@@ -23,8 +23,9 @@ type claims struct {
 }
 
 type claim struct {
-	prefix string
-	at     time.Time
+	service string
+	prefix  string
+	at      time.Time
 }
 
 func newClaims() *claims {
@@ -43,7 +44,7 @@ func (c *claims) add(now time.Time, by *Service, addrs []netip.AddrPort) {
 		maps.DeleteFunc(c.byAddr, func(_ netip.AddrPort, one claim) bool { return now.Sub(one.at) > claimAge })
 	}
 	for _, addr := range addrs {
-		c.byAddr[addr] = claim{by.Prefix(), now}
+		c.byAddr[addr] = claim{by.Name, by.Prefix(), now}
 	}
 	for s := range c.holders {
 		Wake(s.dirty)
@@ -70,7 +71,9 @@ func (c *claims) against(now time.Time, holder *Service, addr netip.AddrPort) ti
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.holders[holder] = true
-	if one := c.byAddr[addr]; one.prefix != holder.Prefix() && now.Sub(one.at) <= claimAge {
+	one := c.byAddr[addr]
+	isOwn := one.prefix == holder.Prefix() || one.service == holder.Name // A reload may have changed its prefix.
+	if !isOwn && now.Sub(one.at) <= claimAge {
 		return one.at
 	}
 	return time.Time{}

@@ -27,9 +27,9 @@ func TestRoutePlaceholderClaimsNoAddress(t *testing.T) {
 	}
 	now, addr := time.Now(), netip.MustParseAddrPort("10.0.1.1:80")
 	for name, want := range map[string]bool{"web": false, "web-hosts": true, "fed": true} {
-		c, by := newClaims(), &Service{conf: cfg.Services[name], isPlaceholder: isPlaceholder(name, cfg)}
+		c, by := newClaims(), &Service{Name: name, conf: cfg.Services[name], isPlaceholder: isPlaceholder(name, cfg)}
 		c.add(now, by, []netip.AddrPort{addr})
-		if got := !c.against(now, &Service{conf: cfg.Services["api"]}, addr).IsZero(); got != want {
+		if got := !c.against(now, &Service{Name: "api", conf: cfg.Services["api"]}, addr).IsZero(); got != want {
 			t.Errorf("%s claims the address: %v", name, got)
 		}
 	}

@@ -4,6 +4,9 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/hex"
+	"maps"
+	"net/netip"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -35,7 +38,9 @@ func (r *Reporter) enrol(ctx context.Context, reports []Report, what scope) (cha
 	for config, served := range prefixes {
 		slices.Sort(served)
 		served = slices.Compact(served)
-		if m := r.members[config]; what == changedOnly && m != nil && r.isCurrent(m, served) {
+		inherited := inheritedOf(reports, config)
+		m := r.members[config]
+		if what == changedOnly && m != nil && r.isCurrent(m, served) && maps.EqualFunc(m.Inherited, inherited, maps.Equal) {
 			continue
 		}
 		if enrolled == nil {
@@ -43,7 +48,9 @@ func (r *Reporter) enrol(ctx context.Context, reports []Report, what scope) (cha
 				return nil, err
 			}
 		}
-		if m := r.enrolOne(ctx, config, served, enrolled); enrolled[m.Label()].Text() != m.Text() {
+		m = r.enrolOne(ctx, config, served, enrolled)
+		m.Inherited = inherited
+		if enrolled[m.Label()].Text() != m.Text() {
 			changed = append(changed, m)
 		}
 	}
@@ -66,6 +73,36 @@ func (r *Reporter) settingsFault() string {
 		return *fault
 	}
 	return ""
+}
+
+// A member has to fit into one request, so it names at most maxInherited hosts, and the keys of maxInheritedKeys.
+const (
+	maxInherited     = 10_000
+	maxInheritedKeys = 500
+)
+
+// inheritedOf returns [Member].Inherited for the balancer with a file.
+func inheritedOf(reports []Report, config string) map[string]map[netip.AddrPort]string {
+	all := map[string]map[netip.AddrPort]string{}
+	count := 0
+	for i := range reports {
+		r := &reports[i]
+		if r.Config != config || len(r.Inherited) == 0 || count+len(r.Inherited) > maxInherited {
+			continue
+		}
+		count += len(r.Inherited)
+		prefix := path.Clean("/" + r.Prefix)
+		if all[prefix] == nil {
+			all[prefix] = map[netip.AddrPort]string{}
+		}
+		for addr, key := range r.Inherited {
+			if count > maxInheritedKeys {
+				key = ""
+			}
+			all[prefix][addr] = key
+		}
+	}
+	return all
 }
 
 // readMembers returns the members that have not ended, by their labels.

@@ -3,6 +3,7 @@ package reports
 import (
 	"encoding/json"
 	"errors"
+	"net/netip"
 	"path"
 	"strings"
 	"time"
@@ -19,6 +20,9 @@ type Member struct {
 	Config string `json:"config"`
 	// Prefixes are those of its services.
 	Prefixes []string `json:"prefixes"`
+	// Inherited has, by prefix, the addresses and keys of hosts in use whose entries lbsync has not seen there. They come from a saved
+	// pool or an import, and may be registered under another prefix. Among very many, keys are empty. Old programs do not set it.
+	Inherited map[string]map[netip.AddrPort]string `json:"inherited,omitempty"`
 	// Routes is true if it takes routes, so that their waits need its answer.
 	Routes bool `json:"routes,omitempty"`
 	// InstanceID is that of its pod, or of its machine in a cloud; empty for unknown.

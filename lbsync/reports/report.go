@@ -68,6 +68,8 @@ type Report struct {
 	Duplicates map[string]netip.AddrPort `json:"duplicates,omitempty"`
 	// Dead are the keys of entries that lbsync leaves out because their hosts are presumed dead. Old programs do not set it.
 	Dead []string `json:"dead,omitempty"`
+	// Inherited is this service's part of [Member].Inherited, and is written only there.
+	Inherited map[netip.AddrPort]string `json:"-"`
 	// Hosts are those that the balancer serves or is about to remove, in no particular order. They are the last field.
 	Hosts []Host `json:"hosts"`
 }
@@ -96,7 +98,7 @@ func (r *Report) sameContent(o *Report) bool {
 	return r.sameHead(o) && slices.Equal(r.Hosts, o.Hosts) && slices.Equal(r.Confirmed, o.Confirmed) &&
 		slices.Equal(r.Failing, o.Failing) && slices.Equal(r.Replicas, o.Replicas) && slices.Equal(r.CheckFailed, o.CheckFailed) &&
 		slices.Equal(r.Unchecked, o.Unchecked) && slices.Equal(r.Standby, o.Standby) && slices.Equal(r.Dead, o.Dead) &&
-		maps.Equal(r.Rejected, o.Rejected) && maps.Equal(r.Duplicates, o.Duplicates)
+		maps.Equal(r.Rejected, o.Rejected) && maps.Equal(r.Duplicates, o.Duplicates) && maps.Equal(r.Inherited, o.Inherited)
 }
 
 func (r *Report) sameHead(o *Report) bool {

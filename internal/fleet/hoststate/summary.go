@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -126,10 +125,7 @@ func (h *Summary) addDrain(mark drain.Mark) {
 
 // addBalancers adds what the load balancers do with the host.
 func (h *Summary) addBalancers(all []Balancer) {
-	host := Host{Key: h.Name}
-	if addr, err := netip.ParseAddrPort(h.Addr); err == nil {
-		host.Addrs = []netip.AddrPort{addr}
-	}
+	host := Host{Key: h.Name, Addrs: h.Addrs()}
 	var users users
 	var rejection pool.Reason
 	isServed, failsOpen := false, false

@@ -51,6 +51,7 @@ const (
 	CheckFailed   Reason = "check_failed"
 	FailsOpen     Reason = "fails_open"
 	OtherBackend  Reason = "other_backend"
+	OtherPrefix   Reason = "other_prefix"
 	StickyClients Reason = "sticky_clients"
 
 	Backup      Reason = "backup"
@@ -89,6 +90,7 @@ var reasons = map[Reason]struct {
 	CheckFailed:   {Active, "serves it, although it failed the latest health check"},
 	FailsOpen:     {Active, reports.FromFailOpen.Describe()},
 	OtherBackend:  {Active, reports.FromOtherBackend.Describe()},
+	OtherPrefix:   {Active, "holds it under the prefix {}, where it is not registered; check the prefix in its lbsync.yaml"},
 	StickyClients: {Active, reports.FromStickyClients.Describe()},
 
 	Backup:      {Standby, "has it as a backup"},

@@ -13,6 +13,8 @@ type Host struct {
 	Registration
 	// Balancers are all that follow a directory above its key.
 	Balancers []hoststate.Balancer
+	// Roster has the load balancers of all services. Any of them may hold the host under another prefix.
+	Roster hoststate.Roster
 	// Index is one from which watches can continue.
 	Index uint64
 }
@@ -38,6 +40,7 @@ func (s Source) ReadHost(ctx context.Context, key string) (h Host, err error) {
 		return h, err
 	}
 	h.Balancers, h.Index = r.of(Above(key)...), r.index
+	h.Roster = r.roster
 	h.Registration, err = s.ReadRegistration(ctx, key)
 	return h, err
 }

@@ -29,6 +29,8 @@ type Snapshot struct {
 	Routes    *Routes
 	// Marks are all drain marks and questions.
 	Marks hoststate.Marks
+	// Roster has the enrolled load balancers. It is only in a snapshot of all services.
+	Roster hoststate.Roster
 	// NoHistory is why missing hosts are unknown; nil if they are known.
 	NoHistory error
 	// HasSecrets is true if a [Store] has left out a service that load balancers follow.
@@ -77,7 +79,7 @@ func (s Source) readAllServices(ctx context.Context) (*Snapshot, *reported, erro
 	if err != nil {
 		return nil, nil, err
 	}
-	snap := &Snapshot{Denied: root.denied}
+	snap := &Snapshot{Denied: root.denied, Roster: r.roster}
 	followed := slices.DeleteFunc(r.prefixes(), func(prefix string) bool {
 		isDenied := isInAny(prefix, snap.Denied)
 		if isDenied {
@@ -220,7 +222,8 @@ func (s *Snapshot) ServiceOf(key string) (*Service, string) {
 func (s *Snapshot) IsSafeToStop(key string) (isSafe bool) {
 	for _, one := range s.Services {
 		if name, isBelow := one.Name(key); isBelow && len(one.Balancers) > 0 {
-			if isSafe = one.IsReleased(name, s.At); !isSafe {
+			isSafe = one.IsReleased(name, s.At) && !s.Roster.HoldsElsewhere(key, one.Host(name).Addrs())
+			if !isSafe {
 				return false
 			}
 		}

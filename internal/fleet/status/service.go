@@ -45,7 +45,7 @@ func (s *Status) addService(one *snapshot.Service) {
 	}
 	j := serviceJudge{Service: one, now: s.snap.At, status: s, isVacantDefault: s.isVacantDefault(one)}
 	v.IsUnused = j.isUnused()
-	problems := append(j.problems(), j.balancerProblems()...)
+	problems := slices.Concat(j.problems(), j.balancerProblems(), j.wrongPrefixes())
 	v.Worst = worst(problems)
 	switch v.Health = v.Worst; {
 	case v.Balancers == 0 && v.Health == OK:

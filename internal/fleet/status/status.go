@@ -32,6 +32,8 @@ type Status struct {
 	sides    map[string]*side // by the names of services in lbsync.yaml
 	previous map[route.Name]route.Target
 	listed   map[string]int // the places of the problems, by their texts
+
+	registered registered // see [Status.registrations]
 }
 
 // A Cluster is what a caller knows besides the keys. Each part may be empty.

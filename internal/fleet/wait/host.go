@@ -67,6 +67,8 @@ type Host struct {
 	// By the ids of balancers: their latest answers that were worth a line, and whether they have had the host.
 	answers map[string]Answer
 	listed  map[string]bool
+	// holders are the labels of the balancers that have held the host under another prefix.
+	holders map[string]bool
 	// began is the time of the first check. away is true while the registry does not answer, and back is when it did again.
 	began, back time.Time
 	away        bool
@@ -82,7 +84,7 @@ func ForHost(src snapshot.Source, o Options) (*Host, error) {
 	w := &Host{
 		condition: condition{key: path.Clean("/" + o.Key), goal: o.Goal, min: o.Min}, src: src, progress: cmp.Or(o.Progress, io.Discard),
 		valueIsUnique: o.ValueIsUnique, ownMarks: o.OwnMarks, total: o.Total, checks: o.Checks,
-		census: Census{}, answers: map[string]Answer{}, listed: map[string]bool{},
+		census: Census{}, answers: map[string]Answer{}, listed: map[string]bool{}, holders: map[string]bool{},
 	}
 	if len(snapshot.Above(w.condition.key)) == 0 {
 		return nil, fmt.Errorf("%s: not a key in a directory", o.Key)
@@ -128,10 +130,10 @@ func (w *Host) WaitOrLast(ctx context.Context, limit time.Duration) error {
 	return w.Wait(ctx, limit)
 }
 
-// Balancers returns how many balancers follow a directory above the key, the silent ones too.
+// Balancers returns how many balancers follow a directory above the key, the silent ones too, or hold a leaving host under another prefix.
 func (w *Host) Balancers(ctx context.Context) (int, error) {
 	s, err := w.read(ctx)
-	return len(s.Balancers), err
+	return len(s.Balancers) + len(s.holders), err
 }
 
 // keys returns those whose changes matter.
@@ -214,8 +216,27 @@ func (w *Host) read(ctx context.Context) (s observation, err error) {
 	}
 	w.addrs = w.condition.addresses(s, w.addrs)
 	s.addrs = w.addrs
+	s.holders = w.askHolders(s)
 	s.successors, err = w.readSuccessors(ctx, s)
 	return s, err
+}
+
+// askHolders returns the answers of the balancers that hold a leaving host under another prefix, or did so earlier.
+func (w *Host) askHolders(s observation) (answers []Answer) {
+	if !w.condition.goal.IsDeparture() {
+		return nil
+	}
+	for _, e := range s.Roster {
+		v := hoststate.Verdict{Reason: hoststate.Absent}
+		if prefix := e.HoldsElsewhere(w.condition.key, s.addrs); prefix != "" {
+			v = hoststate.Verdict{Reason: hoststate.OtherPrefix, Detail: prefix}
+			w.holders[e.Label()] = true
+		}
+		if w.holders[e.Label()] {
+			answers = append(answers, Answer{Identity: Identity{Name: e.Balancer(), Label: e.Label()}, IsMet: v.SafeToStop(), Text: v.String()})
+		}
+	}
+	return answers
 }
 
 // readSuccessors looks for the entries for which balancers serve the addresses of a host that is to go: it may have got a new key. A host

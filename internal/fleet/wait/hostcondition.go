@@ -28,6 +28,8 @@ type observation struct {
 	addrs []netip.AddrPort
 	// successors are the keys of other entries that have taken over an address of the host.
 	successors map[netip.AddrPort]string
+	// holders are the answers of the balancers that hold or held the host under another prefix.
+	holders []Answer
 	// question is the id of the one that was asked since the entry became what it is; empty for none.
 	question string
 }
@@ -78,7 +80,7 @@ func (c condition) missing(s observation) string {
 		return "the entry is still registered with state up"
 	case !gone && !s.Exists:
 		return "entry not found"
-	case len(s.Balancers) == 0:
+	case len(s.Balancers)+len(s.holders) == 0:
 		return "no load balancer reports on " + strings.Join(snapshot.Above(c.key), " or ")
 	case len(s.Balancers) < c.min:
 		return fmt.Sprintf("%d of %d load balancers report", len(s.Balancers), c.min)

@@ -107,6 +107,10 @@ func (w *Host) judge(ctx context.Context, s observation) (answers []Answer) {
 			w.note(idOf(b), a)
 		}
 	}
+	for _, a := range s.holders {
+		present[a.Identity] = !a.IsMet
+		answers = append(answers, a)
+	}
 	for _, a := range w.census.Update(ctx, w.src, present) {
 		answers = append(answers, a)
 		w.note(fmt.Sprint(a.Identity), a)

@@ -106,13 +106,18 @@ func (s *Service) isUsed(patience context.Context) (used bool) {
 	defer cancel()
 	var firstAnswer time.Time
 	err := s.eventually(ctx, retryPause, "check whether load balancers use the service", func() error {
-		found, err := s.source().BalancersOf(ctx, snapshot.Above(s.entry.key)...)
+		known, err := s.source().ReadHost(ctx, s.entry.key)
 		if _, isRefused := errors.AsType[*client.Error](err); isRefused && !client.IsUnavailable(err) {
 			return nil // Waiting does not help.
 		}
 		if err != nil {
 			return err
 		}
+		if known.Roster.HoldsElsewhere(s.entry.key, nil) { // The wait looks closer.
+			used = true
+			return nil
+		}
+		found := known.Balancers
 		if firstAnswer = cmp.Or(firstAnswer, time.Now()); len(found) == 0 && time.Since(firstAnswer) < wait.LingerTime {
 			return errNoBalancers
 		}

@@ -1,0 +1,69 @@
+package e2e
+
+import (
+	"testing"
+
+	"rollcall/internal/test/testsite"
+)
+
+func setPrefix(t *testing.T, b *testsite.Balancer, prefix string) {
+	t.Helper()
+	must(t, b.Configure("services: {"+defaultService+": {prefix: "+prefix+"}}"))
+}
+
+// One of two load balancers gets a mistyped prefix, and continues to send requests to the hosts that it had.
+func TestMistypedPrefix(t *testing.T) {
+	t.Parallel()
+	const typo = "/services/wbe"
+	for mistyped, name := range []string{"haproxy by reload", "nginx by restart"} {
+		t.Run(name, func(t *testing.T) {
+			runsLight(t)
+			s := newJoinedSite(t)
+			drained := s.addHost(t, defaultService, "")
+			other := s.addHost(t, defaultService, "")
+			unrelated := s.addHost(t, nextService, "")
+			s.addBalancer(t, withHAProxy, "")
+			s.addBalancer(t, withNginx, "")
+			s.awaitPages(t, drained, other)
+			s.mustRun(t, "applied", drained.Key, "--min=2")
+
+			b := s.sides[mistyped].balancer
+			setPrefix(t, b, typo)
+			if b.Name == withNginx.Name {
+				b.Lbsync.Kill()
+				must(t, b.Lbsync.Start())
+			} else {
+				b.Lbsync.Reload()
+			}
+			s.awaitExit(t, 3, "follows the prefix "+typo+", but holds hosts that are registered in "+s.Prefix(defaultService), "status")
+			s.expectExit(t, 5, "holds it under the prefix "+typo, "drain", drained.Key, "--wait=2s")
+			if got := askSides(10*pageGap, pageGap, askAsVisitor, s.sides...)[s.sides[mistyped]]; got.count(drained.name) == 0 {
+				t.Errorf("the drained host gets no requests: %v", got)
+			}
+			s.mustRun(t, "drain", unrelated.Key, "--wait=1m")
+
+			setPrefix(t, b, s.Prefix(defaultService))
+			b.Lbsync.Reload()
+			s.mustRun(t, "applied", drained.Key, "--gone", "--timeout=1m")
+			s.awaitPages(t, other)
+			s.awaitExit(t, 0, "", "status")
+		})
+	}
+}
+
+// A host that is registered in two services on purpose can be drained in one of them.
+func TestDrainInOneOfTwoServices(t *testing.T) {
+	runsLight(t)
+	s := newJoinedSite(t)
+	host := s.addHost(t, defaultService, "")
+	second := s.Prefix(nextService) + "/" + host.name
+	s.mustRun(t, "set", second, host.addr)
+	b := s.addBalancer(t, withNginx, "").balancer
+	s.mustRun(t, "applied", second)
+	s.mustRun(t, "applied", host.Key)
+	b.Lbsync.Kill() // The next one begins with saved pools.
+	must(t, b.Lbsync.Start())
+	s.mustRun(t, "drain", second, "--wait=1m")
+	s.awaitPages(t, host)
+	s.awaitExit(t, 0, "", "status")
+}
