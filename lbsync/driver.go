@@ -157,6 +157,9 @@ type Target struct {
 	Backends func() map[string]guard.Backend
 	// Failing returns the hosts of each service that fail the balancer's checks. It may be nil.
 	Failing func() map[string]guard.Failing
+	// Probed is for a balancer without checks. It reports whether lbsync should connect to the hosts of a service in its place, and whether
+	// the balancer may connect otherwise than lbsync, such as from another address. It may be nil.
+	Probed func(service string) (isProbed, mayDiffer bool)
 	// SetStandings gets those of the services before each Sync. It may be nil.
 	SetStandings func(map[string]guard.Standing)
 	// LimitSync says that the file of the next Sync differs from that of the previous one only in the servers of these services. The driver

@@ -7,6 +7,7 @@ import (
 
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/internal/live"
+	"rollcall/lbsync/internal/reach"
 	"rollcall/lbsync/refused"
 	"rollcall/lbsync/serving"
 )
@@ -14,6 +15,7 @@ import (
 // published is what others may ask of a target at any time.
 type published struct {
 	changed chan<- struct{} // one slot: what is reported of some target has changed
+	probes  *reach.Checker  // add to the view what a balancer without checks does not know
 
 	mu     sync.Mutex // guards what follows
 	stats  TargetStats
@@ -129,6 +131,7 @@ func (p *published) succeed(former *published, view serving.View, services []str
 	status := former.latestStatus()
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.probes = former.probes
 	p.stats, p.delays, p.status, p.view = stats, delays, status, view
 	p.stalled, p.stalledSince = former.stalled, former.stalledSince // Nobody changes them any more.
 	p.status.Services, p.status.Refused = services, nil             // They are found again if they are still refused.
@@ -141,7 +144,7 @@ func (p *published) snapshotStatus() TargetStatus {
 	out.IncompleteReason = p.view.IncompleteReason
 	out.Servers = make([]ServedStatus, 0, len(p.view.Hosts)) // [] in JSON, not null
 	if out.ServersUnknown = p.view.Hosts == nil || p.view.Stale || out.Stopped; !out.ServersUnknown {
-		for _, s := range p.view.Hosts {
+		for _, s := range p.probes.Mark(p.view).Hosts {
 			out.Servers = append(out.Servers, ServedStatus{
 				Service: s.Service, Addr: s.Addr, State: s.State, Leaving: s.Leaving, Sessions: s.Sessions,
 				Health: s.Health, HealthReason: s.HealthReason, UnwantedTraffic: s.UnwantedTraffic,
@@ -172,7 +175,8 @@ func (p *published) workingLocked() map[string]int {
 	if p.view.Hosts == nil || p.view.Stale || p.status.Stopped {
 		return nil
 	}
-	return p.view.Working(p.status.Services)
+	view := p.probes.Mark(p.view)
+	return view.Working(p.status.Services)
 }
 
 // wasInSync reports whether any round has succeeded.
@@ -192,5 +196,5 @@ func (p *published) latestStatus() TargetStatus {
 func (p *published) snapshotServices() (serving.View, TargetStatus, []*follow.Service) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.view, p.statusLocked(), p.services
+	return p.probes.Mark(p.view), p.statusLocked(), p.services
 }

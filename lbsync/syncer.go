@@ -206,6 +206,9 @@ func (s *Syncer) Run(ctx context.Context) error {
 	for _, t := range s.targets {
 		group.Go(func() { t.run(ctx) })
 		group.Go(func() { s.countTraffic(ctx, t) })
+		if t.conf.Probed != nil {
+			group.Go(func() { t.published.probes.Run(ctx, t.published.changed) })
+		}
 		keepers.Go(func() { t.watchDisks(keeping, s.stateDir) })
 		keepers.Go(func() { t.driver.KeepServing(keeping, t.log) })
 	}

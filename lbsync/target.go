@@ -14,6 +14,7 @@ import (
 	"rollcall/internal/base/stall"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/internal/live"
+	"rollcall/lbsync/internal/reach"
 	"rollcall/lbsync/internal/router"
 	"rollcall/lbsync/lint"
 	"rollcall/lbsync/pool"
@@ -67,6 +68,7 @@ func newTarget(conf Target, services []*follow.Service, o Options) *target {
 		published: published{
 			changed: o.servedChanged, stats: newTargetStats(conf.Config, kind), delays: newHistogram(changeBuckets), services: services,
 			status: TargetStatus{Config: conf.Config, Kind: kind, Services: conf.Services, Since: time.Now()},
+			probes: reach.New(),
 		},
 		wanted:   wanted{services: services, zone: conf.Zone, applied: make([]uint64, len(services)), since: time.Now()},
 		schedule: schedule{Delays: o.Timing},
@@ -332,6 +334,7 @@ func (t *target) record(o live.Outcome) {
 		t.schedule.changed(now)
 		t.log.Info("change applied", "servers", pool.CountServers(t.goal.Pools), "generation", t.goal.Generation)
 	}
+	t.published.probes.Set(t.hostsToProbe())
 	t.published.setBalancer(t.balancer, o, delays)
 	t.router.Wake()
 }

@@ -27,6 +27,8 @@ type loadedConfig struct {
 	multiplexes bool
 	// keepsClients is true if a client of an old worker may send another request after a response.
 	keepsClients bool
+	// binds is true if it may choose the source address for upstreams, and hasUDP if it may pass UDP to some.
+	binds, hasUDP bool
 	// files are those of lbsync that the worker may run.
 	files [][]byte
 	// targets are those of [nginxroutes.Targets].
@@ -40,6 +42,8 @@ var (
 	multiplexWords = regexp.MustCompile(`(?:^|[\s;{}])(?:http2|http3|quic|keepalive_min_timeout|grpc_pass|ssi|slice|mirror|post_action|` +
 		`add_(?:before|after)_body|\w+_(?:cache|store|ignore_client_abort)|proxy_ssl|\w+_pass\s+["']?(?:https|suwsgi|\$)\S*|` +
 		`\w+_by_lua\w*|js_\w+|perl\w*)[\s;{]`)
+	bindWords = regexp.MustCompile(`_bind\s`)
+	udpWords  = regexp.MustCompile(`listen\s[^;]*\budp\b`)
 	// harmlessCaches end like proxy_cache, and have nothing to do with upstreams.
 	harmlessCaches = regexp.MustCompile(`\b(?:ssl_session|ssl_ocsp|ssl_certificate|open_file|open_log_file)_cache\b`)
 	comment        = regexp.MustCompile(`#.*`)
@@ -49,7 +53,7 @@ var (
 func newLoadedConfig(files [][]byte, exact bool, all *nginxconf.Config) *loadedConfig {
 	c := &loadedConfig{
 		files: files, exact: exact, foreign: map[netip.AddrPort]bool{},
-		multiplexes: all.Unread, keepsClients: all.Unread, targets: nginxroutes.Targets(all),
+		multiplexes: all.Unread, keepsClients: all.Unread, targets: nginxroutes.Targets(all), binds: all.Unread,
 	}
 	for _, file := range files {
 		c.upstreams = append(c.upstreams, upstreamsOf(file)...)
@@ -66,6 +70,8 @@ func newLoadedConfig(files [][]byte, exact bool, all *nginxconf.Config) *loadedC
 		text := harmlessCaches.ReplaceAll(comment.ReplaceAll(whole, nil), nil)
 		c.multiplexes = c.multiplexes || multiplexWords.Match(text)
 		c.keepsClients = c.keepsClients || bytes.Contains(text, []byte("keepalive_min_timeout"))
+		c.binds = c.binds || bindWords.Match(text)
+		c.hasUDP = c.hasUDP || udpWords.Match(text)
 		c.redirects = c.redirects || redirectWords.Match(text)
 	}
 	return c

@@ -105,6 +105,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		NeededAtStart: true,
 		Signature:     ownFile,
 		Backends:      d.backends,
+		Probed:        d.probed,
 		FindClashes:   d.findClashes,
 		SetServices:   d.setServices,
 		Listeners:     d.listeners,

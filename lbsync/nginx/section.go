@@ -56,6 +56,12 @@ func (d *Driver) backends() map[string]guard.Backend {
 	return found
 }
 
+// probed implements [lbsync.Target].Probed. An nginx that is not visible may have another network.
+func (d *Driver) probed(service string) (isProbed, mayDiffer bool) {
+	loaded := d.workers.latest
+	return d.options.Services[service].Probe != config.ProbeNone, loaded == nil || loaded.binds || d.marker.Stream && loaded.hasUDP
+}
+
 // checkBalancing reports what nginx cannot do for the target's services.
 func (t *Settings) checkBalancing(v *config.Validator) {
 	owners := map[string]string{} // services by the names of their upstreams

@@ -52,7 +52,7 @@ type Report struct {
 	// IgnoredChecks says that the balancer sends requests also to hosts that fail its checks, and why.
 	IgnoredChecks string `json:"ignored_checks,omitempty"`
 	// Checked is true if the balancer checks the hosts itself. Then Failing are those that would get requests, and fail that check. Old
-	// programs set neither.
+	// programs set neither. For nginx, both are set while lbsync cannot connect to some hosts.
 	Checked bool             `json:"checked,omitempty"`
 	Failing []netip.AddrPort `json:"failing,omitempty"`
 	// Replicas are those of Failing that answer a check for the primary while another host passes it. CheckFailed are hosts that get requests

@@ -89,6 +89,9 @@ func (b *Balancer) Reports() bool { return b.blind == Verdict{} }
 // Runs reports whether there is a usable report, and it does not say that the balancer is stopped.
 func (b *Balancer) Runs() bool { return b.Reports() && !b.Stopped }
 
+// IsProbed reports whether its only checks are lbsync's connections. Hosts that fail them stay in service.
+func (b *Balancer) IsProbed() bool { return b.Kind == "nginx" }
+
 // Program returns the name of the load balancer's software, for a sentence.
 func (b *Balancer) Program() string {
 	if b.Kind == "haproxy" {
@@ -195,6 +198,8 @@ func (b *Balancer) ofLine(h Host, line reports.Host) (v Verdict) {
 			return Verdict{Reason: Succeeded, Detail: h.Successors[line.Addr]}
 		case isOwn && h.Hash != "" && line.Hash != h.Hash:
 			v.Reason = OlderValue
+		case v.Reason == FailsChecks && b.IsProbed():
+			v.Reason = Unreachable
 		case v.Reason == "":
 			v.Reason = Serves
 		}
@@ -212,7 +217,7 @@ func (b *Balancer) ofLine(h Host, line reports.Host) (v Verdict) {
 // precedence decides between the lines of one host; a later reason wins. New requests count more than open ones.
 var precedence = []Reason{
 	Absent, Idle, Succeeded, InFile, OldWorker, Sessions, StickyClients, OtherBackend, OlderValue,
-	FailsChecks, Replica, Backup, CheckFailed, Unchecked, Serves, FailsOpen,
+	FailsChecks, Unreachable, Replica, Backup, CheckFailed, Unchecked, Serves, FailsOpen,
 }
 
 // weight orders verdicts. Of two with one reason, that of the host's own key wins.

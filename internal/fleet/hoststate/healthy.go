@@ -29,7 +29,7 @@ func (s *Service) others(b *Balancer, leaving []string, now time.Time, counts fu
 
 // works reports whether a host is in service and not known to fail. After each reload, all are unchecked for a moment.
 func works(v Verdict) bool {
-	return v.InService() && v.Reason != FailsChecks && v.Reason != Replica
+	return v.InService() && v.State() != Unhealthy && v.Reason != Replica
 }
 
 // takesRequests reports whether a host gets requests, or will when others fail.
@@ -38,11 +38,11 @@ func takesRequests(v Verdict) bool {
 }
 
 // Loses reports whether a load balancer may lose anything with some hosts. It loses nothing with a replica, or with a host that is unhealthy or
-// drained already.
+// drained already. One that lbsync cannot connect to may still get requests.
 func (b *Balancer) Loses(leaving []string) bool {
 	return !b.Stopped && slices.ContainsFunc(leaving, func(name string) bool {
 		v := b.Of(Host{Key: name})
-		return takesRequests(v) || v.State() == Unknown
+		return takesRequests(v) || v.State() == Unknown || v.Reason == Unreachable
 	})
 }
 

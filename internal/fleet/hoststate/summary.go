@@ -138,11 +138,7 @@ func (h *Summary) addBalancers(all []Balancer) {
 			isServed, h.Note = true, cmp.Or(h.Note, b.IgnoredChecks)
 		}
 		failsOpen = failsOpen || v == Verdict{Reason: FailsOpen}
-		if v.Reason == Dead {
-			h.Note, h.Fails = b.Balancer()+" "+v.String(), true
-		} else if v.State() == Unhealthy && v.As == "" {
-			h.Note, h.Fails = cmp.Or(h.Note, "fails the health check of "+b.Balancer()), true
-		}
+		h.addFailure(b, v)
 	}
 	switch {
 	case h.State == WordGone && isServed:
@@ -157,6 +153,24 @@ func (h *Summary) addBalancers(all []Balancer) {
 		h.State, h.Note = WordHeld, "its entry has state "+h.State+", but too few other hosts are healthy"
 	}
 	h.ServedBy = users.String()
+}
+
+// addFailure adds that the host is unhealthy at a load balancer, if it is.
+func (h *Summary) addFailure(b *Balancer, v Verdict) {
+	switch {
+	case v.Reason == Dead:
+		h.Note = b.Balancer() + " " + v.String()
+	case v.State() != Unhealthy || v.As != "":
+		return
+	case v.Reason == Unreachable && h.State != WordUp: // It is down already, or lbsync removes it by itself.
+		return
+	case v.Reason == Unreachable:
+		h.Check = cmp.Or(h.Check, "nginx cannot connect")
+		fallthrough
+	default:
+		h.Note = cmp.Or(h.Note, "fails the health check of "+b.Balancer())
+	}
+	h.Fails = true
 }
 
 // users are the names of the load balancers that may send requests to a host, and of the others.

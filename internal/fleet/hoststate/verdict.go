@@ -59,6 +59,7 @@ const (
 	AwaitsStart Reason = "awaits_start"
 
 	FailsChecks Reason = "fails_checks"
+	Unreachable Reason = "unreachable"
 	Dead        Reason = "presumed_dead"
 
 	OldWorker  Reason = "old_worker"
@@ -98,6 +99,7 @@ var reasons = map[Reason]struct {
 	AwaitsStart: {Standby, "has it in its configuration file, but {} is not running"},
 
 	FailsChecks: {Unhealthy, "sends it no requests, because it fails the health check"},
+	Unreachable: {Unhealthy, "cannot connect to it"},
 	Dead:        {Unhealthy, "has removed it as dead: it missed a heartbeat and the health check cannot connect"},
 
 	OldWorker:  {Draining, reports.FromOldWorker.Describe()},
@@ -138,7 +140,7 @@ func (v Verdict) Healthy() bool { return v.As == "" && (v.Reason == Serves || v.
 
 // InService reports whether the balancer has the host in service under its own key, whatever its health.
 func (v Verdict) InService() bool {
-	return v.Healthy() || v.As == "" && (v.Reason == Unchecked || v.Reason == CheckFailed || v.Reason == Replica || v.Reason == FailsChecks)
+	return v.Healthy() || v.As == "" && slices.Contains([]Reason{Unchecked, CheckFailed, Replica, FailsChecks, Unreachable}, v.Reason)
 }
 
 // String returns the sentence, such as "serves it".

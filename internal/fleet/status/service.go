@@ -144,6 +144,8 @@ func outageAt(b *hoststate.Balancer, registered int) string {
 		return ""
 	case working > 0 || serving == 0 && !b.Complete:
 		return countedOutage(b)
+	case serving > 0 && b.IsProbed():
+		return "no host accepts connections from the load balancer"
 	case serving == 1:
 		return "the only host fails the load balancer's health check"
 	case serving > 1:
