@@ -32,7 +32,8 @@ func (s *joinedSite) awaitExit(t *testing.T, want int, says string, args ...stri
 func TestNoWaitSucceedsWithoutOurFile(t *testing.T) {
 	t.Parallel()
 	testenv.Root(t)
-	for says, balancer := range map[string]testsite.BalancerOptions{"HAProxy has not loaded": withHAProxy, "nginx does not include": withNginx} {
+	balancers := map[string]testsite.BalancerOptions{"HAProxy has not loaded": withHAProxy, "nginx does not include": withNginx}
+	for says, balancer := range balancers {
 		t.Run(balancer.Name, func(t *testing.T) {
 			runsLight(t)
 			s := newJoinedSite(t)
