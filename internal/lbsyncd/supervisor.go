@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"maps"
 	"net"
@@ -29,7 +28,6 @@ import (
 	"rollcall/lbsync/pool"
 	"rollcall/metrics"
 	"rollcall/registry/client"
-	"rollcall/registry/httpapi"
 )
 
 // Options configure a supervisor.
@@ -115,179 +113,10 @@ func New(ctx context.Context, o Options) (*Supervisor, error) {
 	return s, nil
 }
 
-// start makes the first instance and binds its port. An lbsync that has run before starts in spite of faults, because its load balancer
-// serves with or without it.
-func (s *Supervisor) start(ctx context.Context) (err error) {
-	lastGood, noLastGood := s.settings.home.lastGood()
-	templates := &templateCopies{log: s.log, allowCopies: true}
-	s.current, err = s.load(ctx, templates)
-	s.fault = cmp.Or(err, templates.fault)
-	if err != nil {
-		if noLastGood != nil {
-			return err
-		}
-		s.directories.names = nil // They were read for the other settings.
-		s.current, err = s.loadEarlier(ctx, lastGood)
-		if err != nil {
-			s.log.WarnContext(ctx, "failed to load the last good configuration", "error", err)
-			return s.fault
-		}
-		s.log.ErrorContext(ctx, "invalid configuration; using the last good one", "copy", s.settings.home.settingsFile(), "error", s.fault)
-	}
-	s.portFault = s.listen(ctx)
-	if s.portFault == nil || noLastGood != nil || len(s.current.cfg.Targets) == 0 {
-		return s.portFault
-	}
-	s.log.ErrorContext(ctx, "failed to open lbsync's port; running without it and retrying", "error", s.portFault)
-	return nil
-}
-
-func (s *Supervisor) saveLastGood() {
-	if err := s.settings.home.saveLastGood(s.current.text); err != nil {
-		s.log.Warn("failed to save a copy of the configuration", "error", err)
-	}
-}
-
-// listen binds the port for probes and metrics, if the configuration has one. If it fails, it changes nothing.
-func (s *Supervisor) listen(ctx context.Context) error {
-	cfg := s.current.cfg
-	if cfg.Listen == "" {
-		return nil
-	}
-	files := cfg.ListenTLS
-	keeper, err := tlsfiles.New(tlsfiles.Config{
-		Cert: files.Cert, Key: files.Key, ClientCA: files.ClientCA, YAMLKey: "listen_tls", Reload: s.reloadTLS,
-	}, s.log.With("of", "lbsync"))
-	if err != nil {
-		return err
-	}
-	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", cfg.Listen)
-	if err != nil {
-		return fmt.Errorf("listen: %w", err)
-	}
-	if files.ClientCA != "" {
-		s.revoked = newRevocations(ctx, cfg.SharedStateDir(), s.log)
-	}
-	s.tls = keeper
-	s.listener = listener
-	close(s.listening)
-	return nil
-}
-
-// load makes an instance from the present files, and saves copies of the templates.
-func (s *Supervisor) load(ctx context.Context, templates *templateCopies) (instance, error) {
-	text, err := s.settings.read()
-	if err != nil {
-		return instance{}, err
-	}
-	return s.loadText(ctx, text, templates, s.options.Adopt)
-}
-
-// loadEarlier makes an instance from settings that have worked. --adopt was not meant for their files.
-func (s *Supervisor) loadEarlier(ctx context.Context, text []byte) (instance, error) {
-	return s.loadText(ctx, text, &templateCopies{log: s.log, allowCopies: true}, false)
-}
-
-func (s *Supervisor) loadText(ctx context.Context, text []byte, templates *templateCopies, adopt bool) (instance, error) {
-	cfg, err := s.settings.parse(text)
-	if err != nil {
-		return instance{}, err
-	}
-	cfg.Endpoints = enroll.Endpoints(cfg.TLS.Cert, cfg.Endpoints)
-	o := lbsync.Options{Adopt: adopt, Closed: s.options.Closed, Logger: s.log}
-	if s.options.Source != nil {
-		o.Source = s.options.Source(cfg)
-	}
-	s.directories.load(cfg)
-	expand := s.directories.expander(cfg)
-	expanded := expand()
-	cfg = expanded.cfg
-	needsSource := len(expanded.prefixes) > 0 || cfg.ListenTLS.ClientCA != "" || s.revoked != nil
-	if needsSource && o.Source == nil {
-		if o.Source, err = follow.ConfiguredSource(cfg, s.log); err != nil {
-			return instance{}, err
-		}
-	}
-	o.Discovery, templates.dir = s.directories.discovery(o.Source, expanded.prefixes), cfg.SharedStateDir()
-	syncer, err := newSyncer(ctx, cfg, templates, &o)
-	if err != nil {
-		return instance{}, err
-	}
-	return instance{expanded, expand, syncer, o.Targets, o.Source, text}, syncer.CheckFiles()
-}
-
-// loadAgain makes the next instance. A template must be good now; no copy stands in for it.
-func (s *Supervisor) loadAgain(ctx context.Context) (instance, error) {
-	next, err := s.load(ctx, &templateCopies{log: s.log})
-	if err == nil && len(next.cfg.Targets) == 0 && len(s.current.cfg.Targets) > 0 {
-		err = errLastTarget
-	}
-	s.fault = err
-	if err != nil {
-		return instance{}, err
-	}
-	s.isProvisional = s.portFault != nil
-	return next, nil
-}
-
-// loadSuccessor makes the instance that new nodes or services need. Invalid files do not hold those up.
-func (s *Supervisor) loadSuccessor(ctx context.Context) (instance, error) {
-	next, err := s.loadAgain(ctx)
-	if err == nil {
-		return next, nil
-	}
-	s.log.ErrorContext(ctx, "invalid configuration; keeping the previous one", "config", s.options.Path, "error", err)
-	return s.loadEarlier(ctx, s.current.text)
-}
-
-// reviewSettings looks for faults in changed files. After a start in spite of faults, it returns an instance for the corrected ones.
-func (s *Supervisor) reviewSettings(ctx context.Context) instance {
-	if !s.settings.haveChanged() {
-		return instance{}
-	}
-	if s.isProvisional {
-		next, err := s.loadAgain(ctx)
-		s.recordReload(next, err)
-		return next
-	}
-	s.fault = s.settings.check(s.directories.of, len(s.current.cfg.Targets) > 0)
-	if s.fault != nil {
-		s.log.ErrorContext(ctx, "invalid configuration; keeping the previous one", "config", s.options.Path, "error", s.fault)
-	}
-	return instance{}
-}
-
-// retryPort binds a port that could not be bound so far, and reports whether that fault has just ended.
-func (s *Supervisor) retryPort(ctx context.Context) bool {
-	if s.portFault == nil {
-		return false
-	}
-	s.portFault = s.listen(ctx)
-	if s.portFault != nil {
-		return false
-	}
-	s.isProvisional = s.fault != nil
-	s.log.InfoContext(ctx, "lbsync's port is open", "listen", s.Addr())
-	return true
-}
-
-// errLastTarget keeps a truncated lbsync.yaml from ending the updates of all balancers.
-var errLastTarget = errors.New("no load balancer is configured any more; to serve only the feeds, restart lbsync")
-
 // Close releases the port of a supervisor that was never run.
 func (s *Supervisor) Close() {
 	if s.listener != nil {
 		s.listener.Close()
-	}
-}
-
-// Addr returns the address for probes and metrics; empty if there is none.
-func (s *Supervisor) Addr() string {
-	select {
-	case <-s.listening:
-		return s.listener.Addr().String()
-	default:
-		return ""
 	}
 }
 
@@ -377,18 +206,6 @@ func (s *Supervisor) Run(ctx context.Context, reload <-chan os.Signal) error {
 	return err
 }
 
-// serve answers on the port for probes and metrics until ctx ends.
-func (s *Supervisor) serve(ctx context.Context) error {
-	collectors := append([]prometheus.Collector{metrics.NewLbsyncReloadsCollector(s.Reloads)}, s.options.Collectors...)
-	if s.tls != nil {
-		collectors = append(collectors, metrics.NewTLSCollector(s.tls.Stats))
-	}
-	handler := httpapi.KeepLocal(s.listener, nil, Handler(s, s.options.Version, collectors...))
-	server := httpapi.NewServer(s.tls.Protect(s.revoked.protect(handler), refuseClient), s.log)
-	listener := httpapi.NewClientLimits(httpapi.ClientLimitOptions{Connections: s.options.Connections}).Bound(server, s.listener)
-	return httpapi.ServeWith(ctx, server, s.tls.Listen(server, listener), s.log)
-}
-
 // runInstances runs one instance after the other.
 func (s *Supervisor) runInstances(ctx context.Context, reload <-chan os.Signal) error {
 	if s.settings.home != "" {
@@ -451,30 +268,6 @@ func (s *Supervisor) runCurrent(ctx context.Context, reload <-chan os.Signal) (n
 	}
 }
 
-func (s *Supervisor) followRevocations(ctx context.Context, group *sync.WaitGroup) {
-	if source := s.current.source; s.revoked != nil {
-		group.Go(func() { s.revoked.follow(ctx, source) })
-	}
-}
-
-func (s *Supervisor) publishFault() {
-	s.current.syncer.SetSettingsFault(s.settings.describe(cmp.Or(s.fault, s.portFault)))
-}
-
-// reload returns an instance only if the files can be used.
-func (s *Supervisor) reload(ctx context.Context, sig os.Signal) (next instance) {
-	select {
-	case s.reloadTLS <- sig:
-	default: // A reload is waiting already.
-	}
-	s.options.Notify.Reload(func() {
-		var err error
-		next, err = s.loadAgain(ctx)
-		s.recordReload(next, err)
-	})
-	return next
-}
-
 // addNodes returns an instance that uses the new nodes of the registry; none if that fails.
 func (s *Supervisor) addNodes(ctx context.Context) instance {
 	next, err := s.loadSuccessor(ctx)
@@ -501,32 +294,4 @@ func (s *Supervisor) addServices(ctx context.Context) instance {
 		s.log.ErrorContext(ctx, "failed to add new service", "error", err)
 	}
 	return instance{}
-}
-
-// recordReload counts and logs the result of a reload.
-func (s *Supervisor) recordReload(next instance, err error) {
-	s.mu.Lock()
-	s.reloads.LastOK = err == nil
-	if err == nil {
-		s.reloads.Success++
-	} else {
-		s.reloads.Failure++
-	}
-	former := s.current.cfg
-	s.mu.Unlock()
-	if err != nil {
-		s.log.Error("failed to reload configuration; keeping the previous one", "config", s.options.Path, "error", err)
-		return
-	}
-	s.log.Info("configuration reloaded", "config", s.options.Path, "endpoints", next.cfg.Endpoints)
-	yamlfile.Warn(s.log, next.cfg.Unset)
-	if s.portFault != nil { // The next attempt uses the new settings.
-		return
-	}
-	if next.cfg.Listen != former.Listen {
-		s.log.Warn("changing listen requires a restart", "listen", next.cfg.Listen, "still", s.Addr())
-	}
-	if next.cfg.ListenTLS != former.ListenTLS {
-		s.log.Warn("changing listen_tls requires a restart; replacing the files at the same paths does not")
-	}
 }
