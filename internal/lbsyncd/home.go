@@ -52,21 +52,39 @@ func homeOf(path string) home {
 
 func isPod() bool { return os.Getenv("KUBERNETES_SERVICE_HOST") != "" }
 
-// makeHome creates the home for an lbsync.yaml. It returns none if this user cannot use it.
-func makeHome(path string, log *slog.Logger) home {
-	h := homeOf(path)
+// openHome creates and locks the home for an lbsync.yaml. It returns none if this user cannot use it, or another lbsync has it.
+func openHome(path string, log *slog.Logger) (h home, unlock func()) {
+	h = homeOf(path)
 	if h == "" {
-		return ""
+		return "", func() {}
 	}
-	err := os.MkdirAll(string(h), 0o750)
-	if err == nil {
-		err = h.checkAccess()
-	}
+	unlock, err := h.lock()
 	if err != nil {
 		log.Info("running without a directory for the last good settings", "directory", string(h), "error", err)
-		return ""
+		return "", func() {}
 	}
-	return h
+	return h, unlock
+}
+
+func (h home) lock() (unlock func(), err error) {
+	if err := os.MkdirAll(string(h), 0o750); err != nil {
+		return nil, err
+	}
+	if err := h.checkAccess(); err != nil {
+		return nil, err
+	}
+	dir, err := os.Open(string(h))
+	if err != nil {
+		return nil, err
+	}
+	err = syscall.Flock(int(dir.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+	if errors.Is(err, syscall.EWOULDBLOCK) { // A file system that cannot lock is still of use.
+		return nil, errors.Join(errors.New("another lbsync uses it"), dir.Close())
+	}
+	return func() {
+		_ = syscall.Flock(int(dir.Fd()), syscall.LOCK_UN) // Close alone leaves the lock with a child between fork and exec.
+		_ = dir.Close()
+	}, nil
 }
 
 func (h home) checkAccess() error { return unix.Access(string(h), unix.R_OK|unix.W_OK|unix.X_OK) }

@@ -179,3 +179,25 @@ func TestNewStateKeepsTheMember(t *testing.T) {
 		}
 	}
 }
+
+// Somebody tries an edit by hand while the service runs.
+func TestSecondLbsyncLeavesTheLastGoodSettings(t *testing.T) {
+	t.Parallel()
+	s, state := packagedSite(t)
+	s.run(t)
+	for _, edit := range []string{"retyr: true", strings.Replace(s.YAML, "127.0.0.1:0", s.supervisor.Addr(), 1)} {
+		s.Write(t, "lbsync.yaml", edit)
+		if s.starts(t, "lbsync.yaml") {
+			t.Errorf("it starts with:\n%s", edit)
+		}
+	}
+	saved, err := os.ReadFile(lastGoodFile(state))
+	if string(saved) != s.YAML {
+		t.Errorf("the last good settings are not those in use: %v\n%s", err, saved)
+	}
+}
+
+func lastGoodFile(state string) string {
+	copies, _ := filepath.Glob(state + "/lbsync/*/last-good.yaml")
+	return strings.Join(copies, "")
+}

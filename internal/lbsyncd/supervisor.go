@@ -67,9 +67,10 @@ type Supervisor struct {
 	reloadTLS chan os.Signal   // has the Keeper read its files; one slot
 	listening chan struct{}    // closed when listener, tls and revoked are set
 
-	settings  settings
-	fault     error // why the files on the disk cannot be used
-	portFault error // why the port is not open yet
+	settings   settings
+	unlockHome func()
+	fault      error // why the files on the disk cannot be used
+	portFault  error // why the port is not open yet
 	// isProvisional is true from a start in spite of faults until they have ended. Meanwhile, changed files need no reload.
 	isProvisional bool
 
@@ -99,8 +100,10 @@ func New(ctx context.Context, o Options) (*Supervisor, error) {
 	s.renewer = enroll.NewRenewer(o.Log, nil)
 	s.directories = directories{log: o.Log, appeared: make(chan struct{}, 1), ignored: ignored{log: o.Log}, patience: presumedAge}
 	s.directories.reviews.gap = reviewGap
-	s.settings = settings{path: o.Path, options: o.Config, home: makeHome(o.Path, o.Log)}
+	s.settings = settings{path: o.Path, options: o.Config}
+	s.settings.home, s.unlockHome = openHome(o.Path, o.Log)
 	if err := s.start(ctx); err != nil {
+		s.Close()
 		if failure := s.announce(ctx, err); failure != nil {
 			s.log.WarnContext(ctx, "failed to tell the registry that the load balancer runs without lbsync", "error", failure)
 		}
@@ -113,8 +116,9 @@ func New(ctx context.Context, o Options) (*Supervisor, error) {
 	return s, nil
 }
 
-// Close releases the port of a supervisor that was never run.
+// Close releases the port and the home of a supervisor that was never run.
 func (s *Supervisor) Close() {
+	s.unlockHome()
 	if s.listener != nil {
 		s.listener.Close()
 	}
