@@ -123,11 +123,15 @@ func (h home) lastGood() ([]byte, error) {
 // saveLastGood keeps a copy of lbsync.yaml that only this user can read. If that fails, it removes the previous copy, which would undo
 // settings that are in use.
 func (h home) saveLastGood(text []byte) error {
-	saved, _ := h.lastGood() // An unreadable copy is replaced.
-	if h == "" || bytes.Equal(saved, text) {
+	if h == "" {
 		return nil
 	}
+	defer stall.Enable()() // No syncer runs now, and the next one must not wait for the disk.
 	return stall.Save(h.settingsFile(), func() error {
+		saved, _ := h.lastGood() // An unreadable copy is replaced.
+		if bytes.Equal(saved, text) {
+			return nil
+		}
 		if err := atomicfile.WriteBytes(h.settingsFile(), text); err != nil {
 			return errors.Join(err, os.RemoveAll(h.settingsFile()))
 		}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -200,4 +201,21 @@ func TestSecondLbsyncLeavesTheLastGoodSettings(t *testing.T) {
 func lastGoodFile(state string) string {
 	copies, _ := filepath.Glob(state + "/lbsync/*/last-good.yaml")
 	return strings.Join(copies, "")
+}
+
+func TestReloadDoesNotWaitForAStalledCopy(t *testing.T) {
+	t.Parallel()
+	s, state := packagedSite(t)
+	reload, _ := s.run(t)
+	path := lastGoodFile(state)
+	must(t, os.Remove(path))
+	must(t, syscall.Mkfifo(path, 0o600))
+	pipe, err := os.OpenFile(path, os.O_RDWR, 0) // Readers wait until it is closed.
+	must(t, err)
+	defer func() { must(t, pipe.Close()) }()
+	edited := strings.Replace(s.YAML, "port: 8080", "port: 81", 1)
+	_, err = pipe.WriteString(edited) // So nothing is written after the test.
+	must(t, err)
+	reload(edited)
+	s.Has(t, "haproxy.cfg", "10.0.1.1:81")
 }
