@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io/fs"
 	"os"
 
 	"rollcall/internal/base/yamlfile"
@@ -116,7 +117,7 @@ func (s *Supervisor) loadSuccessor(ctx context.Context) (instance, error) {
 
 // reviewSettings looks for faults in changed files. After a start in spite of faults, it returns an instance for the corrected ones.
 func (s *Supervisor) reviewSettings(ctx context.Context) instance {
-	if !s.settings.haveChanged() {
+	if !s.settings.haveChanged() && !s.isOtherFileRepaired() {
 		return instance{}
 	}
 	if s.isProvisional {
@@ -124,11 +125,22 @@ func (s *Supervisor) reviewSettings(ctx context.Context) instance {
 		s.recordReload(next, err)
 		return next
 	}
-	s.fault = s.settings.check(s.directories.of, len(s.current.cfg.Targets) > 0)
+	s.fault = s.checkSettings()
 	if s.fault != nil {
 		s.log.ErrorContext(ctx, "invalid configuration; keeping the previous one", "config", s.options.Path, "error", s.fault)
 	}
 	return instance{}
+}
+
+// isOtherFileRepaired reports whether a fault has ended that was in a file which the settings name, such as a missing certificate.
+func (s *Supervisor) isOtherFileRepaired() bool {
+	isInOtherFile := errors.As(s.fault, new(*fs.PathError)) || errors.Is(s.fault, lbsync.ErrForeign)
+	isBeingEdited := s.settings.seen != s.settings.judged
+	return isInOtherFile && !isBeingEdited && s.checkSettings() == nil
+}
+
+func (s *Supervisor) checkSettings() error {
+	return s.settings.check(s.directories.of, len(s.current.cfg.Targets) > 0)
 }
 
 func (s *Supervisor) publishFault() {

@@ -26,6 +26,7 @@ const settingsInterval = time.Second
 type settings struct {
 	path    string
 	options []config.Option
+	adopt   bool
 	home    home
 	ticks   <-chan time.Time // when to look at the files; nil for never
 
@@ -98,7 +99,7 @@ func (f *settings) check(directories func(prefix string) []string, needsTarget b
 		return errLastTarget
 	}
 	cfg.Expand(directories)
-	var o lbsync.Options
+	o := lbsync.Options{Adopt: f.adopt}
 	for _, conf := range cfg.Targets {
 		_, template := conf.Paths()
 		t, err := conf.(lbsync.Opener).Open(template, cfg.Services)

@@ -219,3 +219,15 @@ func TestReloadDoesNotWaitForAStalledCopy(t *testing.T) {
 	reload(edited)
 	s.Has(t, "haproxy.cfg", "10.0.1.1:81")
 }
+
+func TestFaultEndsWithoutAnEdit(t *testing.T) {
+	t.Parallel()
+	s, _ := packagedSite(t)
+	s.runBriefly(t)
+	s.Write(t, "mine.cfg", "mine\n")
+	s.Write(t, "lbsync.yaml", strings.Replace(s.YAML, "haproxy.cfg", "mine.cfg", 1))
+	nodetest.RunLbsync(t, s.LbsyncDir)
+	s.awaitFault(t, "did not write")
+	must(t, os.Remove(s.File("mine.cfg")))
+	s.Has(t, "mine.cfg", "10.0.1.1:8080")
+}

@@ -100,7 +100,7 @@ func New(ctx context.Context, o Options) (*Supervisor, error) {
 	s.renewer = enroll.NewRenewer(o.Log, nil)
 	s.directories = directories{log: o.Log, appeared: make(chan struct{}, 1), ignored: ignored{log: o.Log}, patience: presumedAge}
 	s.directories.reviews.gap = reviewGap
-	s.settings = settings{path: o.Path, options: o.Config}
+	s.settings = settings{path: o.Path, options: o.Config, adopt: o.Adopt}
 	s.settings.home, s.unlockHome = openHome(o.Path, o.Log)
 	if err := s.start(ctx); err != nil {
 		s.Close()
