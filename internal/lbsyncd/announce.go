@@ -18,10 +18,16 @@ import (
 // announceTimeout limits how long an lbsync that cannot start waits for the registry. systemd soon starts it again.
 const announceTimeout = 3 * time.Second
 
-// announce is for the lbsync of a joined machine that cannot start. Its load balancer has left at the last shutdown and now serves again,
-// so announce makes it a silent member, which holds up waits. It uses only what the join and earlier runs have saved. The next lbsync
-// that starts resumes that member.
-func (s *Supervisor) announce(ctx context.Context, fault error) error {
+// announce is for a joined machine whose lbsync will not update its load balancer. That has left at the last shutdown and now serves
+// again, so announce makes it a silent member, which holds up waits. The next lbsync that updates it resumes that member.
+func (s *Supervisor) announce(ctx context.Context, fault string) {
+	if err := s.enrolSavedMember(ctx, fault); err != nil {
+		s.log.WarnContext(ctx, "failed to tell the registry that the load balancer runs without lbsync", "error", err)
+	}
+}
+
+// enrolSavedMember uses only what the join and earlier runs have saved.
+func (s *Supervisor) enrolSavedMember(ctx context.Context, fault string) error {
 	root, isPackaged := strings.CutSuffix(s.options.Path, packageSettings+"lbsync.yaml")
 	if !isPackaged {
 		return nil
@@ -37,7 +43,7 @@ func (s *Supervisor) announce(ctx context.Context, fault error) error {
 	if err != nil {
 		return err
 	}
-	member.SettingsFault = "lbsync cannot start: " + s.settings.describe(fault)
+	member.SettingsFault = fault
 	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
 	defer cancel()
 	return enrolForAll(ctx, source, member)

@@ -65,6 +65,16 @@ func (f *settings) parse(text []byte) (*config.Config, error) {
 	return cfg, nil
 }
 
+// hadTargets reports whether the last good settings have a load balancer.
+func (f *settings) hadTargets() bool {
+	text, err := f.home.lastGood()
+	if err != nil {
+		return false
+	}
+	cfg, err := f.parse(text)
+	return err == nil && len(cfg.Targets) > 0
+}
+
 // contents returns a text that changes with any of the files.
 func (f *settings) contents() string { return f.withTemplates(yamlfile.Read(f.path)) }
 

@@ -104,10 +104,12 @@ func New(ctx context.Context, o Options) (*Supervisor, error) {
 	s.settings.home, s.unlockHome = openHome(o.Path, o.Log)
 	if err := s.start(ctx); err != nil {
 		s.Close()
-		if failure := s.announce(ctx, err); failure != nil {
-			s.log.WarnContext(ctx, "failed to tell the registry that the load balancer runs without lbsync", "error", failure)
-		}
+		s.announce(ctx, "lbsync cannot start: "+s.settings.describe(err))
 		return nil, err
+	}
+	if len(s.current.cfg.Targets) == 0 && s.settings.hadTargets() { // A truncated file is valid for serving only the feeds.
+		s.log.WarnContext(ctx, "no load balancer is configured any more; serving only the feeds", "config", o.Path)
+		s.announce(ctx, o.Path+" names no load balancer any more")
 	}
 	yamlfile.Warn(s.log, s.current.cfg.Unset)
 	s.reloads.LastOK = s.fault == nil

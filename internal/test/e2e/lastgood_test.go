@@ -81,4 +81,23 @@ func TestRebootWithATypo(t *testing.T) {
 	must(t, b.Edit(testsite.LbsyncFile, "retyr: true\n", ""), b.Lbsync.Start())
 	awaitStatus(0, "1 reporting")
 	registry(0, members, "balancers")
+
+	shutDown()
+	whole, err := os.ReadFile(b.Path(testsite.LbsyncFile))
+	truncated, _, _ := strings.Cut(string(whole), "\nhaproxy:")
+	must(t, err, b.Write(testsite.LbsyncFile, truncated))
+	must(t, b.Proxy.Start(), b.Proxy.AwaitListening(t.Context(), "127.0.0.1:"+b.Port), b.Lbsync.Start())
+	awaitStatus(7, "names no load balancer any more")
+	registry(7, "--forget lb.", "drain", "web/b", "--wait=1s")
+
+	registry(0, "", "balancers", "--forget", "lb") // Only the feeds are wanted.
+	b.Lbsync.Kill()
+	must(t, b.Lbsync.Start())
+	lbtest.Eventually(t, 30*time.Second, "the feeds are served", func() bool {
+		code, _ := outcome(s.Command(t.Context(), "lbsync", "status", "--status", "http://"+b.Status))
+		return code == 0
+	})
+	if out := registry(0, "", "balancers"); strings.Contains(out, "lb.") {
+		t.Errorf("a forgotten load balancer is back:\n%s", out)
+	}
 }
