@@ -50,6 +50,8 @@ type readiness struct {
 	mu       sync.Mutex // guards what follows
 	verdict  error
 	judgedAt time.Time
+	// isExtra is true for a target that a reload has added beside others, until it first serves.
+	isExtra bool
 	// isLoaded is true once the load balancer has got its hosts.
 	isLoaded bool
 	// syncedAt is when a probe first found it in sync while the registry answered.
@@ -64,6 +66,12 @@ func (r *readiness) check(ctx context.Context, t *target, hasRegistry bool) erro
 	if time.Since(r.judgedAt) >= verdictAge {
 		r.verdict = r.judge(ctx, t, hasRegistry)
 		r.judgedAt = time.Now()
+	}
+	if r.verdict == nil {
+		r.isExtra = false
+	}
+	if r.isExtra {
+		return nil
 	}
 	return r.verdict
 }

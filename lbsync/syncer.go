@@ -279,12 +279,18 @@ func (s *Syncer) pools() (pools []pool.Pool, known bool) {
 // one's Run has returned, and before that of this one. The previous one can still be asked for what it knows.
 func (s *Syncer) Succeed(previous *Syncer) {
 	s.follower.Succeed(previous.follower)
+	var added []*target
 	for _, t := range s.targets {
 		i := slices.IndexFunc(previous.targets, func(f *target) bool { return f.file.Is(t.file.File) && f.conf.Driver.Kind() == t.conf.Driver.Kind() })
 		if i >= 0 {
 			t.succeed(previous.targets[i])
+		} else {
+			added = append(added, t)
 		}
 		follow.Wake(t.poolChanged) // The pools may be known already.
+	}
+	for _, t := range added {
+		t.readiness.isExtra = len(added) < len(s.targets)
 	}
 	s.feeds.router.Succeed(previous.feeds.router)
 	s.reporting.succeed(previous.reporting)

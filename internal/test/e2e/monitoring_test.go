@@ -175,3 +175,29 @@ func TestOnlyNewRolesOpenPorts(t *testing.T) {
 		must(t, os.Remove(m.path(testsite.MonitoringFile)))
 	}
 }
+
+// The same edit reaches all load balancers together.
+func TestProbePassesWhenAFileIsAdded(t *testing.T) {
+	runsLight(t)
+	s := startSite(t, testsite.Options{})
+	administer(t, s, "set /services/web/a "+lbtest.NewBackend(t, "a", "127.0.0.2").Addr)
+	b := startBalancerOf(t, s)
+	probe := "http://" + awaitListed(t, s, "balancer", 1)[0] + "/readyz"
+	passes := func() bool {
+		status, _ := askPort(t.Context(), nil, http.MethodGet, probe)
+		return status == http.StatusOK
+	}
+	lbtest.Eventually(t, 30*time.Second, "the probe passes", passes)
+	refused := "nginx: [{config: " + b.Path("added.cfg") + `, services: [web], check: ["false", "{file}"], reload: ["true"]}]`
+	must(t, b.Configure(refused), b.Lbsync.Signal(syscall.SIGHUP))
+	lbtest.Eventually(t, 30*time.Second, "the reload", func() bool {
+		_, body := askPort(t.Context(), nil, http.MethodGet, "http://"+b.Status+"/status")
+		return strings.Contains(body, "added.cfg")
+	})
+	if !lbtest.Only(t.Context(), b.Port, "a") {
+		t.Error("visitors fail")
+	}
+	if !passes() {
+		t.Error("the probe fails")
+	}
+}
