@@ -419,7 +419,8 @@ groups:
       - alert: RollcallLbsyncOutOfDate
         expr: >-
           rollcall_lbsync_target_in_sync{job="rollcall-lbsync"} == 0
-          unless on () rollcall_problems{job="rollcall",severity="outage",kind="balancer"} > 0
+          unless on () (rollcall_problems{job="rollcall",severity="outage",kind="balancer"} > 0
+          or min(rollcall_problems{job="rollcall",severity="unknown",kind="silent_balancer"}) > 0)
         for: 2m
         labels: {severity: critical}
         annotations: &LbsyncOutOfDate
@@ -429,7 +430,8 @@ groups:
       - alert: RollcallLbsyncOutOfDate
         expr: >-
           rollcall_lbsync_target_in_sync{job="rollcall-lbsync"} == 0
-          and on () rollcall_problems{job="rollcall",severity="outage",kind="balancer"} > 0
+          and on () (rollcall_problems{job="rollcall",severity="outage",kind="balancer"} > 0
+          or min(rollcall_problems{job="rollcall",severity="unknown",kind="silent_balancer"}) > 0)
         for: 2m
         labels: {severity: warning}
         annotations: *LbsyncOutOfDate

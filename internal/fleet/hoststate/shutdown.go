@@ -6,10 +6,11 @@ import (
 	"time"
 
 	"rollcall/internal/base/text"
+	"rollcall/lbsync/reports"
 )
 
 // A Shutdown records that a load balancer has shut down in good order. No wait needs such a one, but its visitors may. Nodes write the
-// record below [ShutdownDir], and delete it when the load balancer reports again.
+// record below [ShutdownDir], and delete it when the load balancer is back.
 type Shutdown struct {
 	Name string `json:"name"`
 	// Prefixes are the services that it followed, sorted.
@@ -17,6 +18,8 @@ type Shutdown struct {
 	Since    time.Time `json:"since"`
 	// IsStatic is true for a joined machine that no autoscaler has started. It is expected to return.
 	IsStatic bool `json:"static,omitempty"`
+	// Members are what waits expect again when a joined machine returns.
+	Members []reports.Member `json:"members,omitempty"`
 }
 
 // ShutdownDir is the directory of all such records, below the directory of the reports. No prefix has this name there.

@@ -109,9 +109,6 @@ func (b offBalancer) action() string {
 	return fmt.Sprintf(`Start %s. If it is retired, run "registry balancers --forget %s".`, b.Name, text.ShellWord(b.Name))
 }
 
-// onlineLag is how long a machine can look online after it has shut down.
-const onlineLag = 5 * time.Minute
-
 // offBalancers returns them with the latest first.
 func (s *Status) offBalancers() (all []offBalancer) {
 	for _, b := range s.snap.Off {
@@ -122,7 +119,6 @@ func (s *Status) offBalancers() (all []offBalancer) {
 		case i < 0 && (b.IsStatic || s.isRevoked(pki.Balancer, b.Name)): // It is retired.
 		case i < 0:
 			all = append(all, offBalancer{Shutdown: b.Shutdown})
-		case s.joined.Machines[i].State == enroll.Online && s.snap.At.Sub(b.Since) > onlineLag: // It is back, and does not report.
 		default:
 			b.IsStatic = !s.joined.Machines[i].IsAutoscaled
 			all = append(all, offBalancer{Shutdown: b.Shutdown, hasJoined: true})
@@ -169,7 +165,7 @@ func (s *Status) addLosses(off []offBalancer) {
 	var losers groups[loss, string]
 	for _, one := range s.Services {
 		names := missedBy(one, off)
-		if len(names) == 0 || one.IsUnused || one.Balancers > 1 {
+		if len(names) == 0 || one.IsUnused || one.Balancers > 1 || s.isHeldElsewhere(one.Of) {
 			continue
 		}
 		losers.add(loss{one.Balancers, names[0], areOff(names)}, one.Prefix)

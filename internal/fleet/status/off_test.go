@@ -18,9 +18,6 @@ func machineOf(role pki.Role, name, traits string) enroll.MachineState {
 	m := enroll.MachineState{Machine: enroll.Machine{Identity: pki.Identity{Role: role, Name: name}}, State: enroll.Offline}
 	m.IsForgotten = strings.Contains(traits, "forgotten")
 	m.IsAutoscaled = !strings.Contains(traits, "static")
-	if strings.Contains(traits, "online") {
-		m.State = enroll.Online
-	}
 	if strings.Contains(traits, "revoked") {
 		m.State = enroll.Revoked
 	}
@@ -84,7 +81,6 @@ func TestOffBalancers(t *testing.T) {
 		"off revoked":             {status.OK, ""},
 		"off static revoked":      {status.OK, ""},
 		"forgotten":               {status.OK, ""},
-		"off long online":         {status.Unknown, ""},
 		"up,off static":           {status.Degraded, "b"},
 		"up,off static long":      {status.Degraded, "b"},
 		"up,off static revoked":   {status.OK, ""},

@@ -31,6 +31,18 @@ func (j serviceJudge) wrongPrefixes() (all []Problem) {
 	return all
 }
 
+// isHeldElsewhere reports whether a running load balancer serves hosts of a service under another prefix.
+func (s *Status) isHeldElsewhere(one *snapshot.Service) bool {
+	for _, e := range s.snap.Roster {
+		runs := func(b Balancer) bool { return b.ID == e.Label() && b.State == BalancerReporting }
+		isHeld := func(h hoststate.Summary) bool { return e.HoldsElsewhere(one.Key(h.Name), h.Addrs()) != "" }
+		if len(e.Inherited) > 0 && slices.ContainsFunc(s.Balancers, runs) && slices.ContainsFunc(one.Hosts, isHeld) {
+			return true
+		}
+	}
+	return false
+}
+
 // registered has the prefixes under which hosts have entries: by address, or by name where the address is unknown.
 type registered map[string][]string
 

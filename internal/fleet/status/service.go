@@ -59,7 +59,7 @@ func (s *Status) addService(one *snapshot.Service) {
 
 // Problems returns those of a service's visitors and hosts, where nothing is known about routes.
 func Problems(one *snapshot.Service, now time.Time) []Problem {
-	return serviceJudge{Service: one, now: now, status: &Status{routes: &routeList{}}}.problems()
+	return serviceJudge{Service: one, now: now, status: &Status{snap: &snapshot.Snapshot{}, routes: &routeList{}}}.problems()
 }
 
 type serviceJudge struct {
@@ -105,7 +105,7 @@ func (j serviceJudge) problems() (all []Problem) {
 
 // outages says at which load balancers the visitors get no answers, or some of them, and why.
 func (j serviceJudge) outages() (all []Problem) {
-	if j.IsStopped() {
+	if j.IsStopped() && !j.status.isHeldElsewhere(j.Service) {
 		what := "Requests to " + j.Prefix + " fail: " + noBalancerRuns
 		return []Problem{{Severity: Outage, Service: j.Prefix, Text: what, Action: actionStart, Kind: OfBalancer}}
 	}

@@ -27,10 +27,14 @@ func (s *Service) noteLockout(cert *x509.Certificate, from netip.Addr, now time.
 	if _, isKnown := s.ledger.value(machineKey(id)); !isKnown { // A record ends with its certificate.
 		err = errors.Join(err, write(s.ledger, machineKey(id), Machine{Identity: id, Address: from.String(), Joined: now, Expires: cert.NotAfter}))
 	}
-	if id.Role == pki.Balancer && s.opts.BalancerLockedOut != nil {
-		err = errors.Join(err, s.opts.BalancerLockedOut(id.Name))
+	return errors.Join(err, s.noteRunning(id, true))
+}
+
+func (s *Service) noteRunning(id pki.Identity, isLockedOut bool) error {
+	if id.Role != pki.Balancer || s.opts.BalancerRuns == nil {
+		return nil
 	}
-	return err
+	return s.opts.BalancerRuns(id.Name, isLockedOut)
 }
 
 // isSuperseded reports whether a machine with the same name is online with a valid certificate.

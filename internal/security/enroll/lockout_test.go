@@ -22,7 +22,7 @@ func (n *testNode) lockedOut() (names []string) {
 func TestLockout(t *testing.T) {
 	n := newTestNode(t, newCA())
 	var held []string
-	n.opts.BalancerLockedOut = func(name string) error {
+	n.opts.BalancerRuns = func(name string, _ bool) error {
 		held = append(held, name)
 		return nil
 	}

@@ -43,8 +43,8 @@ type Options struct {
 	Cluster func() (*Cluster, error)
 	// Audit gets each join.
 	Audit func(httpapi.Change)
-	// BalancerLockedOut is called each time a load balancer shows an expired certificate. It may be nil.
-	BalancerLockedOut func(name string) error
+	// BalancerRuns is called when a load balancer checks in, or tries to with an expired certificate. It may be nil.
+	BalancerRuns func(name string, isLockedOut bool) error
 	// DataDir is the node's data directory; empty for none.
 	DataDir string
 	Log     *slog.Logger

@@ -109,8 +109,15 @@ func reportersOf(decoded map[string]*reporter, before map[registry.Key]reporter)
 	return all
 }
 
-// silentBalancers counts the load balancers that waits need an answer from, and that do not report. It decodes only the reports that have
-// changed since [Node.noteAbsences] read them.
+// currentReporters decodes only the reports that have changed since [Node.noteAbsences] read them.
+func (n *Node) currentReporters() map[string]*reporter {
+	if latest := n.decoded.Load(); latest != nil {
+		return n.decodeReports(*latest)
+	}
+	return n.decodeReports(nil)
+}
+
+// silentBalancers counts the load balancers that waits need an answer from, and that do not report.
 func (n *Node) silentBalancers() int {
 	var roster hoststate.Roster
 	for _, dir := range []string{reports.MemberDir(config.DefaultReport), reports.AbsenceDir(config.DefaultReport)} {
@@ -118,13 +125,9 @@ func (n *Node) silentBalancers() int {
 			roster.Add(string(file.Key), file.Value)
 		}
 	}
-	var known map[string]*reporter
-	if latest := n.decoded.Load(); latest != nil {
-		known = *latest
-	}
 	var reporting []hoststate.Balancer
 	seen := map[[3]string]bool{}
-	for _, r := range n.decodeReports(known) {
+	for _, r := range n.currentReporters() {
 		if r != nil && !seen[[3]string{r.Name, r.Config, r.member}] {
 			seen[[3]string{r.Name, r.Config, r.member}] = true
 			reporting = append(reporting, hoststate.Balancer{Report: reports.Report{Name: r.Name, Config: r.Config, Member: r.member}})

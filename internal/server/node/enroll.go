@@ -57,7 +57,7 @@ func (n *Node) openEnroll() error {
 	o := enroll.Options{
 		CA: ca, Lifetime: n.cfg.CertLifetime, Cert: n.cfg.TLS.Cert, Hosts: hostsOf(n.cfg.Advertise), Store: n.store, Log: n.log,
 		Ready: n.readyToEnroll, Members: n.enrollMembers, Cluster: n.cfg.sharedByNodes, Audit: n.addToAudit,
-		BalancerLockedOut: n.enrollLockedOut, DataDir: n.cfg.DataDir,
+		BalancerRuns: n.expectBalancer, DataDir: n.cfg.DataDir,
 	}
 	n.enroll = enroll.NewService(o)
 	n.access.Trust(n.enroll)

@@ -91,6 +91,32 @@ func testReturnWithExpiredCertificate(t *testing.T) {
 	s.wantNoProblem(t)
 }
 
+// After a reboot, a typo leaves lbsync without any host to report on. HAProxy serves those in its file.
+func testReturnWithoutServices(t *testing.T) {
+	t.Helper()
+	s := startShop(t, "haproxy", "blue")
+	blues := s.join(t, "blue", "blue1", "blue2")
+	s.route(t, "blue")
+	other, err := s.site.JoinBalancer(t.Context(), testsite.BalancerOptions{Name: "lb2"})
+	must(t, err)
+	must(t, other.Start(t.Context()))
+	s.wantNoProblem(t)
+
+	s.Proxy.Kill()
+	endService(t, s.Lbsync, syscall.SIGTERM)
+	must(t, s.Edit(testsite.LbsyncFile, "/services/*", "/servces/*"), s.Start(t.Context()))
+	s.awaitProblem(t, 7, "silent_balancer", "lb1 pools.cfg does not report")
+	if code, out := s.ask(t.Context(), "drain", blues[0].Key, "--wait", "2s"); code != 7 {
+		t.Errorf("exit code %d: %s", code, out)
+	}
+	s.wantServed(t, shopRoute, blues...)
+
+	must(t, s.Edit(testsite.LbsyncFile, "/servces/*", "/services/*"))
+	s.Lbsync.Reload()
+	s.succeeds(t, "drain", blues[0].Key, "--wait", shopPatience.String())
+	s.wantNoProblem(t)
+}
+
 // The first node knows what the status knows of the others, and of tokens.
 func testNodeProblems(t *testing.T) {
 	t.Helper()
