@@ -160,6 +160,8 @@ type Target struct {
 	// Probed is for a balancer without checks. It reports whether lbsync should connect to the hosts of a service in its place, and whether
 	// the balancer may connect otherwise than lbsync, such as from another address. It may be nil.
 	Probed func(service string) (isProbed, mayDiffer bool)
+	// Users returns the IDs of the users that the balancer connects as; none for unknown. It may be nil.
+	Users func() []uint32
 	// SetStandings gets those of the services before each Sync. It may be nil.
 	SetStandings func(map[string]guard.Standing)
 	// LimitSync says that the file of the next Sync differs from that of the previous one only in the servers of these services. The driver

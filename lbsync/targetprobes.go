@@ -26,9 +26,13 @@ func (t *target) hostsToProbe() (all []reach.Subject) {
 			}
 		}
 	}
+	var users []uint32
+	if t.conf.Users != nil {
+		users = t.conf.Users()
+	}
 	for at, isOpen := range failsOpen {
 		if isProbed, mayDiffer := t.conf.Probed(at.Service); isProbed {
-			all = append(all, reach.Subject{Place: at, MayDiffer: mayDiffer, MayBeBusy: isOpen})
+			all = append(all, reach.Subject{Place: at, MayDiffer: mayDiffer, MayBeBusy: isOpen, Users: users})
 		}
 	}
 	return all

@@ -35,6 +35,8 @@ type loadedConfig struct {
 	targets map[string]bool
 	// lacksOwn is true if it provably does not include lbsync's file.
 	lacksOwn bool
+	// users are the IDs that the workers run as.
+	users []uint32
 }
 
 var (

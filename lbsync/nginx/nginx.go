@@ -106,6 +106,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		Signature:     ownFile,
 		Backends:      d.backends,
 		Probed:        d.probed,
+		Users:         d.users,
 		FindClashes:   d.findClashes,
 		SetServices:   d.setServices,
 		Listeners:     d.listeners,

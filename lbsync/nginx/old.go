@@ -42,6 +42,7 @@ func (t *workerTable) load(files [][]byte, exact bool, found processes) *loadedC
 	own, _ := smallfile.ReadBalancer(t.config) // Without it, nothing is proved.
 	all := readWithout(t.main)
 	t.latest = newLoadedConfig(files, exact, all)
+	t.latest.users = procs.Users(found.serving())
 	t.latest.lacksOwn = bytes.Contains(own, []byte(t.variable)) && lacksText(all, t.variable, found.masters())
 	if slices.ContainsFunc(found.masters(), func(pid int) bool { return !isConfigOf(pid, all) }) {
 		t.latest.targets[route.AnyService] = true

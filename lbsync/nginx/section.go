@@ -62,6 +62,14 @@ func (d *Driver) probed(service string) (isProbed, mayDiffer bool) {
 	return d.options.Services[service].Probe != config.ProbeNone, loaded == nil || loaded.binds || d.marker.Stream && loaded.hasUDP
 }
 
+// users implements [lbsync.Target].Users.
+func (d *Driver) users() []uint32 {
+	if d.workers.latest == nil {
+		return nil
+	}
+	return d.workers.latest.users
+}
+
 // checkBalancing reports what nginx cannot do for the target's services.
 func (t *Settings) checkBalancing(v *config.Validator) {
 	owners := map[string]string{} // services by the names of their upstreams

@@ -6,8 +6,10 @@ package procs
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -71,6 +73,19 @@ func readStart(path string) string {
 func IsSuspended(pid int, name string) bool {
 	stat, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat") // Then it is not visible.
 	return strings.Contains(string(stat), " ("+name+") T ")
+}
+
+// Users returns the effective user IDs of the visible ones among some processes.
+func Users(pids []int) (users []uint32) {
+	for _, pid := range pids {
+		status, _ := os.ReadFile(Process{PID: pid}.path("status")) // Then it is not visible.
+		_, ids, _ := strings.Cut(string(status), "\nUid:")
+		var realID, effectiveID uint32
+		if _, err := fmt.Sscan(ids, &realID, &effectiveID); err == nil && !slices.Contains(users, effectiveID) {
+			users = append(users, effectiveID)
+		}
+	}
+	return users
 }
 
 func read(dir string) (Process, bool) {

@@ -17,6 +17,8 @@ type Inode uint32
 // A Conn is a TCP connection with the kernel's counters.
 type Conn struct {
 	Remote netip.AddrPort
+	// User is the ID of the user who has opened it.
+	User uint32
 	// Outgoing is true if this machine has opened it. In doubt it is false.
 	Outgoing bool
 	// Established is true if it is open in both directions.

@@ -29,8 +29,8 @@ type (
 	diagReply struct {
 		Family, State, _, _ uint8
 		ID                  diagID
-		_                   [4]uint32
-		Inode               uint32
+		_                   [3]uint32
+		User, Inode         uint32
 	}
 )
 
@@ -83,6 +83,7 @@ func (s *tcpSocket) conn() Conn {
 	return Conn{
 		Remote: netip.AddrPortFrom(ip, binary.BigEndian.Uint16(s.ID.RemotePort[:])), Established: s.State == unix.BPF_TCP_ESTABLISHED,
 		Sent: s.info.Bytes_sent - s.info.Bytes_retrans, Received: s.info.Bytes_received, SentSegments: s.info.Data_segs_out,
+		User:          s.User,
 		SinceSent:     time.Duration(s.info.Last_data_sent) * time.Millisecond,
 		SinceReceived: time.Duration(s.info.Last_data_recv) * time.Millisecond,
 	}

@@ -6,8 +6,13 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"os/exec"
+	"slices"
+	"syscall"
 	"testing"
 	"time"
+
+	"rollcall/internal/test/testenv"
 )
 
 // connected returns both ends of a connection on which a request of 5 bytes got a response of 3.
@@ -84,4 +89,32 @@ func TestShutdown(t *testing.T) {
 	if _, err := server.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
 		t.Errorf("got %v", err)
 	}
+}
+
+func TestUsers(t *testing.T) {
+	testenv.Root(t)
+	const nobody = 65534
+	worker := startSleeper(t, &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody}})
+	if got := Users([]int{worker, worker, -1}); !slices.Equal(got, []uint32{nobody}) {
+		t.Errorf("the processes have the users %v", got)
+	}
+	client, _ := connected(t, "127.0.0.1:0")
+	_, fd, _ := connTo(t, client.RemoteAddr())
+	if err := syscall.Fchown(fd, nobody, -1); err != nil {
+		t.Fatal(err)
+	}
+	if conn, _, _ := connTo(t, client.RemoteAddr()); conn.User != nobody {
+		t.Errorf("the connection has the user %d", conn.User)
+	}
+}
+
+func startSleeper(t *testing.T, attr *syscall.SysProcAttr) (pid int) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "sleep", "600")
+	cmd.SysProcAttr = attr
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = cmd.Wait() }) // The context kills it.
+	return cmd.Process.Pid
 }

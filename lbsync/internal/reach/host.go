@@ -37,7 +37,7 @@ type host struct {
 	failures     int
 	failingSince time.Time
 	timedOut     bool                 // whether the latest one has
-	conns        map[procs.Inode]bool // this machine's connections to it; nil before the first look
+	conns        map[procs.Inode]bool // the load balancer's connections to it; nil before the first look
 	acceptedAt   time.Time            // when a new one was seen last
 }
 
@@ -61,7 +61,7 @@ func (h *host) record(now time.Time, err error) {
 
 func (h *host) isExempt() bool { return h.MayDiffer && !h.wasReached || h.MayBeBusy && h.timedOut }
 
-// witness takes this machine's connections to the host. Only a new one proves anything: a firewall lets the earlier ones continue.
+// witness takes the load balancer's connections to the host. Only a new one proves anything: a firewall lets the earlier ones continue.
 func (h *host) witness(now time.Time, open []procs.Inode) {
 	previous := h.conns
 	h.conns = make(map[procs.Inode]bool, len(open))

@@ -1,7 +1,7 @@
 // Package reach finds the hosts that a load balancer without health checks cannot connect to, by connecting from the same machine.
 //
-// The result is only reported, and takes no host out of service. Failed probes do not count while the machine gets new connections to the
-// host: then the host is only busy, or only lbsync is shut out.
+// The result is only reported, and takes no host out of service. Failed probes do not count while the load balancer gets new connections to
+// the host: then the host is only busy, or only lbsync is shut out.
 package reach
 
 import (
@@ -44,6 +44,8 @@ type Subject struct {
 	MayDiffer bool
 	// MayBeBusy is true if it gets requests although its own check fails. Then timeouts do not count.
 	MayBeBusy bool
+	// Users are those that the load balancer connects as. If they are unknown, any connection of this machine may be its own.
+	Users []uint32
 }
 
 // A Checker probes the hosts of one load balancer. It is safe for concurrent use.
@@ -170,7 +172,7 @@ func (c *Checker) probe(ctx context.Context, at Place, changed chan<- struct{}) 
 	}
 }
 
-// look shows the failing hosts this machine's connections to them, for the verdict after their next probe.
+// look shows the failing hosts the load balancer's connections to them, for the verdict after their next probe.
 func (c *Checker) look() {
 	began := time.Now()
 	failing := c.failing()
@@ -191,7 +193,10 @@ func (c *Checker) look() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, h := range failing {
-		h.witness(began, open[h.Addr])
+		isForeign := func(inode procs.Inode) bool {
+			return len(h.Users) > 0 && !slices.Contains(h.Users, network.Conns[inode].User)
+		}
+		h.witness(began, slices.DeleteFunc(slices.Clone(open[h.Addr]), isForeign))
 	}
 }
 

@@ -49,6 +49,8 @@ func TestVerdicts(t *testing.T) {
 		"a full accept queue":        {fault: os.ErrDeadlineExceeded, reconnects: true},
 		"busy by its agent":          {fault: os.ErrDeadlineExceeded, subject: Subject{MayBeBusy: true}},
 		"only lbsync is shut out":    {fault: syscall.ECONNREFUSED, reconnects: true},
+		"only nginx's user connects": {fault: syscall.ECONNREFUSED, reconnects: true, subject: Subject{Users: []uint32{0}}},
+		"another user connects":      {fault: syscall.ECONNREFUSED, reconnects: true, subject: Subject{Users: []uint32{33}}, isDown: true},
 		"lbsync has no files":        {fault: syscall.EMFILE},
 		"UDP":                        {fault: syscall.ECONNREFUSED, subject: Subject{MayDiffer: true}},
 		"proxy_bind, reached before": {fault: syscall.ECONNREFUSED, subject: Subject{MayDiffer: true}, from: time.Second, isDown: true},
