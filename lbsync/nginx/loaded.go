@@ -37,6 +37,8 @@ type loadedConfig struct {
 	lacksOwn bool
 	// users are the IDs that the workers run as.
 	users []uint32
+	// hasOtherNetwork is true if nginx runs in another network namespace, as in a container on lbsync's machine.
+	hasOtherNetwork bool
 }
 
 var (

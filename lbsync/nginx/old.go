@@ -43,6 +43,8 @@ func (t *workerTable) load(files [][]byte, exact bool, found processes) *loadedC
 	all := readWithout(t.main)
 	t.latest = newLoadedConfig(files, exact, all)
 	t.latest.users = procs.Users(found.serving())
+	// An unrelated nginx in a container may have the same path, so one master in our own network decides.
+	t.latest.hasOtherNetwork = !slices.ContainsFunc(found.masters(), func(pid int) bool { return !procs.HasOtherNetwork(pid) })
 	t.latest.lacksOwn = bytes.Contains(own, []byte(t.variable)) && lacksText(all, t.variable, found.masters())
 	if slices.ContainsFunc(found.masters(), func(pid int) bool { return !isConfigOf(pid, all) }) {
 		t.latest.targets[route.AnyService] = true

@@ -59,7 +59,8 @@ func (d *Driver) backends() map[string]guard.Backend {
 // probed implements [lbsync.Target].Probed. An nginx that is not visible may have another network.
 func (d *Driver) probed(service string) (isProbed, mayDiffer bool) {
 	loaded := d.workers.latest
-	return d.options.Services[service].Probe != config.ProbeNone, loaded == nil || loaded.binds || d.marker.Stream && loaded.hasUDP
+	mayDiffer = loaded == nil || loaded.hasOtherNetwork || loaded.binds || d.marker.Stream && loaded.hasUDP
+	return d.options.Services[service].Probe != config.ProbeNone, mayDiffer
 }
 
 // users implements [lbsync.Target].Users.

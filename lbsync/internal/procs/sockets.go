@@ -63,6 +63,14 @@ type Network struct {
 	Clientless map[Inode]bool
 }
 
+// HasOtherNetwork reports whether a process provably runs in another network namespace. Each namespace has its own files in /proc/net,
+// which need no privilege, unlike /proc/PID/ns.
+func HasOtherNetwork(pid int) bool {
+	ours, err1 := os.Stat("/proc/self/net/dev")
+	theirs, err2 := os.Stat(Process{PID: pid}.path("net/dev"))
+	return err1 == nil && err2 == nil && !os.SameFile(ours, theirs)
+}
+
 // ReadNetwork asks the kernel. A socket that is opened or closed during the call may be missing.
 func ReadNetwork() (Network, error) {
 	conns, err := readConns()

@@ -108,6 +108,15 @@ func TestUsers(t *testing.T) {
 	}
 }
 
+func TestHasOtherNetwork(t *testing.T) {
+	testenv.Root(t)
+	for flags, want := range map[uintptr]bool{syscall.CLONE_NEWNS: false, syscall.CLONE_NEWNET: true} {
+		if got := HasOtherNetwork(startSleeper(t, &syscall.SysProcAttr{Cloneflags: flags})); got != want {
+			t.Errorf("with the clone flags %#x: %v", flags, got)
+		}
+	}
+}
+
 func startSleeper(t *testing.T, attr *syscall.SysProcAttr) (pid int) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "sleep", "600")
