@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"net/netip"
 	"path"
 	"strings"
 	"sync/atomic"
@@ -224,6 +225,27 @@ func TestVanishedMember(t *testing.T) {
 			}
 		})
 	}
+}
+
+// After a reload with another prefix, the report on the previous one expires during the wait. The member has not vanished.
+func TestMemberChangesItsPrefix(t *testing.T) {
+	t.Parallel()
+	inSite(t, func(s *site) {
+		s.report(up)
+		s.drain()
+		moved := member
+		moved.Prefixes = []string{"/new"}
+		moved.Inherited = map[string]map[netip.AddrPort]string{"/new": {netip.MustParseAddrPort(value): "fe1"}}
+		s.set(moved.Key("/r"), moved.Text())
+		result := s.wait(applied.Options{Gone: true})
+		synctest.Wait()
+		s.remove("/r/web/lb1.1")
+		s.want(result(), "", "")
+
+		moved.Inherited = nil
+		s.set(moved.Key("/r"), moved.Text())
+		s.want(result(), "met", "")
+	})
 }
 
 // A caller that may not write still gets an end, by the mark if there is one.

@@ -75,15 +75,16 @@ func (c condition) wanted() string {
 // missing says what the registry lacks for the condition, apart from what balancers do. It is empty if it lacks nothing.
 func (c condition) missing(s observation) string {
 	gone := c.goal.IsDeparture()
+	count := max(len(s.Balancers), len(s.holders)) // One load balancer may be in both.
 	switch {
 	case gone && s.Exists && !s.IsDrained && hoststate.WantsTraffic(s.Value):
 		return "the entry is still registered with state up"
 	case !gone && !s.Exists:
 		return "entry not found"
-	case len(s.Balancers)+len(s.holders) == 0:
+	case count == 0:
 		return "no load balancer reports on " + strings.Join(snapshot.Above(c.key), " or ")
-	case len(s.Balancers) < c.min:
-		return fmt.Sprintf("%d of %d load balancers report", len(s.Balancers), c.min)
+	case count < c.min:
+		return fmt.Sprintf("%d of %d load balancers report", count, c.min)
 	case !gone && !slices.ContainsFunc(s.Balancers, func(b hoststate.Balancer) bool { return !b.Stopped }):
 		return "no load balancer is running"
 	}

@@ -3,6 +3,7 @@ package wait
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -108,6 +109,8 @@ func (w *Host) judge(ctx context.Context, s observation) (answers []Answer) {
 		}
 	}
 	for _, a := range s.holders {
+		// Its report on a prefix that it has left may expire. This answer replaces that one.
+		maps.DeleteFunc(w.census, func(one Identity, _ bool) bool { return one.Label == a.Label })
 		present[a.Identity] = !a.IsMet
 		answers = append(answers, a)
 	}
