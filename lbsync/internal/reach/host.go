@@ -48,7 +48,10 @@ func (h *host) record(now time.Time, err error) {
 	h.probedAt = now
 	h.wasReached = h.wasReached || err == nil
 	isRefused := errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH)
-	if !isRefused && !h.timedOut || h.isExempt() {
+	// A firewall's rejection over IPv6 has the same error as a security policy that never lets lbsync connect.
+	isProhibited := h.wasReached && errors.Is(err, syscall.EACCES)
+	hasFailed := isRefused || isProhibited || h.timedOut
+	if !hasFailed || h.isExempt() {
 		h.failures = 0
 		h.conns = nil
 		return

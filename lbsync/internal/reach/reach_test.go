@@ -45,6 +45,8 @@ func TestVerdicts(t *testing.T) {
 		"refused":                    {fault: syscall.ECONNREFUSED, isDown: true},
 		"dropped":                    {fault: os.ErrDeadlineExceeded, isDown: true},
 		"no route":                   {fault: syscall.ENETUNREACH, isDown: true},
+		"prohibited over IPv6":       {fault: syscall.EACCES, from: time.Second, isDown: true},
+		"lbsync is confined":         {fault: syscall.EACCES},
 		"a short pause":              {fault: os.ErrDeadlineExceeded, from: 55 * time.Second},
 		"a full accept queue":        {fault: os.ErrDeadlineExceeded, reconnects: true},
 		"busy by its agent":          {fault: os.ErrDeadlineExceeded, subject: Subject{MayBeBusy: true}},
