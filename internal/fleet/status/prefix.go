@@ -25,7 +25,8 @@ func (j serviceJudge) wrongPrefixes() (all []Problem) {
 		slices.Sort(others)
 		what := fmt.Sprintf("Load balancer %s follows the prefix %s, but holds hosts that are registered in %s, so it misses their changes",
 			e.Balancer(), j.Prefix, Some(slices.Compact(others)))
-		action := "Correct the prefix in its lbsync.yaml and reload lbsync, or register the hosts in " + j.Prefix + "."
+		action := "Correct the prefix in its lbsync.yaml and reload lbsync. If it is right, register the hosts in " + j.Prefix +
+			`, or run "registry lbsync release SERVICE" on the load balancer.`
 		all = append(all, Problem{Severity: Degraded, Service: j.Prefix, Text: what, Action: action, Kind: OfBalancer})
 	}
 	return all
