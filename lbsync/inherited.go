@@ -13,15 +13,14 @@ import (
 // inheritedHosts returns the hosts of a service whose entries lbsync has never seen: those of the wanted pool, and those of the applied one
 // that the load balancer may still use.
 func inheritedHosts(r *reports.Report, wanted, applied follow.Refs) map[netip.AddrPort]string {
-	isInherited := func(ref follow.Ref) bool { return ref.Hash == "" }
-	if !slices.ContainsFunc(wanted, isInherited) && !slices.ContainsFunc(applied, isInherited) {
+	if !slices.ContainsFunc(wanted, follow.Ref.IsInherited) && !slices.ContainsFunc(applied, follow.Ref.IsInherited) {
 		return nil
 	}
 	balancer := hoststate.NewBalancer(*r)
 	hosts := map[netip.AddrPort]string{}
 	for _, ref := range wanted.With(applied) {
 		_, isWanted := wanted.Search(ref.Addr)
-		if isInherited(ref) && (isWanted || isStillUsed(balancer.At(ref.Addr))) {
+		if ref.IsInherited() && (isWanted || isStillUsed(balancer.At(ref.Addr))) {
 			hosts[ref.Addr] = ref.Key
 		}
 	}

@@ -17,9 +17,9 @@ type poolEncoder struct {
 }
 
 type encodedPool struct {
-	name                string
-	hosts               []pool.Member
-	nameJSON, hostsJSON []byte
+	name, prefix                    string
+	hosts                           []pool.Member
+	nameJSON, prefixJSON, hostsJSON []byte
 }
 
 // encode returns the text of the file. The next call overwrites it.
@@ -38,7 +38,15 @@ func (e *poolEncoder) encode(services map[string]SavedPool) []byte {
 		}
 		text = append(append(text, p.nameJSON...), `:{"index":`...)
 		text = append(strconv.AppendUint(text, saved.Index, 10), `,"hosts":`...)
-		text = append(append(text, p.hostsJSON...), '}')
+		text = append(text, p.hostsJSON...)
+		if saved.Prefix != p.prefix {
+			p.prefix = saved.Prefix
+			p.prefixJSON = toJSON(saved.Prefix)
+		}
+		if p.prefix != "" {
+			text = append(append(text, `,"prefix":`...), p.prefixJSON...)
+		}
+		text = append(text, '}')
 	}
 	text = append(text, "}}\n"...)
 	e.text = text

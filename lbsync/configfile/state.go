@@ -63,6 +63,8 @@ type savedState struct {
 type SavedPool struct {
 	Index uint64
 	Hosts []pool.Member
+	// Prefix is where lbsync has seen the entries of all the hosts; empty for unknown.
+	Prefix string
 }
 
 // savedForm is the form of the file. Servers are written as values and read back by the strict parser.
@@ -71,8 +73,9 @@ type savedForm struct {
 }
 
 type savedPoolForm struct {
-	Index uint64          `json:"index"`
-	Hosts []savedHostForm `json:"hosts"`
+	Index  uint64          `json:"index"`
+	Hosts  []savedHostForm `json:"hosts"`
+	Prefix string          `json:"prefix,omitempty"`
 }
 
 type savedHostForm struct {
@@ -125,7 +128,7 @@ func (d stateDir) loadPools() (map[string]SavedPool, error) {
 	}
 	services := map[string]SavedPool{}
 	for name, in := range form.Services {
-		svc := SavedPool{Index: in.Index}
+		svc := SavedPool{Index: in.Index, Prefix: in.Prefix}
 		for _, h := range in.Hosts {
 			if s, err := pool.ParseValue(h.Value, 0); err == nil && s.Host == "" && pool.CheckKey(h.Key) == nil {
 				s.Key = pool.KeyName(h.Key)

@@ -2,6 +2,7 @@ package follow
 
 import (
 	"context"
+	"path/filepath"
 	"testing"
 
 	"rollcall/lbsync/config"
@@ -55,5 +56,35 @@ func TestPoolCountsWhenTheListingIsInIt(t *testing.T) {
 				t.Errorf("after it: %+v, %d signals", snap, len(signal))
 			}
 		})
+	}
+}
+
+// Restarts neither make a service's own held host an inherited one, nor the reverse.
+func TestOnlyHostsFromElsewhereAreInherited(t *testing.T) {
+	o, err := Options{Source: listOnly{}}.withDefaults(&config.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	server, err := pool.ParseValue("10.0.1.9:80", 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	file := configfile.PoolsFile(filepath.Join(t.TempDir(), "pools.json"))
+	for prefix, want := range map[string]bool{"/a": false, "/b": true, "": true} {
+		saved := map[string]configfile.SavedPool{"a": {Prefix: prefix, Hosts: []pool.Member{{Key: "fe1", Server: server}}}}
+		for restart := range 2 {
+			s := newService("a", config.Service{Prefix: "/a"}, o)
+			s.UseSaved(saved)
+			if got := s.Snapshot().Refs[0].IsInherited(); got != want {
+				t.Errorf("saved under %q, restart %d: inherited is %v", prefix, restart, got)
+			}
+			s.Snapshot().Save(saved)
+			if err := file.Save(saved); err != nil {
+				t.Fatal(err)
+			}
+			if saved, err = file.Load(); err != nil {
+				t.Fatal(err)
+			}
+		}
 	}
 }

@@ -185,7 +185,7 @@ func (s *Service) decideLocked(now time.Time) guard.Decision {
 	s.warnOfHeldHostsLocked()
 	first := s.observed && !s.poolFromRegistry
 	s.poolFromRegistry = s.observed
-	refs, confirms := refsOf(d, s.refs), slices.Concat(s.seenMarks, s.seenQuestions)
+	refs, confirms := refsOf(d, s.refs, s.savedPrefix != s.conf.Prefix), slices.Concat(s.seenMarks, s.seenQuestions)
 	if s.stamps.decided() || first || shareChanged || standingChanged || !s.pool.Equal(pool) || !slices.Equal(s.refs, refs) || !slices.Equal(s.confirms, confirms) {
 		if !first || len(s.pool.Servers) > 0 { // Else all hosts are new to lbsync, and not to the registry.
 			s.logPoolChange(pool, d.Hosts)

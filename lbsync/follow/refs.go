@@ -15,13 +15,19 @@ type Ref struct {
 	value string // empty: not known
 	Hash  string // [reports.ValueHash] of the value, kept because thousands take long
 	Open  bool   // see [guard.HostStatus]
+
+	isInherited bool
 }
+
+// IsInherited reports whether the host comes from an import or another prefix, so that lbsync has never seen its entry.
+func (r Ref) IsInherited() bool { return r.isInherited }
 
 // Refs are entries, sorted by address, each address once. They are replaced as a whole.
 type Refs []Ref
 
-// refsOf returns the entries of a decision's servers. It uses those of former again that are still the same.
-func refsOf(d guard.Decision, former Refs) Refs {
+// refsOf returns the entries of a decision's servers. It uses those of former again that are still the same. If the service inherits its
+// saved pool, the hosts without a value are inherited.
+func refsOf(d guard.Decision, former Refs, inherits bool) Refs {
 	refs, was, hosts := make(Refs, 0, len(d.Servers)), RefReader{Refs: former}, d.Hosts
 	for _, server := range d.Servers {
 		for hosts[0].Addr != server.Addr { // All servers are among the hosts, in the same order.
@@ -39,6 +45,7 @@ func refsOf(d guard.Decision, former Refs) Refs {
 			}
 		}
 		ref.Open = h.Open
+		ref.isInherited = inherits && h.Value == ""
 		refs = append(refs, ref)
 	}
 	return refs

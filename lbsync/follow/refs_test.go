@@ -61,12 +61,12 @@ func TestRefsOfADecision(t *testing.T) {
 		d.Servers = append(d.Servers, pool.Server{Addr: refAddr(i)})
 	}
 	d.Hosts[3].Value = ""
-	first := refsOf(d, Refs{{Addr: refAddr(2), Key: "fe2", value: "vfe2", Hash: "kept"}})
+	first := refsOf(d, Refs{{Addr: refAddr(2), Key: "fe2", value: "vfe2", Hash: "kept"}}, false)
 	if want := (Refs{{Addr: refAddr(2), Key: "fe2", value: "vfe2", Hash: "kept"}, {Addr: refAddr(3), Key: "fe3"}}); !slices.Equal(first, want) {
 		t.Errorf("got %+v", first)
 	}
 	d.Hosts[2].Value = "new"
-	if again := refsOf(d, first); again[0] != (Ref{Addr: refAddr(2), Key: "fe2", value: "new", Hash: reports.ValueHash("new")}) {
+	if again := refsOf(d, first, false); again[0] != (Ref{Addr: refAddr(2), Key: "fe2", value: "new", Hash: reports.ValueHash("new")}) {
 		t.Errorf("got %+v", again)
 	}
 }

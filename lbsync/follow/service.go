@@ -62,6 +62,7 @@ type serviceState struct {
 	observed         bool   // whether the guard has seen a listing
 	poolFromRegistry bool   // whether the pool is made from a listing
 	usesSavedPool    bool   // whether there are servers of an earlier run
+	savedPrefix      string // where that run has seen their entries; empty for unknown
 	hadServers       bool   // whether the pool has ever had any
 	guard            *guard.Guard
 	decided          guard.Decision
@@ -306,6 +307,7 @@ func (s *Service) useSavedPool(saved configfile.SavedPool) {
 		return
 	}
 	s.usesSavedPool, s.index = true, saved.Index
+	s.savedPrefix = saved.Prefix
 	for _, c := range saved.Hosts {
 		s.view.entries.Set(c.Key, "")
 	}

@@ -35,6 +35,7 @@ type Snapshot struct {
 	// remote is that of the second site; nil if there is none. It shares the traffic if share is true.
 	remote *Snapshot
 	share  bool
+	prefix string
 }
 
 // Snapshot returns the pool as it is now.
@@ -59,6 +60,7 @@ func (s *Service) ownSnapshot() Snapshot {
 		Removed:    s.decided.Removed,
 		Standing:   s.decided.Standing,
 		share:      s.share.on,
+		prefix:     s.conf.Prefix,
 	}
 }
 
@@ -123,5 +125,9 @@ func (s Snapshot) Save(saved map[string]configfile.SavedPool) {
 }
 
 func (s Snapshot) saveAs(name string, saved map[string]configfile.SavedPool) {
-	saved[name] = configfile.SavedPool{Index: s.Index, Hosts: s.entries(saved[name].Hosts)}
+	next := configfile.SavedPool{Index: s.Index, Hosts: s.entries(saved[name].Hosts)}
+	if !slices.ContainsFunc(s.Refs, Ref.IsInherited) {
+		next.Prefix = s.prefix
+	}
+	saved[name] = next
 }
