@@ -239,11 +239,12 @@ soak: ## Soak-test one and three nodes under mixed load, with kills: make soak S
 	@$(GO) test -run '^TestSoak$$' -count=1 -v -timeout=48h ./internal/test/e2e -soak.for=$(SOAK)
 
 trouble: ## Inject random failures under load, then compare with a static HAProxy: make trouble TROUBLE=20m.
-	@.ci/install-tools haproxy nginx redis-server ip nft mkfs.ext4
+	@.ci/install-tools haproxy nginx redis-server ip nft mkfs.ext4 promtool
 	@$(GO) test -run '^TestTrouble$$/^at_random$$' -count=1 -v -timeout=48h ./internal/test/e2e -trouble.for=$(TROUBLE) -trouble.seed=0
 	@$(GO) test -run '^TestTrouble$$/^at_random$$' -count=1 -v -timeout=48h ./internal/test/e2e -trouble.for=$(TROUBLE_BY_HAND) -trouble.seed=0 -trouble.byhand
 	@$(GO) test -run '^TestAnswersAtRandom$$' -count=1 -v -timeout=48h ./internal/test/e2e -answers.for=$(TROUBLE)
 	@$(GO) test -run '^TestAnswersAtRandom$$' -count=1 -v -timeout=48h ./internal/test/e2e -answers.for=$(TROUBLE_BY_HAND) -answers.byhand
+	@$(GO) test -run '^TestTruthAtRandom$$' -count=1 -v -timeout=48h ./internal/test/e2e -truth.all -truth.for=$(TROUBLE)
 	@$(GO) test -run '^TestHangsAtRandom$$' -count=1 -v -timeout=48h ./internal/test/e2e -hangs.for=$(TROUBLE)
 	@$(GO) test -run '^TestNeverWorse' -count=1 -v -timeout=48h ./internal/test/e2e -neverworse.all -neverworse.for=$(TROUBLE)
 	@$(GO) test -run '^TestRoutesUnderLoad$$' -count=1 -v ./internal/test/e2e -routes.rollouts=5

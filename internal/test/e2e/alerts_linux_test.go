@@ -3,6 +3,7 @@ package e2e
 import (
 	"crypto/sha256"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"io"
 	"net"
@@ -26,6 +27,8 @@ import (
 // alertTimeout is more than any fault takes to show on a busy machine.
 const alertTimeout = 90 * time.Second
 
+var siteAlerts = flag.String("site.alerts", "../../../charts/rollcall/files/alerts.yaml", "`path` of the rules for Prometheus")
+
 // A monitor is a real Prometheus with the shipped rules. Only their durations are shorter.
 type monitor struct {
 	t    *testing.T
@@ -35,7 +38,13 @@ type monitor struct {
 // startMonitor returns when Prometheus has scraped all targets, which are addresses by job.
 func startMonitor(t *testing.T, jobs map[string][]string) *monitor {
 	t.Helper()
-	rules, err := os.ReadFile("../../../charts/rollcall/files/alerts.yaml")
+	return startMonitorWith(t, "{scrape_interval: 1s, evaluation_interval: 500ms}", "", jobs)
+}
+
+// startMonitorWith also takes the global settings, and the path of the CA if the nodes serve HTTPS.
+func startMonitorWith(t *testing.T, global, ca string, jobs map[string][]string) *monitor {
+	t.Helper()
+	rules, err := os.ReadFile(*siteAlerts)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,9 +52,12 @@ func startMonitor(t *testing.T, jobs map[string][]string) *monitor {
 		rules = regexp.MustCompile(pattern).ReplaceAll(rules, []byte(short))
 	}
 	dir, address, count := t.TempDir(), nodetest.FreeAddress(t), 0
-	config := []byte("global: {scrape_interval: 1s, evaluation_interval: 500ms}\nrule_files: [rules.yaml]\nscrape_configs:\n")
+	config := []byte("global: " + global + "\nrule_files: [rules.yaml]\nscrape_configs:\n")
 	for job, targets := range jobs {
-		config = fmt.Appendf(config, "  - {job_name: %s, static_configs: [{targets: ['%s']}]}\n", job, strings.Join(targets, "','"))
+		config = fmt.Appendf(config, "  - job_name: %s\n    static_configs: [{targets: ['%s']}]\n", job, strings.Join(targets, "','"))
+		if job == "rollcall" && ca != "" {
+			config = fmt.Appendf(config, "    scheme: https\n    tls_config: {ca_file: %q}\n", ca)
+		}
 		count += len(targets)
 	}
 	putFile(t, filepath.Join(dir, "rules.yaml"), string(rules))

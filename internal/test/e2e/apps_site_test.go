@@ -23,14 +23,14 @@ import (
 const (
 	// appIP is the quick start's first node. Here the hosts have that address too.
 	appIP = "10.0.0.1"
-	// appVariable is set inside the namespaces of an application.
+	// appVariable is set inside the namespaces of [inNamespaces].
 	appVariable = "TEST_APP"
 	// asIfHTTPS tells the application what a frontend with a certificate does.
 	asIfHTTPS = "http-request set-header X-Forwarded-Proto https"
 )
 
-// inAppNamespaces runs a framework's test again with its own processes and a network without a way out, and returns true there.
-func inAppNamespaces(t *testing.T) bool {
+// inNamespaces runs a subtest again with some flags, its own processes and a network without a way out, and returns true there.
+func inNamespaces(t *testing.T, flags ...string) bool {
 	t.Helper()
 	if os.Getenv(appVariable) != "" {
 		lbtest.IP(t, "link", "set", "lo", "up")
@@ -47,12 +47,13 @@ func inAppNamespaces(t *testing.T) bool {
 	}
 	// The shell is the first process, and collects orphans.
 	cmd := exec.CommandContext(t.Context(), "unshare", "--net", "--pid", "--kill-child", "--mount-proc", "sh", "-c", `"$@"; exit`, "sh",
-		os.Args[0], "-test.run="+pattern, "-test.v", "-apps.all", "-site.program="+*siteProgram)
+		os.Args[0], "-test.run="+pattern, "-test.v", "-site.program="+*siteProgram)
+	cmd.Args = append(cmd.Args, flags...)
 	cmd.Env = append(os.Environ(), appVariable+"=1")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	out, err := cmd.CombinedOutput()
-	t.Logf("\n%s", out)
-	must(t, err)
+	cmd.Stdout = t.Output()
+	cmd.Stderr = cmd.Stdout
+	must(t, cmd.Run())
 	return false
 }
 

@@ -71,7 +71,7 @@ func TestApps(t *testing.T) {
 	for _, f := range frameworks {
 		t.Run(f.name, func(t *testing.T) {
 			enqueue(t, queue, 1)
-			if inAppNamespaces(t) {
+			if inNamespaces(t, "-apps.all") {
 				startAppSite(t, f).runScenarios(t)
 			}
 		})

@@ -141,14 +141,15 @@ func (s *Site) RunJoin(ctx context.Context, name, service string, args ...string
 	return m, out, err
 }
 
-// token returns the reusable token of a role. That of a host is followed by the flag with its services.
+// token returns a token for a role. That of a host is followed by the flag with its services.
 func (j *joined) token(ctx context.Context, role string) (string, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.tokens[role] != "" {
+	isReusable := !j.site.options.Static
+	if isReusable && j.tokens[role] != "" {
 		return j.tokens[role], nil
 	}
-	args := []string{"token", "create", "--json", "--reusable", "--ttl=24h", "--role"}
+	args := []string{"token", "create", "--json", fmt.Sprint("--reusable=", isReusable), "--ttl=24h", "--role"}
 	args = append(args, strings.Fields(role)...)
 	var out string
 	// A new node serves before it has announced its CA, for which "init" waits too. And a test may be restarting the node.

@@ -30,6 +30,8 @@ type Options struct {
 	Program string
 	// ByHand selects the manual set-up: no TLS, no access rules, no routes, and each service's directory at the top.
 	ByHand bool
+	// Static joins each machine with a token of its own. Default: one reusable token for each role, as in a launch template.
+	Static bool
 	// Nodes is their number. Default: 1.
 	Nodes int
 	// Places has one for each node, or none. Default: free ports at 127.0.0.1.
