@@ -47,8 +47,11 @@ SUITES ?=
 # The versions that `make test-traefik` runs: the oldest that has routers from the feed, and the latest.
 TRAEFIKS ?= 3.0 3
 
+# The release whose manual `make compat` runs.
+LAST_RELEASE := e629514d
+
 # The released commit that `make compat` and `make try-kubernetes` test against, and that `make record-release` records.
-RELEASED ?= e629514d
+RELEASED ?= $(LAST_RELEASE)
 
 # The targets that `make test-long` runs, in this order.
 LONG ?= compat test-race test-random sim soak page-load try-apps try-arm test-sqs test-traefik try-deb try-rpm try-docker try-kubernetes test-balancers mutants trouble flaky
@@ -253,8 +256,10 @@ fleet: ## Replace hosts under load; only POSTs during nginx reloads may fail: ma
 	@.ci/install-tools $(LBSYNC_TOOLS)
 	@$(GO) test -run '^TestFleet$$' -count=1 -v -timeout=2h ./internal/test/e2e -fleet.hosts=$(FLEET)
 
-compat: ## Test interface and data compatibility with a release: make compat RELEASED=COMMIT.
+compat: ## Test interfaces and data against a release, and run the last one's manual; needs root: make compat RELEASED=COMMIT.
+	@.ci/install-tools haproxy nginx etcd ip systemd-nspawn curl jq
 	@$(GO) test -run '^TestReleased$$' -count=1 ./internal/test/e2e -released=$(RELEASED)
+	@$(GO) test -run '^TestReleasedManual$$' -count=1 -timeout=30m ./internal/test/e2e -released=$(LAST_RELEASE)
 
 record-release: ## Record the interfaces and the Go API of a new release, which must then stay: make record-release RELEASED=COMMIT.
 	@$(GO) test -run '^TestReleased$$/^offer$$' -count=1 ./internal/test/e2e -released=$(RELEASED) -released.record

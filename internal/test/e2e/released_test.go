@@ -62,7 +62,8 @@ func testReleasedOffer(t *testing.T) {
 	for _, fact := range facts(t, "../../..") {
 		now[fact] = true
 	}
-	allowed, released := corrected(t), readLines(t, releasedFile)
+	allowed := readExcused(t, correctedFile)
+	released := readLines(t, releasedFile)
 	for _, fact := range released {
 		if !now[fact] && !allowed[fact] {
 			t.Errorf("gone: %s", fact)
@@ -78,14 +79,14 @@ func testReleasedOffer(t *testing.T) {
 	}
 }
 
-// corrected returns the facts that may be gone. Each group needs a reason, a line with a # above it.
-func corrected(t *testing.T) map[string]bool {
+// readExcused returns the lines of a list of exceptions. Each group needs a reason, a line with a # above it.
+func readExcused(t *testing.T, file string) map[string]bool {
 	t.Helper()
 	allowed := map[string]bool{}
-	for group := range strings.SplitSeq(strings.TrimSpace(readFile(t, correctedFile)), "\n\n") {
+	for group := range strings.SplitSeq(strings.TrimSpace(readFile(t, file)), "\n\n") {
 		lines := strings.Split(group, "\n")
 		if !strings.HasPrefix(lines[0], "# ") {
-			t.Errorf("%s has no reason for: %s", correctedFile, lines[0])
+			t.Errorf("%s has no reason for: %s", file, lines[0])
 		}
 		for _, line := range lines {
 			if !strings.HasPrefix(line, "#") {
