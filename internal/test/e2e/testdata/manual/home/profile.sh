@@ -11,14 +11,12 @@ await() {
 	done
 }
 
-# look prints the JSON and the exit codes of the commands that show the cluster, as one object.
+# look prints the JSON and the exit codes of the commands that show the cluster, as one object. Machines of one name are listed
+# in the order of their random IDs, and whether the first node has an address depends on timing.
 look() {
-	local command output separator='{'
+	local command output
 	for command in status services hosts balancers members machines 'route ls'; do
 		output=$(registry $command --json)
-		output=${output/'"name":"vm1","address":"10.0.0.1"'/'"name":"vm1"'} # Whether the first node has one depends on timing.
-		echo "$separator \"${command% *}_exit\": $?, \"${command% *}\": ${output:-null}"
-		separator=,
-	done
-	echo '}'
+		echo "{\"${command% *}_exit\": $?, \"${command% *}\": ${output:-null}}"
+	done | jq -cs 'add | (.machines | arrays) |= (sort_by(.role, .name, .joined) | del(.[] | select(.token == null).address))'
 }
