@@ -3,6 +3,7 @@ package setup_test
 import (
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -33,16 +34,18 @@ type webHosts struct {
 	addrs  []string
 	mu     sync.Mutex
 	visits []visit
-	seen   map[string]bool
+	seen   map[*net.TCPAddr]bool
 }
 
 func newWebHosts(t *testing.T) *webHosts {
 	t.Helper()
-	h := &webHosts{seen: map[string]bool{}}
+	h := &webHosts{seen: map[*net.TCPAddr]bool{}}
 	for i, name := range []string{"A", "B", "C", "D"} {
 		h.addrs = append(h.addrs, lbtest.Serve(t, fmt.Sprintf("127.0.0.%d:0", 2+i), func(w http.ResponseWriter, r *http.Request) {
 			h.mu.Lock()
-			h.visits, h.seen[name+r.RemoteAddr] = append(h.visits, visit{name, r.URL.Path, h.seen[name+r.RemoteAddr]}), true
+			conn := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr) // Each connection has its own pointer, while ports are reused.
+			h.visits = append(h.visits, visit{name, r.URL.Path, h.seen[conn]})
+			h.seen[conn] = true
 			h.mu.Unlock()
 			switch query := r.URL.Query(); {
 			case strings.Contains(query.Get("hang"), name):
@@ -87,7 +90,7 @@ func (h *webHosts) observe(t *testing.T, port string, phases []string) (got outc
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	got.Visits, h.visits, h.seen = h.visits, nil, map[string]bool{}
+	got.Visits, h.visits, h.seen = h.visits, nil, map[*net.TCPAddr]bool{}
 	return got
 }
 
