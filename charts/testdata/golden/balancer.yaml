@@ -1399,8 +1399,9 @@ spec:
             summary: '{{ $labels.kind }} at {{ $labels.instance }} is out of sync with the
               registry'
           expr: rollcall_lbsync_target_in_sync{namespace="ns",job="rc-rollcall-lbsync"} ==
-            0 unless on () rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage",kind="balancer"}
-            > 0
+            0 unless on () (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage",kind="balancer"}
+            > 0 or min(rollcall_problems{namespace="ns",job="rc-rollcall",severity="unknown",kind="silent_balancer"})
+            > 0)
           for: 2m
           labels:
             severity: critical
@@ -1412,8 +1413,9 @@ spec:
             summary: '{{ $labels.kind }} at {{ $labels.instance }} is out of sync with the
               registry'
           expr: rollcall_lbsync_target_in_sync{namespace="ns",job="rc-rollcall-lbsync"} ==
-            0 and on () rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage",kind="balancer"}
-            > 0
+            0 and on () (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage",kind="balancer"}
+            > 0 or min(rollcall_problems{namespace="ns",job="rc-rollcall",severity="unknown",kind="silent_balancer"})
+            > 0)
           for: 2m
           labels:
             severity: warning

@@ -112,6 +112,9 @@ const (
 // takeOutOfService drains revoked machines, and deletes their entries.
 func (a Admin) takeOutOfService(ctx context.Context, machines []MachineState) (err error) {
 	for _, m := range machines {
+		if m.Role == pki.Balancer {
+			err = errors.Join(err, a.forgetShutdown(ctx, m.Name))
+		}
 		if m.Role != pki.Host {
 			continue
 		}
@@ -119,6 +122,17 @@ func (a Admin) takeOutOfService(ctx context.Context, machines []MachineState) (e
 		err = errors.Join(err, failure)
 		for _, entry := range entries {
 			err = errors.Join(err, a.drainRevoked(ctx, entry), a.remove(ctx, entry))
+		}
+	}
+	return err
+}
+
+// forgetShutdown forgets a load balancer that is off. Any other stays a member, because it may still serve.
+func (a Admin) forgetShutdown(ctx context.Context, name string) error {
+	off, err := snapshot.Source{Client: a.Client, Reports: config.DefaultReport}.OffBalancers(ctx)
+	if i := slices.IndexFunc(off, func(b snapshot.OffBalancer) bool { return b.Name == name }); i >= 0 {
+		for _, key := range off[i].Keys {
+			err = errors.Join(err, a.remove(ctx, registry.Key(key)))
 		}
 	}
 	return err
