@@ -45,7 +45,8 @@ func TestPaging(t *testing.T) {
 		"only the nodes are scraped": {series: []gauges{nodes}},
 		"a service and its route fail": {
 			[]gauges{nodes, scraped, web, lost, problem("outage", "route", ""), failing, empty},
-			gauges{"Outage": 1}, gauges{"LbsyncPoolEmpty": 2, "LbsyncRequestsFail": 2},
+			gauges{"Outage": 1},
+			gauges{"LbsyncPoolEmpty": 2, "LbsyncRequestsFail": 2},
 		},
 		"only a route fails":        {[]gauges{nodes, problem("outage", "route", "")}, gauges{"Outage": 1}, nil},
 		"a second service fails":    {[]gauges{nodes, web, problem("outage", "service", "/api")}, gauges{"Outage": 2}, nil},
@@ -54,11 +55,13 @@ func TestPaging(t *testing.T) {
 		"a node is cut off":         {series: []gauges{nodes, {problemAt("b", "unknown", "silent_balancer", ""): 2}}},
 		"HAProxy is stopped": {
 			[]gauges{nodes, scraped, problem("outage", "balancer", ""), bothLbsyncs("rollcall_lbsync_target_in_sync", "", 0)},
-			gauges{"Outage": 1}, gauges{"LbsyncOutOfDate": 2},
+			gauges{"Outage": 1},
+			gauges{"LbsyncOutOfDate": 2},
 		},
 		"the load balancers lose power": {
 			[]gauges{nodes, bothLbsyncs("up", "", 0), problem("unknown", "silent_balancer", "")},
-			gauges{"BalancerDown": 1}, gauges{"LbsyncDown": 2},
+			gauges{"BalancerDown": 1},
+			gauges{"LbsyncDown": 2},
 		},
 		"an outage of one service hides no dead load balancer": {
 			[]gauges{nodes, web, problem("unknown", "silent_balancer", "")}, gauges{"Outage": 1, "BalancerDown": 1}, nil,

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"rollcall/lbsync/internal/procs"
 	"rollcall/lbsync/lbtest"
 )
 
@@ -68,7 +69,7 @@ func TestToBind(t *testing.T) {
 
 func TestListening(t *testing.T) {
 	for host, path := range map[string]string{"127.0.0.2": "/proc/net/tcp", "[::1]": "/proc/net/tcp6"} {
-		if addr := netip.MustParseAddrPort(lbtest.Serve(t, host+":0", http.NotFound)); !slices.Contains(listening(path), addr) {
+		if addr := netip.MustParseAddrPort(lbtest.Serve(t, host+":0", http.NotFound)); !slices.Contains(procs.Listeners(), addr) {
 			t.Errorf("%v is not in %s", addr, path)
 		}
 	}
