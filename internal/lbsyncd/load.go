@@ -170,7 +170,7 @@ func (s *Supervisor) recordReload(next instance, err error) {
 	} else {
 		s.reloads.Failure++
 	}
-	former := s.current.cfg
+	previous := s.current.cfg
 	s.mu.Unlock()
 	if err != nil {
 		s.log.Error("failed to reload configuration; keeping the previous one", "config", s.options.Path, "error", err)
@@ -181,10 +181,10 @@ func (s *Supervisor) recordReload(next instance, err error) {
 	if s.portFault != nil { // The next attempt uses the new settings.
 		return
 	}
-	if next.cfg.Listen != former.Listen {
+	if next.cfg.Listen != previous.Listen {
 		s.log.Warn("changing listen requires a restart", "listen", next.cfg.Listen, "still", s.Addr())
 	}
-	if next.cfg.ListenTLS != former.ListenTLS {
+	if next.cfg.ListenTLS != previous.ListenTLS {
 		s.log.Warn("changing listen_tls requires a restart; replacing the files at the same paths does not")
 	}
 }

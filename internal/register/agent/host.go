@@ -41,13 +41,13 @@ type Host struct {
 	Machine cloud.Machine
 	// Left, if not nil, is called when they have left for that reason. Its context ends if they return.
 	Left func(ctx context.Context) error
-	// Token proves to the nodes who the host is. nil is none.
+	// Token proves to the nodes who the host is. It may be nil.
 	Token *cloud.Token
 	// Checks counts them by key and result. nil counts none.
 	Checks *prometheus.CounterVec
 	// Faults gets what the agent fails to do. nil is a set of its own.
 	Faults *faults.Set
-	// MetricsAddr is the open port that the nodes list for Prometheus. nil is none.
+	// MetricsAddr is the open port that the nodes list for Prometheus. It may be nil.
 	MetricsAddr net.Addr
 
 	transport   http.RoundTripper // for tests; nil is the network

@@ -39,7 +39,7 @@ func Path(files client.TLSFiles) string {
 	return filepath.Join(filepath.Dir(files.CACert), "monitoring.yaml")
 }
 
-// Applies reports whether credentials are those of a joined machine.
+// Applies reports whether credentials belong to a joined machine.
 func Applies(files client.TLSFiles) bool {
 	_, joined := enroll.Joined(files.Cert)
 	return joined && files.CACert != ""
