@@ -18,11 +18,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"rollcall/gossip"
+	"rollcall/internal/fleet/status"
 	"rollcall/internal/fleet/traffic"
 	"rollcall/internal/lbsyncd/sitecerts"
 	"rollcall/internal/security/access"
 	"rollcall/internal/security/enroll"
 	"rollcall/internal/security/tlsfiles"
+	"rollcall/internal/server/problems"
 	"rollcall/internal/test/testenv"
 	"rollcall/lbsync"
 	"rollcall/lbsync/follow"
@@ -49,6 +51,10 @@ func everything(t *testing.T) *prometheus.Registry {
 	aws.WithLabelValues("ReceiveMessage", "success")
 	return NewRegistry("v1", requests, data, checks, aws,
 		NewSilentBalancers(func() int { return 0 }),
+		problems.New(problems.Options{
+			Store: registry.New(registry.Options{}), Ready: func() error { return nil },
+			Elsewhere: func() []string { return nil }, Cluster: func() status.Cluster { return status.Cluster{} },
+		}).Collector(true),
 		NewRegistryCollector(registry.New(registry.Options{}).Stats),
 		NewLimitsCollector(registry.New(registry.Options{}).Stats, httpapi.NewClientLimits(httpapi.ClientLimitOptions{}).Stats),
 		NewGossipCollector(gossipStats),

@@ -128,6 +128,7 @@ func TestFullConfig(t *testing.T) {
 	web.FailOpen, web.Pattern = api.FailOpen, "is set by Expand"
 	web.Verbatim, web.From = true, "exclude other keys"
 	cfg.Services = map[string]config.Service{"web-1": web}
+	cfg.DefaultStateDir = "is no key"
 	cfg.Unset = []yamlfile.Unset{{Key: "a", Warning: &config.Error{}}} // It is no key.
 	for _, path := range emptyFields(reflect.ValueOf(*cfg), "") {
 		t.Errorf("%s is not set", path)
