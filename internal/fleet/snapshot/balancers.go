@@ -205,6 +205,11 @@ func (r *reported) balancers() []Balancer {
 			}
 		}
 	}
+	for _, off := range r.off(nil) { // What is left of its last shutdown would bring a forgotten one back.
+		if i := slices.IndexFunc(all, func(b Balancer) bool { return b.Name == off.Name && b.Silent }); i >= 0 {
+			all[i].Keys = append(all[i].Keys, off.Keys...)
+		}
+	}
 	slices.SortStableFunc(all, func(a, b Balancer) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Config, b.Config)) })
 	return all
 }
