@@ -88,3 +88,16 @@ func TestDefaultServiceRemembersHosts(t *testing.T) {
 		}
 	}
 }
+
+// A check-in can reach a node before the record of its join does.
+func TestEarlyCheckInKeepsRecord(t *testing.T) {
+	first := newTestNode(t, newCA())
+	second := newTestNode(t, first.opts.CA)
+	second.opts.Members = func() []Member { return make([]Member, 2) }
+	cert := first.joins(request(first.token(pki.Balancer, true), "lb", ""))
+	must(second.checkIn(cert, someAddress, identity(cert).Issued.Add(time.Second)))
+	second.pull(first)
+	if got := second.Inventory().Machines; len(got) != 1 || got[0].Token == "" || !got[0].IsAutoscaled {
+		t.Errorf("%+v", got)
+	}
+}

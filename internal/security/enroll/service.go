@@ -198,6 +198,16 @@ func (s *Service) isDue(cert *x509.Certificate, now time.Time) bool {
 // overdueAt returns when a fifth of a certificate's lifetime is left.
 func overdueAt(cert *x509.Certificate) time.Time { return cert.NotAfter.Add(-pki.Lifetime(cert) / 5) }
 
+// transitTime is how long the record of a join may take to reach another node.
+const transitTime = 10 * time.Second
+
+// mayBeInTransit reports whether a certificate is so new that its record may still arrive. One written here would replace that, and lose
+// the token. A host cannot wait, because it may register only the addresses in its record.
+func (s *Service) mayBeInTransit(cert *x509.Certificate, now time.Time) bool {
+	id, _ := pki.IdentityOf(cert)
+	return id.Role != pki.Host && len(s.opts.Members()) > 1 && now.Sub(id.Issued).Abs() < min(transitTime, intervalOf(cert))
+}
+
 // record notes that a machine is online and has a certificate. A record that was lost, as by a restore, comes back this way.
 // Used is the certificate that the machine has shown, and cert is that or its renewal.
 func (s *Service) record(cert, used *x509.Certificate, from netip.Addr, now time.Time) error {
@@ -206,6 +216,9 @@ func (s *Service) record(cert, used *x509.Certificate, from netip.Addr, now time
 		return err
 	}
 	m, known := read[Machine](s.ledger, machineKey(id))
+	if !known && s.mayBeInTransit(used, now) {
+		return s.ledger.setOnline(id.ID)
+	}
 	if !known {
 		m = Machine{Identity: id, Joined: now}
 	}
