@@ -14,6 +14,7 @@ import (
 	"rollcall/internal/security/enroll"
 	"rollcall/internal/security/pki"
 	"rollcall/internal/test/testsite"
+	"rollcall/lbsync/lbtest"
 )
 
 // awaitProblem waits until the status has a problem with some words, the page has the same sentence, and the metrics have its kind.
@@ -50,12 +51,15 @@ func (s shop) reissue(t *testing.T, m *testsite.Machine, role pki.Role, age time
 }
 
 // The only load balancer shuts down, and returns after its certificate has expired. It serves, so no wait may overlook it.
-func testReturnWithExpiredCertificate(t *testing.T) {
-	t.Helper()
+func TestReturnWithExpiredCertificate(t *testing.T) {
+	runsLight(t)
+	if !lbtest.PrivateProcesses(t) {
+		return
+	}
 	s := startShop(t, "haproxy", "green")
 	webs := s.join(t, "web", "web1", "web2")
 	s.join(t, "green", "green1")
-	s.Proxy.Kill()
+	endService(t, s.Proxy, syscall.SIGUSR1)
 	endService(t, s.Lbsync, syscall.SIGTERM)
 	s.awaitProblem(t, 8, "balancer", "lb1 is off")
 	s.wantOutage(t)
@@ -92,8 +96,11 @@ func testReturnWithExpiredCertificate(t *testing.T) {
 }
 
 // After a reboot, a typo leaves lbsync without any host to report on. HAProxy serves those in its file.
-func testReturnWithoutServices(t *testing.T) {
-	t.Helper()
+func TestReturnWithoutServices(t *testing.T) {
+	runsLight(t)
+	if !lbtest.PrivateProcesses(t) {
+		return
+	}
 	s := startShop(t, "haproxy", "blue")
 	blues := s.join(t, "blue", "blue1", "blue2")
 	s.route(t, "blue")
@@ -102,7 +109,7 @@ func testReturnWithoutServices(t *testing.T) {
 	must(t, other.Start(t.Context()))
 	s.wantNoProblem(t)
 
-	s.Proxy.Kill()
+	endService(t, s.Proxy, syscall.SIGUSR1)
 	endService(t, s.Lbsync, syscall.SIGTERM)
 	must(t, s.Edit(testsite.LbsyncFile, "/services/*", "/servces/*"), s.Start(t.Context()))
 	s.awaitProblem(t, 7, "silent_balancer", "lb1 pools.cfg does not report")

@@ -18,13 +18,11 @@ func TestProblems(t *testing.T) {
 	runsManySites(t)
 	var sites sync.WaitGroup // They wait far more than they compute.
 	for name, test := range map[string]func(*testing.T){
-		"blue-green at haproxy":   func(t *testing.T) { t.Helper(); testBlueGreen(t, "haproxy") },
-		"blue-green at nginx":     func(t *testing.T) { t.Helper(); testBlueGreen(t, "nginx") },
-		"bad release":             testBadRelease,
-		"hosts":                   testHostProblems,
-		"nodes":                   testNodeProblems,
-		"return without services": testReturnWithoutServices,
-		"expired certificates":    testReturnWithExpiredCertificate,
+		"blue-green at haproxy": func(t *testing.T) { t.Helper(); testBlueGreen(t, "haproxy") },
+		"blue-green at nginx":   func(t *testing.T) { t.Helper(); testBlueGreen(t, "nginx") },
+		"bad release":           testBadRelease,
+		"hosts":                 testHostProblems,
+		"nodes":                 testNodeProblems,
 	} {
 		sites.Go(func() { t.Run(name, test) })
 	}
