@@ -106,7 +106,9 @@ func newSyncer(ctx context.Context, cfg *config.Config, templates *templateCopie
 	for _, fault := range faults {
 		o.Logger.Warn("template check failed", "error", fault)
 	}
-	o.Targets, o.IndexTime, o.EndsForGood = targets, changeTime, isPod()
+	o.Targets = targets
+	o.IndexTime = changeTime
+	o.EndsForGood = isPod()
 	hostname, _ := os.Hostname() // Without one, a pod has no id.
 	o.InstanceID = whereami.ID(os.DirFS("/"), hostname)
 	return lbsync.New(cfg, *o)

@@ -82,7 +82,7 @@ func (s *truthSite) play() {
 func (s *truthSite) playRound(events []string, isOver func() bool) {
 	for _, name := range events {
 		if truthEvents[name] == nil {
-			s.t.Fatalf("%q is none of the events %v", name, slices.Sorted(maps.Keys(truthEvents)))
+			s.t.Fatalf("unknown event %q; the events are %v", name, slices.Sorted(maps.Keys(truthEvents)))
 		}
 		s.note("EVENT %s", name)
 		s.events++
