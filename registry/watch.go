@@ -3,6 +3,7 @@ package registry
 import (
 	"context"
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 	"sync"
@@ -202,6 +203,24 @@ func (w *Watch) take() (*Notice, error) {
 	w.queue[0] = nil
 	w.queue = w.queue[1:]
 	return e, nil
+}
+
+// Backlog yields the events after an index that have already happened, as a watch that resumes there would get them. It never waits, and it
+// ends where the history has a gap. It has no effect on Next.
+func (w *Watch) Backlog(after uint64) iter.Seq[*Notice] {
+	return func(yield func(*Notice) bool) {
+		past := &Watch{store: w.store, key: w.key, opts: w.opts, pos: -1, behind: true, next: after + 1}
+		past.opts.Stream = true
+		for past.behind {
+			past.queue = nil
+			past.readOn()
+			for _, n := range past.queue {
+				if !yield(n) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // Close ends the watch; it may be called more than once.

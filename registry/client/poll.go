@@ -3,6 +3,7 @@ package client
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -22,9 +23,9 @@ const (
 // has lost its data. Waiting there could take for ever.
 var errIndexBehind = errors.New("the node's index is behind the watcher's")
 
-// poll asks the watcher's node once for the next change. No change and no error means that the poll ended without one.
+// poll asks the watcher's node once for the next changes. No change and no error means that the poll ended without one.
 // A nodeError means that the node failed; other errors are its refusal.
-func (w *Watcher) poll(ctx context.Context) (*Response, error) {
+func (w *Watcher) poll(ctx context.Context) ([]*Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, jitter(pollTime, 0.2))
 	defer cancel()
 	began := time.Now()
@@ -49,11 +50,15 @@ func (w *Watcher) poll(ctx context.Context) (*Response, error) {
 	if err != nil && supervised.Err() != nil && ctx.Err() == nil {
 		return nil, &nodeError{endpoint: e, err: context.Cause(supervised)}
 	}
-	if body = bytes.TrimSpace(body); err != nil || len(body) == 0 {
-		w.ended(answer.Header, err == nil, time.Since(began))
-		return nil, nil
+	changes, invalid := decodeChanges(e, answer, body, w.after)
+	if len(changes) > 0 { // The next poll asks again for a rest that is cut off or invalid.
+		return changes, nil
 	}
-	return w.change(e, answer, body)
+	if invalid != nil && err == nil {
+		return nil, &nodeError{endpoint: e, err: invalid}
+	}
+	w.ended(answer.Header, err == nil, time.Since(began))
+	return nil, nil
 }
 
 // notPolling is the error of an answer that is not 200: the node refuses the watch or has failed.
@@ -73,6 +78,7 @@ func (w *Watcher) open(ctx context.Context, e endpoint, cancel context.CancelFun
 	setFlag(r.query, "wait", true)
 	setFlag(r.query, "recursive", w.recursive)
 	setFlag(r.query, "passive", w.passive)
+	setFlag(r.query, "batch", w.wantsBatch)
 	if w.after > 0 {
 		setIndex(r.query, "waitIndex", w.after+1)
 	}
@@ -113,16 +119,28 @@ func (w *Watcher) ended(header http.Header, clean bool, took time.Duration) {
 	w.wait = pause(w.failed)
 }
 
-// change decodes a change and refuses one that the watcher has seen: the node, or a cache before it, does not keep to
-// the contract.
-func (w *Watcher) change(e endpoint, answer *http.Response, body []byte) (*Response, error) {
-	resp, err := decode(answer.Header, answer.StatusCode, body)
-	switch {
-	case err != nil:
-		return nil, &nodeError{endpoint: e, err: err}
-	case resp.Node == nil || resp.Node.ModifiedIndex <= w.after:
-		return nil, &nodeError{endpoint: e, err: fmt.Errorf("%w: not a change after index %d", errNoAnswer, w.after)}
+// decodeChanges returns the changes in an answer, up to the first invalid one. One that is not later than the previous one is invalid: the
+// node, or a cache before it, does not keep to the contract.
+func decodeChanges(e endpoint, answer *http.Response, body []byte, after uint64) (changes []*Response, _ error) {
+	documents := json.NewDecoder(bytes.NewReader(body))
+	for {
+		var text json.RawMessage
+		err := documents.Decode(&text)
+		if errors.Is(err, io.EOF) {
+			return changes, nil
+		}
+		if err != nil {
+			return changes, fmt.Errorf("%w: %w", errNoAnswer, err)
+		}
+		resp, err := decode(answer.Header, answer.StatusCode, text)
+		if err != nil {
+			return changes, err
+		}
+		if resp.Node == nil || resp.Node.ModifiedIndex <= after {
+			return changes, fmt.Errorf("%w: not a change after index %d", errNoAnswer, after)
+		}
+		resp.Endpoint = string(e)
+		changes = append(changes, resp)
+		after = resp.Node.ModifiedIndex
 	}
-	resp.Endpoint = string(e)
-	return resp, nil
 }

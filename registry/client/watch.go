@@ -26,6 +26,8 @@ func (c *Client) Watch(key string, opts WatchOptions) *Watcher {
 
 // Watcher gives the changes of a key or directory one by one, each once and in order. It holds no connection and no
 // goroutine between two calls of Next, so there is nothing to close. It is for one goroutine at a time.
+//
+// Keep one Watcher for many changes: from its second change on, one request fetches all that are waiting at the node.
 type Watcher struct {
 	client    *Client
 	key       string
@@ -37,6 +39,9 @@ type Watcher struct {
 	failed int           // Polls in a row that failed, or ended at once without a change.
 	wait   time.Duration // The pause before the next poll.
 	lost   error         // Set once the place is lost.
+
+	unread     []*Response // The changes of the latest poll that Next has not returned yet.
+	wantsBatch bool        // False until the first change, because many callers need only that one.
 }
 
 // After is the index up to which all changes have been seen; 0 before the first contact with a node.
@@ -55,6 +60,26 @@ func (w *Watcher) Next(ctx context.Context) (*Response, error) {
 	if w.lost != nil {
 		return nil, w.lost
 	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	if len(w.unread) == 0 {
+		changes, err := w.fetch(ctx)
+		if err != nil {
+			return nil, err
+		}
+		w.unread = changes
+		w.wantsBatch = true
+	}
+	resp := w.unread[0]
+	w.unread[0] = nil
+	w.unread = w.unread[1:]
+	w.after = resp.Node.ModifiedIndex
+	return resp, nil
+}
+
+// fetch polls until it has at least one change.
+func (w *Watcher) fetch(ctx context.Context) ([]*Response, error) {
 	var failures []error
 	var refusal error
 	refusals := 0
@@ -63,12 +88,12 @@ func (w *Watcher) Next(ctx context.Context) (*Response, error) {
 			return nil, err
 		}
 		w.wait = 0
-		resp, err := w.poll(ctx)
+		changes, err := w.poll(ctx)
 		failure, isFailure := errors.AsType[*nodeError](err)
 		switch {
-		case resp != nil:
-			w.after, w.failed = resp.Node.ModifiedIndex, 0
-			return resp, nil
+		case len(changes) > 0:
+			w.failed = 0
+			return changes, nil
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
 		case isFailure && w.passive:

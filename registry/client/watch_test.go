@@ -53,8 +53,36 @@ func TestWatchAsksForTheNextChange(t *testing.T) {
 			t.Fatalf("Next: %+v, %v; want change %d", resp, err, want)
 		}
 	}
-	if asked := f.takeAsked(); asked[1] != "a GET /v2/keys/d?recursive=true&wait=true&waitIndex=15" {
+	if asked := f.takeAsked(); asked[1] != "a GET /v2/keys/d?batch=true&recursive=true&wait=true&waitIndex=15" {
 		t.Errorf("polls %v", asked)
+	}
+}
+
+// The changes of a batch come one by one. Whatever spoils its end, the next poll continues after the last good one, at the same node.
+func TestBatch(t *testing.T) {
+	t.Parallel()
+	line := func(index int) string {
+		return fmt.Sprintf(`{"action":"set","node":{"key":"/d/x","modifiedIndex":%d}}`+"\n", index)
+	}
+	good := line(12) + line(13)
+	for name, batch := range map[string]nodeFunc{
+		"complete":          says(http.StatusOK, 20, good),
+		"cut off":           says(http.StatusOK, 20, good+line(14)[:30]),
+		"broken connection": brokenPoll(20, good+line(14)[:30]),
+		"repeated change":   says(http.StatusOK, 20, good+line(13)+line(15)),
+		"an error":          says(http.StatusOK, 20, good+`{"errorCode":401}`),
+	} {
+		t.Run(name, func(t *testing.T) {
+			c, f := newFake(t, Options{}, replies(change(20, 11), batch, change(20, 14)), refused)
+			w := c.Watch("/d", WatchOptions{AfterIndex: 10, Recursive: true})
+			for want := uint64(11); want <= 14; want++ {
+				resp, err := w.Next(t.Context())
+				if err != nil || w.After() != want || string(resp.Raw[len(resp.Raw)-4:]) != fmt.Sprint(want, "}}") {
+					t.Fatalf("Next: %+v, %v; want change %d", resp, err, want)
+				}
+			}
+			wantPolls(t, f, "a:11", "a:12", "a:14")
+		})
 	}
 }
 

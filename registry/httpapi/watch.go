@@ -18,7 +18,8 @@ func (a *api) watch(w http.ResponseWriter, r *http.Request, caller Caller, key r
 		a.writeError(w, err)
 		return
 	}
-	isPassive := r.URL.Query().Get("passive") == "true"
+	query := r.URL.Query()
+	isPassive := query.Get("passive") == "true"
 	release, refused := a.opts.ClientLimits.beginWatch(r, isPassive)
 	if refused != nil {
 		a.writeRefusal(w, refused)
@@ -43,43 +44,77 @@ func (a *api) watch(w http.ResponseWriter, r *http.Request, caller Caller, key r
 	// From here on the deadlines of ordinary requests do not hold: none while the watch
 	// waits, one for each write. Where they cannot be set there are none.
 	_ = conn.SetReadDeadline(time.Time{})
-	if caller == nil {
-		a.sendEvents(w, p.stream, func() (*registry.Notice, error) { return next(r, watch) })
-		return
+	events := watchEvents{request: r, watch: watch, filtered: filtered}
+	if caller != nil {
+		events.grant = a.grants.begin(r, func(c Caller) error { return c.MayRead(key, p.recursive && !filtered) })
+		defer a.grants.end(events.grant)
+		events.request = events.grant.request
 	}
-	g := a.grants.begin(r, func(c Caller) error { return c.MayRead(key, p.recursive && !filtered) })
-	defer a.grants.end(g)
-	a.sendEvents(w, p.stream, func() (*registry.Notice, error) { return nextPermitted(g, watch, filtered) })
-}
-
-// nextPermitted checks the caller after an event has arrived, so that it gets none that is later than its revocation.
-func nextPermitted(g *grant, watch *registry.Watch, filtered bool) (*registry.Notice, error) {
-	for {
-		n, err := next(g.request, watch)
-		if err != nil {
-			return nil, err
-		}
-		if caller := g.confirm(); !filtered || maySee(caller, n.Event) {
-			return n, nil
-		}
+	sent := a.sendNext(w, events)
+	for p.stream && sent != nil && conn.Flush() == nil {
+		sent = a.sendNext(w, events)
+	}
+	if !p.stream && sent != nil && query.Get("batch") == "true" {
+		sendBacklog(w, events, sent.Index())
 	}
 }
 
-// sendEvents sends the first event, or all events of a stream.
-func (a *api) sendEvents(w http.ResponseWriter, stream bool, await func() (*registry.Notice, error)) {
-	conn := http.NewResponseController(w)
+// watchEvents are the events of a watch that its caller may see.
+type watchEvents struct {
+	request  *http.Request
+	watch    *registry.Watch
+	grant    *grant // nil without access rules
+	filtered bool   // whether the caller may read only some of the keys
+}
+
+// permits checks the caller after an event has arrived, so that it gets none that is later than its revocation.
+func (e watchEvents) permits(n *registry.Notice) bool {
+	if e.grant == nil {
+		return true
+	}
+	caller := e.grant.confirm()
+	return !e.filtered || maySee(caller, n.Event)
+}
+
+func (e watchEvents) await() (*registry.Notice, error) {
 	for {
-		n, err := await()
-		var lost *registry.Error
-		_ = conn.SetWriteDeadline(time.Now().Add(a.opts.watchWriteTimeout))
-		switch {
-		case errors.As(err, &lost):
-			w.Write(encodeError(lost)) //nolint:errcheck // it is the last word anyway
-			return
-		case err != nil: // the client went away or lost access, or the server stops
+		n, err := next(e.request, e.watch)
+		if err != nil || e.permits(n) {
+			return n, err
+		}
+	}
+}
+
+// sendNext waits for an event, sends it and returns it. It returns nil if the watch has ended.
+func (a *api) sendNext(w http.ResponseWriter, events watchEvents) *registry.Notice {
+	n, err := events.await()
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(a.opts.watchWriteTimeout))
+	if lost, ok := errors.AsType[*registry.Error](err); ok {
+		w.Write(encodeError(lost)) //nolint:errcheck // it is the last word anyway
+	}
+	if err != nil || !a.writeNotice(w, n) {
+		return nil
+	}
+	return n
+}
+
+// maxBacklog bounds the bytes that follow the first event of a poll. That is room for about 1,000 changes of hosts.
+const maxBacklog = 256 << 10
+
+// sendBacklog sends the events after an index that have already happened. It leaves a large one to the next poll, where it counts against
+// the limit for answers.
+func sendBacklog(w http.ResponseWriter, events watchEvents, after uint64) {
+	size := 0
+	for n := range events.watch.Backlog(after) {
+		if !events.permits(n) {
+			continue
+		}
+		text := render(n)
+		size += len(text)
+		if size > maxBacklog || cap(text) >= largeAnswer {
 			return
 		}
-		if !a.writeNotice(w, n) || !stream || conn.Flush() != nil {
+		if _, err := w.Write(text); err != nil {
 			return
 		}
 	}
