@@ -40,7 +40,8 @@ func (s *Syncer) newFeeds(cfg *config.Config, o Options) (f feeds) {
 		return f
 	}
 	options := router.Options{
-		Routes: s.follower.Routes, Expected: &s.expected, Report: route.Report{Name: s.name, Kind: route.KindFeed, Limits: cfg.Routes}, Delays: o.Timing, Log: log,
+		Routes: s.follower.Routes, Expected: s.expectedServices, Delays: o.Timing, Log: log,
+		Report: route.Report{Name: s.name, Kind: route.KindFeed, Limits: cfg.Routes},
 	}
 	if f.reports, f.isLazy = len(s.routers) == 0, len(s.targets) > 0; !f.reports {
 		options.Log = slog.New(slog.DiscardHandler) // Each line about a route would come twice.

@@ -50,7 +50,7 @@ func (s *Syncer) SetServices(ctx context.Context, cfg *config.Config) (clashes m
 		}
 	}
 	s.feeds.setServices(cfg, s.follower.All(), s.servicesWithoutTarget())
-	s.expected.Settle(cfg.Services)
+	s.configured.Store(new(cfg.Services))
 	return clashes, err
 }
 

@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"rollcall/internal/base/stall"
@@ -63,9 +64,10 @@ type Syncer struct {
 	follower  *follow.Follower
 	targets   []*target
 	routers   []*router.Router
-	expected  router.Expected
 	feeds     feeds
 	reporting reporting
+	// configured are the services that all routers have been given.
+	configured atomic.Pointer[map[string]config.Service]
 }
 
 // New makes a Syncer. It starts nothing and touches no file.
@@ -75,10 +77,10 @@ func New(cfg *config.Config, o Options) (*Syncer, error) {
 		return nil, err
 	}
 	s := &Syncer{name: instanceName(cfg), stateDir: cmp.Or(o.StateDir, cfg.SharedStateDir())}
-	s.expected = router.Expected{Changed: s.wakeRouters}
+	s.configured.Store(new(cfg.Services))
 	followed := follow.Options{
 		Source: o.Source, Resolver: o.Resolver, Timing: o.Timing, IndexTime: o.IndexTime, Closed: o.Closed, Logger: o.Logger,
-		Discovery: s.expected.Observe(o.Discovery, cfg.Services),
+		Discovery: o.Discovery,
 	}
 	for _, conf := range o.Targets {
 		if conf.Listeners != nil {

@@ -25,7 +25,8 @@ func (s *Syncer) addRouter(t *target, cfg *config.Config, o Options) {
 		return
 	}
 	options := router.Options{
-		Routes: s.follower.Routes, Expected: &s.expected, Delays: o.Timing, Log: t.log, Observe: t.published.seen, Failing: t.conf.Failing,
+		Routes: s.follower.Routes, Expected: s.expectedServices, Delays: o.Timing, Log: t.log,
+		Observe: t.published.seen, Failing: t.conf.Failing,
 		Report: route.Report{Name: s.name, Kind: t.conf.Driver.Kind(), Config: t.conf.Config, Limits: cfg.Routes}, TookEffect: o.servedChanged,
 	}
 	if t.conf.RouteMap != nil {
@@ -41,11 +42,16 @@ func (s *Syncer) addRouter(t *target, cfg *config.Config, o Options) {
 	s.routers = append(s.routers, t.router)
 }
 
-func (s *Syncer) wakeRouters() {
-	for _, r := range s.routers {
-		r.Wake()
+// expectedServices implements [router.Options].Expected.
+func (s *Syncer) expectedServices() (names []string, unlisted bool) {
+	configured := *s.configured.Load()
+	directories, isComplete := s.follower.Directories()
+	for _, name := range directories {
+		if _, isService := configured[name]; !isService {
+			names = append(names, name)
+		}
 	}
-	s.feeds.router.Wake()
+	return names, !isComplete
 }
 
 // noteSaved tells the router whether its balancer is new: no earlier run has saved a host, and requests without a route may go to one of

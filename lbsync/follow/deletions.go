@@ -41,6 +41,8 @@ func (d *deletions) see(change *client.Response) bool {
 	switch known, kind := d.byKey[change.Node.Key], ChangeOf(change, "").Kind; {
 	case isSameNode(one.index, known.contradictedAt) && one.index <= known.contradictedAt && momentOf(one.index) <= momentOf(known.index):
 		return false
+	case isSameNode(one.index, known.index) && one.index < known.index: // The watch is ahead of a search in the history.
+		return true
 	case kind == ChangeSet:
 		one.successor = change.Node
 	case kind != ChangeDeleted:
@@ -110,5 +112,5 @@ func (d *deletions) noteMissingLocked(prefix string, l fileListing) {
 func (d *deletions) needsRecheck(prefix string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.recheck[prefix]
+	return d.recheck[strings.TrimSuffix(prefix, "/")]
 }

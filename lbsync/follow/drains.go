@@ -12,17 +12,13 @@ import (
 	"time"
 
 	"rollcall/lbsync/drain"
-	"rollcall/lbsync/timing"
 	"rollcall/registry/client"
 )
 
 // drains are the hosts that operators have drained. All services of one registry share it.
 type drains struct {
-	source Source
-	timing timing.Delays
+	mirror *mirror
 	log    *slog.Logger
-	// listing has one slot, which is taken during a listing: an earlier one must not replace a later one, or the changes after that.
-	listing chan struct{}
 
 	mu        sync.Mutex // guards what follows
 	services  map[*Service]bool
@@ -51,8 +47,22 @@ func (q questions) with(prefix, id string, isOpen bool) questions {
 	return next
 }
 
-func newDrains(o Options) *drains {
-	return &drains{source: o.Source, timing: o.Timing, log: o.Logger, listing: make(chan struct{}, 1), services: map[*Service]bool{}}
+// newDrains returns drains that save their ledger in a file, unless its path is empty.
+func newDrains(o Options, ledgerFile string) *drains {
+	d := &drains{log: o.Logger, services: map[*Service]bool{}}
+	d.mirror = o.newMirror(drain.Dir, d)
+	d.mirror.ledger = o.newLedger(drain.Dir, ledgerFile, drainRules)
+	return d
+}
+
+// drainRules keep a host drained if an outdated node lacks its mark.
+var drainRules = ledgerRules{
+	isQuestion: func(key string) bool {
+		_, _, is := drain.ParseQuestion(key)
+		return is
+	},
+	keeps:     func(value string) bool { return !drain.Parse(value).Over(time.Now()) },
+	writtenAt: func(value string) time.Time { return drain.Parse(value).At },
 }
 
 func (d *drains) add(s *Service) {
@@ -67,67 +77,24 @@ func (d *drains) remove(s *Service) {
 	delete(d.services, s)
 }
 
-// run keeps the set up to date until ctx ends.
-func (d *drains) run(ctx context.Context) {
-	for failures := 0; ctx.Err() == nil; {
-		d.listing <- struct{}{}
-		index, err := d.list(ctx)
-		<-d.listing
-		if err == nil {
-			timing.Sleep(ctx, d.timing.ListGap)
-			err = d.watch(ctx, index)
+func (d *drains) update(_ context.Context, u update) {
+	edits := markEdits{}
+	open := d.allOpen()
+	for _, e := range u.set {
+		if prefix, id, isQuestion := drain.ParseQuestion(e.Key); isQuestion {
+			open = open.with(prefix, id, true)
+		} else {
+			edits[e.Key] = new(drain.Parse(e.Value))
 		}
-		if err == nil {
-			failures = 0
-			continue
+	}
+	for key := range u.removed {
+		if prefix, id, isQuestion := drain.ParseQuestion(key); isQuestion {
+			open = open.with(prefix, id, false)
+		} else {
+			edits[key] = nil
 		}
-		failures++
-		timing.Sleep(ctx, d.timing.RegistryRetry(failures))
 	}
-}
-
-// watch applies changes, and returns nil when it is time to list again.
-func (d *drains) watch(ctx context.Context, index uint64) error {
-	pause := d.timing.NextListing()
-	l, isLedger := d.source.(*ledger)
-	if isLedger && l.isUnsettled() {
-		pause = min(pause, historyPause)
-	}
-	ctx, cancel := context.WithTimeout(ctx, pause)
-	defer cancel()
-	for {
-		c, err := d.source.Next(ctx, drain.Dir, index)
-		switch {
-		case ctx.Err() != nil:
-			return nil
-		case err != nil:
-			return err
-		case c.Index <= index || isLedger && l.needsListing() || !d.apply(c):
-			return nil
-		}
-		index = c.Index
-	}
-}
-
-// apply applies one change. It returns false if that takes a listing.
-func (d *drains) apply(c Change) (valid bool) {
-	switch prefix, id, isQuestion := drain.ParseQuestion(c.Key); {
-	case c.Kind == ChangeNone:
-	case c.Kind == ChangeOther:
-		return false
-	case c.Dir:
-		for range d.current(time.Now()).below(c.Key) {
-			return false
-		}
-		return c.Key != "" && len(d.allOpen()) == 0
-	case isQuestion:
-		d.update(nil, d.allOpen().with(prefix, id, c.Kind == ChangeSet))
-	case c.Kind == ChangeSet:
-		d.update(markEdits{c.Key: new(drain.Parse(c.Value))}, d.allOpen())
-	default:
-		d.update(markEdits{c.Key: nil}, d.allOpen())
-	}
-	return true
+	d.edit(edits, open)
 }
 
 // ready returns nil when the set is known. A service calls it before it uses its first listing, so that a drained host never gets traffic
@@ -137,74 +104,31 @@ func (d *drains) ready(ctx context.Context) error {
 	if d.current(time.Now()) != nil {
 		return nil
 	}
-	select {
-	case d.listing <- struct{}{}:
-		defer func() { <-d.listing }()
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	if d.current(time.Now()) != nil {
-		return nil
-	}
-	_, err := d.list(ctx)
+	err := d.mirror.ensureListed(ctx)
 	if err == nil || client.IsUnavailable(err) || ctx.Err() != nil {
 		return err
 	}
-	d.replace(nil, nil)
+	d.fail(err)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.set == nil {
+		d.set = d.set.with(nil)
+	}
 	return nil
 }
 
-func (d *drains) list(ctx context.Context) (index uint64, err error) {
-	listing, err := d.source.List(ctx, drain.Dir)
-	if err != nil {
-		d.noteFailure(ctx, err)
-		return 0, err
-	}
-	marks, questions := make(markEdits, len(listing.Entries)), questions{}
-	for _, e := range listing.Entries {
-		if prefix, id, ok := drain.ParseQuestion(e.Key); ok {
-			questions[prefix] = append(questions[prefix], id)
-		} else {
-			marks[e.Key] = new(drain.Parse(e.Value))
-		}
-	}
-	for _, ids := range questions {
-		slices.Sort(ids)
-	}
-	d.replace(marks, questions)
-	return listing.Index, nil
-}
-
-// noteFailure warns if the registry answers, and the set cannot be read. The services say it if the registry does not answer.
-func (d *drains) noteFailure(ctx context.Context, err error) {
+// fail warns if the registry answers, and the set cannot be read. The services say it if the registry does not answer.
+func (d *drains) fail(err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if _, refused := errors.AsType[*client.Error](err); refused && !d.warned && !client.IsUnavailable(err) && ctx.Err() == nil {
+	if _, refused := errors.AsType[*client.Error](err); refused && !d.warned && !client.IsUnavailable(err) {
 		d.warned = true
 		d.log.Warn("failed to read manual drains", "error", err)
 	}
 }
 
-// replace sets all marks and questions.
-func (d *drains) replace(marks markEdits, open questions) {
-	edits, before := markEdits{}, d.current(time.Now())
-	for key, m := range marks {
-		if known, found := before.get(key); !found || known != *m {
-			edits[key] = m
-		}
-	}
-	if before != nil {
-		for key := range before.marks.Scan {
-			if marks[key] == nil {
-				edits[key] = nil
-			}
-		}
-	}
-	d.update(edits, open)
-}
-
-// update edits the marks, sets the questions, and signals the services for which that is news.
-func (d *drains) update(edits markEdits, open questions) {
+// edit edits the marks, sets the questions, and signals the services for which that is news.
+func (d *drains) edit(edits markEdits, open questions) {
 	d.mu.Lock()
 	before, wereOpen, services := d.set, d.questions, slices.Collect(maps.Keys(d.services))
 	if before == nil || len(edits) > 0 {
@@ -215,7 +139,7 @@ func (d *drains) update(edits markEdits, open questions) {
 	dirs := edits.dirs()
 	for _, s := range services {
 		if slices.ContainsFunc(open.about(s.conf.Prefix), func(id string) bool { return !slices.Contains(wereOpen.about(s.conf.Prefix), id) }) {
-			s.ask()
+			s.mirror.ask()
 		}
 		if before == nil || edits.concern(s, dirs) {
 			Wake(s.dirty)
@@ -241,18 +165,19 @@ func (d *drains) current(now time.Time) *drainSet {
 	return d.set
 }
 
-// succeed takes over what is known.
-func (d *drains) succeed(former *drains) {
-	former.mu.Lock()
-	set := former.set
-	if set != nil {
-		set = set.with(nil) // Each is copied under one lock only.
+// inherit takes over what is known. Only the first call counts, because the services of a second site share their drains.
+func (d *drains) inherit(previous *drains) {
+	if d.current(time.Now()) != nil {
+		return
 	}
-	former.mu.Unlock()
+	d.mirror.inherit(previous.mirror)
+	previous.mu.Lock()
+	defer previous.mu.Unlock()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.set == nil {
-		d.set = set
+	d.questions = previous.questions
+	if previous.set != nil {
+		d.set = previous.set.with(nil) // Each is copied under one lock only.
 	}
 }
 

@@ -37,12 +37,15 @@ func TestMarksWakeOnlyTheirServices(t *testing.T) {
 		{"", "s/b", "b", false},
 	} {
 		marks := markEdits{}
+		for key := range o.drains.current(time.Now()).marks.Scan {
+			marks[key] = nil
+		}
 		if step.mark != "" {
 			marks[step.mark] = &drain.Mark{ID: "id", Until: until}
 		}
-		o.drains.replace(marks, questions{step.question: {"id"}})
+		o.drains.edit(marks, questions{step.question: {"id"}})
 		for _, s := range services {
-			if woken := len(s.dirty)+len(s.asked) > 0; woken != (s.Name == step.want) {
+			if woken := len(s.dirty)+len(s.mirror.asked) > 0; woken != (s.Name == step.want) {
 				t.Errorf("%+v: %s is woken: %v", step, s.Name, woken)
 			}
 			if ends := s.decide(t.Context(), nil).Equal(until); ends != (step.ends && s.Name == step.want) {

@@ -1,4 +1,6 @@
 // Package follow follows services in the registry: it knows what the registry says of their hosts, and decides which pools follow from that.
+//
+// Every prefix is read by a mirror (mirror.go). Its readers are a Service, a wildcard, the drains and the Routes.
 package follow
 
 import (
@@ -10,9 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/drain"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/timing"
 )
@@ -63,8 +63,9 @@ func (o Options) withDefaults(cfg *config.Config) (Options, error) {
 		o.Source = source
 	}
 	o.Timing = o.Timing.WithDefaults()
-	o.prober, o.listeners, o.drains = newProber(nil), newListeners(cfg, o), newDrains(o)
-	o.drains.source = o.newLedger(drain.Dir, ledgerPath(cfg.SharedStateDir(), "registry-drains.json"))
+	o.prober = newProber(nil)
+	o.listeners = newListeners(cfg, o)
+	o.drains = newDrains(o, ledgerPath(cfg.SharedStateDir(), "registry-drains.json"))
 	o.claims, o.back = newClaims(), make(chan struct{}, 1)
 	o.wildcards, o.sites = map[string]*wildcard{}, map[string]*Options{}
 	return o, nil
@@ -98,14 +99,14 @@ func New(cfg *config.Config, o Options) (*Follower, error) {
 	f := &Follower{Source: o.Source, Back: o.back, options: o, changed: make(chan struct{}, 1)}
 	for _, prefix := range o.Discovery.Prefixes {
 		w := o.wildcardOf(prefix)
-		w.discovery, f.discovered = &o.Discovery, append(f.discovered, w)
+		w.discover(&o.Discovery, f.wakeRoutes)
+		f.discovered = append(f.discovered, w)
 	}
 	if f.Services, _, err = f.servicesOf(cfg, nil); err != nil {
 		return nil, err
 	}
 	if len(cfg.Routes) > 0 {
-		f.Routes = newRoutes(cfg.Routes, o)
-		f.Routes.source = o.newLedger(route.Dir, ledgerPath(cfg.SharedStateDir(), "registry-routes.json"))
+		f.Routes = newRoutes(cfg.Routes, o, ledgerPath(cfg.SharedStateDir(), "registry-routes.json"))
 	}
 	return f, nil
 }
@@ -126,6 +127,24 @@ func (f *Follower) Service(name string) *Service {
 	return nil
 }
 
+// Directories returns the names below the prefixes of the Discovery, whether or not they are services yet. Until the registry has listed
+// all prefixes, isComplete is false. Each listing is signalled to those who watch the Routes.
+func (f *Follower) Directories() (names []string, isComplete bool) {
+	isComplete = true
+	for _, w := range f.discovered {
+		below, isListed := w.directories()
+		names = append(names, below...)
+		isComplete = isComplete && isListed
+	}
+	return names, isComplete
+}
+
+func (f *Follower) wakeRoutes() {
+	if f.Routes != nil {
+		wake(f.Routes.watchers)
+	}
+}
+
 // Run keeps the pools up to date until ctx ends.
 func (f *Follower) Run(ctx context.Context) {
 	var running workers[task]
@@ -144,25 +163,21 @@ type task interface{ run(ctx context.Context) }
 
 // tasks returns all that has to run now. What services share is there more than once.
 func (f *Follower) tasks() (all []task) {
-	sources := []Source{f.options.drains.source}
 	if f.Routes != nil {
-		all, sources = append(all, f.Routes), append(sources, f.Routes.source)
-	}
-	for _, source := range sources {
-		if l, is := source.(*ledger); is {
-			all = append(all, l)
-		}
+		all = append(all, f.Routes.mirror)
 	}
 	for _, w := range f.discovered {
-		all = append(all, w, w.drains)
+		all = append(all, w.mirror, f.options.drains.mirror)
 	}
 	f.mu.Lock()
 	services := slices.Concat(f.Services, f.starting)
 	f.mu.Unlock()
 	for _, s := range append(services, remotes(services)...) {
-		all = append(all, s, s.drains)
+		all = append(all, s, s.drains.mirror)
 		if s.wildcard != nil {
-			all = append(all, s.wildcard)
+			all = append(all, s.wildcard.mirror)
+		} else {
+			all = append(all, s.mirror)
 		}
 	}
 	return all
@@ -178,15 +193,14 @@ func (f *Follower) List(ctx context.Context) []error {
 		}
 	}
 	if f.Routes != nil {
-		errs = append(errs, f.Routes.list(ctx))
+		errs = append(errs, f.Routes.mirror.once(ctx))
 	}
 	return errs
 }
 
 // once lists the prefix and decides the pool.
 func (s *Service) once(ctx context.Context) error {
-	if err := s.list(ctx); err != nil {
-		s.noteFailure(err)
+	if err := s.mirror.once(ctx); err != nil {
 		return err
 	}
 	s.decide(ctx, nil)
@@ -218,10 +232,9 @@ func (f *Follower) listRemotes(ctx context.Context) {
 // Succeed takes over what a previous Follower has learnt, as far as both have the same services.
 func (f *Follower) Succeed(previous *Follower) {
 	f.options.claims.succeed(previous.options.claims)
-	succeedLedger(f.options.drains.source, previous.options.drains.source)
+	f.options.drains.inherit(previous.options.drains)
 	if f.Routes != nil && previous.Routes != nil {
-		succeedLedger(f.Routes.source, previous.Routes.source)
-		f.Routes.succeed(previous.Routes)
+		f.Routes.inherit(previous.Routes)
 	}
 	for _, s := range f.All() {
 		if before := previous.Service(s.Name); before != nil && before.conf.Prefix == s.conf.Prefix {
@@ -234,13 +247,13 @@ func (f *Follower) Succeed(previous *Follower) {
 // them now.
 func (s *Service) succeed(previous *Service) {
 	s.serviceState = previous.serviceState
-	s.drains.succeed(previous.drains)
+	s.mirror.inherit(previous.mirror)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.guard.SetPolicy(s.conf.Policy())
 	s.view.dirty = true
 	if s.remote != nil && previous.remote != nil && s.remote.conf.Prefix == previous.remote.conf.Prefix {
-		succeedLedger(s.remote.drains.source, previous.remote.drains.source)
+		s.remote.drains.inherit(previous.remote.drains)
 		s.remote.succeed(previous.remote)
 	}
 }

@@ -11,11 +11,11 @@ import (
 // newListed returns a function that lists entries, decides, and returns the reasons of what is rejected, by key.
 func newListed(t *testing.T, s *Service) func(entries ...pool.Entry) map[string]pool.Reason {
 	t.Helper()
-	s.drains.replace(nil, nil)
+	s.drains.edit(nil, nil)
 	return func(entries ...pool.Entry) map[string]pool.Reason {
 		t.Helper()
-		s.source = listOnly{listing: Listing{Index: s.index + 1, Entries: entries}}
-		if err := s.list(t.Context()); err != nil {
+		s.mirror.source = listOnly{listing: Listing{Index: s.index + 1, Entries: entries}}
+		if err := s.mirror.once(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		s.decide(t.Context(), nil)

@@ -4,69 +4,138 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"time"
 )
 
+// A node does not say where its history ends. If its last changes are of other prefixes, it just sends nothing.
 const (
-	// explainTimeout limits how long the history is read. Without an answer the hosts are held.
-	explainTimeout = time.Second
-	// explainIdleTimeout is the limit once every missing key is explained. If the remaining changes are of other
-	// prefixes, the registry sends nothing.
-	explainIdleTimeout = 50 * time.Millisecond
-	// unnoticedLag is how far a node may be behind the others before it notices that and its clients have moved.
-	unnoticedLag = 20 * time.Second
-	// indexesPerNode is the size of the range of indexes that a node has. Within it, an index counts milliseconds. The first range is
-	// no node's: etcd's indexes are there.
-	indexesPerNode = 3_125_000_000_000
+	// silenceTimeout ends the first attempt to read the history. Each attempt that brings nothing adds as much for the next.
+	silenceTimeout = time.Second
+	// idleTimeout, added to two round trips, replaces it once every key has a cause.
+	idleTimeout = 50 * time.Millisecond
+	// maxAttempts is how many attempts in a row may bring nothing. Then the causes stay unknown.
+	maxAttempts = 5
 )
-
-// A moment is the time of an index, in milliseconds. Unlike indexes, those of different nodes can be compared.
-type moment uint64
-
-func momentOf(index uint64) moment { return moment(index % indexesPerNode) }
-
-func (m moment) before(d time.Duration) moment { return m - min(m, moment(max(d.Milliseconds(), 0))) }
-
-// indexAt returns the index that the node of another index had at this moment.
-func (m moment) indexAt(other uint64) uint64 { return other - other%indexesPerNode + uint64(m) }
-
-func isSameNode(a, b uint64) bool { return a/indexesPerNode == b/indexesPerNode }
 
 // missingKeys has the keys that a listing lacks, each with a moment at which it existed.
 type missingKeys map[string]moment
 
-// explain drops the keys that a change has certainly removed. After an older removal, a key may have been set again.
-func (m missingKeys) explain(c Change) {
-	switch at := momentOf(c.Index); {
-	case c.Kind != ChangeDeleted && c.Kind != ChangeExpired:
-	case c.Dir:
-		maps.DeleteFunc(m, func(key string, existed moment) bool { return at > existed && (key == c.Key || isBelow(key, c.Key)) })
-	case at > m[c.Key]:
-		delete(m, c.Key)
-	}
+func (m missingKeys) has(key string) bool {
+	_, found := m[key]
+	return found
 }
 
-// history reads the changes from one index to another to find out why keys are missing. read is false if a later try
-// may find more. It finds nothing if the history does not reach back far enough, or belongs to another registry.
-func history(ctx context.Context, source Source, prefix string, keys map[string]bool, after, upTo uint64) (changes []Change, read bool) {
-	missing := make(missingKeys, len(keys))
-	for key := range keys {
-		missing[key] = momentOf(after)
-	}
-	return historyFromAny(ctx, source, prefix, missing, historyStarts(after, upTo), upTo)
+// A gap is a time in which the watch may have missed the removal of some keys.
+type gap struct {
+	keys  missingKeys
+	after uint64 // the index at which it begins
+	// nodeStart is the index at which the node has started; 0 for unknown.
+	nodeStart uint64
+	// isKept is true if a ledger keeps the keys. Only a later deletion counts then: an expiry may be that of an older value.
+	isKept bool
 }
 
-// historyFromAny is [history] from the first of some indexes that the node accepts. It refuses those of a time when it did not run.
-func historyFromAny(ctx context.Context, source Source, prefix string, missing missingKeys, starts []uint64, upTo uint64) (_ []Change, read bool) {
-	ctx, cancel := context.WithTimeout(ctx, explainTimeout)
-	defer cancel()
-	for _, start := range starts {
-		changes, err := readHistory(ctx, source, prefix, missing, start, upTo)
-		if len(changes) > 0 || !errors.Is(err, ErrLostPlace) {
-			return changes, err == nil || len(missing) == 0
+// A history reads the changes in a gap to find the last removal of each key. It is not safe for concurrent use.
+type history struct {
+	gap                        // after advances with each change
+	removals map[string]Change // by key; the latest so far
+	// certain are the keys with a removal from after they existed. After an earlier one, a key was probably set again.
+	certain   map[string]bool
+	roundTrip time.Duration // the longest wait for a change
+	attempts  int           // since the latest change
+
+	isUsable bool // whether no later change of the keys is to be expected
+	isOver   bool // whether another attempt is pointless
+}
+
+func newHistory(g gap) *history {
+	return &history{gap: g, removals: map[string]Change{}, certain: map[string]bool{}}
+}
+
+func (h *history) isCertain() bool { return len(h.certain) == len(h.keys) }
+
+// read continues up to the index of a listing, for as long as changes come. It finds nothing if the history does not reach back far
+// enough, or belongs to another registry.
+func (h *history) read(ctx context.Context, from upstream, upTo uint64) {
+	h.attempts++
+	began := h.after
+	var err error
+	isRefused := false
+	for _, start := range h.starts(upTo) {
+		err = h.readFrom(ctx, from, start, upTo)
+		isRefused = errors.Is(err, ErrLostPlace) && h.after == began
+		if !isRefused {
+			break
 		}
 	}
-	return nil, true
+	if h.after != began || ctx.Err() != nil {
+		h.attempts = 0
+	}
+	isSilent := errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil
+	h.isOver = err == nil || isRefused || isSilent && h.isCertain() || h.attempts >= maxAttempts
+	h.isUsable = h.isOver || isSilent
+}
+
+// starts returns the indexes from which to try, the best first. A node refuses those of a time when it did not run.
+func (h *history) starts(upTo uint64) []uint64 {
+	starts := historyStarts(h.after, upTo)
+	if h.nodeStart > starts[0] && isSameNode(h.nodeStart, upTo) {
+		starts = append(starts, h.nodeStart)
+		slices.Sort(starts)
+	}
+	return starts
+}
+
+func (h *history) readFrom(ctx context.Context, from upstream, after, upTo uint64) error {
+	changes := from.cursor(after)
+	for after < upTo {
+		e, err := h.next(ctx, changes)
+		if err != nil || e.Index > upTo || e.Index <= after {
+			return err
+		}
+		after = e.Index
+		h.note(from.admitPast(e))
+	}
+	return nil
+}
+
+func (h *history) next(ctx context.Context, changes *cursor) (event, error) {
+	timeout := time.Duration(h.attempts) * silenceTimeout
+	if h.isCertain() {
+		timeout = min(timeout, idleTimeout+2*h.roundTrip)
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	began := time.Now()
+	e, err := changes.next(ctx)
+	if err == nil {
+		h.roundTrip = max(h.roundTrip, time.Since(began))
+	}
+	return e, err
+}
+
+// note records a change. A key that was set again needs a later removal.
+func (h *history) note(c Change) {
+	h.after = c.Index
+	if h.isKept && c.Kind != ChangeDeleted {
+		return
+	}
+	if c.Kind == ChangeSet {
+		delete(h.removals, c.Key)
+		delete(h.certain, c.Key)
+	}
+	for _, key := range c.removes(maps.Keys(h.keys)) {
+		existed, isMissing := h.keys[key]
+		switch {
+		case !isMissing:
+		case momentOf(c.Index) > existed:
+			h.removals[key] = c
+			h.certain[key] = true
+		case !h.isKept: // The previous node may have missed it.
+			h.removals[key] = c
+		}
+	}
 }
 
 // historyStarts returns the indexes from which to read the history of the node that upTo is from, the best first. If after is from
@@ -80,28 +149,4 @@ func historyStarts(after, upTo uint64) (starts []uint64) {
 		starts = append(starts, known.before(lag).indexAt(upTo))
 	}
 	return append(starts, known.indexAt(upTo))
-}
-
-// readHistory returns the changes from one index to another of the same node, as far as it gets.
-func readHistory(ctx context.Context, source Source, prefix string, missing missingKeys, after, upTo uint64) (changes []Change, _ error) {
-	for after < upTo {
-		c, err := nextInHistory(ctx, source, prefix, len(missing) == 0, after)
-		if err != nil || c.Index > upTo || c.Index <= after {
-			return changes, err
-		}
-		changes = append(changes, c)
-		after = c.Index
-		missing.explain(c)
-	}
-	return changes, nil
-}
-
-// nextInHistory returns the first change after an index.
-func nextInHistory(ctx context.Context, source Source, prefix string, explained bool, after uint64) (Change, error) {
-	if explained {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, explainIdleTimeout)
-		defer cancel()
-	}
-	return source.Next(ctx, prefix, after)
 }

@@ -7,11 +7,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rollcall/lbsync/guard"
 	"rollcall/lbsync/pool"
 )
 
-// A slowSource has a history, and needs longer than explainIdleTimeout for each change.
+// A slowSource has a history, and needs longer than idleTimeout for each change.
 type slowSource struct {
 	Source
 	changes []Change
@@ -26,7 +25,7 @@ func (s slowSource) Next(ctx context.Context, _ string, after uint64) (Change, e
 	var found <-chan time.Time
 	next := slices.IndexFunc(s.changes, func(c Change) bool { return c.Index > after })
 	if next >= 0 {
-		found = time.After(2 * explainIdleTimeout)
+		found = time.After(2 * idleTimeout)
 	} else if s.end != nil {
 		return Change{}, s.end
 	}
@@ -47,50 +46,47 @@ func changeAt(kind ChangeKind, key string, index uint64) Change {
 }
 
 // The history of another node is read from before the key was last seen, so it can have removals that explain nothing.
-func TestHistoryHasTheLatestRemoval(t *testing.T) {
+func TestHistoryFindsTheLatestRemoval(t *testing.T) {
 	t.Parallel()
-	set := changeAt(ChangeSet, "a/h", atSecond-1)
-	for name, want := range map[string][]Change{
-		"after an expiry":              {changeAt(ChangeExpired, "a/h", atSecond-2), set, changeAt(ChangeDeleted, "a/h", atSecond+1)},
-		"after a deletion":             {changeAt(ChangeDeleted, "a/h", atSecond-2), set, changeAt(ChangeExpired, "a/h", atSecond+1)},
-		"after that of its directory":  {changeAt(ChangeDeleted, "a", atSecond-2), set, changeAt(ChangeExpired, "a/h", atSecond+1)},
-		"the first node had missed it": {changeAt(ChangeDeleted, "a/h", atSecond-2)},
+	set := func(at int64) Change { return changeAt(ChangeSet, "a/h", uint64(atSecond+at)) }
+	deleted := func(at int64) Change { return changeAt(ChangeDeleted, "a/h", uint64(atSecond+at)) }
+	expired := func(at int64) Change { return changeAt(ChangeExpired, "a/h", uint64(atSecond+at)) }
+	dirDeleted := func(at int64) Change { return changeAt(ChangeDeleted, "a", uint64(atSecond+at)) }
+	for name, tt := range map[string]struct {
+		changes     []Change
+		end         error
+		nodeStart   uint64
+		isKept      bool
+		want        Change
+		isReadAgain bool
+	}{
+		"after an expiry":               {changes: []Change{expired(-2), set(-1), deleted(1)}, want: deleted(1)},
+		"after a deletion":              {changes: []Change{deleted(-2), set(-1), expired(1)}, want: expired(1)},
+		"after a deletion in the gap":   {changes: []Change{deleted(1), set(2), expired(3)}, want: expired(3)},
+		"after a directory's deletion":  {changes: []Change{dirDeleted(-2), set(-1), expired(1)}, want: expired(1)},
+		"with its directory":            {changes: []Change{dirDeleted(1)}, want: dirDeleted(1)},
+		"the first node had missed it":  {changes: []Change{deleted(-2)}, want: deleted(-2), isReadAgain: true},
+		"later than the listing":        {changes: []Change{deleted(101)}},
+		"a node of 19 seconds":          {changes: []Change{deleted(-9500), set(101)}, nodeStart: atSecond - 19000, want: deleted(-9500)},
+		"a node of 3 seconds":           {changes: []Change{deleted(-1500), set(101)}, nodeStart: atSecond - 3000, want: deleted(-1500)},
+		"a node of one second":          {changes: []Change{deleted(-500), set(101)}, nodeStart: atSecond - 1000, want: deleted(-500)},
+		"a node that is too young":      {changes: []Change{deleted(60)}, nodeStart: atSecond + 50},
+		"silence after it is set again": {changes: []Change{deleted(-2), set(-1)}, isReadAgain: true},
+		"a break after it is set again": {changes: []Change{deleted(-2), set(-1)}, end: ErrLostPlace, isReadAgain: true},
+		"a break after a deletion":      {changes: []Change{deleted(1)}, end: ErrLostPlace, isReadAgain: true},
+		"kept, and deleted":             {isKept: true, changes: []Change{deleted(1), set(2), expired(3)}, want: deleted(1)},
+		"kept, and expired":             {isKept: true, changes: []Change{expired(1), set(101)}},
+		"kept, and deleted before":      {isKept: true, changes: []Change{deleted(-2), set(101)}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			got, _ := history(t.Context(), slowSource{changes: want}, "/web", map[string]bool{"a/h": true}, atFirst, atSecond+100)
-			if !slices.Equal(got, want) {
-				t.Errorf("%s: got %v, want %v", name, got, want)
+			h := newHistory(gap{keys: missingKeys{"a/h": momentOf(atFirst)}, after: atFirst, isKept: tt.isKept})
+			h.read(t.Context(), upstream{source: slowSource{changes: tt.changes, end: tt.end, start: tt.nodeStart}}, atSecond+100)
+			var got Change
+			if h.isUsable {
+				got = h.removals["a/h"]
 			}
-		})
-	}
-}
-
-// The second node started less than unnoticedLag ago. It still knows the deletion that the first one has missed.
-func TestHistoryOfAYoungNode(t *testing.T) {
-	t.Parallel()
-	for _, age := range []uint64{19_000, 3000, 1000} {
-		synctest.Test(t, func(t *testing.T) {
-			want := []Change{changeAt(ChangeDeleted, "a/h", atSecond-age/2)}
-			got, _ := history(t.Context(), slowSource{changes: want, start: atSecond - age}, "/web", map[string]bool{"a/h": true}, atFirst, atSecond+100)
-			if !slices.Equal(got, want) {
-				t.Errorf("%d ms after its start: got %v, want %v", age, got, want)
-			}
-		})
-	}
-}
-
-// If the history breaks off after a key was set again, the removal before that is not why it is missing.
-func TestBrokenOffHistoryIsReadAgain(t *testing.T) {
-	t.Parallel()
-	part := []Change{changeAt(ChangeDeleted, "a/h", atSecond-2), changeAt(ChangeSet, "a/h", atSecond-1)}
-	for _, end := range []error{nil, ErrLostPlace} {
-		synctest.Test(t, func(t *testing.T) {
-			v := newView()
-			v.apply(part[1])
-			changes, read := history(t.Context(), slowSource{changes: part, end: end}, "/web", v.missing(nil), atFirst, atSecond+100)
-			v.replace(nil, changes)
-			if _, gone := v.take(); read || gone["a/h"] != guard.CauseUnknown || !v.missing(nil)["a/h"] {
-				t.Errorf("end %v: read %t, causes %v, still to explain %v", end, read, gone, v.missing(nil))
+			if got != tt.want || h.isOver == tt.isReadAgain {
+				t.Errorf("%s: got %v, want %v; over: %t", name, got, tt.want, h.isOver)
 			}
 		})
 	}

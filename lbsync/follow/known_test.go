@@ -18,6 +18,8 @@ type listOnly struct {
 
 func (l listOnly) List(context.Context, string) (Listing, error) { return l.listing, nil }
 
+func (listOnly) Next(context.Context, string, uint64) (Change, error) { return Change{}, ErrLostPlace }
+
 // After a listing, the pool is still empty or that of an earlier run until the service has decided. Balancers must not
 // get this pool.
 func TestPoolCountsWhenTheListingIsInIt(t *testing.T) {
@@ -41,7 +43,7 @@ func TestPoolCountsWhenTheListingIsInIt(t *testing.T) {
 				saved.Hosts = append(saved.Hosts, pool.Member{Key: "fe1", Server: server})
 			}
 			s.useSavedPool(saved)
-			if err := s.list(t.Context()); err != nil {
+			if err := s.mirror.once(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 			if snap := s.Snapshot(); snap.Known {

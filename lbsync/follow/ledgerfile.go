@@ -95,15 +95,3 @@ func (l *ledger) snapshot() record {
 	r.Facts = maps.Clone(r.Facts)
 	return r
 }
-
-// succeedLedger lets a source take over what the previous one knows, if both are ledgers.
-func succeedLedger(next, previous Source) {
-	l, is := next.(*ledger)
-	before, was := previous.(*ledger)
-	if is && was {
-		r := before.snapshot()
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		l.record = r
-	}
-}

@@ -21,14 +21,14 @@ import (
 // maxLoggedNames is how many names a log line has.
 const maxLoggedNames = 10
 
-// reconcile updates the pool whenever the view has changed or a deadline has passed, until ctx ends.
-func (s *Service) reconcile(ctx context.Context) {
+// run updates the pool whenever the view has changed or a deadline has passed, until ctx ends.
+func (s *Service) run(ctx context.Context) {
 	var probes sync.WaitGroup
 	defer probes.Wait()
 	for ctx.Err() == nil {
 		began := time.Now()
 		next := s.decide(ctx, &probes)
-		timing.Sleep(ctx, time.Since(began)) // With thousands of hosts, a decision keeps follow waiting. It gets half of the time.
+		timing.Sleep(ctx, time.Since(began)) // With thousands of hosts, a decision keeps the mirror waiting. It gets half of the time.
 		select {
 		case <-s.dirty:
 		case <-time.After(time.Until(next)):

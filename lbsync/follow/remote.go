@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/drain"
 	"rollcall/lbsync/guard"
 )
 
@@ -58,8 +57,9 @@ func (o Options) secondSite(cfg *config.Config, remote *config.Remote) (_ *Optio
 	if o.Source, err = ConfiguredSource(&second, o.Logger); err != nil {
 		return nil, err
 	}
-	o.drains, o.wildcards, o.back = newDrains(o), map[string]*wildcard{}, nil
-	o.drains.source = o.newLedger(drain.Dir, "")
+	o.drains = newDrains(o, "")
+	o.wildcards = map[string]*wildcard{}
+	o.back = nil
 	o.sites[name] = &o
 	return &o, nil
 }
@@ -72,7 +72,7 @@ func (s *Service) RemoteSite() (site, prefix string, source Source) {
 	if s.remote == nil {
 		return "", "", nil
 	}
-	return siteName(s.conf.Remote), s.remote.conf.Prefix, s.remote.source
+	return siteName(s.conf.Remote), s.remote.conf.Prefix, s.remote.mirror.source
 }
 
 // decideWithRemoteLocked returns the guard's decision, and whether the second site now takes another part.

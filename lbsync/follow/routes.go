@@ -2,15 +2,15 @@ package follow
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"rollcall/internal/fleet/route"
+	"rollcall/lbsync/guard"
 	"rollcall/lbsync/pool"
-	"rollcall/lbsync/timing"
 )
 
 // removalAge is how long a deletion is remembered. Each load balancer's table has taken it long before.
@@ -18,8 +18,7 @@ const removalAge = 10 * time.Minute
 
 // Routes follows the routes in the registry.
 type Routes struct {
-	source   Source
-	timing   timing.Delays
+	mirror   *mirror
 	limits   route.Limits
 	watchers []chan<- struct{}
 	*routesState
@@ -27,9 +26,8 @@ type Routes struct {
 
 // A routesState is what is known of the routes. The next configuration takes it over.
 type routesState struct {
-	mu        sync.Mutex        // guards what follows
-	values    map[string]string // by key; nil until the registry has answered
-	index     uint64
+	mu        sync.Mutex // guards what follows
+	isKnown   bool       // whether the registry has answered
 	entries   route.Entries
 	deletedAt map[route.Name]time.Time
 	marks     map[string]routeMark // by key
@@ -53,11 +51,36 @@ type RouteSnapshot struct {
 	Err   error
 }
 
-func newRoutes(limits route.Limits, o Options) *Routes {
-	return &Routes{
-		source: o.Source, timing: o.Timing, limits: limits,
-		routesState: &routesState{deletedAt: map[route.Name]time.Time{}, marks: map[string]routeMark{}},
-	}
+// newRoutes returns routes that save their ledger in a file, unless its path is empty.
+func newRoutes(limits route.Limits, o Options, ledgerFile string) *Routes {
+	r := &Routes{limits: limits, routesState: &routesState{deletedAt: map[route.Name]time.Time{}, marks: map[string]routeMark{}}}
+	r.mirror = o.newMirror(route.Dir, r)
+	r.mirror.ledger = o.newLedger(route.Dir, ledgerFile, routeRules)
+	r.mirror.needsCause = isRouteKey
+	return r
+}
+
+func isRouteKey(key string) bool {
+	_, _, isMark := route.ParseMark(key)
+	return !isMark
+}
+
+// routeRules put nothing back into the listing of an outdated node: a load balancer keeps a route that is missing, and reports it.
+var routeRules = ledgerRules{
+	isQuestion: func(key string) bool {
+		_, id, _ := route.ParseMark(key)
+		return id != ""
+	},
+	isSuperseded: isOldTombstone,
+}
+
+// isOldTombstone reports whether a key is the tombstone of a route that was set again afterwards.
+func isOldTombstone(key string, tombstone fact, facts map[string]fact) bool {
+	name, id, isMark := route.ParseMark(key)
+	return isMark && id == "" && slices.ContainsFunc([]string{name.Key(), name.HostKey()}, func(key string) bool {
+		known := facts[strings.TrimPrefix(key, route.Dir+"/")]
+		return !known.Removed && known.At > tombstone.At
+	})
 }
 
 // Watch adds a signal with one slot for each change. Call it before the Follower runs.
@@ -70,7 +93,7 @@ func (r *Routes) Snapshot() *RouteSnapshot {
 	if r.snapshot != nil {
 		return r.snapshot
 	}
-	s := &RouteSnapshot{Questions: map[string]route.Name{}, Known: r.values != nil, Err: r.err}
+	s := &RouteSnapshot{Questions: map[string]route.Name{}, Known: r.isKnown, Err: r.err}
 	s.Entries, s.Removed = slices.Clone(r.entries), map[route.Name]bool{}
 	removed := slices.Collect(maps.Keys(r.deletedAt))
 	for _, m := range r.marks {
@@ -89,125 +112,66 @@ func (r *Routes) Snapshot() *RouteSnapshot {
 	return s
 }
 
-// run keeps the routes up to date until ctx ends.
-func (r *Routes) run(ctx context.Context) {
-	for failures := 0; ctx.Err() == nil; {
-		began := time.Now()
-		err := r.list(ctx)
-		if err == nil {
-			err = r.watch(ctx)
-		}
-		if failures++; err == nil && time.Since(began) > r.timing.RetryMax {
-			failures = 0
-		} else if err != nil || failures > freeRelists {
-			timing.Sleep(ctx, r.timing.RegistryRetry(failures))
-		}
-	}
-}
-
-// list replaces the keys by a listing. A missing route counts as removed only if the registry's history shows its deletion.
-func (r *Routes) list(ctx context.Context) error {
-	listing, err := r.source.List(ctx, route.Dir)
-	if err != nil {
-		r.noteFailure(ctx, err)
-		return err
-	}
-	values := make(map[string]string, len(listing.Entries))
-	for _, e := range listing.Entries {
-		values[e.Key] = e.Value
-	}
-	var changes []Change
-	if missing, after := r.missingIn(values); len(missing) > 0 {
-		changes, _ = history(ctx, r.source, route.Dir, missing, after, listing.Index)
-	}
-	if ctx.Err() != nil {
-		return ctx.Err() // The next configuration reads the history again.
-	}
-	r.change(func() {
-		for _, c := range changes {
-			r.applyLocked(c)
-		}
-		r.values, r.index, r.err = values, listing.Index, nil
-		r.parseLocked()
-		maps.DeleteFunc(r.deletedAt, func(_ route.Name, at time.Time) bool { return time.Since(at) > removalAge })
-	})
-	return nil
-}
-
-// missingIn returns the keys of the routes that a listing lacks, and the index at which they were there.
-func (r *Routes) missingIn(listed map[string]string) (missing map[string]bool, after uint64) {
+// update counts a missing route as removed only if the registry has shown its deletion or its expiry.
+func (r *Routes) update(_ context.Context, u update) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	missing = map[string]bool{}
-	for key := range r.values {
-		_, isListed := listed[key]
-		if _, isMark := r.marks[key]; !isListed && !isMark {
-			missing[key] = true
+	for key, cause := range u.removed {
+		if cause != guard.CauseUnknown {
+			r.deleteLocked(key)
 		}
 	}
-	return missing, r.index
-}
-
-func (r *Routes) noteFailure(ctx context.Context, err error) {
-	if ctx.Err() == nil && r.values == nil { // Later the routes stay, and the services say that the registry is away.
-		r.change(func() { r.err = err })
+	if u.isListing {
+		r.isKnown = true
+		r.err = nil
+		r.parseLocked(u.entries)
+		maps.DeleteFunc(r.deletedAt, func(_ route.Name, at time.Time) bool { return time.Since(at) > removalAge })
+	} else {
+		r.setLocked(u.set)
 	}
+	r.publishLocked()
 }
 
-// watch applies changes, and returns nil when it is time to list again.
-func (r *Routes) watch(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, r.timing.NextListing())
-	defer cancel()
-	for {
-		c, err := r.source.Next(ctx, route.Dir, r.index) // Only this goroutine changes the index.
-		switch {
-		case errors.Is(err, ErrLostPlace) || ctx.Err() != nil:
-			return nil
-		case err != nil:
-			return err
-		case c.Kind == ChangeOther || c.Index <= r.index:
-			return nil
-		}
-		r.change(func() { r.index = c.Index; r.applyLocked(c) })
-	}
-}
-
-func (r *Routes) change(change func()) {
+func (r *Routes) fail(err error) {
 	r.mu.Lock()
-	change()
+	defer r.mu.Unlock()
+	if !r.isKnown { // Later the routes stay, and the services say that the registry is away.
+		r.err = err
+		r.publishLocked()
+	}
+}
+
+func (r *Routes) publishLocked() {
 	r.snapshot = nil
-	r.mu.Unlock()
 	wake(r.watchers)
 }
 
-func (r *Routes) applyLocked(c Change) {
-	if c.Kind == ChangeSet {
-		r.values[c.Key] = c.Value
-		if e, isRoute := r.parseOneLocked(c.Entry); isRoute {
+func (r *Routes) setLocked(keys []pool.Entry) {
+	for _, key := range keys {
+		e, isRoute := r.parseOneLocked(key)
+		if isRoute {
 			r.entries = r.entries.Set(e)
 		}
-	}
-	for _, key := range c.removes(maps.Keys(r.values)) {
-		r.deleteLocked(key)
 	}
 }
 
 func (r *Routes) deleteLocked(key string) {
-	delete(r.values, key)
-	if _, _, isMark := route.ParseMark(key); isMark {
+	if !isRouteKey(key) {
 		delete(r.marks, key)
 		return
 	}
 	e := route.ParseEntry(key, "")
-	r.entries, r.deletedAt[e.Name] = r.entries.Delete(e), time.Now()
+	r.entries = r.entries.Delete(e)
+	r.deletedAt[e.Name] = time.Now()
 }
 
-// parseLocked reads all values again.
-func (r *Routes) parseLocked() {
-	r.entries = make(route.Entries, 0, len(r.values))
+// parseLocked replaces all routes and marks.
+func (r *Routes) parseLocked(keys entrySet) {
+	r.entries = make(route.Entries, 0, keys.len())
 	clear(r.marks)
-	for key, value := range r.values {
-		if e, isRoute := r.parseOneLocked(pool.Entry{Key: key, Value: value}); isRoute {
+	for key := range keys.all {
+		e, isRoute := r.parseOneLocked(key)
+		if isRoute {
 			r.entries = append(r.entries, e)
 		}
 	}
@@ -226,8 +190,12 @@ func (r *Routes) parseOneLocked(key pool.Entry) (e route.Entry, isRoute bool) {
 	return r.limits.Apply(e), true
 }
 
-// succeed takes over what is known. The limits may be others now.
-func (r *Routes) succeed(previous *Routes) {
+// inherit takes over what is known. The limits may be others now.
+func (r *Routes) inherit(previous *Routes) {
+	r.mirror.inherit(previous.mirror)
 	r.routesState = previous.routesState
-	r.change(r.parseLocked)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.parseLocked(r.mirror.entries)
+	r.publishLocked()
 }

@@ -53,7 +53,7 @@ func TestShareEndsByItself(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.drains.replace(nil, nil)
+	s.drains.edit(nil, nil)
 	signal := make(chan struct{}, 1)
 	s.poolWatchers = append(s.poolWatchers, signal)
 	list := func(addrs ...string) {
@@ -61,8 +61,8 @@ func TestShareEndsByItself(t *testing.T) {
 		for _, addr := range addrs {
 			listing.Entries = append(listing.Entries, pool.Entry{Key: addr, Value: addr})
 		}
-		s.source = listOnly{listing: listing}
-		if err := s.list(t.Context()); err != nil {
+		s.mirror.source = listOnly{listing: listing}
+		if err := s.mirror.once(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		s.decide(t.Context(), nil)

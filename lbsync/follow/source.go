@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"path"
 	"strings"
 	"sync"
 	"time"
@@ -23,7 +22,8 @@ func NewRegistrySource(endpoints []string, opts client.Options) (Source, error) 
 	if err != nil {
 		return nil, fmt.Errorf("registry client: %w", err)
 	}
-	return &registrySource{client: c, deletions: &deletions{byKey: map[string]deletion{}, recheck: map[string]bool{}}, watchers: map[string]*watcher{}}, nil
+	recent := &deletions{byKey: map[string]deletion{}, recheck: map[string]bool{}}
+	return &registrySource{client: c, deletions: recent, watchers: map[string]*client.Watcher{}}, nil
 }
 
 // ConfiguredSource returns the registry that a configuration names.
@@ -39,22 +39,11 @@ type registrySource struct {
 	client    *client.Client
 	deletions *deletions
 
-	mu       sync.Mutex          // guards watchers
-	watchers map[string]*watcher // by prefix; those that are not in use
+	mu       sync.Mutex                 // guards watchers
+	watchers map[string]*client.Watcher // by prefix; those that Next has left
 }
 
-// A watcher also knows how far it is behind.
-type watcher struct {
-	*client.Watcher
-	// The node had come to the index reached at the time reachedAt. The watcher has not passed that index.
-	reached   uint64
-	reachedAt time.Time
-	// isOutdated is true if it may ask another node than the latest listing did.
-	isOutdated bool
-}
-
-// List has the watcher of the parent directory renewed, with its lag. The new one asks the node that has answered here, and loses its
-// place if its index is from another node. So a wildcard never continues with the listings of one node and the changes of another.
+// List implements [Source].
 func (r *registrySource) List(ctx context.Context, prefix string) (Listing, error) {
 	found, err := r.listFiles(ctx, prefix)
 	if err != nil {
@@ -74,11 +63,6 @@ type fileListing struct {
 }
 
 func (r *registrySource) listFiles(ctx context.Context, prefix string) (fileListing, error) {
-	r.mu.Lock()
-	if w := r.watchers[path.Dir(prefix)]; w != nil {
-		w.isOutdated = true
-	}
-	r.mu.Unlock()
 	resp, err := r.client.Get(ctx, prefix, client.GetOptions{Recursive: true})
 	if e, refused := errors.AsType[*client.Error](err); refused && client.IsNotFound(err) {
 		return fileListing{index: e.Index, outdated: e.Outdated}, nil
@@ -108,75 +92,62 @@ func appendFiles(files []*client.Node, dir *client.Node) []*client.Node {
 // Next uses the watcher of the last call if index is where that one has stopped. The watcher asks the same node, to
 // which the index belongs.
 func (r *registrySource) Next(ctx context.Context, prefix string, index uint64) (Change, error) {
-	if r.deletions.needsRecheck(strings.TrimSuffix(prefix, "/")) {
+	if r.deletions.needsRecheck(prefix) {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, deletionRecheck, ErrLostPlace)
 		defer cancel()
 	}
-	resp, err := r.next(ctx, prefix, index)
+	w := r.takeWatcher(prefix, index)
+	e, err := nextEvent(ctx, w, prefix)
 	if err != nil && errors.Is(context.Cause(ctx), ErrLostPlace) {
 		return Change{}, ErrLostPlace
 	}
 	if err != nil {
 		return Change{}, err
 	}
-	c := ChangeOf(resp, prefix)
-	if !r.deletions.see(resp) {
-		c.Kind = ChangeNone
-	}
-	return c, nil
+	r.putBack(prefix, w)
+	return r.admit(e), nil
 }
 
-func (r *registrySource) next(ctx context.Context, prefix string, index uint64) (*client.Response, error) {
-	w := r.takeWatcher(prefix, index)
-	resp, err := w.Next(ctx)
-	if err == nil && resp.Node.ModifiedIndex > w.reached {
-		w.reached, w.reachedAt = resp.Index, time.Now()
+// admit records an event, and returns what it changes.
+func (r *registrySource) admit(e event) Change {
+	counts := r.deletions.see(e.response)
+	if !counts {
+		e.Kind = ChangeNone
 	}
-	if !client.IsLostPlace(err) { // Such a watcher would never ask again, and the next listing may have the same index.
-		r.putBack(prefix, w)
-	}
-	switch {
-	case err == nil:
-		return resp, nil
-	case ctx.Err() != nil:
-		return nil, ctx.Err()
-	case client.IsLostPlace(err):
-		return nil, ErrLostPlace
-	}
-	return nil, fmt.Errorf("watch %s: %w", prefix, err)
+	return e.Change
 }
 
-// takeWatcher returns one that nobody else uses until it is put back: several services may follow one prefix.
-func (r *registrySource) takeWatcher(prefix string, index uint64) *watcher {
+// takeWatcher returns one that nobody else uses until it is put back: several callers may follow one prefix.
+func (r *registrySource) takeWatcher(prefix string, index uint64) *client.Watcher {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	w := r.watchers[prefix]
 	if w == nil || w.After() != index {
-		w = &watcher{isOutdated: true}
-	} else {
-		delete(r.watchers, prefix)
+		return r.client.Watch(prefix, client.WatchOptions{AfterIndex: index, Recursive: true})
 	}
-	if w.isOutdated {
-		w.Watcher, w.isOutdated = r.client.Watch(prefix, client.WatchOptions{AfterIndex: index, Recursive: true}), false
-	}
+	delete(r.watchers, prefix)
 	return w
 }
 
-func (r *registrySource) putBack(prefix string, w *watcher) {
+func (r *registrySource) putBack(prefix string, w *client.Watcher) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.watchers[prefix] = w
 }
 
-// lag returns how long the change that Next has just returned for a prefix had waited at the node, at least.
-func (r *registrySource) lag(prefix string) time.Duration {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if w := r.watchers[prefix]; w != nil && !w.reachedAt.IsZero() {
-		return time.Since(w.reachedAt)
+// nextEvent waits for the next change of a watcher. It fails as [Source].Next does.
+func nextEvent(ctx context.Context, w *client.Watcher, prefix string) (event, error) {
+	resp, err := w.Next(ctx)
+	switch {
+	case err == nil:
+		return event{ChangeOf(resp, prefix), resp}, nil
+	case ctx.Err() != nil:
+		return event{}, ctx.Err()
+	case client.IsLostPlace(err):
+		return event{}, ErrLostPlace
 	}
-	return 0
+	return event{}, fmt.Errorf("watch %s: %w", prefix, err)
 }
 
 // ChangeOf returns what an event of the v2 API changes below a prefix.

@@ -60,7 +60,7 @@ type RemoteStats struct {
 func (s *Service) IsRetired() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.conf.Pattern != "" && s.view.entries.Len() == 0 && s.view.lastCause == guard.CauseDeleted && len(s.pool.Servers) <= 1
+	return s.conf.Pattern != "" && s.view.entries.len() == 0 && s.view.wasDeleted && len(s.pool.Servers) <= 1
 }
 
 // Stats returns a snapshot.

@@ -30,7 +30,7 @@ func (r *registrySource) Lease(ctx context.Context, key string) (client.Lease, e
 
 // inquire starts to find out whether a suspect is alive.
 func (s *Service) inquire(ctx context.Context, group *sync.WaitGroup, h guard.Suspect) {
-	if reader, can := s.source.(LeaseReader); can {
+	if reader, can := s.mirror.source.(LeaseReader); can {
 		group.Go(func() { s.readLease(ctx, reader, h) })
 	}
 	if h.Dead {

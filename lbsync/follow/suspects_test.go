@@ -51,12 +51,12 @@ func runWithLeases(t *testing.T, services int, interval, ttl time.Duration) ([]*
 	var group sync.WaitGroup
 	t.Cleanup(group.Wait)
 	f.Services[0].prober.dial = func(context.Context, string, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED }
-	f.Services[0].drains.replace(nil, nil)
+	f.Services[0].drains.edit(nil, nil)
 	for _, s := range f.Services {
-		if err := s.list(t.Context()); err != nil {
+		if err := s.mirror.once(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		group.Go(func() { s.reconcile(t.Context()) })
+		group.Go(func() { s.run(t.Context()) })
 	}
 	return f.Services, source
 }

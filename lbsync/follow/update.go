@@ -87,7 +87,7 @@ func awaitPools(ctx context.Context, services []*Service, limit time.Duration) {
 func (s *Service) join() {
 	s.drains.add(s)
 	if s.wildcard != nil {
-		s.wildcard.add(s)
+		s.mirror.partOf.add(s.mirror)
 	}
 	if s.remote != nil {
 		s.remote.join()
@@ -98,7 +98,7 @@ func (s *Service) join() {
 func (s *Service) leave() {
 	s.drains.remove(s)
 	if s.wildcard != nil {
-		s.wildcard.remove(s)
+		s.mirror.partOf.remove(s.mirror)
 	}
 	if s.remote != nil {
 		s.remote.leave()

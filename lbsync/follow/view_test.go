@@ -1,9 +1,11 @@
 package follow
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -25,6 +27,38 @@ func removedDir(kind ChangeKind, key string) Change {
 	return Change{Kind: kind, Entry: pool.Entry{Key: key}, Dir: true}
 }
 
+// A viewer is a reader with a view, as a service is.
+type viewer struct{ *view }
+
+func (v viewer) update(_ context.Context, u update) { v.apply(u) }
+func (viewer) fail(error)                           {}
+
+// newViewed returns a mirror with some keys, and its view.
+func newViewed(ctx context.Context, keys ...string) (*mirror, *view) {
+	v := newView()
+	m := Options{}.newMirror("/web", viewer{v})
+	m.needsCause = func(string) bool { return true }
+	m.replacePart(ctx, listingOf(1, keys...), nil, 0)
+	v.take()
+	return m, v
+}
+
+func listingOf(index uint64, keys ...string) Listing {
+	l := Listing{Index: index}
+	for _, key := range keys {
+		l.Entries = append(l.Entries, entry(key, "1"))
+	}
+	return l
+}
+
+// historyOf returns a source with changes from the index 2 on.
+func historyOf(changes ...Change) Source {
+	for i := range changes {
+		changes[i].Index = uint64(2 + i)
+	}
+	return slowSource{changes: changes}
+}
+
 func TestViewApply(t *testing.T) {
 	for _, tt := range []struct {
 		name          string
@@ -43,18 +77,21 @@ func TestViewApply(t *testing.T) {
 			"all", removedDir(ChangeDeleted, ""), true, true, nil,
 			map[string]guard.Cause{"a": guard.CauseDeleted, "z/b": guard.CauseDeleted, "z/c": guard.CauseDeleted, "zz": guard.CauseDeleted},
 		},
-		{"an unknown key", removal(ChangeDeleted, "x"), false, true, []string{"a", "z/b", "z/c", "zz"}, nil},
+		{
+			"a key that a listing has lacked", removal(ChangeDeleted, "x"), true, true, []string{"a", "z/b", "z/c", "zz"},
+			map[string]guard.Cause{"x": guard.CauseDeleted},
+		},
 		{"a directory's lease", removal(ChangeNone, "z"), false, true, []string{"a", "z/b", "z/c", "zz"}, nil},
 		{"something else", removal(ChangeOther, "a"), false, false, []string{"a", "z/b", "z/c", "zz"}, nil},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			v := newView()
-			v.replace([]pool.Entry{{Key: "a", Value: "1"}, {Key: "z/b", Value: "1"}, {Key: "z/c", Value: "1"}, {Key: "zz", Value: "1"}}, nil)
-			changed, sure := v.apply(tt.change)
+			m, v := newViewed(t.Context(), "a", "z/b", "z/c", "zz")
+			sure := m.apply(t.Context(), event{Change: tt.change})
+			changed := v.dirty
 			if changed != tt.changed || sure != tt.sure {
 				t.Errorf("changed %v, sure %v", changed, sure)
 			}
-			if left := v.entries.Keys(); !slices.Equal(left, tt.left) {
+			if left := slices.Collect(v.entries.keys); !slices.Equal(left, tt.left) {
 				t.Errorf("left: %q", left)
 			}
 			_, why := v.take()
@@ -68,64 +105,69 @@ func TestViewApply(t *testing.T) {
 	}
 }
 
-func TestViewExplainsWhatAListingLacks(t *testing.T) {
-	v := newView()
-	v.replace([]pool.Entry{{Key: "a", Value: "1"}, {Key: "b", Value: "1"}, {Key: "c/d", Value: "1"}, {Key: "e", Value: "1"}}, nil)
-	all := v.missing([]pool.Entry{{Key: "e", Value: "2"}, {Key: "b", Value: "1"}, {Key: "a", Value: "1"}, {Key: "c/d", Value: "1"}, {Key: "f", Value: "1"}})
-	some := v.missing([]pool.Entry{{Key: "e", Value: "1"}, {Key: "c/d", Value: "1"}, {Key: "f", Value: "1"}})
-	if len(all) != 0 || !maps.Equal(some, map[string]bool{"a": true, "b": true}) {
-		t.Errorf("missing: %v and %v", all, some)
-	}
-	v.replace([]pool.Entry{{Key: "e", Value: "1"}}, []Change{
-		set("a", "2"), removal(ChangeExpired, "a"), removedDir(ChangeDeleted, "c"), removal(ChangeDeleted, "e"),
-	})
-	_, why := v.take()
-	want := map[string]guard.Cause{"a": guard.CauseExpired, "b": guard.CauseUnknown, "c/d": guard.CauseDeleted}
-	if d := cmp.Diff(want, why); d != "" {
+func wantGone(t *testing.T, v *view, want map[string]guard.Cause) {
+	t.Helper()
+	_, got := v.take()
+	if d := cmp.Diff(want, got); d != "" {
 		t.Errorf("-want +got\n%s", d)
 	}
 }
 
-// If a later listing finds the reason for a missing key, the view returns it once.
-func TestViewExplainsLater(t *testing.T) {
-	v := newView()
-	v.replace([]pool.Entry{{Key: "a", Value: "1"}, {Key: "b", Value: "1"}, {Key: "c/d", Value: "1"}, {Key: "e", Value: "1"}, {Key: "f", Value: "1"}}, nil)
-	v.replace([]pool.Entry{{Key: "e", Value: "1"}}, nil)
-	v.take()
-	v.apply(set("f", "1"))
-	if m := v.missing([]pool.Entry{{Key: "b", Value: "1"}, {Key: "e", Value: "1"}}); !maps.Equal(m, map[string]bool{"a": true, "c/d": true, "f": true}) {
-		t.Errorf("missing: %v", m)
-	}
-	v.take()
-	v.replace([]pool.Entry{{Key: "b", Value: "1"}, {Key: "e", Value: "1"}, {Key: "f", Value: "1"}}, []Change{removal(ChangeDeleted, "a"), removedDir(ChangeExpired, "c")})
-	if _, why := v.take(); !maps.Equal(why, map[string]guard.Cause{"a": guard.CauseDeleted, "c/d": guard.CauseExpired}) {
-		t.Errorf("gone: %v", why)
-	}
-	v.replace([]pool.Entry{{Key: "b", Value: "1"}, {Key: "e", Value: "1"}, {Key: "f", Value: "1"}}, []Change{removal(ChangeDeleted, "a")})
-	if _, why := v.take(); len(why) != 0 || v.dirty || len(v.unexplained) != 0 {
-		t.Errorf("told twice: %v, %v", why, v.unexplained)
-	}
+func TestListingComesWithItsCauses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, v := newViewed(t.Context(), "a", "b", "c/d", "e")
+		m.source = historyOf(set("a", "2"), removal(ChangeExpired, "a"), removedDir(ChangeDeleted, "c"), removal(ChangeDeleted, "e"))
+		m.replacePart(t.Context(), listingOf(5, "e"), nil, 0)
+		m.lock()
+		defer m.unlock()
+		wantGone(t, v, map[string]guard.Cause{"a": guard.CauseExpired, "b": guard.CauseUnknown, "c/d": guard.CauseDeleted})
+	})
+}
+
+// A long history does not delay the listing. Its causes come once, and not for keys that have returned meanwhile.
+func TestCausesFollowTheListing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, v := newViewed(t.Context(), "a", "listed", "set")
+		m.source = historyOf(append(slices.Repeat([]Change{set("a", "2")}, 50), removedDir(ChangeDeleted, ""))...)
+		m.replacePart(t.Context(), listingOf(100), nil, 0)
+		m.lock()
+		wantGone(t, v, map[string]guard.Cause{"a": guard.CauseUnknown, "listed": guard.CauseUnknown, "set": guard.CauseUnknown})
+		m.unlock()
+
+		m.replacePart(t.Context(), listingOf(101, "listed"), nil, 0)
+		m.apply(t.Context(), event{Change: changeAt(ChangeSet, "set", 102)})
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		wantGone(t, v, map[string]guard.Cause{"a": guard.CauseDeleted})
+
+		m.replacePart(t.Context(), listingOf(103, "listed", "set"), nil, 0)
+		wantGone(t, v, map[string]guard.Cause{})
+		if len(m.searches) > 0 {
+			t.Error("a search is left")
+		}
+	})
 }
 
 // After any changes, each key in the view is as its last change says.
 func TestViewFollowsARegistry(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		v, want := newView(), map[string]string{}
+		m, v := newViewed(t.Context())
+		want := map[string]string{}
 		keys := rapid.SampledFrom([]string{"a", "b", "c/a", "c/b"})
 		for range rapid.IntRange(0, 30).Draw(t, "changes") {
 			key := keys.Draw(t, "key")
 			switch rapid.IntRange(0, 3).Draw(t, "kind") {
 			case 0:
 				delete(want, key)
-				v.apply(removal(ChangeDeleted, key))
+				m.apply(t.Context(), event{Change: removal(ChangeDeleted, key)})
 			case 1:
 				delete(want, "c/a")
 				delete(want, "c/b")
-				v.apply(removedDir(ChangeExpired, "c"))
+				m.apply(t.Context(), event{Change: removedDir(ChangeExpired, "c")})
 			default:
 				value := rapid.SampledFrom([]string{"1", "2"}).Draw(t, "value")
 				want[key] = value
-				v.apply(set(key, value))
+				m.apply(t.Context(), event{Change: set(key, value)})
 			}
 		}
 		for key := range v.removed {
@@ -134,7 +176,7 @@ func TestViewFollowsARegistry(t *testing.T) {
 			}
 		}
 		got := map[string]string{}
-		v.entries.Scan(func(key, value string) bool { got[key] = value; return true })
+		v.entries.values.Scan(func(key, value string) bool { got[key] = value; return true })
 		if !maps.Equal(got, want) {
 			t.Fatalf("got %v, want %v", got, want)
 		}

@@ -328,26 +328,6 @@ func TestTokenForSomeDirectories(t *testing.T) {
 	wantServers(t, f.Service("a"), 3)
 }
 
-// Each change is one request. On a slow link, those of a busy service would take a minute here.
-func TestBusyServiceDoesNotDelayAnother(t *testing.T) {
-	t.Parallel()
-	r := newFront(t)
-	r.set(t, "a/1", "b/1")
-	release := r.holdWatch()
-	f := r.follow(t, "a", "b")
-	const changes = 300
-	for i := range changes {
-		nodetest.Set(t, r.client, "/services/a/1", fmt.Sprint("127.0.0.1:", 1+i))
-	}
-	r.set(t, "b/2")
-	r.intercept(func(http.ResponseWriter, *http.Request, string) bool { time.Sleep(200 * time.Millisecond); return true })
-	release()
-	wantServers(t, f.Service("b"), 2)
-	if n := r.count("watch /services"); n > 10 {
-		t.Errorf("it has waited for %d changes", n)
-	}
-}
-
 func TestSetServices(t *testing.T) {
 	t.Parallel()
 	r := newFront(t)

@@ -29,8 +29,10 @@ import (
 
 // Options are what a [Router] needs.
 type Options struct {
-	Routes   *follow.Routes
-	Expected *Expected
+	Routes *follow.Routes
+	// Expected returns the directories of wildcards that the registry has and that are no services yet. A new route to one of them waits,
+	// where it would otherwise answer 503. If unlisted, the registry has not listed some wildcard yet, which may have any name.
+	Expected func() (names []string, unlisted bool)
 	// Report has the balancer's name and limits.
 	Report route.Report
 	Delays timing.Delays
@@ -313,8 +315,9 @@ func (r *Router) decide(loaded map[string]bool, trusts bool) *routePlan {
 // collect returns a plan that has only what it is made from.
 func (r *Router) collect(loaded map[string]bool, trusts bool) *routePlan {
 	plan := &routePlan{from: r.o.Routes.Snapshot(), services: []string{}, readiness: map[string]route.Readiness{}}
-	plan.expected, plan.unlisted = r.o.Expected.names() // First: a service is known before it is no longer expected.
+	plan.expected, plan.unlisted = r.o.Expected() // First: a service is known before it is no longer expected.
 	known := r.services.Load()
+	plan.expected = slices.DeleteFunc(plan.expected, known.has)
 	add := func(name string, readiness route.Readiness) {
 		plan.services = append(plan.services, name)
 		if readiness != route.Passed && (readiness != route.Unchecked || !trusts) {

@@ -1,0 +1,385 @@
+package follow
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"rollcall/lbsync/guard"
+	"rollcall/lbsync/pool"
+	"rollcall/lbsync/timing"
+)
+
+const (
+	// freeRelists is how many listings in a row may follow each other without a pause because the watch was lost. After
+	// that there are pauses, so that a registry that loses every watch is not listed all the time.
+	freeRelists = 5
+	// maxLag is how long a change may wait behind others before a listing overtakes them, unless a listing takes longer than that.
+	maxLag = 250 * time.Millisecond
+	// causeWait is how long a listing waits for the causes of its missing keys. Those that take longer follow in a later update.
+	causeWait = 500 * time.Millisecond
+)
+
+// A reader is the user of a mirror. It gets one update at a time.
+type reader interface {
+	update(ctx context.Context, u update)
+	// fail says that the registry has not answered. The entries stay.
+	fail(err error)
+}
+
+// An update is what a listing, a change or the history has brought.
+type update struct {
+	// entries are all that the prefix has at index. The reader may keep them.
+	entries entrySet
+	index   uint64
+	// set are the entries that are new or have a new value.
+	set []pool.Entry
+	// removed says why keys are gone. A key with [guard.CauseUnknown] comes again if the history has its cause.
+	removed map[string]guard.Cause
+
+	isListing bool
+	// answers are the questions that were open before the listing began.
+	answers []string
+	// change is nil unless the update comes from the watch.
+	change *Change
+}
+
+// A mirror keeps a copy of the entries below a prefix, and passes each difference to its reader. It lists and watches, retries after
+// failures, overtakes a watch that lags, and searches the history for the causes of removals that the watch has missed.
+//
+// To follow a further prefix, implement [reader], call [Options.newMirror], and add the mirror to [Follower.tasks].
+type mirror struct {
+	upstream
+	timing timing.Delays
+	reader reader
+
+	// These are optional. Set them before the mirror runs.
+	needsCause func(key string) bool       // whether the reader has to know why a key is gone
+	questions  func() []string             // those that a listing answers if it begins now
+	ready      func(context.Context) error // must succeed before a listing is used
+	parts      *parts                      // the mirrors of directories that share this one's requests
+	partOf     *parts
+
+	asked chan struct{} // one slot: somebody needs a new listing
+
+	turn     chan struct{} // one slot: the lock for what follows. A listing holds it, so that nothing later is applied before it.
+	entries  entrySet
+	index    uint64 // all changes up to it are in entries; 0 for unknown
+	isListed bool
+	searches searches
+}
+
+func (o Options) newMirror(prefix string, r reader) *mirror {
+	return &mirror{
+		upstream: upstream{prefix: prefix, source: o.Source}, timing: o.Timing, reader: r,
+		asked: make(chan struct{}, 1), turn: make(chan struct{}, 1), entries: newEntrySet(nil),
+	}
+}
+
+func (m *mirror) lock()   { m.turn <- struct{}{} }
+func (m *mirror) unlock() { <-m.turn }
+
+// position returns the index of the entries.
+func (m *mirror) position() uint64 {
+	m.lock()
+	defer m.unlock()
+	return m.index
+}
+
+// lacks reports whether a change is later than the entries, and not left to their first listing.
+func (m *mirror) lacks(c Change) bool {
+	m.lock()
+	defer m.unlock()
+	return m.isListed && c.Index > m.index
+}
+
+// remember takes the entries that an earlier run had at an index. The first listing then shows which of them are gone, and why.
+func (m *mirror) remember(entries []pool.Entry, index uint64) {
+	m.lock()
+	defer m.unlock()
+	if !m.isListed {
+		m.entries = newEntrySet(entries)
+		m.index = index
+	}
+}
+
+// forgetPosition is for a mirror whose parts continue without it.
+func (m *mirror) forgetPosition() {
+	m.lock()
+	defer m.unlock()
+	m.index = 0
+}
+
+// inherit continues where the mirror of the previous configuration has stopped.
+func (m *mirror) inherit(previous *mirror) {
+	previous.lock()
+	defer previous.unlock()
+	m.entries = previous.entries.clone()
+	m.index = previous.index
+	m.isListed = previous.isListed
+	m.searches = slices.Clone(previous.searches)
+	if m.ledger != nil && previous.ledger != nil {
+		m.ledger.record = previous.ledger.snapshot()
+	}
+}
+
+// ask has the prefix listed again. Any goroutine may call it.
+func (m *mirror) ask() {
+	Wake(m.asked)
+	if m.partOf != nil {
+		Wake(m.partOf.asked)
+	}
+}
+
+// run alternates between listing and watching until ctx ends.
+func (m *mirror) run(ctx context.Context) {
+	var saving sync.WaitGroup
+	defer saving.Wait()
+	defer m.awaitSearches()
+	if m.ledger != nil {
+		saving.Go(func() { m.ledger.run(ctx) })
+	}
+	for failures, relists := 0, 0; ctx.Err() == nil; {
+		began := time.Now()
+		period, err := m.list(ctx)
+		listed := time.Now()
+		if m.parts != nil && isForbidden(err) {
+			m.forgetPosition()
+			m.parts.followEach(ctx, m.upstream)
+			continue
+		}
+		hasWatched := false
+		if err == nil {
+			failures = 0
+			relists++
+			hasWatched, err = m.watch(ctx, period, max(maxLag, listed.Sub(began)))
+		}
+		if hasWatched {
+			relists = 0
+		}
+		if err != nil && ctx.Err() == nil {
+			failures++
+			m.reader.fail(err)
+		}
+		if retries := max(failures, relists-freeRelists); retries > 0 {
+			timing.Sleep(ctx, m.timing.RegistryRetry(retries))
+		}
+		timing.Sleep(ctx, m.timing.ListGap-time.Since(listed))
+	}
+}
+
+// once lists the prefix and reads the history to its end, in place of run.
+func (m *mirror) once(ctx context.Context) error {
+	if _, err := m.list(ctx); err != nil {
+		m.reader.fail(err)
+		return err
+	}
+	m.awaitSearches()
+	m.passCauses(ctx)
+	return nil
+}
+
+// ensureListed lists the prefix unless that has happened. Any goroutine may call it.
+func (m *mirror) ensureListed(ctx context.Context) error {
+	m.lock()
+	defer m.unlock()
+	if m.isListed {
+		return nil
+	}
+	_, err := m.listLocked(ctx)
+	return err
+}
+
+// list replaces the entries by a listing, and returns the time until the next one.
+func (m *mirror) list(ctx context.Context) (time.Duration, error) {
+	m.lock()
+	defer m.unlock()
+	return m.listLocked(ctx)
+}
+
+func (m *mirror) listLocked(ctx context.Context) (time.Duration, error) {
+	answers := m.beginListing()
+	answersOfParts := m.parts.beginListing()
+	l, err := m.fetch(ctx)
+	if err == nil && m.ready != nil {
+		err = m.ready(ctx)
+	}
+	if err != nil {
+		return 0, err
+	}
+	watched := m.index
+	m.replaceLocked(ctx, l, answers)
+	distribute(ctx, l.Listing, answersOfParts, watched)
+	if l.recheck > 0 {
+		return min(l.recheck, m.timing.NextListing()), nil
+	}
+	return m.timing.NextListing(), nil
+}
+
+// beginListing returns the questions that a listing answers if it is requested afterwards.
+func (m *mirror) beginListing() []string {
+	clearSignal(m.asked)
+	if m.questions == nil {
+		return nil
+	}
+	return m.questions()
+}
+
+// replacePart gives a part its listing. The shared watch had come to the index watched.
+func (m *mirror) replacePart(ctx context.Context, l Listing, answers []string, watched uint64) {
+	m.lock()
+	defer m.unlock()
+	if m.isListed {
+		m.index = max(m.index, watched)
+	}
+	m.replaceLocked(ctx, listing{Listing: l}, answers)
+}
+
+func (m *mirror) replaceLocked(ctx context.Context, l listing, answers []string) {
+	listed := newEntrySet(l.Entries)
+	u := update{isListing: true, answers: answers, set: listed.changedSince(m.entries), removed: map[string]guard.Cause{}}
+	missing := gap{keys: missingKeys{}, after: m.index}
+	for key := range m.entries.keys {
+		if listed.has(key) {
+			continue
+		}
+		u.removed[key] = guard.CauseUnknown
+		if m.index != 0 && m.needsCause != nil && m.needsCause(key) {
+			missing.keys[key] = momentOf(m.index)
+		}
+	}
+	m.entries = listed
+	m.index = l.Index
+	m.isListed = true
+
+	m.searches.dropListed(listed, l.kept)
+	m.takeCausesLocked(&u)
+	added := m.searches.add(missing, l.kept)
+	for _, s := range m.searches {
+		s.resume(ctx, m.upstream, l.Index, func() { m.passCauses(ctx) })
+	}
+	added.await(time.After(causeWait))
+	m.takeCausesLocked(&u)
+	m.publishLocked(ctx, u)
+}
+
+// passCauses gives the reader what searches have found since the latest update.
+func (m *mirror) passCauses(ctx context.Context) {
+	m.lock()
+	defer m.unlock()
+	if ctx.Err() != nil { // The next configuration may have the searches by now.
+		return
+	}
+	u := update{removed: map[string]guard.Cause{}}
+	m.takeCausesLocked(&u)
+	if len(u.removed) > 0 {
+		m.publishLocked(ctx, u)
+	}
+}
+
+// takeCausesLocked adds the results of searches to an update. A search that was interrupted asks for a listing, which resumes it.
+func (m *mirror) takeCausesLocked(u *update) {
+	for key, removal := range m.searches.collect(m.timing.Retry, m.ask) {
+		u.removed[key] = removal.cause()
+		if m.entries.has(key) { // The ledger has kept it.
+			m.entries.remove(key)
+			m.ledger.release(key, removal.Index)
+		}
+	}
+	u.set = slices.DeleteFunc(u.set, func(e pool.Entry) bool {
+		_, isRemoved := u.removed[e.Key]
+		return isRemoved
+	})
+}
+
+// awaitSearches waits until neither the mirror nor one of its parts reads the history.
+func (m *mirror) awaitSearches() {
+	for _, one := range append(m.parts.all(), m) {
+		one.lock()
+		one.searches.await(nil)
+		one.unlock()
+	}
+}
+
+func (m *mirror) publishLocked(ctx context.Context, u update) {
+	u.entries = m.entries.clone()
+	u.index = m.index
+	m.reader.update(ctx, u)
+}
+
+// watch applies changes until it is time to list again, and reports whether the watch has worked.
+func (m *mirror) watch(ctx context.Context, period, lagLimit time.Duration) (hasWorked bool, _ error) {
+	untilDue, cancel := context.WithTimeout(ctx, period)
+	defer cancel()
+	untilListing, stop := untilSignal(untilDue, m.asked)
+	defer stop()
+	behind := &lag{limit: lagLimit}
+	for {
+		untilAsked, stop := untilSignal(untilListing, m.parts.signal())
+		applied, err := m.applyChanges(ctx, untilAsked, behind)
+		isInterrupted := err != nil && untilAsked.Err() != nil
+		stop()
+		hasWorked = hasWorked || applied > 0 || isInterrupted
+		switch {
+		case errors.Is(err, ErrLostPlace):
+			return hasWorked, nil
+		case !isInterrupted:
+			return hasWorked, err
+		case untilListing.Err() != nil:
+			return hasWorked, nil
+		}
+		areListed := m.parts.listAsked(ctx, m.position())
+		if !areListed {
+			return hasWorked, nil
+		}
+	}
+}
+
+// applyChanges watches at the node that has answered the latest listing, until waiting ends. It returns no error if it needs a listing.
+func (m *mirror) applyChanges(ctx, waiting context.Context, behind *lag) (applied int, _ error) {
+	changes := m.cursor(m.position())
+	for waiting.Err() == nil {
+		e, err := changes.next(waiting)
+		if err != nil {
+			return applied, err
+		}
+		if !m.lacks(e.Change) { // A repeated or late change may undo a later one.
+			return applied, nil
+		}
+		isValid := m.apply(ctx, e)
+		applied++
+		behind.see(e)
+		if !isValid || behind.isTooLong() {
+			return applied, nil
+		}
+	}
+	return applied, waiting.Err()
+}
+
+// apply applies one change. It returns false if that takes a listing.
+func (m *mirror) apply(ctx context.Context, e event) (isValid bool) {
+	m.lock()
+	defer m.unlock()
+	c := m.admit(e)
+	u := update{change: &c, removed: map[string]guard.Cause{}}
+	if c.Kind == ChangeSet {
+		m.searches.drop(c.Key)
+		if !m.entries.contains(c.Entry) {
+			m.entries.put(c.Entry)
+			u.set = []pool.Entry{c.Entry}
+		}
+	}
+	for _, key := range c.removes(m.entries.below(c.Key)) {
+		m.searches.drop(key)
+		m.entries.remove(key)
+		u.removed[key] = c.cause()
+	}
+	m.index = c.Index
+	m.publishLocked(ctx, u)
+	if m.parts != nil {
+		return m.parts.apply(ctx, c)
+	}
+	return c.Kind != ChangeOther
+}

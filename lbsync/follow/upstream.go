@@ -1,0 +1,114 @@
+package follow
+
+import (
+	"context"
+	"time"
+
+	"rollcall/registry/client"
+)
+
+// An upstream is a prefix in the registry, as a mirror reads it. It corrects what an outdated node says: by a ledger if it has one, and
+// otherwise by the recent [deletions] of its source. A Source other than a [registrySource] counts as up to date.
+type upstream struct {
+	prefix string
+	source Source
+	ledger *ledger
+}
+
+// A listing is a [Listing] after these corrections.
+type listing struct {
+	Listing
+	// kept has the entries that the node lacks. They stay until its history shows their deletion.
+	kept gap
+	// recheck is the time after which a correction may have ended without an event; 0 for never.
+	recheck time.Duration
+}
+
+// An event is a change as the node has sent it.
+type event struct {
+	Change
+	response *client.Response // nil unless it comes directly from a registrySource
+}
+
+func (u upstream) fetch(ctx context.Context) (listing, error) {
+	registry, isRegistry := u.source.(*registrySource)
+	if isRegistry && u.ledger != nil {
+		found, err := registry.listFiles(ctx, u.prefix)
+		if err != nil {
+			return listing{}, err
+		}
+		return u.ledger.correct(found), nil
+	}
+	found, err := u.source.List(ctx, u.prefix)
+	l := listing{Listing: found}
+	if isRegistry && registry.deletions.needsRecheck(u.prefix) {
+		l.recheck = deletionRecheck
+	}
+	return l, err
+}
+
+// admit records an event of the watch, and returns what it changes.
+func (u upstream) admit(e event) Change {
+	if u.ledger != nil {
+		return u.ledger.admit(e)
+	}
+	if registry, isRegistry := u.source.(*registrySource); isRegistry && e.response != nil {
+		return registry.admit(e)
+	}
+	return e.Change
+}
+
+// admitPast is admit for an event in the history.
+func (u upstream) admitPast(e event) Change {
+	if u.ledger != nil {
+		return u.ledger.admitPast(e)
+	}
+	return u.admit(e)
+}
+
+// cursor returns a cursor for the changes after an index. It asks the node that the source uses now.
+func (u upstream) cursor(after uint64) *cursor {
+	c := &cursor{prefix: u.prefix, source: u.source, after: after}
+	if registry, isRegistry := u.source.(*registrySource); isRegistry {
+		c.watcher = registry.client.Watch(u.prefix, client.WatchOptions{AfterIndex: after, Recursive: true})
+	}
+	return c
+}
+
+// A cursor reads the changes of a prefix in their order.
+type cursor struct {
+	prefix  string
+	source  Source
+	after   uint64
+	watcher *client.Watcher // keeps the node and the rest of a batch; nil unless the source is a registrySource
+}
+
+// next waits for a change. It fails as [Source].Next does.
+func (c *cursor) next(ctx context.Context) (e event, err error) {
+	if c.watcher != nil {
+		e, err = nextEvent(ctx, c.watcher, c.prefix)
+	} else {
+		e.Change, err = c.source.Next(ctx, c.prefix, c.after)
+	}
+	if err == nil {
+		c.after = e.Index
+	}
+	return e, err
+}
+
+// A lag measures how long the changes of a watch have waited at the node, at least.
+type lag struct {
+	limit time.Duration
+	// The node had come to the index reached at the time reachedAt. The watch has not passed that index.
+	reached   uint64
+	reachedAt time.Time
+}
+
+func (l *lag) see(e event) {
+	if e.response != nil && e.Index >= l.reached {
+		l.reached = e.response.Index
+		l.reachedAt = time.Now()
+	}
+}
+
+func (l *lag) isTooLong() bool { return !l.reachedAt.IsZero() && time.Since(l.reachedAt) > l.limit }
