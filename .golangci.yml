@@ -13,6 +13,8 @@ formatters:
         group-params: true
     goimports:
       local-prefixes: [rollcall]
+  exclusions:
+    paths: [internal/test/mutants] # gofumpt would add two lines to each row of its tables.
 
 linters:
   default: standard

@@ -164,7 +164,7 @@ check-api:
 
 check-mutants:
 	@echo "==> mutants apply"
-	@$(TEST_GO) run .ci/mutants*.go -check
+	@$(TEST_GO) run ./internal/test/mutants -check
 
 test-long: ## Run or resume all long suites, for hours, and print a table; needs root: make test-long LONG="compat flaky" FLAKY=3.
 	@.ci/test-long $(LONG)
@@ -296,7 +296,7 @@ test-sqs: ## Test `registry hooks` against a second SQS implementation; the firs
 	@cd internal/register/hooks/sqstest && $(GO) mod tidy -diff && $(RACE_GO) test -race -count=1 ./...
 
 mutants: test-tools ## Run mutation tests: inject one bug at a time and check that a test fails.
-	@$(TEST_GO) run .ci/mutants*.go
+	@$(TEST_GO) run ./internal/test/mutants
 
 fuzz: ## Run every fuzz target: make fuzz FUZZTIME=10m.
 	@.ci/fuzz $(FUZZTIME)

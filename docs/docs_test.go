@@ -256,3 +256,19 @@ func TestQuotes(t *testing.T) {
 		t.Errorf("only %d texts found", quoted)
 	}
 }
+
+// Released manuals tell users to copy docs/systemd/* from a checkout.
+func TestReleasedPathOfUnits(t *testing.T) {
+	copied := t.TempDir()
+	if err := os.CopyFS(copied, os.DirFS("systemd")); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{
+		"registry.yaml", "rollcall.sysusers", "rollcall-host.service", "rollcall-lbsync.service", "rollcall-registry.service", "rollcall-https",
+		"rollcall-https-renew.service", "rollcall-https-renew.timer", "rollcall-https-sync.service", "rollcall-https-sync.timer",
+	} {
+		if read(t, filepath.Join(copied, name)) != read(t, filepath.Join("../packaging/systemd", name)) {
+			t.Errorf("docs/systemd/%s differs from the file in packaging/systemd", name)
+		}
+	}
+}

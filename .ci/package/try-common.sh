@@ -31,6 +31,7 @@ is_file() { [ "$(stat -c '%a %U:%G' "$2")" = "$1" ]; }
 documents_installed() {
 	doc=/usr/share/doc/rollcall
 	is_file "755 root:root" $doc/docs
+	is_file "644 root:root" $doc/docs/systemd/$node
 	for name in README.md examples/lbsync.yaml examples/access.yaml \
 		$(grep -aoh 'docs/[a-z-]*\.md' /usr/bin/registry /usr/lib/systemd/system/rollcall-* $settings | sort -u); do
 		is_file "644 root:root" "$doc/$name"

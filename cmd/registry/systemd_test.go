@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	lbsyncUnit    = "../../docs/systemd/rollcall-lbsync.service"
-	nodeUnit      = "../../docs/systemd/rollcall-registry.service"
-	hostUnit      = "../../docs/systemd/rollcall-host.service"
-	nodeSettings  = "../../docs/systemd/registry.yaml"
+	lbsyncUnit    = "../../packaging/systemd/rollcall-lbsync.service"
+	nodeUnit      = "../../packaging/systemd/rollcall-registry.service"
+	hostUnit      = "../../packaging/systemd/rollcall-host.service"
+	nodeSettings  = "../../packaging/systemd/registry.yaml"
 	unitsProgram  = "/usr/bin/registry"
 	lbsyncExample = "../../docs/examples/lbsync.yaml"
 )
@@ -103,7 +103,8 @@ func TestSettingsAreCheckedFirst(t *testing.T) {
 		t.Fatalf("ExecReload: %q", reload)
 	}
 	want(lbsyncUnit, reload[0])
-	checks := regexp.MustCompile(`(?m)^\s*(`+unitsProgram+` .*)$`).FindAllStringSubmatch(readFile(t, "../../.ci/package/postinst"), -1)
+	postinst := readFile(t, "../../packaging/postinst")
+	checks := regexp.MustCompile(`(?m)^\s*(`+unitsProgram+` .*)$`).FindAllStringSubmatch(postinst, -1)
 	if len(checks) != 2 {
 		t.Fatalf("postinst checks %q", checks)
 	}

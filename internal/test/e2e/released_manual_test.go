@@ -64,6 +64,17 @@ func installationOf(t *testing.T, commit string) installation {
 	return installation{tree: "../../..", program: program}
 }
 
+// postinst returns the script that the package runs after installation. Releases up to e629514d have it in .ci.
+func (i installation) postinst(t *testing.T) []byte {
+	t.Helper()
+	script, err := os.ReadFile(filepath.Join(i.tree, "packaging/postinst"))
+	if os.IsNotExist(err) {
+		script, err = os.ReadFile(filepath.Join(i.tree, ".ci/package/postinst"))
+	}
+	must(t, err)
+	return script
+}
+
 // boot starts the machines that the steps need, with the program installed.
 func (i installation) boot(t *testing.T, steps []manualStep) *manualCluster {
 	t.Helper()
@@ -75,7 +86,7 @@ func (i installation) boot(t *testing.T, steps []manualStep) *manualCluster {
 	for _, m := range c.machines {
 		must(t, os.Link(i.program, filepath.Join(m.home, "registry")))
 		must(t, os.CopyFS(m.home, os.DirFS(filepath.Join(i.tree, "docs/systemd"))))
-		must(t, os.CopyFS(m.home, os.DirFS(filepath.Join(i.tree, ".ci/package"))))
+		must(t, os.WriteFile(filepath.Join(m.home, "postinst"), i.postinst(t), 0o644))
 		must(t, os.CopyFS(m.home, os.DirFS(filepath.Join(manualDir, "home"))))
 		m.term.run(docBlock{where: "install", text: "sh install.sh; . ./profile.sh"})
 	}

@@ -1,5 +1,3 @@
-//go:build ignore
-
 package main
 
 // joinMutants break joins, revocation and renewal.

@@ -1,5 +1,3 @@
-//go:build ignore
-
 package main
 
 // commandMutants break what systemd is told, the configuration and the manual.

@@ -40,6 +40,6 @@ contents:
   - {src: "${DIST}/man/completions/_registry", dst: "/usr/share/zsh/site-functions/_registry", file_info: {mode: 0644}, packager: rpm}
   - {src: "${DIST}/man/completions/registry.fish", dst: /usr/share/fish/vendor_completions.d/registry.fish, file_info: {mode: 0644}}
 scripts:
-  postinstall: .ci/package/postinst
-  preremove: .ci/package/prerm
-  postremove: .ci/package/postrm
+  postinstall: packaging/postinst
+  preremove: packaging/prerm
+  postremove: packaging/postrm

@@ -1,5 +1,3 @@
-//go:build ignore
-
 package main
 
 // fastCheckMutants break the protections of the agent's fast check.

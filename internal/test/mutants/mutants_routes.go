@@ -1,5 +1,3 @@
-//go:build ignore
-
 package main
 
 // routeMutants break the limits of routes, their way to the load balancers, and the evidence of waits.

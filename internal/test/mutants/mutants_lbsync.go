@@ -1,5 +1,3 @@
-//go:build ignore
-
 package main
 
 // guardMutants break the rule for health checks.

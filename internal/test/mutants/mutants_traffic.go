@@ -1,5 +1,3 @@
-//go:build ignore
-
 package main
 
 // trafficMutants hide a failing host, or name one that works.

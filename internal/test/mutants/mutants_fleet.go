@@ -1,5 +1,3 @@
-//go:build ignore
-
 package main
 
 // fleetMutants break the reader and the judge behind the commands and the page.

@@ -1,5 +1,3 @@
-//go:build ignore
-
 package main
 
 // hangMutants break what happens when a node hangs, wakes or is outdated.

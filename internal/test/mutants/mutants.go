@@ -1,17 +1,16 @@
-//go:build ignore
-
 // Mutants breaks the program on purpose, one way at a time, and runs the tests that must fail: for the replication the
 // simulation and the merge laws, for systemd and the configuration the tests of the command, and for lbsync those of its
 // parts. If no test fails, one is missing.
 //
-//	go run .ci/mutants*.go            # all of them: make mutants
-//	go run .ci/mutants*.go grace      # those with "grace" in their name
-//	go run .ci/mutants*.go -check     # only check that all still apply: make check
+//	go run ./internal/test/mutants            # all of them: make mutants
+//	go run ./internal/test/mutants grace      # those with "grace" in their name
+//	go run ./internal/test/mutants -check     # only check that all still apply: make check
 //
 // The broken sources are laid over the real ones, which are not touched. The output of the failed tests is in .cache/mutants.
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -141,7 +140,6 @@ func main() {
 	}
 	dir, err := os.MkdirTemp("", "mutants")
 	check(err)
-	defer os.RemoveAll(dir)
 	run, caught := 0, 0
 	for _, group := range groups {
 		for _, m := range group.mutants {
@@ -151,9 +149,9 @@ func main() {
 			}
 		}
 	}
+	os.RemoveAll(dir)
 	fmt.Printf("%d of %d mutants caught\n", caught, run)
 	if caught < run || run == 0 {
-		os.RemoveAll(dir)
 		os.Exit(1)
 	}
 }
@@ -206,7 +204,8 @@ func failedTests(out string) string {
 }
 
 func runTests(overlay string, args []string) (string, error) {
-	cmd := exec.Command("go", append([]string{"test", "-timeout=5m", "-failfast", "-parallel=8", "-vet=off"}, args...)...)
+	args = append([]string{"test", "-timeout=5m", "-failfast", "-parallel=8", "-vet=off"}, args...)
+	cmd := exec.CommandContext(context.Background(), "go", args...)
 	cmd.Env = append(os.Environ(), "GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+overlay) // Also for the tests that build the command themselves.
 	out, err := cmd.CombinedOutput()
 	return string(out), err

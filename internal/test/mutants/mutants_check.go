@@ -1,5 +1,3 @@
-//go:build ignore
-
 package main
 
 import (
@@ -32,7 +30,7 @@ func (m mutant) applies() error {
 		return fmt.Errorf("mutant %q: %w", m.name, err)
 	}
 	if n := strings.Count(string(source), m.old); n != 1 {
-		return fmt.Errorf("mutant %q: %s has %q %d times, want once; update .ci/mutants*.go", m.name, m.file, m.old, n)
+		return fmt.Errorf("mutant %q: %s has %q %d times, want once; update internal/test/mutants", m.name, m.file, m.old, n)
 	}
 	return nil
 }
@@ -51,7 +49,7 @@ func testsExist(args []string) error {
 		if strings.HasPrefix(dir, "./") {
 			found := testsIn(dir)
 			if names = append(names, found...); found == nil {
-				errs = append(errs, fmt.Errorf("%s has no tests; update .ci/mutants*.go", dir))
+				errs = append(errs, fmt.Errorf("%s has no tests; update internal/test/mutants", dir))
 			}
 		}
 	}
@@ -59,7 +57,7 @@ func testsExist(args []string) error {
 		for _, pattern := range alternative.FindAllString(args[i+1], -1) {
 			test, _, _ := strings.Cut(pattern, "/")
 			if !slices.ContainsFunc(names, regexp.MustCompile(test).MatchString) {
-				errs = append(errs, fmt.Errorf("no test in %s matches %q; update .ci/mutants*.go", args[0], test))
+				errs = append(errs, fmt.Errorf("no test in %s matches %q; update internal/test/mutants", args[0], test))
 			}
 		}
 	}
