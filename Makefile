@@ -53,6 +53,9 @@ LAST_RELEASE := e629514d
 # The released commit that `make compat` and `make try-kubernetes` test against, and that `make record-release` records.
 RELEASED ?= $(LAST_RELEASE)
 
+# `make check-changes` leaves the code of this commit alone.
+STYLE_BASE := bad6be09
+
 # The targets that `make test-long` runs, in this order.
 LONG ?= compat test-race test-random sim soak page-load try-apps try-arm test-sqs test-traefik try-deb try-rpm try-docker try-kubernetes test-balancers mutants trouble flaky
 
@@ -149,14 +152,18 @@ test-setup:
 test-tools:
 	@.ci/install-tools $(TEST_TOOLS)
 
-check: $(GOLANGCI) ## Run static checks: vet, linters, formatting, go.mod, the released Go API, mutants.
+check: check-changes $(GOLANGCI) ## Run static checks: vet, linters, formatting, go.mod, the released Go API, mutants.
 	@echo "==> go mod tidy -diff"
 	@$(GO) mod tidy -diff
 	@echo "==> golangci-lint $(GOLANGCI_VERSION)"
 	@$(TEST_ENV) $(GOLANGCI) run ./...
 	@$(MAKE) --no-print-directory check-api check-mutants
 
-.PHONY: check-api check-mutants record-release test-long
+.PHONY: check-changes check-api check-mutants record-release test-long
+check-changes: ## Hold new and changed lines of code to 140 columns, and run shellcheck on new scripts.
+	@echo "==> line length and shellcheck"
+	@.ci/check-changes $(STYLE_BASE)
+
 check-api:
 	@echo "==> Go API of the releases"
 	@$(TEST_GO) test -C .ci/api -vet=off .
