@@ -19,6 +19,7 @@ import (
 	"rollcall/internal/server/direct"
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/follow"
 	"rollcall/registry"
 	"rollcall/registry/client"
@@ -156,6 +157,7 @@ type mirrorRig struct {
 	cfg           *config.Config
 	follower      *follow.Follower
 	stop          func()
+	saved         map[string]configfile.SavedPool
 	inEffect      map[int]bool
 }
 
@@ -181,6 +183,17 @@ func newMirrorRig(t *testing.T, kind prefixKind, first, second *link, endpoints 
 	return r
 }
 
+// newQuietRig is for a synctest bubble. It has two nodes in memory, whose entries are older than a node's unnoticed lag.
+func newQuietRig(t *testing.T, kind prefixKind, batches bool) *mirrorRig {
+	t.Helper()
+	time.Sleep(time.Until(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))) // Indexes follow the clock from 2020 on.
+	r := newMirrorRig(t, kind, newLink(t, 2, batches), newLink(t, 1, batches), "http://127.0.0.1:4001", "http://127.0.0.2:4001")
+	time.Sleep(25 * time.Second)
+	r.churn(r.first, 1)
+	time.Sleep(time.Second)
+	return r
+}
+
 // start runs a new Follower, which succeeds the previous one.
 func (r *mirrorRig) start() {
 	r.Helper()
@@ -195,6 +208,9 @@ func (r *mirrorRig) start() {
 	next, err := follow.New(r.cfg, follow.Options{Source: source})
 	if err != nil {
 		r.Fatal(err)
+	}
+	for _, s := range next.All() {
+		s.UseSaved(r.saved)
 	}
 	if r.follower != nil {
 		r.stop()

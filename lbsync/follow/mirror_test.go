@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/testenv"
+	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
 )
@@ -133,24 +135,48 @@ var situations = []struct {
 
 func TestEveryPrefixIsMirrored(t *testing.T) {
 	t.Parallel()
-	for _, situation := range situations {
-		for _, kind := range prefixKinds {
+	for i, situation := range situations {
+		for j, kind := range prefixKinds {
 			for _, batches := range []bool{true, false} {
 				t.Run(fmt.Sprintf("%s/%s/batches=%t", situation.name, kind.name, batches), func(t *testing.T) {
+					if i%len(prefixKinds) != j || batches { // A short run has each situation once.
+						testenv.Long(t)
+					}
 					t.Parallel()
 					synctest.Test(t, func(t *testing.T) {
-						time.Sleep(time.Until(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))) // Indexes follow the clock from 2020 on.
-						first := newLink(t, 2, batches)
-						second := newLink(t, 1, batches)
-						r := newMirrorRig(t, kind, first, second, "http://127.0.0.1:4001", "http://127.0.0.2:4001")
-						time.Sleep(25 * time.Second)
-						r.churn(first, 1)
-						time.Sleep(time.Second)
+						r := newQuietRig(t, kind, batches)
 						situation.play(r)
 						r.want(true, 0, 20, 0)
 					})
 				})
 			}
+		}
+	}
+}
+
+// lbsync has saved its pools and was stopped. Hosts that were deleted meanwhile are not held, at whichever node it starts.
+func TestDeletionsWhileStopped(t *testing.T) {
+	t.Parallel()
+	testenv.Long(t)
+	for _, kind := range prefixKinds[:3] {
+		for _, changesNode := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) {
+				r := newQuietRig(t, kind, false)
+				r.stop()
+				r.saved = map[string]configfile.SavedPool{}
+				for _, s := range r.follower.All() {
+					s.Snapshot().Save(r.saved)
+				}
+				r.remove(r.first, 20, 420)
+				r.remove(r.second, 20, 420)
+				r.first.isCut.Store(changesNode)
+				time.Sleep(time.Hour)
+				r.follower = nil
+				r.start()
+				r.want(true, 0, 420, 0)
+				r.want(false, 20, 420, r.toRead(400))
+				r.want(true, 0, 20, 0)
+			})
 		}
 	}
 }

@@ -7,7 +7,6 @@ var routeMutants = []mutant{
 	{"routes: an empty registry removes them", "internal/fleet/route/resolve.go", "if from.Removed[r.Name] ||", "if true ||"},
 	{"routes: a host replaces a lost route", "internal/fleet/route/resolve.go", `case e.FromHost && before.Name != "":`, "case false:"},
 	{"routes: sides keep the operator's order", "internal/fleet/route/target.go", "case first.Service > second.Service:", "case false:"},
-	{"routes: a missed deletion is a loss", "lbsync/follow/routes.go", "len(missing) > 0 {", "len(missing) < 0 {"},
 	{"routes: a side that fails open keeps its share", "lbsync/internal/router/checks.go", "failure != 0 && (", "false && ("},
 	{"routes: a terminating side keeps its share", "lbsync/guard/readiness.go", "return route.Terminating", "return route.Passed"},
 	{"routes: a side whose agents say down keeps its share", "lbsync/guard/readiness.go", "case h.saidDown:", "case false:"},

@@ -1,0 +1,30 @@
+package main
+
+// mirrorMutants break how lbsync follows a prefix: in bursts, in the history and at an outdated node.
+var mirrorMutants = []mutant{
+	{"mirror: an outdated node undoes drains", "lbsync/follow/ledger.go", "\tif found.outdated != 0 {\n", "\tif false {\n"},
+	{"mirror: a restored registry is ignored", "lbsync/follow/ledger.go", "\tif found.outdated != 0 {\n", "\tif true {\n"},
+	{"mirror: a restarted node's leases count as new", "lbsync/follow/ledger.go", "min(at, l.momentOfValue(n.Value, found.index))", "min(at)"},
+	{"mirror: an old deletion removes a route", "lbsync/follow/ledger.go", "momentOf(e.Index) < known.At", "false"},
+	{"mirror: a node that was just cut off undoes drains", "lbsync/follow/ledger.go", "found.outdated = 1 ", "found.outdated = 0 "},
+	{"mirror: an old tombstone removes a route", "lbsync/follow/routes.go", "known.At > tombstone.At", "false"},
+	{"mirror: a route's missed deletion is a loss", "lbsync/follow/routes.go", "needsCause = isRouteKey", "needsCause = nil"},
+	{"mirror: a lost route is removed", "lbsync/follow/routes.go", "cause != guard.CauseUnknown", "cause >= guard.CauseUnknown"},
+	{"mirror: another node's history explains nothing", "lbsync/follow/history.go", "if isSameNode(after, upTo) ||", "if true ||"},
+	{"mirror: an old removal is certain", "lbsync/follow/history.go", "momentOf(c.Index) > existed:", "momentOf(c.Index) > 0*existed:"},
+	{"mirror: the history is read again from its start", "lbsync/follow/history.go", "h.after = c.Index", "h.after++"},
+	{"mirror: a slow link never brings the history", "lbsync/follow/history.go", "time.Duration(h.attempts) * silenceTimeout", "silenceTimeout"},
+	{"mirror: an interrupted search waits a minute", "lbsync/follow/search.go", "pause(s.history.attempts+1)", "time.Hour"},
+	{"mirror: a late cause removes a key that is back", "lbsync/follow/mirror.go", "m.searches.drop(c.Key)", ""},
+	{"mirror: a ledger never learns of an undrain", "lbsync/follow/mirror.go", "m.ledger.release(key, removal.Index)", ""},
+	{"mirror: a reload ends the searches", "lbsync/follow/mirror.go", "slices.Clone(previous.searches)", "nil"},
+	{"mirror: no listing overtakes a slow watch", "lbsync/follow/mirror.go", " || behind.isTooLong()", ""},
+	{"mirror: each change costs a request", "registry/client/watch.go", "w.wantsBatch = true", ""},
+	{"mirror: a batch ignores the access rules", "registry/httpapi/watch.go", "!events.permits(n)", "false"},
+	{"mirror: a batch has no limit", "registry/httpapi/watch.go", "size > maxBacklog", "size < 0"},
+}
+
+var mirrorTests = [][]string{
+	{"./lbsync/follow", "-failfast", "-parallel", "8", "-skip", "AtEtcd"},
+	{"./registry/httpapi", "-run", "^TestBatch$"},
+}
