@@ -13,7 +13,7 @@ var mirrorMutants = []mutant{
 	{"mirror: another node's history explains nothing", "lbsync/follow/history.go", "if isSameNode(after, upTo) ||", "if true ||"},
 	{"mirror: an old removal is certain", "lbsync/follow/history.go", "momentOf(c.Index) > existed:", "momentOf(c.Index) > 0*existed:"},
 	{"mirror: the history is read again from its start", "lbsync/follow/history.go", "h.after = c.Index", "h.after++"},
-	{"mirror: a slow link never brings the history", "lbsync/follow/history.go", "time.Duration(h.attempts) * silenceTimeout", "silenceTimeout"},
+	{"mirror: a slow link brings no history", "lbsync/follow/history.go", "time.Duration(h.attempts) * silenceTimeout", "silenceTimeout"},
 	{"mirror: an interrupted search waits a minute", "lbsync/follow/search.go", "pause(s.history.attempts+1)", "time.Hour"},
 	{"mirror: a late cause removes a key that is back", "lbsync/follow/mirror.go", "m.searches.drop(c.Key)", ""},
 	{"mirror: a ledger never learns of an undrain", "lbsync/follow/mirror.go", "m.ledger.release(key, removal.Index)", ""},
