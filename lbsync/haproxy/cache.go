@@ -30,6 +30,8 @@ type workerCache struct {
 	deleteAfter time.Duration
 	// defaults are the default-server options of the files that the worker has loaded before lbsync's.
 	defaults defaultServers
+	// structure is that of the file that it has loaded; nil if that is unknown.
+	structure []byte
 	// traits are those of its backends.
 	traits map[string]traits
 	// backends are its servers as they were read last.
@@ -63,6 +65,9 @@ func (c *workerCache) load(worker *runningWorker, want *parsedFile, l loading) {
 		c.readOptions(file)
 	} else if want.generation == worker.generation {
 		file = want
+	}
+	if file.generation == worker.generation {
+		c.structure = file.structure
 	}
 	c.traits = l.readTraits(file.structure)
 }

@@ -51,7 +51,7 @@ const maxPasses = 3
 // change reads the worker, changes its servers, and reads it again. If the worker was read a moment ago, change skips
 // the first read. After an error, only Commands is set.
 func (d *Driver) change(ctx context.Context, want *parsedFile) (lbsync.SyncResult, error) {
-	made, reload, err := d.changeServers(ctx, want)
+	made, refused, err := d.changeServers(ctx, want)
 	d.lastSeen = observation{}
 	result := lbsync.SyncResult{Commands: made}
 	if err != nil {
@@ -62,20 +62,25 @@ func (d *Driver) change(ctx context.Context, want *parsedFile) (lbsync.SyncResul
 		return result, err
 	}
 	if len(p.required()) > 0 {
-		reload = nil // The commands may have been refused because the worker has changed. They are tried again below.
+		refused = nil // The commands may have been refused because the worker has changed. They are tried again below.
 	}
-	for pass := 0; pass < maxPasses && p.needsPass(pass, reload); pass++ {
-		made, refused, err := d.apply(ctx, want, worker, p)
+	for pass := 0; pass < maxPasses && p.needsPass(pass, refused); pass++ {
+		made, more, err := d.apply(ctx, want, worker, p.without(refused))
 		if err != nil {
 			return result, err
 		}
-		result.Commands, reload = result.Commands+made, append(reload, refused...)
+		result.Commands += made
+		refused = append(refused, more...)
 		if len(p.required()) == 0 {
 			break // The next read shows which servers were deleted.
 		}
 		if worker, p, err = d.compare(ctx, want); err != nil {
 			return result, err
 		}
+	}
+	var reload []string
+	for _, r := range refused {
+		reload = append(reload, r.reason)
 	}
 	for _, c := range p.required() {
 		reload = append(reload, fmt.Sprintf("server %s is not in the expected state after Runtime API commands", c.ref))
@@ -117,7 +122,7 @@ func (o observation) isRecent() bool { return o.worker != nil && time.Since(o.at
 
 // changeServers sends commands based on the last observation, if that is recent, and returns which were refused. With
 // thousands of servers, reading takes longer than changing, and one read afterwards shows everything.
-func (d *Driver) changeServers(ctx context.Context, want *parsedFile) (made int, refused []string, err error) {
+func (d *Driver) changeServers(ctx context.Context, want *parsedFile) (made int, refused []refusedChange, err error) {
 	if !d.lastSeen.isRecent() || !d.cache.isDynamic(want, d.lastSeen.worker) {
 		return 0, nil, nil
 	}
@@ -145,7 +150,7 @@ func (d *Driver) changeServers(ctx context.Context, want *parsedFile) (made int,
 
 // apply carries out a plan that leads from a worker to a file, see [plan.apply]. Before the last server leaves a backend, those that follow
 // get their traffic: by their first check, or because the backend fails open.
-func (d *Driver) apply(ctx context.Context, want *parsedFile, worker *runningWorker, p plan) (made int, reload []string, err error) {
+func (d *Driver) apply(ctx context.Context, want *parsedFile, worker *runningWorker, p plan) (made int, reload []refusedChange, err error) {
 	copies, err := p.runFirstChecks(ctx, d.runtime, d.cache, d.extraCheckTime)
 	if err != nil {
 		return 0, nil, err
@@ -153,22 +158,18 @@ func (d *Driver) apply(ctx context.Context, want *parsedFile, worker *runningWor
 	defer deleteCopies(ctx, d.runtime, copies)
 	d.health.joined(p.changes)
 	d.cache.joined(p.changes)
-	next := slices.IndexFunc(p.changes, p.empties)
-	if next < 0 {
-		return p.apply(ctx, d.runtime, d.cache)
-	}
-	first := p
-	first.changes, p.changes = p.changes[:next], p.changes[next:]
+	first, last := p.split()
 	made, reload, err = first.apply(ctx, d.runtime, d.cache)
-	if err != nil || len(reload)+len(p.reload) > 0 || !d.cache.isDynamic(want, worker) {
-		return made, reload, err // Those that should follow are not there yet.
+	p = last.without(reload) // Their successors may be missing.
+	if err != nil || len(p.changes) == 0 {
+		return made, reload, err
 	}
 	d.health.update(want, worker, d.cache)
 	if outdated := d.health.awaitSuccessors(ctx, p); outdated {
 		return made, nil, nil
 	}
 	more, refused, err := p.apply(ctx, d.runtime, d.cache)
-	return made + more, refused, err
+	return made + more, append(reload, refused...), err
 }
 
 // readServers adds the servers of all workers to the result, also those that lbsync did not write.
@@ -198,12 +199,12 @@ func (d *Driver) readServers(ctx context.Context, result *lbsync.SyncResult, wan
 }
 
 // needsPass tells whether to carry out the plan: in the first pass if it has any changes, later only if it has required
-// ones and HAProxy has refused no command.
-func (p plan) needsPass(pass int, refused []string) bool {
+// ones for a backend in which HAProxy has refused no command.
+func (p plan) needsPass(pass int, refused []refusedChange) bool {
 	if pass == 0 {
 		return len(p.changes) > 0
 	}
-	return len(p.required()) > 0 && len(refused) == 0
+	return len(p.without(refused).required()) > 0
 }
 
 // compare reads the worker and makes a plan.

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 
 	"rollcall/lbsync/guard"
 )
@@ -70,7 +72,7 @@ type plan struct {
 	changes []change
 	// reload says why a reload is needed for the rest.
 	reload []string
-	// emptied are the backends in which all servers that take traffic now are to leave.
+	// emptied are the backends in which all servers that take traffic now are to leave, and others follow.
 	emptied []string
 }
 
@@ -104,6 +106,9 @@ func newPlan(want *parsedFile, worker *runningWorker, cache *workerCache, servic
 	p := planner{plan: plan{pid: worker.pid}, worker: worker, cache: cache, sameStructure: want.generation == worker.generation}
 	if !p.sameStructure {
 		p.reload = append(p.reload, structureDiffers(want.generation, worker.generation))
+		p.unloaded = unloadedHosts(want, worker)
+		p.loadedSettings = sync.OnceValue(func() map[string][]string { return backendSettings(cache.structure) })
+		p.wantedSettings = sync.OnceValue(func() map[string][]string { return backendSettings(want.structure) })
 	}
 	for _, b := range want.backends {
 		p.backend(b, len(b.servers) > 0 || slices.Contains(services, b.name))
@@ -127,6 +132,11 @@ type planner struct {
 	// sameStructure is true if the worker has the file's structure. Otherwise a reload follows anyway, and servers with
 	// other options are left to it.
 	sameStructure bool
+	// For another structure, these have the results of [unloadedHosts] and [backendSettings].
+	unloaded                       map[netip.AddrPort]bool
+	loadedSettings, wantedSettings func() map[string][]string
+	// lacksSuccessor is true if a server that should take traffic in the backend at hand is left to a reload.
+	lacksSuccessor bool
 	// takenIDs is for idsOf.
 	takenIDs map[int]bool
 	// dynamicCookie tells that the servers of the backend at hand get their cookies from HAProxy.
@@ -143,6 +153,8 @@ func (p *planner) backend(b *backend, owned bool) {
 		return
 	}
 	p.takenIDs, p.dynamicCookie = nil, b.dynamicCookie
+	p.lacksSuccessor = false
+	start := len(p.changes)
 	found := 0
 	for _, want := range p.cache.complete(b) {
 		got := servers[want.name]
@@ -169,7 +181,7 @@ func (p *planner) backend(b *backend, owned bool) {
 		p.remove(servers[name])
 	}
 	if !b.continues(servers) {
-		p.emptied = append(p.emptied, b.name)
+		p.changes = append(p.changes[:start], p.keepLast(b, p.changes[start:])...)
 	}
 }
 
@@ -179,12 +191,18 @@ func (p *planner) add(at ref, want *serverLine) {
 		p.cache.addRefusal(at.backend, line+" is not known to be safe with add server")
 	}
 	if reason := p.cache.refusals[at.backend]; reason != "" {
-		p.reload = append(p.reload, reason)
+		p.leaveToReload(want, reason)
 		return
 	}
 	p.changes = append(p.changes, change{
 		ref: at, kind: kindAdd, commands: p.addCommands(at, want), options: want.options, weight: want.weight, maxConn: want.maxConn, joins: want.ifChecked(),
 	})
+}
+
+// leaveToReload records that commands cannot bring a server.
+func (p *planner) leaveToReload(want *serverLine, reason string) {
+	p.reload = append(p.reload, reason)
+	p.lacksSuccessor = p.lacksSuccessor || want.takesTraffic()
 }
 
 // idsOf returns the ids in use in the present backend.
@@ -288,12 +306,14 @@ func (p *planner) replaceReason(want *serverLine, got *runningServer) string {
 // replace plans to delete a server and add it again, if no request uses it or waits to try it again. The server gets no requests for a
 // millisecond, so another one must take them.
 func (p *planner) replace(want *serverLine, got *runningServer, what string) {
-	if !p.sameStructure {
+	reason := fmt.Sprintf("server %s: %s changed", got.ref, what)
+	if !p.sameStructure && !p.keepsOptions(want, got) {
+		p.leaveToReload(want, reason)
 		return
 	}
 	hasAlternative := p.worker.backends[got.backend].anyTakesTraffic(got)
 	if got.sessions > 0 || got.takesTraffic() && !hasAlternative || !p.cache.takesServers(got.backend) || mayBeRefused(want, what) {
-		p.reload = append(p.reload, fmt.Sprintf("server %s: %s changed", got.ref, what))
+		p.leaveToReload(want, reason)
 		return
 	}
 	delete(p.idsOf(got.backend), got.id)
@@ -425,7 +445,7 @@ func reasons(all []string) string {
 // apply sends the commands of a plan. It returns how many have worked, without deletions of disabled servers, and why a
 // reload is needed for the rest. An error means that HAProxy does not answer properly. An outdated plan ends before it takes a server
 // out, and the next comparison finds what is left.
-func (p plan) apply(ctx context.Context, a commandSender, cache *workerCache) (made int, reload []string, err error) {
+func (p plan) apply(ctx context.Context, a commandSender, cache *workerCache) (made int, reload []refusedChange, err error) {
 	for _, c := range p.changes {
 		if c.withdraws() || c.kind == kindReplace {
 			if outdated, err := p.isOutdated(ctx, a); outdated || err != nil {
@@ -445,10 +465,11 @@ func (p plan) apply(ctx context.Context, a commandSender, cache *workerCache) (m
 		}
 		switch {
 		case c.kind == kindAdd && cannotAdd(refusal.reply):
-			cache.addRefusal(c.backend, refusal.reply) // The next plan asks for a reload.
+			cache.addRefusal(c.backend, refusal.reply)
+			reload = append(reload, refusedChange{c.backend, cache.refusals[c.backend]})
 		case c.kind >= kindRemove && hasConnections(refusal.reply):
 		default:
-			reload = append(reload, refusal.Error())
+			reload = append(reload, refusedChange{c.backend, refusal.Error()})
 		}
 	}
 	return made, reload, nil

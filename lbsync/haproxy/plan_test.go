@@ -156,7 +156,7 @@ func TestPlanReachesTheModel(t *testing.T) {
 				sim.servers[name].drain = rapid.Bool().Draw(t, "drain by hand")
 			}
 			p := sim.plan(want, cache)
-			var refused []string
+			var refused []refusedChange
 			for pass := 0; pass < maxPasses && p.needsPass(pass, refused); pass++ {
 				_, more, err := p.apply(t.Context(), sim, cache)
 				if err != nil {
