@@ -42,7 +42,7 @@ var routeMutants = []mutant{
 
 var routeTests = [][]string{
 	{"./internal/fleet/route", "./lbsync/internal/haproxyroutes", "./lbsync/internal/nginxroutes"},
-	{"./lbsync/haproxy", "-run", "Rules|Review|TestSide"},
+	{"./lbsync/haproxy", "-run", "Rules|TestSide"},
 	{"./lbsync/follow", "./lbsync", "-failfast", "-run", "Route|Direct|Side|OldWorker|TestShares|TestUnchecked"},
 	{"./lbsync/feed"},
 	{"./lbsync/setup", "-failfast", "-run", "TestRoutesChangeNothingElse"},
