@@ -43,12 +43,17 @@ var planMutants = []mutant{
 	{"plan: servers are taken out of another worker", "lbsync/haproxy/plan.go",
 		"return pid != p.pid, nil",
 		"return pid < 0, nil"},
+	{"plan: the last host leaves before a reload brings the next", "lbsync/haproxy/lastservers.go", "case p.lacksSuccessor, ", "case "},
+	{"plan: the last host leaves before a new check", "lbsync/haproxy/lastservers.go", "p.changesSettings(b.name)", "false"},
+	{"plan: the last host waits for any reload", "lbsync/haproxy/lastservers.go", "p.changesSettings(b.name)", "!p.sameStructure"},
+	{"plan: the last host of a renamed service leaves", "lbsync/haproxy/lastservers.go", "c.kind == kindRemove", "false"},
+	{"plan: the last host leaves after a refusal", "lbsync/haproxy/lastservers.go", "[r.backend] = true", "[r.backend] = false"},
 	{"plan: a new server is not checked", "lbsync/haproxy/plan.go",
 		"\t\tcommands = append(commands, silent(fmt.Sprintf(\"enable health %s\", at)))\n\t}\n\tif want.agent",
 		"\t}\n\tif want.agent"},
 }
 
-var planTests = [][]string{{"./lbsync/haproxy", "-count=1", "-failfast", "-run", "Plan", "-rapid.nofailfile"}}
+var planTests = [][]string{{"./lbsync/haproxy", "-count=1", "-failfast", "-run", "Plan|EachBackend", "-rapid.nofailfile"}}
 
 // waitMutants break what is said of a host.
 var waitMutants = []mutant{
