@@ -104,16 +104,19 @@ func (d *drains) ready(ctx context.Context) error {
 	if d.current(time.Now()) != nil {
 		return nil
 	}
-	err := d.mirror.ensureListed(ctx)
+	d.mirror.lock()
+	defer d.mirror.unlock()
+	if d.current(time.Now()) != nil { // Another caller has asked meanwhile.
+		return nil
+	}
+	_, err := d.mirror.listLocked(ctx)
 	if err == nil || client.IsUnavailable(err) || ctx.Err() != nil {
 		return err
 	}
 	d.fail(err)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.set == nil {
-		d.set = d.set.with(nil)
-	}
+	d.set = d.set.with(nil)
 	return nil
 }
 

@@ -203,6 +203,7 @@ func (s *Service) once(ctx context.Context) error {
 	if err := s.mirror.once(ctx); err != nil {
 		return err
 	}
+	s.drains.mirror.finishSearches(ctx)
 	s.decide(ctx, nil)
 	return nil
 }

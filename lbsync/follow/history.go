@@ -1,6 +1,7 @@
 package follow
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -14,8 +15,12 @@ const (
 	silenceTimeout = time.Second
 	// idleTimeout, added to two round trips, replaces it once every key has a cause.
 	idleTimeout = 50 * time.Millisecond
-	// maxAttempts is how many attempts in a row may bring nothing. Then the causes stay unknown.
-	maxAttempts = 5
+	// maxSilences is how many attempts in a row may bring nothing. Then the causes stay unknown.
+	maxSilences = 5
+	// maxFailures is the same for attempts that fail, as they do at a node's limit on watches.
+	maxFailures = 60
+	// maxFailuresIfCertain replaces it once every key has a cause.
+	maxFailuresIfCertain = 3
 )
 
 // missingKeys has the keys that a listing lacks, each with a moment at which it existed.
@@ -43,7 +48,8 @@ type history struct {
 	// certain are the keys with a removal from after they existed. After an earlier one, a key was probably set again.
 	certain   map[string]bool
 	roundTrip time.Duration // the longest wait for a change
-	attempts  int           // since the latest change
+	// These count the attempts since the latest change.
+	silences, failures int
 
 	isUsable bool // whether no later change of the keys is to be expected
 	isOver   bool // whether another attempt is pointless
@@ -58,23 +64,36 @@ func (h *history) isCertain() bool { return len(h.certain) == len(h.keys) }
 // read continues up to the index of a listing, for as long as changes come. It finds nothing if the history does not reach back far
 // enough, or belongs to another registry.
 func (h *history) read(ctx context.Context, from upstream, upTo uint64) {
-	h.attempts++
 	began := h.after
 	var err error
 	isRefused := false
 	for _, start := range h.starts(upTo) {
 		err = h.readFrom(ctx, from, start, upTo)
-		isRefused = errors.Is(err, ErrLostPlace) && h.after == began
+		hasLeftNode := errors.Is(err, errOtherNode) && isSameNode(start, upTo)
+		isRefused = errors.Is(err, ErrLostPlace) && !hasLeftNode && h.after == began
 		if !isRefused {
 			break
 		}
 	}
-	if h.after != began || ctx.Err() != nil {
-		h.attempts = 0
-	}
 	isSilent := errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil
-	h.isOver = err == nil || isRefused || isSilent && h.isCertain() || h.attempts >= maxAttempts
+	switch {
+	case h.after != began || ctx.Err() != nil:
+		h.silences = 0
+		h.failures = 0
+	case isSilent:
+		h.silences++
+	default:
+		h.failures++
+	}
+	h.isOver = err == nil || isRefused || h.hasTriedEnough(isSilent)
 	h.isUsable = h.isOver || isSilent
+}
+
+func (h *history) hasTriedEnough(isSilent bool) bool {
+	if h.isCertain() {
+		return isSilent || h.failures >= maxFailuresIfCertain
+	}
+	return h.silences >= maxSilences || h.failures >= maxFailures
 }
 
 // starts returns the indexes from which to try, the best first. A node refuses those of a time when it did not run.
@@ -101,7 +120,7 @@ func (h *history) readFrom(ctx context.Context, from upstream, after, upTo uint6
 }
 
 func (h *history) next(ctx context.Context, changes *cursor) (event, error) {
-	timeout := time.Duration(h.attempts) * silenceTimeout
+	timeout := time.Duration(1+h.silences) * silenceTimeout
 	if h.isCertain() {
 		timeout = min(timeout, idleTimeout+2*h.roundTrip)
 	}
@@ -109,10 +128,11 @@ func (h *history) next(ctx context.Context, changes *cursor) (event, error) {
 	defer cancel()
 	began := time.Now()
 	e, err := changes.next(ctx)
-	if err == nil {
-		h.roundTrip = max(h.roundTrip, time.Since(began))
+	if err != nil {
+		return e, cmp.Or(ctx.Err(), err) // A Source may return any error when ctx ends.
 	}
-	return e, err
+	h.roundTrip = max(h.roundTrip, time.Since(began))
+	return e, nil
 }
 
 // note records a change. A key that was set again needs a later removal.

@@ -98,7 +98,7 @@ func (l *ledger) correct(found fileListing) listing {
 		Wake(l.changed)
 	}
 	l.noteBehindLocked(behind)
-	if l.isBehind && l.keeps != nil {
+	if l.mayKeepValuesLocked() {
 		corrected.recheck = behindRecheck
 	}
 	for key, f := range listed {
@@ -163,12 +163,14 @@ func (l *ledger) keptLocked(listed map[string]fact, found fileListing) gap {
 	return kept
 }
 
-// release records that the history has the deletion of a kept key.
-func (l *ledger) release(key string, index uint64) {
+// noteRemoval records a removal that a search has found, unless a listing has proved it already.
+func (l *ledger) noteRemoval(key string, index uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.record.Facts[key] = fact{At: momentOf(index), Removed: true}
-	Wake(l.changed)
+	if !l.record.Facts[key].Removed {
+		l.record.Facts[key] = fact{At: momentOf(index), Removed: true}
+		Wake(l.changed)
+	}
 }
 
 func (l *ledger) noteBehindLocked(keys int) {
@@ -196,11 +198,14 @@ func (l *ledger) admit(e event) Change {
 		l.record.apply(e.Change)
 		Wake(l.changed)
 	}
-	if l.isBehind && l.keeps != nil { // The node may have caught up, and a question must not be answered from kept values then.
+	if l.mayKeepValuesLocked() && l.ignores(e.Key) { // The node may have caught up, so a listing has to bring the question.
 		e.Kind = ChangeOther
 	}
 	return e.Change
 }
+
+// mayKeepValuesLocked reports whether the latest listing may have had values put back.
+func (l *ledger) mayKeepValuesLocked() bool { return l.isBehind && l.keeps != nil }
 
 // admitPast returns what an event in the history changes. It changes nothing if the node has missed a later value.
 func (l *ledger) admitPast(e event) Change {

@@ -31,9 +31,10 @@ type reader interface {
 
 // An update is what a listing, a change or the history has brought.
 type update struct {
-	// entries are all that the prefix has at index. The reader may keep them.
+	// entries are all that the prefix has. The reader may keep them.
 	entries entrySet
-	index   uint64
+	// index is where a later run has to begin in the history. It lies before the entries while causes are still searched for.
+	index uint64
 	// set are the entries that are new or have a new value.
 	set []pool.Entry
 	// removed says why keys are gone. A key with [guard.CauseUnknown] comes again if the history has its cause.
@@ -60,11 +61,13 @@ type mirror struct {
 	questions  func() []string             // those that a listing answers if it begins now
 	ready      func(context.Context) error // must succeed before a listing is used
 	parts      *parts                      // the mirrors of directories that share this one's requests
-	partOf     *parts
+	partOf     *parts                      // those of the parent, which lists and watches in place of this mirror
 
 	asked chan struct{} // one slot: somebody needs a new listing
 
-	turn     chan struct{} // one slot: the lock for what follows. A listing holds it, so that nothing later is applied before it.
+	// turn has one slot, and is the lock for what follows. A listing holds it, so that nothing later is applied before it. With a mutex,
+	// the clock of synctest would stop during that request. The order of locks is: a parent, a service, the drains.
+	turn     chan struct{}
 	entries  entrySet
 	index    uint64 // all changes up to it are in entries; 0 for unknown
 	isListed bool
@@ -176,20 +179,14 @@ func (m *mirror) once(ctx context.Context) error {
 		m.reader.fail(err)
 		return err
 	}
-	m.awaitSearches()
-	m.passCauses(ctx)
+	m.finishSearches(ctx)
 	return nil
 }
 
-// ensureListed lists the prefix unless that has happened. Any goroutine may call it.
-func (m *mirror) ensureListed(ctx context.Context) error {
-	m.lock()
-	defer m.unlock()
-	if m.isListed {
-		return nil
-	}
-	_, err := m.listLocked(ctx)
-	return err
+// finishSearches waits for the running searches, and gives the reader their results.
+func (m *mirror) finishSearches(ctx context.Context) {
+	m.awaitSearches()
+	m.passCauses(ctx)
 }
 
 // list replaces the entries by a listing, and returns the time until the next one.
@@ -283,9 +280,9 @@ func (m *mirror) passCauses(ctx context.Context) {
 func (m *mirror) takeCausesLocked(u *update) {
 	for key, removal := range m.searches.collect(m.timing.Retry, m.ask) {
 		u.removed[key] = removal.cause()
-		if m.entries.has(key) { // The ledger has kept it.
-			m.entries.remove(key)
-			m.ledger.release(key, removal.Index)
+		if m.ledger != nil {
+			m.entries.remove(key) // The ledger may have kept it.
+			m.ledger.noteRemoval(key, removal.Index)
 		}
 	}
 	u.set = slices.DeleteFunc(u.set, func(e pool.Entry) bool {
@@ -305,7 +302,7 @@ func (m *mirror) awaitSearches() {
 
 func (m *mirror) publishLocked(ctx context.Context, u update) {
 	u.entries = m.entries.clone()
-	u.index = m.index
+	u.index = m.searches.settledIndex(m.index)
 	m.reader.update(ctx, u)
 }
 

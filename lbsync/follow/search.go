@@ -10,6 +10,7 @@ import (
 // A search reads a [history] in its own goroutine, so that a long one delays no new change.
 type search struct {
 	history *history      // belongs to the goroutine while that runs
+	after   uint64        // the index at which its gap begins
 	wanted  missingKeys   // the keys that still need a cause
 	done    chan struct{} // closed when the goroutine has stopped; nil before it starts and after its results were collected
 	retry   *time.Timer   // nil before the first interruption
@@ -53,11 +54,21 @@ func (all *searches) add(gaps ...gap) (added searches) {
 			}
 		}
 		if len(g.keys) > 0 {
-			added = append(added, &search{history: newHistory(g), wanted: maps.Clone(g.keys)})
+			added = append(added, &search{history: newHistory(g), after: g.after, wanted: maps.Clone(g.keys)})
 		}
 	}
 	*all = append(*all, added...)
 	return added
+}
+
+// settledIndex returns where the oldest gap begins that still lacks a cause, or else the index of the entries.
+func (all *searches) settledIndex(index uint64) uint64 {
+	for _, s := range *all {
+		if len(s.wanted) > 0 {
+			return s.after
+		}
+	}
+	return index
 }
 
 // drop ends the search for a key that has changed.
@@ -106,7 +117,7 @@ func (all *searches) collect(pause func(failures int) time.Duration, retry func(
 			clear(s.wanted)
 		}
 		if len(s.wanted) > 0 {
-			s.retry = time.AfterFunc(pause(s.history.attempts+1), retry)
+			s.retry = time.AfterFunc(pause(1+s.history.silences), retry)
 		}
 	}
 	*all = slices.DeleteFunc(*all, func(s *search) bool { return s.done == nil && len(s.wanted) == 0 })

@@ -52,7 +52,7 @@ type serviceState struct {
 
 	mu               sync.Mutex // guards what follows; held for short work only
 	view             *view
-	index            uint64 // of the view
+	index            uint64 // of the view, see [update]
 	poolIndex        uint64 // of the view that the pool was made from
 	listed           bool   // whether the registry has ever answered
 	observed         bool   // whether the guard has seen a listing
@@ -144,7 +144,7 @@ func (s *Service) update(_ context.Context, u update) {
 		s.noteContactLocked()
 	case u.change != nil:
 		if len(u.set) > 0 {
-			s.stamps.add(s.changeTime(u.index))
+			s.stamps.add(s.changeTime(u.change.Index))
 		}
 		s.noteContactLocked()
 	}

@@ -21,7 +21,7 @@ type Snapshot struct {
 	// MayBeEmpty is true if the operator permits a pool without servers, or if its last ones have left for good or are drained.
 	MayBeEmpty bool
 	// LastChange is the number of the latest change in the pool, Index the registry's index of the listing or change
-	// that the pool was made from.
+	// that the pool was made from. While the history is read for missing hosts, Index is from before they went.
 	LastChange, Index uint64
 	// Refs are the entries that the pool's addresses come from.
 	Refs Refs

@@ -99,7 +99,7 @@ func (r *registrySource) Next(ctx context.Context, prefix string, index uint64) 
 	}
 	w := r.takeWatcher(prefix, index)
 	e, err := nextEvent(ctx, w, prefix)
-	if err != nil && errors.Is(context.Cause(ctx), ErrLostPlace) {
+	if err != nil && errors.Is(context.Cause(ctx), ErrLostPlace) || errors.Is(err, errOtherNode) {
 		return Change{}, ErrLostPlace
 	}
 	if err != nil {
@@ -136,6 +136,9 @@ func (r *registrySource) putBack(prefix string, w *client.Watcher) {
 	r.watchers[prefix] = w
 }
 
+// errOtherNode is a place that is lost because another node has answered. That one may have the same changes, under its own indexes.
+var errOtherNode = fmt.Errorf("another node has answered: %w", ErrLostPlace)
+
 // nextEvent waits for the next change of a watcher. It fails as [Source].Next does.
 func nextEvent(ctx context.Context, w *client.Watcher, prefix string) (event, error) {
 	resp, err := w.Next(ctx)
@@ -145,6 +148,10 @@ func nextEvent(ctx context.Context, w *client.Watcher, prefix string) (event, er
 	case ctx.Err() != nil:
 		return event{}, ctx.Err()
 	case client.IsLostPlace(err):
+		refusal, isRefusal := errors.AsType[*client.Error](err)
+		if isRefusal && !isSameNode(refusal.Index, w.After()) {
+			return event{}, errOtherNode
+		}
 		return event{}, ErrLostPlace
 	}
 	return event{}, fmt.Errorf("watch %s: %w", prefix, err)
