@@ -78,7 +78,8 @@ func TestViewApply(t *testing.T) {
 			map[string]guard.Cause{"a": guard.CauseDeleted, "z/b": guard.CauseDeleted, "z/c": guard.CauseDeleted, "zz": guard.CauseDeleted},
 		},
 		{
-			"a key that a listing has lacked", removal(ChangeDeleted, "x"), true, true, []string{"a", "z/b", "z/c", "zz"},
+			"a key that a listing has lacked", removal(ChangeDeleted, "x"), true, true,
+			[]string{"a", "z/b", "z/c", "zz"},
 			map[string]guard.Cause{"x": guard.CauseDeleted},
 		},
 		{"a directory's lease", removal(ChangeNone, "z"), false, true, []string{"a", "z/b", "z/c", "zz"}, nil},
