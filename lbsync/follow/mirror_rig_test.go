@@ -53,9 +53,11 @@ func newLink(t *testing.T, tag uint64, batches bool) *link {
 	running.Go(func() { store.Run(t.Context()) })
 	t.Cleanup(running.Wait)
 	store.Synced()
-	l := &link{batches: batches, node: &direct.Transport{Handler: httpapi.New(store, httpapi.Options{})}}
+	g := &gate{node: &direct.Transport{Handler: httpapi.New(store, httpapi.Options{})}}
+	g.open()
+	l := &link{batches: batches, node: g}
 	var err error
-	l.client, err = client.New([]string{nodetest.MemoryURL}, client.Options{Transport: l.node})
+	l.client, err = client.New([]string{nodetest.MemoryURL}, client.Options{Transport: g.node})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -52,16 +52,8 @@ func playGated(t *testing.T, kinds []string, play func(r gatedRig)) {
 		kind := prefixKinds[slices.IndexFunc(prefixKinds, func(k prefixKind) bool { return k.name == name })]
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				time.Sleep(time.Until(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)))
-				first := newLink(t, 2, false)
-				g := &gate{node: first.node}
-				g.open()
-				first.node = g
-				r := newMirrorRig(t, kind, first, newLink(t, 1, false), "http://127.0.0.1:4001", "http://127.0.0.2:4001")
-				time.Sleep(25 * time.Second)
-				r.churn(first, 1)
-				time.Sleep(time.Second)
-				play(gatedRig{r, g})
+				r := newQuietRig(t, kind, false)
+				play(gatedRig{r, r.first.node.(*gate)})
 			})
 		})
 	}
