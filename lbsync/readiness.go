@@ -8,8 +8,10 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/internal/procs"
 )
@@ -20,10 +22,6 @@ const (
 	// sampleSize and sampleTimeout bound the connections that test whether a load balancer has a live host.
 	sampleSize    = 16
 	sampleTimeout = 500 * time.Millisecond
-	// settleTime is how long a new load balancer waits after its first hosts: other services and their routes follow with a reload.
-	settleTime = 3 * time.Second
-	// routesTime is how long it waits for routes with a problem, which the other load balancers may have too.
-	routesTime = 15 * time.Second
 )
 
 var (
@@ -36,35 +34,54 @@ var (
 // It ignores the faults that hit all load balancers together: a lost registry, a refused change, a stalled disk and failing hosts.
 // They go on serving then, as one with a static configuration would.
 func (s *Syncer) CheckServing(ctx context.Context) error {
-	hasRegistry := s.follower.RegistryStats().Reachable
+	registry := s.follower.RegistryStats()
+	isCutOff := !registry.Reachable && registry.Failures > 0
 	for _, t := range s.targets {
-		if err := t.readiness.check(context.WithoutCancel(ctx), t, hasRegistry); err != nil {
+		if err := t.readiness.check(context.WithoutCancel(ctx), t, isCutOff); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
+// IsLoading reports whether some load balancer is still getting its first hosts and routes. That is one of the faults of
+// [Syncer.CheckServing]. Ask only while the registry answers.
+func (s *Syncer) IsLoading(ctx context.Context) bool {
+	return slices.ContainsFunc(s.targets, func(t *target) bool { return !t.readiness.hasStarted(ctx, t, false) })
+}
+
 // readiness remembers what probes have found out about a target. It outlasts reloads of lbsync.
 type readiness struct {
+	loading loading
+	// isRestart says whether an earlier process has saved hosts from the registry; nil before the start.
+	isRestart atomic.Pointer[bool]
+	// keepsServing is true once the load balancer was excused from waiting for the loading.
+	keepsServing atomic.Bool
+
 	mu       sync.Mutex // guards what follows
 	verdict  error
 	judgedAt time.Time
 	// isExtra is true for a target that a reload has added beside others, until it first serves.
 	isExtra bool
-	// isLoaded is true once the load balancer has got its hosts.
-	isLoaded bool
-	// syncedAt is when a probe first found it in sync while the registry answered.
-	syncedAt time.Time
 	// listeners are its addresses that were last seen open. Its files may have others by now, for the next reload.
 	listeners []netip.AddrPort
 }
 
-func (r *readiness) check(ctx context.Context, t *target, hasRegistry bool) error {
+// noteSaved takes the pools of an earlier run. Only the first call counts, because a reload finds those of this process.
+func (r *readiness) noteSaved(saved map[string]configfile.SavedPool) {
+	isRestart := false
+	for _, p := range saved {
+		wasRegistered := p.Prefix != "" && len(p.Hosts) > 0 // A run without the registry saves no index.
+		isRestart = isRestart || p.Index > 0 || wasRegistered
+	}
+	r.isRestart.CompareAndSwap(nil, &isRestart)
+}
+
+func (r *readiness) check(ctx context.Context, t *target, isCutOff bool) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if time.Since(r.judgedAt) >= verdictAge {
-		r.verdict = r.judge(ctx, t, hasRegistry)
+		r.verdict = r.judge(ctx, t, isCutOff)
 		r.judgedAt = time.Now()
 	}
 	if r.verdict == nil {
@@ -76,12 +93,11 @@ func (r *readiness) check(ctx context.Context, t *target, hasRegistry bool) erro
 	return r.verdict
 }
 
-func (r *readiness) judge(ctx context.Context, t *target, hasRegistry bool) error {
+func (r *readiness) judge(ctx context.Context, t *target, isCutOff bool) error {
 	if t.published.latestStatus().Stopped {
 		return errStopped
 	}
-	r.isLoaded = r.isLoaded || r.hasHosts(ctx, t, hasRegistry)
-	if !r.isLoaded {
+	if !r.hasStarted(ctx, t, isCutOff) {
 		return errNoHostsYet
 	}
 	if t.conf.Listeners != nil && r.listens(ctx, t.conf.Listeners) {
@@ -93,20 +109,21 @@ func (r *readiness) judge(ctx context.Context, t *target, hasRegistry bool) erro
 	return errNotListening
 }
 
-// hasHosts reports whether the load balancer has got its hosts. Those in the file at the start count only if one is alive: they may be
-// from a moment ago, or from an old image.
-func (r *readiness) hasHosts(ctx context.Context, t *target, hasRegistry bool) bool {
-	if first := t.file.first.Load(); first != nil && anyAccepts(ctx, serversOf(*first)) {
+// hasStarted reports whether the load balancer has got its hosts and routes, or need not wait for them: a restart and a lost registry may
+// hit all load balancers together. Then one of the hosts in the file at the start must be alive, since they may be from an old image.
+func (r *readiness) hasStarted(ctx context.Context, t *target, isCutOff bool) bool {
+	if r.keepsServing.Load() || t.isLoaded() {
 		return true
 	}
-	if r.syncedAt.IsZero() && hasRegistry && t.published.latestStatus().InSync {
-		r.syncedAt = time.Now()
+	isRestart := r.isRestart.Load()
+	if isRestart == nil || !anyAccepts(ctx, serversOf(*t.file.first.Load())) {
+		return false
 	}
-	delay := settleTime
-	if !t.hasRoutes() {
-		delay = routesTime
+	r.loading.startTimeout()
+	if *isRestart || isCutOff {
+		r.keepsServing.Store(true)
 	}
-	return !r.syncedAt.IsZero() && time.Since(r.syncedAt) >= delay
+	return r.keepsServing.Load()
 }
 
 // serversOf returns the hosts in a file of lbsync.
@@ -160,10 +177,4 @@ func (r *readiness) listens(ctx context.Context, configured func() []string) boo
 		r.listeners = open
 	}
 	return len(open) > 0
-}
-
-// hasRoutes reports whether the load balancer runs all routes, or takes none.
-func (t *target) hasRoutes() bool {
-	routes := t.router.Status()
-	return t.router == nil || routes != nil && routes.Error == "" && len(routes.Problems) == 0
 }

@@ -93,6 +93,7 @@ func (t *target) changeServices(ctx context.Context, c *serviceChange) error {
 	t.file.candidate.Drop()
 	t.file.ForgetPools()
 	t.goal = live.Goal{}
+	t.readiness.loading.setApplied(nil)
 	t.wanted.setServices(services)
 	t.balancer.SetServices(services)
 	for _, s := range services {

@@ -100,6 +100,7 @@ func New(cfg *config.Config, o Options) (*Syncer, error) {
 			services = append(services, svc)
 		}
 		t := newTarget(conf, services, o)
+		t.expected = s.expectedServices
 		s.addRouter(t, cfg, o)
 		s.targets = append(s.targets, t)
 	}
@@ -151,6 +152,7 @@ func (s *Syncer) start() (release func(), err error) {
 		saved, r, err := t.file.start()
 		t.wanted.useSaved(saved)
 		t.noteSaved(saved)
+		t.readiness.noteSaved(saved)
 		t.wanted.savedIsBehind = t.file.isAheadOf(saved)
 		if err != nil {
 			release()

@@ -45,6 +45,7 @@ type target struct {
 	serviceChanges chan *serviceChange // one slot
 	published      published
 	readiness      *readiness
+	expected       func() (names []string, unlisted bool) // see [Syncer.expectedServices]
 	traffic        *targetTraffic
 	router         *router.Router     // nil without routes
 	inFile         *router.FileOutlet // its outlet, if the routes are in the target's file
@@ -329,6 +330,7 @@ func (t *target) record(o live.Outcome) {
 	var delays []time.Duration
 	if o.Applied {
 		t.schedule.firstChange, delays = time.Time{}, t.wanted.markApplied(now)
+		t.noteApplied()
 	}
 	if o.New {
 		t.schedule.changed(now)

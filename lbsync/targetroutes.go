@@ -29,6 +29,7 @@ func (s *Syncer) addRouter(t *target, cfg *config.Config, o Options) {
 		Observe: t.published.seen, Failing: t.conf.Failing,
 		Report: route.Report{Name: s.name, Kind: t.conf.Driver.Kind(), Config: t.conf.Config, Limits: cfg.Routes}, TookEffect: o.servedChanged,
 	}
+	options.IsLoaded = t.isLoaded
 	if t.conf.RouteMap != nil {
 		t.router = router.ForMap(options, t.conf.RouteMap, configfile.Options{StateDir: o.StateDir, Adopt: o.Adopt, Log: t.log})
 	} else {

@@ -1,6 +1,7 @@
 package lbsyncd
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -33,6 +34,11 @@ type routedState interface {
 	Routes() (routes route.Table, known bool)
 }
 
+// A loadingState is a [State] that knows whether its load balancers still lack their first hosts and routes.
+type loadingState interface {
+	IsLoading(ctx context.Context) bool
+}
+
 // ReleasePath is where hosts of a service are released.
 const ReleasePath = "/v1/services/{name}/release"
 
@@ -44,7 +50,7 @@ func Handler(state State, version string, more ...prometheus.Collector) http.Han
 	}
 	mux.Handle("GET /metrics", tlsfiles.ByCertificate(of(state.Stats), of(withoutKeys(state.Stats))))
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) { serveReadiness(w, r, state.Stats()) })
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) { serveReadiness(w, r, state) })
 	mux.HandleFunc("GET /status", func(w http.ResponseWriter, r *http.Request) { serveStatus(w, r, state.Status()) })
 	mux.HandleFunc("POST "+ReleasePath, func(w http.ResponseWriter, r *http.Request) { serveRelease(w, r, state) })
 	feeds := feed.Handler(state.Pools)
@@ -65,8 +71,14 @@ func refuseClient(w http.ResponseWriter, err error) {
 	http.Error(w, err.Error(), http.StatusUnauthorized)
 }
 
-func serveReadiness(w http.ResponseWriter, r *http.Request, stats lbsync.Stats) {
+func serveReadiness(w http.ResponseWriter, r *http.Request, state State) {
+	stats := state.Stats()
 	lines, ready := readiness(stats)
+	loading, knows := state.(loadingState)
+	if ready && stats.Registry.Reachable && knows && loading.IsLoading(r.Context()) {
+		lines += "[-]start failed: hosts and routes are not loaded yet\n"
+		ready = false
+	}
 	if !ready {
 		w.WriteHeader(http.StatusServiceUnavailable)
 	}

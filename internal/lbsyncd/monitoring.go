@@ -37,7 +37,7 @@ func (s *Supervisor) openMonitoring(ctx context.Context) {
 	s.renewer.Announce(pki.Balancer, address)
 }
 
-// awaitServing probes until the load balancer is ready, so that the delay of a new one does not begin with somebody's first probe.
+// awaitServing probes until the load balancer is ready, so that the answer does not depend on when somebody first asks.
 func (s *Supervisor) awaitServing(ctx context.Context) {
 	for sleep.For(ctx, time.Second) {
 		if s.Syncer().CheckServing(ctx) == nil {

@@ -150,6 +150,9 @@ func (s *Supervisor) Status() lbsync.Status {
 	return status
 }
 
+// IsLoading calls [lbsync.Syncer.IsLoading] of the running syncer.
+func (s *Supervisor) IsLoading(ctx context.Context) bool { return s.Syncer().IsLoading(ctx) }
+
 // Release calls [lbsync.Syncer.Release] of the running syncer.
 func (s *Supervisor) Release(service string) (int, error) { return s.Syncer().Release(service) }
 

@@ -12,10 +12,12 @@ import (
 	"syscall"
 
 	"rollcall/internal/base/smallfile"
+	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/security/enroll"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/haproxy/launch"
+	"rollcall/lbsync/reports"
 	"rollcall/lbsync/setup"
 	"rollcall/registry/client"
 )
@@ -135,6 +137,8 @@ func (b *balancerRole) start(ctx context.Context) error {
 		outcome = "HAProxy answers 503 until the first host has joined."
 	} else if err := await(ctx, startTimeout, func() error { return cmp.Or(b.checkRunning(ctx, lbsync), b.checkReports(ctx, c)) }); err != nil {
 		return b.failed(ctx, lbsync, err)
+	} else if err := b.awaitRoutes(ctx, c); err != nil {
+		return err
 	}
 	if err := b.checkRunning(ctx, haproxy); err != nil {
 		return b.failed(ctx, haproxy, err)
@@ -180,6 +184,35 @@ func hasHosts(ctx context.Context, c *client.Client) bool {
 		return !client.IsNotFound(err)
 	}
 	return slices.ContainsFunc(all.Node.Nodes, func(service *client.Node) bool { return len(service.Nodes) > 0 })
+}
+
+// awaitRoutes waits until lbsync reports that HAProxy has got its hosts and routes. It fails only if ctx ends: the machine has joined.
+func (b *balancerRole) awaitRoutes(ctx context.Context, c *client.Client) error {
+	if !b.plan.HasRoutes {
+		return nil
+	}
+	waitCtx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	err := await(waitCtx, startTimeout, func() error { return b.checkLoaded(waitCtx, c) })
+	if err != nil && ctx.Err() == nil {
+		b.say("lbsync has not confirmed its routes yet. Check \"registry status\" before you send visitors here.")
+	}
+	return ctx.Err()
+}
+
+// checkLoaded returns an error while this machine's route report is missing, or says that it is loading.
+func (b *balancerRole) checkLoaded(ctx context.Context, c *client.Client) error {
+	routes, err := snapshot.Source{Client: c, Reports: config.DefaultReport}.ReadNamedRoutes(ctx)
+	if err != nil {
+		return err
+	}
+	own := slices.DeleteFunc(routes.Reports, func(r route.Report) bool { return r.Name != b.Name })
+	takesNone := slices.ContainsFunc(routes.Members, func(m reports.Member) bool { return m.Name == b.Name && !m.Ended && !m.Routes })
+	isMissing := len(own) == 0 && !takesNone
+	if isMissing || slices.ContainsFunc(own, func(r route.Report) bool { return r.Loading }) {
+		return errors.New("the routes are not loaded yet")
+	}
+	return nil
 }
 
 // checkReports returns an error until this machine's lbsync reports to the registry.

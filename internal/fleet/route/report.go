@@ -52,6 +52,8 @@ type Report struct {
 	Error string `json:"error,omitempty"`
 	// Stopped is true if it provably does not run. It has the routes when it starts.
 	Stopped bool `json:"stopped,omitempty"`
+	// Loading is true from the start of lbsync until the load balancer has got its hosts and routes. Old programs do not set it.
+	Loading bool `json:"loading,omitempty"`
 	// Problems are the names that it does not run as the registry has them: first those that it serves all the same. [OtherDomain] is left out
 	// unless a previous route stays. MoreProblems counts those that have no room.
 	Problems     []State `json:"problems,omitempty"`

@@ -167,6 +167,9 @@ func (o *FileOutlet) Confirm(seen live.Observation) {
 	}
 	result := outcome{done: err == nil, isBehind: o.settle(seen), findings: o.refused.addTo(findings), direct: o.target.DirectServices(), err: err}
 	o.loaded.Store(&loadedRoutes{o.taken, result})
+	if seen.State != live.Stopped { // While routes keep changing, no round finds its own plan loaded.
+		o.Router.first.confirm(o.taken)
+	}
 	o.Router.Wake()
 }
 

@@ -36,6 +36,7 @@ var ErrSucceeded = errors.New("replaced by a new configuration")
 type reporter struct {
 	log        *slog.Logger
 	tookEffect chan<- struct{}
+	isLoaded   func() bool
 	changed    chan struct{} // one slot: the report has changed
 	// inEffect is the latest plan that the load balancer was seen to run, with the readiness that it was made from. Anybody may read it.
 	inEffect atomic.Pointer[routePlan]
@@ -61,6 +62,7 @@ func (r *reporter) publish(plan *routePlan, result outcome, stopped bool) {
 	previous := r.snapshot()
 	next := previous
 	next.Services = plan.services
+	next.Loading = r.isLoaded != nil && !r.isLoaded()
 	next.SetReadiness(plan.readiness)
 	next.Stopped, next.Error = stopped, r.lastingError(result.err)
 	next.Problems, next.MoreProblems, next.Answers = nil, 0, nil

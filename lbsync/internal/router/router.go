@@ -43,6 +43,8 @@ type Options struct {
 	Failing func() map[string]guard.Failing
 	// TookEffect gets a signal when the balancer is seen to run another plan. It has one slot, or is nil.
 	TookEffect chan<- struct{}
+	// IsLoaded supplies [route.Report].Loading. It may be nil.
+	IsLoaded func() bool
 }
 
 // A Router keeps the routes of one balancer. It has its own goroutine, so that a route waits for no reload and no check of a new host.
@@ -50,6 +52,7 @@ type Router struct {
 	o        Options
 	outlet   outlet
 	reporter reporter
+	first    firstRoutes
 	services atomic.Pointer[routedServices]
 	plan     atomic.Pointer[routePlan]
 	changed  chan struct{} // one slot: it is time for a round
@@ -74,6 +77,7 @@ func newRouter(o Options, to outlet) *Router {
 		o: o, outlet: to, changed: make(chan struct{}, 1), checks: &hostChecks{hasOwn: o.Failing != nil, probes: map[string]probe{}},
 		reporter: reporter{log: o.Log, tookEffect: o.TookEffect, report: o.Report, changed: make(chan struct{}, 1)},
 	}
+	r.reporter.isLoaded = o.IsLoaded
 	o.Routes.Watch(r.changed)
 	return r
 }
@@ -265,6 +269,9 @@ func (r *Router) Round(ctx context.Context, isOnly bool) error {
 	if stopped && errors.Is(result.err, errRoutesNotRun) {
 		result = outcome{done: true, direct: result.direct}
 	}
+	if result.done && !stopped {
+		r.first.confirm(plan)
+	}
 	r.reporter.publish(plan, result, stopped)
 	return result.err
 }
@@ -297,6 +304,9 @@ func (r *Router) decide(loaded map[string]bool, trusts bool) *routePlan {
 	}
 	balancer := route.Balancer{
 		Limits: r.o.Report.Limits, Has: route.Report{Services: next.services}.Has, Expects: next.expects, Readiness: next.readinessOf, Empty: next.empty,
+	}
+	if r.isNew {
+		balancer.Expects = func(string) bool { return false }
 	}
 	next.table, next.problems = route.Resolve(next.from.Registry, previous.table, balancer)
 	if !next.from.Known {
@@ -351,9 +361,7 @@ func (r *Router) collect(loaded map[string]bool, trusts bool) *routePlan {
 	}
 	slices.Sort(plan.services)
 	slices.Sort(plan.expected)
-	if r.isNew = r.isNew && (plan.unlisted || len(plan.expected) > 0); r.isNew {
-		plan.expected, plan.unlisted = nil, false
-	}
+	r.isNew = r.isNew && (plan.unlisted || len(plan.expected) > 0)
 	return plan
 }
 

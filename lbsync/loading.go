@@ -1,0 +1,92 @@
+package lbsync
+
+import (
+	"sync"
+	"time"
+
+	"rollcall/lbsync/config"
+	"rollcall/lbsync/follow"
+)
+
+// loadTimeout ends the wait for a service or route that never loads. The other load balancers probably lack it too.
+const loadTimeout = 15 * time.Second
+
+// loading decides whether a load balancer has got its hosts and routes since lbsync's start. Both probes ask it, and "registry join"
+// reads its answer in the route report. Once it is done it stays so, also across reloads of lbsync. It is safe for concurrent use.
+type loading struct {
+	mu sync.Mutex // guards what follows
+	// awaited are the directories that wildcards had at first, and that are no services yet; nil until they are listed.
+	awaited map[string]bool
+	// isApplied is true while the load balancer runs the registry's hosts of all its present services.
+	isApplied bool
+	// hasBackends is true once it has done so with the first services of the wildcards among them. Later ones do not count.
+	hasBackends bool
+	// deadline is zero until the load balancer can serve some visitors.
+	deadline time.Time
+	isDone   bool
+}
+
+// setApplied records the pools that the load balancer runs; nil after a change of its services.
+func (l *loading) setApplied(snapshots []follow.Snapshot) {
+	listed := 0
+	for _, s := range snapshots {
+		if s.Index > 0 { // A saved pool has no index.
+			listed++
+		}
+	}
+	if listed > 0 {
+		l.startTimeout()
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.isApplied = listed > 0 && listed == len(snapshots)
+}
+
+func (l *loading) startTimeout() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.deadline.IsZero() {
+		l.deadline = time.Now().Add(loadTimeout)
+	}
+}
+
+// check reports whether the loading is done.
+func (l *loading) check(expected func() ([]string, bool), hasRoutes func() bool) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.isDone {
+		return true
+	}
+	names, unlisted := expected()
+	if !unlisted {
+		l.updateAwaitedLocked(names)
+	}
+	if l.isApplied && !unlisted && len(l.awaited) == 0 {
+		l.hasBackends = true
+	}
+	isOverdue := !l.deadline.IsZero() && time.Now().After(l.deadline)
+	l.isDone = isOverdue || l.hasBackends && hasRoutes()
+	return l.isDone
+}
+
+func (l *loading) updateAwaitedLocked(expected []string) {
+	awaited := map[string]bool{}
+	for _, name := range expected {
+		isFirst := l.awaited == nil || l.awaited[name]
+		if isFirst && config.IsServiceName(name) {
+			awaited[name] = true
+		}
+	}
+	l.awaited = awaited
+}
+
+// isLoaded reports whether the services are listed, their backends loaded, and the routes in effect.
+func (t *target) isLoaded() bool {
+	return t.readiness.loading.check(t.expected, t.router.HasFirstRoutes)
+}
+
+// noteApplied checks immediately, because the next service may arrive before anybody asks.
+func (t *target) noteApplied() {
+	t.readiness.loading.setApplied(t.goal.Snapshots)
+	t.isLoaded()
+}
