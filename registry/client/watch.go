@@ -40,8 +40,20 @@ type Watcher struct {
 	wait   time.Duration // The pause before the next poll.
 	lost   error         // Set once the place is lost.
 
-	unread     []*Response // The changes of the latest poll that Next has not returned yet.
-	wantsBatch bool        // False until the first change, because many callers need only that one.
+	// unread is nil until the first change. Only then does the watcher ask for batches, because many callers need just one change.
+	unread *batch
+}
+
+// A batch has the changes of the latest poll that Next has not returned yet.
+type batch struct{ changes []*Response }
+
+func (b *batch) isEmpty() bool { return b == nil || len(b.changes) == 0 }
+
+func (b *batch) take() *Response {
+	first := b.changes[0]
+	b.changes[0] = nil
+	b.changes = b.changes[1:]
+	return first
 }
 
 // After is the index up to which all changes have been seen; 0 before the first contact with a node.
@@ -63,17 +75,14 @@ func (w *Watcher) Next(ctx context.Context) (*Response, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	if len(w.unread) == 0 {
+	if w.unread.isEmpty() {
 		changes, err := w.fetch(ctx)
 		if err != nil {
 			return nil, err
 		}
-		w.unread = changes
-		w.wantsBatch = true
+		w.unread = &batch{changes}
 	}
-	resp := w.unread[0]
-	w.unread[0] = nil
-	w.unread = w.unread[1:]
+	resp := w.unread.take()
 	w.after = resp.Node.ModifiedIndex
 	return resp, nil
 }

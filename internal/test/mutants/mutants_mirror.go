@@ -19,7 +19,7 @@ var mirrorMutants = []mutant{
 	{"mirror: a ledger never learns of an undrain", "lbsync/follow/mirror.go", "m.ledger.noteRemoval(key, removal.Index)", ""},
 	{"mirror: a reload ends the searches", "lbsync/follow/mirror.go", "slices.Clone(previous.searches)", "nil"},
 	{"mirror: no listing overtakes a slow watch", "lbsync/follow/mirror.go", " || behind.isTooLong()", ""},
-	{"mirror: each change costs a request", "registry/client/watch.go", "w.wantsBatch = true", ""},
+	{"mirror: each change costs a request", "registry/client/poll.go", "w.unread != nil", "false"},
 	{"mirror: a batch ignores the access rules", "registry/httpapi/watch.go", "!events.permits(n)", "false"},
 	{"mirror: a batch has no limit", "registry/httpapi/watch.go", "size > maxBacklog", "size < 0"},
 }
