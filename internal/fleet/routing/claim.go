@@ -144,10 +144,11 @@ func (c *Claims) noteFailure(ctx context.Context, name route.Name, one *claim, e
 // settle creates a route unless it exists. The operator's route counts too: a key below it would appear when that is deleted.
 func (c *Claims) settle(ctx context.Context, name route.Name, one *claim) error {
 	for _, key := range []string{name.Key(), name.HostKey()} {
-		switch resp, err := c.src.Client.Get(ctx, key, client.GetOptions{}); {
-		case err == nil:
-			return c.compare(ctx, name, one, resp.Node.Value)
-		case !client.IsNotFound(err):
+		f, exists, err := c.src.Get(ctx, key)
+		switch {
+		case exists:
+			return c.compare(ctx, name, one, f.Value)
+		case err != nil && !errors.Is(err, snapshot.ErrIsDir): // A directory is no route.
 			return err
 		}
 	}

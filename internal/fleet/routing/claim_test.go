@@ -65,6 +65,7 @@ func TestWhichRoutesAHostCreates(t *testing.T) {
 	}{
 		{"the name is free", green, balancers{lb1}, nil, "green", created},
 		{"the route was removed", green, balancers{lb1}, keys{"a.test@removed": ""}, "green", created},
+		{"an invalid key is below the name", green, balancers{lb1}, keys{"a.test/api": "blue"}, "green", created},
 		{"the host is in a subdirectory", green + "/zone1", balancers{lb1}, nil, "green", created},
 		{"lbsync.yaml names the service", "/frontends", balancers{lb1}, nil, "blue", created},
 		{"a feed reports no hosts", "/apps/blue", balancers{lb1.feed()}, nil, "blue", created},
@@ -74,6 +75,7 @@ func TestWhichRoutesAHostCreates(t *testing.T) {
 		{"routes are off", green, nil, nil, "", stranger},
 		{"only the directory's name is that of a service", "/staging/green", balancers{lb1}, nil, "", stranger},
 		{"the service is not loaded", green, balancers{lb1.withoutGreen()}, nil, "", stranger},
+		{"an invalid key is in the way", green, balancers{lb1}, keys{"from_hosts/a.test/api": "blue"}, "", "failed to create route"},
 
 		{"its service has the route", green, balancers{lb1}, keys{"from_hosts/a.test": "green"}, "", ""},
 		{"its renamed service has the route", "/frontends", balancers{lb1}, keys{"a.test": "blue"}, "", ""},
