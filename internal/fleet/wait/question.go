@@ -13,6 +13,8 @@ const (
 	QuestionTTL = 10 * time.Second
 	// RenewPeriod is how often a question is renewed.
 	RenewPeriod = 2 * time.Second
+	// renewMargin is the time before a deadline in which no question is renewed: a write that is cut off can arrive after the withdrawal.
+	renewMargin = 100 * time.Millisecond
 )
 
 // Questions are keys that have the load balancers report anew. A report that names one is younger than it.
@@ -30,6 +32,10 @@ func (q *Questions) Ask(ctx context.Context, key string) error {
 		q.sentAt = map[string]time.Time{}
 	}
 	if time.Since(q.sentAt[key]) < RenewPeriod {
+		return nil
+	}
+	deadline, hasDeadline := ctx.Deadline()
+	if hasDeadline && time.Until(deadline) < renewMargin && q.Has(key) {
 		return nil
 	}
 	began := time.Now()
