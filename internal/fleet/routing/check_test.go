@@ -7,6 +7,7 @@ import (
 	"rollcall/internal/fleet/healthcheck"
 	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/traffic"
+	"rollcall/lbsync/drain"
 	"rollcall/registry/client"
 )
 
@@ -100,19 +101,22 @@ func TestFailingServiceGetsNoMoreClients(t *testing.T) {
 	const failing = "most requests to service green fail or hang on lb1 lb.cfg"
 	for _, tt := range []struct {
 		when         string
+		lb           balancer
 		green        traffic.Service
 		set, refusal string
 	}{
-		{"most requests fail", traffic.Service{Verdict: traffic.Failing}, "blue=49 green=51", failing},
-		{"requests hang", traffic.Service{Verdict: traffic.Hanging}, "green", failing},
-		{"some requests fail", traffic.Service{Verdict: traffic.Degraded}, "green", written},
-		{"the outage is over", traffic.Service{Verdict: traffic.Failing, Past: true}, "green", written},
-		{"a step back", traffic.Service{Verdict: traffic.Failing}, "blue=90 green=10", written},
-		{"with force", traffic.Service{Verdict: traffic.Failing}, "green --force", written},
+		{"most requests fail", lb1, traffic.Service{Verdict: traffic.Failing}, "blue=49 green=51", failing},
+		{"requests hang", lb1, traffic.Service{Verdict: traffic.Hanging}, "green", failing},
+		{"some requests fail", lb1, traffic.Service{Verdict: traffic.Degraded}, "green", written},
+		{"the outage is over", lb1, traffic.Service{Verdict: traffic.Failing, Past: true}, "green", written},
+		{"a step back", lb1, traffic.Service{Verdict: traffic.Failing}, "blue=90 green=10", written},
+		{"the same share", lb1.with("blue", "green", "red"), traffic.Service{Verdict: traffic.Failing}, "green=50 red=50", written},
+		{"the load balancer has stopped", lb1.stopped(), traffic.Service{Verdict: traffic.Failing}, "green", written},
+		{"with force", lb1, traffic.Service{Verdict: traffic.Failing}, "green --force", written},
 	} {
 		inSite(t, tt.when, func(s *site) {
 			s.setRoutes(keys{"a.test": "blue=50 green=50"})
-			s.publish(lb1)
+			s.publish(tt.lb)
 			counted := traffic.Summary{Name: lb1.Name, Config: lb1.Config, Member: lb1.Member}
 			counted.Services = map[string]traffic.Service{"green": tt.green}
 			s.set(traffic.Dir(root)+"/lb1", counted.Text())
@@ -153,10 +157,25 @@ func TestWhichObjectionsAreWaitedOut(t *testing.T) {
 	}
 }
 
+const host = "/services/green/one"
+
+// register writes the entry of the host with a TTL, as an agent does.
+func (s *site) register() {
+	if _, err := s.Client.Set(s.Context(), host, hostAddr, client.SetOptions{TTL: time.Hour}); err != nil {
+		s.Fatal(err)
+	}
+}
+
+func (s *site) agentAnswers(answer func(question string) healthcheck.Message) {
+	message, _, _ := s.Value(s.Context(), healthcheck.Key(host))
+	if id := healthcheck.Parse(message).Question; id != "" {
+		s.set(healthcheck.Key(host), answer(id).Value())
+	}
+}
+
 // A report may rest on a check of the previous release. In each row, lb1 reports the host green/one as healthy.
 func TestWaitAsksTheAgentForANewCheck(t *testing.T) {
 	t.Parallel()
-	const host = "/services/green/one"
 	passes := func(id string) healthcheck.Message { return healthcheck.Message{Passed: []string{id}} }
 	gets500 := func(id string) healthcheck.Message { return healthcheck.Message{Pending: []string{id}, Cause: "500"} }
 	for _, tt := range []struct {
@@ -174,35 +193,48 @@ func TestWaitAsksTheAgentForANewCheck(t *testing.T) {
 		inSite(t, tt.when, func(s *site) {
 			s.publish(lb1)
 			s.serve(lb1, "green", "/services/green", "one")
-			if _, err := s.Client.Set(s.Context(), host, hostAddr, client.SetOptions{TTL: time.Hour}); err != nil {
-				s.Fatal(err)
-			}
+			s.register()
 			c := s.start("set a.test " + tt.target + " " + tt.flags)
 			for range limit / time.Second {
-				message, _, _ := s.Value(s.Context(), healthcheck.Key(host))
-				if id := healthcheck.Parse(message).Question; id != "" {
-					s.set(healthcheck.Key(host), tt.agent(id).Value())
-				}
+				s.agentAnswers(tt.agent)
 				s.answer(lb1, tt.target, "")
 				time.Sleep(time.Second)
 			}
 			c.ends(tt.want, tt.text)
 		})
 	}
+	inSite(t, "a deploy during the wait needs another check", func(s *site) {
+		s.publish(lb1)
+		s.serve(lb1, "green", "/services/green", "one")
+		s.register()
+		c := s.start("set a.test green --wait")
+		s.agentAnswers(passes)
+		time.Sleep(time.Second)
+		s.set(drain.Key(host), "{}")
+		s.answer(lb1, "green", "")
+		time.Sleep(time.Second)
+		s.remove(drain.Key(host))
+		for range limit / time.Second {
+			s.agentAnswers(gets500)
+			time.Sleep(time.Second)
+		}
+		c.ends(fails, "its health check fails")
+	})
 }
 
 // In each row, lb1 reports green as healthy, but its only entry, "one", is down.
 func TestWaitWithoutAnEntryThatIsUp(t *testing.T) {
 	t.Parallel()
-	for _, tt := range []struct{ when, serving, refusal string }{
-		{"the report is outdated", "one", "too few hosts of /services/green are up"},
-		{"a held host or one of a second site serves", "other", written},
+	for _, tt := range []struct{ when, name, serving, refusal string }{
+		{"the report is outdated", "a.test", "one", "too few hosts of /services/green are up"},
+		{"a held host or one of a second site serves", "a.test", "other", written},
+		{"an ACME client listens later", "a.test/.well-known/acme-challenge", "one", written},
 	} {
 		inSite(t, tt.when, func(s *site) {
 			s.publish(lb1)
 			s.serve(lb1, "green", "/services/green", tt.serving)
 			s.set("/services/green/one", `{"addr":"127.0.0.3:80","state":"down"}`)
-			s.wantSet("a.test green --wait", tt.refusal)
+			s.wantSet(tt.name+" green --wait", tt.refusal)
 		})
 	}
 }

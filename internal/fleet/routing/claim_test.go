@@ -163,3 +163,17 @@ func TestRacesOfAClaim(t *testing.T) {
 		}
 	})
 }
+
+func TestRefusedClaimPauses(t *testing.T) {
+	t.Parallel()
+	inSite(t, "an early attempt makes no request", func(s *site) {
+		requests := 0
+		claims, _ := s.claim(s.observed(func(string, string) { requests++ }), "/services/green")
+		claims.Try(s.Context())
+		first := requests
+		claims.Try(s.Context())
+		if requests != first {
+			s.Errorf("it makes %d", requests-first)
+		}
+	})
+}

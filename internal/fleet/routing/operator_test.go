@@ -30,11 +30,14 @@ func TestChangesAndTheirUndo(t *testing.T) {
 		{"unchanged, so not checked", lb1.allowing("b.test", "*"), blue, "set a.test blue", blue, "a.test: blue (unchanged)"},
 		{"lost and changed", keeps, nil, "set a.test green", green, "a.test: green (was blue)" + toBlue},
 		{
-			"damaged and changed", lb1.reporting("blue", route.InvalidTarget), keys{"a.test": "?"}, "set a.test green", green,
+			"damaged and changed", lb1.reporting("blue", route.InvalidTarget),
+			keys{"a.test": "?"},
+			"set a.test green", green,
 			"a.test: green (was blue)" + toBlue,
 		},
 		{
-			"a host's is overridden", lb1, claimed, "set a.test green", keys{"a.test": "green", "from_hosts/a.test": "blue"},
+			"a host's is overridden", lb1, claimed, "set a.test green",
+			keys{"a.test": "green", "from_hosts/a.test": "blue"},
 			"a.test: green (was blue, created by a host)" + toBlue,
 		},
 
@@ -45,7 +48,9 @@ func TestChangesAndTheirUndo(t *testing.T) {
 		{"lost and removed", keeps, nil, "rm a.test", removed, "a.test: removed (was blue)" + toBlue},
 		{"perhaps one of many lost ones", keeps.truncated(), nil, "rm b.test", keys{"b.test@removed": ""}, "b.test: removed"},
 		{
-			"an invalid key", lb1, keys{"A.test": "blue"}, "rm /_routes/A.test", nil,
+			"an invalid key", lb1,
+			keys{"A.test": "blue"},
+			"rm /_routes/A.test", nil,
 			"/_routes/A.test: removed\nTo undo: registry set /_routes/A.test blue",
 		},
 		{"an unprintable key", lb1, keys{"x\x1by": "blue"}, `rm /_routes/x\x1by`, nil, `/_routes/x\x1by: removed`},
@@ -92,7 +97,8 @@ func TestOrderOfARemoval(t *testing.T) {
 		writes string
 	}{
 		{
-			"no request follows the hidden route of a host", lb1, keys{"a.test": "blue", "from_hosts/a.test": "green"},
+			"no request follows the hidden route of a host", lb1,
+			keys{"a.test": "blue", "from_hosts/a.test": "green"},
 			"PUT a.test@removed, DELETE from_hosts/a.test, DELETE a.test",
 		},
 		{

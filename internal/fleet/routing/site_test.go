@@ -58,8 +58,10 @@ func (b balancer) green(readiness route.Readiness) balancer {
 	return b
 }
 
-func (b balancer) withoutGreen() balancer {
-	b.Services = []string{"blue"}
+func (b balancer) withoutGreen() balancer { return b.with("blue") }
+
+func (b balancer) with(services ...string) balancer {
+	b.Services = services
 	return b
 }
 

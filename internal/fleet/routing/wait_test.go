@@ -95,6 +95,7 @@ func TestEventsDuringAWait(t *testing.T) {
 			time.Sleep(5 * time.Second)
 			s.answer(lb1, "", route.ServiceDenied)
 			time.Sleep(time.Second / 2)
+			s.answer(lb1.green(route.Unchecked), "", route.ServiceDenied)
 			s.answer(lb1, "green", "")
 		}, succeeds, early, "lb1 lb.cfg: serves green"},
 		{"the question is lost", func(s *site) {
@@ -127,6 +128,10 @@ func TestEventsDuringAWait(t *testing.T) {
 		{"it is changed", func(s *site) { s.set("/_routes/a.test", "web") }, fails, early, "somebody else has changed it to web"},
 		{"it is damaged", func(s *site) { s.set("/_routes/a.test", "?") }, fails, early, "changed it to an invalid target"},
 		{"it is undone", func(s *site) { s.set("/_routes/a.test", "blue") }, fails, early, "somebody else has undone"},
+		{"only a host's route is left", func(s *site) {
+			s.set("/_routes/from_hosts/a.test", "green")
+			s.remove("/_routes/a.test")
+		}, fails, early, "somebody else has"},
 		{"it is removed", func(s *site) { s.remove("/_routes/a.test") }, fails, early, "somebody else has removed it"},
 	} {
 		inSite(t, tt.when, func(s *site) {

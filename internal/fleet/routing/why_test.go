@@ -67,6 +67,7 @@ func TestWhereARequestGoes(t *testing.T) {
 
 		{"silent", balancers{lb1.silent()}, green, "lb1 lb.cfg: unknown: its lbsync is not reporting"},
 		{"stopped", balancers{dead.stopped()}, green, "green gets 100% of the clients\n  the load balancer is stopped"},
+		{"stopped is no 503", balancers{dead.stopped()}, green, "lb1 lb.cfg: route a.test"},
 		{"an error", balancers{lb1.failing("disk full")}, green, "earlier routes may still apply"},
 		{"a feed", balancers{lb1.feed()}, green, "its readers cannot be seen"},
 	} {
