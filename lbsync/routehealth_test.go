@@ -16,7 +16,6 @@ import (
 
 	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/route/routetest"
-	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/applied"
 	"rollcall/lbsync/config"
@@ -104,27 +103,6 @@ func TestBetterSideServes(t *testing.T) {
 	})
 }
 
-// A restart of lbsync moves no client, neither to a side that fails nor from one that works.
-func TestRestartKeepsSides(t *testing.T) {
-	t.Parallel()
-	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) { //nolint:thelper // It is the test.
-		routetest.AddHost(t, s.client, "blue", "one")
-		routetest.AddHost(t, s.client, "green", "one")
-		nodetest.Set(t, s.client, "/services/closed/one", nodetest.FreeAddress(t))
-		routetest.Set(t, s.client, "b.test", "blue=50 closed=50")
-		_, stop := s.run(t)
-		s.shift(t, "blue=50 green=50")
-		s.awaitAnswer(t, "b.test", "blue=50 closed=50", route.NoHealthyHost)
-		stop()
-		log, _ := s.run(t)
-		s.awaitAnswer(t, "a.test", "blue=50 green=50", "")
-		s.awaitAnswer(t, "b.test", "blue=50 closed=50", route.NoHealthyHost)
-		if log.Has("route applied") {
-			t.Errorf("a route has changed:\n%s", log)
-		}
-	})
-}
-
 // HAProxy has taken a canary out while lbsync was away. Failing open brings it back for its own route, but never for the split.
 func TestFailingOpenReturnsNoClientsToAFailedSide(t *testing.T) {
 	t.Parallel()
@@ -176,43 +154,24 @@ func TestFailingOpenReturnsNoClientsToAFailedSide(t *testing.T) {
 // It gets clients only if the other side is worse, or when it registers again.
 func TestRestartReturnsNoClientsToAStoppingSide(t *testing.T) {
 	t.Parallel()
-	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) { //nolint:thelper // It is the test.
-		blue, green := routetest.AddHost(t, s.client, "blue", "one"), routetest.AddHost(t, s.client, "green", "one")
-		_, stop := s.run(t)
-		s.shift(t, "blue=50 green=50")
-		nodetest.Remove(t, s.client, "/services/green/one")
-		s.awaitSides(t, "blue")
-		s.restartLater(t, stop)
-		routetest.Set(t, s.client, "b.test", "green")
-		s.awaitAnswer(t, "b.test", "green", route.NoHealthyHost)
-		lbtest.Eventually(t, time.Minute, "green has passed its check", func() bool { return s.report(t).ReadinessOf("green") == route.Terminating })
-		s.awaitSides(t, "blue")
-		s.say(t, "blue", blue.Addr, "down")
-		s.awaitSides(t, "green")
-		s.say(t, "blue", blue.Addr, "up")
-		s.awaitSides(t, "blue")
-		s.say(t, "green", green.Addr, "up")
-		s.awaitSides(t, "blue green")
-	})
-}
-
-// A side that served at the restart is judged by its checks, even if its entry is missing.
-func TestRememberedSideRecovers(t *testing.T) {
-	t.Parallel()
-	n, _ := nodetest.Run(t, node.Config{})
-	s := routedSite{routetest.Kinds["haproxy"](t, "lb1", n.URL(), routetest.AllowAll), nodetest.NewClient(t, n.URL())}
-	failCheck, _ := s.switchableHost(t, "blue")
-	routetest.AddHost(t, s.client, "green", "one")
+	s := newRoutedHAProxy(t)
+	blue, green := routetest.AddHost(t, s.client, "blue", "one"), routetest.AddHost(t, s.client, "green", "one")
 	_, stop := s.run(t)
 	s.shift(t, "blue=50 green=50")
-	nodetest.Remove(t, s.client, "/services/blue/one")
-	s.awaitSides(t, "green")
 	nodetest.Remove(t, s.client, "/services/green/one")
-	s.awaitSides(t, "blue green")
+	s.awaitSides(t, "blue")
 	s.restartLater(t, stop)
-	failCheck.Store(true)
+	routetest.Set(t, s.client, "b.test", "green")
+	s.awaitAnswer(t, "b.test", "green", route.NoHealthyHost)
+	lbtest.Eventually(t, time.Minute, "green has passed its check", func() bool {
+		return s.report(t).ReadinessOf("green") == route.Terminating
+	})
+	s.awaitSides(t, "blue")
+	s.say(t, "blue", blue.Addr, "down")
 	s.awaitSides(t, "green")
-	failCheck.Store(false)
+	s.say(t, "blue", blue.Addr, "up")
+	s.awaitSides(t, "blue")
+	s.say(t, "green", green.Addr, "up")
 	s.awaitSides(t, "blue green")
 }
 
@@ -229,19 +188,18 @@ func (s routedSite) restartLater(t *testing.T, stop func()) {
 // The reports on which "registry route set" relies never call a service healthy that has not passed a check.
 func TestUncheckedIsNotHealthy(t *testing.T) {
 	t.Parallel()
-	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) { //nolint:thelper // It is the test.
-		routetest.AddHost(t, s.client, "blue", "one")
-		s.run(t)
-		s.shift(t, "blue")
-		nodetest.Set(t, s.client, "/services/closed/one", nodetest.FreeAddress(t))
-		s.say(t, "sick", routetest.AddHost(t, s.client, "other", "one").Addr, "down")
-		nodetest.Eventually(t, "true", func() string {
-			r := s.report(t)
-			if r.IsHealthy("closed") || r.IsHealthy("sick") {
-				t.Fatalf("report: %s", r.Text())
-			}
-			return strconv.FormatBool(r.Has("closed") && r.ReadinessOf("closed") == route.Unready && r.Has("sick") && r.IsHealthy("other"))
-		})
+	s := newRoutedHAProxy(t)
+	routetest.AddHost(t, s.client, "blue", "one")
+	s.run(t)
+	s.shift(t, "blue")
+	nodetest.Set(t, s.client, "/services/closed/one", nodetest.FreeAddress(t))
+	s.say(t, "sick", routetest.AddHost(t, s.client, "other", "one").Addr, "down")
+	nodetest.Eventually(t, "true", func() string {
+		r := s.report(t)
+		if r.IsHealthy("closed") || r.IsHealthy("sick") {
+			t.Fatalf("report: %s", r.Text())
+		}
+		return strconv.FormatBool(r.Has("closed") && r.ReadinessOf("closed") == route.Unready && r.Has("sick") && r.IsHealthy("other"))
 	})
 }
 

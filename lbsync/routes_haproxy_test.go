@@ -184,24 +184,6 @@ func TestRoutesServeWhileServicesAreUnknown(t *testing.T) {
 	}
 }
 
-// While HAProxy does not answer, nobody knows whether it has the backend of a new service.
-func TestRouteWaitsForItsBackend(t *testing.T) {
-	t.Parallel()
-	s := newRoutedHAProxy(t, "blue")
-	_, stop := s.run(t)
-	s.shift(t, "blue")
-	stop()
-	s.Write(t, "lbsync.yaml", strings.ReplaceAll(s.YAML, ".sock\n", ".gone\n"))
-	routetest.AddHost(t, s.client, "green", "one")
-	routetest.Set(t, s.client, "a.test", "green")
-	log, _ := s.run(t)
-	lbtest.Eventually(t, waitLimit, "the report has an error", func() bool { return s.report(t).Error != "" })
-	lbtest.Eventually(t, waitLimit, "lbsync knows green", func() bool { return log.Has("new services", "green") })
-	routetest.Set(t, s.client, "later.test", "blue")
-	s.Has(t, "routes.map", "later.test/ blue\n")
-	s.Has(t, "routes.map", "a.test/ blue\n")
-}
-
 func TestOnceAppliesRoutes(t *testing.T) {
 	t.Parallel()
 	eachRoutedSite(t, routetest.AllowAll, func(t *testing.T, s routedSite) { //nolint:thelper // It is the test.

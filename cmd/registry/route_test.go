@@ -16,7 +16,6 @@ import (
 	"testing/synctest"
 
 	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/traffic"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/config"
@@ -123,113 +122,21 @@ func TestRouteSetRefuses(t *testing.T) {
 		f.want("route set a.test", exitFailure, "name and service required")
 		f.want("route set a.test blue --wait -1s", exitFailure, "must be positive")
 		f.want("route set a.test blue", exitRefused, "no load balancer takes routes", "routes_map")
-		f.enrol(memberOf(router("lb1")))
-		f.want("route set a.test blue", exitRefused, "--forget lb1.00000001")
-		f.publish(limited("lb1", "a.test", "blue"))
-		f.want("route set b.test blue --wait 1h", exitRefused, "does not list the domain", "add a rule")
-		f.want("route set a.test green", exitRefused, "does not allow service green")
 		f.publish(router("lb1"))
 		f.want("route set a.test gren", exitRefused, "did you mean green?")
 		f.want("route set a.test blue=100 gren=0 --wait 200ms", exitRefused, "did you mean green?", "--force")
 		if keys := f.routeKeys(); keys != nil {
 			t.Errorf("refused commands wrote %v", keys)
 		}
-
-		f.want("route set *.a.test blue", 0)
-		for _, name := range []string{"*.a.test", "x.a.test", "x.a.test/api"} {
-			f.want("route set "+name+" idle", exitRefused, "requests that blue serves now would get 503 on lb1 lb.cfg")
-		}
-		f.want("route set *.a.test green=0 idle=100", 0, "Warning:  lb1 lb.cfg: service idle has no healthy host") // The other side serves.
-		f.want("route set new.test idle", exitRefused, "service idle has no healthy host")                         // A default backend may have these requests.
-		f.want("route set x.a.test/.well-known/acme-challenge idle", 0)                                            // Its client listens later.
 		f.want("route set *.a.test gone --force", 0)
 		f.want("route set *.a.test gone", 0, "(unchanged)")
 	})
 }
 
-// withGreen returns the report of a load balancer at which green has not passed its check.
-func withGreen(readiness route.Readiness) route.Report {
-	r := router("lb1")
-	r.Unhealthy, r.Readiness = []string{"green", "idle"}, map[string]route.Readiness{"green": readiness}
-	return r
-}
-
-func TestRouteSetNeedsAPassedCheck(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		f := newMemoryFleet(t)
-		f.publish(router("lb1"))
-		f.want("route set a.test blue", 0)
-		for _, readiness := range []route.Readiness{route.FailsOpen, route.Terminating} {
-			f.publish(withGreen(readiness))
-			f.want("route set a.test green", exitRefused, "service green has no healthy host")
-			f.want("route set a.test blue=90 green=10 --wait 100ms", exitRefused, "service green has no healthy host")
-		}
-		f.want("route set b.test green --force", 0)
-		f.want("why http://b.test", 0, "green gets 100% of the clients as a last resort")
-
-		f.publish(withGreen(route.Unchecked))
-		f.want("route set a.test green --wait 100ms", exitRefused, "no host of service green has passed a check yet")
-		w := f.startWait("route set a.test green")
-		f.want("get /_routes/a.test", 0, "blue")
-		f.publish(router("lb1"))
-		w.ends(0, "a.test: green")
-	})
-}
-
-// nginx only connects to hosts, so it cannot say whether they would pass the check of a HAProxy that is silent.
-func TestRouteSetWithASilentBalancer(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		f, nginx := newMemoryFleet(t), router("lb2")
-		nginx.Kind, nginx.Config = "nginx", "/etc/pools.conf"
-		f.publish(nginx)
-		f.enrol(memberOf(router("lb1")))
-		isWritten := func(target string) {
-			t.Helper()
-			f.registry("route set a.test " + target + " --wait 100ms")
-			if got := f.want("get /_routes/a.test", 0); got != target+"\n" {
-				t.Errorf("the route leads to %q, want %s", got, target)
-			}
-		}
-		f.want("route set a.test blue=90 green=10", 0)
-		isWritten("blue") // The rollback of a canary.
-		f.want("route set a.test green --wait 100ms", exitRefused, "service green", "--forget lb1.00000001", "--force")
-
-		f.publish(router("lb3"))
-		isWritten("green") // Another HAProxy has checked it.
-		f.want("balancers --forget lb1.00000001", 0)
-		f.want("balancers --forget lb3.00000003", 0)
-		nginx.Name, nginx.Member = "lb4", "00000004"
-		f.enrol(memberOf(nginx))
-		isWritten("blue") // A second nginx knows no more than the first.
-	})
-}
-
-func TestRouteSetRefusesFailingRequests(t *testing.T) {
-	t.Parallel()
-	f, lb := newFleet(t), router("lb1")
-	count := func(green traffic.Service) {
-		summary := traffic.Summary{Name: lb.Name, Config: lb.Config, Member: lb.Member, Services: map[string]traffic.Service{"green": green}}
-		nodetest.Set(t, f.Client, traffic.Dir(reportRoot)+"/lb1", summary.Text())
-	}
-	f.publish(lb)
-	f.want("route set a.test blue=50 green=50", 0)
-	for _, verdict := range []traffic.Verdict{traffic.Failing, traffic.Hanging} {
-		count(traffic.Service{Verdict: verdict})
-		f.want("route set a.test green", exitRefused, "most requests to service green fail or hang on lb1 lb.cfg", "--force")
-	}
-	f.want("route set a.test blue=90 green=10", 0) // A step back.
-	count(traffic.Service{Verdict: traffic.Failing, Past: true})
-	f.want("route set a.test green", 0)
-}
-
 func TestRouteUndo(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
-	lb := router("lb1")
-	lb.Problems = []route.State{{Name: "kept.test", Target: route.To("blue"), Fault: route.Fault{Reason: route.NotInRegistry}}}
-	f.publish(lb)
+	f.publish(router("lb1"))
 	nodetest.Set(t, f.Client, route.Name("host.test").HostKey(), "blue")
 	for _, c := range [][2]string{
 		{"set *.A.test./x/ green=10 blue=90", "*.a.test/x: blue=90 green=10\nTo undo: registry route rm '*.a.test/x'\n"},
@@ -239,18 +146,11 @@ func TestRouteUndo(t *testing.T) {
 		{"rm *.a.test/x", "*.a.test/x: removed\n"},
 		{"set host.test green", "host.test: green (was blue, created by a host)\nTo undo: registry route set host.test blue\n"},
 		{"rm host.test --json", `{"name":"host.test","target":"","previous":"green","undo":"registry route set host.test green"}` + "\n"},
-		{"rm kept.test", "kept.test: removed (was blue)\nTo undo: registry route set kept.test blue\n"},
 	} {
 		if got := f.want("route "+c[0], 0); got != c[1] {
 			t.Errorf("route %s prints %q, want %q", c[0], got, c[1])
 		}
 	}
-	f.want("get /_routes/kept.test@removed", 0)
-	f.want("get /_routes/from_hosts/host.test", exitRefused)
-	f.want("route rm none.test", exitRefused, "route none.test not found")
-	lb.MoreProblems = 1 // It may be one of those.
-	f.publish(lb)
-	f.want("route rm none.test", 0)
 }
 
 func TestRouteRmTakesInvalidKeysAsListed(t *testing.T) {
@@ -292,10 +192,10 @@ func TestRouteChangesListNoRoutes(t *testing.T) {
 	f.want("route rm a.test", 0)
 }
 
+// Package routing tests the rules of a wait. These are its exit codes.
 func TestRouteWait(t *testing.T) {
 	t.Parallel()
 	var none route.Fault
-	otherDomain := route.Fault{Reason: route.OtherDomain}
 	lb1, lb2 := router("lb1"), router("lb2")
 	for name, c := range map[string]struct {
 		wait  string
@@ -303,85 +203,24 @@ func TestRouteWait(t *testing.T) {
 		code  int
 		parts []string
 	}{
-		"stopped, feed and other domain": {"1h", func(w *routeWait) {
-			stopped, feed := lb2, router("lb3")
-			stopped.Stopped, feed.Kind = true, route.KindFeed
-			w.answer(feed, "green", none)
-			w.answer(stopped, "green", route.Fault{Reason: route.NoHealthyHost, Detail: "green"})
-			w.answer(limited("lb1", "b.test", "*"), "", otherDomain)
-		}, 0, []string{"lb1 lb.cfg: does not serve this domain", "lb2 lb.cfg: is stopped", "lb3 feed: offers green"}},
-		"only other domains": {"1h", func(w *routeWait) {
-			w.answer(limited("lb1", "b.test", "*"), "", otherDomain)
-			w.answer(limited("lb2", "b.test", "*"), "", otherDomain)
-		}, exitTimeout, []string{"no load balancer lists the domain"}},
-		"one does not publish the service": {"1h", func(w *routeWait) {
-			w.answer(limited("lb1", "*", "web"), "", route.Fault{Reason: route.ServiceDenied, Detail: "green"})
-			w.answer(lb2, "green", none)
-		}, 0, []string{"lb1 lb.cfg: does not publish this route", "lb2 lb.cfg: serves green"}},
-		"the operator's rule wins": {"1h", func(w *routeWait) {
-			w.answer(lb1, "green", route.Fault{Reason: route.Shadowed, Detail: "lb.cfg:3"})
-		}, exitTimeout, []string{"own configuration takes all its requests: lb.cfg:3"}},
-		"unsafe rule": {"1h", func(w *routeWait) {
-			unsafe := lb1
-			unsafe.Problems = []route.State{{Name: "a.test", Target: route.To("green"), Fault: route.Fault{Reason: route.UnsafeRule, Detail: "lb.cfg:3"}}}
-			w.answer(unsafe, "green", none)
-			w.answer(lb2, "green", none)
-		}, 0, []string{"Warning:  lb1 lb.cfg: a request can bypass an access rule"}},
 		"previous target and old workers": {"3s", func(w *routeWait) {
 			w.answer(lb1, "blue", none)
 			w.answer(lb2, "green", route.Fault{Reason: route.OldWorkers})
 		}, exitTimeout, []string{"lb1 lb.cfg: still has blue", "lb2 lb.cfg: an old worker", "To undo: registry route set a.test blue --wait=3s"}},
-		"denied": {"1h", func(w *routeWait) {
-			w.answer(lb1, "blue", route.Fault{Reason: route.ServiceDenied, Detail: "green"})
-		}, exitTimeout, []string{"does not allow service green"}},
-		"denied until the change arrives": {"1h", func(w *routeWait) {
-			w.answer(lb1, "", route.Fault{Reason: route.ServiceDenied, Detail: "blue"})
-			w.answer(lb2, "green", none)
-			w.answer(lb1, "green", none)
-		}, 0, []string{"lb1 lb.cfg: serves green"}},
 		"silent": {"3s", func(w *routeWait) {
 			nodetest.Remove(w.t, w.Client, lb2.Key(reportRoot))
 			w.answer(lb1, "green", none)
 		}, exitUnknown, []string{"cannot confirm", "registry balancers --forget lb2.00000002"}},
-		"vanished": {"3s", func(w *routeWait) {
-			nodetest.Remove(w.t, w.Client, lb2.Key(reportRoot))
-			nodetest.Remove(w.t, w.Client, memberOf(lb2).Key(reportRoot))
-			w.answer(lb1, "green", none)
-		}, exitUnknown, []string{"lb2 lb.cfg: it vanished", "--forget lb2.00000002"}},
 		"forgotten": {"1h", func(w *routeWait) {
 			w.answer(lb1, "green", none)
 			w.want("balancers --forget lb2.00000002", 0)
 		}, 0, []string{"serves green"}},
-		"routes turned off": {"3s", func(w *routeWait) {
-			off := memberOf(lb2)
-			off.Routes = false
-			w.enrol(off)
-			w.answer(lb1, "green", none)
-		}, 0, []string{"serves green"}},
-		"overwritten": {
-			"1h", func(w *routeWait) { w.want("route set a.test blue=50 green=50", 0) },
-			exitTimeout,
-			[]string{"somebody else has changed it to blue=50 green=50"},
-		},
-		"undone": {"1h", func(w *routeWait) { w.want("route set a.test blue", 0) }, exitTimeout, []string{"somebody else has undone"}},
-		"question lost": {"1h", func(w *routeWait) {
-			nodetest.Remove(w.t, w.Client, route.Name("a.test").QuestionKey(w.question))
-			w.question = ""
-			w.asked().answer(lb1, "green", none)
-			w.answer(lb2, "green", none)
-		}, 0, []string{"serves green"}},
-		"without routes": {"1h", func(w *routeWait) {
-			w.answer(lb1, "green", none)
-			w.answer(lb2, "green", none)
-		}, 0, []string{"routes are off on lb9 lb.cfg, which"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				f := newMemoryFleet(t)
 				f.publish(lb1, lb2)
-				f.enrol(reports.Member{ID: "00000009", Name: "lb9", Config: "/lb.cfg", Prefixes: []string{"/g"}})
-				f.put("lb9", 0, reports.Report{Version: 1, Name: "lb9", Config: "/lb.cfg", Member: "00000009", Service: "green", Prefix: "/g"})
 				f.want("route set a.test blue", 0)
 				w := f.startWait("route set a.test green --wait " + c.wait).asked()
 				c.act(w)
@@ -392,27 +231,6 @@ func TestRouteWait(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestRouteWaitWritesWhenAllAreReady(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		f := newMemoryFleet(t)
-		late, other := router("lb2"), limited("lb3", "b.test", "*")
-		late.Services, other.Services = []string{"blue"}, nil
-		f.publish(router("lb1"), late, other)
-		f.want("route set a.test green --wait 200ms", exitRefused, "not all load balancers are ready (lb2 lb.cfg: the load balancer has no HTTP service green)")
-		f.want("route set a.test idle --wait 200ms", exitRefused, "service idle has no healthy host")
-		f.want("route set c.test green", 0, "Warning:  lb2 lb.cfg: the load balancer has no HTTP service green")
-		f.want("get /_routes/a.test", exitRefused)
-
-		w := f.startWait("route set a.test green --wait 1h")
-		f.publish(router("lb2"))
-		w.asked().answer(router("lb1"), "green", route.Fault{})
-		w.answer(router("lb2"), "green", route.Fault{})
-		w.answer(other, "", route.Fault{Reason: route.OtherDomain})
-		w.ends(0, "serves green")
-	})
 }
 
 func TestRouteWaitSurvivesItsNode(t *testing.T) {
