@@ -38,9 +38,13 @@ var routeMutants = []mutant{
 	{"routes: a small hash bucket fails nginx", "lbsync/nginx/routes.go", "[]int{46, 14, 0}", "[]int{46}"},
 	{"routes: dots pass a location of nginx", "lbsync/nginx/routes.go", `|/\.\.?(?:[/?]|$)|`, "|"},
 	{"routes: one that nginx refuses holds up the hosts", "lbsync/internal/router/fileoutlet.go", "return ctx.Err() == nil && len(s.held) > 0", "clear(o.refused.held); return false"},
+	{"routes: a wait accepts a denied change", "internal/fleet/routing/judge.go", "answer.Target == route.Target{} && ", ""},
+	{"routes: a removal uncovers a host's route", "internal/fleet/routing/remove.go", "slices.Backward(v.Entries)", "v.Entries"},
+	{"routes: the later of two hosts wins", "internal/fleet/routing/claim.go", "PrevExist: client.PrevAbsent", ""},
 }
 
 var routeTests = [][]string{
+	{"./lbsync/internal/router", "./internal/fleet/routing"},
 	{"./internal/fleet/route", "./lbsync/internal/haproxyroutes", "./lbsync/internal/nginxroutes"},
 	{"./lbsync/haproxy", "-run", "Rules|TestSide"},
 	{"./lbsync/follow", "./lbsync", "-failfast", "-run", "Route|Direct|Side|OldWorker|TestShares|TestUnchecked"},
