@@ -183,6 +183,7 @@ func (s *site) changeGoodOnes(t *testing.T) {
 
 // commandForms are all that lbsync may say to HAProxy, to the letter. NAME is a server's name and ADDR its address.
 var commandForms = map[string]string{
+	"session": `(?:prompt|set timeout cli 10)`,
 	"info":    `show info`,
 	"stat":    `show stat(?: (?:frontends|[0-9]+) [26] -1)?`,
 	"traffic": `show stat -1 7 -1`,
@@ -192,25 +193,26 @@ var commandForms = map[string]string{
 	"add": `add server NAME ADDR id [1-9][0-9]{0,4} weight (?:0|[1-9][0-9]?|1[0-9]{2}|2[0-5][0-9]) pool-purge-delay 1s pool-max-conn -1 error-limit 10(?: maxconn [1-9][0-9]{0,6})? ` +
 		`check inter 2s fastinter 500ms downinter 1s fall 2 rise 2`,
 	"copy": `add server NAME\.check ADDR id [0-9]{5} check inter 2s fastinter 500ms downinter 1s fall 2 rise 2 weight 0 ` +
-		`downinter 3ms inter 200ms fastinter 1h rise 1 fall 1000000; enable health NAME\.check; set server NAME\.check health up`,
-	"copy read": `show stat -1 4 [0-9]{5}`,
-	"copy del":  `del server NAME\.check`,
-	"unchecked": `set server NAME (?:state drain|health down)`,
-	"health":    `enable health NAME`,
-	"works":     `set server NAME health up`,
-	"ready":     `set server NAME state ready`,
-	"maint":     `set server NAME state maint`,
-	"weight":    `set server NAME weight (?:0|[1-9][0-9]?|1[0-9]{2}|2[0-5][0-9])`,
-	"maxconn":   `set maxconn server NAME [0-9]{1,7}`,
-	"del":       `del server NAME`,
-	"streams":   `show sess all`,
-	"cut":       `shutdown sessions server NAME`,
-	"cut old":   `shutdown session 0x[0-9a-f]+`,
-	"proc":      `show proc`,
-	"reload":    `reload`,
+		`downinter 3ms inter 200ms fastinter 1h rise 1 fall 1000000`,
+	"copy start": `(?:enable health NAME\.check|set server NAME\.check health up)`,
+	"copy read":  `show stat -1 4 [0-9]{5}`,
+	"copy del":   `del server NAME\.check`,
+	"unchecked":  `set server NAME (?:state drain|health down)`,
+	"health":     `enable health NAME`,
+	"works":      `set server NAME health up`,
+	"ready":      `set server NAME state ready`,
+	"maint":      `set server NAME state maint`,
+	"weight":     `set server NAME weight (?:0|[1-9][0-9]?|1[0-9]{2}|2[0-5][0-9])`,
+	"maxconn":    `set maxconn server NAME [0-9]{1,7}`,
+	"del":        `del server NAME`,
+	"streams":    `show sess all`,
+	"cut":        `shutdown sessions server NAME`,
+	"cut old":    `shutdown session 0x[0-9a-f]+`,
+	"proc":       `show proc`,
+	"reload":     `reload`,
 }
 
-var forWorker = regexp.MustCompile(`^@![1-9][0-9]* (.*); quit\n$`)
+var forWorker = regexp.MustCompile(`^@![1-9][0-9]* ([^;]*); (.*\n)$`)
 
 // The lines of servers in both files.
 const (
@@ -245,14 +247,16 @@ func (s *site) fits(line, text, prefix string) bool {
 
 // formOf names the form of a command, empty for none. One by way of the master may be for a certain worker.
 func (s *site) formOf(command string) string {
-	command = forWorker.ReplaceAllString(command, "$1\n")
+	if parts := forWorker.FindStringSubmatch(command); parts != nil {
+		if rest := parts[2]; rest != "quit\n" && s.formOf(rest) == "" {
+			return ""
+		}
+		command = parts[1] + "\n"
+	}
 	for name, text := range commandForms {
 		if s.fits(command, text, "frontends/") {
 			return name
 		}
-	}
-	if first, rest, isBatch := strings.Cut(command, "; "); isBatch && s.formOf(first+"\n") == "works" && s.formOf(rest) == "works" {
-		return "works" // One poll of the health checks sends its commands together.
 	}
 	return ""
 }

@@ -54,7 +54,7 @@ func (r *agentRig) awaitAgent(t *testing.T, i int) {
 
 func (r *agentRig) weightOf(t *testing.T, addr string) int {
 	t.Helper()
-	worker, err := readWorker(t.Context(), r.driver.runtime)
+	worker, err := r.readWorker(t)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,10 +20,14 @@ func (f senderFunc) send(ctx context.Context, command string, more ...string) (s
 // visitAfterEachCommand has the test fail if a command leaves visitors without a host. It calls after between the command and the visit.
 func (r *liveRig) visitAfterEachCommand(t *testing.T, after func(command string)) {
 	t.Helper()
-	socket := r.driver.runtime
-	r.driver.runtime = senderFunc(func(ctx context.Context, command string, more ...string) (string, error) {
+	r.driver.runtime = r.driver.runtime.through(func(next commandSender) commandSender { return r.visiting(t, next, after) })
+}
+
+func (r *liveRig) visiting(t *testing.T, socket commandSender, after func(command string)) commandSender {
+	t.Helper()
+	return senderFunc(func(ctx context.Context, command string, more ...string) (string, error) {
 		reply, err := socket.send(ctx, command, more...)
-		if !strings.HasPrefix(command, "set server") {
+		if !strings.Contains(command, "set server") {
 			return reply, err
 		}
 		after(command)
@@ -44,15 +48,9 @@ func TestOutdatedPlanKeepsTheLastHost(t *testing.T) {
 				old, young := newCheckedHost(t, "127.0.0.2", "old"), newCheckedHost(t, "127.0.0.3", "young")
 				r := newPoolsRig(t, "", withExtraLines("option httpchk GET /healthz"), old.addr)
 				r.mustBring(t, old.addr)
-				operator, reloaded := &liveRig{driver: r.newDriver(t)}, false
+				reloaded := false
 				reload := func() {
-					if err := operator.reload(t); err != nil {
-						t.Fatal(err)
-					}
-					lbtest.Eventually(t, waitLimit, "the old worker exits", func() bool {
-						now, err := readProcesses(t.Context(), r.driver.master)
-						return err == nil && len(now.workers)+len(now.old) == 1
-					})
+					r.reloadAsOperator(t)
 					reloaded = true
 				}
 				lastToJoin := "health up"
@@ -90,13 +88,18 @@ func TestLastHostWaitsAfterAFailedRead(t *testing.T) {
 	r := newPoolsRig(t, "", withExtraLines("option httpchk GET /healthz"), old.addr)
 	r.slowDown(young)
 	r.mustBring(t, old.addr)
-	socket := r.driver.runtime
-	r.driver.health.runtime = senderFunc(func(context.Context, string, ...string) (string, error) {
-		r.driver.health.runtime = socket
-		return "", os.ErrDeadlineExceeded
+	hasFailed := false
+	r.driver.runtime = r.driver.runtime.through(func(next commandSender) commandSender {
+		return senderFunc(func(ctx context.Context, command string, more ...string) (string, error) {
+			if command == cmdState+" frontends" && !hasFailed {
+				hasFailed = true
+				return "", os.ErrDeadlineExceeded
+			}
+			return next.send(ctx, command, more...)
+		})
 	})
 	r.visitAfterEachCommand(t, func(string) {})
-	if r.mustBring(t, young.addr); !r.only(t, "young") {
+	if r.mustBring(t, young.addr); !hasFailed || !r.only(t, "young") {
 		t.Error("the new host does not serve")
 	}
 }

@@ -103,8 +103,9 @@ type Driver struct {
 	options  Options
 	renderer renderer
 	// runtime leads to the worker that serves, and master to the master; nil if not configured.
-	runtime, master commandSender
-	cache           *workerCache
+	runtime *runtimeAPI
+	master  commandSender
+	cache   *workerCache
 	// bare is the file for pools without servers.
 	bare *parsedFile
 	// lastSeen is the running worker after the latest Sync.
@@ -120,7 +121,7 @@ type Driver struct {
 	// reloadFailed is true after a reload command that failed.
 	reloadFailed bool
 	old          oldWorkers
-	busy         []*runningServer // those of the serving worker that are out of service and have sessions
+	busy         busyServers
 	health       *healthKeeper
 	routes       routes // only ReadTraffic uses them
 	// extraCheckTime prolongs the wait for first checks. Tests set it, so that a busy machine does not change their results.
@@ -178,15 +179,18 @@ func (d *Driver) open() error {
 			return fmt.Errorf("bind %q: %w", d.conf.Bind, err)
 		}
 	}
-	if d.runtime, err = openSocket(d.conf.RuntimeSocket); err != nil {
+	if err := checkSocketPath(d.conf.RuntimeSocket); err != nil {
 		return fmt.Errorf("runtime_socket: %w", err)
 	}
-	if d.master, err = openSocket(d.conf.MasterSocket); err != nil {
+	if err := checkSocketPath(d.conf.MasterSocket); err != nil {
 		return fmt.Errorf("master_socket: %w", err)
 	}
+	if d.conf.MasterSocket != "" {
+		d.master = socket{d.conf.MasterSocket, commandTimeout}
+	}
 	d.old = oldWorkers{master: d.master, watch: newOldWatch(socket{path: d.conf.MasterSocket, timeout: oldReplyTimeout})}
-	if d.runtime != nil && d.master != nil {
-		d.runtime = servingSender{stats: d.runtime, master: d.master}
+	if d.conf.RuntimeSocket != "" {
+		d.runtime = &runtimeAPI{stats: socket{d.conf.RuntimeSocket, commandTimeout}.newConnection, master: d.master}
 	}
 	if f.template, f.source, err = loadTemplate(d.conf.Template, f.builtInText()); err != nil {
 		return err
@@ -195,16 +199,12 @@ func (d *Driver) open() error {
 	return lint.Try(d, d.conf.Services)
 }
 
-// openSocket returns nil for an empty path. The path is written into HAProxy's file, so it may have plain characters
-// only.
-func openSocket(path string) (commandSender, error) {
-	if path == "" {
-		return nil, nil
+// checkSocketPath accepts an empty path. Any other is written into HAProxy's file, so it may have plain characters only.
+func checkSocketPath(path string) error {
+	if path != "" && (!filepath.IsAbs(path) || strings.ContainsFunc(path, notPlain)) {
+		return fmt.Errorf("%q is not an absolute path without special characters", path)
 	}
-	if !filepath.IsAbs(path) || strings.ContainsFunc(path, notPlain) {
-		return nil, fmt.Errorf("%q is not an absolute path without special characters", path)
-	}
-	return socket{path: path, timeout: commandTimeout}, nil
+	return nil
 }
 
 // Kind is "haproxy".

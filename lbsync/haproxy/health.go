@@ -2,6 +2,7 @@ package haproxy
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -26,8 +27,6 @@ const (
 	fewServers = 1000
 	// rowGap is the pause for each server or backend that a poll reads, so that the cost stays the same.
 	rowGap = 300 * time.Microsecond
-	// healthBatch is how many commands of a poll share a connection. On a busy machine each connection waits for the CPU, while checks fail.
-	healthBatch = 32
 	// slowPoll shows that HAProxy is busy. Then it gets four times as long for itself.
 	slowPoll = time.Second
 	// successorTimeout is how long the last server of a backend stays for the first check of a new one.
@@ -37,20 +36,22 @@ const (
 // A healthKeeper polls HAProxy's checks and carries out what [guard.Checks] decides. It overrides a check only by "set server health",
 // and never switches one off. So without lbsync, HAProxy is back to its own results after "fall" checks.
 type healthKeeper struct {
-	runtime   commandSender
+	runtime   *runtimeAPI
 	routesMap string // empty without routes
 	services  atomic.Pointer[map[string]config.Service]
 
-	polling sync.Mutex // held during a poll
+	// polling is held during a poll. Nobody may wait for it with an open connection: HAProxy may accept only one.
+	polling sync.Mutex
 
-	mu        sync.Mutex // guards what follows
-	backends  map[string]*watchedBackend
-	standings map[string]guard.Standing
-	ignored   map[string]string // why a backend fails open
-	changed   bool              // for takeChanged
+	mu          sync.Mutex // guards what follows
+	backends    map[string]*watchedBackend
+	standings   map[string]guard.Standing
+	ignored     map[string]string // why a backend fails open
+	changed     bool              // for takeChanged
+	unpublished bool              // a decision has changed something, and HAProxy may not have it yet
 }
 
-func newHealthKeeper(runtime commandSender, routesMap string, services map[string]config.Service) *healthKeeper {
+func newHealthKeeper(runtime *runtimeAPI, routesMap string, services map[string]config.Service) *healthKeeper {
 	k := &healthKeeper{runtime: runtime, routesMap: routesMap, backends: map[string]*watchedBackend{}, ignored: map[string]string{}}
 	k.services.Store(&services)
 	return k
@@ -63,7 +64,7 @@ func (k *healthKeeper) run(ctx context.Context, log *slog.Logger, services func(
 	var ignored map[string]string
 	for k.runtime != nil && ctx.Err() == nil {
 		began := time.Now()
-		rows := k.examine(ctx, k.due(ctx))
+		rows := k.poll(ctx, k.due(ctx))
 		k.startProbes(ctx, &probes)
 		ignored = logIgnored(log, ignored, k.ignoredChecks())
 		pause := pollPause(time.Since(began), len(ignored) > 0, k.atRisk())
@@ -189,6 +190,7 @@ func (k *healthKeeper) joined(changes []change) {
 		}
 		w := k.backendLocked(c.backend)
 		w.checks.Forget(c.joins.addr)
+		delete(w.starting, c.server) // It may have joined a previous worker.
 		if c.result != guard.ResultPassed {
 			w.starting[c.server] = c.result
 		}
@@ -211,7 +213,7 @@ func (k *healthKeeper) due(ctx context.Context) (names []string) {
 	if total <= fewServers {
 		return names
 	}
-	reply, _ := k.runtime.send(ctx, cmdBackends) // What cannot be read is not examined.
+	_, reply, _ := k.runtime.ask(ctx, cmdBackends) // What cannot be read is not examined.
 	names = nil
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -224,28 +226,74 @@ func (k *healthKeeper) due(ctx context.Context) (names []string) {
 	return names
 }
 
-// examine reads the checks of some backends, and sends the commands that follow from them. It returns how many servers it has read.
-func (k *healthKeeper) examine(ctx context.Context, names []string) (rows int) {
+// poll examines some backends in a round of its own. It returns how many servers it has read.
+func (k *healthKeeper) poll(ctx context.Context, names []string) (rows int) {
+	if len(names) == 0 {
+		return 0
+	}
 	k.polling.Lock()
 	defer k.polling.Unlock()
-	backends := readBackends(ctx, k.runtime, names, len(*k.services.Load()))
-	commands, revivals, changed := k.decide(names, backends)
-	k.send(ctx, commands)
-	k.send(ctx, k.dueRevivals(ctx, revivals))
-	k.publish(names, changed)
-	for _, servers := range backends {
-		rows += len(servers)
+	for range maxRounds {
+		r, replies, err := k.runtime.open(ctx, k.queries(names)...)
+		if err != nil {
+			break
+		}
+		rows, err = k.examine(ctx, r, names, replies)
+		r.disconnect()
+		if !errors.Is(err, errReplaced) { // After any other error, the next poll shows what has worked.
+			break
+		}
 	}
 	return rows
 }
 
-func (k *healthKeeper) send(ctx context.Context, commands []string) {
-	for batch := range slices.Chunk(commands, healthBatch) {
-		_, _ = k.runtime.send(ctx, batch[0], batch[1:]...) // The next poll shows whether they have worked.
+// pollWithin examines some backends in the round of a Sync. It leaves the round disconnected.
+func (k *healthKeeper) pollWithin(ctx context.Context, r *round, names []string) error {
+	r.disconnect()
+	k.polling.Lock()
+	defer k.polling.Unlock()
+	defer r.disconnect()
+	replies, err := r.query(ctx, k.queries(names)...)
+	if err != nil {
+		return err
 	}
+	_, err = k.examine(ctx, r, names, replies)
+	return err
 }
 
-func (k *healthKeeper) decide(names []string, backends map[string][]checkedServer) (commands []string, revivals []revival, changed bool) {
+func (k *healthKeeper) queries(names []string) []string {
+	return checkQueries(names, len(*k.services.Load()))
+}
+
+// examine sends the commands that follow from the replies to the queries. It returns how many servers these have.
+func (k *healthKeeper) examine(ctx context.Context, r *round, names []string, replies string) (rows int, err error) {
+	backends := parseBackends(replies)
+	for _, servers := range backends {
+		rows += len(servers)
+	}
+	commands, revivals := k.decide(names, backends)
+	if err := overrideChecks(ctx, r, commands); err != nil {
+		return rows, err
+	}
+	if err := overrideChecks(ctx, r, k.dueRevivals(ctx, r, revivals)); err != nil {
+		return rows, err
+	}
+	k.publish(names)
+	return rows, nil
+}
+
+// overrideChecks sends commands, and fails unless the worker still serves. The next poll shows whether they have worked.
+func overrideChecks(ctx context.Context, r *round, commands []string) error {
+	if len(commands) == 0 {
+		return nil
+	}
+	if _, err := r.send(ctx, commands[0], commands[1:]...); err != nil {
+		return err
+	}
+	return r.checkServing(ctx)
+}
+
+func (k *healthKeeper) decide(names []string, backends map[string][]checkedServer) (commands []string, revivals []revival) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, name := range names {
@@ -260,16 +308,17 @@ func (k *healthKeeper) decide(names []string, backends map[string][]checkedServe
 		} else {
 			commands = append(commands, own...)
 		}
-		changed = changed || w.up != up || w.open != open || !maps.Equal(w.failing, failing)
+		k.unpublished = k.unpublished || w.up != up || w.open != open || !maps.Equal(w.failing, failing)
 	}
-	return commands, revivals, changed
+	return commands, revivals
 }
 
 // publish makes decisions known. HAProxy must have them by then: a round that reads it earlier would report the previous state.
-func (k *healthKeeper) publish(names []string, changed bool) {
+func (k *healthKeeper) publish(names []string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.changed = k.changed || changed
+	k.changed = k.changed || k.unpublished
+	k.unpublished = false
 	for _, name := range names {
 		delete(k.ignored, name)
 		if w := k.backends[name]; w != nil && w.open > 0 && len(w.wanted) > 0 {
@@ -294,23 +343,23 @@ func (k *healthKeeper) startProbes(ctx context.Context, probes *sync.WaitGroup) 
 	}
 }
 
-// awaitSuccessors returns when backends whose last servers are about to leave have others, or will not have any soon, or when the plan is
-// outdated.
-func (k *healthKeeper) awaitSuccessors(ctx context.Context, p plan) (outdated bool) {
-	names := p.emptied
+// awaitSuccessors returns when backends whose last servers are about to leave have others, or will not have any soon. It fails if the
+// round's worker stops.
+func (k *healthKeeper) awaitSuccessors(ctx context.Context, r *round, names []string) error {
 	waiting, cancel := context.WithTimeout(ctx, successorTimeout)
 	defer cancel()
-	for k.examine(waiting, names); slices.ContainsFunc(names, k.expectsSuccessor); k.examine(waiting, names) {
-		if outdated, _ = p.isOutdated(waiting, k.runtime); outdated { // After an error, the wait continues.
-			return true
+	for waiting.Err() == nil {
+		err := k.pollWithin(waiting, r, names)
+		if errors.Is(err, errReplaced) || errors.Is(err, errNotRunning) { // After any other error, the wait continues.
+			return err
 		}
-		if timing.Sleep(waiting, openInterval); waiting.Err() != nil {
-			k.setOverdue(names)
-			k.examine(ctx, names)
-			break
+		if !slices.ContainsFunc(names, k.expectsSuccessor) {
+			return nil
 		}
+		timing.Sleep(waiting, openInterval)
 	}
-	return false
+	k.setOverdue(names)
+	return k.pollWithin(ctx, r, names)
 }
 
 func (k *healthKeeper) setOverdue(names []string) {

@@ -93,7 +93,7 @@ func newHealthRig(t *testing.T, values ...string) (r *liveRig, stop func()) {
 func (r *liveRig) keepServing(t *testing.T) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
-	r.driver.health.runtime = pollCounter{r.driver.runtime, &r.turns.polls}
+	r.driver.health.runtime = r.driver.runtime.through(func(next commandSender) commandSender { return pollCounter{next, &r.turns.polls} })
 	done := make(chan struct{})
 	go func() { defer close(done); r.driver.KeepServing(ctx, slog.New(slog.DiscardHandler)) }()
 	stop = func() { cancel(); <-done }
@@ -105,7 +105,7 @@ func (r *liveRig) keepServing(t *testing.T) (stop func()) {
 func (r *liveRig) awaitHealth(t *testing.T, good ...*checkedHost) {
 	t.Helper()
 	lbtest.Eventually(t, waitLimit, fmt.Sprintf("%d hosts pass their checks", len(good)), func() bool {
-		worker, err := readWorker(t.Context(), r.driver.runtime)
+		worker, err := r.readWorker(t)
 		if err != nil {
 			return false
 		}
@@ -168,7 +168,7 @@ func TestChecksDoNotTakeOutAll(t *testing.T) {
 	}
 }
 
-// A poll needs one connection to read and one to override, and reports failing open only when HAProxy has the overrides.
+// A poll reads, overrides and checks its worker in one batch each. It reports failing open only when HAProxy has the overrides.
 func TestFailingOpenIsReportedOnceItIsTrue(t *testing.T) {
 	t.Parallel()
 	a, b := newCheckedHost(t, "127.0.0.2", "a"), newCheckedHost(t, "127.0.0.3", "b")
@@ -182,15 +182,17 @@ func TestFailingOpenIsReportedOnceItIsTrue(t *testing.T) {
 	k, names := r.driver.health, []string{"missing", "frontends"}
 	r.driver.HealthChanged()
 	var batches []int
-	k.runtime = senderFunc(func(ctx context.Context, command string, more ...string) (string, error) {
-		if batches = append(batches, 1+len(more)); len(r.driver.IgnoredChecks()) > 0 || r.driver.HealthChanged() {
-			t.Errorf("failing open is reported before %q", command)
-		}
-		return r.driver.runtime.send(ctx, command, more...)
+	k.runtime = r.driver.runtime.through(func(next commandSender) commandSender {
+		return senderFunc(func(ctx context.Context, command string, more ...string) (string, error) {
+			if batches = append(batches, 1+len(more)); len(r.driver.IgnoredChecks()) > 0 || r.driver.HealthChanged() {
+				t.Errorf("failing open is reported before %q", command)
+			}
+			return next.send(ctx, command, more...)
+		})
 	})
-	k.examine(t.Context(), names)
-	if ignored := r.driver.IgnoredChecks(); len(ignored) == 0 || !r.driver.HealthChanged() || !slices.Equal(batches, []int{2, 2}) {
-		t.Errorf("commands in each connection: %v, ignored checks: %v", batches, ignored)
+	k.poll(t.Context(), names)
+	if ignored := r.driver.IgnoredChecks(); len(ignored) == 0 || !r.driver.HealthChanged() || !slices.Equal(batches, []int{3, 2, 1}) {
+		t.Errorf("commands in each batch: %v, ignored checks: %v", batches, ignored)
 	}
 }
 
@@ -198,10 +200,12 @@ func TestFailingOpenIsReportedOnceItIsTrue(t *testing.T) {
 func TestChecksAreReadInOneConnection(t *testing.T) {
 	t.Parallel()
 	r, _ := newHealthRig(t, newCheckedHost(t, "127.0.0.2", "a").addr)
-	for _, sender := range []commandSender{r.driver.runtime, newestSender{r.driver.master}} {
+	for _, sender := range []commandSender{r.driver.runtime, &runtimeAPI{master: r.driver.master}} {
 		for _, names := range [][]string{{"missing", "frontends"}, {"frontends", "missing"}, {"frontends", "frontends"}} {
-			if got := readBackends(t.Context(), sender, names, len(names)); len(got) != 1 || len(got["frontends"]) != 1 {
-				t.Errorf("%T, %q: %v", sender, names, got)
+			queries := checkQueries(names, len(names))
+			replies, err := sender.send(t.Context(), queries[0], queries[1:]...)
+			if got := parseBackends(replies); len(got) != 1 || len(got["frontends"]) != 1 {
+				t.Errorf("%q: %v, %v", names, got, err)
 			}
 		}
 	}

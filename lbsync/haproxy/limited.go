@@ -41,16 +41,18 @@ func isSettled(r lbsync.SyncResult) bool {
 
 // changeWithin is [Driver.change] for a file that differs from the baseline in the servers of some services. If anything is unusual,
 // before or afterwards, it compares all backends.
-func (d *Driver) changeWithin(ctx context.Context, want *parsedFile, base baseline, services []string) (lbsync.SyncResult, error) {
+func (d *Driver) changeWithin(
+	ctx context.Context, r *round, want *parsedFile, base baseline, services []string,
+) (lbsync.SyncResult, error) {
 	names := d.scope(want, base, services)
 	if names == nil {
 		if want == base.file {
 			d.lastSeen = observation{} // It was compared with this file already.
 		}
-		return d.change(ctx, want)
+		return d.change(ctx, r, want)
 	}
 	seen := d.lastSeen
-	part, err := d.change(ctx, want.only(names))
+	part, err := d.change(ctx, r, want.only(names))
 	if err == nil && isSettled(part) {
 		seen.worker.backends = d.cache.backends // The time stays that of the oldest among them.
 		d.lastSeen, part.Servers, part.Partial = seen, mergeServers(base.servers, part.Servers, names), true
@@ -60,7 +62,7 @@ func (d *Driver) changeWithin(ctx context.Context, want *parsedFile, base baseli
 		return part, err
 	}
 	d.lastSeen = observation{}
-	all, err := d.change(ctx, want)
+	all, err := d.change(ctx, r, want)
 	all.Commands, all.ReloadReason = all.Commands+part.Commands, cmp.Or(all.ReloadReason, part.ReloadReason)
 	return all, err
 }
@@ -135,20 +137,16 @@ func cutBackend(list []serving.Server, name string) (before, own, rest []serving
 }
 
 // readFor reads as much of a worker as a file is compared with. For a partial file, it must be the worker of the latest Sync.
-func readFor(ctx context.Context, a commandSender, want *parsedFile, latestPID int) (*runningWorker, error) {
+func readFor(ctx context.Context, r *round, want *parsedFile, latestPID int) (*runningWorker, error) {
 	if want.scope == nil {
-		return readWorker(ctx, a)
+		return readWorker(ctx, r)
 	}
-	pid, generation, err := identify(ctx, a)
-	if err != nil {
-		return nil, err
-	}
-	if pid != latestPID || generation != want.generation {
+	if r.pid != latestPID || r.generation != want.generation {
 		return nil, errNeedsFullSync
 	}
-	worker := &runningWorker{pid: pid, generation: generation, backends: map[string]runningServers{}}
+	worker := &runningWorker{pid: r.pid, generation: r.generation, backends: map[string]runningServers{}}
 	for _, name := range want.scope {
-		if err := worker.readBackend(ctx, a, name); err != nil {
+		if err := worker.readBackend(ctx, r, name); err != nil {
 			return nil, err
 		}
 	}

@@ -94,7 +94,10 @@ func TestLimitedSyncReadsLittleAndLeavesDriftToTheNext(t *testing.T) {
 	if err := sendSilent(t.Context(), socket, setState(ref{"service7", pools[7].Servers[0].Name()}, "maint")); err != nil {
 		t.Fatal(err)
 	}
-	r.driver.runtime = socket
+	r.driver.runtime = r.driver.runtime.through(func(next commandSender) commandSender {
+		socket.commandSender = next
+		return socket
+	})
 	pools[0].Servers[0].State = pool.Drain
 	pools[0].Servers = append(pools[0].Servers, pool.Server{Addr: netip.MustParseAddrPort(one.Addr), Weight: 1, State: pool.Up})
 	socket.bytes = 0
@@ -108,7 +111,7 @@ func TestLimitedSyncReadsLittleAndLeavesDriftToTheNext(t *testing.T) {
 	if result = syncPools(t, r.driver, pools); result.Partial || result.Commands == 0 {
 		t.Errorf("the next Sync: partial is %v, with %d commands", result.Partial, result.Commands)
 	}
-	worker, err := readWorker(t.Context(), socket)
+	worker, err := r.readWorker(t)
 	if err != nil || worker.backends["service7"][pools[7].Servers[0].Name()].maint {
 		t.Errorf("the drift is not repaired: %v", err)
 	}

@@ -122,7 +122,9 @@ func newTwin(t fataler, dir string, limited bool, pools []pool.Pool) *twin {
 	if err := w.driver.open(); err != nil {
 		t.Fatal(err)
 	}
-	w.driver.runtime, w.driver.master, w.driver.old.master, w.driver.health.runtime = w.worker, w.worker, w.worker, w.worker
+	w.driver.runtime = runtimeOf(w.worker)
+	w.driver.master = w.worker
+	w.driver.old.master = w.worker
 	w.render(t, pools)
 	w.driver.bare = parseFile(w.file)
 	w.worker.start(w.file)

@@ -31,7 +31,7 @@ func (d *Driver) Sync(ctx context.Context, file []byte) (lbsync.SyncResult, erro
 	if want.generation == "" {
 		return d.observe(ctx, want), nil
 	}
-	result, err := d.changeWithin(ctx, want, base, limit)
+	result, err := d.syncRound(ctx, func(r *round) (lbsync.SyncResult, error) { return d.changeWithin(ctx, r, want, base, limit) })
 	if errors.Is(err, errNotRunning) {
 		return d.silent(ctx), nil
 	}
@@ -44,28 +44,48 @@ func (d *Driver) Sync(ctx context.Context, file []byte) (lbsync.SyncResult, erro
 	return result, nil
 }
 
+// syncRound returns the result of the round that counts. Of any other, it forgets the servers.
+func (d *Driver) syncRound(ctx context.Context, do func(*round) (lbsync.SyncResult, error)) (lbsync.SyncResult, error) {
+	var result lbsync.SyncResult
+	isRepeated := false
+	err := d.runtime.run(ctx, func(r *round) (err error) {
+		if isRepeated || !d.lastSeen.isOf(r) {
+			d.lastSeen = observation{}
+		}
+		isRepeated = true
+		result, err = do(r)
+		return err
+	})
+	if err != nil {
+		d.lastSeen = observation{}
+		d.busy = busyServers{}
+		return lbsync.SyncResult{}, err
+	}
+	return result, nil
+}
+
 // maxPasses is how often one Sync changes a worker at most. The second pass replaces a server that could not be deleted
 // and added again while it was the only one, and takes out the last servers that had to wait for that. The third replaces those.
 const maxPasses = 3
 
 // change reads the worker, changes its servers, and reads it again. If the worker was read a moment ago, change skips
 // the first read. After an error, only Commands is set.
-func (d *Driver) change(ctx context.Context, want *parsedFile) (lbsync.SyncResult, error) {
-	made, refused, err := d.changeServers(ctx, want)
+func (d *Driver) change(ctx context.Context, r *round, want *parsedFile) (lbsync.SyncResult, error) {
+	made, refused, err := d.changeServers(ctx, r, want)
 	d.lastSeen = observation{}
 	result := lbsync.SyncResult{Commands: made}
 	if err != nil {
 		return result, err
 	}
-	worker, p, err := d.compare(ctx, want)
+	worker, p, err := d.compare(ctx, r, want)
 	if err != nil {
 		return result, err
 	}
 	if len(p.required()) > 0 {
-		refused = nil // The commands may have been refused because the worker has changed. They are tried again below.
+		refused = nil // The commands may have been refused because somebody has changed the servers. They are tried again below.
 	}
 	for pass := 0; pass < maxPasses && p.needsPass(pass, refused); pass++ {
-		made, more, err := d.apply(ctx, want, worker, p.without(refused))
+		made, more, err := d.apply(ctx, r, want, worker, p.without(refused))
 		if err != nil {
 			return result, err
 		}
@@ -74,7 +94,7 @@ func (d *Driver) change(ctx context.Context, want *parsedFile) (lbsync.SyncResul
 		if len(p.required()) == 0 {
 			break // The next read shows which servers were deleted.
 		}
-		if worker, p, err = d.compare(ctx, want); err != nil {
+		if worker, p, err = d.compare(ctx, r, want); err != nil {
 			return result, err
 		}
 	}
@@ -88,23 +108,26 @@ func (d *Driver) change(ctx context.Context, want *parsedFile) (lbsync.SyncResul
 	d.lastSeen = observation{worker, time.Now()}
 	d.health.update(want, worker, d.cache)
 	result.Running, result.Dynamic, result.ReloadReason = true, d.cache.isDynamic(want, worker), reasons(append(reload, p.reload...))
-	d.readServers(ctx, &result, want, worker)
+	d.readServers(ctx, r, &result, want, worker)
 	return result, nil
 }
 
 // observe reports the servers of a worker that cannot be compared with the file.
 func (d *Driver) observe(ctx context.Context, want *parsedFile) lbsync.SyncResult {
-	result := lbsync.SyncResult{FileUnknown: true}
-	worker, err := readWorker(ctx, d.runtime)
+	result, err := d.syncRound(ctx, func(r *round) (seen lbsync.SyncResult, err error) {
+		worker, err := readWorker(ctx, r)
+		if err == nil {
+			d.readServers(ctx, r, &seen, want, worker)
+		}
+		return seen, err
+	})
 	switch {
 	case errors.Is(err, errNotRunning):
 		result = d.silent(ctx)
-		result.FileUnknown = true
 	case err != nil:
 		result.IncompleteReason = err.Error()
-	default:
-		d.readServers(ctx, &result, want, worker)
 	}
+	result.FileUnknown = true
 	return result
 }
 
@@ -118,11 +141,15 @@ type observation struct {
 	at     time.Time
 }
 
+func (o observation) isOf(r *round) bool {
+	return o.worker != nil && o.worker.pid == r.pid && o.worker.generation == r.generation
+}
+
 func (o observation) isRecent() bool { return o.worker != nil && time.Since(o.at) <= maxObservationAge }
 
 // changeServers sends commands based on the last observation, if that is recent, and returns which were refused. With
 // thousands of servers, reading takes longer than changing, and one read afterwards shows everything.
-func (d *Driver) changeServers(ctx context.Context, want *parsedFile) (made int, refused []refusedChange, err error) {
+func (d *Driver) changeServers(ctx context.Context, r *round, want *parsedFile) (made int, refused []refusedChange, err error) {
 	if !d.lastSeen.isRecent() || !d.cache.isDynamic(want, d.lastSeen.worker) {
 		return 0, nil, nil
 	}
@@ -133,48 +160,51 @@ func (d *Driver) changeServers(ctx context.Context, want *parsedFile) (made int,
 	p.changes = p.required() // Deletions wait until the worker was read again.
 	rest := slices.IndexFunc(p.changes, func(c change) bool { return c.kind != kindAdd })
 	if rest < 0 {
-		return d.apply(ctx, want, d.lastSeen.worker, p)
+		return d.apply(ctx, r, want, d.lastSeen.worker, p)
 	}
 	if slices.ContainsFunc(p.changes, func(c change) bool { return c.kind == kindReplace }) {
 		return 0, nil, nil
 	}
-	made, refused, err = d.apply(ctx, want, d.lastSeen.worker, plan{changes: p.changes[:rest]})
+	made, refused, err = d.apply(ctx, r, want, d.lastSeen.worker, plan{changes: p.changes[:rest]})
 	if err != nil || len(refused) > 0 || !d.cache.isDynamic(want, d.lastSeen.worker) {
 		return made, refused, err
 	}
 	p.changes = p.changes[rest:]
 	// A refusal may only mean that the server has gone. If it matters, the next comparison finds it.
-	more, _, err := d.apply(ctx, want, d.lastSeen.worker, p)
+	more, _, err := d.apply(ctx, r, want, d.lastSeen.worker, p)
 	return made + more, refused, err
 }
 
 // apply carries out a plan that leads from a worker to a file, see [plan.apply]. Before the last server leaves a backend, those that follow
 // get their traffic: by their first check, or because the backend fails open.
-func (d *Driver) apply(ctx context.Context, want *parsedFile, worker *runningWorker, p plan) (made int, reload []refusedChange, err error) {
-	copies, err := p.runFirstChecks(ctx, d.runtime, d.cache, d.extraCheckTime)
+func (d *Driver) apply(
+	ctx context.Context, r *round, want *parsedFile, worker *runningWorker, p plan,
+) (made int, reload []refusedChange, err error) {
+	copies, err := p.runFirstChecks(ctx, r, d.cache, d.extraCheckTime)
 	if err != nil {
 		return 0, nil, err
 	}
-	defer deleteCopies(ctx, d.runtime, copies)
+	defer deleteCopies(ctx, r, copies)
 	d.health.joined(p.changes)
 	d.cache.joined(p.changes)
 	first, last := p.split()
-	made, reload, err = first.apply(ctx, d.runtime, d.cache)
+	made, reload, err = first.apply(ctx, r, d.cache)
 	p = last.without(reload) // Their successors may be missing.
 	if err != nil || len(p.changes) == 0 {
 		return made, reload, err
 	}
 	d.health.update(want, worker, d.cache)
-	if outdated := d.health.awaitSuccessors(ctx, p); outdated {
-		return made, nil, nil
+	if err := d.health.awaitSuccessors(ctx, r, p.emptied); err != nil {
+		return made, nil, err
 	}
-	more, refused, err := p.apply(ctx, d.runtime, d.cache)
+	more, refused, err := p.apply(ctx, r, d.cache)
 	return made + more, append(reload, refused...), err
 }
 
 // readServers adds the servers of all workers to the result, also those that lbsync did not write.
-func (d *Driver) readServers(ctx context.Context, result *lbsync.SyncResult, want *parsedFile, worker *runningWorker) {
-	d.servingPID, d.busy = worker.pid, worker.where((*runningServer).isFinishing)
+func (d *Driver) readServers(ctx context.Context, r *round, result *lbsync.SyncResult, want *parsedFile, worker *runningWorker) {
+	d.servingPID = worker.pid
+	d.busy = busyServers{worker.pid, worker.where((*runningServer).isFinishing)}
 	d.sighting.update(worker.pid, d.conf.Config)
 	for name, servers := range worker.backends {
 		check := d.cache.traits[name].checksRole
@@ -182,7 +212,7 @@ func (d *Driver) readServers(ctx context.Context, result *lbsync.SyncResult, wan
 			s.notPrimary, s.prechecked = check.isReplica(s), d.cache.pid == worker.pid && s.checkStatus <= statusChecked && d.cache.prechecked[s.ref]
 		}
 	}
-	sticky, err := worker.sticky(ctx, d.runtime, want)
+	sticky, err := worker.sticky(ctx, r, want)
 	old, incomplete := d.old.list(ctx, worker.pid)
 	result.OldWorkers, result.Servers = len(old), listServers(want, worker, old, sticky)
 	switch withoutAddr := worker.where(func(s *runningServer) bool { return s.withoutAddr }); {
@@ -208,8 +238,8 @@ func (p plan) needsPass(pass int, refused []refusedChange) bool {
 }
 
 // compare reads the worker and makes a plan.
-func (d *Driver) compare(ctx context.Context, want *parsedFile) (*runningWorker, plan, error) {
-	worker, err := readFor(ctx, d.runtime, want, d.cache.pid)
+func (d *Driver) compare(ctx context.Context, r *round, want *parsedFile) (*runningWorker, plan, error) {
+	worker, err := readFor(ctx, r, want, d.cache.pid)
 	if err != nil {
 		return nil, plan{}, err
 	}
@@ -232,7 +262,11 @@ func (d *Driver) Plan(ctx context.Context, file []byte) (lbsync.Plan, error) {
 	want := d.renderer.parse(file)
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
-	_, p, err := d.compare(ctx, want)
+	var p plan
+	err := d.runtime.run(ctx, func(r *round) (err error) {
+		_, p, err = d.compare(ctx, r, want)
+		return err
+	})
 	if errors.Is(err, errNotRunning) {
 		return lbsync.Plan{}, nil
 	}

@@ -35,6 +35,7 @@ type liveRig struct {
 	own               string // the operator's file, which HAProxy loads first; empty for none
 	driver            *Driver
 	turns             turns
+	afterReload       func() // see reloadAsOperator; may be nil
 }
 
 // newLiveRig renders a file for the values and starts HAProxy with it. Edit changes the built-in template; nil for none.
@@ -123,7 +124,7 @@ func (r *liveRig) launch(t *testing.T) {
 	}
 	r.daemon = lbtest.Start(t, append(command, "-f", r.config)...)
 	lbtest.Eventually(t, waitLimit, "HAProxy answers", func() bool {
-		_, _, err := identify(t.Context(), r.driver.runtime)
+		_, _, err := r.driver.runtime.ask(t.Context())
 		// The master executes itself again after its start, and does not answer until then.
 		_, masterErr := readProcesses(t.Context(), socket{filepath.Join(r.dir, "m.sock"), commandTimeout})
 		return err == nil && masterErr == nil
@@ -622,16 +623,19 @@ func TestWorkerIsReadAfterAChange(t *testing.T) {
 	one, two, three := lbtest.NewBackend(t, "one", "127.0.0.2").Addr, lbtest.NewBackend(t, "two", "127.0.0.3").Addr, lbtest.NewBackend(t, "three", "127.0.0.4").Addr
 	r := newPoolsRig(t, "", config.Balancing{}, one, two, three)
 	r.mustBring(t, one, two, three)
-	socket := &transcript{commandSender: r.driver.runtime}
-	r.driver.runtime = socket
+	socket := &transcript{}
+	r.driver.runtime = r.driver.runtime.through(func(next commandSender) commandSender {
+		socket.commandSender = next
+		return socket
+	})
 	r.mustBring(t, fmt.Sprintf(`{"addr":%q,"weight":7}`, one), two, three)
-	if !strings.HasSuffix(socket.said[0], " weight 7") || strings.Count(fmt.Sprintf("%q", socket.said), strconv.Quote(cmdStat)) != 1 {
+	if !strings.HasSuffix(socket.said[1], " weight 7") || strings.Count(fmt.Sprintf("%q", socket.said), strconv.Quote(cmdStat)) != 1 {
 		t.Errorf("the driver said %q", socket.said)
 	}
 	for _, addr := range []string{one, two} {
 		r.tell(t, "set server "+nameOf(t, addr)+" state maint")
 		lbtest.Eventually(t, waitLimit, "HAProxy deletes the server", func() bool {
-			reply, _ := socket.send(t.Context(), "del server "+nameOf(t, addr))
+			reply, _ := r.driver.runtime.send(t.Context(), "del server "+nameOf(t, addr))
 			return strings.HasPrefix(reply, "Server deleted.")
 		})
 	}

@@ -151,20 +151,21 @@ func readProcesses(ctx context.Context, master commandSender) (processes, error)
 
 // reloadByMaster has the master load the configuration, and waits for a new worker. From HAProxy 2.7 on the
 // answer says whether this has worked; before, the list of processes shows it.
-func reloadByMaster(ctx context.Context, path string) error {
+func reloadByMaster(ctx context.Context, path string) (previousPID int, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, masterTimeout, errNoWorker)
 	defer cancel()
 	master, patient := socket{path, commandTimeout}, socket{path, masterTimeout}
 	before, err := awaitMaster(ctx, master)
 	if err != nil {
-		return fmt.Errorf("HAProxy master: %w", err)
+		return 0, fmt.Errorf("HAProxy master: %w", err)
 	}
 	// If there is no answer, as after a lost connection, the list of processes shows the result.
 	reply, _ := patient.send(ctx, cmdReload)
 	if err := parseReload(reply); err != nil {
-		return err
+		return 0, err
 	}
-	return awaitReload(ctx, master, before.reloads)
+	previous, _ := before.serving()
+	return previous.pid, awaitReload(ctx, master, before.reloads)
 }
 
 // awaitMaster reads the processes before a reload. It waits if the master is executing itself again, after its start or
@@ -234,31 +235,15 @@ func (w workerSender) send(ctx context.Context, command string, more ...string) 
 	return w.master.send(ctx, commands[0], append(commands[1:], cmdQuit)...)
 }
 
-// A newestSender sends commands through the master's socket to the worker that was started last.
-type newestSender struct{ master commandSender }
-
-func (s newestSender) send(ctx context.Context, command string, more ...string) (string, error) {
-	now, err := readProcesses(ctx, s.master)
+// newestWorker returns the process id of the worker that was started last. Each error is errNotRunning.
+func newestWorker(ctx context.Context, master commandSender) (int, error) {
+	now, err := readProcesses(ctx, master)
 	if err != nil && !errors.Is(err, errNotRunning) {
-		return "", fmt.Errorf("%w: %s", errNotRunning, err.Error())
+		return 0, fmt.Errorf("%w: %s", errNotRunning, err.Error())
 	}
-	worker, there := now.serving()
-	if !there {
-		return "", errNotRunning
+	worker, _ := now.serving()
+	if worker.pid == 0 {
+		return 0, errNotRunning
 	}
-	return workerSender{master: s.master, pid: worker.pid}.send(ctx, command, more...)
-}
-
-// A servingSender sends commands to the stats socket, or through the master's socket if nobody listens there. After some failed reloads,
-// HAProxy 3.1 and later serve without the stats socket.
-type servingSender struct {
-	stats, master commandSender
-}
-
-func (s servingSender) send(ctx context.Context, command string, more ...string) (string, error) {
-	reply, err := s.stats.send(ctx, command, more...)
-	if !errors.Is(err, errNotRunning) {
-		return reply, err
-	}
-	return newestSender{s.master}.send(ctx, command, more...)
+	return worker.pid, nil
 }

@@ -20,8 +20,6 @@ import (
 const (
 	// oldTimeout is how long a round waits for the master, and for the first answers of old workers.
 	oldTimeout = 200 * time.Millisecond
-	// handoverTimeout limits how long an old worker that hangs delays a reload.
-	handoverTimeout = time.Second
 	// cutBatch is how many streams one line of commands ends.
 	cutBatch = 50
 )
@@ -83,22 +81,6 @@ func (o *oldWorkers) list(ctx context.Context, pid int) (old []oldWorker, incomp
 		}
 	}
 	return old, incomplete
-}
-
-// awaitHandover waits until the previous worker, which has this id, is stopping. Until then it shares the stats socket with the new one, and
-// its replies would make the reload look failed.
-func (o *oldWorkers) awaitHandover(ctx context.Context, pid int) {
-	ctx, cancel := context.WithTimeout(ctx, handoverTimeout)
-	defer cancel()
-	for ; pid != 0 && ctx.Err() == nil; time.Sleep(masterInterval) {
-		now, err := readProcesses(ctx, o.master)
-		if err != nil {
-			return
-		}
-		if previous, runs := o.watch.poll(ctx, now.old)[pid]; !runs || previous.stopping {
-			return
-		}
-	}
 }
 
 // cut ends their sessions at an address, and returns how many these were.
@@ -241,7 +223,7 @@ var connectionCount = regexp.MustCompile(`(?m)^CurrConns: (\d+)$`)
 // parseLastClients returns the number of clients in a reply to cmdInfo, if the worker accepts no more.
 func parseLastClients(info string) (clients int, stopping bool) {
 	count := connectionCount.FindStringSubmatch(info)
-	if count == nil || !strings.Contains(info, "\nStopping: 1\n") {
+	if count == nil || !strings.Contains(info, infoStopping) {
 		return 0, false
 	}
 	clients, err := strconv.Atoi(count[1])

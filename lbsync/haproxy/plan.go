@@ -67,8 +67,6 @@ func (c change) withdraws() bool {
 
 // A plan has the changes that bring a worker to the state of a file.
 type plan struct {
-	// pid is the worker's process id.
-	pid     int
 	changes []change
 	// reload says why a reload is needed for the rest.
 	reload []string
@@ -103,7 +101,7 @@ func (p plan) commands() []string {
 // newPlan compares a worker with a file. Backends named in services belong to lbsync alone, so that unknown servers are
 // removed from them.
 func newPlan(want *parsedFile, worker *runningWorker, cache *workerCache, services []string) plan {
-	p := planner{plan: plan{pid: worker.pid}, worker: worker, cache: cache, sameStructure: want.generation == worker.generation}
+	p := planner{worker: worker, cache: cache, sameStructure: want.generation == worker.generation}
 	if !p.sameStructure {
 		p.reload = append(p.reload, structureDiffers(want.generation, worker.generation))
 		p.unloaded = unloadedHosts(want, worker)
@@ -443,15 +441,9 @@ func reasons(all []string) string {
 }
 
 // apply sends the commands of a plan. It returns how many have worked, without deletions of disabled servers, and why a
-// reload is needed for the rest. An error means that HAProxy does not answer properly. An outdated plan ends before it takes a server
-// out, and the next comparison finds what is left.
+// reload is needed for the rest. An error means that HAProxy does not answer properly.
 func (p plan) apply(ctx context.Context, a commandSender, cache *workerCache) (made int, reload []refusedChange, err error) {
 	for _, c := range p.changes {
-		if c.withdraws() || c.kind == kindReplace {
-			if outdated, err := p.isOutdated(ctx, a); outdated || err != nil {
-				return made, nil, err
-			}
-		}
 		n, refusal, err := c.apply(ctx, a)
 		if c.kind != kindDelete {
 			made += n
@@ -473,17 +465,6 @@ func (p plan) apply(ctx context.Context, a commandSender, cache *workerCache) (m
 		}
 	}
 	return made, reload, nil
-}
-
-// isOutdated reports whether somebody has reloaded HAProxy since the plan's worker was read. The new worker has loaded the file in place,
-// which may lack the servers that the plan relies on.
-func (p plan) isOutdated(ctx context.Context, a commandSender) (bool, error) {
-	info, err := a.send(ctx, cmdInfo)
-	if err != nil {
-		return false, err
-	}
-	pid, _ := parsePID(info) // A worker that exits replies nothing.
-	return pid != p.pid, nil
 }
 
 // apply sends the commands of one change and stops at the first that is refused.

@@ -23,9 +23,6 @@ type simulation struct {
 }
 
 func (s *simulation) send(_ context.Context, text string, _ ...string) (string, error) {
-	if text == cmdInfo {
-		return "Name: HAProxy\nPid: 0\n\n", nil
-	}
 	s.sent = append(s.sent, text)
 	if text == cmdSessions {
 		return s.sessions(), nil

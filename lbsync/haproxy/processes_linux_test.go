@@ -72,7 +72,7 @@ func TestCommandsToAnExitedWorker(t *testing.T) {
 	t.Parallel()
 	testenv.Root(t)
 	r := newLiveRig(t, nil, "127.0.0.2:1")
-	pid, _, err := identify(t.Context(), r.driver.runtime)
+	pid, err := newestWorker(t.Context(), r.driver.master)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,6 +2,7 @@ package haproxy
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -50,14 +51,15 @@ func (c *serverCopy) add(ctx context.Context, a commandSender) (added bool, err 
 
 // runFirstChecks has HAProxy check the servers that begin to take traffic, and sets the results of their changes. It returns the copies to
 // delete.
-func (p plan) runFirstChecks(ctx context.Context, a commandSender, cache *workerCache, extraTime time.Duration) (copies []*serverCopy, err error) {
+func (p plan) runFirstChecks(ctx context.Context, r *round, cache *workerCache, extraTime time.Duration) ([]*serverCopy, error) {
+	var copies []*serverCopy
 	times := fmt.Sprintf(copyTimes, (copyTimeout + extraTime/2).Milliseconds())
 	for i, c := range p.changes {
 		if c.joins == nil || !cache.takesServers(c.backend) {
 			continue
 		}
 		one := &serverCopy{ref: ref{c.backend, c.server + copySuffix}, id: maxID + 1 + i, of: &p.changes[i], times: times}
-		added, err := one.add(ctx, a)
+		added, err := one.add(ctx, r)
 		if err != nil {
 			return nil, err
 		}
@@ -69,7 +71,13 @@ func (p plan) runFirstChecks(ctx context.Context, a commandSender, cache *worker
 	defer cancel()
 	for began, pending := time.Now(), slices.Clone(copies); len(pending) > 0 && time.Since(began) < firstCheckTimeout+extraTime; {
 		timing.Sleep(ctx, max(firstCheckPoll, time.Since(began)/8))
-		pending = slices.DeleteFunc(pending, func(one *serverCopy) bool { return one.readResult(ctx, a) })
+		pending = slices.DeleteFunc(pending, func(one *serverCopy) bool { return one.readResult(ctx, r) })
+		if len(pending) > 0 && time.Since(began) > 2*copyOverdue {
+			err := r.checkServing(ctx)
+			if errors.Is(err, errReplaced) { // A replaced worker runs no checks.
+				return nil, err
+			}
+		}
 	}
 	return copies, nil
 }

@@ -186,7 +186,7 @@ type postponer struct {
 }
 
 func (p *postponer) send(ctx context.Context, command string, more ...string) (string, error) {
-	if len(more) > 0 && !p.done {
+	if strings.HasPrefix(command, "add server") && !p.done {
 		p.done, command = true, command+" downinter 1h inter 1h"
 	}
 	return p.commandSender.send(ctx, command, more...)
@@ -196,7 +196,7 @@ func TestPostponedFirstCheckStartsAgain(t *testing.T) {
 	t.Parallel()
 	host := newCheckedHost(t, "127.0.0.2", "host")
 	r := newPoolsRig(t, "", withExtraLines("option httpchk GET /healthz\ndefault-server inter 1h"))
-	r.driver.runtime = &postponer{commandSender: r.driver.runtime}
+	r.driver.runtime = r.driver.runtime.through(func(next commandSender) commandSender { return &postponer{commandSender: next} })
 	r.mustBring(t, host.addr)
 	if !r.only(t, "host") {
 		t.Error("the host does not serve")

@@ -52,18 +52,11 @@ func (d *Driver) byMaster(ctx context.Context) (lbsync.Verify, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := reloadByMaster(ctx, d.conf.MasterSocket); err != nil {
+	previousPID, err := reloadByMaster(ctx, d.conf.MasterSocket)
+	if err != nil {
 		return nil, err
 	}
-	previous := d.servingPID
-	verify := verifyGeneration(newestSender{d.master}, generation, 0) // Somebody else's reload may replace the new worker.
-	return func(ctx context.Context) error {
-		if err := verify(ctx); err != nil {
-			return err
-		}
-		d.old.awaitHandover(ctx, previous)
-		return nil
-	}, nil
+	return d.verifyGeneration(&runtimeAPI{master: d.master}, generation, previousPID), nil // The stats socket may be broken.
 }
 
 // verifyCommand records which worker runs before the reload command, and returns the check for a new one.
@@ -72,8 +65,8 @@ func (d *Driver) verifyCommand(ctx context.Context) lbsync.Verify {
 	if d.runtime == nil || err != nil || generation == "" {
 		return verifyNewWorker(d.conf.Config)
 	}
-	before, _, _ := identify(ctx, d.runtime) // 0 if no worker answers: then any worker is new.
-	return verifyGeneration(d.runtime, generation, before)
+	previousPID, _, _ := d.runtime.ask(ctx) // 0 if no worker answers: then any worker is new.
+	return d.verifyGeneration(d.runtime, generation, previousPID)
 }
 
 // installedGeneration returns the generation of the file that a reload would load.
@@ -85,33 +78,40 @@ func (d *Driver) installedGeneration() (string, error) {
 	return parseFile(text).generation, nil
 }
 
-// verifyGeneration returns a function that waits for a new worker with the wanted generation. before is the process id
-// of the old worker, or 0. If want is empty, any new worker is enough.
-func verifyGeneration(a commandSender, want string, before int) lbsync.Verify {
+// verifyGeneration returns a function that waits for a new worker with the wanted generation. If want is empty, any new worker is enough.
+func (d *Driver) verifyGeneration(api *runtimeAPI, want string, previousPID int) lbsync.Verify {
 	return func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
 		defer cancel()
 		for {
-			pid, generation, err := identify(ctx, a)
-			if err == nil && pid != before && (want == "" || generation == want) {
+			err := checkNewWorker(ctx, api, want, previousPID)
+			if err == nil {
+				d.beginHandover(previousPID)
 				return nil
 			}
 			if !sleep.For(ctx, masterInterval) {
-				return errors.Join(errNoWorker, notVerified(err, generation, want))
+				return errors.Join(errNoWorker, err)
 			}
 		}
 	}
 }
 
-// notVerified returns an error with what was seen last.
-func notVerified(err error, generation, want string) error {
+func checkNewWorker(ctx context.Context, api *runtimeAPI, want string, previousPID int) error {
+	pid, reply, err := api.ask(ctx, cmdGeneration)
 	if err != nil {
 		return err
 	}
-	if generation == "" {
+	generation, err := parseGeneration(reply)
+	switch {
+	case err != nil:
+		return err
+	case pid != previousPID && (want == "" || generation == want):
+		return nil
+	case generation == "":
 		return errors.New("HAProxy has not loaded the file: pass it with -f, after the -f for your own configuration")
+	default:
+		return fmt.Errorf("HAProxy runs generation %q, but the file has %q", generation, want)
 	}
-	return fmt.Errorf("HAProxy runs generation %q, but the file has %q", generation, want)
 }
 
 // A pidSet has the process ids of the HAProxy processes at one moment. True are those that have bound their addresses.

@@ -2,12 +2,9 @@ package haproxy
 
 import (
 	"context"
-	"fmt"
-	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"rollcall/lbsync/lbtest"
 )
@@ -54,33 +51,4 @@ func TestReloadWaitsForAnInterruptedMaster(t *testing.T) {
 			t.Error("it has waited for a permission")
 		}
 	})
-}
-
-// A slowHandover is a master whose previous worker accepts connections until some time. An earlier worker never stops.
-type slowHandover struct{ until time.Time }
-
-func (m slowHandover) send(_ context.Context, command string, _ ...string) (string, error) {
-	if command == cmdProcesses {
-		const list = "#<PID> <type> <reloads>\n1 master 2\n# workers\n%d worker 0\n# old workers\n%d worker 1\n%d worker 2\n\n"
-		return fmt.Sprintf(list, newestPID, newestPID+1, newestPID+2), nil
-	}
-	worker, command, _ := strings.Cut(command, " ")
-	if worker == fmt.Sprint("@!", newestPID+1) && !time.Now().Before(m.until) {
-		return crowdedReplies[command], nil
-	}
-	return strings.Replace(crowdedReplies[command], "Stopping: 1", "Stopping: 0", 1), nil
-}
-
-func TestReloadWaitsForThePreviousWorker(t *testing.T) {
-	t.Parallel()
-	for delay, want := range map[time.Duration]time.Duration{0: 0, handoverTimeout / 2: handoverTimeout / 2, time.Hour: handoverTimeout} {
-		synctest.Test(t, func(t *testing.T) {
-			began := time.Now()
-			m := slowHandover{began.Add(delay)}
-			(&oldWorkers{master: m, watch: newOldWatch(m)}).awaitHandover(t.Context(), newestPID+1)
-			if took := time.Since(began); took < want || took > want+masterInterval {
-				t.Errorf("the worker stops after %v: waited %v, want %v", delay, took, want)
-			}
-		})
-	}
 }

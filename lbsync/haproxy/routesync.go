@@ -3,6 +3,7 @@ package haproxy
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"regexp"
@@ -26,12 +27,13 @@ const (
 
 // A routeMap is the [lbsync.RouteMap] of one HAProxy. It changes single entries, so a bad or lost command costs one route and never the map.
 type routeMap struct {
-	path            string
-	runtime, master commandSender
-	old             *oldWatch
-	operators       func(written []string) []*haproxyconf.Section // see [Driver.operatorSections]
-	loading         func() loading
-	hasTemplate     bool // whether the operator has one
+	path        string
+	runtime     *runtimeAPI
+	master      commandSender
+	old         *oldWatch
+	operators   func(written []string) []*haproxyconf.Section // see [Driver.operatorSections]
+	loading     func() loading
+	hasTemplate bool // whether the operator has one
 
 	pid      int    // of the serving worker; 0 for none
 	listing  string // its reply to cmdBackendNames
@@ -64,26 +66,46 @@ func (m *routeMap) Path() string { return m.path }
 
 // Backends implements [lbsync.RouteMap].
 func (m *routeMap) Backends(ctx context.Context) (names map[string]bool, isNew bool) {
-	pid, err := readPID(ctx, m.runtime)
-	if err != nil { // In a container, the next process may have the same id.
-		m.rereadBackends, m.wasAway = true, true
-		clear(m.workers)
-	}
-	if err != nil || pid == m.pid && !m.rereadBackends {
+	pid, err := m.runtime.pollPID(ctx, m.pid)
+	if err != nil {
+		m.forgetWorkers()
 		return m.backends, false
 	}
-	reply, err := m.runtime.send(ctx, cmdBackendNames)
-	if err != nil || !strings.HasPrefix(reply, "# name\n") {
+	if pid == m.pid && !m.rereadBackends {
 		return m.backends, false
 	}
+	pid, listing, err := m.runtime.ask(ctx, cmdBackendNames)
+	if err != nil {
+		return m.backends, false
+	}
+	listing, isValid := strings.CutPrefix(listing, "# name\n")
+	if isValid {
+		m.setBackends(pid, listing)
+	}
+	return m.backends, isValid
+}
+
+// forgetWorkers is for a HAProxy that does not answer. In a container, the next process may have the same id.
+func (m *routeMap) forgetWorkers() {
+	m.rereadBackends = true
+	m.wasAway = true
+	clear(m.workers)
+}
+
+// setBackends takes the names that the serving worker has listed.
+func (m *routeMap) setBackends(pid int, listing string) {
 	if pid != m.pid || m.wasAway {
-		m.config, m.wasAway = nil, false
+		m.config = nil
 	}
-	if m.rereadBackends = false; pid == m.pid && reply == m.listing {
-		return m.backends, true
+	m.wasAway = false
+	m.rereadBackends = false
+	if pid == m.pid && listing == m.listing {
+		return
 	}
-	m.pid, m.listing, m.backends = pid, reply, map[string]bool{}
-	for name := range strings.FieldsSeq(strings.TrimPrefix(reply, "# name\n")) {
+	m.pid = pid
+	m.listing = listing
+	m.backends = map[string]bool{}
+	for name := range strings.FieldsSeq(listing) {
 		m.backends[name] = true
 	}
 	for _, s := range m.operators(nil) {
@@ -91,7 +113,6 @@ func (m *routeMap) Backends(ctx context.Context) (names map[string]bool, isNew b
 			delete(m.backends, s.Name())
 		}
 	}
-	return m.backends, true
 }
 
 // Succeed implements [lbsync.RouteMap]. A backend that the operator has removed from their file stays theirs until HAProxy reloads.
@@ -103,24 +124,44 @@ func (m *routeMap) Succeed(previous lbsync.RouteMap) {
 
 // Sync implements [lbsync.RouteMap].
 func (m *routeMap) Sync(ctx context.Context, table route.Table, asked []route.Name, reread bool) (isBehind func(route.Name) bool, err error) {
-	serving := m.worker(m.pid)
+	err = m.runtime.run(ctx, func(r *round) error {
+		if err := m.syncServing(ctx, r, table, asked, reread); err != nil {
+			return err
+		}
+		if r.pid != m.pid { // The table was made for the backends of another worker. The next call of Backends leads to a new one.
+			m.rereadBackends = true
+			isBehind = func(route.Name) bool { return true }
+			return nil
+		}
+		isBehind = m.syncOld(ctx, table)
+		return nil
+	})
+	if errors.Is(err, errNotRunning) {
+		m.forgetWorkers()
+	}
+	if err != nil {
+		return nil, err
+	}
+	return isBehind, nil
+}
+
+// syncServing changes the map of a round's worker.
+func (m *routeMap) syncServing(ctx context.Context, r *round, table route.Table, asked []route.Name, reread bool) error {
+	serving := m.worker(r.pid)
 	if reread || len(asked) > maxLookups {
-		serving.values, m.rereadBackends = nil, true
+		serving.values = nil
+		m.rereadBackends = true
 	}
 	for _, name := range asked {
-		if serving.values != nil && m.lookUp(ctx, m.runtime, mapKey(name), serving.values) != nil {
+		if serving.values == nil {
+			break
+		}
+		if err := m.lookUp(ctx, r, mapKey(name), serving.values); err != nil {
 			serving.values = nil
 		}
 	}
-	if _, err := m.syncWorker(ctx, m.runtime, serving, table, nil); err != nil {
-		return nil, err
-	}
-	isBehind = m.syncOld(ctx, table)
-	if pid, err := readPID(ctx, m.runtime); err != nil || pid != m.pid { // Some commands may have reached the next worker.
-		clear(m.workers)
-		return func(route.Name) bool { return true }, err
-	}
-	return isBehind, nil
+	_, err := m.syncWorker(ctx, r, serving, table, nil)
+	return err
 }
 
 func (m *routeMap) worker(pid int) *workerMap {
@@ -189,7 +230,7 @@ func mapChanges(values map[string]string, table route.Table) (changes []mapChang
 	return append(changes, deletions...)
 }
 
-// send sends the commands for changes, many on each connection. What they have done is read back, so their replies do not matter.
+// send sends the commands for changes, many at a time. What they have done is read back, so their replies do not matter.
 func (m *routeMap) send(ctx context.Context, to commandSender, changes []mapChange) error {
 	var batch []string
 	size := 0

@@ -8,39 +8,11 @@ import (
 	"net/netip"
 	"os"
 	"slices"
-	"time"
 
 	"rollcall/lbsync"
 	"rollcall/lbsync/haproxy/launch"
 	"rollcall/lbsync/internal/procs"
 )
-
-// restartTimeout bounds the question for the process id, which takes 0.1 ms. A HAProxy that hangs must not keep changes back.
-const restartTimeout = 100 * time.Millisecond
-
-// Restarted reports whether another worker answers at the runtime socket than at the last look, or none any more. The new one has
-// loaded the file in place, which may be behind the commands that the previous one got.
-func (d *Driver) Restarted(ctx context.Context) bool {
-	if d.runtime == nil {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ctx, restartTimeout)
-	defer cancel()
-	pid, err := readPID(ctx, d.runtime)
-	if err != nil && !errors.Is(err, errNotRunning) {
-		return false
-	}
-	before := d.servingPID
-	d.servingPID = pid
-	return pid != before
-}
-
-// Alone reports whether the worker at the runtime socket is the only one. While HAProxy reloads, its master does not answer at first, and
-// has two workers then.
-func (d *Driver) Alone(ctx context.Context) bool {
-	others, incomplete := d.old.list(ctx, d.servingPID)
-	return len(others) == 0 && incomplete == ""
-}
 
 // HiddenMaster implements [lbsync.HiddenWatcher]. The master answers until its last worker has ended, and leaves its socket behind. A
 // socket that is missing says nothing: somebody may have deleted it.
@@ -105,16 +77,40 @@ func mayServe(p procs.Process, all []procs.Process, config string) bool {
 func (d *Driver) Cut(ctx context.Context, addr netip.AddrPort) (n int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	for _, s := range d.busy {
-		if s.addr == addr {
-			cutErr := sendSilent(ctx, d.runtime, "shutdown sessions server "+s.String())
-			if err = errors.Join(err, cutErr); cutErr == nil {
-				n += s.sessions
-			}
-		}
-	}
+	n, err = d.cutServing(ctx, addr)
 	old, oldErr := d.old.cut(ctx, addr)
 	return n + old, errors.Join(err, oldErr)
+}
+
+// busyServers are the servers of one worker that are out of service and have sessions.
+type busyServers struct {
+	pid     int
+	servers []*runningServer
+}
+
+func (d *Driver) cutServing(ctx context.Context, addr netip.AddrPort) (int, error) {
+	var commands []string
+	sessions := 0
+	for _, s := range d.busy.servers {
+		if s.addr == addr {
+			commands = append(commands, "shutdown sessions server "+s.String())
+			sessions += s.sessions
+		}
+	}
+	if len(commands) == 0 {
+		return 0, nil
+	}
+	err := d.runtime.run(ctx, func(r *round) error {
+		if r.pid != d.busy.pid { // The servers may be up in this worker. The next Sync finds the sessions in the old one.
+			sessions = 0
+			return nil
+		}
+		return sendSilent(ctx, r, commands...)
+	})
+	if err != nil {
+		return 0, err
+	}
+	return sessions, nil
 }
 
 // forReload returns a file in which the servers are disabled that are down or new: after a reload HAProxy would take them for healthy. The

@@ -80,19 +80,15 @@ func mentionsStateFiles(path string) bool {
 
 // readStates returns the serving worker's answer to show servers state.
 func (d *Driver) readStates(ctx context.Context) (string, error) {
-	worker := d.runtime
-	if worker == nil && d.master == nil {
+	api := d.runtime
+	if api == nil && d.master == nil {
 		return "", errors.New("set runtime_socket in lbsync.yaml")
 	}
-	if worker == nil {
-		now, err := awaitMaster(ctx, d.master)
-		serving, there := now.serving()
-		if !there {
-			return "", errors.Join(errNotRunning, err)
-		}
-		worker = workerSender{master: d.master, pid: serving.pid}
+	if api == nil {
+		_, _ = awaitMaster(ctx, d.master) // If it stays away, the round fails.
+		api = &runtimeAPI{master: d.master}
 	}
-	reply, err := worker.send(ctx, cmdState)
+	_, reply, err := api.ask(ctx, cmdState)
 	if err == nil && (!strings.HasPrefix(reply, stateVersion) || !strings.HasSuffix(reply, "\n\n")) {
 		err = &replyError{command: cmdState, reply: reply}
 	}

@@ -16,10 +16,10 @@ type revival struct {
 }
 
 // dueRevivals returns the commands of the revivals that take no clients from a healthy side. The next poll decides the others again.
-func (k *healthKeeper) dueRevivals(ctx context.Context, revivals []revival) (commands []string) {
+func (k *healthKeeper) dueRevivals(ctx context.Context, worker commandSender, revivals []revival) (commands []string) {
 	var values map[string]string
 	if len(revivals) > 0 && k.routesMap != "" {
-		values, _ = readMap(ctx, k.runtime, k.routesMap) // What cannot be read holds nothing up.
+		values, _ = readMap(ctx, worker, k.routesMap) // What cannot be read holds nothing up.
 	}
 	relievers := relieversIn(values)
 	k.mu.Lock()

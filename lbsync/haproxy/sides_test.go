@@ -3,7 +3,6 @@ package haproxy
 import (
 	"context"
 	"net/netip"
-	"strings"
 	"testing"
 
 	"rollcall/lbsync/config"
@@ -32,20 +31,17 @@ func TestSideFailsOpenAfterItsShareHasMoved(t *testing.T) {
 			"show map routes.map": tt.routes, cmdState + " blue": columns + "blue" + tt.blue, cmdState + " green": columns + "green" + isOut,
 		}
 		isRevived := false
-		k := newHealthKeeper(senderFunc(func(_ context.Context, first string, more ...string) (string, error) {
-			var reply strings.Builder
-			for _, command := range append([]string{first}, more...) {
-				reply.WriteString(replies[command])
-				isRevived = isRevived || command == "set server green/s health up"
-			}
-			return reply.String(), nil
-		}), "routes.map", map[string]config.Service{"blue": {}, "green": {}})
+		replies[cmdInfo] = "Name: HAProxy\nPid: 1\n\n"
+		k := newHealthKeeper(runtimeOf(senderFunc(func(_ context.Context, command string, _ ...string) (string, error) {
+			isRevived = isRevived || command == "set server green/s health up"
+			return replies[command], nil
+		})), "routes.map", map[string]config.Service{"blue": {}, "green": {}})
 		names := []string{"blue", "green"}
 		for _, backend := range names {
 			k.backendLocked(backend).setWanted([]*serverLine{{name: "s", addr: netip.MustParseAddrPort("127.0.0.1:1"), weight: 1, check: true, rise: 2, fall: 2}})
 		}
-		k.examine(t.Context(), names)
-		k.examine(t.Context(), names)
+		k.poll(t.Context(), names)
+		k.poll(t.Context(), names)
 		if isReported := k.ignoredChecks()["green"] != ""; isRevived != tt.isRevived || isReported != tt.isRevived {
 			t.Errorf("%s: green is revived: %t, and reported so: %t", name, isRevived, isReported)
 		}

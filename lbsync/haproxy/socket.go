@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -28,8 +29,12 @@ const (
 	maxCommand = 2048
 )
 
-// errNotRunning means that no process listens at a socket.
-var errNotRunning = errors.New("HAProxy is not responding")
+var (
+	// errNotRunning means that no process listens at a socket, or that no worker serves.
+	errNotRunning = errors.New("HAProxy is not responding")
+	errLongReply  = fmt.Errorf("response exceeds %d bytes", maxReply)
+	errTruncated  = errors.New("truncated response")
+)
 
 // A replyError is an unexpected reply. It quotes the beginning.
 type replyError struct {
@@ -55,39 +60,56 @@ type commandSender interface {
 	send(ctx context.Context, command string, more ...string) (string, error)
 }
 
-// A socket is a CLI socket of HAProxy. Each command uses its own connection, which takes 0.13 ms, so that replies
-// cannot be mixed up.
+// A socket is a CLI socket of HAProxy.
 type socket struct {
 	path    string
 	timeout time.Duration // of one command
 }
 
-// send returns errNotRunning if no process listens. A reply is complete if HAProxy has closed the connection and the
-// last line has its end.
+// send uses a connection of its own. A reply is complete if HAProxy has closed the connection and the last line has its end.
 func (s socket) send(ctx context.Context, command string, more ...string) (string, error) {
 	commands := append([]string{command}, more...)
-	for _, one := range commands {
-		if err := checkCommand(one); err != nil {
-			return "", err
-		}
+	if err := checkCommands(commands); err != nil {
+		return "", err
 	}
-	if command == cmdStat || command == cmdState || command == cmdTraffic {
-		s.timeout *= dumpFactor
-	}
-	ctx, cancel := context.WithTimeout(ctx, s.timeout)
-	defer cancel()
-	conn, err := new(net.Dialer).DialContext(ctx, "unix", s.path)
-	if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, fs.ErrNotExist) {
-		return "", errNotRunning
-	}
+	conn, err := s.dial()
 	if err != nil {
-		return "", fmt.Errorf("HAProxy socket: %w", err)
+		return "", err
 	}
 	defer func() { _ = conn.Close() }() // The reply was read already.
+	return s.withTimeout(ctx, conn, command, func() (string, error) { return exchange(conn, strings.Join(commands, "; ")) })
+}
+
+// dial returns errNotRunning if no process listens. It never waits: if the listener's queue is full, it fails.
+func (s socket) dial() (*net.UnixConn, error) {
+	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: s.path, Net: "unix"})
+	if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, fs.ErrNotExist) {
+		return nil, errNotRunning
+	}
+	if err != nil {
+		return nil, fmt.Errorf("HAProxy socket: %w", err)
+	}
+	return conn, nil
+}
+
+// withTimeout calls talk, and interrupts it when the time for the command is over or ctx ends.
+func (s socket) withTimeout(ctx context.Context, conn net.Conn, command string, talk func() (string, error)) (string, error) {
+	if ctx.Err() != nil {
+		return "", fmt.Errorf("HAProxy socket: %w", ctx.Err())
+	}
+	timeout := s.timeout
+	if command == cmdStat || command == cmdState || command == cmdTraffic {
+		timeout *= dumpFactor
+	}
+	_ = conn.SetDeadline(time.Now().Add(timeout)) // If the connection is closed, talk fails.
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
-	defer stop()
-	reply, err := exchange(conn.(*net.UnixConn), strings.Join(commands, "; "))
-	if errors.Is(err, os.ErrDeadlineExceeded) && command != cmdInfo { // A worker that cannot even tell its process id hangs.
+	reply, err := talk()
+	wasInterrupted := !stop()
+	if wasInterrupted && err == nil { // The interruption must not hit the next command.
+		err = os.ErrDeadlineExceeded
+	}
+	isTrivial := command == cmdInfo || command == cmdGeneration // A worker that cannot even answer these hangs.
+	if errors.Is(err, os.ErrDeadlineExceeded) && !isTrivial {
 		err = fmt.Errorf("%w: %w", lbsync.ErrBusy, err)
 	}
 	if err != nil {
@@ -112,39 +134,43 @@ func exchange(conn *net.UnixConn, command string) (string, error) {
 	case err != nil:
 		return "", err
 	case len(reply) > maxReply:
-		return "", fmt.Errorf("response exceeds %d bytes", maxReply)
+		return "", errLongReply
 	case reply != "" && !strings.HasSuffix(reply, "\n"):
-		return "", errors.New("truncated response")
+		return "", errTruncated
 	}
 	keepReplyBuffer(buffer) // Not after an error: the reply may have been endless.
 	return reply, nil
 }
 
-// replyBuffer keeps the buffer of the latest long reply for the next one: with thousands of servers, replies have megabytes. A
-// [sync.Pool] would be empty after each garbage collection.
-var replyBuffer = make(chan *bytes.Buffer, 1)
-
-// minKeptBuffer keeps buffers of short replies, which are read meanwhile, from taking the place of the long one.
-const minKeptBuffer = 64 << 10
+// replyBuffer keeps one buffer for the next reply: with thousands of servers, replies have megabytes. A [sync.Pool] would be empty after
+// each garbage collection.
+var replyBuffer atomic.Pointer[bytes.Buffer]
 
 func takeReplyBuffer() *bytes.Buffer {
-	select {
-	case b := <-replyBuffer:
-		b.Reset()
-		return b
-	default:
+	b := replyBuffer.Swap(nil)
+	if b == nil {
 		return new(bytes.Buffer)
+	}
+	b.Reset()
+	return b
+}
+
+// keepReplyBuffer keeps the larger buffer if two replies were read at the same time.
+func keepReplyBuffer(b *bytes.Buffer) {
+	size := b.Cap()
+	other := replyBuffer.Swap(b)
+	if other != nil && other.Cap() > size {
+		replyBuffer.Store(other)
 	}
 }
 
-func keepReplyBuffer(b *bytes.Buffer) {
-	if b.Cap() < minKeptBuffer {
-		return
+func checkCommands(commands []string) error {
+	for _, command := range commands {
+		if err := checkCommand(command); err != nil {
+			return err
+		}
 	}
-	select {
-	case replyBuffer <- b:
-	default:
-	}
+	return nil
 }
 
 // checkCommand rejects characters with a special meaning on HAProxy's CLI: semicolons and line feeds start another

@@ -67,7 +67,7 @@ func TestSocketOfSomethingElse(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			d := driverOf(t, fakeSocket(t, talk))
-			d.runtime = socket{d.conf.RuntimeSocket, 300 * time.Millisecond}
+			d.runtime.stats = socket{d.conf.RuntimeSocket, 300 * time.Millisecond}.newConnection
 			ctx, cancel := context.WithTimeout(t.Context(), syncTimeout-time.Second)
 			defer cancel()
 			if live, err := d.Sync(ctx, renderOne(t, d)); err == nil || ctx.Err() != nil {
@@ -88,14 +88,11 @@ func drip(conn net.Conn, _ string) {
 	}
 }
 
-// halfWay is a HAProxy whose statistics break off.
-func halfWay(conn net.Conn, command string) {
-	reply := map[string]string{
-		cmdInfo:       "Name: HAProxy\nPid: 1\n\n",
-		cmdGeneration: "Variable not found.\n\n",
-		cmdStat:       "# pxname,svname,scur,slim,status,bck,type\nfrontends,BACKEND,0,0,UP,0,1\n",
-	}[command]
-	_, _ = conn.Write([]byte(reply)) // The client sees what is missing.
+// halfWay is a HAProxy whose statistics break off. The client sees what is missing after an error.
+func halfWay(conn net.Conn, _ string) {
+	_, _ = io.WriteString(conn, "\n> \n> Variable not found.\n\n> Name: HAProxy\nPid: 1\n\n> ")
+	_, _ = conn.Read(make([]byte, 4096))
+	_, _ = io.WriteString(conn, "# pxname,svname,scur,slim,status,bck,type\nfrontends,BACKEND,0,0,UP,0,1\n")
 }
 
 func driverOf(t *testing.T, path string) *Driver {
@@ -142,6 +139,9 @@ func TestCommandsThatAreNotSent(t *testing.T) {
 	} {
 		if _, err := (socket{path, time.Second}).send(context.Background(), command); err == nil {
 			t.Errorf("%q: no error", command)
+		}
+		if _, err := (socket{path, time.Second}).newConnection().send(t.Context(), cmdInfo, command); err == nil {
+			t.Errorf("%q: no error in a round", command)
 		}
 	}
 }

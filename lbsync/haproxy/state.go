@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"strconv"
 	"strings"
 
 	"rollcall/lbsync/pool"
@@ -125,14 +124,10 @@ func stateOf(maint, drain bool, weight int) pool.State {
 	}
 }
 
-// readWorker reads the state of a worker.
-func readWorker(ctx context.Context, a commandSender) (*runningWorker, error) {
-	worker := &runningWorker{}
-	var err error
-	if worker.pid, worker.generation, err = identify(ctx, a); err != nil {
-		return nil, err
-	}
-	return worker, worker.readServers(ctx, a)
+// readWorker reads the state of a round's worker.
+func readWorker(ctx context.Context, r *round) (*runningWorker, error) {
+	worker := &runningWorker{pid: r.pid, generation: r.generation}
+	return worker, worker.readServers(ctx, r)
 }
 
 // readServers reads the backends of a worker and their servers.
@@ -149,38 +144,6 @@ func (worker *runningWorker) readServers(ctx context.Context, a commandSender) e
 		return err
 	}
 	return worker.readState(state)
-}
-
-// identify reads the process id and the generation of a worker.
-func identify(ctx context.Context, a commandSender) (pid int, generation string, err error) {
-	if pid, err = readPID(ctx, a); err != nil {
-		return 0, "", err
-	}
-	reply, err := a.send(ctx, cmdGeneration)
-	if err != nil {
-		return 0, "", err
-	}
-	generation, err = parseGeneration(reply)
-	return pid, generation, err
-}
-
-// readPID asks a worker for its process id.
-func readPID(ctx context.Context, a commandSender) (int, error) {
-	info, err := a.send(ctx, cmdInfo)
-	if err != nil {
-		return 0, err
-	}
-	return parsePID(info)
-}
-
-// parsePID finds the line "Pid: 4711" of show info.
-func parsePID(info string) (int, error) {
-	for row := range strings.Lines(info) {
-		if text, ok := strings.CutPrefix(row, "Pid: "); ok && strings.HasPrefix(info, "Name: HAProxy\n") {
-			return strconv.Atoi(strings.TrimSpace(text))
-		}
-	}
-	return 0, &replyError{command: cmdInfo, reply: info}
 }
 
 // Columns of the two tables that are read. HAProxy adds new ones at the end.

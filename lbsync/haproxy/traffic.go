@@ -23,7 +23,7 @@ func (d *Driver) ReadTraffic(ctx context.Context) (traffic.Reading, error) {
 	if d.runtime == nil {
 		return traffic.Reading{}, errors.New(reasonNoSocket)
 	}
-	reply, err := d.runtime.send(ctx, cmdTraffic)
+	_, reply, err := d.runtime.ask(ctx, cmdTraffic)
 	if err != nil {
 		return traffic.Reading{}, err
 	}

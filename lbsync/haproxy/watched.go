@@ -1,7 +1,6 @@
 package haproxy
 
 import (
-	"context"
 	"maps"
 	"net/netip"
 	"slices"
@@ -203,22 +202,25 @@ func (s checkedServer) result() guard.Result {
 // fewBackends are read by name. If more are needed, and most of all, one command reads all servers of HAProxy.
 const fewBackends = 5
 
-// readBackends returns the servers of at least these of total backends. One that cannot be read is missing: HAProxy may not have it yet.
-func readBackends(ctx context.Context, a commandSender, names []string, total int) map[string][]checkedServer {
-	commands := []string{cmdState}
-	if len(names) <= max(fewBackends, total/2) {
-		commands = nil
-		for _, name := range names {
+// checkQueries returns the commands that read at least these of total backends.
+func checkQueries(names []string, total int) (commands []string) {
+	if len(names) > max(fewBackends, total/2) {
+		return []string{cmdState}
+	}
+	for _, name := range names {
+		if checkCommand(name) == nil { // A template may have named it.
 			commands = append(commands, cmdState+" "+name)
 		}
 	}
+	return commands
+}
+
+// parseBackends reads the replies to [checkQueries]. A backend that cannot be read is missing: HAProxy may not have it yet.
+func parseBackends(replies string) map[string][]checkedServer {
 	all := map[string][]checkedServer{}
-	for batch := range slices.Chunk(commands, healthBatch) {
-		replies, _ := a.send(ctx, batch[0], batch[1:]...)
-		for reply := range strings.SplitAfterSeq(replies, "\n\n") {
-			if backends, err := parseChecks(reply); err == nil {
-				maps.Copy(all, backends)
-			}
+	for reply := range strings.SplitAfterSeq(replies, "\n\n") {
+		if backends, err := parseChecks(reply); err == nil {
+			maps.Copy(all, backends)
 		}
 	}
 	return all

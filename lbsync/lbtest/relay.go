@@ -1,6 +1,8 @@
 package lbtest
 
 import (
+	"bufio"
+	"bytes"
 	"errors"
 	"io"
 	"net"
@@ -31,7 +33,7 @@ const (
 	StatHangs
 )
 
-// A Relay is a socket in front of a balancer's socket. It passes commands and answers on, one for each connection, remembers
+// A Relay is a socket in front of a balancer's socket. It passes commands and answers on, line by line, remembers
 // the commands, and misbehaves when told to.
 type Relay struct {
 	path, to string
@@ -106,42 +108,86 @@ func (r *Relay) accept(listener *net.UnixListener) {
 	}
 }
 
-// serve answers one connection. That the other side goes away at any moment is normal here.
+// serve answers one connection. That either side goes away at any moment is normal here.
 func (r *Relay) serve(conn *net.UnixConn) {
 	defer func() { _ = conn.Close() }()
-	command, _ := io.ReadAll(conn)
-	if len(command) == 0 { // The client has timed out before it wrote.
-		return
-	}
-	r.mu.Lock()
-	fault, released := r.fault, r.released
-	r.commands = append(r.commands, string(command))
-	r.mu.Unlock()
-	if fault == StatHangs && string(command) != "show stat\n" {
-		fault = NoFault
-	}
-	switch fault {
-	case Hangs, StatHangs:
-		<-released
-	case Garbage:
-		_, _ = io.WriteString(conn, "\x00\xff\x1b[31m \xc3\x28 "+strings.Repeat("#<PID> 1\n", 50))
-	case Half:
-		reply := r.ask(command)
-		_, _ = conn.Write(reply[:len(reply)/2])
-	case NoFault, Missing, Refuses:
-		_, _ = conn.Write(r.ask(command))
+	balancer := upstream{path: r.to}
+	defer balancer.close()
+	lines := bufio.NewReader(conn)
+	for {
+		command, err := lines.ReadString('\n')
+		if err != nil {
+			return
+		}
+		fault, released := r.record(command)
+		switch fault {
+		case Hangs, StatHangs:
+			<-released
+			return
+		case Garbage:
+			_, _ = io.WriteString(conn, "\x00\xff\x1b[31m \xc3\x28 "+strings.Repeat("#<PID> 1\n", 50))
+			return
+		case Half, NoFault, Missing, Refuses:
+		}
+		reply, isOpen := balancer.ask(command)
+		if fault == Half && string(reply) != prompt {
+			_, _ = conn.Write(reply[:len(reply)/2])
+			return
+		}
+		_, _ = conn.Write(reply)
+		if !isOpen {
+			return
+		}
 	}
 }
 
-// ask returns nothing when the balancer does not answer.
-func (r *Relay) ask(command []byte) []byte {
-	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: r.to, Net: "unix"})
-	if err != nil {
-		return nil
+// record remembers a command, and returns the fault that applies to it.
+func (r *Relay) record(command string) (fault SocketFault, released <-chan struct{}) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.commands = append(r.commands, command)
+	if r.fault == StatHangs && command != "show stat\n" {
+		return NoFault, r.released
 	}
-	defer func() { _ = conn.Close() }()
-	_, _ = conn.Write(command)
-	_ = conn.CloseWrite()
-	reply, _ := io.ReadAll(conn)
-	return reply
+	return r.fault, r.released
+}
+
+// prompt ends each answer on a connection that began with the command "prompt".
+const prompt = "\n> "
+
+// An upstream is the connection to the balancer for one client.
+type upstream struct {
+	path string
+	conn *net.UnixConn // nil before the first command
+}
+
+// ask returns as much as the balancer answers, and whether it takes another command.
+func (u *upstream) ask(command string) (reply []byte, isOpen bool) {
+	isInteractive := u.conn != nil || command == "prompt\n"
+	if u.conn == nil {
+		conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: u.path, Net: "unix"})
+		if err != nil {
+			return nil, false
+		}
+		u.conn = conn
+	}
+	_, _ = io.WriteString(u.conn, command)
+	if !isInteractive {
+		_ = u.conn.CloseWrite()
+	}
+	chunk := make([]byte, 4096)
+	for !bytes.HasSuffix(reply, []byte(prompt)) {
+		n, err := u.conn.Read(chunk)
+		if err != nil {
+			return reply, false
+		}
+		reply = append(reply, chunk[:n]...)
+	}
+	return reply, true
+}
+
+func (u *upstream) close() {
+	if u.conn != nil {
+		_ = u.conn.Close()
+	}
 }

@@ -1,0 +1,429 @@
+package haproxy
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"testing/iotest"
+	"testing/synctest"
+	"time"
+
+	"rollcall/internal/fleet/route"
+	"rollcall/lbsync/config"
+	"rollcall/lbsync/lbtest"
+	"rollcall/lbsync/pool"
+)
+
+type testConnection struct {
+	commandSender
+	onClose func()
+}
+
+func (c testConnection) close() { c.onClose() }
+
+// runtimeOf returns an API whose stats socket is a simulation.
+func runtimeOf(worker commandSender) *runtimeAPI {
+	return &runtimeAPI{stats: func() connection { return testConnection{oneByOne(worker), func() {}} }}
+}
+
+// send sends commands as an operator would.
+func (api *runtimeAPI) send(ctx context.Context, command string, more ...string) (string, error) {
+	_, replies, err := api.ask(ctx, append([]string{command}, more...)...)
+	return replies, err
+}
+
+// through returns an API whose connections to the stats socket are wrapped.
+func (api *runtimeAPI) through(wrap func(next commandSender) commandSender) *runtimeAPI {
+	return &runtimeAPI{master: api.master, stats: func() connection {
+		conn := api.stats()
+		return testConnection{wrap(conn), conn.close}
+	}}
+}
+
+// oneByOne splits batches.
+func oneByOne(next commandSender) commandSender {
+	return senderFunc(func(ctx context.Context, first string, more ...string) (string, error) {
+		var replies strings.Builder
+		for _, command := range append([]string{first}, more...) {
+			reply, err := next.send(ctx, command)
+			if err != nil {
+				return "", err
+			}
+			replies.WriteString(reply)
+		}
+		return replies.String(), nil
+	})
+}
+
+func (r *liveRig) readWorker(t *testing.T) (worker *runningWorker, err error) {
+	t.Helper()
+	err = r.driver.runtime.run(t.Context(), func(one *round) error {
+		worker, err = readWorker(t.Context(), one)
+		return err
+	})
+	return worker, err
+}
+
+// reloadAsOperator reloads behind the driver's back, and returns when only the new worker accepts clients.
+func (r *liveRig) reloadAsOperator(t *testing.T) {
+	t.Helper()
+	previous, err := reloadByMaster(t.Context(), r.conf.MasterSocket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	lbtest.Eventually(t, waitLimit, "the previous worker stops", func() bool {
+		info, _ := workerSender{r.driver.master, previous}.send(t.Context(), cmdInfo)
+		return strings.Contains(info, infoStopping) || syscall.Kill(previous, 0) != nil
+	})
+	if r.afterReload != nil {
+		r.afterReload()
+	}
+}
+
+func (r *liveRig) awaitOneWorker(t *testing.T) {
+	t.Helper()
+	lbtest.Eventually(t, 5*time.Second, "the old workers exit before their idle timeout", func() bool {
+		now, err := readProcesses(t.Context(), r.driver.master)
+		return err == nil && len(now.workers)+len(now.old) == 1
+	})
+}
+
+// atEveryGap calls try with an API that reloads before its first command, then before its second, and so on.
+func (r *liveRig) atEveryGap(t *testing.T, try func(api *runtimeAPI, gap int)) {
+	t.Helper()
+	plain := r.driver.runtime
+	for gap := 0; ; gap++ {
+		sent := 0
+		count := func(next commandSender) commandSender {
+			return senderFunc(func(ctx context.Context, command string, more ...string) (string, error) {
+				if sent == gap {
+					r.reloadAsOperator(t)
+				}
+				sent++
+				return next.send(ctx, command, more...)
+			})
+		}
+		api := plain.through(func(next commandSender) commandSender { return oneByOne(count(next)) })
+		if plain.stats == nil {
+			api = &runtimeAPI{master: count(plain.master)}
+		}
+		try(api, gap)
+		r.awaitOneWorker(t)
+		if sent <= gap || t.Failed() {
+			t.Logf("%d gaps", gap)
+			return
+		}
+	}
+}
+
+// wantVisits fails unless ten requests all arrive at a host.
+func (r *liveRig) wantVisits(t *testing.T, h *checkedHost) {
+	t.Helper()
+	before := h.visits.Load()
+	answers := lbtest.Answers(t.Context(), r.port, 10)
+	if got := h.visits.Load() - before; got < 10 || len(answers) != 1 {
+		t.Errorf("%s got %d of 10 requests; answers: %v", h.addr, got, answers)
+	}
+}
+
+// A service's only host is replaced. No request fails after any command, and all arrive at the successor when Sync returns.
+func TestReloadAtEveryGapOfASync(t *testing.T) {
+	t.Parallel()
+	for _, way := range []string{"stats socket", "master"} {
+		t.Run(way, func(t *testing.T) {
+			t.Parallel()
+			old, young := newCheckedHost(t, "127.0.0.2", "old"), newCheckedHost(t, "127.0.0.3", "young")
+			r := newPoolsRig(t, "", withExtraLines("option httpchk GET /healthz"), old.addr)
+			file := readFile(t, r.config)
+			plain := r.driver.runtime
+			if way == "master" {
+				r.driver.runtime = &runtimeAPI{master: r.visiting(t, r.driver.master, func(string) {})}
+			} else {
+				r.visitAfterEachCommand(t, func(string) {})
+			}
+			r.atEveryGap(t, func(api *runtimeAPI, gap int) {
+				r.driver.runtime = plain
+				r.mustBring(t, old.addr)
+				r.driver.runtime = api
+				r.mustBring(t, young.addr)
+				r.wantVisits(t, young)
+				if pid, _, _ := plain.ask(t.Context()); pid != r.driver.servingPID {
+					t.Errorf("gap %d: the result is that of a replaced worker", gap)
+				}
+				writeFile(t, r.config, file)
+				r.reloadAsOperator(t)
+			})
+		})
+	}
+}
+
+// The first worker needs no command. Each later one has loaded a file that lacks the host.
+func TestReloadAtEveryGapOfAPlan(t *testing.T) {
+	t.Parallel()
+	r := newPoolsRig(t, "", config.Balancing{})
+	file := r.render(t, newCheckedHost(t, "127.0.0.2", "a").addr)
+	plain := r.driver.runtime
+	r.atEveryGap(t, func(api *runtimeAPI, gap int) {
+		r.driver.runtime = plain
+		if _, err := r.driver.Sync(t.Context(), file); err != nil {
+			t.Fatal(err)
+		}
+		r.driver.runtime = api
+		plan, err := r.driver.Plan(t.Context(), file)
+		if err != nil || r.only(t, "a") != (len(plan.Commands) == 0) {
+			t.Errorf("gap %d: %+v, %v", gap, plan, err)
+		}
+	})
+}
+
+// A replaced worker accepts "set map". The map's file stays behind, as it does for a reload that has just read it.
+func TestReloadAtEveryGapOfARouteChange(t *testing.T) {
+	t.Parallel()
+	blue, green := newCheckedHost(t, "127.0.0.2", "blue"), newCheckedHost(t, "127.0.0.3", "green")
+	r := prepareLiveRig(t)
+	r.conf.Services = []string{"blue", "green"}
+	r.conf.RoutesMap = filepath.Join(r.dir, "routes.map")
+	target, err := NewTarget(r.conf, r.options)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.driver = target.Driver.(*Driver)
+	file, err := r.driver.Render([]pool.Pool{poolOf(t, "blue", blue.addr), poolOf(t, "green", green.addr)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	writeFile(t, r.config, withoutSystemCAs(string(file)))
+	writeFile(t, r.conf.RoutesMap, "127.0.0.1/ blue\n")
+	r.launch(t)
+	routes := target.RouteMap.(*routeMap)
+	table := make(route.Table, 1)
+	table[0].Name = "127.0.0.1"
+	table[0].To = route.To("green")
+	r.atEveryGap(t, func(api *runtimeAPI, gap int) {
+		r.wantVisits(t, blue)
+		routes.runtime = api
+		routes.Backends(t.Context())
+		if _, err := routes.Sync(t.Context(), table, nil, false); err != nil {
+			t.Errorf("gap %d: %v", gap, err)
+		}
+		r.wantVisits(t, green)
+		r.reloadAsOperator(t)
+	})
+}
+
+// Each new worker has taken the sick host out when the poll continues.
+func TestReloadAtEveryGapOfAHealthPoll(t *testing.T) {
+	t.Parallel()
+	host := newCheckedHost(t, "127.0.0.2", "host")
+	host.sick.Store(true)
+	r := newPoolsRig(t, "default-server inter 50ms fall 1000", config.Balancing{HTTPCheck: &config.HTTPCheck{Path: "/healthz"}}, host.addr)
+	r.mustBring(t, host.addr)
+	r.afterReload = func() { r.awaitHealth(t) }
+	r.atEveryGap(t, func(api *runtimeAPI, _ int) {
+		r.reloadAsOperator(t)
+		r.driver.health.runtime = api
+		r.driver.health.poll(t.Context(), []string{"frontends"})
+		r.wantVisits(t, host)
+	})
+}
+
+// Sync gives up with an error that leads to a reload with the new file, and reports no server.
+func TestReloadInEveryRound(t *testing.T) {
+	t.Parallel()
+	host := newCheckedHost(t, "127.0.0.2", "host")
+	r := newPoolsRig(t, "", config.Balancing{}, host.addr)
+	r.driver.runtime = r.driver.runtime.through(func(next commandSender) commandSender {
+		return senderFunc(func(ctx context.Context, command string, more ...string) (string, error) {
+			if command == cmdStat {
+				r.reloadAsOperator(t)
+			}
+			return next.send(ctx, command, more...)
+		})
+	})
+	result, err := r.driver.Sync(t.Context(), r.render(t, host.addr))
+	if !errors.Is(err, errReplaced) || result.Servers != nil || r.driver.lastSeen.worker != nil || r.reloads(t) != maxRounds {
+		t.Errorf("%+v, %v after %d reloads", result, err, r.reloads(t))
+	}
+	r.awaitOneWorker(t)
+	r.wantVisits(t, host)
+}
+
+// The operator allows one connection, and hardly any idle time. Others get their turn while a Sync waits for a slow first check.
+func TestStrictStatsSettings(t *testing.T) {
+	t.Parallel()
+	old, young := newCheckedHost(t, "127.0.0.2", "old"), newCheckedHost(t, "127.0.0.3", "young")
+	r := newPoolsRig(t, "timeout check 30s", withExtraLines("option httpchk GET /healthz"), old.addr)
+	writeFile(t, r.own, readFile(t, r.own)+"global\n stats maxconn 1\n stats timeout 300ms\n")
+	r.reloadAsOperator(t)
+	r.mustBring(t, old.addr)
+	rounds := 0
+	err := r.driver.runtime.run(t.Context(), func(*round) error {
+		rounds++
+		time.Sleep(500 * time.Millisecond)
+		return nil
+	})
+	if err != nil || rounds != 1 {
+		t.Errorf("%d rounds with a pause: %v", rounds, err)
+	}
+	r.slowDown(young)
+	young.delay.Store(int64(successorTimeout / 2))
+	r.keepServing(t)
+	visits := lbtest.StartVisits(t, r.port)
+	r.mustBring(t, young.addr)
+	if polls := r.turns.polls.Load(); polls < 3 {
+		t.Errorf("%d health polls during the wait", polls)
+	}
+	r.wantVisits(t, young)
+	visits.Check(t)
+}
+
+func (r *liveRig) openRound(t *testing.T) *round {
+	t.Helper()
+	one, _, err := r.driver.runtime.open(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(one.disconnect)
+	return one
+}
+
+func signal(t *testing.T, pid int, s syscall.Signal) {
+	t.Helper()
+	if err := syscall.Kill(pid, s); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// A late reply is not taken for that of the next command, and a new connection does not lead to another worker.
+func TestRoundAfterATimeout(t *testing.T) {
+	t.Parallel()
+	r := newLiveRig(t, nil, "127.0.0.2:1")
+	one := r.openRound(t)
+	signal(t, one.pid, syscall.SIGSTOP)
+	lbtest.Eventually(t, waitLimit, "a command times out", func() bool {
+		brief, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		_, err := one.send(brief, cmdStat)
+		return errors.Is(err, os.ErrDeadlineExceeded)
+	})
+	signal(t, one.pid, syscall.SIGCONT)
+	if reply, err := one.send(t.Context(), cmdBackendNames); !strings.HasPrefix(reply, "# name\n") {
+		t.Errorf("got %q, %v", reply, err)
+	}
+	one.disconnect()
+	r.reloadAsOperator(t)
+	if reply, err := one.send(t.Context(), cmdBackendNames); !errors.Is(err, errReplaced) {
+		t.Errorf("after a reload: %q, %v", reply, err)
+	}
+}
+
+// A worker that only finishes its requests neither serves nor has stopped.
+func TestSoftStopWithoutSuccessor(t *testing.T) {
+	t.Parallel()
+	r := newLiveRig(t, nil, "127.0.0.2:1")
+	r.mustBring(t, "127.0.0.2:1")
+	client := r.openRound(t)
+	signal(t, r.daemon.PID, syscall.SIGUSR1)
+	lbtest.Eventually(t, waitLimit, "the worker is stopping", func() bool {
+		info, _ := client.send(t.Context(), cmdInfo)
+		return strings.Contains(info, infoStopping)
+	})
+	if result := r.bring(t, "127.0.0.2:1"); result.Running || result.Stopped || result.IncompleteReason == "" {
+		t.Errorf("%+v", result)
+	}
+}
+
+func TestReloadWithoutAMasterDuringASync(t *testing.T) {
+	t.Parallel()
+	old, young := newCheckedHost(t, "127.0.0.2", "old"), newCheckedHost(t, "127.0.0.3", "young")
+	r := prepareLiveRig(t)
+	r.conf.MasterSocket = ""
+	r.driver = r.newDriver(t)
+	writeFile(t, r.config, withoutSystemCAs(string(r.render(t, old.addr))))
+	program := lbtest.Program(t, "haproxy")
+	first := lbtest.Start(t, program, "-f", r.config)
+	lbtest.Eventually(t, waitLimit, "HAProxy serves", func() bool { return r.only(t, "old") })
+	witness := r.openRound(t)
+	reload := sync.OnceFunc(func() {
+		lbtest.Start(t, program, "-f", r.config, "-sf", strconv.Itoa(first.PID))
+		lbtest.Eventually(t, waitLimit, "the first process stops", func() bool { return witness.checkServing(t.Context()) != nil })
+	})
+	r.visitAfterEachCommand(t, func(string) { reload() })
+	r.mustBring(t, young.addr)
+	r.wantVisits(t, young)
+}
+
+func TestBatchThatFillsBothBuffers(t *testing.T) {
+	t.Parallel()
+	one := newLiveRig(t, nil, "127.0.0.2:1").openRound(t)
+	commands := slices.Repeat([]string{cmdInfo + strings.Repeat(" ", 1000)}, 1000)
+	replies, err := one.send(t.Context(), commands[0], commands[1:]...)
+	if n := strings.Count(replies, infoStart); n != len(commands) {
+		t.Errorf("%d replies, %v", n, err)
+	}
+}
+
+func TestReadReplies(t *testing.T) {
+	for text, want := range map[string]string{ // Empty is an error.
+		"\n> \n> Server deleted.\n> ":       "\nServer deleted.\n",
+		"refused\n\n> a > b\n\n> \n> ":      "a > b\n\n\n",
+		"\n> # a,b\n1,\"x\n> y\"\n\n> \n> ": "# a,b\n1,\"x\n> y\"\n\n\n",
+		"\n> \n> half\n":                    "",
+		"Unknown command\n\n":               "",
+	} {
+		for _, conn := range []io.Reader{strings.NewReader(text), iotest.OneByteReader(strings.NewReader(text))} {
+			if got, err := readReplies(conn, 1, 2); got != want || (err != nil) != (want == "") {
+				t.Errorf("%q: got %q, %v", text, got, err)
+			}
+		}
+	}
+	if got, err := readReplies(strings.NewReader("a\n> b\n\n> "), 0, 1); err == nil {
+		t.Errorf("a prompt too many: got %q", got)
+	}
+}
+
+// After lbsync's reload, the previous worker answers at the stats socket for a while, and does not say that it is stopping.
+func TestRoundSkipsThePreviousWorker(t *testing.T) {
+	t.Parallel()
+	for delay, wantPID := range map[time.Duration]int{0: 2, handoverTimeout / 2: 2, time.Hour: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			d := &Driver{runtime: runtimeOf(senderFunc(func(ctx context.Context, command string, _ ...string) (string, error) {
+				if time.Since(began) < delay {
+					return (&simulatedWorker{pid: 1}).send(ctx, command)
+				}
+				return (&simulatedWorker{pid: 2}).send(ctx, command)
+			}))}
+			if err := d.verifyGeneration(runtimeOf(&simulatedWorker{pid: 2}), "", 1)(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			pid, _, err := d.runtime.ask(t.Context())
+			if err != nil || pid != wantPID || time.Since(began) != min(delay, handoverTimeout) {
+				t.Errorf("it answers for %v: got %d, %v after %v", delay, pid, err, time.Since(began))
+			}
+		})
+	}
+}
+
+// Polls that follow each other closely must not keep an old answer fresh.
+func TestFrequentPollsNoticeAReload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		worker := &simulatedWorker{pid: 1}
+		d := &Driver{runtime: runtimeOf(worker)}
+		d.Restarted(t.Context())
+		worker.pid++
+		for began := time.Now(); !d.Restarted(t.Context()); time.Sleep(time.Millisecond) {
+			if time.Since(began) > freshOpening {
+				t.Fatal("the reload is not noticed")
+			}
+		}
+	})
+}
