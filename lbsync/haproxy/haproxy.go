@@ -11,13 +11,16 @@
 //   - If it has another one, or if HAProxy refuses a command or gives an unexpected answer, HAProxy has to load the file.
 //     In master-worker mode reloads lose no connection.
 //
+// Commands are sent in rounds, such as one Sync or one poll of the checks. All commands of a round reach one worker. The round counts only
+// if that worker still serves at its end, and is repeated otherwise.
+//
 // With the built-in template, a change of a few pools renders (template.go) and reads (limited.go) only their backends.
 //
 // A server that drains has weight 0, both in the file and by command, so that it still drains after a restart.
 //
-// A server that joins has to pass HAProxy's check first, which runs immediately on a temporary copy, NAME.check (ready.go). When no server
-// passes, the backend may fail open: the checks stay enabled and the driver overrides each failure, so HAProxy obeys them again if lbsync
-// dies (health.go).
+// A server that joins has to pass HAProxy's check first, which runs immediately on a temporary copy, NAME.check (firstcheck.go). When no
+// server passes, the backend may fail open: the checks stay enabled and the driver overrides each failure, so HAProxy obeys them again if
+// lbsync dies (health.go).
 //
 // An old worker can reach all its servers until each of its clients is a tunnel. It is asked in the background, and if it hangs, its last
 // answer counts. All drains wait for one that has never answered.
@@ -25,6 +28,14 @@
 // To find out whether a reload has worked, the driver asks the master's socket; without it, the worker at the stats
 // socket for its generation; without both, it looks for a new worker in the process table. If it cannot see HAProxy's
 // processes either, only the exit code of the reload command counts.
+//
+// Where to look:
+//
+//   - round.go chooses the worker of a round, and connection.go talks to it.
+//   - detectreload.go notices that HAProxy was reloaded, and stopped.go that it has ended. reload.go has lbsync's own reloads.
+//   - serveroptions.go writes a server's options, for the file and for add server. backendlines.go writes the other lines of a backend.
+//   - sync.go changes the servers that readservers.go has read, and routesync.go changes the routes.
+//   - oldworkers.go reads the workers that reloads have replaced.
 //
 // Limits:
 //

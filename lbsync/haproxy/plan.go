@@ -211,25 +211,13 @@ func (p *planner) idsOf(backend string) map[int]bool {
 	return p.takenIDs
 }
 
-// lostDefaults are defaults of HAProxy that version 2.6 does not give to servers that are added by command. Without them, it opens a
-// connection for each request, and one error is enough for "observe". It deletes a server only when all idle connections are closed: the
-// delay is shorter than usual, and still long enough to use most of them again.
-const lostDefaults = "pool-purge-delay 1s pool-max-conn -1 error-limit 10"
-
 func (p *planner) addCommands(at ref, want *serverLine) []command {
 	id, taken := want.id, p.idsOf(at.backend)
 	if id == 0 || taken[id] {
 		id = freeID(want.addr, taken)
 	}
 	taken[id] = true
-	text := fmt.Sprintf("add server %s %s id %d weight %d %s", at, want.addr, id, want.weight, lostDefaults)
-	if want.maxConn > 0 {
-		text += fmt.Sprintf(" maxconn %d", want.maxConn)
-	}
-	if want.options != "" {
-		text += " " + want.options + want.implied
-	}
-	commands := []command{{text: text, reply: replyRegistered}}
+	commands := []command{{text: addServerCommand(at, id, want), reply: replyRegistered}}
 	if want.check {
 		commands = append(commands, silent(fmt.Sprintf("enable health %s", at)))
 	}

@@ -1,6 +1,7 @@
 package haproxy
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -45,6 +46,29 @@ func (d *Driver) Reload(ctx context.Context) (lbsync.Verify, error) {
 		defer cleanUp()
 		return verify(ctx)
 	}, nil
+}
+
+// forReload returns a file in which the servers are disabled that are down or new: after a reload HAProxy would take them for healthy. The
+// next Sync enables them by their checks. New servers are left as they are if they are a backend's first, or replace all that serve.
+func (d *Driver) forReload(file []byte) []byte {
+	if d.lastSeen.worker == nil {
+		return file
+	}
+	rows, parsed, first := slices.Collect(bytes.Lines(file)), parseFile(file), 0
+	for _, b := range parsed.backends {
+		running := d.lastSeen.worker.backends[b.name]
+		canWait := b.continues(running) || len(running) > 0 && !running.anyTakesTraffic(nil)
+		for i, s := range d.cache.complete(b) {
+			got := running[s.name]
+			if s.check && s.takesTraffic() && (got == nil && canWait || got != nil && got.health == "down") {
+				at := parsed.rows[first+i]
+				line, _, _ := bytes.Cut(rows[at], []byte("#"))
+				rows[at] = fmt.Appendf(nil, "%s disabled\n", bytes.TrimRight(line, space))
+			}
+		}
+		first += len(b.servers)
+	}
+	return bytes.Join(rows, nil)
 }
 
 func (d *Driver) byMaster(ctx context.Context) (lbsync.Verify, error) {

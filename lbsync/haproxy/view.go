@@ -5,7 +5,6 @@ import (
 	"hash/fnv"
 	"net/netip"
 	"slices"
-	"strconv"
 	"time"
 
 	"rollcall/lbsync/pool"
@@ -132,33 +131,6 @@ func (s Server) withID(id int) *Server {
 	s.ID = id
 	s.Line = s.line()
 	return &s
-}
-
-// line returns Line.
-func (s *Server) line() string {
-	b := make([]byte, 0, 128)
-	b = append(b, s.Name...)
-	b = append(b, ' ')
-	b = append(b, s.Address...)
-	b = appendOption(b, " id ", s.ID)
-	b = appendOption(b, " weight ", s.Weight)
-	if s.MaxConn > 0 {
-		b = appendOption(b, " maxconn ", s.MaxConn)
-	}
-	if s.Backup {
-		b = append(b, " backup"...)
-	}
-	if s.Down {
-		b = append(b, " disabled"...)
-	}
-	if s.SlowStart > 0 {
-		b = append(appendOption(b, " slowstart ", s.SlowStart), 's')
-	}
-	return string(b)
-}
-
-func appendOption(to []byte, name string, value int) []byte {
-	return strconv.AppendInt(append(to, name...), int64(value), 10)
 }
 
 func weight(s pool.Server) int {

@@ -101,7 +101,8 @@ var initMutants = []mutant{
 	{"init: default-server gives no weight", "lbsync/setup/servers.go", "lastOfEach(slices.Concat(defaults, optionsOf(line)))", "lastOfEach(slices.Concat(defaults[:0], optionsOf(line)))"},
 	{"init: a line that stays keeps its weight", "lbsync/setup/service.go", "if weight == old.weight() {", "if weight > 0 {"},
 	{"init: backups become entries in any order", "lbsync/setup/servers.go", "backups > 1 &&", "backups > 9 &&"},
-	{"init: lbsync adds its health check", "lbsync/haproxy/section.go", "	if b.Verbatim {\n		return \"\"\n	}\n", ""},
+	{"init: lbsync adds its health check", "lbsync/haproxy/serveroptions.go",
+		"	if b.Verbatim {\n		return \"\"\n	}\n", ""},
 }
 
 var initTests = [][]string{{"./lbsync/setup", "-count=1", "-failfast", "-run", "TestSameAnswers"}}
@@ -143,8 +144,8 @@ var restartMutants = []mutant{
 	{"reload: a cut connection to the master fails it", "lbsync/haproxy/master.go", "errors.Is(err, fs.ErrPermission)", "err != fs.ErrClosed"},
 	{"worker: one that has exited blocks the master", "lbsync/haproxy/master.go", "append(commands[1:], cmdQuit)...", "commands[1:]..."},
 	{"worker: the previous one judges a reload", "lbsync/haproxy/round.go", " && !api.isHandingOver(r.pid)", ""},
-	{"worker: a container's master counts as one", "lbsync/haproxy/running.go", " && !procs.IsNested(pid)", ""},
-	{"worker: a container's starter counts as one", "lbsync/haproxy/running.go", " && worker.Handled&pauseSignal != 0", ""},
+	{"worker: a container's master counts as one", "lbsync/haproxy/stopped.go", " && !procs.IsNested(pid)", ""},
+	{"worker: a container's starter counts as one", "lbsync/haproxy/stopped.go", " && worker.Handled&pauseSignal != 0", ""},
 	{"restart: a revoked host is held", "internal/security/enroll/revoked.go", "a.drainRevoked(ctx, entry), ", ""},
 	{"reload: a state file changes lbsync's servers", "lbsync/haproxy/statefiles.go", `inherited == "" ||`, `inherited != "" ||`},
 	{"restart: outdated pools replace the file", "lbsync/syncer.go", "= t.file.isAheadOf(saved)", "= false"},

@@ -1,11 +1,8 @@
 package haproxy
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"fmt"
-	"net/netip"
 	"os"
 	"slices"
 
@@ -70,68 +67,4 @@ func (d *Driver) isStopped(ctx context.Context) bool {
 // mayServe reports whether a process may be a HAProxy that has loaded the file.
 func mayServe(p procs.Process, all []procs.Process, config string) bool {
 	return !launch.OnlyChecks(p) && (launch.IsHAProxy(p) || usesConfig(p.Title, config)) && !procs.Use{Flag: "-f", File: config, UsesCwd: true}.IsExcluded(p, all)
-}
-
-// Cut ends the sessions at an address in the backends that the latest Sync has read: in the worker that serves and, with the master's
-// socket, in old ones. It leaves a server alone that is up in the worker that serves.
-func (d *Driver) Cut(ctx context.Context, addr netip.AddrPort) (n int, err error) {
-	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
-	defer cancel()
-	n, err = d.cutServing(ctx, addr)
-	old, oldErr := d.old.cut(ctx, addr)
-	return n + old, errors.Join(err, oldErr)
-}
-
-// busyServers are the servers of one worker that are out of service and have sessions.
-type busyServers struct {
-	pid     int
-	servers []*runningServer
-}
-
-func (d *Driver) cutServing(ctx context.Context, addr netip.AddrPort) (int, error) {
-	var commands []string
-	sessions := 0
-	for _, s := range d.busy.servers {
-		if s.addr == addr {
-			commands = append(commands, "shutdown sessions server "+s.String())
-			sessions += s.sessions
-		}
-	}
-	if len(commands) == 0 {
-		return 0, nil
-	}
-	err := d.runtime.run(ctx, func(r *round) error {
-		if r.pid != d.busy.pid { // The servers may be up in this worker. The next Sync finds the sessions in the old one.
-			sessions = 0
-			return nil
-		}
-		return sendSilent(ctx, r, commands...)
-	})
-	if err != nil {
-		return 0, err
-	}
-	return sessions, nil
-}
-
-// forReload returns a file in which the servers are disabled that are down or new: after a reload HAProxy would take them for healthy. The
-// next Sync enables them by their checks. New servers are left as they are if they are a backend's first, or replace all that serve.
-func (d *Driver) forReload(file []byte) []byte {
-	if d.lastSeen.worker == nil {
-		return file
-	}
-	rows, parsed, first := slices.Collect(bytes.Lines(file)), parseFile(file), 0
-	for _, b := range parsed.backends {
-		running := d.lastSeen.worker.backends[b.name]
-		canWait := b.continues(running) || len(running) > 0 && !running.anyTakesTraffic(nil)
-		for i, s := range d.cache.complete(b) {
-			got := running[s.name]
-			if s.check && s.takesTraffic() && (got == nil && canWait || got != nil && got.health == "down") {
-				at := parsed.rows[first+i]
-				line, _, _ := bytes.Cut(rows[at], []byte("#"))
-				rows[at] = fmt.Appendf(nil, "%s disabled\n", bytes.TrimRight(line, space))
-			}
-		}
-		first += len(b.servers)
-	}
-	return bytes.Join(rows, nil)
 }

@@ -51,50 +51,6 @@ func verbatimLines(b config.Balancing) []string {
 	return append([]string{"mode " + b.Mode}, b.ExtraLines(extraKey)...)
 }
 
-// checkTimes are the options that say how often a server is checked.
-var checkTimes = []string{"inter", "fastinter", "downinter", "fall", "rise"}
-
-// serverOptions returns the options that all servers of a service have. Defaults are the operator's, from default-server lines: what
-// they say about the times of checks holds.
-func serverOptions(b config.Balancing, defaults []string) string {
-	if b.Verbatim {
-		return ""
-	}
-	defaults = withExtra(defaults, b)
-	options := "check"
-	if !slices.ContainsFunc(checkTimes, func(word string) bool { return slices.Contains(defaults, word) }) {
-		options += " inter 2s fastinter 500ms downinter 1s fall 2 rise 2"
-	}
-	if t := b.TLS; t != nil {
-		options += " ssl"
-		if t.Name != "" {
-			options += " sni str(" + t.Name + ") check-sni " + t.Name
-		}
-		if t.TakesAnyName() && !slices.Contains(defaults, "sni") {
-			options += " sni str()" // Else HAProxy 3.3 wants the request's host in the certificate.
-		}
-		if t.Verifies() {
-			options += " verify required ca-file " + authorities(t)
-		} else {
-			options += " verify none"
-		}
-	}
-	return options
-}
-
-// withExtra adds the options of a service's own default-server lines to the operator's.
-func withExtra(defaults []string, b config.Balancing) []string {
-	for _, line := range b.ExtraLines(extraKey) {
-		if words := haproxyconf.Words(line); len(words) > 0 && words[0] == "default-server" {
-			defaults = slices.Concat(defaults, words)
-		}
-	}
-	return defaults
-}
-
-// authorities returns the path of those that may have signed the servers' certificates.
-func authorities(t *config.ServerTLS) string { return cmp.Or(t.CA, systemCA) }
-
 const (
 	// redispatch lets a retry choose another server.
 	redispatch = "option redispatch"
