@@ -34,15 +34,28 @@ type connection interface {
 type masterConnection struct{ worker workerSender }
 
 func (c masterConnection) send(ctx context.Context, command string, more ...string) (string, error) {
+	if c.hasSuccessor(ctx) {
+		return "", errReplaced
+	}
 	var replies strings.Builder
 	for batch := range slices.Chunk(append([]string{command}, more...), masterBatch) {
 		reply, err := c.worker.send(ctx, batch[0], batch[1:]...)
+		if err != nil && c.hasSuccessor(ctx) {
+			return "", errReplaced
+		}
 		if err != nil {
 			return "", err
 		}
 		replies.WriteString(reply)
 	}
 	return replies.String(), nil
+}
+
+// hasSuccessor reports whether the master has started a later worker. HAProxy 3.2 and 3.4 may never answer a command for one that is
+// just exiting.
+func (c masterConnection) hasSuccessor(ctx context.Context) bool {
+	pid, err := newestWorker(ctx, c.worker.master)
+	return err == nil && pid != c.worker.pid
 }
 
 func (masterConnection) close() {}

@@ -16,8 +16,8 @@ const (
 	restartTimeout = 100 * time.Millisecond
 	// handoverTimeout is how long rounds avoid the previous worker after a reload. In a container, a later one may have the same id.
 	handoverTimeout = time.Second
-	// freshOpening is a tenth of the interval at which the driver and the route map look for a reload.
-	freshOpening = 25 * time.Millisecond
+	// freshOpening is a fifth of the interval at which the driver and the route map look for a reload.
+	freshOpening = 50 * time.Millisecond
 
 	// Lines of the reply to cmdInfo.
 	infoStart    = "Name: HAProxy\n"

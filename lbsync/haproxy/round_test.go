@@ -104,6 +104,9 @@ func (r *liveRig) atEveryGap(t *testing.T, try func(api *runtimeAPI, gap int)) {
 		sent := 0
 		count := func(next commandSender) commandSender {
 			return senderFunc(func(ctx context.Context, command string, more ...string) (string, error) {
+				if command == cmdProcesses { // A reload after it is the harder case.
+					return next.send(ctx, command)
+				}
 				if sent == gap {
 					r.reloadAsOperator(t)
 				}
