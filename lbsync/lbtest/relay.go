@@ -33,7 +33,7 @@ const (
 	StatHangs
 )
 
-// A Relay is a socket in front of a balancer's socket. It passes commands and answers on, line by line, remembers
+// A Relay is a socket in front of a balancer's socket. It passes commands and answers on, remembers
 // the commands, and misbehaves when told to.
 type Relay struct {
 	path, to string
@@ -115,11 +115,11 @@ func (r *Relay) serve(conn *net.UnixConn) {
 	defer balancer.close()
 	lines := bufio.NewReader(conn)
 	for {
-		command, err := lines.ReadString('\n')
+		commands, err := readBatch(lines)
 		if err != nil {
 			return
 		}
-		fault, released := r.record(command)
+		fault, released := r.record(commands)
 		switch fault {
 		case Hangs, StatHangs:
 			<-released
@@ -129,8 +129,8 @@ func (r *Relay) serve(conn *net.UnixConn) {
 			return
 		case Half, NoFault, Missing, Refuses:
 		}
-		reply, isOpen := balancer.ask(command)
-		if fault == Half && string(reply) != prompt {
+		reply, isOpen := balancer.ask(commands)
+		if fault == Half {
 			_, _ = conn.Write(reply[:len(reply)/2])
 			return
 		}
@@ -141,12 +141,24 @@ func (r *Relay) serve(conn *net.UnixConn) {
 	}
 }
 
-// record remembers a command, and returns the fault that applies to it.
-func (r *Relay) record(command string) (fault SocketFault, released <-chan struct{}) {
+// readBatch returns the lines that have arrived together. They must stay together: HAProxy has 3 ms for those that start a first check.
+func readBatch(lines *bufio.Reader) (commands []string, err error) {
+	for len(commands) == 0 || lines.Buffered() > 0 {
+		command, err := lines.ReadString('\n')
+		if err != nil {
+			return nil, err
+		}
+		commands = append(commands, command)
+	}
+	return commands, nil
+}
+
+// record remembers commands, and returns the fault that applies to them.
+func (r *Relay) record(commands []string) (fault SocketFault, released <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.commands = append(r.commands, command)
-	if r.fault == StatHangs && command != "show stat\n" {
+	r.commands = append(r.commands, commands...)
+	if r.fault == StatHangs && !slices.Contains(commands, "show stat\n") {
 		return NoFault, r.released
 	}
 	return r.fault, r.released
@@ -162,8 +174,8 @@ type upstream struct {
 }
 
 // ask returns as much as the balancer answers, and whether it takes another command.
-func (u *upstream) ask(command string) (reply []byte, isOpen bool) {
-	isInteractive := u.conn != nil || command == "prompt\n"
+func (u *upstream) ask(commands []string) (reply []byte, isOpen bool) {
+	isInteractive := u.conn != nil || commands[0] == "prompt\n"
 	if u.conn == nil {
 		conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: u.path, Net: "unix"})
 		if err != nil {
@@ -171,12 +183,12 @@ func (u *upstream) ask(command string) (reply []byte, isOpen bool) {
 		}
 		u.conn = conn
 	}
-	_, _ = io.WriteString(u.conn, command)
+	_, _ = io.WriteString(u.conn, strings.Join(commands, ""))
 	if !isInteractive {
 		_ = u.conn.CloseWrite()
 	}
 	chunk := make([]byte, 4096)
-	for !bytes.HasSuffix(reply, []byte(prompt)) {
+	for bytes.Count(reply, []byte(prompt)) < len(commands) {
 		n, err := u.conn.Read(chunk)
 		if err != nil {
 			return reply, false
