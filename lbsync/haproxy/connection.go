@@ -51,7 +51,7 @@ func (c masterConnection) send(ctx context.Context, command string, more ...stri
 	return replies.String(), nil
 }
 
-// hasSuccessor reports whether the master has started a later worker. HAProxy 3.2 and 3.4 may never answer a command for one that is
+// hasSuccessor reports whether the master has started a later worker. HAProxy 3.0 and later may never answer a command for one that is
 // just exiting.
 func (c masterConnection) hasSuccessor(ctx context.Context) bool {
 	pid, err := newestWorker(ctx, c.worker.master)

@@ -47,13 +47,13 @@ func (p processes) hasNewWorker() bool {
 	return slices.ContainsFunc(p.workers, func(w process) bool { return w.reloads == 0 })
 }
 
-// serving returns the worker that was started last. After a failed reload, HAProxy 3.1 and later call it an old one.
-func (p processes) serving() (process, bool) {
+// newestPID returns the worker that was started last, or 0. After a failed reload, HAProxy 3.1 and later call it an old one.
+func (p processes) newestPID() int {
 	all := slices.Concat(p.workers, p.old)
 	if len(all) == 0 {
-		return process{}, false
+		return 0
 	}
-	return slices.MinFunc(all, func(a, b process) int { return cmp.Compare(a.reloads, b.reloads) }), true
+	return slices.MinFunc(all, func(a, b process) int { return cmp.Compare(a.reloads, b.reloads) }).pid
 }
 
 var (
@@ -164,8 +164,7 @@ func reloadByMaster(ctx context.Context, path string) (previousPID int, err erro
 	if err := parseReload(reply); err != nil {
 		return 0, err
 	}
-	previous, _ := before.serving()
-	return previous.pid, awaitReload(ctx, master, before.reloads)
+	return before.newestPID(), awaitReload(ctx, master, before.reloads)
 }
 
 // awaitMaster reads the processes before a reload. It waits if the master is executing itself again, after its start or
@@ -241,9 +240,9 @@ func newestWorker(ctx context.Context, master commandSender) (int, error) {
 	if err != nil && !errors.Is(err, errNotRunning) {
 		return 0, fmt.Errorf("%w: %s", errNotRunning, err.Error())
 	}
-	worker, _ := now.serving()
-	if worker.pid == 0 {
+	pid := now.newestPID()
+	if pid == 0 {
 		return 0, errNotRunning
 	}
-	return worker.pid, nil
+	return pid, nil
 }

@@ -108,7 +108,7 @@ func (r *liveRig) atEveryGap(t *testing.T, try func(api *runtimeAPI, gap int)) {
 					return next.send(ctx, command)
 				}
 				if sent == gap {
-					r.reloadAsOperator(t)
+					r.reloadAsOperator(t) //nolint:contextcheck // The command's deadline is not the operator's.
 				}
 				sent++
 				return next.send(ctx, command, more...)
@@ -246,7 +246,7 @@ func TestReloadInEveryRound(t *testing.T) {
 	r.driver.runtime = r.driver.runtime.through(func(next commandSender) commandSender {
 		return senderFunc(func(ctx context.Context, command string, more ...string) (string, error) {
 			if command == cmdStat {
-				r.reloadAsOperator(t)
+				r.reloadAsOperator(t) //nolint:contextcheck // The command's deadline is not the operator's.
 			}
 			return next.send(ctx, command, more...)
 		})
