@@ -27,7 +27,7 @@ const (
 // errReplaced means that the worker of a round no longer serves. It may still accept commands, such as add server and set map.
 var errReplaced = errors.New("HAProxy was reloaded during Runtime API commands")
 
-// checkServing returns errReplaced if the round's worker is stopping, or if another one answers.
+// checkServing returns errReplaced if the round's worker no longer serves, or if another one answers.
 func (r *round) checkServing(ctx context.Context) error {
 	_, err := r.query(ctx)
 	return err
@@ -43,7 +43,7 @@ func (r *round) query(ctx context.Context, queries ...string) (string, error) {
 	replies, err := r.conn.send(ctx, commands[0], commands[1:]...)
 	infoAt := max(0, strings.LastIndex(replies, infoStart))
 	if err == nil {
-		err = r.checkIdentity(replies[infoAt:])
+		err = r.checkIdentity(ctx, replies[infoAt:])
 	}
 	if err != nil {
 		r.disconnect()
@@ -54,7 +54,7 @@ func (r *round) query(ctx context.Context, queries ...string) (string, error) {
 }
 
 // checkIdentity takes the reply to cmdInfo.
-func (r *round) checkIdentity(info string) error {
+func (r *round) checkIdentity(ctx context.Context, info string) error {
 	pid, err := parsePID(info)
 	if err != nil {
 		return err
@@ -62,11 +62,21 @@ func (r *round) checkIdentity(info string) error {
 	if r.pid == 0 {
 		r.pid = pid
 	}
-	if pid != r.pid || strings.Contains(info, infoStopping) {
+	hasHandedOver := strings.Contains(info, infoStopping) && !r.isLastWorker(ctx)
+	if pid != r.pid || hasHandedOver {
 		r.isReplaced = true
 		return errReplaced
 	}
 	return nil
+}
+
+// isLastWorker reports whether the master confirms that the worker has no successor. During a soft stop, it serves until it exits.
+func (r *round) isLastWorker(ctx context.Context) bool {
+	if r.master == nil {
+		return false
+	}
+	pid, err := newestWorker(ctx, r.master)
+	return err == nil && pid == r.pid
 }
 
 // parsePID finds the line "Pid: 4711" of show info.

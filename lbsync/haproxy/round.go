@@ -30,6 +30,9 @@ type round struct {
 	// generation is that of the worker's file; empty for none. Only [runtimeAPI.run] reads it, which keeps polls cheap.
 	generation string
 
+	// master is set if the round goes through it.
+	master commandSender
+
 	isConnected bool // conn is known to lead to the worker
 	isReplaced  bool
 }
@@ -111,14 +114,11 @@ func (api *runtimeAPI) openAtMaster(ctx context.Context, queries []string) (r *r
 			break
 		}
 		tried = pid
-		r = &round{conn: masterConnection{workerSender{api.master, pid}}}
+		r = &round{conn: masterConnection{workerSender{api.master, pid}}, master: api.master}
 		reply, err = r.query(ctx, queries...)
 		if err == nil || isTimeout(ctx, err) {
 			break
 		}
-	}
-	if errors.Is(err, errReplaced) { // It stops without a successor.
-		return nil, "", errNotRunning
 	}
 	return r, reply, err
 }

@@ -328,18 +328,26 @@ func TestRoundAfterATimeout(t *testing.T) {
 	}
 }
 
-// A worker that only finishes its requests neither serves nor has stopped.
+// The last worker is read through the master while it finishes its requests, and the reload that started it has not failed.
 func TestSoftStopWithoutSuccessor(t *testing.T) {
 	t.Parallel()
 	r := newLiveRig(t, nil, "127.0.0.2:1")
-	r.mustBring(t, "127.0.0.2:1")
+	verify, err := r.driver.Reload(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.awaitOneWorker(t)
 	client := r.openRound(t)
 	signal(t, r.daemon.PID, syscall.SIGUSR1)
 	lbtest.Eventually(t, waitLimit, "the worker is stopping", func() bool {
 		info, _ := client.send(t.Context(), cmdInfo)
 		return strings.Contains(info, infoStopping)
 	})
-	if result := r.bring(t, "127.0.0.2:1"); result.Running || result.Stopped || result.IncompleteReason == "" {
+	if err := verify(t.Context()); err != nil {
+		t.Error(err)
+	}
+	result := r.bring(t, "127.0.0.2:1")
+	if !result.Running || len(result.Servers) != 1 {
 		t.Errorf("%+v", result)
 	}
 }

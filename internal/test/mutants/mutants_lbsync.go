@@ -46,7 +46,7 @@ var planMutants = []mutant{
 	{"plan: the last host of a renamed service leaves", "lbsync/haproxy/lastservers.go", "c.kind == kindRemove", "false"},
 	{"plan: the last host leaves after a refusal", "lbsync/haproxy/lastservers.go", "[r.backend] = true", "[r.backend] = false"},
 	{"round: it continues at another worker", "lbsync/haproxy/detectreload.go", "pid != r.pid || ", ""},
-	{"round: one with a replaced worker counts", "lbsync/haproxy/detectreload.go", " || strings.Contains(info, infoStopping)", ""},
+	{"round: one with a replaced worker counts", "lbsync/haproxy/detectreload.go", "!r.isLastWorker(ctx)", "false"},
 	{"round: the operator's stats timeout cuts it", "lbsync/haproxy/connection.go", "{cmdPrompt, cmdIdleTimeout}", "{cmdPrompt}"},
 	{"plan: a new server is not checked", "lbsync/haproxy/plan.go",
 		"\t\tcommands = append(commands, silent(fmt.Sprintf(\"enable health %s\", at)))\n\t}\n\tif want.agent",
