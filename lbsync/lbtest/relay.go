@@ -111,11 +111,16 @@ func (r *Relay) accept(listener *net.UnixListener) {
 // serve answers one connection. That either side goes away at any moment is normal here.
 func (r *Relay) serve(conn *net.UnixConn) {
 	defer func() { _ = conn.Close() }()
-	balancer := upstream{path: r.to}
-	defer balancer.close()
 	lines := bufio.NewReader(conn)
+	start, _ := lines.Peek(len(promptCommand))
+	balancer := upstream{path: r.to, isInteractive: string(start) == promptCommand}
+	defer balancer.close()
+	read := readWhole
+	if balancer.isInteractive {
+		read = readBatch
+	}
 	for {
-		commands, err := readBatch(lines)
+		commands, err := read(lines)
 		if err != nil {
 			return
 		}
@@ -141,6 +146,15 @@ func (r *Relay) serve(conn *net.UnixConn) {
 	}
 }
 
+// readWhole returns all that a client sends as one command.
+func readWhole(lines *bufio.Reader) ([]string, error) {
+	command, _ := io.ReadAll(lines)
+	if len(command) == 0 { // The client has timed out before it wrote.
+		return nil, io.EOF
+	}
+	return []string{string(command)}, nil
+}
+
 // readBatch returns the lines that have arrived together. They must stay together: HAProxy has 3 ms for those that start a first check.
 func readBatch(lines *bufio.Reader) (commands []string, err error) {
 	for len(commands) == 0 || lines.Buffered() > 0 {
@@ -164,18 +178,21 @@ func (r *Relay) record(commands []string) (fault SocketFault, released <-chan st
 	return r.fault, r.released
 }
 
-// prompt ends each answer on a connection that began with the command "prompt".
-const prompt = "\n> "
+// prompt ends each answer on a connection that began with promptCommand.
+const (
+	prompt        = "\n> "
+	promptCommand = "prompt\n"
+)
 
 // An upstream is the connection to the balancer for one client.
 type upstream struct {
-	path string
-	conn *net.UnixConn // nil before the first command
+	path          string
+	isInteractive bool
+	conn          *net.UnixConn // nil before the first command
 }
 
 // ask returns as much as the balancer answers, and whether it takes another command.
 func (u *upstream) ask(commands []string) (reply []byte, isOpen bool) {
-	isInteractive := u.conn != nil || commands[0] == "prompt\n"
 	if u.conn == nil {
 		conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: u.path, Net: "unix"})
 		if err != nil {
@@ -184,8 +201,10 @@ func (u *upstream) ask(commands []string) (reply []byte, isOpen bool) {
 		u.conn = conn
 	}
 	_, _ = io.WriteString(u.conn, strings.Join(commands, ""))
-	if !isInteractive {
+	if !u.isInteractive {
 		_ = u.conn.CloseWrite()
+		reply, _ = io.ReadAll(u.conn)
+		return reply, false
 	}
 	chunk := make([]byte, 4096)
 	for bytes.Count(reply, []byte(prompt)) < len(commands) {
