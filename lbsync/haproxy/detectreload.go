@@ -70,10 +70,10 @@ func (r *round) checkIdentity(ctx context.Context, info string) error {
 	return nil
 }
 
-// isLastWorker reports whether the master confirms that the worker has no successor. During a soft stop, it serves until it exits.
+// isLastWorker reports whether the worker has no successor. During a soft stop, it serves until it exits.
 func (r *round) isLastWorker(ctx context.Context) bool {
 	if r.master == nil {
-		return false
+		return r.pid == r.lastPID
 	}
 	pid, err := newestWorker(ctx, r.master)
 	return err == nil && pid == r.pid

@@ -21,16 +21,19 @@ type runtimeAPI struct {
 	master   commandSender
 	handover atomic.Pointer[handover] // of lbsync's latest reload
 	latest   atomic.Pointer[opening]  // at the stats socket
+	// lastPID is a stopping worker that has kept answering alone, as with HAProxy's "grace"; 0 for none.
+	lastPID atomic.Int64
 }
 
 // A round is a sequence of commands that all reach one worker. One goroutine at a time uses it.
 type round struct {
-	conn connection
-	pid  int
+	conn    connection
+	pid     int
+	lastPID int // see [runtimeAPI]
 	// generation is that of the worker's file; empty for none. Only [runtimeAPI.run] reads it, which keeps polls cheap.
 	generation string
 
-	// master is set if the round goes through it.
+	// master is asked whether a stopping worker has a successor. It may be nil.
 	master commandSender
 
 	isConnected bool // conn is known to lead to the worker
@@ -84,22 +87,30 @@ func (api *runtimeAPI) open(ctx context.Context, queries ...string) (*round, str
 // openAtStats connects again while a replaced worker answers.
 func (api *runtimeAPI) openAtStats(ctx context.Context, queries []string) (*round, string, error) {
 	deadline := time.Now().Add(2 * handoverTimeout)
-	for time.Now().Before(deadline) {
-		r := &round{conn: api.stats()}
+	for {
+		r := &round{conn: api.stats(), master: api.master, lastPID: int(api.lastPID.Load())}
 		reply, err := r.query(ctx, queries...)
 		if err != nil && !errors.Is(err, errReplaced) {
 			return nil, "", err
 		}
 		if err == nil && !api.isHandingOver(r.pid) {
+			if r.pid != r.lastPID {
+				api.lastPID.Store(0)
+			}
 			api.latest.Store(&opening{r.pid, time.Now()})
 			return r, reply, nil
 		}
 		r.disconnect()
+		if time.Now().After(deadline) {
+			if api.master != nil || r.lastPID != 0 || r.pid == 0 {
+				return nil, "", errNotRunning
+			}
+			api.lastPID.Store(int64(r.pid))
+		}
 		if !sleep.For(ctx, masterInterval) {
 			return nil, "", ctx.Err()
 		}
 	}
-	return nil, "", errNotRunning
 }
 
 // openAtMaster addresses the worker that was started last.

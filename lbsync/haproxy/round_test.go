@@ -352,6 +352,66 @@ func TestSoftStopWithoutSuccessor(t *testing.T) {
 	}
 }
 
+// With "grace", a worker that is stopping still accepts visitors. It gets the changes until it has a successor.
+func TestSoftStopWithGrace(t *testing.T) {
+	t.Parallel()
+	old := newCheckedHost(t, "127.0.0.2", "old")
+	young := newCheckedHost(t, "127.0.0.3", "young")
+	r := newPoolsRig(t, "", config.Balancing{}, old.addr)
+	writeFile(t, r.own, readFile(t, r.own)+"global\n grace 5m\n")
+	r.reloadAsOperator(t)
+	r.awaitOneWorker(t)
+	r.mustBring(t, old.addr)
+	witness := r.openRound(t)
+	signal(t, r.daemon.PID, syscall.SIGUSR1)
+	lbtest.Eventually(t, waitLimit, "the worker is stopping", func() bool {
+		info, _ := witness.send(t.Context(), cmdInfo)
+		return strings.Contains(info, infoStopping)
+	})
+	r.bring(t, young.addr)
+	r.wantVisits(t, young)
+	withoutMaster := &runtimeAPI{stats: r.driver.runtime.stats}
+	if err := withoutMaster.run(t.Context(), func(*round) error { return nil }); err != nil {
+		t.Errorf("a round without the master's socket: %v", err)
+	}
+
+	inGrace := r.openRound(t)
+	r.reloadAsOperator(t)
+	if err := inGrace.finish(t.Context(), nil); !errors.Is(err, errReplaced) {
+		t.Errorf("a round across the reload: %v", err)
+	}
+	for range 10 {
+		if pid, _, err := r.driver.runtime.ask(t.Context()); err != nil || pid == witness.pid {
+			t.Fatalf("after the reload of worker %d: got %d, %v", witness.pid, pid, err)
+		}
+	}
+}
+
+// Without "prompt", all that a client sends is one command. Some versions of HAProxy need its last line feed.
+func TestRelayPassesPlainCommands(t *testing.T) {
+	t.Parallel()
+	r := newLiveRig(t, nil, "127.0.0.2:1")
+	path := filepath.Join(r.dir, "relay")
+	relay := lbtest.NewRelay(t, path, r.conf.RuntimeSocket)
+	texts := []string{"show info\n", "show info", "show info <<\npayload\n\n"}
+	for _, text := range texts {
+		conn, err := socket{path: path}.dial()
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, _ = io.WriteString(conn, text)
+		_ = conn.CloseWrite()
+		reply, err := io.ReadAll(conn)
+		conn.Close()
+		if strings.HasSuffix(text, "\n") && !strings.Contains(string(reply), infoStart) {
+			t.Errorf("%q: got %q, %v", text, reply, err)
+		}
+	}
+	if got := relay.Commands(); !slices.Equal(got, texts) {
+		t.Errorf("got %q, want %q", got, texts)
+	}
+}
+
 func TestReloadWithoutAMasterDuringASync(t *testing.T) {
 	t.Parallel()
 	old, young := newCheckedHost(t, "127.0.0.2", "old"), newCheckedHost(t, "127.0.0.3", "young")
