@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"rollcall/lbsync/pool"
+	"rollcall/registry/client"
 )
 
 // A slowSource has a history, and needs longer than idleTimeout for each change.
@@ -87,6 +88,31 @@ func TestHistoryFindsTheLatestRemoval(t *testing.T) {
 			}
 			if got != tt.want || h.isOver == tt.isReadAgain {
 				t.Errorf("%s: got %v, want %v; over: %t", name, got, tt.want, h.isOver)
+			}
+		})
+	}
+}
+
+// A listing overtakes many round trips, and not a single one, however slow that is.
+func TestLag(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		waits     []time.Duration
+		isTooLong bool
+	}{
+		"a few round trips":    {waits: slices.Repeat([]time.Duration{10 * time.Millisecond}, 20)},
+		"many round trips":     {waits: slices.Repeat([]time.Duration{10 * time.Millisecond}, 30), isTooLong: true},
+		"one slow batch":       {waits: []time.Duration{0, time.Second, 0, 0}},
+		"two slow round trips": {waits: []time.Duration{0, time.Second, time.Second}, isTooLong: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			l := lag{limit: maxLag}
+			for i, wait := range tt.waits {
+				time.Sleep(wait)
+				l.see(event{Change{Index: uint64(i)}, &client.Response{Index: 100}})
+			}
+			if l.isTooLong() != tt.isTooLong {
+				t.Errorf("%s: too long is %t", name, l.isTooLong())
 			}
 		})
 	}

@@ -52,10 +52,14 @@ var situations = []struct {
 	{"a slow link", func(r *mirrorRig) {
 		r.first.roundTrip.Store(int64(1200 * time.Millisecond))
 		r.second.cut()
+		r.first.requests.Store(0)
 		r.remove(r.first, 20, 50)
 		r.set(r.first, 500, 501)
-		r.want(true, 500, 501, 5*time.Second)
+		r.want(true, 500, 501, 6*time.Second) // Three polls show the lag, and a listing overtakes the other 28.
 		r.want(false, 20, 50, r.toRead(30))
+		if n := r.first.requests.Load(); r.first.batches && n > 2 {
+			r.Errorf("%d requests", n)
+		}
 	}},
 	{"an outage", func(r *mirrorRig) {
 		r.second.cut()

@@ -102,13 +102,23 @@ type lag struct {
 	// The node had come to the index reached at the time reachedAt. The watch has not passed that index.
 	reached   uint64
 	reachedAt time.Time
+	seenAt    time.Time
+	// longest is the longest wait for one change since then. It does not count: a listing is no cure for one slow request or one pause.
+	longest time.Duration
 }
 
 func (l *lag) see(e event) {
-	if e.response != nil && e.Index >= l.reached {
+	if e.response == nil {
+		return
+	}
+	now := time.Now()
+	l.longest = max(l.longest, now.Sub(l.seenAt))
+	l.seenAt = now
+	if e.Index >= l.reached {
 		l.reached = e.response.Index
-		l.reachedAt = time.Now()
+		l.reachedAt = now
+		l.longest = 0
 	}
 }
 
-func (l *lag) isTooLong() bool { return !l.reachedAt.IsZero() && time.Since(l.reachedAt) > l.limit }
+func (l *lag) isTooLong() bool { return l.seenAt.Sub(l.reachedAt)-l.longest > l.limit }
