@@ -39,10 +39,10 @@ type update struct {
 	set []pool.Entry
 	// removed says why keys are gone. A key with [guard.CauseUnknown] comes again if the history has its cause.
 	removed map[string]guard.Cause
+	// answered are the questions from before a listing that the entries include.
+	answered []string
 
 	isListing bool
-	// answers are the questions that were open before the listing began.
-	answers []string
 	// change is nil unless the update comes from the watch.
 	change *Change
 }
@@ -72,6 +72,7 @@ type mirror struct {
 	index    uint64 // all changes up to it are in entries; 0 for unknown
 	isListed bool
 	searches searches
+	answers  answerQueue
 }
 
 func (o Options) newMirror(prefix string, r reader) *mirror {
@@ -123,6 +124,7 @@ func (m *mirror) inherit(previous *mirror) {
 	m.index = previous.index
 	m.isListed = previous.isListed
 	m.searches = slices.Clone(previous.searches)
+	m.answers.given = previous.answers.given
 	if m.ledger != nil && previous.ledger != nil {
 		m.ledger.record = previous.ledger.snapshot()
 	}
@@ -197,8 +199,8 @@ func (m *mirror) list(ctx context.Context) (time.Duration, error) {
 }
 
 func (m *mirror) listLocked(ctx context.Context) (time.Duration, error) {
-	answers := m.beginListing()
-	answersOfParts := m.parts.beginListing()
+	questions := m.beginListing()
+	questionsOfParts := m.parts.beginListing()
 	l, err := m.fetch(ctx)
 	if err == nil && m.ready != nil {
 		err = m.ready(ctx)
@@ -207,8 +209,8 @@ func (m *mirror) listLocked(ctx context.Context) (time.Duration, error) {
 		return 0, err
 	}
 	watched := m.index
-	m.replaceLocked(ctx, l, answers)
-	distribute(ctx, l.Listing, answersOfParts, watched)
+	m.replaceLocked(ctx, l, questions)
+	distribute(ctx, l.Listing, questionsOfParts, watched)
 	if l.recheck > 0 {
 		return min(l.recheck, m.timing.NextListing()), nil
 	}
@@ -225,18 +227,18 @@ func (m *mirror) beginListing() []string {
 }
 
 // replacePart gives a part its listing. The shared watch had come to the index watched.
-func (m *mirror) replacePart(ctx context.Context, l Listing, answers []string, watched uint64) {
+func (m *mirror) replacePart(ctx context.Context, l Listing, questions []string, watched uint64) {
 	m.lock()
 	defer m.unlock()
 	if m.isListed {
 		m.index = max(m.index, watched)
 	}
-	m.replaceLocked(ctx, listing{Listing: l}, answers)
+	m.replaceLocked(ctx, listing{Listing: l}, questions)
 }
 
-func (m *mirror) replaceLocked(ctx context.Context, l listing, answers []string) {
+func (m *mirror) replaceLocked(ctx context.Context, l listing, questions []string) {
 	listed := newEntrySet(l.Entries)
-	u := update{isListing: true, answers: answers, set: listed.changedSince(m.entries), removed: map[string]guard.Cause{}}
+	u := update{isListing: true, set: listed.changedSince(m.entries), removed: map[string]guard.Cause{}}
 	missing := gap{keys: missingKeys{}, after: m.index}
 	for key := range m.entries.keys {
 		if listed.has(key) {
@@ -257,6 +259,7 @@ func (m *mirror) replaceLocked(ctx context.Context, l listing, answers []string)
 	for _, s := range m.searches {
 		s.resume(ctx, m.upstream, l.Index, func() { m.passCauses(ctx) })
 	}
+	m.answers.add(questions, slices.Clone(m.searches))
 	added.await(time.After(causeWait))
 	m.takeCausesLocked(&u)
 	m.publishLocked(ctx, u)
@@ -271,7 +274,7 @@ func (m *mirror) passCauses(ctx context.Context) {
 	}
 	u := update{removed: map[string]guard.Cause{}}
 	m.takeCausesLocked(&u)
-	if len(u.removed) > 0 {
+	if len(u.removed) > 0 || len(m.answers.pending) > 0 {
 		m.publishLocked(ctx, u)
 	}
 }
@@ -303,6 +306,7 @@ func (m *mirror) awaitSearches() {
 func (m *mirror) publishLocked(ctx context.Context, u update) {
 	u.entries = m.entries.clone()
 	u.index = m.searches.settledIndex(m.index)
+	u.answered = m.answers.current()
 	m.reader.update(ctx, u)
 }
 

@@ -61,19 +61,19 @@ func (p *parts) signal() <-chan struct{} {
 // beginListing is [mirror.beginListing] for each part. One that is added later needs a later listing.
 func (p *parts) beginListing() map[*mirror][]string {
 	clearSignal(p.signal())
-	answers := map[*mirror][]string{}
+	questions := map[*mirror][]string{}
 	for _, m := range p.all() {
-		answers[m] = m.beginListing()
+		questions[m] = m.beginListing()
 	}
-	return answers
+	return questions
 }
 
 // distribute gives each of some parts its directory in the parent's listing. They wait for their histories side by side.
-func distribute(ctx context.Context, l Listing, answers map[*mirror][]string, watched uint64) {
-	if len(answers) == 0 {
+func distribute(ctx context.Context, l Listing, questions map[*mirror][]string, watched uint64) {
+	if len(questions) == 0 {
 		return
 	}
-	entries := make(map[string][]pool.Entry, len(answers))
+	entries := make(map[string][]pool.Entry, len(questions))
 	isFile := map[string]bool{}
 	for _, e := range l.Entries {
 		if name, key, isBelow := strings.Cut(e.Key, "/"); isBelow {
@@ -84,13 +84,13 @@ func distribute(ctx context.Context, l Listing, answers map[*mirror][]string, wa
 	}
 	var group sync.WaitGroup
 	defer group.Wait()
-	for m := range answers {
+	for m := range questions {
 		name := path.Base(m.prefix)
 		if isFile[name] {
 			m.reader.fail(fmt.Errorf("list %s: not a directory", m.prefix))
 			continue
 		}
-		group.Go(func() { m.replacePart(ctx, Listing{entries[name], l.Index}, answers[m], watched) })
+		group.Go(func() { m.replacePart(ctx, Listing{entries[name], l.Index}, questions[m], watched) })
 	}
 }
 
@@ -121,12 +121,12 @@ func (p *parts) listAsked(ctx context.Context, watched uint64) bool {
 		return false
 	}
 	for _, m := range asked {
-		answers := m.beginListing()
+		questions := m.beginListing()
 		l, err := m.fetch(ctx)
 		if err != nil || !isSameNode(l.Index, watched) || l.Index < max(watched, m.position()) {
 			return false
 		}
-		m.replacePart(ctx, l.Listing, answers, watched)
+		m.replacePart(ctx, l.Listing, questions, watched)
 	}
 	return true
 }

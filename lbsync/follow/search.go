@@ -14,6 +14,8 @@ type search struct {
 	wanted  missingKeys   // the keys that still need a cause
 	done    chan struct{} // closed when the goroutine has stopped; nil before it starts and after its results were collected
 	retry   *time.Timer   // nil before the first interruption
+
+	wasCollected bool // whether its first attempt is over
 }
 
 // resume starts the goroutine unless it runs. It calls stopped at its end.
@@ -107,6 +109,7 @@ func (all *searches) collect(pause func(failures int) time.Duration, retry func(
 			continue
 		}
 		s.done = nil
+		s.wasCollected = true
 		for key, removal := range s.history.removals {
 			if s.history.isUsable && s.wanted.has(key) {
 				found[key] = removal

@@ -16,7 +16,9 @@ import (
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
+	"rollcall/lbsync/drain"
 	"rollcall/lbsync/follow"
+	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
 )
 
@@ -235,4 +237,19 @@ func TestForbiddenDrainsDelayNoService(t *testing.T) {
 			}
 		}
 	})
+}
+
+// The history takes longer than a listing waits for it. The answer still has no host that was deleted before the question.
+func TestAnswerAwaitsTheSearch(t *testing.T) {
+	t.Parallel()
+	for kind, name := range map[string]string{"service": "web", "wildcard": "api"} {
+		playGated(t, []string{kind}, func(r gatedRig) {
+			s := r.follower.Service(name)
+			r.remove(r.first, 20, 120)
+			key, value := drain.Question(s.Prefix(), "id")
+			nodetest.Set(r.T, r.first.client, key, value)
+			lbtest.Eventually(r.T, r.toRead(100), "the answer", func() bool { return slices.Contains(s.Snapshot().Confirms, "id") })
+			r.want(false, 20, 120, 0)
+		})
+	}
 }

@@ -134,13 +134,14 @@ func (s *Service) update(_ context.Context, u update) {
 	defer s.mu.Unlock()
 	s.view.apply(u)
 	s.index = u.index
+	hasNewAnswers := !slices.Equal(s.listedAfter, u.answered)
+	s.listedAfter = u.answered
 	switch {
 	case u.isListing:
 		if !s.listed {
 			s.log.Debug("listed", "entries", u.entries.len(), "index", u.index)
 		}
 		s.listed = true
-		s.listedAfter = u.answers
 		s.noteContactLocked()
 	case u.change != nil:
 		if len(u.set) > 0 {
@@ -148,7 +149,7 @@ func (s *Service) update(_ context.Context, u update) {
 		}
 		s.noteContactLocked()
 	}
-	if u.isListing || s.view.dirty {
+	if u.isListing || hasNewAnswers || s.view.dirty {
 		Wake(s.dirty)
 	}
 }
