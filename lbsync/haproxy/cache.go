@@ -30,7 +30,7 @@ type workerCache struct {
 	deleteAfter time.Duration
 	// defaults are the default-server options of the files that the worker has loaded before lbsync's.
 	defaults defaultServers
-	// structure is that of the file that it has loaded; nil if that is unknown.
+	// structure is its loaded file without the servers; nil if that is unknown.
 	structure []byte
 	// traits are those of its backends.
 	traits map[string]traits

@@ -30,7 +30,7 @@ type round struct {
 	conn    connection
 	pid     int
 	lastPID int // see [runtimeAPI]
-	// generation is that of the worker's file; empty for none. Only [runtimeAPI.run] reads it, which keeps polls cheap.
+	// generation identifies the worker's file; empty for none. Only [runtimeAPI.run] reads it, which keeps polls cheap.
 	generation string
 
 	// master is asked whether a stopping worker has a successor. It may be nil.
