@@ -95,7 +95,7 @@ type handover struct {
 	until       time.Time
 }
 
-// beginHandover records that a reload has replaced a worker; 0 is none.
+// beginHandover records that a reload has replaced a worker. It does nothing for the id 0.
 func (d *Driver) beginHandover(previousPID int) {
 	if d.runtime != nil && previousPID != 0 {
 		d.runtime.handover.Store(&handover{previousPID, time.Now().Add(handoverTimeout)})

@@ -143,14 +143,14 @@ func TestRacesOfAClaim(t *testing.T) {
 	inSite(t, "another service writes first", func(s *site) {
 		s.publish(lb1)
 		s.serve(lb1, "green", "/services/green")
-		rival := keys{"from_hosts/a.test": "blue"}
+		competing := keys{"from_hosts/a.test": "blue"}
 		claims, _ := s.claim(s.observed(func(method, _ string) {
 			if method == http.MethodPut {
-				s.setRoutes(rival)
+				s.setRoutes(competing)
 			}
 		}), "/services/green")
 		s.try(claims)
-		s.wantRoutes(rival)
+		s.wantRoutes(competing)
 	})
 	inSite(t, "the load balancer gets the service a moment later", func(s *site) {
 		s.publish(lb1)
