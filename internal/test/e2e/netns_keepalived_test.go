@@ -81,40 +81,52 @@ func testNetnsKeepalived(t *testing.T) {
 	first, second := l.addVRRPMachine(1, conf, host), l.addVRRPMachine(2, strings.Replace(conf, "priority 100", "priority 90", 1), host)
 	first.boot()
 	l.eventually(30*time.Second, "the first machine has the address", first.hasAddress)
-	load := lbtest.StartLoad(t, "80", 100, func(c *http.Client) {
+	undisturbed := func(what string, active, passive *vrrpMachine, do func()) {
+		t.Helper()
+		load := l.visitVirtualIP()
+		do()
+		l.watchFor(preemptTime + 2*time.Second) // The script has to pass first.
+		failures := load.Stop()
+		if len(failures) > 0 || !active.hasAddress() || passive.hasAddress() {
+			t.Fatalf("%s: the address has moved, or requests have failed: %v", what, failures)
+		}
+		t.Logf("%s: 0 of %d requests failed", what, load.Done())
+	}
+	undisturbed("the second machine boots", first, second, second.boot)
+	l.failOver("HAProxy dies", second, func() { first.haproxy.Kill(t) })
+	undisturbed("HAProxy returns", second, first, first.startHAProxy)
+	l.failOver("the machine dies", first, second.powerOff)
+	undisturbed("the machine returns", first, second, second.boot)
+}
+
+// visitVirtualIP starts the load of one step, and returns when it has open connections. Steps share no load: a failover breaks all
+// connections, and a client may notice that only during the next step.
+func (l *lab) visitVirtualIP() *lbtest.Load {
+	l.t.Helper()
+	load := lbtest.StartLoad(l.t, "80", 100, func(c *http.Client) {
 		c.Transport.(*http.Transport).DialContext = func(ctx context.Context, network, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, network, l.subnet+".10:80")
 		}
 	})
-	undisturbed := func(what string, active, passive *vrrpMachine, do func()) {
-		t.Helper()
-		failed, done := len(load.Failures()), load.Done()
-		do()
-		l.watchFor(preemptTime + 2*time.Second) // The script has to pass first.
-		if failures := load.Failures()[failed:]; len(failures) > 0 || !active.hasAddress() || passive.hasAddress() {
-			t.Fatalf("%s: the address has moved, or requests have failed: %v", what, failures)
-		}
-		t.Logf("%s: 0 of %d requests failed", what, load.Done()-done)
-	}
-	undisturbed("the second machine boots", first, second, second.boot)
-	l.failOver("HAProxy dies", load, second, func() { first.haproxy.Kill(t) })
-	undisturbed("HAProxy returns", second, first, first.startHAProxy)
-	l.failOver("the machine dies", load, first, second.powerOff)
-	undisturbed("the machine returns", first, second, second.boot)
+	l.eventually(30*time.Second, "the clients are connected", func() bool { return load.Done() >= 30 })
+	return load
 }
 
 // failOver causes a fault, and waits until another machine has the address and requests no longer fail.
-func (l *lab) failOver(what string, load *lbtest.Load, to *vrrpMachine, fault func()) {
+func (l *lab) failOver(what string, to *vrrpMachine, fault func()) {
 	l.t.Helper()
-	before := len(load.Failures())
+	load := l.visitVirtualIP()
 	fault()
 	took := l.eventually(30*time.Second, what+": the address moves", to.hasAddress)
-	moved, failed, done := time.Now(), before, load.Done()
+	failed := 0
+	done := load.Done()
 	l.eventually(30*time.Second, what+": 100 requests in a row succeed", func() bool {
 		if n := len(load.Failures()); n > failed {
-			failed, done = n, load.Done()
+			failed = n
+			done = load.Done()
 		}
-		return load.Done() >= done+100 && time.Since(moved) > took // By now, TCP has retried what was sent meanwhile.
+		return load.Done() >= done+100
 	})
-	l.t.Logf("%s: the address moves after %v, %d requests failed", what, took.Round(100*time.Millisecond), failed-before)
+	failures := load.Stop()
+	l.t.Logf("%s: the address moves after %v, %d requests failed", what, took.Round(100*time.Millisecond), len(failures))
 }
