@@ -143,5 +143,7 @@ func (r lbsyncRestart) do(t *testing.T, b *testsite.Balancer) time.Duration {
 	if err := cmp.Or(b.Lbsync.Start(), b.Lbsync.AwaitListening(t.Context(), b.Status)); err != nil {
 		t.Error(err)
 	}
-	return time.Since(began)
+	back := time.Since(began)
+	t.Logf("lbsync restarted in %v", (back - r.after).Round(time.Millisecond))
+	return back
 }

@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"rollcall/internal/test/testenv"
 )
 
 var (
@@ -79,8 +81,10 @@ func (s situation) length() time.Duration { return s.settledAfter(agentDetection
 //
 // One side has HAProxy's checks and one has only agents' checks. The latter is weaker in two ways. Agents check a flapping host at the ordinary
 // interval, so it gets their longer detection time. And it is not judged while lbsync is dead, as nothing can apply a verdict then.
+//
+// It runs alone, because its limits include a restart of lbsync. On a saturated machine, starting the process takes seconds.
 func TestNeverWorse(t *testing.T) {
-	runsManySites(t)
+	testenv.Long(t)
 	seed := cmp.Or(*neverWorseSeed, rand.Uint64())
 	t.Logf("repeat with -neverworse.seed=%d -neverworse.for=%v -neverworse.all=%t", seed, *neverWorseFor, *neverWorseAll)
 	var sites sync.WaitGroup // They mostly wait, so all run together.
