@@ -1,7 +1,11 @@
 package e2e
 
 import (
+	"fmt"
+	"os"
 	"runtime"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -18,8 +22,13 @@ var (
 	machineQueue          = semaphore.NewWeighted(queueSlots / 4)
 )
 
-// runsIdle is for a long test that needs almost no CPU. It starts immediately.
-func runsIdle(t *testing.T) { t.Helper(); testenv.Long(t); t.Parallel() }
+// runsIdle is for a long test that needs almost no CPU once it has started. It takes no slot.
+func runsIdle(t *testing.T) {
+	t.Helper()
+	testenv.Long(t)
+	t.Parallel()
+	awaitSpareCPU(t)
+}
 
 // runsLong is for a test that takes half a minute or more, and mostly waits.
 func runsLong(t *testing.T) { t.Helper(); enqueue(t, longQueue, 1) }
@@ -45,6 +54,53 @@ func enqueue(t *testing.T, queue *semaphore.Weighted, slots int64) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { queue.Release(slots) })
+	if queue != machineQueue { // Its tests run in sequence, and take longest.
+		awaitSpareCPU(t)
+	}
+}
+
+// maxRunQueue is the number of runnable threads per core above which no further test starts. It keeps the cores busy, and a process
+// still starts in a fraction of a second.
+const maxRunQueue = 3
+
+var (
+	admission    sync.Mutex // held by the next test to start
+	runningTests atomic.Int64
+)
+
+// awaitSpareCPU starts tests one at a time, while the run queue is short. Slots alone do not limit the load, because a test needs most
+// of its CPU while it starts its programs. A few tests always run, so that other work on the machine cannot stop the suite.
+func awaitSpareCPU(t *testing.T) {
+	t.Helper()
+	admission.Lock()
+	defer admission.Unlock()
+	for runningTests.Load() >= queueSlots {
+		if measureRunQueue() <= maxRunQueue {
+			break
+		}
+	}
+	runningTests.Add(1)
+	t.Cleanup(func() { runningTests.Add(-1) })
+}
+
+// measureRunQueue returns the mean number of runnable threads per core during the next half second, or 0 if the system does not say.
+func measureRunQueue() float64 {
+	const samples = 10
+	sum := 0
+	for range samples {
+		text, err := os.ReadFile("/proc/loadavg")
+		if err != nil {
+			return 0
+		}
+		var average float64
+		var runnable int
+		if _, err := fmt.Sscanf(string(text), "%f %f %f %d/", &average, &average, &average, &runnable); err != nil {
+			return 0
+		}
+		sum += runnable
+		time.Sleep(time.Second / 2 / samples)
+	}
+	return float64(sum) / samples / float64(runtime.NumCPU())
 }
 
 // pollSlowly waits for a condition that is expensive to check, and returns how long that took. The pauses grow to half a second.
