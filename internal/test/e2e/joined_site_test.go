@@ -50,9 +50,16 @@ func (s *joinedSite) addBalancer(t *testing.T, o testsite.BalancerOptions, setti
 // addHost starts a healthy host with more settings for its agent.
 func (s *joinedSite) addHost(t *testing.T, service, settings string) joinedHost {
 	t.Helper()
+	return s.addHostIn(t, hostHealthy, service, settings)
+}
+
+// addHostIn is addHost for a host that is in a condition from its agent's first check on.
+func (s *joinedSite) addHostIn(t *testing.T, c hostCondition, service, settings string) joinedHost {
+	t.Helper()
 	web := newSharedHost(t, len(s.hosts))
 	machine, err := s.JoinHost(t.Context(), testsite.HostOptions{Name: web.name, Service: service, Address: web.addr, Check: "/healthz"})
 	must(t, err)
+	web.set(t, c)
 	must(t, machine.Configure(settings), machine.Agent.Start())
 	added := joinedHost{web, machine}
 	s.hosts = append(s.hosts, added)

@@ -100,15 +100,11 @@ func (c stickyClient) ask() string {
 func TestAgentsCheckSelectsRole(t *testing.T) {
 	runsLight(t)
 	s := newJoinedSite(t)
-	for range 3 {
-		s.addHost(t, defaultService, "")
+	for _, c := range []hostCondition{hostHealthy, hostFailsCheck, hostFailsCheck} {
+		s.addHostIn(t, c, defaultService, "")
 	}
 	s.addBalancer(t, withHAProxy, obeysChecks)
 	s.addBalancer(t, withNginx, obeysChecks)
-	s.awaitPages(t, s.hosts...)
-	for _, h := range s.hosts[1:] {
-		h.set(t, hostFailsCheck)
-	}
 	s.awaitPages(t, s.hosts[0])
 	for i, election := range []time.Duration{0, time.Second} {
 		previous := s.hosts[i]
