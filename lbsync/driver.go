@@ -10,6 +10,7 @@ import (
 	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/guard"
+	"rollcall/lbsync/internal/overlay"
 	"rollcall/lbsync/lint"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/serving"
@@ -173,6 +174,9 @@ type Target struct {
 	// SetServices gives the driver other services between two rounds: the names of those to render, and the options of all. After an error
 	// it keeps the previous ones. If it is nil or returns [ErrNeedsSuccessor], only a new Target can have them.
 	SetServices func(names []string, options map[string]config.Service) error
+	// Settings says what the balancer can do with the registry's settings of services, which it gets by SetServices. If it is nil, the
+	// balancer follows none.
+	Settings overlay.Resolver
 	// RouteMap takes the routes of a balancer that changes them without a reload. SetRoutes takes those of any other for the next call of
 	// Render, which writes [route.Table.AppendComments], too. Both are nil without routes.
 	RouteMap  RouteMap

@@ -5,10 +5,10 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
+	"rollcall/internal/fleet/setting"
 	"rollcall/lbsync/pool"
 )
 
@@ -35,6 +35,14 @@ type Balancing struct {
 	Mode string `yaml:"mode"`
 	// Balance is how a server is chosen: "roundrobin", the default, "leastconn" or "source".
 	Balance string `yaml:"balance"`
+	// Protocol is what the hosts speak: "http1", the default, or "h2c" for HTTP/2 without TLS, as gRPC needs it.
+	Protocol string `yaml:"protocol"`
+	// ResponseTimeout is how long a host may take to answer; 0 leaves that to the load balancer.
+	ResponseTimeout Duration `yaml:"response_timeout"`
+	// IdleTimeout is how long a WebSocket or an event stream may be quiet; 0 leaves that to the load balancer.
+	IdleTimeout Duration `yaml:"idle_timeout"`
+	// RetryOn replaces the load balancer's retry_on for this service: "connect", "unavailable" or "none".
+	RetryOn string `yaml:"retry_on"`
 	// HTTPCheck replaces the TCP checks of HAProxy by requests.
 	HTTPCheck *HTTPCheck `yaml:"http_check"`
 	// TLS has HAProxy speak TLS with the servers.
@@ -83,7 +91,8 @@ func (t *ServerTLS) TakesAnyName() bool { return t != nil && t.Name == "" && t.V
 // balancing checks how a service is balanced. What it lets pass can stand in a balancer's file without quotes.
 func (v *Validator) balancing(path string, b Balancing) {
 	v.oneOf(path+".mode", b.Mode, ModeHTTP, ModeTCP)
-	v.oneOf(path+".balance", b.Balance, RoundRobin, LeastConn, Source)
+	v.oneOf(path+".balance", b.Balance, setting.Balance.Choices()...)
+	v.forwarding(path, b)
 	v.failures(path, b)
 	if b.Mode == ModeTCP && (b.HTTPCheck != nil || b.Cookie != "") {
 		v.Fault(path+".mode", "http_check and cookie need \"mode: %s\"", ModeHTTP)
@@ -96,18 +105,18 @@ func (v *Validator) balancing(path string, b Balancing) {
 	}
 	v.verbatim(path, b)
 	if c := b.HTTPCheck; c != nil {
-		if !strings.HasPrefix(c.Path, "/") || !pool.ConsistsOf(c.Path, "/._~%?=&+,:@!*()-") {
+		if !setting.IsPath(c.Path) {
 			v.Fault(path+".http_check.path", "path must be a URL path, like /healthz")
 		}
-		if c.Host != "" && !isHost(c.Host) {
+		if c.Host != "" && !setting.IsHost(c.Host) {
 			v.Fault(path+".http_check.host", "host must be a host name, like shop.example")
 		}
-		if from, _ := c.statusRange(); from == 0 {
+		if from, _ := setting.Check(*c).StatusRange(); from == 0 {
 			v.Fault(path+".http_check.status", "status must be like 200 or \"200-299\"")
 		}
 	}
 	if t := b.TLS; t != nil {
-		if t.Name != "" && !isHost(t.Name) {
+		if t.Name != "" && !setting.IsHost(t.Name) {
 			v.Fault(path+".tls.name", "name must be a host name, like shop.example")
 		}
 		if t.CA != "" && (!filepath.IsAbs(t.CA) || !pool.ConsistsOf(t.CA, "/._-")) {
@@ -116,11 +125,34 @@ func (v *Validator) balancing(path string, b Balancing) {
 	}
 }
 
+// forwarding checks the protocol, the timeouts and the retries.
+func (v *Validator) forwarding(path string, b Balancing) {
+	v.oneOf(path+".protocol", b.Protocol, setting.Protocol.Choices()...)
+	v.oneOf(path+".retry_on", b.RetryOn, setting.RetryOn.Choices()...)
+	v.timeout(path+".response_timeout", b.ResponseTimeout)
+	v.timeout(path+".idle_timeout", b.IdleTimeout)
+	if b.Mode == ModeTCP && (b.Protocol == setting.H2C || b.RetryOn == setting.Unavailable) {
+		v.Fault(path+".mode", `"protocol: h2c" and "retry_on: unavailable" need "mode: %s"`, ModeHTTP)
+	}
+	if b.TLS != nil && b.Protocol == setting.H2C {
+		v.Fault(path+".protocol", "h2c is HTTP/2 without TLS, and cannot be combined with tls")
+	}
+}
+
+func (v *Validator) timeout(path string, d Duration) {
+	_, err := setting.ParseTimeout(time.Duration(d).String())
+	if err != nil && (d != 0 || v.Given(path)) {
+		v.Fault(path, "%s %v", LastKey(path), err)
+	}
+}
+
 // verbatim refuses keys that would have no effect.
 func (v *Validator) verbatim(path string, b Balancing) {
 	switch {
 	case b.Verbatim && (b.Balance != "" || b.HTTPCheck != nil || b.TLS != nil || b.Cookie != ""):
 		v.Fault(path+".verbatim", "verbatim cannot be combined with balance, http_check, tls or cookie: put those directives in extra")
+	case b.Verbatim && (b.Protocol != "" || b.RetryOn != "" || b.ResponseTimeout != 0 || b.IdleTimeout != 0):
+		v.Fault(path+".verbatim", "verbatim cannot be combined with protocol, retry_on or a timeout: put those directives in extra")
 	case b.From != "" && !b.Verbatim:
 		v.Fault(path+".from", "from needs \"verbatim: true\"")
 	case !pool.ConsistsOf(b.From, "._:-"):
@@ -159,28 +191,12 @@ func (v *Validator) oneOf(path, word string, words ...string) {
 	}
 }
 
-func isHost(s string) bool { return pool.ConsistsOf(s[:1], "") && pool.ConsistsOf(s, ".:-") }
-
 // Statuses returns Status or, if that is empty, its default.
-func (c HTTPCheck) Statuses() string { return cmp.Or(c.Status, "200-399") }
-
-// statusRange returns the lowest and the highest status of a good answer, or zeros if Status is no status and no range.
-func (c HTTPCheck) statusRange() (from, to int) {
-	first, last, isRange := strings.Cut(c.Statuses(), "-")
-	if !isRange {
-		last = first
-	}
-	from, err1 := strconv.Atoi(first)
-	to, err2 := strconv.Atoi(last)
-	if err1 != nil || err2 != nil || from < 100 || from > to || to > 599 {
-		return 0, 0
-	}
-	return from, to
-}
+func (c HTTPCheck) Statuses() string { return cmp.Or(c.Status, setting.DefaultStatuses) }
 
 // Accepts tells whether an answer with a status is a good one.
 func (c HTTPCheck) Accepts(status int) bool {
-	from, to := c.statusRange()
+	from, to := setting.Check(c).StatusRange()
 	return from <= status && status <= to
 }
 

@@ -6,6 +6,7 @@ package config
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 
 	"rollcall/internal/base/yamlfile"
 	"rollcall/internal/fleet/route"
@@ -46,6 +47,8 @@ type Config struct {
 	Targets []Target `yaml:"-"`
 	// Unset are the keys that the file has without a value. They have their defaults.
 	Unset []yamlfile.Unset `yaml:"-"`
+
+	wildcards map[string]Service // see [Config.WildcardOf]
 }
 
 // SharedStateDir returns the directory for the state that belongs to no single balancer, such as routes and drains; empty for none.
@@ -77,6 +80,8 @@ type Service struct {
 	// Pattern is the name of the service of lbsync.yaml that stands for this one, see [Config.Expand]. It is empty for one that the
 	// file names itself.
 	Pattern string `yaml:"-"`
+	// Generated is true if Rollcall has created the file. The lines that it writes there are defaults, which the registry's settings override.
+	Generated bool `yaml:"-"`
 	// Port is for values that have none; 0 rejects those.
 	Port uint16 `yaml:"port"`
 	// HostNames allows values that are host names. lbsync resolves them itself. Off by default.
@@ -203,6 +208,7 @@ func Parse(name string, text []byte, sections []Section, options ...Option) (*Co
 	if err := c.decode(doc, sections); err != nil {
 		return nil, err
 	}
+	c.markGenerated(text)
 	for _, option := range options {
 		option(&c)
 	}
@@ -210,4 +216,15 @@ func Parse(name string, text []byte, sections []Section, options ...Option) (*Co
 		return nil, err
 	}
 	return &c, nil
+}
+
+// generatedHeader matches the first line of the files that "registry join" and "registry lbsync init" write.
+var generatedHeader = regexp.MustCompile(`# Created by (?:Rollcall|"registry lbsync init")`)
+
+func (c *Config) markGenerated(text []byte) {
+	isGenerated := generatedHeader.Match(text)
+	for name, s := range c.Services {
+		s.Generated = isGenerated
+		c.Services[name] = s
+	}
 }

@@ -15,6 +15,7 @@ func (c *Config) Expand(directories func(prefix string) []string) (prefixes []st
 	patterns := maps.Clone(c.Services)
 	maps.DeleteFunc(patterns, func(_ string, s Service) bool { return !strings.HasSuffix(s.Prefix, AnyDirectory) })
 	maps.DeleteFunc(c.Services, func(_ string, s Service) bool { return strings.HasSuffix(s.Prefix, AnyDirectory) })
+	c.keepWildcards(patterns)
 	found := map[string][]string{} // by pattern
 	for _, name := range slices.Sorted(maps.Keys(patterns)) {
 		prefix := strings.TrimSuffix(patterns[name].Prefix, AnyDirectory)
@@ -39,6 +40,31 @@ func (c *Config) Expand(directories func(prefix string) []string) (prefixes []st
 		*t.ServiceNames() = names
 	}
 	return prefixes
+}
+
+// keepWildcards records the first wildcard of each target, and of the whole file.
+func (c *Config) keepWildcards(patterns map[string]Service) {
+	listed := map[string][]string{"": slices.Sorted(maps.Keys(patterns))}
+	for _, t := range c.Targets {
+		file, _ := t.Paths()
+		listed[file] = *t.ServiceNames()
+	}
+	c.wildcards = map[string]Service{}
+	for file, names := range listed {
+		for _, name := range slices.Backward(names) {
+			if s, isPattern := patterns[name]; isPattern {
+				s.Pattern = name
+				c.wildcards[file] = s
+			}
+		}
+	}
+}
+
+// WildcardOf returns the options that a new directory would get in a target's file, or in the feeds if file is empty. Call it after
+// [Config.Expand].
+func (c *Config) WildcardOf(file string) (s Service, exists bool) {
+	s, exists = c.wildcards[file]
+	return s, exists
 }
 
 // at returns the second site of the service with a directory's name.

@@ -164,7 +164,7 @@ func (r *Reporter) resume(ctx context.Context, config string, enrolled map[strin
 
 // newMember saves the label of a member. If that fails, the id follows from the file: each restart would leave a silent member behind.
 func (r *Reporter) newMember(config, id string) *Member {
-	m := &Member{ID: id, Name: r.Name, Config: config, InstanceID: r.InstanceID, Started: time.Now().UTC()}
+	m := &Member{ID: id, Name: r.Name, Config: config, InstanceID: r.InstanceID, Started: time.Now().UTC(), Settings: true}
 	if identity := r.Identities[config]; identity.Label() != m.Label() {
 		if err := identity.SaveLabel(m.Label()); err != nil && r.members[config] == nil {
 			r.Log.Warn("failed to save the load balancer's id; set state_dir", "config", config, "error", err)

@@ -25,6 +25,8 @@ type Member struct {
 	Inherited map[string]map[netip.AddrPort]string `json:"inherited,omitempty"`
 	// Routes is true if it takes routes, so that their waits need its answer.
 	Routes bool `json:"routes,omitempty"`
+	// Settings is true if its lbsync follows the registry's settings of services. Old programs do not set it.
+	Settings bool `json:"settings,omitempty"`
 	// InstanceID is that of its pod, or of its machine in a cloud; empty for unknown.
 	InstanceID string `json:"instance_id,omitempty"`
 	// Started is when its lbsync began to use the id. Of two that use one id, the later keeps it.
