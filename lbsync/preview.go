@@ -28,6 +28,7 @@ type Preview struct {
 // changes nothing on the disk, in a balancer or in the registry. The error joins all faults; the other targets still
 // have their previews. A refused file is in both. After DryRun the Syncer cannot be used any more.
 func (s *Syncer) DryRun(ctx context.Context) ([]Preview, error) {
+	s.follower.Settings.UseSaved(s.settingsFiles())
 	for _, t := range s.targets {
 		t.wanted.useSaved(t.file.Load())
 	}
@@ -70,6 +71,9 @@ func previewFile(ctx context.Context, t *target) (Preview, error) {
 	pools := t.wanted.poolsOf(snapshots)
 	if !anyServer(pools) && !mayBeEmpty(snapshots) {
 		return Preview{}, ErrNoServers
+	}
+	if err := t.takeSettings(); err != nil {
+		return Preview{}, err
 	}
 	if t.inFile != nil {
 		t.conf.SetRoutes(t.router.Preview(t.file.Text()))

@@ -95,6 +95,7 @@ func (t *target) changeServices(ctx context.Context, c *serviceChange) error {
 	t.goal = live.Goal{}
 	t.readiness.loading.setApplied(nil)
 	t.wanted.setServices(services)
+	t.settings.planner.SetServices(names, c.cfg)
 	t.balancer.SetServices(services)
 	for _, s := range services {
 		s.Watch(t.poolChanged)
@@ -116,7 +117,8 @@ func (c *serviceChange) servicesOf(names []string) []*follow.Service {
 
 // prepareDriver gives the driver the services whose names do not clash, and returns these. After an error it has its previous ones.
 func (t *target) prepareDriver(ctx context.Context, c *serviceChange) (names []string, err error) {
-	if err := t.conf.SetServices(c.names, c.cfg.Services); err != nil {
+	options := t.settings.inDriver.Over(c.cfg.Services)
+	if err := t.conf.SetServices(c.names, options); err != nil {
 		return nil, err
 	}
 	conf := t.conf
@@ -124,8 +126,8 @@ func (t *target) prepareDriver(ctx context.Context, c *serviceChange) (names []s
 	if names, c.clashes = conf.WithoutClashes(ctx, c.cfg); len(names) == len(c.names) {
 		return names, nil
 	}
-	if err := t.conf.SetServices(names, c.cfg.Services); err != nil {
-		return nil, errors.Join(err, t.conf.SetServices(namesOf(t.wanted.services), c.cfg.Services))
+	if err := t.conf.SetServices(names, options); err != nil {
+		return nil, errors.Join(err, t.conf.SetServices(namesOf(t.wanted.services), options))
 	}
 	return names, nil
 }

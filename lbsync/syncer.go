@@ -102,6 +102,7 @@ func New(cfg *config.Config, o Options) (*Syncer, error) {
 		t := newTarget(conf, services, o)
 		t.expected = s.expectedServices
 		s.addRouter(t, cfg, o)
+		s.addSettings(t, cfg)
 		s.targets = append(s.targets, t)
 	}
 	s.feeds = s.newFeeds(cfg, o)
@@ -142,6 +143,8 @@ func (s *Syncer) start() (release func(), err error) {
 	if err := s.CheckFiles(); err != nil {
 		return nil, err
 	}
+	s.follower.Settings.UseSaved(s.settingsFiles())
+	s.follower.Settings.SaveTo(s.settingsFiles())
 	var releases []func()
 	release = func() {
 		for _, r := range releases {
@@ -209,6 +212,7 @@ func (s *Syncer) Run(ctx context.Context) error {
 	defer stop()
 	for _, t := range s.targets {
 		group.Go(func() { t.run(ctx) })
+		group.Go(func() { t.settings.reporter.Run(ctx, s.reporting.bySite[""]) })
 		group.Go(func() { s.countTraffic(ctx, t) })
 		if t.conf.Probed != nil {
 			group.Go(func() { t.published.probes.Run(ctx, t.published.changed) })

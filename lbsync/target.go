@@ -52,6 +52,7 @@ type target struct {
 
 	// Only the goroutine that runs the phases uses what follows.
 	wanted     wanted
+	settings   targetSettings
 	goal       live.Goal
 	file       *targetFile
 	balancer   *live.Balancer
@@ -97,6 +98,7 @@ func (t *target) succeed(previous *target) {
 	t.readiness = previous.readiness
 	t.file.first.Store(previous.file.first.Load())
 	t.router.Succeed(previous.router)
+	t.settings.inherit(&previous.settings)
 	t.wanted.succeed(&previous.wanted)
 	t.balancer.Succeed(previous.balancer)
 	t.published.succeed(&previous.published, t.balancer.View(), t.conf.Services)
@@ -223,17 +225,24 @@ func (t *target) debounce(ctx context.Context) phase {
 func (t *target) build(ctx context.Context) phase {
 	t.lastErr, t.schedule.wakeAt, t.schedule.writeDue = nil, time.Time{}, time.Time{}
 	w := &t.wanted
+	snapshots, known := w.collect()
+	if err := t.takeSettings(); err != nil {
+		return t.failUnlessSetting(ctx, w.poolsOf(snapshots), StepRender, err)
+	}
+	if len(w.services) == 0 {
+		t.confirmSettingsWithoutHosts()
+	}
 	if t.lacksFileForRoutes() && time.Since(w.since) >= t.schedule.StartWait { // Until then, services may still be found.
 		t.takeRoutes()
 		return t.writeFirst(ctx, nil)
 	}
-	snapshots, known := w.collect()
 	if !w.mayStart(known, t.schedule.StartWait) {
 		return t.afterRound
 	}
 	pools := w.poolsOf(snapshots)
 	if !anyServer(pools) && !anyServer(w.pools) && !mayBeEmpty(snapshots) {
 		t.lastErr = ErrNoServers
+		t.confirmSettingsWithoutHosts()
 		t.takeRoutes()
 		if t.conf.NeededAtStart && t.file.LastGood() == nil {
 			return t.writeFirst(ctx, pools)
@@ -271,7 +280,7 @@ func (t *target) writeFirst(ctx context.Context, pools []pool.Pool) phase {
 		if step == StepCheck && (t.avoid(err) || t.inFile.FindRefused(ctx, pools, router.AsCandidate)) {
 			return t.build
 		}
-		return t.fail(step, err)
+		return t.failUnlessSetting(ctx, pools, step, err)
 	}
 	t.file.Accept()
 	t.log.Info("wrote initial file without servers so that the load balancer can start")
@@ -331,6 +340,7 @@ func (t *target) record(o live.Outcome) {
 	if o.Applied {
 		t.schedule.firstChange, delays = time.Time{}, t.wanted.markApplied(now)
 		t.noteApplied()
+		t.confirmSettings()
 	}
 	if o.New {
 		t.schedule.changed(now)
@@ -349,6 +359,7 @@ func (t *target) prepareStart(context.Context) phase {
 		return t.check
 	}
 	t.wanted.markApplied(time.Now())
+	t.confirmSettings()
 	t.inFile.Confirm(t.balancer.Latest())
 	return t.waitFor(StepRuntime, errStopped)
 }
@@ -433,5 +444,6 @@ func (t *target) end(step Step, err error) {
 	if !t.file.Has(t.goal.Text) {
 		written = generation(t.file.Text())
 	}
+	t.reportSettingsError(step)
 	t.published.setRound(step, err, t.goal.Generation, written, t.balancer.Generation())
 }

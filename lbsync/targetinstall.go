@@ -33,14 +33,14 @@ func (t *target) check(ctx context.Context) phase {
 	return t.afterRound
 }
 
-// checked continues after the check of a candidate. If the balancer refuses it because of single routes or entries, the others continue.
+// checked continues after the check of a candidate. If the balancer refuses it because of a setting, route or entry, the others continue.
 func (t *target) checked(ctx context.Context, err error) phase {
 	if err == nil {
 		t.log.Debug("candidate accepted")
 		return t.replace
 	}
 	t.file.candidate.Remove()
-	isFound := ctx.Err() == nil && (t.avoid(err) || t.inFile.FindRefused(ctx, t.wanted.pools, router.AsCandidate) || t.findRefusedEntries(ctx, err))
+	isFound := ctx.Err() == nil && t.findRefused(ctx, err)
 	switch {
 	case ctx.Err() != nil:
 		return nil
@@ -48,6 +48,14 @@ func (t *target) checked(ctx context.Context, err error) phase {
 		return t.build // Without them.
 	}
 	return t.fail(StepCheck, err)
+}
+
+// findRefused reports whether the next rendering lacks what the balancer has rejected.
+func (t *target) findRefused(ctx context.Context, cause error) bool {
+	return t.avoid(cause) ||
+		t.findRefusedSettings(ctx, t.wanted.pools, cause) ||
+		t.inFile.FindRefused(ctx, t.wanted.pools, router.AsCandidate) ||
+		t.findRefusedEntries(ctx, cause)
 }
 
 // findRefusedEntries reports whether the file can be written without some entries. The routes are left out of the search: they may be refused, too.

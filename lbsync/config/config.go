@@ -47,8 +47,8 @@ type Config struct {
 	Targets []Target `yaml:"-"`
 	// Unset are the keys that the file has without a value. They have their defaults.
 	Unset []yamlfile.Unset `yaml:"-"`
-
-	wildcards map[string]Service // see [Config.WildcardOf]
+	// Wildcards are the options that a new directory would get, by the file of each target, and under "" for the feeds. Expand sets them.
+	Wildcards map[string]Service `yaml:"-"`
 }
 
 // SharedStateDir returns the directory for the state that belongs to no single balancer, such as routes and drains; empty for none.

@@ -49,22 +49,15 @@ func (c *Config) keepWildcards(patterns map[string]Service) {
 		file, _ := t.Paths()
 		listed[file] = *t.ServiceNames()
 	}
-	c.wildcards = map[string]Service{}
+	c.Wildcards = map[string]Service{}
 	for file, names := range listed {
 		for _, name := range slices.Backward(names) {
 			if s, isPattern := patterns[name]; isPattern {
 				s.Pattern = name
-				c.wildcards[file] = s
+				c.Wildcards[file] = s
 			}
 		}
 	}
-}
-
-// WildcardOf returns the options that a new directory would get in a target's file, or in the feeds if file is empty. Call it after
-// [Config.Expand].
-func (c *Config) WildcardOf(file string) (s Service, exists bool) {
-	s, exists = c.wildcards[file]
-	return s, exists
 }
 
 // at returns the second site of the service with a directory's name.

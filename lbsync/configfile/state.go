@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"rollcall/internal/base/stall"
 	"rollcall/lbsync/pool"
@@ -145,6 +146,14 @@ type PoolsFile string
 
 // Pools returns where [File.Save] keeps the pools. Any goroutine may call it.
 func (f *File) Pools() PoolsFile { return PoolsFile(f.state.pools.path) }
+
+// SettingsPath returns the file beside it for the registry's settings of services.
+func (f PoolsFile) SettingsPath() string {
+	if base, isBesideTarget := strings.CutSuffix(string(f), ".rollcall-pools"); isBesideTarget {
+		return base + ".rollcall-settings"
+	}
+	return filepath.Join(filepath.Dir(string(f)), "settings.json")
+}
 
 // Load returns the saved pools by name; nil if there is no file.
 func (f PoolsFile) Load() (map[string]SavedPool, error) { return f.state().loadPools() }

@@ -1,6 +1,6 @@
 // Package follow follows services in the registry: it knows what the registry says of their hosts, and decides which pools follow from that.
 //
-// Every prefix is read by a mirror (mirror.go). Its readers are a Service, a wildcard, the drains and the Routes.
+// Every prefix is read by a mirror (mirror.go). Its readers are a Service, a wildcard, the drains, the Routes and the Settings.
 package follow
 
 import (
@@ -39,6 +39,8 @@ type Options struct {
 	prober    *prober
 	listeners *listeners
 	drains    *drains
+	settings  *Settings // of the own registry, also for a second site
+	isRemote  bool
 	claims    *claims
 	back      chan struct{}
 	wildcards map[string]*wildcard // by prefix
@@ -66,9 +68,18 @@ func (o Options) withDefaults(cfg *config.Config) (Options, error) {
 	o.prober = newProber(nil)
 	o.listeners = newListeners(cfg, o)
 	o.drains = newDrains(o, ledgerPath(cfg.SharedStateDir(), "registry-drains.json"))
+	o.settings = newSettings(o, ledgerPath(cfg.SharedStateDir(), "registry-settings.json"))
 	o.claims, o.back = newClaims(), make(chan struct{}, 1)
 	o.wildcards, o.sites = map[string]*wildcard{}, map[string]*Options{}
 	return o, nil
+}
+
+// ready returns nil when all is known that must come before the first host. A second site does not wait for the own registry.
+func (o Options) ready(ctx context.Context) error {
+	if err := o.drains.ready(ctx); err != nil || o.isRemote {
+		return err
+	}
+	return o.settings.ready(ctx)
 }
 
 // A Follower follows the services of a configuration.
@@ -77,6 +88,8 @@ type Follower struct {
 	Services []*Service
 	// Routes is nil if the configuration has none.
 	Routes *Routes
+	// Settings are the registry's settings of services.
+	Settings *Settings
 	// Source is the registry.
 	Source Source
 	// Back has a signal when the registry answers after it did not. It may have been started again with an earlier state.
@@ -96,7 +109,8 @@ func New(cfg *config.Config, o Options) (*Follower, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &Follower{Source: o.Source, Back: o.back, options: o, changed: make(chan struct{}, 1)}
+	f := &Follower{Source: o.Source, Settings: o.settings, Back: o.back, options: o, changed: make(chan struct{}, 1)}
+	f.Settings.wakeServices = f.wakeServices
 	for _, prefix := range o.Discovery.Prefixes {
 		w := o.wildcardOf(prefix)
 		w.discover(&o.Discovery, f.wakeRoutes)
@@ -145,6 +159,23 @@ func (f *Follower) wakeRoutes() {
 	}
 }
 
+// wakeServices has the services decide again whose settings have changed.
+func (f *Follower) wakeServices(names []string) {
+	for _, s := range f.running() {
+		if slices.Contains(names, s.Name) {
+			Wake(s.dirty)
+		}
+	}
+}
+
+// running returns all services, with the new ones and the second sites.
+func (f *Follower) running() []*Service {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	services := slices.Concat(f.Services, f.starting)
+	return append(services, remotes(services)...)
+}
+
 // Run keeps the pools up to date until ctx ends.
 func (f *Follower) Run(ctx context.Context) {
 	var running workers[task]
@@ -163,16 +194,14 @@ type task interface{ run(ctx context.Context) }
 
 // tasks returns all that has to run now. What services share is there more than once.
 func (f *Follower) tasks() (all []task) {
+	all = append(all, f.Settings.mirror)
 	if f.Routes != nil {
 		all = append(all, f.Routes.mirror)
 	}
 	for _, w := range f.discovered {
 		all = append(all, w.mirror, f.options.drains.mirror)
 	}
-	f.mu.Lock()
-	services := slices.Concat(f.Services, f.starting)
-	f.mu.Unlock()
-	for _, s := range append(services, remotes(services)...) {
+	for _, s := range f.running() {
 		all = append(all, s, s.drains.mirror)
 		if s.wildcard != nil {
 			all = append(all, s.wildcard.mirror)
@@ -204,6 +233,7 @@ func (s *Service) once(ctx context.Context) error {
 		return err
 	}
 	s.drains.mirror.finishSearches(ctx)
+	s.settings.mirror.finishSearches(ctx)
 	s.decide(ctx, nil)
 	return nil
 }
@@ -234,6 +264,7 @@ func (f *Follower) listRemotes(ctx context.Context) {
 func (f *Follower) Succeed(previous *Follower) {
 	f.options.claims.succeed(previous.options.claims)
 	f.options.drains.inherit(previous.options.drains)
+	f.Settings.inherit(previous.Settings)
 	if f.Routes != nil && previous.Routes != nil {
 		f.Routes.inherit(previous.Routes)
 	}
@@ -251,7 +282,8 @@ func (s *Service) succeed(previous *Service) {
 	s.mirror.inherit(previous.mirror)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.guard.SetPolicy(s.conf.Policy())
+	s.inPolicy = s.wantedSettings()
+	s.guard.SetPolicy(s.withSettings(s.inPolicy).Policy())
 	s.view.dirty = true
 	if s.remote != nil && previous.remote != nil && s.remote.conf.Prefix == previous.remote.conf.Prefix {
 		s.remote.drains.inherit(previous.remote.drains)

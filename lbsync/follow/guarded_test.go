@@ -12,6 +12,7 @@ import (
 func newListed(t *testing.T, s *Service) func(entries ...pool.Entry) map[string]pool.Reason {
 	t.Helper()
 	s.drains.edit(nil, nil)
+	s.settings.hasAnswered.Store(true)
 	return func(entries ...pool.Entry) map[string]pool.Reason {
 		t.Helper()
 		s.mirror.source = listOnly{listing: Listing{Index: s.index + 1, Entries: entries}}

@@ -88,7 +88,7 @@ func (p *prober) try(ctx context.Context, addr netip.AddrPort, slots chan struct
 
 // Works reports whether a host answers a request before ctx ends. It is false for a service whose hosts are not to be probed.
 func (s *Service) Works(ctx context.Context, addr netip.AddrPort) bool {
-	return s.conf.Probe != config.ProbeNone && knock.Request(ctx, s.prober.dial, addr, s.conf.Balancing) == guard.AnswerGood
+	return s.conf.Probe != config.ProbeNone && knock.Request(ctx, s.prober.dial, addr, s.balancing()) == guard.AnswerGood
 }
 
 // provesDeath tells whether an error shows that the host is dead. Local errors, such as too many open files or no route

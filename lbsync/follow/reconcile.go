@@ -172,6 +172,7 @@ func duplicatesOf(r pool.Parser, entries []pool.Entry, rejected []pool.Rejection
 
 // decideLocked replaces the pool by the guard's decision, and signals the targets if it has changed.
 func (s *Service) decideLocked(now time.Time) guard.Decision {
+	s.updatePolicyLocked()
 	balancers := s.joinBalancersLocked()
 	s.guard.SetBackend(balancers.backend)
 	s.guard.SetFailing(balancers.failing)
@@ -246,7 +247,7 @@ func (s *Service) probe(ctx context.Context, addr netip.AddrPort) {
 	case !s.prober.alive(ctx, addr):
 		answer = guard.AnswerDead
 	case byRequest:
-		answer = knock.Request(ctx, s.prober.dial, addr, s.conf.Balancing)
+		answer = knock.Request(ctx, s.prober.dial, addr, s.balancing())
 	}
 	if ctx.Err() != nil {
 		return

@@ -60,6 +60,7 @@ func (o Options) secondSite(cfg *config.Config, remote *config.Remote) (_ *Optio
 	o.drains = newDrains(o, "")
 	o.wildcards = map[string]*wildcard{}
 	o.back = nil
+	o.isRemote = true
 	o.sites[name] = &o
 	return &o, nil
 }

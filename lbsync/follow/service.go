@@ -4,15 +4,18 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"rollcall/internal/fleet/setting"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/guard"
+	"rollcall/lbsync/internal/overlay"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/timing"
 )
@@ -29,6 +32,8 @@ type Service struct {
 	prober       *prober
 	listeners    *listeners
 	avoided      *listenerSet // where the entries that were read last could not be
+	settings     *Settings
+	inPolicy     setting.Values // the settings that the guard has; guarded by mu
 	drains       *drains
 	drained      *drainSet // when the entries were read last
 	marksEnd     time.Time // when the next of its marks among these ends; zero: none does
@@ -94,7 +99,7 @@ type rejection struct {
 
 func newService(name string, conf config.Service, o Options) *Service {
 	s := &Service{
-		Name: name, conf: conf, timing: o.Timing, changeTime: o.IndexTime,
+		Name: name, conf: conf, timing: o.Timing, changeTime: o.IndexTime, settings: o.settings,
 		log:    o.Logger.With("service", name),
 		prober: o.prober, listeners: o.listeners, drains: o.drains, startedAt: time.Now(), back: o.back,
 		dirty: make(chan struct{}, 1), claims: o.claims, balancers: map[string]balancer{},
@@ -107,13 +112,31 @@ func newService(name string, conf config.Service, o Options) *Service {
 	s.mirror = o.newMirror(conf.Prefix, s)
 	s.mirror.needsCause = func(string) bool { return true }
 	s.mirror.questions = func() []string { return s.drains.open(conf.Prefix) }
-	s.mirror.ready = s.drains.ready
+	s.mirror.ready = o.ready
 	parent, isDirectory := strings.CutSuffix(conf.Prefix, "/"+name)
 	if isDirectory && conf.Pattern != "" {
 		s.wildcard = o.wildcardOf(parent)
 		s.mirror.partOf = s.wildcard.mirror.parts
 	}
 	return s
+}
+
+// withSettings returns the service's configuration with the registry's settings.
+func (s *Service) withSettings(wanted setting.Values) config.Service {
+	return overlay.Apply(s.Name, s.conf, overlay.Resolve(s.Name, s.conf, wanted).Followed())
+}
+
+func (s *Service) wantedSettings() setting.Values { return s.settings.Snapshot().Values[s.Name] }
+
+// balancing says how to talk to the hosts.
+func (s *Service) balancing() config.Balancing { return s.withSettings(s.wantedSettings()).Balancing }
+
+func (s *Service) updatePolicyLocked() {
+	wanted := s.wantedSettings()
+	if !maps.Equal(wanted, s.inPolicy) {
+		s.inPolicy = wanted
+		s.guard.SetPolicy(s.withSettings(wanted).Policy())
+	}
 }
 
 // HasLiveHost reports whether a host is registered and in service, here or at the second site. Without one, the pool has only held hosts.

@@ -54,6 +54,7 @@ func TestShareEndsByItself(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.drains.edit(nil, nil)
+	s.settings.hasAnswered.Store(true)
 	signal := make(chan struct{}, 1)
 	s.poolWatchers = append(s.poolWatchers, signal)
 	list := func(addrs ...string) {

@@ -52,6 +52,7 @@ func runWithLeases(t *testing.T, services int, interval, ttl time.Duration) ([]*
 	t.Cleanup(group.Wait)
 	f.Services[0].prober.dial = func(context.Context, string, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED }
 	f.Services[0].drains.edit(nil, nil)
+	f.Services[0].settings.hasAnswered.Store(true)
 	for _, s := range f.Services {
 		if err := s.mirror.once(t.Context()); err != nil {
 			t.Fatal(err)

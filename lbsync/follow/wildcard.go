@@ -47,7 +47,7 @@ func (o Options) wildcardOf(prefix string) *wildcard {
 	}
 	w := &wildcard{}
 	w.mirror = o.newMirror(prefix, w)
-	w.mirror.ready = o.drains.ready
+	w.mirror.ready = o.ready
 	w.mirror.parts = &parts{asked: make(chan struct{}, 1), retry: o.Timing.Retry, byName: map[string]*mirror{}}
 	o.wildcards[prefix] = w
 	return w

@@ -43,6 +43,8 @@ type Group struct {
 
 // An Answer is what a load balancer does with the service of a question.
 type Answer struct {
+	// Registry has the values that its lbsync had got from the registry, whether or not it runs them.
+	Registry Values `json:"registry,omitempty"`
 	// States is empty if the load balancer does not have the service, and no wildcard would bring it.
 	States States `json:"settings,omitempty"`
 	// AwaitsHost is true if the states take effect together with the service's first host.

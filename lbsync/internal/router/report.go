@@ -3,7 +3,6 @@ package router
 import (
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
 	"maps"
 	"slices"
@@ -14,8 +13,8 @@ import (
 
 	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/follow"
+	"rollcall/lbsync/internal/lease"
 	"rollcall/lbsync/reports"
-	"rollcall/lbsync/timing"
 )
 
 const (
@@ -23,14 +22,10 @@ const (
 	errorDelay = 2 * time.Second
 	// maxLoggedRoutes is how many changes and new problems of one round have a line of the log each.
 	maxLoggedRoutes = 20
-	// routeReportGap is the pause between two reports about routes.
-	routeReportGap = 20 * time.Millisecond
-	// routeReportTimeout limits the time for one of them, and withdrawTimeout that for the last one.
-	routeReportTimeout, withdrawTimeout = 5 * time.Second, time.Second
 )
 
 // ErrSucceeded is the cause with which to end the context of [Router.Run] if another router continues.
-var ErrSucceeded = errors.New("replaced by a new configuration")
+var ErrSucceeded = lease.ErrSucceeded
 
 // A reporter reports and logs the rounds of a router.
 type reporter struct {
@@ -45,7 +40,7 @@ type reporter struct {
 	logged       *routePlan      // the latest one that the balancer has run
 	findings     route.Findings  // about that one
 	direct       map[string]bool // of the latest outcome that was done
-	key          string          // where the registry has the report; only run uses it
+	lease        lease.Lease
 
 	mu     sync.Mutex // guards report
 	report route.Report
@@ -54,7 +49,11 @@ type reporter struct {
 func (r *reporter) succeed(previous *reporter) {
 	report := previous.snapshot()
 	r.report.Member, r.report.Problems, r.report.Error = report.Member, report.Problems, report.Error // They are not logged again.
-	r.failingSince, r.logged, r.findings, r.direct, r.key = previous.failingSince, previous.logged, previous.findings, previous.direct, previous.key
+	r.failingSince = previous.failingSince
+	r.logged = previous.logged
+	r.findings = previous.findings
+	r.direct = previous.direct
+	r.lease = previous.lease
 }
 
 // publish makes the report for a round.
@@ -209,43 +208,15 @@ func (r *reporter) setMember(id string) {
 	r.report.Member = cmp.Or(id, r.report.Member)
 }
 
-// run keeps the report in the registry until ctx ends. Then it withdraws it: whether anybody has to wait for the balancer
-// is for its member to say.
+// run keeps the report in the registry until ctx ends.
 func (r *reporter) run(ctx context.Context, to *reports.Reporter, interval time.Duration) {
-	put := func(ctx context.Context, key, text string, ttl, timeout time.Duration) error {
-		ctx, cancel := context.WithTimeout(ctx, timeout)
-		defer cancel()
-		return to.Put(ctx, key, text, ttl)
-	}
-	withdraw := func(key string) {
-		if key != "" {
-			_ = put(context.WithoutCancel(ctx), key, "", time.Second, withdrawTimeout) // Else it expires.
-		}
-	}
-	tick := time.NewTicker(interval)
-	defer tick.Stop()
-	var sent string
-	for renewAt := (time.Time{}); ctx.Err() == nil; {
+	current := func() (key, text string) {
 		r.setMember(to.MemberID(r.snapshot().Config))
 		report := r.snapshot()
-		if text := report.Text(); report.Services != nil && (text != sent || time.Now().After(renewAt)) {
-			previous := r.key
-			r.key, sent, renewAt = report.Key(to.Root), text, time.Now().Add(reports.TTL/3)
-			if put(ctx, r.key, text, reports.TTL, routeReportTimeout) != nil { // The reports about hosts fail, too, and are logged.
-				renewAt = time.Now().Add(time.Second)
-			}
-			if previous != r.key { // After the write, so that readers see no gap.
-				withdraw(previous)
-			}
-			timing.Sleep(ctx, routeReportGap)
+		if report.Services == nil {
+			return "", ""
 		}
-		select {
-		case <-r.changed:
-		case <-tick.C:
-		case <-ctx.Done():
-		}
+		return report.Key(to.Root), report.Text()
 	}
-	if !errors.Is(context.Cause(ctx), ErrSucceeded) {
-		withdraw(r.key)
-	}
+	r.lease.Keep(ctx, to, lease.Source{Current: current, Changed: r.changed, Interval: interval})
 }
