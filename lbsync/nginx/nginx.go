@@ -91,7 +91,8 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		main:   cmp.Or(flagValue("-c", conf.Check, conf.Reload), defaultMain),
 		prefix: flagValue("-p", conf.Check, conf.Reload),
 	}
-	d.workers = workerTable{main: d.main, config: conf.Config, variable: d.marker.Variable}
+	settings := &resolver{driver: d}
+	d.workers = workerTable{main: d.main, config: conf.Config, variable: d.marker.Variable, onLoad: settings.setFiles}
 	var err error
 	if d.template, err = loadTemplate(conf.Template); err != nil {
 		return lbsync.Target{}, err
@@ -109,6 +110,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		Users:         d.users,
 		FindClashes:   d.findClashes,
 		SetServices:   d.setServices,
+		Settings:      settings,
 		Listeners:     d.listeners,
 		IncludeHint:   d.marker.includeHint(),
 		Hints:         templateHints,

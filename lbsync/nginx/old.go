@@ -13,6 +13,7 @@ import (
 
 	"rollcall/internal/base/smallfile"
 	"rollcall/internal/fleet/route"
+	"rollcall/lbsync/internal/nginxconf"
 	"rollcall/lbsync/internal/procs"
 	"rollcall/lbsync/serving"
 )
@@ -35,12 +36,17 @@ type workerTable struct {
 	exact bool
 	// latest is the configuration of the newest worker; nil if none is visible.
 	latest *loadedConfig
+	// onLoad gets the files of new workers. It may be nil.
+	onLoad func(*nginxconf.Config)
 }
 
 // load reads the configuration of new workers, which run one of these files of lbsync.
 func (t *workerTable) load(files [][]byte, exact bool, found processes) *loadedConfig {
 	own, _ := smallfile.ReadBalancer(t.config) // Without it, nothing is proved.
 	all := readWithout(t.main)
+	if t.onLoad != nil {
+		t.onLoad(all)
+	}
 	t.latest = newLoadedConfig(files, exact, all)
 	t.latest.users = procs.Users(found.serving())
 	// An unrelated nginx in a container may have the same path, so one master in our own network decides.

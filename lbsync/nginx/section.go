@@ -5,7 +5,9 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
+	"rollcall/internal/fleet/setting"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/guard"
 )
@@ -19,6 +21,9 @@ var directiveForm = regexp.MustCompile(`^[a-z_]+(\s([^;{}#]|\$\{\w+\})*)?;$`)
 // methods are the directives that say how a server is chosen. An upstream has one at most.
 var methods = []string{"hash", "ip_hash", "least_conn", "least_time", "random"}
 
+// methodLines are those for the values of balance. Round robin needs none.
+var methodLines = map[string]string{config.LeastConn: "least_conn;", config.Source: "hash $remote_addr consistent;"}
+
 func upstreamName(service string, b config.Balancing) string { return cmp.Or(b.Upstream, service) }
 
 // upstreamLines returns what a service's upstream says besides its zone and its servers. A method among the operator's own lines
@@ -28,11 +33,8 @@ func upstreamLines(b config.Balancing) []string {
 	if hasDirective(extra, methods...) {
 		return extra
 	}
-	switch b.Balance {
-	case config.LeastConn:
-		return slices.Insert(extra, 0, "least_conn;")
-	case config.Source:
-		return slices.Insert(extra, 0, "hash $remote_addr consistent;")
+	if line := methodLines[b.Balance]; line != "" {
+		return slices.Insert(extra, 0, line)
 	}
 	return extra
 }
@@ -96,11 +98,38 @@ func (t *Settings) checkBalancing(v *config.Validator) {
 		if b.Cookie != "" {
 			v.Fault(path+".cookie", "cookie: sticky sessions by cookie are not supported for nginx; use \"balance: %s\" instead", config.Source)
 		}
+		checkLocationKeys(v, path, upstream, b)
 		for _, line := range b.ExtraLines(extraKey) {
 			if !directiveForm.MatchString(line) {
 				v.Fault(path+".extra."+extraKey, "extra: %q must be a single upstream directive, like \"keepalive 32;\"", line)
 			}
 		}
+	}
+}
+
+// checkLocationKeys refuses the keys whose directives an upstream cannot have.
+func checkLocationKeys(v *config.Validator, path, upstream string, b config.Balancing) {
+	block := "location"
+	timeout := "proxy_read_timeout "
+	if isTCP(b) {
+		block = "server block"
+		timeout = "proxy_timeout "
+	}
+	refuse := func(name setting.Name, line string) {
+		v.Fault(path+"."+name.YAMLKey(), `%s: in nginx, write "%s;" in your own %s instead`, name.YAMLKey(), line, block)
+	}
+	if b.Protocol == setting.H2C {
+		refuse(setting.Protocol, "grpc_pass grpc://"+upstream)
+		timeout = "grpc_read_timeout "
+	}
+	if b.ResponseTimeout != 0 {
+		refuse(setting.ResponseTimeout, timeout+setting.FormatTimeout(time.Duration(b.ResponseTimeout)))
+	}
+	if b.IdleTimeout != 0 {
+		refuse(setting.IdleTimeout, timeout+setting.FormatTimeout(time.Duration(b.IdleTimeout)))
+	}
+	if arguments := nextUpstream(b.RetryOn, isTCP(b)); arguments != "" {
+		refuse(setting.RetryOn, "proxy_next_upstream "+arguments)
 	}
 }
 

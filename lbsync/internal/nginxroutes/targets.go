@@ -11,6 +11,10 @@ import (
 // hostOfTarget matches the argument of a directive such as proxy_pass. Its group is the host, which ends where a port or a path begins.
 var hostOfTarget = regexp.MustCompile(`^(?:(?:\w+|\$scheme)://)?(.*?)(?:$|[:/]|\$\{?(?:request_uri|uri)\b)`)
 
+func hostOf(target string) string {
+	return hostOfTarget.FindStringSubmatch(strings.ReplaceAll(target, "\n", ""))[1]
+}
+
 // script matches the directives that run a program of the operator's.
 var script = regexp.MustCompile(`_by_lua|^js_|^perl`)
 
@@ -33,7 +37,7 @@ func Targets(c *nginxconf.Config) map[string]bool {
 		default:
 			continue
 		}
-		host := hostOfTarget.FindStringSubmatch(strings.ReplaceAll(target, "\n", ""))[1]
+		host := hostOf(target)
 		switch {
 		case host == variable || host == "${"+variable[1:]+"}":
 		case host == "" && strings.Contains(target, "$"), strings.Contains(host, "$"):
