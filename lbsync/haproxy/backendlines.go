@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"rollcall/internal/fleet/setting"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/internal/haproxyconf"
 )
@@ -15,32 +16,86 @@ func backendLines(name string, b config.Balancing, defaults []string, defaultChe
 	if b.Verbatim {
 		return verbatimLines(b)
 	}
-	lines := []string{"mode " + cmp.Or(b.Mode, config.ModeHTTP), "balance " + cmp.Or(b.Balance, config.RoundRobin)}
-	if b.Balance == config.Source {
-		lines = append(lines, "hash-type consistent") // Without it, HAProxy takes no servers by command.
-	}
+	lines := append([]string{"mode " + cmp.Or(b.Mode, config.ModeHTTP)}, balanceLines(b)...)
 	lines = append(lines, redispatch, "option allbackups")
 	if b.Mode == config.ModeTCP && (defaultCheck == "" || defaultCheck == httpCheck) {
 		lines = append(lines, "option tcp-check")
 	}
-	if c := b.HTTPCheck; c != nil {
-		send := "http-check send meth GET uri " + c.Path
-		if c.Host != "" {
-			send += " ver HTTP/1.1 hdr Host " + c.Host
-		}
-		lines = append(lines, "option "+httpCheck)
-		if c.Host != "" && b.TLS.TakesAnyName() && !slices.Contains(withExtra(defaults, b), "check-sni") {
-			lines = append(lines, "http-check connect ssl") // Else HAProxy 3.3 wants the check's host in the certificate.
-		}
-		lines = append(lines, send, "http-check expect status "+c.Statuses())
-	}
+	lines = append(lines, httpCheckLines(b, defaults)...)
 	if b.TLS != nil && b.TLS.Verifies() { // A server that is added by command can only have authorities that HAProxy has loaded.
 		lines = append(lines, "default-server ca-file "+authorities(b.TLS))
 	}
-	if b.Cookie != "" { // HAProxy makes the cookie's value of the server's address and the key, so that all balancers agree.
-		lines = append(lines, "cookie "+b.Cookie+" insert indirect nocache dynamic", "dynamic-cookie-key "+name)
+	return slices.Concat(lines, protocolLines(b, defaults), cookieLines(name, b), b.ExtraLines(extraKey))
+}
+
+// linesOf returns [Pool].Lines for a service.
+func (f *renderer) linesOf(name string) []string {
+	s := f.options.Services[name]
+	if s.IdleTimeout > 0 {
+		s, _ = withoutJoinTunnel(s)
 	}
-	return append(lines, b.ExtraLines(extraKey)...)
+	lines := backendLines(name, s.Balancing, f.defaults, f.defaultCheck)
+	lines = f.withRetries(lines, name, s.Balancing)
+	lines = f.withTimeouts(lines, name, s.Balancing)
+	return withoutSavedStates(lines, f.defaultStates[s.From])
+}
+
+// insertLines adds to the result of [backendLines]. Settings precede the operator's, which therefore win. Rules precede all HTTP rules.
+func insertLines(lines, settings, rules []string) []string {
+	at := slices.IndexFunc(lines, func(line string) bool { return strings.HasPrefix(line, redispatch) })
+	lines = slices.Insert(lines, at+1, settings...)
+	at = slices.IndexFunc(lines, httpRule.MatchString)
+	if at < 0 {
+		at = len(lines)
+	}
+	return slices.Insert(lines, at, rules...)
+}
+
+func balanceLines(b config.Balancing) []string {
+	lines := []string{"balance " + cmp.Or(b.Balance, config.RoundRobin)}
+	if b.Balance == config.Source {
+		lines = append(lines, "hash-type consistent") // Without it, HAProxy takes no servers by command.
+	}
+	return lines
+}
+
+func httpCheckLines(b config.Balancing, defaults []string) []string {
+	c := b.HTTPCheck
+	if c == nil {
+		return nil
+	}
+	host := c.Host
+	if b.Protocol == setting.H2C {
+		host = cmp.Or(host, "localhost") // HTTP/2 servers refuse a request without one.
+	}
+	send := "http-check send meth GET uri " + c.Path
+	if host != "" {
+		send += " ver HTTP/1.1 hdr Host " + host
+	}
+	lines := []string{"option " + httpCheck}
+	if c.Host != "" && b.TLS.TakesAnyName() && !slices.Contains(withExtra(defaults, b), "check-sni") {
+		lines = append(lines, "http-check connect ssl") // Else HAProxy 3.3 wants the check's host in the certificate.
+	}
+	return append(lines, send, "http-check expect status "+c.Statuses())
+}
+
+// protocolLines belong to the structure, so that one reload changes all servers.
+func protocolLines(b config.Balancing, defaults []string) []string {
+	switch {
+	case b.Protocol == setting.H2C:
+		return []string{"default-server proto h2"}
+	case b.Protocol == setting.HTTP1 && b.Mode != config.ModeTCP && slices.Contains(defaults, "proto"):
+		return []string{"default-server proto h1"}
+	}
+	return nil
+}
+
+// cookieLines have HAProxy make the cookie's value of the server's address and the key, so that all balancers agree.
+func cookieLines(name string, b config.Balancing) []string {
+	if b.Cookie == "" {
+		return nil
+	}
+	return []string{"cookie " + b.Cookie + " insert indirect nocache dynamic", "dynamic-cookie-key " + name}
 }
 
 // verbatimLines returns the lines of a backend to which lbsync adds no settings.

@@ -35,6 +35,7 @@
 //   - detectreload.go notices that HAProxy was reloaded, and stopped.go that it has ended. reload.go has lbsync's own reloads.
 //   - serveroptions.go writes a server's options, for the file and for add server. backendlines.go writes the other lines of a backend.
 //   - sync.go changes the servers that readservers.go has read, and routesync.go changes the routes.
+//   - resolver.go says which settings a service runs, from what survey.go has found in the operator's files.
 //   - oldworkers.go reads the workers that reloads have replaced.
 //
 // Limits:
@@ -113,6 +114,7 @@ type Driver struct {
 	conf     Settings
 	options  Options
 	renderer renderer
+	resolver resolver
 	// runtime leads to the worker that serves, and master to the master; nil if not configured.
 	runtime *runtimeAPI
 	master  commandSender
@@ -166,6 +168,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		LimitSync:     d.limitSync,
 		FindClashes:   d.findClashes,
 		SetServices:   d.setServices,
+		Settings:      &d.resolver,
 		ForReload:     d.forReload,
 		Listeners:     d.listeners,
 		IncludeHint:   "make HAProxy load both (haproxy -f haproxy.cfg -f pools.cfg)",
@@ -206,6 +209,8 @@ func (d *Driver) open() error {
 	if f.template, f.source, err = loadTemplate(d.conf.Template, f.builtInText()); err != nil {
 		return err
 	}
+	f.firstSurvey = f.survey(d.loading())
+	d.resolver = resolver{renderer: f, survey: f.firstSurvey}
 	d.health = newHealthKeeper(d.runtime, d.conf.RoutesMap, d.options.Services)
 	return lint.Try(d, d.conf.Services)
 }
@@ -268,7 +273,10 @@ func (d *Driver) setServices(names []string, options map[string]config.Service) 
 		_ = d.renderFor(previousNames, previousOptions) // They have worked before.
 		return err
 	}
-	d.health.services.Store(&options)
+	d.health.setServices(options)
+	if d.conf.Template != "" || d.runtime == nil { // Otherwise only a new worker changes the result.
+		d.resolver.update(d.loading())
+	}
 	running := d.cache.traits
 	d.readOwnBackends()
 	maps.Copy(d.cache.traits, running)

@@ -160,12 +160,29 @@ func (k *healthKeeper) update(want *parsedFile, worker *runningWorker, cache *wo
 	maps.DeleteFunc(k.ignored, func(name, _ string) bool { return backends[name] == nil || len(backends[name].wanted) == 0 })
 }
 
-// backendLocked returns the backend with a name, a new one if there is none. One that a template has named otherwise than a service may
-// belong to any, so that it fails open only if all do.
+// backendLocked returns the backend with a name, a new one if there is none.
 func (k *healthKeeper) backendLocked(name string) *watchedBackend {
 	if w := k.backends[name]; w != nil {
 		return w
 	}
+	policy := k.policyOf(name)
+	k.backends[name] = &watchedBackend{checks: guard.Checks{Policy: policy}, starting: map[string]guard.Result{}, leaving: map[string]bool{}}
+	return k.backends[name]
+}
+
+// setServices also gives the backends that are watched already their new policies.
+func (k *healthKeeper) setServices(services map[string]config.Service) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.services.Store(&services)
+	for name, w := range k.backends {
+		w.checks.Policy = k.policyOf(name)
+	}
+}
+
+// policyOf returns a backend's policy. One that a template has named otherwise than a service may belong to any, so that it fails open
+// only if all do.
+func (k *healthKeeper) policyOf(name string) guard.Policy {
 	services := *k.services.Load()
 	service, known := services[name]
 	policy := service.Policy()
@@ -176,8 +193,7 @@ func (k *healthKeeper) backendLocked(name string) *watchedBackend {
 			}
 		}
 	}
-	k.backends[name] = &watchedBackend{checks: guard.Checks{Policy: policy}, starting: map[string]guard.Result{}, leaving: map[string]bool{}}
-	return k.backends[name]
+	return policy
 }
 
 // joined takes the changes that are being made.

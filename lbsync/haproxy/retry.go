@@ -1,21 +1,33 @@
 package haproxy
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"rollcall/internal/fleet/setting"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/internal/haproxyconf"
 )
 
 // The values of [Settings].RetryOn.
 const (
-	retryOnConnect     = "connect"
-	retryOnUnavailable = "unavailable"
+	retryOnConnect     = setting.Connect
+	retryOnUnavailable = setting.Unavailable
 )
+
+// anyFailure is what [Settings].Retry repeats.
+const anyFailure = "conn-failure empty-response junk-response 502 503 504"
+
+// plainRetryLines are the shortest lines for each value of a service's retry_on. They have no budget.
+var plainRetryLines = map[string][]string{
+	setting.None:        {"retries 0"},
+	setting.Connect:     {"retry-on conn-failure"},
+	setting.Unavailable: {"retry-on conn-failure 503", redispatch + " 1", "http-request disable-l7-retry unless " + safeMethod},
+}
 
 // Retries help while some host works. When none does, they multiply the load, and can keep an overloaded service from recovering. So each
 // backend has a retry budget. HAProxy keeps it in a variable, so that it reacts to each request and needs no lbsync.
@@ -36,18 +48,17 @@ type retryPolicy struct {
 
 // withRetries adds to the lines of a service's backend, so that it repeats requests at another host.
 func (f *renderer) withRetries(lines []string, name string, b config.Balancing) []string {
-	isWanted := f.conf.Retry || f.conf.RetryOn != ""
+	if b.RetryOn == setting.None && !b.Verbatim {
+		return insertLines(lines, plainRetryLines[setting.None], nil)
+	}
+	isWanted := f.conf.Retry || f.conf.RetryOn != "" || b.RetryOn != ""
 	if !isWanted || f.defaultsBarRetry || b.Verbatim || b.Mode == config.ModeTCP {
 		return lines
 	}
 	policy := f.retryPolicy(name, b)
 	at := slices.Index(lines, redispatch)
 	lines[at] = redispatch + " 1"
-	lines = slices.Insert(lines, at+1, policy.settings...)
-	if at = slices.IndexFunc(lines, httpRule.MatchString); at < 0 {
-		at = len(lines)
-	}
-	return slices.Insert(lines, at, policy.rules...)
+	return insertLines(lines, policy.settings, policy.rules)
 }
 
 // httpRule matches the operator's lines that our rules must precede, because they can end the evaluation. HAProxy wants TCP rules first.
@@ -56,9 +67,9 @@ var httpRule = regexp.MustCompile(`^(?:http-request|http-response|http-after-res
 // retryPolicy never retries a timeout, because the host may still work on the request, or a 500, which another host would return too.
 func (f *renderer) retryPolicy(service string, b config.Balancing) retryPolicy {
 	extra := extraLines(b)
-	if f.conf.Retry || hasSetting(extra, "retry-on") { // The operator's own retry-on replaces this one, and keeps the rules.
+	if f.conf.Retry && b.RetryOn == "" || hasSetting(extra, "retry-on") { // The operator's own replaces this one, and keeps the rules.
 		return retryPolicy{
-			settings: []string{"retry-on conn-failure empty-response junk-response 502 503 504"},
+			settings: []string{"retry-on " + anyFailure},
 			rules:    budgetRules(service, safeMethod, usualRetries, hostSays503Or504, anyoneSays502),
 		}
 	}
@@ -68,7 +79,10 @@ func (f *renderer) retryPolicy(service string, b config.Balancing) retryPolicy {
 		policy.settings = f.quickConnect
 		retries = quickRetries
 	}
-	if f.conf.RetryOn == retryOnUnavailable {
+	if b.RetryOn == retryOnConnect { // A template's defaults may have another.
+		policy.settings = slices.Concat(policy.settings, plainRetryLines[retryOnConnect])
+	}
+	if cmp.Or(b.RetryOn, f.conf.RetryOn) == retryOnUnavailable {
 		policy.settings = slices.Concat(policy.settings, []string{"retry-on conn-failure 503"})
 		policy.rules = slices.Concat(refusalRules(service), hintRules(service),
 			budgetRules(service, safeMethod+" rollcall_refusing !rollcall_hinting", retries, hostSays503))

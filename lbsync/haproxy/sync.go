@@ -247,7 +247,9 @@ func (d *Driver) compare(ctx context.Context, r *round, want *parsedFile) (*runn
 		d.ownBackends = nil
 	}
 	if d.cache.pid != worker.pid {
-		d.cache.load(worker, want, d.loading())
+		l := d.loading()
+		d.cache.load(worker, want, l)
+		d.resolver.update(l)
 	}
 	d.cache.update(worker)
 	return worker, newPlan(want, worker, d.cache, d.conf.Services), nil

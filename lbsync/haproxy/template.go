@@ -35,6 +35,8 @@ type renderer struct {
 	quickConnect []string
 	// defaultStates are [stateSettings].defaults of the same time.
 	defaultStates map[string]string
+	// firstSurvey is of the same time.
+	firstSurvey survey
 	// source is the template's text.
 	source string
 	bind   string
@@ -55,7 +57,8 @@ func (f *renderer) builtInText() string {
 	if f.conf.RoutesMap != "" && f.conf.Bind != "" {
 		text = withRoutes(text, f.conf.RoutesMap)
 	}
-	if f.conf.RetryOn == retryOnUnavailable {
+	retries503 := func(name string) bool { return f.options.Services[name].RetryOn == retryOnUnavailable }
+	if f.conf.RetryOn == retryOnUnavailable || slices.ContainsFunc(f.conf.Services, retries503) {
 		text = strings.Replace(text, "    log global\n", "    log global\n    "+countEarly+"\n", 1)
 	}
 	return text
@@ -109,16 +112,16 @@ func (f *renderer) renderBare() ([]byte, error) {
 // The generation is the hash of a draft without it. Most changes keep the structure, so renderAll tries the latest
 // generation first: if the structure is the same as before, the generation is right.
 func (f *renderer) renderAll(pools []pool.Pool) ([]byte, error) {
-	view := View{Generation: noGeneration, File: filepath.Base(f.conf.Config), Bind: f.bind, RunAs: f.options.RunAs, RuntimeSocket: f.conf.RuntimeSocket}
+	view := f.emptyView()
 	formers := make(map[string][]*Server, len(pools))
 	for _, p := range f.latest.view.Pools {
 		formers[p.Name] = p.Servers
 	}
 	for _, p := range pools {
 		one, balancing := newPool(p, formers[p.Name], f.cache.backends[p.Name]), f.options.Services[p.Name].Balancing
-		one.Lines = f.withRetries(backendLines(p.Name, balancing, f.defaults, f.defaultCheck), p.Name, balancing)
+		one.Lines = f.linesOf(p.Name)
 		one.Options = serverOptions(balancing, f.defaults)
-		one.From, one.Lines = balancing.From, withoutSavedStates(one.Lines, f.defaultStates[balancing.From])
+		one.From = balancing.From
 		view.Pools = append(view.Pools, one)
 	}
 	if f.latest.parsed != nil {
@@ -134,6 +137,12 @@ func (f *renderer) renderAll(pools []pool.Pool) ([]byte, error) {
 	}
 	f.latest, err = f.renderAs(f.hashStructure(draft.parsed), view)
 	return f.latest.text, err
+}
+
+func (f *renderer) emptyView() View {
+	return View{
+		Generation: noGeneration, File: filepath.Base(f.conf.Config), Bind: f.bind, RunAs: f.options.RunAs, RuntimeSocket: f.conf.RuntimeSocket,
+	}
 }
 
 func (f *renderer) renderAs(generation string, view View) (rendering, error) {

@@ -75,25 +75,22 @@ func (c roleCheck) isReplica(s *runningServer) bool {
 }
 
 // readTraits returns the traits of the backends, by name. own is the text of lbsync's file.
-func (l loading) readTraits(own []byte) map[string]traits {
+func (l loading) readTraits(own []byte) map[string]traits { return traitsOf(l.sectionsWith(own)) }
+
+// sectionsWith returns the sections of all files, given the text of lbsync's.
+func (l loading) sectionsWith(own []byte) []*haproxyconf.Section {
 	paths := l.all()
 	at := slices.Index(paths, l.own)
 	files := slices.Insert(haproxyconf.ReadFiles(slices.Delete(paths, at, at+1)), at, &haproxyconf.File{Path: l.own, Text: string(own)})
-	return traitsOf(haproxyconf.Parse(files...).Sections)
+	return haproxyconf.Parse(files...).Sections
 }
 
 func traitsOf(all []*haproxyconf.Section) map[string]traits {
 	found, watched := map[string]traits{}, watchedByRules(all)
-	sharesPage := map[string]bool{} // backends with a sorry page from their defaults or a frontend
+	sharesPage := withSharedPage(all)
 	for _, s := range all {
-		lines := s.Effective()
-		if slices.ContainsFunc(lines, isCustomSorryPage) {
-			for _, name := range backendsOf(s, lines) {
-				sharesPage[name] = true
-			}
-		}
 		if s.IsBackend() {
-			t := traitsOfLines(lines)
+			t := traitsOfLines(s.Effective())
 			t.Fallback = watched[s.Name()] || watched[anyBackend] || slices.ContainsFunc(s.Lines, isSorryPage)
 			found[s.Name()] = t
 		}
@@ -103,6 +100,20 @@ func traitsOf(all []*haproxyconf.Section) map[string]traits {
 		found[name] = t
 	}
 	return found
+}
+
+// withSharedPage returns the backends with a sorry page from their defaults or a frontend.
+func withSharedPage(all []*haproxyconf.Section) map[string]bool {
+	sharesPage := map[string]bool{}
+	for _, s := range all {
+		lines := s.Effective()
+		if slices.ContainsFunc(lines, isCustomSorryPage) {
+			for _, name := range backendsOf(s, lines) {
+				sharesPage[name] = true
+			}
+		}
+	}
+	return sharesPage
 }
 
 func isSorryPage(l haproxyconf.Line) bool { return sorryPage.MatchString(l.Joined()) }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"rollcall/internal/base/httpprobe"
+	"rollcall/internal/fleet/setting"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/guard"
 )
@@ -75,6 +76,10 @@ func get(ctx context.Context, conn net.Conn, addr netip.AddrPort, b config.Balan
 	transport := http.Transport{
 		DisableKeepAlives: true, MaxResponseHeaderBytes: 64 << 10,
 		DialContext: func(context.Context, string, string) (net.Conn, error) { return stream, nil },
+	}
+	if b.Protocol == setting.H2C && b.TLS == nil {
+		transport.Protocols = new(http.Protocols)
+		transport.Protocols.SetUnencryptedHTTP2(true)
 	}
 	prober := httpprobe.Client{Send: transport.RoundTrip}
 	resp, err := prober.Do(req)

@@ -31,6 +31,11 @@ func TestRequest(t *testing.T) {
 	plain, secure := httptest.NewServer(handler), httptest.NewTLSServer(handler)
 	defer plain.Close()
 	defer secure.Close()
+	h2c := httptest.NewUnstartedServer(handler)
+	h2c.Config.Protocols = new(http.Protocols)
+	h2c.Config.Protocols.SetUnencryptedHTTP2(true)
+	h2c.Start()
+	defer h2c.Close()
 	dead := &httptest.Server{URL: "http://127.0.0.1:1"}
 	for _, tt := range []struct {
 		server *httptest.Server
@@ -38,6 +43,8 @@ func TestRequest(t *testing.T) {
 		want   guard.Answer
 	}{
 		{dead, config.Balancing{}, guard.AnswerDead},
+		{h2c, config.Balancing{Protocol: "h2c"}, guard.AnswerGood},
+		{plain, config.Balancing{Protocol: "h2c"}, guard.AnswerError},
 		{plain, config.Balancing{}, guard.AnswerGood},
 		{plain, config.Balancing{HTTPCheck: &config.HTTPCheck{Host: "hangs"}}, guard.AnswerTimeout},
 		{plain, config.Balancing{HTTPCheck: &config.HTTPCheck{Host: "fails"}, Mode: config.ModeTCP}, guard.AnswerGood},
