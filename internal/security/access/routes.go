@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/setting"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/pool"
 	"rollcall/registry"
@@ -16,9 +17,15 @@ import (
 // maxHostRoutes bounds the routes that hosts create. They have no TTL, and each load balancer reads them all.
 const maxHostRoutes = 10000
 
-// reaches reports whether a pattern counts for a key. One for routes must name their directory: /*/{instance} is meant for entries.
+// reaches reports whether a pattern counts for a key. One for routes or settings must name their directory: /*/{instance} is meant for
+// entries.
 func (p writeRule) reaches(key registry.Key) bool {
-	return key != route.Dir && !key.IsBelow(route.Dir) || strings.HasPrefix(p.pattern, route.Dir+"/")
+	for _, dir := range []registry.Key{route.Dir, setting.Dir} {
+		if key == dir || key.IsBelow(dir) {
+			return strings.HasPrefix(p.pattern, string(dir)+"/")
+		}
+	}
+	return true
 }
 
 // servicePattern returns the name of the service whose entries a key pattern matches. Below /services, its entries may have subdirectories.
