@@ -84,6 +84,17 @@ func (r *reported) prefixes() []string {
 	return slices.Compact(all)
 }
 
+// servicesIn returns the names that load balancers have for the services in some directories, sorted.
+func (r *reported) servicesIn(dirs []string) (names []string) {
+	for prefix, balancers := range r.byPrefix {
+		for i := 0; isInAny(prefix, dirs) && i < len(balancers); i++ {
+			names = append(names, balancers[i].Service)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
 // readAllReports needs one request for any number of services. After an error, the result is empty.
 func (s Source) readAllReports(ctx context.Context) (*reported, error) {
 	r := newReported()
@@ -197,6 +208,7 @@ func (r *reported) balancers() []Balancer {
 			ID: path.Base(e.Key), Name: e.Name, Config: e.Config, InstanceID: e.InstanceID, Prefixes: e.Prefixes, Silent: true, Since: e.Since, Keys: []string{e.Key},
 			SettingsFault: e.SettingsFault,
 		}
+		all[i].Keys = append(all[i].Keys, r.settingsKeys(e.Member)...)
 	}
 	for _, prefix := range slices.Sorted(maps.Keys(r.byPrefix)) {
 		for i := range r.byPrefix[prefix] {

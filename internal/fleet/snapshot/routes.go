@@ -120,15 +120,8 @@ func (s *Store) routesOf(routes []File, r *reported) *Routes {
 	if s.hides(route.Dir) {
 		return &Routes{}
 	}
-	var secret []string
-	for prefix, balancers := range r.byPrefix {
-		for i := 0; s.hides(prefix) && i < len(balancers); i++ {
-			secret = append(secret, balancers[i].Service)
-		}
-	}
-	slices.Sort(secret)
+	secret := r.servicesIn(s.secret)
 	files := slices.Concat(routes, r.in(route.ReportDir), r.in(reports.MemberDir))
-	isSame := func(a, b File) bool { return a.Key == b.Key && a.Value == b.Value }
 	if s.routes != nil && slices.EqualFunc(files, s.routeFiles, isSame) && slices.Equal(secret, s.secretServices) {
 		return s.routes
 	}

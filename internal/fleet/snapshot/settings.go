@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"rollcall/internal/fleet/setting"
+	"rollcall/lbsync/config"
 	"rollcall/lbsync/reports"
 )
 
@@ -75,4 +76,64 @@ func (s Source) ReadSettings(ctx context.Context, services ...string) (*Settings
 		files = append(files, found...)
 	}
 	return NewSettings(files, r.in(setting.ReportDir), r.in(reports.MemberDir)), nil
+}
+
+// settingsKeys returns the keys of a member's reports about settings.
+func (r *reported) settingsKeys(m reports.Member) (keys []string) {
+	end := setting.Report{Name: m.Name, Config: m.Config, Member: m.ID}.Key("")
+	for _, f := range r.in(setting.ReportDir) {
+		if strings.HasSuffix(f.Key, end) {
+			keys = append(keys, f.Key)
+		}
+	}
+	return keys
+}
+
+func (s Source) addSettings(ctx context.Context, snap *Snapshot, r *reported) error {
+	l, err := s.treeIfAllowed(ctx, setting.Dir)
+	snap.Denied = append(snap.Denied, l.denied...)
+	if s.Store != nil {
+		snap.Settings = s.Store.settings.update(l.files, r, s.Store.secret)
+	} else {
+		snap.Settings = new(decodedSettings).update(l.files, r, snap.Denied)
+	}
+	return err
+}
+
+// decodedSettings are settings with what they were made of.
+type decodedSettings struct {
+	settings       *Settings
+	files          []File
+	secretServices []string
+}
+
+// update returns the same value until its input changes. It leaves out each service whose hosts or settings are in a hidden directory.
+func (d *decodedSettings) update(entries []File, r *reported, hidden []string) *Settings {
+	secret := r.servicesIn(hidden)
+	files := slices.Concat(entries, r.in(setting.ReportDir), r.in(reports.MemberDir))
+	if d.settings != nil && slices.EqualFunc(files, d.files, isSame) && slices.Equal(secret, d.secretServices) {
+		return d.settings
+	}
+	v := NewSettings(entries, r.in(setting.ReportDir), r.in(reports.MemberDir))
+	v.remove(func(service string) bool {
+		dir := setting.ServiceDir(service)
+		overlaps := func(other string) bool { return IsAtOrBelow(dir, other) || IsAtOrBelow(other, dir) }
+		_, isSecret := slices.BinarySearch(secret, service)
+		return isSecret || slices.ContainsFunc(hidden, overlaps) || isInAny(config.ServicesDir+"/"+service, hidden)
+	})
+	*d = decodedSettings{v, files, secret}
+	return v
+}
+
+// remove drops all that may be about some services. An answer does not name its service.
+func (v *Settings) remove(isHidden func(service string) bool) {
+	v.Entries = slices.DeleteFunc(v.Entries, func(e setting.Entry) bool { return isHidden(e.Service) })
+	for i := range v.Reports {
+		report := &v.Reports[i]
+		report.Answers = nil
+		for j, g := range report.Groups {
+			report.Groups[j].Services = slices.DeleteFunc(g.Services, isHidden)
+		}
+		report.Groups = slices.DeleteFunc(report.Groups, func(g setting.Group) bool { return len(g.Services) == 0 })
+	}
 }

@@ -23,10 +23,11 @@ import (
 type Snapshot struct {
 	At       time.Time
 	Services []*Service // sorted by prefix
-	// Balancers, Off and Routes are only in a snapshot of all services.
+	// Balancers, Off, Routes and Settings are only in a snapshot of all services.
 	Balancers []Balancer
 	Off       []OffBalancer
 	Routes    *Routes
+	Settings  *Settings
 	// Marks are all drain marks and questions.
 	Marks hoststate.Marks
 	// Roster has the enrolled load balancers. It is only in a snapshot of all services.
@@ -67,7 +68,10 @@ func (s Source) Read(ctx context.Context) (*Snapshot, error) {
 	for i, b := range snap.Balancers {
 		snap.Balancers[i].Prefixes = slices.DeleteFunc(slices.Clone(b.Prefixes), func(prefix string) bool { return s.Store.hides(path.Clean("/" + prefix)) })
 	}
-	return snap, s.addRoutes(ctx, snap, r)
+	if err := s.addRoutes(ctx, snap, r); err != nil {
+		return snap, err
+	}
+	return snap, s.addSettings(ctx, snap, r)
 }
 
 func (s Source) readAllServices(ctx context.Context) (*Snapshot, *reported, error) {

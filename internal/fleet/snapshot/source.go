@@ -40,6 +40,8 @@ type File struct {
 	Index uint64
 }
 
+func isSame(a, b File) bool { return a.Key == b.Key && a.Value == b.Value }
+
 // A listing is the answer to one read.
 type listing struct {
 	files         []File // sorted; the key itself if it is no directory

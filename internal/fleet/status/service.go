@@ -173,6 +173,7 @@ func countedOutage(b *hoststate.Balancer) string {
 // action returns what to do when requests to the service fail.
 func (j serviceJudge) action() string {
 	action := `Run "registry hosts %s", then fix or undrain the hosts. See docs/troubleshooting.md.`
+	hint := ""
 	switch {
 	case j.isVacantDefault && len(j.status.routes.leads) == 0 && len(j.status.snap.Services) > 1:
 		return actionRoute + " Or start hosts of " + j.Prefix + ", which gets the requests without a route."
@@ -180,8 +181,9 @@ func (j serviceJudge) action() string {
 		return j.status.rollbackFrom(j.Names()) + `Start the hosts, and check the log of their "registry register".`
 	case j.Healthy(j.now) > 0 && j.CountVerdicts(traffic.Failing, traffic.Hanging, traffic.Degraded) > 0:
 		action = `Check the application's log on the hosts in "registry hosts %s".`
+		hint = j.protocolHint()
 	}
-	return j.status.rollbackFrom(j.Names()) + fmt.Sprintf(action, text.ShellWord(j.Prefix))
+	return j.status.rollbackFrom(j.Names()) + fmt.Sprintf(action, text.ShellWord(j.Prefix)) + hint
 }
 
 // syncGrace is how long a load balancer may be out of sync before that is a problem, as it is while it starts.

@@ -69,6 +69,7 @@ func (j *Judge) Status(snap *snapshot.Snapshot, c Cluster) *Status {
 		s.addService(one)
 	}
 	s.addRoutes()
+	s.addServiceSettings()
 	s.addJoined(c.Machines, c.Tokens)
 	s.addOffNodes()
 	s.addOffBalancers()

@@ -1,0 +1,49 @@
+package snapshot
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/fleet/setting"
+	"rollcall/lbsync/reports"
+)
+
+func fileOf(key, value string) File { return File{Key: key, Entry: hoststate.Entry{Value: value}} }
+
+// reportedSettings has a load balancer with the services db and web.
+func reportedSettings() (r *reported, key string) {
+	member := reports.Member{ID: "0a1b2c3d", Name: "lb1", Config: "f", Settings: true}
+	report := setting.Report{Name: "lb1", Config: "f", Member: member.ID, Groups: []setting.Group{{Services: []string{"db", "web"}}}}
+	r = newReported()
+	r.add(nil, "/r", "", listing{files: []File{fileOf(member.Key("/r"), member.Text()), fileOf(report.Key("/r"), report.Text())}})
+	return r.enroll(), report.Key("/r")
+}
+
+func TestHiddenSettings(t *testing.T) {
+	r, _ := reportedSettings()
+	r.byPrefix["/creds/sql"] = []hoststate.Balancer{hoststate.NewBalancer(reports.Report{Service: "db"})}
+	entries := []File{fileOf(setting.Key("db", setting.Sticky), "none")}
+	const onlyWeb = "0 [{[web] map[]}]"
+	for hidden, want := range map[string]string{
+		"/other": "1 [{[db web] map[]}]", "/creds": onlyWeb, "/services/db": onlyWeb, entries[0].Key: onlyWeb, setting.Dir: "0 []",
+	} {
+		var d decodedSettings
+		v := d.update(entries, r, []string{hidden})
+		if got := fmt.Sprint(len(v.Entries), v.Reports[0].Groups); got != want {
+			t.Errorf("without %s: got %s, want %s", hidden, got, want)
+		}
+		if d.update(entries, r, []string{hidden}) != v || d.update(nil, r, []string{hidden}) == v {
+			t.Error("the settings must be decoded again only after a change")
+		}
+	}
+}
+
+// The report is no service's, and is forgotten with its load balancer.
+func TestSettingsReportBelongsToItsBalancer(t *testing.T) {
+	r, key := reportedSettings()
+	if all := r.balancers(); len(r.prefixes()) > 0 || len(all) != 1 || !slices.Contains(all[0].Keys, key) {
+		t.Errorf("prefixes %q, load balancers %+v", r.prefixes(), all)
+	}
+}

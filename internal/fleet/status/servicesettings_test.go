@@ -1,0 +1,173 @@
+package status_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/fleet/setting"
+	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/fleet/status"
+	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/security/pki"
+	"rollcall/lbsync/reports"
+)
+
+// withTimeouts returns a cluster whose services have a response timeout in the registry, unless value is empty. Commas separate its load
+// balancers a, b and so on. Each has a value, a source and traits.
+func withTimeouts(value, balancers string, services ...string) (*snapshot.Snapshot, status.Cluster) {
+	snap := &snapshot.Snapshot{At: time.Now(), Routes: view(""), Settings: &snapshot.Settings{}}
+	var c status.Cluster
+	for i := 0; value != "" && i < len(services); i++ {
+		snap.Settings.Entries = append(snap.Settings.Entries, setting.ParseEntry(services[i]+"/response-timeout", value))
+	}
+	for i, traits := range strings.Split(balancers, ",") {
+		r := timeoutReport("abcdefghij"[i:i+1], traits, services)
+		if strings.Contains(traits, "older") {
+			snap.Settings.Older = append(snap.Settings.Older, reports.Member{Name: r.Name, Config: r.Config})
+		} else {
+			snap.Settings.Reports = append(snap.Settings.Reports, r)
+		}
+		if !strings.Contains(traits, "by-hand") {
+			c.Machines = append(c.Machines, machineOf(pki.Balancer, r.Name, ""))
+		}
+		for j := 0; !strings.Contains(traits, "lacks") && j < len(services); j++ {
+			one := &snapshot.Service{Service: hoststate.Service{Prefix: "/" + services[j]}}
+			if strings.Contains(traits, "elsewhere") {
+				one.Prefix += "2"
+			}
+			hosts := reports.Report{Version: 1, InSync: true, Name: r.Name, Config: r.Config, Service: services[j]}
+			one.Balancers = append(one.Balancers, hoststate.NewBalancer(hosts))
+			snap.Services = append(snap.Services, one)
+		}
+	}
+	return snap, c
+}
+
+func timeoutReport(name, traits string, services []string) setting.Report {
+	words := strings.Fields(traits)
+	r := setting.Report{Name: name, Kind: "haproxy", Config: "f"}
+	state := setting.State{Value: strings.Trim(words[0], "?"), Source: setting.Source(words[1])}
+	for _, word := range words[2:] {
+		switch word {
+		case "nginx", "feed":
+			r.Kind = word
+		case "stopped":
+			r.Stopped = true
+		case "error":
+			r.Error = "disk full"
+		case "kept":
+			state.Kept = true
+		case "ignores":
+			state = state.Against("5m", "add a line")
+		}
+	}
+	r.Groups = []setting.Group{{Services: services, States: setting.States{setting.ResponseTimeout: state}}}
+	return r
+}
+
+func TestServiceSettings(t *testing.T) {
+	t.Parallel()
+	const set = `"registry service set web --response-timeout 2m"`
+	for name, c := range map[string]struct {
+		value, balancers string
+		health           status.Health
+		says             string
+	}{
+		"an edit": {"", "2m lbsync.yaml, 50s balancer", status.Degraded,
+			"Service web: load balancers differ in response-timeout: 2m on a f (lbsync.yaml); 50s on b f (balancer) Set it for all with " + set},
+		"edited defaults":      {"default", "50s balancer, 2m balancer", status.Degraded, set},
+		"two sources":          {"", "2m lbsync.yaml, 2m balancer", status.OK, ""},
+		"two distributions":    {"", "50s balancer, 1m balancer", status.OK, "differ"},
+		"two joins":            {"", "2m join, 3m join", status.OK, "differ"},
+		"beside nginx":         {"", "50s balancer, 1m default nginx", status.OK, ""},
+		"an edit beside nginx": {"", "2m lbsync.yaml, 1m default nginx", status.OK, "differ"},
+		"an unknown value":     {"", "2m lbsync.yaml, ? balancer", status.OK, ""},
+		"by hand":              {"", "2m lbsync.yaml, 50s balancer by-hand", status.OK, ""},
+		"another prefix":       {"", "2m lbsync.yaml, 50s balancer elsewhere", status.OK, ""},
+		"stopped":              {"", "2m lbsync.yaml, 50s balancer stopped", status.OK, ""},
+		"being set":            {"5m", "5m registry, 2m balancer, 3m registry kept", status.OK, ""},
+		"being unset":          {"default", "5m registry kept, 2m balancer ignores", status.OK, ""},
+		"ahead of this node":   {"", "5m registry, 2m balancer", status.OK, ""},
+		"stuck":                {"5m", "5m registry error, 50s balancer error", status.Degraded, "failed to apply the registry's settings on b f"},
+		"nothing to apply":     {"", "50s balancer error", status.OK, ""},
+		"invalid":              {"soon", "2m registry kept, 50s balancer", status.Degraded, "the last good value is in use: 2m on a f"},
+		"lost":                 {"", "2m registry kept, 50s balancer", status.Degraded, "Set it again with " + set},
+		"not followed":         {"5m", "1m default nginx ignores", status.Degraded, "but 1m on a f (default) On a: add a line."},
+		"met in its own way":   {"5m", "5m registry, 1h balancer nginx", status.OK, ""},
+		"a feed":               {"5m", "5m registry, ? default feed ignores", status.OK, "unknown on b feed"},
+		"one override":         {"5m", "5m registry, 2m lbsync.yaml ignores", status.Degraded, "is 5m in the registry, but 2m on b f"},
+		"a common override":    {"5m", "2m lbsync.yaml ignores, 2m lbsync.yaml ignores", status.OK, ""},
+		"an override by hand":  {"5m", "5m registry, 2m lbsync.yaml ignores by-hand", status.OK, ""},
+		"older":                {"5m", "5m registry, ? ? older", status.Degraded, "the lbsync on b is too old"},
+		"older, no settings":   {"default", "2m lbsync.yaml, ? ? older", status.OK, ""},
+		"older, no service":    {"5m", "5m registry, ? ? older lacks", status.OK, ""},
+	} {
+		s := new(status.Judge).Status(withTimeouts(c.value, c.balancers, "web"))
+		got := ""
+		for _, p := range s.Problems {
+			got = p.Text + " " + p.Action
+		}
+		if s.Health != c.health || len(s.Problems) != min(len(c.says), 1) || !strings.Contains(got, c.says) || s.Services[0].Worst != status.OK {
+			t.Errorf("%s: %s, %+v", name, s.Health, s.Problems)
+		}
+	}
+}
+
+func TestUnknownSetting(t *testing.T) {
+	t.Parallel()
+	snap, c := withTimeouts("", "50s balancer", "web")
+	snap.Settings.Entries = setting.Entries{setting.ParseEntry("web/colour", "red")}
+	s := new(status.Judge).Status(snap, c)
+	if s.Health != status.Degraded || !strings.Contains(s.Problems[0].Action, "registry rm /_service-settings/web/colour") {
+		t.Errorf("%s, %+v", s.Health, s.Problems)
+	}
+	snap.Settings.Reports[0].Groups[0].States["colour"] = setting.State{Value: "red", Source: setting.FromRegistry}
+	if s := new(status.Judge).Status(snap, c); s.Health != status.OK {
+		t.Errorf("a newer lbsync follows it: %+v", s.Problems)
+	}
+}
+
+func TestProtocolHint(t *testing.T) {
+	t.Parallel()
+	for source, want := range map[setting.Source]bool{setting.FromDefault: true, setting.FromYAML: false} {
+		snap, c := withTimeouts("", "50s balancer", "web")
+		snap.Settings.Reports[0].Groups[0].States[setting.Protocol] = setting.State{Value: setting.HTTP1, Source: source}
+		failing := service(t, "web", traffic.Failing, 1)
+		snap.Services = []*snapshot.Service{{Service: failing, Hosts: failing.Summarize(snap.At)}}
+		if action := new(status.Judge).Status(snap, c).Problems[0].Action; strings.Contains(action, "set web --protocol h2c") != want {
+			t.Errorf("%s: %s", source, action)
+		}
+	}
+}
+
+func manyServices() (names []string) {
+	for i := range 5000 {
+		names = append(names, fmt.Sprintf("s%04d", i))
+	}
+	return names
+}
+
+func TestOneLineForManyServices(t *testing.T) {
+	t.Parallel()
+	for _, value := range []string{"", "5m"} {
+		s := new(status.Judge).Status(withTimeouts(value, "2m lbsync.yaml ignores, 50s balancer", manyServices()...))
+		if len(s.Problems) != 1 || !strings.HasPrefix(s.Problems[0].Text, "Services s0000, s0001 and 4998 more: ") {
+			t.Errorf("%q: %d problems", value, len(s.Problems))
+		}
+	}
+}
+
+func BenchmarkServiceSettings(b *testing.B) {
+	snap, c := withTimeouts("", "2m lbsync.yaml, 50s balancer, 50s balancer", manyServices()...)
+	for name, settings := range map[string]*snapshot.Settings{"with": snap.Settings, "without": nil} {
+		snap.Settings = settings
+		b.Run(name, func(b *testing.B) {
+			for b.Loop() {
+				new(status.Judge).Status(snap, c)
+			}
+		})
+	}
+}
