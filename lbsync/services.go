@@ -151,7 +151,7 @@ func namesOf(services []*follow.Service) []string {
 }
 
 // WithoutClashes returns the services without the directories whose names the load balancer has already: it would refuse the whole file.
-// A service that lbsync.yaml names stays, so that the load balancer's check reports the mistake. The clashes are for [Target].Clashes.
+// A service that the target lists stays, so that the load balancer's check reports the mistake. The clashes are for [Target].Clashes.
 func (t Target) WithoutClashes(ctx context.Context, cfg *config.Config) (kept []string, clashes map[string]string) {
 	if t.FindClashes == nil {
 		return t.Services, nil
@@ -166,6 +166,6 @@ func (t Target) WithoutClashes(ctx context.Context, cfg *config.Config) (kept []
 		if found[name] != "" {
 			clashes[name] = found[name]
 		}
-		return found[name] != "" && cfg.Services[name].Pattern != ""
+		return found[name] != "" && (cfg.Services[name].Pattern != "" || cfg.Services[name].Covered)
 	}), clashes
 }

@@ -23,6 +23,7 @@ func TestClashes(t *testing.T) {
 	)
 	for name, c := range map[string]struct{ yaml, main, written, template, want string }{
 		"listen":         {haproxy, "listen b\n", "backend a\n", "", "[a]"},
+		"named":          {haproxy, "backend b\n", "", "", "[a]"},
 		"other names":    {haproxy, "backend b\n", "", "{{range .Pools}}backend be_{{.Name}}\n" + servers + "{{end}}", "[a b]"},
 		"template's own": {haproxy, "", "", "backend b\n{{range .Pools}}backend {{.Name}}\n" + servers + "{{end}}", "[a]"},
 		"upstream":       {nginx, "http { upstream B {} " + includes + " }", "upstream a {}", "", "[a]"},
@@ -34,7 +35,11 @@ func TestClashes(t *testing.T) {
 		if c.template != "" {
 			more = ", template: DIR/template"
 		}
-		yaml := "endpoints: [http://127.0.0.1:1]\nservices: {all: {prefix: /services/*}}\n" + strings.Replace(c.yaml, " MORE", more, 1)
+		services := "all: {prefix: /services/*}"
+		if name == "named" {
+			services += ", b: {prefix: /services/b, port: 80}"
+		}
+		yaml := "endpoints: [http://127.0.0.1:1]\nservices: {" + services + "}\n" + strings.Replace(c.yaml, " MORE", more, 1)
 		for file, text := range map[string]string{"yaml": yaml, "main": c.main, "own": c.written, "other": c.written, "template": c.template} {
 			if err := os.WriteFile(filepath.Join(dir, file), []byte(strings.ReplaceAll(text, "DIR", dir)), 0o600); err != nil {
 				t.Fatal(err)

@@ -66,7 +66,7 @@ func (g *ignored) update(cfg *config.Config, clashes map[string]string) (dirs []
 	previous := g.clashes
 	g.clashes = map[string]string{}
 	for name, section := range clashes {
-		if s := cfg.Services[name]; s.Pattern != "" {
+		if s := cfg.Services[name]; s.Pattern != "" || s.Covered {
 			if g.clashes[s.Prefix] = section; previous[s.Prefix] == "" {
 				dirs = append(dirs, s.Prefix)
 			}

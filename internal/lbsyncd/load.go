@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 
-	"rollcall/internal/base/yamlfile"
 	"rollcall/internal/security/enroll"
 	"rollcall/lbsync"
 	"rollcall/lbsync/follow"
@@ -177,7 +176,7 @@ func (s *Supervisor) recordReload(next instance, err error) {
 		return
 	}
 	s.log.Info("configuration reloaded", "config", s.options.Path, "endpoints", next.cfg.Endpoints)
-	yamlfile.Warn(s.log, next.cfg.Unset)
+	next.cfg.Warn(s.log)
 	if s.portFault != nil { // The next attempt uses the new settings.
 		return
 	}

@@ -18,7 +18,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"rollcall/internal/base/systemd"
-	"rollcall/internal/base/yamlfile"
 	"rollcall/internal/fleet/route"
 	"rollcall/internal/security/enroll"
 	"rollcall/internal/security/tlsfiles"
@@ -111,7 +110,7 @@ func New(ctx context.Context, o Options) (*Supervisor, error) {
 		s.log.WarnContext(ctx, "no load balancer is configured any more; serving only the feeds", "config", o.Path)
 		s.announce(ctx, o.Path+" names no load balancer any more")
 	}
-	yamlfile.Warn(s.log, s.current.cfg.Unset)
+	s.current.cfg.Warn(s.log)
 	s.reloads.LastOK = s.fault == nil
 	s.isProvisional = cmp.Or(s.fault, s.portFault) != nil
 	s.saveLastGood()

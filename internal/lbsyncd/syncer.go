@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"rollcall/internal/base/whereami"
-	"rollcall/internal/base/yamlfile"
 	"rollcall/internal/security/tlsfiles"
 	"rollcall/lbsync"
 	"rollcall/lbsync/balancers"
@@ -31,7 +30,7 @@ func Check(path string, log *slog.Logger, options ...config.Option) error {
 	if err != nil {
 		return err
 	}
-	yamlfile.Warn(log, cfg.Unset)
+	cfg.Warn(log)
 	for _, name := range slices.Sorted(maps.Keys(cfg.Services)) {
 		if s := cfg.Services[name]; s.TLS.TakesAnyName() && !strings.Contains(s.Extra["haproxy"], "sni ") {
 			log.Warn("tls.name is not set, so certificates for any host name are accepted; set it to the name in the servers' certificates", "service", name)
@@ -73,7 +72,7 @@ func NewSyncer(ctx context.Context, cfg *config.Config, o lbsync.Options) (*lbsy
 		return nil, err
 	}
 	defer logIgnored()
-	yamlfile.Warn(o.Logger, cfg.Unset)
+	cfg.Warn(o.Logger)
 	if len(cfg.Targets) == 0 {
 		o.Logger.Info("no files to write: lbsync.yaml has only feeds, which need a running lbsync")
 	}

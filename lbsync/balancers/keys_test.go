@@ -123,6 +123,8 @@ func TestFullConfig(t *testing.T) {
 	}
 	cfg.Targets[0].(*haproxy.Settings).RetryOn = "excludes retry"
 	web := cfg.Services["web-1"]
+	web.Covered = true
+	web.LeftOut = "is no key"
 	api := cfg.Services["api"]
 	web.Balancing, web.Remote, web.MaxServers, web.RegistryNodes = api.Balancing, api.Remote, api.MaxServers, api.RegistryNodes
 	web.FailOpen, web.Pattern = api.FailOpen, "is set by Expand"

@@ -80,6 +80,10 @@ type Service struct {
 	// Pattern is the name of the service of lbsync.yaml that stands for this one, see [Config.Expand]. It is empty for one that the
 	// file names itself.
 	Pattern string `yaml:"-"`
+	// Covered is true if the file names the service, and targets have it only because they list a wildcard for its directory.
+	Covered bool `yaml:"-"`
+	// LeftOut says why a service that no target lists is missing from the targets, or from one of its wildcard's. [Config.Warn] logs it.
+	LeftOut string `yaml:"-"`
 	// Generated is true if Rollcall has created the file. The lines that it writes there are defaults, which the registry's settings override.
 	Generated bool `yaml:"-"`
 	// Port is for values that have none; 0 rejects those.
@@ -215,6 +219,7 @@ func Parse(name string, text []byte, sections []Section, options ...Option) (*Co
 	if err := v.config(&c, sections); err != nil {
 		return nil, err
 	}
+	v.placeUnlisted(&c)
 	return &c, nil
 }
 
