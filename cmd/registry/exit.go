@@ -11,6 +11,7 @@ import (
 	"rollcall/internal/cli/bootstrap"
 	"rollcall/internal/cli/explain"
 	"rollcall/internal/fleet/routing"
+	"rollcall/internal/fleet/tuning"
 	"rollcall/internal/fleet/wait"
 	"rollcall/internal/security/enroll"
 	"rollcall/lbsync"
@@ -79,6 +80,7 @@ func exitCode(err error) int {
 	own, hasCode := errors.AsType[*codeError](err)
 	timeout, isTimeout := errors.AsType[*wait.Error](err)
 	_, isRouteRefused := errors.AsType[*routing.RefusedError](err)
+	_, isSettingRefused := errors.AsType[*tuning.RefusedError](err)
 	ofLbsync, isOfLbsync := errors.AsType[*explain.Error](err)
 	_, isIncomplete := errors.AsType[*backup.SourceError](err)
 	_, isRefused := errors.AsType[*client.Error](err)
@@ -98,7 +100,7 @@ func exitCode(err error) int {
 		return exitForeign
 	case isIncomplete, isOfLbsync && !ofLbsync.Refused, client.IsUnavailable(err), client.IsOutcomeUnknown(err):
 		return exitUnavailable
-	case isRefused, isRouteRefused, isOfLbsync, client.IsLostPlace(err):
+	case isRefused, isRouteRefused, isSettingRefused, isOfLbsync, client.IsLostPlace(err):
 		return exitRefused
 	}
 	return exitFailure

@@ -126,7 +126,7 @@ func TestLimitsOfFlags(t *testing.T) {
 }
 
 // limitSettings are the flags of the limits, each with a limit that is reached at once.
-func limitSettings() []setting {
+func limitSettings() []flagCase {
 	put := func(key, form string, statuses ...int) func(*testing.T, string) {
 		return func(t *testing.T, base string) {
 			t.Helper()
@@ -147,7 +147,7 @@ func limitSettings() []setting {
 			}
 		}
 	}
-	return []setting{
+	return []flagCase{
 		{"max-value", "3", put("a", "value=1234", http.StatusBadRequest)},
 		{"max-key", "2", put("a", "value=1", http.StatusCreated, http.StatusBadRequest)},
 		{"max-depth", "1", put("a/b", "value=1", http.StatusBadRequest)},

@@ -31,23 +31,23 @@ two services with shares, on every load balancer that takes routes. See docs/rou
 	return cmd
 }
 
-// routeFlags are those of the commands on routes.
-type routeFlags struct {
+// changeFlags are those of the commands on routes and settings.
+type changeFlags struct {
 	overviewFlags
 	wait time.Duration
 }
 
-func (f *routeFlags) addTo(cmd *cobra.Command) *cobra.Command {
+func (f *changeFlags) addTo(cmd *cobra.Command) *cobra.Command {
 	f.register(cmd.Flags())
 	cmd.ValidArgsFunction = cobra.NoFileCompletions
 	return cmd
 }
 
-func (f *routeFlags) registerWait(cmd *cobra.Command) {
+func (f *changeFlags) registerWait(cmd *cobra.Command) {
 	cmd.Flags().DurationVar(&f.wait, "wait", 0, "maximum time to wait until all load balancers have the change (default no wait)")
 }
 
-func (f *routeFlags) operator(app *cli, cmd *cobra.Command) (routing.Operator, error) {
+func (f *changeFlags) operator(app *cli, cmd *cobra.Command) (routing.Operator, error) {
 	if f.wait < 0 {
 		return routing.Operator{}, &usageError{cmd: cmd, err: fmt.Errorf("--wait %v: must be positive", f.wait)}
 	}
@@ -75,7 +75,7 @@ func parseRouteName(cmd *cobra.Command, arg string) (route.Name, error) {
 }
 
 func newRouteSetCommand(app *cli) *cobra.Command {
-	var flags routeFlags
+	var flags changeFlags
 	var force bool
 	cmd := &cobra.Command{
 		Use: "set NAME {SERVICE | A=SHARE B=SHARE}", Aliases: []string{"add", "create"},
@@ -121,7 +121,7 @@ somebody else has changed it. Exit code 7 means that a load balancer does not re
 }
 
 func newRouteRmCommand(app *cli) *cobra.Command {
-	var flags routeFlags
+	var flags changeFlags
 	cmd := &cobra.Command{
 		Use: "rm NAME", Aliases: []string{"remove", "delete"},
 		Short: "Remove a route",
@@ -150,7 +150,7 @@ configuration. Exit code 4 means that there is no such route; 5 and 7 are as for
 }
 
 func newRouteLsCommand(app *cli) *cobra.Command {
-	var flags routeFlags
+	var flags changeFlags
 	return flags.addTo(&cobra.Command{
 		Use: "ls", Aliases: []string{"list"},
 		Short:   "List routes, with their load balancers and problems",

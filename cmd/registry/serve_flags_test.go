@@ -17,19 +17,19 @@ import (
 	"rollcall/lbsync/lbtest"
 )
 
-// setting is a flag of serve with a value, and how to see that it works.
-type setting struct {
+// flagCase is a flag of serve with a value, and how to see that it works.
+type flagCase struct {
 	flag, value string
 	check       func(t *testing.T, base string)
 }
 
 // settingsOf are the flags of serve, with a directory and addresses that are free.
-func settingsOf(t *testing.T) []setting {
+func settingsOf(t *testing.T) []flagCase {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "dot")
 	listen, debug := "127.0.0.1:"+lbtest.FreePort(t), "127.0.0.1:"+lbtest.FreePort(t)
 	peers := "127.0.0.1:" + lbtest.FreePort(t)
-	return []setting{
+	return []flagCase{
 		{"name", "dot", func(t *testing.T, base string) {
 			t.Helper()
 			if got := self(t, base); got.Name != "dot" {

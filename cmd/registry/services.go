@@ -17,7 +17,6 @@ func newServicesCommand(app *cli) *cobra.Command {
 	var flags overviewFlags
 	cmd := &cobra.Command{
 		Use:        "services",
-		Aliases:    []string{"service", "svc"},
 		SuggestFor: []string{"list", "catalog", "backends", "upstreams", "pools"},
 		Short:      "List services with their health and host counts",
 		Long: `List services with their health, traffic and host counts. A service is a directory that a

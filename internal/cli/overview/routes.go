@@ -11,6 +11,7 @@ import (
 	"rollcall/internal/fleet/routing"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/status"
+	"rollcall/internal/fleet/wait"
 )
 
 // routeRows returns a row for each side of a route, and one if it has none.
@@ -101,7 +102,7 @@ func PrintRouteWarnings(w io.Writer, v *snapshot.Routes) {
 		warn("no load balancer takes routes; see " + routing.DocTurnOn)
 	}
 	for _, m := range v.Silent {
-		warn(routing.Silent(m).String())
+		warn(wait.Silent(m).String())
 	}
 	for _, r := range v.Reports {
 		if r.MoreProblems > 0 {

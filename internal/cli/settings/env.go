@@ -23,13 +23,22 @@ func (e *VariableError) Error() string { return e.err.Error() }
 
 func (e *VariableError) Unwrap() error { return e.err }
 
+const commandLineOnly = "command-line-only"
+
+// CommandLineOnly keeps the environment from setting the flags that are defined so far. It is for flags whose values a command stores.
+func CommandLineOnly(flags *pflag.FlagSet) {
+	flags.VisitAll(func(f *pflag.Flag) { _ = flags.SetAnnotation(f.Name, commandLineOnly, []string{"true"}) })
+}
+
+func hasVariable(f *pflag.Flag) bool { return f.Annotations[commandLineOnly] == nil }
+
 // FromEnvironment sets the flags that the command line leaves out. An empty variable counts as none. Variables that name
 // no flag are left alone: Kubernetes sets a dozen of its own, like ROLLCALL_PORT, for a service called rollcall.
 func FromEnvironment(cmd *cobra.Command, lookup func(string) (string, bool)) error {
 	var err error
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		value, ok := lookup(EnvName(f.Name))
-		if err != nil || f.Changed || !ok || value == "" || f.Name == "help" {
+		if err != nil || f.Changed || !ok || value == "" || f.Name == "help" || !hasVariable(f) {
 			return
 		}
 		if e := cmd.Flags().Set(f.Name, value); e != nil {
@@ -52,7 +61,7 @@ func Misspelt(cmd *cobra.Command, environ []string) map[string]string {
 	for _, variable := range environ {
 		name, _, _ := strings.Cut(variable, "=")
 		if word, ours := strings.CutPrefix(name, EnvName("")); ours && !knows(cmd.Root(), name) {
-			if flag := nearest(cmd.Flags(), word); flag != "" {
+			if flag := nearest(cmd.Flags(), word); flag != "" && hasVariable(cmd.Flag(flag)) {
 				found[name] = EnvName(flag)
 			}
 		}
@@ -62,6 +71,6 @@ func Misspelt(cmd *cobra.Command, environ []string) map[string]string {
 
 // knows reports whether a command, or one below it, reads a variable.
 func knows(cmd *cobra.Command, variable string) (known bool) {
-	cmd.Flags().VisitAll(func(f *pflag.Flag) { known = known || EnvName(f.Name) == variable })
+	cmd.Flags().VisitAll(func(f *pflag.Flag) { known = known || hasVariable(f) && EnvName(f.Name) == variable })
 	return known || slices.ContainsFunc(cmd.Commands(), func(c *cobra.Command) bool { return knows(c, variable) })
 }

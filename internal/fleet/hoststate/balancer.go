@@ -86,6 +86,9 @@ func UnreadableBalancer(name string) Balancer {
 // Reports reports whether there is a usable report.
 func (b *Balancer) Reports() bool { return b.blind == Verdict{} }
 
+// Blindness says why there is no usable report.
+func (b *Balancer) Blindness() Verdict { return b.blind }
+
 // Runs reports whether there is a usable report, and it does not say that the balancer is stopped.
 func (b *Balancer) Runs() bool { return b.Reports() && !b.Stopped }
 

@@ -9,6 +9,7 @@ import (
 	"rollcall/internal/base/spelling"
 	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/fleet/wait"
 )
 
 // The checks before a route is written.
@@ -68,7 +69,7 @@ func nobodyAllows(v *snapshot.Routes, wanted route.Route) objection {
 		causes = append(causes, b.Balancer()+": "+b.Limits.Check(wanted).String())
 	}
 	for _, m := range v.Silent {
-		causes = append(causes, Silent(m).String())
+		causes = append(causes, wait.Silent(m).String())
 	}
 	switch list := strings.Join(causes, "; "); {
 	case len(causes) == 0:
@@ -145,7 +146,7 @@ func unchecked(v *snapshot.Routes, balancers []route.Report, current, wanted rou
 		}
 		for side := range wanted.Sides {
 			if side.Share > 0 && current.ShareOf(side.Service) == 0 {
-				return fmt.Sprintf("the health of service %s is unknown on %s", side.Service, Silent(m))
+				return fmt.Sprintf("the health of service %s is unknown on %s", side.Service, wait.Silent(m))
 			}
 		}
 	}

@@ -73,17 +73,11 @@ func identityOf(r route.Report) wait.Identity {
 	return wait.Identity{Name: r.Balancer(), Label: reports.Member{Name: r.Name, ID: r.Member}.Label()}
 }
 
-// Silent returns the answer of a member that does not report.
-func Silent(m reports.Member) wait.Answer {
-	who := wait.Identity{Name: reports.Report{Name: m.Name, Config: m.Config}.Balancer(), Label: m.Label()}
-	return wait.Answer{Identity: who, IsUnknown: true, Text: hoststate.Verdict{Reason: hoststate.Silent, Detail: m.Label()}.String()}
-}
-
 // present returns the load balancers that the registry has, and whether they take routes.
 func present(v *snapshot.Routes) map[wait.Identity]bool {
 	all := map[wait.Identity]bool{}
 	for _, m := range v.Members {
-		all[Silent(m).Identity] = slices.ContainsFunc(v.Silent, func(silent reports.Member) bool { return silent.Label() == m.Label() })
+		all[wait.Silent(m).Identity] = slices.ContainsFunc(v.Silent, func(silent reports.Member) bool { return silent.Label() == m.Label() })
 	}
 	for _, r := range v.Reports {
 		all[identityOf(r)] = true

@@ -14,6 +14,7 @@ import (
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/fleet/wait"
 	"rollcall/lbsync/reports"
 	"rollcall/registry/client"
 )
@@ -86,6 +87,9 @@ func (o Operator) Set(ctx context.Context, name route.Name, target route.Target,
 	if err := o.Done(change); err != nil {
 		return err
 	}
+	comparing := time.Now()
+	o.warnOfSettings(ctx, change)
+	w.deadline = w.deadline.Add(time.Since(comparing)) // A warning must not fail the wait.
 	if o.Wait == 0 {
 		o.warn(v, route.Route{Name: name, Target: target})
 	}
@@ -142,7 +146,7 @@ func (o Operator) warn(v *snapshot.Routes, wanted route.Route) {
 		}
 	}
 	for _, m := range v.Silent {
-		o.printf("Warning:  %s", Silent(m))
+		o.printf("Warning:  %s", wait.Silent(m))
 	}
 }
 

@@ -180,7 +180,7 @@ func (w *waiter) assess(v *snapshot.Routes, question string, change Change) stan
 		}
 	}
 	for _, m := range v.Silent {
-		answers = append(answers, Silent(m))
+		answers = append(answers, wait.Silent(m))
 	}
 	for _, a := range answers {
 		if a.IsMet || a.IsUnknown {

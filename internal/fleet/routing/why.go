@@ -13,6 +13,7 @@ import (
 	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/fleet/wait"
 )
 
 // A Request is what routes are matched against: the Host header, and the path as a client sends it.
@@ -107,7 +108,7 @@ func Explain(ctx context.Context, src snapshot.Source, req Request) (Explanation
 		e.add(b.Balancer(), decide(b, v.Entries, req, pools))
 	}
 	for _, m := range v.Silent {
-		e.Silent = append(e.Silent, Silence{Silent(m).Name, m.Label()})
+		e.Silent = append(e.Silent, Silence{wait.Silent(m).Name, m.Label()})
 	}
 	return e, nil
 }

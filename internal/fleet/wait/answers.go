@@ -8,6 +8,7 @@ import (
 
 	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/lbsync/reports"
 )
 
 // An Identity names a load balancer for longer than its reports last.
@@ -29,6 +30,12 @@ type Answer struct {
 }
 
 func (a Answer) String() string { return a.Name + ": " + a.Text }
+
+// Silent returns the answer of a member that does not report.
+func Silent(m reports.Member) Answer {
+	who := Identity{Name: reports.Report{Name: m.Name, Config: m.Config}.Balancer(), Label: m.Label()}
+	return Answer{Identity: who, IsUnknown: true, Text: hoststate.Verdict{Reason: hoststate.Silent, Detail: m.Label()}.String()}
+}
 
 // Unmet returns the answers that keep a wait from ending, and whether all of those are unknown.
 func Unmet(answers []Answer) (reasons []string, areUnknown bool) {

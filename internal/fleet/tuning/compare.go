@@ -1,0 +1,122 @@
+package tuning
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"rollcall/internal/fleet/setting"
+	"rollcall/internal/fleet/snapshot"
+)
+
+// A Switch moves requests from one service to another.
+type Switch struct {
+	From, To string
+	// MayBeUnrelated is true if To may be another application. Then only what From has set counts.
+	MayBeUnrelated bool
+}
+
+// WarnOfDifferences names the settings that requests lose or gain in a switch. It prints nothing if it cannot read them.
+func (o Operator) WarnOfDifferences(ctx context.Context, sw Switch) {
+	v, err := o.ReadSettings(ctx, sw.From, sw.To)
+	if err != nil {
+		return
+	}
+	differences := sw.differences(v)
+	if len(differences) == 0 {
+		return
+	}
+	o.printf("Warning:  the settings of %s differ from those of %s:", sw.To, sw.From)
+	local := setting.Values{} // what --like does not copy
+	needsEdit := false
+	for _, d := range differences {
+		where := ""
+		if isLocal(d.from) || isLocal(d.to) {
+			where = " on " + strings.Join(d.balancers, ", ")
+		}
+		o.printf("  %s is %s for %s, and %s for %s%s", d.name, describe(d.from), sw.From, describe(d.to), sw.To, where)
+		value, err := d.name.Parse(plain(d.from.Value))
+		switch {
+		case d.to.Source == setting.FromYAML, d.to.Ignored != "":
+			needsEdit = true
+		case d.from.Source == setting.FromRegistry, d.to.Source == setting.FromRegistry && d.from.Source != setting.FromYAML:
+		case err != nil:
+			needsEdit = true
+		default:
+			local[d.name] = value
+		}
+	}
+	o.printf("  If they should be the same: %s", o.command("set", sw.To, append([]string{"--like", sw.From}, flagsOf(local)...)...))
+	if needsEdit {
+		o.printf("  Some differences need an edit on the load balancer; see docs/services.md#what-wins")
+	}
+}
+
+type difference struct {
+	name      setting.Name
+	from, to  setting.State
+	balancers []string
+}
+
+// differences compares what each load balancer with both services runs. If there is none, it compares the registry's values.
+func (sw Switch) differences(v *snapshot.Settings) []difference {
+	lacksOne := func(r setting.Report) bool { return r.StatesOf(sw.From) == nil || r.StatesOf(sw.To) == nil }
+	balancers := slices.DeleteFunc(slices.Clone(v.Reports), lacksOne)
+	if len(balancers) == 0 {
+		balancers = []setting.Report{{}}
+	}
+	fromValues := valuesOf(v, sw.From)
+	toValues := valuesOf(v, sw.To)
+	var all []difference
+	for _, name := range setting.Names {
+		for _, r := range balancers {
+			from := expected(r.StatesOf(sw.From)[name], fromValues[name])
+			to := expected(r.StatesOf(sw.To)[name], toValues[name])
+			if !differ(from, to) || sw.MayBeUnrelated && !isChosen(from) {
+				continue
+			}
+			i := slices.IndexFunc(all, func(d difference) bool { return d.name == name && d.from == from && d.to == to })
+			if i < 0 {
+				i = len(all)
+				all = append(all, difference{name: name, from: from, to: to})
+			}
+			all[i].balancers = append(all[i].balancers, r.Balancer())
+		}
+	}
+	return all
+}
+
+// expected returns the state that a load balancer will have with the registry's value. Its report may be from before that.
+func expected(s setting.State, value string) setting.State {
+	switch {
+	case s.Source == setting.FromYAML, value != "" && s.Ignored == value:
+		return s
+	case value != "":
+		return setting.State{Value: value, Source: setting.FromRegistry}
+	case s.Source == setting.FromRegistry, s.Source == "":
+		return setting.State{Source: setting.FromDefault}
+	}
+	return s
+}
+
+// differ counts an unknown value only against one that an operator has chosen.
+func differ(a, b setting.State) bool {
+	areKnown := a.Value != "" && b.Value != ""
+	return plain(a.Value) != plain(b.Value) && (areKnown || a.Value != "" && isChosen(a) || b.Value != "" && isChosen(b))
+}
+
+func isChosen(s setting.State) bool {
+	return s.Source == setting.FromRegistry || s.Source == setting.FromYAML
+}
+
+func isLocal(s setting.State) bool {
+	return s.Source != setting.FromRegistry && s.Source != setting.FromDefault
+}
+
+// plain leaves out the name of a cookie, in which two services may well differ.
+func plain(value string) string {
+	if strings.HasPrefix(value, setting.Cookie+" ") {
+		return setting.Cookie
+	}
+	return value
+}
