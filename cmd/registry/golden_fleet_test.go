@@ -169,6 +169,9 @@ func (g *golden) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := g.network.RoundTrip(r)
 	if r.Method != http.MethodGet {
 		g.answer()
+		if g.afterWrite != nil {
+			g.afterWrite()
+		}
 	}
 	return resp, err
 }

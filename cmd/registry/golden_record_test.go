@@ -37,6 +37,8 @@ type golden struct {
 	requests  int
 	values    map[string]string // that the scenario has written
 	following []reports.Report
+	// afterWrite, if set, is called after each write of a command.
+	afterWrite func()
 }
 
 // newGolden runs a node. When the test ends, the transcript is compared with the file that has the test's name.

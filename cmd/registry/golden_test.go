@@ -28,6 +28,7 @@ func TestGolden(t *testing.T) {
 		"healthy": goldenHealthy, "silent": goldenSilent, "stopped": goldenStopped, "old": goldenOld, "unreadable": goldenUnreadable,
 		"replicas": goldenReplicas, "secrets": goldenSecrets, "nested": goldenNested, "machines": goldenMachines, "hosts": goldenHosts,
 		"routes": goldenRoutes, "retired": goldenRetired, "failures": goldenFailures,
+		"service-set": goldenServiceSet, "service-wait": goldenServiceWait, "service-switch": goldenServiceSwitch,
 	} {
 		all.Go(func() { t.Run(name, scenario) })
 	}

@@ -23,7 +23,7 @@ func newServiceCommand(app *cli) *cobra.Command {
 	cmd.Use = "service"
 	cmd.Aliases = []string{"svc"}
 	cmd.SuggestFor = []string{"settings", "sticky", "timeout"}
-	cmd.Short = "Set a service's timeouts, protocol or sticky sessions on all load balancers"
+	cmd.Short = "Set a service's timeouts, protocol or sticky sessions"
 	cmd.Long = `A service's settings are stored in the registry, and every load balancer follows them. See
 docs/services.md. Without a subcommand, this is the same as "registry services".`
 	cmd.Example = "  registry service set web --sticky cookie --wait 30s"

@@ -31,13 +31,13 @@ func (o Operator) WarnOfDifferences(ctx context.Context, sw Switch) {
 	needsEdit := false
 	for _, d := range differences {
 		where := ""
-		if isLocal(d.from) || isLocal(d.to) {
+		if !d.isEverywhere {
 			where = " on " + strings.Join(d.balancers, ", ")
 		}
 		o.printf("  %s is %s for %s, and %s for %s%s", d.name, describe(d.from), sw.From, describe(d.to), sw.To, where)
 		value, err := d.name.Parse(plain(d.from.Value))
 		switch {
-		case d.to.Source == setting.FromYAML, d.to.Ignored != "":
+		case d.to.Source == setting.FromYAML, d.to.Ignored != "", d.from.Ignored != "":
 			needsEdit = true
 		case d.from.Source == setting.FromRegistry, d.to.Source == setting.FromRegistry && d.from.Source != setting.FromYAML:
 		case err != nil:
@@ -46,16 +46,21 @@ func (o Operator) WarnOfDifferences(ctx context.Context, sw Switch) {
 			local[d.name] = value
 		}
 	}
-	o.printf("  If they should be the same: %s", o.command("set", sw.To, append([]string{"--like", sw.From}, flagsOf(local)...)...))
+	args := append([]string{"--like", sw.From}, flagsOf(local)...)
+	o.printf("  If %s should work as %s does: %s", sw.To, sw.From, o.command("set", sw.To, args...))
+	if len(valuesOf(v, sw.From)) == 0 && len(valuesOf(v, sw.To)) > 0 {
+		o.printf("  That unsets the settings of %s. If this is a rollback, run instead: %s", sw.To, o.command("set", sw.From, "--like", sw.To))
+	}
 	if needsEdit {
 		o.printf("  Some differences need an edit on the load balancer; see docs/services.md#what-wins")
 	}
 }
 
 type difference struct {
-	name      setting.Name
-	from, to  setting.State
-	balancers []string
+	name         setting.Name
+	from, to     setting.State
+	balancers    []string
+	isEverywhere bool
 }
 
 // differences compares what each load balancer with both services runs. If there is none, it compares the registry's values.
@@ -81,6 +86,7 @@ func (sw Switch) differences(v *snapshot.Settings) []difference {
 				all = append(all, difference{name: name, from: from, to: to})
 			}
 			all[i].balancers = append(all[i].balancers, r.Balancer())
+			all[i].isEverywhere = len(all[i].balancers) == len(balancers)
 		}
 	}
 	return all
@@ -107,10 +113,6 @@ func differ(a, b setting.State) bool {
 
 func isChosen(s setting.State) bool {
 	return s.Source == setting.FromRegistry || s.Source == setting.FromYAML
-}
-
-func isLocal(s setting.State) bool {
-	return s.Source != setting.FromRegistry && s.Source != setting.FromDefault
 }
 
 // plain leaves out the name of a cookie, in which two services may well differ.

@@ -16,6 +16,8 @@ type result struct {
 	wait.Answer
 	// isUnrelated is true if it does not have the service. isFinal is true if waiting does not help.
 	isUnrelated, isFinal bool
+	// isPending is true if it is about to answer.
+	isPending bool
 }
 
 // judge reads the answer to a question.
@@ -32,8 +34,10 @@ func judge(b setting.Report, question string, wanted setting.Values) result {
 	case !isCurrent && b.Error != "":
 		r.Text = notApplied(b)
 	case !answered:
+		r.isPending = true
 		r.Text = hoststate.Verdict{Reason: hoststate.Unanswered}.String()
 	case !isCurrent:
+		r.isPending = true
 		r.Text = "still has the previous settings"
 	case len(refusals) > 0:
 		r.isFinal = true

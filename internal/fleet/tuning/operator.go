@@ -81,12 +81,12 @@ func (o Operator) Copy(ctx context.Context, service, from string, overrides sett
 	current := valuesOf(v.Settings, service)
 	for _, name := range setting.Names {
 		source, _ := v.Entries.Find(from, name)
-		own, _ := v.Entries.Find(service, name)
+		_, hasKey := v.Entries.Find(service, name)
 		switch {
 		case values[name] != "":
 		case source.Err != nil:
 			return refuse("settings of %s not changed: %s of %s is invalid; set or unset it first", service, name, from)
-		case current[name] != "" || own.Err != nil:
+		case current[name] != "" || hasKey: // A repeated command still waits for what the first has unset.
 			values[name] = ""
 		}
 	}
@@ -105,7 +105,7 @@ func (o Operator) warnNotCopied(v view, service, from string, values, overrides 
 				continue
 			}
 			fix := ""
-			if value, err := name.Parse(plain(source.Value)); err == nil {
+			if value, err := name.Parse(plain(source.Value)); err == nil && source.Ignored == "" {
 				fix = "; to set it: " + o.command("set", service, flagsOf(setting.Values{name: value})...)
 			}
 			o.printf("Warning:  %s: %s has %s %s, which is not copied%s", r.Balancer(), from, name, describe(source), fix)
@@ -173,6 +173,7 @@ func (o Operator) warn(v view, service string, values setting.Values) {
 			case s.Ignored == values[name]:
 				o.printf("Warning:  %s: %s", r.Balancer(), ignores(name, s))
 			case s.Source == setting.FromYAML && s.Value != values[name] && (r.Kind == "haproxy" || name != setting.Sticky):
+				// Other kinds may count what lbsync.yaml has as their own way to be sticky.
 				o.printf("Warning:  %s: lbsync.yaml sets %s, and overrides the registry; remove it there", r.Balancer(), name)
 			}
 		}

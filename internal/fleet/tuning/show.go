@@ -40,7 +40,7 @@ func Summarize(ctx context.Context, src snapshot.Source, service string) (Summar
 	s := Summary{Service: service, Registry: v.Entries.Values(service), Invalid: map[setting.Name]string{}, Balancers: []Balancer{}}
 	for _, e := range v.Entries {
 		if e.Err != nil {
-			s.Invalid[e.Name] = e.Err.Error()
+			s.Invalid[setting.Name(text.Printable(string(e.Name)))] = e.Err.Error()
 		}
 	}
 	for _, r := range v.Reports {

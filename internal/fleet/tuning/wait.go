@@ -138,7 +138,7 @@ func (w *waiter) assess(v view, vanished []wait.Answer) standing {
 		answers = append(answers, r.Answer)
 		isRelated = isRelated || !r.isUnrelated
 		isFinal = isFinal || r.isFinal
-		isPending = isPending || !r.IsMet && !r.IsUnknown && !r.isFinal
+		isPending = isPending || r.isPending
 		if (r.IsMet || r.IsUnknown) && !w.printed[r.String()] {
 			w.printed[r.String()] = true
 			w.printf("%s", r.Answer)

@@ -106,6 +106,7 @@ func (q *quickstart) losesFirstNode() {
 	}
 	q.changesHost()
 	q.deploys()
+	q.changesSettings()
 	q.releasesCanary()
 	for name := range survivors {
 		q.eventually(name, "openssl x509 -checkend 0 -in old.pem || true", "will expire")

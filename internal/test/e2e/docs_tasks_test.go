@@ -48,6 +48,19 @@ func (q *quickstart) deploys() {
 	q.wantPrinted(d.run("registry pool /services"), "/services/web/retired")
 }
 
+// changesSettings runs the blocks of services.md.
+func (q *quickstart) changesSettings() {
+	q.t.Helper()
+	d := q.page("services.md")
+	set := d.on("registry service set web", "vm2")
+	q.wantPrinted(q.do("vm2", strings.TrimSpace(set.text)+" 2>&1"), d.take("text", "web: sticky").text)
+	q.wantPrinted(q.do("vm6", "curl -fsSi http://127.0.0.1/"), "rollcall_web=")
+	d.run("registry service set api")
+	d.run("registry service show")
+	d.run("registry service set green")
+	q.do("vm2", "registry service unset api protocol response-timeout --wait 30s")
+}
+
 // releasesCanary runs the blocks of canary.md, and counts which of 200 client addresses get the new version.
 func (q *quickstart) releasesCanary() {
 	q.t.Helper()
@@ -64,6 +77,7 @@ func (q *quickstart) releasesCanary() {
 		}
 	}
 	d.runWithToken("registry join", d.run("registry token create"))
+	d.run("registry service set canary")
 	q.wantPrinted(d.run("registry route set canary.example.com"), "new version")
 	wantNew(0, 0)
 	shift := d.on("registry route set shop.example.com web=90", "vm2")
