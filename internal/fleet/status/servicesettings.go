@@ -188,17 +188,7 @@ func (c *cohort) lost(name setting.Name) settingFault {
 
 // difference compares the joined load balancers in a setting that the registry lacks.
 func (c *cohort) difference(name setting.Name) settingFault {
-	all := slices.DeleteFunc(c.stances(name), func(at stance) bool {
-		return !at.isJoined || at.Value == "" || at.Source == setting.FromRegistry
-	})
-	severity := OK
-	for _, a := range all {
-		for _, b := range all {
-			if a.Value != b.Value {
-				severity = severity.orWorse(weighDifference(name, a, b))
-			}
-		}
-	}
+	all, severity := c.differing(name)
 	if severity == OK {
 		return settingFault{}
 	}
@@ -217,14 +207,37 @@ func (c *cohort) difference(name setting.Name) settingFault {
 	return settingFault{severity, what, action + ". Or give their files the same value."}
 }
 
+// differing returns the load balancers that have a part in a difference, and the worst severity.
+func (c *cohort) differing(name setting.Name) (all []stance, severity Health) {
+	known := slices.DeleteFunc(c.stances(name), func(at stance) bool {
+		return !at.isJoined || at.Value == "" || at.Source == setting.FromRegistry
+	})
+	severity = OK
+	for _, a := range known {
+		own := OK
+		for _, b := range known {
+			own = own.orWorse(weighDifference(name, a, b))
+		}
+		if own != OK {
+			all = append(all, a)
+		}
+		severity = severity.orWorse(own)
+	}
+	return all, severity
+}
+
 // weighDifference is degraded for an edit that another load balancer of the same kind lacks. HAProxy and nginx differ by nature, and
 // defaults vary with the distribution and with the version that joined.
 func weighDifference(name setting.Name, a, b stance) Health {
+	if a.Value == b.Value {
+		return OK
+	}
 	isSameKind := a.report.Kind == b.report.Kind
+	isChosen := a.isChosen(name) || b.isChosen(name)
 	switch {
-	case isSameKind && a.isChosen(name):
+	case isSameKind && isChosen:
 		return Degraded
-	case isSameKind || a.isChosen(name):
+	case isSameKind || isChosen:
 		return notice
 	}
 	return OK
@@ -242,9 +255,15 @@ var stockValues = map[setting.Name][]string{
 	setting.HTTPCheck:       {setting.None},
 }
 
+// importValues are what "registry lbsync init" writes into lbsync.yaml by itself.
+var importValues = setting.Values{setting.FailOpen: setting.False, setting.RetryOn: setting.Connect}
+
 // isChosen reports whether an operator has written the value.
 func (at stance) isChosen(name setting.Name) bool {
-	return at.Source == setting.FromYAML || at.Source == setting.FromBalancer && !slices.Contains(stockValues[name], at.Value)
+	if at.Source == setting.FromYAML {
+		return at.Value != importValues[name]
+	}
+	return at.Source == setting.FromBalancer && !slices.Contains(stockValues[name], at.Value)
 }
 
 // describeStances returns a text such as "5m on vm6 pools.cfg (lbsync.yaml); 50s on vm7 pools.cfg (balancer)".

@@ -130,6 +130,16 @@ func TestUnknownSetting(t *testing.T) {
 	}
 }
 
+func TestImportBesideNewBalancer(t *testing.T) {
+	t.Parallel()
+	snap, c := withTimeouts("", "50s balancer, 50s balancer", "web")
+	snap.Settings.Reports[0].Groups[0].States[setting.FailOpen] = setting.State{Value: setting.True, Source: setting.FromDefault}
+	snap.Settings.Reports[1].Groups[0].States[setting.FailOpen] = setting.State{Value: setting.False, Source: setting.FromYAML}
+	if s := new(status.Judge).Status(snap, c); s.Health != status.OK || len(s.Problems) != 1 {
+		t.Errorf("%s, %+v", s.Health, s.Problems)
+	}
+}
+
 func TestProtocolHint(t *testing.T) {
 	t.Parallel()
 	for source, want := range map[setting.Source]bool{setting.FromDefault: true, setting.FromYAML: false} {
