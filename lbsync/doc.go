@@ -23,5 +23,5 @@
 //
 // The package knows no particular balancer: the packages haproxy and nginx implement [Driver]. Package follow sees the registry and decides
 // the pools, configfile keeps the files, refused finds the entries that a balancer refuses, and serving says which hosts it serves. Package
-// internal/router keeps the routes.
+// internal/router keeps the routes, and internal/overlay lays the registry's settings over lbsync.yaml.
 package lbsync

@@ -204,8 +204,9 @@ type rig struct {
 	services []string
 	resolver pool.Resolver
 	timing   timing.Delays
-	strict   bool   // whether files that lbsync did not write are refused
-	state    string // directory; empty: beside the file
+	strict   bool                 // whether files that lbsync did not write are refused
+	state    string               // directory; empty: beside the file
+	prepare  func(*lbsync.Target) // may be nil
 	log      *lbtest.Log
 	syncer   *lbsync.Syncer
 }
@@ -224,12 +225,16 @@ func (r *rig) renew(t *testing.T) *lbsync.Syncer {
 	cfg := &config.Config{Services: map[string]config.Service{
 		"a": {Prefix: "/a", Port: 80, HostNames: true, Probe: config.ProbeNone}, "b": {Prefix: "/b", Port: 80, Probe: config.ProbeNone},
 	}}
+	target := lbsync.Target{
+		Config: r.path, Services: r.services, Driver: &r.balancer,
+		Pace: timing.Pace{MinGap: 20 * time.Millisecond, PerMinute: -1, Jitter: -1},
+	}
+	if r.prepare != nil {
+		r.prepare(&target)
+	}
 	s, err := lbsync.New(cfg, lbsync.Options{
-		Targets: []lbsync.Target{{
-			Config: r.path, Services: r.services, Driver: &r.balancer,
-			Pace: timing.Pace{MinGap: 20 * time.Millisecond, PerMinute: -1, Jitter: -1},
-		}},
-		Source: cmp.Or[follow.Source](r.source, &r.registry), Resolver: r.resolver, Timing: r.timing, Logger: logger, Adopt: !r.strict, StateDir: r.state,
+		Targets: []lbsync.Target{target}, Source: cmp.Or[follow.Source](r.source, &r.registry),
+		Resolver: r.resolver, Timing: r.timing, Logger: logger, Adopt: !r.strict, StateDir: r.state,
 	})
 	if err != nil {
 		t.Fatal(err)

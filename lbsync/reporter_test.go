@@ -55,9 +55,10 @@ func TestReports(t *testing.T) {
 		if age := time.Since(report.At); age < 0 || age > time.Minute {
 			t.Errorf("it is %v old", age)
 		}
+		lbtest.Eventually(t, waitLimit, "the settings are reported", func() bool { return r.settingsReport().Member == report.Member })
 		same := r.registry.Reports()
 		puts := r.registry.Puts()
-		lbtest.Eventually(t, 10*time.Second, "the reports are renewed", func() bool { return r.registry.Puts() >= puts+2 })
+		lbtest.Eventually(t, 10*time.Second, "the reports are renewed", func() bool { return r.registry.Puts() >= puts+3 })
 		if again := r.registry.Reports(); !maps.Equal(again, same) {
 			t.Errorf("a renewal says something else: %v, then %v", same, again)
 		}

@@ -154,6 +154,8 @@ func (t *target) reportSettingsError(failed Step) {
 	switch {
 	case seen.LacksFile:
 		reason = seen.IncompleteReason
+	case t.settings.registry.IsRefused():
+		reason = "lbsync cannot read " + setting.Dir + "; see its log"
 	case failed == StepRuntime && seen.State == live.Stopped:
 	case failed != "":
 		reason = fmt.Sprintf("lbsync fails at the step %q; see its log", failed)

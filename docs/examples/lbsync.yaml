@@ -62,12 +62,16 @@ services:
     # registry_nodes: false               # accept registry nodes as hosts
     # mode: http                          # or tcp
     # balance: roundrobin                 # or leastconn, or source for sticky sessions by IP
+    # protocol: http1                     # or h2c, as for gRPC
+    # response_timeout: 5m                # how long a host may take to answer
+    # idle_timeout: 1h                    # how long a WebSocket or an event stream may be quiet
+    # retry_on: connect                   # or unavailable, or none; default: the load balancer's
     # http_check: {path: /healthz, host: shop.example, status: 200}   # HAProxy health check; default: TCP
     # tls: {name: shop.example}           # TLS from HAProxy to the hosts; also ca: FILE, verify: false
     # cookie: SRV                         # HAProxy: sticky sessions by cookie
     # upstream: shop.example              # nginx upstream name; default: the service name
-    # extra: {haproxy: "timeout server 2m"}   # your own backend or upstream lines
-    # verbatim: true                      # lbsync adds no settings of its own; excludes balance, http_check, tls and cookie
+    # extra: {haproxy: "timeout queue 30s"}   # your own backend or upstream lines
+    # verbatim: true                      # lbsync adds no settings of its own; excludes the keys from balance to cookie
     # from: web                           # with verbatim: the defaults section of HAProxy's backend; default: the last one
     max_loss: 15%                         # hold expired hosts once more than this share is lost
     loss_window: 30s                      # period over which losses are counted

@@ -117,7 +117,9 @@ listen_tls: {cert: lb.pem, key: lb.key, client_ca: ca.pem}
 `
 
 func TestFullConfig(t *testing.T) {
-	cfg, err := Parse("f.yaml", []byte(strings.Replace(routed, "    bind:", "    retry: true\n    bind:", 1)))
+	text := strings.Replace(routed, "    bind:", "    retry: true\n    bind:", 1)
+	text = strings.Replace(text, "mode: http,", "mode: http, protocol: http1, response_timeout: 90s, idle_timeout: 1h, retry_on: none,", 1)
+	cfg, err := Parse("f.yaml", []byte(text))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -129,8 +131,10 @@ func TestFullConfig(t *testing.T) {
 	web.Balancing, web.Remote, web.MaxServers, web.RegistryNodes = api.Balancing, api.Remote, api.MaxServers, api.RegistryNodes
 	web.FailOpen, web.Pattern = api.FailOpen, "is set by Expand"
 	web.Verbatim, web.From = true, "exclude other keys"
+	web.Generated = true
 	cfg.Services = map[string]config.Service{"web-1": web}
 	cfg.DefaultStateDir = "is no key"
+	cfg.Wildcards = cfg.Services
 	cfg.Unset = []yamlfile.Unset{{Key: "a", Warning: &config.Error{}}} // It is no key.
 	for _, path := range emptyFields(reflect.ValueOf(*cfg), "") {
 		t.Errorf("%s is not set", path)
@@ -206,6 +210,11 @@ var keyFaults = []configFault{
 	{full, "", "[10.0.0.1,", "['2001:db8::1'," + ` "[2001:db8::1]:8080",`, "f.yaml:23:31: duplicate fallback server [2001:db8::1]:8080"},
 	{full, "", "port: 8080", "# no port", "f.yaml:23:16: fallback server: entry rejected: no_port"},
 	{full, "", "bad_grace: 1m", "bad_grace: 1 min", "f.yaml:24:16: bad_grace must be a duration"},
+	{full, "", "mode: http", "protocol: h2", "f.yaml:26:33: protocol must be one of http1, h2c"},
+	{full, "", "mode: http", "protocol: h2c", "f.yaml:26:33: h2c is HTTP/2 without TLS"},
+	{full, "", "mode: http", "retry_on: all", "f.yaml:26:33: retry_on must be one of"},
+	{full, "", "mode: http", "idle_timeout: 0s", "f.yaml:26:37: idle_timeout must be a duration of whole seconds"},
+	{full, "", "mode: http", "response_timeout: 90", "f.yaml:26:41: response_timeout must be a duration of whole seconds"},
 	{full, "", "mode: http", "mode: udp", "f.yaml:26:29: mode must be one of http, tcp"},
 	{full, "", "mode: http", "mode: tcp", `f.yaml:26:29: http_check and cookie need "mode: http"`},
 	{full, "", "leastconn", "fastest", "f.yaml:26:44: balance must be one of"},

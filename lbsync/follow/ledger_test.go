@@ -29,6 +29,7 @@ type twoNodes struct {
 	stopFirst     func() error
 	cfg           *config.Config
 	source        follow.Source // nil means the two nodes
+	settingsFiles []string
 }
 
 func newTwoNodes(t *testing.T, isOutdated bool) *twoNodes {
@@ -83,6 +84,8 @@ func (n *twoNodes) follow(previous *follow.Follower) (_ *follow.Follower, stop f
 	if previous != nil {
 		f.Succeed(previous)
 	}
+	f.Settings.UseSaved(n.settingsFiles)
+	f.Settings.SaveTo(n.settingsFiles)
 	ctx, cancel := context.WithCancel(n.t.Context())
 	done := make(chan struct{})
 	go func() { defer close(done); f.Run(ctx) }()

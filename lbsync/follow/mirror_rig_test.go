@@ -128,6 +128,7 @@ var prefixKinds = []prefixKind{
 	{name: "narrow token", key: "/services/api/h%d", value: addressOf, inEffect: isInPoolOf("api"), holds: true, forbidden: "/services"},
 	{name: "drains", key: "/_drain/web/h%d", value: func(int) string { return "x" }, inEffect: isDrained},
 	{name: "routes", key: "/_routes/h%d.test", value: func(int) string { return "web" }, inEffect: isRouted, holds: true},
+	{name: "settings", key: "/_service-settings/h%d/sticky", value: func(int) string { return "cookie" }, inEffect: isSticky, holds: true},
 }
 
 func addressOf(n int) string { return fmt.Sprint("192.0.2.1:", 1+n) }
@@ -141,6 +142,10 @@ func isInPoolOf(service string) func(*follow.Follower, int, bool) bool {
 func isDrained(f *follow.Follower, n int, _ bool) bool {
 	_, drained := f.Service("web").MarkOf(follow.Ref{Key: fmt.Sprint("h", n)})
 	return drained
+}
+
+func isSticky(f *follow.Follower, n int, _ bool) bool {
+	return f.Settings.Snapshot().Values[fmt.Sprint("h", n)] != nil
 }
 
 // isRouted keeps a route until it counts as removed, as a load balancer does.

@@ -29,7 +29,7 @@ type Settings struct {
 
 	current     atomic.Pointer[overlay.Registry]
 	hasAnswered atomic.Bool // whether the registry has, also by a refusal
-	hasWarned   atomic.Bool
+	isRefused   atomic.Bool
 }
 
 func newSettings(o Options, ledgerFile string) *Settings {
@@ -100,6 +100,7 @@ func (s *Settings) update(_ context.Context, u update) {
 		s.wakeServices(changed)
 	}
 	s.hasAnswered.Store(true)
+	s.isRefused.Store(false)
 }
 
 func (s *Settings) set(r *overlay.Registry, entry pool.Entry) {
@@ -169,11 +170,14 @@ func (s *Settings) fail(err error) {
 	if !isAnswer || client.IsUnavailable(err) {
 		return
 	}
-	hadWarned := s.hasWarned.Swap(true)
-	if !hadWarned {
+	wasRefused := s.isRefused.Swap(true)
+	if !wasRefused {
 		s.log.Warn("failed to read the settings of services", "error", err)
 	}
 }
+
+// IsRefused reports whether the registry answers, but does not show the settings.
+func (s *Settings) IsRefused() bool { return s.isRefused.Load() }
 
 func (s *Settings) inherit(previous *Settings) {
 	s.mirror.inherit(previous.mirror)

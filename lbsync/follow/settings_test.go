@@ -1,0 +1,64 @@
+package follow_test
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"strconv"
+	"testing"
+
+	"rollcall/internal/fleet/setting"
+	"rollcall/internal/server/node/nodetest"
+	"rollcall/lbsync/config"
+	"rollcall/lbsync/follow"
+	"rollcall/lbsync/guard"
+)
+
+func (n *twoNodes) wantSettings(f *follow.Follower, want string) {
+	n.t.Helper()
+	nodetest.Eventually(n.t, want, func() string { return fmt.Sprint(f.Settings.Snapshot().Values["web"]) })
+}
+
+func TestOutdatedNodeUndoesNoSetting(t *testing.T) {
+	t.Parallel()
+	n := newTwoNodes(t, true)
+	n.settingsFiles = []string{filepath.Join(t.TempDir(), "settings.json")}
+	n.set(setting.Key("web", setting.Balance), setting.SourceIP, n.first, n.second)
+	n.set(setting.Key("web", setting.Sticky), setting.Cookie, n.first, n.second)
+	f, stop := n.follow(nil)
+	n.set(setting.Key("web", setting.Balance), setting.LeastConn, n.first)
+	n.set(setting.Key("web", setting.Sticky), setting.Unset, n.first)
+	n.set(setting.Key("web", setting.Protocol), setting.H2C, n.first)
+	n.wantSettings(f, "map[balance:leastconn protocol:h2c]")
+
+	if err := n.stopFirst(); err != nil {
+		t.Fatal(err)
+	}
+	n.set(setting.Key("web", setting.RetryOn), setting.None, n.second)
+	n.wantSettings(f, "map[balance:leastconn protocol:h2c retry-on:none]")
+
+	stop()
+	n.set(setting.Key("web", setting.RetryOn), setting.Connect, n.second)
+	f, _ = n.follow(nil)
+	n.wantSettings(f, "map[balance:leastconn protocol:h2c retry-on:connect]")
+}
+
+func TestFailOpenFollowsItsSetting(t *testing.T) {
+	t.Parallel()
+	host := httptest.NewServer(http.NotFoundHandler())
+	defer host.Close()
+	n := newTwoNodes(t, false)
+	n.cfg.Services = map[string]config.Service{"api": {Prefix: "/api"}}
+	n.set("/api/h", fmt.Sprintf(`{"addr":%q,"state":"down"}`, host.Listener.Addr()), n.first)
+	f, _ := n.follow(nil)
+	failsOpen := func() string {
+		hosts := f.Service("api").Status().Hosts
+		return strconv.FormatBool(len(hosts) == 1 && hosts[0].Verdict != guard.VerdictDown)
+	}
+	nodetest.Eventually(t, "true", failsOpen)
+	n.set(setting.Key("api", setting.FailOpen), setting.False, n.first)
+	nodetest.Eventually(t, "false", failsOpen)
+	n.set(setting.Key("api", setting.FailOpen), setting.Unset, n.first)
+	nodetest.Eventually(t, "true", failsOpen)
+}
