@@ -154,7 +154,7 @@ func (t *target) reportSettingsError(failed Step) {
 	switch {
 	case seen.LacksFile:
 		reason = seen.IncompleteReason
-	case t.settings.registry.IsRefused():
+	case t.settings.registry.IsUnreadable():
 		reason = "lbsync cannot read " + setting.Dir + "; see its log"
 	case failed == StepRuntime && seen.State == live.Stopped:
 	case failed != "":

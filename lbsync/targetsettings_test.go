@@ -109,7 +109,7 @@ func (r *rig) settingsReport() setting.Report {
 }
 
 var (
-	errUnreachable = &client.Error{Status: 503}
+	errUnreachable = &client.UnavailableError{}
 	keptLeastConn  = setting.State{Value: setting.LeastConn, Source: setting.FromRegistry, Kept: true}
 )
 
@@ -123,6 +123,16 @@ func TestSettingsComeBeforeTheFirstHost(t *testing.T) {
 		if r.reloads() != 1 {
 			r.t.Errorf("%d reloads, want 1", r.reloads())
 		}
+	})
+}
+
+func TestUnreachableSettingsHoldUpHostsOnlyBriefly(t *testing.T) {
+	playSettings(t, func(r settingsRig) {
+		r.registry.Fail(setting.Dir, errBroken)
+		r.start(r.t)
+		r.settlesAt("")
+		time.Sleep(8 * time.Second)
+		r.settlesAt("a 1")
 	})
 }
 

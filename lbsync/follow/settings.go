@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"sync/atomic"
+	"time"
 
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/setting"
@@ -15,6 +16,9 @@ import (
 	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
 )
+
+// settingsWait is how long listed hosts wait for settings that fail to load, as behind a proxy that admits only some paths.
+const settingsWait = 10 * time.Second
 
 // Settings follows the settings of services in the registry.
 //
@@ -25,11 +29,14 @@ type Settings struct {
 	log          *slog.Logger
 	watchers     []chan<- struct{}
 	wakeServices func(names []string)
-	files        settingsFiles // guarded by the mirror's lock
 
-	current     atomic.Pointer[overlay.Registry]
-	hasAnswered atomic.Bool // whether the registry has, also by a refusal
-	isRefused   atomic.Bool
+	// The mirror's lock guards these.
+	files        settingsFiles
+	failingSince time.Time
+
+	current      atomic.Pointer[overlay.Registry]
+	hasAnswered  atomic.Bool // whether the registry has, also by a refusal
+	isUnreadable atomic.Bool
 }
 
 func newSettings(o Options, ledgerFile string) *Settings {
@@ -100,7 +107,7 @@ func (s *Settings) update(_ context.Context, u update) {
 		s.wakeServices(changed)
 	}
 	s.hasAnswered.Store(true)
-	s.isRefused.Store(false)
+	s.isUnreadable.Store(false)
 }
 
 func (s *Settings) set(r *overlay.Registry, entry pool.Entry) {
@@ -145,7 +152,7 @@ func (s *Settings) change(r *overlay.Registry, at overlay.Place, value string) {
 }
 
 // ready returns nil once the registry has answered. A service calls it before it uses a listing, so that no host gets a request without
-// its settings. If the registry refuses to show them, the saved ones stay.
+// its settings. If they cannot be read, the saved ones stay.
 func (s *Settings) ready(ctx context.Context) error {
 	if s.hasAnswered.Load() {
 		return nil
@@ -156,31 +163,45 @@ func (s *Settings) ready(ctx context.Context) error {
 		return nil
 	}
 	_, err := s.mirror.listLocked(ctx)
-	if err == nil || client.IsUnavailable(err) || ctx.Err() != nil {
+	if err == nil || ctx.Err() != nil {
 		return err
 	}
-	s.fail(err)
+	if s.failingSince.IsZero() {
+		s.failingSince = time.Now()
+	}
+	if !isRefusal(err) && time.Since(s.failingSince) < settingsWait {
+		return err
+	}
+	s.setUnreadable(err)
 	s.hasAnswered.Store(true)
 	return nil
 }
 
-// fail warns once of a refusal. The services say it if the registry does not answer.
+// fail notes only a refusal. The services say it if the registry does not answer.
 func (s *Settings) fail(err error) {
-	_, isAnswer := errors.AsType[*client.Error](err)
-	if !isAnswer || client.IsUnavailable(err) {
-		return
+	if isRefusal(err) {
+		s.setUnreadable(err)
 	}
-	wasRefused := s.isRefused.Swap(true)
-	if !wasRefused {
+}
+
+func isRefusal(err error) bool {
+	_, isAnswer := errors.AsType[*client.Error](err)
+	return isAnswer && !client.IsUnavailable(err)
+}
+
+func (s *Settings) setUnreadable(err error) {
+	wasUnreadable := s.isUnreadable.Swap(true)
+	if !wasUnreadable {
 		s.log.Warn("failed to read the settings of services", "error", err)
 	}
 }
 
-// IsRefused reports whether the registry answers, but does not show the settings.
-func (s *Settings) IsRefused() bool { return s.isRefused.Load() }
+// IsUnreadable reports whether the registry shows hosts, but no settings.
+func (s *Settings) IsUnreadable() bool { return s.isUnreadable.Load() }
 
 func (s *Settings) inherit(previous *Settings) {
 	s.mirror.inherit(previous.mirror)
 	s.current.Store(previous.Snapshot())
+	s.isUnreadable.Store(previous.IsUnreadable())
 	s.hasAnswered.Store(previous.hasAnswered.Load())
 }
