@@ -16,7 +16,7 @@ import (
 	"rollcall/lbsync/reports"
 )
 
-// A view is the settings of some services, with all load balancers. Only the reports about hosts and routes show an older lbsync's services.
+// A view is the settings of some services, with all load balancers. Only reports about hosts and routes show an older lbsync's services.
 type view struct {
 	*snapshot.Settings
 	hostReports  []hoststate.Balancer
