@@ -38,6 +38,8 @@ type workerCache struct {
 	backends map[string]runningServers
 	// completed has the latest result of complete for each backend.
 	completed map[string]completion
+	// reloadWait stays when the worker changes.
+	reloadWait reloadWait
 }
 
 // A completion is a section, and its servers with all their options.
@@ -57,7 +59,9 @@ func newWorkerCache(deleteAfter time.Duration) *workerCache {
 // its servers accordingly, because lbsync replaces the file only after the commands. If the file has another structure, the options stay
 // unknown.
 func (c *workerCache) load(worker *runningWorker, want *parsedFile, l loading) {
+	wait := c.reloadWait
 	*c = *newWorkerCache(c.deleteAfter)
+	c.reloadWait = wait
 	c.pid, c.defaults = worker.pid, readDefaultServers(l.before())
 	text, _ := smallfile.ReadBalancer(l.own) // Without it, the options stay unknown.
 	file := parseFile(text)

@@ -180,6 +180,7 @@ func (p *planner) backend(b *backend, owned bool) {
 	}
 	if !b.continues(servers) {
 		p.changes = append(p.changes[:start], p.keepLast(b, p.changes[start:])...)
+		p.changes = append(p.changes[:start], p.holdFirst(b, p.changes[start:])...)
 	}
 }
 

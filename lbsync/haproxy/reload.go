@@ -28,6 +28,7 @@ const verifyTimeout = 10 * time.Second
 // function waits for a new worker with the file's generation, or for any new worker if the generation cannot be seen.
 func (d *Driver) Reload(ctx context.Context) (lbsync.Verify, error) {
 	d.lastSeen = observation{}
+	d.cache.reloadWait.end()
 	cleanUp := d.saveStates(ctx)
 	if d.master != nil {
 		defer cleanUp() // The master has read all files.
@@ -57,7 +58,7 @@ func (d *Driver) forReload(file []byte) []byte {
 	rows, parsed, first := slices.Collect(bytes.Lines(file)), parseFile(file), 0
 	for _, b := range parsed.backends {
 		running := d.lastSeen.worker.backends[b.name]
-		canWait := b.continues(running) || len(running) > 0 && !running.anyTakesTraffic(nil)
+		canWait := b.continues(running) || len(running) > 0 && !running.anyTakesTraffic(nil) || d.cache.reloadWait.backends[b.name]
 		for i, s := range d.cache.complete(b) {
 			got := running[s.name]
 			if s.check && s.takesTraffic() && (got == nil && canWait || got != nil && got.health == "down") {

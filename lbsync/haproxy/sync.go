@@ -252,6 +252,7 @@ func (d *Driver) compare(ctx context.Context, r *round, want *parsedFile) (*runn
 		d.resolver.update(l)
 	}
 	d.cache.update(worker)
+	d.cache.reloadWait.observe(want.generation == worker.generation)
 	return worker, newPlan(want, worker, d.cache, d.conf.Services), nil
 }
 
