@@ -136,6 +136,14 @@ func (k *healthKeeper) atRisk() bool {
 	return false
 }
 
+// isAtRisk reports whether one backend fails open, or may soon.
+func (k *healthKeeper) isAtRisk(name string) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	w := k.backends[name]
+	return w != nil && w.checks.AtRisk()
+}
+
 func (k *healthKeeper) setStandings(standings map[string]guard.Standing) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

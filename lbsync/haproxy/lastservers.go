@@ -57,7 +57,9 @@ func backendSettings(structure []byte) map[string][]string {
 			continue
 		}
 		for _, line := range append(s.Effective(), s.Head) {
-			settings[s.Name()] = append(settings[s.Name()], line.Joined())
+			if !isStandIn(line.Argument()) {
+				settings[s.Name()] = append(settings[s.Name()], line.Joined())
+			}
 		}
 	}
 	return settings

@@ -170,7 +170,7 @@ func (p *planner) backend(b *backend, owned bool) {
 	}
 	var unwanted []string
 	for name := range servers.without(b.servers, found) {
-		if !b.static[name] && (isOurs(strings.TrimSuffix(name, copySuffix)) || owned && !b.hasTemplate) {
+		if !b.static[name] && (isOursOrTemporary(name) || owned && !b.hasTemplate) {
 			unwanted = append(unwanted, name)
 		}
 	}
@@ -181,6 +181,8 @@ func (p *planner) backend(b *backend, owned bool) {
 	if !b.continues(servers) {
 		p.changes = append(p.changes[:start], p.keepLast(b, p.changes[start:])...)
 		p.changes = append(p.changes[:start], p.holdFirst(b, p.changes[start:])...)
+	} else if slices.ContainsFunc(unwanted, func(name string) bool { return isStandIn(name) && !servers[name].maint }) {
+		p.emptied = append(p.emptied, b.name) // The others may be about to fail their first checks.
 	}
 }
 

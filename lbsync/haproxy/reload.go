@@ -51,18 +51,23 @@ func (d *Driver) Reload(ctx context.Context) (lbsync.Verify, error) {
 
 // forReload returns a file in which the servers are disabled that are down or new: after a reload HAProxy would take them for healthy. The
 // next Sync enables them by their checks. New servers are left as they are if they are a backend's first, or replace all that serve.
+// It also adds the stand-ins of standins.go.
 func (d *Driver) forReload(file []byte) []byte {
 	if d.lastSeen.worker == nil {
 		return file
 	}
 	rows, parsed, first := slices.Collect(bytes.Lines(file)), parseFile(file), 0
+	needsStandIns := d.needingStandIns(parsed)
 	for _, b := range parsed.backends {
 		running := d.lastSeen.worker.backends[b.name]
 		canWait := b.continues(running) || len(running) > 0 && !running.anyTakesTraffic(nil) || d.cache.reloadWait.backends[b.name]
 		for i, s := range d.cache.complete(b) {
 			got := running[s.name]
+			at := parsed.rows[first+i]
+			if needsStandIns[b.name] && s.takesTraffic() && !s.backup && got.takesTraffic() {
+				rows[at] = slices.Concat(rows[at], []byte(standInLine(b, s)))
+			}
 			if s.check && s.takesTraffic() && (got == nil && canWait || got != nil && got.health == "down") {
-				at := parsed.rows[first+i]
 				line, _, _ := bytes.Cut(rows[at], []byte("#"))
 				rows[at] = fmt.Appendf(nil, "%s disabled\n", bytes.TrimRight(line, space))
 			}

@@ -102,7 +102,7 @@ func operatorStates(states string, backends []string) []byte {
 	for row := range strings.Lines(states) {
 		columns := strings.Fields(row)
 		isServer := len(columns) > serverColumn && columns[0] != "#"
-		if !isServer || slices.Contains(backends, columns[backendColumn]) && !isOurs(strings.TrimSuffix(columns[serverColumn], copySuffix)) {
+		if !isServer || slices.Contains(backends, columns[backendColumn]) && !isOursOrTemporary(columns[serverColumn]) {
 			text = append(text, row...)
 		}
 	}

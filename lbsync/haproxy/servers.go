@@ -47,12 +47,17 @@ type backendAddr struct {
 func listServers(want *parsedFile, worker *runningWorker, old []oldWorker, sticky map[string]bool) []serving.Server {
 	list := make([]serving.Server, 0, worker.count())
 	add := func(s *runningServer, leaving bool) {
-		if !s.addr.IsValid() {
+		siblings := worker.backends[s.backend]
+		isMerged := s.maint && isStandIn(s.server) && siblings[strings.TrimSuffix(s.server, standInSuffix)] != nil
+		if !s.addr.IsValid() || isMerged {
 			return
 		}
 		one := serving.Server{
 			Backend: s.backend, Addr: s.addr, State: s.state, Leaving: leaving, Sessions: s.sessions,
 			Health: s.health, HealthReason: s.healthReason, Role: s.role(),
+		}
+		if standIn := siblings[s.server+standInSuffix]; standIn != nil && standIn.maint {
+			one.Sessions += standIn.sessions
 		}
 		if s.state == pool.Drain && sticky[s.backend] {
 			one.UnwantedTraffic = reports.FromStickyClients

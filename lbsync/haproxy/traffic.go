@@ -121,7 +121,7 @@ func parseTraffic(reply string, services []string) (traffic.Reading, error) {
 			if r.Unrouted -= row.sum(col5xx); own != nil {
 				r.Backends[strings.Clone(name)] = row.backend(own)
 			}
-		case kind == "2" && own != nil && !strings.HasSuffix(row.text(colServer), copySuffix):
+		case kind == "2" && own != nil && !strings.HasSuffix(row.text(colServer), copySuffix) && !isStandIn(row.text(colServer)):
 			own[strings.Clone(row.text(colServer))] = row.server()
 		}
 	}

@@ -1,0 +1,203 @@
+package haproxy
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"rollcall/internal/fleet/setting"
+	"rollcall/lbsync/config"
+	"rollcall/lbsync/lbtest"
+)
+
+// A dualHost speaks HTTP/1 and h2c, and counts the visitors of each. Its path /sick fails, and /h2 fails for HTTP/1.
+type dualHost struct {
+	addr       string
+	http1, h2c atomic.Int64
+	sickChecks atomic.Int64
+}
+
+func newDualHost(t *testing.T, name string) *dualHost {
+	t.Helper()
+	h := &dualHost{}
+	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		switch {
+		case r.URL.Path == "/sick", r.URL.Path == "/h2" && r.ProtoMajor == 1:
+			h.sickChecks.Add(1)
+			w.WriteHeader(http.StatusNotFound)
+		case r.URL.Path != "/", r.UserAgent() == "rollcall-lbsync":
+		case r.ProtoMajor == 1:
+			h.http1.Add(1)
+		default:
+			h.h2c.Add(1)
+		}
+		_, _ = io.WriteString(w, name)
+	}))
+	s.Config.Protocols = new(http.Protocols)
+	s.Config.Protocols.SetHTTP1(true)
+	s.Config.Protocols.SetUnencryptedHTTP2(true)
+	s.Start()
+	t.Cleanup(s.Close)
+	h.addr = s.Listener.Addr().String()
+	return h
+}
+
+func (r *liveRig) setBalancing(t *testing.T, b config.Balancing) {
+	t.Helper()
+	if err := r.driver.setServices(r.conf.Services, map[string]config.Service{"frontends": {Balancing: b}}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestH2CHostJoinsByCommand(t *testing.T) {
+	t.Parallel()
+	for _, check := range []*config.HTTPCheck{nil, {Path: "/h2"}} {
+		h := newDualHost(t, "one")
+		r := newPoolsRig(t, "", config.Balancing{Protocol: setting.H2C, HTTPCheck: check})
+		r.mustBring(t, h.addr)
+		if !r.only(t, "one") || h.http1.Load()+h.sickChecks.Load() > 0 {
+			t.Errorf("check %v: %d visitors by h2c; %d visitors and %d checks by HTTP/1", check, h.h2c.Load(), h.http1.Load(), h.sickChecks.Load())
+		}
+	}
+}
+
+func TestFirstHostWaitsForItsSettings(t *testing.T) {
+	t.Parallel()
+	for name, endWait := range map[string]func(*testing.T, *liveRig){
+		"the reload works": func(t *testing.T, r *liveRig) {
+			t.Helper()
+			writeFile(t, r.config, string(r.driver.forReload([]byte(readFile(t, r.config)))))
+			if err := r.reload(t); err != nil {
+				t.Fatal(err)
+			}
+		},
+		"the reload fails": func(t *testing.T, r *liveRig) {
+			t.Helper()
+			writeFile(t, r.own, readFile(t, r.own)+"nonsense\n")
+			_, _ = r.driver.Reload(t.Context())
+		},
+		"no reload is tried": func(*testing.T, *liveRig) { time.Sleep(maxReloadWait) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			h := newDualHost(t, "one")
+			r := newPoolsRig(t, "", config.Balancing{})
+			r.setBalancing(t, config.Balancing{Cookie: "s"})
+			r.bring(t, h.addr)
+			if seen := lbtest.Answers(t.Context(), r.port, 3); h.http1.Load() > 0 {
+				t.Errorf("the host serves without its settings: %v", seen)
+			}
+			endWait(t, r)
+			r.bring(t, h.addr)
+			lbtest.Eventually(t, waitLimit, "the host serves", func() bool { return r.only(t, "one") })
+		})
+	}
+}
+
+// set changes a setting in the registry, and waits until HAProxy runs another file.
+func (r *faultRig) set(t *testing.T, name setting.Name, value string) {
+	t.Helper()
+	before := r.log.Lines("change applied")
+	r.registry.Set(setting.Dir, "frontends/"+string(name), value)
+	lbtest.Eventually(t, waitLimit, fmt.Sprint(name, " is ", value), func() bool { return len(r.log.Lines("change applied")) > len(before) })
+}
+
+func startWithDualHosts(t *testing.T, names ...string) (*faultRig, *dualHost) {
+	t.Helper()
+	r := newFaultRig(t)
+	var last *dualHost
+	for _, name := range names {
+		last = newDualHost(t, name)
+		r.backends[name] = &lbtest.Backend{Addr: last.addr}
+	}
+	r.register(names...)
+	r.start(t)
+	r.converged(t, names...)
+	return r, last
+}
+
+func wantNoFailures(t *testing.T, load *lbtest.Load) {
+	t.Helper()
+	if failures := load.Stop(); len(failures) > 0 {
+		t.Errorf("%d of %d requests failed: %q", len(failures), load.Done(), failures[0])
+	}
+}
+
+func TestSettingsChangeUnderLoad(t *testing.T) {
+	t.Parallel()
+	r, _ := startWithDualHosts(t, "one", "two")
+	load := lbtest.StartLoad(t, r.port, 300)
+	all := valuesOf("response-timeout=2m,idle-timeout=2h,protocol=h2c,sticky=cookie,balance=source,retry-on=unavailable,http-check=/up")
+	for name, value := range all {
+		r.set(t, name, value)
+	}
+	for name := range all {
+		r.set(t, name, setting.Unset)
+	}
+	wantNoFailures(t, load)
+}
+
+// A new check that all hosts fail costs no request, until the service no longer fails open.
+func TestNewCheckThatAllHostsFail(t *testing.T) {
+	t.Parallel()
+	for _, names := range []string{"one", "one two"} {
+		t.Run(names, func(t *testing.T) {
+			t.Parallel()
+			r, h := startWithDualHosts(t, strings.Fields(names)...)
+			load := lbtest.StartLoad(t, r.port, 300)
+			for _, change := range []setting.Values{{setting.HTTPCheck: "/sick"}, {setting.Sticky: setting.Cookie}} {
+				for name, value := range change {
+					r.set(t, name, value)
+				}
+				checks := h.sickChecks.Load()
+				lbtest.Eventually(t, waitLimit, "more checks fail", func() bool { return h.sickChecks.Load() >= checks+2 })
+			}
+			wantNoFailures(t, load)
+			if strings.Contains(readFile(t, r.config), standInSuffix) {
+				t.Error("the file keeps a stand-in")
+			}
+			r.registry.Set(setting.Dir, "frontends/fail-open", setting.False)
+			lbtest.Eventually(t, waitLimit, "the check is obeyed", func() bool {
+				_, trouble := lbtest.Get(t.Context(), r.port)
+				return trouble != ""
+			})
+		})
+	}
+}
+
+// Stand-ins give no request to a host that is down or drains, and no report lists a host twice.
+func TestStandInsAreOnlyForServingHosts(t *testing.T) {
+	t.Parallel()
+	well := newCheckedHost(t, "127.0.0.2", "well")
+	sick := newCheckedHost(t, "127.0.0.3", "sick")
+	drained := newCheckedHost(t, "127.0.0.4", "drained")
+	sick.sick.Store(true)
+	b := config.Balancing{HTTPCheck: &config.HTTPCheck{Path: "/healthz"}}
+	r := newPoolsRig(t, "", b, well.addr, drained.addr)
+	values := []string{well.addr, sick.addr, fmt.Sprintf(`{"addr":%q,"state":"drain"}`, drained.addr)}
+	r.mustBring(t, values...)
+	b.Cookie = "s"
+	r.setBalancing(t, b)
+	r.bring(t, values...)
+	writeFile(t, r.config, string(r.driver.forReload([]byte(readFile(t, r.config)))))
+	if err := append(r.conf.Check.WithFile(r.config), "-dW").Run(t.Context(), checkTimeout); err != nil {
+		t.Error(err)
+	}
+	well.sick.Store(true)
+	if err := r.reload(t); err != nil {
+		t.Fatal(err)
+	}
+	lbtest.Eventually(t, waitLimit, "the last host fails its check", func() bool { return well.failed.Load() > 1 })
+	if !r.only(t, "well") {
+		t.Errorf("answers: %v", lbtest.Answers(t.Context(), r.port, 10))
+	}
+	if servers := r.mustBring(t, values...).Servers; len(servers) != len(values) {
+		t.Errorf("servers: %+v", servers)
+	}
+}

@@ -1,0 +1,55 @@
+package haproxy
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// A new worker checks its servers immediately, and one failure takes a server out, before lbsync can fail open. So where all may fail,
+// the file of a reload gives each serving host a stand-in: a backup server without a check. The Sync after the reload removes them, as soon
+// as the health keeper has seen the new worker.
+
+const standInSuffix = ".standin"
+
+func isStandIn(name string) bool {
+	of, hasSuffix := strings.CutSuffix(name, standInSuffix)
+	return hasSuffix && isOurs(of)
+}
+
+// isOursOrTemporary is [isOurs], and also holds for stand-ins and the copies of first checks.
+func isOursOrTemporary(name string) bool {
+	return isOurs(strings.TrimSuffix(name, copySuffix)) || isStandIn(name)
+}
+
+// needingStandIns returns the backends with an HTTP check that fail open now, or may do so with the settings of a file.
+func (d *Driver) needingStandIns(file *parsedFile) map[string]bool {
+	var checked []string
+	for _, b := range file.backends {
+		service := d.options.Services[b.name]
+		backend := d.backends()[b.name]
+		if service.HTTPCheck != nil && service.Policy().FailsOpen(backend) && !backend.Fallback && d.cache.takesServers(b.name) {
+			checked = append(checked, b.name)
+		}
+	}
+	if len(checked) == 0 || file.generation == "" {
+		return nil
+	}
+	loaded := backendSettings(d.cache.structure)
+	wanted := backendSettings(file.structure)
+	needing := map[string]bool{}
+	for _, name := range checked {
+		needing[name] = d.health.isAtRisk(name) || !slices.Equal(loaded[name], wanted[name])
+	}
+	return needing
+}
+
+// standInLine takes a server with its complete options.
+func standInLine(b *backend, s *serverLine) string {
+	line := fmt.Sprintf("    server %s%s %s weight %d maxconn %d %s backup no-check no-agent-check",
+		s.name, standInSuffix, s.addr, s.weight, max(s.maxConn, 0), s.options)
+	if b.dynamicCookie { // HAProxy warns if two servers get the same one.
+		line += fmt.Sprintf(" cookie standin%d", s.id)
+	}
+	return line + "\n"
+}
