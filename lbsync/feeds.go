@@ -8,15 +8,16 @@ import (
 	"sync"
 
 	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/setting"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/follow"
+	"rollcall/lbsync/internal/feedsettings"
 	"rollcall/lbsync/internal/router"
 	"rollcall/lbsync/reports"
 )
 
-// feeds is what the feeds need besides the pools: the routes for Traefik, and a memory of the pools that no target saves. The zero value
-// does nothing.
+// feeds is what the feeds need besides the pools: the routes and settings for Traefik, and a memory of the pools that no target saves.
 type feeds struct {
 	router *router.Router // nil without routes
 	outlet *router.FeedOutlet
@@ -25,10 +26,13 @@ type feeds struct {
 	// isLazy is true beside a target. Then the router waits for Traefik, so that it costs nothing and confirms no wait where nobody uses it.
 	isLazy bool
 	saver  *poolSaver // nil if there is nothing to save
+
+	settings *feedsettings.Settings
 }
 
 // newFeeds is called when the targets have their routers.
 func (s *Syncer) newFeeds(cfg *config.Config, o Options) (f feeds) {
+	f.settings = feedsettings.New(s.name, s.follower.Settings, cfg, len(s.targets) == 0)
 	if cfg.Listen == "" || len(s.targets) > 0 && s.follower.Routes == nil {
 		return f
 	}
@@ -91,13 +95,23 @@ func (f feeds) run(ctx context.Context, reporter *reports.Reporter) {
 	if f.saver != nil {
 		group.Go(func() { f.saver.run(ctx) })
 	}
+	group.Go(func() { f.settings.Run(ctx, reporter) })
+	if f.router == nil || f.isLazy && !f.outlet.AwaitReader(ctx) {
+		return
+	}
 	if !f.reports {
-		reporter = nil
+		f.router.Run(ctx, nil)
+		return
 	}
-	if f.router != nil && (!f.isLazy || f.outlet.AwaitReader(ctx)) {
-		f.router.Run(ctx, reporter)
-	}
+	f.settings.BeginReport() // A feed that reports only routes counts as that of an older lbsync.
+	f.router.Run(ctx, reporter)
 }
+
+// TraefikSettings records a poll of Traefik, and returns the settings for its feed by service. They are known before the pools are.
+func (s *Syncer) TraefikSettings() map[string]setting.Values { return s.feeds.settings.ForTraefik() }
+
+// NoteEnvoy records a poll of Envoy, so that waits name the settings that its feed lacks.
+func (s *Syncer) NoteEnvoy() { s.feeds.settings.NoteEnvoy() }
 
 // Routes returns those for the feeds; none without routes or listen in the configuration. known is false until they have come from the
 // registry or from an earlier run.

@@ -33,6 +33,7 @@ func (s *Syncer) SetServices(ctx context.Context, cfg *config.Config) (clashes m
 		}
 		changes[i] = &serviceChange{cfg: cfg, names: *cfg.Targets[at].ServiceNames(), follower: s.follower, done: make(chan error, 1)}
 	}
+	s.feeds.settings.SetServices(cfg)
 	if err := s.follower.SetServices(ctx, cfg, s.savedPools()...); err != nil {
 		return nil, err
 	}

@@ -269,6 +269,7 @@ func (s *Syncer) Release(service string) (int, error) {
 // registry does not answer, from an earlier run.
 func (s *Syncer) Pools() (pools []pool.Pool, known bool) {
 	s.feeds.outlet.NoteReader()
+	s.feeds.settings.NoteReader()
 	return s.pools()
 }
 
@@ -301,5 +302,6 @@ func (s *Syncer) Succeed(previous *Syncer) {
 		t.readiness.isExtra = len(added) < len(s.targets)
 	}
 	s.feeds.router.Succeed(previous.feeds.router)
+	s.feeds.settings.Inherit(previous.feeds.settings)
 	s.reporting.succeed(previous.reporting)
 }

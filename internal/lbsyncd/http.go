@@ -29,8 +29,9 @@ type State interface {
 	Pools() (pools []pool.Pool, known bool)
 }
 
-// A routedState is a [State] with routes for Traefik's feed.
+// A routedState is a [State] with routes and settings for Traefik's feed.
 type routedState interface {
+	feed.Settings
 	Routes() (routes route.Table, known bool)
 }
 
@@ -55,7 +56,7 @@ func Handler(state State, version string, more ...prometheus.Collector) http.Han
 	mux.HandleFunc("POST "+ReleasePath, func(w http.ResponseWriter, r *http.Request) { serveRelease(w, r, state) })
 	feeds := feed.Handler(state.Pools)
 	if routed, is := state.(routedState); is {
-		feeds = feed.HandlerWithRoutes(state.Pools, routed.Routes)
+		feeds = feed.HandlerWithSettings(state.Pools, routed.Routes, routed)
 	}
 	mux.Handle("/feeds/", feeds)
 	mux.Handle(feed.PathDiscovery, feeds)

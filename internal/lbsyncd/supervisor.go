@@ -19,6 +19,7 @@ import (
 
 	"rollcall/internal/base/systemd"
 	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/setting"
 	"rollcall/internal/security/enroll"
 	"rollcall/internal/security/tlsfiles"
 	"rollcall/lbsync"
@@ -164,6 +165,12 @@ func (s *Supervisor) Pools() (pools []pool.Pool, known bool) {
 
 // Routes returns those of the running syncer for the feeds.
 func (s *Supervisor) Routes() (routes route.Table, known bool) { return s.Syncer().Routes() }
+
+// TraefikSettings calls [lbsync.Syncer.TraefikSettings] of the running syncer.
+func (s *Supervisor) TraefikSettings() map[string]setting.Values { return s.Syncer().TraefikSettings() }
+
+// NoteEnvoy calls [lbsync.Syncer.NoteEnvoy] of the running syncer.
+func (s *Supervisor) NoteEnvoy() { s.Syncer().NoteEnvoy() }
 
 // syncerForFeeds returns the running syncer. complete is false while it may lack all services of a prefix such as /services/*,
 // and that would empty the feeds or give their routes 503.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/setting"
 	"rollcall/lbsync/pool"
 )
 
@@ -40,6 +41,24 @@ func Handler(pools func() (all []pool.Pool, known bool)) http.Handler {
 
 // HandlerWithRoutes is [Handler] with a router in Traefik's feed for each route. That feed is 503 while the routes are not known, too.
 func HandlerWithRoutes(pools func() (all []pool.Pool, known bool), routes func() (all route.Table, known bool)) http.Handler {
+	return HandlerWithSettings(pools, routes, noSettings{})
+}
+
+// Settings are those of services, as a running lbsync has them.
+type Settings interface {
+	// TraefikSettings is called for each poll of Traefik, after the pools. It returns the values by service.
+	TraefikSettings() map[string]setting.Values
+	// NoteEnvoy is called for each poll of Envoy, whose feed has no settings.
+	NoteEnvoy()
+}
+
+type noSettings struct{}
+
+func (noSettings) TraefikSettings() map[string]setting.Values { return nil }
+func (noSettings) NoteEnvoy()                                 {}
+
+// HandlerWithSettings is [HandlerWithRoutes] with the settings of services in Traefik's feed.
+func HandlerWithSettings(pools func() ([]pool.Pool, bool), routes func() (route.Table, bool), settings Settings) http.Handler {
 	mux := http.NewServeMux()
 	get := func(path string, feed func([]pool.Pool) []byte) {
 		mux.HandleFunc("GET "+path, whenKnown(pools, func(w http.ResponseWriter, r *http.Request, all []pool.Pool) {
@@ -59,13 +78,16 @@ func HandlerWithRoutes(pools func() (all []pool.Pool, known bool), routes func()
 				retryLater(w, noRoutesYet)
 				return
 			}
-			Serve(w, r, traefikWithRoutes(all, table))
+			Serve(w, r, traefikFeed(all, table, settings.TraefikSettings()))
 		})(w, r)
 	})
 	get(PathEnvoy, Envoy)
 	get(PathPrometheus, Prometheus)
 	get(PathPrometheus+"/{service}", Prometheus)
-	mux.HandleFunc("POST "+PathDiscovery, whenKnown(pools, discover))
+	mux.HandleFunc("POST "+PathDiscovery, func(w http.ResponseWriter, r *http.Request) {
+		settings.NoteEnvoy()
+		whenKnown(pools, discover)(w, r)
+	})
 	return mux
 }
 

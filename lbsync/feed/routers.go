@@ -7,15 +7,17 @@ import (
 	"strings"
 
 	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/setting"
 )
 
 // The parts of Traefik's dynamic configuration that routes need. The rules mean the same in the syntaxes v2 and v3. A router names no entry points and
 // no TLS: the static configuration decides both.
 type (
 	traefikRouter struct {
-		Rule     string `json:"rule"`
-		Priority int    `json:"priority"`
-		Service  string `json:"service"`
+		Rule        string   `json:"rule"`
+		Priority    int      `json:"priority"`
+		Service     string   `json:"service"`
+		Middlewares []string `json:"middlewares,omitempty"`
 	}
 	traefikWeighted struct {
 		Services []traefikSide `json:"services"`
@@ -43,12 +45,12 @@ const (
 )
 
 // addRouters adds a router for each route, and the services that these need besides the pools.
-func (h *traefikHTTP) addRouters(routes route.Table) {
+func (h *traefikHTTP) addRouters(routes route.Table, settings map[string]setting.Values) {
 	h.Routers = make(map[string]traefikRouter, len(routes))
 	splits := splitsOf(routes)
 	for _, r := range routes {
 		rule, priority := traefikRule(r.Name)
-		h.Routers[string(r.Name)] = traefikRouter{rule, priority, h.serviceFor(r.To, splits.cookieSuffix(r))}
+		h.Routers[string(r.Name)] = traefikRouter{rule, priority, h.serviceFor(r.To, splits.cookieSuffix(r)), h.middlewaresFor(r.To, settings)}
 	}
 }
 

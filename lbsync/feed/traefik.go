@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/setting"
 	"rollcall/lbsync/pool"
 )
 
@@ -18,15 +19,21 @@ type (
 		HTTP *traefikHTTP `json:"http,omitempty"`
 	}
 	traefikHTTP struct {
-		Routers  map[string]traefikRouter  `json:"routers,omitempty"`
-		Services map[string]traefikService `json:"services"`
+		Routers           map[string]traefikRouter     `json:"routers,omitempty"`
+		Services          map[string]traefikService    `json:"services"`
+		Middlewares       map[string]traefikMiddleware `json:"middlewares,omitempty"`
+		ServersTransports map[string]traefikTransport  `json:"serversTransports,omitempty"`
 	}
 	traefikService struct {
 		LoadBalancer *traefikLoadBalancer `json:"loadBalancer,omitempty"`
 		Weighted     *traefikWeighted     `json:"weighted,omitempty"`
+		Failover     *traefikFailover     `json:"failover,omitempty"`
 	}
 	traefikLoadBalancer struct {
-		Servers []traefikServer `json:"servers"`
+		Servers          []traefikServer `json:"servers"`
+		Sticky           *traefikSticky  `json:"sticky,omitempty"`
+		HealthCheck      *traefikCheck   `json:"healthCheck,omitempty"`
+		ServersTransport string          `json:"serversTransport,omitempty"`
 	}
 	traefikServer struct {
 		URL    string `json:"url"`
@@ -37,26 +44,26 @@ type (
 // Traefik returns the pools as dynamic configuration for Traefik's HTTP provider: one service each, to which routers from
 // elsewhere refer as NAME@http. Servers that drain or are down are left out, and so are backups while another server is up:
 // Traefik has no such states. A pool without servers is a service without servers, which answers 503.
-func Traefik(pools []pool.Pool) []byte { return traefikWithRoutes(pools, nil) }
+func Traefik(pools []pool.Pool) []byte { return traefikFeed(pools, nil, nil) }
 
-func traefikWithRoutes(pools []pool.Pool, routes route.Table) []byte {
+func traefikFeed(pools []pool.Pool, routes route.Table, settings map[string]setting.Values) []byte {
 	if len(pools)+len(routes) == 0 {
 		return encode(traefikConfig{})
 	}
-	conf := traefikConfig{&traefikHTTP{Services: map[string]traefikService{}}}
+	conf := traefikConfig{&traefikHTTP{Services: map[string]traefikService{}, ServersTransports: map[string]traefikTransport{}}}
 	for _, p := range pools {
-		conf.HTTP.Services[p.Name] = traefikService{LoadBalancer: &traefikLoadBalancer{Servers: traefikServers(p.Servers)}}
+		conf.HTTP.addService(p, settings[p.Name])
 	}
-	conf.HTTP.addRouters(routes)
+	conf.HTTP.addRouters(routes, settings)
 	return encode(conf)
 }
 
-func traefikServers(servers []pool.Server) []traefikServer {
+func traefikServers(servers []pool.Server, scheme string) []traefikServer {
 	serving := inUse(servers)
 	weighted := slices.ContainsFunc(serving, func(s pool.Server) bool { return s.Weight != serving[0].Weight })
 	out := make([]traefikServer, len(serving))
 	for i, s := range serving {
-		out[i].URL = "http://" + s.Addr.String()
+		out[i].URL = scheme + "://" + s.Addr.String()
 		if weighted {
 			out[i].Weight = s.Weight
 		}

@@ -61,7 +61,9 @@ func TestResolve(t *testing.T) {
 		"shorter":         {blocks: direct("proxy_read_timeout 90;"), wanted: slow, state: "90s balancer", advice: "instead of the proxy_read"},
 		"longer":          {blocks: "proxy_read_timeout '1d 1h';" + routed, wanted: slow, state: "25h balancer"},
 		"one of two":      {blocks: routed + direct("proxy_read_timeout 5m;"), wanted: slow, state: "1m default", advice: "nginx.conf:1,"},
-		"FastCGI":         {blocks: "server { location / { fastcgi_pass web; } }", wanted: slow, state: "1m default", advice: "fastcgi_read_timeout"},
+		"FastCGI": {
+			blocks: "server { location / { fastcgi_pass web; } }", wanted: slow, state: "1m default", advice: "fastcgi_read_timeout",
+		},
 		"own server": {
 			blocks: routed + "server { server_name a.test; proxy_read_timeout 5m; location / { RULES } }", wanted: slow, state: "5m balancer",
 		},
@@ -81,7 +83,9 @@ func TestResolve(t *testing.T) {
 		"beside gRPC":    {blocks: routed + grpc, wanted: "protocol=http1", state: "http1 default"},
 		"own path":       {blocks: byPath, service: "api", wanted: "retry-on=none", state: "none balancer"},
 		"another's path": {blocks: byPath, wanted: "retry-on=connect", state: "connect default"},
-		"one try":        {blocks: direct("proxy_next_upstream_tries 1;"), wanted: "retry-on=connect", state: "none balancer", advice: "_tries 3;"},
+		"one try": {
+			blocks: direct("proxy_next_upstream_tries 1;"), wanted: "retry-on=connect", state: "none balancer", advice: "_tries 3;",
+		},
 		"exempt requests": {
 			blocks: direct("proxy_next_upstream error http_503; } location @once { proxy_pass http://web; proxy_next_upstream off;"),
 			wanted: "retry-on=unavailable", state: "unavailable balancer",
@@ -99,7 +103,9 @@ func TestResolve(t *testing.T) {
 		"by address": {wanted: "sticky=cookie balance=source", state: "by address balancer"},
 		"other hash": {own: extra("hash $uri;"), wanted: "sticky=cookie balance=source", state: "none default", advice: "no cookie"},
 		"check":      {wanted: "http-check=/up", state: "none default", advice: "fail_timeout: 1s"},
-		"passive":    {own: config.Balancing{FailTimeout: new(config.Duration(time.Second))}, wanted: "http-check=/up", state: "passive lbsync.yaml"},
+		"passive": {
+			own: config.Balancing{FailTimeout: new(config.Duration(time.Second))}, wanted: "http-check=/up", state: "passive lbsync.yaml",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			wanted := setting.Values{}
