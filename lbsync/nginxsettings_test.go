@@ -3,6 +3,7 @@ package lbsync_test
 import (
 	"os"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -12,6 +13,7 @@ import (
 	"rollcall/internal/fleet/setting"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
+	"rollcall/lbsync/internal/procs"
 	"rollcall/lbsync/lbtest"
 )
 
@@ -40,8 +42,21 @@ func (s routedSite) followAdvice(t *testing.T, service string, name setting.Name
 	if s.askAbout(t, "nginx", service)[name].Ignored == "" {
 		t.Errorf("%s is confirmed before nginx has loaded it", name)
 	}
+	s.replaceWorkers(t)
+	if got := s.askAbout(t, "nginx", service)[name]; got.Ignored != "" {
+		t.Fatalf("the first answer after the reload is %+v", got)
+	}
+}
+
+// replaceWorkers reloads nginx as its operator does.
+func (s routedSite) replaceWorkers(t *testing.T) {
+	t.Helper()
+	before := procs.Titled("nginx:")
+	isOld := func(p procs.Process) bool {
+		return p.Parent == s.Daemon.PID && slices.ContainsFunc(before, func(b procs.Process) bool { return b.PID == p.PID })
+	}
 	s.Daemon.Signal(t, syscall.SIGHUP)
-	lbtest.Eventually(t, waitLimit, string(name)+" is confirmed", func() bool { return s.askAbout(t, "nginx", service)[name].Ignored == "" })
+	lbtest.Eventually(t, waitLimit, "nginx has reloaded", func() bool { return !slices.ContainsFunc(procs.Titled("nginx:"), isOld) })
 }
 
 // answersTo counts who answers 20 requests.

@@ -70,6 +70,7 @@ func TestTraefikSettingsFailNoRequest(t *testing.T) {
 			s.setInTraefik(t, "web", name, value)
 		}
 	}
+	s.setInTraefik(t, "web", setting.RetryOn, setting.Connect)
 	for _, check := range []string{"/health?a=1,2 host=check.test", "/health status=500", "/%zz"} {
 		s.setInTraefik(t, "web", setting.HTTPCheck, check)
 	}
@@ -140,24 +141,18 @@ func TestTraefikSettingsCheckAndFailOpen(t *testing.T) {
 
 func TestTraefikSettingsRetryOnlyConnections(t *testing.T) {
 	t.Parallel()
-	for _, protocol := range setting.Protocol.Choices() {
-		t.Run(protocol, func(t *testing.T) {
-			t.Parallel()
-			s, one, two := startShop(t)
-			s.setInTraefik(t, "web", setting.Protocol, protocol)
-			s.setInTraefik(t, "web", setting.RetryOn, setting.Connect)
-			s.Get(t.Context(), "shop.test/crash")
-			// Go's own transport repeats a GET once if the connection was a kept one.
-			if one.crashes.Load() > 0 && two.crashes.Load() > 0 {
-				t.Error("a request has crashed both hosts")
-			}
-			s.setInTraefik(t, "web", setting.RetryOn, setting.None)
-			nodetest.Set(t, s.client, "/services/web/two", "127.0.0.2:"+lbtest.FreePort(t))
-			s.Await(t, "shop.test/", "502")
-			s.setInTraefik(t, "web", setting.RetryOn, setting.Connect)
-			if got := s.answersTo(t, "shop.test/"); got["one"] != 20 {
-				t.Errorf("beside a dead host: %v", got)
-			}
-		})
+	s, one, two := startShop(t)
+	s.setInTraefik(t, "web", setting.RetryOn, setting.Connect)
+	s.Get(t.Context(), "shop.test/crash")
+	// Go's own transport repeats a GET once if the connection was a kept one.
+	if one.crashes.Load() > 0 && two.crashes.Load() > 0 {
+		t.Error("a request has crashed both hosts")
+	}
+	s.setInTraefik(t, "web", setting.RetryOn, setting.None)
+	nodetest.Set(t, s.client, "/services/web/two", "127.0.0.2:"+lbtest.FreePort(t))
+	s.Await(t, "shop.test/", "502")
+	s.setInTraefik(t, "web", setting.RetryOn, setting.Connect)
+	if got := s.answersTo(t, "shop.test/"); got["one"] != 20 {
+		t.Errorf("beside a dead host: %v", got)
 	}
 }

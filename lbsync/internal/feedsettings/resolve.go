@@ -139,6 +139,8 @@ func (s service) traefikRetries(hasRouters bool) setting.State {
 	const ownRouters = `your own routers in Traefik need a middleware with "retry: {attempts: 4}"`
 	state := s.chosen[setting.RetryOn]
 	switch {
+	case s.chosen[setting.Protocol].Value == setting.H2C && state.Value != setting.None:
+		return s.lacking(setting.RetryOn, setting.None, "Traefik's feed has no retries for h2c, with which Traefik 2.11 and 3.0 lose responses")
 	case state.Value == setting.Unavailable:
 		return s.lacking(setting.RetryOn, setting.Connect, "Traefik's feed retries only failed connections; "+
 			`in Traefik 3.7, a router of your own can have the middleware "retry: {attempts: 4, status: ['503']}"`)

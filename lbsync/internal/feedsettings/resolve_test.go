@@ -32,6 +32,8 @@ func TestAtTraefik(t *testing.T) {
 		{"response_timeout: 90s", setting.ResponseTimeout, "5m", "90s", true},
 		{"", setting.IdleTimeout, "1h", unlimited, false},
 		{"", setting.Balance, "source", "roundrobin", true},
+		{"protocol: h2c", setting.RetryOn, "connect", "none", true},
+		{"protocol: h2c", setting.RetryOn, "", "none", false},
 		{"", setting.RetryOn, "unavailable", "connect", true},
 		{"", setting.HTTPCheck, "/up status=200", "/up", true},
 		{"", setting.HTTPCheck, "/up status=401", "none", true},
