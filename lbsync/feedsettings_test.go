@@ -107,7 +107,8 @@ func TestFeedKeepsSettingsWithoutTheRegistry(t *testing.T) {
 	n, stopNode := nodetest.Run(t, node.Config{})
 	dir := &nodetest.LbsyncDir{Path: t.TempDir()}
 	dir.Write(t, "lbsync.yaml", fmt.Sprintf(`{endpoints: [%q], listen: %q, state_dir: %q, services: {all: {prefix: /services/*},
-  old: {prefix: /services/old, cookie: rollcall_old, balance: source, http_check: {path: /}}}}`, n.URL(), nodetest.FreeAddress(t), dir.Path))
+  old: {prefix: /services/old, cookie: rollcall_old, balance: source, http_check: {path: /}}}}`,
+		n.URL(), nodetest.FreeAddress(t), dir.Path))
 	s := routedSite{client: nodetest.NewClient(t, n.URL())}
 	want := fmt.Sprintf(`{"http":{"services":{"old":{"loadBalancer":{"servers":[{"url":"http://%s"}]}},`+
 		`"web":{"loadBalancer":{"servers":[{"url":"h2c://%s"}]}}}}}`+"\n",

@@ -18,6 +18,7 @@ type targetSettings struct {
 	planner  *overlay.Planner
 	reporter *overlay.Reporter
 	plan     *overlay.Plan // of the goal
+	planFrom *overlay.Registry
 	inDriver overlay.Table
 }
 
@@ -54,11 +55,13 @@ func (s *Syncer) settingsFiles() (paths []string) {
 // before any of its hosts.
 func (t *target) takeSettings() error {
 	s := &t.settings
-	plan := s.planner.Plan(s.registry.Snapshot())
+	from := s.registry.Snapshot()
+	plan := s.planner.Plan(from)
 	if err := t.giveSettings(plan.Followed); err != nil {
 		return err
 	}
 	s.plan = plan
+	s.planFrom = from
 	return nil
 }
 
@@ -126,7 +129,10 @@ func (t *target) confirmSettings() {
 	s := &t.settings
 	seen := t.balancer.Latest()
 	s.planner.Accept(s.plan)
-	if s.planner.Plan(s.registry.Snapshot()) != s.plan { // The round may have shown other files of the operator's.
+	revised := s.planner.Plan(s.planFrom) // The round may have shown other files of the operator's.
+	if revised == s.plan || revised.Followed.Equal(s.plan.Followed) {
+		s.plan = revised
+	} else {
 		follow.Wake(t.poolChanged)
 	}
 	if seen.LacksFile {

@@ -300,6 +300,21 @@ func TestReloadMayBeMissing(t *testing.T) {
 	}
 }
 
+func TestKeysThatBelongInALocationOfNginx(t *testing.T) {
+	text := strings.Replace(full, "nginx.conf.tmpl\n    services: [web-1]", "nginx.conf.tmpl\n    services: [web-1, app]", 1)
+	for keys, line := range map[string]string{
+		"protocol: h2c":               "grpc_pass grpc://app;",
+		"response_timeout: 90s":       "proxy_read_timeout 90s;",
+		"mode: tcp, idle_timeout: 1h": "proxy_timeout 1h;",
+		"retry_on: none":              "proxy_next_upstream off;",
+	} {
+		_, err := Parse("f.yaml", []byte(strings.Replace(text, "haproxy:\n", "  app: {prefix: /app, "+keys+"}\nhaproxy:\n", 1)))
+		if err == nil || !strings.Contains(err.Error(), line) {
+			t.Errorf("%s: got %v, want %q", keys, err, line)
+		}
+	}
+}
+
 // An upstream of nginx has no checks, TLS or cookies, and the http and the stream block want files of their own.
 func TestWhatNginxCannotDo(t *testing.T) {
 	text := strings.Replace(full, "nginx.conf.tmpl\n    services: [web-1]", "nginx.conf.tmpl\n    services: [web-1, api, dns]", 1)
