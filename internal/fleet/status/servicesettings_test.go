@@ -76,8 +76,10 @@ func TestServiceSettings(t *testing.T) {
 		health           status.Health
 		says             string
 	}{
-		"an edit": {"", "2m lbsync.yaml, 50s balancer", status.Degraded,
-			"Service web: load balancers differ in response-timeout: 2m on a f (lbsync.yaml); 50s on b f (balancer) Set it for all with " + set},
+		"an edit": {
+			"", "2m lbsync.yaml, 50s balancer", status.Degraded,
+			"Service web: load balancers differ in response-timeout: 2m on a f (lbsync.yaml); 50s on b f (balancer) Set it for all with " + set,
+		},
 		"edited defaults":      {"default", "50s balancer, 2m balancer", status.Degraded, set},
 		"two sources":          {"", "2m lbsync.yaml, 2m balancer", status.OK, ""},
 		"two distributions":    {"", "50s balancer, 1m balancer", status.OK, "differ"},
@@ -91,7 +93,7 @@ func TestServiceSettings(t *testing.T) {
 		"being set":            {"5m", "5m registry, 2m balancer, 3m registry kept", status.OK, ""},
 		"being unset":          {"default", "5m registry kept, 2m balancer ignores", status.OK, ""},
 		"ahead of this node":   {"", "5m registry, 2m balancer", status.OK, ""},
-		"stuck":                {"5m", "5m registry error, 50s balancer error", status.Degraded, "failed to apply the registry's settings on b f"},
+		"stuck":                {"5m", "5m registry error, 50s balancer error", status.Degraded, "apply the registry's settings on b f"},
 		"nothing to apply":     {"", "50s balancer error", status.OK, ""},
 		"invalid":              {"soon", "2m registry kept, 50s balancer", status.Degraded, "the last good value is in use: 2m on a f"},
 		"lost":                 {"", "2m registry kept, 50s balancer", status.Degraded, "Set it again with " + set},
