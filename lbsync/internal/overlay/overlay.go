@@ -40,7 +40,7 @@ func Resolve(service string, own config.Service, wanted setting.Values) setting.
 		switch {
 		case written[name] != "":
 			state := setting.State{Value: written[name], Source: setting.FromYAML}
-			states[name] = state.Against(wanted[name], RemoveHelp(service, own, keyOf(own, name)))
+			states[name] = state.Against(wanted[name], overrideHelp(service, own, name, wanted[name]))
 		case wanted[name] == "":
 			states[name] = byDefault
 		case own.Verbatim:
@@ -71,16 +71,19 @@ func RemoveHelp(service string, own config.Service, what string) string {
 
 func verbatimHelp(service string, own config.Service, name setting.Name, value string) string {
 	if name == setting.FailOpen {
-		return fmt.Sprintf(`the backend is verbatim; add "fail_open: %s" to %s in lbsync.yaml`, value, Section(service, own))
+		return fmt.Sprintf(`the backend is verbatim; set "fail_open: %s" for %s in lbsync.yaml`, value, Section(service, own))
 	}
 	return fmt.Sprintf("the backend is verbatim; change %s.extra in lbsync.yaml", Section(service, own))
 }
 
-func keyOf(own config.Service, name setting.Name) string {
-	if name == setting.FailOpen && own.FailOpen == nil {
-		return "max_unavailable"
+func overrideHelp(service string, own config.Service, name setting.Name, value string) string {
+	switch {
+	case own.Verbatim: // Without the key, it would not follow either.
+		return verbatimHelp(service, own, name, value)
+	case name == setting.FailOpen && own.FailOpen == nil:
+		return RemoveHelp(service, own, "max_unavailable")
 	}
-	return name.YAMLKey()
+	return RemoveHelp(service, own, name.YAMLKey())
 }
 
 func defaultOf(own config.Service, name setting.Name) string {
