@@ -50,6 +50,9 @@ metadata:
   {{- include "rollcall.metadata" (dict "root" $ "name" $full "component" "balancer") | nindent 2 }}
 data:
   lbsync.yaml: |
+    {{- if not (or $balancer.retryOn $balancer.lbsync.extraConfig.haproxy) }}
+    # Created by Rollcall's chart, so "registry service set" overrides its default for retries.
+    {{- end }}
     {{- toYaml (mergeOverwrite $config (deepCopy $balancer.lbsync.extraConfig)) | nindent 4 }}
   haproxy.cfg: |
     {{- with $balancer.haproxyConfig }}
@@ -66,9 +69,7 @@ data:
         log global
         option idle-close-on-response
         option http-ignore-probes
-        {{- if $balancer.retryOn }}
         option contstats
-        {{- end }}
         timeout connect 1s
         timeout client 30s
         timeout server 30s

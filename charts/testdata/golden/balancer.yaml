@@ -201,6 +201,7 @@ metadata:
     helm.sh/chart: rollcall-0.1.0
 data:
   lbsync.yaml: |
+    # Created by Rollcall's chart, so "registry service set" overrides its default for retries.
     endpoints:
     - http://rc-rollcall:4001
     haproxy:
@@ -248,6 +249,7 @@ data:
         log global
         option idle-close-on-response
         option http-ignore-probes
+        option contstats
         timeout connect 1s
         timeout client 30s
         timeout server 30s
