@@ -19,6 +19,8 @@ const (
 	retryOnUnavailable = setting.Unavailable
 )
 
+const retryOn503 = "retry-on conn-failure 503"
+
 // anyFailure is what [Settings].Retry repeats.
 const anyFailure = "conn-failure empty-response junk-response 502 503 504"
 
@@ -26,7 +28,7 @@ const anyFailure = "conn-failure empty-response junk-response 502 503 504"
 var plainRetryLines = map[string][]string{
 	setting.None:        {"retries 0"},
 	setting.Connect:     {"retry-on conn-failure"},
-	setting.Unavailable: {"retry-on conn-failure 503", redispatch + " 1", "http-request disable-l7-retry unless " + safeMethod},
+	setting.Unavailable: {retryOn503, redispatch + " 1", "http-request disable-l7-retry unless " + safeMethod},
 }
 
 // Retries help while some host works. When none does, they multiply the load, and can keep an overloaded service from recovering. So each
@@ -83,7 +85,7 @@ func (f *renderer) retryPolicy(service string, b config.Balancing) retryPolicy {
 		policy.settings = slices.Concat(policy.settings, plainRetryLines[retryOnConnect])
 	}
 	if cmp.Or(b.RetryOn, f.conf.RetryOn) == retryOnUnavailable {
-		policy.settings = slices.Concat(policy.settings, []string{"retry-on conn-failure 503"})
+		policy.settings = slices.Concat(policy.settings, []string{retryOn503})
 		policy.rules = slices.Concat(refusalRules(service), hintRules(service),
 			budgetRules(service, safeMethod+" rollcall_refusing !rollcall_hinting", retries, hostSays503))
 	}

@@ -201,3 +201,58 @@ func TestStandInsAreOnlyForServingHosts(t *testing.T) {
 		t.Errorf("servers: %+v", servers)
 	}
 }
+
+// The frontend's timeout is as short as the inherited one, and cuts nothing.
+func TestTimeoutsOfQuietResponses(t *testing.T) {
+	t.Parallel()
+	const short, long = config.Duration(time.Second), config.Duration(time.Minute)
+	for name, tt := range map[string]struct {
+		config.Balancing
+		accept string
+		works  bool
+	}{
+		"neither":         {},
+		"response":        {Balancing: config.Balancing{ResponseTimeout: long}, works: true},
+		"idle":            {Balancing: config.Balancing{IdleTimeout: long}, works: true},
+		"both":            {Balancing: config.Balancing{ResponseTimeout: short, IdleTimeout: long}},
+		"both, of events": {Balancing: config.Balancing{ResponseTimeout: short, IdleTimeout: long}, accept: "text/event-stream", works: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			addr := lbtest.Serve(t, "127.0.0.2:0", func(w http.ResponseWriter, _ *http.Request) {
+				_ = http.NewResponseController(w).Flush()
+				time.Sleep(2500 * time.Millisecond)
+				_, _ = io.WriteString(w, "event")
+			})
+			r := newPoolsRig(t, "defaults\n mode http\n timeout connect 5s\n timeout client 1s\n timeout server 1s", tt.Balancing)
+			r.mustBring(t, addr)
+			req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://127.0.0.1:"+r.port, http.NoBody)
+			req.Header.Set("Accept", tt.accept)
+			resp, err := http.DefaultClient.Do(req)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer resp.Body.Close()
+			if body, err := io.ReadAll(resp.Body); (string(body) == "event") != tt.works {
+				t.Errorf("body %q, error %v", body, err)
+			}
+		})
+	}
+}
+
+func TestResolverFollowsLoadedDefaults(t *testing.T) {
+	t.Parallel()
+	r := newPoolsRig(t, "timeout tunnel 60000", config.Balancing{})
+	r.mustBring(t)
+	writeFile(t, r.own, strings.Replace(readFile(t, r.own), "tunnel 60000", "tunnel 1d", 1))
+	for _, want := range []string{"1m 0", "24h 1", "24h 1"} {
+		r.mustBring(t)
+		idle := r.driver.resolver.Resolve("new", config.Service{}, nil)[setting.IdleTimeout]
+		if got := fmt.Sprint(idle.Value, " ", r.driver.resolver.Revision()); got != want {
+			t.Errorf("value and revision are %s, want %s", got, want)
+		}
+		if err := r.reload(t); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
