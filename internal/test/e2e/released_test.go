@@ -47,6 +47,9 @@ func TestReleased(t *testing.T) {
 		if hasInit(t, released) {
 			t.Run("rolling", func(t *testing.T) { rollBothWays(t, released, current) })
 		}
+		if *releasedCommit == lastWithoutSettings {
+			t.Run("settings", func(t *testing.T) { upgradeToSettings(t, released, current) })
+		}
 	case *releasedFor != "":
 		other = buildEmulated(t, *releasedFor) + string(os.PathListSeparator) + now
 	}

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"flag"
 	"testing"
 
@@ -14,7 +15,7 @@ var siteProgram = flag.String("site.program", "", "absolute `path` of the build 
 func startSite(t *testing.T, o testsite.Options) *testsite.Site {
 	t.Helper()
 	lbtest.Program(t, "haproxy")
-	o.Program = *siteProgram
+	o.Program = cmp.Or(o.Program, *siteProgram)
 	s, err := testsite.Start(t.Context(), o)
 	must(t, err)
 	t.Cleanup(func() {

@@ -42,6 +42,8 @@ func troubleAtRandom(t *testing.T) {
 	if s.lane != nil {
 		makers.Go(func() { s.troubleRoute(t) })
 	}
+	s.settings.rand = rand.New(rand.NewPCG(seed, 2+randomAtOnce))
+	makers.Go(func() { s.troubleSettings(t) })
 	for i := range randomAtOnce {
 		m := &troubleMaker{troubleSite: s, rand: rand.New(rand.NewPCG(seed, uint64(1+i)))}
 		makers.Go(func() { m.run(t) })
@@ -76,6 +78,18 @@ func (s *troubleSite) troubleRoute(t *testing.T) {
 			}()
 		}
 	}
+}
+
+// troubleSettings changes a setting every few seconds, whatever else happens.
+func (s *troubleSite) troubleSettings(t *testing.T) {
+	t.Helper()
+	changes := 0
+	for s.goesOn(t) {
+		s.changeSettings(t, s.settings.anyEvent())
+		changes++
+		time.Sleep(time.Duration(s.settings.rand.Int64N(int64(6 * time.Second))))
+	}
+	t.Logf("%d changes of settings, and the cookies of %d new visitors were judged", changes, s.settings.judged.Load())
 }
 
 // A troubleMaker makes one trouble after the other.

@@ -159,16 +159,21 @@ func (l *routeLane) joinNew(t *testing.T) (h *troubleHost, service string) {
 	return l.join(t, service), service
 }
 
-// insist runs a command until it succeeds: a node or an lbsync may be away.
 func (l *routeLane) insist(t *testing.T, args ...string) {
 	t.Helper()
-	for end := time.Now().Add(l.patience); ; time.Sleep(100 * time.Millisecond) {
-		code, said := l.command(args...)
+	insistOn(t, l.patience, l.command, args)
+}
+
+// insistOn runs a command until it succeeds: a node or an lbsync may be away.
+func insistOn(t *testing.T, limit time.Duration, command func(args ...string) (int, string), args []string) {
+	t.Helper()
+	for end := time.Now().Add(limit); ; time.Sleep(100 * time.Millisecond) {
+		code, said := command(args...)
 		if code == 0 {
 			return
 		}
 		if time.Now().After(end) {
-			t.Fatalf("%v: exit code %d after %v: %s", args, code, l.patience, said)
+			t.Fatalf("%v: exit code %d after %v: %s", args, code, limit, said)
 		}
 	}
 }

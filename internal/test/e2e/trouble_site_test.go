@@ -52,6 +52,7 @@ type troubleSite struct {
 	hosts    []*troubleHost // of the service that gets the requests without a route
 	load     *lbtest.Load
 	lane     *routeLane // may be nil
+	settings *settingsLane
 	began    time.Time
 	since    time.Time   // when the random troubles began
 	worker   string      // of HAProxy, at the start
@@ -93,7 +94,15 @@ func newTroubleSite(t *testing.T, o troubleOptions) *troubleSite {
 	}
 	s.awaitReport(t, "up", s.hosts...)
 	s.worker = workerOf(s.balancer)
-	s.load = lbtest.StartLoad(t, s.balancer.Port, 200, fromAnywhere)
+	s.settings = &settingsLane{
+		cookieJudge:  cookieJudge{service: s.Services[0]},
+		command:      func(args ...string) (int, string) { return outcome(s.Command(t.Context(), args...)) },
+		patience:     troublePatience,
+		rand:         rand.New(rand.NewPCG(rand.Uint64(), 0)),
+		hasOwnCookie: o.cookie,
+	}
+	s.settings.isSticky.Store(new(false))
+	s.load = lbtest.StartLoad(t, s.balancer.Port, 200, fromAnywhere, s.settings.watch)
 	s.awaitVisits(t, s.hosts...)
 	return s
 }
@@ -172,6 +181,14 @@ func (s *troubleSite) happen(t *testing.T, situation routeSituation) {
 		s.reloaded.Store(true)
 	}
 	situation.run(s.lane, t)
+}
+
+// changeSettings lets an event happen to the settings of the service without a route.
+func (s *troubleSite) changeSettings(t *testing.T, event settingsEvent) {
+	t.Helper()
+	defer s.begin("settings: %s", event.name)()
+	s.reloaded.Store(true)
+	event.run(s.settings, t)
 }
 
 // awaitReport waits until lbsync reports each of the hosts in a state.

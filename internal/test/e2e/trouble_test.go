@@ -56,6 +56,8 @@ var troubleCases = []troubleCase{
 	{name: "lbsync_killed", run: lbsyncKilled},
 	{name: "registry_killed", run: registryKilled, route: "shift_and_rollback", options: troubleOptions{noStateDir: true}},
 	{name: "haproxy_reloaded", run: haproxyReloaded},
+	{name: "settings_changed", run: settingsChanged},
+	{name: "settings_changed_while_failing_open", run: settingsChangedWhileFailingOpen},
 }
 
 // As long as one web server answers, no request fails behind HAProxy, whatever else goes wrong. The same holds for a route, see [routeLane].
@@ -361,4 +363,19 @@ func (s *troubleSite) undrain(t *testing.T, h *troubleHost) {
 	if err := s.registry(t, "undrain", h.Key); err != nil {
 		t.Fatal(err)
 	}
+}
+
+func settingsChanged(t *testing.T, s *troubleSite) {
+	t.Helper()
+	for _, event := range settingsEvents {
+		s.changeSettings(t, event)
+		s.settings.awaitVisitors(t)
+	}
+}
+
+func settingsChangedWhileFailingOpen(t *testing.T, s *troubleSite) {
+	t.Helper()
+	s.setUnready(true)
+	lbtest.Eventually(t, troublePatience, "lbsync sees it", func() bool { return s.log.Has("ignoring HAProxy health checks") })
+	settingsChanged(t, s)
 }

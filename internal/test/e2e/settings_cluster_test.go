@@ -1,0 +1,133 @@
+//go:build linux
+
+package e2e
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"rollcall/internal/fleet/setting"
+	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/testsite"
+	"rollcall/lbsync/lbtest"
+)
+
+var (
+	settingsFor  = flag.Duration("settings.for", 0, "how long TestSettingsAtRandom goes on")
+	settingsSeed = flag.Uint64("settings.seed", 0, "seed of TestSettingsAtRandom; 0 picks one")
+)
+
+// startSettingsCluster starts three nodes, two hosts, and two HAProxys under a load that must not fail. Each lbsync has a node of its own,
+// and then the third.
+func startSettingsCluster(t *testing.T, judge *cookieJudge) *troubledCluster {
+	t.Helper()
+	c := startTroubledNodes(t, false)
+	var host *countingHost
+	for i := range 2 {
+		host = newCountingHost(t, c.site.Prefix(judge.service), i)
+		nodetest.Set(t, c.site.Client, host.key, host.addr)
+		b, err := c.site.JoinBalancer(t.Context(), testsite.BalancerOptions{Name: fmt.Sprint("lb", 1+i)})
+		must(t, err)
+		must(t, b.Configure(fmt.Sprintf("endpoints: [%q, %q]", c.site.Nodes[i].URL, c.site.Nodes[2].URL)), b.Start(t.Context()))
+		c.balancers = append(c.balancers, keptBalancer{b})
+	}
+	for _, n := range c.site.Nodes {
+		c.runAt(n, "applied", host.key, "--healthy", "--min=2")
+	}
+	for _, b := range c.balancers {
+		load := lbtest.StartLoad(t, b.Port, 60, judge.watch)
+		t.Cleanup(func() { wantNoFailures(t, load) })
+	}
+	return c
+}
+
+func (c *troubledCluster) runAt(n *testsite.Node, args ...string) {
+	c.t.Helper()
+	_, err := c.site.Run(c.t.Context(), append(args, "--endpoints", n.URL)...)
+	must(c.t, err)
+}
+
+// A node with an outdated value takes no setting back, and two settings from both sides of a partition stay.
+func TestSettingsInPartition(t *testing.T) {
+	runsLight(t)
+	judge := &cookieJudge{service: defaultService}
+	c := startSettingsCluster(t, judge)
+	outdated := c.site.Nodes[2]
+	c.runAt(outdated, "service", "set", defaultService, "--sticky=none", "--wait=30s")
+	c.cut(c.nodes[2:], c.nodes[:2])
+	judge.change(true, func() { c.runAt(c.site.Nodes[0], "service", "set", defaultService, "--sticky=cookie", "--wait=30s") })
+	c.runAt(outdated, "service", "set", defaultService, "--balance=source")
+
+	for _, n := range c.site.Nodes[:2] {
+		n.Kill()
+	}
+	for _, b := range c.balancers {
+		pollSlowly(t, time.Minute, b.Name+" follows the outdated node", func() bool { return balancesBySource(b.Port) })
+	}
+	judge.awaitVisitors(t)
+
+	for _, n := range c.nodes {
+		n.dropNothing()
+	}
+	must(t, c.site.Nodes[0].Start(), c.site.Nodes[1].Start())
+	for _, n := range c.site.Nodes {
+		for name, want := range (setting.Values{setting.Sticky: setting.Cookie, setting.Balance: setting.SourceIP}) {
+			pollSlowly(t, time.Minute, fmt.Sprintf("%s has %s %s", n.Name, name, want), func() bool {
+				_, value := outcome(c.site.Command(t.Context(), "get", setting.Key(defaultService, name), "--endpoints", n.URL))
+				return strings.TrimSpace(value) == want
+			})
+		}
+	}
+	judge.awaitVisitors(t)
+	for _, b := range c.balancers {
+		if !balancesBySource(b.Port) {
+			t.Errorf("%s has lost the setting of the partitioned node", b.Name)
+		}
+	}
+}
+
+// balancesBySource reports whether a visitor without cookies stays at one host.
+func balancesBySource(port string) bool {
+	pages := map[string]bool{}
+	for range 20 {
+		pages[askAsVisitor(port, 0)] = true
+	}
+	return len(pages) == 1
+}
+
+// Settings change at any node, and keep the promise of [settingsLane] while nodes lag or are partitioned, and lbsyncs die.
+func TestSettingsAtRandom(t *testing.T) {
+	if *settingsFor == 0 {
+		return
+	}
+	runsLong(t)
+	seed := *settingsSeed
+	if seed == 0 {
+		seed = rand.Uint64()
+	}
+	t.Logf("-settings.seed=%d", seed)
+	random := func(stream uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, stream)) }
+	lane := &settingsLane{cookieJudge: cookieJudge{service: defaultService}, rand: random(0)}
+	c := startSettingsCluster(t, &lane.cookieJudge)
+	lane.patience = c.patience()
+	lane.command = func(args ...string) (int, string) { return c.command(lane.rand, args...) }
+
+	calm := time.Now().Add(*settingsFor)
+	var troubles sync.WaitGroup
+	defer troubles.Wait()
+	troubles.Go(func() { c.killLbsyncs(calm, random(1)) })
+	troubles.Go(func() { c.troubleNetwork(calm, random(2)) })
+	events := 0
+	for pauseUpTo(calm, lane.rand, 0, 2*time.Second) {
+		event := lane.anyEvent()
+		c.note("settings: %s", event.name)
+		event.run(lane, t)
+		events++
+	}
+	t.Logf("%d changes, and the cookies of %d new visitors were judged", events, lane.judged.Load())
+}
