@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/cookiejar"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -42,6 +41,13 @@ type recipe struct {
 func TestRecipes(t *testing.T) {
 	t.Parallel()
 	d := openDocument(t, "docs/recipes.md")
+	for _, one := range commandRecipes {
+		command := d.sh("registry service set").text
+		t.Run(one.name, func(t *testing.T) {
+			runsLight(t)
+			one.run(newCommandRecipe(t, command), t)
+		})
+	}
 	yaml, own := d.take("yaml", "endpoints:").text, d.take("haproxy", "global\n").text
 	for _, tt := range []struct {
 		name  string
@@ -51,15 +57,11 @@ func TestRecipes(t *testing.T) {
 		{"frontends", "yaml haproxy", testFrontends},
 		{"tcp", "yaml haproxy", testTCP},
 		{"tls", "yaml haproxy", testTLS},
-		{"cookie", "yaml haproxy", testCookie},
-		{"source", "yaml haproxy", testSource},
 		{"agent", "yaml haproxy", testAgent},
 		{"ports", "yaml haproxy", testTwoPorts},
-		{"websocket", "yaml haproxy", testWebSocket},
 		{"template", "json haproxy yaml haproxy", testTemplate},
 		{"nginx", "yaml nginx", testNginx},
 		{"nginxretries", "yaml nginx", testNginxRetries},
-		{"nginxsource", "yaml nginx", testSource},
 		{"nginxtcp", "yaml nginx", testTCP},
 		{"nginxfront", "yaml haproxy nginx", testNginxInFront},
 	} {
@@ -213,7 +215,12 @@ func newClient(last int) *http.Client {
 // ask returns the answer of the balancer's port. The header Host is that of the request.
 func (r *recipe) ask(t *testing.T, client *http.Client, port, path string, header ...string) string {
 	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://127.0.0.1:"+r.ports[port]+path, http.NoBody)
+	return pageAt(t, client, r.ports[port], path, header...)
+}
+
+func pageAt(t *testing.T, client *http.Client, port, path string, header ...string) string {
+	t.Helper()
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://127.0.0.1:"+port+path, http.NoBody)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -289,51 +296,6 @@ func testTLS(t *testing.T, r *recipe) {
 	r.answers(t, "shop.example.com", "80", "/")
 }
 
-func testCookie(t *testing.T, r *recipe) {
-	t.Helper()
-	r.register(t, "/services/web", "one", 2)
-	r.register(t, "/services/web", "two", 3)
-	r.start(t)
-	r.all(t, "one", "two")
-	seen := map[string]bool{}
-	for range 4 {
-		client := newClient(1)
-		client.Jar, _ = cookiejar.New(nil) // Never fails.
-		first := r.ask(t, client, "80", "/")
-		seen[first] = true
-		for range 4 {
-			if again := r.ask(t, client, "80", "/"); again != first {
-				t.Fatalf("%q answers a client of %q", again, first)
-			}
-		}
-	}
-	if !seen["one"] || !seen["two"] || len(seen) != 2 {
-		t.Errorf("answers of %v", seen)
-	}
-}
-
-func testSource(t *testing.T, r *recipe) {
-	t.Helper()
-	r.register(t, "/services/web", "one", 2)
-	r.register(t, "/services/web", "two", 3)
-	r.start(t)
-	seen := map[string]bool{}
-	lbtest.Eventually(t, 20*time.Second, "the balancer answers", func() bool {
-		_, trouble := lbtest.Get(t.Context(), r.ports["80"])
-		return trouble == ""
-	})
-	for last := range 40 {
-		first := r.ask(t, newClient(last+1), "80", "/")
-		seen[first] = true
-		if again := r.ask(t, newClient(last+1), "80", "/"); again != first {
-			t.Fatalf("%q answers a client of %q", again, first)
-		}
-	}
-	if !seen["one"] || !seen["two"] || len(seen) != 2 {
-		t.Errorf("answers of %v", seen)
-	}
-}
-
 func testAgent(t *testing.T, r *recipe) {
 	t.Helper()
 	r.register(t, "/services/web", "one", 2)
@@ -401,7 +363,7 @@ func newEcho(t *testing.T) (addr string, connections func() int) {
 		}
 		defer func() { _ = conn.Close() }() // The client has gone.
 		_, _ = io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"+
-			"Sec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n\r\n") // For the key in checkWebSocket.
+			"Sec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n\r\n") // For the key in echoByWebSocket.
 		_, _ = io.Copy(conn, stream)
 	})
 	return addr, func() int {
@@ -411,12 +373,12 @@ func newEcho(t *testing.T) (addr string, connections func() int) {
 	}
 }
 
-// checkWebSocket sends a line through the balancer, and reads it back.
-func (r *recipe) checkWebSocket(t *testing.T) {
+// echoByWebSocket opens a WebSocket and leaves it idle. Then it sends a line, and reads it back.
+func echoByWebSocket(t *testing.T, port string, idle time.Duration) error {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://127.0.0.1:"+r.ports["80"]+"/", http.NoBody)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://127.0.0.1:"+port+"/", http.NoBody)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -430,21 +392,14 @@ func (r *recipe) checkWebSocket(t *testing.T) {
 	if !ok {
 		t.Fatalf("no WebSocket: %s", resp.Status)
 	}
+	time.Sleep(idle)
 	if _, err := io.WriteString(stream, "hello\n"); err != nil {
-		t.Fatal(err)
+		return err
 	}
 	if line, err := bufio.NewReader(stream).ReadString('\n'); line != "hello\n" {
-		t.Errorf("got %q, %v", line, err)
+		return fmt.Errorf("got %q: %w", line, err)
 	}
-}
-
-func testWebSocket(t *testing.T, r *recipe) {
-	t.Helper()
-	addr, _ := newEcho(t)
-	r.registry.Set("/services/web", "echo", addr)
-	r.start(t)
-	r.answers(t, "echo", "80", "/")
-	r.checkWebSocket(t)
+	return nil
 }
 
 func testTemplate(t *testing.T, r *recipe) {
@@ -467,7 +422,7 @@ func testNginx(t *testing.T, r *recipe) {
 	r.start(t)
 	r.answers(t, "echo", "80", "/")
 	before := connections()
-	r.checkWebSocket(t)
+	must(t, echoByWebSocket(t, r.ports["80"], 0))
 	for range 20 {
 		r.answers(t, "echo", "80", "/")
 	}
@@ -498,7 +453,7 @@ func testNginxInFront(t *testing.T, r *recipe) {
 	r.write(t, "nginx.conf", nginxMain(r.dir, own))
 	lbtest.Start(t, lbtest.Program(t, "nginx"), "-c", filepath.Join(r.dir, "nginx.conf"))
 	r.answers(t, "echo", "80", "/")
-	r.checkWebSocket(t)
+	must(t, echoByWebSocket(t, r.ports["80"], 0))
 
 	relay, err := latency.Relay(t.Context(), "127.0.0.1:"+r.ports["80"], 40*time.Millisecond)
 	if err != nil {
