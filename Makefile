@@ -106,7 +106,8 @@ TEST_TOOLS  := haproxy nginx ngx_stream_module.so keepalived redis-server etcd e
 BENCH_TOOLS := etcd wrk ip
 LBSYNC_TOOLS := haproxy nginx
 APP_TOOLS := haproxy nginx ip $(DJANGO_TOOLS) /usr/bin/rails /usr/bin/puma /usr/share/nodejs/express /usr/share/doc/php-fpm \
-	javac /usr/share/java/tomcat10-embed-core.jar /usr/share/java/tomcat10-annotations-api.jar
+	javac /usr/share/java/tomcat10-embed-core.jar /usr/share/java/tomcat10-annotations-api.jar \
+	/usr/share/doc/python3-grpcio /usr/share/doc/python3-socketio /usr/share/doc/python3-aiohttp
 
 # Debian keeps haproxy, nginx, ip and nft where only root looks.
 export PATH := $(PATH):/usr/local/sbin:/usr/sbin:/sbin
@@ -254,6 +255,7 @@ trouble: ## Inject random failures under load, then compare with a static HAProx
 	@$(GO) test -run '^TestTrouble$$/^at_random$$' -count=1 -v -timeout=48h ./internal/test/e2e -trouble.for=$(TROUBLE_BY_HAND) -trouble.seed=0 -trouble.byhand
 	@$(GO) test -run '^TestAnswersAtRandom$$' -count=1 -v -timeout=48h ./internal/test/e2e -answers.for=$(TROUBLE)
 	@$(GO) test -run '^TestAnswersAtRandom$$' -count=1 -v -timeout=48h ./internal/test/e2e -answers.for=$(TROUBLE_BY_HAND) -answers.byhand
+	@$(GO) test -run '^TestSettingsAtRandom$$' -count=1 -v -timeout=48h ./internal/test/e2e -settings.for=$(TROUBLE)
 	@$(GO) test -run '^TestTruthAtRandom$$' -count=1 -v -timeout=48h ./internal/test/e2e -truth.all -truth.for=$(TROUBLE)
 	@$(GO) test -run '^TestHangsAtRandom$$' -count=1 -v -timeout=48h ./internal/test/e2e -hangs.for=$(TROUBLE)
 	@$(GO) test -run '^TestNeverWorse' -count=1 -v -timeout=48h ./internal/test/e2e -neverworse.all -neverworse.for=$(TROUBLE)
@@ -274,9 +276,9 @@ record-release: ## Record the interfaces and the Go API of a new release, which 
 		$(GO) run -C .ci/api . "$$tree" >"$$tree/api.txt" && mv "$$tree/api.txt" .ci/api/released/$(RELEASED).txt
 	@echo "==> remove the names of this release from .ci/api/added.txt; make check lists them"
 
-try-apps: ## Compare with a static HAProxy in front of Django, Rails, Express, PHP and Tomcat; needs root.
+try-apps: ## Compare with a static HAProxy in front of Django, Rails, Express, PHP and Tomcat, and try gRPC and Socket.IO; needs root.
 	@.ci/install-tools $(APP_TOOLS)
-	@$(GO) test -run '^TestApps$$' -count=1 -v -timeout=30m ./internal/test/e2e -apps.all
+	@$(GO) test -run '^TestApp(s|Settings)$$' -count=1 -v -timeout=30m ./internal/test/e2e -apps.all
 
 try-arm: ## Test the ARM binaries in an emulator, together with the native one.
 	@.ci/install-tools qemu-arm qemu-aarch64

@@ -1,0 +1,156 @@
+//go:build linux
+
+package e2e
+
+import (
+	"bufio"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"rollcall/internal/test/testsite"
+	"rollcall/lbsync/lbtest"
+)
+
+const (
+	// debianPython has the libraries of Debian's packages.
+	debianPython = "/usr/bin/python3"
+	// streamVisits is the number of visits of each kind at each load balancer.
+	streamVisits = 10
+	grpcService  = "api"
+)
+
+// streamServices each have a recipe, and visitors in testdata/streams.
+var streamServices = []string{grpcService, "chat", "reports", "events"}
+
+// Real gRPC, Socket.IO, a long report and a quiet event stream each work after the command of their recipe: on two load balancers, on one
+// that joins later, and after a blue-green switch. It takes four minutes, so it needs -apps.all.
+func TestAppSettings(t *testing.T) {
+	if !*allApps {
+		return
+	}
+	runsIdle(t)
+	s := newJoinedSite(t)
+	first := s.addBalancer(t, testsite.BalancerOptions{Name: "lb1"}, "").balancer
+	second := s.addBalancer(t, testsite.BalancerOptions{Name: "lb2"}, "").balancer
+	s.addStreamHosts(t, "blue", "")
+	for _, service := range streamServices {
+		s.mustRun(t, "route", "set", service+".test", service, "--wait=1m")
+	}
+	for kind, results := range startStreamVisitors(t, first, second).await(t, "without settings") {
+		if results["blue"] > streamVisits {
+			t.Errorf("%s mostly works without a setting", kind)
+		}
+	}
+
+	for _, service := range streamServices {
+		s.mustRun(t, recipeFor(t, service)...)
+	}
+	afterCommand := startStreamVisitors(t, first, second)
+	third, err := s.JoinBalancer(t.Context(), testsite.BalancerOptions{Name: "lb3"})
+	must(t, err)
+	fromStart := startStreamVisitors(t, third)
+	must(t, third.Start(t.Context()))
+	afterCommand.wantOnly(t, "after one command", "blue")
+	fromStart.wantOnly(t, "at a later load balancer", "blue")
+
+	s.addStreamHosts(t, "green", "-green")
+	for _, service := range streamServices {
+		s.mustRun(t, "service", "set", service+"-green", "--like", service, "--wait=1m")
+		s.mustRun(t, "route", "set", service+".test", service+"-green", "--wait=1m")
+	}
+	startStreamVisitors(t, first, second, third).wantOnly(t, "after the switch", "green")
+}
+
+// recipeFor returns the arguments of the first command in recipes.md for a service.
+func recipeFor(t *testing.T, service string) []string {
+	t.Helper()
+	line := regexp.MustCompile(`(?m)^registry service set ` + service + ` .*`).FindString(readFile(t, "../../../docs/recipes.md"))
+	if line == "" {
+		t.Fatalf("recipes.md has no command for %s", service)
+	}
+	return strings.Fields(line)[1:]
+}
+
+// addStreamHosts starts two applications, and registers them for each of streamServices with a suffix.
+func (s *joinedSite) addStreamHosts(t *testing.T, color, suffix string) {
+	t.Helper()
+	var keys []string
+	for i := range 2 {
+		httpPort := lbtest.FreePort(t)
+		grpcPort := lbtest.FreePort(t)
+		lbtest.Start(t, debianPython, "testdata/streams/serve.py", color, httpPort, grpcPort)
+		for _, service := range streamServices {
+			o := testsite.HostOptions{Name: fmt.Sprint(service, "-", color, i), Service: service + suffix, Address: "127.0.0.1:" + httpPort}
+			if service == grpcService {
+				o.Address = "127.0.0.1:" + grpcPort
+			}
+			h, err := s.JoinHost(t.Context(), o)
+			must(t, err)
+			must(t, h.Agent.Start())
+			keys = append(keys, h.Key)
+		}
+	}
+	for _, key := range keys {
+		s.mustRun(t, "applied", key, "--healthy", "--min=2", "--timeout=1m")
+	}
+}
+
+// streamVisitors are the outputs of visit.py, one for each load balancer.
+type streamVisitors []*bufio.Reader
+
+// startStreamVisitors returns when the visits begin.
+func startStreamVisitors(t *testing.T, balancers ...*testsite.Balancer) (all streamVisitors) {
+	t.Helper()
+	for _, b := range balancers {
+		cmd := exec.CommandContext(t.Context(), debianPython, "testdata/streams/visit.py", b.Port, strconv.Itoa(streamVisits))
+		log, _ := lbtest.NewLog(t)
+		cmd.Stderr = log
+		pipe, err := cmd.StdoutPipe()
+		must(t, err, cmd.Start())
+		t.Cleanup(func() { _ = cmd.Wait() }) // A failure shows in its output.
+		output := bufio.NewReader(pipe)
+		_, err = output.ReadString('\n')
+		must(t, err)
+		all = append(all, output)
+	}
+	return all
+}
+
+// await logs and returns how often each kind of visit had each result.
+func (all streamVisitors) await(t *testing.T, when string) map[string]map[string]int {
+	t.Helper()
+	counts := map[string]map[string]int{}
+	for _, output := range all {
+		var byKind map[string][]string
+		must(t, json.NewDecoder(output).Decode(&byKind))
+		for kind, results := range byKind {
+			if counts[kind] == nil {
+				counts[kind] = map[string]int{}
+			}
+			for _, result := range results {
+				counts[kind][result]++
+			}
+		}
+	}
+	for _, kind := range slices.Sorted(maps.Keys(counts)) {
+		t.Logf("%s, %s: %v", when, kind, counts[kind])
+	}
+	return counts
+}
+
+func (all streamVisitors) wantOnly(t *testing.T, when, color string) {
+	t.Helper()
+	want := streamVisits * len(all)
+	for kind, results := range all.await(t, when) {
+		if results[color] != want {
+			t.Errorf("%s, %s works %d times of %d", when, kind, results[color], want)
+		}
+	}
+}
