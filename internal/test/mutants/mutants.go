@@ -131,6 +131,7 @@ var groups = []struct {
 	{retryMutants, retryTests},
 	{trafficMutants, trafficTests},
 	{fleetMutants, fleetTests},
+	{settingMutants, settingTests},
 }
 
 func main() {
