@@ -1,5 +1,7 @@
 package setting
 
+import "strings"
+
 // A Source says where a load balancer's value comes from.
 type Source string
 
@@ -30,10 +32,17 @@ type State struct {
 	Kept bool `json:"kept,omitempty"`
 }
 
+// CustomCheck describes a check that [HTTPCheck] cannot express, or that may hold a secret.
+const CustomCheck = "custom check"
+
 // Against returns a state that the registry cannot change, given the registry's value, which may be empty.
+// It hides a check from the operator's files that has a query, because that may hold a token.
 func (s State) Against(wanted, help string) State {
 	s.Ignored = ""
 	s.Help = ""
+	if s.Source != FromRegistry && s.Value != wanted && strings.Contains(s.Value, "?") {
+		s.Value = CustomCheck
+	}
 	if wanted != "" && wanted != s.Value {
 		s.Ignored = wanted
 		s.Help = help
