@@ -45,6 +45,8 @@ func TestNamedServiceStaysInItsWildcard(t *testing.T) {
 		"a placeholder":      {"", "api, fail_open: false}\n  be: {prefix: /services/api", "be", "[][be][]", ""},
 		"for the feeds":      {"listen: :9", "api, port: 80", "all", nowhere, "feeds"},
 		"only in the feeds":  {"listen: :9", "v2, port: 80", "all", nowhere, ""},
+		"the chart's feeds":  {"# Created by Rollcall's chart\nlisten: :9", "api, port: 80", "all", nowhere, "feeds"},
+		"an import":          {importHeader + "\nlisten: :9", "api, port: 80", "all", everywhere, ""},
 		"joined with a port": {"# Created by Rollcall\nlisten: :9", "api, port: 80", "all", everywhere, ""},
 	} {
 		cfg := withAPI(t, c.top, c.api, c.listed)
@@ -70,6 +72,20 @@ func TestNamedServiceKeepsTheWildcardsKeys(t *testing.T) {
 		s := withAPI(t, "", "api, "+c.keys, c.listed).Services["api"]
 		if got := fmt.Sprint(s.Port, s.HostNames, s.ExtraLines("haproxy"), s.ExtraLines("nginx")); got != c.want {
 			t.Errorf("%s: got %s, want %s", c.keys, got, c.want)
+		}
+	}
+}
+
+const importHeader = `# Created by "registry lbsync init" from haproxy.cfg.`
+
+// An import writes no retries and no idle timeout, so those in its file are the operator's.
+func TestOnlyJoinAndTheChartGenerateDefaults(t *testing.T) {
+	t.Parallel()
+	for header, want := range map[string]bool{
+		"": false, importHeader: false, "# Created by Rollcall for a new HAProxy.": true, "# Created by Rollcall's chart": true,
+	} {
+		if got := withAPI(t, header, "api", "api").Services["api"].Generated; got != want {
+			t.Errorf("%q: Generated is %v", header, got)
 		}
 	}
 }

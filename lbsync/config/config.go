@@ -84,7 +84,7 @@ type Service struct {
 	Covered bool `yaml:"-"`
 	// LeftOut says why a service that no target lists is missing from the targets, or from one of its wildcard's. [Config.Warn] logs it.
 	LeftOut string `yaml:"-"`
-	// Generated is true if Rollcall has created the file. The lines that it writes there are defaults, which the registry's settings override.
+	// Generated is true if "registry join" or the chart has created the file. The registry's settings override the lines that they write.
 	Generated bool `yaml:"-"`
 	// Port is for values that have none; 0 rejects those.
 	Port uint16 `yaml:"port"`
@@ -219,12 +219,17 @@ func Parse(name string, text []byte, sections []Section, options ...Option) (*Co
 	if err := v.config(&c, sections); err != nil {
 		return nil, err
 	}
-	v.placeUnlisted(&c)
+	mayServeFeeds := c.Listen != "" && !setupHeader.Match(text)
+	v.placeUnlisted(&c, mayServeFeeds)
 	return &c, nil
 }
 
-// generatedHeader matches the first line of the files that "registry join" and "registry lbsync init" write.
-var generatedHeader = regexp.MustCompile(`# Created by (?:Rollcall|"registry lbsync init")`)
+var (
+	// setupHeader matches the files of "registry join" and "registry lbsync init", whose listen is not meant for the feeds.
+	setupHeader = regexp.MustCompile(`# Created by (?:Rollcall\s|"registry lbsync init")`)
+	// generatedHeader matches the files into which "registry join" or the chart has written defaults. An import writes none.
+	generatedHeader = regexp.MustCompile(`# Created by Rollcall\b`)
+)
 
 func (c *Config) markGenerated(text []byte) {
 	isGenerated := generatedHeader.Match(text)

@@ -25,7 +25,7 @@ func (c *Config) Warn(log *slog.Logger) {
 }
 
 // placeUnlisted keeps each service that no target lists in the targets of the wildcard that covers its directory, or records why not.
-func (v *Validator) placeUnlisted(c *Config) {
+func (v *Validator) placeUnlisted(c *Config, mayServeFeeds bool) {
 	listed := map[string]bool{}
 	served := map[string]bool{} // by prefix
 	for _, t := range c.Targets {
@@ -49,7 +49,7 @@ func (v *Validator) placeUnlisted(c *Config) {
 		i := slices.IndexFunc(wildcards, covers) // The first one gets the directories.
 		switch {
 		case i >= 0 && listed[wildcards[i]]:
-			s.LeftOut = v.cover(c, name, wildcards[i])
+			s.LeftOut = v.cover(c, name, wildcards[i], mayServeFeeds)
 		case c.Listen == "":
 			s.LeftOut = "no load balancer lists it, or a wildcard that covers it"
 		}
@@ -60,7 +60,7 @@ func (v *Validator) placeUnlisted(c *Config) {
 }
 
 // cover adds a service to those targets of a wildcard that accept it. If none gets it, cover returns why.
-func (v *Validator) cover(c *Config, name, wildcard string) (reason string) {
+func (v *Validator) cover(c *Config, name, wildcard string, mayServeFeeds bool) (reason string) {
 	own := c.Services[name]
 	switch {
 	case reflect.DeepEqual(own, Service{Prefix: own.Prefix, Generated: own.Generated}):
@@ -69,7 +69,7 @@ func (v *Validator) cover(c *Config, name, wildcard string) (reason string) {
 		return "its mode differs from the wildcard's"
 	case own.Verbatim || own.Upstream != "" || own.RegistryNodes:
 		return "it has verbatim, upstream or registry_nodes"
-	case c.Listen != "" && !own.Generated:
+	case mayServeFeeds:
 		return "listen is set, so it may be meant only for the feeds"
 	}
 	merged := v.inherit(name, c.Services[wildcard])
