@@ -50,7 +50,12 @@ func (h *traefikHTTP) addRouters(routes route.Table, settings map[string]setting
 	splits := splitsOf(routes)
 	for _, r := range routes {
 		rule, priority := traefikRule(r.Name)
-		h.Routers[string(r.Name)] = traefikRouter{rule, priority, h.serviceFor(r.To, splits.cookieSuffix(r)), h.middlewaresFor(r.To, settings)}
+		h.Routers[string(r.Name)] = traefikRouter{
+			Rule:        rule,
+			Priority:    priority,
+			Service:     h.serviceFor(r.To, splits.cookieSuffix(r)),
+			Middlewares: h.middlewaresFor(r.To, settings),
+		}
 	}
 }
 

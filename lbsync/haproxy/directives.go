@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"rollcall/internal/fleet/setting"
+	"rollcall/lbsync/config"
 	"rollcall/lbsync/internal/haproxyconf"
 )
 
@@ -16,6 +17,9 @@ type directive struct {
 	// keyword names the line without quoting it.
 	keyword string
 }
+
+// isUnknown reports whether there is a line whose value only HAProxy knows.
+func (d directive) isUnknown() bool { return d.keyword != "" && d.value == "" }
 
 // directives lack the settings that the lines do not mention.
 type directives map[setting.Name]directive
@@ -29,15 +33,30 @@ const (
 	serverCheck   setting.Name = "check"
 )
 
-const (
-	unlimited   = "unlimited"
-	customCheck = "custom check"
-)
+const unlimited = "unlimited"
 
 var timeoutNames = map[string]setting.Name{"server": setting.ResponseTimeout, "tunnel": setting.IdleTimeout, "client": clientTimeout}
 
-// readDirectives reads lines of one section. Later ones win.
+// extraDirectives reads a service's extra lines.
+func extraDirectives(b config.Balancing) directives {
+	extra := haproxyconf.File{Text: b.Extra[extraKey]}
+	return readDirectives(slices.Collect(extra.Lines()))
+}
+
+// readDirectives reads lines of one section. A setting that depends on an ".if" has no value, because only HAProxy knows the result.
 func readDirectives(lines []haproxyconf.Line) directives {
+	found := lastDirectives(lines)
+	certain := lastDirectives(slices.DeleteFunc(slices.Clone(lines), func(l haproxyconf.Line) bool { return l.Conditional }))
+	for _, name := range setting.Names {
+		if found[name] != certain[name] {
+			found[name] = directive{keyword: found[name].keyword}
+		}
+	}
+	return found
+}
+
+// lastDirectives lets later lines win, as HAProxy does.
+func lastDirectives(lines []haproxyconf.Line) directives {
 	found := directives{}
 	for _, l := range lines {
 		if len(l.Words) > 1 {
@@ -118,6 +137,8 @@ func readHTTPCheck(lines []haproxyconf.Line) string {
 	check := setting.Check{Path: "/"}
 	for _, l := range lines {
 		switch text := l.Joined(); {
+		case strings.Contains(l.Text, "$") && (l.Words[0] == "http-check" || l.Argument() == httpCheck): // The variable may be a secret.
+			return setting.CustomCheck
 		case strings.HasPrefix(text, "option "+httpCheck+" "): // A path, or a method and a path.
 			check.Path = l.Words[min(3, len(l.Words)-1)]
 		case strings.HasPrefix(text, "http-check send "):
@@ -126,12 +147,12 @@ func readHTTPCheck(lines []haproxyconf.Line) string {
 		case strings.HasPrefix(text, "http-check expect status "):
 			check.Status = l.Words[3]
 		case strings.HasPrefix(text, "http-check expect "):
-			return customCheck
+			return setting.CustomCheck
 		}
 	}
 	value, err := setting.HTTPCheck.Parse(check.String())
 	if err != nil {
-		return customCheck
+		return setting.CustomCheck
 	}
 	return value
 }

@@ -209,8 +209,9 @@ func (d *Driver) open() error {
 	if f.template, f.source, err = loadTemplate(d.conf.Template, f.builtInText()); err != nil {
 		return err
 	}
-	f.firstSurvey = f.survey(d.loading())
-	d.resolver = resolver{renderer: f, survey: f.firstSurvey}
+	files := d.loading().readOperatorFiles()
+	f.firstSurvey = f.survey(files)
+	d.resolver = resolver{renderer: f, files: files, survey: f.firstSurvey}
 	d.health = newHealthKeeper(d.runtime, d.conf.RoutesMap, d.options.Services)
 	return lint.Try(d, d.conf.Services)
 }
@@ -274,8 +275,11 @@ func (d *Driver) setServices(names []string, options map[string]config.Service) 
 		return err
 	}
 	d.health.setServices(options)
-	if d.conf.Template != "" || d.runtime == nil { // Otherwise only a new worker changes the result.
-		d.resolver.update(d.loading())
+	switch {
+	case d.cache.pid == 0: // No worker has been seen, and perhaps none can be.
+		d.resolver.load(d.loading())
+	case d.conf.Template != "": // It may treat each service differently.
+		d.resolver.update()
 	}
 	running := d.cache.traits
 	d.readOwnBackends()

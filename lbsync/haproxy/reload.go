@@ -65,7 +65,7 @@ func (d *Driver) forReload(file []byte) []byte {
 			got := running[s.name]
 			at := parsed.rows[first+i]
 			if needsStandIns[b.name] && s.takesTraffic() && !s.backup && got.takesTraffic() {
-				rows[at] = slices.Concat(rows[at], []byte(standInLine(b, s)))
+				rows[at] = slices.Concat(rows[at], []byte(d.standInLine(b, s)))
 			}
 			if s.check && s.takesTraffic() && (got == nil && canWait || got != nil && got.health == "down") {
 				line, _, _ := bytes.Cut(rows[at], []byte("#"))

@@ -16,13 +16,21 @@ import (
 // A resolver is HAProxy's [overlay.Resolver].
 type resolver struct {
 	renderer *renderer
+	// files are those of the time when the worker was first seen. HAProxy does not run later edits.
+	files    operatorFiles
 	survey   survey
 	revision uint64
 }
 
-// update reads the operator's files again.
-func (r *resolver) update(l loading) {
-	next := r.renderer.survey(l)
+// load reads the operator's files again.
+func (r *resolver) load(l loading) {
+	r.files = l.readOperatorFiles()
+	r.update()
+}
+
+// update repeats the survey for the present services.
+func (r *resolver) update() {
+	next := r.renderer.survey(r.files)
 	if !reflect.DeepEqual(next, r.survey) {
 		r.survey = next
 		r.revision++
@@ -41,7 +49,7 @@ func (r *resolver) Resolve(service string, own config.Service, wanted setting.Va
 		states: overlay.Resolve(service, own, wanted),
 	}
 	if b.hasLines {
-		b.extra = readDirectives(extraLines(own.Balancing))
+		b.extra = extraDirectives(own.Balancing)
 	}
 	if b.isRendered() {
 		b.takeInherited()
@@ -85,9 +93,6 @@ func (b *resolution) isRendered() bool { return b.hasLines && !b.own.Verbatim }
 func (b *resolution) fix(name setting.Name, value string, source setting.Source, help string) {
 	if cookie, isCookie := strings.CutPrefix(value, setting.Cookie+" "); isCookie {
 		value = setting.CookieValue(b.service, cookie)
-	}
-	if strings.Contains(value, "?") && value != b.wanted[name] { // The query may hold a secret.
-		value = customCheck
 	}
 	b.states[name] = setting.State{Value: value, Source: source}.Against(b.wanted[name], help)
 }
@@ -192,7 +197,7 @@ func (b *resolution) takeTargetRetries() {
 	}
 }
 
-// refuseImpossible leaves out the values that would break the backend together with a line of the operator's.
+// refuseImpossible leaves out the values that would break the backend, or have no effect, together with the operator's lines.
 func (b *resolution) refuseImpossible() {
 	refuse := func(name setting.Name, help string) {
 		if b.states[name].Source == setting.FromRegistry && b.wanted[name] != haproxyDefaults[name] {
@@ -201,6 +206,9 @@ func (b *resolution) refuseImpossible() {
 	}
 	if tls, _, help := b.last(serverTLS); tls.value != "" {
 		refuse(setting.Protocol, "h2c is HTTP/2 without TLS; "+help)
+	}
+	if b.serversFirst && b.states[setting.Protocol].Source == setting.FromRegistry { // default-server applies only to later servers.
+		b.keepInherited(setting.Protocol, "put .Lines before the servers in "+b.renderer.conf.Template+", and reload lbsync")
 	}
 	if b.isTCP() {
 		for _, name := range []setting.Name{setting.Protocol, setting.Sticky} {

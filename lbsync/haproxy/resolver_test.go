@@ -26,6 +26,7 @@ type resolveCase struct {
 const (
 	templateLines   = "{{range .Lines}}\n {{.}}{{end}}\n"
 	templateServers = "{{range .Servers}}\n server {{.Line}} check{{end}}"
+	skippedTimeout  = ".if defined(NOT_SET)\ntimeout server 2m\n.endif"
 )
 
 func (c resolveCase) open(tb testing.TB) (lbsync.Target, config.Service) {
@@ -129,6 +130,11 @@ func TestResolve(t *testing.T) {
 		{site{backend: "balance first" + templateLines + templateServers}, "balance=source", "balance=source registry", "source"},
 		{site{backend: templateLines + "timeout server 1d" + templateServers}, "response-timeout=2m", "response-timeout=24h balancer", "!2m"},
 		{site{backend: templateLines + "{{range .Servers}}\nserver {{.Line}}{{end}}"}, "http-check=/up", "http-check=none balancer", "!/up"},
+		{site{backend: templateServers + templateLines}, "protocol=h2c", "protocol=http1 default", "!h2"},
+		{site{defaults: skippedTimeout, verbatim: true}, "response-timeout=2m", "response-timeout= balancer", ""},
+		{site{extra: skippedTimeout}, "response-timeout=2m", "response-timeout= lbsync.yaml", ""},
+		{site{defaults: skippedTimeout}, "idle-timeout=90s", "idle-timeout=90s registry", "set-timeout server 90s"},
+		{site{defaults: `option httpchk GET "/up$PWD"`}, "", "http-check=custom check balancer", ""},
 	} {
 		t.Run(tt.want, func(t *testing.T) {
 			wanted := valuesOf(tt.wanted)
@@ -177,5 +183,14 @@ func BenchmarkResolve(b *testing.B) {
 	wanted := valuesOf("sticky=cookie,idle-timeout=2h")
 	for b.Loop() {
 		target.Settings.Resolve("web", own, wanted)
+	}
+}
+
+func TestResolveHidesTheQueryOfAnOwnCheck(t *testing.T) {
+	t.Parallel()
+	target, own := resolveCase{}.open(t)
+	own.HTTPCheck = &config.HTTPCheck{Path: "/up?token=secret"}
+	if states := target.Settings.Resolve("web", own, nil); strings.Contains(fmt.Sprint(states), "secret") {
+		t.Errorf("states: %v", states)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -202,6 +203,21 @@ func TestStandInsAreOnlyForServingHosts(t *testing.T) {
 	}
 }
 
+// With zero-warning, a warning about a stand-in would block the reload.
+func TestStandInWithInheritedCookie(t *testing.T) {
+	t.Parallel()
+	h := newDualHost(t, "one")
+	r := newPoolsRig(t, "cookie s insert dynamic\ndynamic-cookie-key k", config.Balancing{}, h.addr)
+	r.setBalancing(t, config.Balancing{HTTPCheck: &config.HTTPCheck{Path: "/up"}})
+	r.bring(t, h.addr)
+	file := string(r.driver.forReload([]byte(readFile(t, r.config))))
+	writeFile(t, r.config, file)
+	err := append(r.conf.Check.WithFile(r.config), "-dW").Run(t.Context(), checkTimeout)
+	if err != nil || !strings.Contains(file, standInSuffix) {
+		t.Errorf("error %v with:\n%s", err, file)
+	}
+}
+
 // The frontend's timeout is as short as the inherited one, and cuts nothing.
 func TestTimeoutsOfQuietResponses(t *testing.T) {
 	t.Parallel()
@@ -254,5 +270,20 @@ func TestResolverFollowsLoadedDefaults(t *testing.T) {
 		if err := r.reload(t); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+// A template is surveyed again for each change of the services. That must not take an edit for loaded.
+func TestResolverWithTemplateIgnoresUnloadedDefaults(t *testing.T) {
+	t.Parallel()
+	r := newPoolsRig(t, "timeout tunnel 1m", config.Balancing{})
+	r.conf.Template = filepath.Join(r.dir, "tmpl")
+	writeFile(t, r.conf.Template, r.driver.renderer.source)
+	r.driver = r.newDriver(t)
+	r.mustBring(t)
+	writeFile(t, r.own, strings.Replace(readFile(t, r.own), "tunnel 1m", "tunnel 1d", 1))
+	r.setBalancing(t, config.Balancing{})
+	if idle := r.driver.resolver.Resolve("frontends", config.Service{}, nil)[setting.IdleTimeout]; idle.Value != "1m" {
+		t.Errorf("HAProxy runs 1m, and the state is %+v", idle)
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"rollcall/internal/fleet/setting"
 )
 
 // A new worker checks its servers immediately, and one failure takes a server out, before lbsync can fail open. So where all may fail,
@@ -45,10 +47,12 @@ func (d *Driver) needingStandIns(file *parsedFile) map[string]bool {
 }
 
 // standInLine takes a server with its complete options.
-func standInLine(b *backend, s *serverLine) string {
+func (d *Driver) standInLine(b *backend, s *serverLine) string {
 	line := fmt.Sprintf("    server %s%s %s weight %d maxconn %d %s backup no-check no-agent-check",
 		s.name, standInSuffix, s.addr, s.weight, max(s.maxConn, 0), s.options)
-	if b.dynamicCookie { // HAProxy warns if two servers get the same one.
+	_, inheritsCookie := d.resolver.survey.frameOf(b.name, b.from).before[setting.Sticky]
+	hasOwnCookie := slices.Contains(strings.Fields(s.options), "cookie")
+	if (b.dynamicCookie || inheritsCookie) && !hasOwnCookie { // HAProxy warns if it generates the same one for two servers.
 		line += fmt.Sprintf(" cookie standin%d", s.id)
 	}
 	return line + "\n"

@@ -29,7 +29,9 @@ type frame struct {
 	before, after directives
 	// hasLines is false if the template leaves them out, and hasChecks if its servers have neither [Pool].Options nor "check".
 	hasLines, hasChecks bool
-	backend             guard.Backend
+	// serversFirst is true if the template writes the servers above the lines.
+	serversFirst bool
+	backend      guard.Backend
 }
 
 // No service and no keyword of HAProxy has these names.
@@ -55,9 +57,9 @@ func (s *survey) frameOf(service, from string) frame {
 }
 
 // survey renders the template with a marker as the lines of each service, and reads the result together with the operator's files.
-func (f *renderer) survey(l loading) survey {
+func (f *renderer) survey(files operatorFiles) survey {
 	text, serviceAt := f.renderSamples()
-	sections := l.sectionsWith(text)
+	sections := files.sectionsWith(text)
 	s := survey{
 		special: map[string]frame{}, defaults: map[string]directives{}, watched: watchedByRules(sections), sharesPage: withSharedPage(sections),
 	}
@@ -66,7 +68,7 @@ func (f *renderer) survey(l loading) survey {
 			s.defaults[section.Name()] = effectiveDirectives(section)
 		}
 		for _, line := range section.Lines {
-			if line.Words[0] != "server" || len(line.Words) < 3 || line.File.Path != l.own {
+			if !isServer(line) || len(line.Words) < 3 || line.File.Path != files.ownPath {
 				continue
 			}
 			service := serviceAt[line.Words[2]]
@@ -106,6 +108,7 @@ func readFrame(s *haproxyconf.Section, server haproxyconf.Line) frame {
 	at := slices.IndexFunc(lines, func(l haproxyconf.Line) bool { return l.Words[0] == linesMarker })
 	f := frame{before: effectiveDirectives(s.Defaults), after: readDirectives(lines[at+1:]), hasLines: at >= 0}
 	maps.Copy(f.before, readDirectives(lines[:at+1]))
+	f.serversFirst = f.hasLines && server.Number < lines[at].Number
 	all := append(s.Inherited(), lines...)
 	f.after.readServer("server", server.Words)
 	f.hasChecks = f.before[serverCheck].value != "" || f.after[serverCheck].value != ""

@@ -249,7 +249,7 @@ func (d *Driver) compare(ctx context.Context, r *round, want *parsedFile) (*runn
 	if d.cache.pid != worker.pid {
 		l := d.loading()
 		d.cache.load(worker, want, l)
-		d.resolver.update(l)
+		d.resolver.load(l)
 	}
 	d.cache.update(worker)
 	d.cache.reloadWait.observe(want.generation == worker.generation)

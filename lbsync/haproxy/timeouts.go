@@ -1,6 +1,7 @@
 package haproxy
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -36,7 +37,7 @@ func (f *renderer) withTimeouts(lines []string, name string, b config.Balancing)
 	var settings, rules []string
 	idle := time.Duration(b.IdleTimeout)
 	response := f.serverTimeout(name, b)
-	extra := readDirectives(extraLines(b)) // HAProxy warns about a second line.
+	extra := extraDirectives(b) // HAProxy warns about a second line.
 	if own, has := extra[setting.ResponseTimeout]; has {
 		response = parseTime(own.value)
 	} else if response > 0 {
@@ -45,7 +46,9 @@ func (f *renderer) withTimeouts(lines []string, name string, b config.Balancing)
 	if _, has := extra[setting.IdleTimeout]; !has && idle > 0 {
 		settings = append(settings, "timeout tunnel "+setting.FormatTimeout(idle))
 	}
-	if response > 0 && idle > response && b.Mode != config.ModeTCP {
+	isUnknown := cmp.Or(extra[setting.ResponseTimeout], f.inheritedTimeout(name)).isUnknown()
+	mayCutStreams := idle > response && (response > 0 || isUnknown)
+	if mayCutStreams && b.Mode != config.ModeTCP {
 		rules = append(rules, "http-request set-timeout server "+setting.FormatTimeout(idle)+" if "+asksForStream)
 	}
 	return insertLines(lines, settings, rules)
@@ -57,11 +60,16 @@ func (f *renderer) serverTimeout(name string, b config.Balancing) time.Duration 
 	if b.ResponseTimeout > 0 || b.IdleTimeout == 0 || b.Mode == config.ModeTCP {
 		return time.Duration(b.ResponseTimeout)
 	}
-	inherited := parseTime(f.firstSurvey.frameOf(name, "").before[setting.ResponseTimeout].value)
+	inherited := parseTime(f.inheritedTimeout(name).value)
 	if inherited == 0 || inherited >= time.Duration(b.IdleTimeout) {
 		return 0
 	}
 	return time.Duration(b.IdleTimeout)
+}
+
+// inheritedTimeout returns the "timeout server" that a service's backend has without lbsync's lines.
+func (f *renderer) inheritedTimeout(name string) directive {
+	return f.firstSurvey.frameOf(name, "").before[setting.ResponseTimeout]
 }
 
 // parseTime reads a time as HAProxy does. It returns 0 for no limit, and for anything else.

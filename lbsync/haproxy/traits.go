@@ -75,14 +75,26 @@ func (c roleCheck) isReplica(s *runningServer) bool {
 }
 
 // readTraits returns the traits of the backends, by name. own is the text of lbsync's file.
-func (l loading) readTraits(own []byte) map[string]traits { return traitsOf(l.sectionsWith(own)) }
+func (l loading) readTraits(own []byte) map[string]traits {
+	return traitsOf(l.readOperatorFiles().sectionsWith(own))
+}
 
-// sectionsWith returns the sections of all files, given the text of lbsync's.
-func (l loading) sectionsWith(own []byte) []*haproxyconf.Section {
+// operatorFiles are the files that HAProxy loads before and after lbsync's.
+type operatorFiles struct {
+	before, after []*haproxyconf.File
+	ownPath       string
+}
+
+func (l loading) readOperatorFiles() operatorFiles {
 	paths := l.all()
 	at := slices.Index(paths, l.own)
-	files := slices.Insert(haproxyconf.ReadFiles(slices.Delete(paths, at, at+1)), at, &haproxyconf.File{Path: l.own, Text: string(own)})
-	return haproxyconf.Parse(files...).Sections
+	return operatorFiles{before: haproxyconf.ReadFiles(paths[:at]), after: haproxyconf.ReadFiles(paths[at+1:]), ownPath: l.own}
+}
+
+// sectionsWith returns the sections of all files, given the text of lbsync's.
+func (f operatorFiles) sectionsWith(text []byte) []*haproxyconf.Section {
+	own := []*haproxyconf.File{{Path: f.ownPath, Text: string(text)}}
+	return haproxyconf.Parse(slices.Concat(f.before, own, f.after)...).Sections
 }
 
 func traitsOf(all []*haproxyconf.Section) map[string]traits {
