@@ -340,7 +340,8 @@ func (b *resolution) takeFailOpen() {
 		b.fix(setting.FailOpen, setting.False, setting.FromBalancer,
 			"HAProxy has a fallback for this backend; remove its errorfile 503, its static server or the rule with nbsrv")
 	case !b.isSet(setting.FailOpen) && backend.Strict:
-		help := fmt.Sprintf(`the backend is verbatim; add "fail_open: true" to %s in lbsync.yaml`, overlay.Section(b.service, b.own))
+		help := fmt.Sprintf(`the backend is verbatim; add "fail_open: true" to %s in lbsync.yaml, and reload lbsync`,
+			overlay.Section(b.service, b.own))
 		b.fix(setting.FailOpen, setting.False, setting.FromBalancer, help)
 	}
 }

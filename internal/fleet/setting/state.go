@@ -9,7 +9,7 @@ type Source string
 const (
 	// FromDefault is a default of lbsync or of the load balancer.
 	FromDefault Source = "default"
-	// FromJoin is a line that Rollcall has generated in lbsync.yaml. The registry overrides it.
+	// FromJoin is a line that Rollcall has generated in lbsync.yaml. The registry overrides it, except in a verbatim backend.
 	FromJoin Source = "join"
 	// FromBalancer is the load balancer's own configuration, such as the defaults in haproxy.cfg, a location of nginx, or a template.
 	FromBalancer Source = "balancer"

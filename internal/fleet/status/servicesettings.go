@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/setting"
@@ -49,6 +50,7 @@ func (s *Status) addServiceSettings() {
 	s.addInvalidSettings()
 	faults := &settingFaults{actions: map[settingFault]string{}}
 	prefixes := s.servicePrefixes()
+	asked := askedOfLocations(s.snap.Settings.Entries)
 	for _, c := range s.cohorts(prefixes) {
 		for _, name := range setting.Names {
 			entry, exists := c.entries.Find(c.services[0], name)
@@ -56,7 +58,7 @@ func (s *Status) addServiceSettings() {
 			if entry.Value != "" {
 				faults.add(c.ignored(name, entry.Value), c.services...)
 			} else {
-				faults.add(c.difference(name), c.services...)
+				faults.add(c.difference(name, asked), c.services...)
 			}
 			if !exists {
 				faults.add(c.lost(name), c.services...)
@@ -186,31 +188,62 @@ func (c *cohort) lost(name setting.Name) settingFault {
 	}
 }
 
+// askedOfLocations returns the registry's values that nginx needs in a location. All services of that location get them too.
+func askedOfLocations(entries setting.Entries) map[string]bool {
+	asked := map[string]bool{}
+	for _, e := range entries {
+		if e.Name == setting.ResponseTimeout || e.Name == setting.IdleTimeout || e.Name == setting.RetryOn {
+			asked[e.Value] = true
+		}
+	}
+	return asked
+}
+
 // difference compares the joined load balancers in a setting that the registry lacks.
-func (c *cohort) difference(name setting.Name) settingFault {
-	all, severity := c.differing(name)
+func (c *cohort) difference(name setting.Name, asked map[string]bool) settingFault {
+	all, severity := c.differing(name, asked)
 	if severity == OK {
 		return settingFault{}
 	}
-	value := ""
-	if i := slices.IndexFunc(all, func(at stance) bool { return at.isChosen(name) }); i >= 0 {
-		value = all[i].Value
+	what := fmt.Sprintf("load balancers differ in %s: %s", name, describeStances(all))
+	value, err := name.Parse(valueForAll(name, all))
+	if err != nil {
+		return settingFault{severity, what, "Give their files the same value."}
 	}
+	flags := "--wait 30s"
+	if value == setting.Cookie && slices.ContainsFunc(all, stance.isNginx) {
+		flags = "--balance source " + flags
+	}
+	set := setCommand(c.services[0], name, value, flags)
+	return settingFault{severity, what, "Set it for all with " + set + ", which names any file that needs an edit."}
+}
+
+// valueForAll prefers a value that an operator has chosen, and then the longest timeout.
+func valueForAll(name setting.Name, all []stance) string {
+	chosen := slices.DeleteFunc(slices.Clone(all), func(at stance) bool { return !at.isChosen(name) })
+	if len(chosen) == 0 {
+		chosen = all
+	}
+	value := slices.MaxFunc(chosen, func(a, b stance) int { return cmp.Compare(a.timeout(), b.timeout()) }).Value
 	if name == setting.Sticky {
 		value, _, _ = strings.Cut(value, " ") // The registry chooses the cookie's name.
 	}
-	action := "Set it for all with " + setCommand(c.services[0], name, value)
-	if slices.ContainsFunc(all, func(at stance) bool { return at.Source == setting.FromYAML }) {
-		action += ", then remove it from lbsync.yaml and reload lbsync"
-	}
-	what := fmt.Sprintf("load balancers differ in %s: %s", name, describeStances(all))
-	return settingFault{severity, what, action + ". Or give their files the same value."}
+	return value
 }
 
+// timeout is zero for other settings.
+func (at stance) timeout() time.Duration {
+	timeout, _ := setting.ParseTimeout(at.Value)
+	return timeout
+}
+
+func (at stance) isNginx() bool { return at.report.Kind == "nginx" }
+
 // differing returns the load balancers that have a part in a difference, and the worst severity.
-func (c *cohort) differing(name setting.Name) (all []stance, severity Health) {
+func (c *cohort) differing(name setting.Name, asked map[string]bool) (all []stance, severity Health) {
 	known := slices.DeleteFunc(c.stances(name), func(at stance) bool {
-		return !at.isJoined || at.Value == "" || at.Source == setting.FromRegistry
+		isForAnotherService := at.isNginx() && at.Source == setting.FromBalancer && asked[at.Value]
+		return !at.isJoined || at.Value == "" || at.Source == setting.FromRegistry || isForAnotherService
 	})
 	severity = OK
 	for _, a := range known {
@@ -226,21 +259,33 @@ func (c *cohort) differing(name setting.Name) (all []stance, severity Health) {
 	return all, severity
 }
 
-// weighDifference is degraded for an edit that another load balancer of the same kind lacks. HAProxy and nginx differ by nature, and
-// defaults vary with the distribution and with the version that joined.
+// weighDifference is degraded for an edit that another load balancer of the same kind lacks, and for sessions that break. HAProxy and
+// nginx differ by nature, and what Rollcall generates varies with the version and between a join and an import.
 func weighDifference(name setting.Name, a, b stance) Health {
-	if a.Value == b.Value {
-		return OK
-	}
 	isSameKind := a.report.Kind == b.report.Kind
 	isChosen := a.isChosen(name) || b.isChosen(name)
+	isGenerated := a.Source == setting.FromJoin || b.Source == setting.FromJoin
+	isInYAML := a.Source == setting.FromYAML || b.Source == setting.FromYAML
 	switch {
+	case a.Value == b.Value:
+		return OK
 	case isSameKind && isChosen:
 		return Degraded
-	case isSameKind || isChosen:
+	case name == setting.Sticky && (a.scattersClients() || b.scattersClients()):
+		return Degraded
+	case name == setting.Sticky, name == setting.HTTPCheck: // nginx has its own way, or none.
+		return OK
+	case isChosen, isSameKind && (isInYAML || !isGenerated):
 		return notice
 	}
 	return OK
+}
+
+// scattersClients reports whether one client's requests reach several hosts. nginx has no protocol for a service without a location.
+func (t *treatment) scattersClients() bool {
+	isUsed := t.states[setting.Protocol].Value != ""
+	ignoresClient := slices.Contains([]string{setting.RoundRobin, setting.LeastConn, "random"}, t.states[setting.Balance].Value)
+	return isUsed && ignoresClient && t.states[setting.Sticky].Value == setting.None
 }
 
 // stockValues are what the files of Debian, Red Hat and the manual amount to.
@@ -295,7 +340,7 @@ func (j serviceJudge) protocolHint() string {
 }
 
 // setCommand has a placeholder for a value that the registry cannot hold.
-func setCommand(service string, name setting.Name, value string) string {
+func setCommand(service string, name setting.Name, value string, flags ...string) string {
 	if _, err := name.Parse(value); err != nil {
 		value = "VALUE"
 	}
@@ -303,7 +348,8 @@ func setCommand(service string, name setting.Name, value string) string {
 	if name == setting.FailOpen {
 		separator = "="
 	}
-	return fmt.Sprintf(`"registry service set %s --%s%s%s"`, text.ShellWord(service), name, separator, text.ShellWord(value))
+	words := []string{"registry service set", text.ShellWord(service), "--" + string(name) + separator + text.ShellWord(value)}
+	return `"` + strings.Join(append(words, flags...), " ") + `"`
 }
 
 func unsetCommand(service string, name setting.Name) string {

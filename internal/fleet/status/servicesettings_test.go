@@ -2,6 +2,7 @@ package status_test
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -70,7 +71,7 @@ func timeoutReport(name, traits string, services []string) setting.Report {
 
 func TestServiceSettings(t *testing.T) {
 	t.Parallel()
-	const set = `"registry service set web --response-timeout 2m"`
+	const set = `"registry service set web --response-timeout 2m`
 	for name, c := range map[string]struct {
 		value, balancers string
 		health           status.Health
@@ -82,8 +83,10 @@ func TestServiceSettings(t *testing.T) {
 		},
 		"edited defaults":      {"default", "50s balancer, 2m balancer", status.Degraded, set},
 		"two sources":          {"", "2m lbsync.yaml, 2m balancer", status.OK, ""},
-		"two distributions":    {"", "50s balancer, 1m balancer", status.OK, "differ"},
-		"two joins":            {"", "2m join, 3m join", status.OK, "differ"},
+		"two distributions":    {"", "50s balancer, 1m balancer", status.OK, "--response-timeout 1m --wait 30s"},
+		"two joins":            {"", "2m join, 3m join", status.OK, ""},
+		"join and import":      {"", "1h join, 50s balancer", status.OK, ""},
+		"no flag for it":       {"", "unlimited lbsync.yaml, 50s balancer", status.Degraded, "Give their files"},
 		"beside nginx":         {"", "50s balancer, 1m default nginx", status.OK, ""},
 		"an edit beside nginx": {"", "2m lbsync.yaml, 1m default nginx", status.OK, "differ"},
 		"an unknown value":     {"", "2m lbsync.yaml, ? balancer", status.OK, ""},
@@ -132,13 +135,47 @@ func TestUnknownSetting(t *testing.T) {
 	}
 }
 
-func TestImportBesideNewBalancer(t *testing.T) {
+func TestMixedBalancers(t *testing.T) {
 	t.Parallel()
-	snap, c := withTimeouts("", "50s balancer, 50s balancer", "web")
-	snap.Settings.Reports[0].Groups[0].States[setting.FailOpen] = setting.State{Value: setting.True, Source: setting.FromDefault}
-	snap.Settings.Reports[1].Groups[0].States[setting.FailOpen] = setting.State{Value: setting.False, Source: setting.FromYAML}
-	if s := new(status.Judge).Status(snap, c); s.Health != status.OK || len(s.Problems) != 1 {
-		t.Errorf("%s, %+v", s.Health, s.Problems)
+	yaml := func(value string) setting.State { return setting.State{Value: value, Source: setting.FromYAML} }
+	cookie := setting.States{setting.Sticky: yaml("cookie SRV")}
+	for name, c := range map[string]struct {
+		kind           string
+		haproxy, other setting.States
+		health         status.Health
+		says           string
+	}{
+		"an import":       {"haproxy", nil, setting.States{setting.FailOpen: {Value: "false", Source: setting.FromJoin}}, status.OK, ""},
+		"fail_open":       {"haproxy", nil, setting.States{setting.FailOpen: yaml("false")}, status.OK, "--fail-open"},
+		"sessions break":  {"nginx", cookie, nil, status.Degraded, "--sticky cookie --balance source --wait"},
+		"kept by address": {"nginx", cookie, setting.States{setting.Balance: {Value: "source", Source: setting.FromRegistry}}, status.OK, ""},
+		"no location":     {"nginx", cookie, setting.States{setting.Protocol: {}}, status.OK, ""},
+		"a check":         {"nginx", setting.States{setting.HTTPCheck: yaml("/up")}, nil, status.OK, ""},
+	} {
+		snap, cluster := withTimeouts("", "50s balancer, 50s balancer "+c.kind, "web")
+		for i, own := range []setting.States{c.haproxy, c.other} {
+			states := snap.Settings.Reports[i].Groups[0].States
+			maps.Copy(states, setting.States{
+				setting.Protocol: {Value: "http1"}, setting.Sticky: {Value: "none"}, setting.Balance: {Value: "roundrobin"},
+				setting.FailOpen: {Value: "true"}, setting.HTTPCheck: {Value: "none"},
+			})
+			maps.Copy(states, own)
+		}
+		s := new(status.Judge).Status(snap, cluster)
+		if s.Health != c.health || len(s.Problems) != min(len(c.says), 1) || c.says != "" && !strings.Contains(s.Problems[0].Action, c.says) {
+			t.Errorf("%s: %s, %+v", name, s.Health, s.Problems)
+		}
+	}
+}
+
+func TestLocationEditedForAnotherService(t *testing.T) {
+	t.Parallel()
+	for value, want := range map[string]int{"8h": 0, "2h": 1} {
+		snap, c := withTimeouts("", "50s balancer, 8h balancer nginx", "web")
+		snap.Settings.Entries = setting.Entries{setting.ParseEntry("chat/idle-timeout", value)}
+		if s := new(status.Judge).Status(snap, c); len(s.Problems) != want {
+			t.Errorf("%s: %+v", value, s.Problems)
+		}
 	}
 }
 

@@ -40,6 +40,9 @@ func Resolve(service string, own config.Service, wanted setting.Values) setting.
 		switch {
 		case written[name] != "":
 			state := setting.State{Value: written[name], Source: setting.FromYAML}
+			if own.Verbatim && name == setting.FailOpen && state.Value == setting.False { // Each import has this line.
+				state.Source = setting.FromJoin
+			}
 			states[name] = state.Against(wanted[name], overrideHelp(service, own, name, wanted[name]))
 		case wanted[name] == "":
 			states[name] = byDefault
@@ -71,7 +74,7 @@ func RemoveHelp(service string, own config.Service, what string) string {
 
 func verbatimHelp(service string, own config.Service, name setting.Name, value string) string {
 	if name == setting.FailOpen {
-		return fmt.Sprintf(`the backend is verbatim; set "fail_open: %s" for %s in lbsync.yaml`, value, Section(service, own))
+		return fmt.Sprintf(`the backend is verbatim; set "fail_open: %s" for %s in lbsync.yaml, and reload lbsync`, value, Section(service, own))
 	}
 	return fmt.Sprintf("the backend is verbatim; change %s.extra in lbsync.yaml", Section(service, own))
 }

@@ -30,6 +30,7 @@ func TestResolve(t *testing.T) {
 		{config.Service{MaxUnavailable: new(config.Percent(0.4))}, setting.FailOpen, "false", "true", setting.FromYAML, "max_unavailable"},
 		{verbatim, setting.Balance, "leastconn", "", setting.FromDefault, "verbatim"},
 		{verbatim, setting.FailOpen, "false", "true", setting.FromDefault, "fail_open: false"},
+		{config.Service{Balancing: verbatim.Balancing, FailOpen: new(false)}, setting.FailOpen, "true", "false", setting.FromJoin, "reload"},
 		{tcp, setting.Sticky, "cookie", "none", setting.FromDefault, "needs HTTP"},
 		{tcp, setting.HTTPCheck, "/up", "none", setting.FromDefault, "needs HTTP"},
 		{tcp, setting.IdleTimeout, "1h", "1h", setting.FromRegistry, ""},
