@@ -63,7 +63,7 @@ func serviceArg(cmd *cobra.Command, args []string) error {
 
 var settingUsage = map[setting.Name]string{
 	setting.ResponseTimeout: "how long a host may be silent before or during a response, such as 90s or 5m",
-	setting.IdleTimeout:     "how long a WebSocket or TCP connection may be idle, such as 8h",
+	setting.IdleTimeout:     "how long a WebSocket, event stream, gRPC stream or TCP connection may be idle, such as 8h",
 	setting.Protocol:        "protocol to the hosts: http1, or h2c for gRPC",
 	setting.Sticky:          "keep each client at one host: cookie or none",
 	setting.Balance:         "how to choose a host: roundrobin, leastconn, or source for the client's address",

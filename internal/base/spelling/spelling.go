@@ -1,7 +1,11 @@
 // Package spelling finds the name that somebody has probably meant.
 package spelling
 
-import "github.com/spf13/cobra"
+import (
+	"slices"
+
+	"github.com/spf13/cobra"
+)
 
 // Nearest returns the name that a word is probably a misspelling of; empty for none.
 func Nearest(known []string, word string) string {
@@ -15,6 +19,12 @@ func Nearest(known []string, word string) string {
 			if len(name) <= len(word)+edits { // Others only begin with the word.
 				return name
 			}
+		}
+	}
+	for i := 1; i < len(word); i++ { // Two swapped letters count as two edits above, which a short word may not have.
+		swapped := word[:i-1] + word[i:i+1] + word[i-1:i] + word[i+1:]
+		if slices.Contains(known, swapped) {
+			return swapped
 		}
 	}
 	return ""

@@ -2,6 +2,7 @@ package tuning
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -22,12 +23,20 @@ func (o Operator) WarnOfDifferences(ctx context.Context, sw Switch) {
 	if err != nil {
 		return
 	}
+	o.warnOfSwitch(v, sw)
+}
+
+func (o Operator) warnOfSwitch(v *snapshot.Settings, sw Switch) {
 	differences := sw.differences(v)
 	if len(differences) == 0 {
 		return
 	}
 	o.printf("Warning:  the settings of %s differ from those of %s:", sw.To, sw.From)
-	local := setting.Values{} // what --like does not copy
+	fromValues := valuesOf(v, sw.From)
+	toValues := valuesOf(v, sw.To)
+	// --like would take its own settings from another application.
+	suggestsCopy := !maps.Equal(fromValues, toValues) && (!sw.MayBeUnrelated || len(toValues) == 0)
+	flags := setting.Values{} // what --like does not copy
 	needsEdit := false
 	for _, d := range differences {
 		where := ""
@@ -36,23 +45,29 @@ func (o Operator) WarnOfDifferences(ctx context.Context, sw Switch) {
 		}
 		o.printf("  %s is %s for %s, and %s for %s%s", d.name, describe(d.from), sw.From, describe(d.to), sw.To, where)
 		value, err := d.name.Parse(plain(d.from.Value))
+		isCopied := d.from.Source == setting.FromRegistry || d.to.Source == setting.FromRegistry && d.from.Source != setting.FromYAML
 		switch {
 		case d.to.Source == setting.FromYAML, d.to.Ignored != "", d.from.Ignored != "":
 			needsEdit = true
-		case d.from.Source == setting.FromRegistry, d.to.Source == setting.FromRegistry && d.from.Source != setting.FromYAML:
+		case suggestsCopy && isCopied:
 		case err != nil:
 			needsEdit = true
 		default:
-			local[d.name] = value
+			flags[d.name] = value
 		}
 	}
-	args := append([]string{"--like", sw.From}, flagsOf(local)...)
-	o.printf("  If %s should work as %s does: %s", sw.To, sw.From, o.command("set", sw.To, args...))
-	if len(valuesOf(v, sw.From)) == 0 && len(valuesOf(v, sw.To)) > 0 {
+	args := flagsOf(flags)
+	if suggestsCopy {
+		args = append([]string{"--like", sw.From}, args...)
+	}
+	if len(args) > 0 {
+		o.printf("  If %s should work as %s does: %s", sw.To, sw.From, o.command("set", sw.To, args...))
+	}
+	if suggestsCopy && len(fromValues) == 0 {
 		o.printf("  That unsets the settings of %s. If this is a rollback, run instead: %s", sw.To, o.command("set", sw.From, "--like", sw.To))
 	}
 	if needsEdit {
-		o.printf("  Some differences need an edit on the load balancer; see docs/services.md#what-wins")
+		o.printf("  Some of these come from the load balancer's files, and change only there; see docs/services.md#what-wins")
 	}
 }
 
@@ -77,7 +92,7 @@ func (sw Switch) differences(v *snapshot.Settings) []difference {
 		for _, r := range balancers {
 			from := expected(r.StatesOf(sw.From)[name], fromValues[name])
 			to := expected(r.StatesOf(sw.To)[name], toValues[name])
-			if !differ(from, to) || sw.MayBeUnrelated && !isChosen(from) {
+			if !differ(from, to) || !sw.matters(name, from, to) {
 				continue
 			}
 			i := slices.IndexFunc(all, func(d difference) bool { return d.name == name && d.from == from && d.to == to })
@@ -90,6 +105,18 @@ func (sw Switch) differences(v *snapshot.Settings) []difference {
 		}
 	}
 	return all
+}
+
+// essential are the settings without which an application may not work at all.
+var essential = []setting.Name{setting.ResponseTimeout, setting.IdleTimeout, setting.Protocol, setting.Sticky}
+
+// matters reports whether a difference deserves a warning.
+func (sw Switch) matters(name setting.Name, from, to setting.State) bool {
+	if sw.MayBeUnrelated {
+		isNeeded := from.Source == setting.FromRegistry || from.Source == setting.FromYAML && slices.Contains(essential, name)
+		return isNeeded && to.Source != setting.FromRegistry
+	}
+	return slices.Contains(essential, name) || isChosen(from) || isChosen(to)
 }
 
 // expected returns the state that a load balancer will have with the registry's value. Its report may be from before that.

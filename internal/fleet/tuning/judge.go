@@ -18,6 +18,8 @@ type result struct {
 	isUnrelated, isFinal bool
 	// isPending is true if it is about to answer.
 	isPending bool
+	// refusals has one line for each edit that it needs.
+	refusals []string
 }
 
 // judge reads the answer to a question.
@@ -41,6 +43,7 @@ func judge(b setting.Report, question string, wanted setting.Values) result {
 		r.Text = "still has the previous settings"
 	case len(refusals) > 0:
 		r.isFinal = true
+		r.refusals = refusals
 		r.Text = strings.Join(refusals, "; ")
 	case b.Unverified && !b.Stopped && !answer.AwaitsHost && b.Kind != setting.KindFeed:
 		r.IsUnknown = true
@@ -66,16 +69,21 @@ func hasSeen(answer setting.Answer, wanted setting.Values) bool {
 	return true
 }
 
+// refusalsOf names the settings that need the same edit together.
 func refusalsOf(states setting.States, wanted setting.Values) []string {
 	var refusals []string
+	var edits findings
 	for _, name := range namesOf(wanted) {
 		switch s, isKnown := states[name]; {
 		case wanted[name] == "":
 		case !isKnown:
 			refusals = append(refusals, fmt.Sprintf("its lbsync does not know %s; upgrade it", name))
 		case s.Ignored != "":
-			refusals = append(refusals, ignores(name, s))
+			edits.add(string(name)+" "+s.Ignored, s.Help)
 		}
+	}
+	for _, line := range edits.lines() {
+		refusals = append(refusals, "does not follow "+line)
 	}
 	return refusals
 }

@@ -59,3 +59,21 @@ func TestJudge(t *testing.T) {
 		}
 	}
 }
+
+func TestEachEditIsNamedOnce(t *testing.T) {
+	t.Parallel()
+	wanted := setting.Values{setting.ResponseTimeout: "5m", setting.IdleTimeout: "8h", setting.Sticky: "cookie"}
+	answers := map[string]setting.Answer{"q": {Registry: wanted, States: setting.States{
+		setting.ResponseTimeout: {Ignored: "5m", Help: "add x"},
+		setting.IdleTimeout:     {Ignored: "8h", Help: "add x"},
+		setting.Sticky:          {Ignored: "cookie", Help: "add y"},
+	}}}
+	_, lines := explain([]result{
+		judge(setting.Report{Name: "a", Config: "f", Answers: answers}, "q", wanted),
+		judge(setting.Report{Name: "b", Config: "f", Answers: answers}, "q", wanted),
+	})
+	const want = "a f, b f: does not follow response-timeout 5m, idle-timeout 8h: add x\na f, b f: does not follow sticky cookie: add y"
+	if got := strings.Join(lines, "\n"); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -96,6 +96,8 @@ func (o Operator) Copy(ctx context.Context, service, from string, overrides sett
 
 // warnNotCopied names what a load balancer's own files say about one service, and not about its copy.
 func (o Operator) warnNotCopied(v view, service, from string, values, overrides setting.Values) {
+	var found findings
+	local := setting.Values{}
 	for _, r := range v.Reports {
 		for _, name := range setting.Names {
 			source := r.StatesOf(from)[name]
@@ -104,12 +106,17 @@ func (o Operator) warnNotCopied(v view, service, from string, values, overrides 
 			if !isInFile || source.Value == "" || overrides[name] != "" || !differ(source, copied) {
 				continue
 			}
-			fix := ""
 			if value, err := name.Parse(plain(source.Value)); err == nil && source.Ignored == "" {
-				fix = "; to set it: " + o.command("set", service, flagsOf(setting.Values{name: value})...)
+				local[name] = value
 			}
-			o.printf("Warning:  %s: %s has %s %s, which is not copied%s", r.Balancer(), from, name, describe(source), fix)
+			found.add(r.Balancer(), fmt.Sprintf("%s has %s %s, which is not copied", from, name, describe(source)))
 		}
+	}
+	for _, line := range found.lines() {
+		o.printf("Warning:  %s", line)
+	}
+	if len(local) > 0 {
+		o.printf("  To set that too: %s", o.command("set", service, flagsOf(local)...))
 	}
 	for _, e := range v.Entries {
 		if e.Service == from && e.Err != nil && !slices.Contains(setting.Names, e.Name) {
@@ -174,7 +181,7 @@ func (o Operator) warn(v view, service string, values setting.Values) {
 				o.printf("Warning:  %s: %s", r.Balancer(), ignores(name, s))
 			case s.Source == setting.FromYAML && s.Value != values[name] && (r.Kind == "haproxy" || name != setting.Sticky):
 				// Other kinds may count what lbsync.yaml has as their own way to be sticky.
-				o.printf("Warning:  %s: lbsync.yaml sets %s, and overrides the registry; remove it there", r.Balancer(), name)
+				o.printf("Warning:  %s: lbsync.yaml sets %s, and overrides the registry; --wait names the edit", r.Balancer(), name)
 			}
 		}
 	}

@@ -144,20 +144,25 @@ func (s Summary) notes() []string {
 		unset := Operator{}.command("unset", s.Service, string(name))
 		notes = append(notes, fmt.Sprintf("%s is invalid in the registry: %s; to remove it: %s", name, s.Invalid[name], unset))
 	}
+	var found findings
 	for _, b := range s.Balancers {
 		if b.Note != "" {
-			notes = append(notes, b.Name+": "+b.Note)
+			found.add(b.Name, b.Note)
 		}
+		ignored := setting.Values{}
 		for _, name := range setting.Names {
 			switch state := b.Settings[name]; {
 			case state.Ignored != "":
-				notes = append(notes, b.Name+": "+ignores(name, state))
+				ignored[name] = state.Ignored
 			case state.Help != "":
-				notes = append(notes, fmt.Sprintf("%s: %s: %s", b.Name, name, state.Help))
+				found.add(b.Name, fmt.Sprintf("%s: %s", name, state.Help))
 			case state.Kept && s.Invalid[name] == "":
-				notes = append(notes, fmt.Sprintf("%s: keeps %s %s, which the registry has lost; set or unset it", b.Name, name, state.Value))
+				found.add(b.Name, fmt.Sprintf("keeps %s %s, which the registry has lost; set or unset it", name, state.Value))
 			}
 		}
+		for _, refusal := range refusalsOf(b.Settings, ignored) {
+			found.add(b.Name, refusal)
+		}
 	}
-	return notes
+	return append(notes, found.lines()...)
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/setting"
 	"rollcall/internal/fleet/wait"
@@ -42,7 +43,8 @@ type waiter struct {
 
 // A standing is how far all load balancers have a change.
 type standing struct {
-	reasons           string // why the wait cannot end; empty if it can
+	reasons           string   // why the wait cannot end; empty if it can
+	details           []string // lines below the reasons
 	unknown, hopeless bool
 }
 
@@ -88,10 +90,19 @@ func (w *waiter) awaitAnswers(ctx context.Context) error {
 		}
 		return s.reasons == "" || time.Since(hopeAt) >= replicationLag, nil
 	})
-	subject := "the change of service " + service
-	switch {
-	case err != nil || s.reasons == "":
+	if err != nil || s.reasons == "" {
 		return err
+	}
+	err = w.failure(s)
+	for _, line := range s.details {
+		err = fmt.Errorf("%w\n  %s", err, text.Printable(line))
+	}
+	return err
+}
+
+func (w *waiter) failure(s standing) error {
+	subject := "the change of service " + w.change.Service
+	switch {
 	case s.hopeless && s.unknown:
 		return wait.Errorf(true, "cannot confirm that %s is applied everywhere: %s", subject, s.reasons)
 	case s.hopeless:
@@ -150,8 +161,31 @@ func (w *waiter) assess(v view, vanished []wait.Answer) standing {
 	case !isRelated && len(flagsOf(w.wanted)) > 0:
 		return standing{reasons: v.unknownService(service) + "; check services in lbsync.yaml", hopeless: true}
 	}
-	reasons, areUnknown := wait.Unmet(answers)
-	return standing{strings.Join(reasons, "; "), areUnknown, isFinal && !isPending}
+	_, areUnknown := wait.Unmet(answers)
+	reasons, details := explain(results)
+	return standing{reasons, details, areUnknown, isFinal && !isPending}
+}
+
+// explain names the load balancers that lack a change, and has a line for each cause.
+func explain(results []result) (reasons string, details []string) {
+	var names []string
+	var causes findings
+	for _, r := range results {
+		if r.IsMet {
+			continue
+		}
+		names = append(names, r.Name)
+		if len(r.refusals) == 0 {
+			causes.add(r.Name, r.Text)
+		}
+		for _, refusal := range r.refusals {
+			causes.add(r.Name, refusal)
+		}
+	}
+	if len(names) == 0 {
+		return "", nil
+	}
+	return "check " + strings.Join(names, ", "), causes.lines()
 }
 
 // overwritten says what the registry has in place of a change; empty if it has the change.
