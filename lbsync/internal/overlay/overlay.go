@@ -69,7 +69,11 @@ func Section(service string, own config.Service) string {
 
 // RemoveHelp says how to end an override by a key or line of a service.
 func RemoveHelp(service string, own config.Service, what string) string {
-	return fmt.Sprintf("remove %s from %s in lbsync.yaml, and reload lbsync", what, Section(service, own))
+	help := fmt.Sprintf("remove %s from %s in lbsync.yaml, and reload lbsync", what, Section(service, own))
+	if own.Pattern != "" {
+		help += "; all services of that wildcard lose it, so first set it for those that need it"
+	}
+	return help
 }
 
 func verbatimHelp(service string, own config.Service, name setting.Name, value string) string {

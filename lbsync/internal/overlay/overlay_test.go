@@ -27,6 +27,7 @@ func TestResolve(t *testing.T) {
 		{with(config.Balancing{Cookie: "SRV"}), setting.Sticky, "none", "cookie SRV", setting.FromYAML, "remove cookie from services.web"},
 		{with(config.Balancing{Balance: "source"}), setting.Balance, "source", "source", setting.FromYAML, ""},
 		{config.Service{Pattern: "all", FailOpen: new(false)}, setting.FailOpen, "true", "false", setting.FromYAML, "from services.all"},
+		{config.Service{Pattern: "all", FailOpen: new(false)}, setting.FailOpen, "true", "false", setting.FromYAML, "wildcard lose it"},
 		{config.Service{MaxUnavailable: new(config.Percent(0.4))}, setting.FailOpen, "false", "true", setting.FromYAML, "max_unavailable"},
 		{verbatim, setting.Balance, "leastconn", "", setting.FromDefault, "verbatim"},
 		{verbatim, setting.FailOpen, "false", "true", setting.FromDefault, "fail_open: false"},
