@@ -44,7 +44,7 @@ func HandlerWithRoutes(pools func() (all []pool.Pool, known bool), routes func()
 	return HandlerWithSettings(pools, routes, noSettings{})
 }
 
-// Settings are those of services, as a running lbsync has them.
+// Settings gives the feeds the settings of services, and records who polls them.
 type Settings interface {
 	// TraefikSettings is called for each poll of Traefik, after the pools. It returns the values by service.
 	TraefikSettings() map[string]setting.Values

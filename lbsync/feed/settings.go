@@ -82,7 +82,7 @@ func (h *traefikHTTP) addCheck(service string, check setting.Check, failsOpen bo
 	h.Services[service] = traefikService{Failover: &failover}
 }
 
-// middlewaresFor returns those of a router. It retries if one side in use wants that, and the other does not forbid it.
+// middlewaresFor returns a router's middlewares. It retries if one side in use wants that, and the other does not forbid it.
 func (h *traefikHTTP) middlewaresFor(to route.Target, settings map[string]setting.Values) (names []string) {
 	for side := range to.Sides {
 		if _, exists := h.Services[side.Service]; !exists || side.Share == 0 {

@@ -168,7 +168,7 @@ func (k *healthKeeper) update(want *parsedFile, worker *runningWorker, cache *wo
 	maps.DeleteFunc(k.ignored, func(name, _ string) bool { return backends[name] == nil || len(backends[name].wanted) == 0 })
 }
 
-// backendLocked returns the backend with a name, a new one if there is none.
+// backendLocked returns the backend with a name, and creates it if necessary.
 func (k *healthKeeper) backendLocked(name string) *watchedBackend {
 	if w := k.backends[name]; w != nil {
 		return w

@@ -16,7 +16,7 @@ import (
 // A resolver is HAProxy's [overlay.Resolver].
 type resolver struct {
 	renderer *renderer
-	// files are those of the time when the worker was first seen. HAProxy does not run later edits.
+	// files were read when the worker was first seen. HAProxy does not run later edits.
 	files    operatorFiles
 	survey   survey
 	revision uint64

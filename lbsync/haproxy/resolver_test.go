@@ -194,3 +194,16 @@ func TestResolveHidesTheQueryOfAnOwnCheck(t *testing.T) {
 		t.Errorf("states: %v", states)
 	}
 }
+
+func TestTimeoutsAreUnknownWithoutTheOperatorsFiles(t *testing.T) {
+	t.Parallel()
+	conf := Settings{Config: filepath.Join(t.TempDir(), "pools.cfg"), Services: []string{"web"}, Check: config.Command{"wrapper", "{file}"}}
+	target, err := NewTarget(conf, Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	states := target.Settings.Resolve("web", config.Service{}, nil)
+	if states[setting.ResponseTimeout].Value != "" || states[setting.IdleTimeout].Value != "" {
+		t.Errorf("states: %v", states)
+	}
+}

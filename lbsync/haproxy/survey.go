@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"slices"
 
+	"rollcall/internal/fleet/setting"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/internal/haproxyconf"
 	"rollcall/lbsync/pool"
@@ -107,6 +108,9 @@ func readFrame(s *haproxyconf.Section, server haproxyconf.Line) frame {
 	lines := slices.DeleteFunc(slices.Clone(s.Lines), isServer)
 	at := slices.IndexFunc(lines, func(l haproxyconf.Line) bool { return l.Words[0] == linesMarker })
 	f := frame{before: effectiveDirectives(s.Defaults), after: readDirectives(lines[at+1:]), hasLines: at >= 0}
+	if s.Defaults == nil { // They are in a file that lbsync cannot see, as when the check is a script.
+		f.before[setting.ResponseTimeout] = directive{keyword: "timeout server"}
+	}
 	maps.Copy(f.before, readDirectives(lines[:at+1]))
 	f.serversFirst = f.hasLines && server.Number < lines[at].Number
 	all := append(s.Inherited(), lines...)
@@ -129,7 +133,7 @@ func hasFallback(lines []haproxyconf.Line) bool {
 	})
 }
 
-// effectiveDirectives returns those of a section, which may be nil, over those of its defaults.
+// effectiveDirectives reads a section together with the defaults that it inherits. The section may be nil.
 func effectiveDirectives(s *haproxyconf.Section) directives {
 	if s == nil {
 		return directives{}

@@ -35,7 +35,7 @@ type renderer struct {
 	quickConnect []string
 	// defaultStates are [stateSettings].defaults of the same time.
 	defaultStates map[string]string
-	// firstSurvey is of the same time.
+	// firstSurvey is made when lbsync loads its configuration, so a reload of HAProxy changes no rendered line.
 	firstSurvey survey
 	// source is the template's text.
 	source string

@@ -19,7 +19,7 @@ import (
 // readerAge is how long a reader counts after its latest poll. A look with curl must not leave a problem in the status.
 const readerAge = time.Minute
 
-// Settings are those of one lbsync's feeds. They are safe for concurrent use.
+// Settings resolves and reports the settings for one lbsync's feeds. It is safe for concurrent use.
 type Settings struct {
 	registry *follow.Settings
 	cfg      atomic.Pointer[config.Config]
