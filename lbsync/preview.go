@@ -30,7 +30,9 @@ type Preview struct {
 func (s *Syncer) DryRun(ctx context.Context) ([]Preview, error) {
 	s.follower.Settings.UseSaved(s.settingsFiles())
 	for _, t := range s.targets {
-		t.wanted.useSaved(t.file.Load())
+		saved := t.file.Load()
+		t.settings.useSaved(saved)
+		t.wanted.useSaved(saved)
 	}
 	errs := s.follower.List(ctx)
 	var previews []Preview

@@ -153,6 +153,7 @@ func (s *Syncer) start() (release func(), err error) {
 	}
 	for _, t := range s.targets {
 		saved, r, err := t.file.start()
+		t.settings.useSaved(saved)
 		t.wanted.useSaved(saved)
 		t.noteSaved(saved)
 		t.readiness.noteSaved(saved)

@@ -145,7 +145,9 @@ func (t *target) confirm(ctx context.Context) phase {
 
 // saveState saves the file and the pools, for restarts and failed reloads.
 func (t *target) saveState() {
-	if err := t.file.Save(t.wanted.save()); err != nil && !errors.Is(err, stall.ErrStalled) { // That is logged once.
+	pools := t.wanted.save()
+	t.settings.addTo(pools)
+	if err := t.file.Save(pools); err != nil && !errors.Is(err, stall.ErrStalled) { // That is logged once.
 		t.log.Warn("failed to save last good state", "error", err)
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"rollcall/internal/fleet/setting"
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/internal/live"
 	"rollcall/lbsync/internal/overlay"
@@ -43,12 +44,32 @@ func (s *targetSettings) inherit(previous *targetSettings) {
 // settingsFiles returns where the settings are saved: with each copy of the pools, so that no restart has one without the other.
 func (s *Syncer) settingsFiles() (paths []string) {
 	for _, t := range s.targets {
-		paths = append(paths, t.file.Pools().SettingsPath())
+		paths = append(paths, t.file.SettingsPaths()...)
 	}
 	if s.feeds.saver != nil {
 		paths = append(paths, s.feeds.saver.file.SettingsPath())
 	}
 	return paths
+}
+
+// useSaved takes the settings that an earlier run has applied.
+func (s *targetSettings) useSaved(saved map[string]configfile.SavedPool) {
+	applied := overlay.Table{}
+	for service, p := range saved {
+		for name, value := range p.Settings {
+			applied.Set(overlay.Place{Service: service, Name: name}, setting.ParseEntry(service+"/"+string(name), value).Value)
+		}
+	}
+	s.planner.UseSaved(applied)
+	s.registry.UseApplied(applied)
+}
+
+// addTo notes the settings of the goal in its pools.
+func (s *targetSettings) addTo(pools map[string]configfile.SavedPool) {
+	for service, p := range pools {
+		p.Settings = s.inDriver[service]
+		pools[service] = p
+	}
 }
 
 // takeSettings gives the driver the settings for the next rendering. Call it after collecting the pools: the registry's settings are known

@@ -184,6 +184,14 @@ func TestSettingsOutlastRestarts(t *testing.T) {
 		r.set("a/balance", setting.Unset)
 		r.start(r.t)
 		r.settlesAt("a 1")
+	})
+}
+
+func TestNoFileIsSavedBeforeTheFirstSetting(t *testing.T) {
+	playSettings(t, func(r settingsRig) {
+		r.registry.Forget(setting.Dir)
+		r.start(r.t)
+		r.settlesAt("a 1")
 		if left, _ := filepath.Glob(filepath.Join(filepath.Dir(r.path), "*settings")); left != nil {
 			r.t.Errorf("%v is left", left)
 		}
@@ -270,4 +278,82 @@ func TestDryRunAndOnceHaveTheSettings(t *testing.T) {
 		}
 		r.settlesAt("a 1 leastconn")
 	})
+}
+
+func TestRefusedSettingKeepsItsPreviousValueAfterARestart(t *testing.T) {
+	playSettings(t, func(r settingsRig) {
+		stop := r.start(r.t)
+		r.settlesAt("a 1 leastconn")
+		r.set("a/balance", setting.SourceIP)
+		r.settlesAt("a 1 leastconn")
+		stop()
+		r.start(r.t)
+		r.settlesAt("a 1 leastconn")
+	})
+}
+
+func (r settingsRig) failRegistry(err error) {
+	r.registry.Fail("/a", err)
+	r.registry.Fail(setting.Dir, err)
+}
+
+func (r settingsRig) must(err error) {
+	r.t.Helper()
+	if err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+func TestSettingsOutlastTheLossOfTheirFile(t *testing.T) {
+	playSettings(t, func(r settingsRig) {
+		stop := r.start(r.t)
+		r.settlesAt("a 1 leastconn")
+		stop()
+		saved, _ := filepath.Glob(filepath.Join(filepath.Dir(r.path), "*settings"))
+		r.must(os.Truncate(saved[0], 1))
+
+		r.failRegistry(errUnreachable)
+		r.start(r.t)
+		r.settlesAt("a 1 leastconn")
+		r.set("a/balance", setting.Unset)
+		r.failRegistry(nil)
+		r.settlesAt("a 1")
+	})
+}
+
+func TestAppliedSettingDoesNotOutlastItsDeletion(t *testing.T) {
+	playSettings(t, func(r settingsRig) {
+		stop := r.start(r.t)
+		r.settlesAt("a 1 leastconn")
+		r.breakAt(lbsync.StepCheck, errBroken)
+		r.registry.Delete(setting.Dir, "a/balance")
+		r.settlesAt("a 1 leastconn")
+		stop()
+		r.breakAt(lbsync.StepCheck, nil)
+		r.start(r.t)
+		r.settlesAt("a 1")
+	})
+}
+
+// A state directory falls behind while it is full or read-only.
+func TestOutdatedStateUndoesNoSetting(t *testing.T) {
+	for value, want := range map[string]string{setting.RoundRobin: "a 1 roundrobin", setting.Unset: "a 1"} {
+		t.Run(value, func(t *testing.T) {
+			playSettings(t, func(r settingsRig) {
+				r.state = r.t.TempDir()
+				stop := r.start(r.t)
+				r.settlesAt("a 1 leastconn")
+				outdated := r.t.TempDir()
+				r.must(os.CopyFS(outdated, os.DirFS(r.state)))
+				r.set("a/balance", value)
+				r.settlesAt(want)
+				stop()
+
+				r.state = outdated
+				r.failRegistry(errUnreachable)
+				r.start(r.t)
+				r.settlesAt(want)
+			})
+		})
+	}
 }

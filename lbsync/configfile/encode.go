@@ -46,6 +46,9 @@ func (e *poolEncoder) encode(services map[string]SavedPool) []byte {
 		if p.prefix != "" {
 			text = append(append(text, `,"prefix":`...), p.prefixJSON...)
 		}
+		if len(saved.Settings) > 0 {
+			text = append(append(text, `,"settings":`...), toJSON(saved.Settings)...)
+		}
 		text = append(text, '}')
 	}
 	text = append(text, "}}\n"...)

@@ -8,9 +8,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"rollcall/internal/base/stall"
+	"rollcall/internal/fleet/setting"
 	"rollcall/lbsync/pool"
 )
 
@@ -66,6 +68,8 @@ type SavedPool struct {
 	Hosts []pool.Member
 	// Prefix is where lbsync has seen the entries of all the hosts; empty for unknown.
 	Prefix string
+	// Settings are those of the registry that were applied with it.
+	Settings setting.Values
 }
 
 // savedForm is the form of the file. Servers are written as values and read back by the strict parser.
@@ -74,9 +78,10 @@ type savedForm struct {
 }
 
 type savedPoolForm struct {
-	Index  uint64          `json:"index"`
-	Hosts  []savedHostForm `json:"hosts"`
-	Prefix string          `json:"prefix,omitempty"`
+	Index    uint64          `json:"index"`
+	Hosts    []savedHostForm `json:"hosts"`
+	Prefix   string          `json:"prefix,omitempty"`
+	Settings setting.Values  `json:"settings,omitempty"`
 }
 
 type savedHostForm struct {
@@ -129,7 +134,7 @@ func (d stateDir) loadPools() (map[string]SavedPool, error) {
 	}
 	services := map[string]SavedPool{}
 	for name, in := range form.Services {
-		svc := SavedPool{Index: in.Index, Prefix: in.Prefix}
+		svc := SavedPool{Index: in.Index, Prefix: in.Prefix, Settings: in.Settings}
 		for _, h := range in.Hosts {
 			if s, err := pool.ParseValue(h.Value, 0); err == nil && s.Host == "" && pool.CheckKey(h.Key) == nil {
 				s.Key = pool.KeyName(h.Key)
@@ -147,10 +152,18 @@ type PoolsFile string
 // Pools returns where [File.Save] keeps the pools. Any goroutine may call it.
 func (f *File) Pools() PoolsFile { return PoolsFile(f.state.pools.path) }
 
+const settingsSuffix = ".rollcall-settings"
+
+// SettingsPaths returns the files for the registry's settings of services. One is beside the file itself, because that may still change
+// while the state directory is full or read-only.
+func (f *File) SettingsPaths() []string {
+	return slices.Compact([]string{f.Pools().SettingsPath(), f.disk.sibling(settingsSuffix)})
+}
+
 // SettingsPath returns the file beside it for the registry's settings of services.
 func (f PoolsFile) SettingsPath() string {
 	if base, isBesideTarget := strings.CutSuffix(string(f), ".rollcall-pools"); isBesideTarget {
-		return base + ".rollcall-settings"
+		return base + settingsSuffix
 	}
 	return filepath.Join(filepath.Dir(string(f)), "settings.json")
 }

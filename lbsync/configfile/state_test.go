@@ -77,7 +77,7 @@ func TestPoolEncoder(t *testing.T) {
 		}
 		form := savedForm{Services: map[string]savedPoolForm{}}
 		for name, saved := range services {
-			form.Services[name] = savedPoolForm{saved.Index, hostForms(saved.Hosts), saved.Prefix}
+			form.Services[name] = savedPoolForm{saved.Index, hostForms(saved.Hosts), saved.Prefix, nil}
 		}
 		if got, want := string(e.encode(services)), string(toJSON(form))+"\n"; got != want {
 			t.Fatalf("got %s, want %s", got, want)

@@ -29,6 +29,7 @@ type Settings struct {
 	log          *slog.Logger
 	watchers     []chan<- struct{}
 	wakeServices func(names []string)
+	hasSaved     bool // whether a file of an earlier run could be read
 
 	// The mirror's lock guards these.
 	files        settingsFiles
@@ -68,6 +69,21 @@ func (s *Settings) UseSaved(paths []string) {
 		return
 	}
 	saved := s.files.load(paths)
+	s.hasSaved = saved.Settings != nil
+	s.begin(saved)
+}
+
+// UseApplied adds the settings that a load balancer had in an earlier run, if [Settings.UseSaved] has found no file.
+func (s *Settings) UseApplied(applied overlay.Table) {
+	if s.hasAnswered.Load() || s.hasSaved {
+		return
+	}
+	keys := keysOf(s.Snapshot().Values)
+	maps.Copy(keys, keysOf(applied))
+	s.begin(savedSettings{Settings: keys})
+}
+
+func (s *Settings) begin(saved savedSettings) {
 	values := overlay.Table{}
 	var entries []pool.Entry
 	for key, value := range saved.Settings {
@@ -186,7 +202,7 @@ func (s *Settings) fail(err error) {
 
 func isRefusal(err error) bool {
 	_, isAnswer := errors.AsType[*client.Error](err)
-	return isAnswer && !client.IsUnavailable(err)
+	return isAnswer && !client.IsUnavailable(err) || errors.Is(err, errNotDirectory)
 }
 
 func (s *Settings) setUnreadable(err error) {

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"testing"
+	"time"
 
 	"rollcall/internal/fleet/setting"
 	"rollcall/internal/server/node/nodetest"
@@ -61,4 +62,18 @@ func TestFailOpenFollowsItsSetting(t *testing.T) {
 	nodetest.Eventually(t, "false", failsOpen)
 	n.set(setting.Key("api", setting.FailOpen), setting.Unset, n.first)
 	nodetest.Eventually(t, "true", failsOpen)
+}
+
+func TestFileInPlaceOfTheSettingsHoldsUpNoHost(t *testing.T) {
+	t.Parallel()
+	n := newTwoNodes(t, false)
+	n.cfg.Services = map[string]config.Service{"api": {Prefix: "/api"}}
+	n.set("/api/h", "127.0.0.1:8080", n.first)
+	n.set(setting.Dir, "x", n.first)
+	began := time.Now()
+	f, _ := n.follow(nil)
+	nodetest.Eventually(t, "1", func() string { return strconv.Itoa(len(f.Service("api").Status().Hosts)) })
+	if took := time.Since(began); took >= 10*time.Second || !f.Settings.IsUnreadable() {
+		t.Errorf("the host took %s; unreadable: %t", took, f.Settings.IsUnreadable())
+	}
 }

@@ -14,7 +14,8 @@ import (
 	"rollcall/lbsync/internal/overlay"
 )
 
-// settingsFiles are copies of the last good settings, for a start without the registry. Without settings, there is no file.
+// settingsFiles are copies of the last good settings, for a start without the registry. There is no file before the first setting.
+// It stays after the last one, so that no outdated copy wins.
 type settingsFiles struct {
 	paths     []string
 	log       *slog.Logger
@@ -54,12 +55,7 @@ func (f *settingsFiles) save(values overlay.Table, index uint64, haveChanged boo
 	if f.isCurrent && !haveChanged {
 		return
 	}
-	saved := savedSettings{Index: index, Settings: map[string]string{}}
-	for service, all := range values {
-		for name, value := range all {
-			saved.Settings[service+"/"+string(name)] = value
-		}
-	}
+	saved := savedSettings{Index: index, Settings: keysOf(values)}
 	var err error
 	for _, path := range f.paths {
 		err = errors.Join(err, stall.Save(path, func() error { return saved.write(path) }))
@@ -71,9 +67,19 @@ func (f *settingsFiles) save(values overlay.Table, index uint64, haveChanged boo
 	f.isCurrent = err == nil
 }
 
+func keysOf(values overlay.Table) map[string]string {
+	keys := map[string]string{}
+	for service, all := range values {
+		for name, value := range all {
+			keys[service+"/"+string(name)] = value
+		}
+	}
+	return keys
+}
+
 func (s savedSettings) write(path string) error {
-	if len(s.Settings) == 0 {
-		return removeIfPresent(path)
+	if len(s.Settings) == 0 && !fileExists(path) {
+		return nil
 	}
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
@@ -81,10 +87,7 @@ func (s savedSettings) write(path string) error {
 	return atomicfile.WriteBytes(path, []byte(text.MustJSON("settings", s)))
 }
 
-// removeIfPresent looks first, because a read-only file system refuses to remove even a missing file.
-func removeIfPresent(path string) error {
-	if _, err := os.Lstat(path); err == nil {
-		return os.Remove(path)
-	}
-	return nil
+func fileExists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
 }

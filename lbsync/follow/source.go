@@ -14,6 +14,8 @@ import (
 	"rollcall/registry/client"
 )
 
+var errNotDirectory = errors.New("not a directory")
+
 // NewRegistrySource returns a Source that asks registry nodes, or etcd servers with the v2 API. It uses one node until
 // that fails, and then the next. It ignores opts.Rounds.
 func NewRegistrySource(endpoints []string, opts client.Options) (Source, error) {
@@ -71,7 +73,7 @@ func (r *registrySource) listFiles(ctx context.Context, prefix string) (fileList
 		return fileListing{}, fmt.Errorf("list %s: %w", prefix, err)
 	}
 	if resp.Node == nil || !resp.Node.Dir {
-		return fileListing{}, fmt.Errorf("list %s: not a directory", prefix)
+		return fileListing{}, fmt.Errorf("list %s: %w", prefix, errNotDirectory)
 	}
 	return fileListing{appendFiles(nil, resp.Node), resp.Index, resp.Outdated}, nil
 }

@@ -56,6 +56,13 @@ func refusedState(s setting.State, wanted string) setting.State {
 // Accept records that the load balancer has taken a plan.
 func (p *Planner) Accept(plan *Plan) { p.refusals.accepted = plan.Followed }
 
+// UseSaved takes what the load balancer has accepted in an earlier run, unless the planner has inherited something later.
+func (p *Planner) UseSaved(accepted Table) {
+	if p.refusals.accepted == nil {
+		p.refusals.accepted = accepted
+	}
+}
+
 // Inherit takes over what the planner of the previous configuration knows about the load balancer.
 func (p *Planner) Inherit(previous *Planner) { p.refusals.accepted = previous.refusals.accepted }
 
