@@ -103,7 +103,7 @@ func goldenServiceWait(t *testing.T) {
 	blue.CheckFailed = addrPorts("10.0.1.2:80")
 	g.publish(blue)
 	g.run("service set blue --http-check /b --wait 1h", "service set blue --http-check /b --wait 1s")
-	g.note("Three older ones have green: a member, an nginx that is none, and a feed.")
+	g.note("Three older ones have green: a member, an nginx that is not enrolled, and a feed.")
 	g.follow(g.report("old1", "/services/green"))
 	nginx := g.report("old2", "/services/green")
 	nginx.Kind = "nginx"

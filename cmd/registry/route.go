@@ -31,7 +31,7 @@ two services with shares, on every load balancer that takes routes. See docs/rou
 	return cmd
 }
 
-// changeFlags are those of the commands on routes and settings.
+// changeFlags are shared by the commands on routes and settings.
 type changeFlags struct {
 	overviewFlags
 	wait time.Duration

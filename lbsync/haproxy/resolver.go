@@ -252,6 +252,9 @@ func (b *resolution) addHelp(name setting.Name) string {
 	if present := cmp.Or(b.after[name].keyword, b.extra[name].keyword); present != "" {
 		add += fmt.Sprintf(" in place of the present %q", present)
 	}
+	if name == setting.IdleTimeout && b.wanted[setting.ResponseTimeout] == "" && !b.isTCP() {
+		add += fmt.Sprintf(` (for event streams, also "timeout server %s")`, b.wanted[name])
+	}
 	if !b.hasLines {
 		return fmt.Sprintf("the template does not use .Lines; %s to the backend in %s, and reload lbsync", add, b.renderer.conf.Template)
 	}

@@ -12,7 +12,7 @@ import (
 // A cohort is services that have the same settings in the registry and at each load balancer. It is judged once, however many they are.
 type cohort struct {
 	services []string
-	// entries are those of the first service.
+	// entries belong to the first service.
 	entries   setting.Entries
 	balancers []*treatment
 }

@@ -42,7 +42,7 @@ func (all *settingFaults) add(f settingFault, services ...string) {
 }
 
 // addServiceSettings adds the problems with what "registry service set" sets. They change the health of no service. A load balancer that
-// merely has another value than the registry is none: the change is on its way.
+// merely has another value than the registry has no problem: the change is on its way.
 func (s *Status) addServiceSettings() {
 	if s.snap.Settings == nil {
 		return

@@ -16,7 +16,7 @@ import (
 	"rollcall/lbsync/lbtest"
 )
 
-// commandRecipes are those of docs/recipes.md that are one command, in their order. TestAppSettings tries some with real applications.
+// commandRecipes are the recipes in docs/recipes.md that are one command, in their order. TestAppSettings tries some with real applications.
 var commandRecipes = []struct {
 	name string
 	run  func(*commandRecipe, *testing.T)
@@ -35,7 +35,7 @@ var commandRecipes = []struct {
 // recipeQuiet is longer than the timeouts that [commandRecipe.start] can give HAProxy.
 const recipeQuiet = 3 * time.Second
 
-// A commandRecipe runs on a joined site, whose default service is that of the command.
+// A commandRecipe runs on a joined site, whose default service the command names.
 type commandRecipe struct {
 	*joinedSite
 	args    []string

@@ -18,7 +18,7 @@ import (
 )
 
 var (
-	settingsFor  = flag.Duration("settings.for", 0, "how long TestSettingsAtRandom goes on")
+	settingsFor  = flag.Duration("settings.for", 0, "how long TestSettingsAtRandom runs")
 	settingsSeed = flag.Uint64("settings.seed", 0, "seed of TestSettingsAtRandom; 0 picks one")
 )
 
