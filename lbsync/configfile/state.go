@@ -68,7 +68,7 @@ type SavedPool struct {
 	Hosts []pool.Member
 	// Prefix is where lbsync has seen the entries of all the hosts; empty for unknown.
 	Prefix string
-	// Settings are those of the registry that were applied with it.
+	// Settings are the values from the registry that were applied with it.
 	Settings setting.Values
 }
 

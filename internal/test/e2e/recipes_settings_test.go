@@ -16,7 +16,7 @@ import (
 	"rollcall/lbsync/lbtest"
 )
 
-// commandRecipes are the recipes in docs/recipes.md that are one command, in their order. TestAppSettings tries some with real applications.
+// commandRecipes are the one-command recipes in docs/recipes.md, in their order. TestAppSettings tries some with real applications.
 var commandRecipes = []struct {
 	name string
 	run  func(*commandRecipe, *testing.T)
