@@ -19,10 +19,9 @@ type ledger struct {
 	log     *slog.Logger
 	changed chan struct{} // one slot: the file lacks a change
 
-	mu        sync.Mutex // guards what follows
-	record    record
-	isBehind  bool      // whether the latest listing lacked a change
-	doubtEnds time.Time // until then the node counts as outdated, see [ledger.doubtsLocked]
+	mu       sync.Mutex // guards what follows
+	record   record
+	isBehind bool // whether the latest listing lacked a change
 }
 
 // ledgerRules say what the keys of a prefix mean. Each may be nil.
@@ -55,6 +54,8 @@ type record struct {
 	// Complete is the latest moment of a node that was not outdated. An older key without a fact did not exist then.
 	Complete moment          `json:"complete"`
 	Facts    map[string]fact `json:"facts"`
+	// DoubtEnds is the time until which the node counts as outdated, see [ledger.doubtsLocked].
+	DoubtEnds time.Time `json:"doubt_ends,omitzero"`
 }
 
 // A fact is the latest change of a key.
@@ -116,9 +117,10 @@ func (l *ledger) doubtsLocked(index uint64) bool {
 			latest = max(latest, f.At)
 		}
 		age := time.Duration(momentOf(index)-min(latest, momentOf(index))) * time.Millisecond
-		l.doubtEnds = time.Now().Add(unnoticedLag - age)
+		l.record.DoubtEnds = time.Now().Add(max(unnoticedLag-age, 0))
 	}
-	return time.Now().Before(l.doubtEnds)
+	left := time.Until(l.record.DoubtEnds)
+	return left > 0 && left <= unnoticedLag // More is left if the clock was set back.
 }
 
 // factsOfLocked returns what a listing says. A node that starts gives its leases new indexes, which say nothing of their age.

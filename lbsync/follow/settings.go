@@ -49,8 +49,8 @@ func newSettings(o Options, ledgerFile string) *Settings {
 	return s
 }
 
-// settingRules keep an outdated node from bringing back a previous value.
-var settingRules = ledgerRules{isQuestion: isSettingQuestion}
+// settingRules keep an outdated node from bringing back a previous value, also before it notices that it is cut off.
+var settingRules = ledgerRules{isQuestion: isSettingQuestion, keeps: func(string) bool { return true }}
 
 func isSettingQuestion(key string) bool {
 	_, _, isQuestion := setting.ParseQuestion(key)

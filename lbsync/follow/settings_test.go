@@ -23,7 +23,17 @@ func (n *twoNodes) wantSettings(f *follow.Follower, want string) {
 
 func TestOutdatedNodeUndoesNoSetting(t *testing.T) {
 	t.Parallel()
-	n := newTwoNodes(t, true)
+	playOutdatedSettings(t, newTwoNodes(t, true))
+}
+
+// A node that is cut off notices only after some seconds that it is outdated.
+func TestCutOffNodeUndoesNoSetting(t *testing.T) {
+	t.Parallel()
+	playOutdatedSettings(t, newTwoNodes(t, false))
+}
+
+func playOutdatedSettings(t *testing.T, n *twoNodes) {
+	t.Helper()
 	n.settingsFiles = []string{filepath.Join(t.TempDir(), "settings.json")}
 	n.set(setting.Key("web", setting.Balance), setting.SourceIP, n.first, n.second)
 	n.set(setting.Key("web", setting.Sticky), setting.Cookie, n.first, n.second)
