@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -28,6 +29,7 @@ func TestSettingsLast(t *testing.T) {
 	s.Nodes[0].Kill()
 	b.Lbsync.Kill()
 	b.Proxy.Kill()
+	awaitClosedPort(t, b)
 	must(t, b.Start(t.Context()))
 	wantStickyFromStart(t, b, "after a restart without a registry")
 	judge := &cookieJudge{service: defaultService}
@@ -48,12 +50,26 @@ func TestSettingsLast(t *testing.T) {
 	wantNoFailures(t, load)
 }
 
+// awaitClosedPort waits for the end of a killed HAProxy's worker. It can outlive its master, and would be taken for the next HAProxy.
+func awaitClosedPort(t *testing.T, b *testsite.Balancer) {
+	t.Helper()
+	lbtest.Eventually(t, time.Minute, "the port of "+b.Name+" is closed", func() bool {
+		conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", "127.0.0.1:"+b.Port)
+		if err == nil {
+			conn.Close()
+		}
+		return err != nil
+	})
+}
+
 // wantStickyFromStart checks the first page that a load balancer serves.
 func wantStickyFromStart(t *testing.T, b *testsite.Balancer, when string) {
 	t.Helper()
 	lbtest.Eventually(t, time.Minute, b.Name+" serves "+when, func() bool {
 		resp, err := newClient(1).Get("http://127.0.0.1:" + b.Port)
-		must(t, err)
+		if err != nil {
+			t.Fatalf("%s: %v", when, err)
+		}
 		defer resp.Body.Close()
 		isServed := resp.StatusCode == http.StatusOK
 		if isServed && !setsCookie(resp, defaultService) {
