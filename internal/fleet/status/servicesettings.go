@@ -259,7 +259,7 @@ func (c *cohort) differing(name setting.Name, asked map[string]bool) (all []stan
 	return all, severity
 }
 
-// weighDifference is degraded for an edit that another load balancer of the same kind lacks, and for sessions that break. HAProxy and
+// weighDifference is degraded if requests or sessions break for lack of an edit that another load balancer has. HAProxy and
 // nginx differ by nature, and what Rollcall generates varies with the version and between a join and an import.
 func weighDifference(name setting.Name, a, b stance) Health {
 	isSameKind := a.report.Kind == b.report.Kind
@@ -269,8 +269,10 @@ func weighDifference(name setting.Name, a, b stance) Health {
 	switch {
 	case a.Value == b.Value:
 		return OK
-	case isSameKind && isChosen:
+	case isSameKind && isChosen && breaksRequests(name, a, b):
 		return Degraded
+	case isSameKind && isChosen:
+		return notice
 	case name == setting.Sticky && (a.scattersClients() || b.scattersClients()):
 		return Degraded
 	case name == setting.Sticky, name == setting.HTTPCheck: // nginx has its own way, or none.
@@ -281,11 +283,26 @@ func weighDifference(name setting.Name, a, b stance) Health {
 	return OK
 }
 
+// breaksRequests reports whether a difference can fail requests or sessions while all hosts work.
+func breaksRequests(name setting.Name, a, b stance) bool {
+	switch name {
+	case setting.RetryOn, setting.FailOpen, setting.HTTPCheck:
+		return false
+	case setting.Balance:
+		return !ignoresClient(a.Value) || !ignoresClient(b.Value)
+	default:
+		return true
+	}
+}
+
+func ignoresClient(balance string) bool {
+	return slices.Contains([]string{setting.RoundRobin, setting.LeastConn, "random"}, balance)
+}
+
 // scattersClients reports whether one client's requests reach several hosts. nginx has no protocol for a service without a location.
 func (t *treatment) scattersClients() bool {
 	isUsed := t.states[setting.Protocol].Value != ""
-	ignoresClient := slices.Contains([]string{setting.RoundRobin, setting.LeastConn, "random"}, t.states[setting.Balance].Value)
-	return isUsed && ignoresClient && t.states[setting.Sticky].Value == setting.None
+	return isUsed && ignoresClient(t.states[setting.Balance].Value) && t.states[setting.Sticky].Value == setting.None
 }
 
 // stockValues are what the files of Debian, Red Hat and the manual amount to.

@@ -121,6 +121,29 @@ func TestServiceSettings(t *testing.T) {
 	}
 }
 
+func TestOnlyDifferencesThatBreakRequestsDegrade(t *testing.T) {
+	t.Parallel()
+	for _, one := range []struct {
+		name           setting.Name
+		edited, others string
+		health         status.Health
+	}{
+		{setting.Protocol, "h2c", "http1", status.Degraded},
+		{setting.Balance, "source", "roundrobin", status.Degraded},
+		{setting.Balance, "leastconn", "roundrobin", status.OK},
+		{setting.RetryOn, "none", "connect", status.OK},
+		{setting.HTTPCheck, "/up", "none", status.OK},
+	} {
+		snap, c := withTimeouts("", "50s balancer, 50s balancer", "web")
+		snap.Settings.Reports[0].Groups[0].States[one.name] = setting.State{Value: one.edited, Source: setting.FromYAML}
+		snap.Settings.Reports[1].Groups[0].States[one.name] = setting.State{Value: one.others, Source: setting.FromDefault}
+		s := new(status.Judge).Status(snap, c)
+		if s.Health != one.health || len(s.Problems) != 1 {
+			t.Errorf("%s %s: %s, %+v", one.name, one.edited, s.Health, s.Problems)
+		}
+	}
+}
+
 func TestUnknownSetting(t *testing.T) {
 	t.Parallel()
 	snap, c := withTimeouts("", "50s balancer", "web")
