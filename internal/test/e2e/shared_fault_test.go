@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/cookiejar"
+	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -25,7 +27,7 @@ func TestShortSharedFaultChangesNothing(t *testing.T) {
 	sticky := s.addBalancer(t, testsite.BalancerOptions{Name: "sticky"}, "services: {web: {cookie: SRV}}")
 	s.addBalancer(t, testsite.BalancerOptions{Name: "imported"}, obeysChecks)
 	// The imported server has no agent, and so reports no fault. The end of its hold would be another reason for a reload.
-	nginx := "http://" + s.addBalancer(t, withNginx, "services: {web: {loss_window: 10m}}").balancer.Status
+	nginx := s.addBalancer(t, withNginx, "services: {web: {loss_window: 10m}}").balancer
 	s.awaitPages(t, s.hosts...)
 	for _, length := range []time.Duration{time.Second, 2 * time.Second} {
 		var clients []stickyClient
@@ -38,7 +40,7 @@ func TestShortSharedFaultChangesNothing(t *testing.T) {
 			}
 			return askAsVisitor(port, visitor)
 		}
-		before := reloadsOf(t, nginx)
+		before := reloadsBegun(t, nginx)
 		got := s.visitDuring(ask, func() {
 			s.failAllChecks(t, length)
 			time.Sleep(agentDetection.answering) // Hosts that fail again sooner are flapping, and get slower checks.
@@ -48,10 +50,23 @@ func TestShortSharedFaultChangesNothing(t *testing.T) {
 				t.Errorf("fault of %v, %s: of %d answers, these were wrong: %v", length, one.balancer.Name, len(answers), wrong)
 			}
 		}
-		if reloads := reloadsOf(t, nginx) - before; reloads > 0 {
+		if reloads := reloadsBegun(t, nginx) - before; reloads > 0 {
 			t.Errorf("fault of %v: nginx reloaded %d times", length, reloads)
 		}
 	}
+}
+
+// reloadsBegun returns how many reloads the lbsync of a serving load balancer has begun. The metric counts a reload only when its result is
+// known, and the new workers answer visitors before that.
+func reloadsBegun(t *testing.T, b *testsite.Balancer) int {
+	t.Helper()
+	log, err := os.ReadFile(b.Lbsync.LogFile)
+	must(t, err)
+	begun := strings.Count(string(log), `"msg":"reload"`)
+	if begun == 0 {
+		t.Fatalf("the log of %s lacks the reload that brought its first hosts", b.Name)
+	}
+	return begun
 }
 
 // failAllChecks has each host fail its check for some time, a little later than the previous host.
