@@ -43,7 +43,7 @@ func (r ledgerRules) putsBack(f fact) bool { return r.keeps != nil && !f.Removed
 const (
 	// removalMemory is how long a removal is remembered while the node is outdated. A missing peer is forgotten after that time.
 	removalMemory = 7 * 24 * time.Hour
-	// behindRecheck is the time between two listings while a node lacks kept values. That can end without an event.
+	// behindRecheck is the time between two listings while a node lacks kept values, or is doubted. Both can end without an event.
 	behindRecheck = 5 * time.Second
 )
 
@@ -99,7 +99,7 @@ func (l *ledger) correct(found fileListing) listing {
 		Wake(l.changed)
 	}
 	l.noteBehindLocked(behind)
-	if l.mayKeepValuesLocked() {
+	if l.mayKeepValuesLocked() || l.isBehind && isInDoubt {
 		corrected.recheck = behindRecheck
 	}
 	for key, f := range listed {
@@ -109,9 +109,9 @@ func (l *ledger) correct(found fileListing) listing {
 }
 
 // doubtsLocked reports whether the node of an index counts as outdated although it does not say so. One that is cut off notices that only
-// after some seconds, so it may lack the kept values that the previous node has sent in that time.
+// after some seconds, so it may lack the changes that the previous node has sent in that time.
 func (l *ledger) doubtsLocked(index uint64) bool {
-	if l.keeps != nil && !isSameNode(l.record.Index, index) {
+	if !isSameNode(l.record.Index, index) {
 		var latest moment
 		for _, f := range l.record.Facts {
 			latest = max(latest, f.At)

@@ -195,6 +195,27 @@ func TestNodeThatWasJustCutOffUndoesNoDrain(t *testing.T) {
 	}
 }
 
+// Such a node has also missed a switch and a removal. The switched route is left out, so that the load balancer keeps its own.
+func TestNodeThatWasJustCutOffUndoesNoRoute(t *testing.T) {
+	t.Parallel()
+	n := newTwoNodes(t, false)
+	for _, name := range []string{"a.test", "b.test", "c.test"} {
+		n.set("_routes/"+name, "blue", n.first, n.second)
+	}
+	f, _ := n.follow(nil)
+	n.want(f, "a.test=blue b.test=blue c.test=blue")
+	n.set("_routes/a.test", "green", n.first)
+	n.set("_routes/b.test", "", n.first)
+	n.want(f, "a.test=green c.test=blue")
+
+	n.set("_routes/c.test", "red", n.second) // This is a real change.
+	nodetest.WantSoon(t, n.stopFirst)
+	n.want(f, "c.test=red")
+
+	n.set("_routes/a.test", "blue", n.second) // So is a rollback to the value that this node still has.
+	n.want(f, "a.test=blue c.test=red")
+}
+
 // A slowHistory is a node that is outdated since an index, and that answers no watch before some time.
 type slowHistory struct {
 	http.RoundTripper
