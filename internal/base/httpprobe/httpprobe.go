@@ -30,6 +30,8 @@ var readers = make(chan struct{}, 256)
 type Response struct {
 	Status int
 	Header http.Header
+	// Done is closed when the body has ended or reached its limits.
+	Done <-chan struct{}
 }
 
 // A Client probes one URL. It is safe for concurrent use.
@@ -54,7 +56,7 @@ func (c *Client) Do(req *http.Request) (Response, error) {
 		return Response{}, err
 	}
 	go c.finish(resp, cancel, c.noteResponse(cancel))
-	return Response{Status: resp.StatusCode, Header: resp.Header}, nil
+	return Response{Status: resp.StatusCode, Header: resp.Header, Done: ctx.Done()}, nil
 }
 
 // freeWorker stops reading the previous body. The next request may need the worker that writes it.

@@ -41,6 +41,8 @@ type Check struct {
 
 	// defaultHost is the header Host if Host is empty and the target has been moved to the address of the entry.
 	defaultHost string
+	// waitsForBody makes an HTTP check return only when it has stopped reading.
+	waitsForBody bool
 }
 
 // A probe checks once.

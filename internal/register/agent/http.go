@@ -92,6 +92,9 @@ func httpProbe(c *Check) probe {
 		if err != nil {
 			return err
 		}
+		if c.waitsForBody {
+			<-resp.Done
+		}
 		if c.OnResponse != nil {
 			c.OnResponse(resp)
 		}

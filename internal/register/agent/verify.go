@@ -22,6 +22,7 @@ func (s *Service) Try(ctx context.Context) (err error) {
 	if s.entry, err = s.resolve(ctx); err != nil {
 		return err
 	}
+	s.Check.waitsForBody = true // The process may exit next, which would cut the body off.
 	try, err := s.probe()
 	if try == nil {
 		return err
