@@ -10,6 +10,7 @@ import (
 	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/guard"
+	"rollcall/lbsync/internal/certs"
 	"rollcall/lbsync/internal/overlay"
 	"rollcall/lbsync/lint"
 	"rollcall/lbsync/pool"
@@ -177,6 +178,8 @@ type Target struct {
 	// Settings says what the balancer can do with the registry's settings of services, which it gets by SetServices. If it is nil, the
 	// balancer follows none.
 	Settings overlay.Resolver
+	// Certificates takes the certificates for visitors. It may be nil.
+	Certificates certs.Outlet
 	// RouteMap takes the routes of a balancer that changes them without a reload. SetRoutes takes those of any other for the next call of
 	// Render, which writes [route.Table.AppendComments], too. Both are nil without routes.
 	RouteMap  RouteMap

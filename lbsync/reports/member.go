@@ -27,6 +27,8 @@ type Member struct {
 	Routes bool `json:"routes,omitempty"`
 	// Settings is true if its lbsync follows the registry's settings of services. Old programs do not set it.
 	Settings bool `json:"settings,omitempty"`
+	// HTTPS is true if its lbsync reports on certificates for visitors, once the cluster has any. Old programs do not set it.
+	HTTPS bool `json:"https,omitempty"`
 	// InstanceID is that of its pod, or of its machine in a cloud; empty for unknown.
 	InstanceID string `json:"instance_id,omitempty"`
 	// Started is when its lbsync began to use the id. Of two that use one id, the later keeps it.

@@ -1,0 +1,69 @@
+package snapshot
+
+import (
+	"context"
+	"slices"
+
+	"rollcall/internal/fleet/https"
+	"rollcall/lbsync/reports"
+)
+
+// HTTPS is what a registry has about certificates for visitors.
+type HTTPS struct {
+	*https.State
+	Reports []https.Report
+	// Silent are the load balancers whose report is missing. Older are those that take routes, and whose lbsync does not know certificates.
+	Silent, Older []reports.Member
+}
+
+// NewHTTPS takes the files of [https.Dir], of [https.ReportDir], and of [reports.MemberDir]. A previous value saves work, and may be nil.
+func NewHTTPS(keys, httpsReports, members []File, previous *HTTPS) *HTTPS {
+	values := map[string]string{}
+	for _, f := range keys {
+		values[f.Key] = f.Value
+	}
+	if previous == nil {
+		previous = &HTTPS{}
+	}
+	v := &HTTPS{State: https.NewState(values, previous.State)}
+	for _, f := range httpsReports {
+		if r, err := https.ParseReport(f.Value); err == nil {
+			v.Reports = append(v.Reports, r)
+		}
+	}
+	for _, f := range members {
+		if m, err := reports.ParseMember(f.Value); err == nil {
+			v.addMember(m)
+		}
+	}
+	return v
+}
+
+func (v *HTTPS) addMember(m reports.Member) {
+	wrote := func(r https.Report) bool {
+		return m.Wrote(reports.Report{Name: r.Name, Config: r.Config, Member: r.Member})
+	}
+	if m.Ended || !m.HTTPS { // Its last report lasts until its TTL is over.
+		v.Reports = slices.DeleteFunc(v.Reports, func(r https.Report) bool { return r.Member != "" && wrote(r) })
+	}
+	switch {
+	case m.Ended || slices.ContainsFunc(v.Reports, wrote):
+	case m.HTTPS:
+		v.Silent = append(v.Silent, m)
+	case m.Routes:
+		v.Older = append(v.Older, m)
+	}
+}
+
+// ReadHTTPS returns all certificates and their reports. A previous value saves work, and may be nil.
+func (s Source) ReadHTTPS(ctx context.Context, previous *HTTPS) (*HTTPS, error) {
+	r := newReported()
+	if err := s.readOthers(ctx, r, https.ReportDir, reports.MemberDir); err != nil {
+		return nil, err
+	}
+	keys, err := s.List(ctx, https.Dir)
+	if err != nil {
+		return nil, err
+	}
+	return NewHTTPS(keys, r.in(https.ReportDir), r.in(reports.MemberDir), previous), nil
+}

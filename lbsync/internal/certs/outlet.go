@@ -1,0 +1,84 @@
+// Package certs installs the registry's certificates for visitors in a load balancer, and reports what it serves.
+package certs
+
+import (
+	"context"
+	"crypto/x509"
+	"net/netip"
+	"path/filepath"
+	"strings"
+
+	"rollcall/internal/fleet/https"
+)
+
+// A Dir has a machine's files for HTTPS, usually /etc/rollcall/https. The load balancer starts with them, without the registry.
+type Dir string
+
+// Certs returns the directory that has nothing but a file for each name.
+func (d Dir) Certs() string { return filepath.Join(string(d), "certs") }
+
+// File returns the path of a name's chain and key. A wildcard's is _.example.com.pem.
+func (d Dir) File(name https.Name) string {
+	return filepath.Join(d.Certs(), strings.Replace(string(name), "*", "_", 1)+".pem")
+}
+
+// A File is a checked chain with its key, which is on the disk.
+type File struct {
+	Name  https.Name
+	Path  string
+	PEM   []byte
+	Chain []*x509.Certificate
+}
+
+// A Goal is what a load balancer should do. Its lists are sorted by name.
+type Goal struct {
+	Dir Dir
+	// Files are all that it should serve. Those that have left the list are still on the disk, and are deleted after the Sync.
+	Files []File
+	// Redirects says whether plain HTTP is redirected. A name that is missing follows its wildcard, and otherwise is not.
+	Redirects map[https.Name]bool
+	// Challenges are the names whose HTTP-01 challenges it answers with Thumbprint. Those of other names reach their hosts.
+	Challenges []https.Name
+	Thumbprint string
+	// IsOptedIn is [https.State.IsOptedIn], or true if the machine has the token of rollcall-https.
+	IsOptedIn bool
+}
+
+// An Outcome is what a load balancer was seen to do after a Sync.
+type Outcome struct {
+	// Process changes with each reload and restart. It is empty if the load balancer does not answer.
+	Process string
+	// ReloadReason asks lbsync for a checked reload, and another Sync after it.
+	ReloadReason string
+	// IsConfigured is true if its configuration uses the files. Advice says what the operator must do, and Lines what to add.
+	IsConfigured bool
+	Advice       string
+	Lines        []string
+	// Listeners are where this machine reaches its TLS ports for visitors, also those with only the operator's certificates.
+	Listeners []Listener
+	// Loaded are the files that it runs. Refused has its words about those that it does not accept.
+	Loaded  map[https.Name]bool
+	Refused map[https.Name]string
+	// Redirects and Answers have the goal's names for which these are in effect. Thumbprint is what it answers with.
+	Redirects, Answers map[https.Name]bool
+	Thumbprint         string
+}
+
+// A Listener is a TLS port.
+type Listener struct {
+	Addr netip.AddrPort
+	// NeedsProxyHeader is true if connections must begin with the PROXY protocol.
+	NeedsProxyHeader bool
+}
+
+// An Outlet is a driver's part. It has no policy. One goroutine uses it, at the same time as others use the driver.
+type Outlet interface {
+	// Check returns the load balancer's words about each file that would keep it from starting, such as one with a short key. The files are
+	// drafts outside [Dir.Certs]. It works while the load balancer is stopped.
+	Check(ctx context.Context, drafts []File) (refused map[https.Name]string, err error)
+	// Sync writes the driver's own files below the directory, and makes the running load balancer match the goal. It is called after each
+	// change and reload, and every few seconds, so it costs little without a change. It is never called in a cluster without HTTPS.
+	Sync(ctx context.Context, goal Goal) (Outcome, error)
+	// NamedIn returns the operator's file that names a path, so that the load balancer would not start without it; empty for none.
+	NamedIn(path string) string
+}
