@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"rollcall/internal/fleet/https"
 	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/setting"
 	"rollcall/lbsync/config"
@@ -17,10 +18,10 @@ import (
 // maxHostRoutes bounds the routes that hosts create. They have no TTL, and each load balancer reads them all.
 const maxHostRoutes = 10000
 
-// reaches reports whether a pattern counts for a key. One for routes or settings must name their directory: /*/{instance} is meant for
-// entries.
+// reaches reports whether a pattern counts for a key. One for routes, settings or certificates must name their directory:
+// /*/{instance} is meant for entries.
 func (p writeRule) reaches(key registry.Key) bool {
-	for _, dir := range []registry.Key{route.Dir, setting.Dir} {
+	for _, dir := range []registry.Key{route.Dir, setting.Dir, https.Dir} {
 		if key == dir || key.IsBelow(dir) {
 			return strings.HasPrefix(p.pattern, string(dir)+"/")
 		}

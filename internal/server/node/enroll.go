@@ -10,6 +10,7 @@ import (
 
 	"rollcall/internal/base/smallfile"
 	"rollcall/internal/security/enroll"
+	"rollcall/registry/client"
 )
 
 // validateEnroll refuses a CA key without what its certificates need.
@@ -51,6 +52,10 @@ func (n *Node) openEnroll() error {
 		return nil
 	}
 	ca, err := enroll.ReadCA(n.cfg.TLS.ClientCA, n.cfg.CAKey)
+	if err != nil {
+		return named("--ca-key", err)
+	}
+	n.keyring, err = readKeyring(n.cfg.CAKey)
 	if err != nil {
 		return named("--ca-key", err)
 	}
@@ -96,19 +101,25 @@ func (c *Config) sharedByNodes() (*enroll.Cluster, error) {
 	}, cmp.Or(err1, err2, err3)
 }
 
-// withEnroll serves joins and check-ins ahead of the API. They have credentials of their own, which no rule is about.
+// withEnroll serves the routes that need the CA key ahead of the API. They check their credentials themselves.
 func (n *Node) withEnroll(api http.Handler, instrument func(route string, next http.Handler) http.Handler) http.Handler {
 	if n.enroll == nil {
 		return api
 	}
 	h := n.enroll.Handler(n.access.Refused)
 	join, checkIn := instrument(enroll.JoinPath, h), instrument(enroll.CheckInPath, h)
+	seal := instrument(client.SealKeyPath, http.HandlerFunc(n.sealSiteKeys))
+	open := instrument(client.OpenKeysPath, http.HandlerFunc(n.openSiteKeys))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case enroll.JoinPath:
 			join.ServeHTTP(w, r)
 		case enroll.CheckInPath:
 			checkIn.ServeHTTP(w, r)
+		case client.SealKeyPath:
+			seal.ServeHTTP(w, r)
+		case client.OpenKeysPath:
+			open.ServeHTTP(w, r)
 		default:
 			api.ServeHTTP(w, r)
 		}

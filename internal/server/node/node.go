@@ -22,6 +22,7 @@ import (
 	"rollcall/internal/lbsyncd"
 	"rollcall/internal/security/access"
 	"rollcall/internal/security/enroll"
+	"rollcall/internal/security/sitekeys"
 	"rollcall/internal/security/tlsfiles"
 	"rollcall/internal/server/audit"
 	"rollcall/internal/server/fastpath"
@@ -42,11 +43,12 @@ type Node struct {
 	store        *registry.Store
 	data         *data // nil without a data directory
 	listener     net.Listener
-	tls          *tlsfiles.Keeper // nil for plain HTTP
-	access       *access.Control  // nil without rules
-	enroll       *enroll.Service  // nil without the CA key
-	audit        *audit.Log       // nil without an audit log
-	secret       []registry.Key   // the directories of SecretPrefix
+	tls          *tlsfiles.Keeper  // nil for plain HTTP
+	access       *access.Control   // nil without rules
+	enroll       *enroll.Service   // nil without the CA key
+	keyring      *sitekeys.Keyring // nil without the CA key
+	audit        *audit.Log        // nil without an audit log
+	secret       []registry.Key    // the directories of SecretPrefix
 	elsewhere    elsewhere
 	clients      why.Clients                          // who has made the latest changes here
 	debug        net.Listener                         // nil without pprof

@@ -1,0 +1,118 @@
+package node
+
+import (
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"net/http"
+	"path"
+
+	"rollcall/internal/base/smallfile"
+	"rollcall/internal/fleet/https"
+	"rollcall/internal/security/pki"
+	"rollcall/internal/security/sitekeys"
+	"rollcall/registry"
+	"rollcall/registry/client"
+	"rollcall/registry/httpapi"
+)
+
+// maxKeysRequest is the size of the largest request for private keys in bytes.
+const maxKeysRequest = 256 << 10
+
+func readKeyring(caKeyPath string) (*sitekeys.Keyring, error) {
+	caKey, err := smallfile.Read(caKeyPath)
+	if err != nil {
+		return nil, err
+	}
+	return sitekeys.NewKeyring(caKey)
+}
+
+// sealSiteKeys serves [client.SealKeyPath].
+func (n *Node) sealSiteKeys(w http.ResponseWriter, r *http.Request) {
+	if !n.admitKeysRequest(w, r, n.access.MaySealSiteKeys) {
+		return
+	}
+	writeSiteKeys(w, r, func(keyPEM string) ([]byte, error) {
+		key, err := pki.ParseKey([]byte(keyPEM))
+		if err != nil {
+			return nil, errors.New("the key is not in PKCS #8 format")
+		}
+		sealed, err := n.keyring.Seal(key)
+		if err != nil {
+			return nil, err
+		}
+		return pem.EncodeToMemory(sealed), nil
+	})
+}
+
+// openSiteKeys serves [client.OpenKeysPath]. It opens only what this node stores. So a partitioned node that has missed a revocation
+// cannot open later certificates either.
+func (n *Node) openSiteKeys(w http.ResponseWriter, r *http.Request) {
+	if !n.admitKeysRequest(w, r, n.access.MayOpenSiteKeys) {
+		return
+	}
+	token := n.keyring.Account(n.storedValue(https.AccountKey)).Token
+	writeSiteKeys(w, r, func(key string) ([]byte, error) {
+		if dir := path.Dir(key); dir != https.IssuedDir && dir != https.UploadedDir {
+			return nil, errors.New("the registry stores no certificate there")
+		}
+		certificate, err := https.ParseCertificate(n.storedValue(key))
+		if err != nil {
+			return nil, err
+		}
+		return n.keyring.Open(certificate, token)
+	})
+}
+
+// storedValue returns the empty string for a key that is missing or invalid.
+func (n *Node) storedValue(text string) string {
+	key, err := registry.ParseKey(text)
+	if err != nil {
+		return ""
+	}
+	found, err := n.store.Get(key, registry.GetOptions{Uncounted: true})
+	if err != nil {
+		return ""
+	}
+	return found.Value
+}
+
+// admitKeysRequest parses the form of a permitted request, and answers any other.
+func (n *Node) admitKeysRequest(w http.ResponseWriter, r *http.Request, authorize func(*http.Request) error) bool {
+	if r.Method != http.MethodPost {
+		w.Header().Set("Allow", http.MethodPost)
+		http.Error(w, "Method Not Allowed", http.StatusMethodNotAllowed)
+		return false
+	}
+	r.Body = http.MaxBytesReader(w, r.Body, maxKeysRequest)
+	if err := r.ParseForm(); err != nil { // Before the authorization, which a slow body would otherwise outlast.
+		http.Error(w, "invalid form", http.StatusBadRequest)
+		return false
+	}
+	if err := n.synced(); err != nil { // The node may not know the latest revocations.
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		return false
+	}
+	if err := authorize(r); err != nil {
+		n.access.Refused(r, err)
+		httpapi.Unauthorized(w, err, 0)
+		return false
+	}
+	return true
+}
+
+// writeSiteKeys answers with one result for each key of the form.
+func writeSiteKeys(w http.ResponseWriter, r *http.Request, convert func(key string) ([]byte, error)) {
+	results := []client.SiteKey{}
+	for _, key := range r.PostForm["key"] {
+		converted, err := convert(key)
+		result := client.SiteKey{PEM: string(converted)}
+		if err != nil {
+			result.Error = err.Error()
+		}
+		results = append(results, result)
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Cache-Control", "no-store")
+	_ = json.NewEncoder(w).Encode(results) // The client is gone if this fails.
+}
