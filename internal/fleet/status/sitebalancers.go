@@ -1,0 +1,124 @@
+package status
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"rollcall/internal/fleet/https"
+	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/snapshot"
+	"rollcall/lbsync/reports"
+)
+
+// Serving says what a load balancer does about the registry's certificate for a name.
+type Serving string
+
+// The states of a load balancer for one name.
+const (
+	Serves         Serving = "serves"
+	ServesForeign  Serving = "foreign"    // Its own configuration has a certificate for the name.
+	ServesByScript Serving = "script"     // Its lbsync is older, and rollcall-https can install the certificate. There is no proof.
+	NothingToServe Serving = "waiting"    // The registry has no certificate.
+	Installing     Serving = "installing" // It has none or another one, and reports no fault.
+	FailsToServe   Serving = "failed"
+	TooOldToServe  Serving = "older"
+	NotReported    Serving = "silent"
+)
+
+// A SiteBalancer is one load balancer's part of a [Site].
+type SiteBalancer struct {
+	Balancer string  `json:"balancer"`
+	State    Serving `json:"state"`
+	// Reason says why it does not serve the registry's certificate.
+	Reason string `json:"reason,omitempty"`
+	// Expires is the end of the certificate that it serves; zero for none.
+	Expires time.Time `json:"expires,omitzero"`
+	// IsStopped is true if it does not run. The rest then describes what it will start with.
+	IsStopped bool `json:"stopped,omitempty"`
+
+	// Served and Lines are from its report.
+	Served https.Served `json:"-"`
+	Lines  []string     `json:"-"`
+}
+
+func (b SiteBalancer) runs() bool        { return !b.IsStopped && b.State != NotReported }
+func (b SiteBalancer) cannotServe() bool { return b.State == FailsToServe || b.State == TooOldToServe }
+func (b SiteBalancer) isUntrusted() bool { return b.State == Serves && b.Served.IsUntrusted }
+
+func (b SiteBalancer) hasExpired(now time.Time) bool {
+	return !b.Expires.IsZero() && !now.Before(b.Expires)
+}
+
+// isOverdue is false for a foreign certificate, whose schedule is unknown.
+func (b SiteBalancer) isOverdue(now time.Time) bool {
+	return b.State != ServesForeign && b.Served.Overdue != 0 && now.Unix() > b.Served.Overdue
+}
+
+func (s *Site) addBalancers(v *snapshot.HTTPS, routes *snapshot.Routes) {
+	for _, r := range v.Reports {
+		if r.Takes(s.Wanted) {
+			s.Balancers = append(s.Balancers, s.atReporting(r))
+		}
+	}
+	for _, m := range v.Older {
+		if r := routeReportOf(m, routes); s.Wanted.IsFor(r.Limits) && r.Kind != route.KindFeed {
+			s.Balancers = append(s.Balancers, s.atOlder(m, r.Stopped))
+		}
+	}
+	for _, m := range v.Silent {
+		if s.Wanted.IsFor(routeReportOf(m, routes).Limits) {
+			s.Balancers = append(s.Balancers, SiteBalancer{Balancer: nameOf(m), State: NotReported, Reason: "it does not report"})
+		}
+	}
+	slices.SortStableFunc(s.Balancers, func(a, b SiteBalancer) int { return cmp.Compare(a.Balancer, b.Balancer) })
+}
+
+// routeReportOf returns a member's report about routes; zero for none.
+func routeReportOf(m reports.Member, routes *snapshot.Routes) route.Report {
+	for _, r := range routes.Reports {
+		if m.Wrote(reports.Report{Name: r.Name, Config: r.Config, Member: r.Member}) {
+			return r
+		}
+	}
+	return route.Report{}
+}
+
+func (s *Site) atReporting(r https.Report) SiteBalancer {
+	served, isListed := r.Sites[s.Name]
+	if !isListed {
+		served = r.Sites[s.Name.Wildcard()]
+	}
+	b := SiteBalancer{Balancer: r.Balancer(), IsStopped: r.IsStopped, Served: served, Lines: r.Lines}
+	if served.Expires != 0 {
+		b.Expires = time.Unix(served.Expires, 0).UTC()
+	}
+	switch {
+	case s.id != "" && served.ID == s.id:
+		b.State = Serves
+	case served.IsForeign:
+		b.State = ServesForeign
+		b.Reason = "its own configuration has a certificate for the name"
+	case r.Error != "" || served.Fault != "":
+		b.State = FailsToServe
+		b.Reason = cmp.Or(r.Error, served.Fault)
+	case s.id == "":
+		b.State = NothingToServe
+		b.Reason = "the registry has no certificate"
+	default:
+		b.State = Installing
+		b.Reason = "it has not installed the certificate yet"
+	}
+	return b
+}
+
+func (s *Site) atOlder(m reports.Member, isStopped bool) SiteBalancer {
+	if c := s.Wanted.Certificate; c != nil && c.Key.Type == https.ScriptKey {
+		return SiteBalancer{Balancer: nameOf(m), State: ServesByScript, IsStopped: isStopped}
+	}
+	return SiteBalancer{Balancer: nameOf(m), State: TooOldToServe, Reason: "its lbsync is an older version", IsStopped: isStopped}
+}
+
+func nameOf(m reports.Member) string {
+	return reports.Report{Name: m.Name, Config: m.Config}.Balancer()
+}
