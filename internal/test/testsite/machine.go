@@ -116,5 +116,6 @@ func (m *Machine) command(ctx context.Context, argv []string) *exec.Cmd {
 // environment keeps the settings of the real machine from applying.
 func (m *Machine) environment() []string {
 	inherited := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "ROLLCALL_") })
+	inherited = append(inherited, m.site.options.Env...)
 	return append(inherited, "ROLLCALL_CLIENT_CONFIG="+m.Path(clientFile), "GORACE=atexit_sleep_ms=0")
 }

@@ -43,6 +43,8 @@ type Options struct {
 	Dir string
 	// Log gets the output of nodes, lbsyncs and agents. Default: a file for each in its machine's var/log.
 	Log io.Writer
+	// Env has further variables for all machines.
+	Env []string
 }
 
 // A Site is a running cluster, and the machines that have joined it. Machines may join concurrently.

@@ -1,0 +1,169 @@
+//go:build linux
+
+package e2e
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"rollcall/internal/base/sleep"
+)
+
+// streamGap is the time between two bytes of a download or a WebSocket.
+const streamGap = 100 * time.Millisecond
+
+// A streamingHost answers / with the visitor's scheme, /download without end, and /socket by an echo.
+type streamingHost struct {
+	addr  string
+	pages atomic.Int64
+}
+
+func newStreamingHost(t *testing.T) *streamingHost {
+	t.Helper()
+	h := &streamingHost{}
+	mux := http.NewServeMux()
+	mux.HandleFunc("/{$}", func(w http.ResponseWriter, r *http.Request) {
+		h.pages.Add(1)
+		_, _ = io.WriteString(w, r.Header.Get("X-Forwarded-Proto"))
+	})
+	mux.HandleFunc("/download", func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("X-Accel-Buffering", "no")
+		for sleep.For(r.Context(), streamGap) {
+			_, _ = io.WriteString(w, "x")
+			_ = http.NewResponseController(w).Flush()
+		}
+	})
+	mux.HandleFunc("/socket", func(w http.ResponseWriter, _ *http.Request) {
+		conn, buffered, err := http.NewResponseController(w).Hijack()
+		if err != nil {
+			return
+		}
+		defer conn.Close()
+		_, _ = io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"+
+			"Sec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n\r\n")
+		_, _ = io.Copy(conn, buffered)
+	})
+	server := httptest.NewServer(mux)
+	t.Cleanup(func() {
+		server.CloseClientConnections()
+		server.Close()
+	})
+	h.addr = server.Listener.Addr().String()
+	return h
+}
+
+// A tlsVisitor reaches all names at one load balancer. It verifies the certificate on a new connection for each request.
+type tlsVisitor struct {
+	bind  string // for plain HTTP
+	roots *x509.CertPool
+}
+
+func (v tlsVisitor) get(ctx context.Context, url string, header http.Header) (*http.Response, error) {
+	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
+		ip, port, _ := net.SplitHostPort(v.bind)
+		if _, asked, _ := net.SplitHostPort(addr); asked == "443" {
+			port = asked
+		}
+		return new(net.Dialer).DialContext(ctx, network, net.JoinHostPort(ip, port))
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
+	if err != nil {
+		return nil, err
+	}
+	req.Header = header
+	config := &tls.Config{RootCAs: v.roots}
+	transport := &http.Transport{DialContext: dial, TLSClientConfig: config, ForceAttemptHTTP2: true, DisableKeepAlives: true}
+	return (&http.Client{Transport: transport}).Do(req)
+}
+
+// visit returns the leaf if a URL leads to the page by HTTPS and HTTP/2.
+func (v tlsVisitor) visit(ctx context.Context, url string) (*x509.Certificate, error) {
+	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
+	defer cancel()
+	resp, err := v.get(ctx, url, http.Header{"X-Forwarded-Proto": {"forged"}})
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	page, err := io.ReadAll(resp.Body)
+	if err != nil {
+		return nil, err
+	}
+	if string(page) != "https" || resp.ProtoMajor != 2 {
+		return nil, fmt.Errorf("%s at %s: %s %s %.60q", resp.Request.URL, v.bind, resp.Proto, resp.Status, page)
+	}
+	return resp.TLS.PeerCertificates[0], nil
+}
+
+// download returns when ctx ends or the connection is cut.
+func (v tlsVisitor) download(ctx context.Context, name string) error {
+	resp, err := v.get(ctx, "https://"+name+"/download", http.Header{})
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	size, err := io.Copy(io.Discard, resp.Body)
+	return errors.Join(fmt.Errorf("the download has ended after %d bytes", size), err)
+}
+
+// chat returns when ctx ends or the WebSocket is cut.
+func (v tlsVisitor) chat(ctx context.Context, name string) error {
+	resp, err := v.get(ctx, "https://"+name+"/socket", http.Header{
+		"Connection": {"Upgrade"}, "Upgrade": {"websocket"}, "Sec-Websocket-Key": {"dGhlIHNhbXBsZSBub25jZQ=="}, "Sec-Websocket-Version": {"13"},
+	})
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	defer context.AfterFunc(ctx, func() { resp.Body.Close() })()
+	stream, ok := resp.Body.(io.ReadWriter)
+	if !ok {
+		return fmt.Errorf("no WebSocket: %s", resp.Status)
+	}
+	for err == nil && sleep.For(ctx, streamGap) {
+		_, _ = stream.Write([]byte{'x'}) // The read fails too.
+		_, err = io.ReadFull(stream, make([]byte, 1))
+	}
+	return errors.Join(errors.New("the WebSocket has ended"), err)
+}
+
+// keepVisiting fails the test for each visit that fails, and for a stream that ends. Visits start with plain HTTP.
+func (v tlsVisitor) keepVisiting(t *testing.T, name string, streams ...func(context.Context, string) error) (stop func()) {
+	t.Helper()
+	ctx, cancel := context.WithCancel(t.Context())
+	var visitors sync.WaitGroup
+	var failures atomic.Int64
+	judge := func(err error) {
+		if err != nil && ctx.Err() == nil && failures.Add(1) <= 3 {
+			t.Errorf("%s: a visitor of %s: %v", time.Now().Format(time.StampMilli), v.bind, err)
+		}
+	}
+	for _, stream := range streams {
+		visitors.Go(func() { judge(stream(ctx, name)) })
+	}
+	visitors.Go(func() {
+		visits := 0
+		for ; sleep.For(ctx, 50*time.Millisecond); visits++ {
+			_, err := v.visit(ctx, "http://"+name)
+			judge(err)
+		}
+		t.Logf("%s: %d visits, %d failures", v.bind, visits, failures.Load())
+	})
+	stop = func() {
+		cancel()
+		visitors.Wait()
+	}
+	t.Cleanup(stop)
+	return stop
+}
