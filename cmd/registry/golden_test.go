@@ -27,7 +27,7 @@ func TestGolden(t *testing.T) {
 	for name, scenario := range map[string]func(*testing.T){
 		"healthy": goldenHealthy, "silent": goldenSilent, "stopped": goldenStopped, "old": goldenOld, "unreadable": goldenUnreadable,
 		"replicas": goldenReplicas, "secrets": goldenSecrets, "nested": goldenNested, "machines": goldenMachines, "hosts": goldenHosts,
-		"routes": goldenRoutes, "retired": goldenRetired, "failures": goldenFailures,
+		"routes": goldenRoutes, "retired": goldenRetired, "failures": goldenFailures, "certificates": goldenCertificates,
 		"service-set": goldenServiceSet, "service-wait": goldenServiceWait, "service-switch": goldenServiceSwitch,
 	} {
 		all.Go(func() { t.Run(name, scenario) })

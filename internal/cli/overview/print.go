@@ -139,6 +139,13 @@ func (s screen) totals() [][]string {
 	if len(routes) > 0 {
 		rows = append(rows, []string{"Routes:", text.Counts(routes, string(status.OK))})
 	}
+	sites := map[string]int{}
+	for _, site := range s.Sites {
+		sites[string(site.State)]++
+	}
+	if len(sites) > 0 {
+		rows = append(rows, []string{"HTTPS:", text.Counts(sites, string(status.SiteValid))})
+	}
 	return rows
 }
 

@@ -16,10 +16,14 @@ import (
 
 // routeRows returns a row for each side of a route, and one if it has none.
 func routeRows(r status.Route) (rows [][]string) {
-	note := ""
+	var notes []string
 	if r.FromHost {
-		note = "from a host"
+		notes = append(notes, "from a host")
 	}
+	if r.Site != nil && r.Site.Wanted.IsExpected && r.Site.State != status.SiteValid {
+		notes = append(notes, "HTTPS "+string(r.Site.State))
+	}
+	note := strings.Join(notes, "; ")
 	for _, side := range r.Sides {
 		share := strconv.Itoa(side.Share) + "%"
 		rows = append(rows, []string{string(r.Name), words(string(r.Health)), side.Service, share, side.Hosts.String(), side.Requests, side.Errors, note})

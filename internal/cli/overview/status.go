@@ -21,6 +21,7 @@ const maxRollbacks = 5
 
 // ReadStatus checks the whole cluster. It fails if no node serves keys.
 func ReadStatus(ctx context.Context, src snapshot.Source) (*status.Status, error) {
+	src.WithHTTPS = true
 	snap, err := src.Read(ctx)
 	if err != nil {
 		return nil, err
@@ -34,8 +35,8 @@ func ReadStatus(ctx context.Context, src snapshot.Source) (*status.Status, error
 	}
 	var judge status.Judge
 	s := judge.Status(snap, c)
-	for _, r := range s.Routes[:min(len(s.Routes), maxRollbacks)] {
-		if r.Health == status.Outage {
+	for _, r := range s.Routes {
+		if r.Health == status.Outage && !r.IsHealthOfSite && len(c.Previous) < maxRollbacks {
 			c.Previous[r.Name] = src.PreviousTarget(ctx, r.Name)
 		}
 	}

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/fleet/https"
+	"rollcall/internal/fleet/setting"
 	"rollcall/lbsync/reports"
 )
 
@@ -208,7 +210,7 @@ func (r *reported) balancers() []Balancer {
 			ID: path.Base(e.Key), Name: e.Name, Config: e.Config, InstanceID: e.InstanceID, Prefixes: e.Prefixes, Silent: true, Since: e.Since, Keys: []string{e.Key},
 			SettingsFault: e.SettingsFault,
 		}
-		all[i].Keys = append(all[i].Keys, r.settingsKeys(e.Member)...)
+		all[i].Keys = append(all[i].Keys, r.otherKeys(e.Member)...)
 	}
 	for _, prefix := range slices.Sorted(maps.Keys(r.byPrefix)) {
 		for i := range r.byPrefix[prefix] {
@@ -224,6 +226,18 @@ func (r *reported) balancers() []Balancer {
 	}
 	slices.SortStableFunc(all, func(a, b Balancer) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Config, b.Config)) })
 	return all
+}
+
+// otherKeys returns the keys of a member's reports about settings and certificates.
+func (r *reported) otherKeys(m reports.Member) (keys []string) {
+	ofSettings := setting.Report{Name: m.Name, Config: m.Config, Member: m.ID}.Key("")
+	ofHTTPS := https.Report{Name: m.Name, Config: m.Config, Member: m.ID}.Key("")
+	for _, f := range slices.Concat(r.in(setting.ReportDir), r.in(https.ReportDir)) {
+		if strings.HasSuffix(f.Key, ofSettings) || strings.HasSuffix(f.Key, ofHTTPS) {
+			keys = append(keys, f.Key)
+		}
+	}
+	return keys
 }
 
 // addReport adds a report to its load balancer. The first ones are those of the roster.

@@ -67,3 +67,46 @@ func (s Source) ReadHTTPS(ctx context.Context, previous *HTTPS) (*HTTPS, error) 
 	}
 	return NewHTTPS(keys, r.in(https.ReportDir), r.in(reports.MemberDir), previous), nil
 }
+
+func (s Source) addHTTPS(ctx context.Context, snap *Snapshot, r *reported) error {
+	if !s.WithHTTPS {
+		return nil
+	}
+	l, err := s.treeIfAllowed(ctx, https.Dir)
+	hidden := l.denied
+	decoded := new(decodedHTTPS)
+	if s.Store != nil {
+		hidden = s.Store.secret
+		decoded = &s.Store.https
+	}
+	switch {
+	case !slices.ContainsFunc(hidden, hidesSites):
+		snap.HTTPS = decoded.update(l.files, r)
+	case len(l.files)+len(r.in(https.ReportDir)) > 0: // Otherwise nothing suggests that the cluster has HTTPS.
+		snap.Denied = append(snap.Denied, l.denied...)
+	}
+	return err
+}
+
+// hidesSites reports whether a verdict would be wrong without a directory: a hidden certificate would seem to be missing.
+func hidesSites(dir string) bool {
+	return dir != https.AccountKey && (IsAtOrBelow(dir, https.Dir) || IsAtOrBelow(https.Dir, dir))
+}
+
+// decodedHTTPS has certificates and reports with what they were made of.
+type decodedHTTPS struct {
+	https *HTTPS
+	files []File
+}
+
+// update returns the same value until its input changes, and nil without any key.
+func (d *decodedHTTPS) update(keys []File, r *reported) *HTTPS {
+	if len(keys) == 0 {
+		return nil
+	}
+	files := slices.Concat(keys, r.in(https.ReportDir), r.in(reports.MemberDir))
+	if !slices.EqualFunc(files, d.files, isSame) {
+		*d = decodedHTTPS{NewHTTPS(keys, r.in(https.ReportDir), r.in(reports.MemberDir), d.https), files}
+	}
+	return d.https
+}

@@ -78,17 +78,6 @@ func (s Source) ReadSettings(ctx context.Context, services ...string) (*Settings
 	return NewSettings(files, r.in(setting.ReportDir), r.in(reports.MemberDir)), nil
 }
 
-// settingsKeys returns the keys of a member's reports about settings.
-func (r *reported) settingsKeys(m reports.Member) (keys []string) {
-	end := setting.Report{Name: m.Name, Config: m.Config, Member: m.ID}.Key("")
-	for _, f := range r.in(setting.ReportDir) {
-		if strings.HasSuffix(f.Key, end) {
-			keys = append(keys, f.Key)
-		}
-	}
-	return keys
-}
-
 func (s Source) addSettings(ctx context.Context, snap *Snapshot, r *reported) error {
 	l, err := s.treeIfAllowed(ctx, setting.Dir)
 	snap.Denied = append(snap.Denied, l.denied...)

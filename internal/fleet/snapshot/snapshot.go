@@ -28,6 +28,8 @@ type Snapshot struct {
 	Off       []OffBalancer
 	Routes    *Routes
 	Settings  *Settings
+	// HTTPS is nil without [Source.WithHTTPS], if the cluster has none, and if the caller may not read it.
+	HTTPS *HTTPS
 	// Marks are all drain marks and questions.
 	Marks hoststate.Marks
 	// Roster has the enrolled load balancers. It is only in a snapshot of all services.
@@ -69,6 +71,9 @@ func (s Source) Read(ctx context.Context) (*Snapshot, error) {
 		snap.Balancers[i].Prefixes = slices.DeleteFunc(slices.Clone(b.Prefixes), func(prefix string) bool { return s.Store.hides(path.Clean("/" + prefix)) })
 	}
 	if err := s.addRoutes(ctx, snap, r); err != nil {
+		return snap, err
+	}
+	if err := s.addHTTPS(ctx, snap, r); err != nil {
 		return snap, err
 	}
 	return snap, s.addSettings(ctx, snap, r)

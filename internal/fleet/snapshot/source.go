@@ -25,6 +25,8 @@ type Source struct {
 	At time.Time
 	// OnlyFollowed has [Source.Read] leave out the services without a load balancer, so that its cost does not depend on other keys.
 	OnlyFollowed bool
+	// WithHTTPS has [Source.Read] include the certificates for visitors, which may be megabytes.
+	WithHTTPS bool
 }
 
 // Roots returns all directories of reports.

@@ -12,8 +12,8 @@ import (
 	"rollcall/registry"
 )
 
-// A Store is a node's own. It keeps the reports, routes and settings that it has decoded: they are large and seldom change. It is not
-// safe for concurrent use.
+// A Store is a node's own. It keeps the reports, routes, settings and certificates that it has decoded: they are large and seldom change.
+// It is not safe for concurrent use.
 type Store struct {
 	store  *registry.Store
 	secret []string
@@ -23,6 +23,7 @@ type Store struct {
 	routeFiles        []File
 	secretServices    []string
 	settings          decodedSettings
+	https             decodedHTTPS
 }
 
 // NewStore returns a store that hides some directories, and all that is said about them elsewhere.

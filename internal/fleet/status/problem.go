@@ -64,6 +64,7 @@ const (
 	OfLostHosts           // the key of the first one; they were most of their service
 	OfCertificate         // none
 	OfToken               // none
+	OfSite                // its name, if it has a route
 )
 
 // kindLabels are the names of the kinds in metrics.
@@ -71,6 +72,7 @@ var kindLabels = map[Kind]string{
 	OfCluster: "cluster", OfNode: "node", OfService: "service", OfRoute: "route", OfCertificate: "certificate", OfToken: "token",
 	OfBalancer: "balancer", OfSilentBalancer: "silent_balancer",
 	OfHost: "host", OfMissingHost: "host", OfLostHosts: "lost_hosts",
+	OfSite: "certificate",
 }
 
 // Kinds returns all of them.

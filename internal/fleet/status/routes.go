@@ -19,6 +19,9 @@ type Route struct {
 	Sides []Side `json:"sides"`
 	// Note says why it is not well.
 	Note string `json:"-"`
+	// Site is nil in a cluster without HTTPS. IsHealthOfSite is true if its certificate makes Health worse, so that no rollback helps.
+	Site           *Site `json:"-"`
+	IsHealthOfSite bool  `json:"-"`
 }
 
 // Shown returns the registry's target, or else one that a load balancer has kept. It is zero for an invalid route that none serves.

@@ -63,7 +63,7 @@ func (s *Site) addBalancers(v *snapshot.HTTPS, routes *snapshot.Routes) {
 	}
 	for _, m := range v.Older {
 		if r := routeReportOf(m, routes); s.Wanted.IsFor(r.Limits) && r.Kind != route.KindFeed {
-			s.Balancers = append(s.Balancers, s.atOlder(m, r.Stopped))
+			s.Balancers = append(s.Balancers, s.atOlder(m, r.Stopped, v.Account != ""))
 		}
 	}
 	for _, m := range v.Silent {
@@ -112,11 +112,19 @@ func (s *Site) atReporting(r https.Report) SiteBalancer {
 	return b
 }
 
-func (s *Site) atOlder(m reports.Member, isStopped bool) SiteBalancer {
-	if c := s.Wanted.Certificate; c != nil && c.Key.Type == https.ScriptKey {
-		return SiteBalancer{Balancer: nameOf(m), State: ServesByScript, IsStopped: isStopped}
+func (s *Site) atOlder(m reports.Member, isStopped, hasScript bool) SiteBalancer {
+	b := SiteBalancer{Balancer: nameOf(m), IsStopped: isStopped}
+	switch c := s.Wanted.Certificate; {
+	case c != nil && c.Key.Type == https.ScriptKey:
+		b.State = ServesByScript
+	case c == nil && hasScript:
+		b.State = NothingToServe
+		b.Reason = "the registry has no certificate"
+	default:
+		b.State = TooOldToServe
+		b.Reason = "its lbsync is an older version"
 	}
-	return SiteBalancer{Balancer: nameOf(m), State: TooOldToServe, Reason: "its lbsync is an older version", IsStopped: isStopped}
+	return b
 }
 
 func nameOf(m reports.Member) string {

@@ -21,6 +21,8 @@ type Status struct {
 	Services []*Service `json:"services"`
 	// Routes are sorted: those with problems first, then splits.
 	Routes []Route `json:"routes,omitempty"`
+	// Sites are the names that should have HTTPS, sorted.
+	Sites []Site `json:"https,omitempty"`
 	// Problems are sorted by severity, the worst first.
 	Problems []Problem `json:"problems"`
 	// Denied are the directories that the caller may not read. The status does not cover them.
@@ -44,10 +46,11 @@ type Cluster struct {
 	Previous map[route.Name]route.Target
 }
 
-// A Judge gives verdicts. It keeps those on routes, which may be many, for as long as they do not change. The zero value is ready for use.
+// A Judge gives verdicts. It keeps those on routes and sites, which may be many, while they do not change. The zero value is ready for use.
 type Judge struct {
 	of     *snapshot.Routes
 	routes *routeList
+	sites  siteList
 }
 
 // Status judges a snapshot of all services.
@@ -75,6 +78,8 @@ func (j *Judge) Status(snap *snapshot.Snapshot, c Cluster) *Status {
 	s.addOffBalancers()
 	s.addUnfollowed() // This and the next step leave out what is already an outage.
 	s.addDeadEnd()
+	j.sites.update(snap)
+	s.addHTTPS(&j.sites)
 	s.addBlindSpots()
 	slices.SortStableFunc(s.Problems, func(a, b Problem) int { return b.Severity.Rank() - a.Severity.Rank() })
 	if s.Health = worst(s.Problems); s.Health == NoBalancer { // That is only a notice.

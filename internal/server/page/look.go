@@ -65,7 +65,7 @@ func (p *Page) newLook(now time.Time) *look {
 }
 
 func (p *Page) source() snapshot.Source {
-	src := snapshot.Source{Store: p.store, Reports: string(p.opts.Reports)}
+	src := snapshot.Source{Store: p.store, Reports: string(p.opts.Reports), WithHTTPS: true}
 	if p.opts.Elsewhere != nil {
 		src.Elsewhere = p.opts.Elsewhere()
 	}

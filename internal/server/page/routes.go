@@ -15,8 +15,8 @@ const maxRoutes, maxFoundRoutes = 20, 200
 // A routeRow is what the page shows of one side of a route.
 type routeRow struct {
 	status.Side
-	Name, Health, Note   string
-	FromHost, HasProblem bool
+	Name, Health, Note, HTTPS string
+	FromHost, HasProblem      bool
 }
 
 // routeTable renders the first routes that a search finds. It has no rows if there are none.
@@ -67,9 +67,13 @@ func (l *look) routeRows(r *status.Route) (rows []element) {
 		sides = []status.Side{{}}
 	}
 	for i, side := range sides {
-		row := routeRow{Side: side, Name: string(r.Name), Health: healthWord(r.Health), FromHost: r.FromHost, HasProblem: r.Note != ""}
+		row := routeRow{Side: side, Name: string(r.Name), Health: healthWord(r.Health), FromHost: r.FromHost}
+		row.HasProblem = r.Note != "" || r.IsHealthOfSite
 		if i == 0 {
 			row.Note = r.Note
+		}
+		if i == 0 && r.Site != nil {
+			row.HTTPS = r.Site.Summary()
 		}
 		rows = append(rows, newElement("route", idOf(fmt.Sprint("route ", r.Name, " ", r.Rank(), " ", i)), row)) // A row never moves.
 	}

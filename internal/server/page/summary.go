@@ -3,6 +3,7 @@ package page
 import (
 	"fmt"
 	"net/url"
+	"slices"
 
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/status"
@@ -21,6 +22,7 @@ type summary struct {
 	isDivided     bool // whether some load balancer lacks a service of another
 	evidence      evidence
 	servesNothing bool
+	hasExpired    bool // whether some certificate has: no counter sees the visitors who refuse it
 	isBlind       bool // whether nothing is known of some service, since its load balancers do not tell or the node is not ready
 }
 
@@ -37,6 +39,7 @@ func newSummary(verdict *status.Status, isBlind bool) summary {
 	for _, p := range verdict.Problems[:len(verdict.Problems)-s.More] {
 		s.Problems = append(s.Problems, newProblem(p))
 	}
+	s.hasExpired = slices.ContainsFunc(verdict.Sites, func(site status.Site) bool { return site.State == status.SiteExpired })
 	for _, b := range verdict.Balancers {
 		if !b.Silent {
 			s.balancers++
@@ -69,7 +72,7 @@ func newProblem(of status.Problem) problem {
 		p.Link = "ui/host?key=" + subject
 	case status.OfMissingHost, status.OfLostHosts:
 		p.Link, p.Absence = "ui/host?key="+subject, of.Service
-	case status.OfRoute:
+	case status.OfRoute, status.OfSite:
 		p.Link = "ui?q=" + subject + "#routesc"
 	default:
 	}
@@ -93,6 +96,8 @@ func (s *summary) Sentence() string {
 	switch {
 	case s.isBlind:
 		first = "Traffic status is unknown. "
+	case s.hasExpired:
+		first = "An HTTPS certificate has expired. "
 	case s.servesNothing:
 		first = "No route or rule leads to any service. "
 	case s.balancers == 0 && s.known == 0:

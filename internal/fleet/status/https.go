@@ -1,0 +1,116 @@
+package status
+
+import (
+	"slices"
+	"time"
+
+	"rollcall/internal/fleet/https"
+	"rollcall/internal/fleet/snapshot"
+)
+
+const (
+	// maxSitesAge is how long the verdicts on sites are kept while nothing changes or expires.
+	maxSitesAge = 5 * time.Second
+	// firstReportTime is how long an lbsync may take to report on certificates, after its start or the cluster's first certificate.
+	firstReportTime = time.Minute
+)
+
+// A siteList has the result of [Sites], with what it was made of.
+type siteList struct {
+	https  *snapshot.HTTPS
+	routes *snapshot.Routes
+	until  time.Time
+
+	all, expected []Site
+}
+
+func (l *siteList) update(snap *snapshot.Snapshot) {
+	if l.https == snap.HTTPS && l.routes == snap.Routes && snap.At.Before(l.until) {
+		return
+	}
+	*l = siteList{https: snap.HTTPS, routes: snap.Routes, until: snap.At.Add(maxSitesAge), all: Sites(snap.HTTPS, snap.Routes, snap.At)}
+	for _, site := range l.all {
+		if site.Wanted.IsExpected {
+			l.expected = append(l.expected, site)
+		}
+		if site.Expires.After(snap.At) && site.Expires.Before(l.until) {
+			l.until = site.Expires
+		}
+	}
+}
+
+// addHTTPS adds the certificates for visitors. They change the health of routes, but of no service, and no advice to roll back.
+func (s *Status) addHTTPS(l *siteList) {
+	if len(l.all) == 0 {
+		return
+	}
+	s.Sites = l.expected
+	found := siteFindings{now: s.snap.At, isDown: s.downBalancers(), health: map[https.Name]Health{}}
+	for i := range s.Sites {
+		found.addSite(&s.Sites[i], hasVisitors(&s.Sites[i], l.all))
+	}
+	s.add(found.problems()...)
+	s.addHTTPSErrors(&found)
+	s.addMissingHTTPSReports(found.isDown)
+
+	isChanged := false
+	for i := range s.Routes {
+		r := &s.Routes[i]
+		name := https.Name(r.Name.Host())
+		r.Site = FindSite(l.all, name)
+		if health := found.health[name]; health != notice && health.Rank() > r.Health.Rank() {
+			r.Health = health
+			r.IsHealthOfSite = true
+			isChanged = true
+		}
+	}
+	if isChanged {
+		sortRoutes(s.Routes)
+	}
+}
+
+// hasVisitors is false for a name that only an uploaded certificate lists.
+func hasVisitors(site *Site, all []Site) bool {
+	if site.Wanted.IsAdded || len(site.Wanted.Routes) > 0 {
+		return true
+	}
+	wildcard := FindSite(all, site.Name.Wildcard())
+	return wildcard != nil && len(wildcard.Wanted.Routes) > 0
+}
+
+// downBalancers returns the names of those that are already listed as stopped or silent. Clones share a name, and must all be down.
+func (s *Status) downBalancers() map[string]bool {
+	isDown := map[string]bool{}
+	for _, b := range s.Balancers {
+		wasDown, isKnown := isDown[b.String()]
+		isDown[b.String()] = b.State != BalancerReporting && (wasDown || !isKnown)
+	}
+	return isDown
+}
+
+// addHTTPSErrors adds the load balancers that serve all certificates, and would miss the next one.
+func (s *Status) addHTTPSErrors(found *siteFindings) {
+	for _, r := range s.snap.HTTPS.Reports {
+		name := r.Balancer()
+		isServed := func(site Site) bool { return r.Takes(site.Wanted) && site.atReporting(r).State == Serves }
+		if r.Error == "" || r.IsStopped || found.isDown[name] || found.mentions(name) || !slices.ContainsFunc(s.Sites, isServed) {
+			continue
+		}
+		s.add(Problem{
+			Severity: Degraded, Kind: OfSite, Text: "Load balancer " + name + " has a problem with HTTPS: " + r.Error,
+			Action: balancerAction(SiteBalancer{Lines: r.Lines}),
+		})
+	}
+}
+
+// addMissingHTTPSReports adds the load balancers that report on hosts, and should long have reported on certificates.
+func (s *Status) addMissingHTTPSReports(isDown map[string]bool) {
+	isOld := func(t time.Time) bool { return s.snap.At.Sub(t) > firstReportTime }
+	hasOldCertificate := func(site Site) bool { return site.Wanted.Certificate != nil && isOld(site.Wanted.Certificate.Stored) }
+	for _, m := range s.snap.HTTPS.Silent {
+		if isOld(m.Started) && !isDown[nameOf(m)] && slices.ContainsFunc(s.Sites, hasOldCertificate) {
+			what := "Load balancer " + nameOf(m) + " does not report its HTTPS certificates"
+			s.add(Problem{Severity: Unknown, Kind: OfSite, Text: what, Action: actionLbsyncLog})
+		}
+	}
+}
