@@ -37,6 +37,7 @@ import (
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/internal/nginxconf"
+	"rollcall/lbsync/internal/nginxhttps"
 	"rollcall/lbsync/lint"
 	"rollcall/lbsync/timing"
 )
@@ -77,6 +78,7 @@ type Driver struct {
 	routes   route.Table // for the next rendering
 	reviewed review
 	keyLimit int // an index of keyLimits
+	outlet   *nginxhttps.Outlet
 }
 
 // NewTarget makes a target for the syncer. It reads the template and returns an error if it cannot work.
@@ -114,6 +116,10 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		Listeners:     d.listeners,
 		IncludeHint:   d.marker.includeHint(),
 		Hints:         templateHints,
+	}
+	d.outlet = d.newOutlet()
+	if !d.marker.Stream {
+		target.Certificates = d.outlet
 	}
 	if conf.Routes {
 		target.Base = routedDriver{d}
@@ -189,11 +195,15 @@ func (d *Driver) Reload(ctx context.Context) (lbsync.Verify, error) {
 	if d.conf.Verify != "" {
 		r.wanted = d.marker.generationOf(file)
 	}
+	confirm := d.outlet.BeginReload()
 	if err := d.conf.Reload.WithFile(d.conf.Config).Run(ctx, d.options.ReloadTimeout); err != nil {
 		return nil, err
 	}
 	return func(ctx context.Context) error {
 		err := r.wait(ctx)
+		if err == nil {
+			confirm()
+		}
 		if err == nil && len(r.before.workers) > 0 {
 			d.workers.reloaded(file, findProcesses(d.main))
 		}

@@ -25,6 +25,8 @@ type listener struct {
 	fallback  *server            // the default server
 	byName    map[string]*server // also by wildcards
 	patterns  []namePattern
+	// parameters has a listen directive for each word that one of them has.
+	parameters map[string]*nginxconf.Directive
 }
 
 // A namePattern is a server name that is a regular expression. Form is nil if it is not known what the name matches.
@@ -45,7 +47,11 @@ func newSite(http *nginxconf.Directive, upstreams map[string]string) *site {
 			address := addressOf(listen)
 			if byAddress[address] == nil {
 				l := &listener{directive: listen, isUnix: strings.HasPrefix(address, "unix:"), fallback: one, byName: map[string]*server{}}
+				l.parameters = map[string]*nginxconf.Directive{}
 				byAddress[address], s.listeners = l, append(s.listeners, l)
+			}
+			for _, word := range listen.Words {
+				byAddress[address].parameters[word] = listen
 			}
 			byAddress[address].add(one, slices.Contains(listen.Words, "default_server") || slices.Contains(listen.Words, "default"))
 		}
