@@ -66,6 +66,7 @@ import (
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/guard"
+	"rollcall/lbsync/internal/haproxycerts"
 	"rollcall/lbsync/lint"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/timing"
@@ -133,6 +134,7 @@ type Driver struct {
 	sighting   sighting
 	// reloadFailed is true after a reload command that failed.
 	reloadFailed bool
+	reloads      haproxycerts.Reloads
 	old          oldWorkers
 	busy         busyServers
 	health       *healthKeeper
@@ -169,6 +171,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		FindClashes:   d.findClashes,
 		SetServices:   d.setServices,
 		Settings:      &d.resolver,
+		Certificates:  d.newOutlet(),
 		ForReload:     d.forReload,
 		Listeners:     d.listeners,
 		IncludeHint:   "make HAProxy load both (haproxy -f haproxy.cfg -f pools.cfg)",

@@ -27,6 +27,20 @@ const verifyTimeout = 10 * time.Second
 // Reload has the master load the file if its socket is configured; otherwise it runs the reload command. The returned
 // function waits for a new worker with the file's generation, or for any new worker if the generation cannot be seen.
 func (d *Driver) Reload(ctx context.Context) (lbsync.Verify, error) {
+	began := time.Now()
+	verify, err := d.startReload(ctx)
+	if err != nil {
+		d.reloads.Record(began, err)
+		return nil, err
+	}
+	return func(ctx context.Context) error {
+		err := verify(ctx)
+		d.reloads.Record(began, err)
+		return err
+	}, nil
+}
+
+func (d *Driver) startReload(ctx context.Context) (lbsync.Verify, error) {
 	d.lastSeen = observation{}
 	d.cache.reloadWait.end()
 	cleanUp := d.saveStates(ctx)

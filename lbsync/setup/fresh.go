@@ -17,6 +17,7 @@ import (
 	"rollcall/internal/base/text"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/haproxy"
+	"rollcall/lbsync/internal/haproxycerts"
 	"rollcall/lbsync/internal/procs"
 	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
@@ -80,7 +81,7 @@ const (
 	// servicesDir has a directory for each service.
 	servicesDir = config.ServicesDir
 	// frontendHeader begins the frontend file.
-	frontendHeader = "# Frontend created by Rollcall."
+	frontendHeader = haproxycerts.FrontendHeader
 )
 
 // A freshSite is a fresh HAProxy, with what an earlier run has written.

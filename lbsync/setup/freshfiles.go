@@ -11,6 +11,7 @@ import (
 	"rollcall/lbsync"
 	"rollcall/lbsync/balancers"
 	"rollcall/lbsync/haproxy"
+	"rollcall/lbsync/internal/haproxycerts"
 	"rollcall/lbsync/pool"
 )
 
@@ -59,7 +60,7 @@ func (s *freshSite) render(name string, service haproxyService) (string, error) 
 	lookups, choices := haproxy.RouteRules(s.routesMap)
 	err := freshTemplates.ExecuteTemplate(&b, name, map[string]any{
 		"Endpoints": s.Endpoints, "Name": s.Name, "TLS": s.TLS, "TokenFile": s.tokenFile, "StateDir": s.StateDir,
-		"Header": frontendHeader, "Bind": s.Bind, "IPv6Bind": s.ipv6Bind,
+		"Header": frontendHeader, "Promise": haproxycerts.Promise, "Bind": s.Bind, "IPv6Bind": s.ipv6Bind,
 		"Service": s.Service, "Others": names{s.Service: true}.free("others"), "Dir": servicesDir,
 		"Frontend": s.frontend.path, "Pools": s.pools.path, "Check": checkCommand(s.program, s.configs, s.frontend.path, "{file}"),
 		"RuntimeSocket": s.runtimeSocket(), "AddsSocket": findSocket(s.own) == "", "MasterSocket": masterSocketOf(service.args()),

@@ -1,0 +1,142 @@
+package haproxycerts
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"rollcall/internal/fleet/https"
+	"rollcall/lbsync/internal/certs"
+	"rollcall/lbsync/internal/haproxyconf"
+)
+
+// scriptAnswer matches the answer to challenges that rollcall-https has written.
+var scriptAnswer = regexp.MustCompile(`^http-request return .*%\[path,field\(-1,/\)\]\.([\w-]+) if .*rc_challenge`)
+
+// A configuration is what HAProxy's files say about HTTPS.
+type configuration struct {
+	global    []haproxyconf.Line
+	frontends []*haproxyconf.Section
+	binds     []bind
+	// withPaths are the lines that may name a file.
+	withPaths []haproxyconf.Line
+	// script is the line of rollcall-https that answers all challenges, if there is one.
+	script struct{ thumbprint, place string }
+}
+
+func readConfiguration(paths []string) (c configuration) {
+	for _, s := range haproxyconf.Read(paths).Sections {
+		if s.Kind() == "global" {
+			c.global = append(c.global, s.Lines...)
+		}
+		if s.IsFrontend() {
+			c.frontends = append(c.frontends, s)
+			c.binds = append(c.binds, bindsOf(s)...)
+		}
+		for _, l := range s.Lines {
+			if strings.ContainsAny(l.Text, "/$") {
+				c.withPaths = append(c.withPaths, l)
+			}
+		}
+	}
+	for _, l := range c.withPaths {
+		if match := scriptAnswer.FindStringSubmatch(l.Joined()); match != nil {
+			c.script.thumbprint = match[1]
+			c.script.place = l.Place()
+		}
+	}
+	return c
+}
+
+// fileWith returns the first file that has a path outside of comments, or "".
+func (c configuration) fileWith(path string) string {
+	for _, l := range c.withPaths {
+		if slices.ContainsFunc(l.Words, func(word string) bool { return strings.Contains(word, path) }) {
+			return l.File.Path
+		}
+	}
+	return ""
+}
+
+// namedIn returns the file that needs a certificate's path, or "".
+func (c configuration) namedIn(path string) string {
+	for _, b := range c.binds {
+		if c.isDefault(b, path) {
+			return b.File.Path
+		}
+		for _, list := range haproxyconf.ReadFiles(b.paths("crt-list")) {
+			for l := range list.Lines() {
+				if l.Words[0] == path {
+					return list.Path
+				}
+			}
+		}
+	}
+	return c.fileWith(path)
+}
+
+// isDefault reports whether a bind line has only a path's directory, and needs its first file for clients with unknown names.
+func (c configuration) isDefault(b bind, path string) bool {
+	dir := filepath.Dir(path)
+	isStrict := slices.ContainsFunc(c.global, func(l haproxyconf.Line) bool { return slices.Contains(l.Words, "strict-sni") })
+	if isStrict || b.has("strict-sni") || b.has("crt-list") || !slices.Equal(b.paths("crt"), []string{dir}) {
+		return false
+	}
+	files, _ := os.ReadDir(dir) // A missing directory has no first file.
+	return len(files) > 0 && files[0].Name() == filepath.Base(path)
+}
+
+func (c configuration) hasDirectory(dir certs.Dir) bool {
+	return slices.ContainsFunc(c.binds, func(b bind) bool { return slices.Contains(b.paths("crt"), dir.Certs()) })
+}
+
+// contentAtStart returns what HAProxy would load now.
+func (c configuration) contentAtStart(goal certs.Goal) content {
+	found := newContent(c.hasDirectory(goal.Dir))
+	for _, f := range goal.Files {
+		if found.HasDirectory || c.namedIn(f.Path) != "" {
+			found.IDs[f.Name] = https.IDOf(f.Chain)
+		}
+	}
+	for t, wanted := range tablesOf(goal) {
+		if c.fileWith(t.path(goal.Dir)) != "" {
+			found.Tables[t] = wanted
+		}
+	}
+	return found
+}
+
+// listeners returns those with files of the directory, and then the others on port 443.
+func (c configuration) listeners(dir certs.Dir) []certs.Listener {
+	var ours, others []certs.Listener
+	for _, b := range c.binds {
+		switch {
+		case !b.has("ssl") || !b.ip.IsValid() || b.port == 0:
+		case strings.Contains(b.Joined(), dir.Certs()):
+			ours = append(ours, b.listener())
+		case b.port == httpsPort:
+			others = append(others, b.listener())
+		}
+	}
+	return append(ours, others...)
+}
+
+// bufferSize returns tune.bufsize in bytes.
+func (c configuration) bufferSize() int {
+	size := 16 << 10
+	for _, l := range c.global {
+		digits, isKiB := strings.CutSuffix(strings.ToLower(l.Argument()), "k")
+		number, err := strconv.Atoi(digits)
+		if l.Words[0] != "tune.bufsize" || err != nil {
+			continue
+		}
+		size = number
+		if isKiB {
+			size <<= 10
+		}
+	}
+	return size
+}

@@ -1,0 +1,60 @@
+package haproxycerts
+
+import (
+	"fmt"
+	"slices"
+
+	"rollcall/internal/fleet/route/haproxyrules"
+	"rollcall/lbsync/internal/certs"
+)
+
+// site is the sample expression for the request's name, without a port.
+const site = "var(txn.rc_site)"
+
+func tlsOptions(dir certs.Dir) string {
+	return "ssl crt " + dir.Certs() + " strict-sni alpn h2,http/1.1"
+}
+
+// allLines returns what a frontend with some plain addresses needs.
+func allLines(dir certs.Dir, plain []bind) (lines []string) {
+	for _, b := range plain {
+		lines = append(lines, b.tlsLine(dir))
+	}
+	if len(plain) == 0 {
+		lines = append(lines, "bind :443 "+tlsOptions(dir))
+	}
+	return append(lines, ruleLines(dir)...)
+}
+
+// ruleLines name each table in only one rule, so that a worker has the table exactly if that rule is in effect.
+func ruleLines(dir certs.Dir) []string {
+	return slices.Concat(challengeLines(dir), redirectLines(dir), []string{
+		"# With TLS, hosts learn the scheme from HAProxy, never from the visitor.",
+		"http-request del-header ^(forwarded|x.forwarded.(proto|protocol|scheme|ssl))$ -m reg if { ssl_fc }",
+		"http-request set-header X-Forwarded-Proto https if { ssl_fc }",
+	})
+}
+
+func challengeLines(dir certs.Dir) []string {
+	thumbprint := fmt.Sprintf("%s,map(%s)", site, challenges.path(dir))
+	answer := "%[path,field(-1,/)].%[" + thumbprint + "]"
+	return []string{
+		"http-request set-var(txn.rc_site) " + haproxyrules.HostName,
+		"# Answer the CA's challenges for the names whose certificates the nodes order.",
+		"acl rc_acme path_reg ^/[.]well-known/acme-challenge/[A-Za-z0-9_-]+$",
+		fmt.Sprintf("http-request return status 200 content-type text/plain lf-string %s if rc_acme { %s -m found }", answer, thumbprint),
+	}
+}
+
+func redirectLines(dir certs.Dir) []string {
+	exact := fmt.Sprintf("%s,map(%s)", site, redirects.path(dir))
+	wildcard := fmt.Sprintf("%s,regsub(^[a-z0-9_-]+,*),map(%s)", site, redirects.path(dir))
+	byName := fmt.Sprintf("!rc_stays { %s -m str yes }", exact)
+	byWildcard := fmt.Sprintf("!rc_stays !{ %s -m found } { %s -m str yes }", exact, wildcard)
+	return []string{
+		"# Redirect the names that all load balancers serve by HTTPS.",
+		"acl rc_stays ssl_fc",
+		"acl rc_stays path_beg /.well-known/acme-challenge/",
+		"http-request redirect prefix https://%[" + site + "] code 308 if " + byName + " || " + byWildcard,
+	}
+}

@@ -1,0 +1,198 @@
+package haproxycerts
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"rollcall/internal/fleet/https"
+	"rollcall/lbsync/internal/certs"
+)
+
+const (
+	// auditSize is how many unchanged certificates one Sync reads back, to find those that somebody has replaced.
+	auditSize = 25
+	// abandonedAfter is how long somebody else's transaction may block changes.
+	abandonedAfter = 30 * time.Second
+	// bufferReserve is the part of HAProxy's buffer that a command may not fill.
+	bufferReserve = 1 << 10
+)
+
+var (
+	errTooLarge = errors.New("a certificate is too large for HAProxy's socket")
+	errBlocked  = errors.New("another transaction is open")
+)
+
+// A worker is what is known about one process of HAProxy.
+type worker struct {
+	process string
+	// config is from when the worker was first seen. Later edits are not in effect.
+	config configuration
+	// loaded has the certificates that were read back, by path.
+	loaded map[string]loaded
+	// commits and syncs count those with this worker.
+	commits, syncs int
+	// transaction is the one that has been open since a time.
+	transaction string
+	openSince   time.Time
+}
+
+type loaded struct {
+	id string
+	// commit is the number of the one that has installed it; 0 if it was found there.
+	commit int
+}
+
+func newWorker(process string, c configuration) *worker {
+	return &worker{process: process, config: c, loaded: map[string]loaded{}}
+}
+
+// apply changes the tables after it adds certificates and before it removes any, so that no redirect leads to a missing one.
+func (w *worker) apply(s *session, goal certs.Goal) (view, error) {
+	st, err := readStore(s, goal.Dir.Certs())
+	if err != nil {
+		return view{}, err
+	}
+	if st.transaction != w.transaction {
+		w.transaction = st.transaction
+		w.openSince = time.Now()
+	}
+	v := view{content: newContent(st.hasDirectory), process: w.process, config: w.config, refused: map[https.Name]string{}}
+	if err := w.audit(st, goal.Files); err != nil {
+		return view{}, err
+	}
+	if err := w.installAll(st, goal.Files, &v); err != nil {
+		return view{}, err
+	}
+	for t, wanted := range tablesOf(goal) {
+		isUsed, err := syncTable(s, t.object(goal.Dir), wanted)
+		if err != nil {
+			return view{}, err
+		}
+		if isUsed {
+			v.Tables[t] = wanted
+		}
+	}
+	return v, w.removeOthers(st, goal.Files, v.refused)
+}
+
+// audit reads back the certificates that are not known yet, and the others in turns.
+func (w *worker) audit(st *store, files []certs.File) error {
+	maps.DeleteFunc(w.loaded, func(path string, _ loaded) bool { return !st.serves(path) })
+	w.syncs++
+	turns := len(files)/auditSize + 1
+	for i, f := range files {
+		_, isKnown := w.loaded[f.Path]
+		if !st.serves(f.Path) || isKnown && (i+w.syncs)%turns != 0 {
+			continue
+		}
+		has, err := st.has(f)
+		switch {
+		case err != nil:
+			return err
+		case !has:
+			delete(w.loaded, f.Path)
+		case !isKnown:
+			w.loaded[f.Path] = loaded{id: https.IDOf(f.Chain)}
+		}
+	}
+	return nil
+}
+
+func (w *worker) installAll(st *store, files []certs.File, v *view) error {
+	for _, f := range inOrder(files) {
+		if !st.hasDirectory && !st.stored[f.Path] {
+			continue
+		}
+		err := w.install(st, f)
+		_, isRefused := errors.AsType[refusal](err)
+		switch {
+		case isRefused:
+			v.refused[f.Name] = err.Error()
+		case errors.Is(err, errTooLarge):
+			v.reloadReason = fmt.Sprintf("the certificate for %s is too large for HAProxy's socket (tune.bufsize)", f.Name)
+		case err != nil && !errors.Is(err, errBlocked):
+			return err
+		}
+		v.IDs[f.Name] = w.loaded[f.Path].id
+	}
+	return nil
+}
+
+func (w *worker) install(st *store, f orderedFile) error {
+	isLoaded := w.loaded[f.Path].id == f.id
+	if isLoaded && w.isInOrder(f) {
+		return nil
+	}
+	if len(setCommand(f.File)) > w.config.bufferSize()-bufferReserve {
+		if isLoaded {
+			return nil // A reload would not change the order.
+		}
+		return errTooLarge
+	}
+	if err := w.endTransaction(st); err != nil {
+		return err
+	}
+	if err := st.put(f.File); err != nil {
+		return err
+	}
+	w.commits++
+	w.loaded[f.Path] = loaded{id: f.id, commit: w.commits}
+	return nil
+}
+
+func (w *worker) isInOrder(f orderedFile) bool {
+	for _, path := range f.after {
+		if w.loaded[path].commit >= w.loaded[f.Path].commit {
+			return false
+		}
+	}
+	return true
+}
+
+// endTransaction aborts an open one. It returns errBlocked while an operator may still commit one for another directory.
+func (w *worker) endTransaction(st *store) error {
+	path := st.transaction
+	if path == "" {
+		return nil
+	}
+	if filepath.Dir(path) != st.dir && time.Since(w.openSince) < abandonedAfter {
+		return errBlocked
+	}
+	st.transaction = ""
+	w.transaction = ""
+	return st.abort(path)
+}
+
+func (w *worker) removeOthers(st *store, files []certs.File, refused map[https.Name]string) error {
+	others := maps.Clone(st.stored)
+	for _, f := range files {
+		delete(others, f.Path)
+	}
+	if others[st.transaction] {
+		if err := w.endTransaction(st); err != nil {
+			return err
+		}
+	}
+	for path := range others {
+		err := st.remove(path)
+		if _, isRefused := errors.AsType[refusal](err); isRefused {
+			refused[nameOf(path)] = err.Error()
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// nameOf reverses [certs.Dir.File].
+func nameOf(path string) https.Name {
+	name := strings.TrimSuffix(filepath.Base(path), ".pem")
+	if parent, isWildcard := strings.CutPrefix(name, "_."); isWildcard {
+		name = "*." + parent
+	}
+	return https.Name(name)
+}
