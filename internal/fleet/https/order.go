@@ -28,10 +28,32 @@ type Order struct {
 	// Error has the CA's words, and Cause the likely cause with its remedy. Both are empty after a success.
 	Error string `json:"error,omitempty"`
 	Cause string `json:"cause,omitempty"`
+	// IsRefused is true if waiting is of no use: the CA has refused, or a limit lasts for more than a minute.
+	IsRefused bool `json:"refused,omitempty"`
 	// RetryAt is the time of the next attempt after a failure.
 	RetryAt time.Time `json:"retry_at,omitzero"`
 	// Revoked is the ID of a certificate that the CA wants replaced immediately.
 	Revoked string `json:"revoked,omitempty"`
+	// Note says why a request needed no new certificate.
+	Note string `json:"note,omitempty"`
+
+	History History `json:"history,omitzero"`
+}
+
+// A History is what nodes remember of a name's attempts at one CA, to stay within its limits.
+type History struct {
+	// For is the ID of the certificate that the name had at the time.
+	For string `json:"for,omitempty"`
+	// Failures counts the attempts since the last success. One that has not ended counts too.
+	Failures int `json:"failures,omitempty"`
+	// Failed and Issued are the Unix times of the latest failures and certificates, the latest first.
+	Failed [5]int64 `json:"failed,omitzero"`
+	Issued [5]int64 `json:"issued,omitzero"`
+	// Obstacle is the kind of the order's error, unless that is the CA's answer to an attempt.
+	Obstacle string `json:"obstacle,omitempty"`
+	// HeldUntil is the CA's Retry-After. HeldDomain is set if it also applies to other new names: it is their domain, or "*".
+	HeldUntil  time.Time `json:"held_until,omitzero"`
+	HeldDomain string    `json:"held_domain,omitempty"`
 }
 
 // Text returns the value for the registry.

@@ -293,6 +293,7 @@ func (n *Node) Run(ctx context.Context) error {
 	group.Go(func() error { n.tls.Run(background); return nil })
 	group.Go(func() error { n.access.Run(background); return nil })
 	group.Go(func() error { n.enroll.Run(ctx); return nil })
+	group.Go(func() error { n.runIssuer(ctx); return nil })
 	group.Go(func() error { n.audit.Run(background); return nil })
 	group.Go(func() error { n.cfg.Notify.Run(background, n.statusLine); return nil })
 	group.Go(func() error { n.hosts.run(ctx); return nil })

@@ -1,0 +1,114 @@
+package issuer
+
+import (
+	"time"
+
+	"rollcall/internal/fleet/https"
+)
+
+// The values of [https.History.Obstacle].
+const (
+	unanswered = "unanswered"
+	noLogin    = "no-login"
+	limited    = "limited"
+	untrusted  = "untrusted"
+)
+
+func isRunning(o https.Order) bool { return !o.Started.IsZero() && o.Ended.IsZero() }
+
+// order returns what still counts of the stored order. A new certificate ends the back-off, and a new CA also the limits.
+func (f facts) order() https.Order {
+	o := f.stored
+	switch {
+	case o.CA != f.ca:
+		o = https.Order{}
+	case o.History.For != f.current.id:
+		o = https.Order{History: https.History{Failed: o.History.Failed, Issued: o.History.Issued}}
+	}
+	o.CA = f.ca
+	o.History.For = f.current.id
+	if f.current.isRevoked() || f.stored.Revoked == f.current.id {
+		o.Revoked = f.current.id
+	}
+	return o
+}
+
+// noted returns an order that has ended without an attempt. It leaves the back-off and the ranks as they are.
+func (f facts) noted(why failure) https.Order {
+	o := f.order()
+	if o.History.Failures == 0 {
+		o.Node = f.node
+		o.Started = f.now
+	}
+	if f.isAsked() { // The attempt follows as soon as the obstacle is gone.
+		o.RetryAt = time.Time{}
+	}
+	o.Request = f.request.ID
+	o.Ended = f.now
+	o.Error = why.words
+	o.Cause = why.cause
+	o.IsRefused = why.isFinal(f.now)
+	o.Note = ""
+	o.History.Obstacle = why.obstacle
+	return o
+}
+
+// begun returns the order of a new attempt. It counts as a failure from the start, because the node may die.
+func (f facts) begun() https.Order {
+	previous := f.order()
+	h := previous.History
+	return https.Order{
+		Node: f.node, CA: f.ca, Request: f.request.ID, Started: f.now, Revoked: previous.Revoked,
+		Error: previous.Error, Cause: previous.Cause, // An alert lasts during a retry.
+		History: https.History{For: h.For, Failures: h.Failures + 1, Failed: push(h.Failed, f.now), Issued: h.Issued},
+	}
+}
+
+// finalizing counts a certificate before the CA is asked to sign it.
+func finalizing(o https.Order, now time.Time) https.Order {
+	o.History.Issued = push(o.History.Issued, now)
+	return o
+}
+
+func succeeded(o https.Order, id string, now time.Time) https.Order {
+	history := https.History{For: id, Failed: pop(o.History.Failed), Issued: o.History.Issued}
+	return https.Order{Node: o.Node, CA: o.CA, Request: o.Request, Started: o.Started, Ended: now, History: history}
+}
+
+// failed returns the order of an attempt that has ended without a new certificate.
+func (f facts) failed(o https.Order, why failure) https.Order {
+	o.Ended = f.now
+	o.Error = why.words
+	o.Cause = why.cause
+	o.History.Obstacle = why.obstacle
+	o.IsRefused = why.isFinal(f.now)
+	o.History.HeldUntil = why.until
+	o.History.HeldDomain = why.domain
+	if why.isProblem { // The CA has signed nothing.
+		o.History.Issued = f.order().History.Issued
+	}
+	if why.domain != "" { // The name is not at fault.
+		o.History.Failures--
+		o.History.Failed = pop(o.History.Failed)
+	}
+	switch {
+	case why.obstacle != untrusted:
+		o.RetryAt = later(why.until, f.now.Add(f.backOff(o.History.Failures)))
+	case f.now.Before(f.current.usualRenewal()):
+		o.RetryAt = f.current.usualRenewal()
+	default:
+		o.RetryAt = earlier(f.now.Add(7*day), f.current.leaf.NotAfter)
+	}
+	return o
+}
+
+func push(times [5]int64, t time.Time) [5]int64 {
+	copy(times[1:], times[:])
+	times[0] = t.Unix()
+	return times
+}
+
+func pop(times [5]int64) (rest [5]int64) {
+	copy(rest[:], times[1:])
+	return rest
+}

@@ -1,0 +1,223 @@
+package issuer
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"rollcall/internal/fleet/https"
+)
+
+// facts are all that the schedule knows about one name. Their methods are pure.
+type facts struct {
+	now  time.Time
+	name https.Name
+	ca   string
+	// node is this node. alive and missing are the others.
+	node           string
+	alive, missing []string
+	// isCutOff is true if the node has lost other nodes and all load balancers.
+	isCutOff bool
+
+	// exemption says why the name gets no certificate from the CA.
+	exemption string
+	current   current
+	request   https.Request
+	stored    https.Order
+	gate      gate
+	// held is the order of any name whose rate limit also applies to this one.
+	held https.Order
+	// lastAttempt is when another node last began an attempt for any name.
+	lastAttempt time.Time
+	login       login
+	// since is when this node first saw the present [situation].
+	since time.Time
+}
+
+// A situation is what the nodes take turns at. The turns begin again when it changes.
+type situation struct {
+	reason          reason
+	certificate, ca string
+	isAsked         bool
+	failures        int
+	gate            gateState
+}
+
+func (f facts) situation() situation {
+	return situation{f.due(), f.current.id, f.ca, f.isAsked(), f.order().History.Failures, f.gateState()}
+}
+
+// A login is the outcome of a node's latest contact with the CA. Only a node that has just reached the CA begins an attempt.
+type login struct {
+	at      time.Time
+	failure failure
+}
+
+type action int
+
+const (
+	wait action = iota
+	// record stores the step's order, and does not ask the CA.
+	record
+	logIn
+	// attempt stores the step's order, and then asks the CA.
+	attempt
+)
+
+// A step is what a node does next for a name, and when.
+type step struct {
+	action action
+	at     time.Time
+	order  https.Order
+}
+
+// next is the schedule. Any action that it returns is to be taken now.
+func (f facts) next() step {
+	s := f.plan()
+	if s.at.After(f.now) {
+		return step{action: wait, at: s.at}
+	}
+	return s
+}
+
+func (f facts) plan() step {
+	if f.due() == "" {
+		return f.planIdle()
+	}
+	o := f.order()
+	if o.Revoked != f.stored.Revoked && o.Revoked != "" && o.Error != "" {
+		return step{record, f.turn(f.since), o}
+	}
+	start := later(f.since, f.retryAt())
+	limit := f.limit()
+	if limit.until.After(f.now) {
+		return f.planLimited(start, limit)
+	}
+	start = later(start, limit.until)
+	if f.gateState() != open {
+		start = later(start, f.since.Add(f.scaled(15*time.Second, 10)))
+	}
+	if f.gateState() == closed {
+		return f.planNote(f.turn(start), failure{obstacle: unanswered, words: "no load balancer answers the CA's challenge", cause: f.gate.why})
+	}
+	if f.isCutOff && f.due() == aged { // The other side probably renews it. The sides of a long partition order days apart.
+		position := slices.Index(ranked(f.name, f.node, f.alive, f.missing), f.node)
+		start = later(start, f.current.renewal().Add(f.current.lifetime()/24*time.Duration(min(position+1, 5))))
+	}
+	return f.planAttempt(f.turn(start))
+}
+
+// planIdle answers a request for which nothing is due, and ends an order that events have overtaken.
+func (f facts) planIdle() step {
+	isObsolete := f.stored.CA != f.ca || f.stored.History.For != f.current.id || f.exemption != ""
+	if f.isAsked() || isObsolete && (f.stored.Error != "" || isRunning(f.stored)) {
+		o := f.noted(failure{})
+		o.Note = f.whyNotDue()
+		return step{record, f.turn(f.since.Add(settleTime)), o}
+	}
+	if f.exemption != "" {
+		return step{at: f.now.Add(day)}
+	}
+	return step{at: f.current.renewal()}
+}
+
+// planLimited says why a limit forbids an attempt. It keeps the CA's previous error, which the operator still has to act on.
+func (f facts) planLimited(start time.Time, limit failure) step {
+	previous := f.order()
+	if previous.Error != "" && !f.isAsked() {
+		return step{at: limit.until}
+	}
+	if previous.Error != "" && (previous.History.Obstacle == "" || previous.History.Obstacle == untrusted) {
+		cause := strings.TrimSuffix(previous.Cause, noRetry) + noRetry
+		limit = failure{obstacle: previous.History.Obstacle, words: previous.Error, cause: cause, until: limit.until}
+	}
+	o := f.noted(limit)
+	o.RetryAt = limit.until
+	return step{record, f.turn(start), o}
+}
+
+const noRetry = "; the next attempt has to wait, to stay within the CA's rate limits"
+
+// planNote records an obstacle once, and again for each request.
+func (f facts) planNote(at time.Time, why failure) step {
+	if !f.isAsked() && f.order().History.Obstacle == why.obstacle {
+		return step{at: f.now.Add(day)}
+	}
+	return step{record, at, f.noted(why)}
+}
+
+func (f facts) planAttempt(turn time.Time) step {
+	failed := f.login.failure
+	if failed.words == "" {
+		if f.now.Sub(f.login.at).Abs() > f.scaled(5*time.Second, 10) {
+			return step{action: logIn, at: turn}
+		}
+		return step{attempt, turn, f.begun()}
+	}
+	again := f.login.at.Add(min(f.backOff(2), max(f.login.at.Sub(f.since), f.turnLength())))
+	if f.login.at.Before(f.since) {
+		again = f.login.at.Add(time.Second)
+	}
+	retry := step{action: logIn, at: later(turn, later(again, failed.until))}
+	if f.login.at.Before(f.since) && !failed.until.After(f.now) {
+		return retry
+	}
+	if !failed.isRefusal { // The fault may be this node's alone, so all others get their turn first.
+		turn = later(turn, f.lastAttempt).Add(2 * time.Duration(len(f.alive)) * f.turnLength())
+	}
+	failed.obstacle = noLogin
+	note := f.planNote(turn, failed)
+	if note.at.After(later(retry.at, f.now)) {
+		return retry
+	}
+	return note
+}
+
+// isAsked reports whether a request awaits its answer.
+func (f facts) isAsked() bool { return f.request.ID != "" && f.request.ID != f.stored.Request }
+
+// gateState is open for a renewal: the load balancers have answered before, and a silent one still does.
+func (f facts) gateState() gateState {
+	if f.due() == aged {
+		return open
+	}
+	return f.gate.state
+}
+
+// settleTime lets the further writes of a command or a node arrive.
+const settleTime = 200 * time.Millisecond
+
+// scaled returns a wait, or one of so many parts of the lifetime if that is less.
+func (f facts) scaled(usual time.Duration, parts int) time.Duration {
+	return min(usual, f.current.lifetime()/time.Duration(parts))
+}
+
+// turnLength is how long a node waits for each node that ranks before it.
+func (f facts) turnLength() time.Duration {
+	isAwaited := f.isAsked() || f.request.Replaces == f.current.id
+	if f.due() == aged && !isAwaited {
+		return f.scaled(time.Minute, 20)
+	}
+	return f.scaled(4*time.Second, 20)
+}
+
+func (f facts) turn(start time.Time) time.Time {
+	return start.Add(time.Duration(f.rank()) * f.turnLength())
+}
+
+// rank is this node's place among the live ones. After a failure the next node is first, so that no faulty node takes all attempts.
+func (f facts) rank() int {
+	nodes := ranked(f.name, f.node, f.alive, nil)
+	first := 0
+	if o := f.order(); o.History.Failures > 0 {
+		first = slices.Index(nodes, o.Node) + 1
+	}
+	return (slices.Index(nodes, f.node) - first + len(nodes)) % len(nodes)
+}
+
+func ranked(name https.Name, node string, alive, missing []string) []string {
+	nodes := slices.Concat([]string{node}, alive, missing)
+	slices.SortFunc(nodes, func(a, b string) int { return cmp.Compare(hash(a+" "+string(name)), hash(b+" "+string(name))) })
+	return nodes
+}
