@@ -80,9 +80,9 @@ func (l *loading) updateAwaitedLocked(expected []string) {
 	l.awaited = awaited
 }
 
-// isLoaded reports whether the services are listed, their backends loaded, and the routes in effect.
+// isLoaded reports whether the services are listed, their backends loaded, and the routes and certificates in effect.
 func (t *target) isLoaded() bool {
-	return t.readiness.loading.check(t.expected, t.router.HasFirstRoutes)
+	return t.readiness.loading.check(t.expected, func() bool { return t.router.HasFirstRoutes() && t.certs.IsLoaded() })
 }
 
 // noteApplied checks immediately, because the next service may arrive before anybody asks.

@@ -17,6 +17,8 @@ type schedule struct {
 	burstSince  time.Time // since when it was changed without a longer pause
 	checkedAt   time.Time // when the latest check of a file began
 	writeDue    time.Time // when to check and write the file if no round comes first; zero: there is nothing to write
+
+	certificatesAt time.Time // when to reload for the certificates; zero: they need no reload
 }
 
 // next returns when to begin a round without a signal.

@@ -16,6 +16,7 @@ import (
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/follow"
+	"rollcall/lbsync/internal/certs"
 	"rollcall/lbsync/internal/router"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/timing"
@@ -64,6 +65,7 @@ type Syncer struct {
 	follower  *follow.Follower
 	targets   []*target
 	routers   []*router.Router
+	certs     *certs.Manager // nil unless this is a joined load balancer
 	feeds     feeds
 	reporting reporting
 	// configured are the services that all routers have been given.
@@ -103,6 +105,9 @@ func New(cfg *config.Config, o Options) (*Syncer, error) {
 		t.expected = s.expectedServices
 		s.addRouter(t, cfg, o)
 		s.addSettings(t, cfg)
+		if err := s.addCertificates(t, cfg, o); err != nil {
+			return nil, err
+		}
 		s.targets = append(s.targets, t)
 	}
 	s.feeds = s.newFeeds(cfg, o)
@@ -224,6 +229,9 @@ func (s *Syncer) Run(ctx context.Context) error {
 	for _, r := range s.routers {
 		group.Go(func() { r.Run(ctx, s.reporting.bySite[""]) })
 	}
+	if s.certs != nil {
+		group.Go(func() { s.certs.Run(ctx, s.reporting.bySite[""]) })
+	}
 	group.Go(func() { s.feeds.run(ctx, s.reporting.bySite[""]) })
 	group.Go(func() { s.follower.Run(ctx) })
 	group.Go(func() { s.reporting.run(ctx) })
@@ -242,6 +250,9 @@ func (s *Syncer) Once(ctx context.Context) error {
 	}
 	defer release()
 	errs := s.follower.List(ctx)
+	if s.certs != nil {
+		s.certs.Once(ctx)
+	}
 	for _, t := range s.targets {
 		errs = append(errs, t.once(ctx))
 	}
@@ -301,6 +312,9 @@ func (s *Syncer) Succeed(previous *Syncer) {
 	}
 	for _, t := range added {
 		t.readiness.isExtra = len(added) < len(s.targets)
+	}
+	if s.certs != nil && previous.certs != nil {
+		s.certs.Inherit(previous.certs)
 	}
 	s.feeds.router.Succeed(previous.feeds.router)
 	s.feeds.settings.Inherit(previous.feeds.settings)

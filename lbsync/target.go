@@ -13,6 +13,7 @@ import (
 
 	"rollcall/internal/base/stall"
 	"rollcall/lbsync/follow"
+	"rollcall/lbsync/internal/certs"
 	"rollcall/lbsync/internal/live"
 	"rollcall/lbsync/internal/reach"
 	"rollcall/lbsync/internal/router"
@@ -49,6 +50,7 @@ type target struct {
 	traffic        *targetTraffic
 	router         *router.Router     // nil without routes
 	inFile         *router.FileOutlet // its outlet, if the routes are in the target's file
+	certs          *certs.Balancer    // nil if it takes no certificates for visitors
 
 	// Only the goroutine that runs the phases uses what follows.
 	wanted     wanted
@@ -188,6 +190,9 @@ func (t *target) wait(ctx context.Context) phase {
 // watchBalancer reports whether the balancer needs a round although no pool has changed.
 func (t *target) watchBalancer(ctx context.Context) bool {
 	roundIsDue, viewChanged := t.balancer.Watch(ctx)
+	if roundIsDue {
+		t.certs.Wake()
+	}
 	if viewChanged {
 		t.published.setView(t.balancer.View())
 	}
@@ -237,6 +242,9 @@ func (t *target) build(ctx context.Context) phase {
 		return t.writeFirst(ctx, nil)
 	}
 	if !w.mayStart(known, t.schedule.StartWait) {
+		if len(w.services) == 0 {
+			return t.reloadWithoutHosts
+		}
 		return t.afterRound
 	}
 	pools := w.poolsOf(snapshots)
@@ -248,7 +256,7 @@ func (t *target) build(ctx context.Context) phase {
 			return t.writeFirst(ctx, pools)
 		}
 		t.log.Info("waiting for the first server, nothing written")
-		return t.afterRound
+		return t.reloadWithoutHosts
 	}
 	w.snapshots, w.pools = snapshots, w.inTurns(pools, !t.balancer.Latest().Dynamic || t.afterRound == nil)
 	if w.delayed != nil {
@@ -328,6 +336,10 @@ func (t *target) syncServers(ctx context.Context) phase {
 	case live.NeedsReload:
 		return t.delayReload(ctx)
 	default:
+		isRequired := t.requireCertificateReload(ctx)
+		if isRequired {
+			return t.check
+		}
 		return t.delayWrite(ctx)
 	}
 }
@@ -414,6 +426,9 @@ func (t *target) inSync() phase {
 
 // fail records a failure; the round is retried after a pause. For a stalled disk the pause does not grow: rounds also poll the balancer.
 func (t *target) fail(step Step, err error) phase {
+	if state, _ := t.balancer.State(); state == live.NeedsReload {
+		t.noteReload(err)
+	}
 	if step == StepWrite && errors.Is(err, stall.ErrStalled) {
 		t.file.isInterrupted, t.schedule.wakeAt = true, time.Now().Add(max(t.schedule.RetryMin, t.balancer.PollGap()))
 		return t.waitFor(step, err)

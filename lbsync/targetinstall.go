@@ -115,6 +115,7 @@ func (t *target) reload(ctx context.Context) phase {
 	t.schedule.changed(time.Now())
 	t.published.setReload(r)
 	if r.Err == nil {
+		t.noteReload(nil)
 		return t.confirm
 	}
 	step := StepReload

@@ -18,7 +18,6 @@ import (
 	"rollcall/internal/cli/explain"
 	"rollcall/internal/cli/preflight"
 	"rollcall/internal/lbsyncd"
-	"rollcall/internal/lbsyncd/sitecerts"
 	"rollcall/lbsync"
 	"rollcall/lbsync/balancers"
 	"rollcall/lbsync/config"
@@ -129,7 +128,7 @@ func (f *lbsyncFlags) follow(ctx context.Context, app *cli) error {
 	notify := systemd.New(app.lookup, app.log)
 	s, err := lbsyncd.New(ctx, lbsyncd.Options{
 		Path: f.config, Config: f.overrides(), Adopt: f.adopt, Version: app.build.Version, Log: app.log, Notify: notify, NotifyTicks: notify.C(),
-		Collectors: []prometheus.Collector{app.logCollector(), sitecerts.Collector(sitecerts.Loaded)},
+		Collectors: []prometheus.Collector{app.logCollector()}, ShowsCertificates: true,
 	})
 	if err != nil {
 		return err

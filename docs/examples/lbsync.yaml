@@ -37,6 +37,9 @@ state_dir: /var/lib/rollcall/lbsync
 # Registry directory for lbsync's reports; none disables them.
 # report: /_lbsync
 
+# Whether a joined load balancer installs the cluster's certificates for visitors.
+# https: true
+
 # timing:
 #   quiet: 200ms                          # quiet period before a reload
 #   max_delay: 2s                         # maximum delay of a reload

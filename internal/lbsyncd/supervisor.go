@@ -20,6 +20,7 @@ import (
 	"rollcall/internal/base/systemd"
 	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/setting"
+	"rollcall/internal/lbsyncd/sitecerts"
 	"rollcall/internal/security/enroll"
 	"rollcall/internal/security/tlsfiles"
 	"rollcall/lbsync"
@@ -50,6 +51,8 @@ type Options struct {
 	Log     *slog.Logger
 	// Collectors are further metrics for the port of lbsync.
 	Collectors []prometheus.Collector
+	// ShowsCertificates adds the dates of the certificates for visitors to them.
+	ShowsCertificates bool
 	// Notify sends the state of lbsync to systemd. Default: systemd gets no messages.
 	Notify *systemd.Notifier
 	// NotifyTicks says when to send it; nil if another part of the process does that.
@@ -96,6 +99,10 @@ type instance struct {
 // New loads the configuration and binds its port. Run or Close releases the port.
 func New(ctx context.Context, o Options) (*Supervisor, error) {
 	s := &Supervisor{options: o, log: o.Log, reloads: metrics.LbsyncReloads{LastOK: true}, reloadTLS: make(chan os.Signal, 1)}
+	if o.ShowsCertificates {
+		served := func() sitecerts.Certificates { return sitecerts.OrScripts(s.Syncer().Certificates()) }
+		s.options.Collectors = append(slices.Clone(o.Collectors), sitecerts.Collector(served))
+	}
 	s.listening = make(chan struct{})
 	s.renewer = enroll.NewRenewer(o.Log, nil)
 	s.directories = directories{log: o.Log, appeared: make(chan struct{}, 1), ignored: ignored{log: o.Log}, patience: presumedAge}

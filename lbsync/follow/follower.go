@@ -1,6 +1,7 @@
 // Package follow follows services in the registry: it knows what the registry says of their hosts, and decides which pools follow from that.
 //
-// Every prefix is read by a mirror (mirror.go). Its readers are a Service, a wildcard, the drains, the Routes and the Settings.
+// Every prefix is read by a mirror (mirror.go). Its readers are a Service, a wildcard, the drains, the Routes, the Settings and the
+// Certificates.
 package follow
 
 import (
@@ -90,6 +91,8 @@ type Follower struct {
 	Routes *Routes
 	// Settings are the registry's settings of services.
 	Settings *Settings
+	// Certificates is nil unless this is a joined load balancer.
+	Certificates *Certificates
 	// Source is the registry.
 	Source Source
 	// Back has a signal when the registry answers after it did not. It may have been started again with an earlier state.
@@ -122,6 +125,7 @@ func New(cfg *config.Config, o Options) (*Follower, error) {
 	if len(cfg.Routes) > 0 {
 		f.Routes = newRoutes(cfg.Routes, o, ledgerPath(cfg.SharedStateDir(), "registry-routes.json"))
 	}
+	f.Certificates = newCertificates(cfg, o, f.Routes)
 	return f, nil
 }
 
@@ -198,6 +202,9 @@ func (f *Follower) tasks() (all []task) {
 	if f.Routes != nil {
 		all = append(all, f.Routes.mirror)
 	}
+	if f.Certificates != nil {
+		all = append(all, f.Certificates.mirror, f.Certificates.routes.mirror)
+	}
 	for _, w := range f.discovered {
 		all = append(all, w.mirror, f.options.drains.mirror)
 	}
@@ -223,6 +230,9 @@ func (f *Follower) List(ctx context.Context) []error {
 	}
 	if f.Routes != nil {
 		errs = append(errs, f.Routes.mirror.once(ctx))
+	}
+	if f.Certificates != nil {
+		f.Certificates.once(ctx)
 	}
 	return errs
 }
@@ -267,6 +277,9 @@ func (f *Follower) Succeed(previous *Follower) {
 	f.Settings.inherit(previous.Settings)
 	if f.Routes != nil && previous.Routes != nil {
 		f.Routes.inherit(previous.Routes)
+	}
+	if f.Certificates != nil && previous.Certificates != nil {
+		f.Certificates.inherit(previous.Certificates)
 	}
 	for _, s := range f.All() {
 		if before := previous.Service(s.Name); before != nil && before.conf.Prefix == s.conf.Prefix {

@@ -34,6 +34,8 @@ type ledgerRules struct {
 	writtenAt func(value string) time.Time
 	// isSuperseded reports whether a later change of another key makes a listed one void.
 	isSuperseded func(key string, listed fact, facts map[string]fact) bool
+	// savesDigests keeps long values out of the file. After a restart, the reader gets the digest of a value that an outdated node lacks.
+	savesDigests bool
 }
 
 func (r ledgerRules) ignores(key string) bool { return r.isQuestion != nil && r.isQuestion(key) }
@@ -85,6 +87,7 @@ func (l *ledger) correct(found fileListing) listing {
 		found.outdated = 1 // It has run since before any change.
 	}
 	listed, questions := l.factsOfLocked(found)
+	l.restoreValuesLocked(listed)
 	corrected := listing{Listing: Listing{Index: found.index, Entries: questions}}
 	before := l.record.Facts
 	behind := 0

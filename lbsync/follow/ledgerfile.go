@@ -2,12 +2,15 @@ package follow
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"rollcall/internal/base/atomicfile"
@@ -76,6 +79,9 @@ func (l *ledger) save() error {
 	if r.Index < indexesPerNode { // An etcd is never outdated.
 		return nil
 	}
+	if l.savesDigests {
+		r.shortenValues()
+	}
 	text, err := json.Marshal(r)
 	if err != nil {
 		return err
@@ -86,6 +92,39 @@ func (l *ledger) save() error {
 		}
 		return atomicfile.WriteBytes(l.path, text)
 	})
+}
+
+const (
+	// maxSavedValue is the length above which [ledgerRules].savesDigests applies.
+	maxSavedValue = 256
+	digestPrefix  = "sha256:"
+)
+
+func digestOf(value string) string {
+	sum := sha256.Sum256([]byte(value))
+	return digestPrefix + hex.EncodeToString(sum[:8])
+}
+
+func (r *record) shortenValues() {
+	for key, f := range r.Facts {
+		if len(f.Value) > maxSavedValue {
+			f.Value = digestOf(f.Value)
+			r.Facts[key] = f
+		}
+	}
+}
+
+// restoreValuesLocked replaces the digests from the file by the listed values that match them.
+func (l *ledger) restoreValuesLocked(listed map[string]fact) {
+	if !l.savesDigests {
+		return
+	}
+	for key, f := range l.record.Facts {
+		if strings.HasPrefix(f.Value, digestPrefix) && f.Value == digestOf(listed[key].Value) {
+			f.Value = listed[key].Value
+			l.record.Facts[key] = f
+		}
+	}
 }
 
 func (l *ledger) snapshot() record {

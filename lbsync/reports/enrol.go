@@ -58,7 +58,8 @@ func (r *Reporter) enrol(ctx context.Context, reports []Report, what scope) (cha
 }
 
 func (r *Reporter) isCurrent(m *Member, prefixes []string) bool {
-	return slices.Equal(m.Prefixes, prefixes) && m.Routes == r.Routed[m.Config] && m.SettingsFault == r.settingsFault()
+	takesSame := m.Routes == r.Routed[m.Config] && m.HTTPS == r.HTTPS[m.Config]
+	return slices.Equal(m.Prefixes, prefixes) && takesSame && m.SettingsFault == r.settingsFault()
 }
 
 // SetSettingsFault sets that field of all members, and reports whether it has changed. It may be called from any goroutine.
@@ -131,6 +132,7 @@ func (r *Reporter) enrolOne(ctx context.Context, config string, prefixes []strin
 	r.ids.Store(config, m.ID)
 	known, isEnrolled := enrolled[m.Label()]
 	m.Prefixes, m.Routes = prefixes, r.Routed[config]
+	m.HTTPS = r.HTTPS[config]
 	m.SettingsFault = r.settingsFault()
 	for _, other := range enrolled {
 		sharesKeys := other.Name == m.Name && other.Config == m.Config && other.ID != m.ID && !other.Clone

@@ -40,6 +40,8 @@ type Reporter struct {
 	Identities       map[string]Identity
 	// Routed are the files of those that take routes.
 	Routed map[string]bool
+	// HTTPS has the files of those that report on certificates for visitors.
+	HTTPS map[string]bool
 	// Reports returns the reports as they are now. The next call may overwrite them, and their Hosts.
 	Reports func() []Report
 	// Changed has one slot: some report has changed. Back has one slot, too: the registry may have earlier reports.

@@ -1,5 +1,5 @@
-// Package sitecerts reports the dates of the certificates that rollcall-https has installed on a load balancer. There, a failed renewal
-// and a failed installation both show.
+// Package sitecerts reports the dates of the certificates that a load balancer serves to visitors. There, a failed renewal and a
+// failed installation both show.
 package sitecerts
 
 import (
@@ -17,8 +17,11 @@ const loadedDir = "/var/lib/rollcall/https"
 // Certificates are by DNS name.
 type Certificates map[string]*x509.Certificate
 
-// Loaded returns those of this machine.
-func Loaded() Certificates {
+// OrScripts returns the certificates that lbsync has seen. If these are nil, it returns those that an older rollcall-https has installed.
+func OrScripts(served Certificates) Certificates {
+	if served != nil {
+		return served
+	}
 	all := Certificates{}
 	files, _ := os.ReadDir(loadedDir) // It is missing without HTTPS.
 	for _, file := range files {

@@ -284,6 +284,24 @@ func (b *Balancer) ReloadAt(now time.Time) (time.Time, error) {
 	return r.at, nil
 }
 
+// NextReload returns when the pace allows a further reload.
+func (b *Balancer) NextReload(now time.Time) time.Time {
+	return b.reloads.pace.Next(now, b.reloads.ends)
+}
+
+// RequireReload makes the state [NeedsReload] until the next Sync, for a reason outside the file. It fails if the load balancer cannot bind
+// an address now.
+func (b *Balancer) RequireReload(reason string) error {
+	var addresses addressWait
+	addresses.look(b.o.Driver.Unbound(), time.Now())
+	if addresses.err != nil {
+		return addresses.err
+	}
+	b.state = NeedsReload
+	b.cause = errors.New(reason)
+	return nil
+}
+
 // CannotBind returns the error of the latest call of ReloadAt, while it holds.
 func (b *Balancer) CannotBind() error { return b.reloads.addresses.err }
 

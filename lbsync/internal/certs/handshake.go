@@ -1,0 +1,113 @@
+package certs
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"rollcall/internal/fleet/https"
+	"rollcall/lbsync/internal/procs"
+)
+
+const handshakeTimeout = 2 * time.Second
+
+// A visitor makes the handshakes of one round.
+type visitor struct {
+	listeners []Listener
+	// closed are the ports where nothing listens. Unusable are those that take no handshake from here.
+	closed, unusable map[Listener]bool
+}
+
+// newVisitor uses only this machine's addresses: a floating one may lead to another load balancer. It prefers port 443.
+func newVisitor(listeners []Listener) *visitor {
+	v := &visitor{closed: map[Listener]bool{}, unusable: map[Listener]bool{}}
+	var others []Listener
+	for _, l := range listeners {
+		v.unusable[l] = !isOwn(l.Addr.Addr())
+		if l.Addr.Port() == 443 {
+			v.listeners = append(v.listeners, l)
+		} else {
+			others = append(others, l)
+		}
+	}
+	v.listeners = append(v.listeners, others...)
+	return v
+}
+
+func isOwn(ip netip.Addr) bool {
+	if ip.IsLoopback() || ip.IsUnspecified() {
+		return true
+	}
+	own, _ := net.InterfaceAddrs() // Without them, the load balancer's word counts.
+	return slices.ContainsFunc(own, func(a net.Addr) bool {
+		network, isIP := a.(*net.IPNet)
+		return isIP && network.IP.Equal(ip.AsSlice())
+	})
+}
+
+// visit returns the chain that is served for a name; nil for none. That is no proof if some port takes no handshake from here.
+func (v *visitor) visit(ctx context.Context, name https.Name) (chain []*x509.Certificate, isProof bool) {
+	isProof = len(v.listeners) > 0
+	for _, l := range v.listeners {
+		if !v.closed[l] && !v.unusable[l] {
+			chain, err := handshake(ctx, l, strings.Replace(string(name), "*", "rollcall-check", 1))
+			if len(chain) > 0 && https.Covers(chain[0], name) {
+				return chain, true
+			}
+			v.noteFailure(l, err)
+		}
+		isProof = isProof && !v.unusable[l]
+	}
+	return nil, isProof
+}
+
+func (v *visitor) noteFailure(l Listener, err error) {
+	hasPort := func(a netip.AddrPort) bool {
+		return a.Port() == l.Addr.Port() && (a.Addr().IsUnspecified() || a.Addr() == l.Addr.Addr())
+	}
+	switch {
+	case err == nil || strings.HasSuffix(err.Error(), "tls: unrecognized name"): // The alert has no exported type.
+	case errors.Is(err, syscall.ECONNREFUSED) && !slices.ContainsFunc(procs.Listeners(), hasPort):
+		v.closed[l] = true
+	default:
+		v.unusable[l] = true
+	}
+}
+
+// handshake returns the server's chain, also if the server goes on to demand a client certificate.
+func handshake(ctx context.Context, l Listener, serverName string) (chain []*x509.Certificate, err error) {
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	defer cancel()
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", l.Addr.String())
+	if err != nil {
+		return nil, err
+	}
+	secure := tls.Client(conn, &tls.Config{
+		ServerName:         serverName,
+		InsecureSkipVerify: true, //nolint:gosec // It only looks at the certificate, and sends nothing.
+		CurvePreferences:   []tls.CurveID{tls.X25519, tls.CurveP256, tls.CurveP384},
+		VerifyConnection: func(state tls.ConnectionState) error {
+			chain = state.PeerCertificates
+			return nil
+		},
+	})
+	defer secure.Close()
+	if l.NeedsProxyHeader {
+		if _, err := fmt.Fprint(conn, "PROXY UNKNOWN\r\n"); err != nil {
+			return nil, err
+		}
+	}
+	err = secure.HandshakeContext(ctx)
+	if len(chain) > 0 {
+		return chain, nil
+	}
+	return nil, err
+}

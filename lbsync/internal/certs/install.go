@@ -1,0 +1,211 @@
+package certs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"rollcall/internal/fleet/https"
+	"rollcall/registry/client"
+)
+
+const (
+	// batchSize is how many certificates share a request for their keys, and a check.
+	batchSize = 250
+	// faultDelay is how long a failure that may pass is kept out of the report, where it would raise an alert.
+	faultDelay = 10 * time.Second
+	// The pause after a failure doubles from minRetry to maxRetry. It is finalRetry if the load balancer has refused the certificate.
+	minRetry   = 100 * time.Millisecond
+	maxRetry   = 15 * time.Second
+	finalRetry = time.Minute
+)
+
+// A failure says why a certificate is not installed.
+type failure struct {
+	of             *https.Certificate
+	reason         string
+	isFinal        bool
+	since, retryAt time.Time
+}
+
+// backoff returns a pause that is as long as the trouble has lasted.
+func backoff(since time.Time) time.Duration { return min(max(time.Since(since), minRetry), maxRetry) }
+
+// due returns the sites whose certificates should be installed now.
+func (r *round) due() (due []https.Site) {
+	previous := r.failures
+	r.failures = map[https.Name]failure{}
+	for _, site := range r.sites {
+		if !r.needsFile(site) {
+			continue
+		}
+		if f := r.files[site.Name]; f != nil && f.id == site.Certificate.ID() {
+			f.upload = uploadOf(site)
+			continue
+		}
+		if reason := r.objection(site); reason != "" {
+			r.faults[site.Name] = reason
+			continue
+		}
+		if previous[site.Name].of == site.Certificate {
+			r.failures[site.Name] = previous[site.Name]
+		}
+		if !r.now.Before(r.failures[site.Name].retryAt) {
+			due = append(due, site)
+		}
+	}
+	return due
+}
+
+func uploadOf(site https.Site) string {
+	if site.Key == site.Name.Key(https.IssuedDir) {
+		return ""
+	}
+	return site.Key
+}
+
+// needsFile is false for a name that a wildcard covers, unless the operator's configuration names its file.
+func (r *round) needsFile(site https.Site) bool {
+	if site.Certificate == nil {
+		return false
+	}
+	if lists(site.Certificate.Leaf(), site.Name) {
+		return r.takes(site) || site.Name.IsWildcard() && r.takesBelow(site.Name)
+	}
+	f := r.files[site.Name]
+	return f != nil && r.namedIn(f) != ""
+}
+
+func (r *round) takesBelow(wildcard https.Name) bool {
+	return slices.ContainsFunc(r.sites, func(s https.Site) bool { return s.Name.Wildcard() == wildcard && r.takes(s) })
+}
+
+// objection returns why a site's certificate must not be installed, as far as that shows without its key.
+func (r *round) objection(site https.Site) string {
+	c := site.Certificate
+	current := r.files.covering(site.Name)
+	switch {
+	case !r.now.Before(c.Leaf().NotAfter):
+		return "the registry's certificate has expired"
+	case !https.IsValid(c.Leaf(), r.now):
+		return "the registry's certificate is not valid yet; check this machine's clock"
+	case c.IsUploaded || current == nil || current.hasExpired(r.now) || current.sourceIn(r.state).IsRemoved:
+		return ""
+	case current.sourceIn(r.state).Err != nil:
+		return "the uploaded certificate cannot be read from the registry, so its previous value stays"
+	case r.trust.has(current) && !r.trust.hasChain(c.ID(), c.Chain):
+		return "this machine does not trust the new certificate's CA, so the previous certificate stays"
+	}
+	return ""
+}
+
+// install gets the keys of some sites, has the load balancers check the files, and puts these in place.
+func (r *round) install(ctx context.Context, sites https.Sites) {
+	keys := r.openKeys(ctx, sites)
+	made := files{}
+	var drafts []File
+	for _, site := range sites {
+		f, err := r.newFile(site, keys[site.Key])
+		if err != nil {
+			r.fail(site, err)
+			continue
+		}
+		draft, err := r.dir.draft(f)
+		if err != nil {
+			r.noteDisk(err)
+			r.fail(site, err)
+			continue
+		}
+		made[site.Name] = f
+		drafts = append(drafts, draft)
+	}
+	refused, err := r.check(ctx, drafts)
+	for _, site := range sites {
+		switch words, isRefused := refused[site.Name]; {
+		case made[site.Name] == nil:
+		case err != nil:
+			r.fail(site, fmt.Errorf("failed to check the certificate: %w", err))
+		case isRefused:
+			r.failures[site.Name] = failure{of: site.Certificate, reason: refusal(words), isFinal: true, retryAt: r.now.Add(finalRetry)}
+		default:
+			r.put(site, made[site.Name])
+		}
+	}
+	r.noteDisk(r.dir.endDrafts())
+}
+
+func refusal(words string) string { return "the load balancer rejects the certificate: " + words }
+
+// openKeys returns the private keys by their place in the registry. The token needs no node, and so works while all nodes are older.
+func (r *round) openKeys(ctx context.Context, sites https.Sites) map[string]client.SiteKey {
+	keys := map[string]client.SiteKey{}
+	var missing []string
+	for _, site := range sites {
+		key, err := r.token.Open(site.Certificate)
+		if err == nil {
+			keys[site.Key] = client.SiteKey{PEM: string(key)}
+		} else if !slices.Contains(missing, site.Key) {
+			missing = append(missing, site.Key)
+		}
+	}
+	if len(missing) == 0 {
+		return keys
+	}
+	opened, err := r.registry.OpenKeys(ctx, missing)
+	for i, key := range missing {
+		if err != nil {
+			keys[key] = client.SiteKey{Error: err.Error()}
+		} else {
+			keys[key] = opened[i]
+		}
+	}
+	return keys
+}
+
+// newFile also fails if the node lags, and has sent the key of another certificate.
+func (r *round) newFile(site https.Site, key client.SiteKey) (*file, error) {
+	if key.Error != "" {
+		return nil, errors.New("failed to get the private key: " + key.Error)
+	}
+	return r.dir.parse(site.Name, append(site.Certificate.ChainPEM(), key.PEM...))
+}
+
+// check asks each load balancer that may load the files.
+func (r *round) check(ctx context.Context, drafts []File) (map[https.Name]string, error) {
+	all := map[https.Name]string{}
+	for _, b := range r.balancers {
+		if len(drafts) == 0 {
+			break
+		}
+		refused, err := b.outlet.Check(ctx, drafts)
+		if err != nil && b.takesPart(r.invitation()) {
+			return nil, err
+		}
+		maps.Copy(all, refused)
+	}
+	return all, nil
+}
+
+func (r *round) put(site https.Site, f *file) {
+	if err := r.dir.put(f); err != nil {
+		r.noteDisk(err)
+		r.fail(site, err)
+		return
+	}
+	f.upload = uploadOf(site)
+	r.files[f.Name] = f
+	delete(r.leaving, f.Name)
+	delete(r.failures, f.Name)
+	r.log.Info("certificate installed", "name", f.Name, "id", f.id, "expires", f.leaf().NotAfter)
+}
+
+func (r *round) fail(site https.Site, err error) {
+	since := r.failures[site.Name].since
+	if since.IsZero() {
+		since = r.now
+	}
+	r.failures[site.Name] = failure{of: site.Certificate, reason: err.Error(), since: since, retryAt: time.Now().Add(backoff(since))}
+}

@@ -1,0 +1,175 @@
+package certs
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"rollcall/internal/fleet/https"
+	"rollcall/lbsync/timing"
+)
+
+// reviewInterval is the longest time between two rounds of the store. They find damaged files and new CAs.
+const reviewInterval = 30 * time.Second
+
+// An invitation says whether an operator wants HTTPS on this machine.
+type invitation struct{ isOptedIn, hasToken bool }
+
+// A plan is the result of a round, for all load balancers of the machine. Nobody changes it.
+type plan struct {
+	invitation
+	goal    Goal
+	leaving []File
+	sites   map[https.Name]plannedSite
+	// isKnown is false if it comes from the disk alone.
+	isKnown bool
+	// err says why the machine takes no changes.
+	err error
+	// reviewAt is when time alone may lead to another plan.
+	reviewAt time.Time
+}
+
+// A plannedSite is what visitors of a name should get.
+type plannedSite struct {
+	// file may be a wildcard's. Its id is empty for none.
+	file        file
+	isExpected  bool
+	isUntrusted bool
+	// isPending is true while its certificate may still arrive.
+	isPending bool
+	fault     string
+}
+
+// newPlan also updates the memory.
+func (r *round) newPlan() *plan {
+	p := &plan{
+		invitation: r.invitation(), leaving: r.leaving.sorted(), sites: map[https.Name]plannedSite{}, isKnown: r.isKnown, reviewAt: r.reviewAt(),
+	}
+	p.goal = Goal{
+		Dir: r.dir, Files: r.files.sorted(), Redirects: map[https.Name]bool{}, IsOptedIn: p.isOptedIn || p.hasToken,
+		Thumbprint: cmp.Or(r.state.Thumbprint, r.token.Thumbprint(), r.memory.Thumbprint),
+	}
+	r.memory.Notes = r.newNotes()
+	for name, n := range r.memory.Notes {
+		site := r.planSite(name, n)
+		p.sites[name] = site
+		if site.file.id != "" {
+			p.goal.Redirects[name] = n.Redirects && !site.isUntrusted && !site.file.hasExpired(r.now)
+		}
+		if n.Answers && p.goal.Thumbprint != "" {
+			p.goal.Challenges = append(p.goal.Challenges, name)
+		}
+	}
+	slices.Sort(p.goal.Challenges)
+	return p
+}
+
+func (all files) sorted() (list []File) {
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		list = append(list, all[name].File)
+	}
+	return list
+}
+
+// newNotes returns one for each name that concerns this machine.
+func (r *round) newNotes() map[https.Name]note {
+	notes := r.keptNotes()
+	for _, site := range r.sites {
+		isServed := r.files.covering(site.Name) != nil
+		isWanted := (site.IsExpected || site.Err != nil) && r.takes(site)
+		if !isServed && !isWanted {
+			continue
+		}
+		n := notes[site.Name]
+		n.Answers = site.IsManaged
+		n.IsExpected = n.IsExpected || site.IsExpected
+		if site.Certificate != nil {
+			n.IsExpected = site.IsExpected
+			n.Redirects = site.Redirects
+			// The script's names stay redirected when a node renews them.
+			n.IsConfirmed = r.state.Confirmed[site.Name] || site.Certificate.IsFromScript()
+		}
+		notes[site.Name] = n
+	}
+	for _, all := range []files{r.files, r.leaving} {
+		for name, f := range all {
+			n := notes[name]
+			n.Upload = f.upload
+			notes[name] = n
+		}
+	}
+	return notes
+}
+
+// keptNotes returns the previous notes of the names whose certificates the registry does not show.
+func (r *round) keptNotes() map[https.Name]note {
+	notes := map[https.Name]note{}
+	for name, n := range r.memory.Notes {
+		n.Answers = n.Answers && !r.state.IsUsed()
+		n.Redirects = n.Redirects && r.state.ModeOf(name) == https.On
+		if n.Answers || r.isLost(name) {
+			notes[name] = n
+		}
+	}
+	return notes
+}
+
+// isLost reports whether a name is served by a file that the registry neither has nor has removed.
+func (r *round) isLost(name https.Name) bool {
+	f := r.files.covering(name)
+	if f == nil {
+		return false
+	}
+	source := f.sourceIn(r.state)
+	return !source.IsRemoved && (source.Certificate == nil || !https.Covers(source.Certificate.Leaf(), name))
+}
+
+func (r *round) planSite(name https.Name, n note) plannedSite {
+	planned := plannedSite{isExpected: n.IsExpected}
+	if f := r.files.covering(name); f != nil {
+		planned.file = *f
+		planned.isUntrusted = !r.trust.has(f)
+	}
+	site, _ := r.sites.Find(name)
+	installedAs := name
+	if site.Certificate != nil && r.failures[name].of == nil && !lists(site.Certificate.Leaf(), name) {
+		installedAs = name.Wildcard()
+	}
+	failed, hasFailed := r.failures[installedAs]
+	planned.isPending = hasFailed && !failed.isFinal
+	switch {
+	case hasFailed && (failed.isFinal || r.now.Sub(failed.since) >= faultDelay):
+		planned.fault = failed.reason
+	case site.Err != nil && site.Certificate == nil:
+		planned.fault = "the registry's certificate is invalid: " + site.Err.Error()
+	default:
+		planned.fault = cmp.Or(r.faults[name], r.faults[installedAs])
+	}
+	return planned
+}
+
+func (r *round) reviewAt() time.Time {
+	at := r.now.Add(reviewInterval)
+	for _, failed := range r.failures {
+		at = timing.Earlier(at, failed.retryAt)
+	}
+	for _, f := range r.files {
+		if !f.hasExpired(r.now) {
+			at = timing.Earlier(at, f.leaf().NotAfter)
+		}
+	}
+	return at
+}
+
+// asksForSame reports whether two goals need the same of a load balancer.
+func (g Goal) asksForSame(other Goal) bool {
+	isSame := func(a, b File) bool { return a.Name == b.Name && slices.Equal(a.PEM, b.PEM) }
+	return slices.EqualFunc(g.Files, other.Files, isSame) && maps.Equal(g.Redirects, other.Redirects) &&
+		slices.Equal(g.Challenges, other.Challenges) && g.Thumbprint == other.Thumbprint && g.IsOptedIn == other.IsOptedIn
+}
+
+func (g Goal) has(name https.Name) bool {
+	_, isFound := slices.BinarySearchFunc(g.Files, name, func(f File, name https.Name) int { return cmp.Compare(f.Name, name) })
+	return isFound
+}

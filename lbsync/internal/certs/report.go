@@ -1,0 +1,176 @@
+package certs
+
+import (
+	"cmp"
+	"context"
+	"crypto/x509"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"rollcall/internal/base/text"
+	"rollcall/internal/fleet/https"
+	"rollcall/lbsync/follow"
+	"rollcall/lbsync/internal/lease"
+	"rollcall/lbsync/reports"
+)
+
+const (
+	// reportInterval is how often a report is compared with what was sent. Its member ID arrives without a signal.
+	reportInterval = 500 * time.Millisecond
+	// faultsBudget is the size of all faults in a report, which has to fit into one request.
+	faultsBudget = 64 << 10
+)
+
+// An observation is what others may know about a load balancer. Nobody changes it.
+type observation struct {
+	report   https.Report
+	leaves   map[string]*x509.Certificate // for the metrics
+	isLoaded bool
+}
+
+func (b *Balancer) observe(ctx context.Context, p *plan) *observation {
+	seen := &observation{report: b.o.Report, leaves: map[string]*x509.Certificate{}, isLoaded: p.isKnown}
+	r := &seen.report
+	r.IsExempt = !b.takesPart(p.invitation)
+	r.Lines = b.outcome.Lines
+	r.IsStopped = b.outcome.Process == "" && b.o.IsStopped()
+	if r.IsExempt || r.IsStopped {
+		b.verifier.verify(ctx, nil, Outcome{})
+	} else {
+		b.verifier.verify(ctx, p.sites, b.outcome)
+	}
+	if r.IsExempt {
+		return seen
+	}
+	r.Error = b.problem(p)
+	r.Thumbprint = b.outcome.Thumbprint
+	r.Sites = map[https.Name]https.Served{}
+	for name, site := range p.sites {
+		b.addSite(seen, name, site)
+	}
+	needsOperator := !b.outcome.IsConfigured && b.outcome.Advice != ""
+	seen.isLoaded = seen.isLoaded || needsOperator
+	return seen
+}
+
+func (b *Balancer) problem(p *plan) string {
+	if p.err != nil {
+		return p.err.Error()
+	}
+	return cmp.Or(b.syncProblem(), b.outcome.Advice, b.reloads.problem())
+}
+
+func (b *Balancer) addSite(seen *observation, name https.Name, site plannedSite) {
+	s := b.verifier.sightings[name]
+	if seen.report.IsStopped && b.outcome.IsConfigured && site.file.id != "" {
+		s = sighting{leaf: site.file.leaf(), id: site.file.id}
+	}
+	served := https.Served{ID: s.id, IsForeign: s.isForeign, Redirects: b.outcome.Redirects[name], Answers: b.outcome.Answers[name]}
+	served.Fault = cmp.Or(site.fault, b.faultOf(site, s))
+	if s.leaf != nil {
+		served.Overdue = https.OverdueAt(s.leaf).Unix()
+		served.Expires = s.leaf.NotAfter.Unix()
+		served.IsUntrusted = site.isUntrusted && s.id == site.file.id
+	}
+	if s.isForeign && !https.IsValid(s.leaf, time.Now()) {
+		served.IsForeign = false
+		served.Fault = "its configuration has a certificate of its own for this name, which has expired; renew or remove that"
+	}
+	if served != (https.Served{}) {
+		seen.report.Sites[name] = served
+	}
+	if site.isExpected && s.leaf != nil && slices.Contains(s.leaf.DNSNames, string(name)) {
+		seen.leaves[string(name)] = s.leaf
+	}
+	isComing := site.isPending || !s.wrongSince.IsZero() && served.Fault == ""
+	seen.isLoaded = seen.isLoaded && !isComing
+}
+
+// faultOf returns why the load balancer does not serve a site's file.
+func (b *Balancer) faultOf(site plannedSite, s sighting) string {
+	words, isRefused := b.outcome.Refused[site.file.Name]
+	switch {
+	case s.wrongSince.IsZero():
+		return ""
+	case isRefused:
+		return refusal(words)
+	case s.at.Sub(s.wrongSince) < faultDelay || !b.outcome.IsConfigured && b.outcome.Advice != "":
+		return ""
+	case s.leaf == nil:
+		return "the load balancer does not serve " + site.file.Path + "; check its configuration for port 443"
+	}
+	return "the load balancer still serves another certificate, for " + text.List(s.leaf.DNSNames, 3)
+}
+
+func (b *Balancer) publish(seen *observation) {
+	previous := cmp.Or(b.seen.Load(), &observation{})
+	if reflect.DeepEqual(seen, previous) {
+		return
+	}
+	b.seen.Store(seen)
+	follow.Wake(b.seenChanged)
+	b.logNews(previous.report, seen.report)
+}
+
+// logNews logs each problem once.
+func (b *Balancer) logNews(previous, r https.Report) {
+	if r.Error != "" && r.Error != previous.Error {
+		b.o.Log.Warn("HTTPS needs attention", "error", r.Error)
+	}
+	if len(r.Lines) > 0 && !slices.Equal(r.Lines, previous.Lines) {
+		b.o.Log.Info("the configuration lacks lines for HTTPS", "advice", b.outcome.Advice, "lines", strings.Join(r.Lines, "\n"))
+	}
+	byFault := map[string][]string{}
+	for name, served := range r.Sites {
+		if served.Fault != "" && served.Fault != previous.Sites[name].Fault {
+			byFault[served.Fault] = append(byFault[served.Fault], string(name))
+		}
+	}
+	for fault, names := range byFault {
+		slices.Sort(names)
+		b.o.Log.Warn("failed to install certificate", "names", text.List(names, 10), "error", fault)
+	}
+}
+
+// keepReport keeps the report in the registry until ctx ends. It does nothing if to is nil.
+func (b *Balancer) keepReport(ctx context.Context, to *reports.Reporter) {
+	if to == nil {
+		return
+	}
+	var encoded *observation
+	var key, value string
+	current := func() (string, string) {
+		seen := b.seen.Load()
+		member := cmp.Or(to.MemberID(b.o.Report.Config), b.member)
+		if seen != nil && (seen != encoded || member != b.member) {
+			r := withShortFaults(seen.report)
+			r.Member = member
+			b.member = member
+			encoded = seen
+			key = r.Key(to.Root)
+			value = r.Text()
+		}
+		return key, value
+	}
+	b.lease.Keep(ctx, to, lease.Source{Current: current, Changed: b.seenChanged, Interval: reportInterval})
+}
+
+// withShortFaults gives each fault an equal share of the budget.
+func withShortFaults(r https.Report) https.Report {
+	faults := 1
+	for _, served := range r.Sites {
+		if served.Fault != "" {
+			faults++
+		}
+	}
+	sites := make(map[https.Name]https.Served, len(r.Sites))
+	for name, served := range r.Sites {
+		served.Fault = fmt.Sprintf("%.*s", faultsBudget/faults+1, served.Fault)
+		sites[name] = served
+	}
+	r.Sites = sites
+	return r
+}
