@@ -42,7 +42,7 @@ func (w *waiter) lacksCheck(ctx context.Context) (reason string, err error) {
 		}
 		reason = cmp.Or(reason, lack)
 	}
-	w.watcher.WakeAt(w.checks.Due())
+	w.WakeAt(w.checks.Due())
 	return reason, nil
 }
 

@@ -73,7 +73,7 @@ func refuse(format string, args ...any) error {
 // Set writes the operator's route. Unless force is true, it first checks that the load balancers can serve it.
 func (o Operator) Set(ctx context.Context, name route.Name, target route.Target, force bool) error {
 	w := o.newWaiter(ctx, name, target)
-	defer w.watcher.Close()
+	defer w.Close()
 	v, err := w.awaitReady(ctx, force)
 	if err != nil {
 		return err
@@ -89,7 +89,7 @@ func (o Operator) Set(ctx context.Context, name route.Name, target route.Target,
 	}
 	comparing := time.Now()
 	o.warnOfSettings(ctx, change)
-	w.deadline = w.deadline.Add(time.Since(comparing)) // A warning must not fail the wait.
+	w.Deadline = w.Deadline.Add(time.Since(comparing)) // A warning must not fail the wait.
 	if o.Wait == 0 {
 		o.warn(v, route.Route{Name: name, Target: target})
 	}

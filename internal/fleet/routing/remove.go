@@ -17,7 +17,7 @@ import (
 // Remove removes a route, whoever has created it, and also one that only load balancers still have. It can be repeated.
 func (o Operator) Remove(ctx context.Context, name route.Name) error {
 	w := o.newWaiter(ctx, name, route.Target{})
-	defer w.watcher.Close()
+	defer w.Close()
 	v, err := w.read(ctx)
 	if err != nil {
 		return err

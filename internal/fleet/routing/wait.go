@@ -17,27 +17,15 @@ import (
 	"rollcall/lbsync/reports"
 )
 
-const (
-	// rereadPeriod is how often a wait reads the registry without an event. It bounds the delay if a watch misses a change.
-	rereadPeriod = time.Second
-	// replicationLag is how long a failure must last to end a wait early. A node may have the question before it has the change.
-	replicationLag = 2 * time.Second
-	// withdrawTimeout limits the time to delete a question.
-	withdrawTimeout = time.Second
-	// firstCheckWait is how long a command without a wait gives the first check of a new host.
-	firstCheckWait = 5 * time.Second
-)
+// firstCheckWait is how long a command without a wait gives the first check of a new host.
+const firstCheckWait = 5 * time.Second
 
 // A waiter follows the load balancers before and after one change, within one time limit.
 type waiter struct {
 	Operator
+	*wait.Rollout
 	wanted   route.Route // without a target for a removal
-	deadline time.Time
-	watcher  *wait.Watcher
-
-	census   wait.Census
 	vanished []wait.Answer
-	printed  map[string]bool
 
 	checks *wait.Checks
 	// serving are the load balancers of the services with a share.
@@ -45,16 +33,13 @@ type waiter struct {
 }
 
 func (o Operator) newWaiter(ctx context.Context, name route.Name, target route.Target) *waiter {
-	var after uint64
 	var keys []string
 	if o.Wait > 0 {
-		after, _ = o.Index(ctx, name.Key()) // The first read fails in the same way.
-		keys = []string{route.ReportDir(o.Reports), reports.MemberDir(o.Reports), name.Key(), healthcheck.Dir}
+		keys = []string{name.Key(), route.ReportDir(o.Reports), reports.MemberDir(o.Reports), healthcheck.Dir}
 	}
 	return &waiter{
-		Operator: o, wanted: route.Route{Name: name, Target: target}, deadline: time.Now().Add(cmp.Or(o.Wait, firstCheckWait)),
-		watcher: wait.Watch(ctx, o.Client, rereadPeriod, after, keys...), census: wait.Census{}, printed: map[string]bool{},
-		checks: wait.NewChecks(o.Source, o.Wait),
+		Operator: o, Rollout: wait.NewRollout(ctx, o.Source, cmp.Or(o.Wait, firstCheckWait), o.Progress, keys...),
+		wanted: route.Route{Name: name, Target: target}, checks: wait.NewChecks(o.Source, o.Wait),
 	}
 }
 
@@ -62,7 +47,7 @@ func (o Operator) newWaiter(ctx context.Context, name route.Name, target route.T
 func (w *waiter) read(ctx context.Context) (*snapshot.Routes, error) {
 	v, err := w.ReadNamedRoutes(ctx, w.wanted.Name)
 	if err == nil {
-		w.vanished = w.census.Update(ctx, w.Source, present(v))
+		w.vanished = w.Census.Update(ctx, w.Source, present(v))
 	}
 	return v, err
 }
@@ -89,7 +74,7 @@ func (w *waiter) awaitReady(ctx context.Context, force bool) (v *snapshot.Routes
 		if !o.isRoutine {
 			w.printf("Waiting to set the route: %s", o.text)
 		}
-		_, err = w.watcher.Until(ctx, w.deadline, check)
+		_, err = w.Until(ctx, w.Deadline, check)
 	}
 	if err == nil && o.text != "" {
 		err = refuse("route %s not set: %s. Use --force to set it anyway", w.wanted.Name, o.text+o.fix)
@@ -112,34 +97,25 @@ func (w *waiter) awaitApplied(ctx context.Context, change Change) error {
 	if w.Wait == 0 {
 		return nil
 	}
-	id, questions := drain.NewID(), wait.Questions{Client: w.Client}
-	defer questions.Withdraw(ctx, withdrawTimeout)
-	s, hopeAt := standing{reasons: "no load balancer has answered yet"}, time.Now()
-	w.watcher.Wake()
-	_, err := w.watcher.Until(ctx, w.deadline, func(ctx context.Context) (bool, error) {
-		if err := questions.Ask(ctx, change.Name.QuestionKey(id)); err != nil {
-			return false, fmt.Errorf("failed to query the load balancers: %w", err)
-		}
+	id := drain.NewID()
+	s, err := w.AwaitAnswers(ctx, change.Name.QuestionKey(id), func(ctx context.Context) (wait.Standing, error) {
 		v, err := w.read(ctx)
 		if err != nil {
-			return false, err
+			return wait.Standing{}, err
 		}
-		next := w.assess(v, id, change)
-		if next.reasons == "" {
-			next.unknown = false
-			next.reasons, err = w.lacksCheck(ctx)
+		s := w.assess(v, id, change)
+		if s.Reasons == "" {
+			s.IsUnknown = false
+			s.Reasons, err = w.lacksCheck(ctx)
 		}
-		if err != nil {
-			return false, err
-		}
-		s = next
-		if !s.hopeless {
-			hopeAt = time.Now()
-		}
-		return s.reasons == "" || time.Since(hopeAt) >= replicationLag, nil
+		return s, err
 	})
-	if err == nil && s.reasons != "" {
-		err = s.failure(change, w.Wait)
+	goal := "served everywhere"
+	if change.Target == (route.Target{}) {
+		goal = "removed everywhere"
+	}
+	if err == nil {
+		err = s.Err("route "+string(change.Name), goal, w.Wait)
 	}
 	if err != nil && change.Undo != "" {
 		return fmt.Errorf("%w\nTo undo: %s", err, change.Undo)
@@ -147,27 +123,10 @@ func (w *waiter) awaitApplied(ctx context.Context, change Change) error {
 	return err
 }
 
-// A standing is how far all load balancers have a change.
-type standing struct {
-	reasons           string // why the wait cannot end; empty if it can
-	unknown, hopeless bool
-}
-
-func (s standing) failure(c Change, limit time.Duration) error {
-	goal := "served everywhere"
-	if c.Target == (route.Target{}) {
-		goal = "removed everywhere"
-	}
-	if s.hopeless {
-		return wait.Errorf(s.unknown, "route %s is not %s: %s", c.Name, goal, s.reasons)
-	}
-	return wait.Timeout(s.unknown, "route "+string(c.Name), goal, limit, s.reasons)
-}
-
 // assess judges the reports, and prints what is new.
-func (w *waiter) assess(v *snapshot.Routes, question string, change Change) standing {
+func (w *waiter) assess(v *snapshot.Routes, question string, change Change) wait.Standing {
 	if reason := overwritten(v, change); reason != "" {
-		return standing{reasons: reason, hopeless: true}
+		return wait.Standing{Reasons: reason, IsHopeless: true}
 	}
 	answers, unrelated, isRejected := slices.Clone(w.vanished), 0, false
 	for _, b := range v.Reports {
@@ -176,7 +135,7 @@ func (w *waiter) assess(v *snapshot.Routes, question string, change Change) stan
 			unrelated++
 		}
 		if fault := b.FaultOf(change.Name); fault.Reason.IsWarning() {
-			w.printOnce(fmt.Sprintf("Warning:  %s: %s", b.Balancer(), fault))
+			w.PrintOnce(fmt.Sprintf("Warning:  %s: %s", b.Balancer(), fault))
 		}
 	}
 	for _, m := range v.Silent {
@@ -184,17 +143,18 @@ func (w *waiter) assess(v *snapshot.Routes, question string, change Change) stan
 	}
 	for _, a := range answers {
 		if a.IsMet || a.IsUnknown {
-			w.printOnce(a.String())
+			w.PrintOnce(a.String())
 		}
 	}
 	switch {
 	case len(answers) == 0:
-		return standing{reasons: "no load balancer takes routes; see " + DocTurnOn}
+		return wait.Standing{Reasons: "no load balancer takes routes; see " + DocTurnOn}
 	case unrelated == len(answers):
-		return standing{reasons: "no load balancer lists the domain and service below routes in its lbsync.yaml; see " + docLimits, hopeless: true}
+		const reason = "no load balancer lists the domain and service below routes in its lbsync.yaml; see " + docLimits
+		return wait.Standing{Reasons: reason, IsHopeless: true}
 	}
 	reasons, areUnknown := wait.Unmet(answers)
-	return standing{strings.Join(reasons, "; "), areUnknown, isRejected}
+	return wait.Standing{Reasons: strings.Join(reasons, "; "), IsUnknown: areUnknown, IsHopeless: isRejected}
 }
 
 // overwritten says what the registry has in place of a change; empty if it has the change.
@@ -210,12 +170,5 @@ func overwritten(v *snapshot.Routes, c Change) string {
 		return "somebody else has removed it"
 	default:
 		return "somebody else has changed it to " + cmp.Or(e.Target.String(), "an invalid target")
-	}
-}
-
-func (w *waiter) printOnce(line string) {
-	if !w.printed[line] {
-		w.printed[line] = true
-		w.printf("%s", line)
 	}
 }

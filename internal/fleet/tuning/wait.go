@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/setting"
 	"rollcall/internal/fleet/wait"
@@ -18,97 +17,48 @@ import (
 	"rollcall/lbsync/timing"
 )
 
-const (
-	// rereadPeriod is how often a wait reads the registry without an event.
-	rereadPeriod = time.Second
-	// replicationLag is how long a failure must last to end a wait early. A node may have the question before it has the change.
-	replicationLag = 2 * time.Second
-	// withdrawTimeout limits the time to delete a question.
-	withdrawTimeout = time.Second
-	// checkDelay is how long a load balancer needs to try a new check on its hosts, and to report failures.
-	checkDelay = 5 * time.Second
-)
+// checkDelay is how long a load balancer needs to try a new check on its hosts, and to report failures.
+const checkDelay = 5 * time.Second
 
 // A waiter follows the load balancers after one change.
 type waiter struct {
 	Operator
+	*wait.Rollout
 	change   Change
 	wanted   setting.Values
 	question string
-	deadline time.Time
-	watcher  *wait.Watcher
-	census   wait.Census
-	printed  map[string]bool
-}
-
-// A standing is how far all load balancers have a change.
-type standing struct {
-	reasons           string   // why the wait cannot end; empty if it can
-	details           []string // lines below the reasons
-	unknown, hopeless bool
 }
 
 // await returns when all load balancers have confirmed a change. The view is from before it.
 func (o Operator) await(ctx context.Context, v view, change Change) error {
 	dir := setting.ServiceDir(change.Service)
-	after, _ := o.Index(ctx, dir) // The first read fails in the same way.
-	w := &waiter{
-		Operator: o, change: change, wanted: setting.Values{}, question: drain.NewID(), deadline: time.Now().Add(o.Wait),
-		watcher: wait.Watch(ctx, o.Client, rereadPeriod, after, dir, setting.ReportDir(o.Reports), reports.MemberDir(o.Reports)),
-		census:  wait.Census{}, printed: map[string]bool{},
-	}
-	defer w.watcher.Close()
+	rollout := wait.NewRollout(ctx, o.Source, o.Wait, o.Progress, dir, setting.ReportDir(o.Reports), reports.MemberDir(o.Reports))
+	w := &waiter{Operator: o, Rollout: rollout, change: change, wanted: setting.Values{}, question: drain.NewID()}
+	defer w.Close()
 	for _, e := range change.Settings {
 		w.wanted[e.Name] = e.Value
 	}
-	w.census.Update(ctx, o.Source, w.present(v))
-	err := w.awaitAnswers(ctx)
+	w.Census.Update(ctx, o.Source, w.present(v))
+	err := w.awaitApplied(ctx)
 	if _, isUnmet := errors.AsType[*wait.Error](err); setsCheck(w.wanted) && (err == nil || isUnmet) {
 		return errors.Join(w.watchCheck(ctx, v), err)
 	}
 	return err
 }
 
-func (w *waiter) awaitAnswers(ctx context.Context) error {
+func (w *waiter) awaitApplied(ctx context.Context) error {
 	service := w.change.Service
-	questions := wait.Questions{Client: w.Client}
-	defer questions.Withdraw(ctx, withdrawTimeout)
-	s := standing{reasons: "no load balancer has answered yet"}
-	hopeAt := time.Now()
-	w.watcher.Wake()
-	_, err := w.watcher.Until(ctx, w.deadline, func(ctx context.Context) (bool, error) {
-		if err := questions.Ask(ctx, setting.QuestionKey(service, w.question)); err != nil {
-			return false, fmt.Errorf("failed to query the load balancers: %w", err)
-		}
+	s, err := w.AwaitAnswers(ctx, setting.QuestionKey(service, w.question), func(ctx context.Context) (wait.Standing, error) {
 		v, err := read(ctx, w.Source, service)
 		if err != nil {
-			return false, err
+			return wait.Standing{}, err
 		}
-		s = w.assess(v, w.census.Update(ctx, w.Source, w.present(v)))
-		if !s.hopeless {
-			hopeAt = time.Now()
-		}
-		return s.reasons == "" || time.Since(hopeAt) >= replicationLag, nil
+		return w.assess(v, w.Census.Update(ctx, w.Source, w.present(v))), nil
 	})
-	if err != nil || s.reasons == "" {
+	if err != nil {
 		return err
 	}
-	err = w.failure(s)
-	for _, line := range s.details {
-		err = fmt.Errorf("%w\n  %s", err, text.Printable(line))
-	}
-	return err
-}
-
-func (w *waiter) failure(s standing) error {
-	subject := "the change of service " + w.change.Service
-	switch {
-	case s.hopeless && s.unknown:
-		return wait.Errorf(true, "cannot confirm that %s is applied everywhere: %s", subject, s.reasons)
-	case s.hopeless:
-		return wait.Errorf(false, "%s is not applied everywhere: %s", subject, s.reasons)
-	}
-	return wait.Timeout(s.unknown, subject, "applied everywhere", w.Wait, s.reasons)
+	return s.Err("the change of service "+service, "applied everywhere", w.Wait)
 }
 
 // present returns the load balancers that the registry has, and whether the wait must miss them if they vanish.
@@ -128,10 +78,10 @@ func (w *waiter) present(v view) map[wait.Identity]bool {
 
 // assess judges the reports, and prints what is new. After one refusal it still awaits the load balancers that are about to answer, so
 // that the error names all that refuse.
-func (w *waiter) assess(v view, vanished []wait.Answer) standing {
+func (w *waiter) assess(v view, vanished []wait.Answer) wait.Standing {
 	service := w.change.Service
 	if reason := overwritten(v, w.change); reason != "" {
-		return standing{reasons: reason, hopeless: true}
+		return wait.Standing{Reasons: reason, IsHopeless: true}
 	}
 	var results []result
 	for _, b := range v.Reports {
@@ -150,20 +100,19 @@ func (w *waiter) assess(v view, vanished []wait.Answer) standing {
 		isRelated = isRelated || !r.isUnrelated
 		isFinal = isFinal || r.isFinal
 		isPending = isPending || r.isPending
-		if (r.IsMet || r.IsUnknown) && !w.printed[r.String()] {
-			w.printed[r.String()] = true
-			w.printf("%s", r.Answer)
+		if r.IsMet || r.IsUnknown {
+			w.PrintOnce(r.String())
 		}
 	}
 	switch {
 	case len(results) == 0:
-		return standing{reasons: `no load balancer reports; check "registry balancers"`}
+		return wait.Standing{Reasons: `no load balancer reports; check "registry balancers"`}
 	case !isRelated && len(flagsOf(w.wanted)) > 0:
-		return standing{reasons: v.unknownService(service) + "; check services in lbsync.yaml", hopeless: true}
+		return wait.Standing{Reasons: v.unknownService(service) + "; check services in lbsync.yaml", IsHopeless: true}
 	}
 	_, areUnknown := wait.Unmet(answers)
 	reasons, details := explain(results)
-	return standing{reasons, details, areUnknown, isFinal && !isPending}
+	return wait.Standing{Reasons: reasons, Details: details, IsUnknown: areUnknown, IsHopeless: isFinal && !isPending}
 }
 
 // explain names the load balancers that lack a change, and has a line for each cause.
@@ -219,7 +168,7 @@ func (w *waiter) watchCheck(ctx context.Context, v view) error {
 	if !slices.ContainsFunc(v.hostReports, checksHosts) {
 		return nil
 	}
-	if time.Until(w.deadline) < checkDelay {
+	if time.Until(w.Deadline) < checkDelay {
 		w.printf(`Warning:  no time is left to see whether the hosts pass the check; run "registry status"`)
 		return nil
 	}
