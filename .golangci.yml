@@ -169,6 +169,7 @@ linters:
             - {pkg: rollcall/internal/fleet/machines, desc: what reads the fleet does not change it}
             - {pkg: rollcall/internal/fleet/routing, desc: what reads the fleet does not change it}
             - {pkg: rollcall/internal/fleet/tuning, desc: what reads the fleet does not change it}
+            - {pkg: rollcall/internal/fleet/certifying, desc: what reads the fleet does not change it}
         fleet-snapshot:
           files: ["${config-path}/internal/fleet/snapshot/**", "!$test"]
           deny:

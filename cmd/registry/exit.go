@@ -10,6 +10,7 @@ import (
 
 	"rollcall/internal/cli/bootstrap"
 	"rollcall/internal/cli/explain"
+	"rollcall/internal/fleet/certifying"
 	"rollcall/internal/fleet/routing"
 	"rollcall/internal/fleet/tuning"
 	"rollcall/internal/fleet/wait"
@@ -81,6 +82,7 @@ func exitCode(err error) int {
 	timeout, isTimeout := errors.AsType[*wait.Error](err)
 	_, isRouteRefused := errors.AsType[*routing.RefusedError](err)
 	_, isSettingRefused := errors.AsType[*tuning.RefusedError](err)
+	_, isHTTPSRefused := errors.AsType[*certifying.RefusedError](err)
 	ofLbsync, isOfLbsync := errors.AsType[*explain.Error](err)
 	_, isIncomplete := errors.AsType[*backup.SourceError](err)
 	_, isRefused := errors.AsType[*client.Error](err)
@@ -100,7 +102,7 @@ func exitCode(err error) int {
 		return exitForeign
 	case isIncomplete, isOfLbsync && !ofLbsync.Refused, client.IsUnavailable(err), client.IsOutcomeUnknown(err):
 		return exitUnavailable
-	case isRefused, isRouteRefused, isSettingRefused, isOfLbsync, client.IsLostPlace(err):
+	case isRefused, isRouteRefused, isSettingRefused, isHTTPSRefused, isOfLbsync, client.IsLostPlace(err):
 		return exitRefused
 	}
 	return exitFailure

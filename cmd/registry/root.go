@@ -140,7 +140,7 @@ func addCommands(root *cobra.Command, app *cli) {
 	addGroup(root, groupInspect, newStatusCommand(app), newServicesCommand(app), newHostsCommand(app), newPoolCommand(app), newWhyCommand(app),
 		newMembersCommand(app), newBalancersCommand(app), newHealthcheckCommand(app))
 	addGroup(root, groupDeploy, newDrainCommand(app), newUndrainCommand(app), newAppliedCommand(app), newRouteCommand(app),
-		newServiceCommand(app))
+		newServiceCommand(app), newHTTPSCommand(app))
 	addGroup(root, groupRun, newServeCommand(app), newRegisterCommand(app), newLbsyncCommand(app), newHooksCommand(app))
 	addGroup(root, groupData, newBackupCommand(app), newRestoreCommand(app), newImportCommand(app))
 	addGroup(root, groupKeys, newGetCommand(app), newSetCommand(app), newMkCommand(app), newUpdateCommand(app), newLsCommand(app),

@@ -10,6 +10,7 @@ import (
 
 	"rollcall/internal/cli/overview"
 	"rollcall/internal/cli/settings"
+	"rollcall/internal/fleet/https"
 	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/routing"
 	"rollcall/internal/fleet/snapshot"
@@ -31,7 +32,7 @@ two services with shares, on every load balancer that takes routes. See docs/rou
 	return cmd
 }
 
-// changeFlags are shared by the commands on routes and settings.
+// changeFlags are shared by the commands on routes, settings and certificates.
 type changeFlags struct {
 	overviewFlags
 	wait time.Duration
@@ -55,13 +56,14 @@ func (f *changeFlags) operator(app *cli, cmd *cobra.Command) (routing.Operator, 
 	o := routing.Operator{Source: src, Wait: f.wait, Progress: app.stderr}
 	o.Done = func(c routing.Change) error { return printResult(app.stdout, f.json, c, printLine) }
 	for _, name := range []string{"wait", "endpoints", "cacert", "cert", "key", "token-file", "report"} {
+		if app.origins[name].Source != settings.Flag {
+			continue
+		}
 		value := cmd.Flag(name).Value.String()
 		if name == "endpoints" {
 			value = strings.Join(f.endpoints, ",")
 		}
-		if app.origins[name].Source == settings.Flag {
-			o.Flags = append(o.Flags, "--"+name+"="+value)
-		}
+		o.Flags = append(o.Flags, "--"+name+"="+value)
 	}
 	return o, err
 }
@@ -77,6 +79,7 @@ func parseRouteName(cmd *cobra.Command, arg string) (route.Name, error) {
 func newRouteSetCommand(app *cli) *cobra.Command {
 	var flags changeFlags
 	var force bool
+	var mode string
 	cmd := &cobra.Command{
 		Use: "set NAME {SERVICE | A=SHARE B=SHARE}", Aliases: []string{"add", "create"},
 		Short: "Create or change a route",
@@ -88,7 +91,10 @@ service, no host of it has passed a check, or most of its requests fail. With --
 is written only once every load balancer for the domain has the service with a healthy host.
 
 Exit code 5 means that the route was written, but a load balancer does not serve it, or
-somebody else has changed it. Exit code 7 means that a load balancer does not report.`,
+somebody else has changed it. Exit code 7 means that a load balancer does not report.
+
+After "registry https enable", --wait also covers the certificate of a domain's first route, and
+of a command with --https. A change of the target never waits for it.`,
 		Example: `  registry route set shop.example.com web --wait 30s
   registry route set shop.example.com/api api
   registry route set '*.example.com' blue=90 green=10 --wait 30s`,
@@ -112,9 +118,17 @@ somebody else has changed it. Exit code 7 means that a load balancer does not re
 			if err != nil {
 				return err
 			}
+			o.HTTPS, err = https.ParseMode(mode)
+			if err != nil && cmd.Flags().Changed("https") {
+				return &usageError{cmd: cmd, err: fmt.Errorf("--https %q: %w", mode, err)}
+			}
 			return o.Set(cmd.Context(), name, target, force)
 		},
 	}
+	cmd.Flags().StringVar(&mode, "https", "", "HTTPS for the whole domain name: on, no-redirect or off (default unchanged, at first on)")
+	modes := []string{string(https.On), string(https.NoRedirect), string(https.Off)}
+	_ = cmd.RegisterFlagCompletionFunc("https", cobra.FixedCompletions(modes, cobra.ShellCompDirectiveNoFileComp))
+	settings.CommandLineOnly(cmd.Flags())
 	flags.registerWait(cmd)
 	cmd.Flags().BoolVar(&force, "force", false, "write the route without checking that the load balancers can serve it")
 	return flags.addTo(cmd)

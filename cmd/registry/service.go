@@ -222,8 +222,13 @@ func completeServiceArgs(app *cli, flags *overviewFlags, words ...string) cobra.
 	}
 }
 
-// completeServices offers the names that load balancers use, or nothing after an error.
+// completeServices offers the names that load balancers use.
 func completeServices(app *cli, flags *overviewFlags) cobra.CompletionFunc {
+	return completeFrom(app, flags, tuning.Services)
+}
+
+// completeFrom offers names from the registry, or nothing after an error.
+func completeFrom(app *cli, flags *overviewFlags, list func(context.Context, snapshot.Source) ([]string, error)) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, _ []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if err := app.prepare(cmd); err != nil {
 			return nil, cobra.ShellCompDirectiveNoFileComp
@@ -234,7 +239,7 @@ func completeServices(app *cli, flags *overviewFlags) cobra.CompletionFunc {
 		}
 		ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
 		defer cancel()
-		names, _ := tuning.Services(ctx, src)
+		names, _ := list(ctx, src)
 		return names, cobra.ShellCompDirectiveNoFileComp
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"path"
 	"strings"
 )
@@ -18,6 +19,8 @@ type State struct {
 	Added, Confirmed map[Name]bool
 	Requests         map[Name]Request
 	Orders           map[Name]Order
+
+	values map[string]string
 }
 
 // Stored is a value of [IssuedDir] or [UploadedDir]: a certificate, a removal or an error. It is zero for a missing key.
@@ -36,6 +39,7 @@ func NewState(values map[string]string, previous *State) *State {
 		IsEnabled: get(EnabledKey) == Yes, Email: get(EmailKey), CA: get(CAKey), ScriptCA: cmp.Or(get(ScriptCAKey), get(CAKey)),
 		Account: get(AccountKey), Issued: map[Name]Stored{}, Uploaded: map[Name]Stored{}, Modes: map[Name]Mode{},
 		Added: map[Name]bool{}, Confirmed: map[Name]bool{}, Requests: map[Name]Request{}, Orders: map[Name]Order{},
+		values: values,
 	}
 	if IsThumbprint(get(ThumbprintKey)) {
 		s.Thumbprint = get(ThumbprintKey)
@@ -48,6 +52,15 @@ func NewState(values map[string]string, previous *State) *State {
 		}
 	}
 	return s
+}
+
+// With returns the state that some changes to the values of [NewState] lead to. An empty value deletes its key.
+func (s *State) With(changes map[string]string) *State {
+	values := map[string]string{}
+	maps.Copy(values, s.values)
+	maps.Copy(values, changes)
+	maps.DeleteFunc(values, func(_, value string) bool { return value == "" })
+	return NewState(values, s)
 }
 
 // IsThumbprint reports whether a text is a SHA-256 in base64url, and so safe in a load balancer's files.

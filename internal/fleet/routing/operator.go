@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"rollcall/internal/base/text"
+	"rollcall/internal/fleet/certifying"
+	"rollcall/internal/fleet/https"
 	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/wait"
@@ -24,6 +26,8 @@ type Operator struct {
 	snapshot.Source
 	// Wait is the maximum time for the checks and for all load balancers to confirm a change; zero is no wait.
 	Wait time.Duration
+	// HTTPS is the mode that Set stores for the domain; empty if it stays.
+	HTTPS https.Mode
 	// Flags are appended to the command that undoes a change, so that it reaches the same cluster.
 	Flags []string
 	// Done is called when the registry has a change, before the wait. Progress gets warnings, and a line for each load balancer.
@@ -39,6 +43,8 @@ type Change struct {
 	Previous route.Target `json:"previous"`
 	// PreviousFromHost is true if a host had created the previous route.
 	PreviousFromHost bool `json:"previous_from_host,omitempty"`
+	// HTTPS is the mode that was stored with it, if any.
+	HTTPS https.Mode `json:"https,omitempty"`
 	// Undo is the command that sends requests where they went before; empty if nothing has changed for them.
 	Undo string `json:"undo,omitempty"`
 }
@@ -54,6 +60,9 @@ func (c Change) String() string {
 		line += " (unchanged)"
 	default:
 		line += fmt.Sprintf(" (was %s)", c.Previous)
+	}
+	if c.HTTPS != "" {
+		line += ", HTTPS " + string(c.HTTPS)
 	}
 	if c.Undo != "" {
 		line += "\nTo undo: " + c.Undo
@@ -78,12 +87,17 @@ func (o Operator) Set(ctx context.Context, name route.Name, target route.Target,
 	if err != nil {
 		return err
 	}
+	change := o.newChange(v, name, target)
+	site := certifying.RouteChange{Name: name, Target: target, Previous: change.Previous, Mode: o.HTTPS, Began: time.Now()}
+	change.HTTPS, err = o.certifier().BeforeRoute(ctx, site)
+	if err != nil {
+		return fmt.Errorf("route %s not set: %w", name, err)
+	}
 	if _, err := o.Client.Set(ctx, name.Key(), target.String(), client.SetOptions{}); client.IsNotFile(err) {
 		return refuse(`failed to set route %s: %s is a directory; remove it with "registry rm --recursive %[2]s"`, name, text.ShellWord(name.Key()))
 	} else if err != nil {
 		return fmt.Errorf("failed to set route %s: %w", name, err)
 	}
-	change := o.newChange(v, name, target)
 	if err := o.Done(change); err != nil {
 		return err
 	}
@@ -95,7 +109,14 @@ func (o Operator) Set(ctx context.Context, name route.Name, target route.Target,
 	}
 	err = w.awaitApplied(ctx, change)
 	o.mentionUnrouted(ctx, v, target)
-	return err
+	if err != nil {
+		return err
+	}
+	return o.certifier().AfterRoute(ctx, site, w.Deadline)
+}
+
+func (o Operator) certifier() certifying.Operator {
+	return certifying.Operator{Source: o.Source, Wait: o.Wait, Flags: o.Flags, Progress: o.Progress}
 }
 
 // newChange describes a change. The view is from before it.

@@ -32,7 +32,9 @@ func (o Operator) Remove(ctx context.Context, name route.Name) error {
 	if err := o.Done(change); err != nil {
 		return err
 	}
-	return w.awaitApplied(ctx, change)
+	err = w.awaitApplied(ctx, change)
+	o.certifier().AfterRouteRemoval(ctx, name)
+	return err
 }
 
 func (o Operator) checkExists(ctx context.Context, v *snapshot.Routes, name route.Name) error {

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"rollcall/internal/fleet/certifying"
 	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/snapshot"
@@ -47,6 +48,8 @@ type Explanation struct {
 	Decisions []Decision `json:"decisions"`
 	// Silent are the load balancers that take routes and do not report.
 	Silent []Silence `json:"silent,omitempty"`
+	// HTTPS is nil in a cluster without it.
+	HTTPS *certifying.Site `json:"https,omitempty"`
 }
 
 // A Silence names a load balancer that does not report, and the ID to forget it by.
@@ -103,7 +106,8 @@ func Explain(ctx context.Context, src snapshot.Source, req Request) (Explanation
 	if err != nil {
 		return Explanation{}, err
 	}
-	e := Explanation{Request: req, Decisions: []Decision{}}
+	domain, _, _ := strings.Cut(req.Host, ":")
+	e := Explanation{Request: req, Decisions: []Decision{}, HTTPS: certifying.Find(ctx, src, domain)}
 	for _, b := range v.Reports {
 		e.add(b.Balancer(), decide(b, v.Entries, req, pools))
 	}

@@ -28,6 +28,9 @@ func (e Explanation) String() string {
 	case matches:
 		lines = append(lines, "Your own rules in a load balancer's configuration win over routes, and are not shown.")
 	}
+	if e.HTTPS != nil {
+		lines = append(lines, e.HTTPS.Lines()...)
+	}
 	for i, line := range lines {
 		lines[i] = text.Printable(line)
 	}
