@@ -62,8 +62,7 @@ func (v view) judge(g goal) []finding {
 	return findings
 }
 
-// judgeOrder is for a site that lacks its certificate. A failure of the latest request is final: a node that cannot reach
-// the CA stores its error only after the other nodes have had their turn.
+// judgeOrder is for a site that lacks its certificate. Only a refusal of the latest request is final: the nodes retry the rest.
 func (v view) judgeOrder(s status.Site) (findings []finding) {
 	if !s.Wanted.IsManaged {
 		return []finding{{hopeless, "no certificate is ordered: " + v.whyUnmanaged(s.Wanted)}}
@@ -72,7 +71,7 @@ func (v view) judgeOrder(s status.Site) (findings []finding) {
 	latest, isRequested := v.Requests[s.Name]
 	isAnswer := !order.Ended.IsZero() && (!isRequested || order.Request == latest.ID)
 	first := finding{pending, "the CA has not issued the certificate yet"}
-	if isAnswer && order.Error != "" && s.Error == order.Error {
+	if isAnswer && order.IsRefused && s.Error == order.Error {
 		first = finding{hopeless, "the order of its certificate has failed"}
 	}
 	findings = append(findings, first)
