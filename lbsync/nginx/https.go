@@ -5,13 +5,15 @@ import (
 	"fmt"
 	"hash/crc32"
 	"slices"
+	"strconv"
 
 	"rollcall/lbsync/internal/nginxhttps"
+	"rollcall/lbsync/internal/procs"
 )
 
 // newOutlet gives the outlet only what never changes in the driver, because another goroutine uses it.
 func (d *Driver) newOutlet() *nginxhttps.Outlet {
-	nginx := nginxhttps.Nginx{Main: d.main, Subdir: "nginx", Process: d.process}
+	nginx := nginxhttps.Nginx{Main: d.main, Subdir: "nginx", Process: d.processFinder()}
 	if d.main != defaultMain { // The machine may have another nginx.
 		nginx.Subdir = fmt.Sprintf("nginx-%08x", crc32.ChecksumIEEE([]byte(d.main)))
 	}
@@ -24,14 +26,21 @@ func (d *Driver) newOutlet() *nginxhttps.Outlet {
 	return nginxhttps.New(nginx)
 }
 
-// process identifies the newest worker, or else the generation of an nginx whose processes are hidden.
-func (d *Driver) process(ctx context.Context) string {
-	if workers := findProcesses(d.main).serving(); len(workers) > 0 {
-		return fmt.Sprint(slices.Max(workers))
+// processFinder returns a function that identifies the newest worker, or else the generation of an nginx whose processes are hidden.
+func (d *Driver) processFinder() func(context.Context) string {
+	wasVisible := false
+	return func(ctx context.Context) string {
+		workers := findProcesses(d.main).serving()
+		switch {
+		case len(workers) > 0:
+			wasVisible = true
+			return strconv.Itoa(slices.Max(workers))
+		case d.conf.Verify != "":
+			generation, _ := d.marker.ask(ctx) // It is empty if nginx does not answer.
+			return generation
+		case procs.AllVisible(wasVisible):
+			return ""
+		}
+		return "hidden"
 	}
-	if d.conf.Verify == "" {
-		return ""
-	}
-	generation, _ := d.marker.ask(ctx) // It is empty if nginx does not answer.
-	return generation
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-var adviceComment = regexp.MustCompile(`^# (.*) in \S+:(\d+)$`)
+var adviceComment = regexp.MustCompile(`^# (.*) \(\S+:(\d+)\)$`)
 
 // FollowNginxAdvice edits the text of nginx's only file as lbsync's lines for HTTPS say. The text must end with its http block.
 func FollowNginxAdvice(text string, advice []string) string {

@@ -1,11 +1,14 @@
 package nginxhttps
 
 import (
+	"crypto/x509"
+	"encoding/pem"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
+	"rollcall/internal/base/smallfile"
 	"rollcall/internal/fleet/https"
 	"rollcall/lbsync/internal/nginxconf"
 	"rollcall/lbsync/internal/nginxroutes"
@@ -24,6 +27,8 @@ type advisor struct {
 	knowsHTTP2Directive func() bool
 	edited              map[*server]bool
 	lines               []string
+	// covered has the names in the operator's certificates, by path.
+	covered map[string][]https.Name
 }
 
 func advise(p *plan, knowsHTTP2Directive func() bool) (advice string, lines []string) {
@@ -33,7 +38,7 @@ func advise(p *plan, knowsHTTP2Directive func() bool) (advice string, lines []st
 	case p.hasMaps && p.closedDir != "":
 		return fmt.Sprintf(`nginx's workers cannot reach the encrypted certificates in %s; run "chmod o+x %s"`, p.dir, p.closedDir), nil
 	}
-	a := advisor{plan: p, knowsHTTP2Directive: knowsHTTP2Directive, edited: map[*server]bool{}}
+	a := advisor{plan: p, knowsHTTP2Directive: knowsHTTP2Directive, edited: map[*server]bool{}, covered: map[string][]https.Name{}}
 	names := slices.Concat(slices.Sorted(maps.Keys(p.copies)), p.Challenges)
 	challenges := p.challenges()
 	if len(names) == 0 && !p.hasMaps && p.reportedThumbprint() == "" {
@@ -44,20 +49,55 @@ func advise(p *plan, knowsHTTP2Directive func() bool) (advice string, lines []st
 		a.adviseCertificate(name)
 	}
 	for _, name := range challenges {
-		a.adviseRules(name)
+		isAnswered := p.reachesRules(name) || p.Thumbprint != "" && p.scriptThumbprint(name) == p.Thumbprint
+		if !isAnswered && !a.isForeign(name) {
+			a.adviseRules(name)
+		}
 	}
-	if len(a.edited) == 0 {
-		return "", nil
+	if len(a.edited) > 0 {
+		advice = "nginx's configuration lacks lines for HTTPS; add them and reload nginx, see docs/https.md"
 	}
-	if !p.hasMaps { // nginx refuses the operator's map_hash_bucket_size after a map.
+	for _, name := range names { // A missing redirect is no error: rollcall-https has printed none.
+		if p.shouldRedirect(name) && !p.reachesRules(name) && !p.operatorRedirects(name) {
+			a.adviseRules(name)
+		}
+	}
+	if len(a.edited) > 0 && !p.hasMaps { // nginx refuses the operator's map_hash_bucket_size after a map.
 		a.add("At the end of the http block", p.http, a.include(httpFile))
 	}
-	return "nginx's configuration lacks lines for HTTPS; add them and reload nginx, see docs/https.md", a.lines
+	return advice, a.lines
+}
+
+// isForeign reports whether a name's visitors get a certificate of the operator's that covers it.
+func (a *advisor) isForeign(name https.Name) bool {
+	covers := func(path string) bool {
+		names, isRead := a.covered[path]
+		if !isRead && a.direct[path] == "" {
+			names = namesInFile(path)
+			a.covered[path] = names
+		}
+		return slices.Contains(names, name) || slices.Contains(names, name.Wildcard()) || strings.Contains(path, "$")
+	}
+	return slices.ContainsFunc(a.matches(a.secure, name), func(m match) bool {
+		return !m.hasCopies && slices.ContainsFunc(m.certificates, covers)
+	})
+}
+
+// namesInFile returns the names of a file's first certificate.
+func namesInFile(path string) []https.Name {
+	text, _ := smallfile.Read(path) // nginx reports a missing file.
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		leaf, err := x509.ParseCertificate(block.Bytes)
+		if err == nil {
+			return https.NamesOf(leaf)
+		}
+	}
+	return nil
 }
 
 // add adds a comment about a place, and the lines for it.
 func (a *advisor) add(comment string, at *nginxconf.Directive, lines ...string) {
-	comment = "# " + comment + " in " + nginxroutes.Place(at)
+	comment = "# " + comment + " (" + nginxroutes.Place(at) + ")"
 	if !slices.Contains(a.lines, comment) {
 		a.lines = slices.Concat(a.lines, []string{comment}, lines)
 	}
@@ -84,14 +124,11 @@ func (a *advisor) best(ports []nginxroutes.Port, name https.Name) (found match) 
 }
 
 func (a *advisor) adviseCertificate(name https.Name) {
-	if a.serves(name) {
+	if a.serves(name) || a.isForeign(name) {
 		return
 	}
 	target := a.best(a.plain, name)
 	secure := a.best(a.secure, name)
-	if secure.isNamed && !secure.hasCopies && len(secure.certificates) > 0 { // The operator has chosen this name's certificate.
-		return
-	}
 	listens := secure.server != nil && (secure.isNamed || target.server == nil || target.server == secure.server || target.redirects(name))
 	if listens {
 		target = secure
@@ -120,12 +157,12 @@ func (a *advisor) adviseCertificate(name https.Name) {
 func (a *advisor) adviseDeletions(target match) {
 	for _, d := range target.block.Find("ssl_certificate") {
 		if a.direct[a.pathOf(d)] == "" {
-			a.add(`First upload with "registry https set" the certificate`, d)
+			a.add(`First upload this certificate with "registry https set"`, d)
 		}
-		a.add("Delete the ssl_certificate_key and the ssl_certificate", d)
+		a.add("Delete this ssl_certificate and its ssl_certificate_key", d)
 	}
 	if exit := target.exits[""]; exit != nil && leadsToHTTPS(exit) {
-		a.add("Delete the redirect, which would loop,", exit)
+		a.add("Delete this redirect, which would loop", exit)
 	}
 }
 
@@ -201,9 +238,6 @@ func (a *advisor) adviseHeader(blocks []*nginxconf.Directive) {
 }
 
 func (a *advisor) adviseRules(name https.Name) {
-	if a.reachesRules(name) || a.Thumbprint != "" && a.scriptThumbprint(name) == a.Thumbprint {
-		return
-	}
 	target := a.best(a.plain, name)
 	if !a.needsAdvice(target) {
 		return
@@ -213,6 +247,6 @@ func (a *advisor) adviseRules(name https.Name) {
 	case target.rules == nil:
 		a.add("At the top of the server block", target.block, a.include(plainFile))
 	case target.exitFor(name) != nil:
-		a.add("Move to the top of its server block the include", target.rules)
+		a.add("Move this include to the top of its server block", target.rules)
 	}
 }

@@ -37,7 +37,7 @@ type Nginx struct {
 // An Outlet is nginx as a [certs.Outlet].
 type Outlet struct {
 	nginx  Nginx
-	record record
+	record *record
 	// unusedSince has the copies that only old workers may still need.
 	unusedSince map[string]time.Time
 	// hasHTTP2Directive is nil until nginx has been asked.
@@ -45,13 +45,15 @@ type Outlet struct {
 }
 
 // New returns an outlet. It writes nothing before the first Sync.
-func New(nginx Nginx) *Outlet { return &Outlet{nginx: nginx} }
+func New(nginx Nginx) *Outlet { return &Outlet{nginx: nginx, record: recordOf(nginx.Main)} }
 
 // BeginReload must precede each reload. The driver calls confirm if the reload has worked.
 func (o *Outlet) BeginReload() (confirm func()) { return o.record.beginReload() }
 
 // Sync implements [certs.Outlet].
 func (o *Outlet) Sync(ctx context.Context, goal certs.Goal) (certs.Outcome, error) {
+	o.record.writing.Lock()
+	defer o.record.writing.Unlock()
 	dir := o.dirIn(goal.Dir)
 	copies, err := dir.writeCopies(goal.Files)
 	if err != nil {
@@ -68,12 +70,14 @@ func (o *Outlet) Sync(ctx context.Context, goal certs.Goal) (certs.Outcome, erro
 	outcome := p.outcome(running)
 	outcome.Process = o.nginx.Process(ctx)
 	outcome.Advice, outcome.Lines = advise(p, func() bool { return o.knowsHTTP2Directive(ctx) })
-	if outcome.IsConfigured && !isCurrent {
-		outcome.ReloadReason = "the certificates or names for HTTPS have changed"
-		o.unusedSince = nil
+	if isCurrent || !outcome.IsConfigured {
+		o.removeUnusedCopies(dir, copies)
 		return outcome, nil
 	}
-	o.removeUnusedCopies(dir, copies)
+	o.unusedSince = nil
+	if outcome.Process != "" {
+		outcome.ReloadReason = "the certificates or names for HTTPS have changed"
+	}
 	return outcome, nil
 }
 

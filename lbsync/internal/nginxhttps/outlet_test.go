@@ -18,6 +18,7 @@ import (
 	"rollcall/internal/fleet/https/httpstest"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/internal/certs"
+	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/nginx"
 )
 
@@ -119,6 +120,29 @@ func TestReloads(t *testing.T) {
 	r.wantSite(blog)
 }
 
+func TestStoppedNginxStartsWithTheFiles(t *testing.T) {
+	t.Parallel()
+	r := startSite(t, shop)
+	r.daemon.Kill(t)
+	r.issue(blog)
+	if out := r.sync(); out.ReloadReason != "" || out.Process != "" {
+		t.Errorf("outcome: %+v", out)
+	}
+	lbtest.Start(t, r.command()...)
+	lbtest.Eventually(t, time.Minute, "nginx runs", func() bool { return r.sync().Process != "" })
+	r.want("https://"+blog, "200")
+}
+
+func TestOperatorsCertificateNeedsNoEdit(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.issue("own.example.org")
+	r.write(redirectOnly + "server {\nlisten ADDR:443 ssl;\n" + ownPair + proxy + "}\n")
+	if out := r.sync(); out.Advice != "" || len(out.Lines) > 0 || out.ReloadReason != "" || len(out.Listeners) != 1 {
+		t.Errorf("outcome: %+v", out)
+	}
+}
+
 func TestPreviousCopyStaysWhileNginxNeedsIt(t *testing.T) {
 	t.Parallel()
 	r := startSite(t, shop)
@@ -215,6 +239,9 @@ location ~ ^/[.]well-known/acme-challenge/([A-Za-z0-9_-]+)$ { default_type text/
 			r.issue(shop)
 			if out := r.apply(); !out.Loaded[shop] || !out.Answers[shop] || out.Advice != "" {
 				t.Errorf("outcome: %+v", out)
+			}
+			if out := r.sync(); out.Redirects[shop] != (scheme == "https") || out.Redirects[shop] != (len(out.Lines) == 0) {
+				t.Errorf("it must either redirect or print the lines for that: %+v", out)
 			}
 			r.want(scheme+"://"+shop+challenge, "200 to-Ken_1.thumb")
 			if !r.want("https://"+shop, "200 host:https").Equal(r.goal.Files[0].Chain[0]) {

@@ -16,10 +16,22 @@ const outdated = "outdated"
 // A record knows the facts that were on the disk when the latest successful reload began, because nginx does not say what it has loaded.
 // It is a file, so that a restart of lbsync needs no reload.
 type record struct {
+	// writing is held while an outlet changes the files.
+	writing sync.Mutex
+
 	mu      sync.Mutex
 	written facts
 	// reloaded are those of a reload that the file does not have yet.
 	reloaded facts
+}
+
+// records has one record for each main file, because all targets of an nginx share the files.
+var records sync.Map
+
+func recordOf(main string) *record {
+	shared, _ := records.LoadOrStore(main, &record{})
+	r, _ := shared.(*record) // The map has no other type.
+	return r
 }
 
 func (r *record) beginReload() (confirm func()) {

@@ -50,6 +50,7 @@ type rig struct {
 	t                *testing.T
 	root, main, addr string
 	backend          string
+	daemon           lbtest.Daemon
 	target           lbsync.Target
 	goal             certs.Goal
 }
@@ -100,8 +101,8 @@ func (r *rig) write(servers string) {
 
 func (r *rig) start(servers string) {
 	r.write(servers)
-	lbtest.Start(r.t, r.command()...)
-	lbtest.Eventually(r.t, time.Minute, "nginx has a worker", func() bool { return r.sync().Process != "" })
+	r.daemon = lbtest.Start(r.t, r.command()...)
+	lbtest.Eventually(r.t, time.Minute, "nginx has a worker", func() bool { return strings.ContainsAny(r.sync().Process, "123456789") })
 }
 
 func (r *rig) newFile(name https.Name) certs.File {
@@ -112,7 +113,8 @@ func (r *rig) newFile(name https.Name) certs.File {
 func (r *rig) store(name https.Name, pair httpstest.Pair) certs.File {
 	text := slices.Concat(pair.CertPEM(), ca.CertPEM(), pair.KeyPEM())
 	f := certs.File{Name: name, Path: r.goal.Dir.File(name), PEM: text, Chain: []*x509.Certificate{pair.Cert, ca.Cert}}
-	r.must(os.WriteFile(f.Path, f.PEM, 0o600))
+	r.must(os.WriteFile(r.root+"/draft", f.PEM, 0o600))
+	r.must(os.Rename(r.root+"/draft", f.Path)) // Newer nginx versions do not reread a file with the same inode and time.
 	return f
 }
 
