@@ -8,6 +8,7 @@ import (
 	"rollcall/internal/fleet/https/httpstest"
 	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/server/node"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/reports"
 )
@@ -44,4 +45,17 @@ func goldenCertificates(t *testing.T) {
 	g.both("status")
 	g.pages()
 	g.run("services", "applied green1 --healthy", "drain green1 --wait 3s", "undrain green1 --wait 3s")
+}
+
+func goldenSecretCertificates(t *testing.T) {
+	t.Helper()
+	g := newGolden(t, node.Config{Access: writeGoldenRules(t), SecretPrefix: []string{https.Dir}})
+	expired := httpstest.NewCA("Test CA").Issue(time.Unix(0, 0), time.Unix(1, 0), "old.test").Stored(https.Origin{IsUploaded: true})
+	g.set(https.Name("old.test").Key(https.UploadedDir), expired.Text())
+	report := https.Report{Name: "lb1", Config: goldenConfig}
+	g.set(report.Key(config.DefaultReport), report.Text())
+	for _, role := range []string{"admin", "reader"} {
+		g.logIn(role)
+		g.run("status")
+	}
 }

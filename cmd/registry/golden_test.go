@@ -27,7 +27,8 @@ func TestGolden(t *testing.T) {
 	for name, scenario := range map[string]func(*testing.T){
 		"healthy": goldenHealthy, "silent": goldenSilent, "stopped": goldenStopped, "old": goldenOld, "unreadable": goldenUnreadable,
 		"replicas": goldenReplicas, "secrets": goldenSecrets, "nested": goldenNested, "machines": goldenMachines, "hosts": goldenHosts,
-		"routes": goldenRoutes, "retired": goldenRetired, "failures": goldenFailures, "certificates": goldenCertificates,
+		"routes": goldenRoutes, "retired": goldenRetired, "failures": goldenFailures,
+		"certificates": goldenCertificates, "certificates-secret": goldenSecretCertificates,
 		"service-set": goldenServiceSet, "service-wait": goldenServiceWait, "service-switch": goldenServiceSwitch,
 	} {
 		all.Go(func() { t.Run(name, scenario) })
@@ -151,13 +152,7 @@ func goldenReplicas(t *testing.T) {
 // A reader may not see /app/creds, which a load balancer follows too.
 func goldenSecrets(t *testing.T) {
 	t.Helper()
-	rules := filepath.Join(t.TempDir(), "access.yaml")
-	text := fmt.Sprintf(`{tokens: {a: "%x", r: "%x"}, rules: [{role: admin, token: a}, {role: reader, token: r}]}`,
-		sha256.Sum256([]byte("admin")), sha256.Sum256([]byte("reader")))
-	if err := os.WriteFile(rules, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	g := newGolden(t, node.Config{Access: rules, SecretPrefix: []string{"/app/creds"}})
+	g := newGolden(t, node.Config{Access: writeGoldenRules(t), SecretPrefix: []string{"/app/creds"}})
 	g.register("/app/web/web1", "10.0.1.1:80")
 	g.register("/app/creds/db", "10.0.9.1:5432")
 	g.register("/app/creds/old", "10.0.9.2:5432")
@@ -338,4 +333,16 @@ func counted(verdict traffic.Verdict, requests, failed int64, addr string) traff
 	counts := traffic.Counts{Requests: requests, Failed: failed}
 	hosts := map[netip.AddrPort]traffic.Host{netip.MustParseAddrPort(addr): {Counts: counts}}
 	return traffic.Service{Verdict: verdict, Counts: counts, Seconds: 60, Hosts: hosts}
+}
+
+// writeGoldenRules returns a file of access rules with the tokens admin and reader.
+func writeGoldenRules(t *testing.T) string {
+	t.Helper()
+	rules := filepath.Join(t.TempDir(), "access.yaml")
+	text := fmt.Sprintf(`{tokens: {a: "%x", r: "%x"}, rules: [{role: admin, token: a}, {role: reader, token: r}]}`,
+		sha256.Sum256([]byte("admin")), sha256.Sum256([]byte("reader")))
+	if err := os.WriteFile(rules, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return rules
 }

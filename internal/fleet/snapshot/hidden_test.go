@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/fleet/https"
 	"rollcall/internal/fleet/setting"
 	"rollcall/lbsync/reports"
 )
@@ -45,5 +46,16 @@ func TestSettingsReportBelongsToItsBalancer(t *testing.T) {
 	r, key := reportedSettings()
 	if all := r.balancers(); len(r.prefixes()) > 0 || len(all) != 1 || !slices.Contains(all[0].Keys, key) {
 		t.Errorf("prefixes %q, load balancers %+v", r.prefixes(), all)
+	}
+}
+
+func TestHTTPSReportBelongsToItsBalancer(t *testing.T) {
+	r, _ := reportedSettings()
+	own := https.Report{Name: "lb1", Config: "f", Member: "0a1b2c3d"}
+	clone := https.Report{Name: "lb1", Config: "f", Member: "ffffffff"}
+	r.add(nil, "/r", "", listing{files: []File{fileOf(own.Key("/r"), own.Text()), fileOf(clone.Key("/r"), clone.Text())}})
+	keys := r.balancers()[0].Keys
+	if len(r.prefixes()) > 0 || !slices.Contains(keys, own.Key("/r")) || slices.Contains(keys, clone.Key("/r")) {
+		t.Errorf("prefixes %q, keys %q", r.prefixes(), keys)
 	}
 }

@@ -3,6 +3,7 @@ package status
 import (
 	"cmp"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +13,9 @@ import (
 )
 
 const actionLbsyncLog = `Run "registry https ls", and "journalctl -u rollcall-lbsync" on the load balancer.`
+
+// reasonPrefix is how much of a load balancer's reason identifies the cause. The rest names files, and is cut short among many faults.
+const reasonPrefix = 40
 
 // A siteFault is one name's part of a problem.
 type siteFault struct {
@@ -74,7 +78,11 @@ func (f *siteFindings) faultsOf(s *Site) (all []siteFault) {
 func (s *Site) registryFault(now time.Time) siteFault {
 	c := s.Wanted.Certificate
 	action := s.renewalAction()
-	fault := siteFault{severity: Degraded, detail: s.explanation(), action: action, cause: cmp.Or(s.Cause, s.Error, action)}
+	storedName := path.Base(cmp.Or(s.Wanted.Key, string(s.Name))) // An upload is known by its first name.
+	fault := siteFault{
+		severity: Degraded, detail: s.explanation(), cause: cmp.Or(s.Cause, s.Error, action),
+		action: fmt.Sprintf(action, text.ShellWord(storedName)),
+	}
 	switch {
 	case s.State == SiteFailed:
 		fault.what = "Failed to get an HTTPS certificate for %s"
@@ -107,25 +115,26 @@ func (s *Site) explanation() string {
 	return strings.TrimSuffix(s.Error, ".") + ". Likely cause: " + s.Cause
 }
 
+// renewalAction returns a format for the certificate's name.
 func (s *Site) renewalAction() string {
-	name := text.ShellWord(string(s.Name))
 	c := s.Wanted.Certificate
 	switch {
 	case c != nil && c.IsUploaded:
-		name = text.ShellWord(strings.TrimPrefix(s.Wanted.Key, https.UploadedDir+"/"))
-		return `Upload a new one with "registry https set CHAIN KEY". If it is no longer needed, run "registry https rm ` + name + `".`
+		return `Upload a new one with "registry https set CHAIN KEY". If it is no longer needed, run "registry https rm %s".`
 	case !s.Wanted.IsManaged:
-		return `The nodes do not renew it. Run "registry https add ` + name + `", or upload one with "registry https set CHAIN KEY".`
+		return `The nodes do not renew it. Run "registry https add %s", or upload one with "registry https set CHAIN KEY".`
 	case s.Error != "":
-		return `Fix the cause, then run "registry https renew ` + name + ` --wait 1m".`
+		return `Fix the cause, then run "registry https renew %s --wait 1m".`
 	}
-	return `Run "registry https renew ` + name + ` --wait 1m", which prints the cause if it fails.`
+	return `Run "registry https renew %s --wait 1m", which prints the cause if it fails.`
 }
 
 // balancerFault returns what is wrong at one load balancer; zero for nothing.
 func (s *Site) balancerFault(b SiteBalancer, now time.Time) siteFault {
 	c := s.Wanted.Certificate
-	fault := siteFault{severity: Degraded, detail: b.Reason, cause: b.Reason, action: balancerAction(b)}
+	cause := strings.ReplaceAll(b.Reason, string(s.Name), "")
+	cause = cause[:min(len(cause), reasonPrefix)]
+	fault := siteFault{severity: Degraded, detail: b.Reason, cause: cause, action: balancerAction(b)}
 	switch {
 	case b.hasExpired(now):
 		fault.severity = Outage

@@ -1,0 +1,269 @@
+package status_test
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"rollcall/internal/fleet/https"
+	"rollcall/internal/fleet/https/httpstest"
+	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/fleet/status"
+	"rollcall/lbsync/reports"
+)
+
+const (
+	shop   https.Name = "shop.x.test"
+	oneDay            = 24 * time.Hour
+)
+
+var siteCA = httpstest.NewCA("Test CA")
+
+// A tlsCluster begins with a route for shop, whose certificate lb1 and lb2 serve and redirect to.
+type tlsCluster struct {
+	*snapshot.Snapshot
+	*https.State
+	lb1, lb2 *https.Report
+}
+
+func newTLSCluster() tlsCluster {
+	state := https.NewState(map[string]string{https.EnabledKey: https.Yes, https.EmailKey: "a@x.test", https.CAKey: "ca"}, nil)
+	snap := &snapshot.Snapshot{At: time.Unix(2e9, 0), Routes: &snapshot.Routes{}, HTTPS: &snapshot.HTTPS{State: state}}
+	limits := route.Limits{{Domains: []string{"*"}, Services: []string{"*"}}}
+	for _, name := range []string{"lb1", "lb2"} {
+		snap.Balancers = append(snap.Balancers, snapshot.Balancer{Name: name, Config: "f", Keys: []string{name}})
+		snap.Routes.Reports = append(snap.Routes.Reports, route.Report{Name: name, Config: "f", Limits: limits, Services: []string{"web"}})
+		snap.HTTPS.Reports = append(snap.HTTPS.Reports, https.Report{Name: name, Config: "f", Sites: map[https.Name]https.Served{}})
+	}
+	c := tlsCluster{snap, state, &snap.HTTPS.Reports[0], &snap.HTTPS.Reports[1]}
+	c.route(shop)
+	c.issue(60)
+	c.Confirmed[shop] = true
+	return c
+}
+
+func (c tlsCluster) route(name https.Name) {
+	c.Routes.Entries = append(c.Routes.Entries, route.ParseEntry(string(name), "web"))
+	c.Routes.Entries.Sort()
+}
+
+// certificate returns one that lasts 90 days.
+func (c tlsCluster) certificate(name https.Name, daysLeft time.Duration) *https.Certificate {
+	end := c.At.Add(daysLeft * oneDay)
+	start := end.Add(-90 * oneDay)
+	return siteCA.Issue(start, end, string(name)).Stored(https.Origin{Stored: start, IsForRoute: true})
+}
+
+func servedOf(c *https.Certificate) https.Served {
+	return https.Served{ID: c.ID(), Expires: c.Leaf().NotAfter.Unix(), Overdue: https.OverdueAt(c.Leaf()).Unix()}
+}
+
+func (c tlsCluster) serve(name https.Name, served https.Served) {
+	c.lb1.Sites[name] = served
+	c.lb2.Sites[name] = served
+}
+
+func (c tlsCluster) issue(daysLeft time.Duration) {
+	c.Issued[shop] = https.Stored{Certificate: c.certificate(shop, daysLeft)}
+	c.serve(shop, servedOf(c.Issued[shop].Certificate))
+}
+
+func (c tlsCluster) upload(name https.Name, daysLeft time.Duration) {
+	uploaded := c.certificate(name, daysLeft)
+	uploaded.IsUploaded = true
+	c.Uploaded[name] = https.Stored{Certificate: uploaded}
+	c.serve(name, servedOf(uploaded))
+}
+
+func (c tlsCluster) fail(name https.Name) {
+	c.Orders[name] = https.Order{CA: c.CA, Started: c.At.Add(-time.Hour), Error: "NXDOMAIN", Cause: string(name) + " has no address"}
+}
+
+// keep has lb2 serve another certificate.
+func (c tlsCluster) keep(daysLeft time.Duration) {
+	c.lb2.Sites[shop] = servedOf(c.certificate(shop, daysLeft))
+}
+
+func (c tlsCluster) foreign(daysLeft time.Duration) {
+	served := servedOf(c.certificate(shop, daysLeft))
+	served.IsForeign = true
+	c.serve(shop, served)
+}
+
+// withoutReport removes the report of lb2, and returns its member.
+func (c tlsCluster) withoutReport(age time.Duration) []reports.Member {
+	c.HTTPS.Reports = c.HTTPS.Reports[:1]
+	return []reports.Member{{Name: "lb2", Config: "f", Started: c.At.Add(-age)}}
+}
+
+// tlsEvents change the cluster. Those about one load balancer happen to lb2.
+var tlsEvents = map[string]func(c tlsCluster){
+	"due":      func(c tlsCluster) { c.issue(29) },
+	"overdue":  func(c tlsCluster) { c.issue(20) },
+	"expired":  func(c tlsCluster) { c.issue(-1) },
+	"renewed":  func(c tlsCluster) { c.Issued[shop] = https.Stored{Certificate: c.certificate(shop, 90)} },
+	"restored": func(c tlsCluster) { c.Issued[shop] = https.Stored{Certificate: c.certificate(shop, -1)} },
+	"garbled":  func(c tlsCluster) { c.Issued[shop] = https.Stored{Err: errors.New("bad")} },
+	"new": func(c tlsCluster) {
+		clear(c.Issued)
+		clear(c.Confirmed)
+		clear(c.lb1.Sites)
+		clear(c.lb2.Sites)
+	},
+	"ordered":   func(c tlsCluster) { c.Orders[shop] = https.Order{CA: c.CA, Started: c.At} },
+	"abandoned": func(c tlsCluster) { c.Orders[shop] = https.Order{CA: c.CA, Node: "n1", Started: c.At.Add(-time.Hour)} },
+	"refused":   func(c tlsCluster) { c.fail(shop) },
+	"others-refused": func(c tlsCluster) {
+		for i := range 9 {
+			name := https.Name(fmt.Sprint("n", i, ".test"))
+			c.route(name)
+			c.fail(name)
+		}
+	},
+	"other-ca": func(c tlsCluster) { c.CA = "other" },
+	"revoked":  func(c tlsCluster) { c.Orders[shop] = https.Order{Revoked: c.Issued[shop].Certificate.ID()} },
+	"staging": func(c tlsCluster) {
+		c.serve(shop, https.Served{ID: c.Issued[shop].Certificate.ID(), IsUntrusted: true})
+	},
+	"off":              func(c tlsCluster) { c.Modes[shop] = https.Off },
+	"no-redirect":      func(c tlsCluster) { c.Modes[shop] = https.NoRedirect },
+	"disabled":         func(c tlsCluster) { c.IsEnabled = false },
+	"unrouted":         func(c tlsCluster) { c.Routes.Entries = nil },
+	"added":            func(c tlsCluster) { c.Added[shop] = true },
+	"wildcard-route":   func(c tlsCluster) { c.route(shop.Wildcard()) },
+	"wildcard":         func(c tlsCluster) { c.upload(shop.Wildcard(), 60) },
+	"expired-wildcard": func(c tlsCluster) { c.upload(shop.Wildcard(), -1) },
+	"expired-upload":   func(c tlsCluster) { c.upload(shop, -1) },
+	"foreign":          func(c tlsCluster) { c.foreign(5) },
+	"expired-foreign":  func(c tlsCluster) { c.foreign(-1) },
+	"script": func(c tlsCluster) {
+		c.Account = "account"
+		c.Issued[shop].Certificate.Key.Type = https.ScriptKey
+	},
+
+	"empty": func(c tlsCluster) { clear(c.lb2.Sites) },
+	"fault": func(c tlsCluster) { c.lb2.Sites[shop] = https.Served{Fault: "no key"} },
+	"cut-faults": func(c tlsCluster) {
+		const fault = "the load balancer does not serve /etc/rollcall/https/certs/"
+		c.route("blog.test")
+		c.lb2.Sites["blog.test"] = https.Served{Fault: fault + "blo"}
+		c.lb2.Sites[shop] = https.Served{Fault: fault + "sho"}
+	},
+	"error":         func(c tlsCluster) { c.lb2.Error = "disk full" },
+	"keeps-overdue": func(c tlsCluster) { c.keep(20) },
+	"keeps-expired": func(c tlsCluster) { c.keep(-1) },
+	"exempt":        func(c tlsCluster) { c.lb2.IsExempt = true },
+	"limited": func(c tlsCluster) {
+		c.lb2.Limits = route.Limits{{Domains: []string{"y.test"}, Services: []string{"*"}}}
+	},
+	"stopped":        func(c tlsCluster) { c.lb2.IsStopped = true },
+	"listed-stopped": func(c tlsCluster) { c.Balancers[1].Stopped = true },
+	"listed-silent":  func(c tlsCluster) { c.Balancers[1].Silent = true },
+	"older":          func(c tlsCluster) { c.HTTPS.Older = c.withoutReport(time.Hour) },
+	"unreported":     func(c tlsCluster) { c.HTTPS.Silent = c.withoutReport(time.Hour) },
+	"starting":       func(c tlsCluster) { c.HTTPS.Silent = c.withoutReport(time.Second) },
+}
+
+// Each case has the state of shop, the health of the cluster, and a part of the only problem.
+var tlsCases = []struct{ events, verdict, problem string }{
+	{"", "valid ok", ""},
+	{"new", "ordering ok", ""},
+	{"new ordered", "ordering ok", ""},
+	{"new renewed", "installing ok", ""},
+	{"due renewed", "installing ok", ""},
+	{"empty", "installing ok", ""},
+	{"starting", "valid ok", ""},
+	{"new renewed unreported", "installing ok", ""},
+
+	{"new refused", "failed degraded", `NXDOMAIN. Likely cause: shop.x.test has no address -> Fix the cause, then run "registry https`},
+	{"new refused others-refused", "failed degraded", "for n0.test, n1.test and 8 more: NXDOMAIN"},
+	{"new refused other-ca", "ordering ok", ""},
+	{"new abandoned", "failed degraded", "node n1 has not finished"},
+	{"garbled", "failed degraded", "unusable: bad"},
+	{"due refused", "valid ok", "which is still valid: NXDOMAIN"},
+	{"due refused renewed", "installing ok", ""},
+	{"overdue refused", "overdue degraded", "it is valid until 2033-06-07T03:33:20Z; NXDOMAIN"},
+	{"overdue disabled", "overdue degraded", "The nodes do not renew it"},
+	{"revoked", "revoked degraded", "has revoked"},
+	{"revoked renewed", "installing ok", ""},
+	{"staging", "untrusted degraded", "untrusted CA: Test CA"},
+	{"restored", "overdue degraded", "overdue"},
+
+	{"expired refused", "expired outage", "has expired: NXDOMAIN"},
+	{"expired off", "off ok", ""},
+	{"expired unrouted", "unused ok", ""},
+	{"expired unrouted added", "expired outage", "has expired"},
+	{"expired-upload due", "valid ok", ""},
+	{"new expired-upload unrouted", "expired degraded", "registry https rm shop.x.test"},
+	{"new expired-upload unrouted wildcard-route", "expired outage", "registry https set"},
+	{"new wildcard", "valid ok", ""},
+	{"expired-wildcard", "valid degraded", "for *.x.test has expired"},
+	{"new expired-wildcard", "expired outage", "for shop.x.test, *.x.test has expired"},
+	{"new refused foreign", "foreign ok", ""},
+	{"expired foreign error", "foreign ok", ""},
+	{"expired-foreign", "expired outage", "on lb1 f, lb2 f: its own configuration"},
+
+	{"fault", "missing outage", "HTTPS requests to shop.x.test fail on lb2 f: no key"},
+	{"empty error", "missing outage", "fail on lb2 f: disk full"},
+	{"fault no-redirect", "missing degraded", "cannot be installed on lb2 f: no key"},
+	{"new renewed fault", "missing degraded", "cannot be installed"},
+	{"cut-faults no-redirect", "missing degraded", "for blog.test, shop.x.test cannot be installed"},
+	{"renewed error", "missing degraded", "cannot be installed"},
+	{"error", "valid degraded", "lb2 f has a problem with HTTPS: disk full"},
+	{"keeps-overdue", "overdue degraded", "expires soon on lb2"},
+	{"keeps-expired", "expired outage", "expired HTTPS certificate on lb2"},
+	{"fault error exempt", "valid ok", ""},
+	{"fault error limited", "valid ok", ""},
+	{"fault error stopped", "valid ok", ""},
+	{"fault error listed-stopped", "missing ok", ""},
+	{"unreported", "valid unknown", "lb2 f does not report its HTTPS certificates"},
+	{"unreported listed-silent", "valid unknown", "which hosts it serves"},
+
+	{"older", "missing degraded", "Upgrade Rollcall there"},
+	{"older listed-silent", "missing unknown", "which hosts it serves"},
+	{"script older", "valid ok", ""},
+	{"script older new", "ordering ok", ""},
+	{"expired script older", "expired outage", "has expired"},
+}
+
+func TestSiteProblems(t *testing.T) {
+	t.Parallel()
+	for _, tt := range tlsCases {
+		c := newTLSCluster()
+		for event := range strings.FieldsSeq(tt.events) {
+			tlsEvents[event](c)
+		}
+		s := new(status.Judge).Status(c.Snapshot, status.Cluster{})
+		site := status.FindSite(status.Sites(c.HTTPS, c.Routes, c.At), shop)
+		if got := fmt.Sprintf("%s %s", site.State, s.Health); got != tt.verdict {
+			t.Errorf("%s: got %s, want %s", tt.events, got, tt.verdict)
+		}
+		var problems []string
+		for _, p := range s.Problems {
+			problems = append(problems, p.Text+" -> "+p.Action)
+		}
+		if len(problems) != min(len(tt.problem), 1) || !strings.Contains(strings.Join(problems, ""), tt.problem) {
+			t.Errorf("%s: got %q, want %q", tt.events, problems, tt.problem)
+		}
+	}
+}
+
+// Time alone changes a verdict that the judge has kept.
+func TestCertificateAges(t *testing.T) {
+	t.Parallel()
+	c := newTLSCluster()
+	c.fail(shop)
+	end := c.Issued[shop].Certificate.Leaf().NotAfter
+	var judge status.Judge
+	var got []status.Health
+	for _, left := range []time.Duration{25 * oneDay, time.Second, 0} {
+		c.At = end.Add(-left)
+		got = append(got, judge.Status(c.Snapshot, status.Cluster{}).Routes[0].Health)
+	}
+	if fmt.Sprint(got) != "[ok degraded outage]" {
+		t.Errorf("the route's health is %s", got)
+	}
+}
