@@ -202,6 +202,7 @@ var healthy = map[string]string{
 	`rollcall_https_certificate_start_timestamp_seconds{name="a.test",job="rollcall-lbsync",instance="lb"}`:                        "0x140",
 	`rollcall_https_certificate_expiry_timestamp_seconds{name="a.test",job="rollcall-lbsync",instance="lb"}`:                       "7776000x140",
 	`rollcall_problems{job="rollcall",instance="a",severity="outage",kind="service"}`:                                              "0x140",
+	`rollcall_problems{job="rollcall",instance="a",severity="outage",kind="certificate"}`:                                          "0x140",
 	`rollcall_problems{job="rollcall",instance="a",severity="unknown",kind="silent_balancer"}`:                                     "0x140",
 	`rollcall_problems{job="rollcall",instance="a",severity="degraded",kind="lost_hosts"}`:                                         "0x140",
 	`rollcall_problems{job="rollcall",instance="a",severity="degraded",kind="certificate"}`:                                        "0x140",
@@ -275,11 +276,12 @@ type scenario struct {
 
 var scenarios = []scenario{
 	{"all is well", nil, 50, nil},
-	{"visitors fail", map[string]string{`severity="outage"`: "1x120"}, 2, []string{"RollcallOutage"}},
-	{"visitors fail for a moment", map[string]string{`severity="outage"`: "1 1 0x120"}, 1, nil},
+	{"visitors fail", map[string]string{`"outage",kind="service"`: "1x120"}, 2, []string{"RollcallOutage"}},
+	{"visitors fail for a moment", map[string]string{`"outage",kind="service"`: "1 1 0x120"}, 1, nil},
 	{"a balancer stops reporting", map[string]string{`severity="unknown"`: "1x120"}, 3, []string{"RollcallBalancerDown"}},
 	{"most hosts are lost", map[string]string{`lost_hosts`: "1x120"}, 2, []string{"RollcallHostsLost"}},
-	{"a problem lasts", map[string]string{`kind="certificate"`: "1x120"}, 16, []string{"RollcallProblem"}},
+	{"a problem lasts", map[string]string{`"degraded",kind="certificate"`: "1x120"}, 16, []string{"RollcallProblem"}},
+	{"a site's certificate has expired", map[string]string{`"outage",kind="certificate"`: "1x120"}, 2, []string{"RollcallOutage"}},
 	{"a node is down", map[string]string{`up{job="rollcall",instance="b"}`: "0x120"}, 5, []string{"RollcallNodeDown"}},
 	{"one scrape is lost", map[string]string{`up{job="rollcall",instance="b"}`: "0 1x120"}, 5, nil},
 	{"all nodes are down", map[string]string{
@@ -405,6 +407,9 @@ var scenarios = []scenario{
 	{"a site's certificate has 20 of 90 days left", map[string]string{
 		`https_certificate_start`: "-6048000x120", `https_certificate_expiry`: "1728000x120",
 	}, 10, []string{"RollcallLbsyncHTTPSCertificateExpires"}},
+	{"a site's certificate has 80 of 365 days left", map[string]string{
+		`https_certificate_start`: "-24624000x120", `https_certificate_expiry`: "6912000x120",
+	}, 10, nil},
 	{"a site's certificate of six days is just due", map[string]string{`https_certificate_start`: "-345600x120", `https_certificate_expiry`: "172800x120"}, 10, nil},
 	{"lbsync's files cannot be used", map[string]string{`tls_last_reload_success{job="rollcall-lbsync"`: "0x120"}, 3, []string{"RollcallLbsyncTLSFilesUnusable"}},
 	{"changes are slow", map[string]string{`le="0.1"`: "240x120"}, 35, []string{"RollcallLbsyncSlow"}},

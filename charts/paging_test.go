@@ -66,6 +66,9 @@ func TestPaging(t *testing.T) {
 		"an outage of one service hides no dead load balancer": {
 			[]gauges{nodes, web, problem("unknown", "silent_balancer", "")}, gauges{"Outage": 1, "BalancerDown": 1}, nil,
 		},
+		"an expired certificate hides no empty pool": {
+			[]gauges{nodes, {reporting: 1}, scraped, empty, problem("outage", "certificate", "")}, gauges{"Outage": 1, "LbsyncPoolEmpty": 2}, nil,
+		},
 		"an outdated list has load balancers that have left": {
 			series: []gauges{nodes, bothLbsyncs("up", `,discovered="true"`, 0)},
 		},

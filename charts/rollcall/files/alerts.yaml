@@ -17,7 +17,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Visitors get errors{{ with $labels.service }} from {{ . }}{{ end }}"
-          description: "A service or route has no working host, most of its requests fail, or no load balancer runs. Run registry status."
+          description: "A service or route has no working host, most of its requests fail, its HTTPS certificate has expired or is missing, or no load balancer runs. Run registry status."
           runbook_url: docs/alerts.md#rollcalloutage
       - alert: RollcallBalancerDown
         # All nodes must agree, because one that is cut off hears no load balancer.
@@ -178,7 +178,7 @@ groups:
           > 0.9 * max_over_time(sum by (namespace, job) (rate(rollcall_renewals_total{job="rollcall"}[2m]))[13m:30s]))
           or (max by (namespace, job) (changes(process_start_time_seconds{job="rollcall"}[10m])) > 0
           unless sum by (namespace, job) (increase(rollcall_operations_total{job="rollcall",action=~"delete|compareAnd.*",result="success"}[15m])) > 0))
-          unless on () (max_over_time(rollcall_problems{job="rollcall",severity="outage"}[10m]) > 0
+          unless on () (max_over_time(rollcall_problems{job="rollcall",severity="outage",kind!="certificate"}[10m]) > 0
           or max_over_time(rollcall_problems{job="rollcall",kind="lost_hosts"}[10m]) > 0)
         for: 30s
         labels: {severity: critical}
@@ -198,7 +198,7 @@ groups:
           > 0.9 * max_over_time(sum by (namespace, job) (rate(rollcall_renewals_total{job="rollcall"}[2m]))[13m:30s]))
           or (max by (namespace, job) (changes(process_start_time_seconds{job="rollcall"}[10m])) > 0
           unless sum by (namespace, job) (increase(rollcall_operations_total{job="rollcall",action=~"delete|compareAnd.*",result="success"}[15m])) > 0))
-          and on () (max_over_time(rollcall_problems{job="rollcall",severity="outage"}[10m]) > 0
+          and on () (max_over_time(rollcall_problems{job="rollcall",severity="outage",kind!="certificate"}[10m]) > 0
           or max_over_time(rollcall_problems{job="rollcall",kind="lost_hosts"}[10m]) > 0)
         for: 30s
         labels: {severity: warning}
@@ -472,7 +472,7 @@ groups:
           (sum by (namespace, job, instance, service) (rollcall_lbsync_pool_servers{job="rollcall-lbsync",state="up"}) == 0
           or min by (namespace, job, instance, service) (rollcall_lbsync_target_working_servers{job="rollcall-lbsync"}) == 0)
           and sum by (namespace, job, instance, service) (rollcall_lbsync_pool_servers{job="rollcall-lbsync"}) > 0
-          unless on () (rollcall_problems{job="rollcall",severity="outage"} > 0
+          unless on () (rollcall_problems{job="rollcall",severity="outage",kind!="certificate"} > 0
           or max(rollcall_balancers{job="rollcall",state="reporting"}) == sum(up{job="rollcall-lbsync"}))
         for: 2m
         labels: {severity: critical}
@@ -485,7 +485,7 @@ groups:
           (sum by (namespace, job, instance, service) (rollcall_lbsync_pool_servers{job="rollcall-lbsync",state="up"}) == 0
           or min by (namespace, job, instance, service) (rollcall_lbsync_target_working_servers{job="rollcall-lbsync"}) == 0)
           and sum by (namespace, job, instance, service) (rollcall_lbsync_pool_servers{job="rollcall-lbsync"}) > 0
-          and on () (rollcall_problems{job="rollcall",severity="outage"} > 0
+          and on () (rollcall_problems{job="rollcall",severity="outage",kind!="certificate"} > 0
           or max(rollcall_balancers{job="rollcall",state="reporting"}) == sum(up{job="rollcall-lbsync"}))
         for: 2m
         labels: {severity: warning}
@@ -493,7 +493,7 @@ groups:
       - alert: RollcallLbsyncRequestsFail
         expr: >-
           rollcall_lbsync_target_outage{job="rollcall-lbsync"} == 1
-          unless on () (rollcall_problems{job="rollcall",severity="outage"} > 0
+          unless on () (rollcall_problems{job="rollcall",severity="outage",kind!="certificate"} > 0
           or max(rollcall_balancers{job="rollcall",state="reporting"}) == sum(up{job="rollcall-lbsync"}))
           unless on (instance, service) ALERTS{job="rollcall-lbsync",alertname="RollcallLbsyncPoolEmpty"}
         for: 2m
@@ -505,7 +505,7 @@ groups:
       - alert: RollcallLbsyncRequestsFail
         expr: >-
           rollcall_lbsync_target_outage{job="rollcall-lbsync"} == 1
-          and on () (rollcall_problems{job="rollcall",severity="outage"} > 0
+          and on () (rollcall_problems{job="rollcall",severity="outage",kind!="certificate"} > 0
           or max(rollcall_balancers{job="rollcall",state="reporting"}) == sum(up{job="rollcall-lbsync"}))
           or rollcall_lbsync_target_outage{job="rollcall-lbsync"} == 1
           and on (instance, service) ALERTS{job="rollcall-lbsync",alertname="RollcallLbsyncPoolEmpty"}
@@ -566,6 +566,7 @@ groups:
         expr: >-
           (rollcall_https_certificate_expiry_timestamp_seconds{job="rollcall-lbsync"} - time())
           < 0.25 * (rollcall_https_certificate_expiry_timestamp_seconds{job="rollcall-lbsync"} - rollcall_https_certificate_start_timestamp_seconds{job="rollcall-lbsync"})
+          < 21 * 86400
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -872,7 +872,8 @@ spec:
         - alert: RollcallOutage
           annotations:
             description: A service or route has no working host, most of its requests fail,
-              or no load balancer runs. Run registry status.
+              its HTTPS certificate has expired or is missing, or no load balancer runs. Run
+              registry status.
             runbook_url: docs/alerts.md#rollcalloutage
             summary: Visitors get errors{{ with $labels.service }} from {{ . }}{{ end }}
           expr: max by (namespace, job, service) (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage",kind!="route"})
@@ -1085,7 +1086,7 @@ spec:
             > 0.9 * max_over_time(sum by (namespace, job) (rate(rollcall_renewals_total{namespace="ns",job="rc-rollcall"}[2m]))[13m:30s]))
             or (max by (namespace, job) (changes(process_start_time_seconds{namespace="ns",job="rc-rollcall"}[10m]))
             > 0 unless sum by (namespace, job) (increase(rollcall_operations_total{namespace="ns",job="rc-rollcall",action=~"delete|compareAnd.*",result="success"}[15m]))
-            > 0)) unless on () (max_over_time(rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}[10m])
+            > 0)) unless on () (max_over_time(rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage",kind!="certificate"}[10m])
             > 0 or max_over_time(rollcall_problems{namespace="ns",job="rc-rollcall",kind="lost_hosts"}[10m])
             > 0)
           for: 30s
@@ -1107,7 +1108,7 @@ spec:
             > 0.9 * max_over_time(sum by (namespace, job) (rate(rollcall_renewals_total{namespace="ns",job="rc-rollcall"}[2m]))[13m:30s]))
             or (max by (namespace, job) (changes(process_start_time_seconds{namespace="ns",job="rc-rollcall"}[10m]))
             > 0 unless sum by (namespace, job) (increase(rollcall_operations_total{namespace="ns",job="rc-rollcall",action=~"delete|compareAnd.*",result="success"}[15m]))
-            > 0)) and on () (max_over_time(rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}[10m])
+            > 0)) and on () (max_over_time(rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage",kind!="certificate"}[10m])
             > 0 or max_over_time(rollcall_problems{namespace="ns",job="rc-rollcall",kind="lost_hosts"}[10m])
             > 0)
           for: 30s
@@ -1474,7 +1475,7 @@ spec:
           expr: (sum by (namespace, job, instance, service) (rollcall_lbsync_pool_servers{namespace="ns",job="rc-rollcall-lbsync",state="up"})
             == 0 or min by (namespace, job, instance, service) (rollcall_lbsync_target_working_servers{namespace="ns",job="rc-rollcall-lbsync"})
             == 0) and sum by (namespace, job, instance, service) (rollcall_lbsync_pool_servers{namespace="ns",job="rc-rollcall-lbsync"})
-            > 0 unless on () (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
+            > 0 unless on () (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage",kind!="certificate"}
             > 0 or max(rollcall_balancers{namespace="ns",job="rc-rollcall",state="reporting"})
             == sum(up{namespace="ns",job="rc-rollcall-lbsync"}))
           for: 2m
@@ -1490,7 +1491,7 @@ spec:
           expr: (sum by (namespace, job, instance, service) (rollcall_lbsync_pool_servers{namespace="ns",job="rc-rollcall-lbsync",state="up"})
             == 0 or min by (namespace, job, instance, service) (rollcall_lbsync_target_working_servers{namespace="ns",job="rc-rollcall-lbsync"})
             == 0) and sum by (namespace, job, instance, service) (rollcall_lbsync_pool_servers{namespace="ns",job="rc-rollcall-lbsync"})
-            > 0 and on () (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
+            > 0 and on () (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage",kind!="certificate"}
             > 0 or max(rollcall_balancers{namespace="ns",job="rc-rollcall",state="reporting"})
             == sum(up{namespace="ns",job="rc-rollcall-lbsync"}))
           for: 2m
@@ -1504,7 +1505,7 @@ spec:
             summary: Most requests for {{ $labels.service }} fail or hang at {{ $labels.instance
               }}
           expr: rollcall_lbsync_target_outage{namespace="ns",job="rc-rollcall-lbsync"} ==
-            1 unless on () (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
+            1 unless on () (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage",kind!="certificate"}
             > 0 or max(rollcall_balancers{namespace="ns",job="rc-rollcall",state="reporting"})
             == sum(up{namespace="ns",job="rc-rollcall-lbsync"})) unless on (instance, service)
             ALERTS{namespace="ns",job="rc-rollcall-lbsync",alertname="RollcallLbsyncPoolEmpty"}
@@ -1519,7 +1520,7 @@ spec:
             summary: Most requests for {{ $labels.service }} fail or hang at {{ $labels.instance
               }}
           expr: rollcall_lbsync_target_outage{namespace="ns",job="rc-rollcall-lbsync"} ==
-            1 and on () (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}
+            1 and on () (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage",kind!="certificate"}
             > 0 or max(rollcall_balancers{namespace="ns",job="rc-rollcall",state="reporting"})
             == sum(up{namespace="ns",job="rc-rollcall-lbsync"})) or rollcall_lbsync_target_outage{namespace="ns",job="rc-rollcall-lbsync"}
             == 1 and on (instance, service) ALERTS{namespace="ns",job="rc-rollcall-lbsync",alertname="RollcallLbsyncPoolEmpty"}
@@ -1607,6 +1608,7 @@ spec:
           expr: (rollcall_https_certificate_expiry_timestamp_seconds{namespace="ns",job="rc-rollcall-lbsync"}
             - time()) < 0.25 * (rollcall_https_certificate_expiry_timestamp_seconds{namespace="ns",job="rc-rollcall-lbsync"}
             - rollcall_https_certificate_start_timestamp_seconds{namespace="ns",job="rc-rollcall-lbsync"})
+            < 21 * 86400
           for: 5m
           labels:
             severity: warning

@@ -478,7 +478,8 @@ spec:
         - alert: RollcallOutage
           annotations:
             description: A service or route has no working host, most of its requests fail,
-              or no load balancer runs. Run registry status.
+              its HTTPS certificate has expired or is missing, or no load balancer runs. Run
+              registry status.
             runbook_url: https://git.example.com/rollcall/blob/main/docs/alerts.md#rollcalloutage
             summary: Visitors get errors{{ with $labels.service }} from {{ . }}{{ end }}
           expr: max by (namespace, job, service) (rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage",kind!="route"})
@@ -708,7 +709,7 @@ spec:
             > 0.9 * max_over_time(sum by (namespace, job) (rate(rollcall_renewals_total{namespace="ns",job="rc-rollcall"}[2m]))[13m:30s]))
             or (max by (namespace, job) (changes(process_start_time_seconds{namespace="ns",job="rc-rollcall"}[10m]))
             > 0 unless sum by (namespace, job) (increase(rollcall_operations_total{namespace="ns",job="rc-rollcall",action=~"delete|compareAnd.*",result="success"}[15m]))
-            > 0)) unless on () (max_over_time(rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}[10m])
+            > 0)) unless on () (max_over_time(rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage",kind!="certificate"}[10m])
             > 0 or max_over_time(rollcall_problems{namespace="ns",job="rc-rollcall",kind="lost_hosts"}[10m])
             > 0)
           for: 30s
@@ -731,7 +732,7 @@ spec:
             > 0.9 * max_over_time(sum by (namespace, job) (rate(rollcall_renewals_total{namespace="ns",job="rc-rollcall"}[2m]))[13m:30s]))
             or (max by (namespace, job) (changes(process_start_time_seconds{namespace="ns",job="rc-rollcall"}[10m]))
             > 0 unless sum by (namespace, job) (increase(rollcall_operations_total{namespace="ns",job="rc-rollcall",action=~"delete|compareAnd.*",result="success"}[15m]))
-            > 0)) and on () (max_over_time(rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage"}[10m])
+            > 0)) and on () (max_over_time(rollcall_problems{namespace="ns",job="rc-rollcall",severity="outage",kind!="certificate"}[10m])
             > 0 or max_over_time(rollcall_problems{namespace="ns",job="rc-rollcall",kind="lost_hosts"}[10m])
             > 0)
           for: 30s
