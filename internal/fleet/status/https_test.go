@@ -258,12 +258,13 @@ func TestCertificateAges(t *testing.T) {
 	c.fail(shop)
 	end := c.Issued[shop].Certificate.Leaf().NotAfter
 	var judge status.Judge
-	var got []status.Health
+	var got []string
 	for _, left := range []time.Duration{25 * oneDay, time.Second, 0} {
 		c.At = end.Add(-left)
-		got = append(got, judge.Status(c.Snapshot, status.Cluster{}).Routes[0].Health)
+		r := judge.Status(c.Snapshot, status.Cluster{}).Routes[0]
+		got = append(got, fmt.Sprintf("%s/%s", r.Health, r.Site.State))
 	}
-	if fmt.Sprint(got) != "[ok degraded outage]" {
+	if fmt.Sprint(got) != "[ok/valid degraded/overdue outage/expired]" {
 		t.Errorf("the route's health is %s", got)
 	}
 }
