@@ -38,7 +38,7 @@ func (d *Driver) checkWith(ctx context.Context, path, draft string) error {
 	l.files[at] = draft
 	l.asChecked = false
 	variables, _ := l.variables(l.own) // HAProxy names a missing one that it needs.
-	return l.command(l.own).Run(ctx, d.options.CheckTimeout, variables...)
+	return l.command(l.own).Run(ctx, d.options.CheckTimeout+d.reloads.ExtraTime(), variables...)
 }
 
 // visibleProcesses returns the ids of the processes that serve the file, or "".

@@ -251,7 +251,7 @@ func (d *Driver) loading() loading { return findLoading(d.conf.Config, d.conf.Ch
 func (d *Driver) CheckCandidate(ctx context.Context, path string) error {
 	l := d.loading()
 	variables, unknown := l.variables(path)
-	err := l.command(path).Run(ctx, d.options.CheckTimeout, variables...)
+	err := l.command(path).Run(ctx, d.options.CheckTimeout+d.reloads.ExtraTime(), variables...)
 	if err != nil && unknown != nil {
 		return fmt.Errorf("%w; %w", err, unknown)
 	}

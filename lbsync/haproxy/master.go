@@ -151,10 +151,10 @@ func readProcesses(ctx context.Context, master commandSender) (processes, error)
 
 // reloadByMaster has the master load the configuration, and waits for a new worker. From HAProxy 2.7 on the
 // answer says whether this has worked; before, the list of processes shows it.
-func reloadByMaster(ctx context.Context, path string) (previousPID int, err error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, masterTimeout, errNoWorker)
+func reloadByMaster(ctx context.Context, path string, timeout time.Duration) (previousPID int, err error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errNoWorker)
 	defer cancel()
-	master, patient := socket{path, commandTimeout}, socket{path, masterTimeout}
+	master, patient := socket{path, commandTimeout}, socket{path, timeout}
 	before, err := awaitMaster(ctx, master)
 	if err != nil {
 		return 0, fmt.Errorf("HAProxy master: %w", err)

@@ -50,12 +50,12 @@ func (d *Driver) startReload(ctx context.Context) (lbsync.Verify, error) {
 	}
 	verify := d.verifyCommand(ctx)
 	variables, _ := d.loading().variables(d.conf.Config) // The check has named those that are not known.
-	err := d.conf.Reload.WithFile(d.conf.Config).Run(ctx, d.options.ReloadTimeout, variables...)
+	err := d.conf.Reload.WithFile(d.conf.Config).Run(ctx, d.options.ReloadTimeout+d.reloads.ExtraTime(), variables...)
 	if d.reloadFailed = err != nil; d.reloadFailed {
 		cleanUp()
 		return nil, err
 	}
-	stop := time.AfterFunc(verifyTimeout, cleanUp).Stop // The caller may not verify.
+	stop := time.AfterFunc(verifyTimeout+d.reloads.ExtraTime(), cleanUp).Stop // The caller may not verify.
 	return func(ctx context.Context) error {
 		stop()
 		defer cleanUp()
@@ -96,7 +96,7 @@ func (d *Driver) byMaster(ctx context.Context) (lbsync.Verify, error) {
 	if err != nil {
 		return nil, err
 	}
-	previousPID, err := reloadByMaster(ctx, d.conf.MasterSocket)
+	previousPID, err := reloadByMaster(ctx, d.conf.MasterSocket, masterTimeout+d.reloads.ExtraTime())
 	if err != nil {
 		return nil, err
 	}
@@ -125,7 +125,7 @@ func (d *Driver) installedGeneration() (string, error) {
 // verifyGeneration returns a function that waits for a new worker with the wanted generation. If want is empty, any new worker is enough.
 func (d *Driver) verifyGeneration(api *runtimeAPI, want string, previousPID int) lbsync.Verify {
 	return func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
+		ctx, cancel := context.WithTimeout(ctx, verifyTimeout+d.reloads.ExtraTime())
 		defer cancel()
 		for {
 			err := checkNewWorker(ctx, api, want, previousPID)

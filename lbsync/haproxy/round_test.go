@@ -75,7 +75,7 @@ func (r *liveRig) readWorker(t *testing.T) (worker *runningWorker, err error) {
 // reloadAsOperator reloads behind the driver's back, and returns when only the new worker accepts clients.
 func (r *liveRig) reloadAsOperator(t *testing.T) {
 	t.Helper()
-	previous, err := reloadByMaster(t.Context(), r.conf.MasterSocket)
+	previous, err := reloadByMaster(t.Context(), r.conf.MasterSocket, masterTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}

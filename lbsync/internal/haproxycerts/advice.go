@@ -9,7 +9,7 @@ import (
 
 // explain says why the frontend of "registry join" lacks the lines.
 func explain(f frontend, dir certs.Dir, cause error, outcome *certs.Outcome) {
-	outcome.Advice = fmt.Sprintf("lbsync cannot add the lines for HTTPS to %s: %v; correct that, or add them yourself and reload HAProxy",
+	outcome.Advice = fmt.Sprintf("lbsync cannot add the lines for HTTPS to %s: %v; correct that or add them yourself, then reload HAProxy",
 		f.file.Path, cause)
 	outcome.Lines = allLines(dir, f.binds)
 }

@@ -64,7 +64,7 @@ func (c configuration) fileWith(path string) string {
 // namedIn returns the file that needs a certificate's path, or "".
 func (c configuration) namedIn(path string) string {
 	for _, b := range c.binds {
-		if c.isDefault(b, path) {
+		if c.needs(b, path) {
 			return b.File.Path
 		}
 		for _, list := range haproxyconf.ReadFiles(b.paths("crt-list")) {
@@ -78,15 +78,26 @@ func (c configuration) namedIn(path string) string {
 	return c.fileWith(path)
 }
 
-// isDefault reports whether a bind line has only a path's directory, and needs its first file for clients with unknown names.
-func (c configuration) isDefault(b bind, path string) bool {
+// needs reports whether a bind line has only a path's directory, and cannot do without the file. Without strict-sni, the first file is
+// the default certificate. With it, an empty directory causes a warning.
+func (c configuration) needs(b bind, path string) bool {
 	dir := filepath.Dir(path)
-	isStrict := slices.ContainsFunc(c.global, func(l haproxyconf.Line) bool { return slices.Contains(l.Words, "strict-sni") })
-	if isStrict || b.has("strict-sni") || b.has("crt-list") || !slices.Equal(b.paths("crt"), []string{dir}) {
+	if b.has("crt-list") || !slices.Equal(b.paths("crt"), []string{dir}) {
+		return false
+	}
+	isStrict := b.has("strict-sni") || c.hasGlobal("strict-sni")
+	if isStrict && !c.hasGlobal("zero-warning") {
 		return false
 	}
 	files, _ := os.ReadDir(dir) // A missing directory has no first file.
+	if isStrict {
+		return len(files) == 1
+	}
 	return len(files) > 0 && files[0].Name() == filepath.Base(path)
+}
+
+func (c configuration) hasGlobal(word string) bool {
+	return slices.ContainsFunc(c.global, func(l haproxyconf.Line) bool { return slices.Contains(l.Words, word) })
 }
 
 func (c configuration) hasDirectory(dir certs.Dir) bool {

@@ -21,6 +21,8 @@ const (
 	linesReason = "the frontend has new lines for HTTPS"
 )
 
+var errCheck = errors.New(`"haproxy -c" does not accept the configuration with them`)
+
 // An editor adds the lines for HTTPS to the frontend of "registry join", and takes them back if HAProxy cannot run them.
 type editor struct {
 	haproxy HAProxy
@@ -45,7 +47,7 @@ func (e *editor) configure(ctx context.Context, goal certs.Goal, latest reload, 
 	f := findFrontend(c)
 	switch {
 	case f.isJoined && strings.Contains(f.file.Text, f.block(goal.Dir)):
-		return e.awaitReload(ctx, f, goal.Dir, latest, outcome)
+		return e.awaitReload(ctx, f, goal, latest, outcome)
 	case outcome.IsConfigured && len(outcome.Loaded) == len(goal.Files), outcome.ReloadReason != "":
 	case c.hasDirectory(goal.Dir):
 		outcome.Advice = "HAProxy has not loaded the lines for HTTPS in " + c.fileWith(goal.Dir.Certs()) + "; reload HAProxy"
@@ -74,16 +76,24 @@ func (e *editor) insert(ctx context.Context, f frontend, goal certs.Goal, proces
 	if err := tryHTTPSPort(ctx, f.binds); err != nil {
 		return err
 	}
-	err := f.replace(f.withBlock(goal.Dir), func(draft string) error { return e.haproxy.CheckWith(ctx, f.file.Path, draft) })
+	err := f.replace(f.withBlock(goal.Dir), func(draft string) error { return e.check(ctx, f.file.Path, draft) })
 	if err != nil {
 		e.failure = failure{err: err, until: time.Now().Add(checkPause), process: process, text: f.file.Text}
 	}
 	return err
 }
 
+// check leaves out HAProxy's words, which may quote a secret: every reader of the registry sees the advice.
+func (e *editor) check(ctx context.Context, path, draft string) error {
+	if e.haproxy.CheckWith(ctx, path, draft) != nil {
+		return errCheck
+	}
+	return nil
+}
+
 // awaitReload handles lines that are as lbsync has written them, and that HAProxy does not run.
-func (e *editor) awaitReload(ctx context.Context, f frontend, dir certs.Dir, latest reload, outcome *certs.Outcome) error {
-	cause := e.findObstacle(ctx, f, latest, outcome)
+func (e *editor) awaitReload(ctx context.Context, f frontend, goal certs.Goal, latest reload, outcome *certs.Outcome) error {
+	cause := e.findObstacle(ctx, f, goal, latest, outcome)
 	if cause == nil {
 		if outcome.Process != "" {
 			e.asked = cmp.Or(e.asked, time.Now())
@@ -91,27 +101,30 @@ func (e *editor) awaitReload(ctx context.Context, f frontend, dir certs.Dir, lat
 		}
 		return nil
 	}
-	text := strings.Replace(f.file.Text, f.block(dir), "", 1)
+	text := strings.Replace(f.file.Text, f.block(goal.Dir), "", 1)
 	if err := f.replace(text, func(string) error { return nil }); err != nil {
 		return fmt.Errorf("delete the lines for HTTPS from %s, or HAProxy may not start: %w; %w", f.file.Path, cause, err)
 	}
 	e.asked = time.Time{}
-	if tryHTTPSPort(ctx, f.binds) == nil { // Otherwise the next attempt waits for the port.
+	isVisible := errors.Is(cause, errCheck) || tryHTTPSPort(ctx, f.binds) != nil // Then insert notices when the cause has ended.
+	if !isVisible {
 		e.failure = failure{err: cause, until: time.Now().Add(reloadPause), process: outcome.Process, text: text}
 	}
 	*outcome = certs.Outcome{Process: outcome.Process}
-	explain(f, dir, cause, outcome)
+	explain(f, goal.Dir, cause, outcome)
 	return nil
 }
 
 // findObstacle returns why HAProxy cannot run the lines that wait for a reload, or nil.
-func (e *editor) findObstacle(ctx context.Context, f frontend, latest reload, outcome *certs.Outcome) error {
+func (e *editor) findObstacle(ctx context.Context, f frontend, goal certs.Goal, latest reload, outcome *certs.Outcome) error {
 	wasReloaded := latest.began.After(e.asked)
 	switch {
 	case e.asked.IsZero():
 		return nil
 	case wasReloaded && latest.err != nil:
-		return fmt.Errorf("HAProxy failed to reload with them: %w", latest.err)
+		return errors.New("HAProxy failed to reload with them (see its log)")
+	case goal.ReloadErr != nil:
+		return errCheck
 	case !wasReloaded && outcome.Process == "":
 		return tryHTTPSPort(ctx, f.binds)
 	case wasReloaded && outcome.Process != "" && outcome.ReloadReason == "":

@@ -1,6 +1,8 @@
 package haproxycerts
 
 import (
+	"cmp"
+	"crypto/x509"
 	"slices"
 	"strings"
 
@@ -48,4 +50,22 @@ func inOrder(files []certs.File) []orderedFile {
 		place(byName[f.Name])
 	}
 	return ordered
+}
+
+// noteOutranked explains the RSA certificates that no order helps: HAProxy prefers any ECDSA certificate for a name, even a wildcard.
+func noteOutranked(files []certs.File, refused map[https.Name]string) {
+	withECDSA := map[https.Name]https.Name{}
+	for _, f := range files {
+		if f.Chain[0].PublicKeyAlgorithm == x509.ECDSA {
+			for _, name := range https.NamesOf(f.Chain[0]) {
+				withECDSA[name] = f.Name
+			}
+		}
+	}
+	for _, f := range files {
+		rival := cmp.Or(withECDSA[f.Name], withECDSA[f.Name.Wildcard()])
+		if rival != "" && f.Chain[0].PublicKeyAlgorithm == x509.RSA {
+			refused[f.Name] = "HAProxy prefers the ECDSA certificate of " + string(rival) + " to this RSA one; use one type of key for both"
+		}
+	}
 }

@@ -81,6 +81,7 @@ func (o *Outlet) Sync(ctx context.Context, goal certs.Goal) (certs.Outcome, erro
 	if err := writeTables(goal); err != nil {
 		return certs.Outcome{}, err
 	}
+	o.haproxy.Reloads.certificates.Store(int64(len(goal.Files)))
 	latest := o.haproxy.Reloads.latest() // The view must not be older than this reload.
 	v, err := o.apply(ctx, goal, latest)
 	if err != nil {

@@ -16,8 +16,23 @@ import (
 	"rollcall/lbsync/internal/certs"
 )
 
-// Reloads passes the results of the driver's reloads to the outlet, which runs in another goroutine.
-type Reloads struct{ last atomic.Pointer[reload] }
+const (
+	// timePerCertificate is ten times what HAProxy takes to load one with OpenSSL 3.0.
+	timePerCertificate = 20 * time.Millisecond
+	// maxExtraTime keeps a check and a reload that hang well within the time of lbsync's watchdog.
+	maxExtraTime = 20 * time.Second
+)
+
+// Reloads is what the driver and the outlet, which run in different goroutines, tell each other about reloads.
+type Reloads struct {
+	last         atomic.Pointer[reload]
+	certificates atomic.Int64
+}
+
+// ExtraTime returns how much longer a check or a reload may take because it loads the certificates.
+func (r *Reloads) ExtraTime() time.Duration {
+	return min(time.Duration(r.certificates.Load())*timePerCertificate, maxExtraTime)
+}
 
 type reload struct {
 	began time.Time

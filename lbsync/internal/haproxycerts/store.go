@@ -78,6 +78,7 @@ func (s *store) put(f certs.File) error {
 		if err := s.do("add ssl crt-list "+s.dir+" "+f.Path, "Success!"); err != nil {
 			return err
 		}
+		s.listed[f.Path] = true
 	}
 	has, err := s.has(f)
 	if err == nil && !has {

@@ -64,9 +64,11 @@ func (w *worker) apply(s *session, goal certs.Goal) (view, error) {
 	if err := w.audit(st, goal.Files); err != nil {
 		return view{}, err
 	}
+	noteOutranked(goal.Files, v.refused)
 	if err := w.installAll(st, goal.Files, &v); err != nil {
 		return view{}, err
 	}
+	goal.Redirects = servedRedirects(st, goal)
 	for t, wanted := range tablesOf(goal) {
 		isUsed, err := syncTable(s, t.object(goal.Dir), wanted)
 		if err != nil {
@@ -77,6 +79,24 @@ func (w *worker) apply(s *session, goal certs.Goal) (view, error) {
 		}
 	}
 	return v, w.removeOthers(st, goal.Files, v.refused)
+}
+
+// servedRedirects turns off the redirects to files that the worker lacks. A previous certificate or a wildcard is enough.
+func servedRedirects(st *store, goal certs.Goal) map[https.Name]bool {
+	isServed := map[https.Name]bool{}
+	isMissing := map[https.Name]bool{}
+	for _, f := range goal.Files {
+		isServed[f.Name] = st.serves(f.Path)
+		isMissing[f.Name] = !st.serves(f.Path)
+	}
+	all := maps.Clone(goal.Redirects)
+	for name := range all {
+		wildcard := name.Wildcard()
+		if (isMissing[name] || isMissing[wildcard]) && !isServed[name] && !isServed[wildcard] {
+			all[name] = false
+		}
+	}
+	return all
 }
 
 // audit reads back the certificates that are not known yet, and the others in turns.
