@@ -1,11 +1,15 @@
 package issuer
 
 import (
+	"cmp"
 	"context"
 	"crypto"
 	"crypto/x509"
+	"encoding/json"
 	"encoding/pem"
 	"errors"
+	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -20,7 +24,7 @@ import (
 type authority interface {
 	logIn(ctx context.Context, url, email string, key crypto.Signer) (acme.Account, error)
 	obtain(ctx context.Context, url string, a application) ([]*x509.Certificate, error)
-	advise(ctx context.Context, url string, leaf *x509.Certificate) (acme.RenewalInfo, error)
+	advise(ctx context.Context, url string, leaf *x509.Certificate) (advice, error)
 	// now is the time at the CA, as far as it is known.
 	now() time.Time
 }
@@ -100,8 +104,37 @@ func parseChain(text []byte) ([]*x509.Certificate, error) {
 	return x509.ParseCertificates(der)
 }
 
-func (r *remote) advise(ctx context.Context, url string, leaf *x509.Certificate) (acme.RenewalInfo, error) {
+// advise sends the request itself, because the ACME client rejects a window of one second, by which a CA may announce a revocation.
+func (r *remote) advise(ctx context.Context, url string, leaf *x509.Certificate) (advice, error) {
 	c := r.newCall(url)
-	info, err := c.client.GetRenewalInfo(ctx, leaf)
-	return info, c.withPause(err)
+	directory, err := c.client.GetDirectory(ctx)
+	if err != nil {
+		return advice{}, c.withPause(err)
+	}
+	id, err := acme.ARIUniqueIdentifier(leaf)
+	if err != nil || directory.RenewalInfo == "" {
+		return advice{}, cmp.Or(err, acme.ErrUnsupported)
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(directory.RenewalInfo, "/")+"/"+id, nil)
+	if err != nil {
+		return advice{}, err
+	}
+	request.Header.Set("User-Agent", c.client.UserAgent)
+	response, err := c.client.HTTPClient.Do(request)
+	if err != nil {
+		return advice{}, err
+	}
+	defer response.Body.Close()
+	given, err := parseAdvice(response, r.now())
+	return given, c.withPause(err)
+}
+
+func parseAdvice(response *http.Response, now time.Time) (advice, error) {
+	var info acme.RenewalInfo
+	err := json.NewDecoder(response.Body).Decode(&info)
+	window := info.SuggestedWindow
+	if err != nil || !info.HasWindow() || !window.End.After(window.Start) {
+		return advice{}, fmt.Errorf("the answer (%s) has no valid window", response.Status)
+	}
+	return advice{window.Start, window.End, now, parsePause(response.Header.Get("Retry-After"), now)}, nil
 }

@@ -1,6 +1,7 @@
 package issuer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -81,17 +82,14 @@ func (a *advisor) first() *tracked {
 func (a *advisor) ask(ctx context.Context, t *tracked) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	info, err := a.ca.advise(ctx, t.ca, t.leaf)
+	given, err := a.ca.advise(ctx, t.ca, t.leaf)
 	now := a.ca.now()
 
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	interval := 6 * time.Hour
-	if info.RetryAfter != nil {
-		interval = time.Until(*info.RetryAfter)
-	}
+	interval := cmp.Or(given.retryAfter, 6*time.Hour)
 	if err == nil {
-		t.advice = advice{info.SuggestedWindow.Start, info.SuggestedWindow.End, now}
+		t.advice = given
 	} else {
 		interval = time.Hour
 		a.log.Debug("the CA has given no renewal window", "names", t.leaf.DNSNames, "error", err)

@@ -89,7 +89,7 @@ func explainProblem(p acme.Problem) failure {
 	case f.cause != "":
 	case !isChallenge:
 		f.cause = "the CA has refused the request; see its documentation for this error"
-	case strings.Contains(p.Detail, "resolve") || strings.Contains(p.Detail, "no such host"):
+	case strings.Contains(p.Detail, "not resolve") || strings.Contains(p.Detail, "no such host"):
 		f.cause = causes[acme.ProblemTypeDNS]
 	default:
 		f.isValidation = true

@@ -37,7 +37,10 @@ type current struct {
 }
 
 // An advice is the CA's renewal window (ARI), and when it was given. It is zero for none.
-type advice struct{ start, end, given time.Time }
+type advice struct {
+	start, end, given time.Time
+	retryAfter        time.Duration
+}
 
 // lifetime scales all waits. Without a certificate it is the usual one.
 func (c current) lifetime() time.Duration {

@@ -106,8 +106,7 @@ func (j *job) approve(ctx context.Context) error {
 		return err
 	}
 	err := j.updateOrder(func(o https.Order) (https.Order, bool) {
-		isRival := o.Node != j.Name && isRunning(o) && o.History.Failures == j.facts.begun().History.Failures // Both began at one time.
-		return finalizing(o, j.ca.now()), !isRival
+		return finalizing(o, j.ca.now()), !isRival(o, j.facts.begun())
 	})
 	if err == nil {
 		err = j.flush(ctx)

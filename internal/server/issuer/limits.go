@@ -58,7 +58,7 @@ func (f facts) limit() (last failure) {
 		}
 	}
 	count := func(times [5]int64, most int, period time.Duration, format string) {
-		oldest := time.Unix(times[most-1], 0)
+		oldest := time.Unix(times[most-1]+1, 0) // It was rounded down.
 		if !f.isFuture(oldest) {
 			add(oldest.Add(period), fmt.Sprintf(format, most))
 		}

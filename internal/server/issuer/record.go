@@ -64,6 +64,11 @@ func (f facts) begun() https.Order {
 	}
 }
 
+// isRival reports whether a stored attempt began at the same time as a node's own, and has won.
+func isRival(stored, own https.Order) bool {
+	return stored.Node != own.Node && isRunning(stored) && stored.History.Failures == own.History.Failures
+}
+
 // finalizing counts a certificate before the CA is asked to sign it.
 func finalizing(o https.Order, now time.Time) https.Order {
 	o.History.Issued = push(o.History.Issued, now)

@@ -42,10 +42,12 @@ type situation struct {
 	isAsked         bool
 	failures        int
 	gate            gateState
+	// note slows down two nodes that disagree on whether anything is due.
+	note string
 }
 
 func (f facts) situation() situation {
-	return situation{f.due(), f.current.id, f.ca, f.isAsked(), f.order().History.Failures, f.gateState()}
+	return situation{f.due(), f.current.id, f.ca, f.isAsked(), f.order().History.Failures, f.gateState(), f.stored.Note}
 }
 
 // A login is the outcome of a node's latest contact with the CA. Only a node that has just reached the CA begins an attempt.

@@ -1,0 +1,163 @@
+package issuer
+
+import (
+	"crypto/x509"
+	"encoding/pem"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/mholt/acmez/v3/acme"
+
+	"rollcall/internal/fleet/https"
+	"rollcall/internal/fleet/snapshot"
+	"rollcall/lbsync/reports"
+)
+
+func onDay(n time.Duration) time.Time { return newYear.Add(n * day) }
+
+func lasting(days time.Duration) current {
+	return current{id: "1", ca: testCA, leaf: &x509.Certificate{NotBefore: newYear, NotAfter: onDay(days)}}
+}
+
+func TestRenewal(t *testing.T) {
+	window := func(start, end, given time.Duration) advice {
+		return advice{start: onDay(start), end: onDay(end), given: onDay(given)}
+	}
+	for name, tc := range map[string]struct {
+		lifetime  time.Duration
+		advice    advice
+		from, to  time.Duration
+		isRevoked bool
+	}{
+		"two thirds":           {90, advice{}, 60, 60, false},
+		"half":                 {6, advice{}, 3, 3, false},
+		"early window":         {90, window(10, 12, 1), 10, 12, false},
+		"window after overdue": {90, window(85, 89, 1), 60, 68, false},
+		"whole lifetime":       {6, window(0, 6, 0), 2, 3, false},
+		"missed window":        {90, window(59, 61, 70), 59, 61, false},
+		"revoked":              {90, window(8, 9, 10), 8, 9, true},
+	} {
+		c := lasting(tc.lifetime)
+		c.advice = tc.advice
+		if got := c.renewal(); got.Before(onDay(tc.from)) || got.After(onDay(tc.to)) || c.isRevoked() != tc.isRevoked {
+			t.Errorf("%s: got %v, revoked: %v", name, got, c.isRevoked())
+		}
+	}
+}
+
+func TestNextStep(t *testing.T) {
+	fail := func(f *facts, times int, why failure) {
+		for range times {
+			f.stored = f.failed(f.begun(), why)
+			f.stored.History.Failed = [5]int64{}
+		}
+	}
+	refusal := failure{words: "no"}
+	for name, tc := range map[string]struct {
+		change func(*facts)
+		action action
+		after  time.Duration
+	}{
+		"due":             {func(*facts) {}, attempt, 0},
+		"old login":       {func(f *facts) { f.login.at = newYear }, logIn, 0},
+		"closed gate":     {func(f *facts) { f.gate.state = closed }, attempt, 0},
+		"limit of others": {func(f *facts) { f.held.History.HeldUntil = onDay(70) }, attempt, 0},
+		"one failure":     {func(f *facts) { fail(f, 1, refusal) }, wait, time.Minute},
+		"two":             {func(f *facts) { fail(f, 2, refusal) }, wait, 10 * time.Minute},
+		"three":           {func(f *facts) { fail(f, 3, refusal) }, wait, 100 * time.Minute},
+		"many":            {func(f *facts) { fail(f, 9, refusal) }, wait, day},
+		"near expiry":     {func(f *facts) { f.current = lasting(61); fail(f, 9, refusal) }, wait, 3 * time.Hour},
+		"request":         {func(f *facts) { fail(f, 9, refusal); f.request.ID = "1" }, attempt, 0},
+		"Retry-After":     {func(f *facts) { fail(f, 1, failure{words: "no", until: onDay(62)}) }, wait, 2 * day},
+		"request in it":   {func(f *facts) { fail(f, 1, failure{words: "no", until: onDay(62)}); f.request.ID = "1" }, record, 0},
+		"running":         {func(f *facts) { f.stored = f.begun() }, wait, 25 * time.Second},
+		"wrong clock":     {func(f *facts) { f.now = onDay(80); fail(f, 9, refusal); f.now = onDay(60) }, attempt, 0},
+	} {
+		now := onDay(60)
+		f := facts{now: now, since: now, name: shop, ca: testCA, node: "a", current: lasting(90), login: login{at: now}}
+		tc.change(&f)
+		if got := f.next(); got.action != tc.action || got.at.Sub(now) != tc.after {
+			t.Errorf("%s: got action %d after %v", name, got.action, got.at.Sub(now))
+		}
+	}
+}
+
+func TestLoadBalancers(t *testing.T) {
+	report := func(thumbprint string, s https.Served) https.Report {
+		s.ID = "1"
+		s.Answers = true
+		s.Expires = onDay(1).Unix()
+		return https.Report{Thumbprint: thumbprint, Sites: map[https.Name]https.Served{shop: s}}
+	}
+	kinds := map[string]https.Report{
+		"good": report("ours", https.Served{}), "mistaken": report("other", https.Served{}),
+		"foreign": report("ours", https.Served{IsForeign: true}), "untrusted": report("ours", https.Served{IsUntrusted: true}),
+		"unconfigured": {Lines: []string{"bind"}}, "stopped": {IsStopped: true}, "exempt": {IsExempt: true},
+	}
+	for cluster, want := range map[string]struct {
+		gate                  gateState
+		isConfirmed, isExempt bool
+	}{
+		"":                         {closed, false, false},
+		"good exempt":              {open, true, false},
+		"good untrusted":           {open, false, false},
+		"good stopped":             {ajar, false, false},
+		"good silent":              {ajar, false, false},
+		"good unconfigured":        {ajar, false, false},
+		"good older":               {open, false, false},
+		"good foreign":             {open, true, false},
+		"foreign":                  {open, true, true},
+		"foreign added":            {open, true, false},
+		"unconfigured":             {closed, false, false},
+		"older":                    {closed, false, false},
+		"script":                   {open, false, false},
+		"script older":             {open, true, false},
+		"script silent":            {ajar, false, false},
+		"script mistaken":          {closed, true, false},
+		"script good unconfigured": {open, true, false},
+	} {
+		v := &view{HTTPS: &snapshot.HTTPS{State: &https.State{IsEnabled: true}}, now: newYear, thumbprint: "ours"}
+		site := https.Site{Name: shop, IsManaged: true, Certificate: &https.Certificate{Key: &pem.Block{Type: https.SealedKey}}}
+		for word := range strings.FieldsSeq(cluster) {
+			switch word {
+			case "script":
+				v.IsEnabled = false
+				v.account.Token = "token"
+				site.Certificate.Key.Type = https.ScriptKey
+			case "added":
+				site.IsAdded = true
+			case "silent":
+				v.Silent = []reports.Member{{}}
+			case "older":
+				v.Older = []reports.Member{{}}
+			default:
+				v.Reports = append(v.Reports, kinds[word])
+			}
+		}
+		if g := v.gateOf(site); g.state != want.gate || g.state != open && g.why == "" {
+			t.Errorf("%q: got the gate %v", cluster, g)
+		}
+		if v.isServedByAll(site, scriptSyncTime) != want.isConfirmed || v.exemption(site) != "" != want.isExempt {
+			t.Errorf("%q: want %+v", cluster, want)
+		}
+		if len(v.Older) > 0 && v.isServedByAll(site, time.Minute) {
+			t.Errorf("%q: confirmed before the script has run", cluster)
+		}
+	}
+}
+
+func TestCausesInTheWordsOfLetsEncrypt(t *testing.T) {
+	for _, tc := range []struct{ kind, detail, want string }{
+		{"dns", "DNS problem: NXDOMAIN looking up A for shop.example.com", "no DNS record"},
+		{"connection", "192.0.2.1: Fetching http://resolver.example.com/x: Timeout during connect", "cannot connect to port 80"},
+		{"unauthorized", "192.0.2.1: Invalid response from http://shop.example.com/x: 404", "another server"},
+		{"unauthorized", "During secondary validation: 2001:db8::1: Invalid response from http://shop.example.com/x", "AAAA record does not"},
+		{"caa", "CAA record for example.com prevents issuance", "CAA record"},
+	} {
+		got := explain(acme.Problem{Type: acme.ProblemTypeNamespace + tc.kind, Detail: tc.detail, Resource: acme.Authorization{}}, "a", newYear)
+		if got.words != tc.detail || !strings.Contains(got.cause, tc.want) {
+			t.Errorf("%s: got %+v", tc.detail, got)
+		}
+	}
+}
