@@ -59,3 +59,13 @@ func TestHTTPSReportBelongsToItsBalancer(t *testing.T) {
 		t.Errorf("prefixes %q, keys %q", r.prefixes(), keys)
 	}
 }
+
+// No upgrade would give certificates to a current lbsync that has not joined.
+func TestOnlyOlderLbsyncIsOlder(t *testing.T) {
+	older := reports.Member{ID: "1", Name: "older", Routes: true}
+	byHand := reports.Member{ID: "2", Name: "by-hand", Routes: true, Settings: true}
+	v := NewHTTPS(nil, nil, []File{fileOf("1", older.Text()), fileOf("2", byHand.Text())}, nil)
+	if len(v.Silent) > 0 || len(v.Older) != 1 || v.Older[0].Name != older.Name {
+		t.Errorf("silent %v, older %v", v.Silent, v.Older)
+	}
+}

@@ -50,7 +50,7 @@ func (v *HTTPS) addMember(m reports.Member) {
 	case m.Ended || slices.ContainsFunc(v.Reports, wrote):
 	case m.HTTPS:
 		v.Silent = append(v.Silent, m)
-	case m.Routes:
+	case m.Routes && !m.Settings: // An lbsync that knows settings is current. It has not joined, and so takes no part.
 		v.Older = append(v.Older, m)
 	}
 }
