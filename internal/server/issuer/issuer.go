@@ -66,7 +66,6 @@ type issuer struct {
 	seen        map[https.Name]sighting
 	jobs        map[https.Name]*job
 	unconfirmed map[https.Name]time.Time
-	withdrawn   map[https.Name]bool
 	wakeAt      time.Time
 }
 

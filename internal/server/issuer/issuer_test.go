@@ -361,7 +361,7 @@ func TestStagingCertificateOfTheScriptIsReplacedOnce(t *testing.T) {
 	})
 }
 
-func TestUploadIsConfirmedUntilItExpires(t *testing.T) {
+func TestUploadIsConfirmedUntilItIsRemoved(t *testing.T) {
 	simulate(t, 3, func(c *cluster, ca *fakeCA) {
 		end := time.Now().Add(time.Minute)
 		upload := ca.root.Issue(time.Now(), end, "*.example.com").Stored(https.Origin{Stored: time.Now(), IsUploaded: true})
@@ -376,7 +376,10 @@ func TestUploadIsConfirmedUntilItExpires(t *testing.T) {
 		c.report("lb2", serving, shop)
 		time.Sleep(100 * time.Millisecond)
 		c.expect(c.state().Confirmed[shop], "a confirmation")
-		time.Sleep(time.Minute)
+		time.Sleep(time.Hour)
+		c.expect(c.state().Confirmed[shop], "a redirect after the expiry")
+		c.set(shop.Wildcard().Key(https.UploadedDir), https.Removed)
+		time.Sleep(time.Second)
 		c.expect(!c.state().Confirmed[shop] && len(c.state().Orders) == 0 && c.state().Thumbprint == "", "its end, and nothing else")
 	})
 }
@@ -407,14 +410,15 @@ func TestKeysOfAGoneNameAreDeleted(t *testing.T) {
 		c.ask(2*time.Second, https.Request{ID: "1"})
 		c.set(shop.Key(https.ConfirmedDir), https.Yes)
 		c.remove(route.Name(shop).Key())
-		for _, tc := range []struct{ days, keys int }{{7, 4}, {2, 2}, {90, 2}, {30, 0}} {
+		for _, tc := range []struct{ days, keys int }{{7, 3}, {2, 1}, {90, 1}, {30, 0}} {
 			stop()
 			time.Sleep(time.Duration(tc.days) * day)
 			stop = c.start("a", ca)
 			time.Sleep(time.Second)
 			s := c.state()
-			c.expect(len(s.Issued)+len(s.Orders)+len(s.Requests)+len(s.Confirmed) == tc.keys, fmt.Sprintf("%+v", tc))
+			c.expect(len(s.Issued)+len(s.Orders)+len(s.Requests) == tc.keys, fmt.Sprintf("%+v", tc))
 		}
+		c.expect(!c.state().Confirmed[shop], "no confirmation")
 	})
 }
 

@@ -18,7 +18,7 @@ const (
 func (i *issuer) confirm(v *view) {
 	unconfirmed := map[https.Name]time.Time{}
 	for _, site := range v.sites {
-		if v.Confirmed[site.Name] || site.Certificate == nil || !https.IsValid(site.Certificate.Leaf(), v.now) {
+		if v.Confirmed[site.Name] || !site.IsExpected || site.Certificate == nil || !https.IsValid(site.Certificate.Leaf(), v.now) {
 			continue
 		}
 		since, isKnown := i.unconfirmed[site.Name]
@@ -38,22 +38,16 @@ func (i *issuer) confirm(v *view) {
 	i.withdraw(v)
 }
 
-// withdraw ends the confirmation of names that have lost their certificate. A node does that once for each loss, because another node's
-// clock may disagree.
+// withdraw ends the confirmation of names that have lost their certificate. Expiry does not end an expected name's, because its visitors
+// would then send their passwords in plain text.
 func (i *issuer) withdraw(v *view) {
-	withdrawn := map[https.Name]bool{}
 	for name, isConfirmed := range v.Confirmed {
 		site, _ := v.sites.Find(name)
-		if site.Certificate != nil && v.now.Before(site.Certificate.Leaf().NotAfter) {
-			i.wakeIn(site.Certificate.Leaf().NotAfter.Sub(v.now))
-			continue
-		}
-		withdrawn[name] = i.withdrawn[name] && site.Certificate != nil
-		if isConfirmed && !withdrawn[name] && !v.isCutOff() && !v.isServedByAny(name) {
-			withdrawn[name] = i.write(v, name.Key(https.ConfirmedDir), https.No)
+		isLost := site.Certificate == nil || !site.IsExpected && v.now.After(site.Certificate.Leaf().NotAfter)
+		if isConfirmed && isLost && !v.isCutOff() && !v.isServedByAny(name) {
+			i.write(v, name.Key(https.ConfirmedDir), https.No)
 		}
 	}
-	i.withdrawn = withdrawn
 }
 
 // cleanUp deletes the keys of names that are gone. It waits for missing nodes, because a deletion would win against their newer values.
@@ -78,8 +72,6 @@ func (v *view) isLeftOver(dir string, name https.Name) bool {
 		return true
 	case https.OrdersDir:
 		return v.Requests[name].ID == "" // The request would be answered again.
-	case https.ConfirmedDir:
-		return site.Certificate == nil && !v.Confirmed[name]
 	case https.IssuedDir:
 		c := v.Issued[name].Certificate
 		return c != nil && c.IsForRoute && len(site.Routes) == 0 && v.now.Sub(c.Leaf().NotAfter) > keepExpired
