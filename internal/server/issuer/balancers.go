@@ -128,6 +128,6 @@ func (v *view) isServedByAny(name https.Name) bool {
 
 // needsScriptKeys reports whether machines with rollcall-https may have to decrypt new keys.
 func (v *view) needsScriptKeys() bool {
-	isOlder := func(m reports.Member) bool { return !m.HTTPS && !m.Ended }
+	isOlder := func(m reports.Member) bool { return !m.HTTPS && !m.Settings && !m.Ended }
 	return v.account.Token != "" && (!v.IsEnabled || slices.ContainsFunc(v.members, isOlder))
 }

@@ -344,7 +344,8 @@ func TestClusterOfTheScript(t *testing.T) {
 		c.enable(testCA, shop)
 		c.ask(2*time.Second, https.Request{ID: "1", Replaces: second.ID()})
 		c.expect(c.certificate().Key.Type == https.ScriptKey, "a key for the older load balancer")
-		c.remove(older.Key(config.DefaultReport))
+		older.Settings = true
+		c.set(older.Key(config.DefaultReport), older.Text())
 		c.ask(2*time.Second, https.Request{ID: "2", Replaces: c.certificate().ID()})
 		c.expect(c.certificate().Key.Type == https.SealedKey, "a sealed key")
 	})
