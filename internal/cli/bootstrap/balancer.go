@@ -150,7 +150,7 @@ func (b *balancerRole) start(ctx context.Context) error {
 	if b.plan.HasRoutes {
 		b.say("To publish another service, run on a node: %s", setup.RouteExample)
 	}
-	return nil
+	return b.awaitHTTPS(ctx, c)
 }
 
 func (b *balancerRole) sayHowToConnect() {
