@@ -207,6 +207,7 @@ type rig struct {
 	strict   bool                 // whether files that lbsync did not write are refused
 	state    string               // directory; empty: beside the file
 	prepare  func(*lbsync.Target) // may be nil
+	tls      config.TLS
 	log      *lbtest.Log
 	syncer   *lbsync.Syncer
 }
@@ -222,7 +223,7 @@ func newRig(t *testing.T, services ...string) *rig {
 func (r *rig) renew(t *testing.T) *lbsync.Syncer {
 	t.Helper()
 	log, logger := lbtest.NewLog(t)
-	cfg := &config.Config{Services: map[string]config.Service{
+	cfg := &config.Config{TLS: r.tls, Services: map[string]config.Service{
 		"a": {Prefix: "/a", Port: 80, HostNames: true, Probe: config.ProbeNone}, "b": {Prefix: "/b", Port: 80, Probe: config.ProbeNone},
 	}}
 	target := lbsync.Target{

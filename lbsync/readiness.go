@@ -166,15 +166,20 @@ func (r *readiness) listens(ctx context.Context, configured func() []string) boo
 	if slices.ContainsFunc(open, func(a netip.AddrPort) bool { return slices.Contains(r.listeners, a) }) {
 		return true
 	}
-	isConfigured := follow.Listening(ctx, nil, configured())
-	open = slices.DeleteFunc(open, func(a netip.AddrPort) bool {
+	open = onlyConfigured(ctx, open, configured())
+	if len(open) > 0 {
+		r.listeners = open
+	}
+	return len(open) > 0
+}
+
+// onlyConfigured deletes the open addresses that a load balancer's configuration does not have.
+func onlyConfigured(ctx context.Context, open []netip.AddrPort, configured []string) []netip.AddrPort {
+	isConfigured := follow.Listening(ctx, nil, configured)
+	return slices.DeleteFunc(open, func(a netip.AddrPort) bool {
 		if a.Addr().IsUnspecified() {
 			a = netip.AddrPortFrom(netip.IPv6Loopback(), a.Port())
 		}
 		return !isConfigured(a)
 	})
-	if len(open) > 0 {
-		r.listeners = open
-	}
-	return len(open) > 0
 }

@@ -3,6 +3,7 @@ package lbsync
 import (
 	"context"
 	"crypto/x509"
+	"net/netip"
 	"path/filepath"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/internal/certs"
+	"rollcall/lbsync/internal/procs"
 	"rollcall/lbsync/timing"
 )
 
@@ -33,11 +35,18 @@ func (s *Syncer) addCertificates(t *target, cfg *config.Config, o Options) error
 		report.Limits = cfg.Routes
 	}
 	t.certs = s.certs.Add(certs.BalancerOptions{
-		Outlet: t.conf.Certificates, Report: report, Log: t.log,
+		Outlet: t.conf.Certificates, Report: report, Log: t.log, OpenPorts: t.openPorts,
 		IsStopped:   func() bool { return t.published.latestStatus().Stopped },
 		OnReloadDue: func() { follow.Wake(t.poolChanged) },
 	})
 	return nil
+}
+
+func (t *target) openPorts(ctx context.Context) []netip.AddrPort {
+	if t.conf.Listeners == nil {
+		return nil
+	}
+	return onlyConfigured(ctx, procs.Listeners(), t.conf.Listeners())
 }
 
 // Certificates returns the certificates that visitors get, by name. It returns nil unless lbsync installs them on this machine.

@@ -37,10 +37,12 @@ func isForNodes(key string) bool {
 	return dir == https.OrdersDir || dir == https.RequestsDir
 }
 
-// newCertificates returns nil unless this is a joined load balancer, because nodes give keys to nobody else. The routes may be nil.
+// newCertificates returns nil unless lbsync has the certificate of a joined load balancer or node: nobody else gets keys.
+// The routes may be nil.
 func newCertificates(cfg *config.Config, o Options, routes *Routes) *Certificates {
 	registry, isRegistry := o.Source.(*registrySource)
-	if !isRegistry || len(cfg.Targets) == 0 || !isJoinedBalancer(cfg.TLS) {
+	hasOnlyFeeds := len(cfg.Targets) == 0 && cfg.Listen != ""
+	if !isRegistry || hasOnlyFeeds || !mayOpenKeys(cfg.TLS) {
 		return nil
 	}
 	if routes == nil {
@@ -52,14 +54,14 @@ func newCertificates(cfg *config.Config, o Options, routes *Routes) *Certificate
 	return c
 }
 
-func isJoinedBalancer(files config.TLS) bool {
+func mayOpenKeys(files config.TLS) bool {
 	text, _ := os.ReadFile(files.Cert) // The client reports a missing file.
 	chain, err := pki.ParseCerts(text)
 	if err != nil || len(chain) == 0 || files.CACert == "" {
 		return false
 	}
 	id, _ := pki.IdentityOf(chain[0])
-	return id.Role == pki.Balancer
+	return id.Role == pki.Balancer || id.Role == pki.Node
 }
 
 // Watch adds a signal with one slot for each change. Call it before the Follower runs.

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"maps"
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -20,6 +22,8 @@ type BalancerOptions struct {
 	// Report has its name, kind and file, and its limits if it takes routes.
 	Report    https.Report
 	IsStopped func() bool
+	// OpenPorts returns where it listens, with or without TLS.
+	OpenPorts func(context.Context) []netip.AddrPort
 	// OnReloadDue is called when [Balancer.ReloadReason] has got one.
 	OnReloadDue func()
 	Log         *slog.Logger
@@ -154,6 +158,12 @@ func (b *Balancer) update(ctx context.Context) {
 func (b *Balancer) sync(ctx context.Context, p *plan) {
 	previous := b.synced.Load()
 	goal := p.goal
+	goal.Redirects = maps.Clone(goal.Redirects)
+	for name := range goal.Redirects {
+		if b.failsToServe(name, p.sites[name]) {
+			goal.Redirects[name] = false
+		}
+	}
 	var ended int
 	ended, goal.ReloadErr = b.reloads.begin(previous == nil || !goal.asksForSame(*previous))
 	leaving := slices.DeleteFunc(slices.Clone(p.leaving), func(f File) bool { return !b.mayUse(f.Name) })
@@ -163,8 +173,8 @@ func (b *Balancer) sync(ctx context.Context, p *plan) {
 	}
 	b.syncErr = err
 	if err != nil {
-		if len(outcome.Listeners) > 0 && previous == nil { // What it serves can be seen all the same.
-			b.outcome = outcome
+		if previous == nil { // What it serves can be seen all the same.
+			b.outcome.Listeners = b.guessListeners(ctx)
 		}
 		return
 	}
@@ -174,10 +184,25 @@ func (b *Balancer) sync(ctx context.Context, p *plan) {
 	if wasConfigured != outcome.IsConfigured || len(leaving) > 0 {
 		follow.Wake(b.manager.changed)
 	}
-	isDue := b.reloads.request(outcome, ended)
+	isDue := b.reloads.request(outcome.ReloadReason, ended)
 	if isDue {
 		b.o.OnReloadDue()
 	}
+}
+
+// failsToServe reports whether a running load balancer has no certificate at all for a name, and is not about to get one.
+func (b *Balancer) failsToServe(name https.Name, site plannedSite) bool {
+	s := b.verifier.sightings[name]
+	return s.leaf == nil && s.premise.isRunning && b.faultOf(site, s) != ""
+}
+
+func (b *Balancer) guessListeners(ctx context.Context) (all []Listener) {
+	for _, addr := range b.o.OpenPorts(ctx) {
+		if addr.Port() == httpsPort {
+			all = append(all, Listener{Addr: addr})
+		}
+	}
+	return all
 }
 
 // syncInOrder ends the redirects to files that are leaving before it takes these away.

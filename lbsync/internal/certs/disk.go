@@ -21,7 +21,8 @@ import (
 	"rollcall/internal/security/sitekeys"
 )
 
-const draftsPattern = "drafts-*"
+// draftsAge is the age at which the drafts of another process count as left by a crash.
+const draftsAge = 10 * time.Minute
 
 // A file is a [File] with what the store knows about it.
 type file struct {
@@ -129,7 +130,7 @@ func (d Dir) write(op string, do func() error) error {
 	errno, isErrno := errors.AsType[syscall.Errno](err)
 	switch {
 	case errno == syscall.EROFS:
-		return fmt.Errorf("lbsync cannot write %s: %w; its systemd unit needs the line ConfigurationDirectory=rollcall/https", d, errno)
+		return fmt.Errorf("lbsync cannot write %s: %w; check the disk, and that its unit has ConfigurationDirectory=rollcall/https", d, errno)
 	case isErrno: // Without the file's name, all failures with one cause are logged once.
 		return fmt.Errorf("lbsync cannot write %s: %w", d, errno)
 	}
@@ -145,7 +146,7 @@ func (d Dir) draft(f *file) (File, error) {
 	draft := f.File
 	draft.Path = d.draftPath(f)
 	return draft, d.write("draft", func() error {
-		if err := os.MkdirAll(filepath.Dir(draft.Path), 0o700); err != nil {
+		if err := os.MkdirAll(d.drafts(), 0o700); err != nil {
 			return err
 		}
 		return atomicfile.Create(draft.Path, func(to *os.File) error {
@@ -155,10 +156,10 @@ func (d Dir) draft(f *file) (File, error) {
 	})
 }
 
-// draftPath differs between processes, because "lbsync --once" or a second lbsync may use the directory too.
-func (d Dir) draftPath(f *file) string {
-	return filepath.Join(string(d), fmt.Sprint("drafts-", os.Getpid()), filepath.Base(f.Path))
-}
+// drafts differs between processes, because a second lbsync may use the directory too.
+func (d Dir) drafts() string { return filepath.Join(string(d), fmt.Sprint("drafts-", os.Getpid())) }
+
+func (d Dir) draftPath(f *file) string { return filepath.Join(d.drafts(), filepath.Base(f.Path)) }
 
 // put moves a file's draft into place. Call endDrafts afterwards.
 func (d Dir) put(f *file) error {
@@ -172,10 +173,12 @@ func (d Dir) put(f *file) error {
 // endDrafts makes the new files durable, and deletes the remaining drafts, also those that a crash has left.
 func (d Dir) endDrafts() error {
 	return d.write("sync", func() error {
-		left, _ := filepath.Glob(filepath.Join(string(d), draftsPattern)) // The pattern is valid.
-		err := atomicfile.SyncDir(d.Certs())
+		left, _ := filepath.Glob(filepath.Join(string(d), "drafts-*")) // The pattern is valid.
+		err := errors.Join(atomicfile.SyncDir(d.Certs()), os.RemoveAll(d.drafts()))
 		for _, dir := range left {
-			err = errors.Join(err, os.RemoveAll(dir))
+			if time.Since(time.Unix(0, stampOf(dir).modified)) > draftsAge {
+				err = errors.Join(err, os.RemoveAll(dir))
+			}
 		}
 		return err
 	})

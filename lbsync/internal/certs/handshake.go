@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
 	"syscall"
@@ -17,7 +18,10 @@ import (
 	"rollcall/lbsync/internal/procs"
 )
 
-const handshakeTimeout = 2 * time.Second
+const (
+	httpsPort        = 443
+	handshakeTimeout = 2 * time.Second
+)
 
 // A visitor makes the handshakes of one round.
 type visitor struct {
@@ -32,7 +36,7 @@ func newVisitor(listeners []Listener) *visitor {
 	var others []Listener
 	for _, l := range listeners {
 		v.unusable[l] = !isOwn(l.Addr.Addr())
-		if l.Addr.Port() == 443 {
+		if l.Addr.Port() == httpsPort {
 			v.listeners = append(v.listeners, l)
 		} else {
 			others = append(others, l)
@@ -57,29 +61,33 @@ func isOwn(ip netip.Addr) bool {
 func (v *visitor) visit(ctx context.Context, name https.Name) (chain []*x509.Certificate, isProof bool) {
 	isProof = len(v.listeners) > 0
 	for _, l := range v.listeners {
-		if !v.closed[l] && !v.unusable[l] {
-			chain, err := handshake(ctx, l, strings.Replace(string(name), "*", "rollcall-check", 1))
-			if len(chain) > 0 && https.Covers(chain[0], name) {
-				return chain, true
-			}
-			v.noteFailure(l, err)
+		if v.closed[l] || v.unusable[l] {
+			isProof = isProof && v.closed[l]
+			continue
 		}
-		isProof = isProof && !v.unusable[l]
+		chain, err := handshake(ctx, l, strings.Replace(string(name), "*", "rollcall-check", 1))
+		if len(chain) > 0 && https.Covers(chain[0], name) {
+			return chain, true
+		}
+		isRefused := errors.Is(err, syscall.ECONNREFUSED)
+		v.closed[l] = isRefused && !isOpen(l.Addr)
+		v.unusable[l] = isRefused || errors.Is(err, context.DeadlineExceeded) || os.IsTimeout(err)
+		isProof = isProof && (err == nil || v.closed[l] || lacksCertificate(err))
 	}
 	return nil, isProof
 }
 
-func (v *visitor) noteFailure(l Listener, err error) {
-	hasPort := func(a netip.AddrPort) bool {
-		return a.Port() == l.Addr.Port() && (a.Addr().IsUnspecified() || a.Addr() == l.Addr.Addr())
-	}
-	switch {
-	case err == nil || strings.HasSuffix(err.Error(), "tls: unrecognized name"): // The alert has no exported type.
-	case errors.Is(err, syscall.ECONNREFUSED) && !slices.ContainsFunc(procs.Listeners(), hasPort):
-		v.closed[l] = true
-	default:
-		v.unusable[l] = true
-	}
+// isOpen asks the kernel, because a firewall or a bind to one interface may refuse only local clients.
+func isOpen(addr netip.AddrPort) bool {
+	return slices.ContainsFunc(procs.Listeners(), func(open netip.AddrPort) bool {
+		return open.Port() == addr.Port() && (open.Addr().IsUnspecified() || open.Addr() == addr.Addr())
+	})
+}
+
+// lacksCertificate reports whether the server's alert would meet any client. nginx sends the second one if it cannot read the file.
+// Alerts have no exported type.
+func lacksCertificate(err error) bool {
+	return err.Error() == "remote error: tls: unrecognized name" || err.Error() == "remote error: tls: internal error"
 }
 
 // handshake returns the server's chain, also if the server goes on to demand a client certificate.

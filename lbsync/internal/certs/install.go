@@ -88,7 +88,7 @@ func (r *round) objection(site https.Site) string {
 	c := site.Certificate
 	current := r.files.covering(site.Name)
 	switch {
-	case !r.now.Before(c.Leaf().NotAfter):
+	case r.hasExpired(site.Name):
 		return "the registry's certificate has expired"
 	case !https.IsValid(c.Leaf(), r.now):
 		return "the registry's certificate is not valid yet; check this machine's clock"
@@ -115,7 +115,6 @@ func (r *round) install(ctx context.Context, sites https.Sites) {
 		}
 		draft, err := r.dir.draft(f)
 		if err != nil {
-			r.noteDisk(err)
 			r.fail(site, err)
 			continue
 		}
@@ -191,7 +190,6 @@ func (r *round) check(ctx context.Context, drafts []File) (map[https.Name]string
 
 func (r *round) put(site https.Site, f *file) {
 	if err := r.dir.put(f); err != nil {
-		r.noteDisk(err)
 		r.fail(site, err)
 		return
 	}

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"rollcall/internal/base/atomicfile"
 	"rollcall/internal/base/text"
@@ -45,7 +46,8 @@ func loadMemory(d Dir) memory {
 
 // isValid reports whether its values are safe in a load balancer's files.
 func (m *memory) isValid() bool {
-	for name := range m.Notes {
+	names := slices.Collect(maps.Keys(m.Notes))
+	for _, name := range slices.AppendSeq(names, maps.Keys(m.Modes)) {
 		if parsed, err := https.ParseName(string(name)); err != nil || parsed != name {
 			return false
 		}

@@ -48,21 +48,31 @@ func (r *round) newPlan() *plan {
 	}
 	p.goal = Goal{
 		Dir: r.dir, Files: r.files.sorted(), Redirects: map[https.Name]bool{}, IsOptedIn: p.isOptedIn || p.hasToken,
-		Thumbprint: cmp.Or(r.state.Thumbprint, r.token.Thumbprint(), r.memory.Thumbprint),
+		Thumbprint: cmp.Or(r.memory.Thumbprint, r.token.Thumbprint()),
 	}
 	r.memory.Notes = r.newNotes()
 	for name, n := range r.memory.Notes {
 		site := r.planSite(name, n)
 		p.sites[name] = site
-		if site.file.id != "" {
-			p.goal.Redirects[name] = n.Redirects && !site.isUntrusted && !site.file.hasExpired(r.now)
+		if site.file.id != "" || r.hasExpired(name) { // An expiry ends no redirect: visitors would send their cookies in plain text.
+			p.goal.Redirects[name] = n.Redirects && !site.isUntrusted
 		}
 		if n.Answers && p.goal.Thumbprint != "" {
 			p.goal.Challenges = append(p.goal.Challenges, name)
 		}
 	}
+	for name, mode := range r.state.Modes {
+		if mode != https.On && r.files.covering(name) != nil { // Its route may be lost, and it would follow the wildcard.
+			p.goal.Redirects[name] = false
+		}
+	}
 	slices.Sort(p.goal.Challenges)
 	return p
+}
+
+func (r *round) hasExpired(name https.Name) bool {
+	site, _ := r.sites.Find(name)
+	return site.Certificate != nil && !r.now.Before(site.Certificate.Leaf().NotAfter)
 }
 
 func (all files) sorted() (list []File) {

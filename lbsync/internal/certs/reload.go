@@ -36,18 +36,20 @@ func (r *reloads) begin(isNewGoal bool) (ended int, err error) {
 }
 
 // request takes the outcome's reason, and reports whether a reload has become due.
-func (r *reloads) request(outcome Outcome, endedBefore int) bool {
+func (r *reloads) request(reason string, endedBefore int) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	wasDue := r.due != ""
 	switch {
 	case endedBefore != r.ended:
-	case outcome.ReloadReason == "":
+	case reason == "":
 		r.due = ""
 		r.made = 0
+		r.failed = 0
 		r.err = nil
-	case r.made < maxReloads && !time.Now().Before(r.retryAt):
-		r.due = outcome.ReloadReason
+	case r.err != nil && time.Now().Before(r.retryAt):
+	case r.made < maxReloads:
+		r.due = reason
 	}
 	return r.due != "" && !wasDue
 }

@@ -79,13 +79,13 @@ func (b *Balancer) addSite(seen *observation, name https.Name, site plannedSite)
 		served.IsForeign = false
 		served.Fault = "its configuration has a certificate of its own for this name, which has expired; renew or remove that"
 	}
-	if served != (https.Served{}) {
+	if served != (https.Served{}) || site.file.id != "" { // Without an entry, readers would take the wildcard's.
 		seen.report.Sites[name] = served
 	}
 	if site.isExpected && s.leaf != nil && slices.Contains(s.leaf.DNSNames, string(name)) {
 		seen.leaves[string(name)] = s.leaf
 	}
-	isComing := site.isPending || !s.wrongSince.IsZero() && served.Fault == ""
+	isComing := site.isPending || s.isWrong() && served.Fault == ""
 	seen.isLoaded = seen.isLoaded && !isComing
 }
 
@@ -93,11 +93,11 @@ func (b *Balancer) addSite(seen *observation, name https.Name, site plannedSite)
 func (b *Balancer) faultOf(site plannedSite, s sighting) string {
 	words, isRefused := b.outcome.Refused[site.file.Name]
 	switch {
-	case s.wrongSince.IsZero():
+	case !s.isWrong():
 		return ""
 	case isRefused:
 		return refusal(words)
-	case s.at.Sub(s.wrongSince) < faultDelay || !b.outcome.IsConfigured && b.outcome.Advice != "":
+	case !s.isStuck() || !b.outcome.IsConfigured && b.outcome.Advice != "":
 		return ""
 	case s.leaf == nil:
 		return "the load balancer does not serve " + site.file.Path + "; check its configuration for port 443"
@@ -113,6 +113,7 @@ func (b *Balancer) publish(seen *observation) {
 	b.seen.Store(seen)
 	follow.Wake(b.seenChanged)
 	b.logNews(previous.report, seen.report)
+	b.Wake() // The redirects depend on what is served.
 }
 
 // logNews logs each problem once.

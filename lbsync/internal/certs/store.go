@@ -139,7 +139,7 @@ func (r *round) whyObsolete(f *file) string {
 		return ""
 	case hasValid && !lists(site.Certificate.Leaf(), f.Name) && wildcard != nil && wildcard.id == site.Certificate.ID():
 		return reasonCovered
-	case f.hasExpired(r.now) && (!site.IsExpected || r.shadows(f)):
+	case f.hasExpired(r.now) && (!r.isExpected(f.Name) || r.shadows(f)):
 		return "has expired"
 	case hasSuccessor:
 		return ""
@@ -149,6 +149,12 @@ func (r *round) whyObsolete(f *file) string {
 		return "was replaced by one without this name"
 	}
 	return ""
+}
+
+// isExpected also counts a name that was redirected when the registry lost its certificate.
+func (r *round) isExpected(name https.Name) bool {
+	site, _ := r.sites.Find(name)
+	return site.IsExpected || r.isLost(name) && r.memory.Notes[name].Redirects && !r.state.Issued[name].IsRemoved
 }
 
 // shadows reports whether HAProxy might prefer a file to a valid one. It takes the names from the certificate, and exact ones win.

@@ -73,15 +73,20 @@ func (v *verifier) verify(ctx context.Context, sites map[https.Name]plannedSite,
 		v.sightings[name] = next
 	}
 	for _, s := range v.sightings {
-		if !s.wrongSince.IsZero() {
+		if s.isWrong() && !s.isStuck() {
 			v.pause = min(v.pause, max(time.Until(s.retryAt()), minRetry))
 		}
 	}
 }
 
+func (s sighting) isWrong() bool { return !s.wrongSince.IsZero() }
+
+// isStuck reports whether it has been wrong for longer than an installation takes.
+func (s sighting) isStuck() bool { return s.isWrong() && s.at.Sub(s.wrongSince) >= faultDelay }
+
 // retryAt doubles the pause after each wrong sighting.
 func (s sighting) retryAt() time.Time {
-	return s.at.Add(min(max(s.at.Sub(s.wrongSince), minRetry), time.Minute))
+	return s.at.Add(min(max(s.at.Sub(s.wrongSince), minRetry), sweepAge))
 }
 
 func premiseOf(site plannedSite, outcome Outcome) premise {
@@ -99,11 +104,11 @@ func (v *verifier) due(sites map[https.Name]plannedSite, outcome Outcome) (urgen
 		v.own[site.file.id] = true
 		s, isSeen := v.sightings[name]
 		isReloaded := s.process != outcome.Process
-		isRetryDue := !s.wrongSince.IsZero() && (isReloaded || !now.Before(s.retryAt()))
+		isRetryDue := s.isWrong() && (isReloaded || !now.Before(s.retryAt()))
 		switch {
-		case !isSeen || s.premise != premiseOf(site, outcome) || isRetryDue:
+		case !isSeen || s.premise != premiseOf(site, outcome) || isRetryDue && !s.isStuck():
 			urgent = append(urgent, name)
-		case isReloaded || now.Sub(s.at) >= sweepAge:
+		case isReloaded || isRetryDue || now.Sub(s.at) >= sweepAge:
 			old = append(old, name)
 		}
 	}
@@ -126,7 +131,7 @@ func (v *verifier) look(ctx context.Context, visitor *visitor, name https.Name, 
 	}
 	switch {
 	case s.id == site.file.id || s.isForeign:
-	case previous.wrongSince.IsZero() || previous.premise.id != site.file.id:
+	case !previous.isWrong() || previous.premise != s.premise:
 		s.wrongSince = s.at
 	default:
 		s.wrongSince = previous.wrongSince

@@ -1,0 +1,118 @@
+package certs
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"sync/atomic"
+	"testing"
+
+	"rollcall/internal/fleet/https/httpstest"
+)
+
+// A tlsPort serves one certificate for all names, whatever the outlet says.
+type tlsPort struct {
+	pair       atomic.Pointer[httpstest.Pair]
+	hangsUp    atomic.Bool
+	handshakes atomic.Int64
+}
+
+// listen opens a port that demands a client certificate.
+func (r *rig) listen() *tlsPort {
+	p := &tlsPort{}
+	l, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{GetCertificate: p.get, ClientAuth: tls.RequireAnyClientCert})
+	must(r.t, err)
+	r.t.Cleanup(func() { l.Close() })
+	go p.serve(l)
+	r.outlet.outcome.Listeners = []Listener{{Addr: netip.MustParseAddrPort(l.Addr().String())}}
+	return p
+}
+
+func (p *tlsPort) serve(l net.Listener) {
+	for {
+		conn, err := l.Accept()
+		if err != nil {
+			return
+		}
+		if !p.hangsUp.Load() {
+			_, _ = conn.Read(make([]byte, 1))
+		}
+		conn.Close()
+	}
+}
+
+func (p *tlsPort) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+	p.handshakes.Add(1)
+	pair := p.pair.Load()
+	if pair == nil {
+		return nil, errors.New("unreadable")
+	}
+	return &tls.Certificate{Certificate: [][]byte{pair.Cert.Raw}, PrivateKey: pair.Key}, nil
+}
+
+func TestReportShowsWhatIsServed(t *testing.T) {
+	r := newRig(t)
+	port := r.listen()
+	previous := r.issue("previous", "a.test")
+	r.settle()
+	current := r.issue("current", "a.test")
+	for i, c := range []struct {
+		pair *httpstest.Pair
+		want string
+	}{
+		{nil, " foreign:false fault:false loaded:false"},
+		{new(r.pair("default", trusted, day, "other.test")), " foreign:false fault:false loaded:false"},
+		{&previous, "previous foreign:false fault:false loaded:false"},
+		{&current, "current foreign:false fault:false loaded:true"},
+		{new(r.pair("own", staging, day, "a.test")), "own foreign:true fault:false loaded:true"},
+		{new(r.pair("expired", staging, -day, "a.test")), "expired foreign:false fault:true loaded:true"},
+	} {
+		port.pair.Store(c.pair)
+		r.outlet.outcome.Process = fmt.Sprint("process ", i)
+		s := r.settle().Sites["a.test"]
+		got := fmt.Sprintf("%s foreign:%t fault:%t loaded:%t", r.labels[s.ID], s.IsForeign, s.Fault != "", r.balancer.IsLoaded())
+		if got != c.want {
+			t.Errorf("got %q, want %q", got, c.want)
+		}
+	}
+
+	port.hangsUp.Store(true) // It admits only a CDN, so the outlet's word counts.
+	r.outlet.outcome.Process = "last"
+	r.want("a.test=current>")
+}
+
+func TestHandshakesAreFew(t *testing.T) {
+	r := newRig(t)
+	port := r.listen()
+	var names []string
+	for i := range 3 * sweepSize {
+		names = append(names, fmt.Sprintf("n%d.w.test", i))
+		r.publish(names[i])
+	}
+	wildcard := r.pair("wild", trusted, day, "*.w.test")
+	port.pair.Store(&wildcard)
+	r.store("/_https/uploaded", wildcard)
+	r.settle()
+	wantHandshakes := func(when string, want int) {
+		t.Helper()
+		port.handshakes.Store(0)
+		r.balancer.update(t.Context())
+		if got := port.handshakes.Load(); got != int64(want) {
+			t.Errorf("%s: %d handshakes, want %d", when, got, want)
+		}
+	}
+	wantHandshakes("idle", 0)
+	r.outlet.outcome.Process = "2"
+	wantHandshakes("after a reload", sweepSize)
+	r.outlet.outcome.Process = "3"
+	port.pair.Store(nil)
+	wantHandshakes("after a reload that has lost the certificates", len(names)+1)
+}
+
+func TestOnlyOwnAddressesAreVisited(t *testing.T) {
+	if isOwn(netip.MustParseAddr("203.0.113.77")) || !isOwn(netip.MustParseAddr("127.1.2.3")) {
+		t.Error("a floating address may be another machine's, and a loopback address never is")
+	}
+}
