@@ -54,7 +54,7 @@ func TestEveryCommandThatReadsHasJSON(t *testing.T) {
 		"", "serve", "register", "lbsync", "hooks", "demo", // They run until they are stopped.
 		"init", "join", "token", "token create", "token revoke", "machines revoke", "lbsync init", "lbsync release", "restore", "import", // They write.
 		"applied", "healthcheck", // The exit code is the answer.
-		"https", "route",            // It only has subcommands.
+		"https", "route", // They only have subcommands.
 		"backup", "config", // The output is a file in its own format.
 	}
 	eachCommand(func(words []string, c *cobra.Command) {

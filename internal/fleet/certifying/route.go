@@ -65,6 +65,7 @@ func (o Operator) AfterRoute(ctx context.Context, c RouteChange, deadline time.T
 	v, takesPart, err := readIfAsked(limited, o.Source, c.Mode)
 	if err != nil && mayWait && (c.Mode != "" || !snapshot.IsDenied(err)) {
 		o.printf("Warning:  failed to read whether %s has HTTPS: %v", c.domain(), err)
+		return ctx.Err()
 	}
 	if !takesPart {
 		return nil
@@ -86,7 +87,7 @@ func (o Operator) AfterRoute(ctx context.Context, c RouteChange, deadline time.T
 		o.printf("Waiting for the certificate of %s", s.Name)
 	}
 	if err := o.await(ctx, v, []goal{{name: s.Name}}, max(noteTimeout, time.Until(deadline))); err != nil {
-		const format = "%w\nThe route stays. To try again: %s\nFor a name that needs no certificate, use --https=off."
+		const format = "%w\nThe route stays. To try again: %s"
 		return fmt.Errorf(format, err, o.routeCommand(c, s.Wanted.Mode))
 	}
 	return nil
@@ -119,7 +120,8 @@ func (o Operator) isFirst(ctx context.Context, c RouteChange, s status.Site) boo
 func (o Operator) retry(ctx context.Context, v view, c RouteChange) bool {
 	s := v.site(c.domain()).Wanted
 	order, wasOrdered := v.Orders[s.Name]
-	if c.movesTraffic() || !s.IsManaged || v.isValid(s.Certificate) || !wasOrdered || order.Started.After(c.Began) {
+	hasOwnOrder := c.isNew() && !wasOrdered || order.Started.After(c.Began) && order.Started.Before(v.now)
+	if c.movesTraffic() || !s.IsManaged || v.isValid(s.Certificate) || hasOwnOrder {
 		return false
 	}
 	err := o.write(ctx, request(s.Name, ""))

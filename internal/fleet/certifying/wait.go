@@ -85,6 +85,11 @@ func (v view) assess(goals []goal, vanished []wait.Answer) (s wait.Standing, ach
 		}
 	}
 	achieved = successes.lines()
+	details := failures.lines()
+	if len(goals) == 1 {
+		achieved = successes.texts
+		details = failures.texts
+	}
 	for _, line := range warnings.lines() {
 		achieved = append(achieved, "Warning:  "+line)
 	}
@@ -92,7 +97,7 @@ func (v view) assess(goals []goal, vanished []wait.Answer) (s wait.Standing, ach
 		return s, achieved
 	}
 	return wait.Standing{
-		Reasons: "check " + list(slices.Compact(unmet)), Details: failures.lines(),
+		Reasons: "check " + list(slices.Compact(unmet)), Details: details,
 		IsUnknown: !has(all, pending) && !has(all, hopeless), IsHopeless: !has(all, pending) && has(all, hopeless),
 	}, achieved
 }
