@@ -202,7 +202,7 @@ func (c *cluster) dispatch(o certifying.Operator, line string) error {
 }
 
 func (c *cluster) upload(o certifying.Operator, ca httpstest.Pair, names []string, force bool) error {
-	pair := ca.Issue(time.Now(), time.Now().AddDate(1, 0, 0), names...)
+	pair := ca.Issue(time.Now(), time.Now().Add(time.Hour), names...)
 	upload, err := certifying.ReadUpload([]string{"-"}, bytes.NewReader(slices.Concat(pair.CertPEM(), pair.KeyPEM())))
 	c.check(err)
 	roots := x509.NewCertPool()

@@ -83,7 +83,7 @@ func TestUntrustedUpload(t *testing.T) {
 	inCluster(t, "over a wildcard", func(c *cluster) {
 		c.run("set *.example.com", 0, "")
 		c.run("set-private shop.example.com", 4, "--force")
-		time.Sleep(400 * 24 * time.Hour)
+		time.Sleep(2 * time.Hour)
 		c.run("set-private shop.example.com", 0, "Warning:")
 		c.run("set *.example.com", 0, "shop.example.com: keeps an upload")
 	})

@@ -164,6 +164,9 @@ func TestEditedLines(t *testing.T) {
 	if o := r.apply(); o.Redirects["a.test"] || o.Listeners[0].Addr.Port() != 444 || r.read("frontend.cfg") != edited {
 		t.Errorf("after the reload: %+v", o)
 	}
+	if o := r.apply(); len(o.Lines) == 0 || o.Advice != "" {
+		t.Errorf("want the lines for the redirect, without advice: %+v", o)
+	}
 }
 
 func TestBothFamilies(t *testing.T) {

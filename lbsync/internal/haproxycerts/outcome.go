@@ -31,7 +31,22 @@ func (v view) outcome(goal certs.Goal) certs.Outcome {
 		}
 	}
 	v.addChallenges(goal, &outcome)
+	if outcome.IsConfigured && v.lacksRedirect(goal) { // It is no error: the operator may have deleted the rule.
+		outcome.Lines = append(outcome.Lines, redirectLines(goal.Dir)...)
+	}
 	return outcome
+}
+
+// lacksRedirect reports whether no rule can redirect some name. The rule of rollcall-https takes no wildcards.
+func (v view) lacksRedirect(goal certs.Goal) bool {
+	_, hasRule := v.Tables[redirects]
+	_, hasScriptRule := v.Tables[scriptNames]
+	for name, isWanted := range goal.Redirects {
+		if isWanted && !hasRule && (!hasScriptRule || name.IsWildcard()) {
+			return true
+		}
+	}
+	return false
 }
 
 func (v view) addChallenges(goal certs.Goal, outcome *certs.Outcome) {
