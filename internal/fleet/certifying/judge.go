@@ -91,7 +91,7 @@ func (v view) withoutBalancers() finding {
 	if len(v.Reports) > 0 || !v.IsOptedIn() {
 		return finding{warning, `no load balancer serves it by HTTPS; see "registry https ls"`}
 	}
-	return finding{pending, `no load balancer reports; check "registry balancers"`}
+	return finding{pending, noReports}
 }
 
 func reasonOf(b status.SiteBalancer) string {
@@ -100,8 +100,6 @@ func reasonOf(b status.SiteBalancer) string {
 	}
 	return b.Reason
 }
-
-const seeLines = `; "registry https ls" prints the lines to add`
 
 func (v view) judgeBalancer(g goal, s status.Site, b status.SiteBalancer) finding {
 	f := finding{pending, reasonOf(b)}

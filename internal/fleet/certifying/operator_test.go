@@ -23,6 +23,12 @@ func TestEnable(t *testing.T) {
 			c.Errorf("the first CA is %s", first)
 		}
 	})
+	inCluster(t, "an exemption from before ends no wait", func(c *cluster) {
+		exempt := https.Report{Name: "lb1", Config: "/lb.cfg", Member: "lb1", IsExempt: true, AwaitsOptIn: true}
+		c.set(exempt.Key(root), exempt.Text())
+		time.AfterFunc(10*time.Second, func() { c.report(https.Served{}) })
+		c.run("enable --wait "+caURL, 0, "lb1 lb.cfg: is ready")
+	})
 	inCluster(t, "older machines", func(c *cluster) {
 		c.isOlder = true
 		c.run("enable "+caURL, 4, "upgrade the nodes")

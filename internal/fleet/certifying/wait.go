@@ -103,10 +103,14 @@ func (v view) assess(goals []goal, vanished []wait.Answer) (s wait.Standing, ach
 }
 
 func (v view) assessBalancers() (s wait.Standing, achieved []string) {
+	if len(v.balancers()) == 0 {
+		return wait.Standing{Reasons: noReports}, nil
+	}
 	var answers []wait.Answer
 	for _, b := range v.balancers() {
 		switch {
 		case b.IsExempt:
+			achieved = append(achieved, b.notes()...)
 		case b.Error == "":
 			achieved = append(achieved, b.Name+": is ready for certificates")
 		case b.usesScript:

@@ -16,6 +16,8 @@ const (
 	maxNames = 20
 
 	notEnabled  = `HTTPS is not enabled; run "registry https enable EMAIL"`
+	noReports   = `no load balancer reports about HTTPS; check "registry balancers"`
+	seeLines    = `; "registry https ls" prints the lines to add`
 	isOlder     = "its lbsync is too old to install certificates; upgrade it"
 	usesScript  = `its lbsync is older and cannot confirm; after "rollcall-https join", it follows the CA's certificates within a minute`
 	isUntrusted = "the certificate's CA is not trusted there, so browsers may refuse it, and plain HTTP is not redirected"

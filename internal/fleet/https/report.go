@@ -22,6 +22,8 @@ type Report struct {
 	Limits route.Limits `json:"limits,omitempty"`
 	// IsExempt is true if nobody expects HTTPS from it: lbsync.yaml says so, or it has neither routes nor the lines for HTTPS.
 	IsExempt bool `json:"exempt,omitempty"`
+	// AwaitsOptIn is true if it is exempt only until [State.IsOptedIn]. From then on, this report is outdated.
+	AwaitsOptIn bool `json:"awaits_opt_in,omitempty"`
 	// IsStopped is true if it provably does not run. Sites then describes the files that it loads when it starts.
 	IsStopped bool `json:"stopped,omitempty"`
 	// Error says why it serves no HTTPS or takes no changes, and what to do. Lines are what its configuration lacks.

@@ -27,7 +27,9 @@ func NewHTTPS(keys, httpsReports, members []File, previous *HTTPS) *HTTPS {
 	}
 	v := &HTTPS{State: https.NewState(values, previous.State)}
 	for _, f := range httpsReports {
-		if r, err := https.ParseReport(f.Value); err == nil {
+		r, err := https.ParseReport(f.Value)
+		isOutdated := r.AwaitsOptIn && v.IsOptedIn()
+		if err == nil && !isOutdated {
 			v.Reports = append(v.Reports, r)
 		}
 	}

@@ -35,6 +35,7 @@ func (b *Balancer) observe(ctx context.Context, p *plan) *observation {
 	seen := &observation{report: b.o.Report, leaves: map[string]*x509.Certificate{}, isLoaded: p.isKnown}
 	r := &seen.report
 	r.IsExempt = !b.takesPart(p.invitation)
+	r.AwaitsOptIn = r.IsExempt && !b.manager.o.IsOff && b.takesPart(invitation{isOptedIn: true})
 	r.Lines = b.outcome.Lines
 	r.IsStopped = b.outcome.Process == "" && b.o.IsStopped()
 	if r.IsExempt || r.IsStopped {
