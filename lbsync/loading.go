@@ -11,6 +11,9 @@ import (
 // loadTimeout ends the wait for a service or route that never loads. The other load balancers probably lack it too.
 const loadTimeout = 15 * time.Second
 
+// certificatesGrace prolongs that while certificates are being installed. A thousand take longer on a busy machine.
+const certificatesGrace = 45 * time.Second
+
 // loading decides whether a load balancer has got its hosts and routes since lbsync's start. Both probes ask it, and "registry join"
 // reads its answer in the route report. Once it is done it stays so, also across reloads of lbsync. It is safe for concurrent use.
 type loading struct {
@@ -23,7 +26,9 @@ type loading struct {
 	hasBackends bool
 	// deadline is zero until the load balancer can serve some visitors.
 	deadline time.Time
-	isDone   bool
+	// grace is added to the deadline.
+	grace  time.Duration
+	isDone bool
 }
 
 // setApplied records the pools that the load balancer runs; nil after a change of its services.
@@ -50,6 +55,15 @@ func (l *loading) startTimeout() {
 	}
 }
 
+func (l *loading) setInstalling(isInstalling bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.grace = 0
+	if isInstalling {
+		l.grace = certificatesGrace
+	}
+}
+
 // check reports whether the loading is done.
 func (l *loading) check(expected func() ([]string, bool), hasRoutes func() bool) bool {
 	l.mu.Lock()
@@ -64,7 +78,7 @@ func (l *loading) check(expected func() ([]string, bool), hasRoutes func() bool)
 	if l.isApplied && !unlisted && len(l.awaited) == 0 {
 		l.hasBackends = true
 	}
-	isOverdue := !l.deadline.IsZero() && time.Now().After(l.deadline)
+	isOverdue := !l.deadline.IsZero() && time.Now().After(l.deadline.Add(l.grace))
 	l.isDone = isOverdue || l.hasBackends && hasRoutes()
 	return l.isDone
 }
@@ -82,6 +96,7 @@ func (l *loading) updateAwaitedLocked(expected []string) {
 
 // isLoaded reports whether the services are listed, their backends loaded, and the routes and certificates in effect.
 func (t *target) isLoaded() bool {
+	t.readiness.loading.setInstalling(t.certs.IsInstalling())
 	return t.readiness.loading.check(t.expected, func() bool { return t.router.HasFirstRoutes() && t.certs.IsLoaded() })
 }
 

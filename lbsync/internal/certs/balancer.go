@@ -105,6 +105,9 @@ func (b *Balancer) IsLoaded() bool {
 	return seen != nil && seen.isLoaded
 }
 
+// IsInstalling reports whether it is not loaded although the registry has shown that the cluster has HTTPS.
+func (b *Balancer) IsInstalling() bool { return !b.IsLoaded() && b.manager.isUsed.Load() }
+
 // takesPart reports whether anybody expects HTTPS from the load balancer.
 func (b *Balancer) takesPart(i invitation) bool {
 	return b.isConfigured.Load() || i.hasToken || i.isOptedIn && len(b.o.Report.Limits) > 0

@@ -49,8 +49,8 @@ type Manager struct {
 	token     sitekeys.Token
 
 	plan atomic.Pointer[plan] // nil without HTTPS
-	// isUnused is true while the registry shows no HTTPS.
-	isUnused atomic.Bool
+	// These say whether the registry shows HTTPS. Both are false until it answers.
+	isUsed, isUnused atomic.Bool
 }
 
 // NewManager touches no file.
@@ -132,6 +132,7 @@ func (m *Manager) Once(ctx context.Context) {
 func (m *Manager) update(ctx context.Context) {
 	state, refusal := m.o.Registry.State()
 	isUsed := state != nil && state.IsUsed()
+	m.isUsed.Store(isUsed)
 	m.isUnused.Store(!isUsed && (state != nil || refusal != nil))
 	if m.o.IsOff {
 		if isUsed {

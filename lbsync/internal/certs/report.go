@@ -86,7 +86,7 @@ func (b *Balancer) addSite(seen *observation, name https.Name, site plannedSite)
 	if site.isExpected && s.leaf != nil && slices.Contains(s.leaf.DNSNames, string(name)) {
 		seen.leaves[string(name)] = s.leaf
 	}
-	isComing := site.isPending || s.isWrong() && served.Fault == ""
+	isComing := (site.isPending || s.isWrong()) && served.Fault == ""
 	seen.isLoaded = seen.isLoaded && !isComing
 }
 
