@@ -102,7 +102,7 @@ CHARTFLAGS ?=
 
 # Programs that the tests start or that the race detector needs; .ci/install-tools knows the package of each.
 DJANGO_TOOLS := /usr/bin/django-admin /usr/bin/gunicorn
-TEST_TOOLS  := haproxy nginx ngx_stream_module.so keepalived redis-server etcd etcdctl promtool ip nft mkfs.ext4 cc systemd-analyze systemd-nspawn curl openssl jq chromium-headless-shell ansible-playbook lego pebble $(DJANGO_TOOLS)
+TEST_TOOLS  := haproxy nginx ngx_stream_module.so keepalived redis-server etcd etcdctl promtool ip nft mkfs.ext4 cc systemd-analyze systemd-nspawn curl openssl jq chromium-headless-shell ansible-playbook pebble $(DJANGO_TOOLS)
 BENCH_TOOLS := etcd wrk ip
 LBSYNC_TOOLS := haproxy nginx
 APP_TOOLS := haproxy nginx ip $(DJANGO_TOOLS) /usr/bin/rails /usr/bin/puma /usr/share/nodejs/express /usr/share/doc/php-fpm \
@@ -266,9 +266,10 @@ fleet: ## Replace hosts under load; only POSTs during nginx reloads may fail: ma
 	@$(GO) test -run '^TestFleet$$' -count=1 -v -timeout=2h ./internal/test/e2e -fleet.hosts=$(FLEET)
 
 compat: ## Test interfaces and data against a release, and run the last one's manual; needs root: make compat RELEASED=COMMIT.
-	@.ci/install-tools haproxy nginx etcd ip systemd-nspawn curl jq
+	@.ci/install-tools haproxy nginx etcd ip systemd-nspawn curl jq openssl lego pebble
 	@$(GO) test -run '^TestReleased$$' -count=1 ./internal/test/e2e -released=$(RELEASED)
 	@$(GO) test -run '^TestReleasedManual$$' -count=1 -timeout=30m ./internal/test/e2e -released=$(LAST_RELEASE)
+	@$(GO) test -run '^TestReleasedHTTPS$$' -count=1 -timeout=30m ./internal/test/e2e -released=e629514d
 
 record-release: ## Record the interfaces and the Go API of a new release, which must then stay: make record-release RELEASED=COMMIT.
 	@$(GO) test -run '^TestReleased$$/^offer$$' -count=1 ./internal/test/e2e -released=$(RELEASED) -released.record

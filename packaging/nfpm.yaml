@@ -14,8 +14,7 @@ description: |
   "registry serve" runs a node, and "registry lbsync" configures a load balancer.
 mtime: ${SOURCE_DATE}
 depends: [passwd]
-recommends: [openssl, ca-certificates] # for rollcall-https
-suggests: [lego]
+recommends: [openssl, ca-certificates] # for HTTPS
 overrides:
   rpm:
     depends: [shadow-utils]
