@@ -203,7 +203,7 @@ func (s *Syncer) CheckFiles() error {
 
 // Run keeps the targets up to date until ctx ends, and then returns nil. It returns [ErrLocked] or [ErrForeign] at
 // once. When ctx ends, a running round is finished first; its commands have time limits. Failures of the registry or of
-// a balancer are logged, counted and tried again.
+// a balancer are logged, counted and tried again. It also fails if only a restart can bring back the certificates' directory.
 func (s *Syncer) Run(ctx context.Context) error {
 	defer stall.Enable()()
 	release, err := s.start()
@@ -211,6 +211,8 @@ func (s *Syncer) Run(ctx context.Context) error {
 		return err
 	}
 	defer release()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	s.feeds.start()
 	var group, keepers sync.WaitGroup
 	defer keepers.Wait()
@@ -230,7 +232,10 @@ func (s *Syncer) Run(ctx context.Context) error {
 		group.Go(func() { r.Run(ctx, s.reporting.bySite[""]) })
 	}
 	if s.certs != nil {
-		group.Go(func() { s.certs.Run(ctx, s.reporting.bySite[""]) })
+		group.Go(func() {
+			err = s.certs.Run(ctx, s.reporting.bySite[""])
+			cancel()
+		})
 	}
 	group.Go(func() { s.feeds.run(ctx, s.reporting.bySite[""]) })
 	group.Go(func() { s.follower.Run(ctx) })
@@ -238,7 +243,7 @@ func (s *Syncer) Run(ctx context.Context) error {
 	group.Wait()
 	s.reporting.leave(ctx, s.targets)
 	s.flush(ctx)
-	return nil
+	return err
 }
 
 // Once lists every prefix once, updates every target, and returns all errors, [ErrNoServers] included. An error of one

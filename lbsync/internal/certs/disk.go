@@ -3,6 +3,7 @@ package certs
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -116,6 +117,17 @@ func (d Dir) read(name https.Name) (*file, error) {
 	}
 	f.stamp = before
 	return f, nil
+}
+
+// isDamaged judges an operator's file leniently, because the load balancer knows more types of keys, and keys in separate files.
+func isDamaged(path string, isOwn bool) bool {
+	text, err := smallfile.Read(path)
+	if err != nil {
+		return false
+	}
+	block, _ := pem.Decode(text)
+	_, err = tls.X509KeyPair(text, text)
+	return block == nil || isOwn && err != nil
 }
 
 // token returns what "rollcall-https join" has saved; empty for nothing.

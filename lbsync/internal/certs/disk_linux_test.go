@@ -19,3 +19,12 @@ func TestBrokenDiskCostsNoVisit(t *testing.T) {
 		certs.PlayBrokenDisk(t, disk, fault, breakDisk)
 	}
 }
+
+func TestDeletedDirectoryEndsOneRun(t *testing.T) {
+	if !lbtest.PrivateMounts(t) {
+		return
+	}
+	disk := t.TempDir()
+	lbtest.SmallDisk(t, disk)
+	certs.PlayDeletedDirectory(t, disk, lbtest.ReadOnly)
+}

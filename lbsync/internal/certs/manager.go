@@ -76,10 +76,12 @@ func (m *Manager) Inherit(previous *Manager) {
 	}
 }
 
-// Run works until ctx ends. It writes no reports if to is nil.
-func (m *Manager) Run(ctx context.Context, to *reports.Reporter) {
+// Run works until ctx ends. It writes no reports if to is nil. An error means that the process has to be restarted.
+func (m *Manager) Run(ctx context.Context, to *reports.Reporter) error {
 	var group sync.WaitGroup
 	defer group.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	for _, b := range m.balancers {
 		group.Go(func() { b.run(ctx) })
 		group.Go(func() { b.keepReport(ctx, to) })
@@ -87,9 +89,13 @@ func (m *Manager) Run(ctx context.Context, to *reports.Reporter) {
 	for ctx.Err() == nil {
 		began := time.Now()
 		m.update(ctx)
+		if m.store != nil && m.store.isLockedOut {
+			return fmt.Errorf("%s was deleted; lbsync exits, because systemd creates that directory only at a start", m.o.Dir)
+		}
 		rest(ctx, began)
 		m.await(ctx)
 	}
+	return nil
 }
 
 // rest lets a burst of changes share the next round.
@@ -107,7 +113,8 @@ func (m *Manager) await(ctx context.Context) {
 	for {
 		select {
 		case <-readToken:
-			if m.o.Dir.token() == m.token {
+			isDeleted := m.store.hasDir && stampOf(m.o.Dir.Certs()) == stamp{}
+			if m.o.Dir.token() == m.token && !isDeleted {
 				continue
 			}
 		case <-m.changed:

@@ -3,9 +3,13 @@ package certs
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
+	"syscall"
 	"time"
 
 	"rollcall/internal/fleet/https"
@@ -20,6 +24,8 @@ type store struct {
 	// files should be served. Those that are leaving are deleted when no load balancer has them any more.
 	files, leaving files
 	failures       map[https.Name]failure
+	// hasDir is true if the latest round had the directory. isLockedOut is true if that was deleted, and its parent is read-only.
+	hasDir, isLockedOut bool
 }
 
 func openStore(dir Dir) *store {
@@ -47,7 +53,7 @@ type round struct {
 }
 
 func (r *round) run(ctx context.Context) *plan {
-	r.noteDisk(r.dir.create())
+	r.createDir()
 	r.deleteLeft()
 	for batch := range slices.Chunk(r.due(), batchSize) {
 		if ctx.Err() == nil {
@@ -56,10 +62,18 @@ func (r *round) run(ctx context.Context) *plan {
 	}
 	r.dropObsolete()
 	r.repair()
+	r.setAsideDamaged()
 	p := r.newPlan()
 	r.noteDisk(r.memory.save(r.dir))
 	p.err = r.diskErr
 	return p
+}
+
+func (r *round) createDir() {
+	err := r.dir.create()
+	r.noteDisk(err)
+	r.isLockedOut = r.hasDir && errors.Is(err, syscall.EROFS)
+	r.hasDir = err == nil
 }
 
 func (r *round) noteDisk(err error) { r.diskErr = cmp.Or(r.diskErr, err) }
@@ -104,6 +118,20 @@ func (r *round) repair() {
 		}
 		r.noteDisk(err)
 		r.noteDisk(r.dir.endDrafts())
+	}
+}
+
+// setAsideDamaged moves away the damaged files that nothing has replaced. HAProxy would accept no configuration, and so no new host.
+func (r *round) setAsideDamaged() {
+	for _, name := range r.dir.names() {
+		_, isOwn := r.memory.Notes[name]
+		f := &file{File: File{Path: r.dir.File(name)}}
+		if r.files[name] != nil || !isDamaged(f.Path, isOwn) || r.namedIn(f) != "" {
+			continue
+		}
+		aside := filepath.Join(string(r.dir), filepath.Base(f.Path)+".damaged")
+		r.log.Warn("moving a damaged certificate file", "file", f.Path, "to", aside)
+		r.noteDisk(r.dir.write("rename", func() error { return os.Rename(f.Path, aside) }))
 	}
 }
 
