@@ -75,6 +75,9 @@ func (v view) judgeOrder(s status.Site) (findings []finding) {
 		first = finding{hopeless, "the order of its certificate has failed"}
 	}
 	findings = append(findings, first)
+	if order.Started.IsZero() {
+		findings = append(findings, finding{pending, "no node has begun an order; if that lasts, check the nodes' versions and logs"})
+	}
 	for _, line := range orderFailure(s) {
 		findings = append(findings, finding{first.outcome, line})
 	}

@@ -105,7 +105,7 @@ func TestRemove(t *testing.T) {
 		c.run("renew shop.example.com", 4, "was uploaded")
 		c.run("rm www.example.com", 4, "registry https add shop.example.com --wait")
 		c.report(https.Served{ID: c.state().Uploaded["www.example.com"].Certificate.ID(), Redirects: true})
-		c.run("add shop.example.com --wait", 5, "has not issued")
+		c.run("add shop.example.com --wait", 5, "has not issued the certificate yet\n  no node has begun an order")
 		c.serve()
 		c.run("rm shop.example.com --wait", 0, "visitors get the certificate from Public")
 		c.wantWritten("uploaded/www.example.com")
