@@ -75,9 +75,8 @@ func (v view) balancers() []Balancer {
 		all = append(all, Balancer{Name: r.Balancer(), IsExempt: r.IsExempt, Error: r.Error, Lines: r.Lines})
 	}
 	for _, m := range v.Older {
-		isFeed := func(r route.Report) bool { return r.Member == m.ID && r.Config == m.Config && r.Kind == route.KindFeed }
 		switch name := wait.Silent(m).Name; {
-		case slices.ContainsFunc(v.routes.Reports, isFeed):
+		case v.routes.ReportOf(m).Kind == route.KindFeed:
 		case v.Account != "":
 			all = append(all, Balancer{Name: name, Error: usesScript, usesScript: true})
 		default:

@@ -52,6 +52,14 @@ type Served struct {
 	Fault string `json:"fault,omitempty"`
 }
 
+// ServedFor returns what the visitors of a name get. Only a name without an entry follows its wildcard.
+func (r Report) ServedFor(name Name) Served {
+	if served, isListed := r.Sites[name]; isListed {
+		return served
+	}
+	return r.Sites[name.Wildcard()]
+}
+
 // Takes reports whether the load balancer should serve a site.
 func (r Report) Takes(site Site) bool { return !r.IsExempt && site.IsFor(r.Limits) }
 

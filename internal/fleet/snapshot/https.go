@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"rollcall/internal/fleet/https"
+	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/reports"
 )
 
@@ -52,8 +53,27 @@ func (v *HTTPS) addMember(m reports.Member) {
 	case m.Ended || slices.ContainsFunc(v.Reports, wrote):
 	case m.HTTPS:
 		v.Silent = append(v.Silent, m)
-	case m.Routes && !m.Settings: // An lbsync that knows settings is current. It has not joined, and so takes no part.
+	case m.Routes && PredatesHTTPS(m):
 		v.Older = append(v.Older, m)
+	}
+}
+
+// PredatesHTTPS reports whether a member runs an lbsync that is too old for certificates. One that knows settings is new enough: if it
+// reports no certificates, its machine has not joined.
+func PredatesHTTPS(m reports.Member) bool { return !m.HTTPS && !m.Settings && !m.Ended }
+
+// For returns a copy with only the load balancers that should serve a site.
+func (v *HTTPS) For(site https.Site, routes *Routes) HTTPS {
+	refuses := func(r https.Report) bool { return !r.Takes(site) }
+	isUnconcerned := func(m reports.Member) bool {
+		r := routes.ReportOf(m)
+		return r.Kind == route.KindFeed || !site.IsFor(r.Limits)
+	}
+	return HTTPS{
+		State:   v.State,
+		Reports: slices.DeleteFunc(slices.Clone(v.Reports), refuses),
+		Silent:  slices.DeleteFunc(slices.Clone(v.Silent), isUnconcerned),
+		Older:   slices.DeleteFunc(slices.Clone(v.Older), isUnconcerned),
 	}
 }
 

@@ -160,3 +160,13 @@ func (s Source) PreviousTarget(ctx context.Context, name route.Name) route.Targe
 	}
 	return route.Target{}
 }
+
+// ReportOf returns a member's report; zero for none.
+func (v *Routes) ReportOf(m reports.Member) route.Report {
+	for _, report := range v.Reports {
+		if m.Wrote(reports.Report{Name: report.Name, Config: report.Config, Member: report.Member}) {
+			return report
+		}
+	}
+	return route.Report{}
+}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"rollcall/internal/fleet/https"
-	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/lbsync/reports"
 )
@@ -56,39 +55,21 @@ func (b SiteBalancer) isOverdue(now time.Time) bool {
 }
 
 func (s *Site) addBalancers(v *snapshot.HTTPS, routes *snapshot.Routes) {
-	for _, r := range v.Reports {
-		if r.Takes(s.Wanted) {
-			s.Balancers = append(s.Balancers, s.atReporting(r))
-		}
+	takers := v.For(s.Wanted, routes)
+	for _, r := range takers.Reports {
+		s.Balancers = append(s.Balancers, s.atReporting(r))
 	}
-	for _, m := range v.Older {
-		if r := routeReportOf(m, routes); s.Wanted.IsFor(r.Limits) && r.Kind != route.KindFeed {
-			s.Balancers = append(s.Balancers, s.atOlder(m, r.Stopped, v.Account != ""))
-		}
+	for _, m := range takers.Older {
+		s.Balancers = append(s.Balancers, s.atOlder(m, routes.ReportOf(m).Stopped, v.Account != ""))
 	}
-	for _, m := range v.Silent {
-		if s.Wanted.IsFor(routeReportOf(m, routes).Limits) {
-			s.Balancers = append(s.Balancers, SiteBalancer{Balancer: nameOf(m), State: NotReported, Reason: "it does not report"})
-		}
+	for _, m := range takers.Silent {
+		s.Balancers = append(s.Balancers, SiteBalancer{Balancer: nameOf(m), State: NotReported, Reason: "it does not report"})
 	}
 	slices.SortStableFunc(s.Balancers, func(a, b SiteBalancer) int { return cmp.Compare(a.Balancer, b.Balancer) })
 }
 
-// routeReportOf returns a member's report about routes; zero for none.
-func routeReportOf(m reports.Member, routes *snapshot.Routes) route.Report {
-	for _, r := range routes.Reports {
-		if m.Wrote(reports.Report{Name: r.Name, Config: r.Config, Member: r.Member}) {
-			return r
-		}
-	}
-	return route.Report{}
-}
-
 func (s *Site) atReporting(r https.Report) SiteBalancer {
-	served, isListed := r.Sites[s.Name]
-	if !isListed {
-		served = r.Sites[s.Name.Wildcard()]
-	}
+	served := r.ServedFor(s.Name)
 	b := SiteBalancer{Balancer: r.Balancer(), IsStopped: r.IsStopped, Served: served, Lines: r.Lines}
 	if served.Expires != 0 {
 		b.Expires = time.Unix(served.Expires, 0).UTC()

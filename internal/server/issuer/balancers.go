@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"rollcall/internal/fleet/https"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/fleet/snapshot"
 )
 
 // scriptSyncTime is how long a load balancer with rollcall-https needs to install a certificate.
@@ -27,25 +27,18 @@ const (
 	closed
 )
 
-// takers returns the reports of the load balancers that should serve a site.
-func (v *view) takers(site https.Site) (takers []https.Report) {
-	for _, r := range v.Reports {
-		isLeftOut := !v.IsOptedIn() && len(r.Lines) > 0 && served(r, site.Name).ID == "" // rollcall-https sets them up one by one.
-		if r.Takes(site) && !isLeftOut {
-			takers = append(takers, r)
-		}
+// takers returns the load balancers that should serve a site. Before the opt-in, rollcall-https sets them up one by one.
+func (v *view) takers(site https.Site) snapshot.HTTPS {
+	takers := v.For(site, v.routes)
+	if !v.IsOptedIn() {
+		isNotSetUp := func(r https.Report) bool { return len(r.Lines) > 0 && r.ServedFor(site.Name).ID == "" }
+		takers.Reports = slices.DeleteFunc(takers.Reports, isNotSetUp)
 	}
 	return takers
 }
 
-func served(r https.Report, name https.Name) https.Served {
-	if s := r.Sites[name]; s.ID != "" || s.Fault != "" {
-		return s
-	}
-	return r.Sites[name.Wildcard()]
-}
-
-func (v *view) isValid(s https.Served) bool {
+// isUsable reports whether visitors get a certificate that is trusted and has not expired.
+func (v *view) isUsable(s https.Served) bool {
 	return s.ID != "" && !s.IsUntrusted && v.now.Unix() < s.Expires
 }
 
@@ -53,7 +46,7 @@ func (v *view) gateOf(site https.Site) gate {
 	takers := v.takers(site)
 	var why string
 	var answering, mistaken int
-	for _, r := range takers {
+	for _, r := range takers.Reports {
 		switch {
 		case r.IsStopped:
 			why = "load balancer " + r.Balancer() + " is stopped; start it"
@@ -68,11 +61,11 @@ func (v *view) gateOf(site https.Site) gate {
 			why = "load balancer " + r.Balancer() + " does not answer the name's challenges: " + cmp.Or(r.Error, "see the log of its lbsync")
 		}
 	}
-	if len(v.Silent) > 0 {
-		why = cmp.Or(why, "load balancer "+v.Silent[0].Label()+" does not report; check its lbsync")
+	if len(takers.Silent) > 0 {
+		why = cmp.Or(why, "load balancer "+takers.Silent[0].Label()+" does not report; check its lbsync")
 	}
 	hasScript := v.account.Token != "" // Its lines answer for all names, without a report.
-	mayAnswer := (hasScript || v.Issued[site.Name].Certificate != nil) && (mistaken == 0 || mistaken < len(takers)+len(v.Older))
+	mayAnswer := (hasScript || v.Issued[site.Name].Certificate != nil) && (mistaken == 0 || mistaken < len(takers.Reports)+len(takers.Older))
 	g := gate{closed, why}
 	switch {
 	case why == "" && (answering > 0 || hasScript):
@@ -80,10 +73,10 @@ func (v *view) gateOf(site https.Site) gate {
 	case answering > 0 || mayAnswer:
 		g.state = ajar
 	}
-	if len(v.Older) > 0 && !hasScript {
-		g.why = cmp.Or(g.why, "load balancer "+v.Older[0].Label()+" runs an older version; upgrade it")
+	if len(takers.Older) > 0 && !hasScript {
+		g.why = cmp.Or(g.why, "load balancer "+takers.Older[0].Label()+" runs an older version; upgrade it")
 	}
-	if len(takers) == 0 && !hasScript {
+	if len(takers.Reports) == 0 && !hasScript {
 		g.why = cmp.Or(g.why, `no load balancer serves the name by HTTPS; add one with "registry join"`)
 	}
 	return g
@@ -96,10 +89,10 @@ func (v *view) exemption(site https.Site) string {
 	}
 	takers := v.takers(site)
 	needsOurs := func(r https.Report) bool {
-		s := served(r, site.Name)
-		return !s.IsForeign || !v.isValid(s)
+		s := r.ServedFor(site.Name)
+		return !s.IsForeign || !v.isUsable(s)
 	}
-	if site.IsAdded || len(takers) == 0 || slices.ContainsFunc(takers, needsOurs) {
+	if site.IsAdded || len(takers.Reports) == 0 || slices.ContainsFunc(takers.Reports, needsOurs) {
 		return ""
 	}
 	return "all load balancers serve a certificate from their own configuration"
@@ -108,26 +101,25 @@ func (v *view) exemption(site https.Site) string {
 // isServedByAll reports whether visitors can be redirected to a site that has had a valid certificate for some time.
 func (v *view) isServedByAll(site https.Site, age time.Duration) bool {
 	takers := v.takers(site)
-	lacks := func(r https.Report) bool { return !v.isValid(served(r, site.Name)) }
+	lacks := func(r https.Report) bool { return !v.isUsable(r.ServedFor(site.Name)) }
 	switch {
-	case len(v.Silent) > 0 || slices.ContainsFunc(takers, lacks):
+	case len(takers.Silent) > 0 || slices.ContainsFunc(takers.Reports, lacks):
 		return false
-	case len(v.Older) > 0:
+	case len(takers.Older) > 0:
 		return site.Certificate.Key.Type == https.ScriptKey && age >= scriptSyncTime
 	}
-	return len(takers) > 0
+	return len(takers.Reports) > 0
 }
 
 // isServedByAny reports whether a load balancer serves a valid certificate of ours for a name, and trusts it.
 func (v *view) isServedByAny(name https.Name) bool {
 	return slices.ContainsFunc(v.Reports, func(r https.Report) bool {
-		s := served(r, name)
-		return v.isValid(s) && !s.IsForeign
+		s := r.ServedFor(name)
+		return v.isUsable(s) && !s.IsForeign
 	})
 }
 
 // needsScriptKeys reports whether machines with rollcall-https may have to decrypt new keys.
 func (v *view) needsScriptKeys() bool {
-	isOlder := func(m reports.Member) bool { return !m.HTTPS && !m.Settings && !m.Ended }
-	return v.account.Token != "" && (!v.IsEnabled || slices.ContainsFunc(v.members, isOlder))
+	return v.account.Token != "" && (!v.IsEnabled || slices.ContainsFunc(v.routes.Members, snapshot.PredatesHTTPS))
 }

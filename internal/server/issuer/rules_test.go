@@ -10,6 +10,7 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 
 	"rollcall/internal/fleet/https"
+	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/lbsync/reports"
 )
@@ -94,6 +95,9 @@ func TestLoadBalancers(t *testing.T) {
 		"good": report("ours", https.Served{}), "mistaken": report("other", https.Served{}),
 		"foreign": report("ours", https.Served{IsForeign: true}), "untrusted": report("ours", https.Served{IsUntrusted: true}),
 		"unconfigured": {Lines: []string{"bind"}}, "stopped": {IsStopped: true}, "exempt": {IsExempt: true},
+		"shadowed": {Thumbprint: "ours", Sites: map[https.Name]https.Served{
+			shop: {Answers: true}, shop.Wildcard(): {ID: "1", Expires: onDay(1).Unix()},
+		}},
 	}
 	for cluster, want := range map[string]struct {
 		gate                  gateState
@@ -106,6 +110,10 @@ func TestLoadBalancers(t *testing.T) {
 		"good silent":              {ajar, false, false},
 		"good unconfigured":        {ajar, false, false},
 		"good older":               {open, false, false},
+		"good older feed":          {open, true, false},
+		"good older limited":       {open, true, false},
+		"good silent limited":      {open, true, false},
+		"good shadowed":            {open, false, false},
 		"good foreign":             {open, true, false},
 		"foreign":                  {open, true, true},
 		"foreign added":            {open, true, false},
@@ -117,7 +125,7 @@ func TestLoadBalancers(t *testing.T) {
 		"script mistaken":          {closed, true, false},
 		"script good unconfigured": {open, true, false},
 	} {
-		v := &view{HTTPS: &snapshot.HTTPS{State: &https.State{IsEnabled: true}}, now: newYear, thumbprint: "ours"}
+		v := &view{HTTPS: &snapshot.HTTPS{State: &https.State{IsEnabled: true}}, routes: &snapshot.Routes{}, now: newYear, thumbprint: "ours"}
 		site := https.Site{Name: shop, IsManaged: true, Certificate: &https.Certificate{Key: &pem.Block{Type: https.SealedKey}}}
 		for word := range strings.FieldsSeq(cluster) {
 			switch word {
@@ -127,6 +135,11 @@ func TestLoadBalancers(t *testing.T) {
 				site.Certificate.Key.Type = https.ScriptKey
 			case "added":
 				site.IsAdded = true
+			case "feed":
+				v.routes.Reports = []route.Report{{Kind: route.KindFeed}}
+			case "limited":
+				site.Routes = []route.Route{{Name: route.Name(shop), Target: route.To("web")}}
+				v.routes.Reports = []route.Report{{Limits: route.Limits{{Domains: []string{"other.test"}}}}}
 			case "silent":
 				v.Silent = []reports.Member{{}}
 			case "older":
@@ -141,7 +154,7 @@ func TestLoadBalancers(t *testing.T) {
 		if v.isServedByAll(site, scriptSyncTime) != want.isConfirmed || v.exemption(site) != "" != want.isExempt {
 			t.Errorf("%q: want %+v", cluster, want)
 		}
-		if len(v.Older) > 0 && v.isServedByAll(site, time.Minute) {
+		if len(v.takers(site).Older) > 0 && v.isServedByAll(site, time.Minute) {
 			t.Errorf("%q: confirmed before the script has run", cluster)
 		}
 	}

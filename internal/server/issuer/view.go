@@ -12,7 +12,6 @@ import (
 	"rollcall/internal/fleet/https"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/security/sitekeys"
-	"rollcall/lbsync/reports"
 )
 
 // A view is the cluster as a node sees it at one time. It does not change.
@@ -20,7 +19,7 @@ type view struct {
 	*snapshot.HTTPS
 	now            time.Time
 	sites          https.Sites
-	members        []reports.Member
+	routes         *snapshot.Routes
 	alive, missing []string
 	account        sitekeys.Account
 	thumbprint     string
@@ -47,9 +46,8 @@ func (i *issuer) read(ctx context.Context, source snapshot.Source) *view {
 		v.files[f.Key] = f
 	}
 	v.HTTPS, _ = source.ReadHTTPS(ctx, previous.HTTPS)
-	routes, _ := source.ReadRoutes(ctx)
-	v.members = routes.Members
-	v.sites = v.Sites(routes.Entries, v.now)
+	v.routes, _ = source.ReadRoutes(ctx)
+	v.sites = v.Sites(v.routes.Entries, v.now)
 	v.alive, v.missing = i.Peers()
 	v.account = i.Keyring.Account(v.Account)
 	v.thumbprint = v.account.Thumbprint()
