@@ -59,7 +59,7 @@ func (r *remote) logIn(ctx context.Context, url, email string, key crypto.Signer
 	c := r.newCall(url)
 	contact := "mailto:" + email
 	account, err := c.client.NewAccount(ctx, acme.Account{Contact: []string{contact}, TermsOfServiceAgreed: true, PrivateKey: key})
-	if err == nil && !slices.Contains(account.Contact, contact) {
+	if err == nil && len(account.Contact) > 0 && !slices.Contains(account.Contact, contact) { // Let's Encrypt stores no contacts.
 		update := acme.Account{Contact: []string{contact}, PrivateKey: key, Location: account.Location}
 		_, _ = c.client.UpdateAccount(ctx, update) // An outdated contact must not stop renewals.
 	}

@@ -18,8 +18,8 @@ import (
 // A failure says why a name has got no certificate. It is zero for a success.
 type failure struct {
 	words, cause, obstacle string
-	// isProblem is true if the words are the CA's, and isRefusal if any other node would get them too.
-	isProblem, isRefusal bool
+	// isUnsigned is true if the CA has certainly signed nothing, and isRefusal if any other node would get the same answer.
+	isUnsigned, isRefusal bool
 	// isValidation is true if the CA got no answer to its challenge, or a wrong one.
 	isValidation bool
 	// until and domain are HeldUntil and HeldDomain of the order's history.
@@ -33,13 +33,15 @@ func (f failure) isFinal(now time.Time) bool {
 }
 
 const (
-	maxWords       = 600
+	maxWords       = 1000
 	rateLimitCause = "a rate limit of the CA allows no further order yet; the nodes retry as soon as it does"
 )
 
 var (
 	limitedDomain = regexp.MustCompile(`already issued for:? "([^"]+)"`)
-	dialedIPv6    = regexp.MustCompile(`\[[0-9a-f]*:[0-9a-f:]+\]:\d`)
+	// afterSigning matches the ACME client's steps after the CA has accepted the signing request.
+	afterSigning = regexp.MustCompile(`polling order status|downloading certificate chain`)
+	dialedIPv6   = regexp.MustCompile(`\[[0-9a-f]*:[0-9a-f:]+\]:\d`)
 )
 
 // explain finds the likely cause of an error that a node has got from the ACME client.
@@ -53,6 +55,7 @@ func explain(err error, node string, now time.Time) failure {
 	switch {
 	case isProblem:
 		f = explainProblem(problem)
+		f.isUnsigned = !afterSigning.MatchString(err.Error())
 	case isUntrusted:
 		f.cause = "node " + node + " does not trust the CA's server; install the CA's root certificate on the nodes, and check their clocks"
 	default:
@@ -61,6 +64,10 @@ func explain(err error, node string, now time.Time) failure {
 	if pause, ok := errors.AsType[pauseError](err); ok {
 		f.until = now.Add(pause.wait)
 		f.domain = domainOfLimit(f.words)
+	}
+	if strings.Contains(f.words, "/unpause") { // Let's Encrypt calls this a rate limit, but it never ends.
+		f.isRefusal = true
+		f.cause = `the CA has paused the name after too many failures; correct its DNS, open the CA's link, and run "registry https renew"`
 	}
 	f.words = text.Printable(strings.ToValidUTF8(f.words[:min(len(f.words), maxWords)], ""))
 	return f
@@ -78,7 +85,10 @@ func domainOfLimit(words string) string {
 }
 
 func explainProblem(p acme.Problem) failure {
-	f := failure{isProblem: true, isRefusal: p.Status < http.StatusInternalServerError && p.Status != http.StatusTooManyRequests}
+	f := failure{isRefusal: p.Status < http.StatusInternalServerError && p.Status != http.StatusTooManyRequests}
+	if p.Type == acme.ProblemTypeBadNonce {
+		f.isRefusal = false
+	}
 	_, isChallenge := p.Resource.(acme.Authorization)
 	if len(p.Subproblems) > 0 { // An order has one name.
 		p = p.Subproblems[0].Problem
@@ -112,18 +122,20 @@ func causeOfValidation(p acme.Problem) string {
 
 const (
 	nameCause  = `the CA issues no certificate for this name; upload one with "registry https set", or set its route with "--https off"`
+	faultCause = "the CA has an internal error; the nodes keep trying"
 	emailCause = `the CA rejects the email address; set another with "registry https enable EMAIL"`
 )
 
 var causes = map[string]string{
-	acme.ProblemTypeDNS:                   "the CA finds no DNS record for the name; add one that points to the load balancers",
+	acme.ProblemTypeDNS:                   "the CA finds no DNS record with a public address; point the name to the load balancers",
 	acme.ProblemTypeCAA:                   "a CAA record of the domain does not allow this CA; add one that does",
 	acme.ProblemTypeRateLimited:           rateLimitCause,
 	acme.ProblemTypeRejectedIdentifier:    nameCause,
 	acme.ProblemTypeUnsupportedIdentifier: nameCause,
 	acme.ProblemTypeInvalidContact:        emailCause,
 	acme.ProblemTypeUnsupportedContact:    emailCause,
-	acme.ProblemTypeServerInternal:        "the CA has a fault of its own; the nodes keep trying",
+	acme.ProblemTypeBadNonce:              faultCause,
+	acme.ProblemTypeServerInternal:        faultCause,
 	acme.ProblemTypeExternalAccountRequired: "the CA requires an external account, which is not supported; " +
 		`choose another CA, or upload certificates with "registry https set"`,
 }

@@ -89,7 +89,7 @@ func (f facts) failed(o https.Order, why failure) https.Order {
 	o.IsRefused = why.isFinal(f.now)
 	o.History.HeldUntil = why.until
 	o.History.HeldDomain = why.domain
-	if why.isProblem { // The CA has signed nothing.
+	if why.isUnsigned {
 		o.History.Issued = f.order().History.Issued
 	}
 	if why.domain != "" { // The name is not at fault.

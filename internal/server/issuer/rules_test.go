@@ -3,6 +3,7 @@ package issuer
 import (
 	"crypto/x509"
 	"encoding/pem"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -171,6 +172,30 @@ func TestCausesInTheWordsOfLetsEncrypt(t *testing.T) {
 		got := explain(acme.Problem{Type: acme.ProblemTypeNamespace + tc.kind, Detail: tc.detail, Resource: acme.Authorization{}}, "a", newYear)
 		if got.words != tc.detail || !strings.Contains(got.cause, tc.want) {
 			t.Errorf("%s: got %+v", tc.detail, got)
+		}
+	}
+}
+
+func TestProblemsThatPebbleLacks(t *testing.T) {
+	paused := "Your account is temporarily prevented from requesting certificates. Please visit: https://ca.test/sfe/v1/unpause?jwt=" +
+		strings.Repeat("x", 600)
+	for _, tc := range []struct {
+		step, kind           string
+		status               int
+		detail, cause        string
+		isRefused, isCounted bool
+	}{
+		{"creating new order", "rateLimited", 429, paused, "open the CA's link", true, false},
+		{"finalizing order", "badNonce", 400, "invalid anti-replay nonce", "keep trying", false, false},
+		{"finalizing order: polling order status", "serverInternal", 500, "failed", "keep trying", false, true},
+		{"downloading certificate chain", "rateLimited", 503, "Service busy", "rate limit", false, true},
+	} {
+		problem := acme.Problem{Type: acme.ProblemTypeNamespace + tc.kind, Status: tc.status, Detail: tc.detail}
+		f := facts{now: newYear, name: shop, ca: testCA}
+		o := f.failed(finalizing(f.begun(), newYear), explain(fmt.Errorf("%s: %w", tc.step, problem), "a", newYear))
+		isCounted := o.History.Issued[0] != 0
+		if o.Error != tc.detail || !strings.Contains(o.Cause, tc.cause) || o.IsRefused != tc.isRefused || isCounted != tc.isCounted {
+			t.Errorf("%s, %s: got %s", tc.step, tc.kind, o.Text())
 		}
 	}
 }

@@ -119,7 +119,7 @@ func (y *year) attempt(n *simNode, f facts, o https.Order) https.Order {
 	case y.diesEarly:
 		return o
 	case y.isDNSMoved:
-		return f.failed(o, failure{words: "404", isProblem: true})
+		return f.failed(o, failure{words: "404", isUnsigned: true})
 	}
 	o = finalizing(o, y.now)
 	y.issued = append(y.issued, y.now)
