@@ -161,7 +161,7 @@ certificate, and order no other. To change from an upload to the CA's certificat
 first run "https add" with --wait.`,
 		Example: "  registry https rm old.example.com --wait 30s",
 	}
-	force := cmd.Flags().Bool("force", false, "also if the name is unknown, or a route's redirected visitors get no certificate")
+	force := cmd.Flags().Bool("force", false, "also if the name is unknown, or redirected visitors or other names lose HTTPS")
 	return onSites(app, cmd, func(o certifying.Operator, names []https.Name) error { return o.Remove(cmd.Context(), names, *force) })
 }
 

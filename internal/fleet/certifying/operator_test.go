@@ -107,7 +107,8 @@ func TestRemove(t *testing.T) {
 		c.report(https.Served{ID: c.state().Uploaded["www.example.com"].Certificate.ID(), Redirects: true})
 		c.run("add shop.example.com --wait", 5, "has not issued the certificate yet\n  no node has begun an order")
 		c.serve()
-		c.run("rm shop.example.com --wait", 0, "visitors get the certificate from Public")
+		c.run("rm shop.example.com", 4, "only certificate of www.example.com")
+		c.run("rm shop.example.com --force --wait", 0, "visitors get the certificate from Public")
 		c.wantWritten("uploaded/www.example.com")
 		c.run("rm shop.example.com", 4, "--force")
 		c.run("rm shop.example.com --force --wait", 5, "still serves")
@@ -118,6 +119,13 @@ func TestRemove(t *testing.T) {
 		c.run("route shop.example.com blue off", 0, "")
 		c.run("add shop.example.com", 0, "")
 		c.run("ls", 0, "shop.example.com  ordering")
+	})
+	inCluster(t, "an upload that a site behind a CDN needs", func(c *cluster) {
+		c.run("set example.com *.example.com", 0, "")
+		c.run("route shop.example.com blue no-redirect", 0, "")
+		c.run("rm example.com", 4, "shop.example.com")
+		c.wantWritten("")
+		c.run("rm example.com --force", 0, "visits by HTTPS fail")
 	})
 	inCluster(t, "wildcards", func(c *cluster) {
 		c.run("rm shop.example.com", 4, "has no certificate")

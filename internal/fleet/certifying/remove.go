@@ -9,7 +9,7 @@ import (
 )
 
 // Remove takes a certificate off the load balancers for each name: the upload that lists it, or else the CA's. Unless force is true, it
-// refuses an unknown name, and to leave redirected visitors of a route without a certificate.
+// refuses an unknown name, and to leave redirected visitors of a route, or any name that was not given, without a certificate.
 func (o Operator) Remove(ctx context.Context, names []https.Name, force bool) error {
 	v, err := read(ctx, o.Source, nil)
 	if err != nil {
@@ -34,6 +34,9 @@ func (o Operator) Remove(ctx context.Context, names []https.Name, force bool) er
 		const format = "nothing removed: visitors of %s are redirected to HTTPS, which browsers remember, and would get no certificate. " +
 			"%s. Use --force to remove it anyway"
 		return refuse(format, list(stranded), o.wayWithoutGap(v, stranded))
+	}
+	if others := v.othersLosing(next, names); len(others) > 0 && !force {
+		return refuse("nothing removed: the same upload is the only certificate of %s. Use --force to remove it anyway", list(others))
 	}
 	p.addRemoved(v, next, names)
 	return o.apply(ctx, v, p)
@@ -63,14 +66,29 @@ func (v view) checkExists(name https.Name) error {
 
 // stranded returns the names with a route and a redirect that lose their usable certificate.
 func (v view) stranded(next view) (names []https.Name) {
-	isUsable := func(c *https.Certificate) bool { return v.isValid(c) && !isStaging(v.caOf(c)) }
 	for _, s := range v.sites {
-		loses := isUsable(s.Wanted.Certificate) && !isUsable(next.visited(s.Name).Wanted.Certificate)
-		if loses && s.Wanted.Redirects && v.isRouted(s.Wanted) {
+		if v.loses(next, s.Wanted) && s.Wanted.Redirects && v.isRouted(s.Wanted) {
 			names = append(names, s.Name)
 		}
 	}
 	return names
+}
+
+// othersLosing returns the names besides the given ones that lose their usable certificate.
+func (v view) othersLosing(next view, given []https.Name) (names []https.Name) {
+	for _, s := range v.sites {
+		mayHaveVisitors := v.isRouted(s.Wanted) || s.Wanted.IsAdded || lists(s.Wanted.Certificate, s.Name)
+		if mayHaveVisitors && v.loses(next, s.Wanted) && !slices.Contains(given, s.Name) {
+			names = append(names, s.Name)
+		}
+	}
+	return names
+}
+
+// loses reports whether a site has a usable certificate now, and none in the next view.
+func (v view) loses(next view, s https.Site) bool {
+	isUsable := func(c *https.Certificate) bool { return v.isValid(c) && !isStaging(v.caOf(c)) }
+	return isUsable(s.Certificate) && !isUsable(next.visited(s.Name).Wanted.Certificate)
 }
 
 // isRouted also counts the routes of wildcards.
