@@ -51,6 +51,8 @@ type cluster struct {
 	// written are the keys that the latest command has changed, without questions, and took is its duration.
 	written []string
 	took    time.Duration
+	// uploadedKey is the private key of the latest upload.
+	uploadedKey string
 }
 
 func inCluster(t *testing.T, name string, test func(*cluster)) {
@@ -73,6 +75,12 @@ func (c *cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 	switch name, question, _ := route.ParseMark(strings.TrimPrefix(key, route.Dir+"/")); {
 	case key == client.SealKeyPath && !c.isOlder:
 		c.check(json.NewEncoder(w).Encode([]client.SiteKey{{PEM: string(pem.EncodeToMemory(publicCA.Stored(https.Origin{}).Key))}}))
+		return w.Result(), nil
+	case key == client.SealKeyPath:
+		if r.PostFormValue("key") == c.uploadedKey {
+			c.Error("a node that cannot seal the private key has received it")
+		}
+		http.NotFound(w, r)
 		return w.Result(), nil
 	case c.isDenied && strings.HasPrefix(key, https.Dir):
 		httpapi.Unauthorized(w, errors.New("denied"), 0)
@@ -203,6 +211,7 @@ func (c *cluster) dispatch(o certifying.Operator, line string) error {
 
 func (c *cluster) upload(o certifying.Operator, ca httpstest.Pair, names []string, force bool) error {
 	pair := ca.Issue(time.Now(), time.Now().Add(time.Hour), names...)
+	c.uploadedKey = string(pair.KeyPEM())
 	upload, err := certifying.ReadUpload([]string{"-"}, bytes.NewReader(slices.Concat(pair.CertPEM(), pair.KeyPEM())))
 	c.check(err)
 	roots := x509.NewCertPool()

@@ -41,7 +41,7 @@ func IsEmail(arg string) bool {
 
 // Enable accepts the terms of a CA, and gives routes certificates. Without a URL the stored one stays, unless it is for trials.
 func (o Operator) Enable(ctx context.Context, email, ca string) error {
-	v, err := o.readForOrders(ctx)
+	v, err := o.readIfSupported(ctx)
 	if err != nil {
 		return err
 	}

@@ -156,8 +156,8 @@ func (o Operator) seal(ctx context.Context, keyPEM string) (string, error) {
 	return sealed, err
 }
 
-// readForOrders fails unless some node can order certificates. Those are the nodes that can seal a key.
-func (o Operator) readForOrders(ctx context.Context) (view, error) {
+// readIfSupported fails unless some node manages certificates. It finds out by having a throwaway key sealed.
+func (o Operator) readIfSupported(ctx context.Context) (view, error) {
 	key, err := pki.NewKey()
 	if err != nil {
 		return view{}, err

@@ -32,6 +32,7 @@ func TestEnable(t *testing.T) {
 	inCluster(t, "older machines", func(c *cluster) {
 		c.isOlder = true
 		c.run("enable "+caURL, 4, "upgrade the nodes")
+		c.run("set shop.example.com", 4, "upgrade the nodes")
 		c.wantWritten("")
 		c.isOlder = false
 		c.join("lb2", false)

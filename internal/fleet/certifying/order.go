@@ -9,7 +9,7 @@ import (
 
 // Add has the nodes order and renew certificates for some names, with or without a route.
 func (o Operator) Add(ctx context.Context, names []https.Name, noRedirect bool) error {
-	v, err := o.readForOrders(ctx)
+	v, err := o.readIfSupported(ctx)
 	if err != nil {
 		return err
 	}
@@ -64,7 +64,7 @@ func request(name https.Name, replaces string) edit {
 
 // Renew has the nodes replace some certificates immediately.
 func (o Operator) Renew(ctx context.Context, names []https.Name) error {
-	v, err := o.readForOrders(ctx)
+	v, err := o.readIfSupported(ctx)
 	if err != nil {
 		return err
 	}

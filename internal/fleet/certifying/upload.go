@@ -18,6 +18,10 @@ import (
 // Set stores an upload. Unless force is true, one that does not lead to the roots replaces no valid certificate that does.
 // A repeated upload is sealed again, because the stored key may be from the backup of another cluster.
 func (o Operator) Set(ctx context.Context, u Upload, roots *x509.CertPool, force bool) error {
+	v, err := o.readIfSupported(ctx) // A cluster that cannot seal the key may lack TLS, and must not get it.
+	if err != nil {
+		return err
+	}
 	sealed, err := o.seal(ctx, u.keyPEM)
 	if err != nil {
 		return err
@@ -25,10 +29,6 @@ func (o Operator) Set(ctx context.Context, u Upload, roots *x509.CertPool, force
 	key, _ := pem.Decode([]byte(sealed))
 	if key == nil || key.Type != https.SealedKey {
 		return errors.New("failed to encrypt the private key: invalid response from the node")
-	}
-	v, err := read(ctx, o.Source, nil)
-	if err != nil {
-		return err
 	}
 	c := &https.Certificate{Chain: u.chain, Key: key, Origin: https.Origin{Stored: v.nextUploadTime(), IsUploaded: true}}
 	p := v.planUpload(c)
