@@ -89,7 +89,7 @@ func (o Operator) Disable(ctx context.Context) error {
 		return err
 	}
 	p := newPlan("disable")
-	if v.IsUsed() {
+	if v.IsEnabled {
 		p.set(https.EnabledKey, https.No)
 	}
 	p.say("Routes get no further certificates or renewals.")

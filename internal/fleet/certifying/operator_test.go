@@ -29,6 +29,17 @@ func TestEnable(t *testing.T) {
 		time.AfterFunc(10*time.Second, func() { c.report(https.Served{}) })
 		c.run("enable --wait "+caURL, 0, "lb1 lb.cfg: is ready")
 	})
+	inCluster(t, "disable neither begins nor ends the opt-in", func(c *cluster) {
+		c.set(https.CAKey, caURL)
+		c.set(https.EmailKey, "ops@example.com")
+		c.run("disable", 0, "")
+		c.wantWritten("")
+		c.enable()
+		c.run("disable", 0, "")
+		if !c.state().IsOptedIn() {
+			c.Error("a load balancer that joins now would serve no HTTPS")
+		}
+	})
 	inCluster(t, "older machines", func(c *cluster) {
 		c.isOlder = true
 		c.run("enable "+caURL, 4, "upgrade the nodes")

@@ -121,7 +121,10 @@ func (s *State) CanOrder() bool { return s.CA != "" && s.Email != "" }
 func (s *State) IsUsed() bool { return s.CanOrder() || s.IsOptedIn() }
 
 // IsOptedIn reports whether an operator has asked for HTTPS on all load balancers. rollcall-https alone sets them up one by one.
-func (s *State) IsOptedIn() bool { return s.IsEnabled || len(s.Uploaded) > 0 }
+// It stays true after "registry https disable", because the certificates are still served.
+func (s *State) IsOptedIn() bool {
+	return s.IsEnabled || s.values[EnabledKey] == No || len(s.Uploaded) > 0
+}
 
 // ModeOf returns the mode that applies to a name.
 func (s *State) ModeOf(name Name) Mode { return cmp.Or(s.Modes[name], s.Modes[name.Wildcard()], On) }
