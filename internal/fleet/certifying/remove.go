@@ -87,7 +87,7 @@ func (v view) othersLosing(next view, given []https.Name) (names []https.Name) {
 
 // loses reports whether a site has a usable certificate now, and none in the next view.
 func (v view) loses(next view, s https.Site) bool {
-	isUsable := func(c *https.Certificate) bool { return v.isValid(c) && !isStaging(v.caOf(c)) }
+	isUsable := func(c *https.Certificate) bool { return v.isValid(c) && !isStaging(v.CAOf(c)) }
 	return isUsable(s.Certificate) && !isUsable(next.visited(s.Name).Wanted.Certificate)
 }
 

@@ -3,7 +3,6 @@ package certifying
 import (
 	"cmp"
 	"context"
-	"slices"
 	"time"
 
 	"rollcall/internal/fleet/https"
@@ -70,19 +69,11 @@ func (v view) isValid(c *https.Certificate) bool { return c != nil && https.IsVa
 // hasIssued reports whether a name has a valid certificate from the CA. Once HTTPS is enabled, one from a previous CA does not count.
 func (v view) hasIssued(name https.Name) bool {
 	c := v.Issued[name].Certificate
-	return v.isValid(c) && (!v.IsEnabled || v.caOf(c) == v.CA)
-}
-
-// caOf returns the URL that a certificate was ordered at; empty for an upload.
-func (v view) caOf(c *https.Certificate) string {
-	if c.IsUploaded {
-		return ""
-	}
-	return cmp.Or(c.CA, v.ScriptCA)
+	return v.isValid(c) && (!v.IsEnabled || v.CAOf(c) == v.CA)
 }
 
 func lists(c *https.Certificate, name https.Name) bool {
-	return c != nil && slices.Contains(https.NamesOf(c.Leaf()), name)
+	return c != nil && https.Lists(c.Leaf(), name)
 }
 
 // idOf returns the empty string for nil.

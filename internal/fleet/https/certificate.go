@@ -118,6 +118,9 @@ func NamesOf(leaf *x509.Certificate) (names []Name) {
 	return names
 }
 
+// Lists reports whether a leaf has exactly that name.
+func Lists(leaf *x509.Certificate, name Name) bool { return slices.Contains(NamesOf(leaf), name) }
+
 // Covers reports whether a leaf has a name, or its wildcard.
 func Covers(leaf *x509.Certificate, name Name) bool {
 	names := NamesOf(leaf)

@@ -128,3 +128,11 @@ func (s *State) IsOptedIn() bool {
 
 // ModeOf returns the mode that applies to a name.
 func (s *State) ModeOf(name Name) Mode { return cmp.Or(s.Modes[name], s.Modes[name.Wildcard()], On) }
+
+// CAOf returns the URL that a certificate was ordered at; empty for an upload.
+func (s *State) CAOf(c *Certificate) string {
+	if c.IsUploaded {
+		return ""
+	}
+	return cmp.Or(c.CA, s.ScriptCA)
+}

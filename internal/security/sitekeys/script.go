@@ -30,12 +30,15 @@ func (t Token) Thumbprint() string {
 }
 
 // Seal encrypts a key as "openssl pkey -aes256" does.
-func (t Token) Seal(key crypto.Signer) (*pem.Block, error) {
-	kdf := pkcs8.PBKDF2Opts{SaltSize: 16, IterationCount: 2048, HMACHash: crypto.SHA256} // The token is random, so few rounds suffice.
-	if t == "" {                                                                         // The library would not encrypt.
+func (t Token) Seal(key crypto.Signer) (*pem.Block, error) { return Encrypt(key, string(t), 2048) }
+
+// Encrypt returns a key as encrypted PKCS #8, which OpenSSL reads. A random password needs few iterations.
+func Encrypt(key crypto.PrivateKey, password string, iterations int) (*pem.Block, error) {
+	if password == "" { // The library would not encrypt.
 		return nil, ErrForeign
 	}
-	der, err := pkcs8.MarshalPrivateKey(key, []byte(t), &pkcs8.Opts{Cipher: pkcs8.AES256CBC, KDFOpts: kdf})
+	kdf := pkcs8.PBKDF2Opts{SaltSize: 16, IterationCount: iterations, HMACHash: crypto.SHA256}
+	der, err := pkcs8.MarshalPrivateKey(key, []byte(password), &pkcs8.Opts{Cipher: pkcs8.AES256CBC, KDFOpts: kdf})
 	return &pem.Block{Type: https.ScriptKey, Bytes: der}, err
 }
 

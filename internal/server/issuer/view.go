@@ -1,7 +1,6 @@
 package issuer
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -96,7 +95,7 @@ func (v *view) currentOf(name https.Name) current {
 		return current{}
 	}
 	found := v.inspected[c]
-	ca := cmp.Or(c.CA, v.ScriptCA)
+	ca := v.CAOf(c)
 	if found.isUntrusted && !strings.Contains(v.CA, "staging") && !v.isServedByAny(name) {
 		ca = "" // rollcall-https does not record that its URL was a staging CA's before.
 	}

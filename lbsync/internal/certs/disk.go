@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -68,10 +67,6 @@ func (all files) covering(name https.Name) *file {
 		return f
 	}
 	return all[name.Wildcard()]
-}
-
-func lists(leaf *x509.Certificate, name https.Name) bool {
-	return slices.Contains(https.NamesOf(leaf), name)
 }
 
 // parse checks that a text has a chain for a name, and the matching key.

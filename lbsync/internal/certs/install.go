@@ -72,7 +72,7 @@ func (r *round) needsFile(site https.Site) bool {
 	if site.Certificate == nil {
 		return false
 	}
-	if lists(site.Certificate.Leaf(), site.Name) {
+	if https.Lists(site.Certificate.Leaf(), site.Name) {
 		return r.takes(site) || site.Name.IsWildcard() && r.takesBelow(site.Name)
 	}
 	f := r.files[site.Name]

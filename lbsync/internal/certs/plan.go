@@ -143,7 +143,7 @@ func (r *round) planSite(name https.Name, n note) plannedSite {
 	}
 	site, _ := r.sites.Find(name)
 	installedAs := name
-	if site.Certificate != nil && r.failures[name].of == nil && !lists(site.Certificate.Leaf(), name) {
+	if site.Certificate != nil && r.failures[name].of == nil && !https.Lists(site.Certificate.Leaf(), name) {
 		installedAs = name.Wildcard()
 	}
 	failed, hasFailed := r.failures[installedAs]

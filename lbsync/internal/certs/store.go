@@ -165,7 +165,7 @@ func (r *round) whyObsolete(f *file) string {
 	switch {
 	case !r.isKnown:
 		return ""
-	case hasValid && !lists(site.Certificate.Leaf(), f.Name) && wildcard != nil && wildcard.id == site.Certificate.ID():
+	case hasValid && !https.Lists(site.Certificate.Leaf(), f.Name) && wildcard != nil && wildcard.id == site.Certificate.ID():
 		return reasonCovered
 	case f.hasExpired(r.now) && (!r.isExpected(f.Name) || r.shadows(f)):
 		return "has expired"
