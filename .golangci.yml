@@ -101,7 +101,7 @@ linters:
             - {pkg: rollcall/registry/httpapi, desc: lbsync sees the registry through its client}
         # Inside lbsync: setup -> balancers -> haproxy, nginx, feed -> lbsync -> live -> follow, configfile -> config -> guard -> pool.
         lbsync-parts:
-          files: ["${config-path}/lbsync/{pool,guard,config,configfile,follow,internal/live,lint,refused,reports,serving,timing}/*.go", "!$test"]
+          files: ["${config-path}/lbsync/{pool,guard,config,configfile,follow,internal/certs,internal/live,lint,refused,reports,serving,timing}/*.go", "!$test"]
           deny:
             - {pkg: rollcall/lbsync$, desc: imports go downwards}
             - {pkg: rollcall/lbsync/balancers, desc: imports go downwards}
@@ -161,7 +161,7 @@ linters:
           deny:
             - {pkg: rollcall/internal/server, desc: imports go downwards}
             - {pkg: rollcall/internal/register, desc: imports go downwards}
-        # Inside fleet: maintenance, machines, routing -> wait -> status -> snapshot -> hoststate, route, traffic.
+        # Inside fleet: maintenance, machines, routing, tuning, certifying -> wait -> status -> snapshot -> https -> hoststate, route, traffic.
         fleet-reading:
           files: ["${config-path}/internal/{security,fleet/snapshot,fleet/status,fleet/wait}/**", "!$test"]
           deny:
@@ -181,9 +181,9 @@ linters:
             - {pkg: context, desc: the judge is pure}
             - {pkg: rollcall/internal/fleet/wait, desc: the judge is pure}
         fleet-pure:
-          files: ["${config-path}/internal/fleet/{healthcheck,hoststate,route,traffic}/*.go", "!$test"]
+          files: ["${config-path}/internal/fleet/{healthcheck,hoststate,https,route,traffic}/*.go", "!$test"]
           list-mode: strict
-          allow: [$gostd, golang.org/x/net/idna, rollcall/internal/base/text, rollcall/internal/fleet/healthcheck, rollcall/internal/fleet/traffic, rollcall/lbsync/drain, rollcall/lbsync/guard, rollcall/lbsync/pool, rollcall/lbsync/reports]
+          allow: [$gostd, golang.org/x/net/idna, rollcall/internal/base/text, rollcall/internal/fleet/healthcheck, rollcall/internal/fleet/route, rollcall/internal/fleet/traffic, rollcall/lbsync/drain, rollcall/lbsync/guard, rollcall/lbsync/pool, rollcall/lbsync/reports]
           deny:
             - {pkg: net/http, desc: these packages are pure}
         base:

@@ -28,7 +28,7 @@ const (
 	clockSkew = time.Minute
 )
 
-// A Certificate is a chain with its encrypted key. They share one value, so that either winner of a race is whole.
+// A Certificate is a chain with its encrypted key. They share one value, so that concurrent writes cannot mismatch them.
 type Certificate struct {
 	// Chain begins with the leaf.
 	Chain []*x509.Certificate

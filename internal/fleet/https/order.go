@@ -25,7 +25,7 @@ type Order struct {
 	Started time.Time `json:"started"`
 	// Ended is zero while the attempt runs, and if its node has died.
 	Ended time.Time `json:"ended,omitzero"`
-	// Error has the CA's words, and Cause the likely cause with its remedy. Both stay during a retry, and are empty after a success.
+	// Error is the CA's message, and Cause the likely cause with its remedy. Both stay during a retry, and are empty after a success.
 	Error string `json:"error,omitempty"`
 	Cause string `json:"cause,omitempty"`
 	// IsRefused is true if waiting is of no use: the CA has refused, or a limit lasts for more than a minute.

@@ -22,8 +22,8 @@ type gateState int
 
 const (
 	open gateState = iota
-	// ajar means that some may answer. The others get a few seconds.
-	ajar
+	// partlyOpen means that some load balancers may answer. The order waits a few seconds for the others.
+	partlyOpen
 	closed
 )
 
@@ -71,7 +71,7 @@ func (v *view) gateOf(site https.Site) gate {
 	case why == "" && (answering > 0 || hasScript):
 		g.state = open
 	case answering > 0 || mayAnswer:
-		g.state = ajar
+		g.state = partlyOpen
 	}
 	if len(takers.Older) > 0 && !hasScript {
 		g.why = cmp.Or(g.why, "load balancer "+takers.Older[0].Label()+" runs an older version; upgrade it")

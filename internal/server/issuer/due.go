@@ -28,7 +28,7 @@ const (
 	requested  reason = "an operator has asked for a new certificate"
 )
 
-// A current is what a node knows of a name's certificate from a CA. It is zero for none.
+// current holds what a node knows of a name's certificate from a CA. It is zero for none.
 type current struct {
 	id, ca       string
 	leaf         *x509.Certificate
@@ -36,7 +36,7 @@ type current struct {
 	advice       advice
 }
 
-// An advice is the CA's renewal window (ARI), and when it was given. It is zero for none.
+// advice holds the CA's renewal window (ARI), and when it was given. It is zero for none.
 type advice struct {
 	start, end, given time.Time
 	retryAfter        time.Duration

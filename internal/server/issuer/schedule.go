@@ -190,7 +190,7 @@ func (f facts) gateState() gateState {
 // settleTime lets the further writes of a command or a node arrive.
 const settleTime = 200 * time.Millisecond
 
-// scaled returns a wait, or one of so many parts of the lifetime if that is less.
+// scaled returns the usual wait, but at most the certificate's lifetime divided by parts.
 func (f facts) scaled(usual time.Duration, parts int) time.Duration {
 	return min(usual, f.current.lifetime()/time.Duration(parts))
 }

@@ -24,14 +24,14 @@ func (i *issuer) get(key string) (value string, index uint64) {
 	return found.Value, found.ModifiedIndex
 }
 
-// getOrder takes an invalid order for none.
+// getOrder treats an invalid order as missing.
 func (i *issuer) getOrder(name https.Name) (o https.Order, index uint64) {
 	value, index := i.get(name.Key(https.OrdersDir))
 	_ = json.Unmarshal([]byte(value), &o)
 	return o, index
 }
 
-// swap sets a key that still has an index.
+// swap sets a key if its index has not changed. Zero means that the key must not exist.
 func (i *issuer) swap(key string, index uint64, value string) error {
 	options := registry.PutOptions{Value: value, PrevIndex: index}
 	if index == 0 {
