@@ -55,7 +55,7 @@ func advise(p *plan, knowsHTTP2Directive func() bool) (advice string, lines []st
 		}
 	}
 	if len(a.edited) > 0 {
-		advice = "nginx's configuration lacks lines for HTTPS; add them and reload nginx, see docs/https.md"
+		advice = "nginx's configuration lacks lines for HTTPS; add them and reload nginx"
 	}
 	for _, name := range names { // A missing redirect is no error: rollcall-https has printed none.
 		if p.shouldRedirect(name) && !p.reachesRules(name) && !p.operatorRedirects(name) {
@@ -217,7 +217,7 @@ func (a *advisor) listenLine(target match, host string, plain *nginxconf.Directi
 
 // adviseHeader puts the header beside the operator's, because a block with one header inherits no others. The innermost block is first.
 func (a *advisor) adviseHeader(blocks []*nginxconf.Directive) {
-	const line = "proxy_set_header X-Forwarded-Proto $scheme;"
+	const line = "proxy_set_header X-Forwarded-Proto $rollcall_scheme;"
 	for _, location := range blocks[0].Find("location") {
 		a.adviseHeader(slices.Concat([]*nginxconf.Directive{location}, blocks))
 	}

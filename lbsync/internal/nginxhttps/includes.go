@@ -47,6 +47,11 @@ map $scheme$request_uri $rollcall_redirect {
     default "";
     "~^http/(?![.]well-known/acme-challenge/)" $rollcall_secure;
 }
+# A CDN that connects by plain HTTP says that its visitor has used HTTPS.
+map $http_x_forwarded_proto $rollcall_scheme {
+    default $scheme;
+    ~^https$ https;
+}
 `
 
 // These rules are no locations, so they also precede a "return" in the server block.

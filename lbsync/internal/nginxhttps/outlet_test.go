@@ -207,6 +207,19 @@ func TestClosedDirectory(t *testing.T) {
 	r.want("http://"+shop, "200 host:http")
 }
 
+// An application that insists on HTTPS would redirect a CDN's visitors forever.
+func TestHostsGetSchemeOfCDN(t *testing.T) {
+	t.Parallel()
+	r := startSite(t, shop, blog)
+	r.goal.Redirects[shop] = false
+	r.apply()
+	r.claimedScheme = "https"
+	r.want("http://"+shop, "200 host:https")
+	r.want("http://"+blog, " https://"+blog)
+	r.claimedScheme = "http"
+	r.want("https://"+shop, "200 host:https")
+}
+
 func TestLinkedAndLateIncludes(t *testing.T) {
 	t.Parallel()
 	r := startSite(t, shop)

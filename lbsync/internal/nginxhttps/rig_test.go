@@ -53,12 +53,15 @@ type rig struct {
 	daemon           lbtest.Daemon
 	target           lbsync.Target
 	goal             certs.Goal
+	// claimedScheme is the X-Forwarded-Proto of each visit.
+	claimedScheme string
 }
 
 func newRig(t *testing.T) *rig {
 	t.Helper()
 	testenv.Root(t)
 	r := &rig{t: t, root: t.TempDir(), addr: fmt.Sprintf("127.%d.%d.%d", 100+rand.N(100), rand.N(256), 1+rand.N(254))}
+	r.claimedScheme = "visitor"
 	r.main = filepath.Join(r.root, "nginx.conf")
 	r.goal = certs.Goal{Dir: certs.Dir(r.root + "/https"), Thumbprint: "thumb", Redirects: map[https.Name]bool{}, IsOptedIn: true}
 	r.must(os.Chmod(filepath.Dir(r.root), 0o755))
@@ -202,7 +205,7 @@ func (r *rig) want(url, part string) (leaf *x509.Certificate) {
 	}
 	req, err := http.NewRequestWithContext(r.t.Context(), http.MethodGet, url, http.NoBody)
 	r.must(err)
-	req.Header.Set("X-Forwarded-Proto", "visitor")
+	req.Header.Set("X-Forwarded-Proto", r.claimedScheme)
 	resp, err := transport.RoundTrip(req)
 	result := fmt.Sprint(err)
 	if err == nil {
