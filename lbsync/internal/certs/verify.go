@@ -35,8 +35,8 @@ type sighting struct {
 
 // A premise is what was planned and said about a name. Its change calls for a handshake.
 type premise struct {
-	id                  string
-	isLoaded, isRunning bool
+	id                                string
+	isLoaded, isRunning, isConfigured bool
 }
 
 // A verifier finds out by handshakes what a load balancer serves.
@@ -90,7 +90,9 @@ func (s sighting) retryAt() time.Time {
 }
 
 func premiseOf(site plannedSite, outcome Outcome) premise {
-	return premise{id: site.file.id, isLoaded: outcome.Loaded[site.file.Name], isRunning: outcome.Process != ""}
+	return premise{
+		id: site.file.id, isLoaded: outcome.Loaded[site.file.Name], isRunning: outcome.Process != "", isConfigured: outcome.IsConfigured,
+	}
 }
 
 // due returns the names that need a handshake now, and those whose sightings are old, the oldest first.

@@ -8,7 +8,10 @@ import (
 	"net/netip"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"rollcall/internal/fleet/https"
 	"rollcall/internal/fleet/https/httpstest"
 )
 
@@ -81,6 +84,25 @@ func TestReportShowsWhatIsServed(t *testing.T) {
 	port.hangsUp.Store(true) // It admits only a CDN, so the outlet's word counts.
 	r.outlet.outcome.Process = "last"
 	r.want("a.test=current>")
+}
+
+func TestTimeWithoutLinesIsNoFault(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v := newVerifier()
+		sites := map[https.Name]plannedSite{"a.test": {file: file{id: "new"}}}
+		v.verify(t.Context(), sites, Outcome{Process: "1"})
+		time.Sleep(faultDelay)
+		edited := Outcome{Process: "2", IsConfigured: true}
+		v.verify(t.Context(), sites, edited)
+		if v.sightings["a.test"].isStuck() {
+			t.Error("it is stuck immediately after the operator has added the lines")
+		}
+		time.Sleep(faultDelay)
+		v.verify(t.Context(), sites, edited)
+		if !v.sightings["a.test"].isStuck() {
+			t.Error("it is not stuck, although the lines have not helped")
+		}
+	})
 }
 
 func TestHandshakesAreFew(t *testing.T) {
