@@ -102,6 +102,9 @@ func (o Operator) Disable(ctx context.Context) error {
 			p.remarks.add(s.Name, "is served until its certificate expires on "+day(c.Leaf().NotAfter)+"; visits by HTTPS then fail")
 		}
 	}
+	if len(p.Names) > 0 {
+		p.say("A redirect stays after that, so plain HTTP fails too. To end it: registry route set NAME SERVICE --https off")
+	}
 	if v.IsEnabled {
 		p.say("To undo: %s", o.waitingCommand("https", "enable", v.Email, "--ca="+v.CA))
 	}

@@ -56,6 +56,7 @@ func TestEnable(t *testing.T) {
 		c.run("enable --wait "+caURL, 0, "adds port 443")
 		c.run("enable --wait "+caURL+"2", 5, "has not issued")
 		c.run("disable", 0, "shop.example.com: is served until its certificate expires on 2000-04-01")
+		c.run("disable", 0, "A redirect stays after that")
 	})
 }
 

@@ -133,12 +133,14 @@ func (o Operator) retry(ctx context.Context, v view, c RouteChange) bool {
 
 func (o Operator) warnOfSite(v view, c RouteChange, isRetried bool) {
 	s := v.site(c.domain())
-	switch s.State {
-	case status.SiteOrdering:
+	switch {
+	case s.State == status.SiteOrdering:
 		o.printf("Note:  %s has no HTTPS yet; its certificate is being ordered", s.Name)
-	case status.SiteFailed:
+	case s.State == status.SiteFailed && isRetried:
+		o.printf("Warning:  %s has no HTTPS yet; the nodes were asked to try again after this earlier failure:", s.Name)
+	case s.State == status.SiteFailed:
 		o.printf("Warning:  %s has no HTTPS, because its latest order has failed", s.Name)
-	case status.SiteExpired, status.SiteMissing, status.SiteRevoked:
+	case s.State == status.SiteExpired, s.State == status.SiteMissing, s.State == status.SiteRevoked:
 		o.printf("Warning:  the certificate of %s is %s", s.Name, s.State)
 	default:
 		return
@@ -149,7 +151,7 @@ func (o Operator) warnOfSite(v view, c RouteChange, isRetried bool) {
 	for _, note := range v.listed(s).notes(nil) {
 		o.printf("  %s", note)
 	}
-	if isRetried {
+	if isRetried && s.State != status.SiteFailed {
 		o.printf("  the nodes were asked to try again")
 	}
 	o.printf("  To wait for HTTPS: %s", o.routeCommand(c, s.Wanted.Mode))

@@ -18,7 +18,7 @@ func TestRollbackNeverDependsOnCA(t *testing.T) {
 		c.run("route shop.example.com green --wait", 0, "has no HTTPS")
 		c.wantWritten("/_routes/shop.example.com")
 		c.run("route shop.example.com blue on --wait", 0, "has no HTTPS")
-		c.run("route shop.example.com blue --wait", 0, "has no HTTPS")
+		c.run("route shop.example.com blue --wait", 0, "has no HTTPS yet; the nodes were asked to try again after this earlier failure")
 		c.wantWritten("/_routes/shop.example.com requests/shop.example.com")
 		c.run("unroute shop.example.com", 0, "")
 		c.run("route shop.example.com blue --wait", 0, "has no HTTPS")
