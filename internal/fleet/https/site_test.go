@@ -136,3 +136,10 @@ func TestIncompleteValuesAreInvalid(t *testing.T) {
 		}
 	}
 }
+
+func TestExampleOfNameIsValid(t *testing.T) {
+	_, err := https.ParseName("https://shop.example.com/")
+	if err == nil || !strings.HasSuffix(err.Error(), "like shop.example.com") {
+		t.Errorf("got %v, want an example without a path", err)
+	}
+}

@@ -22,7 +22,7 @@ const (
 // ParseName accepts upper case and a final dot in the host name, and a final slash.
 func ParseName(text string) (Name, error) {
 	if strings.Contains(text, "://") {
-		return "", errors.New("write the name without a scheme, like shop.example.com/api")
+		return "", errors.New("write the name without a scheme, like shop.example.com")
 	}
 	host, path, _ := strings.Cut(text, "/")
 	if err := checkHost(strings.TrimPrefix(strings.TrimSuffix(host, "."), wildcard)); err != nil {
