@@ -47,6 +47,7 @@ type Balancer struct {
 	member string
 
 	// Only its own goroutine uses these.
+	planned      Goal
 	outcome      Outcome
 	syncErr      error
 	failingSince time.Time
@@ -168,7 +169,8 @@ func (b *Balancer) sync(ctx context.Context, p *plan) {
 		}
 	}
 	var ended int
-	ended, goal.ReloadErr = b.reloads.begin(previous == nil || !goal.asksForSame(*previous))
+	ended, goal.ReloadErr = b.reloads.begin(!p.goal.asksForSame(b.planned))
+	b.planned = p.goal
 	leaving := slices.DeleteFunc(slices.Clone(p.leaving), func(f File) bool { return !b.mayUse(f.Name) })
 	outcome, err := b.syncInOrder(ctx, goal, leaving)
 	if b.syncErr == nil {
@@ -196,7 +198,7 @@ func (b *Balancer) sync(ctx context.Context, p *plan) {
 // failsToServe reports whether a running load balancer has no certificate at all for a name, and is not about to get one.
 func (b *Balancer) failsToServe(name https.Name, site plannedSite) bool {
 	s := b.verifier.sightings[name]
-	return s.leaf == nil && s.premise.isRunning && b.faultOf(site, s) != ""
+	return s.leaf == nil && s.premise.isRunning && b.faultOf(name, site, s) != ""
 }
 
 func (b *Balancer) guessListeners(ctx context.Context) (all []Listener) {

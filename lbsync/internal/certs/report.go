@@ -20,6 +20,8 @@ import (
 const (
 	// reportInterval is how often a report is compared with what was sent. Its member ID arrives without a signal.
 	reportInterval = 500 * time.Millisecond
+	// reloadDelay is how long a certificate may wait for its reload without a fault. The check before it loads all certificates.
+	reloadDelay = time.Minute
 	// faultsBudget is the size of all faults in a report, which has to fit into one request.
 	faultsBudget = 64 << 10
 )
@@ -70,7 +72,7 @@ func (b *Balancer) addSite(seen *observation, name https.Name, site plannedSite)
 		s = sighting{leaf: site.file.leaf(), id: site.file.id}
 	}
 	served := https.Served{ID: s.id, IsForeign: s.isForeign, Redirects: b.outcome.Redirects[name], Answers: b.outcome.Answers[name]}
-	served.Fault = cmp.Or(site.fault, b.faultOf(site, s))
+	served.Fault = cmp.Or(site.fault, b.faultOf(name, site, s))
 	if s.leaf != nil {
 		served.Overdue = https.OverdueAt(s.leaf).Unix()
 		served.Expires = s.leaf.NotAfter.Unix()
@@ -91,7 +93,8 @@ func (b *Balancer) addSite(seen *observation, name https.Name, site plannedSite)
 }
 
 // faultOf returns why the load balancer does not serve a site's file.
-func (b *Balancer) faultOf(site plannedSite, s sighting) string {
+func (b *Balancer) faultOf(name https.Name, site plannedSite, s sighting) string {
+	wasFaulty := cmp.Or(b.seen.Load(), &observation{}).report.Sites[name].Fault != "" // The reload may only end its redirect.
 	words, isRefused := b.outcome.Refused[site.file.Name]
 	switch {
 	case !s.isWrong():
@@ -100,8 +103,10 @@ func (b *Balancer) faultOf(site plannedSite, s sighting) string {
 		return refusal(words)
 	case !s.isStuck() || !b.outcome.IsConfigured && b.outcome.Advice != "":
 		return ""
+	case b.outcome.ReloadReason != "" && time.Since(s.wrongSince) < reloadDelay && !wasFaulty:
+		return ""
 	case s.leaf == nil:
-		return "the load balancer does not serve " + site.file.Path + "; check its configuration for port 443"
+		return "the load balancer does not serve the certificate; check its configuration for port 443"
 	}
 	return "the load balancer still serves another certificate, for " + text.List(s.leaf.DNSNames, 3)
 }

@@ -92,7 +92,7 @@ func (f *fakeOutlet) Sync(_ context.Context, goal Goal) (Outcome, error) {
 	outcome.Redirects = goal.Redirects
 	outcome.Loaded = map[https.Name]bool{}
 	for _, file := range goal.Files {
-		outcome.Loaded[file.Name] = outcome.Refused[file.Name] == ""
+		outcome.Loaded[file.Name] = outcome.Refused[file.Name] == "" && outcome.ReloadReason == ""
 	}
 	return outcome, nil
 }

@@ -307,6 +307,18 @@ func TestDamagedFilesAreRepaired(t *testing.T) {
 	}
 }
 
+func TestSlowReloadIsNoFault(t *testing.T) {
+	play(t, "for a minute", func(r *rig) {
+		r.outlet.outcome.ReloadReason = "new files"
+		r.issue("one", "a.test")
+		r.settle()
+		time.Sleep(2 * faultDelay)
+		r.wantFault("a.test", "")
+		time.Sleep(reloadDelay)
+		r.wantFault("a.test", "does not serve")
+	})
+}
+
 func TestReloadsDoNotLoop(t *testing.T) {
 	reloadsInAMinute := func(r *rig, result error) (count int) {
 		r.outlet.outcome.ReloadReason = "new files"
