@@ -121,9 +121,9 @@ type decodedHTTPS struct {
 	files []File
 }
 
-// update returns the same value until its input changes, and nil without any key.
+// update returns the same value until its input changes, and nil without any key or report.
 func (d *decodedHTTPS) update(keys []File, r *reported) *HTTPS {
-	if len(keys) == 0 {
+	if len(keys)+len(r.in(https.ReportDir)) == 0 {
 		return nil
 	}
 	files := slices.Concat(keys, r.in(https.ReportDir), r.in(reports.MemberDir))

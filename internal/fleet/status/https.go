@@ -1,6 +1,7 @@
 package status
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -41,7 +42,7 @@ func (l *siteList) update(snap *snapshot.Snapshot) {
 
 // addHTTPS adds the certificates for visitors. They change the health of routes, but of no service, and no advice to roll back.
 func (s *Status) addHTTPS(l *siteList) {
-	if len(l.all) == 0 {
+	if s.snap.HTTPS == nil {
 		return
 	}
 	s.Sites = l.expected
@@ -49,6 +50,7 @@ func (s *Status) addHTTPS(l *siteList) {
 	for i := range s.Sites {
 		found.addSite(&s.Sites[i], hasVisitors(&s.Sites[i], l.all))
 	}
+	found.addLost(s.snap.HTTPS, l.all)
 	s.add(found.problems()...)
 	s.addHTTPSErrors(&found)
 	s.addMissingHTTPSReports(found.isDown)
@@ -66,6 +68,36 @@ func (s *Status) addHTTPS(l *siteList) {
 	}
 	if isChanged {
 		sortRoutes(s.Routes)
+	}
+}
+
+// addLost adds the names that are redirected to a certificate which only load balancers still have, as after the restore of an old backup.
+// In a cluster that still has HTTPS it must be overdue, because a removal looks the same for a moment.
+func (f *siteFindings) addLost(v *snapshot.HTTPS, all []Site) {
+	lost := map[https.Name]Health{}
+	for _, r := range v.Reports {
+		for name, served := range r.Sites {
+			canWait := v.IsUsed() && f.now.Unix() < served.Overdue
+			if canWait || !served.Redirects || served.ID == "" || served.IsForeign {
+				continue
+			}
+			if site := FindSite(all, name); site != nil && site.State != SiteNone {
+				continue
+			}
+			lost[name] = lost[name].orWorse(Degraded)
+			if f.now.Unix() >= served.Expires {
+				lost[name] = Outage
+			}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(lost)) {
+		fault := siteFault{
+			severity: lost[name], site: &Site{Name: name}, what: "The registry has lost the HTTPS certificate for %s",
+			detail: "visitors are redirected to it, and nothing renews it",
+			action: `Repeat "registry https enable", "add" or "set". If the name needs none, run "registry https rm NAME --force".`,
+		}
+		f.faults.add([3]string{fault.what}, fault)
+		f.health[name] = fault.severity
 	}
 }
 

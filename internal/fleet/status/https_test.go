@@ -13,6 +13,7 @@ import (
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/status"
 	"rollcall/lbsync/reports"
+	"rollcall/registry"
 )
 
 const (
@@ -113,6 +114,12 @@ var tlsEvents = map[string]func(c tlsCluster){
 		clear(c.lb1.Sites)
 		clear(c.lb2.Sites)
 	},
+	"lost": func(c tlsCluster) {
+		served := c.lb1.Sites[shop]
+		served.Redirects = true
+		c.serve(shop, served)
+		clear(c.Issued)
+	},
 	"ordered":   func(c tlsCluster) { c.Orders[shop] = https.Order{CA: c.CA, Started: c.At} },
 	"abandoned": func(c tlsCluster) { c.Orders[shop] = https.Order{CA: c.CA, Node: "n1", Started: c.At.Add(-time.Hour)} },
 	"refused":   func(c tlsCluster) { c.fail(shop) },
@@ -192,6 +199,12 @@ var tlsCases = []struct{ events, verdict, problem string }{
 	{"staging", "untrusted degraded", "untrusted CA: Test CA"},
 	{"restored", "overdue degraded", "overdue"},
 
+	{"lost", "ordering ok", ""},
+	{"lost disabled", "none ok", ""},
+	{"overdue lost disabled", "none degraded", "has lost the HTTPS certificate for shop.x.test"},
+	{"expired lost disabled", "none outage", "nothing renews it"},
+	{"expired lost disabled off", "off ok", ""},
+
 	{"expired refused", "expired outage", "has expired: NXDOMAIN"},
 	{"expired off", "off ok", ""},
 	{"expired unrouted", "unused ok", ""},
@@ -252,6 +265,24 @@ func TestSiteProblems(t *testing.T) {
 }
 
 // Time alone changes a verdict that the judge has kept.
+func TestLossOfAllKeysIsAProblem(t *testing.T) {
+	served := https.Served{ID: "1", Redirects: true, Overdue: 4e9, Expires: 5e9}
+	report := https.Report{Name: "lb1", Config: "f", Sites: map[https.Name]https.Served{shop: served}}
+	store := registry.New(registry.Options{})
+	if _, err := store.Put(registry.Key(report.Key("/_lbsync")), registry.PutOptions{Value: report.Text()}); err != nil {
+		t.Fatal(err)
+	}
+	source := snapshot.Source{Store: snapshot.NewStore(store, nil), Reports: "/_lbsync", WithHTTPS: true}
+	snap, err := source.Read(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	problems := new(status.Judge).Status(snap, status.Cluster{}).Problems
+	if !strings.Contains(fmt.Sprint(problems), "has lost the HTTPS certificate") {
+		t.Errorf("the problems are %v", problems)
+	}
+}
+
 func TestCertificateAges(t *testing.T) {
 	t.Parallel()
 	c := newTLSCluster()
