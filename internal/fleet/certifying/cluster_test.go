@@ -65,6 +65,7 @@ func inCluster(t *testing.T, name string, test func(*cluster)) {
 			c.join("lb1", true)
 			c.report(https.Served{})
 			test(c)
+			synctest.Wait() // A command can see the write of a timer before that request has returned.
 		})
 	})
 }
