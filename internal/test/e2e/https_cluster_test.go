@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"fmt"
+	"net"
 	"net/http"
 	"strings"
 	"syscall"
@@ -56,6 +57,20 @@ func (b securedBalancer) awaitReady(t *testing.T) {
 		}
 		defer resp.Body.Close()
 		return resp.StatusCode == http.StatusOK
+	})
+}
+
+// kill returns when HAProxy's worker is gone. It can outlive its master, and would be taken for the next HAProxy.
+func (b securedBalancer) kill(t *testing.T) {
+	t.Helper()
+	b.Lbsync.Kill()
+	b.Proxy.Kill()
+	pollSlowly(t, time.Minute, "the port of "+b.Name+" is closed", func() bool {
+		conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", b.bind)
+		if err == nil {
+			conn.Close()
+		}
+		return err != nil
 	})
 }
 

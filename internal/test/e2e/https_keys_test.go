@@ -151,8 +151,7 @@ func TestHTTPSWithManyCertificates(t *testing.T) {
 	}
 
 	s.Nodes[0].Kill()
-	b.Lbsync.Kill()
-	b.Proxy.Kill()
+	b.kill(t)
 	timed("HAProxy starts without the registry", func() { must(t, b.Start(t.Context())) })
 	must(t, b.Proxy.AwaitListening(t.Context(), s.ca.balancerIP(1)+":443"))
 	for _, url := range append(urls, "http://shop.example.com") {

@@ -10,8 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/internal/test/testsite"
+	"rollcall/lbsync/config"
 )
 
 func (b securedBalancer) metrics(t *testing.T) string {
@@ -24,7 +26,8 @@ func (b securedBalancer) metrics(t *testing.T) string {
 	return string(text)
 }
 
-// lbsync installs certificates before the first host, across its own reloads and with --once, and none after "https: false".
+// lbsync installs certificates before the first host, across its own reloads and with --once, and after "https: false" for as long
+// as HAProxy uses them.
 func TestHTTPSThroughLbsyncsLife(t *testing.T) {
 	runsLight(t)
 	pebble := startPebbleCA(t, "127.0.0.1", time.Hour)
@@ -33,6 +36,8 @@ func TestHTTPSThroughLbsyncsLife(t *testing.T) {
 	first := issueForMonth(ca, "shop.example.com")
 	s.upload(t, first, "")
 	joined, err := s.JoinBalancer(t.Context(), testsite.BalancerOptions{Name: "lb", Bind: pebble.balancerBind(1)})
+	must(t, err)
+	plainFrontend, err := os.ReadFile(joined.Frontend)
 	must(t, err)
 	b := securedBalancer{joined, tlsVisitor{pebble.balancerBind(1), pebble.roots}}
 	s.balancers = append(s.balancers, b)
@@ -56,9 +61,24 @@ func TestHTTPSThroughLbsyncsLife(t *testing.T) {
 	}
 	s.wantServed(t, "https://once.example.com")
 
-	s.upload(t, issueForMonth(ca, "off.example.com"), "")
 	must(t, b.Configure("{https: false}"), b.Lbsync.Start())
-	b.awaitReady(t)
+	renewed := issueForMonth(ca, "shop.example.com")
+	s.upload(t, renewed, "--wait 1m")
+	if leaf, err := b.visit(t.Context(), "http://shop.example.com"); err != nil || !leaf.Equal(renewed.Cert) {
+		t.Errorf("visitors are redirected to a certificate that is no longer renewed: %v", err)
+	}
+
+	stop()
+	b.kill(t)
+	s.upload(t, issueForMonth(ca, "off.example.com"), "")
+	must(t, b.Write(b.Frontend, string(plainFrontend)), b.Start(t.Context()))
+	pollSlowly(t, time.Minute, "it is exempt", func() bool {
+		v, err := snapshot.Source{Client: s.Client, Reports: config.DefaultReport}.ReadHTTPS(t.Context(), nil)
+		return err == nil && len(v.Reports) == 1 && v.Reports[0].IsExempt
+	})
+	if frontend, _ := os.ReadFile(b.Frontend); string(frontend) != string(plainFrontend) {
+		t.Error("it has added the lines again")
+	}
 	if _, err := os.Stat(b.Path("etc/rollcall/https/certs/off.example.com.pem")); err == nil {
 		t.Error("it has installed a certificate")
 	}

@@ -147,7 +147,7 @@ func (b *Balancer) update(ctx context.Context) {
 	if p == nil {
 		return
 	}
-	if !b.manager.o.IsOff {
+	if !p.isIdle {
 		b.sync(ctx, p)
 	}
 	if b.syncErr != nil && b.syncProblem() == "" { // It is probably being reloaded. The previous report stays.

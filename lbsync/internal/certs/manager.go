@@ -33,7 +33,7 @@ type Registry interface {
 type Options struct {
 	Dir      Dir
 	Registry Registry
-	// IsOff is true if lbsync.yaml says "https: false". Then the load balancers only report that.
+	// IsOff is true if lbsync.yaml says "https: false". Then only a load balancer that already uses the files takes part.
 	IsOff  bool
 	Delays timing.Delays
 	Log    *slog.Logger
@@ -106,7 +106,7 @@ func rest(ctx context.Context, began time.Time) {
 // await returns when the next round is due.
 func (m *Manager) await(ctx context.Context) {
 	var review, readToken <-chan time.Time
-	if p := m.plan.Load(); p != nil && !m.o.IsOff {
+	if p := m.plan.Load(); p != nil && !p.isIdle {
 		review = time.After(time.Until(p.reviewAt))
 		readToken = time.Tick(tokenInterval)
 	}
@@ -141,9 +141,9 @@ func (m *Manager) update(ctx context.Context) {
 	isUsed := state != nil && state.IsUsed()
 	m.isUsed.Store(isUsed)
 	m.isUnused.Store(!isUsed && (state != nil || refusal != nil))
-	if m.o.IsOff {
+	if m.o.IsOff && loadMemory(m.o.Dir).saved == "" {
 		if isUsed {
-			m.publish(&plan{})
+			m.publish(&plan{isIdle: true})
 		}
 		return
 	}
@@ -165,6 +165,7 @@ func (m *Manager) newRound(state *https.State) *round {
 	}
 	r := &round{store: m.store, registry: m.o.Registry, balancers: m.balancers, log: m.o.Log, faults: map[https.Name]string{}}
 	r.now = time.Now()
+	r.isOff = m.o.IsOff
 	r.isKnown = state != nil
 	var routes route.Entries
 	if r.isKnown && state.IsUsed() {

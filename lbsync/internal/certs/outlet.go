@@ -42,6 +42,8 @@ type Goal struct {
 	Thumbprint string
 	// IsOptedIn is [https.State.IsOptedIn], or true if the machine has the token of rollcall-https.
 	IsOptedIn bool
+	// IsOff forbids adding HTTPS to a configuration.
+	IsOff bool
 	// ReloadErr says why the reload that the outlet has asked for has failed, or its check. It is nil again once the outlet asks for none.
 	ReloadErr error
 }

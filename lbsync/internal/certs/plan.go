@@ -22,6 +22,8 @@ type plan struct {
 	goal    Goal
 	leaving []File
 	sites   map[https.Name]plannedSite
+	// isIdle is true for a machine with "https: false" that has never had HTTPS. Its load balancers only report that.
+	isIdle bool
 	// isKnown is false if it comes from the disk alone.
 	isKnown bool
 	// err says why the machine takes no changes.
@@ -47,7 +49,7 @@ func (r *round) newPlan() *plan {
 		invitation: r.invitation(), leaving: r.leaving.sorted(), sites: map[https.Name]plannedSite{}, isKnown: r.isKnown, reviewAt: r.reviewAt(),
 	}
 	p.goal = Goal{
-		Dir: r.dir, Files: r.files.sorted(), Redirects: map[https.Name]bool{}, IsOptedIn: p.isOptedIn || p.hasToken,
+		Dir: r.dir, IsOff: r.isOff, Files: r.files.sorted(), Redirects: map[https.Name]bool{}, IsOptedIn: p.isOptedIn || p.hasToken,
 		Thumbprint: cmp.Or(r.memory.Thumbprint, r.token.Thumbprint()),
 	}
 	r.memory.Notes = r.newNotes()

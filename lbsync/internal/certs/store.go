@@ -44,6 +44,7 @@ type round struct {
 
 	now     time.Time
 	token   sitekeys.Token
+	isOff   bool
 	isKnown bool // whether the registry has answered
 	state   *https.State
 	sites   https.Sites
@@ -217,6 +218,9 @@ func (r *round) namedIn(f *file) (user string) {
 }
 
 func (r *round) invitation() invitation {
+	if r.isOff {
+		return invitation{}
+	}
 	return invitation{isOptedIn: r.memory.IsOptedIn, hasToken: r.token != ""}
 }
 

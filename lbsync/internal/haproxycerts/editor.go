@@ -49,6 +49,7 @@ func (e *editor) configure(ctx context.Context, goal certs.Goal, latest reload, 
 	case f.isJoined && strings.Contains(f.file.Text, f.block(goal.Dir)):
 		return e.awaitReload(ctx, f, goal, latest, outcome)
 	case outcome.IsConfigured && len(outcome.Loaded) == len(goal.Files), outcome.ReloadReason != "":
+	case goal.IsOff:
 	case c.hasDirectory(goal.Dir):
 		outcome.Advice = "HAProxy has not loaded the lines for HTTPS in " + c.fileWith(goal.Dir.Certs()) + "; reload HAProxy"
 	case !f.isJoined || slices.ContainsFunc(c.binds, bind.hasHTTPSPort) || c.fileWith(string(goal.Dir)+"/") != "":
