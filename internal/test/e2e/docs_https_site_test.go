@@ -192,7 +192,7 @@ curl -fsS --cacert /etc/rollcall/ca.pem --cert $dir/cert.pem --key $dir/key.pem 
 }
 
 // startLoad sends each load balancer POSTs on a kept connection, and GETs by plain HTTP that follow the redirect on a new one.
-func (s *httpsSite) startLoad(names ...string) {
+func (s *httpsSite) startLoad(perSecond int, names ...string) {
 	s.t.Helper()
 	const path = "/[1-1000000]"
 	for _, name := range names {
@@ -201,7 +201,7 @@ func (s *httpsSite) startLoad(names ...string) {
 			plain := strings.Replace(secure, "https://", "http://", 1) + " --resolve " + name + ":80:10.0.0." + balancer[2:]
 			for kind, command := range map[string]string{"kept": secure + " -d x", "new": plain + " -L -H 'Connection: close'"} {
 				log := balancer + "-" + name + "-" + kind + ".log"
-				s.do("vm5", fmt.Sprintf("%s --rate %d/s", command, 50/len(names)/len(s.balancers))+
+				s.do("vm5", fmt.Sprintf("%s --rate %d/s", command, perSecond)+
 					` -o /dev/null -w '%{stderr}%{scheme}%{http_code}\n' 2>`+log+" & echo $! >>load.pid")
 				s.logs = append(s.logs, log)
 			}

@@ -97,7 +97,7 @@ func (s *httpsSite) renewsWhileOff() {
 	s.t.Helper()
 	vm4 := s.machines["vm4"]
 	vm4.loses(docBlock{where: "vm4", text: "systemctl poweroff --force --force"})
-	s.startLoad(shopName)
+	s.startLoad(50, shopName)
 	s.makeDue(shopName)
 	s.eventually("vm1", "registry get /_https/certs/"+shopName, "SEALED KEY")
 	s.wantIssued(1)

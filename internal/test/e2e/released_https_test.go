@@ -72,7 +72,7 @@ func newHTTPSUpgrade(t *testing.T, released string) *httpsUpgrade {
 	u.do("vm1", "rollcall-https add "+shopName+" "+wwwName)
 	u.do("vm1", "registry route set "+shopName+" web; registry route set "+newName+" web --wait 30s")
 	u.wantRenewed(2)
-	u.startLoad(shopName, wwwName)
+	u.startLoad(5, shopName, wwwName)
 	return u
 }
 
@@ -152,7 +152,7 @@ func (u *httpsUpgrade) enables() {
 	u.balancers = append(u.balancers, "vm5")
 	u.wantServed(shopName, wwwName, newName)
 	u.do("vm1", "registry https enable ops@example.com --wait 1m")
-	u.startLoad(newName)
+	u.startLoad(5, newName)
 }
 
 // rollsBackAfterEnable has the script replace the one key that its token does not open. The CA validates that name at vm5.
