@@ -26,7 +26,7 @@ func TestReleasedHTTPS(t *testing.T) {
 	t.Run("balancers_first", func(t *testing.T) {
 		u := newHTTPSUpgrade(t, released)
 		u.upgrade("vm2", "vm3", "vm1", "vm4")
-		u.renews()
+		u.changesToken()
 		u.rollsBack()
 		u.stopLoad()
 	})
@@ -53,12 +53,13 @@ func buildPackageOf(t *testing.T, commit string) string {
 type httpsUpgrade struct {
 	*httpsSite
 	isUpgraded map[string]bool
+	accounts   int // at Pebble
 }
 
 func newHTTPSUpgrade(t *testing.T, released string) *httpsUpgrade {
 	t.Helper()
 	runsMachines(t)
-	u := &httpsUpgrade{httpsSite: newHTTPSSite(t, &document{t: t}), isUpgraded: map[string]bool{}}
+	u := &httpsUpgrade{httpsSite: newHTTPSSite(t, &document{t: t}), isUpgraded: map[string]bool{}, accounts: 1}
 	for _, m := range u.machines {
 		must(t, os.Link(released, filepath.Join(m.home, "released.deb")))
 		must(t, os.Link(filepath.Join(releaseDir(t), "rollcall_0.1.0_"+runtime.GOARCH+".deb"), filepath.Join(m.home, "rollcall.deb")))
@@ -119,7 +120,7 @@ func (u *httpsUpgrade) renews() {
 	u.wantRenewed(2)
 }
 
-// wantRenewed checks the number of further orders, that all are from one account, and that the load balancers serve the results.
+// wantRenewed checks the number of further orders, that no account was created, and that the load balancers serve the results.
 func (u *httpsUpgrade) wantRenewed(count int) {
 	u.t.Helper()
 	u.waitReplicated("vm4")
@@ -127,9 +128,21 @@ func (u *httpsUpgrade) wantRenewed(count int) {
 	u.wantServed(shopName, wwwName)
 	u.wantIssued(count)
 	u.wantLogged("orders in the db", u.issued)
-	u.wantLogged("accounts in memory", 1)
+	u.wantLogged("accounts in memory", u.accounts)
 }
 
+// changesToken has join replace the thumbprint in the released lines. The nodes then replace both certificates.
+func (u *httpsUpgrade) changesToken() {
+	u.t.Helper()
+	u.do("vm1", "registry rm /_https/account")
+	u.join = u.initOn("vm1")
+	u.accounts++
+	u.onBalancers(u.join + stopTimer)
+	u.do("vm1", renewNow)
+	u.wantRenewed(2)
+}
+
+// rollsBack also checks that the released script accepts this tree's token.
 func (u *httpsUpgrade) rollsBack() {
 	u.t.Helper()
 	for _, name := range []string{"vm3", "vm2", "vm4", "vm1"} {
@@ -138,6 +151,7 @@ func (u *httpsUpgrade) rollsBack() {
 		u.isUpgraded[name] = false
 		u.runsTimers()
 	}
+	u.onBalancers(u.join + stopTimer)
 	u.renews()
 	u.wantStatusOK()
 }
