@@ -132,6 +132,7 @@ var groups = []struct {
 	{trafficMutants, trafficTests},
 	{fleetMutants, fleetTests},
 	{settingMutants, settingTests},
+	{httpsMutants, httpsTests},
 }
 
 func main() {
