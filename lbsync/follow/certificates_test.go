@@ -101,12 +101,13 @@ func TestCertificatesSeeAllRoutes(t *testing.T) {
 	for _, limits := range []route.Limits{nil, {{Domains: []string{"other.test"}, Services: []string{"*"}}}} {
 		n.cfg.Routes = limits
 		f, stop := n.follow(nil)
-		nodetest.Eventually(t, "a.test:true b.test:false ", func() (got string) {
+		nodetest.Eventually(t, "a.test:true b.test:false ", func() string {
+			var got []byte
 			all, _ := f.Certificates.Routes()
 			for _, e := range all {
-				got += fmt.Sprintf("%s:%t ", e.Name, e.Fault == route.Fault{})
+				got = fmt.Appendf(got, "%s:%t ", e.Name, e.Fault == route.Fault{})
 			}
-			return got
+			return string(got)
 		})
 		stop()
 	}

@@ -45,9 +45,13 @@ const (
 	ConfirmedDir = Dir + "/confirmed"
 )
 
+// The values of switches.
 const (
-	// Yes and No are the values of switches.
-	Yes, No = "yes", "no"
+	Yes = "yes"
+	No  = "no"
+)
+
+const (
 	// Removed takes a certificate off the load balancers. A missing key does not, because the registry may have lost it.
 	Removed = "removed"
 	// LetsEncrypt is the default CA.

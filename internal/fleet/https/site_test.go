@@ -24,19 +24,19 @@ var (
 
 type keys = map[string]string
 
-func stored(origin https.Origin, daysLeft time.Duration, names ...string) string {
-	return testCA.Issue(today.Add(-60*day), today.Add(daysLeft*day), names...).Stored(origin).Text()
+func stored(origin https.Origin, daysLeft int, names ...string) string {
+	return testCA.Issue(today.Add(-60*day), today.AddDate(0, 0, daysLeft), names...).Stored(origin).Text()
 }
 
 // describe returns the key of a site's certificate, and a word for each decision.
 func describe(site https.Site) string {
-	words := strings.TrimPrefix(site.Key, https.Dir+"/")
+	words := []string{strings.TrimPrefix(site.Key, https.Dir+"/")}
 	for i, isSo := range []bool{site.IsManaged, site.IsExpected, site.Redirects, site.Err != nil} {
 		if isSo {
-			words += []string{" managed", " expected", " redirects", " invalid"}[i]
+			words = append(words, []string{"managed", "expected", "redirects", "invalid"}[i])
 		}
 	}
-	return strings.TrimSpace(words)
+	return strings.TrimSpace(strings.Join(words, " "))
 }
 
 func TestSiteDecisions(t *testing.T) {

@@ -52,8 +52,8 @@ func (c tlsCluster) route(name https.Name) {
 }
 
 // certificate returns one that lasts 90 days.
-func (c tlsCluster) certificate(name https.Name, daysLeft time.Duration) *https.Certificate {
-	end := c.At.Add(daysLeft * oneDay)
+func (c tlsCluster) certificate(name https.Name, daysLeft int) *https.Certificate {
+	end := c.At.Add(time.Duration(daysLeft) * oneDay)
 	start := end.Add(-90 * oneDay)
 	return siteCA.Issue(start, end, string(name)).Stored(https.Origin{Stored: start, IsForRoute: true})
 }
@@ -67,12 +67,12 @@ func (c tlsCluster) serve(name https.Name, served https.Served) {
 	c.lb2.Sites[name] = served
 }
 
-func (c tlsCluster) issue(daysLeft time.Duration) {
+func (c tlsCluster) issue(daysLeft int) {
 	c.Issued[shop] = https.Stored{Certificate: c.certificate(shop, daysLeft)}
 	c.serve(shop, servedOf(c.Issued[shop].Certificate))
 }
 
-func (c tlsCluster) upload(name https.Name, daysLeft time.Duration) {
+func (c tlsCluster) upload(name https.Name, daysLeft int) {
 	uploaded := c.certificate(name, daysLeft)
 	uploaded.IsUploaded = true
 	c.Uploaded[name] = https.Stored{Certificate: uploaded}
@@ -84,11 +84,11 @@ func (c tlsCluster) fail(name https.Name) {
 }
 
 // keep has lb2 serve another certificate.
-func (c tlsCluster) keep(daysLeft time.Duration) {
+func (c tlsCluster) keep(daysLeft int) {
 	c.lb2.Sites[shop] = servedOf(c.certificate(shop, daysLeft))
 }
 
-func (c tlsCluster) foreign(daysLeft time.Duration) {
+func (c tlsCluster) foreign(daysLeft int) {
 	served := servedOf(c.certificate(shop, daysLeft))
 	served.IsForeign = true
 	c.serve(shop, served)

@@ -21,7 +21,7 @@ import (
 
 const (
 	shop   https.Name = "shop.example.com"
-	testCA            = "https://127.0.0.1:1/dir"
+	testCA string     = "https://127.0.0.1:1/dir"
 )
 
 // A cluster is nodes that share one store.

@@ -2,6 +2,7 @@ package issuer
 
 import (
 	"crypto/x509"
+	"encoding/hex"
 	"encoding/pem"
 	"fmt"
 	"io"
@@ -94,7 +95,7 @@ func TestPebbleValidatesOrSaysWhy(t *testing.T) {
 			http.NotFound(w, r)
 			return
 		}
-		fmt.Fprint(w, path.Base(r.URL.Path)+"."+c.state().Thumbprint)
+		fmt.Fprint(w, path.Base(r.URL.Path)+"."+c.state().Thumbprint) //nolint:contextcheck // It reads from memory.
 	}))
 	defer balancer.Close()
 	url := c.startPebble(t, balancer, map[https.Name]string{
@@ -170,7 +171,7 @@ func TestRevokedCertificateIsReplaced(t *testing.T) {
 			w = impatient{w}
 			defer polls.Add(1)
 		}
-		if id := c.order().Revoked; id != "" {
+		if id := c.order().Revoked; id != "" { //nolint:contextcheck // It reads from memory.
 			reported.Store(id)
 		}
 		pebble.ServeHTTP(w, r)
@@ -189,7 +190,7 @@ func TestRevokedCertificateIsReplaced(t *testing.T) {
 	if reported.Load() != first.ID() || c.order().Revoked != "" {
 		t.Errorf("the order named %v as revoked, and is now %s", reported.Load(), c.order().Text())
 	}
-	if must(store.GetOrderByIssuedSerial(fmt.Sprintf("%x", second.Leaf().SerialNumber.Bytes()))).Replaces == "" {
+	if must(store.GetOrderByIssuedSerial(hex.EncodeToString(second.Leaf().SerialNumber.Bytes()))).Replaces == "" {
 		t.Error("the order does not name the certificate that it replaces")
 	}
 

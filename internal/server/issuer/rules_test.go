@@ -16,20 +16,20 @@ import (
 	"rollcall/lbsync/reports"
 )
 
-func onDay(n time.Duration) time.Time { return newYear.Add(n * day) }
+func onDay(n int) time.Time { return newYear.AddDate(0, 0, n) }
 
-func lasting(days time.Duration) current {
+func lasting(days int) current {
 	return current{id: "1", ca: testCA, leaf: &x509.Certificate{NotBefore: newYear, NotAfter: onDay(days)}}
 }
 
 func TestRenewal(t *testing.T) {
-	window := func(start, end, given time.Duration) advice {
+	window := func(start, end, given int) advice {
 		return advice{start: onDay(start), end: onDay(end), given: onDay(given)}
 	}
 	for name, tc := range map[string]struct {
-		lifetime  time.Duration
+		lifetime  int
 		advice    advice
-		from, to  time.Duration
+		from, to  int
 		isRevoked bool
 	}{
 		"two thirds":           {90, advice{}, 60, 60, false},

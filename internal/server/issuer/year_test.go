@@ -183,9 +183,9 @@ func peak(times []time.Time, period time.Duration) (most int) {
 var yearPeriod = flag.Duration("year.period", 0, "how often TestYear restarts, flaps and repeats a request, such as 1m")
 
 func TestYear(t *testing.T) {
-	during := func(from, to time.Duration, w weather) func(time.Duration) weather {
+	during := func(from, to int, w weather) func(time.Duration) weather {
 		return func(age time.Duration) weather {
-			if age < from*day || age >= to*day {
+			if age < time.Duration(from)*day || age >= time.Duration(to)*day {
 				return weather{}
 			}
 			return w

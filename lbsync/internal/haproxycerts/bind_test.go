@@ -17,12 +17,12 @@ func TestTLSBinds(t *testing.T) {
 		"bind /a.sock\nbind fd@3\nbind :8443 ssl crt a": "",
 		".if 0\nbind :80\n.endif":                       "",
 	} {
-		got := ""
+		var got strings.Builder
 		for _, b := range plainBinds(haproxyconf.Parse(&haproxyconf.File{Text: "frontend f\n" + plain}).Sections[0]) {
-			got += strings.TrimSuffix(b.tlsLine("/d"), tlsOptions("/d"))
+			got.WriteString(strings.TrimSuffix(b.tlsLine("/d"), tlsOptions("/d")))
 		}
-		if strings.TrimSpace(got) != want {
-			t.Errorf("%q: got %q, want %q", plain, got, want)
+		if strings.TrimSpace(got.String()) != want {
+			t.Errorf("%q: got %q, want %q", plain, got.String(), want)
 		}
 	}
 }

@@ -15,9 +15,10 @@ import (
 )
 
 const (
-	// FrontendHeader begins the file that "registry join" writes, and Promise is what that line says about lbsync.
+	// FrontendHeader begins the file that "registry join" writes.
 	FrontendHeader = "# Frontend created by Rollcall."
-	Promise        = "lbsync adds only the lines for HTTPS."
+	// Promise is what that line says about lbsync.
+	Promise = "lbsync adds only the lines for HTTPS."
 	// strictPromise is in the files of releases without HTTPS.
 	strictPromise = "lbsync never changes it."
 

@@ -59,7 +59,7 @@ func TestChallengesRedirectsAndHeaders(t *testing.T) {
 
 func (r *rig) dialTLS(protocol string) *tls.Conn {
 	conn := must(tls.Dial("tcp", r.ip+":443", trusting("a.test", protocol)))
-	conn.SetDeadline(time.Now().Add(waitLimit))
+	r.ok(conn.SetDeadline(time.Now().Add(waitLimit)))
 	r.Cleanup(func() { conn.Close() })
 	return conn
 }
@@ -76,7 +76,7 @@ func nextFrame[T http2.Frame](framer *http2.Framer) T {
 // openWebSocket opens stream 1 as browsers do, by RFC 8441.
 func (r *rig) openWebSocket(authority string) *http2.Framer {
 	conn := r.dialTLS("h2")
-	io.WriteString(conn, http2.ClientPreface)
+	must(io.WriteString(conn, http2.ClientPreface))
 	framer := http2.NewFramer(conn, conn)
 	framer.ReadMetaHeaders = hpack.NewDecoder(4096, nil)
 	r.ok(framer.WriteSettings())
@@ -107,11 +107,11 @@ func TestChangesKeepConnections(t *testing.T) {
 	finish := make(chan struct{})
 	mux := http.NewServeMux()
 	mux.HandleFunc("/", echo)
-	mux.Handle("/ws", websocket.Server{Handler: func(ws *websocket.Conn) { io.Copy(ws, ws) }})
+	mux.Handle("/ws", websocket.Server{Handler: func(ws *websocket.Conn) { _, _ = io.Copy(ws, ws) }})
 	mux.HandleFunc("/download", func(w http.ResponseWriter, _ *http.Request) {
 		w.(http.Flusher).Flush()
 		<-finish
-		io.WriteString(w, "the end")
+		_, _ = io.WriteString(w, "the end")
 	})
 	r.setHosts(r.host(mux.ServeHTTP))
 	r.routeOnly("a.test")

@@ -141,7 +141,7 @@ func (r *rig) host(handler http.HandlerFunc) string {
 	server := &http.Server{Handler: handler, Protocols: new(http.Protocols)}
 	server.Protocols.SetHTTP1(true)
 	server.Protocols.SetUnencryptedHTTP2(true)
-	go server.Serve(l)
+	go func() { _ = server.Serve(l) }()
 	r.Cleanup(func() { server.Close() })
 	return l.Addr().String()
 }

@@ -77,7 +77,7 @@ func (r *rig) interrupt(prefix string, event func()) {
 		defer server.Close()
 		var busy sync.Mutex
 		go func() {
-			io.Copy(client, server)
+			_, _ = io.Copy(client, server)
 			busy.Lock()
 			defer busy.Unlock()
 			client.Close()
