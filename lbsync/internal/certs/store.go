@@ -226,6 +226,9 @@ func (r *round) invitation() invitation {
 
 // takes reports whether some load balancer should get a site's key. A file that exists is renewed in any case, because it has visitors.
 func (r *round) takes(site https.Site) bool {
+	if r.invitation().hasToken && site.Key == site.Name.Key(https.IssuedDir) { // "rollcall-https sync" expects these whatever the limits.
+		return true
+	}
 	return r.files[site.Name] != nil || slices.ContainsFunc(r.balancers, func(b *Balancer) bool {
 		return b.takesPart(r.invitation()) && site.IsFor(b.o.Report.Limits)
 	})

@@ -230,6 +230,14 @@ func TestKeys(t *testing.T) {
 			r.t.Errorf("it has asked for %s", got)
 		}
 	})
+	play(t, "all of the script's names with its token", func(r *rig) {
+		r.limits = route.Limits{{Domains: []string{"a.test"}, Services: []string{"*"}}}
+		must(r.t, r.options.Dir.create())
+		must(r.t, os.WriteFile(filepath.Join(string(r.options.Dir), "token"), []byte("rc-https-"+thumbprint+".secret"), 0o600))
+		r.issue("one", "b.test")
+		r.restart()
+		r.want("b.test=one>")
+	})
 	play(t, "none without routes and lines", func(r *rig) {
 		r.outlet.outcome.IsConfigured = false
 		r.issue("one", "a.test")
