@@ -36,7 +36,7 @@ type Operator struct {
 type Change struct {
 	// Action is the name of the subcommand.
 	Action string `json:"action"`
-	// Names are those that it affects. Unchanged are those of them whose certificate was already as requested.
+	// Names are the affected names. Unchanged lists the ones that needed no change.
 	Names     []https.Name `json:"names"`
 	Unchanged []https.Name `json:"unchanged,omitempty"`
 	CA        string       `json:"ca,omitempty"`

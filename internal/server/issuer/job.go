@@ -106,7 +106,7 @@ func (j *job) approve(ctx context.Context) error {
 		return err
 	}
 	err := j.updateOrder(func(o https.Order) (https.Order, bool) {
-		return finalizing(o, j.ca.now()), !isRival(o, j.facts.begun())
+		return finalizing(o, j.ca.now()), !isConcurrent(o, j.facts.begun())
 	})
 	if err == nil {
 		err = j.flush(ctx)

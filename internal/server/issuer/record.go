@@ -64,8 +64,8 @@ func (f facts) begun() https.Order {
 	}
 }
 
-// isRival reports whether a stored attempt began at the same time as a node's own, and has won.
-func isRival(stored, own https.Order) bool {
+// isConcurrent reports whether a stored attempt began at the same time as a node's own, and has won.
+func isConcurrent(stored, own https.Order) bool {
 	return stored.Node != own.Node && isRunning(stored) && stored.History.Failures == own.History.Failures
 }
 

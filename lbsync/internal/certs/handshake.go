@@ -90,7 +90,7 @@ func lacksCertificate(err error) bool {
 	return err.Error() == "remote error: tls: unrecognized name" || err.Error() == "remote error: tls: internal error"
 }
 
-// handshake returns the server's chain, also if the server goes on to demand a client certificate.
+// handshake returns the server's chain, also if the server then demands a client certificate.
 func handshake(ctx context.Context, l Listener, serverName string) (chain []*x509.Certificate, err error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()

@@ -21,7 +21,7 @@ type record struct {
 
 	mu      sync.Mutex
 	written facts
-	// reloaded are those of a reload that the file does not have yet.
+	// reloaded describes a reload that the file does not record yet.
 	reloaded facts
 }
 
