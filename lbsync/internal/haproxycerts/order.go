@@ -63,9 +63,9 @@ func noteOutranked(files []certs.File, refused map[https.Name]string) {
 		}
 	}
 	for _, f := range files {
-		rival := cmp.Or(withECDSA[f.Name], withECDSA[f.Name.Wildcard()])
-		if rival != "" && f.Chain[0].PublicKeyAlgorithm == x509.RSA {
-			refused[f.Name] = "HAProxy prefers the ECDSA certificate of " + string(rival) + " to this RSA one; use one type of key for both"
+		other := cmp.Or(withECDSA[f.Name], withECDSA[f.Name.Wildcard()])
+		if other != "" && f.Chain[0].PublicKeyAlgorithm == x509.RSA {
+			refused[f.Name] = "HAProxy prefers the ECDSA certificate of " + string(other) + " to this RSA one; use one type of key for both"
 		}
 	}
 }
