@@ -39,7 +39,7 @@ func (d *deletions) see(change *client.Response) bool {
 	defer d.mu.Unlock()
 	one := deletion{index: change.Node.ModifiedIndex, seenAt: time.Now()}
 	switch known, kind := d.byKey[change.Node.Key], ChangeOf(change, "").Kind; {
-	case isSameNode(one.index, known.contradictedAt) && one.index <= known.contradictedAt && momentOf(one.index) <= momentOf(known.index):
+	case isSameNode(one.index, known.contradictedAt) && one.index <= known.contradictedAt && !known.precedes(one.index, known.contradictedAt):
 		return false
 	case isSameNode(one.index, known.index) && one.index < known.index: // The watch is ahead of a search in the history.
 		return true
@@ -55,6 +55,11 @@ func (d *deletions) see(change *client.Response) bool {
 	}
 	d.byKey[change.Node.Key] = one
 	return true
+}
+
+// precedes reports whether the deletion was before an index of another node, whose present index is also given.
+func (one deletion) precedes(index, present uint64) bool {
+	return momentOf(one.index).withoutLead(one.seenAt, present) < momentOf(index)
 }
 
 func (one deletion) isOld() bool {
@@ -81,7 +86,7 @@ func (d *deletions) filter(prefix string, l fileListing) []*client.Node {
 			continue
 		}
 		isRenewed := n.TTL > 0 && time.Since(one.seenAt) > unnoticedLag+2*time.Duration(n.TTL)*time.Second
-		if !is || one.isOld() || isRenewed || isSameNode(one.index, l.index) || momentOf(n.ModifiedIndex) > momentOf(one.index) {
+		if !is || one.isOld() || isRenewed || isSameNode(one.index, l.index) || one.precedes(n.ModifiedIndex, l.index) {
 			delete(d.byKey, n.Key)
 			kept = append(kept, n)
 			continue

@@ -58,6 +58,8 @@ type record struct {
 	Facts    map[string]fact `json:"facts"`
 	// DoubtEnds is the time until which the node counts as outdated, see [ledger.doubtsLocked].
 	DoubtEnds time.Time `json:"doubt_ends,omitzero"`
+
+	completeSeenAt time.Time
 }
 
 // A fact is the latest change of a key.
@@ -65,6 +67,12 @@ type fact struct {
 	At      moment `json:"at"`
 	Value   string `json:"value,omitempty"`
 	Removed bool   `json:"removed,omitempty"`
+
+	seenAt time.Time // when lbsync learned of it, at the latest
+}
+
+func removalAt(index uint64) fact {
+	return fact{At: momentOf(index), Removed: true, seenAt: time.Now()}
 }
 
 // newLedger returns nil if the registry cannot be outdated. path may be empty.
@@ -82,6 +90,9 @@ func (o Options) newLedger(dir, path string, rules ledgerRules) *ledger {
 func (l *ledger) correct(found fileListing) listing {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if !isSameNode(l.record.Index, found.index) {
+		l.record.dropLead(found.index)
+	}
 	isInDoubt := l.doubtsLocked(found.index)
 	if isInDoubt && found.outdated == 0 {
 		found.outdated = 1 // It has run since before any change.
@@ -140,7 +151,11 @@ func (l *ledger) factsOfLocked(found fileListing) (facts map[string]fact, questi
 		if !n.Expiration.IsZero() && (n.ModifiedIndex <= found.outdated || isFirst && n.CreatedIndex <= found.outdated) {
 			at = min(at, l.momentOfValue(n.Value, found.index))
 		}
-		facts[key] = fact{At: at, Value: n.Value}
+		seenAt := time.Now()
+		if known, isKnown := l.record.Facts[key]; isKnown && known.At == at {
+			seenAt = known.seenAt
+		}
+		facts[key] = fact{At: at, Value: n.Value, seenAt: seenAt}
 	}
 	return facts, questions
 }
@@ -173,7 +188,7 @@ func (l *ledger) noteRemoval(key string, index uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.record.Facts[key].Removed {
-		l.record.Facts[key] = fact{At: momentOf(index), Removed: true}
+		l.record.Facts[key] = removalAt(index)
 		Wake(l.changed)
 	}
 }
@@ -197,7 +212,7 @@ func (l *ledger) admit(e event) Change {
 	}
 	l.record.Index = e.Index
 	if e.response.Outdated == 0 {
-		l.record.Complete = momentOf(e.Index)
+		l.record.setComplete(e.Index)
 	}
 	if e.Dir || !l.ignores(e.Key) {
 		l.record.apply(e.Change)
@@ -236,22 +251,37 @@ func (r *record) follows(found fileListing) bool {
 	return isSameNode(r.Index, found.index) && r.Index >= found.outdated
 }
 
+func (r *record) setComplete(index uint64) {
+	r.Complete = momentOf(index)
+	r.completeSeenAt = time.Now()
+}
+
+// dropLead prepares the record for the node of an index, see [moment.withoutLead].
+func (r *record) dropLead(index uint64) {
+	r.Complete = r.Complete.withoutLead(r.completeSeenAt, index)
+	for key, f := range r.Facts {
+		f.At = f.At.withoutLead(f.seenAt, index)
+		r.Facts[key] = f
+	}
+}
+
 func (r *record) apply(c Change) {
 	if c.Kind == ChangeSet {
-		r.Facts[c.Key] = fact{At: momentOf(c.Index), Value: c.Value}
+		r.Facts[c.Key] = fact{At: momentOf(c.Index), Value: c.Value, seenAt: time.Now()}
 	}
 	for _, key := range c.removes(maps.Keys(r.Facts)) {
-		r.Facts[key] = fact{At: momentOf(c.Index), Removed: true}
+		r.Facts[key] = removalAt(c.Index)
 	}
 }
 
 // replace takes the listing of a node that is not outdated. A removal is kept until [record.Complete] covers it.
 func (r *record) replace(listed map[string]fact, index uint64) {
-	r.Index, r.Complete = index, momentOf(index)
+	r.Index = index
+	r.setComplete(index)
 	facts := maps.Clone(listed)
 	for key, f := range r.Facts {
 		if _, isListed := listed[key]; !isListed && !f.Removed {
-			facts[key] = fact{At: r.Complete, Removed: true}
+			facts[key] = removalAt(index)
 		} else if !isListed && f.At >= r.Complete.before(unnoticedLag) {
 			facts[key] = f
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -34,7 +35,13 @@ type twoNodes struct {
 
 func newTwoNodes(t *testing.T, isOutdated bool) *twoNodes {
 	t.Helper()
-	first, stop := nodetest.Run(t, node.Config{Name: "dot"})
+	return newTwoNodesFrom(t, "", isOutdated)
+}
+
+// newTwoNodesFrom gives the first node a data directory.
+func newTwoNodesFrom(t *testing.T, dataDir string, isOutdated bool) *twoNodes {
+	t.Helper()
+	first, stop := nodetest.Run(t, node.Config{Name: "dot", DataDir: dataDir})
 	second, _ := nodetest.Run(t, node.Config{Name: "dash"})
 	url := second.URL()
 	if isOutdated {
@@ -125,13 +132,30 @@ func (n *twoNodes) wantHosts(f *follow.Follower, description string) {
 	})
 }
 
+// crashedData returns the data directory of a node that has just crashed. Its indexes continue half an hour ahead of the clock.
+func crashedData(t *testing.T) string {
+	t.Helper()
+	running := t.TempDir()
+	nodetest.Run(t, node.Config{Name: "dot", DataDir: running})
+	crashed := t.TempDir()
+	if err := os.CopyFS(crashed, os.DirFS(running)); err != nil {
+		t.Fatal(err)
+	}
+	return crashed
+}
+
 // The second node has missed some changes. A route that it has wrong is left out, so that the load balancer keeps its own.
 func TestOutdatedNodeUndoesNothing(t *testing.T) {
 	t.Parallel()
-	for _, then := range []string{"continues", "reloads", "restarts"} {
-		t.Run(then, func(t *testing.T) {
+	for _, name := range []string{"continues", "reloads", "restarts", "crash, continues", "crash, reloads", "crash, restarts"} {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			n := newTwoNodes(t, true)
+			then, hasCrashed := strings.CutPrefix(name, "crash, ")
+			dataDir := ""
+			if hasCrashed {
+				dataDir = crashedData(t)
+			}
+			n := newTwoNodesFrom(t, dataDir, true)
 			for key, value := range map[string]string{"_drain/web/h0": "x", "_drain/web/h1": "x", "_routes/a.test": "blue", "_routes/b.test": "blue", "_routes/c.test": "blue"} {
 				n.set(key, value, n.first, n.second)
 			}
@@ -393,6 +417,20 @@ func TestOlderStateOfACompleteRegistryCounts(t *testing.T) {
 	n.want(f, "a.test=green h0")
 	nodetest.WantSoon(t, n.stopFirst)
 	n.want(f, "a.test=blue")
+}
+
+// The first node has crashed a moment ago. That does not make its changes later than those of the second.
+func TestHostsChangeAfterThoseOfACrashedNode(t *testing.T) {
+	t.Parallel()
+	n := newTwoNodesFrom(t, crashedData(t), true)
+	f, _ := n.follow(nil)
+	n.wantHosts(f, "h0:in h1:in h2:in h3:in h4:in")
+	n.set("/web/h0", "", n.first)
+	n.set("/web/h1", "", n.first, n.second)
+	n.wantHosts(f, "h2:in h3:in h4:in")
+	n.set("/web/h1", "192.0.2.2:80", n.second)
+	nodetest.WantSoon(t, n.stopFirst)
+	n.wantHosts(f, "h1:in h2:in h3:in h4:in")
 }
 
 // The first node was cut off when h0 and h1 left. Then h1 comes back, which for the second node is only a heartbeat.

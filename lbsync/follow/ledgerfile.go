@@ -45,8 +45,25 @@ func (l *ledger) load() {
 	}
 	if err == nil && saved.Facts != nil {
 		l.record = saved
+		l.record.setSeenAt(savedAt(l.path))
 	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		l.log.Warn("failed to load saved registry state", "file", l.path, "error", err)
+	}
+}
+
+func savedAt(path string) time.Time {
+	info, err := os.Stat(path)
+	if err != nil {
+		return time.Now()
+	}
+	return info.ModTime()
+}
+
+func (r *record) setSeenAt(t time.Time) {
+	r.completeSeenAt = t
+	for key, f := range r.Facts {
+		f.seenAt = t
+		r.Facts[key] = f
 	}
 }
 

@@ -15,6 +15,20 @@ type moment uint64
 
 func momentOf(index uint64) moment { return moment(index % indexesPerNode) }
 
+// indexEpoch is the time of the moment 0.
+var indexEpoch = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
+
+// withoutLead returns a moment as it compares with those of another node, whose present index is given. After a crash, a node's indexes are
+// up to half an hour ahead. That shows if the moment is later than the time when it was seen, by this machine's clock and by that node's.
+func (m moment) withoutLead(seenAt time.Time, present uint64) moment {
+	byOwnClock := moment(max(seenAt.Sub(indexEpoch).Milliseconds(), 0))
+	seen := max(byOwnClock, momentOf(present).before(time.Since(seenAt)))
+	if m.before(unnoticedLag) > seen {
+		return seen
+	}
+	return m
+}
+
 func (m moment) before(d time.Duration) moment { return m - min(m, moment(max(d.Milliseconds(), 0))) }
 
 // indexAt returns the index that the node of another index had at this moment.
