@@ -13,23 +13,45 @@ import (
 // wrongPrefixes says which load balancers hold hosts in this service that are registered only in another one.
 func (j serviceJudge) wrongPrefixes() (all []Problem) {
 	for _, e := range j.status.snap.Roster {
-		var others []string
-		for addr, name := range e.Inherited[j.Prefix] {
-			if prefixes := j.status.registrations().of(addr, name); !slices.Contains(prefixes, j.Prefix) {
-				others = append(others, prefixes...)
-			}
-		}
+		others := j.rightPrefixes(e)
 		if len(others) == 0 {
 			continue
 		}
-		slices.Sort(others)
 		what := fmt.Sprintf("Load balancer %s follows the prefix %s, but holds hosts that are registered in %s, so it misses their changes",
-			e.Balancer(), j.Prefix, Some(slices.Compact(others)))
+			e.Balancer(), j.Prefix, Some(others))
 		action := "Correct the prefix in its lbsync.yaml and reload lbsync. If it is right, register the hosts in " + j.Prefix +
 			`, or run "registry lbsync release SERVICE" on the load balancer.`
 		all = append(all, Problem{Severity: Degraded, Service: j.Prefix, Text: what, Action: action, Kind: OfBalancer})
 	}
 	return all
+}
+
+// rightPrefixes returns where the hosts are registered that a load balancer wrongly holds in this service, sorted.
+func (j serviceJudge) rightPrefixes(e hoststate.Enrolled) (others []string) {
+	for addr, name := range e.Inherited[j.Prefix] {
+		if prefixes := j.status.registrations().of(addr, name); !slices.Contains(prefixes, j.Prefix) {
+			others = append(others, prefixes...)
+		}
+	}
+	slices.Sort(others)
+	return slices.Compact(others)
+}
+
+// isMisnamed reports whether the service has no host of its own, and is only a wrong prefix for one that a running load balancer has.
+// The name in lbsync.yaml shows that also if the hosts are gone or the prefix was just corrected.
+func (j serviceJudge) isMisnamed() bool {
+	if len(j.Entries)+len(j.Missing) > 0 {
+		return false
+	}
+	var right []string
+	for _, e := range j.status.snap.Roster {
+		right = append(right, j.rightPrefixes(e)...)
+	}
+	names := j.Names()
+	return slices.ContainsFunc(j.status.snap.Services, func(other *snapshot.Service) bool {
+		isRight := slices.Contains(right, other.Prefix)
+		return other.Count(func(b *hoststate.Balancer) bool { return b.Runs() && (isRight || slices.Contains(names, b.Service)) }) > 0
+	})
 }
 
 // isHeldElsewhere reports whether a running load balancer serves hosts of a service under another prefix.

@@ -105,7 +105,7 @@ func (j serviceJudge) problems() (all []Problem) {
 
 // outages says at which load balancers the visitors get no answers, or some of them, and why.
 func (j serviceJudge) outages() (all []Problem) {
-	if j.IsStopped() && !j.status.isHeldElsewhere(j.Service) {
+	if j.IsStopped() && !j.status.isHeldElsewhere(j.Service) && !j.isMisnamed() {
 		what := "Requests to " + j.Prefix + " fail: " + noBalancerRuns
 		return []Problem{{Severity: Outage, Service: j.Prefix, Text: what, Action: actionStart, Kind: OfBalancer}}
 	}

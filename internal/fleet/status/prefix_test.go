@@ -1,0 +1,50 @@
+package status_test
+
+import (
+	"net/netip"
+	"testing"
+	"time"
+
+	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/fleet/status"
+	"rollcall/internal/fleet/traffic"
+	"rollcall/lbsync/reports"
+)
+
+// lb1 follows /web. lb2 is the only one that follows /typo, and it has crashed.
+func TestStoppedBalancerWithAnotherPrefix(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		service                       string
+		holdsWeb, hasOwnHost, isAlone bool
+		want                          status.Health
+	}{
+		"it holds the hosts of /web":  {service: "www", holdsWeb: true, want: status.Degraded},
+		"it has the same service":     {service: "web", want: status.Degraded},
+		"nobody else follows /web":    {service: "web", holdsWeb: true, isAlone: true, want: status.Outage},
+		"the prefix has a host":       {service: "web", holdsWeb: true, hasOwnHost: true, want: status.Outage},
+		"it has an unrelated service": {service: "www", want: status.Outage},
+	} {
+		web := service(t, "web", traffic.Answering, 1)
+		if tt.isAlone {
+			web.Balancers = nil
+		}
+		stopped := reports.Report{Version: 1, Name: "lb2", Config: "h.cfg", Service: tt.service, Stopped: true}
+		typo := hoststate.Service{Prefix: "/typo", Balancers: []hoststate.Balancer{hoststate.NewBalancer(stopped)}}
+		if tt.hasOwnHost {
+			typo.Entries = map[string]hoststate.Entry{"own": {Value: "10.0.2.1:80"}}
+		}
+		snap := &snapshot.Snapshot{Routes: view(""), At: time.Now()}
+		if tt.holdsWeb {
+			held := map[string]map[netip.AddrPort]string{"/typo": {netip.MustParseAddrPort("10.0.1.1:80"): "h0"}}
+			snap.Roster.Add("lb2.1", reports.Member{ID: "1", Name: "lb2", Inherited: held}.Text())
+		}
+		for _, s := range []hoststate.Service{typo, web} {
+			snap.Services = append(snap.Services, &snapshot.Service{Service: s, Hosts: s.Summarize(snap.At)})
+		}
+		if s := new(status.Judge).Status(snap, status.Cluster{}); s.Health != tt.want {
+			t.Errorf("%s: %s, %+v", name, s.Health, s.Problems)
+		}
+	}
+}
