@@ -20,7 +20,9 @@ var ErrNoHTTPS = errors.New(`the node does not manage certificates: it runs an o
 
 // A SiteKey is the private key of an HTTPS certificate in PEM, or the reason why a node cannot provide it.
 type SiteKey struct {
-	PEM   string `json:"pem,omitempty"`
+	PEM string `json:"pem,omitempty"`
+	// Chain is the certificate that an opened key belongs to, in PEM.
+	Chain string `json:"chain,omitempty"`
 	Error string `json:"error,omitempty"`
 }
 

@@ -32,16 +32,16 @@ func (n *Node) sealSiteKeys(w http.ResponseWriter, r *http.Request) {
 	if !n.admitKeysRequest(w, r, n.access.MaySealSiteKeys) {
 		return
 	}
-	writeSiteKeys(w, r, func(keyPEM string) ([]byte, error) {
+	writeSiteKeys(w, r, func(keyPEM string) (client.SiteKey, error) {
 		key, err := pki.ParseKey([]byte(keyPEM))
 		if err != nil {
-			return nil, errors.New("the key is not in PKCS #8 format")
+			return client.SiteKey{}, errors.New("the key is not in PKCS #8 format")
 		}
 		sealed, err := n.keyring.Seal(key)
 		if err != nil {
-			return nil, err
+			return client.SiteKey{}, err
 		}
-		return pem.EncodeToMemory(sealed), nil
+		return client.SiteKey{PEM: string(pem.EncodeToMemory(sealed))}, nil
 	})
 }
 
@@ -52,15 +52,16 @@ func (n *Node) openSiteKeys(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	token := n.keyring.Account(n.storedValue(https.AccountKey)).Token
-	writeSiteKeys(w, r, func(key string) ([]byte, error) {
+	writeSiteKeys(w, r, func(key string) (client.SiteKey, error) {
 		if dir := path.Dir(key); dir != https.IssuedDir && dir != https.UploadedDir {
-			return nil, errors.New("the registry stores no certificate there")
+			return client.SiteKey{}, errors.New("the registry stores no certificate there")
 		}
 		certificate, err := https.ParseCertificate(n.storedValue(key))
 		if err != nil {
-			return nil, err
+			return client.SiteKey{}, err
 		}
-		return n.keyring.Open(certificate, token)
+		opened, err := n.keyring.Open(certificate, token)
+		return client.SiteKey{PEM: string(opened), Chain: string(certificate.ChainPEM())}, err
 	})
 }
 
@@ -102,11 +103,10 @@ func (n *Node) admitKeysRequest(w http.ResponseWriter, r *http.Request, authoriz
 }
 
 // writeSiteKeys answers with one result for each key of the form.
-func writeSiteKeys(w http.ResponseWriter, r *http.Request, convert func(key string) ([]byte, error)) {
+func writeSiteKeys(w http.ResponseWriter, r *http.Request, convert func(key string) (client.SiteKey, error)) {
 	results := []client.SiteKey{}
 	for _, key := range r.PostForm["key"] {
-		converted, err := convert(key)
-		result := client.SiteKey{PEM: string(converted)}
+		result, err := convert(key)
 		if err != nil {
 			result.Error = err.Error()
 		}

@@ -70,7 +70,11 @@ func TestHTTPSKeysStaySecret(t *testing.T) {
 	key := https.Name("*.example.com").Key(https.UploadedDir)
 	opens := func(c *client.Client) bool {
 		keys, err := c.OpenKeys(t.Context(), []string{key})
-		return err == nil && keys[0].PEM == string(pair.KeyPEM())
+		isOpened := err == nil && keys[0].PEM == string(pair.KeyPEM())
+		if isOpened && !strings.HasPrefix(keys[0].Chain, string(pair.CertPEM())) {
+			t.Error("the key comes without its certificate")
+		}
+		return isOpened
 	}
 	host, err := s.JoinHost(t.Context(), testsite.HostOptions{Name: "two", Address: "127.0.0.1:1"})
 	must(t, err)

@@ -29,7 +29,11 @@ type failure struct {
 	reason         string
 	isFinal        bool
 	since, retryAt time.Time
+	// isHarmless is true if the name has another certificate meanwhile, see [round.substitute].
+	isHarmless bool
 }
+
+var errSubstituted = errors.New("the node has another certificate")
 
 // backoff returns a pause that is as long as the trouble has lasted.
 func backoff(since time.Time) time.Duration { return min(max(time.Since(since), minRetry), maxRetry) }
@@ -164,12 +168,37 @@ func (r *round) openKeys(ctx context.Context, sites https.Sites) map[string]clie
 	return keys
 }
 
-// newFile also fails if the node lags, and has sent the key of another certificate.
+// newFile returns the file of a site's certificate, or a substitute if the node has sent the key of another one.
 func (r *round) newFile(site https.Site, key client.SiteKey) (*file, error) {
 	if key.Error != "" {
 		return nil, errors.New("failed to get the private key: " + key.Error)
 	}
-	return r.dir.parse(site.Name, append(site.Certificate.ChainPEM(), key.PEM...))
+	chain := string(site.Certificate.ChainPEM())
+	if key.Chain != "" && key.Chain != chain {
+		return r.substitute(site, key)
+	}
+	return r.dir.parse(site.Name, []byte(chain+key.PEM))
+}
+
+// substitute returns the node's certificate if that is newer than the installed one. Both sides of a partition renew, and the only node
+// with the latest key may never return.
+func (r *round) substitute(site https.Site, key client.SiteKey) (*file, error) {
+	lacksKey := errors.New("failed to get the private key: the node has another certificate; check that all nodes reach each other")
+	f, err := r.dir.parse(site.Name, []byte(key.Chain+key.PEM))
+	if err != nil || site.Certificate.IsUploaded {
+		return nil, lacksKey
+	}
+	site.Certificate = &https.Certificate{Chain: f.Chain}
+	current := r.files[site.Name]
+	switch {
+	case r.objection(site) != "":
+		return nil, lacksKey
+	case current == nil || f.leaf().NotBefore.After(current.leaf().NotBefore):
+		return f, nil
+	case current.id == f.id:
+		return nil, errSubstituted
+	}
+	return nil, lacksKey
 }
 
 // check asks each load balancer that may load the files.
@@ -198,6 +227,9 @@ func (r *round) put(site https.Site, f *file) {
 	delete(r.leaving, f.Name)
 	delete(r.failures, f.Name)
 	r.log.Info("certificate installed", "name", f.Name, "id", f.id, "expires", f.leaf().NotAfter)
+	if f.id != site.Certificate.ID() {
+		r.fail(site, errSubstituted)
+	}
 }
 
 func (r *round) fail(site https.Site, err error) {
@@ -205,5 +237,8 @@ func (r *round) fail(site https.Site, err error) {
 	if since.IsZero() {
 		since = r.now
 	}
-	r.failures[site.Name] = failure{of: site.Certificate, reason: err.Error(), since: since, retryAt: time.Now().Add(backoff(since))}
+	r.failures[site.Name] = failure{
+		of: site.Certificate, reason: err.Error(), since: since, retryAt: time.Now().Add(backoff(since)),
+		isHarmless: errors.Is(err, errSubstituted),
+	}
 }

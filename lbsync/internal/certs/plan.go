@@ -148,7 +148,8 @@ func (r *round) planSite(name https.Name, n note) plannedSite {
 	if site.Certificate != nil && r.failures[name].of == nil && !https.Lists(site.Certificate.Leaf(), name) {
 		installedAs = name.Wildcard()
 	}
-	failed, hasFailed := r.failures[installedAs]
+	failed := r.failures[installedAs]
+	hasFailed := failed.of != nil && !failed.isHarmless
 	planned.isPending = hasFailed && !failed.isFinal
 	switch {
 	case hasFailed && (failed.isFinal || r.now.Sub(failed.since) >= faultDelay):

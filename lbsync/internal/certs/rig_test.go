@@ -30,11 +30,12 @@ var (
 )
 
 type fakeRegistry struct {
-	values, keys map[string]string
-	routes       route.Entries
-	isAway       bool
-	state        *https.State
-	asked        [][]string
+	values map[string]string
+	keys   map[string]client.SiteKey
+	routes route.Entries
+	isAway bool
+	state  *https.State
+	asked  [][]string
 }
 
 func (*fakeRegistry) Watch(chan<- struct{})           {}
@@ -51,7 +52,7 @@ func (f *fakeRegistry) State() (state *https.State, _ error) {
 func (f *fakeRegistry) OpenKeys(_ context.Context, keys []string) (all []client.SiteKey, _ error) {
 	f.asked = append(f.asked, keys)
 	for _, key := range keys {
-		all = append(all, client.SiteKey{PEM: f.keys[key]})
+		all = append(all, f.keys[key])
 	}
 	return all, nil
 }
@@ -121,7 +122,7 @@ type rig struct {
 func newRig(t *testing.T) *rig {
 	t.Helper()
 	r := &rig{t: t, labels: map[string]string{}, outlet: &fakeOutlet{t: t, outcome: Outcome{Process: "1", IsConfigured: true}}}
-	r.keys = map[string]string{}
+	r.keys = map[string]client.SiteKey{}
 	r.values = map[string]string{
 		https.EnabledKey: https.Yes, https.EmailKey: "ops@a.test", https.CAKey: "https://127.0.0.1/", https.ThumbprintKey: thumbprint,
 	}
@@ -161,7 +162,11 @@ func (r *rig) pair(label string, ca httpstest.Pair, left time.Duration, names ..
 func (r *rig) store(dir string, pair httpstest.Pair) {
 	key := dir + "/" + pair.Cert.DNSNames[0]
 	r.values[key] = pair.Stored(https.Origin{Stored: time.Now(), IsUploaded: dir == https.UploadedDir, IsForRoute: true}).Text()
-	r.keys[key] = string(pair.KeyPEM())
+	r.keys[key] = keyOf(pair)
+}
+
+func keyOf(pair httpstest.Pair) client.SiteKey {
+	return client.SiteKey{PEM: string(pair.KeyPEM()), Chain: string(pair.CertPEM())}
 }
 
 // issue stores a certificate for a day, and publishes its name.

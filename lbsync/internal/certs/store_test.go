@@ -11,8 +11,10 @@ import (
 	"time"
 
 	"rollcall/internal/fleet/https"
+	"rollcall/internal/fleet/https/httpstest"
 	"rollcall/internal/fleet/route"
 	"rollcall/internal/security/sitekeys"
+	"rollcall/registry/client"
 )
 
 const issuedA = https.IssuedDir + "/a.test"
@@ -34,7 +36,7 @@ func TestBadCertificateCostsOnlyItsRenewal(t *testing.T) {
 			r.store(https.IssuedDir, trusted.Issue(time.Now().Add(day), time.Now().Add(2*day), "a.test"))
 		},
 		"does not trust": func(r *rig) { r.store(https.IssuedDir, r.pair("bad", staging, day, "a.test")) },
-		"does not match": func(r *rig) { r.keys[issuedA] = string(staging.KeyPEM()) },
+		"does not match": func(r *rig) { r.keys[issuedA] = client.SiteKey{PEM: string(staging.KeyPEM())} },
 		"short key":      func(r *rig) { r.outlet.rejects = map[https.Name]string{"a.test": "short key"} },
 	} {
 		play(t, fault, func(r *rig) {
@@ -199,6 +201,41 @@ func TestRedirectNeedsAUsableCertificate(t *testing.T) {
 		r.outlet.outcome.Refused = nil
 		r.want("a.test=one>")
 	})
+}
+
+// lbsync has seen the latest certificate at a node that is gone. The node that it asks for the key has another one.
+func TestKeyOfAnotherCertificate(t *testing.T) {
+	for name, tt := range map[string]struct {
+		dir         string
+		ca          httpstest.Pair
+		newer, left time.Duration
+		want, fault string
+	}{
+		"a renewal":        {https.IssuedDir, trusted, time.Second, day, "other", ""},
+		"an older one":     {https.IssuedDir, trusted, -time.Second, 2 * day, "installed", "has another certificate"},
+		"an expired one":   {https.IssuedDir, trusted, time.Second, -time.Hour, "installed", "has another certificate"},
+		"an untrusted one": {https.IssuedDir, staging, time.Second, day, "installed", "has another certificate"},
+		"an upload":        {https.UploadedDir, trusted, time.Second, day, "installed", "has another certificate"},
+	} {
+		play(t, name, func(r *rig) {
+			installed := r.issue("installed", "a.test")
+			r.want("a.test=installed>")
+			other := tt.ca.Issue(installed.Cert.NotBefore.Add(tt.newer), time.Now().Add(tt.left), "a.test")
+			r.labels[other.Stored(https.Origin{}).ID()] = "other"
+			latest := r.pair("latest", trusted, 90*day, "a.test")
+			r.store(tt.dir, latest)
+			r.keys[tt.dir+"/a.test"] = keyOf(other)
+			r.want("a.test=" + tt.want + ">")
+			time.Sleep(faultDelay)
+			r.wantFault("a.test", tt.fault)
+			if !r.balancer.IsLoaded() {
+				r.t.Error("it is still loading")
+			}
+			r.keys[tt.dir+"/a.test"] = keyOf(latest)
+			time.Sleep(maxRetry)
+			r.want("a.test=latest>")
+		})
+	}
 }
 
 func TestKeys(t *testing.T) {
