@@ -79,12 +79,21 @@ type Failing map[netip.AddrPort]Failure
 type Overrides struct {
 	// Up are servers to mark up. The balancer continues to check them, and takes them out unless they are marked up again.
 	Up []netip.AddrPort
+	// Kept are the servers that have to be marked up after their next failed check. They include those of Up.
+	Kept []netip.AddrPort
 	// Down are servers that only an earlier override keeps up.
 	Down []netip.AddrPort
 	// Probes are hosts to probe now. Answer each with [Checks.Answered].
 	Probes []netip.AddrPort
 	// Open is how many servers get requests although they fail their checks.
 	Open int
+}
+
+func (o *Overrides) keep(s *suspect) {
+	o.Kept = append(o.Kept, s.Addr)
+	if !s.Up || s.Left < s.Fall {
+		o.Up = append(o.Up, s.Addr)
+	}
 }
 
 // Checks applies the rule of rule.go to the checks that one balancer makes of one pool. Like a [Guard], it has no clock, lock or goroutine.
@@ -139,7 +148,7 @@ func (c *Checks) Decide(now time.Time, servers []Checked) (o Overrides) {
 	c.atRisk = len(c.suspects) > 0 && c.Policy.FailsOpen(c.Backend) && (2*len(c.suspects) >= len(servers) || c.Policy.hasShare())
 	var candidates []*suspect
 	awaited := c.awaitsFirstCheck()
-	for addr, s := range c.suspects {
+	for _, s := range c.suspects {
 		s.noteStall(now)
 		eligible := c.isOwn(s) && (!s.Starting || present.nonePasses() && s.hasHadFirstCheck(awaited))
 		if eligible && s.failed && c.Policy.overrules(c.Backend, present) {
@@ -147,8 +156,9 @@ func (c *Checks) Decide(now time.Time, servers []Checked) (o Overrides) {
 			continue
 		}
 		s.answer, s.nextProbe = AnswerUnknown, time.Time{}
-		if eligible && !s.failed && s.Left < s.Fall && c.Policy.overrules(c.Backend, feared) {
-			s.forgiven, o.Up = s.forgiven+s.Fall-s.Left, append(o.Up, addr)
+		if eligible && !s.failed && c.Policy.overrules(c.Backend, feared) {
+			s.forgiven += max(s.Fall-s.Left, 0)
+			o.keep(s)
 		}
 	}
 	open := setOf(c.choose(candidates, present))
@@ -157,9 +167,9 @@ func (c *Checks) Decide(now time.Time, servers []Checked) (o Overrides) {
 			open[s] = true
 		}
 		switch {
-		case open[s] && (!s.Up || s.Left < s.Fall):
-			o.Up = append(o.Up, addr)
-		case !open[s] && s.failed && s.Up:
+		case open[s]:
+			o.keep(s)
+		case s.failed && s.Up:
 			o.Down = append(o.Down, addr)
 		}
 	}

@@ -33,7 +33,7 @@ func (r *round) checkServing(ctx context.Context) error {
 	return err
 }
 
-// query sends commands that change nothing. It returns their replies if they come from the round's worker, and that still serves
+// query sends commands that any worker may get. It returns their replies if they come from the round's worker, and that still serves
 // afterwards. The first query of a round takes the worker that answers.
 func (r *round) query(ctx context.Context, queries ...string) (string, error) {
 	if r.isReplaced {

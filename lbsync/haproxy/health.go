@@ -214,6 +214,7 @@ func (k *healthKeeper) joined(changes []change) {
 		}
 		w := k.backendLocked(c.backend)
 		w.checks.Forget(c.joins.addr)
+		delete(w.kept, c.server)
 		delete(w.starting, c.server) // It may have joined a previous worker.
 		if c.result != guard.ResultPassed {
 			w.starting[c.server] = c.result
@@ -258,11 +259,12 @@ func (k *healthKeeper) poll(ctx context.Context, names []string) (rows int) {
 	k.polling.Lock()
 	defer k.polling.Unlock()
 	for range maxRounds {
-		r, replies, err := k.runtime.open(ctx, k.queries(names)...)
+		renewed := k.renewals(names)
+		r, replies, err := k.runtime.open(ctx, append(k.queries(names), renewed.commands()...)...)
 		if err != nil {
 			break
 		}
-		rows, err = k.examine(ctx, r, names, replies)
+		rows, err = k.examine(ctx, r, names, replies, renewed)
 		r.disconnect()
 		if !errors.Is(err, errReplaced) { // After any other error, the next poll shows what has worked.
 			break
@@ -277,11 +279,12 @@ func (k *healthKeeper) pollWithin(ctx context.Context, r *round, names []string)
 	k.polling.Lock()
 	defer k.polling.Unlock()
 	defer r.disconnect()
-	replies, err := r.query(ctx, k.queries(names)...)
+	renewed := k.renewals(names)
+	replies, err := r.query(ctx, append(k.queries(names), renewed.commands()...)...)
 	if err != nil {
 		return err
 	}
-	_, err = k.examine(ctx, r, names, replies)
+	_, err = k.examine(ctx, r, names, replies, renewed)
 	return err
 }
 
@@ -290,13 +293,13 @@ func (k *healthKeeper) queries(names []string) []string {
 }
 
 // examine sends the commands that follow from the replies to the queries. It returns how many servers these have.
-func (k *healthKeeper) examine(ctx context.Context, r *round, names []string, replies string) (rows int, err error) {
+func (k *healthKeeper) examine(ctx context.Context, r *round, names []string, replies string, renewed renewals) (rows int, err error) {
 	backends := parseBackends(replies)
 	for _, servers := range backends {
 		rows += len(servers)
 	}
 	commands, revivals := k.decide(names, backends)
-	if err := overrideChecks(ctx, r, commands); err != nil {
+	if err := overrideChecks(ctx, r, k.afterRenewals(renewed, commands, backends)); err != nil {
 		return rows, err
 	}
 	if err := overrideChecks(ctx, r, k.dueRevivals(ctx, r, revivals)); err != nil {

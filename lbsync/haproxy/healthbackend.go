@@ -24,6 +24,8 @@ type watchedBackend struct {
 	// overdue is true if the last server leaves before their first checks. The next decision then goes by their results from before they
 	// joined, and takes a missing one for a failure.
 	overdue bool
+	// kept are the servers that the latest decision keeps up, whatever their checks say.
+	kept map[string]bool
 
 	up      int // how many servers take traffic
 	open    int // how many of them fail their checks
@@ -63,6 +65,10 @@ func (w *watchedBackend) setWanted(lines []*serverLine) {
 	}
 }
 
+func (w *watchedBackend) keeps(server string) bool {
+	return w.kept[server] && w.wanted[server] != nil && w.checks.Policy.FailsOpen(w.checks.Backend)
+}
+
 // awaitsFirstCheck reports whether a server has joined, and has no result yet.
 func (w *watchedBackend) awaitsFirstCheck() bool {
 	for _, result := range w.starting {
@@ -99,6 +105,10 @@ func (w *watchedBackend) decide(now time.Time, servers []checkedServer) (command
 	}
 	w.overdue = false
 	o := w.checks.Decide(now, all)
+	w.kept = make(map[string]bool, len(o.Kept))
+	for _, addr := range o.Kept {
+		w.kept[names[addr].server] = true
+	}
 	for _, addr := range o.Up {
 		commands = append(commands, setHealth(names[addr], "up"))
 	}

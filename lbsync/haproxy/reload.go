@@ -78,10 +78,11 @@ func (d *Driver) forReload(file []byte) []byte {
 		for i, s := range d.cache.complete(b) {
 			got := running[s.name]
 			at := parsed.rows[first+i]
-			if needsStandIns[b.name] && s.takesTraffic() && !s.backup && got.takesTraffic() {
+			isKept := d.health.keeps(ref{b.name, s.name})
+			if needsStandIns[b.name] && s.takesTraffic() && !s.backup && (got.takesTraffic() || isKept) {
 				rows[at] = slices.Concat(rows[at], []byte(d.standInLine(b, s)))
 			}
-			if s.check && s.takesTraffic() && (got == nil && canWait || got != nil && got.health == "down") {
+			if s.check && s.takesTraffic() && !isKept && (got == nil && canWait || got != nil && got.health == "down") {
 				line, _, _ := bytes.Cut(rows[at], []byte("#"))
 				rows[at] = fmt.Appendf(nil, "%s disabled\n", bytes.TrimRight(line, space))
 			}

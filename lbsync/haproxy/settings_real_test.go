@@ -160,9 +160,9 @@ func TestNewCheckThatAllHostsFail(t *testing.T) {
 				lbtest.Eventually(t, waitLimit, "more checks fail", func() bool { return h.sickChecks.Load() >= checks+2 })
 			}
 			wantNoFailures(t, load)
-			if strings.Contains(readFile(t, r.config), standInSuffix) {
-				t.Error("the file keeps a stand-in")
-			}
+			lbtest.Eventually(t, waitLimit, "the file has no stand-in", func() bool { // It is rewritten after the change is confirmed.
+				return !strings.Contains(readFile(t, r.config), standInSuffix)
+			})
 			r.registry.Set(setting.Dir, "frontends/fail-open", setting.False)
 			lbtest.Eventually(t, waitLimit, "the check is obeyed", func() bool {
 				_, trouble := lbtest.Get(t.Context(), r.port)

@@ -28,6 +28,7 @@ func (k *healthKeeper) dueRevivals(ctx context.Context, worker commandSender, re
 	for _, r := range revivals {
 		if w := k.backends[r.backend]; w != nil && slices.ContainsFunc(relievers[r.backend], isHealthy) {
 			w.open = 0
+			w.kept = nil
 		} else {
 			commands = append(commands, r.commands...)
 		}
