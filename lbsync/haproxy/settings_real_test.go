@@ -144,9 +144,9 @@ func TestSettingsChangeUnderLoad(t *testing.T) {
 	wantNoFailures(t, load)
 }
 
-// A new check that all hosts fail costs no request, until the service no longer fails open.
+// A new check that all hosts fail costs no request, until the service no longer fails open. It runs alone, because lbsync has to
+// reach HAProxy twice a second, and here it shares its process with the load and the hosts of all tests.
 func TestNewCheckThatAllHostsFail(t *testing.T) {
-	t.Parallel()
 	for _, names := range []string{"one", "one two"} {
 		t.Run(names, func(t *testing.T) {
 			t.Parallel()
