@@ -18,15 +18,17 @@ func momentOf(index uint64) moment { return moment(index % indexesPerNode) }
 // indexEpoch is the time of the moment 0.
 var indexEpoch = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 
+func momentAt(t time.Time) moment { return moment(max(t.Sub(indexEpoch).Milliseconds(), 0)) }
+
 // withoutLead returns a moment as it compares with those of another node, whose present index is given. After a crash, a node's indexes are
-// up to half an hour ahead. That shows if the moment is later than the time when it was seen, by this machine's clock and by that node's.
+// up to half an hour ahead. Then the time when the moment was seen replaces it, by this machine's clock or that node's, whichever is later.
+// It stays if the other node is ahead as well, because all of that node's old changes would count as newer.
 func (m moment) withoutLead(seenAt time.Time, present uint64) moment {
-	byOwnClock := moment(max(seenAt.Sub(indexEpoch).Milliseconds(), 0))
-	seen := max(byOwnClock, momentOf(present).before(time.Since(seenAt)))
-	if m.before(unnoticedLag) > seen {
-		return seen
+	latest := momentAt(time.Now().Add(unnoticedLag))
+	if m <= latest || momentOf(present) > latest {
+		return m
 	}
-	return m
+	return max(momentAt(seenAt), momentOf(present).before(time.Since(seenAt)))
 }
 
 func (m moment) before(d time.Duration) moment { return m - min(m, moment(max(d.Milliseconds(), 0))) }
