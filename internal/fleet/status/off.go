@@ -109,6 +109,12 @@ func (b offBalancer) action() string {
 	return fmt.Sprintf(`Start %s. If it is retired, run "registry balancers --forget %s".`, b.Name, text.ShellWord(b.Name))
 }
 
+// hasServed reports whether it has followed a service, or held its hosts under a wrong prefix.
+func (b offBalancer) hasServed(one *Service) bool {
+	_, hasFollowed := slices.BinarySearch(b.Prefixes, one.Prefix)
+	return hasFollowed || slices.ContainsFunc(b.Members, func(m reports.Member) bool { return holdsElsewhere(m, one.Of) })
+}
+
 // offBalancers returns them with the latest first.
 func (s *Status) offBalancers() (all []offBalancer) {
 	for _, b := range s.snap.Off {
@@ -146,7 +152,7 @@ func (s *Status) addBlackout(off []offBalancer) {
 	what := "All requests fail, because no load balancer is running: " + areOff(s.OffNames(pki.Balancer))
 	s.add(Problem{Severity: Outage, Kind: OfBalancer, Text: what, Action: off[0].action()})
 	for _, one := range s.Services {
-		if slices.ContainsFunc(off, func(b offBalancer) bool { return slices.Contains(b.Prefixes, one.Prefix) }) {
+		if slices.ContainsFunc(off, func(b offBalancer) bool { return b.hasServed(one) }) {
 			one.Health = Outage
 		}
 	}
@@ -188,8 +194,7 @@ func (s *Status) addLosses(off []offBalancer) {
 // as there is one. Pods do not count: they are replaced in order to stop following a service.
 func missedBy(one *Service, off []offBalancer) (names []string) {
 	for _, b := range off {
-		_, followed := slices.BinarySearch(b.Prefixes, one.Prefix)
-		if followed && (b.IsStatic || b.hasJoined && one.Balancers == 0) {
+		if b.hasServed(one) && (b.IsStatic || b.hasJoined && one.Balancers == 0) {
 			names = append(names, b.Name)
 		}
 	}

@@ -1,6 +1,7 @@
 package status_test
 
 import (
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -82,6 +83,8 @@ func TestOffBalancers(t *testing.T) {
 		"off static revoked":      {status.OK, ""},
 		"forgotten":               {status.OK, ""},
 		"up,off static":           {status.Degraded, "b"},
+		"up,off static typo":      {status.Degraded, "b"},
+		"off static typo":         {status.Outage, "a"},
 		"up,off static long":      {status.Degraded, "b"},
 		"up,off static revoked":   {status.OK, ""},
 		"up,up,off static":        {status.OK, "c"},
@@ -119,6 +122,11 @@ func siteWith(t *testing.T, balancers []string) (snap *snapshot.Snapshot, cluste
 			web.Balancers = append(web.Balancers, hoststate.NewBalancer(reports.Report{Name: name, Complete: true, InSync: true, Hosts: hosts}))
 		}
 		record := hoststate.Shutdown{Name: name, Prefixes: []string{"/web"}, Since: snap.At, IsStatic: has("static")}
+		if has("typo") {
+			record.Prefixes = []string{"/typo"}
+			held := map[string]map[netip.AddrPort]string{"/typo": {netip.MustParseAddrPort("10.0.1.1:80"): "h0"}}
+			record.Members = []reports.Member{{Name: name, Inherited: held}}
+		}
 		if has("long") {
 			record.Since = snap.At.Add(-2 * time.Hour)
 		}

@@ -8,6 +8,8 @@ import (
 
 	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/lbsync/config"
+	"rollcall/lbsync/reports"
 )
 
 // wrongPrefixes says which load balancers hold hosts in this service that are registered only in another one.
@@ -38,7 +40,6 @@ func (j serviceJudge) rightPrefixes(e hoststate.Enrolled) (others []string) {
 }
 
 // isMisnamed reports whether the service has no host of its own, and is only a wrong prefix for one that a running load balancer has.
-// The name in lbsync.yaml shows that also if the hosts are gone or the prefix was just corrected.
 func (j serviceJudge) isMisnamed() bool {
 	if len(j.Entries)+len(j.Missing) > 0 {
 		return false
@@ -47,10 +48,11 @@ func (j serviceJudge) isMisnamed() bool {
 	for _, e := range j.status.snap.Roster {
 		right = append(right, j.rightPrefixes(e)...)
 	}
-	names := j.Names()
+	for _, name := range j.Names() { // The default prefix shows it also if the held hosts are gone, or the typo was just corrected.
+		right = append(right, path.Join(config.ServicesDir, name))
+	}
 	return slices.ContainsFunc(j.status.snap.Services, func(other *snapshot.Service) bool {
-		isRight := slices.Contains(right, other.Prefix)
-		return other.Count(func(b *hoststate.Balancer) bool { return b.Runs() && (isRight || slices.Contains(names, b.Service)) }) > 0
+		return slices.Contains(right, other.Prefix) && other.Count((*hoststate.Balancer).Runs) > 0
 	})
 }
 
@@ -58,12 +60,17 @@ func (j serviceJudge) isMisnamed() bool {
 func (s *Status) isHeldElsewhere(one *snapshot.Service) bool {
 	for _, e := range s.snap.Roster {
 		runs := func(b Balancer) bool { return b.ID == e.Label() && b.State == BalancerReporting }
-		isHeld := func(h hoststate.Summary) bool { return e.HoldsElsewhere(one.Key(h.Name), h.Addrs()) != "" }
-		if len(e.Inherited) > 0 && slices.ContainsFunc(s.Balancers, runs) && slices.ContainsFunc(one.Hosts, isHeld) {
+		if holdsElsewhere(e.Member, one) && slices.ContainsFunc(s.Balancers, runs) {
 			return true
 		}
 	}
 	return false
+}
+
+func holdsElsewhere(m reports.Member, one *snapshot.Service) bool {
+	e := hoststate.Enrolled{Member: m}
+	isHeld := func(h hoststate.Summary) bool { return e.HoldsElsewhere(one.Key(h.Name), h.Addrs()) != "" }
+	return len(m.Inherited) > 0 && slices.ContainsFunc(one.Hosts, isHeld)
 }
 
 // registered has the prefixes under which hosts have entries: by address, or by name where the address is unknown.

@@ -16,17 +16,19 @@ import (
 func TestStoppedBalancerWithAnotherPrefix(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
-		service                       string
+		service, dir                  string
 		holdsWeb, hasOwnHost, isAlone bool
 		want                          status.Health
 	}{
 		"it holds the hosts of /web":  {service: "www", holdsWeb: true, want: status.Degraded},
-		"it has the same service":     {service: "web", want: status.Degraded},
+		"it has the same service":     {service: "web", dir: "/services", want: status.Degraded},
+		"another site has that name":  {service: "web", dir: "/staging", want: status.Outage},
 		"nobody else follows /web":    {service: "web", holdsWeb: true, isAlone: true, want: status.Outage},
 		"the prefix has a host":       {service: "web", holdsWeb: true, hasOwnHost: true, want: status.Outage},
 		"it has an unrelated service": {service: "www", want: status.Outage},
 	} {
 		web := service(t, "web", traffic.Answering, 1)
+		web.Prefix = tt.dir + "/web"
 		if tt.isAlone {
 			web.Balancers = nil
 		}

@@ -22,6 +22,7 @@ func (n *Node) placeholdersFor(name string) (all []reports.Member) {
 		if m, err := reports.ParseMember(file.Value); err == nil && m.Name == name && m.Label() == file.Key.Name() {
 			all = append(all, reports.Member{
 				ID: m.ID, Name: m.Name, Config: m.Config, Prefixes: m.Prefixes, Routes: m.Routes, InstanceID: m.InstanceID, Clone: m.Clone,
+				Inherited: m.Inherited,
 			})
 		}
 	}
