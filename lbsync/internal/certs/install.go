@@ -195,7 +195,7 @@ func (r *round) substitute(site https.Site, key client.SiteKey) (*file, error) {
 		return nil, lacksKey
 	case current == nil || f.leaf().NotBefore.After(current.leaf().NotBefore):
 		return f, nil
-	case current.id == f.id:
+	case current.id == f.id && r.now.Before(https.OverdueAt(f.leaf())):
 		return nil, errSubstituted
 	}
 	return nil, lacksKey

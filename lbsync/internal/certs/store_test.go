@@ -211,7 +211,8 @@ func TestKeyOfAnotherCertificate(t *testing.T) {
 		newer, left time.Duration
 		want, fault string
 	}{
-		"a renewal":        {https.IssuedDir, trusted, time.Second, day, "other", ""},
+		"a renewal":        {https.IssuedDir, trusted, time.Second, 80 * day, "other", ""},
+		"an overdue one":   {https.IssuedDir, trusted, time.Second, day, "other", "has another certificate"},
 		"an older one":     {https.IssuedDir, trusted, -time.Second, 2 * day, "installed", "has another certificate"},
 		"an expired one":   {https.IssuedDir, trusted, time.Second, -time.Hour, "installed", "has another certificate"},
 		"an untrusted one": {https.IssuedDir, staging, time.Second, day, "installed", "has another certificate"},
