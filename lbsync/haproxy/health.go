@@ -299,10 +299,12 @@ func (k *healthKeeper) examine(ctx context.Context, r *round, names []string, re
 		rows += len(servers)
 	}
 	commands, revivals := k.decide(names, backends)
-	if err := overrideChecks(ctx, r, k.afterRenewals(renewed, commands, backends)); err != nil {
+	if err := overrideChecks(ctx, r, renewed.dropFrom(commands)); err != nil {
 		return rows, err
 	}
-	if err := overrideChecks(ctx, r, k.dueRevivals(ctx, r, revivals)); err != nil {
+	commands = k.dueRevivals(ctx, r, revivals)
+	commands = append(commands, k.undoRenewals(renewed, backends)...)
+	if err := overrideChecks(ctx, r, commands); err != nil {
 		return rows, err
 	}
 	k.publish(names)

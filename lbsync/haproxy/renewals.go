@@ -21,6 +21,12 @@ func (all renewals) commands() (commands []string) {
 	return commands
 }
 
+// dropFrom returns a decision's commands without those that were just sent.
+func (all renewals) dropFrom(commands []string) []string {
+	sent := all.commands()
+	return slices.DeleteFunc(commands, func(command string) bool { return slices.Contains(sent, command) })
+}
+
 func (k *healthKeeper) renewals(names []string) (all renewals) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -39,11 +45,8 @@ func (k *healthKeeper) renewals(names []string) (all renewals) {
 	return all
 }
 
-// afterRenewals returns a decision's commands without those that were just sent. It undoes a renewal that has brought back a server which
-// is no longer kept.
-func (k *healthKeeper) afterRenewals(renewed renewals, commands []string, backends map[string][]checkedServer) []string {
-	sent := renewed.commands()
-	commands = slices.DeleteFunc(commands, func(command string) bool { return slices.Contains(sent, command) })
+// undoRenewals returns the commands for the servers that a renewal has brought back, and that are no longer kept.
+func (k *healthKeeper) undoRenewals(renewed renewals, backends map[string][]checkedServer) (commands []string) {
 	for _, at := range renewed {
 		wasDown := func(s checkedServer) bool { return s.ref == at && !s.up }
 		if !k.keeps(at) && slices.ContainsFunc(backends[at.backend], wasDown) {
