@@ -16,6 +16,8 @@ const (
 	changePeriod = time.Second
 	// replicationLag is how long a failure must last to end a wait early. A node may have the question before it has the change.
 	replicationLag = 2 * time.Second
+	// firstReadTimeout is how long the first assessment may take even if the deadline is nearer. Without one, nothing is known.
+	firstReadTimeout = 5 * time.Second
 	// withdrawTimeout limits the time to delete a question.
 	withdrawTimeout = time.Second
 )
@@ -48,10 +50,9 @@ type Assessment func(context.Context) (Standing, error)
 
 // Await returns the latest standing when it is met, when it has stayed hopeless, or at the deadline.
 func (r *Rollout) Await(ctx context.Context, assess Assessment) (Standing, error) {
-	s := Standing{Reasons: "no load balancer has answered yet"}
+	s := Standing{Reasons: "the registry has not returned the load balancers' reports"}
 	hopeAt := time.Now()
-	r.Wake()
-	_, err := r.Until(ctx, r.Deadline, func(ctx context.Context) (bool, error) {
+	check := func(ctx context.Context) (bool, error) {
 		next, err := assess(ctx)
 		if err != nil {
 			return false, err
@@ -61,7 +62,18 @@ func (r *Rollout) Await(ctx context.Context, assess Assessment) (Standing, error
 			hopeAt = time.Now()
 		}
 		return s.Reasons == "" || time.Since(hopeAt) >= replicationLag, nil
-	})
+	}
+	if time.Until(r.Deadline) < firstReadTimeout {
+		first, cancel := context.WithTimeout(ctx, firstReadTimeout)
+		defer cancel()
+		isOver, err := check(first)
+		isRefused := err != nil && first.Err() == nil && !IsTransient(err)
+		if isOver || isRefused {
+			return s, err
+		}
+	}
+	r.Wake()
+	_, err := r.Until(ctx, r.Deadline, check)
 	return s, err
 }
 
