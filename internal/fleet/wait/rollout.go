@@ -63,17 +63,21 @@ func (r *Rollout) Await(ctx context.Context, assess Assessment) (Standing, error
 		}
 		return s.Reasons == "" || time.Since(hopeAt) >= replicationLag, nil
 	}
-	if time.Until(r.Deadline) < firstReadTimeout {
-		first, cancel := context.WithTimeout(ctx, firstReadTimeout)
-		defer cancel()
-		isOver, err := check(first)
-		isRefused := err != nil && first.Err() == nil && !IsTransient(err)
-		if isOver || isRefused {
-			return s, err
-		}
+	first, cancel := context.WithTimeout(ctx, max(time.Until(r.Deadline), firstReadTimeout))
+	defer cancel()
+	select {
+	case <-r.changed: // The first assessment covers it.
+	default:
 	}
-	r.Wake()
-	_, err := r.Until(ctx, r.Deadline, check)
+	isOver, err := check(first)
+	isRefused := err != nil && first.Err() == nil && !IsTransient(err)
+	if isOver || isRefused {
+		return s, err
+	}
+	if err != nil {
+		r.Wake()
+	}
+	_, err = r.Until(ctx, r.Deadline, check)
 	return s, err
 }
 
