@@ -113,6 +113,8 @@ type Service struct {
 	// FailOpen has the service use its registered hosts that still answer when none passes its checks. On by default, except with
 	// mode tcp, disable-on-404 or a custom error page for 503.
 	FailOpen *bool `yaml:"fail_open"`
+	// OutlierDetection lowers the weight of a host that fails far more requests than the others; nil leaves that to the load balancer's key.
+	OutlierDetection *bool `yaml:"outlier_detection"`
 	// MaxUnavailable has the service fail open as soon as more than this share of the pool is out; one host may always be out. There
 	// is no such limit by default. "100%" means that checks are always obeyed.
 	MaxUnavailable *Percent `yaml:"max_unavailable"`

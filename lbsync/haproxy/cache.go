@@ -93,7 +93,9 @@ func (c *workerCache) update(worker *runningWorker) {
 		c.backends = worker.backends
 	}
 	for _, name := range worker.externallyChecked { // The files may have changed since, or be out of lbsync's sight.
-		c.traits[name] = traits{c.traits[name].Backend, "option external-check", c.traits[name].checksRole}
+		t := c.traits[name]
+		t.unsafe = "option external-check"
+		c.traits[name] = t
 	}
 	maps.DeleteFunc(c.prechecked, func(at ref, _ bool) bool { return worker.lacks(at) })
 	c.recordIdle(time.Now(), worker)

@@ -43,6 +43,8 @@ type Settings struct {
 	// only if it cannot connect, and with "unavailable" also if hosts refuse GET, HEAD and OPTIONS with 503. Both shorten the connect
 	// timeout of Debian's haproxy.cfg.
 	RetryOn string `yaml:"retry_on"`
+	// OutlierDetection is the default of [config.Service].OutlierDetection, except for verbatim services. It needs RuntimeSocket.
+	OutlierDetection bool `yaml:"outlier_detection"`
 	// Zone is the balancer's availability zone: servers of other zones become backups. Empty is none.
 	Zone string `yaml:"zone"`
 	// Pace bounds the reloads.
@@ -58,6 +60,14 @@ func (t *Settings) Paths() (file, template string) { return t.Config, t.Template
 
 // ServiceNames returns the list of the target's services.
 func (t *Settings) ServiceNames() *[]string { return &t.Services }
+
+// wantsOutlierDetection reports whether it is switched on for a service. It has an effect only if [traits].followsWeights holds too.
+func (t *Settings) wantsOutlierDetection(s config.Service) bool {
+	if s.OutlierDetection != nil {
+		return *s.OutlierDetection
+	}
+	return t.OutlierDetection && !s.Verbatim
+}
 
 // Validate reports what cannot work.
 func (t *Settings) Validate(v *config.Validator, at string) {

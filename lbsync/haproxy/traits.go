@@ -18,6 +18,9 @@ type traits struct {
 	unsafe string
 	// checksRole says whether healthy hosts fail the check.
 	checksRole roleCheck
+	// followsWeights is true if it balances HTTP requests in proportion to the weights. With leastconn, an idle server wins at any weight,
+	// and with a hash, a change of weight moves clients.
+	followsWeights bool
 }
 
 // Keywords and options of backends and defaults that are known to be safe with servers that come and go by command, up to HAProxy 3.4.
@@ -157,6 +160,7 @@ func backendsOf(s *haproxyconf.Section, lines []haproxyconf.Line) (names []strin
 
 func traitsOfLines(lines []haproxyconf.Line) (t traits) {
 	mode := "tcp"
+	balance := "roundrobin"
 	t.Sticky = slices.ContainsFunc(lines, func(l haproxyconf.Line) bool { return affinity.MatchString(l.Joined()) })
 	for _, l := range lines {
 		keyword, argument := l.Words[0], l.Argument()
@@ -168,6 +172,8 @@ func traitsOfLines(lines []haproxyconf.Line) (t traits) {
 		switch {
 		case keyword == "mode":
 			mode = argument
+		case keyword == "balance":
+			balance = argument
 		case keyword == "http-check" && argument == "disable-on-404":
 			t.Strict = true
 		case keyword == "option" && slices.Contains(safeOptions, argument), slices.Contains(safeKeywords, keyword):
@@ -176,6 +182,7 @@ func traitsOfLines(lines []haproxyconf.Line) (t traits) {
 		}
 	}
 	t.Strict = t.Strict || mode != "http"
+	t.followsWeights = mode == "http" && (balance == "roundrobin" || strings.HasPrefix(balance, "random"))
 	return t
 }
 

@@ -64,6 +64,8 @@ type Server struct {
 	Open int64
 	// Check is the output of its latest health check if that has failed.
 	Check string
+	// Outlier says why lbsync has lowered its weight; empty if it has not.
+	Outlier Symptom
 }
 
 // since returns what was counted after an earlier reading.

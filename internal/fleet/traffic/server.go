@@ -5,6 +5,15 @@ import "time"
 // HostFault is what the page and the commands say about a host that is [Host.Failing].
 const HostFault = "in service, but most requests sent there fail"
 
+// A Symptom is what sets an outlier apart from the other hosts of its service. Readers take one that they do not know for [Errors].
+type Symptom string
+
+// The symptoms.
+const (
+	Errors Symptom = "errors" // It answers with a 5xx, or its connections fail.
+	Delays Symptom = "delays" // It answers much later, or never.
+)
+
 // A serverMeter follows the counters of one host.
 type serverMeter struct {
 	waiting          int64
