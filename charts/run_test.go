@@ -378,6 +378,18 @@ func TestBalancerRetry(t *testing.T) {
 	}
 }
 
+// An image of an earlier version refuses the key, so the default must omit it.
+func TestBalancerOutlierDetection(t *testing.T) {
+	t.Parallel()
+	for values, want := range map[string]bool{"balancer: {}": false, "balancer: {outlierDetection: true}": true} {
+		pod := newBalancerPod(t, renderWith(t, "balancer", values), nodeService, nodeService)
+		got := string(readFile(t, filepath.Join(pod.dir, "config", "lbsync.yaml")))
+		if strings.Contains(got, "outlier_detection") != want {
+			t.Errorf("%s:\n%s", values, got)
+		}
+	}
+}
+
 // A balancerPod has the volumes of the balancer's pod, as its init container leaves them.
 type balancerPod struct {
 	dir   string

@@ -296,6 +296,8 @@ balancer:
   retry: true
   # -- Replaces retry, and repeats no request that may have harmed a host: unavailable (recommended) or connect, as retry_on in lbsync.yaml
   retryOn: ""
+  # -- Lower the weight of a host that fails far more requests than the others (recommended), as outlier_detection in lbsync.yaml
+  outlierDetection: false
   # -- Which domains and services routes may publish, as in lbsync.yaml. A rule with from_hosts lets annotated Services create routes. Empty turns routes off
   routes:
     - {domains: ["*"], services: ["*"]}

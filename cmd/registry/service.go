@@ -62,14 +62,15 @@ func serviceArg(cmd *cobra.Command, args []string) error {
 }
 
 var settingUsage = map[setting.Name]string{
-	setting.ResponseTimeout: "how long a host may be silent before or during a response, such as 90s or 5m",
-	setting.IdleTimeout:     "how long a WebSocket, event stream, gRPC stream or TCP connection may be idle, such as 8h",
-	setting.Protocol:        "protocol to the hosts: http1, or h2c for gRPC",
-	setting.Sticky:          "keep each client at one host: cookie or none",
-	setting.Balance:         "how to choose a host: roundrobin, leastconn, or source for the client's address",
-	setting.RetryOn:         "when to try another host: connect, unavailable or none",
-	setting.FailOpen:        "use the hosts even if all fail their checks; --fail-open=false turns that off",
-	setting.HTTPCheck:       "the load balancer's own check, such as '/health host=shop.example.com status=200', or none",
+	setting.ResponseTimeout:  "how long a host may be silent before or during a response, such as 90s or 5m",
+	setting.IdleTimeout:      "how long a WebSocket, event stream, gRPC stream or TCP connection may be idle, such as 8h",
+	setting.Protocol:         "protocol to the hosts: http1, or h2c for gRPC",
+	setting.Sticky:           "keep each client at one host: cookie or none",
+	setting.Balance:          "how to choose a host: roundrobin, leastconn, or source for the client's address",
+	setting.RetryOn:          "when to try another host: connect, unavailable or none",
+	setting.FailOpen:         "use the hosts even if all fail their checks; --fail-open=false turns that off",
+	setting.OutlierDetection: "lower the weight of a host that fails far more than the others; =false turns that off",
+	setting.HTTPCheck:        "the load balancer's own check, such as '/health host=shop.example.com status=200', or none",
 }
 
 func newServiceSetCommand(app *cli) *cobra.Command {
@@ -108,7 +109,7 @@ or all hosts fail the new --http-check. Exit code 7 means that a load balancer d
 		},
 	}
 	for _, name := range setting.Names {
-		if name == setting.FailOpen {
+		if name.IsBool() {
 			cmd.Flags().Bool(string(name), false, settingUsage[name])
 		} else {
 			cmd.Flags().String(string(name), "", settingUsage[name])
@@ -130,11 +131,13 @@ func noSettingArgs(cmd *cobra.Command, args []string) error {
 		return nil
 	}
 	fix := "settings are flags, such as --sticky cookie"
-	switch {
-	case cmd.Flags().Changed(string(setting.HTTPCheck)) && strings.Contains(args[1], "="):
+	for _, name := range setting.Names {
+		if name.IsBool() && cmd.Flags().Changed(string(name)) {
+			fix = fmt.Sprintf("write --%s or --%[1]s=false", name)
+		}
+	}
+	if cmd.Flags().Changed(string(setting.HTTPCheck)) && strings.Contains(args[1], "=") {
 		fix = "put the whole value of --http-check in quotes"
-	case cmd.Flags().Changed(string(setting.FailOpen)):
-		fix = "write --fail-open or --fail-open=false"
 	}
 	return &usageError{cmd: cmd, err: fmt.Errorf("unexpected argument %q; %s", args[1], fix)}
 }

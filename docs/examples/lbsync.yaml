@@ -81,6 +81,7 @@ services:
     max_hold: 10m                         # how long an unresponsive host is held; 0 is unlimited
     # probe: tcp                          # remove held hosts that refuse connections; none disables probes
     # fail_open: true                     # when no host passes its checks, use those that still respond; default: false with mode tcp
+    # outlier_detection: false            # default: the load balancer's
     # max_unavailable: 40%                # fail open as soon as more than this share is out; default: only when all are
     # min_servers: 0                      # hosts kept despite expiry, unless they are dead
     # max_servers: 10000                  # maximum pool size
@@ -99,6 +100,7 @@ haproxy:
     master_socket: /run/haproxy-master.sock   # used for reloads; makes "reload" optional
     # routes_map: /etc/haproxy/routes.map # map file for routes
     # retry_on: unavailable               # repeat a refused request at another host
+    # outlier_detection: true             # lower the weight of a host that fails far more than the others
     # retry: false                        # instead, repeat also a GET that may have harmed its host
     # zone: eu-1a                         # hosts of other zones become backups
     # reloads: {min_gap: 1s, per_minute: 60, jitter: 100ms}

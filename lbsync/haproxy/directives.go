@@ -31,6 +31,7 @@ const (
 	proxyMode     setting.Name = "mode"
 	serverTLS     setting.Name = "ssl"
 	serverCheck   setting.Name = "check"
+	serverAgent   setting.Name = "agent-check"
 )
 
 const unlimited = "unlimited"
@@ -100,6 +101,11 @@ func (found directives) readServer(keyword string, options []string) {
 	}
 	if slices.Contains(options, "check") {
 		found[serverCheck] = directive{setting.True, keyword + " check"}
+	}
+	for _, option := range options {
+		if option == "agent-check" || option == "no-agent-check" {
+			found[serverAgent] = directive{option, keyword + " " + option}
+		}
 	}
 	if strings.Contains(haproxyconf.After(options, "alpn"), "h2") {
 		found[setting.Protocol] = directive{"h2 with TLS", keyword + " alpn"}

@@ -66,6 +66,7 @@ func (r *resolver) Resolve(service string, own config.Service, wanted setting.Va
 	b.deriveTimeouts()
 	b.takeChecks()
 	b.takeFailOpen()
+	b.takeOutlierDetection()
 	return b.states
 }
 
@@ -347,4 +348,35 @@ func (b *resolution) takeFailOpen() {
 			overlay.Section(b.service, b.own))
 		b.fix(setting.FailOpen, setting.False, setting.FromBalancer, help)
 	}
+}
+
+// takeOutlierDetection applies the load balancer's key, which is only a default, and what keeps the setting from having an effect.
+func (b *resolution) takeOutlierDetection() {
+	const name = setting.OutlierDetection
+	source := setting.FromDefault
+	if b.own.Generated {
+		source = setting.FromJoin
+	}
+	if b.renderer.conf.wantsOutlierDetection(b.own) {
+		b.setDefault(name, setting.True, source)
+	}
+	if why := b.outlierObstacle(); why != "" {
+		b.states[name] = overlay.WithoutEffect(b.states[name], b.wanted[name], why)
+	}
+}
+
+// outlierObstacle says why lbsync cannot steer the backend's requests by weights; empty if it can.
+func (b *resolution) outlierObstacle() string {
+	agent, _, _ := b.last(serverAgent)
+	switch {
+	case b.renderer.conf.RuntimeSocket == "":
+		return "it needs runtime_socket in lbsync.yaml"
+	case b.isTCP():
+		return `it has no effect with "mode tcp"`
+	case !isProportional(cmp.Or(b.states[setting.Balance].Value, setting.RoundRobin)):
+		return "it needs balance roundrobin or random"
+	case agent.value == "agent-check":
+		return "it has no effect with agent-check, which sets the weights"
+	}
+	return ""
 }

@@ -19,13 +19,15 @@ import (
 type resolveCase struct {
 	defaults, extra, retryOn string
 	// backend is the body of the backends in a template; empty for the built-in one.
-	backend             string
-	generated, verbatim bool
+	backend                    string
+	generated, verbatim        bool
+	hasSocket, detectsOutliers bool
 }
 
 const (
 	templateLines   = "{{range .Lines}}\n {{.}}{{end}}\n"
 	templateServers = "{{range .Servers}}\n server {{.Line}} check{{end}}"
+	templateAgents  = "{{range .Servers}}\n server {{.Line}} agent-check agent-port 1{{end}}"
 	skippedTimeout  = ".if defined(NOT_SET)\ntimeout server 2m\n.endif"
 )
 
@@ -36,8 +38,11 @@ func (c resolveCase) open(tb testing.TB) (lbsync.Target, config.Service) {
 	writeFile(tb, main, "defaults\n mode http\n timeout connect 5000\n timeout client 50000\n timeout server 50000\n"+c.defaults+
 		"\nfrontend www\n bind 127.0.0.1:8080\n")
 	conf := Settings{
-		Config: filepath.Join(dir, "pools.cfg"), Services: []string{"web"}, RetryOn: c.retryOn,
+		Config: filepath.Join(dir, "pools.cfg"), Services: []string{"web"}, RetryOn: c.retryOn, OutlierDetection: c.detectsOutliers,
 		Check: config.Command{"haproxy", "-c", "-f", main, "-f", "{file}"},
+	}
+	if c.hasSocket {
+		conf.RuntimeSocket = "/nonexistent/admin.sock"
 	}
 	if c.backend != "" {
 		conf.Template = filepath.Join(dir, "pools.tmpl")
@@ -148,6 +153,48 @@ func TestResolve(t *testing.T) {
 			}
 			if text, lacks := strings.CutPrefix(tt.file, "!"); strings.Contains(file, text) == lacks {
 				t.Errorf("want %q in:\n%s", tt.file, file)
+			}
+		})
+	}
+}
+
+func TestResolveOutlierDetection(t *testing.T) {
+	t.Parallel()
+	type site = resolveCase
+	const on = "outlier-detection=true"
+	joined := site{generated: true, hasSocket: true, detectsOutliers: true}
+	imported := site{verbatim: true, hasSocket: true, detectsOutliers: true}
+	for name, tt := range map[string]struct {
+		site
+		wanted, want, help string
+	}{
+		"an existing file":   {site{hasSocket: true}, "", "false default", ""},
+		"turned on":          {site{hasSocket: true}, on, "true registry", ""},
+		"the operator's key": {site{hasSocket: true, detectsOutliers: true}, "", "true default", ""},
+		"joined":             {joined, "", "true join", ""},
+		"turned off":         {joined, "outlier-detection=false", "false registry", ""},
+		"leastconn":          {joined, "balance=leastconn", "false default", "roundrobin"},
+		"imported":           {imported, "", "false default", ""},
+		"imported and on":    {imported, on, "true registry", ""},
+		"random":             {site{hasSocket: true, extra: "balance random(2)"}, on, "true registry", ""},
+		"an inherited hash":  {site{hasSocket: true, verbatim: true, defaults: "balance uri"}, on, "false default", "roundrobin"},
+		"no socket":          {site{}, on, "false default", "runtime_socket"},
+		"tcp":                {site{hasSocket: true, extra: "mode tcp"}, on, "false default", "mode tcp"},
+		"an agent":           {site{hasSocket: true, extra: "default-server agent-check agent-port 1"}, on, "false default", "agent-check"},
+		"a template's agent": {site{hasSocket: true, backend: templateAgents}, on, "false default", "agent-check"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			wanted := valuesOf(tt.wanted)
+			states, file := tt.resolve(t, wanted)
+			s := states[setting.OutlierDetection]
+			isIgnored := tt.wanted == on && tt.help != ""
+			hasHelp := strings.Contains(s.Help, tt.help) && (s.Help == "") == (tt.help == "")
+			if fmt.Sprint(s.Value, " ", s.Source) != tt.want || (s.Ignored != "") != isIgnored || !hasHelp {
+				t.Errorf("got %+v, want %s with the help %q", s, tt.want, tt.help)
+			}
+			delete(wanted, setting.OutlierDetection)
+			if _, without := tt.resolve(t, wanted); file != without {
+				t.Errorf("the setting changes the file from\n%s\nto\n%s", without, file)
 			}
 		})
 	}

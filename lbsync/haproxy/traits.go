@@ -182,8 +182,13 @@ func traitsOfLines(lines []haproxyconf.Line) (t traits) {
 		}
 	}
 	t.Strict = t.Strict || mode != "http"
-	t.followsWeights = mode == "http" && (balance == "roundrobin" || strings.HasPrefix(balance, "random"))
+	t.followsWeights = mode == "http" && isProportional(balance)
 	return t
+}
+
+// isProportional reports whether a balancing method shares requests in proportion to the weights.
+func isProportional(balance string) bool {
+	return balance == "roundrobin" || strings.HasPrefix(balance, "random")
 }
 
 const anyBackend = "*"

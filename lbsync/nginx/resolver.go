@@ -87,6 +87,8 @@ func (r *resolver) Resolve(service string, own config.Service, wanted setting.Va
 	states := overlay.Resolve(service, own, wanted)
 	block := r.upstreamOf(service, own)
 	states[setting.Balance] = r.balance(service, own, block, states[setting.Balance], wanted[setting.Balance])
+	states[setting.OutlierDetection] = overlay.WithoutEffect(states[setting.OutlierDetection], wanted[setting.OutlierDetection],
+		"nginx has no counters for it; to turn it on only for HAProxy, use outlier_detection in lbsync.yaml there")
 	at := r.locationsOf(service, block.name, wanted)
 	states[setting.ResponseTimeout] = at.timeout(setting.ResponseTimeout)
 	states[setting.IdleTimeout] = at.timeout(setting.IdleTimeout)

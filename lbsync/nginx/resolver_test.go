@@ -91,6 +91,8 @@ func TestResolve(t *testing.T) {
 			wanted: "retry-on=unavailable", state: "unavailable balancer",
 		},
 		"fail open":     {wanted: "fail-open=false", state: "false registry"},
+		"outliers":      {wanted: "outlier-detection=true", state: "false default", advice: "only for HAProxy"},
+		"no outliers":   {wanted: "outlier-detection=false", state: "false registry"},
 		"balance":       {wanted: "balance=leastconn", state: "leastconn registry"},
 		"own method":    {own: extra("ip_hash;"), wanted: "balance=leastconn", state: "source lbsync.yaml", advice: "remove the line ip_hash"},
 		"verbatim":      {own: config.Balancing{Verbatim: true}, wanted: "balance=source", state: "roundrobin default", advice: "$remote_addr"},

@@ -26,6 +26,9 @@
 {{- else if $balancer.retry }}
 {{- $_ := set (first $config.haproxy) "retry" true }}
 {{- end }}
+{{- if $balancer.outlierDetection }}
+{{- $_ := set (first $config.haproxy) "outlier_detection" true }}
+{{- end }}
 {{- $routed := include "rollcall.routed" . }}
 {{- $map := include "rollcall.routesMap" . }}
 {{- if $routed }}

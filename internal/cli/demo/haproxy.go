@@ -68,7 +68,7 @@ func (b *balancer) follow(ctx context.Context, parts *parts, d *Demo, show *inst
 	target, err := haproxy.NewTarget(haproxy.Settings{
 		Config: b.config, Bind: b.bind, Services: []string{serviceName, canaryName}, RoutesMap: b.routesMap, RetryOn: "unavailable",
 		Check:         config.Command{b.program, "-c", "-f", "{file}"},
-		RuntimeSocket: filepath.Join(filepath.Dir(b.config), "admin.sock"), MasterSocket: b.master,
+		RuntimeSocket: filepath.Join(filepath.Dir(b.config), "admin.sock"), MasterSocket: b.master, OutlierDetection: true,
 	}, haproxy.Options{RunAs: haproxy.DefaultRunAs()})
 	if err != nil {
 		return err

@@ -15,18 +15,19 @@ type Name string
 
 // The settings.
 const (
-	ResponseTimeout Name = "response-timeout"
-	IdleTimeout     Name = "idle-timeout"
-	Protocol        Name = "protocol"
-	Sticky          Name = "sticky"
-	Balance         Name = "balance"
-	RetryOn         Name = "retry-on"
-	FailOpen        Name = "fail-open"
-	HTTPCheck       Name = "http-check"
+	ResponseTimeout  Name = "response-timeout"
+	IdleTimeout      Name = "idle-timeout"
+	Protocol         Name = "protocol"
+	Sticky           Name = "sticky"
+	Balance          Name = "balance"
+	RetryOn          Name = "retry-on"
+	FailOpen         Name = "fail-open"
+	OutlierDetection Name = "outlier-detection"
+	HTTPCheck        Name = "http-check"
 )
 
 // Names lists all settings in the order in which they are shown.
-var Names = []Name{ResponseTimeout, IdleTimeout, Protocol, Sticky, Balance, RetryOn, FailOpen, HTTPCheck}
+var Names = []Name{ResponseTimeout, IdleTimeout, Protocol, Sticky, Balance, RetryOn, FailOpen, OutlierDetection, HTTPCheck}
 
 // The values that are single words.
 const (
@@ -44,15 +45,19 @@ const (
 )
 
 var choices = map[Name][]string{
-	Protocol: {HTTP1, H2C},
-	Sticky:   {Cookie, None},
-	Balance:  {RoundRobin, LeastConn, SourceIP},
-	RetryOn:  {Connect, Unavailable, None},
-	FailOpen: {True, False},
+	Protocol:         {HTTP1, H2C},
+	Sticky:           {Cookie, None},
+	Balance:          {RoundRobin, LeastConn, SourceIP},
+	RetryOn:          {Connect, Unavailable, None},
+	FailOpen:         {True, False},
+	OutlierDetection: {True, False},
 }
 
 // Choices returns all values of a setting; nil for the timeouts and the check.
 func (n Name) Choices() []string { return choices[n] }
+
+// IsBool reports whether a setting is true or false. Its flag takes a value only after "=".
+func (n Name) IsBool() bool { return slices.Contains(choices[n], True) }
 
 // YAMLKey returns the key of a service in lbsync.yaml that holds the same setting.
 func (n Name) YAMLKey() string {

@@ -275,7 +275,7 @@ func weighDifference(name setting.Name, a, b stance) Health {
 		return notice
 	case name == setting.Sticky && (a.scattersClients() || b.scattersClients()):
 		return Degraded
-	case name == setting.Sticky, name == setting.HTTPCheck: // nginx has its own way, or none.
+	case name == setting.Sticky, name == setting.HTTPCheck, name == setting.OutlierDetection: // nginx has its own way, or none.
 		return OK
 	case isChosen, isSameKind && (isInYAML || !isGenerated):
 		return notice
@@ -286,7 +286,7 @@ func weighDifference(name setting.Name, a, b stance) Health {
 // breaksRequests reports whether a difference can fail requests or sessions while all hosts work.
 func breaksRequests(name setting.Name, a, b stance) bool {
 	switch name {
-	case setting.RetryOn, setting.FailOpen, setting.HTTPCheck:
+	case setting.RetryOn, setting.FailOpen, setting.OutlierDetection, setting.HTTPCheck:
 		return false
 	case setting.Balance:
 		return !ignoresClient(a.Value) || !ignoresClient(b.Value)
@@ -362,7 +362,7 @@ func setCommand(service string, name setting.Name, value string, flags ...string
 		value = "VALUE"
 	}
 	separator := " "
-	if name == setting.FailOpen {
+	if name.IsBool() {
 		separator = "="
 	}
 	words := []string{"registry service set", text.ShellWord(service), "--" + string(name) + separator + text.ShellWord(value)}

@@ -104,7 +104,7 @@ func flagsOf(values setting.Values) []string {
 	for _, name := range namesOf(values) {
 		switch {
 		case values[name] == "":
-		case name == setting.FailOpen:
+		case name.IsBool():
 			args = append(args, "--"+string(name)+"="+values[name])
 		default:
 			args = append(args, "--"+string(name), values[name])

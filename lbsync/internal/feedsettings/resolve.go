@@ -97,20 +97,33 @@ func (s service) yamlValue(name setting.Name) string {
 	return s.wanted[name]
 }
 
+// outlierDetection is always off, because lbsync cannot see a reader's requests.
+func (s service) outlierDetection(why string) setting.State {
+	if s.chosen[setting.OutlierDetection].Value == setting.False {
+		return s.chosen[setting.OutlierDetection]
+	}
+	state := s.lacking(setting.OutlierDetection, setting.False, why)
+	if s.wanted[setting.OutlierDetection] == setting.False {
+		return state.Against(setting.False, "")
+	}
+	return state
+}
+
 // unlimited is the value of a timeout that Traefik does not have.
 const unlimited = "unlimited"
 
 // atTraefik uses only what Traefik 2 and 3 both know, because one unknown field costs the whole feed.
 func (s service) atTraefik(hasRouters bool) setting.States {
 	states := setting.States{
-		setting.Protocol:        s.chosen[setting.Protocol],
-		setting.FailOpen:        s.chosen[setting.FailOpen],
-		setting.ResponseTimeout: s.chosen[setting.ResponseTimeout],
-		setting.Sticky:          s.chosen[setting.Sticky],
-		setting.IdleTimeout:     s.instead(setting.IdleTimeout, unlimited, "Traefik never ends a quiet response"),
-		setting.Balance:         s.traefikBalance(),
-		setting.RetryOn:         s.traefikRetries(hasRouters),
-		setting.HTTPCheck:       s.traefikCheck(),
+		setting.Protocol:         s.chosen[setting.Protocol],
+		setting.FailOpen:         s.chosen[setting.FailOpen],
+		setting.ResponseTimeout:  s.chosen[setting.ResponseTimeout],
+		setting.Sticky:           s.chosen[setting.Sticky],
+		setting.IdleTimeout:      s.instead(setting.IdleTimeout, unlimited, "Traefik never ends a quiet response"),
+		setting.Balance:          s.traefikBalance(),
+		setting.RetryOn:          s.traefikRetries(hasRouters),
+		setting.HTTPCheck:        s.traefikCheck(),
+		setting.OutlierDetection: s.outlierDetection("Traefik's feed has no outlier detection"),
 	}
 	if s.asked(setting.Sticky) == "" {
 		states[setting.Sticky] = s.instead(setting.Sticky, setting.None, "")
@@ -184,6 +197,7 @@ func (s service) atEnvoy() setting.States {
 		}
 	}
 	states[setting.FailOpen] = s.chosen[setting.FailOpen] // It changes the pool.
+	states[setting.OutlierDetection] = s.outlierDetection("Envoy's feed has only hosts, so Envoy needs outlier_detection in the cluster")
 	return states
 }
 

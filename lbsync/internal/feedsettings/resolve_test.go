@@ -38,6 +38,10 @@ func TestAtTraefik(t *testing.T) {
 		{"", setting.HTTPCheck, "/up status=200", "/up", true},
 		{"", setting.HTTPCheck, "/up status=401", "none", true},
 		{"", setting.HTTPCheck, "//up", "none", true},
+		{"", setting.OutlierDetection, "true", "false", true},
+		{"", setting.OutlierDetection, "false", "false", false},
+		{"outlier_detection: true", setting.OutlierDetection, "true", "false", false},
+		{"outlier_detection: true", setting.OutlierDetection, "false", "false", false},
 	} {
 		got := readers{traefik: true, hasRouters: true}.Resolve("web", serviceWith(t, c.keys), setting.Values{c.name: c.wanted})[c.name]
 		if got.Value != c.runs || (got.Ignored != "") != c.isIgnored {

@@ -46,7 +46,7 @@ func Resolve(service string, own config.Service, wanted setting.Values) setting.
 			states[name] = state.Against(wanted[name], overrideHelp(service, own, name, wanted[name]))
 		case wanted[name] == "":
 			states[name] = byDefault
-		case own.Verbatim:
+		case own.Verbatim && name != setting.OutlierDetection: // That one changes no line.
 			states[name] = byDefault.Against(wanted[name], verbatimHelp(service, own, name, wanted[name]))
 		case own.Mode == config.ModeTCP && needsHTTP(name, wanted[name]):
 			states[name] = byDefault.Against(wanted[name], "the service has mode: tcp in lbsync.yaml, and this setting needs HTTP")
@@ -57,6 +57,16 @@ func Resolve(service string, own config.Service, wanted setting.Values) setting.
 		}
 	}
 	return states
+}
+
+// WithoutEffect corrects the state of a boolean setting that a load balancer cannot turn on. wanted is the registry's value.
+func WithoutEffect(s setting.State, wanted, why string) setting.State {
+	if s.Value == setting.False {
+		return s.Against(wanted, why)
+	}
+	off := setting.State{Value: setting.False, Source: setting.FromDefault}.Against(wanted, why)
+	off.Help = why
+	return off
 }
 
 // Section returns where lbsync.yaml defines a service, such as services.web.
@@ -85,7 +95,7 @@ func verbatimHelp(service string, own config.Service, name setting.Name, value s
 
 func overrideHelp(service string, own config.Service, name setting.Name, value string) string {
 	switch {
-	case own.Verbatim: // Without the key, it would not follow either.
+	case own.Verbatim && name != setting.OutlierDetection: // Without the key, it would not follow either.
 		return verbatimHelp(service, own, name, value)
 	case name == setting.FailOpen && own.FailOpen == nil:
 		return RemoveHelp(service, own, "max_unavailable")
@@ -97,6 +107,8 @@ func defaultOf(own config.Service, name setting.Name) string {
 	switch {
 	case name == setting.FailOpen:
 		return failsOpen(own)
+	case name == setting.OutlierDetection:
+		return setting.False
 	case own.Verbatim:
 		return ""
 	}
@@ -133,6 +145,9 @@ func valuesOf(service string, s config.Service) setting.Values {
 	if s.FailOpen != nil || s.MaxUnavailable != nil {
 		values[setting.FailOpen] = failsOpen(s)
 	}
+	if s.OutlierDetection != nil {
+		values[setting.OutlierDetection] = strconv.FormatBool(*s.OutlierDetection)
+	}
 	if s.HTTPCheck != nil {
 		values[setting.HTTPCheck] = setting.Check(*s.HTTPCheck).String()
 	}
@@ -159,6 +174,8 @@ func Apply(service string, s config.Service, values setting.Values) config.Servi
 			s.RetryOn = value
 		case setting.FailOpen:
 			s.FailOpen = new(value == setting.True)
+		case setting.OutlierDetection:
+			s.OutlierDetection = new(value == setting.True)
 		case setting.HTTPCheck:
 			if check, err := setting.ParseCheck(value); err == nil {
 				s.HTTPCheck = new(config.HTTPCheck(check))

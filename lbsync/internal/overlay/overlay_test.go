@@ -48,6 +48,7 @@ func TestEachSettingHasAKeyInYAML(t *testing.T) {
 	want := setting.Values{
 		setting.ResponseTimeout: "90s", setting.IdleTimeout: "1h", setting.Protocol: "h2c", setting.Sticky: "cookie",
 		setting.Balance: "source", setting.RetryOn: "none", setting.FailOpen: "false", setting.HTTPCheck: "/up host=a.example status=204",
+		setting.OutlierDetection: "true",
 	}
 	got := valuesOf("web", Apply("web", config.Service{}, want))
 	if !maps.Equal(got, want) || len(want) != len(setting.Names) {
