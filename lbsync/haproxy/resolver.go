@@ -377,6 +377,8 @@ func (b *resolution) outlierObstacle() string {
 		return "it needs balance roundrobin or random"
 	case agent.value == "agent-check":
 		return "it has no effect with agent-check, which sets the weights"
+	case b.isRenamed:
+		return "it needs a backend with the name of its service in " + b.renderer.conf.Template
 	}
 	return ""
 }

@@ -182,6 +182,7 @@ func TestResolveOutlierDetection(t *testing.T) {
 		"tcp":                {site{hasSocket: true, extra: "mode tcp"}, on, "false default", "mode tcp"},
 		"an agent":           {site{hasSocket: true, extra: "default-server agent-check agent-port 1"}, on, "false default", "agent-check"},
 		"a template's agent": {site{hasSocket: true, backend: templateAgents}, on, "false default", "agent-check"},
+		"a renamed backend":  {site{hasSocket: true, backend: templateServers}, on, "false default", "name of its service"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			wanted := valuesOf(tt.wanted)

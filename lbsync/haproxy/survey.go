@@ -32,7 +32,9 @@ type frame struct {
 	hasLines, hasChecks bool
 	// serversFirst is true if the template writes the servers above the lines.
 	serversFirst bool
-	backend      guard.Backend
+	// isRenamed is true if the template names the backend otherwise than its service.
+	isRenamed bool
+	backend   guard.Backend
 }
 
 // No service and no keyword of HAProxy has these names.
@@ -74,7 +76,7 @@ func (f *renderer) survey(files operatorFiles) survey {
 			}
 			service := serviceAt[line.Words[2]]
 			if _, isKnown := s.special[service]; service != "" && (!isKnown || section.Name() == service) {
-				s.special[service] = readFrame(section, line)
+				s.special[service] = readFrame(service, section, line)
 			}
 		}
 	}
@@ -103,8 +105,8 @@ func (f *renderer) renderSamples() (text []byte, serviceAt map[string]string) {
 	return out.Bytes(), serviceAt
 }
 
-// readFrame takes a backend with the line of its sample server.
-func readFrame(s *haproxyconf.Section, server haproxyconf.Line) frame {
+// readFrame takes a service's backend with the line of its sample server.
+func readFrame(service string, s *haproxyconf.Section, server haproxyconf.Line) frame {
 	lines := slices.DeleteFunc(slices.Clone(s.Lines), isServer)
 	at := slices.IndexFunc(lines, func(l haproxyconf.Line) bool { return l.Words[0] == linesMarker })
 	f := frame{before: effectiveDirectives(s.Defaults), after: readDirectives(lines[at+1:]), hasLines: at >= 0}
@@ -113,6 +115,7 @@ func readFrame(s *haproxyconf.Section, server haproxyconf.Line) frame {
 	}
 	maps.Copy(f.before, readDirectives(lines[:at+1]))
 	f.serversFirst = f.hasLines && server.Number < lines[at].Number
+	f.isRenamed = s.Name() != service
 	all := append(s.Inherited(), lines...)
 	f.after.readServer("server", server.Words)
 	f.hasChecks = f.before[serverCheck].value != "" || f.after[serverCheck].value != ""
