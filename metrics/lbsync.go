@@ -93,7 +93,8 @@ func NewLbsyncCollector(stats func() lbsync.Stats) *Lbsync {
 			func(t traffic.Stats) float64 { return float64(t.Waiting) }),
 		byTraffic(prometheus.GaugeValue, "rollcall_lbsync_target_outage", "1 if most requests of a service fail, hang or find no backend.",
 			func(t traffic.Stats) float64 { return boolean(t.Outage) }),
-		byTraffic(prometheus.GaugeValue, "rollcall_lbsync_target_failing_hosts", "Hosts in service that fail most of their requests, retried or not.",
+		byTraffic(prometheus.GaugeValue, "rollcall_lbsync_target_failing_hosts",
+			"Hosts in service that fail most of their requests, retried or not, or whose weight outlier detection has lowered.",
 			func(t traffic.Stats) float64 { return float64(t.FailingHosts) }),
 
 		byRoutes("rollcall_lbsync_target_routes", "Routes that the load balancer has.",

@@ -517,8 +517,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} hosts of {{ $labels.service }} are in service and fail most of their requests"
-          description: "Retries may hide this from visitors, but not for requests such as POST. Run registry status to see the hosts."
+          summary: "{{ $value }} hosts of {{ $labels.service }} are in service and fail or delay their requests"
+          description: "Retries and a lowered weight may hide this from most visitors. Run registry status to see the hosts."
           runbook_url: docs/alerts.md#rollcalllbsynchostsfail
       - alert: RollcallLbsyncEntriesRejected
         expr: sum by (namespace, job, instance, service, reason) (rollcall_lbsync_rejected_entries{job="rollcall-lbsync"}) > 0

@@ -1529,11 +1529,11 @@ spec:
             severity: warning
         - alert: RollcallLbsyncHostsFail
           annotations:
-            description: Retries may hide this from visitors, but not for requests such as
-              POST. Run registry status to see the hosts.
+            description: Retries and a lowered weight may hide this from most visitors. Run
+              registry status to see the hosts.
             runbook_url: docs/alerts.md#rollcalllbsynchostsfail
             summary: '{{ $value }} hosts of {{ $labels.service }} are in service and fail
-              most of their requests'
+              or delay their requests'
           expr: max by (namespace, job, service) (rollcall_lbsync_target_failing_hosts{namespace="ns",job="rc-rollcall-lbsync"})
             > 0
           for: 5m

@@ -46,12 +46,22 @@ func (b *Balancer) Loses(leaving []string) bool {
 	})
 }
 
-// HealthyWithout returns the other hosts that are proven healthy at a load balancer: their entries are up, and they pass its checks
-// with their present values.
+// MustKeep returns how many healthy hosts a load balancer needs besides some that it [Balancer.Loses], if an operator asks for a minimum.
+// Outliers are not among the healthy ones, so they may leave as long as one host takes over.
+func (b *Balancer) MustKeep(leaving []string, minimum int) int {
+	if b.Loses(slices.DeleteFunc(slices.Clone(leaving), b.IsOutlier)) {
+		return minimum
+	}
+	return min(minimum, 1)
+}
+
+// HealthyWithout returns the other hosts that are proven healthy at a load balancer: their entries are up, they pass its checks
+// with their present values, and they are no outliers.
 func (s *Service) HealthyWithout(b *Balancer, leaving []string, now time.Time) []string {
 	return s.others(b, leaving, now, func(name string) bool {
 		entry, there := s.Entries[name]
-		return there && WantsTraffic(entry.Value) && b.Of(Host{Key: name, Hash: reports.ValueHash(entry.Value)}).Healthy()
+		passes := there && WantsTraffic(entry.Value) && b.Of(Host{Key: name, Hash: reports.ValueHash(entry.Value)}).Healthy()
+		return passes && !b.IsOutlier(name)
 	})
 }
 

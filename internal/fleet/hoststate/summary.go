@@ -44,6 +44,8 @@ type Summary struct {
 	Fails bool
 	// IsBusy is true if its check times out or gets 429, and a load balancer takes that for overload.
 	IsBusy bool
+	// IsOutlier is true if its only fault is that some load balancer has lowered its weight. Note says why.
+	IsOutlier bool
 	// IsSilent is true if its heartbeats have stopped, and nobody has announced that.
 	IsSilent bool
 	// IsDrained is true if an operator has drained it, or its machine leaves.
@@ -82,6 +84,10 @@ func (s *Service) summarize(name, addr string, now time.Time) Summary {
 		h.addDrain(mark)
 	} else if last, isMissing := s.Missing[name]; isMissing {
 		h.addLoss(last)
+	}
+	if h.State == WordUp && h.Note == "" {
+		h.Note = DescribeOutliers(s.Balancers, name)
+		h.IsOutlier = h.Note != ""
 	}
 	return h
 }

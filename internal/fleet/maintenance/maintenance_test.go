@@ -18,6 +18,7 @@ import (
 	"rollcall/internal/fleet/machines"
 	"rollcall/internal/fleet/maintenance"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/fleet/traffic"
 	"rollcall/internal/fleet/wait"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
@@ -443,5 +444,42 @@ func TestUndrainAtAnOutdatedNode(t *testing.T) {
 		if !drain.Parse(change.Node.Value).Over(time.Now()) {
 			t.Errorf("the host was drained on the way: %s", change.Raw)
 		}
+	}
+}
+
+// The load balancer has lowered the weight of fe2.
+func TestMinHealthyWithOutlier(t *testing.T) {
+	t.Parallel()
+	counted := traffic.Summary{Name: member.Name, Config: member.Config, Member: member.ID, Services: map[string]traffic.Service{
+		"web": {Verdict: traffic.Answering, Hosts: map[netip.AddrPort]traffic.Host{netip.MustParseAddrPort(addr2): {Outlier: traffic.Errors}}},
+	}}
+	for name, tt := range map[string]struct {
+		drained, target string
+		minimum         int
+		refusal         string
+	}{
+		"the other host":          {"", fe1, 1, fe2 + " does not count"},
+		"the outlier":             {"", fe2, 1, ""},
+		"below the minimum":       {"", fe2, 2, ""},
+		"the outlier is the last": {fe1, fe2, 1, "would keep 0 healthy hosts"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newNode(t)
+				nodetest.Set(t, c, counted.Key(config.DefaultReport), counted.Text())
+				startBalancer(t, func(r *reports.Report) { r.Service = "web" }, c)
+				if tt.drained != "" {
+					must(t, operator(c, "anna").Drain(t.Context(), tt.drained, because("disk")))
+				}
+				opts := deploy(5 * time.Second)
+				opts.MinHealthy = tt.minimum
+				err := operator(c, "ci").Drain(t.Context(), tt.target, opts)
+				if tt.refusal == "" {
+					must(t, err)
+				} else {
+					wantNoTurn(t, err, tt.refusal)
+				}
+			})
+		})
 	}
 }

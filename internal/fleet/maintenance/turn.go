@@ -203,6 +203,9 @@ func (t *turn) check(ctx context.Context, balancers []hoststate.Balancer, claim 
 	if err != nil {
 		return err
 	}
+	if err := t.AddTraffic(ctx, snap); err != nil {
+		return err
+	}
 	for key, value := range snap.Marks {
 		if _, id, isQuestion := drain.ParseQuestion(key); isQuestion {
 			t.seen[id] = true
@@ -235,7 +238,7 @@ func (t *turn) checkSuccessors(ctx context.Context, snap *snapshot.Snapshot) err
 			if !b.Loses(leaving) {
 				continue
 			}
-			lack, err := t.checks.LackAmong(ctx, &s.Service, s.HealthyWithout(b, leaving, snap.At), t.opts.MinHealthy)
+			lack, err := t.checks.LackAmong(ctx, &s.Service, s.HealthyWithout(b, leaving, snap.At), b.MustKeep(leaving, t.opts.MinHealthy))
 			if err != nil {
 				return err
 			}
@@ -263,8 +266,9 @@ func (t *turn) checkService(s *snapshot.Service, claim string, now time.Time) er
 		left, loses := len(s.HealthyWithout(b, leaving, now)), b.Loses(leaving)
 		isListed := slices.ContainsFunc(leaving, func(name string) bool { return b.Lists(hoststate.Host{Key: name}) })
 		switch {
-		case loses && left < t.opts.MinHealthy:
-			return notYetf("%s would keep %s of %s, and --min-healthy is %d", b.Balancer(), text.Count(left, "healthy host"), b.Prefix, t.opts.MinHealthy)
+		case loses && left < b.MustKeep(leaving, t.opts.MinHealthy):
+			return notYetf("%s would keep %s of %s, and --min-healthy is %d%s",
+				b.Balancer(), text.Count(left, "healthy host"), b.Prefix, t.opts.MinHealthy, outlierHint(s, b, leaving))
 		case hasOtherClaim(b, s.Marks, claim):
 			return notYetf("another drain of %s is in progress", b.Prefix)
 		case claim != "" && !loses && isListed && t.mayLag(b, s.Marks):
@@ -272,6 +276,16 @@ func (t *turn) checkService(s *snapshot.Service, claim string, now time.Time) er
 		}
 	}
 	return nil
+}
+
+// outlierHint names a remaining host that is up and yet does not count as healthy; empty if there is none.
+func outlierHint(s *snapshot.Service, b *hoststate.Balancer, leaving []string) string {
+	for _, h := range s.Hosts {
+		if b.IsOutlier(h.Name) && !slices.Contains(leaving, h.Name) {
+			return "; " + s.Key(h.Name) + ` does not count while its weight is lowered, see "registry status"`
+		}
+	}
+	return ""
 }
 
 // mayLag reports whether a balancer knows a mark that the node has not shown, and that may be a target's. A write would replace it.

@@ -174,7 +174,7 @@ func (s Source) assemble(ctx context.Context, snap *Snapshot, prefixes []string,
 	}
 	err := s.addMarks(ctx, snap, all, r != nil)
 	if err == nil && r != nil {
-		err = s.addTraffic(ctx, snap)
+		err = s.AddTraffic(ctx, snap)
 	}
 	if err == nil && r != nil && s.At.IsZero() {
 		err = s.addHistory(ctx, snap, all, r)

@@ -6,7 +6,8 @@ import (
 	"rollcall/internal/fleet/traffic"
 )
 
-func (s Source) addTraffic(ctx context.Context, snap *Snapshot) error {
+// AddTraffic gives the load balancers of a snapshot what they have counted, as far as the caller may read it.
+func (s Source) AddTraffic(ctx context.Context, snap *Snapshot) error {
 	counted, denied, err := s.ReadTraffic(ctx)
 	snap.Denied = append(snap.Denied, denied...)
 	for _, one := range snap.Services {

@@ -26,6 +26,9 @@ func IsFollowed(s *snapshot.Service, h *hoststate.Summary, now time.Time) bool {
 	return s.Serving(h.Name) == wanted || now.Sub(h.Since) < followTime
 }
 
+// outlierFault is the same for all outliers, so that they are one problem.
+const outlierFault = "in service with a lowered weight"
+
 // Fault says what is wrong with a host. It is empty for one that works, or is out of service on purpose.
 func Fault(s *snapshot.Service, h *hoststate.Summary, now time.Time) string {
 	switch {
@@ -41,6 +44,8 @@ func Fault(s *snapshot.Service, h *hoststate.Summary, now time.Time) string {
 	case h.State == hoststate.WordHeld && now.Sub(h.Since) >= followTime:
 		return h.Note
 	case h.State != hoststate.WordUp:
+	case h.IsOutlier:
+		return outlierFault
 	case h.Note != "":
 		return h.Note
 	case s.Serving(h.Name) == 0 && !IsFollowed(s, h, now):
@@ -72,11 +77,16 @@ func (j serviceJudge) hostProblems(isUnused bool) (all []Problem) {
 			continue
 		}
 		isOver := h.State == hoststate.WordMissing && (!isShort || j.Missing[h.Name].IsReplaced)
-		if fault := Fault(j.Service, h, j.now); fault != "" && !isOver && (!isUnused || h.State == hoststate.WordRejected || fault == traffic.HostFault) {
+		fault := Fault(j.Service, h, j.now)
+		if fault != "" && !isOver && (!isUnused || h.State == hoststate.WordRejected || fault == traffic.HostFault || h.IsOutlier) {
 			faulty.add(fault, h)
 		}
 	}
 	for fault, hosts := range faulty.all {
+		if fault == outlierFault {
+			all = append(all, j.ofOutliers(hosts))
+			continue
+		}
 		p := j.ofHosts(hosts, hostAction(hosts[0], fault, text.ShellWord(j.Key(hosts[0].Name))))
 		switch p.Text += ": " + fault; {
 		case hosts[0].IsSilent:
@@ -88,6 +98,18 @@ func (j serviceJudge) hostProblems(isUnused bool) (all []Problem) {
 		all = append(all, p)
 	}
 	return all
+}
+
+// ofOutliers returns the problem of the hosts with a lowered weight.
+func (j serviceJudge) ofOutliers(hosts []*hoststate.Summary) Problem {
+	names := make([]string, len(hosts))
+	for i, h := range hosts {
+		names[i] = h.Name
+	}
+	action := hostAction(hosts[0], traffic.HostFault, text.ShellWord(j.Key(names[0])))
+	p := j.ofHosts(hosts, action+" The weight returns by itself once the host answers like the others.")
+	p.Text += ": " + hoststate.DescribeOutliers(j.Balancers, names...)
+	return p
 }
 
 // overload says that hosts keep their requests although they are too busy for their checks.

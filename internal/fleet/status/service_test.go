@@ -2,6 +2,7 @@ package status_test
 
 import (
 	"fmt"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -92,6 +93,29 @@ func TestMassLoss(t *testing.T) {
 		}
 		if got := judge(view(""), status.Cluster{}, s).Problems; len(got) != 1 || got[0].Kind.String() != tt.want {
 			t.Errorf("%+v: %+v", tt, got)
+		}
+	}
+}
+
+func TestOutliersAreOneProblem(t *testing.T) {
+	t.Parallel()
+	for outliers, want := range map[int]string{
+		1: "/web/h0: weight lowered by lb1 h.cfg: 1 of 4 requests failed in the last minute",
+		2: "/web/h1: weight lowered by lb1 h.cfg: 3 of 8 requests failed in the last minute",
+	} {
+		hosts := map[netip.AddrPort]traffic.Host{}
+		for i := 1; i <= outliers; i++ {
+			counts := traffic.Counts{Requests: 4, Failed: int64(i)}
+			hosts[netip.MustParseAddrPort(fmt.Sprintf("10.0.1.%d:80", i))] = traffic.Host{Counts: counts, Failing: true, Outlier: traffic.Errors}
+		}
+		web := service(t, "web", traffic.Answering, 4)
+		web.Balancers[0].Traffic.Hosts = hosts
+		s := judge(view(""), status.Cluster{}, web)
+		if s.Health != status.Degraded || len(s.Problems) != 1 {
+			t.Fatalf("%s: %+v", s.Health, s.Problems)
+		}
+		if p := s.Problems[0]; !strings.HasSuffix(p.Text, want) || !strings.Contains(p.Action, "registry drain /web/h0") {
+			t.Errorf("got %+v, want %q", p, want)
 		}
 	}
 }

@@ -68,6 +68,9 @@ type Server struct {
 	Outlier Symptom
 }
 
+// isOutlier reports whether it is in service with a lowered weight. It then gets too few requests for a [suspicion].
+func (s Server) isOutlier() bool { return s.Outlier != "" && !s.Out }
+
 // since returns what was counted after an earlier reading.
 func (s Server) since(before Server) Server {
 	if s.Answered < before.Answered || s.Failed < before.Failed || s.Aborted < before.Aborted || s.Requests < before.Requests ||
@@ -302,8 +305,8 @@ func (m *Meter) Services(now time.Time) map[string]Service {
 }
 
 func (s *serviceMeter) failingHosts() (n int) {
-	for name, server := range s.servers {
-		if server.suspicion.confirmed && s.latest.Servers[name].Addr.IsValid() {
+	for name, server := range s.latest.Servers {
+		if (s.servers[name].suspicion.confirmed || server.isOutlier()) && server.Addr.IsValid() {
 			n++
 		}
 	}
@@ -316,6 +319,10 @@ func (s *serviceMeter) hosts() map[netip.AddrPort]Host {
 		h, counted := hosts[server.Addr], s.servers[name]
 		h.Counts, h.Check = h.Plus(Counts{counted.requests, counted.failed}), max(h.Check, server.Check)
 		h.Failing = h.Failing || counted.suspicion.confirmed
+		if server.isOutlier() {
+			h.Failing = true
+			h.Outlier = server.Outlier
+		}
 		if server.Addr.IsValid() && h != (Host{}) {
 			hosts[server.Addr] = h
 		}

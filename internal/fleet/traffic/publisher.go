@@ -35,7 +35,7 @@ type Publisher struct {
 	key      string
 	text     string             // that the registry has accepted last; empty for none
 	problems map[string]problem // of that text, by service
-	failing  map[string]bool    // the failing hosts of that text
+	failing  map[string]bool    // the failing hosts of that text, and whether each is an outlier
 
 	changedAt, paidUntil time.Time
 	next                 time.Time     // of the next heartbeat or retry
@@ -114,7 +114,7 @@ func (s Summary) failingHosts() map[string]bool {
 	found := map[string]bool{}
 	for name, one := range s.Services {
 		for _, addr := range one.failingHosts() {
-			found[name+" "+addr.String()] = true
+			found[name+" "+addr.String()] = one.Hosts[addr].Outlier != ""
 		}
 	}
 	return found

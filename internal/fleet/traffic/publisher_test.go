@@ -167,3 +167,32 @@ func TestSummaryIsNoReport(t *testing.T) {
 		t.Error("it passes for a report")
 	}
 }
+
+// An outlier is a failing host without any request, and each change is published with its reading.
+func TestOutlierIsPublished(t *testing.T) {
+	t.Parallel()
+	addr := netip.MustParseAddrPort("10.0.1.1:80")
+	var m Meter
+	s := newSink()
+	s.run(2*time.Second, func(int) Summary {
+		return Summary{Services: map[string]Service{"web": {Hosts: map[netip.AddrPort]Host{addr: {Failing: true}}}}}
+	})
+	for _, step := range []struct {
+		server Server
+		want   Host
+		metric int
+	}{
+		{Server{Addr: addr, Outlier: Errors}, Host{Failing: true, Outlier: Errors}, 1},
+		{Server{Addr: addr, Outlier: Errors, Out: true}, Host{}, 0},
+		{Server{Addr: addr, Outlier: Delays}, Host{Failing: true, Outlier: Delays}, 1},
+		{Server{Addr: addr}, Host{}, 0},
+	} {
+		m.Add(s.now, Reading{Backends: map[string]Backend{"web": {Servers: map[string]Server{"a": step.server}}}})
+		s.run(2*time.Second, func(int) Summary { return Summary{Services: m.Services(s.now)} })
+		got, err := Parse(s.value)
+		metric := m.Stats(s.now)["web"].FailingHosts
+		if err != nil || got.Services["web"].Hosts[addr] != step.want || metric != step.metric {
+			t.Errorf("%+v: the metric is %d, and the summary %s (%v)", step.server, metric, s.value, err)
+		}
+	}
+}

@@ -84,7 +84,10 @@ type Host struct {
 	// Check is the output of its latest health check if that has failed.
 	Check string `json:"check,omitempty"`
 	// Failing is true if it is in service and fails most of its recent requests, while the service has no outage.
+	// It is also true for an outlier, so that readers without the next field name the host.
 	Failing bool `json:"failing,omitempty"`
+	// Outlier says why the balancer has lowered its weight; empty if it has not.
+	Outlier Symptom `json:"outlier,omitempty"`
 }
 
 func (h Host) urgency() int {

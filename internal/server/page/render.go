@@ -110,7 +110,7 @@ func rowOf(s *snapshot.Service, h *hoststate.Summary, now time.Time) hostRow {
 	row := hostRow{
 		Path: s.Key(h.Name), Key: h.Name, Machine: h.Machine, Addr: h.Addr, State: h.Word(), Since: text.Clock(h.Since, now), Zone: h.Zone,
 		Lease: lease(s.Entries[h.Name]), Balancers: h.ServedBy, Rate: counted.Rate(), Errors: counted.ErrorShare(), Check: h.Check,
-		IsUp: h.State == hoststate.WordUp && !h.Fails, IsFollowed: status.IsFollowed(s, h, now), IsDrained: h.IsDrained,
+		IsUp: h.State == hoststate.WordUp && !h.Fails && !h.IsOutlier, IsFollowed: status.IsFollowed(s, h, now), IsDrained: h.IsDrained,
 	}
 	switch rest, isOfDrain := strings.CutPrefix(h.Note, "drained "); {
 	case isOfDrain && row.State == hoststate.WordDrain:

@@ -54,7 +54,10 @@ func reportDir(root string, dir registry.Key) registry.Key {
 	return registry.Key(strings.TrimSuffix(reports.Dir(root, string(dir)), "/"))
 }
 
-// present returns what no event tells: which balancers send requests to a host without an entry, and why the checks of others fail.
+// present returns what no event tells: which balancers send requests to a host without an entry, why the checks of others fail,
+// and which have lowered its weight.
+//
+//nolint:contextcheck,nolintlint // A store never blocks.
 func present(store *registry.Store, root string, dir, key registry.Key) (notes []client.Note) {
 	found, err := store.Get(reportDir(root, dir), registry.GetOptions{})
 	if err != nil {
@@ -62,8 +65,13 @@ func present(store *registry.Store, root string, dir, key registry.Key) (notes [
 	}
 	_, err = store.Get(key, registry.GetOptions{})
 	host, hasEntry := hoststate.Host{Key: hostOf(dir, key)}, err == nil
+	source := snapshot.Source{Store: snapshot.NewStore(store, nil), Reports: root}
+	counted, _, _ := source.ReadTraffic(context.Background()) // A store never fails.
+	var balancers []hoststate.Balancer
 	for _, n := range found.Entries {
 		b := balancerIn(n.Value, dir, host.Key)
+		b.Traffic = counted.At(b.Name, b.Config, b.Member)[b.Service]
+		balancers = append(balancers, b)
 		add := func(text string) {
 			notes = append(notes, client.Note{Time: time.Now().UTC(), Text: b.Balancer() + text})
 		}
@@ -71,22 +79,22 @@ func present(store *registry.Store, root string, dir, key registry.Key) (notes [
 		case state == hoststate.Active && !hasEntry:
 			add(" still sends it requests")
 		case state == hoststate.Active, state == hoststate.Unhealthy:
-			if check := failedCheck(store, root, &b, host.Key); check != "" {
+			if check := failedCheck(&b, host.Key); check != "" {
 				add(": failed check: " + check)
 			}
 		}
+	}
+	if lowered := hoststate.DescribeOutliers(balancers, host.Key); lowered != "" {
+		notes = append(notes, client.Note{Time: time.Now().UTC(), Text: lowered + "; check its application, or drain it"})
 	}
 	return notes
 }
 
 // failedCheck returns why a balancer's check of a host fails; empty if it passes, or if that is unknown.
-//
-//nolint:contextcheck,nolintlint // A store never blocks.
-func failedCheck(store *registry.Store, root string, b *hoststate.Balancer, host string) (check string) {
+func failedCheck(b *hoststate.Balancer, host string) (check string) {
 	for _, addr := range b.AppendAddresses(nil, host) {
 		if slices.Contains(b.Failing, addr) || slices.Contains(b.CheckFailed, addr) {
-			counted, _, _ := snapshot.Source{Store: snapshot.NewStore(store, nil), Reports: root}.ReadTraffic(context.Background()) // A store never fails.
-			check = max(check, counted.At(b.Name, b.Config, b.Member)[b.Service].Hosts[addr].Check)
+			check = max(check, b.Traffic.Hosts[addr].Check)
 		}
 	}
 	return check

@@ -2,6 +2,7 @@ package main
 
 // fleetMutants break the reader and the judge behind the commands and the page.
 var fleetMutants = []mutant{
+	{"fleet: an outlier is a healthy host", "internal/fleet/hoststate/healthy.go", "passes && !b.IsOutlier(name)", "passes"},
 	{"fleet: a host's own drain hides its machine's", "internal/fleet/hoststate/entry.go", "return mark.With(ofMachine), true", "return mark, true"},
 	{"fleet: a replica is a healthy host", "internal/fleet/hoststate/healthy.go", " && v.Reason != Replica\n", "\n"},
 	{"fleet: a replica takes the primary's requests", "internal/fleet/hoststate/healthy.go", "return v.Healthy() || v.State() == Active", "return v.InService() || v.State() == Active"},

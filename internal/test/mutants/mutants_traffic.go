@@ -2,6 +2,8 @@ package main
 
 // trafficMutants hide a failing host, or name one that works.
 var trafficMutants = []mutant{
+	{"failing hosts: the metric omits an outlier", "internal/fleet/traffic/meter.go", " || server.isOutlier()", ""},
+	{"failing hosts: a lowered weight is published late", "internal/fleet/traffic/publisher.go", `one.Hosts[addr].Outlier != ""`, "true"},
 	{"failing hosts: retried attempts are no failures", "internal/fleet/traffic/server.go",
 		"grown.Failed+grown.Retries",
 		"grown.Failed"},
