@@ -201,7 +201,7 @@ bench-lbsync: bin/bench ## Benchmark lbsync with HAProxy and nginx under load, a
 	@bin/bench lbsync $(LBSYNCBENCHFLAGS)
 
 compare: bin/bench test-traefik .cache/others/bin/consul ## Compare Rollcall, Consul, Traefik, Caddy and etcd in failure scenarios; needs root and micromamba.
-	@.ci/install-tools haproxy nginx etcd curl jq ip
+	@.ci/install-tools haproxy nginx etcd curl jq ip nft
 	@PATH=$$PATH:$(CURDIR)/.cache/others/bin unshare --net sh -c 'ip link set lo up && exec bin/bench compare $(COMPAREFLAGS)'
 
 test-traefik: $(TRAEFIKS:%=.cache/traefik-%/bin/traefik) ## Test the feed's routers with the real Traefik; needs micromamba.

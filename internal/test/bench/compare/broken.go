@@ -8,68 +8,39 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
-	"sync"
+	"strings"
+	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
+	"rollcall/internal/base/sleep"
 	"rollcall/internal/test/bench/measure"
 	"rollcall/internal/test/testsite"
 )
 
 const (
-	// Each side gets dayVisits requests in the dayLength after a fault.
-	dayVisits, dayLength = 180, 9 * time.Second
-	// restLength is the least time that the hosts are well before a fault.
-	restLength = 9 * time.Second
+	// firstPort is the port of the first shared host in the peers' files.
+	firstPort = 8081
+	// A day is invalid if its requests fall behind by more than maxStall.
+	maxStall = 1500 * ms
 )
 
-// A badDay is a fault of the shared hosts.
-type badDay struct {
-	name string
-	fault
-	inSum bool
-	// hasBadPath sends four of seven GETs to badPath.
-	hasBadPath bool
-}
-
-var badDays = []badDay{
-	{name: "two answer 503, and so do their checks", fault: fault{hosts: 2, page: 503, check: 503}, inSum: true},
-	{name: "two answer 500, and so do their checks", fault: fault{hosts: 2, page: 500, check: 500}, inSum: true},
-	{name: "two close connections without an answer", fault: fault{hosts: 2, page: closes, check: closes}, inSum: true},
-	{name: "two hang", fault: fault{hosts: 2, page: hangs, check: hangs}, inSum: true},
-	{name: "one answers 503, but its check passes", fault: fault{hosts: 1, page: 503}, inSum: true},
-	{name: "two refuse connections", fault: fault{hosts: 2, refuses: true}},
-	{name: "none broken: one URL gives 500 everywhere", hasBadPath: true},
-	{name: "none broken: pages and checks take 1.5 s", fault: fault{hosts: sharedHosts, delay: 1500 * time.Millisecond}},
-	{name: "none broken: all pause once for 1.5 s", fault: fault{hosts: sharedHosts, pause: 1500 * time.Millisecond}},
-	{name: "none broken: all checks fail", fault: fault{hosts: sharedHosts, check: 500}},
-}
-
-// visits returns the requests of a day, a third of them POSTs. They are shuffled, because a fixed order would fall in step with round robin.
-func (d badDay) visits() (all []visit) {
-	for _, id := range rand.Perm(dayVisits) {
-		v := visit{id, http.MethodGet, "/"}
-		if id%3 == 0 {
-			v.method = http.MethodPost
-		} else if d.hasBadPath && id%7 < 4 {
-			v.path = badPath
-		}
-		all = append(all, v)
-	}
-	return all
-}
-
-// A brokenBench counts what visitors lose between a host's fault and its removal. All sides balance the same hosts at the same time.
+// A brokenBench counts what visitors lose on each of badDays. All sides balance the same hosts at the same time.
 type brokenBench struct {
 	*measure.Bench
 	days, systems *regexp.Regexp
 	rounds        int
 
-	hosts hostPool
-	sides []*side
+	hosts   []*sharedHost // in the order of the current day
+	seen    *hostLog
+	sides   []*side
+	stalled time.Duration // on the current day
+	starved []string      // the keys of the days beyond maxStall
 }
 
 func (b *brokenBench) run(ctx context.Context, report *measure.Report) error {
-	days := slices.DeleteFunc(slices.Clone(badDays), func(d badDay) bool { return !b.days.MatchString(d.name) })
+	days := slices.DeleteFunc(slices.Clone(badDays), func(d badDay) bool { return !b.days.MatchString(d.key) && !b.days.MatchString(d.name) })
 	kinds := slices.DeleteFunc(slices.Clone(sideKinds), func(k sideKind) bool { return !b.systems.MatchString(k.name) })
 	if len(days) == 0 || len(kinds) == 0 || b.rounds < 1 {
 		return nil
@@ -86,35 +57,53 @@ func (b *brokenBench) run(ctx context.Context, report *measure.Report) error {
 	if err := b.startSides(ctx, cluster, kinds); err != nil {
 		return err
 	}
+	began := time.Now()
 	for _, d := range slices.Repeat(days, b.rounds) {
 		if err := b.runDay(ctx, d); err != nil {
 			return fmt.Errorf("%s: %w", d.name, err)
 		}
 	}
-	report.Details = append(report.Details, brokenTable(b.sides, days, b.rounds))
+	report.Details = append(report.Details, b.table(days, time.Since(began)))
+	if misses := b.misses(days); len(misses) > 0 {
+		return errors.New(strings.Join(misses, "; "))
+	}
 	return nil
 }
 
 func (b *brokenBench) startHosts(ctx context.Context, cluster *testsite.Site) error {
-	_, err := b.hosts.set(ctx, fault{})
-	for i := 0; i < sharedHosts && err == nil; i++ {
-		var h *testsite.Host
-		if h, err = cluster.JoinHost(ctx, testsite.HostOptions{Name: fmt.Sprint("fe", i), Address: sharedAddr(i), Check: healthPath}); err == nil {
-			err = h.Agent.Start()
+	b.seen = newHostLog()
+	for _, i := range allHosts {
+		h := &sharedHost{port: firstPort + i, seen: b.seen, freeAt: map[string]time.Time{}}
+		b.hosts = append(b.hosts, h)
+		joined, err := cluster.JoinHost(ctx, testsite.HostOptions{Name: fmt.Sprint("fe", i), Address: h.addr(), Check: healthPath})
+		if err != nil {
+			return err
+		}
+		h.agent = joined.Agent
+		if err := errors.Join(h.set(ctx, fault{}), h.agent.Start()); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 func (b *brokenBench) startSides(ctx context.Context, cluster *testsite.Site, kinds []sideKind) error {
 	for i, k := range kinds {
-		s := &side{site: site{net: fmt.Sprint("127.", 20+i)}, name: k.name, results: map[string][]result{}}
+		s := &side{site: site{net: fmt.Sprint("127.", 20+i)}, name: k.name, lost: map[string][]float64{}}
+		s.transport = &http.Transport{MaxIdleConnsPerHost: 1000, IdleConnTimeout: 5 * time.Second, DisableCompression: true}
 		b.sides = append(b.sides, s)
 		if err := s.writeConfigs(b.Dir); err != nil {
 			return err
 		}
 		if err := k.start(ctx, s, cluster); err != nil {
 			return fmt.Errorf("%s: %w", k.name, err)
+		}
+		err := measure.Until(ctx, 100*ms, patience, k.name+": the first answer", func() error {
+			_, err := s.ask(ctx, visit{method: http.MethodGet, path: "/"})
+			return err
+		})
+		if err != nil {
+			return err
 		}
 	}
 	return nil
@@ -124,58 +113,115 @@ func (b *brokenBench) stop() {
 	for _, s := range b.sides {
 		s.stop()
 	}
-	b.hosts.stop()
+	for _, h := range b.hosts {
+		h.stop()
+	}
 	b.sides = nil
+	b.hosts = nil
 }
 
-// rest leaves the hosts well until all sides use them all, and for a random time more, so that a fault falls anywhere between two checks.
-func (b *brokenBench) rest(ctx context.Context) error {
-	_, err := b.hosts.set(ctx, fault{})
-	if err := errors.Join(err, measure.Pause(ctx, restLength)); err != nil {
+// side returns nil if the side is not selected.
+func (b *brokenBench) side(name string) *side {
+	for _, s := range b.sides {
+		if s.name == name {
+			return s
+		}
+	}
+	return nil
+}
+
+// settle sends requests until the agents have forgotten the failed checks, and each side uses all hosts. The time is random, so that the
+// next fault falls anywhere between two checks.
+func (b *brokenBench) settle(ctx context.Context) error {
+	isBehind := func(s *side) bool { return s != nil && !b.seen.of(s.net).usesAllHosts() }
+	b.send(ctx, traffic{seconds: 5 + rand.Float64(), rate: 30})
+	for i := 0; i < 20 && slices.ContainsFunc(b.sides, isBehind); i++ {
+		b.send(ctx, traffic{seconds: 0.5, rate: 60})
+	}
+	if ctx.Err() == nil && isBehind(b.side(judgedSide)) {
+		return errors.New("a host gets too few requests from Rollcall 15 s after the previous day")
+	}
+	return ctx.Err()
+}
+
+// runDay adds a loss to each side, and leaves the hosts healthy.
+func (b *brokenBench) runDay(ctx context.Context, d badDay) (err error) {
+	if err := b.settle(ctx); err != nil {
 		return err
 	}
-	for _, s := range b.sides {
-		err := measure.Until(ctx, 5*time.Millisecond, patience, s.name+": a visitor at each host", func() error {
-			if err := s.ask(ctx, visit{method: http.MethodGet, path: "/"}); err != nil || b.hosts.reachedBy(s) {
-				return err
-			}
-			return errNotServed
-		})
+	b.hosts = []*sharedHost{b.hosts[2], b.hosts[3], b.hosts[1], b.hosts[0]} // They take turns: one that leaves too often is held back.
+	b.stalled = 0
+	var lost []atomic.Int32
+	for _, p := range d.phases {
+		lost, err = b.runPhase(ctx, p)
 		if err != nil {
 			return err
 		}
 	}
-	return measure.Pause(ctx, rand.N(checkPeriod))
+	var counts []int32
+	for i, s := range b.sides {
+		s.closeWebSockets()
+		s.lost[d.key] = append(s.lost[d.key], float64(lost[i].Load()))
+		counts = append(counts, lost[i].Load())
+	}
+	b.Say("%-8s lost %4d, stalled %.1f s", d.key, counts, b.stalled.Seconds())
+	if b.stalled > maxStall {
+		b.starved = append(b.starved, d.key)
+	}
+	return errors.Join(b.apply(ctx, change{hosts: allHosts}), b.setSticky(ctx, false))
 }
 
-// runDay adds a result to each side.
-func (b *brokenBench) runDay(ctx context.Context, d badDay) error {
-	began := time.Now()
-	if err := b.rest(ctx); err != nil {
-		return err
+func (b *brokenBench) runPhase(ctx context.Context, p phase) ([]atomic.Int32, error) {
+	if err := b.setSticky(ctx, p.traffic.isSticky); err != nil {
+		return nil, err
 	}
-	rested := time.Since(began)
-	before, err := b.hosts.set(ctx, d.fault)
-	if err != nil {
-		return err
+	for _, s := range b.sides {
+		if err := s.openWebSockets(ctx, p.traffic.webSockets); err != nil {
+			return nil, err
+		}
 	}
-	losses := b.send(ctx, d.visits())
-	during, err := b.hosts.set(ctx, fault{})
-	for i, s := range b.sides {
-		checkRate := float64(before[s.checker].checks) / sharedHosts / rested.Seconds()
-		s.results[d.name] = append(s.results[d.name], result{losses[i], during[s.net], checkRate})
-		b.Say("%s: %s: %s", s.name, d.name, losses[i])
+	var err error
+	var later errgroup.Group
+	for _, c := range p.changes {
+		if c.at == 0 {
+			err = errors.Join(err, b.apply(ctx, c))
+			continue
+		}
+		later.Go(func() error {
+			sleep.For(ctx, c.at)
+			return b.apply(ctx, c)
+		})
 	}
-	return errors.Join(err, ctx.Err())
+	lost := b.send(ctx, p.traffic)
+	return lost, errors.Join(err, later.Wait(), ctx.Err())
 }
 
-// send gives all sides the same visits at the same time.
-func (b *brokenBench) send(ctx context.Context, visits []visit) []loss {
-	losses := make([]loss, len(b.sides))
-	var group sync.WaitGroup
-	for i, s := range b.sides {
-		group.Go(func() { losses[i] = s.send(ctx, visits) })
+func (b *brokenBench) apply(ctx context.Context, c change) (err error) {
+	for _, i := range c.hosts {
+		err = errors.Join(err, b.hosts[i].set(ctx, c.fault))
 	}
-	group.Wait()
-	return losses
+	return err
+}
+
+// setSticky turns the sticky sessions of judgedSide on or off, and gives its crawler the cookie.
+func (b *brokenBench) setSticky(ctx context.Context, isSticky bool) error {
+	s := b.side(judgedSide)
+	if s == nil || isSticky == (s.cookie != "") {
+		return nil
+	}
+	name := "null"
+	if isSticky {
+		name = "session"
+	}
+	if err := s.joined.Configure("services: {web: {cookie: " + name + "}}"); err != nil {
+		return err
+	}
+	s.joined.Lbsync.Reload()
+	b.send(ctx, traffic{seconds: 7, rate: 10})
+	header, err := s.ask(ctx, visit{method: http.MethodGet, path: "/"})
+	s.cookie, _, _ = strings.Cut(header.Get("Set-Cookie"), ";")
+	if err == nil && isSticky != (s.cookie != "") {
+		return fmt.Errorf("HAProxy sets the cookie %q, but lbsync.yaml has %s", s.cookie, name)
+	}
+	return err
 }

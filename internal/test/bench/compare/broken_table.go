@@ -4,103 +4,92 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"rollcall/internal/test/bench/measure"
 )
 
-// A loss counts failed requests.
-type loss struct{ gets, posts int }
-
-func (l loss) total() int { return l.gets + l.posts }
-
-func (l loss) String() string { return fmt.Sprintf("%d + %d", l.gets, l.posts) }
-
-// A result is one day of one side.
-type result struct {
-	lost loss
-	seen record
-	// checkRate is the health checks per host and second before the fault.
-	checkRate float64
+// daySums has the row that follows the last day of a group.
+var daySums = map[dayGroup]struct {
+	name   string
+	groups []dayGroup
+}{
+	shortFault: {"short days", []dayGroup{shortFault}},
+	otherFault: {"days with a broken host", []dayGroup{shortFault, otherFault}},
+	noFault:    {"days without a broken host", []dayGroup{noFault}},
 }
 
-// brokenTable has a column for each side.
-func brokenTable(sides []*side, days []badDay, rounds int) measure.Table {
-	t := measure.Table{
-		Title: fmt.Sprintf("Lost GETs + POSTs of %d requests in the %s after a fault, with %d hosts; median of %d rounds", dayVisits, dayLength, sharedHosts, rounds),
-		Head:  []string{"day"},
+func inGroups(days []badDay, groups ...dayGroup) []badDay {
+	return slices.DeleteFunc(slices.Clone(days), func(d badDay) bool { return !slices.Contains(groups, d.group) })
+}
+
+// loss adds up the medians of some days.
+func (s *side) loss(days ...badDay) (sum float64) {
+	for _, d := range days {
+		sum += measure.Median(s.lost[d.key])
 	}
-	for _, s := range sides {
+	return sum
+}
+
+// table has a column for each side.
+func (b *brokenBench) table(days []badDay, took time.Duration) measure.Table {
+	t := measure.Table{
+		Title: fmt.Sprintf("Requests without a 200 within %s, with %d hosts; median of %d rounds", visitTimeout, len(allHosts), b.rounds),
+		Head:  []string{"day", "requests"},
+	}
+	for _, s := range b.sides {
 		t.Head = append(t.Head, s.name)
 	}
-	add := func(name string, cell func(*side) string) {
-		row := []string{name}
-		for _, s := range sides {
+	add := func(name, requests string, cell func(*side) string) {
+		row := []string{name, requests}
+		for _, s := range b.sides {
 			row = append(row, cell(s))
 		}
 		t.Add(row...)
 	}
 	for i, d := range days {
-		add(d.name, func(s *side) string { return medianLoss(s.results[d.name]).String() })
-		if d.inSum && (i+1 == len(days) || !days[i+1].inSum) {
-			add("**sum** (range of the rounds)", func(s *side) string { return sumCell(s, days[:i+1], rounds) })
+		sent := d.phases[len(d.phases)-1].traffic
+		add(d.name, fmt.Sprintf("%g in %g s", sent.rate*sent.seconds, sent.seconds), func(s *side) string { return fmt.Sprint(s.loss(d)) })
+		sum, hasSum := daySums[d.group]
+		if hasSum && len(inGroups(days[i+1:], d.group)) == 0 {
+			parts := inGroups(days, sum.groups...)
+			name := fmt.Sprintf("**sum of the %d %s**", len(parts), sum.name)
+			add(name, "", func(s *side) string { return fmt.Sprintf("**%g**", s.loss(parts...)) })
 		}
 	}
-	add("POSTs that ran twice, in all rounds", repeatedPostsCell)
-	add("health checks per well host and second", checkRateCell)
-	add("seconds to the last request: check fails", func(s *side) string { return lastRequestCell(s, false) })
-	add("seconds to the last request: host hangs", func(s *side) string { return lastRequestCell(s, true) })
+	add("POSTs that ran twice, in all rounds", "", func(s *side) string { return strconv.Itoa(b.seen.of(s.net).repeatedPosts) })
+	add("health checks per host and second", "", func(s *side) string {
+		return fmt.Sprintf("%.1f", float64(b.seen.of(s.checker).checks)/float64(len(allHosts))/took.Seconds())
+	})
 	return t
 }
 
-// medianLoss returns that of the round with the middle total. Of two in the middle, it is the worse one.
-func medianLoss(rounds []result) loss {
-	sorted := slices.SortedFunc(slices.Values(rounds), func(a, b result) int { return a.lost.total() - b.lost.total() })
-	return sorted[len(sorted)/2].lost
-}
-
-func sumCell(s *side, days []badDay, rounds int) string {
-	sums := make([]float64, rounds)
+// misses returns the reasons why the run fails. It compares Rollcall with the peers only if all days with a broken host have run.
+func (b *brokenBench) misses(days []badDay) (all []string) {
+	if len(b.starved) > 0 {
+		all = append(all, fmt.Sprint("this machine could not keep the rate on ", b.starved))
+	}
+	ours := b.side(judgedSide)
+	if ours == nil {
+		return all
+	}
 	for _, d := range days {
-		for round, r := range s.results[d.name] {
-			sums[round] += float64(r.lost.total())
+		if lost := ours.loss(d); lost > float64(d.limit) {
+			all = append(all, fmt.Sprintf("%s: lost %g, limit %d", d.key, lost, d.limit))
 		}
 	}
-	return fmt.Sprintf("**%g** (%g–%g)", measure.Median(sums), slices.Min(sums), slices.Max(sums))
-}
-
-func repeatedPostsCell(s *side) string {
-	n := 0
-	for _, rounds := range s.results {
-		for _, r := range rounds {
-			n += r.seen.repeatedPosts()
+	if lost := ours.loss(inGroups(days, shortFault)...); lost > shortLimit {
+		all = append(all, fmt.Sprintf("short days: lost %g, limit %d", lost, shortLimit))
+	}
+	broken := inGroups(days, shortFault, otherFault)
+	isComplete := len(broken) == len(inGroups(badDays, shortFault, otherFault))
+	for _, peer := range []*side{b.side(tunedTraefik), b.side(tunedCaddy)} {
+		if isComplete && peer != nil && ours.loss(broken...) >= peer.loss(broken...) {
+			all = append(all, fmt.Sprintf("days with a broken host: lost %g, %s %g", ours.loss(broken...), peer.name, peer.loss(broken...)))
 		}
 	}
-	return strconv.Itoa(n)
-}
-
-func checkRateCell(s *side) string {
-	var rates []float64
-	for _, rounds := range s.results {
-		for _, r := range rounds {
-			rates = append(rates, r.checkRate)
-		}
+	if b.seen.of(ours.net).repeatedPosts > 0 {
+		all = append(all, "a POST ran twice")
 	}
-	return fmt.Sprintf("%.1f", measure.Median(rates))
-}
-
-// lastRequestCell is the median over the broken hosts that fail their checks, either by hanging or immediately. A host that refuses
-// connections sees no requests, and does not count.
-func lastRequestCell(s *side, hanging bool) string {
-	var seconds []float64
-	for _, d := range badDays {
-		if d.page == works || d.check == works || (d.check == hangs) != hanging {
-			continue
-		}
-		for _, r := range s.results[d.name] {
-			for _, last := range r.seen.last[:d.hosts] {
-				seconds = append(seconds, last.Seconds())
-			}
-		}
-	}
-	return measure.Number(measure.Median(seconds))
+	return all
 }

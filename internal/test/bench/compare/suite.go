@@ -44,7 +44,6 @@ func Suite(b *measure.Bench) measure.Suite {
 		},
 		Head: head, Check: checkNetwork, Facts: facts,
 		Rows: []measure.Row{
-			{Name: "broken", Run: broken.run},
 			{Name: "faults", Run: func(ctx context.Context, r *measure.Report) error {
 				return runDays(ctx, b, r, systems, chosen(), len(kinds))
 			}},
@@ -53,6 +52,7 @@ func Suite(b *measure.Bench) measure.Suite {
 			{Name: "routes", Run: routes.changes(haproxyRoutes, traefikKV, traefikKVTuned)},
 			{Name: "routes-more", Run: routes.changes(nginxRoutes, traefikKVUnthrottled, traefikTagsTuned)},
 			{Name: "routes-idle", Run: routes.idle},
+			{Name: "broken", Run: broken.run}, // It is last, because a missed limit ends the run.
 		},
 	}
 }
