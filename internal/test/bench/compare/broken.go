@@ -39,9 +39,13 @@ type brokenBench struct {
 	starved []string      // the keys of the days beyond maxStall
 }
 
-func (b *brokenBench) run(ctx context.Context, report *measure.Report) error {
-	days := slices.DeleteFunc(slices.Clone(badDays), func(d badDay) bool { return !b.days.MatchString(d.key) && !b.days.MatchString(d.name) })
-	kinds := slices.DeleteFunc(slices.Clone(sideKinds), func(k sideKind) bool { return !b.systems.MatchString(k.name) })
+func (b *brokenBench) row(kinds []sideKind, days []badDay) func(context.Context, *measure.Report) error {
+	return func(ctx context.Context, report *measure.Report) error { return b.run(ctx, report, kinds, days) }
+}
+
+func (b *brokenBench) run(ctx context.Context, report *measure.Report, kinds []sideKind, days []badDay) error {
+	days = slices.DeleteFunc(slices.Clone(days), func(d badDay) bool { return !b.days.MatchString(d.key) && !b.days.MatchString(d.name) })
+	kinds = slices.DeleteFunc(slices.Clone(kinds), func(k sideKind) bool { return !b.systems.MatchString(k.name) })
 	if len(days) == 0 || len(kinds) == 0 || b.rounds < 1 {
 		return nil
 	}

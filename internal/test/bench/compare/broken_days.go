@@ -2,6 +2,7 @@ package compare
 
 import (
 	"math"
+	"slices"
 	"time"
 )
 
@@ -27,6 +28,14 @@ type badDay struct {
 	group     dayGroup
 	limit     int     // the most requests that Rollcall may lose
 	phases    []phase // Only the losses of the last one count.
+}
+
+// counted returns the traffic whose losses count.
+func (d badDay) counted() traffic { return d.phases[len(d.phases)-1].traffic }
+
+// calmDays returns the days with at most 40 requests a second.
+func calmDays() []badDay {
+	return slices.DeleteFunc(slices.Clone(badDays), func(d badDay) bool { return d.counted().rate > 40 })
 }
 
 // A phase sends traffic while hosts change. A fault lasts until the host's next change, or the end of the day.

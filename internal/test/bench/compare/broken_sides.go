@@ -25,15 +25,19 @@ type sideKind struct {
 	start starter
 }
 
-var sideKinds = []sideKind{
+var comparedSides = []sideKind{
 	{judgedSide, joinedSide(false)},
+	{tunedTraefik, traefikSide("broken-traefik-tuned.yaml")},
+	{tunedCaddy, caddySide("broken-tuned.caddyfile")},
+}
+
+// moreSides run separately and only on calmDays, so that two cores suffice.
+var moreSides = []sideKind{
 	{"Rollcall, nginx", joinedSide(true)},
 	{"Rollcall, Traefik feed", feedSide("broken-feed.yaml", "--providers.http.pollInterval=1s")},
 	{"Rollcall, Traefik feed tuned", feedSide("broken-feed-tuned.yaml", "--providers.http.pollInterval=500ms --providers.providersThrottleDuration=100ms")},
 	{"Traefik", traefikSide("broken-traefik.yaml")},
-	{tunedTraefik, traefikSide("broken-traefik-tuned.yaml")},
 	{"Caddy", caddySide("broken.caddyfile")},
-	{tunedCaddy, caddySide("broken-tuned.caddyfile")},
 }
 
 // A side is a load balancer in front of the shared hosts.
@@ -43,7 +47,6 @@ type side struct {
 	// checker is the sideHeader of its health checks. Rollcall's sides share the agents, which send none.
 	checker string
 	joined  *testsite.Balancer // nil unless it is HAProxy or nginx
-	isNginx bool
 
 	transport  *http.Transport
 	webSockets []io.Closer
@@ -63,7 +66,6 @@ func joinedSide(isNginx bool) starter {
 			return err
 		}
 		s.joined = b
-		s.isNginx = isNginx
 		return b.Start(ctx)
 	}
 }

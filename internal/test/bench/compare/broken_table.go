@@ -48,7 +48,7 @@ func (b *brokenBench) table(days []badDay, took time.Duration) measure.Table {
 		t.Add(row...)
 	}
 	for i, d := range days {
-		sent := d.phases[len(d.phases)-1].traffic
+		sent := d.counted()
 		add(d.name, fmt.Sprintf("%g in %g s", sent.rate*sent.seconds, sent.seconds), func(s *side) string { return fmt.Sprint(s.loss(d)) })
 		sum, hasSum := daySums[d.group]
 		if hasSum && len(inGroups(days[i+1:], d.group)) == 0 {

@@ -161,11 +161,7 @@ func (s *side) request(ctx context.Context, v visit) (*http.Request, error) {
 	return req, nil
 }
 
-// openWebSockets skips nginx, because the operator's file passes no upgrades on.
 func (s *side) openWebSockets(ctx context.Context, count int) error {
-	if s.isNginx {
-		return nil
-	}
 	for range count {
 		if _, err := s.ask(ctx, visit{method: http.MethodGet, path: socketPath}); err != nil {
 			return err

@@ -37,9 +37,9 @@ func Suite(b *measure.Bench) measure.Suite {
 	broken := &brokenBench{Bench: b, days: pattern, systems: systems}
 	return measure.Suite{
 		Flags: func(fs *flag.FlagSet) {
-			fs.TextVar(pattern, "days", pattern, "`regexp` that selects days of the rows broken and faults")
+			fs.TextVar(pattern, "days", pattern, "`regexp` that selects days of the rows broken, broken-more and faults")
 			fs.TextVar(systems, "systems", systems, "`regexp` that selects systems")
-			fs.IntVar(&broken.rounds, "rounds", 3, "`number` of rounds of the row broken")
+			fs.IntVar(&broken.rounds, "rounds", 3, "`number` of rounds of the rows broken and broken-more")
 			routes.addFlags(fs)
 		},
 		Head: head, Check: checkNetwork, Facts: facts,
@@ -52,7 +52,8 @@ func Suite(b *measure.Bench) measure.Suite {
 			{Name: "routes", Run: routes.changes(haproxyRoutes, traefikKV, traefikKVTuned)},
 			{Name: "routes-more", Run: routes.changes(nginxRoutes, traefikKVUnthrottled, traefikTagsTuned)},
 			{Name: "routes-idle", Run: routes.idle},
-			{Name: "broken", Run: broken.run}, // It is last, because a missed limit ends the run.
+			{Name: "broken-more", Run: broken.row(moreSides, calmDays())},
+			{Name: "broken", Run: broken.row(comparedSides, badDays)}, // It is last, because a missed limit ends the run.
 		},
 	}
 }
