@@ -61,6 +61,7 @@ func (b *brokenBench) run(ctx context.Context, report *measure.Report, kinds []s
 	if err := b.startSides(ctx, cluster, kinds); err != nil {
 		return err
 	}
+	b.seen.reset() // The checks during the start do not count.
 	began := time.Now()
 	for _, d := range slices.Repeat(days, b.rounds) {
 		if err := b.runDay(ctx, d); err != nil {

@@ -238,3 +238,9 @@ func (l *hostLog) of(from string) record {
 	defer l.mu.Unlock()
 	return l.records[from]
 }
+
+func (l *hostLog) reset() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	clear(l.records)
+}
