@@ -11,7 +11,7 @@ import (
 
 // What most hosts do together is the state of the service, and removing hosts does not cure it. So a host that fails its agent's check is
 // first compared with its siblings. While it does not differ from them it has an excuse, and keeps its requests. The rule of rule.go
-// applies to the others.
+// applies to the others. A host that passes its check and fails its requests is compared in the same way, see outliers.go.
 //
 // Agents notice a shared fault at different times. The first host waits for the others only where its removal would do harm.
 

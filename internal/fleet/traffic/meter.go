@@ -50,6 +50,8 @@ type Server struct {
 	// Requests were sent to it, and each retry counts as one. Answered have got the beginning of a response other than a 1xx or 5xx.
 	// Failed have got a 5xx, a timeout, no connection or no valid response. Aborted were given up by their clients, before or after an answer.
 	Requests, Answered, Failed, Aborted int64
+	// Balanced is the part of Requests that the balancing algorithm has sent there. Sticky clients bypass it.
+	Balanced int64
 	// Informational counts responses with a 1xx. 101 is an answer, and the others, such as 103 Early Hints, precede one.
 	Informational int64
 	// Retries grows for each attempt that failed here and was repeated: by 1 for TCP, and by 1 or 2 for HTTP, where Failed may have the

@@ -1,0 +1,187 @@
+package guard
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"rollcall/internal/fleet/traffic"
+)
+
+const (
+	// lowestShare of its weight is left to an outlier. The requests that it still gets are its trials.
+	lowestShare = 0.01
+	// Each answer multiplies the share by answerGain. A confirmed outlier stays at provenShare until its score is zero.
+	answerGain  = 4
+	provenShare = 0.5
+	// Without a request, the share doubles after each step. The first trial comes soon, so that a mistake is brief. With each failed one,
+	// the step doubles from shortStep to longStep.
+	firstStep = 100 * time.Millisecond
+	shortStep = 2 * time.Second
+	longStep  = 16 * time.Second
+	// confirmation is the score beyond the proof that confirms an outlier: one failed trial beside siblings without failures.
+	confirmation = 5
+	// catchUpTimeouts is for how many harmful timeouts the old requests of a silent host may still be answered.
+	catchUpTimeouts = 5
+	// peakMemory is the time in which a host's pause and its peak wait fade.
+	peakMemory = 30 * time.Second
+)
+
+// A sibling is one host of [Outliers].
+type sibling struct {
+	latest         Counted
+	backlog        backlog
+	errors, delays evidence
+	// wait is how long its requests wait for their outcomes, in seconds. peakWait is the highest of its recent short means.
+	wait     history
+	peakWait float64
+	// pause is how long it has recently kept requests waiting and then answered them, as for a garbage collection.
+	pause time.Duration
+	// heardAt is the time of its latest outcome, and answeredOldAt that of its latest answer to an old request.
+	heardAt, answeredOldAt time.Time
+	// answeredBefore is [Outliers].answered from when its scores were last zero, plus its own answers since.
+	answeredBefore int
+
+	// share is the part of its weight that it has, and changedAt since when.
+	share     float64
+	changedAt time.Time
+	step      time.Duration
+	symptom   traffic.Symptom
+	// neededAt is when it was last restored in spite of its delays.
+	loweredAt, neededAt time.Time
+	// lowerings is how often it was lowered or has failed a trial since its scores were last zero.
+	lowerings int
+	// isConfirmed is true if chance is no likely cause any more.
+	isConfirmed bool
+	// silentSince is since when it has not answered, if it was lowered for that and may only be pausing. stalled requests waited then.
+	silentSince time.Time
+	stalled     int
+}
+
+func (s *sibling) isLowered() bool { return s.share < 1 }
+
+func (s *sibling) score() float64 { return max(s.errors.score, s.delays.score) }
+
+// observe takes the outcomes of a reading.
+func (s *sibling) observe(now time.Time, elapsed time.Duration, o Counted, limits timeouts) {
+	fading := math.Exp(-elapsed.Seconds() / peakMemory.Seconds())
+	s.pause = time.Duration(float64(s.pause) * fading)
+	if o.Answered+o.Failed > 0 {
+		s.heardAt = now
+	}
+	counted := s.backlog.add(now, o.Outcomes, s.timeout(now, limits))
+	if counted.old > 0 {
+		s.answeredOldAt = now
+	}
+	if s.isCatchingUp(now, limits) {
+		counted.prompt = 0 // These are probably late answers too.
+	}
+	s.latest = o
+	s.errors.bad = counted.failed
+	s.errors.good = counted.answered
+	s.errors.add(float64(o.Failed), o.Failed+o.Answered, elapsed)
+	s.delays.bad = counted.late
+	s.delays.good = counted.prompt
+	s.delays.add(float64(counted.late), counted.late+counted.prompt, elapsed)
+	s.wait.add(float64(o.Waiting)*elapsed.Seconds(), o.Failed+o.Answered, elapsed)
+	s.peakWait = max(s.peakWait*fading, s.wait.short.value())
+}
+
+// timeout returns after which time a request is late.
+func (s *sibling) timeout(now time.Time, limits timeouts) time.Duration {
+	silence := max(limits.suspicious/2, 2*s.pause)
+	if s.lowerings > 0 || now.Sub(s.heardAt) < silence {
+		return limits.harmful
+	}
+	return min(max(silence, limits.suspicious), limits.harmful)
+}
+
+// isCatchingUp reports whether a host that is lowered for its delays may still answer old requests. A trial would then prove nothing.
+func (s *sibling) isCatchingUp(now time.Time, limits timeouts) bool {
+	mayAnswer := now.Sub(s.loweredAt) < catchUpTimeouts*limits.harmful || now.Sub(s.answeredOldAt) < limits.harmful
+	return s.isLowered() && s.symptom == traffic.Delays && s.backlog.old > 0 && mayAnswer
+}
+
+// mayOnlyBeSlow reports whether it is not known that an outlier loses requests.
+func (s *sibling) mayOnlyBeSlow(now time.Time) bool {
+	return s.symptom == traffic.Delays && (!s.isConfirmed || now.Sub(s.answeredOldAt) < longStep)
+}
+
+// restore ends a lowering because the host is needed.
+func (s *sibling) restore(now time.Time) {
+	if s.symptom == traffic.Delays {
+		s.neededAt = now
+	}
+	s.share = 1
+	s.forgive()
+}
+
+// isSlowButNeeded reports whether the host's delays are better than another attempt to do without it.
+func (s *sibling) isSlowButNeeded(now time.Time) bool {
+	return now.Sub(s.neededAt) < queueMemory && now.Sub(s.heardAt) < shortStep
+}
+
+func (s *sibling) forgive() {
+	s.lowerings = 0
+	s.isConfirmed = false
+}
+
+// provenSymptom returns the symptom that the latest outcomes have proven, if any.
+func (s *sibling) provenSymptom(now time.Time, proof float64) traffic.Symptom {
+	switch {
+	case s.errors.change > 0 && s.errors.score >= proof:
+		return traffic.Errors
+	case s.delays.change > 0 && s.delays.score >= proof && !s.isSlowButNeeded(now):
+		return traffic.Delays
+	}
+	return ""
+}
+
+// lower also takes a failed trial.
+func (s *sibling) lower(now time.Time, symptom traffic.Symptom, proof float64) {
+	s.silentSince = time.Time{}
+	switch {
+	case s.isConfirmed:
+		s.step = min(2*s.step, longStep)
+	case s.lowerings > 0 && max(s.errors.total, s.delays.total) >= proof+confirmation:
+		s.isConfirmed = true
+		s.step = shortStep
+	case s.lowerings == 0 && symptom == traffic.Delays:
+		s.silentSince = slices.MaxFunc([]time.Time{s.backlog.lateSince, s.heardAt}, time.Time.Compare)
+		s.step = firstStep
+	default:
+		s.step = firstStep
+	}
+	s.lowerings++
+	s.symptom = symptom
+	s.share = lowestShare
+	s.loweredAt = now
+	s.changedAt = now
+	s.backlog.makeOld()
+	s.stalled = s.backlog.old
+}
+
+// raise gives a lowered host as much of its weight back as it has earned.
+func (s *sibling) raise(now time.Time, limits timeouts) {
+	mayPause := now.Sub(s.silentSince) < limits.harmful
+	isWorse := s.errors.change > 0 || s.delays.change > 0
+	switch {
+	case mayPause && s.latest.Answered > 0 && 2*s.backlog.old <= s.stalled:
+		s.pause = now.Sub(s.silentSince)
+		s.delays.dismiss()
+		s.share = 1
+	case mayPause, isWorse, s.isCatchingUp(now, limits):
+	case s.delays.good > 0:
+		limit := 1.0
+		if s.isConfirmed && s.score() > 0 {
+			limit = max(s.share, provenShare)
+		}
+		s.share = min(s.share*math.Pow(answerGain, float64(min(s.delays.good, 2))), limit)
+		s.step = min(s.step, shortStep)
+	case len(s.backlog.fresh) == 0 && now.Sub(s.changedAt) >= s.step:
+		s.share = min(2*s.share, 1)
+	default:
+		return
+	}
+	s.changedAt = now
+}
