@@ -35,6 +35,7 @@
 //   - detectreload.go notices that HAProxy was reloaded, and stopped.go that it has ended. reload.go has lbsync's own reloads.
 //   - serveroptions.go writes a server's options, for the file and for add server. backendlines.go writes the other lines of a backend.
 //   - sync.go changes the servers that readservers.go has read, and routesync.go changes the routes.
+//   - outliers.go lowers the weights of outliers, and reserves.go undoes that if lbsync dies.
 //   - resolver.go says which settings a service runs, from what survey.go has found in the operator's files.
 //   - oldworkers.go reads the workers that reloads have replaced.
 //
@@ -138,6 +139,7 @@ type Driver struct {
 	old          oldWorkers
 	busy         busyServers
 	health       *healthKeeper
+	outliers     *outlierKeeper
 	routes       routes // only ReadTraffic uses them
 	// extraCheckTime prolongs the wait for first checks. Tests set it, so that a busy machine does not change their results.
 	extraCheckTime time.Duration
@@ -166,7 +168,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		Signature:     ownFile,
 		Backends:      d.backends,
 		Failing:       d.health.failing,
-		SetStandings:  d.health.setStandings,
+		SetStandings:  d.setStandings,
 		LimitSync:     d.limitSync,
 		FindClashes:   d.findClashes,
 		SetServices:   d.setServices,
@@ -216,6 +218,7 @@ func (d *Driver) open() error {
 	f.firstSurvey = f.survey(files)
 	d.resolver = resolver{renderer: f, files: files, survey: f.firstSurvey}
 	d.health = newHealthKeeper(d.runtime, d.conf.RoutesMap, d.options.Services)
+	d.outliers = newOutlierKeeper(d.runtime)
 	return lint.Try(d, d.conf.Services)
 }
 
@@ -233,16 +236,33 @@ func (d *Driver) Kind() string { return "haproxy" }
 // Render renders the file. Running servers keep their ids, as seen by the latest Sync.
 func (d *Driver) Render(pools []pool.Pool) ([]byte, error) { return d.renderer.render(pools) }
 
-// KeepServing polls HAProxy's checks until ctx ends.
+// KeepServing polls HAProxy's checks and counters until ctx ends.
 func (d *Driver) KeepServing(ctx context.Context, log *slog.Logger) {
+	var outliers sync.WaitGroup
+	defer outliers.Wait()
+	outliers.Go(func() { d.outliers.run(ctx, log) })
 	d.health.run(ctx, log, d.serviceNames)
+}
+
+func (d *Driver) setStandings(standings map[string]guard.Standing) {
+	d.health.setStandings(standings)
+	d.outliers.setStandings(standings)
+}
+
+// wantsOutlierDetection is false for a backend that is not named as a service: the status could not show its outliers.
+func (d *Driver) wantsOutlierDetection(backend string) bool {
+	service, isService := d.options.Services[backend]
+	return isService && d.conf.wantsOutlierDetection(service)
 }
 
 // IgnoredChecks returns the services whose checks are ignored now, and why.
 func (d *Driver) IgnoredChecks() map[string]string { return d.health.ignoredChecks() }
 
 // HealthChanged implements [lbsync.HealthKeeper].
-func (d *Driver) HealthChanged() bool { return d.health.takeChanged() }
+func (d *Driver) HealthChanged() bool {
+	hasNewOutlier := d.outliers.takeChanged()
+	return d.health.takeChanged() || hasNewOutlier
+}
 
 // loading returns what HAProxy loads now.
 func (d *Driver) loading() loading { return findLoading(d.conf.Config, d.conf.Check) }

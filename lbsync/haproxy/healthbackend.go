@@ -42,7 +42,7 @@ func (w *watchedBackend) update(b *backend, lines []*serverLine, running running
 	clear(w.leaving)
 	up, allUp := 0, len(w.failing) == 0
 	for name, s := range running {
-		allUp = allUp && s.health != "down"
+		allUp = allUp && (s.health != "down" || s.isHeld)
 		isRemoved := w.wanted[name] == nil && s.hasCheck && !b.static[name] && isOurs(name)
 		if s.takesTraffic() && (isRemoved || isStandIn(name)) {
 			w.leaving[name] = true
@@ -90,7 +90,7 @@ func (w *watchedBackend) decide(now time.Time, servers []checkedServer) (command
 	names := make(map[netip.AddrPort]ref, len(servers))
 	w.up = 0
 	for _, s := range servers {
-		if !s.enabled || w.leaving[s.server] || isStandIn(s.server) {
+		if !s.enabled || w.leaving[s.server] || isStandIn(s.server) || isReserve(s.server) {
 			continue
 		}
 		if w.passedFirstCheck(s) || w.isOnProbation(s) {

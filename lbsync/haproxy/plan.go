@@ -401,6 +401,8 @@ func (c *change) addCommand(format string, args ...any) {
 func (p *planner) remove(got *runningServer) {
 	c := change{ref: got.ref, kind: kindRemove}
 	switch {
+	case got.isHeld:
+		return
 	case !got.maint || got.agentEnabled:
 		c.commands = disable(got)
 	case p.cache.isUnused(got.ref) && p.cache.traits[got.backend].unsafe == "":

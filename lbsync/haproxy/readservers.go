@@ -72,6 +72,7 @@ func (s runningServers) ids() map[int]bool {
 type runningServer struct {
 	ref
 	id           int
+	backendID    int
 	addr         netip.AddrPort // invalid for a server without an IP address and a port of its own
 	weight       int            // by configuration or command; slow start does not change it
 	maxConn      int            // 0 is no limit
@@ -98,6 +99,8 @@ type runningServer struct {
 	state pool.State
 	// withoutAddr is true if the server has no fixed address, so that its requests may go anywhere.
 	withoutAddr bool
+	// isHeld is true for a reserve that lbsync keeps down, see reserves.go.
+	isHeld bool
 }
 
 // without returns the servers that have no line in a file. found is how many of them have one.
@@ -151,7 +154,7 @@ var (
 	statColumns  = []string{"pxname", "svname", "scur", "slim", "status", "bck", "type"}
 	stateColumns = []string{
 		"be_name", "srv_id", "srv_name", "srv_addr", "srv_admin_state", "srv_uweight", "srv_iweight", "srv_check_state", "srv_agent_state",
-		"srv_port", "srv_check_status",
+		"srv_port", "srv_check_status", "be_id",
 	}
 )
 
@@ -247,6 +250,7 @@ func (worker *runningWorker) readState(reply string) error {
 
 func (s *runningServer) readState(r *record) {
 	s.id, s.checkStatus = r.number("srv_id"), r.number("srv_check_status")
+	s.backendID = r.number("be_id")
 	s.weight, s.initialWeight = r.number("srv_uweight"), r.number("srv_iweight")
 	admin, check := r.number("srv_admin_state"), r.number("srv_check_state")
 	s.maint, s.drain = admin&adminMaint != 0, admin&adminDrain != 0

@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"net/netip"
+	"path"
 	"slices"
 	"strings"
 
@@ -48,7 +49,7 @@ func listServers(want *parsedFile, worker *runningWorker, old []oldWorker, stick
 	list := make([]serving.Server, 0, worker.count())
 	add := func(s *runningServer, leaving bool) {
 		siblings := worker.backends[s.backend]
-		isMerged := s.maint && isStandIn(s.server) && siblings[strings.TrimSuffix(s.server, standInSuffix)] != nil
+		isMerged := s.isIdleTwin() && siblings[strings.TrimSuffix(s.server, path.Ext(s.server))] != nil
 		if !s.addr.IsValid() || isMerged {
 			return
 		}
@@ -56,8 +57,10 @@ func listServers(want *parsedFile, worker *runningWorker, old []oldWorker, stick
 			Backend: s.backend, Addr: s.addr, State: s.state, Leaving: leaving, Sessions: s.sessions,
 			Health: s.health, HealthReason: s.healthReason, Role: s.role(),
 		}
-		if standIn := siblings[s.server+standInSuffix]; standIn != nil && standIn.maint {
-			one.Sessions += standIn.sessions
+		for _, suffix := range []string{standInSuffix, reserveSuffix} {
+			if twin := siblings[s.server+suffix]; twin.isIdleTwin() {
+				one.Sessions += twin.sessions
+			}
 		}
 		if s.state == pool.Drain && sticky[s.backend] {
 			one.UnwantedTraffic = reports.FromStickyClients
@@ -96,6 +99,11 @@ func listServers(want *parsedFile, worker *runningWorker, old []oldWorker, stick
 		slices.SortFunc(list, order)
 	}
 	return list
+}
+
+// isIdleTwin reports whether the server is a stand-in or a reserve that gets no new requests. It is listed as a part of its host's server.
+func (s *runningServer) isIdleTwin() bool {
+	return s != nil && (s.maint || s.isHeld) && (isStandIn(s.server) || isReserve(s.server))
 }
 
 func (s *runningServer) role() serving.Role {

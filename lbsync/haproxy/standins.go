@@ -19,10 +19,13 @@ func isStandIn(name string) bool {
 	return hasSuffix && isOurs(of)
 }
 
-// isOursOrTemporary is [isOurs], and also holds for stand-ins and the copies of first checks.
-func isOursOrTemporary(name string) bool {
-	return isOurs(strings.TrimSuffix(name, copySuffix)) || isStandIn(name)
+// isTemporary holds for stand-ins, reserves and the copies of first checks.
+func isTemporary(name string) bool {
+	of, isCopy := strings.CutSuffix(name, copySuffix)
+	return isCopy && isOurs(of) || isStandIn(name) || isReserve(name)
 }
+
+func isOursOrTemporary(name string) bool { return isOurs(name) || isTemporary(name) }
 
 // needingStandIns returns the backends with an HTTP check that fail open now, or may do so with the settings of a file.
 func (d *Driver) needingStandIns(file *parsedFile) map[string]bool {

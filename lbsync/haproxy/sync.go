@@ -28,6 +28,7 @@ func (d *Driver) Sync(ctx context.Context, file []byte) (lbsync.SyncResult, erro
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
 	want := d.renderer.parse(file)
+	d.outliers.update(want, d.cache, d.wantsOutlierDetection)
 	if want.generation == "" {
 		return d.observe(ctx, want), nil
 	}
@@ -107,6 +108,8 @@ func (d *Driver) change(ctx context.Context, r *round, want *parsedFile) (lbsync
 	}
 	d.lastSeen = observation{worker, time.Now()}
 	d.health.update(want, worker, d.cache)
+	d.outliers.update(want, d.cache, d.wantsOutlierDetection)
+	d.addReserves(ctx, r, want, worker)
 	result.Running, result.Dynamic, result.ReloadReason = true, d.cache.isDynamic(want, worker), reasons(append(reload, p.reload...))
 	d.readServers(ctx, r, &result, want, worker)
 	return result, nil
@@ -239,10 +242,12 @@ func (p plan) needsPass(pass int, refused []refusedChange) bool {
 
 // compare reads the worker and makes a plan.
 func (d *Driver) compare(ctx context.Context, r *round, want *parsedFile) (*runningWorker, plan, error) {
+	d.outliers.beginRead()
 	worker, err := readFor(ctx, r, want, d.cache.pid)
 	if err != nil {
 		return nil, plan{}, err
 	}
+	d.outliers.conceal(worker)
 	if !worker.isPartial() || slices.ContainsFunc(want.backends, func(b *backend) bool { return len(b.static) > 0 }) {
 		d.ownBackends = nil
 	}

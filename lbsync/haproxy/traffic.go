@@ -34,6 +34,7 @@ func (d *Driver) ReadTraffic(ctx context.Context) (traffic.Reading, error) {
 			r.Backends[name] = b
 		}
 	}
+	d.outliers.annotate(r)
 	return r, err
 }
 
@@ -69,6 +70,8 @@ const (
 	colCheckOutput
 	colTruncated
 	colWeight
+	colUserWeight
+	colBalanced
 )
 
 var trafficColumns = []string{
@@ -77,7 +80,7 @@ var trafficColumns = []string{
 	colResponseTime: "rtime", colConnectErrors: "econ", colResponseErrors: "eresp", colRetries: "wretr", colRedispatches: "wredis",
 	colAborted: "cli_abrt", col1xx: "hrsp_1xx", col2xx: "hrsp_2xx", col3xx: "hrsp_3xx", col4xx: "hrsp_4xx",
 	col5xx: "hrsp_5xx", colOtherStatus: "hrsp_other", colCheckStatus: "check_status", colCheckDescription: "check_desc", colCheckCode: "check_code",
-	colCheckOutput: "last_chk", colTruncated: "srv_abrt", colWeight: "weight",
+	colCheckOutput: "last_chk", colTruncated: "srv_abrt", colWeight: "weight", colUserWeight: "uweight", colBalanced: "lbtot",
 }
 
 // A statRow is a row of show stat, with the places of trafficColumns.
@@ -121,7 +124,7 @@ func parseTraffic(reply string, services []string) (traffic.Reading, error) {
 			if r.Unrouted -= row.sum(col5xx); own != nil {
 				r.Backends[strings.Clone(name)] = row.backend(own)
 			}
-		case kind == "2" && own != nil && !strings.HasSuffix(row.text(colServer), copySuffix) && !isStandIn(row.text(colServer)):
+		case kind == "2" && own != nil && !isTemporary(row.text(colServer)):
 			own[strings.Clone(row.text(colServer))] = row.server()
 		}
 	}
@@ -151,7 +154,7 @@ func (r *statRow) server() traffic.Server {
 	s := traffic.Server{
 		Requests: r.sum(colTotal), Retries: r.sum(colRetries, colRedispatches), Answered: r.sum(col2xx, col3xx, col4xx, colOtherStatus),
 		Failed: r.sum(col5xx, colConnectErrors, colResponseErrors), Aborted: r.sum(colAborted), Open: r.sum(colOpen), Check: r.failedCheck(),
-		Invalid: r.sum(colResponseErrors), Truncated: r.sum(colTruncated), Informational: r.sum(col1xx),
+		Invalid: r.sum(colResponseErrors), Truncated: r.sum(colTruncated), Informational: r.sum(col1xx), Balanced: r.sum(colBalanced),
 	}
 	s.Out = r.text(colWeight) == "0" || !strings.HasPrefix(r.text(colStatus), "UP") && r.text(colStatus) != "no check"
 	s.Addr, _ = netip.ParseAddrPort(r.text(colAddr)) // Invalid for a Unix socket.
