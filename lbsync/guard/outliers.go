@@ -21,6 +21,8 @@ const (
 
 	// heavyAnswers is how many requests the other hosts must have answered before they get the load of a host that outweighs them all.
 	heavyAnswers = 10
+	// Among fewSiblings, one client's requests for a bad URL can fall in step with the round robin. So repeated mistakes have a backoff.
+	fewSiblings = 10
 )
 
 // timeouts say when a request is late.
@@ -77,7 +79,7 @@ func (o *Outliers) Decide(now time.Time, servers []Counted, queued int) {
 		for _, s := range outliers {
 			s.restore(now)
 		}
-	case !areNeeded && !now.Before(o.strain.resumeAt):
+	case !areNeeded:
 		o.adjust(now, hosts, proof, len(hosts)/2-len(outliers))
 	}
 	outliers, _ = splitLowered(hosts)
@@ -137,6 +139,7 @@ func (o *Outliers) adjust(now time.Time, hosts []*sibling, proof float64, room i
 	for _, s := range hosts {
 		totalWeight += s.latest.Weight
 	}
+	wasMistaken := false
 	for _, s := range hosts {
 		symptom := s.provenSymptom(now, proof)
 		byOthers := o.answered - s.answeredBefore
@@ -144,12 +147,16 @@ func (o *Outliers) adjust(now time.Time, hosts []*sibling, proof float64, room i
 		switch {
 		case s.isLowered() && symptom == "":
 			s.raise(now, o.timeouts)
+			wasMistaken = wasMistaken || s.symptom == traffic.Errors && !s.isLowered() && s.errors.good > 0 && s.lowerings == 1
 		case s.isLowered():
 			s.lower(now, symptom, proof)
-		case symptom != "" && room > 0 && haveOthersAnswered:
+		case symptom != "" && room > 0 && haveOthersAnswered && !now.Before(o.strain.resumeAt):
 			s.lower(now, symptom, proof)
 			room--
 		}
+	}
+	if wasMistaken && len(hosts) <= fewSiblings {
+		o.strain.backOff(now)
 	}
 }
 

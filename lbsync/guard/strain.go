@@ -13,7 +13,7 @@ const (
 	slowStrainWait = 0.1
 
 	// Then nobody is lowered for a time between minBackoff and maxBackoff. It doubles if they are strained again within strainMemory.
-	minBackoff   = 500 * time.Millisecond
+	minBackoff   = 250 * time.Millisecond
 	maxBackoff   = 30 * time.Second
 	strainMemory = 10 * time.Second
 	// queueMemory is how long after that a longer wait is not taken for usual. Otherwise each balancer would add to the others' queues.
