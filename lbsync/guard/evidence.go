@@ -56,9 +56,8 @@ type evidence struct {
 	bad, good int
 	// score is the logarithm of how much likelier the outcomes are for a broken host. change is what the latest ones have added.
 	score, change float64
-	// streak has the outcomes since the score was last zero, and total is their score without a limit.
+	// streak has the outcomes since the score was last zero.
 	streak mean
-	total  float64
 }
 
 // share returns the host's highest recent share of failures, so that both a burst and lasting noise excuse its siblings.
@@ -74,7 +73,6 @@ func (e *evidence) weigh(usual, limit float64) {
 	e.score = min(max(e.score+e.change, 0), limit)
 	e.streak.amount += float64(e.bad)
 	e.streak.requests += float64(e.bad + e.good)
-	e.total += e.change
 	if e.score == 0 {
 		e.dismiss()
 	}

@@ -19,8 +19,8 @@ const (
 	firstStep = 100 * time.Millisecond
 	shortStep = 2 * time.Second
 	longStep  = 16 * time.Second
-	// confirmation is the score beyond the proof that confirms an outlier: one failed trial beside siblings without failures.
-	confirmation = 5
+	// confirmation is the trial score that confirms an outlier: one failed trial beside siblings without failures.
+	confirmation = 2.8
 	// catchUpTimeouts is for how many harmful timeouts the old requests of a silent host may still be answered.
 	catchUpTimeouts = 5
 	// peakMemory is the time in which a host's pause and its peak wait fade.
@@ -51,7 +51,8 @@ type sibling struct {
 	loweredAt, neededAt time.Time
 	// lowerings is how often it was lowered or has failed a trial since its scores were last zero.
 	lowerings int
-	// isConfirmed is true if chance is no likely cause any more.
+	// trialScore is what its failed trials have added to them. With enough of that, it is confirmed: chance is no likely cause any more.
+	trialScore  float64
 	isConfirmed bool
 	// silentSince is since when it has not answered, if it was lowered for that and may only be pausing. stalled requests waited then.
 	silentSince time.Time
@@ -123,6 +124,7 @@ func (s *sibling) isSlowButNeeded(now time.Time) bool {
 
 func (s *sibling) forgive() {
 	s.lowerings = 0
+	s.trialScore = 0
 	s.isConfirmed = false
 }
 
@@ -138,12 +140,15 @@ func (s *sibling) provenSymptom(now time.Time, proof float64) traffic.Symptom {
 }
 
 // lower also takes a failed trial.
-func (s *sibling) lower(now time.Time, symptom traffic.Symptom, proof float64) {
+func (s *sibling) lower(now time.Time, symptom traffic.Symptom) {
+	if s.lowerings > 0 {
+		s.trialScore += max(s.errors.change, s.delays.change)
+	}
 	s.silentSince = time.Time{}
 	switch {
 	case s.isConfirmed:
 		s.step = min(2*s.step, longStep)
-	case s.lowerings > 0 && max(s.errors.total, s.delays.total) >= proof+confirmation:
+	case s.trialScore >= confirmation:
 		s.isConfirmed = true
 		s.step = shortStep
 	case s.lowerings == 0 && symptom == traffic.Delays:

@@ -149,9 +149,9 @@ func (o *Outliers) adjust(now time.Time, hosts []*sibling, proof float64, room i
 			s.raise(now, o.timeouts)
 			wasMistaken = wasMistaken || s.symptom == traffic.Errors && !s.isLowered() && s.errors.good > 0 && s.lowerings == 1
 		case s.isLowered():
-			s.lower(now, symptom, proof)
+			s.lower(now, symptom)
 		case symptom != "" && room > 0 && haveOthersAnswered && !now.Before(o.strain.resumeAt):
-			s.lower(now, symptom, proof)
+			s.lower(now, symptom)
 			room--
 		}
 	}

@@ -42,7 +42,7 @@ func (t *strain) noteUsual(now time.Time, hosts []*sibling) {
 	}
 }
 
-// isShownBy reports whether the others do much worse than usual, or lose more requests than the outliers would.
+// isShownBy reports whether the others do much worse than usual, or have taken over half of the outliers' failures.
 func (t *strain) isShownBy(now time.Time, others, outliers []*sibling) bool {
 	recentWait := func(s *sibling) float64 { return s.wait.short.value() }
 	waitLimit := max(2*t.usualWait, t.peakWait) + strainWait
@@ -58,19 +58,19 @@ func (t *strain) isShownBy(now time.Time, others, outliers []*sibling) bool {
 		}
 	}
 	return upperMedian(others, recentWait) > waitLimit ||
-		t.failMore(others, strainShare, func(s *sibling) *mean { return &s.errors.short }) ||
-		t.failMore(others, saved, func(s *sibling) *mean { return &s.errors.long })
+		t.failMore(others, 2*t.usualErrors+strainShare, func(s *sibling) *mean { return &s.errors.short }) ||
+		t.failMore(others, t.usualErrors+saved/2, func(s *sibling) *mean { return &s.errors.long })
 }
 
-// failMore reports whether half of the hosts exceed twice the usual share of failures by a margin, and chance does not explain that.
-func (t *strain) failMore(hosts []*sibling, margin float64, errorsOf func(*sibling) *mean) bool {
+// failMore reports whether half of the hosts exceed a share of failures, and chance does not explain that.
+func (t *strain) failMore(hosts []*sibling, share float64, errorsOf func(*sibling) *mean) bool {
 	var failed, expected float64
 	for _, s := range hosts {
 		failed += errorsOf(s).amount
 		expected += errorsOf(s).requests * max(t.usualErrors, leastUsualShare)
 	}
 	isChance := failed < expected+3*math.Sqrt(expected)+1
-	return !isChance && upperMedian(hosts, func(s *sibling) float64 { return errorsOf(s).value() }) > 2*t.usualErrors+margin
+	return !isChance && upperMedian(hosts, func(s *sibling) float64 { return errorsOf(s).value() }) > share
 }
 
 func (t *strain) backOff(now time.Time) {

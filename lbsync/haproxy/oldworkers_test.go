@@ -31,7 +31,7 @@ type crowdedMaster struct {
 var crowdedReplies = cannedWorker{
 	cmdInfo: "Name: HAProxy\nCurrConns: 1\nStopping: 1\n\n", cmdStreams: tunnelStream, "show map m": "\n",
 	cmdStat:     "# " + strings.Join(statColumns, ",") + "\nweb,a,1,0,UP,0,2\nweb,b,0,0,UP,0,2\n\n",
-	cmdState:    "1\n# " + strings.Join(stateColumns, " ") + "\nweb 1 a 10.0.0.1 0 1 1 0 0 80 0\nweb 2 b 10.0.0.2 0 1 1 0 0 80 0\n\n",
+	cmdState:    "1\n# " + strings.Join(stateColumns, " ") + "\nweb 1 a 10.0.0.1 0 1 1 0 0 80 0 3\nweb 2 b 10.0.0.2 0 1 1 0 0 80 0 3\n\n",
 	cmdBackends: "# pxname,cookie\nweb,SRV\n\n",
 }
 

@@ -152,7 +152,7 @@ func (k *outlierKeeper) update(want *parsedFile, cache *workerCache, isWanted fu
 		k.backends = make(map[string]*weighedBackend, len(previous))
 	}
 	for _, section := range want.backends {
-		isOn := len(section.servers) > 1 && cache.traits[section.name].followsWeights && isWanted(section.name)
+		isOn := len(section.servers) > 1 && !cache.traits[section.name].keepsOutliers && isWanted(section.name)
 		b := previous[section.name]
 		if b == nil && !isOn {
 			continue

@@ -75,7 +75,7 @@ func TestTraffic(t *testing.T) {
 	}
 	writeFile(t, conf.Config, text.String())
 	lbtest.Start(t, lbtest.Program(t, "haproxy"), "-f", conf.Config)
-	d := &Driver{conf: conf}
+	d := &Driver{conf: conf, outliers: newOutlierKeeper(nil)}
 	d.runtime = &runtimeAPI{stats: socket{dir + "/s", commandTimeout}.newConnection}
 	var first traffic.Reading
 	lbtest.Eventually(t, waitLimit, "HAProxy answers", func() bool {
@@ -171,7 +171,7 @@ func TestTrafficWithRetries(t *testing.T) {
 func startRetrying(t *testing.T, servers string) (d *Driver, url string) {
 	t.Helper()
 	dir, bind := lbtest.ShortDir(t), "127.0.0.1:"+lbtest.FreePort(t)
-	d = &Driver{conf: Settings{Config: dir + "/haproxy.cfg", Services: []string{"web"}, Retry: true}}
+	d = &Driver{conf: Settings{Config: dir + "/haproxy.cfg", Services: []string{"web"}, Retry: true}, outliers: newOutlierKeeper(nil)}
 	d.runtime = &runtimeAPI{stats: socket{dir + "/s", commandTimeout}.newConnection}
 	base := lbtest.HAProxy{Socket: dir + "/s", Global: []string{"maxconn 200"}, Defaults: []string{"balance roundrobin"}}
 	writeFile(t, d.conf.Config, fmt.Sprintf("%sfrontend f\n bind %s\n default_backend web\nbackend web\n %s\n%s",

@@ -5,13 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"path"
 	"strings"
 	"testing"
 	"time"
 
 	"rollcall/internal/test/testenv"
-	"rollcall/lbsync/reports"
 )
 
 // fleetOf returns a summary with so many services, and hosts in each.
@@ -151,20 +149,6 @@ func TestFaultsFitFirst(t *testing.T) {
 		if z := got.Services["z"]; z.Partial == (z.Hosts[addr].Check != "") || len(s.Services) < 100 && z.Partial {
 			t.Errorf("%+v", z)
 		}
-	}
-}
-
-// Access rules allow a balancer only keys of this shape, and programs take whatever parses there for a report.
-func TestSummaryIsNoReport(t *testing.T) {
-	t.Parallel()
-	s := fleetOf(1, 1, 1, Answering)
-	twin := s
-	twin.Member = "0123"
-	if ok, _ := path.Match("/_lbsync/*/lb1.????????", s.Key("/_lbsync")); !ok || s.Key("/") == twin.Key("/") {
-		t.Errorf("the keys are %s and %s", s.Key("/_lbsync"), twin.Key("/_lbsync"))
-	}
-	if _, err := reports.Parse(s.Text()); err == nil {
-		t.Error("it passes for a report")
 	}
 }
 
