@@ -90,6 +90,11 @@ func (c *Client) Endpoints() []string {
 	return c.nodes.urls()
 }
 
+// Preferred returns the URL of the node that gets the next request first.
+func (c *Client) Preferred() string {
+	return string(c.nodes.all[c.nodes.first()])
+}
+
 // Close drops idle connections. Requests under way are not touched, and the client stays usable.
 func (c *Client) Close() {
 	c.http.CloseIdleConnections()

@@ -34,6 +34,8 @@ type RegisterOptions struct {
 	Interval time.Duration
 	// DeregisterTimeout bounds the removal of the entry at the end. 0 means 5 seconds.
 	DeregisterTimeout time.Duration
+	// ShortResponses asks nodes to leave the entry out of the response to a heartbeat that changes nothing. etcd and older nodes ignore it.
+	ShortResponses bool
 	// OnRegistered, if not nil, is called once, when a node has accepted the entry for the first time.
 	OnRegistered func()
 	// OnHeartbeat, if not nil, is called with the outcome of each attempt to write or renew the entry. It must be quick.
@@ -203,6 +205,7 @@ func (g *Registration) heartbeat(ctx context.Context) error {
 		return err
 	}
 	put.timeout = g.timeout()
+	put.minimal = g.opts.ShortResponses
 	if !slices.Contains(g.written, value) {
 		g.written = append(g.written, value)
 	}
@@ -221,6 +224,9 @@ func (g *Registration) heartbeat(ctx context.Context) error {
 func (g *Registration) noteAnswer(ctx context.Context, resp *Response) {
 	if resp.Warning != "" {
 		g.log.LogAttrs(ctx, slog.LevelWarn, "warning from the registry", slog.String("warning", resp.Warning))
+	}
+	if resp.Node == nil && g.opts.ShortResponses { // The entry was as it should be.
+		return
 	}
 	if resp.PrevNode == nil && g.accepted && g.opts.OnRecreated != nil {
 		g.opts.OnRecreated()

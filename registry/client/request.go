@@ -19,6 +19,8 @@ type request struct {
 	form   url.Values // The body of PUT and POST.
 	// repeatable means that doing it twice ends in the same state as doing it once.
 	repeatable bool
+	// minimal asks for a response without the entry if the write only renews its lease.
+	minimal bool
 	// timeout of one attempt, when it is not the client's.
 	timeout time.Duration
 	// decode reads the answer; nil means that it is one of the keys API.
@@ -74,6 +76,9 @@ func (r request) build(ctx context.Context, e endpoint) (*http.Request, error) {
 		return nil, err
 	}
 	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	if r.minimal {
+		req.Header.Set("Prefer", "return=minimal")
+	}
 	return req, nil
 }
 

@@ -1,6 +1,8 @@
 package httpapi
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -41,4 +43,32 @@ func TestHeartbeats(t *testing.T) {
 			t.Errorf("GET: %d", w.Code)
 		}
 	})
+}
+
+// Only a write that changes nothing gets a short response. All others are answered in full, and audited.
+func TestMinimalResponse(t *testing.T) {
+	var isAudited bool
+	h := New(registry.New(registry.Options{}), Options{Audit: func(Change) { isAudited = true }})
+	for _, c := range []struct {
+		form    string
+		code    int
+		isShort bool
+	}{
+		{"value=1&ttl=600", 201, false},
+		{"value=1&ttl=600", 200, true},
+		{"value=2&ttl=600", 200, false},
+		{"value=2&ttl=900", 200, false},
+		{"value=2", 200, false},
+		{"value=2", 200, false},
+	} {
+		r := httptest.NewRequest(http.MethodPut, "/v2/keys/d/a?"+c.form, http.NoBody)
+		r.Header.Set("Prefer", "return=minimal")
+		w := httptest.NewRecorder()
+		isAudited = false
+		h.ServeHTTP(w, r)
+		isShort := w.Body.String() == `{"action":"set"}`+"\n" && w.Header().Get("X-Etcd-Index") == ""
+		if w.Code != c.code || isShort != c.isShort || isAudited == c.isShort {
+			t.Errorf("%s: %d %s, audited: %v", c.form, w.Code, w.Body, isAudited)
+		}
+	}
 }

@@ -166,6 +166,11 @@ func (a *api) writeEvent(w http.ResponseWriter, r *http.Request, e *registry.Eve
 		a.writeError(w, err)
 		return
 	}
+	if isHeartbeat(e) && r.Header.Get("Prefer") == "return=minimal" { // RFC 7240
+		w.Header()["Content-Type"] = jsonType
+		w.Write(encodeAction(e)) //nolint:errcheck // the client is gone then
+		return
+	}
 	code := http.StatusOK
 	if e.Action == registry.Create || e.Action == registry.Set && e.Prev == nil {
 		code = http.StatusCreated
@@ -184,7 +189,12 @@ func (a *api) writeEvent(w http.ResponseWriter, r *http.Request, e *registry.Eve
 			return
 		}
 	}
-	a.write(w, code, e.Index(), []byte(`{"action":"`+e.Action.String()+"\"}\n"))
+	a.write(w, code, e.Index(), encodeAction(e))
+}
+
+// encodeAction encodes an event without its nodes.
+func encodeAction(e *registry.Event) []byte {
+	return []byte(`{"action":"` + e.Action.String() + "\"}\n")
 }
 
 // warn puts what is suspicious about a write into a header, and returns it.
