@@ -46,7 +46,7 @@ func TestShortResponses(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			go g.KeepAlive(t.Context())
+			go func() { _ = g.KeepAlive(t.Context()) }()
 			time.Sleep(time.Minute)
 			must(t)(c.Set(t.Context(), "/d/a", "other", client.SetOptions{TTL: time.Minute}))
 			time.Sleep(time.Minute)

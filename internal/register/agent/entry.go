@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"net/url"
 	"os"
 	"path"
 	"regexp"
@@ -172,22 +171,10 @@ func checkStable(ip netip.Addr) error {
 
 // sourceTo returns the address from which this machine reaches a node. It sends nothing to the node.
 func sourceTo(ctx context.Context, endpoint string) (netip.Addr, error) {
-	if !strings.Contains(endpoint, "://") {
-		endpoint = "http://" + endpoint
-	}
-	u, err := url.Parse(endpoint)
-	if err != nil {
-		return netip.Addr{}, err
-	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	dialer := net.Dialer{Control: ownaddr.PreferStable}
-	conn, err := dialer.DialContext(ctx, "udp", net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "80")))
-	if err != nil {
-		return netip.Addr{}, err
-	}
-	defer conn.Close()
-	return netip.MustParseAddrPort(conn.LocalAddr().String()).Addr().Unmap(), nil
+	route, err := ownaddr.RouteTo(ctx, endpoint)
+	return route.From, err
 }
 
 // addressOf returns the address of a network interface, IPv4 before IPv6.

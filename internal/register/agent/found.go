@@ -51,7 +51,7 @@ func (h *Host) applyFound(ctx, patience context.Context, f Found) error {
 // startMarking replaces the service of a key by attempts to mark its entry. A successor with the same key, or the end of the agent, waits
 // for the attempt under way and cancels the others.
 func (h *Host) startMarking(ctx context.Context, settings Settings, mark func(*Service, context.Context) error) {
-	c, err := h.client(&settings)
+	c, err := h.connection(&settings)
 	if err != nil {
 		return // Such a service has never run, and apply reports why.
 	}
@@ -60,7 +60,7 @@ func (h *Host) startMarking(ctx context.Context, settings Settings, mark func(*S
 		old.end(ErrLeaveEntry)
 		old.hurry()
 	}
-	s := &Service{Settings: settings, client: c, host: h, entry: entry{key: settings.Key}}
+	s := &Service{Settings: settings, connection: c, host: h, entry: entry{key: settings.Key}}
 	ctx, cancel := context.WithTimeout(ctx, markTimeout)
 	r := &running{Service: s, end: func(error) {}, hurry: cancel, done: make(chan struct{}), ended: true}
 	h.services[s.Key] = r

@@ -49,16 +49,18 @@ type Host struct {
 	Faults *faults.Set
 	// MetricsAddr is the open port that the nodes list for Prometheus. It may be nil.
 	MetricsAddr net.Addr
+	// LocalAddr is where heartbeats come from, so that a benchmark can run many hosts on one machine. nil leaves that to the kernel.
+	LocalAddr net.Addr
 
 	transport   http.RoundTripper // for tests; nil is the network
 	departureID string            // for tests; empty is a random one each time
 
 	renewer   *enroll.Renewer
-	settings  []Settings                // of all services, as they were loaded last
-	found     []Settings                // the last ones of Find
-	clients   map[string]*client.Client // of these services
-	services  map[string]*running       // by key
-	dirs      sync.Map                  // the directory for each name of a service
+	settings  []Settings            // of all services, as they were loaded last
+	found     []Settings            // the last ones of Find
+	clients   map[string]connection // of these services
+	services  map[string]*running   // by key
+	dirs      sync.Map              // the directory for each name of a service
 	group     sync.WaitGroup
 	notice    string             // why the machine has to leave, empty if it stays
 	isWarming bool               // whether it has started only to wait in a warm pool
@@ -201,7 +203,6 @@ func (h *Host) apply(ctx, patience context.Context, all []Settings) error {
 		wanted[settings.Key] = s
 	}
 	h.settings = all
-	h.renewer.Use(certs)
 	if h.notice != "" && !h.isWarming {
 		clear(wanted)
 	}
@@ -230,24 +231,9 @@ func (h *Host) apply(ctx, patience context.Context, all []Settings) error {
 		}
 		h.services[key] = h.start(ctx, patience, s)
 	}
+	h.renewer.Share(h.links())
+	h.renewer.Use(certs)
 	return nil
-}
-
-// client returns that of a service. Services that are loaded together share it, and with it their heartbeats, if they ask the same nodes
-// in the same way.
-func (h *Host) client(s *Settings) (*client.Client, error) {
-	way := fmt.Sprint(s.Endpoints, s.TLS, s.TokenFile, s.TTL)
-	if c := h.clients[way]; c != nil {
-		return c, nil
-	}
-	c, err := h.newClient(s)
-	if err == nil {
-		if h.clients == nil {
-			h.clients = map[string]*client.Client{}
-		}
-		h.clients[way] = c
-	}
-	return c, err
 }
 
 // leave has a service leave the registry.

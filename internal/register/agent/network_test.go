@@ -107,7 +107,7 @@ func TestClosedConnectionIsReset(t *testing.T) {
 	}
 	defer l.Close()
 	settings := newSettings()
-	conn, err := settings.newTransport(nil).DialContext(t.Context(), "tcp", l.Addr().String())
+	conn, err := settings.newTransport(nil, nil).DialContext(t.Context(), "tcp", l.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}

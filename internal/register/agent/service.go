@@ -5,19 +5,16 @@ package agent
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
-	"net/http"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"rollcall/internal/base/faults"
-	"rollcall/internal/base/ownaddr"
 	"rollcall/internal/base/sleep"
 	"rollcall/internal/fleet/routing"
 	"rollcall/lbsync/config"
@@ -93,9 +90,9 @@ var ErrLeaveEntry = errors.New("the entry stays")
 // A Service is one entry that follows the state of a program.
 type Service struct {
 	Settings
-	client *client.Client
-	host   *Host
-	entry  entry
+	connection
+	host  *Host
+	entry entry
 	// status is what the entry says at first. An empty state is none: the check decides whether the service is registered.
 	status
 	registered  chan struct{}
@@ -113,45 +110,11 @@ func newService(s Settings, h *Host) (*Service, error) {
 	if err := s.Validate(); err != nil {
 		return nil, err
 	}
-	c, err := h.client(&s)
+	c, err := h.connection(&s)
 	if err != nil {
 		return nil, err
 	}
-	return &Service{Settings: s, client: c, host: h, entry: entry{key: s.Key}, registered: make(chan struct{})}, nil
-}
-
-func (h *Host) newClient(s *Settings) (*client.Client, error) {
-	conf, err := s.TLS.Config()
-	if err != nil {
-		return nil, err
-	}
-	options := client.Options{Logger: h.Log, Transport: h.transport, Token: client.TokenFile(s.TokenFile)}
-	if h.transport == nil {
-		options.Transport = s.newTransport(conf)
-	}
-	if s.TokenFile == "" && h.Token != nil {
-		options.Token = h.Token.Get
-	}
-	return client.New(s.Endpoints, options)
-}
-
-// newTransport keeps the connection between two heartbeats. It costs the node 10 kB, and a new one each time several times the processor time.
-// Requests come from the address of {ip}, as a rule with own_address demands.
-func (s *Settings) newTransport(conf *tls.Config) *http.Transport {
-	return &http.Transport{
-		Proxy: http.ProxyFromEnvironment, DialContext: dialRegistry,
-		TLSClientConfig: conf, TLSHandshakeTimeout: dialTimeout, IdleConnTimeout: 2 * s.TTL,
-	}
-}
-
-// dialRegistry makes a connection that discards what it has not delivered when it is closed. Otherwise an abandoned heartbeat could arrive
-// after the host has deregistered, and register it again.
-func dialRegistry(ctx context.Context, network, address string) (net.Conn, error) {
-	conn, err := (&net.Dialer{Timeout: dialTimeout, Control: ownaddr.PreferStable}).DialContext(ctx, network, address)
-	if tcp, ok := conn.(*net.TCPConn); ok {
-		_ = tcp.SetLinger(0) // If the connection is broken, its first use says so.
-	}
-	return conn, err
+	return &Service{Settings: s, connection: c, host: h, entry: entry{key: s.Key}, registered: make(chan struct{})}, nil
 }
 
 // Registered is closed when the registry has accepted the entry for the first time.
@@ -291,9 +254,10 @@ func (s *Service) begin(ctx, patience context.Context, states <-chan status) boo
 func (s *Service) newRegistration(replaced chan<- string, routes *claimer) (*client.Registration, error) {
 	routes.noteValue(s.entry.with(s.status))
 	return s.client.NewRegistration(s.entry.key, s.entry.with(s.status), client.RegisterOptions{
-		TTL:         s.TTL,
-		OnHeartbeat: func(err error) { s.noteFault(faults.Register, err); routes.noteHeartbeat(err) },
-		OnRecreated: func() { routes.recreated.Store(true) },
+		TTL:            s.TTL,
+		ShortResponses: s.link != nil,
+		OnHeartbeat:    func(err error) { s.noteFault(faults.Register, err); routes.noteHeartbeat(err) },
+		OnRecreated:    func() { routes.recreated.Store(true) },
 		OnRegistered: func() {
 			if !s.isRegistered() {
 				close(s.registered)

@@ -98,21 +98,22 @@ func verifyPinned(chain []*x509.Certificate, pin string) error {
 
 // CheckIn tells a node that this machine is online. It saves a renewed certificate and the nodes' URLs.
 func CheckIn(ctx context.Context, files client.TLSFiles, endpoints []string) (*Answer, error) {
-	return checkInWith(ctx, files, endpoints, nil)
-}
-
-func checkInWith(ctx context.Context, files client.TLSFiles, endpoints []string, port *metricsPort) (*Answer, error) {
-	answer, err := checkInRequest{Addresses: OwnAddresses(), Metrics: port}.send(ctx, files, endpoints)
+	answer, err := checkInRequest{Addresses: OwnAddresses()}.send(ctx, files, endpoints)
 	if err != nil {
 		return nil, err
 	}
-	if answer.Certificate != "" {
-		if err := saveRenewed(files.Cert, []byte(answer.Certificate)); err != nil {
-			return nil, err
+	return answer, answer.save(files.Cert)
+}
+
+// save writes what a check-in has brought. cert is the path of the machine's certificate.
+func (a *Answer) save(cert string) error {
+	if a.Certificate != "" {
+		if err := saveRenewed(cert, []byte(a.Certificate)); err != nil {
+			return err
 		}
 	}
-	answer.Prefer(NetworkOf(files.Cert))
-	return answer, SaveEndpoints(files.Cert, answer.Endpoints())
+	a.Prefer(NetworkOf(cert))
+	return SaveEndpoints(cert, a.Endpoints())
 }
 
 func (r checkInRequest) send(ctx context.Context, files client.TLSFiles, endpoints []string) (*Answer, error) {
@@ -133,14 +134,13 @@ func post(ctx context.Context, conf *tls.Config, endpoints []string, path string
 		if len(endpoints) > 1 && i < len(endpoints) {
 			limit = connectTimeout
 		}
-		answer, err := postOne(ctx, newHTTPClient(conf, limit), strings.TrimRight(endpoint, "/")+path, body)
+		answer, err := postOne(ctx, newHTTPClient(conf, limit), endpoint, path, body)
 		refused, isRefusal := errors.AsType[*RefusedError](err)
 		netErr, isNet := errors.AsType[net.Error](err)
 		switch {
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
 		case err == nil:
-			answer.endpoint, answer.Network = endpoint, Network{cmp.Or(ipOf(endpoint), answer.From)}
 			return answer, nil
 		case isNet && netErr.Timeout() && limit == connectTimeout: // If it is only slow, it gets its time after the others.
 			queue = append(queue, endpoint)
@@ -164,9 +164,11 @@ func newHTTPClient(conf *tls.Config, connect time.Duration) *http.Client {
 			DialContext: (&net.Dialer{Timeout: connect, Control: ownaddr.PreferStable}).DialContext, TLSHandshakeTimeout: connect,
 		},
 		Timeout:       requestTimeout,
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		CheckRedirect: keepRedirect,
 	}
 }
+
+func keepRedirect(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 
 var errProxyRefused = errors.New("the proxy refuses the connection")
 
@@ -177,8 +179,8 @@ func checkProxy(_ context.Context, _ *url.URL, _ *http.Request, resp *http.Respo
 	return nil
 }
 
-func postOne(ctx context.Context, c *http.Client, address string, body []byte) (*Answer, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, address, bytes.NewReader(body))
+func postOne(ctx context.Context, c *http.Client, endpoint, path string, body []byte) (*Answer, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, strings.TrimRight(endpoint, "/")+path, bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
@@ -202,6 +204,8 @@ func postOne(ctx context.Context, c *http.Client, address string, body []byte) (
 	var refusal RefusedError
 	switch {
 	case resp.StatusCode == http.StatusOK && json.Unmarshal(text, &answer) == nil && len(answer.Nodes) > 0:
+		answer.endpoint = endpoint
+		answer.Network = Network{cmp.Or(ipOf(endpoint), answer.From)}
 		return &answer, nil
 	case resp.StatusCode == http.StatusForbidden && json.Unmarshal(text, &refusal) == nil && refusal.Code != "":
 		return nil, &refusal

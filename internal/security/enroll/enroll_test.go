@@ -307,7 +307,8 @@ func TestCheckIn(t *testing.T) {
 		t.Errorf("machines: %+v", all)
 	}
 	foreign := must(newCA().Issue(pki.Identity{Role: pki.Node, Name: "x"}, cert.PublicKey, nil, time.Now(), time.Second))
-	if _, err := n.checkIn(foreign, someAddress, time.Now()); codeOf(err) != CodeCertificate {
+	r := &http.Request{Body: http.NoBody, TLS: &tls.ConnectionState{PeerCertificates: []*x509.Certificate{foreign}}}
+	if _, err := n.serveCheckIn(r, someAddress); codeOf(err) != CodeCertificate {
 		t.Errorf("a certificate of another CA: %v", err)
 	}
 }

@@ -74,8 +74,11 @@ func (s *Service) serveCheckIn(r *http.Request, from netip.Addr) (*Answer, error
 	}
 	var req checkInRequest
 	_ = json.NewDecoder(r.Body).Decode(&req) // The body is optional.
-	id, isJoined := s.Machine(cert)
-	if isJoined && req.IsLast {
+	id, isJoined := s.caller(r, cert)
+	if !isJoined {
+		return nil, refuse(CodeCertificate, "the certificate is not from the cluster's CA")
+	}
+	if req.IsLast {
 		s.noteTarget(id, req, from)
 		return &Answer{}, s.ledger.remove(onlineDir.Child(id.ID))
 	}
@@ -88,12 +91,17 @@ func (s *Service) serveCheckIn(r *http.Request, from netip.Addr) (*Answer, error
 	return answer, err
 }
 
-// checkIn notes that a machine is online, and renews its certificate if that is due.
-func (s *Service) checkIn(cert *x509.Certificate, from netip.Addr, now time.Time) (*Answer, error) {
-	id, ok := s.Machine(cert)
-	if !ok {
-		return nil, refuse(CodeCertificate, "the certificate is not from the cluster's CA")
+// caller is [Service.Machine] for the certificate of a request. It does not check a signature that was verified with the connection.
+func (s *Service) caller(r *http.Request, cert *x509.Certificate) (pki.Identity, bool) {
+	if tlsfiles.IsSignedBy(r, s.opts.CA.Cert) {
+		return pki.IdentityOf(cert)
 	}
+	return s.Machine(cert)
+}
+
+// checkIn notes that a machine is online, and renews its certificate if that is due. The certificate must be from the cluster's CA.
+func (s *Service) checkIn(cert *x509.Certificate, from netip.Addr, now time.Time) (*Answer, error) {
+	id, _ := pki.IdentityOf(cert)
 	if err := s.ledger.checkRevoked(id); err != nil {
 		return nil, errors.Join(err, s.ledger.revokeKey(id))
 	}

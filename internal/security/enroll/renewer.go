@@ -43,8 +43,9 @@ type Renewer struct {
 	role     pki.Role
 	listener *net.TCPAddr
 
-	mu    sync.Mutex // guards certs
+	mu    sync.Mutex // guards what follows
 	certs map[client.TLSFiles][]string
+	links map[client.TLSFiles]*Link
 }
 
 // NewRenewer returns a renewer without certificates. The set of faults may be nil.
@@ -60,6 +61,13 @@ func (r *Renewer) Use(certs map[client.TLSFiles][]string) {
 		r.certs = certs
 		follow.Wake(r.wake)
 	}
+}
+
+// Share sets the connections that check-ins may use. Credentials without a link get a new connection each time.
+func (r *Renewer) Share(links map[client.TLSFiles]*Link) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.links = links
 }
 
 // NewNodes gets a value when the cluster has nodes that the owner does not use yet. [Endpoints] returns them.
@@ -117,7 +125,10 @@ func (r *Renewer) checkIn(ctx context.Context, files client.TLSFiles, used []str
 	if r.answered[files] != "" { // The first one goes where the heartbeats do, so that the nodes learn the address that those come from.
 		rand.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
 	}
-	answer, err := checkInWith(ctx, files, NetworkOf(files.Cert).Sort(order), r.metricsPort())
+	answer, err := r.send(ctx, files, cert, NetworkOf(files.Cert).Sort(order))
+	if err == nil {
+		err = answer.save(files.Cert)
+	}
 	if err != nil {
 		if ctx.Err() == nil {
 			delete(r.answered, files)
@@ -137,6 +148,32 @@ func (r *Renewer) checkIn(ctx context.Context, files client.TLSFiles, used []str
 		follow.Wake(r.newNodes)
 	}
 	return intervalOf(cert), nil
+}
+
+// send checks in on the connection of the heartbeats. It asks the nodes in order on new connections if that fails, and in two cases:
+//   - The certificate is due. A kept connection is served once more after its certificate has expired, and that must not renew it.
+//   - The first node is in another network. That is how the cluster learns the host's address there.
+func (r *Renewer) send(ctx context.Context, files client.TLSFiles, cert *x509.Certificate, order []string) (*Answer, error) {
+	req := checkInRequest{Addresses: OwnAddresses(), Metrics: r.metricsPort()}
+	r.mu.Lock()
+	link := r.links[files]
+	r.mu.Unlock()
+	if link == nil || len(order) == 0 || pki.IsDue(cert, time.Now()) {
+		return req.send(ctx, files, order)
+	}
+	node := link.client.Preferred()
+	if !seeSameAddress(ctx, node, order[0]) {
+		return req.send(ctx, files, order)
+	}
+	answer, err := link.send(ctx, node, cert, req)
+	refusal, isRefusal := errors.AsType[*RefusedError](err)
+	if err == nil || isRefusal && refusal.Code == CodeRevoked { // A node that would accept is behind.
+		return answer, err
+	}
+	if order[0] == node { // It may hang.
+		order = slices.Concat(order[1:], order[:1])
+	}
+	return req.send(ctx, files, order)
 }
 
 // checkOutTimeout is how long a node that hangs can delay a shutdown.

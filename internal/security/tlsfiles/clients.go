@@ -32,6 +32,8 @@ func needsCertificate(path string) bool {
 type verifiedClient struct {
 	by    *identity
 	until time.Time
+	// issuer has signed the certificate. It is nil if the files trust the certificate itself.
+	issuer *x509.Certificate
 }
 
 // verifiedKey is the key of a connection's context for an *atomic.Pointer[verifiedClient].
@@ -88,6 +90,16 @@ func ClientCertificate(r *http.Request) (*x509.Certificate, error) {
 	return r.TLS.PeerCertificates[0], nil
 }
 
+// IsSignedBy reports whether [Keeper.Protect] has verified a CA's own signature on the client certificate of a request.
+func IsSignedBy(r *http.Request, ca *x509.Certificate) bool {
+	kept, _ := r.Context().Value(verifiedKey{}).(*atomic.Pointer[verifiedClient])
+	if kept == nil {
+		return false
+	}
+	v := kept.Load()
+	return v != nil && ca.Equal(v.issuer)
+}
+
 // ByCertificate serves clients without the certificate that [Keeper.Protect] asks others for by another handler: they are not to see
 // names of keys. Where nobody needs a certificate, there are no such clients.
 func ByCertificate(with, without http.Handler) http.Handler {
@@ -109,9 +121,9 @@ func (k *Keeper) admit(r *http.Request, now time.Time) error {
 			return nil
 		}
 	}
-	until, err := id.verify(r.TLS, now)
+	verified, err := id.verify(r.TLS, now)
 	if err == nil && kept != nil {
-		kept.Store(&verifiedClient{by: id, until: until})
+		kept.Store(verified)
 	}
 	return err
 }
@@ -133,10 +145,10 @@ func (k *Keeper) hasOutlivedCertificate(r *http.Request, now time.Time) bool {
 
 var errNoCertificate = errors.New("a client certificate is required (--cert and --key)")
 
-// verify returns until when a client's certificate holds.
-func (i *identity) verify(state *tls.ConnectionState, now time.Time) (time.Time, error) {
+// verify checks a client's certificate.
+func (i *identity) verify(state *tls.ConnectionState, now time.Time) (*verifiedClient, error) {
 	if state == nil || len(state.PeerCertificates) == 0 {
-		return time.Time{}, errNoCertificate
+		return nil, errNoCertificate
 	}
 	between := x509.NewCertPool()
 	for _, cert := range state.PeerCertificates[1:] {
@@ -147,10 +159,14 @@ func (i *identity) verify(state *tls.ConnectionState, now time.Time) (time.Time,
 		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	})
 	if err != nil {
-		return time.Time{}, fmt.Errorf("client certificate: %w", err)
+		return nil, fmt.Errorf("client certificate: %w", err)
 	}
 	firstToExpire := slices.MinFunc(chains[0], func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
-	return firstToExpire.NotAfter, nil
+	verified := &verifiedClient{by: i, until: firstToExpire.NotAfter}
+	if len(chains[0]) > 1 {
+		verified.issuer = chains[0][1]
+	}
+	return verified, nil
 }
 
 // Recheck returns an error if the client certificate of a request in progress has expired, or its CA has been removed.

@@ -46,6 +46,8 @@ func TestReleased(t *testing.T) {
 		t.Run("rolling_open", func(t *testing.T) { rollOpenCluster(t, released, current) })
 		if hasInit(t, released) {
 			t.Run("rolling", func(t *testing.T) { rollBothWays(t, released, current) })
+			t.Run("heartbeats_to_released", func(t *testing.T) { sendJoinedHeartbeats(t, released, current) })
+			t.Run("heartbeats_from_released", func(t *testing.T) { sendJoinedHeartbeats(t, current, released) })
 		}
 		if *releasedCommit == lastWithoutSettings {
 			t.Run("settings", func(t *testing.T) { upgradeToSettings(t, released, current) })
