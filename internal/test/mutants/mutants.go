@@ -132,7 +132,7 @@ var groups = []struct {
 	{trafficMutants, trafficTests},
 	{fleetMutants, fleetTests},
 	{settingMutants, settingTests},
-	{httpsMutants, httpsTests},
+	{httpsMutants, outlierMutants, httpsTests},
 }
 
 func main() {

@@ -1,0 +1,20 @@
+package main
+
+// outlierMutants break the protections of outlier detection.
+var outlierMutants = []mutant{
+	{"outliers: more than half of the hosts stay lowered", "lbsync/guard/outliers.go",
+		"len(outliers) > len(others) || ",
+		""},
+	{"outliers: a sticky client's errors count", "lbsync/guard/outlierhost.go",
+		"s.errors.bad = counted.failed",
+		"s.errors.bad = o.Failed"},
+	{"outliers: balancers add to each other's queues", "lbsync/guard/strain.go",
+		"if now.Sub(t.resumeAt) > queueMemory {",
+		"if true {"},
+	{"outliers: a lowered weight is drift", "lbsync/haproxy/sync.go",
+		"d.outliers.conceal(worker)",
+		""},
+	{"outliers: a killed lbsync leaves a host without requests", "lbsync/haproxy/reserves.go",
+		`1s rise 20"`,
+		`1s rise 2000"`},
+}
