@@ -166,10 +166,19 @@ func TestRetries(t *testing.T) {
 	runsLight(t)
 	hosts, s := newFaultyHosts(t), newRollcallSide(t, testsite.Options{})
 	must(t, s.balancer.Configure(`services: {web: {extra: {haproxy: "timeout server 2s\nhttp-request return status 204 if METH_TRACE\nhttp-request allow"}}}`))
-	must(t, s.balancer.Configure("haproxy: [{retry: true, retry_on: null}]"))
+	must(t, s.balancer.Configure("haproxy: [{retry: true, retry_on: null, outlier_detection: null}]"))
 	hosts.join(t, s)
 	pollSlowly(t, time.Minute, "these settings replace those of the join", func() bool { return sendRequest(s.port, "TRACE") == "204 " })
-	hosts.checkRetries(t, s.port)
+	hosts.checkRetries(t, s.port) // It needs requests at the broken hosts.
+
+	_, err := s.site.Run(t.Context(), "service", "set", defaultService, "--outlier-detection", "--wait=1m")
+	must(t, err)
+	hosts.set(works, works)
+	hosts[:2].set(answersWith(502), works)
+	pollSlowly(t, time.Minute, "the broken hosts are outliers", func() bool {
+		good, _ := hosts.send(s.port, "POST", 20, goodPage)
+		return good == 20
+	})
 	hosts.checkOutage(t, s.port, 400*1.15+11*3)
 	hosts.set(closes, works)
 	if _, arrived := hosts.send(s.port, "GET", 400, ""); arrived > 400*1.15+3 {

@@ -14,9 +14,11 @@ import (
 )
 
 // A host passes its check and answers 503. Visitors lose one request, and yet status, page and metric show it until it is drained.
+// The host keeps its weight, as in a set-up without outlier detection.
 func TestRetriesHideNoHost(t *testing.T) {
 	runsLight(t)
 	s := &answersSite{site: startSite(t, testsite.Options{})}
+	s.succeeds(t, "service", "set", "web", "--outlier-detection=false")
 	b, prefix := startBalancerOf(t, s.site), s.site.Prefix("web")
 	for name, code := range map[string]int{"/good": http.StatusOK, "/bad": http.StatusServiceUnavailable} {
 		nodetest.Set(t, s.site.Client, prefix+name, lbtest.Serve(t, "127.0.0.1:0", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(code) }))
