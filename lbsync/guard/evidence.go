@@ -8,6 +8,8 @@ import (
 const (
 	// leastUsualShare is the share of failures that any service is taken to have.
 	leastUsualShare = 0.01
+	// If the siblings fail outageShare, no host fails far more.
+	outageShare = 0.5
 	// brokenShare is what a broken host is taken to fail, of the requests that its siblings would answer.
 	brokenShare = 0.4
 	// presumedFailures keeps a few answers from passing for a clean history.
@@ -67,9 +69,12 @@ func (e *evidence) share() float64 {
 
 // weigh adds the latest outcomes to the score, up to a limit. usual is the siblings' share of failures.
 func (e *evidence) weigh(usual, limit float64) {
-	usual = min(max(usual, leastUsualShare), 1)
-	broken := usual + brokenShare*(1-usual)
-	e.change = float64(e.bad)*math.Log(broken/usual) + float64(e.good)*math.Log(1-brokenShare)
+	usual = max(usual, leastUsualShare)
+	e.change = float64(e.good) * math.Log(1-brokenShare)
+	if usual < outageShare {
+		broken := usual + brokenShare*(1-usual)
+		e.change += float64(e.bad) * math.Log(broken/usual)
+	}
 	e.score = min(max(e.score+e.change, 0), limit)
 	e.streak.amount += float64(e.bad)
 	e.streak.requests += float64(e.bad + e.good)

@@ -23,8 +23,6 @@ const (
 	confirmation = 2.8
 	// catchUpTimeouts is for how many harmful timeouts the old requests of a silent host may still be answered.
 	catchUpTimeouts = 5
-	// peakMemory is the time in which a host's pause and its peak wait fade.
-	peakMemory = 30 * time.Second
 )
 
 // A sibling is one host of [Outliers].
@@ -32,11 +30,8 @@ type sibling struct {
 	latest         Counted
 	backlog        backlog
 	errors, delays evidence
-	// wait is how long its requests wait for their outcomes, in seconds. peakWait is the highest of its recent short means.
-	wait     history
-	peakWait float64
-	// pause is how long it has recently kept requests waiting and then answered them, as for a garbage collection.
-	pause time.Duration
+	wait           pace
+	timeouts       timeouts
 	// heardAt is the time of its latest outcome, and answeredOldAt that of its latest answer to an old request.
 	heardAt, answeredOldAt time.Time
 	// answeredBefore is [Outliers].answered from when its scores were last zero, plus its own answers since.
@@ -64,17 +59,16 @@ func (s *sibling) isLowered() bool { return s.share < 1 }
 func (s *sibling) score() float64 { return max(s.errors.score, s.delays.score) }
 
 // observe takes the outcomes of a reading.
-func (s *sibling) observe(now time.Time, elapsed time.Duration, o Counted, limits timeouts) {
-	fading := math.Exp(-elapsed.Seconds() / peakMemory.Seconds())
-	s.pause = time.Duration(float64(s.pause) * fading)
+func (s *sibling) observe(now time.Time, elapsed time.Duration, o Counted, siblings norm) {
+	s.timeouts = s.wait.timeouts(siblings.wait)
 	if o.Answered+o.Failed > 0 {
 		s.heardAt = now
 	}
-	counted := s.backlog.add(now, o.Outcomes, s.timeout(now, limits))
+	counted := s.backlog.add(now, o.Outcomes, s.timeout(now))
 	if counted.old > 0 {
 		s.answeredOldAt = now
 	}
-	if s.isCatchingUp(now, limits) {
+	if s.isCatchingUp(now) {
 		counted.prompt = 0 // These are probably late answers too.
 	}
 	s.latest = o
@@ -84,22 +78,29 @@ func (s *sibling) observe(now time.Time, elapsed time.Duration, o Counted, limit
 	s.delays.bad = counted.late
 	s.delays.good = counted.prompt
 	s.delays.add(float64(counted.late), counted.late+counted.prompt, elapsed)
-	s.wait.add(float64(o.Waiting)*elapsed.Seconds(), o.Failed+o.Answered, elapsed)
-	s.peakWait = max(s.peakWait*fading, s.wait.short.value())
+	s.wait.observe(elapsed, o)
+	if s.isLowered() {
+		return
+	}
+	s.wait.learn(elapsed, o.Waiting-s.backlog.old, o.Answered)
+	isAnswering := now.Sub(s.heardAt) < s.timeouts.suspicious
+	if isAnswering && o.load() <= 2*siblings.load { // A new host collects long polls until it has about as many as the others.
+		s.delays.bad = 0
+	}
 }
 
-// timeout returns after which time a request is late.
-func (s *sibling) timeout(now time.Time, limits timeouts) time.Duration {
-	silence := max(limits.suspicious/2, 2*s.pause)
+// timeout returns after which time a request is late. Only while the host is silent is it certain how old its requests are.
+func (s *sibling) timeout(now time.Time) time.Duration {
+	silence := max(s.timeouts.suspicious, 2*s.wait.pause)
 	if s.lowerings > 0 || now.Sub(s.heardAt) < silence {
-		return limits.harmful
+		return s.timeouts.harmful
 	}
-	return min(max(silence, limits.suspicious), limits.harmful)
+	return min(silence, s.timeouts.harmful)
 }
 
 // isCatchingUp reports whether a host that is lowered for its delays may still answer old requests. A trial would then prove nothing.
-func (s *sibling) isCatchingUp(now time.Time, limits timeouts) bool {
-	mayAnswer := now.Sub(s.loweredAt) < catchUpTimeouts*limits.harmful || now.Sub(s.answeredOldAt) < limits.harmful
+func (s *sibling) isCatchingUp(now time.Time) bool {
+	mayAnswer := now.Sub(s.loweredAt) < catchUpTimeouts*s.timeouts.harmful || now.Sub(s.answeredOldAt) < s.timeouts.harmful
 	return s.isLowered() && s.symptom == traffic.Delays && s.backlog.old > 0 && mayAnswer
 }
 
@@ -108,7 +109,7 @@ func (s *sibling) mayOnlyBeSlow(now time.Time) bool {
 	return s.symptom == traffic.Delays && (!s.isConfirmed || now.Sub(s.answeredOldAt) < longStep)
 }
 
-// restore ends a lowering because the host is needed.
+// restore ends a lowering of a host that has not recovered.
 func (s *sibling) restore(now time.Time) {
 	if s.symptom == traffic.Delays {
 		s.neededAt = now
@@ -162,20 +163,23 @@ func (s *sibling) lower(now time.Time, symptom traffic.Symptom) {
 	s.share = lowestShare
 	s.loweredAt = now
 	s.changedAt = now
+	s.wait.unanswered = 0
 	s.backlog.makeOld()
 	s.stalled = s.backlog.old
 }
 
 // raise gives a lowered host as much of its weight back as it has earned.
-func (s *sibling) raise(now time.Time, limits timeouts) {
-	mayPause := now.Sub(s.silentSince) < limits.harmful
+func (s *sibling) raise(now time.Time) {
+	mayPause := now.Sub(s.silentSince) < s.timeouts.harmful
 	isWorse := s.errors.change > 0 || s.delays.change > 0
 	switch {
 	case mayPause && s.latest.Answered > 0 && 2*s.backlog.old <= s.stalled:
-		s.pause = now.Sub(s.silentSince)
+		s.wait.pause = now.Sub(s.silentSince)
 		s.delays.dismiss()
 		s.share = 1
-	case mayPause, isWorse, s.isCatchingUp(now, limits):
+	case s.symptom == traffic.Delays && s.answeredOldAt.Equal(now) && !s.wait.isKnown(): // It may be cold, or always this slow.
+		s.restore(now)
+	case mayPause, isWorse, s.isCatchingUp(now): // The next step begins afterwards.
 	case s.delays.good > 0:
 		limit := 1.0
 		if s.isConfirmed && s.score() > 0 {
@@ -189,4 +193,9 @@ func (s *sibling) raise(now time.Time, limits timeouts) {
 		return
 	}
 	s.changedAt = now
+}
+
+// hasRefutedErrors reports whether a host that was lowered for errors has just earned its full weight back without failing a trial.
+func (s *sibling) hasRefutedErrors() bool {
+	return s.symptom == traffic.Errors && !s.isLowered() && s.errors.good > 0 && s.lowerings == 1
 }

@@ -25,22 +25,20 @@ const (
 	fewSiblings = 10
 )
 
-// timeouts say when a request is late.
-type timeouts struct {
-	// suspicious is enough to lower a host, so that few requests run into a hang. Only harmful keeps it lowered.
-	suspicious, harmful time.Duration
-}
-
-func timeoutsFor(usualWait time.Duration) timeouts {
-	return timeouts{suspicious: max(50*time.Millisecond, 3*usualWait/2), harmful: max(500*time.Millisecond, 4*usualWait)}
-}
-
 // A Counted is a server that is up, with what its balancer has counted since the previous decision.
 type Counted struct {
 	Addr   netip.AddrPort
 	Weight int // its own
 	Backup bool
 	traffic.Outcomes
+}
+
+// load is how many requests wait for each unit of weight.
+func (c Counted) load() float64 { return float64(c.Waiting) / float64(max(1, c.Weight)) }
+
+// A norm has the wait in seconds and the [Counted.load] of the median host.
+type norm struct {
+	wait, load float64
 }
 
 // Outliers compares the hosts of one pool at one balancer by their requests. Like a [Guard], it has no clock, lock or goroutine.
@@ -50,7 +48,6 @@ type Outliers struct {
 
 	hosts     map[netip.AddrPort]*sibling
 	decidedAt time.Time
-	timeouts  timeouts
 	// answered counts the answers of all hosts.
 	answered int
 	lowered  int
@@ -115,9 +112,9 @@ func (o *Outliers) observe(now time.Time, servers []Counted) (hosts []*sibling) 
 		o.hosts[server.Addr] = s
 		hosts = append(hosts, s)
 	}
-	o.timeouts = timeoutsFor(time.Duration(usualWait(hosts) * float64(time.Second)))
+	siblings := norm{wait: usualWait(hosts), load: lowerMedian(hosts, func(s *sibling) float64 { return s.latest.load() })}
 	for i, s := range hosts {
-		s.observe(now, elapsed, servers[i], o.timeouts)
+		s.observe(now, elapsed, servers[i], siblings)
 		s.answeredBefore += s.latest.Answered
 		o.answered += s.latest.Answered
 	}
@@ -142,15 +139,13 @@ func (o *Outliers) adjust(now time.Time, hosts []*sibling, proof float64, room i
 	wasMistaken := false
 	for _, s := range hosts {
 		symptom := s.provenSymptom(now, proof)
-		byOthers := o.answered - s.answeredBefore
-		haveOthersAnswered := byOthers >= heavyAnswers || byOthers > 0 && 2*s.latest.Weight <= totalWeight
 		switch {
 		case s.isLowered() && symptom == "":
-			s.raise(now, o.timeouts)
-			wasMistaken = wasMistaken || s.symptom == traffic.Errors && !s.isLowered() && s.errors.good > 0 && s.lowerings == 1
+			s.raise(now)
+			wasMistaken = wasMistaken || s.hasRefutedErrors()
 		case s.isLowered():
 			s.lower(now, symptom)
-		case symptom != "" && room > 0 && haveOthersAnswered && !now.Before(o.strain.resumeAt):
+		case symptom != "" && room > 0 && o.haveOthersAnswered(s, totalWeight) && !now.Before(o.strain.resumeAt):
 			s.lower(now, symptom)
 			room--
 		}
@@ -158,6 +153,15 @@ func (o *Outliers) adjust(now time.Time, hosts []*sibling, proof float64, room i
 	if wasMistaken && len(hosts) <= fewSiblings {
 		o.strain.backOff(now)
 	}
+}
+
+// haveOthersAnswered reports whether the other hosts have shown that they work, since one began to fail.
+func (o *Outliers) haveOthersAnswered(s *sibling, totalWeight int) bool {
+	needed := 1
+	if 2*s.latest.Weight > totalWeight {
+		needed = heavyAnswers
+	}
+	return o.answered-s.answeredBefore >= needed
 }
 
 // areMostBusy reports whether the agents say that at least half of the hosts with full weights are overloaded.

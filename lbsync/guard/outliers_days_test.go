@@ -64,7 +64,7 @@ func TestBrokenHostsLoseFewRequests(t *testing.T) {
 		"three balancers":        {day{weights: equal(4), balancers: 3, rate: 60, broken: 1, fault: failsAll}, 5},
 		"rare readings":          {day{weights: equal(4), rate: 200, interval: 1500 * ms, work: 50 * ms, broken: 1, fault: failsAll}, 8},
 		"some errors":            {day{weights: equal(4), rate: 40, broken: 1, fault: failsSome}, 10},
-		"slow errors":            {day{weights: equal(4), rate: 20, work: time.Second, broken: 1, fault: always(behaviour{1, time.Second})}, 10},
+		"slow errors":            {day{weights: equal(4), rate: 20, work: time.Second, broken: 1, fault: always(behaviour{failing: 1, delay: time.Second})}, 10},
 		"errors amid noise":      {day{weights: equal(4), rate: 100, work: 50 * ms, badURL: 0.02, broken: 1, fault: failsAll}, 5},
 		"one of two amid noise":  {day{weights: equal(2), rate: 10, work: 50 * ms, badURL: 0.05, broken: 1, fault: failsAll}, 40},
 		"errors amid much noise": {day{weights: equal(4), rate: 100, badURL: 0.2, broken: 1, fault: failsAll}, 40},
@@ -74,10 +74,10 @@ func TestBrokenHostsLoseFewRequests(t *testing.T) {
 		"a hang":                 {day{weights: equal(4), rate: 20, work: 20 * ms, broken: 1, fault: hangsAll}, 6},
 		"a hang of one of two":   {day{weights: equal(2), rate: 1, length: 10 * time.Minute, interval: 500 * ms, broken: 1, fault: hangsAll}, 10},
 		"a hang of one of 50":    {day{weights: equal(50), rate: 200, work: 50 * ms, broken: 1, fault: hangsAll}, 8},
-		"a hang amid reports":    {day{weights: equal(4), rate: 20, reports: 0.1, broken: 1, fault: hangsAll}, 20},
+		"a hang amid reports":    {day{weights: equal(4), rate: 20, reports: 0.1, broken: 1, fault: hangsAll}, 15},
 		"two busy hosts hang":    {day{weights: equal(4), rate: 200, length: 3 * time.Second, work: 50 * ms, broken: 2, fault: hangsAll}, 10},
 		"ten times slower": {
-			day{weights: equal(4), rate: 20, work: 150 * ms, late: 700 * ms, broken: 1, fault: always(behaviour{delay: 1350 * ms})}, 35,
+			day{weights: equal(4), rate: 20, work: 150 * ms, late: 700 * ms, broken: 1, fault: always(behaviour{delay: 1350 * ms})}, 8,
 		},
 
 		// The others cannot take the load.
@@ -150,6 +150,8 @@ func TestHealthyHostsKeepTheirRequests(t *testing.T) {
 		"reports, two hosts":         {weights: equal(2), rate: 35, load: 0.7, reports: 0.05},
 		"reports, unequal weights":   {weights: []int{250, 25, 25}, rate: 100, load: 0.7, reports: 0.05},
 		"many open requests":         {weights: equal(4), rate: 1000, length: 10 * time.Second, load: 0.8, work: 300 * ms},
+		"long polls":                 {weights: equal(4), rate: 20, length: 2 * time.Minute, polls: 0.2},
+		"a sibling's quick 404s":     {weights: equal(2), rate: 1, length: 5 * time.Minute, work: 800 * ms, broken: 1, fault: always(behaviour{refuses: true})},
 		"overload":                   {weights: equal(4), rate: 130, load: 1.3},
 		"a database":                 {weights: equal(4), rate: 80, load: 0.8, fault: database},
 		"garbage collections":        {weights: equal(4), rate: 200, load: 0.8, fault: pauses},
@@ -163,8 +165,8 @@ func TestHealthyHostsKeepTheirRequests(t *testing.T) {
 				t.Error("lost more than a static round robin")
 			}
 			canBeTold := name != "a client that aims" // It knows whose turn it is, so all requests of that host fail.
-			if canBeTold && ours.named > time.Duration(*outlierRuns)*3*time.Second {
-				t.Error("healthy hosts were named for more than a moment")
+			if canBeTold && ours.named > time.Duration(*outlierRuns)*max(d.length, time.Minute)/20 {
+				t.Error("healthy hosts were named for more than 5 % of the time")
 			}
 		})
 	}

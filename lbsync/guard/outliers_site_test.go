@@ -28,6 +28,9 @@ type day struct {
 	intruder func(at time.Duration, visit, next int) int
 	isSticky bool // The intruder's requests all go to the first host.
 
+	// polls is the share of requests that take 30 s by design. The first host has none at first, as after a restart.
+	polls float64
+
 	broken int
 	fault  func(at time.Duration, host int) behaviour
 }
@@ -36,6 +39,8 @@ type day struct {
 type behaviour struct {
 	failing float64 // the share that gets an error
 	delay   time.Duration
+	// refuses is a 4xx for everything, which the balancer takes for an answer.
+	refuses bool
 }
 
 // A toll is the result of a day.
@@ -162,12 +167,15 @@ func (s *simulatedSite) visit(b *simulatedBalancer, at time.Duration, visit int)
 		took += wait
 		fails = isRefused
 	}
-	if fails {
+	if fails || does.refuses {
 		took = time.Millisecond
 	}
 	took += does.delay
-	if at >= 0 && !isBad && (fails || took > cmp.Or(s.late, visitorWait)) {
+	if at >= 0 && !isBad && (fails || does.refuses || took > cmp.Or(s.late, visitorWait)) {
 		s.lost++
+	}
+	if s.polls > 0 && s.random.Float64() < s.polls && (host > 0 || at >= 0) {
+		took = 30 * time.Second
 	}
 	b.pending = append(b.pending, simulatedRequest{host, at + took, fails})
 }

@@ -80,7 +80,7 @@ func TestOutliers(t *testing.T) {
 		"it ends without requests":        {"9*x... 1200*____", "100 100 100 100"},
 		"it starts afresh after a drain":  {"4*x... -... ....", "100 100 100 100"},
 		"half of the hosts":               {"4*xx..", "1errors 1errors 100 100"},
-		"most of the hosts":               {"9*xxx.", "100 100 100 100"},
+		"most of the hosts":               {"400*xxx.", "100 100 100 100"},
 		"one more than half":              {"4*xx.. 4*__x.", "100 100 100 100"},
 		"the others fail":                 {"4*x... _xxx", "100 100 100 100"},
 		"the others hang":                 {"4*x... 7*_hhh", "100 100 100 100"},
@@ -94,6 +94,9 @@ func TestOutliers(t *testing.T) {
 		"a hang that lasts":               {"5*h... 6*_...", "1delays 100 100 100"},
 		"a pause":                         {"4*h... r...", "100 100 100 100"},
 		"a second pause is tolerated":     {"4*h... r... 4*h...", "100 100 100 100"},
+		"a host that becomes slow":        {"5*h... 6*_... r...", "1delays 100 100 100"},
+		"a new host that is slow":         {"-... 9*h... r...", "100 100 100 100"},
+		"a new host that hangs":           {"-... 5*h... 6*_...", "1delays 100 100 100"},
 		"one long request":                {"h... 50*_...", "100 100 100 100"},
 		"long requests among prompt ones": {"h... 9*.... h... 9*.... h... 9*....", "100 100 100 100"},
 	} {

@@ -38,7 +38,7 @@ func (t *strain) noteUsual(now time.Time, hosts []*sibling) {
 	}
 	if now.Sub(t.resumeAt) > queueMemory {
 		t.usualWait = usualWait(hosts)
-		t.peakWait = lowerMedian(hosts, func(s *sibling) float64 { return s.peakWait })
+		t.peakWait = lowerMedian(hosts, func(s *sibling) float64 { return s.wait.peak })
 	}
 }
 
