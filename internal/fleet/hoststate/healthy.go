@@ -47,12 +47,12 @@ func (b *Balancer) Loses(leaving []string) bool {
 }
 
 // MustKeep returns how many healthy hosts a load balancer needs besides some that it [Balancer.Loses], if an operator asks for a minimum.
-// Outliers are not among the healthy ones, so they may leave as long as one host takes over.
+// Outliers are not among the healthy ones, so each that leaves lowers the minimum. One host must take over.
 func (b *Balancer) MustKeep(leaving []string, minimum int) int {
 	if b.Loses(slices.DeleteFunc(slices.Clone(leaving), b.IsOutlier)) {
 		return minimum
 	}
-	return min(minimum, 1)
+	return min(minimum, max(1, minimum-len(leaving)))
 }
 
 // HealthyWithout returns the other hosts that are proven healthy at a load balancer: their entries are up, they pass its checks

@@ -461,6 +461,7 @@ func TestMinHealthyWithOutlier(t *testing.T) {
 		"the other host":          {"", fe1, 1, fe2 + " does not count"},
 		"the outlier":             {"", fe2, 1, ""},
 		"below the minimum":       {"", fe2, 2, ""},
+		"far below the minimum":   {"", fe2, 3, "would keep 1 healthy host"},
 		"the outlier is the last": {fe1, fe2, 1, "would keep 0 healthy hosts"},
 	} {
 		t.Run(name, func(t *testing.T) {
