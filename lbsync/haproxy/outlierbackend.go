@@ -41,9 +41,10 @@ type weighedBackend struct {
 type weighedServer struct {
 	line    *serverLine
 	tracker traffic.Tracker
-	// given is the weight that it was given instead of its own; 0 for none.
-	given   int
-	symptom traffic.Symptom
+	// given is the weight that it was sent last, and seen the one that it had then. It has either, since the command may have failed.
+	// Both are 0 once it was read with its own weight and needs no other.
+	given, seen int
+	symptom     traffic.Symptom
 }
 
 func (b *weighedBackend) update(section *backend, cache *workerCache) {
@@ -120,8 +121,9 @@ func (b *weighedBackend) corrections(r *backendReading) (commands []string) {
 	b.isAltered = false
 	for name, s := range b.servers {
 		got := r.servers[name].weight
-		if got == 0 || got != s.line.weight && got != s.given {
+		if got == 0 || got != s.line.weight && got != s.given && got != s.seen {
 			s.given = 0
+			s.seen = 0
 			continue
 		}
 		at := ref{b.name, name}
@@ -132,14 +134,15 @@ func (b *weighedBackend) corrections(r *backendReading) (commands []string) {
 		if reserve, has := r.reserves[name]; has {
 			commands = append(commands, holdReserve(at, reserve, full-weight)...)
 		}
-		b.record(s, weight, full)
+		b.record(s, got, weight, full)
 	}
 	return commands
 }
 
-func (b *weighedBackend) record(s *weighedServer, weight, full int) {
-	if weight != s.line.weight || weight != full {
+func (b *weighedBackend) record(s *weighedServer, got, weight, full int) {
+	if weight != s.line.weight || weight != full || weight != got {
 		s.given = weight
+		s.seen = got
 		b.isAltered = true
 		return
 	}
@@ -150,6 +153,7 @@ func (b *weighedBackend) record(s *weighedServer, weight, full int) {
 		b.restored[s.line.name] = true
 	}
 	s.given = 0
+	s.seen = 0
 }
 
 func setWeight(at ref, weight int) string { return fmt.Sprintf("set server %s weight %d", at, weight) }
@@ -166,7 +170,7 @@ func (b *weighedBackend) noteSymptoms(log *slog.Logger) (hasNew bool) {
 			hasNew = true
 			log.Warn("lowered the weight of an outlier", "backend", b.name, "addr", s.line.addr, "symptom", symptom)
 		case symptom == "" && s.symptom != "":
-			log.Info("restored the weight of an outlier", "backend", b.name, "addr", s.line.addr)
+			log.Info("host is no longer an outlier", "backend", b.name, "addr", s.line.addr)
 		}
 		s.symptom = symptom
 	}

@@ -2,6 +2,7 @@ package haproxy
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"sync"
@@ -17,11 +18,13 @@ const (
 	maxReadInterval = 500 * time.Millisecond
 	// idleAfter is how long it is read without a request. After that, [Driver.ReadTraffic] notices the next one.
 	idleAfter = time.Minute
-	// rowsPerSecond bounds the cost of all readings. A command costs as much as commandRows.
-	rowsPerSecond = 1000
-	commandRows   = 5
-	// restoreTimeout limits the time in which a stopping lbsync restores the weights.
-	restoreTimeout = 2 * time.Second
+	// These rows in a second bound the cost. All backends are read equally often within evenRows, and small and busy ones more often
+	// within extraRows. A command costs as much as commandRows.
+	evenRows    = 600
+	extraRows   = 400
+	commandRows = 5
+	// holdInterval is the longest time between two readings of a backend with an outlier, whose reserve would otherwise come up.
+	holdInterval = 5 * time.Second
 )
 
 // An outlierKeeper reads HAProxy's counters, and sets the weights that [guard.Outliers] decides. It runs beside Sync, which tells it about
@@ -30,7 +33,7 @@ type outlierKeeper struct {
 	runtime *runtimeAPI
 	wake    chan struct{}
 
-	// mu is also held while weights are set. Nobody may connect while holding it: HAProxy may accept only one connection.
+	// mu is also held while weights are set. Its holder must not connect to the stats socket, which may accept only one connection.
 	mu        sync.Mutex
 	backends  map[string]*weighedBackend
 	standings map[string]guard.Standing
@@ -45,35 +48,43 @@ func newOutlierKeeper(runtime *runtimeAPI) *outlierKeeper {
 func (k *outlierKeeper) run(ctx context.Context, log *slog.Logger) {
 	for k.runtime != nil && ctx.Err() == nil {
 		due, next := k.takeDue(time.Now())
-		k.poll(ctx, log, due)
+		_ = k.poll(ctx, log, due) // The next reading shows what has worked.
 		select {
 		case <-ctx.Done():
 		case <-k.wake:
 		case <-time.After(time.Until(next)):
 		}
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), restoreTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTimeout)
 	defer cancel()
-	k.poll(ctx, log, k.switchOff())
+	err := k.poll(ctx, log, k.switchOff())
+	if err != nil && !errors.Is(err, errNotRunning) {
+		log.Warn("failed to restore the weights of outliers; start lbsync again or reload HAProxy", "error", err)
+	}
 }
 
-// takeDue returns the commands that read the backends whose turn it is, and when to ask again. If there are too many rows, each backend
-// gets a part of rowsPerSecond in proportion to the readings that it wants. So a large or quiet one does not delay a small and busy one.
+// takeDue returns the commands that read the backends whose turn it is, and when to ask again.
 func (k *outlierKeeper) takeDue(now time.Time) (queries []string, next time.Time) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	var active []*weighedBackend
 	readingsPerSecond := 0.0
+	rows := 0
 	for _, b := range k.backends {
 		if b.needsReadings(now) {
 			active = append(active, b)
+			rows += len(b.lines) + commandRows
 			readingsPerSecond += 1 / b.wantedInterval().Seconds()
 		}
 	}
 	pause := time.Hour
 	for _, b := range active {
-		stretch := max(1, readingsPerSecond*float64(len(b.lines)+commandRows)/rowsPerSecond)
-		interval := time.Duration(stretch * float64(b.wantedInterval()))
+		wanted := b.wantedInterval()
+		byExtra := time.Duration(float64(wanted) * readingsPerSecond * float64(len(b.lines)+commandRows) / extraRows)
+		interval := max(wanted, min(byExtra, time.Duration(rows)*time.Second/evenRows))
+		if b.isAltered {
+			interval = min(interval, holdInterval)
+		}
 		if now.Sub(b.askedAt) >= interval {
 			b.askedAt = now
 			queries = append(queries, b.query())
@@ -96,14 +107,14 @@ func (k *outlierKeeper) switchOff() (queries []string) {
 	return queries
 }
 
-// poll reads some backends and corrects their weights. After an error, the next one shows what has worked.
-func (k *outlierKeeper) poll(ctx context.Context, log *slog.Logger, queries []string) {
+// poll reads some backends and corrects their weights.
+func (k *outlierKeeper) poll(ctx context.Context, log *slog.Logger, queries []string) error {
 	if len(queries) == 0 {
-		return
+		return nil
 	}
 	r, replies, err := k.runtime.open(ctx, queries...)
 	if err != nil {
-		return
+		return err
 	}
 	defer r.disconnect()
 	now := time.Now()
@@ -124,8 +135,9 @@ func (k *outlierKeeper) poll(ctx context.Context, log *slog.Logger, queries []st
 		k.changed = k.changed || hasNewOutlier
 	}
 	if len(commands) > 0 {
-		_, _ = r.send(ctx, commands[0], commands[1:]...)
+		_, err = r.send(ctx, commands[0], commands[1:]...)
 	}
+	return err
 }
 
 // takeChanged reports whether a new outlier waits for a Sync to give it a reserve.
@@ -152,7 +164,7 @@ func (k *outlierKeeper) update(want *parsedFile, cache *workerCache, isWanted fu
 		k.backends = make(map[string]*weighedBackend, len(previous))
 	}
 	for _, section := range want.backends {
-		isOn := len(section.servers) > 1 && !cache.traits[section.name].keepsOutliers && isWanted(section.name)
+		isOn := len(section.servers) > 1 && !cache.traits[section.name].barsLowering && isWanted(section.name)
 		b := previous[section.name]
 		if b == nil && !isOn {
 			continue

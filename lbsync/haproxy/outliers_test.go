@@ -230,6 +230,20 @@ func TestOutlierOutlivesLbsync(t *testing.T) {
 	})
 }
 
+func TestWeightIsRestoredAfterALostCommand(t *testing.T) {
+	t.Parallel()
+	b := weighedBackend{name: "web", servers: map[string]*weighedServer{"a": {line: &serverLine{name: "a", weight: 100}, given: 1}}}
+	for i, step := range []struct {
+		read int
+		want string
+	}{{1, "set server web/a weight 100"}, {1, "set server web/a weight 100"}, {100, ""}, {1, ""}} { // The last one is the operator's.
+		commands := b.corrections(&backendReading{servers: map[string]serverReading{"a": {weight: step.read}}})
+		if strings.Join(commands, "; ") != step.want || b.isAltered != (step.want != "") {
+			t.Errorf("reading %d: %q, altered: %v", i, commands, b.isAltered)
+		}
+	}
+}
+
 func TestHoldReserve(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -258,9 +272,9 @@ func TestReadingsHaveABudget(t *testing.T) {
 		// least is how often a small and busy backend beside them is read in a second.
 		least int
 	}{
-		"one large":  {1, 2000, 1000, 20},
+		"one large":  {1, 2000, 1000, 12},
 		"many busy":  {200, 10, 1000, 0},
-		"many quiet": {200, 10, 0.1, 5},
+		"many quiet": {200, 10, 0.1, 2},
 	} {
 		const seconds = 50
 		began := time.Now()
@@ -280,7 +294,7 @@ func TestReadingsHaveABudget(t *testing.T) {
 			}
 		}
 		rows := reads["1"]*(4+commandRows) + reads["3"]*(c.servers+commandRows)
-		if rows > seconds*rowsPerSecond*11/10 || reads["1"] < seconds*c.least || reads["2"] > 0 || reads["3"] < 10*c.backends {
+		if rows > seconds*(evenRows+extraRows) || reads["1"] < seconds*c.least || reads["2"] > 0 || reads["3"] < 9*c.backends {
 			t.Errorf("%s: %d rows, readings by id %v", name, rows, reads)
 		}
 	}

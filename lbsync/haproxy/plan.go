@@ -438,7 +438,7 @@ func reasons(all []string) string {
 func (p plan) apply(ctx context.Context, a commandSender, cache *workerCache) (made int, reload []refusedChange, err error) {
 	for _, c := range p.changes {
 		n, refusal, err := c.apply(ctx, a)
-		if c.kind != kindDelete {
+		if c.kind != kindDelete && !isReserve(c.server) { // Its removal repairs no drift.
 			made += n
 		}
 		if err != nil {

@@ -33,13 +33,15 @@ func (d *Driver) addReserves(ctx context.Context, a commandSender, want *parsedF
 				continue
 			}
 			at := ref{b.name, line.name + reserveSuffix}
-			add := addServerCommand(at, 2*maxID+outlier.id, line) + " " + reserveCheck // It fails harmlessly if an earlier one remains.
-			commands := []string{"enable health " + at.String()}
+			var commands []string
+			if reserve == nil {
+				commands = append(commands, addServerCommand(at, 2*maxID+outlier.id, line)+" "+reserveCheck, "enable health "+at.String())
+			}
 			if b.dynamicCookie { // It gets the outlier's cookie.
 				commands = append(commands, "enable dynamic-cookie backend "+b.name)
 			}
 			commands = append(commands, setState(at, "drain"), setHealth(at, "down"), setState(at, "ready"))
-			_, _ = a.send(ctx, add, commands...)
+			_, _ = a.send(ctx, commands[0], commands[1:]...)
 		}
 	}
 }

@@ -379,6 +379,8 @@ func (b *resolution) outlierObstacle() string {
 		return "it has no effect with agent-check, which sets the weights"
 	case b.isRenamed:
 		return "it needs a backend with the name of its service in " + b.renderer.conf.Template
+	case b.renderer.firstSurvey.lacksGeneration:
+		return "it needs the line with .Generation in " + b.renderer.conf.Template
 	}
 	return ""
 }

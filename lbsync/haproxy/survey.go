@@ -22,6 +22,8 @@ type survey struct {
 	defaults map[string]directives
 	// watched and sharesPage are the results of [watchedByRules] and [withSharedPage].
 	watched, sharesPage map[string]bool
+	// lacksGeneration is true if the template does not set it. Then lbsync changes no server by command.
+	lacksGeneration bool
 }
 
 // A frame is what surrounds [Pool].Lines in a backend.
@@ -80,6 +82,7 @@ func (f *renderer) survey(files operatorFiles) survey {
 			}
 		}
 	}
+	s.lacksGeneration = !bytes.Contains(text, []byte("proc.rollcall_gen"))
 	s.usual = s.special[sampleService]
 	maps.DeleteFunc(s.special, func(_ string, one frame) bool { return reflect.DeepEqual(one, s.usual) })
 	return s

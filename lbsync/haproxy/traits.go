@@ -18,9 +18,9 @@ type traits struct {
 	unsafe string
 	// checksRole says whether healthy hosts fail the check.
 	checksRole roleCheck
-	// keepsOutliers is true unless it balances HTTP requests in proportion to the weights. With leastconn, an idle server wins at any
+	// barsLowering is true unless it balances HTTP requests in proportion to the weights. With leastconn, an idle server wins at any
 	// weight, and with a hash, a change of weight moves clients.
-	keepsOutliers bool
+	barsLowering bool
 }
 
 // Keywords and options of backends and defaults that are known to be safe with servers that come and go by command, up to HAProxy 3.4.
@@ -182,7 +182,7 @@ func traitsOfLines(lines []haproxyconf.Line) (t traits) {
 		}
 	}
 	t.Strict = t.Strict || mode != "http"
-	t.keepsOutliers = mode != "http" || !isProportional(balance)
+	t.barsLowering = mode != "http" || !isProportional(balance)
 	return t
 }
 

@@ -132,7 +132,8 @@ var groups = []struct {
 	{trafficMutants, trafficTests},
 	{fleetMutants, fleetTests},
 	{settingMutants, settingTests},
-	{httpsMutants, outlierMutants, httpsTests},
+	{httpsMutants, httpsTests},
+	{outlierMutants, outlierTests},
 }
 
 func main() {

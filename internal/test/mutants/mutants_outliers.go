@@ -18,3 +18,8 @@ var outlierMutants = []mutant{
 		`1s rise 20"`,
 		`1s rise 2000"`},
 }
+
+var outlierTests = [][]string{
+	{"./lbsync/guard", "-run", "TestOutliers|TestBrokenHosts|TestHealthyHosts"},
+	{"./lbsync/haproxy", "-run", "TestOutlier"},
+}
