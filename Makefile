@@ -50,8 +50,9 @@ TRAEFIKS ?= 3.0 3
 # The release whose manual `make compat` runs.
 LAST_RELEASE := e629514d
 
-# The released commit that `make compat` and `make try-kubernetes` test against, and that `make record-release` records.
+# The released commit that `make compat`, `make try-kubernetes` and the benchmarks test against, and that `make record-release` records.
 RELEASED ?= $(LAST_RELEASE)
+RELEASED_PROGRAM := .cache/registry-released
 
 # `make check-changes` leaves the code of this commit alone.
 STYLE_BASE := bad6be09
@@ -187,18 +188,18 @@ audit: ## Check for dead code and known vulnerabilities; needs vuln.go.dev.
 	@echo "==> govulncheck"
 	@$(VULNCHECK) ./...
 
-bench: bin/bench ## Benchmark a node against etcd and a bare handler, then run bench-cluster.
+bench: bin/bench $(RELEASED_PROGRAM) ## Benchmark a node against the last release, etcd and a bare handler, then run bench-cluster.
 	@.ci/install-tools $(BENCH_TOOLS)
-	@bin/bench node -dir .cache $(BENCHFLAGS)
+	@bin/bench node -dir .cache -release $(RELEASED_PROGRAM) $(BENCHFLAGS)
 	@$(MAKE) --no-print-directory bench-cluster
 
-bench-cluster: bin/bench ## Benchmark replication between three nodes against etcd.
+bench-cluster: bin/bench $(RELEASED_PROGRAM) ## Benchmark replication between three nodes against the last release and etcd.
 	@.ci/install-tools $(BENCH_TOOLS)
-	@bin/bench cluster -dir .cache $(CLUSTERBENCHFLAGS)
+	@bin/bench cluster -dir .cache -release $(RELEASED_PROGRAM) $(CLUSTERBENCHFLAGS)
 
-bench-lbsync: bin/bench ## Benchmark lbsync with HAProxy and nginx under load, against confd-style polling.
+bench-lbsync: bin/bench $(RELEASED_PROGRAM) ## Benchmark lbsync with HAProxy and nginx under load, against the last release and confd-style polling.
 	@.ci/install-tools $(LBSYNC_TOOLS)
-	@bin/bench lbsync $(LBSYNCBENCHFLAGS)
+	@bin/bench lbsync -release $(RELEASED_PROGRAM) $(LBSYNCBENCHFLAGS)
 
 compare: bin/bench test-traefik .cache/others/bin/consul ## Compare Rollcall, Consul, Traefik, Caddy and etcd in failure scenarios; needs root and micromamba.
 	@.ci/install-tools haproxy nginx etcd curl jq ip nft
@@ -223,6 +224,13 @@ dashboards: bin/bench ## Check against Prometheus that every panel has data.
 bin/bench: build
 	@mkdir -p .cache
 	@$(GO) build -trimpath -o bin/bench ./internal/test/bench
+
+# The release is built each time, so that it has the same compiler and flags as bin/registry.
+.PHONY: $(RELEASED_PROGRAM)
+$(RELEASED_PROGRAM):
+	@echo "==> build $@ from $(RELEASED)"
+	@tree=$$(mktemp -d) && trap 'rm -rf "$$tree"' EXIT && git archive $(RELEASED) | tar -x -C "$$tree" && \
+		CGO_ENABLED=0 $(GO) build -C "$$tree" -trimpath $(LESS_GC) -o $(CURDIR)/$@ ./cmd/registry
 
 screenshots: ## Update the README's screenshot of the status page.
 	@.ci/install-tools chromium-headless-shell

@@ -101,13 +101,20 @@ func reportChanges(report *measure.Report, changes int, k kind, r result) {
 	failed := float64(r.outcome.failures())
 	switch {
 	case r.name == nameHAProxy:
-		addFigure(report, work, r.name, "failed requests", measure.AtMost(0), failed)
-		addFigure(report, work, r.name, "reloads", measure.AtMost(0), r.reloaded)
+		requireNone(report, work, r.name, "failed requests", failed)
+		requireNone(report, work, r.name, "reloads", r.reloaded)
 	case r.name == nameNginx && k.body != "":
-		addFigure(report, work, r.name, "failed requests, %", measure.AtMost(postFailures), 100*failed/float64(r.outcome.requests))
+		reportLostPosts(report, work, r, postFailures)
 	case r.name == nameNginx:
-		addFigure(report, work, r.name, "failed requests", measure.AtMost(0), failed)
+		requireNone(report, work, r.name, "failed requests", failed)
 	}
+}
+
+// reportLostPosts reports the POSTs that nginx loses in its reloads. Some are unavoidable, so the bound is a goal.
+func reportLostPosts(report *measure.Report, work string, r result, bound float64) {
+	percent := 100 * float64(r.outcome.failures()) / float64(r.outcome.requests)
+	addFigure(report, work, r.name, "failed requests, %", measure.AtMost(bound), percent)
+	report.Track(r.name+": "+work+", failed %", percent, percentSlack)
 }
 
 // changesFor does all changes under the load of one kind of client. All hosts are in at the beginning.

@@ -55,6 +55,8 @@ func (b *bench) runCosts(ctx context.Context, report *measure.Report) error {
 		work := fmt.Sprintf("one host more or less than %d", size.hosts)
 		addFigure(report, work, "lbsync, HAProxy alone", "CPU ms/change", measure.AtMost(size.target), change)
 		addFigure(report, work, "lbsync, HAProxy alone", "% of a core when idle", measure.Target{}, idle)
+		report.Track(work+": CPU ms/change", change, 0)
+		report.Track(work+": % of a core when idle", idle, percentSlack)
 	}
 	return nil
 }

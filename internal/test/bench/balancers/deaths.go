@@ -51,6 +51,7 @@ func (b *bench) runDeaths(ctx context.Context, report *measure.Report) error {
 		out, target := results[i].leaves, measure.AtMost(bound)
 		addFigure(report, work, results[i].name, fmt.Sprintf("out of the pool, p50 of %d, ms", len(out)), target, measure.Percentile(out, 50))
 		addFigure(report, work, results[i].name, "the longest, ms", target, measure.Percentile(out, 100))
+		trackDelay(report, results[i].name, "out of the pool", out)
 	}
 	return nil
 }

@@ -120,11 +120,11 @@ func reportDistant(report *measure.Report, changes int, results []result) {
 		Head:  []string{"balancer", "requests", "failed", "why", "reloads", "join p50, ms", "p99", "leave p50, ms", "p99"},
 	}
 	for _, one := range results {
-		target := measure.AtMost(0)
 		if one.name == nameNginx {
-			target = measure.AtMost(distantPostFailures)
+			reportLostPosts(report, work, one, distantPostFailures)
+		} else {
+			requireNone(report, work, one.name, "failed requests", float64(one.outcome.failures()))
 		}
-		addFigure(report, work, one.name, "failed requests, %", target, 100*float64(one.outcome.failures())/float64(one.outcome.requests))
 		details.Add(slices.Concat([]string{
 			one.name, strconv.Itoa(one.outcome.requests), strconv.Itoa(one.outcome.failures()), reasons(one.outcome.failed),
 		}, one.changeCells())...)
@@ -220,5 +220,5 @@ func (s *stream) reportWaits(report *measure.Report) {
 	const work, of = "applied --gone during 5 changes/s", "all of them"
 	addFigure(report, work, of, fmt.Sprintf("p50 of %d, ms", len(took)), measure.Target{}, measure.Percentile(took, 50))
 	addFigure(report, work, of, "longest, ms", measure.Target{}, measure.Percentile(took, 100))
-	addFigure(report, work, of, "hosts with a request afterwards", measure.AtMost(0), float64(late))
+	requireNone(report, work, of, "hosts with a request afterwards", float64(late))
 }

@@ -49,11 +49,13 @@ func (b *bench) runHeartbeats(ctx context.Context, report *measure.Report) error
 			files++
 		}
 	}
-	work, none := fmt.Sprintf("%d hosts heartbeat each %s, %d s", b.beating, beatPeriod, b.idle), measure.AtMost(0)
-	addFigure(report, work, "lbsync", "files written", none, files)
-	addFigure(report, work, nameHAProxy, "reloads", none, grown[3])
-	addFigure(report, work, nameNginx, "reloads", none, grown[4])
-	addFigure(report, work, "lbsync", "% of a core", measure.AtMost(1), 100*grown[2]/float64(b.idle))
+	work := fmt.Sprintf("%d hosts heartbeat each %s, %d s", b.beating, beatPeriod, b.idle)
+	requireNone(report, work, "lbsync", "files written", files)
+	requireNone(report, work, nameHAProxy, "reloads", grown[3])
+	requireNone(report, work, nameNginx, "reloads", grown[4])
+	load := 100 * grown[2] / float64(b.idle)
+	addFigure(report, work, "lbsync", "% of a core", measure.AtMost(1), load)
+	report.Track("% of a core", load, percentSlack)
 	return nil
 }
 

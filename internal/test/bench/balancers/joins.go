@@ -47,7 +47,8 @@ func (b *bench) runJoins(ctx context.Context, report *measure.Report) error {
 			one, target := results[i], measure.AtMost(bound)
 			addFigure(report, part.work, one.name, fmt.Sprintf("p50 of %d, ms", len(one.joins)), target, measure.Percentile(one.joins, 50))
 			addFigure(report, part.work, one.name, "p99, ms", target, measure.Percentile(one.joins, 99))
-			addFigure(report, part.work, one.name, "failed requests", measure.Target{}, float64(one.outcome.failures()))
+			trackDelay(report, one.name, part.work, one.joins)
+			requireNone(report, part.work, one.name, "failed requests", float64(one.outcome.failures()))
 		}
 	}
 	return nil

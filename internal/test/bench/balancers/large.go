@@ -46,6 +46,7 @@ func (b *bench) runLarge(ctx context.Context, report *measure.Report) error {
 		addFigure(report, work, of, "p99, ms", target, measure.Percentile(joins, 99))
 		addFigure(report, work, of, "lbsync's own time, p50, ms", target, measure.Percentile(times, 50))
 		addFigure(report, work, of, "lbsync's own time, p99, ms", target, measure.Percentile(times, 99))
+		trackDelay(report, of, "in the pool", joins)
 	}
 	return nil
 }

@@ -70,6 +70,10 @@ func (b *bench) runServices(ctx context.Context, report *measure.Report) error {
 	addFigure(report, work, of, "writes to the node/change", measure.AtMost(2), many[0].single.writes)
 	addFigure(report, work, of, "until HAProxy has it, p50 ms", measure.AtMost(50), many[0].delay)
 	addFigure(report, work, of, "% of a core when idle", measure.AtMost(1), many[0].idle)
+	report.Track("CPU ms/change", many[0].single.own, 0)
+	report.Track("until HAProxy has a host, p50 ms", many[0].delay, delaySlack)
+	report.Track("% of a core when idle", many[0].idle, percentSlack)
+	report.Track("% of a core in a stream, with children", many[0].streamLoad, percentSlack)
 	if b.baseline != "" {
 		addFigure(report, work, of, "CPU with children in a stream, relative to the baseline", measure.AtMost(0.25), many[0].streamLoad/many[1].streamLoad)
 	}

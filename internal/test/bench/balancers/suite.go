@@ -22,6 +22,12 @@ import (
 	"rollcall/internal/test/bench/measure"
 )
 
+// The slack of figures in the comparison with the release; see measure.Figure.
+const (
+	delaySlack   = 10  // ms; a change is seen only by the next poll or request
+	percentSlack = 0.5 // of a core, or of all requests
+)
+
 // bench is one run of the suite.
 type bench struct {
 	*measure.Bench
@@ -58,7 +64,8 @@ func Suite(run *measure.Bench) measure.Suite {
 	b.kinds, b.stay, b.warmUp, b.calm, b.rest = len(kinds()), 6, 3*time.Second, 2500*time.Millisecond, 30*time.Second
 	return measure.Suite{
 		Flags: b.flags, Check: b.check, Programs: []*string{&b.haproxy, &b.nginx}, Facts: b.facts,
-		Head: []string{"work", "of", "figure", "target", "found", "verdict"},
+		Head:            []string{"work", "of", "figure", "target", "found", "verdict"},
+		ComparesRelease: true,
 		Rows: []measure.Row{
 			{Name: "changes", Run: b.runChanges},
 			{Name: "distant", Run: b.runDistant},
@@ -94,7 +101,8 @@ func (b *bench) check() error {
 		b.Others = 100
 		b.sizes = sizes{
 			changes: min(b.changes, 5), joins: 1, deaths: 1, idle: 1, beating: 50, large: min(b.large, 200), huge: min(b.huge, 400), steps: 1,
-			services: 20, kinds: 1, stay: 1, warmUp: 300 * time.Millisecond, calm: 1100 * time.Millisecond, rest: time.Second,
+			services: 20, kinds: 1, stay: b.stay,
+			warmUp: 300 * time.Millisecond, calm: 1100 * time.Millisecond, rest: time.Second,
 		}
 	}
 	switch {
@@ -114,6 +122,21 @@ func (b *bench) facts(ctx context.Context) []string {
 			measure.FirstLine(ctx, b.haproxy, "-v"), measure.FirstLine(ctx, b.nginx, "-v")),
 		fmt.Sprintf("%d requests/s to each balancer; a host answers after %s", requestRate, answerTime),
 	}
+}
+
+// requireNone reports a figure that must be zero, and fails the run if it is not.
+func requireNone(report *measure.Report, work, of, what string, found float64) {
+	verdict := "passed"
+	if found != 0 {
+		verdict = "FAILED"
+		report.Fail(fmt.Errorf("%s: %s: %s: got %g, want 0", work, of, what, found))
+	}
+	report.Figures.Add(work, of, what, "must be 0", measure.Number(found), verdict)
+}
+
+// trackDelay has the median of some delays compared with the release's.
+func trackDelay(report *measure.Report, of, what string, delays []time.Duration) {
+	report.Track(of+": "+what+", p50 ms", measure.Percentile(delays, 50), delaySlack)
 }
 
 // addFigure reports one figure; of is the balancer, or whose it is.

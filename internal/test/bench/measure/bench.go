@@ -3,6 +3,7 @@
 package measure
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -28,11 +29,14 @@ type Suite struct {
 	Facts    func(ctx context.Context) []string // where the figures come from, beside the machine
 	Head     []string                           // of the table of figures
 	Rows     []Row
+
+	ComparesRelease bool // adds the flag -release
 }
 
 // A Bench is one run of a suite.
 type Bench struct {
 	Registry string  // path of the registry's program
+	Release  string  // path of the released program; empty compares nothing
 	Dir      string  // for all that this run writes
 	Others   float64 // percent of the processors that others may take during a turn; from 100 on nobody looks
 
@@ -42,7 +46,7 @@ type Bench struct {
 }
 
 // Run runs a suite with the arguments of the command line, and prints its report to stdout. A row that fails ends the run,
-// after the report of those before.
+// after the report of those before. A clear loss against the release or a violated condition fails it after the last row.
 func Run(ctx context.Context, name string, suite func(*Bench) Suite, args []string, stdout, stderr io.Writer) error {
 	b := &Bench{progress: stderr}
 	s := suite(b)
@@ -58,6 +62,9 @@ func Run(ctx context.Context, name string, suite func(*Bench) Suite, args []stri
 			return err
 		}
 	}
+	if b.Release != "" {
+		s.Programs = append(s.Programs, &b.Release)
+	}
 	if err := find(append(s.Programs, &b.Registry)); err != nil {
 		return err
 	}
@@ -70,10 +77,14 @@ func Run(ctx context.Context, name string, suite func(*Bench) Suite, args []stri
 		report.Facts = append(report.Facts, s.Facts(ctx)...)
 	}
 	failed := b.runRows(ctx, rows, report)
+	if s.ComparesRelease {
+		report.Facts = append(report.Facts, "release: "+cmp.Or(b.Release, "none, so losses go unnoticed"),
+			fmt.Sprintf("goals not reached: %d of %d", report.count(missed), report.count(missed)+report.count(met)))
+	}
 	if _, err := io.WriteString(stdout, report.String()); err != nil {
 		return err
 	}
-	return failed
+	return errors.Join(failed, errors.Join(report.failures...))
 }
 
 func (b *Bench) parse(name string, s Suite, args []string) error {
@@ -83,6 +94,9 @@ func (b *Bench) parse(name string, s Suite, args []string) error {
 	fs.StringVar(&b.Dir, "dir", os.TempDir(), "`directory` on a disk, for data, configurations and sockets; its path must be short")
 	fs.StringVar(&b.only, "only", "", "`rows` to run, separated by commas: "+names(s.Rows))
 	fs.BoolVar(&b.keep, "keep", false, "leave data, configurations and logs")
+	if s.ComparesRelease {
+		fs.StringVar(&b.Release, "release", "", "`path` of a released registry binary; a clear loss against it fails the run")
+	}
 	if s.Flags != nil {
 		s.Flags(fs)
 	}
@@ -160,7 +174,13 @@ func (b *Bench) removeDir() {
 func (b *Bench) runRows(ctx context.Context, rows []Row, report *Report) error {
 	for _, r := range rows {
 		b.Say("%s", r.Name)
-		took, others, err := b.watched(ctx, func() error { return r.Run(ctx, report) })
+		took, others, err := b.watched(ctx, func() error {
+			report.tracked = nil
+			if err := r.Run(ctx, report); err != nil {
+				return err
+			}
+			return b.compareRow(ctx, r, report)
+		})
 		if err != nil {
 			return fmt.Errorf("row %s: %w", r.Name, err)
 		}

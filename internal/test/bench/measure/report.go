@@ -13,6 +13,34 @@ type Report struct {
 	Facts   []string
 	Figures Table
 	Details []Table
+
+	compared [][]string // the rows of the comparison with the release
+	failures []error
+	tracked  []Figure // by the row that is running
+	costs    Turn     // the values of tracked
+}
+
+// Fail makes the run fail after its last row.
+func (r *Report) Fail(err error) { r.failures = append(r.failures, err) }
+
+// Track records a cost, so that the whole row is repeated with the release and compared. See Figure for the slack.
+func (r *Report) Track(name string, cost, slack float64) {
+	if len(r.tracked) == 0 {
+		r.costs = Turn{}
+	}
+	r.tracked = append(r.tracked, Figure{Name: name, Slack: slack})
+	r.costs[name] = cost
+}
+
+// count returns how many figures have a verdict.
+func (r *Report) count(verdict string) int {
+	n := 0
+	for _, row := range r.Figures.Rows {
+		if slices.Contains(row, verdict) {
+			n++
+		}
+	}
+	return n
 }
 
 // String is the report as Markdown.
@@ -21,7 +49,12 @@ func (r *Report) String() string {
 	for _, fact := range r.Facts {
 		fmt.Fprintf(&out, "- %s\n", fact)
 	}
-	for _, t := range append([]Table{r.Figures}, r.Details...) {
+	compared := Table{
+		Title: "Compared with the release",
+		Head:  []string{"row", "figure", "current", "release", "times worse", "min–max", "rounds", "verdict"},
+		Rows:  r.compared,
+	}
+	for _, t := range append([]Table{r.Figures, compared}, r.Details...) {
 		t.write(&out)
 	}
 	return out.String()
@@ -59,7 +92,13 @@ func (t *Table) write(out *strings.Builder) {
 	}
 }
 
-// A Target is what a figure should reach. The zero value asks for nothing.
+// The verdicts on a target.
+const (
+	met    = "met"
+	missed = "missed"
+)
+
+// A Target is a goal that a figure should reach. Missing it does not fail the run. The zero value asks for nothing.
 type Target struct {
 	relation string
 	bound    float64
@@ -84,9 +123,9 @@ func (t Target) Verdict(v float64) string {
 	case t.relation == "":
 		return ""
 	case t.relation == "≥" && v >= t.bound, t.relation == "≤" && v <= t.bound:
-		return "met"
+		return met
 	default:
-		return "missed"
+		return missed
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -44,16 +45,49 @@ type Rounds struct {
 // Run has the systems take turns, each n times: A B A B and so on.
 func (r *Rounds) Run(ctx context.Context, b *Bench, n int) error {
 	for round := range n {
-		for _, s := range r.Systems {
-			t, err := b.Calmly(ctx, func() (Turn, error) { return s.Turn(ctx, round) })
-			if err != nil {
-				return fmt.Errorf("%s: %w", s.Name, err)
-			}
-			r.Add(s.Name, t)
-			b.Say("%s: round %d of %d: %s: %s", r.Row, round+1, n, s.Name, r.describe(t))
+		if err := r.runRound(ctx, b, round, n); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// RunAndCompare is Run, followed by a Comparison of some figures.
+func (r *Rounds) RunAndCompare(ctx context.Context, b *Bench, n int, report *Report, figures ...Figure) error {
+	if err := r.Run(ctx, b, n); err != nil {
+		return err
+	}
+	addRound := func(pair *Rounds, round int) error { return pair.runRound(ctx, b, round, maxRounds) }
+	return Comparison{Rounds: r, Figures: figures, AddRound: addRound}.Run(report)
+}
+
+func (r *Rounds) runRound(ctx context.Context, b *Bench, round, n int) error {
+	for _, s := range r.order(round) {
+		t, err := b.Calmly(ctx, func() (Turn, error) { return s.Turn(ctx, round) })
+		if err != nil {
+			return fmt.Errorf("%s: %w", s.Name, err)
+		}
+		r.Add(s.Name, t)
+		b.Say("%s: round %d of %d: %s: %s", r.Row, round+1, n, s.Name, r.describe(t))
+	}
+	return nil
+}
+
+// order lets the release go first in every other round, so that neither program gains by its place.
+func (r *Rounds) order(round int) []System {
+	systems := slices.Clone(r.Systems)
+	if round%2 == 1 && len(systems) > 1 && systems[1].Name == Released {
+		slices.Reverse(systems[:2])
+	}
+	return systems
+}
+
+// pair returns a copy with only the current and the released program.
+func (r *Rounds) pair() *Rounds {
+	pair := *r
+	pair.Systems = r.Systems[:2]
+	pair.turns = map[string][]Turn{Current: slices.Clone(r.turns[Current]), Released: slices.Clone(r.turns[Released])}
+	return &pair
 }
 
 // Add notes a turn that was not made by Run.

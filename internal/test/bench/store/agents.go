@@ -46,6 +46,7 @@ func (b *bench) runAgents(ctx context.Context, report *measure.Report) error {
 	if err := rounds.Run(ctx, b.Bench, b.rounds); err != nil {
 		return err
 	}
+	report.Track(perRequest, measure.Median(rounds.Of(nameAgents, perRequest)), 0)
 	ratios := rounds.Ratios(nameAgents, nameLoops, perRequest)
 	report.Figures.Add(slices.Concat([]string{rounds.Work, nameLoops, perRequest}, measure.AtMost(1.05).Judge(ratios), []string{""})...)
 	report.Details = append(report.Details, rounds.Medians())
@@ -146,6 +147,7 @@ func (b *bench) oneAgent(ctx context.Context, s *server, report *measure.Report)
 		return p.Explain(err)
 	}
 	add := func(figure string, target measure.Target, value float64) {
+		report.Track("an agent: "+figure, value, 0)
 		report.Figures.Add(slices.Concat([]string{"an agent's process, with a check each 2 s", "none", figure}, target.Judge([]float64{value}), []string{""})...)
 	}
 	add("private MB after a minute", measure.AtMost(15), private/1e6)

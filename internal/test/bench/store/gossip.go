@@ -71,6 +71,7 @@ func (b *bench) runHeartbeats(ctx context.Context, report *measure.Report) error
 		return err
 	}
 	with, without := rounds.Of(busy, bytes), rounds.Of(idle, bytes)
+	report.Track(bytes, measure.Mean(with), 0)
 	addFigure(report, rounds.Work, bytes, measure.Target{}, with)
 	addFigure(report, rounds.Work, "the same of the idle cluster", measure.Target{}, without)
 	addFigure(report, rounds.Work, "times the idle cluster's, all rounds", measure.AtMost(1.1),
@@ -142,6 +143,7 @@ func (b *bench) runWire(ctx context.Context, report *measure.Report) error {
 		return err
 	}
 	metric, interfaces, n := sent[0], sent[1], float64(len(changes))
+	report.Track("bytes/change", interfaces/n, 0)
 	work := fmt.Sprintf("%d changes/s for %s between network namespaces", wireRate, wireTime)
 	for _, f := range []struct {
 		what  string

@@ -48,6 +48,8 @@ func (b *bench) runJoin(ctx context.Context, report *measure.Report) error {
 	if err := rounds.Run(ctx, b.Bench, b.rounds); err != nil {
 		return err
 	}
+	report.Track(joinReady, measure.Median(rounds.Of(nameRegistry, joinReady)), 0)
+	report.Track("meanwhile p99 ms", measure.Median(rounds.Of(nameRegistry, "meanwhile p99 ms")), 0)
 	addFigure(report, rounds.Work, joinReady, measure.AtMost(10), rounds.Of(nameRegistry, joinReady))
 	addFigure(report, rounds.Work, "p99 of requests meanwhile, times before", measure.AtMost(2), rounds.Of(nameRegistry, "slower"))
 	report.Details = append(report.Details, rounds.Each())

@@ -25,21 +25,16 @@ const (
 
 // runLatency is the row of the steady changes at one node.
 func (b *bench) runLatency(ctx context.Context, report *measure.Report) error {
-	ours, err := b.startThree(ctx, b.registryLauncher())
+	clusters, err := b.startClusters(ctx)
 	if err != nil {
 		return err
 	}
-	defer ours.stop()
-	theirs, err := b.startThree(ctx, b.etcdLauncher(nameEtcd, b.Dir))
-	if err != nil {
-		return err
-	}
-	defer theirs.stop()
+	defer stopClusters(clusters)
 	rounds := measure.Rounds{
 		Row: "latency", Work: fmt.Sprintf("%d changes/s at one node, seen at the others", b.rate),
 		Columns: []string{seenP50, seenP99, "seen max ms", "answered p50 ms", "answered p99 ms", perChange, measure.Others},
 	}
-	for _, c := range []*cluster{ours, theirs} {
+	for _, c := range clusters {
 		if _, err := b.Calmly(ctx, func() (measure.Turn, error) { return b.latencyOnce(ctx, c, latencyWarmUp, b.rate) }); err != nil {
 			return err
 		}
@@ -52,7 +47,8 @@ func (b *bench) runLatency(ctx context.Context, report *measure.Report) error {
 			},
 		})
 	}
-	if err := rounds.Run(ctx, b.Bench, b.rounds); err != nil {
+	compared := []measure.Figure{{Name: seenP50}, {Name: seenP99}, {Name: perChange}}
+	if err := rounds.RunAndCompare(ctx, b.Bench, b.rounds, report, compared...); err != nil {
 		return err
 	}
 	beside(report, &rounds, seenP50, measure.AtMost(3))

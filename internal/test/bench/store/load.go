@@ -47,10 +47,11 @@ func (b *bench) loadRow(l load) measure.Row {
 				},
 			})
 		}
-		if err := rounds.Run(ctx, b.Bench, b.rounds); err != nil {
+		compared := []measure.Figure{{Name: perSecond, HigherIsBetter: true}, {Name: perRequest}}
+		if err := rounds.RunAndCompare(ctx, b.Bench, b.rounds, report, compared...); err != nil {
 			return err
 		}
-		for _, s := range rounds.Systems[1:] {
+		for _, s := range rounds.Systems[len(b.ourLaunchers()):] {
 			target := l.etcd
 			switch s.Name {
 			case nameBare:
@@ -74,11 +75,11 @@ func compare(report *measure.Report, rounds *measure.Rounds, against, figure str
 
 // startRivals starts the registry first. The bare server comes last, since it needs the registry's answers.
 func (b *bench) startRivals(ctx context.Context, l load) ([]*server, error) {
-	launchers := append([]launcher{b.registryLauncher()}, b.etcdLaunchers()...)
+	launchers := append(b.ourLaunchers(), b.etcdLaunchers()...)
 	if l.writes {
 		launchers = append(launchers, b.memoryOnlyLauncher())
 	} else {
-		launchers = launchers[:2]
+		launchers = launchers[:len(b.ourLaunchers())+1]
 	}
 	var servers []*server
 	for _, one := range launchers {

@@ -41,7 +41,10 @@ func (b *bench) runMany(ctx context.Context, report *measure.Report) error {
 	}
 	add(seenP50, turn[seenP50])
 	add("seen max ms", turn["seen max ms"])
-	add("bytes/change", sent[0]/b.duration.Seconds()/manyRate)
+	bytes := sent[0] / b.duration.Seconds() / manyRate
+	add("bytes/change", bytes)
+	report.Track(seenP50, turn[seenP50], 0)
+	report.Track("bytes/change", bytes, 0)
 	var restarts []float64
 	for _, s := range c.servers[:min(b.rounds, manyNodes)] {
 		began := time.Now()

@@ -41,9 +41,7 @@ func (b *bench) memoryRow(name, title, ttl string) measure.Row {
 		// Where there is a tmpfs, etcd's data is there: it is no part of the resident set, and filling is faster.
 		etcd := b.etcdLaunchers()
 		parent := etcd[len(etcd)-1].parent
-		launchers := []launcher{
-			b.registryLauncher(), b.etcdLauncher(nameEtcd, parent), b.etcdLauncher(nameEtcdShort, parent, shortLog),
-		}
+		launchers := append(b.ourLaunchers(), b.etcdLauncher(nameEtcd, parent), b.etcdLauncher(nameEtcdShort, parent, shortLog))
 		for _, l := range launchers {
 			rounds.Systems = append(rounds.Systems, measure.System{Name: l.name})
 		}
@@ -52,12 +50,16 @@ func (b *bench) memoryRow(name, title, ttl string) measure.Row {
 				return err
 			}
 		}
-		for _, l := range launchers[1:] {
+		for _, l := range launchers[len(b.ourLaunchers()):] {
 			compare(report, &rounds, l.name, settled, measure.AtMost(0.35), "")
 			compare(report, &rounds, l.name, idle, measure.AtMost(0.35), "")
 		}
 		report.Details = append(report.Details, rounds.Medians())
-		return nil
+		return measure.Comparison{
+			Rounds:   &rounds,
+			Figures:  []measure.Figure{{Name: settled}, {Name: idle}},
+			AddRound: func(pair *measure.Rounds, _ int) error { return b.fillRound(ctx, pair, b.ourLaunchers(), key) },
+		}.Run(report)
 	}}
 }
 

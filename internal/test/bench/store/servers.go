@@ -16,7 +16,7 @@ import (
 
 // Names of the systems, as the report shows them.
 const (
-	nameRegistry   = "registry"
+	nameRegistry   = measure.Current
 	nameMemoryOnly = "registry, memory only"
 	nameEtcd       = "etcd"
 	nameEtcdTmpfs  = "etcd on tmpfs"
@@ -68,9 +68,20 @@ type cluster struct {
 // allHosts lets one client register as many hosts as a load has.
 const allHosts = "--max-pool=0"
 
-func (b *bench) registryLauncher() launcher {
-	return launcher{nameRegistry, b.Dir, "/readyz", func(s site, all []site) []string {
-		argv := []string{b.Registry, "serve", "--name", s.name, "--data-dir", s.dir, "--listen", s.client, "--gossip-listen", s.peer, allHosts}
+func (b *bench) registryLauncher() launcher { return b.programLauncher(nameRegistry, b.Registry) }
+
+// ourLaunchers are the registry and, unless left out, the release.
+func (b *bench) ourLaunchers() []launcher {
+	all := []launcher{b.registryLauncher()}
+	if b.Release != "" {
+		all = append(all, b.programLauncher(measure.Released, b.Release))
+	}
+	return all
+}
+
+func (b *bench) programLauncher(name, program string) launcher {
+	return launcher{name, b.Dir, "/readyz", func(s site, all []site) []string {
+		argv := []string{program, "serve", "--name", s.name, "--data-dir", s.dir, "--listen", s.client, "--gossip-listen", s.peer, allHosts}
 		if len(all) > 1 {
 			var peers []string
 			for _, other := range all {
@@ -209,6 +220,26 @@ func (b *bench) startThree(ctx context.Context, l launcher) (*cluster, error) {
 		return nil, err
 	}
 	return b.startAt(ctx, l, sites)
+}
+
+// startClusters starts a cluster of each of ourLaunchers, and one of etcd.
+func (b *bench) startClusters(ctx context.Context) ([]*cluster, error) {
+	var all []*cluster
+	for _, l := range append(b.ourLaunchers(), b.etcdLauncher(nameEtcd, b.Dir)) {
+		c, err := b.startThree(ctx, l)
+		if err != nil {
+			stopClusters(all)
+			return nil, err
+		}
+		all = append(all, c)
+	}
+	return all, nil
+}
+
+func stopClusters(all []*cluster) {
+	for _, c := range all {
+		c.stop()
+	}
 }
 
 // writer is the server that takes all changes where one does.

@@ -36,6 +36,7 @@ func (b *bench) runStart(ctx context.Context, report *measure.Report) error {
 		return err
 	}
 	times := slices.Concat(rounds.Of(kill, ready), rounds.Of(end, ready))
+	report.Track(ready, measure.Median(times), 0)
 	target := measure.AtMost(startLimit)
 	report.Figures.Add(slices.Concat([]string{rounds.Work, "none", "seconds until ready"}, target.Judge(times), []string{""})...)
 	report.Details = append(report.Details, rounds.Each())

@@ -5,7 +5,8 @@
 // Each server is a process of its own. They share the processors with the clients, over the loopback.
 //
 // A measurement with a single wrong answer, a watch that lost its place, or nodes that disagree afterwards yields an error,
-// never a figure. A figure that misses its target is no error: people judge those, so the exit code does not.
+// never a figure. A figure that misses its target is no error: it is a goal that is not reached. A clear loss against the
+// release is one.
 //
 // To add a row, write a function like those in start.go or latency.go, and name it in the list of rows below.
 package store
@@ -70,8 +71,9 @@ func Node(run *measure.Bench) measure.Suite {
 		b.memoryRow("memory-ttl", "memory per key with ttl", "&ttl=3600"))
 	return measure.Suite{
 		Flags: b.nodeFlags, Check: b.checkNode, Programs: []*string{&b.etcd, &b.wrk}, Facts: b.facts,
-		Head: []string{"work", "registry against", "figure", "target", "median", "min–max", "verdict", "CPU time"},
-		Rows: rows,
+		Head:            []string{"work", "registry against", "figure", "target", "median", "min–max", "verdict", "CPU time"},
+		ComparesRelease: true,
+		Rows:            rows,
 	}
 }
 
@@ -80,7 +82,8 @@ func Cluster(run *measure.Bench) measure.Suite {
 	b := newBench(run)
 	return measure.Suite{
 		Flags: b.clusterFlags, Check: b.checkCluster, Programs: []*string{&b.etcd, &b.wrk}, Facts: b.facts,
-		Head: []string{"work", "figure", "target", "registry", "min–max", "verdict", "etcd", "min–max"},
+		Head:            []string{"work", "figure", "target", "registry", "min–max", "verdict", "etcd", "min–max"},
+		ComparesRelease: true,
 		Rows: []measure.Row{
 			{Name: "latency", Run: b.runLatency},
 			{Name: "sustained", Run: b.runSustained},

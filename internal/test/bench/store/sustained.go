@@ -29,16 +29,12 @@ const (
 
 // runSustained is the row of the changes at one node, as many as it takes.
 func (b *bench) runSustained(ctx context.Context, report *measure.Report) error {
-	ours, err := b.startThree(ctx, b.registryLauncher())
+	clusters, err := b.startClusters(ctx)
 	if err != nil {
 		return err
 	}
-	defer ours.stop()
-	theirs, err := b.startThree(ctx, b.etcdLauncher(nameEtcd, b.Dir))
-	if err != nil {
-		return err
-	}
-	defer theirs.stop()
+	defer stopClusters(clusters)
+	ours := clusters[0]
 	rounds := measure.Rounds{
 		Row: "sustained", Work: "changes at one node, at the maximum rate",
 		Columns: []string{
@@ -57,15 +53,19 @@ func (b *bench) runSustained(ctx context.Context, report *measure.Report) error 
 		})
 	}
 	connections := map[*cluster]int{}
-	for _, c := range []*cluster{ours, theirs} {
+	for _, c := range clusters {
 		if connections[c], err = b.climb(ctx, c); err != nil {
 			return fmt.Errorf("%s: %w", c.name, err)
+		}
+		if c.name == measure.Released {
+			connections[c] = connections[ours] // Both get the same load, so its climb was only a warm-up.
 		}
 		add(c.name, c, watchedDir, connections[c])
 	}
 	// Once more, while the others send every change to a watcher and not a part. etcd's watches would not bear it.
 	add(nameAllWatched, ours, allDir, connections[ours])
-	if err := rounds.Run(ctx, b.Bench, b.rounds); err != nil {
+	compared := []measure.Figure{{Name: changeRate, HigherIsBetter: true}, {Name: seenP99}, {Name: perChange}}
+	if err := rounds.RunAndCompare(ctx, b.Bench, b.rounds, report, compared...); err != nil {
 		return err
 	}
 	beside(report, &rounds, changeRate, measure.AtLeast(10_000))

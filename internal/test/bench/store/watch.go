@@ -27,15 +27,16 @@ func (b *bench) runWatch(ctx context.Context, report *measure.Report) error {
 		Row: "watch", Work: fmt.Sprintf("%d idle watchers, one change to all", b.watchers),
 		Columns: []string{"first ms", "median ms", "last ms", "idle KiB/watcher", "KiB/watcher after changes"},
 	}
-	for _, l := range append([]launcher{b.registryLauncher()}, b.etcdLaunchers()...) {
+	for _, l := range append(b.ourLaunchers(), b.etcdLaunchers()...) {
 		rounds.Systems = append(rounds.Systems, measure.System{
 			Name: l.name, Turn: func(ctx context.Context, _ int) (measure.Turn, error) { return b.watchOnce(ctx, l) },
 		})
 	}
-	if err := rounds.Run(ctx, b.Bench, b.rounds); err != nil {
+	compared := []measure.Figure{{Name: "last ms"}, {Name: "idle KiB/watcher"}, {Name: "KiB/watcher after changes"}}
+	if err := rounds.RunAndCompare(ctx, b.Bench, b.rounds, report, compared...); err != nil {
 		return err
 	}
-	for _, s := range rounds.Systems[1:] {
+	for _, s := range rounds.Systems[len(b.ourLaunchers()):] {
 		for _, figure := range rounds.Columns {
 			compare(report, &rounds, s.Name, figure, measure.AtMost(1), "")
 		}
