@@ -16,11 +16,13 @@ import (
 )
 
 const (
-	// markPath is written at the end of a turn. Changes of one node are seen in their order, so a watcher that sees the
-	// mark has seen all before it.
+	// markPath is written at the end of a turn, when all servers hold the same: replication may reorder changes, but a
+	// server's watch does not. So a watcher that sees the mark has seen all before it.
 	markPath = watchedDir + "/mark"
 	// markTimeout bounds how far behind a watcher may be at the end of a turn.
 	markTimeout = 30 * time.Second
+	// agreePause comes before each listing, which would delay the changes that are still under way.
+	agreePause = 500 * time.Millisecond
 )
 
 // watchChanges watches a directory at all servers but the writer while some work changes it. It returns how long each change
@@ -52,7 +54,7 @@ func (b *bench) watchChanges(
 	if err != nil {
 		return nil, 0, err
 	}
-	if err := c.writeMark(ctx, last); err != nil {
+	if err := c.writeLastMark(ctx, last); err != nil {
 		return nil, 0, err
 	}
 	for _, f := range all {
@@ -66,7 +68,18 @@ func (b *bench) watchChanges(
 	for _, f := range all {
 		lags = append(lags, f.lags...)
 	}
-	return lags, used[0], c.agree(ctx)
+	return lags, used[0], nil
+}
+
+// writeLastMark waits until all servers hold the same, and then writes the mark.
+func (c *cluster) writeLastMark(ctx context.Context, mark string) error {
+	if err := measure.Pause(ctx, agreePause); err != nil {
+		return err
+	}
+	if err := measure.Until(ctx, agreePause, markTimeout, "wait until all servers agree", func() error { return c.agree(ctx) }); err != nil {
+		return err
+	}
+	return c.writeMark(ctx, mark)
 }
 
 func (c *cluster) writeMark(ctx context.Context, mark string) error {

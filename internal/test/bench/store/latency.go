@@ -36,7 +36,7 @@ func (b *bench) runLatency(ctx context.Context, report *measure.Report) error {
 	}
 	for _, c := range clusters {
 		if _, err := b.Calmly(ctx, func() (measure.Turn, error) { return b.latencyOnce(ctx, c, latencyWarmUp, b.rate) }); err != nil {
-			return err
+			return fmt.Errorf("warm up %s: %w", c.name, err)
 		}
 		rounds.Systems = append(rounds.Systems, measure.System{
 			Name: c.name,

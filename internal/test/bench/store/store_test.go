@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -73,6 +74,22 @@ func TestFollowerReadsToItsMark(t *testing.T) {
 	if err := whole.readUntil(b, "mark2"); err != nil || len(whole.lags) != 2 {
 		t.Errorf("got %v and %d changes, want 2", err, len(whole.lags))
 	}
+}
+
+func TestLastMarkFollowsALateChange(t *testing.T) {
+	var requests atomic.Int32
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		n := requests.Add(1)
+		if r.Method == http.MethodPut && n <= 4 {
+			t.Errorf("the mark is request %d, before two listings have agreed", n)
+		}
+		isBehind := n == 2
+		_, _ = fmt.Fprintf(w, `{"action":"get","node":{"key":"/bench","dir":true,"nodes":[{"key":"/bench/a","value":"%t"}]}}`, isBehind)
+	}))
+	defer srv.Close()
+	s := &server{site: site{client: srv.Listener.Addr().String()}}
+	c := &cluster{servers: []*server{s, s}}
+	checkError(t, c.writeLastMark(t.Context(), "mark1"), "")
 }
 
 func TestGrowthOfMemory(t *testing.T) {
