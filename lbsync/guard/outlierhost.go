@@ -19,6 +19,8 @@ const (
 	firstStep = 100 * time.Millisecond
 	shortStep = 2 * time.Second
 	longStep  = 16 * time.Second
+	// A step lasts up to longStep until the average host has had stepTurns requests.
+	stepTurns = 0.5
 	// confirmation is the trial score that confirms an outlier: one failed trial beside siblings without failures.
 	confirmation = 2.8
 	// catchUpTimeouts is for how many harmful timeouts the old requests of a silent host may still be answered.
@@ -34,14 +36,17 @@ type sibling struct {
 	timeouts       timeouts
 	// heardAt is the time of its latest outcome, and answeredOldAt that of its latest answer to an old request.
 	heardAt, answeredOldAt time.Time
-	// answeredBefore is [Outliers].answered from when its scores were last zero, plus its own answers since.
+	// cleanAt is when its scores were last zero. answeredBefore is [Outliers].answered from then, plus its own answers since.
+	cleanAt        time.Time
 	answeredBefore int
 
 	// share is the part of its weight that it has, and changedAt since when.
 	share     float64
 	changedAt time.Time
 	step      time.Duration
-	symptom   traffic.Symptom
+	// missedTurns is how many requests the average host has had since then.
+	missedTurns float64
+	symptom     traffic.Symptom
 	// neededAt is when it was last restored in spite of its delays.
 	loweredAt, neededAt time.Time
 	// lowerings is how often it was lowered or has failed a trial since its scores were last zero.
@@ -49,6 +54,8 @@ type sibling struct {
 	// trialScore is what its failed trials have added to them. With enough of that, it is confirmed: chance is no likely cause any more.
 	trialScore  float64
 	isConfirmed bool
+	// hasPassedTrial is true if it has had a good answer since it was last lowered.
+	hasPassedTrial bool
 	// silentSince is since when it has not answered, if it was lowered for that and may only be pausing. stalled requests waited then.
 	silentSince time.Time
 	stalled     int
@@ -162,14 +169,17 @@ func (s *sibling) lower(now time.Time, symptom traffic.Symptom) {
 	s.symptom = symptom
 	s.share = lowestShare
 	s.loweredAt = now
+	s.missedTurns = 0
+	s.hasPassedTrial = false
 	s.changedAt = now
 	s.wait.unanswered = 0
 	s.backlog.makeOld()
 	s.stalled = s.backlog.old
 }
 
-// raise gives a lowered host as much of its weight back as it has earned.
-func (s *sibling) raise(now time.Time) {
+// raise gives a lowered host as much of its weight back as it has earned. turns is how many requests the average host has just had.
+func (s *sibling) raise(now time.Time, turns float64) {
+	s.missedTurns += turns
 	mayPause := now.Sub(s.silentSince) < s.timeouts.harmful
 	isWorse := s.errors.change > 0 || s.delays.change > 0
 	switch {
@@ -187,12 +197,27 @@ func (s *sibling) raise(now time.Time) {
 		}
 		s.share = min(s.share*math.Pow(answerGain, float64(min(s.delays.good, 2))), limit)
 		s.step = min(s.step, shortStep)
-	case len(s.backlog.fresh) == 0 && now.Sub(s.changedAt) >= s.step:
-		s.share = min(2*s.share, 1)
+		s.hasPassedTrial = true
+	case s.isStepOver(now):
+		limit := 1.0
+		if s.isConfirmed && !s.hasPassedTrial && s.missedTurns > 0 { // Its next trial will come.
+			limit = provenShare
+		}
+		s.share = min(2*s.share, limit)
 	default:
 		return
 	}
 	s.changedAt = now
+	s.missedTurns = 0
+}
+
+// isStepOver reports whether the host has waited long enough for a trial. With few requests, a short step would spare it none.
+func (s *sibling) isStepOver(now time.Time) bool {
+	step := s.step
+	if s.missedTurns < stepTurns {
+		step = longStep
+	}
+	return len(s.backlog.fresh) == 0 && now.Sub(s.changedAt) >= step
 }
 
 // hasRefutedErrors reports whether a host that was lowered for errors has just earned its full weight back without failing a trial.

@@ -19,8 +19,9 @@ const (
 	// baseProof is the score at which one of up to four hosts is an outlier: three failures in a row beside siblings without any.
 	baseProof = 9.0
 
-	// heavyAnswers is how many requests the other hosts must have answered before they get the load of a host that outweighs them all.
+	// A host that outweighs all others gets most of any burst of errors. So they must have given heavyAnswers, or heavyDelay must have passed.
 	heavyAnswers = 10
+	heavyDelay   = time.Second
 	// Among fewSiblings, one client's requests for a bad URL can fall in step with the round robin. So repeated mistakes have a backoff.
 	fewSiblings = 10
 )
@@ -107,6 +108,7 @@ func (o *Outliers) observe(now time.Time, servers []Counted) (hosts []*sibling) 
 		}
 		if s.score() == 0 {
 			s.answeredBefore = o.answered
+			s.cleanAt = now
 			s.forgive()
 		}
 		o.hosts[server.Addr] = s
@@ -133,15 +135,17 @@ func (o *Outliers) weigh(hosts []*sibling, proof float64) {
 // adjust changes the shares. room is how many more hosts may be lowered.
 func (o *Outliers) adjust(now time.Time, hosts []*sibling, proof float64, room int) {
 	totalWeight := 0
+	turns := 0.0
 	for _, s := range hosts {
 		totalWeight += s.latest.Weight
+		turns += float64(s.latest.Balanced) / float64(len(hosts))
 	}
 	wasMistaken := false
 	for _, s := range hosts {
 		symptom := s.provenSymptom(now, proof)
 		switch {
 		case s.isLowered() && symptom == "":
-			s.raise(now)
+			s.raise(now, turns)
 			wasMistaken = wasMistaken || s.hasRefutedErrors()
 		case s.isLowered():
 			s.lower(now, symptom)
@@ -158,7 +162,7 @@ func (o *Outliers) adjust(now time.Time, hosts []*sibling, proof float64, room i
 // haveOthersAnswered reports whether the other hosts have shown that they work, since one began to fail.
 func (o *Outliers) haveOthersAnswered(s *sibling, totalWeight int) bool {
 	needed := 1
-	if 2*s.latest.Weight > totalWeight {
+	if 2*s.latest.Weight > totalWeight && o.decidedAt.Sub(s.cleanAt) < heavyDelay {
 		needed = heavyAnswers
 	}
 	return o.answered-s.answeredBefore >= needed

@@ -58,7 +58,7 @@ func TestBrokenHostsLoseFewRequests(t *testing.T) {
 		"errors of 20 of 50":     {day{weights: equal(50), rate: 200, broken: 20, fault: failsAll}, 8},
 		"one request a second":   {day{weights: equal(4), rate: 1, length: 10 * time.Minute, interval: 500 * ms, broken: 1, fault: failsAll}, 15},
 		"the same for 50":        {day{weights: equal(50), rate: 1, length: time.Hour, interval: 4 * time.Second, broken: 1, fault: failsAll}, 55},
-		"a heavy host":           {day{weights: []int{256, 50, 50}, rate: 20, broken: 1, fault: failsAll}, 8},
+		"a heavy host":           {day{weights: []int{256, 50, 50}, rate: 20, broken: 1, fault: failsAll}, 5},
 		"a light host":           {day{weights: []int{20, 100, 200}, rate: 100, broken: 1, fault: failsAll}, 10},
 		"weights of 1 and 2":     {day{weights: []int{1, 1, 2}, rate: 20, broken: 1, fault: failsAll}, 8},
 		"three balancers":        {day{weights: equal(4), balancers: 3, rate: 60, broken: 1, fault: failsAll}, 5},

@@ -77,6 +77,8 @@ func TestOutliers(t *testing.T) {
 		"a few answers are not enough":    {"4*x... 10*....", "50errors 100 100 100"},
 		"many are":                        {"4*x... 20*....", "100 100 100 100"},
 		"one error lowers it again":       {"4*x... 5*.... x...", "1errors 100 100 100"},
+		"it stays until it is tried":      {"4*x... 1200*_...", "50errors 100 100 100"},
+		"few requests make a step long":   {"3*x... 50*____", "1 100 100 100"},
 		"it ends without requests":        {"9*x... 1200*____", "100 100 100 100"},
 		"it starts afresh after a drain":  {"4*x... -... ....", "100 100 100 100"},
 		"half of the hosts":               {"4*xx..", "1errors 1errors 100 100"},

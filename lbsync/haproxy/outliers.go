@@ -172,6 +172,9 @@ func (k *outlierKeeper) update(want *parsedFile, cache *workerCache, isWanted fu
 		if b == nil {
 			b = &weighedBackend{name: section.name, activeAt: time.Now()}
 		}
+		if !b.isOn {
+			b.pid = 0 // What was counted meanwhile is old news.
+		}
 		b.isOn = isOn
 		b.update(section, cache)
 		k.backends[section.name] = b
