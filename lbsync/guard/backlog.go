@@ -6,7 +6,7 @@ import (
 	"rollcall/internal/fleet/traffic"
 )
 
-// A backlog is the requests that wait for one host. Counters do not say which request an answer is for, so it is taken for the newest one's.
+// A backlog is the requests that wait for one host. Counters do not say which request an answer is for, so it counts for the newest.
 // Then a long request is late once, and makes no other look late.
 type backlog struct {
 	// fresh are not late yet. The oldest come first.

@@ -40,25 +40,36 @@ type sibling struct {
 	cleanAt        time.Time
 	answeredBefore int
 
-	// share is the part of its weight that it has, and changedAt since when.
-	share     float64
-	changedAt time.Time
-	step      time.Duration
-	// missedTurns is how many requests the average host has had since then.
-	missedTurns float64
-	symptom     traffic.Symptom
+	// share is the part of its weight that it has.
+	share float64
 	// neededAt is when it was last restored in spite of its delays.
-	loweredAt, neededAt time.Time
-	// lowerings is how often it was lowered or has failed a trial since its scores were last zero.
+	neededAt time.Time
+	trials
+	lowering
+}
+
+// trials are what has happened to a host since its scores were last zero.
+type trials struct {
+	// lowerings counts the first one, and each failed trial.
 	lowerings int
-	// trialScore is what its failed trials have added to them. With enough of that, it is confirmed: chance is no likely cause any more.
+	// trialScore is what the failed trials have added to its scores. With enough of that, chance is no likely cause any more.
 	trialScore  float64
 	isConfirmed bool
-	// hasPassedTrial is true if it has had a good answer since it was last lowered.
-	hasPassedTrial bool
-	// silentSince is since when it has not answered, if it was lowered for that and may only be pausing. stalled requests waited then.
-	silentSince time.Time
+}
+
+// A lowering is a host's latest drop to lowestShare, and its rise since.
+type lowering struct {
+	symptom   traffic.Symptom
+	loweredAt time.Time
+	// stalled requests waited then. silentSince is since when none was answered, if the host may only be pausing.
 	stalled     int
+	silentSince time.Time
+
+	// The present step began at changedAt. missedTurns is how many requests the average host has had in it.
+	step           time.Duration
+	changedAt      time.Time
+	missedTurns    float64
+	hasPassedTrial bool
 }
 
 func (s *sibling) isLowered() bool { return s.share < 1 }
@@ -130,11 +141,7 @@ func (s *sibling) isSlowButNeeded(now time.Time) bool {
 	return now.Sub(s.neededAt) < queueMemory && now.Sub(s.heardAt) < shortStep
 }
 
-func (s *sibling) forgive() {
-	s.lowerings = 0
-	s.trialScore = 0
-	s.isConfirmed = false
-}
+func (s *sibling) forgive() { s.trials = trials{} }
 
 // provenSymptom returns the symptom that the latest outcomes have proven, if any.
 func (s *sibling) provenSymptom(now time.Time, proof float64) traffic.Symptom {
@@ -152,29 +159,22 @@ func (s *sibling) lower(now time.Time, symptom traffic.Symptom) {
 	if s.lowerings > 0 {
 		s.trialScore += max(s.errors.change, s.delays.change)
 	}
-	s.silentSince = time.Time{}
+	next := lowering{symptom: symptom, loweredAt: now, changedAt: now, step: firstStep}
 	switch {
 	case s.isConfirmed:
-		s.step = min(2*s.step, longStep)
+		next.step = min(2*s.step, longStep)
 	case s.trialScore >= confirmation:
 		s.isConfirmed = true
-		s.step = shortStep
+		next.step = shortStep
 	case s.lowerings == 0 && symptom == traffic.Delays:
-		s.silentSince = slices.MaxFunc([]time.Time{s.backlog.lateSince, s.heardAt}, time.Time.Compare)
-		s.step = firstStep
-	default:
-		s.step = firstStep
+		next.silentSince = slices.MaxFunc([]time.Time{s.backlog.lateSince, s.heardAt}, time.Time.Compare)
 	}
-	s.lowerings++
-	s.symptom = symptom
-	s.share = lowestShare
-	s.loweredAt = now
-	s.missedTurns = 0
-	s.hasPassedTrial = false
-	s.changedAt = now
-	s.wait.unanswered = 0
 	s.backlog.makeOld()
-	s.stalled = s.backlog.old
+	next.stalled = s.backlog.old
+	s.lowering = next
+	s.lowerings++
+	s.share = lowestShare
+	s.wait.unanswered = 0
 }
 
 // raise gives a lowered host as much of its weight back as it has earned. turns is how many requests the average host has just had.

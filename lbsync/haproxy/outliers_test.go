@@ -153,8 +153,10 @@ func TestOutlierGetsFewRequestsUntilItRecovers(t *testing.T) {
 	}{
 		"errors at weight 1": {config.Balancing{}, 1, answerWith(500), traffic.Errors},
 		"retried errors":     {config.Balancing{RetryOn: retryOnUnavailable}, 100, answerWith(503), traffic.Errors},
-		"no response":        {config.Balancing{Cookie: "s"}, 100, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, traffic.Errors},
-		"a hang":             {config.Balancing{}, 100, func(http.ResponseWriter, *http.Request) { time.Sleep(3 * time.Second) }, traffic.Delays},
+		"no response": {
+			config.Balancing{Cookie: "s"}, 100, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, traffic.Errors,
+		},
+		"a hang": {config.Balancing{}, 100, func(http.ResponseWriter, *http.Request) { time.Sleep(3 * time.Second) }, traffic.Delays},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
