@@ -69,6 +69,7 @@ CLUSTERBENCHFLAGS ?=
 LBSYNCBENCHFLAGS  ?=
 DASHBOARDSFLAGS   ?=
 COMPAREFLAGS      ?=
+HEARTBEATFLAGS    ?=
 
 GOLANGCI_VERSION := v2.15.0
 GOLANGCI := .cache/golangci-lint-$(GOLANGCI_VERSION)/golangci-lint
@@ -200,6 +201,11 @@ bench-cluster: bin/bench $(RELEASED_PROGRAM) ## Benchmark replication between th
 bench-lbsync: bin/bench $(RELEASED_PROGRAM) ## Benchmark lbsync with HAProxy and nginx under load, against the last release and confd-style polling.
 	@.ci/install-tools $(LBSYNC_TOOLS)
 	@bin/bench lbsync -release $(RELEASED_PROGRAM) $(LBSYNCBENCHFLAGS)
+
+.PHONY: bench-heartbeat
+bench-heartbeat: bin/bench ## Benchmark the heartbeats of joined hosts against a bare TLS server; needs root.
+	@.ci/install-tools ip
+	@unshare --net sh -c 'ip link set lo up && exec bin/bench heartbeat $(HEARTBEATFLAGS)'
 
 compare: bin/bench test-traefik .cache/others/bin/consul ## Compare Rollcall, Consul, Traefik, Caddy and etcd in failure scenarios; needs root and micromamba.
 	@.ci/install-tools haproxy nginx etcd curl jq ip nft

@@ -30,6 +30,7 @@ var suites = map[string]func(*measure.Bench) measure.Suite{
 	"cluster":    store.Cluster,
 	"lbsync":     balancers.Suite,
 	"compare":    compare.Suite,
+	"heartbeat":  compare.Heartbeat,
 	"dashboards": dashboards.Suite,
 }
 
@@ -46,6 +47,9 @@ func main() {
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if len(args) == 3 && args[0] == store.BareCommand {
 		return store.Bare(ctx, args[1], args[2])
+	}
+	if len(args) == 3 && args[0] == compare.BareTLSCommand {
+		return compare.BareTLS(ctx, args[1], args[2])
 	}
 	if len(args) == 0 || suites[args[0]] == nil {
 		return fmt.Errorf("the first argument is one of %s; -help after it lists its flags",

@@ -44,7 +44,7 @@ func (s *site) withCrowd(ctx context.Context, work func() error) error {
 			defer registered()
 			for round := 0; err == nil && beating.Err() == nil; round++ {
 				for i, began := worker, time.Now(); i < s.crowdSize && err == nil && measure.Pause(beating, time.Until(began.Add(time.Duration(i+workers-worker)*ttl/3/time.Duration(s.crowdSize)))) == nil; i += workers {
-					err = s.system.beat(ctx, i, crowdServices[i%2], fmt.Sprintf("%s.%d.%d", s.net, 100+i/250, 1+i%250), round == 0 && !s.hasCrowd)
+					err = s.system.beat(ctx, i, crowdServices[i%2], s.crowdIP(i), round == 0 && !s.hasCrowd)
 				}
 				registered()
 			}
@@ -62,6 +62,8 @@ func (s *site) withCrowd(ctx context.Context, work func() error) error {
 	s.hasCrowd = true
 	return err
 }
+
+func (s *site) crowdIP(i int) string { return fmt.Sprintf("%s.%d.%d", s.net, 100+i/250, 1+i%250) }
 
 // withServingCrowd is withCrowd with hosts that pass a load balancer's checks.
 func (s *site) withServingCrowd(ctx context.Context, work func() error) error {

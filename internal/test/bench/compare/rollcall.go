@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 	"syscall"
+	"time"
 
 	"rollcall/internal/security/enroll"
 	"rollcall/internal/test/bench/measure"
@@ -22,8 +23,10 @@ type rollcall struct {
 	admin  *client.Client   // at another node than the load balancer
 	joined []*testsite.Host // by the host's number
 
-	crowd      [maxCrowd]*client.Client // by the host's number in the crowd
 	crowdToken func() (enroll.Secret, error)
+	// crowdPace spreads the starts, and with them the check-ins, as in a fleet that has run for a while.
+	crowdPace func() <-chan time.Time
+	starting  chan struct{} // has a value for each host that is starting
 }
 
 func (r *rollcall) start(ctx context.Context) (err error) {
@@ -34,6 +37,8 @@ func (r *rollcall) start(ctx context.Context) (err error) {
 		r.nodes = append(r.nodes, r.adopt(n.Name, n.Service))
 	}
 	r.crowdToken = sync.OnceValues(func() (enroll.Secret, error) { return r.createCrowdToken(ctx) })
+	r.crowdPace = sync.OnceValue(func() <-chan time.Time { return time.Tick(meanCheckInPeriod / time.Duration(r.crowdSize)) })
+	r.starting = make(chan struct{}, maxStarting)
 	clients, err := connect(r.cluster.Endpoints(), r.cluster.TLS)
 	r.admin = clients[1]
 	return err

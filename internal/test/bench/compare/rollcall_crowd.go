@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"os"
@@ -15,38 +13,64 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/fleet/healthcheck"
+	"rollcall/internal/register/agent"
 	"rollcall/internal/security/enroll"
 	"rollcall/internal/security/pki"
 	"rollcall/internal/test/bench/measure"
 	"rollcall/registry/client"
 )
 
-// checkInPeriod is the longest time between two check-ins of a joined machine.
-const checkInPeriod = time.Minute
+const (
+	// checkInPeriod is the longest time between two check-ins of a joined machine, and meanCheckInPeriod the average.
+	checkInPeriod     = time.Minute
+	meanCheckInPeriod = 54 * time.Second
+	// maxStarting is how many hosts of the crowd start at a time. The handshakes of more would make the others' heartbeats time out.
+	maxStarting = 4
+)
 
-// beat costs the nodes what an agent does: each host has its own certificate and its own connection, watches for waits, and checks in.
-func (r *rollcall) beat(ctx context.Context, i int, service, ip string, isFirst bool) (err error) {
+// beat joins a host the first time, and runs the agent's code for it until ctx ends. That sends all heartbeats by itself.
+func (r *rollcall) beat(ctx context.Context, i int, service, ip string, isFirst bool) error {
 	key, value := crowdEntry(i, r.cluster.Prefix(service), ip)
 	if net.ParseIP(ip) == nil { // A host can only register its own address, so an invalid one takes an administrator.
-		_, err = r.admin.Set(ctx, key, value, client.SetOptions{TTL: ttl})
+		_, err := r.admin.Set(ctx, key, value, client.SetOptions{TTL: ttl})
 		return err
 	}
-	if isFirst {
-		all := r.cluster.Endpoints()
-		endpoints := slices.Concat(all[i%len(all):], all[:i%len(all)])
-		files, err := r.enrollHost(ctx, filepath.Base(key), service, endpoints)
-		if err != nil {
-			return err
-		}
-		if r.crowd[i], err = connectFrom(ip, files, endpoints); err != nil {
-			return err
-		}
-		go checkIn(ctx, files, endpoints)
-		go watchForWaits(ctx, r.crowd[i], key)
+	if !isFirst {
+		return nil
 	}
-	_, err = r.crowd[i].Set(ctx, key, value, client.SetOptions{TTL: ttl})
-	return err
+	<-r.crowdPace()
+	r.starting <- struct{}{}
+	defer func() { <-r.starting }()
+	all := r.cluster.Endpoints()
+	endpoints := slices.Concat(all[i%len(all):], all[:i%len(all)])
+	files, err := r.enrollHost(ctx, filepath.Base(key), service, endpoints)
+	if err != nil {
+		return err
+	}
+	settings := agent.Defaults()
+	settings.Endpoints = endpoints
+	settings.TLS = files
+	settings.Key = key
+	settings.Value = value
+	settings.OutlivesAgent = true // The nodes end with the crowd.
+	go runAgent(ctx, settings, ip)
+	return measure.Until(ctx, 25*time.Millisecond, patience, "register "+key, func() error {
+		_, err := r.admin.Get(ctx, key, client.GetOptions{})
+		return err
+	})
+}
+
+// runAgent calls from the host's address, which is the only one that the access rules let it register.
+func runAgent(ctx context.Context, settings agent.Settings, ip string) {
+	host := agent.Host{
+		Load:        func() ([]agent.Settings, error) { return []agent.Settings{settings}, nil },
+		Log:         slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
+		LocalAddr:   &net.TCPAddr{IP: net.ParseIP(ip)},
+		MetricsAddr: &net.TCPAddr{IP: net.IPv4zero, Port: 4003}, // Check-ins announce it. Nothing listens there.
+	}
+	if err := host.Run(ctx, ctx); err != nil {
+		host.Log.Error("failed to start an agent", "error", err)
+	}
 }
 
 // enrollHost gets a certificate as "registry join" does, without a process for each host.
@@ -76,32 +100,6 @@ func (r *rollcall) createCrowdToken(ctx context.Context) (enroll.Secret, error) 
 	_, token, _ := strings.Cut(out, "--token ")
 	token, _, _ = strings.Cut(token, " ")
 	return enroll.ParseSecret(token)
-}
-
-// connectFrom returns a client that calls from a host's address, which is the only one that the access rules let it register.
-func connectFrom(ip string, files client.TLSFiles, endpoints []string) (*client.Client, error) {
-	conf, err := files.Config()
-	if err != nil {
-		return nil, err
-	}
-	dialer := &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(ip)}}
-	return client.New(endpoints, client.Options{Transport: &http.Transport{DialContext: dialer.DialContext, TLSClientConfig: conf}})
-}
-
-// watchForWaits keeps the watch of an agent open until ctx ends.
-func watchForWaits(ctx context.Context, c *client.Client, key string) {
-	for measure.Pause(ctx, ttl/3) == nil {
-		_, _ = c.Watch(healthcheck.Key(key), client.WatchOptions{Passive: true}).Next(ctx) // Nobody asks about the crowd.
-	}
-}
-
-// checkIn starts a host's check-ins at a random time, as in a fleet that has run for a while. They end with ctx.
-func checkIn(ctx context.Context, files client.TLSFiles, endpoints []string) {
-	if measure.Pause(ctx, rand.N(checkInPeriod)) == nil {
-		renewer := enroll.NewRenewer(slog.Default(), nil)
-		renewer.Use(map[client.TLSFiles][]string{files: endpoints})
-		renewer.Start(ctx)
-	}
 }
 
 // resourceDay measures what Rollcall's processes use with a crowd of a size, without visitors.
@@ -145,7 +143,8 @@ func (s *site) resourcesWhenScraped(ctx context.Context) (string, error) {
 			next := time.Now().Add(scrapeInterval)
 			for _, url := range s.cluster.Endpoints() {
 				began := time.Now()
-				err = errors.Join(err, s.scrape(ctx, url))
+				_, failed := s.scrape(ctx, url)
+				err = errors.Join(err, failed)
 				times = append(times, time.Since(began))
 			}
 			err = errors.Join(err, measure.Pause(ctx, time.Until(next)))
@@ -161,16 +160,7 @@ func (s *site) resourcesWhenScraped(ctx context.Context) (string, error) {
 	return fmt.Sprintf("a scraped node %.1f %%, %.0f MB; a scrape %.0f ms", percent, memory/1e6/n, measure.Percentile(times, 50)), err
 }
 
-func (s *site) scrape(ctx context.Context, node string) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, node+"/metrics", http.NoBody)
-	if err != nil {
-		return err
-	}
-	resp, err := (&http.Transport{TLSClientConfig: s.cluster.TLS, DisableKeepAlives: true}).RoundTrip(req)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	_, err = io.Copy(io.Discard, resp.Body)
-	return err
+func (s *site) scrape(ctx context.Context, node string) (string, error) {
+	transport := &http.Transport{TLSClientConfig: s.cluster.TLS, DisableKeepAlives: true}
+	return measure.Get(ctx, &http.Client{Transport: transport}, node+"/metrics")
 }
