@@ -124,6 +124,19 @@ func (q *leases) next() (time.Time, bool) {
 	return q.time(q.heap[0].queued), true
 }
 
+// skipRenewed moves renewed leases from the front of the queue to their deadlines, at most a batch. Otherwise the node would wake up for
+// each of them.
+func (q *leases) skipRenewed() {
+	for range min(expiryBatch, len(q.heap)) {
+		l := q.heap[0]
+		if l.deadline <= l.queued {
+			return
+		}
+		l.queued = l.deadline
+		heap.Fix(&q.heap, 0)
+	}
+}
+
 // isDue tells whether a lease may have run out at time now.
 func (q *leases) isDue(now time.Time) bool {
 	return len(q.heap) > 0 && !q.held && q.heap[0].queued <= q.instant(now)

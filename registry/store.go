@@ -238,6 +238,7 @@ func (s *Store) Run(ctx context.Context) {
 			continue
 		}
 		s.update(func(now time.Time) {
+			s.leases.skipRenewed()
 			next, ok := s.leases.next()
 			if s.nextWake = next; ok {
 				timer.Reset(next.Sub(now))
