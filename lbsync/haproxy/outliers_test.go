@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -285,7 +286,7 @@ func TestReadingsHaveABudget(t *testing.T) {
 		k.backends["small"] = small
 		k.backends["idle"] = &weighedBackend{id: 2, isOn: true}
 		for i := range c.backends {
-			k.backends[fmt.Sprint(i)] = &weighedBackend{id: 3, isOn: true, lines: make([]*serverLine, c.servers), rate: c.rate, activeAt: began}
+			k.backends[strconv.Itoa(i)] = &weighedBackend{id: 3, isOn: true, lines: make([]*serverLine, c.servers), rate: c.rate, activeAt: began}
 		}
 		reads := map[string]int{}
 		for now := began; now.Sub(began) < seconds*time.Second; {

@@ -7,12 +7,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"rollcall/internal/security/enroll"
-	"rollcall/internal/test/bench/measure"
 	"rollcall/internal/test/testsite"
 )
 
@@ -39,7 +40,12 @@ func sendJoinedHeartbeats(t *testing.T, nodeProgram, agentProgram string) {
 		_, body := holderOf(t, s.Nodes[0].Machine, "node").get(s.Nodes[0].URL + "/metrics")
 		text, err := io.ReadAll(body)
 		must(t, err)
-		sum, _ := measure.Metric(string(text), series) // A missing series is 0.
+		sum := 0.0
+		for _, sample := range regexp.MustCompile(regexp.QuoteMeta(series)+`.* (\S+)`).FindAllStringSubmatch(string(text), -1) {
+			value, err := strconv.ParseFloat(sample[1], 64)
+			must(t, err)
+			sum += value
+		}
 		return sum
 	}
 	const (
