@@ -77,34 +77,42 @@ func (s *sibling) isLowered() bool { return s.share < 1 }
 func (s *sibling) score() float64 { return max(s.errors.score, s.delays.score) }
 
 // observe takes the outcomes of a reading.
-func (s *sibling) observe(now time.Time, elapsed time.Duration, o Counted, siblings norm) {
+func (s *sibling) observe(now time.Time, elapsed time.Duration, c Counted, siblings norm) {
+	s.latest = c
 	s.timeouts = s.wait.timeouts(siblings.wait)
-	if o.Answered+o.Failed > 0 {
+	s.wait.observe(elapsed, c)
+	if c.Answered+c.Failed > 0 {
 		s.heardAt = now
 	}
-	counted := s.backlog.add(now, o.Outcomes, s.timeout(now))
+	counted := s.backlog.add(now, c.Outcomes, s.timeout(now))
 	if counted.old > 0 {
 		s.answeredOldAt = now
 	}
-	if s.isCatchingUp(now) {
-		counted.prompt = 0 // These are probably late answers too.
+	if !s.isLowered() {
+		s.wait.learn(elapsed, c.Waiting-s.backlog.old, c.Answered)
 	}
-	s.latest = o
+
 	s.errors.bad = counted.failed
 	s.errors.good = counted.answered
-	s.errors.add(float64(o.Failed), o.Failed+o.Answered, elapsed)
-	s.delays.bad = counted.late
-	s.delays.good = counted.prompt
+	s.errors.add(float64(c.Failed), c.Failed+c.Answered, elapsed)
+	s.delays.bad, s.delays.good = s.judgeDelays(now, counted, siblings)
 	s.delays.add(float64(counted.late), counted.late+counted.prompt, elapsed)
-	s.wait.observe(elapsed, o)
-	if s.isLowered() {
-		return
+}
+
+// judgeDelays corrects the backlog's guess at which requests were answered by the mean wait, which needs no guess.
+func (s *sibling) judgeDelays(now time.Time, counted settled, siblings norm) (late, prompt int) {
+	isSlow := s.wait.short.value() > s.timeouts.harmful.Seconds()
+	waiting := s.latest.Waiting - s.backlog.old - s.backlog.pinned
+	isFarBehind := waiting >= shortQueue && float64(waiting) > harmfulFactor*siblings.load*float64(s.latest.Weight)
+	switch {
+	case isSlow && isFarBehind:
+		return counted.late + counted.prompt, 0
+	case s.isCatchingUp(now):
+		return counted.late, 0
+	case !isSlow && now.Sub(s.heardAt) < s.timeout(now): // It only has more open requests than before, such as long polls.
+		return 0, counted.prompt
 	}
-	s.wait.learn(elapsed, o.Waiting-s.backlog.old, o.Answered)
-	isAnswering := now.Sub(s.heardAt) < s.timeouts.suspicious
-	if isAnswering && o.load() <= 2*siblings.load { // A new host collects long polls until it has about as many as the others.
-		s.delays.bad = 0
-	}
+	return counted.late, counted.prompt
 }
 
 // timeout returns after which time a request is late. Only while the host is silent is it certain how old its requests are.
@@ -136,9 +144,9 @@ func (s *sibling) restore(now time.Time) {
 	s.forgive()
 }
 
-// isSlowButNeeded reports whether the host's delays are better than another attempt to do without it.
+// isSlowButNeeded reports whether the host's delays are better than another attempt to do without it. Later, they have become its pace.
 func (s *sibling) isSlowButNeeded(now time.Time) bool {
-	return now.Sub(s.neededAt) < queueMemory && now.Sub(s.heardAt) < shortStep
+	return now.Sub(s.neededAt) < strainMemory && now.Sub(s.heardAt) < shortStep
 }
 
 func (s *sibling) forgive() { s.trials = trials{} }
@@ -166,7 +174,7 @@ func (s *sibling) lower(now time.Time, symptom traffic.Symptom) {
 	case s.trialScore >= confirmation:
 		s.isConfirmed = true
 		next.step = shortStep
-	case s.lowerings == 0 && symptom == traffic.Delays:
+	case s.lowerings == 0 && symptom == traffic.Delays && s.latest.Answered == 0:
 		next.silentSince = slices.MaxFunc([]time.Time{s.backlog.lateSince, s.heardAt}, time.Time.Compare)
 	}
 	s.backlog.makeOld()

@@ -80,6 +80,12 @@ func TestBrokenHostsLoseFewRequests(t *testing.T) {
 		"a hang of one of 50":    {day{weights: equal(50), rate: 200, work: 50 * ms, broken: 1, fault: hangsAll}, 8},
 		"a hang amid reports":    {day{weights: equal(4), rate: 20, reports: 0.1, broken: 1, fault: hangsAll}, 15},
 		"two busy hosts hang":    {day{weights: equal(4), rate: 200, length: 3 * time.Second, work: 50 * ms, broken: 2, fault: hangsAll}, 10},
+		"slower as pages get heavier": {
+			day{weights: equal(4), rate: 20, work: 150 * ms, startsIdle: true, late: 700 * ms, broken: 1, fault: always(behaviour{factor: 10})}, 8,
+		},
+		"hangs as pages get heavier": {
+			day{weights: equal(4), rate: 200, length: 3 * time.Second, work: 50 * ms, startsIdle: true, broken: 2, fault: hangsAll}, 10,
+		},
 		"ten times slower": {
 			day{weights: equal(4), rate: 20, work: 150 * ms, late: 700 * ms, broken: 1, fault: always(behaviour{delay: 1350 * ms})}, 8,
 		},

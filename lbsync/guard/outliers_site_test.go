@@ -19,6 +19,8 @@ type day struct {
 	interval time.Duration
 	// work is the mean time of a page. A page that takes longer than late is lost; 0 is 4 s.
 	work, late time.Duration
+	// startsIdle is true if pages take no time before the day.
+	startsIdle bool
 	// load is the share of the hosts' capacity that the pages need; 0 is no limit. Hosts refuse what would wait for longer than queue.
 	load  float64
 	queue time.Duration
@@ -39,6 +41,7 @@ type day struct {
 type behaviour struct {
 	failing float64 // the share that gets an error
 	delay   time.Duration
+	factor  int // of its time
 	// refuses is a 4xx for everything, which the balancer takes for an answer.
 	refuses bool
 }
@@ -159,6 +162,10 @@ func (s *simulatedSite) visit(b *simulatedBalancer, at time.Duration, visit int)
 	isBad := s.random.Float64() < s.badURL && at >= 0
 	fails := s.random.Float64() < does.failing || isBad
 	took := time.Duration(float64(s.work) * (0.5 + s.random.Float64()))
+	if s.startsIdle && at < 0 {
+		took = time.Millisecond
+	}
+	took *= time.Duration(max(1, does.factor))
 	if s.random.Float64() < s.reports {
 		took = 2 * time.Second
 	}

@@ -98,6 +98,7 @@ func TestOutliers(t *testing.T) {
 		"a second pause is tolerated":     {"4*h... r... 4*h...", "100 100 100 100"},
 		"a host that becomes slow":        {"5*h... 6*_... r...", "1delays 100 100 100"},
 		"a new host that is slow":         {"-... 9*h... r...", "100 100 100 100"},
+		"it hangs when it is warm":        {"-... 9*h... r... 300*.... 4*h...", "1 100 100 100"},
 		"a new host that hangs":           {"-... 5*h... 6*_...", "1delays 100 100 100"},
 		"one long request":                {"h... 50*_...", "100 100 100 100"},
 		"long requests among prompt ones": {"h... 9*.... h... 9*.... h... 9*....", "100 100 100 100"},

@@ -10,6 +10,8 @@ const (
 	peakMemory = 30 * time.Second
 	// knownAnswers is how many it takes to know how fast a host usually is.
 	knownAnswers = 10
+	// harmfulFactor is how many times longer than usual a slow host takes.
+	harmfulFactor = 4
 )
 
 // timeouts say when a request is late.
@@ -51,5 +53,5 @@ func (p *pace) isKnown() bool { return p.own.requests >= knownAnswers }
 // timeouts takes the siblings' wait. The host's own counts too: they may be fast only because they refuse everything with a 4xx.
 func (p *pace) timeouts(siblingsWait float64) timeouts {
 	usual := time.Duration(max(siblingsWait, p.own.value()) * float64(time.Second))
-	return timeouts{suspicious: max(50*time.Millisecond, 3*usual/2), harmful: max(500*time.Millisecond, 4*usual)}
+	return timeouts{suspicious: max(50*time.Millisecond, 3*usual/2), harmful: max(500*time.Millisecond, harmfulFactor*usual)}
 }

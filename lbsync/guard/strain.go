@@ -9,8 +9,9 @@ const (
 	// Hosts are strained if their share of failures, or their wait in seconds, exceeds twice the usual one by this much.
 	strainShare = 0.1
 	strainWait  = 0.25
-	// slowStrainWait replaces strainWait beside an outlier that may only be slow.
+	// slowStrainWait replaces strainWait beside an outlier that may only be slow, once shortQueue requests wait at each host.
 	slowStrainWait = 0.1
+	shortQueue     = 4
 
 	// Then nobody is lowered for a time between minBackoff and maxBackoff. It doubles if they are strained again within strainMemory.
 	minBackoff   = 250 * time.Millisecond
@@ -50,10 +51,11 @@ func (t *strain) isShownBy(now time.Time, others, outliers []*sibling) bool {
 		recentErrors := lowerMedian(others, func(s *sibling) float64 { return s.errors.long.value() })
 		return recentErrors > 2*t.usualErrors+strainShare/2 || lowerMedian(others, recentWait) > waitLimit
 	}
+	haveQueues := upperMedian(others, func(s *sibling) float64 { return float64(s.latest.Waiting) }) >= shortQueue
 	saved := 0.0
 	for _, s := range outliers {
 		saved += max(s.errors.streak.value(), s.delays.streak.value()) / float64(len(others)+len(outliers))
-		if s.mayOnlyBeSlow(now) {
+		if haveQueues && s.mayOnlyBeSlow(now) {
 			waitLimit = max(2*t.usualWait+slowStrainWait, t.peakWait)
 		}
 	}

@@ -7,7 +7,7 @@ var outlierMutants = []mutant{
 		""},
 	{"outliers: a sticky client's errors count", "lbsync/guard/outlierhost.go",
 		"s.errors.bad = counted.failed",
-		"s.errors.bad = o.Failed"},
+		"s.errors.bad = c.Failed"},
 	{"outliers: balancers add to each other's queues", "lbsync/guard/strain.go",
 		"if now.Sub(t.resumeAt) > queueMemory {",
 		"if true {"},
