@@ -45,6 +45,8 @@ type weighedServer struct {
 	// Both are 0 once it was read with its own weight and needs no other.
 	given, seen int
 	symptom     traffic.Symptom
+	// missedTurns is how many requests it should have had since its latest one.
+	missedTurns float64
 }
 
 func (b *weighedBackend) update(section *backend, cache *workerCache) {
@@ -89,6 +91,7 @@ func (b *weighedBackend) wantedInterval() time.Duration {
 func (b *weighedBackend) query() string { return fmt.Sprintf("%s %d 6 -1", cmdStat, b.id) }
 
 func (b *weighedBackend) decide(now time.Time, pid int, r *backendReading) {
+	var up []*weighedServer
 	var counted []guard.Counted
 	for _, line := range b.lines {
 		s := b.servers[line.name]
@@ -101,10 +104,12 @@ func (b *weighedBackend) decide(now time.Time, pid int, r *backendReading) {
 		}
 		outcomes := s.tracker.Add(got.Server)
 		if b.isOn && !got.Out {
+			up = append(up, s)
 			counted = append(counted, guard.Counted{Addr: line.addr, Weight: line.weight, Backup: line.backup, Outcomes: outcomes})
 		}
 	}
 	b.rule.Decide(now, counted, r.queued)
+	countTurns(up, counted)
 
 	b.rate *= math.Exp(-now.Sub(b.readAt).Seconds())
 	if pid == b.pid && r.requests > b.requests {
@@ -128,6 +133,7 @@ func (b *weighedBackend) corrections(r *backendReading) (commands []string) {
 		}
 		at := ref{b.name, name}
 		weight, full := b.rule.Weight(s.line.addr, s.line.weight, b.heaviest)
+		weight = s.nudge(weight, full)
 		if weight != got {
 			commands = append(commands, setWeight(at, weight))
 		}
