@@ -15,7 +15,8 @@ func TestEachSuiteHasHelp(t *testing.T) {
 		}
 	}
 	for _, args := range [][]string{nil, {"none"}} {
-		if err := run(t.Context(), args, nil, nil); err == nil || !strings.Contains(err.Error(), "cluster, compare, dashboards, heartbeat, lbsync, node") {
+		err := run(t.Context(), args, nil, nil)
+		if err == nil || !strings.Contains(err.Error(), "cluster, compare, dashboards, heartbeat, lbsync, node") {
 			t.Errorf("%v: %v", args, err)
 		}
 	}
