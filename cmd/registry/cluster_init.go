@@ -3,12 +3,15 @@ package main
 import (
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"rollcall/internal/cli/bootstrap"
+	"rollcall/internal/cli/settings"
 	"rollcall/internal/security/enroll"
 	"rollcall/internal/security/pki"
 )
@@ -16,6 +19,7 @@ import (
 func newClusterInitCommand(app *cli) *cobra.Command {
 	var o bootstrap.InitOptions
 	var asJSON bool
+	var secret string
 	cmd := &cobra.Command{
 		Use:   "init",
 		Short: "Create a secure cluster with this machine as its first node",
@@ -23,11 +27,18 @@ func newClusterInitCommand(app *cli) *cobra.Command {
 credentials. Start the node, and print the commands that join other machines.
 
 It overwrites none of your files. On a node, it only prints commands with new tokens. Until
-another node has joined, --address also corrects the address that it advertises.`,
+another node has joined, --address also corrects the address that it advertises.
+
+--print-secret changes nothing on this machine. It prints a new CA and gossip key for the Helm
+chart, which then creates the same cluster in Kubernetes. See docs/kubernetes.md.`,
 		Example: `  registry init
-  registry init --service web,api --address 10.0.0.1`,
+  registry init --service web,api --address 10.0.0.1
+  registry init --print-secret rollcall | kubectl create -n rollcall -f -`,
 		Args: keyArgs(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if secret != "" || cmd.Flags().Changed("print-secret") {
+				return printSecret(cmd, app, secret)
+			}
 			if o.Out = app.stdout; asJSON {
 				o.Out = app.stderr
 			}
@@ -48,8 +59,20 @@ another node has joined, --address also corrects the address that it advertises.
 	registerBootstrap(flags, &o.Options)
 	flags.StringSliceVar(&o.Services, "service", []string{"web"}, "services that the token for hosts is valid for")
 	flags.DurationVar(&o.CertLifetime, "cert-lifetime", enroll.DefaultLifetime, "lifetime of certificates; they renew after a third of it")
+	flags.StringVar(&secret, "print-secret", "", "only print a Kubernetes Secret with this name, for the Helm chart")
 	flags.BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
+}
+
+// printSecret refuses the other flags of init, which would have no effect.
+func printSecret(cmd *cobra.Command, app *cli, name string) error {
+	for _, flag := range slices.Sorted(maps.Keys(app.origins)) {
+		if flag != "print-secret" && app.origins[flag].Source == settings.Flag && cmd.LocalFlags().Lookup(flag) != nil {
+			err := fmt.Errorf("--%s cannot be combined with --print-secret; the chart's values configure the cluster", flag)
+			return &usageError{cmd: cmd, err: err}
+		}
+	}
+	return bootstrap.PrintSecret(app.stdout, name)
 }
 
 // registerBootstrap adds the flags that init and join share.

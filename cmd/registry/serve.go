@@ -29,6 +29,9 @@ Every node accepts reads and writes. Without --join and --gossip-listen the node
 
 A node with a corrupt --data-dir does not start; --resync recovers it from the other nodes.
 
+With --ca-key and without --tls-cert, the node issues its own certificate at each start, into
+the directory "tls" of --data-dir.
+
 --config reads these flags from a YAML file, with _ for -. Flags and environment variables
 override it; "registry config" shows the result.
 
@@ -79,6 +82,8 @@ func registerServe(flags *pflag.FlagSet, c *node.Config) {
 	flags.BoolVar(&c.Resync, "resync", c.Resync, "move the data directory's contents aside and copy all data from the other nodes")
 	flags.StringVar(&c.Listen, "listen", c.Listen, "HOST:PORT for clients")
 	flags.StringSliceVar(&c.Advertise, "advertise", c.Advertise, "URL[,URL] at which clients reach the node (default from --listen; set it if that is 0.0.0.0)")
+	flags.StringSliceVar(&c.SharedURLs, "shared-url", nil,
+		"URL[,URL] that leads to any one of the nodes, as a Kubernetes Service does; machines join at the first (default none)")
 	flags.StringSliceVar(&c.CORS, "cors", c.CORS, "origins allowed to read and write (CORS), such as https://ui.example, or * for all (default none)")
 	flags.BoolVar(&c.RenewalEvents, "renewal-events", c.RenewalEvents, "emit an event for each heartbeat, exactly as etcd does; each one wakes all watches")
 	flags.BoolVar(&c.NoFastPath, "no-fast-path", c.NoFastPath, "serve all requests with Go's net/http, as with TLS; a heartbeat then uses more CPU time")

@@ -123,10 +123,8 @@ func (m *machine) createCluster(ctx context.Context, lifetime time.Duration) err
 	if err != nil {
 		return err
 	}
-	gossipKey := make([]byte, 32)
-	rand.Read(gossipKey)
 	cluster := &enroll.Cluster{
-		Name: "rollcall", CAKey: string(caKey), GossipKeys: base64.StdEncoding.EncodeToString(gossipKey) + "\n", Rules: defaultRules, CertLifetime: lifetime,
+		Name: "rollcall", CAKey: string(caKey), GossipKeys: newGossipKeys(), Rules: defaultRules, CertLifetime: lifetime,
 		SecretPrefix: []string{secretsDir},
 	}
 	created := "the CA, a certificate, the gossip key and the access rules"
@@ -142,6 +140,13 @@ func (m *machine) createCluster(ctx context.Context, lifetime time.Duration) err
 	}
 	m.say("Created %s. Settings: %s", created, m.etc("registry.yaml"))
 	return nil
+}
+
+// newGossipKeys returns the content of a file with one new key.
+func newGossipKeys() string {
+	key := make([]byte, 32)
+	rand.Read(key)
+	return base64.StdEncoding.EncodeToString(key) + "\n"
 }
 
 // ownCA returns a new CA and its key, or what an interrupted run has left of one.

@@ -33,10 +33,10 @@ func (s *Status) OffNames(role pki.Role) (names []string) {
 	return names
 }
 
-// expectedNodes returns those that have joined and are neither revoked nor forgotten, sorted.
+// expectedNodes returns those that have joined and are not revoked, forgotten or autoscaled, sorted.
 func (s *Status) expectedNodes() (names []string) {
 	for i := range s.joined.Machines {
-		if m := &s.joined.Machines[i]; m.Role == pki.Node && m.State != enroll.Revoked && !m.IsForgotten {
+		if m := &s.joined.Machines[i]; m.Role == pki.Node && m.State != enroll.Revoked && !m.IsForgotten && !m.IsAutoscaled {
 			names = append(names, m.Name)
 		}
 	}

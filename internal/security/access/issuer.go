@@ -17,6 +17,8 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
+
+	"rollcall/internal/base/smallfile"
 )
 
 const (
@@ -45,7 +47,7 @@ var algorithms = []jose.SignatureAlgorithm{
 type issuerConfig struct {
 	// Type gives the defaults of the other settings: aws, gcp, kubernetes or oidc.
 	Type string `yaml:"type"`
-	// URL is the "iss" of the tokens.
+	// URL is the "iss" of the tokens. Default for kubernetes: the "iss" of the token in TokenFile.
 	URL string `yaml:"url"`
 	// Audience is what the "aud" of the tokens must hold.
 	Audience string `yaml:"audience"`
@@ -74,6 +76,9 @@ func (c *issuerConfig) complete() error {
 		c.URL = cmp.Or(c.URL, "https://accounts.google.com")
 	case "kubernetes":
 		instance = []string{"kubernetes.io", "pod", "name"}
+		if err := c.adoptIssuer(); err != nil {
+			return fmt.Errorf("token_file: %w", err)
+		}
 	case "oidc":
 		instance = []string{"sub"}
 	default:
@@ -88,7 +93,13 @@ func (c *issuerConfig) complete() error {
 	if c.Audience == "" {
 		return errors.New("audience is required: without it, a token issued for any other service would be accepted")
 	}
-	if err := checkURL(c.URL); err != nil {
+	return c.checkLocations()
+}
+
+// checkLocations validates where the keys come from.
+func (c *issuerConfig) checkLocations() error {
+	isOnlyName := c.Type == "kubernetes" && c.URL != "" && c.Keys != "" // Some distributions have an issuer such as "rke".
+	if err := checkURL(c.URL); err != nil && !isOnlyName {
 		return fmt.Errorf("url: %w", err)
 	}
 	if c.Keys != "" && !filepath.IsAbs(c.Keys) {
@@ -97,6 +108,25 @@ func (c *issuerConfig) complete() error {
 		}
 	}
 	return nil
+}
+
+// adoptIssuer takes a missing URL from the node's own service account token. Each managed Kubernetes cluster has another one.
+func (c *issuerConfig) adoptIssuer() error {
+	if c.URL != "" || c.TokenFile == "" {
+		return nil
+	}
+	text, err := smallfile.Read(c.TokenFile)
+	if err != nil {
+		return err
+	}
+	token, err := jwt.ParseSigned(strings.TrimSpace(string(text)), algorithms)
+	if err != nil {
+		return errors.New("the token is not a JWT, so url is required")
+	}
+	var claims jwt.Claims
+	err = token.UnsafeClaimsWithoutVerification(&claims)
+	c.URL = claims.Issuer
+	return err
 }
 
 // checkURL refuses a URL from which anybody on the way could send keys of his own.

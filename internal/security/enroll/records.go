@@ -52,7 +52,7 @@ type Machine struct {
 	Expires time.Time `json:"expires"` // of its latest certificate
 	// Overdue is when the certificate that it uses should long have been renewed; zero for unknown.
 	Overdue time.Time `json:"overdue,omitzero"`
-	// IsAutoscaled is true for a load balancer that has joined with a token for a launch template.
+	// IsAutoscaled is true for a load balancer that has joined with a token for a launch template, and for a [SelfIssued] node.
 	IsAutoscaled bool `json:"autoscaled,omitempty"`
 	// IsForgotten is true for a node that an operator has removed from the members.
 	IsForgotten bool `json:"forgotten,omitempty"`

@@ -32,6 +32,8 @@ type Options struct {
 	Lifetime time.Duration
 	// Cert is the path of the node's own certificate. It is renewed if it is from CA.
 	Cert string
+	// IsSelfIssued is true for a [SelfIssued] node.
+	IsSelfIssued bool
 	// Hosts are those in the node's advertised URLs. Its certificate is reissued if it lacks one.
 	Hosts []string
 	Store *registry.Store
@@ -157,7 +159,7 @@ func (s *Service) maintain(now time.Time) (time.Duration, error) {
 	interval := checkInInterval
 	if cert != nil {
 		interval = intervalOf(cert)
-		err = errors.Join(err, s.record(cert, cert, netip.Addr{}, now),
+		err = errors.Join(err, s.recordSelfIssued(cert, now), s.record(cert, cert, netip.Addr{}, now),
 			s.ledger.ensure(addressesDir.Child(cert.Subject.CommonName), strings.Join(pki.Addresses(cert), " ")))
 	} else if err != nil {
 		interval = minInterval

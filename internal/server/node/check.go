@@ -31,6 +31,9 @@ func (c *Config) Check(log *slog.Logger) error {
 
 // checkTLS reads the files.
 func (c *Config) checkTLS(log *slog.Logger) error {
+	if c.isSelfIssued { // The start writes them.
+		return nil
+	}
 	_, err := tlsfiles.New(c.TLS, log)
 	return err
 }

@@ -32,6 +32,8 @@ type Config struct {
 	Listen string
 	// Advertise are the URLs under which clients reach the node. Default: made from Listen.
 	Advertise []string
+	// SharedURLs lead to any one of the nodes, as a Kubernetes Service does. Default: none.
+	SharedURLs []string
 	// CORS are the origins of web pages that may use the API, such as https://ui.example, or * for all. Default: none.
 	CORS []string
 	// MaxBody is the size of the largest request body in bytes. Default: 1 MiB.
@@ -70,6 +72,8 @@ type Config struct {
 	Collectors []prometheus.Collector
 	// Faults are those of what runs beside the node in this process. Default: none.
 	Faults *faults.Set
+
+	isSelfIssued bool // see [enroll.SelfIssued]
 }
 
 const (
@@ -101,12 +105,10 @@ func (c *Config) Validate() error {
 	if err := c.Limits.validate(c.MaxBody); err != nil {
 		return err
 	}
-	for _, text := range c.Advertise {
-		u, err := url.Parse(text)
-		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-			return fmt.Errorf("--advertise %q: must be a URL such as http://10.0.0.1:4001", text)
-		}
+	if err := cmp.Or(checkURLs("--advertise", c.Advertise), checkURLs("--shared-url", c.SharedURLs)); err != nil {
+		return err
 	}
+	c.placeSelfIssued()
 	_, err := c.secretKeys()
 	if err := cmp.Or(err, c.TLS.Validate(), c.validateEnroll(), c.Gossip.validate()); err != nil {
 		return err
@@ -114,6 +116,16 @@ func (c *Config) Validate() error {
 	c.addSeeds()
 	if c.Resync && (c.DataDir == "" || len(c.Gossip.Join) == 0) {
 		return errors.New("--resync: needs --data-dir and --join, because all data is copied from other nodes")
+	}
+	return nil
+}
+
+func checkURLs(flag string, urls []string) error {
+	for _, text := range urls {
+		u, err := url.Parse(text)
+		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
+			return fmt.Errorf("%s %q: must be a URL such as http://10.0.0.1:4001", flag, text)
+		}
 	}
 	return nil
 }

@@ -60,9 +60,9 @@ func (n *Node) openEnroll() error {
 		return named("--ca-key", err)
 	}
 	o := enroll.Options{
-		CA: ca, Lifetime: n.cfg.CertLifetime, Cert: n.cfg.TLS.Cert, Hosts: hostsOf(n.cfg.Advertise), Store: n.store, Log: n.log,
+		CA: ca, Lifetime: n.cfg.CertLifetime, Cert: n.cfg.TLS.Cert, Hosts: n.cfg.certHosts(), Store: n.store, Log: n.log,
 		Ready: n.readyToEnroll, Members: n.enrollMembers, Cluster: n.cfg.sharedByNodes, Audit: n.addToAudit,
-		BalancerRuns: n.expectBalancer, DataDir: n.cfg.DataDir,
+		BalancerRuns: n.expectBalancer, DataDir: n.cfg.DataDir, IsSelfIssued: n.cfg.isSelfIssued,
 	}
 	n.enroll = enroll.NewService(o)
 	n.access.Trust(n.enroll)

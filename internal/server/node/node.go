@@ -77,6 +77,9 @@ func New(ctx context.Context, cfg Config, version string, log *slog.Logger) (_ *
 	if cfg.CAKey != "" {
 		n.cfg.TLS.IsRenewed = enroll.IsRenewed
 	}
+	if err = n.cfg.selfIssue(); err != nil {
+		return nil, err
+	}
 	if n.tls, err = tlsfiles.New(n.cfg.TLS, log); err != nil {
 		return nil, err
 	}
@@ -225,7 +228,7 @@ func (n *Node) newHandler(version string) (http.Handler, error) {
 	if n.cluster != nil {
 		api = n.cluster.contact.announce(api)
 	}
-	return n.protect(httpapi.KeepLocal(n.listener, hostsOf(n.cfg.Advertise), n.withEnroll(api, instrument))), nil
+	return n.protect(httpapi.KeepLocal(n.listener, n.cfg.certHosts(), n.withEnroll(api, instrument))), nil
 }
 
 func (n *Node) newPage(version string, api http.HandlerFunc) http.Handler {
