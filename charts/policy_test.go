@@ -136,7 +136,7 @@ func (p *policy) checkSecrets(v map[string]any) {
 		items := list(source, "secret", "items")
 		p.want(len(items) > 0, "volume %s has all of the secret %s", at[string](v, "name"), name)
 		for _, item := range items {
-			p.want(name != p.nodeSecret() || !strings.HasSuffix(at[string](item, "key"), ".key"), "volume %s has the key of the nodes", at[string](v, "name"))
+			p.want(name != p.nodeSecret() || !strings.Contains(at[string](item, "key"), ".key"), "volume %s has the key of the nodes", at[string](v, "name"))
 		}
 	}
 }
@@ -148,7 +148,7 @@ func (p *policy) nodeSecret() string {
 			continue
 		}
 		for _, v := range list(podOf(o), "spec", "volumes") {
-			if v["name"] == "tls" {
+			if v["name"] == "tls" || v["name"] == "cluster" {
 				return at[string](v, "secret", "secretName")
 			}
 		}
@@ -281,7 +281,7 @@ func (p *policy) checkNetworkPolicy(o object) {
 		for _, rule := range list(o, "spec", way.rules) {
 			pods := own
 			peers := list(rule, way.peers)
-			p.want(len(peers) > 0 || way.rules == "egress", "a rule lets everybody in")
+			p.want(len(peers) > 0 || way.rules == "egress" || p.mayBePublic(rule), "a rule lets everybody in")
 			for _, peer := range peers {
 				if labels := at[map[string]any](peer, "podSelector", "matchLabels"); labels != nil {
 					selected := p.wantPods(labels, "peer")
@@ -297,6 +297,13 @@ func (p *policy) checkNetworkPolicy(o object) {
 			}
 		}
 	}
+}
+
+// mayBePublic reports whether all ports of an ingress rule may admit everybody.
+func (p *policy) mayBePublic(rule map[string]any) bool {
+	public := map[string]bool{"client": p.nodeSecret() == "rollcall"}
+	ports := list(rule, "ports")
+	return len(ports) > 0 && !slices.ContainsFunc(ports, func(port map[string]any) bool { return !public[at[string](port, "port")] })
 }
 
 func (p *policy) checkServiceMonitor(o object) {
@@ -369,7 +376,7 @@ func covers(labels, selector map[string]any) bool {
 }
 
 // existing are the secrets and claims that the value sets say are there.
-var existing = []string{"rollcall-gossip", "rollcall-certificate", "rollcall-backups"}
+var existing = []string{"rollcall", "rollcall-gossip", "rollcall-certificate", "rollcall-backups"}
 
 func TestPolicies(t *testing.T) {
 	t.Parallel()

@@ -193,6 +193,9 @@ func TestNodeHasTheFlags(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, set := range valueSets(t) {
+		if set == "join" { // It has no nodes.
+			continue
+		}
 		args := nodeArgs(objects(t, mustRender(t, set)))
 		if len(args) < 8 || args[0] != "serve" {
 			t.Fatalf("%s: arguments %q", set, args)

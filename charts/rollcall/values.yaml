@@ -7,6 +7,8 @@ global:
   # -- Names of image pull Secrets for all images
   imagePullSecrets: []
 
+# -- For a parent chart's condition. This chart ignores it
+enabled: true
 # -- Overrides the chart name in object names
 nameOverride: ""
 # -- Overrides the full object name, which by default is derived from the release name
@@ -23,12 +25,22 @@ image:
   registry: ""
   # -- Node image, built from the repository's Dockerfile
   repository: rollcall
-  # -- Image tag. Defaults to the chart's appVersion
+  # -- Image tag for nodes, and by default for load balancers. Defaults to the chart's appVersion
   tag: ""
   # -- Image digest (sha256:...). Overrides the tag
   digest: ""
   # -- Image pull policy
   pullPolicy: IfNotPresent
+
+cluster:
+  # -- Name of the Secret from "registry init --print-secret", or with cluster.join of the Secret with the join tokens. Without it, the registry is open unless you set tls and access
+  existingSecret: ""
+  # -- DNS name or IP address at which machines outside Kubernetes reach the nodes' Service, with :PORT if that is not service.port
+  address: ""
+  # -- Lifetime of the certificates of nodes and joined machines. They renew after a third of it
+  certLifetime: 2160h
+  # -- Addresses of the nodes of a cluster elsewhere. The chart then installs no nodes, and its pods join with sync-token and balancer-token from the Secret
+  join: []
 
 # -- Number of nodes. Every node holds all data, so any node can fail
 replicaCount: 3
@@ -46,8 +58,8 @@ node:
   logLevel: info
   # -- Log format: json, text or auto
   logFormat: json
-  # -- Soft memory limit of the Go runtime (GOMEMLIMIT). Use about 90% of resources.limits.memory. Empty disables it
-  goMemLimit: 460MiB
+  # -- Soft memory limit of the Go runtime (GOMEMLIMIT). auto is 90% of resources.limits.memory. Empty disables it
+  goMemLimit: auto
   # -- Extra arguments for "registry serve"
   extraArgs: []
   # -- Extra environment variables
@@ -91,6 +103,7 @@ ports:
   # -- Container port for gossip between nodes, TCP and UDP
   gossip: 7946
 
+# For a release without cluster.existingSecret.
 gossip:
   # -- Name of a Secret with the gossip keys, which are reloaded on change. Without it, gossip is not encrypted
   existingSecret: ""
@@ -99,7 +112,7 @@ gossip:
 
 # Access control; see docs/access-yaml.md. The chart's own pods get the permissions that they need.
 access:
-  # -- Issuer of the cluster's service account tokens, from "kubectl get --raw /.well-known/openid-configuration". Enables access control; empty gives everyone full access
+  # -- Issuer of the cluster's service account tokens, from "kubectl get --raw /.well-known/openid-configuration". With cluster.existingSecret, nodes find it themselves. Otherwise it enables access control
   issuer: ""
   # -- The issuer's public keys, from "kubectl get --raw /openid/v1/jwks". If empty, nodes fetch them; an issuer outside the cluster then needs networkPolicy.extraEgress
   keys: ""
@@ -108,6 +121,7 @@ access:
   # -- Access rules for your clients. In them, the issuer is named kubernetes
   rules: []
 
+# For a release without cluster.existingSecret.
 tls:
   # -- Enable TLS on the client port
   enabled: false
@@ -232,12 +246,11 @@ terminationGracePeriodSeconds: 30
 networkPolicy:
   # -- Create NetworkPolicies that allow only the traffic listed here, and gossip only between this release's nodes
   enabled: true
-  # -- NetworkPolicy peers that may reach the client port, which has no authentication without access.issuer. Add an ipBlock for hosts outside the cluster
-  clients:
-    - podSelector: {}
+  # -- NetworkPolicy peers that may reach the client port. By default, everybody may with cluster.existingSecret, and otherwise the pods of the namespace
+  clients: null
   # -- NetworkPolicy peers that may scrape metrics. This is also the client port
   monitoring: []
-  # -- Extra egress rules for nodes. By default they reach only DNS and each other
+  # -- Extra egress rules for nodes. By default they reach only DNS, each other and, where they need them, the ports of the Kubernetes API and of HTTPS
   extraEgress: []
 
 metrics:
@@ -250,7 +263,7 @@ metrics:
     interval: 15s
     # -- Scrape timeout
     scrapeTimeout: 10s
-    # -- TLS settings for scrapes, used with tls.enabled
+    # -- TLS settings for scrapes, used with cluster.existingSecret or tls.enabled
     tlsConfig: {insecureSkipVerify: true}
   prometheusRule:
     # -- Create a PrometheusRule with the alerts in files/alerts.yaml, scoped to this release
@@ -279,7 +292,7 @@ balancer:
     registry: ""
     # -- Load balancer image with HAProxy and the registry binary: the "balancer" stage of the Dockerfile
     repository: rollcall-balancer
-    # -- Image tag. Defaults to the chart's appVersion
+    # -- Image tag. Defaults to image.tag
     tag: ""
     # -- Image digest (sha256:...). Overrides the tag
     digest: ""

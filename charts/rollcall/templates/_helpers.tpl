@@ -59,15 +59,29 @@ annotations:
 {{- end -}}
 
 {{/*
-The values of the balancer's image. Without a registry it has that of the nodes, unless its repository has a path of its own: that may
-name a registry, or an account at Docker Hub.
+The values of the balancer's image. It inherits the nodes' tag. It also inherits their registry, unless its repository has a path of its
+own: that may name a registry, or an account at Docker Hub.
 */}}
 {{- define "rollcall.balancerImage" -}}
 {{- $image := deepCopy .Values.balancer.image -}}
 {{- if and (not $image.registry) (has (dir $image.repository) (list "." (dir .Values.image.repository))) -}}
 {{- $_ := set $image "registry" .Values.image.registry -}}
 {{- end -}}
+{{- $_ := set $image "tag" (default .Values.image.tag $image.tag) -}}
 {{- toYaml $image -}}
+{{- end -}}
+
+{{/* A node's GOMEMLIMIT; empty for none. */}}
+{{- define "rollcall.goMemLimit" -}}
+{{- $limit := ((.Values.resources).limits).memory -}}
+{{- if ne (toString .Values.node.goMemLimit) "auto" -}}
+{{- default "" .Values.node.goMemLimit -}}
+{{- else if $limit -}}
+{{- $units := dict "" 1 "m" 1e-3 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 -}}
+{{- $unit := regexFind "[A-Za-z]*$" (toString $limit) -}}
+{{- $bytes := mulf (trimSuffix $unit (toString $limit)) (get $units $unit) -}}
+{{- with divf (mulf $bytes 0.9) 1048576 | int64 }}{{ . }}MiB{{ end -}}
+{{- end -}}
 {{- end -}}
 
 {{- define "rollcall.pullSecrets" -}}
@@ -93,7 +107,7 @@ imagePullSecrets:
 {{- end -}}
 
 {{- define "rollcall.scheme" -}}
-{{- if .Values.tls.enabled }}https{{ else }}http{{ end -}}
+{{- if or .Values.tls.enabled (include "rollcall.secure" .) }}https{{ else }}http{{ end -}}
 {{- end -}}
 
 {{/* Where clients in the cluster reach the nodes. */}}
@@ -126,7 +140,7 @@ imagePullSecrets:
 
 {{/* The files of the chart's own clients, as lbsync.yaml and the flags name them: cacert, cert and key. */}}
 {{- define "rollcall.clientFiles" -}}
-{{- if and .Values.tls.enabled .Values.tls.caKey }}
+{{- if or (include "rollcall.secure" .) (and .Values.tls.enabled .Values.tls.caKey) }}
 cacert: /tls/ca.crt
 {{- end }}
 {{- if include "rollcall.clientSecret" . }}
@@ -141,7 +155,7 @@ key: /tls/tls.key
 {{- range $name, $path := include "rollcall.clientFiles" . | fromYaml }}
 - --{{ $name }}={{ $path }}
 {{- end }}
-{{- if .Values.access.issuer }}
+{{- if include "rollcall.usesTokens" . }}
 - --token-file=/token/token
 {{- end }}
 {{- end -}}
@@ -153,7 +167,8 @@ env: [{name: ROLLCALL_ROUNDS, value: "15"}]
 
 {{/* Not empty if the nodes ask the cluster's API for the keys of its tokens. */}}
 {{- define "rollcall.asksCluster" -}}
-{{- if and (not .Values.access.keys) (hasPrefix "https://kubernetes.default.svc" .Values.access.issuer) }}true{{ end -}}
+{{- $isOwnIssuer := or (include "rollcall.secure" .) (hasPrefix "https://kubernetes.default.svc" .Values.access.issuer) -}}
+{{- if and $isOwnIssuer (not .Values.access.keys) }}true{{ end -}}
 {{- end -}}
 
 {{/* The volume with what a pod needs for the cluster's API, and its usual place. */}}
@@ -196,10 +211,14 @@ projected:
   projected:
     defaultMode: 288
     sources:
-      {{- with .Values.tls.caKey }}
+      {{- if include "rollcall.secure" . }}
       - secret:
-          name: {{ include "rollcall.tlsSecret" $ }}
-          items: [{key: {{ . }}, path: ca.crt}]
+          name: {{ .Values.cluster.existingSecret | quote }}
+          items: [{key: ca.pem, path: ca.crt}]
+      {{- else if .Values.tls.caKey }}
+      - secret:
+          name: {{ include "rollcall.tlsSecret" . }}
+          items: [{key: {{ .Values.tls.caKey }}, path: ca.crt}]
       {{- end }}
       {{- with include "rollcall.clientSecret" . }}
       - secret:
@@ -207,7 +226,7 @@ projected:
           items: [{key: {{ $.Values.tls.certKey }}, path: tls.crt}, {key: {{ $.Values.tls.keyKey }}, path: tls.key}]
       {{- end }}
 {{- end }}
-{{- if .Values.access.issuer }}
+{{- if include "rollcall.usesTokens" . }}
 - name: token
   projected:
     defaultMode: 288
@@ -220,7 +239,7 @@ projected:
 {{- if include "rollcall.clientFiles" . | trim }}
 - {name: tls, mountPath: /tls, readOnly: true}
 {{- end }}
-{{- if .Values.access.issuer }}
+{{- if include "rollcall.usesTokens" . }}
 - {name: token, mountPath: /token, readOnly: true}
 {{- end }}
 {{- end -}}

@@ -1,14 +1,22 @@
-{{- if .Values.access.issuer }}
+{{- if include "rollcall.usesTokens" . }}
 {{- $full := include "rollcall.fullname" . }}
-{{- $issuer := dict "type" "kubernetes" "url" .Values.access.issuer "audience" "rollcall" }}
+{{- $issuer := dict "type" "kubernetes" "audience" "rollcall" }}
+{{- $dir := include "rollcall.apiDir" . }}
+{{- with .Values.access.issuer }}
+{{- $_ := set $issuer "url" . }}
+{{- else }}
+{{- $_ := set $issuer "token_file" (print $dir "/token") }}
+{{- end }}
 {{- if .Values.access.keys }}
 {{- $_ := set $issuer "keys" "/access/keys.json" }}
 {{- else if include "rollcall.asksCluster" . }}
-{{- $dir := include "rollcall.apiDir" . }}
 {{- $_ := merge $issuer (dict "keys" "https://kubernetes.default.svc/openid/v1/jwks" "ca" (print $dir "/ca.crt") "token_file" (print $dir "/token")) }}
 {{- end }}
-{{- /* The chart's own pods are known by their names: (list NAME RULE). */}}
 {{- $rules := .Values.access.rules }}
+{{- if include "rollcall.secure" . }}
+{{- $rules = concat (.Files.Get "files/access.yaml" | fromYaml).rules $rules }}
+{{- end }}
+{{- /* The chart's own pods are known by their names: (list NAME RULE). */}}
 {{- range list
   (list "balancer-*" (dict "role" "balancer"))
   (list "backup-*" (dict "role" "reader" "secrets" true))
@@ -38,6 +46,14 @@ metadata:
 data:
   access.yaml: |
     {{- toYaml (dict "tokens" .Values.access.tokens "issuers" (dict "kubernetes" $issuer) "rules" $rules) | nindent 4 }}
+  {{- if include "rollcall.secure" . }}
+  # Commands in a node's pod use its certificate.
+  client.yaml: |
+    endpoints: ["https://localhost:{{ .Values.ports.client }}"]
+    cacert: /cluster/ca.pem
+    cert: /data/tls/cert.pem
+    key: /data/tls/key.pem
+  {{- end }}
   {{- with .Values.access.keys }}
   keys.json: {{ . | quote }}
   {{- end }}

@@ -1,4 +1,6 @@
 {{- if .Values.networkPolicy.enabled }}
+{{- if not (include "rollcall.joins" .) }}
+{{- $secure := include "rollcall.secure" . }}
 {{- /* Gossip is let through by number: an upgrade merges ports by their numbers, and may lose the name of UDP. */}}
 {{- $nodes := include "rollcall.selector" (dict "root" $ "component" "node") }}
 apiVersion: networking.k8s.io/v1
@@ -11,8 +13,16 @@ spec:
       {{- $nodes | nindent 6 }}
   policyTypes: [Ingress, Egress]
   ingress:
-    - from:
-        {{- toYaml .Values.networkPolicy.clients | nindent 8 }}
+    - ports:
+        - {port: client, protocol: TCP}
+      {{- if include "rollcall.clients" . }}
+      from:
+        {{- include "rollcall.clients" . | nindent 8 }}
+        {{- if $secure }}
+        - podSelector:
+            matchLabels:
+              {{- $nodes | nindent 14 }}
+        {{- end }}
         {{- with .Values.networkPolicy.monitoring }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -41,8 +51,7 @@ spec:
             matchLabels:
               {{- include "rollcall.selector" (dict "root" $ "component" "test") | nindent 14 }}
         {{- end }}
-      ports:
-        - {port: client, protocol: TCP}
+      {{- end }}
     - from:
         - podSelector:
             matchLabels:
@@ -64,7 +73,14 @@ spec:
       ports:
         - {port: {{ .Values.ports.gossip }}, protocol: TCP}
         - {port: {{ .Values.ports.gossip }}, protocol: UDP}
-    {{- if include "rollcall.asksCluster" . }}
+    {{- if $secure }}
+        - {port: {{ .Values.ports.client }}, protocol: TCP}
+    # The CA for HTTPS, and the cluster's API at the ports of the usual distributions. A chart does not know their addresses.
+    - ports:
+        {{- range list 443 6443 8443 16443 }}
+        - {port: {{ . }}, protocol: TCP}
+        {{- end }}
+    {{- else if include "rollcall.asksCluster" . }}
     # The cluster's API, whose addresses a chart does not know.
     - ports:
         - {port: 443, protocol: TCP}
@@ -73,6 +89,7 @@ spec:
     {{- with .Values.networkPolicy.extraEgress }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
+{{- end }}
 {{- if .Values.balancer.enabled }}
 ---
 # Ingress alone: the hosts behind the balancer may be anywhere.

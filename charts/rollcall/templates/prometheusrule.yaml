@@ -23,7 +23,8 @@ spec:
     {{- $alerts = append $alerts (merge (dict "expr" $expr "annotations" $annotations "labels" (merge (deepCopy .labels) $rule.alertLabels)) .) }}
     {{- end }}
     {{- end }}
-    {{- if and $alerts (or $.Values.balancer.enabled (ne .name "rollcall-lbsync")) }}
+    {{- $lacksNodes := and (include "rollcall.joins" $) (has .name (list "rollcall" "rollcall-status")) }}
+    {{- if and $alerts (not $lacksNodes) (or $.Values.balancer.enabled (ne .name "rollcall-lbsync")) }}
     - name: {{ .name }}
       rules:
         {{- toYaml $alerts | nindent 8 }}

@@ -1,3 +1,4 @@
+{{- if not (include "rollcall.joins" .) }}
 {{- $full := include "rollcall.fullname" . }}
 apiVersion: v1
 kind: Service
@@ -33,3 +34,4 @@ spec:
     - {name: client, port: {{ .Values.ports.client }}, targetPort: client, protocol: TCP}
     - {name: gossip-tcp, port: {{ .Values.ports.gossip }}, targetPort: gossip-tcp, protocol: TCP, appProtocol: tcp}
     - {name: gossip-udp, port: {{ .Values.ports.gossip }}, targetPort: gossip-udp, protocol: UDP}
+{{- end }}

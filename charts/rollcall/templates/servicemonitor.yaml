@@ -2,6 +2,7 @@
 {{- /* honorLabels keeps our label "service", which the operator would replace with the name of the Kubernetes Service. */}}
 {{- $full := include "rollcall.fullname" . }}
 {{- $monitor := .Values.metrics.serviceMonitor }}
+{{- if not (include "rollcall.joins" .) }}
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
@@ -18,13 +19,14 @@ spec:
       interval: {{ $monitor.interval }}
       scrapeTimeout: {{ $monitor.scrapeTimeout }}
       scheme: {{ include "rollcall.scheme" . }}
-      {{- if .Values.tls.enabled }}
+      {{- if eq (include "rollcall.scheme" .) "https" }}
       tlsConfig:
         {{- toYaml $monitor.tlsConfig | nindent 8 }}
       {{- end }}
       # The alerts expect this job name.
       relabelings:
         - {action: replace, targetLabel: job, replacement: {{ $full }}}
+{{- end }}
 {{- if (.Values.endpointSync).enabled }}
 ---
 apiVersion: v1

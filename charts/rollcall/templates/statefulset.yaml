@@ -1,4 +1,7 @@
+{{- if not (include "rollcall.joins" .) }}
 {{- $full := include "rollcall.fullname" . }}
+{{- $secure := include "rollcall.secure" . }}
+{{- $hasToken := or $secure (include "rollcall.asksCluster" .) }}
 # A single node waits for no peers. This is not in the pod spec, so that scaling restarts no pod.
 apiVersion: v1
 kind: ConfigMap
@@ -86,6 +89,16 @@ spec:
             - --gossip-listen={{ include "rollcall.any" . }}:{{ .Values.ports.gossip }}
             - --gossip-advertise={{ if eq .Values.ipFamily "IPv6" }}[$(POD_IP)]{{ else }}$(POD_IP){{ end }}:{{ .Values.ports.gossip }}
             - --join=$(JOIN)
+            {{- if $secure }}
+            - --shared-url={{ include "rollcall.sharedURLs" . }}
+            - --gossip-key-file=/cluster/gossip.keys
+            - --tls-client-ca=/cluster/ca.pem
+            - --ca-key=/cluster/ca.key
+            {{- with .Values.cluster.certLifetime }}
+            - --cert-lifetime={{ . }}
+            {{- end }}
+            - --secret-prefix=/creds
+            {{- end }}
             {{- if .Values.gossip.existingSecret }}
             - --gossip-key-file=/gossip/{{ .Values.gossip.secretKey }}
             {{- end }}
@@ -96,7 +109,7 @@ spec:
             - --tls-client-ca=/tls/{{ . }}
             {{- end }}
             {{- end }}
-            {{- if .Values.access.issuer }}
+            {{- if include "rollcall.usesTokens" . }}
             - --access=/access/access.yaml
             {{- end }}
             - --max-body={{ int64 .Values.node.maxBody }}
@@ -118,7 +131,10 @@ spec:
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
             - name: JOIN
               valueFrom: {configMapKeyRef: {name: {{ $full }}-join, key: join}}
-            {{- with .Values.node.goMemLimit }}
+            {{- if $secure }}
+            - {name: ROLLCALL_CLIENT_CONFIG, value: /access/client.yaml}
+            {{- end }}
+            {{- with include "rollcall.goMemLimit" . }}
             - name: GOMEMLIMIT
               value: {{ . | quote }}
             {{- end }}
@@ -144,16 +160,21 @@ spec:
             {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /data}
+            {{- if $secure }}
+            - {name: cluster, mountPath: /cluster, readOnly: true}
+            # The node's own key stays off the volume and its snapshots.
+            - {name: identity, mountPath: /data/tls}
+            {{- end }}
             {{- if .Values.gossip.existingSecret }}
             - {name: gossip, mountPath: /gossip, readOnly: true}
             {{- end }}
             {{- if .Values.tls.enabled }}
             - {name: tls, mountPath: /tls, readOnly: true}
             {{- end }}
-            {{- if .Values.access.issuer }}
+            {{- if include "rollcall.usesTokens" . }}
             - {name: access, mountPath: /access, readOnly: true}
             {{- end }}
-            {{- if include "rollcall.asksCluster" . }}
+            {{- if $hasToken }}
             - {name: kubernetes, mountPath: {{ include "rollcall.apiDir" . }}, readOnly: true}
             {{- end }}
             {{- with .Values.node.extraVolumeMounts }}
@@ -163,16 +184,22 @@ spec:
       {{- if not .Values.persistence.enabled }}
       {{- $volumes = append $volumes (dict "name" "data" "emptyDir" (dict "sizeLimit" .Values.persistence.size)) }}
       {{- end }}
+      {{- if $secure }}
+      {{- $items := list }}
+      {{- range list "ca.pem" "ca.key" "gossip.keys" }}{{ $items = append $items (dict "key" . "path" .) }}{{ end }}
+      {{- $volumes = append $volumes (dict "name" "cluster" "secret" (dict "secretName" .Values.cluster.existingSecret "defaultMode" 288 "items" $items)) }}
+      {{- $volumes = append $volumes (dict "name" "identity" "emptyDir" (dict "medium" "Memory" "sizeLimit" "4Mi")) }}
+      {{- end }}
       {{- with .Values.gossip.existingSecret }}
       {{- $volumes = append $volumes (dict "name" "gossip" "secret" (dict "secretName" . "defaultMode" 288)) }}
       {{- end }}
       {{- if .Values.tls.enabled }}
       {{- $volumes = append $volumes (dict "name" "tls" "secret" (dict "secretName" (include "rollcall.tlsSecret" .) "defaultMode" 288)) }}
       {{- end }}
-      {{- if .Values.access.issuer }}
+      {{- if include "rollcall.usesTokens" . }}
       {{- $volumes = append $volumes (dict "name" "access" "configMap" (dict "name" (printf "%s-access" $full))) }}
       {{- end }}
-      {{- if include "rollcall.asksCluster" . }}
+      {{- if $hasToken }}
       {{- $volumes = append $volumes (include "rollcall.apiVolume" . | fromYaml) }}
       {{- end }}
       {{- with concat $volumes .Values.node.extraVolumes }}
@@ -201,3 +228,4 @@ spec:
           requests:
             storage: {{ .Values.persistence.size }}
   {{- end }}
+{{- end }}

@@ -11,8 +11,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   podSelector:
     matchLabels:
@@ -21,7 +21,9 @@ spec:
       app.kubernetes.io/component: node
   policyTypes: [Ingress, Egress]
   ingress:
-    - from:
+    - ports:
+        - {port: client, protocol: TCP}
+      from:
         - podSelector: {}
         - podSelector:
             matchLabels:
@@ -48,8 +50,6 @@ spec:
               app.kubernetes.io/name: "rollcall"
               app.kubernetes.io/instance: "rc"
               app.kubernetes.io/component: test
-      ports:
-        - {port: client, protocol: TCP}
     - from:
         - podSelector:
             matchLabels:
@@ -93,8 +93,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   podSelector:
     matchLabels:
@@ -123,8 +123,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -146,8 +146,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   maxUnavailable: 1
   # A node that is not ready may always be evicted.
@@ -170,8 +170,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 automountServiceAccountToken: false
 ---
 # Source: rollcall/templates/forget.yaml
@@ -186,8 +186,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 automountServiceAccountToken: false
 ---
 # Source: rollcall/templates/serviceaccount.yaml
@@ -202,8 +202,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 automountServiceAccountToken: false
 ---
 # Source: rollcall/templates/access.yaml
@@ -218,8 +218,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 data:
   access.yaml: |
     issuers:
@@ -310,8 +310,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 data:
   lbsync.yaml: |
     # Created by Rollcall's chart, so "registry service set" overrides its default for retries.
@@ -402,8 +402,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 data:
   join: "rc-rollcall-headless:7946"
 ---
@@ -419,8 +419,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
   annotations:
     helm.sh/resource-policy: keep
 spec:
@@ -440,8 +440,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
   name: rc-rollcall-sync-ns
   namespace: ns
 rules:
@@ -458,8 +458,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
   name: rc-rollcall-forget-ns
   namespace: ns
 rules:
@@ -475,8 +475,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
   name: rc-rollcall-sync-ns
   namespace: ns
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: rc-rollcall-sync-ns}
@@ -493,8 +493,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
   name: rc-rollcall-forget-ns
   namespace: ns
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: rc-rollcall-forget-ns}
@@ -513,8 +513,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   type: ClusterIP
   selector:
@@ -537,8 +537,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
     rollcall-scrape: "true"
 spec:
   type: ClusterIP
@@ -563,8 +563,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   type: ClusterIP
   internalTrafficPolicy: Cluster
@@ -588,8 +588,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
     rollcall-scrape: "true"
 spec:
   type: ClusterIP
@@ -616,8 +616,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
     rollcall-scrape: "true"
 spec:
   type: ClusterIP
@@ -641,8 +641,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   replicas: 2
   strategy:
@@ -685,7 +685,7 @@ spec:
               app.kubernetes.io/component: balancer
       initContainers:
         - name: start
-          image: rollcall-balancer:0.1.0
+          image: rollcall-balancer:0.2.0
           imagePullPolicy: IfNotPresent
           command: [sh, -c, "cp /config/pools.cfg /run/rollcall/pools.cfg && true >>/run/rollcall/routes.map"]
           securityContext:
@@ -706,7 +706,7 @@ spec:
             - {name: run, mountPath: /run/rollcall}
       containers:
         - name: haproxy
-          image: rollcall-balancer:0.1.0
+          image: rollcall-balancer:0.2.0
           imagePullPolicy: IfNotPresent
           command: [haproxy, -W, -n, "8000", -S, /run/rollcall/master.sock, -f, /config/haproxy.cfg, -f, /run/rollcall/pools.cfg]
           env:
@@ -748,7 +748,7 @@ spec:
             - {name: config, mountPath: /config, readOnly: true}
             - {name: run, mountPath: /run/rollcall}
         - name: lbsync
-          image: rollcall-balancer:0.1.0
+          image: rollcall-balancer:0.2.0
           imagePullPolicy: IfNotPresent
           # --adopt: the first file is that of the ConfigMap, which lbsync did not write.
           command: [registry, lbsync, --config=/config/lbsync.yaml, --adopt, --log-format=json]
@@ -821,8 +821,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   replicas: 2
   selector:
@@ -856,7 +856,7 @@ spec:
               app.kubernetes.io/component: sync
       containers:
         - name: sync
-          image: rollcall:0.1.0
+          image: rollcall:0.2.0
           imagePullPolicy: IfNotPresent
           args:
             - hooks
@@ -899,8 +899,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   replicas: 1
   selector:
@@ -934,7 +934,7 @@ spec:
               app.kubernetes.io/component: forget
       containers:
         - name: forget
-          image: rollcall:0.1.0
+          image: rollcall:0.2.0
           imagePullPolicy: IfNotPresent
           args:
             - hooks
@@ -977,8 +977,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   replicas: 3
   serviceName: rc-rollcall-headless
@@ -1031,7 +1031,7 @@ spec:
               app.kubernetes.io/component: node
       containers:
         - name: node
-          image: rollcall:0.1.0
+          image: rollcall:0.2.0
           imagePullPolicy: IfNotPresent
           args:
             - serve
@@ -1150,7 +1150,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: rc-rollcall-backup-2c58f857
+  name: rc-rollcall-backup-b8d58955
   namespace: "ns"
   labels:
     app.kubernetes.io/component: backup-volume
@@ -1158,8 +1158,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   template:
     metadata:
@@ -1176,7 +1176,7 @@ spec:
         env:
         - name: ROLLCALL_ROUNDS
           value: "15"
-        image: rollcall:0.1.0
+        image: rollcall:0.2.0
         imagePullPolicy: IfNotPresent
         name: backup
         resources:
@@ -1234,8 +1234,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   schedule: "17 3 * * *"
   concurrencyPolicy: Forbid
@@ -1267,7 +1267,7 @@ spec:
               type: RuntimeDefault
           containers:
             - name: backup
-              image: rollcall:0.1.0
+              image: rollcall:0.2.0
               imagePullPolicy: IfNotPresent
               args:
                 - backup
@@ -1313,8 +1313,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   selector:
     matchLabels:
@@ -1345,8 +1345,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   selector:
     matchLabels:
@@ -1376,8 +1376,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   selector:
     matchLabels:
@@ -1407,8 +1407,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -1428,7 +1428,7 @@ spec:
       type: RuntimeDefault
   initContainers:
     - name: register
-      image: rollcall:0.1.0
+      image: rollcall:0.2.0
       imagePullPolicy: IfNotPresent
       args:
         - set
@@ -1450,7 +1450,7 @@ spec:
       volumeMounts:
         - {name: token, mountPath: /token, readOnly: true}
     - name: read
-      image: rollcall:0.1.0
+      image: rollcall:0.2.0
       imagePullPolicy: IfNotPresent
       args:
         - get
@@ -1470,7 +1470,7 @@ spec:
       volumeMounts:
         - {name: token, mountPath: /token, readOnly: true}
     - name: list
-      image: rollcall:0.1.0
+      image: rollcall:0.2.0
       imagePullPolicy: IfNotPresent
       args:
         - ls
@@ -1490,7 +1490,7 @@ spec:
       volumeMounts:
         - {name: token, mountPath: /token, readOnly: true}
     - name: watch-its-end
-      image: rollcall:0.1.0
+      image: rollcall:0.2.0
       imagePullPolicy: IfNotPresent
       args:
         - watch
@@ -1510,7 +1510,7 @@ spec:
       volumeMounts:
         - {name: token, mountPath: /token, readOnly: true}
     - name: register-again
-      image: rollcall:0.1.0
+      image: rollcall:0.2.0
       imagePullPolicy: IfNotPresent
       args:
         - set
@@ -1532,7 +1532,7 @@ spec:
         - {name: token, mountPath: /token, readOnly: true}
   containers:
     - name: deregister
-      image: rollcall:0.1.0
+      image: rollcall:0.2.0
       imagePullPolicy: IfNotPresent
       args:
         - rm

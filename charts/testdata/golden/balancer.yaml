@@ -11,8 +11,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   podSelector:
     matchLabels:
@@ -21,7 +21,9 @@ spec:
       app.kubernetes.io/component: node
   policyTypes: [Ingress, Egress]
   ingress:
-    - from:
+    - ports:
+        - {port: client, protocol: TCP}
+      from:
         - podSelector: {}
         - namespaceSelector:
             matchLabels:
@@ -41,8 +43,6 @@ spec:
               app.kubernetes.io/name: "rollcall"
               app.kubernetes.io/instance: "rc"
               app.kubernetes.io/component: test
-      ports:
-        - {port: client, protocol: TCP}
     - from:
         - podSelector:
             matchLabels:
@@ -82,8 +82,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   podSelector:
     matchLabels:
@@ -118,8 +118,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -141,8 +141,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   maxUnavailable: 1
   # A node that is not ready may always be evicted.
@@ -165,8 +165,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 automountServiceAccountToken: false
 ---
 # Source: rollcall/templates/serviceaccount.yaml
@@ -181,8 +181,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 automountServiceAccountToken: false
 ---
 # Source: rollcall/templates/balancer.yaml
@@ -197,8 +197,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 data:
   lbsync.yaml: |
     # Created by Rollcall's chart, so "registry service set" overrides its default for retries.
@@ -297,8 +297,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 data:
   join: "rc-rollcall-headless:7946"
 ---
@@ -312,8 +312,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
   name: rc-rollcall-forget-ns
   namespace: ns
 rules:
@@ -329,8 +329,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
   name: rc-rollcall-forget-ns
   namespace: ns
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: rc-rollcall-forget-ns}
@@ -349,8 +349,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   type: LoadBalancer
   externalTrafficPolicy: Local
@@ -374,8 +374,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
     rollcall-scrape: "true"
 spec:
   type: ClusterIP
@@ -400,8 +400,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   type: ClusterIP
   internalTrafficPolicy: Cluster
@@ -425,8 +425,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
     rollcall-scrape: "true"
 spec:
   type: ClusterIP
@@ -453,8 +453,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   replicas: 2
   strategy:
@@ -497,7 +497,7 @@ spec:
               app.kubernetes.io/component: balancer
       initContainers:
         - name: start
-          image: rollcall-balancer:0.1.0
+          image: rollcall-balancer:0.2.0
           imagePullPolicy: IfNotPresent
           command: [sh, -c, "cp /config/pools.cfg /run/rollcall/pools.cfg && true >>/run/rollcall/routes.map"]
           securityContext:
@@ -518,7 +518,7 @@ spec:
             - {name: run, mountPath: /run/rollcall}
       containers:
         - name: haproxy
-          image: rollcall-balancer:0.1.0
+          image: rollcall-balancer:0.2.0
           imagePullPolicy: IfNotPresent
           command: [haproxy, -W, -n, "8000", -S, /run/rollcall/master.sock, -f, /config/haproxy.cfg, -f, /run/rollcall/pools.cfg]
           env:
@@ -560,7 +560,7 @@ spec:
             - {name: config, mountPath: /config, readOnly: true}
             - {name: run, mountPath: /run/rollcall}
         - name: lbsync
-          image: rollcall-balancer:0.1.0
+          image: rollcall-balancer:0.2.0
           imagePullPolicy: IfNotPresent
           # --adopt: the first file is that of the ConfigMap, which lbsync did not write.
           command: [registry, lbsync, --config=/config/lbsync.yaml, --adopt, --log-format=json]
@@ -627,8 +627,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   replicas: 1
   selector:
@@ -662,7 +662,7 @@ spec:
               app.kubernetes.io/component: forget
       containers:
         - name: forget
-          image: rollcall:0.1.0
+          image: rollcall:0.2.0
           imagePullPolicy: IfNotPresent
           args:
             - hooks
@@ -698,8 +698,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   replicas: 3
   serviceName: rc-rollcall-headless
@@ -752,7 +752,7 @@ spec:
               app.kubernetes.io/component: node
       containers:
         - name: node
-          image: rollcall:0.1.0
+          image: rollcall:0.2.0
           imagePullPolicy: IfNotPresent
           args:
             - serve
@@ -863,8 +863,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   groups:
     - name: rollcall-status
@@ -1646,8 +1646,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   selector:
     matchLabels:
@@ -1678,8 +1678,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   selector:
     matchLabels:
@@ -1709,8 +1709,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -1730,7 +1730,7 @@ spec:
       type: RuntimeDefault
   initContainers:
     - name: register
-      image: rollcall:0.1.0
+      image: rollcall:0.2.0
       imagePullPolicy: IfNotPresent
       args:
         - set
@@ -1749,7 +1749,7 @@ spec:
         requests: {cpu: 10m, memory: 32Mi}
         limits: {cpu: 500m, memory: 64Mi}
     - name: read
-      image: rollcall:0.1.0
+      image: rollcall:0.2.0
       imagePullPolicy: IfNotPresent
       args:
         - get
@@ -1766,7 +1766,7 @@ spec:
         requests: {cpu: 10m, memory: 32Mi}
         limits: {cpu: 500m, memory: 64Mi}
     - name: list
-      image: rollcall:0.1.0
+      image: rollcall:0.2.0
       imagePullPolicy: IfNotPresent
       args:
         - ls
@@ -1783,7 +1783,7 @@ spec:
         requests: {cpu: 10m, memory: 32Mi}
         limits: {cpu: 500m, memory: 64Mi}
     - name: watch-its-end
-      image: rollcall:0.1.0
+      image: rollcall:0.2.0
       imagePullPolicy: IfNotPresent
       args:
         - watch
@@ -1800,7 +1800,7 @@ spec:
         requests: {cpu: 10m, memory: 32Mi}
         limits: {cpu: 500m, memory: 64Mi}
     - name: register-again
-      image: rollcall:0.1.0
+      image: rollcall:0.2.0
       imagePullPolicy: IfNotPresent
       args:
         - set
@@ -1819,7 +1819,7 @@ spec:
         limits: {cpu: 500m, memory: 64Mi}
   containers:
     - name: deregister
-      image: rollcall:0.1.0
+      image: rollcall:0.2.0
       imagePullPolicy: IfNotPresent
       args:
         - rm

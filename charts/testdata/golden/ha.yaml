@@ -11,8 +11,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
     team: edge
   annotations:
     example.com/owner: edge
@@ -24,7 +24,9 @@ spec:
       app.kubernetes.io/component: node
   policyTypes: [Ingress, Egress]
   ingress:
-    - from:
+    - ports:
+        - {port: client, protocol: TCP}
+      from:
         - ipBlock:
             cidr: 10.0.0.0/8
         - podSelector:
@@ -32,8 +34,6 @@ spec:
               app.kubernetes.io/name: "rollcall"
               app.kubernetes.io/instance: "rc"
               app.kubernetes.io/component: test
-      ports:
-        - {port: client, protocol: TCP}
     - from:
         - podSelector:
             matchLabels:
@@ -72,8 +72,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
     team: edge
   annotations:
     example.com/owner: edge
@@ -99,8 +99,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
     team: edge
   annotations:
     example.com/owner: edge
@@ -119,8 +119,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
     team: edge
   annotations:
     example.com/owner: edge
@@ -139,8 +139,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
     team: edge
   annotations:
     example.com/owner: edge
@@ -170,8 +170,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
     rollcall-scrape: "true"
     team: edge
   annotations:
@@ -201,8 +201,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
     team: edge
   annotations:
     example.com/owner: edge
@@ -391,8 +391,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
     team: edge
   annotations:
     example.com/owner: edge

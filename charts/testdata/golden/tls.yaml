@@ -11,8 +11,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   podSelector:
     matchLabels:
@@ -21,7 +21,9 @@ spec:
       app.kubernetes.io/component: node
   policyTypes: [Ingress, Egress]
   ingress:
-    - from:
+    - ports:
+        - {port: client, protocol: TCP}
+      from:
         - podSelector: {}
         - podSelector:
             matchLabels:
@@ -43,8 +45,6 @@ spec:
               app.kubernetes.io/name: "rollcall"
               app.kubernetes.io/instance: "rc"
               app.kubernetes.io/component: test
-      ports:
-        - {port: client, protocol: TCP}
     - from:
         - podSelector:
             matchLabels:
@@ -84,8 +84,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   podSelector:
     matchLabels:
@@ -114,8 +114,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -137,8 +137,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   maxUnavailable: 1
   # A node that is not ready may always be evicted.
@@ -161,8 +161,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 automountServiceAccountToken: false
 ---
 # Source: rollcall/templates/serviceaccount.yaml
@@ -177,8 +177,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 automountServiceAccountToken: false
 ---
 # Source: rollcall/templates/balancer.yaml
@@ -193,8 +193,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 data:
   lbsync.yaml: |
     # Created by Rollcall's chart, so "registry service set" overrides its default for retries.
@@ -288,8 +288,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 data:
   join: "rc-rollcall-headless:7946"
 ---
@@ -305,8 +305,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
   annotations:
     helm.sh/resource-policy: keep
 spec:
@@ -326,8 +326,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
   name: rc-rollcall-forget-ns
   namespace: ns
 rules:
@@ -343,8 +343,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
   name: rc-rollcall-forget-ns
   namespace: ns
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: rc-rollcall-forget-ns}
@@ -363,8 +363,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   type: ClusterIP
   selector:
@@ -387,8 +387,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
     rollcall-scrape: "true"
 spec:
   type: ClusterIP
@@ -413,8 +413,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   type: ClusterIP
   internalTrafficPolicy: Cluster
@@ -438,8 +438,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
     rollcall-scrape: "true"
 spec:
   type: ClusterIP
@@ -466,8 +466,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   replicas: 2
   strategy:
@@ -510,7 +510,7 @@ spec:
               app.kubernetes.io/component: balancer
       initContainers:
         - name: start
-          image: rollcall-balancer:0.1.0
+          image: rollcall-balancer:0.2.0
           imagePullPolicy: IfNotPresent
           command: [sh, -c, "cp /config/pools.cfg /run/rollcall/pools.cfg && true >>/run/rollcall/routes.map"]
           securityContext:
@@ -531,7 +531,7 @@ spec:
             - {name: run, mountPath: /run/rollcall}
       containers:
         - name: haproxy
-          image: rollcall-balancer:0.1.0
+          image: rollcall-balancer:0.2.0
           imagePullPolicy: IfNotPresent
           command: [haproxy, -W, -n, "8000", -S, /run/rollcall/master.sock, -f, /config/haproxy.cfg, -f, /run/rollcall/pools.cfg]
           env:
@@ -573,7 +573,7 @@ spec:
             - {name: config, mountPath: /config, readOnly: true}
             - {name: run, mountPath: /run/rollcall}
         - name: lbsync
-          image: rollcall-balancer:0.1.0
+          image: rollcall-balancer:0.2.0
           imagePullPolicy: IfNotPresent
           # --adopt: the first file is that of the ConfigMap, which lbsync did not write.
           command: [registry, lbsync, --config=/config/lbsync.yaml, --adopt, --log-format=json]
@@ -651,8 +651,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   replicas: 1
   selector:
@@ -686,7 +686,7 @@ spec:
               app.kubernetes.io/component: forget
       containers:
         - name: forget
-          image: rollcall:0.1.0
+          image: rollcall:0.2.0
           imagePullPolicy: IfNotPresent
           args:
             - hooks
@@ -736,8 +736,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   replicas: 3
   serviceName: rc-rollcall-headless
@@ -790,7 +790,7 @@ spec:
               app.kubernetes.io/component: node
       containers:
         - name: node
-          image: rollcall:0.1.0
+          image: rollcall:0.2.0
           imagePullPolicy: IfNotPresent
           args:
             - serve
@@ -909,7 +909,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: rc-rollcall-backup-f1509094
+  name: rc-rollcall-backup-fd6c1bd8
   namespace: "ns"
   labels:
     app.kubernetes.io/component: backup-volume
@@ -917,8 +917,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   template:
     metadata:
@@ -935,7 +935,7 @@ spec:
         env:
         - name: ROLLCALL_ROUNDS
           value: "15"
-        image: rollcall:0.1.0
+        image: rollcall:0.2.0
         imagePullPolicy: IfNotPresent
         name: backup
         resources:
@@ -1001,8 +1001,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   schedule: "17 3 * * *"
   concurrencyPolicy: Forbid
@@ -1034,7 +1034,7 @@ spec:
               type: RuntimeDefault
           containers:
             - name: backup
-              image: rollcall:0.1.0
+              image: rollcall:0.2.0
               imagePullPolicy: IfNotPresent
               args:
                 - backup
@@ -1087,8 +1087,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   secretName: rc-rollcall-tls
   duration: 2160h
@@ -1119,8 +1119,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   secretName: rc-rollcall-client
   duration: 2160h
@@ -1144,8 +1144,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   selector:
     matchLabels:
@@ -1178,8 +1178,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
 spec:
   selector:
     matchLabels:
@@ -1209,8 +1209,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: rollcall-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -1230,7 +1230,7 @@ spec:
       type: RuntimeDefault
   initContainers:
     - name: register
-      image: rollcall:0.1.0
+      image: rollcall:0.2.0
       imagePullPolicy: IfNotPresent
       args:
         - set
@@ -1254,7 +1254,7 @@ spec:
       volumeMounts:
         - {name: tls, mountPath: /tls, readOnly: true}
     - name: read
-      image: rollcall:0.1.0
+      image: rollcall:0.2.0
       imagePullPolicy: IfNotPresent
       args:
         - get
@@ -1276,7 +1276,7 @@ spec:
       volumeMounts:
         - {name: tls, mountPath: /tls, readOnly: true}
     - name: list
-      image: rollcall:0.1.0
+      image: rollcall:0.2.0
       imagePullPolicy: IfNotPresent
       args:
         - ls
@@ -1298,7 +1298,7 @@ spec:
       volumeMounts:
         - {name: tls, mountPath: /tls, readOnly: true}
     - name: watch-its-end
-      image: rollcall:0.1.0
+      image: rollcall:0.2.0
       imagePullPolicy: IfNotPresent
       args:
         - watch
@@ -1320,7 +1320,7 @@ spec:
       volumeMounts:
         - {name: tls, mountPath: /tls, readOnly: true}
     - name: register-again
-      image: rollcall:0.1.0
+      image: rollcall:0.2.0
       imagePullPolicy: IfNotPresent
       args:
         - set
@@ -1344,7 +1344,7 @@ spec:
         - {name: tls, mountPath: /tls, readOnly: true}
   containers:
     - name: deregister
-      image: rollcall:0.1.0
+      image: rollcall:0.2.0
       imagePullPolicy: IfNotPresent
       args:
         - rm

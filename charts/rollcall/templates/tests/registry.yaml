@@ -1,4 +1,4 @@
-{{- if .Values.tests.enabled }}
+{{- if and .Values.tests.enabled (not (include "rollcall.joins" .)) }}
 {{- $key := "/_helm-test/host" }}
 {{- $steps := list
   (dict "name" "register" "args" (list "set" $key "10.0.1.1" "--ttl=30"))

@@ -1,0 +1,7 @@
+# The cluster of "registry init", which machines outside can join, with all of the chart's pods.
+cluster: {existingSecret: rollcall, address: registry.example.com}
+service: {type: LoadBalancer}
+balancer: {enabled: true}
+endpointSync: {enabled: true}
+backup: {enabled: true}
+metrics: {serviceMonitor: {enabled: true}}

@@ -1,0 +1,38 @@
+{{- /* Refuses values that contradict the kind of the release. It renders nothing. */}}
+{{- $cluster := .Values.cluster | default dict }}
+{{- $secure := include "rollcall.secure" . }}
+{{- if and $cluster.join (not $secure) }}
+{{- fail "cluster.join requires cluster.existingSecret, with the join tokens; see docs/kubernetes-pods.md" }}
+{{- end }}
+{{- if and $cluster.address (not $secure) }}
+{{- fail "cluster.address requires cluster.existingSecret, because machines can join only a cluster with a CA; see docs/kubernetes.md" }}
+{{- end }}
+{{- if and $secure (or .Values.tls.enabled .Values.gossip.existingSecret) }}
+{{- fail "cluster.existingSecret replaces tls.enabled and gossip.existingSecret; remove them" }}
+{{- end }}
+{{- if $cluster.join }}
+{{- if not (or .Values.balancer.enabled (.Values.endpointSync).enabled) }}
+{{- fail "cluster.join installs no nodes, so set endpointSync.enabled or balancer.enabled" }}
+{{- end }}
+{{- if or $cluster.address .Values.backup.enabled .Values.access.issuer .Values.access.rules .Values.access.tokens }}
+{{- fail "cluster.join installs no nodes, so cluster.address, backup and access have no effect; remove them" }}
+{{- end }}
+{{- end }}
+
+{{- /* A forgotten value would open a secure cluster, and a new one would cut all clients off. "helm template" finds no StatefulSet. */}}
+{{- $full := include "rollcall.fullname" . }}
+{{- if .Release.IsUpgrade }}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $full }}
+{{- $wasSecure := false }}
+{{- range .spec.template.spec.containers }}
+{{- if has "--ca-key=/cluster/ca.key" .args }}{{ $wasSecure = true }}{{ end }}
+{{- end }}
+{{- if and $wasSecure (not $secure) }}
+{{- fail "this release is secure, and would lose its CA without cluster.existingSecret; pass --reset-then-reuse-values, or all of your values" }}
+{{- else if $cluster.join }}
+{{- fail "cluster.join would delete the nodes of this release; install a second release" }}
+{{- else if and $secure (not $wasSecure) }}
+{{- fail "cluster.existingSecret would cut off the clients of this release; install a second release, see docs/kubernetes.md#a-release-without-a-ca" }}
+{{- end }}
+{{- end }}
+{{- end }}

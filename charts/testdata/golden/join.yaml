@@ -1,0 +1,743 @@
+---
+# Source: rollcall/templates/networkpolicy.yaml
+# Ingress alone: the hosts behind the balancer may be anywhere.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: rc-rollcall-balancer
+  namespace: "ns"
+  labels:
+    app.kubernetes.io/component: balancer
+    app.kubernetes.io/instance: rc
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/part-of: rollcall
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: "rollcall"
+      app.kubernetes.io/instance: "rc"
+      app.kubernetes.io/component: balancer
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - ipBlock:
+            cidr: 0.0.0.0/0
+        - ipBlock:
+            cidr: ::/0
+      ports:
+        - {port: http, protocol: TCP}
+---
+# Source: rollcall/templates/balancer.yaml
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: rc-rollcall-balancer
+  namespace: "ns"
+  labels:
+    app.kubernetes.io/component: balancer
+    app.kubernetes.io/instance: rc
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/part-of: rollcall
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
+spec:
+  maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: "rollcall"
+      app.kubernetes.io/instance: "rc"
+      app.kubernetes.io/component: balancer
+---
+# Source: rollcall/templates/endpointsync.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: rc-rollcall-sync
+  namespace: "ns"
+  labels:
+    app.kubernetes.io/component: sync
+    app.kubernetes.io/instance: rc
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/part-of: rollcall
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
+automountServiceAccountToken: false
+---
+# Source: rollcall/templates/forget.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: rc-rollcall-forget
+  namespace: "ns"
+  labels:
+    app.kubernetes.io/component: forget
+    app.kubernetes.io/instance: rc
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/part-of: rollcall
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
+automountServiceAccountToken: false
+---
+# Source: rollcall/templates/serviceaccount.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: rc-rollcall
+  namespace: "ns"
+  labels:
+    app.kubernetes.io/component: node
+    app.kubernetes.io/instance: rc
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/part-of: rollcall
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
+automountServiceAccountToken: false
+---
+# Source: rollcall/templates/balancer.yaml
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: rc-rollcall-balancer
+  namespace: "ns"
+  labels:
+    app.kubernetes.io/component: balancer
+    app.kubernetes.io/instance: rc
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/part-of: rollcall
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
+data:
+  lbsync.yaml: |
+    # Created by Rollcall's chart, so "registry service set" overrides its default for retries.
+    endpoints:
+    - https://rc-rollcall:4001
+    haproxy:
+    - check:
+      - haproxy
+      - -c
+      - -f
+      - /config/haproxy.cfg
+      - -f
+      - '{file}'
+      config: /run/rollcall/pools.cfg
+      master_socket: /run/rollcall/master.sock
+      retry: true
+      routes_map: /run/rollcall/routes.map
+      runtime_socket: /run/rollcall/admin.sock
+      services:
+      - frontends
+    listen: 0.0.0.0:4002
+    routes:
+    - domains:
+      - '*'
+      services:
+      - '*'
+    services:
+      frontends:
+        port: 8080
+        prefix: /frontends
+    state_dir: /var/lib/rollcall
+    tls:
+      cacert: /tls/ca.crt
+  haproxy.cfg: |
+    global
+        log stdout format raw daemon notice
+        stats socket /run/rollcall/admin.sock mode 600 level admin
+        hard-stop-after 5m
+        mworker-max-reloads 20
+
+    defaults
+        mode http
+        log global
+        option idle-close-on-response
+        option http-ignore-probes
+        option contstats
+        timeout connect 1s
+        timeout client 30s
+        timeout server 30s
+        timeout queue 5s
+        timeout http-request 10s
+        timeout http-keep-alive 10s
+        timeout tunnel 1h
+
+    frontend web
+        bind :8080
+        .if defined(HAS_ROUTES_MAP)
+        http-request set-header Host %[req.fhdr(host)] if { var(txn.rc_host) -m found }
+        http-request set-var-fmt(txn.rc_key) %[req.fhdr(host),lower,field(1,:/),rtrim(.)]%[path]/
+        http-request set-var(txn.rc_route) var(txn.rc_key),map_beg(/run/rollcall/routes.map)
+        http-request set-var(txn.rc_route,ifnotset) var(txn.rc_key),regsub(^[^./]+,*),map_beg(/run/rollcall/routes.map)
+        http-request set-var(txn.rc_client) src,crc32(1),mod(100)
+        .endif
+        .if defined(HAS_ROUTES_MAP)
+        use_backend %[var(txn.rc_route),field(1,:)] if { var(txn.rc_route),field(1,:),nbsrv gt 0 } !{ var(txn.rc_route),field(3,:),nbsrv gt 0 }
+        use_backend %[var(txn.rc_route),field(3,:)] if { var(txn.rc_route),field(3,:),nbsrv gt 0 } !{ var(txn.rc_route),field(1,:),nbsrv gt 0 }
+        use_backend %[var(txn.rc_route),field(3,:)] if { var(txn.rc_route),field(3,:),nbsrv -m found } { var(txn.rc_route),field(2,:),sub(txn.rc_client) le 0 }
+        use_backend %[var(txn.rc_route),field(1,:)] if { var(txn.rc_route),field(1,:),nbsrv -m found }
+        use_backend rollcall.unavailable if { var(txn.rc_route) -m found }
+        .endif
+        default_backend frontends
+
+    backend rollcall.unavailable
+        http-request redirect code 307 prefix //%[req.fhdr(host)] if { stopping }
+  # The services without servers: what HAProxy starts with, until lbsync has written its first file a moment later.
+  pools.cfg: |
+    backend frontends
+---
+# Source: rollcall/templates/endpointsync.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  labels:
+    app.kubernetes.io/component: sync
+    app.kubernetes.io/instance: rc
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/part-of: rollcall
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
+  name: rc-rollcall-sync-ns
+  namespace: ns
+rules:
+  - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
+  - {apiGroups: [""], resources: [services], verbs: [list]}
+---
+# Source: rollcall/templates/forget.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  labels:
+    app.kubernetes.io/component: forget
+    app.kubernetes.io/instance: rc
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/part-of: rollcall
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
+  name: rc-rollcall-forget-ns
+  namespace: ns
+rules:
+  - {apiGroups: [""], resources: [pods], verbs: [get]}
+---
+# Source: rollcall/templates/endpointsync.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  labels:
+    app.kubernetes.io/component: sync
+    app.kubernetes.io/instance: rc
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/part-of: rollcall
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
+  name: rc-rollcall-sync-ns
+  namespace: ns
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: rc-rollcall-sync-ns}
+subjects:
+  - {kind: ServiceAccount, name: rc-rollcall-sync, namespace: "ns"}
+---
+# Source: rollcall/templates/forget.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  labels:
+    app.kubernetes.io/component: forget
+    app.kubernetes.io/instance: rc
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/part-of: rollcall
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
+  name: rc-rollcall-forget-ns
+  namespace: ns
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: rc-rollcall-forget-ns}
+subjects:
+  - {kind: ServiceAccount, name: rc-rollcall-forget, namespace: "ns"}
+---
+# Source: rollcall/templates/balancer.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: rc-rollcall-balancer
+  namespace: "ns"
+  labels:
+    app.kubernetes.io/component: balancer
+    app.kubernetes.io/instance: rc
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/part-of: rollcall
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
+spec:
+  type: ClusterIP
+  selector:
+    app.kubernetes.io/name: "rollcall"
+    app.kubernetes.io/instance: "rc"
+    app.kubernetes.io/component: balancer
+  ports:
+    - {name: http, port: 80, targetPort: http, protocol: TCP}
+---
+# Source: rollcall/templates/balancer.yaml
+# lbsync's metrics, status and feeds.
+apiVersion: v1
+kind: Service
+metadata:
+  name: rc-rollcall-lbsync
+  namespace: "ns"
+  labels:
+    app.kubernetes.io/component: balancer
+    app.kubernetes.io/instance: rc
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/part-of: rollcall
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
+    rollcall-scrape: "true"
+spec:
+  type: ClusterIP
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: "rollcall"
+    app.kubernetes.io/instance: "rc"
+    app.kubernetes.io/component: balancer
+  ports:
+    - {name: status, port: 4002, targetPort: status, protocol: TCP}
+---
+# Source: rollcall/templates/servicemonitor.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: rc-rollcall-sync
+  namespace: "ns"
+  labels:
+    app.kubernetes.io/component: sync
+    app.kubernetes.io/instance: rc
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/part-of: rollcall
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
+    rollcall-scrape: "true"
+spec:
+  type: ClusterIP
+  clusterIP: None
+  selector:
+    app.kubernetes.io/name: "rollcall"
+    app.kubernetes.io/instance: "rc"
+    app.kubernetes.io/component: sync
+  ports:
+    - {name: metrics, port: 4003, targetPort: metrics, protocol: TCP}
+---
+# Source: rollcall/templates/balancer.yaml
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: rc-rollcall-balancer
+  namespace: "ns"
+  labels:
+    app.kubernetes.io/component: balancer
+    app.kubernetes.io/instance: rc
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/part-of: rollcall
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
+spec:
+  replicas: 2
+  strategy:
+    type: RollingUpdate
+    rollingUpdate: {maxUnavailable: 0, maxSurge: 1}
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: "rollcall"
+      app.kubernetes.io/instance: "rc"
+      app.kubernetes.io/component: balancer
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: balancer
+        app.kubernetes.io/instance: rc
+        app.kubernetes.io/name: rollcall
+      annotations:
+        checksum/config: 035a4bebee0c6aaad13cdc32104a8467b3ae4d121322cff5e06bcec8061ee738
+    spec:
+      serviceAccountName: rc-rollcall
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: 50
+      securityContext:
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: "rollcall"
+              app.kubernetes.io/instance: "rc"
+              app.kubernetes.io/component: balancer
+      initContainers:
+        - name: start
+          image: rollcall-balancer:0.2.0
+          imagePullPolicy: IfNotPresent
+          command: [sh, -c, "cp /config/pools.cfg /run/rollcall/pools.cfg && true >>/run/rollcall/routes.map"]
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
+          resources:
+            limits:
+              cpu: "1"
+              memory: 256Mi
+            requests:
+              cpu: 50m
+              memory: 64Mi
+          volumeMounts:
+            - {name: config, mountPath: /config, readOnly: true}
+            - {name: run, mountPath: /run/rollcall}
+      containers:
+        - name: haproxy
+          image: rollcall-balancer:0.2.0
+          imagePullPolicy: IfNotPresent
+          command: [haproxy, -W, -n, "8000", -S, /run/rollcall/master.sock, -f, /config/haproxy.cfg, -f, /run/rollcall/pools.cfg]
+          env:
+            - {name: HAS_ROUTES_MAP, value: "1"}
+          ports:
+            - {name: http, containerPort: 8080, protocol: TCP}
+          # The initial file has no servers: no traffic until lbsync has written one with a host.
+          startupProbe:
+            tcpSocket: {port: http}
+            periodSeconds: 1
+            failureThreshold: 60
+          livenessProbe:
+            tcpSocket: {port: http}
+            periodSeconds: 10
+            timeoutSeconds: 5
+          readinessProbe:
+            exec:
+              command: [sh, -c, "grep -q rollcall_gen /run/rollcall/pools.cfg && grep -q . /run/rollcall/routes.map"]
+            periodSeconds: 2
+          lifecycle:
+            preStop:
+              exec:
+                # New connections stop after the first sleep. Running requests can finish during the second.
+                command: [sh, -c, "sleep 5; kill -USR1 1; sleep 30"]
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
+          resources:
+            limits:
+              cpu: "2"
+              memory: 512Mi
+            requests:
+              cpu: 100m
+              memory: 128Mi
+          volumeMounts:
+            - {name: config, mountPath: /config, readOnly: true}
+            - {name: run, mountPath: /run/rollcall}
+        - name: lbsync
+          image: rollcall-balancer:0.2.0
+          imagePullPolicy: IfNotPresent
+          # --adopt: the first file is that of the ConfigMap, which lbsync did not write.
+          command: [registry, lbsync, --config=/config/lbsync.yaml, --adopt, --log-format=json]
+          ports:
+            - {name: status, containerPort: 4002, protocol: TCP}
+          # Not /readyz: a load balancer that is out of sync still serves its current hosts. An alert reports that.
+          startupProbe:
+            httpGet: {path: /livez, port: status}
+            periodSeconds: 1
+            timeoutSeconds: 2
+            failureThreshold: 60
+          livenessProbe:
+            httpGet: {path: /livez, port: status}
+            periodSeconds: 10
+            timeoutSeconds: 5
+          readinessProbe:
+            httpGet: {path: /livez, port: status}
+            periodSeconds: 5
+            timeoutSeconds: 2
+          lifecycle:
+            preStop:
+              # lbsync outlives HAProxy, so that hosts removed meanwhile get no requests.
+              sleep: {seconds: 35}
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
+          resources:
+            limits:
+              cpu: "1"
+              memory: 256Mi
+            requests:
+              cpu: 50m
+              memory: 64Mi
+          volumeMounts:
+            - {name: config, mountPath: /config, readOnly: true}
+            - {name: run, mountPath: /run/rollcall}
+            - {name: state, mountPath: /var/lib/rollcall}
+            - {name: pod, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
+            - {name: tls, mountPath: /tls, readOnly: true}
+      volumes:
+        - name: config
+          configMap: {name: rc-rollcall-balancer}
+        - name: run
+          emptyDir: {medium: Memory, sizeLimit: 64Mi}
+        - name: state
+          emptyDir: {sizeLimit: 64Mi}
+        - name: pod
+          projected:
+            sources:
+              - configMap: {name: kube-root-ca.crt}
+              - downwardAPI: {items: [{path: namespace, fieldRef: {fieldPath: metadata.namespace}}]}
+        - name: tls
+          projected:
+            defaultMode: 288
+            sources:
+              - secret:
+                  name: "rollcall"
+                  items: [{key: ca.pem, path: ca.crt}]
+---
+# Source: rollcall/templates/endpointsync.yaml
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: rc-rollcall-sync
+  namespace: "ns"
+  labels:
+    app.kubernetes.io/component: sync
+    app.kubernetes.io/instance: rc
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/part-of: rollcall
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
+spec:
+  replicas: 2
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: "rollcall"
+      app.kubernetes.io/instance: "rc"
+      app.kubernetes.io/component: sync
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: sync
+        app.kubernetes.io/instance: rc
+        app.kubernetes.io/name: rollcall
+      annotations: {}
+    spec:
+      serviceAccountName: rc-rollcall-sync
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: 15
+      securityContext: {"fsGroup":65532,"fsGroupChangePolicy":"OnRootMismatch","runAsGroup":65532,"runAsNonRoot":true,"runAsUser":65532,"seccompProfile":{"type":"RuntimeDefault"}}
+      nodeSelector: {}
+      tolerations: []
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: "rollcall"
+              app.kubernetes.io/instance: "rc"
+              app.kubernetes.io/component: sync
+      containers:
+        - name: sync
+          image: rollcall:0.2.0
+          imagePullPolicy: IfNotPresent
+          args:
+            - hooks
+            - --kubernetes=ns
+            - --metrics-listen=0.0.0.0:4003
+            - --endpoints=https://rc-rollcall:4001
+            - --cacert=/tls/ca.crt
+          ports:
+            - {name: metrics, containerPort: 4003, protocol: TCP}
+          startupProbe: {tcpSocket: {port: metrics}, periodSeconds: 1, failureThreshold: 60}
+          livenessProbe: {tcpSocket: {port: metrics}}
+          readinessProbe: {tcpSocket: {port: metrics}}
+          lifecycle:
+            preStop:
+              # A network policy lets its successor in only after a moment.
+              sleep: {seconds: 3}
+          securityContext: {"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true}
+          resources: {"limits":{"cpu":"1","memory":"256Mi"},"requests":{"cpu":"10m","memory":"48Mi"}}
+          volumeMounts:
+            - {name: kubernetes, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
+            - {name: tls, mountPath: /tls, readOnly: true}
+      volumes:
+        - {"name":"kubernetes","projected":{"sources":[{"serviceAccountToken":{"expirationSeconds":3600,"path":"token"}},{"configMap":{"name":"kube-root-ca.crt"}}]}}
+        - name: tls
+          projected:
+            defaultMode: 288
+            sources:
+              - secret:
+                  name: "rollcall"
+                  items: [{key: ca.pem, path: ca.crt}]
+---
+# Source: rollcall/templates/forget.yaml
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: rc-rollcall-forget
+  namespace: "ns"
+  labels:
+    app.kubernetes.io/component: forget
+    app.kubernetes.io/instance: rc
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/part-of: rollcall
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
+spec:
+  replicas: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: "rollcall"
+      app.kubernetes.io/instance: "rc"
+      app.kubernetes.io/component: forget
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: forget
+        app.kubernetes.io/instance: rc
+        app.kubernetes.io/name: rollcall
+      annotations: {}
+    spec:
+      serviceAccountName: rc-rollcall-forget
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: 15
+      securityContext: {"fsGroup":65532,"fsGroupChangePolicy":"OnRootMismatch","runAsGroup":65532,"runAsNonRoot":true,"runAsUser":65532,"seccompProfile":{"type":"RuntimeDefault"}}
+      nodeSelector: {}
+      tolerations: []
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: "rollcall"
+              app.kubernetes.io/instance: "rc"
+              app.kubernetes.io/component: forget
+      containers:
+        - name: forget
+          image: rollcall:0.2.0
+          imagePullPolicy: IfNotPresent
+          args:
+            - hooks
+            - --balancers=deployment/rc-rollcall-balancer
+            - --report=/_lbsync
+            - --metrics-listen=0.0.0.0:4003
+            - --endpoints=https://rc-rollcall:4001
+            - --cacert=/tls/ca.crt
+          ports:
+            - {name: metrics, containerPort: 4003, protocol: TCP}
+          startupProbe: {tcpSocket: {port: metrics}, periodSeconds: 1, failureThreshold: 60}
+          livenessProbe: {tcpSocket: {port: metrics}}
+          readinessProbe: {tcpSocket: {port: metrics}}
+          lifecycle:
+            preStop:
+              # A network policy lets its successor in only after a moment.
+              sleep: {seconds: 3}
+          securityContext: {"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true}
+          resources: {"limits":{"cpu":"1","memory":"256Mi"},"requests":{"cpu":"50m","memory":"64Mi"}}
+          volumeMounts:
+            - {name: kubernetes, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
+            - {name: tls, mountPath: /tls, readOnly: true}
+      volumes:
+        - {"name":"kubernetes","projected":{"sources":[{"serviceAccountToken":{"expirationSeconds":3600,"path":"token"}},{"configMap":{"name":"kube-root-ca.crt"}},{"downwardAPI":{"items":[{"fieldRef":{"fieldPath":"metadata.namespace"},"path":"namespace"}]}}]}}
+        - name: tls
+          projected:
+            defaultMode: 288
+            sources:
+              - secret:
+                  name: "rollcall"
+                  items: [{key: ca.pem, path: ca.crt}]
+---
+# Source: rollcall/templates/servicemonitor.yaml
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: rc-rollcall-sync
+  namespace: "ns"
+  labels:
+    app.kubernetes.io/component: sync
+    app.kubernetes.io/instance: rc
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/part-of: rollcall
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
+spec:
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: "rollcall"
+      app.kubernetes.io/instance: "rc"
+      app.kubernetes.io/component: sync
+      rollcall-scrape: "true"
+  endpoints:
+    - port: metrics
+      path: /metrics
+      honorLabels: true
+      interval: 15s
+      scrapeTimeout: 10s
+      scheme: http
+      relabelings:
+        - {action: replace, targetLabel: job, replacement: rc-rollcall-agent}
+---
+# Source: rollcall/templates/servicemonitor.yaml
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: rc-rollcall-balancer
+  namespace: "ns"
+  labels:
+    app.kubernetes.io/component: balancer
+    app.kubernetes.io/instance: rc
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/part-of: rollcall
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
+spec:
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: "rollcall"
+      app.kubernetes.io/instance: "rc"
+      app.kubernetes.io/component: balancer
+      rollcall-scrape: "true"
+  endpoints:
+    - port: status
+      path: /metrics
+      honorLabels: true
+      interval: 15s
+      scrapeTimeout: 10s
+      scheme: http
+      relabelings:
+        - {action: replace, targetLabel: job, replacement: rc-rollcall-lbsync}
