@@ -97,6 +97,9 @@ func (d *Driver) byMaster(ctx context.Context) (lbsync.Verify, error) {
 	if err != nil {
 		return nil, err
 	}
+	if d.isStopping(ctx) {
+		return nil, errStopping
+	}
 	previousPID, err := reloadByMaster(ctx, d.conf.MasterSocket, masterTimeout+d.reloads.ExtraTime())
 	if err != nil {
 		return nil, err

@@ -350,6 +350,9 @@ func TestSoftStopWithoutSuccessor(t *testing.T) {
 	if !result.Running || len(result.Servers) != 1 {
 		t.Errorf("%+v", result)
 	}
+	if _, err := r.driver.Reload(t.Context()); !errors.Is(err, errStopping) {
+		t.Errorf("a reload during the soft stop: %v", err)
+	}
 }
 
 // With "grace", a worker that is stopping still accepts visitors. It gets the changes until it has a successor.

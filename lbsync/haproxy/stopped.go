@@ -5,11 +5,21 @@ import (
 	"errors"
 	"os"
 	"slices"
+	"strings"
 
 	"rollcall/lbsync"
 	"rollcall/lbsync/haproxy/launch"
 	"rollcall/lbsync/internal/procs"
 )
+
+var errStopping = errors.New("HAProxy is shutting down, and a reload would start it again")
+
+// isStopping reports whether HAProxy is in a soft stop: its newest worker only finishes its requests.
+func (d *Driver) isStopping(ctx context.Context) bool {
+	api := &runtimeAPI{master: d.master}
+	_, info, err := api.ask(ctx, cmdInfo)
+	return err == nil && strings.Contains(info, infoStopping)
+}
 
 // HiddenMaster implements [lbsync.HiddenWatcher]. The master answers until its last worker has ended, and leaves its socket behind. A
 // socket that is missing says nothing: somebody may have deleted it.
