@@ -65,7 +65,7 @@ type Syncer struct {
 	follower  *follow.Follower
 	targets   []*target
 	routers   []*router.Router
-	certs     *certs.Manager // nil unless this is a joined load balancer
+	certs     *certs.Manager // nil unless the follower has certificates
 	feeds     feeds
 	reporting reporting
 	// configured are the services that all routers have been given.

@@ -43,7 +43,7 @@ type Config struct {
 	Services map[string]Service `yaml:"services"`
 	// Routes say which domains and services can be published. Without them lbsync ignores the registry's routes.
 	Routes route.Limits `yaml:"routes"`
-	// HTTPS set to false makes a joined load balancer ignore the certificates for visitors. On by default.
+	// HTTPS says whether to install the certificates for visitors. By default only a joined load balancer does.
 	HTTPS *bool `yaml:"https"`
 	// Targets are the files to write, from the balancers' sections in their order. At least one, unless Listen serves the feeds.
 	Targets []Target `yaml:"-"`

@@ -37,12 +37,11 @@ func isForNodes(key string) bool {
 	return dir == https.OrdersDir || dir == https.RequestsDir
 }
 
-// newCertificates returns nil unless lbsync has the certificate of a joined load balancer or node: nobody else gets keys.
-// The routes may be nil.
+// newCertificates returns nil unless lbsync can expect to get private keys. The routes may be nil.
 func newCertificates(cfg *config.Config, o Options, routes *Routes) *Certificates {
 	registry, isRegistry := o.Source.(*registrySource)
 	hasOnlyFeeds := len(cfg.Targets) == 0 && cfg.Listen != ""
-	if !isRegistry || hasOnlyFeeds || !mayOpenKeys(cfg.TLS) {
+	if !isRegistry || hasOnlyFeeds || !expectsKeys(cfg) {
 		return nil
 	}
 	if routes == nil {
@@ -52,6 +51,12 @@ func newCertificates(cfg *config.Config, o Options, routes *Routes) *Certificate
 	c.mirror = o.newMirror(https.Dir, c)
 	c.mirror.ledger = o.newLedger(https.Dir, ledgerPath(cfg.SharedStateDir(), "registry-https.json"), certificateRules)
 	return c
+}
+
+// expectsKeys reports whether lbsync has joined, or is told that an access rule gives its credential the keys.
+func expectsKeys(cfg *config.Config) bool {
+	isAskedFor := cfg.HTTPS != nil && *cfg.HTTPS && cfg.TLS.CACert != ""
+	return isAskedFor || mayOpenKeys(cfg.TLS)
 }
 
 func mayOpenKeys(files config.TLS) bool {

@@ -91,7 +91,7 @@ type Follower struct {
 	Routes *Routes
 	// Settings are the registry's settings of services.
 	Settings *Settings
-	// Certificates is nil unless this is a joined load balancer.
+	// Certificates is nil unless this is a joined load balancer, or one with "https: true".
 	Certificates *Certificates
 	// Source is the registry.
 	Source Source

@@ -43,6 +43,7 @@ type caller struct {
 	patterns []writeRule
 
 	routeServices []string // patterns for the services that it may create routes to
+	getsHTTPSKeys bool
 }
 
 // writeRule is a key pattern of a rule with the caller's name in it.
@@ -66,6 +67,7 @@ func callerOf(id *identity, rules *rulesFile, secret []registry.Key) *caller {
 		}
 		c.roles = append(c.roles, r.Role)
 		c.granted = append(c.granted, id.secretsOf(r)...)
+		c.getsHTTPSKeys = c.getsHTTPSKeys || r.HTTPSKeys
 		if r.Secrets || r.Role == roleAdmin {
 			c.hidden = nil
 		}

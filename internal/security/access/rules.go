@@ -66,6 +66,8 @@ type rule struct {
 	Secrets bool `yaml:"secrets"`
 	// ReadSecrets are keys and directories below --secret-prefix that callers may read.
 	ReadSecrets []string `yaml:"read_secrets"`
+	// HTTPSKeys gives a load balancer that has not joined the private keys of the certificates for visitors.
+	HTTPSKeys bool `yaml:"https_keys"`
 }
 
 // parseRules reads a rules file; name stands for it in errors. Unknown keys are errors.
@@ -121,7 +123,7 @@ func (f *rulesFile) validate() error {
 	}
 	for i := range f.Rules {
 		r := &f.Rules[i]
-		if err := cmp.Or(r.complete(f.Issuers), r.checkService(), r.checkReadSecrets()); err != nil {
+		if err := cmp.Or(r.complete(f.Issuers), r.checkService(), r.checkReadSecrets(), r.checkHTTPSKeys()); err != nil {
 			faults = append(faults, fmt.Errorf("rules[%d]: %w", i, err))
 		}
 	}

@@ -1,12 +1,20 @@
 package access
 
 import (
+	"fmt"
 	"net/http"
 	"slices"
 
 	"rollcall/internal/fleet/https"
 	"rollcall/internal/security/pki"
 )
+
+func (r *rule) checkHTTPSKeys() error {
+	if r.HTTPSKeys && r.Role != roleBalancer {
+		return fmt.Errorf("https_keys is only valid for the role %s", roleBalancer)
+	}
+	return nil
+}
 
 // MaySealSiteKeys returns an error unless the sender of a request is an administrator.
 func (c *Control) MaySealSiteKeys(r *http.Request) error {
@@ -17,7 +25,7 @@ func (c *Control) MaySealSiteKeys(r *http.Request) error {
 	return who.MayAdminister()
 }
 
-// MayOpenSiteKeys returns an error unless the sender of a request is a joined load balancer or node. No token gets a private key.
+// MayOpenSiteKeys returns an error unless the sender of a request is a joined load balancer or node, or has a rule with https_keys.
 func (c *Control) MayOpenSiteKeys(r *http.Request) error {
 	who, err := c.identify(r)
 	if err != nil {
@@ -25,8 +33,9 @@ func (c *Control) MayOpenSiteKeys(r *http.Request) error {
 	}
 	isMachine := who.enrolled != nil && (who.enrolled.Role == pki.Balancer || who.enrolled.Role == pki.Node)
 	hasRole := who.isAdmin() || slices.Contains(who.roles, roleBalancer)
-	if !isMachine || !hasRole {
-		return who.refusal("reading a private key", "the certificate of a joined load balancer")
+	isJoinedBalancer := isMachine && hasRole
+	if !isJoinedBalancer && !who.getsHTTPSKeys {
+		return who.refusal("reading a private key", "the certificate of a joined load balancer, or a rule with https_keys: true")
 	}
 	return who.MayRead(https.Dir, true)
 }
