@@ -28,6 +28,8 @@ LABEL org.opencontainers.image.title="rollcall-balancer" \
       org.opencontainers.image.description="HAProxy, and lbsync that keeps it in step with Rollcall" \
       org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.revision="${REVISION}"
+# lbsync redirects to HTTPS only if it trusts the CA of an ordered certificate.
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
 COPY --from=build /out/registry /usr/local/bin/registry
 USER 65532:65532
 # At this signal HAProxy finishes its requests, and lbsync exits. SIGTERM would make HAProxy drop its connections.

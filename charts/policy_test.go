@@ -301,7 +301,7 @@ func (p *policy) checkNetworkPolicy(o object) {
 
 // mayBePublic reports whether all ports of an ingress rule may admit everybody.
 func (p *policy) mayBePublic(rule map[string]any) bool {
-	public := map[string]bool{"client": p.nodeSecret() == "rollcall"}
+	public := map[string]bool{"http": true, "https": true, "client": p.nodeSecret() == "rollcall"}
 	ports := list(rule, "ports")
 	return len(ports) > 0 && !slices.ContainsFunc(ports, func(port map[string]any) bool { return !public[at[string](port, "port")] })
 }

@@ -396,7 +396,7 @@ func TestBalancerOutlierDetection(t *testing.T) {
 // A balancerPod has the volumes of the balancer's pod, as its init container leaves them.
 type balancerPod struct {
 	dir   string
-	ports []string // of HAProxy and of lbsync
+	ports []string // for HTTP, lbsync, HTTPS and monitoring
 	here  []string // replacements for paths and addresses
 	spec  map[string]any
 }
@@ -410,17 +410,24 @@ func newBalancerPod(t *testing.T, all []object, service, url string, more ...str
 			t.Fatal(err)
 		}
 	}
-	ports := freePorts(t, 2)
+	ports := freePorts(t, 4)
 	here := slices.Concat(more, []string{
+		"/joined/var/lib/rollcall", dir + "/joined/var/lib/rollcall", "/joined", dir + "/joined",
+		"127.0.0.1:4002", "127.0.0.1:" + ports[1], ":8443", "127.0.0.1:" + ports[2], "0.0.0.0:4004", "127.0.0.1:" + ports[3],
 		"/run/rollcall", dir + "/run", "/var/lib/rollcall", dir + "/state", "/config/", dir + "/config/", service, url,
 		"0.0.0.0:4002", "127.0.0.1:" + ports[1], "[::]:4002", "127.0.0.1:" + ports[1], "[::]:8080", "127.0.0.1:" + ports[0], ":8080", "127.0.0.1:" + ports[0],
 	})
 	spec := at[map[string]any](find(t, all, "Deployment", release+"-rollcall-balancer"), "spec", "template", "spec")
 	pod := balancerPod{dir, ports, here, spec}
 	pod.mount(t, all)
-	start := pod.command(list(spec, "initContainers")[0])
-	if out, err := exec.CommandContext(t.Context(), start[0], start[1:]...).CombinedOutput(); err != nil {
-		t.Fatalf("%q: %v: %s", start, err, out)
+	for _, c := range list(spec, "initContainers") {
+		start := pod.command(c)
+		if len(start) == 0 {
+			start = append([]string{registryProgram(t)}, replaced(words(c, "args"), here...)...)
+		}
+		if out, err := exec.CommandContext(t.Context(), start[0], start[1:]...).CombinedOutput(); err != nil {
+			t.Fatalf("%q: %v: %s", start, err, out)
+		}
 	}
 	return pod
 }
@@ -449,7 +456,7 @@ func (p balancerPod) start(t *testing.T) {
 		if words[0] == "registry" {
 			words[0] = registryProgram(t)
 		}
-		startProcess(t, "env", append(env, words...)...)
+		startProcess(t, "env", append(replaced(env, p.here...), words...)...)
 	}
 }
 

@@ -300,17 +300,19 @@ balancer:
     pullPolicy: IfNotPresent
   # -- Number of load balancers
   replicaCount: 2
-  # -- Services to load-balance, as in lbsync.yaml
+  # -- Services to load-balance, as in lbsync.yaml. With cluster.existingSecret, they add to /services/*, and this default is ignored unless it is the defaultService
   services:
     frontends: {prefix: /frontends, port: 8080}
-  # -- Service for requests whose Host header matches no other service
-  defaultService: frontends
-  # -- Repeat GET, HEAD and OPTIONS at another host if one closes the connection or answers 502 to 504
+  # -- Service for requests whose Host header matches no route and no other service. Empty is web with cluster.existingSecret, and otherwise frontends
+  defaultService: ""
+  # -- Repeat GET, HEAD and OPTIONS at another host if one closes the connection or answers 502 to 504. With cluster.existingSecret, only as retryOn: unavailable does
   retry: true
   # -- Replaces retry, and repeats no request that may have harmed a host: unavailable (recommended) or connect, as retry_on in lbsync.yaml
   retryOn: ""
-  # -- Lower the weight of a host that fails far more requests than the others (recommended), as outlier_detection in lbsync.yaml
-  outlierDetection: false
+  # -- Lower the weight of a host that fails far more requests than the others (recommended), as outlier_detection in lbsync.yaml. By default it is on only with cluster.existingSecret
+  outlierDetection: null
+  # -- CIDRs of a CDN or ingress in front. Hosts get its X-Forwarded-For, and no other client's. Empty trusts nobody with cluster.existingSecret, and otherwise everybody
+  trustedProxies: []
   # -- Which domains and services routes may publish, as in lbsync.yaml. A rule with from_hosts lets annotated Services create routes. Empty turns routes off
   routes:
     - {domains: ["*"], services: ["*"]}
@@ -325,12 +327,12 @@ balancer:
   ports:
     # -- Container port of HAProxy
     http: 8080
-    # -- Container port for lbsync's metrics, probes, status and feeds
+    # -- Container port for lbsync's metrics, probes, status and feeds. With cluster.existingSecret it is on loopback, and 4004 has the metrics
     status: 4002
   service:
     # -- Type of the Service in front of the load balancers
     type: ClusterIP
-    # -- Service port
+    # -- Service port for HTTP. With cluster.existingSecret, 443 serves HTTPS
     port: 80
     # -- Service annotations
     annotations: {}
@@ -355,10 +357,8 @@ balancer:
     # -- Maximum number of load balancers evicted at a time
     maxUnavailable: 1
   networkPolicy:
-    # -- NetworkPolicy peers that may reach HAProxy
-    clients:
-      - ipBlock: {cidr: 0.0.0.0/0}
-      - ipBlock: {cidr: "::/0"}
+    # -- NetworkPolicy peers that may reach HAProxy. Empty admits everybody
+    clients: []
   # -- Labels for load balancer pods
   podLabels: {}
   # -- Annotations for load balancer pods

@@ -35,6 +35,7 @@ type lbsyncFlags struct {
 	color       string // auto, always or never
 	tls         client.TLSFiles
 	tokenFile   string
+	monitoring  string
 }
 
 func newLbsyncCommand(app *cli) *cobra.Command {
@@ -77,6 +78,7 @@ the registry only for prefixes such as /services/*.`,
 	flags.BoolVar(&f.checkOnly, "check-config", false, "validate the configuration, templates and TLS files, and exit")
 	flags.StringVar(&f.color, "color", "auto", "colors of --dry-run: always, never, or auto: on a terminal, unless NO_COLOR is set")
 	flags.BoolVar(&f.printSchema, "print-schema", false, "print the JSON schema of lbsync.yaml and exit")
+	flags.StringVar(&f.monitoring, "monitoring-listen", "", "serve only /metrics and /readyz at this [IP]:PORT; overrides monitoring.yaml")
 	registerCredentials(flags, &f.tls, &f.tokenFile)
 	cmd.AddCommand(newInitCommand(app), newLbsyncStatusCommand(app), newExplainCommand(app), newReleaseCommand(app))
 	for _, c := range cmd.Commands() {
@@ -128,7 +130,7 @@ func (f *lbsyncFlags) follow(ctx context.Context, app *cli) error {
 	notify := systemd.New(app.lookup, app.log)
 	s, err := lbsyncd.New(ctx, lbsyncd.Options{
 		Path: f.config, Config: f.overrides(), Adopt: f.adopt, Version: app.build.Version, Log: app.log, Notify: notify, NotifyTicks: notify.C(),
-		Collectors: []prometheus.Collector{app.logCollector()}, ShowsCertificates: true,
+		Collectors: []prometheus.Collector{app.logCollector()}, ShowsCertificates: true, MonitoringListen: f.monitoring,
 	})
 	if err != nil {
 		return err

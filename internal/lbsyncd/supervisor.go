@@ -12,6 +12,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -46,6 +47,8 @@ type Options struct {
 	Closed []string
 	// Connections limits those of its port. Default: what the file descriptors of the process permit.
 	Connections int
+	// MonitoringListen replaces the address in monitoring.yaml, as in a pod. The nodes do not list that port.
+	MonitoringListen string
 	// Version is that of the program, for its metrics.
 	Version string
 	Log     *slog.Logger
@@ -79,6 +82,7 @@ type Supervisor struct {
 
 	renewer     *enroll.Renewer
 	directories directories // the services of prefixes such as /services/*
+	isFirst     atomic.Bool // see [Supervisor.awaitServing]
 
 	mu      sync.Mutex // guards what follows; held for copying only
 	current instance
@@ -209,7 +213,10 @@ func (s *Supervisor) Collectors(keys bool) []prometheus.Collector {
 // value from reload makes it load the configuration again.
 func (s *Supervisor) Run(ctx context.Context, reload <-chan os.Signal) error {
 	group, ctx := errgroup.WithContext(ctx)
-	s.openMonitoring(ctx)
+	if err := s.openMonitoring(ctx); err != nil {
+		s.Close()
+		return err
+	}
 	defer s.renewer.Start(ctx)()
 	defer s.Close()
 	group.Go(func() error {

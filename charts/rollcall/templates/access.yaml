@@ -16,9 +16,14 @@
 {{- if include "rollcall.secure" . }}
 {{- $rules = concat (.Files.Get "files/access.yaml" | fromYaml).rules $rules }}
 {{- end }}
+{{- $balancer := dict "role" "balancer" }}
+{{- if include "rollcall.secure" . }}
+{{- /* Also without a load balancer: nodes get new rules later than new pods start. */}}
+{{- $_ := set $balancer "https_keys" true }}
+{{- end }}
 {{- /* The chart's own pods are known by their names: (list NAME RULE). */}}
 {{- range list
-  (list "balancer-*" (dict "role" "balancer"))
+  (list "balancer-*" $balancer)
   (list "backup-*" (dict "role" "reader" "secrets" true))
   (list "test" (dict "role" "host" "keys" (list "/_helm-test/host"))) }}
 {{- $pod := dict "namespace" $.Release.Namespace "serviceaccount" (dict "name" (include "rollcall.serviceAccount" $)) "pod" (dict "name" (printf "%s-%s" $full (first .))) }}

@@ -1,111 +1,20 @@
 {{- if .Values.balancer.enabled }}
 {{- $balancer := .Values.balancer }}
-{{- if hasKey $balancer.lbsync.extraConfig "listen_tls" }}
-{{- fail "balancer.lbsync.extraConfig: listen_tls is not supported, because the chart's probes and monitors use plain HTTP; remove it" }}
-{{- end }}
-{{- if not (hasKey $balancer.services $balancer.defaultService) }}
-{{- fail (printf "balancer.defaultService: %q is not defined in balancer.services" $balancer.defaultService) }}
-{{- end }}
 {{- $full := printf "%s-balancer" (include "rollcall.fullname" .) }}
 {{- $image := include "rollcall.image" (dict "root" $ "image" (include "rollcall.balancerImage" . | fromYaml)) }}
-{{- $bind := printf "%s:%d" (ternary "[::]" "" (eq .Values.ipFamily "IPv6")) (int $balancer.ports.http) }}
-{{- $services := prepend (without (keys $balancer.services | sortAlpha) $balancer.defaultService) $balancer.defaultService }}
-{{- $config := dict
-  "endpoints" (list (include "rollcall.url" .))
-  "listen" (printf "%s:%d" (include "rollcall.any" .) (int $balancer.ports.status))
-  "state_dir" "/var/lib/rollcall"
-  "services" $balancer.services
-  "haproxy" (list (dict
-    "config" "/run/rollcall/pools.cfg"
-    "services" $services
-    "runtime_socket" "/run/rollcall/admin.sock"
-    "master_socket" "/run/rollcall/master.sock"
-    "check" (list "haproxy" "-c" "-f" "/config/haproxy.cfg" "-f" "{file}"))) }}
-{{- if $balancer.retryOn }}
-{{- $_ := set (first $config.haproxy) "retry_on" $balancer.retryOn }}
-{{- else if $balancer.retry }}
-{{- $_ := set (first $config.haproxy) "retry" true }}
-{{- end }}
-{{- if $balancer.outlierDetection }}
-{{- $_ := set (first $config.haproxy) "outlier_detection" true }}
-{{- end }}
+{{- $secure := include "rollcall.secure" . }}
+{{- $joins := include "rollcall.joins" . }}
 {{- $routed := include "rollcall.routed" . }}
 {{- $map := include "rollcall.routesMap" . }}
-{{- if $routed }}
-{{- $_ := set $config "routes" $balancer.routes }}
-{{- $_ := set (first $config.haproxy) "routes_map" $map }}
-{{- end }}
-{{- with include "rollcall.clientFiles" . | fromYaml }}
-{{- $_ := set $config "tls" . }}
-{{- end }}
-{{- if .Values.access.issuer }}
-{{- $_ := set $config "token_file" "/token/token" }}
-{{- end }}
+{{- $learnsEndpoints := and $joins (not $balancer.lbsync.extraConfig.endpoints) }}
+{{- $settings := ternary "/config/lbsync.yaml" "/run/rollcall/lbsync.yaml" (empty $learnsEndpoints) }}
+{{- $lives := ternary "httpGet: {path: /livez, port: status}" "tcpSocket: {port: status}" (empty $secure) }}
 {{- /* With this path in extraConfig, lbsync writes all of HAProxy's configuration. */}}
 {{- $file := "/run/rollcall/pools.cfg" }}
 {{- range $balancer.lbsync.extraConfig.haproxy }}
 {{- if eq .config "/run/rollcall/haproxy.cfg" }}{{ $file = .config }}{{ end }}
 {{- end }}
 {{- $whole := ne $file "/run/rollcall/pools.cfg" }}
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  {{- include "rollcall.metadata" (dict "root" $ "name" $full "component" "balancer") | nindent 2 }}
-data:
-  lbsync.yaml: |
-    {{- if not (or $balancer.retryOn $balancer.lbsync.extraConfig.haproxy) }}
-    # Created by Rollcall's chart, so "registry service set" overrides its default for retries.
-    {{- end }}
-    {{- toYaml (mergeOverwrite $config (deepCopy $balancer.lbsync.extraConfig)) | nindent 4 }}
-  haproxy.cfg: |
-    {{- with $balancer.haproxyConfig }}
-    {{- tpl . $ | nindent 4 }}
-    {{- else }}
-    global
-        log stdout format raw daemon notice
-        stats socket /run/rollcall/admin.sock mode 600 level admin
-        hard-stop-after 5m
-        mworker-max-reloads 20
-
-    defaults
-        mode http
-        log global
-        option idle-close-on-response
-        option http-ignore-probes
-        option contstats
-        timeout connect 1s
-        timeout client 30s
-        timeout server 30s
-        timeout queue 5s
-        timeout http-request 10s
-        timeout http-keep-alive 10s
-        timeout tunnel 1h
-
-    {{/* HAProxy 3.3 refuses a frontend with the name of a backend. A service has no dot in its name. */ -}}
-    frontend web{{ if has "web" $services }}.http{{ end }}
-        bind {{ $bind }}
-        {{- if $routed }}
-        {{- /* Routes win over the chart's defaults below. */}}
-        {{- include "rollcall.routeLookups" . | nindent 8 }}
-        {{- include "rollcall.routeChoices" . | nindent 8 }}
-        {{- end }}
-        {{- range rest $services }}
-        {{- /* A service such as /services/* has no backend of its own name, unless a directory has that name, too. */}}
-        use_backend {{ if hasSuffix "/*" (get $balancer.services .).prefix }}%[str({{ . }})]{{ else }}{{ . }}{{ end }} if { req.hdr(host),field(1,:),field(1,.),lower -m str {{ . }} }
-        {{- end }}
-        default_backend {{ $balancer.defaultService }}
-    {{- if $routed }}
-
-    backend rollcall.unavailable
-        http-request redirect code 307 prefix //%[req.fhdr(host)] if { stopping }
-    {{- end }}
-    {{- end }}
-  # The services without servers: what HAProxy starts with, until lbsync has written its first file a moment later.
-  pools.cfg: |
-    {{- range $services }}
-    backend {{ . }}
-    {{- end }}
----
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -123,7 +32,7 @@ spec:
       labels:
         {{- include "rollcall.podLabels" (dict "root" $ "component" "balancer" "more" $balancer.podLabels) | nindent 8 }}
       annotations:
-        checksum/config: {{ toYaml (list $config $balancer.lbsync.extraConfig $balancer.haproxyConfig) | sha256sum }}
+        checksum/config: {{ print (include "rollcall.lbsyncConfig" .) (include "rollcall.haproxyConfig" .) | sha256sum }}
         {{- with merge (deepCopy $balancer.podAnnotations) .Values.commonAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -160,16 +69,32 @@ spec:
             matchLabels:
               {{- include "rollcall.selector" (dict "root" $ "component" "balancer") | nindent 14 }}
       initContainers:
+        {{- if $joins }}
+        {{- include "rollcall.joinContainer" (dict "root" $ "resources" $balancer.lbsync.resources) | nindent 8 }}
+        {{- end }}
         - name: start
           image: {{ $image }}
           imagePullPolicy: {{ $balancer.image.pullPolicy }}
-          {{- if $whole }}
-          command: [sh, -c, "cat /config/haproxy.cfg /config/pools.cfg >{{ $file }}{{ if $routed }} && true >>{{ $map }}{{ end }}"]
-          {{- else if $routed }}
-          command: [sh, -c, "cp /config/pools.cfg {{ $file }} && true >>{{ $map }}"]
-          {{- else }}
-          command: [cp, /config/pools.cfg, {{ $file }}]
-          {{- end }}
+          command:
+            - sh
+            - -ec
+            - |
+              cat {{ if $whole }}/config/haproxy.cfg {{ end }}/config/pools.cfg >{{ $file }}
+              {{- if $routed }}
+              true >>{{ $map }}
+              {{- end }}
+              {{- if $secure }}
+              ln -sf {{ (include "rollcall.balancerFiles" . | fromYaml).cacert }} /run/rollcall/ca.pem
+              {{- /* Also without HTTPS: the upgrade that turns it on gives this pod the new haproxy.cfg. */}}
+              mkdir -p /run/rollcall/https/certs
+              {{- range include "rollcall.joined.httpsMaps" . | splitList "\n" }}
+              true >>{{ . }}
+              {{- end }}
+              {{- end }}
+              {{- if $learnsEndpoints }}
+              cat /config/lbsync.yaml >{{ $settings }}
+              grep ^endpoints: /joined/etc/rollcall/client.yaml >>{{ $settings }}
+              {{- end }}
           securityContext:
             {{- toYaml .Values.securityContext | nindent 12 }}
           resources:
@@ -177,6 +102,9 @@ spec:
           volumeMounts:
             - {name: config, mountPath: /config, readOnly: true}
             - {name: run, mountPath: /run/rollcall}
+            {{- if $joins }}
+            - {name: joined, mountPath: /joined, readOnly: true}
+            {{- end }}
       containers:
         - name: haproxy
           image: {{ $image }}
@@ -188,7 +116,9 @@ spec:
           {{- end }}
           ports:
             - {name: http, containerPort: {{ $balancer.ports.http }}, protocol: TCP}
-          # The initial file has no servers: no traffic until lbsync has written one with a host.
+            {{- if include "rollcall.servesHTTPS" . }}
+            - {name: https, containerPort: 8443, protocol: TCP}
+            {{- end }}
           startupProbe:
             tcpSocket: {port: http}
             periodSeconds: 1
@@ -198,15 +128,20 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
           readinessProbe:
+            {{- if $secure }}
+            tcpSocket: {port: http}
+            {{- else }}
+            # The initial file has no servers: no traffic until lbsync has written one with a host.
             exec:
               {{- /* The map stays empty until lbsync knows the routes. Until then their requests would go to the default service. */}}
               command: [sh, -c, "grep -q rollcall_gen {{ $file }}{{ if $routed }} && grep -q . {{ $map }}{{ end }}"]
+            {{- end }}
             periodSeconds: 2
           lifecycle:
             preStop:
               exec:
                 # New connections stop after the first sleep. Running requests can finish during the second.
-                command: [sh, -c, "sleep {{ .Values.preStopSeconds }}; kill -USR1 1; sleep {{ $balancer.drainSeconds }}"]
+                command: [sh, -c, "sleep {{ .Values.preStopSeconds }}; kill -USR1 1; sleep {{ $balancer.drainSeconds }}{{ if $secure }}; kill 1{{ end }}"]
           securityContext:
             {{- toYaml .Values.securityContext | nindent 12 }}
           resources:
@@ -218,27 +153,38 @@ spec:
           image: {{ $image }}
           imagePullPolicy: {{ $balancer.image.pullPolicy }}
           # --adopt: the first file is that of the ConfigMap, which lbsync did not write.
-          command: [registry, lbsync, --config=/config/lbsync.yaml, --adopt, --log-format=json]
+          command: [registry, lbsync, --config={{ $settings }}, --adopt, --log-format=json
+            {{- if $secure }}, "--monitoring-listen={{ include "rollcall.any" . }}:{{ include "rollcall.lbsyncPort" . }}"{{ end }}]
+          {{- if $secure }}
+          env:
+            - {name: TMPDIR, value: /run/rollcall}
+          {{- end }}
           ports:
-            - {name: status, containerPort: {{ $balancer.ports.status }}, protocol: TCP}
-          # Not /readyz: a load balancer that is out of sync still serves its current hosts. An alert reports that.
+            - {name: status, containerPort: {{ include "rollcall.lbsyncPort" . }}, protocol: TCP}
           startupProbe:
-            httpGet: {path: /livez, port: status}
+            {{ $lives }}
             periodSeconds: 1
             timeoutSeconds: 2
             failureThreshold: 60
           livenessProbe:
-            httpGet: {path: /livez, port: status}
+            {{ $lives }}
             periodSeconds: 10
             timeoutSeconds: 5
           readinessProbe:
+            {{- if $secure }}
+            # It waits for the first hosts, routes and certificates, and then ignores the faults that all pods share.
+            httpGet: {path: /readyz, port: status}
+            {{- else }}
+            # Not /readyz: a load balancer that is out of sync still serves its current hosts. An alert reports that.
             httpGet: {path: /livez, port: status}
+            {{- end }}
             periodSeconds: 5
             timeoutSeconds: 2
           lifecycle:
             preStop:
-              # lbsync outlives HAProxy, so that hosts removed meanwhile get no requests.
-              sleep: {seconds: {{ add .Values.preStopSeconds $balancer.drainSeconds }}}
+              # lbsync outlives HAProxy, so that drains see its last requests. If it stayed longer, it would report a stopped load balancer.
+              exec:
+                command: [sh, -c, "sleep {{ .Values.preStopSeconds }}; while grep -q /run/rollcall/master.sock /proc/net/unix; do sleep 0.2; done"]
           securityContext:
             {{- toYaml .Values.securityContext | nindent 12 }}
           resources:
@@ -248,8 +194,10 @@ spec:
             - {name: run, mountPath: /run/rollcall}
             - {name: state, mountPath: /var/lib/rollcall}
             - {name: pod, mountPath: {{ include "rollcall.apiDir" . }}, readOnly: true}
-            {{- with include "rollcall.clientMount" . }}
-            {{- . | trim | nindent 12 }}
+            {{- if $joins }}
+            - {name: joined, mountPath: /joined}
+            {{- else if include "rollcall.clientMount" . }}
+            {{- include "rollcall.clientMount" . | trim | nindent 12 }}
             {{- end }}
       volumes:
         - name: config
@@ -262,52 +210,9 @@ spec:
           projected:
             sources:
               {{- include "rollcall.podSources" . | nindent 14 }}
-        {{- with include "rollcall.clientVolume" . }}
-        {{- . | trim | nindent 8 }}
+        {{- if $joins }}
+        {{- include "rollcall.joinVolumes" (dict "root" $ "role" "balancer") | nindent 8 }}
+        {{- else if include "rollcall.clientVolume" . }}
+        {{- include "rollcall.clientVolume" . | trim | nindent 8 }}
         {{- end }}
----
-apiVersion: v1
-kind: Service
-metadata:
-  {{- include "rollcall.metadata" (dict "root" $ "name" $full "component" "balancer" "annotations" $balancer.service.annotations) | nindent 2 }}
-spec:
-  type: {{ $balancer.service.type }}
-  {{- if ne $balancer.service.type "ClusterIP" }}
-  externalTrafficPolicy: {{ $balancer.service.externalTrafficPolicy }}
-  {{- end }}
-  {{- if and (eq $balancer.service.type "LoadBalancer") $balancer.service.loadBalancerSourceRanges }}
-  loadBalancerSourceRanges:
-    {{- toYaml $balancer.service.loadBalancerSourceRanges | nindent 4 }}
-  {{- end }}
-  selector:
-    {{- include "rollcall.selector" (dict "root" $ "component" "balancer") | nindent 4 }}
-  ports:
-    - {name: http, port: {{ $balancer.service.port }}, targetPort: http, protocol: TCP}
----
-# lbsync's metrics, status and feeds.
-apiVersion: v1
-kind: Service
-metadata:
-  {{- include "rollcall.metadata" (dict "root" $ "name" (printf "%s-lbsync" (include "rollcall.fullname" .)) "component" "balancer" "labels" (dict "rollcall-scrape" "true")) | nindent 2 }}
-spec:
-  type: ClusterIP
-  clusterIP: None
-  publishNotReadyAddresses: true
-  selector:
-    {{- include "rollcall.selector" (dict "root" $ "component" "balancer") | nindent 4 }}
-  ports:
-    - {name: status, port: {{ $balancer.ports.status }}, targetPort: status, protocol: TCP}
-{{- if and $balancer.podDisruptionBudget.enabled (gt (int $balancer.replicaCount) 1) }}
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  {{- include "rollcall.metadata" (dict "root" $ "name" $full "component" "balancer") | nindent 2 }}
-spec:
-  maxUnavailable: {{ $balancer.podDisruptionBudget.maxUnavailable }}
-  unhealthyPodEvictionPolicy: AlwaysAllow
-  selector:
-    matchLabels:
-      {{- include "rollcall.selector" (dict "root" $ "component" "balancer") | nindent 6 }}
-{{- end }}
 {{- end }}

@@ -90,28 +90,4 @@ spec:
     {{- toYaml . | nindent 4 }}
     {{- end }}
 {{- end }}
-{{- if .Values.balancer.enabled }}
----
-# Ingress alone: the hosts behind the balancer may be anywhere.
-apiVersion: networking.k8s.io/v1
-kind: NetworkPolicy
-metadata:
-  {{- include "rollcall.metadata" (dict "root" $ "name" (printf "%s-balancer" (include "rollcall.fullname" .)) "component" "balancer") | nindent 2 }}
-spec:
-  podSelector:
-    matchLabels:
-      {{- include "rollcall.selector" (dict "root" $ "component" "balancer") | nindent 6 }}
-  policyTypes: [Ingress]
-  ingress:
-    - from:
-        {{- toYaml .Values.balancer.networkPolicy.clients | nindent 8 }}
-      ports:
-        - {port: http, protocol: TCP}
-    {{- with .Values.networkPolicy.monitoring }}
-    - from:
-        {{- toYaml . | nindent 8 }}
-      ports:
-        - {port: status, protocol: TCP}
-    {{- end }}
-{{- end }}
 {{- end }}

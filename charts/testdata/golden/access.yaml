@@ -1,4 +1,30 @@
 ---
+# Source: rollcall/templates/balancer-networkpolicy.yaml
+# Ingress alone: the hosts behind the balancer may be anywhere.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: rc-rollcall-balancer
+  namespace: "ns"
+  labels:
+    app.kubernetes.io/component: balancer
+    app.kubernetes.io/instance: rc
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/part-of: rollcall
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: "rollcall"
+      app.kubernetes.io/instance: "rc"
+      app.kubernetes.io/component: balancer
+  policyTypes: [Ingress]
+  ingress:
+    - ports:
+        - {port: http, protocol: TCP}
+---
 # Source: rollcall/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -80,38 +106,7 @@ spec:
         - {port: 443, protocol: TCP}
         - {port: 6443, protocol: TCP}
 ---
-# Source: rollcall/templates/networkpolicy.yaml
-# Ingress alone: the hosts behind the balancer may be anywhere.
-apiVersion: networking.k8s.io/v1
-kind: NetworkPolicy
-metadata:
-  name: rc-rollcall-balancer
-  namespace: "ns"
-  labels:
-    app.kubernetes.io/component: balancer
-    app.kubernetes.io/instance: rc
-    app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/name: rollcall
-    app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
-spec:
-  podSelector:
-    matchLabels:
-      app.kubernetes.io/name: "rollcall"
-      app.kubernetes.io/instance: "rc"
-      app.kubernetes.io/component: balancer
-  policyTypes: [Ingress]
-  ingress:
-    - from:
-        - ipBlock:
-            cidr: 0.0.0.0/0
-        - ipBlock:
-            cidr: ::/0
-      ports:
-        - {port: http, protocol: TCP}
----
-# Source: rollcall/templates/balancer.yaml
+# Source: rollcall/templates/balancer-pdb.yaml
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -298,7 +293,7 @@ data:
     tokens:
       ops: 9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08
 ---
-# Source: rollcall/templates/balancer.yaml
+# Source: rollcall/templates/balancer-config.yaml
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -346,9 +341,9 @@ data:
     token_file: /token/token
   haproxy.cfg: |
     global
+        hard-stop-after 5m
         log stdout format raw daemon notice
         stats socket /run/rollcall/admin.sock mode 600 level admin
-        hard-stop-after 5m
         mworker-max-reloads 20
 
     defaults
@@ -367,6 +362,11 @@ data:
 
     frontend web
         bind :8080
+        mode http
+        option forwardfor if-none
+        option contstats
+        option idle-close-on-response
+        timeout http-keep-alive 10s
         .if defined(HAS_ROUTES_MAP)
         http-request set-header Host %[req.fhdr(host)] if { var(txn.rc_host) -m found }
         http-request set-var-fmt(txn.rc_key) %[req.fhdr(host),lower,field(1,:/),rtrim(.)]%[path]/
@@ -384,6 +384,7 @@ data:
         default_backend frontends
 
     backend rollcall.unavailable
+        mode http
         http-request redirect code 307 prefix //%[req.fhdr(host)] if { stopping }
   # The services without servers: what HAProxy starts with, until lbsync has written its first file a moment later.
   pools.cfg: |
@@ -501,7 +502,7 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: rc-rollcall-for
 subjects:
   - {kind: ServiceAccount, name: rc-rollcall-forget, namespace: "ns"}
 ---
-# Source: rollcall/templates/balancer.yaml
+# Source: rollcall/templates/balancer-service.yaml
 apiVersion: v1
 kind: Service
 metadata:
@@ -524,8 +525,8 @@ spec:
   ports:
     - {name: http, port: 80, targetPort: http, protocol: TCP}
 ---
-# Source: rollcall/templates/balancer.yaml
-# lbsync's metrics, status and feeds.
+# Source: rollcall/templates/balancer-service.yaml
+# lbsync's metrics, and its status and feeds unless the release is secure.
 apiVersion: v1
 kind: Service
 metadata:
@@ -660,7 +661,7 @@ spec:
         app.kubernetes.io/instance: rc
         app.kubernetes.io/name: rollcall
       annotations:
-        checksum/config: 2cd628f5b9e0ceca1a0367bfca6bbf7c9240127f40b3b6079c6dce119ac1fbc6
+        checksum/config: ad81c52c9116858d551b46458f872195aeccd831e37f4d2df3aa0f506c04bdb3
     spec:
       serviceAccountName: rc-rollcall
       automountServiceAccountToken: false
@@ -687,7 +688,12 @@ spec:
         - name: start
           image: rollcall-balancer:0.2.0
           imagePullPolicy: IfNotPresent
-          command: [sh, -c, "cp /config/pools.cfg /run/rollcall/pools.cfg && true >>/run/rollcall/routes.map"]
+          command:
+            - sh
+            - -ec
+            - |
+              cat /config/pools.cfg >/run/rollcall/pools.cfg
+              true >>/run/rollcall/routes.map
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:
@@ -713,7 +719,6 @@ spec:
             - {name: HAS_ROUTES_MAP, value: "1"}
           ports:
             - {name: http, containerPort: 8080, protocol: TCP}
-          # The initial file has no servers: no traffic until lbsync has written one with a host.
           startupProbe:
             tcpSocket: {port: http}
             periodSeconds: 1
@@ -723,6 +728,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
           readinessProbe:
+            # The initial file has no servers: no traffic until lbsync has written one with a host.
             exec:
               command: [sh, -c, "grep -q rollcall_gen /run/rollcall/pools.cfg && grep -q . /run/rollcall/routes.map"]
             periodSeconds: 2
@@ -754,7 +760,6 @@ spec:
           command: [registry, lbsync, --config=/config/lbsync.yaml, --adopt, --log-format=json]
           ports:
             - {name: status, containerPort: 4002, protocol: TCP}
-          # Not /readyz: a load balancer that is out of sync still serves its current hosts. An alert reports that.
           startupProbe:
             httpGet: {path: /livez, port: status}
             periodSeconds: 1
@@ -765,13 +770,15 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
           readinessProbe:
+            # Not /readyz: a load balancer that is out of sync still serves its current hosts. An alert reports that.
             httpGet: {path: /livez, port: status}
             periodSeconds: 5
             timeoutSeconds: 2
           lifecycle:
             preStop:
-              # lbsync outlives HAProxy, so that hosts removed meanwhile get no requests.
-              sleep: {seconds: 35}
+              # lbsync outlives HAProxy, so that drains see its last requests. If it stayed longer, it would report a stopped load balancer.
+              exec:
+                command: [sh, -c, "sleep 5; while grep -q /run/rollcall/master.sock /proc/net/unix; do sleep 0.2; done"]
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:

@@ -1,4 +1,36 @@
 ---
+# Source: rollcall/templates/balancer-networkpolicy.yaml
+# Ingress alone: the hosts behind the balancer may be anywhere.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: rc-rollcall-balancer
+  namespace: "ns"
+  labels:
+    app.kubernetes.io/component: balancer
+    app.kubernetes.io/instance: rc
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/part-of: rollcall
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: "rollcall"
+      app.kubernetes.io/instance: "rc"
+      app.kubernetes.io/component: balancer
+  policyTypes: [Ingress]
+  ingress:
+    - ports:
+        - {port: http, protocol: TCP}
+    - ports:
+        - {port: status, protocol: TCP}
+      from:
+        - namespaceSelector:
+            matchLabels:
+              kubernetes.io/metadata.name: monitoring
+---
 # Source: rollcall/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -69,44 +101,7 @@ spec:
         - {port: 7946, protocol: TCP}
         - {port: 7946, protocol: UDP}
 ---
-# Source: rollcall/templates/networkpolicy.yaml
-# Ingress alone: the hosts behind the balancer may be anywhere.
-apiVersion: networking.k8s.io/v1
-kind: NetworkPolicy
-metadata:
-  name: rc-rollcall-balancer
-  namespace: "ns"
-  labels:
-    app.kubernetes.io/component: balancer
-    app.kubernetes.io/instance: rc
-    app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/name: rollcall
-    app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
-spec:
-  podSelector:
-    matchLabels:
-      app.kubernetes.io/name: "rollcall"
-      app.kubernetes.io/instance: "rc"
-      app.kubernetes.io/component: balancer
-  policyTypes: [Ingress]
-  ingress:
-    - from:
-        - ipBlock:
-            cidr: 0.0.0.0/0
-        - ipBlock:
-            cidr: ::/0
-      ports:
-        - {port: http, protocol: TCP}
-    - from:
-        - namespaceSelector:
-            matchLabels:
-              kubernetes.io/metadata.name: monitoring
-      ports:
-        - {port: status, protocol: TCP}
----
-# Source: rollcall/templates/balancer.yaml
+# Source: rollcall/templates/balancer-pdb.yaml
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -185,7 +180,7 @@ metadata:
     helm.sh/chart: rollcall-0.2.0
 automountServiceAccountToken: false
 ---
-# Source: rollcall/templates/balancer.yaml
+# Source: rollcall/templates/balancer-config.yaml
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -239,9 +234,9 @@ data:
       quiet: 100ms
   haproxy.cfg: |
     global
+        hard-stop-after 5m
         log stdout format raw daemon notice
         stats socket /run/rollcall/admin.sock mode 600 level admin
-        hard-stop-after 5m
         mworker-max-reloads 20
 
     defaults
@@ -260,6 +255,11 @@ data:
 
     frontend web
         bind :8080
+        mode http
+        option forwardfor if-none
+        option contstats
+        option idle-close-on-response
+        timeout http-keep-alive 10s
         .if defined(HAS_ROUTES_MAP)
         http-request set-header Host %[req.fhdr(host)] if { var(txn.rc_host) -m found }
         http-request set-var-fmt(txn.rc_key) %[req.fhdr(host),lower,field(1,:/),rtrim(.)]%[path]/
@@ -278,6 +278,7 @@ data:
         default_backend frontends
 
     backend rollcall.unavailable
+        mode http
         http-request redirect code 307 prefix //%[req.fhdr(host)] if { stopping }
   # The services without servers: what HAProxy starts with, until lbsync has written its first file a moment later.
   pools.cfg: |
@@ -337,7 +338,7 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: rc-rollcall-for
 subjects:
   - {kind: ServiceAccount, name: rc-rollcall-forget, namespace: "ns"}
 ---
-# Source: rollcall/templates/balancer.yaml
+# Source: rollcall/templates/balancer-service.yaml
 apiVersion: v1
 kind: Service
 metadata:
@@ -361,8 +362,8 @@ spec:
   ports:
     - {name: http, port: 80, targetPort: http, protocol: TCP}
 ---
-# Source: rollcall/templates/balancer.yaml
-# lbsync's metrics, status and feeds.
+# Source: rollcall/templates/balancer-service.yaml
+# lbsync's metrics, and its status and feeds unless the release is secure.
 apiVersion: v1
 kind: Service
 metadata:
@@ -472,7 +473,7 @@ spec:
         app.kubernetes.io/instance: rc
         app.kubernetes.io/name: rollcall
       annotations:
-        checksum/config: db097556901d9387ab6bc33b830e094c94fc761581bf8c794c840049ceb83f4b
+        checksum/config: 9cb3c71e6c55011af742a9ed3f6f46e60f80e8e87ce6c5ac0bc5fc4ba97e7753
     spec:
       serviceAccountName: rc-rollcall
       automountServiceAccountToken: false
@@ -499,7 +500,12 @@ spec:
         - name: start
           image: rollcall-balancer:0.2.0
           imagePullPolicy: IfNotPresent
-          command: [sh, -c, "cp /config/pools.cfg /run/rollcall/pools.cfg && true >>/run/rollcall/routes.map"]
+          command:
+            - sh
+            - -ec
+            - |
+              cat /config/pools.cfg >/run/rollcall/pools.cfg
+              true >>/run/rollcall/routes.map
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:
@@ -525,7 +531,6 @@ spec:
             - {name: HAS_ROUTES_MAP, value: "1"}
           ports:
             - {name: http, containerPort: 8080, protocol: TCP}
-          # The initial file has no servers: no traffic until lbsync has written one with a host.
           startupProbe:
             tcpSocket: {port: http}
             periodSeconds: 1
@@ -535,6 +540,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
           readinessProbe:
+            # The initial file has no servers: no traffic until lbsync has written one with a host.
             exec:
               command: [sh, -c, "grep -q rollcall_gen /run/rollcall/pools.cfg && grep -q . /run/rollcall/routes.map"]
             periodSeconds: 2
@@ -566,7 +572,6 @@ spec:
           command: [registry, lbsync, --config=/config/lbsync.yaml, --adopt, --log-format=json]
           ports:
             - {name: status, containerPort: 4002, protocol: TCP}
-          # Not /readyz: a load balancer that is out of sync still serves its current hosts. An alert reports that.
           startupProbe:
             httpGet: {path: /livez, port: status}
             periodSeconds: 1
@@ -577,13 +582,15 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
           readinessProbe:
+            # Not /readyz: a load balancer that is out of sync still serves its current hosts. An alert reports that.
             httpGet: {path: /livez, port: status}
             periodSeconds: 5
             timeoutSeconds: 2
           lifecycle:
             preStop:
-              # lbsync outlives HAProxy, so that hosts removed meanwhile get no requests.
-              sleep: {seconds: 35}
+              # lbsync outlives HAProxy, so that drains see its last requests. If it stayed longer, it would report a stopped load balancer.
+              exec:
+                command: [sh, -c, "sleep 5; while grep -q /run/rollcall/master.sock /proc/net/unix; do sleep 0.2; done"]
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:

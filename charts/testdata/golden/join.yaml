@@ -1,5 +1,5 @@
 ---
-# Source: rollcall/templates/networkpolicy.yaml
+# Source: rollcall/templates/balancer-networkpolicy.yaml
 # Ingress alone: the hosts behind the balancer may be anywhere.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -22,15 +22,15 @@ spec:
       app.kubernetes.io/component: balancer
   policyTypes: [Ingress]
   ingress:
-    - from:
-        - ipBlock:
-            cidr: 0.0.0.0/0
-        - ipBlock:
-            cidr: ::/0
-      ports:
+    - ports:
         - {port: http, protocol: TCP}
+        - {port: https, protocol: TCP}
+    - ports:
+        - {port: status, protocol: TCP}
+      from:
+        - namespaceSelector: {}
 ---
-# Source: rollcall/templates/balancer.yaml
+# Source: rollcall/templates/balancer-pdb.yaml
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -101,7 +101,7 @@ metadata:
     helm.sh/chart: rollcall-0.2.0
 automountServiceAccountToken: false
 ---
-# Source: rollcall/templates/balancer.yaml
+# Source: rollcall/templates/balancer-config.yaml
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -117,9 +117,7 @@ metadata:
     helm.sh/chart: rollcall-0.2.0
 data:
   lbsync.yaml: |
-    # Created by Rollcall's chart, so "registry service set" overrides its default for retries.
-    endpoints:
-    - https://rc-rollcall:4001
+    # Created by Rollcall for a pod, so "registry service set" overrides its default for retries.
     haproxy:
     - check:
       - haproxy
@@ -130,30 +128,38 @@ data:
       - '{file}'
       config: /run/rollcall/pools.cfg
       master_socket: /run/rollcall/master.sock
-      retry: true
+      outlier_detection: true
+      retry_on: unavailable
       routes_map: /run/rollcall/routes.map
       runtime_socket: /run/rollcall/admin.sock
       services:
-      - frontends
-    listen: 0.0.0.0:4002
+      - web
+      - others
+    https: true
+    listen: 127.0.0.1:4002
     routes:
     - domains:
       - '*'
       services:
       - '*'
     services:
-      frontends:
-        port: 8080
-        prefix: /frontends
+      others:
+        prefix: /services/*
+      web:
+        prefix: /services/web
     state_dir: /var/lib/rollcall
     tls:
-      cacert: /tls/ca.crt
+      cacert: /run/rollcall/ca.pem
+      cert: /joined/var/lib/rollcall/balancer/cert.pem
+      key: /joined/var/lib/rollcall/balancer/key.pem
   haproxy.cfg: |
     global
+        hard-stop-after 5m
         log stdout format raw daemon notice
         stats socket /run/rollcall/admin.sock mode 600 level admin
-        hard-stop-after 5m
         mworker-max-reloads 20
+        ssl-default-bind-ciphers ECDHE+AESGCM:ECDHE+CHACHA20
+        ssl-default-bind-options ssl-min-ver TLSv1.2 no-tls-tickets
 
     defaults
         mode http
@@ -162,15 +168,39 @@ data:
         option http-ignore-probes
         option contstats
         timeout connect 1s
-        timeout client 30s
-        timeout server 30s
+        timeout client 50s
+        timeout server 50s
         timeout queue 5s
         timeout http-request 10s
         timeout http-keep-alive 10s
         timeout tunnel 1h
 
-    frontend web
+    frontend rollcall.http
         bind :8080
+        bind :8443 ssl crt /run/rollcall/https/certs strict-sni alpn h2,http/1.1
+        http-request set-var(txn.rc_site) req.fhdr(host),lower,field(1,:/),rtrim(.)
+        acl rc_acme path_reg ^/[.]well-known/acme-challenge/[A-Za-z0-9_-]+$
+        http-request return status 200 content-type text/plain lf-string %[path,field(-1,/)].%[var(txn.rc_site),map(/run/rollcall/https/challenges.map)] if rc_acme { var(txn.rc_site),map(/run/rollcall/https/challenges.map) -m found }
+        acl rc_stays ssl_fc
+        acl rc_stays path_beg /.well-known/acme-challenge/
+        http-request redirect prefix https://%[var(txn.rc_site)] code 308 if !rc_stays { var(txn.rc_site),map(/run/rollcall/https/redirects.map) -m str yes } || !rc_stays !{ var(txn.rc_site),map(/run/rollcall/https/redirects.map) -m found } { var(txn.rc_site),regsub(^[a-z0-9_-]+,*),map(/run/rollcall/https/redirects.map) -m str yes }
+        http-request del-header ^(forwarded|x.forwarded.(proto|protocol|scheme|ssl))$ -m reg if { ssl_fc }
+        http-request set-header X-Forwarded-Proto https if { ssl_fc }
+        mode http
+        http-request del-header ^((x.)?(original.)?forwarded(.for)?|(.+[^a-z])?(client|real|connecting).ip)$ -m reg
+        option forwardfor
+        option contstats
+        option idle-close-on-response
+        timeout http-keep-alive 10s
+        .if defined(HAS_ROUTES_MAP)
+        acl rc_routed var(txn.rc_key),map_beg(/run/rollcall/routes.map) -m found
+        acl rc_routed var(txn.rc_key),regsub(^[^./]+,*),map_beg(/run/rollcall/routes.map) -m found
+        http-request set-var-fmt(txn.rc_key) %[req.fhdr(host),lower,field(1,:/),rtrim(.)]%[path]/
+        http-request set-var(txn.rc_host) req.fhdr(host) if { req.fhdr(host) -m reg [^a-z0-9._-]|[.]$ } rc_routed
+        http-request deny deny_status 400 if { var(txn.rc_host) -m reg [^A-Za-z0-9._:-]|:.*[^0-9] }
+        http-request set-header Host %[var(txn.rc_key),field(1,/)] if { var(txn.rc_host) -m found }
+        http-request add-header Host %[var(txn.rc_host)] if { var(txn.rc_host) -m found }
+        .endif
         .if defined(HAS_ROUTES_MAP)
         http-request set-header Host %[req.fhdr(host)] if { var(txn.rc_host) -m found }
         http-request set-var-fmt(txn.rc_key) %[req.fhdr(host),lower,field(1,:/),rtrim(.)]%[path]/
@@ -185,13 +215,15 @@ data:
         use_backend %[var(txn.rc_route),field(1,:)] if { var(txn.rc_route),field(1,:),nbsrv -m found }
         use_backend rollcall.unavailable if { var(txn.rc_route) -m found }
         .endif
-        default_backend frontends
+        default_backend web
 
     backend rollcall.unavailable
+        mode http
         http-request redirect code 307 prefix //%[req.fhdr(host)] if { stopping }
   # The services without servers: what HAProxy starts with, until lbsync has written its first file a moment later.
   pools.cfg: |
-    backend frontends
+    backend web
+    backend others
 ---
 # Source: rollcall/templates/endpointsync.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -264,7 +296,7 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: rc-rollcall-for
 subjects:
   - {kind: ServiceAccount, name: rc-rollcall-forget, namespace: "ns"}
 ---
-# Source: rollcall/templates/balancer.yaml
+# Source: rollcall/templates/balancer-service.yaml
 apiVersion: v1
 kind: Service
 metadata:
@@ -286,9 +318,10 @@ spec:
     app.kubernetes.io/component: balancer
   ports:
     - {name: http, port: 80, targetPort: http, protocol: TCP}
+    - {name: https, port: 443, targetPort: https, protocol: TCP}
 ---
-# Source: rollcall/templates/balancer.yaml
-# lbsync's metrics, status and feeds.
+# Source: rollcall/templates/balancer-service.yaml
+# lbsync's metrics, and its status and feeds unless the release is secure.
 apiVersion: v1
 kind: Service
 metadata:
@@ -312,7 +345,7 @@ spec:
     app.kubernetes.io/instance: "rc"
     app.kubernetes.io/component: balancer
   ports:
-    - {name: status, port: 4002, targetPort: status, protocol: TCP}
+    - {name: status, port: 4004, targetPort: status, protocol: TCP}
 ---
 # Source: rollcall/templates/servicemonitor.yaml
 apiVersion: v1
@@ -370,7 +403,7 @@ spec:
         app.kubernetes.io/instance: rc
         app.kubernetes.io/name: rollcall
       annotations:
-        checksum/config: 035a4bebee0c6aaad13cdc32104a8467b3ae4d121322cff5e06bcec8061ee738
+        checksum/config: ebbc6097b5abd3566e450c2a2ab17df0e0e42698d5ad1b2160122b56842bd1a8
     spec:
       serviceAccountName: rc-rollcall
       automountServiceAccountToken: false
@@ -394,10 +427,31 @@ spec:
               app.kubernetes.io/instance: "rc"
               app.kubernetes.io/component: balancer
       initContainers:
+        - name: join
+          image: rollcall:0.2.0
+          imagePullPolicy: IfNotPresent
+          args: [join, "10.0.0.1,10.0.0.2", --token-file=/join/token, --root=/joined, --no-start]
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext: {"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true}
+          resources: {"limits":{"cpu":"1","memory":"256Mi"},"requests":{"cpu":"50m","memory":"64Mi"}}
+          volumeMounts:
+            - {name: join-token, mountPath: /join, readOnly: true}
+            - {name: joined, mountPath: /joined}
         - name: start
           image: rollcall-balancer:0.2.0
           imagePullPolicy: IfNotPresent
-          command: [sh, -c, "cp /config/pools.cfg /run/rollcall/pools.cfg && true >>/run/rollcall/routes.map"]
+          command:
+            - sh
+            - -ec
+            - |
+              cat /config/pools.cfg >/run/rollcall/pools.cfg
+              true >>/run/rollcall/routes.map
+              ln -sf /joined/etc/rollcall/ca.pem /run/rollcall/ca.pem
+              mkdir -p /run/rollcall/https/certs
+              true >>/run/rollcall/https/challenges.map
+              true >>/run/rollcall/https/redirects.map
+              cat /config/lbsync.yaml >/run/rollcall/lbsync.yaml
+              grep ^endpoints: /joined/etc/rollcall/client.yaml >>/run/rollcall/lbsync.yaml
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:
@@ -414,6 +468,7 @@ spec:
           volumeMounts:
             - {name: config, mountPath: /config, readOnly: true}
             - {name: run, mountPath: /run/rollcall}
+            - {name: joined, mountPath: /joined, readOnly: true}
       containers:
         - name: haproxy
           image: rollcall-balancer:0.2.0
@@ -423,7 +478,7 @@ spec:
             - {name: HAS_ROUTES_MAP, value: "1"}
           ports:
             - {name: http, containerPort: 8080, protocol: TCP}
-          # The initial file has no servers: no traffic until lbsync has written one with a host.
+            - {name: https, containerPort: 8443, protocol: TCP}
           startupProbe:
             tcpSocket: {port: http}
             periodSeconds: 1
@@ -433,14 +488,13 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
           readinessProbe:
-            exec:
-              command: [sh, -c, "grep -q rollcall_gen /run/rollcall/pools.cfg && grep -q . /run/rollcall/routes.map"]
+            tcpSocket: {port: http}
             periodSeconds: 2
           lifecycle:
             preStop:
               exec:
                 # New connections stop after the first sleep. Running requests can finish during the second.
-                command: [sh, -c, "sleep 5; kill -USR1 1; sleep 30"]
+                command: [sh, -c, "sleep 5; kill -USR1 1; sleep 30; kill 1"]
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:
@@ -461,27 +515,30 @@ spec:
           image: rollcall-balancer:0.2.0
           imagePullPolicy: IfNotPresent
           # --adopt: the first file is that of the ConfigMap, which lbsync did not write.
-          command: [registry, lbsync, --config=/config/lbsync.yaml, --adopt, --log-format=json]
+          command: [registry, lbsync, --config=/run/rollcall/lbsync.yaml, --adopt, --log-format=json, "--monitoring-listen=0.0.0.0:4004"]
+          env:
+            - {name: TMPDIR, value: /run/rollcall}
           ports:
-            - {name: status, containerPort: 4002, protocol: TCP}
-          # Not /readyz: a load balancer that is out of sync still serves its current hosts. An alert reports that.
+            - {name: status, containerPort: 4004, protocol: TCP}
           startupProbe:
-            httpGet: {path: /livez, port: status}
+            tcpSocket: {port: status}
             periodSeconds: 1
             timeoutSeconds: 2
             failureThreshold: 60
           livenessProbe:
-            httpGet: {path: /livez, port: status}
+            tcpSocket: {port: status}
             periodSeconds: 10
             timeoutSeconds: 5
           readinessProbe:
-            httpGet: {path: /livez, port: status}
+            # It waits for the first hosts, routes and certificates, and then ignores the faults that all pods share.
+            httpGet: {path: /readyz, port: status}
             periodSeconds: 5
             timeoutSeconds: 2
           lifecycle:
             preStop:
-              # lbsync outlives HAProxy, so that hosts removed meanwhile get no requests.
-              sleep: {seconds: 35}
+              # lbsync outlives HAProxy, so that drains see its last requests. If it stayed longer, it would report a stopped load balancer.
+              exec:
+                command: [sh, -c, "sleep 5; while grep -q /run/rollcall/master.sock /proc/net/unix; do sleep 0.2; done"]
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:
@@ -500,7 +557,7 @@ spec:
             - {name: run, mountPath: /run/rollcall}
             - {name: state, mountPath: /var/lib/rollcall}
             - {name: pod, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
-            - {name: tls, mountPath: /tls, readOnly: true}
+            - {name: joined, mountPath: /joined}
       volumes:
         - name: config
           configMap: {name: rc-rollcall-balancer}
@@ -513,13 +570,15 @@ spec:
             sources:
               - configMap: {name: kube-root-ca.crt}
               - downwardAPI: {items: [{path: namespace, fieldRef: {fieldPath: metadata.namespace}}]}
-        - name: tls
+        - name: join-token
           projected:
             defaultMode: 288
             sources:
               - secret:
                   name: "rollcall"
-                  items: [{key: ca.pem, path: ca.crt}]
+                  items: [{key: balancer-token, path: token}]
+        - name: joined
+          emptyDir: {medium: Memory, sizeLimit: 4Mi}
 ---
 # Source: rollcall/templates/endpointsync.yaml
 apiVersion: apps/v1

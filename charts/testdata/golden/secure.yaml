@@ -1,4 +1,35 @@
 ---
+# Source: rollcall/templates/balancer-networkpolicy.yaml
+# Ingress alone: the hosts behind the balancer may be anywhere.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: rc-rollcall-balancer
+  namespace: "ns"
+  labels:
+    app.kubernetes.io/component: balancer
+    app.kubernetes.io/instance: rc
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/part-of: rollcall
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: rollcall-0.2.0
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: "rollcall"
+      app.kubernetes.io/instance: "rc"
+      app.kubernetes.io/component: balancer
+  policyTypes: [Ingress]
+  ingress:
+    - ports:
+        - {port: http, protocol: TCP}
+        - {port: https, protocol: TCP}
+    - ports:
+        - {port: status, protocol: TCP}
+      from:
+        - namespaceSelector: {}
+---
 # Source: rollcall/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -56,38 +87,7 @@ spec:
         - {port: 8443, protocol: TCP}
         - {port: 16443, protocol: TCP}
 ---
-# Source: rollcall/templates/networkpolicy.yaml
-# Ingress alone: the hosts behind the balancer may be anywhere.
-apiVersion: networking.k8s.io/v1
-kind: NetworkPolicy
-metadata:
-  name: rc-rollcall-balancer
-  namespace: "ns"
-  labels:
-    app.kubernetes.io/component: balancer
-    app.kubernetes.io/instance: rc
-    app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/name: rollcall
-    app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
-spec:
-  podSelector:
-    matchLabels:
-      app.kubernetes.io/name: "rollcall"
-      app.kubernetes.io/instance: "rc"
-      app.kubernetes.io/component: balancer
-  policyTypes: [Ingress]
-  ingress:
-    - from:
-        - ipBlock:
-            cidr: 0.0.0.0/0
-        - ipBlock:
-            cidr: ::/0
-      ports:
-        - {port: http, protocol: TCP}
----
-# Source: rollcall/templates/balancer.yaml
+# Source: rollcall/templates/balancer-pdb.yaml
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -227,6 +227,7 @@ data:
             name: rc-rollcall-balancer-*
           serviceaccount:
             name: rc-rollcall
+      https_keys: true
       issuer: kubernetes
       role: balancer
     - claims:
@@ -280,7 +281,7 @@ data:
     cert: /data/tls/cert.pem
     key: /data/tls/key.pem
 ---
-# Source: rollcall/templates/balancer.yaml
+# Source: rollcall/templates/balancer-config.yaml
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -296,7 +297,7 @@ metadata:
     helm.sh/chart: rollcall-0.2.0
 data:
   lbsync.yaml: |
-    # Created by Rollcall's chart, so "registry service set" overrides its default for retries.
+    # Created by Rollcall for a pod, so "registry service set" overrides its default for retries.
     endpoints:
     - https://rc-rollcall:4001
     haproxy:
@@ -309,30 +310,37 @@ data:
       - '{file}'
       config: /run/rollcall/pools.cfg
       master_socket: /run/rollcall/master.sock
-      retry: true
+      outlier_detection: true
+      retry_on: unavailable
       routes_map: /run/rollcall/routes.map
       runtime_socket: /run/rollcall/admin.sock
       services:
-      - frontends
-    listen: 0.0.0.0:4002
+      - web
+      - others
+    https: true
+    listen: 127.0.0.1:4002
     routes:
     - domains:
       - '*'
       services:
       - '*'
     services:
-      frontends:
-        port: 8080
-        prefix: /frontends
+      others:
+        prefix: /services/*
+      web:
+        prefix: /services/web
     state_dir: /var/lib/rollcall
     tls:
-      cacert: /tls/ca.crt
+      cacert: /run/rollcall/ca.pem
+    token_file: /token/token
   haproxy.cfg: |
     global
+        hard-stop-after 5m
         log stdout format raw daemon notice
         stats socket /run/rollcall/admin.sock mode 600 level admin
-        hard-stop-after 5m
         mworker-max-reloads 20
+        ssl-default-bind-ciphers ECDHE+AESGCM:ECDHE+CHACHA20
+        ssl-default-bind-options ssl-min-ver TLSv1.2 no-tls-tickets
 
     defaults
         mode http
@@ -341,15 +349,39 @@ data:
         option http-ignore-probes
         option contstats
         timeout connect 1s
-        timeout client 30s
-        timeout server 30s
+        timeout client 50s
+        timeout server 50s
         timeout queue 5s
         timeout http-request 10s
         timeout http-keep-alive 10s
         timeout tunnel 1h
 
-    frontend web
+    frontend rollcall.http
         bind :8080
+        bind :8443 ssl crt /run/rollcall/https/certs strict-sni alpn h2,http/1.1
+        http-request set-var(txn.rc_site) req.fhdr(host),lower,field(1,:/),rtrim(.)
+        acl rc_acme path_reg ^/[.]well-known/acme-challenge/[A-Za-z0-9_-]+$
+        http-request return status 200 content-type text/plain lf-string %[path,field(-1,/)].%[var(txn.rc_site),map(/run/rollcall/https/challenges.map)] if rc_acme { var(txn.rc_site),map(/run/rollcall/https/challenges.map) -m found }
+        acl rc_stays ssl_fc
+        acl rc_stays path_beg /.well-known/acme-challenge/
+        http-request redirect prefix https://%[var(txn.rc_site)] code 308 if !rc_stays { var(txn.rc_site),map(/run/rollcall/https/redirects.map) -m str yes } || !rc_stays !{ var(txn.rc_site),map(/run/rollcall/https/redirects.map) -m found } { var(txn.rc_site),regsub(^[a-z0-9_-]+,*),map(/run/rollcall/https/redirects.map) -m str yes }
+        http-request del-header ^(forwarded|x.forwarded.(proto|protocol|scheme|ssl))$ -m reg if { ssl_fc }
+        http-request set-header X-Forwarded-Proto https if { ssl_fc }
+        mode http
+        http-request del-header ^((x.)?(original.)?forwarded(.for)?|(.+[^a-z])?(client|real|connecting).ip)$ -m reg
+        option forwardfor
+        option contstats
+        option idle-close-on-response
+        timeout http-keep-alive 10s
+        .if defined(HAS_ROUTES_MAP)
+        acl rc_routed var(txn.rc_key),map_beg(/run/rollcall/routes.map) -m found
+        acl rc_routed var(txn.rc_key),regsub(^[^./]+,*),map_beg(/run/rollcall/routes.map) -m found
+        http-request set-var-fmt(txn.rc_key) %[req.fhdr(host),lower,field(1,:/),rtrim(.)]%[path]/
+        http-request set-var(txn.rc_host) req.fhdr(host) if { req.fhdr(host) -m reg [^a-z0-9._-]|[.]$ } rc_routed
+        http-request deny deny_status 400 if { var(txn.rc_host) -m reg [^A-Za-z0-9._:-]|:.*[^0-9] }
+        http-request set-header Host %[var(txn.rc_key),field(1,/)] if { var(txn.rc_host) -m found }
+        http-request add-header Host %[var(txn.rc_host)] if { var(txn.rc_host) -m found }
+        .endif
         .if defined(HAS_ROUTES_MAP)
         http-request set-header Host %[req.fhdr(host)] if { var(txn.rc_host) -m found }
         http-request set-var-fmt(txn.rc_key) %[req.fhdr(host),lower,field(1,:/),rtrim(.)]%[path]/
@@ -364,13 +396,15 @@ data:
         use_backend %[var(txn.rc_route),field(1,:)] if { var(txn.rc_route),field(1,:),nbsrv -m found }
         use_backend rollcall.unavailable if { var(txn.rc_route) -m found }
         .endif
-        default_backend frontends
+        default_backend web
 
     backend rollcall.unavailable
+        mode http
         http-request redirect code 307 prefix //%[req.fhdr(host)] if { stopping }
   # The services without servers: what HAProxy starts with, until lbsync has written its first file a moment later.
   pools.cfg: |
-    backend frontends
+    backend web
+    backend others
 ---
 # Source: rollcall/templates/statefulset.yaml
 # A single node waits for no peers. This is not in the pod spec, so that scaling restarts no pod.
@@ -484,7 +518,7 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: rc-rollcall-for
 subjects:
   - {kind: ServiceAccount, name: rc-rollcall-forget, namespace: "ns"}
 ---
-# Source: rollcall/templates/balancer.yaml
+# Source: rollcall/templates/balancer-service.yaml
 apiVersion: v1
 kind: Service
 metadata:
@@ -506,9 +540,10 @@ spec:
     app.kubernetes.io/component: balancer
   ports:
     - {name: http, port: 80, targetPort: http, protocol: TCP}
+    - {name: https, port: 443, targetPort: https, protocol: TCP}
 ---
-# Source: rollcall/templates/balancer.yaml
-# lbsync's metrics, status and feeds.
+# Source: rollcall/templates/balancer-service.yaml
+# lbsync's metrics, and its status and feeds unless the release is secure.
 apiVersion: v1
 kind: Service
 metadata:
@@ -532,7 +567,7 @@ spec:
     app.kubernetes.io/instance: "rc"
     app.kubernetes.io/component: balancer
   ports:
-    - {name: status, port: 4002, targetPort: status, protocol: TCP}
+    - {name: status, port: 4004, targetPort: status, protocol: TCP}
 ---
 # Source: rollcall/templates/service.yaml
 apiVersion: v1
@@ -644,7 +679,7 @@ spec:
         app.kubernetes.io/instance: rc
         app.kubernetes.io/name: rollcall
       annotations:
-        checksum/config: 035a4bebee0c6aaad13cdc32104a8467b3ae4d121322cff5e06bcec8061ee738
+        checksum/config: a096d38d285a635a00f52880cb3441465f43d63c3f1cb97f428642345345f71c
     spec:
       serviceAccountName: rc-rollcall
       automountServiceAccountToken: false
@@ -671,7 +706,16 @@ spec:
         - name: start
           image: rollcall-balancer:0.2.0
           imagePullPolicy: IfNotPresent
-          command: [sh, -c, "cp /config/pools.cfg /run/rollcall/pools.cfg && true >>/run/rollcall/routes.map"]
+          command:
+            - sh
+            - -ec
+            - |
+              cat /config/pools.cfg >/run/rollcall/pools.cfg
+              true >>/run/rollcall/routes.map
+              ln -sf /tls/ca.crt /run/rollcall/ca.pem
+              mkdir -p /run/rollcall/https/certs
+              true >>/run/rollcall/https/challenges.map
+              true >>/run/rollcall/https/redirects.map
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:
@@ -697,7 +741,7 @@ spec:
             - {name: HAS_ROUTES_MAP, value: "1"}
           ports:
             - {name: http, containerPort: 8080, protocol: TCP}
-          # The initial file has no servers: no traffic until lbsync has written one with a host.
+            - {name: https, containerPort: 8443, protocol: TCP}
           startupProbe:
             tcpSocket: {port: http}
             periodSeconds: 1
@@ -707,14 +751,13 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
           readinessProbe:
-            exec:
-              command: [sh, -c, "grep -q rollcall_gen /run/rollcall/pools.cfg && grep -q . /run/rollcall/routes.map"]
+            tcpSocket: {port: http}
             periodSeconds: 2
           lifecycle:
             preStop:
               exec:
                 # New connections stop after the first sleep. Running requests can finish during the second.
-                command: [sh, -c, "sleep 5; kill -USR1 1; sleep 30"]
+                command: [sh, -c, "sleep 5; kill -USR1 1; sleep 30; kill 1"]
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:
@@ -735,27 +778,30 @@ spec:
           image: rollcall-balancer:0.2.0
           imagePullPolicy: IfNotPresent
           # --adopt: the first file is that of the ConfigMap, which lbsync did not write.
-          command: [registry, lbsync, --config=/config/lbsync.yaml, --adopt, --log-format=json]
+          command: [registry, lbsync, --config=/config/lbsync.yaml, --adopt, --log-format=json, "--monitoring-listen=0.0.0.0:4004"]
+          env:
+            - {name: TMPDIR, value: /run/rollcall}
           ports:
-            - {name: status, containerPort: 4002, protocol: TCP}
-          # Not /readyz: a load balancer that is out of sync still serves its current hosts. An alert reports that.
+            - {name: status, containerPort: 4004, protocol: TCP}
           startupProbe:
-            httpGet: {path: /livez, port: status}
+            tcpSocket: {port: status}
             periodSeconds: 1
             timeoutSeconds: 2
             failureThreshold: 60
           livenessProbe:
-            httpGet: {path: /livez, port: status}
+            tcpSocket: {port: status}
             periodSeconds: 10
             timeoutSeconds: 5
           readinessProbe:
-            httpGet: {path: /livez, port: status}
+            # It waits for the first hosts, routes and certificates, and then ignores the faults that all pods share.
+            httpGet: {path: /readyz, port: status}
             periodSeconds: 5
             timeoutSeconds: 2
           lifecycle:
             preStop:
-              # lbsync outlives HAProxy, so that hosts removed meanwhile get no requests.
-              sleep: {seconds: 35}
+              # lbsync outlives HAProxy, so that drains see its last requests. If it stayed longer, it would report a stopped load balancer.
+              exec:
+                command: [sh, -c, "sleep 5; while grep -q /run/rollcall/master.sock /proc/net/unix; do sleep 0.2; done"]
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:

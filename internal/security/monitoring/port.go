@@ -40,7 +40,7 @@ func (p Port) Open(ctx context.Context) net.Addr {
 	address, err := readAddress(Path(p.TLS), p.Role)
 	var opened net.Addr
 	if err == nil && address != "" {
-		opened, err = p.serve(ctx, address)
+		opened, err = p.Serve(ctx, address)
 	}
 	if err != nil {
 		p.Log.WarnContext(ctx, "failed to open the monitoring port; running without it", "config", Path(p.TLS), "error", err)
@@ -48,7 +48,8 @@ func (p Port) Open(ctx context.Context) net.Addr {
 	return opened
 }
 
-func (p Port) serve(ctx context.Context, address string) (net.Addr, error) {
+// Serve is Open at a given address, also on a machine that has not joined.
+func (p Port) Serve(ctx context.Context, address string) (net.Addr, error) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
 		return nil, err

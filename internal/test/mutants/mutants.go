@@ -125,6 +125,7 @@ var groups = []struct {
 	{restartMutants, restartTests},
 	{joinMutants, joinTests},
 	{hangMutants, hangTests},
+	{podBalancerMutants, podBalancerTests},
 	{mirrorMutants, mirrorTests},
 	{routeMutants, routeTests},
 	{fastCheckMutants, fastCheckTests},

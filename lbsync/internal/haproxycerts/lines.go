@@ -15,6 +15,9 @@ func tlsOptions(dir certs.Dir) string {
 	return "ssl crt " + dir.Certs() + " strict-sni alpn h2,http/1.1"
 }
 
+// Lines returns the bind line for port 443, and the rules. The chart's frontend is generated from them.
+func Lines(dir certs.Dir) []string { return allLines(dir, nil) }
+
 // allLines returns what a frontend with some plain addresses needs.
 func allLines(dir certs.Dir, plain []bind) (lines []string) {
 	for _, b := range plain {

@@ -1,0 +1,12 @@
+package main
+
+// podBalancerMutants break the rules for the chart's load balancer.
+var podBalancerMutants = []mutant{
+	{"pod: every load balancer's token gets private keys", "internal/security/access/caller.go", "r.HTTPSKeys", "r.Role == roleBalancer"},
+	{"pod: a registry that has lost its data counts as new", "internal/lbsyncd/vacancy.go", ">= reports.TTL", ">= 0"},
+	{"pod: a reload ends the soft stop", "lbsync/haproxy/reload.go", "if d.isStopping(ctx) {", "if false {"},
+}
+
+var podBalancerTests = [][]string{
+	{"./internal/security/access", "./internal/lbsyncd", "./lbsync/haproxy", "-run", "ExplicitGrant|TestVacancy|TestSoftStop"},
+}
