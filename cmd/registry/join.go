@@ -27,6 +27,7 @@ const (
 func newJoinCommand(app *cli) *cobra.Command {
 	var o bootstrap.JoinOptions
 	var token, tokenFile, checkHost string
+	var forgets bool
 	cmd := &cobra.Command{
 		Use:   "join ADDRESS[,ADDRESS] --token TOKEN",
 		Short: "Join a cluster as a node, host or load balancer",
@@ -54,6 +55,9 @@ Exit codes: 2 if no node answers, 4 if it is refused, 5 if the host has joined b
 			if err != nil {
 				return &usageError{cmd: cmd, err: err}
 			}
+			if forgets && o.Token.Role == pki.Balancer {
+				o.Token.Role = pki.Forget
+			}
 			o.Nodes, o.Out = strings.Split(args[0], ","), app.stdout
 			if o.EntryWait = o.Wait; !cmd.Flags().Changed("wait") {
 				o.Wait, o.EntryWait = joinWait, entryWait
@@ -75,6 +79,7 @@ Exit codes: 2 if no node answers, 4 if it is refused, 5 if the host has joined b
 	flags.StringArrayVar(&o.CheckHeaders, "check-header", nil, `host: "Name: value" adds a header to an HTTP check, and "Name:" removes one; a new check has "X-Forwarded-Proto: https"`)
 	flags.StringSliceVar(&o.RouteNames, "route", nil, "host: routes to create for the service if they are missing, such as shop.example.com/api")
 	flags.StringVar(&o.Bind, "bind", "", "load balancer: address of a new frontend (default :80)")
+	flags.BoolVar(&forgets, "forget-only", false, `with a reusable load balancer token: join only to run "registry hooks --balancers"`)
 	flags.BoolVar(&o.Docker, "docker", false, "host: register its containers with the label rollcall.service, for all services of the token")
 	flags.DurationVar(&o.Wait, "wait", 0, "maximum time to wait for a node or a free name, and then for the host's entry; 0 waits for neither (default 5m and 30s)")
 	return cmd
@@ -108,6 +113,7 @@ var roleFlags = []struct {
 	{"check-host", []pki.Role{pki.Host}},
 	{"check-header", []pki.Role{pki.Host}},
 	{"service", []pki.Role{pki.Host, pki.Balancer}},
+	{"forget-only", []pki.Role{pki.Balancer}},
 	{"bind", []pki.Role{pki.Balancer}},
 }
 

@@ -45,6 +45,8 @@ func newMachinesCommand(app *cli) *cobra.Command {
 var afterRevocation = map[pki.Role]string{
 	pki.Host:     "Its entries are deleted, and load balancers stop sending it requests.",
 	pki.Balancer: `It keeps its last hosts. Stop it, then run "registry balancers --forget NAME".`,
+	pki.Sync:     `Its pods' entries stay. A new pod can join until you run "registry token revoke" too.`,
+	pki.Forget:   `A new pod can join until you run "registry token revoke" too.`,
 	pki.Node: `It still has the CA key and the gossip key: wipe its disk. If it was stolen, see docs/backup.md. ` +
 		`Unless a new node takes its name, run "registry members --forget NAME".`,
 }

@@ -12,6 +12,7 @@ import (
 	"rollcall/internal/base/text"
 	"rollcall/internal/cli/bootstrap"
 	"rollcall/internal/security/enroll"
+	"rollcall/internal/security/pki"
 	"rollcall/registry/client"
 )
 
@@ -19,7 +20,18 @@ import (
 const (
 	joinTokenTTL = time.Hour
 	apiTokenTTL  = 90 * 24 * time.Hour
+	syncTokenTTL = 365 * 24 * time.Hour // Each new pod needs it.
 )
+
+func defaultTTL(role pki.Role) time.Duration {
+	switch {
+	case role == pki.Sync:
+		return syncTokenTTL
+	case role.IsMachine():
+		return joinTokenTTL
+	}
+	return apiTokenTTL
+}
 
 func newTokenCommand(app *cli) *cobra.Command {
 	cmd := &cobra.Command{
@@ -41,8 +53,12 @@ func newTokenCreateCommand(app *cli) *cobra.Command {
 		Use:   "create --role ROLE",
 		Short: "Create a token",
 		Long: `For the roles node, host and balancer, print the command that joins a machine. For reader and
-admin, print an API token for the page, Prometheus or a script. A token is shown only once.`,
+admin, print an API token for the page, Prometheus or a script. A token is shown only once.
+
+For sync, print the commands that install the pod sync in Kubernetes. That token is always
+reusable, because each new pod joins with it.`,
 		Example: `  registry token create --role host --service web --reusable --ttl 8760h
+  registry token create --role sync --service web,api
   registry token create --role reader --description prometheus`,
 		Args: keyArgs(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -50,9 +66,7 @@ admin, print an API token for the page, Prometheus or a script. A token is shown
 				return &usageError{cmd: cmd, err: err}
 			}
 			if !cmd.Flags().Changed("ttl") {
-				if ttl = apiTokenTTL; t.Role.IsMachine() {
-					ttl = joinTokenTTL
-				}
+				ttl = defaultTTL(t.Role)
 			}
 			if ttl <= 0 {
 				return &usageError{cmd: cmd, err: fmt.Errorf("--ttl %v: must be positive; every token expires", ttl)}
@@ -74,9 +88,9 @@ admin, print an API token for the page, Prometheus or a script. A token is shown
 		},
 	}
 	flags.register(cmd.Flags())
-	cmd.Flags().StringVar((*string)(&t.Role), "role", "", "node, host, balancer, reader or admin")
-	cmd.Flags().StringSliceVar(&t.Services, "service", nil, "services that a host may join")
-	cmd.Flags().DurationVar(&ttl, "ttl", 0, "time until the token expires (default 1h for a join token, 2160h for an API token)")
+	cmd.Flags().StringVar((*string)(&t.Role), "role", "", "node, host, balancer, sync, reader or admin")
+	cmd.Flags().StringSliceVar(&t.Services, "service", nil, "services that a host may join, or that a sync may register pods in")
+	cmd.Flags().DurationVar(&ttl, "ttl", 0, "time until it expires (default 1h for a join token, 8760h for sync, 2160h for an API token)")
 	cmd.Flags().BoolVar(&t.Reusable, "reusable", false, "let any number of machines join with it, as in a launch template")
 	cmd.Flags().StringVar(&t.Description, "description", "", "note for the list")
 	return cmd

@@ -17,7 +17,7 @@ import (
 type Invitation struct {
 	enroll.Token
 	Secret string `json:"token"`
-	// Command is what a machine runs to join. It is empty for an API token.
+	// Command is what a machine runs to join, or what installs a pod sync. It is empty for an API token.
 	Command string `json:"command,omitempty"`
 }
 
@@ -50,6 +50,9 @@ func Invite(ctx context.Context, c *client.Client, t enroll.Token, ttl time.Dura
 	i.Command = fmt.Sprintf("registry join %s --token %s", strings.Join(addresses, ","), i.Secret)
 	if t.Role == pki.Host {
 		i.Command += " --service " + t.Services[0] + " --port 8080 --check /"
+	}
+	if t.Role == pki.Sync {
+		i.Command = syncCommands(addresses, i.Secret)
 	}
 	return i, nil
 }

@@ -145,6 +145,8 @@ func newJoiner(o JoinOptions) (*joiner, role, error) {
 	switch j.role {
 	case pki.Node:
 		return j, &nodeRole{j}, nil
+	case pki.Sync, pki.Forget:
+		return j, hooksRole{}, nil
 	case pki.Host:
 		if o.Docker {
 			return j, &dockerRole{agentRole: agentRole{joiner: j}}, nil

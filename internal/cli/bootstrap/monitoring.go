@@ -10,7 +10,7 @@ import (
 // monitoringFiles returns the file that opens the ports of a new host or load balancer. It has both, because the machine may take the
 // other role later. A role that has joined before gets no new port.
 func (j *joiner) monitoringFiles() []file {
-	if j.role == pki.Node || j.joined != nil {
+	if j.role == pki.Node || j.role.IsHooks() || j.joined != nil {
 		return nil
 	}
 	hasJoined := func(role pki.Role) bool { return exists(j.path("var/lib/rollcall", string(role), "cert.pem")) }

@@ -60,10 +60,14 @@ func (s *Status) addLockedOut(machines []enroll.MachineState) {
 		if role == pki.Balancer {
 			retire += ` and "registry balancers --forget ` + text.ShellWord(names[0]) + `"`
 		}
+		action := `Repeat "registry join" there with a new token. If it is retired, stop it and run ` + retire + "."
+		if role.IsHooks() {
+			action = "Delete the pod, so that a new one joins."
+		}
 		s.add(Problem{
 			Severity: Degraded, Kind: OfCertificate,
 			Text:   fmt.Sprintf("The certificate of %s %s has expired, so the nodes refuse it", role, Some(names)),
-			Action: `Repeat "registry join" there with a new token. If it is retired, stop it and run ` + retire + ".",
+			Action: action,
 		})
 	}
 }
@@ -76,10 +80,14 @@ func (s *Status) addMachine(m enroll.Machine, isOnline bool) {
 		s.addUnlisted(m.Name)
 	}
 	if !m.Overdue.IsZero() && s.snap.At.After(m.Overdue) && (isOnline || s.isServing(m)) {
+		logs := "journalctl -u " + renewers[m.Role]
+		if m.Role.IsHooks() {
+			logs = "kubectl logs " + text.ShellWord(m.Name)
+		}
 		s.add(Problem{
 			Severity: Degraded, Text: fmt.Sprintf("The certificate of %s %s is overdue for renewal and expires soon", m.Role, m.Name),
-			Action: fmt.Sprintf(`Run "journalctl -u %s" there. If it no longer uses it, run "registry machines revoke %s".`,
-				renewers[m.Role], text.ShellWord(string(m.Role)+"/"+m.Name)),
+			Action: fmt.Sprintf(`Run "%s" there. If it no longer uses it, run "registry machines revoke %s".`,
+				logs, text.ShellWord(string(m.Role)+"/"+m.Name)),
 			Kind: OfCertificate,
 		})
 	}

@@ -59,8 +59,9 @@ func callerOf(id *identity, rules *rulesFile, secret []registry.Key) *caller {
 	if json.Unmarshal(id.claims, &claims) != nil {
 		claims = nil // Only a JWT has claims, and they were read before.
 	}
-	for i := range rules.Rules {
-		r := &rules.Rules[i]
+	deciding := rules.rulesFor(id)
+	for i := range deciding {
+		r := &deciding[i]
 		instance, ok := r.matches(id, claims)
 		if !ok {
 			continue
@@ -74,7 +75,7 @@ func callerOf(id *identity, rules *rulesFile, secret []registry.Key) *caller {
 		if !isInstance(instance) {
 			continue // It can read, but no key is its own.
 		}
-		for _, key := range r.Keys {
+		for _, key := range id.keysIn(r) {
 			for _, pattern := range id.keysOf(key, instance) {
 				c.patterns = append(c.patterns, writeRule{pattern, r.OwnAddress})
 				if r.Routes && !strings.HasPrefix(pattern, "/_") { // Hidden directories hold no entries.
@@ -168,6 +169,14 @@ func (c *caller) MayWrite(w httpapi.Write) error {
 	if w.Key == enroll.Dir || w.Key.IsBelow(enroll.Dir) { // A rule with wide patterns must not let its callers make tokens.
 		return c.refusal("writing "+string(w.Key), "the role "+roleAdmin)
 	}
+	if err := c.checkHooks(w); err != nil {
+		return err
+	}
+	return c.checkPatterns(w)
+}
+
+// checkPatterns returns an error unless the keys in the caller's rules allow a write.
+func (c *caller) checkPatterns(w httpapi.Write) error {
 	var why error
 	for _, p := range c.patterns {
 		if !p.matches(w.Key) {

@@ -9,9 +9,10 @@ import (
 
 	"rollcall/internal/security/pki"
 	"rollcall/lbsync/config"
+	"rollcall/registry"
 )
 
-// serviceVariable stands for each of a joined host's services in the keys of a rule.
+// serviceVariable stands for each service of a joined host or pod sync in the keys of a rule.
 const serviceVariable = "{service}"
 
 // Enrollment knows the credentials that the cluster itself has issued.
@@ -22,6 +23,10 @@ type Enrollment interface {
 	CheckRevoked(id pki.Identity) error
 	// HasSource reports whether a host has joined or checked in from an address.
 	HasSource(id pki.Identity, ip netip.Addr) bool
+	// IsHostEntry reports whether a key is where a joined host registers.
+	IsHostEntry(key registry.Key) bool
+	// IsOnlineBalancer reports whether a load balancer has lately shown a valid certificate.
+	IsOnlineBalancer(name string) bool
 	// APIToken returns the identity of a valid API token. The error is [enroll.ErrForeignToken] for a token of another form.
 	APIToken(text string) (pki.Identity, error)
 }
@@ -60,10 +65,10 @@ func (c *Control) identifyCertificate(cert *x509.Certificate, rules *ruleset) (*
 // checkEnrolled validates what is special about a rule with "enrolled".
 func (r *rule) checkEnrolled() error {
 	if !r.Enrolled.IsValid() {
-		return fmt.Errorf("invalid enrolled %q: must be node, host, balancer, reader or admin", r.Enrolled)
+		return fmt.Errorf("invalid enrolled %q: must be node, host, balancer, sync, forget, reader or admin", r.Enrolled)
 	}
-	if r.Enrolled != pki.Host && strings.Contains(strings.Join(r.Keys, " "), serviceVariable) {
-		return errors.New(serviceVariable + " is only for enrolled: host")
+	if !r.Enrolled.HasServices() && strings.Contains(strings.Join(r.Keys, " "), serviceVariable) {
+		return errors.New(serviceVariable + " is only for enrolled: host or sync")
 	}
 	return nil
 }

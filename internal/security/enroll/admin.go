@@ -28,12 +28,12 @@ type Admin struct{ Client *client.Client }
 // Validate returns what is wrong with a token that is to be created.
 func (t *Token) Validate() error {
 	switch {
-	case !t.Role.IsValid():
-		return fmt.Errorf("invalid --role %q: must be node, host, balancer, reader or admin", t.Role)
-	case t.Role == pki.Host && len(t.Services) == 0:
-		return errors.New("a host token needs --service, such as --service web")
-	case t.Role != pki.Host && t.Role != pki.Balancer && len(t.Services) > 0:
-		return errors.New("--service is only for the roles host and balancer")
+	case !t.Role.IsValid() || t.Role == pki.Forget:
+		return fmt.Errorf("invalid --role %q: must be node, host, balancer, sync, reader or admin", t.Role)
+	case t.Role.HasServices() && len(t.Services) == 0:
+		return fmt.Errorf("a %s token needs --service, such as --service web", t.Role)
+	case !t.Role.HasServices() && t.Role != pki.Balancer && len(t.Services) > 0:
+		return errors.New("--service is only for the roles host, balancer and sync")
 	}
 	var errs []error
 	for _, service := range t.Services {
@@ -50,6 +50,7 @@ func (a Admin) CreateToken(ctx context.Context, t Token, ttl time.Duration) (Tok
 	}
 	secret := newSecret(t.Role, pin)
 	t.ID, t.Hash, t.Created, t.Reusable = secret.ID, secret.hash(), time.Now().UTC(), t.Reusable || !t.Role.IsMachine()
+	t.Reusable = t.Reusable || t.Role == pki.Sync // Each new pod joins.
 	t.Expires = t.Created.Add(ttl)
 	if err := set(ctx, a.Client, tokensDir.Child(t.ID), t); err != nil {
 		return t, Secret{}, err

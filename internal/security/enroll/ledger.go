@@ -95,6 +95,7 @@ func (l ledger) remove(key registry.Key) error {
 // token returns the record of a token that is valid now.
 func (l ledger) token(s Secret, now time.Time) (Token, error) {
 	t, ok := read[Token](l, tokensDir.Child(s.ID))
+	t = t.narrowedTo(s.Role)
 	switch {
 	case !ok || subtle.ConstantTimeCompare([]byte(t.Hash), []byte(s.hash())) != 1:
 		return t, refuse(CodeUnknownToken, `token %s is unknown or revoked; create one with "registry token create"`, s.ID)

@@ -154,6 +154,9 @@ type Request struct {
 // identity returns who the request is for, without the ID.
 func (r *joinRequest) identity(t Token) pki.Identity {
 	id := pki.Identity{Role: t.Role, Name: r.Name}
+	if t.Role == pki.Sync {
+		id.Services = t.Services
+	}
 	if t.Role == pki.Host {
 		if id.Services = t.Services; !r.AllServices || len(t.Services) == 0 {
 			id.Services = []string{r.Service}

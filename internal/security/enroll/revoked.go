@@ -24,7 +24,7 @@ import (
 // It also revokes those that the cluster has no record of. If there is no other, that is an error, since a name is more often misspelled
 // than lost. Only for ROLE/NAME, and with a sign that the record is lost, is the result a machine without an ID.
 func (a Admin) RevokeMachine(ctx context.Context, name string) ([]MachineState, error) {
-	roles := []pki.Role{pki.Node, pki.Host, pki.Balancer}
+	roles := []pki.Role{pki.Node, pki.Host, pki.Balancer, pki.Sync, pki.Forget}
 	if role, rest, ok := strings.Cut(name, "/"); ok && pki.Role(role).IsMachine() {
 		roles, name = []pki.Role{pki.Role(role)}, rest
 	}

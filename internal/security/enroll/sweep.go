@@ -46,7 +46,7 @@ func (l ledger) isObsolete(m Machine, now time.Time) bool {
 	if !now.After(m.Expires) || l.isLockedOut(m.ID) {
 		return false
 	}
-	isExpected := m.Role != pki.Host && !m.IsAutoscaled && !m.IsForgotten && l.checkRevoked(m.Identity) == nil
+	isExpected := m.Role != pki.Host && !m.Role.IsHooks() && !m.IsAutoscaled && !m.IsForgotten && l.checkRevoked(m.Identity) == nil
 	return !isExpected || now.Sub(m.Expires) > DefaultLifetime
 }
 

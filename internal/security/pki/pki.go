@@ -31,17 +31,25 @@ const (
 // A Role is what a machine or an API token is to the cluster. The rules file says what each role may do.
 type Role string
 
-// The roles. The first three are those of machines, the others those of API tokens.
+// The roles. Reader and Admin are those of API tokens, the others those of machines.
 const (
 	Node     Role = "node"
 	Host     Role = "host"
 	Balancer Role = "balancer"
+	Sync     Role = "sync"   // registers the pods of its services
+	Forget   Role = "forget" // forgets the load balancers of deleted pods
 	Reader   Role = "reader"
 	Admin    Role = "admin"
 )
 
 // IsMachine reports whether machines join with this role.
-func (r Role) IsMachine() bool { return r == Node || r == Host || r == Balancer }
+func (r Role) IsMachine() bool { return r == Node || r == Host || r == Balancer || r.IsHooks() }
+
+// IsHooks reports whether the role is for pods that run "registry hooks".
+func (r Role) IsHooks() bool { return r == Sync || r == Forget }
+
+// HasServices reports whether a credential with this role is limited to the services of its token.
+func (r Role) HasServices() bool { return r == Host || r == Sync }
 
 // IsValid reports whether the role exists.
 func (r Role) IsValid() bool { return r.IsMachine() || r == Reader || r == Admin }
@@ -52,10 +60,19 @@ type Identity struct {
 	ID   string `json:"id"`
 	Role Role   `json:"role"`
 	Name string `json:"name"`
-	// Services are those that a host may register in.
+	// Services are those that a host or a pod sync may register in.
 	Services []string `json:"services,omitempty"`
 	// Issued is when the certificate was issued. Only [IdentityOf] sets it.
 	Issued time.Time `json:"-"`
+}
+
+// commonName returns the name in a certificate. A release that does not know the role applies its rules for other certificates, and a
+// machine chooses its own name. The slashes keep that from matching a name or a wildcard in those rules.
+func (id Identity) commonName() string {
+	if id.Role.IsHooks() {
+		return "/" + id.Name + "/"
+	}
+	return id.Name
 }
 
 // IdentityOf reads the identity in a certificate. It does not verify the certificate.
@@ -68,8 +85,9 @@ func IdentityOf(cert *x509.Certificate) (id Identity, ok bool) {
 		return id, false
 	}
 	services := slices.Sorted(slices.Values(cert.Subject.OrganizationalUnit))
+	name := strings.Trim(cert.Subject.CommonName, "/")
 	return Identity{
-		ID: Fingerprint(cert.RawSubjectPublicKeyInfo), Role: Role(role), Name: cert.Subject.CommonName, Services: services, Issued: cert.NotBefore.Add(backdate),
+		ID: Fingerprint(cert.RawSubjectPublicKeyInfo), Role: Role(role), Name: name, Services: services, Issued: cert.NotBefore.Add(backdate),
 	}, true
 }
 
@@ -129,7 +147,7 @@ func (ca *CA) Pin() string { return Fingerprint(ca.Cert.RawSubjectPublicKeyInfo)
 // Issue returns a certificate for a public key. Only a node's certificate is valid for a server, and only that has addresses.
 func (ca *CA) Issue(id Identity, key crypto.PublicKey, addresses []string, now time.Time, lifetime time.Duration) (*x509.Certificate, error) {
 	template := &x509.Certificate{
-		Subject:   pkix.Name{CommonName: id.Name, Organization: []string{rolePrefix + string(id.Role)}, OrganizationalUnit: id.Services},
+		Subject:   pkix.Name{CommonName: id.commonName(), Organization: []string{rolePrefix + string(id.Role)}, OrganizationalUnit: id.Services},
 		NotBefore: now.Add(-backdate), NotAfter: now.Add(lifetime),
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}, BasicConstraintsValid: true,
 	}

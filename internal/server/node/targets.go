@@ -27,7 +27,7 @@ type targetLabels struct {
 // serveTargets answers with the metrics ports of the machines that have ?role=.
 func serveTargets(w http.ResponseWriter, r *http.Request, machines *enroll.Service) {
 	role := pki.Role(r.URL.Query().Get("role"))
-	if !role.IsMachine() {
+	if !role.IsMachine() || role.IsHooks() {
 		http.Error(w, fmt.Sprintf("invalid role %.20q: must be node, balancer or host", role), http.StatusBadRequest)
 		return
 	}

@@ -124,6 +124,7 @@ var groups = []struct {
 	{includeMutants, includeTests},
 	{restartMutants, restartTests},
 	{joinMutants, joinTests},
+	{podMutants, podTests},
 	{hangMutants, hangTests},
 	{podBalancerMutants, podBalancerTests},
 	{mirrorMutants, mirrorTests},

@@ -1,0 +1,25 @@
+package bootstrap
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"rollcall/internal/security/enroll"
+)
+
+// hooksRole joins a pod of "registry hooks". It needs only its certificate and the client settings, and Kubernetes starts it.
+type hooksRole struct{}
+
+func (hooksRole) check(context.Context) error                   { return nil }
+func (hooksRole) prepare(context.Context, *enroll.Answer) error { return nil }
+func (hooksRole) files(*enroll.Answer) []file                   { return nil }
+func (hooksRole) start(context.Context) error                   { return nil }
+
+// syncCommands returns the commands that install the pod sync. The images' registry is an example.
+func syncCommands(addresses []string, token string) string {
+	return fmt.Sprintf(`kubectl create secret generic rollcall --from-literal=sync-token=%s
+helm install rollcall charts/rollcall --set 'cluster.join={%s}' --set cluster.existingSecret=rollcall \
+  --set image.registry=registry.example.com --set endpointSync.enabled=true`,
+		token, strings.Join(addresses, ","))
+}

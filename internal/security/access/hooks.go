@@ -1,0 +1,61 @@
+package access
+
+import (
+	"path"
+	"strings"
+
+	"rollcall/internal/fleet/healthcheck"
+	"rollcall/internal/security/enroll"
+	"rollcall/internal/security/pki"
+	"rollcall/lbsync/drain"
+	"rollcall/lbsync/reports"
+	"rollcall/registry"
+	"rollcall/registry/httpapi"
+)
+
+// keysIn returns the key patterns that a rule has for an identity. A pod sync that may register pods also gets its lease and its ports.
+func (id *identity) keysIn(r *rule) []string {
+	if r.Enrolled != pki.Sync || r.Role != roleHost {
+		return r.Keys
+	}
+	own := []string{enroll.SyncLeaseDir(id.enrolled.Services) + "*", enroll.HooksDir + "*:" + serviceVariable}
+	return append(own, r.Keys...)
+}
+
+// checkHooks has the limits of the roles of "registry hooks" that no key pattern can express.
+func (c *caller) checkHooks(w httpapi.Write) error {
+	switch {
+	case c.enrollment == nil:
+		return nil
+	case c.enrolled.Role == pki.Sync:
+		return c.checkSync(w)
+	case c.enrolled.Role == pki.Forget:
+		return c.checkForget(w)
+	}
+	return nil
+}
+
+// checkSync protects the entry, the drain and the health check of a joined host. Its name may look like POD.NAMESPACE.
+func (c *caller) checkSync(w httpapi.Write) error {
+	entry := strings.TrimPrefix(string(w.Key), drain.Dir)
+	entry = strings.TrimPrefix(entry, healthcheck.Dir)
+	if c.enrollment.IsHostEntry(registry.Key(entry)) {
+		return c.refusal("writing "+string(w.Key)+", which belongs to a joined host,", "the role "+roleAdmin)
+	}
+	return nil
+}
+
+// checkForget allows only the end of a load balancer that is offline. The caller's join token could take that name anyway.
+func (c *caller) checkForget(w httpapi.Write) error {
+	member, err := reports.ParseMember(w.Value)
+	isEnd := w.KeepsValue || err == nil && member.Ended
+	if !isEnd {
+		return c.refusal("writing anything but the end of a load balancer", "another credential")
+	}
+	label := w.Key.Name()
+	name := strings.TrimSuffix(label, path.Ext(label))
+	if c.enrollment.IsOnlineBalancer(name) {
+		return c.refusal("forgetting the online load balancer "+name, "the role "+roleAdmin)
+	}
+	return nil
+}

@@ -1,0 +1,42 @@
+package enroll
+
+import (
+	"slices"
+	"strings"
+
+	"rollcall/internal/security/pki"
+	"rollcall/registry"
+)
+
+// HooksDir holds the leases of pod syncs, and the ports that their Services use.
+const HooksDir = "/_hooks/"
+
+// SyncLeaseDir returns the directory of the leases of joined pod syncs, with a slash at its end. Only those with the same services
+// share it, so none can stop the sync of a service that it may not write. The services must be sorted.
+func SyncLeaseDir(services []string) string {
+	return HooksDir + "@" + pki.Fingerprint([]byte(strings.Join(services, ","))) + "/"
+}
+
+// IsHostEntry reports whether a key is where a joined host registers itself or a container, even if the entry is missing now.
+func (s *Service) IsHostEntry(key registry.Key) bool {
+	if !key.IsBelow(ServicesDir) {
+		return false
+	}
+	value, _ := s.ledger.value(key)
+	if strings.Contains(value, `"tags":{"autoscaling_group":`) { // The heartbeat of a pod need not search all machines.
+		return false
+	}
+	return slices.ContainsFunc(s.ledger.machines(machinePrefix(pki.Host, MachineOf(string(key)))), func(m Machine) bool {
+		return slices.Contains(m.Services, key.Parent().Name()) && s.ledger.checkRevoked(m.Identity) == nil
+	})
+}
+
+// narrowedTo returns the token as it counts for a holder that asks for a role. The reusable token of load balancers also admits what
+// forgets them, which can do less.
+func (t Token) narrowedTo(role pki.Role) Token {
+	if role == pki.Forget && t.Role == pki.Balancer && t.Reusable {
+		t.Role = pki.Forget
+		t.Services = nil
+	}
+	return t
+}
