@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"sync"
 	"time"
@@ -13,11 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"rollcall/internal/base/faults"
-	"rollcall/internal/base/whereami"
 	"rollcall/internal/fleet/machines"
 	"rollcall/internal/register/cloud"
 	"rollcall/internal/register/hooks"
-	"rollcall/internal/register/kubernetes"
 	"rollcall/internal/server/node"
 	"rollcall/lbsync/pool"
 	"rollcall/metrics"
@@ -32,6 +29,7 @@ type hooksFlags struct {
 	group, service                    string
 	port                              uint16
 	drainTimeout, launchTimeout       time.Duration
+	metricsOnly                       bool
 
 	faults faults.Set
 }
@@ -72,6 +70,7 @@ Replicas can run in parallel. See docs/cloud-hooks.md and docs/kubernetes-pods.m
 	flags.StringVar(&f.command, "command", "", "shell command that lists the machines, run every 10 seconds")
 	flags.StringVar(&f.namespace, "kubernetes", "", "namespace to watch, or * for all")
 	flags.StringVar(&f.metricsListen, "metrics-listen", "", "HOST:PORT for /metrics and /status")
+	flags.BoolVar(&f.metricsOnly, "metrics-only", false, "do not serve /status, whose errors name services and keys")
 	flags.StringVar(&f.balancers, "balancers", "", "where the load balancers run: ec2 or deployment/NAME")
 	flags.StringVar(&f.service, "service", "", "service to register the machines in: a name such as web, or a directory")
 	flags.Uint16Var(&f.port, "port", 0, "port of the service on the machines")
@@ -131,16 +130,20 @@ func (f *hooksFlags) run(ctx context.Context, app *cli) error {
 		return err
 	}
 	requests := metrics.NewAWSRequests()
-	if _, err := app.serveMetrics(ctx, f.metricsListen, requests, &f.faults); err != nil {
+	shown := &f.faults
+	if f.metricsOnly {
+		shown = nil
+	}
+	if _, err := app.serveMetrics(ctx, f.metricsListen, app.metricsHandler(requests, &f.faults), shown); err != nil {
 		return err
 	}
 	q := newQueue(app, f.queue, &machines.Machines{Client: c, Reports: f.reports, Log: app.log})
 	q.DrainTimeout, q.LaunchTimeout = f.drainTimeout, f.launchTimeout
 	if f.namespace != "" {
-		return f.syncPods(ctx, app, q.Machines)
+		return f.runInPod(ctx, app, f.syncPods)
 	}
 	if f.deployment() != "" {
-		return f.forgetPods(ctx, app, q.Machines)
+		return f.runInPod(ctx, app, f.forgetPods)
 	}
 	var group sync.WaitGroup
 	defer group.Wait()
@@ -166,28 +169,6 @@ func (f *hooksFlags) run(ctx context.Context, app *cli) error {
 	}
 	g.Source = watchedSource{g.Source, "group " + g.Name, &f.faults}
 	g.Run(ctx)
-	return nil
-}
-
-func (f *hooksFlags) syncPods(ctx context.Context, app *cli, all *machines.Machines) error {
-	api, err := kubernetes.InCluster(app.lookup)
-	if err != nil {
-		return fmt.Errorf("--kubernetes: %w", err)
-	}
-	(&kubernetes.Sync{API: api, Namespace: f.namespace, Group: f.group, Machines: all, DrainTimeout: f.drainTimeout, Log: app.log, Faults: &f.faults}).Run(ctx)
-	return nil
-}
-
-func (f *hooksFlags) forgetPods(ctx context.Context, app *cli, all *machines.Machines) error {
-	api, err := kubernetes.InCluster(app.lookup)
-	if err != nil {
-		return fmt.Errorf("--balancers: %w", err)
-	}
-	namespace, suffix := whereami.PodSuffix(os.DirFS("/"))
-	if namespace == "" {
-		return errors.New(`--balancers: the pod's service account directory has no file "namespace"; mount it beside the token`)
-	}
-	forgetEnded(ctx, app, all, &f.faults, kubernetes.Pods{API: api, Namespace: namespace, Deployment: f.deployment(), Suffix: suffix})
 	return nil
 }
 

@@ -22,7 +22,8 @@ import (
 )
 
 // serveMetrics answers requests for /metrics and /status at the address of --metrics-listen until ctx ends. Without an address it does nothing.
-func (app *cli) serveMetrics(ctx context.Context, address string, collector prometheus.Collector, current *faults.Set) (net.Addr, error) {
+// Without faults to show there is no /status.
+func (app *cli) serveMetrics(ctx context.Context, address string, handler http.Handler, shown *faults.Set) (net.Addr, error) {
 	if address == "" {
 		return nil, nil //nolint:nilnil // No port is wanted.
 	}
@@ -31,11 +32,13 @@ func (app *cli) serveMetrics(ctx context.Context, address string, collector prom
 		return nil, fmt.Errorf("--metrics-listen: %w", err)
 	}
 	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", app.metricsHandler(collector, current))
-	mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-		fmt.Fprintln(w, cmp.Or(strings.Join(current.Lines(faults.Kinds()...), "\n"), "ok"))
-	})
+	mux.Handle("GET /metrics", handler)
+	if shown != nil {
+		mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+			fmt.Fprintln(w, cmp.Or(strings.Join(shown.Lines(faults.Kinds()...), "\n"), "ok"))
+		})
+	}
 	go func() {
 		if err := httpapi.Serve(ctx, l, mux, app.log); err != nil {
 			app.log.ErrorContext(ctx, "metrics server failed", "error", err)
@@ -54,7 +57,7 @@ var portPattern = regexp.MustCompile(`:\s*(\d+)`)
 // openMetrics opens the port of --metrics-listen, or else the monitoring port of the joined host whose services are in --dir.
 func (f *registerFlags) openMetrics(ctx context.Context, app *cli, host *agent.Host) (err error) {
 	if f.metricsListen != "" {
-		host.MetricsAddr, err = app.serveMetrics(ctx, f.metricsListen, host.Checks, f.faults)
+		host.MetricsAddr, err = app.serveMetrics(ctx, f.metricsListen, app.metricsHandler(host.Checks, f.faults), f.faults)
 		return err
 	}
 	port := monitoring.Port{Role: pki.Host, TLS: f.engineBase.TLS, Metrics: app.metricsHandler(host.Checks, f.faults), Log: app.log}

@@ -17,6 +17,8 @@ import (
 	"rollcall/internal/base/whereami"
 	"rollcall/internal/fleet/maintenance"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/security/enroll"
+	"rollcall/internal/security/pki"
 )
 
 // Balancers forgets the silent load balancers whose machines or pods have ended. Any number of processes can do this.
@@ -24,6 +26,8 @@ type Balancers struct {
 	Registry snapshot.Source
 	// Source is asked by instance ids, and only while a balancer is silent.
 	Source EndSource
+	// OnlyOffline waits until the nodes take a joined load balancer for offline. The role forget is refused before that.
+	OnlyOffline bool
 	// Period is the time between two polls.
 	Period time.Duration
 	// Faults gets the failures of the source. It may be nil.
@@ -41,17 +45,15 @@ func (b *Balancers) Run(ctx context.Context) {
 
 // Poll forgets those that have ended by now. One that reports is alive, whatever the source says.
 func (b *Balancers) Poll(ctx context.Context) error {
-	all, err := b.Registry.Balancers(ctx)
+	all, err := b.candidates(ctx)
 	if err != nil {
 		return err
 	}
 	silent := map[string][]snapshot.Balancer{}
 	for _, e := range all {
-		if e.Silent {
-			host, _, _ := strings.Cut(e.Name, ".") // EC2 can name a machine i-0abc.ec2.internal.
-			id := cmp.Or(e.InstanceID, host)
-			silent[id] = append(silent[id], e)
-		}
+		host, _, _ := strings.Cut(e.Name, ".") // EC2 can name a machine i-0abc.ec2.internal.
+		id := cmp.Or(e.InstanceID, host)
+		silent[id] = append(silent[id], e)
 	}
 	ended, err := b.Source.Ended(ctx, slices.Sorted(maps.Keys(silent)))
 	b.Faults.Note(faults.Source, "terminated load balancers", err)
@@ -64,6 +66,22 @@ func (b *Balancers) Poll(ctx context.Context) error {
 		}
 	}
 	return err
+}
+
+// candidates returns the silent load balancers that this process may forget.
+func (b *Balancers) candidates(ctx context.Context) ([]snapshot.Balancer, error) {
+	all, err := b.Registry.Balancers(ctx)
+	all = slices.DeleteFunc(all, func(e snapshot.Balancer) bool { return !e.Silent })
+	if err != nil || len(all) == 0 || !b.OnlyOffline {
+		return all, err
+	}
+	joined, err := enroll.Admin{Client: b.Registry.Client}.Machines(ctx)
+	for _, m := range joined {
+		if m.Role == pki.Balancer && m.State == enroll.Online {
+			all = slices.DeleteFunc(all, func(e snapshot.Balancer) bool { return e.Name == m.Name })
+		}
+	}
+	return all, err
 }
 
 // EC2 is an [EndSource] for all instances of an account in a region.

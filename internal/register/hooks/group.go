@@ -13,6 +13,7 @@ import (
 
 	"rollcall/internal/base/sleep"
 	"rollcall/internal/fleet/machines"
+	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/security/enroll"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/pool"
@@ -120,6 +121,9 @@ func (g *Group) look(ctx context.Context, asking *fault) error {
 		g.members, err = members, g.takeBack(ctx, members, marks)
 	}
 	err = errors.Join(err, g.write(ctx, members)) // Those that come are there before others go.
+	if len(entries) == 0 && snapshot.IsDenied(err) {
+		g.reviseDir(ctx)
+	}
 	if !away {
 		ended, unknown := g.endedLeavers(ctx, entries, members)
 		asking.note(ctx, unknown)
@@ -129,11 +133,12 @@ func (g *Group) look(ctx context.Context, asking *fault) error {
 		if _, stays := members[name]; stays {
 			continue
 		}
+		id := g.id(name)
 		g.leaving.start(ctx, name, func(ctx context.Context) (users string, err error) {
 			if away {
-				return g.Machines.Resume(ctx, g.id(name), marks[name])
+				return g.Machines.Resume(ctx, id, marks[name])
 			}
-			return g.Machines.Drain(ctx, g.id(name), g.departure())
+			return g.Machines.Drain(ctx, id, g.departure())
 		})
 	}
 	return err
@@ -216,7 +221,7 @@ func (g *Group) write(ctx context.Context, members map[string]Member) error {
 	return nil
 }
 
-// Dir returns the directory of the entries. It stays the same once it is known.
+// Dir returns the directory of the entries. It stays the same, unless it has no entries and the access rules refuse them.
 func (g *Group) Dir(ctx context.Context) (string, error) {
 	if g.dir == "" {
 		dir, err := enroll.ServiceDir(ctx, g.Machines.Source(), g.Service)
@@ -226,6 +231,15 @@ func (g *Group) Dir(ctx context.Context) (string, error) {
 		g.dir = dir
 	}
 	return g.dir, nil
+}
+
+// reviseDir asks for the directory again. In its first moments, a cluster does not show yet that it has a CA, and so uses /services.
+func (g *Group) reviseDir(ctx context.Context) {
+	dir, err := enroll.ServiceDir(ctx, g.Machines.Source(), g.Service)
+	if err == nil && dir != g.dir {
+		g.dir = dir
+		g.Log.InfoContext(ctx, "syncing the group", "group", g.Name, "directory", g.dir)
+	}
 }
 
 // id returns what leaves with a member: its machine, or its entry.

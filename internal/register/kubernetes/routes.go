@@ -99,7 +99,7 @@ func (r *routeSync) wanted(ctx context.Context, services []labelledService) map[
 		if err != nil {
 			problems = errors.Join(problems, fmt.Errorf("the Service %s/%s: %w", s.Metadata.Namespace, s.Metadata.Name, err))
 		}
-		if service := s.Metadata.Labels[serviceLabel]; service != "" && len(names) > 0 {
+		if service := s.Metadata.Labels[serviceLabel]; service != "" && r.sync.allows(service) && len(names) > 0 {
 			wanted[service] = append(wanted[service], names...)
 		}
 	}

@@ -20,13 +20,14 @@ import (
 	"rollcall/internal/fleet/machines"
 	"rollcall/internal/fleet/routing"
 	"rollcall/internal/register/hooks"
+	"rollcall/internal/security/enroll"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
 	"rollcall/registry/client"
 )
 
 // hooksDir holds the lease of each group, and the ports that its Services use.
-const hooksDir = "/_hooks/"
+const hooksDir = enroll.HooksDir
 
 // A Sync keeps one group for each value of the label. Of several with the same name, one works at a time.
 type Sync struct {
@@ -34,12 +35,18 @@ type Sync struct {
 	// Namespace is that of the Services; * is all.
 	Namespace string
 	// Group tells this cluster's entries from those of others. It may be empty.
-	Group        string
+	Group string
+	// Cluster tells them apart without a Group, as long as their pods have different names. It is empty, or a dot and an ID.
+	Cluster string
+	// Services are those in the certificate of a joined sync, sorted. With nil, it tries all.
+	Services     []string
 	Machines     *machines.Machines
 	DrainTimeout time.Duration
 	Log          *slog.Logger
 	// Faults gets the failures of the API, and the Services whose port is unclear. It may be nil.
 	Faults *faults.Set
+
+	foreign string // the Services of other services that the log has
 }
 
 // Run works, or waits for its turn, until ctx ends. While the API does not answer, the entries stay.
@@ -48,7 +55,7 @@ func (s *Sync) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() { v.run(ctx, s.API, s.Namespace) })
-	l := &lease{client: s.Machines.Client, key: hooksDir + s.name(), view: v, log: s.Log}
+	l := &lease{client: s.Machines.Client, key: s.leaseKey(), view: v, log: s.Log}
 	routes := &routeSync{sync: s, lease: l, claims: map[string]*routing.Claims{}}
 	l.lead(ctx, func(ctx context.Context) { s.follow(ctx, v, routes) })
 }
@@ -62,6 +69,7 @@ func (s *Sync) follow(ctx context.Context, v *view, routes *routeSync) {
 	for name, one := range services {
 		running.Go(one.prepare(ctx, s.group(name), s.Faults))
 	}
+	defer s.reportForeign(ctx, nil)
 	v.listen(func(all map[string]endpointSlice) { s.update(ctx, services, all, &running) })
 	defer v.listen(nil)
 	<-ctx.Done()
@@ -77,7 +85,7 @@ func (s *Sync) registered(ctx context.Context) map[string]*service {
 			continue
 		}
 		for _, dir := range root.Node.Nodes {
-			if entries, _ := s.group(dir.Key).Entries(ctx); len(entries) > 0 {
+			if entries, _ := s.group(dir.Key).Entries(ctx); len(entries) > 0 && s.allows(path.Base(dir.Key)) {
 				found[path.Base(dir.Key)] = &service{naming: s.naming()}
 			}
 		}
@@ -86,7 +94,7 @@ func (s *Sync) registered(ctx context.Context) map[string]*service {
 }
 
 func (s *Sync) naming() naming {
-	return naming{group: s.Group, unnamed: strings.TrimSuffix("kubernetes."+s.Namespace, ".*")}
+	return naming{group: s.Group, unnamed: strings.TrimSuffix("kubernetes."+s.Namespace, ".*") + s.Cluster}
 }
 
 // name returns that of the groups.
@@ -98,9 +106,10 @@ func (s *Sync) group(name string) *hooks.Group {
 
 // update gives each service its slices. It starts the groups of new ones, and ends those whose last pods have had their time to leave.
 func (s *Sync) update(ctx context.Context, services map[string]*service, all map[string]endpointSlice, running *sync.WaitGroup) {
+	s.reportForeign(ctx, all)
 	byService := map[string][]endpointSlice{}
 	for _, id := range slices.Sorted(maps.Keys(all)) {
-		if name := all[id].Metadata.Labels[serviceLabel]; name != "" {
+		if name := all[id].Metadata.Labels[serviceLabel]; name != "" && s.allows(name) {
 			byService[name], services[name] = append(byService[name], all[id]), cmp.Or(services[name], &service{naming: s.naming()})
 		}
 	}
