@@ -377,6 +377,8 @@ endpointSync:
   enabled: false
   # -- Namespace of those Services. Empty is the release's namespace, * is all namespaces
   namespace: ""
+  # -- With cluster.existingSecret, the services that the access rules let it register pods in. Empty is all. With cluster.join, its token names them instead
+  services: []
   # -- Name of this Kubernetes cluster, if several write to one registry. Keys become GROUP.POD.NAMESPACE
   group: ""
   # -- Number of replicas. Only one writes at a time

@@ -1,6 +1,7 @@
 {{/*
 Pods of "registry hooks" with an account and a role of their own, which holds in a namespace or in "*":
 (dict "root" $ "component" "sync" "args" $list "namespace" "*" "rules" (list "{...}") "volume" "rollcall.apiVolume" "replicas" 2 "resources" $dict).
+With cluster.join they join first: "token" is the role of their token, and "joinArgs" are further arguments.
 */}}
 {{- define "rollcall.hooks" -}}
 {{- $component := .component }}
@@ -10,7 +11,10 @@ Pods of "registry hooks" with an account and a role of their own, which holds in
 {{- $volume := .volume }}
 {{- $replicas := .replicas }}
 {{- $resources := .resources }}
+{{- $token := .token }}
+{{- $joinArgs := default list .joinArgs }}
 {{- with .root }}
+{{- $joins := include "rollcall.joins" . }}
 {{- $full := printf "%s-%s" (include "rollcall.fullname" .) $component }}
 {{- $metadata := include "rollcall.metadata" (dict "root" . "name" $full "component" $component) }}
 {{- $selector := include "rollcall.selector" (dict "root" . "component" $component) }}
@@ -72,6 +76,11 @@ spec:
           labelSelector:
             matchLabels:
               {{- $selector | nindent 14 }}
+      {{- if $joins }}
+      {{- $join := include "rollcall.joinContainer" (dict "root" . "resources" $resources) | fromYamlArray | first }}
+      initContainers:
+        {{- set $join "args" (concat $join.args $joinArgs) | list | toYaml | nindent 8 }}
+      {{- end }}
       containers:
         - name: {{ $component }}
           image: {{ include "rollcall.image" (dict "root" . "image" .Values.image) }}
@@ -80,7 +89,14 @@ spec:
             - hooks
             {{- toYaml $args | nindent 12 }}
             - --metrics-listen={{ include "rollcall.any" . }}:4003
+            {{- if include "rollcall.secure" . }}
+            - --metrics-only
+            {{- end }}
+          {{- if $joins }}
+          env: [{name: ROLLCALL_CLIENT_CONFIG, value: /joined/etc/rollcall/client.yaml}]
+          {{- else }}
             {{- include "rollcall.clientArgs" . | nindent 12 }}
+          {{- end }}
           ports:
             - {name: metrics, containerPort: 4003, protocol: TCP}
           startupProbe: {tcpSocket: {port: metrics}, periodSeconds: 1, failureThreshold: 60}
@@ -94,13 +110,17 @@ spec:
           resources: {{ toJson $resources }}
           volumeMounts:
             - {name: kubernetes, mountPath: {{ include "rollcall.apiDir" . }}, readOnly: true}
-            {{- with include "rollcall.clientMount" . }}
-            {{- . | trim | nindent 12 }}
+            {{- if $joins }}
+            - {name: joined, mountPath: /joined}
+            {{- else if include "rollcall.clientMount" . }}
+            {{- include "rollcall.clientMount" . | trim | nindent 12 }}
             {{- end }}
       volumes:
         - {{ include $volume . | fromYaml | toJson }}
-        {{- with include "rollcall.clientVolume" . }}
-        {{- . | trim | nindent 8 }}
+        {{- if $joins }}
+        {{- include "rollcall.joinVolumes" (dict "root" . "role" $token) | nindent 8 }}
+        {{- else if include "rollcall.clientVolume" . }}
+        {{- include "rollcall.clientVolume" . | trim | nindent 8 }}
         {{- end }}
 {{- end }}
 {{- end -}}

@@ -37,6 +37,16 @@
 {{- range .Values.balancer.routes }}
 {{- if .from_hosts }}{{ $_ := set $rule "routes" true }}{{ end }}
 {{- end }}
+{{- if include "rollcall.secure" . }}
+{{- /* The leases of joined syncs are in directories that begin with @. */}}
+{{- $keys := list "/_hooks/[^@]*" }}
+{{- range default (list "[^_]*") .Values.endpointSync.services }}
+{{- $entries := printf "/services/%s/%s" . (base $hosts) }}
+{{- $keys = concat $keys (list $entries (print "/_drain" $entries)) }}
+{{- end }}
+{{- $_ := set $rule "keys" $keys }}
+{{- $_ := set $rule "routes" true }}
+{{- end }}
 {{- $rules = append $rules $rule }}
 {{- end }}
 {{- if include "rollcall.forgets" . }}

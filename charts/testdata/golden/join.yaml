@@ -625,6 +625,36 @@ spec:
               app.kubernetes.io/name: "rollcall"
               app.kubernetes.io/instance: "rc"
               app.kubernetes.io/component: sync
+      initContainers:
+        - args:
+          - join
+          - 10.0.0.1,10.0.0.2
+          - --token-file=/join/token
+          - --root=/joined
+          - --no-start
+          image: rollcall:0.2.0
+          imagePullPolicy: IfNotPresent
+          name: join
+          resources:
+            limits:
+              cpu: "1"
+              memory: 256Mi
+            requests:
+              cpu: 10m
+              memory: 48Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
+          terminationMessagePolicy: FallbackToLogsOnError
+          volumeMounts:
+          - mountPath: /join
+            name: join-token
+            readOnly: true
+          - mountPath: /joined
+            name: joined
       containers:
         - name: sync
           image: rollcall:0.2.0
@@ -633,8 +663,8 @@ spec:
             - hooks
             - --kubernetes=ns
             - --metrics-listen=0.0.0.0:4003
-            - --endpoints=https://rc-rollcall:4001
-            - --cacert=/tls/ca.crt
+            - --metrics-only
+          env: [{name: ROLLCALL_CLIENT_CONFIG, value: /joined/etc/rollcall/client.yaml}]
           ports:
             - {name: metrics, containerPort: 4003, protocol: TCP}
           startupProbe: {tcpSocket: {port: metrics}, periodSeconds: 1, failureThreshold: 60}
@@ -648,16 +678,18 @@ spec:
           resources: {"limits":{"cpu":"1","memory":"256Mi"},"requests":{"cpu":"10m","memory":"48Mi"}}
           volumeMounts:
             - {name: kubernetes, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
-            - {name: tls, mountPath: /tls, readOnly: true}
+            - {name: joined, mountPath: /joined}
       volumes:
-        - {"name":"kubernetes","projected":{"sources":[{"serviceAccountToken":{"expirationSeconds":3600,"path":"token"}},{"configMap":{"name":"kube-root-ca.crt"}}]}}
-        - name: tls
+        - {"name":"kubernetes","projected":{"sources":[{"serviceAccountToken":{"expirationSeconds":3600,"path":"token"}},{"configMap":{"name":"kube-root-ca.crt"}},{"downwardAPI":{"items":[{"fieldRef":{"fieldPath":"metadata.namespace"},"path":"namespace"}]}}]}}
+        - name: join-token
           projected:
             defaultMode: 288
             sources:
               - secret:
                   name: "rollcall"
-                  items: [{key: ca.pem, path: ca.crt}]
+                  items: [{key: sync-token, path: token}]
+        - name: joined
+          emptyDir: {medium: Memory, sizeLimit: 4Mi}
 ---
 # Source: rollcall/templates/forget.yaml
 apiVersion: apps/v1
@@ -704,6 +736,37 @@ spec:
               app.kubernetes.io/name: "rollcall"
               app.kubernetes.io/instance: "rc"
               app.kubernetes.io/component: forget
+      initContainers:
+        - args:
+          - join
+          - 10.0.0.1,10.0.0.2
+          - --token-file=/join/token
+          - --root=/joined
+          - --no-start
+          - --forget-only
+          image: rollcall:0.2.0
+          imagePullPolicy: IfNotPresent
+          name: join
+          resources:
+            limits:
+              cpu: "1"
+              memory: 256Mi
+            requests:
+              cpu: 50m
+              memory: 64Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
+          terminationMessagePolicy: FallbackToLogsOnError
+          volumeMounts:
+          - mountPath: /join
+            name: join-token
+            readOnly: true
+          - mountPath: /joined
+            name: joined
       containers:
         - name: forget
           image: rollcall:0.2.0
@@ -713,8 +776,8 @@ spec:
             - --balancers=deployment/rc-rollcall-balancer
             - --report=/_lbsync
             - --metrics-listen=0.0.0.0:4003
-            - --endpoints=https://rc-rollcall:4001
-            - --cacert=/tls/ca.crt
+            - --metrics-only
+          env: [{name: ROLLCALL_CLIENT_CONFIG, value: /joined/etc/rollcall/client.yaml}]
           ports:
             - {name: metrics, containerPort: 4003, protocol: TCP}
           startupProbe: {tcpSocket: {port: metrics}, periodSeconds: 1, failureThreshold: 60}
@@ -728,16 +791,18 @@ spec:
           resources: {"limits":{"cpu":"1","memory":"256Mi"},"requests":{"cpu":"50m","memory":"64Mi"}}
           volumeMounts:
             - {name: kubernetes, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
-            - {name: tls, mountPath: /tls, readOnly: true}
+            - {name: joined, mountPath: /joined}
       volumes:
         - {"name":"kubernetes","projected":{"sources":[{"serviceAccountToken":{"expirationSeconds":3600,"path":"token"}},{"configMap":{"name":"kube-root-ca.crt"}},{"downwardAPI":{"items":[{"fieldRef":{"fieldPath":"metadata.namespace"},"path":"namespace"}]}}]}}
-        - name: tls
+        - name: join-token
           projected:
             defaultMode: 288
             sources:
               - secret:
                   name: "rollcall"
-                  items: [{key: ca.pem, path: ca.crt}]
+                  items: [{key: balancer-token, path: token}]
+        - name: joined
+          emptyDir: {medium: Memory, sizeLimit: 4Mi}
 ---
 # Source: rollcall/templates/servicemonitor.yaml
 apiVersion: monitoring.coreos.com/v1

@@ -258,12 +258,11 @@ data:
             name: rc-rollcall-sync
       issuer: kubernetes
       keys:
-      - /[^_]*/*.ns
-      - /_drain/[^_]*/*.ns
+      - /_hooks/[^@]*
       - /services/[^_]*/*.ns
       - /_drain/services/[^_]*/*.ns
-      - /_hooks/*
       role: host
+      routes: true
     - claims:
         kubernetes.io:
           namespace: ns
@@ -900,6 +899,7 @@ spec:
             - hooks
             - --kubernetes=ns
             - --metrics-listen=0.0.0.0:4003
+            - --metrics-only
             - --endpoints=https://rc-rollcall:4001
             - --cacert=/tls/ca.crt
             - --token-file=/token/token
@@ -987,6 +987,7 @@ spec:
             - --balancers=deployment/rc-rollcall-balancer
             - --report=/_lbsync
             - --metrics-listen=0.0.0.0:4003
+            - --metrics-only
             - --endpoints=https://rc-rollcall:4001
             - --cacert=/tls/ca.crt
             - --token-file=/token/token
