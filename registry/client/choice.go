@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -50,7 +51,7 @@ func (c *Client) limit(ctx context.Context, place int, timeout time.Duration) (_
 
 // supervise returns a context for an exchange with a node. It ends when the client gives up on the node, and its cause says why.
 func (c *Client) supervise(ctx context.Context, v visit, p patience) (_ context.Context, stop func()) {
-	if len(c.nodes.all) == 1 {
+	if c.nodes.choices() == 1 {
 		return ctx, func() {}
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -113,9 +114,9 @@ func (c *Client) compare(ctx context.Context, place int, grace time.Duration) er
 		}
 	})
 	_ = sleep(search, max(grace, c.nodes.state(place).latency*3/2)) // If the search has ended, the next step finds nothing.
-	other, found := c.findOther(search, place, func(int) bool { return true })
+	other, found := c.findOther(search, place, func(candidate) bool { return true })
 	if found {
-		_ = sleep(search, max(slowFactor*c.nodes.state(other).latency, c.nodes.hesitation(other, grace)))
+		_ = sleep(search, max(slowFactor*other.latency, c.nodes.hesitation(other.place, grace)))
 	} else {
 		own.Wait()
 	}
@@ -124,7 +125,7 @@ func (c *Client) compare(ctx context.Context, place int, grace time.Duration) er
 		return ctx.Err()
 	case found:
 		c.nodes.abandon(place, other)
-		return fmt.Errorf("no response, while %s responds", c.nodes.all[other])
+		return fmt.Errorf("no response, while %s responds", cmp.Or(other.node, c.nodes.all[other.place].String()))
 	case search.Err() != nil:
 		return fmt.Errorf("no response for %v", c.timeout)
 	}
@@ -140,7 +141,7 @@ func (c *Client) leaveIsolated(ctx context.Context, v visit) bool {
 	search := func(ctx context.Context, limit time.Duration) {
 		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
-		if other, found := c.findOther(ctx, v.place, func(i int) bool { return !c.nodes.state(i).isolated }); found {
+		if other, found := c.findOther(ctx, v.place, func(other candidate) bool { return !other.isolated }); found {
 			c.nodes.abandon(v.place, other)
 		}
 	}
@@ -153,31 +154,53 @@ func (c *Client) leaveIsolated(ctx context.Context, v visit) bool {
 	return c.nodes.isAbandoned(v)
 }
 
+// A candidate is a node that has responded to a probe.
+type candidate struct {
+	place    int
+	node     string // its name, if the endpoint is shared
+	latency  time.Duration
+	isolated bool
+}
+
 // findOther probes the nodes after the one at a place, and returns the first that is ready and suits.
-func (c *Client) findOther(ctx context.Context, place int, suits func(place int) bool) (other int, found bool) {
+func (c *Client) findOther(ctx context.Context, place int, suits func(candidate) bool) (_ candidate, found bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	var probes sync.WaitGroup
 	defer probes.Wait()
 	defer cancel()
 	others := len(c.nodes.all) - 1
-	results := make(chan int, others) // -1 for a node that does not suit
+	if c.nodes.state(place).isShared {
+		others += sharedProbes
+	}
+	results := make(chan *candidate, others) // nil for a node that does not suit
 	for n := range others {
 		probes.Go(func() {
-			i, result := c.nodes.after(place+n), -1
+			var result *candidate
 			if sleep(ctx, time.Duration(n)*probeStagger) == nil {
-				if ready, _ := c.probe(ctx, i); ready && suits(i) {
-					result = i
+				if other, ready := c.probeOther(ctx, place, n); ready && suits(other) {
+					result = &other
 				}
 			}
 			results <- result
 		})
 	}
 	for range others {
-		if i := <-results; i >= 0 {
-			return i, true
+		if other := <-results; other != nil {
+			return *other, true
 		}
 	}
-	return 0, false
+	return candidate{}, false
+}
+
+// probeOther probes the n-th endpoint after a place, counted from 0. After the last one come the nodes that share the place.
+func (c *Client) probeOther(ctx context.Context, place, n int) (_ candidate, ready bool) {
+	if n >= len(c.nodes.all)-1 {
+		return c.probeShared(ctx, place)
+	}
+	i := c.nodes.after(place + n)
+	ready, _ = c.probe(ctx, i)
+	s := c.nodes.state(i)
+	return candidate{place: i, node: s.node, latency: s.latency, isolated: s.isolated}, ready
 }
 
 // probe asks a node for a sign of life. Any response is one: a proxy in front of the node may not pass /health.
@@ -193,7 +216,7 @@ func (c *Client) probe(ctx context.Context, place int) (ready bool, _ error) {
 
 // vet probes a node unless it has just responded. Its error says that no request was sent.
 func (c *Client) vet(ctx context.Context, place int) error {
-	if len(c.nodes.all) == 1 || time.Since(c.nodes.state(place).heardAt) < watchSilence {
+	if c.nodes.choices() == 1 || time.Since(c.nodes.state(place).heardAt) < watchSilence {
 		return nil
 	}
 	ctx, stop := c.limit(ctx, place, c.timeout)

@@ -54,6 +54,7 @@ type Client struct {
 	timeout time.Duration
 	rounds  int
 	log     *slog.Logger
+	relay   string // begins each path, if the requests are for another node behind a shared endpoint
 
 	onFailure     FailureObserver // nil for none
 	registrations *registrations

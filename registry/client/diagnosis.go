@@ -69,6 +69,9 @@ func (c *Client) Readiness(ctx context.Context, urls []string) (Readiness, error
 	err := c.inquire(ctx, urls, request{
 		method: http.MethodGet, path: "/readyz", query: url.Values{"verbose": {"true"}, "access": {"true"}}, repeatable: true,
 		decode: func(header http.Header, status int, body []byte) (*Response, error) {
+			if status == http.StatusFailedDependency || status == http.StatusUnauthorized && header[nodeHeader] != nil { // from a relay
+				return nil, decodeError(status, body)
+			}
 			if found = parseReadiness(string(body)); status != http.StatusOK && len(found.Failures) == 0 {
 				return nil, fmt.Errorf("/readyz: HTTP status %d", status)
 			}

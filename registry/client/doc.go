@@ -9,7 +9,12 @@
 // When a request has waited for half a second, or a watch's node has been silent for 2.5 seconds, the client probes the node with
 // GET /health. If the probe gets no response within a second while another node responds quickly, requests and watches move there.
 // Nodes that are all slow keep their clients. The client also leaves a node that says it has lost all its peers, if another one has
-// some. A client with one endpoint sends no probes.
+// some. A client with one endpoint sends no probes, unless that is shared.
+//
+// # One address for all nodes
+//
+// Nodes with --shared-url say so in their responses. The client then stays with one node behind that address, by dialling again when
+// a connection leads to another. It leaves that node as described above, and has it pass on the inquiries that are for the others.
 //
 // # What is sent twice, and what is not
 //

@@ -41,6 +41,8 @@ type nodeState struct {
 	searchedAt  time.Time     // when the client last searched for a node with peers instead
 	abandonedAt time.Time     // when the client last left it for a better one
 	abandons    int           // how often it has done that
+	isShared    bool          // whether the endpoint leads to any one of several nodes
+	node        string        // the one of those that the client uses; empty until one responds
 }
 
 // A visit is the use of one node by a request or a watch.
@@ -114,14 +116,21 @@ func (l *nodeList) leave(i int) {
 }
 
 // abandon leaves a node for a better one. Requests and watches that wait there follow.
-func (l *nodeList) abandon(i, better int) {
+func (l *nodeList) abandon(i int, better candidate) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.returns++; !l.isReturnLocked(better) {
+	if l.returns++; !l.isReturnLocked(better.place) {
 		l.returns = 0
 	}
 	s := &l.states[i]
-	l.current, s.abandonedAt, s.abandons, s.searchedAt = better, time.Now(), s.abandons+1, time.Time{}
+	s.abandonedAt = time.Now()
+	s.abandons++
+	s.searchedAt = time.Time{}
+	l.current = better.place
+	if better.place == i {
+		s.node = better.node
+		s.isolated = better.isolated
+	}
 }
 
 // returnWindow is how long a move to an abandoned node counts as a return.
@@ -165,7 +174,7 @@ func (l *nodeList) claimSearch(i int) (due, first bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := &l.states[i]
-	if len(l.all) == 1 || !s.isolated || time.Since(s.searchedAt) < isolationInterval {
+	if len(l.all) == 1 && !s.isShared || !s.isolated || time.Since(s.searchedAt) < isolationInterval {
 		return false, false
 	}
 	first, s.searchedAt = s.searchedAt.IsZero(), time.Now()
@@ -175,7 +184,7 @@ func (l *nodeList) claimSearch(i int) (due, first bool) {
 // next returns the preferred node, or the first after it that was not tried.
 func (l *nodeList) next(tried []bool) visit {
 	i := l.first()
-	for tried[i] {
+	for tried[i] && len(l.all) > 1 {
 		i = l.after(i)
 	}
 	return l.visit(i)

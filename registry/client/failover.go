@@ -12,7 +12,6 @@ import (
 	"net/http/httptrace"
 	"net/url"
 	"sync/atomic"
-	"time"
 )
 
 // maxAnswer bounds the size of an answer, in bytes: far above any listing, but small enough for
@@ -47,6 +46,7 @@ func (c *Client) doRounds(ctx context.Context, r request) (*Response, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
+	r.path = c.relay + r.path
 	var failures []error
 	for round := range c.rounds {
 		if round > 0 {
@@ -73,7 +73,7 @@ func (c *Client) doRound(ctx context.Context, r request) (_ *Response, failures 
 	var spare *Response // with spareErr the result if no other node has one
 	var spareErr error
 	tried := make([]bool, len(c.nodes.all))
-	for range tried {
+	for n := 0; n < c.nodes.choices(); n++ { // The first response may show that there are more.
 		v, resp, err := c.attemptNext(ctx, tried, r)
 		failed, isFailure := errors.AsType[*nodeError](err)
 		if isFailure {
@@ -94,13 +94,13 @@ func (c *Client) doRound(ctx context.Context, r request) (_ *Response, failures 
 			}
 			return resp, nil, err
 		case failed.sent && !r.repeatable:
-			c.nodes.leave(v.place)
+			c.leave(v)
 			return nil, nil, &OutcomeUnknownError{Endpoint: failed.endpoint.String(), Err: failed.err}
 		case ctx.Err() != nil:
 			return nil, nil, cmp.Or(spareErr, fmt.Errorf("%s: %w", failed.endpoint, ctx.Err()))
 		}
 		c.logFailure(ctx, failed)
-		c.nodes.leave(v.place)
+		c.leave(v)
 		failures = append(failures, failed)
 	}
 	if spare != nil || spareErr != nil {
@@ -154,10 +154,15 @@ func (c *Client) attempt(ctx context.Context, place int, r request) (*Response, 
 	return readAnswer(ctx, c.nodes.all[place], answer, r.decode)
 }
 
-// send returns a node's answer with the body unread, or a nodeError.
-func (c *Client) send(ctx context.Context, place int, r request) (*http.Response, error) {
+// exchange is [Client.send] to whichever node the connection leads to.
+func (c *Client) exchange(ctx context.Context, place int, r request) (*http.Response, error) {
 	e := c.nodes.all[place]
 	traced, isConnecting := traceConnection(ctx)
+	if r.redials {
+		var stop func() bool
+		traced, stop = limitDial(traced, isConnecting)
+		defer stop()
+	}
 	req, err := r.build(traced, e)
 	if err != nil {
 		return nil, &nodeError{endpoint: e, err: err}
@@ -169,12 +174,14 @@ func (c *Client) send(ctx context.Context, place int, r request) (*http.Response
 		}
 		req.Header.Set("Authorization", "Bearer "+token)
 	}
-	sentAt := time.Now()
+	if r.node != "" {
+		req.Header.Set(nodeHeader, r.node)
+	}
+	req.Close = r.isLast
 	answer, err := c.http.Do(req)
 	if err != nil {
-		return nil, &nodeError{endpoint: e, err: reason(ctx, err), sent: !isConnecting() && !neverSent(err)}
+		return nil, &nodeError{endpoint: e, err: reason(traced, err), sent: !isConnecting() && !neverSent(err)}
 	}
-	c.nodes.noteResponse(place, sentAt, answer.Header)
 	return answer, nil
 }
 

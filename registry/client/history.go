@@ -44,7 +44,7 @@ func (c *Client) Why(ctx context.Context, key string) ([]Note, error) {
 	var group sync.WaitGroup
 	for i, m := range known.Members {
 		if len(m.ClientURLs) > 0 {
-			group.Go(func() { notes[i], faults[i] = c.whyAt(ctx, m.ClientURLs, key) })
+			group.Go(func() { notes[i], faults[i] = c.whyAt(ctx, known.URLsOf(m), key) })
 		}
 	}
 	group.Wait()

@@ -84,8 +84,9 @@ func (c *Client) otherNodes(ctx context.Context, asked string) (others []*Client
 	scheme, _, _ := strings.Cut(asked, "//")
 	if known, err := c.Members(ctx); err == nil {
 		for _, m := range known.Members[1:] {
-			if i := slices.IndexFunc(m.ClientURLs, func(u string) bool { return strings.HasPrefix(u, scheme) }); i >= 0 && m.MissingSince.IsZero() {
-				urls = append(urls, m.ClientURLs[i])
+			own := known.URLsOf(m)
+			if i := slices.IndexFunc(own, func(u string) bool { return strings.HasPrefix(u, scheme) }); i >= 0 && m.MissingSince.IsZero() {
+				urls = append(urls, own[i])
 			}
 		}
 	}

@@ -15,6 +15,10 @@ type Membership struct {
 	// Members are the nodes that are alive and those that are missing. A registry node names itself first, then the others that are
 	// alive by name, and then the missing ones.
 	Members []Member `json:"members"`
+	// SharedURLs lead to any one of the nodes, as a Kubernetes Service does. Most clusters have none.
+	SharedURLs []string `json:"sharedURLs,omitempty"`
+	// IsShared reports whether Endpoint is one of them.
+	IsShared bool `json:"-"`
 
 	// Endpoint is the URL of the node that answered.
 	Endpoint string `json:"-"`
@@ -38,8 +42,11 @@ func (c *Client) Members(ctx context.Context) (*Membership, error) {
 	var found *Membership
 	resp, err := c.do(ctx, request{
 		method: http.MethodGet, path: "/v2/members", repeatable: true,
-		decode: func(_ http.Header, status int, body []byte) (_ *Response, err error) {
+		decode: func(header http.Header, status int, body []byte) (_ *Response, err error) {
 			found, err = decodeMembers(status, body)
+			if err == nil {
+				found.IsShared = header[nodeHeader] != nil
+			}
 			return new(Response), err
 		},
 	})
@@ -65,7 +72,7 @@ func (c *Client) ForgetMember(ctx context.Context, name string) error {
 	}
 	for _, m := range known.Members {
 		if m.MissingSince.IsZero() && len(m.ClientURLs) > 0 {
-			err = errors.Join(err, c.forgetAt(ctx, m.ClientURLs, known.Members[i].ID))
+			err = errors.Join(err, c.forgetAt(ctx, known.URLsOf(m), known.Members[i].ID))
 		}
 	}
 	return err
@@ -112,7 +119,10 @@ func (c *Client) at(urls []string) (*Client, error) {
 		return nil, err
 	}
 	other := *c
-	other.nodes = nodes
+	other.relay = c.relayOf(urls)
+	if other.relay == "" {
+		other.nodes = nodes
+	}
 	return &other, nil
 }
 

@@ -17,10 +17,11 @@ func (w *Watcher) supervise(ctx context.Context) (_ context.Context, stop func()
 		return w.client.supervise(ctx, w.visit, patience{silence: watchSilence, grace: probeGrace})
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	place := w.place
+	v := w.visit
 	go func() {
 		for sleep(ctx, passiveInterval) == nil {
-			if w.client.nodes.first() != place {
+			nodes := w.client.nodes
+			if nodes.first() != v.place || nodes.state(v.place).isShared && nodes.isAbandoned(v) {
 				cancel(errMoved)
 			}
 		}

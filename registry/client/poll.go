@@ -33,6 +33,7 @@ func (w *Watcher) poll(ctx context.Context) ([]*Response, error) {
 	if w.client.leaveIsolated(ctx, w.visit) {
 		return nil, &nodeError{endpoint: e, err: errAbandoned}
 	}
+	choices := w.client.nodes.choices()
 	supervised, stop := w.supervise(ctx)
 	defer stop()
 	answer, err := w.open(supervised, e, cancel)
@@ -45,6 +46,9 @@ func (w *Watcher) poll(ctx context.Context) ([]*Response, error) {
 	}
 	if err := w.locate(headerIndex(answer.Header)); err != nil {
 		return nil, err
+	}
+	if w.client.nodes.choices() != choices { // The endpoint has turned out to be shared. Only the next poll is supervised.
+		return nil, nil
 	}
 	body, err := io.ReadAll(io.LimitReader(answer.Body, maxAnswer))
 	if err != nil && supervised.Err() != nil && ctx.Err() == nil {

@@ -21,6 +21,12 @@ type request struct {
 	repeatable bool
 	// minimal asks for a response without the entry if the write only renews its lease.
 	minimal bool
+	// node is the one that must answer at a shared endpoint; empty for any.
+	node string
+	// redials makes it fail early with errRedial while it has no connection.
+	redials bool
+	// isLast closes the connection after the response.
+	isLast bool
 	// timeout of one attempt, when it is not the client's.
 	timeout time.Duration
 	// decode reads the answer; nil means that it is one of the keys API.

@@ -92,7 +92,7 @@ func (w *Watcher) fetch(ctx context.Context) ([]*Response, error) {
 	var failures []error
 	var refusal error
 	refusals := 0
-	for nodes := len(w.client.nodes.all); len(failures) < w.client.rounds*nodes; {
+	for nodes := len(w.client.nodes.all); len(failures) < w.client.rounds*w.client.nodes.choices(); {
 		if err := sleep(ctx, w.wait); err != nil {
 			return nil, err
 		}
@@ -134,10 +134,10 @@ func (w *Watcher) fetch(ctx context.Context) ([]*Response, error) {
 func (w *Watcher) moveOn(ctx context.Context, failure error) {
 	w.client.logFailure(ctx, failure)
 	nodes := w.client.nodes
-	nodes.leave(w.place)
+	w.client.leave(w.visit)
 	w.visit = nodes.visit(nodes.after(w.place))
 	w.failed++
-	if n := len(nodes.all); w.failed%n == 0 {
+	if n := nodes.choices(); w.failed%n == 0 {
 		w.wait = pause(w.failed / n)
 	}
 }
