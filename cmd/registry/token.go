@@ -79,6 +79,9 @@ reusable, because each new pod joins with it.`,
 			if err != nil {
 				return err
 			}
+			if i.Warning != "" {
+				fmt.Fprintln(app.stderr, "Warning:", i.Warning)
+			}
 			if flags.json {
 				return printJSON(app.stdout, i)
 			}

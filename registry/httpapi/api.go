@@ -26,6 +26,8 @@ type Options struct {
 	// ClientURLs are where clients reach this node. Clients that ask /v2/machines
 	// or /v2/members go on with these, so they must be reachable for them.
 	ClientURLs []string
+	// SharedURLs lead to any one of the nodes. A client that comes by one of them gets it in place of all ClientURLs.
+	SharedURLs []string
 	// PeerURLs are where other nodes reach this node.
 	PeerURLs []string
 	// Members returns the other nodes in the order in which /v2/members shows them after this one: first those that

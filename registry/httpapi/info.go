@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/base/sharedurl"
 	"rollcall/registry"
 )
 
@@ -50,7 +51,11 @@ func (a *api) health(w http.ResponseWriter, _ *http.Request) {
 }
 
 // machines lists where clients can go now. /v2/members also has the nodes that are missing.
-func (a *api) machines(w http.ResponseWriter, _ *http.Request) {
+func (a *api) machines(w http.ResponseWriter, r *http.Request) {
+	if shared := sharedurl.Find(a.opts.SharedURLs, r.Host); shared != "" {
+		writeText(w, http.StatusOK, shared)
+		return
+	}
 	urls := slices.Clone(a.opts.ClientURLs)
 	for _, m := range a.others() {
 		if m.MissingSince.IsZero() {
@@ -75,6 +80,20 @@ func (a *api) self() member {
 	return member{ID: a.id, Name: a.opts.Name, PeerURLs: nonNil(a.opts.PeerURLs), ClientURLs: nonNil(a.opts.ClientURLs)}
 }
 
+// membership is the answer of /v2/members.
+type membership struct {
+	Members    []member `json:"members"`
+	SharedURLs []string `json:"sharedURLs,omitempty"`
+}
+
+// seenBy returns a member with the URLs that work for the sender of a request.
+func (a *api) seenBy(r *http.Request, m member) member {
+	if shared := sharedurl.Find(a.opts.SharedURLs, r.Host); shared != "" {
+		m.ClientURLs = []string{shared}
+	}
+	return m
+}
+
 // others returns the other nodes.
 func (a *api) others() []Member {
 	if a.opts.Members == nil {
@@ -97,18 +116,18 @@ func (a *api) members(w http.ResponseWriter, r *http.Request) {
 	}
 	switch which {
 	case "":
-		all := []member{a.self()}
+		all := []member{a.seenBy(r, a.self())}
 		for _, m := range a.others() {
-			all = append(all, member{m.id(), m.Name, nonNil(m.PeerURLs), nonNil(m.ClientURLs), m.MissingSince})
+			all = append(all, a.seenBy(r, member{m.id(), m.Name, nonNil(m.PeerURLs), nonNil(m.ClientURLs), m.MissingSince}))
 		}
 		if a.opts.Access != nil && CallerOf(r) == nil { // Clients have no use for the gossip addresses.
 			for i := range all {
 				all[i].PeerURLs = []string{}
 			}
 		}
-		writeJSON(w, map[string][]member{"members": all})
+		writeJSON(w, membership{Members: all, SharedURLs: a.opts.SharedURLs})
 	case "leader":
-		writeJSON(w, a.self())
+		writeJSON(w, a.seenBy(r, a.self()))
 	default:
 		writeMessage(w, http.StatusNotFound, "Not found")
 	}

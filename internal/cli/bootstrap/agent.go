@@ -24,13 +24,15 @@ var ErrNotUp = errors.New("is not up")
 // agentRole is what hosts with and without Docker have in common: the agent, and the wait for its entries.
 type agentRole struct {
 	*joiner
-	seenAt netip.Addr // by a node
+	seenAt   netip.Addr // by a node
+	isShared bool       // whether it reaches the nodes at a shared URL
 	// upBy is when the wait for the entries ends; zero before it begins.
 	upBy time.Time
 }
 
 func (a *agentRole) prepare(_ context.Context, view *enroll.Answer) error { //nolint:unparam // It implements role.
 	a.seenAt = view.From
+	a.isShared = view.IsShared
 	return nil
 }
 
@@ -107,6 +109,8 @@ func (a *agentRole) awaitEntry(ctx context.Context, settings agent.Settings, adv
 		return nil
 	case errors.Is(err, errExited) || ctx.Err() != nil:
 		return a.failed(ctx, a.service(), err)
+	case errors.Is(err, agent.ErrNoEntry) && a.isShared && !ownaddr.IsLocal(a.seenAt):
+		err = fmt.Errorf("the nodes know this host as %s; to change that, repeat this command with a new token", a.seenAt)
 	case errors.Is(err, agent.ErrNoEntry) && !a.seenAt.IsLoopback() && !ownaddr.IsLocal(a.seenAt):
 		err = fmt.Errorf("the nodes see this host as %s (NAT or a proxy), so own_address in their access.yaml refuses it", a.seenAt)
 	}

@@ -19,6 +19,8 @@ type Invitation struct {
 	Secret string `json:"token"`
 	// Command is what a machine runs to join, or what installs a pod sync. It is empty for an API token.
 	Command string `json:"command,omitempty"`
+	// Warning says for whom the command will not work. It is mostly empty.
+	Warning string `json:"-"`
 }
 
 // Advised returns the command for people to edit. It suggests a path that is made for checks. Programs run Command unedited, so that has
@@ -30,7 +32,7 @@ func (i Invitation) Advised() string {
 	return i.Command
 }
 
-// Invite creates a token. Its command names all nodes that are alive.
+// Invite creates a token. Its command names all nodes that are alive, or the address that they share.
 func Invite(ctx context.Context, c *client.Client, t enroll.Token, ttl time.Duration) (Invitation, error) {
 	cluster, err := c.Members(ctx)
 	if err != nil {
@@ -46,6 +48,11 @@ func Invite(ctx context.Context, c *client.Client, t enroll.Token, ttl time.Dura
 		if m.MissingSince.IsZero() && len(m.ClientURLs) > 0 {
 			addresses = append(addresses, shortAddress(m.ClientURLs[0]))
 		}
+	}
+	if len(cluster.SharedURLs) > 0 && t.Role == pki.Node {
+		i.Warning = "a node cannot join through the shared address. In Kubernetes, raise the chart's replicaCount instead."
+	} else if len(cluster.SharedURLs) > 0 {
+		addresses, i.Warning = sharedAddress(cluster.SharedURLs[0])
 	}
 	i.Command = fmt.Sprintf("registry join %s --token %s", strings.Join(addresses, ","), i.Secret)
 	if t.Role == pki.Host {
@@ -76,6 +83,10 @@ func parseAddress(address string) (*url.URL, error) {
 		text = "https://" + text
 	}
 	u, err := url.Parse(text)
+	if err == nil && u.Scheme == "http" {
+		return nil, fmt.Errorf(`invalid address %.100q: a node with plain HTTP is open, and admits no machines; `+
+			`use "registry register" there (docs/by-hand.md), or the https URL of a secure node`, address)
+	}
 	if err != nil || u.Scheme != "https" || u.Hostname() == "" || strings.Trim(u.Path, "/") != "" {
 		return nil, fmt.Errorf("invalid address %.100q: must be HOST, HOST:PORT or an https URL of a node", address)
 	}

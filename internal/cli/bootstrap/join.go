@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -57,10 +58,11 @@ type role interface {
 // A joiner is a machine on its way into a cluster.
 type joiner struct {
 	*machine
-	opts    JoinOptions
-	nodes   []string // URLs
-	peer    string   // the host of the first
-	network enroll.Network
+	opts     JoinOptions
+	nodes    []string // URLs
+	peer     string   // the host of the first
+	network  enroll.Network
+	declared []netip.Addr // this machine's addresses, for nodes that cannot see them
 }
 
 // Join sets this machine up in the role of the token. A machine that has joined already needs no valid token.
@@ -106,6 +108,9 @@ func (j *joiner) retry(ctx context.Context, attempt func() error) error {
 
 // attempt writes the machine's files, with a new certificate if it needs one.
 func (j *joiner) attempt(ctx context.Context, r role) error {
+	if j.role != pki.Node {
+		j.declared = enroll.Declare(ctx, j.nodes[0])
+	}
 	answer, ok := j.resume(ctx)
 	if !ok {
 		return j.enrol(ctx, r)
@@ -166,7 +171,7 @@ func (j *joiner) resume(ctx context.Context) (*enroll.Answer, bool) {
 	if err != nil && j.role == pki.Node && !isRefusal(err, enroll.CodeRevoked) { // A node renews its own certificate when it starts.
 		return &enroll.Answer{}, true
 	}
-	return answer, err == nil && (j.role != pki.Host || !j.lacksService(ctx))
+	return answer, err == nil && !j.lacksAddress(ctx, answer) && (j.role != pki.Host || !j.lacksService(ctx))
 }
 
 // lacksService reports whether a joined host wants a service that its certificate does not cover.
@@ -224,7 +229,7 @@ func (j *joiner) enrol(ctx context.Context, r role) error {
 }
 
 func (j *joiner) request() enroll.Request {
-	r := enroll.Request{Token: j.opts.Token, Name: j.Name, Service: j.opts.Service, Key: j.key}
+	r := enroll.Request{Token: j.opts.Token, Name: j.Name, Service: j.opts.Service, Declared: j.declared, Key: j.key}
 	if j.role == pki.Node {
 		r.Addresses = j.certAddresses()
 	}
@@ -253,6 +258,9 @@ func (j *joiner) try(ctx context.Context) (*enroll.Answer, error) {
 		j.network = enroll.NetworkOf(j.tls().Cert)
 	default:
 		j.network = view.Network
+	}
+	if view.IsShared { // Its only URL has just worked.
+		return view, nil
 	}
 	view.Prefer(j.network)
 	if _, err = j.request().Try(ctx, view.Endpoints()); errors.Is(err, enroll.ErrUnreachable) {

@@ -189,7 +189,7 @@ func (c *caller) checkPatterns(w httpapi.Write) error {
 		if !p.ownAddress || w.KeepsValue || c.owns(w) {
 			return c.checkSecrets("writing", w.Key, true) // A key above a secret may be its directory by the time of the write.
 		}
-		why = c.refusal("writing a value other than its own address", "a rule without own_address")
+		why = c.addressRefusal()
 	}
 	if why != nil {
 		return why
@@ -207,6 +207,15 @@ func (c *caller) checkPatterns(w httpapi.Write) error {
 		return expectedError{why}
 	}
 	return why
+}
+
+// addressRefusal is the error for a value that own_address forbids.
+func (c *caller) addressRefusal() error {
+	err := c.refusal("writing a value other than its own address", "a rule without own_address")
+	if c.enrolled == nil || len(c.addresses) == 0 {
+		return err
+	}
+	return fmt.Errorf(`%w; it has joined with %v, so if its address has changed, repeat "registry join" with a valid token`, err, c.addresses)
 }
 
 // controls reports whether a rule lets the caller write an entry or drain it. Then it may also ask and answer for the entry's health check.

@@ -41,7 +41,7 @@ func enrolledIdentity(id pki.Identity) *identity {
 	if !id.Role.IsMachine() {
 		kind = kindToken
 	}
-	return &identity{kind: kind, name: id.Name, enrolled: &id}
+	return &identity{kind: kind, name: id.Name, addresses: id.Declared, enrolled: &id}
 }
 
 // identifyCertificate returns the caller of a verified certificate.

@@ -40,6 +40,9 @@ func IsTemporary(err error) bool {
 	if refusal, ok := errors.AsType[*RefusedError](err); ok {
 		return refusal.Code == CodeNameTaken
 	}
+	if errors.As(err, new(noJoinsError)) {
+		return false
+	}
 	return errors.Is(err, errSkew) || errors.Is(err, ErrUnreachable) && !errors.Is(err, errProxyRefused)
 }
 
@@ -75,6 +78,9 @@ func (r Request) send(ctx context.Context, endpoints []string, dryRun bool) (*An
 	req := joinRequest{
 		Token: r.Token.Text(), CSR: csr, Name: r.Name, Service: r.Service, AllServices: r.Service == "", Others: r.Others, Addresses: r.Addresses, DryRun: dryRun,
 	}
+	for _, ip := range r.Declared {
+		req.Declared = append(req.Declared, ip.String())
+	}
 	conf := &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true, VerifyConnection: func(state tls.ConnectionState) error {
 		return verifyPinned(state.PeerCertificates, r.Token.Pin)
 	}}
@@ -86,11 +92,15 @@ var ErrWrongCA = errors.New("its certificate is not from the CA that the token p
 
 // verifyPinned accepts any node of the pinned CA, under any address. It ignores this machine's clock, so that a wrong one gets a clear error.
 func verifyPinned(chain []*x509.Certificate, pin string) error {
+	id, isJoined := pki.IdentityOf(chain[0])
+	if !isJoined {
+		return errForeignTLS
+	}
 	i := slices.IndexFunc(chain, func(c *x509.Certificate) bool { return pki.Fingerprint(c.RawSubjectPublicKeyInfo) == pin })
 	if i < 1 || chain[0].CheckSignatureFrom(chain[i]) != nil {
 		return ErrWrongCA
 	}
-	if id, _ := pki.IdentityOf(chain[0]); id.Role != pki.Node {
+	if id.Role != pki.Node {
 		return ErrWrongCA
 	}
 	return nil
@@ -149,12 +159,12 @@ func post(ctx context.Context, conf *tls.Config, endpoints []string, path string
 		case isRefusal:
 			refusal = cmp.Or(refusal, err)
 		case errors.Is(err, ErrWrongCA):
-			refusal = cmp.Or(refusal, fmt.Errorf("refusing to join %s: %w", endpoint, ErrWrongCA))
+			refusal = cmp.Or(refusal, fmt.Errorf("refusing to join %s: %w", endpoint, err))
 		default:
 			failures = append(failures, fmt.Errorf("%s: %w", endpoint, err))
 		}
 	}
-	return nil, cmp.Or(refusal, fmt.Errorf("%w; check the address and the firewall:\n%w", ErrUnreachable, errors.Join(failures...)))
+	return nil, cmp.Or(refusal, unreachable(failures))
 }
 
 func newHTTPClient(conf *tls.Config, connect time.Duration) *http.Client {
@@ -209,6 +219,8 @@ func postOne(ctx context.Context, c *http.Client, endpoint, path string, body []
 		return &answer, nil
 	case resp.StatusCode == http.StatusForbidden && json.Unmarshal(text, &refusal) == nil && refusal.Code != "":
 		return nil, &refusal
+	case resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusNotFound:
+		return nil, fmt.Errorf("%s: %w", resp.Status, errNoCAKey)
 	}
 	return nil, fmt.Errorf("%s: %.300s", resp.Status, bytes.TrimSpace(text))
 }

@@ -44,7 +44,9 @@ func (s *Service) Handler(refused func(*http.Request, error)) http.Handler {
 		case err != nil:
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		default:
-			answer.Time, answer.From, answer.Nodes = time.Now(), from, s.members()
+			answer.Time = time.Now()
+			answer.From = cmp.Or(answer.From, from)
+			s.describeCluster(answer, r)
 			_ = json.NewEncoder(w).Encode(answer)
 		}
 	})
@@ -61,7 +63,7 @@ func (s *Service) serve(r *http.Request, from netip.Addr) (*Answer, error) {
 	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
 		return nil, refuse(CodeInvalid, "invalid join request: %v", err)
 	}
-	return s.join(&req, from, time.Now())
+	return s.serveJoin(r, &req, from)
 }
 
 func (s *Service) serveCheckIn(r *http.Request, from netip.Addr) (*Answer, error) {
@@ -142,7 +144,7 @@ func (s *Service) join(req *joinRequest, from netip.Addr, now time.Time) (*Answe
 	if err != nil {
 		return nil, err
 	}
-	answer := &Answer{Services: a.token.Services}
+	answer := &Answer{Services: a.token.Services, From: sourceOf(a.machine.Identity, from)}
 	if a.machine.Role == pki.Node {
 		if answer.Cluster, err = s.opts.Cluster(); err != nil {
 			return nil, err
@@ -166,7 +168,8 @@ func (s *Service) join(req *joinRequest, from netip.Addr, now time.Time) (*Answe
 	}
 	m := a.machine
 	s.opts.Log.Info("machine joined", "role", m.Role, "name", m.Name, "services", m.Services, "from", m.Address, "token", m.Token)
-	s.opts.Audit(httpapi.Change{Caller: fmt.Sprintf("token %q", m.Token), From: m.Address, Action: "join", Key: string(machineKey(m.Identity))})
+	key := string(machineKey(m.Identity))
+	s.opts.Audit(httpapi.Change{Caller: fmt.Sprintf("token %q", m.Token), From: from.String(), Action: "join", Key: key})
 	answer.Certificate = string(pki.EncodeCerts(cert, s.opts.CA.Cert))
 	return answer, nil
 }
@@ -189,6 +192,7 @@ func (s *Service) admit(req *joinRequest, from netip.Addr, now time.Time) (*admi
 	}
 	id := req.identity(a.token)
 	id.ID = pki.Fingerprint(a.csr.RawSubjectPublicKeyInfo)
+	from = sourceOf(id, from)
 	known, isKnown := read[Machine](s.ledger, machineKey(id))
 	if err := cmp.Or(s.checkToken(a.token, id), s.checkEntry(id, known, from)); err != nil {
 		return nil, err

@@ -25,6 +25,7 @@ func (s *Service) noteLockout(cert *x509.Certificate, from netip.Addr, now time.
 	}
 	err := errors.Join(s.ledger.put(expiredDir.Child(id.ID), "", onlineTTL), s.ledger.remove(onlineDir.Child(id.ID)))
 	if _, isKnown := s.ledger.value(machineKey(id)); !isKnown { // A record ends with its certificate.
+		from = sourceOf(id, from)
 		err = errors.Join(err, write(s.ledger, machineKey(id), Machine{Identity: id, Address: from.String(), Joined: now, Expires: cert.NotAfter}))
 	}
 	return errors.Join(err, s.noteRunning(id, true))

@@ -33,6 +33,10 @@ type joinRequest struct {
 	Others []string `json:"others,omitempty"`
 	// Addresses are those of a node, for its certificate.
 	Addresses []string `json:"addresses,omitempty"`
+	// Declared are the addresses of another machine. They count only at a shared URL.
+	Declared []string `json:"declared,omitempty"`
+	// ForwardedFor is the source of a join at a shared URL. It counts only if a node sends it.
+	ForwardedFor netip.Addr `json:"forwarded_for,omitzero"`
 	// DryRun checks everything, changes nothing, and returns neither a certificate nor secrets.
 	DryRun bool `json:"dry_run,omitempty"`
 }
@@ -55,6 +59,8 @@ type Answer struct {
 	From netip.Addr `json:"from,omitzero"`
 	// Nodes are all nodes of the cluster: the one that answers first, missing ones last.
 	Nodes []Member `json:"nodes"`
+	// IsShared is true if Nodes has only the one that answers, with a URL that leads to any node.
+	IsShared bool `json:"shared,omitempty"`
 	// Certificate is a new certificate followed by the CA's, in PEM. It is empty if the present one is not due.
 	Certificate string `json:"certificate,omitempty"`
 	// Services are those of the token. A load balancer whose token has none gets the cluster's service, or the Candidates if that is unclear.
@@ -147,13 +153,15 @@ type Request struct {
 	Service   string
 	Others    []string
 	Addresses []string
+	// Declared is the result of [Declare].
+	Declared []netip.Addr
 	// Key is the machine's private key in PEM. It is not sent.
 	Key []byte
 }
 
 // identity returns who the request is for, without the ID.
 func (r *joinRequest) identity(t Token) pki.Identity {
-	id := pki.Identity{Role: t.Role, Name: r.Name}
+	id := pki.Identity{Role: t.Role, Name: r.Name, Declared: globalIPs(r.Declared)}
 	if t.Role == pki.Sync {
 		id.Services = t.Services
 	}

@@ -2,6 +2,7 @@ package enroll
 
 import (
 	"context"
+	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -37,6 +38,9 @@ type Options struct {
 	// Hosts are those in the node's advertised URLs. Its certificate is reissued if it lacks one.
 	Hosts []string
 	Store *registry.Store
+	// SharedURLs lead to any one of the nodes. With them, PeerTLS returns the settings for requests to other nodes.
+	SharedURLs []string
+	PeerTLS    func() (*tls.Config, error)
 	// Ready returns nil once the node has the state of the others, and while its clock agrees with theirs.
 	Ready func() error
 	// Members returns the nodes, this one first.
@@ -160,7 +164,7 @@ func (s *Service) maintain(now time.Time) (time.Duration, error) {
 	if cert != nil {
 		interval = intervalOf(cert)
 		err = errors.Join(err, s.recordSelfIssued(cert, now), s.record(cert, cert, netip.Addr{}, now),
-			s.ledger.ensure(addressesDir.Child(cert.Subject.CommonName), strings.Join(pki.Addresses(cert), " ")))
+			s.ledger.ensure(addressesDir.Child(cert.Subject.CommonName), strings.Join(s.withoutShared(pki.Addresses(cert)), " ")))
 	} else if err != nil {
 		interval = minInterval
 	}

@@ -14,6 +14,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -62,6 +63,8 @@ type Identity struct {
 	Name string `json:"name"`
 	// Services are those that a host or a pod sync may register in.
 	Services []string `json:"services,omitempty"`
+	// Declared are the addresses of a machine that has joined through a shared URL. A node has none.
+	Declared []netip.Addr `json:"-"`
 	// Issued is when the certificate was issued. Only [IdentityOf] sets it.
 	Issued time.Time `json:"-"`
 }
@@ -86,9 +89,15 @@ func IdentityOf(cert *x509.Certificate) (id Identity, ok bool) {
 	}
 	services := slices.Sorted(slices.Values(cert.Subject.OrganizationalUnit))
 	name := strings.Trim(cert.Subject.CommonName, "/")
-	return Identity{
+	id = Identity{
 		ID: Fingerprint(cert.RawSubjectPublicKeyInfo), Role: Role(role), Name: name, Services: services, Issued: cert.NotBefore.Add(backdate),
-	}, true
+	}
+	for _, ip := range cert.IPAddresses {
+		if address, ok := netip.AddrFromSlice(ip); ok && id.Role != Node {
+			id.Declared = append(id.Declared, address)
+		}
+	}
+	return id, true
 }
 
 // Fingerprint returns the first 130 bits of the SHA-256 of a public key in DER, as 26 letters and digits.
@@ -144,12 +153,15 @@ func ParseCA(bundle, keyPEM []byte) (*CA, error) {
 // Pin returns the fingerprint by which a join token names the CA.
 func (ca *CA) Pin() string { return Fingerprint(ca.Cert.RawSubjectPublicKeyInfo) }
 
-// Issue returns a certificate for a public key. Only a node's certificate is valid for a server, and only that has addresses.
+// Issue returns a certificate for a public key. Only a node's certificate is valid for a server, and only that gets addresses.
 func (ca *CA) Issue(id Identity, key crypto.PublicKey, addresses []string, now time.Time, lifetime time.Duration) (*x509.Certificate, error) {
 	template := &x509.Certificate{
 		Subject:   pkix.Name{CommonName: id.commonName(), Organization: []string{rolePrefix + string(id.Role)}, OrganizationalUnit: id.Services},
 		NotBefore: now.Add(-backdate), NotAfter: now.Add(lifetime),
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}, BasicConstraintsValid: true,
+	}
+	for _, ip := range id.Declared {
+		template.IPAddresses = append(template.IPAddresses, ip.AsSlice())
 	}
 	if id.Role == Node {
 		template.ExtKeyUsage = append(template.ExtKeyUsage, x509.ExtKeyUsageServerAuth)

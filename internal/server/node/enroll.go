@@ -16,6 +16,10 @@ import (
 // validateEnroll refuses a CA key without what its certificates need.
 func (c *Config) validateEnroll() error {
 	switch {
+	case len(c.SharedURLs) > 0 && c.CAKey == "":
+		return errors.New("--shared-url: needs --ca-key, because the nodes must be able to ask each other")
+	case slices.ContainsFunc(c.SharedURLs, func(url string) bool { return !strings.HasPrefix(url, "https://") }):
+		return errors.New("--shared-url: each URL must begin with https://")
 	case c.CAKey == "":
 		return nil
 	case c.TLS.ClientCA == "" || c.Access == "":
@@ -62,6 +66,7 @@ func (n *Node) openEnroll() error {
 	o := enroll.Options{
 		CA: ca, Lifetime: n.cfg.CertLifetime, Cert: n.cfg.TLS.Cert, Hosts: n.cfg.certHosts(), Store: n.store, Log: n.log,
 		Ready: n.readyToEnroll, Members: n.enrollMembers, Cluster: n.cfg.sharedByNodes, Audit: n.addToAudit,
+		SharedURLs: n.cfg.SharedURLs, PeerTLS: n.peerTLS,
 		BalancerRuns: n.expectBalancer, DataDir: n.cfg.DataDir, IsSelfIssued: n.cfg.isSelfIssued,
 	}
 	n.enroll = enroll.NewService(o)

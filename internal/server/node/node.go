@@ -200,6 +200,7 @@ func (n *Node) newHandler(version string) (http.Handler, error) {
 		Name:       n.cfg.Name,
 		Cluster:    n.cfg.Gossip.Cluster,
 		ClientURLs: n.cfg.Advertise,
+		SharedURLs: n.cfg.SharedURLs,
 		Version:    version,
 		MaxBody:    n.cfg.MaxBody,
 		Live:       []httpapi.Check{alive},
@@ -216,6 +217,9 @@ func (n *Node) newHandler(version string) (http.Handler, error) {
 		ClientLimits: n.clientLimits,
 		Instrument:   instrument,
 	}
+	if len(n.cfg.SharedURLs) > 0 {
+		options.Extra = append(options.Extra, httpapi.Route{Pattern: relayPath + "*", Handler: http.HandlerFunc(n.relay)})
+	}
 	n.restrict(&options)
 	if n.cluster != nil {
 		n.cluster.serve(&options)
@@ -228,7 +232,7 @@ func (n *Node) newHandler(version string) (http.Handler, error) {
 	if n.cluster != nil {
 		api = n.cluster.contact.announce(api)
 	}
-	return n.protect(httpapi.KeepLocal(n.listener, n.cfg.certHosts(), n.withEnroll(api, instrument))), nil
+	return n.protect(httpapi.KeepLocal(n.listener, n.cfg.certHosts(), n.withShared(n.withEnroll(api, instrument)))), nil
 }
 
 func (n *Node) newPage(version string, api http.HandlerFunc) http.Handler {

@@ -69,7 +69,7 @@ func (n *Node) readiness() client.Readiness {
 
 // askPeers returns what the other nodes say at /readyz. One that does not answer is left out: replication does not need its client port.
 func (n *Node) askPeers() map[string]client.Readiness {
-	conf, err := client.TLSFiles{CACert: n.cfg.TLS.ClientCA, Cert: n.cfg.TLS.Cert, Key: n.cfg.TLS.Key}.Config()
+	conf, err := n.peerTLS()
 	if err != nil || n.cluster == nil {
 		return nil
 	}

@@ -125,6 +125,7 @@ var groups = []struct {
 	{restartMutants, restartTests},
 	{joinMutants, joinTests},
 	{podMutants, podTests},
+	{sharedMutants, sharedTests},
 	{hangMutants, hangTests},
 	{podBalancerMutants, podBalancerTests},
 	{mirrorMutants, mirrorTests},
