@@ -7,8 +7,8 @@
 ARG GO_IMAGE=golang:1.26-trixie
 ARG HAPROXY_IMAGE=haproxy:3.2-trixie
 
-# Go runs on the build platform and compiles for the target platform.
-FROM --platform=$BUILDPLATFORM ${GO_IMAGE} AS build
+# Go runs on the build platform and compiles for the target platform. Docker's classic builder sets no BUILDPLATFORM.
+FROM --platform=${BUILDPLATFORM:-linux} ${GO_IMAGE} AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

@@ -80,7 +80,7 @@ func TestDockerfile(t *testing.T) {
 		t.Fatalf("%d stages, want build, balancer and registry", len(stages))
 	}
 	for i, wants := range [][]string{
-		{"--platform=$BUILDPLATFORM ${GO_IMAGE} AS build", "CGO_ENABLED=0 GOOS=${TARGETOS} GOARCH=${TARGETARCH}", "-trimpath"},
+		{"--platform=${BUILDPLATFORM:-linux} ${GO_IMAGE} AS build", "CGO_ENABLED=0 GOOS=${TARGETOS} GOARCH=${TARGETARCH}", "-trimpath"},
 		{"${HAPROXY_IMAGE} AS balancer", "USER 65532:65532", "STOPSIGNAL SIGUSR1", "ca-certificates.crt", "org.opencontainers.image.version"},
 		{"scratch AS registry", "USER 65532:65532", `HEALTHCHECK`, `CMD ["/registry", "healthcheck"]`, `ENTRYPOINT ["/registry"]`, "EXPOSE 4001/tcp 7946/tcp 7946/udp", "org.opencontainers.image.revision"},
 	} {
