@@ -283,6 +283,11 @@ func (s *Service) commit(a *admission, now time.Time) error {
 	if err := s.ledger.noteService(a.service); err != nil {
 		return err
 	}
+	if s.ledger.isSuccessor(a.machine.Identity) {
+		if err := s.ledger.endDeparture(a.machine.Name, now); err != nil {
+			return err
+		}
+	}
 	for _, old := range a.replaces {
 		if err := s.ledger.replace(old, now, s.opts.Lifetime); err != nil {
 			return err

@@ -131,6 +131,7 @@ var groups = []struct {
 	{mirrorMutants, mirrorTests},
 	{routeMutants, routeTests},
 	{fastCheckMutants, fastCheckTests},
+	{successorMutants, successorTests},
 	{retryMutants, retryTests},
 	{trafficMutants, trafficTests},
 	{fleetMutants, fleetTests},
