@@ -14,6 +14,7 @@ import (
 	"rollcall/internal/base/ownaddr"
 	"rollcall/internal/base/smallfile"
 	"rollcall/internal/register/agent"
+	"rollcall/internal/register/cloud"
 	"rollcall/internal/security/enroll"
 	"rollcall/lbsync/drain"
 )
@@ -92,16 +93,25 @@ func (a *agentRole) awaitEntry(ctx context.Context, settings agent.Settings, adv
 	}
 	a.upBy = cmp.Or(a.upBy, time.Now().Add(a.opts.EntryWait))
 	var address netip.AddrPort
-	isTold := false
+	var isTold, isWarm bool
 	err = await(ctx, time.Until(a.upBy), func() (err error) {
 		advice.forget()
-		if address, err = s.Verify(ctx); err != nil && !errors.Is(err, agent.ErrNoEntry) && !isTold {
+		address, err = s.Verify(ctx)
+		isWarm = errors.Is(err, agent.ErrNoEntry) && a.waitsInWarmPool(ctx, address)
+		if isWarm {
+			return nil
+		}
+		if err != nil && !errors.Is(err, agent.ErrNoEntry) && !isTold {
 			isTold = true
 			a.say("Waiting up to %v for %s: %v%s", time.Until(a.upBy).Round(time.Second), s.Key, err, advice.forFailure())
 		}
 		return cmp.Or(a.checkRunning(ctx, a.service()), err)
 	})
 	switch {
+	case isWarm:
+		a.say("%s passes its check. It gets traffic once this machine leaves the warm pool.", s.Key)
+		a.warnOfCheck(s.Key, advice)
+		return nil
 	case err == nil:
 		a.say("Registered %s as %s.", s.Key, address)
 		a.warnOfDrain(ctx, s.Key)
@@ -109,13 +119,51 @@ func (a *agentRole) awaitEntry(ctx context.Context, settings agent.Settings, adv
 		return nil
 	case errors.Is(err, errExited) || ctx.Err() != nil:
 		return a.failed(ctx, a.service(), err)
-	case errors.Is(err, agent.ErrNoEntry) && a.isShared && !ownaddr.IsLocal(a.seenAt):
-		err = fmt.Errorf("the nodes know this host as %s; to change that, repeat this command with a new token", a.seenAt)
-	case errors.Is(err, agent.ErrNoEntry) && !a.seenAt.IsLoopback() && !ownaddr.IsLocal(a.seenAt):
-		err = fmt.Errorf("the nodes see this host as %s (NAT or a proxy), so own_address in their access.yaml refuses it", a.seenAt)
+	case errors.Is(err, agent.ErrNoEntry):
+		err = a.whyNoEntry(ctx)
 	}
 	return fmt.Errorf("%s %w: %w%s\nThe agent keeps trying; read %s. To correct a flag, repeat this command",
 		s.Key, ErrNotUp, err, advice.forFailure(), a.logOf(ctx, a.service()))
+}
+
+// whyNoEntry returns why a service that passes its check is not up.
+func (a *agentRole) whyNoEntry(ctx context.Context) error {
+	if notice := a.cloudNotice(ctx); notice != "" && !cloud.IsWarmPool(notice) {
+		return fmt.Errorf("the cloud is taking this machine out of service (%s)", notice)
+	}
+	if a.isShared && !ownaddr.IsLocal(a.seenAt) {
+		return fmt.Errorf("the nodes know this host as %s; to change that, repeat this command with a new token", a.seenAt)
+	}
+	if !a.seenAt.IsLoopback() && !ownaddr.IsLocal(a.seenAt) {
+		return fmt.Errorf("the nodes see this host as %s (NAT or a proxy), so own_address in their access.yaml refuses it", a.seenAt)
+	}
+	return agent.ErrNoEntry
+}
+
+// cloudNotice returns the notice that the agent obeys, or "". Only its unit can give it ROLLCALL_CLOUD.
+func (a *agentRole) cloudNotice(ctx context.Context) string {
+	if !a.hasUnit(ctx, a.service()) {
+		return ""
+	}
+	return agent.NoticeIn(a.service().property(ctx, "StatusText"))
+}
+
+// waitsInWarmPool reports whether the agent has done all that it does in a warm pool: it has written an entry, whose address is given.
+// The cloud hooks may already have replaced that entry with a drain of the machine.
+func (a *agentRole) waitsInWarmPool(ctx context.Context, entry netip.AddrPort) bool {
+	if !cloud.IsWarmPool(a.cloudNotice(ctx)) {
+		return false
+	}
+	if entry.IsValid() {
+		return true
+	}
+	c, err := a.client(a.endpoints())
+	if err != nil {
+		return false
+	}
+	defer c.Close()
+	_, drained, _ := drain.Get(ctx, c, a.Name) // After an error, the caller asks again.
+	return drained
 }
 
 func (a *agentRole) warnOfCheck(key string, advice *adviser) {

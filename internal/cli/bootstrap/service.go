@@ -65,6 +65,12 @@ func systemctl(ctx context.Context, args ...string) error {
 	return nil
 }
 
+// property returns a property of the unit, or "" if systemd does not answer.
+func (s service) property(ctx context.Context, name string) string {
+	out, _ := exec.CommandContext(ctx, "systemctl", "show", "--property="+name, "--value", s.unit).Output()
+	return string(bytes.TrimSpace(out))
+}
+
 // startArgs returns the arguments of systemctl. At boot, an application that precedes the unit may itself wait for the script that runs this
 // command, so the order is ignored.
 func (s service) startArgs(ctx context.Context) []string {
@@ -209,8 +215,7 @@ func (m *machine) pidOf(s service) int {
 func (m *machine) runsWithoutFlag(ctx context.Context, s service, flag string) bool {
 	pid := strconv.Itoa(m.pidOf(s))
 	if m.hasUnit(ctx, s) {
-		out, _ := exec.CommandContext(ctx, "systemctl", "show", "--property=MainPID", "--value", s.unit).Output() // Without a pid there is no program.
-		pid = string(bytes.TrimSpace(out))
+		pid = s.property(ctx, "MainPID")
 	}
 	path := "/proc/" + pid + "/exe"
 	running, err := os.Stat(path)

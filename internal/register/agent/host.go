@@ -120,10 +120,10 @@ func (h *Host) Run(ctx, patience context.Context) error {
 			registered, all := h.count()
 			status := fmt.Sprintf("%d of %d services are registered", registered, all)
 			if h.notice != "" {
-				status += ", the machine is leaving service: " + h.notice
+				status += noticeLabel + h.notice
 			}
 			h.Notify.Alive(status + faults.Summary(h.Faults.Lines(faults.Kinds()...)))
-			if registered == all || time.Since(started) > readyTimeout {
+			if registered == all || h.isWarming || time.Since(started) > readyTimeout {
 				h.Notify.SetReady()
 			}
 		case notice := <-notices:

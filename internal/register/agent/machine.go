@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"rollcall/internal/base/sleep"
@@ -17,6 +18,16 @@ import (
 
 // noticePause is the time between two questions whether the machine has to leave.
 const noticePause = 2 * time.Second
+
+// noticeLabel precedes the cloud's notice in the status that the agent sends to systemd.
+const noticeLabel = ", the machine is leaving service: "
+
+// NoticeIn returns the cloud's notice in an agent's systemd status, or "".
+func NoticeIn(status string) string {
+	_, rest, _ := strings.Cut(status, noticeLabel)
+	notice, _, _ := strings.Cut(rest, ";") // Faults follow.
+	return notice
+}
 
 // followMachine returns a channel that gets the notice that the machine has to leave when it changes; empty means that the machine stays.
 // The first notice is in force already, so that a machine that its group has given up does not register itself. A metadata service that
