@@ -19,7 +19,8 @@ const (
 	DocTurnOn = "docs/routes.md#turn-routes-on"
 	docLimits = "docs/routes.md#limits"
 
-	howToTurnOn = `in lbsync.yaml, add "routes", and "routes_map" for HAProxy or "routes: true" for nginx (` + DocTurnOn + ")"
+	howToTurnOn = `in lbsync.yaml, add "routes", and "routes_map" for HAProxy or "routes: true" for nginx; ` +
+		"HAProxy must be 2.6 or later (" + DocTurnOn + ")"
 )
 
 // An objection is a cause with its fix. The zero value means no objection.

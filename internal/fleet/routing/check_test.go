@@ -49,6 +49,7 @@ func TestWhichRoutesAreWritten(t *testing.T) {
 	}{
 		{"all is well", balancers{lb1, lb2}, "a.test green", written},
 		{"routes are off", nil, "a.test green", "no load balancer takes routes; in lbsync.yaml, add"},
+		{"HAProxy may be too old for routes", nil, "a.test green", "HAProxy must be 2.6 or later"},
 		{"routes are off, with force", nil, "a.test green --force", written},
 		{"nobody reports", balancers{lb1.silent()}, "a.test green", "--forget lb1.00000001"},
 

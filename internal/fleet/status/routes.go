@@ -190,7 +190,8 @@ func (s *Status) addUnrouted() {
 	}
 	if len(s.Balancers) > 0 && len(s.routes.reports)+len(s.routes.silent) == 0 {
 		s.add(Problem{
-			Severity: Degraded, Text: "No load balancer takes routes, so they have no effect", Action: "Turn routes on in lbsync.yaml. See docs/routes.md.", Kind: OfRoute,
+			Severity: Degraded, Text: "No load balancer takes routes, so they have no effect", Kind: OfRoute,
+			Action: "Turn routes on in lbsync.yaml. HAProxy must be 2.6 or later. See docs/routes.md.",
 		})
 	}
 }
