@@ -71,6 +71,9 @@ systemctl start prometheus`)
 	} {
 		q.eventually("vm1", "curl -s 127.0.0.1:9090/api/v1/query --data-urlencode 'query="+series+" == 1' || true", `"value"`)
 	}
+	const slowestRate = "rate(rollcall_lbsync_target_requests_total[5m])"
+	q.eventually("vm1", "curl -s 127.0.0.1:9090/api/v1/query --data-urlencode 'query="+slowestRate+"'", `"value"`)
+	q.checkPanels()
 
 	q.machines["vm2"].loses(docBlock{where: "vm2", text: "systemctl kill --signal=STOP rollcall-registry; systemctl poweroff -ff"})
 	joinsAsBoth("vm3")
