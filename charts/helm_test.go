@@ -266,7 +266,7 @@ func TestRefusals(t *testing.T) {
 		{"cluster.join={10.0.0.1}", "cluster.join requires cluster.existingSecret"},
 		{"cluster.address=10.0.0.1", "cluster.address requires cluster.existingSecret"},
 		{"cluster.existingSecret=s,cluster.address=https://r.example", "does not match pattern"},
-		{"cluster.existingSecret=s,gossip.existingSecret=g", "replaces tls.enabled and gossip.existingSecret"},
+		{"cluster.existingSecret=s,tls.enabled=true", "remove tls.enabled"},
 		{"cluster.existingSecret=s,cluster.join={10.0.0.1}", "set endpointSync.enabled or balancer.enabled"},
 		{"cluster.existingSecret=s,cluster.join={10.0.0.1},balancer.enabled=true,backup.enabled=true", "have no effect"},
 		{"limits.entry=5", "additional properties 'entry' not allowed"},

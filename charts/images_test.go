@@ -12,6 +12,7 @@ func TestImages(t *testing.T) {
 	t.Parallel()
 	for settings, want := range map[string]string{
 		"":                                  "r.example/rollcall-balancer:v2 r.example/rollcall:v1",
+		"balancer.image.tag=":               "r.example/rollcall-balancer:v1 r.example/rollcall:v1",
 		"global.imageRegistry=m.example":    "m.example/rollcall-balancer:v2 m.example/rollcall:v1",
 		"balancer.image.registry=docker.io": "docker.io/rollcall-balancer:v2 r.example/rollcall:v1",
 		"balancer.image.repository=acme/lb": "acme/lb:v2 r.example/rollcall:v1",

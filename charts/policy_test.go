@@ -136,7 +136,8 @@ func (p *policy) checkSecrets(v map[string]any) {
 		items := list(source, "secret", "items")
 		p.want(len(items) > 0, "volume %s has all of the secret %s", at[string](v, "name"), name)
 		for _, item := range items {
-			p.want(name != p.nodeSecret() || !strings.Contains(at[string](item, "key"), ".key"), "volume %s has the key of the nodes", at[string](v, "name"))
+			isKey := strings.Contains(at[string](item, "key"), ".key")
+			p.want(name != p.nodeSecret() || !isKey, "volume %s has the key of the nodes", at[string](v, "name"))
 		}
 	}
 }

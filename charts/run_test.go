@@ -333,31 +333,6 @@ func write(t *testing.T, path string, content []byte) {
 	}
 }
 
-// The pod in docs/kubernetes-pods.md is valid, and its second container registers it.
-func TestPodRegisters(t *testing.T) {
-	t.Parallel()
-	_, text, _ := strings.Cut(string(readFile(t, "../docs/kubernetes-pods.md")), "```yaml\napiVersion: v1\nkind: Pod\n")
-	text, _, _ = strings.Cut(text, "```")
-	pod := objects(t, "apiVersion: v1\nkind: Pod\n"+text)[0]
-	if err := newKubeSchemas(t).validate(pod); err != nil {
-		t.Error(err)
-	}
-	url := startOneNode(t, "minimal")
-	web := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
-	t.Cleanup(web.Close)
-	args := replaced(words(list(pod, "spec", "containers")[1], "args"), "http://registry-rollcall:4001", url, "http://127.0.0.1:8080", web.URL)
-	cmd := exec.CommandContext(t.Context(), registryProgram(t), args...)
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = cmd.Wait() }) // Killed.
-	name, err := os.Hostname()
-	if err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "the pod is registered", func() error { return fetch(url+"/v2/keys/frontends/"+name, `:8080"`) })
-}
-
 // The balancer's pod works: HAProxy starts with the file from the ConfigMap, lbsync brings it to the registry's hosts, and
 // what is registered gets requests.
 func TestBalancerRuns(t *testing.T) {

@@ -103,9 +103,8 @@ ports:
   # -- Container port for gossip between nodes, TCP and UDP
   gossip: 7946
 
-# For a release without cluster.existingSecret.
 gossip:
-  # -- Name of a Secret with the gossip keys, which are reloaded on change. Without it, gossip is not encrypted
+  # -- Name of a Secret with the gossip keys, which are reloaded on change. Overrides the key in cluster.existingSecret. Without either, gossip is not encrypted
   existingSecret: ""
   # -- Key of the key file in that Secret
   secretKey: gossip.keys

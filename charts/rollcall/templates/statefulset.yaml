@@ -91,7 +91,6 @@ spec:
             - --join=$(JOIN)
             {{- if $secure }}
             - --shared-url={{ include "rollcall.sharedURLs" . }}
-            - --gossip-key-file=/cluster/gossip.keys
             - --tls-client-ca=/cluster/ca.pem
             - --ca-key=/cluster/ca.key
             {{- with .Values.cluster.certLifetime }}
@@ -101,6 +100,8 @@ spec:
             {{- end }}
             {{- if .Values.gossip.existingSecret }}
             - --gossip-key-file=/gossip/{{ .Values.gossip.secretKey }}
+            {{- else if $secure }}
+            - --gossip-key-file=/cluster/gossip.keys
             {{- end }}
             {{- if .Values.tls.enabled }}
             - --tls-cert=/tls/{{ .Values.tls.certKey }}

@@ -7,8 +7,8 @@
 {{- if and $cluster.address (not $secure) }}
 {{- fail "cluster.address requires cluster.existingSecret, because machines can join only a cluster with a CA; see docs/kubernetes.md" }}
 {{- end }}
-{{- if and $secure (or .Values.tls.enabled .Values.gossip.existingSecret) }}
-{{- fail "cluster.existingSecret replaces tls.enabled and gossip.existingSecret; remove them" }}
+{{- if and $secure .Values.tls.enabled }}
+{{- fail "cluster.existingSecret turns on TLS with the cluster's own CA; remove tls.enabled" }}
 {{- end }}
 {{- if $cluster.join }}
 {{- if not (or .Values.balancer.enabled (.Values.endpointSync).enabled) }}

@@ -1101,11 +1101,11 @@ spec:
             - --gossip-advertise=$(POD_IP):7946
             - --join=$(JOIN)
             - --shared-url=https://registry.example.com:4001,https://rc-rollcall.ns.svc:4001,https://rc-rollcall.ns.svc.cluster.local:4001,https://rc-rollcall.ns:4001,https://rc-rollcall:4001
-            - --gossip-key-file=/cluster/gossip.keys
             - --tls-client-ca=/cluster/ca.pem
             - --ca-key=/cluster/ca.key
             - --cert-lifetime=2160h
             - --secret-prefix=/creds
+            - --gossip-key-file=/cluster/gossip.keys
             - --access=/access/access.yaml
             - --max-body=1048576
             - --max-answers=0
