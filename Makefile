@@ -44,6 +44,9 @@ FLEET ?= 500
 # The suites of `make test-balancers`; empty means all.
 SUITES ?=
 
+# The test of `make try-kubernetes`: Upgrade, Secure or Joined; empty means all.
+KUBERNETES ?=
+
 # The versions that `make test-traefik` runs: the oldest that has routers from the feed, and the latest.
 TRAEFIKS ?= 3.0 3
 
@@ -304,9 +307,9 @@ try-docker: build ## Run the examples of docs/docker.md on two engines under loa
 	@.ci/install-tools haproxy ip iptables dockerd docker-compose
 	@$(GO) test -tags docker -exec 'unshare --net' -run '^TestDocker$$' -count=1 -timeout 1h -v ./internal/test/e2e
 
-try-kubernetes: build chart-tools ## Upgrade the released chart in a real cluster and inject failures; needs root and micromamba.
+try-kubernetes: build chart-tools ## Follow the manual and upgrade the released chart in a real cluster, under load; needs root and micromamba.
 	@.ci/install-tools haproxy
-	@PATH=$(CURDIR)/$(HELM_DIR)/bin:$$PATH .ci/kubernetes/try .cache/kubernetes $(RELEASED)
+	@PATH=$(CURDIR)/$(HELM_DIR)/bin:$$PATH .ci/kubernetes/try .cache/kubernetes $(RELEASED) $(KUBERNETES)
 
 test-balancers: ## Run lbsync's tests with the HAProxy and nginx of each Debian suite: make test-balancers SUITES="trixie sid".
 	@.ci/test-balancers $(SUITES)

@@ -1,4 +1,8 @@
-# The steps of TestKubernetes. They run in the folder of the cluster, with $CHART and $OUTSIDE, a web server beside the cluster.
+# The steps of TestKubernetesUpgrade. They run in the folder of the cluster, with $OUTSIDE, a web server beside the cluster.
+CHART=$REPOSITORY/charts/rollcall
+
+show() { kubectl get pods -o wide; }
+clean_up() { helm uninstall r; }
 
 # upgrade FLAGS changes the release r, and keeps its other values.
 upgrade() {
@@ -46,9 +50,19 @@ install_release() {
 }
 
 upgrade_release() {
-	upgrade --set image.tag=new,balancer.image.tag=new,balancer.image.registry=,endpointSync.enabled=true,backup.enabled=true --wait
+	upgrade --set image.tag=new,balancer.image.tag=,balancer.image.registry=,endpointSync.enabled=true,backup.enabled=true --wait
+	[ "$(kubectl get statefulset,deployment -o wide | grep -c :released)" = 0 ]
 	nodes 3
 	kubectl get service r-rollcall-headless -o jsonpath='{range .spec.ports[*]}{.protocol}{.appProtocol},{end}' | grep -x TCP,TCPtcp,UDP,
+}
+
+# From the release again, the new chart gets only the released values.
+roll_back() {
+	helm rollback r 1 --wait
+	rolled
+	helm upgrade r "$CHART" --reuse-values --set image.tag=new,balancer.image.tag=new --dry-run=server >/dev/null
+	helm upgrade r "$CHART" --reuse-values --set cluster.existingSecret=new 2>&1 | grep 'would cut off the clients'
+	serves 1
 }
 
 pods_come_and_go() {
