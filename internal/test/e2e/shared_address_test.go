@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"net/http"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -12,6 +13,7 @@ import (
 
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/lbtest"
+	"rollcall/registry/client"
 )
 
 func TestJoinAtSharedAddress(t *testing.T) {
@@ -43,18 +45,40 @@ func TestJoinAtSharedAddress(t *testing.T) {
 	host.says(second.Command, "already joined")
 
 	host.kill()
+	admin.run("rm -r /services") // The next agent would wait until the entries have expired.
 	s.ip("-n", host.place.ns, "addr", "flush", "dev", "eth0")
 	s.ip("-n", host.place.ns, "addr", "add", "10.0.0.20/24", "dev", "eth0")
 	host.says(second.Command+" --wait 0", "has not joined with its address 10.0.0.20")
 	host.refuses("set /services/api/vm16 10.0.0.20:8080", 4, "it has joined with [10.0.0.16]")
 	host.says(admin.invite("--role host --service api").Command, "as 10.0.0.20:8080")
 
+	s.wantLease("/services/api/vm16")
 	s.leadTo(admin) // session affinity
 	host.eventually("status", "3 ready")
 	host.says("why /services/api/vm16", "10.0.0.20")
 	s.nodes[0].signal(syscall.SIGSTOP)
 	if out, _ := host.try("status"); !strings.Contains(out, "2 ready") {
 		t.Errorf("the status while one node hangs:\n%s", out)
+	}
+}
+
+// wantLease reads a lease with a token through each node. Only one of them times it.
+func (s *frontedSite) wantLease(key string) {
+	conf, err := client.TLSFiles{CACert: s.nodes[0].path("etc/rollcall/ca.pem")}.Config()
+	must(s.t, err)
+	token := s.nodes[0].invite("--role reader").Token
+	for _, node := range s.nodes {
+		s.leadTo(node)
+		c, err := client.New([]string{"https://10.0.0.8:4001"}, client.Options{
+			Transport: &http.Transport{TLSClientConfig: conf, DialContext: s.front.dialFrom},
+			Token:     func() (string, error) { return token, nil },
+		})
+		must(s.t, err)
+		node.eventually("token list", "reader")
+		if lease, err := c.Lease(s.t.Context(), key); err != nil || lease.Age == 0 {
+			s.t.Errorf("the lease through %s: %v, %v", node.name, lease, err)
+		}
+		c.Close()
 	}
 }
 
@@ -109,6 +133,7 @@ func TestFailoverAtSharedAddress(t *testing.T) {
 	}
 	const shared = " --endpoints https://10.0.0.8:4001"
 	deploy("all nodes run", shared)
+	admin.run("route set shop.test web --wait 30s" + shared)
 	victim.signal(syscall.SIGSTOP)
 	deploy("a node hangs", "")
 	victim.kill()
@@ -126,6 +151,9 @@ func TestFailoverAtSharedAddress(t *testing.T) {
 	s.nodes[1].kill()
 	deploy("two nodes are dead", "")
 
+	if got := admin.run("why vm17"); strings.Contains(got, "expired") {
+		t.Errorf("an agent's heartbeats have not moved in time:\n%s", got)
+	}
 	if failed := load.Stop(); len(failed) > 0 || atFirst.Load()+atSecond.Load() != int64(load.Done()) {
 		t.Errorf("of %d requests the hosts got %d and %d; failures: %q", load.Done(), atFirst.Load(), atSecond.Load(), failed)
 	}

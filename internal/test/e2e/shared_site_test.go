@@ -144,11 +144,13 @@ func (s *rootDir) signal(signal syscall.Signal) {
 	}
 }
 
+// dialFrom connects from inside the namespace.
+func (n *labNode) dialFrom(_ context.Context, network, address string) (conn net.Conn, err error) {
+	n.inside(func() { conn, err = net.Dial(network, address) })
+	return conn, err
+}
+
 // startLoad sends visitors to the machine's load balancer.
 func (s *rootDir) startLoad() *lbtest.Load {
-	dial := func(_ context.Context, network, address string) (conn net.Conn, err error) {
-		s.place.inside(func() { conn, err = net.Dial(network, address) })
-		return conn, err
-	}
-	return lbtest.StartLoad(s.t, "80", 60, func(c *http.Client) { c.Transport.(*http.Transport).DialContext = dial })
+	return lbtest.StartLoad(s.t, "80", 60, func(c *http.Client) { c.Transport.(*http.Transport).DialContext = s.place.dialFrom })
 }

@@ -3,7 +3,8 @@ package main
 // hangMutants break what happens when a node hangs or wakes.
 var hangMutants = []mutant{
 	{"hang: a watch waits at a node that hangs", "registry/client/passive.go", "patience{silence: watchSilence,", "patience{silence: time.Hour,"},
-	{"hang: clients leave a node that is only slow", "registry/client/choice.go", "max(slowFactor*c.nodes.state(other).latency, c.nodes.hesitation(other, grace))", "0"},
+	{"hang: clients leave a node that is only slow", "registry/client/choice.go",
+		"max(slowFactor*other.latency, c.nodes.hesitation(other.place, grace))", "0"},
 	{"hang: clients stay with an isolated node", "registry/client/endpoints.go", "header[isolatedHeader] != nil", "false"},
 	{"hang: a conditional write goes to a silent node", "registry/client/failover.go", "if !r.canMove() {", "if false {"},
 	{"hang: a node that wakes applies abandoned writes", "registry/httpapi/keys.go", "if a.isAbandoned(r, key, p) {", "if false {"},
