@@ -35,7 +35,7 @@ image:
 cluster:
   # -- Name of the Secret from "registry init --print-secret", or with cluster.join of the Secret with the join tokens. Without it, the registry is open unless you set tls and access
   existingSecret: ""
-  # -- DNS name or IP address at which machines outside Kubernetes reach the nodes' Service, with :PORT if that is not service.port
+  # -- DNS name or IP address at which machines outside Kubernetes reach the nodes' Service, with :PORT if that is not service.port. In a list, the first is for new joins
   address: ""
   # -- Lifetime of the certificates of nodes and joined machines. They renew after a third of it
   certLifetime: 2160h

@@ -25,11 +25,12 @@ A release is of one of three kinds. "helm upgrade --reuse-values" may lack all o
 {{- if not (or (include "rollcall.secure" .) .Values.access.issuer (and .Values.tls.enabled .Values.tls.clientCAKey)) }}true{{ end -}}
 {{- end -}}
 
-{{/* The URLs of the nodes' Service, the one for machines outside first. */}}
+{{/* The URLs of the nodes' Service, those for machines outside first. */}}
 {{- define "rollcall.sharedURLs" -}}
 {{- $full := include "rollcall.fullname" . }}
 {{- $port := int .Values.service.port }}
-{{- with .Values.cluster.address }}https://{{ . }}{{ if not (regexMatch ":[0-9]+$" .) }}:{{ $port }}{{ end }},{{ end }}
+{{- $outside := .Values.cluster.address | default list }}
+{{- range ternary (list $outside) $outside (kindIs "string" $outside) }}https://{{ . }}{{ if not (regexMatch ":[0-9]+$" .) }}:{{ $port }}{{ end }},{{ end }}
 {{- range list (printf "%s.%s.svc" $full .Release.Namespace) (printf "%s.%s.svc.cluster.local" $full .Release.Namespace) (printf "%s.%s" $full .Release.Namespace) -}}
 https://{{ . }}:{{ $port }},
 {{- end -}}

@@ -22,6 +22,10 @@ spec:
   selector:
     matchLabels:
       {{- include "rollcall.selector" (dict "root" $ "component" "node") | nindent 6 }}
+      {{- if $secure }}
+      # A selector cannot change, so no tool can restart these nodes as open ones on the same volumes.
+      rollcall-secure: "true"
+      {{- end }}
   {{- if .Values.persistence.enabled }}
   persistentVolumeClaimRetentionPolicy:
     whenDeleted: {{ .Values.persistence.whenDeleted }}
@@ -31,6 +35,9 @@ spec:
     metadata:
       labels:
         {{- include "rollcall.podLabels" (dict "root" $ "component" "node" "more" .Values.podLabels) | nindent 8 }}
+        {{- if $secure }}
+        rollcall-secure: "true"
+        {{- end }}
       {{- with merge (deepCopy .Values.podAnnotations) .Values.commonAnnotations }}
       annotations:
         {{- toYaml . | nindent 8 }}

@@ -23,16 +23,18 @@
 {{- $full := include "rollcall.fullname" . }}
 {{- if .Release.IsUpgrade }}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $full }}
-{{- $wasSecure := false }}
-{{- range .spec.template.spec.containers }}
-{{- if has "--ca-key=/cluster/ca.key" .args }}{{ $wasSecure = true }}{{ end }}
-{{- end }}
+{{- $wasSecure := hasKey .spec.selector.matchLabels "rollcall-secure" }}
+{{- $previous := toJson .spec.template.spec.containers | regexFind `--shared-url=[^,"]+` | trimPrefix "--shared-url=" }}
+{{- $wasOutside := and $previous (not (contains ".svc:" $previous)) }}
 {{- if and $wasSecure (not $secure) }}
 {{- fail "this release is secure, and would lose its CA without cluster.existingSecret; pass --reset-then-reuse-values, or all of your values" }}
 {{- else if $cluster.join }}
 {{- fail "cluster.join would delete the nodes of this release; install a second release" }}
 {{- else if and $secure (not $wasSecure) }}
 {{- fail "cluster.existingSecret would cut off the clients of this release; install a second release, see docs/kubernetes.md#a-release-without-a-ca" }}
+{{- else if and $wasOutside (not (has $previous (include "rollcall.sharedURLs" $ | splitList ","))) }}
+{{- $address := trimPrefix "https://" $previous }}
+{{- fail (printf "this would cut off the machines that have joined at %s; set cluster.address={NEW,%s} until they have joined at the new address" $address $address) }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -1045,6 +1045,8 @@ spec:
       app.kubernetes.io/name: "rollcall"
       app.kubernetes.io/instance: "rc"
       app.kubernetes.io/component: node
+      # A selector cannot change, so no tool can restart these nodes as open ones on the same volumes.
+      rollcall-secure: "true"
   persistentVolumeClaimRetentionPolicy:
     whenDeleted: Retain
     whenScaled: Retain
@@ -1054,6 +1056,7 @@ spec:
         app.kubernetes.io/component: node
         app.kubernetes.io/instance: rc
         app.kubernetes.io/name: rollcall
+        rollcall-secure: "true"
     spec:
       serviceAccountName: rc-rollcall
       automountServiceAccountToken: false

@@ -45,7 +45,8 @@ func TestKubernetesSecure(t *testing.T) {
 	k.visitBoth("80", nil)
 	k.underLoad(0, "https")
 	k.visitBoth("443", k.siteTLS())
-	k.underLoad(0, "settings vm_drains canary node_and_volume_lost stranger forgotten_values certificates_renew new_version backup_and_test")
+	k.underLoad(0, "settings vm_drains canary node_and_volume_lost stranger forgotten_values certificates_renew")
+	k.underLoad(0, "new_version new_address backup_and_test")
 	k.run("clean_up")
 }
 

@@ -38,6 +38,7 @@ https() {
 settings() {
 	ask service set web --sticky cookie --wait 1m
 	for balancer in 172.31.0.80 172.30.0.26; do has 1 '^set-cookie' vm 9 curl -si "$balancer"; done
+	ask service set web --sticky none --wait 1m
 }
 
 vm_drains() {
@@ -103,7 +104,21 @@ stranger() {
 
 forgotten_values() {
 	has 1 'would lose its CA' helm upgrade rollcall "$REPOSITORY/charts/rollcall" -n rollcall --set image.tag=1.2.4
+	helm template rollcall "$REPOSITORY/charts/rollcall" -n rollcall -s templates/statefulset.yaml >open.yaml
+	has 1 'updates to statefulset spec .* are forbidden' k replace -f open.yaml --dry-run=server
 	has 1 'field is immutable' sh -c 'registry init --print-secret rollcall | kubectl apply -n rollcall -f -'
+}
+
+# The machines move from the name to the IP address.
+new_address() {
+	has 1 'would cut off the machines' upgrade --set cluster.address=172.31.0.1
+	upgrade --set 'cluster.address={172.31.0.1,rollcall.example.com}'
+	vm 4 sh -c "$(ask token create --role host --service web)"
+	vm 6 sh -c "$(ask token create --role balancer)"
+	upgrade --set cluster.address=172.31.0.1
+	pods_roll
+	soon vm 4 registry status
+	soon answered_by 3 '^(web-|vm4)'
 }
 
 new_version() {
