@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"rollcall/internal/security/enroll"
+	"rollcall/internal/security/pki"
 )
 
 // hooksRole joins a pod of "registry hooks". It needs only its certificate and the client settings, and Kubernetes starts it.
@@ -15,6 +16,14 @@ func (hooksRole) check(context.Context) error                   { return nil }
 func (hooksRole) prepare(context.Context, *enroll.Answer) error { return nil }
 func (hooksRole) files(*enroll.Answer) []file                   { return nil }
 func (hooksRole) start(context.Context) error                   { return nil }
+
+// explainUnknownRole adds the cause to a refusal by nodes of an earlier release. They call the token invalid.
+func explainUnknownRole(role pki.Role, err error) error {
+	if role.IsHooks() && isRefusal(err, enroll.CodeInvalid) {
+		return fmt.Errorf("%w: the nodes do not know the role %s; upgrade them first", err, role)
+	}
+	return err
+}
 
 // syncCommands returns the commands that install the pod sync. The images' registry is an example.
 func syncCommands(addresses []string, token string) string {

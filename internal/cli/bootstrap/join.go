@@ -200,7 +200,7 @@ func isRefusal(err error, code enroll.Code) bool {
 func (j *joiner) enrol(ctx context.Context, r role) error {
 	view, err := j.try(ctx)
 	if err != nil {
-		return err
+		return explainUnknownRole(j.role, err)
 	}
 	if err := r.prepare(ctx, view); err != nil {
 		return err
