@@ -19,6 +19,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
 
+	"rollcall/internal/fleet/https"
 	"rollcall/internal/security/pki"
 )
 
@@ -173,7 +174,7 @@ func (p balancerPod) startAndAwaitReady(t *testing.T) {
 	eventually(t, "the pod is ready", func() error { return fetch("http://127.0.0.1:"+p.ports[3]+path, "ok") })
 }
 
-// One pod has a service account token. The other joins later, and has everything as soon as it is ready.
+// One pod has a service account token. The other joins later, and has everything as soon as it is ready, in spite of a broken certificate.
 func TestSecureBalancersRun(t *testing.T) {
 	t.Parallel()
 	s := startBalancerSite(t)
@@ -183,6 +184,8 @@ func TestSecureBalancersRun(t *testing.T) {
 	s.run(t, "route", "set", shopName, "shop", "--wait=50s")
 	roots := s.upload(t)
 
+	s.run(t, "set", https.UploadedDir+"/broken.example.com", "no certificate")
+	s.run(t, "set", "/_routes/broken.example.com", "shop")
 	created := s.run(t, "token", "create", "--role=balancer")
 	writeFile(t, s.dir+"/join", regexp.MustCompile(`\S{50,}`).FindString(created))
 	joined := newBalancerPod(t, objects(t, mustRender(t, "join")), "10.0.0.1,10.0.0.2", s.url, "/join/token", s.dir+"/join")

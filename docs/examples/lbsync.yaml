@@ -37,7 +37,7 @@ state_dir: /var/lib/rollcall/lbsync
 # Registry directory for lbsync's reports; none disables them.
 # report: /_lbsync
 
-# Whether a joined load balancer installs the cluster's certificates for visitors.
+# Whether to install the cluster's certificates for visitors. The default is true only for a joined load balancer.
 # https: true
 
 # timing:

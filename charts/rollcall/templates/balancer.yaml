@@ -140,8 +140,8 @@ spec:
           lifecycle:
             preStop:
               exec:
-                # New connections stop after the first sleep. Running requests can finish during the second.
-                command: [sh, -c, "sleep {{ .Values.preStopSeconds }}; kill -USR1 1; sleep {{ $balancer.drainSeconds }}{{ if $secure }}; kill 1{{ end }}"]
+                # New connections stop after the first sleep, and running requests can finish. A reload may undo the first signal.
+                command: [sh, -c, "sleep {{ .Values.preStopSeconds }}; kill -USR1 1; sleep 2; kill -USR1 1; sleep {{ $balancer.drainSeconds }}{{ if $secure }}; kill 1{{ end }}"]
           securityContext:
             {{- toYaml .Values.securityContext | nindent 12 }}
           resources:

@@ -547,8 +547,8 @@ spec:
           lifecycle:
             preStop:
               exec:
-                # New connections stop after the first sleep. Running requests can finish during the second.
-                command: [sh, -c, "sleep 5; kill -USR1 1; sleep 30"]
+                # New connections stop after the first sleep, and running requests can finish. A reload may undo the first signal.
+                command: [sh, -c, "sleep 5; kill -USR1 1; sleep 2; kill -USR1 1; sleep 30"]
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:
