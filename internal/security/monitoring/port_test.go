@@ -58,7 +58,7 @@ func TestReadAddress(t *testing.T) {
 
 func TestApplicationKeepsItsPort(t *testing.T) {
 	p := Port{Reserved: []string{"0"}, Log: slog.New(slog.DiscardHandler)}
-	if address, err := p.serve(t.Context(), "127.0.0.1:0"); err == nil {
+	if address, err := p.Serve(t.Context(), "127.0.0.1:0"); err == nil {
 		t.Errorf("opened %s", address)
 	}
 }
