@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"rollcall/internal/base/text"
+	"rollcall/internal/security/enroll"
 	"rollcall/internal/server/node"
 	"rollcall/lbsync/config"
 	"rollcall/registry/client"
@@ -75,8 +77,20 @@ func (f *keyFlags) client(app *cli) (*client.Client, error) {
 		return nil, err
 	}
 	return client.New(f.endpoints, client.Options{
-		Timeout: f.timeout, Rounds: f.rounds, TLS: conf, Token: client.TokenFile(f.tokenFile), Transport: app.transport, Logger: app.log, OnFailure: f.onFailure,
+		Timeout: f.timeout, Rounds: cmp.Or(f.rounds, f.defaultRounds()), TLS: conf, Token: client.TokenFile(f.tokenFile),
+		Transport: app.transport, Logger: app.log, OnFailure: f.onFailure,
 	})
+}
+
+// sharedRounds is for a machine that has joined at one address for all nodes. Until a node has responded, a round tries only one of them.
+const sharedRounds = 6
+
+// defaultRounds returns 0 for the client's own default.
+func (f *keyFlags) defaultRounds() int {
+	if id, _ := enroll.Joined(f.tls.Cert); len(id.Declared) > 0 {
+		return sharedRounds
+	}
+	return 0
 }
 
 // withClient returns the action of a command that asks the nodes.

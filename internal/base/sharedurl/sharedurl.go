@@ -3,8 +3,8 @@ package sharedurl
 
 import "strings"
 
-// Find returns the one of some https URLs that a Host header names, or an empty string. The client chooses that header, so no right may
-// depend on the result.
+// Find returns the one of some https URLs that a Host header names, or an empty string. The client chooses that header, so the result does
+// not prove which way a request came.
 func Find(urls []string, host string) string {
 	host = strings.TrimSuffix(host, ":443")
 	for _, url := range urls {

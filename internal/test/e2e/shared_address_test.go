@@ -23,6 +23,8 @@ func TestJoinAtSharedAddress(t *testing.T) {
 	host, _ := s.newHost(16)
 	admin.says("token create --role balancer", "registry join 10.0.0.8 --token")
 	admin.says("machines", "10.0.0.16")
+	s.toDrop.Store(4)
+	host.run("ls /services")
 	if got := host.run("members") + host.read("etc/rollcall/client.yaml"); strings.Contains(got, "https://10.0.0.1:") {
 		t.Errorf("the host has a URL that it cannot reach:\n%s", got)
 	}

@@ -29,6 +29,7 @@ type frontedSite struct {
 	front       *labNode
 	targets     atomic.Pointer[[]*rootDir]
 	connections atomic.Int64
+	toDrop      atomic.Int64 // how many of the next connections fail, as at a dead node
 }
 
 func newFrontedSite(t *testing.T) *frontedSite {
@@ -118,6 +119,9 @@ func (s *frontedSite) listen() {
 func (s *frontedSite) pass(conn net.Conn) {
 	defer conn.Close()
 	s.connections.Add(1)
+	if s.toDrop.Add(-1) >= 0 {
+		return
+	}
 	targets := *s.targets.Load()
 	dialer := net.Dialer{Timeout: time.Second, LocalAddr: &net.TCPAddr{IP: net.IPv4(10, 0, 0, 8+rand.N[byte](2))}}
 	var node net.Conn
