@@ -31,21 +31,24 @@
 {{- end }}
 {{- if (.Values.endpointSync).enabled }}
 {{- /* They hold for any group: nodes get new rules later than the pods get a new group. */}}
-{{- $hosts := print "/[^_]*/*." (default .Release.Namespace .Values.endpointSync.namespace) }}
+{{- $names := print "*." (default .Release.Namespace .Values.endpointSync.namespace) }}
 {{- $pod := dict "namespace" .Release.Namespace "serviceaccount" (dict "name" (print $full "-sync")) }}
-{{- $rule := dict "role" "host" "issuer" "kubernetes" "claims" (dict "kubernetes.io" $pod) "keys" (list $hosts (print "/_drain" $hosts) (print "/services" $hosts) (print "/_drain/services" $hosts) "/_hooks/*") }}
-{{- range .Values.balancer.routes }}
-{{- if .from_hosts }}{{ $_ := set $rule "routes" true }}{{ end }}
-{{- end }}
+{{- $rule := dict "role" "host" "issuer" "kubernetes" "claims" (dict "kubernetes.io" $pod) }}
 {{- if include "rollcall.secure" . }}
-{{- /* The leases of joined syncs are in directories that begin with @. */}}
-{{- $keys := list "/_hooks/[^@]*" }}
-{{- range default (list "[^_]*") .Values.endpointSync.services }}
-{{- $entries := printf "/services/%s/%s" . (base $hosts) }}
-{{- $keys = concat $keys (list $entries (print "/_drain" $entries)) }}
-{{- end }}
-{{- $_ := set $rule "keys" $keys }}
-{{- $_ := set $rule "routes" true }}
+  {{- /* The leases of joined syncs are in directories that begin with @. */}}
+  {{- $keys := list "/_hooks/[^@]*" }}
+  {{- range default (list "[^_]*") .Values.endpointSync.services }}
+    {{- $entries := printf "/services/%s/%s" . $names }}
+    {{- $keys = concat $keys (list $entries (print "/_drain" $entries)) }}
+  {{- end }}
+  {{- $_ := set $rule "keys" $keys }}
+  {{- $_ := set $rule "routes" true }}
+{{- else }}
+  {{- $hosts := print "/[^_]*/" $names }}
+  {{- $_ := set $rule "keys" (list $hosts (print "/_drain" $hosts) (print "/services" $hosts) (print "/_drain/services" $hosts) "/_hooks/*") }}
+  {{- range .Values.balancer.routes }}
+    {{- if .from_hosts }}{{ $_ := set $rule "routes" true }}{{ end }}
+  {{- end }}
 {{- end }}
 {{- $rules = append $rules $rule }}
 {{- end }}

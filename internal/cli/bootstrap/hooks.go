@@ -25,10 +25,10 @@ func explainUnknownRole(role pki.Role, err error) error {
 	return err
 }
 
-// syncCommands returns the commands that install the pod sync. The images' registry is an example.
+// syncCommands returns the commands that install the pod sync, with placeholders in capitals.
 func syncCommands(addresses []string, token string) string {
 	return fmt.Sprintf(`kubectl create secret generic rollcall --from-literal=sync-token=%s
 helm install rollcall charts/rollcall --set 'cluster.join={%s}' --set cluster.existingSecret=rollcall \
-  --set image.registry=registry.example.com --set endpointSync.enabled=true`,
+  --set image.registry=REGISTRY,image.tag=TAG --set endpointSync.enabled=true,endpointSync.namespace=NAMESPACE`,
 		token, strings.Join(addresses, ","))
 }

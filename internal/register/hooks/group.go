@@ -189,7 +189,7 @@ func (g *Group) remaining(entries map[string]Member, marks map[string]drain.Mark
 	return members
 }
 
-// write writes the entries, or gives them another term. It skips members whose keys hold other data.
+// write writes the entries, or gives them another term. It skips members whose keys hold other data or are denied.
 func (g *Group) write(ctx context.Context, members map[string]Member) error {
 	values := map[string]string{}
 	for id, m := range members {
@@ -203,6 +203,7 @@ func (g *Group) write(ctx context.Context, members map[string]Member) error {
 		return err
 	}
 	blocked := map[string]bool{}
+	var denied error
 	for _, key := range missing {
 		err := g.Machines.CheckRegistration(ctx, key, values[key])
 		if err == nil {
@@ -213,12 +214,14 @@ func (g *Group) write(ctx context.Context, members map[string]Member) error {
 			if blocked[key] = true; !g.blocked[key] {
 				g.Log.WarnContext(ctx, "member not registered", "error", err)
 			}
+		case snapshot.IsDenied(err): // A joined host may have that name.
+			denied = err
 		case err != nil:
 			return err
 		}
 	}
 	g.blocked = blocked
-	return nil
+	return denied
 }
 
 // Dir returns the directory of the entries. It stays the same, unless it has no entries and the access rules refuse them.

@@ -25,8 +25,8 @@ type Enrollment interface {
 	HasSource(id pki.Identity, ip netip.Addr) bool
 	// IsHostEntry reports whether a key is where a joined host registers.
 	IsHostEntry(key registry.Key) bool
-	// IsOnlineBalancer reports whether a load balancer has lately shown a valid certificate.
-	IsOnlineBalancer(name string) bool
+	// IsOfflineBalancer reports whether a load balancer has joined, and has not checked in lately.
+	IsOfflineBalancer(name string) bool
 	// APIToken returns the identity of a valid API token. The error is [enroll.ErrForeignToken] for a token of another form.
 	APIToken(text string) (pki.Identity, error)
 }

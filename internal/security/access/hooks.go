@@ -54,8 +54,8 @@ func (c *caller) checkForget(w httpapi.Write) error {
 	}
 	label := w.Key.Name()
 	name := strings.TrimSuffix(label, path.Ext(label))
-	if c.enrollment.IsOnlineBalancer(name) {
-		return c.refusal("forgetting the online load balancer "+name, "the role "+roleAdmin)
+	if !c.enrollment.IsOfflineBalancer(name) {
+		return c.refusal("forgetting the load balancer "+name+", which is online or has not joined,", "the role "+roleAdmin)
 	}
 	return nil
 }

@@ -12,11 +12,11 @@ import (
 	"rollcall/registry/httpapi"
 )
 
-// twoMachines is a cluster with the host vm4.example in web, and the online load balancer lb.example.
+// twoMachines is a cluster with the host vm4.example in web, and the offline load balancer "dead".
 type twoMachines struct{ Enrollment }
 
-func (twoMachines) IsHostEntry(key registry.Key) bool { return key == "/services/web/vm4.example" }
-func (twoMachines) IsOnlineBalancer(name string) bool { return name == "lb.example" }
+func (twoMachines) IsHostEntry(key registry.Key) bool  { return key == "/services/web/vm4.example" }
+func (twoMachines) IsOfflineBalancer(name string) bool { return name == "dead" }
 
 func hooksCaller(t *testing.T, more string, role pki.Role, services ...string) *caller {
 	t.Helper()

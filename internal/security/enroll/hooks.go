@@ -1,6 +1,7 @@
 package enroll
 
 import (
+	"encoding/json"
 	"slices"
 	"strings"
 
@@ -23,12 +24,19 @@ func (s *Service) IsHostEntry(key registry.Key) bool {
 		return false
 	}
 	value, _ := s.ledger.value(key)
-	if strings.Contains(value, `"tags":{"autoscaling_group":`) { // The heartbeat of a pod need not search all machines.
+	var entry struct{ Tags map[string]string }
+	err := json.Unmarshal([]byte(value), &entry)
+	if err == nil && entry.Tags["autoscaling_group"] != "" { // The heartbeat of a pod need not search all machines.
 		return false
 	}
 	return slices.ContainsFunc(s.ledger.machines(machinePrefix(pki.Host, MachineOf(string(key)))), func(m Machine) bool {
 		return slices.Contains(m.Services, key.Parent().Name()) && s.ledger.checkRevoked(m.Identity) == nil
 	})
+}
+
+// IsOfflineBalancer reports whether a load balancer has joined, and has not checked in lately. One with another credential never checks in.
+func (s *Service) IsOfflineBalancer(name string) bool {
+	return len(s.ledger.machines(machinePrefix(pki.Balancer, name))) > 0 && !s.IsOnlineBalancer(name)
 }
 
 // narrowedTo returns the token as it counts for a holder that asks for a role. The reusable token of load balancers also admits what

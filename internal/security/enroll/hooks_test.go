@@ -39,7 +39,7 @@ func TestWhichTokenAdmitsForget(t *testing.T) {
 		if _, err := n.join(request(asking, token.ID, ""), someAddress, time.Now()); (err == nil) != want {
 			t.Errorf("a token for %s: %v", token.Role, err)
 		}
-		if n.IsOnlineBalancer(token.ID) {
+		if n.IsOnlineBalancer(token.ID) || n.IsOfflineBalancer(token.ID) {
 			t.Error("it has joined as a load balancer")
 		}
 	}

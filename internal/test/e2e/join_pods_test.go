@@ -27,7 +27,8 @@ import (
 	"rollcall/lbsync/reports"
 )
 
-// A hooksPod runs "registry hooks" in a Kubernetes cluster of its own. That has the Services web and db, with one pod between them.
+// A hooksPod runs "registry hooks" in a Kubernetes cluster of its own. That has the Services web and db, with one pod between them,
+// and another that has the name of a joined host.
 type hooksPod struct {
 	*rootDir
 	backend atomic.Pointer[string] // the name of that pod
@@ -39,7 +40,8 @@ func (p *hooksPod) setBackend(name string) { p.backend.Store(&name) }
 func (p *hooksPod) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	slice := func(service string) string {
 		return fmt.Sprintf(`{"metadata":{"name":%q,"namespace":"shop","labels":{"rollcall.service":%[1]q}},
-			"ports":[{"protocol":"TCP","port":8080}],"endpoints":[{"targetRef":{"name":%q},"addresses":["127.0.0.2"]}]}`, service, *p.backend.Load())
+			"ports":[{"protocol":"TCP","port":8080}],"endpoints":[{"targetRef":{"name":"a-host"},"addresses":["127.0.0.3"]},
+			{"targetRef":{"name":%q},"addresses":["127.0.0.2"]}]}`, service, *p.backend.Load())
 	}
 	switch {
 	case strings.Contains(r.URL.Path, "/pods/"):
@@ -103,6 +105,7 @@ func TestJoinedSync(t *testing.T) {
 	first := newRootDir(t, "n1")
 	first.env = []string{"ROLLCALL_CERT_LIFETIME=15s"}
 	first.run("init")
+	newRootDir(t, "a-host.shop").run(first.invite("--role host --service web").Command + " --no-start")
 	token := first.invite("--role sync --service web,api")
 	printed := regexp.MustCompile(`sync-token=(\S+)\n.*cluster.join=\{(.*)\}`).FindStringSubmatch(token.Command)
 	if printed == nil {
@@ -118,6 +121,7 @@ func TestJoinedSync(t *testing.T) {
 	first.run("token revoke " + token.ID)
 	first.eventually("ls /services/web", "east-0.shop")
 	first.eventually("ls /services/web", "west-0.shop")
+	east.awaitLog("belongs to a joined host")
 	east.awaitLog("the sync's token is only for api, web")
 	east.refuses("set /services/db/east-0.shop 127.0.0.2:80", 4, "needs a rule")
 	if !strings.Contains(west.get("/status"), "shop/db") || strings.Contains(east.get("/status")+east.get("/metrics"), "shop") {
@@ -147,6 +151,8 @@ func TestJoinedForget(t *testing.T) {
 	node := newRootDir(t, "n1")
 	node.run("init")
 	join := node.invite("--role balancer --reusable").Command
+	newRootDir(t, "lb-b").run(join + " --no-start")
+	node.run("rm -r /_access/online") // As after 150 seconds.
 	newRootDir(t, "lb-a").run(join + " --no-start")
 	pod := joinPod(t, "janitor", join+" --forget-only")
 	_, suffix := whereami.PodSuffix(os.DirFS(pod.root))
@@ -154,6 +160,7 @@ func TestJoinedForget(t *testing.T) {
 		m := reports.Member{ID: "0a1b2c3d", Name: name, Config: "/lb.cfg", InstanceID: name + suffix}
 		node.run("set " + m.Key(config.DefaultReport) + " " + m.Text())
 	}
+	pod.refuses("rm /_lbsync/:members/by-token.0a1b2c3d", 4, "has not joined")
 	pod.start("--balancers deployment/lb --metrics-listen " + pod.address)
 	pod.awaitLog("load balancer forgotten")
 	if got := pod.get("/status"); got != "ok\n" {

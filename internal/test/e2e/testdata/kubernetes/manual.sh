@@ -30,11 +30,12 @@ soon() {
 	"$@"
 }
 
-# has NUMBER EXPRESSION COMMAND succeeds if so many lines of a command's output match.
+# has NUMBER EXPRESSION COMMAND succeeds if so many lines of a command's output match. With 0, the command must succeed too.
 has() (
 	want=$1 expression=$2
 	shift 2
-	output=$("$@" 2>&1) || true
+	set +x
+	output=$("$@" 2>&1) || [ "$want" != 0 ] || exit
 	echo "$output"
 	[ "$(echo "$output" | grep -Ec "$expression")" = "$want" ]
 )
