@@ -34,7 +34,7 @@
 {{- fail "cluster.existingSecret would cut off the clients of this release; install a second release, see docs/kubernetes.md#a-release-without-a-ca" }}
 {{- else if and $wasOutside (not (has $previous (include "rollcall.sharedURLs" $ | splitList ","))) }}
 {{- $address := trimPrefix "https://" $previous }}
-{{- fail (printf "this would cut off the machines that have joined at %s; set cluster.address={NEW,%s} until they have joined at the new address" $address $address) }}
+{{- fail (printf "this would cut off the machines that have joined at %s; set cluster.address={NEW,%s} first, so that they learn the new address" $address $address) }}
 {{- end }}
 {{- end }}
 {{- end }}

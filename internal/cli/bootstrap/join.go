@@ -259,7 +259,7 @@ func (j *joiner) try(ctx context.Context) (*enroll.Answer, error) {
 	default:
 		j.network = view.Network
 	}
-	if view.IsShared { // Its only URL has just worked.
+	if view.IsShared { // Its first URL has just worked.
 		return view, nil
 	}
 	view.Prefer(j.network)

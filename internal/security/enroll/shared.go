@@ -67,14 +67,16 @@ func (s *Service) isDirect(r *http.Request) bool {
 	return isOwnAddress || sharedurl.Find(s.opts.Members()[0].URLs, r.Host) != ""
 }
 
-// describeCluster completes an answer with the nodes as the sender of a request can reach them.
+// describeCluster completes an answer with the nodes as the sender of a request can reach them. A machine at a previous shared URL
+// learns the first one too, so the address can change.
 func (s *Service) describeCluster(a *Answer, r *http.Request) {
 	if s.isDirect(r) {
 		a.Nodes = s.members()
 		return
 	}
-	url := cmp.Or(sharedurl.Find(s.opts.SharedURLs, r.Host), s.opts.SharedURLs[0])
-	a.Nodes = []Member{{Name: s.opts.Members()[0].Name, URLs: []string{url}}}
+	first := strings.TrimSuffix(s.opts.SharedURLs[0], "/")
+	used := cmp.Or(sharedurl.Find(s.opts.SharedURLs, r.Host), first)
+	a.Nodes = []Member{{Name: s.opts.Members()[0].Name, URLs: slices.Compact([]string{used, first})}}
 	a.IsShared = true
 }
 

@@ -55,3 +55,19 @@ func TestJoinWithoutCA(t *testing.T) {
 		t.Error("one open node ends the wait for another that is down")
 	}
 }
+
+func TestMachinesLearnNewSharedURL(t *testing.T) {
+	t.Parallel()
+	n := newTestNode(t, newCA())
+	n.opts.SharedURLs = []string{"https://new:4001", "https://previous:4001"}
+	for used, want := range map[string]string{
+		"https://previous:4001": "[https://previous:4001 https://new:4001]",
+		"https://new:4001":      "[https://new:4001]",
+	} {
+		var answer Answer
+		n.describeCluster(&answer, httptest.NewRequest(http.MethodPost, used+CheckInPath, nil))
+		if got := fmt.Sprint(answer.Endpoints()); got != want {
+			t.Errorf("at %s: %s, want %s", used, got, want)
+		}
+	}
+}

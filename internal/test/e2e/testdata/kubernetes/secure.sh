@@ -113,8 +113,8 @@ forgotten_values() {
 new_address() {
 	has 1 'would cut off the machines' upgrade --set cluster.address=172.31.0.1
 	upgrade --set 'cluster.address={172.31.0.1,rollcall.example.com}'
-	vm 4 sh -c "$(ask token create --role host --service web)"
-	vm 6 sh -c "$(ask token create --role balancer)"
+	soon vm 4 grep 172.31.0.1 /var/lib/rollcall/host/endpoints
+	soon vm 6 grep 172.31.0.1 /var/lib/rollcall/balancer/endpoints
 	upgrade --set cluster.address=172.31.0.1
 	pods_roll
 	soon vm 4 registry status
