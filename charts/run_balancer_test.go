@@ -167,11 +167,12 @@ func (s balancerSite) upload(t *testing.T) *x509.CertPool {
 	return roots
 }
 
-func (p balancerPod) startAndAwaitReady(t *testing.T) {
+func (p balancerPod) startAndAwaitReady(t *testing.T) []*os.Process {
 	t.Helper()
-	p.start(t)
+	containers := p.start(t)
 	path := at[string](list(p.spec, "containers")[1], "readinessProbe", "httpGet", "path")
 	eventually(t, "the pod is ready", func() error { return fetch("http://127.0.0.1:"+p.ports[3]+path, "ok") })
+	return containers
 }
 
 // One pod has a service account token. The other joins later, and has everything as soon as it is ready, in spite of a broken certificate.

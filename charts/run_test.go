@@ -63,7 +63,7 @@ func (o *output) String() string {
 }
 
 // startProcess runs a program until the test ends, and shows what it said if the test has failed.
-func startProcess(t *testing.T, name string, args ...string) {
+func startProcess(t *testing.T, name string, args ...string) *os.Process {
 	t.Helper()
 	var said output
 	cmd := exec.CommandContext(context.WithoutCancel(t.Context()), name, args...)
@@ -80,6 +80,7 @@ func startProcess(t *testing.T, name string, args ...string) {
 			t.Logf("%s %s:\n%s", name, strings.Join(args, " "), said.String())
 		}
 	})
+	return cmd.Process
 }
 
 // freePorts returns ports that are free for TCP now.
@@ -420,7 +421,7 @@ func (p balancerPod) command(c map[string]any) []string {
 }
 
 // start runs the containers until the test ends.
-func (p balancerPod) start(t *testing.T) {
+func (p balancerPod) start(t *testing.T) (containers []*os.Process) {
 	t.Helper()
 	for _, c := range list(p.spec, "containers") {
 		var env []string
@@ -431,8 +432,9 @@ func (p balancerPod) start(t *testing.T) {
 		if words[0] == "registry" {
 			words[0] = registryProgram(t)
 		}
-		startProcess(t, "env", append(replaced(env, p.here...), words...)...)
+		containers = append(containers, startProcess(t, "env", append(replaced(env, p.here...), words...)...))
 	}
+	return containers
 }
 
 // probe runs HAProxy's readiness probe.

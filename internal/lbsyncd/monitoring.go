@@ -31,6 +31,7 @@ func (s *Supervisor) openMonitoring(ctx context.Context) error {
 		if _, err := port.Serve(ctx, s.options.MonitoringListen); err != nil {
 			return fmt.Errorf("--monitoring-listen: %w", err)
 		}
+		s.announceTransitions(ctx)
 		go s.awaitServing(ctx)
 		return nil
 	}

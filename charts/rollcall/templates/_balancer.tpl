@@ -99,6 +99,10 @@ The load balancer's lbsync.yaml. A secure release has the defaults of "registry 
 {{- if include "rollcall.usesTokens" . -}}
   {{- $_ := set $config "token_file" "/token/token" -}}
 {{- end -}}
+{{- /*
+lbsync/config reads the next comment. Both forms match its generatedHeader, which makes the file's retries a default. Only the secure
+form, with a space after "Rollcall", matches setupHeader, which says that listen is not meant for feeds. Other releases may serve feeds.
+*/ -}}
 {{- if not (or $balancer.retryOn $balancer.lbsync.extraConfig.haproxy) -}}
 # Created by Rollcall{{ if $secure }} for a pod{{ else }}'s chart{{ end }}, so "registry service set" overrides its default for retries.
 {{ end -}}

@@ -84,6 +84,8 @@ spec:
               true >>{{ $map }}
               {{- end }}
               {{- if $secure }}
+              {{- /* This file and that of lbsync's preStop hook are for internal/lbsyncd/transition.go. */}}
+              true >/var/lib/rollcall/starting
               ln -sf {{ (include "rollcall.balancerFiles" . | fromYaml).cacert }} /run/rollcall/ca.pem
               {{- /* Also without HTTPS: the upgrade that turns it on gives this pod the new haproxy.cfg. */}}
               mkdir -p /run/rollcall/https/certs
@@ -102,6 +104,9 @@ spec:
           volumeMounts:
             - {name: config, mountPath: /config, readOnly: true}
             - {name: run, mountPath: /run/rollcall}
+            {{- if $secure }}
+            - {name: state, mountPath: /var/lib/rollcall}
+            {{- end }}
             {{- if $joins }}
             - {name: joined, mountPath: /joined, readOnly: true}
             {{- end }}
@@ -184,7 +189,9 @@ spec:
             preStop:
               # lbsync outlives HAProxy, so that drains see its last requests. If it stayed longer, it would report a stopped load balancer.
               exec:
-                command: [sh, -c, "sleep {{ .Values.preStopSeconds }}; while grep -q /run/rollcall/master.sock /proc/net/unix; do sleep 0.2; done"]
+                {{- /* The registry learns of the stop a second before HAProxy does. */}}
+                {{- $announce := printf "sleep %d; true >/var/lib/rollcall/stopping" (max 0 (sub .Values.preStopSeconds 1)) }}
+                command: [sh, -c, "{{ if $secure }}{{ $announce }}{{ else }}sleep {{ .Values.preStopSeconds }}{{ end }}; while grep -q /run/rollcall/master.sock /proc/net/unix; do sleep 0.2; done"]
           securityContext:
             {{- toYaml .Values.securityContext | nindent 12 }}
           resources:

@@ -711,6 +711,7 @@ spec:
             - |
               cat /config/pools.cfg >/run/rollcall/pools.cfg
               true >>/run/rollcall/routes.map
+              true >/var/lib/rollcall/starting
               ln -sf /tls/ca.crt /run/rollcall/ca.pem
               mkdir -p /run/rollcall/https/certs
               true >>/run/rollcall/https/challenges.map
@@ -731,6 +732,7 @@ spec:
           volumeMounts:
             - {name: config, mountPath: /config, readOnly: true}
             - {name: run, mountPath: /run/rollcall}
+            - {name: state, mountPath: /var/lib/rollcall}
       containers:
         - name: haproxy
           image: rollcall-balancer:0.2.0
@@ -800,7 +802,7 @@ spec:
             preStop:
               # lbsync outlives HAProxy, so that drains see its last requests. If it stayed longer, it would report a stopped load balancer.
               exec:
-                command: [sh, -c, "sleep 5; while grep -q /run/rollcall/master.sock /proc/net/unix; do sleep 0.2; done"]
+                command: [sh, -c, "sleep 4; true >/var/lib/rollcall/stopping; while grep -q /run/rollcall/master.sock /proc/net/unix; do sleep 0.2; done"]
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:

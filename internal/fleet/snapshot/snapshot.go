@@ -34,6 +34,8 @@ type Snapshot struct {
 	Marks hoststate.Marks
 	// Roster has the enrolled load balancers. It is only in a snapshot of all services.
 	Roster hoststate.Roster
+	// InTransition has the names in [hoststate.TransitionDir]. It is only in a snapshot of all services.
+	InTransition map[string]bool
 	// NoHistory is why missing hosts are unknown; nil if they are known.
 	NoHistory error
 	// HasSecrets is true if a [Store] has left out a service that load balancers follow.
@@ -67,6 +69,12 @@ func (s Source) Read(ctx context.Context) (*Snapshot, error) {
 	}
 	snap.Balancers = r.balancers()
 	snap.Off = r.off(snap.Balancers)
+	snap.InTransition = map[string]bool{}
+	for _, f := range r.in(hoststate.TransitionDir) {
+		if strings.HasSuffix(f.Key, hoststate.TransitionKey("", f.Value)) { // Each speaks only for itself.
+			snap.InTransition[f.Value] = true
+		}
+	}
 	for i, b := range snap.Balancers {
 		snap.Balancers[i].Prefixes = slices.DeleteFunc(slices.Clone(b.Prefixes), func(prefix string) bool { return s.Store.hides(path.Clean("/" + prefix)) })
 	}

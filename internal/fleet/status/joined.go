@@ -77,7 +77,7 @@ var renewers = map[pki.Role]string{pki.Node: "rollcall-registry", pki.Host: "rol
 
 func (s *Status) addMachine(m enroll.Machine, isOnline bool) {
 	if m.Role == pki.Balancer && isOnline && !slices.ContainsFunc(s.Balancers, func(b Balancer) bool { return b.Name == m.Name }) {
-		s.addUnlisted(m.Name)
+		s.addUnlisted(m)
 	}
 	if !m.Overdue.IsZero() && s.snap.At.After(m.Overdue) && (isOnline || s.isServing(m)) {
 		logs := "journalctl -u " + renewers[m.Role]
@@ -95,13 +95,14 @@ func (s *Status) addMachine(m enroll.Machine, isOnline bool) {
 
 // addUnlisted adds a load balancer that is online and has never reported on hosts. That is normal for an lbsync with only feeds, and for any
 // other until there is a host to serve.
-func (s *Status) addUnlisted(name string) {
+func (s *Status) addUnlisted(m enroll.Machine) {
+	name := m.Name
 	if slices.ContainsFunc(s.routes.reports, func(r route.Report) bool { return r.Name == name && r.Kind == route.KindFeed }) {
 		s.addBalancer(snapshot.Balancer{Name: name, Kind: route.KindFeed, Prefixes: []string{}})
 		return
 	}
 	s.Balancers = append(s.Balancers, Balancer{snapshot.Balancer{Name: name, Prefixes: []string{}, Silent: true}, BalancerWaiting})
-	if s.hasHosts() {
+	if s.hasHosts() && !s.isComingOrGoing(m) {
 		s.add(Problem{
 			Severity: Unknown, Text: "Load balancer " + name + " has joined but does not report, so it is unknown which hosts it serves",
 			Action: `Run "registry lbsync status" there, or "registry lbsync init" if it has no lbsync.yaml.`, Kind: OfBalancer,

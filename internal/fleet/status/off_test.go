@@ -18,7 +18,7 @@ import (
 func machineOf(role pki.Role, name, traits string) enroll.MachineState {
 	m := enroll.MachineState{Machine: enroll.Machine{Identity: pki.Identity{Role: role, Name: name}}, State: enroll.Offline}
 	m.IsForgotten = strings.Contains(traits, "forgotten")
-	m.IsAutoscaled = !strings.Contains(traits, "static")
+	m.IsAutoscaled = role == pki.Balancer && !strings.Contains(traits, "static")
 	if strings.Contains(traits, "revoked") {
 		m.State = enroll.Revoked
 	}

@@ -34,15 +34,24 @@ type Service struct {
 	Of    *snapshot.Service `json:"-"`
 }
 
-func (s *Status) addService(one *snapshot.Service) {
+// describe sets the fields that are no verdict.
+func (v *Service) describe(one *snapshot.Service) {
 	counted := one.Traffic()
-	v := &Service{
-		Prefix: one.Prefix, Names: one.Names(), Hosts: map[string]int{}, Balancers: len(one.Balancers), Reporting: one.Count((*hoststate.Balancer).Reports),
-		Requests: counted.Rate(), Errors: counted.ErrorShare(), Of: one,
-	}
+	v.Of = one
+	v.Names = one.Names()
+	v.Balancers = len(one.Balancers)
+	v.Reporting = one.Count((*hoststate.Balancer).Reports)
+	v.Requests = counted.Rate()
+	v.Errors = counted.ErrorShare()
+	v.Hosts = map[string]int{}
 	for i := range one.Hosts {
 		v.Hosts[one.Hosts[i].Word()]++
 	}
+}
+
+func (s *Status) addService(one *snapshot.Service) {
+	v := &Service{Prefix: one.Prefix}
+	v.describe(one)
 	j := serviceJudge{Service: one, now: s.snap.At, status: s, isVacantDefault: s.isVacantDefault(one)}
 	v.IsUnused = j.isUnused()
 	problems := slices.Concat(j.problems(), j.balancerProblems(), j.wrongPrefixes())

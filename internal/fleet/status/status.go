@@ -55,6 +55,16 @@ type Judge struct {
 
 // Status judges a snapshot of all services.
 func (j *Judge) Status(snap *snapshot.Snapshot, c Cluster) *Status {
+	s := j.judge(snap.WithoutReportsOf(excusedPods(snap)), c)
+	for i, one := range snap.Services {
+		if s.Services[i].Of != one { // A host is not drained while a stopping pod has requests to it.
+			s.Services[i].describe(one)
+		}
+	}
+	return s
+}
+
+func (j *Judge) judge(snap *snapshot.Snapshot, c Cluster) *Status {
 	if j.of != snap.Routes {
 		j.of, j.routes = snap.Routes, newRouteList(snap.Routes)
 	}

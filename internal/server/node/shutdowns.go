@@ -39,7 +39,7 @@ func (n *Node) noteShutdowns(decoded map[string]*reporter, now time.Time) {
 		}
 	}
 	for name, followed := range prefixes {
-		if _, isKnown := n.shutdownOf(name); !isKnown && !isOn[name] {
+		if _, isKnown := n.shutdownOf(name); !isKnown && !isOn[name] && !n.isReplacedPod(name, followed, isFollowed) {
 			n.writeShutdown(name, followed, now)
 		}
 	}
@@ -50,6 +50,12 @@ func (n *Node) noteShutdowns(decoded map[string]*reporter, now time.Time) {
 		}
 	}
 	n.endPlaceholders(decoded)
+}
+
+// isReplacedPod reports whether a load balancer has announced its deletion, and others follow all its services.
+func (n *Node) isReplacedPod(name string, prefixes []string, isFollowed map[string]bool) bool {
+	_, err := n.store.Get(registry.Key(hoststate.TransitionKey(config.DefaultReport, name)), registry.GetOptions{Uncounted: true})
+	return err == nil && !slices.ContainsFunc(prefixes, func(prefix string) bool { return !isFollowed[prefix] })
 }
 
 func (n *Node) writeShutdown(name string, prefixes []string, now time.Time) {

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/fleet/hoststate"
 	"rollcall/lbsync/reports"
 	"rollcall/registry"
 )
@@ -36,6 +37,22 @@ func TestShutdownRecords(t *testing.T) {
 		n.noteShutdowns(tt.reporting, time.Now().Add(tt.after))
 		if _, isKept := n.shutdownOf("a"); isKept != tt.isKept {
 			t.Errorf("%s: kept is %v", name, isKept)
+		}
+	}
+}
+
+func TestShutdownOfAPod(t *testing.T) {
+	t.Parallel()
+	for prefixOfOther, want := range map[string]bool{"/web": false, "/api": true} {
+		n := &Node{store: registry.New(registry.Options{})}
+		_, err := n.store.Put(registry.Key(hoststate.TransitionKey("/_lbsync", "a")), registry.PutOptions{Value: "a"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		last := reports.Report{Name: "a", Prefix: "/web", Ended: true, Stopped: true}
+		n.noteShutdowns(reportersWith(last, reports.Report{Name: "b", Prefix: prefixOfOther}), time.Now())
+		if _, isKept := n.shutdownOf("a"); isKept != want {
+			t.Errorf("beside one that follows %s, kept is %v", prefixOfOther, isKept)
 		}
 	}
 }
