@@ -31,7 +31,9 @@ func TestChartHasTheLinesOfJoin(t *testing.T) {
 	f.Bind = "127.0.0.1:80"
 	write(t, f.File, "global\n stats socket "+dir+"/admin.sock level admin\n")
 	carryOut(t, f)
-	inPod := func(name string) string { return withoutComments(strings.ReplaceAll(read(t, dir+"/"+name), dir, podDir)) }
+	inPod := func(name string) string {
+		return withoutComments(strings.ReplaceAll(read(t, dir+"/"+name), dir, podDir))
+	}
 	frontend := inPod("frontend.cfg")
 	if !strings.Contains(frontend, "routes.map") {
 		t.Skip("this HAProxy is too old for routes")

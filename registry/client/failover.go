@@ -73,7 +73,7 @@ func (c *Client) doRound(ctx context.Context, r request) (_ *Response, failures 
 	var spare *Response // with spareErr the result if no other node has one
 	var spareErr error
 	tried := make([]bool, len(c.nodes.all))
-	for n := 0; n < c.nodes.choices(); n++ { // The first response may show that there are more.
+	for n := 0; n < c.nodes.choices(); n++ { //nolint:intrange // The first response may show that there are more.
 		v, resp, err := c.attemptNext(ctx, tried, r)
 		failed, isFailure := errors.AsType[*nodeError](err)
 		if isFailure {

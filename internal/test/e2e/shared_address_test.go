@@ -89,7 +89,7 @@ func (s *frontedSite) raceForToken(place *labNode) {
 	join := s.nodes[2].invitation("--role host --service web") + " --no-start"
 	var admitted atomic.Int64
 	var racing sync.WaitGroup
-	for _, name := range strings.Fields("a b c d e f") {
+	for name := range strings.FieldsSeq("a b c d e f") {
 		m := newRootDir(s.t, name)
 		m.place = place
 		racing.Go(func() {
