@@ -91,6 +91,8 @@ func registerServe(flags *pflag.FlagSet, c *node.Config) {
 	flags.BoolVar(&c.EtcdMetrics, "etcd-metrics", c.EtcdMetrics, "also export etcd's metric names, for etcd dashboards")
 	flags.StringVar(&c.DebugListen, "debug-listen", c.DebugListen, "HOST:PORT for profiles under /debug/pprof/ (default none)")
 	flags.StringVar(&c.Lbsync, "lbsync", c.Lbsync, "path of an lbsync.yaml: also keep the local HAProxy and nginx in sync (default none)")
+	flags.StringVar(&c.DefaultService, "default-service", "",
+		"with --ca-key: service for requests without a route, for joins and the status (default the first joined load balancer's)")
 	registerAccess(flags, c)
 	registerTLS(flags, &c.TLS)
 	registerLimits(flags, &c.Limits)

@@ -227,7 +227,8 @@ func (s *Service) checkToken(t Token, id pki.Identity) error {
 		return err
 	}
 	if user, used := s.ledger.value(usedDir.Child(t.ID)); used && user != machineKey(id).Name() {
-		return refuse(CodeUsed, `token %s is for one machine and was used; create another with "registry token create"`, t.ID)
+		return refuse(CodeUsed, `token %s is for one machine and was used; create another with "registry token create", `+
+			"and add --reusable for pods or a launch template", t.ID)
 	}
 	return nil
 }

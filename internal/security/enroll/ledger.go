@@ -99,6 +99,8 @@ func (l ledger) token(s Secret, now time.Time) (Token, error) {
 	switch {
 	case !ok || subtle.ConstantTimeCompare([]byte(t.Hash), []byte(s.hash())) != 1:
 		return t, refuse(CodeUnknownToken, `token %s is unknown or revoked; create one with "registry token create"`, s.ID)
+	case t.Role == pki.Balancer && s.Role == pki.Forget:
+		return t, refuse(CodeRole, `token %s is for one machine; pods need one from "registry token create --role balancer --reusable"`, s.ID)
 	case t.Role != s.Role:
 		return t, refuse(CodeRole, "token %s is for the role %s, not %s", s.ID, t.Role, s.Role)
 	case !now.Before(t.Expires):
@@ -213,6 +215,15 @@ func (l ledger) suggestService(a *Answer) {
 	} else {
 		a.Candidates = names
 	}
+}
+
+// setService replaces the default service, unless the name is empty.
+func (l ledger) setService(name string) error {
+	previous, _ := l.value(serviceKey)
+	if name == "" || name == previous {
+		return nil
+	}
+	return errors.Join(l.put(serviceKey, name, 0), l.remove(hadHostsKey))
 }
 
 // noteService records the service of the first load balancer.

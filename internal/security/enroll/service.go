@@ -51,6 +51,8 @@ type Options struct {
 	Audit func(httpapi.Change)
 	// BalancerRuns is called when a load balancer checks in, or tries to with an expired certificate. It may be nil.
 	BalancerRuns func(name string, isLockedOut bool) error
+	// DefaultService is for a cluster whose load balancers do not join. It may be empty.
+	DefaultService string
 	// DataDir is the node's data directory; empty for none.
 	DataDir string
 	Log     *slog.Logger
@@ -168,7 +170,7 @@ func (s *Service) maintain(now time.Time) (time.Duration, error) {
 	} else if err != nil {
 		interval = minInterval
 	}
-	return interval, errors.Join(err, s.ledger.ensure(pinKey, s.opts.CA.Pin()), s.sweep(now))
+	return interval, errors.Join(err, s.ledger.ensure(pinKey, s.opts.CA.Pin()), s.ledger.setService(s.opts.DefaultService), s.sweep(now))
 }
 
 // renewOwn returns the node's certificate after renewing it if it is due, and nil if it is not from the cluster's CA. It needs no other

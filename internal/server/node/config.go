@@ -48,6 +48,8 @@ type Config struct {
 	CAKey string
 	// CertLifetime is that of the certificates that the node issues. Default: 90 days.
 	CertLifetime time.Duration
+	// DefaultService gets the requests without a route. Default: the first load balancer that joins decides.
+	DefaultService string
 	// AuditLog is the path of a file that gets a line for each change of a client. Default: none.
 	AuditLog string
 	// SecretPrefix are directories whose values are not in the audit log. With Access they are only for callers with "secrets: true".

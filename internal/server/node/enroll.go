@@ -22,6 +22,8 @@ func (c *Config) validateEnroll() error {
 		return errors.New("--shared-url: each URL must begin with https://")
 	case c.CAKey == "":
 		return nil
+	case c.DefaultService != "" && enroll.CheckService(c.DefaultService) != nil:
+		return fmt.Errorf("--default-service %.80q: must be the name of a service, such as web", c.DefaultService)
 	case c.TLS.ClientCA == "" || c.Access == "":
 		return errors.New("--ca-key: needs --tls-client-ca with the CA's certificate, and --access")
 	case c.CertLifetime < enroll.MinLifetime:
@@ -66,7 +68,7 @@ func (n *Node) openEnroll() error {
 	o := enroll.Options{
 		CA: ca, Lifetime: n.cfg.CertLifetime, Cert: n.cfg.TLS.Cert, Hosts: n.cfg.certHosts(), Store: n.store, Log: n.log,
 		Ready: n.readyToEnroll, Members: n.enrollMembers, Cluster: n.cfg.sharedByNodes, Audit: n.addToAudit,
-		SharedURLs: n.cfg.SharedURLs, PeerTLS: n.peerTLS,
+		SharedURLs: n.cfg.SharedURLs, PeerTLS: n.peerTLS, DefaultService: n.cfg.DefaultService,
 		BalancerRuns: n.expectBalancer, DataDir: n.cfg.DataDir, IsSelfIssued: n.cfg.isSelfIssued,
 	}
 	n.enroll = enroll.NewService(o)
