@@ -109,10 +109,9 @@ func TestPreviousPodTakesTheConfigurationWithRoutes(t *testing.T) {
 // The example in docs/kubernetes.md works, and the operator's own rule wins.
 func TestOwnConfigurationWithRoutes(t *testing.T) {
 	t.Parallel()
-	_, example, _ := strings.Cut(string(readFile(t, "../docs/kubernetes.md")), "\n    frontend http\n")
+	_, example, _ := strings.Cut(string(readFile(t, "../docs/kubernetes.md")), "\n    global\n")
 	example, _, _ = strings.Cut(example, "\n\n")
-	config := "global\n    stats socket /run/rollcall/admin.sock level admin\ndefaults\n    mode http\n    timeout connect 1s\nfrontend http" +
-		strings.ReplaceAll("\n"+example, "\n    ", "\n")
+	config := "global" + strings.ReplaceAll("\n"+example, "\n    ", "\n")
 	url := startOneNode(t, "balancer")
 	all := renderWith(t, "balancer", fmt.Sprintf("balancer: {haproxyConfig: %q}", config))
 	if want := strings.Join(haproxyrules.Open("/run/rollcall/routes.map"), "\n    "); !strings.Contains(balancerFile(t, all, "haproxy.cfg"), want) {

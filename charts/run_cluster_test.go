@@ -110,6 +110,7 @@ func TestNodesStartFromSecret(t *testing.T) { //nolint:tparallel // The pods fol
 	t.Parallel()
 	c := newChartCluster(t, "{}")
 	first := c.start(t, "node-0", "")
+	first.await(t, 1, "^web", "get", "/_access/service")
 	first.await(t, 1, "swordfish", "set", "/creds/db", "swordfish")
 	for _, volume := range []string{"new volume", "lost volume"} {
 		t.Run(volume, func(t *testing.T) {

@@ -174,6 +174,8 @@ service:
   type: ClusterIP
   # -- Service port
   port: 4001
+  # -- Port on each machine, for the types NodePort and LoadBalancer. With 0, Kubernetes chooses another at each installation
+  nodePort: 0
   # -- Service annotations
   annotations: {}
   # -- Cluster or Local. Local routes in-cluster clients only to nodes on the same machine

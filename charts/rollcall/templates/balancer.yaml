@@ -70,7 +70,10 @@ spec:
               {{- include "rollcall.selector" (dict "root" $ "component" "balancer") | nindent 14 }}
       initContainers:
         {{- if $joins }}
-        {{- include "rollcall.joinContainer" (dict "root" $ "resources" $balancer.lbsync.resources) | nindent 8 }}
+        {{- $join := include "rollcall.joinContainer" (dict "root" $ "resources" $balancer.lbsync.resources) | fromYamlArray | first }}
+        {{- /* With this flag, the join refuses a token of another role. */}}
+        {{- $_ := set $join "args" (append $join.args (print "--bind=:" $balancer.ports.http)) }}
+        {{- toYaml (list $join) | nindent 8 }}
         {{- end }}
         - name: start
           image: {{ $image }}

@@ -17,7 +17,7 @@ spec:
   selector:
     {{- include "rollcall.selector" (dict "root" $ "component" "node") | nindent 4 }}
   ports:
-    - {name: client, port: {{ .Values.service.port }}, targetPort: client, protocol: TCP}
+    - {name: client, port: {{ .Values.service.port }}, targetPort: client, protocol: TCP{{ with .Values.service.nodePort }}, nodePort: {{ . }}{{ end }}}
 ---
 # The names of the nodes. They must find each other before they are ready.
 apiVersion: v1

@@ -104,6 +104,9 @@ spec:
             - --cert-lifetime={{ . }}
             {{- end }}
             - --secret-prefix=/creds
+            {{- if .Values.balancer.enabled }}
+            - --default-service={{ include "rollcall.defaultService" . }}
+            {{- end }}
             {{- end }}
             {{- if .Values.gossip.existingSecret }}
             - --gossip-key-file=/gossip/{{ .Values.gossip.secretKey }}

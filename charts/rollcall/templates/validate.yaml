@@ -10,6 +10,9 @@
 {{- if and $secure .Values.tls.enabled }}
 {{- fail "cluster.existingSecret turns on TLS with the cluster's own CA; remove tls.enabled" }}
 {{- end }}
+{{- if and $cluster.address (eq .Values.service.type "NodePort") (not .Values.service.nodePort) }}
+{{- fail "machines would lose a port that Kubernetes chooses; set service.nodePort, and cluster.address to HOST:PORT" }}
+{{- end }}
 {{- if $cluster.join }}
 {{- if not (or .Values.balancer.enabled (.Values.endpointSync).enabled) }}
 {{- fail "cluster.join installs no nodes, so set endpointSync.enabled or balancer.enabled" }}

@@ -427,16 +427,36 @@ spec:
               app.kubernetes.io/instance: "rc"
               app.kubernetes.io/component: balancer
       initContainers:
-        - name: join
+        - args:
+          - join
+          - 10.0.0.1,10.0.0.2
+          - --token-file=/join/token
+          - --root=/joined
+          - --no-start
+          - --bind=:8080
           image: rollcall:0.2.0
           imagePullPolicy: IfNotPresent
-          args: [join, "10.0.0.1,10.0.0.2", --token-file=/join/token, --root=/joined, --no-start]
+          name: join
+          resources:
+            limits:
+              cpu: "1"
+              memory: 256Mi
+            requests:
+              cpu: 50m
+              memory: 64Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
           terminationMessagePolicy: FallbackToLogsOnError
-          securityContext: {"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true}
-          resources: {"limits":{"cpu":"1","memory":"256Mi"},"requests":{"cpu":"50m","memory":"64Mi"}}
           volumeMounts:
-            - {name: join-token, mountPath: /join, readOnly: true}
-            - {name: joined, mountPath: /joined}
+          - mountPath: /join
+            name: join-token
+            readOnly: true
+          - mountPath: /joined
+            name: joined
         - name: start
           image: rollcall-balancer:0.2.0
           imagePullPolicy: IfNotPresent

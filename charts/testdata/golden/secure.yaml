@@ -591,7 +591,7 @@ spec:
     app.kubernetes.io/instance: "rc"
     app.kubernetes.io/component: node
   ports:
-    - {name: client, port: 4001, targetPort: client, protocol: TCP}
+    - {name: client, port: 4001, targetPort: client, protocol: TCP, nodePort: 30401}
 ---
 # Source: rollcall/templates/service.yaml
 # The names of the nodes. They must find each other before they are ready.
@@ -1110,6 +1110,7 @@ spec:
             - --ca-key=/cluster/ca.key
             - --cert-lifetime=2160h
             - --secret-prefix=/creds
+            - --default-service=web
             - --gossip-key-file=/cluster/gossip.keys
             - --access=/access/access.yaml
             - --max-body=1048576

@@ -41,12 +41,12 @@ func TestKubernetesUpgrade(t *testing.T) {
 // The manual's commands install the secure cluster, and machines outside join it.
 func TestKubernetesSecure(t *testing.T) {
 	k := newKubernetesTrial(t, "manual.sh", "secure.sh")
-	k.run("clean_up install machines_join")
+	k.run("clean_up install only_routes pods_register machines_join")
 	k.visitBoth("80", nil)
 	k.underLoad(0, "https")
 	k.visitBoth("443", k.siteTLS())
 	k.underLoad(0, "settings vm_drains canary node_and_volume_lost stranger forgotten_values certificates_renew")
-	k.underLoad(0, "new_version new_address backup_and_test")
+	k.underLoad(0, "new_version new_address restore backup_and_test")
 	k.run("clean_up")
 }
 

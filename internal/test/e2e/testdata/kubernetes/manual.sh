@@ -10,8 +10,11 @@ block() {
 		END { printf "%s", found ? block : "echo the page has no such block >&2; false" }' "$REPOSITORY/docs/$1"
 }
 
-# manual PAGE TEXT [SED] runs that block in the repository, with its placeholders replaced.
-manual() { (cd "$REPOSITORY" && sh -exc "$(block "$1" "$2" | sed "${3:-}")"); }
+# manual PAGE TEXT [SED] runs that block, with its placeholders replaced.
+manual() {
+	ln -sfn "$REPOSITORY/charts" charts
+	sh -exc "$(block "$1" "$2" | sed "${3:-}")"
+}
 
 vm() { "$REPOSITORY/.ci/kubernetes/vm" . "$@"; }
 k() { kubectl -n rollcall "$@"; }
@@ -46,12 +49,13 @@ publish() {
 	k patch "service/$1" --subresource status -p "{\"status\": {\"loadBalancer\": {\"ingress\": [{\"ip\": \"$2\"}]}}}"
 }
 
-# pods NAME runs two web servers with a Service in the namespace shop.
+# pods NAME runs two web servers with a Service in the namespace shop. Without a CPU request, a busy machine stalls them for seconds.
 pods() {
 	kubectl apply -n shop -f - <<-END
 		---
 		{apiVersion: apps/v1, kind: Deployment, metadata: {name: $1}, spec: {replicas: 2, selector: {matchLabels: {app: $1}},
 		  template: {metadata: {labels: {app: $1}}, spec: {containers: [{name: c, image: 'registry.example.com/web:1',
+		  resources: {requests: {cpu: 50m}},
 		  readinessProbe: {tcpSocket: {port: 8080}, periodSeconds: 1}, lifecycle: {preStop: {sleep: {seconds: 5}}}}]}}}}
 	END
 	kubectl expose -n shop deployment "$1" --port 8080

@@ -8,6 +8,18 @@ install() {
 	pods web
 	manual kubernetes.md 'helm install'
 	kubectl label namespace rollcall pod-security.kubernetes.io/enforce=restricted --warnings-as-errors
+}
+
+# The default service has no host yet, which is no outage.
+only_routes() {
+	kubectl expose -n shop deployment web --name api --port 8080 --labels rollcall.service=api
+	soon ask route set api.example.com api --wait 10s
+	soon ask status
+	ask route rm api.example.com
+	kubectl delete service api -n shop
+}
+
+pods_register() {
 	manual kubernetes.md 'label service'
 	soon curl -f http://rollcall-balancer.rollcall
 }
@@ -124,6 +136,15 @@ new_address() {
 new_version() {
 	manual kubernetes.md image.tag=1.2.4
 	has 0 :1.2.3 k get statefulset,deployment -o wide
+	soon ask status
+}
+
+restore() {
+	manual kubernetes.md 'backup -'
+	ask rm /creds/db
+	manual kubernetes.md 'registry restore'
+	rolled rollcall
+	has 1 swordfish ask get /creds/db
 	soon ask status
 }
 
