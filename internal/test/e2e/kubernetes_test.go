@@ -23,21 +23,6 @@ import (
 
 var clusterDir = flag.String("kubernetes", "", "the folder of the cluster in whose network the tests of Kubernetes run")
 
-// The released chart is upgraded and has its troubles, while requests go through its load balancer to pods and to a server outside.
-// Only those may fail that a machine has when it loses its power, or a balancer when its pod is deleted by force.
-func TestKubernetesUpgrade(t *testing.T) {
-	k := newKubernetesTrial(t, "upgrade.sh")
-	t.Setenv("OUTSIDE", lbtest.NewBackend(t, "outside", "172.30.0.1").Addr)
-	k.run("install_release")
-	k.visitors["inside"] = visitorsOf("r-rollcall-balancer.default.svc.cluster.local.:80", nil)
-	const inFlight = 12 // the clients of a load
-	k.underLoad(0, "upgrade_release roll_back upgrade_release pods_come_and_go second_port rolling_restart scale tls_and_rules group routes")
-	k.underLoad(inFlight, "balancer_deleted_by_force")
-	k.underLoad(0, "policy_and_backup second_release restore")
-	k.underLoad(inFlight, "machine_without_power")
-	k.run("reinstall clean_up")
-}
-
 // The manual's commands install the secure cluster, and machines outside join it.
 func TestKubernetesSecure(t *testing.T) {
 	k := newKubernetesTrial(t, "manual.sh", "secure.sh")
@@ -58,6 +43,21 @@ func TestKubernetesJoined(t *testing.T) {
 	k.visitBoth("443", k.siteTLS())
 	k.underLoad(0, "pods_roll other_service chart_rolls first_node_lost only_balancer")
 	k.run("clean_up")
+}
+
+// The released chart is upgraded and has its troubles, while requests go through its load balancer to pods and to a server outside.
+// Only those may fail that a machine has when it loses its power, or a balancer when its pod is deleted by force.
+func TestKubernetesUpgrade(t *testing.T) {
+	k := newKubernetesTrial(t, "upgrade.sh")
+	t.Setenv("OUTSIDE", lbtest.NewBackend(t, "outside", "172.30.0.1").Addr)
+	k.run("install_release")
+	k.visitors["inside"] = visitorsOf("r-rollcall-balancer.default.svc.cluster.local.:80", nil)
+	const inFlight = 12 // the clients of a load
+	k.underLoad(0, "upgrade_release roll_back upgrade_release pods_come_and_go second_port rolling_restart scale tls_and_rules group routes")
+	k.underLoad(inFlight, "balancer_deleted_by_force")
+	k.underLoad(0, "policy_and_backup second_release restore")
+	k.underLoad(inFlight, "machine_without_power")
+	k.run("reinstall")
 }
 
 // A kubernetesTrial runs steps, which are functions of the scripts in testdata/kubernetes.

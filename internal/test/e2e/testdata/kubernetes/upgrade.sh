@@ -2,7 +2,6 @@
 CHART=$REPOSITORY/charts/rollcall
 
 show() { kubectl get pods -o wide; }
-clean_up() { helm uninstall r; }
 
 # upgrade FLAGS changes the release r, and keeps its other values.
 upgrade() {
