@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
 )
 
 func TestGoldenRulesOfInit(t *testing.T) {
@@ -93,5 +95,20 @@ func TestJoinInstallsNothingOfNodes(t *testing.T) {
 				t.Errorf("%s: the release has %s", settings, o)
 			}
 		}
+	}
+}
+
+// The defaults that the templates compute render as the released ones do, also in an operator's own objects.
+func TestReleasedDefaultsStay(t *testing.T) {
+	t.Parallel()
+	const own = `extraObjects: [{kind: ConfigMap, metadata: {name: own},
+  data: {a: '{{ .Values.balancer.defaultService }} {{ .Values.networkPolicy.clients }} {{ .Values.node.goMemLimit }}'}}]
+`
+	const released = `node: {goMemLimit: 460MiB}
+networkPolicy: {clients: [{podSelector: {}}]}
+balancer: {defaultService: frontends, networkPolicy: {clients: [{ipBlock: {cidr: 0.0.0.0/0}}, {ipBlock: {cidr: "::/0"}}]}}
+`
+	if diff := cmp.Diff(renderWith(t, "access", own+released), renderWith(t, "access", own)); diff != "" {
+		t.Error(diff)
 	}
 }

@@ -1,11 +1,9 @@
 {{/* The load balancer's haproxy.cfg. The frontend's lines are those of "registry join" (_joined.tpl). */}}
 
-{{/* The operator's own file; empty for none. It sees the default service that is in effect. */}}
+{{/* The operator's own file; empty for none. */}}
 {{- define "rollcall.ownHAProxyConfig" -}}
 {{- with .Values.balancer.haproxyConfig -}}
-{{- $values := deepCopy $.Values -}}
-{{- $_ := set $values.balancer "defaultService" (include "rollcall.defaultService" $) -}}
-{{- tpl . (set (omit $ "Values") "Values" $values) -}}
+{{- include "rollcall.tpl" (dict "root" $ "text" .) -}}
 {{- end -}}
 {{- end -}}
 

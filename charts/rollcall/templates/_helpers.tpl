@@ -254,3 +254,12 @@ httpGet:
   scheme: {{ include "rollcall.scheme" .root | upper }}
 {{ toYaml .timing }}
 {{- end -}}
+
+{{/* Renders an operator's template: (dict "root" $ "text" $text). It sees the values in effect where the chart computes a default. */}}
+{{- define "rollcall.tpl" -}}
+{{- $values := deepCopy .root.Values -}}
+{{- $_ := set $values.balancer "defaultService" (include "rollcall.defaultService" .root) -}}
+{{- $_ := set $values.networkPolicy "clients" (include "rollcall.clients" .root | fromYamlArray) -}}
+{{- $_ := set $values.node "goMemLimit" (include "rollcall.goMemLimit" .root) -}}
+{{- tpl .text (set (omit .root "Values") "Values" $values) -}}
+{{- end -}}

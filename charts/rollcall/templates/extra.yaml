@@ -1,4 +1,4 @@
 {{- range .Values.extraObjects }}
 ---
-{{ tpl (toYaml .) $ }}
+{{ include "rollcall.tpl" (dict "root" $ "text" (toYaml .)) }}
 {{- end }}
