@@ -40,7 +40,7 @@ func (s *Service) Try(ctx context.Context) (err error) {
 var ErrNoEntry = errors.New("the agent has not registered it as up")
 
 // Verify returns the service's address if the registry has its own entry, and that is up. Otherwise the error says why not. The agent's check
-// decides, since its file may have more settings. With [ErrNoEntry], the address is that of an entry in another state, if any.
+// decides, since its file may have more settings. With [ErrNoEntry], the address belongs to an entry in another state, if any.
 func (s *Service) Verify(ctx context.Context) (netip.AddrPort, error) {
 	failure := s.Try(ctx)
 	address, err := s.readOwn(ctx)

@@ -32,7 +32,7 @@ const (
 // A Role is what a machine or an API token is to the cluster. The rules file says what each role may do.
 type Role string
 
-// The roles. Reader and Admin are those of API tokens, the others those of machines.
+// The roles. Reader and Admin are for API tokens, and the others for machines.
 const (
 	Node     Role = "node"
 	Host     Role = "host"
