@@ -23,7 +23,7 @@ func (s balancerSite) watchStatus(t *testing.T) (stop func()) {
 	var group sync.WaitGroup
 	group.Go(func() {
 		for previous := ""; ctx.Err() == nil; {
-			out, err := runRegistry(t, s.asAdmin("status")...)
+			out, err := runRegistry(t, s.asAdmin("status")...) //nolint:contextcheck // The last command runs to its end.
 			if err != nil && out != previous {
 				t.Errorf("at %s:\n%s", time.Now().Format(time.StampMilli), out)
 			}
