@@ -91,7 +91,7 @@ reusable, because each new pod joins with it.`,
 		},
 	}
 	flags.register(cmd.Flags())
-	cmd.Flags().StringVar((*string)(&t.Role), "role", "", "node, host, balancer, sync, reader or admin")
+	cmd.Flags().StringVar((*string)(&t.Role), "role", "", "node, host, balancer, sync, reader, deployer or admin")
 	cmd.Flags().StringSliceVar(&t.Services, "service", nil, "services that a host may join, or that a sync may register pods in")
 	cmd.Flags().DurationVar(&ttl, "ttl", 0, "time until it expires (default 1h for a join token, 8760h for sync, 2160h for an API token)")
 	cmd.Flags().BoolVar(&t.Reusable, "reusable", false, "let any number of machines join with it, as in a launch template")

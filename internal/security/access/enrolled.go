@@ -65,7 +65,7 @@ func (c *Control) identifyCertificate(cert *x509.Certificate, rules *ruleset) (*
 // checkEnrolled validates what is special about a rule with "enrolled".
 func (r *rule) checkEnrolled() error {
 	if !r.Enrolled.IsValid() {
-		return fmt.Errorf("invalid enrolled %q: must be node, host, balancer, sync, forget, reader or admin", r.Enrolled)
+		return fmt.Errorf("invalid enrolled %q: must be node, host, balancer, sync, forget, reader, deployer or admin", r.Enrolled)
 	}
 	if !r.Enrolled.HasServices() && strings.Contains(strings.Join(r.Keys, " "), serviceVariable) {
 		return errors.New(serviceVariable + " is only for enrolled: host or sync")

@@ -29,11 +29,11 @@ type Admin struct{ Client *client.Client }
 func (t *Token) Validate() error {
 	switch {
 	case !t.Role.IsValid() || t.Role == pki.Forget:
-		return fmt.Errorf("invalid --role %q: must be node, host, balancer, sync, reader or admin", t.Role)
+		return fmt.Errorf("invalid --role %q: must be node, host, balancer, sync, reader, deployer or admin", t.Role)
 	case t.Role.HasServices() && len(t.Services) == 0:
 		return fmt.Errorf("a %s token needs --service, such as --service web", t.Role)
 	case !t.Role.HasServices() && t.Role != pki.Balancer && len(t.Services) > 0:
-		return errors.New("--service is only for the roles host, balancer and sync")
+		return errors.New("--service is only for the roles host, balancer, sync and deployer")
 	}
 	var errs []error
 	for _, service := range t.Services {

@@ -32,7 +32,7 @@ const (
 // A Role is what a machine or an API token is to the cluster. The rules file says what each role may do.
 type Role string
 
-// The roles. Reader and Admin are for API tokens, and the others for machines.
+// The roles. Reader, Deployer and Admin are for API tokens, and the others for machines.
 const (
 	Node     Role = "node"
 	Host     Role = "host"
@@ -40,6 +40,7 @@ const (
 	Sync     Role = "sync"   // registers the pods of its services
 	Forget   Role = "forget" // forgets the load balancers of deleted pods
 	Reader   Role = "reader"
+	Deployer Role = "deployer" // drains the hosts of its services, and moves routes among them
 	Admin    Role = "admin"
 )
 
@@ -50,10 +51,10 @@ func (r Role) IsMachine() bool { return r == Node || r == Host || r == Balancer 
 func (r Role) IsHooks() bool { return r == Sync || r == Forget }
 
 // HasServices reports whether a credential with this role is limited to the services of its token.
-func (r Role) HasServices() bool { return r == Host || r == Sync }
+func (r Role) HasServices() bool { return r == Host || r == Sync || r == Deployer }
 
 // IsValid reports whether the role exists.
-func (r Role) IsValid() bool { return r.IsMachine() || r == Reader || r == Admin }
+func (r Role) IsValid() bool { return r.IsMachine() || r == Reader || r == Deployer || r == Admin }
 
 // An Identity is what a certificate of the cluster's CA says about its machine.
 type Identity struct {
