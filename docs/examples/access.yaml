@@ -1,7 +1,8 @@
 # Access rules for "registry serve --access access.yaml"; see docs/access-yaml.md. What no rule allows is refused.
 # The node reloads the file when it changes. "registry serve --check-config" validates it.
 
-# Tokens by the name of their holder. Give the SHA-256 of a token, never the token itself:
+# Tokens from "registry token create" need no entry here. List any others by the name of their holder.
+# Give the SHA-256 of a token, never the token itself:
 #   openssl rand -hex 32 >token; tr -d '\n' <token | sha256sum
 tokens:
   ops: "0000000000000000000000000000000000000000000000000000000000000001"
@@ -15,7 +16,7 @@ issuers:
     audience: rollcall              # the audience that a token must have
 
 rules:
-  # The rules from "registry init", for joined machines and API tokens.
+  # The rules from "registry init", for joined machines and API tokens. Those for deployer, sync and forget are built in.
   - {enrolled: node, role: admin}
   - {enrolled: host, role: host, keys: ["/services/{service}/{instance}"], own_address: true, routes: true}
   - {enrolled: balancer, role: balancer}

@@ -1,6 +1,7 @@
 # yaml-language-server: $schema=../lbsync.schema.json
 #
-# Example lbsync.yaml. Keys that are commented out are optional or show their default.
+# Example lbsync.yaml for a cluster that is set up by hand. "registry join" and "registry lbsync init" write their own.
+# Keys that are commented out are optional or show their default.
 # docs/lbsync-yaml.md is the reference. "registry lbsync --print-schema" prints a JSON schema for editors.
 #
 #   registry lbsync --config lbsync.yaml --dry-run     shows what would change
@@ -53,6 +54,7 @@ state_dir: /var/lib/rollcall/lbsync
 #     from_hosts: false                   # let its hosts create missing routes
 
 # One pool per service. The port applies to values without one.
+# Set timeouts, gRPC or sticky sessions for all load balancers with "registry service set". A key here overrides that.
 services:
   frontends:
     prefix: /frontends
@@ -66,7 +68,7 @@ services:
     # mode: http                          # or tcp
     # balance: roundrobin                 # or leastconn, or source for sticky sessions by IP
     # protocol: http1                     # or h2c, as for gRPC
-    # response_timeout: 5m                # how long a host may take to answer
+    # response_timeout: 5m                # how long a host may be silent before or during a response
     # idle_timeout: 1h                    # how long a WebSocket or an event stream may be quiet
     # retry_on: connect                   # or unavailable, or none; default: the load balancer's
     # http_check: {path: /healthz, host: shop.example, status: 200}   # HAProxy health check; default: TCP
@@ -78,7 +80,7 @@ services:
     # from: web                           # with verbatim: the defaults section of HAProxy's backend; default: the last one
     max_loss: 15%                         # hold expired hosts once more than this share is lost
     loss_window: 30s                      # period over which losses are counted
-    max_hold: 10m                         # how long an unresponsive host is held; 0 is unlimited
+    max_hold: 10m                         # how long a host is held if no probe confirms it; 0s is unlimited
     # probe: tcp                          # remove held hosts that refuse connections; none disables probes
     # fail_open: true                     # when no host passes its checks, use those that still respond; default: false with mode tcp
     # outlier_detection: false            # default: the load balancer's
