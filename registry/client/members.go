@@ -19,6 +19,8 @@ type Membership struct {
 	SharedURLs []string `json:"sharedURLs,omitempty"`
 	// IsShared reports whether Endpoint is one of them.
 	IsShared bool `json:"-"`
+	// IsTunneled reports whether Endpoint is a tunnel to one node, so that the client may not reach the others.
+	IsTunneled bool `json:"-"`
 
 	// Endpoint is the URL of the node that answered.
 	Endpoint string `json:"-"`
@@ -46,6 +48,7 @@ func (c *Client) Members(ctx context.Context) (*Membership, error) {
 			found, err = decodeMembers(status, body)
 			if err == nil {
 				found.IsShared = header[nodeHeader] != nil
+				found.IsTunneled = header[tunnelHeader] != nil
 			}
 			return new(Response), err
 		},

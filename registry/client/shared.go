@@ -15,6 +15,8 @@ import (
 const (
 	// nodeHeader names the node that responds at a shared endpoint, and in a request the node that is wanted.
 	nodeHeader = "X-Rollcall-Node"
+	// tunnelHeader marks the list of members for a client that has not dialed the node's own address.
+	tunnelHeader = "X-Rollcall-Tunnel"
 	// relayPath, followed by a node's name, is where any node passes an inquiry on to that one.
 	relayPath = "/v1/nodes/"
 	// maxRedials misses one of three nodes once in 17,000 times, and one of five once in 200.
@@ -140,10 +142,14 @@ func (c *Client) probeShared(ctx context.Context, place int) (other candidate, i
 	return other, other.node != own && answer.StatusCode == http.StatusOK
 }
 
-// URLsOf returns the URLs for [Client.Readiness] that lead to one member. Behind a shared address, its ClientURLs lead to any node.
+// URLsOf returns the URLs for [Client.Readiness] that lead to one member. Behind a shared address, its ClientURLs lead to any node, and
+// from the far end of a tunnel to none.
 func (m *Membership) URLsOf(member Member) []string {
-	if !m.IsShared {
+	if !m.IsShared && !m.IsTunneled {
 		return member.ClientURLs
+	}
+	if !m.IsShared && member.Name == m.Members[0].Name {
+		return []string{m.Endpoint}
 	}
 	return []string{m.Endpoint + relayPath + url.PathEscape(member.Name)}
 }

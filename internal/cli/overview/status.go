@@ -71,7 +71,7 @@ func readNodes(ctx context.Context, c *client.Client) ([]status.Node, error) {
 		if *n = (status.Node{Name: m.Name, URLs: append([]string{}, m.ClientURLs...), MissingSince: m.MissingSince}); i > 0 {
 			urls = enroll.Admin{Client: c}.NodeURLs(ctx, m, known.Endpoint)
 		}
-		if known.IsShared {
+		if known.IsShared || known.IsTunneled {
 			urls = known.URLsOf(m)
 		}
 		if m.MissingSince.IsZero() {

@@ -217,7 +217,7 @@ func (n *Node) newHandler(version string) (http.Handler, error) {
 		ClientLimits: n.clientLimits,
 		Instrument:   instrument,
 	}
-	if len(n.cfg.SharedURLs) > 0 {
+	if n.enroll != nil {
 		options.Extra = append(options.Extra, httpapi.Route{Pattern: relayPath + "*", Handler: http.HandlerFunc(n.relay)})
 	}
 	n.restrict(&options)
@@ -228,7 +228,7 @@ func (n *Node) newHandler(version string) (http.Handler, error) {
 	n.ready = options.Ready
 	var api http.Handler
 	options.Page = n.newPage(version, func(w http.ResponseWriter, r *http.Request) { api.ServeHTTP(w, r) })
-	api = n.describeAccess(httpapi.New(n.store, options))
+	api = n.offerRelay(n.describeAccess(httpapi.New(n.store, options)))
 	if n.cluster != nil {
 		api = n.cluster.contact.announce(api)
 	}

@@ -1,7 +1,12 @@
 package node
 
 import (
+	"context"
 	"errors"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
 	"strings"
 	"testing"
 
@@ -42,6 +47,27 @@ func TestRelayLendsNoRights(t *testing.T) {
 		}
 		if got != want {
 			t.Errorf("%s is relayed as %q, want %q", request, got, want)
+		}
+	}
+}
+
+func TestIsTunneled(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		dialed, local string
+		want          bool
+	}{
+		{"vm1.example:4001", "10.0.0.1:4001", false},
+		{"192.168.0.1:4001", "192.168.0.1:4001", false}, // a second network
+		{"localhost:14001", "10.0.0.1:4001", true},
+		{"127.0.0.1:4001", "127.0.0.1:4001", true},
+		{"[::1]:4001", "[::1]:4001", true},
+		{"bastion.example:4001", "10.0.0.1:4001", true},
+	} {
+		ctx := context.WithValue(t.Context(), http.LocalAddrContextKey, net.TCPAddrFromAddrPort(netip.MustParseAddrPort(c.local)))
+		r := httptest.NewRequestWithContext(ctx, http.MethodGet, "https://"+c.dialed+"/v2/members", http.NoBody)
+		if got := isTunneled(r, []string{"https://vm1.example:4001/"}); got != c.want {
+			t.Errorf("%+v: got %v", c, got)
 		}
 	}
 }
