@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -10,8 +11,10 @@ import (
 
 	"rollcall/internal/cli/bootstrap"
 	"rollcall/internal/cli/explain"
+	"rollcall/internal/cli/settings"
 	"rollcall/internal/fleet/certifying"
 	"rollcall/internal/fleet/routing"
+	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/tuning"
 	"rollcall/internal/fleet/wait"
 	"rollcall/internal/security/enroll"
@@ -75,6 +78,27 @@ func report(stderr io.Writer, err error) int {
 		return exitFailure
 	}
 	return exitCode(err)
+}
+
+// withConnectionHint adds what the token in the environment has to do with a failure to reach the nodes, or with their refusal.
+func (app *cli) withConnectionHint(err error) error {
+	c := app.connection
+	if c == nil || !client.IsUnavailable(err) && !snapshot.IsDenied(err) {
+		return err
+	}
+	_, isSet := app.lookup(settings.TokenVariable)
+	hasCredential := c.TokenFile != "" || c.TLS.Cert != ""
+	switch {
+	case isSet && c.WhyIgnored() != "" && (!hasCredential || snapshot.IsDenied(err)):
+		return fmt.Errorf("%w\nROLLCALL_TOKEN was not used: %s", err, c.WhyIgnored())
+	case hasCredential || snapshot.IsDenied(err):
+		return err
+	case isSet && !c.HasEndpoints:
+		return fmt.Errorf("%w\nThese addresses are from ROLLCALL_TOKEN; check the firewall, or pass a tunnel or a new node as --endpoints", err)
+	case !c.HasEndpoints || errors.As(err, new(x509.UnknownAuthorityError)):
+		return fmt.Errorf("%w\nOn a machine that has not joined, set ROLLCALL_TOKEN; see docs/access.md", err)
+	}
+	return err
 }
 
 func exitCode(err error) int {

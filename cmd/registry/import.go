@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"rollcall/internal/base/text"
+	"rollcall/internal/cli/settings"
 	"rollcall/registry/client"
 	"rollcall/registry/importer"
 )
@@ -63,8 +64,7 @@ func (f *importFlags) register(flags *pflag.FlagSet) {
 
 // run copies, and prints what differs, what could not be copied, and the sums, also when it could not go on.
 func (f *importFlags) run(ctx context.Context, app *cli) error {
-	source := keyFlags{endpoints: f.from, timeout: f.timeout, tls: f.fromTLS}
-	from, err := source.client(app)
+	from, err := f.connect(app, settings.Connection{Endpoints: f.from, HasEndpoints: true, TLS: f.fromTLS})
 	if err != nil {
 		return fmt.Errorf("source: %w", err)
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/security/enroll"
+	"rollcall/internal/cli/settings"
 	"rollcall/internal/server/node"
 	"rollcall/lbsync/config"
 	"rollcall/registry/client"
@@ -45,7 +45,7 @@ func (f *keyFlags) register(flags *pflag.FlagSet) {
 
 // The descriptions of flags that several commands define.
 const (
-	usageEndpoints = "node URLs, in order of preference"
+	usageEndpoints = "addresses or URLs of the nodes, in order of preference"
 	usageTimeout   = "timeout of one request to one node"
 	usageJSON      = "print JSON"
 	usageReports   = "directory of the load balancer reports, as in lbsync.yaml"
@@ -57,6 +57,7 @@ const (
 
 func registerEndpoints(flags *pflag.FlagSet, endpoints *[]string) {
 	flags.StringSliceVar(endpoints, "endpoints", []string{defaultEndpoint}, usageEndpoints)
+	settings.UseConnection(flags)
 }
 
 func registerReports(flags *pflag.FlagSet, dir *string) {
@@ -67,30 +68,30 @@ func (f *keyFlags) registerRounds(flags *pflag.FlagSet) {
 	flags.IntVar(&f.rounds, "rounds", 0, "how many times to try all nodes, with backoff; 15 rounds take about 30s (default 2)")
 }
 
-// client returns a client for these flags.
+// client returns a client for these flags and the token in the environment.
 func (f *keyFlags) client(app *cli) (*client.Client, error) {
+	token, _ := app.lookup(settings.TokenVariable)
+	_, hasEndpoints := app.origins["endpoints"]
+	app.connection = &settings.Connection{
+		Endpoints: f.endpoints, HasEndpoints: hasEndpoints, TLS: f.tls, TokenFile: f.tokenFile, Variable: token,
+	}
+	return f.connect(app, *app.connection)
+}
+
+func (f *keyFlags) connect(app *cli, connection settings.Connection) (*client.Client, error) {
 	if f.timeout <= 0 {
 		return nil, fmt.Errorf("--timeout %v: must be positive", f.timeout)
 	}
-	conf, err := f.tls.Config()
+	endpoints, options, err := connection.Resolve()
 	if err != nil {
 		return nil, err
 	}
-	return client.New(f.endpoints, client.Options{
-		Timeout: f.timeout, Rounds: cmp.Or(f.rounds, f.defaultRounds()), TLS: conf, Token: client.TokenFile(f.tokenFile),
-		Transport: app.transport, Logger: app.log, OnFailure: f.onFailure,
-	})
-}
-
-// sharedRounds is for a machine that has joined at one address for all nodes. Until a node has responded, a round tries only one of them.
-const sharedRounds = 6
-
-// defaultRounds returns 0 for the client's own default.
-func (f *keyFlags) defaultRounds() int {
-	if id, _ := enroll.Joined(f.tls.Cert); len(id.Declared) > 0 {
-		return sharedRounds
-	}
-	return 0
+	options.Timeout = f.timeout
+	options.Rounds = cmp.Or(f.rounds, options.Rounds)
+	options.Transport = app.transport
+	options.Logger = app.log
+	options.OnFailure = f.onFailure
+	return client.New(endpoints, options)
 }
 
 // withClient returns the action of a command that asks the nodes.

@@ -42,6 +42,8 @@ type cli struct {
 	build build
 	// origins are those of the subcommand's flags. They are set before it runs.
 	origins settings.Origins
+	// connection is the way to the nodes. It is nil until the subcommand has a client.
+	connection *settings.Connection
 	// target is who will run the configuration that the subcommand checks or prints.
 	target preflight.Target
 }
@@ -58,7 +60,7 @@ func run(ctx context.Context, env environment) int {
 	root.SetErr(env.stderr)
 	defer func() { app.logQueue.Close() }()
 	cmd, err := root.ExecuteContextC(ctx)
-	return report(app.logStream(cmd), err)
+	return report(app.logStream(cmd), app.withConnectionHint(err))
 }
 
 // The groups of subcommands in the help.
@@ -97,6 +99,7 @@ follow. Start with "registry status", or try "registry demo".
 A HOST is a name (vm4), a key (web/vm4 or /services/web/vm4), an address (10.0.0.4[:8080])
 or an instance ID. A duration is 15s, 5m, 2h or a number of seconds. Each flag can also be
 set in the environment, such as --data-dir by ROLLCALL_DATA_DIR; the command line wins.
+On a laptop or in CI, set ROLLCALL_TOKEN to a token from "registry token create".
 
 The docs/ pages that the help names are in /usr/share/doc/rollcall/docs/.`,
 		Example: `  registry status

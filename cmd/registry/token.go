@@ -86,6 +86,9 @@ reusable, because each new pod joins with it.`,
 				return printJSON(app.stdout, i)
 			}
 			fmt.Fprintf(app.stderr, "Token %s (%s) expires at %s.\n", i.ID, uses(i.Token), i.Expires.Format(time.RFC3339))
+			if i.Nodes != nil {
+				fmt.Fprintf(app.stderr, "Set ROLLCALL_TOKEN to it on any machine that reaches %s.\n", strings.Join(i.Nodes, " or "))
+			}
 			_, err = fmt.Fprintln(app.stdout, cmp.Or(i.Advised(), i.Secret))
 			return err
 		},

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/base/nodeurl"
 	"rollcall/internal/security/enroll"
 	"rollcall/internal/security/pki"
 	"rollcall/registry/client"
@@ -19,6 +20,8 @@ type Invitation struct {
 	Secret string `json:"token"`
 	// Command is what a machine runs to join, or what installs a pod sync. It is empty for an API token.
 	Command string `json:"command,omitempty"`
+	// Nodes are the addresses in an API token.
+	Nodes []string `json:"-"`
 	// Warning says for whom the command will not work. It is mostly empty.
 	Warning string `json:"-"`
 }
@@ -32,28 +35,22 @@ func (i Invitation) Advised() string {
 	return i.Command
 }
 
-// Invite creates a token. Its command names all nodes that are alive, or the address that they share.
+// Invite creates a token. An API token, or the command of a join token, names the nodes or the address that they share.
 func Invite(ctx context.Context, c *client.Client, t enroll.Token, ttl time.Duration) (Invitation, error) {
 	cluster, err := c.Members(ctx)
 	if err != nil {
 		return Invitation{}, err
 	}
 	t, secret, err := enroll.Admin{Client: c}.CreateToken(ctx, t, ttl)
-	i := Invitation{Token: t, Secret: secret.Text()}
-	if err != nil || !t.Role.IsMachine() {
-		return i, err
+	if err != nil {
+		return Invitation{}, err
 	}
-	var addresses []string
-	for _, m := range cluster.Members {
-		if m.MissingSince.IsZero() && len(m.ClientURLs) > 0 {
-			addresses = append(addresses, shortAddress(m.ClientURLs[0]))
-		}
+	addresses, warning := nodeAddresses(cluster, t.Role)
+	if !t.Role.IsMachine() {
+		secret.Nodes = strings.Join(addresses, ",")
+		return Invitation{Token: t, Secret: secret.Text(), Nodes: addresses, Warning: warning}, nil
 	}
-	if len(cluster.SharedURLs) > 0 && t.Role == pki.Node {
-		i.Warning = "a node cannot join through the shared address. In Kubernetes, raise the chart's replicaCount instead."
-	} else if len(cluster.SharedURLs) > 0 {
-		addresses, i.Warning = sharedAddress(cluster.SharedURLs[0])
-	}
+	i := Invitation{Token: t, Secret: secret.Text(), Warning: warning}
 	i.Command = fmt.Sprintf("registry join %s --token %s", strings.Join(addresses, ","), i.Secret)
 	if t.Role == pki.Host {
 		i.Command += " --service " + t.Services[0] + " --port 8080 --check /"
@@ -64,25 +61,25 @@ func Invite(ctx context.Context, c *client.Client, t enroll.Token, ttl time.Dura
 	return i, nil
 }
 
-// shortAddress returns a node's URL without what [parseAddress] adds.
-func shortAddress(endpoint string) string {
-	u, err := url.Parse(endpoint)
-	if err != nil || u.Port() != clientPort {
-		return strings.TrimPrefix(endpoint, "https://")
+// nodeAddresses returns where the holder of a token finds the nodes. An API token lasts for months, so it has the missing nodes too.
+func nodeAddresses(cluster *client.Membership, role pki.Role) (addresses []string, warning string) {
+	if len(cluster.SharedURLs) > 0 && role != pki.Node {
+		return sharedAddress(cluster.SharedURLs[0])
 	}
-	return u.Hostname()
+	if len(cluster.SharedURLs) > 0 {
+		warning = "a node cannot join through the shared address. In Kubernetes, raise the chart's replicaCount instead."
+	}
+	for _, m := range cluster.Members {
+		if len(m.ClientURLs) > 0 && (m.MissingSince.IsZero() || !role.IsMachine()) {
+			addresses = append(addresses, nodeurl.Short(m.ClientURLs[0]))
+		}
+	}
+	return addresses, warning
 }
 
 // parseAddress returns the URL for HOST, HOST:PORT or a URL.
 func parseAddress(address string) (*url.URL, error) {
-	text := strings.TrimSpace(address)
-	if net.ParseIP(text) != nil {
-		text = net.JoinHostPort(text, clientPort)
-	}
-	if !strings.Contains(text, "://") {
-		text = "https://" + text
-	}
-	u, err := url.Parse(text)
+	u, err := url.Parse(nodeurl.Secure(address))
 	if err == nil && u.Scheme == "http" {
 		return nil, fmt.Errorf(`invalid address %.100q: a node with plain HTTP is open, and admits no machines; `+
 			`use "registry register" there (docs/by-hand.md), or the https URL of a secure node`, address)

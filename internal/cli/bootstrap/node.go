@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"rollcall/internal/base/nodeurl"
 	"rollcall/internal/base/smallfile"
 	"rollcall/internal/security/enroll"
 	"rollcall/registry/client"
@@ -22,7 +23,7 @@ import (
 
 // The usual ports of a node.
 const (
-	clientPort = "4001"
+	clientPort = nodeurl.DefaultPort
 	gossipPort = "7946"
 )
 

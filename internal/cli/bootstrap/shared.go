@@ -1,14 +1,13 @@
 package bootstrap
 
 import (
-	"cmp"
 	"context"
-	"net"
 	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
 
+	"rollcall/internal/base/nodeurl"
 	"rollcall/internal/security/enroll"
 )
 
@@ -37,5 +36,5 @@ func sharedAddress(sharedURL string) (addresses []string, warning string) {
 	if strings.HasSuffix(u.Hostname(), ".svc") {
 		warning = "only pods reach " + u.Hostname() + ". For machines outside Kubernetes, set the chart's cluster.address."
 	}
-	return []string{shortAddress("https://" + net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "443")))}, warning
+	return []string{nodeurl.Short(sharedURL)}, warning
 }

@@ -36,40 +36,64 @@ type Client struct {
 func (c Client) Apply() (path string, err error) { return c.apply(ClientFile) }
 
 func (c Client) apply(machineFile string) (string, error) {
-	if c.Flags.Lookup(endpointsFlag) == nil || c.isSet(endpointsFlag) && c.isSet("cacert") && c.hasCredential() {
+	flag := c.Flags.Lookup(endpointsFlag)
+	if flag == nil {
 		return "", nil
 	}
-	path, named := clientPath(c.Lookup, machineFile)
-	if path == "" {
+	list, isList := flag.Value.(pflag.SliceValue)
+	if !isList {
 		return "", nil
 	}
-	file, err := readClientFile(path)
-	if errors.Is(err, fs.ErrPermission) && c.isSet(endpointsFlag) && !named {
-		return "", nil // It is another user's file, and this one has said where to go.
-	}
+	endpoints := list.GetSlice()
+	isPinned, err := c.hasPinnedToken(endpoints)
 	if err != nil {
 		return "", err
 	}
-	return path, c.use(file)
-}
-
-func (c Client) use(file *clientFile) error {
-	flag := c.Flags.Lookup(endpointsFlag)
-	list, isList := flag.Value.(pflag.SliceValue)
-	if !isList {
-		return nil
+	file, err := c.read(machineFile, isPinned)
+	if err != nil {
+		return "", err
 	}
 	switch {
+	case c.isSet(endpointsFlag) && isPinned:
+		endpoints = secureEndpoints(endpoints)
 	case c.isSet(endpointsFlag):
+		expectsTLS := c.isSet("cacert") || file.isOwnCluster(secureEndpoints(endpoints), false)
+		endpoints = completeEndpoints(endpoints, expectsTLS)
 	case len(file.endpoints) == 0:
-		file.endpoints = list.GetSlice() // The credentials are for the default endpoint.
+		file.endpoints = endpoints // The credentials are for the default endpoint.
 	default:
-		if err := list.Replace(file.endpoints); err != nil {
-			return err
-		}
+		endpoints = completeEndpoints(file.endpoints, file.cacert != "")
 		flag.Changed = true
 	}
-	return c.useCredentials(file, list.GetSlice())
+	return file.path, errors.Join(list.Replace(endpoints), c.useCredentials(file, endpoints))
+}
+
+// hasPinnedToken reports whether the command has a token that names its cluster, in the variable or in a token file.
+func (c Client) hasPinnedToken(endpoints []string) (bool, error) {
+	if c.Flags.Lookup(endpointsFlag).Annotations[usesConnection] == nil {
+		return false, nil
+	}
+	given := Connection{Endpoints: endpoints, HasEndpoints: c.isSet(endpointsFlag)}
+	given.Variable, _ = c.Lookup(TokenVariable)
+	given.TokenFile, _ = c.Flags.GetString("token-file")
+	given.TLS.Cert, _ = c.Flags.GetString("cert")
+	token, err := given.token()
+	return token.Pin != "", err
+}
+
+// read returns the client settings, which are empty if there are none or if the command needs none.
+func (c Client) read(machineFile string, isPinned bool) (*clientFile, error) {
+	isComplete := c.isSet(endpointsFlag) && c.isSet("cacert") && c.hasCredential()
+	usesVariable := isPinned && !c.hasCredential()
+	path, named := clientPath(c.Lookup, machineFile)
+	if path == "" || isComplete || usesVariable {
+		return new(clientFile), nil
+	}
+	file, err := readClientFile(path)
+	if errors.Is(err, fs.ErrPermission) && (c.isSet(endpointsFlag) || isPinned) && !named {
+		return new(clientFile), nil // It is another user's file, and this one has said where to go.
+	}
+	return file, err
 }
 
 // useCredentials gives the token only to endpoints that the file lists, and the TLS files only to its cluster.

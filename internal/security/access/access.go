@@ -239,7 +239,7 @@ func (c *Control) identify(r *http.Request) (*caller, error) {
 			return caller, nil
 		}
 	}
-	if len(token) <= maxPlainToken && c.enrollment != nil {
+	if c.enrollment != nil {
 		if id, err := c.enrollment.APIToken(token); !errors.Is(err, enroll.ErrForeignToken) {
 			return callerOf(enrolledIdentity(id), rules.file, c.opts.Secret), err
 		}

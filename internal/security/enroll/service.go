@@ -93,17 +93,11 @@ func (s *Service) Machine(cert *x509.Certificate) (pki.Identity, bool) {
 // CheckRevoked returns an error if a machine is revoked.
 func (s *Service) CheckRevoked(id pki.Identity) error { return s.ledger.checkRevoked(id) }
 
-// ErrForeignToken means that a token does not have the form of those that a cluster issues.
-var ErrForeignToken = errors.New("not a token of the cluster")
-
 // APIToken returns the identity of a valid API token. Its name is the token's ID.
 func (s *Service) APIToken(text string) (pki.Identity, error) {
-	secret, err := ParseSecret(text)
-	switch {
-	case err != nil:
-		return pki.Identity{}, ErrForeignToken
-	case secret.Role.IsMachine():
-		return pki.Identity{}, errors.New(`this is a join token; create an API token with "registry token create --role reader"`)
+	secret, err := ParseAPIToken(text)
+	if err != nil {
+		return pki.Identity{}, err
 	}
 	t, err := s.ledger.token(secret, time.Now())
 	return pki.Identity{Role: t.Role, Name: t.ID}, err
