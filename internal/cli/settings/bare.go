@@ -71,13 +71,10 @@ func chooseURLs(endpoints, found []string, expectsTLS bool) (urls []string) {
 	meaningOf := func(a bareAddress) int {
 		return slices.IndexFunc(a.urls(), func(url string) bool { return slices.Contains(found, url) })
 	}
-	likely := []int{asPlain, asLiteral}
-	if expectsTLS {
-		likely = []int{asSecure}
-	}
+	likely := asSecure
 	for _, endpoint := range endpoints {
 		if a, isBare := parseBare(endpoint); isBare && meaningOf(a) >= 0 {
-			likely = []int{meaningOf(a)}
+			likely = meaningOf(a)
 		}
 	}
 	for _, endpoint := range endpoints {
@@ -87,13 +84,13 @@ func chooseURLs(endpoints, found []string, expectsTLS bool) (urls []string) {
 			urls = append(urls, endpoint)
 		case meaningOf(a) >= 0:
 			urls = append(urls, a.urls()[meaningOf(a)])
+		case len(found) == 0 && !expectsTLS:
+			urls = append(urls, slices.Compact([]string{a.urls()[asPlain], a.literal})...)
 		default:
-			for _, meaning := range likely {
-				urls = append(urls, a.urls()[meaning])
-			}
+			urls = append(urls, a.urls()[likely])
 		}
 	}
-	return slices.Compact(urls)
+	return urls
 }
 
 // findNodes returns the URLs of the addresses at which a node responds.

@@ -126,6 +126,7 @@ var groups = []struct {
 	{joinMutants, joinTests},
 	{podMutants, podTests},
 	{sharedMutants, sharedTests},
+	{remoteMutants, remoteTests},
 	{selfIssuedMutants, selfIssuedTests},
 	{hangMutants, hangTests},
 	{podBalancerMutants, podBalancerTests},
