@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -39,7 +40,11 @@ func failing(command string) docBlock {
 
 func (q *quickstart) sharesSecrets() {
 	q.t.Helper()
-	q.wantOutput(q.sh("registry token create"), "vm1", "rc-host-")
+	token := regexp.MustCompile(`rc-reader-\S+`).FindString(q.runBlock(q.sh("registry token create --role reader"), "vm1"))
+	look := q.sh("export ROLLCALL_TOKEN=")
+	look.text = strings.Replace(look.text, "rc-reader-...", token+" ROLLCALL_CLIENT_CONFIG=", 1)
+	q.wantOutput(look, "vm3", "2 ready")
+	q.wantOutput(q.sh("registry token create --role host"), "vm1", "rc-host-")
 	q.wantOutput(q.sh("(umask 077; registry token create"), "vm1", "/services/web/vm3")
 	q.sh("registry machines\n") // The restore revokes a machine and a token.
 	q.runBlock(q.sh("registry set /creds"), "vm1")
