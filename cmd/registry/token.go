@@ -55,9 +55,13 @@ func newTokenCreateCommand(app *cli) *cobra.Command {
 		Long: `For the roles node, host and balancer, print the command that joins a machine. For reader and
 admin, print an API token for the page, Prometheus or a script. A token is shown only once.
 
+A deployer's token is for a CI job, as ROLLCALL_TOKEN. It drains, undrains and waits for the
+hosts of its services, and moves existing routes among them. It reads no secret.
+
 For sync, print the commands that install the pod sync in Kubernetes. That token is always
 reusable, because each new pod joins with it.`,
 		Example: `  registry token create --role host --service web --reusable --ttl 8760h
+  registry token create --role deployer --service web --description ci
   registry token create --role sync --service web,api
   registry token create --role reader --description prometheus`,
 		Args: keyArgs(0, 0),
@@ -95,7 +99,7 @@ reusable, because each new pod joins with it.`,
 	}
 	flags.register(cmd.Flags())
 	cmd.Flags().StringVar((*string)(&t.Role), "role", "", "node, host, balancer, sync, reader, deployer or admin")
-	cmd.Flags().StringSliceVar(&t.Services, "service", nil, "services that a host may join, or that a sync may register pods in")
+	cmd.Flags().StringSliceVar(&t.Services, "service", nil, "services that a host, a sync or a deployer is limited to")
 	cmd.Flags().DurationVar(&ttl, "ttl", 0, "time until it expires (default 1h for a join token, 8760h for sync, 2160h for an API token)")
 	cmd.Flags().BoolVar(&t.Reusable, "reusable", false, "let any number of machines join with it, as in a launch template")
 	cmd.Flags().StringVar(&t.Description, "description", "", "note for the list")

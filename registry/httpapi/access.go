@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"net"
 	"net/http"
 	"net/netip"
@@ -160,6 +161,27 @@ func (a *api) permits(caller Caller, r *http.Request, key registry.Key, p params
 		return caller.MayRead(key, p.recursive && key != registry.Root) // See isFiltered.
 	}
 	return caller.MayWrite(w)
+}
+
+// A putRestricter is a caller that may make some PUTs only while the key is in a certain state.
+type putRestricter interface {
+	// RestrictPut returns the options with PrevValue and PrevIndex for that state. The error is [errors.ErrUnsupported] for any other PUT.
+	RestrictPut(key registry.Key, o registry.PutOptions) (registry.PutOptions, error)
+}
+
+// restrictPut returns the parameters with which a refused request is allowed after all, or why it is not.
+func restrictPut(caller Caller, r *http.Request, key registry.Key, p params, refusal error) (params, error) {
+	restricter, ok := caller.(putRestricter)
+	if !ok || r.Method != http.MethodPut {
+		return p, refusal
+	}
+	o, err := restricter.RestrictPut(key, p.put(r))
+	if errors.Is(err, errors.ErrUnsupported) {
+		return p, refusal
+	}
+	p.prevValue = o.PrevValue
+	p.prevIndex = o.PrevIndex
+	return p, err
 }
 
 // mayList returns why a caller may not see a directory: its listing shows the values of the files in it. A recursive one has been asked

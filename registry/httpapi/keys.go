@@ -40,7 +40,11 @@ func (a *api) keys(w http.ResponseWriter, r *http.Request) {
 		a.writeError(w, err)
 		return
 	}
-	if err := a.permits(caller, r, key, p); err != nil {
+	err = a.permits(caller, r, key, p)
+	if err != nil {
+		p, err = restrictPut(caller, r, key, p, err)
+	}
+	if err != nil {
 		a.refuseCaller(w, r, err)
 		return
 	}

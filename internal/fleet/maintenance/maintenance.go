@@ -80,6 +80,9 @@ func (o *Operator) Drain(ctx context.Context, name string, opts DrainOptions) er
 			return err
 		}
 	}
+	if err := o.checkAllowed(ctx, targets); err != nil {
+		return err
+	}
 	if own := path.Clean("/" + name); targets[len(targets)-1] != target(own) || len(targets) > 1 {
 		opts.Mark.Address = own[1:]
 	}
@@ -99,6 +102,21 @@ func (o *Operator) Drain(ctx context.Context, name string, opts DrainOptions) er
 		written = append(written, resp)
 	}
 	return o.awaitGone(ctx, targets, written, opts.Wait)
+}
+
+// checkAllowed fails if the access rules refuse one of several targets, so that none is changed. It asks by a deletion whose condition
+// never holds. Any other error comes again.
+func (o *Operator) checkAllowed(ctx context.Context, targets []target) error {
+	if len(targets) < 2 {
+		return nil
+	}
+	for _, t := range targets {
+		_, err := o.Client.Delete(ctx, drain.Key(string(t)), client.DeleteOptions{PrevValue: drain.NewID()})
+		if snapshot.IsDenied(err) {
+			return err
+		}
+	}
+	return nil
 }
 
 // warnIfLast warns of the services that need the hosts of some targets. Not all who may drain may list, and any other error comes again.

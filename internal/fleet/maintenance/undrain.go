@@ -43,9 +43,13 @@ func (o *Operator) Undrain(ctx context.Context, name string, opts UndrainOptions
 	}
 	deadline := time.Now().Add(opts.Wait)
 	checks := o.checkFirst(ctx, targets, opts.Wait)
+	targets = o.withHosts(ctx, targets, opts)
+	if err := o.checkAllowed(ctx, o.withDrain(ctx, targets, opts.Reason)); err != nil {
+		return err
+	}
 	var back []target
 	var kept []string
-	for _, t := range o.withHosts(ctx, targets, opts) {
+	for _, t := range targets {
 		others, err := o.undrain(ctx, t, opts)
 		if err != nil {
 			return err
@@ -60,6 +64,17 @@ func (o *Operator) Undrain(ctx context.Context, name string, opts UndrainOptions
 		return fmt.Errorf("%s; end one drain with --reason, or all with --all", strings.Join(kept, "; "))
 	}
 	return o.awaitBack(ctx, back, opts, checks, deadline)
+}
+
+// withDrain returns those of several targets that have a drain with a reason, or any drain if that is empty. The others need no write.
+func (o *Operator) withDrain(ctx context.Context, targets []target, reason string) []target {
+	if len(targets) < 2 {
+		return targets
+	}
+	return slices.DeleteFunc(slices.Clone(targets), func(t target) bool {
+		s, _, _ := read(ctx, o.Client, string(t)) // An error comes again.
+		return len(s.all()) == 0 || reason != "" && !slices.ContainsFunc(s.drains, hasReason(reason))
+	})
 }
 
 // checkFirst has the agents check their hosts while these are still drained, so that a broken release gets no visitor before its entry says

@@ -58,6 +58,8 @@ type Options struct {
 	Secret []registry.Key
 	// HostRoutes returns how many routes hosts have created. Default: their number has no limit.
 	HostRoutes func() int
+	// Store returns the store whose routes and entries decide what a deployer may do. It is required with [Control.Trust].
+	Store func() *registry.Store
 	// RecheckCertificate returns why the client certificate of a request in progress is no longer valid. It may be nil.
 	RecheckCertificate func(*http.Request) error
 	// Log gets warnings. It gets no token.
@@ -140,6 +142,7 @@ func (c *Control) parse(text string, former map[string]*issuer) (*ruleset, error
 		return nil, err
 	}
 	file.hostRoutes = c.opts.HostRoutes
+	file.store = c.opts.Store
 	rules := &ruleset{file: file, tokens: map[digest]*caller{}, issuers: map[string]*issuer{}}
 	for name, hash := range file.Tokens {
 		var d digest
@@ -241,7 +244,9 @@ func (c *Control) identify(r *http.Request) (*caller, error) {
 	}
 	if c.enrollment != nil {
 		if id, err := c.enrollment.APIToken(token); !errors.Is(err, enroll.ErrForeignToken) {
-			return callerOf(enrolledIdentity(id), rules.file, c.opts.Secret), err
+			holder := enrolledIdentity(id)
+			holder.enrollment = c.enrollment
+			return callerOf(holder, rules.file, c.opts.Secret), err
 		}
 	}
 	return c.remember(token, rules, func() (*credential, error) { return rules.verify(r.Context(), token) })

@@ -11,7 +11,7 @@ import (
 var builtinRules = []rule{
 	{Enrolled: pki.Sync, Role: roleHost, Keys: []string{"/services/{service}/*.*", "/_drain/services/{service}/*.*"}, Routes: true},
 	{Enrolled: pki.Forget, Role: roleBalancer, Keys: []string{"/_lbsync/*/*.????????"}},
-	{Enrolled: pki.Deployer, Role: roleReader},
+	{Enrolled: pki.Deployer, Role: roleDeployer, Keys: []string{"/_drain/services/{service}/*"}},
 }
 
 // rulesFor returns the rules that decide on an identity. Those of the file replace the built-in rule of the roles that they name.

@@ -28,7 +28,7 @@ type identity struct {
 	addresses []netip.Addr // that the credential names; none: the one that the request comes from
 
 	enrolled   *pki.Identity // nil unless the cluster has issued the credential
-	enrollment Enrollment    // nil unless that is a certificate
+	enrollment Enrollment    // nil if enrolled is
 }
 
 func (id *identity) String() string { return fmt.Sprintf("%s %q", id.kind, id.name) }
@@ -130,6 +130,9 @@ func (c *caller) isAdmin() bool { return slices.Contains(c.roles, roleAdmin) }
 
 // refusal is an error that says which rule is missing.
 func (c *caller) refusal(what, rule string) error {
+	if c.isDeployer() {
+		return deployer{c}.deny("%s is not allowed", what)
+	}
 	roles := "no role"
 	if len(c.roles) > 0 {
 		roles = "the role " + strings.Join(c.Roles(), ", ")
@@ -168,6 +171,9 @@ func (c *caller) MayWrite(w httpapi.Write) error {
 	}
 	if w.Key == enroll.Dir || w.Key.IsBelow(enroll.Dir) { // A rule with wide patterns must not let its callers make tokens.
 		return c.refusal("writing "+string(w.Key), "the role "+roleAdmin)
+	}
+	if c.isDeployer() {
+		return deployer{c}.mayWrite(w)
 	}
 	if err := c.checkHooks(w); err != nil {
 		return err
@@ -244,7 +250,7 @@ func (c *caller) owns(w httpapi.Write) bool {
 		return slices.Contains(c.addresses, addr)
 	}
 	return addr == w.From || w.From.IsLoopback() && ownaddr.IsLocal(addr) || // A caller on loopback is this machine.
-		c.enrollment != nil && c.enrollment.HasSource(*c.enrolled, addr)
+		c.enrollment != nil && c.enrolled.Role.IsMachine() && c.enrollment.HasSource(*c.enrolled, addr)
 }
 
 // MayAdminister implements [httpapi.Caller].

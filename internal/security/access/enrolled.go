@@ -12,7 +12,7 @@ import (
 	"rollcall/registry"
 )
 
-// serviceVariable stands for each service of a joined host or pod sync in the keys of a rule.
+// serviceVariable stands for each service of a joined host, pod sync or deployer in the keys of a rule.
 const serviceVariable = "{service}"
 
 // Enrollment knows the credentials that the cluster itself has issued.
@@ -25,6 +25,10 @@ type Enrollment interface {
 	HasSource(id pki.Identity, ip netip.Addr) bool
 	// IsHostEntry reports whether a key is where a joined host registers.
 	IsHostEntry(key registry.Key) bool
+	// HostServices returns the services that a host has joined; none if it is unknown or revoked.
+	HostServices(name string) []string
+	// IsRevokedEntry reports whether a key is that of a revoked host, and nobody has taken its place.
+	IsRevokedEntry(key registry.Key) bool
 	// IsOfflineBalancer reports whether a load balancer has joined, and has not checked in lately.
 	IsOfflineBalancer(name string) bool
 	// APIToken returns the identity of a valid API token. The error is [enroll.ErrForeignToken] for a token of another form.
@@ -68,7 +72,7 @@ func (r *rule) checkEnrolled() error {
 		return fmt.Errorf("invalid enrolled %q: must be node, host, balancer, sync, forget, reader, deployer or admin", r.Enrolled)
 	}
 	if !r.Enrolled.HasServices() && strings.Contains(strings.Join(r.Keys, " "), serviceVariable) {
-		return errors.New(serviceVariable + " is only for enrolled: host or sync")
+		return errors.New(serviceVariable + " is only for enrolled: host, sync or deployer")
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 
 	"rollcall/internal/base/yamlfile"
 	"rollcall/internal/security/pki"
+	"rollcall/registry"
 )
 
 // The roles. Each may read.
@@ -41,6 +42,7 @@ type rulesFile struct {
 	fingerprint string
 	unset       []yamlfile.Unset
 	hostRoutes  func() int // see [Options]
+	store       func() *registry.Store
 }
 
 // rule gives a role to the callers that it matches: by certificate, token or issuer.

@@ -29,9 +29,17 @@ func (s *Service) IsHostEntry(key registry.Key) bool {
 	if err == nil && entry.Tags["autoscaling_group"] != "" { // The heartbeat of a pod need not search all machines.
 		return false
 	}
-	return slices.ContainsFunc(s.ledger.machines(machinePrefix(pki.Host, MachineOf(string(key)))), func(m Machine) bool {
-		return slices.Contains(m.Services, key.Parent().Name()) && s.ledger.checkRevoked(m.Identity) == nil
-	})
+	return slices.Contains(s.HostServices(MachineOf(string(key))), key.Parent().Name())
+}
+
+// HostServices returns the services that a host has joined; none if it is unknown or revoked.
+func (s *Service) HostServices(name string) (services []string) {
+	for _, m := range s.ledger.machines(machinePrefix(pki.Host, name)) {
+		if s.ledger.checkRevoked(m.Identity) == nil {
+			services = append(services, m.Services...)
+		}
+	}
+	return services
 }
 
 // IsOfflineBalancer reports whether a load balancer has joined, and has not checked in lately. One with another credential never checks in.

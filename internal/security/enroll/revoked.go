@@ -195,5 +195,16 @@ func (l ledger) undrainSuccessor(m Machine) (err error) {
 	return err
 }
 
+// IsRevokedEntry reports whether a key is that of a revoked host, and nobody has taken its place by joining or registering.
+func (s *Service) IsRevokedEntry(key registry.Key) bool {
+	_, isRevoked := s.ledger.value(revokedNameKey(pki.Host, MachineOf(string(key))))
+	if !isRevoked || s.IsHostEntry(key) {
+		return false
+	}
+	_, isRegistered := s.ledger.value(key)
+	mark, _ := s.ledger.value(registry.Key(drain.Key(string(key))))
+	return !isRegistered || strings.Contains(mark, revokedReason) // A node that is cut off may still take its heartbeats.
+}
+
 // isRevocation reports whether a mark has no other reason than a revocation.
 func isRevocation(m drain.Mark) bool { return m.Reason == revokedReason && m.Parts == "" }

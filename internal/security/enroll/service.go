@@ -100,7 +100,7 @@ func (s *Service) APIToken(text string) (pki.Identity, error) {
 		return pki.Identity{}, err
 	}
 	t, err := s.ledger.token(secret, time.Now())
-	return pki.Identity{Role: t.Role, Name: t.ID}, err
+	return pki.Identity{Role: t.Role, Name: t.ID, Services: t.Services}, err
 }
 
 // Run renews the node's own certificate and removes old records, until ctx ends.

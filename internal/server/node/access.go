@@ -39,6 +39,7 @@ func (n *Node) openAccess() (err error) {
 	}
 	if n.cfg.Access != "" {
 		options := access.Options{Rules: n.cfg.Access, Secret: n.secret, RecheckCertificate: n.tls.Recheck, Log: n.log}
+		options.Store = func() *registry.Store { return n.store }
 		options.HostRoutes = func() int { return access.CountHostRoutes(n.store) }
 		if n.cfg.DataDir != "" {
 			options.KeysDir = filepath.Join(n.cfg.DataDir, "issuers")

@@ -133,6 +133,7 @@ var groups = []struct {
 	{mirrorMutants, mirrorTests},
 	{routeMutants, routeTests},
 	{fastCheckMutants, fastCheckTests},
+	{deployerMutants, deployerTests},
 	{successorMutants, successorTests},
 	{retryMutants, retryTests},
 	{trafficMutants, trafficTests},
