@@ -87,7 +87,7 @@ func (s *dockerSite) joined() {
 	const withoutAgent = "export COMPOSE_FILE=docker-compose.yml\n"
 	s.onBoth(withoutAgent + s.join("web") + "\nup 2")
 	s.underLoad([]dockerStep{
-		{"an update with a token", withoutAgent + `token admin >$m.token; export ROLLCALL_TOKEN_FILE=$PWD/$m.token
+		{"an update with a token", withoutAgent + `export ROLLCALL_TOKEN=$(token deployer --service web)
 			` + fenced(s.t, "docker.md", "sh")[1], 4, `web/m`},
 		{"a second service", "docker run -d --name api1 -p 8080 -l rollcall.service=api my-service\n" + s.join("api") + "\nregistry applied api/$m:api1 --healthy", 4, `web/m`},
 		{"the agent stops", onFirst(`inside sh -c 'kill $(cat /run/rollcall-host.pid)'`), 2, `web/m`},

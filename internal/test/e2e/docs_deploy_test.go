@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"go.yaml.in/yaml/v3"
+
 	"rollcall/internal/base/child/childtest"
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/internal/test/testsite"
@@ -32,6 +34,16 @@ func fenced(t *testing.T, document, language string) (blocks []string) {
 		blocks = append(blocks, found[1])
 	}
 	return blocks
+}
+
+// workflowScript returns what the CI job of deploy.md runs.
+func workflowScript(t *testing.T) string {
+	t.Helper()
+	var workflow struct {
+		Jobs map[string]struct{ Steps []struct{ Run string } }
+	}
+	must(t, yaml.Unmarshal([]byte(fenced(t, "deploy.md", "yaml")[0]), &workflow))
+	return workflow.Jobs["deploy"].Steps[0].Run
 }
 
 // runScript runs a shell script in a directory.
@@ -85,7 +97,7 @@ func (h *deployedHost) deploy(t *testing.T, downtime time.Duration) {
 }
 
 // With each piece of rolling-deploy.md two hosts are stopped and started, and no request fails: alone, beside another deploy, and beside an
-// operator.
+// operator. All run with nothing but a deployer's token, and so does the job of deploy.md.
 func TestRollingDeploy(t *testing.T) {
 	runsLight(t)
 	site := startSite(t, testsite.Options{})
@@ -94,6 +106,8 @@ func TestRollingDeploy(t *testing.T) {
 	for name, h := range hosts {
 		h.start(t)
 		t.Cleanup(func() { _ = h.server.Close() })
+		_, err := site.JoinHost(t.Context(), testsite.HostOptions{Name: name, Address: "127.0.0.1:1"}) // Its agent does not run.
+		must(t, err)
 		nodetest.Set(t, site.Client, "/services/web/"+name, h.addr)
 		runScript(t, d.Path, onNode(site)+"registry applied --healthy /services/web/"+name)
 	}
@@ -114,9 +128,10 @@ func TestRollingDeploy(t *testing.T) {
 	d.Write(t, "play.yml", strings.Replace(fenced(t, "rolling-deploy.md", "yaml")[0], "deploy-my-service", "ssh {{ inventory_hostname }}", 1))
 	load := lbtest.StartLoad(t, lb.Port, 100)
 	fe1, fe2 := hosts["fe1"], hosts["fe2"]
+	job := inJob(t, site, "web")
 	run := func(script string, want1, want2 int64) {
 		t.Helper()
-		runScript(t, d.Path, onNode(site)+"export PATH=$PWD:$PATH HOME=$PWD LC_ALL=C.UTF-8\n"+script)
+		runScript(t, d.Path, job+"export PATH=$PWD:$PATH HOME=$PWD LC_ALL=C.UTF-8\n"+script)
 		if got1, got2, failures := fe1.deploys.Swap(0), fe2.deploys.Swap(0), load.Failures(); got1 != want1 || got2 != want2 || len(failures) > 0 {
 			t.Fatalf("%s\n%d and %d deploys; %d of %d requests have failed: %.2000v", script, got1, got2, len(failures), load.Done(), failures)
 		}
@@ -126,6 +141,7 @@ func TestRollingDeploy(t *testing.T) {
 	}
 	t.Logf("%d rounds: %d requests, %d at fe1, %d at fe2", *deployRounds, load.Done(), fe1.requests.Load(), fe2.requests.Load())
 	run("ansible-playbook -i inventory.ini -c local -e ansible_python_interpreter=/usr/bin/python3 play.yml", 1, 1)
+	run(strings.Replace(workflowScript(t), "vm4 vm5", "fe1 fe2", 1), 1, 1)
 	run("KAMAL_HOSTS=fe1 ./pre; ssh fe1; KAMAL_HOSTS=fe1 ./post", 1, 0)
 	run("KAMAL_HOSTS=127.0.0.3 ./pre; ssh fe2; KAMAL_HOSTS=127.0.0.3 ./post", 0, 1)
 	run("./deploy-all fe1 fe2 & first=$!; ./deploy-all fe2 fe1; wait $first", 2, 2)

@@ -26,6 +26,13 @@ func (q *quickstart) runWithToken(words, printed string) string {
 	return q.runBlock(b, q.where(b)...)
 }
 
+// asDeployer returns a block for "your machine" as a script that has only a printed token, and not the settings of a joined machine.
+func (q *quickstart) asDeployer(words, printed string) string {
+	q.t.Helper()
+	token := regexp.MustCompile(`rc-deployer-\S+`).FindString(printed)
+	return "(export ROLLCALL_CLIENT_CONFIG= ROLLCALL_TOKEN=" + token + "\n" + q.on(words, "your machine").text + ")"
+}
+
 // changesHost runs the blocks of hosts.md.
 func (q *quickstart) changesHost() {
 	q.t.Helper()
@@ -40,9 +47,11 @@ func (q *quickstart) changesHost() {
 func (q *quickstart) deploys() {
 	q.t.Helper()
 	d := q.page("deploy.md")
-	d.run("registry drain web/vm4")
+	token := d.run("registry token create")
+	d.take("yaml", "on:") // TestRollingDeploy runs it.
+	q.do("vm7", d.asDeployer("registry drain web/vm4", token))
 	q.do("vm4", "systemctl restart nginx")
-	d.run("registry undrain web/vm4")
+	q.do("vm7", d.asDeployer("registry undrain web/vm4", token))
 	q.do("vm4", strings.Replace(d.on("systemctl stop rollcall-host", "vm4").text, "my-service", "nginx", 1))
 	q.do("vm2", "registry drain web/retired")
 	q.wantPrinted(d.run("registry pool /services"), "/services/web/retired")
@@ -80,13 +89,15 @@ func (q *quickstart) releasesCanary() {
 	d.run("registry service set canary")
 	q.wantPrinted(d.run("registry route set canary.example.com"), "new version")
 	wantNew(0, 0)
-	shift := d.on("registry route set shop.example.com web=90", "vm2")
-	q.wantPrinted(q.do("vm2", strings.TrimSpace(shift.text)+" || true"), "Routes:          2 ok") // The exit code is about vm1, which is down.
+	token := d.run("registry route set shop.example.com web ")
+	shift := d.asDeployer("registry route set shop.example.com web=90", token)
+	q.wantPrinted(q.do("vm7", shift+" || true"), "Routes:          2 ok") // The exit code is about vm1, which is down.
 	wantNew(10, 30)
-	d.run("registry route set shop.example.com web=0")
+	q.do("vm7", d.asDeployer("registry route set shop.example.com web=0", token))
 	wantNew(200, 200)
-	d.run("registry route set shop.example.com web")
+	q.do("vm7", d.asDeployer("registry route set shop.example.com web", token))
 	wantNew(0, 0)
+	d.run("registry route rm")
 	d.run("rm ")
 	q.eventually("vm2", "echo left: $(registry ls /services/canary).", "left: .")
 }
