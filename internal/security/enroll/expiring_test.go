@@ -23,6 +23,7 @@ func TestExpiring(t *testing.T) {
 		"yesterday":                   {[]Token{token(pki.Reader, 91*day, -day, "")}, 1},
 		"long ago":                    {[]Token{token(pki.Host, 400*day, -35*day, "")}, 0},
 		"of init":                     {[]Token{token(pki.Host, day, time.Minute, InitDescription)}, 0},
+		"of a deployer":               {[]Token{token(pki.Deployer, 80*day, 10*day, "ci")}, 1},
 		"for one job":                 {[]Token{token(pki.Admin, time.Hour, time.Minute, "")}, 0},
 		"replaced":                    {[]Token{old, token(pki.Host, day, 364*day, "", "web")}, 0},
 		"beside another service's":    {[]Token{old, token(pki.Host, day, 364*day, "", "api")}, 1},
