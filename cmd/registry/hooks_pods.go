@@ -20,6 +20,7 @@ import (
 // again with a client that knows them. Its state is in the registry.
 func (f *hooksFlags) runInPod(ctx context.Context, app *cli, work func(context.Context, *cli, *machines.Machines) error) error {
 	renewer := enroll.NewRenewer(app.log, &f.faults)
+	renewer.Version = app.build.Version
 	stopRenewing := renewer.Start(ctx)
 	defer stopRenewing()
 	for ctx.Err() == nil {

@@ -18,7 +18,12 @@ func newMachinesCommand(app *cli) *cobra.Command {
 	var flags keyFlags
 	cmd := &cobra.Command{
 		Use: "machines", Aliases: []string{"machine"},
-		Short:   "List the machines that have joined, or revoke one",
+		Short: "List the machines that have joined, or revoke one",
+		Long: `List the nodes, load balancers and hosts that have joined.
+
+VERSION is the one that an online machine runs, so it changes with the restart after an
+upgrade. "earlier" is a release that does not report its version. While a node runs such a
+release, the versions of load balancers and hosts may be missing.`,
 		Example: "  registry machines",
 		Args:    listArgs,
 		RunE: flags.withClient(app, func(ctx context.Context, c *client.Client, _ []string) error {
@@ -29,9 +34,10 @@ func newMachinesCommand(app *cli) *cobra.Command {
 			if flags.json {
 				return printJSON(app.stdout, machines)
 			}
-			rows := [][]string{{"NAME", "ROLE", "SERVICES", "ADDRESS", "STATE", "TOKEN", "CERTIFICATE EXPIRES"}}
+			rows := [][]string{{"NAME", "ROLE", "SERVICES", "ADDRESS", "STATE", "TOKEN", "CERTIFICATE EXPIRES", "VERSION"}}
 			for _, m := range machines {
-				rows = append(rows, []string{m.Name, string(m.Role), strings.Join(m.Services, ","), m.Address, m.State, m.Token, m.Expires.Format(time.RFC3339)})
+				expires := m.Expires.Format(time.RFC3339)
+				rows = append(rows, []string{m.Name, string(m.Role), strings.Join(m.Services, ","), m.Address, m.State, m.Token, expires, m.Version})
 			}
 			return text.PrintTable(app.stdout, rows)
 		}),

@@ -188,6 +188,7 @@ func (f *registerFlags) run(ctx context.Context, app *cli, host *agent.Host, com
 		}
 	})
 	host.Reload, host.Notify = reload, systemd.New(app.lookup, app.log)
+	host.Version = app.build.Version
 	host.Checks = metrics.NewHostChecks()
 	if err := f.openMetrics(patience, app, host); err != nil {
 		return err

@@ -49,7 +49,7 @@ type Options struct {
 	Connections int
 	// MonitoringListen replaces the address in monitoring.yaml, as in a pod. The nodes do not list that port.
 	MonitoringListen string
-	// Version is that of the program, for its metrics.
+	// Version is that of the program, for its metrics and check-ins.
 	Version string
 	Log     *slog.Logger
 	// Collectors are further metrics for the port of lbsync.
@@ -109,6 +109,7 @@ func New(ctx context.Context, o Options) (*Supervisor, error) {
 	}
 	s.listening = make(chan struct{})
 	s.renewer = enroll.NewRenewer(o.Log, nil)
+	s.renewer.Version = o.Version
 	s.directories = directories{log: o.Log, appeared: make(chan struct{}, 1), ignored: ignored{log: o.Log}, patience: presumedAge}
 	s.directories.reviews.gap = reviewGap
 	s.settings = settings{path: o.Path, options: o.Config, adopt: o.Adopt}

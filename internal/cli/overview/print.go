@@ -3,6 +3,7 @@ package overview
 import (
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/status"
+	"rollcall/internal/security/enroll"
 	"rollcall/internal/security/pki"
 )
 
@@ -146,7 +148,23 @@ func (s screen) totals() [][]string {
 	if len(sites) > 0 {
 		rows = append(rows, []string{"HTTPS:", text.Counts(sites, string(status.SiteValid))})
 	}
+	if len(s.Versions) > 0 {
+		rows = append(rows, []string{"Versions:", s.versions()})
+	}
 	return rows
+}
+
+// versions says how many machines run each version.
+func (s screen) versions() string {
+	var counts []string
+	for _, version := range slices.Sorted(maps.Keys(s.Versions)) {
+		machines := len(s.Versions[version])
+		if version == enroll.EarlierVersion {
+			version = "an earlier release"
+		}
+		counts = append(counts, fmt.Sprintf("%d on %s", machines, version))
+	}
+	return "mixed, " + text.List(counts, maxNames) + `; see "registry machines"`
 }
 
 func (s screen) headline() string {

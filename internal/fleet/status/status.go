@@ -27,6 +27,8 @@ type Status struct {
 	Problems []Problem `json:"problems"`
 	// Denied are the directories that the caller may not read. The status does not cover them.
 	Denied []string `json:"denied,omitempty"`
+	// Versions has the joined machines that run each version, as ROLE/NAME. It is empty unless they differ, which is no problem.
+	Versions map[string][]string `json:"versions,omitempty"`
 
 	snap     *snapshot.Snapshot
 	joined   enroll.Inventory
@@ -72,6 +74,7 @@ func (j *Judge) judge(snap *snapshot.Snapshot, c Cluster) *Status {
 		Nodes: c.Nodes, Balancers: []Balancer{}, Services: []*Service{}, Problems: []Problem{}, Denied: snap.Denied,
 		snap: snap, joined: c.Inventory, routes: j.routes, previous: c.Previous, listed: map[string]int{},
 	}
+	s.Versions = mixedVersions(c.Machines)
 	s.addNodes()
 	for _, b := range snap.Balancers {
 		s.addBalancer(b)

@@ -47,6 +47,8 @@ type Host struct {
 	Checks *prometheus.CounterVec
 	// Faults gets what the agent fails to do. nil is a set of its own.
 	Faults *faults.Set
+	// Version is the program's version, which a joined host reports.
+	Version string
 	// MetricsAddr is the open port that the nodes list for Prometheus. It may be nil.
 	MetricsAddr net.Addr
 	// LocalAddr is where heartbeats come from, so that a benchmark can run many hosts on one machine. nil leaves that to the kernel.
@@ -89,6 +91,7 @@ func (h *Host) Run(ctx, patience context.Context) error {
 		go h.Token.Run(fresh)
 	}
 	h.renewer = enroll.NewRenewer(h.Log, h.Faults)
+	h.renewer.Version = h.Version
 	h.renewer.Announce(pki.Host, h.MetricsAddr)
 	defer h.renewer.Start(patience)()
 	notices := h.followMachine(ctx)

@@ -119,6 +119,8 @@ type MachineState struct {
 	State string `json:"state"`
 	// IsLockedOut is true for an offline machine that runs, and is refused because its certificate has expired.
 	IsLockedOut bool `json:"locked_out,omitempty"`
+	// Version is the one that an online machine runs, or [EarlierVersion]; empty for unknown.
+	Version string `json:"version,omitempty"`
 }
 
 // The states of a machine.
@@ -134,7 +136,11 @@ func (a Admin) Machines(ctx context.Context) ([]MachineState, error) {
 	if err != nil {
 		return nil, err
 	}
-	online, err1 := a.names(ctx, onlineDir)
+	leases, err1 := a.entries(ctx, onlineDir)
+	online := map[string]string{}
+	for _, lease := range leases {
+		online[path.Base(lease.Key)] = lease.Value
+	}
 	revoked, err2 := a.names(ctx, revokedDir)
 	expired, err3 := a.names(ctx, expiredDir)
 	return machineMarks{online, revoked, expired}.states(machines), cmp.Or(err1, err2, err3)

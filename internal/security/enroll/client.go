@@ -108,7 +108,7 @@ func verifyPinned(chain []*x509.Certificate, pin string) error {
 
 // CheckIn tells a node that this machine is online. It saves a renewed certificate and the nodes' URLs.
 func CheckIn(ctx context.Context, files client.TLSFiles, endpoints []string) (*Answer, error) {
-	answer, err := checkInRequest{Addresses: OwnAddresses()}.send(ctx, files, endpoints)
+	answer, err := checkInRequest{Addresses: OwnAddresses(), Version: noVersion}.send(ctx, files, endpoints)
 	if err != nil {
 		return nil, err
 	}

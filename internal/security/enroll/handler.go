@@ -87,6 +87,7 @@ func (s *Service) serveCheckIn(r *http.Request, from netip.Addr) (*Answer, error
 	answer, err := s.checkIn(cert, from, time.Now())
 	if err == nil {
 		_ = s.noteRunning(id, false) // The next check-in tries again.
+		s.noteVersion(id, req.Version)
 		s.noteInterfaces(id, globalIPs(req.Addresses))
 		s.noteTarget(id, req, from)
 	}

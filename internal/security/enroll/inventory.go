@@ -48,7 +48,11 @@ func (s *Service) Inventory() Inventory {
 	l := s.ledger
 	service, _ := l.value(serviceKey)
 	_, hadHosts := l.value(hadHostsKey)
-	marks := machineMarks{online: l.names(onlineDir), revoked: l.names(revokedDir), expired: l.names(expiredDir)}
+	online := map[string]string{}
+	for _, lease := range l.list(onlineDir) {
+		online[lease.Key.Name()] = lease.Value
+	}
+	marks := machineMarks{online: online, revoked: l.names(revokedDir), expired: l.names(expiredDir)}
 	return Inventory{Machines: marks.states(l.machines("")), Tokens: l.tokens(), DefaultService: service, DefaultHadHosts: hadHosts}
 }
 
@@ -69,20 +73,25 @@ func (l ledger) names(dir registry.Key) map[string]bool {
 }
 
 // machineMarks are the IDs in the directories that give machines their states.
-type machineMarks struct{ online, revoked, expired map[string]bool }
+type machineMarks struct {
+	online           map[string]string // with the values of the leases
+	revoked, expired map[string]bool
+}
 
 func (marks machineMarks) states(machines []Machine) []MachineState {
 	all := make([]MachineState, len(machines))
 	for i, m := range machines {
+		_, isOnline := marks.online[m.ID]
 		switch {
 		case marks.revoked[m.ID]:
 			all[i] = MachineState{Machine: m, State: Revoked}
-		case marks.online[m.ID]:
+		case isOnline:
 			all[i] = MachineState{Machine: m, State: Online}
 		default:
 			all[i] = MachineState{Machine: m, State: Offline, IsLockedOut: marks.expired[m.ID]}
 		}
 	}
+	addVersions(all, marks.online)
 	return all
 }
 

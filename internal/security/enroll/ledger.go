@@ -159,8 +159,13 @@ func (l ledger) isOnline(id string) bool {
 	return online
 }
 
+// setOnline renews a machine's lease, and keeps the version in it.
 func (l ledger) setOnline(id string) error {
-	return errors.Join(l.put(onlineDir.Child(id), "", onlineTTL), l.remove(expiredDir.Child(id)))
+	version, isOnline := l.value(onlineDir.Child(id))
+	if !isOnline {
+		version = noVersion
+	}
+	return errors.Join(l.put(onlineDir.Child(id), version, onlineTTL), l.remove(expiredDir.Child(id)))
 }
 
 // machines returns those whose key's name begins with a prefix.

@@ -49,6 +49,8 @@ type checkInRequest struct {
 	IsLast bool `json:"last,omitempty"`
 	// Metrics is nil for a program without a metrics port.
 	Metrics *metricsPort `json:"metrics,omitempty"`
+	// Version is that of the running program, or noVersion. Earlier releases leave it out.
+	Version string `json:"version,omitempty"`
 }
 
 // An Answer is what a machine gets from a join or a check-in.

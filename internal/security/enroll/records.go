@@ -29,7 +29,7 @@ const (
 	tokensDir    = Dir + "/tokens"    // a [Token] by its ID
 	usedDir      = Dir + "/used"      // by the ID of a single-use token: the name of the key of the machine that used it
 	machinesDir  = Dir + "/machines"  // a [Machine] by role, name and ID
-	onlineDir    = Dir + "/online"    // a lease by the ID of a machine
+	onlineDir    = Dir + "/online"    // a lease by the ID of a machine, with its version
 	expiredDir   = Dir + "/expired"   // a lease by the ID of a machine that shows an expired certificate
 	restoredKey  = Dir + "/restored"  // until when a restore may have lost records
 	revokedDir   = Dir + "/revoked"   // a revocation by the ID of a machine, or by its role and name

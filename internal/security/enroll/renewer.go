@@ -33,6 +33,9 @@ func intervalOf(cert *x509.Certificate) time.Duration {
 
 // A Renewer does the check-ins of a host or a load balancer, which renew its certificate.
 type Renewer struct {
+	// Version is the program's version, which check-ins report. Set it before [Renewer.Start].
+	Version string
+
 	log      *slog.Logger
 	faults   *faults.Set
 	newNodes chan struct{}
@@ -154,7 +157,7 @@ func (r *Renewer) checkIn(ctx context.Context, files client.TLSFiles, used []str
 //   - The certificate is due. A kept connection is served once more after its certificate has expired, and that must not renew it.
 //   - The first node is in another network. That is how the cluster learns the host's address there.
 func (r *Renewer) send(ctx context.Context, files client.TLSFiles, cert *x509.Certificate, order []string) (*Answer, error) {
-	req := checkInRequest{Addresses: OwnAddresses(), Metrics: r.metricsPort()}
+	req := checkInRequest{Addresses: OwnAddresses(), Metrics: r.metricsPort(), Version: r.Version}
 	r.mu.Lock()
 	link := r.links[files]
 	r.mu.Unlock()

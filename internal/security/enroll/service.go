@@ -53,6 +53,8 @@ type Options struct {
 	BalancerRuns func(name string, isLockedOut bool) error
 	// DefaultService is for a cluster whose load balancers do not join. It may be empty.
 	DefaultService string
+	// Version is the program's version.
+	Version string
 	// DataDir is the node's data directory; empty for none.
 	DataDir string
 	Log     *slog.Logger
@@ -161,6 +163,8 @@ func (s *Service) maintain(now time.Time) (time.Duration, error) {
 		interval = intervalOf(cert)
 		err = errors.Join(err, s.recordSelfIssued(cert, now), s.record(cert, cert, netip.Addr{}, now),
 			s.ledger.ensure(addressesDir.Child(cert.Subject.CommonName), strings.Join(s.withoutShared(pki.Addresses(cert)), " ")))
+		id, _ := pki.IdentityOf(cert)
+		err = errors.Join(err, s.ledger.setVersion(id.ID, s.opts.Version))
 	} else if err != nil {
 		interval = minInterval
 	}

@@ -53,7 +53,7 @@ func (c *Config) checkCA() error {
 }
 
 // openEnroll lets machines join, if the node has the CA key.
-func (n *Node) openEnroll() error {
+func (n *Node) openEnroll(version string) error {
 	if n.cfg.CAKey == "" {
 		return nil
 	}
@@ -69,7 +69,7 @@ func (n *Node) openEnroll() error {
 		CA: ca, Lifetime: n.cfg.CertLifetime, Cert: n.cfg.TLS.Cert, Hosts: n.cfg.certHosts(), Store: n.store, Log: n.log,
 		Ready: n.readyToEnroll, Members: n.enrollMembers, Cluster: n.cfg.sharedByNodes, Audit: n.addToAudit,
 		SharedURLs: n.cfg.SharedURLs, PeerTLS: n.peerTLS, DefaultService: n.cfg.DefaultService,
-		BalancerRuns: n.expectBalancer, DataDir: n.cfg.DataDir, IsSelfIssued: n.cfg.isSelfIssued,
+		BalancerRuns: n.expectBalancer, DataDir: n.cfg.DataDir, IsSelfIssued: n.cfg.isSelfIssued, Version: version,
 	}
 	n.enroll = enroll.NewService(o)
 	n.access.Trust(n.enroll)

@@ -103,7 +103,7 @@ func (n *Node) openAll(ctx context.Context, version string) error {
 	n.store = registry.New(n.storeOptions())
 	err := n.data.attach(n.store)
 	if err == nil {
-		err = n.openEnroll()
+		err = n.openEnroll(version)
 	}
 	if err == nil {
 		n.openLbsync(ctx, version)

@@ -1,0 +1,45 @@
+package main
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"rollcall/internal/security/enroll"
+	"rollcall/internal/security/pki"
+	"rollcall/internal/server/node/nodetest"
+)
+
+func TestStatusRemarksOnVersions(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	nodetest.Set(t, f.Client, "/_access/ca", "pin")
+	f.addMachine("a", pki.Node, "n1", enroll.Online, time.Hour)
+	f.addMachine("b", pki.Host, "vm4", enroll.Online, time.Hour)
+	f.addMachine("c", pki.Host, "vm5", enroll.Offline, time.Hour)
+	f.addMachine("d", pki.Host, "vm6", enroll.Revoked, time.Hour)
+	nodetest.Set(t, f.Client, "/_access/online/d", "v0")
+	for _, c := range []struct{ node, host, remark string }{
+		{"v2", "v2", ""},
+		{"v2", "2", ""},
+		{"v2", "-", ""},
+		{"", "", ""},
+		{"v2", "", "mixed, 1 on an earlier release, 1 on v2"},
+		{"", "v2", "mixed, 1 on an earlier release, 1 on v2"},
+		{"v2", "v1", `mixed, 1 on v1, 1 on v2; see "registry machines"`},
+	} {
+		nodetest.Set(t, f.Client, "/_access/online/a", c.node)
+		nodetest.Set(t, f.Client, "/_access/online/b", c.host)
+		if got := f.want("status", 0, c.remark); c.remark == "" && strings.Contains(got, "Versions:") {
+			t.Errorf("%+v:\n%s", c, got)
+		}
+	}
+	f.want("status --json", 0, `"health":"ok"`, `"problems":[]`, `"versions":{"v1":["host/vm4"],"v2":["node/n1"]}`)
+	f.want("machines", 0, "VERSION\n", " v1\n", " v2\n")
+
+	nodetest.Set(t, f.Client, "/_access/online/a", "")
+	nodetest.Set(t, f.Client, "/_access/online/b", "")
+	if got := f.want("machines", 0); strings.Count(got, "earlier") != 1 {
+		t.Errorf("the node may have dropped the host's version:\n%s", got)
+	}
+}
