@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,6 +15,7 @@ import (
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/drain"
+	"rollcall/lbsync/timing"
 	"rollcall/registry/client"
 )
 
@@ -25,7 +27,11 @@ func newRmCommand(app *cli) *cobra.Command {
 		Aliases:    []string{"del", "delete", "remove"},
 		SuggestFor: []string{"deregister", "unregister", "rmdir"},
 		Short:      "Remove a key or a directory",
-		Example:    "  registry rm /services/web/vm4",
+		Long: `Remove a key or a directory.
+
+On a terminal, -r first says what visitors lose with a service's hosts or with the routes,
+and waits 5 seconds for Ctrl-C. It asks nothing. With --json or </dev/null it does not wait.`,
+		Example: "  registry rm /services/web/vm4",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkCompared(cmd, "with-value", "with-index"); err != nil {
 				return err
@@ -35,7 +41,13 @@ func newRmCommand(app *cli) *cobra.Command {
 				return err
 			}
 			key := path.Clean("/" + args[0])
-			impact, _ := maintenance.ImpactOf(cmd.Context(), snapshot.Source{Client: c, Reports: config.DefaultReport}, key) // An error comes again.
+			src := snapshot.Source{Client: c, Reports: config.DefaultReport}
+			if opts.Recursive && !flags.json {
+				if err := app.warnOfLosses(cmd.Context(), src, key); err != nil {
+					return err
+				}
+			}
+			impact, _ := maintenance.ImpactOf(cmd.Context(), src, key) // An error comes again.
 			resp, err := c.Delete(cmd.Context(), args[0], opts)
 			if client.IsNotFound(err) && len(impact.Held) > 0 && opts.PrevValue == "" && opts.PrevIndex == 0 {
 				fmt.Fprintf(app.stderr, "%s has no entry; releasing %s that load balancers hold\n", key, text.Count(len(impact.Held), "host"))
@@ -58,6 +70,28 @@ func newRmCommand(app *cli) *cobra.Command {
 	cmd.Flags().StringVar(&opts.PrevValue, "with-value", "", "remove only if the key has this value")
 	cmd.Flags().Uint64Var(&opts.PrevIndex, "with-index", 0, "remove only if the key has this modifiedIndex")
 	return newKeyCommand(app, cmd, &flags, 1)
+}
+
+// rmPause is the time for Ctrl-C after a warning.
+const rmPause = 5 * time.Second
+
+// warnOfLosses says on a terminal what a removal means for visitors. It must not ask, because scripts have terminals too.
+// It fails only if it is interrupted.
+func (app *cli) warnOfLosses(ctx context.Context, src snapshot.Source, key string) error {
+	if !isTerminal(app.stderr) {
+		return nil
+	}
+	losses, _ := maintenance.Losses(ctx, src, key) // A caller may be allowed to remove more than it can read.
+	if len(losses) == 0 {
+		return nil
+	}
+	fmt.Fprintf(app.stderr, "Warning:  %s\n", strings.Join(losses, "\n          "))
+	if !isTerminal(app.stdin) {
+		return nil
+	}
+	fmt.Fprintf(app.stderr, "Removing %s in %v. Press Ctrl-C to keep it.\n", key, rmPause)
+	timing.Sleep(ctx, rmPause)
+	return ctx.Err()
 }
 
 // removedTime is how long the hosts of removed entries are drained, so that all load balancers see that it is an order.

@@ -134,6 +134,7 @@ var groups = []struct {
 	{routeMutants, routeTests},
 	{fastCheckMutants, fastCheckTests},
 	{deployerMutants, deployerTests},
+	{remarkMutants, remarkTests},
 	{successorMutants, successorTests},
 	{retryMutants, retryTests},
 	{trafficMutants, trafficTests},
