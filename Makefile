@@ -163,9 +163,9 @@ check: check-changes $(GOLANGCI) ## Run static checks: vet, linters, formatting,
 	@$(GO) mod tidy -diff
 	@echo "==> golangci-lint $(GOLANGCI_VERSION)"
 	@$(TEST_ENV) $(GOLANGCI) run ./...
-	@$(MAKE) --no-print-directory check-api check-mutants
+	@$(MAKE) --no-print-directory check-api check-mutants check-macos
 
-.PHONY: check-changes check-api check-mutants record-release test-long
+.PHONY: check-changes check-api check-mutants check-macos record-release test-long
 check-changes: ## Hold new and changed lines of code to 140 columns, and run shellcheck on new scripts.
 	@echo "==> line length and shellcheck"
 	@.ci/check-changes $(STYLE_BASE)
@@ -178,6 +178,10 @@ check-api:
 check-mutants:
 	@echo "==> mutants apply"
 	@$(TEST_GO) run ./internal/test/mutants -check
+
+check-macos:
+	@echo "==> types for macOS"
+	@$(TEST_GO) run ./internal/test/crosscheck
 
 test-long: ## Run or resume all long suites, for hours, and print a table; needs root: make test-long LONG="compat flaky" FLAKY=3.
 	@.ci/test-long $(LONG)
@@ -328,7 +332,7 @@ mutants: test-tools ## Run mutation tests: inject one bug at a time and check th
 fuzz: ## Run every fuzz target: make fuzz FUZZTIME=10m.
 	@.ci/fuzz $(FUZZTIME)
 
-release: ## Build binaries, Debian and RPM packages and checksums in dist: make release VERSION=v1.2.3.
+release: ## Build binaries for Linux and macOS, Debian and RPM packages and checksums in dist: make release VERSION=v1.2.3.
 	@.ci/release $(VERSION)
 
 try-deb: ## Install, start, upgrade, remove and purge the Debian package in a booted container; needs root.
