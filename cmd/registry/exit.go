@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -40,9 +41,17 @@ const (
 type usageError struct {
 	cmd *cobra.Command
 	err error
+	// similar are the commands that may be meant.
+	similar []string
 }
 
-func (e *usageError) Error() string { return e.err.Error() }
+func (e *usageError) Error() string {
+	if len(e.similar) == 0 {
+		return e.err.Error()
+	}
+	return fmt.Sprintf("%v; did you mean %s?", e.err, strings.Join(e.similar, " or "))
+}
+
 func (e *usageError) Unwrap() error { return e.err }
 
 // codeError is a failure with an exit code of its own.

@@ -8,8 +8,8 @@ import (
 	"log/slog"
 	"net/http"
 	"os"
+	"runtime"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -60,7 +60,8 @@ func run(ctx context.Context, env environment) int {
 	root.SetErr(env.stderr)
 	defer func() { app.logQueue.Close() }()
 	cmd, err := root.ExecuteContextC(ctx)
-	return report(app.logStream(cmd), app.withConnectionHint(err))
+	err = app.withConnectionHint(err)
+	return report(app.logStream(cmd), withHint(cmd, env.args, err))
 }
 
 // The groups of subcommands in the help.
@@ -179,7 +180,7 @@ func (app *cli) prepare(cmd *cobra.Command) error {
 	for name, meant := range settings.Misspelt(cmd, app.environ) {
 		log.Warn("unknown environment variable ignored", "variable", name, "did_you_mean", meant)
 	}
-	return nil
+	return checkPlatform(cmd, runtime.GOOS)
 }
 
 // unknownCommand answers a first word that names no subcommand.
@@ -187,11 +188,7 @@ func unknownCommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
-	text := fmt.Sprintf("unknown command %q", args[0])
-	if near := suggestions(cmd, args[0]); len(near) > 0 {
-		text += "; did you mean " + strings.Join(near, " or ") + "?"
-	}
-	return &usageError{cmd: cmd, err: errors.New(text)}
+	return &usageError{cmd: cmd, err: fmt.Errorf("unknown command %q", args[0]), similar: suggestions(cmd, args[0])}
 }
 
 // suggestions returns the commands that are known to be meant by a word, or else those with a similar name: deregister is not register.

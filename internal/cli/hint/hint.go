@@ -1,0 +1,59 @@
+// Package hint knows what people mean by commands that they have guessed, or know from Consul, kubectl, Kamal and systemctl.
+// It is asked only after a command has failed, so no row can change what a command does.
+package hint
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"rollcall/internal/base/text"
+	"rollcall/lbsync/config"
+)
+
+// A Hint has a command, a note, or both.
+type Hint struct {
+	// Command is without the program's name, and quoted for a shell.
+	Command string
+	Note    string
+}
+
+var placeholder = regexp.MustCompile(`[A-Z]{2,}`)
+
+// For returns the hint for the words of a command line, without its flags.
+func For(words []string) (Hint, bool) {
+	for _, g := range guesses {
+		values, matches := match(g.pattern, words)
+		if !matches {
+			continue
+		}
+		fill := func(name string) string {
+			if value, isGiven := values[name]; isGiven {
+				return text.ShellWord(value)
+			}
+			return name
+		}
+		command := placeholder.ReplaceAllStringFunc(g.command, fill)
+		return Hint{Command: command, Note: g.note}, true
+	}
+	return Hint{}, false
+}
+
+// match reports whether some words begin with a pattern, and returns the values of its placeholders.
+func match(pattern string, words []string) (map[string]string, bool) {
+	values := map[string]string{}
+	for i, part := range strings.Fields(pattern) {
+		name := placeholder.FindString(part)
+		switch {
+		case i == len(words):
+			return values, strings.HasPrefix(part, "[")
+		case name == "SERVICE" && !config.IsServiceName(words[i]):
+			return nil, false
+		case name != "":
+			values[name] = words[i]
+		case !slices.Contains(strings.Split(part, "|"), words[i]):
+			return nil, false
+		}
+	}
+	return values, true
+}
