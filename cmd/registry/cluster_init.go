@@ -94,6 +94,9 @@ func printInvitations(w io.Writer, invitations []bootstrap.Invitation) error {
 	for _, i := range invitations {
 		fmt.Fprintf(w, "\n%s (until %s):\n  %s\n", invited[i.Role], i.Expires.Format(time.RFC3339), i.Advised())
 	}
-	_, err := fmt.Fprintln(w, "\nKeep these tokens secret. Check the cluster with \"registry status\".")
+	_, err := fmt.Fprintln(w, `
+Keep these tokens secret. Check the cluster with "registry status".
+For the status page, run "registry ui": here, or on your own machine with the token
+from "registry token create --role reader" in ROLLCALL_TOKEN.`)
 	return err
 }

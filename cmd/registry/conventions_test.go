@@ -51,7 +51,7 @@ func TestEveryCommandHasAnExample(t *testing.T) {
 func TestEveryCommandThatReadsHasJSON(t *testing.T) {
 	t.Parallel()
 	without := []string{
-		"", "serve", "register", "lbsync", "hooks", "demo", // They run until they are stopped.
+		"", "serve", "register", "lbsync", "hooks", "demo", "ui", // They run until they are stopped.
 		"init", "join", "token", "token create", "token revoke", "machines revoke", "lbsync init", "lbsync release", "restore", "import", // They write.
 		"applied", "healthcheck", // The exit code is the answer.
 		"https", "route", // They only have subcommands.

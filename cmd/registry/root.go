@@ -142,7 +142,7 @@ func addCommands(root *cobra.Command, app *cli) {
 	addGroup(root, groupSetup, newClusterInitCommand(app), newJoinCommand(app), newTokenCommand(app), newMachinesCommand(app), newDemoCommand(app),
 		newConfigCommand(app))
 	addGroup(root, groupInspect, newStatusCommand(app), newServicesCommand(app), newHostsCommand(app), newPoolCommand(app), newWhyCommand(app),
-		newMembersCommand(app), newBalancersCommand(app), newHealthcheckCommand(app))
+		newMembersCommand(app), newBalancersCommand(app), newUICommand(app), newHealthcheckCommand(app))
 	addGroup(root, groupDeploy, newDrainCommand(app), newUndrainCommand(app), newAppliedCommand(app), newRouteCommand(app),
 		newServiceCommand(app), newHTTPSCommand(app))
 	addGroup(root, groupRun, newServeCommand(app), newRegisterCommand(app), newLbsyncCommand(app), newHooksCommand(app))

@@ -85,7 +85,7 @@ func TestStatusOfBalancers(t *testing.T) {
 	f.want("status", exitOutage, "10/s", "90%")
 }
 
-// A host whose heartbeats have stopped is in no listing. It is a problem until it is dismissed on the page.
+// A host whose heartbeats have stopped is in no listing. It is a problem until it is drained, or dismissed on the page.
 func TestStatusOfMissingHost(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
@@ -97,6 +97,11 @@ func TestStatusOfMissingHost(t *testing.T) {
 	nodetest.Eventually(t, "true", func() string { return strconv.FormatBool(strings.Contains(f.registry("hosts").stdout, "missing")) })
 	f.want("status", exitDegraded, "/frontends/fe2", "1 up, 1 missing")
 	f.want("why fe2", 0, "expired")
+	f.want("status", exitDegraded, "registry drain /frontends/fe2 --for 24h")
+	f.want("drain /frontends/fe2 --for 24h", 0)
+	f.want("status", 0)
+	f.want("undrain /frontends/fe2", 0)
+	f.want("status", exitDegraded)
 	nodetest.Answer(t, "POST", f.url+"/ui/forget", "key=/frontends")
 	f.want("status", 0)
 }

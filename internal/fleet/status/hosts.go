@@ -168,7 +168,8 @@ func (j serviceJudge) ofHosts(hosts []*hoststate.Summary, action string) Problem
 func hostAction(h *hoststate.Summary, fault, key string) string {
 	switch {
 	case h.IsSilent:
-		return fmt.Sprintf(`Check the host with "registry why %s", or add another. If it is retired, dismiss it on the web page.`, key)
+		const action = `Check the host with "registry why %[1]s", or add another. If it is retired, run "registry drain %[1]s --for 24h".`
+		return fmt.Sprintf(action, key)
 	case h.State == hoststate.WordRejected:
 		return fmt.Sprintf(`Correct the registration, or run "registry rm %s".`, key)
 	case h.Fails, h.State == hoststate.WordDown, fault == traffic.HostFault:

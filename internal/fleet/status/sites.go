@@ -83,20 +83,6 @@ func FindSite(all []Site, name https.Name) *Site {
 	return &all[i]
 }
 
-// Summary returns a text such as "HTTPS until 2027-03-01".
-func (s *Site) Summary() string {
-	day := s.Expires.UTC().Format(time.DateOnly)
-	switch {
-	case s.State == SiteNone:
-		return "no HTTPS"
-	case s.State == SiteValid:
-		return "HTTPS until " + day
-	case s.State == SiteExpired || s.State == SiteOff || s.Expires.IsZero():
-		return "HTTPS " + string(s.State)
-	}
-	return "HTTPS " + string(s.State) + ", expires " + day
-}
-
 func issuerOf(leaf *x509.Certificate) string {
 	return cmp.Or(strings.Join(leaf.Issuer.Organization, ", "), leaf.Issuer.CommonName)
 }

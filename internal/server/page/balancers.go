@@ -20,27 +20,36 @@ import (
 
 // A balancerRow is what the page shows of a load balancer.
 type balancerRow struct {
+	id                          string
 	Name, State, Kind, Services string
 	IsUp                        bool
 }
 
 // balancerTable renders the load balancers. It has no rows if there are none.
 func (p *Page) balancerTable(l *look) table {
-	t, states := table{id: "balancers", kind: "balancers"}, map[string]int{}
+	var rows []balancerRow
+	states := map[string]int{}
 	for _, b := range l.status.Balancers {
 		states[b.State]++
-		row := balancerRow{Name: b.String(), State: b.State, Kind: b.Kind, Services: status.Some(b.Prefixes), IsUp: b.State == status.BalancerReporting}
+		var services []string
+		for _, prefix := range b.Prefixes {
+			services = append(services, serviceName(prefix))
+		}
+		row := balancerRow{
+			id: idOf("balancer " + b.Name + " " + b.Config + " " + b.ID), Name: l.names.Replace(b.String()),
+			State: b.State, Kind: b.Kind, Services: status.Some(services), IsUp: b.State == status.BalancerReporting,
+		}
 		if since := p.silentSince(b.Balancer); !since.IsZero() {
 			row.State += " since " + text.Clock(since, l.at)
 		}
-		t.rows = append(t.rows, newElement("balancer", idOf("balancer "+b.Name+" "+b.Config+" "+b.ID), row))
+		rows = append(rows, row)
 	}
 	for _, name := range l.status.OffNames(pki.Balancer) {
 		states[status.StateOff]++
-		t.rows = append(t.rows, newElement("balancer", idOf("balancer off "+name), balancerRow{Name: name, State: status.StateOff}))
+		rows = append(rows, balancerRow{id: idOf("balancer off " + name), Name: name, State: status.StateOff})
 	}
-	t.caption = newElement("caption", "balancersc", caption{Name: "Load balancers", About: text.Counts(states, status.BalancerReporting)})
-	return t
+	about := caption{Name: "Load balancers", About: text.Counts(states, status.BalancerReporting)}
+	return newTable("balancers", "balancers", about, rows, renderRow)
 }
 
 // silentSince returns when a silent load balancer has reported last; zero if it reports, or if the node does not remember.
@@ -65,9 +74,10 @@ func (p *Page) silentSince(b snapshot.Balancer) time.Time {
 
 // showSilence says what is known of a load balancer that does not report.
 func (p *Page) showSilence(w http.ResponseWriter, r *http.Request) {
-	for _, b := range p.look().status.Balancers {
+	l := p.look()
+	for _, b := range l.status.Balancers {
 		if b.State == status.BalancerSilent && b.Keys[0] == r.FormValue("key") {
-			p.answerPlain(w, r, http.StatusOK, "Load balancer "+b.String()+" does not report", execute("balancer-page", b))
+			p.answerPlain(w, r, http.StatusOK, "Load balancer "+l.names.Replace(b.String())+" does not report", execute("balancer-page", b))
 			return
 		}
 	}

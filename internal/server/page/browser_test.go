@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"net/http/httptest"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -170,9 +171,14 @@ func TestLive(t *testing.T) {
 	register("fe3", time.Second)
 	b.sees("fe3 10.0.1.1:8080 held") // It dies after a second.
 	nodetest.Set(t, c, "/_lbsync/frontends/lb2", report(t, "lb2", "/frontends", "fe3 10.0.1.1:8080 up 0 v"))
-	b.sees("lb2 haproxy.cfg does not serve /frontends/fe2: ")
+	b.sees("lb2 does not serve /frontends/fe2: ")
 	nodetest.Remove(t, c, "/frontends/fe0")
-	b.sees("no fe0")
+	b.sees("no fe0", "no Zone")
+	nodetest.Set(t, c, "/frontends/fe4", `{"addr":"10.0.1.4:80","zone":"b"}`)
+	b.sees("Zone", "fe4")
+	if !eval[bool](b, `[...document.querySelector(".hosts").rows].every(row => row.cells.length == 6)`) {
+		t.Error("some rows lack the new column")
+	}
 
 	if got := eval[string](b, `document.activeElement.textContent + " " + scrollY`); got != "fe1 40" {
 		t.Errorf("focus and place are %s, want those of before", got)
@@ -219,7 +225,7 @@ func TestHostile(t *testing.T) {
 	b.sees("live", script+"a 10.0.1.1:8080 rejected")
 	nodetest.Set(t, c, drain.Key("/frontends/fe1"), drain.Mark{By: "</small></td><script>alert(1)</script>\r\n\r\ndata: x"}.Value())
 	nodetest.Set(t, c, "/_lbsync/frontends/lb1", report(t, `"><script>alert(1)</script>`, "/frontends", "fe1 10.0.1.1:8080 up 0 v"))
-	b.sees(`by </small></td><script>alert(1)</script>\r\n\r\ndata: x`, `"><script>alert(1)</script> haproxy.cfg`)
+	b.sees(`by </small></td><script>alert(1)</script>\r\n\r\ndata: x`, `"><script>alert(1)</script>`)
 	if got := eval[int](b, `document.querySelectorAll("main img, main script").length`); got > 0 {
 		t.Errorf("%d elements are made of texts", got)
 	}
@@ -327,11 +333,13 @@ var screenshot = flag.String("page.screenshot", os.DevNull, "the file that gets 
 // TestScreenshot takes the picture for the README.
 func TestScreenshot(t *testing.T) {
 	testenv.Long(t)
-	nodes := nodetest.RunCluster(t, "node1", "node2", "node3")
-	showFleet(t, nodetest.NewClient(t, nodes[0].URL()))
-	b := open(t, nodes[0].URL())
+	p, _ := quickStart(t)
+	server := httptest.NewServer(p)
+	t.Cleanup(server.Close)
+	b := open(t, serveUI(t, server.URL))
 	b.do(chromedp.EmulateViewport(1160, 700, chromedp.EmulateScale(2)))
-	b.sees("live", "mx2")
+	b.sees("live", "Requests succeed. Both", "valid until", "Settings")
+	eval[any](b, `document.getElementById("session").textContent = "read-only"`) // The fixture has no tokens.
 	if err := os.WriteFile(*screenshot, b.picture(), 0o644); err != nil {
 		t.Fatal(err)
 	}

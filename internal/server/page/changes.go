@@ -24,6 +24,7 @@ func changesOf(from, to *view) []string {
 	replace(from.summary, to.summary)
 	for i, t := range to.tables {
 		replace(from.tables[i].caption, t.caption)
+		replace(from.tables[i].head, t.head)
 		all = append(all, rowChanges(from.tables[i], t)...)
 	}
 	var events []string

@@ -83,7 +83,8 @@ func TestFaults(t *testing.T) {
 	nodetest.Set(t, c, "/web/portless", "127.0.0.9")
 	nodetest.SetOK(t, n.URL()+"/v2/keys/_lbsync/web/lb2", "ttl=5&value="+report(t, "lb2", "/web"))
 	servers[0].Close()
-	b.sees("/web/a b: entry rejected: a key may contain only letters", "/web/portless: entry rejected: write the port", "lb2 haproxy.cfg does not report", "lb2 haproxy.cfg silent since",
+	b.sees("/web/a b: entry rejected: a key may contain only letters", "/web/portless: entry rejected: write the port",
+		"lb2 does not report", "lb2 silent since",
 		"/web/fe1: the load balancer's health check fails", "Connection refused")
 	visit("Requests succeed.")
 	b.says("warn", "Requests succeed. 4 problems.")

@@ -29,8 +29,8 @@ type hostView struct {
 	MayDrainMachine bool
 	// MayEdit is true if its entry has no TTL, and the rules let the viewer change it.
 	MayEdit bool
-	// Renewer is who keeps an entry with a TTL alive.
-	Renewer string
+	// TTL is empty for an entry that never expires. Renewer is who keeps any other alive.
+	TTL, Renewer string
 	// IsLast is true if no other host of the service works.
 	IsLast bool
 	// IsFree is true if it is drained, and no load balancer uses it any more.
@@ -51,7 +51,7 @@ func (v hostView) elements() []element {
 type note struct{ Time, Text, From string }
 
 // notes returns what this node remembers of a host, the latest first, if the viewer may know it.
-func (p *Page) notes(r *http.Request, path string) []note {
+func (p *Page) notes(r *http.Request, l *look, path string) []note {
 	key, err := registry.ParseKey(path)
 	if caller := httpapi.CallerOf(r); err != nil || p.isSecret(key) || caller != nil && caller.MayRead(key, false) != nil {
 		return nil
@@ -59,7 +59,7 @@ func (p *Page) notes(r *http.Request, path string) []note {
 	var all []note
 	now := time.Now()
 	for _, n := range slices.Backward(p.opts.Notes(key)) {
-		all = append(all, note{text.Clock(n.Time, now), n.Text, n.From})
+		all = append(all, note{text.Clock(n.Time, now), l.names.Replace(n.Text), n.From})
 	}
 	return all
 }
@@ -88,23 +88,25 @@ func (p *Page) answerHost(w http.ResponseWriter, r *http.Request, code int, prob
 // viewHost returns what the sender of a request may see of the host that it names.
 func (p *Page) viewHost(r *http.Request) (view hostView, there bool) {
 	l, key := p.look(), r.FormValue("key")
-	view.Notes, view.MayDrain = p.notes(r, key), mayWrite(r, drain.Key(key))
+	view.Notes = p.notes(r, l, key)
+	view.MayDrain = mayWrite(r, drain.Key(key))
 	s, h := l.host(key)
 	if s == nil {
 		view.Path, view.State = key, hoststate.WordGone
 		return view, len(view.Notes) > 0
 	}
-	_, hasEntry := s.Entries[h.Name]
+	entry, hasEntry := s.Entries[h.Name]
 	_, hasMark := s.Marks.Find(key, l.at)
-	view.hostRow = rowOf(s, h, l.at)
+	view.hostRow = l.rowOf(s, h)
 	view.IsLast = s.AreLast([]string{h.Name}, l.at)
 	view.IsFree, view.IsWholeMachine = h.IsDrained && l.snap.IsSafeToStop(key), h.IsDrained && !hasMark
 	view.MayDrainMachine = h.Machine != "" && mayWrite(r, drain.Key(h.Machine))
 	if view.IsWholeMachine {
 		view.MayDrain = view.MayDrainMachine
 	}
-	view.MayEdit = hasEntry && view.Lease == "" && mayWrite(r, key)
-	if view.Lease != "" {
+	view.MayEdit = hasEntry && entry.TTL == 0 && mayWrite(r, key)
+	if entry.TTL != 0 {
+		view.TTL = text.Span(entry.TTL)
 		view.Renewer = p.renewer(registry.Key(key))
 	}
 	return view, true

@@ -41,7 +41,7 @@ func TestManyCertificates(t *testing.T) { //nolint:paralleltest // It counts all
 			time.Sleep(time.Second) // The previous look is too old.
 			got = get(t, p, "/ui").Body.String()
 		})
-		if n > 5*sites || !strings.Contains(textOf(got), "|r0.test|ok (HTTPS until 2001-01-01)|") || strings.Contains(got, "KEY") {
+		if n > 5*sites || !strings.Contains(textOf(got), "|r0.test|ok|valid until 2001-01-01 from CA|") || strings.Contains(got, "KEY") {
 			t.Errorf("%.0f allocations for:\n%.1500s", n, textOf(got))
 		}
 	})
@@ -54,7 +54,8 @@ func TestSecretCertificates(t *testing.T) {
 		p, store := routedPage(secret)
 		setSites(t, store, 1)
 		set(t, store, https.EnabledKey, https.Yes, 0)
-		if got := textOf(get(t, p, "/ui").Body.String()); strings.Contains(got, "HTTPS") != isShown {
+		got := textOf(get(t, p, "/ui").Body.String())
+		if strings.Contains(got, "Certificate") != isShown || strings.Contains(got, "HTTPS") {
 			t.Errorf("with the secret %s:\n%s", secret, got)
 		}
 	}

@@ -15,13 +15,15 @@ type session struct {
 	Version string
 	// Name is empty on a node without access rules.
 	Name, Roles string
+	IsReadOnly  bool
 }
 
 // A roleHolder is a caller that can list its roles.
 type roleHolder interface{ Roles() []string }
 
 func (p *Page) session(r *http.Request) session {
-	s, caller := session{Version: p.opts.Version}, httpapi.CallerOf(r)
+	s := session{Version: p.opts.Version, IsReadOnly: isReadOnly(r)}
+	caller := httpapi.CallerOf(r)
 	if caller != nil {
 		s.Name = caller.String()
 	}

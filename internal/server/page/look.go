@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"rollcall/internal/fleet/hoststate"
@@ -26,6 +27,7 @@ type look struct {
 	next     time.Time // when it is too old
 	snap     *snapshot.Snapshot
 	status   *status.Status
+	names    *strings.Replacer // see [shortNames]
 	summary  summary
 	services []*status.Service // those with a problem first, unused ones last
 	// balancers has no rows if there are none.
@@ -58,7 +60,8 @@ func (p *Page) newLook(now time.Time) *look {
 		l.snap, _ = p.source().Read(context.Background()) // A store never fails.
 	}
 	l.status = p.judge.Status(l.snap, p.cluster(notReady))
-	l.summary = newSummary(l.status, notReady != nil)
+	l.names = shortNames(l.status.Balancers)
+	l.summary = newSummary(l.status, l.names, notReady != nil)
 	l.services = slices.SortedStableFunc(slices.Values(l.status.Services), func(a, b *status.Service) int { return urgencyOf(b) - urgencyOf(a) })
 	l.balancers, l.nodes = p.balancerTable(l), p.nodeTable(l)
 	return l

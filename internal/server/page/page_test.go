@@ -106,27 +106,27 @@ func TestPage(t *testing.T) {
 Node n1 is missing since TIME UTC
 /frontends/fe3: entry rejected: FORMS
 /frontends
- 1 up, 2 drain, 1 held, 1 rejected; load balancers: lb1 haproxy.cfg, lb2 haproxy.cfg Add a host
-|Host|Address|State|Since, UTC|Weight|Zone|Lease|Served by|Requests|Errors
-|fe1|10.0.1.1:8080|up|TIME|100||30s|both||
-|fe2|10.0.1.2|drain by anna@admin1||50|b||none||
-|fe3||rejected (FORMS)|TIME|||60m|none||
-|fe4|10.0.1.4|drain by the group web||100|||none||
-|fe9|10.0.1.9:8080|held (no longer registered)|||||both||
-/services/mail
+ 1 up, 2 drain, 1 held, 1 rejected; load balancers: lb1, lb2 Add a host
+|Host|Address|State|Since, UTC|Weight|Zone|Served by
+|fe1|10.0.1.1:8080|up|TIME|100||both
+|fe2|10.0.1.2|drain by anna@admin1||50|b|none
+|fe3||rejected (FORMS)|TIME|||none
+|fe4|10.0.1.4|drain by the group web||100||none
+|fe9|10.0.1.9:8080|held (no longer registered)||||both
+mail
  1 up Add a host
-|Host|Address|State|Since, UTC|Weight|Zone|Lease|Served by|Requests|Errors
-|m1|10.0.2.1:25|up|TIME|100||60s|||
+|Host|Address|State|Since, UTC
+|m1|10.0.2.1:25|up|TIME
 Load balancers
  2 reporting
 |Load balancer|State|Kind|Services
-|lb1 haproxy.cfg|reporting|haproxy|/frontends
-|lb2 haproxy.cfg|reporting|haproxy|/frontends
+|lb1|reporting|haproxy|/frontends
+|lb2|reporting|haproxy|/frontends
 Nodes
  2 up, 1 missing
 |Node|Health|Address
 |n1|missing since TIME| To remove it permanently: registry members --forget n1
-|n2|up (this node)|http://10.0.0.2:4001
+|n2|up (serves this page)|http://10.0.0.2:4001
 |n3|up|http://10.0.0.3:4001`
 	want = strings.ReplaceAll(want, "FORMS", template.HTMLEscapeString(pool.ReasonSyntax.Help()))
 	if diff := cmp.Diff(want, textOf(got.Body.String())); diff != "" {
@@ -163,7 +163,7 @@ func TestSummary(t *testing.T) {
 		},
 		"one host is sick": {
 			reports: map[string]string{"lb1": checked("lb1", "10.0.1.1:80")},
-			want:    "Requests succeed. 1 problem.\n/web/fe1: the load balancer&#39;s health check fails", has: "(fails the health check of lb1 haproxy.cfg)",
+			want:    "Requests succeed. 1 problem.\n/web/fe1: the load balancer&#39;s health check fails", has: "(fails the health check of lb1)",
 		},
 		"all hosts are sick": {
 			reports: map[string]string{"lb1": sick}, want: "Requests to /web fail: all 2 hosts fail the load balancer&#39;s health check\n" +
@@ -172,12 +172,12 @@ func TestSummary(t *testing.T) {
 		},
 		"a load balancer is missing": {
 			reports: map[string]string{"lb1": checked("lb1")}, missing: []reports.Absence{absent("lb1"), absent("lb2")},
-			want: "Requests succeed. 1 problem.\nLoad balancer lb2 haproxy.cfg does not report, so it is unknown which hosts it serves\nForget",
+			want: "Requests succeed. 1 problem.\nLoad balancer lb2 does not report, so it is unknown which hosts it serves\nForget",
 			has:  "silent since ",
 		},
 		"the only load balancer is missing": {
 			missing: []reports.Absence{absent("lb1")},
-			want:    "Traffic status is unknown. 1 problem.\nLoad balancer lb1 haproxy.cfg does not report, so it is unknown which hosts it serves\nForget",
+			want:    "Traffic status is unknown. 1 problem.\nLoad balancer lb1 does not report, so it is unknown which hosts it serves\nForget",
 			has:     "silent since ",
 		},
 	} {
@@ -230,9 +230,9 @@ func TestManyServices(t *testing.T) {
 	set(t, store, "/_lbsync/s:250/lb1", report(t, "lb1", "/s/250"), 0)
 	for query, want := range map[string]string{
 		"":        `^Requests to /s/250 fail.*\n/s/250\n.*\n/s/200\n[^\n]*503 are not shown.*\|z\|\|rejected.*\n\|/s/000\|1 up\n\|/s/001\|`,
-		"H1499":   `Served by.Requests.Errors\n\|h1499\|[^\n]*\nLoad balancers`,
-		":1007":   `\n/s/007\n.*Served by.Requests.Errors\n\|fe\|10.0.1.1:1007[^\n]*\nLoad balancers`,
-		"/s/008/": `\n/s/008\n.*Served by.Requests.Errors\n\|fe\|10.0.1.1:1008[^\n]*\nLoad balancers`,
+		"H1499":   `Since, UTC\n\|h1499\|[^\n]*\nLoad balancers`,
+		":1007":   `\n/s/007\n.*Since, UTC\n\|fe\|10.0.1.1:1007[^\n]*\nLoad balancers`,
+		"/s/008/": `\n/s/008\n.*Since, UTC\n\|fe\|10.0.1.1:1008[^\n]*\nLoad balancers`,
 		"xyz":     `nothing found`,
 	} {
 		if got := textOf(get(t, p, "/ui?q="+query).Body.String()); !regexp.MustCompile("(?s)" + want).MatchString(got) {

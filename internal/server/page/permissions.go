@@ -15,8 +15,16 @@ func (p *Page) isSecret(key registry.Key) bool {
 	return slices.ContainsFunc(p.opts.Secret, func(secret registry.Key) bool { return key == secret || key.IsBelow(secret) })
 }
 
+// ReadOnly is the parameter with which "registry ui" asks for pages that offer no changes.
+const ReadOnly = "readonly"
+
+func isReadOnly(r *http.Request) bool { return r.URL.Query().Has(ReadOnly) }
+
 // mayWrite reports whether the access rules let the sender of a request change a key.
 func mayWrite(r *http.Request, key string) bool {
+	if isReadOnly(r) {
+		return false
+	}
 	caller := httpapi.CallerOf(r)
 	return caller == nil || caller.MayWrite(httpapi.Write{Key: registry.Key(key), KeepsValue: true}) == nil
 }

@@ -7,7 +7,6 @@ import (
 	"io"
 	"strconv"
 	"strings"
-	"time"
 
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/hoststate"
@@ -47,31 +46,33 @@ func newElement(template, id string, data any) element {
 
 // A table has a caption, columns by its kind, and rows. The id is that of its body.
 type table struct {
-	id, kind string
-	caption  element
-	rows     []element
+	id, kind      string
+	caption, head element
+	rows          []element
 }
 
 // A caption stands above a table, or in the place of a service that is folded.
 type caption struct {
 	Name, About        string
+	Prefix, Settings   string // of a service
 	MayAdd, HasProblem bool
 }
 
 // A hostRow is what the page shows of a host.
 type hostRow struct {
-	Path, Key                                   string // absolute, and below the prefix
-	Machine                                     string
-	State, Note                                 string // a word, and what there is to say of it
-	Addr, Since, Weight, Zone, Lease, Balancers string
-	Rate, Errors, Check                         string // of the last minute, and the output of a failed check
-	IsUp, IsDrained, IsFollowed                 bool
+	Path, Key                                    string // absolute, and below the prefix
+	Machine                                      string
+	State, Note                                  string // a word, and what there is to say of it
+	Addr, Since, Weight, Zone, Expiry, Balancers string
+	Rate, Errors, Check                          string // of the last minute, and the output of a failed check
+	IsUp, IsDrained, IsFollowed                  bool
 }
 
 // A renderedRow is kept, so that only rows that have changed are rendered again.
 type renderedRow struct {
 	hostRow
 	element
+	show columns
 }
 
 // about says in a line how the hosts of a service are.
@@ -105,11 +106,13 @@ func idOf(key string) string {
 	return "k" + strconv.FormatUint(h.Sum64(), 36)
 }
 
-func rowOf(s *snapshot.Service, h *hoststate.Summary, now time.Time) hostRow {
+func (l *look) rowOf(s *snapshot.Service, h *hoststate.Summary) hostRow {
+	now := l.at
 	counted := s.TrafficOf(h)
 	row := hostRow{
 		Path: s.Key(h.Name), Key: h.Name, Machine: h.Machine, Addr: h.Addr, State: h.Word(), Since: text.Clock(h.Since, now), Zone: h.Zone,
-		Lease: lease(s.Entries[h.Name]), Balancers: h.ServedBy, Rate: counted.Rate(), Errors: counted.ErrorShare(), Check: h.Check,
+		Expiry: expiry(s.Entries[h.Name]), Balancers: l.names.Replace(h.ServedBy), Check: l.names.Replace(h.Check),
+		Rate: counted.Rate(), Errors: counted.ErrorShare(),
 		IsUp: h.State == hoststate.WordUp && !h.Fails && !h.IsOutlier, IsFollowed: status.IsFollowed(s, h, now), IsDrained: h.IsDrained,
 	}
 	switch rest, isOfDrain := strings.CutPrefix(h.Note, "drained "); {
@@ -120,6 +123,7 @@ func rowOf(s *snapshot.Service, h *hoststate.Summary, now time.Time) hostRow {
 	case h.State == hoststate.WordHeld:
 		row.Note = "(no longer registered)"
 	}
+	row.Note = l.names.Replace(row.Note)
 	if h.Weight > 0 {
 		row.Weight = strconv.Itoa(h.Weight)
 	}
@@ -132,16 +136,12 @@ func rowOf(s *snapshot.Service, h *hoststate.Summary, now time.Time) hostRow {
 	return row
 }
 
-// lease says how long an entry lasts without a heartbeat, such as 30s. Heartbeats renew it all the time, so the time left is told only
-// when most of it has passed: 9s left of 30s. It is empty for an entry that never expires.
-func lease(e hoststate.Entry) string {
-	switch {
-	case e.TTL == 0:
+// expiry warns of an entry whose TTL has mostly passed. It is empty for any other.
+func expiry(e hoststate.Entry) string {
+	if e.TTL == 0 || e.Left > e.TTL/3 {
 		return ""
-	case e.Left > e.TTL/3:
-		return text.Span(e.TTL)
 	}
-	return text.Span(e.Left) + " left of " + text.Span(e.TTL)
+	return "expires in " + text.Span(e.Left) + " without a heartbeat"
 }
 
 // A nodeRow is what the page shows of a node.
@@ -151,7 +151,8 @@ type nodeRow struct {
 }
 
 func (p *Page) nodeTable(l *look) table {
-	t, states := table{id: "nodes", kind: "nodes"}, map[string]int{}
+	var rows []nodeRow
+	states := map[string]int{}
 	for _, n := range l.status.Nodes {
 		row := nodeRow{Name: n.Name, URL: strings.Join(n.URLs, ", "), Health: "up", IsUp: n.MissingSince.IsZero()}
 		if !row.IsUp {
@@ -161,14 +162,13 @@ func (p *Page) nodeTable(l *look) table {
 		case !row.IsUp:
 			row.Health += " since " + text.Clock(n.MissingSince, l.at)
 		case n.Name == p.opts.Name:
-			row.Health += " (this node)"
+			row.Health += " (serves this page)"
 		}
-		t.rows = append(t.rows, newElement("node", idOf("node "+n.Name), row))
+		rows = append(rows, row)
 	}
 	for _, name := range l.status.OffNames(pki.Node) {
 		states[status.StateOff]++
-		t.rows = append(t.rows, newElement("node", idOf("node "+name), nodeRow{Name: name, Health: status.StateOff}))
+		rows = append(rows, nodeRow{Name: name, Health: status.StateOff})
 	}
-	t.caption = newElement("caption", "nodesc", caption{Name: "Nodes", About: text.Counts(states, "up")})
-	return t
+	return newTable("nodes", "nodes", caption{Name: "Nodes", About: text.Counts(states, "up")}, rows, renderRow)
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/status"
@@ -15,13 +16,16 @@ const maxRoutes, maxFoundRoutes = 20, 200
 // A routeRow is what the page shows of one side of a route.
 type routeRow struct {
 	status.Side
-	Name, Health, Note, HTTPS string
-	FromHost, HasProblem      bool
+	id                   string
+	Name, Health, Note   string
+	Certificate, Issuer  string
+	FromHost, HasProblem bool
 }
 
 // routeTable renders the first routes that a search finds. It has no rows if there are none.
 func (l *look) routeTable(query string) table {
-	t, most := table{id: "routes", kind: "routes"}, maxRoutes
+	var rows []routeRow
+	most := maxRoutes
 	if query != "" {
 		most = maxFoundRoutes
 	}
@@ -34,15 +38,14 @@ func (l *look) routeTable(query string) table {
 		}
 		byHealth[healthWord(r.Health)]++
 		if found++; found <= most {
-			t.rows = append(t.rows, l.routeRows(r)...)
+			rows = append(rows, l.routeRows(r)...)
 		}
 	}
 	about := text.Counts(byHealth, string(status.OK))
 	if found > most {
 		about += fmt.Sprintf("; %d are not shown: use the search", found-most)
 	}
-	t.caption = newElement("caption", "routesc", caption{Name: "Routes", About: about})
-	return t
+	return newTable("routes", "routes", caption{Name: "Routes", About: about}, rows, renderRow)
 }
 
 func healthWord(h status.Health) string {
@@ -61,7 +64,7 @@ func hasText(r *status.Route, query string) bool {
 }
 
 // routeRows returns a row for each side of a route, and one if it has none.
-func (l *look) routeRows(r *status.Route) (rows []element) {
+func (l *look) routeRows(r *status.Route) (rows []routeRow) {
 	sides := l.status.SidesOf(r)
 	if len(sides) == 0 {
 		sides = []status.Side{{}}
@@ -70,12 +73,28 @@ func (l *look) routeRows(r *status.Route) (rows []element) {
 		row := routeRow{Side: side, Name: string(r.Name), Health: healthWord(r.Health), FromHost: r.FromHost}
 		row.HasProblem = r.Note != "" || r.IsHealthOfSite
 		if i == 0 {
-			row.Note = r.Note
+			row.Note = l.names.Replace(r.Note)
 		}
 		if i == 0 && r.Site != nil {
-			row.HTTPS = r.Site.Summary()
+			row.Certificate = certificateOf(r.Site)
+			row.Issuer = r.Site.Issuer
 		}
-		rows = append(rows, newElement("route", idOf(fmt.Sprint("route ", r.Name, " ", r.Rank(), " ", i)), row)) // A row never moves.
+		row.id = idOf(fmt.Sprint("route ", r.Name, " ", r.Rank(), " ", i)) // A row never moves.
+		rows = append(rows, row)
 	}
 	return rows
+}
+
+// certificateOf returns the state of a certificate with its last day.
+func certificateOf(s *status.Site) string {
+	day := s.Expires.UTC().Format(time.DateOnly)
+	switch {
+	case s.Expires.IsZero() || s.State == status.SiteOff:
+		return string(s.State)
+	case s.State == status.SiteValid:
+		return "valid until " + day
+	case s.State == status.SiteExpired:
+		return "expired on " + day
+	}
+	return string(s.State) + ", expires " + day
 }

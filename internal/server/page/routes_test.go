@@ -50,7 +50,7 @@ func TestRoutesInBrowser(t *testing.T) {
 	down.Problems = []route.State{{Name: script + "\n\ndata: x", Target: route.To("x"), Fault: route.Fault{Reason: route.NotInRegistry}}}
 	nodetest.Set(t, c, down.Key("/_lbsync"), down.Text())
 	nodetest.Set(t, c, route.Dir+"/"+script, "x")
-	b.sees("Requests to mail.example.com fail on lb2 haproxy.cfg", "Service's errors mail.example.com (from a host) outage",
+	b.sees("Requests to mail.example.com fail on lb2", "Service's errors mail.example.com (from a host) outage",
 		"/_routes/"+script+" degraded (invalid name", script+`\n\ndata: x degraded (kept although`)
 	if got := eval[int](b, `document.querySelectorAll("main img, main script").length`); got > 0 {
 		t.Errorf("%d elements are made of texts", got)
@@ -81,11 +81,12 @@ func TestManyRoutes(t *testing.T) { //nolint:paralleltest // It counts allocatio
 			return get(t, p, "/ui?q="+query).Body.String()
 		}
 		for query, want := range map[string]string{
-			"":       "|typo.test|outage (the load balancer has no HTTP service y)|y|100%|||\n|split.test|ok|mail|1%|||\n|split.test|ok|x|99%|||\n|r0000.test|",
+			"": "|typo.test|outage (the load balancer has no HTTP service y)|y|100%\n" +
+				"|split.test|ok|mail|1%\n|split.test|ok|x|99%\n|r0000.test|",
 			" ":      "9999 ok, 1 outage; 9980 are not shown: use the search",
-			"R9997":  "errors\n|r9997.test|ok|x|100%|||\nNodes",
-			"mail":   "errors\n|split.test|",
-			"outage": "|y|100%|||\nNodes",
+			"R9997":  "Service\n|r9997.test|ok|x\nNodes",
+			"mail":   "Share\n|split.test|",
+			"outage": "|y\nNodes",
 			"xyz":    "nothing found",
 		} {
 			if got := textOf(show(strings.TrimSpace(query))); !strings.Contains(got, want) {

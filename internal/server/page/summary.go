@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"strings"
 
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/status"
@@ -34,9 +35,10 @@ type problem struct {
 	Absence string
 }
 
-func newSummary(verdict *status.Status, isBlind bool) summary {
+func newSummary(verdict *status.Status, names *strings.Replacer, isBlind bool) summary {
 	s := summary{isBlind: isBlind, servesNothing: verdict.ServesNothing(), More: max(len(verdict.Problems)-maxProblems, 0)}
 	for _, p := range verdict.Problems[:len(verdict.Problems)-s.More] {
+		p.Text = names.Replace(p.Text)
 		s.Problems = append(s.Problems, newProblem(p))
 	}
 	s.hasExpired = slices.ContainsFunc(verdict.Sites, func(site status.Site) bool { return site.State == status.SiteExpired })

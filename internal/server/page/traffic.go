@@ -10,7 +10,7 @@ import (
 // evidence is what the balancers' counters prove about the visitors of all services.
 type evidence struct {
 	services  int      // that have a balancer
-	answering []string // the prefixes of those whose visitors are known to get answers at all balancers that have some
+	answering []string // the names of those whose visitors are known to get answers at all balancers that have some
 
 	// Whether some balancer counts, does not count, has requests, has TCP connections that hosts accept, and has requests that fail.
 	counted, uncounted, busy, connecting, degraded bool
@@ -24,7 +24,7 @@ func (e *evidence) add(s *snapshot.Service) {
 	e.services++
 	idle, answering := s.CountVerdicts(traffic.Idle), s.CountVerdicts(traffic.Answering)
 	if answering > 0 && answering+idle == running {
-		e.answering = append(e.answering, s.Prefix)
+		e.answering = append(e.answering, serviceName(s.Prefix))
 	}
 	e.counted, e.uncounted, e.busy = e.counted || uncounted < running, e.uncounted || uncounted > 0, e.busy || idle+uncounted < running
 	e.connecting, e.degraded = e.connecting || s.CountVerdicts(traffic.Connecting) > 0, e.degraded || s.CountVerdicts(traffic.Degraded) > 0

@@ -61,9 +61,9 @@ func TestFirstLineRestsOnCounters(t *testing.T) {
 		{are(traffic.Unclear, "of a later release"), idle, "Too few responses to judge"},
 		{are(traffic.Answering, traffic.Degraded), good, "Some requests have failed. 1 problem.\n/web: 20% of requests failed in the last minute"},
 		{hangs, hangs, "Requests to /web fail: requests hang"},
-		{good, hangs, "Requests to /web fail on lb haproxy.cfg: requests hang"},
-		{are(traffic.Failing, traffic.Idle), nil, "Requests to /api fail on lb haproxy.cfg: most requests end in a 5xx"},
-		{are(traffic.Unrouted, traffic.Idle), idle, "Requests to /api fail on lb haproxy.cfg: no frontend routes"},
+		{good, hangs, "Requests to /web fail on lb: requests hang"},
+		{are(traffic.Failing, traffic.Idle), nil, "Requests to /api fail on lb: most requests end in a 5xx"},
+		{are(traffic.Unrouted, traffic.Idle), idle, "Requests to /api fail on lb: no frontend routes"},
 	} {
 		if got := textOf(get(t, twins(t, tt.a, tt.b), "/ui").Body.String()); !strings.HasPrefix(got, tt.want) {
 			t.Errorf("want %q, got:\n%s", tt.want, got)
@@ -90,7 +90,7 @@ func TestFiguresOfServicesAndHosts(t *testing.T) {
 	}
 	// One balancer has had no room for these hosts.
 	got = textOf(get(t, twins(t, map[string]traffic.Service{"web": web}, map[string]traffic.Service{"web": many}), "/ui?q=/web/").Body.String())
-	if !strings.Contains(got, "requests: 1011/s") || strings.Count(got, "|both||\n") != 2 {
+	if !strings.Contains(got, "requests: 1011/s") || strings.Count(got, "|both\n") != 2 {
 		t.Errorf("a part of a host's requests passes for all:\n%s", got)
 	}
 }

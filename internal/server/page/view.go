@@ -68,13 +68,16 @@ func newView(l *look, query string, may permissions, last *view) *view {
 	if routes := l.routeTable(query); len(routes.rows) > 0 {
 		v.tables = append(v.tables, routes)
 	}
-	folded := table{id: "services", kind: "services"}
+	folded := table{id: "services", kind: "services", head: newElement("no-columns", "servicesh", nil)}
 	for _, s := range l.services {
 		hosts, isFound := search(s.Of, query)
 		if !isFound {
 			continue
 		}
-		head := caption{Name: s.Prefix, About: about(s), MayAdd: may.add[s.Prefix], HasProblem: urgencyOf(s) > 0}
+		head := caption{
+			Name: serviceName(s.Prefix), Prefix: s.Prefix, About: l.names.Replace(about(s)),
+			MayAdd: may.add[s.Prefix], HasProblem: urgencyOf(s) > 0,
+		}
 		if len(v.rows) >= maxRows || query == "" && !head.HasProblem && len(l.services) > maxOpen {
 			folded.rows = append(folded.rows, newElement("service", idOf(fmt.Sprint(s.Prefix, " ", urgencyOf(s))), head)) // A row never moves.
 			continue
@@ -83,16 +86,18 @@ func newView(l *look, query string, may permissions, last *view) *view {
 		if len(shown) < len(hosts) {
 			head.About += fmt.Sprintf("; %d are not shown: use the search", len(hosts)-len(shown))
 		}
-		t := table{id: idOf(s.Prefix), kind: "hosts", caption: newElement("caption", idOf(s.Prefix)+"c", head)}
+		head.Settings = l.settingsOf(s)
+		rows := make([]hostRow, len(shown))
 		for i := range shown {
-			t.rows = append(t.rows, v.row(rowOf(s.Of, &shown[i], l.at), last))
+			rows[i] = l.rowOf(s.Of, &shown[i])
 		}
-		v.tables = append(v.tables, t)
+		v.tables = append(v.tables, newTable(idOf(s.Prefix), "hosts", head, rows, v.reusing(last)))
 	}
 	if len(folded.rows) > 0 || query != "" && len(v.tables) == 0 {
 		head := caption{Name: "Services", About: "nothing found"}
 		if len(folded.rows) > 0 {
-			head.About = "open one to see its hosts"
+			head.About = "open one to see its hosts and settings"
+			folded.head = newElement("services-columns", "servicesh", nil)
 		}
 		folded.caption = newElement("caption", "servicesc", head)
 		v.tables = append(v.tables, folded)
@@ -104,14 +109,16 @@ func newView(l *look, query string, may permissions, last *view) *view {
 	return v
 }
 
-// row renders the row of a host, unless the last view has it.
-func (v *view) row(row hostRow, last *view) element {
-	rendered, there := last.rows[row.Path]
-	if !there || rendered.hostRow != row {
-		rendered = renderedRow{row, newElement("host", idOf(row.Path), row)}
+// reusing returns a function that renders the row of a host, unless the last view has it.
+func (v *view) reusing(last *view) func(string, hostRow, columns) element {
+	return func(kind string, row hostRow, show columns) element {
+		rendered, there := last.rows[row.Path]
+		if !there || rendered.hostRow != row || rendered.show != show {
+			rendered = renderedRow{row, renderRow(kind, row, show), show}
+		}
+		v.rows[row.Path] = rendered
+		return rendered.element
 	}
-	v.rows[row.Path] = rendered
-	return rendered.element
 }
 
 // search returns the hosts whose key, address, state, zone or machine has a text, and whether the service or some host is found.
@@ -180,7 +187,7 @@ func (v *view) html() string {
 	var b strings.Builder
 	b.WriteString(v.summary.html + "\n")
 	for _, t := range v.tables {
-		b.WriteString(`<table class="` + t.kind + `">` + t.caption.html + "\n" + execute(t.kind+"-columns", nil) + "\n" + `<tbody id="` + t.id + `">` + "\n")
+		b.WriteString(`<table class="` + t.kind + `">` + t.caption.html + "\n" + t.head.html + "\n" + `<tbody id="` + t.id + `">` + "\n")
 		for _, row := range t.rows {
 			b.WriteString(row.html + "\n")
 		}

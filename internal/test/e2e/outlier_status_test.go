@@ -77,7 +77,11 @@ func (s *outlierSite) wantNamed(t *testing.T) {
 	})
 	_, why := outcome(s.Command(t.Context(), "why", s.key("bad")))
 	_, pool := outcome(s.Command(t.Context(), "pool", defaultService))
-	for _, out := range []string{why, pool, (&answersSite{site: s.Site}).page(t, "/ui")} {
+	page := (&answersSite{site: s.Site}).page(t, "/ui")
+	if !regexp.MustCompile(strings.ReplaceAll(note.String(), ` \S+`, "")).MatchString(page) {
+		t.Errorf("the host is not named on the page:\n%s", page)
+	}
+	for _, out := range []string{why, pool} {
 		if !note.MatchString(out) {
 			t.Errorf("the host is not named in:\n%s", out)
 		}

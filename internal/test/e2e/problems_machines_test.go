@@ -27,7 +27,7 @@ func (s shop) awaitProblem(t *testing.T, code int, kind, words string) {
 		switch {
 		case i < 0 || status.code != code:
 			return fmt.Sprintf("want code %d and %q, but status is %+v", code, words, status)
-		case !strings.Contains(html.UnescapeString(s.page(t, "/ui")), status.Problems[i].Text):
+		case !strings.Contains(html.UnescapeString(s.page(t, "/ui")), withoutFiles(status.Problems[i].Text)):
 			return "the page lacks: " + status.Problems[i].Text
 		case !counted.MatchString(s.page(t, "/metrics")):
 			return "the metrics lack the kind " + kind

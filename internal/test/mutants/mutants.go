@@ -127,6 +127,7 @@ var groups = []struct {
 	{podMutants, podTests},
 	{sharedMutants, sharedTests},
 	{remoteMutants, remoteTests},
+	{uiMutants, uiTests},
 	{selfIssuedMutants, selfIssuedTests},
 	{hangMutants, hangTests},
 	{podBalancerMutants, podBalancerTests},

@@ -4,13 +4,17 @@ const stale = document.getElementById("stale");
 let title = document.title;
 let latest = Date.now();
 
+function fail(reason) {
+  fresh.textContent = "no response since " + new Date(latest).toISOString().slice(11, 19) + " UTC";
+  fresh.classList.add("warn");
+  stale.textContent = reason + " The data below may be stale.";
+  document.title = reason + " - Rollcall";
+}
+
 function lost() {
-  if (!fresh.classList.contains("warn")) {
-    fresh.textContent = "no response since " + new Date(latest).toISOString().slice(11, 19) + " UTC";
-    fresh.classList.add("warn");
-    stale.textContent = "This registry node is not responding. The data below may be stale. Open the page of another node.";
-    document.title = "This registry node is not responding - Rollcall";
-  }
+  if (fresh.classList.contains("warn")) return;
+  if (document.getElementById("readonly")) fail('"registry ui" has ended, or reaches no node.');
+  else fail("This registry node is not responding. Open the page of another node.");
 }
 
 function alive() {
@@ -21,13 +25,16 @@ function alive() {
   document.title = title;
 }
 
-document.addEventListener("htmx:sse:after:connection", alive);
-
 document.addEventListener("htmx:sse:before:connection", (event) => {
   if (event.detail.connection.attempt > 0) lost();
 });
 
 document.addEventListener("htmx:sse:before:message", (event) => {
+  if (event.detail.message.event === "failure") { // "registry ui" says why it gets nothing from the nodes.
+    event.detail.cancelled = true;
+    fail(event.detail.message.data);
+    return;
+  }
   alive();
   event.detail.waitUntil(new Promise((done) => setTimeout(done)));
 });
