@@ -65,8 +65,8 @@ func completeEndpoints(endpoints []string, expectsTLS bool) []string {
 	return chooseURLs(endpoints, findNodes(bare), expectsTLS)
 }
 
-// chooseURLs replaces each bare address by its URL among those found. A silent one is taken to be like the others. If all are silent, a plain
-// one gets both ports, so that a daemon finds the nodes when they are back.
+// chooseURLs replaces each bare address by its URL among those found. A silent one is taken to be like the others. If all are silent,
+// a plain one gets both ports, so that a daemon finds the nodes when they are back.
 func chooseURLs(endpoints, found []string, expectsTLS bool) (urls []string) {
 	meaningOf := func(a bareAddress) int {
 		return slices.IndexFunc(a.urls(), func(url string) bool { return slices.Contains(found, url) })

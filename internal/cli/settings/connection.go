@@ -40,7 +40,7 @@ type Connection struct {
 // sharedRounds is for one address that leads to all nodes. Until a node has responded, a round tries only one of them.
 const sharedRounds = 6
 
-// Resolve returns the endpoints, and the options for TLS, the token and the rounds. A token supplies the nodes and the CA unless they are set.
+// Resolve returns the endpoints, and the options for TLS, the token and the rounds. A token supplies the nodes and the CA by default.
 func (c Connection) Resolve() (endpoints []string, o client.Options, err error) {
 	o.TLS, err = c.TLS.Config()
 	if err != nil {
