@@ -1,6 +1,7 @@
 package main
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -41,5 +42,28 @@ func TestStatusRemarksOnVersions(t *testing.T) {
 	nodetest.Set(t, f.Client, "/_access/online/b", "")
 	if got := f.want("machines", 0); strings.Count(got, "earlier") != 1 {
 		t.Errorf("the node may have dropped the host's version:\n%s", got)
+	}
+}
+
+// Prometheus and curl send a token as it is, and to any node.
+func TestTokenSuitsEarlierNodes(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	f.addMachine("a", pki.Node, "n1", enroll.Online, time.Hour)
+	f.addMachine("b", pki.Host, "vm4", enroll.Online, time.Hour)
+	nodetest.Set(t, f.Client, "/_access/online/b", "")
+	for _, c := range []struct {
+		node, role, says string
+		parts            int
+	}{
+		{"v2", "reader", "Set ROLLCALL_TOKEN", 6},
+		{"", "reader", "runs on n1, so this token needs --endpoints", 4},
+		{"", "deployer --service web", "runs on n1, and refuses this token", 6},
+	} {
+		nodetest.Set(t, f.Client, "/_access/online/a", c.node)
+		token := regexp.MustCompile(`rc-\S+`).FindString(f.want("token create --role "+c.role, 0, c.says))
+		if len(strings.Split(token, "-")) != c.parts {
+			t.Errorf("%+v: got %s", c, token)
+		}
 	}
 }

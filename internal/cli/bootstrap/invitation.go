@@ -47,8 +47,11 @@ func Invite(ctx context.Context, c *client.Client, t enroll.Token, ttl time.Dura
 	}
 	addresses, warning := nodeAddresses(cluster, t.Role)
 	if !t.Role.IsMachine() {
-		secret.Nodes = strings.Join(addresses, ",")
-		return Invitation{Token: t, Secret: secret.Text(), Nodes: addresses, Warning: warning}, nil
+		i := Invitation{Token: t, Nodes: addresses, Warning: warning}
+		i.allowFor(earlierNodes(ctx, c))
+		secret.Nodes = strings.Join(i.Nodes, ",")
+		i.Secret = secret.Text()
+		return i, nil
 	}
 	i := Invitation{Token: t, Secret: secret.Text(), Warning: warning}
 	i.Command = fmt.Sprintf("registry join %s --token %s", strings.Join(addresses, ","), i.Secret)
@@ -59,6 +62,31 @@ func Invite(ctx context.Context, c *client.Client, t enroll.Token, ttl time.Dura
 		i.Command = syncCommands(addresses, i.Secret)
 	}
 	return i, nil
+}
+
+// earlierNodes returns the running nodes that know neither deployers nor tokens with addresses.
+func earlierNodes(ctx context.Context, c *client.Client) (names []string) {
+	machines, _ := enroll.Admin{Client: c}.Machines(ctx) // The token exists already, so it is printed in any case.
+	for _, m := range machines {
+		if m.Role == pki.Node && m.Version == enroll.EarlierVersion {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
+
+// allowFor gives an API token the form that earlier nodes accept from any client, if there is one.
+func (i *Invitation) allowFor(earlier []string) {
+	if len(earlier) == 0 {
+		return
+	}
+	i.Warning = "an earlier release runs on " + strings.Join(earlier, ", ")
+	if i.Role == pki.Deployer {
+		i.Warning += ", and refuses this token. Upgrade all nodes."
+		return
+	}
+	i.Nodes = nil
+	i.Warning += ", so this token needs --endpoints and --cacert. Create another when all nodes are upgraded."
 }
 
 // nodeAddresses returns where the holder of a token finds the nodes. An API token lasts for months, so it has the missing nodes too.
