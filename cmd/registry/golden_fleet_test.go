@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"io"
 	"maps"
 	"net/http"
 	"net/netip"
@@ -166,7 +167,7 @@ func (g *golden) RoundTrip(r *http.Request) (*http.Response, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.requests++
-	resp, err := g.network.RoundTrip(r)
+	resp, err := g.network.RoundTrip(prolongCheck(r))
 	if r.Method != http.MethodGet {
 		g.answer()
 		if g.afterWrite != nil {
@@ -174,4 +175,19 @@ func (g *golden) RoundTrip(r *http.Request) (*http.Response, error) {
 		}
 	}
 	return resp, err
+}
+
+// prolongCheck makes a question to an agent outlast the test. The node's clock is real, so on a slow machine the question would expire
+// while the command's clock stands still, and the command would ask again.
+func prolongCheck(r *http.Request) *http.Request {
+	if r.Method != http.MethodPut || !strings.Contains(r.URL.Path, "/_checks/") {
+		return r
+	}
+	r = r.Clone(r.Context())
+	_ = r.ParseForm() // The client has encoded it.
+	r.PostForm.Set("ttl", "3600")
+	body := r.PostForm.Encode()
+	r.Body = io.NopCloser(strings.NewReader(body))
+	r.ContentLength = int64(len(body))
+	return r
 }
