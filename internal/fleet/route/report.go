@@ -54,6 +54,8 @@ type Report struct {
 	Stopped bool `json:"stopped,omitempty"`
 	// Loading is true from the start of lbsync until the load balancer has got its hosts and routes. Old programs do not set it.
 	Loading bool `json:"loading,omitempty"`
+	// Starting is true while it is Loading and its first routes wait for services that are on their way. Unlike Loading, it always ends soon.
+	Starting bool `json:"starting,omitempty"`
 	// Problems are the names that it does not run as the registry has them: first those that it serves all the same. [OtherDomain] is left out
 	// unless a previous route stays. MoreProblems counts those that have no room.
 	Problems     []State `json:"problems,omitempty"`

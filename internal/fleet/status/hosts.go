@@ -178,8 +178,8 @@ func hostAction(h *hoststate.Summary, fault, key string) string {
 	return fmt.Sprintf(`Run "registry why %s", and "registry lbsync explain %[1]s" on the load balancer.`, key)
 }
 
-// Differences says which load balancers do not do what the registry asks, and why, if others do.
-func Differences(s *snapshot.Service, now time.Time) (all []Problem) {
+// differences says which load balancers do not do what the registry asks, and why, if others do. One that is starting may lack hosts.
+func (l *routeList) differences(s *snapshot.Service, now time.Time) (all []Problem) {
 	var disputed []*hoststate.Summary
 	running := s.Count((*hoststate.Balancer).Runs)
 	for i := range s.Hosts {
@@ -188,6 +188,8 @@ func Differences(s *snapshot.Service, now time.Time) (all []Problem) {
 		}
 	}
 	for b := range s.Reporting {
+		r := l.reportOf(b)
+		isStarting := r != nil && r.Starting
 		for _, verb := range []struct {
 			words    string
 			isWanted bool
@@ -195,7 +197,8 @@ func Differences(s *snapshot.Service, now time.Time) (all []Problem) {
 			hosts := slices.DeleteFunc(slices.Clone(disputed), func(h *hoststate.Summary) bool {
 				return b.Stopped || (h.State == hoststate.WordUp) != verb.isWanted || b.Has(h.Name) == verb.isWanted
 			})
-			if len(hosts) > 0 {
+			isExcused := isStarting && verb.isWanted
+			if len(hosts) > 0 && !isExcused {
 				p := serviceJudge{Service: s}.ofHosts(hosts, hostAction(hosts[0], Fault(s, hosts[0], now), text.ShellWord(s.Key(hosts[0].Name))))
 				p.Text = b.Balancer() + verb.words + p.Text + ": " + whyDiffers(b)
 				all = append(all, p)

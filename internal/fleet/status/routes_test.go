@@ -53,6 +53,9 @@ func TestVerdicts(t *testing.T) {
 	public.Limits = route.Limits{{Domains: []string{"*"}, Services: []string{"blue"}}}
 	unsafe := with(balancer("lb1", "green"), "", route.UnsafeRule, "")
 	unsafe.Problems[0].Target = route.Target{First: "blue", Second: "green", Share: 90}
+	lacking := route.Report{Name: "lb3", Config: "h.cfg", Limits: good.Limits, Loading: true}
+	starting := lacking
+	starting.Starting = true
 	silent.Silent = []reports.Member{{Name: "lb1", Config: "h.cfg"}, {Name: "missed", ID: "1"}}
 	for _, tt := range []struct {
 		view *snapshot.Routes
@@ -66,6 +69,13 @@ func TestVerdicts(t *testing.T) {
 		{view("a.test web", balancer("lb1", "web")), []string{"a.test outage", "OUTAGE Requests to a.test fail: no healthy host in service web"}},
 		{view("a.test web", good, balancer("lb2", "web")), []string{"a.test outage", "OUTAGE Requests to a.test fail on lb2 h.cfg: no healthy"}},
 		{view("a.test web", open), []string{"a.test degraded", "Route a.test on lb1 h.cfg: service web has no healthy host; its failing or terminating"}},
+		{view("a.test web", good, starting), []string{"a.test ok"}},
+		{view("a.test web", good, with(starting, "web", route.UnknownService, "web")), []string{"a.test ok"}},
+		{view("a.test web", good, with(starting, "", route.AwaitsHost, "web")), []string{"a.test ok"}},
+		{view("a.test web", good, lacking), []string{"a.test outage", "OUTAGE Requests to a.test fail on lb3 h.cfg: the load balancer has no"}},
+		{view("a.test web", starting), []string{"a.test outage", "OUTAGE Requests to a.test fail: the load balancer has no"}},
+		{view("a.test web", stopped, starting), []string{"a.test outage", "OUTAGE Requests to a.test fail on lb3"}},
+		{view("a.test typo", good, starting), []string{"a.test outage", "OUTAGE Requests to a.test fail: the load balancer has no"}},
 		{view("a.test web", unchecked), []string{"a.test ok"}},
 		{view("a.test web", good, public), []string{"a.test ok"}},
 		{view("a.test web", public), []string{"a.test degraded", "Route a.test on lb2 h.cfg: routes in lbsync.yaml does not allow"}},
@@ -127,6 +137,21 @@ func service(t *testing.T, name string, verdict traffic.Verdict, hosts int) host
 	s.Balancers = []hoststate.Balancer{hoststate.NewBalancer(r)}
 	s.Balancers[0].Traffic.Verdict = verdict
 	return s
+}
+
+func TestStartingBalancerMayLackHosts(t *testing.T) {
+	t.Parallel()
+	for isStarting, want := range map[bool]status.Health{true: status.OK, false: status.Degraded} {
+		blue := service(t, "blue", "", 2)
+		blue.Balancers = append(blue.Balancers, service(t, "blue", "", 1).Balancers...)
+		blue.Balancers[1].Name = "lb2"
+		second := balancer("lb2")
+		second.Starting = isStarting
+		s := judge(view("a.test blue", balancer("lb1"), second), status.Cluster{}, blue)
+		if s.Services[0].Health != want {
+			t.Errorf("starting: %v, problems: %+v", isStarting, s.Problems)
+		}
+	}
 }
 
 // A service without hosts is an outage unless it is proven that no request fails.

@@ -72,6 +72,7 @@ func stateOf(v *snapshot.Routes, e route.Entry, reported []map[route.Name]route.
 		}
 		switch {
 		case e.Target == route.Target{} && p.Serves == route.Target{}:
+		case isAboutToServe(r, p) && isServed(v, e.Route):
 		case p.Reason == "", p.Reason == route.NotChecked:
 			s.Balancers = append(s.Balancers, p.Balancer)
 		case (p.Reason == route.OtherDomain || p.Reason == route.ServiceDenied) && p.Serves == route.Target{}:
@@ -84,4 +85,14 @@ func stateOf(v *snapshot.Routes, e route.Entry, reported []map[route.Name]route.
 		s.Problems = withheld
 	}
 	return s
+}
+
+// isAboutToServe reports whether a fault says only that a load balancer has not finished its start. Its probes keep visitors away.
+func isAboutToServe(r route.Report, p RouteFault) bool {
+	return r.Starting && (p.Reason == route.UnknownService || p.Reason == route.AwaitsHost)
+}
+
+// isServed reports whether some running load balancer has healthy hosts for a route.
+func isServed(v *snapshot.Routes, wanted route.Route) bool {
+	return slices.ContainsFunc(v.Reports, func(r route.Report) bool { return !r.Stopped && r.Check(wanted) == route.Fault{} })
 }

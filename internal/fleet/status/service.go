@@ -109,7 +109,7 @@ func (j serviceJudge) problems() (all []Problem) {
 	} else {
 		all = slices.Concat(all, j.outages(), j.overload(), j.stalledDeploys())
 	}
-	return slices.Concat(all, j.hostProblems(isUnused), Differences(j.Service, j.now))
+	return slices.Concat(all, j.hostProblems(isUnused), j.status.routes.differences(j.Service, j.now))
 }
 
 // outages says at which load balancers the visitors get no answers, or some of them, and why.

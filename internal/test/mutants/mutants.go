@@ -128,6 +128,7 @@ var groups = []struct {
 	{sharedMutants, sharedTests},
 	{remoteMutants, remoteTests},
 	{uiMutants, uiTests},
+	{startingMutants, startingTests},
 	{selfIssuedMutants, selfIssuedTests},
 	{hangMutants, hangTests},
 	{podBalancerMutants, podBalancerTests},

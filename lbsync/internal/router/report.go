@@ -22,6 +22,8 @@ const (
 	errorDelay = 2 * time.Second
 	// maxLoggedRoutes is how many changes and new problems of one round have a line of the log each.
 	maxLoggedRoutes = 20
+	// startTimeout ends [route.Report].Starting, so that a service that never loads is a problem. "registry join" waits as long.
+	startTimeout = 30 * time.Second
 )
 
 // ErrSucceeded is the cause with which to end the context of [Router.Run] if another router continues.
@@ -32,6 +34,8 @@ type reporter struct {
 	log        *slog.Logger
 	tookEffect chan<- struct{}
 	isLoaded   func() bool
+	first      *firstRoutes
+	began      time.Time     // when lbsync started
 	changed    chan struct{} // one slot: the report has changed
 	// inEffect is the latest plan that the load balancer was seen to run, with the readiness that it was made from. Anybody may read it.
 	inEffect atomic.Pointer[routePlan]
@@ -50,6 +54,7 @@ func (r *reporter) succeed(previous *reporter) {
 	report := previous.snapshot()
 	r.report.Member, r.report.Problems, r.report.Error = report.Member, report.Problems, report.Error // They are not logged again.
 	r.failingSince = previous.failingSince
+	r.began = previous.began
 	r.logged = previous.logged
 	r.findings = previous.findings
 	r.direct = previous.direct
@@ -62,6 +67,7 @@ func (r *reporter) publish(plan *routePlan, result outcome, stopped bool) {
 	next := previous
 	next.Services = plan.services
 	next.Loading = r.isLoaded != nil && !r.isLoaded()
+	next.Starting = next.Loading && !r.first.areLoaded() && time.Since(r.began) < startTimeout
 	next.SetReadiness(plan.readiness)
 	next.Stopped, next.Error = stopped, r.lastingError(result.err)
 	next.Problems, next.MoreProblems, next.Answers = nil, 0, nil

@@ -78,6 +78,8 @@ func newRouter(o Options, to outlet) *Router {
 		reporter: reporter{log: o.Log, tookEffect: o.TookEffect, report: o.Report, changed: make(chan struct{}, 1)},
 	}
 	r.reporter.isLoaded = o.IsLoaded
+	r.reporter.first = &r.first
+	r.reporter.began = time.Now()
 	o.Routes.Watch(r.changed)
 	return r
 }

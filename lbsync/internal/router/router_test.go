@@ -55,6 +55,21 @@ func TestRouteWaitsForItsService(t *testing.T) {
 	}.run(t, withHAProxy, loads("blue"))
 }
 
+// a.test leads to green, and HAProxy has loaded only blue so far.
+func TestReportOfAStart(t *testing.T) {
+	t.Parallel()
+	loading := func(is bool) step { return func(s *site) { s.isLoading = is } }
+	wildcardIsUnlisted := func(s *site) { s.isUnlisted = true }
+	wantStarting := func(is bool) step { return func(s *site) { want(s, "starting", s.report().Starting, is) } }
+	stories{
+		"until the backend is loaded": {start, wantStarting(true), loads("blue", "green"), wantStarting(false)},
+		"before a wildcard's listing": {greenIsUnknown, wildcardIsUnlisted, start, wantStarting(true)},
+		"the service is not coming":   {greenIsUnknown, start, wantStarting(false)},
+		"the backend never loads":     {start, after(20 * time.Second), reconfigure, after(10 * time.Second), wantStarting(false)},
+		"lbsync has loaded before":    {loading(false), start, wantStarting(false)},
+	}.run(t, withHAProxy, loads("blue"), set("green"), loading(true))
+}
+
 // An earlier run has routed a.test to green.
 func TestRoutesOverARestart(t *testing.T) {
 	t.Parallel()

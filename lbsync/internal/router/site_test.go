@@ -38,15 +38,16 @@ type (
 // A site is a registry, a follower, a router, and the model of a load balancer.
 type site struct {
 	*testing.T
-	step     int
-	dir      string
-	registry lbtest.Registry
-	services map[string]config.Service
-	hosts    map[string]netip.AddrPort // by service
-	listener net.Listener              // of green's host, if that is probed
-	clashes  map[string]string
-	saved    map[string]configfile.SavedPool
-	isNew    bool
+	step      int
+	dir       string
+	registry  lbtest.Registry
+	services  map[string]config.Service
+	hosts     map[string]netip.AddrPort // by service
+	listener  net.Listener              // of green's host, if that is probed
+	clashes   map[string]string
+	saved     map[string]configfile.SavedPool
+	isNew     bool
+	isLoading bool
 	// directories are those of the wildcard that are no services yet.
 	directories []string
 	isUnlisted  bool
@@ -108,6 +109,7 @@ func (s *site) newOptions() router.Options {
 	o.Report = route.Report{Name: "lb1", Limits: limits}
 	s.tookEffect = make(chan struct{}, 1)
 	o.TookEffect = s.tookEffect
+	o.IsLoaded = func() bool { return !s.isLoading }
 	s.log, o.Log = lbtest.NewLog(s.T)
 	return o
 }
