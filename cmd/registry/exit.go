@@ -100,7 +100,7 @@ func (app *cli) withConnectionHint(err error) error {
 	switch {
 	case isSet && c.WhyIgnored() != "" && (!hasCredential || snapshot.IsDenied(err)):
 		return fmt.Errorf("%w\nROLLCALL_TOKEN was not used: %s", err, c.WhyIgnored())
-	case hasCredential || snapshot.IsDenied(err):
+	case hasCredential || snapshot.IsDenied(err) || errors.Is(err, enroll.ErrWrongCA):
 		return err
 	case isSet && !c.HasEndpoints:
 		return fmt.Errorf("%w\nThese addresses are from ROLLCALL_TOKEN; check the firewall, or pass a tunnel or a new node as --endpoints", err)

@@ -64,6 +64,7 @@ terminal, nothing is written unless you pass --yes.`,
 	flags := cmd.Flags()
 	flags.StringVar(&o.Config, "config", "/etc/rollcall/lbsync.yaml", "path of the lbsync.yaml to write")
 	flags.StringSliceVar(&o.Endpoints, "endpoints", []string{defaultEndpoint}, usageEndpoints)
+	settings.StoreEndpoints(flags)
 	flags.BoolVar(&o.Yes, "yes", false, "write the files without asking for confirmation")
 	flags.BoolVar(&o.Routes, "routes", false, "add the rules and keys for routes")
 	flags.StringVar(&o.Name, "name", "", "name of this load balancer in its reports (default the hostname)")

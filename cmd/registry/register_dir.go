@@ -127,7 +127,7 @@ func (f *registerFlags) useClientSettings(app *cli, cmd *cobra.Command) error {
 	return f.applyClient(cmd)
 }
 
-// applyClient does not probe: an agent's credentials must not depend on which nodes are up when it starts.
+// applyClient does not look for unlisted nodes: an agent's credentials must not depend on which nodes are up when it starts.
 func (f *registerFlags) applyClient(cmd *cobra.Command) error {
 	c := f.client
 	c.Flags = cmd.Flags()

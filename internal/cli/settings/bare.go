@@ -13,34 +13,24 @@ import (
 // stragglerWait is how long the other addresses may take to respond once one has.
 const stragglerWait = 150 * time.Millisecond
 
-// A bareAddress is an endpoint without a scheme.
+// A bareAddress is an endpoint without a scheme, with the URLs that it can mean.
 type bareAddress struct {
 	// literal is what package client makes of it: plain HTTP, at port 80 if it has no port. Where a node answers there, that stays.
 	literal string
-	// hostPort has the default port of a node if the address has none.
-	hostPort string
+	// secure and plain have the default port of a node if the address has none.
+	secure, plain string
 }
 
-func parseBare(endpoint string) (a bareAddress, isBare bool) {
-	a.hostPort, isBare = nodeurl.Bare(endpoint)
+func parseBare(endpoint string) (_ bareAddress, isBare bool) {
+	hostPort, isBare := nodeurl.Bare(endpoint)
 	endpoint = strings.TrimSuffix(strings.TrimSpace(endpoint), "/")
-	if strings.HasPrefix(a.hostPort, "["+endpoint+"]") {
+	if strings.HasPrefix(hostPort, "["+endpoint+"]") {
 		endpoint = "[" + endpoint + "]"
 	}
-	a.literal = "http://" + endpoint
-	return a, isBare
+	return bareAddress{literal: "http://" + endpoint, secure: "https://" + hostPort, plain: "http://" + hostPort}, isBare
 }
 
-// The meanings of a bare address, in order of preference.
-const (
-	asLiteral = iota
-	asSecure
-	asPlain
-)
-
-func (a bareAddress) urls() []string {
-	return []string{asLiteral: a.literal, asSecure: "https://" + a.hostPort, asPlain: "http://" + a.hostPort}
-}
+func (a bareAddress) hasPort() bool { return a.literal == a.plain }
 
 // secureEndpoints turns bare addresses into https URLs.
 func secureEndpoints(endpoints []string) (urls []string) {
@@ -50,94 +40,119 @@ func secureEndpoints(endpoints []string) (urls []string) {
 	return urls
 }
 
-// completeEndpoints turns bare addresses into URLs. It asks them for their scheme and port, without a credential. expectsTLS decides if
-// none responds.
-func completeEndpoints(endpoints []string, expectsTLS bool) []string {
+// A survey is what is known about some bare addresses.
+type survey struct {
+	// hasCA is true if the caller means to verify the nodes.
+	hasCA bool
+	// isAgent is true for a caller that outlasts an outage of all nodes.
+	isAgent bool
+	// nodes and websites are the URLs that have responded.
+	nodes, websites []string
+}
+
+// complete turns bare addresses into URLs. It asks them for their scheme and port, without a credential.
+func (s *survey) complete(endpoints []string) (urls []string) {
 	var bare []bareAddress
 	for _, endpoint := range endpoints {
 		if a, isBare := parseBare(endpoint); isBare {
 			bare = append(bare, a)
 		}
 	}
-	if bare == nil {
-		return endpoints
-	}
-	return chooseURLs(endpoints, findNodes(bare), expectsTLS)
-}
-
-// chooseURLs replaces each bare address by its URL among those found. A silent one is taken to be like the others. If all are silent,
-// a plain one gets both ports, so that a daemon finds the nodes when they are back.
-func chooseURLs(endpoints, found []string, expectsTLS bool) (urls []string) {
-	meaningOf := func(a bareAddress) int {
-		return slices.IndexFunc(a.urls(), func(url string) bool { return slices.Contains(found, url) })
-	}
-	likely := asSecure
+	s.probe(bare)
 	for _, endpoint := range endpoints {
-		if a, isBare := parseBare(endpoint); isBare && meaningOf(a) >= 0 {
-			likely = meaningOf(a)
-		}
-	}
-	for _, endpoint := range endpoints {
-		a, isBare := parseBare(endpoint)
-		switch {
-		case !isBare:
+		if a, isBare := parseBare(endpoint); isBare {
+			urls = append(urls, s.choose(a)...)
+		} else {
 			urls = append(urls, endpoint)
-		case meaningOf(a) >= 0:
-			urls = append(urls, a.urls()[meaningOf(a)])
-		case len(found) == 0 && !expectsTLS:
-			urls = append(urls, slices.Compact([]string{a.urls()[asPlain], a.literal})...)
-		default:
-			urls = append(urls, a.urls()[likely])
 		}
 	}
 	return urls
 }
 
-// findNodes returns the URLs of the addresses at which a node responds.
-func findNodes(addresses []bareAddress) (found []string) {
-	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
-	defer cancel()
-	results := make(chan string)
-	for _, a := range addresses {
-		go func() { results <- a.probeNodePort(ctx) }()
-		go func() { results <- a.probeWebPort(ctx) }()
+// choose returns the URL at which an address has responded. Anybody can forge that response, so with a CA only the literal meaning may be
+// plain HTTP.
+func (s *survey) choose(a bareAddress) []string {
+	preferred := []string{a.literal, a.secure, a.plain}
+	if s.hasCA {
+		preferred = []string{a.secure, a.literal}
 	}
-	for range 2 * len(addresses) {
-		url := <-results
-		if url != "" {
-			found = append(found, url)
-			time.AfterFunc(stragglerWait, cancel)
+	for _, url := range preferred {
+		if slices.Contains(s.nodes, url) {
+			return []string{url}
 		}
 	}
-	return found
+	return s.guess(a)
 }
 
-// probeNodePort returns the URL of the server at hostPort, or "". One that speaks TLS answers plain HTTP with status 400.
-func (a bareAddress) probeNodePort(ctx context.Context) string {
-	status, _ := askMembers(ctx, a.urls()[asPlain])
+// guess returns the URLs at which a silent address may respond later.
+func (s *survey) guess(a bareAddress) []string {
+	switch {
+	case slices.ContainsFunc(s.nodes, isHTTPS):
+		return []string{a.secure}
+	case s.hasCA && a.hasPort() && (s.isAgent || len(s.nodes) > 0):
+		return []string{a.secure, a.literal}
+	case s.hasCA:
+		return []string{a.secure}
+	case a.hasPort() || slices.Contains(s.websites, a.literal):
+		return []string{a.plain}
+	}
+	return []string{a.plain, a.literal}
+}
+
+// A finding has the URL of the node or the website that has responded to a probe, if any.
+type finding struct{ node, website string }
+
+// probe asks all addresses in parallel.
+func (s *survey) probe(addresses []bareAddress) {
+	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
+	defer cancel()
+	findings := make(chan finding)
+	for _, a := range addresses {
+		go func() { findings <- a.probeNodePort(ctx) }()
+		go func() { findings <- a.probeWebPort(ctx) }()
+	}
+	for range 2 * len(addresses) {
+		found := <-findings
+		if found.node != "" {
+			s.nodes = append(s.nodes, found.node)
+			time.AfterFunc(stragglerWait, cancel)
+		}
+		if found.website != "" {
+			s.websites = append(s.websites, found.website)
+		}
+	}
+}
+
+// probeNodePort takes any server for a node. One that speaks TLS answers plain HTTP with status 400.
+func (a bareAddress) probeNodePort(ctx context.Context) finding {
+	status, _ := ask(ctx, a.plain+"/health")
 	switch {
 	case status == http.StatusBadRequest:
-		return a.urls()[asSecure]
+		return finding{node: a.secure}
 	case status == 0 || status >= http.StatusInternalServerError: // A proxy has reached nothing.
-		return ""
+		return finding{}
 	}
-	return a.urls()[asPlain]
+	return finding{node: a.plain}
 }
 
-// probeWebPort returns the URL of port 80 if the address has no port and a node responds there, and not a website.
-func (a bareAddress) probeWebPort(ctx context.Context) string {
-	if a.literal == a.urls()[asPlain] {
-		return ""
+// probeWebPort asks port 80 of an address without a port. A refusal or a failure there may be from a reverse proxy in front of a node.
+func (a bareAddress) probeWebPort(ctx context.Context) finding {
+	if a.hasPort() {
+		return finding{}
 	}
-	if _, isNode := askMembers(ctx, a.literal); isNode {
-		return a.literal
+	status, isNode := ask(ctx, a.literal+"/v2/keys/_probe") // A reverse proxy may pass only the keys API.
+	switch {
+	case isNode:
+		return finding{node: a.literal}
+	case status == http.StatusOK || status == http.StatusBadRequest || status == http.StatusNotFound:
+		return finding{website: a.literal}
 	}
-	return ""
+	return finding{}
 }
 
-// askMembers sends a request that each node answers without a credential. The status is 0 without a response.
-func askMembers(ctx context.Context, url string) (status int, isNode bool) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url+"/v2/members", http.NoBody)
+// ask sends a GET. The status is 0 without a response.
+func ask(ctx context.Context, url string) (status int, isNode bool) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
 	if err != nil {
 		return 0, false
 	}

@@ -3,29 +3,34 @@ package settings
 import (
 	"net/http"
 	"net/http/httptest"
+	"path/filepath"
 	"strings"
 	"testing"
 )
 
 func TestChooseURLs(t *testing.T) {
 	for _, c := range []struct {
-		endpoints, found string
-		expectsTLS       bool
-		want             string
+		address string
+		known   survey
+		want    string
 	}{
-		{"a", "https://a:4001", false, "https://a:4001"},
-		{"a", "http://a:4001", true, "http://a:4001"},
-		{"a", "https://a:4001 http://a", true, "http://a"},
-		{"a b:1 http://c", "https://b:1", false, "https://a:4001 https://b:1 http://c"},
-		{"a:1 b:1", "http://a:1 https://b:1", true, "http://a:1 https://b:1"},
-		{"a:1", "", false, "http://a:1"},
-		{"a:1", "", true, "https://a:1"},
-		{"fd00::1", "", false, "http://[fd00::1]:4001 http://[fd00::1]"},
-		{"a/registry", "", true, "a/registry"},
+		{"a", survey{nodes: []string{"https://a:4001"}}, "https://a:4001"},
+		{"a", survey{nodes: []string{"http://a:4001"}}, "http://a:4001"},
+		{"a", survey{nodes: []string{"https://a:4001", "http://a"}}, "http://a"},
+		{"a", survey{nodes: []string{"https://b:1"}}, "https://a:4001"},
+		{"a", survey{websites: []string{"http://a"}}, "http://a:4001"},
+		{"a:1", survey{}, "http://a:1"},
+		{"fd00::1", survey{}, "http://[fd00::1]:4001 http://[fd00::1]"},
+
+		{"a", survey{hasCA: true, nodes: []string{"http://a:4001"}}, "https://a:4001"},
+		{"a", survey{hasCA: true, nodes: []string{"https://a:4001", "http://a"}}, "https://a:4001"},
+		{"a:1", survey{hasCA: true, nodes: []string{"http://a:1", "https://b:1"}}, "http://a:1"},
+		{"a:1", survey{hasCA: true}, "https://a:1"},
+		{"a:1", survey{hasCA: true, isAgent: true}, "https://a:1 http://a:1"},
 	} {
-		got := chooseURLs(strings.Fields(c.endpoints), strings.Fields(c.found), c.expectsTLS)
-		if strings.Join(got, " ") != c.want {
-			t.Errorf("%+v: got %v", c, got)
+		address, _ := parseBare(c.address)
+		if got := strings.Join(c.known.choose(address), " "); got != c.want {
+			t.Errorf("%+v: got %s", c, got)
 		}
 	}
 }
@@ -38,15 +43,27 @@ func TestFindNodes(t *testing.T) {
 	defer secure.Close()
 	website := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer website.Close()
-	for address, want := range map[bareAddress]string{
-		{website.URL, secure.Listener.Addr().String()}: secure.URL,
-		{website.URL, plain.Listener.Addr().String()}:  plain.URL,
-		{plain.URL, "127.0.0.1:1"}:                     plain.URL,
-		{website.URL, "127.0.0.1:1"}:                   "",
+	for _, c := range []struct{ webPort, nodePort, nodes, websites string }{
+		{"http://127.0.0.1:1", secure.Listener.Addr().String(), secure.URL, ""},
+		{"http://127.0.0.1:1", plain.Listener.Addr().String(), plain.URL, ""},
+		{plain.URL, "127.0.0.1:1", plain.URL, ""},
+		{website.URL, "127.0.0.1:1", "", website.URL},
 	} {
-		if got := strings.Join(findNodes([]bareAddress{address}), " "); got != want {
-			t.Errorf("%+v: found %q, want %q", address, got, want)
+		address, _ := parseBare(c.nodePort)
+		address.literal = c.webPort
+		var got survey
+		got.probe([]bareAddress{address})
+		if strings.Join(got.nodes, " ") != c.nodes || strings.Join(got.websites, " ") != c.websites {
+			t.Errorf("%+v: found %+v", c, got)
 		}
+	}
+}
+
+func TestPinnedTokenInClientSettingsNeedsTLS(t *testing.T) {
+	dir := machineDir(t, "endpoints: [127.0.0.1:1]\ntoken_file: tok\n")
+	writeFile(t, filepath.Join(dir, "tok"), pinnedToken().Text())
+	if got, err := applied(dir, "", nil); err != nil || got != "endpoints=[https://:1] token-file=tok" {
+		t.Errorf("got %q, %v", got, err)
 	}
 }
 

@@ -22,7 +22,7 @@ func isHTTPS(endpoint string) bool { return strings.HasPrefix(strings.ToLower(en
 func (c *clientFile) lists(endpoint string) bool {
 	return slices.ContainsFunc(c.endpoints, func(own string) bool {
 		if a, isBare := parseBare(own); isBare {
-			return slices.Contains(a.urls(), endpoint)
+			return endpoint == a.literal || endpoint == a.secure || endpoint == a.plain
 		}
 		return strings.EqualFold(strings.TrimRight(own, "/"), strings.TrimRight(endpoint, "/"))
 	})

@@ -2,8 +2,10 @@ package settings
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -20,6 +22,13 @@ const appliesClient = "applies-client-settings"
 
 // DeferClient keeps [Complete] from applying the client settings to a command that has several sets of endpoints.
 func DeferClient(cmd *cobra.Command) { annotate(cmd, appliesClient, "") }
+
+const storesEndpoints = "stores-endpoints"
+
+// StoreEndpoints marks the flags of a command that writes its endpoints into a file, so that none may be a guess.
+func StoreEndpoints(flags *pflag.FlagSet) {
+	_ = flags.SetAnnotation(endpointsFlag, storesEndpoints, []string{"true"}) // It fails only without the flag.
+}
 
 // A Client takes default endpoints and credentials from the client settings file.
 type Client struct {
@@ -54,18 +63,33 @@ func (c Client) apply(machineFile string) (string, error) {
 		return "", err
 	}
 	switch {
-	case c.isSet(endpointsFlag) && isPinned:
-		endpoints = secureEndpoints(endpoints)
 	case c.isSet(endpointsFlag):
-		expectsTLS := c.isSet("cacert") || file.isOwnCluster(secureEndpoints(endpoints), false)
-		endpoints = completeEndpoints(endpoints, expectsTLS)
 	case len(file.endpoints) == 0:
 		file.endpoints = endpoints // The credentials are for the default endpoint.
 	default:
-		endpoints = completeEndpoints(file.endpoints, file.cacert != "")
+		endpoints = file.endpoints
 		flag.Changed = true
 	}
+	endpoints, err = c.completeEndpoints(endpoints, file, isPinned)
+	if err != nil {
+		return "", err
+	}
 	return file.path, errors.Join(list.Replace(endpoints), c.useCredentials(file, endpoints))
+}
+
+// completeEndpoints turns bare addresses into URLs.
+func (c Client) completeEndpoints(endpoints []string, file *clientFile, isPinned bool) ([]string, error) {
+	secure := secureEndpoints(endpoints)
+	if isPinned || file.listsAll(secure) && tokenIn(file.tokenFile).Pin != "" {
+		return secure, nil
+	}
+	known := survey{hasCA: c.isSet("cacert") || file.isOwnCluster(secure, false), isAgent: !c.Probe}
+	urls := known.complete(endpoints)
+	isGuess := known.nodes == nil && !slices.Equal(urls, endpoints)
+	if isGuess && c.Flags.Lookup(endpointsFlag).Annotations[storesEndpoints] != nil {
+		return nil, fmt.Errorf("--endpoints: no node answers at %s, so write URLs, such as %s", strings.Join(endpoints, ", "), secure[0])
+	}
+	return urls, nil
 }
 
 // hasPinnedToken reports whether the command has a token that names its cluster, in the variable or in a token file.

@@ -4,8 +4,8 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"fmt"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -65,22 +65,33 @@ func (c Connection) Resolve() (endpoints []string, o client.Options, err error) 
 	return endpoints, o, nil
 }
 
-// token returns the API token that applies, or the zero value. A token file may also hold other kinds, and report its errors later.
+// token returns the API token that applies, or the zero value.
 func (c Connection) token() (enroll.Secret, error) {
 	if c.TokenFile != "" {
-		text, _ := client.TokenFile(c.TokenFile)()
-		token, _ := enroll.ParseAPIToken(text)
-		return token, nil
+		return tokenIn(c.TokenFile), nil
 	}
 	if c.WhyIgnored() != "" {
 		return enroll.Secret{}, nil
 	}
 	token, err := enroll.ParseAPIToken(c.Variable)
 	if err != nil {
-		return token, fmt.Errorf("%s: %w", TokenVariable, err)
+		return token, errors.New(TokenVariable + ` is invalid: copy all of it, and nothing else, from the output of "registry token create"`)
 	}
 	return token, nil
 }
+
+// tokenIn returns the API token in a file, or the zero value. The file may hold another kind, and a request reports its errors.
+func tokenIn(path string) enroll.Secret {
+	if path == "" {
+		return enroll.Secret{}
+	}
+	text, _ := client.TokenFile(path)()
+	token, _ := enroll.ParseAPIToken(text)
+	return token
+}
+
+// pinnedPart finds a token that was pasted badly. To ignore it would run the command with the machine's rights, in the machine's cluster.
+var pinnedPart = regexp.MustCompile(`(reader|deployer|admin)-[a-z2-7]{8}-[a-z2-7]{26}-`)
 
 // WhyIgnored returns why the variable is not used, or "" if it is.
 func (c Connection) WhyIgnored() string {
@@ -91,7 +102,7 @@ func (c Connection) WhyIgnored() string {
 		return "the command has a certificate or a token file"
 	case strings.TrimSpace(c.Variable) == "":
 		return "it is empty"
-	case errors.Is(err, enroll.ErrForeignToken):
+	case errors.Is(err, enroll.ErrForeignToken) && !pinnedPart.MatchString(c.Variable):
 		return `it is not from "registry token create"; other tokens need --token-file`
 	case errors.Is(err, enroll.ErrJoinToken):
 		return err.Error()
@@ -129,7 +140,7 @@ func (c Connection) pinned(conf *tls.Config, token enroll.Secret) *tls.Config {
 	conf.InsecureSkipVerify = true
 	conf.VerifyConnection = func(state tls.ConnectionState) error {
 		err := token.VerifyNode(state.PeerCertificates)
-		if err != nil && c.TokenFile != "" && c.HasEndpoints && isTrustedBySystem(state.PeerCertificates, c.Endpoints) {
+		if err != nil && c.TokenFile != "" && c.HasEndpoints && isTrustedBySystem(state, c.Endpoints) {
 			return nil
 		}
 		return err
@@ -137,13 +148,14 @@ func (c Connection) pinned(conf *tls.Config, token enroll.Secret) *tls.Config {
 	return conf
 }
 
-// isTrustedBySystem reports whether the system's CAs verify a chain for one of the endpoints.
-func isTrustedBySystem(chain []*x509.Certificate, endpoints []string) bool {
+// isTrustedBySystem reports whether the system's CAs verify a server as one of the endpoints. The state names no IP address.
+func isTrustedBySystem(state tls.ConnectionState, endpoints []string) bool {
+	chain := state.PeerCertificates
 	intermediates := x509.NewCertPool()
 	for _, cert := range chain[1:] {
 		intermediates.AddCert(cert)
 	}
-	if _, err := chain[0].Verify(x509.VerifyOptions{Intermediates: intermediates}); err != nil {
+	if _, err := chain[0].Verify(x509.VerifyOptions{DNSName: state.ServerName, Intermediates: intermediates}); err != nil {
 		return false
 	}
 	return slices.ContainsFunc(endpoints, func(endpoint string) bool {

@@ -8,11 +8,16 @@ import (
 	"rollcall/internal/security/enroll"
 )
 
-func TestConnection(t *testing.T) {
-	const short = "rc-reader-aaaaaaaa-bbbbbbbbbbbbbbbbbbbbbbbbbb"
-	secret, _ := enroll.ParseSecret(short)
+func pinnedToken() enroll.Secret {
+	secret, _ := enroll.ParseSecret("rc-reader-aaaaaaaa-bbbbbbbbbbbbbbbbbbbbbbbbbb")
 	secret.Pin = strings.Repeat("c", 26)
 	secret.Nodes = "a,b"
+	return secret
+}
+
+func TestConnection(t *testing.T) {
+	secret := pinnedToken()
+	short := secret.Credential()
 	long := secret.Text()
 	join := strings.Replace(short, "reader", "host", 1) + "-" + secret.Pin
 	for _, c := range []struct{ variable, file, endpoint, want string }{
@@ -45,7 +50,9 @@ func TestConnection(t *testing.T) {
 			t.Errorf("%+v: got %q, %v", c, got, err)
 		}
 	}
-	if _, _, err := (Connection{Variable: long[:len(long)-2]}).Resolve(); err == nil || strings.Contains(err.Error(), "bbbb") {
-		t.Errorf("a truncated token: %v", err)
+	for _, damaged := range []string{long[:len(long)-2], long[1:], "Bearer " + long} {
+		if _, _, err := (Connection{Variable: damaged}).Resolve(); err == nil || strings.Contains(err.Error(), "bbbb") {
+			t.Errorf("%s: %v", damaged, err)
+		}
 	}
 }

@@ -71,7 +71,8 @@ func ParseSecret(text string) (Secret, error) {
 
 // ParseAPIToken reads an API token. An error other than [ErrForeignToken] and [ErrJoinToken] means that it is a damaged one.
 func ParseAPIToken(text string) (Secret, error) {
-	rest, isOurs := strings.CutPrefix(strings.TrimSpace(text), "rc-")
+	text = strings.Trim(text, "\ufeff \t\r\n\"'") // Docker's --env-file keeps quotes.
+	rest, isOurs := strings.CutPrefix(text, "rc-")
 	role, _, _ := strings.Cut(rest, "-")
 	switch {
 	case !isOurs || !pki.Role(role).IsValid():

@@ -13,7 +13,7 @@ func TestAPITokenNamesItsCluster(t *testing.T) {
 	secret := newSecret(pki.Reader, pki.Fingerprint(nil))
 	secret.Nodes = "10.0.0.1,fd00::2,vm3.example:5001"
 	text := secret.Text()
-	got, err := ParseAPIToken(text + "\r\n")
+	got, err := ParseAPIToken(`"` + text + "\"\r\n")
 	if err != nil || got != secret || !regexp.MustCompile(`^[a-z0-9-]+$`).MatchString(text) {
 		t.Fatalf("%s: got %+v, %v", text, got, err)
 	}
