@@ -104,12 +104,16 @@ func (o *Operator) Drain(ctx context.Context, name string, opts DrainOptions) er
 	return o.awaitGone(ctx, targets, written, opts.Wait)
 }
 
-// checkAllowed fails if the access rules refuse one of several targets, so that none is changed. It asks by a deletion whose condition
-// never holds. Any other error comes again.
+// checkAllowed fails if the access rules refuse one of several targets, so that none is changed.
 func (o *Operator) checkAllowed(ctx context.Context, targets []target) error {
 	if len(targets) < 2 {
 		return nil
 	}
+	return o.refusal(ctx, targets...)
+}
+
+// refusal returns the access rules' refusal of a drain. It asks by a deletion whose condition never holds. Any other error comes again.
+func (o *Operator) refusal(ctx context.Context, targets ...target) error {
 	for _, t := range targets {
 		_, err := o.Client.Delete(ctx, drain.Key(string(t)), client.DeleteOptions{PrevValue: drain.NewID()})
 		if snapshot.IsDenied(err) {
@@ -123,6 +127,9 @@ func (o *Operator) checkAllowed(ctx context.Context, targets []target) error {
 func (o *Operator) warnIfLast(ctx context.Context, targets []target) {
 	if keys, err := o.allEntries(ctx, targets); err == nil {
 		impact, _ := ImpactOf(ctx, o.Source, keys...)
+		if len(impact.Emptied) == 0 || o.refusal(ctx, targets...) != nil {
+			return
+		}
 		for _, prefix := range impact.Emptied {
 			o.warnf("%s", Warning(prefix))
 		}
@@ -158,7 +165,9 @@ func (o *Operator) checkRegistered(ctx context.Context, t target, waits bool) er
 	if _, drained, _ := drain.Get(ctx, o.Client, string(t)); waits && !drained {
 		return fmt.Errorf("nothing is registered %s; if the name is right, drain it without --wait first", where)
 	}
-	o.warnf("nothing is registered %s now; a host that registers there will be drained", where)
+	if o.refusal(ctx, t) == nil {
+		o.warnf("nothing is registered %s now; a host that registers there will be drained", where)
+	}
 	return nil
 }
 

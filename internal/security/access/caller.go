@@ -208,6 +208,9 @@ func (c *caller) checkPatterns(w httpapi.Write) error {
 		return c.checkSecrets("writing", w.Key, true)
 	}
 	why = c.refusal("writing "+string(w.Key), "a rule whose keys match it, or the role "+roleAdmin)
+	if c.enrolled != nil && w.Key.IsBelow(drain.Dir) {
+		why = fmt.Errorf(`%w; for deploys, use a token from "registry token create --role deployer"`, why)
+	}
 	_, _, isQuestion := drain.ParseQuestion(string(w.Key))
 	if (isAboutCheck || isQuestion && w.Key.IsBelow(drain.Dir)) && len(c.roles) > 0 {
 		return expectedError{why}

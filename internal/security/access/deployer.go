@@ -2,6 +2,7 @@ package access
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -104,12 +105,23 @@ func (d deployer) checkRevoked(mark registry.Key) error {
 
 // checkDeparture refuses a new mark of a machine that leaves, because that gets its entries removed.
 func (d deployer) checkDeparture(w httpapi.Write) error {
-	deadline := drain.Parse(w.Value).Deadline
+	mark := drain.Parse(w.Value)
 	previous := d.stored(w.Key)
-	if deadline.IsZero() || previous != nil && drain.Parse(previous.Value).Deadline.Equal(deadline) {
-		return nil
+	isKept := previous != nil && drain.Parse(previous.Value).Deadline.Equal(mark.Deadline)
+	if !mark.Deadline.IsZero() && !isKept || hidesDeparture(mark) {
+		return d.deny("removing a machine is not allowed")
 	}
-	return d.deny("removing a machine is not allowed")
+	return nil
+}
+
+// hidesDeparture reports whether a mark has a departure within it, which somebody else's undrain would bring into force.
+func hidesDeparture(mark drain.Mark) bool {
+	var inner []drain.Mark
+	_ = json.Unmarshal([]byte(mark.Parts), &inner) // Nobody uses invalid parts.
+	if mark.Order != "" {
+		inner = append(inner, drain.Parse(mark.Order))
+	}
+	return slices.ContainsFunc(inner, func(m drain.Mark) bool { return !m.Deadline.IsZero() || hidesDeparture(m) })
 }
 
 // checkRouteQuestion allows the key by which a wait asks the load balancers about one of the deployer's routes.

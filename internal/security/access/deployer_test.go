@@ -64,7 +64,10 @@ func TestDeployerWrites(t *testing.T) {
 			"/services/web/vm4", "/creds/web", "/_access/tokens/a", "/_lbsync/web/lb.0a1b2c3d", "/_service-settings/web/balance")
 	}
 	wantWrites(t, c, httpapi.Write{OfDirectory: true}, false, own...)
-	wantWrites(t, c, httpapi.Write{Value: drain.Mark{Deadline: time.Now()}.Value()}, false, "/_drain/vm4", "/_drain/services/web/vm4")
+	departure := drain.Mark{Deadline: time.Now()}
+	for _, mark := range []drain.Mark{departure, {Parts: "[" + departure.Value() + "]"}, {Order: departure.Value()}} {
+		wantWrites(t, c, httpapi.Write{Value: mark.Value()}, false, "/_drain/vm4", "/_drain/services/web/vm4")
+	}
 	if c.MayRead("/creds/web", false) == nil || c.MayRead("/", true) == nil || c.MayAdminister() == nil {
 		t.Error("a deployer reads secrets, or administers")
 	}
