@@ -24,7 +24,7 @@ func TestHints(t *testing.T) {
 		"cordon vm4 --for 1h --force":            "drain vm4 --for 1h",
 		"node remove n2":                         "members --forget n2",
 		"delete route *.a.test":                  "route rm '*.a.test'",
-		"kv put /VALUE KEY":                      "set /VALUE KEY",
+		"kv put /VALUE KEY":                      "set /VALUE VALUE",
 		"token new --role reader":                "token create --role reader",
 		"logs -f":                                "why HOST",
 		"drain web/vm4 web/vm5":                  "",

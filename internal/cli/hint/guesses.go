@@ -1,6 +1,7 @@
 package hint
 
 const (
+	rollback   = "That undoes a canary. After a rolling deploy, deploy the previous version; see docs/rolling-deploy.md."
 	oneHost    = "The command takes one host, as NAME or SERVICE/NAME."
 	newHost    = `That runs the agent here. To set up a new host, use "registry join"; see docs/hosts.md.`
 	removeHost = `To remove the host for good, run "systemctl disable --now rollcall-host" on it; see docs/hosts.md.`
@@ -56,8 +57,8 @@ var guesses = []struct{ pattern, command, note string }{
 	{"dashboard|web|open", "ui", ""},
 
 	// Deploys, routes and certificates
-	{"rollback", "route set NAME SERVICE", "That moves a route back to the previous service; see docs/canary.md."},
-	{"rollout undo", "route set NAME SERVICE", "That moves a route back to the previous service; see docs/canary.md."},
+	{"rollback", "route set NAME SERVICE", rollback},
+	{"rollout undo", "route set NAME SERVICE", rollback},
 	{"restart|reload", "", ownTools + "\n" + daemons},
 	{"deploy|redeploy|rollout|apply|app", "", ownTools},
 	{"scale", "", `Start or stop hosts with your own tools. Each new one runs "registry join"; see docs/autoscaling.md.`},
@@ -75,6 +76,7 @@ var guesses = []struct{ pattern, command, note string }{
 	{"force-leave [NAME]", "members --forget NAME", ""},
 	{"members rm|remove|delete|forget [NAME]", "members --forget NAME", "Stop the node first; see docs/cluster.md."},
 	{"balancers rm|remove|delete|forget [NAME]", "balancers --forget NAME", "Stop the load balancer first; see docs/lbsync.md."},
+	{"whoami", "token list", "A token begins with its role and its ID."},
 	{"acl token list", "token list", ""},
 	{"acl|login|auth", "token create --role ROLE", "Run that on a node, and set ROLLCALL_TOKEN to the result; see docs/access.md."},
 	{"create token", "token create --role ROLE", ""},
@@ -87,7 +89,7 @@ var guesses = []struct{ pattern, command, note string }{
 
 	// Keys
 	{"kv get [KEY]", "get KEY", ""},
-	{"kv put|set [KEY] [VALUE]", "set KEY VALUE", ""},
+	{"kv put|set [KEY]", "set KEY VALUE", ""}, // The value may be a secret.
 	{"kv delete|del|rm [KEY]", "rm KEY", ""},
 	{"snapshot save [FILE]", "backup FILE", ""},
 	{"snapshot restore [FILE]", "restore FILE --data-dir DIR", "See docs/backup.md."},
