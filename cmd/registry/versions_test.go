@@ -25,7 +25,8 @@ func TestStatusRemarksOnVersions(t *testing.T) {
 		{"v2", "2", ""},
 		{"v2", "-", ""},
 		{"", "", ""},
-		{"v2", "", "mixed, 1 on an earlier release, 1 on v2"},
+		{"v2", "", ""},
+		{"v2", "earlier", "mixed, 1 on an earlier release, 1 on v2"},
 		{"", "v2", "mixed, 1 on an earlier release, 1 on v2"},
 		{"v2", "v1", `mixed, 1 on v1, 1 on v2; see "registry machines"`},
 	} {
@@ -43,6 +44,9 @@ func TestStatusRemarksOnVersions(t *testing.T) {
 	if got := f.want("machines", 0); strings.Count(got, "earlier") != 1 {
 		t.Errorf("the node may have dropped the host's version:\n%s", got)
 	}
+	f.addMachine("e", pki.Host, "vm7", enroll.Online, time.Hour)
+	nodetest.Set(t, f.Client, "/_access/online/e", "v2")
+	f.want("status", 0, "1 on an earlier release, 1 on an unknown version, 1 on v2")
 }
 
 // Prometheus and curl send a token as it is, and to any node.
@@ -51,7 +55,7 @@ func TestTokenSuitsEarlierNodes(t *testing.T) {
 	f := newFleet(t)
 	f.addMachine("a", pki.Node, "n1", enroll.Online, time.Hour)
 	f.addMachine("b", pki.Host, "vm4", enroll.Online, time.Hour)
-	nodetest.Set(t, f.Client, "/_access/online/b", "")
+	nodetest.Set(t, f.Client, "/_access/online/b", enroll.EarlierVersion)
 	for _, c := range []struct {
 		node, role, says string
 		parts            int

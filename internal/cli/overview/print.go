@@ -159,8 +159,11 @@ func (s screen) versions() string {
 	var counts []string
 	for _, version := range slices.Sorted(maps.Keys(s.Versions)) {
 		machines := len(s.Versions[version])
-		if version == enroll.EarlierVersion {
+		switch version {
+		case enroll.EarlierVersion:
 			version = "an earlier release"
+		case status.UnknownVersion:
+			version = "an unknown version"
 		}
 		counts = append(counts, fmt.Sprintf("%d on %s", machines, version))
 	}

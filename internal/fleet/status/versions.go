@@ -6,11 +6,19 @@ import (
 	"rollcall/internal/security/enroll"
 )
 
+// UnknownVersion lists the machines that have not reported yet, or only to a node of an earlier release.
+const UnknownVersion = "unknown"
+
 // mixedVersions returns the machines that run each version, or nil if all run the same. Images have 1.2.3 where packages have v1.2.3.
 func mixedVersions(machines []enroll.MachineState) map[string][]string {
 	spellings := map[string]string{}
 	versions := map[string][]string{}
+	var unknown []string
 	for _, m := range machines {
+		name := string(m.Role) + "/" + m.Name
+		if m.Version == "" && m.State == enroll.Online {
+			unknown = append(unknown, name)
+		}
 		if m.Version == "" {
 			continue
 		}
@@ -19,10 +27,13 @@ func mixedVersions(machines []enroll.MachineState) map[string][]string {
 			spellings[number] = m.Version
 		}
 		version := spellings[number]
-		versions[version] = append(versions[version], string(m.Role)+"/"+m.Name)
+		versions[version] = append(versions[version], name)
 	}
 	if len(versions) < 2 {
 		return nil
+	}
+	if unknown != nil {
+		versions[UnknownVersion] = unknown
 	}
 	return versions
 }

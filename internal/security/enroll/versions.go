@@ -1,8 +1,8 @@
 package enroll
 
 import (
+	"cmp"
 	"regexp"
-	"slices"
 
 	"rollcall/internal/security/pki"
 )
@@ -25,7 +25,7 @@ func (s *Service) noteVersion(id pki.Identity, version string) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	_ = s.ledger.setVersion(id.ID, version) // The next check-in tries again.
+	_ = s.ledger.setVersion(id.ID, cmp.Or(version, EarlierVersion)) // The next check-in tries again.
 }
 
 // setVersion does nothing for a machine that is offline.
@@ -43,16 +43,12 @@ func (l ledger) setVersion(id, version string) error {
 
 // addVersions gives the online machines the versions in their leases.
 func addVersions(all []MachineState, leases map[string]string) {
-	// Such a node drops the version of each machine that checks in there.
-	hasEarlierNode := slices.ContainsFunc(all, func(m MachineState) bool {
-		return m.Role == pki.Node && m.State == Online && leases[m.ID] == ""
-	})
 	for i, m := range all {
 		version := leases[m.ID]
 		if m.State != Online || version == noVersion {
 			continue
 		}
-		if version == "" && (m.Role == pki.Node || !hasEarlierNode) {
+		if version == "" && m.Role == pki.Node { // For the other roles, it only shows that an earlier node has taken the check-in.
 			version = EarlierVersion
 		}
 		all[i].Version = version
