@@ -34,6 +34,7 @@ type sibling struct {
 	errors, delays evidence
 	wait           pace
 	timeouts       timeouts
+	probation      probation
 	// heardAt is the time of its latest outcome, and answeredOldAt that of its latest answer to an old request.
 	heardAt, answeredOldAt time.Time
 	// cleanAt is when its scores were last zero. answeredBefore is [Outliers].answered from then, plus its own answers since.

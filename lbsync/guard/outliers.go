@@ -49,10 +49,11 @@ type Outliers struct {
 
 	hosts     map[netip.AddrPort]*sibling
 	decidedAt time.Time
-	// answered counts the answers of all hosts.
-	answered int
-	lowered  int
-	strain   strain
+	// answered counts the answers of all hosts, and answeredAt is the time of the latest.
+	answered   int
+	answeredAt time.Time
+	lowered    int
+	strain     strain
 }
 
 // Decide takes a reading. queued is how many requests wait in the balancer because all servers have reached their connection limits.
@@ -105,6 +106,9 @@ func (o *Outliers) observe(now time.Time, servers []Counted) (hosts []*sibling) 
 		s := previous[server.Addr]
 		if s == nil {
 			s = &sibling{share: 1}
+			if previous != nil { // The hosts of the first reading were in service before.
+				s.probation.since = now
+			}
 		}
 		if s.score() == 0 {
 			s.answeredBefore = o.answered
@@ -119,6 +123,9 @@ func (o *Outliers) observe(now time.Time, servers []Counted) (hosts []*sibling) 
 		s.observe(now, elapsed, servers[i], siblings)
 		s.answeredBefore += s.latest.Answered
 		o.answered += s.latest.Answered
+		if s.latest.Answered > 0 {
+			o.answeredAt = now
+		}
 	}
 	return hosts
 }
@@ -129,6 +136,7 @@ func (o *Outliers) weigh(hosts []*sibling, proof float64) {
 	for _, s := range hosts {
 		s.errors.weigh(errors, proof)
 		s.delays.weigh(delays, proof)
+		o.reviewProbation(s)
 	}
 }
 

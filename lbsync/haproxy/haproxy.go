@@ -260,8 +260,8 @@ func (d *Driver) IgnoredChecks() map[string]string { return d.health.ignoredChec
 
 // HealthChanged implements [lbsync.HealthKeeper].
 func (d *Driver) HealthChanged() bool {
-	hasNewOutlier := d.outliers.takeChanged()
-	return d.health.takeChanged() || hasNewOutlier
+	hasVerdict := d.outliers.takeChanged()
+	return d.health.takeChanged() || hasVerdict
 }
 
 // loading returns what HAProxy loads now.

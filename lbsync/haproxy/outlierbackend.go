@@ -47,6 +47,8 @@ type weighedServer struct {
 	symptom     traffic.Symptom
 	// missedTurns is how many requests it should have had since its latest one.
 	missedTurns float64
+	// onProbation is what Sync has reported last.
+	onProbation bool
 }
 
 func (b *weighedBackend) update(section *backend, cache *workerCache) {
@@ -181,6 +183,21 @@ func (b *weighedBackend) noteSymptoms(log *slog.Logger) (hasNew bool) {
 		s.symptom = symptom
 	}
 	return hasNew
+}
+
+// isOnProbation is false for a backup, which gets no requests to be judged by.
+func (b *weighedBackend) isOnProbation(s *weighedServer) bool {
+	return b.isOn && !s.line.backup && b.rule.OnProbation(s.line.addr)
+}
+
+// hasEndedProbation reports whether a probation that Sync has reported is over.
+func (b *weighedBackend) hasEndedProbation() bool {
+	for _, s := range b.servers {
+		if s.onProbation && !b.isOnProbation(s) {
+			return true
+		}
+	}
+	return false
 }
 
 func (b *weighedBackend) symptom(server string) traffic.Symptom {

@@ -132,7 +132,7 @@ func (k *outlierKeeper) poll(ctx context.Context, log *slog.Logger, queries []st
 		b.decide(now, r.pid, reading)
 		commands = append(commands, b.corrections(reading)...)
 		hasNewOutlier := b.noteSymptoms(log)
-		k.changed = k.changed || hasNewOutlier
+		k.changed = k.changed || hasNewOutlier || b.hasEndedProbation()
 	}
 	if len(commands) > 0 {
 		_, err = r.send(ctx, commands[0], commands[1:]...)
@@ -140,7 +140,7 @@ func (k *outlierKeeper) poll(ctx context.Context, log *slog.Logger, queries []st
 	return err
 }
 
-// takeChanged reports whether a new outlier waits for a Sync to give it a reserve.
+// takeChanged reports whether a Sync is due, to give a new outlier a reserve or to report the end of a probation.
 func (k *outlierKeeper) takeChanged() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -205,6 +205,25 @@ func (k *outlierKeeper) conceal(worker *runningWorker) {
 	for name, running := range worker.backends {
 		if b := k.backends[name]; b != nil {
 			b.conceal(running)
+		}
+	}
+}
+
+// markProbation notes which servers of a worker are on probation.
+func (k *outlierKeeper) markProbation(worker *runningWorker) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for backend, running := range worker.backends {
+		b := k.backends[backend]
+		if b == nil {
+			continue
+		}
+		for name, s := range b.servers {
+			got := running[name]
+			s.onProbation = got != nil && got.health != "down" && b.isOnProbation(s)
+			if got != nil {
+				got.onProbation = s.onProbation
+			}
 		}
 	}
 }

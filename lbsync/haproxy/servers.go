@@ -110,7 +110,8 @@ func (s *runningServer) role() serving.Role {
 	result := checkedServer{status: s.checkStatus}.result()
 	return serving.Role{
 		Backup: s.backup, NotPrimary: s.notPrimary, CheckFailed: s.hasCheck && result == guard.ResultFailed,
-		Unchecked: s.checkEnabled && s.health == "up" && result == guard.ResultNone && !s.prechecked,
+		Unchecked:   s.checkEnabled && s.health == "up" && result == guard.ResultNone && !s.prechecked,
+		OnProbation: s.onProbation,
 	}
 }
 

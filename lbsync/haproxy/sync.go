@@ -109,6 +109,7 @@ func (d *Driver) change(ctx context.Context, r *round, want *parsedFile) (lbsync
 	d.lastSeen = observation{worker, time.Now()}
 	d.health.update(want, worker, d.cache)
 	d.outliers.update(want, d.cache, d.wantsOutlierDetection)
+	d.outliers.markProbation(worker)
 	d.addReserves(ctx, r, want, worker)
 	result.Running, result.Dynamic, result.ReloadReason = true, d.cache.isDynamic(want, worker), reasons(append(reload, p.reload...))
 	d.readServers(ctx, r, &result, want, worker)

@@ -62,6 +62,8 @@ type Report struct {
 	CheckFailed []netip.AddrPort `json:"check_failed,omitempty"`
 	Unchecked   []netip.AddrPort `json:"unchecked,omitempty"`
 	Standby     []netip.AddrPort `json:"standby,omitempty"`
+	// Probation are hosts that have just entered service, and that outlier detection has not judged yet. Old programs do not set it.
+	Probation []netip.AddrPort `json:"probation,omitempty"`
 	// Rejected says why entries cannot be used, by their keys below the prefix; see [Report.Reject]. Old programs do not set it.
 	Rejected map[string]pool.Reason `json:"rejected,omitempty"`
 	// Duplicates are the addresses of entries that are rejected because another entry has them too, by their keys.
@@ -96,6 +98,7 @@ func (r Report) Equal(o Report) bool {
 // sameContent compares all but At and Generation. It runs for each service at each change, for which reflection is too slow.
 func (r *Report) sameContent(o *Report) bool {
 	return r.sameHead(o) && slices.Equal(r.Hosts, o.Hosts) && slices.Equal(r.Confirmed, o.Confirmed) &&
+		slices.Equal(r.Probation, o.Probation) &&
 		slices.Equal(r.Failing, o.Failing) && slices.Equal(r.Replicas, o.Replicas) && slices.Equal(r.CheckFailed, o.CheckFailed) &&
 		slices.Equal(r.Unchecked, o.Unchecked) && slices.Equal(r.Standby, o.Standby) && slices.Equal(r.Dead, o.Dead) &&
 		maps.Equal(r.Rejected, o.Rejected) && maps.Equal(r.Duplicates, o.Duplicates) && maps.Equal(r.Inherited, o.Inherited)
@@ -113,8 +116,9 @@ const maxReportLen = 800 << 10
 // Text returns the report as it is written into the registry. One that is too long has no hosts and says so.
 func (r Report) Text() string {
 	encoded := text.MustJSON("report", r)
-	if len(encoded) > maxReportLen && (r.Standby != nil || r.Unchecked != nil) { // They matter less than the hosts.
+	if len(encoded) > maxReportLen && (r.Standby != nil || r.Unchecked != nil || r.Probation != nil) { // They matter less than the hosts.
 		r.Standby, r.Unchecked = nil, nil
+		r.Probation = nil
 		return r.Text()
 	}
 	if len(encoded) > maxReportLen && r.Hosts != nil {

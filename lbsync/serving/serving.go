@@ -39,6 +39,8 @@ type Role struct {
 	NotPrimary bool
 	// CheckFailed is true if its latest check has failed, and Unchecked if it gets requests without having passed any.
 	CheckFailed, Unchecked bool
+	// OnProbation is true if it has just entered service, and outlier detection has not judged its requests yet.
+	OnProbation bool
 }
 
 // A Host says how a balancer uses an address of a service.
@@ -274,6 +276,8 @@ func reportHealth(r *reports.Report, all []Host) {
 			r.Unchecked = append(r.Unchecked, s.Addr)
 		case s.Backup && primaryWorks:
 			r.Standby = append(r.Standby, s.Addr)
+		case s.OnProbation:
+			r.Probation = append(r.Probation, s.Addr)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/traffic"
+	"rollcall/lbsync/reports"
 )
 
 // An outlier is a host whose weight a load balancer has lowered. It stays in service, so it has the verdict of any other host.
@@ -25,6 +26,11 @@ func (b *Balancer) outlier(name string) (traffic.Host, bool) {
 func (b *Balancer) IsOutlier(name string) bool {
 	_, is := b.outlier(name)
 	return is
+}
+
+// IsOnProbation reports whether a host has entered service so recently that it may yet turn out to be an outlier.
+func (b *Balancer) IsOnProbation(name string) bool {
+	return slices.ContainsFunc(b.byKey[name], func(line reports.Host) bool { return slices.Contains(b.Probation, line.Addr) })
 }
 
 // DescribeOutliers says which load balancers have lowered the weight of some hosts, and what they have counted for these hosts together.

@@ -484,3 +484,41 @@ func TestMinHealthyWithOutlier(t *testing.T) {
 		})
 	}
 }
+
+// The probation of fe2 never ends.
+func TestMinHealthyWithProbation(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		target      string
+		wait, takes time.Duration
+	}{
+		"the other host":  {fe1, 6 * time.Second, 3 * time.Second},
+		"a short wait":    {fe1, 400 * time.Millisecond, 0},
+		"the host itself": {fe2, time.Minute, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newNode(t)
+				startBalancer(t, func(r *reports.Report) { r.Probation = []netip.AddrPort{netip.MustParseAddrPort(addr2)} }, c)
+				start := time.Now()
+				must(t, operator(c, "ci").Drain(t.Context(), tt.target, deploy(tt.wait)))
+				if took := time.Since(start); took < tt.takes || took > tt.takes+2*time.Second {
+					t.Errorf("it took %v, want %v", took, tt.takes)
+				}
+			})
+		})
+	}
+}
+
+func TestMinHealthyInAnOutageNamesTheWayOut(t *testing.T) {
+	t.Parallel()
+	counted := traffic.Summary{Name: member.Name, Config: member.Config, Member: member.ID}
+	counted.Services = map[string]traffic.Service{"web": {Verdict: traffic.Failing}}
+	synctest.Test(t, func(t *testing.T) {
+		c := newNode(t)
+		nodetest.Set(t, c, counted.Key(config.DefaultReport), counted.Text())
+		startBalancer(t, func(r *reports.Report) { r.Service = "web" }, c)
+		must(t, operator(c, "ci").Drain(t.Context(), fe1, deploy(time.Second)))
+		wantNoTurn(t, operator(c, "ci").Drain(t.Context(), fe2, deploy(time.Second)), "without --min-healthy")
+	})
+}

@@ -51,6 +51,8 @@ type turn struct {
 	claims wait.Questions
 	// checks asks the hosts that take over for a health check. Each attempt asks again, because another deploy may have restarted these hosts.
 	checks *wait.Checks
+	// probationEnd is when hosts on probation begin to count. That leaves half of the wait, so that a short one can succeed.
+	probationEnd time.Time
 	// taken has an element for each target that may have this turn's drain.
 	taken map[target]*taking
 }
@@ -64,6 +66,7 @@ type taking struct {
 func (t *turn) run(ctx context.Context) error {
 	t.seen, t.claims, t.taken = map[string]bool{}, wait.AboutHosts(t.Client), map[target]*taking{}
 	t.opts.Mark.Run = drain.NewID()
+	t.probationEnd = time.Now().Add(t.opts.Wait / 2)
 	err := t.awaitTurn(ctx)
 	if err == nil {
 		var written []*client.Response
@@ -146,7 +149,7 @@ func (t *turn) attempt(ctx context.Context, deadline time.Time) error {
 	return t.renew(ctx, 0)
 }
 
-// An uncheckedError says that it would be the targets' turn, if enough other hosts had passed a new health check.
+// An uncheckedError says that it would be the targets' turn, if enough other hosts had passed a new health check and their probation.
 type uncheckedError struct{ error }
 
 func (e uncheckedError) Unwrap() error { return e.error }
@@ -238,7 +241,7 @@ func (t *turn) checkSuccessors(ctx context.Context, snap *snapshot.Snapshot) err
 			if !b.Loses(leaving) {
 				continue
 			}
-			lack, err := t.checks.LackAmong(ctx, &s.Service, s.HealthyWithout(b, leaving, snap.At), b.MustKeep(leaving, t.opts.MinHealthy))
+			lack, err := t.lackAt(ctx, s, b, snap.At)
 			if err != nil {
 				return err
 			}
@@ -248,6 +251,20 @@ func (t *turn) checkSuccessors(ctx context.Context, snap *snapshot.Snapshot) err
 		}
 	}
 	return unchecked
+}
+
+// lackAt returns why too few of a load balancer's healthy hosts can take over yet, or the empty string.
+func (t *turn) lackAt(ctx context.Context, s *snapshot.Service, b *hoststate.Balancer, now time.Time) (string, error) {
+	leaving := t.leaving(s)
+	needed := b.MustKeep(leaving, t.opts.MinHealthy)
+	hosts := s.HealthyWithout(b, leaving, now)
+	if time.Now().Before(t.probationEnd) {
+		hosts = slices.DeleteFunc(hosts, b.IsOnProbation)
+		if len(hosts) < needed {
+			return "a host whose first requests " + b.Balancer() + " has not judged yet", nil
+		}
+	}
+	return t.checks.LackAmong(ctx, &s.Service, hosts, needed)
 }
 
 // leaving returns the names of the targets' hosts in a service.
@@ -268,7 +285,7 @@ func (t *turn) checkService(s *snapshot.Service, claim string, now time.Time) er
 		switch {
 		case loses && left < b.MustKeep(leaving, t.opts.MinHealthy):
 			return notYetf("%s would keep %s of %s, and --min-healthy is %d%s",
-				b.Balancer(), text.Count(left, "healthy host"), b.Prefix, t.opts.MinHealthy, outlierHint(s, b, leaving))
+				b.Balancer(), text.Count(left, "healthy host"), b.Prefix, t.opts.MinHealthy, outlierHint(s, b, leaving)+outageHint(b))
 		case hasOtherClaim(b, s.Marks, claim):
 			return notYetf("another drain of %s is in progress", b.Prefix)
 		case claim != "" && !loses && isListed && t.mayLag(b, s.Marks):
@@ -284,6 +301,14 @@ func outlierHint(s *snapshot.Service, b *hoststate.Balancer, leaving []string) s
 		if b.IsOutlier(h.Name) && !slices.Contains(leaving, h.Name) {
 			return "; " + s.Key(h.Name) + ` does not count while its weight is lowered, see "registry status"`
 		}
+	}
+	return ""
+}
+
+// outageHint names the way out if the service fails anyway; empty if it does not.
+func outageHint(b *hoststate.Balancer) string {
+	if b.Traffic.FailsNow() || b.IgnoredChecks != "" {
+		return "; if all hosts are broken, deploy the fix without --min-healthy"
 	}
 	return ""
 }

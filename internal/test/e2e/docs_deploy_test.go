@@ -120,7 +120,8 @@ func TestRollingDeploy(t *testing.T) {
 	scripts := fenced(t, "rolling-deploy.md", "sh")
 	for name, text := range map[string]string{
 		"deploy-all": scripts[0], "pre": scripts[1], "post": scripts[2],
-		"ssh": "#!/bin/sh\ncurl -fsS --noproxy '*' \"http://" + ssh + "/?host=$1&downtime=${DOWNTIME:-200ms}\"",
+		"ssh": "#!/bin/sh\nif [ \"$2\" = curl ]; then shift; exec env no_proxy='*' sh -c \"$*\"; fi\n" +
+			"curl -fsS --noproxy '*' \"http://" + ssh + "/?host=$1&downtime=${DOWNTIME:-200ms}\"",
 	} {
 		childtest.WriteScript(t, d.File(name), text)
 	}
@@ -141,7 +142,7 @@ func TestRollingDeploy(t *testing.T) {
 	}
 	t.Logf("%d rounds: %d requests, %d at fe1, %d at fe2", *deployRounds, load.Done(), fe1.requests.Load(), fe2.requests.Load())
 	run("ansible-playbook -i inventory.ini -c local -e ansible_python_interpreter=/usr/bin/python3 play.yml", 1, 1)
-	run(strings.Replace(workflowScript(t), "vm4 vm5", "fe1 fe2", 1), 1, 1)
+	run(strings.NewReplacer("vm4 vm5", "fe1 fe2", "localhost:8080", fe1.addr).Replace(workflowScript(t)), 1, 1)
 	run("KAMAL_HOSTS=fe1 ./pre; ssh fe1; KAMAL_HOSTS=fe1 ./post", 1, 0)
 	run("KAMAL_HOSTS=127.0.0.3 ./pre; ssh fe2; KAMAL_HOSTS=127.0.0.3 ./post", 0, 1)
 	run("./deploy-all fe1 fe2 & first=$!; ./deploy-all fe2 fe1; wait $first", 2, 2)

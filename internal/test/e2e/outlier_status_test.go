@@ -119,3 +119,25 @@ func TestOutlierIsLoweredAndNamed(t *testing.T) {
 	})
 	s.mustRun(t, "service", "set", defaultService, "--balance=leastconn", "--wait=30s")
 }
+
+// A version that passes its check and fails its pages does not reach a second host, and can be rolled back.
+func TestBrokenPagesStopADeploy(t *testing.T) {
+	runsLight(t)
+	s := startOutlierSite(t)
+	deploy := func(isBroken bool) {
+		s.mustRun(t, "drain", s.key("bad"), "--min-healthy=1", "--wait=1m")
+		s.isBroken.Store(isBroken)
+		s.mustRun(t, "undrain", s.key("bad"), "--wait=1m")
+	}
+	s.mustRun(t, "drain", s.key("h1"), "--wait=1m")
+	s.visitDuring(askAsVisitor, func() {
+		s.awaitShare(t, "two hosts share the requests", 40, 60)
+		deploy(true)
+		code, out := outcome(s.Command(t.Context(), "drain", s.key("h0"), "--min-healthy=1", "--wait=10s"))
+		if code != 5 {
+			t.Fatalf("the drain of the last good host exits with %d:\n%s", code, out)
+		}
+		s.awaitShare(t, "the good host gets the requests", 0, 10)
+		deploy(false)
+	})
+}

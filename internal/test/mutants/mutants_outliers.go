@@ -17,6 +17,7 @@ var outlierMutants = []mutant{
 	{"outliers: a killed lbsync leaves a host without requests", "lbsync/haproxy/reserves.go",
 		`1s rise 20"`,
 		`1s rise 2000"`},
+	{"outliers: a failing host passes its probation", "lbsync/guard/probation.go", "s.score() > 0 || s.isLowered()", "false"},
 }
 
 var outlierTests = [][]string{
