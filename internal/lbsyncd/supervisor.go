@@ -49,7 +49,7 @@ type Options struct {
 	Connections int
 	// MonitoringListen replaces the address in monitoring.yaml, as in a pod. The nodes do not list that port.
 	MonitoringListen string
-	// Version is that of the program, for its metrics and check-ins.
+	// Version is the program's version, for its metrics and check-ins.
 	Version string
 	Log     *slog.Logger
 	// Collectors are further metrics for the port of lbsync.

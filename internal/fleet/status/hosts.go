@@ -178,7 +178,12 @@ func hostAction(h *hoststate.Summary, fault, key string) string {
 	return fmt.Sprintf(`Run "registry why %s", and "registry lbsync explain %[1]s" on the load balancer.`, key)
 }
 
-// differences says which load balancers do not do what the registry asks, and why, if others do. One that is starting may lack hosts.
+// Differences says which load balancers do not do what the registry asks, and why, if others do.
+func Differences(s *snapshot.Service, now time.Time) []Problem {
+	return new(routeList).differences(s, now)
+}
+
+// differences is [Differences] with the knowledge of which load balancers are starting. Those may lack hosts.
 func (l *routeList) differences(s *snapshot.Service, now time.Time) (all []Problem) {
 	var disputed []*hoststate.Summary
 	running := s.Count((*hoststate.Balancer).Runs)

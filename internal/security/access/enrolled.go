@@ -27,7 +27,7 @@ type Enrollment interface {
 	IsHostEntry(key registry.Key) bool
 	// HostServices returns the services that a host has joined; none if it is unknown or revoked.
 	HostServices(name string) []string
-	// IsRevokedEntry reports whether a key is that of a revoked host, and nobody has taken its place.
+	// IsRevokedEntry reports whether a key belongs to a revoked host, and nobody has taken its place.
 	IsRevokedEntry(key registry.Key) bool
 	// IsOfflineBalancer reports whether a load balancer has joined, and has not checked in lately.
 	IsOfflineBalancer(name string) bool

@@ -49,7 +49,7 @@ type checkInRequest struct {
 	IsLast bool `json:"last,omitempty"`
 	// Metrics is nil for a program without a metrics port.
 	Metrics *metricsPort `json:"metrics,omitempty"`
-	// Version is that of the running program, or noVersion. Earlier releases leave it out.
+	// Version is the running program's version, or noVersion. Earlier releases leave it out.
 	Version string `json:"version,omitempty"`
 }
 

@@ -195,7 +195,7 @@ func (l ledger) undrainSuccessor(m Machine) (err error) {
 	return err
 }
 
-// IsRevokedEntry reports whether a key is that of a revoked host, and nobody has taken its place by joining or registering.
+// IsRevokedEntry reports whether a key belongs to a revoked host, and nobody has taken its place by joining or registering.
 func (s *Service) IsRevokedEntry(key registry.Key) bool {
 	_, isRevoked := s.ledger.value(revokedNameKey(pki.Host, MachineOf(string(key))))
 	if !isRevoked || s.IsHostEntry(key) {
