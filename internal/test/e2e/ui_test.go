@@ -36,7 +36,7 @@ func TestUI(t *testing.T) {
 	runsLight(t)
 	s := startSite(t, testsite.Options{Nodes: 2})
 	administer(t, s, "set /creds/db hunter2")
-	ofAdmin := startUI(t, s.Nodes[0].Machine.Command(t.Context(), "ui"))
+	ofAdmin := startUI(t, s.Nodes[0].Command(t.Context(), "ui"))
 	if got := nodetest.Answer(t, http.MethodGet, ofAdmin+"/host?key=/creds/db", ""); !strings.Contains(got, "Host not found") {
 		t.Errorf("a secret has a page:\n%s", got)
 	}
