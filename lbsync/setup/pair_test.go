@@ -111,6 +111,11 @@ func startPair(t *testing.T, v variant) *pair {
 	p.off, p.on = p.startTwin(t, v, off, false), p.startTwin(t, v, &on, true)
 	on.awaitConfirmation(t, "shop.test/api")
 	on.Await(t, "shop.test/api", "api")
+	if v.text == "" { // Its wildcard finds that service too. During the reload for it, the old worker's answers have "Connection: close".
+		lbtest.Eventually(t, waitLimit, "the load balancer without routes has all services", func() bool {
+			return slices.ContainsFunc(p.off.lbsync.Status().Targets[0].Servers, func(s lbsync.ServedStatus) bool { return s.Service == "api" })
+		})
+	}
 	p.reportDown(t, "")
 	if got := off.Get(t.Context(), "shop.test/api"); got == "api" {
 		t.Fatal("both load balancers have routes")
