@@ -44,8 +44,8 @@ func (q *quickstart) sharesSecrets() {
 	look := q.sh("export ROLLCALL_TOKEN=")
 	look.text = strings.Replace(look.text, "rc-reader-...", token+" ROLLCALL_CLIENT_CONFIG=", 1)
 	q.wantOutput(look, "vm3", "2 ready")
-	q.wantOutput(q.sh("registry token create --role host"), "vm1", "rc-host-")
 	q.wantOutput(q.sh("(umask 077; registry token create"), "vm1", "/services/web/vm3")
+	q.wantOutput(q.sh("registry token create --role host"), "vm1", "rc-host-")
 	q.sh("registry machines\n") // The restore revokes a machine and a token.
 	q.runBlock(q.sh("registry set /creds"), "vm1")
 	rules, read := q.sh("cat >>"), q.sh("registry get /creds")
