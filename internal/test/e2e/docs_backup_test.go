@@ -42,7 +42,7 @@ func (q *quickstart) sharesSecrets() {
 	q.t.Helper()
 	token := regexp.MustCompile(`rc-reader-\S+`).FindString(q.runBlock(q.sh("registry token create --role reader"), "vm1"))
 	look := q.sh("export ROLLCALL_TOKEN=")
-	look.text = strings.Replace(look.text, "rc-reader-...", token+" ROLLCALL_CLIENT_CONFIG=", 1)
+	look.text = "(" + strings.Replace(look.text, "rc-reader-...", token+" ROLLCALL_CLIENT_CONFIG=", 1) + ")\n"
 	q.wantOutput(look, "vm3", "2 ready")
 	q.wantOutput(q.sh("(umask 077; registry token create"), "vm1", "/services/web/vm3")
 	q.wantOutput(q.sh("registry token create --role host"), "vm1", "rc-host-")
