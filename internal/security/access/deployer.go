@@ -134,7 +134,7 @@ func (d deployer) checkRouteQuestion(key registry.Key) error {
 	return err
 }
 
-// ownRoute returns a route that the deployer may move. A host's route is none: the move would make it an operator's, which load balancers
+// ownRoute returns a route that the deployer may move. That excludes a host's: a move would make it an operator's, which load balancers
 // serve even where they deny hosts that name.
 func (d deployer) ownRoute(name route.Name) (*registry.Node, error) {
 	current := d.stored(registry.Key(name.Key()))
