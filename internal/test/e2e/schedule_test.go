@@ -17,9 +17,12 @@ import (
 // Tests overlap, but only so far that timeouts and heartbeats keep their meaning. Each test that starts a program begins with one of the
 // functions below in place of t.Parallel, or with testenv.Long to run alone. There are several queues, so that a long test does not start last.
 var (
-	queueSlots            = 2 * int64(max(2, runtime.GOMAXPROCS(0)))
-	longQueue, shortQueue = semaphore.NewWeighted(queueSlots), semaphore.NewWeighted(queueSlots)
-	machineQueue          = semaphore.NewWeighted(queueSlots / 4)
+	queueSlots   = 2 * int64(max(2, runtime.GOMAXPROCS(0)))
+	longQueue    = semaphore.NewWeighted(queueSlots)
+	shortQueue   = semaphore.NewWeighted(2 * queueSlots)
+	machineQueue = semaphore.NewWeighted(queueSlots / 4)
+	// sharedSlots limits long and short tests together, so the short ones get the slots that no long one needs.
+	sharedSlots = semaphore.NewWeighted(2 * queueSlots)
 )
 
 // runsIdle is for a long test that needs almost no CPU once it has started. It takes no slot.
@@ -50,13 +53,17 @@ func enqueue(t *testing.T, queue *semaphore.Weighted, slots int64) {
 	t.Helper()
 	testenv.Long(t)
 	t.Parallel()
-	if err := queue.Acquire(t.Context(), slots); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { queue.Release(slots) })
+	takeSlots(t, queue, slots)
 	if queue != machineQueue { // Its tests run in sequence, and take longest.
+		takeSlots(t, sharedSlots, slots)
 		awaitSpareCPU(t)
 	}
+}
+
+func takeSlots(t *testing.T, from *semaphore.Weighted, slots int64) {
+	t.Helper()
+	must(t, from.Acquire(t.Context(), slots))
+	t.Cleanup(func() { from.Release(slots) })
 }
 
 // maxRunQueue is the number of runnable threads per core above which no further test starts. It keeps the cores busy, and a process
