@@ -140,7 +140,7 @@ test: test-setup ## Install test dependencies and run all tests.
 	@echo "==> go test"
 	@$(RUN_TESTS) .ci/test all
 
-test-race: test-setup ## Run the long tests with the race detector too: make test-race PACKAGES=./lbsync/....
+test-race: test-setup ## Run all tests with the race detector: make test-race PACKAGES=./lbsync/....
 	@echo "==> go test -race"
 	@$(RUN_TESTS) .ci/test race $(or $(PACKAGES),./...)
 
