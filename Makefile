@@ -161,6 +161,7 @@ test-tools:
 check: check-changes $(GOLANGCI) ## Run static checks: vet, linters, formatting, go.mod, the released Go API, mutants.
 	@echo "==> go mod tidy -diff"
 	@$(GO) mod tidy -diff
+	@$(GO) mod tidy -C internal/register/hooks/sqstest -diff
 	@echo "==> golangci-lint $(GOLANGCI_VERSION)"
 	@$(TEST_ENV) $(GOLANGCI) run ./...
 	@$(MAKE) --no-print-directory check-api check-mutants check-macos
@@ -324,7 +325,7 @@ try-init: ## Check lbsync init against a directory of configurations, without st
 	@cd lbsync/setup && unshare --net sh -c 'ip link set lo up && exec ../../.cache/setup.test -test.run "^TestFolder$$" -test.v -setup.folder "$(abspath $(FOLDER))"'
 
 test-sqs: ## Test `registry hooks` against a second SQS implementation; the first build takes minutes.
-	@cd internal/register/hooks/sqstest && $(GO) mod tidy -diff && $(RACE_GO) test -race -count=1 ./...
+	@cd internal/register/hooks/sqstest && $(RACE_GO) test -race -count=1 ./...
 
 mutants: test-tools ## Run mutation tests: inject one bug at a time and check that a test fails.
 	@$(TEST_GO) run ./internal/test/mutants
