@@ -17,6 +17,7 @@ type schedule struct {
 	burstSince  time.Time // since when it was changed without a longer pause
 	checkedAt   time.Time // when the latest check of a file began
 	writeDue    time.Time // when to check and write the file if no round comes first; zero: there is nothing to write
+	isRebuilt   bool      // whether the pending reload was put off for a failover
 
 	certificatesAt time.Time // when to reload for the certificates; zero: they need no reload
 }

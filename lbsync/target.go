@@ -452,6 +452,7 @@ func (t *target) waitFor(step Step, err error) phase {
 // end records the end of a round, with the step that has failed.
 func (t *target) end(step Step, err error) {
 	t.schedule.failures = 0
+	t.schedule.isRebuilt = false
 	if err != nil {
 		t.lastErr = fmt.Errorf("%s: %s: %w", t.conf.Config, step, err)
 	}

@@ -66,6 +66,10 @@ func (t *target) findRefusedEntries(ctx context.Context, cause error) bool {
 // replace puts the candidate in place. From here to the end of the round, the end of ctx is ignored: stopped halfway,
 // the balancer would run another file than the one in place. The commands have their own time limits.
 func (t *target) replace(ctx context.Context) phase {
+	if t.reloadMissesFailover(ctx) {
+		t.file.candidate.Remove()
+		return t.rebuild
+	}
 	if err := t.file.Put(&t.file.candidate); err != nil {
 		return t.fail(StepWrite, err)
 	}
@@ -90,8 +94,24 @@ func (t *target) replace(ctx context.Context) phase {
 		return t.inSync()
 	case t.balancer.CannotBind() != nil:
 		return t.waitFor(StepReload, t.balancer.CannotBind())
+	case t.reloadMissesFailover(ctx):
+		return t.rebuild
 	}
 	return t.reload
+}
+
+// reloadMissesFailover reports whether the pending reload would leave a service without a host that has come during the checks. Its
+// requests would fail until the next reload.
+func (t *target) reloadMissesFailover(ctx context.Context) bool {
+	state, _ := t.balancer.State()
+	return state == live.NeedsReload && ctx.Err() == nil && !t.schedule.isRebuilt && t.wanted.missesFailover()
+}
+
+// rebuild starts the round again. That happens once for each reload, so that flapping hosts cannot prevent it.
+func (t *target) rebuild(context.Context) phase {
+	t.log.Debug("a service without hosts got one during the check; rendering again")
+	t.schedule.isRebuilt = true
+	return t.build
 }
 
 // writeLast installs the goal when lbsync ends, so that a restart of the balancer finds the servers that it has now.

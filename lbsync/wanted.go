@@ -118,6 +118,23 @@ func (w *wanted) setServices(services []*follow.Service) {
 	w.refused.SetServices(services)
 }
 
+// missesFailover reports whether the pools leave a service without a host, although it has one by now.
+func (w *wanted) missesFailover() bool {
+	for i, taken := range w.snapshots {
+		if !hasRegisteredHost(taken) && hasRegisteredHost(w.services[i].Snapshot()) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasRegisteredHost reports whether a host is up and registered. One that is only held may be gone.
+func hasRegisteredHost(snap follow.Snapshot) bool {
+	return slices.ContainsFunc(snap.Pool.Servers, func(s pool.Server) bool {
+		return s.State == pool.Up && snap.Standing.Registrations[s.Addr] == 0
+	})
+}
+
 func anyServer(pools []pool.Pool) bool {
 	return slices.ContainsFunc(pools, func(p pool.Pool) bool { return len(p.Servers) > 0 })
 }

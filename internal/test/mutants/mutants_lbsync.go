@@ -109,6 +109,11 @@ var initTests = [][]string{{"./lbsync/setup", "-count=1", "-failfast", "-run", "
 
 // churnMutants break the batching of nginx's reloads.
 var churnMutants = []mutant{
+	{"failover: a reload lacks the new host", "lbsync/targetinstall.go", "case t.reloadMissesFailover(ctx):", "case false:"},
+	{"failover: the outdated file is installed", "lbsync/targetinstall.go", "if t.reloadMissesFailover(ctx) {", "if false {"},
+	{"failover: flapping prevents a reload", "lbsync/targetinstall.go", "t.schedule.isRebuilt = true", ""},
+	{"failover: only the first is noticed", "lbsync/target.go", "t.schedule.isRebuilt = false", ""},
+	{"failover: a held host counts", "lbsync/wanted.go", " && snap.Standing.Registrations[s.Addr] == 0", ""},
 	{"churn: a dead host waits", "lbsync/internal/live/churn.go",
 		"if b.urgent || h.isAsked(i, goal.Snapshots[i]) {",
 		"if h.isAsked(i, goal.Snapshots[i]) {"},
@@ -126,7 +131,7 @@ var churnMutants = []mutant{
 		"_ = seen"},
 }
 
-var churnTests = [][]string{{"./lbsync", "-count=1", "-failfast", "-run", "Churn|SingleChanges|PendingReload"}}
+var churnTests = [][]string{{"./lbsync", "-count=1", "-failfast", "-run", "Churn|SingleChanges|PendingReload|TestFailover"}}
 
 // includeMutants break the proof that nginx does not include lbsync's file.
 var includeMutants = []mutant{

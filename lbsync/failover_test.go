@@ -1,0 +1,156 @@
+package lbsync_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"rollcall/lbsync"
+	"rollcall/lbsync/drain"
+	"rollcall/lbsync/pool"
+	"rollcall/lbsync/timing"
+)
+
+// checkTime is how long each of the two checks before a reload takes with a slowChecker.
+const checkTime = time.Second
+
+// slowChecker is a balancer on a busy machine. Its file has the states of the servers.
+type slowChecker struct{ *balancer }
+
+func (b slowChecker) Render(pools []pool.Pool) ([]byte, error) {
+	var text []byte
+	for _, p := range pools {
+		for _, s := range p.Servers {
+			text = fmt.Appendf(text, "server %s %s\n", s.Name(), s.State)
+		}
+	}
+	return text, nil
+}
+
+func (slowChecker) CheckCandidate(context.Context, string) error {
+	time.Sleep(checkTime)
+	return nil
+}
+
+func (slowChecker) CheckInstalled(context.Context) error {
+	time.Sleep(checkTime)
+	return nil
+}
+
+// startSlowChecker returns a rig that runs host 1 of "a" and host 9 of "b".
+func startSlowChecker(t *testing.T) *rig {
+	t.Helper()
+	r := newRig(t, "a", "b")
+	r.timing = timing.Delays{}.WithDefaults()
+	r.prepare = func(target *lbsync.Target) { target.Driver = slowChecker{&r.balancer} }
+	r.setState("/a", 1, pool.Up)
+	r.setState("/b", 9, pool.Up)
+	r.start(t)
+	time.Sleep(time.Minute)
+	return r
+}
+
+// setState registers a host, and drains or undrains it.
+func (r *rig) setState(prefix string, n int, state pool.State) {
+	name := fmt.Sprint("h", n)
+	mark := prefix[1:] + "/" + name
+	r.registry.Set(prefix, name, fmt.Sprint("10.0.1.", n))
+	if state == pool.Drain {
+		r.registry.Set(drain.Dir, mark, drain.Mark{ID: name}.Value())
+	} else {
+		r.registry.Delete(drain.Dir, mark)
+	}
+}
+
+// hostsOfLoads returns the numbers of the hosts that were up in each file that the balancer has loaded.
+func (r *rig) hostsOfLoads() []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	all := make([]string, len(r.loads))
+	for i, text := range r.loads {
+		for n := range 10 {
+			if strings.Contains(text, fmt.Sprintf("s_10.0.1.%d_80 up", n)) {
+				all[i] += strconv.Itoa(n)
+			}
+		}
+	}
+	return all
+}
+
+// The last host of a service goes, and the next one comes while the file is checked. No reload leaves the service without a host.
+func TestFailoverDuringCheck(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		prefix string
+		host   int
+		after  time.Duration
+		want   []string
+	}{
+		"of the candidate":      {"/a", 2, checkTime / 2, []string{"19", "29"}},
+		"of the installed file": {"/a", 2, 3 * checkTime / 2, []string{"19", "29"}},
+		"to the same host":      {"/a", 1, 3 * checkTime / 2, []string{"19"}},
+		"of another service":    {"/b", 2, checkTime / 2, []string{"19", "9", "29"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := startSlowChecker(t)
+				r.setState("/a", 1, pool.Drain)
+				time.Sleep(c.after)
+				r.setState(c.prefix, c.host, pool.Up)
+				time.Sleep(time.Minute)
+				if got := r.hostsOfLoads(); !slices.Equal(got, c.want) {
+					t.Errorf("the balancer has loaded the hosts %q, want %q", got, c.want)
+				}
+				if r.file(t) != r.now() {
+					t.Errorf("the file has %q, the balancer %q", r.file(t), r.now())
+				}
+			})
+		})
+	}
+}
+
+// A host that is only held does not count, since it may be gone. The second failover is like the first.
+func TestFailoversBesideAHeldHost(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := startSlowChecker(t)
+		r.registry.Forget("/a")
+		time.Sleep(time.Second)
+		r.setState("/a", 2, pool.Up)
+		time.Sleep(3 * checkTime)
+		for _, n := range []int{2, 3} {
+			r.setState("/a", n, pool.Drain)
+			time.Sleep(checkTime / 2)
+			r.setState("/a", n+1, pool.Up)
+			time.Sleep(4 * checkTime)
+		}
+		if got, want := r.hostsOfLoads(), []string{"19", "129", "139", "149"}; !slices.Equal(got, want) {
+			t.Errorf("the balancer has loaded the hosts %q, want %q", got, want)
+		}
+	})
+}
+
+// Services that lose and get their hosts in turn delay a reload only once.
+func TestFailoversDoNotStarveAReload(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := startSlowChecker(t)
+		r.setState("/a", 1, pool.Drain)
+		time.Sleep(checkTime / 2)
+		states := []pool.State{pool.Up, pool.Drain}
+		for range 3 {
+			r.setState("/a", 1, states[0])
+			r.setState("/b", 9, states[1])
+			slices.Reverse(states)
+			time.Sleep(checkTime)
+		}
+		if got, want := r.hostsOfLoads(), []string{"19", "1"}; !slices.Equal(got, want) {
+			t.Errorf("the balancer has loaded the hosts %q, want %q", got, want)
+		}
+	})
+}
