@@ -217,8 +217,11 @@ func failedTests(out string) string {
 	return strings.Join(names, " ")
 }
 
+// lessGC makes compiler and linker faster, as in the Makefile.
+const lessGC = "-toolexec=env GOGC=off GOMEMLIMIT=1GiB"
+
 func runTests(overlay string, args []string) (string, error) {
-	args = append([]string{"test", "-timeout=5m", "-failfast", "-parallel=8", "-vet=off"}, args...)
+	args = append([]string{"test", "-timeout=5m", "-failfast", "-parallel=8", "-vet=off", lessGC}, args...)
 	cmd := exec.CommandContext(context.Background(), "go", args...)
 	cmd.Env = append(os.Environ(), "GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+overlay) // Also for the tests that build the command themselves.
 	out, err := cmd.CombinedOutput()
