@@ -1,7 +1,7 @@
 # Rollcall. The two commands to start with:
 #
 #   make run     build the registry and run a demo on this machine
-#   make test    run all tests; continuous integration runs it after the linters of `make check`
+#   make test    run the tests; continuous integration adds the slowest ones and the linters of `make check`
 #
 # Both need only Go, make and git. They install other dependencies from Debian packages and pinned
 # Go modules, and helm with micromamba if that is there. `make help` lists the rest.
@@ -11,6 +11,12 @@ export GO
 
 # Flags of `make test`. Most tests wait, so more of them run side by side than there are cores.
 TESTFLAGS ?= -parallel 8
+
+# The end-to-end tests that `make test` leaves to continuous integration and `make flaky`: the short runs of long suites, and those that boot
+# machines, except for the quick start. `make test SKIP=` runs them too.
+SKIP = Test.*AtRandom TestTrouble TestRoutesUnderLoad TestKills TestFleet TestApps \
+	TestHTTPS TestBootAndShutdown TestJoinInWarmPool TestSetUpByHand TestSecureOpenCluster TestSecretsAndRestore \
+	TestConnectExistingHAProxy TestPrometheusOnJoinedCluster
 
 # Time per fuzz target in `make fuzz`.
 FUZZTIME ?= 10m
@@ -136,9 +142,9 @@ build: ## Build bin/registry.
 
 RUN_TESTS = $(TEST_ENV) TEST_REGISTRY=$(CURDIR)/.cache/registry TESTFLAGS='$(TESTFLAGS)'
 
-test: test-setup ## Install test dependencies and run all tests.
-	@echo "==> go test"
-	@$(RUN_TESTS) .ci/test all
+test: test-setup ## Install test dependencies and run the tests; make test SKIP= adds the slowest ones.
+	@echo "==> go test$(if $(SKIP), without the slowest end-to-end tests; make test SKIP= runs all)"
+	@$(RUN_TESTS) .ci/test all $(SKIP:%='%')
 
 test-race: test-setup ## Run all tests with the race detector: make test-race PACKAGES=./lbsync/....
 	@echo "==> go test -race"
