@@ -166,6 +166,8 @@ func TestLeaseOwnerReturns(t *testing.T) {
 		away(2 * testTTL)
 		c.wantEverywhere(false, "/f/a", 1, 2)
 		c.alive(0, 1, 2)
+		c.send(0, 1) // The first repair has it. A second one would also notice that the entries differ.
+		c.wantEverywhere(true, "/f/a", 1)
 		c.exchange(0, 1, 2)
 		c.wantEverywhere(true, "/f/a", 0, 1, 2)
 	})

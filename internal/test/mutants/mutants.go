@@ -180,9 +180,12 @@ func (m mutant) try(dir string, tests [][]string) int {
 			continue
 		}
 		m.keep(out)
-		if strings.Contains(out, "[build failed]") || strings.Contains(out, "[setup failed]") {
+		switch {
+		case strings.Contains(out, "[build failed]") || strings.Contains(out, "[setup failed]"):
 			result = "DOES NOT COMPILE"
-		} else {
+		case strings.Contains(out, "panic: test timed out") && !strings.Contains(out, "--- FAIL: "): // A busy machine does that too.
+			result = "TIMED OUT"
+		default:
 			result, caught = "caught by "+failedTests(out), 1
 		}
 		break
