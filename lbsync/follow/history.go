@@ -51,8 +51,9 @@ type history struct {
 	// These count the attempts since the latest change.
 	silences, failures int
 
-	isUsable bool // whether no later change of the keys is to be expected
-	isOver   bool // whether another attempt is pointless
+	hasSkipped bool // whether the beginning of the gap is lost
+	isUsable   bool // whether no later change of the keys is to be expected
+	isOver     bool // whether another attempt is pointless
 }
 
 func newHistory(g gap) *history {
@@ -61,8 +62,8 @@ func newHistory(g gap) *history {
 
 func (h *history) isCertain() bool { return len(h.certain) == len(h.keys) }
 
-// read continues up to the index of a listing, for as long as changes come. It finds nothing if the history does not reach back far
-// enough, or belongs to another registry.
+// read continues up to the index of a listing, for as long as changes come. If the history does not reach back far enough, the next
+// attempt reads what is left of it: nobody waits for that one.
 func (h *history) read(ctx context.Context, from upstream, upTo uint64) {
 	began := h.after
 	var err error
@@ -74,6 +75,9 @@ func (h *history) read(ctx context.Context, from upstream, upTo uint64) {
 		if !isRefused {
 			break
 		}
+	}
+	if isRefused {
+		isRefused = !h.skipToOldest(err, upTo)
 	}
 	isSilent := errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil
 	switch {
@@ -87,6 +91,18 @@ func (h *history) read(ctx context.Context, from upstream, upTo uint64) {
 	}
 	h.isOver = err == nil || isRefused || h.hasTriedEnough(isSilent)
 	h.isUsable = h.isOver || isSilent
+}
+
+// skipToOldest moves to the oldest change that a refusal names, and reports whether there is one to read. It does so once, because a full
+// history keeps moving. It is not for kept keys: their deletions count by their time, and the indexes of a node that has crashed are ahead.
+func (h *history) skipToOldest(refusal error, upTo uint64) bool {
+	cleared, _ := errors.AsType[clearedError](refusal)
+	if cleared.first == 0 || cleared.first > upTo || h.isKept || h.hasSkipped {
+		return false
+	}
+	h.after = cleared.first - 1
+	h.hasSkipped = true
+	return true
 }
 
 func (h *history) hasTriedEnough(isSilent bool) bool {

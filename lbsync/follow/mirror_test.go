@@ -102,6 +102,17 @@ var situations = []struct {
 		r.want(true, 500, 501, 200*time.Millisecond)
 		r.wantToStay(r.kind.holds, 20, 420, 2*time.Minute)
 	}},
+	{"deletions after a lost place", func(r *mirrorRig) { // As at a node that has crashed, whose history begins again.
+		r.second.cut()
+		r.first.cut()
+		time.Sleep(time.Second)
+		r.remove(r.first, 20, 220)
+		r.churn(r.first, historySize)
+		r.remove(r.first, 220, 420)
+		r.first.isCut.Store(false)
+		r.want(false, 220, 420, retryPause+r.toRead(historySize))
+		r.wantToStay(r.kind.holds, 20, 220, 10*time.Second)
+	}},
 	{"a change of node", func(r *mirrorRig) {
 		r.remove(r.second, 20, 420)
 		r.set(r.second, 500, 501)

@@ -101,7 +101,7 @@ func (r *registrySource) Next(ctx context.Context, prefix string, index uint64) 
 	}
 	w := r.takeWatcher(prefix, index)
 	e, err := nextEvent(ctx, w, prefix)
-	if err != nil && errors.Is(context.Cause(ctx), ErrLostPlace) || errors.Is(err, errOtherNode) {
+	if err != nil && errors.Is(context.Cause(ctx), ErrLostPlace) || errors.Is(err, ErrLostPlace) {
 		return Change{}, ErrLostPlace
 	}
 	if err != nil {
@@ -141,6 +141,21 @@ func (r *registrySource) putBack(prefix string, w *client.Watcher) {
 // errOtherNode is a place that is lost because another node has answered. That one may have the same changes, under its own indexes.
 var errOtherNode = fmt.Errorf("another node has answered: %w", ErrLostPlace)
 
+// A clearedError is a place that is lost because the node's history does not have it, as after a crash.
+type clearedError struct {
+	first uint64 // the oldest index that a watch may ask for; 0 for unknown
+}
+
+func (clearedError) Error() string { return ErrLostPlace.Error() }
+func (clearedError) Unwrap() error { return ErrLostPlace }
+
+// clearedErrorOf reads the cause that both etcd and a node give.
+func clearedErrorOf(refusal *client.Error) clearedError {
+	var e clearedError
+	_, _ = fmt.Sscanf(refusal.Cause, "the requested history has been cleared [%d/", &e.first) // Otherwise it is unknown.
+	return e
+}
+
 // nextEvent waits for the next change of a watcher. It fails as [Source].Next does.
 func nextEvent(ctx context.Context, w *client.Watcher, prefix string) (event, error) {
 	resp, err := w.Next(ctx)
@@ -153,6 +168,9 @@ func nextEvent(ctx context.Context, w *client.Watcher, prefix string) (event, er
 		refusal, isRefusal := errors.AsType[*client.Error](err)
 		if isRefusal && !isSameNode(refusal.Index, w.After()) {
 			return event{}, errOtherNode
+		}
+		if isRefusal {
+			return event{}, clearedErrorOf(refusal)
 		}
 		return event{}, ErrLostPlace
 	}

@@ -55,6 +55,7 @@ var troubleCases = []troubleCase{
 	{name: "lbsync_killed_by_hand", run: lbsyncKilled, options: troubleOptions{byHand: true}},
 	{name: "lbsync_killed", run: lbsyncKilled},
 	{name: "registry_killed", run: registryKilled, route: "shift_and_rollback", options: troubleOptions{noStateDir: true}},
+	{name: "host_leaves_after_crash", run: hostLeavesAfterCrash},
 	{name: "haproxy_reloaded", run: haproxyReloaded},
 	{name: "settings_changed", run: settingsChanged},
 	{name: "settings_changed_while_failing_open", run: settingsChangedWhileFailingOpen},
@@ -289,6 +290,26 @@ func registryKilled(t *testing.T, s *troubleSite) {
 	time.Sleep(3 * time.Second) // So is this.
 	s.awaitVisits(t, s.hosts...)
 	must(t, s.node.Start())
+}
+
+// A host is deleted at a node that has crashed, before lbsync is back. It leaves as deleted, and is not held.
+func hostLeavesAfterCrash(t *testing.T, s *troubleSite) {
+	t.Helper()
+	h := s.hosts[0]
+	endService(t, s.balancer.Lbsync, syscall.SIGTERM)
+	s.endAgents(t, syscall.SIGKILL, h)
+	_, err := s.Client.Set(t.Context(), h.Key, h.addr, client.SetOptions{}) // The crash takes this change out of the history.
+	must(t, err)
+	endService(t, s.node, syscall.SIGKILL)
+	must(t, s.node.Start())
+	s.awaitEntry(t, h, h.addr)
+	_, err = s.Client.Delete(t.Context(), h.Key, client.DeleteOptions{})
+	must(t, err)
+	must(t, s.balancer.Lbsync.Start())
+	s.awaitReleased(t, h)
+	lbtest.Eventually(t, troublePatience, "lbsync knows the cause", func() bool { return s.log.Has(h.addr + ": deleted") })
+	h.released.Store(false)
+	noError(t, h.Agent.Start())
 }
 
 // lbsync lets somebody else reload HAProxy.

@@ -2,6 +2,7 @@ package main
 
 // mirrorMutants break how lbsync follows a prefix: in bursts, in the history and at an outdated node.
 var mirrorMutants = []mutant{
+	{"mirror: deletions after a node's crash are missed", "lbsync/follow/history.go", "!h.skipToOldest(err, upTo)", "true"},
 	{"mirror: an outdated node undoes drains", "lbsync/follow/ledger.go", "\tif found.outdated != 0 {\n", "\tif false {\n"},
 	{"mirror: a restored registry is ignored", "lbsync/follow/ledger.go", "\tif found.outdated != 0 {\n", "\tif true {\n"},
 	{"mirror: a restarted node's leases count as new", "lbsync/follow/ledger.go", "min(at, l.momentOfValue(n.Value, found.index))", "min(at)"},
