@@ -25,13 +25,15 @@ func noError(t *testing.T, errs ...error) {
 }
 
 // endService sends a signal and waits for the end. An exit code other than 0 fails the test.
-func endService(t *testing.T, s *testsite.Service, signal syscall.Signal) {
+func endService(t *testing.T, s *testsite.Service, signal syscall.Signal) (wasHandled bool) {
 	t.Helper()
-	if code, err := s.End(signal); code > 0 || err != nil {
+	code, err := s.End(signal)
+	if code > 0 || err != nil {
 		t.Errorf("%v ended with code %d, %v", s.Args, code, err)
 	} else if code < 0 && signal == syscall.SIGTERM {
 		t.Logf("%s %v died without handling SIGTERM", time.Now().Format(time.StampMilli), s.Args)
 	}
+	return code >= 0
 }
 
 // outcome runs a command, and returns its exit code and what it has printed.

@@ -295,7 +295,7 @@ func (m *troubleMaker) deployHosts(t *testing.T) {
 	defer m.begin("deployed: %s", names(hosts))()
 	var all sync.WaitGroup
 	for _, h := range hosts {
-		all.Go(func() { h.shutDown(t) })
+		all.Go(func() { m.shutDown(t, h) })
 	}
 	all.Wait()
 	m.pause(0, troubleTTL)
@@ -303,6 +303,17 @@ func (m *troubleMaker) deployHosts(t *testing.T) {
 		h.boot(t)
 	}
 	m.awaitVisits(t, hosts...)
+}
+
+// shutDown may meet an agent that another trouble has just started. SIGTERM kills a process that has not reached its main function, so
+// nothing drains that host, and it counts as killed.
+func (m *troubleMaker) shutDown(t *testing.T, h *troubleHost) {
+	t.Helper()
+	wasHandled := endService(t, h.Agent, syscall.SIGTERM)
+	if !wasHandled {
+		defer m.noteKill(time.Now())
+	}
+	h.stopWeb()
 }
 
 func (m *troubleMaker) drainHost(t *testing.T) {
