@@ -1,9 +1,14 @@
 package lbsync_test
 
 import (
+	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
+	"rollcall/lbsync/reports"
 )
 
 // If lbsync starts beside balancers that run, and a registry that takes a moment to start, there is nothing to warn of.
@@ -30,6 +35,46 @@ func TestNormalStartLogsNoWarning(t *testing.T) {
 			if s.log.Has("level=WARN") || s.log.Has("level=ERROR") {
 				t.Error("the log frightens")
 			}
+		})
+	}
+}
+
+// lbsync.yaml loses "b", the only service with hosts, and has only the empty "a" afterwards.
+func TestOnlyServiceWithHostsGoes(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		before   []string
+		runs     string
+		isMember bool // of "b", so that its drains wait
+	}{
+		"removed":  {[]string{"a", "b"}, "a:\n", false},
+		"replaced": {[]string{"b"}, "b: s_10.0.1.1_80\n", true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := newRig(t, c.before...)
+				r.registry.Set("/b", "fe1", "10.0.1.1")
+				stop := r.start(t)
+				time.Sleep(time.Second)
+				stop()
+				previous := r.syncer
+				r.services = []string{"a"}
+				r.renew(t).Succeed(previous)
+				lbtest.Run(t, r.syncer)
+				time.Sleep(reports.TTL)
+				if r.now() != c.runs {
+					t.Errorf("the balancer runs %q, want %q", r.now(), c.runs)
+				}
+				var members []string
+				for key, value := range r.registry.Reports() {
+					if strings.HasPrefix(key, reports.MemberDir(config.DefaultReport)+"/") {
+						members = append(members, value)
+					}
+				}
+				if len(members) != 1 || strings.Contains(members[0], `"/b"`) != c.isMember {
+					t.Errorf("the members are %v", members)
+				}
+			})
 		})
 	}
 }

@@ -248,7 +248,8 @@ func (t *target) build(ctx context.Context) phase {
 		return t.afterRound
 	}
 	pools := w.poolsOf(snapshots)
-	if !anyServer(pools) && !anyServer(w.pools) && !mayBeEmpty(snapshots) {
+	staysEmpty := t.afterRound != nil && w.allRanEmpty() // A single round fails without servers.
+	if !anyServer(pools) && !anyServer(w.pools) && !mayBeEmpty(snapshots) && !staysEmpty {
 		t.lastErr = ErrNoServers
 		t.confirmSettingsWithoutHosts()
 		t.takeRoutes()

@@ -53,7 +53,7 @@ var planMutants = []mutant{
 		"\t}\n\tif want.agent"},
 }
 
-var planTests = [][]string{{"./lbsync/haproxy", "-count=1", "-failfast", "-run", "Plan|EachBackend", "-rapid.nofailfile"}}
+var planTests = [][]string{{"./lbsync/haproxy", "-count=1", "-failfast", "-run", "Plan|EachBackend|StrictStats", "-rapid.nofailfile"}}
 
 // waitMutants break what is said of a host.
 var waitMutants = []mutant{
@@ -143,6 +143,8 @@ var includeTests = [][]string{{"./lbsync/nginx", "-run", "IsIncluded"}}
 
 // restartMutants break what outlasts a restart of lbsync, or a reload of HAProxy.
 var restartMutants = []mutant{
+	{"restart: the last service with hosts is never removed", "lbsync/wanted.go", "&& p.Index > 0", "&& false"},
+	{"restart: a service that still runs loses its member", "lbsync/internal/live/hosts.go", "len(removed) > 0", "len(removed) < 0"},
 	{"restart: backends without a record vanish", "internal/lbsyncd/presumed.go", "if at < 0 {", "if at < 99 {"},
 	{"restart: a rollback goes behind the running file", "lbsync/targetinstall.go", "t.file.acceptInherited(ctx)", "_ = ctx"},
 	{"restart: a file that was never loaded counts as good", "lbsync/targetfile.go", ` || plan.ReloadReason != ""`, ""},
@@ -157,6 +159,6 @@ var restartMutants = []mutant{
 }
 
 var restartTests = [][]string{
-	{"./lbsync", "./lbsync/haproxy", "-run", "^TestRollback|^TestReloadWaits|ExitedWorker|^TestWorkerID"},
+	{"./lbsync", "./lbsync/haproxy", "-run", "^TestRollback|^TestReloadWaits|ExitedWorker|^TestWorkerID|^TestOnlyService"},
 	{"./internal/lbsyncd", "-count=1", "-failfast", "-run", "^TestRestart|^TestRevoked|ServerStates"},
 }

@@ -26,6 +26,10 @@ func (h *hosts) rearrange(from, to []*follow.Service) {
 	h.Refs, h.Confirmed = make([]follow.Refs, len(to)), nil
 	for i, s := range to {
 		h.Refs[i] = refs[s.Name]
+		delete(refs, s.Name)
+	}
+	for _, removed := range refs { // A report without that service would release its hosts, which the load balancer still has.
+		h.Stale = h.Stale || len(removed) > 0
 	}
 }
 
