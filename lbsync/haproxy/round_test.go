@@ -268,10 +268,11 @@ func TestStrictStatsSettings(t *testing.T) {
 	r.reloadAsOperator(t)
 	r.mustBring(t, old.addr)
 	rounds := 0
-	err := r.driver.runtime.run(t.Context(), func(*round) error {
+	err := r.driver.runtime.run(t.Context(), func(one *round) error {
 		rounds++
 		time.Sleep(500 * time.Millisecond)
-		return nil
+		_, err := readWorker(t.Context(), one)
+		return err
 	})
 	if err != nil || rounds != 1 {
 		t.Errorf("%d rounds with a pause: %v", rounds, err)
