@@ -51,6 +51,9 @@ type troubleSite struct {
 	balancer *testsite.Balancer
 	hosts    []*troubleHost // of the service that gets the requests without a route
 	load     *lbtest.Load
+
+	isOverloaded atomic.Bool
+
 	lane     *routeLane // may be nil
 	settings *settingsLane
 	began    time.Time
@@ -155,7 +158,8 @@ func (s *troubleSite) setUnready(unready bool) {
 
 // overload has pages and checks wait in the queues of all hosts.
 func (s *troubleSite) overload(wait time.Duration) (stop func()) {
-	var stops []func()
+	s.isOverloaded.Store(true)
+	stops := []func(){func() { s.isOverloaded.Store(false) }}
 	for _, h := range s.hosts {
 		stops = append(stops, h.workers.overload(wait))
 	}
@@ -231,11 +235,21 @@ func (s *troubleSite) awaitVisitsOf(t *testing.T, number int) {
 	})
 }
 
-// awaitVisits waits until clients come to each of the hosts.
+// awaitVisits waits until clients come to each of the hosts. An overload does not count against the limit: no check passes then, so a host
+// that was out stays out, as behind a static HAProxy.
 func (s *troubleSite) awaitVisits(t *testing.T, hosts ...*troubleHost) {
 	t.Helper()
 	for _, h := range hosts {
 		before := h.visits.Load()
-		lbtest.Eventually(t, troublePatience, "clients come to "+h.Name, func() bool { return h.visits.Load() > before })
+		for left := troublePatience; h.visits.Load() == before; {
+			began := time.Now()
+			time.Sleep(10 * time.Millisecond)
+			if !s.isOverloaded.Load() {
+				left -= time.Since(began)
+			}
+			if left < 0 {
+				t.Fatalf("not within %v: clients come to %s", troublePatience, h.Name)
+			}
+		}
 	}
 }
