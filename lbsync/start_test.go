@@ -39,31 +39,25 @@ func TestNormalStartLogsNoWarning(t *testing.T) {
 	}
 }
 
-// lbsync.yaml loses "b", the only service with hosts, and has only the empty "a" afterwards.
+// lbsync.yaml loses "b", the only service with hosts. The balancer keeps it, and so stays its member.
 func TestOnlyServiceWithHostsGoes(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
-		before   []string
-		runs     string
-		isMember bool // of "b", so that its drains wait
-	}{
-		"removed":  {[]string{"a", "b"}, "a:\n", false},
-		"replaced": {[]string{"b"}, "b: s_10.0.1.1_80\n", true},
-	} {
+	for name, before := range map[string][]string{"removed": {"a", "b"}, "replaced": {"b"}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t, c.before...)
+				r := newRig(t, before...)
 				r.registry.Set("/b", "fe1", "10.0.1.1")
 				stop := r.start(t)
 				time.Sleep(time.Second)
 				stop()
 				previous := r.syncer
+				runs := r.now()
 				r.services = []string{"a"}
 				r.renew(t).Succeed(previous)
 				lbtest.Run(t, r.syncer)
 				time.Sleep(reports.TTL)
-				if r.now() != c.runs {
-					t.Errorf("the balancer runs %q, want %q", r.now(), c.runs)
+				if r.now() != runs {
+					t.Errorf("the balancer runs %q, want %q", r.now(), runs)
 				}
 				var members []string
 				for key, value := range r.registry.Reports() {
@@ -71,7 +65,7 @@ func TestOnlyServiceWithHostsGoes(t *testing.T) {
 						members = append(members, value)
 					}
 				}
-				if len(members) != 1 || strings.Contains(members[0], `"/b"`) != c.isMember {
+				if len(members) != 1 || !strings.Contains(members[0], `"/b"`) {
 					t.Errorf("the members are %v", members)
 				}
 			})

@@ -248,8 +248,7 @@ func (t *target) build(ctx context.Context) phase {
 		return t.afterRound
 	}
 	pools := w.poolsOf(snapshots)
-	staysEmpty := t.afterRound != nil && w.allRanEmpty() // A single round fails without servers.
-	if !anyServer(pools) && !anyServer(w.pools) && !mayBeEmpty(snapshots) && !staysEmpty {
+	if !anyServer(pools) && !anyServer(w.pools) && !mayBeEmpty(snapshots) {
 		t.lastErr = ErrNoServers
 		t.confirmSettingsWithoutHosts()
 		t.takeRoutes()

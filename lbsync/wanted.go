@@ -21,8 +21,6 @@ type wanted struct {
 
 	// savedIsBehind is true if the saved pools lack servers that the file has. Then only the registry can replace it.
 	savedIsBehind bool
-	// ranEmpty are the services that an earlier run has applied without hosts.
-	ranEmpty map[string]bool
 
 	started      bool // whether to go on without services that the registry has not answered for
 	firstKnownAt time.Time
@@ -114,7 +112,7 @@ func (w *wanted) setServices(services []*follow.Service) {
 	previous := *w
 	*w = wanted{
 		services: services, zone: w.zone, refused: w.refused, since: w.since, started: w.started, firstKnownAt: w.firstKnownAt,
-		savedIsBehind: w.savedIsBehind, ranEmpty: w.ranEmpty, applied: make([]uint64, len(services)),
+		savedIsBehind: w.savedIsBehind, applied: make([]uint64, len(services)),
 	}
 	w.succeed(&previous)
 	w.refused.SetServices(services)
@@ -143,12 +141,6 @@ func anyServer(pools []pool.Pool) bool {
 
 func mayBeEmpty(snapshots []follow.Snapshot) bool {
 	return slices.ContainsFunc(snapshots, func(s follow.Snapshot) bool { return s.MayBeEmpty })
-}
-
-// allRanEmpty reports whether the balancer has had all these services without hosts before. Waiting for a first host would protect none of
-// them: it would only keep a removed service in use, and the balancer without reports.
-func (w *wanted) allRanEmpty() bool {
-	return !w.savedIsBehind && !slices.ContainsFunc(w.services, func(s *follow.Service) bool { return !w.ranEmpty[s.Name] })
 }
 
 // maxNewServers is how many new servers of a service a running balancer gets in one round. HAProxy takes up to a second for so many
@@ -209,9 +201,5 @@ func (w *wanted) save() map[string]configfile.SavedPool {
 func (w *wanted) useSaved(saved map[string]configfile.SavedPool) {
 	for _, s := range w.services {
 		s.UseSaved(saved)
-	}
-	w.ranEmpty = map[string]bool{}
-	for name, p := range saved {
-		w.ranEmpty[name] = len(p.Hosts) == 0 && p.Index > 0 // A first file has no index.
 	}
 }

@@ -51,34 +51,22 @@ func TestMistypedPrefix(t *testing.T) {
 	}
 }
 
-// The only service with hosts is taken out of lbsync.yaml. Drains no longer wait for that load balancer, so it must not use the host.
+// A reload takes the only service with hosts out of lbsync.yaml. The load balancer keeps serving it, so no drain may succeed.
 func TestOnlyServiceWithHostsIsRemoved(t *testing.T) {
-	t.Parallel()
-	for _, name := range []string{"by reload", "by restart"} {
-		t.Run(name, func(t *testing.T) {
-			runsLight(t)
-			s := newJoinedSite(t)
-			host := s.addHost(t, nextService, "")
-			s.addBalancer(t, testsite.BalancerOptions{Name: "changed"}, "")
-			s.addBalancer(t, withHAProxy, "")
-			s.mustRun(t, "applied", host.Key, "--min=2")
-			s.mustRun(t, "route", "set", "shop.example.com", nextService, "--wait=1m")
-			s.awaitPages(t, host)
+	runsLight(t)
+	s := newJoinedSite(t)
+	host := s.addHost(t, nextService, "")
+	changed := s.addBalancer(t, testsite.BalancerOptions{Name: "changed"}, "")
+	s.addBalancer(t, withHAProxy, "")
+	s.mustRun(t, "applied", host.Key, "--min=2")
+	s.mustRun(t, "route", "set", "shop.example.com", nextService, "--wait=1m")
+	s.awaitPages(t, host)
 
-			changed := s.sides[0]
-			must(t, changed.balancer.Configure("services: {"+nextService+": {prefix: "+s.Prefix(nextService)+"}}"))
-			if name == "by reload" {
-				changed.balancer.Lbsync.Reload()
-			} else {
-				changed.balancer.Lbsync.Kill()
-				must(t, changed.balancer.Lbsync.Start())
-			}
-			s.awaitExit(t, 8, "changed", "status")
-			if got := askSides(10*pageGap, pageGap, askAsVisitor, changed)[changed]; got.count(host.name) > 0 {
-				t.Errorf("the host of the removed service gets requests: %v", got)
-			}
-		})
-	}
+	must(t, changed.balancer.Configure("services: {"+nextService+": {prefix: /services/typo}}"))
+	changed.balancer.Lbsync.Reload()
+	s.awaitExit(t, 7, "changed pools.cfg does not report", "status")
+	s.awaitPages(t, host)
+	s.expectExit(t, 7, "changed pools.cfg", "drain", host.Key, "--wait=2s")
 }
 
 // A host that is registered in two services on purpose can be drained in one of them.

@@ -143,7 +143,6 @@ var includeTests = [][]string{{"./lbsync/nginx", "-run", "IsIncluded"}}
 
 // restartMutants break what outlasts a restart of lbsync, or a reload of HAProxy.
 var restartMutants = []mutant{
-	{"restart: the last service with hosts is never removed", "lbsync/wanted.go", "&& p.Index > 0", "&& false"},
 	{"restart: a service that still runs loses its member", "lbsync/internal/live/hosts.go", "len(removed) > 0", "len(removed) < 0"},
 	{"restart: backends without a record vanish", "internal/lbsyncd/presumed.go", "if at < 0 {", "if at < 99 {"},
 	{"restart: a rollback goes behind the running file", "lbsync/targetinstall.go", "t.file.acceptInherited(ctx)", "_ = ctx"},
