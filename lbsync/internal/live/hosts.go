@@ -29,7 +29,10 @@ func (h *hosts) rearrange(from, to []*follow.Service) {
 		delete(refs, s.Name)
 	}
 	for _, removed := range refs { // A report without that service would release its hosts, which the load balancer still has.
-		h.Stale = h.Stale || len(removed) > 0
+		if len(removed) > 0 {
+			h.Stale = true
+			h.IncompleteReason = "" // An incomplete view is reported even if it is stale.
+		}
 	}
 }
 

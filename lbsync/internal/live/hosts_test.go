@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"rollcall/lbsync/follow"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/reports"
 	"rollcall/lbsync/serving"
@@ -102,5 +103,15 @@ func TestIncompleteView(t *testing.T) {
 		if v := f.View(); (v.IncompleteReason == "") != tt.complete || v.Stale != tt.stale || !tt.stale && len(v.Hosts) != 1 {
 			t.Errorf("%s: %+v", tt.name, v)
 		}
+	}
+}
+
+func TestNoReportAfterRemovalOfAService(t *testing.T) {
+	var h hosts
+	h.Refs = []follow.Refs{{{Key: "fe1"}}}
+	h.IncompleteReason = "old workers are hidden"
+	h.rearrange([]*follow.Service{{Name: "web"}}, nil)
+	if !h.Stale || h.IncompleteReason != "" {
+		t.Errorf("the view would be reported: %+v", h.View)
 	}
 }
