@@ -119,17 +119,31 @@ func (s *comparedSite) judgeShares(one *side, rollcall, static sideAnswers, sett
 
 // keepsAllShares returns the service that had all visitors when lbsync died, if it is dead. That is a limit in docs/lbsync-decisions.md.
 func (s *comparedSite) keepsAllShares() string {
-	healthy := map[string]bool{}
+	rank := map[string]int{}
 	for i, c := range s.lastLive.hosts {
-		healthy[s.layout.service(i)] = healthy[s.layout.service(i)] || c == hostHealthy
+		service := s.layout.service(i)
+		rank[service] = max(rank[service], rankInSplit(c, service == s.lastLive.route.largerSide()))
 	}
 	switch {
-	case !s.current.lbsyncDead || healthy[defaultService] == healthy[nextService]:
+	case !s.current.lbsyncDead || rank[defaultService] == rank[nextService]:
 		return ""
-	case healthy[defaultService]:
+	case rank[defaultService] > rank[nextService]:
 		return defaultService
 	}
 	return nextService
+}
+
+// rankInSplit orders hosts as "Routes with two services" does there. The service with the best host gets all visitors.
+func rankInSplit(c hostCondition, hasLargerShare bool) int {
+	switch {
+	case c == hostHealthy:
+		return 3
+	case c == hostHanging && hasLargerShare: // It looks overloaded.
+		return 2
+	case c != hostDead: // It fails open.
+		return 1
+	}
+	return 0
 }
 
 // followsCalm reports whether all hosts were healthy in the previous situation, and lbsync has run since.
