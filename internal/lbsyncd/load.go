@@ -26,13 +26,9 @@ func (s *Supervisor) start(ctx context.Context) (err error) {
 		if noLastGood != nil {
 			return err
 		}
-		s.directories.names = nil // They were read for the other settings.
-		s.current, err = s.loadEarlier(ctx, lastGood)
-		if err != nil {
-			s.log.WarnContext(ctx, "failed to load the last good configuration", "error", err)
-			return s.fault
+		if err := s.startWith(ctx, lastGood); err != nil {
+			return err
 		}
-		s.log.ErrorContext(ctx, "invalid configuration; using the last good one", "copy", s.settings.home.settingsFile(), "error", s.fault)
 	}
 	s.portFault = s.listen(ctx)
 	if s.portFault == nil || noLastGood != nil || len(s.current.cfg.Targets) == 0 {
@@ -40,6 +36,22 @@ func (s *Supervisor) start(ctx context.Context) (err error) {
 	}
 	s.log.ErrorContext(ctx, "failed to open lbsync's port; running without it and retrying", "error", s.portFault)
 	return nil
+}
+
+// startWith makes the first instance from the last good settings. If those fail, a valid file that would have waited is better than none.
+func (s *Supervisor) startWith(ctx context.Context, lastGood []byte) (err error) {
+	s.directories.names = nil // They were read for the other settings.
+	s.current, err = s.loadEarlier(ctx, lastGood)
+	if err == nil {
+		s.log.ErrorContext(ctx, "invalid configuration; using the last good one", "copy", s.settings.home.settingsFile(), "error", s.fault)
+		return nil
+	}
+	s.log.WarnContext(ctx, "failed to load the last good configuration", "error", err)
+	if removal, is := errors.AsType[*removalError](s.fault); is {
+		s.directories.names = nil
+		s.current, s.fault = s.loadText(ctx, removal.text, &templateCopies{log: s.log, allowCopies: true}, s.options.Adopt)
+	}
+	return s.fault
 }
 
 func (s *Supervisor) saveLastGood() {
@@ -52,6 +64,9 @@ func (s *Supervisor) saveLastGood() {
 func (s *Supervisor) load(ctx context.Context, templates *templateCopies) (instance, error) {
 	text, err := s.settings.read()
 	if err != nil {
+		return instance{}, err
+	}
+	if err := s.checkRemoval(ctx, text); err != nil {
 		return instance{}, err
 	}
 	return s.loadText(ctx, text, templates, s.options.Adopt)
@@ -115,11 +130,14 @@ func (s *Supervisor) loadSuccessor(ctx context.Context) (instance, error) {
 }
 
 // reviewSettings looks for faults in changed files. After a start in spite of faults, it returns an instance for the corrected ones.
+// It also returns one for a file that has waited for a host.
 func (s *Supervisor) reviewSettings(ctx context.Context) instance {
-	if !s.settings.haveChanged() && !s.isOtherFileRepaired() {
+	haveChanged := s.settings.haveChanged()
+	isDue := s.isRemovalDue(ctx)
+	if !haveChanged && !isDue && !s.isOtherFileRepaired() {
 		return instance{}
 	}
-	if s.isProvisional {
+	if s.isProvisional || isDue {
 		next, err := s.loadAgain(ctx)
 		s.recordReload(next, err)
 		return next
@@ -134,8 +152,7 @@ func (s *Supervisor) reviewSettings(ctx context.Context) instance {
 // isOtherFileRepaired reports whether a fault has ended that was in a file which the settings name, such as a missing certificate.
 func (s *Supervisor) isOtherFileRepaired() bool {
 	isInOtherFile := errors.As(s.fault, new(*fs.PathError)) || errors.Is(s.fault, lbsync.ErrForeign)
-	isBeingEdited := s.settings.seen != s.settings.judged
-	return isInOtherFile && !isBeingEdited && s.checkSettings() == nil
+	return isInOtherFile && !s.settings.isBeingEdited() && s.checkSettings() == nil
 }
 
 func (s *Supervisor) checkSettings() error {

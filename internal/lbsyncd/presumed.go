@@ -10,7 +10,6 @@ import (
 
 	"rollcall/internal/base/smallfile"
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/configfile"
 )
 
 // presumedAge is how long listings must lack a presumed directory. A registry that has lost its data gets them back one by one.
@@ -60,8 +59,7 @@ func earlierServices(t config.Target, stateDir string) (names []string) {
 	file, template := t.Paths()
 	text, _ := smallfile.ReadBalancer(file) // The syncer reports what it cannot read.
 	if template != "" || !bytes.HasPrefix(text, []byte("# Written by registry lbsync.")) {
-		saved, _ := configfile.Open(configfile.Options{Path: file, StateDir: stateDir}).Pools().Load()
-		return slices.Collect(maps.Keys(saved))
+		return slices.Collect(maps.Keys(savedPools(t, stateDir)))
 	}
 	for _, match := range builtInSection.FindAllSubmatch(text, -1) {
 		names = append(names, string(match[1]))

@@ -95,6 +95,9 @@ func (f *settings) haveChanged() bool {
 	return f.seen == previous && f.seen != f.judged
 }
 
+// isBeingEdited reports whether the latest look has found contents that were neither loaded nor checked.
+func (f *settings) isBeingEdited() bool { return f.seen != f.judged }
+
 // check returns why a reload would fail. It changes nothing and runs no command.
 func (f *settings) check(directories func(prefix string) []string, needsTarget bool) error {
 	text, err := f.read()
@@ -148,6 +151,9 @@ func (f *settings) describe(err error) string {
 			return "the template " + e.path + line[1] + " is invalid"
 		}
 		return "the template " + e.path + " is invalid or missing"
+	}
+	if e, is := errors.AsType[*removalError](err); is {
+		return path + " " + e.Error()
 	}
 	cause := ""
 	if errno, is := errors.AsType[syscall.Errno](err); is {

@@ -51,22 +51,25 @@ func TestMistypedPrefix(t *testing.T) {
 	}
 }
 
-// A reload takes the only service with hosts out of lbsync.yaml. The load balancer keeps serving it, so no drain may succeed.
+// A reload takes the only service with hosts out of lbsync.yaml. The load balancer keeps serving it, and obeys its drains.
 func TestOnlyServiceWithHostsIsRemoved(t *testing.T) {
 	runsLight(t)
 	s := newJoinedSite(t)
 	host := s.addHost(t, nextService, "")
+	other := s.addHost(t, nextService, "")
 	changed := s.addBalancer(t, testsite.BalancerOptions{Name: "changed"}, "")
 	s.addBalancer(t, withHAProxy, "")
 	s.mustRun(t, "applied", host.Key, "--min=2")
 	s.mustRun(t, "route", "set", "shop.example.com", nextService, "--wait=1m")
-	s.awaitPages(t, host)
+	s.awaitPages(t, host, other)
 
 	must(t, changed.balancer.Configure("services: {"+nextService+": {prefix: /services/typo}}"))
 	changed.balancer.Lbsync.Reload()
-	s.awaitExit(t, 7, "changed pools.cfg does not report", "status")
-	s.awaitPages(t, host)
-	s.expectExit(t, 7, "changed pools.cfg", "drain", host.Key, "--wait=2s")
+	s.awaitExit(t, 3, "removes "+nextService+" and leaves no service with hosts", "status")
+	s.mustRun(t, "drain", host.Key, "--wait=1m")
+	if got := askSides(10*pageGap, pageGap, askAsVisitor, changed)[changed]; got.count(other.name) != len(got) {
+		t.Errorf("the answers are %v, want only %s", got, other.name)
+	}
 }
 
 // A host that is registered in two services on purpose can be drained in one of them.

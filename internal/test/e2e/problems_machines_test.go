@@ -3,6 +3,8 @@ package e2e
 import (
 	"fmt"
 	"html"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -95,7 +97,7 @@ func TestReturnWithExpiredCertificate(t *testing.T) {
 	s.wantNoProblem(t)
 }
 
-// After a reboot, a typo leaves lbsync without any host to report on. HAProxy serves those in its file.
+// After a reboot, a typo leaves lbsync without any host to report on, and it has no last good settings. HAProxy serves the hosts in its file.
 func TestReturnWithoutServices(t *testing.T) {
 	runsLight(t)
 	if !lbtest.PrivateProcesses(t) {
@@ -111,6 +113,8 @@ func TestReturnWithoutServices(t *testing.T) {
 
 	endService(t, s.Proxy, syscall.SIGUSR1)
 	endService(t, s.Lbsync, syscall.SIGTERM)
+	copies, err := filepath.Glob(s.Path("var/lib/rollcall/lbsync/*/last-good.yaml"))
+	must(t, err, os.Remove(strings.Join(copies, "")))
 	must(t, s.Edit(testsite.LbsyncFile, "/services/*", "/servces/*"), s.Start(t.Context()))
 	s.awaitProblem(t, 7, "silent_balancer", "lb1 pools.cfg does not report")
 	if code, out := s.ask(t.Context(), "drain", blues[0].Key, "--wait", "2s"); code != 7 {
