@@ -47,11 +47,15 @@ func (s *Supervisor) startWith(ctx context.Context, lastGood []byte) (err error)
 		return nil
 	}
 	s.log.WarnContext(ctx, "failed to load the last good configuration", "error", err)
-	if removal, is := errors.AsType[*removalError](s.fault); is {
-		s.directories.names = nil
-		s.current, s.fault = s.loadText(ctx, removal.text, &templateCopies{log: s.log, allowCopies: true}, s.options.Adopt)
+	removal, isRemoval := errors.AsType[*removalError](s.fault)
+	if !isRemoval {
+		return s.fault
 	}
-	return s.fault
+	s.directories.names = nil
+	templates := &templateCopies{log: s.log, allowCopies: true}
+	s.current, err = s.loadText(ctx, removal.text, templates, s.options.Adopt)
+	s.fault = templates.fault
+	return err
 }
 
 func (s *Supervisor) saveLastGood() {
@@ -113,6 +117,7 @@ func (s *Supervisor) loadAgain(ctx context.Context) (instance, error) {
 	}
 	s.fault = err
 	if err != nil {
+		s.isProvisional = s.isProvisional || errors.As(err, new(*removalError))
 		return instance{}, err
 	}
 	s.isProvisional = s.portFault != nil
@@ -132,12 +137,10 @@ func (s *Supervisor) loadSuccessor(ctx context.Context) (instance, error) {
 // reviewSettings looks for faults in changed files. After a start in spite of faults, it returns an instance for the corrected ones.
 // It also returns one for a file that has waited for a host.
 func (s *Supervisor) reviewSettings(ctx context.Context) instance {
-	haveChanged := s.settings.haveChanged()
-	isDue := s.isRemovalDue(ctx)
-	if !haveChanged && !isDue && !s.isOtherFileRepaired() {
+	if !s.settings.haveChanged() && !s.isOtherFileRepaired() && !s.isRemovalDue(ctx) {
 		return instance{}
 	}
-	if s.isProvisional || isDue {
+	if s.isProvisional {
 		next, err := s.loadAgain(ctx)
 		s.recordReload(next, err)
 		return next

@@ -4,11 +4,9 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"log/slog"
 	"slices"
 
 	"rollcall/internal/security/enroll"
-	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/follow"
@@ -24,7 +22,7 @@ type removalError struct {
 }
 
 func (e *removalError) Error() string {
-	return "removes " + e.service + " and leaves no service with hosts, so it is not in use until one has a host"
+	return "removes " + e.service + ", and is not in use until lbsync finds a host in another service"
 }
 
 // checkRemoval returns a [removalError] if the text of lbsync.yaml has to wait. A move to another registry never waits.
@@ -38,84 +36,81 @@ func (s *Supervisor) checkRemoval(ctx context.Context, text []byte) error {
 	if earlier == nil || bytes.Equal(text, lastGood) || !slices.Equal(cfg.Endpoints, earlier.Endpoints) {
 		return nil
 	}
-	removal := &removalError{text: text}
+	earlier.Expand(savedDirectories(earlier).of)
+	cfg.Expand(savedDirectories(cfg).of)
+	removed := removedServices(earlier, cfg)
+	if len(removed) == 0 {
+		return nil
+	}
+	removal := &removalError{service: slices.Min(removed), text: text}
+	cfg.Endpoints = enroll.Endpoints(cfg.TLS.Cert, cfg.Endpoints)
 	if s.options.Source != nil {
 		removal.source = s.options.Source(cfg)
 	}
-	if s.mustWait(ctx, removal) {
-		return removal
+	if removal.source == nil {
+		removal.source, err = follow.ConfiguredSource(cfg, s.log)
 	}
-	return nil
+	if err != nil || s.findsHosts(ctx, removal) {
+		return err
+	}
+	return removal
 }
 
 // isRemovalDue reports whether an lbsync.yaml that has waited may be loaded now.
 func (s *Supervisor) isRemovalDue(ctx context.Context) bool {
 	removal, isWaiting := errors.AsType[*removalError](s.fault)
-	return isWaiting && !s.settings.isBeingEdited() && !s.mustWait(ctx, removal)
+	return isWaiting && !s.settings.isBeingEdited() && s.findsHosts(ctx, removal)
 }
 
-// mustWait completes a removal, and reports whether it is one. It asks the registry only about a file that removes all known hosts.
-func (s *Supervisor) mustWait(ctx context.Context, removal *removalError) bool {
+// findsHosts reports whether a service of the new file has an entry, or needs none.
+func (s *Supervisor) findsHosts(ctx context.Context, removal *removalError) bool {
 	cfg, err := s.settings.parse(removal.text)
 	if err != nil {
 		return false
 	}
-	found := &directories{log: slog.New(slog.DiscardHandler)}
-	found.load(cfg)
-	found.presumed = nil // They would make the removed services look like directories of a wildcard.
-	expand := found.expander(cfg)
-	known := expand()
-	removal.service = lastRemoved(known.cfg)
-	if removal.service == "" {
-		return false
-	}
-	if removal.source == nil {
-		cfg.Endpoints = enroll.Endpoints(cfg.TLS.Cert, cfg.Endpoints)
-		removal.source, err = follow.ConfiguredSource(cfg, found.log)
-		if err != nil { // Loading the file reports it.
-			return false
-		}
-	}
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
-	for _, prefix := range known.prefixes {
-		_, _ = found.list(ctx, cfg, &lbsync.Options{Source: removal.source}, prefix) // It has a source and saves nothing, so it cannot fail.
-	}
-	return !hasAnyPool(ctx, expand().cfg, removal.source)
-}
-
-// lastRemoved returns a service with saved hosts that a target has lost. It is empty if any target keeps a service with hosts.
-func lastRemoved(cfg *config.Config) (service string) {
-	for _, t := range cfg.Targets {
-		for name, saved := range savedPools(t, cfg.StateDir) {
-			if len(saved.Hosts) == 0 {
-				continue
-			}
-			if slices.Contains(*t.ServiceNames(), name) {
-				return ""
-			}
-			service = max(service, name)
+	cfg.Expand(func(prefix string) []string {
+		listing, _ := removal.source.List(ctx, prefix) // The next look asks again.
+		return namesOf(listing.Entries)
+	})
+	for _, service := range cfg.Services {
+		if service.LeftOut != "" && !service.Covered {
+			continue
+		}
+		needsNoEntry := service.OnEmpty == guard.OnEmptyEmpty || len(service.Fallback) > 0 || service.Remote != nil
+		if needsNoEntry || len(lastEntries(ctx, removal.source, service.Prefix)) > 0 {
+			return true
 		}
 	}
-	return service
+	return false
+}
+
+// savedDirectories returns those that lbsync has found so far, without presumed ones.
+func savedDirectories(cfg *config.Config) *directories {
+	names, _ := recordFilesOf(cfg).load() // The start logs what it cannot read.
+	return &directories{names: names}
+}
+
+// removedServices returns the earlier services with saved hosts that the targets have lost. It returns none if a target keeps any host.
+func removedServices(earlier, next *config.Config) (removed []string) {
+	for _, t := range next.Targets {
+		for name, saved := range savedPools(t, next.StateDir) {
+			listsIt := func(t config.Target) bool { return slices.Contains(*t.ServiceNames(), name) }
+			switch {
+			case len(saved.Hosts) == 0:
+			case listsIt(t):
+				return nil
+			case slices.ContainsFunc(earlier.Targets, listsIt):
+				removed = append(removed, name)
+			}
+		}
+	}
+	return removed
 }
 
 func savedPools(t config.Target, stateDir string) map[string]configfile.SavedPool {
 	file, _ := t.Paths()
 	saved, _ := configfile.Open(configfile.Options{Path: file, StateDir: stateDir}).Pools().Load() // The syncer reports what it cannot read.
 	return saved
-}
-
-// hasAnyPool reports whether a service in use has an entry, or needs none.
-func hasAnyPool(ctx context.Context, cfg *config.Config, source follow.Source) bool {
-	for _, s := range cfg.Services {
-		if s.LeftOut != "" && !s.Covered {
-			continue
-		}
-		needsNoEntry := s.OnEmpty == guard.OnEmptyEmpty || len(s.Fallback) > 0 || s.Remote != nil || s.RegistryNodes
-		if needsNoEntry || len(lastEntries(ctx, source, s.Prefix)) > 0 {
-			return true
-		}
-	}
-	return false
 }

@@ -8,7 +8,7 @@ import (
 	"rollcall/internal/server/node/nodetest"
 )
 
-const removalFault = "lbsync.yaml removes frontends and leaves no service with hosts, so it is not in use until one has a host"
+const removalFault = "lbsync.yaml removes frontends, and is not in use until lbsync finds a host in another service"
 
 // replacing returns the site's lbsync.yaml with a service "other" in the place of frontends. The text follows "prefix:".
 func (s *site) replacing(prefix string) string {
@@ -56,6 +56,19 @@ func TestRemovalOfAllHostsWaits(t *testing.T) {
 	}
 }
 
+func TestRemovalOutlastsAnEdit(t *testing.T) {
+	t.Parallel()
+	s, _ := packagedSite(t)
+	s.saveHosts(t)
+	_, _, reload := nodetest.RunLbsync(t, s.LbsyncDir)
+	s.Write(t, "lbsync.yaml", s.replacing("/next"))
+	reload()
+	s.awaitFault(t, removalFault)
+	s.Write(t, "lbsync.yaml", s.replacing("/next")+"# a comment\n")
+	nodetest.Set(t, s.registry.Client, "/next/fe3", "10.0.1.3")
+	s.Has(t, "haproxy.cfg", "# one\n# 10.0.1.3:8080")
+}
+
 func TestOtherRemovalsDoNotWait(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(*site) string{
@@ -76,11 +89,19 @@ func TestOtherRemovalsDoNotWait(t *testing.T) {
 
 func TestRemovalNeedsLastGoodSettingsToWait(t *testing.T) {
 	t.Parallel()
-	s, state := packagedSite(t)
-	s.saveHosts(t)
-	s.Write(t, "mine.cfg", "mine\n")
-	must(t, os.WriteFile(lastGoodFile(state), []byte(strings.Replace(s.YAML, "haproxy.cfg", "mine.cfg", 1)), 0o600))
-	s.wantLoaded(t, s.replacing("/next"))
+	for name, lastGood := range map[string]func(*site) string{
+		"they do not load":      func(s *site) string { return strings.Replace(s.YAML, "haproxy.cfg", "mine.cfg", 1) },
+		"they lack the service": func(s *site) string { return s.replacing("/earlier") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, state := packagedSite(t)
+			s.saveHosts(t)
+			s.Write(t, "mine.cfg", "mine\n")
+			must(t, os.WriteFile(lastGoodFile(state), []byte(lastGood(s)), 0o600))
+			s.wantLoaded(t, s.replacing("/next"))
+		})
+	}
 }
 
 // wantLoaded starts lbsync with an lbsync.yaml, and fails the test unless it uses that one.

@@ -77,7 +77,8 @@ type Supervisor struct {
 	unlockHome func()
 	fault      error // why the files on the disk cannot be used
 	portFault  error // why the port is not open yet
-	// isProvisional is true from a start in spite of faults until they have ended. Meanwhile, changed files need no reload.
+	// isProvisional is true from a start in spite of faults, or from a [removalError], until the faults have ended. Meanwhile,
+	// changed files need no reload.
 	isProvisional bool
 
 	renewer     *enroll.Renewer

@@ -65,7 +65,7 @@ func TestOnlyServiceWithHostsIsRemoved(t *testing.T) {
 
 	must(t, changed.balancer.Configure("services: {"+nextService+": {prefix: /services/typo}}"))
 	changed.balancer.Lbsync.Reload()
-	s.awaitExit(t, 3, "removes "+nextService+" and leaves no service with hosts", "status")
+	s.awaitExit(t, 3, "removes "+nextService+", and is not in use", "status")
 	s.mustRun(t, "drain", host.Key, "--wait=1m")
 	if got := askSides(10*pageGap, pageGap, askAsVisitor, changed)[changed]; got.count(other.name) != len(got) {
 		t.Errorf("the answers are %v, want only %s", got, other.name)
