@@ -93,6 +93,24 @@ func TestHistoryFindsTheLatestRemoval(t *testing.T) {
 	}
 }
 
+// Each attempt has time for one change. Together they reach the removal.
+func TestHistoryResumes(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		deleted := changeAt(ChangeDeleted, "a/h", atFirst+30)
+		changes := []Change{changeAt(ChangeSet, "a/x", atFirst+10), changeAt(ChangeSet, "a/y", atFirst+20), deleted}
+		h := newHistory(gap{keys: missingKeys{"a/h": momentOf(atFirst)}, after: atFirst})
+		for range changes {
+			ctx, cancel := context.WithTimeout(t.Context(), 3*idleTimeout)
+			h.read(ctx, upstream{source: slowSource{changes: changes}}, deleted.Index)
+			cancel()
+		}
+		if got := h.removals["a/h"]; got != deleted {
+			t.Errorf("got %v, want %v", got, deleted)
+		}
+	})
+}
+
 // A listing overtakes many round trips, and not a single one, however slow that is.
 func TestLag(t *testing.T) {
 	t.Parallel()

@@ -152,6 +152,9 @@ var restartMutants = []mutant{
 	{"worker: the previous one judges a reload", "lbsync/haproxy/round.go", " && !api.isHandingOver(r.pid)", ""},
 	{"worker: a container's master counts as one", "lbsync/haproxy/stopped.go", " && !procs.IsNested(pid)", ""},
 	{"worker: a container's starter counts as one", "lbsync/haproxy/stopped.go", " && worker.Handled&pauseSignal != 0", ""},
+	{"removal: a file without hosts is loaded", "internal/lbsyncd/removal.go", "len(removed) == 0", "len(removed) >= 0"},
+	{"removal: a renamed service waits", "internal/lbsyncd/removal.go", "err != nil || s.findsHosts(ctx, removal)", "err != nil"},
+	{"removal: the first host loads nothing", "internal/lbsyncd/load.go", " && !s.isRemovalDue(ctx)", ""},
 	{"restart: a revoked host is held", "internal/security/enroll/revoked.go", "a.drainRevoked(ctx, entry), ", ""},
 	{"reload: a state file changes lbsync's servers", "lbsync/haproxy/statefiles.go", `inherited == "" ||`, `inherited != "" ||`},
 	{"restart: outdated pools replace the file", "lbsync/syncer.go", "= t.file.isAheadOf(saved)", "= false"},
@@ -159,5 +162,6 @@ var restartMutants = []mutant{
 
 var restartTests = [][]string{
 	{"./lbsync", "./lbsync/haproxy", "-run", "^TestRollback|^TestReloadWaits|ExitedWorker|^TestWorkerID|^TestOnlyService"},
-	{"./internal/lbsyncd", "-count=1", "-failfast", "-run", "^TestRestart|^TestRevoked|ServerStates"},
+	{"./lbsync/haproxy", "-run", "^TestRoundSkipsThePreviousWorker$"},
+	{"./internal/lbsyncd", "-count=1", "-failfast", "-run", "^TestRestart|^TestRevoked|ServerStates|Removal"},
 }
