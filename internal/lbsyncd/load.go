@@ -26,7 +26,7 @@ func (s *Supervisor) start(ctx context.Context) (err error) {
 		if noLastGood != nil {
 			return err
 		}
-		if err := s.startWith(ctx, lastGood); err != nil {
+		if err := s.startWith(ctx, lastGood, templates); err != nil {
 			return err
 		}
 	}
@@ -39,7 +39,7 @@ func (s *Supervisor) start(ctx context.Context) (err error) {
 }
 
 // startWith makes the first instance from the last good settings. If those fail, a valid file that would have waited is better than none.
-func (s *Supervisor) startWith(ctx context.Context, lastGood []byte) (err error) {
+func (s *Supervisor) startWith(ctx context.Context, lastGood []byte, templates *templateCopies) (err error) {
 	s.directories.names = nil // They were read for the other settings.
 	s.current, err = s.loadEarlier(ctx, lastGood)
 	if err == nil {
@@ -52,7 +52,6 @@ func (s *Supervisor) startWith(ctx context.Context, lastGood []byte) (err error)
 		return s.fault
 	}
 	s.directories.names = nil
-	templates := &templateCopies{log: s.log, allowCopies: true}
 	s.current, err = s.loadText(ctx, removal.text, templates, s.options.Adopt)
 	s.fault = templates.fault
 	return err

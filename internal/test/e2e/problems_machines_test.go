@@ -97,7 +97,7 @@ func TestReturnWithExpiredCertificate(t *testing.T) {
 	s.wantNoProblem(t)
 }
 
-// After a reboot, a typo leaves lbsync without any host to report on, and it has no last good settings. HAProxy serves the hosts in its file.
+// After a reboot, a typo leaves an lbsync without last good settings no host to report on. HAProxy serves those in its file.
 func TestReturnWithoutServices(t *testing.T) {
 	runsLight(t)
 	if !lbtest.PrivateProcesses(t) {
