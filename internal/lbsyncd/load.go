@@ -20,7 +20,7 @@ var errLastTarget = errors.New("no load balancer is configured any more; to serv
 func (s *Supervisor) start(ctx context.Context) (err error) {
 	lastGood, noLastGood := s.settings.home.lastGood()
 	templates := &templateCopies{log: s.log, allowCopies: true}
-	s.current, err = s.load(ctx, templates)
+	s.current, err = s.load(ctx, lastGood, templates)
 	s.fault = cmp.Or(err, templates.fault)
 	if err != nil {
 		if noLastGood != nil {
@@ -64,12 +64,12 @@ func (s *Supervisor) saveLastGood() {
 }
 
 // load makes an instance from the present files, and saves copies of the templates.
-func (s *Supervisor) load(ctx context.Context, templates *templateCopies) (instance, error) {
+func (s *Supervisor) load(ctx context.Context, lastGood []byte, templates *templateCopies) (instance, error) {
 	text, err := s.settings.read()
 	if err != nil {
 		return instance{}, err
 	}
-	if err := s.checkRemoval(ctx, text); err != nil {
+	if err := s.checkRemoval(ctx, lastGood, text); err != nil {
 		return instance{}, err
 	}
 	return s.loadText(ctx, text, templates, s.options.Adopt)
@@ -110,7 +110,7 @@ func (s *Supervisor) loadText(ctx context.Context, text []byte, templates *templ
 
 // loadAgain makes the next instance. A template must be good now; no copy stands in for it.
 func (s *Supervisor) loadAgain(ctx context.Context) (instance, error) {
-	next, err := s.load(ctx, &templateCopies{log: s.log})
+	next, err := s.load(ctx, s.current.text, &templateCopies{log: s.log})
 	if err == nil && len(next.cfg.Targets) == 0 && len(s.current.cfg.Targets) > 0 {
 		err = errLastTarget
 	}

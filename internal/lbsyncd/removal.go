@@ -26,14 +26,16 @@ func (e *removalError) Error() string {
 }
 
 // checkRemoval returns a [removalError] if the text of lbsync.yaml has to wait. A move to another registry never waits.
-func (s *Supervisor) checkRemoval(ctx context.Context, text []byte) error {
+func (s *Supervisor) checkRemoval(ctx context.Context, lastGood, text []byte) error {
+	if s.settings.home == "" || bytes.Equal(text, lastGood) {
+		return nil
+	}
 	cfg, err := s.settings.parse(text)
 	if err != nil {
 		return err
 	}
-	lastGood, _ := s.settings.home.lastGood() // Without one, the empty text does not parse.
-	earlier, _ := s.settings.parse(lastGood)
-	if earlier == nil || bytes.Equal(text, lastGood) || !slices.Equal(cfg.Endpoints, earlier.Endpoints) {
+	earlier, _ := s.settings.parse(lastGood) // At the first start it is empty, which does not parse.
+	if earlier == nil || !slices.Equal(cfg.Endpoints, earlier.Endpoints) {
 		return nil
 	}
 	earlier.Expand(savedDirectories(earlier).of)
