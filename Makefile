@@ -322,7 +322,7 @@ try-kubernetes: build chart-tools ## Follow the manual and upgrade the released 
 	@.ci/install-tools haproxy
 	@PATH=$(CURDIR)/$(HELM_DIR)/bin:$$PATH .ci/kubernetes/try .cache/kubernetes $(RELEASED) $(KUBERNETES)
 
-test-balancers: ## Run lbsync's tests with the HAProxy and nginx of each Debian suite: make test-balancers SUITES="trixie sid".
+test-balancers: ## Run lbsync's tests with the HAProxy and nginx of Debian suites; needs root: make test-balancers SUITES="trixie sid".
 	@.ci/test-balancers $(SUITES)
 
 try-init: ## Check lbsync init against a directory of configurations, without starting them: make try-init FOLDER=/path.
