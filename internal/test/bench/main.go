@@ -51,6 +51,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if len(args) == 3 && args[0] == compare.BareTLSCommand {
 		return compare.BareTLS(ctx, args[1], args[2])
 	}
+	if len(args) == 1 && args[0] == compare.AgentsCommand {
+		return compare.Agents(ctx, os.Stdin)
+	}
 	if len(args) == 0 || suites[args[0]] == nil {
 		return fmt.Errorf("the first argument is one of %s; -help after it lists its flags",
 			strings.Join(slices.Sorted(maps.Keys(suites)), ", "))

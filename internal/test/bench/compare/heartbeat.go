@@ -4,7 +4,6 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"runtime/debug"
 	"time"
 
 	"rollcall/internal/test/bench/measure"
@@ -40,9 +39,6 @@ func Heartbeat(b *measure.Bench) measure.Suite {
 // heartbeatCost measures the CPU time of both sides simultaneously, so that the machine's speed cancels out. They share the loopback, so it
 // counts the bytes afterwards, without the bare side.
 func (s *site) heartbeatCost(ctx context.Context, b *measure.Bench, report *measure.Report) error {
-	// A garbage collection here delays all agents together, and they then probe other nodes. So it runs only at a memory limit.
-	debug.SetGCPercent(-1)
-	debug.SetMemoryLimit(4 << 30)
 	bareCtx, stopBare := context.WithCancel(ctx)
 	defer stopBare()
 	var bare bareSide

@@ -27,6 +27,7 @@ type rollcall struct {
 	// crowdPace spreads the starts, and with them the check-ins, as in a fleet that has run for a while.
 	crowdPace func() <-chan time.Time
 	starting  chan struct{} // has a value for each host that is starting
+	agents    agentProcesses
 }
 
 func (r *rollcall) start(ctx context.Context) (err error) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"net/http"
 	"os"
@@ -13,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/register/agent"
 	"rollcall/internal/security/enroll"
 	"rollcall/internal/security/pki"
 	"rollcall/internal/test/bench/measure"
@@ -47,30 +45,13 @@ func (r *rollcall) beat(ctx context.Context, i int, service, ip string, isFirst 
 	if err != nil {
 		return err
 	}
-	settings := agent.Defaults()
-	settings.Endpoints = endpoints
-	settings.TLS = files
-	settings.Key = key
-	settings.Value = value
-	settings.OutlivesAgent = true // The nodes end with the crowd.
-	go runAgent(ctx, settings, ip)
+	if err := r.agents.add(ctx, crowdHost{IP: ip, Key: key, Value: value, Endpoints: endpoints, TLS: files}); err != nil {
+		return err
+	}
 	return measure.Until(ctx, 25*time.Millisecond, patience, "register "+key, func() error {
 		_, err := r.admin.Get(ctx, key, client.GetOptions{})
 		return err
 	})
-}
-
-// runAgent calls from the host's address, which is the only one that the access rules let it register.
-func runAgent(ctx context.Context, settings agent.Settings, ip string) {
-	host := agent.Host{
-		Load:        func() ([]agent.Settings, error) { return []agent.Settings{settings}, nil },
-		Log:         slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
-		LocalAddr:   &net.TCPAddr{IP: net.ParseIP(ip)},
-		MetricsAddr: &net.TCPAddr{IP: net.IPv4zero, Port: 4003}, // Check-ins announce it. Nothing listens there.
-	}
-	if err := host.Run(ctx, ctx); err != nil {
-		host.Log.Error("failed to start an agent", "error", err)
-	}
 }
 
 // enrollHost gets a certificate as "registry join" does, without a process for each host.

@@ -37,7 +37,7 @@ func Suite(b *measure.Bench) measure.Suite {
 	broken := &brokenBench{Bench: b, days: pattern, systems: systems}
 	return measure.Suite{
 		Flags: func(fs *flag.FlagSet) {
-			fs.TextVar(pattern, "days", pattern, "`regexp` that selects days of the rows broken, broken-more and faults")
+			fs.TextVar(pattern, "days", pattern, "`regexp` that selects days of the rows broken, broken-more, faults and resources")
 			fs.TextVar(systems, "systems", systems, "`regexp` that selects systems")
 			fs.IntVar(&broken.rounds, "rounds", 3, "`number` of rounds of the rows broken and broken-more")
 			routes.addFlags(fs)
@@ -48,7 +48,7 @@ func Suite(b *measure.Bench) measure.Suite {
 				return runDays(ctx, b, r, systems, chosen(), len(kinds))
 			}},
 			{Name: "crowd", Run: func(ctx context.Context, r *measure.Report) error { return runDays(ctx, b, r, systems, crowded, 1) }},
-			{Name: "resources", Run: func(ctx context.Context, r *measure.Report) error { return runResources(ctx, b, r) }},
+			{Name: "resources", Run: func(ctx context.Context, r *measure.Report) error { return runResources(ctx, b, r, pattern) }},
 			{Name: "routes", Run: routes.changes(haproxyRoutes, traefikKV, traefikKVTuned)},
 			{Name: "routes-more", Run: routes.changes(nginxRoutes, traefikKVUnthrottled, traefikTagsTuned)},
 			{Name: "routes-idle", Run: routes.idle},
@@ -76,9 +76,13 @@ func facts(ctx context.Context) (all []string) {
 }
 
 // runResources gives each size a new cluster, because memory does not shrink with the crowd.
-func runResources(ctx context.Context, b *measure.Bench, report *measure.Report) error {
+func runResources(ctx context.Context, b *measure.Bench, report *measure.Report, days *regexp.Regexp) error {
 	for _, hosts := range []int{100, 1000, maxCrowd} {
-		if err := runDays(ctx, b, report, regexp.MustCompile("^Rollcall"), []day{resourceDay(hosts)}, 1); err != nil {
+		d := resourceDay(hosts)
+		if !days.MatchString(d.name) {
+			continue
+		}
+		if err := runDays(ctx, b, report, regexp.MustCompile("^Rollcall"), []day{d}, 1); err != nil {
 			return err
 		}
 	}
