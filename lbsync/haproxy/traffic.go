@@ -156,6 +156,8 @@ func (r *statRow) server() traffic.Server {
 		Failed: r.sum(col5xx, colConnectErrors, colResponseErrors), Aborted: r.sum(colAborted), Open: r.sum(colOpen), Check: r.failedCheck(),
 		Invalid: r.sum(colResponseErrors), Truncated: r.sum(colTruncated), Informational: r.sum(col1xx), Balanced: r.sum(colBalanced),
 	}
+	// HAProxy clears the status code when the next check begins.
+	s.CheckIsPartial = s.Check != "" && r.text(colCheckStatus) == "* L7STS" && r.sum(colCheckCode) == 0
 	s.Out = r.text(colWeight) == "0" || !strings.HasPrefix(r.text(colStatus), "UP") && r.text(colStatus) != "no check"
 	s.Addr, _ = netip.ParseAddrPort(r.text(colAddr)) // Invalid for a Unix socket.
 	return s

@@ -129,6 +129,45 @@ func TestTraffic(t *testing.T) {
 	})
 }
 
+// The cause of a failed check keeps its status code while the next check is running, and ends when one passes.
+func TestFailedCheckOutlastsTheNext(t *testing.T) {
+	t.Parallel()
+	var code atomic.Int64 // A check waits while it is 0.
+	var isWaiting atomic.Bool
+	code.Store(http.StatusServiceUnavailable)
+	released := make(chan struct{})
+	host := lbtest.Serve(t, "127.0.0.2:0", func(w http.ResponseWriter, _ *http.Request) {
+		if status := code.Load(); status != 0 {
+			w.WriteHeader(int(status))
+			return
+		}
+		isWaiting.Store(true)
+		select {
+		case <-released:
+		case <-t.Context().Done():
+		}
+	})
+	d, _ := startRetrying(t, " option httpchk\n timeout check 1h\n server a "+host+" check inter 500ms\n")
+	var meter traffic.Meter
+	readCause := func() string {
+		reading, err := d.ReadTraffic(t.Context())
+		if err != nil {
+			return err.Error()
+		}
+		meter.Add(time.Now(), reading)
+		return meter.Services(time.Now())["web"].Hosts[netip.MustParseAddrPort(host)].Check
+	}
+	const cause = "Layer7 wrong status 503: Service Unavailable"
+	lbtest.Eventually(t, waitLimit, "the check fails", func() bool { return readCause() == cause })
+	code.Store(0)
+	lbtest.Eventually(t, waitLimit, "the next check begins", isWaiting.Load)
+	if got := readCause(); got != cause {
+		t.Errorf("during the next check: got %q, want %q", got, cause)
+	}
+	close(released)
+	lbtest.Eventually(t, waitLimit, "the check passes", func() bool { return readCause() == "" })
+}
+
 // A host's figures have each attempt once, however HAProxy counts it. The service's have what visitors got.
 func TestTrafficWithRetries(t *testing.T) {
 	t.Parallel()

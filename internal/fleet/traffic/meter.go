@@ -66,6 +66,8 @@ type Server struct {
 	Open int64
 	// Check is the output of its latest health check if that has failed.
 	Check string
+	// CheckIsPartial is true if that output lacks the host's response, because the next check is running.
+	CheckIsPartial bool
 	// Outlier says why lbsync has lowered its weight; empty if it has not.
 	Outlier Symptom
 }
@@ -168,7 +170,7 @@ func newServiceMeter(b Backend, total Counts) *serviceMeter {
 	s := &serviceMeter{total: total}
 	s.addServers(new(sample), b)
 	for _, server := range s.servers {
-		*server = serverMeter{waiting: server.waiting}
+		*server = serverMeter{waiting: server.waiting, check: server.check}
 	}
 	s.latest, s.responseTime = b, b.ResponseTime
 	s.verdict = s.judge(time.Time{})
@@ -213,6 +215,9 @@ func (s *serviceMeter) addServers(to *sample, b Backend) {
 		if one == nil {
 			one = &serverMeter{}
 			s.servers[name] = one
+		}
+		if !server.CheckIsPartial {
+			one.check = server.Check
 		}
 		if b.TCP { // It has no responses to wait for.
 			grown.Failed += grown.Retries
@@ -319,7 +324,8 @@ func (s *serviceMeter) hosts() map[netip.AddrPort]Host {
 	hosts := map[netip.AddrPort]Host{}
 	for name, server := range s.latest.Servers {
 		h, counted := hosts[server.Addr], s.servers[name]
-		h.Counts, h.Check = h.Plus(Counts{counted.requests, counted.failed}), max(h.Check, server.Check)
+		h.Counts = h.Plus(Counts{counted.requests, counted.failed})
+		h.Check = max(h.Check, counted.check)
 		h.Failing = h.Failing || counted.suspicion.confirmed
 		if server.isOutlier() {
 			h.Failing = true

@@ -20,6 +20,7 @@ type serverMeter struct {
 	presumed         int64 // open requests whose 1xx was taken for an upgrade
 	requests, failed int64 // in the window
 	suspicion        suspicion
+	check            string // the latest [Server.Check] that was complete
 }
 
 // upgraded returns how many requests have been answered with 101, up to most. Each request has one outcome, so a 1xx counts only for one without another.
