@@ -250,7 +250,7 @@ func TestFlags(t *testing.T) {
 	}{
 		{Node, "-rounds 0", "at least 1"},
 		{Node, "-duration 20s", "between"},
-		{Node, "-duration 1s -watchers 1 -etcd no/such/program", "find a program"},
+		{Node, "-duration 1s -watchers 1 -agents 1 -etcd no/such/program", "find a program"},
 		{Cluster, "-hosts 2", "at least 1, -hosts 3"},
 		{Cluster, "-duration 1s", "at least 2s"},
 		{Cluster, "-window 2m", "between"},

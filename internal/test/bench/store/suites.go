@@ -111,7 +111,7 @@ func (b *bench) nodeFlags(fs *flag.FlagSet) {
 	fs.IntVar(&b.watchers, "watchers", 10_000, "connections that wait for one change")
 	fs.IntVar(&b.keys, "keys", 100_000, "keys held for the memory rows")
 	fs.IntVar(&b.stored, "stored", 1_000_000, "entries on disk at the start that is timed")
-	fs.IntVar(&b.agents, "agents", 10_000, "hosts that run registry register, or curl in a loop")
+	fs.IntVar(&b.agents, "agents", 4000, "hosts that run registry register, or curl in a loop")
 }
 
 func (b *bench) clusterFlags(fs *flag.FlagSet) {
@@ -129,7 +129,8 @@ func (b *bench) checkNode() error {
 	case b.duration < time.Second || b.duration > maxTurn:
 		return fmt.Errorf("-duration must be between 1s and %s", maxTurn)
 	}
-	return raiseOpenFiles(b.watchers)
+	// An agent has two connections, and a node refuses its watch once half of its connections are in use.
+	return raiseOpenFiles(max(b.watchers, 4*b.agents))
 }
 
 func (b *bench) checkCluster() error {
@@ -144,10 +145,10 @@ func (b *bench) checkCluster() error {
 	return nil
 }
 
-// raiseOpenFiles lets this process and the servers hold a connection per watcher and some more.
-func raiseOpenFiles(watchers int) error {
+// raiseOpenFiles lets this process and the servers hold a number of connections, and some other files.
+func raiseOpenFiles(connections int) error {
 	const others = 1000 // logs, listeners, wrk, etcd's own reserve of 150
-	need := uint64(watchers) + others
+	need := uint64(connections) + others
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
 		return fmt.Errorf("read the limit of open files: %w", err)
@@ -156,7 +157,7 @@ func raiseOpenFiles(watchers int) error {
 	limit.Max = max(limit.Max, need)
 	limit.Cur = limit.Max
 	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
-		return fmt.Errorf("%d watchers need %d open files; raise the hard limit or use -watchers: %w", watchers, need, err)
+		return fmt.Errorf("this needs %d open files; raise the hard limit, or lower -watchers and -agents: %w", need, err)
 	}
 	return nil
 }
