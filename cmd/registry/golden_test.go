@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
-	"sync"
 	"testing"
 	"time"
 
@@ -23,7 +22,6 @@ import (
 // UPDATE_GOLDEN=1 rewrites the files.
 func TestGolden(t *testing.T) {
 	t.Parallel()
-	var all sync.WaitGroup // The scenarios mostly wait, so they need no slot of -parallel.
 	for name, scenario := range map[string]func(*testing.T){
 		"healthy": goldenHealthy, "silent": goldenSilent, "stopped": goldenStopped, "old": goldenOld, "unreadable": goldenUnreadable,
 		"replicas": goldenReplicas, "secrets": goldenSecrets, "nested": goldenNested, "machines": goldenMachines, "hosts": goldenHosts,
@@ -31,9 +29,11 @@ func TestGolden(t *testing.T) {
 		"certificates": goldenCertificates, "certificates-secret": goldenSecretCertificates,
 		"service-set": goldenServiceSet, "service-wait": goldenServiceWait, "service-switch": goldenServiceSwitch,
 	} {
-		all.Go(func() { t.Run(name, scenario) })
+		t.Run(name, func(t *testing.T) {
+			t.Parallel() // A scenario's clock is simulated, so it is always busy. All together would starve tests that run in real time.
+			scenario(t)
+		})
 	}
-	all.Wait()
 }
 
 const (
