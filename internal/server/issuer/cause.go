@@ -20,8 +20,8 @@ type failure struct {
 	words, cause, obstacle string
 	// isUnsigned is true if the CA has certainly signed nothing, and isRefusal if any other node would get the same answer.
 	isUnsigned, isRefusal bool
-	// isValidation is true if the CA got no answer to its challenge, or a wrong one.
-	isValidation bool
+	// isValidation is true if the CA got no answer to its challenge, or a wrong one. isUnreachable is true if it got none.
+	isValidation, isUnreachable bool
 	// until and domain are HeldUntil and HeldDomain of the order's history.
 	until  time.Time
 	domain string
@@ -103,6 +103,7 @@ func explainProblem(p acme.Problem) failure {
 		f.cause = causes[acme.ProblemTypeDNS]
 	default:
 		f.isValidation = true
+		f.isUnreachable = p.Type == acme.ProblemTypeConnection
 		f.cause = causeOfValidation(p)
 	}
 	return f

@@ -258,6 +258,33 @@ func TestRepeatedRequestsGetAnswersWithinTheLimits(t *testing.T) {
 	})
 }
 
+func TestRequestedRenewalWhilePort80IsClosed(t *testing.T) {
+	for closedFor, isRenewed := range map[time.Duration]bool{3 * time.Second: true, time.Hour: false} {
+		simulate(t, 3, func(c *cluster, ca *fakeCA) {
+			closes := time.Now().Add(time.Minute)
+			ca.validate = func(context.Context, https.Name) error {
+				if since := time.Since(closes); since < 0 || since > closedFor {
+					return nil
+				}
+				return acme.Problem{Type: acme.ProblemTypeConnection, Detail: "Connection refused", Resource: acme.Authorization{}}
+			}
+			c.enable(testCA, shop)
+			c.startAll(ca)
+			first := c.awaitNew(2*time.Second, nil)
+			time.Sleep(time.Until(closes))
+			c.expect(c.ask(time.Second, https.Request{ID: "1", Replaces: first.ID()}).Error == "", "no error after one failure")
+			time.Sleep(restartTime + 2*time.Second)
+			if isRenewed {
+				c.expect(c.certificate().ID() != first.ID() && c.order().Error == "", "a new certificate")
+			} else {
+				c.expect(c.order().IsRefused && strings.Contains(c.order().Cause, "port 80"), "the cause")
+			}
+			time.Sleep(5 * time.Minute)
+			c.expect(ca.orders.Load() == 3, "two attempts to renew")
+		})
+	}
+}
+
 func manyNames(count int, domain string) (names []https.Name) {
 	for n := range count {
 		names = append(names, https.Name(fmt.Sprintf("n%d.%s", n, domain)))

@@ -104,6 +104,32 @@ func (f facts) failed(o https.Order, why failure) https.Order {
 	default:
 		o.RetryAt = earlier(f.now.Add(7*day), f.current.leaf.NotAfter)
 	}
+	if why.isUnreachable && f.mayHaveMetRestart(o) {
+		return f.withoutError(o)
+	}
+	return o
+}
+
+// restartTime is how long the port of a restarting load balancer may be closed.
+const restartTime = 5 * time.Second
+
+// mayHaveMetRestart reports whether a second attempt has to confirm that the CA cannot connect. The reports of the load balancers lag
+// behind a restart. Only a renewal qualifies: with a new name, the likely cause is the DNS or a firewall.
+func (f facts) mayHaveMetRestart(failed https.Order) bool {
+	isRenewal := f.due() == aged || f.due() == requested
+	f.stored = failed
+	canRetry := !f.limit().until.After(f.now)
+	return isRenewal && canRetry && f.gate.state == open && failed.History.Failures == 1
+}
+
+// withoutError returns a failed order that is not reported. It still counts towards the back-off and the CA's limits.
+func (f facts) withoutError(o https.Order) https.Order {
+	o.Error = ""
+	o.Cause = ""
+	o.IsRefused = false
+	if f.isAwaited() {
+		o.RetryAt = earlier(o.RetryAt, f.now.Add(restartTime))
+	}
 	return o
 }
 

@@ -85,6 +85,43 @@ func TestNextStep(t *testing.T) {
 	}
 }
 
+func TestFailedConnectionOfTheCA(t *testing.T) {
+	ask := func(f *facts) { f.request = https.Request{ID: "1", Replaces: f.current.id} }
+	failRecently := func(f *facts) {
+		f.stored = f.order()
+		for range failuresPerHour - 1 {
+			f.stored.History.Failed = push(f.stored.History.Failed, f.now)
+		}
+	}
+	for name, tc := range map[string]struct {
+		change     func(*facts)
+		kind       string
+		isReported bool
+		retry      time.Duration
+	}{
+		"due":                   {func(*facts) {}, "connection", false, time.Minute},
+		"requested":             {func(f *facts) { f.current = lasting(365); ask(f) }, "connection", false, restartTime},
+		"due and requested":     {ask, "connection", false, restartTime},
+		"wrong answer":          {ask, "unauthorized", true, time.Minute},
+		"second failure":        {func(f *facts) { f.stored = f.begun() }, "connection", true, 10 * time.Minute},
+		"new name":              {func(f *facts) { f.current = current{} }, "connection", true, time.Minute},
+		"expired":               {func(f *facts) { f.current = lasting(59) }, "connection", true, time.Minute},
+		"revoked":               {func(f *facts) { f.stored.Revoked = f.current.id }, "connection", true, time.Minute},
+		"stopped load balancer": {func(f *facts) { f.gate.state = partlyOpen }, "connection", true, time.Minute},
+		"no attempt left":       {failRecently, "connection", true, time.Minute},
+	} {
+		f := facts{now: onDay(60), name: shop, ca: testCA, node: "a", current: lasting(90)}
+		tc.change(&f)
+		problem := acme.Problem{Type: acme.ProblemTypeNamespace + tc.kind, Detail: "no", Resource: acme.Authorization{}}
+		o := f.failed(f.begun(), explain(problem, f.node, f.now))
+		hasError := o.Error != ""
+		isCounted := o.History.Failed[0] == f.now.Unix()
+		if hasError != tc.isReported || o.IsRefused != tc.isReported || o.RetryAt.Sub(f.now) != tc.retry || !isCounted {
+			t.Errorf("%s: got %s", name, o.Text())
+		}
+	}
+}
+
 func TestLoadBalancers(t *testing.T) {
 	report := func(thumbprint string, s https.Served) https.Report {
 		s.ID = "1"

@@ -179,6 +179,9 @@ func (f facts) planAttempt(turn time.Time) step {
 // isAsked reports whether a request awaits its answer.
 func (f facts) isAsked() bool { return f.request.ID != "" && f.request.ID != f.stored.Request }
 
+// isAwaited reports whether an operator may be waiting for a renewal.
+func (f facts) isAwaited() bool { return f.isAsked() || f.request.Replaces == f.current.id }
+
 // gateState is open for a renewal: the load balancers have answered before, and a silent one still does.
 func (f facts) gateState() gateState {
 	if f.due() == aged {
@@ -197,8 +200,7 @@ func (f facts) scaled(usual time.Duration, parts int) time.Duration {
 
 // turnLength is how long a node waits for each node that ranks before it.
 func (f facts) turnLength() time.Duration {
-	isAwaited := f.isAsked() || f.request.Replaces == f.current.id
-	if f.due() == aged && !isAwaited {
+	if f.due() == aged && !f.isAwaited() {
 		return f.scaled(time.Minute, 20)
 	}
 	return f.scaled(4*time.Second, 20)

@@ -58,4 +58,9 @@ func TestHTTPSStatusIsSteady(t *testing.T) {
 	first.Proxy.Kill()
 	must(t, first.Proxy.Start())
 	s.run(t, "https renew shop.example.com --wait 1m")
+	t.Log("HAProxy restarts slowly, so that the CA finds its port closed")
+	first.Proxy.Kill()
+	first.Proxy.Args = append([]string{"/bin/sh", "-c", `sleep 2; exec "$@"`, "sh"}, first.Proxy.Args...)
+	must(t, first.Proxy.Start())
+	s.run(t, "https renew shop.example.com --wait 1m")
 }
