@@ -39,6 +39,12 @@ func (p *published) setStalled(err error) {
 	p.stalled = err
 }
 
+func (p *published) latestServices() []*follow.Service {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.services
+}
+
 // statusLocked returns the status with a stalled disk in it.
 func (p *published) statusLocked() TargetStatus {
 	out := p.status

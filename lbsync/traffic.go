@@ -2,10 +2,12 @@ package lbsync
 
 import (
 	"context"
+	"net/netip"
 	"sync"
 	"time"
 
 	"rollcall/internal/fleet/traffic"
+	"rollcall/lbsync/follow"
 	"rollcall/lbsync/timing"
 )
 
@@ -50,17 +52,44 @@ func (t *targetTraffic) services() map[string]traffic.Service {
 	return t.meter.Services(time.Now())
 }
 
-// countTraffic reads a balancer's counters and publishes what they say, until ctx ends.
+func (t *targetTraffic) progress(service string) map[netip.AddrPort]traffic.Progress {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.meter.Progress(time.Now(), service)
+}
+
+// countTraffic reads a balancer's counters, and passes what they say to the guards and to the registry, until ctx ends.
 func (s *Syncer) countTraffic(ctx context.Context, t *target) {
 	for t.driver.counter != nil && ctx.Err() == nil {
 		began := time.Now()
 		reading, err := t.driver.counter.ReadTraffic(ctx)
 		pause := trafficPause(reading, time.Since(began))
-		if err == nil { // Else the summary expires. The target's status says what is wrong with the balancer.
+		services := t.published.latestServices()
+		if err == nil {
+			addTimeouts(reading, services)
 			t.traffic.add(reading)
+		}
+		for _, service := range services {
+			service.SetProgress(t.conf.Config, t.traffic.progress(service.Name))
+		}
+		if err == nil { // Else the summary expires. The target's status says what is wrong with the balancer.
 			s.publishTraffic(ctx, t)
 		}
 		timing.Sleep(ctx, pause)
+	}
+}
+
+// addTimeouts adds to a reading which of the agents' checks time out.
+func addTimeouts(r traffic.Reading, services []*follow.Service) {
+	for _, service := range services {
+		timeouts := service.Snapshot().Standing.Timeouts
+		servers := r.Backends[service.Name].Servers
+		for name, server := range servers {
+			if timeout, has := timeouts[server.Addr]; has {
+				server.Timeout = timeout
+				servers[name] = server
+			}
+		}
 	}
 }
 

@@ -176,6 +176,7 @@ func (s *Service) decideLocked(now time.Time) guard.Decision {
 	balancers := s.joinBalancersLocked()
 	s.guard.SetBackend(balancers.backend)
 	s.guard.SetFailing(balancers.failing)
+	s.guard.SetProgress(balancers.progress)
 	s.guard.DropReassigned(now, func(addr netip.AddrPort) time.Time { return s.claims.against(now, s, addr) })
 	d, shareChanged := s.decideWithRemoteLocked(now, balancers)
 	s.claims.add(now, s, d.Arrived)

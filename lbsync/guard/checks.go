@@ -43,6 +43,8 @@ type Standing struct {
 	Registrations map[netip.AddrPort]Registration
 	// Candidates are the hosts that get requests. With a load balancer's checks they say how ready the service is for a route.
 	Candidates candidates
+	// Timeouts are the hosts whose agents' checks time out. Answer with [Guard.SetProgress].
+	Timeouts map[netip.AddrPort]healthcheck.Failure
 
 	// busy are the hosts that keep their requests although their agents find them busy, sorted. The balancer's check waits in the same queue.
 	busy []netip.AddrPort

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"rollcall/internal/fleet/healthcheck"
 	"rollcall/lbsync/pool"
 )
 
@@ -46,9 +47,13 @@ func (g *Guard) build(now time.Time) Decision {
 
 func (g *Guard) standing(now time.Time) Standing {
 	s := Standing{Registrations: map[netip.AddrPort]Registration{}, Candidates: g.candidates()}
+	s.Timeouts = map[netip.AddrPort]healthcheck.Failure{}
 	for _, h := range g.sorted() {
 		if r := g.registration(now, h); r != 0 {
 			s.Registrations[h.server.Addr] = r
+		}
+		if h.inPool() && h.fault.kind.IsTimeout() {
+			s.Timeouts[h.server.Addr] = h.fault.kind
 		}
 		if h.isExcused() && h.fault.isBusy {
 			s.busy = append(s.busy, h.server.Addr)

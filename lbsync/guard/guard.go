@@ -13,6 +13,7 @@ import (
 	"slices"
 	"time"
 
+	"rollcall/internal/fleet/traffic"
 	"rollcall/lbsync/pool"
 )
 
@@ -118,6 +119,7 @@ type Guard struct {
 	replaceable bool // see SetReplaceable
 	backend     Backend
 	failing     Failing
+	progress    map[netip.AddrPort]traffic.Progress
 
 	// decision is the latest one, without its probes. dirty tells that it is out of date.
 	decision Decision
@@ -159,6 +161,12 @@ func (g *Guard) SetBackend(b Backend) {
 func (g *Guard) SetFailing(failing Failing) {
 	g.dirty = g.dirty || !maps.Equal(g.failing, failing)
 	g.failing = failing
+}
+
+// SetProgress says what the balancers' requests show about the hosts whose checks time out.
+func (g *Guard) SetProgress(progress map[netip.AddrPort]traffic.Progress) {
+	g.dirty = g.dirty || !maps.Equal(g.progress, progress)
+	g.progress = progress
 }
 
 // Remember adds the pool of an earlier run. Its hosts are held until the registry has answered. Call it before the first

@@ -52,7 +52,7 @@ func (g *Guard) candidates() candidates {
 		}
 	}
 	for _, h := range g.sorted() {
-		if r := h.readiness(g.backend); r != route.Unready {
+		if r := g.readiness(h); r != route.Unready {
 			all = append(all, candidate{h.server.Addr, r})
 		}
 	}
@@ -61,13 +61,17 @@ func (g *Guard) candidates() candidates {
 
 // readiness is what the host's entry and the guard's probes allow. A host that is held because its heartbeats are missing loses nothing: a
 // fault of its agent or of the registry must not move clients to another version.
-func (h *host) readiness(b Backend) route.Readiness {
+func (g *Guard) readiness(h *host) route.Readiness {
 	switch {
 	case !h.inPool(), h.server.State != pool.Up && !h.open, h.answer == AnswerDead, h.presumedDead():
 		return route.Unready
-	case h.fault.kind.MayBeBusy():
+	case g.hangs(h) && h.unhealthy() && h.answer == AnswerGood: // Perhaps only its check hangs.
+		return route.FailsOpen
+	case g.hangs(h):
+		return route.Unready
+	case h.fault.kind.MayBeBusy(), g.failure(h) != 0 && g.progress[h.server.Addr] != 0:
 		return route.Busy
-	case h.isExcused() && b.Sticky:
+	case h.isExcused() && g.backend.Sticky:
 		return route.Passed
 	case h.saidDown:
 		return route.FailsOpen

@@ -37,12 +37,14 @@ const (
 	excuseUndecided
 	excuseShortFault
 	excuseOverload
+	excuseHang
 )
 
 var excuseTexts = map[excuse]string{
 	excuseUndecided:  "the other hosts may have the same fault",
 	excuseShortFault: "most hosts have just failed their checks together",
 	excuseOverload:   "the service is overloaded",
+	excuseHang:       "no other host answers either",
 }
 
 // A fault is what a host's entry says about its failed check. The zero value is a host without one.
@@ -97,14 +99,15 @@ func (g *Guard) compare(now time.Time, n census) (excused []*host) {
 	down := slices.Concat(n.unhealthy, n.starting)
 	g.markShared(now, down, n)
 	g.markDeclined(down, n)
-	couldTakeOver := n.passing + n.backups + len(stillOpen(n.terminating))
-	isOverloaded := g.countBusy(now, down) > couldTakeOver
+	busy := g.countBusy(now, down)
+	others := g.alternativesTo(down, n)
+	isOverloaded := busy > others.healthy
 	if g.isOverloaded && !isOverloaded {
 		g.overloadEnded = now
 	}
 	g.isOverloaded = isOverloaded
 	for _, h := range down {
-		why, until := g.excuseOf(now, h, n)
+		why, until := g.excuseOf(now, h, n, others)
 		g.dirty = g.dirty || why != h.fault.excuse
 		h.fault.excuse = why
 		h.fault.until = until
@@ -124,12 +127,12 @@ func (g *Guard) countBusy(now time.Time, down []*host) (busy int) {
 	for _, h := range down {
 		f := &h.fault
 		hasLeft := !f.outSince.IsZero() && !h.open
-		hangs := f.kind == healthcheck.Stalled && now.Sub(f.outSince) >= slowSpread
+		isIdle := f.kind.IsUnanswered() && !g.isBusyAndAnswers(h) && now.Sub(f.outSince) >= slowSpread
 		isReplaced := f.kind != healthcheck.Slow && !f.began.After(g.takeover)
-		if hasLeft && (hangs || isReplaced) {
+		if hasLeft && (isIdle || isReplaced) {
 			f.isBusy = false
 		}
-		if f.isBusy {
+		if f.isBusy && !g.hangs(h) {
 			busy++
 		}
 	}
@@ -171,11 +174,18 @@ func (g *Guard) markShared(now time.Time, down []*host, n census) {
 }
 
 // excuseOf returns why a host that is down keeps its requests, and until when.
-func (g *Guard) excuseOf(now time.Time, h *host, n census) (why excuse, until time.Time) {
+func (g *Guard) excuseOf(now time.Time, h *host, n census, others alternatives) (why excuse, until time.Time) {
 	f := h.fault
 	switch {
-	case f.isBusy && g.isOverloaded:
+	case !f.outSince.IsZero() && others.hasBusy && f.isBusy && !g.isBusyAndAnswers(h): // The others may be busy because it has left.
+	case f.isBusy && g.isOverloaded && !g.hangs(h):
 		return excuseOverload, time.Time{}
+	case g.hangs(h) && others.keepsHung(h):
+		return excuseHang, time.Time{}
+	case f.excuse == excuseHang && g.backend.Sticky && f.began.After(g.takeover): // Hosts recover from a shared hang one after the other.
+		why = excuseHang
+		until = cmp.Or(f.until, now.Add(shortFault))
+	case g.hangs(h):
 	case f.isBusy && f.excuse == excuseOverload && !g.takeover.After(g.overloadEnded):
 		why = excuseOverload
 		until = g.overloadEnded
@@ -221,11 +231,14 @@ func (g *Guard) chooseBeside(excused []*host, n census) (why opening, open, watc
 	n.starting = slices.DeleteFunc(n.starting, hasExcuse)
 	n.terminating = nil // They have a queue to finish too.
 	for _, h := range excused {
-		if h.fault.kind != healthcheck.Stalled {
+		if g.isBusyAndAnswers(h) || !h.fault.kind.IsTimeout() {
 			n.addPassing(h.server.Backup)
 		}
 	}
 	why, open, watched = g.choose(n)
 	open = slices.DeleteFunc(open, func(h *host) bool { return h.rank() != AnswerGood })
+	if g.policy.FailsOpen(g.backend) {
+		watched = append(watched, filter(excused, g.hangs)...)
+	}
 	return why, append(open, excused...), watched
 }

@@ -76,6 +76,7 @@ func TestComparisonWithSiblings(t *testing.T) {
 			{0, "1", lags, "12"}, {12_000, "2", lags, "12"}, {30_000, "2", passes, "12"}, {after: 4900, serve: "12"}, {after: 100, serve: "2"},
 		}},
 		"one hangs after a pause":    {plain, 2, []reporting{{0, "12", stalls, "12"}, {9000, "2", passes, "2"}}},
+		"one hangs, one gets slow":   {plain, 2, []reporting{{0, "1", stalls, "2"}, {9000, "2", lags, "2"}, {9000, "1", lags, "12"}}},
 		"one is slow":                {plain, 3, []reporting{{0, "1", lags, "123"}, {after: 15_000, serve: "23"}}},
 		"most limit the rate":        {plain, 3, []reporting{{0, "12", limits, "123"}, {after: 60_000, serve: "123"}}},
 		"a new host under overload":  {plain, 2, []reporting{{0, "12", lags, "12"}, {30_000, "3", passes, "123"}}},
@@ -131,7 +132,9 @@ func (r *run) wantReadiness(want route.Readiness) {
 }
 
 func TestReadinessUnderOverload(t *testing.T) {
-	for cause, want := range map[string]route.Readiness{stalls: route.Busy, limits: route.Busy, declines: route.Busy, errs: route.FailsOpen, hangs: route.FailsOpen} {
+	for cause, want := range map[string]route.Readiness{
+		stalls: route.Busy, limits: route.Busy, declines: route.Busy, errs: route.FailsOpen, hangs: route.Unready,
+	} {
 		r := newRun(t, nil)
 		r.report(cause, 1, 2) // lbsync starts in the middle of it.
 		r.serve(cause, 1, 2)

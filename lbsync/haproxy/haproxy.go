@@ -62,6 +62,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"rollcall/lbsync"
@@ -141,6 +142,8 @@ type Driver struct {
 	health       *healthKeeper
 	outliers     *outlierKeeper
 	routes       routes // only ReadTraffic uses them
+	// responseTimeouts are those that the operator has set, by service.
+	responseTimeouts atomic.Pointer[map[string]time.Duration]
 	// extraCheckTime prolongs the wait for first checks. Tests set it, so that a busy machine does not change their results.
 	extraCheckTime time.Duration
 }
@@ -219,6 +222,7 @@ func (d *Driver) open() error {
 	d.resolver = resolver{renderer: f, files: files, survey: f.firstSurvey}
 	d.health = newHealthKeeper(d.runtime, d.conf.RoutesMap, d.options.Services)
 	d.outliers = newOutlierKeeper(d.runtime)
+	d.setResponseTimeouts(d.options.Services)
 	return lint.Try(d, d.conf.Services)
 }
 
@@ -298,6 +302,7 @@ func (d *Driver) setServices(names []string, options map[string]config.Service) 
 		return err
 	}
 	d.health.setServices(options)
+	d.setResponseTimeouts(options)
 	switch {
 	case d.cache.pid == 0: // No worker has been seen, and perhaps none can be.
 		d.resolver.load(d.loading())

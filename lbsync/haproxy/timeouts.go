@@ -72,6 +72,17 @@ func (f *renderer) inheritedTimeout(name string) directive {
 	return f.firstSurvey.frameOf(name, "").before[setting.ResponseTimeout]
 }
 
+// setResponseTimeouts records how long each service may take for an answer, by its own settings. One that all backends inherit says nothing
+// about a service.
+func (d *Driver) setResponseTimeouts(services map[string]config.Service) {
+	timeouts := make(map[string]time.Duration, len(services))
+	for name, s := range services {
+		inExtra := extraDirectives(s.Balancing)[setting.ResponseTimeout]
+		timeouts[name] = cmp.Or(parseTime(inExtra.value), time.Duration(s.ResponseTimeout))
+	}
+	d.responseTimeouts.Store(&timeouts)
+}
+
 // parseTime reads a time as HAProxy does. It returns 0 for no limit, and for anything else.
 func parseTime(text string) time.Duration {
 	unit := time.Millisecond

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/fleet/healthcheck"
 	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/traffic"
 	"rollcall/lbsync/internal/haproxyconf"
@@ -28,11 +29,13 @@ func (d *Driver) ReadTraffic(ctx context.Context) (traffic.Reading, error) {
 		return traffic.Reading{}, err
 	}
 	r, err := parseTraffic(reply, d.serviceNames())
+	timeouts := *d.responseTimeouts.Load()
 	for name, b := range r.Backends {
+		b.ResponseTimeout = timeouts[name]
 		if r.Unrouted > 0 && b.Requests == 0 { // Only then are the files worth reading.
 			b.NoRoute = d.routes.lacks(name, d.loading)
-			r.Backends[name] = b
 		}
+		r.Backends[name] = b
 	}
 	d.outliers.annotate(r)
 	return r, err
@@ -158,6 +161,9 @@ func (r *statRow) server() traffic.Server {
 	}
 	// HAProxy clears the status code when the next check begins.
 	s.CheckIsPartial = s.Check != "" && r.text(colCheckStatus) == "* L7STS" && r.sum(colCheckCode) == 0
+	if s.Check != "" && strings.HasSuffix(r.text(colCheckStatus), "L7TOUT") {
+		s.Timeout = healthcheck.Stalled
+	}
 	s.Out = r.text(colWeight) == "0" || !strings.HasPrefix(r.text(colStatus), "UP") && r.text(colStatus) != "no check"
 	s.Addr, _ = netip.ParseAddrPort(r.text(colAddr)) // Invalid for a Unix socket.
 	return s

@@ -135,6 +135,7 @@ func (h *Summary) addBalancers(all []Balancer) {
 	var users users
 	var rejection pool.Reason
 	isServed, failsOpen := false, false
+	check := healthcheck.Classify(h.Check)
 	for i := range all {
 		b := &all[i]
 		v := b.Of(host)
@@ -151,7 +152,10 @@ func (h *Summary) addBalancers(all []Balancer) {
 		h.State = WordHeld
 	case h.State == WordUp && !isServed && rejection != "":
 		h.reject(rejection)
-	case failsOpen && h.State == WordDown && healthcheck.Classify(h.Check).MayBeBusy():
+	case failsOpen && h.State == WordDown && h.hangs(all, check):
+		h.State = WordHeld
+		h.Note = HangNote
+	case failsOpen && h.State == WordDown && check.MayBeBusy():
 		h.State = WordHeld
 		h.Note = "too busy for its health check, but it keeps its requests"
 		h.IsBusy = true

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"rollcall/internal/fleet/healthcheck"
 	"rollcall/internal/fleet/traffic"
 )
 
@@ -107,4 +108,13 @@ func (s *Service) FailedCheckOf(h *Summary) (check string) {
 func (h *Summary) countedAddress() (addr netip.AddrPort, isKnown bool) {
 	addr, err := netip.ParseAddrPort(h.Addr)
 	return addr, err == nil && h.State != WordRejected
+}
+
+// HangNote is the [Summary].Note of a host that stays in service although it hangs.
+const HangNote = "hangs, and answers neither requests nor its health check"
+
+// hangs reports whether some load balancer takes a host with a failed check for hung.
+func (h *Summary) hangs(all []Balancer, check healthcheck.Failure) bool {
+	addr, _ := h.countedAddress()
+	return slices.ContainsFunc(all, func(b Balancer) bool { return b.Runs() && b.Traffic.Hangs(addr, check) })
 }

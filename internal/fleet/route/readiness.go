@@ -7,7 +7,7 @@ type Readiness int8
 
 // The degrees of readiness.
 const (
-	// Unready has no host that gets requests and accepts connections.
+	// Unready has no host that gets requests, accepts connections and does not hang.
 	Unready Readiness = iota
 	// Unchecked has hosts whose first check has no result yet.
 	Unchecked

@@ -124,6 +124,7 @@ func (l *routeList) useOf(one *snapshot.Service, b *hoststate.Balancer, isVacant
 	isAbandoned := isComputed && b.Traffic.Verdict == traffic.Idle && len(one.Entries)+len(one.Missing) == 0 // That speaks for such a rule.
 	// The counters overrule the files, which the load balancer may not run.
 	hurts := (countedOutage(b) != "" || b.Traffic.Verdict == traffic.Degraded) && !b.Traffic.LeftOver
+	isBypassed := b.Traffic.LeftOver && !r.IsHealthy(b.Service) // Only earlier requests still hang there.
 	_, working := b.Serving()
 	switch {
 	case isVacantDefault && !isSide && len(l.leads) > 0: // The site uses only routes.
@@ -132,7 +133,7 @@ func (l *routeList) useOf(one *snapshot.Service, b *hoststate.Balancer, isVacant
 		return needed
 	case !lead.hasShare && !hurts && (r.RoutesOnly || isAbandoned):
 		return unused
-	case isSide && !r.Stopped && countedOutage(b) == "" && (working > 0 || !r.IsHealthy(b.Service)):
+	case isSide && !r.Stopped && (countedOutage(b) == "" || isBypassed) && (working > 0 || !r.IsHealthy(b.Service)):
 		return spare
 	}
 	return needed

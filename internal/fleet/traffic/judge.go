@@ -26,12 +26,6 @@ const (
 	// Each request shortens the usual pause by pauseDecay, but only maxDecays of a sample do, so that a burst is no steady traffic.
 	pauseDecay = 0.9
 	maxDecays  = 7
-
-	// A service hangs if minWaiting requests have been unanswered for hangTime, or for twice its usual response time, while no other request
-	// was answered. That holds until the next answer, or until none waits. A reload hides those that wait, so they count for hiddenWait.
-	minWaiting = 3
-	hangTime   = 10 * time.Second
-	hiddenWait = 20 * time.Second
 )
 
 // A rhythm tells a service that has lost its traffic from one that gets few requests.
@@ -80,6 +74,7 @@ func (s *serviceMeter) follow(one sample) {
 		s.failedAt = one.to
 	}
 	s.followHang(one)
+	s.followStalls(one)
 	silence, hadFailures := one.to.Sub(s.rhythm.activeAt), s.verdict == Failing || s.verdict == Degraded
 	isSilent := silence >= s.rhythm.quiet()
 	if hadFailures && isSilent || silence >= maxQuiet {
@@ -91,23 +86,6 @@ func (s *serviceMeter) follow(one sample) {
 		for _, server := range s.servers {
 			server.suspicion = suspicion{}
 		}
-	}
-}
-
-func (s *serviceMeter) followHang(one sample) {
-	if s.abandoned += one.abandoned; s.waiting+one.abandoned > 0 {
-		s.waitsUntil = one.to
-	}
-	if one.answered > 0 || one.to.Sub(s.waitsUntil) >= s.rhythm.quiet() {
-		s.abandoned, s.stuck, s.hangs = 0, time.Time{}, false
-	}
-	switch {
-	case s.waiting+s.abandoned < minWaiting:
-		s.stuck = time.Time{}
-	case s.stuck.IsZero():
-		s.stuck = one.to
-	case one.to.Sub(s.stuck) >= max(hangTime, 2*s.responseTime):
-		s.hangs = true
 	}
 }
 

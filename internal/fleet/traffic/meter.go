@@ -10,6 +10,8 @@ import (
 	"maps"
 	"net/netip"
 	"time"
+
+	"rollcall/internal/fleet/healthcheck"
 )
 
 const (
@@ -40,6 +42,8 @@ type Backend struct {
 	Queued int64
 	// ResponseTime is the average until a response begins; 0 for unknown.
 	ResponseTime time.Duration
+	// ResponseTimeout is the one that the operator has set for the service; 0 for none.
+	ResponseTimeout time.Duration
 	// Servers are by the balancer's names for them.
 	Servers map[string]Server
 }
@@ -68,6 +72,8 @@ type Server struct {
 	Check string
 	// CheckIsPartial is true if that output lacks the host's response, because the next check is running.
 	CheckIsPartial bool
+	// Timeout says how its agent's check, or else the balancer's, has timed out; zero if neither has.
+	Timeout healthcheck.Failure
 	// Outlier says why lbsync has lowered its weight; empty if it has not.
 	Outlier Symptom
 }
@@ -123,6 +129,7 @@ type serviceMeter struct {
 	stuck      time.Time // since when minWaiting are unanswered; zero if they are not
 	waitsUntil time.Time // when a request last waited, as far as is known
 	hangs      bool
+	stalls     map[netip.AddrPort]*stall
 }
 
 // A sample is what was counted between two readings.
@@ -131,6 +138,7 @@ type sample struct {
 	Counts
 	answered, abandoned, unrouted int64
 	servers                       []serverSample // those that have counted something
+	stalls                        map[netip.AddrPort]stallSample
 }
 
 type serverSample struct {
@@ -157,11 +165,11 @@ func (m *Meter) Add(now time.Time, r Reading) {
 }
 
 // keepKeys deletes the meters of what a reading does not have any more. It never returns nil.
-func keepKeys[M, R any](meters map[string]M, reading map[string]R) map[string]M {
+func keepKeys[K comparable, M, R any](meters map[K]M, reading map[K]R) map[K]M {
 	if meters == nil {
-		return make(map[string]M, len(reading))
+		return make(map[K]M, len(reading))
 	}
-	maps.DeleteFunc(meters, func(name string, _ M) bool { _, there := reading[name]; return !there })
+	maps.DeleteFunc(meters, func(name K, _ M) bool { _, there := reading[name]; return !there })
 	return meters
 }
 
@@ -230,6 +238,7 @@ func (s *serviceMeter) addServers(to *sample, b Backend) {
 			grown.Answered += one.upgraded(grown, upgrades)
 			grown.Failed, abandoned = one.settle(grown, before.Open)
 			s.waiting, to.abandoned, to.answered = s.waiting+one.waiting, to.abandoned+abandoned, to.answered+grown.Answered
+			to.addStall(grown, one.waiting)
 			grown.Answered -= min(grown.Truncated, max(0, grown.Answered)) // They do not speak for the host.
 		}
 		if one.suspicion.add(to.to, grown.Answered, grown.Failed); server.Out || server.Addr != before.Addr {
@@ -327,6 +336,9 @@ func (s *serviceMeter) hosts() map[netip.AddrPort]Host {
 		h.Counts = h.Plus(Counts{counted.requests, counted.failed})
 		h.Check = max(h.Check, counted.check)
 		h.Failing = h.Failing || counted.suspicion.confirmed
+		if t := s.stalls[server.Addr]; t != nil {
+			h.Progress = min(t.progress, Pausing) // The difference changes too often to be published.
+		}
 		if server.isOutlier() {
 			h.Failing = true
 			h.Outlier = server.Outlier

@@ -52,7 +52,7 @@ func newBalancer() *balancer {
 func TestVerdicts(t *testing.T) {
 	t.Parallel()
 	works := func(b *balancer) { b.run(60, func() { b.answer(100) }) }
-	hangs := func(b *balancer) { b.begin(3); b.run(12, nil) }
+	hangs := func(b *balancer) { b.begin(3); b.run(18, nil) }
 	for name, tt := range map[string]struct {
 		play func(*balancer)
 		want Verdict
@@ -75,11 +75,14 @@ func TestVerdicts(t *testing.T) {
 
 		"all hang before any timeout": {func(b *balancer) { works(b); hangs(b) }, Hanging},
 		"the same clients wait on":    {func(b *balancer) { b.answer(50); hangs(b); b.run(600, nil) }, Hanging},
-		"they hang in the queue":      {func(b *balancer) { b.begin(1); b.Queued = 2; b.run(12, nil) }, Hanging},
-		"visitors give up":            {func(b *balancer) { b.run(20, func() { b.begin(1); b.abort(1) }) }, Hanging},
+		"they hang in the queue":      {func(b *balancer) { b.begin(1); b.Queued = 2; b.run(18, nil) }, Hanging},
+		"visitors give up":            {func(b *balancer) { b.run(22, func() { b.begin(1); b.abort(1) }) }, Hanging},
 		"they gave up long ago":       {func(b *balancer) { b.begin(5); b.abort(5); b.run(40, func() { b.Requests++ }) }, Unclear},
 		"a reload hides who waits":    {func(b *balancer) { hangs(b); b.reload(); b.run(20, nil) }, Hanging},
 		"an answer ends a hang":       {func(b *balancer) { hangs(b); b.answer(1); b.run(2, nil) }, Answering},
+		"all are busy for 14 s":       {func(b *balancer) { b.begin(9); b.run(14, nil) }, Unclear},
+		"within the response timeout": {func(b *balancer) { b.ResponseTimeout = time.Minute; b.begin(9); b.run(58, nil) }, Unclear},
+		"beyond the response timeout": {func(b *balancer) { b.ResponseTimeout = time.Minute; b.begin(9); b.run(62, nil) }, Hanging},
 		"two slow requests":           {func(b *balancer) { b.begin(2); b.run(100, nil) }, Unclear},
 		"slow requests beside others": {func(b *balancer) { b.begin(50); works(b) }, Answering},
 		"long polls":                  {func(b *balancer) { b.ResponseTime = 30 * time.Second; b.begin(9); b.run(30, nil) }, Unclear},

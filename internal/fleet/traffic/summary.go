@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"rollcall/internal/base/text"
+	"rollcall/internal/fleet/healthcheck"
 )
 
 // TTL is the time to live of a [Summary] in the registry.
@@ -75,6 +76,11 @@ type Service struct {
 // FailsNow reports whether most requests fail or hang at present.
 func (s Service) FailsNow() bool { return (s.Verdict == Failing || s.Verdict == Hanging) && !s.Past }
 
+// Hangs reports whether a host with a failed check hangs.
+func (s Service) Hangs(addr netip.AddrPort, check healthcheck.Failure) bool {
+	return s.Hosts[addr].Progress.Hangs(check) || s.Verdict == Hanging && !s.Past && check.IsTimeout()
+}
+
 // HasFailed reports whether many requests of the last minute have failed, whatever the verdict is now.
 func (s Service) HasFailed() bool { return exceeds(s.Failed, s.Requests-s.Failed, degradedShare) }
 
@@ -88,13 +94,15 @@ type Host struct {
 	Failing bool `json:"failing,omitempty"`
 	// Outlier says why the balancer has lowered its weight; empty if it has not.
 	Outlier Symptom `json:"outlier,omitempty"`
+	// Progress is [Hung] or [Pausing] while its check times out. An older lbsync does not set it.
+	Progress Progress `json:"progress,omitempty"`
 }
 
 func (h Host) urgency() int {
 	switch {
-	case h.Failing:
+	case h.Failing, h.Progress == Hung:
 		return 2
-	case h.Failed > 0 || h.Check != "":
+	case h.Failed > 0 || h.Check != "" || h.Progress != 0:
 		return 1
 	}
 	return 0
@@ -179,7 +187,7 @@ func (s Service) urgency() int {
 
 func (s Service) failingHosts() (found []netip.AddrPort) {
 	for addr, h := range s.Hosts {
-		if h.Failing {
+		if h.Failing || h.Progress == Hung {
 			found = append(found, addr)
 		}
 	}

@@ -77,7 +77,7 @@ func (p *lateProbe) explain(err error) (cause string) {
 	case p.result == nil:
 		return causeOf(err) + healthcheck.AnswersLate
 	case isTimeout(p.result):
-		return "no response for " + p.limit.String()
+		return healthcheck.NoResponse + p.limit.String()
 	}
 	return causeOf(p.result)
 }
