@@ -7,7 +7,6 @@ import (
 	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/internal/fleet/traffic"
 	"rollcall/lbsync/reports"
 )
 
@@ -101,42 +100,6 @@ func (l *routeList) getsClients(target route.Target, service string) bool {
 	return slices.ContainsFunc(l.reports, func(r route.Report) bool {
 		return !r.Stopped && target.Among(r.Has).Favor(r.ReadinessOf).ShareOf(service) > 0
 	})
-}
-
-// A use is what one load balancer needs a service for.
-type use int
-
-const (
-	needed use = iota // Requests may fail without it.
-	spare             // It is only a side of splits, whose other sides take its share.
-	unused            // Nothing leads to it.
-)
-
-// useOf returns the use of a service at a load balancer. In doubt it is needed.
-func (l *routeList) useOf(one *snapshot.Service, b *hoststate.Balancer, isVacantDefault bool) use {
-	r := l.reportOf(b)
-	if r == nil || l.isPartial || r.Error != "" || r.MoreProblems > 0 || !r.Has(b.Service) {
-		return needed
-	}
-	lead, isSide := l.leads[b.Service]
-	_, isDirect := slices.BinarySearch(r.Direct, b.Service)
-	_, isComputed := slices.BinarySearch(r.Direct, route.AnyService)
-	isAbandoned := isComputed && b.Traffic.Verdict == traffic.Idle && len(one.Entries)+len(one.Missing) == 0 // That speaks for such a rule.
-	// The counters overrule the files, which the load balancer may not run.
-	hurts := (countedOutage(b) != "" || b.Traffic.Verdict == traffic.Degraded) && !b.Traffic.LeftOver
-	isBypassed := b.Traffic.LeftOver && !r.IsHealthy(b.Service) // Only earlier requests still hang there.
-	_, working := b.Serving()
-	switch {
-	case isVacantDefault && !isSide && len(l.leads) > 0: // The site uses only routes.
-		return unused
-	case isDirect || lead.isEssential:
-		return needed
-	case !lead.hasShare && !hurts && (r.RoutesOnly || isAbandoned):
-		return unused
-	case isSide && !r.Stopped && (countedOutage(b) == "" || isBypassed) && (working > 0 || !r.IsHealthy(b.Service)):
-		return spare
-	}
-	return needed
 }
 
 // reportOf returns what a load balancer reports about routes; nil for nothing.

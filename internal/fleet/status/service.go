@@ -52,7 +52,7 @@ func (v *Service) describe(one *snapshot.Service) {
 func (s *Status) addService(one *snapshot.Service) {
 	v := &Service{Prefix: one.Prefix}
 	v.describe(one)
-	j := serviceJudge{Service: one, now: s.snap.At, status: s, isVacantDefault: s.isVacantDefault(one)}
+	j := serviceJudge{Service: one, now: s.snap.At, status: s}
 	v.IsUnused = j.isUnused()
 	problems := slices.Concat(j.problems(), j.balancerProblems(), j.wrongPrefixes())
 	v.Worst = worst(problems)
@@ -75,16 +75,10 @@ type serviceJudge struct {
 	*snapshot.Service
 	now    time.Time
 	status *Status
-	// isVacantDefault is the result of [Status.isVacantDefault].
-	isVacantDefault bool
 }
 
 func ofService(one *snapshot.Service, severity Health, what, action string) Problem {
 	return Problem{Severity: severity, Service: one.Prefix, Text: what, Action: action, Kind: OfService, Subject: one.Prefix}
-}
-
-func (j serviceJudge) useAt(b *hoststate.Balancer) use {
-	return j.status.routes.useOf(j.Service, b, j.isVacantDefault)
 }
 
 func (j serviceJudge) isUnused() bool {
@@ -119,12 +113,20 @@ func (j serviceJudge) outages() (all []Problem) {
 		return []Problem{{Severity: Outage, Service: j.Prefix, Text: what, Action: actionStart, Kind: OfBalancer}}
 	}
 	var failing groups[string, string] // the load balancers, by the reason
-	isAvoided := false
+	var harmless string
 	for b := range j.Reporting {
-		if reason := outageAt(b, len(j.Entries)); reason != "" && j.useAt(b) == needed {
+		reason := outageAt(b, len(j.Entries))
+		if reason == "" {
+			continue
+		}
+		switch j.useAt(b) {
+		case needed:
 			failing.add(reason, b.Balancer())
-		} else if reason != "" && j.useAt(b) == spare {
-			isAvoided = true
+		case spare:
+			harmless = "its routes use their other service"
+		case idleDefault:
+			harmless = "only requests that match no route would go there"
+		case unused:
 		}
 	}
 	for reason, names := range failing.all {
@@ -136,8 +138,8 @@ func (j serviceJudge) outages() (all []Problem) {
 	}
 	switch {
 	case all != nil:
-	case isAvoided:
-		all = append(all, ofService(j.Service, Degraded, j.Prefix+" has no healthy host; its routes use their other service", j.action()))
+	case harmless != "":
+		all = append(all, ofService(j.Service, Degraded, j.Prefix+" has no healthy host; "+harmless, j.action()))
 	case j.CountVerdicts(traffic.Degraded) > 0:
 		all = append(all, ofService(j.Service, Degraded, j.Prefix+": "+j.Traffic().ErrorShare()+" of requests failed in the last minute", j.action()))
 	}
@@ -184,7 +186,7 @@ func (j serviceJudge) action() string {
 	action := `Run "registry hosts %s", then fix or undrain the hosts. See docs/troubleshooting.md.`
 	hint := ""
 	switch {
-	case j.isVacantDefault && len(j.status.routes.leads) == 0 && len(j.status.snap.Services) > 1:
+	case j.isVacantDefault() && len(j.status.routes.leads) == 0 && len(j.status.snap.Services) > 1:
 		return actionRoute + " Or start hosts of " + j.Prefix + ", which gets the requests without a route."
 	case len(j.Entries) == 0:
 		return j.status.rollbackFrom(j.Names()) + `Start the hosts, and check the log of their "registry register".`

@@ -4,8 +4,8 @@ import (
 	"path"
 	"slices"
 
+	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/traffic"
 	"rollcall/internal/security/enroll"
 	"rollcall/internal/security/pki"
@@ -14,24 +14,28 @@ import (
 
 const actionRoute = `Add a route with "registry route set NAME SERVICE".`
 
-// isVacantDefault reports whether a service is only where a joined load balancer sends the requests that match no route, and has never
-// had a host.
-func (s *Status) isVacantDefault(one *snapshot.Service) bool {
-	name := s.joined.DefaultService
-	if name == "" || one.Prefix != path.Join(config.ServicesDir, name) || len(one.Hosts) > 0 || s.joined.DefaultHadHosts {
+// isDefault reports whether a joined load balancer sends the service the requests that match no route.
+func (j serviceJudge) isDefault() bool {
+	name := j.status.joined.DefaultService
+	return name != "" && j.Prefix == path.Join(config.ServicesDir, name)
+}
+
+// isVacantDefault reports whether it is the default service only by name: no host belongs to it, and no visitor has had an answer there.
+func (j serviceJudge) isVacantDefault() bool {
+	if !j.isDefault() || len(j.Hosts) > 0 || j.Count(func(b *hoststate.Balancer) bool { return b.Traffic.HasAnswered }) > 0 {
 		return false
 	}
-	return !slices.ContainsFunc(s.joined.Machines, func(m enroll.MachineState) bool {
-		return m.Role == pki.Host && slices.Contains(m.Services, name)
+	return !slices.ContainsFunc(j.status.joined.Machines, func(m enroll.MachineState) bool {
+		return m.Role == pki.Host && slices.Contains(m.Services, j.status.joined.DefaultService)
 	})
 }
 
 // unmatched says that requests for other names than the routes' fail. That is no outage: every public address gets some from scanners.
 func (j serviceJudge) unmatched() []Problem {
-	if !j.isVacantDefault || j.CountVerdicts(traffic.Failing) == 0 {
+	if !j.isVacantDefault() || j.CountVerdicts(traffic.Failing) == 0 {
 		return nil
 	}
-	what := "Requests that match no route fail: they go to " + j.Prefix + ", which has never had a host"
+	what := "Requests that match no route fail: they go to " + j.Prefix + ", which has no host"
 	return []Problem{ofService(j.Service, Degraded, what, actionRoute+" If they are unwanted, remove default_backend from frontend.cfg.")}
 }
 

@@ -54,6 +54,8 @@ type Server struct {
 	// Requests were sent to it, and each retry counts as one. Answered have got the beginning of a response other than a 1xx or 5xx.
 	// Failed have got a 5xx, a timeout, no connection or no valid response. Aborted were given up by their clients, before or after an answer.
 	Requests, Answered, Failed, Aborted int64
+	// Rejected is the part of Answered with a 4xx.
+	Rejected int64
 	// Balanced is the part of Requests that the balancing algorithm has sent there. Sticky clients bypass it.
 	Balanced int64
 	// Informational counts responses with a 1xx. 101 is an answer, and the others, such as 103 Early Hints, precede one.
@@ -312,6 +314,7 @@ func (m *Meter) Services(now time.Time) map[string]Service {
 	for name, s := range m.services {
 		sum := s.minute()
 		one := Service{Verdict: s.verdict, LeftOver: s.rhythm.isLeftOver(), Counts: sum.Counts, Hosts: s.hosts()}
+		one.HasAnswered = s.verdict == Failing && !s.answeredAt.IsZero()
 		if one.Counts != (Counts{}) { // The text of an idle service never changes.
 			one.Seconds = max(1, int(sum.to.Sub(sum.from).Round(time.Second)/time.Second))
 		}

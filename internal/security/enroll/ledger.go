@@ -228,7 +228,7 @@ func (l ledger) setService(name string) error {
 	if name == "" || name == previous {
 		return nil
 	}
-	return errors.Join(l.put(serviceKey, name, 0), l.remove(hadHostsKey))
+	return l.put(serviceKey, name, 0)
 }
 
 // noteService records the service of the first load balancer.
