@@ -221,7 +221,7 @@ func forSecondSite(r reports.Report, prefix string) reports.Report {
 			r.Hosts = append(r.Hosts, h)
 		}
 	}
-	for _, list := range []*[]netip.AddrPort{&r.Failing, &r.Replicas, &r.CheckFailed, &r.Unchecked, &r.Standby, &r.Probation} {
+	for _, list := range []*[]netip.AddrPort{&r.Failing, &r.Replicas, &r.CheckFailed, &r.Unchecked, &r.Standby, &r.Probation, &r.Unproven} {
 		*list = slices.DeleteFunc(*list, func(addr netip.AddrPort) bool { return !kept[addr] })
 	}
 	return r

@@ -40,6 +40,9 @@ func (m *mean) add(latest mean, elapsed time.Duration, w window) {
 
 func (m *mean) value() float64 { return m.amount / (m.requests + 1) }
 
+// exact is the mean without the caution that value has for few requests.
+func (m *mean) exact() float64 { return m.amount / max(m.requests, 1) }
+
 // A history has the means of one amount over three periods.
 type history struct {
 	latest, short, long mean

@@ -25,6 +25,8 @@ const (
 	confirmation = 2.8
 	// catchUpTimeouts is for how many harmful timeouts the old requests of a silent host may still be answered.
 	catchUpTimeouts = 5
+	// leastExcess is how far the shares of 4xx differ among hosts that work.
+	leastExcess = 0.2
 )
 
 // A sibling is one host of [Outliers].
@@ -32,9 +34,11 @@ type sibling struct {
 	latest         Counted
 	backlog        backlog
 	errors, delays evidence
-	wait           pace
-	timeouts       timeouts
-	probation      probation
+	// rejections is the share of 4xx among its answers.
+	rejections history
+	wait       pace
+	timeouts   timeouts
+	probation  probation
 	// heardAt is the time of its latest outcome, and answeredOldAt that of its latest answer to an old request.
 	heardAt, answeredOldAt time.Time
 	// cleanAt is when its scores were last zero. answeredBefore is [Outliers].answered from then, plus its own answers since.
@@ -96,8 +100,19 @@ func (s *sibling) observe(now time.Time, elapsed time.Duration, c Counted, sibli
 	s.errors.bad = counted.failed
 	s.errors.good = counted.answered
 	s.errors.add(float64(c.Failed), c.Failed+c.Answered, elapsed)
+	s.rejections.add(float64(c.Rejected), c.Answered, elapsed)
 	s.delays.bad, s.delays.good = s.judgeDelays(now, counted, siblings)
 	s.delays.add(float64(counted.late), counted.late+counted.prompt, elapsed)
+}
+
+// rejectsLess returns by how much the siblings' share of 4xx exceeds its own, beyond chance. A sibling that has lost its files is quick and
+// has no errors, but it would fail the requests that this host serves.
+func (s *sibling) rejectsLess(siblings float64) float64 {
+	excess := siblings - max(s.rejections.long.exact(), s.rejections.short.exact())
+	if s.rejections.long.requests == 0 || excess < leastExcess {
+		return 0
+	}
+	return excess
 }
 
 // judgeDelays corrects the backlog's guess at which requests were answered by the mean wait, which needs no guess.

@@ -46,14 +46,18 @@ type norm struct {
 // The zero value is ready for use.
 type Outliers struct {
 	Standing Standing
+	// KeepsWeights is true if the balancing method does not allow lowering. Then hosts only have their probation.
+	KeepsWeights bool
 
 	hosts     map[netip.AddrPort]*sibling
 	decidedAt time.Time
 	// answered counts the answers of all hosts, and answeredAt is the time of the latest.
 	answered   int
 	answeredAt time.Time
-	lowered    int
-	strain     strain
+	// recentAnswers is about how many there were within [quietAfter].
+	recentAnswers float64
+	lowered       int
+	strain        strain
 }
 
 // Decide takes a reading. queued is how many requests wait in the balancer because all servers have reached their connection limits.
@@ -66,12 +70,14 @@ func (o *Outliers) Decide(now time.Time, servers []Counted, queued int) {
 	}
 	proof := baseProof + math.Log(max(1, float64(len(hosts))/4)) // Among more hosts, chance finds one more often.
 	o.weigh(hosts, proof)
+	o.reviewProbations(hosts)
 
 	outliers, others := splitLowered(hosts)
 	if len(outliers) == 0 {
 		o.strain.noteUsual(now, hosts)
 	}
-	areNeeded := len(outliers) > len(others) || queued > 0 || o.areMostBusy(len(others)) || o.strain.isShownBy(now, others, outliers)
+	areNeeded := o.KeepsWeights || len(outliers) > len(others) || queued > 0 || o.areMostBusy(len(others)) ||
+		o.strain.isShownBy(now, others, outliers)
 	switch {
 	case areNeeded && len(outliers) > 0:
 		o.strain.backOff(now)
@@ -100,15 +106,14 @@ func (o *Outliers) observe(now time.Time, servers []Counted) (hosts []*sibling) 
 		elapsed = now.Sub(o.decidedAt)
 	}
 	o.decidedAt = now
+	o.recentAnswers *= math.Exp(-elapsed.Seconds() / quietAfter.Seconds())
 	previous := o.hosts
 	o.hosts = make(map[netip.AddrPort]*sibling, len(servers))
 	for _, server := range servers {
 		s := previous[server.Addr]
 		if s == nil {
 			s = &sibling{share: 1}
-			if previous != nil { // The hosts of the first reading were in service before.
-				s.probation.since = now
-			}
+			s.probation.isOn = previous != nil // The hosts of the first reading were in service before.
 		}
 		if s.score() == 0 {
 			s.answeredBefore = o.answered
@@ -123,6 +128,7 @@ func (o *Outliers) observe(now time.Time, servers []Counted) (hosts []*sibling) 
 		s.observe(now, elapsed, servers[i], siblings)
 		s.answeredBefore += s.latest.Answered
 		o.answered += s.latest.Answered
+		o.recentAnswers += float64(s.latest.Answered)
 		if s.latest.Answered > 0 {
 			o.answeredAt = now
 		}
@@ -133,10 +139,11 @@ func (o *Outliers) observe(now time.Time, servers []Counted) (hosts []*sibling) 
 func (o *Outliers) weigh(hosts []*sibling, proof float64) {
 	errors := lowerMedian(hosts, func(s *sibling) float64 { return s.errors.share() })
 	delays := lowerMedian(hosts, func(s *sibling) float64 { return s.delays.share() })
+	rejections := upperMedian(hosts, func(s *sibling) float64 { return max(s.rejections.short.value(), s.rejections.long.value()) })
 	for _, s := range hosts {
-		s.errors.weigh(errors, proof)
-		s.delays.weigh(delays, proof)
-		o.reviewProbation(s)
+		hidden := s.rejectsLess(rejections)
+		s.errors.weigh(errors+hidden, proof)
+		s.delays.weigh(delays+hidden, proof)
 	}
 }
 

@@ -16,9 +16,10 @@ func always(b behaviour) func(time.Duration, int) behaviour {
 }
 
 var (
-	failsAll  = always(behaviour{failing: 1})
-	failsSome = always(behaviour{failing: 0.3})
-	hangsAll  = always(behaviour{failing: 1, delay: 50 * time.Second})
+	failsAll   = always(behaviour{failing: 1})
+	failsSome  = always(behaviour{failing: 0.3})
+	lacksFiles = always(behaviour{refuses: true})
+	hangsAll   = always(behaviour{failing: 1, delay: 50 * time.Second})
 )
 
 const ms = time.Millisecond
@@ -72,6 +73,8 @@ func TestBrokenHostsLoseFewRequests(t *testing.T) {
 		"errors amid noise":      {day{weights: equal(4), rate: 100, work: 50 * ms, badURL: 0.02, broken: 1, fault: failsAll}, 5},
 		"one of two amid noise":  {day{weights: equal(2), rate: 10, work: 50 * ms, badURL: 0.05, broken: 1, fault: failsAll}, 40},
 		"errors amid much noise": {day{weights: equal(4), rate: 100, badURL: 0.2, broken: 1, fault: failsAll}, 40},
+		"errors amid many 404s":  {day{weights: equal(2), rate: 20, missing: 0.5, broken: 1, fault: failsAll}, 8},
+		"errors amid only 404s":  {day{weights: equal(4), rate: 20, missing: 1, broken: 1, fault: failsAll}, 5},
 		"errors amid reports":    {day{weights: equal(4), rate: 20, reports: 0.1, broken: 1, fault: failsAll}, 10},
 		"one of two, reports":    {day{weights: equal(2), rate: 10, reports: 0.05, broken: 1, fault: failsAll}, 10},
 		"errors at 65 % load":    {day{weights: equal(4), rate: 65, load: 0.65, broken: 1, fault: failsAll}, 8},
@@ -164,11 +167,14 @@ func TestHealthyHostsKeepTheirRequests(t *testing.T) {
 		"a sibling's quick 404s": {
 			weights: equal(2), rate: 1, length: 5 * time.Minute, work: 800 * ms, broken: 1, fault: always(behaviour{refuses: true}),
 		},
-		"overload":            {weights: equal(4), rate: 130, load: 1.3},
-		"a database":          {weights: equal(4), rate: 80, load: 0.8, fault: database},
-		"garbage collections": {weights: equal(4), rate: 200, load: 0.8, fault: pauses},
-		"a distant host":      {weights: equal(4), rate: 200, load: 0.8, fault: distant},
-		"a cold host":         {weights: equal(4), rate: 80, length: 10 * time.Second, load: 0.8, work: 50 * ms, fault: cold},
+		"404s and a bad URL":     {weights: equal(2), rate: 40, work: 20 * ms, badURL: 0.2, broken: 1, fault: lacksFiles},
+		"404s of two, a bad URL": {weights: equal(4), rate: 40, work: 20 * ms, badURL: 0.2, broken: 2, fault: lacksFiles},
+		"404s and slower pages":  {weights: equal(2), rate: 40, work: time.Second, startsIdle: true, broken: 1, fault: lacksFiles},
+		"overload":               {weights: equal(4), rate: 130, load: 1.3},
+		"a database":             {weights: equal(4), rate: 80, load: 0.8, fault: database},
+		"garbage collections":    {weights: equal(4), rate: 200, load: 0.8, fault: pauses},
+		"a distant host":         {weights: equal(4), rate: 200, load: 0.8, fault: distant},
+		"a cold host":            {weights: equal(4), rate: 80, length: 10 * time.Second, load: 0.8, work: 50 * ms, fault: cold},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

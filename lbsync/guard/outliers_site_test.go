@@ -26,6 +26,8 @@ type day struct {
 	queue time.Duration
 	// badURL and reports are the shares of requests that fail everywhere, and that take 2 s.
 	badURL, reports float64
+	// missing is the share that gets a 404 from a host that works.
+	missing float64
 	// intruder returns how many requests for the bad URL a client makes before a visitor's. next is the host whose turn it is.
 	intruder func(at time.Duration, visit, next int) int
 	isSticky bool // The intruder's requests all go to the first host.
@@ -42,7 +44,7 @@ type behaviour struct {
 	failing float64 // the share that gets an error
 	delay   time.Duration
 	factor  int // of its time
-	// refuses is a 4xx for everything, which the balancer takes for an answer.
+	// refuses is a 4xx for everything.
 	refuses bool
 }
 
@@ -63,9 +65,10 @@ type simulatedBalancer struct {
 }
 
 type simulatedRequest struct {
-	host   int
-	endsAt time.Duration
-	fails  bool
+	host       int
+	endsAt     time.Duration
+	fails      bool
+	isRejected bool
 }
 
 type simulatedSite struct {
@@ -184,7 +187,8 @@ func (s *simulatedSite) visit(b *simulatedBalancer, at time.Duration, visit int)
 	if s.polls > 0 && s.random.Float64() < s.polls && (host > 0 || at >= 0) {
 		took = 30 * time.Second
 	}
-	b.pending = append(b.pending, simulatedRequest{host, at + took, fails})
+	isRejected := does.refuses || s.missing > 0 && s.random.Float64() < s.missing
+	b.pending = append(b.pending, simulatedRequest{host, at + took, fails && !does.refuses, isRejected})
 }
 
 func (s *simulatedSite) enqueue(host int, at time.Duration) (wait time.Duration, isRefused bool) {
@@ -207,6 +211,9 @@ func (b *simulatedBalancer) finish(at time.Duration) {
 			c.Waiting++
 		case r.fails:
 			c.Failed++
+		case r.isRejected:
+			c.Rejected++
+			c.Answered++
 		default:
 			c.Answered++
 		}

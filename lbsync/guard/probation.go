@@ -5,43 +5,89 @@ import (
 	"time"
 )
 
-// A host that enters service may run a new version. It is on probation until its requests show that it is no outlier. That does not change
-// its weight: it only keeps a rolling deploy from taking out the next host.
+// A host that enters service may run a new version. It is on probation until its requests show that it works as well as its siblings. That
+// does not change its weight: it only keeps a rolling deploy from taking out the next host. Time alone proves nothing, because a drain
+// moves all sticky clients away, and new ones may be rare.
 
 const (
-	// A probation ends after probationAnswers or shortProbation. While the host does worse than its siblings, it lasts up to longProbation.
-	probationAnswers = 10
-	shortProbation   = 5 * time.Second
-	longProbation    = 45 * time.Second
-	// A pool without an answer for quietAfter has no requests to wait for.
-	quietAfter = 10 * time.Second
+	// A host is judged by its first sampleAnswers, or by those within sampleTime of the first one. While it may become an outlier, that takes
+	// up to suspectTime.
+	sampleAnswers = 10
+	sampleTime    = 5 * time.Second
+	suspectTime   = 45 * time.Second
+	// A pool without an answer for quietAfter has no requests to wait for. With steadyAnswers in that time, it has steady traffic.
+	quietAfter    = 10 * time.Second
+	steadyAnswers = 10
 )
 
 // A probation is zero once it is over.
 type probation struct {
-	since   time.Time
-	answers int
+	isOn          bool
+	answers       int
+	firstAnswerAt time.Time
+	// hasEvidence is true while its requests succeed about as often as its siblings'.
+	hasEvidence bool
+	// needsEvidence is true once the pool has had steady traffic.
+	needsEvidence bool
 }
 
 // OnProbation reports whether a host in service is too new to be judged. That includes one that no reading has had yet.
 func (o *Outliers) OnProbation(addr netip.AddrPort) bool {
 	if s := o.hosts[addr]; s != nil {
-		return !s.probation.since.IsZero()
+		return s.probation.isOn
 	}
 	return !o.isQuiet()
+}
+
+// Unproven reports whether nothing speaks for a host on probation, while its siblings have visitors to lose.
+func (o *Outliers) Unproven(addr netip.AddrPort) bool {
+	if s := o.hosts[addr]; s != nil {
+		return s.probation.needsEvidence && !s.probation.hasEvidence
+	}
+	return o.hasSteadyTraffic()
 }
 
 func (o *Outliers) isQuiet() bool {
 	return o.answeredAt.IsZero() || o.decidedAt.Sub(o.answeredAt) >= quietAfter
 }
 
-// reviewProbation ends a host's probation if the latest reading allows that.
-func (o *Outliers) reviewProbation(s *sibling) {
-	s.probation.answers += s.errors.good
-	age := o.decidedAt.Sub(s.probation.since)
-	isSuspect := s.score() > 0 || s.isLowered()
-	isDue := s.probation.answers >= probationAnswers || age >= shortProbation || o.isQuiet()
-	if isDue && !isSuspect || age >= longProbation {
+func (o *Outliers) hasSteadyTraffic() bool { return o.recentAnswers >= steadyAnswers && !o.isQuiet() }
+
+// reviewProbations ends those that the latest reading has settled.
+func (o *Outliers) reviewProbations(hosts []*sibling) {
+	var established mean
+	for _, s := range hosts {
+		if !s.probation.isOn {
+			established.amount += s.successShare() * s.errors.long.requests
+			established.requests += s.errors.long.requests
+		}
+	}
+	for _, s := range hosts {
+		if s.probation.isOn {
+			o.reviewProbation(s, established.value())
+		}
+	}
+}
+
+// reviewProbation takes the share of the other hosts' requests that succeed.
+func (o *Outliers) reviewProbation(s *sibling, usual float64) {
+	p := &s.probation
+	if p.answers == 0 {
+		p.firstAnswerAt = o.decidedAt
+	}
+	p.answers += s.latest.Answered
+	p.hasEvidence = p.answers > 0 && s.successShare() >= (1-brokenShare)*usual
+	p.needsEvidence = !o.isQuiet() && (p.needsEvidence || o.hasSteadyTraffic())
+
+	observed := o.decidedAt.Sub(p.firstAnswerAt)
+	hasSample := p.answers >= sampleAnswers || observed >= sampleTime
+	isSuspect := (s.score() > 0 || s.isLowered()) && observed < suspectTime
+	if !isSuspect && (p.hasEvidence && hasSample || o.isQuiet()) {
 		s.probation = probation{}
 	}
+}
+
+// successShare returns the share of its recent requests that have had neither an error nor a 4xx, including those of sticky clients.
+func (s *sibling) successShare() float64 {
+	return (1 - s.errors.long.exact()) * (1 - s.rejections.long.exact())
 }

@@ -1,7 +1,6 @@
 package guard
 
 import (
-	"net/netip"
 	"testing"
 	"time"
 
@@ -11,24 +10,31 @@ import (
 func TestOutliersProbation(t *testing.T) {
 	t.Parallel()
 	type each = traffic.Outcomes // in a second
+	const never = 100
 	for name, tt := range map[string]struct {
 		old, added each
 		seconds    int
+		isUnproven bool
 	}{
-		"a busy site":       {each{Answered: 50}, each{Answered: 50}, 1},
-		"a quiet site":      {each{Answered: 1}, each{Answered: 1}, 6},
-		"no traffic":        {each{}, each{}, 0},
-		"none for the host": {each{Answered: 50}, each{}, 6},
-		"ordinary errors":   {each{Answered: 49, Failed: 1}, each{Answered: 48, Failed: 2}, 1},
-		"a broken version":  {each{Answered: 5}, each{Failed: 5}, 46},
-		"half of its pages": {each{Answered: 50}, each{Answered: 25, Failed: 25}, 46},
-		"both fail alike":   {each{Answered: 1, Failed: 9}, each{Answered: 1, Failed: 9}, 6},
-		"a total outage":    {each{Failed: 5}, each{Failed: 5}, 0},
+		"a busy site":         {each{Answered: 50}, each{Answered: 50}, 1, false},
+		"a quiet site":        {each{Answered: 1}, each{Answered: 1}, 6, false},
+		"no traffic":          {each{}, each{}, 0, false},
+		"none for the host":   {each{Answered: 50}, each{}, never, true},
+		"sticky clients":      {each{Answered: 50}, each{Answered: 5, Pinned: 5}, 2, false},
+		"sticky clients fail": {each{Answered: 50}, each{Answered: 1, Failed: 4, Pinned: 5}, never, true},
+		"ordinary errors":     {each{Answered: 49, Failed: 1}, each{Answered: 48, Failed: 2}, 1, false},
+		"some more errors":    {each{Answered: 50}, each{Answered: 40, Failed: 10}, 46, false},
+		"a broken version":    {each{Answered: 5}, each{Failed: 5}, never, true},
+		"half of its pages":   {each{Answered: 50}, each{Answered: 25, Failed: 25}, never, true},
+		"it has no files":     {each{Answered: 50}, each{Answered: 50, Rejected: 50}, never, true},
+		"both reject alike":   {each{Answered: 50, Rejected: 50}, each{Answered: 50, Rejected: 50}, 1, false},
+		"both fail alike":     {each{Answered: 1, Failed: 9}, each{Answered: 1, Failed: 9}, 6, false},
+		"a total outage":      {each{Failed: 5}, each{Failed: 5}, 0, false},
 	} {
-		old := Counted{Addr: netip.MustParseAddrPort("10.0.0.1:80"), Weight: 100, Outcomes: tt.old}
-		added := Counted{Addr: netip.MustParseAddrPort("10.0.0.2:80"), Weight: 100, Outcomes: tt.added}
+		old := Counted{Addr: siblingAddr(1), Weight: 100, Outcomes: tt.old}
+		added := Counted{Addr: siblingAddr(2), Weight: 100, Outcomes: tt.added}
 		old.Balanced = old.Answered + old.Failed
-		added.Balanced = added.Answered + added.Failed
+		added.Balanced = added.Answered + added.Failed - added.Pinned
 		var o Outliers
 		start := time.Now()
 		o.Decide(start, []Counted{old}, 0)
@@ -36,12 +42,29 @@ func TestOutliersProbation(t *testing.T) {
 			t.Errorf("%s: a start of lbsync begins a probation", name)
 		}
 		seconds := 0
-		for o.OnProbation(added.Addr) && seconds < 100 {
+		for o.OnProbation(added.Addr) && seconds < never {
 			seconds++
 			o.Decide(start.Add(time.Duration(seconds)*time.Second), []Counted{old, added}, 0)
 		}
-		if seconds != tt.seconds {
-			t.Errorf("%s: the probation lasts %d s, want %d", name, seconds, tt.seconds)
+		if seconds != tt.seconds || o.Unproven(added.Addr) != tt.isUnproven {
+			t.Errorf("%s: the probation lasts %d s, want %d; unproven: %v", name, seconds, tt.seconds, o.Unproven(added.Addr))
 		}
+	}
+}
+
+// One sticky client polls the other host. That is worth a wait, but must not fail a deploy.
+func TestOutliersNeedNoEvidenceOnAQuietSite(t *testing.T) {
+	t.Parallel()
+	old := Counted{Addr: siblingAddr(1), Weight: 100, Outcomes: traffic.Outcomes{Pinned: 1, Answered: 1}}
+	added := Counted{Addr: siblingAddr(2), Weight: 100}
+	var o Outliers
+	now := time.Now()
+	o.Decide(now, []Counted{old}, 0)
+	for range 100 {
+		now = now.Add(3 * time.Second)
+		o.Decide(now, []Counted{old, added}, 0)
+	}
+	if !o.OnProbation(added.Addr) || o.Unproven(added.Addr) {
+		t.Errorf("on probation: %v, unproven: %v", o.OnProbation(added.Addr), o.Unproven(added.Addr))
 	}
 }

@@ -47,8 +47,8 @@ type weighedServer struct {
 	symptom     traffic.Symptom
 	// missedTurns is how many requests it should have had since its latest one.
 	missedTurns float64
-	// onProbation is what Sync has reported last.
-	onProbation bool
+	// probation is what Sync has reported last.
+	probation probation
 }
 
 func (b *weighedBackend) update(section *backend, cache *workerCache) {
@@ -185,15 +185,23 @@ func (b *weighedBackend) noteSymptoms(log *slog.Logger) (hasNew bool) {
 	return hasNew
 }
 
-// isOnProbation is false for a backup, which gets no requests to be judged by.
-func (b *weighedBackend) isOnProbation(s *weighedServer) bool {
-	return b.isOn && !s.line.backup && b.rule.OnProbation(s.line.addr)
+// A probation has the results of [guard.Outliers.OnProbation] and [guard.Outliers.Unproven].
+type probation struct {
+	isOn, isUnproven bool
 }
 
-// hasEndedProbation reports whether a probation that Sync has reported is over.
-func (b *weighedBackend) hasEndedProbation() bool {
+// probationOf is zero for a backup, which gets no requests to be judged by.
+func (b *weighedBackend) probationOf(s *weighedServer) probation {
+	if !b.isOn || s.line.backup {
+		return probation{}
+	}
+	return probation{isOn: b.rule.OnProbation(s.line.addr), isUnproven: b.rule.Unproven(s.line.addr)}
+}
+
+// hasChangedProbation reports whether a probation is no longer as Sync has reported it.
+func (b *weighedBackend) hasChangedProbation() bool {
 	for _, s := range b.servers {
-		if s.onProbation && !b.isOnProbation(s) {
+		if s.probation.isOn && s.probation != b.probationOf(s) {
 			return true
 		}
 	}

@@ -132,7 +132,7 @@ func (k *outlierKeeper) poll(ctx context.Context, log *slog.Logger, queries []st
 		b.decide(now, r.pid, reading)
 		commands = append(commands, b.corrections(reading)...)
 		hasNewOutlier := b.noteSymptoms(log)
-		k.changed = k.changed || hasNewOutlier || b.hasEndedProbation()
+		k.changed = k.changed || hasNewOutlier || b.hasChangedProbation()
 	}
 	if len(commands) > 0 {
 		_, err = r.send(ctx, commands[0], commands[1:]...)
@@ -140,7 +140,7 @@ func (k *outlierKeeper) poll(ctx context.Context, log *slog.Logger, queries []st
 	return err
 }
 
-// takeChanged reports whether a Sync is due, to give a new outlier a reserve or to report the end of a probation.
+// takeChanged reports whether a Sync is due, to give a new outlier a reserve or to report a change of a probation.
 func (k *outlierKeeper) takeChanged() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -164,7 +164,7 @@ func (k *outlierKeeper) update(want *parsedFile, cache *workerCache, isWanted fu
 		k.backends = make(map[string]*weighedBackend, len(previous))
 	}
 	for _, section := range want.backends {
-		isOn := len(section.servers) > 1 && !cache.traits[section.name].barsLowering && isWanted(section.name)
+		isOn := len(section.servers) > 1 && !cache.traits[section.name].isTCP && isWanted(section.name)
 		b := previous[section.name]
 		if b == nil && !isOn {
 			continue
@@ -176,6 +176,7 @@ func (k *outlierKeeper) update(want *parsedFile, cache *workerCache, isWanted fu
 			b.pid = 0 // What was counted meanwhile is old news.
 		}
 		b.isOn = isOn
+		b.rule.KeepsWeights = cache.traits[section.name].barsLowering
 		b.update(section, cache)
 		k.backends[section.name] = b
 	}
@@ -220,10 +221,14 @@ func (k *outlierKeeper) markProbation(worker *runningWorker) {
 		}
 		for name, s := range b.servers {
 			got := running[name]
-			s.onProbation = got != nil && got.health != "down" && b.isOnProbation(s)
-			if got != nil {
-				got.onProbation = s.onProbation
+			s.probation = probation{}
+			if got == nil {
+				continue
 			}
+			if got.health != "down" {
+				s.probation = b.probationOf(s)
+			}
+			got.probation = s.probation
 		}
 	}
 }

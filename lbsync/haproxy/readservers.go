@@ -101,8 +101,8 @@ type runningServer struct {
 	withoutAddr bool
 	// isHeld is true for a reserve that lbsync keeps down, see reserves.go.
 	isHeld bool
-	// onProbation is set by [outlierKeeper.markProbation].
-	onProbation bool
+	// probation is set by [outlierKeeper.markProbation].
+	probation probation
 }
 
 // without returns the servers that have no line in a file. found is how many of them have one.

@@ -111,7 +111,7 @@ func (s *runningServer) role() serving.Role {
 	return serving.Role{
 		Backup: s.backup, NotPrimary: s.notPrimary, CheckFailed: s.hasCheck && result == guard.ResultFailed,
 		Unchecked:   s.checkEnabled && s.health == "up" && result == guard.ResultNone && !s.prechecked,
-		OnProbation: s.onProbation,
+		OnProbation: s.probation.isOn, Unproven: s.probation.isUnproven,
 	}
 }
 

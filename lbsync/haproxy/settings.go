@@ -61,7 +61,7 @@ func (t *Settings) Paths() (file, template string) { return t.Config, t.Template
 // ServiceNames returns the list of the target's services.
 func (t *Settings) ServiceNames() *[]string { return &t.Services }
 
-// wantsOutlierDetection reports whether it is switched on for a service. It has no effect with [traits].barsLowering.
+// wantsOutlierDetection reports whether it is switched on for a service. It lowers no weight with [traits].barsLowering.
 func (t *Settings) wantsOutlierDetection(s config.Service) bool {
 	if s.OutlierDetection != nil {
 		return *s.OutlierDetection

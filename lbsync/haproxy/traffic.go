@@ -158,6 +158,7 @@ func (r *statRow) server() traffic.Server {
 		Requests: r.sum(colTotal), Retries: r.sum(colRetries, colRedispatches), Answered: r.sum(col2xx, col3xx, col4xx, colOtherStatus),
 		Failed: r.sum(col5xx, colConnectErrors, colResponseErrors), Aborted: r.sum(colAborted), Open: r.sum(colOpen), Check: r.failedCheck(),
 		Invalid: r.sum(colResponseErrors), Truncated: r.sum(colTruncated), Informational: r.sum(col1xx), Balanced: r.sum(colBalanced),
+		Rejected: r.sum(col4xx),
 	}
 	// HAProxy clears the status code when the next check begins.
 	s.CheckIsPartial = s.Check != "" && r.text(colCheckStatus) == "* L7STS" && r.sum(colCheckCode) == 0

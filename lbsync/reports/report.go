@@ -64,6 +64,8 @@ type Report struct {
 	Standby     []netip.AddrPort `json:"standby,omitempty"`
 	// Probation are hosts that have just entered service, and that outlier detection has not judged yet. Old programs do not set it.
 	Probation []netip.AddrPort `json:"probation,omitempty"`
+	// Unproven are those of Probation for which no request speaks yet, while the others have steady traffic. Old programs do not set it.
+	Unproven []netip.AddrPort `json:"unproven,omitempty"`
 	// Rejected says why entries cannot be used, by their keys below the prefix; see [Report.Reject]. Old programs do not set it.
 	Rejected map[string]pool.Reason `json:"rejected,omitempty"`
 	// Duplicates are the addresses of entries that are rejected because another entry has them too, by their keys.
@@ -98,7 +100,7 @@ func (r Report) Equal(o Report) bool {
 // sameContent compares all but At and Generation. It runs for each service at each change, for which reflection is too slow.
 func (r *Report) sameContent(o *Report) bool {
 	return r.sameHead(o) && slices.Equal(r.Hosts, o.Hosts) && slices.Equal(r.Confirmed, o.Confirmed) &&
-		slices.Equal(r.Probation, o.Probation) &&
+		slices.Equal(r.Probation, o.Probation) && slices.Equal(r.Unproven, o.Unproven) &&
 		slices.Equal(r.Failing, o.Failing) && slices.Equal(r.Replicas, o.Replicas) && slices.Equal(r.CheckFailed, o.CheckFailed) &&
 		slices.Equal(r.Unchecked, o.Unchecked) && slices.Equal(r.Standby, o.Standby) && slices.Equal(r.Dead, o.Dead) &&
 		maps.Equal(r.Rejected, o.Rejected) && maps.Equal(r.Duplicates, o.Duplicates) && maps.Equal(r.Inherited, o.Inherited)
@@ -119,6 +121,7 @@ func (r Report) Text() string {
 	if len(encoded) > maxReportLen && (r.Standby != nil || r.Unchecked != nil || r.Probation != nil) { // They matter less than the hosts.
 		r.Standby, r.Unchecked = nil, nil
 		r.Probation = nil
+		r.Unproven = nil
 		return r.Text()
 	}
 	if len(encoded) > maxReportLen && r.Hosts != nil {

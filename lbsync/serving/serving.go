@@ -41,6 +41,8 @@ type Role struct {
 	CheckFailed, Unchecked bool
 	// OnProbation is true if it has just entered service, and outlier detection has not judged its requests yet.
 	OnProbation bool
+	// Unproven is true if no request speaks for it yet, while the other hosts have steady traffic.
+	Unproven bool
 }
 
 // A Host says how a balancer uses an address of a service.
@@ -278,6 +280,9 @@ func reportHealth(r *reports.Report, all []Host) {
 			r.Standby = append(r.Standby, s.Addr)
 		case s.OnProbation:
 			r.Probation = append(r.Probation, s.Addr)
+			if s.Unproven {
+				r.Unproven = append(r.Unproven, s.Addr)
+			}
 		}
 	}
 }

@@ -33,6 +33,19 @@ func (b *Balancer) IsOnProbation(name string) bool {
 	return slices.ContainsFunc(b.byKey[name], func(line reports.Host) bool { return slices.Contains(b.Probation, line.Addr) })
 }
 
+// IsUnproven reports whether no request speaks for a host on probation, while the other hosts have steady traffic.
+func (b *Balancer) IsUnproven(name string) bool {
+	return slices.ContainsFunc(b.byKey[name], func(line reports.Host) bool { return slices.Contains(b.Unproven, line.Addr) })
+}
+
+// IsOnlyLate reports whether an outlier has no errors against it. Its siblings may be quicker because they answer with empty pages.
+func IsOnlyLate(balancers []Balancer, name string) bool {
+	return !slices.ContainsFunc(balancers, func(b Balancer) bool {
+		counted, is := b.outlier(name)
+		return is && counted.Outlier != traffic.Delays
+	})
+}
+
 // DescribeOutliers says which load balancers have lowered the weight of some hosts, and what they have counted for these hosts together.
 // It is empty if none has.
 func DescribeOutliers(balancers []Balancer, names ...string) string {

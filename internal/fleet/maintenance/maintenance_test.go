@@ -510,6 +510,19 @@ func TestMinHealthyWithProbation(t *testing.T) {
 	}
 }
 
+func TestMinHealthyNeedsEvidence(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newNode(t)
+		startBalancer(t, func(r *reports.Report) {
+			r.Probation = []netip.AddrPort{netip.MustParseAddrPort(addr2)}
+			r.Unproven = r.Probation
+		}, c)
+		wantNoTurn(t, operator(c, "ci").Drain(t.Context(), fe1, deploy(6*time.Second)), "too few good answers from "+fe2)
+		must(t, operator(c, "ci").Drain(t.Context(), fe2, deploy(time.Second)))
+	})
+}
+
 func TestMinHealthyInAnOutageNamesTheWayOut(t *testing.T) {
 	t.Parallel()
 	counted := traffic.Summary{Name: member.Name, Config: member.Config, Member: member.ID}

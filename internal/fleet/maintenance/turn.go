@@ -51,7 +51,7 @@ type turn struct {
 	claims wait.Questions
 	// checks asks the hosts that take over for a health check. Each attempt asks again, because another deploy may have restarted these hosts.
 	checks *wait.Checks
-	// probationEnd is when hosts on probation begin to count. That leaves half of the wait, so that a short one can succeed.
+	// probationEnd is when hosts on probation begin to count, unless they are unproven. That leaves half of the wait for a quiet site.
 	probationEnd time.Time
 	// taken has an element for each target that may have this turn's drain.
 	taken map[target]*taking
@@ -253,6 +253,9 @@ func (t *turn) checkSuccessors(ctx context.Context, snap *snapshot.Snapshot) err
 	return unchecked
 }
 
+const unprovenLack = "a host that is known to work, but %s has seen too few good answers from %s since it entered service; " +
+	"check its pages, and with sticky sessions visit the site as a new client"
+
 // lackAt returns why too few of a load balancer's healthy hosts can take over yet, or the empty string.
 func (t *turn) lackAt(ctx context.Context, s *snapshot.Service, b *hoststate.Balancer, now time.Time) (string, error) {
 	leaving := t.leaving(s)
@@ -262,6 +265,14 @@ func (t *turn) lackAt(ctx context.Context, s *snapshot.Service, b *hoststate.Bal
 		hosts = slices.DeleteFunc(hosts, b.IsOnProbation)
 		if len(hosts) < needed {
 			return "a host whose first requests " + b.Balancer() + " has not judged yet", nil
+		}
+	}
+	slices.Sort(hosts)
+	if i := slices.IndexFunc(hosts, b.IsUnproven); i >= 0 {
+		unproven := s.Key(hosts[i])
+		hosts = slices.DeleteFunc(hosts, b.IsUnproven)
+		if len(hosts) < needed {
+			return fmt.Sprintf(unprovenLack, b.Balancer(), unproven), nil
 		}
 	}
 	return t.checks.LackAmong(ctx, &s.Service, hosts, needed)

@@ -107,6 +107,9 @@ func (j serviceJudge) ofOutliers(hosts []*hoststate.Summary) Problem {
 		names[i] = h.Name
 	}
 	action := hostAction(hosts[0], traffic.HostFault, text.ShellWord(j.Key(names[0])))
+	if hoststate.IsOnlyLate(j.Balancers, names[0]) {
+		action = "Compare a page from " + hosts[0].Addr + " with one from a quicker host, whose answers may be empty or wrong."
+	}
 	p := j.ofHosts(hosts, action+" The weight returns by itself once the host answers like the others.")
 	p.Text += ": " + hoststate.DescribeOutliers(j.Balancers, names...)
 	return p

@@ -24,7 +24,14 @@ func TestSiteWithOnlyRoutes(t *testing.T) {
 	}{
 		"web never had a host":       {"a.test blue", "web", "web", "blue", traffic.Idle, status.OK},
 		"scanners come":              {"a.test blue", "web", "web", "blue", traffic.Failing, status.Degraded},
-		"web had a host":             {"a.test blue", "web", "web", "web", traffic.Idle, status.Outage},
+		"web had a host":             {"a.test blue", "web", "web", "web", traffic.Idle, status.Degraded},
+		"its visitors fail":          {"a.test blue", "web", "web", "web", traffic.Failing, status.Outage},
+		"nothing counts them":        {"a.test blue", "web", "web", "web", "", status.Outage},
+		"web is the reserve":         {"a.test web=0 blue=100", "web", "web", "web", traffic.Idle, status.Degraded},
+		"the reserve behind nginx":   {"a.test web=0 blue=100", "web", "web", "web", "", status.Degraded},
+		"the reserve has visitors":   {"a.test web=0 blue=100", "web", "web", "web", traffic.Failing, status.Outage},
+		"blue takes its share":       {"a.test web=90 blue=10", "web", "web", "web", traffic.Idle, status.Degraded},
+		"its pods are gone":          {"a.test blue", "web", "web", "", traffic.Failing, status.Outage},
 		"a route needs web":          {"a.test blue;b.test web", "web", "web", "blue", traffic.Idle, status.Outage},
 		"the operator's rule does":   {"a.test blue", "web", "blue", "blue", traffic.Idle, status.Outage},
 		"the last route is removed":  {"", "web", "web", "blue", traffic.Idle, status.Outage},
@@ -39,6 +46,7 @@ func TestSiteWithOnlyRoutes(t *testing.T) {
 		lb.DeadEnd = tt.direct == ""
 		web := service(t, "web", tt.atWeb, 0)
 		web.Prefix = "/services/web"
+		web.Balancers[0].Traffic.HasAnswered = tt.joinedTo == ""
 		var c status.Cluster
 		c.DefaultService = tt.byDefault
 		c.Machines = append(c.Machines, machineOf(pki.Host, "h", "revoked"))
@@ -117,5 +125,16 @@ func TestOutliersAreOneProblem(t *testing.T) {
 		if p := s.Problems[0]; !strings.HasSuffix(p.Text, want) || !strings.Contains(p.Action, "registry drain /web/h0") {
 			t.Errorf("got %+v, want %q", p, want)
 		}
+	}
+}
+
+// The quicker hosts may be the broken ones.
+func TestLateOutlierIsNoCaseForADrain(t *testing.T) {
+	t.Parallel()
+	web := service(t, "web", traffic.Answering, 2)
+	late := traffic.Host{Failing: true, Outlier: traffic.Delays}
+	web.Balancers[0].Traffic.Hosts = map[netip.AddrPort]traffic.Host{netip.MustParseAddrPort("10.0.1.1:80"): late}
+	if got := judge(view(""), status.Cluster{}, web).Problems; len(got) != 1 || strings.Contains(got[0].Action, "drain") {
+		t.Errorf("%+v", got)
 	}
 }

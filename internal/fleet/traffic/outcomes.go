@@ -5,6 +5,8 @@ type Outcomes struct {
 	// Balanced were sent there because of its weight, and Pinned because their clients stick to it.
 	Balanced, Pinned int
 	Answered, Failed int
+	// Rejected is the part of Answered with a 4xx.
+	Rejected int
 	// Waiting have no outcome yet, however old they are. Open WebSockets and downloads have had their answers.
 	Waiting int
 }
@@ -32,9 +34,10 @@ func (t *Tracker) Add(s Server) Outcomes {
 	failed, _ := t.meter.settle(grown, before.Open)
 	failed = min(failed, unanswered)
 	balanced := min(max(0, s.Balanced-before.Balanced), grown.Requests)
+	rejected := max(0, min(s.Rejected-before.Rejected, grown.Answered))
 	return Outcomes{
 		Balanced: int(balanced), Pinned: int(grown.Requests - balanced), Answered: int(max(0, grown.Answered)),
-		Failed: int(failed), Waiting: int(t.meter.waiting),
+		Failed: int(failed), Rejected: int(rejected), Waiting: int(t.meter.waiting),
 	}
 }
 

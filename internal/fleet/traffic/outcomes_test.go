@@ -8,7 +8,8 @@ func TestTracker(t *testing.T) {
 		first, second Server
 		want          Outcomes
 	}{
-		"requests":       {Server{}, Server{Requests: 6, Balanced: 4, Answered: 3, Failed: 2, Open: 1}, Outcomes{4, 2, 3, 2, 1}},
+		"requests":       {Server{}, Server{Requests: 6, Balanced: 4, Answered: 3, Failed: 2, Open: 1}, Outcomes{4, 2, 3, 2, 0, 1}},
+		"a 404":          {Server{Rejected: 5}, Server{Requests: 2, Answered: 2, Rejected: 6}, Outcomes{Pinned: 2, Answered: 2, Rejected: 1}},
 		"a retry":        {Server{}, Server{Requests: 1, Balanced: 1, Retries: 2}, Outcomes{Balanced: 1, Failed: 1}},
 		"a WebSocket":    {Server{}, Server{Requests: 1, Balanced: 1, Informational: 1, Open: 1}, Outcomes{Balanced: 1, Answered: 1}},
 		"early hints":    {Server{}, Server{Requests: 1, Balanced: 1, Informational: 1, Failed: 1}, Outcomes{Balanced: 1, Failed: 1}},
