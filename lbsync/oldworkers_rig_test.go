@@ -41,7 +41,7 @@ type drainSite struct {
 }
 
 // A countingHost counts its requests. By the end of its path, a request becomes a WebSocket that echoes (/ws), gets the beginning of a
-// response (/stream), or gets none (/hang). The last two are dropped when drop is closed.
+// response (/stream), or gets none (/hang). The last two are dropped when drop is closed, and a /download ends then.
 type countingHost struct {
 	addr           string
 	requests, open atomic.Int64
@@ -65,6 +65,12 @@ func newCountingHost(t *testing.T, ip string) *countingHost {
 			defer func() { _ = conn.Close() }() // The test sees what is missing, here and below.
 			_, _ = io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nUpgrade: echo\r\nConnection: Upgrade\r\n\r\n")
 			_, _ = io.Copy(conn, rw.Reader)
+		case "download":
+			_ = http.NewResponseController(w).Flush()
+			select {
+			case <-h.drop:
+			case <-t.Context().Done():
+			}
 		case "stream":
 			_ = http.NewResponseController(w).Flush()
 			fallthrough

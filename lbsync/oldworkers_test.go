@@ -154,14 +154,40 @@ func TestHAProxyKeepAliveHoldsADrain(t *testing.T) {
 	}
 }
 
-// So it does with HTTP/2, although each client has a session at another service.
-func TestHAProxyHTTP2HoldsADrain(t *testing.T) {
+// Streams hold only their own host, also by HTTP/2, whose client takes its next request to the serving worker.
+func TestHAProxyStreamsHoldOnlyTheirHost(t *testing.T) {
 	t.Parallel()
 	s := newDrainSite(t, "haproxy")
 	start := s.http2(t)
 	start(http.MethodGet, "/chat/stream", http.NoBody)
-	awaitCount(t, "the response is under way", &s.chat.open, 1)
+	s.connect(t, getOf("/chat/stream"))
+	awaitCount(t, "the responses are under way", &s.chat.open, 2)
 	s.reloadHAProxy(t)
+	s.drain("web/web", drain.Mark{})
+	s.awaitGone(t, s.web)
+	s.drain("chat/chat", drain.Mark{})
+	s.mustHold(t, s.chat)
+	start(http.MethodGet, "/", http.NoBody)
+	close(s.chat.drop)
+	awaitCount(t, "the backup gets the next request", &s.spare.requests, 1)
+	if n := s.web.requests.Load(); n != 0 {
+		t.Errorf("%d requests at a host that is gone", n)
+	}
+}
+
+// A request that follows a long one in an old worker holds up a later drain, although lbsync has not polled in between.
+func TestLateRequestHoldsItsHost(t *testing.T) {
+	t.Parallel()
+	s := newDrainSite(t, "haproxy")
+	c := s.connect(t, getOf("/chat/download"))
+	c.await(t, "HTTP/1.1 200")
+	s.reloadHAProxy(t)
+	s.drain("web/spare", drain.Mark{})
+	s.awaitGone(t, s.spare)
+	close(s.chat.drop)
+	c.await(t, "0\r\n")
+	c.send(t, getOf("/hang"))
+	awaitCount(t, "the request is under way", &s.web.open, 1)
 	s.drain("web/web", drain.Mark{})
 	s.mustHold(t, s.web)
 }

@@ -202,66 +202,91 @@ func TestOnceAppliesRoutes(t *testing.T) {
 	})
 }
 
-// A stream in an old worker that lacks the new service delays no answer. The request that follows it must not reach the previous target.
+// streamThen starts a download from a service of its own. The result ends it, and returns the answer to the connection's next request.
+func (s routedSite) streamThen(t *testing.T) func(host string) string {
+	t.Helper()
+	end := make(chan struct{})
+	nodetest.Set(t, s.client, "/services/news/one", lbtest.Serve(t, "127.0.0.2:0", func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/events" {
+			w.(http.Flusher).Flush()
+			select {
+			case <-end:
+				fmt.Fprint(w, "whole")
+			case <-r.Context().Done():
+			}
+		}
+	}))
+	routetest.Set(t, s.client, "a.test/events", "news")
+	s.awaitAnswer(t, "a.test/events", "news", "")
+	dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, network, "127.0.0.1:"+s.Port)
+	}
+	visitor := &http.Client{Transport: &http.Transport{DialContext: dial, MaxConnsPerHost: 1}}
+	t.Cleanup(visitor.CloseIdleConnections)
+	get := func(host, path string) *http.Response { // All share one connection, as at a CDN.
+		req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://a.test"+path, http.NoBody)
+		req.Host = host
+		resp, err := visitor.Do(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return resp
+	}
+	stream := get("a.test", "/events")
+	return func(host string) string {
+		close(end)
+		if body, err := io.ReadAll(stream.Body); string(body) != "whole" {
+			t.Errorf("the stream ends with %q, %v", body, err)
+		}
+		body, _ := io.ReadAll(get(host, "/").Body)
+		return string(body)
+	}
+}
+
+// A stream in an old worker that lacks the new service delays no answer. The request that follows it does not fail, and reaches the
+// previous target only where the worker cannot redirect it.
 func TestStreamInOldWorker(t *testing.T) {
 	t.Parallel()
-	for name, tt := range map[string]struct {
-		hasRetry   bool
-		streamSite string
-		reason     route.Reason
-		next       string
-	}{
-		"retry":                   {true, "a.test/events", "", "new"},
-		"no retry, another site":  {false, "b.test", "", "503"},
-		"no retry, the same site": {false, "a.test/events", route.OldWorkers, "blue"},
-	} {
-		t.Run(name, func(t *testing.T) {
+	for want, retry := range map[string]string{"new": haproxyrules.Retry, "blue": ""} {
+		t.Run(want, func(t *testing.T) {
 			t.Parallel()
 			s := newRoutedHAProxy(t, "blue")
-			if !tt.hasRetry {
-				s.edit(t, haproxyrules.Retry, "")
-			}
-			end := make(chan struct{})
-			nodetest.Set(t, s.client, "/services/news/one", lbtest.Serve(t, "127.0.0.2:0", func(w http.ResponseWriter, r *http.Request) {
-				if r.URL.Path == "/events" {
-					w.(http.Flusher).Flush()
-					select {
-					case <-end:
-						fmt.Fprint(w, "whole")
-					case <-r.Context().Done():
-					}
-				}
-			}))
-			routetest.Set(t, s.client, route.Name(tt.streamSite), "news")
+			s.edit(t, haproxyrules.Retry, retry)
 			s.run(t)
 			s.shift(t, "blue")
-			s.awaitAnswer(t, route.Name(tt.streamSite), "news", "")
-			dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
-				return new(net.Dialer).DialContext(ctx, network, "127.0.0.1:"+s.Port)
-			}
-			visitor := &http.Client{Transport: &http.Transport{DialContext: dial, MaxConnsPerHost: 1}}
-			t.Cleanup(visitor.CloseIdleConnections)
-			get := func(host, path string) *http.Response { // All share one connection, as at a CDN.
-				req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://a.test"+path, http.NoBody)
-				req.Host = host
-				resp, err := visitor.Do(req)
-				if err != nil {
-					t.Fatal(err)
-				}
-				return resp
-			}
-			stream := get(route.Name(tt.streamSite).Host(), "/events")
+			next := s.streamThen(t)
 			routetest.AddHost(t, s.client, "new", "one")
 			routetest.Set(t, s.client, "a.test", "new")
 			s.Await(t, "a.test/", "new")
-			s.awaitAnswer(t, "a.test", "new", tt.reason)
-			close(end)
-			if body, err := io.ReadAll(stream.Body); string(body) != "whole" {
-				t.Errorf("the stream ends with %q, %v", body, err)
+			s.awaitAnswer(t, "a.test", "new", "")
+			if got := next("a.test"); got != want {
+				t.Errorf("the next request gets %q", got)
 			}
-			next := get("a.test", "/")
-			if body, _ := io.ReadAll(next.Body); string(body) != tt.next && next.Status[:3] != tt.next {
-				t.Errorf("the next request gets %s %q, want %s", next.Status, body, tt.next)
+		})
+	}
+}
+
+// All hosts that an old worker knows are replaced during a stream. The next request reaches a new one, with a route or without.
+func TestStreamOutlivesAllHosts(t *testing.T) {
+	t.Parallel()
+	for _, host := range []string{"a.test", "unrouted.test"} {
+		t.Run(host, func(t *testing.T) {
+			t.Parallel()
+			s := newRoutedHAProxy(t, "blue")
+			s.Write(t, "lbsync.yaml", s.YAML+"timing: {drift: 1h}\n")
+			s.run(t)
+			s.shift(t, "blue")
+			s.edit(t, "default_backend default.app", "default_backend blue")
+			next := s.streamThen(t)
+			old := s.worker(t)
+			s.edit(t, "", "")
+			successor := lbtest.Serve(t, "127.0.0.3:0", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "successor") })
+			nodetest.Set(t, s.client, "/services/blue/one", successor)
+			lbtest.Eventually(t, waitLimit, "the old worker gives up the service", func() bool {
+				return strings.Count(s.command(t, "master.sock", "@!"+old+" show map "+s.File("routes.map")), haproxy.Unavailable) == 2
+			})
+			if got := next(host); got != "successor" {
+				t.Errorf("the next request gets %q", got)
 			}
 		})
 	}

@@ -69,6 +69,7 @@ import (
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/internal/haproxycerts"
+	"rollcall/lbsync/internal/haproxyconf"
 	"rollcall/lbsync/lint"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/timing"
@@ -210,7 +211,8 @@ func (d *Driver) open() error {
 	if d.conf.MasterSocket != "" {
 		d.master = socket{d.conf.MasterSocket, commandTimeout}
 	}
-	d.old = oldWorkers{master: d.master, watch: newOldWatch(socket{path: d.conf.MasterSocket, timeout: oldReplyTimeout})}
+	keepAlive := func() time.Duration { return keepAliveTime(haproxyconf.Read(d.loading().all()).Sections) }
+	d.old = oldWorkers{master: d.master, watch: newOldWatch(socket{path: d.conf.MasterSocket, timeout: oldReplyTimeout}, keepAlive)}
 	if d.conf.RuntimeSocket != "" {
 		d.runtime = &runtimeAPI{stats: socket{d.conf.RuntimeSocket, commandTimeout}.newConnection, master: d.master}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"rollcall/lbsync"
 	"rollcall/lbsync/pool"
+	"rollcall/lbsync/reports"
 	"rollcall/lbsync/serving"
 )
 
@@ -35,8 +36,8 @@ type baseline struct {
 func (d *Driver) limitSync(services []string) { d.limit = slices.Clone(services) }
 
 // isSettled reports whether a result leaves nothing open that concerns other backends.
-func isSettled(r lbsync.SyncResult) bool {
-	return r.Dynamic && r.ReloadReason == "" && r.IncompleteReason == "" && r.OldWorkers == 0
+func (d *Driver) isSettled(r lbsync.SyncResult) bool {
+	return r.Dynamic && r.ReloadReason == "" && r.IncompleteReason == "" && d.old.areStopping()
 }
 
 // changeWithin is [Driver.change] for a file that differs from the baseline in the servers of some services. If anything is unusual,
@@ -53,7 +54,7 @@ func (d *Driver) changeWithin(
 	}
 	seen := d.lastSeen
 	part, err := d.change(ctx, r, want.only(names))
-	if err == nil && isSettled(part) {
+	if err == nil && d.isSettled(part) {
 		seen.worker.backends = d.cache.backends // The time stays that of the oldest among them.
 		d.lastSeen, part.Servers, part.Partial = seen, mergeServers(base.servers, part.Servers, names), true
 		return part, nil
@@ -85,7 +86,7 @@ func (d *Driver) scope(want *parsedFile, base baseline, services []string) []str
 	}
 	names := slices.Clone(services)
 	for i := range base.servers {
-		if s := &base.servers[i]; addrs[s.Addr] || s.Sessions > 0 && s.State != pool.Up {
+		if s := &base.servers[i]; addrs[s.Addr] || s.Sessions > 0 && s.State != pool.Up || s.UnwantedTraffic == reports.FromOldWorker {
 			names = append(names, s.Backend)
 		}
 	}

@@ -81,7 +81,7 @@ func syncPools(t *testing.T, d *Driver, pools []pool.Pool, changed ...string) lb
 		d.limitSync(changed)
 	}
 	result, err := d.Sync(t.Context(), file)
-	if err != nil || !isSettled(result) {
+	if err != nil || !d.isSettled(result) {
 		t.Fatalf("%v; reload: %q; incomplete: %q", err, result.ReloadReason, result.IncompleteReason)
 	}
 	return result

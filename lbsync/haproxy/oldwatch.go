@@ -22,14 +22,18 @@ const (
 
 // An oldWatch reads old workers in the background, for the driver and the route map. It is safe for concurrent use.
 //
-// An answer of a stopping worker stays valid: nobody can change its servers and it accepts no clients, so the hosts that it uses or can reach
-// only become fewer. A worker that is slow or hangs afterwards therefore holds up no drain of another host.
+// Nobody can change the servers of a stopping worker, and it accepts no clients. So its latest answer stays in use if it hangs afterwards,
+// and it holds up no drain of another host.
 type oldWatch struct {
-	master commandSender
-	slots  chan struct{} // see [maxOldCommands]
+	master    commandSender
+	slots     chan struct{} // see [maxOldCommands]
+	keepAlive func() time.Duration
+	// changed is set when the routes that old workers can serve may be others.
+	changed atomic.Bool
 
-	mu      sync.Mutex
-	workers map[int]*watchedWorker // by process id
+	mu       sync.Mutex
+	workers  map[int]*watchedWorker // by process id
+	departed departures
 }
 
 type watchedWorker struct {
@@ -41,8 +45,8 @@ type watchedWorker struct {
 	failed  bool          // whether the latest read that has ended did
 }
 
-func newOldWatch(master commandSender) *oldWatch {
-	return &oldWatch{master: master, slots: make(chan struct{}, maxOldCommands), workers: map[int]*watchedWorker{}}
+func newOldWatch(master commandSender, keepAlive func() time.Duration) *oldWatch {
+	return &oldWatch{master: master, keepAlive: keepAlive, slots: make(chan struct{}, maxOldCommands), workers: map[int]*watchedWorker{}}
 }
 
 // poll returns what is known of these workers, and forgets all others. It waits only for first answers, and only briefly.
@@ -52,7 +56,7 @@ func (o *oldWatch) poll(ctx context.Context, list []process) map[int]oldWorker {
 	known := make(map[int]oldWorker, len(watched))
 	for pid, p := range watched {
 		w := o.get(p)
-		if w.reading != nil && !w.latest.stopping && !w.failed {
+		if w.reading != nil && !w.latest.isStopping() && !w.failed {
 			select {
 			case <-w.reading:
 			case <-time.After(time.Until(w.askedAt.Add(oldTimeout))):
@@ -60,10 +64,29 @@ func (o *oldWatch) poll(ctx context.Context, list []process) map[int]oldWorker {
 			}
 			w = o.get(p)
 		}
-		w.latest.answered = w.latest.stopping || w.reading == nil && !w.failed && !w.askedAt.Before(began)
+		w.latest.answered = w.latest.isStopping() || w.reading == nil && !w.failed && !w.askedAt.Before(began)
+		w.latest.hangs = w.failed || w.reading != nil && time.Since(w.askedAt) >= maxOldPause
 		known[pid] = w.latest
 	}
 	return known
+}
+
+// noteDepartures compares old workers with all backends of the serving one, which was read by some time.
+func (o *oldWatch) noteDepartures(old []oldWorker, serving map[string]runningServers, readBy time.Time) departures {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	previous := o.departed
+	o.departed = previous.next(old, serving, readBy)
+	if !maps.Equal(o.departed, previous) {
+		o.changed.Store(true)
+	}
+	return o.departed
+}
+
+func (o *oldWatch) departures() departures {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.departed
 }
 
 func (o *oldWatch) get(w *watchedWorker) watchedWorker {
@@ -87,7 +110,7 @@ func (o *oldWatch) startReads(ctx context.Context, list []process) map[int]*watc
 			w = &watchedWorker{latest: oldWorker{to: to}, seenAt: now}
 			o.workers[p.pid] = w
 		}
-		if w.reading == nil && (!w.latest.stopping || !now.Before(w.dueAt)) {
+		if w.reading == nil && (!w.latest.isStopping() || !now.Before(w.dueAt)) {
 			w.reading, w.askedAt = make(chan struct{}), now
 			go o.read(ctx, w)
 		}
@@ -96,10 +119,14 @@ func (o *oldWatch) startReads(ctx context.Context, list []process) map[int]*watc
 }
 
 func (o *oldWatch) read(ctx context.Context, w *watchedWorker) {
-	next, err := o.get(w).latest.reread(ctx)
+	next, err := o.get(w).latest.reread(ctx, o.keepAlive)
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if w.failed = err != nil; !w.failed {
+	w.failed = err != nil
+	if !w.failed {
+		if next.hasOnlyStreams != w.latest.hasOnlyStreams {
+			o.changed.Store(true)
+		}
 		w.latest = next
 	}
 	w.dueAt = time.Now().Add(min(time.Since(w.askedAt)*time.Duration(oldPauseFactor*len(o.workers)), maxOldPause))

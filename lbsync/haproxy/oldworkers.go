@@ -3,18 +3,14 @@ package haproxy
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/netip"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
-	"rollcall/internal/fleet/route"
 	"rollcall/lbsync/haproxy/launch"
 	"rollcall/lbsync/internal/procs"
-	"rollcall/lbsync/pool"
 )
 
 const (
@@ -23,21 +19,6 @@ const (
 	// cutBatch is how many streams one line of commands ends.
 	cutBatch = 50
 )
-
-// An oldWorker finishes connections with an earlier configuration.
-type oldWorker struct {
-	to commandSender
-	// servers are those that may get requests from it or have open ones, by its latest answer.
-	servers []*runningServer
-	// cookies has the backends that keep clients at servers that drain.
-	cookies map[string]bool
-	// answered is true if it uses no other servers than these.
-	answered bool
-	// stopping is true if it accepted no more clients when servers were read.
-	stopping bool
-	// sealed is true if all its clients had tunnels then, such as WebSockets. It never sends another request.
-	sealed bool
-}
 
 // oldWorkers are those of one HAProxy, as the driver has seen them last.
 type oldWorkers struct {
@@ -81,6 +62,16 @@ func (o *oldWorkers) list(ctx context.Context, pid int) (old []oldWorker, incomp
 		}
 	}
 	return old, incomplete
+}
+
+// areStopping reports whether none of them accepts clients.
+func (o *oldWorkers) areStopping() bool {
+	for _, w := range o.byPID {
+		if !w.isStopping() {
+			return false
+		}
+	}
+	return true
 }
 
 // cut ends their sessions at an address, and returns how many these were.
@@ -128,42 +119,6 @@ func siblings(all []procs.Process, pid int) (n int, visible bool) {
 	return n, self.Name == "haproxy"
 }
 
-// reread returns the worker as it is now.
-func (w oldWorker) reread(ctx context.Context) (oldWorker, error) {
-	info, err := w.to.send(ctx, cmdInfo)
-	if err != nil {
-		return w, err
-	}
-	clients, stopping := parseLastClients(info)
-	if w.sealed && stopping && clients == w.sessions() { // No tunnel has ended.
-		return w, nil
-	}
-	w.stopping = w.stopping || stopping
-	if w.servers, err = serversOf(ctx, w.to); err != nil {
-		return w, err
-	}
-	if !w.sealed && stopping && hasOnlyTunnels(ctx, w.to, w.sessions()) {
-		w.sealed = true
-		w.servers, err = serversOf(ctx, w.to) // A tunnel may have begun in between.
-	}
-	if w.sealed {
-		w.servers = slices.DeleteFunc(w.servers, func(s *runningServer) bool { return s.sessions == 0 })
-	} else if w.cookies == nil && slices.ContainsFunc(w.servers, (*runningServer).drains) {
-		w.cookies = map[string]bool{}
-		err = readCookies(ctx, w.to, cmdBackends, w.cookies)
-	}
-	return w, err
-}
-
-// serversOf returns a worker's servers that may get requests or have open ones.
-func serversOf(ctx context.Context, a commandSender) ([]*runningServer, error) {
-	var worker runningWorker
-	if err := worker.readServers(ctx, a); err != nil {
-		return nil, fmt.Errorf("old worker: %w", err)
-	}
-	return worker.where(func(s *runningServer) bool { return s.sessions > 0 || s.state != pool.Down }), nil
-}
-
 var streamLine = regexp.MustCompile(`(?m)^(0x[0-9a-f]+): .* be=(\S+) srv=(\S+) `)
 
 // cutStreams ends the streams of some servers one by one: an old worker refuses all commands for servers.
@@ -196,78 +151,4 @@ func sendSilent(ctx context.Context, to commandSender, commands ...string) error
 		}
 	}
 	return err
-}
-
-// canServe reports whether the worker has a server for each side with a share.
-func (w oldWorker) canServe(t route.Target) bool {
-	for side := range t.Sides {
-		if side.Share > 0 && !slices.ContainsFunc(w.servers, func(s *runningServer) bool { return s.backend == side.Service && s.state == pool.Up }) {
-			return false
-		}
-	}
-	return true
-}
-
-// cmdStreams describes each stream in about 1.5 KB.
-const cmdStreams = "show sess all"
-
-func (w oldWorker) sessions() (n int) {
-	for _, s := range w.servers {
-		n += s.sessions
-	}
-	return n
-}
-
-var connectionCount = regexp.MustCompile(`(?m)^CurrConns: (\d+)$`)
-
-// parseLastClients returns the number of clients in a reply to cmdInfo, if the worker accepts no more.
-func parseLastClients(info string) (clients int, stopping bool) {
-	count := connectionCount.FindStringSubmatch(info)
-	if count == nil || !strings.Contains(info, infoStopping) {
-		return 0, false
-	}
-	clients, err := strconv.Atoi(count[1])
-	return clients, err == nil
-}
-
-// hasOnlyTunnels reports whether a worker accepts no connections, and each of its clients has a tunnel to a server.
-func hasOnlyTunnels(ctx context.Context, worker commandSender, sessions int) bool {
-	clients, streams, isKnown := lastClients(ctx, worker, sessions)
-	return isKnown && countTunnels(streams) >= clients
-}
-
-// lastClients returns the number of a worker's clients and its reply to cmdStreams, if it accepts no connections and has no more clients
-// than sessions at its servers. Clients are counted first: their number only falls.
-func lastClients(ctx context.Context, worker commandSender, sessions int) (clients int, streams string, isKnown bool) {
-	info, err := worker.send(ctx, cmdInfo)
-	clients, stopping := parseLastClients(info)
-	if err != nil || !stopping || clients > sessions {
-		return 0, "", false
-	}
-	streams, err = worker.send(ctx, cmdStreams)
-	return clients, streams, err == nil
-}
-
-var (
-	streamClient = regexp.MustCompile(`\bco0=\S+ ctrl=\S+ xprt=\S+ mux=(\w+) `)
-	// streamServer is scb from HAProxy 2.6 on, and si[1] before.
-	streamServer = regexp.MustCompile(`\n +(?:scb=\S+ flags=\S+ (?:ioto=\S+ )?state=EST |si\[1\]=\S+ \(state=EST )`)
-	tcpFrontend  = regexp.MustCompile(`\n +frontend=\S+ \(id=[1-9]\d* mode=tcp\)`)
-	tcpBackend   = regexp.MustCompile(`\n +backend=\S+ \(id=[1-9]\d* mode=tcp\)`)
-)
-
-// countTunnels counts the streams that have a client connection to themselves and stay at their server until it ends: upgraded HTTP/1
-// connections, and established ones in mode tcp. After any other response, and at any time with HTTP/2, the client may send a new request.
-func countTunnels(reply string) (n int) {
-	for stream := range strings.SplitSeq(reply, "\n0x") {
-		client := streamClient.FindStringSubmatch(stream)
-		switch {
-		case client == nil:
-		case client[1] == "H1" && strings.Contains(stream, " req.st=MSG_TUNNEL rsp.st=MSG_TUNNEL "):
-			n++
-		case client[1] == "PASS" && streamServer.MatchString(stream) && tcpFrontend.MatchString(stream) && tcpBackend.MatchString(stream):
-			n++
-		}
-	}
-	return n
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"rollcall/internal/fleet/route"
+	"rollcall/lbsync/internal/haproxyroutes"
 )
 
 // newestPID serves. No real process has such an id.
@@ -29,10 +30,10 @@ type crowdedMaster struct {
 }
 
 var crowdedReplies = cannedWorker{
-	cmdInfo: "Name: HAProxy\nCurrConns: 1\nStopping: 1\n\n", cmdStreams: tunnelStream, "show map m": "\n",
+	cmdInfo: "Name: HAProxy\nCurrConns: 1\nStopping: 1\n\n", cmdSessions: chatStream, "show map m": "\n",
 	cmdStat:     "# " + strings.Join(statColumns, ",") + "\nweb,a,1,0,UP,0,2\nweb,b,0,0,UP,0,2\n\n",
 	cmdState:    "1\n# " + strings.Join(stateColumns, " ") + "\nweb 1 a 10.0.0.1 0 1 1 0 0 80 0 3\nweb 2 b 10.0.0.2 0 1 1 0 0 80 0 3\n\n",
-	cmdBackends: "# pxname,cookie\nweb,SRV\n\n",
+	cmdBackends: "# pxname,cookie,stot,qcur,wredis,scur\nweb,SRV,9,0,0,1\n\n",
 }
 
 func (m *crowdedMaster) send(_ context.Context, command string, _ ...string) (string, error) {
@@ -81,8 +82,9 @@ func (m *crowdedMaster) with(f func()) {
 func crowdedRounds(t *testing.T, m *crowdedMaster) func() (held string, took time.Duration) {
 	t.Helper()
 	m.started, m.end = time.Now(), t.Context().Done()
-	workers := &oldWorkers{master: m, watch: newOldWatch(m)}
+	workers := &oldWorkers{master: m, watch: newOldWatch(m, func() time.Duration { return 25 * time.Second })}
 	routes := &routeMap{path: "m", pid: newestPID, master: m, old: workers.watch, workers: map[int]*workerMap{}}
+	routes.config = haproxyroutes.NewConfig(nil, "m")
 	return func() (_ string, took time.Duration) {
 		var held []string
 		for range 20 {
@@ -90,7 +92,7 @@ func crowdedRounds(t *testing.T, m *crowdedMaster) func() (held string, took tim
 			began := time.Now()
 			old, incomplete := workers.list(t.Context(), newestPID)
 			held = nil
-			for _, s := range listServers(&parsedFile{}, &runningWorker{}, old, nil) {
+			for _, s := range listServers(&parsedFile{}, &runningWorker{}, old, nil, nil) {
 				held = append(held, s.Addr.Addr().String())
 			}
 			if incomplete != "" {
@@ -107,14 +109,14 @@ func crowdedRounds(t *testing.T, m *crowdedMaster) func() (held string, took tim
 
 func TestManyOldWorkers(t *testing.T) {
 	const one, both = "10.0.0.1", "10.0.0.1 10.0.0.2"
-	response := []string{"MSG_TUNNEL", "MSG_DATA"}
-	drained := slices.Concat(response, []string{"10.0.0.2 0 1", "10.0.0.2 0 0"})
+	idle := []string{"Conns: 1", "Conns: 2"}
+	drained := slices.Concat(idle, []string{"10.0.0.2 0 1", "10.0.0.2 0 0"})
 	for name, tt := range map[string]struct {
 		edits []string
 		want  string
 	}{
-		"tunnels":                  {nil, one},
-		"responses":                {response, both},
+		"streams":                  {nil, one},
+		"idle clients":             {idle, both},
 		"a drained host":           {slices.Concat(drained, []string{"SRV", ""}), one},
 		"a drained host, a cookie": {drained, both},
 	} {
@@ -171,12 +173,26 @@ func TestOldWorkerThatHangs(t *testing.T) {
 // A host is free when the last tunnel to it ends, although the worker stays.
 func TestTunnelOfOldWorkerEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := &crowdedMaster{old: 2, edits: []string{"Conns: 1", "Conns: 2", "b,0", "b,1", tunnelStream, tunnelStream + tunnelStream}}
+		other := strings.Replace(chatStream, "53082", "53083", 1)
+		m := &crowdedMaster{old: 2}
+		m.edits = []string{"Conns: 1", "Conns: 2", "b,0", "b,1", "9,0,0,1", "9,0,0,2", chatStream, chatStream + other}
 		rounds := crowdedRounds(t, m)
 		before, _ := rounds()
 		m.with(func() { m.edits = nil })
 		if after, _ := rounds(); before != "10.0.0.1 10.0.0.2" || after != "10.0.0.1" {
 			t.Errorf("held %q, then %q", before, after)
+		}
+	})
+}
+
+// Among many streams, one has always just ended. That holds no other host beyond the keep-alive time.
+func TestIdleClientsCountForTheKeepAliveTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		rounds := crowdedRounds(t, &crowdedMaster{old: 1, edits: []string{"Conns: 1", "Conns: 2"}})
+		for i, want := range []string{"10.0.0.1 10.0.0.2", "10.0.0.1 10.0.0.2", "10.0.0.1"} {
+			if held, _ := rounds(); held != want {
+				t.Errorf("after %d0 s: %q held, want %q", i+1, held, want)
+			}
 		}
 	})
 }

@@ -5,11 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"rollcall/internal/fleet/route"
 	"rollcall/lbsync"
@@ -49,9 +47,9 @@ type routeMap struct {
 
 // A workerMap is the map of one process, as it was read last.
 type workerMap struct {
-	values      map[string]string // by key; nil: not read yet
-	onlyTunnels bool              // see [oldWorker].sealed
-	closed      map[string]bool   // keys; see [routeMap.closeRoutes]
+	values map[string]string // by key; nil: not read yet
+	// sender is that of an old worker. A later process with the same id has another.
+	sender commandSender
 }
 
 // A mapChange gives a key a value, or with an empty one deletes it.
@@ -72,7 +70,7 @@ func (m *routeMap) Backends(ctx context.Context) (names map[string]bool, isNew b
 		return m.backends, false
 	}
 	if pid == m.pid && !m.rereadBackends {
-		return m.backends, false
+		return m.backends, m.old.changed.Swap(false)
 	}
 	pid, listing, err := m.runtime.ask(ctx, cmdBackendNames)
 	if err != nil {
@@ -160,34 +158,28 @@ func (m *routeMap) syncServing(ctx context.Context, r *round, table route.Table,
 			serving.values = nil
 		}
 	}
-	_, err := m.syncWorker(ctx, r, serving, table, nil)
-	return err
+	changes, err := m.changesFor(ctx, r, serving, table)
+	if err != nil {
+		return err
+	}
+	return m.change(ctx, r, serving, changes)
 }
 
 func (m *routeMap) worker(pid int) *workerMap {
 	if m.workers[pid] == nil {
-		m.workers[pid] = &workerMap{closed: map[string]bool{}}
+		m.workers[pid] = &workerMap{}
 	}
 	return m.workers[pid]
 }
 
-// syncWorker changes a worker's map and reads it back. It skips the changes to targets that canServe refuses, if that is not nil.
-func (m *routeMap) syncWorker(
-	ctx context.Context, to commandSender, w *workerMap, table route.Table, canServe func(route.Target) bool,
-) (skipped []mapChange, err error) {
+// changesFor returns what a worker's map lacks of a table.
+func (m *routeMap) changesFor(ctx context.Context, to commandSender, w *workerMap, table route.Table) (changes []mapChange, err error) {
 	if w.values == nil {
 		if w.values, err = readMap(ctx, to, m.path); err != nil {
 			return nil, err
 		}
 	}
-	changes := slices.DeleteFunc(mapChanges(w.values, table), func(c mapChange) bool {
-		skips := canServe != nil && !canServe(c.to)
-		if skips {
-			skipped = append(skipped, c)
-		}
-		return skips
-	})
-	return skipped, m.change(ctx, to, w, changes)
+	return mapChanges(w.values, table), nil
 }
 
 // change sends changes and reads them back.
@@ -317,121 +309,6 @@ func readMap(ctx context.Context, to commandSender, path string) (map[string]str
 		}
 	}
 	return values, nil
-}
-
-// oldRoutesTimeout limits the time for the maps of all old workers in one round. What is done stays done, and each round has another order.
-const oldRoutesTimeout = 500 * time.Millisecond
-
-// syncOld changes the maps of the other workers: each idle connection of theirs may bring one more request. While HAProxy reads its files,
-// which may be earlier ones, the master does not answer or has another worker.
-func (m *routeMap) syncOld(ctx context.Context, table route.Table) (isBehind func(route.Name) bool) {
-	ctx, cancel := context.WithTimeout(ctx, oldRoutesTimeout)
-	defer cancel()
-	others, areKnown := m.otherWorkers(ctx)
-	behind := map[string]bool{}
-	for pid, old := range others {
-		skipped, err := m.syncOldWorker(ctx, old, m.worker(pid), table)
-		areKnown = areKnown && err == nil
-		for _, c := range skipped {
-			behind[c.key] = true
-		}
-	}
-	return func(name route.Name) bool { return !areKnown || behind[mapKey(name)] }
-}
-
-// otherWorkers returns those that can be asked, and whether these are all. It forgets those that have ended.
-func (m *routeMap) otherWorkers(ctx context.Context) (others map[int]oldWorker, areAll bool) {
-	if m.master == nil {
-		m.workers = map[int]*workerMap{m.pid: m.worker(m.pid)}
-		n, visible := visibleSiblings(m.pid)
-		return nil, visible && n == 0
-	}
-	now, err := readProcesses(ctx, m.master)
-	if err != nil {
-		return nil, false
-	}
-	all := slices.Concat(now.workers, now.old)
-	runs := func(pid int) bool { return slices.ContainsFunc(all, func(p process) bool { return p.pid == pid }) }
-	maps.DeleteFunc(m.workers, func(pid int, _ *workerMap) bool { return !runs(pid) })
-	areAll = runs(m.pid)
-	return m.old.poll(ctx, slices.DeleteFunc(all, func(p process) bool { return p.pid == m.pid })), areAll
-}
-
-// syncOldWorker returns the routes that a worker may still send to a previous target. It leaves a route as it is if the worker has no
-// servers for the new one: they have come after its time.
-func (m *routeMap) syncOldWorker(ctx context.Context, old oldWorker, w *workerMap, table route.Table) (behind []mapChange, err error) {
-	if w.onlyTunnels || old.sealed {
-		return nil, nil
-	}
-	behind, err = m.syncWorker(ctx, old.to, w, table, old.canServe)
-	behind = slices.DeleteFunc(behind, func(c mapChange) bool { return w.closed[c.key] && w.values[c.key] == Unavailable })
-	if len(behind) == 0 && err == nil {
-		return nil, nil
-	}
-	clients, streams, isKnown := lastClients(ctx, old.to, old.sessions())
-	if w.onlyTunnels = isKnown && countTunnels(streams) >= clients; w.onlyTunnels {
-		return nil, nil
-	}
-	if busy, backends := busyClients(streams); err == nil && isKnown && busy >= clients {
-		return m.closeRoutes(ctx, old.to, w, behind, backends)
-	}
-	return behind, err
-}
-
-// closeRoutes is for a worker whose clients all receive a response, which may last for hours. Each can send one more request afterwards.
-// That one gets the answer of [Unavailable], so that nobody has to wait for it. Where this is 503 and no retry, a route stays open unless
-// the responses are those of other sites. closeRoutes returns the routes that stay open.
-func (m *routeMap) closeRoutes(ctx context.Context, to commandSender, w *workerMap, behind []mapChange, backends []string) (open []mapChange, err error) {
-	var changes []mapChange
-	for _, c := range behind {
-		if m.rules().HasRetry(Unavailable) || w.areOfOtherSites(backends, route.Name(c.key).Host()) {
-			changes = append(changes, mapChange{key: c.key, value: Unavailable, isNew: c.isNew})
-		} else {
-			open = append(open, c)
-		}
-	}
-	if err := m.change(ctx, to, w, changes); err != nil {
-		return behind, err
-	}
-	for _, c := range changes {
-		w.closed[c.key] = true
-	}
-	return open, nil
-}
-
-// areOfOtherSites reports whether only the routes of other host names lead to these backends.
-func (w *workerMap) areOfOtherSites(backends []string, host string) bool {
-	others := map[string]bool{}
-	for key, value := range w.values {
-		for backend := range strings.SplitSeq(value, ":") {
-			if route.Name(key).Host() == host && slices.Contains(backends, backend) {
-				return false
-			}
-			others[backend] = true
-		}
-	}
-	return !slices.ContainsFunc(backends, func(backend string) bool { return !others[backend] })
-}
-
-var (
-	streamConnection = regexp.MustCompile(`\bco0=(\S+) ctrl=`)
-	streamBackend    = regexp.MustCompile(`\n +backend=(\S+) \(id=[1-9]`)
-)
-
-// busyClients counts the client connections that have a stream at a backend; with HTTP/2 one has many. It also returns the backends of
-// those that can bring another request.
-func busyClients(reply string) (n int, backends []string) {
-	connections, names := map[string]bool{}, map[string]bool{}
-	for stream := range strings.SplitSeq(reply, "\n0x") {
-		connection, backend := streamConnection.FindStringSubmatch(stream), streamBackend.FindStringSubmatch(stream)
-		if connection == nil || backend == nil {
-			continue
-		}
-		if connections[connection[1]] = true; countTunnels(stream) == 0 {
-			names[backend[1]] = true
-		}
-	}
-	return len(connections), slices.Collect(maps.Keys(names))
 }
 
 // Review returns what the operator's rules and listeners do wrong with the routes.

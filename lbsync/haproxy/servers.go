@@ -45,7 +45,7 @@ type backendAddr struct {
 }
 
 // listServers returns the servers of all workers, sorted by backend and address.
-func listServers(want *parsedFile, worker *runningWorker, old []oldWorker, sticky map[string]bool) []serving.Server {
+func listServers(want *parsedFile, worker *runningWorker, old []oldWorker, departed departures, sticky map[string]bool) []serving.Server {
 	list := make([]serving.Server, 0, worker.count())
 	add := func(s *runningServer, leaving bool) {
 		siblings := worker.backends[s.backend]
@@ -90,7 +90,7 @@ func listServers(want *parsedFile, worker *runningWorker, old []oldWorker, stick
 		}
 	}
 	if len(old) > 0 {
-		list = withOldWorkers(list, old, sections)
+		list = withOldWorkers(list, old, departed, sections)
 	}
 	order := func(a, b serving.Server) int {
 		return cmp.Or(cmp.Compare(a.Backend, b.Backend), a.Addr.Compare(b.Addr))
@@ -117,7 +117,7 @@ func (s *runningServer) role() serving.Role {
 
 // withOldWorkers adds the servers of old workers to a list: those with open requests, and those that may still get
 // new ones. HAProxy does not let anybody change the servers of an old worker. Written are the file's backends.
-func withOldWorkers(list []serving.Server, old []oldWorker, written map[string]*backend) []serving.Server {
+func withOldWorkers(list []serving.Server, old []oldWorker, departed departures, written map[string]*backend) []serving.Server {
 	at := make(map[backendAddr]int, len(list))
 	for i, s := range list {
 		at[backendAddr{s.Backend, s.Addr}] = i
@@ -126,7 +126,7 @@ func withOldWorkers(list []serving.Server, old []oldWorker, written map[string]*
 		for _, s := range w.servers {
 			b := written[s.backend]
 			isSticky := w.cookies[s.backend] || b != nil && b.sticky
-			sends := !w.sealed && (s.state == pool.Up || s.drains() && isSticky)
+			sends := w.mayHaveSent(departed[backendAddr{s.backend, s.addr}].seenAt) && (s.state == pool.Up || s.drains() && isSticky)
 			if !s.addr.IsValid() || !sends && s.sessions == 0 {
 				continue
 			}

@@ -39,7 +39,7 @@ func (d *Driver) Sync(ctx context.Context, file []byte) (lbsync.SyncResult, erro
 	if err != nil {
 		return lbsync.SyncResult{Running: true}, err
 	}
-	if isSettled(result) {
+	if d.isSettled(result) {
 		d.baseline = baseline{want, result.Servers}
 	}
 	return result, nil
@@ -217,8 +217,15 @@ func (d *Driver) readServers(ctx context.Context, r *round, result *lbsync.SyncR
 		}
 	}
 	sticky, err := worker.sticky(ctx, r, want)
+	readBy := time.Now()
 	old, incomplete := d.old.list(ctx, worker.pid)
-	result.OldWorkers, result.Servers = len(old), listServers(want, worker, old, sticky)
+	backends := worker.backends
+	if worker.isPartial() {
+		backends = d.cache.backends
+	}
+	departed := d.old.watch.noteDepartures(old, backends, readBy)
+	result.OldWorkers = len(old)
+	result.Servers = listServers(want, worker, old, departed, sticky)
 	switch withoutAddr := worker.where(func(s *runningServer) bool { return s.withoutAddr }); {
 	case want.generation != "" && worker.generation == "":
 		result.LacksFile = true

@@ -19,7 +19,7 @@ type Map interface {
 	// Render returns the file. It begins with "# Written by registry lbsync." and has the comments of [route.Table.AppendComments].
 	Render(table route.Table) []byte
 	// Backends returns those of the running balancer as it was seen last, without the operator's, or nil. isNew is true if that may be
-	// another process than before.
+	// another process than before, or if its old workers need a Sync.
 	Backends(ctx context.Context) (names map[string]bool, isNew bool)
 	// Succeed takes over what the map of the previous configuration has seen of the balancer.
 	Succeed(previous Map)
