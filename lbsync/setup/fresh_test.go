@@ -93,12 +93,19 @@ func TestFreshServesLaterHosts(t *testing.T) {
 // Old workers end and idle WebSockets stay. The operator's own limits win.
 func TestFreshTimeouts(t *testing.T) {
 	t.Parallel()
-	for own, want := range map[string][3]int{"": {1, 1, 2}, "\n    timeout tunnel 1d\nglobal\n    hard-stop-after 1d\n": {}} {
+	for own, want := range map[string][4]int{
+		"":                                      {1, 1, 1, 2},
+		"\nglobal\n    mworker-max-reloads 5\n": {1, 0, 1, 2},
+		"\n    timeout tunnel 1d\nglobal\n    hard-stop-after 1d\n": {},
+	} {
 		f, dir := newFresh(t, "")
 		write(t, f.File, read(t, f.File)+own)
 		carryOut(t, f)
 		count := func(name, line string) int { return strings.Count(read(t, dir+"/"+name), line) }
-		got := [3]int{count("frontend.cfg", "hard-stop-after 5m"), count("pools.cfg", "timeout tunnel 1h"), count("lbsync.yaml", "timeout tunnel 1h")}
+		got := [4]int{
+			count("frontend.cfg", "hard-stop-after 12h"), count("frontend.cfg", "mworker-max-reloads 20"),
+			count("pools.cfg", "timeout tunnel 1h"), count("lbsync.yaml", "timeout tunnel 1h"),
+		}
 		if got != want {
 			t.Errorf("with %q: %v lines, want %v", own, got, want)
 		}

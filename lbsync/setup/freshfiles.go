@@ -64,16 +64,17 @@ func (s *freshSite) render(name string, service haproxyService) (string, error) 
 		"Service": s.Service, "Others": names{s.Service: true}.free("others"), "Dir": servicesDir,
 		"Frontend": s.frontend.path, "Pools": s.pools.path, "Check": checkCommand(s.program, s.configs, s.frontend.path, "{file}"),
 		"RuntimeSocket": s.runtimeSocket(), "AddsSocket": findSocket(s.own) == "", "MasterSocket": masterSocketOf(service.args()),
-		"AddsHardStop": !s.hasHardStop(), "AddsTunnel": !s.hasTunnelTimeout(),
-		"Map": s.routesMap, "Lookups": lookups, "Choices": choices, "Unavailable": haproxy.Unavailable,
+		"AddsHardStop": !s.hasLine("hard-stop-after"), "AddsMaxReloads": !s.hasLine("mworker-max-reloads"),
+		"AddsTunnel": !s.hasTunnelTimeout(),
+		"Map":        s.routesMap, "Lookups": lookups, "Choices": choices, "Unavailable": haproxy.Unavailable,
 		"Open": haproxyrules.Open(s.routesMap), "Close": haproxyrules.Close, "Retry": haproxyrules.Retry, "HostName": haproxyrules.HostName,
 	})
 	return b.String(), err
 }
 
-// hasHardStop reports whether the operator limits the life of old workers.
-func (s *freshSite) hasHardStop() bool {
-	return slices.ContainsFunc(sectionsOf(s.own), func(one *section) bool { return about(one.Lines, "hard-stop-after") != nil })
+// hasLine reports whether the operator's files have a keyword.
+func (s *freshSite) hasLine(keyword string) bool {
+	return slices.ContainsFunc(sectionsOf(s.own), func(one *section) bool { return about(one.Lines, keyword) != nil })
 }
 
 // hasTunnelTimeout reports whether lbsync's backends inherit one. A frontend cannot set it.

@@ -78,7 +78,6 @@ frontend {{ if $secure }}rollcall.http{{ else if hasKey .Values.balancer.service
 {{ include "rollcall.joined.global" . }}
     log stdout format raw daemon notice
     stats socket /run/rollcall/admin.sock mode 600 level admin
-    mworker-max-reloads 20
     {{- if include "rollcall.httpsRules" . }}
     ssl-default-bind-ciphers ECDHE+AESGCM:ECDHE+CHACHA20
     ssl-default-bind-options ssl-min-ver TLSv1.2 no-tls-tickets

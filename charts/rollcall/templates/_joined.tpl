@@ -26,7 +26,8 @@ haproxy:
 
 {{- define "rollcall.joined.global" -}}
 global
-    hard-stop-after 5m
+    hard-stop-after 12h
+    mworker-max-reloads 20
 {{- end -}}
 
 {{- define "rollcall.joined.frontend" -}}

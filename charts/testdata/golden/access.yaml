@@ -341,10 +341,10 @@ data:
     token_file: /token/token
   haproxy.cfg: |
     global
-        hard-stop-after 5m
+        hard-stop-after 12h
+        mworker-max-reloads 20
         log stdout format raw daemon notice
         stats socket /run/rollcall/admin.sock mode 600 level admin
-        mworker-max-reloads 20
 
     defaults
         mode http
@@ -661,7 +661,7 @@ spec:
         app.kubernetes.io/instance: rc
         app.kubernetes.io/name: rollcall
       annotations:
-        checksum/config: ad81c52c9116858d551b46458f872195aeccd831e37f4d2df3aa0f506c04bdb3
+        checksum/config: 13257558104c674f5890fbf50fc0180d36f3a34f35accaad8e3a03c9551d103c
     spec:
       serviceAccountName: rc-rollcall
       automountServiceAccountToken: false

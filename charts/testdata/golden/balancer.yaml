@@ -234,10 +234,10 @@ data:
       quiet: 100ms
   haproxy.cfg: |
     global
-        hard-stop-after 5m
+        hard-stop-after 12h
+        mworker-max-reloads 20
         log stdout format raw daemon notice
         stats socket /run/rollcall/admin.sock mode 600 level admin
-        mworker-max-reloads 20
 
     defaults
         mode http
@@ -473,7 +473,7 @@ spec:
         app.kubernetes.io/instance: rc
         app.kubernetes.io/name: rollcall
       annotations:
-        checksum/config: 9cb3c71e6c55011af742a9ed3f6f46e60f80e8e87ce6c5ac0bc5fc4ba97e7753
+        checksum/config: a7bb682ca71e79c5620664af5d8ffe37e3b722258d023af0e297be09bbad590f
     spec:
       serviceAccountName: rc-rollcall
       automountServiceAccountToken: false

@@ -154,10 +154,10 @@ data:
       key: /joined/var/lib/rollcall/balancer/key.pem
   haproxy.cfg: |
     global
-        hard-stop-after 5m
+        hard-stop-after 12h
+        mworker-max-reloads 20
         log stdout format raw daemon notice
         stats socket /run/rollcall/admin.sock mode 600 level admin
-        mworker-max-reloads 20
         ssl-default-bind-ciphers ECDHE+AESGCM:ECDHE+CHACHA20
         ssl-default-bind-options ssl-min-ver TLSv1.2 no-tls-tickets
 
@@ -403,7 +403,7 @@ spec:
         app.kubernetes.io/instance: rc
         app.kubernetes.io/name: rollcall
       annotations:
-        checksum/config: ebbc6097b5abd3566e450c2a2ab17df0e0e42698d5ad1b2160122b56842bd1a8
+        checksum/config: 45d24ebb16765080af55d155cbc945f26620d5b8b1e6252dc19e6aaad092eeb7
     spec:
       serviceAccountName: rc-rollcall
       automountServiceAccountToken: false

@@ -334,10 +334,10 @@ data:
     token_file: /token/token
   haproxy.cfg: |
     global
-        hard-stop-after 5m
+        hard-stop-after 12h
+        mworker-max-reloads 20
         log stdout format raw daemon notice
         stats socket /run/rollcall/admin.sock mode 600 level admin
-        mworker-max-reloads 20
         ssl-default-bind-ciphers ECDHE+AESGCM:ECDHE+CHACHA20
         ssl-default-bind-options ssl-min-ver TLSv1.2 no-tls-tickets
 
@@ -678,7 +678,7 @@ spec:
         app.kubernetes.io/instance: rc
         app.kubernetes.io/name: rollcall
       annotations:
-        checksum/config: a096d38d285a635a00f52880cb3441465f43d63c3f1cb97f428642345345f71c
+        checksum/config: 80c815c661293945d73ff989ac9d658f8b19ea52b76a66d7ec4dec44becc13dc
     spec:
       serviceAccountName: rc-rollcall
       automountServiceAccountToken: false

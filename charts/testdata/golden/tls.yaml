@@ -227,10 +227,10 @@ data:
       key: /tls/tls.key
   haproxy.cfg: |
     global
-        hard-stop-after 5m
+        hard-stop-after 12h
+        mworker-max-reloads 20
         log stdout format raw daemon notice
         stats socket /run/rollcall/admin.sock mode 600 level admin
-        mworker-max-reloads 20
 
     defaults
         mode http
@@ -486,7 +486,7 @@ spec:
         app.kubernetes.io/instance: rc
         app.kubernetes.io/name: rollcall
       annotations:
-        checksum/config: 5869d9edd51f39cb59363e2d3a4f0608ecc0679590c94c97eb62bf892a07f387
+        checksum/config: 0b0fcbbb923cf57a7fc275f329978effa5f11c89df40e5c76d887c4375d8e90d
     spec:
       serviceAccountName: rc-rollcall
       automountServiceAccountToken: false

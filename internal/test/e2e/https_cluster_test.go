@@ -41,7 +41,7 @@ func (s *securedSite) addBalancer(t *testing.T) securedBalancer {
 	number := len(s.balancers) + 1
 	b, err := s.JoinBalancer(t.Context(), testsite.BalancerOptions{Name: fmt.Sprint("lb", number), Bind: s.ca.balancerBind(number)})
 	must(t, err)
-	must(t, b.Edit(b.Frontend, "hard-stop-after 5m", "hard-stop-after 1s"), b.Start(t.Context()))
+	must(t, b.Edit(b.Frontend, "hard-stop-after 12h", "hard-stop-after 1s"), b.Start(t.Context()))
 	added := securedBalancer{b, tlsVisitor{s.ca.balancerBind(number), s.ca.roots}}
 	s.balancers = append(s.balancers, added)
 	added.awaitReady(t)
