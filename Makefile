@@ -57,7 +57,7 @@ KUBERNETES ?=
 TRAEFIKS ?= 3.0 3
 
 # The release whose manual `make compat` runs.
-LAST_RELEASE := e629514d
+LAST_RELEASE := f5ba96bf
 
 # The released commit that `make compat`, `make try-kubernetes` and the benchmarks test against, and that `make record-release` records.
 RELEASED ?= $(LAST_RELEASE)

@@ -126,12 +126,32 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-// releasedLinks are in the help, errors and generated files of the releases bb3b3f8 and e629514d, whose users read this manual.
-const releasedLinks = `docs/access.md docs/alerts.md docs/api.md docs/autoscaling.md docs/backup.md docs/by-hand.md docs/cloud-hooks.md docs/cluster.md
-	docs/configuration.md docs/deploy.md docs/docker.md docs/feeds.md docs/hosts.md docs/install.md docs/kubernetes-pods.md
-	docs/kubernetes.md docs/lbsync-yaml.md#values docs/limits.md docs/metrics.md docs/network.md#several-networks docs/quickstart.md
-	docs/recipes.md docs/replication.md docs/route-rules.md docs/routes.md docs/routes.md#limits docs/routes.md#turn-routes-on
-	docs/status.md docs/troubleshooting.md`
+// releasedLinks are in the help, errors and generated files of the releases from bb3b3f8 to f5ba96bf, whose users read this manual.
+const releasedLinks = `docs/access-yaml.md docs/access.md docs/alerts.md docs/alerts.md#rollcallagentcannotregister
+	docs/alerts.md#rollcallagentmisconfigured docs/alerts.md#rollcallagentsourceunreachable docs/alerts.md#rollcallauditlineslost
+	docs/alerts.md#rollcallbalancerdown docs/alerts.md#rollcallbalancersilent docs/alerts.md#rollcallcertificateexpired
+	docs/alerts.md#rollcallcertificateexpires docs/alerts.md#rollcallclockahead docs/alerts.md#rollcallcredentialsrefused
+	docs/alerts.md#rollcalldiskfailing docs/alerts.md#rollcalldown docs/alerts.md#rollcallentriesdropped
+	docs/alerts.md#rollcallfilesnearlimit docs/alerts.md#rollcallforwardedheartbeatspending docs/alerts.md#rollcallgoroutinesleak
+	docs/alerts.md#rollcallgossipkeysunusable docs/alerts.md#rollcallheartbeatsrefused docs/alerts.md#rollcallhostslost
+	docs/alerts.md#rollcallissuerkeysexpire docs/alerts.md#rollcalllbsynccertificateexpires docs/alerts.md#rollcalllbsyncconfigrefused
+	docs/alerts.md#rollcalllbsyncdown docs/alerts.md#rollcalllbsyncentriesrejected docs/alerts.md#rollcalllbsyncholdspool
+	docs/alerts.md#rollcalllbsynchostsfail docs/alerts.md#rollcalllbsynchttpscertificateexpires docs/alerts.md#rollcalllbsyncnoregistry
+	docs/alerts.md#rollcalllbsyncnosecondsite docs/alerts.md#rollcalllbsyncoutofdate docs/alerts.md#rollcalllbsyncpoolempty
+	docs/alerts.md#rollcalllbsyncreloadsfail docs/alerts.md#rollcalllbsyncreportsfail docs/alerts.md#rollcalllbsyncrequestsfail
+	docs/alerts.md#rollcalllbsyncroutesnotapplied docs/alerts.md#rollcalllbsyncslow docs/alerts.md#rollcalllbsynctlsfilesunusable
+	docs/alerts.md#rollcallleasesorphaned docs/alerts.md#rollcalllimitreached docs/alerts.md#rollcallmembersmissing
+	docs/alerts.md#rollcallmemorynearlimit docs/alerts.md#rollcallnodedown docs/alerts.md#rollcallnodenotready
+	docs/alerts.md#rollcallnodesdiffer docs/alerts.md#rollcallnodeslow docs/alerts.md#rollcalloutage docs/alerts.md#rollcallpacketslost
+	docs/alerts.md#rollcallproblem docs/alerts.md#rollcallqueueunreachable docs/alerts.md#rollcallremovalspileup
+	docs/alerts.md#rollcallreplicationfaults docs/alerts.md#rollcallreplicationlags docs/alerts.md#rollcallreplicationsilent
+	docs/alerts.md#rollcallrulesunusable docs/alerts.md#rollcallstrangers docs/alerts.md#rollcalltlsfilesunusable
+	docs/alerts.md#rollcalltokenexpires docs/alerts.md#rollcallwatcherslost docs/api.md docs/autoscaling.md docs/backup.md docs/by-hand.md
+	docs/cloud-hooks.md docs/cluster.md docs/configuration.md docs/deploy.md docs/docker.md docs/feeds.md docs/hosts.md docs/https.md
+	docs/install.md docs/kubernetes-pods.md docs/kubernetes.md docs/kubernetes.md#a-release-without-a-ca docs/lbsync-yaml.md
+	docs/lbsync-yaml.md#values docs/lbsync.md docs/limits.md docs/metrics.md docs/network.md docs/network.md#several-networks
+	docs/quickstart.md docs/recipes.md docs/replication.md docs/rolling-deploy.md docs/route-rules.md docs/routes.md docs/routes.md#limits
+	docs/routes.md#turn-routes-on docs/services.md docs/services.md#what-wins docs/status.md docs/troubleshooting.md docs/upgrade.md`
 
 // Each page and heading that a program names exists.
 func TestLinksOfPrograms(t *testing.T) {

@@ -11,8 +11,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   podSelector:
     matchLabels:
@@ -73,8 +73,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 automountServiceAccountToken: false
 ---
 # Source: rollcall/templates/statefulset.yaml
@@ -90,8 +90,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 data:
   join: ""
 ---
@@ -107,8 +107,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   type: ClusterIP
   internalTrafficPolicy: Cluster
@@ -132,8 +132,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
     rollcall-scrape: "true"
 spec:
   type: ClusterIP
@@ -160,8 +160,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   replicas: 1
   serviceName: rc-rollcall-headless
@@ -214,7 +214,7 @@ spec:
               app.kubernetes.io/component: node
       containers:
         - name: node
-          image: rollcall:0.2.0
+          image: rollcall:0.3.0
           imagePullPolicy: IfNotPresent
           args:
             - serve
@@ -325,8 +325,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   schedule: "*/30 * * * *"
   concurrencyPolicy: Forbid
@@ -367,7 +367,7 @@ spec:
               value: edge
           containers:
             - name: backup
-              image: rollcall:0.2.0
+              image: rollcall:0.3.0
               imagePullPolicy: IfNotPresent
               args:
                 - backup
@@ -406,8 +406,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -427,7 +427,7 @@ spec:
       type: RuntimeDefault
   initContainers:
     - name: register
-      image: rollcall:0.2.0
+      image: rollcall:0.3.0
       imagePullPolicy: IfNotPresent
       args:
         - set
@@ -446,7 +446,7 @@ spec:
         requests: {cpu: 10m, memory: 32Mi}
         limits: {cpu: 500m, memory: 64Mi}
     - name: read
-      image: rollcall:0.2.0
+      image: rollcall:0.3.0
       imagePullPolicy: IfNotPresent
       args:
         - get
@@ -463,7 +463,7 @@ spec:
         requests: {cpu: 10m, memory: 32Mi}
         limits: {cpu: 500m, memory: 64Mi}
     - name: list
-      image: rollcall:0.2.0
+      image: rollcall:0.3.0
       imagePullPolicy: IfNotPresent
       args:
         - ls
@@ -480,7 +480,7 @@ spec:
         requests: {cpu: 10m, memory: 32Mi}
         limits: {cpu: 500m, memory: 64Mi}
     - name: watch-its-end
-      image: rollcall:0.2.0
+      image: rollcall:0.3.0
       imagePullPolicy: IfNotPresent
       args:
         - watch
@@ -497,7 +497,7 @@ spec:
         requests: {cpu: 10m, memory: 32Mi}
         limits: {cpu: 500m, memory: 64Mi}
     - name: register-again
-      image: rollcall:0.2.0
+      image: rollcall:0.3.0
       imagePullPolicy: IfNotPresent
       args:
         - set
@@ -516,7 +516,7 @@ spec:
         limits: {cpu: 500m, memory: 64Mi}
   containers:
     - name: deregister
-      image: rollcall:0.2.0
+      image: rollcall:0.3.0
       imagePullPolicy: IfNotPresent
       args:
         - rm

@@ -12,8 +12,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   podSelector:
     matchLabels:
@@ -43,8 +43,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   podSelector:
     matchLabels:
@@ -113,8 +113,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -136,8 +136,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   maxUnavailable: 1
   # A node that is not ready may always be evicted.
@@ -160,8 +160,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 automountServiceAccountToken: false
 ---
 # Source: rollcall/templates/serviceaccount.yaml
@@ -176,8 +176,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 automountServiceAccountToken: false
 ---
 # Source: rollcall/templates/balancer-config.yaml
@@ -192,8 +192,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 data:
   lbsync.yaml: |
     # Created by Rollcall's chart, so "registry service set" overrides its default for retries.
@@ -298,8 +298,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 data:
   join: "rc-rollcall-headless:7946"
 ---
@@ -313,8 +313,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
   name: rc-rollcall-forget-ns
   namespace: ns
 rules:
@@ -330,8 +330,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
   name: rc-rollcall-forget-ns
   namespace: ns
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: rc-rollcall-forget-ns}
@@ -350,8 +350,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   type: LoadBalancer
   externalTrafficPolicy: Local
@@ -375,8 +375,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
     rollcall-scrape: "true"
 spec:
   type: ClusterIP
@@ -401,8 +401,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   type: ClusterIP
   internalTrafficPolicy: Cluster
@@ -426,8 +426,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
     rollcall-scrape: "true"
 spec:
   type: ClusterIP
@@ -454,8 +454,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   replicas: 2
   strategy:
@@ -498,7 +498,7 @@ spec:
               app.kubernetes.io/component: balancer
       initContainers:
         - name: start
-          image: rollcall-balancer:0.2.0
+          image: rollcall-balancer:0.3.0
           imagePullPolicy: IfNotPresent
           command:
             - sh
@@ -524,7 +524,7 @@ spec:
             - {name: run, mountPath: /run/rollcall}
       containers:
         - name: haproxy
-          image: rollcall-balancer:0.2.0
+          image: rollcall-balancer:0.3.0
           imagePullPolicy: IfNotPresent
           command: [haproxy, -W, -n, "8000", -S, /run/rollcall/master.sock, -f, /config/haproxy.cfg, -f, /run/rollcall/pools.cfg]
           env:
@@ -566,7 +566,7 @@ spec:
             - {name: config, mountPath: /config, readOnly: true}
             - {name: run, mountPath: /run/rollcall}
         - name: lbsync
-          image: rollcall-balancer:0.2.0
+          image: rollcall-balancer:0.3.0
           imagePullPolicy: IfNotPresent
           # --adopt: the first file is that of the ConfigMap, which lbsync did not write.
           command: [registry, lbsync, --config=/config/lbsync.yaml, --adopt, --log-format=json]
@@ -634,8 +634,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   replicas: 1
   selector:
@@ -669,7 +669,7 @@ spec:
               app.kubernetes.io/component: forget
       containers:
         - name: forget
-          image: rollcall:0.2.0
+          image: rollcall:0.3.0
           imagePullPolicy: IfNotPresent
           args:
             - hooks
@@ -705,8 +705,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   replicas: 3
   serviceName: rc-rollcall-headless
@@ -759,7 +759,7 @@ spec:
               app.kubernetes.io/component: node
       containers:
         - name: node
-          image: rollcall:0.2.0
+          image: rollcall:0.3.0
           imagePullPolicy: IfNotPresent
           args:
             - serve
@@ -870,8 +870,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   groups:
     - name: rollcall-status
@@ -1653,8 +1653,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   selector:
     matchLabels:
@@ -1685,8 +1685,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   selector:
     matchLabels:
@@ -1716,8 +1716,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -1737,7 +1737,7 @@ spec:
       type: RuntimeDefault
   initContainers:
     - name: register
-      image: rollcall:0.2.0
+      image: rollcall:0.3.0
       imagePullPolicy: IfNotPresent
       args:
         - set
@@ -1756,7 +1756,7 @@ spec:
         requests: {cpu: 10m, memory: 32Mi}
         limits: {cpu: 500m, memory: 64Mi}
     - name: read
-      image: rollcall:0.2.0
+      image: rollcall:0.3.0
       imagePullPolicy: IfNotPresent
       args:
         - get
@@ -1773,7 +1773,7 @@ spec:
         requests: {cpu: 10m, memory: 32Mi}
         limits: {cpu: 500m, memory: 64Mi}
     - name: list
-      image: rollcall:0.2.0
+      image: rollcall:0.3.0
       imagePullPolicy: IfNotPresent
       args:
         - ls
@@ -1790,7 +1790,7 @@ spec:
         requests: {cpu: 10m, memory: 32Mi}
         limits: {cpu: 500m, memory: 64Mi}
     - name: watch-its-end
-      image: rollcall:0.2.0
+      image: rollcall:0.3.0
       imagePullPolicy: IfNotPresent
       args:
         - watch
@@ -1807,7 +1807,7 @@ spec:
         requests: {cpu: 10m, memory: 32Mi}
         limits: {cpu: 500m, memory: 64Mi}
     - name: register-again
-      image: rollcall:0.2.0
+      image: rollcall:0.3.0
       imagePullPolicy: IfNotPresent
       args:
         - set
@@ -1826,7 +1826,7 @@ spec:
         limits: {cpu: 500m, memory: 64Mi}
   containers:
     - name: deregister
-      image: rollcall:0.2.0
+      image: rollcall:0.3.0
       imagePullPolicy: IfNotPresent
       args:
         - rm

@@ -11,8 +11,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   podSelector:
     matchLabels:
@@ -68,8 +68,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   maxUnavailable: 1
   # A node that is not ready may always be evicted.
@@ -92,8 +92,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 automountServiceAccountToken: false
 ---
 # Source: rollcall/templates/statefulset.yaml
@@ -109,8 +109,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 data:
   join: "rc-rollcall-headless:7946"
 ---
@@ -126,8 +126,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   type: ClusterIP
   internalTrafficPolicy: Cluster
@@ -151,8 +151,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
     rollcall-scrape: "true"
 spec:
   type: ClusterIP
@@ -179,8 +179,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   replicas: 3
   serviceName: rc-rollcall-headless
@@ -233,7 +233,7 @@ spec:
               app.kubernetes.io/component: node
       containers:
         - name: node
-          image: rollcall:0.2.0
+          image: rollcall:0.3.0
           imagePullPolicy: IfNotPresent
           args:
             - serve
@@ -344,8 +344,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -365,7 +365,7 @@ spec:
       type: RuntimeDefault
   initContainers:
     - name: register
-      image: rollcall:0.2.0
+      image: rollcall:0.3.0
       imagePullPolicy: IfNotPresent
       args:
         - set
@@ -384,7 +384,7 @@ spec:
         requests: {cpu: 10m, memory: 32Mi}
         limits: {cpu: 500m, memory: 64Mi}
     - name: read
-      image: rollcall:0.2.0
+      image: rollcall:0.3.0
       imagePullPolicy: IfNotPresent
       args:
         - get
@@ -401,7 +401,7 @@ spec:
         requests: {cpu: 10m, memory: 32Mi}
         limits: {cpu: 500m, memory: 64Mi}
     - name: list
-      image: rollcall:0.2.0
+      image: rollcall:0.3.0
       imagePullPolicy: IfNotPresent
       args:
         - ls
@@ -418,7 +418,7 @@ spec:
         requests: {cpu: 10m, memory: 32Mi}
         limits: {cpu: 500m, memory: 64Mi}
     - name: watch-its-end
-      image: rollcall:0.2.0
+      image: rollcall:0.3.0
       imagePullPolicy: IfNotPresent
       args:
         - watch
@@ -435,7 +435,7 @@ spec:
         requests: {cpu: 10m, memory: 32Mi}
         limits: {cpu: 500m, memory: 64Mi}
     - name: register-again
-      image: rollcall:0.2.0
+      image: rollcall:0.3.0
       imagePullPolicy: IfNotPresent
       args:
         - set
@@ -454,7 +454,7 @@ spec:
         limits: {cpu: 500m, memory: 64Mi}
   containers:
     - name: deregister
-      image: rollcall:0.2.0
+      image: rollcall:0.3.0
       imagePullPolicy: IfNotPresent
       args:
         - rm

@@ -12,8 +12,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   podSelector:
     matchLabels:
@@ -42,8 +42,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -65,8 +65,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 automountServiceAccountToken: false
 ---
 # Source: rollcall/templates/forget.yaml
@@ -81,8 +81,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 automountServiceAccountToken: false
 ---
 # Source: rollcall/templates/serviceaccount.yaml
@@ -97,8 +97,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 automountServiceAccountToken: false
 ---
 # Source: rollcall/templates/balancer-config.yaml
@@ -113,8 +113,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 data:
   lbsync.yaml: |
     # Created by Rollcall for a pod, so "registry service set" overrides its default for retries.
@@ -235,8 +235,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
   name: rc-rollcall-sync-ns
   namespace: ns
 rules:
@@ -253,8 +253,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
   name: rc-rollcall-forget-ns
   namespace: ns
 rules:
@@ -270,8 +270,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
   name: rc-rollcall-sync-ns
   namespace: ns
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: rc-rollcall-sync-ns}
@@ -288,8 +288,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
   name: rc-rollcall-forget-ns
   namespace: ns
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: rc-rollcall-forget-ns}
@@ -308,8 +308,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   type: ClusterIP
   selector:
@@ -333,8 +333,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
     rollcall-scrape: "true"
 spec:
   type: ClusterIP
@@ -359,8 +359,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
     rollcall-scrape: "true"
 spec:
   type: ClusterIP
@@ -384,8 +384,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   replicas: 2
   strategy:
@@ -434,7 +434,7 @@ spec:
           - --root=/joined
           - --no-start
           - --bind=:8080
-          image: rollcall:0.2.0
+          image: rollcall:0.3.0
           imagePullPolicy: IfNotPresent
           name: join
           resources:
@@ -458,7 +458,7 @@ spec:
           - mountPath: /joined
             name: joined
         - name: start
-          image: rollcall-balancer:0.2.0
+          image: rollcall-balancer:0.3.0
           imagePullPolicy: IfNotPresent
           command:
             - sh
@@ -493,7 +493,7 @@ spec:
             - {name: joined, mountPath: /joined, readOnly: true}
       containers:
         - name: haproxy
-          image: rollcall-balancer:0.2.0
+          image: rollcall-balancer:0.3.0
           imagePullPolicy: IfNotPresent
           command: [haproxy, -W, -n, "8000", -S, /run/rollcall/master.sock, -f, /config/haproxy.cfg, -f, /run/rollcall/pools.cfg]
           env:
@@ -534,7 +534,7 @@ spec:
             - {name: config, mountPath: /config, readOnly: true}
             - {name: run, mountPath: /run/rollcall}
         - name: lbsync
-          image: rollcall-balancer:0.2.0
+          image: rollcall-balancer:0.3.0
           imagePullPolicy: IfNotPresent
           # --adopt: the first file is that of the ConfigMap, which lbsync did not write.
           command: [registry, lbsync, --config=/run/rollcall/lbsync.yaml, --adopt, --log-format=json, "--monitoring-listen=0.0.0.0:4004"]
@@ -614,8 +614,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   replicas: 2
   selector:
@@ -654,7 +654,7 @@ spec:
           - --token-file=/join/token
           - --root=/joined
           - --no-start
-          image: rollcall:0.2.0
+          image: rollcall:0.3.0
           imagePullPolicy: IfNotPresent
           name: join
           resources:
@@ -679,7 +679,7 @@ spec:
             name: joined
       containers:
         - name: sync
-          image: rollcall:0.2.0
+          image: rollcall:0.3.0
           imagePullPolicy: IfNotPresent
           args:
             - hooks
@@ -725,8 +725,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   replicas: 1
   selector:
@@ -766,7 +766,7 @@ spec:
           - --root=/joined
           - --no-start
           - --forget-only
-          image: rollcall:0.2.0
+          image: rollcall:0.3.0
           imagePullPolicy: IfNotPresent
           name: join
           resources:
@@ -791,7 +791,7 @@ spec:
             name: joined
       containers:
         - name: forget
-          image: rollcall:0.2.0
+          image: rollcall:0.3.0
           imagePullPolicy: IfNotPresent
           args:
             - hooks
@@ -838,8 +838,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   selector:
     matchLabels:
@@ -869,8 +869,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   selector:
     matchLabels:

@@ -11,8 +11,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   podSelector:
     matchLabels:
@@ -71,8 +71,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   maxUnavailable: 1
   # A node that is not ready may always be evicted.
@@ -95,8 +95,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 automountServiceAccountToken: false
 ---
 # Source: rollcall/templates/dashboards.yaml
@@ -111,9 +111,9 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     grafana_dashboard: "1"
-    helm.sh/chart: rollcall-0.2.0
+    helm.sh/chart: rollcall-0.3.0
   annotations:
     grafana_folder: Rollcall
 data:
@@ -132,9 +132,9 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     grafana_dashboard: "1"
-    helm.sh/chart: rollcall-0.2.0
+    helm.sh/chart: rollcall-0.3.0
   annotations:
     grafana_folder: Rollcall
 data:
@@ -153,9 +153,9 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     grafana_dashboard: "1"
-    helm.sh/chart: rollcall-0.2.0
+    helm.sh/chart: rollcall-0.3.0
   annotations:
     grafana_folder: Rollcall
 data:
@@ -174,9 +174,9 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     grafana_dashboard: "1"
-    helm.sh/chart: rollcall-0.2.0
+    helm.sh/chart: rollcall-0.3.0
   annotations:
     grafana_folder: Rollcall
 data:
@@ -195,9 +195,9 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     grafana_dashboard: "1"
-    helm.sh/chart: rollcall-0.2.0
+    helm.sh/chart: rollcall-0.3.0
   annotations:
     grafana_folder: Rollcall
 data:
@@ -225,8 +225,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 data:
   join: "rc-rollcall-headless:7946"
 ---
@@ -242,8 +242,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   type: ClusterIP
   internalTrafficPolicy: Cluster
@@ -267,8 +267,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
     rollcall-scrape: "true"
 spec:
   type: ClusterIP
@@ -295,8 +295,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   replicas: 5
   serviceName: rc-rollcall-headless
@@ -349,7 +349,7 @@ spec:
               app.kubernetes.io/component: node
       containers:
         - name: node
-          image: rollcall:0.2.0
+          image: rollcall:0.3.0
           imagePullPolicy: IfNotPresent
           args:
             - serve
@@ -468,8 +468,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
     release: monitoring
 spec:
   groups:
@@ -1015,8 +1015,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
     release: monitoring
 spec:
   selector:
@@ -1050,8 +1050,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -1071,7 +1071,7 @@ spec:
       type: RuntimeDefault
   initContainers:
     - name: register
-      image: rollcall:0.2.0
+      image: rollcall:0.3.0
       imagePullPolicy: IfNotPresent
       args:
         - set
@@ -1093,7 +1093,7 @@ spec:
       volumeMounts:
         - {name: tls, mountPath: /tls, readOnly: true}
     - name: read
-      image: rollcall:0.2.0
+      image: rollcall:0.3.0
       imagePullPolicy: IfNotPresent
       args:
         - get
@@ -1113,7 +1113,7 @@ spec:
       volumeMounts:
         - {name: tls, mountPath: /tls, readOnly: true}
     - name: list
-      image: rollcall:0.2.0
+      image: rollcall:0.3.0
       imagePullPolicy: IfNotPresent
       args:
         - ls
@@ -1133,7 +1133,7 @@ spec:
       volumeMounts:
         - {name: tls, mountPath: /tls, readOnly: true}
     - name: watch-its-end
-      image: rollcall:0.2.0
+      image: rollcall:0.3.0
       imagePullPolicy: IfNotPresent
       args:
         - watch
@@ -1153,7 +1153,7 @@ spec:
       volumeMounts:
         - {name: tls, mountPath: /tls, readOnly: true}
     - name: register-again
-      image: rollcall:0.2.0
+      image: rollcall:0.3.0
       imagePullPolicy: IfNotPresent
       args:
         - set
@@ -1175,7 +1175,7 @@ spec:
         - {name: tls, mountPath: /tls, readOnly: true}
   containers:
     - name: deregister
-      image: rollcall:0.2.0
+      image: rollcall:0.3.0
       imagePullPolicy: IfNotPresent
       args:
         - rm

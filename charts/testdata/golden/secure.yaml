@@ -12,8 +12,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   podSelector:
     matchLabels:
@@ -42,8 +42,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   podSelector:
     matchLabels:
@@ -99,8 +99,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -122,8 +122,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   maxUnavailable: 1
   # A node that is not ready may always be evicted.
@@ -146,8 +146,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 automountServiceAccountToken: false
 ---
 # Source: rollcall/templates/forget.yaml
@@ -162,8 +162,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 automountServiceAccountToken: false
 ---
 # Source: rollcall/templates/serviceaccount.yaml
@@ -178,8 +178,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 automountServiceAccountToken: false
 ---
 # Source: rollcall/templates/access.yaml
@@ -194,8 +194,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 data:
   access.yaml: |
     issuers:
@@ -292,8 +292,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 data:
   lbsync.yaml: |
     # Created by Rollcall for a pod, so "registry service set" overrides its default for retries.
@@ -418,8 +418,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 data:
   join: "rc-rollcall-headless:7946"
 ---
@@ -435,8 +435,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
   annotations:
     helm.sh/resource-policy: keep
 spec:
@@ -456,8 +456,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
   name: rc-rollcall-sync-ns
   namespace: ns
 rules:
@@ -474,8 +474,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
   name: rc-rollcall-forget-ns
   namespace: ns
 rules:
@@ -491,8 +491,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
   name: rc-rollcall-sync-ns
   namespace: ns
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: rc-rollcall-sync-ns}
@@ -509,8 +509,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
   name: rc-rollcall-forget-ns
   namespace: ns
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: rc-rollcall-forget-ns}
@@ -529,8 +529,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   type: ClusterIP
   selector:
@@ -554,8 +554,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
     rollcall-scrape: "true"
 spec:
   type: ClusterIP
@@ -580,8 +580,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   type: LoadBalancer
   internalTrafficPolicy: Cluster
@@ -606,8 +606,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
     rollcall-scrape: "true"
 spec:
   type: ClusterIP
@@ -634,8 +634,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
     rollcall-scrape: "true"
 spec:
   type: ClusterIP
@@ -659,8 +659,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   replicas: 2
   strategy:
@@ -703,7 +703,7 @@ spec:
               app.kubernetes.io/component: balancer
       initContainers:
         - name: start
-          image: rollcall-balancer:0.2.0
+          image: rollcall-balancer:0.3.0
           imagePullPolicy: IfNotPresent
           command:
             - sh
@@ -735,7 +735,7 @@ spec:
             - {name: state, mountPath: /var/lib/rollcall}
       containers:
         - name: haproxy
-          image: rollcall-balancer:0.2.0
+          image: rollcall-balancer:0.3.0
           imagePullPolicy: IfNotPresent
           command: [haproxy, -W, -n, "8000", -S, /run/rollcall/master.sock, -f, /config/haproxy.cfg, -f, /run/rollcall/pools.cfg]
           env:
@@ -776,7 +776,7 @@ spec:
             - {name: config, mountPath: /config, readOnly: true}
             - {name: run, mountPath: /run/rollcall}
         - name: lbsync
-          image: rollcall-balancer:0.2.0
+          image: rollcall-balancer:0.3.0
           imagePullPolicy: IfNotPresent
           # --adopt: the first file is that of the ConfigMap, which lbsync did not write.
           command: [registry, lbsync, --config=/config/lbsync.yaml, --adopt, --log-format=json, "--monitoring-listen=0.0.0.0:4004"]
@@ -860,8 +860,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   replicas: 2
   selector:
@@ -895,7 +895,7 @@ spec:
               app.kubernetes.io/component: sync
       containers:
         - name: sync
-          image: rollcall:0.2.0
+          image: rollcall:0.3.0
           imagePullPolicy: IfNotPresent
           args:
             - hooks
@@ -947,8 +947,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   replicas: 1
   selector:
@@ -982,7 +982,7 @@ spec:
               app.kubernetes.io/component: forget
       containers:
         - name: forget
-          image: rollcall:0.2.0
+          image: rollcall:0.3.0
           imagePullPolicy: IfNotPresent
           args:
             - hooks
@@ -1035,8 +1035,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   replicas: 3
   serviceName: rc-rollcall-headless
@@ -1092,7 +1092,7 @@ spec:
               app.kubernetes.io/component: node
       containers:
         - name: node
-          image: rollcall:0.2.0
+          image: rollcall:0.3.0
           imagePullPolicy: IfNotPresent
           args:
             - serve
@@ -1237,7 +1237,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: rc-rollcall-backup-1444c5a2
+  name: rc-rollcall-backup-906e8e3f
   namespace: "ns"
   labels:
     app.kubernetes.io/component: backup-volume
@@ -1245,8 +1245,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   template:
     metadata:
@@ -1263,7 +1263,7 @@ spec:
         env:
         - name: ROLLCALL_ROUNDS
           value: "15"
-        image: rollcall:0.2.0
+        image: rollcall:0.3.0
         imagePullPolicy: IfNotPresent
         name: backup
         resources:
@@ -1333,8 +1333,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   schedule: "17 3 * * *"
   concurrencyPolicy: Forbid
@@ -1366,7 +1366,7 @@ spec:
               type: RuntimeDefault
           containers:
             - name: backup
-              image: rollcall:0.2.0
+              image: rollcall:0.3.0
               imagePullPolicy: IfNotPresent
               args:
                 - backup
@@ -1421,8 +1421,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   selector:
     matchLabels:
@@ -1455,8 +1455,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   selector:
     matchLabels:
@@ -1486,8 +1486,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
 spec:
   selector:
     matchLabels:
@@ -1517,8 +1517,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/part-of: rollcall
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: rollcall-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: rollcall-0.3.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -1538,7 +1538,7 @@ spec:
       type: RuntimeDefault
   initContainers:
     - name: register
-      image: rollcall:0.2.0
+      image: rollcall:0.3.0
       imagePullPolicy: IfNotPresent
       args:
         - set
@@ -1562,7 +1562,7 @@ spec:
         - {name: tls, mountPath: /tls, readOnly: true}
         - {name: token, mountPath: /token, readOnly: true}
     - name: read
-      image: rollcall:0.2.0
+      image: rollcall:0.3.0
       imagePullPolicy: IfNotPresent
       args:
         - get
@@ -1584,7 +1584,7 @@ spec:
         - {name: tls, mountPath: /tls, readOnly: true}
         - {name: token, mountPath: /token, readOnly: true}
     - name: list
-      image: rollcall:0.2.0
+      image: rollcall:0.3.0
       imagePullPolicy: IfNotPresent
       args:
         - ls
@@ -1606,7 +1606,7 @@ spec:
         - {name: tls, mountPath: /tls, readOnly: true}
         - {name: token, mountPath: /token, readOnly: true}
     - name: watch-its-end
-      image: rollcall:0.2.0
+      image: rollcall:0.3.0
       imagePullPolicy: IfNotPresent
       args:
         - watch
@@ -1628,7 +1628,7 @@ spec:
         - {name: tls, mountPath: /tls, readOnly: true}
         - {name: token, mountPath: /token, readOnly: true}
     - name: register-again
-      image: rollcall:0.2.0
+      image: rollcall:0.3.0
       imagePullPolicy: IfNotPresent
       args:
         - set
@@ -1652,7 +1652,7 @@ spec:
         - {name: token, mountPath: /token, readOnly: true}
   containers:
     - name: deregister
-      image: rollcall:0.2.0
+      image: rollcall:0.3.0
       imagePullPolicy: IfNotPresent
       args:
         - rm
