@@ -113,13 +113,15 @@ func (g *Guard) preserving() string {
 	if g.view == 0 {
 		unknown = "restored from the previous run"
 	}
-	var needed, busy, open int
+	var needed, busy, hung, open int
 	for _, h := range g.order {
 		switch {
 		case h.state == stateExpired && strings.Contains(h.reason, reasonNeeded):
 			needed++
 		case h.isExcused() && h.fault.excuse == excuseOverload:
 			busy++
+		case h.isExcused() && h.fault.excuse == excuseHang:
+			hung++
 		case h.idle() && g.failsOpen(h) && !h.isExcused(): // The other excuses last only seconds.
 			open++
 		}
@@ -135,6 +137,7 @@ func (g *Guard) preserving() string {
 		{n[stateGrace], "invalid values"},
 		{n[stateLast], "last remaining hosts, no others are listed"},
 		{busy, "too busy for their checks, but still get requests: " + excuseTexts[excuseOverload]},
+		{hung, "hung, but still get requests: " + excuseTexts[excuseHang]},
 		{open, "down or draining, but still get requests (fail-open): " + g.texts.openings[g.opening]},
 	} {
 		if p.n > 0 {

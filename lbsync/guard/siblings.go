@@ -44,7 +44,7 @@ var excuseTexts = map[excuse]string{
 	excuseUndecided:  "the other hosts may have the same fault",
 	excuseShortFault: "most hosts have just failed their checks together",
 	excuseOverload:   "the service is overloaded",
-	excuseHang:       "no other host answers either",
+	excuseHang:       "no host of the service answers",
 }
 
 // A fault is what a host's entry says about its failed check. The zero value is a host without one.

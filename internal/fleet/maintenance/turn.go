@@ -253,26 +253,23 @@ func (t *turn) checkSuccessors(ctx context.Context, snap *snapshot.Snapshot) err
 	return unchecked
 }
 
-const unprovenLack = "a host that is known to work, but %s has seen too few good answers from %s since it entered service; " +
-	"check its pages, and with sticky sessions visit the site as a new client"
-
-// lackAt returns why too few of a load balancer's healthy hosts can take over yet, or the empty string.
+// lackAt returns why too few of a load balancer's healthy hosts can take over yet, or the empty string. A lack of evidence
+// may last, so that is an error, which ends the attempt and is shown.
 func (t *turn) lackAt(ctx context.Context, s *snapshot.Service, b *hoststate.Balancer, now time.Time) (string, error) {
 	leaving := t.leaving(s)
 	needed := b.MustKeep(leaving, t.opts.MinHealthy)
-	hosts := s.HealthyWithout(b, leaving, now)
+	healthy := s.HealthyWithout(b, leaving, now)
+	hosts := slices.DeleteFunc(slices.Clone(healthy), b.IsUnproven)
+	if len(hosts) < min(needed, len(healthy)) {
+		slices.Sort(healthy)
+		unproven := s.Key(healthy[slices.IndexFunc(healthy, b.IsUnproven)])
+		return "", notYetf("%s has seen too few good answers from %s, so it does not count for --min-healthy yet; "+
+			"with sticky sessions, it needs a new client", b.Balancer(), unproven)
+	}
 	if time.Now().Before(t.probationEnd) {
 		hosts = slices.DeleteFunc(hosts, b.IsOnProbation)
 		if len(hosts) < needed {
 			return "a host whose first requests " + b.Balancer() + " has not judged yet", nil
-		}
-	}
-	slices.Sort(hosts)
-	if i := slices.IndexFunc(hosts, b.IsUnproven); i >= 0 {
-		unproven := s.Key(hosts[i])
-		hosts = slices.DeleteFunc(hosts, b.IsUnproven)
-		if len(hosts) < needed {
-			return fmt.Sprintf(unprovenLack, b.Balancer(), unproven), nil
 		}
 	}
 	return t.checks.LackAmong(ctx, &s.Service, hosts, needed)
