@@ -144,6 +144,7 @@ var groups = []struct {
 	{settingMutants, settingTests},
 	{httpsMutants, httpsTests},
 	{outlierMutants, outlierTests},
+	{evidenceMutants, evidenceTests},
 }
 
 func main() {

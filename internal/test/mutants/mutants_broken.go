@@ -7,7 +7,7 @@ var fastCheckMutants = []mutant{
 	{"broken host: a hang takes three timeouts", "internal/register/agent/schedule.go", "errors.As(err, new(hangError))", "false"},
 	{"down cause: each other one is written", "internal/register/agent/tally.go", "time.Since(t.causeSeen) >= causeMemory", "time.Since(t.causeSeen) >= 0"},
 	{"busy host: a grown queue is a hang", "internal/register/agent/schedule.go", " && !s.hasQueue", ""},
-	{"busy host: half of a service is most", "lbsync/guard/siblings.go", "> couldTakeOver", ">= couldTakeOver"},
+	{"busy host: half of a service is most", "lbsync/guard/siblings.go", "> others.healthy", ">= others.healthy"},
 	{"busy host: a lost role is a shared fault", "lbsync/guard/siblings.go", "len(together) == 1 && len(down) > 1", "false"},
 	{"busy host: a new primary changes nothing", "lbsync/guard/siblings.go", "case !f.began.After(g.takeover):", "case false:"},
 	{"busy host: an old worker answers a wait", "internal/register/agent/questions.go", "freshPasses = 2", "freshPasses = 1"},

@@ -1,0 +1,19 @@
+package main
+
+// evidenceMutants replace what the requests show with a guess.
+var evidenceMutants = []mutant{
+	{"evidence: long requests are a hang", "internal/fleet/traffic/hang.go", "cmp.Or(s.latest.ResponseTimeout, ", "cmp.Or("},
+	{"evidence: a host without requests stops being hung", "internal/fleet/traffic/hang.go", "t.progress == Hung || ", ""},
+	{"evidence: hung hosts leave without a reserve", "lbsync/guard/siblings.go", "others.keepsHung(h)", "false"},
+	{"evidence: a hung host returns beside a slow one", "lbsync/guard/siblings.go", "others.hasBusy", "false"},
+	{"evidence: a host with only 404s looks best", "lbsync/guard/outliers.go", "s.rejectsLess(rejections)", "0 * rejections"},
+	{"evidence: time ends a probation", "lbsync/guard/probation.go", "p.hasEvidence && hasSample", "hasSample"},
+	{"evidence: a stopped default service never has an outage", "internal/fleet/status/use.go", ` && countedOutage(b) == ""`, ""},
+	{"evidence: a drain trusts an earlier read of an old worker", "lbsync/haproxy/oldworker.go", "w.readAt.Before(leftAt)", "false"},
+}
+
+var evidenceTests = [][]string{
+	{"./internal/fleet/traffic", "./internal/fleet/status", "-run", "TestBusyOrHung|TestSiteWithOnlyRoutes"},
+	{"./lbsync/guard", "-run", "TestHungHosts|TestComparisonWithSiblings|TestOutliersProbation|TestHealthyHosts"},
+	{"./lbsync", "-run", "TestLateRequest"},
+}
