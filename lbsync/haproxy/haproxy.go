@@ -62,7 +62,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"rollcall/lbsync"
@@ -143,8 +142,8 @@ type Driver struct {
 	health       *healthKeeper
 	outliers     *outlierKeeper
 	routes       routes // only ReadTraffic uses them
-	// responseTimeouts are those that the operator has set, by service.
-	responseTimeouts atomic.Pointer[map[string]time.Duration]
+	// responseTimeouts are those that the operator has set, by service. naming guards them.
+	responseTimeouts map[string]time.Duration
 	// extraCheckTime prolongs the wait for first checks. Tests set it, so that a busy machine does not change their results.
 	extraCheckTime time.Duration
 }

@@ -80,7 +80,15 @@ func (d *Driver) setResponseTimeouts(services map[string]config.Service) {
 		inExtra := extraDirectives(s.Balancing)[setting.ResponseTimeout]
 		timeouts[name] = cmp.Or(parseTime(inExtra.value), time.Duration(s.ResponseTimeout))
 	}
-	d.responseTimeouts.Store(&timeouts)
+	d.naming.Lock()
+	defer d.naming.Unlock()
+	d.responseTimeouts = timeouts
+}
+
+func (d *Driver) responseTimeout(service string) time.Duration {
+	d.naming.Lock()
+	defer d.naming.Unlock()
+	return d.responseTimeouts[service]
 }
 
 // parseTime reads a time as HAProxy does. It returns 0 for no limit, and for anything else.

@@ -29,9 +29,8 @@ func (d *Driver) ReadTraffic(ctx context.Context) (traffic.Reading, error) {
 		return traffic.Reading{}, err
 	}
 	r, err := parseTraffic(reply, d.serviceNames())
-	timeouts := *d.responseTimeouts.Load()
 	for name, b := range r.Backends {
-		b.ResponseTimeout = timeouts[name]
+		b.ResponseTimeout = d.responseTimeout(name)
 		if r.Unrouted > 0 && b.Requests == 0 { // Only then are the files worth reading.
 			b.NoRoute = d.routes.lacks(name, d.loading)
 		}

@@ -29,7 +29,7 @@ func TestTraits(t *testing.T) {
 		"backend web\n errorfile 503 /sorry.http":                                            fallback,
 		"backend web\n errorfiles shop":                                                      fallback,
 		"http-check disable-on-404\nbackend web":                                             strict,
-		"backend web\n mode tcp":                                                             {Backend: strict.Backend, barsLowering: true},
+		"backend web\n mode tcp":                                                             {Backend: strict.Backend, isTCP: true, barsLowering: true},
 		"balance leastconn\nbackend web":                                                     {barsLowering: true},
 		"balance leastconn\nbackend web\n balance random(2)":                                 {},
 		"option external-check\nbackend web":                                                 {unsafe: "option external-check"},
