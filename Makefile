@@ -297,6 +297,7 @@ compat: ## Test interfaces and data against a release, and run the last one's ma
 	@.ci/install-tools haproxy nginx etcd ip systemd-nspawn curl jq openssl lego pebble
 	@$(GO) test -run '^TestReleased$$' -count=1 ./internal/test/e2e -released=$(RELEASED)
 	@$(GO) test -run '^TestReleasedManual$$' -count=1 -timeout=30m ./internal/test/e2e -released=$(LAST_RELEASE)
+	@$(GO) test -run '^TestReleased$$/^settings$$' -count=1 ./internal/test/e2e -released=e629514d
 	@$(GO) test -run '^TestReleasedHTTPS$$' -count=1 -timeout=30m ./internal/test/e2e -released=e629514d
 
 record-release: ## Record the interfaces and the Go API of a new release, which must then stay: make record-release RELEASED=COMMIT.
