@@ -20,3 +20,9 @@ look() {
 		echo "{\"${command% *}_exit\": $?, \"${command% *}\": ${output:-null}}"
 	done | jq -cs 'add | (.machines | arrays) |= (sort_by(.role, .name, .joined) | del(.[] | select(.token == null).address))'
 }
+
+# visit SCHEME NAME prints the status code with which the load balancer vm3 answers.
+visit() { curl -sS -o /dev/null -w '%{http_code}\n' --connect-to ::10.0.0.3: "$1://$2/"; }
+
+# mask_issuer removes the random part from the name of Pebble's CA.
+mask_issuer() { sed -E 's/(Pebble Intermediate CA) [0-9a-f]+/\1/g'; }
