@@ -186,8 +186,8 @@ func deployLine(t *testing.T, command string, h *appHost) string {
 	page, err := os.ReadFile("../../../docs/deploy.md")
 	must(t, err)
 	for line := range strings.Lines(string(page)) {
-		if strings.HasPrefix(line, "registry "+command+" web/vm4 ") {
-			return strings.Replace(line, "vm4", h.name, 1)
+		if at := strings.Index(line, "registry "+command+" web/vm4 "); at >= 0 {
+			return strings.Replace(line[at:], "vm4", h.name, 1)
 		}
 	}
 	t.Fatalf("deploy.md has no %s of web/vm4", command)

@@ -31,6 +31,7 @@ done`
 // dockerFunctions are for scripts on machine $m. Debian 12 has Compose only as docker-compose.
 const dockerFunctions = `export COMPOSE_PROJECT_NAME=shop COMPOSE_FILE=docker-compose.yml:agent.yml
 inside() { env -u DOCKER_HOST -u ROLLCALL_CLIENT_CONFIG nsenter -t $(cat $m.pid) -n -m -u -p "$@"; }
+alias check-page='inside env no_proxy="*" sh $PWD/check-page'
 token() { registry token create --role "$@" | grep -o 'rc-[^ ]*'; }
 hostname() { echo $m; }
 docker() { if [ "$1" = compose ]; then shift; docker-compose "$@"; else command docker "$@"; fi; }
@@ -70,6 +71,7 @@ func newDockerSite(t *testing.T) *dockerSite {
 		d.Write(t, "m"+n+".pid", strconv.Itoa(childrenOf(m.PID())[0]))
 		lbtest.IP(t, "link", "add", "m"+n, "master", "lan", "up", "type", "veth", "peer", "name", "eth0", "netns", strconv.Itoa(m.PID()))
 	}
+	d.Write(t, "check-page", checkPageScript(t, 8))
 	d.Write(t, "docker-compose.yml", fenced(t, "docker.md", "yaml")[0])
 	s.onBoth(`engine; image LINGER=1s; tar c registry | docker import -c 'ENTRYPOINT ["/registry"]' - rollcall`)
 	d.Write(t, "agent.yml", fenced(t, "containers.md", "yaml")[0])
@@ -167,12 +169,14 @@ func TestDocker(t *testing.T) {
 func (s *dockerSite) update() {
 	script, countNew := fenced(s.t, "docker.md", "sh")[1], `test $(docker ps -q -f ancestor=my-service | wc -l) = 3; test $(docker compose ps -aq web | wc -l) = 3`
 	update := "image BOOT=3s\n" + script + countNew
+	rollsBack := `before=$(docker compose ps -aq web)
+		set +e; (set -e; ` + strings.ReplaceAll(script, "2m", "5s") + `); code=$?; set -e
+		test $code = 1; test "$(docker compose ps -aq web)" = "$before"`
 	s.onBoth(`image LINGER=0` + "\n" + onFirst(`up 3`))
 	s.underLoad([]dockerStep{
 		{"one machine", onFirst(update), 3, `web/m`},
-		{"an image that does not start", onFirst(`before=$(docker compose ps -aq web); image BOOT=1h
-			set +e; (set -e; ` + strings.ReplaceAll(script, "2m", "5s") + `); code=$?; set -e
-			test $code = 1; test "$(docker compose ps -aq web)" = "$before"`), 3, `web/m`},
+		{"an image that does not start", onFirst("image BOOT=1h\n" + rollsBack), 3, `web/m`},
+		{"an image whose pages fail", onFirst("image BROKEN=1\n" + rollsBack), 3, `web/m`},
 		{"a second machine", `[ $m = m1 ] || { image LINGER=0; up 3; }`, 6, `web/m`},
 		{"two machines", update, 6, `web/m`},
 	})

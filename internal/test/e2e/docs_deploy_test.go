@@ -2,11 +2,14 @@ package e2e
 
 import (
 	"flag"
+	"maps"
 	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -46,6 +49,49 @@ func workflowScript(t *testing.T) string {
 	return workflow.Jobs["deploy"].Steps[0].Run
 }
 
+// brokenPageError is what check-page prints for a broken release.
+const brokenPageError = "The requested URL returned error: 500"
+
+// checkPageScript returns check-page of deploy.md, with fewer retries. Each takes a second.
+func checkPageScript(t *testing.T, retries int) string {
+	t.Helper()
+	return strings.Replace(fenced(t, "deploy.md", "sh")[0], "--retry 30", "--retry "+strconv.Itoa(retries), 1)
+}
+
+const (
+	// inDeployDir begins a script that uses the files of [writeDeployExamples].
+	inDeployDir = "export PATH=$PWD:$PATH HOME=$PWD LC_ALL=C.UTF-8 no_proxy='*'\n"
+	runPlaybook = "ansible-playbook -i inventory.ini -c local -e ansible_python_interpreter=/usr/bin/python3 play.yml"
+)
+
+// writeDeployExamples writes the examples of rolling-deploy.md and the CI job, for hosts with some addresses. Their ssh runs check-page
+// with the host's address. Any other command is a deploy, which the handler gets with the parameters host and downtime.
+func writeDeployExamples(t *testing.T, d *nodetest.LbsyncDir, addresses map[string]string, deploy http.HandlerFunc) {
+	t.Helper()
+	names := slices.Sorted(maps.Keys(addresses))
+	scripts := fenced(t, "rolling-deploy.md", "sh")
+	for name, text := range map[string]string{
+		"deploy-all": scripts[0],
+		"pre":        scripts[1],
+		"post":       scripts[2],
+		"job":        "#!/bin/sh\n" + strings.Replace(workflowScript(t), "vm4 vm5", strings.Join(names, " "), 1),
+		"check-page": checkPageScript(t, 0),
+		"ssh": `#!/bin/sh
+			if [ "$2" = check-page ]; then exec check-page "$(cat "$1.address")"; fi
+			curl -fsS "http://` + lbtest.Serve(t, "127.0.0.1:0", deploy) + `/?host=$1&downtime=${DOWNTIME:-200ms}"`,
+	} {
+		childtest.WriteScript(t, d.File(name), text)
+	}
+	for name, address := range addresses {
+		ip, _, _ := strings.Cut(address, ":")
+		d.Write(t, name+".address", address)
+		d.Write(t, ip+".address", address)
+	}
+	d.Write(t, "inventory.ini", "[web]\n"+strings.Join(names, "\n"))
+	onHost := regexp.MustCompile("deploy-my-service|check-page")
+	d.Write(t, "play.yml", onHost.ReplaceAllString(fenced(t, "rolling-deploy.md", "yaml")[0], "ssh {{ inventory_hostname }} $0"))
+}
+
 // runScript runs a shell script in a directory.
 func runScript(t *testing.T, dir, script string) {
 	t.Helper()
@@ -74,8 +120,10 @@ func (h *deployedHost) start(t *testing.T) {
 		t.Error(err)
 		return
 	}
-	server := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
-		h.requests.Add(1)
+	server := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if r.Host != "www.example.com" { // check-page is no visitor.
+			h.requests.Add(1)
+		}
 		time.Sleep(50 * time.Millisecond)
 	})}
 	h.server = server
@@ -111,28 +159,19 @@ func TestRollingDeploy(t *testing.T) {
 		nodetest.Set(t, site.Client, "/services/web/"+name, h.addr)
 		runScript(t, d.Path, onNode(site)+"registry applied --healthy /services/web/"+name)
 	}
-	ssh := lbtest.Serve(t, "127.0.0.1:0", func(_ http.ResponseWriter, r *http.Request) {
+	addresses := map[string]string{"fe1": hosts["fe1"].addr, "fe2": hosts["fe2"].addr}
+	writeDeployExamples(t, d, addresses, func(_ http.ResponseWriter, r *http.Request) {
 		downtime, _ := time.ParseDuration(r.FormValue("downtime"))
 		if h := hosts[r.FormValue("host")]; h != nil {
 			h.deploy(t, downtime) //nolint:contextcheck // The host outlasts this request.
 		}
 	})
-	scripts := fenced(t, "rolling-deploy.md", "sh")
-	for name, text := range map[string]string{
-		"deploy-all": scripts[0], "pre": scripts[1], "post": scripts[2],
-		"ssh": "#!/bin/sh\nif [ \"$2\" = curl ]; then shift; exec env no_proxy='*' sh -c \"$*\"; fi\n" +
-			"curl -fsS --noproxy '*' \"http://" + ssh + "/?host=$1&downtime=${DOWNTIME:-200ms}\"",
-	} {
-		childtest.WriteScript(t, d.File(name), text)
-	}
-	d.Write(t, "inventory.ini", "[web]\nfe1\nfe2\n")
-	d.Write(t, "play.yml", strings.Replace(fenced(t, "rolling-deploy.md", "yaml")[0], "deploy-my-service", "ssh {{ inventory_hostname }}", 1))
 	load := lbtest.StartLoad(t, lb.Port, 100)
 	fe1, fe2 := hosts["fe1"], hosts["fe2"]
 	job := inJob(t, site, "web")
 	run := func(script string, want1, want2 int64) {
 		t.Helper()
-		runScript(t, d.Path, job+"export PATH=$PWD:$PATH HOME=$PWD LC_ALL=C.UTF-8\n"+script)
+		runScript(t, d.Path, job+inDeployDir+script)
 		if got1, got2, failures := fe1.deploys.Swap(0), fe2.deploys.Swap(0), load.Failures(); got1 != want1 || got2 != want2 || len(failures) > 0 {
 			t.Fatalf("%s\n%d and %d deploys; %d of %d requests have failed: %.2000v", script, got1, got2, len(failures), load.Done(), failures)
 		}
@@ -141,8 +180,8 @@ func TestRollingDeploy(t *testing.T) {
 		run("DOWNTIME=3.5s ./deploy-all fe1 fe2", 1, 1) // HAProxy marks the host DOWN in that time.
 	}
 	t.Logf("%d rounds: %d requests, %d at fe1, %d at fe2", *deployRounds, load.Done(), fe1.requests.Load(), fe2.requests.Load())
-	run("ansible-playbook -i inventory.ini -c local -e ansible_python_interpreter=/usr/bin/python3 play.yml", 1, 1)
-	run(strings.NewReplacer("vm4 vm5", "fe1 fe2", "localhost:8080", fe1.addr).Replace(workflowScript(t)), 1, 1)
+	run(runPlaybook, 1, 1)
+	run("./job", 1, 1)
 	run("KAMAL_HOSTS=fe1 ./pre; ssh fe1; KAMAL_HOSTS=fe1 ./post", 1, 0)
 	run("KAMAL_HOSTS=127.0.0.3 ./pre; ssh fe2; KAMAL_HOSTS=127.0.0.3 ./post", 0, 1)
 	run("./deploy-all fe1 fe2 & first=$!; ./deploy-all fe2 fe1; wait $first", 2, 2)

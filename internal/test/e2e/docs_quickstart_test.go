@@ -52,8 +52,11 @@ func TestQuickstart(t *testing.T) {
 	q.uninstalls()
 }
 
+// breakable makes a server of nginx fail its pages, but not its health check, while the file /run/broken-PORT exists.
+const breakable = `if ($uri = /health) { return 200; } if (-e /run/broken-$server_port) { return 500; }`
+
 const webServer = `rm -f /etc/nginx/sites-enabled/default
-echo "server { listen 8080; return 200 'hello from $(hostname)\\n'; }" >/etc/nginx/conf.d/hello.conf
+echo 'server { listen 8080; ` + breakable + `' "return 200 'hello from $(hostname)\\n'; }" >/etc/nginx/conf.d/hello.conf
 systemctl enable --now nginx`
 
 // releaseDir returns a directory with the Debian package.

@@ -20,10 +20,14 @@ var tokenPlace = regexp.MustCompile(`(rc-[a-z]+-)\.\.\.`)
 // runWithToken runs a block with a token that an earlier one has printed. vm1 may be down, so it also takes the printed addresses.
 func (q *quickstart) runWithToken(words, printed string) string {
 	q.t.Helper()
-	b := q.sh(words)
+	b := withPrintedToken(q.sh(words), printed)
+	return q.runBlock(b, q.where(b)...)
+}
+
+func withPrintedToken(b docBlock, printed string) docBlock {
 	join := regexp.MustCompile(`registry join \S+ --token ` + tokenPlace.FindStringSubmatch(b.text)[1] + `\S+`)
 	b.text = join.ReplaceAllLiteralString(b.text, join.FindString(printed))
-	return q.runBlock(b, q.where(b)...)
+	return b
 }
 
 // asDeployer returns a block for "your machine" as a script that has only a printed token, and not the settings of a joined machine.
@@ -43,16 +47,58 @@ func (q *quickstart) changesHost() {
 	d.take("ini", "[Unit]")
 }
 
-// deploys runs the blocks of deploy.md.
+// pageCheckBySSH stands in for "ssh HOST check-page [ADDRESS]", because the machines have no SSH server.
+const pageCheckBySSH = `ssh() { local address=${3-localhost:8080}; "$2" "${address/localhost/10.0.0.${1#vm}}"; }`
+
+// wantBrokenPage runs commands that must end with the failure of check-page. As in a reader's shell, a failed line does not end them.
+func (q *quickstart) wantBrokenPage(name, commands string) {
+	q.t.Helper()
+	q.wantPrinted(q.do(name, "( "+commands+" ) 2>&1 || echo exit code $?"), brokenPageError+"\nexit code 22\n")
+}
+
+// runBroken runs such commands on a machine while the pages at a host's port fail.
+func (q *quickstart) runBroken(name, commands, host, port string) {
+	q.t.Helper()
+	q.do(host, "touch /run/broken-"+port)
+	q.wantBrokenPage(name, commands)
+	q.do(host, "rm /run/broken-"+port)
+}
+
+// wantNoVisitors checks that the load balancer does not use a host.
+func (q *quickstart) wantNoVisitors(host string) {
+	q.t.Helper()
+	if got := q.do("vm6", "curl -fsS 'http://127.0.0.1/?[1-20]'"); strings.Contains(got, host) {
+		q.t.Errorf("%s gets visitors after a broken release:\n%s", host, got)
+	}
+}
+
+// deploys runs the blocks of deploy.md, each with a broken release and then with a good one.
 func (q *quickstart) deploys() {
 	q.t.Helper()
 	d := q.page("deploy.md")
+	d.sh("#!/bin/sh")
+	install := "install /dev/stdin /usr/local/bin/check-page <<'END'\n" + checkPageScript(q.t, 1) + "END"
+	q.runBlock(docBlock{where: "check-page", text: install}, "vm3", "vm4", "vm7")
+	q.do("vm7", pageCheckBySSH)
 	token := d.run("registry token create")
 	d.take("yaml", "on:") // TestRollingDeploy runs it.
 	q.do("vm7", d.asDeployer("registry drain web/vm4", token))
 	q.do("vm4", "systemctl restart nginx")
-	q.do("vm7", d.asDeployer("registry undrain web/vm4", token))
-	q.do("vm4", strings.Replace(d.on("systemctl stop rollcall-host", "vm4").text, "my-service", "nginx", 1))
+	undrain := d.asDeployer("ssh vm4 check-page", token)
+	q.runBroken("vm7", undrain, "vm4", "8080")
+	q.wantNoVisitors("vm4")
+	q.do("vm7", undrain)
+
+	fromHost := strings.Replace(d.on("systemctl stop rollcall-host", "vm4").text, "my-service", "nginx", 1)
+	q.wantBrokenPage("vm4", strings.Replace(fromHost, "nginx", "nginx; touch /run/broken-8080", 1))
+	q.wantNoVisitors("vm4")
+	q.do("vm4", "rm /run/broken-8080\n"+fromHost)
+
+	join := withPrintedToken(d.on("check-page", "vm7"), q.do("vm2", "registry token create --role host --service web")).text
+	q.runBroken("vm3", join, "vm3", "8080") // Unlike vm7, it is no host yet.
+	q.wantNoVisitors("vm3")
+	q.do("vm7", join)
+
 	q.do("vm2", "registry drain web/retired")
 	q.wantPrinted(d.run("registry pool /services"), "/services/web/retired")
 }
@@ -74,7 +120,8 @@ func (q *quickstart) changesSettings() {
 func (q *quickstart) releasesCanary() {
 	q.t.Helper()
 	d := q.page("canary.md")
-	q.do("vm5", `echo 'events {} pid /run/canary.pid; http { server { listen 8081; return 200 "new version\n"; } }' >canary.conf; nginx -c $PWD/canary.conf`)
+	q.do("vm5", `echo 'events {} pid /run/canary.pid; http { server { listen 8081; `+breakable+`
+		return 200 "new version\n"; } }' >canary.conf; nginx -c $PWD/canary.conf`)
 	var visits []string
 	for i := range 200 {
 		visits = append(visits, "-fsS -H Host:shop.example.com --interface 127.0.1."+strconv.Itoa(i+1)+" http://127.0.0.1/")
@@ -90,10 +137,15 @@ func (q *quickstart) releasesCanary() {
 	q.wantPrinted(d.run("registry route set canary.example.com"), "new version")
 	wantNew(0, 0)
 	token := d.run("registry route set shop.example.com web ")
-	shift := d.asDeployer("registry route set shop.example.com web=90", token)
+	shift := d.asDeployer("ssh vm5 check-page", token)
+	blueGreen := d.asDeployer("ssh vm5 check-page", token)
+	for _, commands := range []string{shift, blueGreen} {
+		q.runBroken("vm7", commands, "vm5", "8081")
+		wantNew(0, 0)
+	}
 	q.wantPrinted(q.do("vm7", shift+" || true"), "Routes:          2 ok") // The exit code is about vm1, which is down.
 	wantNew(10, 30)
-	q.do("vm7", d.asDeployer("registry route set shop.example.com web=0", token))
+	q.do("vm7", blueGreen)
 	wantNew(200, 200)
 	q.do("vm7", d.asDeployer("registry route set shop.example.com web", token))
 	wantNew(0, 0)

@@ -1,4 +1,5 @@
 // Web is a web server for containers. It answers with its host name. It takes BOOT to start. After SIGTERM it continues for LINGER, and finishes its requests.
+// With BROKEN, its pages fail.
 package main
 
 import (
@@ -24,6 +25,9 @@ func main() {
 	server := &http.Server{Addr: ":8080", Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		io.Copy(io.Discard, r.Body)
 		time.Sleep(5 * time.Millisecond)
+		if os.Getenv("BROKEN") != "" {
+			w.WriteHeader(http.StatusInternalServerError)
+		}
 		io.WriteString(w, name)
 	})}
 	ctx, _ := signal.NotifyContext(context.Background(), syscall.SIGTERM)
