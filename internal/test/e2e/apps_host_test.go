@@ -94,12 +94,23 @@ func (h *appHost) signal(signal syscall.Signal) {
 	_ = syscall.Kill(-h.server.PID(), signal) // They may have ended.
 }
 
-// restart gives open requests no time, so a drain that returns too early loses them. Like systemd, it does not wait for the port.
+// restart does not wait for the port, like systemd.
 func (h *appHost) restart(t *testing.T) {
+	t.Helper()
+	h.stop(t)
+	h.start(t)
+}
+
+// stop gives open requests no time, so a drain that returns too early loses them.
+func (h *appHost) stop(t *testing.T) {
 	t.Helper()
 	h.signal(syscall.SIGKILL)
 	h.server.Wait()
 	lbtest.Eventually(t, time.Minute, "the workers of "+h.name+" end", func() bool { return syscall.Kill(-h.server.PID(), 0) != nil })
+}
+
+func (h *appHost) start(t *testing.T) {
+	t.Helper()
 	must(t, h.server.Start())
 }
 

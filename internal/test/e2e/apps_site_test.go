@@ -70,6 +70,8 @@ type appSite struct {
 	ours, static appSide
 	// canary has a share of 0.
 	canary *appHost
+	// balancers have the ports of our side.
+	balancers []*testsite.Balancer
 }
 
 func startAppSite(t *testing.T, f framework) *appSite {
@@ -92,6 +94,7 @@ func startAppSite(t *testing.T, f framework) *appSite {
 		b, err := s.JoinBalancer(t.Context(), testsite.BalancerOptions{Name: name})
 		must(t, err)
 		must(t, b.AddRule(asIfHTTPS), b.Start(t.Context()))
+		s.balancers = append(s.balancers, b)
 		s.ours.ports = append(s.ours.ports, b.Port)
 		twin := startStaticSide(t, "http", "web", asIfHTTPS+"\noption forwardfor\n"+staticBackend("web", "timeout server 50s", servers))
 		s.static.ports = append(s.static.ports, twin.port)

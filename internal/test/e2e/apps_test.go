@@ -94,6 +94,8 @@ func (s *appSite) runScenarios(t *testing.T) {
 		{"busy without canary", s.busyWithoutCanary},
 		{"overload", s.overload},
 		{"hang", s.hang},
+		{"deadlock", s.deadlock},
+		{"stream", s.streamAcrossReloads},
 		{"crash", s.crash},
 	} {
 		t.Run(scenario.name, func(t *testing.T) {

@@ -90,6 +90,10 @@ func (all appVisits) after(moment time.Time) appVisits {
 	return all.where(func(v *appVisit) bool { return v.sent.After(moment) })
 }
 
+func (all appVisits) before(moment time.Time) appVisits {
+	return all.where(func(v *appVisit) bool { return v.sent.Before(moment) })
+}
+
 func (all appVisits) lost() int {
 	return len(all.where(func(v *appVisit) bool { return v.status != http.StatusOK }))
 }
@@ -131,6 +135,18 @@ func (s *appSite) visitDuring(t *testing.T, load appLoad, during func()) (ours, 
 	sides.Wait()
 	t.Logf("Rollcall: %v; static: %v", ours, static)
 	return ours, static
+}
+
+// start sends visitors until the returned function is called, which waits for their answers.
+func (l appLoad) start(t *testing.T, ports []string) (stop func() appVisits) {
+	t.Helper()
+	sending, cancel := context.WithCancel(t.Context())
+	visits := make(chan appVisits, 1)
+	go func() { visits <- l.send(t.Context(), ports, sending.Done()) }()
+	return func() appVisits {
+		cancel()
+		return <-visits
+	}
 }
 
 // send uses the ports in turn.

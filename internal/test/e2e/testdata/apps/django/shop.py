@@ -1,11 +1,12 @@
 import os
 import signal
+import threading
 import time
 from pathlib import Path
 
 from django.conf import settings
 from django.core.wsgi import get_wsgi_application
-from django.http import HttpResponse, HttpResponseRedirect
+from django.http import HttpResponse, HttpResponseRedirect, StreamingHttpResponse
 from django.urls import path
 
 RELEASE = Path("release").read_text()
@@ -40,6 +41,10 @@ def record(view):
 
 
 def ready():
+    if Path("deadlock").exists():
+        lock = threading.Lock()
+        lock.acquire()
+        lock.acquire()
     return RELEASE != "broken"
 
 
@@ -56,11 +61,22 @@ def page(request):
     return HttpResponse(f"{RELEASE} {visitor}")
 
 
+def events():
+    number = 0
+    while not Path("end-streams").exists():
+        yield f"data: {number}\n\n"
+        number += 1
+        application.heartbeat()
+        time.sleep(0.1)
+    yield "data: end\n\n"
+
+
 urlpatterns = [
     path("health/", lambda request: HttpResponse(status=200 if ready() else 503)),
     path("", home),
     path("account", lambda request: HttpResponseRedirect("/login")),
     path("page", page),
+    path("stream", lambda request: StreamingHttpResponse(events(), content_type="text/event-stream")),
     path("crash", lambda request: os.kill(os.getpid(), signal.SIGKILL)),
 ]
 

@@ -3,7 +3,11 @@ const express = require("express");
 const fs = require("fs");
 
 const release = fs.readFileSync("release", "utf8");
-const ready = () => release !== "broken";
+
+function ready() {
+  if (fs.existsSync("deadlock")) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
+  return release !== "broken";
+}
 
 const app = express();
 app.set("trust proxy", true);
@@ -27,6 +31,15 @@ app.get("/page", (req, res) => {
   // This blocks the event loop, as rendering does, but needs no CPU.
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, Number(req.query.ms));
   res.send(`${release} ${req.ip}`);
+});
+
+app.get("/stream", async (req, res) => {
+  res.type("text/event-stream");
+  for (let number = 0; !fs.existsSync("end-streams"); number++) {
+    res.write(`data: ${number}\n\n`);
+    await new Promise((resolve) => setTimeout(resolve, 100));
+  }
+  res.end("data: end\n\n");
 });
 
 app.get("/crash", () => {

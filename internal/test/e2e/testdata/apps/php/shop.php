@@ -4,5 +4,11 @@ file_put_contents('visits', $_SERVER['REQUEST_URI'] . "\n", FILE_APPEND);
 
 function ready(): bool
 {
+    if (file_exists('deadlock')) {
+        $first = fopen('deadlock', 'r');
+        $second = fopen('deadlock', 'r');
+        flock($first, LOCK_EX);
+        flock($second, LOCK_EX);
+    }
     return RELEASE !== 'broken';
 }

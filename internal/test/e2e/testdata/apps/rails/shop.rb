@@ -3,7 +3,20 @@ require "action_controller/railtie"
 
 RELEASE = File.read("release")
 
-def ready? = RELEASE != "broken"
+def ready?
+  Queue.new.pop if File.exist?("deadlock")
+  RELEASE != "broken"
+end
+
+EVENTS = Enumerator.new do |stream|
+  (0..).each do |number|
+    break if File.exist?("end-streams")
+
+    stream << "data: #{number}\n\n"
+    sleep 0.1
+  end
+  stream << "data: end\n\n"
+end
 
 Record = Struct.new(:app) do
   def call(env)
@@ -48,5 +61,7 @@ Shop.routes.draw do
   root "shop#home"
   get "/account", to: redirect("/login", status: 302)
   get "/page", to: "shop#page"
+  # Without Last-Modified, Rack buffers the body to compute an ETag.
+  get "/stream", to: proc { [200, { "Content-Type" => "text/event-stream", "Last-Modified" => Time.now.httpdate }, EVENTS] }
   get "/crash", to: proc { Process.kill(:KILL, Process.pid) }
 end

@@ -1,6 +1,7 @@
 import jakarta.servlet.http.*;
 import java.io.*;
 import java.nio.file.*;
+import java.util.concurrent.Semaphore;
 import org.apache.catalina.Context;
 import org.apache.catalina.startup.Tomcat;
 import sun.misc.Signal;
@@ -51,6 +52,9 @@ public class Shop extends HttpServlet implements HttpSessionListener {
     }
 
     private boolean ready() {
+        if (Files.exists(Path.of("deadlock"))) {
+            new Semaphore(0).acquireUninterruptibly();
+        }
         return !release.equals("broken");
     }
 
@@ -68,6 +72,7 @@ public class Shop extends HttpServlet implements HttpSessionListener {
             case "/" -> home(request, response);
             case "/account" -> response.sendRedirect("/login");
             case "/page" -> page(request, response);
+            case "/stream" -> stream(response);
             case "/crash" -> Runtime.getRuntime().halt(1);
             default -> response.sendError(404);
         }
@@ -85,6 +90,16 @@ public class Shop extends HttpServlet implements HttpSessionListener {
         } catch (IOException e) {
             System.err.println(e);
         }
+    }
+
+    private void stream(HttpServletResponse response) throws IOException {
+        response.setContentType("text/event-stream");
+        for (int number = 0; !Files.exists(Path.of("end-streams")); number++) {
+            response.getOutputStream().print("data: " + number + "\n\n");
+            response.flushBuffer();
+            sleep(100);
+        }
+        response.getOutputStream().print("data: end\n\n");
     }
 
     private void page(HttpServletRequest request, HttpServletResponse response) throws IOException {
