@@ -2,6 +2,7 @@ package guard
 
 import (
 	"net/netip"
+	"slices"
 	"time"
 )
 
@@ -55,9 +56,10 @@ func (o *Outliers) hasSteadyTraffic() bool { return o.recentAnswers >= steadyAns
 
 // reviewProbations ends those that the latest reading has settled.
 func (o *Outliers) reviewProbations(hosts []*sibling) {
+	areAllNew := !slices.ContainsFunc(hosts, func(s *sibling) bool { return !s.probation.isOn })
 	var established mean
 	for _, s := range hosts {
-		if !s.probation.isOn {
+		if areAllNew || !s.probation.isOn {
 			established.amount += s.successShare() * s.errors.long.requests
 			established.requests += s.errors.long.requests
 		}

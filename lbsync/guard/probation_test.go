@@ -68,3 +68,16 @@ func TestOutliersNeedNoEvidenceOnAQuietSite(t *testing.T) {
 		t.Errorf("on probation: %v, unproven: %v", o.OnProbation(added.Addr), o.Unproven(added.Addr))
 	}
 }
+
+func TestOutliersCompareHostsThatAreAllNew(t *testing.T) {
+	t.Parallel()
+	good := Counted{Addr: siblingAddr(1), Weight: 100, Outcomes: traffic.Outcomes{Balanced: 20, Answered: 20}}
+	bad := Counted{Addr: siblingAddr(2), Weight: 100, Outcomes: traffic.Outcomes{Balanced: 20, Answered: 20, Rejected: 20}}
+	var o Outliers
+	now := time.Now()
+	o.Decide(now, nil, 0)
+	o.Decide(now.Add(time.Second), []Counted{good, bad}, 0)
+	if o.OnProbation(good.Addr) || !o.Unproven(bad.Addr) {
+		t.Errorf("the good host is on probation: %v; the bad one is unproven: %v", o.OnProbation(good.Addr), o.Unproven(bad.Addr))
+	}
+}

@@ -164,7 +164,7 @@ func (k *outlierKeeper) update(want *parsedFile, cache *workerCache, isWanted fu
 		k.backends = make(map[string]*weighedBackend, len(previous))
 	}
 	for _, section := range want.backends {
-		isOn := len(section.servers) > 1 && !cache.traits[section.name].isTCP && isWanted(section.name)
+		isOn := len(section.servers) > 1 && !cache.traits[section.name].barsProbation && isWanted(section.name)
 		b := previous[section.name]
 		if b == nil && !isOn {
 			continue

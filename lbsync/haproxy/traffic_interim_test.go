@@ -103,6 +103,11 @@ func TestTrafficWithInterimResponses(t *testing.T) {
 		verdict             traffic.Verdict
 		hostFailed, waiting int64
 	}
+	hang := func(s *interimSite) {
+		visit(s, "/103/200")
+		s.begin(4, "/103/wait")
+		s.read(4, 18)
+	}
 	for name, tt := range map[string]struct {
 		play func(*interimSite)
 		want outcome
@@ -114,7 +119,7 @@ func TestTrafficWithInterimResponses(t *testing.T) {
 		"103, 200":               {func(s *interimSite) { visit(s, "/103/200") }, outcome{traffic.Answering, 0, 0}},
 		"103, later 500":         {failSlowly, outcome{traffic.Failing, 6, 0}},
 		"the same beside 101":    {func(s *interimSite) { upgradeOnce(s); failSlowly(s) }, outcome{traffic.Failing, 6, 0}},
-		"103, hang":              {func(s *interimSite) { visit(s, "/103/200"); s.begin(4, "/103/wait"); s.read(4, 14) }, outcome{traffic.Hanging, 0, 4}},
+		"103, hang":              {hang, outcome{traffic.Hanging, 0, 4}},
 		"WebSockets":             {func(s *interimSite) { s.begin(9, "/101"); s.read(9, 30) }, outcome{traffic.Answering, 0, 0}},
 		"WebSockets, one 100":    {func(s *interimSite) { s.begin(1, "/100/200"); s.read(0, 2); s.begin(9, "/101"); s.read(9, 30) }, outcome{traffic.Answering, 0, 0}},
 		"WebSockets and 103":     {func(s *interimSite) { upgradeOnce(s); visit(s, "/103/200"); s.begin(9, "/101"); s.read(9, 30) }, outcome{traffic.Answering, 0, 0}},

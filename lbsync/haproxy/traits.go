@@ -18,8 +18,8 @@ type traits struct {
 	unsafe string
 	// checksRole says whether healthy hosts fail the check.
 	checksRole roleCheck
-	// isTCP is true if HAProxy sees no responses.
-	isTCP bool
+	// barsProbation is true if HAProxy sees no responses, or if a host may never get a request, as with a hash.
+	barsProbation bool
 	// barsLowering is true unless it balances HTTP requests in proportion to the weights. With leastconn, an idle server wins at any
 	// weight, and with a hash, a change of weight moves clients.
 	barsLowering bool
@@ -183,9 +183,9 @@ func traitsOfLines(lines []haproxyconf.Line) (t traits) {
 			t.unsafe = strings.TrimSpace(keyword + " " + argument)
 		}
 	}
-	t.isTCP = mode != "http"
-	t.Strict = t.Strict || t.isTCP
-	t.barsLowering = t.isTCP || !isProportional(balance)
+	t.Strict = t.Strict || mode != "http"
+	t.barsLowering = mode != "http" || !isProportional(balance)
+	t.barsProbation = mode != "http" || t.barsLowering && balance != "leastconn"
 	return t
 }
 

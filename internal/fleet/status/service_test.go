@@ -26,6 +26,7 @@ func TestSiteWithOnlyRoutes(t *testing.T) {
 		"scanners come":              {"a.test blue", "web", "web", "blue", traffic.Failing, status.Degraded},
 		"web had a host":             {"a.test blue", "web", "web", "web", traffic.Idle, status.Degraded},
 		"its visitors fail":          {"a.test blue", "web", "web", "web", traffic.Failing, status.Outage},
+		"its first visitor fails":    {"a.test blue", "web", "web", "web", traffic.Unclear, status.Outage},
 		"nothing counts them":        {"a.test blue", "web", "web", "web", "", status.Outage},
 		"web is the reserve":         {"a.test web=0 blue=100", "web", "web", "web", traffic.Idle, status.Degraded},
 		"the reserve behind nginx":   {"a.test web=0 blue=100", "web", "web", "web", "", status.Degraded},
@@ -47,6 +48,9 @@ func TestSiteWithOnlyRoutes(t *testing.T) {
 		web := service(t, "web", tt.atWeb, 0)
 		web.Prefix = "/services/web"
 		web.Balancers[0].Traffic.HasAnswered = tt.joinedTo == ""
+		if tt.atWeb == traffic.Unclear {
+			web.Balancers[0].Traffic.Failed = 1
+		}
 		var c status.Cluster
 		c.DefaultService = tt.byDefault
 		c.Machines = append(c.Machines, machineOf(pki.Host, "h", "revoked"))

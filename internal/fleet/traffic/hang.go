@@ -118,6 +118,9 @@ func (t *stall) add(now time.Time, one stallSample) {
 	if one.unanswered > 0 && t.requestsSince.IsZero() {
 		t.requestsSince = now
 	}
+	if one.unanswered == 0 && !one.check.IsUnanswered() { // Nobody waits.
+		t.requestsSince = time.Time{}
+	}
 	t.check = one.check
 }
 

@@ -80,7 +80,8 @@ func (s Service) FailsNow() bool { return (s.Verdict == Failing || s.Verdict == 
 
 // Hangs reports whether a host with a failed check hangs.
 func (s Service) Hangs(addr netip.AddrPort, check healthcheck.Failure) bool {
-	return s.Hosts[addr].Progress.Hangs(check) || s.Verdict == Hanging && !s.Past && check.IsTimeout()
+	progress := s.Hosts[addr].Progress
+	return progress.Hangs(check) || progress == 0 && s.Verdict == Hanging && !s.Past && check.IsTimeout()
 }
 
 // HasFailed reports whether many requests of the last minute have failed, whatever the verdict is now.
