@@ -86,7 +86,7 @@ func (s *appStream) get(t *testing.T, path string) io.Reader {
 	t.Helper()
 	_, err := fmt.Fprintf(s.conn, "GET %s HTTP/1.1\r\nHost: %s\r\n\r\n", path, appDomain)
 	must(t, err)
-	resp, err := http.ReadResponse(s.reader, nil) //nolint:bodyclose // The body ends with the connection.
+	resp, err := http.ReadResponse(s.reader, nil)
 	if err != nil {
 		t.Fatalf("GET %s on the stream's connection: %v", path, err)
 	}

@@ -142,7 +142,7 @@ func (l appLoad) start(t *testing.T, ports []string) (stop func() appVisits) {
 	t.Helper()
 	sending, cancel := context.WithCancel(t.Context())
 	visits := make(chan appVisits, 1)
-	go func() { visits <- l.send(t.Context(), ports, sending.Done()) }()
+	go func() { visits <- l.send(t.Context(), ports, sending.Done()) }() //nolint:contextcheck // Open visits outlast the sending.
 	return func() appVisits {
 		cancel()
 		return <-visits
