@@ -29,7 +29,7 @@ func TestProblems(t *testing.T) {
 	sites.Wait()
 }
 
-// An empty service is an outage only if a route or the operator's own rule leads to it.
+// An empty service is an outage only if a route or a request needs it.
 func testBlueGreen(t *testing.T, kind string) {
 	t.Helper()
 	s := startShop(t, kind, "blue", "green")
@@ -55,9 +55,14 @@ func testBlueGreen(t *testing.T, kind string) {
 		s.wantAllAnswered(t, visitors, append(blues, green)...)
 	})
 
-	t.Run("the service of the operator's rule stops", func(t *testing.T) {
+	t.Run("the default service stops", func(t *testing.T) {
 		s.stop(t, web)
-		s.awaitStatus(t, shopPatience, "an outage of web without visitors", func(status shopStatus) bool { return status.hasOutageOf(s.site.Prefix("web")) })
+		if kind == "haproxy" { // nginx does not count whether anybody needs it.
+			s.awaitLine(t, "only requests that match no route", "status")
+			s.awaitStatus(t, shopPatience, "no outage without visitors", func(status shopStatus) bool { return status.code == 3 })
+			s.sample(t, "")
+		}
+		s.awaitStatus(t, shopPatience, "an outage of web", func(status shopStatus) bool { return status.hasOutageOf(s.site.Prefix("web")) })
 		s.awaitPage(t, "outage", true)
 		s.wantServed(t, shopRoute, green)
 	})
