@@ -42,5 +42,6 @@ func (g *Guard) alternativesTo(down []*host, n census) alternatives {
 // keepsHung reports whether a hung host keeps its requests. The operator may have a fallback that lbsync cannot see, so the ordinary rule
 // applies once the agent has given up too.
 func (a alternatives) keepsHung(h *host) bool {
-	return a == alternatives{} && h.fault.isBusy && h.fault.kind != healthcheck.Unresponsive
+	canBeReplaced := a.healthy > 0 || a.hasBusy || a.hasFallback
+	return !canBeReplaced && h.fault.isBusy && h.fault.kind != healthcheck.Unresponsive
 }

@@ -26,7 +26,7 @@ type probation struct {
 	isOn          bool
 	answers       int
 	firstAnswerAt time.Time
-	// hasEvidence is true while its requests succeed about as often as its siblings'.
+	// hasEvidence is true while it has answered, and its success rate is within [brokenShare] of its siblings'.
 	hasEvidence bool
 	// needsEvidence is true once the pool has had steady traffic.
 	needsEvidence bool
@@ -40,7 +40,7 @@ func (o *Outliers) OnProbation(addr netip.AddrPort) bool {
 	return !o.isQuiet()
 }
 
-// Unproven reports whether nothing speaks for a host on probation, while its siblings have visitors to lose.
+// Unproven reports whether a host on probation has given too few good answers, while the pool has steady traffic.
 func (o *Outliers) Unproven(addr netip.AddrPort) bool {
 	if s := o.hosts[addr]; s != nil {
 		return s.probation.needsEvidence && !s.probation.hasEvidence

@@ -176,8 +176,10 @@ func (g *Guard) markShared(now time.Time, down []*host, n census) {
 // excuseOf returns why a host that is down keeps its requests, and until when.
 func (g *Guard) excuseOf(now time.Time, h *host, n census, others alternatives) (why excuse, until time.Time) {
 	f := h.fault
+	isOutAndSilent := !f.outSince.IsZero() && f.isBusy && !g.isBusyAndAnswers(h)
 	switch {
-	case !f.outSince.IsZero() && others.hasBusy && f.isBusy && !g.isBusyAndAnswers(h): // The others may be busy because it has left.
+	case isOutAndSilent && others.hasBusy: // The others may be busy because it has left.
+		return noExcuse, time.Time{}
 	case f.isBusy && g.isOverloaded && !g.hangs(h):
 		return excuseOverload, time.Time{}
 	case g.hangs(h) && others.keepsHung(h):
@@ -186,6 +188,7 @@ func (g *Guard) excuseOf(now time.Time, h *host, n census, others alternatives) 
 		why = excuseHang
 		until = cmp.Or(f.until, now.Add(shortFault))
 	case g.hangs(h):
+		return noExcuse, time.Time{}
 	case f.isBusy && f.excuse == excuseOverload && !g.takeover.After(g.overloadEnded):
 		why = excuseOverload
 		until = g.overloadEnded

@@ -48,7 +48,7 @@ type routeMap struct {
 // A workerMap is the map of one process, as it was read last.
 type workerMap struct {
 	values map[string]string // by key; nil: not read yet
-	// sender is that of an old worker. A later process with the same id has another.
+	// sender identifies the old worker whose map was read, because process ids can be reused.
 	sender commandSender
 }
 

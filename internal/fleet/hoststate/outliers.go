@@ -33,7 +33,7 @@ func (b *Balancer) IsOnProbation(name string) bool {
 	return slices.ContainsFunc(b.byKey[name], func(line reports.Host) bool { return slices.Contains(b.Probation, line.Addr) })
 }
 
-// IsUnproven reports whether no request speaks for a host on probation, while the other hosts have steady traffic.
+// IsUnproven reports whether a host on probation has given too few good answers, while the other hosts have steady traffic.
 func (b *Balancer) IsUnproven(name string) bool {
 	return slices.ContainsFunc(b.byKey[name], func(line reports.Host) bool { return slices.Contains(b.Unproven, line.Addr) })
 }
