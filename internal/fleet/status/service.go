@@ -189,7 +189,11 @@ func (j serviceJudge) action() string {
 	case j.isVacantDefault() && len(j.status.routes.leads) == 0 && len(j.status.snap.Services) > 1:
 		return actionRoute + " Or start hosts of " + j.Prefix + ", which gets the requests without a route."
 	case len(j.Entries) == 0:
-		return j.status.rollbackFrom(j.Names()) + `Start the hosts, and check the log of their "registry register".`
+		action = `Start the hosts, and check the log of their "registry register".`
+		if j.isVacantDefault() && len(j.status.routes.leads) > 0 && j.CountVerdicts(traffic.Failing) > 0 {
+			action += actionUnwanted
+		}
+		return j.status.rollbackFrom(j.Names()) + action
 	case j.Healthy(j.now) > 0 && j.CountVerdicts(traffic.Failing, traffic.Hanging, traffic.Degraded) > 0:
 		action = `Check the application's log on the hosts in "registry hosts %s".`
 		hint = j.protocolHint()

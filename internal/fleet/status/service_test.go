@@ -33,6 +33,9 @@ func TestSiteWithOnlyRoutes(t *testing.T) {
 		"the reserve has visitors":   {"a.test web=0 blue=100", "web", "web", "web", traffic.Failing, status.Outage},
 		"blue takes its share":       {"a.test web=90 blue=10", "web", "web", "web", traffic.Idle, status.Degraded},
 		"its pods are gone":          {"a.test blue", "web", "web", "", traffic.Failing, status.Outage},
+		"they were behind nginx":     {"a.test blue", "web", "web", "", "", status.Outage},
+		"nobody misses them":         {"a.test blue", "web", "web", "", traffic.Idle, status.OK},
+		"nginx has only routes":      {"a.test blue", "web", "web", "blue", "", status.OK},
 		"a route needs web":          {"a.test blue;b.test web", "web", "web", "blue", traffic.Idle, status.Outage},
 		"the operator's rule does":   {"a.test blue", "web", "blue", "blue", traffic.Idle, status.Outage},
 		"the last route is removed":  {"", "web", "web", "blue", traffic.Idle, status.Outage},
@@ -47,12 +50,12 @@ func TestSiteWithOnlyRoutes(t *testing.T) {
 		lb.DeadEnd = tt.direct == ""
 		web := service(t, "web", tt.atWeb, 0)
 		web.Prefix = "/services/web"
-		web.Balancers[0].Traffic.HasAnswered = tt.joinedTo == ""
 		if tt.atWeb == traffic.Unclear {
 			web.Balancers[0].Traffic.Failed = 1
 		}
 		var c status.Cluster
 		c.DefaultService = tt.byDefault
+		c.DefaultHadHosts = tt.joinedTo != "blue"
 		c.Machines = append(c.Machines, machineOf(pki.Host, "h", "revoked"))
 		c.Machines[0].Services = []string{tt.joinedTo}
 		if s := judge(view(tt.routes, lb), c, service(t, "blue", traffic.Idle, 1), web); s.Health != tt.want {

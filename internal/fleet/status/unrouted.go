@@ -4,7 +4,6 @@ import (
 	"path"
 	"slices"
 
-	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/traffic"
 	"rollcall/internal/security/enroll"
@@ -12,7 +11,10 @@ import (
 	"rollcall/lbsync/config"
 )
 
-const actionRoute = `Add a route with "registry route set NAME SERVICE".`
+const (
+	actionRoute    = `Add a route with "registry route set NAME SERVICE".`
+	actionUnwanted = " If requests without a route are unwanted, remove default_backend from frontend.cfg."
+)
 
 // isDefault reports whether a joined load balancer sends the service the requests that match no route.
 func (j serviceJudge) isDefault() bool {
@@ -20,9 +22,9 @@ func (j serviceJudge) isDefault() bool {
 	return name != "" && j.Prefix == path.Join(config.ServicesDir, name)
 }
 
-// isVacantDefault reports whether it is the default service only by name: no host belongs to it, and no visitor has had an answer there.
+// isVacantDefault reports whether it is the default service, and no host belongs to it.
 func (j serviceJudge) isVacantDefault() bool {
-	if !j.isDefault() || len(j.Hosts) > 0 || j.Count(func(b *hoststate.Balancer) bool { return b.Traffic.HasAnswered }) > 0 {
+	if !j.isDefault() || len(j.Hosts) > 0 {
 		return false
 	}
 	return !slices.ContainsFunc(j.status.joined.Machines, func(m enroll.MachineState) bool {
@@ -36,7 +38,7 @@ func (j serviceJudge) unmatched() []Problem {
 		return nil
 	}
 	what := "Requests that match no route fail: they go to " + j.Prefix + ", which has no host"
-	return []Problem{ofService(j.Service, Degraded, what, actionRoute+" If they are unwanted, remove default_backend from frontend.cfg.")}
+	return []Problem{ofService(j.Service, Degraded, what, actionRoute+actionUnwanted)}
 }
 
 // addDeadEnd adds that hosts are ready, and no request can reach any, as after the last route was removed. What the readers of a feed do

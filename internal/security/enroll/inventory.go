@@ -16,6 +16,8 @@ type Inventory struct {
 	Tokens   []Token
 	// DefaultService gets the requests that match no route; empty for unknown.
 	DefaultService string
+	// DefaultHadHosts is true if a node has ever seen an entry there.
+	DefaultHadHosts bool
 }
 
 // Inventory reads it through the keys API. It leaves the tokens out if the caller may not read them.
@@ -33,6 +35,7 @@ func (a Admin) Inventory(ctx context.Context) (all Inventory, err error) {
 	}
 	entries, err := a.entries(ctx, Dir)
 	for _, e := range entries {
+		all.DefaultHadHosts = all.DefaultHadHosts || e.Key == string(hadHostsKey)
 		if e.Key == string(serviceKey) {
 			all.DefaultService = e.Value
 		}
@@ -44,12 +47,21 @@ func (a Admin) Inventory(ctx context.Context) (all Inventory, err error) {
 func (s *Service) Inventory() Inventory {
 	l := s.ledger
 	service, _ := l.value(serviceKey)
+	_, hadHosts := l.value(hadHostsKey)
 	online := map[string]string{}
 	for _, lease := range l.list(onlineDir) {
 		online[lease.Key.Name()] = lease.Value
 	}
 	marks := machineMarks{online: online, revoked: l.names(revokedDir), expired: l.names(expiredDir)}
-	return Inventory{Machines: marks.states(l.machines("")), Tokens: l.tokens(), DefaultService: service}
+	return Inventory{Machines: marks.states(l.machines("")), Tokens: l.tokens(), DefaultService: service, DefaultHadHosts: hadHosts}
+}
+
+// noteFirstHost records that the default service has had a host. From then on, it is an outage if it has none.
+func (l ledger) noteFirstHost() {
+	service, isKnown := l.value(serviceKey)
+	if _, isNoted := l.value(hadHostsKey); isKnown && !isNoted && len(l.list(ServicesDir.Child(service))) > 0 {
+		_ = l.put(hadHostsKey, service, 0) // The next call tries again.
+	}
 }
 
 func (l ledger) names(dir registry.Key) map[string]bool {

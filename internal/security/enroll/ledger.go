@@ -228,7 +228,7 @@ func (l ledger) setService(name string) error {
 	if name == "" || name == previous {
 		return nil
 	}
-	return l.put(serviceKey, name, 0)
+	return errors.Join(l.put(serviceKey, name, 0), l.remove(hadHostsKey))
 }
 
 // noteService records the service of the first load balancer.

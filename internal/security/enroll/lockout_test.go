@@ -73,12 +73,18 @@ func TestStaticBalancers(t *testing.T) {
 	}
 }
 
-func TestInventoryHasDefaultService(t *testing.T) {
+// Hosts that never joined count too, also when they are gone.
+func TestDefaultServiceRemembersHosts(t *testing.T) {
 	n := newTestNode(t, newCA())
 	n.joins(request(n.token(pki.Balancer, false), "lb", "web"))
-	for _, got := range []Inventory{n.Inventory(), must(n.admin.Inventory(t.Context()))} {
-		if got.DefaultService != "web" {
-			t.Errorf("%+v", got)
+	for _, service := range []string{"api", "web"} {
+		must("", n.ledger.put(EntryKey(service, "pod"), "10.0.0.9:80", 0))
+		n.ledger.noteFirstHost()
+		must("", n.ledger.remove(EntryKey(service, "pod")))
+		for _, got := range []Inventory{n.Inventory(), must(n.admin.Inventory(t.Context()))} {
+			if got.DefaultService != "web" || got.DefaultHadHosts != (service == "web") {
+				t.Errorf("after a host of %s: %+v", service, got)
+			}
 		}
 	}
 }

@@ -25,6 +25,7 @@ const Dir registry.Key = "/_access"
 const (
 	pinKey       = Dir + "/ca"        // the pin of the CA
 	serviceKey   = Dir + "/service"   // the service of the first load balancer
+	hadHostsKey  = Dir + "/had-hosts" // the same, once it has had a host
 	tokensDir    = Dir + "/tokens"    // a [Token] by its ID
 	usedDir      = Dir + "/used"      // by the ID of a single-use token: the name of the key of the machine that used it
 	machinesDir  = Dir + "/machines"  // a [Machine] by role, name and ID

@@ -120,6 +120,7 @@ func (s *Service) Run(ctx context.Context) {
 			return
 		case <-members.C:
 			_ = s.saveMembers() // A failure that lasts is logged below.
+			s.ledger.noteFirstHost()
 		case <-due.C:
 			interval, err := s.maintain(time.Now())
 			failed.note(ctx, s.opts.Cert, errors.Join(err, s.saveMembers()))
