@@ -74,6 +74,7 @@ const (
 	colWeight
 	colUserWeight
 	colBalanced
+	colSent
 )
 
 var trafficColumns = []string{
@@ -83,6 +84,7 @@ var trafficColumns = []string{
 	colAborted: "cli_abrt", col1xx: "hrsp_1xx", col2xx: "hrsp_2xx", col3xx: "hrsp_3xx", col4xx: "hrsp_4xx",
 	col5xx: "hrsp_5xx", colOtherStatus: "hrsp_other", colCheckStatus: "check_status", colCheckDescription: "check_desc", colCheckCode: "check_code",
 	colCheckOutput: "last_chk", colTruncated: "srv_abrt", colWeight: "weight", colUserWeight: "uweight", colBalanced: "lbtot",
+	colSent: "bout",
 }
 
 // A statRow is a row of show stat, with the places of trafficColumns.
@@ -157,7 +159,7 @@ func (r *statRow) server() traffic.Server {
 		Requests: r.sum(colTotal), Retries: r.sum(colRetries, colRedispatches), Answered: r.sum(col2xx, col3xx, col4xx, colOtherStatus),
 		Failed: r.sum(col5xx, colConnectErrors, colResponseErrors), Aborted: r.sum(colAborted), Open: r.sum(colOpen), Check: r.failedCheck(),
 		Invalid: r.sum(colResponseErrors), Truncated: r.sum(colTruncated), Informational: r.sum(col1xx), Balanced: r.sum(colBalanced),
-		Rejected: r.sum(col4xx),
+		Rejected: r.sum(col4xx), Sent: r.sum(colSent),
 	}
 	// HAProxy clears the status code when the next check begins.
 	s.CheckIsPartial = s.Check != "" && r.text(colCheckStatus) == "* L7STS" && r.sum(colCheckCode) == 0

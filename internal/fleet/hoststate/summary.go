@@ -44,6 +44,8 @@ type Summary struct {
 	Fails bool
 	// IsBusy is true if its check times out or gets 429, and a load balancer takes that for overload.
 	IsBusy bool
+	// IsHung is true if it stays in service although it hangs.
+	IsHung bool
 	// IsOutlier is true if its only fault is that some load balancer has lowered its weight. Note says why.
 	IsOutlier bool
 	// IsSilent is true if its heartbeats have stopped, and nobody has announced that.
@@ -154,7 +156,8 @@ func (h *Summary) addBalancers(all []Balancer) {
 		h.reject(rejection)
 	case failsOpen && h.State == WordDown && h.hangs(all, check):
 		h.State = WordHeld
-		h.Note = HangNote
+		h.Note = "hangs, and answers neither requests nor its health check"
+		h.IsHung = true
 	case failsOpen && h.State == WordDown && check.MayBeBusy():
 		h.State = WordHeld
 		h.Note = "too busy for its health check, but it keeps its requests"

@@ -110,9 +110,6 @@ func (h *Summary) countedAddress() (addr netip.AddrPort, isKnown bool) {
 	return addr, err == nil && h.State != WordRejected
 }
 
-// HangNote is the [Summary].Note of a host that stays in service although it hangs.
-const HangNote = "hangs, and answers neither requests nor its health check"
-
 // hangs reports whether some load balancer takes a host with a failed check for hung.
 func (h *Summary) hangs(all []Balancer, check healthcheck.Failure) bool {
 	addr, _ := h.countedAddress()

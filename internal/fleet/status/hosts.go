@@ -175,7 +175,7 @@ func hostAction(h *hoststate.Summary, fault, key string) string {
 		return fmt.Sprintf(action, key)
 	case h.State == hoststate.WordRejected:
 		return fmt.Sprintf(`Correct the registration, or run "registry rm %s".`, key)
-	case fault == hoststate.HangNote:
+	case h.IsHung:
 		return fmt.Sprintf("Restart the application on %s, or find what it waits for, such as a lock or its database.", h.Addr)
 	case h.Fails, h.State == hoststate.WordDown, fault == traffic.HostFault:
 		return fmt.Sprintf(`Check the application on %s, or run "registry drain %s".`, h.Addr, key)

@@ -22,6 +22,10 @@ const (
 	checkTimeout = 2 * time.Second
 	// A host is [Progressing] for progressTime after an answer.
 	progressTime = 5 * time.Second
+	// HAProxy counts the bytes of an open response every 5 seconds, so a download shows within sendingTime. It adds at least
+	// downloadBytes, which the pings of a WebSocket or an event stream do not.
+	sendingTime   = 10 * time.Second
+	downloadBytes = 4 << 10
 )
 
 // Progress is what the requests say about a host whose check times out. Greater is better, and zero is unknown.
@@ -42,9 +46,20 @@ func (p Progress) Hangs(check healthcheck.Failure) bool {
 	return p == Hung || p == 0 && check == healthcheck.Unresponsive
 }
 
-// hangLimit returns how long the service may answer nobody.
-func (s *serviceMeter) hangLimit() time.Duration {
-	return max(hangTime, cmp.Or(s.latest.ResponseTimeout, 2*s.responseTime))
+// hangLimit returns how long the service, or one of its hosts, may answer nobody. sentAt is when it last sent downloads. They may occupy
+// all workers, but they can also continue beside a deadlock.
+func (s *serviceMeter) hangLimit(now, sentAt time.Time) time.Duration {
+	limit := max(hangTime, cmp.Or(s.latest.ResponseTimeout, 2*s.responseTime))
+	if now.Sub(sentAt) < sendingTime {
+		return max(limit, healthcheck.HangTime)
+	}
+	return limit
+}
+
+// sendsDownloads reports whether the responses that had begun before a reading have grown as downloads do. Error pages count as bytes too.
+func sendsDownloads(grown Server, waiting int64) bool {
+	responses := grown.Open - waiting
+	return responses > 0 && grown.Answered+grown.Failed == 0 && grown.Sent >= responses*downloadBytes
 }
 
 // followHang finds out whether the service hangs. That holds until the next answer, or until no request waits.
@@ -52,6 +67,9 @@ func (s *serviceMeter) followHang(one sample) {
 	s.abandoned += one.abandoned
 	if s.waiting+one.abandoned > 0 {
 		s.waitsUntil = one.to
+	}
+	if one.hasDownloads {
+		s.sentAt = one.to
 	}
 	if one.answered > 0 || one.to.Sub(s.waitsUntil) >= s.rhythm.quiet() {
 		s.abandoned = 0
@@ -63,7 +81,7 @@ func (s *serviceMeter) followHang(one sample) {
 		s.stuck = time.Time{}
 	case s.stuck.IsZero():
 		s.stuck = one.to
-	case one.to.Sub(s.stuck) >= s.hangLimit():
+	case one.to.Sub(s.stuck) >= s.hangLimit(one.to, s.sentAt):
 		s.hangs = true
 	}
 }
@@ -73,7 +91,7 @@ type stall struct {
 	check healthcheck.Failure
 	// checkSince and requestsSince are since when the check and some request have waited, while the host has answered nobody.
 	checkSince, requestsSince time.Time
-	answeredAt                time.Time
+	answeredAt, sentAt        time.Time
 	progress                  Progress
 }
 
@@ -82,10 +100,13 @@ type stallSample struct {
 	check healthcheck.Failure
 	// unanswered requests still wait, or have ended without an answer.
 	answered, unanswered int64
+	hasDownloads         bool
 }
 
-// addStall takes what a server has counted.
-func (one *sample) addStall(grown Server, waiting int64) {
+// addProgress takes what a server has counted.
+func (one *sample) addProgress(grown Server, waiting int64) {
+	hasDownloads := sendsDownloads(grown, waiting)
+	one.hasDownloads = one.hasDownloads || hasDownloads
 	if !grown.Timeout.IsTimeout() {
 		return
 	}
@@ -95,6 +116,7 @@ func (one *sample) addStall(grown Server, waiting int64) {
 	host := one.stalls[grown.Addr]
 	host.check = grown.Timeout
 	host.answered += grown.Answered
+	host.hasDownloads = host.hasDownloads || hasDownloads
 	host.unanswered += max(waiting, grown.Requests-grown.Answered)
 	one.stalls[grown.Addr] = host
 }
@@ -114,6 +136,9 @@ func (t *stall) add(now time.Time, one stallSample) {
 	hasAnsweredCheck := t.check.IsUnanswered() && !one.check.IsUnanswered()
 	if one.answered > 0 || hasAnsweredCheck {
 		*t = stall{checkSince: now, answeredAt: now}
+	}
+	if one.hasDownloads {
+		t.sentAt = now
 	}
 	if one.unanswered > 0 && t.requestsSince.IsZero() {
 		t.requestsSince = now
@@ -147,7 +172,11 @@ func (s *serviceMeter) followStalls(one sample) {
 // isOverdue reports whether a host has kept somebody waiting for too long. One of many hosts gets few requests, so its check counts only
 // while the other hosts answer nobody either.
 func (s *serviceMeter) isOverdue(now time.Time, t *stall) bool {
-	isLongAgo := func(since time.Time) bool { return now.Sub(since) >= s.hangLimit() }
+	limit := s.hangLimit(now, t.sentAt)
+	if othersAnswer := now.Sub(s.answeredAt) < hangTime; othersAnswer { // They can take its requests, however long those may last.
+		limit = min(limit, healthcheck.HangTime)
+	}
+	isLongAgo := func(since time.Time) bool { return now.Sub(since) >= limit }
 	byService := s.hangs && isLongAgo(t.answeredAt) // A slow agent reports the time-out late.
 	byRequests := !t.requestsSince.IsZero() && isLongAgo(t.requestsSince)
 	byCheck := t.check.IsUnanswered() && isLongAgo(t.checkSince) && isLongAgo(s.answeredAt)

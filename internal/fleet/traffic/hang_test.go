@@ -16,6 +16,11 @@ func TestBusyOrHung(t *testing.T) {
 		answers      = func(b *balancer) { b.answer(1) }
 		othersAnswer = func(b *balancer) { b.Cached++ }
 		givesUp      = func(b *balancer) { b.begin(1); b.abort(1); b.Cached++ }
+		streams      = func(b *balancer) { b.begin(4); b.respond(4) }
+		downloads    = func(b *balancer) { b.begin(1); b.server.Sent += 100_000 }
+		pings        = func(b *balancer) { b.begin(1); b.server.Sent += 4_000 }
+		timesOut     = func(b *balancer) { b.fail(9); b.server.Sent += 100_000 }
+		waitsAlone   = func(b *balancer) { waits(b); othersAnswer(b) }
 	)
 	type period struct {
 		seconds int
@@ -40,6 +45,14 @@ func TestBusyOrHung(t *testing.T) {
 		"lbsync starts late":     {periods: []period{{2, unresponsive, nothing, Hung}}},
 		"TCP":                    {Backend{TCP: true}, []period{{30, stalled, waits, 0}}},
 		"usually slow":           {Backend{ResponseTime: 20 * time.Second}, []period{{36, stalled, waits, Pausing}, {4, stalled, waits, Hung}}},
+		"downloads":              {periods: []period{{2, passes, streams, 0}, {56, stalled, downloads, Pausing}, {4, stalled, downloads, Hung}}},
+		"the downloads stop":     {periods: []period{{2, passes, streams, 0}, {20, stalled, downloads, Pausing}, {10, stalled, waits, Hung}}},
+		"pings in a deadlock":    {periods: []period{{2, passes, streams, 0}, {16, stalled, pings, Hung}}},
+		"large error pages":      {periods: []period{{2, passes, streams, 0}, {16, stalled, timesOut, Hung}}},
+		"a response timeout, and others answer": {
+			Backend{ResponseTimeout: time.Hour},
+			[]period{{56, stalled, waitsAlone, Pausing}, {4, unresponsive, waitsAlone, Hung}},
+		},
 		"a response timeout": {
 			Backend{ResponseTimeout: 2 * time.Minute},
 			[]period{{60, stalled, waits, Pausing}, {56, unresponsive, waits, Pausing}, {4, unresponsive, waits, Hung}},

@@ -66,6 +66,8 @@ type Server struct {
 	// Invalid is the part of Failed without a valid response. It may have an attempt twice, but not one that is Truncated: the host has
 	// closed the connection amid its answer.
 	Invalid, Truncated int64
+	// Sent is the bytes of its responses. Those of an open one are counted only with HAProxy's "option contstats".
+	Sent int64
 	// Out is true if it is out of service: down, draining or disabled.
 	Out bool
 	// Open are under way now, answered or not.
@@ -92,6 +94,7 @@ func (s Server) since(before Server) Server {
 	s.Requests, s.Answered, s.Failed, s.Aborted = s.Requests-before.Requests, s.Answered-before.Answered, s.Failed-before.Failed, s.Aborted-before.Aborted
 	s.Retries, s.Invalid, s.Informational = s.Retries-before.Retries, s.Invalid-before.Invalid, s.Informational-before.Informational
 	s.Truncated = min(max(0, s.Truncated-before.Truncated), s.Invalid)
+	s.Sent -= before.Sent
 	return s
 }
 
@@ -130,6 +133,7 @@ type serviceMeter struct {
 	abandoned  int64     // requests that were given up while waiting, since the latest answer
 	stuck      time.Time // since when minWaiting are unanswered; zero if they are not
 	waitsUntil time.Time // when a request last waited, as far as is known
+	sentAt     time.Time // when a host last sent downloads
 	hangs      bool
 	stalls     map[netip.AddrPort]*stall
 }
@@ -140,6 +144,7 @@ type sample struct {
 	Counts
 	answered, abandoned, unrouted int64
 	servers                       []serverSample // those that have counted something
+	hasDownloads                  bool
 	stalls                        map[netip.AddrPort]stallSample
 }
 
@@ -240,7 +245,7 @@ func (s *serviceMeter) addServers(to *sample, b Backend) {
 			grown.Answered += one.upgraded(grown, upgrades)
 			grown.Failed, abandoned = one.settle(grown, before.Open)
 			s.waiting, to.abandoned, to.answered = s.waiting+one.waiting, to.abandoned+abandoned, to.answered+grown.Answered
-			to.addStall(grown, one.waiting)
+			to.addProgress(grown, one.waiting)
 			grown.Answered -= min(grown.Truncated, max(0, grown.Answered)) // They do not speak for the host.
 		}
 		if one.suspicion.add(to.to, grown.Answered, grown.Failed); server.Out || server.Addr != before.Addr {
@@ -314,7 +319,6 @@ func (m *Meter) Services(now time.Time) map[string]Service {
 	for name, s := range m.services {
 		sum := s.minute()
 		one := Service{Verdict: s.verdict, LeftOver: s.rhythm.isLeftOver(), Counts: sum.Counts, Hosts: s.hosts()}
-		one.HasAnswered = s.verdict == Failing && !s.answeredAt.IsZero()
 		if one.Counts != (Counts{}) { // The text of an idle service never changes.
 			one.Seconds = max(1, int(sum.to.Sub(sum.from).Round(time.Second)/time.Second))
 		}

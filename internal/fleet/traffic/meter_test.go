@@ -76,6 +76,7 @@ func TestVerdicts(t *testing.T) {
 		"all hang before any timeout": {func(b *balancer) { works(b); hangs(b) }, Hanging},
 		"the same clients wait on":    {func(b *balancer) { b.answer(50); hangs(b); b.run(600, nil) }, Hanging},
 		"they hang in the queue":      {func(b *balancer) { b.begin(1); b.Queued = 2; b.run(18, nil) }, Hanging},
+		"they wait behind downloads":  {func(b *balancer) { b.respond(1); b.begin(4); b.run(40, func() { b.server.Sent += 1e5 }) }, Unclear},
 		"visitors give up":            {func(b *balancer) { b.run(22, func() { b.begin(1); b.abort(1) }) }, Hanging},
 		"they gave up long ago":       {func(b *balancer) { b.begin(5); b.abort(5); b.run(40, func() { b.Requests++ }) }, Unclear},
 		"a reload hides who waits":    {func(b *balancer) { hangs(b); b.reload(); b.run(20, nil) }, Hanging},

@@ -66,8 +66,6 @@ type Service struct {
 	Seconds int `json:"seconds,omitempty"`
 	// LeftOver is true if the verdict is about old requests, and no new ones come: they go elsewhere, or all clients wait.
 	LeftOver bool `json:"left_over,omitempty"`
-	// HasAnswered is true for a failing service that has answered some request since lbsync started.
-	HasAnswered bool `json:"has_answered,omitempty"`
 	// Past is true for an outage that has ended. Only an older lbsync sets it: its verdict lasts for a minute.
 	Past bool `json:"past,omitempty"`
 	// Hosts are those with requests or a failed check. Partial is true if some of them are left out.
