@@ -1,6 +1,7 @@
 package haproxy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -43,6 +44,8 @@ type watchedWorker struct {
 	askedAt time.Time     // when the latest read began
 	dueAt   time.Time     // when the next one may begin
 	failed  bool          // whether the latest read that has ended did
+	// unansweredSince is when the first read began that it has not answered; zero if there is none.
+	unansweredSince time.Time
 }
 
 func newOldWatch(master commandSender, keepAlive func() time.Duration) *oldWatch {
@@ -65,7 +68,7 @@ func (o *oldWatch) poll(ctx context.Context, list []process) map[int]oldWorker {
 			w = o.get(p)
 		}
 		w.latest.answered = w.latest.isStopping() || w.reading == nil && !w.failed && !w.askedAt.Before(began)
-		w.latest.hangs = w.failed || w.reading != nil && time.Since(w.askedAt) >= maxOldPause
+		w.latest.hangs = !w.unansweredSince.IsZero() && time.Since(w.unansweredSince) >= maxOldPause
 		known[pid] = w.latest
 	}
 	return known
@@ -112,6 +115,7 @@ func (o *oldWatch) startReads(ctx context.Context, list []process) map[int]*watc
 		}
 		if w.reading == nil && (!w.latest.isStopping() || !now.Before(w.dueAt)) {
 			w.reading, w.askedAt = make(chan struct{}), now
+			w.unansweredSince = cmp.Or(w.unansweredSince, now)
 			go o.read(ctx, w)
 		}
 	}
@@ -128,6 +132,7 @@ func (o *oldWatch) read(ctx context.Context, w *watchedWorker) {
 			o.changed.Store(true)
 		}
 		w.latest = next
+		w.unansweredSince = time.Time{}
 	}
 	w.dueAt = time.Now().Add(min(time.Since(w.askedAt)*time.Duration(oldPauseFactor*len(o.workers)), maxOldPause))
 	close(w.reading)

@@ -136,7 +136,8 @@ func (w oldWorker) areAllBusy(ctx context.Context, clients int) bool {
 	return err == nil && len(busy) >= clients
 }
 
-// keepAliveTime returns how long some frontend keeps an idle client. It is unlimited if the files do not say.
+// keepAliveTime returns how long some frontend keeps an idle client. It is unlimited if the files do not say. A TCP client has its server
+// from the start.
 func keepAliveTime(sections []*haproxyconf.Section) (longest time.Duration) {
 	const unlimited = time.Duration(math.MaxInt64)
 	for _, s := range sections {
@@ -144,10 +145,17 @@ func keepAliveTime(sections []*haproxyconf.Section) (longest time.Duration) {
 			continue
 		}
 		timeouts := map[string]string{}
+		mode := ""
 		for _, l := range s.Effective() {
-			if l.Words[0] == "timeout" {
+			switch l.Words[0] {
+			case "timeout":
 				timeouts[l.Argument()] = haproxyconf.After(l.Words, l.Argument())
+			case "mode":
+				mode = l.Argument()
 			}
+		}
+		if mode == "tcp" {
+			continue
 		}
 		timeout := parseTime(cmp.Or(timeouts["http-keep-alive"], timeouts["http-request"], timeouts["client"]))
 		longest = max(longest, cmp.Or(timeout, unlimited))

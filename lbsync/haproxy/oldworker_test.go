@@ -57,6 +57,9 @@ func TestKeepAliveTime(t *testing.T) {
 		defaults + "frontend a\n timeout http-keep-alive 10s\nlisten b\n":  50 * time.Second,
 		defaults + "frontend a\n timeout http-request 5s\n":                5 * time.Second,
 		defaults + "frontend a\n timeout http-keep-alive \"$IDLE\"\n":      math.MaxInt64,
+
+		"frontend a\n timeout client 9s\nlisten b\n mode tcp\n timeout client 1h\n": 9 * time.Second,
+
 		"frontend a\n": math.MaxInt64,
 		"":             math.MaxInt64,
 	} {

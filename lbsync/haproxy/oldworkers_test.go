@@ -23,6 +23,7 @@ type crowdedMaster struct {
 	old     int
 	edits   []string // of their replies
 	hung    int      // so many of them hang until the test ends
+	refuses int      // so many of the next commands to them fail
 	started time.Time
 	end     <-chan struct{}
 	stuck   int // commands to hung workers
@@ -39,6 +40,8 @@ var crowdedReplies = cannedWorker{
 func (m *crowdedMaster) send(_ context.Context, command string, _ ...string) (string, error) {
 	reply, hangs := m.reply(command)
 	switch {
+	case m.takeRefusal(command):
+		return "", errNotRunning
 	case hangs:
 		<-m.end
 		return "", errNotRunning
@@ -69,6 +72,16 @@ func (m *crowdedMaster) reply(command string) (reply string, hangs bool) {
 		m.dumps++
 	}
 	return strings.NewReplacer(m.edits...).Replace(crowdedReplies[command]), hangs
+}
+
+func (m *crowdedMaster) takeRefusal(command string) bool {
+	m.Lock()
+	defer m.Unlock()
+	if m.refuses == 0 || !strings.HasPrefix(command, "@!") {
+		return false
+	}
+	m.refuses--
+	return true
 }
 
 func (m *crowdedMaster) with(f func()) {
@@ -168,6 +181,34 @@ func TestOldWorkerThatHangs(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The master refuses commands while it reloads. A request may have begun at a host since the previous read.
+func TestFailedReadOfOldWorkerProvesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := &crowdedMaster{old: 1, started: time.Now(), end: t.Context().Done()}
+		workers := &oldWorkers{master: m, watch: newOldWatch(m, func() time.Duration { return 0 })}
+		mayHaveSent := func(rounds int, leftAt time.Time) bool {
+			var old []oldWorker
+			for range rounds {
+				time.Sleep(time.Second)
+				old, _ = workers.list(t.Context(), newestPID)
+			}
+			return old[0].mayHaveSent(leftAt)
+		}
+		if mayHaveSent(5, time.Now()) {
+			t.Error("a worker with only streams holds the host")
+		}
+		synctest.Wait()
+		m.with(func() { m.refuses = 100 })
+		leftAt := time.Now().Add(time.Millisecond)
+		if !mayHaveSent(3, leftAt) {
+			t.Error("a failed read frees the host")
+		}
+		if mayHaveSent(5, leftAt) {
+			t.Error("a worker that never answers holds the host for good")
+		}
+	})
 }
 
 // A host is free when the last tunnel to it ends, although the worker stays.
