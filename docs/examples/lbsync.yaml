@@ -103,6 +103,7 @@ haproxy:
     # routes_map: /etc/haproxy/routes.map # map file for routes
     # retry_on: unavailable               # repeat a refused request at another host
     # outlier_detection: true             # lower the weight of a host that fails far more than the others
+    # strict_probation: true              # stop a rolling deploy at a host that has not proven itself
     # retry: false                        # instead, repeat also a GET that may have harmed its host
     # zone: eu-1a                         # hosts of other zones become backups
     # reloads: {min_gap: 1s, per_minute: 60, jitter: 100ms}

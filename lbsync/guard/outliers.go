@@ -48,6 +48,8 @@ type Outliers struct {
 	Standing Standing
 	// KeepsWeights is true if the balancing method does not allow lowering. Then hosts only have their probation.
 	KeepsWeights bool
+	// MaySkipHosts is true if the method may give a host no request, however many clients come, as a hash does.
+	MaySkipHosts bool
 
 	hosts     map[netip.AddrPort]*sibling
 	decidedAt time.Time

@@ -19,17 +19,24 @@ const (
 	// A pool without an answer for quietAfter has no requests to wait for. With steadyAnswers in that time, it has steady traffic.
 	quietAfter    = 10 * time.Second
 	steadyAnswers = 10
+	// One failure may be that of a bad URL. After doubtFailures, a host has to prove itself however quiet the pool is.
+	doubtFailures = 2
 )
 
 // A probation is zero once it is over.
 type probation struct {
 	isOn          bool
 	answers       int
+	failures      int
 	firstAnswerAt time.Time
 	// hasEvidence is true while it has answered, and its success rate is within [brokenShare] of its siblings'.
 	hasEvidence bool
-	// needsEvidence is true once the pool has had steady traffic.
-	needsEvidence bool
+	// hasHadChance is true once the pool has had steady traffic, until it is quiet.
+	hasHadChance bool
+}
+
+func (p probation) isUnproven() bool {
+	return !p.hasEvidence && (p.hasHadChance || p.failures >= doubtFailures)
 }
 
 // OnProbation reports whether a host in service is too new to be judged. That includes one that no reading has had yet.
@@ -40,19 +47,22 @@ func (o *Outliers) OnProbation(addr netip.AddrPort) bool {
 	return !o.isQuiet()
 }
 
-// Unproven reports whether a host on probation has given too few good answers, while the pool has steady traffic.
+// Unproven reports whether a host on probation has given too few good answers, although it has had requests or the chance of some.
 func (o *Outliers) Unproven(addr netip.AddrPort) bool {
 	if s := o.hosts[addr]; s != nil {
-		return s.probation.needsEvidence && !s.probation.hasEvidence
+		return s.probation.isUnproven()
 	}
-	return o.hasSteadyTraffic()
+	return o.givesChances()
 }
 
 func (o *Outliers) isQuiet() bool {
 	return o.answeredAt.IsZero() || o.decidedAt.Sub(o.answeredAt) >= quietAfter
 }
 
-func (o *Outliers) hasSteadyTraffic() bool { return o.recentAnswers >= steadyAnswers && !o.isQuiet() }
+// givesChances reports whether the pool has steady traffic, of which any host can get a part.
+func (o *Outliers) givesChances() bool {
+	return o.recentAnswers >= steadyAnswers && !o.isQuiet() && !o.MaySkipHosts
+}
 
 // reviewProbations ends those that the latest reading has settled.
 func (o *Outliers) reviewProbations(hosts []*sibling) {
@@ -78,13 +88,14 @@ func (o *Outliers) reviewProbation(s *sibling, usual float64) {
 		p.firstAnswerAt = o.decidedAt
 	}
 	p.answers += s.latest.Answered
+	p.failures += s.latest.Failed
 	p.hasEvidence = p.answers > 0 && s.successShare() >= (1-brokenShare)*usual
-	p.needsEvidence = !o.isQuiet() && (p.needsEvidence || o.hasSteadyTraffic())
+	p.hasHadChance = p.hasHadChance && !o.isQuiet() || o.givesChances()
 
 	observed := o.decidedAt.Sub(p.firstAnswerAt)
 	hasSample := p.answers >= sampleAnswers || observed >= sampleTime
 	isSuspect := (s.score() > 0 || s.isLowered()) && observed < suspectTime
-	if !isSuspect && (p.hasEvidence && hasSample || o.isQuiet()) {
+	if !isSuspect && !p.isUnproven() && (p.hasEvidence && hasSample || o.isQuiet()) {
 		s.probation = probation{}
 	}
 }

@@ -69,6 +69,41 @@ func TestOutliersNeedNoEvidenceOnAQuietSite(t *testing.T) {
 	}
 }
 
+// The other host has two requests a second for a while, and then none. The new one has only those of the table.
+func TestOutliersProbationAfterAPause(t *testing.T) {
+	t.Parallel()
+	type first = traffic.Outcomes
+	for name, tt := range map[string]struct {
+		isHashed, pauses bool
+		added            first
+		isUnproven       bool
+	}{
+		"no request":             {false, true, first{}, false},
+		"one failure":            {false, true, first{Balanced: 1, Failed: 1}, false},
+		"two failures":           {false, true, first{Balanced: 2, Failed: 2}, true},
+		"mostly good answers":    {false, true, first{Balanced: 9, Failed: 2, Answered: 7}, false},
+		"a hash skips it":        {true, false, first{}, false},
+		"a hash brings failures": {true, false, first{Balanced: 2, Failed: 2}, true},
+	} {
+		old := Counted{Addr: siblingAddr(1), Weight: 100, Outcomes: traffic.Outcomes{Balanced: 2, Answered: 2}}
+		added := Counted{Addr: siblingAddr(2), Weight: 100, Outcomes: tt.added}
+		o := Outliers{MaySkipHosts: tt.isHashed}
+		now := time.Now()
+		o.Decide(now, []Counted{old}, 0)
+		for second := range 100 {
+			now = now.Add(time.Second)
+			o.Decide(now, []Counted{old, added}, 0)
+			added.Outcomes = traffic.Outcomes{}
+			if tt.pauses && second == 20 {
+				old.Outcomes = traffic.Outcomes{}
+			}
+		}
+		if got := o.Unproven(added.Addr); got != tt.isUnproven {
+			t.Errorf("%s: unproven is %v", name, got)
+		}
+	}
+}
+
 func TestOutliersCompareHostsThatAreAllNew(t *testing.T) {
 	t.Parallel()
 	good := Counted{Addr: siblingAddr(1), Weight: 100, Outcomes: traffic.Outcomes{Balanced: 20, Answered: 20}}

@@ -223,6 +223,7 @@ func (d *Driver) open() error {
 	d.resolver = resolver{renderer: f, files: files, survey: f.firstSurvey}
 	d.health = newHealthKeeper(d.runtime, d.conf.RoutesMap, d.options.Services)
 	d.outliers = newOutlierKeeper(d.runtime)
+	d.outliers.isStrict = d.conf.StrictProbation
 	d.setResponseTimeouts(d.options.Services)
 	return lint.Try(d, d.conf.Services)
 }

@@ -32,6 +32,8 @@ const (
 type outlierKeeper struct {
 	runtime *runtimeAPI
 	wake    chan struct{}
+	// isStrict is [Settings].StrictProbation.
+	isStrict bool
 
 	// mu is also held while weights are set. Its holder must not connect to the stats socket, which may accept only one connection.
 	mu        sync.Mutex
@@ -164,7 +166,9 @@ func (k *outlierKeeper) update(want *parsedFile, cache *workerCache, isWanted fu
 		k.backends = make(map[string]*weighedBackend, len(previous))
 	}
 	for _, section := range want.backends {
-		isOn := len(section.servers) > 1 && !cache.traits[section.name].barsProbation && isWanted(section.name)
+		traits := cache.traits[section.name]
+		hasUse := !traits.barsProbation && (k.isStrict || !traits.maySkipHosts)
+		isOn := len(section.servers) > 1 && hasUse && isWanted(section.name)
 		b := previous[section.name]
 		if b == nil && !isOn {
 			continue
@@ -176,7 +180,9 @@ func (k *outlierKeeper) update(want *parsedFile, cache *workerCache, isWanted fu
 			b.pid = 0 // What was counted meanwhile is old news.
 		}
 		b.isOn = isOn
-		b.rule.KeepsWeights = cache.traits[section.name].barsLowering
+		b.isStrict = k.isStrict
+		b.rule.KeepsWeights = traits.barsLowering
+		b.rule.MaySkipHosts = traits.maySkipHosts
 		b.update(section, cache)
 		k.backends[section.name] = b
 	}

@@ -18,8 +18,10 @@ type traits struct {
 	unsafe string
 	// checksRole says whether healthy hosts fail the check.
 	checksRole roleCheck
-	// barsProbation is true if HAProxy sees no responses, or if a host may never get a request, as with a hash.
+	// barsProbation is true if HAProxy sees no responses.
 	barsProbation bool
+	// maySkipHosts is true if a host may never get a request, as with a hash.
+	maySkipHosts bool
 	// barsLowering is true unless it balances HTTP requests in proportion to the weights. With leastconn, an idle server wins at any
 	// weight, and with a hash, a change of weight moves clients.
 	barsLowering bool
@@ -185,7 +187,8 @@ func traitsOfLines(lines []haproxyconf.Line) (t traits) {
 	}
 	t.Strict = t.Strict || mode != "http"
 	t.barsLowering = mode != "http" || !isProportional(balance)
-	t.barsProbation = mode != "http" || t.barsLowering && balance != "leastconn"
+	t.barsProbation = mode != "http"
+	t.maySkipHosts = !isProportional(balance) && balance != "leastconn"
 	return t
 }
 

@@ -64,7 +64,7 @@ type Report struct {
 	Standby     []netip.AddrPort `json:"standby,omitempty"`
 	// Probation are hosts that have just entered service, and that outlier detection has not judged yet. Old programs do not set it.
 	Probation []netip.AddrPort `json:"probation,omitempty"`
-	// Unproven lists the hosts on probation with too few good answers, if the service has steady traffic. Old programs do not set it.
+	// Unproven lists the hosts on probation with too few good answers to count as healthy. Old programs do not set it.
 	Unproven []netip.AddrPort `json:"unproven,omitempty"`
 	// Rejected says why entries cannot be used, by their keys below the prefix; see [Report.Reject]. Old programs do not set it.
 	Rejected map[string]pool.Reason `json:"rejected,omitempty"`

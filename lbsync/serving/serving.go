@@ -41,7 +41,7 @@ type Role struct {
 	CheckFailed, Unchecked bool
 	// OnProbation is true if it has just entered service, and outlier detection has not judged its requests yet.
 	OnProbation bool
-	// Unproven is true if it has given too few good answers, while the other hosts have steady traffic.
+	// Unproven is true if it has given too few good answers to count as healthy.
 	Unproven bool
 }
 

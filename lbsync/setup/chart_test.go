@@ -38,8 +38,9 @@ func TestChartHasTheLinesOfJoin(t *testing.T) {
 	if !strings.Contains(frontend, "routes.map") {
 		t.Skip("this HAProxy is too old for routes")
 	}
-	// These keys depend on the machine.
-	settings := regexp.MustCompile(`(?m)^ *(endpoints:\n|state_dir:|check:).*\n?`).ReplaceAllString(inPod("lbsync.yaml"), "")
+	// These keys depend on the machine. The last one is only for new set-ups, which a chart cannot tell from upgrades.
+	omitted := regexp.MustCompile(`(?m)^ *(endpoints:\n|state_dir:|check:|strict_probation:).*\n?`)
+	settings := omitted.ReplaceAllString(inPod("lbsync.yaml"), "")
 	want := chartHead + define("lbsync", settings) + frontendTemplates(t, frontend) + httpsTemplates()
 	if os.Getenv("UPDATE_GOLDEN") != "" {
 		write(t, chartFile, want)

@@ -33,9 +33,17 @@ func (b *Balancer) IsOnProbation(name string) bool {
 	return slices.ContainsFunc(b.byKey[name], func(line reports.Host) bool { return slices.Contains(b.Probation, line.Addr) })
 }
 
-// IsUnproven reports whether a host on probation has given too few good answers, while the other hosts have steady traffic.
+// IsUnproven reports whether a host on probation has given too few good answers to count as healthy.
 func (b *Balancer) IsUnproven(name string) bool {
 	return slices.ContainsFunc(b.byKey[name], func(line reports.Host) bool { return slices.Contains(b.Unproven, line.Addr) })
+}
+
+// Counted returns the requests of a host in the last minute.
+func (b *Balancer) Counted(name string) (sum traffic.Counts) {
+	for _, line := range b.byKey[name] {
+		sum = sum.Plus(b.Traffic.Hosts[line.Addr].Counts)
+	}
+	return sum
 }
 
 // IsOnlyLate reports whether an outlier has no errors against it. Its siblings may be quicker because they answer with empty pages.

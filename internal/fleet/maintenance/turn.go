@@ -262,9 +262,9 @@ func (t *turn) lackAt(ctx context.Context, s *snapshot.Service, b *hoststate.Bal
 	hosts := slices.DeleteFunc(slices.Clone(healthy), b.IsUnproven)
 	if len(hosts) < min(needed, len(healthy)) {
 		slices.Sort(healthy)
-		unproven := s.Key(healthy[slices.IndexFunc(healthy, b.IsUnproven)])
-		return "", notYetf("%s has seen too few good answers from %s, so it does not count for --min-healthy yet; "+
-			"with sticky sessions, it needs a new client", b.Balancer(), unproven)
+		unproven := healthy[slices.IndexFunc(healthy, b.IsUnproven)]
+		return "", notYetf("%s has seen too few good answers from %s, so it does not count for --min-healthy yet; %s",
+			b.Balancer(), s.Key(unproven), unprovenHint(b, unproven))
 	}
 	if time.Now().Before(t.probationEnd) {
 		hosts = slices.DeleteFunc(hosts, b.IsOnProbation)
@@ -273,6 +273,14 @@ func (t *turn) lackAt(ctx context.Context, s *snapshot.Service, b *hoststate.Bal
 		}
 	}
 	return t.checks.LackAmong(ctx, &s.Service, hosts, needed)
+}
+
+// unprovenHint says what keeps a host from proving itself.
+func unprovenHint(b *hoststate.Balancer, name string) string {
+	if failed := b.Counted(name).Failed; failed > 0 {
+		return text.Count(int(failed), "request") + " failed there in the last minute, so check the application's log" + outageHint(b)
+	}
+	return "check its pages, and with sticky sessions request some from " + b.Balancer() + " without a cookie"
 }
 
 // leaving returns the names of the targets' hosts in a service.

@@ -1,10 +1,14 @@
 package e2e
 
 import (
+	"io"
+	"net/http"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"rollcall/internal/test/testsite"
 )
 
 // A drain has moved all sticky clients to the other host, so nobody tries the new version. It counts only once a new client has.
@@ -27,6 +31,60 @@ func TestStickyDeployNeedsEvidence(t *testing.T) {
 		s.awaitPages(t, s.hosts...)
 		s.mustRun(t, "drain", second.Key, "--min-healthy=1", "--down", "--wait=1m")
 	})
+}
+
+// The releases' lbsync.yaml has no strict_probation. Their scripts deploy without a new client.
+func TestStickyDeployOfEarlierSetUp(t *testing.T) {
+	runsLight(t)
+	s := newJoinedSite(t)
+	first := s.addHost(t, defaultService, "")
+	second := s.addHost(t, defaultService, "")
+	lb, err := s.JoinBalancer(t.Context(), withHAProxy)
+	must(t, err)
+	must(t, lb.Edit(testsite.LbsyncFile, "strict_probation: true", ""), lb.Start(t.Context()))
+	s.sides = append(s.sides, &side{port: lb.Port, site: s.Site, balancer: lb})
+	s.awaitPages(t, s.hosts...)
+	s.mustRun(t, "service", "set", defaultService, "--sticky=cookie", "--wait=1m")
+	s.mustRun(t, "drain", first.Key, "--down", "--wait=1m")
+	client := newStickyClient(t, lb.Port)
+	s.visitDuring(func(string, int) string { return client.ask() }, func() {
+		s.mustRun(t, "undrain", first.Key, "--wait=1m")
+		s.mustRun(t, "drain", second.Key, "--min-healthy=1", "--down", "--wait=20s")
+	})
+}
+
+// Downloads occupy all workers for longer than a hang takes. Their host is busy, so the visitors wait for it.
+func TestDownloadsAreNoHang(t *testing.T) {
+	runsLight(t)
+	s := newJoinedSite(t)
+	live := s.addHost(t, defaultService, "")
+	reserve := s.addHost(t, nextService, "")
+	port := s.addBalancer(t, withHAProxy, "").port
+	s.mustRun(t, "applied", live.Key, "--healthy")
+	s.mustRun(t, "applied", reserve.Key, "--healthy")
+	s.mustRun(t, "route", "set", routedName, defaultService+"=100", nextService+"=0", "--wait=1m")
+	var downloads sync.WaitGroup
+	for range workersPerHost {
+		resp, err := http.Get("http://127.0.0.1:" + port + "/?download=28s")
+		must(t, err)
+		downloads.Go(func() {
+			defer resp.Body.Close()
+			if _, err := io.Copy(io.Discard, resp.Body); err != nil {
+				t.Errorf("a download ends with %v", err)
+			}
+		})
+	}
+	var visitors sync.WaitGroup
+	defer visitors.Wait()
+	defer downloads.Wait()
+	for visitor := range 26 {
+		visitors.Go(func() {
+			if page := waitForPage(port, visitor, splitRoute{}); page != live.name {
+				t.Errorf("after %d s, a visitor gets %q", visitor, page)
+			}
+		})
+		time.Sleep(time.Second)
+	}
 }
 
 // After a blue-green switch, the default service stops, and the other one works on long requests. No visitor fails, so nobody is paged.

@@ -80,6 +80,12 @@ func (h *sharedHost) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	for *h.condition.Load() == hostHanging && r.Context().Err() == nil {
 		time.Sleep(100 * time.Millisecond)
 	}
+	if length, err := time.ParseDuration(r.URL.Query().Get("download")); err == nil {
+		for began := time.Now(); time.Since(began) < length; time.Sleep(100 * time.Millisecond) {
+			_, _ = w.Write(make([]byte, 8<<10)) // The client may have gone.
+		}
+		return
+	}
 	isCheck := r.URL.Path == "/healthz"
 	if !isCheck {
 		time.Sleep(time.Duration(h.pageTime.Load()))
