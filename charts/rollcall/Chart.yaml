@@ -13,5 +13,5 @@ annotations:
   artifacthub.io/category: networking
   artifacthub.io/prerelease: "true"
   artifacthub.io/changes: |
-    - kind: added
-      description: The secure cluster of "registry init", and pods that join a cluster on VMs
+    - kind: fixed
+      description: WebSockets and downloads outlast a reload of HAProxy by up to 12 hours
