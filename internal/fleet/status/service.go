@@ -190,7 +190,7 @@ func (j serviceJudge) action() string {
 		return actionRoute + " Or start hosts of " + j.Prefix + ", which gets the requests without a route."
 	case len(j.Entries) == 0:
 		action = `Start the hosts, and check the log of their "registry register".`
-		if j.isVacantDefault() && len(j.status.routes.leads) > 0 && j.CountVerdicts(traffic.Failing) > 0 {
+		if j.isDefault() && len(j.Hosts) == 0 && len(j.status.routes.leads) > 0 {
 			action += actionUnwanted
 		}
 		return j.status.rollbackFrom(j.Names()) + action

@@ -12,6 +12,8 @@ import (
 	"rollcall/internal/fleet/traffic"
 	"rollcall/internal/security/pki"
 	"rollcall/lbsync/drain"
+	"rollcall/lbsync/lbtest"
+	"rollcall/lbsync/reports"
 )
 
 // The service blue has a host, and web has none.
@@ -34,7 +36,7 @@ func TestSiteWithOnlyRoutes(t *testing.T) {
 		"blue takes its share":       {"a.test web=90 blue=10", "web", "web", "web", traffic.Idle, status.Degraded},
 		"its pods are gone":          {"a.test blue", "web", "web", "", traffic.Failing, status.Outage},
 		"they were behind nginx":     {"a.test blue", "web", "web", "", "", status.Outage},
-		"nobody misses them":         {"a.test blue", "web", "web", "", traffic.Idle, status.OK},
+		"nobody misses them":         {"a.test blue", "web", "web", "", traffic.Idle, status.Degraded},
 		"nginx has only routes":      {"a.test blue", "web", "web", "blue", "", status.OK},
 		"a route needs web":          {"a.test blue;b.test web", "web", "web", "blue", traffic.Idle, status.Outage},
 		"the operator's rule does":   {"a.test blue", "web", "blue", "blue", traffic.Idle, status.Outage},
@@ -143,5 +145,27 @@ func TestLateOutlierIsNoCaseForADrain(t *testing.T) {
 	web.Balancers[0].Traffic.Hosts = map[netip.AddrPort]traffic.Host{netip.MustParseAddrPort("10.0.1.1:80"): late}
 	if got := judge(view(""), status.Cluster{}, web).Problems; len(got) != 1 || strings.Contains(got[0].Action, "drain") {
 		t.Errorf("%+v", got)
+	}
+}
+
+// A load balancer without visitors sees no answers, however many the host gives to another one.
+func TestStandbyBalancerDoesNotMakeAHostHung(t *testing.T) {
+	t.Parallel()
+	const value = `{"addr":"10.0.1.1:80","state":"down","check":"timed out after 2s"}`
+	for atActive, want := range map[traffic.Progress]string{traffic.Pausing: "overloaded", traffic.Hung: "Restart the application"} {
+		web := service(t, "web", traffic.Answering, 1)
+		web.Entries["h0"] = hoststate.Entry{Value: value}
+		web.Balancers = nil
+		for i, progress := range []traffic.Progress{atActive, traffic.Hung} {
+			line := lbtest.HostReport(t, "h0 10.0.1.1:80 open 0 -")
+			b := hoststate.NewBalancer(reports.Report{
+				Version: 1, Complete: true, InSync: true, Name: fmt.Sprint("lb", i), Service: "web", Hosts: []reports.Host{line},
+			})
+			b.Traffic.Hosts = map[netip.AddrPort]traffic.Host{line.Addr: {Progress: progress}}
+			web.Balancers = append(web.Balancers, b)
+		}
+		if got := fmt.Sprint(judge(view(""), status.Cluster{}, web).Problems); !strings.Contains(got, want) {
+			t.Errorf("want %q in %s", want, got)
+		}
 	}
 }

@@ -22,9 +22,9 @@ func (j serviceJudge) isDefault() bool {
 	return name != "" && j.Prefix == path.Join(config.ServicesDir, name)
 }
 
-// isVacantDefault reports whether it is the default service, and no host belongs to it.
+// isVacantDefault reports whether it is the default service only by name: it has never had a host.
 func (j serviceJudge) isVacantDefault() bool {
-	if !j.isDefault() || len(j.Hosts) > 0 {
+	if !j.isDefault() || len(j.Hosts) > 0 || j.status.joined.DefaultHadHosts {
 		return false
 	}
 	return !slices.ContainsFunc(j.status.joined.Machines, func(m enroll.MachineState) bool {
@@ -37,7 +37,7 @@ func (j serviceJudge) unmatched() []Problem {
 	if !j.isVacantDefault() || j.CountVerdicts(traffic.Failing) == 0 {
 		return nil
 	}
-	what := "Requests that match no route fail: they go to " + j.Prefix + ", which has no host"
+	what := "Requests that match no route fail: they go to " + j.Prefix + ", which has never had a host"
 	return []Problem{ofService(j.Service, Degraded, what, actionRoute+actionUnwanted)}
 }
 

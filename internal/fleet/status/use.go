@@ -32,10 +32,9 @@ func (j serviceJudge) useAt(b *hoststate.Balancer) use {
 	isCatchAll := j.isDefault() && len(l.leads) > 0
 	// The counters overrule the files, which the load balancer may not run.
 	hurts := (countedOutage(b) != "" || b.Traffic.Verdict == traffic.Degraded) && !b.Traffic.LeftOver
-	mayFailVisitors := !isSide && (!b.IsCounted() || b.Traffic.Failed > 0)                           // It may be a quiet site without a route.
-	mayHaveLostSite := j.status.joined.DefaultHadHosts && (!b.IsCounted() || countedOutage(b) != "") // Otherwise only scanners come.
+	mayFailVisitors := !isSide && (!b.IsCounted() || b.Traffic.Failed > 0) // It may be a quiet site without a route.
 	switch {
-	case isCatchAll && !isSide && j.isVacantDefault() && !mayHaveLostSite: // The site uses only routes.
+	case isCatchAll && !isSide && j.isVacantDefault(): // The site uses only routes.
 		return unused
 	case lead.isEssential, isDirect && (!isCatchAll || mayFailVisitors):
 		return needed
