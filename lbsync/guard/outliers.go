@@ -48,6 +48,8 @@ type Outliers struct {
 	Standing Standing
 	// KeepsWeights is true if the balancing method does not allow lowering. Then hosts only have their probation.
 	KeepsWeights bool
+	// IsStrict is true if a probation needs evidence. Otherwise it also ends by time, and no host is [Outliers.Unproven].
+	IsStrict bool
 	// MaySkipHosts is true if the method may give a host no request, however many clients come, as a hash does.
 	MaySkipHosts bool
 

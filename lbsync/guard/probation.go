@@ -25,10 +25,11 @@ const (
 
 // A probation is zero once it is over.
 type probation struct {
-	isOn          bool
-	answers       int
-	failures      int
-	firstAnswerAt time.Time
+	isOn     bool
+	answers  int
+	failures int
+	// sampledSince is the time of its first answer, or of its start unless [Outliers].IsStrict.
+	sampledSince time.Time
 	// hasEvidence is true while it has answered, and its success rate is within [brokenShare] of its siblings'.
 	hasEvidence bool
 	// hasHadChance is true once the pool has had steady traffic, until it is quiet.
@@ -50,9 +51,9 @@ func (o *Outliers) OnProbation(addr netip.AddrPort) bool {
 // Unproven reports whether a host on probation has given too few good answers, although it has had requests or the chance of some.
 func (o *Outliers) Unproven(addr netip.AddrPort) bool {
 	if s := o.hosts[addr]; s != nil {
-		return s.probation.isUnproven()
+		return o.IsStrict && s.probation.isUnproven()
 	}
-	return o.givesChances()
+	return o.IsStrict && o.givesChances()
 }
 
 func (o *Outliers) isQuiet() bool {
@@ -84,18 +85,20 @@ func (o *Outliers) reviewProbations(hosts []*sibling) {
 // reviewProbation takes the share of the other hosts' requests that succeed.
 func (o *Outliers) reviewProbation(s *sibling, usual float64) {
 	p := &s.probation
-	if p.answers == 0 {
-		p.firstAnswerAt = o.decidedAt
+	if p.sampledSince.IsZero() || o.IsStrict && p.answers == 0 {
+		p.sampledSince = o.decidedAt
 	}
 	p.answers += s.latest.Answered
 	p.failures += s.latest.Failed
 	p.hasEvidence = p.answers > 0 && s.successShare() >= (1-brokenShare)*usual
 	p.hasHadChance = p.hasHadChance && !o.isQuiet() || o.givesChances()
 
-	observed := o.decidedAt.Sub(p.firstAnswerAt)
+	observed := o.decidedAt.Sub(p.sampledSince)
 	hasSample := p.answers >= sampleAnswers || observed >= sampleTime
 	isSuspect := (s.score() > 0 || s.isLowered()) && observed < suspectTime
-	if !isSuspect && !p.isUnproven() && (p.hasEvidence && hasSample || o.isQuiet()) {
+	hasPassed := hasSample && (p.hasEvidence || !o.IsStrict)
+	isExcused := o.isQuiet() && !o.Unproven(s.latest.Addr)
+	if !isSuspect && (hasPassed || isExcused) {
 		s.probation = probation{}
 	}
 }

@@ -35,7 +35,7 @@ func TestOutliersProbation(t *testing.T) {
 		added := Counted{Addr: siblingAddr(2), Weight: 100, Outcomes: tt.added}
 		old.Balanced = old.Answered + old.Failed
 		added.Balanced = added.Answered + added.Failed - added.Pinned
-		var o Outliers
+		o := Outliers{IsStrict: true}
 		start := time.Now()
 		o.Decide(start, []Counted{old}, 0)
 		if o.OnProbation(old.Addr) {
@@ -57,7 +57,7 @@ func TestOutliersNeedNoEvidenceOnAQuietSite(t *testing.T) {
 	t.Parallel()
 	old := Counted{Addr: siblingAddr(1), Weight: 100, Outcomes: traffic.Outcomes{Pinned: 1, Answered: 1}}
 	added := Counted{Addr: siblingAddr(2), Weight: 100}
-	var o Outliers
+	o := Outliers{IsStrict: true}
 	now := time.Now()
 	o.Decide(now, []Counted{old}, 0)
 	for range 100 {
@@ -66,6 +66,23 @@ func TestOutliersNeedNoEvidenceOnAQuietSite(t *testing.T) {
 	}
 	if !o.OnProbation(added.Addr) || o.Unproven(added.Addr) {
 		t.Errorf("on probation: %v, unproven: %v", o.OnProbation(added.Addr), o.Unproven(added.Addr))
+	}
+}
+
+// Deploy scripts from before strict probation are neither refused nor delayed.
+func TestOutliersProbationEndsByTimeUnlessStrict(t *testing.T) {
+	t.Parallel()
+	old := Counted{Addr: siblingAddr(1), Weight: 100, Outcomes: traffic.Outcomes{Pinned: 50, Answered: 50}}
+	added := Counted{Addr: siblingAddr(2), Weight: 100}
+	var o Outliers
+	now := time.Now()
+	o.Decide(now, []Counted{old}, 0)
+	for second := range 6 {
+		now = now.Add(time.Second)
+		o.Decide(now, []Counted{old, added}, 0)
+		if o.OnProbation(added.Addr) != (second < 5) || o.Unproven(added.Addr) {
+			t.Errorf("after %d s, on probation: %v, unproven: %v", second, o.OnProbation(added.Addr), o.Unproven(added.Addr))
+		}
 	}
 }
 
@@ -87,7 +104,7 @@ func TestOutliersProbationAfterAPause(t *testing.T) {
 	} {
 		old := Counted{Addr: siblingAddr(1), Weight: 100, Outcomes: traffic.Outcomes{Balanced: 2, Answered: 2}}
 		added := Counted{Addr: siblingAddr(2), Weight: 100, Outcomes: tt.added}
-		o := Outliers{MaySkipHosts: tt.isHashed}
+		o := Outliers{IsStrict: true, MaySkipHosts: tt.isHashed}
 		now := time.Now()
 		o.Decide(now, []Counted{old}, 0)
 		for second := range 100 {
@@ -108,7 +125,7 @@ func TestOutliersCompareHostsThatAreAllNew(t *testing.T) {
 	t.Parallel()
 	good := Counted{Addr: siblingAddr(1), Weight: 100, Outcomes: traffic.Outcomes{Balanced: 20, Answered: 20}}
 	bad := Counted{Addr: siblingAddr(2), Weight: 100, Outcomes: traffic.Outcomes{Balanced: 20, Answered: 20, Rejected: 20}}
-	var o Outliers
+	o := Outliers{IsStrict: true}
 	now := time.Now()
 	o.Decide(now, nil, 0)
 	o.Decide(now.Add(time.Second), []Counted{good, bad}, 0)

@@ -19,9 +19,7 @@ type weighedBackend struct {
 	// id selects it in show stat, where the name may also be a frontend's.
 	id   int
 	isOn bool
-	// isStrict is [Settings].StrictProbation.
-	isStrict bool
-	rule     guard.Outliers
+	rule guard.Outliers
 
 	// lines are all its servers in the file, and servers those whose weights may be changed, by name.
 	lines   []*serverLine
@@ -197,7 +195,7 @@ func (b *weighedBackend) probationOf(s *weighedServer) probation {
 	if !b.isOn || s.line.backup {
 		return probation{}
 	}
-	return probation{isOn: b.rule.OnProbation(s.line.addr), isUnproven: b.isStrict && b.rule.Unproven(s.line.addr)}
+	return probation{isOn: b.rule.OnProbation(s.line.addr), isUnproven: b.rule.Unproven(s.line.addr)}
 }
 
 // hasChangedProbation reports whether a probation is no longer as Sync has reported it.

@@ -167,7 +167,7 @@ func (k *outlierKeeper) update(want *parsedFile, cache *workerCache, isWanted fu
 	}
 	for _, section := range want.backends {
 		traits := cache.traits[section.name]
-		hasUse := !traits.barsProbation && (k.isStrict || !traits.maySkipHosts)
+		hasUse := !traits.barsLowering || k.isStrict && !traits.barsProbation
 		isOn := len(section.servers) > 1 && hasUse && isWanted(section.name)
 		b := previous[section.name]
 		if b == nil && !isOn {
@@ -180,7 +180,7 @@ func (k *outlierKeeper) update(want *parsedFile, cache *workerCache, isWanted fu
 			b.pid = 0 // What was counted meanwhile is old news.
 		}
 		b.isOn = isOn
-		b.isStrict = k.isStrict
+		b.rule.IsStrict = k.isStrict
 		b.rule.KeepsWeights = traits.barsLowering
 		b.rule.MaySkipHosts = traits.maySkipHosts
 		b.update(section, cache)

@@ -45,7 +45,7 @@ type Settings struct {
 	RetryOn string `yaml:"retry_on"`
 	// OutlierDetection is the default of [config.Service].OutlierDetection, except for verbatim services. It needs RuntimeSocket.
 	OutlierDetection bool `yaml:"outlier_detection"`
-	// StrictProbation keeps a host that has not proven itself from counting for "drain --min-healthy", also after half of the wait.
+	// StrictProbation lets a host count for "drain --min-healthy" only when its requests show that it works, and not after some time.
 	StrictProbation bool `yaml:"strict_probation"`
 	// Zone is the balancer's availability zone: servers of other zones become backups. Empty is none.
 	Zone string `yaml:"zone"`

@@ -10,7 +10,7 @@ var evidenceMutants = []mutant{
 	{"evidence: hung hosts leave without a reserve", "lbsync/guard/siblings.go", "others.keepsHung(h)", "false"},
 	{"evidence: a hung host returns beside a slow one", "lbsync/guard/siblings.go", "others.hasBusy", "false"},
 	{"evidence: a host with only 404s looks best", "lbsync/guard/outliers.go", "s.rejectsLess(rejections)", "0 * rejections"},
-	{"evidence: time ends a probation", "lbsync/guard/probation.go", "!p.isUnproven() && (p.hasEvidence && hasSample", "(hasSample"},
+	{"evidence: time ends a probation", "lbsync/guard/probation.go", "(p.hasEvidence || !o.IsStrict)", "true"},
 	{"evidence: a stopped default service never has an outage", "internal/fleet/status/use.go", ` && countedOutage(b) == ""`, ""},
 	{"evidence: a drain trusts an earlier read of an old worker", "lbsync/haproxy/oldworker.go", "w.readAt.Before(leftAt)", "false"},
 }
