@@ -38,6 +38,8 @@ func (m *mean) add(latest mean, elapsed time.Duration, w window) {
 	m.requests = m.requests*kept + latest.requests
 }
 
+func (m *mean) plus(o mean) mean { return mean{m.amount + o.amount, m.requests + o.requests} }
+
 func (m *mean) value() float64 { return m.amount / (m.requests + 1) }
 
 // exact is the mean without the caution that value has for few requests.

@@ -36,9 +36,11 @@ type sibling struct {
 	errors, delays evidence
 	// rejections is the share of 4xx among its answers.
 	rejections history
-	wait       pace
-	timeouts   timeouts
-	probation  probation
+	// balanced is the share of its requests that do not come from sticky clients.
+	balanced  mean
+	wait      pace
+	timeouts  timeouts
+	probation probation
 	// heardAt is the time of its latest outcome, and answeredOldAt that of its latest answer to an old request.
 	heardAt, answeredOldAt time.Time
 	// cleanAt is when its scores were last zero. answeredBefore is [Outliers].answered from then, plus its own answers since.
@@ -101,6 +103,7 @@ func (s *sibling) observe(now time.Time, elapsed time.Duration, c Counted, sibli
 	s.errors.good = counted.answered
 	s.errors.add(float64(c.Failed), c.Failed+c.Answered, elapsed)
 	s.rejections.add(float64(c.Rejected), c.Answered, elapsed)
+	s.balanced.add(mean{float64(c.Balanced), float64(c.Balanced + c.Pinned)}, elapsed, longWindow)
 	s.delays.bad, s.delays.good = s.judgeDelays(now, counted, siblings)
 	s.delays.add(float64(counted.late), counted.late+counted.prompt, elapsed)
 }

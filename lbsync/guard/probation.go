@@ -19,7 +19,8 @@ const (
 	// A pool without an answer for quietAfter has no requests to wait for. With steadyAnswers in that time, it has steady traffic.
 	quietAfter    = 10 * time.Second
 	steadyAnswers = 10
-	// One failure may be that of a bad URL. After doubtFailures, a host has to prove itself however quiet the pool is.
+	// One failure may be that of a bad URL. After doubtFailures, or with so many requests unanswered, a host has to prove
+	// itself however quiet the pool is.
 	doubtFailures = 2
 )
 
@@ -28,6 +29,9 @@ type probation struct {
 	isOn     bool
 	answers  int
 	failures int
+	waiting  int
+	// hasServedPage is true once it has given an answer other than a 4xx.
+	hasServedPage bool
 	// sampledSince is the time of its first answer, or of its start unless [Outliers].IsStrict.
 	sampledSince time.Time
 	// hasEvidence is true while it has answered, and its success rate is within [brokenShare] of its siblings'.
@@ -37,7 +41,7 @@ type probation struct {
 }
 
 func (p probation) isUnproven() bool {
-	return !p.hasEvidence && (p.hasHadChance || p.failures >= doubtFailures)
+	return !p.hasEvidence && (p.hasHadChance || p.failures+p.waiting >= doubtFailures)
 }
 
 // OnProbation reports whether a host in service is too new to be judged. That includes one that no reading has had yet.
@@ -68,29 +72,26 @@ func (o *Outliers) givesChances() bool {
 // reviewProbations ends those that the latest reading has settled.
 func (o *Outliers) reviewProbations(hosts []*sibling) {
 	areAllNew := !slices.ContainsFunc(hosts, func(s *sibling) bool { return !s.probation.isOn })
-	var established mean
-	for _, s := range hosts {
-		if areAllNew || !s.probation.isOn {
-			established.amount += s.successShare() * s.errors.long.requests
-			established.requests += s.errors.long.requests
-		}
-	}
+	established := slices.DeleteFunc(slices.Clone(hosts), func(s *sibling) bool { return s.probation.isOn && !areAllNew })
+	usual := sharesOf(established...)
 	for _, s := range hosts {
 		if s.probation.isOn {
-			o.reviewProbation(s, established.value())
+			o.reviewProbation(s, usual)
 		}
 	}
 }
 
-// reviewProbation takes the share of the other hosts' requests that succeed.
-func (o *Outliers) reviewProbation(s *sibling, usual float64) {
+func (o *Outliers) reviewProbation(s *sibling, usual requestShares) {
 	p := &s.probation
 	if p.sampledSince.IsZero() || o.IsStrict && p.answers == 0 {
 		p.sampledSince = o.decidedAt
 	}
 	p.answers += s.latest.Answered
 	p.failures += s.latest.Failed
-	p.hasEvidence = p.answers > 0 && s.successShare() >= (1-brokenShare)*usual
+	p.waiting = s.latest.Waiting
+	p.hasServedPage = p.hasServedPage || s.latest.Answered > s.latest.Rejected
+	hasUsualAnswer := p.hasServedPage || p.answers > 0 && usual.rejected >= brokenShare
+	p.hasEvidence = hasUsualAnswer && sharesOf(s).matches(usual)
 	p.hasHadChance = p.hasHadChance && !o.isQuiet() || o.givesChances()
 
 	observed := o.decidedAt.Sub(p.sampledSince)
@@ -103,7 +104,27 @@ func (o *Outliers) reviewProbation(s *sibling, usual float64) {
 	}
 }
 
-// successShare returns the share of its recent requests that have had neither an error nor a 4xx, including those of sticky clients.
-func (s *sibling) successShare() float64 {
-	return (1 - s.errors.long.exact()) * (1 - s.rejections.long.exact())
+// requestShares say how many recent requests have failed, have got a 4xx, and have not come from sticky clients.
+type requestShares struct {
+	failed, rejected, balanced float64
+}
+
+func sharesOf(hosts ...*sibling) requestShares {
+	var failed, rejected, balanced mean
+	for _, s := range hosts {
+		failed = failed.plus(s.errors.long)
+		rejected = rejected.plus(s.rejections.long)
+		balanced = balanced.plus(s.balanced)
+	}
+	return requestShares{failed.exact(), rejected.exact(), balanced.exact()}
+}
+
+// matches reports whether a host does about as well as others. With sticky sessions, it may have only clients without a cookie, such as
+// scanners, and all 4xx of the others may come from those.
+func (own requestShares) matches(others requestShares) bool {
+	if own.balanced > others.balanced && others.balanced > 0 {
+		others.rejected *= own.balanced / others.balanced
+	}
+	isClose := func(share, usual float64) bool { return 1-share >= (1-brokenShare)*(1-usual) }
+	return isClose(own.failed, others.failed) && isClose(own.rejected, others.rejected)
 }

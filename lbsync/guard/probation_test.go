@@ -29,11 +29,16 @@ func TestOutliersProbation(t *testing.T) {
 		"it has no files":     {each{Answered: 50}, each{Answered: 50, Rejected: 50}, never, true},
 		"both reject alike":   {each{Answered: 50, Rejected: 50}, each{Answered: 50, Rejected: 50}, 1, false},
 		"both fail alike":     {each{Answered: 1, Failed: 9}, each{Answered: 1, Failed: 9}, 6, false},
-		"a total outage":      {each{Failed: 5}, each{Failed: 5}, 0, false},
+
+		"scanners, and a visitor": {each{Answered: 50, Pinned: 45, Rejected: 4}, each{Answered: 5, Rejected: 4}, 2, false},
+		"only scanners":           {each{Answered: 50, Pinned: 45, Rejected: 5}, each{Answered: 5, Rejected: 5}, never, true},
+		"new clients get 404":     {each{Answered: 50, Pinned: 45}, each{Answered: 5, Rejected: 4}, never, true},
+
+		"a total outage": {each{Failed: 5}, each{Failed: 5}, 0, false},
 	} {
 		old := Counted{Addr: siblingAddr(1), Weight: 100, Outcomes: tt.old}
 		added := Counted{Addr: siblingAddr(2), Weight: 100, Outcomes: tt.added}
-		old.Balanced = old.Answered + old.Failed
+		old.Balanced = old.Answered + old.Failed - old.Pinned
 		added.Balanced = added.Answered + added.Failed - added.Pinned
 		o := Outliers{IsStrict: true}
 		start := time.Now()
@@ -100,6 +105,7 @@ func TestOutliersProbationAfterAPause(t *testing.T) {
 		"two failures":           {false, true, first{Balanced: 2, Failed: 2}, true},
 		"mostly good answers":    {false, true, first{Balanced: 9, Failed: 2, Answered: 7}, false},
 		"a hash skips it":        {true, false, first{}, false},
+		"its pages hang":         {true, false, first{Balanced: 2, Waiting: 2}, true},
 		"a hash brings failures": {true, false, first{Balanced: 2, Failed: 2}, true},
 	} {
 		old := Counted{Addr: siblingAddr(1), Weight: 100, Outcomes: traffic.Outcomes{Balanced: 2, Answered: 2}}
@@ -110,7 +116,7 @@ func TestOutliersProbationAfterAPause(t *testing.T) {
 		for second := range 100 {
 			now = now.Add(time.Second)
 			o.Decide(now, []Counted{old, added}, 0)
-			added.Outcomes = traffic.Outcomes{}
+			added.Outcomes = traffic.Outcomes{Waiting: tt.added.Waiting}
 			if tt.pauses && second == 20 {
 				old.Outcomes = traffic.Outcomes{}
 			}

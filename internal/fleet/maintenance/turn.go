@@ -280,7 +280,7 @@ func unprovenHint(b *hoststate.Balancer, name string) string {
 	if failed := b.Counted(name).Failed; failed > 0 {
 		return text.Count(int(failed), "request") + " failed there in the last minute, so check the application's log" + outageHint(b)
 	}
-	return "check its pages, and with sticky sessions request some from " + b.Balancer() + " without a cookie"
+	return "check that its pages neither hang nor get a 4xx; with sticky sessions, it needs a new client at that load balancer"
 }
 
 // leaving returns the names of the targets' hosts in a service.

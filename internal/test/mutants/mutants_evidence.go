@@ -6,7 +6,7 @@ var evidenceMutants = []mutant{
 	{"evidence: a host without requests stops being hung", "internal/fleet/traffic/hang.go", "t.progress == Hung || ", ""},
 	{"evidence: downloads are a hang", "internal/fleet/traffic/hang.go", "now.Sub(sentAt) < sendingTime", "now.Equal(sentAt.Add(-1))"},
 	{"evidence: pings hide a hang", "internal/fleet/traffic/hang.go", "grown.Sent >= responses*downloadBytes", "grown.Sent > 0"},
-	{"evidence: a pause forgives failures", "lbsync/guard/probation.go", " || p.failures >= doubtFailures", ""},
+	{"evidence: a pause forgives failures", "lbsync/guard/probation.go", " || p.failures+p.waiting >= doubtFailures", ""},
 	{"evidence: hung hosts leave without a reserve", "lbsync/guard/siblings.go", "others.keepsHung(h)", "false"},
 	{"evidence: a hung host returns beside a slow one", "lbsync/guard/siblings.go", "others.hasBusy", "false"},
 	{"evidence: a host with only 404s looks best", "lbsync/guard/outliers.go", "s.rejectsLess(rejections)", "0 * rejections"},
@@ -18,5 +18,6 @@ var evidenceMutants = []mutant{
 var evidenceTests = [][]string{
 	{"./internal/fleet/traffic", "./internal/fleet/status", "-run", "TestBusyOrHung|TestSiteWithOnlyRoutes"},
 	{"./lbsync/guard", "-run", "TestHungHosts|TestComparisonWithSiblings|TestOutliersProbation|TestHealthyHosts"},
+	{"./lbsync/haproxy", "-run", "TestFailedReadOfOldWorker"},
 	{"./lbsync", "-run", "TestLateRequest"},
 }
