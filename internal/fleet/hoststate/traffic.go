@@ -110,11 +110,12 @@ func (h *Summary) countedAddress() (addr netip.AddrPort, isKnown bool) {
 	return addr, err == nil && h.State != WordRejected
 }
 
-// hangs reports whether the load balancers take a host with a failed check for hung. One without visitors sees no answers, so any
+// hangs reports whether some load balancer takes a host with a failed check for hung. One without visitors sees no answers, so any
 // other one overrules it.
 func (h *Summary) hangs(all []Balancer, check healthcheck.Failure) bool {
 	addr, _ := h.countedAddress()
-	seesHang := func(b Balancer) bool { return b.Runs() && b.Traffic.Hangs(addr, check) }
-	seesBusy := func(b Balancer) bool { return b.Runs() && b.Traffic.Hosts[addr].Progress == traffic.Pausing }
-	return slices.ContainsFunc(all, seesHang) && !slices.ContainsFunc(all, seesBusy)
+	isDisputed := slices.ContainsFunc(all, func(b Balancer) bool { return b.Runs() && b.Traffic.Hosts[addr].Progress == traffic.Pausing })
+	return slices.ContainsFunc(all, func(b Balancer) bool {
+		return b.Runs() && b.Traffic.Hangs(addr, check) && (b.Traffic.Requests > 0 || !isDisputed)
+	})
 }

@@ -152,11 +152,19 @@ func TestLateOutlierIsNoCaseForADrain(t *testing.T) {
 func TestStandbyBalancerDoesNotMakeAHostHung(t *testing.T) {
 	t.Parallel()
 	const value = `{"addr":"10.0.1.1:80","state":"down","check":"timed out after 2s"}`
-	for atActive, want := range map[traffic.Progress]string{traffic.Pausing: "overloaded", traffic.Hung: "Restart the application"} {
+	for _, tt := range []struct {
+		atFirst          traffic.Progress
+		requestsAtSecond int64
+		want             string
+	}{
+		{traffic.Pausing, 0, "overloaded"},
+		{traffic.Pausing, 9, "Restart the application"},
+		{traffic.Hung, 0, "Restart the application"},
+	} {
 		web := service(t, "web", traffic.Answering, 1)
 		web.Entries["h0"] = hoststate.Entry{Value: value}
 		web.Balancers = nil
-		for i, progress := range []traffic.Progress{atActive, traffic.Hung} {
+		for i, progress := range []traffic.Progress{tt.atFirst, traffic.Hung} {
 			line := lbtest.HostReport(t, "h0 10.0.1.1:80 open 0 -")
 			b := hoststate.NewBalancer(reports.Report{
 				Version: 1, Complete: true, InSync: true, Name: fmt.Sprint("lb", i), Service: "web", Hosts: []reports.Host{line},
@@ -164,8 +172,9 @@ func TestStandbyBalancerDoesNotMakeAHostHung(t *testing.T) {
 			b.Traffic.Hosts = map[netip.AddrPort]traffic.Host{line.Addr: {Progress: progress}}
 			web.Balancers = append(web.Balancers, b)
 		}
-		if got := fmt.Sprint(judge(view(""), status.Cluster{}, web).Problems); !strings.Contains(got, want) {
-			t.Errorf("want %q in %s", want, got)
+		web.Balancers[1].Traffic.Requests = tt.requestsAtSecond
+		if got := fmt.Sprint(judge(view(""), status.Cluster{}, web).Problems); !strings.Contains(got, tt.want) {
+			t.Errorf("%+v: %s", tt, got)
 		}
 	}
 }
