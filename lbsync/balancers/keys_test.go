@@ -117,7 +117,7 @@ listen_tls: {cert: lb.pem, key: lb.key, client_ca: ca.pem}
 `
 
 func TestFullConfig(t *testing.T) {
-	text := strings.Replace(routed, "    bind:", "    retry: true\n    outlier_detection: true\n    bind:", 1)
+	text := strings.Replace(routed, "    bind:", "    retry: true\n    outlier_detection: true\n    strict_probation: true\n    bind:", 1)
 	text = strings.Replace(text, "mode: http,", "mode: http, protocol: http1, response_timeout: 90s, idle_timeout: 1h, retry_on: none,", 1)
 	text = strings.Replace(text, "    bad_grace:", "    outlier_detection: false\n    bad_grace:", 1)
 	text += "https: false\n"
