@@ -52,7 +52,8 @@ func TestRouteRulesAreThoseOfLbsync(t *testing.T) {
 	t.Parallel()
 	config := strings.ReplaceAll(balancerFile(t, objects(t, mustRender(t, "balancer")), "haproxy.cfg"), "\n    ", "\n")
 	lookups, choices := haproxy.RouteRules("/run/rollcall/routes.map")
-	unavailable := []string{"backend " + haproxy.Unavailable, "mode http", haproxyrules.Retry}
+	const refuseGRPC = "http-request deny deny_status 503 if { stopping } { req.hdr(content-type) -m beg application/grpc }"
+	unavailable := []string{"backend " + haproxy.Unavailable, "mode http", refuseGRPC, haproxyrules.Retry}
 	for _, lines := range [][]string{{haproxyrules.Close}, lookups, choices, unavailable} {
 		if want := strings.Join(lines, "\n"); !strings.Contains(config, "\n"+want+"\n") {
 			t.Errorf("haproxy.cfg lacks\n%s", want)

@@ -81,6 +81,7 @@ use_backend rollcall.unavailable if { var(txn.rc_route) -m found }
 {{- define "rollcall.joined.unavailable" -}}
 backend rollcall.unavailable
     mode http
+    http-request deny deny_status 503 if { stopping } { req.hdr(content-type) -m beg application/grpc }
     http-request redirect code 307 prefix //%[req.fhdr(host)] if { stopping }
 {{- end -}}
 

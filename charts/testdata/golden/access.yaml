@@ -385,6 +385,7 @@ data:
 
     backend rollcall.unavailable
         mode http
+        http-request deny deny_status 503 if { stopping } { req.hdr(content-type) -m beg application/grpc }
         http-request redirect code 307 prefix //%[req.fhdr(host)] if { stopping }
   # The services without servers: what HAProxy starts with, until lbsync has written its first file a moment later.
   pools.cfg: |
@@ -661,7 +662,7 @@ spec:
         app.kubernetes.io/instance: rc
         app.kubernetes.io/name: rollcall
       annotations:
-        checksum/config: 13257558104c674f5890fbf50fc0180d36f3a34f35accaad8e3a03c9551d103c
+        checksum/config: 8bf71d39bf3a4f165a6162e96b33ead1d8cf22171a1bed4db019b4bdd15b049e
     spec:
       serviceAccountName: rc-rollcall
       automountServiceAccountToken: false

@@ -279,6 +279,7 @@ data:
 
     backend rollcall.unavailable
         mode http
+        http-request deny deny_status 503 if { stopping } { req.hdr(content-type) -m beg application/grpc }
         http-request redirect code 307 prefix //%[req.fhdr(host)] if { stopping }
   # The services without servers: what HAProxy starts with, until lbsync has written its first file a moment later.
   pools.cfg: |
@@ -473,7 +474,7 @@ spec:
         app.kubernetes.io/instance: rc
         app.kubernetes.io/name: rollcall
       annotations:
-        checksum/config: a7bb682ca71e79c5620664af5d8ffe37e3b722258d023af0e297be09bbad590f
+        checksum/config: d48b57ab54fbc1fe3cbf24e44a6dc50420c712357f0ff3826f05bd870edee474
     spec:
       serviceAccountName: rc-rollcall
       automountServiceAccountToken: false

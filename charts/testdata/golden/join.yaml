@@ -219,6 +219,7 @@ data:
 
     backend rollcall.unavailable
         mode http
+        http-request deny deny_status 503 if { stopping } { req.hdr(content-type) -m beg application/grpc }
         http-request redirect code 307 prefix //%[req.fhdr(host)] if { stopping }
   # The services without servers: what HAProxy starts with, until lbsync has written its first file a moment later.
   pools.cfg: |
@@ -403,7 +404,7 @@ spec:
         app.kubernetes.io/instance: rc
         app.kubernetes.io/name: rollcall
       annotations:
-        checksum/config: 45d24ebb16765080af55d155cbc945f26620d5b8b1e6252dc19e6aaad092eeb7
+        checksum/config: 1973f3dbe631d931c060fef513e68bf5ad36d4378e086b4c40410b0d9f4772c5
     spec:
       serviceAccountName: rc-rollcall
       automountServiceAccountToken: false

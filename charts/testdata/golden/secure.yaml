@@ -399,6 +399,7 @@ data:
 
     backend rollcall.unavailable
         mode http
+        http-request deny deny_status 503 if { stopping } { req.hdr(content-type) -m beg application/grpc }
         http-request redirect code 307 prefix //%[req.fhdr(host)] if { stopping }
   # The services without servers: what HAProxy starts with, until lbsync has written its first file a moment later.
   pools.cfg: |
@@ -678,7 +679,7 @@ spec:
         app.kubernetes.io/instance: rc
         app.kubernetes.io/name: rollcall
       annotations:
-        checksum/config: 80c815c661293945d73ff989ac9d658f8b19ea52b76a66d7ec4dec44becc13dc
+        checksum/config: cb221ef852522e64e74cd68bbcf9db45cca3856f8d1c8d132b4c047bd5c593c2
     spec:
       serviceAccountName: rc-rollcall
       automountServiceAccountToken: false

@@ -271,6 +271,7 @@ data:
 
     backend rollcall.unavailable
         mode http
+        http-request deny deny_status 503 if { stopping } { req.hdr(content-type) -m beg application/grpc }
         http-request redirect code 307 prefix //%[req.fhdr(host)] if { stopping }
   # The services without servers: what HAProxy starts with, until lbsync has written its first file a moment later.
   pools.cfg: |
@@ -486,7 +487,7 @@ spec:
         app.kubernetes.io/instance: rc
         app.kubernetes.io/name: rollcall
       annotations:
-        checksum/config: 0b0fcbbb923cf57a7fc275f329978effa5f11c89df40e5c76d887c4375d8e90d
+        checksum/config: 8b2c5a477953a908d239a5802635738b411f3bc9968e29426b460a57f5ce9eb2
     spec:
       serviceAccountName: rc-rollcall
       automountServiceAccountToken: false

@@ -1,7 +1,10 @@
 package e2e
 
 import (
+	"bufio"
+	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"strings"
 	"sync"
@@ -112,6 +115,38 @@ func TestNoOutageWithoutFailedRequests(t *testing.T) {
 	for began := time.Now(); time.Since(began) < pageTime; time.Sleep(time.Second) {
 		if code, out := outcome(s.Command(t.Context(), "status")); code == exitOutage {
 			t.Fatalf("after %v:\n%s", time.Since(began), out)
+		}
+	}
+}
+
+// An old worker that lacks a route's service redirects its clients to the new one. A gRPC client would take that for a permanent error.
+func TestOldWorkerRedirectsNoGRPC(t *testing.T) {
+	runsLight(t)
+	s := newJoinedSite(t)
+	s.addHost(t, defaultService, "")
+	lb := s.addBalancer(t, withHAProxy, "")
+	s.awaitPages(t, s.hosts...)
+	s.mustRun(t, "route", "set", routedName, nextService, "--force")
+	pollSlowly(t, time.Minute, "the route has no host", func() bool { return strings.Contains(askForPage(lb.port, 0, splitRoute{}), "503") })
+	ask := func(conn net.Conn, contentType string) int {
+		fmt.Fprintf(conn, "POST / HTTP/1.1\r\nHost: %s\r\nContent-Type: %s\r\nContent-Length: 0\r\n\r\n", routedName, contentType)
+		resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
+		must(t, err)
+		defer resp.Body.Close()
+		return resp.StatusCode
+	}
+	wants := map[string]int{"text/plain": http.StatusTemporaryRedirect, "application/grpc+proto": http.StatusServiceUnavailable}
+	conns := map[string]net.Conn{}
+	for contentType := range wants {
+		conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", "127.0.0.1:"+lb.port)
+		must(t, err)
+		defer conn.Close()
+		conns[contentType] = conn
+	}
+	s.mustRun(t, "service", "set", defaultService, "--response-timeout=2m", "--wait=1m")
+	for contentType, want := range wants {
+		if got := ask(conns[contentType], contentType); got != want {
+			t.Errorf("%s: status %d, want %d", contentType, got, want)
 		}
 	}
 }
