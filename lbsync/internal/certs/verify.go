@@ -131,7 +131,13 @@ func (v *verifier) look(ctx context.Context, visitor *visitor, name https.Name, 
 		mayBePrevious := outcome.ReloadReason != "" || outcome.Refused[site.file.Name] != "" // An earlier lbsync may have installed it.
 		s.isForeign = !v.own[s.id] && (!mayBePrevious || previous.isForeign)
 	}
+	// While nginx reloads, old and new workers accept connections, so one handshake does not speak for the next.
+	isReloading := outcome.ReloadReason != "" && !s.premise.isLoaded && previous.premise == s.premise && !previous.isStuck()
 	switch {
+	case s.id == site.file.id && isReloading && previous.isWrong():
+		previous.process = s.process
+		previous.at = s.at
+		return previous
 	case s.id == site.file.id || s.isForeign:
 	case !previous.isWrong() || previous.premise != s.premise:
 		s.wrongSince = s.at

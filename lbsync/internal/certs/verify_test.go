@@ -86,6 +86,22 @@ func TestReportShowsWhatIsServed(t *testing.T) {
 	r.want("a.test=current>")
 }
 
+// In the middle of a reload, a handshake reaches a new worker while the old ones still accept visitors.
+func TestNewCertificateCountsAfterTheReload(t *testing.T) {
+	r := newRig(t)
+	port := r.listen()
+	port.pair.Store(new(r.issue("previous", "a.test")))
+	r.want("a.test=previous>")
+	r.outlet.outcome.ReloadReason = "new files"
+	current := r.issue("current", "a.test")
+	r.want("a.test=previous>")
+	port.pair.Store(&current)
+	r.outlet.outcome.Process = "a new worker"
+	r.want("a.test=previous>")
+	r.outlet.outcome.ReloadReason = ""
+	r.want("a.test=current>")
+}
+
 func TestTimeWithoutLinesIsNoFault(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := newVerifier()
