@@ -7,8 +7,8 @@ import (
 )
 
 // A host that enters service may run a new version. It is on probation until its requests show that it works as well as its siblings. That
-// does not change its weight: it only keeps a rolling deploy from taking out the next host. Time alone proves nothing, because a drain
-// moves all sticky clients away, and new ones may be rare.
+// does not change its weight: it only keeps a rolling deploy from taking out the next host. A strict probation never ends by time
+// alone, because a drain moves all sticky clients away, and new ones may be rare.
 
 const (
 	// A host is judged by its first sampleAnswers, or by those within sampleTime of the first one. While it may become an outlier, that takes
@@ -29,19 +29,19 @@ type probation struct {
 	isOn     bool
 	answers  int
 	failures int
-	waiting  int
 	// hasServedPage is true once it has given an answer other than a 4xx.
 	hasServedPage bool
 	// sampledSince is the time of its first answer, or of its start unless [Outliers].IsStrict.
 	sampledSince time.Time
-	// hasEvidence is true while it has answered, and its success rate is within [brokenShare] of its siblings'.
+	// hasEvidence is true while it has answered, and does about as well as its siblings.
 	hasEvidence bool
 	// hasHadChance is true once the pool has had steady traffic, until it is quiet.
 	hasHadChance bool
 }
 
-func (p probation) isUnproven() bool {
-	return !p.hasEvidence && (p.hasHadChance || p.failures+p.waiting >= doubtFailures)
+func (s *sibling) isUnproven() bool {
+	p := s.probation
+	return p.isOn && !p.hasEvidence && (p.hasHadChance || p.failures+s.latest.Waiting >= doubtFailures)
 }
 
 // OnProbation reports whether a host in service is too new to be judged. That includes one that no reading has had yet.
@@ -55,7 +55,7 @@ func (o *Outliers) OnProbation(addr netip.AddrPort) bool {
 // Unproven reports whether a host on probation has given too few good answers, although it has had requests or the chance of some.
 func (o *Outliers) Unproven(addr netip.AddrPort) bool {
 	if s := o.hosts[addr]; s != nil {
-		return o.IsStrict && s.probation.isUnproven()
+		return o.IsStrict && s.isUnproven()
 	}
 	return o.IsStrict && o.givesChances()
 }
@@ -71,8 +71,14 @@ func (o *Outliers) givesChances() bool {
 
 // reviewProbations ends those that the latest reading has settled.
 func (o *Outliers) reviewProbations(hosts []*sibling) {
-	areAllNew := !slices.ContainsFunc(hosts, func(s *sibling) bool { return !s.probation.isOn })
-	established := slices.DeleteFunc(slices.Clone(hosts), func(s *sibling) bool { return s.probation.isOn && !areAllNew })
+	isNew := func(s *sibling) bool { return s.probation.isOn }
+	if !slices.ContainsFunc(hosts, isNew) {
+		return
+	}
+	established := slices.DeleteFunc(slices.Clone(hosts), isNew)
+	if len(established) == 0 {
+		established = hosts
+	}
 	usual := sharesOf(established...)
 	for _, s := range hosts {
 		if s.probation.isOn {
@@ -88,7 +94,6 @@ func (o *Outliers) reviewProbation(s *sibling, usual requestShares) {
 	}
 	p.answers += s.latest.Answered
 	p.failures += s.latest.Failed
-	p.waiting = s.latest.Waiting
 	p.hasServedPage = p.hasServedPage || s.latest.Answered > s.latest.Rejected
 	hasUsualAnswer := p.hasServedPage || p.answers > 0 && usual.rejected >= brokenShare
 	p.hasEvidence = hasUsualAnswer && sharesOf(s).matches(usual)

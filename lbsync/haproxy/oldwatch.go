@@ -44,7 +44,7 @@ type watchedWorker struct {
 	askedAt time.Time     // when the latest read began
 	dueAt   time.Time     // when the next one may begin
 	failed  bool          // whether the latest read that has ended did
-	// unansweredSince is when the first read began that it has not answered; zero if there is none.
+	// unansweredSince is the start of the oldest unanswered read. A successful read resets it.
 	unansweredSince time.Time
 }
 

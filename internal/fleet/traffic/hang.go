@@ -173,7 +173,8 @@ func (s *serviceMeter) followStalls(one sample) {
 // while the other hosts answer nobody either.
 func (s *serviceMeter) isOverdue(now time.Time, t *stall) bool {
 	limit := s.hangLimit(now, t.sentAt)
-	if othersAnswer := now.Sub(s.answeredAt) < hangTime; othersAnswer { // They can take its requests, however long those may last.
+	othersAnswer := now.Sub(s.answeredAt) < hangTime
+	if othersAnswer { // They can take its requests, however long those may last.
 		limit = min(limit, healthcheck.HangTime)
 	}
 	isLongAgo := func(since time.Time) bool { return now.Sub(since) >= limit }

@@ -6,7 +6,7 @@ var evidenceMutants = []mutant{
 	{"evidence: a host without requests stops being hung", "internal/fleet/traffic/hang.go", "t.progress == Hung || ", ""},
 	{"evidence: downloads are a hang", "internal/fleet/traffic/hang.go", "now.Sub(sentAt) < sendingTime", "now.Equal(sentAt.Add(-1))"},
 	{"evidence: pings hide a hang", "internal/fleet/traffic/hang.go", "grown.Sent >= responses*downloadBytes", "grown.Sent > 0"},
-	{"evidence: a pause forgives failures", "lbsync/guard/probation.go", " || p.failures+p.waiting >= doubtFailures", ""},
+	{"evidence: a pause forgives failures", "lbsync/guard/probation.go", " || p.failures+s.latest.Waiting >= doubtFailures", ""},
 	{"evidence: hung hosts leave without a reserve", "lbsync/guard/siblings.go", "others.keepsHung(h)", "false"},
 	{"evidence: a hung host returns beside a slow one", "lbsync/guard/siblings.go", "others.hasBusy", "false"},
 	{"evidence: a host with only 404s looks best", "lbsync/guard/outliers.go", "s.rejectsLess(rejections)", "0 * rejections"},
