@@ -70,9 +70,9 @@ func (s *state) apply(now time.Time, in *incoming) (e *Event, changed bool) {
 // applyTombstone removes an entry.
 func (s *state) applyTombstone(now time.Time, in *incoming) *Event {
 	r := in.record
-	e := s.removeOlder(now, r.key, r.version(), r.action)
+	e := s.removeOlder(now, r, r.action)
 	if at, err := s.tree.find(r.key); err == nil && !at.node.IsDir() {
-		e = s.removeFromTree(now, at, r.action, nil) // of the same version
+		e = s.removeFromTree(now, at, r.action, r) // of the same version
 	}
 	s.addTombstone(now, r, in.residual)
 	return e
@@ -167,7 +167,7 @@ func (s *state) applySubtreeTombstone(now time.Time, in *incoming) *Event {
 	}
 	r.addToAuthor()
 	s.displaceFileAbove(now, r.key)
-	e := s.removeOlder(now, r.key, r.version(), r.action)
+	e := s.removeOlder(now, r, r.action)
 	s.addTombstone(now, r, in.residual)
 	return e
 }
@@ -175,7 +175,7 @@ func (s *state) applySubtreeTombstone(now time.Time, in *incoming) *Event {
 func (s *state) applyFile(now time.Time, in *incoming) *Event {
 	r := in.record
 	if at, err := s.tree.find(r.key); err == nil && at.node.IsDir() {
-		s.removeOlder(now, r.key, r.version(), Delete)
+		s.removeOlder(now, r, Delete)
 	} else {
 		s.removeOlderTombstones(r.key, r.version())
 	}
@@ -267,12 +267,12 @@ func (s *state) leaseApplied(now time.Time, node, prev *Node, in *incoming) {
 	s.leases.setClient(node.lease(), in.client)
 }
 
-// removeOlder removes everything at and below a key that is older than v. It returns the event of the
+// removeOlder removes everything at and below a record's key that is older. It returns the event of the
 // key, nil if that stays.
-func (s *state) removeOlder(now time.Time, key Key, v version, action Action) *Event {
-	s.removeOlderTombstones(key, v)
-	if at, err := s.tree.find(key); err == nil && key != Root {
-		return s.removeOlderNodes(now, at, v, action)
+func (s *state) removeOlder(now time.Time, by *record, action Action) *Event {
+	s.removeOlderTombstones(by.key, by.version())
+	if at, err := s.tree.find(by.key); err == nil && by.key != Root {
+		return s.removeOlderNodes(now, at, by, action)
 	}
 	return nil
 }
@@ -291,18 +291,19 @@ func (s *state) removeOlderTombstones(key Key, v version) {
 	}
 }
 
-// removeOlderNodes removes the nodes at and below a place that are older than v. If
+// removeOlderNodes removes the nodes at and below a place that are older than a record. If
 // something newer is below, watches get an event for each node that is removed instead of one for
 // all.
-func (s *state) removeOlderNodes(now time.Time, at place, v version, action Action) *Event {
+func (s *state) removeOlderNodes(now time.Time, at place, by *record, action Action) *Event {
+	v := by.version()
 	if !at.node.outlives(v) {
-		return s.removeFromTree(now, at, action, nil)
+		return s.removeFromTree(now, at, action, by)
 	}
 	if !at.node.IsDir() {
 		return nil
 	}
 	for _, entry := range at.node.dir.entries.Values() {
-		s.removeOlderNodes(now, place{key: entry.Key, name: entry.Key.Name(), dir: at.node.dir, node: entry}, v, action)
+		s.removeOlderNodes(now, place{key: entry.Key, name: entry.Key.Name(), dir: at.node.dir, node: entry}, by, action)
 	}
 	if r := at.node.rec; r != nil && r.version().isBelow(v) {
 		r.retire()
@@ -388,17 +389,17 @@ func (s *state) addTombstone(now time.Time, r *record, residual time.Duration) {
 }
 
 // removeFromTree removes an entry with all that is below it from the tree and publishes
-// that. It retires all their records except keep.
-func (s *state) removeFromTree(now time.Time, at place, action Action, keep *record) *Event {
+// that. It retires all their records, except for the one that causes the removal, which may be nil.
+func (s *state) removeFromTree(now time.Time, at place, action Action, by *record) *Event {
 	walk(at.node, func(n *Node) {
 		s.leases.release(n.lease())
-		if n.rec != keep {
+		if n.rec != by {
 			n.rec.retire()
 		}
 	})
 	s.tree.remove(at)
 	prev := at.node.withoutEntries()
-	gone := &Node{Key: prev.Key, CreatedIndex: prev.CreatedIndex, ModifiedIndex: s.index.take(now), dir: prev.dir}
+	gone := &Node{Key: prev.Key, CreatedIndex: prev.CreatedIndex, ModifiedIndex: s.index.take(now), rec: by, dir: prev.dir}
 	e := &Event{Action: action, Node: gone, Prev: prev, at: now.UnixNano()}
 	s.publish(e)
 	s.removeEmptyDir(now, prev.Key.Parent())

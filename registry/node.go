@@ -15,7 +15,7 @@ type Node struct {
 	ModifiedIndex uint64 // 0 for the root
 
 	since int64   // when a file got its value, in microseconds since 1970 by the clock of the node that took it
-	rec   *record // what replicates of it; nil for a directory that exists only because of what is below it
+	rec   *record // what replicates of it; nil for a directory that exists only because of what is below it. In a removal, its cause
 	grant *grant  // nil without a lease
 	dir   *dir    // the entries of a directory, guarded by the store's mutex; nil for a file
 }
@@ -180,6 +180,8 @@ func (e *Event) concerns(key Key, recursive bool) bool {
 type Rendering struct {
 	p      atomic.Pointer[rendered]
 	budget *budget // nil: none
+	// variant is nil until somebody asks for it.
+	variant atomic.Pointer[Rendering]
 
 	encoding sync.Mutex // held by the reader who encodes, so that others need not
 }
@@ -222,8 +224,25 @@ func (r *Rendering) Get(now time.Time, encode func() (text []byte, until time.Ti
 	return text
 }
 
+// Variant returns the cache for a second encoding of the same value.
+func (r *Rendering) Variant() *Rendering {
+	if r.variant.Load() == nil {
+		r.variant.CompareAndSwap(nil, &Rendering{budget: r.budget})
+	}
+	variant := r.variant.Load()
+	if r.p.Load() == dropped {
+		variant.drop()
+	}
+	return variant
+}
+
 // drop frees the room, also that of readers who are still encoding.
-func (r *Rendering) drop() { r.budget.give(r.p.Swap(dropped)) }
+func (r *Rendering) drop() {
+	r.budget.give(r.p.Swap(dropped))
+	if variant := r.variant.Load(); variant != nil {
+		variant.drop()
+	}
+}
 
 // budget bounds the bytes that many Renderings cache. A nil budget sets no bound.
 type budget struct {

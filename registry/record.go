@@ -169,14 +169,17 @@ type author struct {
 // span is a range of sequence numbers: above from, up to and including to.
 type span struct{ from, to uint64 }
 
-// authorTimeShift is the number of random low bits in an author's id.
-const authorTimeShift = 22
+// The low bits of an author's id are random. They are all zero only in that of a [Restoration].
+const (
+	authorTimeShift  = 22
+	authorRandomBits = 1<<authorTimeShift - 1
+)
 
 // NewAuthor returns an id for a run that begins at the given time. Ids of later runs are larger,
 // to the millisecond; within one millisecond their order is random.
 func NewAuthor(boot time.Time) uint64 {
 	ms := uint64(max(boot.Sub(indexEpoch).Milliseconds(), 1))
-	return ms<<authorTimeShift | rand.Uint64N(1<<authorTimeShift)
+	return ms<<authorTimeShift | (1 + rand.Uint64N(authorRandomBits))
 }
 
 // sum returns the checksum that a record is part of.

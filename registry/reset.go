@@ -137,7 +137,8 @@ func (s *state) drop(now time.Time, r *record) {
 		return
 	}
 	if !at.node.IsDir() {
-		s.removeFromTree(now, at, Delete, nil)
+		s.removeFromTree(now, at, Delete, r)
+		r.retire()
 		return
 	}
 	node := *at.node

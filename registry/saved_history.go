@@ -91,6 +91,8 @@ type savedEvent struct {
 	At     int64
 	Node   savedNode
 	Prev   *savedNode
+	// Version is empty in the history of an earlier release.
+	Version string
 }
 
 type savedNode struct {
@@ -114,7 +116,7 @@ func (s *Store) SaveHistory() ([]byte, error) {
 	h.fill(s.history.losses(), s.history.upTo(s.dirty.index))
 	saved := savedHistory{Author: s.self.id, Past: past{s.dirty.index, h.floor, h.losses(), s.gaps}}
 	for _, e := range h.upTo(s.dirty.index) {
-		saved.Events = append(saved.Events, savedEvent{e.Action, e.at, *e.Node.saved(), e.Prev.saved()})
+		saved.Events = append(saved.Events, savedEvent{e.Action, e.at, *e.Node.saved(), e.Prev.saved(), string(e.version().Append(nil))})
 	}
 	var b bytes.Buffer
 	if err := gob.NewEncoder(&b).Encode(saved); err != nil {
@@ -148,6 +150,9 @@ func (s *Store) LoadHistory(encoded []byte) error {
 	events := make([]*Event, len(saved.Events))
 	for i, e := range saved.Events {
 		events[i] = &Event{Action: e.Action, Node: e.Node.node(), Prev: e.Prev.node(), at: e.At}
+		if v, isKnown := ParseVersion(e.Version); isKnown {
+			events[i].Node.rec = &record{time: v.time, node: v.node, author: &author{id: v.author}, seq: v.seq}
+		}
 	}
 	s.resume(saved.Past, events)
 	return nil

@@ -178,7 +178,7 @@ func (k Key) IsAfter(other Key) bool { return k.compare(other) > 0 }
 // restart, as the first node of a new cluster.
 //
 // The entries count as written when the backup was made. If another node still has later writes
-// or removals, those win.
+// or removals, those win. [Version.RestoredAt] tells them from other entries.
 type Restoration struct {
 	by    *author
 	stamp uint64
@@ -187,7 +187,7 @@ type Restoration struct {
 // NewRestoration begins a restoration with the stamp of the [Snapshot].
 func NewRestoration(stamp uint64) *Restoration {
 	now := time.Now()
-	return &Restoration{&author{id: NewAuthor(now)}, min(stamp, uint64(max(now.UnixMicro(), 0)))}
+	return &Restoration{&author{id: NewAuthor(now) &^ authorRandomBits}, min(stamp, uint64(max(now.UnixMicro(), 0)))}
 }
 
 // errEntry is the error for an entry that no store can hold.

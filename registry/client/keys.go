@@ -12,6 +12,7 @@ type GetOptions struct {
 	Recursive bool // Directories below come with their children.
 	Sorted    bool // Children are sorted by key, bytewise; else their order is arbitrary.
 	Quorum    bool // Ask an etcd for a linearised read. A registry node accepts it and answers as always.
+	Versions  bool // Ask a registry node for the Version of each file.
 
 	// At asks a registry node for all files below a directory as they were at this time, as far as it remembers.
 	At time.Time
@@ -27,6 +28,7 @@ func (c *Client) Get(ctx context.Context, key string, opts GetOptions) (*Respons
 	setFlag(r.query, "recursive", opts.Recursive)
 	setFlag(r.query, "sorted", opts.Sorted)
 	setFlag(r.query, "quorum", opts.Quorum)
+	setFlag(r.query, "versions", opts.Versions)
 	if !opts.At.IsZero() {
 		r.path = "/v1/past" + strings.TrimPrefix(r.path, keysPath)
 		r.query.Set("at", opts.At.Format(time.RFC3339Nano))

@@ -82,6 +82,7 @@ func (w *Watcher) open(ctx context.Context, e endpoint, cancel context.CancelFun
 	setFlag(r.query, "wait", true)
 	setFlag(r.query, "recursive", w.recursive)
 	setFlag(r.query, "passive", w.passive)
+	setFlag(r.query, "versions", w.versions)
 	setFlag(r.query, "batch", w.unread != nil)
 	if w.after > 0 {
 		setIndex(r.query, "waitIndex", w.after+1)

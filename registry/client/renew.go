@@ -23,7 +23,7 @@ func (c *Client) renew(ctx context.Context, values map[string]string, ttl, timeo
 	if len(values) == 0 {
 		return nil, nil
 	}
-	r := request{method: http.MethodPut, path: "/v1/heartbeats", form: url.Values{}, repeatable: true, timeout: timeout, decode: decodeRenewed}
+	r := request{method: http.MethodPut, path: "/v1/heartbeats", form: url.Values{}, repeatable: true, timeout: timeout, decode: decodeOwn}
 	if err := setTTL(r.form, ttl); err != nil {
 		return nil, err
 	}
@@ -41,10 +41,10 @@ func (c *Client) renew(ctx context.Context, values map[string]string, ttl, timeo
 	return answer.Others, json.Unmarshal(resp.Raw, &answer)
 }
 
-// decodeRenewed takes an error that is no answer of the keys API for one of a server that does not know the request.
-func decodeRenewed(_ http.Header, status int, body []byte) (*Response, error) {
+// decodeOwn is for routes that etcd and older nodes lack. It takes an error that is no answer of the keys API for one of such a server.
+func decodeOwn(header http.Header, status int, body []byte) (*Response, error) {
 	if status == http.StatusOK && json.Valid(body) {
-		return &Response{Raw: body}, nil
+		return &Response{Raw: body, Outdated: headerOutdated(header)}, nil
 	}
 	err := decodeError(status, body)
 	if errors.Is(err, errNoAnswer) && status < http.StatusInternalServerError {

@@ -68,6 +68,12 @@ type Node struct {
 	// ModifiedIndex and CreatedIndex are 0 for the root.
 	ModifiedIndex uint64 `json:"modifiedIndex"`
 	CreatedIndex  uint64 `json:"createdIndex"`
+
+	// Version is the same at all nodes. Of two changes of a key, the one whose version sorts later wins. It is empty unless the request
+	// asks for versions, and with etcd or an older node.
+	Version string `json:"version,omitempty"`
+	// Restored comes with Version. It is the time when the value was restored from a backup, and otherwise zero.
+	Restored time.Time `json:"restored,omitzero"`
 }
 
 // errNoAnswer marks what is not an answer of the keys API at all: a proxy's page, half a body, another service.
@@ -85,10 +91,7 @@ type decoder func(header http.Header, status int, body []byte) (*Response, error
 
 // decode is the decoder of the keys API. Errors other than the node's mean that this is no registry.
 func decode(header http.Header, status int, body []byte) (*Response, error) {
-	var outdated uint64
-	if text := header.Get("X-Rollcall-Outdated"); text != "" {
-		outdated, _ = strconv.ParseUint(text, 10, 64) // An invalid value says nothing.
-	}
+	outdated := headerOutdated(header)
 	if status < 200 || status > 299 {
 		err := decodeError(status, body)
 		if e, ok := errors.AsType[*Error](err); ok {
@@ -105,6 +108,14 @@ func decode(header http.Header, status int, body []byte) (*Response, error) {
 	}
 	r.Index, r.Omitted = headerIndex(header), headerKeys(header, "X-Rollcall-Omitted")
 	return r, nil
+}
+
+// headerOutdated returns [Response].Outdated.
+func headerOutdated(header http.Header) (outdated uint64) {
+	if text := header.Get("X-Rollcall-Outdated"); text != "" {
+		outdated, _ = strconv.ParseUint(text, 10, 64) // An invalid value says nothing.
+	}
+	return outdated
 }
 
 // headerKeys returns the keys in the values of a header. They are escaped like the path of a URL.

@@ -17,11 +17,16 @@ type WatchOptions struct {
 	// in the choice of a node: Next returns an [UnavailableError] when its node fails or the client leaves it. A node refuses such a watch
 	// once half of its watches or connections are in use.
 	Passive bool
+	// Versions asks a registry node for the Version of each change.
+	Versions bool
 }
 
 // Watch returns a Watcher of a key or directory. Nothing is sent before the first Next.
 func (c *Client) Watch(key string, opts WatchOptions) *Watcher {
-	return &Watcher{client: c, key: key, recursive: opts.Recursive, passive: opts.Passive, after: opts.AfterIndex, visit: c.nodes.visit(c.nodes.first())}
+	return &Watcher{
+		client: c, key: key, recursive: opts.Recursive, passive: opts.Passive, versions: opts.Versions,
+		after: opts.AfterIndex, visit: c.nodes.visit(c.nodes.first()),
+	}
 }
 
 // Watcher gives the changes of a key or directory one by one, each once and in order. It holds no connection and no
@@ -33,6 +38,7 @@ type Watcher struct {
 	key       string
 	recursive bool
 	passive   bool
+	versions  bool
 
 	after  uint64        // All changes up to this index are known; 0 before the first contact.
 	visit                // Of the node whose index that is. The watcher stays there when only another request fails.

@@ -22,14 +22,21 @@ func putBuffer(buf *[]byte) {
 
 // appendEvent encodes an event as etcd does, with the line feed after it. TTLs are
 // those of the time of the event.
-func appendEvent(b []byte, e *registry.Event) []byte {
+func appendEvent(b []byte, e *registry.Event) []byte { return appendEventWith(b, e, nil) }
+
+// appendEventWith adds the event's version, unless versions is nil.
+func appendEventWith(b []byte, e *registry.Event, versions *registry.Store) []byte {
 	b = append(b, `{"action":"`...)
 	b = append(b, e.Action.String()...)
 	b = append(b, `","node":`...)
-	b = appendNode(b, e.Node, e.At(), isRemoval(e.Action))
+	b = appendHead(b, e.Node, e.At(), isRemoval(e.Action))
+	if versions != nil {
+		b = appendVersion(b, versions.VersionOfEvent(e))
+	}
+	b = appendTail(b, e.Node)
 	if e.Prev != nil {
 		b = append(b, `,"prevNode":`...)
-		b = appendNode(b, e.Prev, e.At(), false)
+		b = appendTail(appendHead(b, e.Prev, e.At(), false), e.Prev)
 	}
 	return append(b, "}\n"...)
 }
@@ -39,47 +46,48 @@ func isRemoval(a registry.Action) bool {
 	return a == registry.Delete || a == registry.CompareAndDelete || a == registry.Expire
 }
 
-// appendGet encodes the answer to a read.
-func appendGet(b []byte, l registry.Listing, now time.Time) []byte {
+// appendGet encodes the answer to a read. It adds the versions of files, unless versions is nil.
+func appendGet(b []byte, l registry.Listing, now time.Time, versions *registry.Store) []byte {
 	b = append(b, `{"action":"get","node":`...)
-	b = appendListing(b, l, now)
+	b = appendListing(b, l, now, versions)
 	return append(b, "}\n"...)
 }
 
 // sizeOf estimates from above how long a listing's encoding is, so that it is
 // allocated once. Strings full of escapes may exceed it.
-func sizeOf(l registry.Listing) int {
-	const names, lease = 112, 64 // field names with two indexes; expiration and ttl
+func sizeOf(l registry.Listing, withVersions bool) int {
+	const names, lease, version = 112, 64, 64 // field names with two indexes; expiration and ttl
 	size := names + len(l.Key) + len(l.Value)
+	if withVersions {
+		size += version
+	}
 	if l.HasLease() {
 		size += lease
 	}
 	for _, entry := range l.Entries {
-		size += sizeOf(entry)
+		size += sizeOf(entry, withVersions)
 	}
 	return size
 }
 
 // appendListing encodes a node with its entries.
-func appendListing(b []byte, l registry.Listing, now time.Time) []byte {
+func appendListing(b []byte, l registry.Listing, now time.Time, versions *registry.Store) []byte {
 	b = appendHead(b, l.Node, now, false)
+	if versions != nil && !l.IsDir() {
+		b = appendVersion(b, versions.VersionOf(l.Node))
+	}
 	for i, entry := range l.Entries {
 		if i == 0 {
 			b = append(b, `,"nodes":[`...)
 		} else {
 			b = append(b, ',')
 		}
-		b = appendListing(b, entry, now)
+		b = appendListing(b, entry, now, versions)
 	}
 	if len(l.Entries) > 0 {
 		b = append(b, ']')
 	}
 	return appendTail(b, l.Node)
-}
-
-// appendNode encodes a node as events show it.
-func appendNode(b []byte, n *registry.Node, now time.Time, withoutValue bool) []byte {
-	return appendTail(appendHead(b, n, now, withoutValue), n)
 }
 
 // appendHead encodes a node up to where its entries go. The root does not show its

@@ -138,17 +138,22 @@ func (a *api) get(w http.ResponseWriter, req *http.Request, caller Caller, key r
 	if asksForLease(req) {
 		describeLease(w.Header(), r.Node, now)
 	}
+	versions := a.versionsFor(req)
 	if r.Rendering == nil {
 		buf := buffers.Get().(*[]byte)
 		defer putBuffer(buf)
-		*buf = appendGet((*buf)[:0], r.Listing, now)
+		*buf = appendGet((*buf)[:0], r.Listing, now, versions)
 		a.writeRead(w, r.Index, *buf)
 		return
 	}
-	a.writeRead(w, r.Index, r.Rendering.Get(now, func() ([]byte, time.Time) {
-		size := sizeOf(r.Listing)
+	rendering := r.Rendering
+	if versions != nil {
+		rendering = rendering.Variant()
+	}
+	a.writeRead(w, r.Index, rendering.Get(now, func() ([]byte, time.Time) {
+		size := sizeOf(r.Listing, versions != nil)
 		return a.opts.ClientLimits.encode(size, func() []byte {
-			return appendGet(make([]byte, 0, size), r.Listing, now)
+			return appendGet(make([]byte, 0, size), r.Listing, now, versions)
 		}), nextTick(r.Listing, now)
 	}))
 }

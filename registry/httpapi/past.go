@@ -32,5 +32,5 @@ func (a *api) past(w http.ResponseWriter, r *http.Request) {
 	if filtered {
 		found, _ = readable(caller, found, true) // This listing is flat, so the omitted keys are the names of the secrets.
 	}
-	a.writeRead(w, a.store.Index(), appendGet(nil, found, at))
+	a.writeRead(w, a.store.Index(), appendGet(nil, found, at, nil))
 }

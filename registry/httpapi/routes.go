@@ -16,6 +16,7 @@ const (
 	keysRoute = keysPath + "/*"
 
 	backupPath     = "/v1/backup"
+	fatesPath      = "/v1/fates"
 	heartbeatsPath = "/v1/heartbeats"
 	metricsPath    = "/metrics"
 	pastPath       = "/v1/past"
@@ -51,6 +52,7 @@ func (a *api) routes() []Route {
 		row("/v2/stats/leader", a.statsLeader, "GET"),
 		row(heartbeatsPath, a.heartbeats, "PUT"),
 		row(backupPath, a.backup, "GET"),
+		row(fatesPath, a.fates, "GET"),
 		row(pastPath, a.past, "GET"),
 		row(pastPath+"/*", a.past, "GET"),
 		row("/version", a.version, "GET"),

@@ -44,7 +44,7 @@ func (a *api) watch(w http.ResponseWriter, r *http.Request, caller Caller, key r
 	// From here on the deadlines of ordinary requests do not hold: none while the watch
 	// waits, one for each write. Where they cannot be set there are none.
 	_ = conn.SetReadDeadline(time.Time{})
-	events := watchEvents{request: r, watch: watch, filtered: filtered}
+	events := watchEvents{request: r, watch: watch, filtered: filtered, versions: a.versionsFor(r)}
 	if caller != nil {
 		events.grant = a.grants.begin(r, func(c Caller) error { return c.MayRead(key, p.recursive && !filtered) })
 		defer a.grants.end(events.grant)
@@ -65,6 +65,8 @@ type watchEvents struct {
 	watch    *registry.Watch
 	grant    *grant // nil without access rules
 	filtered bool   // whether the caller may read only some of the keys
+
+	versions *registry.Store // nil unless the caller has asked for them
 }
 
 // permits checks the caller after an event has arrived, so that it gets none that is later than its revocation.
@@ -92,7 +94,7 @@ func (a *api) sendNext(w http.ResponseWriter, events watchEvents) *registry.Noti
 	if lost, ok := errors.AsType[*registry.Error](err); ok {
 		w.Write(encodeError(lost)) //nolint:errcheck // it is the last word anyway
 	}
-	if err != nil || !a.writeNotice(w, n) {
+	if err != nil || !a.writeNotice(w, n, events.render(n)) {
 		return nil
 	}
 	return n
@@ -109,7 +111,7 @@ func sendBacklog(w http.ResponseWriter, events watchEvents, after uint64) {
 		if !events.permits(n) {
 			continue
 		}
-		text := render(n)
+		text := events.render(n)
 		size += len(text)
 		if size > maxBacklog || cap(text) >= largeAnswer {
 			return
@@ -122,8 +124,7 @@ func sendBacklog(w http.ResponseWriter, events watchEvents, after uint64) {
 
 // writeNotice tells a client of an event, or that it lost its place since there is no room for
 // the event. It returns whether the watch can go on.
-func (a *api) writeNotice(w http.ResponseWriter, n *registry.Notice) bool {
-	text := render(n)
+func (a *api) writeNotice(w http.ResponseWriter, n *registry.Notice, text []byte) bool {
 	if !a.opts.ClientLimits.beginAnswer(text) {
 		cause := a.opts.ClientLimits.noRoom().v2.Cause
 		w.Write(encodeError(&registry.Error{Code: registry.CodeIndexCleared, Cause: cause, Index: n.Index()})) //nolint:errcheck // it is the last word anyway
@@ -152,8 +153,12 @@ func next(r *http.Request, watch *registry.Watch) (*registry.Notice, error) {
 }
 
 // render encodes an event once for all watches that are told of it.
-func render(n *registry.Notice) []byte {
-	return n.Rendering.Get(n.At(), func() ([]byte, time.Time) {
-		return appendEvent(nil, n.Event), time.Time{}
+func (e watchEvents) render(n *registry.Notice) []byte {
+	rendering := &n.Rendering
+	if e.versions != nil {
+		rendering = rendering.Variant()
+	}
+	return rendering.Get(n.At(), func() ([]byte, time.Time) {
+		return appendEventWith(nil, n.Event, e.versions), time.Time{}
 	})
 }
