@@ -55,6 +55,8 @@ func (s *Syncer) newReporting(cfg *config.Config, o Options) reporting {
 		if site == "" {
 			r.Back, r.Routed = s.follower.Back, map[string]bool{}
 			r.HTTPS = map[string]bool{}
+			r.Newer = s.follower.Newer
+			s.follower.WatchNewer(changed)
 			for _, t := range s.targets {
 				r.Routed[t.conf.Config] = t.router != nil
 				r.HTTPS[t.conf.Config] = t.certs != nil

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"slices"
 	"sync"
@@ -34,6 +35,8 @@ type Options struct {
 	Source follow.Source
 	// Resolver looks up host names; nil means the system's.
 	Resolver pool.Resolver
+	// Dial connects to hosts for probes; nil means the network.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// Timing holds the delays; a zero field means the configuration's, else the default.
 	Timing timing.Delays
 	// StateDir is where the last good state is kept; empty means the configuration's.
@@ -82,7 +85,7 @@ func New(cfg *config.Config, o Options) (*Syncer, error) {
 	s.configured.Store(new(cfg.Services))
 	followed := follow.Options{
 		Source: o.Source, Resolver: o.Resolver, Timing: o.Timing, IndexTime: o.IndexTime, Closed: o.Closed, Logger: o.Logger,
-		Discovery: o.Discovery,
+		Discovery: o.Discovery, Dial: o.Dial,
 	}
 	for _, conf := range o.Targets {
 		if conf.Listeners != nil {

@@ -27,8 +27,21 @@ type Certificates struct {
 	refusal error
 }
 
-// certificateRules keep an outdated node from taking back a renewal or a removal.
-var certificateRules = ledgerRules{isQuestion: isForNodes, keeps: func(string) bool { return true }, savesDigests: true}
+// certificateRules keep a node from taking back a renewal or a removal.
+var certificateRules = ledgerRules{
+	ignores:         belongsToNodes,
+	isVoid:          func(value string) bool { return value == https.Removed },
+	yieldsToRestore: func(f fact) bool { return f.Removed || f.Value == https.Removed },
+	putsBack:        true,
+	savesDigests:    true,
+}
+
+// belongsToNodes reports whether a key is about the nodes' account at the CA or their orders. Load balancers must answer for the account
+// that the nodes use now.
+func belongsToNodes(key string) bool {
+	isOfName := strings.Contains(key, "/")
+	return isForNodes(key) || !isOfName && https.Dir+"/"+key != https.EnabledKey
+}
 
 // isForNodes reports whether a key is of no concern to load balancers.
 func isForNodes(key string) bool {

@@ -19,6 +19,8 @@ const (
 
 // deletions are those that watches have seen lately. A node that was cut off before it noticed has kept its last ones to itself, so the
 // next node still lists these hosts. A new value, such as that of a host that drains, counts as the deletion of the previous one.
+//
+// Unlike in a [ledger], the later version does not win for good: a heartbeat has no version, and yet it proves its entry.
 type deletions struct {
 	mu      sync.Mutex          // guards what follows
 	byKey   map[string]deletion // by absolute key
@@ -27,19 +29,25 @@ type deletions struct {
 }
 
 type deletion struct {
-	index          uint64
-	seenAt         time.Time
-	successor      *client.Node // the entry with its new value; nil if it is gone
-	contradictedAt uint64       // the index of the latest listing that lacked the change; 0 for none
+	version   version
+	index     uint64
+	seenAt    time.Time
+	successor *client.Node // the entry with its new value; nil if it is gone
+
+	contradictedAt uint64    // the index of the latest listing that lacked the change; 0 for none
+	staleIndex     uint64    // that of the previous entry in this listing; 0 for none
+	staleUntil     time.Time // when that entry has expired at the latest, unless it gets heartbeats
 }
 
 // see takes a change from a watch, and reports whether it counts. One from a node's history does not if another node has made a later one.
 func (d *deletions) see(change *client.Response) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	one := deletion{index: change.Node.ModifiedIndex, seenAt: time.Now()}
-	switch known, kind := d.byKey[change.Node.Key], ChangeOf(change, "").Kind; {
-	case isSameNode(one.index, known.contradictedAt) && one.index <= known.contradictedAt && !known.precedes(one.index, known.contradictedAt):
+	one := deletion{version: versionOf(change.Node, 0), index: change.Node.ModifiedIndex, seenAt: time.Now()}
+	known := d.byKey[change.Node.Key]
+	isPast := isSameNode(one.index, known.contradictedAt) && one.index <= known.contradictedAt
+	switch kind := ChangeOf(change, "").Kind; {
+	case isPast && one.version < known.version:
 		return false
 	case isSameNode(one.index, known.index) && one.index < known.index: // The watch is ahead of a search in the history.
 		return true
@@ -57,59 +65,77 @@ func (d *deletions) see(change *client.Response) bool {
 	return true
 }
 
-// precedes reports whether the deletion was before an index of another node, whose present index is also given.
-func (one deletion) precedes(index, present uint64) bool {
-	return momentOf(one.index).withoutLead(one.seenAt, present) < momentOf(index)
-}
-
 func (one deletion) isOld() bool {
 	return one.contradictedAt == 0 && time.Since(one.seenAt) > deletionAge
 }
 
-// filter returns the files of a listing without those whose deletion an outdated node has missed, and with the values that it has missed.
+// mayBeMissedBy reports whether the node of a listing may lack the deletion. One that was just cut off does not know that it is outdated.
+func (one deletion) mayBeMissedBy(l fileListing) bool {
+	mayBeCutOff := !isSameNode(one.index, l.index) && time.Since(one.seenAt) < unnoticedLag
+	return !one.isOld() && (l.outdated != 0 || mayBeCutOff)
+}
+
+// hasSeenHeartbeat reports whether a host has renewed an entry since its deletion: at this node, or at another one that keeps it alive.
+func (one deletion) hasSeenHeartbeat(n *client.Node, l fileListing) bool {
+	if !hasLease(n) || one.staleIndex == 0 {
+		return false
+	}
+	isRenewedHere := isSameNode(one.staleIndex, n.ModifiedIndex) && one.staleIndex < n.ModifiedIndex && n.ModifiedIndex > l.outdated
+	return isRenewedHere || time.Now().After(one.staleUntil)
+}
+
+// noteStale records that a listing has the previous entry.
+func (one *deletion) noteStale(n *client.Node, l fileListing) {
+	if one.staleIndex == 0 {
+		one.staleUntil = time.Now().Add(unnoticedLag + 2*time.Duration(n.TTL)*time.Second)
+	}
+	one.staleIndex = n.ModifiedIndex
+	one.contradictedAt = l.index
+}
+
+// filter returns the files of a listing without those whose deletion the node has missed, and with the values that it has missed.
 func (d *deletions) filter(prefix string, l fileListing) []*client.Node {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.recheck, prefix)
-	if l.outdated == 0 {
-		maps.DeleteFunc(d.byKey, func(key string, one deletion) bool {
-			return one.contradictedAt != 0 && strings.HasPrefix(key, prefix+"/")
-		})
-		return l.files
-	}
 	d.noteMissingLocked(prefix, l)
-	var kept []*client.Node
+	kept := make([]*client.Node, 0, len(l.files))
 	for _, n := range l.files {
-		one, is := d.byKey[n.Key]
-		if one.successor != nil && one.successor.Value == n.Value { // It is remembered, because the next node may lack it.
-			kept = append(kept, n)
-			continue
-		}
-		isRenewed := n.TTL > 0 && time.Since(one.seenAt) > unnoticedLag+2*time.Duration(n.TTL)*time.Second
-		if !is || one.isOld() || isRenewed || isSameNode(one.index, l.index) || one.precedes(n.ModifiedIndex, l.index) {
+		one, isKnown := d.byKey[n.Key]
+		switch {
+		case !isKnown:
+		case one.successor != nil && one.successor.Value == n.Value: // It is remembered, because the next node may lack it.
+		case !one.mayBeMissedBy(l) || one.hasSeenHeartbeat(n, l) || one.version < versionOf(n, l.outdated):
 			delete(d.byKey, n.Key)
+		default:
+			one.noteStale(n, l)
+			d.byKey[n.Key] = one
+			d.recheck[prefix] = d.recheck[prefix] || hasLease(n) || l.outdated == 0
+			n = one.successor
+		}
+		if n != nil {
 			kept = append(kept, n)
-			continue
 		}
-		if one.successor != nil {
-			kept = append(kept, one.successor)
-		}
-		one.contradictedAt = l.index
-		d.byKey[n.Key], d.recheck[prefix] = one, d.recheck[prefix] || n.TTL > 0
 	}
 	return kept
 }
 
 // noteMissingLocked marks the new entries that a listing lacks. The node's history will be searched for their deletions.
 func (d *deletions) noteMissingLocked(prefix string, l fileListing) {
-	listed := make(map[string]bool, len(l.files))
-	for _, n := range l.files {
-		listed[n.Key] = true
-	}
+	var listed map[string]bool
 	for key, one := range d.byKey {
-		if one.successor != nil && !listed[key] && !one.isOld() && !isSameNode(one.index, l.index) && strings.HasPrefix(key, prefix+"/") {
-			one.contradictedAt = l.index
-			d.byKey[key] = one
+		switch {
+		case !strings.HasPrefix(key, prefix+"/"):
+		case !one.mayBeMissedBy(l) && one.contradictedAt != 0:
+			delete(d.byKey, key)
+		case one.successor != nil && one.mayBeMissedBy(l):
+			if listed == nil {
+				listed = l.keys()
+			}
+			if !listed[key] {
+				one.contradictedAt = l.index
+				d.byKey[key] = one
+			}
 		}
 	}
 }

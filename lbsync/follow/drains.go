@@ -55,14 +55,15 @@ func newDrains(o Options, ledgerFile string) *drains {
 	return d
 }
 
-// drainRules keep a host drained if an outdated node lacks its mark.
+// drainRules keep a host drained if a node lacks its mark. A restore brings back no drain that has ended: its host may be the last one.
 var drainRules = ledgerRules{
-	isQuestion: func(key string) bool {
+	ignores: func(key string) bool {
 		_, _, is := drain.ParseQuestion(key)
 		return is
 	},
-	keeps:     func(value string) bool { return !drain.Parse(value).Over(time.Now()) },
-	writtenAt: func(value string) time.Time { return drain.Parse(value).At },
+	isVoid:          func(value string) bool { return drain.Parse(value).Over(time.Now()) },
+	yieldsToRestore: func(f fact) bool { return f.WithDirectory },
+	putsBack:        true,
 }
 
 func (d *drains) add(s *Service) {

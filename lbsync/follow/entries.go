@@ -34,6 +34,8 @@ func (s entrySet) has(key string) bool {
 	return found
 }
 
+func (s entrySet) get(key string) (value string, found bool) { return s.values.Get(key) }
+
 // contains reports whether the set has the key with the same value.
 func (s entrySet) contains(e pool.Entry) bool {
 	value, found := s.values.Get(e.Key)

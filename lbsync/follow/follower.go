@@ -15,6 +15,7 @@ import (
 
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/pool"
+	"rollcall/lbsync/reports"
 	"rollcall/lbsync/timing"
 )
 
@@ -24,6 +25,8 @@ type Options struct {
 	Source Source
 	// Resolver looks up host names; nil means the system's.
 	Resolver pool.Resolver
+	// Dial connects to hosts for probes; nil means the network.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// Timing holds the delays; a zero field means its default.
 	Timing timing.Delays
 	// IndexTime returns when the registry made the change with an index. nil uses the time when the change arrives.
@@ -66,7 +69,7 @@ func (o Options) withDefaults(cfg *config.Config) (Options, error) {
 		o.Source = source
 	}
 	o.Timing = o.Timing.WithDefaults()
-	o.prober = newProber(nil)
+	o.prober = newProber(o.Dial)
 	o.listeners = newListeners(cfg, o)
 	o.drains = newDrains(o, ledgerPath(cfg.SharedStateDir(), "registry-drains.json"))
 	o.settings = newSettings(o, ledgerPath(cfg.SharedStateDir(), "registry-settings.json"))
@@ -155,6 +158,33 @@ func (f *Follower) Directories() (names []string, isComplete bool) {
 		isComplete = isComplete && isListed
 	}
 	return names, isComplete
+}
+
+// ledgers returns those of the own registry.
+func (f *Follower) ledgers() []*ledger {
+	all := []*ledger{f.options.drains.mirror.ledger, f.Settings.mirror.ledger}
+	if f.Routes != nil {
+		all = append(all, f.Routes.mirror.ledger)
+	}
+	if f.Certificates != nil {
+		all = append(all, f.Certificates.mirror.ledger)
+	}
+	return slices.DeleteFunc(all, func(l *ledger) bool { return l == nil })
+}
+
+// Newer returns the changes that lbsync keeps although the registry lacks them.
+func (f *Follower) Newer() (all []reports.Change) {
+	for _, l := range f.ledgers() {
+		all = append(all, l.newerChanges()...)
+	}
+	return all
+}
+
+// WatchNewer adds a signal with one slot for each change of [Follower.Newer]. Call it before the Follower runs.
+func (f *Follower) WatchNewer(changed chan<- struct{}) {
+	for _, l := range f.ledgers() {
+		l.watchers = append(l.watchers, changed)
+	}
 }
 
 func (f *Follower) wakeRoutes() {

@@ -37,14 +37,12 @@ type gap struct {
 	after uint64 // the index at which it begins
 	// nodeStart is the index at which the node has started; 0 for unknown.
 	nodeStart uint64
-	// isKept is true if a ledger keeps the keys. Only a later deletion counts then: an expiry may be that of an older value.
-	isKept bool
 }
 
 // A history reads the changes in a gap to find the last removal of each key. It is not safe for concurrent use.
 type history struct {
-	gap                        // after advances with each change
-	removals map[string]Change // by key; the latest so far
+	gap                       // after advances with each change
+	removals map[string]event // by key; the latest so far
 	// certain are the keys with a removal from after they existed. After an earlier one, a key was probably set again.
 	certain   map[string]bool
 	roundTrip time.Duration // the longest wait for a change
@@ -57,7 +55,7 @@ type history struct {
 }
 
 func newHistory(g gap) *history {
-	return &history{gap: g, removals: map[string]Change{}, certain: map[string]bool{}}
+	return &history{gap: g, removals: map[string]event{}, certain: map[string]bool{}}
 }
 
 func (h *history) isCertain() bool { return len(h.certain) == len(h.keys) }
@@ -94,10 +92,10 @@ func (h *history) read(ctx context.Context, from upstream, upTo uint64) {
 }
 
 // skipToOldest moves to the oldest change that a refusal names, and reports whether there is one to read. It does so once, because a full
-// history keeps moving. It is not for kept keys: their deletions count by their time, and the indexes of a node that has crashed are ahead.
+// history keeps moving.
 func (h *history) skipToOldest(refusal error, upTo uint64) bool {
 	cleared, _ := errors.AsType[clearedError](refusal)
-	if cleared.first == 0 || cleared.first > upTo || h.isKept || h.hasSkipped {
+	if cleared.first == 0 || cleared.first > upTo || h.hasSkipped {
 		return false
 	}
 	h.after = cleared.first - 1
@@ -130,7 +128,8 @@ func (h *history) readFrom(ctx context.Context, from upstream, after, upTo uint6
 			return err
 		}
 		after = e.Index
-		h.note(from.admitPast(e))
+		e.Change = from.admitPast(e)
+		h.note(e)
 	}
 	return nil
 }
@@ -152,24 +151,19 @@ func (h *history) next(ctx context.Context, changes *cursor) (event, error) {
 }
 
 // note records a change. A key that was set again needs a later removal.
-func (h *history) note(c Change) {
+func (h *history) note(c event) {
 	h.after = c.Index
-	if h.isKept && c.Kind != ChangeDeleted {
-		return
-	}
 	if c.Kind == ChangeSet {
 		delete(h.removals, c.Key)
 		delete(h.certain, c.Key)
 	}
 	for _, key := range c.removes(maps.Keys(h.keys)) {
 		existed, isMissing := h.keys[key]
-		switch {
-		case !isMissing:
-		case momentOf(c.Index) > existed:
+		if isMissing { // An earlier removal counts too, because the previous node may have missed it.
 			h.removals[key] = c
+		}
+		if isMissing && momentOf(c.Index) > existed {
 			h.certain[key] = true
-		case !h.isKept: // The previous node may have missed it.
-			h.removals[key] = c
 		}
 	}
 }
@@ -177,7 +171,7 @@ func (h *history) note(c Change) {
 // historyStarts returns the indexes from which to read the history of the node that upTo is from, the best first. If after is from
 // another node, its time counts, and that node may have lagged. A node that has just started accepts only the later indexes.
 func historyStarts(after, upTo uint64) (starts []uint64) {
-	if isSameNode(after, upTo) || min(after, upTo) < indexesPerNode {
+	if isSameNode(after, upTo) || isOfEtcd(min(after, upTo)) {
 		return []uint64{after}
 	}
 	known := min(momentOf(after), momentOf(upTo))

@@ -57,7 +57,6 @@ func TestHistoryFindsTheLatestRemoval(t *testing.T) {
 		changes     []Change
 		end         error
 		nodeStart   uint64
-		isKept      bool
 		want        Change
 		isReadAgain bool
 	}{
@@ -75,16 +74,13 @@ func TestHistoryFindsTheLatestRemoval(t *testing.T) {
 		"silence after it is set again": {changes: []Change{deleted(-2), set(-1)}, isReadAgain: true},
 		"a break after it is set again": {changes: []Change{deleted(-2), set(-1)}, end: ErrLostPlace, isReadAgain: true},
 		"a break after a deletion":      {changes: []Change{deleted(1)}, end: ErrLostPlace, isReadAgain: true},
-		"kept, and deleted":             {isKept: true, changes: []Change{deleted(1), set(2), expired(3)}, want: deleted(1)},
-		"kept, and expired":             {isKept: true, changes: []Change{expired(1), set(101)}},
-		"kept, and deleted before":      {isKept: true, changes: []Change{deleted(-2), set(101)}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			h := newHistory(gap{keys: missingKeys{"a/h": momentOf(atFirst)}, after: atFirst, isKept: tt.isKept})
+			h := newHistory(gap{keys: missingKeys{"a/h": momentOf(atFirst)}, after: atFirst})
 			h.read(t.Context(), upstream{source: slowSource{changes: tt.changes, end: tt.end, start: tt.nodeStart}}, atSecond+100)
 			var got Change
 			if h.isUsable {
-				got = h.removals["a/h"]
+				got = h.removals["a/h"].Change
 			}
 			if got != tt.want || h.isOver == tt.isReadAgain {
 				t.Errorf("%s: got %v, want %v; over: %t", name, got, tt.want, h.isOver)
@@ -105,7 +101,7 @@ func TestHistoryResumes(t *testing.T) {
 			h.read(ctx, upstream{source: slowSource{changes: changes}}, deleted.Index)
 			cancel()
 		}
-		if got := h.removals["a/h"]; got != deleted {
+		if got := h.removals["a/h"].Change; got != deleted {
 			t.Errorf("got %v, want %v", got, deleted)
 		}
 	})

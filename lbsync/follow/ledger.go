@@ -3,327 +3,291 @@ package follow
 import (
 	"log/slog"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"rollcall/lbsync/pool"
+	"rollcall/lbsync/reports"
+	"rollcall/registry/client"
 )
 
-// A ledger remembers when each key of a mirror last changed, so that the listing of an outdated node cannot undo what other nodes have
-// said. Changes that arrive by the watch always count.
+// A ledger remembers the latest change of each key of a mirror, so that no node can undo it: neither one that has missed it, nor one that
+// has lost its data or was restored from a backup. Its [record] has the rules.
 type ledger struct {
 	ledgerRules
-	dir     string
-	path    string // of its file; empty for none
-	log     *slog.Logger
-	changed chan struct{} // one slot: the file lacks a change
+	dir       string
+	endpoints []string
+	path      string // of its file; empty for none
+	log       *slog.Logger
+	changed   chan struct{}     // one slot: the file lacks a change
+	watchers  []chan<- struct{} // of newer
 
-	mu       sync.Mutex // guards what follows
-	record   record
-	isBehind bool // whether the latest listing lacked a change
+	mu     sync.Mutex // guards what follows
+	record record
+	// newer are the keys whose facts the node lacks.
+	newer map[string]bool
 }
 
-// ledgerRules say what the keys of a prefix mean. Each may be nil.
+// ledgerRules say what the keys of a prefix mean.
 type ledgerRules struct {
-	// isQuestion reports whether a key belongs to a wait. It has no fact: it lasts for seconds, and an old one undoes nothing.
-	isQuestion func(key string) bool
-	// keeps reports whether a value is put back into a listing that lacks it. Otherwise the reader sees its key go without a cause.
-	keeps func(value string) bool
-	// writtenAt returns when a value with a lease was made. Without it, the leases of a restarted node count as older than all.
-	writtenAt func(value string) time.Time
-	// isSuperseded reports whether a later change of another key makes a listed one void.
-	isSuperseded func(key string, listed fact, facts map[string]fact) bool
-	// savesDigests keeps long values out of the file. After a restart, the reader gets the digest of a value that an outdated node lacks.
+	// ignores reports whether the node's word on a key always counts. A question has no fact, because an old one undoes nothing.
+	ignores func(key string) bool
+	// isVoid reports whether a value says the same as a missing key.
+	isVoid func(value string) bool
+	// yieldsToRestore reports whether a fact is a deletion that a restore is meant to undo.
+	yieldsToRestore func(fact) bool
+	// putsBack has a newer value replace the node's. Otherwise the reader sees its key go without a cause, and keeps what it has.
+	putsBack bool
+	// isSuperseded reports whether a later change of another key cancels an ignored key. It may be nil.
+	isSuperseded func(key string, v version, facts map[string]fact) bool
+	// savesDigests keeps long values out of the file. After a restart, the reader gets the digest of a value that the node lacks.
 	savesDigests bool
 }
 
-func (r ledgerRules) ignores(key string) bool { return r.isQuestion != nil && r.isQuestion(key) }
+// behindRecheck is the time between two listings while a node lacks changes. A removal of a key that it never had is no event.
+const behindRecheck = 5 * time.Second
 
-func (r ledgerRules) putsBack(f fact) bool { return r.keeps != nil && !f.Removed && r.keeps(f.Value) }
-
-const (
-	// removalMemory is how long a removal is remembered while the node is outdated. A missing peer is forgotten after that time.
-	removalMemory = 7 * 24 * time.Hour
-	// behindRecheck is the time between two listings while a node lacks kept values, or is doubted. Both can end without an event.
-	behindRecheck = 5 * time.Second
-)
-
-// A record is what a ledger knows. It is also the content of its file.
-type record struct {
-	// Index is that of the latest listing or change.
-	Index uint64 `json:"index"`
-	// Complete is the latest moment of a node that was not outdated. An older key without a fact did not exist then.
-	Complete moment          `json:"complete"`
-	Facts    map[string]fact `json:"facts"`
-	// DoubtEnds is the time until which the node counts as outdated, see [ledger.doubtsLocked].
-	DoubtEnds time.Time `json:"doubt_ends,omitzero"`
-
-	completeSeenAt time.Time
-}
-
-// A fact is the latest change of a key.
-type fact struct {
-	At      moment `json:"at"`
-	Value   string `json:"value,omitempty"`
-	Removed bool   `json:"removed,omitempty"`
-
-	seenAt time.Time // when lbsync learned of it, at the latest
-}
-
-func removalAt(index uint64) fact {
-	return fact{At: momentOf(index), Removed: true, seenAt: time.Now()}
-}
-
-// newLedger returns nil if the registry cannot be outdated. path may be empty.
+// newLedger returns nil unless the source is a remote registry. path may be empty.
 func (o Options) newLedger(dir, path string, rules ledgerRules) *ledger {
-	if _, isRemote := o.Source.(*registrySource); !isRemote {
+	source, isRemote := o.Source.(*registrySource)
+	if !isRemote {
 		return nil
 	}
-	l := &ledger{ledgerRules: rules, dir: dir, path: path, log: o.Logger, changed: make(chan struct{}, 1)}
-	l.record.Facts = map[string]fact{}
+	l := &ledger{ledgerRules: rules, dir: dir, endpoints: source.client.Endpoints(), path: path, log: o.Logger, changed: make(chan struct{}, 1)}
+	l.record = record{Endpoints: l.endpoints, Facts: map[string]fact{}}
 	l.load()
 	return l
 }
 
-// correct records a listing, and returns it without the changes that the node would undo.
-func (l *ledger) correct(found fileListing) listing {
+// continueFrom takes the record of an earlier run or configuration, unless that was about another cluster.
+func (l *ledger) continueFrom(r record) {
+	isOwn := func(endpoint string) bool { return slices.Contains(l.endpoints, endpoint) }
+	if len(r.Endpoints) == 0 || slices.ContainsFunc(r.Endpoints, isOwn) {
+		r.Endpoints = l.endpoints
+		l.record = r
+	}
+}
+
+// forget empties the record.
+func (l *ledger) forget() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !isSameNode(l.record.Index, found.index) {
-		l.record.dropLead(found.index)
+	clear(l.record.Facts)
+	l.setNewerLocked(nil)
+}
+
+// inherit continues where the ledger of the previous configuration has stopped.
+func (l *ledger) inherit(previous *ledger) { l.continueFrom(previous.snapshot()) }
+
+// factsOf returns what a listing says, apart from the ignored files.
+func (l *ledger) factsOf(found fileListing) (listed map[string]fact, ignored []*client.Node) {
+	listed = make(map[string]fact, len(found.files))
+	for _, n := range found.files {
+		if key := l.keyOf(n); l.ignores(key) {
+			ignored = append(ignored, n)
+		} else {
+			listed[key] = factOf(n, found.outdated)
+		}
 	}
-	isInDoubt := l.doubtsLocked(found.index)
-	if isInDoubt && found.outdated == 0 {
-		found.outdated = 1 // It has run since before any change.
-	}
-	listed, questions := l.factsOfLocked(found)
+	return listed, ignored
+}
+
+func (l *ledger) keyOf(n *client.Node) string { return strings.TrimPrefix(n.Key, l.dir+"/") }
+
+// missedIn returns the versions of the changes that a listing lacks, by absolute key. The node knows what has become of them.
+func (l *ledger) missedIn(found fileListing) map[string]string {
+	listed, _ := l.factsOf(found)
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	l.restoreValuesLocked(listed)
-	corrected := listing{Listing: Listing{Index: found.index, Entries: questions}}
-	before := l.record.Facts
-	behind := 0
-	if found.outdated != 0 {
-		corrected.kept = l.keptLocked(listed, found)
-		l.record.Facts = maps.Clone(before)
-		behind = l.record.merge(listed, found, l.ledgerRules)
-	} else {
-		l.record.replace(listed, found.index)
+	missed := map[string]string{}
+	for key, known := range l.record.Facts {
+		if !known.Version.isEstimated() && known.contradicts(shownIn(listed, key)) {
+			missed[l.dir+"/"+key] = string(known.Version)
+		}
 	}
-	if !maps.Equal(before, l.record.Facts) {
+	return missed
+}
+
+// correctProvisionally keeps the missed changes until the node has said what has become of them. New changes need not wait for that.
+func (l *ledger) correctProvisionally(found fileListing, missed map[string]string) listing {
+	pending := make(map[string]client.Fate, len(missed))
+	for key := range missed {
+		pending[key] = client.Fate{}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	corrected, _ := l.mergeLocked(found, pending)
+	return corrected
+}
+
+// correct records a listing, and returns it without the changes that the node would undo. The fates are those of [ledger.missedIn].
+func (l *ledger) correct(found fileListing, fates map[string]client.Fate) listing {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	corrected, newer := l.mergeLocked(found, fates)
+	if l.record.ListedAt.IsZero() {
+		l.record.Since = time.Now()
 		Wake(l.changed)
 	}
-	l.noteBehindLocked(behind)
-	if l.mayKeepValuesLocked() || l.isBehind && isInDoubt {
+	l.record.ListedAt = time.Now()
+	l.record.Index = found.index
+	l.setNewerLocked(newer)
+	if len(newer) > 0 {
 		corrected.recheck = behindRecheck
-	}
-	for key, f := range listed {
-		corrected.Entries = append(corrected.Entries, pool.Entry{Key: key, Value: f.Value})
 	}
 	return corrected
 }
 
-// doubtsLocked reports whether the node of an index counts as outdated although it does not say so. One that is cut off notices that only
-// after some seconds, so it may lack the changes that the previous node has sent in that time.
-func (l *ledger) doubtsLocked(index uint64) bool {
-	if !isSameNode(l.record.Index, index) {
-		var latest moment
-		for _, f := range l.record.Facts {
-			latest = max(latest, f.At)
+// mergeLocked settles each key, and also returns the keys whose facts the node lacks.
+func (l *ledger) mergeLocked(found fileListing, fates map[string]client.Fate) (corrected listing, newer map[string]bool) {
+	listed, ignored := l.factsOf(found)
+	before := l.record
+	isOutdated := found.outdated != 0
+	l.record.Facts = make(map[string]fact, len(listed))
+	corrected.Index = found.index
+	corrected.unsure = gap{keys: missingKeys{}, after: before.Index, nodeStart: found.outdated}
+	newer = map[string]bool{}
+	keys := maps.Clone(listed)
+	maps.Copy(keys, before.Facts)
+	for key := range keys {
+		shown := shownIn(listed, key)
+		fate, isAnswered := fates[l.dir+"/"+key]
+		f := before.settle(key, testimony{shown, fate, isAnswered, isOutdated}, l.ledgerRules)
+		if f.isWorthKeeping(shown, isOutdated) {
+			l.record.Facts[key] = f
 		}
-		age := time.Duration(momentOf(index)-min(latest, momentOf(index))) * time.Millisecond
-		l.record.DoubtEnds = time.Now().Add(max(unnoticedLag-age, 0))
-	}
-	left := time.Until(l.record.DoubtEnds)
-	return left > 0 && left <= unnoticedLag // More is left if the clock was set back.
-}
-
-// factsOfLocked returns what a listing says. A node that starts gives its leases new indexes, which say nothing of their age.
-func (l *ledger) factsOfLocked(found fileListing) (facts map[string]fact, questions []pool.Entry) {
-	isFirst := !l.record.follows(found)
-	facts = make(map[string]fact, len(found.files))
-	for _, n := range found.files {
-		key := strings.TrimPrefix(n.Key, l.dir+"/")
-		if l.ignores(key) {
-			questions = append(questions, pool.Entry{Key: key, Value: n.Value})
-			continue
+		if known, isKnown := before.Facts[key]; isKnown && !known.Removed && f.Removed && f.Version != "" {
+			corrected.deleted = append(corrected.deleted, key)
 		}
-		at := momentOf(n.ModifiedIndex)
-		if !n.Expiration.IsZero() && (n.ModifiedIndex <= found.outdated || isFirst && n.CreatedIndex <= found.outdated) {
-			at = min(at, l.momentOfValue(n.Value, found.index))
+		if l.differ(f, shown) {
+			newer[key] = true
 		}
-		seenAt := time.Now()
-		if known, isKnown := l.record.Facts[key]; isKnown && known.At == at {
-			seenAt = known.seenAt
+		if newer[key] && shown.Removed && (!isAnswered || fate.IsUnknown) {
+			corrected.unsure.keys[key] = momentOf(before.Index)
 		}
-		facts[key] = fact{At: at, Value: n.Value, seenAt: seenAt}
-	}
-	return facts, questions
-}
-
-// momentOfValue returns when a value was made, by the index of the present.
-func (l *ledger) momentOfValue(value string, index uint64) moment {
-	if l.writtenAt == nil {
-		return 0
-	}
-	return momentOf(index).before(time.Since(l.writtenAt(value)))
-}
-
-// keptLocked returns the keys that an outdated node lacks, and that stay unless it has deleted them.
-func (l *ledger) keptLocked(listed map[string]fact, found fileListing) gap {
-	kept := gap{keys: missingKeys{}, after: l.record.Index, nodeStart: found.outdated, isKept: true}
-	for key, f := range l.record.Facts {
-		if _, isListed := listed[key]; isListed || !l.putsBack(f) {
-			continue
-		}
-		kept.keys[key] = f.At
-		if l.record.follows(found) { // Any deletion since then counts, also if the node's clock is wrong.
-			kept.keys[key] = min(f.At, momentOf(l.record.Index))
+		if !f.Removed && (f.saysSame(shown) || newer[key] && l.putsBack) {
+			corrected.Entries = append(corrected.Entries, pool.Entry{Key: key, Value: f.Value})
 		}
 	}
-	return kept
-}
-
-// noteRemoval records a removal that a search has found, unless a listing has proved it already.
-func (l *ledger) noteRemoval(key string, index uint64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if !l.record.Facts[key].Removed {
-		l.record.Facts[key] = removalAt(index)
+	for _, n := range ignored {
+		if !l.isSupersededLocked(l.keyOf(n), versionOf(n, found.outdated)) {
+			corrected.Entries = append(corrected.Entries, pool.Entry{Key: l.keyOf(n), Value: n.Value})
+		}
+	}
+	if !maps.Equal(before.Facts, l.record.Facts) {
 		Wake(l.changed)
 	}
+	return corrected, newer
 }
 
-func (l *ledger) noteBehindLocked(keys int) {
+// differ reports whether a reader could tell a fact from what the node shows.
+func (r ledgerRules) differ(f, shown fact) bool {
+	isMissing := f.Removed || r.isVoid(f.Value)
+	return !f.saysSame(shown) && (!isMissing || !shown.Removed)
+}
+
+func (l *ledger) isSupersededLocked(key string, v version) bool {
+	return l.isSuperseded != nil && l.isSuperseded(key, v, l.record.Facts)
+}
+
+func (l *ledger) setNewerLocked(newer map[string]bool) {
 	switch {
-	case keys > 0 && !l.isBehind:
-		l.log.Warn("the registry node has missed changes; keeping the newer state until its peers are back", "directory", l.dir, "keys", keys)
-	case keys == 0 && l.isBehind:
+	case len(newer) > 0 && len(l.newer) == 0:
+		l.log.Warn("the registry node has missed changes; keeping the newer state", "directory", l.dir, "keys", len(newer))
+	case len(newer) == 0 && len(l.newer) > 0:
 		l.log.Info("the registry node has caught up", "directory", l.dir)
 	}
-	l.isBehind = keys > 0
+	if !maps.Equal(newer, l.newer) {
+		wake(l.watchers)
+	}
+	l.newer = newer
 }
 
-// admit records an event of the watch, and returns what it changes.
+// newerChanges returns the changes that the node lacks.
+func (l *ledger) newerChanges() (all []reports.Change) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, key := range slices.Sorted(maps.Keys(l.newer)) {
+		f, isKnown := l.record.Facts[key]
+		if !isKnown { // A provisional listing has settled it.
+			continue
+		}
+		if l.savesDigests {
+			f.Value = shorten(f.Value)
+		}
+		all = append(all, reports.Change{Key: l.dir + "/" + key, Value: f.Value, Deleted: f.Removed})
+	}
+	return all
+}
+
+// isUndeleted reports whether a restore has brought back a key.
+func (l *ledger) isUndeleted(key string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.record.Facts[key].IsUndeleted
+}
+
+// admit records an event of the watch, and returns what it changes. Unless it plainly follows the facts, it takes a listing to judge it.
 func (l *ledger) admit(e event) Change {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.isOldExpiryLocked(e) {
-		e.Kind = ChangeNone
-	}
-	l.record.Index = e.Index
-	if e.response.Outdated == 0 {
-		l.record.setComplete(e.Index)
-	}
-	if e.Dir || !l.ignores(e.Key) {
-		l.record.apply(e.Change)
-		Wake(l.changed)
-	}
-	if l.mayKeepValuesLocked() && l.ignores(e.Key) { // The node may have caught up, so a listing has to bring the question.
+	f := factOfEvent(e)
+	switch {
+	case e.Kind == ChangeNone || e.Kind == ChangeOther || isOfEtcd(e.Index):
+	case !e.Dir && l.ignores(e.Key):
+		// The node may have caught up without an event, so a listing has to bring a question.
+		if len(l.newer) > 0 || l.isSupersededLocked(e.Key, f.Version) {
+			e.Kind = ChangeOther
+		}
+	case l.record.isFollowedBy(e):
+		l.record.Index = e.Index
+		if e.Kind == ChangeSet {
+			l.recordLocked(e.Key, f)
+		}
+		for _, key := range e.removes(maps.Keys(l.record.Facts)) {
+			l.recordLocked(key, f)
+		}
+	default:
 		e.Kind = ChangeOther
 	}
 	return e.Change
 }
 
-// mayKeepValuesLocked reports whether the latest listing may have had values put back.
-func (l *ledger) mayKeepValuesLocked() bool { return l.isBehind && l.keeps != nil }
+func (l *ledger) recordLocked(key string, f fact) {
+	l.record.Facts[key] = f
+	l.record.ListedAt = time.Now()
+	Wake(l.changed)
+	if l.newer[key] {
+		rest := maps.Clone(l.newer)
+		delete(rest, key)
+		l.setNewerLocked(rest)
+	}
+}
 
 // admitPast returns what an event in the history changes. It changes nothing if the node has missed a later value.
 func (l *ledger) admitPast(e event) Change {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	known := l.record.Facts[e.Key]
-	isOvertaken := !known.Removed && momentOf(e.Index) < known.At && !l.putsBack(known) // For a kept key, its gap has that moment.
-	if isOvertaken || l.isOldExpiryLocked(e) {
+	if known, isKnown := l.record.Facts[e.Key]; isKnown && !known.Removed && e.precedes(known) {
 		e.Kind = ChangeNone
 	}
 	return e.Change
 }
 
-// isOldExpiryLocked reports whether an event is the expiry of a value that another node has replaced.
-func (l *ledger) isOldExpiryLocked(e event) bool {
-	known, isKnown := l.record.Facts[e.Key]
-	expired := e.response.PrevNode
-	return e.Kind == ChangeExpired && e.response.Outdated != 0 && isKnown && expired != nil && expired.Value != known.Value
-}
-
-// follows reports whether the record's latest index is from the same run of an outdated node as a listing.
-func (r *record) follows(found fileListing) bool {
-	return isSameNode(r.Index, found.index) && r.Index >= found.outdated
-}
-
-func (r *record) setComplete(index uint64) {
-	r.Complete = momentOf(index)
-	r.completeSeenAt = time.Now()
-}
-
-// dropLead prepares the record for the node of an index, see [moment.withoutLead].
-func (r *record) dropLead(index uint64) {
-	r.Complete = r.Complete.withoutLead(r.completeSeenAt, index)
-	for key, f := range r.Facts {
-		f.At = f.At.withoutLead(f.seenAt, index)
-		r.Facts[key] = f
+// noteRemoval records a removal that a search has found, and reports whether it is later than the key's value.
+func (l *ledger) noteRemoval(key string, removal event) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	known, isKnown := l.record.Facts[key]
+	if !isKnown || known.Removed {
+		return true
 	}
-}
-
-func (r *record) apply(c Change) {
-	if c.Kind == ChangeSet {
-		r.Facts[c.Key] = fact{At: momentOf(c.Index), Value: c.Value, seenAt: time.Now()}
+	if removal.precedes(known) {
+		return false
 	}
-	for _, key := range c.removes(maps.Keys(r.Facts)) {
-		r.Facts[key] = removalAt(c.Index)
-	}
-}
-
-// replace takes the listing of a node that is not outdated. A removal is kept until [record.Complete] covers it.
-func (r *record) replace(listed map[string]fact, index uint64) {
-	r.Index = index
-	r.setComplete(index)
-	facts := maps.Clone(listed)
-	for key, f := range r.Facts {
-		if _, isListed := listed[key]; !isListed && !f.Removed {
-			facts[key] = removalAt(index)
-		} else if !isListed && f.At >= r.Complete.before(unnoticedLag) {
-			facts[key] = f
-		}
-	}
-	r.Facts = facts
-}
-
-// merge takes what is new in the listing of an outdated node, and removes from the listing what is old. It returns the number of keys in
-// which the node is behind. Values that the rules keep are put back into the listing.
-func (r *record) merge(listed map[string]fact, found fileListing, rules ledgerRules) int {
-	isNew := func(at moment, known fact, isKnown bool) bool {
-		switch {
-		case r.follows(found): // Anything older was judged before. This holds also if the node's clock is wrong.
-			return at > momentOf(r.Index)
-		case isKnown:
-			return at > known.At
-		}
-		return at >= r.Complete.before(unnoticedLag)
-	}
-	behind := map[string]bool{}
-	for key, f := range listed {
-		switch known, isKnown := r.Facts[key]; {
-		case isKnown && !known.Removed && known.Value == f.Value:
-		case isNew(f.At, known, isKnown):
-			r.Facts[key] = f
-		default:
-			delete(listed, key)
-			behind[key] = true
-		}
-	}
-	for key, f := range r.Facts {
-		switch _, isListed := listed[key]; {
-		case isListed:
-		case rules.putsBack(f):
-			listed[key], behind[key] = f, true
-		case f.Removed && !behind[key] && f.At < momentOf(found.index).before(removalMemory):
-			delete(r.Facts, key)
-		}
-	}
-	if rules.isSuperseded != nil {
-		maps.DeleteFunc(listed, func(key string, f fact) bool { return rules.isSuperseded(key, f, r.Facts) })
-	}
-	r.Index = found.index
-	return len(behind)
+	l.recordLocked(key, factOfEvent(removal))
+	return true
 }

@@ -81,6 +81,25 @@ func (n *twoNodes) use(c *client.Client, transport http.RoundTripper) {
 	}
 }
 
+// olderNodes answer as those of earlier releases, which know no versions.
+type olderNodes struct{ http.Transport }
+
+func (o *olderNodes) RoundTrip(r *http.Request) (*http.Response, error) {
+	r = r.Clone(r.Context())
+	r.URL.Path = strings.Replace(r.URL.Path, "/v1/fates", "/v1/unknown", 1)
+	r.URL.RawQuery = strings.Replace(r.URL.RawQuery, "versions=true", "", 1)
+	return o.Transport.RoundTrip(r)
+}
+
+// beOlder makes later followers see such nodes.
+func (n *twoNodes) beOlder() {
+	n.t.Helper()
+	var err error
+	if n.source, err = follow.NewRegistrySource(n.cfg.Endpoints, client.Options{Transport: &olderNodes{}}); err != nil {
+		n.t.Fatal(err)
+	}
+}
+
 // follow runs a follower until stop is called. A previous one may be nil.
 func (n *twoNodes) follow(previous *follow.Follower) (_ *follow.Follower, stop func()) {
 	n.t.Helper()
@@ -147,15 +166,22 @@ func crashedData(t *testing.T) string {
 // The second node has missed some changes. A route that it has wrong is left out, so that the load balancer keeps its own.
 func TestOutdatedNodeUndoesNothing(t *testing.T) {
 	t.Parallel()
-	for _, name := range []string{"continues", "reloads", "restarts", "crash, continues", "crash, reloads", "crash, restarts"} {
+	for _, name := range []string{
+		"continues", "reloads", "restarts", "crash, continues", "crash, reloads", "crash, restarts",
+		"older, continues", "older, restarts", "older, crash, continues", "older, crash, restarts",
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			then, hasCrashed := strings.CutPrefix(name, "crash, ")
+			then, isOlder := strings.CutPrefix(name, "older, ")
+			then, hasCrashed := strings.CutPrefix(then, "crash, ")
 			dataDir := ""
 			if hasCrashed {
 				dataDir = crashedData(t)
 			}
 			n := newTwoNodesFrom(t, dataDir, true)
+			if isOlder {
+				n.beOlder()
+			}
 			for key, value := range map[string]string{"_drain/web/h0": "x", "_drain/web/h1": "x", "_routes/a.test": "blue", "_routes/b.test": "blue", "_routes/c.test": "blue"} {
 				n.set(key, value, n.first, n.second)
 			}
@@ -193,10 +219,13 @@ func TestOutdatedNodeUndoesNothing(t *testing.T) {
 // The second node was cut off a moment ago. It has missed a drain and an undrain, and does not know yet that it is outdated.
 func TestNodeThatWasJustCutOffUndoesNoDrain(t *testing.T) {
 	t.Parallel()
-	for _, then := range []string{"continues", "restarts"} {
+	for _, then := range []string{"continues", "restarts", "is older"} {
 		t.Run(then, func(t *testing.T) {
 			t.Parallel()
 			n := newTwoNodes(t, false)
+			if then == "is older" {
+				n.beOlder()
+			}
 			n.set("_drain/web/h0", "x", n.first, n.second)
 			n.set("_drain/web/h1", "x", n.first, n.second)
 			f, stop := n.follow(nil)
@@ -365,6 +394,11 @@ func TestResumedLeaseIsNoNewDrain(t *testing.T) {
 // A node that starts gives all leases the index of its start, which is later than the changes that it has missed.
 func TestLeasesOfARestartedNodeAreOld(t *testing.T) {
 	t.Parallel()
+	playRestartedLeases(t, false)
+}
+
+func playRestartedLeases(t *testing.T, isOlder bool) {
+	t.Helper()
 	n := newTwoNodes(t, false)
 	cfg := node.Config{Name: "dash", DataDir: t.TempDir()}
 	second, stopSecond := nodetest.Run(t, cfg)
@@ -395,7 +429,12 @@ func TestLeasesOfARestartedNodeAreOld(t *testing.T) {
 	n.set("_routes/b.test", "red", n.second)
 	nodetest.WantSoon(t, stopSecond)
 	second, _ = nodetest.Run(t, cfg)
-	n.second, n.cfg.Endpoints = nodetest.NewClient(t, second.URL()), []string{nodetest.Outdated(t, second, nodetest.SetIndex(t, second.URL()))}
+	n.second = nodetest.NewClient(t, second.URL())
+	n.cfg.Endpoints[1] = nodetest.Outdated(t, second, nodetest.SetIndex(t, second.URL()))
+	nodetest.WantSoon(t, n.stopFirst)
+	if isOlder {
+		n.beOlder()
+	}
 	for _, target := range []string{"red", "blue"} { // The second listing is judged by the first.
 		n.set("_routes/b.test", target, n.second)
 		f, stop = n.follow(f)
@@ -406,8 +445,13 @@ func TestLeasesOfARestartedNodeAreOld(t *testing.T) {
 	}
 }
 
-// A registry that was restored from a backup is older on purpose.
-func TestOlderStateOfACompleteRegistryCounts(t *testing.T) {
+func TestLeasesOfARestartedOlderNodeAreOld(t *testing.T) {
+	t.Parallel()
+	playRestartedLeases(t, true)
+}
+
+// The second node misses no peer, and yet lacks changes, as after the loss of a disk. lbsync lists them until they are repeated there.
+func TestNewerChangesAreListed(t *testing.T) {
 	t.Parallel()
 	n := newTwoNodes(t, false)
 	n.set("_routes/a.test", "blue", n.second)
@@ -416,7 +460,14 @@ func TestOlderStateOfACompleteRegistryCounts(t *testing.T) {
 	f, _ := n.follow(nil)
 	n.want(f, "a.test=green h0")
 	nodetest.WantSoon(t, n.stopFirst)
-	n.want(f, "a.test=blue")
+	newer := func() string { return fmt.Sprint(f.Newer()) }
+	nodetest.Eventually(t, "[{/_drain/web/h0 x false} {/_routes/a.test green false}]", newer)
+	n.want(f, "h0")
+
+	n.set("_routes/a.test", "green", n.second)
+	n.set("_drain/web/h0", "x", n.second)
+	nodetest.Eventually(t, "[]", newer)
+	n.want(f, "a.test=green h0")
 }
 
 // The first node has crashed a moment ago. That does not make its changes later than those of the second.

@@ -44,8 +44,8 @@ func (l *ledger) load() {
 		err = json.Unmarshal(text, &saved)
 	}
 	if err == nil && saved.Facts != nil {
-		l.record = saved
-		l.record.setSeenAt(savedAt(l.path))
+		saved.upgrade(savedAt(l.path))
+		l.continueFrom(saved)
 	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		l.log.Warn("failed to load saved registry state", "file", l.path, "error", err)
 	}
@@ -59,11 +59,15 @@ func savedAt(path string) time.Time {
 	return info.ModTime()
 }
 
-func (r *record) setSeenAt(t time.Time) {
-	r.completeSeenAt = t
+// upgrade completes the record of an earlier release.
+func (r *record) upgrade(savedAt time.Time) {
+	if !r.ListedAt.IsZero() {
+		return
+	}
+	r.ListedAt = savedAt
 	for key, f := range r.Facts {
-		f.seenAt = t
-		r.Facts[key] = f
+		v := min(estimatedVersion(f.At.time()), estimatedVersion(savedAt))
+		r.Facts[key] = fact{Version: v, Value: f.Value, Removed: f.Removed, SeenAt: savedAt}
 	}
 }
 
@@ -93,9 +97,6 @@ func (l *ledger) save() error {
 		return nil
 	}
 	r := l.snapshot()
-	if r.Index < indexesPerNode { // An etcd is never outdated.
-		return nil
-	}
 	if l.savesDigests {
 		r.shortenValues()
 	}
@@ -122,12 +123,17 @@ func digestOf(value string) string {
 	return digestPrefix + hex.EncodeToString(sum[:8])
 }
 
+func shorten(value string) string {
+	if len(value) > maxSavedValue {
+		return digestOf(value)
+	}
+	return value
+}
+
 func (r *record) shortenValues() {
 	for key, f := range r.Facts {
-		if len(f.Value) > maxSavedValue {
-			f.Value = digestOf(f.Value)
-			r.Facts[key] = f
-		}
+		f.Value = shorten(f.Value)
+		r.Facts[key] = f
 	}
 }
 

@@ -27,6 +27,7 @@ func TestQuestionsAreNotSaved(t *testing.T) {
 		route.Name("a.test").QuestionKey("id"): newRoutes(nil, o, "").mirror,
 	} {
 		before, _ := m.fetch(t.Context())
+		clearSignal(m.ledger.changed)
 		if err := source.Put(t.Context(), key, value, 0); err != nil {
 			t.Fatal(err)
 		}
@@ -37,29 +38,6 @@ func TestQuestionsAreNotSaved(t *testing.T) {
 		}
 		if len(m.ledger.changed)+len(m.ledger.record.Facts) > 0 {
 			t.Errorf("%s is to be saved", key)
-		}
-	}
-}
-
-// A lone survivor may be outdated for months. A removal is kept for as long as that node has the key.
-func TestOldRemovalsAreForgotten(t *testing.T) {
-	t.Parallel()
-	now := moment(2 * removalMemory.Milliseconds())
-	r := record{Facts: map[string]fact{"old": {At: 2, Removed: true}, "missed": {At: 2, Removed: true}, "new": {At: now, Removed: true}, "drained": {At: 2}}}
-	r.merge(map[string]fact{"missed": {At: 1}}, fileListing{index: now.indexAt(indexesPerNode), outdated: indexesPerNode}, drainRules)
-	if _, kept := r.Facts["old"]; kept || len(r.Facts) != 3 {
-		t.Error(r.Facts)
-	}
-}
-
-// An outdated node's history ends with a removal if it has missed that the route was set again.
-func TestEarlierDeletionRemovesNoRoute(t *testing.T) {
-	t.Parallel()
-	deletion := event{changeAt(ChangeDeleted, "a.test", atSecond), &client.Response{}}
-	for setAt, want := range map[uint64]ChangeKind{atFirst - 1: ChangeDeleted, atFirst + 1: ChangeNone} {
-		l := &ledger{ledgerRules: routeRules, record: record{Facts: map[string]fact{"a.test": {At: momentOf(setAt), Value: "green"}}}}
-		if c := (upstream{ledger: l}).admitPast(deletion); c.Kind != want {
-			t.Errorf("%+v; want kind %d", c, want)
 		}
 	}
 }

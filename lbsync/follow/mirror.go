@@ -3,6 +3,7 @@ package follow
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -126,7 +127,7 @@ func (m *mirror) inherit(previous *mirror) {
 	m.searches = slices.Clone(previous.searches)
 	m.answers.given = previous.answers.given
 	if m.ledger != nil && previous.ledger != nil {
-		m.ledger.record = previous.ledger.snapshot()
+		m.ledger.inherit(previous.ledger)
 	}
 }
 
@@ -208,9 +209,17 @@ func (m *mirror) listLocked(ctx context.Context) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
+	l.Entries = m.withoutRestoredLocked(l)
 	watched := m.index
 	m.replaceLocked(ctx, l, questions)
-	distribute(ctx, l.Listing, questionsOfParts, watched)
+	distribute(ctx, l, questionsOfParts, watched)
+	if l.complete != nil {
+		l, err = l.complete(ctx)
+		if err != nil {
+			return 0, err
+		}
+		m.replaceLocked(ctx, l, questions)
+	}
 	if l.recheck > 0 {
 		return min(l.recheck, m.timing.NextListing()), nil
 	}
@@ -227,13 +236,33 @@ func (m *mirror) beginListing() []string {
 }
 
 // replacePart gives a part its listing. The shared watch had come to the index watched.
-func (m *mirror) replacePart(ctx context.Context, l Listing, questions []string, watched uint64) {
+func (m *mirror) replacePart(ctx context.Context, l listing, questions []string, watched uint64) {
 	m.lock()
 	defer m.unlock()
 	if m.isListed {
 		m.index = max(m.index, watched)
 	}
-	m.replaceLocked(ctx, listing{Listing: l}, questions)
+	l.Entries = m.withoutRestoredLocked(l)
+	m.replaceLocked(ctx, l, questions)
+}
+
+// withoutRestoredLocked returns a listing's entries with what the mirror knows in place of the restored hosts. Since the backup, these may
+// have moved, drained or ended. A mirror that knows nothing takes them, and one that has only saved keys takes their values.
+func (m *mirror) withoutRestoredLocked(l listing) []pool.Entry {
+	if len(l.restored) == 0 || !m.isListed && m.entries.len() == 0 {
+		return l.Entries
+	}
+	var entries []pool.Entry
+	for _, e := range l.Entries {
+		value, isKnown := m.entries.get(e.Key)
+		switch {
+		case !l.restored[e.Key], isKnown && !m.isListed:
+			entries = append(entries, e)
+		case isKnown:
+			entries = append(entries, pool.Entry{Key: e.Key, Value: value})
+		}
+	}
+	return entries
 }
 
 func (m *mirror) replaceLocked(ctx context.Context, l listing, questions []string) {
@@ -249,13 +278,21 @@ func (m *mirror) replaceLocked(ctx context.Context, l listing, questions []strin
 			missing.keys[key] = momentOf(m.index)
 		}
 	}
+	for _, key := range l.deleted {
+		u.removed[key] = guard.CauseDeleted
+		delete(missing.keys, key)
+	}
+	maps.DeleteFunc(l.unsure.keys, func(key string, _ moment) bool { return missing.keys.has(key) })
 	m.entries = listed
 	m.index = l.Index
 	m.isListed = true
 
-	m.searches.dropListed(listed, l.kept)
+	if l.complete == nil {
+		m.searches.dropListed(listed, l.unsure)
+	}
 	m.takeCausesLocked(&u)
-	added := m.searches.add(missing, l.kept)
+	added := m.searches.add(missing)
+	m.searches.add(l.unsure)
 	for _, s := range m.searches {
 		s.resume(ctx, m.upstream, l.Index, func() { m.passCauses(ctx) })
 	}
@@ -282,10 +319,10 @@ func (m *mirror) passCauses(ctx context.Context) {
 // takeCausesLocked adds the results of searches to an update. A search that was interrupted asks for a listing, which resumes it.
 func (m *mirror) takeCausesLocked(u *update) {
 	for key, removal := range m.searches.collect(m.timing.Retry, m.ask) {
-		u.removed[key] = removal.cause()
-		if m.ledger != nil {
+		isLatest := m.ledger == nil || m.ledger.noteRemoval(key, removal)
+		if isLatest {
+			u.removed[key] = removal.cause()
 			m.entries.remove(key) // The ledger may have kept it.
-			m.ledger.noteRemoval(key, removal.Index)
 		}
 	}
 	u.set = slices.DeleteFunc(u.set, func(e pool.Entry) bool {

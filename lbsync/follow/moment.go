@@ -10,7 +10,8 @@ const (
 	indexesPerNode = 3_125_000_000_000
 )
 
-// A moment is the time of an index, in milliseconds. Unlike indexes, those of different nodes can be compared.
+// A moment is the time of an index, in milliseconds. It says where to begin in the history of another node. Which of two
+// changes is later is for their versions to say: after a crash, a node's moments are up to half an hour ahead.
 type moment uint64
 
 func momentOf(index uint64) moment { return moment(index % indexesPerNode) }
@@ -18,22 +19,13 @@ func momentOf(index uint64) moment { return moment(index % indexesPerNode) }
 // indexEpoch is the time of the moment 0.
 var indexEpoch = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 
-func momentAt(t time.Time) moment { return moment(max(t.Sub(indexEpoch).Milliseconds(), 0)) }
-
-// withoutLead returns a moment as it compares with those of another node, whose present index is given. After a crash, a node's indexes are
-// up to half an hour ahead. Then the time when the moment was seen replaces it, by this machine's clock or that node's, whichever is later.
-// It stays if the other node is ahead as well, because all of that node's old changes would count as newer.
-func (m moment) withoutLead(seenAt time.Time, present uint64) moment {
-	latest := momentAt(time.Now().Add(unnoticedLag))
-	if m <= latest || momentOf(present) > latest {
-		return m
-	}
-	return max(momentAt(seenAt), momentOf(present).before(time.Since(seenAt)))
-}
+func (m moment) time() time.Time { return indexEpoch.Add(time.Duration(m) * time.Millisecond) }
 
 func (m moment) before(d time.Duration) moment { return m - min(m, moment(max(d.Milliseconds(), 0))) }
 
 // indexAt returns the index that the node of another index had at this moment.
 func (m moment) indexAt(other uint64) uint64 { return other - other%indexesPerNode + uint64(m) }
+
+func isOfEtcd(index uint64) bool { return index < indexesPerNode }
 
 func isSameNode(a, b uint64) bool { return a/indexesPerNode == b/indexesPerNode }

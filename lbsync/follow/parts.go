@@ -69,7 +69,7 @@ func (p *parts) beginListing() map[*mirror][]string {
 }
 
 // distribute gives each of some parts its directory in the parent's listing. They wait for their histories side by side.
-func distribute(ctx context.Context, l Listing, questions map[*mirror][]string, watched uint64) {
+func distribute(ctx context.Context, l listing, questions map[*mirror][]string, watched uint64) {
 	if len(questions) == 0 {
 		return
 	}
@@ -82,6 +82,14 @@ func distribute(ctx context.Context, l Listing, questions map[*mirror][]string, 
 			isFile[name] = true
 		}
 	}
+	restored := map[string]map[string]bool{}
+	for key := range l.restored {
+		name, below, _ := strings.Cut(key, "/")
+		if restored[name] == nil {
+			restored[name] = map[string]bool{}
+		}
+		restored[name][below] = true
+	}
 	var group sync.WaitGroup
 	defer group.Wait()
 	for m := range questions {
@@ -90,7 +98,8 @@ func distribute(ctx context.Context, l Listing, questions map[*mirror][]string, 
 			m.reader.fail(fmt.Errorf("list %s: not a directory", m.prefix))
 			continue
 		}
-		group.Go(func() { m.replacePart(ctx, Listing{entries[name], l.Index}, questions[m], watched) })
+		own := listing{Listing: Listing{entries[name], l.Index}, restored: restored[name]}
+		group.Go(func() { m.replacePart(ctx, own, questions[m], watched) })
 	}
 }
 
@@ -126,7 +135,7 @@ func (p *parts) listAsked(ctx context.Context, watched uint64) bool {
 		if err != nil || !isSameNode(l.Index, watched) || l.Index < max(watched, m.position()) {
 			return false
 		}
-		m.replacePart(ctx, l.Listing, questions, watched)
+		m.replacePart(ctx, l, questions, watched)
 	}
 	return true
 }

@@ -65,21 +65,20 @@ func isRouteKey(key string) bool {
 	return !isMark
 }
 
-// routeRules put nothing back into the listing of an outdated node: a load balancer keeps a route that is missing, and reports it.
+// routeRules put nothing back into a listing: a load balancer keeps a route that is missing, and reports it.
 var routeRules = ledgerRules{
-	isQuestion: func(key string) bool {
-		_, id, _ := route.ParseMark(key)
-		return id != ""
-	},
-	isSuperseded: isOldTombstone,
+	ignores:         func(key string) bool { return !isRouteKey(key) },
+	isVoid:          func(string) bool { return false },
+	yieldsToRestore: func(f fact) bool { return f.Removed },
+	isSuperseded:    isOldTombstone,
 }
 
 // isOldTombstone reports whether a key is the tombstone of a route that was set again afterwards.
-func isOldTombstone(key string, tombstone fact, facts map[string]fact) bool {
+func isOldTombstone(key string, tombstone version, facts map[string]fact) bool {
 	name, id, isMark := route.ParseMark(key)
 	return isMark && id == "" && slices.ContainsFunc([]string{name.Key(), name.HostKey()}, func(key string) bool {
 		known := facts[strings.TrimPrefix(key, route.Dir+"/")]
-		return !known.Removed && known.At > tombstone.At
+		return !known.Removed && known.Version > tombstone
 	})
 }
 
@@ -187,6 +186,7 @@ func (r *Routes) parseOneLocked(key pool.Entry) (e route.Entry, isRoute bool) {
 	if e = route.ParseEntry(key.Key, key.Value); !e.FromHost {
 		delete(r.deletedAt, e.Name)
 	}
+	e.IsUndeleted = r.mirror.ledger != nil && r.mirror.ledger.isUndeleted(key.Key)
 	return r.limits.Apply(e), true
 }
 

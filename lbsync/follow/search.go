@@ -47,17 +47,15 @@ func (s *search) hasResults() bool {
 // searches are the unfinished searches of a mirror, which guards them. Each listing that lacks keys adds one, and they run side by side.
 type searches []*search
 
-// add adds and returns searches for the keys of gaps, except for keys whose search is about to resume.
-func (all *searches) add(gaps ...gap) (added searches) {
-	for _, g := range gaps {
-		for _, s := range *all {
-			if s.done == nil {
-				maps.DeleteFunc(g.keys, func(key string, _ moment) bool { return s.wanted.has(key) })
-			}
+// add adds and returns a search for the keys of a gap, except for keys whose search is about to resume.
+func (all *searches) add(g gap) (added searches) {
+	for _, s := range *all {
+		if s.done == nil {
+			maps.DeleteFunc(g.keys, func(key string, _ moment) bool { return s.wanted.has(key) })
 		}
-		if len(g.keys) > 0 {
-			added = append(added, &search{history: newHistory(g), after: g.after, wanted: maps.Clone(g.keys)})
-		}
+	}
+	if len(g.keys) > 0 {
+		added = searches{{history: newHistory(g), after: g.after, wanted: maps.Clone(g.keys)}}
 	}
 	*all = append(*all, added...)
 	return added
@@ -81,9 +79,9 @@ func (all *searches) drop(key string) {
 }
 
 // dropListed ends the search for the keys that the node has again.
-func (all *searches) dropListed(listed entrySet, kept gap) {
+func (all *searches) dropListed(listed entrySet, unsure gap) {
 	for _, s := range *all {
-		maps.DeleteFunc(s.wanted, func(key string, _ moment) bool { return listed.has(key) && !kept.keys.has(key) })
+		maps.DeleteFunc(s.wanted, func(key string, _ moment) bool { return listed.has(key) && !unsure.keys.has(key) })
 	}
 }
 
@@ -102,8 +100,8 @@ func (all *searches) await(timeout <-chan time.Time) {
 }
 
 // collect returns the removals that stopped searches have found, by key. For an interrupted search, it calls retry after a pause.
-func (all *searches) collect(pause func(failures int) time.Duration, retry func()) map[string]Change {
-	found := map[string]Change{}
+func (all *searches) collect(pause func(failures int) time.Duration, retry func()) map[string]event {
+	found := map[string]event{}
 	for _, s := range *all {
 		if !s.hasResults() {
 			continue

@@ -49,8 +49,12 @@ func newSettings(o Options, ledgerFile string) *Settings {
 	return s
 }
 
-// settingRules keep an outdated node from bringing back a previous value, also before it notices that it is cut off.
-var settingRules = ledgerRules{isQuestion: isSettingQuestion, keeps: func(string) bool { return true }}
+// settingRules put nothing back into a listing, as for routes. A restore does not undo an unset: the hosts may depend on that by now.
+var settingRules = ledgerRules{
+	ignores:         isSettingQuestion,
+	isVoid:          func(value string) bool { return value == setting.Unset },
+	yieldsToRestore: func(f fact) bool { return f.Removed },
+}
 
 func isSettingQuestion(key string) bool {
 	_, _, isQuestion := setting.ParseQuestion(key)

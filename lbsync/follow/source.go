@@ -51,11 +51,34 @@ func (r *registrySource) List(ctx context.Context, prefix string) (Listing, erro
 	if err != nil {
 		return Listing{}, err
 	}
-	listing, dir := Listing{Index: found.index}, strings.TrimSuffix(prefix, "/")
+	return r.correct(prefix, found).Listing, nil
+}
+
+// maxHeartbeatTTL is the longest lease in seconds for which a heartbeat is to be expected.
+const maxHeartbeatTTL = 600
+
+// hasLease is true also without a TTL left: a node that starts lets no lease run out for a while.
+func hasLease(n *client.Node) bool { return !n.Expiration.IsZero() }
+
+func isRestoredLease(n *client.Node) bool {
+	return !n.Restored.IsZero() && hasLease(n) && n.TTL <= maxHeartbeatTTL
+}
+
+// correct returns a listing of hosts without what the node has missed lately.
+func (r *registrySource) correct(prefix string, found fileListing) listing {
+	dir := strings.TrimSuffix(prefix, "/")
+	l := listing{Listing: Listing{Index: found.index}, restored: map[string]bool{}}
 	for _, n := range r.deletions.filter(dir, found) {
-		listing.Entries = append(listing.Entries, pool.Entry{Key: strings.TrimPrefix(n.Key, dir+"/"), Value: n.Value})
+		key := strings.TrimPrefix(n.Key, dir+"/")
+		l.Entries = append(l.Entries, pool.Entry{Key: key, Value: n.Value})
+		if isRestoredLease(n) {
+			l.restored[key] = true
+		}
 	}
-	return listing, nil
+	if len(l.restored) > 0 || r.deletions.needsRecheck(prefix) {
+		l.recheck = deletionRecheck
+	}
+	return l
 }
 
 // A fileListing has the files below a prefix, at all levels.
@@ -64,8 +87,16 @@ type fileListing struct {
 	index, outdated uint64 // as in [client.Response]
 }
 
+func (l fileListing) keys() map[string]bool {
+	keys := make(map[string]bool, len(l.files))
+	for _, n := range l.files {
+		keys[n.Key] = true
+	}
+	return keys
+}
+
 func (r *registrySource) listFiles(ctx context.Context, prefix string) (fileListing, error) {
-	resp, err := r.client.Get(ctx, prefix, client.GetOptions{Recursive: true})
+	resp, err := r.client.Get(ctx, prefix, client.GetOptions{Recursive: true, Versions: true})
 	if e, refused := errors.AsType[*client.Error](err); refused && client.IsNotFound(err) {
 		return fileListing{index: e.Index, outdated: e.Outdated}, nil
 	}
@@ -114,8 +145,11 @@ func (r *registrySource) Next(ctx context.Context, prefix string, index uint64) 
 // admit records an event, and returns what it changes.
 func (r *registrySource) admit(e event) Change {
 	counts := r.deletions.see(e.response)
-	if !counts {
+	switch {
+	case !counts:
 		e.Kind = ChangeNone
+	case e.Kind == ChangeSet && isRestoredLease(e.response.Node): // Only a listing can hold it back.
+		e.Kind = ChangeOther
 	}
 	return e.Change
 }
@@ -126,7 +160,7 @@ func (r *registrySource) takeWatcher(prefix string, index uint64) *client.Watche
 	defer r.mu.Unlock()
 	w := r.watchers[prefix]
 	if w == nil || w.After() != index {
-		return r.client.Watch(prefix, client.WatchOptions{AfterIndex: index, Recursive: true})
+		return r.client.Watch(prefix, client.WatchOptions{AfterIndex: index, Recursive: true, Versions: true})
 	}
 	delete(r.watchers, prefix)
 	return w

@@ -2,13 +2,14 @@ package follow
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"rollcall/registry/client"
 )
 
-// An upstream is a prefix in the registry, as a mirror reads it. It corrects what an outdated node says: by a ledger if it has one, and
-// otherwise by the recent [deletions] of its source. A Source other than a [registrySource] counts as up to date.
+// An upstream is a prefix in the registry, as a mirror reads it. It corrects what a node says that lacks changes: by a ledger if it has
+// one, and otherwise by the recent [deletions] of its source. A Source other than a [registrySource] counts as up to date.
 type upstream struct {
 	prefix string
 	source Source
@@ -18,8 +19,14 @@ type upstream struct {
 // A listing is a [Listing] after these corrections.
 type listing struct {
 	Listing
-	// kept has the entries that the node lacks. They stay until its history shows their deletion.
-	kept gap
+	// deleted are the keys that the node has removed since the previous listing.
+	deleted []string
+	// unsure has keys that the node lacks, without knowing why. They stay until its history shows their deletion.
+	unsure gap
+	// restored are the keys of hosts from a backup that have sent no heartbeat since.
+	restored map[string]bool
+	// complete asks the node about the changes that it lacks, and returns the final listing. It is nil if this is the final one.
+	complete func(context.Context) (listing, error)
 	// recheck is the time after which a correction may have ended without an event; 0 for never.
 	recheck time.Duration
 }
@@ -32,19 +39,33 @@ type event struct {
 
 func (u upstream) fetch(ctx context.Context) (listing, error) {
 	registry, isRegistry := u.source.(*registrySource)
-	if isRegistry && u.ledger != nil {
-		found, err := registry.listFiles(ctx, u.prefix)
+	if !isRegistry {
+		found, err := u.source.List(ctx, u.prefix)
+		return listing{Listing: found}, err
+	}
+	found, err := registry.listFiles(ctx, u.prefix)
+	switch {
+	case err != nil:
+		return listing{}, err
+	case u.ledger == nil:
+		return registry.correct(u.prefix, found), nil
+	case isOfEtcd(found.index): // It never lacks a change.
+		u.ledger.forget()
+		return registry.correct(u.prefix, found), nil
+	}
+	missed := u.ledger.missedIn(found)
+	if len(missed) == 0 {
+		return u.ledger.correct(found, nil), nil
+	}
+	l := u.ledger.correctProvisionally(found, missed)
+	l.complete = func(ctx context.Context) (listing, error) {
+		fates, err := registry.client.Fates(ctx, missed)
 		if err != nil {
-			return listing{}, err
+			return listing{}, fmt.Errorf("list %s: %w", u.prefix, err)
 		}
-		return u.ledger.correct(found), nil
+		return u.ledger.correct(found, fates), nil
 	}
-	found, err := u.source.List(ctx, u.prefix)
-	l := listing{Listing: found}
-	if isRegistry && registry.deletions.needsRecheck(u.prefix) {
-		l.recheck = deletionRecheck
-	}
-	return l, err
+	return l, nil
 }
 
 // admit records an event of the watch, and returns what it changes.
@@ -70,7 +91,7 @@ func (u upstream) admitPast(e event) Change {
 func (u upstream) cursor(after uint64) *cursor {
 	c := &cursor{prefix: u.prefix, source: u.source, after: after}
 	if registry, isRegistry := u.source.(*registrySource); isRegistry {
-		c.watcher = registry.client.Watch(u.prefix, client.WatchOptions{AfterIndex: after, Recursive: true})
+		c.watcher = registry.client.Watch(u.prefix, client.WatchOptions{AfterIndex: after, Recursive: true, Versions: true})
 	}
 	return c
 }

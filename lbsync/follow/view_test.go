@@ -38,7 +38,7 @@ func newViewed(ctx context.Context, keys ...string) (*mirror, *view) {
 	v := newView()
 	m := Options{}.newMirror("/web", viewer{v})
 	m.needsCause = func(string) bool { return true }
-	m.replacePart(ctx, listingOf(1, keys...), nil, 0)
+	m.replacePart(ctx, listing{Listing: listingOf(1, keys...)}, nil, 0)
 	v.take()
 	return m, v
 }
@@ -118,7 +118,7 @@ func TestListingComesWithItsCauses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, v := newViewed(t.Context(), "a", "b", "c/d", "e")
 		m.source = historyOf(set("a", "2"), removal(ChangeExpired, "a"), removedDir(ChangeDeleted, "c"), removal(ChangeDeleted, "e"))
-		m.replacePart(t.Context(), listingOf(5, "e"), nil, 0)
+		m.replacePart(t.Context(), listing{Listing: listingOf(5, "e")}, nil, 0)
 		m.lock()
 		defer m.unlock()
 		wantGone(t, v, map[string]guard.Cause{"a": guard.CauseExpired, "b": guard.CauseUnknown, "c/d": guard.CauseDeleted})
@@ -130,18 +130,18 @@ func TestCausesFollowTheListing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, v := newViewed(t.Context(), "a", "listed", "set")
 		m.source = historyOf(append(slices.Repeat([]Change{set("a", "2")}, 50), removedDir(ChangeDeleted, ""))...)
-		m.replacePart(t.Context(), listingOf(100), nil, 0)
+		m.replacePart(t.Context(), listing{Listing: listingOf(100)}, nil, 0)
 		m.lock()
 		wantGone(t, v, map[string]guard.Cause{"a": guard.CauseUnknown, "listed": guard.CauseUnknown, "set": guard.CauseUnknown})
 		m.unlock()
 
-		m.replacePart(t.Context(), listingOf(101, "listed"), nil, 0)
+		m.replacePart(t.Context(), listing{Listing: listingOf(101, "listed")}, nil, 0)
 		m.apply(t.Context(), event{Change: changeAt(ChangeSet, "set", 102)})
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		wantGone(t, v, map[string]guard.Cause{"a": guard.CauseDeleted})
 
-		m.replacePart(t.Context(), listingOf(103, "listed", "set"), nil, 0)
+		m.replacePart(t.Context(), listing{Listing: listingOf(103, "listed", "set")}, nil, 0)
 		wantGone(t, v, map[string]guard.Cause{})
 		if len(m.searches) > 0 {
 			t.Error("a search is left")

@@ -59,7 +59,29 @@ func (r *Reporter) enrol(ctx context.Context, reports []Report, what scope) (cha
 
 func (r *Reporter) isCurrent(m *Member, prefixes []string) bool {
 	takesSame := m.Routes == r.Routed[m.Config] && m.HTTPS == r.HTTPS[m.Config]
-	return slices.Equal(m.Prefixes, prefixes) && takesSame && m.SettingsFault == r.settingsFault()
+	newer, more := r.newer()
+	keepsSame := slices.Equal(m.Newer, newer) && m.MoreNewer == more
+	return slices.Equal(m.Prefixes, prefixes) && takesSame && keepsSame && m.SettingsFault == r.settingsFault()
+}
+
+// maxNewerBytes is the room for [Member].Newer, which is enough for some hundred changes.
+const maxNewerBytes = 64 << 10
+
+// newer returns the changes that fit into a member, and the number of the others.
+func (r *Reporter) newer() (listed []Change, more int) {
+	if r.Newer == nil {
+		return nil, 0
+	}
+	room := maxNewerBytes
+	for _, c := range r.Newer() {
+		if size := len(c.Key) + len(c.Value); size <= room {
+			listed = append(listed, c)
+			room -= size
+		} else {
+			more++
+		}
+	}
+	return listed, more
 }
 
 // SetSettingsFault sets that field of all members, and reports whether it has changed. It may be called from any goroutine.
@@ -134,6 +156,7 @@ func (r *Reporter) enrolOne(ctx context.Context, config string, prefixes []strin
 	m.Prefixes, m.Routes = prefixes, r.Routed[config]
 	m.HTTPS = r.HTTPS[config]
 	m.SettingsFault = r.settingsFault()
+	m.Newer, m.MoreNewer = r.newer()
 	for _, other := range enrolled {
 		sharesKeys := other.Name == m.Name && other.Config == m.Config && other.ID != m.ID && !other.Clone
 		m.Clone = m.Clone || known.Clone || sharesKeys && (!isEnrolled || other.ID < m.ID)

@@ -37,8 +37,19 @@ type Member struct {
 	Clone bool `json:"clone,omitempty"`
 	// SettingsFault says which of its settings lbsync cannot use, such as a line of lbsync.yaml. Old programs do not set it.
 	SettingsFault string `json:"settings_fault,omitempty"`
+	// Newer lists changes that its lbsync keeps although the registry lacks them, and MoreNewer counts the rest. Old programs set neither.
+	Newer     []Change `json:"newer,omitempty"`
+	MoreNewer int      `json:"more_newer,omitempty"`
 	// Ended is true if the balancer has ended in good order. Such a value expires.
 	Ended bool `json:"ended,omitempty"`
+}
+
+// A Change is the latest one of a route, a drain, a setting or a certificate.
+type Change struct {
+	Key string `json:"key"`
+	// Value is only a digest for a certificate.
+	Value   string `json:"value,omitempty"`
+	Deleted bool   `json:"deleted,omitempty"`
 }
 
 // MemberDir is the directory of all members, below that of the reports. No prefix has this name there.

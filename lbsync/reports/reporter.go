@@ -42,6 +42,8 @@ type Reporter struct {
 	Routed map[string]bool
 	// HTTPS has the files of those that report on certificates for visitors.
 	HTTPS map[string]bool
+	// Newer supplies [Member].Newer. It may be nil.
+	Newer func() []Change
 	// Reports returns the reports as they are now. The next call may overwrite them, and their Hosts.
 	Reports func() []Report
 	// Changed has one slot: some report has changed. Back has one slot, too: the registry may have earlier reports.

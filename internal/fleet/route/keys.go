@@ -54,6 +54,8 @@ type Entry struct {
 	Route
 	// Fault says why it cannot be used; zero if it can. With [InvalidName], Name is the key in printable form.
 	Fault Fault
+	// IsUndeleted is true if a restore has brought it back. Only a load balancer knows that.
+	IsUndeleted bool
 }
 
 // ParseEntry reads a key below [Dir] that is no question or tombstone, see [ParseMark].

@@ -88,6 +88,8 @@ func (b Balancer) choose(e Entry, had Route, from Registry) (Route, Fault) {
 		return before, e.Fault
 	case e.FromHost && had != e.Route && (!b.Has(service) || b.Readiness(service) == Unchecked): // No command has waited for the service.
 		return Route{}, Fault{AwaitsHost, service}
+	case e.IsUndeleted && had.Name == "" && e.Target.Among(b.hasHealthyHost) == Target{}: // Its service may have ended since the backup.
+		return Route{}, Fault{AwaitsHost, service}
 	case had != e.Route && before.Name == "" && e.Target.Among(b.Has) == Target{}:
 		if expected := e.Target.Among(b.Expects); expected != (Target{}) {
 			return Route{}, Fault{AwaitsHost, expected.First}
@@ -103,6 +105,10 @@ func (b Balancer) choose(e Entry, had Route, from Registry) (Route, Fault) {
 		}
 	}
 	return e.Route, Fault{}
+}
+
+func (b Balancer) hasHealthyHost(service string) bool {
+	return b.Has(service) && b.Readiness(service) >= Busy
 }
 
 // effective returns where the requests for a target go. An unchecked side keeps the clients that it had: lbsync may just have started.

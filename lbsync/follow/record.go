@@ -1,0 +1,153 @@
+package follow
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"rollcall/registry/client"
+)
+
+// A record is what a ledger knows, and the content of its file. Of two changes of a key, the one with the later version stands.
+type record struct {
+	// Endpoints are those of its cluster.
+	Endpoints []string        `json:"endpoints,omitempty"`
+	Facts     map[string]fact `json:"facts"`
+	// Since and ListedAt are the times of the first listing and of the latest listing or change.
+	Since    time.Time `json:"since,omitzero"`
+	ListedAt time.Time `json:"listed_at,omitzero"`
+	// Index is that of the latest listing or change.
+	Index uint64 `json:"index"`
+}
+
+// A fact is the latest change of a key.
+type fact struct {
+	Version version `json:"version"`
+	Value   string  `json:"value,omitempty"`
+	Removed bool    `json:"removed,omitempty"`
+	// WithDirectory is true for a removal of a directory above the key.
+	WithDirectory bool `json:"with_directory,omitempty"`
+	// RestoredAt is zero unless the value is from a backup. IsUndeleted is true if it has replaced a later deletion.
+	RestoredAt  time.Time `json:"restored_at,omitzero"`
+	IsUndeleted bool      `json:"undeleted,omitempty"`
+	// SeenAt is when lbsync learned of it.
+	SeenAt time.Time `json:"seen_at,omitzero"`
+	// At is in the files of earlier releases, in place of Version.
+	At moment `json:"at,omitempty"`
+}
+
+// A removal is remembered for removalMemory, or for partitionMemory while the node misses a peer. A missing peer is forgotten after that.
+const (
+	removalMemory   = 3 * unnoticedLag
+	partitionMemory = 7 * 24 * time.Hour
+)
+
+func factOf(n *client.Node, outdated uint64) fact {
+	return fact{Version: versionOf(n, outdated), Value: n.Value, RestoredAt: n.Restored, SeenAt: time.Now()}
+}
+
+func factOfEvent(e event) fact {
+	if e.Kind == ChangeSet {
+		return factOf(e.response.Node, 0)
+	}
+	return fact{Version: versionOf(e.response.Node, 0), Removed: true, WithDirectory: e.Dir, SeenAt: time.Now()}
+}
+
+// shownIn returns what a listing says of a key. A missing key is a removal without a version.
+func shownIn(listed map[string]fact, key string) fact {
+	if f, isListed := listed[key]; isListed {
+		return f
+	}
+	return fact{Removed: true}
+}
+
+func (f fact) saysSame(other fact) bool { return f.Removed == other.Removed && f.Value == other.Value }
+
+// contradicts reports whether a node shows something else than a fact, and nothing later.
+func (f fact) contradicts(shown fact) bool { return !f.saysSame(shown) && shown.Version <= f.Version }
+
+func (f fact) isRestored() bool { return !f.RestoredAt.IsZero() }
+
+// isWorthKeeping reports whether some node may still contradict a fact. A restore may undo the removal of a directory days later.
+func (f fact) isWorthKeeping(shown fact, isOutdated bool) bool {
+	switch {
+	case !f.Removed || !shown.Removed:
+		return true
+	case isOutdated || f.WithDirectory:
+		return time.Since(f.SeenAt) < partitionMemory
+	}
+	return time.Since(f.SeenAt) < removalMemory
+}
+
+// A testimony is what a node says about one key.
+type testimony struct {
+	shown fact
+	// fate is that of the ledger's fact, if the node was asked and could answer.
+	fate       client.Fate
+	isAnswered bool
+	isOutdated bool
+}
+
+// settle returns the fact that stands after a listing. A removal without a version has no known cause.
+func (r *record) settle(key string, t testimony, rules ledgerRules) fact {
+	shown := t.shown
+	known, isKnown := r.Facts[key]
+	if !isKnown && r.hasSeenEndOf(shown) {
+		known = fact{Version: shown.Version, Removed: true, SeenAt: time.Now()}
+		isKnown = true
+	}
+	switch {
+	case !isKnown:
+		return shown
+	case known.saysSame(shown) && (shown.Version.isEstimated() || !known.Version.isEstimated() && shown.Version <= known.Version):
+		return known
+	case !known.contradicts(shown):
+		return shown
+	case shown.isRestored() && rules.yieldsToRestore(known) && known.Version.time().Before(shown.RestoredAt.Add(time.Millisecond)):
+		shown.IsUndeleted = true
+		return shown
+	case t.fate.Removal != "":
+		return fact{Version: version(t.fate.Removal), Removed: true, SeenAt: time.Now()}
+	case t.fate.IsReplaced && shown.Removed:
+		return fact{Version: known.Version, Removed: true, SeenAt: time.Now()}
+	case t.fate.IsReplaced, t.mustHaveReceived(known):
+		return shown
+	}
+	return known
+}
+
+// hasSeenEndOf reports whether a value without a fact is from a backup, and was removed after that. The removal is long forgotten.
+func (r *record) hasSeenEndOf(shown fact) bool {
+	return shown.isRestored() && r.Since.Before(shown.RestoredAt) && r.ListedAt.After(shown.Version.time())
+}
+
+// mustHaveReceived stands in for the fate at an older node. One that is cut off notices only after some seconds that it is outdated.
+func (t testimony) mustHaveReceived(known fact) bool {
+	isRecent := time.Since(known.SeenAt).Abs() < unnoticedLag
+	return !t.isAnswered && !t.isOutdated && !t.shown.isRestored() && !isRecent
+}
+
+// isFollowedBy reports whether an event is plainly later than the facts that it changes. Without a version, a client's write always is.
+func (r *record) isFollowedBy(e event) bool {
+	if e.response.Node.Version == "" && e.Kind != ChangeExpired && !e.Dir {
+		return true
+	}
+	keys := e.removes(maps.Keys(r.Facts))
+	if e.Kind == ChangeSet {
+		keys = []string{e.Key}
+	}
+	isRestored := e.Kind == ChangeSet && !e.response.Node.Restored.IsZero()
+	return !isRestored && !slices.ContainsFunc(keys, func(key string) bool {
+		known, isKnown := r.Facts[key]
+		return isKnown && e.precedes(known)
+	})
+}
+
+// precedes reports whether an event is about an earlier value than a fact. The expiry at an older node names only that value.
+func (e event) precedes(known fact) bool {
+	v := versionOf(e.response.Node, 0)
+	if expired := e.response.PrevNode; v.isEstimated() && e.Kind == ChangeExpired && expired != nil && !e.Dir {
+		return expired.Value != known.Value
+	}
+	return v < known.Version
+}
