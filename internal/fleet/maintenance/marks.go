@@ -151,14 +151,19 @@ func write(ctx context.Context, c *client.Client, key string, s state, old *clie
 	case old != nil:
 		return c.Delete(ctx, drain.Key(key), client.DeleteOptions{PrevValue: old.Value})
 	}
-	if s.isUnsure { // Load balancers and other nodes may have a mark. A deletion ends it there.
-		ended := drain.Mark{Until: time.Unix(1, 0).UTC()}.Value()
-		if _, err := c.Create(ctx, drain.Key(key), ended, client.CreateOptions{}); err != nil {
-			return nil, err
-		}
-		return c.Delete(ctx, drain.Key(key), client.DeleteOptions{PrevValue: ended})
+	if s.isUnsure {
+		return deleteMissing(ctx, c, key)
 	}
 	return nil, nil //nolint:nilnil // There is nothing to write.
+}
+
+// deleteMissing ends a mark that the node lacks, and that load balancers or other nodes may have. Only a later deletion does that.
+func deleteMissing(ctx context.Context, c *client.Client, key string) (*client.Response, error) {
+	ended := drain.Mark{Until: time.Unix(1, 0).UTC()}.Value()
+	if _, err := c.Create(ctx, drain.Key(key), ended, client.CreateOptions{}); err != nil {
+		return nil, err
+	}
+	return c.Delete(ctx, drain.Key(key), client.DeleteOptions{PrevValue: ended})
 }
 
 // Add drains a key or machine as of now and for a time; 0 is for good. It replaces a drain with the same reason, and a departure. Drains

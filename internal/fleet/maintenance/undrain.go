@@ -15,6 +15,8 @@ import (
 	"rollcall/internal/security/enroll"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/pool"
+	"rollcall/lbsync/reports"
+	"rollcall/registry/client"
 )
 
 // UndrainOptions refine [Operator.Undrain]. Without Reason and All it ends the operator's own drains, or else the only one.
@@ -149,7 +151,7 @@ func (o *Operator) undrain(ctx context.Context, t target, opts UndrainOptions) (
 		}
 	}
 	hadOwn := false // Also at an earlier attempt, whose answer was lost.
-	s, resp, err := update(ctx, o.Client, string(t), func(s *state) bool {
+	end := func(s *state) bool {
 		switch {
 		case opts.Reason != "":
 			return s.remove(hasReason(opts.Reason))
@@ -162,7 +164,15 @@ func (o *Operator) undrain(ctx context.Context, t target, opts UndrainOptions) (
 		}
 		s.drains, s.departure = nil, nil
 		return true
-	})
+	}
+	s, resp, err := update(ctx, o.Client, string(t), end)
+	if err == nil && resp == nil && len(s.all()) == 0 {
+		if kept, isKept := o.keptByBalancers(ctx, t, opts.All); isKept {
+			s = kept
+			end(&s)
+			resp, err = o.endKept(ctx, t, s)
+		}
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -170,6 +180,30 @@ func (o *Operator) undrain(ctx context.Context, t target, opts UndrainOptions) (
 		o.warnf("the node may have missed a drain of %s, because other nodes are down; if the host stays out of service, undrain it with --all", t)
 	}
 	return s.all(), o.Done(Result{Key: string(t), Response: resp, Others: s.all()})
+}
+
+// keptByBalancers returns the mark that load balancers keep although the registry lacks it, as after a restore. With mayGuess, an empty
+// state stands for one that their lists have no room for.
+func (o *Operator) keptByBalancers(ctx context.Context, t target, mayGuess bool) (s state, isKept bool) {
+	members, _ := o.List(ctx, reports.MemberDir(o.Reports)) // Not all who may undrain may list.
+	for _, f := range members {
+		m, _ := reports.ParseMember(f.Value)
+		for _, c := range m.Newer {
+			if c.Key == drain.Key(string(t)) && !c.Deleted {
+				return parseState(c.Value, time.Now()), true
+			}
+		}
+		isKept = isKept || mayGuess && m.MoreNewer > 0
+	}
+	return state{}, isKept
+}
+
+// endKept ends such a mark if none of its drains remains. The others are not written: a load balancer's list may be out of date.
+func (o *Operator) endKept(ctx context.Context, t target, remaining state) (*client.Response, error) {
+	if len(remaining.all()) > 0 {
+		return nil, nil //nolint:nilnil // There is nothing to write.
+	}
+	return deleteMissing(ctx, o.Client, string(t))
 }
 
 // awaitBack waits until the hosts of some targets are healthy. It fails for those that another mark keeps out: their machine's or their own.

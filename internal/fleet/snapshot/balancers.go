@@ -190,6 +190,9 @@ type Balancer struct {
 	Since   time.Time `json:"-"`
 	// SettingsFault says which of its settings lbsync cannot use.
 	SettingsFault string `json:"-"`
+	// Newer and MoreNewer are those of its [reports.Member].
+	Newer     []reports.Change `json:"-"`
+	MoreNewer int              `json:"-"`
 	// Keys say that it exists. Its reports come last.
 	Keys []string `json:"-"`
 }
@@ -208,7 +211,7 @@ func (r *reported) balancers() []Balancer {
 	for i, e := range r.roster {
 		all[i] = Balancer{
 			ID: path.Base(e.Key), Name: e.Name, Config: e.Config, InstanceID: e.InstanceID, Prefixes: e.Prefixes, Silent: true, Since: e.Since, Keys: []string{e.Key},
-			SettingsFault: e.SettingsFault,
+			SettingsFault: e.SettingsFault, Newer: e.Newer, MoreNewer: e.MoreNewer,
 		}
 		all[i].Keys = append(all[i].Keys, r.otherKeys(e.Member)...)
 	}

@@ -119,6 +119,17 @@ func (f *findings) problems() (all []Problem) {
 	return all
 }
 
+// kept returns the routes that load balancers keep against the registry, by the texts of their problems.
+func (f *findings) kept() map[string][]route.Name {
+	kept := map[string][]route.Name{}
+	for c, names := range f.names.all {
+		if c.Reason == route.NotInRegistry {
+			kept[c.sentence(names)] = names
+		}
+	}
+	return kept
+}
+
 func (c cause) severity() Health {
 	if c.isOutage {
 		return Outage

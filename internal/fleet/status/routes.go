@@ -47,7 +47,8 @@ type routeList struct {
 	reports   []route.Report
 	silent    []reports.Member
 	problems  []Problem
-	leads     map[string]lead // by the names of the routes' services
+	kept      map[string][]route.Name // see [findings.kept]
+	leads     map[string]lead         // by the names of the routes' services
 	isPartial bool
 }
 
@@ -79,6 +80,7 @@ func newRouteList(v *snapshot.Routes) *routeList {
 	}
 	sortRoutes(l.routes)
 	l.problems = found.problems()
+	l.kept = found.kept()
 	return l
 }
 
@@ -132,6 +134,9 @@ func (s *Status) addRoutes() {
 		sortRoutes(s.Routes)
 	}
 	for _, p := range l.problems {
+		if kept := l.kept[p.Text]; kept != nil && !slices.ContainsFunc(kept, func(name route.Name) bool { return !s.keepsNewer(name) }) {
+			continue
+		}
 		for i := 0; p.Severity == Outage && i < len(l.routes) && l.routes[i].Health == Outage; i++ {
 			if string(l.routes[i].Name) == p.Subject {
 				p.Action = s.rollback(&l.routes[i]) + p.Action

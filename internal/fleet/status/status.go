@@ -80,6 +80,7 @@ func (j *Judge) judge(snap *snapshot.Snapshot, c Cluster) *Status {
 		s.addBalancer(b)
 		s.addSettingsFault(b)
 	}
+	s.addNewer() // It may be the cause of the problems that follow.
 	s.addSides()
 	for _, one := range snap.Services {
 		s.addService(one)

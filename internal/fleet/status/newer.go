@@ -1,0 +1,172 @@
+package status
+
+import (
+	"encoding/json"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"rollcall/internal/base/text"
+	"rollcall/internal/fleet/https"
+	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/setting"
+	"rollcall/lbsync/drain"
+	"rollcall/lbsync/reports"
+)
+
+// addNewer adds the changes that load balancers keep although the registry lacks them, as after a restore. A new load balancer would not
+// get them.
+func (s *Status) addNewer() {
+	var keepers groups[reports.Change, string]
+	for _, b := range s.snap.Balancers {
+		if b.Silent {
+			continue
+		}
+		for _, c := range b.Newer {
+			keepers.add(c, b.Name)
+		}
+		if b.MoreNewer > 0 {
+			s.add(Problem{
+				Severity: Degraded, Kind: OfBalancer, Action: "Repeat the listed changes, and the others will appear.",
+				Text: "The registry lacks " + text.Count(b.MoreNewer, "more change") + " that " + b.Name + " keeps",
+			})
+		}
+	}
+	for c, names := range keepers.all {
+		what, action := s.describeChange(c)
+		if what != "" {
+			at := Some(slices.Compact(names))
+			s.add(Problem{Severity: Degraded, Kind: OfBalancer, Text: "The registry lacks a change that holds on " + at + ": " + what, Action: action})
+		}
+	}
+}
+
+// keepsNewer reports whether [Status.addNewer] lists a route.
+func (s *Status) keepsNewer(name route.Name) bool {
+	isOfRoute := func(c reports.Change) bool { return c.Key == name.Key() }
+	return slices.ContainsFunc(s.Balancers, func(b Balancer) bool { return !b.Silent && slices.ContainsFunc(b.Newer, isOfRoute) })
+}
+
+// describeChange says what a change is and how to repeat it. Both are empty if it needs no operator, or is another problem's subject.
+func (s *Status) describeChange(c reports.Change) (what, action string) {
+	dir, key, _ := strings.Cut(strings.TrimPrefix(c.Key, "/"), "/")
+	switch "/" + dir {
+	case route.Dir:
+		return describeRoute(c, key)
+	case drain.Dir:
+		return describeDrain(c, key, s.snap.At)
+	case setting.Dir:
+		return s.describeSetting(c, key)
+	case https.Dir:
+		return describeHTTPS(c)
+	}
+	return describeKey(c)
+}
+
+func describeRoute(c reports.Change, key string) (what, action string) {
+	e := route.ParseEntry(key, c.Value)
+	name := string(e.Name)
+	switch {
+	case e.FromHost || e.Fault.Reason == route.InvalidName || e.Fault != (route.Fault{}) && !c.Deleted:
+		return describeKey(c)
+	case c.Deleted:
+		return "route " + name + " is removed", repeatWith(command("route", "rm", name))
+	}
+	words := append([]string{"route", "set", name}, strings.Fields(e.Target.String())...)
+	return "route " + name + " leads to " + e.Target.String(), repeatWith(command(words...))
+}
+
+func describeDrain(c reports.Change, key string, now time.Time) (what, action string) {
+	if strings.Contains(key, "/") {
+		key = "/" + key
+	}
+	undrain := command("undrain", key, "--all")
+	m := drain.Parse(c.Value)
+	switch {
+	case c.Deleted || m.Over(now):
+		return key + " is no longer drained", repeatWith(undrain)
+	case !m.IsOrder(): // The mark of a machine that leaves ends by itself.
+		return "", ""
+	}
+	var parts []drain.Mark
+	if json.Unmarshal([]byte(m.Parts), &parts) != nil {
+		parts = []drain.Mark{m}
+	}
+	var commands []string
+	for _, part := range parts {
+		if !part.Over(now) {
+			commands = append(commands, drainCommand(key, part, now))
+		}
+	}
+	return key + " is " + m.String(), "Repeat it with " + strings.Join(commands, " and ") + ", or end it with " + undrain + "."
+}
+
+func drainCommand(key string, m drain.Mark, now time.Time) string {
+	words := []string{"drain", key}
+	if m.Reason != "" {
+		words = append(words, "--reason", m.Reason)
+	}
+	if m.Down {
+		words = append(words, "--down")
+	}
+	if !m.Until.IsZero() {
+		words = append(words, "--for", (m.Until.Sub(now).Truncate(time.Minute) + time.Minute).String())
+	}
+	return command(words...)
+}
+
+func (s *Status) describeSetting(c reports.Change, key string) (what, action string) {
+	if c.Deleted {
+		c.Value = setting.Unset
+	}
+	e := setting.ParseEntry(key, c.Value)
+	if e.Err != nil || s.snap.Settings == nil {
+		return "", ""
+	}
+	if _, exists := s.snap.Settings.Entries.Find(e.Service, e.Name); !exists { // See [cohort.lost].
+		return "", ""
+	}
+	what = string(e.Name) + " of service " + e.Service
+	if e.Value == "" {
+		return what + " is unset", repeatWith(unsetCommand(e.Service, e.Name))
+	}
+	return what + " is " + e.Value, repeatWith(setCommand(e.Service, e.Name, e.Value))
+}
+
+func describeHTTPS(c reports.Change) (what, action string) {
+	dir := path.Dir(c.Key)
+	name := path.Base(c.Key)
+	isCertificate := dir == https.IssuedDir || dir == https.UploadedDir
+	switch {
+	case c.Key == https.EnabledKey && c.Value == https.Yes:
+		return "HTTPS is enabled", repeatWith(command("https", "enable", "EMAIL"))
+	case dir == https.ConfirmedDir: // The nodes write it again.
+		return "", ""
+	case !isCertificate:
+		return describeKey(c)
+	case c.Deleted || c.Value == https.Removed:
+		return "the HTTPS certificate for " + name + " is removed", repeatWith(command("https", "rm", name))
+	case dir == https.UploadedDir:
+		return name + " has a newer HTTPS certificate", "Upload it again with " + command("https", "set", "CHAIN", "KEY") + "."
+	}
+	return name + " has a newer HTTPS certificate", "Get a new one with " + command("https", "renew", name) + "."
+}
+
+func describeKey(c reports.Change) (what, action string) {
+	if c.Deleted {
+		return c.Key + " is deleted", repeatWith(command("rm", c.Key))
+	}
+	return c.Key + " is " + text.Shorten(c.Value), repeatWith(command("set", c.Key, c.Value))
+}
+
+func repeatWith(command string) string { return "Repeat it with " + command + "." }
+
+// command returns a command line in quotes.
+func command(args ...string) string {
+	words := []string{"registry"}
+	for _, arg := range args {
+		words = append(words, text.ShellWord(arg))
+	}
+	return `"` + strings.Join(words, " ") + `"`
+}
