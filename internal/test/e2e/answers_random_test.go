@@ -24,7 +24,6 @@ import (
 
 var (
 	answersFor  = flag.Duration("answers.for", 50*time.Second, "how long TestAnswersAtRandom starts new troubles")
-	answersSeed = flag.Uint64("answers.seed", 0, "seed of TestAnswersAtRandom; 0 picks one")
 	answersHand = flag.Bool("answers.byhand", false, "run TestAnswersAtRandom on the set-up by hand, without routes")
 )
 
@@ -41,11 +40,7 @@ type troubledCluster struct {
 // "safe to stop" no request arrives, and after "healthy" they do. Meanwhile a route keeps the promise of [routeLane].
 func TestAnswersAtRandom(t *testing.T) {
 	runsLong(t)
-	seed := *answersSeed
-	if seed == 0 {
-		seed = rand.Uint64()
-	}
-	t.Logf("-answers.seed=%d", seed)
+	seed := runSeed(t)
 	c, hosts := newTroubledCluster(t)
 	var group sync.WaitGroup
 	random := func(stream int) *rand.Rand { return rand.New(rand.NewPCG(seed, uint64(stream))) }

@@ -24,7 +24,6 @@ import (
 
 var (
 	hangsFor  = flag.Duration("hangs.for", 20*time.Second, "how long TestHangsAtRandom starts new hangs")
-	hangsSeed = flag.Uint64("hangs.seed", 0, "seed of TestHangsAtRandom; 0 picks one")
 	hangsOnly = flag.String("hangs.only", "", "`regexp` for the kinds of hangs of TestHangsAtRandom")
 )
 
@@ -59,8 +58,7 @@ type hostSwap struct {
 // each key. The times are only logged, so that the verdict does not depend on the machine.
 func TestHangsAtRandom(t *testing.T) {
 	runsLong(t)
-	seed := cmp.Or(*hangsSeed, rand.Uint64())
-	t.Logf("-hangs.seed=%d", seed)
+	seed := runSeed(t)
 	only := regexp.MustCompile(*hangsOnly)
 	kinds := slices.DeleteFunc(slices.Clone(hangKinds), func(k hangKind) bool { return !only.MatchString(k.name) })
 	if len(kinds) == 0 {

@@ -66,8 +66,7 @@ type mortal struct {
 
 func newMortals(t *testing.T, size int) *mortals {
 	t.Helper()
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := runSeed(t)
 	f := &mortals{t: t, check: newChecker(t), rand: rand.New(rand.NewPCG(seed, 0)), spell: [2]time.Duration{20 * time.Millisecond, 400 * time.Millisecond}}
 	var addrs []string
 	for range size {
@@ -131,7 +130,7 @@ func (f *mortals) round(victims ...*mortal) {
 			writing.Go(func() { s.write(ctx, m.process.Base) })
 		}
 	}
-	time.Sleep(f.spell[0] + rand.N(f.spell[1]-f.spell[0])) // any moment
+	time.Sleep(f.spell[0] + time.Duration(f.rand.Int64N(int64(f.spell[1]-f.spell[0])))) // any moment
 	pollSlowly(f.t, time.Minute, "enough writes for a kill", func() bool { return f.acks() >= acksPerKill*(f.kills+len(victims)) })
 	for _, m := range victims {
 		_ = m.process.Signal(syscall.SIGKILL) // its state is looked at below

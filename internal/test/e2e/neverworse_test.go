@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"cmp"
 	"flag"
 	"math/rand/v2"
 	"slices"
@@ -14,9 +13,8 @@ import (
 )
 
 var (
-	neverWorseFor  = flag.Duration("neverworse.for", 30*time.Second, "how long TestNeverWorse starts new situations")
-	neverWorseSeed = flag.Uint64("neverworse.seed", 0, "seed of the situations of TestNeverWorse; 0 picks one")
-	neverWorseAll  = flag.Bool("neverworse.all", false, "run TestNeverWorse on all layouts; otherwise the seed picks two")
+	neverWorseFor = flag.Duration("neverworse.for", 30*time.Second, "how long TestNeverWorse starts new situations")
+	neverWorseAll = flag.Bool("neverworse.all", false, "run TestNeverWorse on all layouts; otherwise the seed picks two")
 )
 
 const (
@@ -85,8 +83,8 @@ func (s situation) length() time.Duration { return s.settledAfter(agentDetection
 // It runs alone, because its limits include a restart of lbsync. On a saturated machine, starting the process takes seconds.
 func TestNeverWorse(t *testing.T) {
 	testenv.Long(t)
-	seed := cmp.Or(*neverWorseSeed, rand.Uint64())
-	t.Logf("repeat with -neverworse.seed=%d -neverworse.for=%v -neverworse.all=%t", seed, *neverWorseFor, *neverWorseAll)
+	seed := runSeed(t)
+	t.Logf("repeat with -seed=%d -neverworse.for=%v -neverworse.all=%t", seed, *neverWorseFor, *neverWorseAll)
 	var sites sync.WaitGroup // They mostly wait, so all run together.
 	run := func(name string, layout poolLayout, plan []situation) {
 		sites.Go(func() { t.Run(name, func(t *testing.T) { newComparedSite(t, layout).play(t, plan) }) })

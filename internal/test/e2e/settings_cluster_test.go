@@ -18,8 +18,7 @@ import (
 )
 
 var (
-	settingsFor  = flag.Duration("settings.for", 0, "how long TestSettingsAtRandom runs")
-	settingsSeed = flag.Uint64("settings.seed", 0, "seed of TestSettingsAtRandom; 0 picks one")
+	settingsFor = flag.Duration("settings.for", 0, "how long TestSettingsAtRandom runs")
 )
 
 // startSettingsCluster starts three nodes, two hosts, and two HAProxys under a load that must not fail. Each lbsync has a node of its own,
@@ -106,11 +105,7 @@ func TestSettingsAtRandom(t *testing.T) {
 		return
 	}
 	runsLong(t)
-	seed := *settingsSeed
-	if seed == 0 {
-		seed = rand.Uint64()
-	}
-	t.Logf("-settings.seed=%d", seed)
+	seed := runSeed(t)
 	random := func(stream uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, stream)) }
 	lane := &settingsLane{cookieJudge: cookieJudge{service: defaultService}, rand: random(0)}
 	c := startSettingsCluster(t, &lane.cookieJudge)

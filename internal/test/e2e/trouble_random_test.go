@@ -20,10 +20,7 @@ const (
 // troubleAtRandom has many things go wrong at once, as a seed says.
 func troubleAtRandom(t *testing.T) {
 	t.Helper()
-	seed := *troubleSeed
-	if seed == 0 {
-		seed = rand.Uint64()
-	}
+	seed := runSeed(t)
 	choice := rand.New(rand.NewPCG(seed, 0))
 	o := troubleOptions{
 		hosts: randomHosts, byProgram: func(host int) bool { return host%2 == 1 },
@@ -34,7 +31,7 @@ func troubleAtRandom(t *testing.T) {
 	if !o.byHand {
 		o.lane = rand.New(rand.NewPCG(seed, 1+randomAtOnce))
 	}
-	t.Logf("-trouble.seed=%d: balance %s, cookie %t, no state_dir %t", seed, o.balance, o.cookie, o.noStateDir)
+	t.Logf("-seed=%d: balance %s, cookie %t, no state_dir %t", seed, o.balance, o.cookie, o.noStateDir)
 	s := newTroubleSite(t, o)
 	defer s.verify(t)
 	s.since = time.Now()

@@ -101,7 +101,7 @@ func newTroubleSite(t *testing.T, o troubleOptions) *troubleSite {
 		cookieJudge:  cookieJudge{service: s.Services[0]},
 		command:      func(args ...string) (int, string) { return outcome(s.Command(t.Context(), args...)) },
 		patience:     troublePatience,
-		rand:         rand.New(rand.NewPCG(rand.Uint64(), 0)),
+		rand:         rand.New(rand.NewPCG(runSeed(t), 0)),
 		hasOwnCookie: o.cookie,
 	}
 	s.settings.isSticky.Store(new(false))

@@ -23,7 +23,6 @@ const troublePatience = 25 * time.Second
 
 var (
 	troubleFor  = flag.Duration("trouble.for", 5*time.Second, "how long TestTrouble goes on at random")
-	troubleSeed = flag.Uint64("trouble.seed", 1, "seed of the random part of TestTrouble; 0 is any")
 	troubleHand = flag.Bool("trouble.byhand", false, "run the random part of TestTrouble on the set-up by hand, without routes")
 )
 
@@ -81,7 +80,7 @@ func (c troubleCase) try(t *testing.T) {
 	o := c.options
 	o.hosts, o.byProgram = 3, func(int) bool { return c.name == "check_cannot_start" }
 	if c.route != "" {
-		o.lane = rand.New(rand.NewPCG(rand.Uint64(), 0))
+		o.lane = rand.New(rand.NewPCG(runSeed(t), 0))
 	}
 	s := newTroubleSite(t, o)
 	defer s.verify(t)

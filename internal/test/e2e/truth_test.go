@@ -18,7 +18,6 @@ import (
 
 var (
 	truthFor    = flag.Duration("truth.for", 50*time.Second, "how long TestTruthAtRandom starts new events")
-	truthSeed   = flag.Uint64("truth.seed", 0, "seed of TestTruthAtRandom; 0 picks one")
 	truthAll    = flag.Bool("truth.all", false, "run TestTruthAtRandom on all its sites, not only on the first")
 	truthScript = flag.String("truth.events", "", "`names` of events for TestTruthAtRandom in place of random ones, with commas")
 )
@@ -42,7 +41,7 @@ var truthPlans = []truthPlan{
 // alerts must agree with the requests that hosts count, and each wait that has succeeded must be true. See [truthSite.untruths].
 func TestTruthAtRandom(t *testing.T) {
 	runsManySites(t)
-	seed := cmp.Or(*truthSeed, rand.Uint64())
+	seed := runSeed(t)
 	flags := []string{fmt.Sprint("-truth.seed=", seed), fmt.Sprint("-truth.for=", *truthFor), "-truth.events=" + *truthScript}
 	t.Log(flags[0])
 	flags = append(flags, "-truth.all", "-site.alerts="+*siteAlerts)
